@@ -230,7 +230,7 @@ func (r *run) repair() {
 		if h.paused {
 			r.pause(h, false)
 		}
-		if h.ns != nil && !h.witness && h.program == nil {
+		if h.ns != "" && !h.witness && h.program == nil {
 			r.note("the program on %s is back", h)
 			r.startProgram(h)
 		}

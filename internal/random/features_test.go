@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/vishvananda/netlink"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // A feature is something that a cluster may use. All functions are optional.
@@ -120,7 +122,11 @@ func routeFollows(r *run, v *view) error {
 		return nil
 	}
 	for _, h := range r.where((*host).answers) {
-		routes, err := h.ns.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Protocol: agentProtocol}, netlink.RT_FILTER_PROTOCOL)
+		var routes []netlink.Route
+		err := lab.Enter(h.ns, func() (err error) {
+			routes, err = netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Protocol: agentProtocol}, netlink.RT_FILTER_PROTOCOL)
+			return err
+		})
 		if err != nil || len(routes) > 0 != (h == v.owner()) {
 			return fmt.Errorf("%s has the routes %v (%v); owners: %v", h, routes, err, v.owners)
 		}
@@ -148,7 +154,7 @@ func routeGroup(r *run, v *view) {
 	}
 	working := 0
 	for _, h := range hops {
-		r.must(r.client.RouteReplace(&netlink.Route{Dst: r.prefix(groupVIP + "/32"), Gw: net.ParseIP(frontAddress(h.number))}))
+		r.route(r.client, netlink.RouteReplace, &netlink.Route{Dst: r.prefix(groupVIP + "/32"), Gw: net.ParseIP(frontAddress(h.number))})
 		if r.visit(groupVIP) == h.name && (r.primary == nil || r.primary == h) { // a replica is of no use to the client
 			working++
 		}
@@ -214,16 +220,16 @@ func attachToCloud(r *run, h *host) {
 
 // routeCloud makes the client and the real servers ignore ARP, and follow the cloud.
 func routeCloud(r *run, _ *view) {
-	for _, vip := range r.eye.watched() {
+	for _, vip := range r.watched {
 		at, _ := os.ReadFile(filepath.Join(r.dir, "cloud", vip))
 		mac := frontMAC(0)
 		for _, h := range r.where(func(h *host) bool { return h.name == strings.TrimSpace(string(at)) }) {
 			mac = frontMAC(h.number)
 		}
-		for _, n := range append([]*namespace{r.client}, r.servers...) {
-			r.must(n.NeighSet(&netlink.Neigh{
-				LinkIndex: r.link(n, "eth0").Attrs().Index, State: netlink.NUD_PERMANENT, IP: net.ParseIP(vip), HardwareAddr: mac,
-			}))
+		for _, n := range append([]string{r.client}, r.servers...) {
+			r.network.Change(n, "eth0", func(link netlink.Link) error {
+				return netlink.NeighSet(&netlink.Neigh{LinkIndex: link.Attrs().Index, State: netlink.NUD_PERMANENT, IP: net.ParseIP(vip), HardwareAddr: mac})
+			})
 		}
 	}
 }

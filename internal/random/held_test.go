@@ -2,21 +2,22 @@ package random
 
 import (
 	"fmt"
-	"io"
-	"net"
+	"net/netip"
 	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/vishvananda/netlink"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // held are the client's connections to the service, which must survive an episode.
 type held struct {
-	conns  []net.Conn
+	conns  []*lab.Conn
 	dialed int
-	owners int // the length of the eye's history when they were opened
+	owners int // the length of the main VIP's history when they were opened
 }
 
 // ports returns those of the service that the client uses.
@@ -40,18 +41,13 @@ func addService(r *run) {
 			service["snat"], forward, r.servers = "auto", "masq", append(r.servers, n)
 			r.askSoon(n)
 		} else {
-			r.sysctl(n, "net.ipv4.conf.all.arp_ignore", "1")
-			r.sysctl(n, "net.ipv4.conf.all.arp_announce", "2")
-			r.addAddress(n, "lo", mainVIP+"/32")
+			r.network.Sysctl(n, "net.ipv4.conf.all.arp_ignore=1", "net.ipv4.conf.all.arp_announce=2")
+			r.network.Address(n, "lo", mainVIP+"/32")
 		}
+		server := &lab.Server{Host: n}
+		r.t.Cleanup(server.Close)
 		for _, port := range r.ports() {
-			var listener net.Listener
-			r.must(n.enter(func() (err error) {
-				listener, err = (&net.ListenConfig{KeepAlive: -1}).Listen(r.t.Context(), "tcp4", fmt.Sprint(":", port))
-				return err
-			}))
-			r.t.Cleanup(func() { listener.Close() })
-			go accept(listener, func(conn net.Conn) { _, _ = io.Copy(conn, struct{ io.Reader }{conn}) })
+			r.must(server.Listen("tcp4", fmt.Sprint(":", port)))
 		}
 		destinations = append(destinations, object{"address": frontAddress(number), "forward": forward})
 	}
@@ -61,9 +57,17 @@ func addService(r *run) {
 }
 
 // dialService connects to the ports of the service in turn.
-func (r *run) dialService() (net.Conn, error) {
+func (r *run) dialService() (*lab.Conn, error) {
 	r.held.dialed++
-	return r.dial(fmt.Sprint(mainVIP, ":", r.ports()[r.held.dialed%len(r.ports())]))
+	conn := &lab.Conn{To: netip.MustParseAddrPort(fmt.Sprint(mainVIP, ":", r.ports()[r.held.dialed%len(r.ports())])), Graceful: true}
+	err := conn.Open(r.client)
+	if err == nil {
+		err = conn.Established(connectTime)
+	}
+	if err != nil {
+		conn.Close()
+	}
+	return conn, err
 }
 
 func (h *held) close() {
@@ -79,7 +83,7 @@ func holdConnections(r *run) {
 	r.await("the service accepts connections", 10*time.Millisecond, func() bool {
 		if conn, err := r.dialService(); err == nil {
 			r.held.conns = append(r.held.conns, conn)
-			_ = echo(conn) // the kernel syncs a connection after its first packets; the rule judges the answers
+			_ = conn.Ping(answerTime) // the kernel syncs a connection after its first packets; the rule judges the answers
 		}
 		return len(r.held.conns) == 12
 	})
@@ -89,45 +93,37 @@ func holdConnections(r *run) {
 		})
 		h.cold = false
 	}
-	history, _ := r.eye.seen(mainVIP)
-	r.held.owners = len(history)
+	r.held.owners = len(r.history(mainVIP))
 }
 
 func (h *held) knownTo(director *host) bool {
 	var table []byte
-	_ = director.ns.enter(func() (err error) { // an error leaves the table empty
+	_ = lab.Enter(director.ns, func() (err error) { // an error leaves the table empty
 		table, err = os.ReadFile("/proc/thread-self/net/ip_vs_conn")
 		return err
 	})
-	return !slices.ContainsFunc(h.conns, func(conn net.Conn) bool {
-		from := conn.LocalAddr().(*net.TCPAddr)
-		return !strings.Contains(string(table), fmt.Sprintf("%X %04X", []byte(from.IP.To4()), from.Port))
+	return !slices.ContainsFunc(h.conns, func(conn *lab.Conn) bool {
+		return !strings.Contains(string(table), fmt.Sprintf("%X %04X", conn.From.Addr().AsSlice(), conn.From.Port()))
 	})
 }
 
 // translatedBy reports whether the director's conntrack has the source NAT of all connections.
 func (h *held) translatedBy(director *host) bool {
-	flows, _ := director.ns.ConntrackTableList(netlink.ConntrackTable, netlink.FAMILY_V4) // an error leaves the list incomplete
-	return !slices.ContainsFunc(h.conns, func(conn net.Conn) bool {
-		from := conn.LocalAddr().(*net.TCPAddr)
+	var flows []*netlink.ConntrackFlow
+	_ = lab.Enter(director.ns, func() (err error) { // an error leaves the list incomplete
+		flows, err = netlink.ConntrackTableList(netlink.ConntrackTable, netlink.FAMILY_V4)
+		return err
+	})
+	return !slices.ContainsFunc(h.conns, func(conn *lab.Conn) bool {
 		return !slices.ContainsFunc(flows, func(f *netlink.ConntrackFlow) bool {
-			return f.Forward.SrcIP.Equal(from.IP) && int(f.Forward.SrcPort) == from.Port && f.Reverse.DstIP.String() == mainVIP
+			return f.Forward.SrcIP.Equal(conn.From.Addr().AsSlice()) && f.Forward.SrcPort == conn.From.Port() && f.Reverse.DstIP.String() == mainVIP
 		})
 	})
 }
 
-func echo(conn net.Conn) error {
-	_ = conn.SetDeadline(time.Now().Add(2 * time.Second))
-	if _, err := conn.Write([]byte{0}); err != nil {
-		return err
-	}
-	_, err := conn.Read(make([]byte, 100)) // with the late answers to earlier calls
-	return err
-}
-
 func connectionsLive(r *run, v *view) error {
 	// A director that has booted may be the last resort before it can learn the connections.
-	if history, _ := r.eye.seen(mainVIP); slices.ContainsFunc(history[max(0, r.held.owners-1):], func(h *host) bool { return h.cold }) {
+	if slices.ContainsFunc(r.history(mainVIP)[max(0, r.held.owners-1):], func(h *host) bool { return h.cold }) {
 		r.held.close()
 	}
 	if v.answer == "" || v.owner() == nil {
@@ -139,7 +135,7 @@ func connectionsLive(r *run, v *view) error {
 	}
 	conn.Close()
 	for _, conn := range r.held.conns {
-		if err := echo(conn); err != nil {
+		if err := conn.Ping(answerTime); err != nil {
 			return fmt.Errorf("a held connection: %w", err)
 		}
 	}

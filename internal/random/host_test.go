@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // object is a mapping in a configuration or a table.
@@ -28,9 +30,9 @@ type host struct {
 	dir     string
 	config  object
 
-	ns      *namespace // nil: the power is off
-	agent   *process   // nil: not started
-	helpers []*process // they end with the power
+	ns      string         // its name in the lab; empty: the power is off
+	agent   *lab.Process   // nil: not started
+	helpers []*lab.Process // they end with the power
 	program net.Listener
 
 	condition
@@ -86,42 +88,10 @@ func (r *run) insist(args ...string) (out string) {
 	return out
 }
 
-type process struct {
-	*exec.Cmd
-	done chan struct{}
-}
-
-func (p *process) ended() bool {
-	select {
-	case <-p.done:
-		return true
-	default:
-		return false
-	}
-}
-
-// kill also ends the children of the process.
-func (p *process) kill() {
-	if !p.ended() {
-		_ = syscall.Kill(-p.Process.Pid, syscall.SIGKILL)
-	}
-	<-p.done
-}
-
 // spawn starts a command that takes the host's configuration. Its output goes to a log that is named after it.
-func (r *run) spawn(h *host, command string, args ...string) *process {
-	log, err := os.OpenFile(h.file(command+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	r.must(err)
-	defer log.Close()
-	p := &process{h.command(context.Background(), append([]string{command, "--config", h.file("config.yaml")}, args...)...), make(chan struct{})}
-	p.Stdout, p.Stderr, p.SysProcAttr = log, log, &syscall.SysProcAttr{Setpgid: true}
-	r.must(h.ns.enter(p.Start))
-	go func() {
-		_ = p.Wait()
-		close(p.done)
-	}()
-	r.t.Cleanup(p.kill)
-	return p
+func (r *run) spawn(h *host, command string, args ...string) *lab.Process {
+	cmd := h.command(context.Background(), append([]string{command, "--config", h.file("config.yaml")}, args...)...)
+	return r.network.Start(h.ns, cmd, h.file(command+".log"))
 }
 
 func (r *run) write(file, text string) { r.must(os.WriteFile(file, []byte(text), 0o600)) }
@@ -150,12 +120,11 @@ func (r *run) newSecret() string {
 // boot switches a host on, with an empty kernel. It does not start the agent.
 func (r *run) boot(h *host) {
 	r.note("boot %s", h)
-	h.ns, h.cold = r.newNamespace(), true
-	r.plug(h.ns, h.name, "eth0", frontMAC(h.number), frontAddress(h.number)+"/23")
+	h.ns, h.cold = r.newMachine(h.name, h.number), true
 	if r.clusterNetwork {
-		r.plug(h.ns, h.name, "eth1", nil, r.clusterAddress(h)+"/24")
+		r.network.Link("eth1", h.ns, "eth1", nil, r.clusterAddress(h)+"/24")
 	}
-	r.must(h.ns.RouteAdd(&netlink.Route{Gw: net.ParseIP(frontAddress(gatewayNumber))}))
+	r.route(h.ns, netlink.RouteAdd, &netlink.Route{Gw: net.ParseIP(frontAddress(gatewayNumber))})
 	r.must(os.RemoveAll(h.file("run")))
 	r.must(os.Mkdir(h.file("run"), 0o700))
 	r.writeJSON(h.file("config.yaml"), h.config)
@@ -163,10 +132,12 @@ func (r *run) boot(h *host) {
 		return
 	}
 	if r.has("snat") {
-		r.sysctl(h.ns, "net.ipv4.ip_forward", "1")
+		r.network.Sysctl(h.ns, "net.ipv4.ip_forward=1")
 	}
 	r.startProgram(h)
-	r.eye.watch(h)
+	for _, p := range r.probes {
+		p.Watch(h.name, h.ns, "eth0")
+	}
 	if r.needsChecker {
 		h.helpers = append(h.helpers, r.spawn(h, "checker"))
 	}
@@ -177,26 +148,21 @@ func (r *run) powerOff(h *host) {
 	if h.agent != nil {
 		_ = h.agent.Process.Signal(syscall.SIGSTOP) // it must not see its links go
 	}
-	for _, device := range r.devices() {
-		r.must(r.fabric.LinkDel(r.link(r.fabric, port(h.name, device))))
-	}
+	r.network.RemoveHost(h.ns)
 	h.end()
 }
 
 func (h *host) end() {
 	if h.agent != nil {
-		h.agent.kill()
+		h.agent.Kill()
 	}
 	for _, p := range h.helpers {
-		p.kill()
+		p.Kill()
 	}
 	if h.program != nil {
 		h.program.Close()
 	}
-	if h.ns != nil {
-		h.ns.close()
-	}
-	h.ns, h.agent, h.helpers, h.program, h.paused, h.unplugged = nil, nil, nil, nil, false, false
+	h.ns, h.agent, h.helpers, h.program, h.paused, h.unplugged = "", nil, nil, nil, false, false
 }
 
 // start starts the agent, after the host if necessary.
@@ -206,7 +172,7 @@ func (r *run) start(h *host) {
 		h.frontLost = false
 		r.program()
 	}
-	if h.ns == nil {
+	if h.ns == "" {
 		r.boot(h)
 	}
 	r.note("start %s", h)
@@ -221,7 +187,7 @@ func (r *run) stop(h *host, signal syscall.Signal) {
 	h.agent, h.paused = nil, false
 	_ = agent.Process.Signal(signal)
 	_ = agent.Process.Signal(syscall.SIGCONT)
-	r.await("the agent of "+h.name+" ends", 20*time.Millisecond, agent.ended)
+	r.await("the agent of "+h.name+" ends", 20*time.Millisecond, agent.Ended)
 	// The status is -1 if the signal came before the program could handle it.
 	if status := agent.ProcessState.ExitCode(); signal == syscall.SIGTERM && status > 0 && h.standing == member {
 		r.fail("%s has stopped with status %d", h, status)
@@ -231,7 +197,7 @@ func (r *run) stop(h *host, signal syscall.Signal) {
 // release does what the systemd unit does after the agent has ended.
 func (r *run) release(h *host, args ...string) {
 	r.note("release %s %v", h, args)
-	r.await("release ends on "+h.name, 20*time.Millisecond, r.spawn(h, "release", args...).ended)
+	r.await("release ends on "+h.name, 20*time.Millisecond, r.spawn(h, "release", args...).Ended)
 }
 
 func (r *run) pause(h *host, paused bool) {
@@ -250,12 +216,12 @@ func (r *run) wipe(h *host) {
 
 // startProgram starts what clients come for: it tells them the name of its host.
 func (r *run) startProgram(h *host) {
-	r.must(h.ns.enter(func() (err error) {
+	r.must(lab.Enter(h.ns, func() (err error) {
 		h.program, err = net.Listen("tcp4", ":80")
 		return err
 	}))
 	r.write(h.file("program.pid"), "")
-	go accept(h.program, func(conn net.Conn) { _, _ = io.WriteString(conn, h.name) })
+	go lab.Accept(h.program, func(conn net.Conn) { _, _ = io.WriteString(conn, h.name) })
 }
 
 func (r *run) killProgram(h *host) {
@@ -263,17 +229,4 @@ func (r *run) killProgram(h *host) {
 	h.program.Close()
 	h.program = nil
 	r.must(os.Remove(h.file("program.pid")))
-}
-
-func accept(listener net.Listener, serve func(net.Conn)) {
-	for {
-		conn, err := listener.Accept()
-		if err != nil {
-			return
-		}
-		go func() {
-			defer conn.Close()
-			serve(conn)
-		}()
-	}
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 func loseMajority(r *run) {
@@ -20,7 +22,7 @@ func loseMajority(r *run) {
 	}
 	r.boot(survivor)
 	recovery := r.spawn(survivor, "recover", "--dead", strings.Join(lost, ","), "--yes")
-	if r.await("recover ends", 100*time.Millisecond, recovery.ended); !recovery.ProcessState.Success() {
+	if r.await("recover ends", 100*time.Millisecond, recovery.Ended); !recovery.ProcessState.Success() {
 		r.fail("recover on %s: %s", survivor, recovery.ProcessState)
 	}
 	r.start(survivor)
@@ -42,7 +44,7 @@ func rotateSecret(r *run) {
 }
 
 // beginTurn returns when the host has its turn, which lasts until end is called.
-func (r *run) beginTurn(h *host) (turn *process, end func()) {
+func (r *run) beginTurn(h *host) (turn *lab.Process, end func()) {
 	r.note("%s asks for a turn", h)
 	flag := h.file("run/turn")
 	turn = r.spawn(h, "turn", "--", "/bin/sh", "-c", `: >"$0"; while [ -e "$0" ]; do sleep 0.2; done`, flag)
@@ -62,7 +64,7 @@ func takeTurn(r *run) {
 	}
 	r.start(h)
 	end()
-	r.await("the turn ends", 100*time.Millisecond, turn.ended)
+	r.await("the turn ends", 100*time.Millisecond, turn.Ended)
 }
 
 // clone starts a host with a copy of another's data directory, sometimes before it can hear the original.
@@ -85,7 +87,7 @@ func clone(r *run) {
 		r.linger(15 * time.Second)
 		r.cable(h, true)
 	}
-	r.await("the copy exits", 100*time.Millisecond, h.agent.ended)
+	r.await("the copy exits", 100*time.Millisecond, h.agent.Ended)
 	if status := h.agent.ProcessState.ExitCode(); status != 5 {
 		r.fail("the copy has exited with status %d, not 5", status)
 	}
@@ -118,7 +120,7 @@ func remove(r *run) {
 	r.writer.use(r.where((*host).answers))
 	r.await(h.name+" is removed, and exits", time.Second, func() bool {
 		r.try("members", "remove", h.name)
-		return h.agent.ended()
+		return h.agent.Ended()
 	})
 	h.agent = nil
 	if log, _ := os.ReadFile(h.file("agent.log")); strings.Contains(string(log), "release --all") {

@@ -3,13 +3,11 @@ package random
 import (
 	"fmt"
 	"net"
-	"os"
-	"os/exec"
-	"runtime"
-	"strings"
+	"testing"
 
 	"github.com/vishvananda/netlink"
-	"github.com/vishvananda/netns"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // The clients' network is 10.77.0.0/23, on eth0. A separate cluster network is 10.78.0.0/24, on eth1.
@@ -25,54 +23,17 @@ func frontAddress(number int) string { return fmt.Sprintf("10.77.0.%d", number) 
 
 func frontMAC(number int) net.HardwareAddr { return net.HardwareAddr{2, 0, 0, 0, 0, byte(number)} }
 
-// namespace is a network namespace without a name.
-type namespace struct {
-	*netlink.Handle
-	fd netns.NsHandle
+// traced adds the actions so far to a failure of the lab itself.
+type traced struct {
+	testing.TB
+	run *run
 }
 
-// onOwnThread runs do on a thread that ends with it, so that do may change the thread's namespace.
-func onOwnThread(do func() error) error {
-	result := make(chan error)
-	go func() {
-		runtime.LockOSThread()
-		result <- do()
-	}()
-	return <-result
-}
+func (t traced) Fatalf(format string, args ...any) { t.run.must(fmt.Errorf(format, args...)) }
 
-// enter runs do in the namespace. Its sockets and processes stay there.
-func (n *namespace) enter(do func() error) error {
-	return onOwnThread(func() error {
-		if err := netns.Set(n.fd); err != nil {
-			return err
-		}
-		return do()
-	})
-}
-
-func (n *namespace) close() {
-	n.Close()
-	n.fd.Close()
-}
-
-func (r *run) newNamespace() *namespace {
-	n := &namespace{}
-	r.must(onOwnThread(func() (err error) {
-		if n.fd, err = netns.New(); err == nil {
-			n.Handle, err = netlink.NewHandle()
-		}
-		return err
-	}))
-	r.must(n.LinkSetUp(r.link(n, "lo")))
-	return n
-}
-
-func (r *run) link(n *namespace, name string) netlink.Link {
-	r.t.Helper()
-	link, err := n.LinkByName(name)
-	r.must(err)
-	return link
+// route adds, replaces or deletes a route of a machine.
+func (r *run) route(ns string, change func(*netlink.Route) error, route *netlink.Route) {
+	r.must(lab.Enter(ns, func() error { return change(route) }))
 }
 
 func (r *run) prefix(text string) *net.IPNet {
@@ -81,55 +42,30 @@ func (r *run) prefix(text string) *net.IPNet {
 	return prefix
 }
 
-func (r *run) addAddress(n *namespace, device, prefix string) {
-	r.t.Helper()
-	r.must(n.AddrAdd(r.link(n, device), &netlink.Addr{IPNet: r.prefix(prefix)}))
-}
-
-func (r *run) sysctl(n *namespace, key, value string) {
-	r.t.Helper()
-	r.must(n.enter(func() error {
-		return os.WriteFile("/proc/sys/"+strings.ReplaceAll(key, ".", "/"), []byte(value), 0)
-	}))
-}
-
 // buildNetwork creates the switch, the gateway and the client.
 func (r *run) buildNetwork() {
-	r.fabric = r.newNamespace()
-	r.t.Cleanup(r.fabric.close)
-	for _, name := range []string{"eth0", "eth1"} {
-		r.must(r.fabric.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: name, Flags: net.FlagUp}, MulticastSnooping: new(false)}))
-	}
-	r.sysctl(r.newMachine("gateway", gatewayNumber), "net.ipv4.ip_forward", "1")
+	r.network = lab.New(traced{r.t, r}, "eth0", "eth1") // a device is on the segment of the same name
+	r.network.Sysctl(r.newMachine("gateway", gatewayNumber), "net.ipv4.ip_forward=1")
 	r.client = r.newMachine("client", clientNumber)
 	r.askSoon(r.client)
 }
 
 // askSoon makes a machine verify its neighbours often. A director that is cut off while it announces a VIP must not cost it a minute.
-func (r *run) askSoon(n *namespace) {
-	r.sysctl(n, "net.ipv4.neigh.eth0.base_reachable_time_ms", "3000")
-	r.sysctl(n, "net.ipv4.neigh.eth0.delay_first_probe_time", "1")
+func (r *run) askSoon(ns string) {
+	r.network.Sysctl(ns, "net.ipv4.neigh.eth0.base_reachable_time_ms=3000", "net.ipv4.neigh.eth0.delay_first_probe_time=1")
 }
 
-// newMachine returns a machine on the clients' network that runs until the test ends.
-func (r *run) newMachine(name string, number int) *namespace {
-	n := r.newNamespace()
-	r.t.Cleanup(n.close)
-	r.plug(n, name, "eth0", frontMAC(number), frontAddress(number)+"/23")
-	return n
+// newMachine adds a machine to the clients' network, and returns its name in the lab.
+func (r *run) newMachine(name string, number int) string {
+	ns := r.network.Prefix + name
+	r.network.AddHost(ns)
+	r.network.Link("eth0", ns, "eth0", frontMAC(number), frontAddress(number)+"/23")
+	return ns
 }
 
-// port is the name of a machine's port on the switch.
-func port(machine, device string) string { return machine + "-" + device }
-
-// plug connects a device to the bridge of the same name.
-func (r *run) plug(n *namespace, machine, device string, mac net.HardwareAddr, prefix string) {
-	veth := netlink.NewVeth(netlink.NewLinkAttrs())
-	veth.Name, veth.Flags, veth.MasterIndex = port(machine, device), net.FlagUp, r.link(r.fabric, device).Attrs().Index
-	veth.PeerName, veth.PeerHardwareAddr, veth.PeerNamespace = device, mac, netlink.NsFd(n.fd)
-	r.must(r.fabric.LinkAdd(veth))
-	r.addAddress(n, device, prefix)
-	r.must(n.LinkSetUp(r.link(n, device)))
+// portsOf returns the ports of a machine on the switch, as a set of nftables.
+func (r *run) portsOf(name string) string {
+	return fmt.Sprintf("{ %q, %q }", lab.Port(r.network.Prefix+name, "eth0"), lab.Port(r.network.Prefix+name, "eth1"))
 }
 
 // A cut drops the frames from one host to another. With only, which is a match of nftables, it drops just some.
@@ -141,28 +77,20 @@ type cut struct {
 // program makes the switch drop what the model says.
 func (r *run) program() {
 	if r.contactLost() {
-		r.eye.excuse(true)
+		r.excuse(true)
 	}
-	var rules strings.Builder
-	rules.WriteString("flush ruleset\ntable bridge lab { chain forward { type filter hook forward priority 0;\n")
+	var frames []string
 	for _, c := range r.cuts {
-		fmt.Fprintf(&rules, "iifname \"%s-*\" oifname \"%s-*\" %s drop\n", c.from.name, c.to.name, c.only)
-		fmt.Fprintf(&rules, "iifname \"gateway-*\" oifname \"%s-*\" ip saddr { %s, %s } %s drop\n",
-			c.to.name, frontAddress(c.from.number), r.clusterAddress(c.from), c.only)
+		to := r.portsOf(c.to.name)
+		frames = append(frames, fmt.Sprintf("iifname %s oifname %s %s", r.portsOf(c.from.name), to, c.only),
+			fmt.Sprintf("iifname %s oifname %s ip saddr { %s, %s } %s", r.portsOf("gateway"), to, frontAddress(c.from.number), r.clusterAddress(c.from), c.only))
 	}
 	for _, h := range r.hosts {
-		if h.frontLost {
-			fmt.Fprintf(&rules, "iifname %[1]q drop\noifname %[1]q drop\n", port(h.name, "eth0"))
+		if front := lab.Port(r.network.Prefix+h.name, "eth0"); h.frontLost {
+			frames = append(frames, "iifname "+front, "oifname "+front)
 		}
 	}
-	nft := exec.Command(r.nft, "-f", "-")
-	nft.Stdin = strings.NewReader(rules.String() + "}\n}\n")
-	r.must(r.fabric.enter(func() error {
-		if out, err := nft.CombinedOutput(); err != nil {
-			return fmt.Errorf("nft: %w: %s", err, out)
-		}
-		return nil
-	}))
+	r.network.Cut(frames...)
 }
 
 // cable connects or disconnects all cables of a host.
@@ -170,22 +98,9 @@ func (r *run) cable(h *host, connected bool) {
 	r.note("cables of %s connected: %t", h, connected)
 	h.unplugged = !connected
 	if r.contactLost() {
-		r.eye.excuse(true)
+		r.excuse(true)
 	}
-	set := r.fabric.LinkSetDown
-	if connected {
-		set = r.fabric.LinkSetUp
-	}
-	for _, device := range r.devices() {
-		r.must(set(r.link(r.fabric, port(h.name, device))))
-	}
-}
-
-func (r *run) devices() []string {
-	if r.clusterNetwork {
-		return []string{"eth0", "eth1"}
-	}
-	return []string{"eth0"}
+	r.network.Cable(h.ns, connected)
 }
 
 func (r *run) clusterAddress(h *host) string {

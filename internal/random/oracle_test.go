@@ -81,7 +81,7 @@ func noLostWrite(r *run, v *view) error {
 
 func nothingLeft(r *run, v *view) error {
 	for _, h := range r.hosts {
-		// The eye cannot tell whether a host without the clients' network is an owner.
+		// The probe cannot tell whether a host without the clients' network is an owner.
 		if slices.Contains(v.owners, h) || h.unplugged || h.frontLost || !h.answers() && h.standing != retired {
 			continue
 		}
@@ -186,9 +186,8 @@ func (r *run) judgeFor(hold time.Duration, extra ...rule) {
 	broken := make([]streak, len(all))
 	began, calmSince := r.watch.read(), time.Now()
 	before, moves, printed := map[string]int{}, map[string]int{}, false
-	for _, vip := range r.eye.watched() {
-		history, _ := r.eye.seen(vip)
-		before[vip] = len(history)
+	for _, vip := range r.watched {
+		before[vip] = len(r.history(vip))
 	}
 	var latest error
 	for views := 1; ; views++ {
@@ -211,8 +210,8 @@ func (r *run) judgeFor(hold time.Duration, extra ...rule) {
 				r.fail("broken for %s: %v", rule.limit, latest)
 			}
 		}
-		for _, vip := range r.eye.watched() {
-			if history, _ := r.eye.seen(vip); r.watch.stopped() || r.contactLost() {
+		for _, vip := range r.watched {
+			if history := r.history(vip); r.watch.stopped() || r.contactLost() {
 				before[vip], moves[vip] = len(history), 0
 			} else if since := history[before[vip]:]; len(since) > moves[vip] {
 				moves[vip], good, latest = len(since), false, fmt.Errorf("the owners of %s were %v", vip, since)
@@ -242,7 +241,7 @@ func (r *run) settle(v *view) {
 	r.steps++
 	r.owner = v.owner()
 	if !r.contactLost() && !r.some(func(h *host) bool { return h.standing == joining }) {
-		r.eye.excuse(false)
+		r.excuse(false)
 	}
 	for _, h := range r.hosts {
 		h.settled = h.settled || r.intact()
@@ -254,11 +253,14 @@ func (r *run) settle(v *view) {
 
 // checkSafety fails for what must not happen even once. Every wait calls it.
 func (r *run) checkSafety() {
-	if _, overlap := r.eye.seen(mainVIP); overlap != "" {
-		r.fail("two owners: %s", overlap)
+	for _, p := range r.probes {
+		if proof := p.Proof(); proof != "" {
+			r.fail("two owners: %s", proof)
+		}
+		p.Forget() // the record would grow for hours
 	}
 	for _, h := range r.hosts {
-		if h.running() && h.agent.ended() && (h.standing == member || h.standing == joining) {
+		if h.running() && h.agent.Ended() && (h.standing == member || h.standing == joining) {
 			r.fail("the agent of %s has exited with status %d", h, h.agent.ProcessState.ExitCode())
 		}
 	}

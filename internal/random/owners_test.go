@@ -19,7 +19,7 @@ const roamer = "10.77.0.103"
 var ownedVIPs = []string{groupVIPs["a"], groupVIPs["b"], roamer}
 
 func addOwners(r *run) {
-	r.eye.add(ownedVIPs...)
+	r.probe(ownedVIPs...)
 	if r.table["groups"] == nil {
 		r.table["groups"] = object{}
 	}
@@ -48,7 +48,7 @@ func (r *run) failGroup(h *host, fails bool) {
 func visitOwners(r *run, v *view) {
 	v.ownersOf, v.answers = map[string][]*host{}, map[string]string{}
 	for _, vip := range ownedVIPs {
-		v.ownersOf[vip], v.answers[vip] = r.eye.owners(vip), r.visit(vip)
+		v.ownersOf[vip], v.answers[vip] = r.owners(vip), r.visit(vip)
 		switch {
 		case v.answers[vip] != "":
 		case vip == roamer: // it may wait for a director that has failed

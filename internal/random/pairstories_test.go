@@ -29,7 +29,7 @@ func (r *run) recoverPair() (survivor, lost *host) {
 
 // join starts a host, and usually kills it at some step of its admission.
 func (r *run) join(survivor, h *host) {
-	r.eye.excuse(true) // the guarantee is suspended until the survivor has a peer again
+	r.excuse(true) // the guarantee is suspended until the survivor has a peer again
 	r.start(h)
 	switch step := oneOf(r, "voter", "voter", "listed", "any", "none"); step {
 	case "none":
@@ -91,7 +91,7 @@ func recoverBoth(r *run) {
 	r.judge()
 	r.powerOff(discarded)
 	r.wipe(discarded)
-	r.eye.excuse(true)
+	r.excuse(true)
 	discarded.standing, r.trouble, r.frozen = joining, "", false
 }
 
@@ -102,11 +102,11 @@ func wrongSecret(r *run) {
 	r.note("%s gets another secret", h)
 	r.write(h.file("secret"), r.newSecret())
 	h.standing, h.drained, r.deaf = stranger, perhaps, true
-	r.eye.excuse(true)
+	r.excuse(true)
 	r.start(h)
 	end()
 	r.judgeFor(12 * time.Second)
-	turn.kill()
+	turn.Kill()
 	r.stop(h, syscall.SIGTERM)
 	r.write(h.file("secret"), r.secret)
 	h.standing, r.deaf = member, false

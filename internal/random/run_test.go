@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -38,7 +39,7 @@ type run struct {
 	situation
 
 	t        *testing.T
-	dir, nft string
+	dir      string
 	rand     *rand.Rand
 	features []feature
 	table    object
@@ -50,11 +51,13 @@ type run struct {
 	steps    int
 	watch    stopwatch
 
-	fabric, client *namespace
-	servers        []*namespace // that answer to a VIP, because of source NAT
-	eye            *eye
-	writer         *writer
-	held           held
+	network lab.Network
+	client  string
+	servers []string // that answer to a VIP, because of source NAT
+	watched []string // the VIPs that have a probe
+	probes  map[string]*lab.Probe
+	writer  *writer
+	held    held
 }
 
 const clock = "15:04:05.000"
@@ -69,8 +72,9 @@ func (p plan) run(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	r := &run{plan: p, t: t, began: time.Now(), dir: dir, nft: testenv.Program(t, "nft")}
-	hurry(t)
+	r := &run{plan: p, t: t, began: time.Now(), dir: dir, probes: map[string]*lab.Probe{}}
+	testenv.Program(t, "nft")
+	lab.Hurry(t, -10) // as an agent in its systemd unit
 	r.every(tickInterval, func() { r.watch.tick(time.Now(), crowded()) })
 	r.form()
 	r.logUsage()
@@ -116,7 +120,7 @@ func (r *run) form() {
 	}
 	r.secret = r.newSecret()
 	r.buildNetwork()
-	r.openEye()
+	r.probe(mainVIP)
 	r.startWriter()
 	for i := range r.size - r.witnesses {
 		r.addHost(fmt.Sprint("d", i+1))

@@ -1,16 +1,12 @@
 package random
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"runtime"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // stopwatch measures the time in which this machine was fast enough for the agents. All limits are in that time, because
@@ -79,21 +75,5 @@ func TestStopwatchSkipsStalls(t *testing.T) {
 	pass(120, tickInterval)
 	if s.read() != 2*time.Second || s.stopped() {
 		t.Errorf("6 s later: %s, stopped: %t", s.read(), s.stopped())
-	}
-}
-
-// hurry gives this process, and all that it starts, the priority that an agent has in its systemd unit.
-func hurry(t *testing.T) {
-	for range 2 { // a thread may have started meanwhile
-		threads, err := os.ReadDir("/proc/self/task")
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, thread := range threads {
-			id, _ := strconv.Atoi(thread.Name())
-			if err := unix.Setpriority(unix.PRIO_PROCESS, id, -10); err != nil && !errors.Is(err, unix.ESRCH) {
-				t.Fatal(err)
-			}
-		}
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // A view is one look at the cluster from outside.
@@ -139,7 +141,7 @@ func (r *run) look(ask func(*host) verdict) *view {
 		})
 	}
 	defer asking.Wait()
-	v.owners = r.eye.owners(mainVIP)
+	v.owners = r.owners(mainVIP)
 	for _, f := range r.features {
 		if f.look != nil {
 			f.look(r, v)
@@ -151,36 +153,37 @@ func (r *run) look(ask func(*host) verdict) *view {
 	return v
 }
 
-func (r *run) dial(address string) (conn net.Conn, err error) {
-	err = r.client.enter(func() (err error) {
-		conn, err = (&net.Dialer{Timeout: 500 * time.Millisecond, KeepAlive: -1}).Dial("tcp4", address)
-		return err
-	})
-	return conn, err
-}
+// How long the client waits.
+const (
+	connectTime = 500 * time.Millisecond
+	answerTime  = 2 * time.Second
+)
 
 // visit returns the host whose program answers the client at a VIP, or "".
 func (r *run) visit(vip string) string {
-	conn, err := r.dial(vip + ":80")
-	if err != nil {
+	var conn net.Conn
+	if lab.Enter(r.client, func() (err error) {
+		conn, err = (&net.Dialer{Timeout: connectTime, KeepAlive: -1}).Dial("tcp4", vip+":80")
+		return err
+	}) != nil {
 		return ""
 	}
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(2 * time.Second))
+	_ = conn.SetDeadline(time.Now().Add(answerTime))
 	name, _ := io.ReadAll(conn)
 	return string(name)
 }
 
 // addresses returns the IPv4 addresses on a device of the host.
 func (h *host) addresses(device string) (list []string) {
-	if h.ns == nil {
-		return nil
-	}
-	link, err := h.ns.LinkByName(device)
-	if err != nil {
-		return nil
-	}
-	addresses, _ := h.ns.AddrList(link, netlink.FAMILY_V4) // a change may interrupt the list; the next view has all
+	var addresses []netlink.Addr
+	_ = lab.Enter(h.ns, func() error { // the host may be off, or a change may interrupt the list; the next view has all
+		link, err := netlink.LinkByName(device)
+		if err == nil {
+			addresses, err = netlink.AddrList(link, netlink.FAMILY_V4)
+		}
+		return err
+	})
 	for _, a := range addresses {
 		list = append(list, a.IP.String())
 	}

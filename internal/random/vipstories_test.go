@@ -43,7 +43,7 @@ const foreignVIP = "10.77.0.150"
 func foreignHolder(r *run) {
 	h := r.target((*host).director)
 	r.note("another program on %s has %s", h, foreignVIP)
-	r.addAddress(h.ns, "eth0", foreignVIP+"/32")
+	r.network.Address(h.ns, "eth0", foreignVIP+"/32")
 	r.judge()
 	r.insist("vip", "add", foreignVIP, "--wait", "none")
 	r.trouble, r.unowned = "another program has a VIP", true
@@ -54,7 +54,9 @@ func foreignHolder(r *run) {
 		return nil
 	}})
 	r.note("the other program gives up the address")
-	r.must(h.ns.AddrDel(r.link(h.ns, "eth0"), &netlink.Addr{IPNet: r.prefix(foreignVIP + "/32")}))
+	r.network.Change(h.ns, "eth0", func(link netlink.Link) error {
+		return netlink.AddrDel(link, &netlink.Addr{IPNet: r.prefix(foreignVIP + "/32")})
+	})
 	r.trouble, r.unowned = "", false
 	r.judgeFor(r.hold, rule{"the new VIP is taken", patience, func(_ *run, v *view) error {
 		if v.owner() == nil || !v.owner().has("eth0", foreignVIP) {
@@ -79,7 +81,7 @@ func ownerOnlyFault(r *run) {
 	disableIPv6 := func(value string) {
 		r.note("disable_ipv6=%s on all directors", value)
 		for _, h := range r.where((*host).director) {
-			r.sysctl(h.ns, "net.ipv6.conf.eth0.disable_ipv6", value)
+			r.network.Sysctl(h.ns, "net.ipv6.conf.eth0.disable_ipv6="+value)
 		}
 	}
 	disableIPv6("1")
@@ -96,12 +98,12 @@ func routeConflict(r *run) {
 	r.note("all directors get their own route to %s", routedNetwork)
 	route := &netlink.Route{Dst: r.prefix(routedNetwork), Gw: net.ParseIP(frontAddress(clientNumber))}
 	for _, h := range r.where((*host).director) {
-		r.must(h.ns.RouteReplace(route))
+		r.route(h.ns, netlink.RouteReplace, route)
 	}
 	r.unwell = true
 	r.judgeFor(12 * time.Second)
 	for _, h := range r.where((*host).director) {
-		r.must(h.ns.RouteDel(route))
+		r.route(h.ns, netlink.RouteDel, route)
 	}
 	r.unwell = false
 }
