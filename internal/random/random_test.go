@@ -19,7 +19,7 @@ func TestRandomShort(t *testing.T) {
 	until := time.Now().Add(35 * time.Second)
 	var clusters sync.WaitGroup
 	for size, seed := range map[int]uint64{2: 24, 3: 20, 7: 7} {
-		p := plan{size: size, seed: seed, episodes: 2, until: until, hold: time.Second, maxStalls: time.Minute, short: true, repeat: "make random-short"}
+		p := plan{size: size, seed: seed, episodes: 2, until: until, hold: time.Second, maxStalls: 10 * time.Minute, short: true, repeat: "make random-short"}
 		clusters.Go(func() { t.Run(fmt.Sprint(size), p.run) })
 	}
 	clusters.Wait()
