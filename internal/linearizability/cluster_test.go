@@ -4,31 +4,35 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
+
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 const (
-	gateway  = "10.9.0.254" // the bridge
+	gateway  = "10.9.0.254"
+	segment  = "lan"
 	diskSize = 16 << 20
 	patience = 2 * time.Minute // for anything that must happen
 )
 
-// A node is a director with the default timings. Its network namespace and its port on the bridge have its name.
+// A node is a director with the default timings.
 type node struct {
-	t                                *testing.T
-	name, address, config, disk, log string
-	api                              *api.Client
-	agent                            *exec.Cmd // nil: the test expects it to be down
-	exited                           chan struct{}
+	t                                      *testing.T
+	network                                lab.Network
+	name, host, address, config, disk, log string
+	api                                    *api.Client
+	agent                                  *lab.Process // nil: the test expects it to be down
 }
 
 type cluster struct {
@@ -44,14 +48,6 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func ip(t *testing.T, format string, args ...any) {
-	t.Helper()
-	line := fmt.Sprintf(format, args...)
-	if out, err := exec.Command("ip", strings.Fields(line)...).CombinedOutput(); err != nil {
-		t.Fatalf("ip %s: %v: %s", line, err, out)
-	}
-}
-
 // startCluster starts three agents or a pair, which write their logs to the directory logs.
 func startCluster(t *testing.T, logs string, pair bool) *cluster {
 	c := &cluster{t: t, pair: pair}
@@ -59,24 +55,23 @@ func startCluster(t *testing.T, logs string, pair bool) *cluster {
 	if pair {
 		size, settings = 2, "join: [10.9.0.1, 10.9.0.2], pair: true}\nvip: {interface: eth0}"
 	}
-	ip(t, "link add switch up type bridge")
-	t.Cleanup(func() { ip(t, "link delete switch") })
-	ip(t, "address add %s/24 dev switch", gateway)
+	network := lab.New(t, segment)
+	addHost := func(name, address string) string {
+		host := network.Prefix + name
+		network.AddHost(host)
+		network.Link(segment, host, "eth0", nil, address+"/24")
+		return host
+	}
+	addHost("gateway", gateway)
 	for i := 1; i <= size; i++ {
 		name, dir := fmt.Sprint("d", i), t.TempDir()
 		socket := filepath.Join(dir, "api")
 		n := &node{
-			t: t, name: name, address: fmt.Sprint("10.9.0.", i), config: filepath.Join(dir, "config.yaml"), disk: t.TempDir(),
+			t: t, network: network, name: name, address: fmt.Sprint("10.9.0.", i), config: filepath.Join(dir, "config.yaml"), disk: t.TempDir(),
 			log: filepath.Join(logs, name+".log"), api: api.NewClient("unix://" + socket),
 		}
-		ip(t, "netns add %s", name)
-		t.Cleanup(func() { ip(t, "netns delete %s", name) })
-		ip(t, "link add %s up master switch type veth peer name eth0 netns %[1]s", name)
-		t.Cleanup(func() { ip(t, "link delete %s", name) })
-		ip(t, "-n %s address add %s/24 dev eth0", name, n.address)
-		ip(t, "-n %s link set eth0 up", name)
-		ip(t, "-n %s link set lo up", name)
-		ip(t, "-n %s route add default via %s", name, gateway)
+		n.host = addHost(name, n.address)
+		n.route(netlink.RouteAdd, &netlink.Route{Gw: net.ParseIP(gateway)})
 		must(t, syscall.Mount("disk", n.disk, "tmpfs", 0, fmt.Sprint("size=", diskSize)))
 		t.Cleanup(func() { must(t, syscall.Unmount(n.disk, syscall.MNT_DETACH)) })
 		must(t, os.WriteFile(n.config, fmt.Appendf(nil, `node: %s
@@ -85,29 +80,25 @@ cluster: {name: lb, address: %s, %s
 api: {socket: %q}
 `, name, filepath.Join(n.disk, "data"), n.address, settings, socket), 0o600))
 		n.start()
-		t.Cleanup(func() {
-			if n.agent != nil {
-				_ = n.agent.Process.Kill() // it may have exited
-				<-n.exited
-			}
-		})
 		c.nodes = append(c.nodes, n)
 	}
 	return c
 }
 
 func (n *node) start() {
-	log, err := os.OpenFile(n.log, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
-	must(n.t, err)
-	defer log.Close()
-	agent, exited := exec.Command("ip", "netns", "exec", n.name, os.Getenv("IPVS_HA_BIN"), "agent", "--config", n.config), make(chan struct{})
-	agent.Stdout, agent.Stderr = log, log
-	must(n.t, agent.Start())
-	n.agent, n.exited = agent, exited
-	go func() {
-		_ = agent.Wait() // ProcessState has the result
-		close(exited)
-	}()
+	n.agent = n.network.Start(n.host, exec.Command(os.Getenv("IPVS_HA_BIN"), "agent", "--config", n.config), n.log)
+}
+
+// route adds or deletes a route.
+func (n *node) route(change func(*netlink.Route) error, route *netlink.Route) {
+	n.t.Helper()
+	must(n.t, lab.Enter(n.host, func() error { return change(route) }))
+}
+
+// changePort changes the node's port on the switch.
+func (n *node) changePort(change func(netlink.Link) error) {
+	n.t.Helper()
+	n.network.Change(n.network.Switch(), lab.Port(n.host, "eth0"), change)
 }
 
 func (n *node) signal(s syscall.Signal) {
@@ -119,7 +110,7 @@ func (n *node) signal(s syscall.Signal) {
 func (n *node) awaitExit(status int) {
 	n.t.Helper()
 	select {
-	case <-n.exited:
+	case <-n.agent.Done:
 	case <-time.After(patience):
 		n.t.Fatalf("%s does not exit", n.name)
 	}
@@ -159,12 +150,8 @@ func (c *cluster) await(what string, holds func() bool) {
 	c.t.Helper()
 	for deadline := time.Now().Add(patience); !holds(); time.Sleep(100 * time.Millisecond) {
 		for _, n := range c.nodes {
-			select {
-			case <-n.exited:
-				if n.agent != nil {
-					c.t.Fatalf("%s has ended: %v", n.name, n.agent.ProcessState)
-				}
-			default:
+			if n.agent != nil && n.agent.Ended() {
+				c.t.Fatalf("%s has ended: %v", n.name, n.agent.ProcessState)
 			}
 		}
 		if time.Now().After(deadline) {

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/vishvananda/netlink"
 )
 
 // exitDisk is the exit status of an agent whose disk fails.
@@ -82,19 +84,21 @@ var faults = []fault{
 
 // cutOff disconnects n, and reads from it when it has certainly missed a write.
 func (r *round) cutOff(n, other *node) {
-	ip(r.t, "link set %s nomaster", n.name)
+	n.changePort(netlink.LinkSetNoMaster)
 	revision := r.write(other)
 	r.try(n, request{verb: read})
 	if got := r.insist(n, request{verb: staleRead}).revision; got >= revision {
 		r.t.Fatalf("%s has revision %d, although it was cut off before revision %d", n.name, got, revision)
 	}
-	ip(r.t, "link set %s master switch", n.name)
+	n.changePort(func(port netlink.Link) error {
+		return netlink.LinkSetMaster(port, &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: segment}})
+	})
 }
 
 // isolate switches on or off that these nodes do not reach each other.
 func (r *round) isolate(state string, nodes ...*node) {
 	for _, n := range nodes {
-		ip(r.t, "link set %s type bridge_slave isolated %s", n.name, state)
+		n.changePort(func(port netlink.Link) error { return netlink.LinkSetIsolated(port, state == "on") })
 	}
 }
 

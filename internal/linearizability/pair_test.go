@@ -1,8 +1,11 @@
 package linearizability
 
 import (
+	"net"
 	"slices"
 	"syscall"
+
+	"github.com/vishvananda/netlink"
 )
 
 // pairFaults are the faults of a pair. The third node is nil.
@@ -26,11 +29,11 @@ var pairFaults = []fault{
 		r.isolate("off", leader, a)
 	}},
 	{"block the cluster port", func(r *round, leader, a, _ *node) {
-		const route = "-n %s route %s blackhole %s" // the frames still pass, so one serves
-		ip(r.t, route, a.name, "add", leader.address)
+		route := &netlink.Route{Type: syscall.RTN_BLACKHOLE, Dst: netlink.NewIPNet(net.ParseIP(leader.address))} // the frames still pass, so one serves
+		a.route(netlink.RouteAdd, route)
 		r.awaitAlone(leader, leader, a)
 		r.awaitAlone(a, leader, a)
-		ip(r.t, route, a.name, "delete", leader.address)
+		a.route(netlink.RouteDel, route)
 	}},
 	{"transfer to each node", func(r *round, leader, a, _ *node) { r.transfer(a, leader) }},
 }
