@@ -37,67 +37,52 @@ verify)
 esac
 `
 
-// A cloud has no layer 2 network. Each host has one /32 address and its own link to a router, which is also the
-// client. The router never asks for a VIP by ARP, and answers only for its own address.
-type cloud struct {
-	*lab
-	router string
-}
-
-// newCloud starts no agent. attach has more keys of vip.attach, each after a comma. Two directors are a pair.
-func newCloud(t *testing.T, attach string, names ...string) *cloud {
-	t.Helper()
-	l := newLab(t)
-	l.vipOnly = true
-	c := &cloud{lab: l, router: l.prefix + "r"}
-	l.namespace(c.router)
-	l.sysctl(c.router, "net.ipv4.ip_forward=1")
+// addCloud builds a network without a layer 2. Each host has one /32 address and its own link to a router, which is also
+// the client. The router never asks for a VIP by ARP, and answers only for its own address.
+func (l *lab) addCloud(attach string) {
+	l.t.Helper()
+	l.router, l.inCloud = l.prefix+"r", true
+	l.namespace(l.router)
+	l.sysctl(l.router, "net.ipv4.ip_forward=1")
 	script := l.write("provider", provider)
-	for i, name := range names {
+	for i, name := range l.names {
 		n := l.newNode(name, fmt.Sprintf("10.9.0.%d", 11+i), l.prefix+name)
 		l.nodes = append(l.nodes, n)
 		l.namespace(n.ns)
-		l.runIn(c.router, "ip", "link", "add", name, "up", "type", "veth", "peer", "name", "eth0", "netns", n.ns)
-		l.address(c.router, name, cloudGateway+"/32")
+		l.runIn(l.router, "ip", "link", "add", name, "up", "type", "veth", "peer", "name", "eth0", "netns", n.ns)
+		l.address(l.router, name, cloudGateway+"/32")
 		l.runIn(n.ns, "ip", "link", "set", "eth0", "up")
 		l.address(n.ns, "eth0", n.address+"/32")
-		l.runIn(c.router, "ip", "route", "add", n.address, "dev", name)
+		l.runIn(l.router, "ip", "route", "add", n.address, "dev", name)
 		l.runIn(n.ns, "ip", "route", "add", cloudGateway, "dev", "eth0")
 		l.defaultRoutes(n.ns, cloudGateway)
-		l.serve(n.ns)
-		if len(names) == 2 {
-			n.makeHalf()
-		}
-		command := fmt.Sprintf("/bin/sh, %s, %s, %s, %s", script, l.dir, c.router, n.address)
-		n.cluster += unhurried
-		n.config = fmt.Sprintf("checks: {socket: %s.checker}\nvip: {interface: eth0, allow: [192.0.2.0/24], attach: {run: [%s, attach], verify: [%[2]s, verify]%s}}\n",
-			n.dir, command, attach)
+		command := fmt.Sprintf("/bin/sh, %s, %s, %s, %s", script, l.dir, l.router, n.address)
+		n.keys["vip.attach"] = fmt.Sprintf("{run: [%s, attach], verify: [%[1]s, verify]%[2]s}", command, attach)
 	}
-	return c
 }
 
-// start returns the director that serves cloudVIP, and the standbys.
-func (c *cloud) start() (owner *node, standbys []*node) {
-	c.t.Helper()
-	c.startAll()
-	for _, n := range c.nodes {
+// startInCloud returns the director that serves cloudVIP, and the standbys.
+func (l *lab) startInCloud() (owner *node, standbys []*node) {
+	l.t.Helper()
+	l.startAll()
+	for _, n := range l.nodes {
 		n.checker()
 	}
-	for _, n := range c.nodes {
-		c.awaitEligible(n, "")
+	for _, n := range l.nodes {
+		l.awaitEligible(n, "")
 	}
-	if out := c.awaitLeader().mustApply(tableOfVIPs(cloudVIP), "apply", "-f", "-"); strings.Contains(out, "warning") {
-		c.t.Errorf("a cloud's address looks like a mistake:\n%s", out)
+	if out := l.awaitLeader().mustApply(tableOfVIPs(cloudVIP), "apply", "-f", "-"); strings.Contains(out, "warning") {
+		l.t.Errorf("a cloud's address looks like a mistake:\n%s", out)
 	}
-	owner = c.awaitServed(nil)
-	return owner, c.others(owner)
+	owner = l.awaitAttached(nil)
+	return owner, l.others(owner)
 }
 
-// awaitServed waits until a director other than not is active, has the address from the provider, and answers on it.
-func (c *cloud) awaitServed(not *node) (owner *node) {
-	c.t.Helper()
-	c.await("active director with the address", func() error {
-		if owner = c.attachedTo(); owner == nil || owner == not {
+// awaitAttached waits until a director other than not is active, has the address from the provider, and answers on it.
+func (l *lab) awaitAttached(not *node) (owner *node) {
+	l.t.Helper()
+	l.await("active director with the address", func() error {
+		if owner = l.attachedTo(); owner == nil || owner == not {
 			return errors.New("the provider has not moved it")
 		}
 		if code := owner.active(); code != http.StatusOK {
@@ -105,13 +90,13 @@ func (c *cloud) awaitServed(not *node) (owner *node) {
 		}
 		return nil
 	})
-	c.awaitEcho(c.router, cloudVIP)
+	l.awaitEcho(l.router, cloudVIP)
 	return owner
 }
 
-func (c *cloud) attachedTo() *node {
-	route := c.runIn(c.router, "ip", "route", "show", cloudVIP)
-	for _, n := range c.nodes {
+func (l *lab) attachedTo() *node {
+	route := l.runIn(l.router, "ip", "route", "show", cloudVIP)
+	for _, n := range l.nodes {
 		if strings.Contains(route, "via "+n.address+" ") {
 			return n
 		}
@@ -120,23 +105,23 @@ func (c *cloud) attachedTo() *node {
 }
 
 // complete carries out a request of n that the provider has accepted earlier.
-func (c *cloud) complete(n *node) {
-	c.runIn(c.router, "ip", "route", "replace", cloudVIP, "via", n.address)
+func (l *lab) complete(n *node) {
+	l.runIn(l.router, "ip", "route", "replace", cloudVIP, "via", n.address)
 }
 
 // trouble creates one of the provider's files.
-func (c *cloud) trouble(name string) (mend func()) {
-	path := c.write(name, "")
+func (l *lab) trouble(name string) (mend func()) {
+	path := l.write(name, "")
 	return func() {
 		if err := os.Remove(path); err != nil {
-			c.t.Fatal(err)
+			l.t.Fatal(err)
 		}
 	}
 }
 
 // record returns what the provider has written to one of its files.
-func (c *cloud) record(name string) string {
-	text, _ := os.ReadFile(filepath.Join(c.dir, name)) // missing before the first line
+func (l *lab) record(name string) string {
+	text, _ := os.ReadFile(filepath.Join(l.dir, name)) // missing before the first line
 	return string(text)
 }
 
@@ -155,53 +140,53 @@ func (n *node) active() int {
 }
 
 // checkSlowTransfer moves the VIP while the provider takes its time.
-func (c *cloud) checkSlowTransfer(from, to *node) {
-	c.t.Helper()
-	mend := c.trouble("queued")
-	before := strings.Count(c.record("requests"), to.name)
+func (l *lab) checkSlowTransfer(from, to *node) {
+	l.t.Helper()
+	mend := l.trouble("queued")
+	before := strings.Count(l.record("requests"), to.name)
 	var out strings.Builder
-	transfer := exec.CommandContext(c.t.Context(), os.Getenv("IPVS_HA_BIN"), "transfer", to.name, "--timeout", "2m", "--api", "unix://"+from.socket)
+	transfer := exec.CommandContext(l.t.Context(), os.Getenv("IPVS_HA_BIN"), "transfer", to.name, "--timeout", "2m", "--api", "unix://"+from.socket)
 	transfer.Stdout, transfer.Stderr = &out, &out
 	ended := make(chan error, 1)
 	go func() { ended <- transfer.Run() }()
 	from.awaitStatus("on " + to.name + ", vip " + cloudVIP + ": attaching")
-	c.await("a repeated request", func() error { // 5 s after the first, which is longer than transfer waits on other networks
-		for _, n := range c.nodes {
+	l.await("a repeated request", func() error { // 5 s after the first, which is longer than transfer waits on other networks
+		for _, n := range l.nodes {
 			if code := n.active(); code != http.StatusServiceUnavailable {
-				c.t.Fatalf("/active on %s answers %d before the address has arrived", n.name, code)
+				l.t.Fatalf("/active on %s answers %d before the address has arrived", n.name, code)
 			}
 		}
-		if requests := c.record("requests"); strings.Count(requests, to.name) < before+2 {
+		if requests := l.record("requests"); strings.Count(requests, to.name) < before+2 {
 			return errors.New(requests)
 		}
 		return nil
 	})
 	select {
 	case err := <-ended:
-		c.t.Fatalf("transfer has not waited for the provider: %v: %s", err, &out)
+		l.t.Fatalf("transfer has not waited for the provider: %v: %s", err, &out)
 	default:
 	}
 	mend()
-	c.complete(to)
+	l.complete(to)
 	if err := <-ended; err != nil || !strings.Contains(out.String(), to.name+" serves, after") || to.active() != http.StatusOK {
-		c.t.Fatalf("transfer: %v: %s; /active answers %d", err, &out, to.active())
+		l.t.Fatalf("transfer: %v: %s; /active answers %d", err, &out, to.active())
 	}
-	c.awaitEcho(c.router, cloudVIP)
+	l.awaitEcho(l.router, cloudVIP)
 }
 
 // TestCloudMoves uses the default timeout: a slow transfer, a late request, and the loss of the owner.
 func TestCloudMoves(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	c := newCloud(t, "", "d1", "d2", "d3")
-	former, standbys := c.start()
+	c := newLab(t, threeNodes, inCloud(""))
+	former, standbys := c.startInCloud()
 	former.awaitNoFault()
 	owner := standbys[0]
 	c.checkSlowTransfer(former, owner)
 
 	late := time.Now()
 	c.complete(former)
-	if now := c.awaitServed(former); now != owner {
+	if now := c.awaitAttached(former); now != owner {
 		t.Errorf("a late request has moved the VIP from %s to %s", owner.name, now.name)
 	}
 	took := time.Since(late)
@@ -210,7 +195,7 @@ func TestCloudMoves(t *testing.T) {
 	}
 
 	owner.kill(syscall.SIGKILL)
-	c.awaitServed(owner)
+	c.awaitAttached(owner)
 }
 
 // TestCloudRefuses has a director whose requests fail, and then an API that answers nobody.
@@ -218,12 +203,12 @@ func TestCloudRefuses(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	const timeout = 4 * time.Second
-	c := newCloud(t, ", timeout: "+timeout.String(), "d1", "d2", "d3")
-	first, standbys := c.start()
+	c := newLab(t, threeNodes, inCloud(", timeout: "+timeout.String()))
+	first, standbys := c.startInCloud()
 	denied := standbys[0]
 	c.trouble("denied-" + denied.name)
 	first.says(1, denied.name+` could not attach the VIPs (attaching: vip.attach.run: exit status 1: "403 access denied")`, "transfer", denied.name, "--timeout", "1m")
-	owner := c.awaitServed(denied)
+	owner := c.awaitAttached(denied)
 	c.awaitEligible(denied, "was not attached within 4s")
 	for _, n := range c.others(denied) {
 		c.awaitEligible(n, "") // so that the outage could move the VIP
@@ -242,7 +227,7 @@ func TestCloudRefuses(t *testing.T) {
 	})
 	owner.says(0, `cannot ask the provider: vip.attach.verify: exit status 2: "503 service unavailable"`, "status")
 	mend()
-	if now := c.awaitServed(nil); now != owner || c.record("requests") != requests {
+	if now := c.awaitAttached(nil); now != owner || c.record("requests") != requests {
 		t.Errorf("the outage has moved the VIP from %s to %s, or caused requests:\n%s", owner.name, now.name, c.record("requests"))
 	}
 }
@@ -251,8 +236,8 @@ func TestCloudRefuses(t *testing.T) {
 func TestCloudFailsEverywhere(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	c := newCloud(t, ", timeout: 2s", "d1", "d2", "d3")
-	c.start()
+	c := newLab(t, threeNodes, inCloud(", timeout: 2s"))
+	c.startInCloud()
 	var mends []func()
 	for _, n := range c.nodes {
 		mends = append(mends, c.trouble("denied-"+n.name))
@@ -272,7 +257,7 @@ func TestCloudFailsEverywhere(t *testing.T) {
 	for _, mend := range mends {
 		mend()
 	}
-	if owner := c.awaitServed(nil); owner != last {
+	if owner := c.awaitAttached(nil); owner != last {
 		t.Errorf("the role has moved on from %s to %s:\n%s", last.name, owner.name, c.record("requests"))
 	}
 }
@@ -281,8 +266,8 @@ func TestCloudFailsEverywhere(t *testing.T) {
 func TestCloudPair(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
-	c := newCloud(t, "", "d1", "d2")
-	a, standbys := c.start()
+	c := newLab(t, barePair, inCloud(""))
+	a, standbys := c.startInCloud()
 	b := standbys[0]
 	for _, n := range c.nodes {
 		c.await("rules of a pair on "+n.name, n.paired)
@@ -292,11 +277,11 @@ func TestCloudPair(t *testing.T) {
 	a.awaitCheck()
 
 	c.runIn(c.router, "nft", "table ip wall { chain forward { type filter hook forward priority 0; policy drop; }; }")
-	c.awaitServed(b) // both serve, and take the address from each other
+	c.awaitAttached(b) // both serve, and take the address from each other
 	c.runIn(c.router, "nft", "delete table ip wall")
 	a.awaitCheck()
 	b.awaitCheck()
-	b = c.awaitServed(nil)
+	b = c.awaitAttached(nil)
 	a = c.others(b)[0]
 	c.awaitEligible(a, "")
 
@@ -307,6 +292,6 @@ func TestCloudPair(t *testing.T) {
 		t.Errorf("/active answers %d before the address has arrived", code)
 	}
 	c.complete(a)
-	c.awaitServed(b)
+	c.awaitAttached(b)
 	a.awaitStatus(a.name + " serves alone")
 }

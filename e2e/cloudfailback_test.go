@@ -13,11 +13,8 @@ import (
 func TestCloudFailbackTriesOnce(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.Campaign, testenv.NativeCampaign)
 	t.Parallel()
-	c := newCloud(t, ", timeout: 2s", "d1", "d2")
-	for _, n := range c.nodes {
-		n.cluster += ", failback: 1s"
-	}
-	owner, standbys := c.start()
+	c := newLab(t, barePair, inCloud(", timeout: 2s"), withKey("cluster.failback", "1s"))
+	owner, standbys := c.startInCloud()
 	denied := standbys[0]
 	mend := c.trouble("denied-" + denied.name)
 	owner.mustHA("prefer", denied.name, "70")
@@ -30,7 +27,7 @@ func TestCloudFailbackTriesOnce(t *testing.T) {
 	owner.awaitStatus(denied.name + " is preferred, but does not take the VIPs back: vip " + cloudVIP + ": was not attached")
 	owner.awaitStatus("ipvs-ha transfer " + denied.name)
 	time.Sleep(12 * time.Second) // longer than the pause after one failed failback
-	if now := c.awaitServed(nil); now != owner || c.record("requests") != requests {
+	if now := c.awaitAttached(nil); now != owner || c.record("requests") != requests {
 		t.Fatalf("%s serves, after these requests:\n%s", now.name, c.record("requests"))
 	}
 

@@ -24,7 +24,7 @@ const groupProbeInterval = 10 * time.Millisecond
 type groupFault struct {
 	fault
 	formation formation
-	inject    func(g *groupLab, a, b *node) (mend func())
+	inject    func(g *lab, a, b *node) (mend func())
 	split     bool // as in pairFault
 	bothServe bool // the exception of a pair, in which the probes must find two owners
 }
@@ -34,7 +34,7 @@ func groupFaults(fence string) (all []groupFault) {
 	lost := fault{name: ownerLost.name, strike: powerCut, moves: true}
 	for _, f := range append(faultsOf(fence, func(f fault) bool { return !f.shared && !f.alone }), lost) {
 		f.hitsAll = f.hitsAll || f.hitsNFT && fence == "nft"
-		all = append(all, groupFault{fault: f, formation: threeNodes, inject: func(g *groupLab, a, _ *node) func() { return f.strike(g.lab, a) }})
+		all = append(all, groupFault{fault: f, formation: threeNodes, inject: func(g *lab, a, _ *node) func() { return f.strike(g, a) }})
 	}
 	for _, f := range pairFaults {
 		if f.mirrored {
@@ -44,7 +44,7 @@ func groupFaults(fence string) (all []groupFault) {
 		if !one.moves {
 			one.lasts = 10 * defaultLease // longer than the wait of a standby in doubt
 		}
-		all = append(all, groupFault{one, aPair, func(g *groupLab, a, b *node) func() { return f.strike(g.pair, a, b) }, f.split, f.serves == bothServe})
+		all = append(all, groupFault{one, aPair, func(g *lab, a, b *node) func() { return f.strike(g, a, b) }, f.split, f.serves == bothServe})
 	}
 	slices.SortStableFunc(all, func(a, b groupFault) int { return cmp.Compare(b.lasts, a.lasts) })
 	return all
@@ -55,24 +55,25 @@ func groupFaults(fence string) (all []groupFault) {
 func TestGroupFaults(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.NativeCampaign)
 	alongside(t)
-	n, campaign := runs(t)
-	for _, v := range []struct{ name, fence, keys string }{
-		{"lan", "bpf", unstretched(nil)}, {"lan_nft", "nft", unstretched(nil)}, {"lan_stretched", "bpf", ""},
+	n := runs(t)
+	for _, v := range []struct {
+		name, fence string
+		timing      option
+	}{
+		{"lan", "bpf", unstretched}, {"lan_nft", "nft", unstretched}, {"lan_stretched", "bpf", allOf{}},
 	} {
-		if !campaign && v.keys != "" { // on a busy machine, a healthy owner loses a lease that cannot stretch
-			continue
-		}
 		t.Run(v.name, func(t *testing.T) {
+			longIf(t, v.name != "lan_stretched")
 			var labs errgroup.Group // unlike t.Parallel, it keeps the order, so that the longest faults do not begin last
 			labs.SetLimit(flag.Lookup("test.parallel").Value.(flag.Getter).Get().(int))
 			for _, f := range groupFaults(v.fence) {
 				for role, leads := range map[string]bool{"leader": true, "follower": false} {
-					if !campaign && (leads && f.name != ownerLost.name || !leads && f.name != "kill -9") {
-						continue
-					}
 					name := fmt.Sprintf("%s %s: %s", f.formation, role, strings.ReplaceAll(f.name, ",", "")) // part of paths in YAML
 					labs.Go(func() error {
-						t.Run(name, func(t *testing.T) { f.start(t, v.fence, v.keys).campaign(t, "`"+v.name+"`, "+name, f, leads, n) })
+						t.Run(name, func(t *testing.T) {
+							longIf(t, leads && f.name != ownerLost.name || !leads && f.name != "kill -9")
+							f.start(t, withFence(v.fence), v.timing).campaign(t, "`"+v.name+"`, "+name, f, leads, n)
+						})
 						return nil
 					})
 				}
@@ -82,30 +83,25 @@ func TestGroupFaults(t *testing.T) {
 	}
 }
 
-// start starts a lab for the fault, with additional keys of "cluster".
-func (f groupFault) start(t *testing.T, fence, keys string) *groupLab {
-	g := newGroupLab(t, f.formation)
-	for _, n := range g.nodes {
-		n.cluster += keys
-		n.config = "vip: {interface: eth0" + fenceKey(fence) + "}\n"
-		if f.disk {
-			n.ownDisk()
-		}
+// start starts a lab for the fault.
+func (f groupFault) start(t *testing.T, options ...option) *lab {
+	if f.disk {
+		options = append(options, separateDisks)
 	}
-	g.startAll()
-	g.mustTake("services: []" + ownedGroups)
-	g.watch(groupProbeInterval)
+	g := newLab(t, f.formation, ownedGroups, withoutServices, echoing, allOf(options))
+	g.start()
+	g.watchGroups(groupProbeInterval)
 	return g
 }
 
 // campaign injects the fault n times, and reports the gaps of group a, and of the default group if it shares that owner.
-func (g *groupLab) campaign(t *testing.T, name string, f groupFault, leads bool, n int) {
+func (l *lab) campaign(t *testing.T, name string, f groupFault, leads bool, n int) {
 	sums := map[string]*tally{api.DefaultGroup: {}, "a": {}, "b": {}}
 	for run := 0; run < n && !t.Failed(); run++ {
-		g.endure(f, leads, sums)
+		l.endureInGroups(f, leads, sums)
 	}
 	if t.Failed() {
-		g.logs()
+		l.logs()
 	}
 	for _, group := range groupNames {
 		if sum := sums[group]; group == "a" || len(sum.gaps) > 0 {
@@ -118,28 +114,28 @@ func (g *groupLab) campaign(t *testing.T, name string, f groupFault, leads bool,
 	}
 }
 
-// endure injects the fault and ends it, and adds the results of the probes to sums.
-func (g *groupLab) endure(f groupFault, leads bool, sums map[string]*tally) {
-	g.t.Helper()
-	before := g.arrange("a", "b", leads)
+// endureInGroups injects the fault and ends it, and adds the results of the probes to sums.
+func (l *lab) endureInGroups(f groupFault, leads bool, sums map[string]*tally) {
+	l.t.Helper()
+	before := l.arrange("a", "b", leads)
 	victim := before["a"]
 	time.Sleep(rand.N(defaultLease / 3)) // any phase of the renewals
 	struck := time.Now()
-	mend := sync.OnceFunc(f.inject(g, victim, before["b"]))
+	mend := sync.OnceFunc(f.inject(l, victim, before["b"]))
 	defer mend()
 	time.Sleep(f.lasts)
-	for group, p := range g.watched {
+	for group, p := range l.watched {
 		if f.moves && before[group] == victim {
-			p.awaitOwner(g.lab, victim.name)
+			p.awaitOwner(l, victim.name)
 		}
 		if f.bothServe {
-			p.awaitTwoOwners(g.lab, struck)
+			p.awaitTwoOwners(l, struck)
 		}
 	}
 	checkSpared := func() {
-		for group, p := range g.watched {
+		for group, p := range l.watched {
 			if f.stays || !f.hitsAll && !f.bothServe && before[group] != victim {
-				p.checkNoGap(g.lab, before[group], struck)
+				p.checkNoGap(l, before[group], struck)
 			}
 		}
 	}
@@ -149,14 +145,14 @@ func (g *groupLab) endure(f groupFault, leads bool, sums map[string]*tally) {
 	mending := time.Now()
 	mend()
 	guaranteed := time.Now().Add(4 * defaultLease)
-	g.awaitCalm()
+	l.awaitCalmGroups()
 	if f.split {
 		guaranteed = guaranteed.Add(min(max(time.Since(guaranteed), 0), healGrace))
 		time.Sleep(time.Until(guaranteed) + 2*defaultLease)
 	} else {
 		checkSpared()
 	}
-	for group, p := range g.watched {
+	for group, p := range l.watched {
 		since, until := time.Time{}, time.Now() // the transfers before the fault count too
 		if f.split {
 			_, early := movesOf(p.between(since, struck))
@@ -165,7 +161,7 @@ func (g *groupLab) endure(f groupFault, leads bool, sums map[string]*tally) {
 		}
 		_, overlap := movesOf(p.between(since, time.Now()))
 		if sums[group].overlap += overlap; sums[group].overlap > 0 {
-			g.t.Errorf("group %s had two owners; the fault began at %s:\n%s", group, struck.Format(time.StampMicro), aroundMoves(p.between(time.Time{}, time.Now())))
+			l.t.Errorf("group %s had two owners; the fault began at %s:\n%s", group, struck.Format(time.StampMicro), aroundMoves(p.between(time.Time{}, time.Now())))
 		}
 		if gaps, _ := movesOf(p.between(struck.Add(-stay), until)); len(gaps) > 0 && !f.bothServe {
 			sums[group].gaps = append(sums[group].gaps, slices.Max(gaps))

@@ -28,18 +28,13 @@ func manyTable() (table string, first4, last4, last6 string) {
 	return b.String(), "10.9.1.1", "10.9.1.250", "2001:db8::1:32"
 }
 
-const manyConfig = "vip: {interface: eth0, allow: [10.9.0.0/16, \"2001:db8::/32\"]}\n"
+var manyNetworks = allowing(`10.9.0.0/16, "2001:db8::/32"`)
 
 // TestManyVIPs checks that 300 addresses move together, in every way. make bench-vips compares them
 // with one address.
 func TestManyVIPs(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t)
-	l := newLab(t, "d1", "d2", "d3")
-	l.addIPv6()
-	for _, n := range l.nodes {
-		n.config = manyConfig
-	}
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	l := newLab(t, threeNodes, dualStack, manyNetworks)
 	l.startAll()
 	table, first4, last4, last6 := manyTable()
 	l.awaitLeader().mustApply(table, "apply", "-f", "-")
@@ -101,9 +96,8 @@ func (p *probe) gaps() []time.Duration {
 
 // TestRollingRestart restarts all directors, one after the other.
 func TestRollingRestart(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t)
-	l, p := vipLab(t, "")
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	l, p := startVIP(t)
 	for _, n := range l.nodes {
 		owner := p.awaitOwner(l, "nobody")
 		n.kill(syscall.SIGTERM)
@@ -118,9 +112,8 @@ func TestRollingRestart(t *testing.T) {
 // TestOrderOfARole polls the kernels while the role moves. With the sysctl backup_only, a kernel
 // with a backup daemon forwards no packets.
 func TestOrderOfARole(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t)
-	l, p := vipLab(t, "")
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	l, p := startVIP(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	var watching sync.WaitGroup
 	for _, n := range l.nodes {

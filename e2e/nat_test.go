@@ -20,34 +20,33 @@ import (
 // and a host loss.
 func TestNAT(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced)
-	s := newNATLab(t, threeNodes, "")
-	first := s.start(natTable)
+	s := newLab(t, threeNodes, sourceNAT, slowly)
+	first := s.startWith(natTable)
 	held := s.openFlows(natHeld)
 	s.transfer(api.DefaultGroup, s.others(first)[0], held)
 	s.transfer(api.DefaultGroup, first, held)
-	s.lose(first, held)
+	s.cutPower(first, held)
 }
 
 // TestNATMoves does the same in each formation, with each fence, and with groups. It adds times of silence, and the
 // return of the lost director.
 func TestNATMoves(t *testing.T) {
-	onlyInNATTest(t)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	const silence = 35 * time.Second // conntrack forgets a UDP flow after 30 s by default
 	for _, c := range []struct {
 		formation formation
 		fence     string
 		groups    bool
 	}{{threeNodes, "bpf", false}, {threeNodes, "nft", false}, {aPair, "bpf", false}, {aPair, "nft", false}, {threeNodes, "bpf", true}, {aPair, "nft", true}} {
-		name, table := fmt.Sprint(c.formation, " ", c.fence), natTable
+		name, options := fmt.Sprint(c.formation, " ", c.fence), allOf{c.formation, sourceNAT, slowly, withFence(c.fence)}
 		if c.groups {
-			name, table = name+" groups", table+natGroups
+			name, options = name+" groups", append(options, ownedGroups)
 		}
 		t.Run(name, func(t *testing.T) {
-			s := newNATLab(t, c.formation, c.fence)
-			s.start(table)
+			s := newLab(t, options)
+			s.startWith(natTable)
 			if c.groups {
-				s.groups = []string{"a", "b"}
-				(&groupLab{lab: s.lab}).arrange("a", "b", false)
+				s.arrange("a", "b", false)
 			}
 			held := s.openFlows(natHeld)
 			time.Sleep(silence)
@@ -59,7 +58,7 @@ func TestNATMoves(t *testing.T) {
 			time.Sleep(silence) // the copies must last too
 			group := s.groups[0]
 			former := s.awaitOwners(s.groups...)[group]
-			boot := s.lose(former, held)
+			boot := s.cutPower(former, held)
 			held = append(held, s.openFlows(48)...) // in a pair, through a lone director
 			boot()
 			s.transfer(group, former, held)
@@ -70,11 +69,11 @@ func TestNATMoves(t *testing.T) {
 // TestNATReturn moves the VIPs to a restarted director as soon as it is eligible, as a rolling restart does. Its
 // absences differ, so that it returns at different times between the owner's attempts to link to it.
 func TestNATReturn(t *testing.T) {
-	onlyInNATTest(t)
-	s := newNATLab(t, aPair, "")
-	former := s.start(natTable)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
+	s := newLab(t, aPair, sourceNAT, slowly)
+	former := s.startWith(natTable)
 	for i := range 6 {
-		boot := s.lose(former, nil)
+		boot := s.cutPower(former, nil)
 		time.Sleep(time.Duration(i) * 170 * time.Millisecond)
 		boot()
 		s.transfer(api.DefaultGroup, former, nil)
@@ -83,24 +82,12 @@ func TestNATReturn(t *testing.T) {
 
 // TestNATJoin: a new director is not eligible before it has the translations of 50,000 flows, and then keeps them all.
 func TestNATJoin(t *testing.T) {
-	onlyInNATTest(t)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	const flows = 50_000
-	l := newLab(t, "d1", "w1", "d2")
-	l.addIPv6()
-	d1, d2 := l.node("d1"), l.node("d2")
-	for _, n := range l.nodes {
-		n.expect, n.cluster, n.nice = 2, ", profile: wan, allow_two_voters: true", -15
-	}
-	d1.config, d2.config = "vip: {interface: eth0}\n", "vip: {interface: eth0}\n"
-	s := l.addNATHosts()
-	l.part(d1, l.node("w1")).startAll()
-	l.await("table", func() error {
-		if out, code := d1.haInput(natTable, "apply", "-f", "-"); code != 0 {
-			return errors.New(out)
-		}
-		return nil
-	})
-	s.awaitServed()
+	s := newLab(t, lateDirector, sourceNAT)
+	d1, d2 := s.node("d1"), s.node("d2")
+	s.startEarly(natTable)
+	s.awaitTranslated()
 	held := s.openFlows(natHeld)
 	flood := func(when string) {
 		began := time.Now()
@@ -110,7 +97,7 @@ func TestNATJoin(t *testing.T) {
 			s.fail("%s: %d of %d flows have had an answer, and the servers have seen %d", when, answered, flows, seen)
 		}
 	}
-	l.address(s.client, "eth0", "10.9.0.65/24")
+	s.address(s.client, "eth0", "10.9.0.65/24")
 	flood("at first")
 
 	began := time.Now()
@@ -125,8 +112,8 @@ func TestNATJoin(t *testing.T) {
 		}
 	}
 	t.Logf("d2 is eligible %v after its start", time.Since(began).Round(time.Millisecond))
-	l.awaitVoters(d1, "d1", "d2", "w1")
-	s.lose(d1, held)
+	s.awaitVoters(d1, "d1", "d2", "w1")
+	s.cutPower(d1, held)
 	flood("after the loss")
 	s.checkMessages()
 }
@@ -153,9 +140,9 @@ func (n *node) awaitNATState(when, want string) {
 // TestNATLeavesNothing: a table without the keys changes no rule or sysctl of conntrack, and nothing is left after the
 // last service that has them, or after release --all.
 func TestNATLeavesNothing(t *testing.T) {
-	onlyInNATTest(t)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	const plain = "vips: [10.9.0.100, 10.9.0.101, '2001:db8::100', '2001:db8::101']\nservices:\n  - {service: 'tcp://10.9.0.100:90', destinations: [{address: 10.9.0.23}]}\n"
-	s := newNATLab(t, aPair, "bpf")
+	s := newLab(t, aPair, sourceNAT, slowly, withFence("bpf"))
 	s.serveOn(s.realServer("r23", "10.9.0.23", "10.9.0.100").ns, "90")
 	s.sysctl(s.nodes[0].ns, "net.netfilter.nf_conntrack_udp_timeout=45") // the operator's own value
 	untouched := map[*node]string{}
@@ -176,7 +163,7 @@ func TestNATLeavesNothing(t *testing.T) {
 	full := plain + strings.TrimPrefix(natTable, "\nservices:\n")
 	use := func() {
 		s.mustTake(full)
-		s.awaitServed()
+		s.awaitTranslated()
 		s.mustWork("with the keys", s.openFlows(48))
 	}
 	if out := active.mustApply(full, "plan", "-f", "-"); !strings.Contains(out, "net.ipv4.vs.conntrack") {
@@ -212,11 +199,11 @@ func TestNATLeavesNothing(t *testing.T) {
 
 // TestNATRepairs: flows survive flushed rulesets, and restarts of the agents.
 func TestNATRepairs(t *testing.T) {
-	onlyInNATTest(t)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	for _, fence := range []string{"bpf", "nft"} {
 		t.Run(fence, func(t *testing.T) {
-			s := newNATLab(t, threeNodes, fence)
-			s.start(natTable)
+			s := newLab(t, threeNodes, sourceNAT, slowly, withFence(fence))
+			s.startWith(natTable)
 			held := s.openFlows(natHeld)
 			for _, n := range s.nodes {
 				s.runIn(n.ns, "nft", "flush ruleset")
@@ -233,7 +220,7 @@ func TestNATRepairs(t *testing.T) {
 			t.Logf("the rules are back after %v", time.Since(flushed).Round(time.Millisecond))
 			whole := func(when string) *node {
 				active := s.awaitOwners(api.DefaultGroup)[api.DefaultGroup]
-				s.awaitServed()
+				s.awaitTranslated()
 				held = append(held, s.openFlows(16)...)
 				s.mustWork(when, held)
 				return active
@@ -248,7 +235,7 @@ func TestNATRepairs(t *testing.T) {
 				n.kill(syscall.SIGKILL)
 			}
 			s.startAll()
-			s.lose(whole("restart of all agents"), held)
+			s.cutPower(whole("restart of all agents"), held)
 		})
 	}
 }
@@ -256,11 +243,11 @@ func TestNATRepairs(t *testing.T) {
 // TestNATFullTable fills the conntrack table. That shows in the status, breaks no flow, and gives no client another's
 // answers.
 func TestNATFullTable(t *testing.T) {
-	onlyInNATTest(t)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	const limit = 1000
-	s := newNATLab(t, aPair, "")
+	s := newLab(t, aPair, sourceNAT, slowly)
 	restore := s.limitConntrack(limit)
-	active := s.start(strings.Replace(natTable, "snat: auto", "snat: auto, checks: [tcp], health: {fail_open: never}", 1))
+	active := s.startWith(strings.Replace(natTable, "snat: auto", "snat: auto, checks: [tcp], health: {fail_open: never}", 1))
 	held := s.openFlows(natHeld)
 	s.address(s.client, "eth0", "10.9.0.65/24")
 	answered := s.programs.flood(natAddress(0, 65), s.targets()[0], 2*limit)
@@ -288,15 +275,15 @@ func TestNATFullTable(t *testing.T) {
 	restore()
 	active = s.awaitOwners(api.DefaultGroup)[api.DefaultGroup]
 	active.awaitCheck()
-	s.lose(active, held)
+	s.cutPower(active, held)
 }
 
 // TestNATNeedsForwarding: plan, service add and status name a director that does not forward.
 func TestNATNeedsForwarding(t *testing.T) {
-	onlyInNATTest(t)
-	s := newNATLab(t, aPair, "")
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
+	s := newLab(t, aPair, sourceNAT, slowly)
 	s.ports = nil
-	active := s.start(tableOfVIPs(pairVIP))
+	active := s.startWith(tableOfVIPs(pairVIP))
 	standby := s.others(active)[0]
 	s.sysctl(standby.ns, "net.ipv4.ip_forward=0")
 	names := func(out string, _ int) error {
@@ -319,17 +306,17 @@ func TestNATNeedsForwarding(t *testing.T) {
 
 // TestNATOnDirectors makes each director a real server and a client.
 func TestNATOnDirectors(t *testing.T) {
-	onlyInNATTest(t)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	for _, fence := range []string{"bpf", "nft"} {
 		t.Run(fence, func(t *testing.T) {
-			s := newNATLab(t, threeNodes, fence)
+			s := newLab(t, threeNodes, sourceNAT, slowly, withFence(fence))
 			var own, own6 string
 			for i, n := range s.nodes {
 				s.programs.listen(n.ns, s.ports...)
 				own += fmt.Sprintf("{address: %s, forward: masq}, ", natAddress(0, 11+i))
 				own6 += fmt.Sprintf("{address: '%s', forward: masq}, ", natAddress(1, 11+i))
 			}
-			first := s.start(strings.NewReplacer("[{address: 10", "["+own+"{address: 10", `[{address: "2001`, "["+own6+`{address: "2001`).Replace(natTable))
+			first := s.startWith(strings.NewReplacer("[{address: 10", "["+own+"{address: 10", `[{address: "2001`, "["+own6+`{address: "2001`).Replace(natTable))
 			on := func(flows []*natFlow, hosts ...*node) (these, others []*natFlow) {
 				for _, f := range flows {
 					if slices.ContainsFunc(hosts, func(n *node) bool { return n.ns == s.programs.farEnd(f).server }) {
@@ -355,7 +342,7 @@ func TestNATOnDirectors(t *testing.T) {
 			heir := s.others(first)[0]
 			heir.mustHA("transfer", heir.name)
 			s.awaitOwners(api.DefaultGroup)
-			s.awaitServed()
+			s.awaitTranslated()
 			// The active director translates no source for its own server, so the flows of these two change their source.
 			moved, others := on(held, first, heir)
 			s.mustWork("transfer", others)
@@ -364,7 +351,7 @@ func TestNATOnDirectors(t *testing.T) {
 			open("after the transfer")
 			heir.consult(0).finds(0, "!server-")
 
-			s.servers = nil // a director's own connections are not translated
+			s.natServers = nil // a director's own connections are not translated
 			for _, n := range s.nodes {
 				for _, to := range s.targets() {
 					if again, err := s.ask(n.ns, 5, nil, to); err != nil || again > 0 {
@@ -379,13 +366,13 @@ func TestNATOnDirectors(t *testing.T) {
 // TestNATPortLists: only the ports of a list answer, and a client keeps its server on all of them, also after moves
 // and after a change of the list.
 func TestNATPortLists(t *testing.T) {
-	onlyInNATTest(t)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	for _, forward := range []string{"droute", "masq"} {
 		t.Run(forward, func(t *testing.T) {
-			s := newNATLab(t, threeNodes, "")
+			s := newLab(t, threeNodes, sourceNAT, slowly)
 			s.ports = []uint16{82, 7000, 7005, 7009}
 			snat := map[int]string{0: ", snat: [10.9.0.101]", 1: ", snat: ['2001:db8::101']"}
-			for _, ns := range s.servers {
+			for _, ns := range s.natServers {
 				s.programs.listen(ns, 81, 83, 6999, 7000, 7009, 7010)
 				if forward == "droute" {
 					s.sysctl(ns, "net.ipv4.conf.all.arp_ignore=1", "net.ipv4.conf.all.arp_announce=2")
@@ -393,7 +380,7 @@ func TestNATPortLists(t *testing.T) {
 				}
 			}
 			if forward == "droute" {
-				s.servers, snat = nil, nil // they see the clients
+				s.natServers, snat = nil, nil // they see the clients
 			}
 			for _, n := range s.nodes { // other software sets a mark, and requires it
 				s.runIn(n.ns, "nft", `table inet other {
@@ -445,7 +432,7 @@ func TestNATPortLists(t *testing.T) {
 				s.mustWork(when, held)
 			}
 
-			active := s.start(table("82,7000-7009"))
+			active := s.startWith(table("82,7000-7009"))
 			visit("at first", 61, 62, 63, 64)
 			if a, b, c := servers[natAddress(0, 62)], servers[natAddress(0, 63)], servers[natAddress(0, 64)]; a == b || b == c {
 				t.Fatalf("the clients do not alternate between the servers: %v", servers)
@@ -469,8 +456,8 @@ func TestNATPortLists(t *testing.T) {
 			closed("tcp", 82)
 
 			time.Sleep(safeAge)
-			powerCut(s.lab, heir)
-			s.awaitServed()
+			powerCut(s, heir)
+			s.awaitTranslated()
 			visit("host loss", 62, 64, 61, 63)
 		})
 	}
@@ -480,8 +467,8 @@ func TestNATPortLists(t *testing.T) {
 // whoever leads. They work once it is upgraded.
 func TestNATUpgrade(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
-	old := testenv.Given(t, "IPVS_HA_OLD_BIN", "make upgrade-test")
-	s := newNATLab(t, threeNodes, "")
+	old := released(t, beforeGroups)
+	s := newLab(t, threeNodes, sourceNAT, slowly)
 	current, last := s.nodes[0], s.nodes[2]
 	last.program = old
 	s.startAll()
@@ -506,6 +493,6 @@ func TestNATUpgrade(t *testing.T) {
 	last.start()
 	s.awaitOwners(api.DefaultGroup)
 	last.mustApply(natTable, "apply", "-f", "-", "--wait", "all")
-	s.awaitServed()
+	s.awaitTranslated()
 	s.transfer(api.DefaultGroup, last, s.openFlows(48))
 }

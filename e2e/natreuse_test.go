@@ -5,15 +5,17 @@ import (
 	"net/netip"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // TestNATReusedPorts: clients use their ports again, and get other servers. A standby's IPVS then replaces its copies,
 // and deletes the new translations with them. The connections survive a host loss before the next comparison.
 func TestNATReusedPorts(t *testing.T) {
-	onlyInNATTest(t)
-	s := newNATLab(t, threeNodes, "")
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
+	s := newLab(t, threeNodes, sourceNAT, slowly)
 	s.ports = s.ports[:1]
-	active := s.start(natPortTable)
+	active := s.startWith(natPortTable)
 	open := func() (flows []*natFlow) {
 		for i := range 15 { // an odd number, so that rr changes each server
 			flows = append(flows, s.mustOpen(&natFlow{
@@ -34,5 +36,5 @@ func TestNATReusedPorts(t *testing.T) {
 			t.Fatalf("%s has the same server again", f)
 		}
 	}
-	s.lose(active, second)
+	s.cutPower(active, second)
 }

@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -15,10 +14,11 @@ import (
 // through keepalived must survive that, and then the loss of either host.
 func TestTakeoverByAPair(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	l := newLab(t, "k1", "k2")
+	l := newLab(t, named("k1", "k2"), routed)
 	k1, k2 := l.nodes[0], l.nodes[1]
 	d1, d2 := l.newNode("d1", k1.address, k1.ns), l.newNode("d2", k2.address, k2.ns)
-	p := l.part(d1, d2).routed()
+	p := l.part(d1, d2)
+	p.formation = aPair
 	k := l.takeover(k1, k2)
 	k2.kill(syscall.SIGTERM)
 
@@ -39,19 +39,15 @@ func TestTakeoverByAPair(t *testing.T) {
 
 	k.install(d1, firstDirector, "pair: true")
 	d1.start()
-	losses := 2
-	if n, campaign := runs(t); campaign {
-		losses = 2 * min(n, 5)
-	}
-	for range losses {
+	for range 2 * min(runs(t), 5) {
 		p.awaitWhole()
 		k.held.pause <- false
 		k.held.awaitMature()
 		k.held.pause <- true
 		former, struck := p.owner(), time.Now()
-		boot := powerCut(p.lab, former)
+		boot := powerCut(p, former)
 		p.awaitOther(former)
-		s := k.held.survey(struck, k.come.awaitServed(p.lab, time.Now()))
+		s := k.held.survey(struck, k.come.awaitServed(p, time.Now()))
 		t.Logf("loss of %s: %v", former.name, s)
 		if s.old < 200 || len(s.deaths) > 0 {
 			t.Fatalf("loss of %s: %d of %d old connections died:\n%s", former.name, len(s.deaths), s.old, strings.Join(s.deaths, "\n"))
@@ -68,34 +64,23 @@ func TestTakeoverByAPair(t *testing.T) {
 // puts it back, and runs its hooks once for each change of its role.
 func TestLoneDirectorChecksAndRunsHooks(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Long)
-	l := newLab(t, "d1", "d2")
-	p := l.routed()
-	for _, n := range l.nodes {
-		n.makeHalf()
-		n.cluster += unhurried // this test counts the changes of a role
-		hook := fmt.Sprintf("[/bin/sh, -c, 'echo $IPVS_HA_STATE >>%s.hook']", n.dir)
-		n.config += fmt.Sprintf("hooks: {active: %s, standby: %s}\nchecks: {socket: %s.checker}\n", hook, hook, n.dir)
-	}
-	if err := os.WriteFile(p.table(), []byte(checkedTable), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	c := newCheckedLab(p.cluster, pairVIP)
-	p.awaitWhole()
+	p := newLab(t, aPair, owning(checkedTable), checkedServers(pairVIP), slowly, withHooks) // this test counts the changes of a role
+	p.begin()
 	a := p.owner()
 	b := p.others(a)[0]
 	b.checker()
 	b.awaitHooked("standby")
 
-	boot := powerCut(l, a)
+	boot := powerCut(p, a)
 	b.awaitHooked("standby active")
-	server := c.servers[0]
-	c.awaitChecked(b)
+	server := p.servers[0]
+	p.awaitChecked(b)
 	server.kill()
-	out := c.awaitWeights(c.without(server), b)
-	c.come.awaitServed(l, out)
-	c.checkSpread("alone", out, server)
+	out := p.awaitWeights(p.without(server), b)
+	p.come.awaitServed(p, out)
+	p.checkSpread("alone", out, server)
 	server.start()
-	c.awaitWeights(c.without(nil), b)
+	p.awaitWeights(p.without(nil), b)
 
 	boot()
 	p.awaitWhole()

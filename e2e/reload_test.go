@@ -18,24 +18,16 @@ func TestReload(t *testing.T) {
 	alongside(t)
 	t.Run("three", func(t *testing.T) {
 		t.Parallel()
-		c := newCluster(t, vipsOnly, "lan")
-		for _, n := range c.nodes {
-			n.cluster = unhurried
-			n.config += "checks: {socket: " + n.dir + ".checker}\n"
-		}
+		c := newLab(t, threeNodes, owning(vipsOnly), slowly, withChecker)
 		c.start()
 		p := c.newProbe("10.9.0.100")
-		reloadUnderTraffic(c.lab, p, c.node(p.awaitOwner(c.lab, "nobody")))
+		reloadUnderTraffic(c, p, c.node(p.awaitOwner(c, "nobody")))
 	})
 	t.Run("pair", func(t *testing.T) {
 		t.Parallel()
-		p := newPairLab(t)
-		for _, n := range p.nodes {
-			n.cluster += unhurried
-			n.config += "checks: {socket: " + n.dir + ".checker}\n"
-		}
+		p := newLab(t, aPair, echoedVIPs, slowly, withChecker)
 		active, _ := p.startWatched()
-		reloadUnderTraffic(p.lab, p.probe, active)
+		reloadUnderTraffic(p, p.probe, active)
 	})
 }
 

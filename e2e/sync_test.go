@@ -31,7 +31,7 @@ services:
 func TestConnectionSync(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	t.Parallel()
-	c := newCluster(t, syncTable, "wan")
+	c := newLab(t, threeNodes, owning(syncTable), withProfile("wan"))
 	for _, last := range []string{"21", "22"} {
 		c.realServer("r"+last, "10.9.0."+last, "10.9.0.100", "10.9.0.101")
 	}
@@ -61,7 +61,7 @@ func TestConnectionSync(t *testing.T) {
 	c.sendAsMaster(client, 141) // master of another cluster; detected while the next part runs
 
 	t.Run("standbys know slow connections", func(t *testing.T) {
-		onlyInCampaign(t)
+		testenv.Need(t, testenv.Long)
 		alone := c.others(owner)[0] // without its agent, this kernel depends on the sysctls alone
 		c.strike(kill9, alone)
 		defer c.awaitWarm(alone)
@@ -99,7 +99,7 @@ func TestConnectionSync(t *testing.T) {
 
 // checkSlow fails the test if a standby forgets one of six connections in a minute. Each gets a
 // packet every 4 s. checkSlow returns the connections.
-func (c cluster) checkSlow(t *testing.T, client string, owner *node) []*os.File {
+func (l *lab) checkSlow(t *testing.T, client string, owner *node) []*os.File {
 	const (
 		rest    = 4 * time.Second
 		lasts   = time.Minute
@@ -107,7 +107,7 @@ func (c cluster) checkSlow(t *testing.T, client string, owner *node) []*os.File 
 	)
 	slow := make([]*os.File, 6)
 	for i := range slow {
-		slow[i] = c.open(client, "10.9.0.100:80")
+		slow[i] = l.open(client, "10.9.0.100:80")
 	}
 	for began, round := time.Now(), uint64(1); time.Since(began) < lasts; round++ {
 		for _, conn := range slow {
@@ -119,7 +119,7 @@ func (c cluster) checkSlow(t *testing.T, client string, owner *node) []*os.File 
 			if time.Since(began) < settled {
 				continue
 			}
-			for _, standby := range c.others(owner) {
+			for _, standby := range l.others(owner) {
 				known := standby.connections()
 				unknown := slices.DeleteFunc(slices.Clone(slow), func(conn *os.File) bool { return known[localAddress(conn)].state == "ESTABLISHED" })
 				if len(unknown) > 0 {

@@ -16,7 +16,7 @@ import (
 // A takeover replaces a running keepalived pair, whose client holds 200 connections, following the steps in
 // docs/migration.md.
 type takeover struct {
-	keepalived
+	*keepalived
 	table string   // from keepalived.conf
 	parts []string // from keepalived.conf: the configurations of two directors and a witness
 	held  *held
@@ -30,13 +30,9 @@ func (l *lab) takeover(k1, k2 *node) takeover {
 	l.realServer("r2", "10.9.0.22", "10.9.0.100")
 	client := l.prefix + "c2"
 	l.host(client, "10.9.0.51")
-	k := takeover{keepalived: l.part(k1, k2).keepalived("1")}
+	k := takeover{keepalived: l.part(k1, k2).addKeepalived("1")}
 	k.start()
-	every := 10 * time.Millisecond
-	if os.Getenv("IPVS_HA_RUNS") == "" { // only a campaign judges the gap, and the clients are half of the emulator's work
-		every *= 5
-	}
-	k.come = l.newcomers(client, every, benchService)
+	k.come = l.newcomers(client, 25*time.Millisecond, benchService) // the clients are much of the emulator's work
 	k.held = k.hold(client, 200, benchService)
 	k.held.rests.Store(true)
 
@@ -71,12 +67,7 @@ func (k takeover) install(n *node, part int, size string) {
 // learn applies the table without VIPs, and waits until the directors know the connections.
 func (k takeover) learn(directors ...*node) {
 	k.t.Helper()
-	k.await("table", func() error { // a new cluster may change its leader at first
-		if out, code := directors[0].haInput(k.table, "apply", "--yes", "--no-vips", "-f", "-"); code != 0 {
-			return errors.New(out)
-		}
-		return nil
-	})
+	k.applyOn(directors[0], k.table, "--yes", "--no-vips")
 	for _, n := range directors {
 		k.await("backup daemon on "+n.name, func() error {
 			if daemons := n.ipvsadm("-l", "--daemon"); !strings.Contains(daemons, "backup") {
@@ -133,10 +124,9 @@ func (k takeover) switchOver(director *node) time.Duration {
 
 // TestTakeoverByNewHosts compares the takeover with a failover of keepalived itself.
 func TestTakeoverByNewHosts(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t)
-	l := newLab(t, "d1", "d2", "d3", "k1", "k2")
-	c, k1, k2 := cluster{l.part(l.nodes[:3]...)}, l.node("k1"), l.node("k2")
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	l := newLab(t, named("d1", "d2", "d3", "k1", "k2"))
+	c, k1, k2 := l.part(l.nodes[:3]...), l.node("k1"), l.node("k2")
 	k := l.takeover(k1, k2)
 
 	struck := time.Now()
@@ -154,7 +144,7 @@ func TestTakeoverByNewHosts(t *testing.T) {
 	k2.kill(syscall.SIGTERM)
 	gap := k.switchOver(c.nodes[0])
 	t.Logf("a failover of keepalived: nobody new was served for %v", own)
-	if _, campaign := runs(t); campaign && gap >= own {
+	if gap >= own {
 		t.Errorf("nobody new was served for %v during the takeover, and for %v during a failover of keepalived", gap, own)
 	}
 	c.awaitWhole()
@@ -162,10 +152,9 @@ func TestTakeoverByNewHosts(t *testing.T) {
 
 // TestTakeoverOnTheSameHosts also checks that the last keepalived host becomes a director.
 func TestTakeoverOnTheSameHosts(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	onlyInCampaign(t)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	t.Parallel()
-	l := newLab(t, "k1", "k2", "w3")
+	l := newLab(t, named("k1", "k2", "w3"))
 	k1, k2, w3 := l.nodes[0], l.nodes[1], l.nodes[2]
 	k := l.takeover(k1, k2)
 	d1, d2 := l.newNode("d1", k1.address, k1.ns), l.newNode("d2", k2.address, k2.ns)

@@ -13,18 +13,22 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
-// TestUnnoticedMoves moves a VIP while clients connect continuously: at least 2,000 a second in a
-// native campaign. It needs no ip_vs. In its place, an nftables rule in the same hook forwards packets to one
-// real server.
+// TestUnnoticedMoves moves a VIP while clients connect continuously. It needs no ip_vs. In its place, an nftables rule
+// in the same hook forwards packets to one real server.
 func TestUnnoticedMoves(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.Campaign, testenv.NativeCampaign)
-	profile, every := "wan", 10*time.Millisecond // a move must end within one lease
-	if _, campaign := runs(t); !campaign {
-		alongside(t)
-	} else if native {
-		profile, every = "lan", 450*time.Microsecond // a late client leaves out some connections
-	}
-	c := newVIPCluster(t, profile, "10.9.0.100")
+	alongside(t)
+	unnoticedMoves(t, "wan", 10*time.Millisecond) // a move must end within one lease
+}
+
+// TestUnnoticedMovesAtSpeed does the same with the default profile and at least 2,000 connections a second.
+func TestUnnoticedMovesAtSpeed(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.NativeCampaign, testenv.Long)
+	unnoticedMoves(t, "lan", 450*time.Microsecond) // a late client leaves out some connections
+}
+
+func unnoticedMoves(t *testing.T, profile string, every time.Duration) {
+	c := newLab(t, threeNodes, onlyVIPs("10.9.0.100"), withProfile(profile))
 	c.realServer("r1", "10.9.0.21", "10.9.0.100")
 	for _, n := range c.nodes {
 		c.run("ip", "netns", "exec", n.ns, "nft",
@@ -32,20 +36,18 @@ func TestUnnoticedMoves(t *testing.T) {
 	}
 	c.host(c.prefix+"c2", "10.9.0.51")
 	c.start()
-	c.moveUnnoticed(t, func() { c.awaitReady(c) }, every, netip.MustParseAddrPort("10.9.0.100:80"))
+	c.moveUnnoticed(t, func() { c.awaitReady() }, every, netip.MustParseAddrPort("10.9.0.100:80"))
 }
 
 // TestUnnoticedMovesOfServices does the same with IPVS and services of each forwarding method.
 // Only a guest with PACE=0 is fast enough for the profile lan and 2,000 connections a second.
 func TestUnnoticedMovesOfServices(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	profile, every := "wan", 50*time.Millisecond
+	profile, every := "wan", 50*time.Millisecond/time.Duration(min(runs(t), 5))
 	if os.Getenv("IPVS_HA_PACE") == "0" {
 		profile, every = "lan", 450*time.Microsecond
-	} else if _, campaign := runs(t); campaign {
-		every = 10 * time.Millisecond
 	}
-	w := newWarmLab(t, func(n *node) { n.cluster, n.nice = ", allow_two_voters: true, profile: "+profile, 0 })
+	w := startWarm(t, withProfile(profile), withNice(0))
 	w.lengthenBacklog()
 	w.d2.start()
 	w.awaitVoters(w.d1, "d1", "d2", "w1")
@@ -97,32 +99,32 @@ func (l *lab) backlogDrops() (drops uint64) {
 // moveUnnoticed moves the active role in all planned ways while clients on the host c2 connect. Every
 // client must be served without retransmitting its SYN, until the former director is a standby again.
 // awaitReady waits until another director can take over.
-func (c cluster) moveUnnoticed(t *testing.T, awaitReady func(), every time.Duration, to ...netip.AddrPort) {
+func (l *lab) moveUnnoticed(t *testing.T, awaitReady func(), every time.Duration, to ...netip.AddrPort) {
 	t.Helper()
-	ways, client := []event{transfer, drain, sigterm, upgrade}, c.prefix+"c2"
-	n, _ := runs(t)
+	ways, client := []event{transfer, drain, sigterm, upgrade}, l.prefix+"c2"
+	n := runs(t)
 	moves, served := max(n, len(ways)), 0
 	var lasted time.Duration
-	dropped := c.backlogDrops()
+	dropped := l.backlogDrops()
 	awaitReady()
 	for move := range moves {
 		what, began := ways[move%len(ways)], time.Now()
-		clients := c.newcomersWithin(patience, client, every, to...)
-		clients.awaitServed(c.lab, began)
-		former, repeated := c.owner(), c.repeatedHandshakes(client)
+		clients := l.newcomersWithin(patience, client, every, to...)
+		clients.awaitServed(l, began)
+		former, repeated := l.owner(), l.repeatedHandshakes(client)
 		func() {
 			if what == transfer { // no sync records of ending connections then push the youngest ones out of the kernel
 				clients.stay.Lock()
 				defer clients.stay.Unlock()
 			}
-			c.strike(what, former)
-			c.awaitOther(former)
+			l.strike(what, former)
+			l.awaitOther(former)
 		}()
-		c.heal(what, former)
+		l.heal(what, former)
 		awaitReady()
-		end := clients.awaitServed(c.lab, time.Now())
+		end := clients.awaitServed(l, time.Now())
 		clients.close()
-		if n := c.repeatedHandshakes(client) - repeated; n > 0 {
+		if n := l.repeatedHandshakes(client) - repeated; n > 0 {
 			t.Errorf("move %d, %s of %s: clients retransmitted %d SYNs", move+1, what, former.name, n)
 			for service, times := range clients.slow {
 				t.Logf("%s: %d slow clients, one of them at %s", service, len(times), times[0].Format(time.StampMicro))
@@ -132,8 +134,8 @@ func (c cluster) moveUnnoticed(t *testing.T, awaitReady func(), every time.Durat
 			t.Errorf("move %d, %s of %s: %d clients were not served, the first one at %v", move+1, what, former.name, len(failures), failures[0])
 		}
 		if t.Failed() {
-			t.Logf("the machine has dropped %d packets between the hosts: net.core.netdev_max_backlog", c.backlogDrops()-dropped)
-			c.logs()
+			t.Logf("the machine has dropped %d packets between the hosts: net.core.netdev_max_backlog", l.backlogDrops()-dropped)
+			l.logs()
 			t.FailNow()
 		}
 		lasted += end.Sub(began)

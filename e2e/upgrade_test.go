@@ -17,13 +17,25 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// These variables name the programs of releases, which make builds from the git history.
+const (
+	newest       = "IPVS_HA_OLD_BIN"   // FROM in the Makefile
+	beforeGroups = "IPVS_HA_OLDER_BIN" // it lacks groups with one owner, source NAT, and the marks of connections
+)
+
+func released(t *testing.T, variable string) string {
+	t.Helper()
+	testenv.Need(t, testenv.Long)
+	return testenv.Given(t, variable, "a clone with the git history")
+}
+
 // TestUpgrade replaces the binary of a release with this checkout's, one director at a time, while a client holds
 // connections and writes go through all nodes. Each version is active beside standbys of the other.
 func TestUpgrade(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
-	old, current := testenv.Given(t, "IPVS_HA_OLD_BIN", "make upgrade-test"), os.Getenv("IPVS_HA_BIN")
+	old, current := released(t, newest), os.Getenv("IPVS_HA_BIN")
 	t.Setenv("IPVS_HA_BIN", old)
-	c := heldLab(t, "wan")
+	c := newLab(t, threeNodes, owning(heldTable), heldServers, withProfile("wan"))
 	c.start()
 	t.Setenv("IPVS_HA_BIN", current) // each agent that starts from now on is upgraded
 	p := c.newProbe("10.9.0.100")
@@ -56,7 +68,7 @@ func TestUpgrade(t *testing.T) {
 	upgrade := func(n *node) {
 		t.Helper()
 		n.kill(syscall.SIGTERM)
-		p.awaitOwner(c.lab, n.name)
+		p.awaitOwner(c, n.name)
 		check(n.name + " is stopped")
 		n.start()
 		w.awaitThrough(n)
@@ -65,15 +77,15 @@ func TestUpgrade(t *testing.T) {
 	}
 	activate := func(n *node, version string) {
 		t.Helper()
-		former := p.awaitOwner(c.lab, "nobody")
+		former := p.awaitOwner(c, "nobody")
 		c.node(former).mustHA("transfer", n.name, "--timeout", patience.String()) // it waits until n knows the connections
-		if owner := p.awaitOwner(c.lab, former); owner != n.name {
+		if owner := p.awaitOwner(c, former); owner != n.name {
 			t.Fatalf("%s is active after a transfer to %s", owner, n.name)
 		}
 		c.awaitRoles()
 		check(n.name + " is active with the " + version + " version")
 	}
-	first := c.node(p.awaitOwner(c.lab, "nobody"))
+	first := c.node(p.awaitOwner(c, "nobody"))
 	standbys := c.others(first)
 	upgrade(standbys[0])
 	activate(standbys[0], "new")
@@ -103,25 +115,23 @@ func TestUpgrade(t *testing.T) {
 // TestUpgradeUnderOverload replaces the release one director at a time while the active one's link is full. In each
 // mixture, a director of each version is active during stalls, and is then cut off while its lease may be stretched.
 func TestUpgradeUnderOverload(t *testing.T) {
-	old := testenv.Given(t, "IPVS_HA_OLD_BIN", "make upgrade-test")
+	testenv.Need(t, testenv.Netns)
+	old := released(t, newest)
 	for _, f := range []formation{threeNodes, aPair} {
 		t.Run(string(f), func(t *testing.T) {
 			alongside(t)
-			o := newOverloadLab(t, f)
-			for _, n := range o.nodes {
-				n.program = old
-			}
-			o.start()
+			o := newLab(t, asDeployed(f), withProgram(old))
+			o.startProbed()
 			inwardFIFO.narrow(o)
-			step := func(name string, load func(*overloadLab)) {
-				h := o.measure(func(o *overloadLab) { load(o); o.awaitActive() })
+			step := func(name string, load func(*lab)) {
+				h := o.measure(func(o *lab) { load(o); o.awaitActive() })
 				if t.Logf("%s: seconds without service (moves): %v", name, h); h.overlap > 0 {
 					o.logs()
 					t.Fatalf("%s: %d packets were taken while another director took them too", name, h.overlap)
 				}
 			}
 			for i, n := range o.nodes {
-				step("upgrade of "+n.name, func(o *overloadLab) {
+				step("upgrade of "+n.name, func(o *lab) {
 					defer o.fillLink()()
 					time.Sleep(2 * time.Second)
 					n.kill(syscall.SIGTERM)
@@ -130,14 +140,14 @@ func TestUpgradeUnderOverload(t *testing.T) {
 					time.Sleep(4 * time.Second)
 				})
 				for _, active := range o.nodes[i:min(i+2, len(o.nodes))] { // the new version, and the old one if it is left
-					step("stalls and a cut while "+active.name+" is active", func(o *overloadLab) {
+					step("stalls and a cut while "+active.name+" is active", func(o *lab) {
 						for _, who := range []victims{theStandbys, allNodes, theActive} {
 							o.activate(active)
 							o.stall(who, time.Second)
 						}
 						o.activate(active)
 						defer o.drop(o.framesFrom(active))() // one way, so that the guarantee of a pair holds
-						o.probe.awaitOwner(o.lab, active.name)
+						o.probe.awaitOwner(o, active.name)
 					})
 				}
 			}

@@ -37,12 +37,8 @@ services:
 func TestWhy(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
-	l := newLab(t, "d1", "w1")
-	for _, n := range l.nodes {
-		n.expect, n.cluster = 2, ", allow_two_voters: true"+unhurried
-	}
+	l := newLab(t, named("d1", "w1"), twoVoters, slowly, withVIPs)
 	director, witness := l.nodes[0], l.nodes[1]
-	director.config = "vip: {interface: eth0}\n"
 	l.sysctl(director.ns, "net.ipv4.ip_forward=1")
 	l.realServer("r1", "10.9.0.21", "10.9.0.100", "10.9.0.102")
 	l.realServer("r2", "10.9.0.22", "10.9.0.100")
@@ -52,15 +48,7 @@ func TestWhy(t *testing.T) {
 	l.run("ip", "-n", client, "route", "add", "blackhole", "10.9.0.105")
 	l.startAll()
 
-	apply := func(table string) {
-		t.Helper()
-		l.await("table", func() error { // a busy machine may change the leader
-			if out, code := l.awaitLeader().haInput(table, "apply", "-f", "-"); code != 0 {
-				return errors.New(out)
-			}
-			return nil
-		})
-	}
+	apply := func(table string) { l.applyOn(nil, table) }
 	connection := func(ns, vip string) *os.File { // stays open until the test ends
 		t.Helper()
 		conn, err := connect(ns, netip.AddrPortFrom(netip.MustParseAddr(vip), 80))
