@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -158,7 +159,7 @@ func (a playbook) play(args ...string) (string, error) {
 		"ANSIBLE_SSH_CONTROL_PATH_DIR=" + a.dir, "ANSIBLE_SSH_ARGS=-o ControlMaster=auto -o ControlPersist=20s -F " + filepath.Join(a.dir, "ssh"),
 	}
 	var out []byte
-	err := inNamespace(a.prefix+"ctl", func() (err error) {
+	err := netlab.Enter(a.prefix+"ctl", func() (err error) {
 		out, err = cmd.CombinedOutput()
 		return err
 	})

@@ -9,7 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
+
 	"github.com/ipvs-ha/ipvs-ha/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -50,7 +53,7 @@ func (l *lab) measureLoss(add func(what, format string, args ...any), name, sett
 			sessions = append(sessions, l.openMany(2)...)
 		}
 		l.mature(sessions)
-		l.unplug(lost)
+		l.changePort(lost.ns, "eth0", netlink.LinkSetDown)
 		l.awaitRoute(l.but(lost)...)
 	})
 	broken, why := dead(sessions)
@@ -65,7 +68,7 @@ func (l *lab) measureLoss(add func(what, format string, args ...any), name, sett
 			missed(l.t, "a flow was silent for %v, more than %v", flows.silence, silenceLimit)
 		}
 	}
-	l.cable(lost.ns, "up")
+	l.net().Cable(lost.ns, true)
 	l.awaitState(api.GroupServing, l.directors...)
 	return sessions
 }
@@ -82,7 +85,7 @@ func (l *lab) measureSyncCPU(b *testing.B, add func(what, format string, args ..
 	to := netip.AddrPortFrom(anycastVIPs[0], discardPort)
 	flows := 0
 	churn := func(lasts time.Duration) {
-		err := inNamespace(l.client, func() error {
+		err := netlab.Enter(l.client, func() error {
 			for began, at := time.Now(), time.Duration(0); at < lasts; at += every {
 				time.Sleep(time.Until(began.Add(at)))
 				for range rate / int(time.Second/every) {

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
+
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
@@ -25,13 +27,13 @@ func TestAnycast(t *testing.T) {
 	lost := a.awaitLeader()
 	sessions = append(sessions, a.openMany(20)...)
 	a.mature(sessions, a.directors...)
-	a.unplug(lost)
+	a.changePort(lost.ns, "eth0", netlink.LinkSetDown)
 	a.awaitRoute(a.but(lost)...)
 	a.checkAlive("loss of the leader's host", sessions)
 
 	a.awaitAnycast(a.but(lost)...)
 	sessions = append(sessions, a.openMany(20)...) // it must learn these before it serves
-	a.cable(lost.ns, "up")
+	a.net().Cable(lost.ns, true)
 	a.awaitRoute(a.directors...)
 	a.checkAlive("its return", sessions)
 	a.awaitAnycast(a.directors...)
@@ -97,7 +99,7 @@ func TestAnycastWithoutServices(t *testing.T) {
 	a.apply(edge(", serve: one") + "  []\n")
 	former := a.awaitOnlyLeader()
 	a.checkAnswers(former)
-	a.unplug(former)
+	a.changePort(former.ns, "eth0", netlink.LinkSetDown)
 	a.nodes = a.but(former)
 	a.await("another leader", func() error {
 		if s, err := a.nodes[0].status(); err != nil || s.Leader == former.name {

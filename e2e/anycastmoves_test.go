@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
+
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
@@ -60,10 +62,10 @@ func (l *lab) loseLeader(sessions []session) {
 	l.t.Helper()
 	lost := l.awaitLeader()
 	flows := l.flowsDuring(48, 20*time.Millisecond, func() { // none of 48 passes a given director once in 10^8 runs
-		l.unplug(lost)
+		l.changePort(lost.ns, "eth0", netlink.LinkSetDown)
 		l.await("route around "+lost.name, func() error { return l.avoids(lost) })
 	})
-	defer l.cable(lost.ns, "up")
+	defer l.net().Cable(lost.ns, true)
 	l.t.Logf("longest silence of a flow: %v", flows.silence)
 	if flows.lost == 0 || paced() && flows.silence > silenceLimit {
 		l.t.Errorf("%+v, want some loss and at most %v of silence", flows, silenceLimit)

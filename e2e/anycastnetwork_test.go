@@ -13,6 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -58,19 +59,19 @@ func (l *lab) addAnycastNetwork(servers int) {
 		// With a bridge in between, the router keeps its carrier when the host is lost, and only BFD tells it.
 		bridge, device := fmt.Sprintf("%sn%d", l.bridge, i), fmt.Sprint("eth", i)
 		v4, v6 := fmt.Sprintf("10.1.%d.", i), fmt.Sprintf("2001:db8:%d::", i)
-		l.addBridge(bridge)
+		l.net().AddSegment(bridge)
 		l.link(bridge, l.router, device, v4+"1/24", v6+"1/64")
 		n := l.newNode(name, v4+"2", l.prefix+name)
 		n.join, n.noSync, n.nice = "10.1.1.2, 10.1.2.2, 10.1.3.2", true, -15
 		l.attach(bridge, n.ns, v4, v6, "2")
-		l.configure(l.router, device, func(link netlink.Link) error { l.behind[link.Attrs().Index] = n; return nil })
+		l.net().Change(l.router, device, func(link netlink.Link) error { l.behind[link.Attrs().Index] = n; return nil })
 		l.nodes = append(l.nodes, n)
 		if !n.isWitness() {
 			n.keys["vip.allow"] = `[192.0.2.0/24, "2001:db8:f::/64"]`
 			l.directors = append(l.directors, n)
 		}
 	}
-	l.addBridge(l.bridge + "c")
+	l.net().AddSegment(l.bridge + "c")
 	l.link(l.bridge+"c", l.router, "ethc", "10.7.0.1/24", "2001:db8:77::1/64")
 	l.attach(l.bridge+"c", l.client, "10.7.0.", "2001:db8:77::", "2", "route add local 10.6.0.0/24 dev lo", "route add local 2001:db8:66::/64 dev lo")
 	l.sysctl(l.client, "net.ipv6.ip_nonlocal_bind=1")
@@ -127,12 +128,10 @@ func (l *lab) addServer(number int) {
 	l.announce(ns, bulkPort, strings.Repeat("x", bulkSize))
 	for _, vip := range anycastVIPs {
 		var conn *net.UDPConn
-		if err := inNamespace(ns, func() (err error) {
+		l.net().Do(ns, func() (err error) {
 			conn, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(vip, echoPort)))
 			return err
-		}); err != nil {
-			l.t.Fatal(err)
-		}
+		})
 		l.t.Cleanup(func() { _ = conn.Close() })
 		go func() {
 			for packet := make([]byte, 64); ; {
@@ -149,24 +148,11 @@ func (l *lab) addServer(number int) {
 // announce runs a server that sends each client a text, and closes the connection.
 func (l *lab) announce(ns string, port int, text string) (stop func()) {
 	l.t.Helper()
-	var listener net.Listener
-	if err := inNamespace(ns, func() (err error) {
-		listener, err = (&net.ListenConfig{KeepAlive: -1}).Listen(context.Background(), "tcp", fmt.Sprint(":", port))
-		return err
-	}); err != nil {
-		l.t.Fatal(err)
-	}
-	go func() {
-		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
-			go func() {
-				defer conn.Close()
-				_, _ = io.WriteString(conn, text)
-			}()
-		}
-	}()
-	stop = func() { _ = listener.Close() }
-	l.t.Cleanup(stop)
-	return stop
+	listener := netlab.Open(l.net(), ns, func() (net.Listener, error) {
+		return (&net.ListenConfig{KeepAlive: -1}).Listen(context.Background(), "tcp", fmt.Sprint(":", port))
+	})
+	go netlab.Accept(listener, func(conn net.Conn) { _, _ = io.WriteString(conn, text) })
+	return func() { _ = listener.Close() }
 }
 
 // fetch returns what a port of the VIP sends to the client address with this number, from 1 to 254.
@@ -177,7 +163,7 @@ func (l *lab) fetch(client int, vip netip.Addr, port uint16, within time.Duratio
 	}
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}, Deadline: time.Now().Add(within), KeepAlive: -1}
 	var conn net.Conn
-	if err := inNamespace(l.client, func() (err error) {
+	if err := netlab.Enter(l.client, func() (err error) {
 		conn, err = dialer.Dial("tcp", netip.AddrPortFrom(vip, port).String())
 		return err
 	}); err != nil {
@@ -341,16 +327,4 @@ func (n *node) scheduled(protocol ipvs.Protocol, service netip.AddrPort) int {
 		n.lab.t.Fatal(err)
 	}
 	return int(entry.Stats.Connections)
-}
-
-// unplug disconnects a host at once; cable first starts two programs.
-func (l *lab) unplug(n *node) {
-	l.t.Helper()
-	cable, err := netlink.LinkByName(n.ns)
-	if err == nil {
-		err = netlink.LinkSetDown(cable)
-	}
-	if err != nil {
-		l.t.Fatal(err)
-	}
 }

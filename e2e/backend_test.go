@@ -11,7 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // backend is the program of a real server: an echo server on a TCP port of a host. It can fail in
@@ -37,14 +40,11 @@ func (l *lab) serveOn(ns, port string) *backend {
 
 func (b *backend) start() {
 	b.lab.t.Helper()
-	err := inNamespace(b.ns, func() (err error) {
+	b.lab.net().Do(b.ns, func() (err error) {
 		quiet := net.ListenConfig{KeepAlive: -1} // the director then sees only the packets of the test
 		b.listener, err = quiet.Listen(context.Background(), "tcp", ":"+b.port)
 		return err
 	})
-	if err != nil {
-		b.lab.t.Fatal(err)
-	}
 	go func(listener net.Listener) {
 		for {
 			conn, err := listener.Accept()
@@ -96,6 +96,12 @@ func (b *backend) speak() {
 	b.lab.run("ip", "netns", "exec", b.ns, "nft", "delete table inet silent")
 }
 
+// occupy listens at a TCP address of a host until the test ends.
+func (l *lab) occupy(ns, address string) net.Listener {
+	l.t.Helper()
+	return netlab.Open(l.net(), ns, func() (net.Listener, error) { return net.Listen("tcp", address) })
+}
+
 // arrivals are the new connections to virtual addresses that reach a host, whether or not the host
 // answers.
 type arrivals struct {
@@ -116,24 +122,17 @@ type arrival struct {
 func (l *lab) watchArrivals(ns, address string) *arrivals {
 	l.t.Helper()
 	a := &arrivals{}
-	err := inNamespace(ns, func() error {
-		eth0, err := net.InterfaceByName("eth0")
-		if err != nil {
-			return err
-		}
+	l.net().Change(ns, "eth0", func(eth0 netlink.Link) (err error) {
 		protocol := uint16(unix.ETH_P_IP>>8 | unix.ETH_P_IP&0xff<<8) // network order
 		if a.fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM, int(protocol)); err != nil {
 			return err
 		}
 		return errors.Join(
-			unix.Bind(a.fd, &unix.SockaddrLinklayer{Protocol: protocol, Ifindex: eth0.Index}),
+			unix.Bind(a.fd, &unix.SockaddrLinklayer{Protocol: protocol, Ifindex: eth0.Attrs().Index}),
 			unix.SetsockoptInt(a.fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1),
 			unix.SetsockoptTimeval(a.fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &unix.Timeval{Usec: 50_000}),
 		)
 	})
-	if err != nil {
-		l.t.Fatalf("watch what arrives in %s: %v", ns, err)
-	}
 	a.done.Go(func() { a.receive(netip.MustParseAddr(address)) })
 	l.t.Cleanup(func() {
 		a.stop.Store(true)

@@ -60,10 +60,7 @@ func newReloader(b *testing.B) *reloader {
 	k := &reloader{lab: newLab(b), path: keepalivedPath(b), weight: 1}
 	k.ns = k.prefix + "k"
 	k.host(k.ns, "10.9.0.11")
-	if err := inNamespace(k.ns, func() (err error) { k.kernel, err = kernel.Dial(); return err }); err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() { _ = k.kernel.Close() })
+	k.kernel = k.kernelOf(k.ns)
 	return k
 }
 
@@ -81,9 +78,7 @@ func (k *reloader) changes(services int) (took []time.Duration) {
 	cmd.Stdout, cmd.Stderr = log, log
 	k.weight++
 	reload(k.t, cmd, file, services, k.weight)
-	if err := inNamespace(k.ns, cmd.Start); err != nil {
-		k.t.Fatal(err)
-	}
+	k.net().Do(k.ns, cmd.Start)
 	defer func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		_ = cmd.Wait()

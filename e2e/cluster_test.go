@@ -178,7 +178,7 @@ func TestRestartDoesNotRollBack(t *testing.T) {
 	}
 	n.ipvsadm("-e", "-t", "10.9.0.100:80", "-r", "10.9.0.22:80", "-g", "-w", "7")
 	byHand := strings.Replace(smallTableSaved, "-w 2", "-w 7", 1)
-	l.run("ip", "link", "set", n.ns, "down")
+	l.net().Cable(n.ns, false)
 	n.start()
 	l.await("word that it waits for a leader", func() error {
 		s, err := n.status()
@@ -203,6 +203,6 @@ func TestRestartDoesNotRollBack(t *testing.T) {
 	if got := n.ipvsadm("-Sn"); got != byHand {
 		t.Errorf("a node that hears nobody wrote to its kernel:\n%s", got)
 	}
-	l.run("ip", "link", "set", n.ns, "up")
+	l.net().Cable(n.ns, true)
 	n.awaitKernel(smallTableSaved)
 }

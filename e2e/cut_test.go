@@ -2,8 +2,8 @@ package e2e_test
 
 import (
 	"fmt"
-	"os/exec"
 	"strings"
+	"sync"
 )
 
 // way is one direction of a link between two nodes.
@@ -31,21 +31,14 @@ func (l *lab) blockChecks(servers []string, directors ...*node) (mend func()) {
 	return l.drop(frames...)
 }
 
-// drop drops the frames that match any of the nft expressions. The rules see the bridges of all labs, so a test that
-// runs alongside others must name its own interfaces.
+// drop drops the frames that match any of the nft expressions, in place of an earlier cut.
 func (l *lab) drop(frames ...string) (mend func()) {
 	l.t.Helper()
-	rules := "table bridge " + l.bridge + " { chain forward { type filter hook forward priority 0;\n"
-	for _, f := range frames {
-		rules += f + " drop\n"
-	}
-	cmd := exec.Command("nft", "-f", "-")
-	cmd.Stdin = strings.NewReader(rules + "}\n}\n")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		l.t.Fatalf("cut links: %v\n%s", err, out)
-	}
-	l.t.Cleanup(func() { _ = exec.Command("nft", "delete", "table", "bridge", l.bridge).Run() }) // fails after mend
-	return func() { l.run("nft", "delete", "table", "bridge", l.bridge) }
+	l.net().Cut(frames...)
+	var once sync.Once
+	mend = func() { once.Do(func() { l.net().Cut() }) }
+	l.t.Cleanup(mend) // the lab may outlast a subtest
+	return mend
 }
 
 // apart returns both directions of the links between a node and others.

@@ -121,7 +121,7 @@ func (l *lab) strike(what event, n *node) {
 	}
 	switch what {
 	case hostLoss:
-		l.cable(n.ns, "down")
+		l.net().Cable(n.ns, false)
 	case kill9:
 		n.kill(syscall.SIGKILL)
 	case sigstop:
@@ -165,7 +165,7 @@ func (l *lab) heal(what event, n *node) {
 	}
 	switch what {
 	case hostLoss:
-		l.cable(n.ns, "up")
+		l.net().Cable(n.ns, true)
 	case kill9, sigterm:
 		n.start()
 	case sigstop:

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"slices"
@@ -37,9 +36,7 @@ func (n *node) consult(uid uint32, args ...string) *consultation {
 	c.cmd.Env = append(os.Environ(), "IPVS_HA_API=unix://"+n.socket)
 	c.cmd.Stdout, c.cmd.Stderr = &c.out, &c.errOut
 	c.cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: uid}}
-	if err := inNamespace(n.ns, c.cmd.Start); err != nil {
-		n.lab.t.Fatal(err)
-	}
+	n.lab.net().Do(n.ns, c.cmd.Start)
 	n.lab.t.Cleanup(func() { _ = c.cmd.Process.Kill() })
 	return c
 }
@@ -190,10 +187,7 @@ func TestDoctorBeforeTheFirstStart(t *testing.T) {
 	d2.kill(syscall.SIGKILL)
 	d2.consult(0).finds(1, "no-agent*systemctl start")
 
-	var other net.Listener
-	if err := inNamespace(d1.ns, func() (err error) { other, err = net.Listen("tcp", ":7401"); return err }); err != nil {
-		t.Fatal(err)
-	}
+	other := l.occupy(d1.ns, ":7401")
 	d1.consult(0).finds(1, "port-taken*10.9.0.11:7401")
 	other.Close()
 
@@ -224,15 +218,7 @@ func TestDoctorAndRealServers(t *testing.T) {
 	l.realServer("arp", "10.9.0.23", "10.9.0.100")
 	l.sysctl(l.prefix+"arp", "net.ipv4.conf.all.arp_ignore=0")
 	l.realServer("own", "10.9.0.24", "10.9.0.100").kill()
-	if err := inNamespace(l.prefix+"own", func() error {
-		listener, err := net.Listen("tcp", "10.9.0.24:80")
-		if err == nil {
-			t.Cleanup(func() { listener.Close() })
-		}
-		return err
-	}); err != nil {
-		t.Fatal(err)
-	}
+	l.occupy(l.prefix+"own", "10.9.0.24:80")
 	l.address(d1.ns, "lo", "192.0.2.1/32") // as on the active director
 	l.realServer("nat", "10.9.0.26")
 	l.defaultRoutes(l.prefix+"nat", "10.9.0.11")

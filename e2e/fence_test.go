@@ -18,6 +18,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -34,15 +35,11 @@ func (n *node) watchPermit() (left func() time.Duration, close func()) {
 	n.lab.t.Helper()
 	var handle *netlink.Handle
 	var eth0 netlink.Link
-	err := inNamespace(n.ns, func() (err error) {
-		if handle, err = netlink.NewHandle(unix.NETLINK_ROUTE); err == nil {
-			eth0, err = handle.LinkByName("eth0")
-		}
+	n.lab.net().Change(n.ns, "eth0", func(link netlink.Link) (err error) {
+		eth0 = link
+		handle, err = netlink.NewHandle(unix.NETLINK_ROUTE)
 		return err
 	})
-	if err != nil {
-		n.lab.t.Fatalf("watch the fence of %s: %v", n.name, err)
-	}
 	return func() time.Duration {
 		filters, _ := handle.FilterList(eth0, netlink.HANDLE_MIN_INGRESS)
 		if len(filters) == 0 {
@@ -101,10 +98,10 @@ func deletedQdisc(l *lab, owner *node) func() {
 func published(strike func(*lab, *node) func()) func(*lab, *node) func() {
 	return func(l *lab, owner *node) func() {
 		container, client := owner.ns+"k", l.prefix+"c9"
-		l.run("ip", "netns", "add", container)
-		l.run("ip", "netns", "add", client)
+		l.net().AddHost(container)
+		l.net().AddHost(client)
 		l.link(l.bridge, client, "eth0", "10.9.0.59/24")
-		l.runIn(client, "ip", "neigh", "add", "10.9.0.100", "lladdr", l.macOf(owner.ns, "eth0").String(), "dev", "eth0")
+		l.runIn(client, "ip", "neigh", "add", "10.9.0.100", "lladdr", l.net().MAC(owner.ns, "eth0").String(), "dev", "eth0")
 		l.runIn(owner.ns, "sh", "-ec", `ip link add docker0 up type veth peer name eth0 netns `+container+`; ip addr add 172.17.0.1/16 dev docker0
 			sysctl -qw net.ipv4.ip_forward=1; ip neigh flush to 10.9.0.59
 			nft 'table ip docker { chain in { type nat hook prerouting priority dstnat; ip daddr 10.9.0.100 tcp dport 8080 dnat to 172.17.0.2; }; }'`)
@@ -117,8 +114,7 @@ func published(strike func(*lab, *node) func()) func(*lab, *node) func() {
 				l.t.Errorf("the container of %s has served for %v beside the next owner", owner.name, newest().Sub(first))
 			}
 			l.runIn(owner.ns, "sh", "-ec", "sysctl -qw net.ipv4.ip_forward=0; nft delete table ip docker; ip link del docker0")
-			l.run("ip", "link", "del", client)
-			l.run("ip", "netns", "del", client)
+			l.net().RemoveHost(client)
 			l.run("ip", "netns", "del", container)
 			heal()
 		}
@@ -131,10 +127,10 @@ func (l *lab) session(client, server string) (newest func() time.Time, end func(
 	l.t.Helper()
 	var listener net.Listener
 	var near, far net.Conn
-	err := inNamespace(server, func() (err error) { listener, err = net.Listen("tcp", ":8080"); return err })
+	err := netlab.Enter(server, func() (err error) { listener, err = net.Listen("tcp", ":8080"); return err })
 	if err == nil {
 		defer listener.Close()
-		err = inNamespace(client, func() (err error) { near, err = net.DialTimeout("tcp", "10.9.0.100:8080", patience); return err })
+		err = netlab.Enter(client, func() (err error) { near, err = net.DialTimeout("tcp", "10.9.0.100:8080", patience); return err })
 	}
 	if err == nil {
 		far, err = listener.Accept()
@@ -232,7 +228,7 @@ func TestFenceIsIdle(t *testing.T) {
 	l.settle()
 	changes := make(chan string, len(l.nodes))
 	for _, n := range l.nodes {
-		err := inNamespace(n.ns, func() error {
+		err := netlab.Enter(n.ns, func() error {
 			monitor := nftables.NewMonitor()
 			t.Cleanup(func() { _ = monitor.Close() })
 			events, err := new(nftables.Conn).AddMonitor(monitor)

@@ -13,9 +13,7 @@ import (
 )
 
 func (n *node) addVIPLink() {
-	n.lab.run("ip", "link", "add", n.ns+"v", "type", "veth", "peer", "name", "eth1", "netns", n.ns)
-	n.lab.run("ip", "link", "set", n.ns+"v", "master", n.lab.bridge, "up")
-	n.lab.run("ip", "-n", n.ns, "link", "set", "eth1", "up")
+	n.lab.link(n.lab.bridge, n.ns, "eth1")
 	// Otherwise each interface answers for the addresses of the other, and the cluster uses eth1.
 	n.lab.sysctl(n.ns, "net.ipv4.conf.all.arp_ignore=1")
 }

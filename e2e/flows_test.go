@@ -21,12 +21,10 @@ func (l *lab) flowsDuring(count int, interval time.Duration, do func()) (r flowR
 	const straggling = 2 * time.Second // an echo that takes longer is lost
 	conns := make([]*net.UDPConn, count)
 	for i := range conns {
-		if err := inNamespace(l.client, func() (err error) {
+		l.net().Do(l.client, func() (err error) {
 			conns[i], err = net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(anycastVIPs[i%2], echoPort)))
 			return err
-		}); err != nil {
-			l.t.Fatal(err)
-		}
+		})
 		defer conns[i].Close()
 	}
 	var (

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -78,7 +79,7 @@ func TestFTP(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Guest, testenv.Long)
 	l := newLab(t, barePair, slowly, withoutSyncKey, withKey("vip.networks", "{inside: eth1}"))
 	vsftpd := l.unpacked("vsftpd/usr/sbin/vsftpd")
-	l.addBridge(l.bridge + "i")
+	l.net().AddSegment(l.bridge + "i")
 	for i, n := range l.nodes {
 		l.link(l.bridge+"i", n.ns, "eth1", fmt.Sprintf("10.1.0.%d/24", 11+i))
 		l.sysctl(n.ns, "net.ipv4.ip_forward=1")
@@ -172,7 +173,7 @@ func (l *lab) ftpServer(vsftpd, ns, settings string) {
 		"connect_from_port_20=YES\npasv_min_port=30000\npasv_max_port=30999\nanon_root=" + dir + "\n"
 	cmd := exec.Command(vsftpd, dir+".conf")
 	err := errors.Join(os.Mkdir(dir, 0o755), os.WriteFile(dir+"/file", make([]byte, ftpFileSize), 0o644), os.WriteFile(dir+"/empty", nil, 0o644),
-		os.WriteFile(dir+".conf", []byte(settings), 0o600), inNamespace(ns, cmd.Start))
+		os.WriteFile(dir+".conf", []byte(settings), 0o600), netlab.Enter(ns, cmd.Start))
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -239,7 +240,7 @@ func smallWindow(_, _ string, c syscall.RawConn) error {
 }
 
 func (s *ftpSession) dial(address string) (conn net.Conn, err error) {
-	err = inNamespace(s.ns, func() (err error) {
+	err = netlab.Enter(s.ns, func() (err error) {
 		d := net.Dialer{Timeout: ftpPatience, LocalAddr: &net.TCPAddr{IP: net.ParseIP(s.from)}, Control: smallWindow, KeepAlive: -1}
 		conn, err = d.Dial("tcp4", address)
 		return err
@@ -289,7 +290,7 @@ func (f *ftpLogin) retrieve(name string) (data net.Conn, err error) {
 		return data, err
 	}
 	var listener net.Listener
-	if err := inNamespace(f.ns, func() (err error) {
+	if err := netlab.Enter(f.ns, func() (err error) {
 		listener, err = (&net.ListenConfig{Control: smallWindow, KeepAlive: -1}).Listen(context.Background(), "tcp4", f.from+":0")
 		return err
 	}); err != nil {

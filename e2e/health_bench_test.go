@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // balanced is a virtual address whose port 80 is balanced between three checked servers.
@@ -302,7 +304,7 @@ func measureSchedulers(c *lab, b *testing.B, f *figureTable, system string) {
 		c.awaitOut(dead, netip.MustParseAddr(s.vip))
 	}
 	refused, all := map[string]int{}, 0
-	err := inNamespace(c.client, func() error {
+	err := netlab.Enter(c.client, func() error {
 		for _, s := range services {
 			for _, address := range from {
 				dialer := net.Dialer{Timeout: time.Second, LocalAddr: &net.TCPAddr{IP: net.ParseIP(address)}}

@@ -53,7 +53,7 @@ var heldServices = []netip.AddrPort{
 func (l *lab) addHeldServers() {
 	l.t.Helper()
 	inside := l.bridge + "i"
-	l.addBridge(inside)
+	l.net().AddSegment(inside)
 	for _, n := range l.nodes {
 		if n.isWitness() {
 			continue
@@ -100,7 +100,7 @@ func (l *lab) realServer(name, address string, vips ...string) *backend {
 
 func (l *lab) sysctl(ns string, settings ...string) {
 	l.t.Helper()
-	l.runIn(ns, "sysctl", append([]string{"-qw"}, settings...)...)
+	l.net().Sysctl(ns, settings...)
 }
 
 // TestHeldConnections moves the VIPs in every way, while a client holds 200 connections. All

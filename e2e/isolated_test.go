@@ -53,7 +53,7 @@ func TestOwnerLosesTheNetworkOfTheVIPs(t *testing.T) {
 	const vip = "10.8.0.100"
 	l := newLab(t, threeNodes, withoutServices, slowly, withKey("vip.interface", "eth1"))
 	front, client := l.bridge+"f", l.prefix+"c"
-	l.addBridge(front)
+	l.net().AddSegment(front)
 	l.namespace(client)
 	l.link(front, client, "eth0", "10.8.0.60/24")
 	for i, n := range l.nodes {
@@ -67,7 +67,7 @@ func TestOwnerLosesTheNetworkOfTheVIPs(t *testing.T) {
 
 	owner := l.awaitLeader()
 	other := l.others(owner)[0]
-	l.run("ip", "link", "set", owner.ns+"eth1", "nomaster")
+	l.runIn(l.net().Switch(), "ip", "link", "set", owner.ns+"eth1", "nomaster")
 	l.awaitEcho(client, vip)
 	other.awaitIsolated(owner.name)
 	l.await("a failed check that names the interface", func() error {
@@ -81,7 +81,7 @@ func TestOwnerLosesTheNetworkOfTheVIPs(t *testing.T) {
 	owner.start()
 	owner.awaitIsolated(owner.name)
 
-	l.run("ip", "link", "set", owner.ns+"eth1", "master", front)
+	l.runIn(l.net().Switch(), "ip", "link", "set", owner.ns+"eth1", "master", front)
 	owner.awaitIsolated()
 	l.awaitEligible(owner, "")
 	l.awaitEcho(client, vip)

@@ -187,7 +187,7 @@ func (k keepalived) strike(what event, n *node) {
 	k.t.Helper()
 	switch what {
 	case hostLoss:
-		k.cable(n.ns, "down")
+		k.net().Cable(n.ns, false)
 	case kill9:
 		k.crash(n)
 	case sigstop:
@@ -211,7 +211,7 @@ func (k keepalived) heal(what event, n *node) {
 	k.t.Helper()
 	switch what {
 	case hostLoss:
-		k.cable(n.ns, "up")
+		k.net().Cable(n.ns, true)
 	case kill9, sigterm:
 		k.launch(n)
 	case sigstop:

@@ -12,17 +12,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/vishvananda/netlink"
-	"github.com/vishvananda/netns"
-	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -44,12 +41,12 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// lab is a bridge with hosts. Its names are short and unique, so that several labs can run at the
+// lab is a switch with hosts. Its names are short and unique, so that several labs can run at the
 // same time.
 type lab struct {
 	t      testing.TB
 	dir    string
-	bridge string
+	bridge string // the main segment of the switch
 	prefix string
 	nodes  []*node
 	probe  *probe // nil = not watched
@@ -77,8 +74,6 @@ type lab struct {
 	anycastNetwork
 }
 
-var labs atomic.Int32
-
 // newLab builds the hosts for the options, and starts no agent.
 func newLab(t testing.TB, options ...option) *lab {
 	t.Helper()
@@ -87,14 +82,12 @@ func newLab(t testing.TB, options ...option) *lab {
 	if err != nil {
 		t.Fatal(err)
 	}
-	number := labs.Add(1)
-	l := &lab{t: t, dir: t.TempDir(), bridge: fmt.Sprintf("br%d", number), prefix: fmt.Sprintf("l%d", number), vipOnly: native, table: "services: []\n"}
+	l := &lab{t: t, dir: t.TempDir(), bridge: "lan", prefix: netlab.New(t, "lan").Prefix, vipOnly: native, table: "services: []\n"}
 	for dir := l.dir; dir != os.TempDir(); dir = filepath.Dir(dir) {
 		if err := os.Chmod(dir, 0o777); err != nil { // agents may run without root
 			t.Fatal(err)
 		}
 	}
-	l.addBridge(l.bridge)
 	for _, f := range features {
 		f.build(l)
 	}
@@ -109,12 +102,8 @@ func (l *lab) addNodes() {
 	}
 }
 
-func (l *lab) addBridge(name string) {
-	l.t.Helper()
-	l.run("ip", "link", "add", name, "type", "bridge")
-	l.t.Cleanup(func() { _ = exec.Command("ip", "link", "del", name).Run() })
-	l.run("ip", "link", "set", name, "up")
-}
+// net returns the lab's network for the test or subtest that runs now.
+func (l *lab) net() netlab.Network { return netlab.Network{T: l.t, Prefix: l.prefix} }
 
 // addNode creates a host for a node, but does not start the node.
 func (l *lab) addNode(name, address string) *node {
@@ -148,9 +137,7 @@ func (l *lab) host(ns, address string) {
 // namespace creates a host without links.
 func (l *lab) namespace(ns string) {
 	l.t.Helper()
-	l.run("ip", "netns", "add", ns)
-	l.t.Cleanup(func() { _ = exec.Command("ip", "netns", "del", ns).Run() })
-	l.configure(ns, "lo", netlink.LinkSetUp)
+	l.net().AddHost(ns)
 	// A host resolves no neighbours for forwarded packets while its link-local address is tentative.
 	l.sysctl(ns, "net.ipv6.conf.default.accept_dad=0")
 }
@@ -158,53 +145,25 @@ func (l *lab) namespace(ns string) {
 // link connects a namespace to a bridge.
 func (l *lab) link(bridge, ns, device string, addresses ...string) {
 	l.t.Helper()
-	far := ns + strings.TrimPrefix(device, "eth0")
-	l.run("ip", "link", "add", far, "master", bridge, "up", "type", "veth", "peer", "name", device, "netns", ns)
-	l.configure(ns, device, netlink.LinkSetUp)
-	l.address(ns, device, addresses...)
+	l.net().Link(bridge, ns, device, nil, addresses...)
 }
 
 func (l *lab) address(ns, device string, addresses ...string) {
 	l.t.Helper()
-	for _, address := range addresses {
-		l.configure(ns, device, func(link netlink.Link) error {
-			prefix, err := netlink.ParseIPNet(address)
-			if err != nil {
-				return err
-			}
-			return netlink.AddrAdd(link, &netlink.Addr{IPNet: prefix, Flags: unix.IFA_F_NODAD})
-		})
-	}
+	l.net().Address(ns, device, addresses...)
 }
 
-// configure changes an interface without starting a program, which is slow in an emulator.
-func (l *lab) configure(ns, device string, change func(netlink.Link) error) {
+// changePort changes the port of a host's device on the switch.
+func (l *lab) changePort(ns, device string, change func(netlink.Link) error) {
 	l.t.Helper()
-	err := inNamespace(ns, func() error {
-		link, err := netlink.LinkByName(device)
-		if err != nil {
-			return err
-		}
-		return change(link)
-	})
-	if err != nil {
-		l.t.Fatalf("%s on %s: %v", device, ns, err)
-	}
+	l.net().Change(l.net().Switch(), netlab.Port(ns, device), change)
 }
 
 // addIPv6 adds IPv6 addresses to the directors.
 func (l *lab) addIPv6() {
 	l.t.Helper()
 	for i, n := range l.nodes {
-		l.run("ip", "-n", n.ns, "addr", "add", fmt.Sprintf("2001:db8::%d/64", 11+i), "dev", "eth0", "nodad")
-	}
-}
-
-// cable connects or disconnects all links of a namespace.
-func (l *lab) cable(ns, state string) {
-	l.t.Helper()
-	for far := range strings.FieldsSeq(l.run("sh", "-c", "cd /sys/class/net && ls -d "+ns+" "+ns+"eth* 2>/dev/null || true")) {
-		l.run("ip", "link", "set", far, state)
+		l.address(n.ns, "eth0", fmt.Sprintf("2001:db8::%d/64", 11+i))
 	}
 }
 
@@ -221,15 +180,7 @@ func (l *lab) run(name string, args ...string) string {
 // but /sys stays that of the lab.
 func (l *lab) runIn(ns, name string, args ...string) string {
 	l.t.Helper()
-	var out []byte
-	err := inNamespace(ns, func() (err error) {
-		out, err = exec.Command(name, args...).CombinedOutput()
-		return err
-	})
-	if err != nil {
-		l.t.Fatalf("%s %s on %s: %v\n%s", name, strings.Join(args, " "), ns, err, out)
-	}
-	return string(out)
+	return l.net().Run(ns, name, args...)
 }
 
 // startAll starts all nodes at the same time.
@@ -325,31 +276,6 @@ func (l *lab) logs() {
 		log, _ := os.ReadFile(n.dir + ".log")
 		l.t.Logf("log of %s:\n%s", n.name, log[max(0, len(log)-4000):])
 	}
-}
-
-// inNamespace runs do on a thread in the network namespace ns. Processes that do starts are in ns
-// too.
-func inNamespace(ns string, do func() error) error {
-	runtime.LockOSThread()
-	home, err := netns.Get()
-	if err != nil {
-		return err
-	}
-	defer home.Close()
-	there, err := netns.GetFromName(ns)
-	if err != nil {
-		return err
-	}
-	defer there.Close()
-	if err := netns.Set(there); err != nil {
-		return err
-	}
-	err = do()
-	if back := netns.Set(home); back != nil {
-		return back // the thread stays locked, and ends with its goroutine
-	}
-	runtime.UnlockOSThread()
-	return err
 }
 
 // awaitRoles waits until the leader runs only the master daemon, and every other director only the

@@ -73,8 +73,7 @@ func measureLargeTable(b *testing.B, f *figureTable) {
 // deleted destinations for each new one.
 func (n *node) emptyHost() {
 	n.lab.t.Helper()
-	n.lab.run("ip", "link", "del", n.ns)
-	n.lab.run("ip", "netns", "del", n.ns)
+	n.lab.net().RemoveHost(n.ns)
 	n.lab.host(n.ns, n.address)
 }
 

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -83,12 +84,12 @@ func TestCopyLeavesTheGroups(t *testing.T) {
 	}
 	original, clone := l.others(leader)[0], l.addNode("d4", "10.9.0.14")
 	await("the group on the original", func() bool { return announces(original) })
-	l.cable(original.ns, "down")
+	l.net().Cable(original.ns, false)
 	l.run("cp", "-aT", original.dir, clone.dir)
 	clone.name, clone.keys = original.name, original.keys
 	clone.start()
 	await("the group on the copy", func() bool { return announces(clone) })
-	l.cable(original.ns, "up")
+	l.net().Cable(original.ns, true)
 	await("one of them that announces nothing", func() bool { return announces(original) != announces(clone) })
 }
 
@@ -116,7 +117,7 @@ func TestCheckerRestartsWithUnreloadedFile(t *testing.T) {
 		stop()
 		checker = exec.Command(n.binary(), "checker", "--config", n.dir+".yaml")
 		checker.Env = []string{}
-		if err := inNamespace(n.ns, checker.Start); err != nil {
+		if err := netlab.Enter(n.ns, checker.Start); err != nil {
 			t.Fatal(err)
 		}
 	}

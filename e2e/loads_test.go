@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -61,41 +62,28 @@ func (b bottleneck) narrow(o *lab) {
 	send, tc := map[*node]func(){}, map[*node]func(string) string{}
 	o.links = narrowLinks{b, send, tc}
 	for _, n := range o.nodes {
-		in := func(do func() error) error { return inNamespace(n.ns, do) }
-		device, options, far := "eth0", "-n "+n.ns, o.run("cat", "/sys/class/net/"+n.ns+"/address")
+		host, device, to := n.ns, "eth0", o.net().MAC(o.net().Switch(), n.ns)
 		if b.inward {
-			in = func(do func() error) error { return do() }
-			device, options, far = n.ns, "", o.macOf(n.ns, "eth0").String()
+			host, device, to = o.net().Switch(), n.ns, o.net().MAC(n.ns, "eth0")
 		}
 		tc[n] = func(line string) string {
-			return o.run("tc", strings.Fields(options+" "+strings.Replace(line, "DEV", "dev "+device, 1))...)
+			return o.runIn(host, "tc", strings.Fields(strings.Replace(line, "DEV", "dev "+device, 1))...)
 		}
 		tc[n]("qdisc add DEV root handle 1: htb default 2")
 		tc[n]("filter add DEV parent 1: protocol ip u32 match ip protocol 1 0xff flowid 1:0") // the probe is not queued
 		tc[n]("class add DEV parent 1: classid 1:2 htb rate 10mbit")
 		tc[n]("qdisc add DEV parent 1:2 " + b.queue)
 
-		to, err := net.ParseMAC(strings.TrimSpace(far))
-		if err != nil {
-			o.t.Fatal(err)
-		}
 		frame := slices.Concat(to, []byte{2, 0, 0, 0, 0, 61, 0x88, 0xb6}, make([]byte, size-14)) // the far end drops this EtherType
-		err = in(func() error {
-			link, err := net.InterfaceByName(device)
-			if err != nil {
-				return err
-			}
+		o.net().Change(host, device, func(link netlink.Link) error {
 			fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 			if err != nil {
 				return err
 			}
 			o.t.Cleanup(func() { _ = unix.Close(fd) })
-			send[n] = func() { _ = unix.Sendto(fd, frame, 0, &unix.SockaddrLinklayer{Ifindex: link.Index}) }
+			send[n] = func() { _ = unix.Sendto(fd, frame, 0, &unix.SockaddrLinklayer{Ifindex: link.Attrs().Index}) }
 			return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, 16<<20) // more than the queue holds
 		})
-		if err != nil {
-			o.t.Fatal(err)
-		}
 	}
 }
 
@@ -197,7 +185,7 @@ func strain(o *lab) {
 }
 
 func loseHost(o *lab) {
-	o.cable(o.active.ns, "down")
+	o.net().Cable(o.active.ns, false)
 	o.probe.awaitOwner(o, o.active.name)
 }
 

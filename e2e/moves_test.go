@@ -149,10 +149,7 @@ func (n *node) watchKernel() *kernelWatch {
 	n.lab.t.Helper()
 	w := &kernelWatch{n: n}
 	w.permit, w.unwatch = n.watchPermit()
-	err := inNamespace(n.ns, func() (err error) { w.ipvs, err = kernel.Dial(); return err })
-	if err != nil {
-		n.lab.t.Fatalf("watch %s: %v", n.name, err)
-	}
+	n.lab.net().Do(n.ns, func() (err error) { w.ipvs, err = kernel.Dial(); return err })
 	return w
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -59,7 +60,7 @@ func TestHostNames(t *testing.T) {
 	}
 
 	var report []byte
-	_ = inNamespace(d1.ns, func() (err error) { // it exits with status 1
+	_ = netlab.Enter(d1.ns, func() (err error) { // it exits with status 1
 		report, err = command(d1, "doctor", "--config", config(d1)).CombinedOutput()
 		return err
 	})

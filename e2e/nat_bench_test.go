@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // BenchmarkNAT measures source NAT, and prints a table for bench/results.md.
@@ -78,7 +80,7 @@ func (l *lab) measureNATLoss(b *testing.B, f *figureTable, name string, active *
 		}
 	}
 	time.Sleep(2 * mature)
-	l.cable(active.ns, "down")
+	l.net().Cable(active.ns, false)
 	l.awaitTranslated()
 	lost = l.programs.lost(held)
 	streams := 0
@@ -130,7 +132,7 @@ func benchNATRate(b *testing.B, f *figureTable, rate int, span time.Duration) {
 	const lifetime = 200 * time.Millisecond
 	ctx, cancel := context.WithTimeout(b.Context(), span)
 	defer cancel()
-	err := inNamespace(s.client, func() error {
+	err := netlab.Enter(s.client, func() error {
 		atRate(ctx, rate, func(i int) {
 			settle(lifetime)
 			socket, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)

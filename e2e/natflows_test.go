@@ -11,6 +11,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // A natMessage has eight bytes, like a ping. Servers echo those of flow 0, which is no natFlow.
@@ -88,7 +90,7 @@ func (x *natFlows) listen(ns string, ports ...uint16) {
 	x.mu.Lock()
 	x.echoed[ns] = map[netip.AddrPort]bool{}
 	x.mu.Unlock()
-	err := inNamespace(ns, func() error {
+	x.lab.net().Do(ns, func() error {
 		for _, port := range ports {
 			stream, err := (&net.ListenConfig{KeepAlive: -1}).Listen(context.Background(), "tcp", fmt.Sprint(":", port))
 			if err != nil {
@@ -105,9 +107,6 @@ func (x *natFlows) listen(ns string, ports ...uint16) {
 		}
 		return nil
 	})
-	if err != nil {
-		x.lab.t.Fatal(err)
-	}
 }
 
 func (x *natFlows) accept(server string, port uint16, listener net.Listener) {
@@ -235,7 +234,7 @@ func (x *natFlows) open(f *natFlow, within time.Duration) error {
 	if f.network == "udp" {
 		d.LocalAddr = net.UDPAddrFromAddrPort(f.from)
 	}
-	err := inNamespace(x.client, func() (err error) { f.conn, err = d.Dial(f.network, f.to.String()); return err })
+	err := netlab.Enter(x.client, func() (err error) { f.conn, err = d.Dial(f.network, f.to.String()); return err })
 	if err == nil {
 		go x.read(f)
 		if f.network == "tcp" {
@@ -297,12 +296,10 @@ func (x *natFlows) flood(from netip.Addr, to netip.AddrPort, count int) (answere
 	x.lab.t.Helper()
 	const firstPort, window = 1024, 100
 	var conn *net.IPConn
-	if err := inNamespace(x.client, func() (err error) {
+	x.lab.net().Do(x.client, func() (err error) {
 		conn, err = net.DialIP("ip4:udp", &net.IPAddr{IP: from.AsSlice()}, &net.IPAddr{IP: to.Addr().AsSlice()})
 		return err
-	}); err != nil {
-		x.lab.t.Fatal(err)
-	}
+	})
 	defer conn.Close()
 	packet := make([]byte, 100)
 	for sent := 0; sent < count; {

@@ -256,21 +256,15 @@ func (l *lab) keepDrawing(every time.Duration) (stop func() ([]*natFlow, error))
 // flows must survive. It returns a function that starts the director again, whose kernel then has stale entries.
 func (l *lab) cutPower(former *node, held []*natFlow) (boot func()) {
 	l.t.Helper()
-	cable, err := netlink.LinkByName(former.ns)
-	if err != nil {
-		l.t.Fatal(err)
-	}
 	young := l.openFlows(16 * len(l.ports))
 	time.Sleep(time.Until(young[len(young)-1].opened.Add(safeAge)))
-	if err := netlink.LinkSetDown(cable); err != nil {
-		l.t.Fatal(err)
-	}
+	l.changePort(former.ns, "eth0", netlink.LinkSetDown)
 	former.kill(syscall.SIGKILL)
 	l.awaitTranslated()
 	l.mustWork("loss of "+former.name, slices.Concat(held, young))
 	closeFlows(young)
 	return func() {
-		l.cable(former.ns, "up")
+		l.net().Cable(former.ns, true)
 		former.start()
 	}
 }
@@ -281,9 +275,7 @@ func (n *node) ruleset() string { return n.lab.runIn(n.ns, "nft", "--stateless",
 func (n *node) setting(path string) string {
 	n.lab.t.Helper()
 	var text []byte
-	if err := inNamespace(n.ns, func() (err error) { text, err = os.ReadFile("/proc/sys/" + path); return err }); err != nil {
-		n.lab.t.Fatal(err)
-	}
+	n.lab.net().Do(n.ns, func() (err error) { text, err = os.ReadFile("/proc/sys/" + path); return err })
 	return strings.TrimSpace(string(text))
 }
 
@@ -300,7 +292,7 @@ func (n *node) tracked() int {
 // translated returns the number of those that have a translated source.
 func (n *node) translated() (count int) {
 	n.lab.t.Helper()
-	err := inNamespace(n.ns, func() error {
+	n.lab.net().Do(n.ns, func() error {
 		table, err := conntrack.Open(0)
 		if err != nil {
 			return err
@@ -308,9 +300,6 @@ func (n *node) translated() (count int) {
 		defer table.Close()
 		return table.Each(func(conntrack.Translation) error { count++; return nil })
 	})
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
 	return count
 }
 

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // newcomers are clients that connect, receive one echo and disconnect. The next one follows after a
@@ -43,7 +45,7 @@ func (l *lab) newcomersWithin(limit time.Duration, ns string, every time.Duratio
 	n := &newcomers{to: to, limit: limit, stop: make(chan struct{}), served: map[netip.AddrPort][]time.Time{}, all: map[netip.AddrPort][]time.Time{}}
 	n.slow = map[netip.AddrPort][]time.Time{}
 	n.done.Go(func() {
-		err := inNamespace(ns, func() error {
+		err := netlab.Enter(ns, func() error {
 			batch := max(1, 2*time.Millisecond/every) // Go's timers have a resolution of a millisecond
 			tick := time.NewTicker(batch * every)
 			defer tick.Stop()

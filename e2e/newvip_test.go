@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
@@ -52,7 +53,7 @@ func TestNewVIPWaits(t *testing.T) {
 		t.Helper()
 		for _, a := range addresses {
 			l.await("an answer of the other program for "+a, func() error {
-				return inNamespace(witness.ns, func() error {
+				return netlab.Enter(witness.ns, func() error {
 					rival, err := vip.FindRival(t.Context(), "eth0", netip.MustParseAddr(a))
 					if err == nil && rival == nil {
 						err = fmt.Errorf("nobody answers")

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -51,7 +52,7 @@ func TestNginx(t *testing.T) {
 	for i := range 4 {
 		file := filepath.Join(l.dir, fmt.Sprint("download", i))
 		downloads[file] = exec.CommandContext(t.Context(), "busybox", "timeout", "90", "busybox", "wget", "-q", "-O", file, "http://10.9.0.100/file")
-		if err := inNamespace(l.far, downloads[file].Start); err != nil {
+		if err := netlab.Enter(l.far, downloads[file].Start); err != nil {
 			t.Fatal(err)
 		}
 		l.await("download under way", func() error {
@@ -91,7 +92,7 @@ func (l *lab) nginxServer(nginx, ns string, content []byte) (log string) {
 	cmd := exec.Command(nginx, "-p", dir, "-c", "config", "-e", "stderr")
 	cmd.Stderr = os.Stderr
 	err := errors.Join(os.Mkdir(dir, 0o755), os.MkdirAll("/var/lib/nginx", 0o755), os.WriteFile(dir+"/file", content, 0o644),
-		os.WriteFile(dir+"/index.html", nil, 0o644), os.WriteFile(dir+"/config", []byte(config), 0o644), inNamespace(ns, cmd.Start))
+		os.WriteFile(dir+"/index.html", nil, 0o644), os.WriteFile(dir+"/config", []byte(config), 0o644), netlab.Enter(ns, cmd.Start))
 	if err != nil {
 		l.t.Fatal(err)
 	}

@@ -76,7 +76,7 @@ func (n *node) run() {
 		n.cmd.SysProcAttr = cmp.Or(n.cmd.SysProcAttr, &syscall.SysProcAttr{})
 		n.cmd.SysProcAttr.UseCgroupFD, n.cmd.SysProcAttr.CgroupFD = true, int(n.cgroup.Fd())
 	}
-	err := inNamespace(n.ns, func() error {
+	n.lab.net().Do(n.ns, func() error {
 		// A process inherits the attributes of the thread that starts it.
 		before, err := unix.Getpriority(unix.PRIO_PROCESS, 0)
 		if err == nil {
@@ -88,9 +88,6 @@ func (n *node) run() {
 		defer func() { _ = unix.Setpriority(unix.PRIO_PROCESS, 0, 20-before) }() // the raw system call returns no negative values
 		return n.cmd.Start()
 	})
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
 }
 
 // kill sends a signal to the agent, and waits until it has exited.

@@ -175,7 +175,7 @@ func (h *oracleHost) hasVIP() bool {
 // has reports whether the host has that IPv4 address.
 func (h *oracleHost) has(address string) (has bool) {
 	h.lab.t.Helper()
-	h.lab.configure(h.ns, "eth0", func(link netlink.Link) error {
+	h.lab.net().Change(h.ns, "eth0", func(link netlink.Link) error {
 		addresses, err := netlink.AddrList(link, netlink.FAMILY_V4)
 		has = slices.ContainsFunc(addresses, func(a netlink.Addr) bool { return a.IP.Equal(net.ParseIP(address)) })
 		return err

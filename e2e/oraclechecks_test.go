@@ -22,6 +22,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -230,18 +231,9 @@ func answerDatagrams(conn net.PacketConn, answer func([]byte) []byte) {
 }
 
 func (s *flippedServer) listen(address string) net.Listener {
-	return openOn(s, func() (net.Listener, error) { return net.Listen("tcp4", address) })
+	return netlab.Open(s.lab.net(), s.ns, func() (net.Listener, error) { return net.Listen("tcp4", address) })
 }
 
 func (s *flippedServer) listenUDP(address string) net.PacketConn {
-	return openOn(s, func() (net.PacketConn, error) { return net.ListenPacket("udp4", address) })
-}
-
-// openOn opens a socket of the server until the test ends.
-func openOn[T io.Closer](s *flippedServer, open func() (T, error)) (socket T) {
-	if err := inNamespace(s.ns, func() (err error) { socket, err = open(); return err }); err != nil {
-		s.lab.t.Fatal(err)
-	}
-	s.lab.t.Cleanup(func() { _ = socket.Close() })
-	return socket
+	return netlab.Open(s.lab.net(), s.ns, func() (net.PacketConn, error) { return net.ListenPacket("udp4", address) })
 }

@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"testing"
@@ -25,10 +24,7 @@ func trackedScripts(entry string, bodies ...string) string {
 // serveLocally serves port 8080 until the host has /run/closed. /health fails while it has /run/off, and
 // /moved redirects to it.
 func (h *oracleHost) serveLocally() {
-	var listener net.Listener
-	if err := inNamespace(h.ns, func() (err error) { listener, err = net.Listen("tcp", "127.0.0.1:8080"); return err }); err != nil {
-		h.lab.t.Fatal(err)
-	}
+	listener := h.lab.occupy(h.ns, "127.0.0.1:8080")
 	has := func(name string) bool { _, err := os.Stat(h.path(name)); return err == nil }
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/moved" {

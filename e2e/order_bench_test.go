@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
@@ -51,11 +52,8 @@ func newSwap(t testing.TB) *swap {
 		h := &swapHost{ns: fmt.Sprintf("%sd%d", l.prefix, i+1)}
 		l.host(h.ns, fmt.Sprintf("10.9.0.%d", 11+i))
 		l.run("ip", "-n", h.ns, "addr", "add", swapVIP+"/32", "dev", "lo")
-		h.mac = l.macOf(h.ns, "eth0").String()
-		if err := inNamespace(h.ns, func() (err error) { h.kernel, err = kernel.Dial(); return err }); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = h.kernel.Close() })
+		h.mac = l.net().MAC(h.ns, "eth0").String()
+		h.kernel = l.kernelOf(h.ns)
 		l.run("ip", "netns", "exec", h.ns, "ipvsadm", "-A", "-t", swapVIP+":80", "-s", "rr")
 		l.run("ip", "netns", "exec", h.ns, "ipvsadm", "-a", "-t", swapVIP+":80", "-r", "10.9.0.21:80", "-g")
 		l.directors[i] = h
@@ -63,7 +61,7 @@ func newSwap(t testing.TB) *swap {
 	server := l.prefix + "rs"
 	l.host(server, "10.9.0.21")
 	l.run("ip", "netns", "exec", server, "sh", "-c", "echo 1 >/proc/sys/net/ipv4/conf/all/arp_ignore; ip addr add "+swapVIP+"/32 dev lo")
-	if err := inNamespace(server, func() error { return l.echo(swapVIP + ":80") }); err != nil {
+	if err := netlab.Enter(server, func() error { return l.echo(swapVIP + ":80") }); err != nil {
 		t.Fatal(err)
 	}
 	l.client = l.prefix + "c1"
@@ -121,7 +119,7 @@ func (l *swap) generate(ctx context.Context) {
 		}
 		all.Go(func() {
 			var conn net.Conn
-			err := inNamespace(l.client, func() (err error) {
+			err := netlab.Enter(l.client, func() (err error) {
 				conn, err = dialer.Dial("tcp4", swapVIP+":80")
 				return err
 			})

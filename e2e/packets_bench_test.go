@@ -147,7 +147,7 @@ func loneForwarder(b *testing.B) *lab {
 	ns := l.nodes[0].ns
 	l.runIn(ns, "ip", "link", "add", "out", "type", "dummy")
 	l.sysctl(ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.out.disable_ipv6=1") // only forwarded packets leave by it
-	l.configure(ns, "out", netlink.LinkSetUp)
+	l.net().Change(ns, "out", netlink.LinkSetUp)
 	l.address(ns, "out", "10.10.0.1/24")
 	return l
 }

@@ -162,7 +162,7 @@ func TestPairWithTwoInterfaces(t *testing.T) {
 	const vip = "10.1.0.100"
 	p := newLab(t, aPair, echoedVIPs)
 	inside, client := p.bridge+"i", p.prefix+"i"
-	p.addBridge(inside)
+	p.net().AddSegment(inside)
 	p.namespace(client)
 	p.link(inside, client, "eth0", "10.1.0.60/24")
 	p.neverAskAgain(client, "eth0")

@@ -66,8 +66,8 @@ func ofStandby(strike func(*lab, *node) func()) pairStrike {
 }
 
 func unplugged(l *lab, n *node) func() {
-	l.cable(n.ns, "down")
-	return func() { l.cable(n.ns, "up") }
+	l.net().Cable(n.ns, false)
+	return func() { l.net().Cable(n.ns, true) }
 }
 
 func powerCut(l *lab, n *node) func() {
@@ -96,8 +96,8 @@ func separate(paths ...beaconPath) pairStrike {
 // withoutGateway injects the other faults after the gateway has died, and ends them first.
 func withoutGateway(others ...pairStrike) pairStrike {
 	return func(p *lab, a, b *node) func() {
-		p.cable(p.gateway, "down")
-		mends := []func(){func() { p.cable(p.gateway, "up") }}
+		p.net().Cable(p.gateway, false)
+		mends := []func(){func() { p.net().Cable(p.gateway, true) }}
 		for _, strike := range others {
 			mends = append(mends, strike(p, a, b))
 		}

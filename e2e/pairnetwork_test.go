@@ -55,7 +55,7 @@ func (n *node) leavePair(keys string) {
 func (l *lab) addGateway() {
 	l.t.Helper()
 	l.gateway, l.near, l.far = l.prefix+"g", l.prefix+"n", l.prefix+"f"
-	l.addBridge(l.bridge + "f")
+	l.net().AddSegment(l.bridge + "f")
 	for _, ns := range []string{l.gateway, l.near, l.far} {
 		l.namespace(ns)
 	}

@@ -133,7 +133,7 @@ func TestPairStatusOfADeadVIPLink(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	p := newLab(t, aPair, echoedVIPs, slowly)
-	p.addBridge(p.bridge + "c")
+	p.net().AddSegment(p.bridge + "c")
 	for i, n := range p.nodes {
 		n.address, n.join = fmt.Sprintf("10.7.0.%d", 11+i), "10.7.0.11, 10.7.0.12"
 		p.link(p.bridge+"c", n.ns, "eth1", n.address+"/24")

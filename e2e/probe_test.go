@@ -2,14 +2,11 @@ package e2e_test
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"os"
-	"os/exec"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -18,6 +15,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // probe checks which directors accept packets for a VIP. It sends an ICMP echo request to every
@@ -83,19 +82,19 @@ func (l *lab) newProbeEvery(every time.Duration, number int, vip, device string)
 		l.host(ns, address)
 	}
 	p := &probe{
-		t: l.t, vip: netip.MustParseAddr(vip), from: netip.MustParseAddr(address), mac: l.macOf(ns, "eth0"),
+		t: l.t, vip: netip.MustParseAddr(vip), from: netip.MustParseAddr(address), mac: l.net().MAC(ns, "eth0"),
 		to: map[string]net.HardwareAddr{}, by: map[string]string{}, every: every, stop: make(chan struct{}), sent: map[uint32]time.Time{},
 	}
 	for _, n := range l.nodes {
 		if !strings.HasPrefix(n.name, "w") {
 			p.names = append(p.names, n.name)
-			p.to[n.name] = l.macOf(n.ns, device)
+			p.to[n.name] = l.net().MAC(n.ns, device)
 			for mac := range strings.FieldsSeq(l.run("ip", "netns", "exec", n.ns, "sh", "-c", "cat /sys/class/net/*/address")) {
 				p.by[mac] = n.name
 			}
 		}
 	}
-	err := inNamespace(ns, func() error {
+	err := netlab.Enter(ns, func() error {
 		eth0, err := net.InterfaceByName("eth0")
 		if err != nil {
 			return err
@@ -126,26 +125,8 @@ func (l *lab) newProbeEvery(every time.Duration, number int, vip, device string)
 	return p
 }
 
-// hurry gives the probes of a measurement priority over the rest of the lab. A delayed probe would
-// look like a gap. The priority lasts as long as this process, and its child processes inherit it.
-func hurry(t testing.TB) {
-	t.Helper()
-	for range 2 { // a thread that was started in the meantime
-		threads, err := os.ReadDir("/proc/self/task")
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, thread := range threads {
-			id, err := strconv.Atoi(thread.Name())
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := unix.Setpriority(unix.PRIO_PROCESS, id, -20); err != nil && !errors.Is(err, unix.ESRCH) {
-				t.Fatal(err)
-			}
-		}
-	}
-}
+// hurry gives the probes of a measurement priority over the rest of the lab. A delayed probe would look like a gap.
+func hurry(t testing.TB) { netlab.Hurry(t, -20) }
 
 func (p *probe) close() {
 	select {
@@ -156,19 +137,6 @@ func (p *probe) close() {
 	close(p.stop)
 	p.done.Wait()
 	_ = unix.Close(p.fd)
-}
-
-func (l *lab) macOf(ns, device string) net.HardwareAddr {
-	l.t.Helper()
-	out, err := exec.Command("ip", "netns", "exec", ns, "cat", "/sys/class/net/"+device+"/address").Output()
-	if err != nil {
-		l.t.Fatal(err)
-	}
-	mac, err := net.ParseMAC(strings.TrimSpace(string(out)))
-	if err != nil {
-		l.t.Fatal(err)
-	}
-	return mac
 }
 
 func (p *probe) send() {

@@ -110,7 +110,7 @@ func follow(t *testing.T, files string, steps []string) {
 	awaitAnswer(standby)
 	active.sh("systemctl start haproxy")
 	l.awaitEligible(active, "")
-	l.cable(standby.ns, "down")
+	l.net().Cable(standby.ns, false)
 	standby.kill(syscall.SIGKILL)
 	awaitAnswer(active)
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -169,7 +170,7 @@ func (l *lab) awaitBoth(ns string, services ...netip.AddrPort) {
 // ask sends requests from a host to the services in turn. Each may be retried once. before is
 // called with the number of each request; nil: nothing is called.
 func (l *lab) ask(ns string, count int, before func(int), to ...netip.AddrPort) (again int, err error) {
-	err = inNamespace(ns, func() error {
+	err = netlab.Enter(ns, func() error {
 		for i := range count {
 			if before != nil {
 				before(i)
@@ -203,7 +204,7 @@ func request(to netip.AddrPort) error {
 // and no other host does.
 func (l *lab) onlyAnswers(ns string, owner *node) {
 	l.t.Helper()
-	mac := l.macOf(owner.ns, "eth0").String()
+	mac := l.net().MAC(owner.ns, "eth0").String()
 	l.await("answers of "+owner.name+" alone", func() error {
 		out := strings.ToLower(l.run("ip", "netns", "exec", ns, "sh", "-c", "busybox arping -c 3 -I eth0 10.9.0.100 || true"))
 		if replies := strings.Count(out, "reply from"); replies == 0 || replies != strings.Count(out, mac) {

@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"fmt"
-	"net"
 	"strings"
 	"testing"
 
@@ -17,17 +16,13 @@ func TestStrictReversePath(t *testing.T) {
 	l := newLab(t, named("d1"))
 	n := l.nodes[0]
 	l.vipOnly, n.expect, n.join, n.config = true, 1, n.address, "vip: {interface: eth1}\n"
-	l.addBridge(l.bridge + "v")
+	l.net().AddSegment(l.bridge + "v")
 	l.link(l.bridge+"v", n.ns, "eth1", "10.8.0.11/24")
 	l.runIn(n.ns, "ip", "route", "add", "default", "via", "10.9.0.1")
 	l.sysctl(n.ns, "net.ipv4.conf.all.rp_filter=1", "net.ipv4.conf.eth1.rp_filter=0")
 	n.start()
 	l.awaitLeader()
-	var program net.Listener
-	if err := inNamespace(n.ns, func() (err error) { program, err = net.Listen("tcp", ":80"); return err }); err != nil {
-		t.Fatal(err)
-	}
-	defer program.Close()
+	l.occupy(n.ns, ":80")
 	says := func(client, want string) {
 		t.Helper()
 		l.await("why: "+want, func() error {

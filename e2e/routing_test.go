@@ -12,6 +12,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // routerConfig is BIRD's configuration on the router, without its sessions.
@@ -178,7 +180,7 @@ func (l *lab) nextHops(vip netip.Addr) (names []string, err error) {
 	if vip.Is4() {
 		family = unix.AF_INET
 	}
-	err = inNamespace(l.router, func() error {
+	err = netlab.Enter(l.router, func() error {
 		routes, err := netlink.RouteListFiltered(family, &netlink.Route{Dst: netlink.NewIPNet(vip.AsSlice())}, netlink.RT_FILTER_DST)
 		for _, r := range routes {
 			for _, hop := range append(r.MultiPath, &netlink.NexthopInfo{LinkIndex: r.LinkIndex}) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -25,17 +26,8 @@ const (
 var forTwoGroups = allOf{threeNodes, withoutServices, slowly, allowing(`10.9.0.0/24, 192.0.2.0/24, 198.51.100.0/24, "2001:db8::/64"`)}
 
 // has reports whether the host of n has the address on the device.
-func (n *node) has(device, address string) (found bool) {
-	_ = inNamespace(n.ns, func() error { // a missing device has no address
-		link, err := netlink.LinkByName(device)
-		if err != nil {
-			return err
-		}
-		list, err := netlink.AddrList(link, netlink.FAMILY_ALL)
-		found = slices.ContainsFunc(list, func(a netlink.Addr) bool { return a.IP.String() == address })
-		return err
-	})
-	return found
+func (n *node) has(device, address string) bool {
+	return slices.Contains(netlab.Addresses(n.ns, device, netlink.FAMILY_ALL), address)
 }
 
 // awaitAnnouncing waits until that many directors serve the address, and returns the first.

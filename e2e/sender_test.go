@@ -2,6 +2,7 @@ package e2e_test
 
 import (
 	"encoding/binary"
+	"errors"
 	"net"
 	"os"
 	"runtime"
@@ -30,34 +31,24 @@ type sender struct {
 
 func (l *lab) newSender(director *node) *sender {
 	l.t.Helper()
-	s := &sender{director: director}
-	l.configure(director.ns, "eth0", func(link netlink.Link) error {
-		s.to = link.Attrs().HardwareAddr
-		return nil
+	s := &sender{director: director, to: l.net().MAC(director.ns, "eth0")}
+	l.changePort(director.ns, "eth0", func(far netlink.Link) (err error) {
+		// With protocol 0 the socket receives nothing, and so adds nothing to the path.
+		if s.socket, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0); err != nil {
+			return err
+		}
+		l.t.Cleanup(func() { _ = unix.Close(s.socket) })
+		// The sender's share must not grow when the director switches on traffic control.
+		return errors.Join(unix.Bind(s.socket, &unix.SockaddrLinklayer{Ifindex: far.Attrs().Index}),
+			unix.SetsockoptInt(s.socket, unix.SOL_PACKET, unix.PACKET_QDISC_BYPASS, 1))
 	})
-	far, err := netlink.LinkByName(director.ns)
-	if err != nil {
-		l.t.Fatal(err)
-	}
-	// With protocol 0 the socket receives nothing, and so adds nothing to the path.
-	if s.socket, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0); err != nil {
-		l.t.Fatal(err)
-	}
-	l.t.Cleanup(func() { _ = unix.Close(s.socket) })
-	if err := unix.Bind(s.socket, &unix.SockaddrLinklayer{Ifindex: far.Attrs().Index}); err != nil {
-		l.t.Fatal(err)
-	}
-	// The sender's share must not grow when the director switches on traffic control.
-	if err := unix.SetsockoptInt(s.socket, unix.SOL_PACKET, unix.PACKET_QDISC_BYPASS, 1); err != nil {
-		l.t.Fatal(err)
-	}
 	return s
 }
 
 // forwarded is like cheapest, but fails unless every frame has left the director: a dropped one is cheap.
 func (s *sender) forwarded(b *testing.B, c packetCase) float64 {
 	sent := func() (packets uint64) {
-		s.director.lab.configure(s.director.ns, "out", func(link netlink.Link) error {
+		s.director.lab.net().Change(s.director.ns, "out", func(link netlink.Link) error {
 			packets = link.Attrs().Statistics.TxPackets
 			return nil
 		})

@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -193,12 +194,12 @@ func busy(l *lab) (end func()) {
 // lossy adds delay and packet loss to all links of the directors.
 func lossy(l *lab) (end func()) {
 	for _, n := range l.nodes {
-		l.run("tc", "-n", n.ns, "qdisc", "add", "dev", "eth0", "root", "netem", "delay", "100ms", "50ms", "loss", "5%", "limit", "10000")
+		l.net().Impair(n.ns, "eth0", netlab.Impairment{Delay: 100 * time.Millisecond, Jitter: 50 * time.Millisecond, Loss: 5})
 	}
 	l.probe.lag = time.Second // before the first request
 	return func() {
 		for _, n := range l.nodes {
-			l.run("tc", "-n", n.ns, "qdisc", "del", "dev", "eth0", "root")
+			l.net().Impair(n.ns, "eth0", netlab.Impairment{})
 		}
 	}
 }

@@ -136,7 +136,7 @@ var floodService = netip.MustParseAddrPort("10.9.0.100:81")
 // addExit adds that interface.
 func (n *node) addExit() {
 	n.lab.runIn(n.ns, "ip", "link", "add", "out", "type", "dummy")
-	n.lab.configure(n.ns, "out", netlink.LinkSetUp)
+	n.lab.net().Change(n.ns, "out", netlink.LinkSetUp)
 	n.lab.address(n.ns, "out", "10.10.0.1/24")
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -135,15 +136,7 @@ func (l *lab) checkSlow(t *testing.T, client string, owner *node) []*os.File {
 func (l *lab) sendAsMaster(ns string, id byte) {
 	l.t.Helper()
 	l.run("ip", "-n", ns, "route", "add", "224.0.0.0/4", "dev", "eth0")
-	var conn net.Conn
-	err := inNamespace(ns, func() (err error) {
-		conn, err = net.Dial("udp", "224.0.0.81:8848")
-		return err
-	})
-	if err != nil {
-		l.t.Fatal(err)
-	}
-	l.t.Cleanup(func() { _ = conn.Close() })
+	conn := netlab.Open(l.net(), ns, func() (net.Conn, error) { return net.Dial("udp", "224.0.0.81:8848") })
 	go func() {
 		for err := error(nil); err == nil; time.Sleep(time.Second) {
 			_, err = conn.Write([]byte{0, id, 0, 8, 0, 1, 0, 0})

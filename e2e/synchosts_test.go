@@ -12,6 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 )
@@ -120,10 +121,6 @@ func (l *lab) loseActive(rate int, sum *share) (why error) {
 func (l *lab) loseHost(former *node, rate int, sum *share) (why error) {
 	l.t.Helper()
 	const span = 1500 * time.Millisecond
-	cable, err := netlink.LinkByName(former.ns)
-	if err != nil {
-		l.t.Fatal(err)
-	}
 	time.Sleep(rand.N(time.Second)) // any phase of the directors' timers
 	var sessions []session
 	began, every := time.Now(), time.Second/time.Duration(rate)
@@ -134,9 +131,7 @@ func (l *lab) loseHost(former *node, rate int, sum *share) (why error) {
 	}
 	sessions = sessions[:counted]
 	time.Sleep(time.Until(sessions[counted-1].opened.Add(safeAge)))
-	if err := netlink.LinkSetDown(cable); err != nil {
-		l.t.Fatal(err)
-	}
+	l.changePort(former.ns, "eth0", netlink.LinkSetDown)
 	l.awaitEcho(l.client, pairVIP)
 	l.awaitEcho(l.client, pairVIP6)
 	lost, why := dead(sessions)
@@ -147,9 +142,7 @@ func (l *lab) loseHost(former *node, rate int, sum *share) (why error) {
 			sum.alive[family]++
 		}
 	}
-	if err := netlink.LinkSetUp(cable); err != nil {
-		l.t.Fatal(err)
-	}
+	l.changePort(former.ns, "eth0", netlink.LinkSetUp)
 	return why
 }
 
@@ -168,13 +161,11 @@ func established(t testing.TB, k *kernel.Client, services ...netip.AddrPort) (su
 }
 
 // kernel returns a client of the node's kernel, which is closed when the test ends.
-func (n *node) kernel() (k *kernel.Client) {
-	n.lab.t.Helper()
-	if err := inNamespace(n.ns, func() (err error) { k, err = kernel.Dial(); return err }); err != nil {
-		n.lab.t.Fatal(err)
-	}
-	n.lab.t.Cleanup(func() { _ = k.Close() })
-	return k
+func (n *node) kernel() *kernel.Client { return n.lab.kernelOf(n.ns) }
+
+func (l *lab) kernelOf(ns string) *kernel.Client {
+	l.t.Helper()
+	return netlab.Open(l.net(), ns, func() (*kernel.Client, error) { return kernel.Dial() })
 }
 
 // delays opens count connections at random intervals, rate a second. For each of them and each standby, it returns

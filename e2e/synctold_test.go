@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -85,7 +86,7 @@ func (n *node) tell(records []record, known func() error) (took time.Duration) {
 		// The agent stops the daemon when it compares the kernel with the table.
 		started := daemon("--start-daemon", "backup", "--mcast-interface", "lo", "--mcast-group", toldGroup, "--mcast-port", strconv.Itoa(toldPort), "--sync-maxlen", "9188")
 		began := time.Now()
-		err := inNamespace(n.ns, func() error { return send(all) })
+		err := netlab.Enter(n.ns, func() error { return send(all) })
 		if err == nil {
 			err = known()
 		}

@@ -14,6 +14,7 @@ import (
 	"unsafe"
 
 	"github.com/mdlayher/packet"
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
@@ -87,7 +88,7 @@ func (l *lab) newTrace(vips ...netip.Addr) *trace {
 	l.t.Helper()
 	tr := &trace{t: l.t, directors: map[string]string{}, vips: map[netip.Addr]*talk{}}
 	for _, n := range l.nodes {
-		tr.directors[string(l.macOf(n.ns, "eth0"))] = n.name
+		tr.directors[string(l.net().MAC(n.ns, "eth0"))] = n.name
 	}
 	for _, vip := range vips {
 		tr.vips[vip] = nil
@@ -99,12 +100,13 @@ func (l *lab) newTrace(vips ...netip.Addr) *trace {
 			l.t.Fatalf("trace: %v", err)
 		}
 	}
-	bridge, err := net.InterfaceByName(l.bridge)
-	must(err)
-	tr.tap, err = packet.Listen(bridge, packet.Raw, unix.ETH_P_ALL, nil)
-	must(err)
-	tr.out, err = packet.Listen(bridge, packet.Raw, 0, nil)
-	must(err)
+	l.net().Change(l.net().Switch(), l.bridge, func(link netlink.Link) (err error) {
+		bridge := &net.Interface{Index: link.Attrs().Index}
+		if tr.tap, err = packet.Listen(bridge, packet.Raw, unix.ETH_P_ALL, nil); err == nil {
+			tr.out, err = packet.Listen(bridge, packet.Raw, 0, nil)
+		}
+		return err
+	})
 	must(tr.tap.SetPromiscuous(true)) // otherwise the bridge's socket does not receive frames between two ports
 	raw, err := tr.tap.SyscallConn()
 	must(err)

@@ -42,9 +42,7 @@ func (n *node) daemon(name string) (kill func()) {
 func (n *node) checker() {
 	n.lab.t.Helper()
 	cmd := exec.Command(os.Getenv("IPVS_HA_BIN"), "checker", "--config", n.dir+".yaml")
-	if err := inNamespace(n.ns, cmd.Start); err != nil {
-		n.lab.t.Fatal(err)
-	}
+	n.lab.net().Do(n.ns, cmd.Start)
 	n.lab.t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 }
 

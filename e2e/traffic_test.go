@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 const (
@@ -25,7 +27,7 @@ const (
 
 // connect opens a TCP connection from a host.
 func connect(ns string, to netip.AddrPort) (conn *os.File, err error) {
-	err = inNamespace(ns, func() (err error) {
+	err = netlab.Enter(ns, func() (err error) {
 		conn, err = dial(to)
 		return err
 	})

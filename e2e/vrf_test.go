@@ -23,7 +23,7 @@ func TestVRFs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t, barePair, withoutSyncKey, withKey("vip.interface", "eth1"), withKey("vip.networks", "{front: eth1}"))
 			front, client, server := l.bridge+"v", l.prefix+"c", l.prefix+"r"
-			l.addBridge(front)
+			l.net().AddSegment(front)
 			l.namespace(client)
 			l.link(front, client, "eth0", "10.8.0.60/24", "2001:db8:8::60/64")
 			l.neverAskAgain(client, "eth0")

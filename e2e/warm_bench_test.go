@@ -56,10 +56,7 @@ func (l *lab) tellAnother(count int) time.Duration {
 	l.t.Helper()
 	n := l.newNode("other", "10.9.0.19", l.prefix+"other")
 	l.host(n.ns, n.address)
-	defer func() {
-		l.run("ip", "link", "del", n.ns)
-		l.run("ip", "netns", "del", n.ns)
-	}()
+	defer l.net().RemoveHost(n.ns)
 	l.run("sh", "-c", fmt.Sprintf("ip netns exec %s ipvsadm -Sn | ip netns exec %s ipvsadm -R", l.d1.ns, n.ns))
 	l.awaitIdle()
 	return n.fill(count)

@@ -110,7 +110,7 @@ func (n *node) filledServers() map[netip.AddrPort]netip.AddrPort {
 	defer table.Close()
 	clients := netip.MustParsePrefix("10.8.0.0/16")
 	servers := map[netip.AddrPort]netip.AddrPort{}
-	err := inNamespace(n.ns, func() error {
+	n.lab.net().Do(n.ns, func() error {
 		return table.Each(n.lab.t.Context(), func(c *conns.Connection) error {
 			if clients.Contains(c.Client.Addr()) {
 				servers[c.Client] = c.Server
@@ -118,8 +118,5 @@ func (n *node) filledServers() map[netip.AddrPort]netip.AddrPort {
 			return nil
 		})
 	})
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
 	return servers
 }

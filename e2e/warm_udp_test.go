@@ -16,7 +16,7 @@ func (l *lab) sendUDP() map[string]string {
 	l.t.Helper()
 	const clients = 8
 	for range clients {
-		if err := inNamespace(l.client, func() error {
+		l.net().Do(l.client, func() error {
 			conn, err := net.Dial("udp", udpService)
 			if err != nil {
 				return err
@@ -24,9 +24,7 @@ func (l *lab) sendUDP() map[string]string {
 			_, err = conn.Write([]byte("x"))
 			_ = conn.Close() // no server answers
 			return err
-		}); err != nil {
-			l.t.Fatal(err)
-		}
+		})
 	}
 	var flows map[string]string
 	l.await("UDP packets on "+l.d1.name, func() error {

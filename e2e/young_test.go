@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -181,7 +182,7 @@ func (n *node) capture(from *node) (stop func() [][]byte) {
 	t := n.lab.t
 	t.Helper()
 	var fd int
-	err := inNamespace(n.ns, func() error {
+	err := netlab.Enter(n.ns, func() error {
 		eth0, err := net.InterfaceByName("eth0")
 		if err != nil {
 			return err
@@ -235,7 +236,7 @@ func (l *lab) checkForeignRecords(active *node) {
 		message[1] = byte(d.SyncID)
 		l.await("record in the control's kernel", func() error {
 			for _, to := range []netip.Addr{netip.MustParseAddr(standby.address), d.Group} {
-				if err := inNamespace(ns, func() error { return sendOnEth0(message, netip.AddrPortFrom(to, d.Port)) }); err != nil {
+				if err := netlab.Enter(ns, func() error { return sendOnEth0(message, netip.AddrPortFrom(to, d.Port)) }); err != nil {
 					return err
 				}
 			}

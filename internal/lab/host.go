@@ -9,6 +9,7 @@ package lab
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"runtime"
@@ -79,6 +80,20 @@ func visit(leave, do func() error) error {
 		}
 	}()
 	return do()
+}
+
+// Do is [Enter], but ends the test if do fails.
+func (n Network) Do(host string, do func() error) {
+	n.T.Helper()
+	n.must(Enter(host, do), "on", host)
+}
+
+// Open returns what open returns on a host, such as a socket. The end of the test closes it.
+func Open[C io.Closer](n Network, host string, open func() (C, error)) (c C) {
+	n.T.Helper()
+	n.Do(host, func() (err error) { c, err = open(); return err })
+	n.T.Cleanup(func() { _ = c.Close() })
+	return c
 }
 
 // A Process is a program on a host.

@@ -104,6 +104,23 @@ func (n Network) Address(host, device string, addresses ...string) {
 	}
 }
 
+// Addresses returns the addresses of a family on a device, such as 10.9.0.11. A missing host or device has none, and
+// a change at the same time may hide some.
+func Addresses(host, device string, family int) (list []string) {
+	_ = Enter(host, func() error {
+		link, err := netlink.LinkByName(device)
+		if err != nil {
+			return err
+		}
+		addresses, err := netlink.AddrList(link, family)
+		for _, a := range addresses {
+			list = append(list, a.IP.String())
+		}
+		return err
+	})
+	return list
+}
+
 // Change calls change on a host, with one of its devices.
 func (n Network) Change(host, device string, change func(netlink.Link) error) {
 	n.T.Helper()

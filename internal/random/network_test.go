@@ -33,7 +33,7 @@ func (t traced) Fatalf(format string, args ...any) { t.run.must(fmt.Errorf(forma
 
 // route adds, replaces or deletes a route of a machine.
 func (r *run) route(ns string, change func(*netlink.Route) error, route *netlink.Route) {
-	r.must(lab.Enter(ns, func() error { return change(route) }))
+	r.network.Do(ns, func() error { return change(route) })
 }
 
 func (r *run) prefix(text string) *net.IPNet {

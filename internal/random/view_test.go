@@ -174,25 +174,11 @@ func (r *run) visit(vip string) string {
 	return string(name)
 }
 
-// addresses returns the IPv4 addresses on a device of the host.
-func (h *host) addresses(device string) (list []string) {
-	var addresses []netlink.Addr
-	_ = lab.Enter(h.ns, func() error { // the host may be off, or a change may interrupt the list; the next view has all
-		link, err := netlink.LinkByName(device)
-		if err == nil {
-			addresses, err = netlink.AddrList(link, netlink.FAMILY_V4)
-		}
-		return err
-	})
-	for _, a := range addresses {
-		list = append(list, a.IP.String())
-	}
-	return list
+func (h *host) has(device, address string) bool {
+	return slices.Contains(lab.Addresses(h.ns, device, netlink.FAMILY_V4), address)
 }
-
-func (h *host) has(device, address string) bool { return slices.Contains(h.addresses(device), address) }
 
 // vips returns the addresses on eth0 that are not the host's own, and not in ownedVIPs.
 func (h *host) vips() []string {
-	return slices.DeleteFunc(h.addresses("eth0"), func(a string) bool { return a == frontAddress(h.number) || slices.Contains(ownedVIPs, a) })
+	return slices.DeleteFunc(lab.Addresses(h.ns, "eth0", netlink.FAMILY_V4), func(a string) bool { return a == frontAddress(h.number) || slices.Contains(ownedVIPs, a) })
 }
