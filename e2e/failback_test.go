@@ -27,8 +27,8 @@ func TestFailback(t *testing.T) {
 		t.Helper()
 		p.awaitServing(preferred)
 		for _, a := range p.probe.between(since, since.Add(after)) {
-			if a.director == preferred.name && a.answered.Before(since.Add(after)) {
-				t.Fatalf("%s served after %v, want %v at least", a.director, a.answered.Sub(since), after)
+			if a.Director == preferred.name && a.Answered.Before(since.Add(after)) {
+				t.Fatalf("%s served after %v, want %v at least", a.Director, a.Answered.Sub(since), after)
 			}
 		}
 		p.awaitClients(p.near, p.far)

@@ -72,7 +72,7 @@ func (c *contestant) suffer(what event) (o outcome) {
 	l.awaitShortLease()
 	c.held.awaitMature()
 	p := l.newProbe("10.9.0.100")
-	defer p.close()
+	defer p.Close()
 	come := l.newcomers(c.client(), 5*time.Millisecond, benchService)
 	defer come.close()
 	former := c.owner()
@@ -120,9 +120,7 @@ func (c *contestant) suffer(what event) (o outcome) {
 // takenBy reports whether a director other than former has accepted packets that were sent after
 // the given time.
 func (p *probe) takenBy(former string, after time.Time) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return slices.ContainsFunc(p.accepts, func(a acceptance) bool { return a.director != former && a.sent.After(after) })
+	return slices.ContainsFunc(p.Accepted(), func(a acceptance) bool { return a.Director != former && a.Sent.After(after) })
 }
 
 var benchEvents = []event{hostLoss, kill9, sigstop, sigterm, transfer, drain, rollingRestart, diskHang}

@@ -166,14 +166,12 @@ func (l *lab) session(client, server string) (newest func() time.Time, end func(
 
 // firstOfAnother returns when another director first answered, after the last answer of this one.
 func (p *probe) firstOfAnother(director string) time.Time {
-	last := p.last(director)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	i := slices.IndexFunc(p.accepts, func(a acceptance) bool { return a.director != director && a.sent.After(last) })
+	last, accepts := p.last(director), p.Accepted()
+	i := slices.IndexFunc(accepts, func(a acceptance) bool { return a.Director != director && a.Sent.After(last) })
 	if i < 0 {
 		p.t.Fatalf("nobody has answered after %s", director)
 	}
-	return p.accepts[i].answered
+	return accepts[i].Answered
 }
 
 // TestFenceIsRebuilt removes the owner's fence and its address, and checks that both are restored.

@@ -70,11 +70,9 @@ func (p *probe) stays(l *lab, owner string, d time.Duration) {
 // never fails the test if one of the nodes has accepted a packet since the given time.
 func (p *probe) never(since time.Time, nodes ...*node) {
 	p.t.Helper()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, a := range p.accepts {
+	for _, a := range p.Accepted() {
 		for _, n := range nodes {
-			if a.director == n.name && a.sent.After(since) {
+			if a.Director == n.name && a.Sent.After(since) {
 				p.t.Fatalf("%s has accepted packets", n.name)
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -155,18 +156,18 @@ func (l *lab) endureInGroups(f groupFault, leads bool, sums map[string]*tally) {
 	for group, p := range l.watched {
 		since, until := time.Time{}, time.Now() // the transfers before the fault count too
 		if f.split {
-			_, early := movesOf(p.between(since, struck))
+			_, early := netlab.MovesOf(p.between(since, struck))
 			sums[group].overlap += early
 			since, until = guaranteed, mending
 		}
-		_, overlap := movesOf(p.between(since, time.Now()))
+		_, overlap := netlab.MovesOf(p.between(since, time.Now()))
 		if sums[group].overlap += overlap; sums[group].overlap > 0 {
-			l.t.Errorf("group %s had two owners; the fault began at %s:\n%s", group, struck.Format(time.StampMicro), aroundMoves(p.between(time.Time{}, time.Now())))
+			l.t.Errorf("group %s had two owners; the fault began at %s:\n%s", group, struck.Format(time.StampMicro), netlab.AroundMoves(p.between(time.Time{}, time.Now())))
 		}
-		if gaps, _ := movesOf(p.between(struck.Add(-stay), until)); len(gaps) > 0 && !f.bothServe {
+		if gaps, _ := netlab.MovesOf(p.between(struck.Add(-stay), until)); len(gaps) > 0 && !f.bothServe {
 			sums[group].gaps = append(sums[group].gaps, slices.Max(gaps))
 		}
 		sums[group].runs++
-		p.forget()
+		p.Forget()
 	}
 }

@@ -79,7 +79,7 @@ func nobodyFor(l *lab, what event, vips []string) []outcome {
 	var probes []*probe
 	for i, vip := range vips {
 		p := l.newProbeFrom(1+i, vip, "eth0")
-		defer p.close()
+		defer p.Close()
 		probes = append(probes, p)
 	}
 	for _, p := range probes {

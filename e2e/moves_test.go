@@ -68,7 +68,7 @@ func (l *lab) move(probes []*probe) map[string][]time.Duration {
 		}
 		for i, p := range probes {
 			p.awaitOwner(l, former.name)
-			p.check(event + " " + p.vip.String())
+			p.check(event + " " + p.VIP.String())
 			if all := p.gaps(); len(all) > before[i] {
 				gaps[event] = append(gaps[event], all[before[i]])
 			}

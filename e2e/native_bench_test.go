@@ -226,7 +226,7 @@ func sufferNatively(l *lab, what event) (o outcome) {
 	l.awaitReady()
 	l.awaitShortLease()
 	p := l.newProbe("10.9.0.100")
-	defer p.close()
+	defer p.Close()
 	come := l.newcomers(l.prefix+"c2", newcomerInterval, netip.MustParseAddrPort("10.9.0.100:80"))
 	defer come.close()
 	former := l.owner()

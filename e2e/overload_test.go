@@ -2,11 +2,12 @@ package e2e_test
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"syscall"
 	"testing"
 	"time"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // overloadState is that of a lab that is put under a load.
@@ -28,7 +29,7 @@ func (l *lab) startProbed() {
 	l.start()
 	l.probe = l.newProbeEvery(10*time.Millisecond, 1, pairVIP, "eth0")
 	for _, n := range l.nodes { // a load may drop ARP
-		l.runIn(n.ns, "ip", "neighbour", "replace", l.probe.from.String(), "lladdr", l.probe.mac.String(), "dev", "eth0", "nud", "permanent")
+		l.runIn(n.ns, "ip", "neighbour", "replace", l.probe.From.String(), "lladdr", l.probe.MAC.String(), "dev", "eth0", "nud", "permanent")
 	}
 	l.awaitActive()
 }
@@ -99,7 +100,7 @@ func (l *lab) measure(load func(*lab)) harm {
 	l.awaitAccepted()
 	to := time.Now()
 	l.awaitAccepted() // the answers to earlier requests have then arrived
-	rounds := slices.SortedFunc(maps.Keys(l.probe.sentTo(l.probe.names[0], from, to)), time.Time.Compare)
+	rounds := l.probe.SentTo(l.nodes[0].name, from, to)
 	if len(rounds) < 2 {
 		l.t.Fatal("the probe has sent nothing")
 	}
@@ -120,12 +121,13 @@ func (l *lab) awaitAccepted() {
 
 // harmOf judges each round of requests, which lasts until the next one begins. A probe that is late therefore sees no gap.
 func harmOf(rounds []time.Time, accepts []acceptance) (h harm) {
-	_, h.overlap = movesOf(accepts) // which sorts them
+	accepts = netlab.BySent(accepts)
+	_, h.overlap = netlab.MovesOf(accepts)
 	last := ""
 	for i, next := range rounds[1:] {
 		var owners []string
-		for ; len(accepts) > 0 && accepts[0].sent.Before(next); accepts = accepts[1:] {
-			owners = append(owners, accepts[0].director)
+		for ; len(accepts) > 0 && accepts[0].Sent.Before(next); accepts = accepts[1:] {
+			owners = append(owners, accepts[0].Director)
 		}
 		switch owners = slices.Compact(owners); {
 		case len(owners) == 0:
@@ -144,7 +146,9 @@ func harmOf(rounds []time.Time, accepts []acceptance) (h harm) {
 
 func TestHarmOf(t *testing.T) {
 	at := func(ms int) time.Time { return time.UnixMilli(int64(ms)) }
-	by := func(director string, ms int) acceptance { return acceptance{director, at(ms), at(ms)} }
+	by := func(director string, ms int) acceptance {
+		return acceptance{Director: director, Sent: at(ms), Answered: at(ms)}
+	}
 	rounds := []time.Time{at(0), at(10), at(20), at(500), at(510), at(520)}
 	for name, c := range map[string]struct {
 		accepts []acceptance

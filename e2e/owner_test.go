@@ -174,7 +174,7 @@ func compareKeepalived(t *testing.T, n int) {
 	} {
 		t.Run(f.name, func(t *testing.T) {
 			k.t, k.probe.t = t, t
-			k.probe.forget()
+			k.probe.Forget()
 			for range n {
 				heal := sync.OnceFunc(f.strike(k.owner()))
 				defer heal()
@@ -195,10 +195,10 @@ func (l *lab) suffer(t *testing.T, f fault, n int) tally {
 	t.Helper()
 	l.t, l.probe.t = t, t
 	l.settle()
-	l.probe.forget()
+	l.probe.Forget()
 	if l.probe6 != nil {
 		l.probe6.t = t
-		l.probe6.forget()
+		l.probe6.Forget()
 	}
 	for range n {
 		l.sufferOnce(f)

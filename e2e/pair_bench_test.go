@@ -132,7 +132,7 @@ func endDuel(what event, all ...*duellist) {
 		d.come.close()
 		d.awaitWhole()
 		probe := d.lab.probe
-		probe.close()
+		probe.Close()
 		_, overlap := probe.moves()
 		rounds[i].two = overlap > 0
 		d.rounds[what] = append(d.rounds[what], rounds[i])

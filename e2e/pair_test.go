@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
@@ -108,7 +109,7 @@ func (l *lab) endure(f pairFault, lease time.Duration) {
 		l.checkNoGap(server, since) // not even when the peer returns
 	}
 	for _, probe := range l.probes() {
-		probe.forget()
+		probe.Forget()
 	}
 }
 
@@ -121,8 +122,8 @@ func (l *lab) awaitTwoOwners(since time.Time) {
 
 func (p *probe) awaitTwoOwners(l *lab, since time.Time) {
 	l.t.Helper()
-	l.await(fmt.Sprintf("two owners of %s", p.vip), func() error {
-		if _, overlap := movesOf(p.between(since, time.Now())); overlap == 0 {
+	l.await(fmt.Sprintf("two owners of %s", p.VIP), func() error {
+		if _, overlap := netlab.MovesOf(p.between(since, time.Now())); overlap == 0 {
 			return fmt.Errorf("only %q", p.owner())
 		}
 		return nil

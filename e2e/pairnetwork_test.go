@@ -4,13 +4,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 	"time"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 const (
@@ -143,7 +144,7 @@ func (l *lab) awaitServing(n *node) {
 	l.t.Helper()
 	since := time.Now()
 	for _, probe := range l.probes() {
-		l.await(fmt.Sprintf("%s on %s alone", probe.vip, n.name), func() error {
+		l.await(fmt.Sprintf("%s on %s alone", probe.VIP, n.name), func() error {
 			if owner := probe.owner(); owner != n.name || probe.stayed() < stay || probe.last(n.name).Before(since) {
 				return fmt.Errorf("%q has had it for %v", owner, probe.stayed())
 			}
@@ -174,20 +175,13 @@ func (l *lab) awaitEcho(client, vip string) {
 	})
 }
 
-// between returns the requests that were sent in this time, and accepted.
-func (p *probe) between(from, to time.Time) []acceptance {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(p.accepts), func(a acceptance) bool { return a.sent.Before(from) || a.sent.After(to) })
-}
-
 // checkOneOwner fails the test if both directors accepted packets at once in this time. The zero time is the start.
 func (l *lab) checkOneOwner(from, to time.Time) {
 	l.t.Helper()
 	for _, probe := range l.probes() {
-		if _, overlap := movesOf(probe.between(from, to)); overlap > 0 {
+		if _, overlap := netlab.MovesOf(probe.between(from, to)); overlap > 0 {
 			l.logs()
-			l.t.Errorf("%s: %d packets were taken while the other director took them too", probe.vip, overlap)
+			l.t.Errorf("%s: %d packets were taken while the other director took them too", probe.VIP, overlap)
 		}
 	}
 }
@@ -205,41 +199,20 @@ func (l *lab) checkNoGap(n *node, from time.Time) {
 func (p *probe) checkNoGap(l *lab, n *node, from time.Time) {
 	l.t.Helper()
 	to := time.Now()
-	l.await(fmt.Sprintf("%s on %s", p.vip, n.name), func() error { // the answers to earlier requests have then arrived
+	l.await(fmt.Sprintf("%s on %s", p.VIP, n.name), func() error { // the answers to earlier requests have then arrived
 		if p.last(n.name).Before(to.Add(stay)) {
 			return fmt.Errorf("%q has it; the check began at %s", p.owner(), from.Format(time.StampMicro))
 		}
 		return nil
 	})
-	missed, others := p.sentTo(n.name, from, to), 0
-	for _, a := range p.between(from, to) {
-		if a.director == n.name {
-			delete(missed, a.sent)
-		} else {
-			others++
-		}
-	}
+	missed, others := p.missed(n.name, from, to)
 	if len(missed) > 0 || others > 0 {
 		l.logs()
-		l.t.Errorf("%s: %s has not accepted %d requests, and other directors have accepted %d", p.vip, n.name, len(missed), others)
+		l.t.Errorf("%s: %s has not accepted %d requests, and other directors have accepted %d", p.VIP, n.name, len(missed), others)
 	}
 	if len(missed) > 0 {
-		first := slices.MinFunc(slices.Collect(maps.Keys(missed)), time.Time.Compare)
-		l.t.Logf("the first was sent at %s, %v after the check began", first.Format(time.StampMicro), first.Sub(from))
+		l.t.Logf("the first was sent at %s, %v after the check began", missed[0].Format(time.StampMicro), missed[0].Sub(from))
 	}
-}
-
-// sentTo returns the times of the requests to a director.
-func (p *probe) sentTo(director string, from, to time.Time) map[time.Time]bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	times := map[time.Time]bool{}
-	for key, sent := range p.sent {
-		if p.names[key>>16] == director && !sent.Before(from) && !sent.After(to) {
-			times[sent] = true
-		}
-	}
-	return times
 }
 
 // A beaconPath returns the frames, for lab.drop, of one path in one direction.

@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -240,14 +240,13 @@ func TestPairGrowsAndShrinks(t *testing.T) {
 	a, b = p.awaitCalm()
 	p.checkOneOwner(time.Time{}, time.Now())
 	// A planned move may lose a few requests. After any other, they are lost for longer than a lease.
-	accepts, sent := p.probe.between(from, time.Now()), slices.SortedFunc(maps.Keys(p.probe.sentTo(a.name, from, time.Now())), time.Time.Compare)
-	slices.SortFunc(accepts, func(x, y acceptance) int { return x.sent.Compare(y.sent) })
+	accepts, sent := netlab.BySent(p.probe.between(from, time.Now())), p.probe.SentTo(a.name, from, time.Now())
 	for i := 1; i < len(accepts); i++ {
-		first, _ := slices.BinarySearchFunc(sent, accepts[i-1].sent, time.Time.Compare)
-		next, _ := slices.BinarySearchFunc(sent, accepts[i].sent, time.Time.Compare)
-		if lost := time.Duration(next-first) * p.probe.every; lost >= 300*time.Millisecond {
+		first, _ := slices.BinarySearchFunc(sent, accepts[i-1].Sent, time.Time.Compare)
+		next, _ := slices.BinarySearchFunc(sent, accepts[i].Sent, time.Time.Compare)
+		if lost := time.Duration(next-first) * p.probe.Every; lost >= 300*time.Millisecond {
 			p.logs()
-			t.Errorf("no owner for %v before %s", lost, accepts[i].sent.Format(time.StampMilli))
+			t.Errorf("no owner for %v before %s", lost, accepts[i].Sent.Format(time.StampMilli))
 		}
 	}
 	p.loseForGood(a, b)

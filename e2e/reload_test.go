@@ -91,11 +91,9 @@ func reloadUnderTraffic(l *lab, p *probe, active *node) {
 
 	ended := time.Now()
 	p.stays(l, active.name, time.Second)
-	missed := p.sentTo(active.name, began, ended)
-	for _, a := range p.between(began, ended) {
-		if delete(missed, a.sent); a.director != active.name {
-			t.Fatalf("%s has accepted a request", a.director)
-		}
+	missed, others := p.missed(active.name, began, ended)
+	if others > 0 {
+		t.Fatalf("other directors have accepted %d requests", others)
 	}
 	if len(missed) > 0 {
 		l.logs()

@@ -14,6 +14,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 const (
@@ -144,8 +146,8 @@ func (s *sender) frame(c packetCase, port uint16) []byte {
 		payload[5] = length
 	}
 	addresses := append([]byte{10, 9, 0, 50}, packetVIP.AsSlice()...)
-	binary.BigEndian.PutUint16(payload[sumAt:], checksum(slices.Concat(addresses, []byte{0, protocol, 0, length}, payload)))
+	binary.BigEndian.PutUint16(payload[sumAt:], netlab.Checksum(slices.Concat(addresses, []byte{0, protocol, 0, length}, payload)))
 	ip := append([]byte{0x45, 0, 0, 20 + length, 0, 0, 0x40, 0, 64, protocol, 0, 0}, addresses...)
-	binary.BigEndian.PutUint16(ip[10:], checksum(ip))
+	binary.BigEndian.PutUint16(ip[10:], netlab.Checksum(ip))
 	return slices.Concat([]byte(s.to), []byte{2, 0, 0, 0, 0, 50, 0x08, 0x00}, ip, payload)
 }

@@ -45,7 +45,7 @@ func returningStandby(t *testing.T, timing option, election time.Duration) {
 	l, _ := startVIP(t, timing)
 	owner := l.settle()
 	terms := l.terms()
-	l.probe.forget()
+	l.probe.Forget()
 	standby := l.others(owner)[0]
 	for i := range times {
 		mend := l.cut(apart(standby, true, true, l.others(standby)...)...)
@@ -93,7 +93,7 @@ func (l *lab) staysIn(trouble func(*lab) func(), lasts time.Duration) {
 	defer trouble(l)()
 	owner := l.settle()
 	terms := l.terms()
-	l.probe.forget()
+	l.probe.Forget()
 	left := owner.permits(lasts)
 	l.checkUnmoved(owner, terms)
 	l.t.Logf("the permit was renewed when it lasted for %v at least, in 99 %% of the looks %v, in half of them %v",

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -110,9 +111,9 @@ func TestStretchDelaysNoHandover(t *testing.T) {
 			next := o.probe.awaitOwner(o, former.name)
 			if _, overlap := o.probe.moves(); overlap > 0 {
 				o.logs()
-				t.Fatalf("%s: %d packets were taken while another director took them too:\n%s", what, overlap, aroundMoves(o.probe.between(began, time.Now())))
+				t.Fatalf("%s: %d packets were taken while another director took them too:\n%s", what, overlap, netlab.AroundMoves(o.probe.between(began, time.Now())))
 			}
-			if !slices.ContainsFunc(o.probe.between(began, ends), func(a acceptance) bool { return a.director != former.name }) {
+			if !slices.ContainsFunc(o.probe.between(began, ends), func(a acceptance) bool { return a.Director != former.name }) {
 				o.logs()
 				t.Fatalf("%s: %s has waited for the end of the lease, %v later", what, next, ends.Sub(began))
 			}
@@ -132,7 +133,7 @@ func TestFullLink(t *testing.T) {
 		}
 		outwardDefault.narrow(o)
 		owner, terms := o.settle(), o.terms()
-		o.probe.forget()
+		o.probe.Forget()
 		o.checkHarmless("a full link", fullLink(6*time.Second))
 		o.checkUnmoved(owner, terms) // half of a pair also serves without a lease
 	})

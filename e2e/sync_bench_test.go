@@ -15,6 +15,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // A syncCase is a way to run connection sync.
@@ -154,7 +156,7 @@ const tcpSYN, tcpRST, tcpACK = 0x02, 0x04, 0x10
 func (s *sender) segments(client int, flags ...byte) {
 	const ports = 50_000
 	ip := []byte{0x45, 0, 0, 40, 0, 0, 0x40, 0, 64, unix.IPPROTO_TCP, 0, 0, 10, 8, 0, byte(client / ports), 10, 9, 0, 100}
-	binary.BigEndian.PutUint16(ip[10:], checksum(ip))
+	binary.BigEndian.PutUint16(ip[10:], netlab.Checksum(ip))
 	tcp := make([]byte, 20) // with direct routing, a director does not look at the checksum
 	binary.BigEndian.PutUint16(tcp, uint16(10_000+client%ports))
 	binary.BigEndian.PutUint16(tcp[2:], floodService.Port())

@@ -17,6 +17,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -209,9 +210,9 @@ func (tr *trace) note(frame []byte, at time.Time) {
 	case unix.ETH_P_IPV6:
 		const advertisement = 136
 		switch sender, target, body := v6(8), v6(24), ip[40:]; {
-		case ip[6] == unix.IPPROTO_ICMPV6 && body[0] == echoRequest6:
+		case ip[6] == unix.IPPROTO_ICMPV6 && body[0] == netlab.EchoRequest6:
 			tr.vips[target].ask(to, body[4:8], at)
-		case ip[6] == unix.IPPROTO_ICMPV6 && body[0] == echoReply6:
+		case ip[6] == unix.IPPROTO_ICMPV6 && body[0] == netlab.EchoReply6:
 			tr.vips[sender].say(from, body[4:8], false, at)
 		case ip[6] == unix.IPPROTO_ICMPV6 && body[0] == advertisement:
 			tr.vips[v6(48)].say(from, nil, target.IsMulticast(), at)
@@ -237,7 +238,7 @@ func (k *talk) say(from string, key []byte, unasked bool, at time.Time) {
 	}
 	for _, q := range slices.Backward(k.asked) {
 		if q.key == string(key) {
-			k.taken = append(k.taken, acceptance{from, q.sent, at})
+			k.taken = append(k.taken, acceptance{Director: from, Sent: q.sent, Answered: at})
 			return
 		}
 	}
@@ -287,11 +288,11 @@ func (k *talk) overlap(former, next string) error {
 		return fmt.Errorf("%s has not spoken", next)
 	}
 	for _, a := range k.taken {
-		if late := a.sent.Sub(spoke); a.director == former && late > 0 {
+		if late := a.Sent.Sub(spoke); a.Director == former && late > 0 {
 			return fmt.Errorf("%s took a request that was sent %v after %s had first spoken", former, late, next)
 		}
-		if a.director != former && a.director != next {
-			return fmt.Errorf("%s took a request that was %s's or %s's", a.director, former, next)
+		if a.Director != former && a.Director != next {
+			return fmt.Errorf("%s took a request that was %s's or %s's", a.Director, former, next)
 		}
 	}
 	for director, times := range k.announced {
@@ -315,7 +316,7 @@ func (k *talk) served(owner string) error {
 		if q.sent.Before(times[0]) || q.to != "" && q.to != owner || asked[q.to] {
 			continue
 		}
-		if asked[q.to] = true; !slices.ContainsFunc(k.taken, func(a acceptance) bool { return a.director == owner && a.sent.Equal(q.sent) }) {
+		if asked[q.to] = true; !slices.ContainsFunc(k.taken, func(a acceptance) bool { return a.Director == owner && a.Sent.Equal(q.sent) }) {
 			return fmt.Errorf("%s has not taken a request that was sent %v after its first announcement", owner, q.sent.Sub(times[0]))
 		}
 	}
@@ -332,12 +333,12 @@ func (tr *trace) tell(move, former, next string) {
 	for vip, k := range tr.vips {
 		var last acceptance
 		for _, a := range k.taken {
-			if a.director == former {
+			if a.Director == former {
 				last = a
 			}
 		}
 		announced := k.announced[next][0]
 		tr.t.Logf("%s of %s: the last request that %s took was sent %v before %s announced it, and answered %v before; %s first spoke %v before",
-			move, vip, former, announced.Sub(last.sent), next, announced.Sub(last.answered), next, announced.Sub(k.spoken[next]))
+			move, vip, former, announced.Sub(last.Sent), next, announced.Sub(last.Answered), next, announced.Sub(k.spoken[next]))
 	}
 }

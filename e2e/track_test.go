@@ -64,11 +64,9 @@ func (n *node) awaitHooked(want string) {
 
 // first returns the time of the first request that a director accepted.
 func (p *probe) first(director string) (sent time.Time) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, a := range p.accepts {
-		if a.director == director && (sent.IsZero() || a.sent.Before(sent)) {
-			sent = a.sent
+	for _, a := range p.Accepted() {
+		if a.Director == director && (sent.IsZero() || a.Sent.Before(sent)) {
+			sent = a.Sent
 		}
 	}
 	return sent
