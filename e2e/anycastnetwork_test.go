@@ -126,22 +126,12 @@ func (l *lab) addServer(number int) {
 	l.backends = append(l.backends, l.serve(ns))
 	l.announce(ns, namePort, name)
 	l.announce(ns, bulkPort, strings.Repeat("x", bulkSize))
+	datagrams := &netlab.Server{Host: ns}
+	l.t.Cleanup(datagrams.Close)
 	for _, vip := range anycastVIPs {
-		var conn *net.UDPConn
-		l.net().Do(ns, func() (err error) {
-			conn, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(vip, echoPort)))
-			return err
-		})
-		l.t.Cleanup(func() { _ = conn.Close() })
-		go func() {
-			for packet := make([]byte, 64); ; {
-				size, from, err := conn.ReadFromUDPAddrPort(packet)
-				if err != nil {
-					return
-				}
-				_, _ = conn.WriteToUDPAddrPort(packet[:size], from)
-			}
-		}()
+		if err := datagrams.Listen("udp", netip.AddrPortFrom(vip, echoPort).String()); err != nil {
+			l.t.Fatal(err)
+		}
 	}
 }
 

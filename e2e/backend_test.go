@@ -1,10 +1,8 @@
 package e2e_test
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
-	"io"
 	"net"
 	"net/netip"
 	"sync"
@@ -20,11 +18,9 @@ import (
 // backend is the program of a real server: an echo server on a TCP port of a host. It can fail in
 // several ways.
 type backend struct {
+	netlab.Server
 	lab      *lab
-	ns       string
-	port     string
-	hangs    atomic.Bool
-	listener net.Listener // nil = the program is not running
+	ns, port string
 }
 
 // serve runs an echo server on TCP port 80 of a host.
@@ -32,7 +28,7 @@ func (l *lab) serve(ns string) *backend { return l.serveOn(ns, "80") }
 
 func (l *lab) serveOn(ns, port string) *backend {
 	l.t.Helper()
-	b := &backend{lab: l, ns: ns, port: port}
+	b := &backend{Server: netlab.Server{Host: ns}, lab: l, ns: ns, port: port}
 	b.start()
 	l.t.Cleanup(b.kill)
 	return b
@@ -40,50 +36,18 @@ func (l *lab) serveOn(ns, port string) *backend {
 
 func (b *backend) start() {
 	b.lab.t.Helper()
-	b.lab.net().Do(b.ns, func() (err error) {
-		quiet := net.ListenConfig{KeepAlive: -1} // the director then sees only the packets of the test
-		b.listener, err = quiet.Listen(context.Background(), "tcp", ":"+b.port)
-		return err
-	})
-	go func(listener net.Listener) {
-		for {
-			conn, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go func() {
-				defer conn.Close()
-				_, _ = io.Copy(echo{conn, &b.hangs}, struct{ io.Reader }{conn})
-			}()
-		}
-	}(b.listener)
-}
-
-// echo discards what it is given while the program hangs.
-type echo struct {
-	conn  net.Conn
-	hangs *atomic.Bool
-}
-
-func (e echo) Write(p []byte) (int, error) {
-	if e.hangs.Load() {
-		return len(p), nil
+	if err := b.Listen("tcp", ":"+b.port); err != nil {
+		b.lab.t.Fatal(err)
 	}
-	return e.conn.Write(p)
 }
 
 // kill ends the program: its host refuses connections.
-func (b *backend) kill() {
-	if b.listener != nil {
-		_ = b.listener.Close()
-		b.listener = nil
-	}
-}
+func (b *backend) kill() { b.Close() }
 
 // hang makes the program accept connections without responding.
-func (b *backend) hang() { b.hangs.Store(true) }
+func (b *backend) hang() { b.Hangs.Store(true) }
 
-func (b *backend) wake() { b.hangs.Store(false) }
+func (b *backend) wake() { b.Hangs.Store(false) }
 
 // silence makes the host drop all packets.
 func (b *backend) silence() {

@@ -61,42 +61,10 @@ func newSwap(t testing.TB) *swap {
 	server := l.prefix + "rs"
 	l.host(server, "10.9.0.21")
 	l.run("ip", "netns", "exec", server, "sh", "-c", "echo 1 >/proc/sys/net/ipv4/conf/all/arp_ignore; ip addr add "+swapVIP+"/32 dev lo")
-	if err := netlab.Enter(server, func() error { return l.echo(swapVIP + ":80") }); err != nil {
-		t.Fatal(err)
-	}
+	l.serve(server)
 	l.client = l.prefix + "c1"
 	l.host(l.client, "10.9.0.50")
 	return l
-}
-
-// echo serves connections until the test ends.
-func (l *swap) echo(address string) error {
-	listener, err := net.Listen("tcp", address)
-	if err != nil {
-		return err
-	}
-	l.t.Cleanup(func() { _ = listener.Close() })
-	go func() {
-		for {
-			conn, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go func() {
-				defer conn.Close()
-				b := make([]byte, 1)
-				for {
-					if _, err := conn.Read(b); err != nil {
-						return
-					}
-					if _, err := conn.Write(b); err != nil {
-						return
-					}
-				}
-			}()
-		}
-	}()
-	return nil
 }
 
 // point sends the client's packets for the VIP to a MAC address.
