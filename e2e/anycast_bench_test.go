@@ -32,7 +32,7 @@ func BenchmarkAnycast(b *testing.B) {
 			// entry there, whose server is deleted. So all sessions keep their ports until here.
 			first := a.measureLoss(add, "`wlc` with sync", "", byLoad)
 			for _, s := range slices.Concat(first, a.measureLoss(add, "`mh` without sync", withoutSync, byFlow)) {
-				_ = s.conn.Close()
+				s.Close()
 			}
 			a.measureSyncCPU(b, add)
 		})

@@ -85,7 +85,7 @@ func (l *lab) checkOrdinaryVIPs() {
 	sessions := l.openMany(40)
 	for i := range 10 {
 		to := netip.AddrPortFrom(ownedVIPs[i%2], echoPort)
-		sessions = append(sessions, session{to, time.Now(), l.open(l.client, to.String())})
+		sessions = append(sessions, l.open(l.client, to.String()))
 	}
 	l.apply(table(0, 1))
 	next := l.but(first)[0]

@@ -251,7 +251,7 @@ func (l *lab) openMany(count int) (sessions []session) {
 	l.t.Helper()
 	for i := range count {
 		to := netip.AddrPortFrom(anycastVIPs[i%2], echoPort)
-		sessions = append(sessions, session{to, time.Now(), l.open(l.client, to.String())})
+		sessions = append(sessions, l.open(l.client, to.String()))
 	}
 	return sessions
 }
@@ -271,7 +271,7 @@ func (l *lab) checkAlive(after string, sessions []session) {
 func (l *lab) mature(sessions []session, directors ...*node) {
 	l.t.Helper()
 	if paced() {
-		time.Sleep(time.Until(sessions[len(sessions)-1].opened.Add(safeAge)))
+		time.Sleep(time.Until(sessions[len(sessions)-1].Opened.Add(safeAge)))
 		return
 	}
 	l.awaitKnown(sessions, directors...)
@@ -284,7 +284,7 @@ func (l *lab) awaitKnown(sessions []session, directors ...*node) {
 		l.awaitWithin(comparing, "all connections on "+n.name, func() error {
 			has := n.connections()
 			for _, s := range sessions {
-				if from := localAddress(s.conn); has[from].state != "ESTABLISHED" {
+				if from := s.From.String(); has[from].state != "ESTABLISHED" {
 					return fmt.Errorf("the one from %s is %+v", from, has[from])
 				}
 			}

@@ -55,7 +55,7 @@ func (l *lab) checkOnlyAdds() {
 		n.kill(syscall.SIGKILL)
 	}
 	sessions := l.openMany(60)
-	if has := l.directors[0].connections(); !slices.ContainsFunc(sessions, func(s session) bool { return has[localAddress(s.conn)].state == "" }) {
+	if has := l.directors[0].connections(); !slices.ContainsFunc(sessions, func(s session) bool { return has[s.From.String()].state == "" }) {
 		l.t.Fatal("d1 knows all connections without an agent, so this proves nothing")
 	}
 	l.startAll()
@@ -150,8 +150,8 @@ func (l *lab) checkUnknownPackets() {
 		if err != nil {
 			l.t.Fatal(err)
 		}
-		err = ping(conn, 1, deadAfter)
-		_ = conn.Close()
+		err = conn.Ping(deadAfter)
+		conn.Close()
 		l.t.Logf("unknown flow to %s: %v after %v", vip, err, time.Since(began))
 		if !errors.Is(err, syscall.ECONNRESET) {
 			l.t.Error("want a reset")

@@ -47,7 +47,7 @@ func TestAnycastFigures(t *testing.T) {
 			t.Errorf("a drain with open connections: exit status %d: %s", code, out)
 		}
 		for _, s := range sessions {
-			_ = s.conn.Close()
+			s.Close()
 		}
 		asked.mustHA("destination", "drain", server, "--wait", "--timeout", "1m")
 		asked.mustHA("destination", "undrain", server)

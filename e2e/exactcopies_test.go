@@ -92,7 +92,7 @@ func TestOwnClients(t *testing.T) {
 	}
 	var own []session
 	open := func(ns, to string) {
-		own = append(own, session{netip.MustParseAddrPort(to), time.Now(), w.open(ns, to)})
+		own = append(own, w.open(ns, to))
 	}
 	for _, to := range heldServices {
 		open(w.d2.ns, to.String())
@@ -127,7 +127,7 @@ func TestCopiedMarks(t *testing.T) {
 	for reader, knows := range map[string]string{"auto": "all 3,", "proc": "3 (2 guessed),"} {
 		t.Run(reader, func(t *testing.T) {
 			w := startMarked(t, withKey("sync.reader", reader))
-			kept := []session{{conn: w.open(w.client, mark7)}}
+			kept := []session{w.open(w.client, mark7)}
 			w.open(w.client, mark3)
 			w.open(w.client, "10.9.0.101:80")
 			time.Sleep(mature) // the master daemon reports younger sessions itself
@@ -158,7 +158,7 @@ func TestUpgradeGuessesMarks(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	old := released(t, beforeGroups)
 	w := startMarked(t, withProgram(old))
-	kept := []session{{conn: w.open(w.client, mark3)}, {conn: w.open(w.client, "10.9.0.101:80")}}
+	kept := []session{w.open(w.client, mark3), w.open(w.client, "10.9.0.101:80")}
 	time.Sleep(mature)
 	w.d2.program = ""
 	w.d2.start()
@@ -183,7 +183,7 @@ func TestCopiedMethods(t *testing.T) {
 			w.d2.start()
 			w.awaitVoters(w.d1, "d1", "d2", "w1")
 			w.d2.awaitKnows(knows)
-			_ = older.Close()
+			older.Close()
 			w.d2.awaitKnows("all")
 		})
 	}

@@ -73,10 +73,10 @@ func TestOtherSoftware(t *testing.T) {
 				return err
 			}
 			defer conn.Close()
-			if from = localAddress(conn); !works {
+			if from = conn.From.String(); !works {
 				return nil
 			}
-			return ping(conn, 0, patience)
+			return conn.Ping(patience)
 		})
 		return from
 	}

@@ -178,7 +178,7 @@ func (l *lab) patientClients() (wait func() []time.Duration) {
 				return
 			}
 			defer conn.Close()
-			if ping(conn, 0, clientPatience) == nil {
+			if conn.Ping(clientPatience) == nil {
 				waits[i] = time.Since(began)
 			}
 		})
@@ -277,14 +277,7 @@ func (l *lab) awaitOut(server *checkedServer, vip netip.Addr) {
 func (l *lab) keep(count int, vip netip.Addr) {
 	l.t.Helper()
 	for range count {
-		conn, err := connect(l.client, netip.AddrPortFrom(vip, 80))
-		if err == nil {
-			l.t.Cleanup(func() { _ = conn.Close() })
-			err = ping(conn, 0, patience)
-		}
-		if err != nil {
-			l.t.Fatalf("a connection to hold: %v", err)
-		}
+		l.open(l.client, netip.AddrPortFrom(vip, 80).String())
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -160,12 +159,12 @@ func (l *lab) flap(server *checkedServer, owner *node) {
 func (l *lab) drain(server *checkedServer, owner *node) {
 	l.t.Helper()
 	const held = 24 // some of them are on the server
-	var list []*os.File
+	var list []session
 	for range held {
 		conn, err := connect(l.client, netip.AddrPortFrom(l.vip, 80))
 		if err == nil {
 			defer conn.Close()
-			err = ping(conn, 0, comeLimit)
+			err = conn.Ping(comeLimit)
 		}
 		if err != nil {
 			l.t.Fatal(err)
@@ -186,7 +185,7 @@ func (l *lab) drain(server *checkedServer, owner *node) {
 		l.t.Errorf("drain --wait has returned while the server has connections:\n%s", early)
 	default:
 		for _, conn := range list {
-			_ = conn.Close()
+			conn.Close()
 		}
 		if got := <-ended; !strings.HasSuffix(got, "open connections: 0\nexit 0") {
 			l.t.Errorf("drain --wait:\n%s", got)

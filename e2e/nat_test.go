@@ -177,7 +177,7 @@ func TestNATLeavesNothing(t *testing.T) {
 	for _, n := range s.nodes {
 		n.awaitNATState("after the last service", untouched[n])
 	}
-	if err := ping(direct, 1, deadAfter); err != nil {
+	if err := direct.Ping(deadAfter); err != nil {
 		t.Errorf("the connection of the other service: %v", err)
 	}
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -106,12 +107,7 @@ func (l *lab) awaitTranslated() {
 	l.t.Helper()
 	for _, to := range l.targets() {
 		l.await("echo from "+to.String(), func() error {
-			conn, err := connect(l.client, to)
-			if err != nil {
-				return err
-			}
-			defer conn.Close()
-			return ping(conn, 1, attemptTime)
+			return netlab.Enter(l.client, func() error { return request(to, attemptTime) })
 		})
 	}
 }

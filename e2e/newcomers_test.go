@@ -93,14 +93,14 @@ func (n *newcomers) come(to netip.AddrPort) {
 		n.failed = append(n.failed, unserved{came, err})
 	}
 	note(n.all)
-	conn, err := dial(to)
-	if err != nil {
+	conn := &netlab.Conn{To: to}
+	if err := conn.Dial(); err != nil {
 		fail(err)
 		return
 	}
 	n.done.Go(func() {
 		defer conn.Close()
-		if err := ping(conn, 0, n.limit); err != nil {
+		if err := conn.Ping(n.limit); err != nil {
 			fail(err)
 			return
 		}

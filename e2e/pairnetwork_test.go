@@ -166,12 +166,7 @@ func (l *lab) awaitClients(clients ...string) {
 func (l *lab) awaitEcho(client, vip string) {
 	l.t.Helper()
 	l.await(fmt.Sprintf("echo from %s to %s", vip, client), func() error {
-		conn, err := connect(client, netip.AddrPortFrom(netip.MustParseAddr(vip), 80))
-		if err != nil {
-			return err
-		}
-		defer conn.Close()
-		return ping(conn, 1, attemptTime)
+		return netlab.Enter(client, func() error { return request(netip.AddrPortFrom(netip.MustParseAddr(vip), 80), attemptTime) })
 	})
 }
 

@@ -3,7 +3,7 @@ package e2e_test
 import (
 	"fmt"
 	"io"
-	"net/netip"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -92,8 +93,8 @@ func follow(t *testing.T, files string, steps []string) {
 	l.host(client, "10.9.0.51")
 	awaitAnswer := func(from *node) {
 		l.await("answer of the haproxy on "+from.name, func() error {
-			conn, err := connect(client, netip.MustParseAddrPort(vip+":80"))
-			if err != nil {
+			var conn net.Conn
+			if err := netlab.Enter(client, func() (err error) { conn, err = net.DialTimeout("tcp", vip+":80", attemptTime); return err }); err != nil {
 				return err
 			}
 			defer conn.Close()

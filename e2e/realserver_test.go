@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -77,15 +76,15 @@ func TestDirectorsAreRealServers(t *testing.T) {
 	droute := []netip.AddrPort{netip.MustParseAddrPort("10.9.0.100:80"), netip.MustParseAddrPort("[fd09::100]:80")}
 	tunnel := []netip.AddrPort{netip.MustParseAddrPort("10.9.0.102:80"), netip.MustParseAddrPort("[fd09::102]:80")}
 	l.awaitBoth(client, append(tunnel, droute...)...)
-	var held []*os.File // with both real servers
+	var held []session // with both real servers
 	for i := range 8 {
 		conn, err := connect(client, droute[i/2%2])
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		for number := range uint64(4) { // the kernels synchronise connections with some packets
-			if err := ping(conn, number, patience); err != nil {
+		for range 4 { // the kernels synchronise connections with some packets
+			if err := conn.Ping(patience); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -95,8 +94,8 @@ func TestDirectorsAreRealServers(t *testing.T) {
 		for _, n := range directors {
 			known := n.ipvsadm("-Lnc")
 			for _, conn := range held {
-				if !strings.Contains(known, " "+localAddress(conn)+" ") {
-					return fmt.Errorf("%s does not know the one from %s:\n%s", n.name, localAddress(conn), known)
+				if !strings.Contains(known, " "+conn.From.String()+" ") {
+					return fmt.Errorf("%s does not know the one from %s:\n%s", n.name, conn.From.String(), known)
 				}
 			}
 		}
@@ -117,7 +116,7 @@ func TestDirectorsAreRealServers(t *testing.T) {
 	}
 	l.awaitOther(active)
 	for i, conn := range held {
-		if err := ping(conn, 9, patience); err != nil {
+		if err := conn.Ping(patience); err != nil {
 			t.Errorf("held connection %d: %v", i, err)
 		}
 	}
@@ -170,34 +169,24 @@ func (l *lab) awaitBoth(ns string, services ...netip.AddrPort) {
 // ask sends requests from a host to the services in turn. Each may be retried once. before is
 // called with the number of each request; nil: nothing is called.
 func (l *lab) ask(ns string, count int, before func(int), to ...netip.AddrPort) (again int, err error) {
+	const retransmitting = 4 * time.Second // the time for one request
 	err = netlab.Enter(ns, func() error {
 		for i := range count {
 			if before != nil {
 				before(i)
 			}
-			first := request(to[i%len(to)])
+			first := request(to[i%len(to)], retransmitting)
 			if first == nil {
 				continue
 			}
 			again++
-			if err := request(to[i%len(to)]); err != nil {
+			if err := request(to[i%len(to)], retransmitting); err != nil {
 				return fmt.Errorf("request %d to %s: %w, after: %w", i, to[i%len(to)], err, first)
 			}
 		}
 		return nil
 	})
 	return again, err
-}
-
-// request opens a connection, waits for an echo and closes the connection. Its timeout allows for
-// retransmissions.
-func request(to netip.AddrPort) error {
-	conn, err := dial(to)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	return ping(conn, 0, 4*time.Second)
 }
 
 // onlyAnswers checks that the owner answers ARP requests and neighbour solicitations for the VIPs,

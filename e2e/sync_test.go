@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -44,17 +43,17 @@ func TestConnectionSync(t *testing.T) {
 	t.Run("weight 0 drains a persistent service", func(t *testing.T) {
 		const service = "10.9.0.101:80"
 		old := c.open(client, service)
-		drained := owner.connections()[localAddress(old)].destination
-		if next := c.open(client, service); owner.connections()[localAddress(next)].destination != drained {
+		drained := owner.connections()[old.From.String()].destination
+		if next := c.open(client, service); owner.connections()[next.From.String()].destination != drained {
 			t.Fatal("the service is not persistent")
 		}
 		owner.mustHA("destination", "set", "tcp://"+service, drained, "--weight", "0")
 		for range 3 {
-			if next := c.open(client, service); owner.connections()[localAddress(next)].destination == drained {
+			if next := c.open(client, service); owner.connections()[next.From.String()].destination == drained {
 				t.Errorf("a new connection went to %s, which has weight 0", drained)
 			}
 		}
-		if err := ping(old, 1, patience); err != nil {
+		if err := old.Ping(patience); err != nil {
 			t.Errorf("the old connection did not survive: %v", err)
 		}
 	})
@@ -100,19 +99,19 @@ func TestConnectionSync(t *testing.T) {
 
 // checkSlow fails the test if a standby forgets one of six connections in a minute. Each gets a
 // packet every 4 s. checkSlow returns the connections.
-func (l *lab) checkSlow(t *testing.T, client string, owner *node) []*os.File {
+func (l *lab) checkSlow(t *testing.T, client string, owner *node) []session {
 	const (
 		rest    = 4 * time.Second
 		lasts   = time.Minute
 		settled = 5 * time.Second // the kernel buffers an update for up to 3 s
 	)
-	slow := make([]*os.File, 6)
+	slow := make([]session, 6)
 	for i := range slow {
 		slow[i] = l.open(client, "10.9.0.100:80")
 	}
-	for began, round := time.Now(), uint64(1); time.Since(began) < lasts; round++ {
+	for began := time.Now(); time.Since(began) < lasts; {
 		for _, conn := range slow {
-			if err := ping(conn, round, patience); err != nil {
+			if err := conn.Ping(patience); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -122,7 +121,7 @@ func (l *lab) checkSlow(t *testing.T, client string, owner *node) []*os.File {
 			}
 			for _, standby := range l.others(owner) {
 				known := standby.connections()
-				unknown := slices.DeleteFunc(slices.Clone(slow), func(conn *os.File) bool { return known[localAddress(conn)].state == "ESTABLISHED" })
+				unknown := slices.DeleteFunc(slices.Clone(slow), func(conn session) bool { return known[conn.From.String()].state == "ESTABLISHED" })
 				if len(unknown) > 0 {
 					t.Fatalf("after %v %s knows %d of %d connections", time.Since(began).Round(time.Second), standby.name, len(slow)-len(unknown), len(slow))
 				}
@@ -145,12 +144,12 @@ func (l *lab) sendAsMaster(ns string, id byte) {
 }
 
 // open returns a connection from a host that has received an answer.
-func (l *lab) open(ns, to string) *os.File {
+func (l *lab) open(ns, to string) session {
 	l.t.Helper()
 	conn, err := connect(ns, netip.MustParseAddrPort(to))
 	if err == nil {
-		l.t.Cleanup(func() { _ = conn.Close() })
-		err = ping(conn, 0, patience)
+		l.t.Cleanup(conn.Close)
+		err = conn.Ping(patience)
 	}
 	if err != nil {
 		l.logs()

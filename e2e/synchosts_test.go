@@ -100,7 +100,7 @@ func (l *lab) openNext() session {
 	l.t.Helper()
 	to := youngServices[l.opened%2]
 	l.opened++
-	return session{to, time.Now(), l.open(l.client, to.String())}
+	return l.open(l.client, to.String())
 }
 
 // A share counts the connections that have survived, for IPv4 and IPv6.
@@ -130,13 +130,13 @@ func (l *lab) loseHost(former *node, rate int, sum *share) (why error) {
 		sessions = append(sessions, l.openNext())
 	}
 	sessions = sessions[:counted]
-	time.Sleep(time.Until(sessions[counted-1].opened.Add(safeAge)))
+	time.Sleep(time.Until(sessions[counted-1].Opened.Add(safeAge)))
 	l.changePort(former.ns, "eth0", netlink.LinkSetDown)
 	l.awaitEcho(l.client, pairVIP)
 	l.awaitEcho(l.client, pairVIP6)
 	lost, why := dead(sessions)
 	for _, one := range sessions {
-		family := slices.Index(youngServices[:], one.to)
+		family := slices.Index(youngServices[:], one.To)
 		sum.of[family]++
 		if !slices.Contains(lost, one) {
 			sum.alive[family]++
@@ -192,7 +192,7 @@ func (l *lab) delays(rate, count int, standbys ...*node) (all []time.Duration) {
 	opened := make([]time.Time, count)
 	for i := range opened {
 		time.Sleep(every/2 + rand.N(every))
-		opened[i] = l.openNext().opened
+		opened[i] = l.openNext().Opened
 	}
 	polling.Wait()
 	for i, times := range arrivals {
@@ -213,7 +213,7 @@ func (l *lab) delays(rate, count int, standbys ...*node) (all []time.Duration) {
 // awaitSame waits until the kernels of all directors have the same number of established connections.
 func (l *lab) awaitSame() {
 	l.t.Helper()
-	last := localAddress(l.open(l.client, youngServices[0].String())) // no earlier record is under way when this one has arrived
+	last := l.open(l.client, youngServices[0].String()).From.String() // no earlier record is under way when this one has arrived
 	var kernels []*kernel.Client
 	for _, n := range l.nodes {
 		kernels = append(kernels, n.kernel())

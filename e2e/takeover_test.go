@@ -95,11 +95,10 @@ func (h *held) unknownTo(n *node, before time.Time) (count int) {
 	defer h.mu.Unlock()
 	now, known := time.Now(), n.connections()
 	for _, c := range h.conns {
-		c.mu.Lock()
-		if _, ok := known[c.from]; !ok && c.err == nil && (now.Sub(c.opened) > mature || c.opened.Before(before)) {
+		stats := c.Stats()
+		if _, ok := known[c.From.String()]; (!ok || stats.Answered == 0) && stats.Err == nil && (now.Sub(c.Opened) > mature || c.Opened.Before(before)) {
 			count++
 		}
-		c.mu.Unlock()
 	}
 	return count
 }

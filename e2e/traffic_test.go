@@ -1,19 +1,14 @@
 package e2e_test
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
@@ -25,125 +20,29 @@ const (
 	attemptTime  = 250 * time.Millisecond // time limit for serving a newcomer
 )
 
-// connect opens a TCP connection from a host.
-func connect(ns string, to netip.AddrPort) (conn *os.File, err error) {
-	err = netlab.Enter(ns, func() (err error) {
-		conn, err = dial(to)
-		return err
-	})
-	return conn, err
+// A session is a connection that a client holds.
+type session = *netlab.Conn
+
+// connect begins to open a TCP connection from a host.
+func connect(ns string, to netip.AddrPort) (session, error) {
+	conn := &netlab.Conn{To: to}
+	return conn, conn.Open(ns)
 }
 
-// dial opens a TCP connection from the network namespace of the current thread. Reads and writes
-// wait until the connection is established, and fail if it is refused.
-func dial(to netip.AddrPort) (*os.File, error) {
-	family := unix.AF_INET
-	var address unix.Sockaddr = &unix.SockaddrInet4{Port: int(to.Port())}
-	if to.Addr().Is4() {
-		address.(*unix.SockaddrInet4).Addr = to.Addr().As4()
-	} else {
-		family = unix.AF_INET6
-		address = &unix.SockaddrInet6{Port: int(to.Port()), Addr: to.Addr().As16()}
-	}
-	fd, err := unix.Socket(family, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return nil, fmt.Errorf("socket for %s: %w", to, err)
-	}
-	// Close with a reset, so that the client does not run out of ports.
-	err = unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
-	if err == nil {
-		err = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1)
-	}
-	if err == nil {
-		if err = unix.Connect(fd, address); errors.Is(err, unix.EINPROGRESS) {
-			err = nil
-		}
-	}
-	if err != nil {
-		_ = unix.Close(fd)
-		return nil, fmt.Errorf("connect to %s: %w", to, err)
-	}
-	return os.NewFile(uintptr(fd), to.String()), nil
-}
-
-// ping sends a number and waits for its echo.
-func ping(conn *os.File, number uint64, within time.Duration) error {
-	if err := conn.SetDeadline(time.Now().Add(within)); err != nil {
+// request opens a connection from the host of the current thread, waits for an echo and closes the connection.
+func request(to netip.AddrPort, within time.Duration) error {
+	conn := &netlab.Conn{To: to}
+	if err := conn.Dial(); err != nil {
 		return err
 	}
-	var sent, got [8]byte
-	binary.BigEndian.PutUint64(sent[:], number)
-	if _, err := conn.Write(sent[:]); err != nil {
-		return err
-	}
-	if _, err := io.ReadFull(conn, got[:]); err != nil {
-		return err
-	}
-	if got != sent {
-		return fmt.Errorf("sent % x, got % x", sent, got)
-	}
-	return nil
+	defer conn.Close()
+	return conn.Ping(within)
 }
 
-// connection is a connection that a client holds.
-type connection struct {
-	to     netip.AddrPort
-	conn   *os.File
-	rests  *atomic.Bool
-	from   string    // address and port of the client, known after the first echo
-	opened time.Time // start of the connection attempt
-
-	mu   sync.Mutex
-	echo time.Time // time of the last echo; zero = none
-	err  error     // reason for the end of the connection
-}
-
-// run sends pings until the connection is dead or closed.
-func (c *connection) run() {
-	defer c.conn.Close()
-	for number := uint64(0); ; number++ {
-		sent := time.Now()
-		err := ping(c.conn, number, deadAfter)
-		c.mu.Lock()
-		if err != nil {
-			c.err = err
-			c.mu.Unlock()
-			return
-		}
-		c.echo = time.Now()
-		if number == 0 {
-			c.from = localAddress(c.conn)
-		}
-		c.mu.Unlock()
-		next := sent.Add(pingInterval)
-		if c.rests.Load() {
-			next = sent.Add(restInterval)
-		}
-		time.Sleep(time.Until(next))
-	}
-}
-
-// localAddress returns the client's address and port.
-func localAddress(conn *os.File) (local string) {
-	raw, err := conn.SyscallConn()
-	if err != nil {
-		return ""
-	}
-	_ = raw.Control(func(fd uintptr) {
-		switch a, _ := unix.Getsockname(int(fd)); a := a.(type) {
-		case *unix.SockaddrInet4:
-			local = netip.AddrPortFrom(netip.AddrFrom4(a.Addr), uint16(a.Port)).String()
-		case *unix.SockaddrInet6:
-			local = netip.AddrPortFrom(netip.AddrFrom16(a.Addr), uint16(a.Port)).String()
-		}
-	})
-	return local
-}
-
-func (c *connection) state() (echo time.Time, err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.echo, c.err
+// dead returns the sessions that do not answer, and why.
+func dead(sessions []session) ([]session, error) {
+	lost, why := netlab.Lost(sessions, patience)
+	return lost, errors.Join(why...)
 }
 
 // held are the connections of a client: count long-lived ones, and a stream of connections that
@@ -166,7 +65,7 @@ type held struct {
 	done  sync.WaitGroup
 
 	mu    sync.Mutex
-	conns []*connection // sorted, oldest first
+	conns []session // sorted, oldest first
 }
 
 const (
@@ -187,7 +86,7 @@ func (l *lab) hold(ns string, count int, to ...netip.AddrPort) *held {
 		close(h.stop)
 		h.done.Wait()
 		for _, c := range h.conns {
-			_ = c.conn.Close()
+			c.Close()
 		}
 	})
 	h.awaitMature()
@@ -216,25 +115,27 @@ func (h *held) stream() {
 	}
 }
 
+func (h *held) interval() time.Duration {
+	if h.rests.Load() {
+		return restInterval
+	}
+	return pingInterval
+}
+
 func (h *held) renew() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.conns = slices.DeleteFunc(h.conns, func(c *connection) bool {
-		_, err := c.state()
-		return err != nil
-	})
+	h.conns = slices.DeleteFunc(h.conns, func(c session) bool { return c.Stats().Err != nil })
 	for range 1 + min(20, max(0, h.count-len(h.conns))) {
-		c := &connection{to: h.to[h.next%len(h.to)], rests: &h.rests, opened: time.Now()}
-		h.next++
-		var err error
-		if c.conn, err = connect(h.ns, c.to); err != nil {
+		c, err := connect(h.ns, h.to[h.next%len(h.to)])
+		if h.next++; err != nil {
 			continue // the VIP has no owner
 		}
 		h.conns = append(h.conns, c)
-		go c.run()
+		go c.KeepBusy(h.interval, deadAfter)
 	}
 	if len(h.conns) > h.count+streamed {
-		_ = h.conns[h.count].conn.Close()
+		h.conns[h.count].Close()
 		h.conns = slices.Delete(h.conns, h.count, h.count+1)
 	}
 }
@@ -245,10 +146,10 @@ func (h *held) awaitMature() {
 	h.lab.t.Helper()
 	began := time.Now()
 	h.lab.await("held connections that every kernel knows", func() error {
-		var alive []*connection // connections to different services may have the same client port
+		var alive []session // connections to different services may have the same client port
 		h.mu.Lock()
 		for _, c := range h.conns[:min(h.count, len(h.conns))] { // short connections are not counted
-			if echo, err := c.state(); err == nil && !echo.IsZero() && time.Since(c.opened) > mature {
+			if s := c.Stats(); s.Err == nil && s.Answered > 0 && time.Since(c.Opened) > mature {
 				alive = append(alive, c)
 			}
 		}
@@ -266,13 +167,13 @@ func (h *held) awaitMature() {
 					}
 				}
 			}
-			alive = slices.DeleteFunc(alive, func(c *connection) (replaced bool) {
-				if states[c.from] == "ESTABLISHED" {
+			alive = slices.DeleteFunc(alive, func(c session) (replaced bool) {
+				if states[c.From.String()] == "ESTABLISHED" {
 					return false
 				}
-				strange = fmt.Errorf("%s knows the one from %s as %q", n.name, c.from, states[c.from])
+				strange = fmt.Errorf("%s knows the one from %s as %q", n.name, c.From, states[c.From.String()])
 				if replaced = h.replace && time.Since(began) > stale; replaced {
-					_ = c.conn.Close()
+					c.Close()
 					h.replaced++
 				}
 				return replaced
@@ -307,22 +208,23 @@ func (h *held) survey(struck, after time.Time) survey {
 	h.lab.await("fate of each held connection", func() error {
 		s = survey{}
 		for _, c := range h.conns {
-			echo, err := c.state()
+			stats := c.Stats()
+			echo, err := stats.Last, stats.Err
 			alive := 0
 			switch {
-			case err == nil && echo.Before(after):
-				return fmt.Errorf("%s: last echo %v ago", c.to, time.Since(echo))
+			case err == nil && (stats.Answered == 0 || echo.Before(after)):
+				return fmt.Errorf("%s: last echo %v ago", c.To, time.Since(echo))
 			case err == nil:
 				alive = 1
 			}
-			age := struck.Sub(c.opened)
+			age := struck.Sub(c.Opened)
 			if age < mature {
 				s.young, s.youngAlive = s.young+1, s.youngAlive+alive
 				continue
 			}
 			s.old, s.oldAlive = s.old+1, s.oldAlive+alive
 			if err != nil {
-				s.deaths = append(s.deaths, fmt.Sprintf("%s, %v old: %v", c.to, age.Round(time.Millisecond), err))
+				s.deaths = append(s.deaths, fmt.Sprintf("%s, %v old: %v", c.To, age.Round(time.Millisecond), err))
 			}
 		}
 		return nil

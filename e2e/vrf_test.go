@@ -48,7 +48,7 @@ func TestVRFs(t *testing.T) {
 			}
 			l.startWith(vrfService)
 			l.awaitEcho(client, "10.8.0.100")
-			kept := []session{{conn: l.open(client, "10.8.0.100:81")}}
+			kept := []session{l.open(client, "10.8.0.100:81")}
 			check := func(when string) {
 				t.Helper()
 				l.awaitEcho(client, "10.8.0.100")

@@ -119,7 +119,7 @@ func (l *lab) load() (sum load) {
 	began, before := time.Now(), l.d1.processorTime()
 	for time.Since(began) < time.Minute {
 		sent := time.Now()
-		if err := ping(conn, 1, patience); err != nil {
+		if err := conn.Ping(patience); err != nil {
 			l.t.Fatal(err)
 		}
 		sum.trips = append(sum.trips, time.Since(sent))

@@ -64,7 +64,7 @@ func (l *lab) join(t *testing.T, others int) {
 	// A client of a persistent service keeps its server, although new clients get the other one.
 	const persistent = 20
 	for range persistent {
-		l.idle = append(l.idle, session{netip.MustParseAddrPort(persistentService), time.Now(), l.open(l.client, persistentService)})
+		l.idle = append(l.idle, l.open(l.client, persistentService))
 	}
 	kept, other := persistentService+" 10.1.0.21:81", persistentService+" 10.1.0.22:81"
 	if l.d1.assigned()[kept] == 0 {
@@ -80,7 +80,7 @@ func (l *lab) join(t *testing.T, others int) {
 	l.awaitVoters(l.d1, "d1", "d2", "w1")
 	l.awaitWarm(l.d2)
 	t.Logf("d1 learned %d connections in %v; d2 knows them %v after its start", others, took.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
-	opened := slices.DeleteFunc(slices.Clone(meanwhile.stop(1)), func(s session) bool { return time.Since(s.opened) < mature })
+	opened := slices.DeleteFunc(slices.Clone(meanwhile.stop(1)), func(s session) bool { return time.Since(s.Opened) < mature })
 	l.d1.kill(syscall.SIGKILL)
 	l.awaitVIP(l.d2)
 	if lost, why := dead(opened); len(lost) > 0 {

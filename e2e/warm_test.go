@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"os"
 	"strings"
 	"sync"
 	"syscall"
@@ -38,13 +37,6 @@ const comparing = 3 * time.Minute
 type warmState struct {
 	d1, d2 *node
 	idle   []session
-}
-
-// A session is a connection that has had at least one answer.
-type session struct {
-	to     netip.AddrPort
-	opened time.Time
-	conn   *os.File
 }
 
 // startWarm starts d1 and the witness of a lateDirector lab with warmTable.
@@ -86,26 +78,9 @@ func (l *lab) openIdle(each int) {
 	l.t.Helper()
 	for range each {
 		for _, to := range heldServices {
-			l.idle = append(l.idle, session{to, time.Now(), l.open(l.client, to.String())})
+			l.idle = append(l.idle, l.open(l.client, to.String()))
 		}
 	}
-}
-
-// dead returns the sessions that do not answer, and why.
-func dead(sessions []session) (dead []session, why error) {
-	errs := make([]error, len(sessions))
-	var asking sync.WaitGroup
-	for i, s := range sessions {
-		asking.Go(func() { errs[i] = ping(s.conn, 1, patience) })
-	}
-	asking.Wait()
-	for i, err := range errs {
-		if err != nil {
-			dead = append(dead, sessions[i])
-			errs[i] = fmt.Errorf("%s, %v old: %w", sessions[i].to, time.Since(sessions[i].opened).Round(time.Millisecond), err)
-		}
-	}
-	return dead, errors.Join(errs...)
 }
 
 // TestWarmStandby: a standby knows all connections of the active director soon after it has joined,
@@ -138,7 +113,7 @@ func (l *lab) comeBackStale(t *testing.T) {
 	l.open(second, persistentService)
 
 	now := l.d2.entries()
-	service := l.idle[0].to.String()
+	service := l.idle[0].To.String()
 	swapped := func(client, service string) (server netip.AddrPort) {
 		is := now["TCP "+client+" "+service]
 		if strings.Contains(is, ".21:") {
@@ -147,12 +122,12 @@ func (l *lab) comeBackStale(t *testing.T) {
 		return netip.MustParseAddrPort(strings.Replace(is, ".22:", ".21:", 1))
 	}
 	at := netip.MustParseAddrPort
-	established := localAddress(l.idle[0].conn)
+	established := l.idle[0].From.String()
 	wrong := []record{
 		{at(established), at(service), swapped(established, service), toldRoute, 900},
 		{at("10.9.0.21:0"), at(persistentService), swapped("10.9.0.21:0", persistentService), toldTemplate | toldMasq, 300},
 		{at("10.8.255.1:1"), at(service), at("10.9.0.21:80"), toldRoute, 900}, // d2 does not have it
-		{at(localAddress(unassigned)), at(added), at("10.1.0.21:82"), toldMasq, 900},
+		{at(unassigned.From.String()), at(added), at("10.1.0.21:82"), toldMasq, 900},
 	}
 	l.d1.tell(wrong, func() error {
 		has := l.d1.entries()
@@ -272,14 +247,13 @@ func (l *lab) keepOpening(ctx context.Context) *opener {
 	o.done.Go(func() {
 		for i := 0; ctx.Err() == nil; i++ {
 			time.Sleep(openEvery)
-			s := session{to: heldServices[i%len(heldServices)], opened: time.Now()}
-			var err error
-			if s.conn, err = connect(l.client, s.to); err != nil {
+			s, err := connect(l.client, heldServices[i%len(heldServices)])
+			if err != nil {
 				continue
 			}
-			if err := ping(s.conn, 0, patience); err != nil {
-				l.t.Errorf("new connection to %s: %v", s.to, err)
-				_ = s.conn.Close()
+			if err := s.Ping(patience); err != nil {
+				l.t.Errorf("new connection to %s: %v", s.To, err)
+				s.Close()
 				continue
 			}
 			o.mu.Lock()
@@ -311,7 +285,7 @@ func (o *opener) stop(count int) []session {
 	o.done.Wait()
 	o.lab.t.Cleanup(func() {
 		for _, s := range o.sessions {
-			_ = s.conn.Close()
+			s.Close()
 		}
 	})
 	return o.sessions
@@ -339,7 +313,7 @@ func TestWarmWithoutMulticast(t *testing.T) {
 	slow := c.checkSlow(t, client, owner)
 	answer := func(after string) {
 		for _, conn := range slow {
-			if err := ping(conn, 0, patience); err != nil {
+			if err := conn.Ping(patience); err != nil {
 				t.Fatalf("after %s: %v", after, err)
 			}
 		}

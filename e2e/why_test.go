@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"strings"
 	"testing"
 
@@ -49,18 +48,18 @@ func TestWhy(t *testing.T) {
 	l.startAll()
 
 	apply := func(table string) { l.applyOn(nil, table) }
-	connection := func(ns, vip string) *os.File { // stays open until the test ends
+	connection := func(ns, vip string) session { // stays open until the test ends
 		t.Helper()
 		conn, err := connect(ns, netip.AddrPortFrom(netip.MustParseAddr(vip), 80))
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { _ = conn.Close() })
+		t.Cleanup(conn.Close)
 		return conn
 	}
 	served := func() {
 		t.Helper()
-		l.await("answer", func() error { return ping(connection(client, "10.9.0.100"), 0, patience) })
+		l.await("answer", func() error { return connection(client, "10.9.0.100").Ping(patience) })
 	}
 	// explained waits until the only cause is want. An empty one means that the service works.
 	explained := func(situation, vip string, want api.CauseCode) {
