@@ -1,12 +1,12 @@
 package e2e_test
 
 import (
-	"errors"
-	"net"
+	"context"
 	"net/netip"
-	"os"
 	"sync"
 	"time"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // A flowReport describes what several UDP flows have suffered.
@@ -19,60 +19,33 @@ type flowReport struct {
 func (l *lab) flowsDuring(count int, interval time.Duration, do func()) (r flowReport) {
 	l.t.Helper()
 	const straggling = 2 * time.Second // an echo that takes longer is lost
-	conns := make([]*net.UDPConn, count)
+	conns := make([]session, count)
 	for i := range conns {
-		l.net().Do(l.client, func() (err error) {
-			conns[i], err = net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(anycastVIPs[i%2], echoPort)))
-			return err
-		})
+		conns[i] = &netlab.Conn{To: netip.AddrPortFrom(anycastVIPs[i%2], echoPort), UDP: true, Lossy: true}
+		l.net().Do(l.client, conns[i].Dial)
 		defer conns[i].Close()
 	}
-	var (
-		mu      sync.Mutex
-		running sync.WaitGroup
-		stop    = make(chan struct{})
-	)
-	for _, conn := range conns {
-		running.Go(func() {
-			for packet, last := make([]byte, 1), time.Now(); ; {
-				_, err := conn.Read(packet)
-				mu.Lock()
-				ended := errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, net.ErrClosed)
-				if ended {
-					r.silence = max(r.silence, time.Since(last)-straggling)
-				} else if err == nil { // not an ICMP error
-					r.lost, r.silence, last = r.lost-1, max(r.silence, time.Since(last)), time.Now()
-				}
-				mu.Unlock()
-				if ended {
-					return
-				}
-			}
-		})
-	}
-	running.Go(func() {
-		for tick := time.Tick(interval); ; {
+	ctx, stop := context.WithCancel(l.t.Context())
+	defer stop()
+	var sending sync.WaitGroup
+	sending.Go(func() {
+		for tick := time.Tick(interval); ctx.Err() == nil; <-tick {
 			for _, conn := range conns {
-				_, _ = conn.Write([]byte{0})
-			}
-			mu.Lock()
-			r.sent, r.lost = r.sent+count, r.lost+count
-			mu.Unlock()
-			select {
-			case <-tick:
-			case <-stop:
-				for _, conn := range conns {
-					_ = conn.SetReadDeadline(time.Now().Add(straggling))
-				}
-				return
+				_ = conn.Send(patience) // a datagram that cannot be sent is lost
 			}
 		}
 	})
-	defer running.Wait()
-	defer close(stop)
 	time.Sleep(5 * interval)
 	do()
 	time.Sleep(5 * interval)
+	stop()
+	ended := time.Now()
+	sending.Wait()
+	time.Sleep(straggling)
+	for _, conn := range conns {
+		s := conn.Stats()
+		r = flowReport{r.sent + s.Sent, r.lost + s.Sent - s.Answered, max(r.silence, s.Silence, ended.Sub(s.Last))}
+	}
 	return r
 }
 
