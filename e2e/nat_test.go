@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -317,9 +318,9 @@ func TestNATOnDirectors(t *testing.T) {
 				own6 += fmt.Sprintf("{address: '%s', forward: masq}, ", natAddress(1, 11+i))
 			}
 			first := s.startWith(strings.NewReplacer("[{address: 10", "["+own+"{address: 10", `[{address: "2001`, "["+own6+`{address: "2001`).Replace(natTable))
-			on := func(flows []*natFlow, hosts ...*node) (these, others []*natFlow) {
+			on := func(flows []session, hosts ...*node) (these, others []session) {
 				for _, f := range flows {
-					if slices.ContainsFunc(hosts, func(n *node) bool { return n.ns == s.programs.farEnd(f).server }) {
+					if slices.ContainsFunc(hosts, func(n *node) bool { return n.ns == f.Far().Server }) {
 						these = append(these, f)
 					} else {
 						others = append(others, f)
@@ -327,7 +328,7 @@ func TestNATOnDirectors(t *testing.T) {
 				}
 				return these, others
 			}
-			open := func(when string) []*natFlow {
+			open := func(when string) []session {
 				flows := s.openFlows(natHeld)
 				for _, n := range s.nodes {
 					if these, _ := on(flows, n); len(these) == 0 {
@@ -395,11 +396,11 @@ func TestNATPortLists(t *testing.T) {
 				}
 				return text
 			}
-			flow := func(network string, family, client int, port uint16) *natFlow {
+			flow := func(network string, family, client int, port uint16) session {
 				s.drawn++
-				return &natFlow{
-					network: network, from: netip.AddrPortFrom(natAddress(family, client), uint16(20_000+s.drawn)),
-					to: netip.AddrPortFrom(natAddress(family, 100), port), serverFirst: s.drawn%2 == 0,
+				return &netlab.Conn{
+					UDP: network == "udp", Graceful: true, From: netip.AddrPortFrom(natAddress(family, client), uint16(20_000+s.drawn)),
+					To: netip.AddrPortFrom(natAddress(family, 100), port), ServerFirst: s.drawn%2 == 0,
 				}
 			}
 			closed := func(network string, ports ...uint16) {
@@ -412,7 +413,7 @@ func TestNATPortLists(t *testing.T) {
 					}
 				}
 			}
-			var held []*natFlow
+			var held []session
 			servers := map[netip.Addr]string{}
 			// In another order of the clients, rr cannot repeat its first choices.
 			visit := func(when string, clients ...int) {
@@ -421,9 +422,9 @@ func TestNATPortLists(t *testing.T) {
 					for family := range 2 {
 						for _, port := range s.ports {
 							f := s.mustOpen(flow("tcp", family, client, port))
-							server := s.programs.farEnd(f).server
-							if servers[f.from.Addr()] = cmp.Or(servers[f.from.Addr()], server); servers[f.from.Addr()] != server {
-								t.Errorf("%s: %s has reached %s, want %s", when, f, server, servers[f.from.Addr()])
+							server := f.Far().Server
+							if servers[f.From.Addr()] = cmp.Or(servers[f.From.Addr()], server); servers[f.From.Addr()] != server {
+								t.Errorf("%s: %s has reached %s, want %s", when, f, server, servers[f.From.Addr()])
 							}
 							held = append(held, f)
 						}
@@ -451,7 +452,7 @@ func TestNATPortLists(t *testing.T) {
 			visit("transfer", 62, 64, 61, 63)
 
 			t.Log(heir.mustApply(table("83,7000-7010"), "apply", "-f", "-", "--wait", "all"))
-			s.ports, held = []uint16{83, 7000, 7010}, slices.DeleteFunc(held, func(f *natFlow) bool { return f.to.Port() == 82 })
+			s.ports, held = []uint16{83, 7000, 7010}, slices.DeleteFunc(held, func(f session) bool { return f.To.Port() == 82 })
 			visit("new list", 62, 64, 61, 63)
 			closed("tcp", 82)
 

@@ -113,19 +113,20 @@ func (l *lab) awaitTranslated() {
 }
 
 // draw returns the next flow. Sixteen in a row have the same ports: one for each client, family and protocol.
-func (l *lab) draw() *natFlow {
+func (l *lab) draw() session {
 	i := l.drawn
 	l.drawn++
 	family, row := i/natClients%2, i/16
-	return &natFlow{
-		network:     []string{"tcp", "udp"}[i/8%2],
-		from:        netip.AddrPortFrom(natAddress(family, 61+i%natClients), uint16(20_000+row)),
-		to:          netip.AddrPortFrom(natAddress(family, 100), l.ports[row%len(l.ports)]),
-		serverFirst: (row+i/2)%2 == 0,
+	return &netlab.Conn{
+		UDP:         i/8%2 == 1,
+		Graceful:    true,
+		From:        netip.AddrPortFrom(natAddress(family, 61+i%natClients), uint16(20_000+row)),
+		To:          netip.AddrPortFrom(natAddress(family, 100), l.ports[row%len(l.ports)]),
+		ServerFirst: (row+i/2)%2 == 0,
 	}
 }
 
-func (l *lab) mustOpen(f *natFlow) *natFlow {
+func (l *lab) mustOpen(f session) session {
 	l.t.Helper()
 	if err := l.programs.open(f, deadAfter); err != nil {
 		l.fail("%v", err)
@@ -133,7 +134,7 @@ func (l *lab) mustOpen(f *natFlow) *natFlow {
 	return f
 }
 
-func (l *lab) openFlows(count int) (flows []*natFlow) {
+func (l *lab) openFlows(count int) (flows []session) {
 	l.t.Helper()
 	for range count {
 		flows = append(flows, l.mustOpen(l.draw()))
@@ -152,7 +153,7 @@ func (l *lab) fail(format string, args ...any) {
 }
 
 // mustWork ends the test unless all flows work, and all messages so far had the right source and reached the right client.
-func (l *lab) mustWork(when string, flows []*natFlow) {
+func (l *lab) mustWork(when string, flows []session) {
 	l.t.Helper()
 	lost := l.programs.lost(flows)
 	l.checkMessages()
@@ -183,7 +184,7 @@ func (l *lab) checkMessages() {
 
 // transfer moves a group while clients connect. None may fail, and at most three may retransmit. The held flows
 // must survive, and so must those that begin during the move.
-func (l *lab) transfer(group string, heir *node, held []*natFlow) {
+func (l *lab) transfer(group string, heir *node, held []session) {
 	l.t.Helper()
 	l.awaitOwners(l.groups...)
 	began, repeated := time.Now(), l.repeatedHandshakes(l.client)
@@ -204,7 +205,7 @@ func (l *lab) transfer(group string, heir *node, held []*natFlow) {
 	}
 	repeated = l.repeatedHandshakes(l.client) - repeated
 	for _, f := range young {
-		if f.repeated {
+		if f.Stats().Sent > 1 { // its first datagram got no answer
 			repeated++
 		}
 	}
@@ -220,10 +221,10 @@ func (l *lab) transfer(group string, heir *node, held []*natFlow) {
 }
 
 // keepDrawing opens a flow at every interval, whether or not the last one has had its answer.
-func (l *lab) keepDrawing(every time.Duration) (stop func() ([]*natFlow, error)) {
+func (l *lab) keepDrawing(every time.Duration) (stop func() ([]session, error)) {
 	var (
 		mu      sync.Mutex
-		flows   []*natFlow
+		flows   []session
 		errs    []error
 		opening sync.WaitGroup
 	)
@@ -241,7 +242,7 @@ func (l *lab) keepDrawing(every time.Duration) (stop func() ([]*natFlow, error))
 			})
 		}
 	})
-	return func() ([]*natFlow, error) {
+	return func() ([]session, error) {
 		cancel()
 		opening.Wait()
 		return flows, errors.Join(errs...)
@@ -250,10 +251,10 @@ func (l *lab) keepDrawing(every time.Duration) (stop func() ([]*natFlow, error))
 
 // cutPower cuts the power of a director when the youngest of some new flows has just reached safeAge. These and the held
 // flows must survive. It returns a function that starts the director again, whose kernel then has stale entries.
-func (l *lab) cutPower(former *node, held []*natFlow) (boot func()) {
+func (l *lab) cutPower(former *node, held []session) (boot func()) {
 	l.t.Helper()
 	young := l.openFlows(16 * len(l.ports))
-	time.Sleep(time.Until(young[len(young)-1].opened.Add(safeAge)))
+	time.Sleep(time.Until(young[len(young)-1].Opened.Add(safeAge)))
 	l.changePort(former.ns, "eth0", netlink.LinkSetDown)
 	former.kill(syscall.SIGKILL)
 	l.awaitTranslated()

@@ -1,11 +1,11 @@
 package e2e_test
 
 import (
-	"net"
 	"net/netip"
 	"testing"
 	"time"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -16,23 +16,20 @@ func TestNATReusedPorts(t *testing.T) {
 	s := newLab(t, threeNodes, sourceNAT, slowly)
 	s.ports = s.ports[:1]
 	active := s.startWith(natPortTable)
-	open := func() (flows []*natFlow) {
+	open := func() (flows []session) {
 		for i := range 15 { // an odd number, so that rr changes each server
-			flows = append(flows, s.mustOpen(&natFlow{
-				network: "tcp", from: netip.AddrPortFrom(natAddress(0, 61), uint16(10_000+i)), to: s.targets()[0], serverFirst: i%2 == 0,
+			flows = append(flows, s.mustOpen(&netlab.Conn{
+				From: netip.AddrPortFrom(natAddress(0, 61), uint16(10_000+i)), To: s.targets()[0], ServerFirst: i%2 == 0,
 			}))
 		}
 		return flows
 	}
 	first := open()
 	time.Sleep(safeAge)
-	for _, f := range first {
-		_ = f.conn.(*net.TCPConn).SetLinger(0)
-	}
-	closeFlows(first)
+	closeFlows(first) // with resets
 	second := open()
 	for i, f := range second {
-		if s.programs.farEnd(f).server == s.programs.farEnd(first[i]).server {
+		if f.Far().Server == first[i].Far().Server {
 			t.Fatalf("%s has the same server again", f)
 		}
 	}
