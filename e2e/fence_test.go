@@ -3,8 +3,7 @@ package e2e_test
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
-	"net"
+	"net/netip"
 	"os/exec"
 	"slices"
 	"strings"
@@ -121,45 +120,35 @@ func published(strike func(*lab, *node) func()) func(*lab, *node) func() {
 	}
 }
 
-// session sends the time from a client to port 8080 of the VIP, over one connection. It returns the newest time that
-// the server has received.
+// session sends from a client to port 8080 of the VIP, over one connection, and gets no answers. After end, newest
+// returns when the last message was sent that the server has received.
 func (l *lab) session(client, server string) (newest func() time.Time, end func()) {
 	l.t.Helper()
-	var listener net.Listener
-	var near, far net.Conn
-	err := netlab.Enter(server, func() (err error) { listener, err = net.Listen("tcp", ":8080"); return err })
-	if err == nil {
-		defer listener.Close()
-		err = netlab.Enter(client, func() (err error) { near, err = net.DialTimeout("tcp", "10.9.0.100:8080", patience); return err })
-	}
-	if err == nil {
-		far, err = listener.Accept()
-	}
-	if err != nil {
+	const size = 8 // of a message
+	var received atomic.Int64
+	program := &netlab.Server{Host: server, Saw: func(_ uint16, _ netip.AddrPort, b []byte) { received.Add(int64(len(b))) }}
+	program.Hangs.Store(true)
+	defer program.Close()
+	conn := &netlab.Conn{To: netip.MustParseAddrPort("10.9.0.100:8080"), Graceful: true}
+	if err := errors.Join(program.Listen("tcp", ":8080"), conn.Open(client)); err != nil {
 		l.t.Fatalf("connect to the container: %v", err)
 	}
-	var received atomic.Int64
+	var sent []time.Time
 	var running sync.WaitGroup
 	running.Go(func() {
 		for err := error(nil); err == nil; time.Sleep(probeInterval) {
-			_, err = fmt.Fprintln(near, time.Now().UnixNano())
-		}
-	})
-	running.Go(func() {
-		for sent := int64(0); ; received.Store(sent) {
-			if _, err := fmt.Fscanln(far, &sent); err != nil {
-				return
-			}
+			sent = append(sent, time.Now())
+			err = conn.Send(patience)
 		}
 	})
 	l.await("session with the container", func() error {
-		if received.Load() == 0 {
+		if received.Load() < size {
 			return errors.New("nothing has arrived")
 		}
 		return nil
 	})
-	return func() time.Time { return time.Unix(0, received.Load()) }, func() {
-		_, _ = near.Close(), far.Close()
+	return func() time.Time { return sent[received.Load()/size-1] }, func() {
+		conn.Close()
 		running.Wait()
 	}
 }
