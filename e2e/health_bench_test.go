@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -297,24 +296,14 @@ func measureSchedulers(c *lab, b *testing.B, f *figureTable, system string) {
 		c.awaitOut(dead, netip.MustParseAddr(s.vip))
 	}
 	refused, all := map[string]int{}, 0
-	err := netlab.Enter(c.client, func() error {
-		for _, s := range services {
-			for _, address := range from {
-				dialer := net.Dialer{Timeout: time.Second, LocalAddr: &net.TCPAddr{IP: net.ParseIP(address)}}
-				conn, err := dialer.Dial("tcp", s.vip+":80")
-				all++
-				if err != nil {
-					refused[s.scheduler]++
-					continue
-				}
-				_ = conn.(*net.TCPConn).SetLinger(0)
-				_ = conn.Close()
+	for _, s := range services {
+		for _, address := range from {
+			conn := &netlab.Conn{From: netip.MustParseAddrPort(address + ":0"), To: netip.MustParseAddrPort(s.vip + ":80")}
+			if all++; conn.Open(c.client) != nil || conn.Established(time.Second) != nil {
+				refused[s.scheduler]++
 			}
+			conn.Close()
 		}
-		return nil
-	})
-	if err != nil {
-		b.Fatal(err)
 	}
 	var words []string
 	for name, n := range refused {

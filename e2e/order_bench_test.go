@@ -3,9 +3,10 @@ package e2e_test
 import (
 	"context"
 	"fmt"
-	"net"
+	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -34,11 +35,10 @@ type swapHost struct {
 
 // swapConn is a connection of the client.
 type swapConn struct {
-	opened time.Time
-	local  string // ip:port
-	chatty bool   // sends every 100 ms; otherwise only once
-	conn   net.Conn
-	failed error
+	session
+	opened time.Time // the end of the handshake
+	chatty bool      // sends every 100 ms; otherwise only once
+	failed atomic.Bool
 }
 
 const (
@@ -76,7 +76,6 @@ func (l *swap) point(mac string) {
 func (l *swap) generate(ctx context.Context) {
 	var all sync.WaitGroup
 	defer all.Wait()
-	dialer := net.Dialer{Timeout: swapLife}
 	tick := time.NewTicker(25 * time.Millisecond)
 	defer tick.Stop()
 	for i := 0; ctx.Err() == nil; i++ {
@@ -86,30 +85,19 @@ func (l *swap) generate(ctx context.Context) {
 		case <-tick.C:
 		}
 		all.Go(func() {
-			var conn net.Conn
-			err := netlab.Enter(l.client, func() (err error) {
-				conn, err = dialer.Dial("tcp4", swapVIP+":80")
-				return err
-			})
-			if err != nil {
+			conn := &netlab.Conn{To: netip.MustParseAddrPort(swapVIP + ":80"), Graceful: true}
+			defer conn.Close()
+			if conn.Open(l.client) != nil || conn.Established(swapLife) != nil {
 				return // opened during the gap, so that it cannot get lost
 			}
-			defer conn.Close()
-			c := &swapConn{opened: time.Now(), local: conn.LocalAddr().String(), chatty: i%4 == 0, conn: conn}
+			c := &swapConn{session: conn, opened: time.Now(), chatty: i%4 == 0}
 			l.mu.Lock()
 			l.conns = append(l.conns, c)
 			l.mu.Unlock()
 			end := c.opened.Add(swapLife)
-			for b := make([]byte, 1); ; {
-				_ = conn.SetDeadline(time.Now().Add(swapLife))
-				_, err := conn.Write(b)
-				if err == nil {
-					_, err = conn.Read(b)
-				}
-				if err != nil {
-					l.mu.Lock()
-					c.failed = err
-					l.mu.Unlock()
+			for time.Now().Before(end) {
+				if conn.Ping(swapLife) != nil {
+					c.failed.Store(true)
 					return
 				}
 				wait := 100 * time.Millisecond
@@ -117,9 +105,6 @@ func (l *swap) generate(ctx context.Context) {
 					wait = time.Until(end)
 				}
 				time.Sleep(wait)
-				if !time.Now().Before(end) {
-					return
-				}
 			}
 		})
 	}
@@ -214,16 +199,16 @@ func BenchmarkOrderOfDaemons(b *testing.B) {
 						had[bin]++
 						if c.chatty {
 							chatty++
-							if c.failed != nil {
+							if c.failed.Load() {
 								resets++
 							}
 						}
-						if !ours[c.local] {
+						if !ours[c.From.String()] {
 							lost[bin]++
 						}
-					case c.opened.After(began) && c.opened.Before(began.Add(500*time.Millisecond)) && c.failed == nil:
+					case c.opened.After(began) && c.opened.Before(began.Add(500*time.Millisecond)) && !c.failed.Load():
 						fresh++
-						if !theirs[c.local] {
+						if !theirs[c.From.String()] {
 							unsynced++
 						}
 					}

@@ -78,12 +78,8 @@ func TestDirectorsAreRealServers(t *testing.T) {
 	l.awaitBoth(client, append(tunnel, droute...)...)
 	var held []session // with both real servers
 	for i := range 8 {
-		conn, err := connect(client, droute[i/2%2])
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer conn.Close()
-		for range 4 { // the kernels synchronise connections with some packets
+		conn := l.open(client, droute[i/2%2].String())
+		for range 3 { // the kernels synchronise connections with some packets
 			if err := conn.Ping(patience); err != nil {
 				t.Fatal(err)
 			}

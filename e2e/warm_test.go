@@ -251,9 +251,9 @@ func (l *lab) keepOpening(ctx context.Context) *opener {
 			if err != nil {
 				continue
 			}
+			l.t.Cleanup(s.Close)
 			if err := s.Ping(patience); err != nil {
 				l.t.Errorf("new connection to %s: %v", s.To, err)
-				s.Close()
 				continue
 			}
 			o.mu.Lock()
@@ -283,11 +283,6 @@ func (o *opener) stop(count int) []session {
 	o.await(count)
 	o.cancel()
 	o.done.Wait()
-	o.lab.t.Cleanup(func() {
-		for _, s := range o.sessions {
-			s.Close()
-		}
-	})
 	return o.sessions
 }
 

@@ -3,9 +3,11 @@ package e2e_test
 import (
 	"fmt"
 	"maps"
-	"net"
+	"net/netip"
 	"strings"
 	"testing"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 const udpService = "10.9.0.100:53"
@@ -16,15 +18,10 @@ func (l *lab) sendUDP() map[string]string {
 	l.t.Helper()
 	const clients = 8
 	for range clients {
-		l.net().Do(l.client, func() error {
-			conn, err := net.Dial("udp", udpService)
-			if err != nil {
-				return err
-			}
-			_, err = conn.Write([]byte("x"))
-			_ = conn.Close() // no server answers
-			return err
-		})
+		conn := &netlab.Conn{To: netip.MustParseAddrPort(udpService), UDP: true}
+		l.net().Do(l.client, conn.Dial)
+		_ = conn.Send(patience) // the wait below misses a packet that was not sent
+		conn.Close()            // no server answers
 	}
 	var flows map[string]string
 	l.await("UDP packets on "+l.d1.name, func() error {
