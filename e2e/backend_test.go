@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
@@ -85,18 +84,11 @@ type arrival struct {
 // watchArrivals records what reaches a host with the given address.
 func (l *lab) watchArrivals(ns, address string) *arrivals {
 	l.t.Helper()
-	a := &arrivals{}
-	l.net().Change(ns, "eth0", func(eth0 netlink.Link) (err error) {
-		protocol := uint16(unix.ETH_P_IP>>8 | unix.ETH_P_IP&0xff<<8) // network order
-		if a.fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM, int(protocol)); err != nil {
-			return err
-		}
-		return errors.Join(
-			unix.Bind(a.fd, &unix.SockaddrLinklayer{Protocol: protocol, Ifindex: eth0.Attrs().Index}),
-			unix.SetsockoptInt(a.fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1),
-			unix.SetsockoptTimeval(a.fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &unix.Timeval{Usec: 50_000}),
-		)
-	})
+	a := &arrivals{fd: l.net().PacketSocket(ns, "eth0", unix.SOCK_DGRAM, unix.ETH_P_IP)}
+	if err := errors.Join(unix.SetsockoptInt(a.fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1),
+		unix.SetsockoptTimeval(a.fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &unix.Timeval{Usec: 50_000})); err != nil {
+		l.t.Fatal(err)
+	}
 	a.done.Go(func() { a.receive(netip.MustParseAddr(address)) })
 	l.t.Cleanup(func() {
 		a.stop.Store(true)

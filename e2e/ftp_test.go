@@ -171,13 +171,12 @@ func (l *lab) ftpServer(vsftpd, ns, settings string) {
 	dir := filepath.Join(l.dir, ns)
 	settings += "listen=YES\nrun_as_launching_user=YES\nseccomp_sandbox=NO\nisolate=NO\nisolate_network=NO\nanonymous_enable=YES\nno_anon_password=YES\nftp_username=nobody\n" +
 		"connect_from_port_20=YES\npasv_min_port=30000\npasv_max_port=30999\nanon_root=" + dir + "\n"
-	cmd := exec.Command(vsftpd, dir+".conf")
 	err := errors.Join(os.Mkdir(dir, 0o755), os.WriteFile(dir+"/file", make([]byte, ftpFileSize), 0o644), os.WriteFile(dir+"/empty", nil, 0o644),
-		os.WriteFile(dir+".conf", []byte(settings), 0o600), netlab.Enter(ns, cmd.Start))
+		os.WriteFile(dir+".conf", []byte(settings), 0o600))
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	l.t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
+	l.net().Start(ns, exec.Command(vsftpd, dir+".conf"), os.DevNull)
 }
 
 // An ftpSession is two logins of a client. During the move, one is idle, and the other downloads.

@@ -129,19 +129,13 @@ func (n *node) pidFiles() []string {
 
 func (k keepalived) launch(n *node) {
 	k.t.Helper()
-	log, err := os.OpenFile(n.dir+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		k.t.Fatal(err)
-	}
-	defer log.Close()
 	for _, f := range n.pidFiles() {
 		_ = os.Remove(f) // left over from killed processes
 	}
 	pids := n.pidFiles()
 	n.cmd = exec.Command(cmp.Or(n.program, keepalivedPath(k.t)), "--dont-fork", "--log-console", "--log-detail", "--use-file", n.dir+"/keepalived.conf",
 		"--pid", pids[0], "--vrrp_pid", pids[1], "--checkers_pid", pids[2])
-	n.cmd.Stdout, n.cmd.Stderr = log, log
-	n.run()
+	n.runLogged()
 }
 
 // signal sends a signal to all processes of a director, the parent last.

@@ -14,7 +14,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -75,15 +74,12 @@ func (b bottleneck) narrow(o *lab) {
 		tc[n]("qdisc add DEV parent 1:2 " + b.queue)
 
 		frame := slices.Concat(to, []byte{2, 0, 0, 0, 0, 61, 0x88, 0xb6}, make([]byte, size-14)) // the far end drops this EtherType
-		o.net().Change(host, device, func(link netlink.Link) error {
-			fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
-			if err != nil {
-				return err
-			}
-			o.t.Cleanup(func() { _ = unix.Close(fd) })
-			send[n] = func() { _ = unix.Sendto(fd, frame, 0, &unix.SockaddrLinklayer{Ifindex: link.Attrs().Index}) }
-			return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, 16<<20) // more than the queue holds
-		})
+		fd := o.net().PacketSocket(host, device, unix.SOCK_RAW|unix.SOCK_NONBLOCK, 0)
+		o.t.Cleanup(func() { _ = unix.Close(fd) })
+		send[n] = func() { _, _ = unix.Write(fd, frame) }
+		if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, 16<<20); err != nil { // more than the queue holds
+			o.t.Fatal(err)
+		}
 	}
 }
 

@@ -39,14 +39,8 @@ func TestHostNames(t *testing.T) {
 			t.Errorf("setup on %s:\n%s", n.name, out)
 		}
 		write(config(n), l.run("cat", config(n))+fmt.Sprintf("data_dir: %s\napi: {socket: %s}\n", n.dir, n.socket))
-		log, err := os.Create(n.dir + ".log")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer log.Close()
 		n.cmd = command(n, "agent", "--config", config(n))
-		n.cmd.Stdout, n.cmd.Stderr = log, log
-		n.run()
+		n.runLogged()
 	}
 	d1 := l.nodes[0]
 	l.await("word of the missing name", func() error {

@@ -56,16 +56,22 @@ func (n *node) accepts() error {
 func (n *node) start() {
 	n.lab.t.Helper()
 	n.configure()
+	n.cmd = exec.Command(n.binary(), "agent", "--config", n.dir+".yaml")
+	if n.uid != 0 {
+		n.cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: n.uid, Gid: n.uid}}
+	}
+	n.runLogged()
+}
+
+// runLogged is run with the output appended to the node's log.
+func (n *node) runLogged() {
+	n.lab.t.Helper()
 	log, err := os.OpenFile(n.dir+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		n.lab.t.Fatal(err)
 	}
 	defer log.Close()
-	n.cmd = exec.Command(n.binary(), "agent", "--config", n.dir+".yaml")
 	n.cmd.Stdout, n.cmd.Stderr = log, log
-	if n.uid != 0 {
-		n.cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: n.uid, Gid: n.uid}}
-	}
 	n.run()
 }
 

@@ -4,18 +4,14 @@ import (
 	"bufio"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/vishvananda/netlink"
 )
 
 const oracleVIP = "10.9.0.100"
@@ -173,15 +169,7 @@ func (h *oracleHost) hasVIP() bool {
 }
 
 // has reports whether the host has that IPv4 address.
-func (h *oracleHost) has(address string) (has bool) {
-	h.lab.t.Helper()
-	h.lab.net().Change(h.ns, "eth0", func(link netlink.Link) error {
-		addresses, err := netlink.AddrList(link, netlink.FAMILY_V4)
-		has = slices.ContainsFunc(addresses, func(a netlink.Addr) bool { return a.IP.Equal(net.ParseIP(address)) })
-		return err
-	})
-	return has
-}
+func (h *oracleHost) has(address string) bool { return h.node.has("eth0", address) }
 
 // stop stops keepalived or the agent as systemd would, and waits for its end.
 func (h *oracleHost) stop() {

@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"encoding/binary"
-	"errors"
 	"net"
 	"os"
 	"runtime"
@@ -34,16 +33,12 @@ type sender struct {
 func (l *lab) newSender(director *node) *sender {
 	l.t.Helper()
 	s := &sender{director: director, to: l.net().MAC(director.ns, "eth0")}
-	l.changePort(director.ns, "eth0", func(far netlink.Link) (err error) {
-		// With protocol 0 the socket receives nothing, and so adds nothing to the path.
-		if s.socket, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0); err != nil {
-			return err
-		}
-		l.t.Cleanup(func() { _ = unix.Close(s.socket) })
-		// The sender's share must not grow when the director switches on traffic control.
-		return errors.Join(unix.Bind(s.socket, &unix.SockaddrLinklayer{Ifindex: far.Attrs().Index}),
-			unix.SetsockoptInt(s.socket, unix.SOL_PACKET, unix.PACKET_QDISC_BYPASS, 1))
-	})
+	s.socket = l.net().PacketSocket(l.net().Switch(), director.ns, unix.SOCK_RAW, 0) // it receives nothing, and so adds nothing to the path
+	l.t.Cleanup(func() { _ = unix.Close(s.socket) })
+	// The sender's share must not grow when the director switches on traffic control.
+	if err := unix.SetsockoptInt(s.socket, unix.SOL_PACKET, unix.PACKET_QDISC_BYPASS, 1); err != nil {
+		l.t.Fatal(err)
+	}
 	return s
 }
 

@@ -41,9 +41,7 @@ func (n *node) daemon(name string) (kill func()) {
 // checker starts the process that runs the node's commands.
 func (n *node) checker() {
 	n.lab.t.Helper()
-	cmd := exec.Command(os.Getenv("IPVS_HA_BIN"), "checker", "--config", n.dir+".yaml")
-	n.lab.net().Do(n.ns, cmd.Start)
-	n.lab.t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+	n.lab.net().Start(n.ns, exec.Command(os.Getenv("IPVS_HA_BIN"), "checker", "--config", n.dir+".yaml"), os.DevNull)
 }
 
 // hooked returns the states for which the node's hook has run, like "standby active".

@@ -181,22 +181,8 @@ func (l *lab) clientsSeen(active *node) (seen int) {
 func (n *node) capture(from *node) (stop func() [][]byte) {
 	t := n.lab.t
 	t.Helper()
-	var fd int
-	err := netlab.Enter(n.ns, func() error {
-		eth0, err := net.InterfaceByName("eth0")
-		if err != nil {
-			return err
-		}
-		if fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0); err != nil {
-			return err
-		}
-		const ipv4 = unix.ETH_P_IP>>8 | unix.ETH_P_IP&0xff<<8 // network order
-		return errors.Join(
-			unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 32<<20),
-			unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: ipv4, Ifindex: eth0.Index}),
-		)
-	})
-	if err != nil {
+	fd := n.lab.net().PacketSocket(n.ns, "eth0", unix.SOCK_DGRAM|unix.SOCK_NONBLOCK, unix.ETH_P_IP)
+	if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 32<<20); err != nil {
 		t.Fatalf("capture on %s: %v", n.name, err)
 	}
 	source := netip.MustParseAddr(from.address).AsSlice()

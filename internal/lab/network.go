@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -138,6 +139,20 @@ func (n Network) MAC(host, device string) (mac net.HardwareAddr) {
 	n.T.Helper()
 	n.Change(host, device, func(link netlink.Link) error { mac = link.Attrs().HardwareAddr; return nil })
 	return mac
+}
+
+// PacketSocket returns a socket on a device, which the caller closes. It receives the frames of one EtherType, or
+// none with 0.
+func (n Network) PacketSocket(host, device string, kind int, etherType uint16) (fd int) {
+	n.T.Helper()
+	n.Change(host, device, func(link netlink.Link) (err error) {
+		if fd, err = unix.Socket(unix.AF_PACKET, kind|unix.SOCK_CLOEXEC, 0); err != nil {
+			return err
+		}
+		onWire := binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, etherType))
+		return unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: onWire, Ifindex: link.Attrs().Index})
+	})
+	return fd
 }
 
 // Sysctl changes settings of a host, such as net.ipv4.ip_forward=1.

@@ -14,7 +14,6 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
 
@@ -74,14 +73,7 @@ var probes atomic.Uint32
 func (n Network) NewProbe(host string, from, vip netip.Addr, every time.Duration) *Probe {
 	n.T.Helper()
 	p := &Probe{VIP: vip, From: from, Every: every, network: n, number: byte(probes.Add(1)), owners: map[[6]byte]string{}}
-	protocol := binary.NativeEndian.Uint16(etherType(vip))
-	n.Change(host, "eth0", func(link netlink.Link) (err error) {
-		p.MAC = link.Attrs().HardwareAddr
-		if p.fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0); err != nil {
-			return err
-		}
-		return unix.Bind(p.fd, &unix.SockaddrLinklayer{Protocol: protocol, Ifindex: link.Attrs().Index})
-	})
+	p.MAC, p.fd = n.MAC(host, "eth0"), n.PacketSocket(host, "eth0", unix.SOCK_RAW|unix.SOCK_NONBLOCK, binary.BigEndian.Uint16(etherType(vip)))
 	socket := os.NewFile(uintptr(p.fd), "probe")
 	raw, err := socket.SyscallConn()
 	n.must(err, "probe", vip)
