@@ -76,12 +76,7 @@ func (c *contestant) suffer(what event) (o outcome) {
 	come := l.newcomers(c.client(), 5*time.Millisecond, benchService)
 	defer come.close()
 	former := c.owner()
-	l.await("owner that the probe sees", func() error {
-		if p.owner() != former.name {
-			return fmt.Errorf("%q, not %s", p.owner(), former.name)
-		}
-		return nil
-	})
+	p.awaitSeen(former)
 	time.Sleep(time.Second) // this second shows the gaps without an event
 
 	c.held.pause <- true
@@ -93,12 +88,7 @@ func (c *contestant) suffer(what event) (o outcome) {
 			time.Sleep(probeInterval)
 		}
 	} else {
-		l.await("owner that is not "+former.name, func() error {
-			if !p.takenBy(former.name, struck) {
-				return fmt.Errorf("none")
-			}
-			return nil
-		})
+		p.awaitTaken(l, former.name, struck)
 	}
 	o.moved = p.takenBy(former.name, struck)
 	served := come.awaitServed(l, time.Now())

@@ -24,7 +24,7 @@ func startFit(t *testing.T, config, obstacle string) (*lab, *probe) {
 	l := newLab(t, threeNodes, vipLink, slowly, withConfig(config)) // this test checks the owner, not the speed
 	l.startAll()
 	l.awaitLeader().mustApply(l.vipTable(), "apply", "-f", "-")
-	p := l.newProbeAt("10.9.0.100", "eth1")
+	p := l.newProbeEvery(probeInterval, 1, "10.9.0.100", "eth1")
 	p.awaitOwner(l, "nobody")
 	for _, n := range l.nodes {
 		l.awaitEligible(n, obstacle)

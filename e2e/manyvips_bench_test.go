@@ -78,17 +78,12 @@ func nobodyFor(l *lab, what event, vips []string) []outcome {
 	former := l.owner()
 	var probes []*probe
 	for i, vip := range vips {
-		p := l.newProbeFrom(1+i, vip, "eth0")
+		p := l.newProbeEvery(probeInterval, 1+i, vip, "eth0")
 		defer p.Close()
 		probes = append(probes, p)
 	}
 	for _, p := range probes {
-		l.await("owner that the probe sees", func() error {
-			if p.owner() != former.name {
-				return fmt.Errorf("%q, not %s", p.owner(), former.name)
-			}
-			return nil
-		})
+		p.awaitSeen(former)
 	}
 	l.strike(what, former)
 	var all []outcome

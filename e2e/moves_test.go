@@ -38,7 +38,7 @@ func TestManyVIPs(t *testing.T) {
 	l.startAll()
 	table, first4, last4, last6 := manyTable()
 	l.awaitLeader().mustApply(table, "apply", "-f", "-")
-	probes := []*probe{l.newProbe(first4), l.newProbeFrom(2, last4, "eth0"), l.newProbeFrom(3, last6, "eth0")}
+	probes := []*probe{l.newProbe(first4), l.newProbeEvery(probeInterval, 2, last4, "eth0"), l.newProbeEvery(probeInterval, 3, last6, "eth0")}
 	for event, gaps := range l.move(probes) {
 		t.Logf("%s: the first and the last of IPv4, and the last of IPv6: %v", event, gaps)
 	}

@@ -230,22 +230,12 @@ func sufferNatively(l *lab, what event) (o outcome) {
 	come := l.newcomers(l.prefix+"c2", newcomerInterval, netip.MustParseAddrPort("10.9.0.100:80"))
 	defer come.close()
 	former := l.owner()
-	l.await("owner that the probe sees", func() error {
-		if p.owner() != former.name {
-			return fmt.Errorf("%q, not %s", p.owner(), former.name)
-		}
-		return nil
-	})
+	p.awaitSeen(former)
 	come.awaitServed(l, time.Now())
 
 	struck := time.Now()
 	l.strike(what, former)
-	l.await("owner that is not "+former.name, func() error {
-		if !p.takenBy(former.name, struck) {
-			return fmt.Errorf("none")
-		}
-		return nil
-	})
+	p.awaitTaken(l, former.name, struck)
 	served := come.awaitServed(l, time.Now())
 	o.gap, o.inVain = come.gap(struck, served)
 	come.close() // waits for the answers to all

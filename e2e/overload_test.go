@@ -108,16 +108,7 @@ func (l *lab) measure(load func(*lab)) harm {
 }
 
 // awaitAccepted waits until a director accepts a new request.
-func (l *lab) awaitAccepted() {
-	l.t.Helper()
-	now := time.Now()
-	l.await("director that serves", func() error {
-		if !l.probe.takenBy("", now) {
-			return fmt.Errorf("none since %s", now.Format(time.StampMilli))
-		}
-		return nil
-	})
-}
+func (l *lab) awaitAccepted() { l.probe.awaitTaken(l, "", time.Now()) }
 
 // harmOf judges each round of requests, which lasts until the next one begins. A probe that is late therefore sees no gap.
 func harmOf(rounds []time.Time, accepts []acceptance) (h harm) {

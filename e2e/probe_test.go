@@ -30,23 +30,10 @@ const (
 // newProbe starts probing the lab's directors from a new host.
 func (l *lab) newProbe(vip string) *probe {
 	l.t.Helper()
-	return l.newProbeAt(vip, "eth0")
+	return l.newProbeEvery(probeInterval, 1, vip, "eth0")
 }
 
-// newProbeAt probes an interface of the directors.
-func (l *lab) newProbeAt(vip, device string) *probe {
-	l.t.Helper()
-	return l.newProbeFrom(1, vip, device)
-}
-
-// newProbeFrom probes from the host with the given number. Concurrent probes need different
-// numbers.
-func (l *lab) newProbeFrom(number int, vip, device string) *probe {
-	l.t.Helper()
-	return l.newProbeEvery(probeInterval, number, vip, device)
-}
-
-// newProbeEvery probes at the given interval.
+// newProbeEvery probes a device of the directors from the host with the given number. Concurrent probes need different numbers.
 func (l *lab) newProbeEvery(every time.Duration, number int, vip, device string) *probe {
 	l.t.Helper()
 	address := fmt.Sprintf("10.9.0.%d", 49+number)
@@ -103,6 +90,28 @@ func (p *probe) awaitOwner(l *lab, former string) (owner string) {
 		return nil
 	})
 	return owner
+}
+
+// awaitSeen waits until the probe sees that n is the owner.
+func (p *probe) awaitSeen(n *node) {
+	p.t.Helper()
+	n.lab.await("owner that the probe sees", func() error {
+		if p.owner() != n.name {
+			return fmt.Errorf("%q, not %s", p.owner(), n.name)
+		}
+		return nil
+	})
+}
+
+// awaitTaken waits until a director other than former has accepted a request that was sent after that time.
+func (p *probe) awaitTaken(l *lab, former string, after time.Time) {
+	l.t.Helper()
+	l.await(fmt.Sprintf("director other than %q that serves", former), func() error {
+		if !p.takenBy(former, after) {
+			return fmt.Errorf("none since %s", after.Format(time.StampMilli))
+		}
+		return nil
+	})
 }
 
 // stayed returns how long the director that accepted the latest request has been the only one to
