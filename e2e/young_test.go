@@ -65,6 +65,26 @@ func TestSyncTransports(t *testing.T) {
 	s.checkLoss(2)
 }
 
+// TestWithoutSyncConnectionsBreak is the control of all tests in which held connections survive: the lab sees them break.
+func TestWithoutSyncConnectionsBreak(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Long)
+	s := newLab(t, threeNodes, owning(youngTable+"sync: {enabled: false}\n"), youngServers)
+	s.start()
+	s.awaitEcho(s.client, pairVIP)
+	s.awaitEcho(s.client, pairVIP6)
+	held := []session{s.openNext(), s.openNext(), s.openNext(), s.openNext()}
+	time.Sleep(mature) // sync would have told the standbys by now
+	if _, why := dead(held); why != nil {
+		t.Fatalf("before the failover: %v", why)
+	}
+	s.net().Cable(s.owner().ns, false)
+	s.awaitEcho(s.client, pairVIP)
+	s.awaitEcho(s.client, pairVIP6)
+	if lost, why := netlab.Lost(held, deadAfter); len(lost) != len(held) {
+		t.Errorf("only %d of %d connections broke: %v", len(lost), len(held), why)
+	}
+}
+
 // paced reports whether the clock counts instructions.
 func paced() bool { return testenv.Offered(testenv.Paced) }
 
