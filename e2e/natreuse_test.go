@@ -13,7 +13,7 @@ import (
 // and deletes the new translations with them. The connections survive a host loss before the next comparison.
 func TestNATReusedPorts(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
-	s := newLab(t, threeNodes, sourceNAT, slowly)
+	s := newLab(t, threeNodes, sourceNAT, slowly, delayed(2*time.Millisecond))
 	s.ports = s.ports[:1]
 	active := s.startWith(natPortTable)
 	open := func() (flows []session) {

@@ -18,6 +18,9 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // A formation says which nodes a lab has. A lab without one has none.
@@ -73,6 +76,11 @@ func withDirectors(count int) option {
 
 // dualStack gives the nodes IPv6 addresses too.
 var dualStack = feature{name: "dualStack", stage: connecting, build: (*lab).addIPv6}
+
+// delayed makes the frames that each node sends on eth0 take that long. It needs a kernel with netem.
+func delayed(by time.Duration) option {
+	return eachNode(func(n *node) { n.lab.net().Impair(n.ns, "eth0", netlab.Impairment{Delay: by}) })
+}
 
 // separateDisks gives each node a file system that can hang.
 var separateDisks = feature{name: "separateDisks", stage: equipping, build: onNodes((*node).ownDisk)}
