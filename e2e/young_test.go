@@ -68,8 +68,9 @@ func TestSyncTransports(t *testing.T) {
 // TestWithoutSyncConnectionsBreak is the control of all tests in which held connections survive: the lab sees them break.
 func TestWithoutSyncConnectionsBreak(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Long)
-	s := newLab(t, threeNodes, owning(youngTable+"sync: {enabled: false}\n"), youngServers)
-	s.start()
+	s := newLab(t, threeNodes, withVIPs, urgent, youngServers)
+	s.startAll()
+	s.mustTake(youngTable + "sync: {enabled: false}\n")
 	s.awaitEcho(s.client, pairVIP)
 	s.awaitEcho(s.client, pairVIP6)
 	held := []session{s.openNext(), s.openNext(), s.openNext(), s.openNext()}
