@@ -51,7 +51,7 @@ func (l *lab) addAnycastNetwork(servers int) {
 	l.t.Helper()
 	l.router, l.client, l.behind, l.routing = l.prefix+"rt", l.prefix+"c", map[int]*node{}, map[*node][]*node{}
 	l.namespace(l.router)
-	l.sysctl(l.router, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.default.rp_filter=0",
+	l.net().Sysctl(l.router, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.default.rp_filter=0",
 		"net.ipv4.fib_multipath_hash_policy=3", "net.ipv6.fib_multipath_hash_policy=3", // 1 would take the hash of the client's socket
 		"net.ipv4.fib_multipath_hash_fields=0x37", "net.ipv6.fib_multipath_hash_fields=0x37")
 	for i, name := range l.names {
@@ -74,7 +74,7 @@ func (l *lab) addAnycastNetwork(servers int) {
 	l.net().AddSegment(l.bridge + "c")
 	l.link(l.bridge+"c", l.router, "ethc", "10.7.0.1/24", "2001:db8:77::1/64")
 	l.attach(l.bridge+"c", l.client, "10.7.0.", "2001:db8:77::", "2", "route add local 10.6.0.0/24 dev lo", "route add local 2001:db8:66::/64 dev lo")
-	l.sysctl(l.client, "net.ipv6.ip_nonlocal_bind=1")
+	l.net().Sysctl(l.client, "net.ipv6.ip_nonlocal_bind=1")
 	l.ip(l.router, "route add 10.6.0.0/24 via 10.7.0.2", "route add 2001:db8:66::/64 via 2001:db8:77::2")
 	l.link(l.bridge, l.router, "eths", "10.8.0.1/24", "2001:db8:88::1/64")
 	for i := 1; i <= servers; i++ {
@@ -120,9 +120,9 @@ func (l *lab) addServer(number int) {
 	}
 	l.attach(l.bridge, ns, "10.8.0.", "2001:db8:88::", fmt.Sprint(20+number), "link set tunl0 up", "link set ip6tnl0 up")
 	for _, vip := range slices.Concat(anycastVIPs, ownedVIPs) {
-		l.address(ns, "lo", netip.PrefixFrom(vip, vip.BitLen()).String())
+		l.net().Address(ns, "lo", netip.PrefixFrom(vip, vip.BitLen()).String())
 	}
-	l.sysctl(ns, "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.tunl0.rp_filter=0")
+	l.net().Sysctl(ns, "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.tunl0.rp_filter=0")
 	l.backends = append(l.backends, l.serve(ns))
 	l.announce(ns, namePort, name)
 	l.announce(ns, bulkPort, strings.Repeat("x", bulkSize))
@@ -152,11 +152,8 @@ func (l *lab) fetch(client int, vip netip.Addr, port uint16, within time.Duratio
 		from = fmt.Sprint("10.6.0.", client)
 	}
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}, Deadline: time.Now().Add(within), KeepAlive: -1}
-	var conn net.Conn
-	if err := netlab.Enter(l.client, func() (err error) {
-		conn, err = dialer.Dial("tcp", netip.AddrPortFrom(vip, port).String())
-		return err
-	}); err != nil {
+	conn, err := netlab.Dial(l.client, dialer, netip.AddrPortFrom(vip, port).String())
+	if err != nil {
 		return "", err
 	}
 	defer conn.Close()

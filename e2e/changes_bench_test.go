@@ -68,20 +68,14 @@ func newReloader(b *testing.B) *reloader {
 func (k *reloader) changes(services int) (took []time.Duration) {
 	k.t.Helper()
 	file := filepath.Join(k.dir, "keepalived.conf")
-	log, err := os.Create(filepath.Join(k.dir, "keepalived.log"))
-	if err != nil {
-		k.t.Fatal(err)
-	}
-	defer log.Close()
 	cmd := exec.Command(k.path, "--check", "--dont-fork", "--log-console", "--use-file", file,
 		"--pid", filepath.Join(k.dir, "k.pid"), "--checkers_pid", filepath.Join(k.dir, "kc.pid"))
-	cmd.Stdout, cmd.Stderr = log, log
 	k.weight++
 	reload(k.t, cmd, file, services, k.weight)
-	k.net().Do(k.ns, cmd.Start)
+	process := k.net().Start(k.ns, cmd, filepath.Join(k.dir, "keepalived.log"))
 	defer func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
-		_ = cmd.Wait()
+		<-process.Done
 	}()
 	k.awaitWeight(0)
 	k.awaitWeight(services - 1)

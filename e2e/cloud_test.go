@@ -1,10 +1,8 @@
 package e2e_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -43,16 +41,16 @@ func (l *lab) addCloud(attach string) {
 	l.t.Helper()
 	l.router, l.inCloud = l.prefix+"r", true
 	l.namespace(l.router)
-	l.sysctl(l.router, "net.ipv4.ip_forward=1")
+	l.net().Sysctl(l.router, "net.ipv4.ip_forward=1")
 	script := l.write("provider", provider)
 	for i, name := range l.names {
 		n := l.newNode(name, fmt.Sprintf("10.9.0.%d", 11+i), l.prefix+name)
 		l.nodes = append(l.nodes, n)
 		l.namespace(n.ns)
 		l.runIn(l.router, "ip", "link", "add", name, "up", "type", "veth", "peer", "name", "eth0", "netns", n.ns)
-		l.address(l.router, name, cloudGateway+"/32")
+		l.net().Address(l.router, name, cloudGateway+"/32")
 		l.runIn(n.ns, "ip", "link", "set", "eth0", "up")
-		l.address(n.ns, "eth0", n.address+"/32")
+		l.net().Address(n.ns, "eth0", n.address+"/32")
 		l.runIn(l.router, "ip", "route", "add", n.address, "dev", name)
 		l.runIn(n.ns, "ip", "route", "add", cloudGateway, "dev", "eth0")
 		l.defaultRoutes(n.ns, cloudGateway)
@@ -127,11 +125,7 @@ func (l *lab) record(name string) string {
 
 // active returns the status code of /active, or 0 without an answer.
 func (n *node) active() int {
-	client := http.Client{Timeout: patience, Transport: &http.Transport{
-		DisableKeepAlives: true,
-		DialContext:       func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", n.socket) },
-	}}
-	answer, err := client.Get("http://localhost/active")
+	answer, err := n.get("/active")
 	if err != nil {
 		return 0
 	}

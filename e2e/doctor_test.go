@@ -211,20 +211,20 @@ func TestDoctorAndRealServers(t *testing.T) {
 	d1.configure()
 	l.addIPv6()
 	l.realServer("ok", "10.9.0.21", "10.9.0.100")
-	l.address(l.prefix+"ok", "eth0", "2001:db8::21/64")
-	l.address(l.prefix+"ok", "lo", "2001:db8::100/128")
+	l.net().Address(l.prefix+"ok", "eth0", "2001:db8::21/64")
+	l.net().Address(l.prefix+"ok", "lo", "2001:db8::100/128")
 	l.realServer("no", "10.9.0.22")
-	l.address(l.prefix+"no", "eth0", "2001:db8::22/64")
+	l.net().Address(l.prefix+"no", "eth0", "2001:db8::22/64")
 	l.realServer("arp", "10.9.0.23", "10.9.0.100")
-	l.sysctl(l.prefix+"arp", "net.ipv4.conf.all.arp_ignore=0")
+	l.net().Sysctl(l.prefix+"arp", "net.ipv4.conf.all.arp_ignore=0")
 	l.realServer("own", "10.9.0.24", "10.9.0.100").kill()
 	l.occupy(l.prefix+"own", "10.9.0.24:80")
-	l.address(d1.ns, "lo", "192.0.2.1/32") // as on the active director
+	l.net().Address(d1.ns, "lo", "192.0.2.1/32") // as on the active director
 	l.realServer("nat", "10.9.0.26")
 	l.defaultRoutes(l.prefix+"nat", "10.9.0.11")
 	l.realServer("far", "10.9.0.27")
 	l.defaultRoutes(l.prefix+"far", "10.9.0.22")
-	l.sysctl(d1.ns, "net.ipv4.ip_forward=0")
+	l.net().Sysctl(d1.ns, "net.ipv4.ip_forward=0")
 	table := l.write("table.yaml", `services:
   - {service: "tcp://10.9.0.100:80", destinations: [{address: "10.9.0.21:80"}, {address: "10.9.0.22:80"}, {address: "10.9.0.23:80"}, {address: "10.9.0.24:80"}, {address: "10.9.0.25:80"}]}
   - {service: "udp://10.9.0.100:53", destinations: [{address: "10.9.0.21:53"}, {address: "10.9.0.22:53"}]}
@@ -328,7 +328,7 @@ func TestDoctorWithServices(t *testing.T) {
 	standby := c.others(active)[0]
 	c.awaitHealthy(active, standby)
 
-	c.sysctl(r2.ns, "net.ipv4.conf.all.arp_ignore=0")
+	c.net().Sysctl(r2.ns, "net.ipv4.conf.all.arp_ignore=0")
 	standby.awaitDiagnosis("server-answers: 10.9.0.22", "!10.9.0.21")
 	c.runIn(r2.ns, "ip", "address", "del", "10.9.0.100/32", "dev", "lo")
 	active.block("tcp dport 80 drop")

@@ -29,7 +29,7 @@ func TestOtherSoftware(t *testing.T) {
 	l := newLab(t, named("d1"))
 	d := l.nodes[0]
 	d.expect, d.cluster, d.config = 1, unhurried, "vip: {interface: eth0}\nreconcile: {interval: 1s}\n"
-	l.sysctl(d.ns, "net.ipv4.ip_forward=1", "net.ipv4.conf.all.send_redirects=0", "net.ipv4.conf.eth0.send_redirects=0")
+	l.net().Sysctl(d.ns, "net.ipv4.ip_forward=1", "net.ipv4.conf.all.send_redirects=0", "net.ipv4.conf.eth0.send_redirects=0")
 	l.realServer("r1", "10.9.0.21", "10.9.0.100")
 	l.realServer("r2", "10.9.0.22")
 	l.run("ip", "-n", l.prefix+"r2", "route", "add", "10.9.0.51", "via", "10.9.0.11")

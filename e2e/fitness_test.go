@@ -15,7 +15,7 @@ import (
 func (n *node) addVIPLink() {
 	n.lab.link(n.lab.bridge, n.ns, "eth1")
 	// Otherwise each interface answers for the addresses of the other, and the cluster uses eth1.
-	n.lab.sysctl(n.ns, "net.ipv4.conf.all.arp_ignore=1")
+	n.lab.net().Sysctl(n.ns, "net.ipv4.conf.all.arp_ignore=1")
 }
 
 // startFit starts three directors with vipLink. obstacle is the only reason that may make them ineligible.

@@ -82,12 +82,12 @@ func TestFTP(t *testing.T) {
 	l.net().AddSegment(l.bridge + "i")
 	for i, n := range l.nodes {
 		l.link(l.bridge+"i", n.ns, "eth1", fmt.Sprintf("10.1.0.%d/24", 11+i))
-		l.sysctl(n.ns, "net.ipv4.ip_forward=1")
+		l.net().Sysctl(n.ns, "net.ipv4.ip_forward=1")
 		l.runIn(n.ns, "nft", ftpRules)
 	}
 	client := l.prefix + "c"
 	l.host(client, "10.9.0.51")
-	l.address(client, "eth0", "10.9.0.52/24")
+	l.net().Address(client, "eth0", "10.9.0.52/24")
 
 	vips, services, direct := "vips:\n  - {address: 10.1.0.1/24, network: inside}\n", "services:\n", []string{}
 	for _, c := range ftpCases {
@@ -238,13 +238,8 @@ func smallWindow(_, _ string, c syscall.RawConn) error {
 	return c.Control(func(fd uintptr) { _ = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 8<<10) })
 }
 
-func (s *ftpSession) dial(address string) (conn net.Conn, err error) {
-	err = netlab.Enter(s.ns, func() (err error) {
-		d := net.Dialer{Timeout: ftpPatience, LocalAddr: &net.TCPAddr{IP: net.ParseIP(s.from)}, Control: smallWindow, KeepAlive: -1}
-		conn, err = d.Dial("tcp4", address)
-		return err
-	})
-	return conn, err
+func (s *ftpSession) dial(address string) (net.Conn, error) {
+	return netlab.Dial(s.ns, net.Dialer{Timeout: ftpPatience, LocalAddr: &net.TCPAddr{IP: net.ParseIP(s.from)}, Control: smallWindow, KeepAlive: -1}, address)
 }
 
 func (s *ftpSession) login(t *testing.T) (*ftpLogin, error) {

@@ -18,8 +18,8 @@ func TestMistakenGroups(t *testing.T) {
 		n.config = `vip: {interface: eth0, allow: [10.9.0.0/24, 192.0.2.0/24, "2001:db8::/32"` + []string{", 203.0.113.0/24", "", ""}[i] + "]}\n"
 	}
 	n, odd := l.nodes[0], l.nodes[1]
-	l.address(odd.ns, "eth0", "192.0.2.129/25", "2001:db8:1::1/64")
-	l.address(odd.ns, "lo", "192.0.2.9/32")
+	l.net().Address(odd.ns, "eth0", "192.0.2.129/25", "2001:db8:1::1/64")
+	l.net().Address(odd.ns, "lo", "192.0.2.9/32")
 	l.startAll()
 	l.awaitLeader()
 	table := func(vip, server string) string {
@@ -64,7 +64,7 @@ func TestMistakenGroups(t *testing.T) {
 		t.Errorf("a correct table:\n%s", out)
 	}
 	if !l.vipOnly {
-		l.sysctl(odd.ns, "net.ipv4.vs.backup_only=1")
+		l.net().Sysctl(odd.ns, "net.ipv4.vs.backup_only=1")
 		await(table("192.0.2.6", ""), "cannot work on every director (d2: with the sysctl net.ipv4.vs.backup_only")
 	}
 }

@@ -16,7 +16,7 @@ func TestMistakenVIPs(t *testing.T) {
 	l := newLab(t, named("d1"), slowly, dualStack)
 	n, other := l.nodes[0], l.nodes[0].ns+"o"
 	l.host(other, "10.9.0.77")
-	l.address(other, "eth0", "2001:db8::77/64")
+	l.net().Address(other, "eth0", "2001:db8::77/64")
 	l.run("ip", "-n", n.ns, "route", "add", "192.0.2.0/24", "via", "10.9.0.254")
 	n.config, n.expect = "vip: {interface: eth0}\n", 1
 	l.startAll()

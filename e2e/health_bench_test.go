@@ -287,7 +287,7 @@ func measureSchedulers(c *lab, b *testing.B, f *figureTable, system string) {
 	var from []string
 	for i := range clients {
 		from = append(from, fmt.Sprintf("10.9.0.%d", 150+i))
-		c.address(c.client, "eth0", from[i]+"/24")
+		c.net().Address(c.client, "eth0", from[i]+"/24")
 	}
 	services := benchBalanced()
 	dead := c.servers[1]

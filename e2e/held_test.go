@@ -59,19 +59,19 @@ func (l *lab) addHeldServers() {
 			continue
 		}
 		last := strings.TrimPrefix(n.address, "10.9.0.")
-		l.address(n.ns, "eth0", "fd09::"+last+"/64")
+		l.net().Address(n.ns, "eth0", "fd09::"+last+"/64")
 		l.link(inside, n.ns, "eth1", "10.1.0."+last+"/24", "fd01::"+last+"/64")
-		l.sysctl(n.ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1") // return path for NAT
+		l.net().Sysctl(n.ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1") // return path for NAT
 	}
 	for _, last := range []string{"21", "22"} {
 		l.realServer("r"+last, "10.9.0."+last, "10.9.0.100", "10.9.0.102")
 		r := l.prefix + "r" + last
-		l.address(r, "eth0", "fd09::"+last+"/64")
-		l.address(r, "lo", "fd09::100/128", "fd09::102/128")
+		l.net().Address(r, "eth0", "fd09::"+last+"/64")
+		l.net().Address(r, "lo", "fd09::100/128", "fd09::102/128")
 		for _, tunnel := range []string{"tunl0", "ip6tnl0"} {
 			l.run("ip", "-n", r, "link", "set", tunnel, "up")
 		}
-		l.sysctl(r, "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.tunl0.rp_filter=0")
+		l.net().Sysctl(r, "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.tunl0.rp_filter=0")
 
 		behind := l.prefix + "n" + last
 		l.namespace(behind)
@@ -82,7 +82,7 @@ func (l *lab) addHeldServers() {
 	}
 	l.client = l.prefix + "c2"
 	l.host(l.client, "10.9.0.51")
-	l.address(l.client, "eth0", "fd09::51/64")
+	l.net().Address(l.client, "eth0", "fd09::51/64")
 }
 
 // realServer adds a host that accepts packets for the VIPs, but does not answer ARP requests for
@@ -91,16 +91,11 @@ func (l *lab) realServer(name, address string, vips ...string) *backend {
 	l.t.Helper()
 	ns := l.prefix + name
 	l.host(ns, address)
-	l.sysctl(ns, "net.ipv4.conf.all.arp_ignore=1", "net.ipv4.conf.all.arp_announce=2")
+	l.net().Sysctl(ns, "net.ipv4.conf.all.arp_ignore=1", "net.ipv4.conf.all.arp_announce=2")
 	for _, vip := range vips {
-		l.address(ns, "lo", vip+"/32")
+		l.net().Address(ns, "lo", vip+"/32")
 	}
 	return l.serve(ns)
-}
-
-func (l *lab) sysctl(ns string, settings ...string) {
-	l.t.Helper()
-	l.net().Sysctl(ns, settings...)
 }
 
 // TestHeldConnections moves the VIPs in every way, while a client holds 200 connections. All

@@ -139,18 +139,13 @@ func (l *lab) namespace(ns string) {
 	l.t.Helper()
 	l.net().AddHost(ns)
 	// A host resolves no neighbours for forwarded packets while its link-local address is tentative.
-	l.sysctl(ns, "net.ipv6.conf.default.accept_dad=0")
+	l.net().Sysctl(ns, "net.ipv6.conf.default.accept_dad=0")
 }
 
 // link connects a namespace to a bridge.
 func (l *lab) link(bridge, ns, device string, addresses ...string) {
 	l.t.Helper()
 	l.net().Link(bridge, ns, device, nil, addresses...)
-}
-
-func (l *lab) address(ns, device string, addresses ...string) {
-	l.t.Helper()
-	l.net().Address(ns, device, addresses...)
 }
 
 // changePort changes the port of a host's device on the switch.
@@ -163,7 +158,7 @@ func (l *lab) changePort(ns, device string, change func(netlink.Link) error) {
 func (l *lab) addIPv6() {
 	l.t.Helper()
 	for i, n := range l.nodes {
-		l.address(n.ns, "eth0", fmt.Sprintf("2001:db8::%d/64", 11+i))
+		l.net().Address(n.ns, "eth0", fmt.Sprintf("2001:db8::%d/64", 11+i))
 	}
 }
 

@@ -105,21 +105,19 @@ func TestCheckerRestartsWithUnreloadedFile(t *testing.T) {
 			"track: [{exec: [/bin/sh, -c, 'echo %s >%[1]s.ran'], primary: true, timeout: 20s}]\n%[3]s", n.dir, word, more)
 		n.configure()
 	}
-	var checker *exec.Cmd
+	var checker *netlab.Process
 	stop := func() {
 		if checker != nil {
 			_ = checker.Process.Kill()
-			_ = checker.Wait()
+			<-checker.Done
 		}
 	}
 	defer stop()
 	restart := func() {
 		stop()
-		checker = exec.Command(n.binary(), "checker", "--config", n.dir+".yaml")
-		checker.Env = []string{}
-		if err := netlab.Enter(n.ns, checker.Start); err != nil {
-			t.Fatal(err)
-		}
+		cmd := exec.Command(n.binary(), "checker", "--config", n.dir+".yaml")
+		cmd.Env = []string{}
+		checker = n.lab.net().Start(n.ns, cmd, os.DevNull)
 	}
 	runs := func(word string) {
 		t.Helper()

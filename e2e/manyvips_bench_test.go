@@ -7,13 +7,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // BenchmarkManyVIPs moves 300 addresses b.N times in each way, with ipvs-ha and with keepalived. It
 // prints how long no director accepted packets for the first and the last IPv4 address and the last
 // IPv6 address, and compares this with the move of a single address.
 func BenchmarkManyVIPs(b *testing.B) {
-	hurry(b)
+	netlab.Hurry(b, -20) // a delayed probe would look like a gap
 	table, first4, last4, last6 := manyTable()
 	var excluded strings.Builder // an advertisement has no room for this many addresses
 	for line := range strings.Lines(table) {

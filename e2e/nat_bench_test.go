@@ -61,7 +61,7 @@ func benchKeepalivedNAT(b *testing.B, f *figureTable, rule, rule6 string) {
 	}
 	s.ports = s.ports[:1]
 	for _, n := range k.nodes {
-		k.sysctl(n.ns, "net.ipv4.vs.conntrack=1")
+		k.net().Sysctl(n.ns, "net.ipv4.vs.conntrack=1")
 		k.runIn(n.ns, "nft", fmt.Sprintf(`table inet own { chain postrouting { type nat hook postrouting priority srcnat
 			ct original ip daddr %s %s
 			ct original ip6 daddr %s %s; }; }`, pairVIP, rule, pairVIP6, rule6))
@@ -75,14 +75,14 @@ func benchKeepalivedNAT(b *testing.B, f *figureTable, rule, rule6 string) {
 func (l *lab) measureNATLoss(b *testing.B, f *figureTable, name string, active *node) (lost []error) {
 	held := l.openFlows(natHeld)
 	for range 4 {
-		if lost := l.programs.lost(held); len(lost) > 0 {
+		if _, lost := netlab.Lost(held, deadAfter); len(lost) > 0 {
 			b.Fatalf("before the loss: %v", lost)
 		}
 	}
 	time.Sleep(2 * mature)
 	l.net().Cable(active.ns, false)
 	l.awaitTranslated()
-	lost = l.programs.lost(held)
+	_, lost = netlab.Lost(held, deadAfter)
 	streams := 0
 	for _, err := range lost {
 		if strings.HasPrefix(err.Error(), "tcp") {

@@ -98,7 +98,7 @@ func TestNATJoin(t *testing.T) {
 			s.fail("%s: %d of %d flows have had an answer, and the servers have seen %d", when, answered, flows, seen)
 		}
 	}
-	s.address(s.client, "eth0", "10.9.0.65/24")
+	s.net().Address(s.client, "eth0", "10.9.0.65/24")
 	flood("at first")
 
 	began := time.Now()
@@ -145,7 +145,7 @@ func TestNATLeavesNothing(t *testing.T) {
 	const plain = "vips: [10.9.0.100, 10.9.0.101, '2001:db8::100', '2001:db8::101']\nservices:\n  - {service: 'tcp://10.9.0.100:90', destinations: [{address: 10.9.0.23}]}\n"
 	s := newLab(t, aPair, sourceNAT, slowly, withFence("bpf"))
 	s.serveOn(s.realServer("r23", "10.9.0.23", "10.9.0.100").ns, "90")
-	s.sysctl(s.nodes[0].ns, "net.netfilter.nf_conntrack_udp_timeout=45") // the operator's own value
+	s.net().Sysctl(s.nodes[0].ns, "net.netfilter.nf_conntrack_udp_timeout=45") // the operator's own value
 	untouched := map[*node]string{}
 	for _, n := range s.nodes {
 		untouched[n] = n.natState()
@@ -250,7 +250,7 @@ func TestNATFullTable(t *testing.T) {
 	restore := s.limitConntrack(limit)
 	active := s.startWith(strings.Replace(natTable, "snat: auto", "snat: auto, checks: [tcp], health: {fail_open: never}", 1))
 	held := s.openFlows(natHeld)
-	s.address(s.client, "eth0", "10.9.0.65/24")
+	s.net().Address(s.client, "eth0", "10.9.0.65/24")
 	answered := s.programs.flood(natAddress(0, 65), s.targets()[0], 2*limit)
 	if answered == 0 || answered > limit || active.tracked() >= limit {
 		t.Errorf("%d of %d new flows have had an answer, and %s has %d entries", answered, 2*limit, active.name, active.tracked())
@@ -286,7 +286,7 @@ func TestNATNeedsForwarding(t *testing.T) {
 	s.ports = nil
 	active := s.startWith(tableOfVIPs(pairVIP))
 	standby := s.others(active)[0]
-	s.sysctl(standby.ns, "net.ipv4.ip_forward=0")
+	s.net().Sysctl(standby.ns, "net.ipv4.ip_forward=0")
 	names := func(out string, _ int) error {
 		for line := range strings.Lines(out) {
 			if strings.Contains(line, standby.name) && strings.Contains(line, "net.ipv4.ip_forward") {
@@ -301,7 +301,7 @@ func TestNATNeedsForwarding(t *testing.T) {
 		t.Error(err)
 	}
 	s.await("word of status", func() error { return names(active.ha("status")) })
-	s.sysctl(standby.ns, "net.ipv4.ip_forward=1")
+	s.net().Sysctl(standby.ns, "net.ipv4.ip_forward=1")
 	active.awaitCheck()
 }
 
@@ -347,7 +347,8 @@ func TestNATOnDirectors(t *testing.T) {
 			// The active director translates no source for its own server, so the flows of these two change their source.
 			moved, others := on(held, first, heir)
 			s.mustWork("transfer", others)
-			t.Logf("%d of %d flows to the former and the present owner are lost", len(s.programs.lost(moved)), len(moved))
+			lost, _ := netlab.Lost(moved, deadAfter)
+			t.Logf("%d of %d flows to the former and the present owner are lost", len(lost), len(moved))
 			closeFlows(moved)
 			open("after the transfer")
 			heir.consult(0).finds(0, "!server-")
@@ -376,8 +377,8 @@ func TestNATPortLists(t *testing.T) {
 			for _, ns := range s.natServers {
 				s.programs.listen(ns, 81, 83, 6999, 7000, 7009, 7010)
 				if forward == "droute" {
-					s.sysctl(ns, "net.ipv4.conf.all.arp_ignore=1", "net.ipv4.conf.all.arp_announce=2")
-					s.address(ns, "lo", "10.9.0.100/32", "2001:db8::100/128")
+					s.net().Sysctl(ns, "net.ipv4.conf.all.arp_ignore=1", "net.ipv4.conf.all.arp_announce=2")
+					s.net().Address(ns, "lo", "10.9.0.100/32", "2001:db8::100/128")
 				}
 			}
 			if forward == "droute" {

@@ -84,12 +84,6 @@ func (x *natFlows) open(f session, within time.Duration) error {
 	return nil
 }
 
-// lost returns why flows do not work. Each gets one message.
-func (x *natFlows) lost(flows []session) []error {
-	_, why := netlab.Lost(flows, deadAfter)
-	return why
-}
-
 func closeFlows(flows []session) {
 	for _, f := range flows {
 		f.Close()

@@ -75,13 +75,13 @@ func (l *lab) addNATHosts() {
 	l.programs = l.newNATFlows(l.client)
 	l.lengthenBacklog()
 	for _, n := range l.nodes {
-		l.sysctl(n.ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
+		l.net().Sysctl(n.ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
 	}
 	add := func(ns string, lasts ...int) {
 		l.namespace(ns)
 		l.link(l.bridge, ns, "eth0")
 		for _, last := range lasts {
-			l.address(ns, "eth0", natAddress(0, last).String()+"/24", natAddress(1, last).String()+"/64")
+			l.net().Address(ns, "eth0", natAddress(0, last).String()+"/24", natAddress(1, last).String()+"/64")
 		}
 		l.neverAskAgain(ns, "eth0")
 	}
@@ -155,7 +155,7 @@ func (l *lab) fail(format string, args ...any) {
 // mustWork ends the test unless all flows work, and all messages so far had the right source and reached the right client.
 func (l *lab) mustWork(when string, flows []session) {
 	l.t.Helper()
-	lost := l.programs.lost(flows)
+	_, lost := netlab.Lost(flows, deadAfter)
 	l.checkMessages()
 	if len(lost) > 0 || l.t.Failed() {
 		l.fail("%s: %d of %d flows are lost:\n%v", when, len(lost), len(flows), errors.Join(lost[:min(len(lost), 20)]...))

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // newcomerInterval is the time between two new connections. It is also the resolution of the gaps.
@@ -171,7 +173,7 @@ func (a *arena) suffer(what event, runs int) [][]outcome {
 // ip_vs: a server on each director answers connections to the VIP. Only one system runs at a time.
 // It prints tables for docs/benchmarks.md, even if a measurement fails.
 func BenchmarkNative(b *testing.B) {
-	hurry(b)
+	netlab.Hurry(b, -20) // a delayed probe would look like a gap
 	var gaps, idles, notes strings.Builder
 	for _, m := range matches() {
 		b.Run(m.name, func(b *testing.B) {

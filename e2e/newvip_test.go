@@ -65,8 +65,8 @@ func TestNewVIPWaits(t *testing.T) {
 	}
 	active := holds(0, old)
 	standby := l.part(l.nodes[:2]...).others(active)[0]
-	l.address(standby.ns, "eth0", v4+"/24")
-	l.address(active.ns, "eth0", v6+"/128")
+	l.net().Address(standby.ns, "eth0", v4+"/24")
+	l.net().Address(active.ns, "eth0", v6+"/128")
 	out := witness.mustApply("vips: [{address: "+strings.Join([]string{old, v4, free, `"` + v6 + `"`}, "}, {address: ")+"}]\nservices: []\n", "apply", "--yes", "-f", "-")
 	for _, n := range []*node{active, standby} {
 		if !strings.Contains(out, "another program has put the address on "+n.name+"; the VIP waits") {
@@ -94,7 +94,7 @@ func TestNewVIPWaits(t *testing.T) {
 
 	// A VIP in service stays, also after a restart.
 	other := l.part(l.nodes[:2]...).others(owner)[0]
-	l.address(other.ns, "eth0", v4+"/32")
+	l.net().Address(other.ns, "eth0", v4+"/32")
 	owner.kill(syscall.SIGTERM)
 	other.kill(syscall.SIGTERM)
 	owner.start()
@@ -107,9 +107,9 @@ func TestVIPsOfSeveralGroupsWait(t *testing.T) {
 	alongside(t)
 	l := newLab(t, named("d1", "d2", "w3"), withoutServices, slowly, withVIPs)
 	d1, d2, witness := l.nodes[0], l.nodes[1], l.nodes[2]
-	l.address(d1.ns, "eth0", "10.9.0.101/32")
-	l.address(d2.ns, "eth0", "10.9.0.102/32")
-	l.address(d2.ns, "eth0", "10.9.0.103/32")
+	l.net().Address(d1.ns, "eth0", "10.9.0.101/32")
+	l.net().Address(d2.ns, "eth0", "10.9.0.102/32")
+	l.net().Address(d2.ns, "eth0", "10.9.0.103/32")
 	l.startAll()
 	l.awaitLeader()
 	witness.mustHA("vip", "add", "10.9.0.101", "--group", "a", "--one-owner")

@@ -23,7 +23,7 @@ func TestNginx(t *testing.T) {
 	l := newLab(t, aPair, withoutSyncKey)
 	nginx := l.unpacked("nginx/usr/sbin/nginx")
 	for _, n := range l.nodes {
-		l.sysctl(n.ns, "net.ipv4.ip_forward=1")
+		l.net().Sysctl(n.ns, "net.ipv4.ip_forward=1")
 	}
 	content := make([]byte, 4<<20)
 	_, _ = rand.Read(content)

@@ -63,7 +63,7 @@ func TestOracleChecks(t *testing.T) {
 		s := newFlippedServer(side.lab)
 		servers = append(servers, s)
 		for _, h := range side.hosts {
-			side.address(h.ns, "eth0", h.address+"0/24")
+			side.net().Address(h.ns, "eth0", h.address+"0/24")
 			h.write("/run/client.pem", s.certificate)
 			h.write("/run/check", "#!/bin/sh\n[ \"$1,$2\" = '10.9.0.21,two words' ] && [ ! -e /run/off ]\n")
 			h.write("/run/weigh", "#!/bin/sh\n[ ! -e /run/off ] || exit 5\n")
@@ -82,7 +82,7 @@ func TestOracleChecks(t *testing.T) {
 
 	// A director that loses its source address blames itself, even if it can still bind to the address.
 	h := o.agents.hosts[0]
-	o.agents.sysctl(h.ns, "net.ipv4.ip_nonlocal_bind=1")
+	o.agents.net().Sysctl(h.ns, "net.ipv4.ip_nonlocal_bind=1")
 	o.agents.runIn(h.ns, "ip", "address", "del", "10.9.0.110/24", "dev", "eth0")
 	o.agents.await("the fault", func() error {
 		if out, _ := h.try(`"$IPVS_HA_BIN" status`); !strings.Contains(out, "lacks the address 10.9.0.110") {
@@ -130,9 +130,9 @@ type flippedServer struct {
 func newFlippedServer(l *lab) *flippedServer {
 	s := &flippedServer{lab: l, ns: l.prefix + "s1"}
 	l.host(s.ns, "10.9.0.21")
-	l.address(s.ns, "eth0", "10.9.0.23/24")
+	l.net().Address(s.ns, "eth0", "10.9.0.23/24")
 	l.runIn(s.ns, "nft", "add table ip own; add chain ip own in { type filter hook input priority 0; }; add rule ip own in ip daddr 10.9.0.23 ip saddr != { 10.9.0.110, 10.9.0.120 } drop")
-	l.sysctl(s.ns, "net.ipv4.icmp_ratelimit=0")
+	l.net().Sysctl(s.ns, "net.ipv4.icmp_ratelimit=0")
 	s.serveWeb()
 	go s.serveMail(s.listen(":25"), func() bool { return true })
 	go s.serveMail(s.listen(":587"), func() bool { return !s.down.Load() })
@@ -167,10 +167,10 @@ func (s *flippedServer) set(up bool) {
 	}
 	s.ports = nil
 	if !up {
-		s.lab.sysctl(s.ns, "net.ipv4.icmp_echo_ignore_all=1")
+		s.lab.net().Sysctl(s.ns, "net.ipv4.icmp_echo_ignore_all=1")
 		return
 	}
-	s.lab.sysctl(s.ns, "net.ipv4.icmp_echo_ignore_all=0")
+	s.lab.net().Sysctl(s.ns, "net.ipv4.icmp_echo_ignore_all=0")
 	tcp := s.listen(":81")
 	go s.serveMail(tcp, func() bool { return false }) // somebody has to accept the connections
 	s.ports = []io.Closer{tcp, s.listenUDP("10.9.0.21:84")}

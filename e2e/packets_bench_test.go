@@ -146,9 +146,9 @@ func loneForwarder(b *testing.B) *lab {
 	l := newLab(b, named("d1", "w1", "w2"), withProfile("wan")) // no lease may end during a measurement
 	ns := l.nodes[0].ns
 	l.runIn(ns, "ip", "link", "add", "out", "type", "dummy")
-	l.sysctl(ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.out.disable_ipv6=1") // only forwarded packets leave by it
+	l.net().Sysctl(ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.out.disable_ipv6=1") // only forwarded packets leave by it
 	l.net().Change(ns, "out", netlink.LinkSetUp)
-	l.address(ns, "out", "10.10.0.1/24")
+	l.net().Address(ns, "out", "10.10.0.1/24")
 	return l
 }
 
@@ -164,7 +164,7 @@ func packetVIPs(count int) (vips []netip.Addr) {
 func startAlone(_ *testing.B, l *lab, vips []netip.Addr) string {
 	d := l.nodes[0]
 	for _, vip := range vips {
-		l.address(d.ns, "eth0", vip.String()+"/32")
+		l.net().Address(d.ns, "eth0", vip.String()+"/32")
 	}
 	for _, c := range packetCases {
 		service := fmt.Sprintf("%s:%d", packetVIP, c.port)

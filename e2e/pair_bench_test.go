@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 const (
@@ -47,7 +49,7 @@ func BenchmarkPair(b *testing.B) {
 	if err != nil || n < 1 {
 		b.Fatalf("IPVS_HA_RUNS=%s: must be a number of runs", os.Getenv("IPVS_HA_RUNS"))
 	}
-	hurry(b)
+	netlab.Hurry(b, -20) // a delayed probe would look like a gap
 	b.ReportMetric(0, "ns/op")
 	p := newLab(b, aPair, onlyVIPs(pairVIP), echoing)
 	ours, theirs := newDuellist("ipvs-ha", p), keepalivedDuellist(b, "1")

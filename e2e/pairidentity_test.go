@@ -55,7 +55,7 @@ func (l *lab) addThird() *node {
 	n := l.addNode("d3", "10.9.0.13")
 	n.makeHalf()
 	l.serve(n.ns)
-	l.address(n.ns, "eth0", "2001:db8::13/64")
+	l.net().Address(n.ns, "eth0", "2001:db8::13/64")
 	l.defaultRoutes(n.ns, "10.9.0.1", "2001:db8::1")
 	return n
 }

@@ -62,7 +62,7 @@ func (l *lab) addGateway() {
 	}
 	l.link(l.bridge, l.gateway, "eth0", "10.9.0.1/24", "2001:db8::1/64")
 	l.link(l.bridge+"f", l.gateway, "eth1", "10.8.0.1/24", "2001:db8:8::1/64")
-	l.sysctl(l.gateway, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
+	l.net().Sysctl(l.gateway, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
 	l.link(l.bridge, l.near, "eth0", "10.9.0.60/24", "2001:db8::60/64")
 	l.link(l.bridge+"f", l.far, "eth0", "10.8.0.60/24", "2001:db8:8::60/64")
 	l.defaultRoutes(l.far, "10.8.0.1", "2001:db8:8::1")
@@ -84,7 +84,7 @@ func (l *lab) defaultRoutes(ns string, gateways ...string) {
 // make up for a missing announcement within the patience of a test.
 func (l *lab) neverAskAgain(ns, device string) {
 	l.t.Helper()
-	l.sysctl(ns, "net.ipv4.neigh."+device+".delay_first_probe_time=3600", "net.ipv6.neigh."+device+".delay_first_probe_time=3600")
+	l.net().Sysctl(ns, "net.ipv4.neigh."+device+".delay_first_probe_time=3600", "net.ipv6.neigh."+device+".delay_first_probe_time=3600")
 }
 
 // startWatched starts the pair, and a probe for each family of its VIPs. It returns the owner and the standby.

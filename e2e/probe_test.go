@@ -43,7 +43,7 @@ func (l *lab) newProbeEvery(every time.Duration, number int, vip, device string)
 	}
 	if strings.Contains(vip, ":") {
 		if address = fmt.Sprintf("2001:db8::%d", 49+number); !slices.Contains(netlab.Addresses(ns, "eth0", netlink.FAMILY_V6), address) {
-			l.address(ns, "eth0", address+"/64")
+			l.net().Address(ns, "eth0", address+"/64")
 		}
 	}
 	p := &probe{Probe: l.net().NewProbe(ns, netip.MustParseAddr(address), netip.MustParseAddr(vip), every), t: l.t}
@@ -54,9 +54,6 @@ func (l *lab) newProbeEvery(every time.Duration, number int, vip, device string)
 	}
 	return p
 }
-
-// hurry gives the probes of a measurement priority over the rest of the lab. A delayed probe would look like a gap.
-func hurry(t testing.TB) { netlab.Hurry(t, -20) }
 
 // owner returns the director that accepted the latest requests, or "" for none.
 func (p *probe) owner() string {

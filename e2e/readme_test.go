@@ -93,8 +93,8 @@ func follow(t *testing.T, files string, steps []string) {
 	l.host(client, "10.9.0.51")
 	awaitAnswer := func(from *node) {
 		l.await("answer of the haproxy on "+from.name, func() error {
-			var conn net.Conn
-			if err := netlab.Enter(client, func() (err error) { conn, err = net.DialTimeout("tcp", vip+":80", attemptTime); return err }); err != nil {
+			conn, err := netlab.Dial(client, net.Dialer{Timeout: attemptTime}, vip+":80")
+			if err != nil {
 				return err
 			}
 			defer conn.Close()

@@ -58,17 +58,17 @@ func TestDirectorsAreRealServers(t *testing.T) {
 	l := newLab(t, named("d1", "d2", "w1"), slowly, withVIPs)
 	directors := l.nodes[:2]
 	for i, n := range directors {
-		l.address(n.ns, "eth0", fmt.Sprintf("fd09::%d/64", 11+i))
+		l.net().Address(n.ns, "eth0", fmt.Sprintf("fd09::%d/64", 11+i))
 		for _, tunnel := range []string{"tunl0", "ip6tnl0"} {
 			l.run("ip", "-n", n.ns, "link", "set", tunnel, "up")
 		}
-		l.sysctl(n.ns, "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.tunl0.rp_filter=0")
+		l.net().Sysctl(n.ns, "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.tunl0.rp_filter=0")
 		l.run("ip", "netns", "exec", n.ns, "nft", forwardedTwice)
 		l.serve(n.ns)
 	}
 	client := l.prefix + "c2"
 	l.host(client, "10.9.0.51")
-	l.address(client, "eth0", "fd09::51/64")
+	l.net().Address(client, "eth0", "fd09::51/64")
 	l.startAll()
 	l.awaitRoles().mustApply(ownServersTable, "apply", "-f", "-")
 	l.probe = l.newProbeEvery(10*probeInterval, 1, "10.9.0.100", "eth0") // infrequently, to save processor time
@@ -121,7 +121,7 @@ func TestDirectorsAreRealServers(t *testing.T) {
 		if again, err := l.ask(n.ns, 4, nil, droute...); err != nil || again > 0 {
 			t.Errorf("%s itself: %d of 4 requests were repeated, %v", n.name, again, err)
 		}
-		l.sysctl(n.ns, "net.ipv4.vs.conntrack=1", "net.ipv4.ip_forward=1")
+		l.net().Sysctl(n.ns, "net.ipv4.vs.conntrack=1", "net.ipv4.ip_forward=1")
 		l.run("ip", "netns", "exec", n.ns, "nft", masqueraded)
 	}
 	l.awaitBoth(client, netip.MustParseAddrPort("10.9.0.101:80"))

@@ -19,7 +19,7 @@ func TestStrictReversePath(t *testing.T) {
 	l.net().AddSegment(l.bridge + "v")
 	l.link(l.bridge+"v", n.ns, "eth1", "10.8.0.11/24")
 	l.runIn(n.ns, "ip", "route", "add", "default", "via", "10.9.0.1")
-	l.sysctl(n.ns, "net.ipv4.conf.all.rp_filter=1", "net.ipv4.conf.eth1.rp_filter=0")
+	l.net().Sysctl(n.ns, "net.ipv4.conf.all.rp_filter=1", "net.ipv4.conf.eth1.rp_filter=0")
 	n.start()
 	l.awaitLeader()
 	l.occupy(n.ns, ":80")

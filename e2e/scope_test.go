@@ -67,7 +67,7 @@ func TestFaultsConcernOnlyTheirAddresses(t *testing.T) {
 	l.awaitAnnouncing(addressOfAll, 3)
 
 	unable := l.awaitAnnouncing(addressOfOne, 1)
-	l.address(unable.ns, "eth0", "198.51.100.1/24") // it would now answer ARP for the address
+	l.net().Address(unable.ns, "eth0", "198.51.100.1/24") // it would now answer ARP for the address
 	l.await("another director that serves the group", func() error {
 		if !slices.ContainsFunc(l.others(unable), func(n *node) bool { return n.has("ipvs-serve", addressOfOne) }) {
 			return fmt.Errorf("%s leads", l.awaitLeader().name)
@@ -109,7 +109,7 @@ func TestStandbysNoticeThatIPv6IsDisabled(t *testing.T) {
 	l := newLab(t, forTwoGroups)
 	l.startAll()
 	for _, n := range l.nodes {
-		l.sysctl(n.ns, "net.ipv6.conf.eth0.disable_ipv6=1")
+		l.net().Sysctl(n.ns, "net.ipv6.conf.eth0.disable_ipv6=1")
 	}
 	l.mustHave(tableOfVIPs("10.9.0.100"))
 	if out := l.awaitLeader().mustHA("vip", "add", "2001:db8::100"); !strings.Contains(out, "IPv6 is disabled") {
@@ -119,7 +119,7 @@ func TestStandbysNoticeThatIPv6IsDisabled(t *testing.T) {
 		l.awaitEligible(n, "IPv6 is disabled on eth0")
 	}
 	for _, n := range l.nodes {
-		l.sysctl(n.ns, "net.ipv6.conf.eth0.disable_ipv6=0")
+		l.net().Sysctl(n.ns, "net.ipv6.conf.eth0.disable_ipv6=0")
 	}
 	for _, n := range l.nodes {
 		l.awaitEligible(n, "")

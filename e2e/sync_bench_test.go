@@ -139,7 +139,7 @@ var floodService = netip.MustParseAddrPort("10.9.0.100:81")
 func (n *node) addExit() {
 	n.lab.runIn(n.ns, "ip", "link", "add", "out", "type", "dummy")
 	n.lab.net().Change(n.ns, "out", netlink.LinkSetUp)
-	n.lab.address(n.ns, "out", "10.10.0.1/24")
+	n.lab.net().Address(n.ns, "out", "10.10.0.1/24")
 }
 
 // startFlood starts directors with a secret, and returns a sender to the active one.

@@ -39,13 +39,13 @@ func (l *lab) addYoungHosts() {
 	l.t.Helper()
 	for _, last := range []string{"21", "22"} {
 		r := l.realServer("r"+last, "10.9.0."+last, pairVIP)
-		l.address(r.ns, "eth0", "2001:db8::"+last+"/64")
-		l.address(r.ns, "lo", pairVIP6+"/128")
+		l.net().Address(r.ns, "eth0", "2001:db8::"+last+"/64")
+		l.net().Address(r.ns, "lo", pairVIP6+"/128")
 	}
 	if l.client = l.near; l.client == "" {
 		l.client = l.prefix + "c"
 		l.host(l.client, "10.9.0.60")
-		l.address(l.client, "eth0", "2001:db8::60/64")
+		l.net().Address(l.client, "eth0", "2001:db8::60/64")
 	}
 }
 

@@ -44,7 +44,7 @@ func (l *lab) takeover(k1, k2 *node) takeover {
 		return string(out)
 	}
 	k.table, k.parts = imported(), strings.Split(imported("--config"), "---\n")
-	l.sysctl(k1.ns, "net.ipv4.vs.sync_refresh_period=10", "net.ipv4.vs.sync_threshold=3 0")
+	l.net().Sysctl(k1.ns, "net.ipv4.vs.sync_refresh_period=10", "net.ipv4.vs.sync_threshold=3 0")
 	return k
 }
 

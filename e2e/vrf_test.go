@@ -29,14 +29,14 @@ func TestVRFs(t *testing.T) {
 			l.neverAskAgain(client, "eth0")
 			l.namespace(server)
 			l.link(front, server, "eth0", "10.8.0.21/24")
-			l.sysctl(server, "net.ipv4.conf.all.arp_ignore=1", "net.ipv4.conf.all.arp_announce=2")
-			l.address(server, "lo", "10.8.0.100/32")
+			l.net().Sysctl(server, "net.ipv4.conf.all.arp_ignore=1", "net.ipv4.conf.all.arp_announce=2")
+			l.net().Address(server, "lo", "10.8.0.100/32")
 			l.serveOn(server, "81")
 			for i, n := range l.nodes {
 				l.link(front, n.ns, "eth1")
 				l.runIn(n.ns, "sh", "-ec", "ip link add blue up type vrf table 7; for i in "+members+"; do ip link set $i master blue; done")
-				l.address(n.ns, "eth1", fmt.Sprintf("10.8.0.%d/24", 11+i), fmt.Sprintf("2001:db8:8::%d/64", 11+i))
-				l.sysctl(n.ns, "net.ipv4.tcp_l3mdev_accept=1")
+				l.net().Address(n.ns, "eth1", fmt.Sprintf("10.8.0.%d/24", 11+i), fmt.Sprintf("2001:db8:8::%d/64", 11+i))
+				l.net().Sysctl(n.ns, "net.ipv4.tcp_l3mdev_accept=1")
 				l.serve(n.ns)
 				if name != "cluster" { // IPVS routes by the main table
 					l.runIn(n.ns, "ip", "route", "add", "10.8.0.21", "dev", "eth1")

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -21,7 +22,7 @@ func BenchmarkJoin(b *testing.B) {
 	if err != nil {
 		b.Fatalf("IPVS_HA_CONNECTIONS: %v", err)
 	}
-	hurry(b)
+	netlab.Hurry(b, -20) // a delayed probe would look like a gap
 	var f figureTable
 	w := startWarm(b)
 	delete(w.d2.keys, "vip.networks") // after emptyHost, eth1 is missing

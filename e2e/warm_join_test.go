@@ -74,13 +74,13 @@ func (l *lab) join(t *testing.T, others int) {
 	l.d1.mustHA("destination", "set", "tcp://"+persistentService, server, "--weight", "1000")
 
 	took := l.d1.fill(others)
-	meanwhile := l.keepOpening(t.Context())
+	_, stop := l.keepOpening()
 	began := time.Now()
 	l.d2.start()
 	l.awaitVoters(l.d1, "d1", "d2", "w1")
 	l.awaitWarm(l.d2)
 	t.Logf("d1 learned %d connections in %v; d2 knows them %v after its start", others, took.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
-	opened := slices.DeleteFunc(slices.Clone(meanwhile.stop(1)), func(s session) bool { return time.Since(s.Opened) < mature })
+	opened := slices.DeleteFunc(slices.Clone(stop(1)), func(s session) bool { return time.Since(s.Opened) < mature })
 	l.d1.kill(syscall.SIGKILL)
 	l.awaitVIP(l.d2)
 	if lost, why := dead(opened); len(lost) > 0 {

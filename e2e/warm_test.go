@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -175,7 +176,7 @@ func TestWarmPlannedMoves(t *testing.T) {
 	connections, moves := 100*min(runs(t), 10), max(runs(t), 4)
 	w := startWarm(t)
 	// Connections soon reuse the ports of earlier ones, so a stale entry does harm.
-	w.sysctl(w.client, "net.ipv4.ip_local_port_range=32768 33767")
+	w.net().Sysctl(w.client, "net.ipv4.ip_local_port_range=32768 33767")
 	w.d2.start()
 	w.awaitVoters(w.d1, "d1", "d2", "w1")
 	w.openIdle(1 + connections/len(heldServices))
@@ -195,8 +196,8 @@ func (l *lab) movePlanned(t *testing.T, moves, each int) {
 	var busy []session
 	for move := range moves {
 		l.awaitWarm(to)
-		young := l.keepOpening(t.Context())
-		young.await(each / 2)
+		awaitYoung, stop := l.keepOpening()
+		awaitYoung(each / 2)
 		what := transfer
 		if move%2 == 1 {
 			what = drain
@@ -209,7 +210,7 @@ func (l *lab) movePlanned(t *testing.T, moves, each int) {
 			return err
 		})
 		l.awaitVIP(to)
-		opened := young.stop(each)
+		opened := stop(each)
 		if what == drain {
 			to.mustHA("undrain", from.name)
 		}
@@ -228,62 +229,40 @@ func (l *lab) movePlanned(t *testing.T, moves, each int) {
 	}
 }
 
-const openEvery = 20 * time.Millisecond // the interval of an opener
-
-// An opener opens one connection after the other.
-type opener struct {
-	lab    *lab
-	cancel context.CancelFunc
-	done   sync.WaitGroup
-
-	mu       sync.Mutex
-	sessions []session
-}
-
-func (l *lab) keepOpening(ctx context.Context) *opener {
-	o := &opener{lab: l}
-	ctx, o.cancel = context.WithCancel(ctx)
-	l.t.Cleanup(o.done.Wait)
-	o.done.Go(func() {
+// keepOpening opens one connection after the other. await waits until there are that many. stop does so too, and then
+// ends the opening and returns them.
+func (l *lab) keepOpening() (await func(count int), stop func(count int) []session) {
+	var (
+		sessions []session
+		opened   atomic.Int32
+		opening  sync.WaitGroup
+	)
+	ctx, cancel := context.WithCancel(l.t.Context())
+	l.t.Cleanup(opening.Wait)
+	opening.Go(func() {
 		for i := 0; ctx.Err() == nil; i++ {
-			time.Sleep(openEvery)
+			time.Sleep(20 * time.Millisecond)
 			s, err := connect(l.client, heldServices[i%len(heldServices)])
-			if err != nil {
+			if l.t.Cleanup(s.Close); err != nil {
 				continue
 			}
-			l.t.Cleanup(s.Close)
 			if err := s.Ping(patience); err != nil {
 				l.t.Errorf("new connection to %s: %v", s.To, err)
 				continue
 			}
-			o.mu.Lock()
-			o.sessions = append(o.sessions, s)
-			o.mu.Unlock()
+			sessions = append(sessions, s)
+			opened.Add(1)
 		}
 	})
-	return o
-}
-
-// await waits until the client has opened that many connections.
-func (o *opener) await(count int) {
-	o.lab.t.Helper()
-	o.lab.await("new connections", func() error {
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		if len(o.sessions) < count {
-			return fmt.Errorf("%d of %d", len(o.sessions), count)
-		}
-		return nil
-	})
-}
-
-// stop ends the opener when it has opened that many connections, and returns them.
-func (o *opener) stop(count int) []session {
-	o.lab.t.Helper()
-	o.await(count)
-	o.cancel()
-	o.done.Wait()
-	return o.sessions
+	await = func(count int) {
+		l.await("new connections", func() error {
+			if has := int(opened.Load()); has < count {
+				return fmt.Errorf("%d of %d", has, count)
+			}
+			return nil
+		})
+	}
+	return await, func(count int) []session { await(count); cancel(); opening.Wait(); return sessions }
 }
 
 // TestWarmWithoutMulticast: the standbys get no messages from the active director's kernel, and still

@@ -38,10 +38,10 @@ func TestWhy(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, named("d1", "w1"), twoVoters, slowly, withVIPs)
 	director, witness := l.nodes[0], l.nodes[1]
-	l.sysctl(director.ns, "net.ipv4.ip_forward=1")
+	l.net().Sysctl(director.ns, "net.ipv4.ip_forward=1")
 	l.realServer("r1", "10.9.0.21", "10.9.0.100", "10.9.0.102")
 	l.realServer("r2", "10.9.0.22", "10.9.0.100")
-	l.address(witness.ns, "lo", "10.9.0.103/32") // without the sysctls that hide it
+	l.net().Address(witness.ns, "lo", "10.9.0.103/32") // without the sysctls that hide it
 	client := l.prefix + "c"
 	l.host(client, "10.9.0.51")
 	l.run("ip", "-n", client, "route", "add", "blackhole", "10.9.0.105")

@@ -160,13 +160,15 @@ func (l *lab) checkNudgesHidden(active *node) {
 	}
 }
 
+// get asks for a path on the node's socket.
+func (n *node) get(path string) (*http.Response, error) {
+	dial := func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", n.socket) }
+	return (&http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}).Get("http://localhost" + path)
+}
+
 func (n *node) metrics() string {
 	n.lab.t.Helper()
-	client := http.Client{Timeout: patience, Transport: &http.Transport{
-		DisableKeepAlives: true,
-		DialContext:       func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", n.socket) },
-	}}
-	answer, err := client.Get("http://localhost/metrics")
+	answer, err := n.get("/metrics")
 	if err != nil {
 		n.lab.t.Fatal(err)
 	}

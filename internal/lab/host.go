@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/exec"
 	"runtime"
@@ -94,6 +95,12 @@ func Open[C io.Closer](n Network, host string, open func() (C, error)) (c C) {
 	n.Do(host, func() (err error) { c, err = open(); return err })
 	n.T.Cleanup(func() { _ = c.Close() })
 	return c
+}
+
+// Dial connects from a host, for other protocols than that of a [Conn].
+func Dial(host string, d net.Dialer, address string) (conn net.Conn, err error) {
+	err = Enter(host, func() (err error) { conn, err = d.Dial("tcp", address); return err })
+	return conn, err
 }
 
 // A Process is a program on a host.

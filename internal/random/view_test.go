@@ -161,11 +161,8 @@ const (
 
 // visit returns the host whose program answers the client at a VIP, or "".
 func (r *run) visit(vip string) string {
-	var conn net.Conn
-	if lab.Enter(r.client, func() (err error) {
-		conn, err = (&net.Dialer{Timeout: connectTime, KeepAlive: -1}).Dial("tcp4", vip+":80")
-		return err
-	}) != nil {
+	conn, err := lab.Dial(r.client, net.Dialer{Timeout: connectTime, KeepAlive: -1}, vip+":80")
+	if err != nil {
 		return ""
 	}
 	defer conn.Close()
