@@ -24,12 +24,7 @@ func TestStatusOfABlockedPort(t *testing.T) {
 	open := l.node("d2").shut()
 	l.startAll()
 	for _, n := range l.nodes {
-		l.await("the blocked port in the status of "+n.name, func() error {
-			if out, _ := n.ha("status"); !strings.Contains(out, " 10.9.0.12:7400 are blocked, but the other direction works") {
-				return errors.New(out)
-			}
-			return nil
-		})
+		n.awaitWords("status", " 10.9.0.12:7400 are blocked, but the other direction works")
 	}
 	open()
 	l.awaitLeader()

@@ -163,10 +163,7 @@ func TestTransfer(t *testing.T) {
 func TestRestartDoesNotRollBack(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
-	l := newLab(t, threeNodes)
-	l.startAll()
-	leader := l.awaitLeader()
-	leader.mustApply(smallTable, "apply", "-f", "-")
+	l, leader := startSmall(t)
 	n := l.others(leader)[0]
 	n.awaitKernel(smallTableSaved)
 	if out, code := n.ha("get", "--stale", "-o", "ipvsadm"); code != 0 || !strings.Contains(out, smallTableSaved) {
@@ -205,4 +202,14 @@ func TestRestartDoesNotRollBack(t *testing.T) {
 	}
 	l.net().Cable(n.ns, true)
 	n.awaitKernel(smallTableSaved)
+}
+
+// startSmall starts three nodes, and applies smallTable on their leader.
+func startSmall(t *testing.T) (l *lab, leader *node) {
+	t.Helper()
+	l = newLab(t, threeNodes)
+	l.startAll()
+	leader = l.awaitLeader()
+	leader.mustApply(smallTable, "apply", "-f", "-")
+	return l, leader
 }

@@ -20,10 +20,7 @@ import (
 func TestWipedNodeComesBack(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long) // package cluster tests the same in one process
 	t.Parallel()
-	l := newLab(t, threeNodes)
-	l.startAll()
-	leader := l.awaitLeader()
-	leader.mustApply(smallTable, "apply", "-f", "-")
+	l, leader := startSmall(t)
 	leader.mustHA("service", "add", "fwmark://7", "--scheduler", "rr")
 	n := l.others(leader)[0]
 	n.awaitKernel(smallTableSaved + "-A -f 7 -s rr\n")
@@ -50,10 +47,7 @@ func TestWipedNodeComesBack(t *testing.T) {
 // reachable, they must not bootstrap a new cluster.
 func TestWipedMajorityFoundsNoSecondCluster(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long) // package cluster tests the same in one process
-	l := newLab(t, threeNodes)
-	l.startAll()
-	leader := l.awaitLeader()
-	leader.mustApply(smallTable, "apply", "-f", "-")
+	l, leader := startSmall(t)
 	wiped := l.others(leader)
 	for _, n := range wiped {
 		n.kill(syscall.SIGKILL)
@@ -92,10 +86,7 @@ func TestWipedMajorityFoundsNoSecondCluster(t *testing.T) {
 func TestRemovedNodeComesBackOnlyAsANewOne(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long) // package cluster tests the same in one process
 	t.Parallel()
-	l := newLab(t, threeNodes)
-	l.startAll()
-	leader := l.awaitLeader()
-	leader.mustApply(smallTable, "apply", "-f", "-")
+	l, leader := startSmall(t)
 	n := l.others(leader)[0]
 	l.others(leader)[1].mustHA("members", "remove", n.name)
 	_ = n.awaitExit() // it is told that it was removed
@@ -138,10 +129,7 @@ func TestAddressChangesWithoutCeremony(t *testing.T) {
 // node's log, so that the node needs a snapshot. Package cluster tests the same with a shorter log.
 func TestFarBehind(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
-	l := newLab(t, threeNodes)
-	l.startAll()
-	leader := l.awaitLeader()
-	leader.mustApply(smallTable, "apply", "-f", "-")
+	l, leader := startSmall(t)
 	n := l.others(leader)[0]
 	n.awaitKernel(smallTableSaved)
 	n.kill(syscall.SIGTERM)

@@ -243,12 +243,7 @@ func TestCutOffFromServers(t *testing.T) {
 	owner = c.owner()
 	struck = time.Now()
 	mend = c.blockChecks(addresses, c.nodes...)
-	c.await("three servers down", func() error {
-		if out, _ := owner.ha("health"); !strings.Contains(out, " 3 failing, ignored") {
-			return fmt.Errorf("%s", out)
-		}
-		return nil
-	})
+	owner.awaitWords("health", " 3 failing, ignored")
 	down := time.Now()
 	c.checkServed("with all checks blocked")
 	c.checkSpread("with all checks blocked", down, nil)

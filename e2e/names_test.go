@@ -43,12 +43,7 @@ func TestHostNames(t *testing.T) {
 		n.runLogged()
 	}
 	d1 := l.nodes[0]
-	l.await("word of the missing name", func() error {
-		if out, _ := d1.ha("status"); !strings.Contains(out, "cluster.join: d2 does not resolve") {
-			return fmt.Errorf("status:\n%s", out)
-		}
-		return nil
-	})
+	d1.awaitWords("status", "cluster.join: d2 does not resolve")
 	if out := run(d1, "members", "add"); !strings.Contains(out, "ipvs-ha setup --pair --join d1,d2 --cluster lb --secret-checksum ") {
 		t.Errorf("members add, before the cluster exists:\n%s", out)
 	}

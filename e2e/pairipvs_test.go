@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"fmt"
 	"strings"
 	"syscall"
 	"testing"
@@ -25,12 +24,7 @@ func TestTakeoverByAPair(t *testing.T) {
 	d1.nice, d2.nice = -15, -15
 	k.install(d2, secondDirector, "expect: 1")
 	d2.start()
-	p.await("word that d2 is ready", func() error {
-		if out, _ := d2.ha("status"); !strings.Contains(out, "d2 is ready") {
-			return fmt.Errorf("%s", out)
-		}
-		return nil
-	})
+	d2.awaitWords("status", "d2 is ready")
 	d2.kill(syscall.SIGTERM)
 	k.install(d2, secondDirector, "pair: true")
 	d2.start()

@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -23,15 +22,7 @@ func TestStrictReversePath(t *testing.T) {
 	n.start()
 	l.awaitLeader()
 	l.occupy(n.ns, ":80")
-	says := func(client, want string) {
-		t.Helper()
-		l.await("why: "+want, func() error {
-			if out, _ := n.ha("why", client, "10.8.0.100:80"); !strings.Contains(out, want) {
-				return fmt.Errorf("it says %s", out)
-			}
-			return nil
-		})
-	}
+	says := func(client, want string) { n.awaitWords("why "+client+" 10.8.0.100:80", want) }
 	n.mustHA("vip", "add", "10.8.0.100")
 	says("198.51.100.7", "that arrive on eth1: rp_filter is strict")
 	says("10.8.0.51", "nothing is wrong")
