@@ -13,6 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -50,7 +51,7 @@ func (l *lab) addAnycastNetwork(servers int) {
 	l.t.Helper()
 	l.router, l.client, l.behind, l.routing = l.prefix+"rt", l.prefix+"c", map[int]*node{}, map[*node][]*node{}
 	l.namespace(l.router)
-	l.sysctl(l.router, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.default.rp_filter=0",
+	l.net().Sysctl(l.router, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.default.rp_filter=0",
 		"net.ipv4.fib_multipath_hash_policy=3", "net.ipv6.fib_multipath_hash_policy=3", // 1 would take the hash of the client's socket
 		"net.ipv4.fib_multipath_hash_fields=0x37", "net.ipv6.fib_multipath_hash_fields=0x37")
 	for i, name := range l.names {
@@ -58,22 +59,22 @@ func (l *lab) addAnycastNetwork(servers int) {
 		// With a bridge in between, the router keeps its carrier when the host is lost, and only BFD tells it.
 		bridge, device := fmt.Sprintf("%sn%d", l.bridge, i), fmt.Sprint("eth", i)
 		v4, v6 := fmt.Sprintf("10.1.%d.", i), fmt.Sprintf("2001:db8:%d::", i)
-		l.addBridge(bridge)
+		l.net().AddSegment(bridge)
 		l.link(bridge, l.router, device, v4+"1/24", v6+"1/64")
 		n := l.newNode(name, v4+"2", l.prefix+name)
 		n.join, n.noSync, n.nice = "10.1.1.2, 10.1.2.2, 10.1.3.2", true, -15
 		l.attach(bridge, n.ns, v4, v6, "2")
-		l.configure(l.router, device, func(link netlink.Link) error { l.behind[link.Attrs().Index] = n; return nil })
+		l.net().Change(l.router, device, func(link netlink.Link) error { l.behind[link.Attrs().Index] = n; return nil })
 		l.nodes = append(l.nodes, n)
 		if !n.isWitness() {
 			n.keys["vip.allow"] = `[192.0.2.0/24, "2001:db8:f::/64"]`
 			l.directors = append(l.directors, n)
 		}
 	}
-	l.addBridge(l.bridge + "c")
+	l.net().AddSegment(l.bridge + "c")
 	l.link(l.bridge+"c", l.router, "ethc", "10.7.0.1/24", "2001:db8:77::1/64")
 	l.attach(l.bridge+"c", l.client, "10.7.0.", "2001:db8:77::", "2", "route add local 10.6.0.0/24 dev lo", "route add local 2001:db8:66::/64 dev lo")
-	l.sysctl(l.client, "net.ipv6.ip_nonlocal_bind=1")
+	l.net().Sysctl(l.client, "net.ipv6.ip_nonlocal_bind=1")
 	l.ip(l.router, "route add 10.6.0.0/24 via 10.7.0.2", "route add 2001:db8:66::/64 via 2001:db8:77::2")
 	l.link(l.bridge, l.router, "eths", "10.8.0.1/24", "2001:db8:88::1/64")
 	for i := 1; i <= servers; i++ {
@@ -119,54 +120,29 @@ func (l *lab) addServer(number int) {
 	}
 	l.attach(l.bridge, ns, "10.8.0.", "2001:db8:88::", fmt.Sprint(20+number), "link set tunl0 up", "link set ip6tnl0 up")
 	for _, vip := range slices.Concat(anycastVIPs, ownedVIPs) {
-		l.address(ns, "lo", netip.PrefixFrom(vip, vip.BitLen()).String())
+		l.net().Address(ns, "lo", netip.PrefixFrom(vip, vip.BitLen()).String())
 	}
-	l.sysctl(ns, "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.tunl0.rp_filter=0")
+	l.net().Sysctl(ns, "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.tunl0.rp_filter=0")
 	l.backends = append(l.backends, l.serve(ns))
 	l.announce(ns, namePort, name)
 	l.announce(ns, bulkPort, strings.Repeat("x", bulkSize))
+	datagrams := &netlab.Server{Host: ns}
+	l.t.Cleanup(datagrams.Close)
 	for _, vip := range anycastVIPs {
-		var conn *net.UDPConn
-		if err := inNamespace(ns, func() (err error) {
-			conn, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(vip, echoPort)))
-			return err
-		}); err != nil {
+		if err := datagrams.Listen("udp", netip.AddrPortFrom(vip, echoPort).String()); err != nil {
 			l.t.Fatal(err)
 		}
-		l.t.Cleanup(func() { _ = conn.Close() })
-		go func() {
-			for packet := make([]byte, 64); ; {
-				size, from, err := conn.ReadFromUDPAddrPort(packet)
-				if err != nil {
-					return
-				}
-				_, _ = conn.WriteToUDPAddrPort(packet[:size], from)
-			}
-		}()
 	}
 }
 
 // announce runs a server that sends each client a text, and closes the connection.
 func (l *lab) announce(ns string, port int, text string) (stop func()) {
 	l.t.Helper()
-	var listener net.Listener
-	if err := inNamespace(ns, func() (err error) {
-		listener, err = (&net.ListenConfig{KeepAlive: -1}).Listen(context.Background(), "tcp", fmt.Sprint(":", port))
-		return err
-	}); err != nil {
-		l.t.Fatal(err)
-	}
-	go func() {
-		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
-			go func() {
-				defer conn.Close()
-				_, _ = io.WriteString(conn, text)
-			}()
-		}
-	}()
-	stop = func() { _ = listener.Close() }
-	l.t.Cleanup(stop)
-	return stop
+	listener := netlab.Open(l.net(), ns, func() (net.Listener, error) {
+		return (&net.ListenConfig{KeepAlive: -1}).Listen(context.Background(), "tcp", fmt.Sprint(":", port))
+	})
+	go netlab.Accept(listener, func(conn net.Conn) { _, _ = io.WriteString(conn, text) })
+	return func() { _ = listener.Close() }
 }
 
 // fetch returns what a port of the VIP sends to the client address with this number, from 1 to 254.
@@ -176,11 +152,8 @@ func (l *lab) fetch(client int, vip netip.Addr, port uint16, within time.Duratio
 		from = fmt.Sprint("10.6.0.", client)
 	}
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}, Deadline: time.Now().Add(within), KeepAlive: -1}
-	var conn net.Conn
-	if err := inNamespace(l.client, func() (err error) {
-		conn, err = dialer.Dial("tcp", netip.AddrPortFrom(vip, port).String())
-		return err
-	}); err != nil {
+	conn, err := netlab.Dial(l.client, dialer, netip.AddrPortFrom(vip, port).String())
+	if err != nil {
 		return "", err
 	}
 	defer conn.Close()
@@ -275,7 +248,7 @@ func (l *lab) openMany(count int) (sessions []session) {
 	l.t.Helper()
 	for i := range count {
 		to := netip.AddrPortFrom(anycastVIPs[i%2], echoPort)
-		sessions = append(sessions, session{to, time.Now(), l.open(l.client, to.String())})
+		sessions = append(sessions, l.open(l.client, to.String()))
 	}
 	return sessions
 }
@@ -295,7 +268,7 @@ func (l *lab) checkAlive(after string, sessions []session) {
 func (l *lab) mature(sessions []session, directors ...*node) {
 	l.t.Helper()
 	if paced() {
-		time.Sleep(time.Until(sessions[len(sessions)-1].opened.Add(safeAge)))
+		time.Sleep(time.Until(sessions[len(sessions)-1].Opened.Add(safeAge)))
 		return
 	}
 	l.awaitKnown(sessions, directors...)
@@ -308,7 +281,7 @@ func (l *lab) awaitKnown(sessions []session, directors ...*node) {
 		l.awaitWithin(comparing, "all connections on "+n.name, func() error {
 			has := n.connections()
 			for _, s := range sessions {
-				if from := localAddress(s.conn); has[from].state != "ESTABLISHED" {
+				if from := s.From.String(); has[from].state != "ESTABLISHED" {
 					return fmt.Errorf("the one from %s is %+v", from, has[from])
 				}
 			}
@@ -341,16 +314,4 @@ func (n *node) scheduled(protocol ipvs.Protocol, service netip.AddrPort) int {
 		n.lab.t.Fatal(err)
 	}
 	return int(entry.Stats.Connections)
-}
-
-// unplug disconnects a host at once; cable first starts two programs.
-func (l *lab) unplug(n *node) {
-	l.t.Helper()
-	cable, err := netlink.LinkByName(n.ns)
-	if err == nil {
-		err = netlink.LinkSetDown(cable)
-	}
-	if err != nil {
-		l.t.Fatal(err)
-	}
 }

@@ -1,10 +1,8 @@
 package e2e_test
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
-	"io"
 	"net"
 	"net/netip"
 	"sync"
@@ -12,16 +10,16 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // backend is the program of a real server: an echo server on a TCP port of a host. It can fail in
 // several ways.
 type backend struct {
+	netlab.Server
 	lab      *lab
-	ns       string
-	port     string
-	hangs    atomic.Bool
-	listener net.Listener // nil = the program is not running
+	ns, port string
 }
 
 // serve runs an echo server on TCP port 80 of a host.
@@ -29,7 +27,7 @@ func (l *lab) serve(ns string) *backend { return l.serveOn(ns, "80") }
 
 func (l *lab) serveOn(ns, port string) *backend {
 	l.t.Helper()
-	b := &backend{lab: l, ns: ns, port: port}
+	b := &backend{Server: netlab.Server{Host: ns}, lab: l, ns: ns, port: port}
 	b.start()
 	l.t.Cleanup(b.kill)
 	return b
@@ -37,53 +35,18 @@ func (l *lab) serveOn(ns, port string) *backend {
 
 func (b *backend) start() {
 	b.lab.t.Helper()
-	err := inNamespace(b.ns, func() (err error) {
-		quiet := net.ListenConfig{KeepAlive: -1} // the director then sees only the packets of the test
-		b.listener, err = quiet.Listen(context.Background(), "tcp", ":"+b.port)
-		return err
-	})
-	if err != nil {
+	if err := b.Listen("tcp", ":"+b.port); err != nil {
 		b.lab.t.Fatal(err)
 	}
-	go func(listener net.Listener) {
-		for {
-			conn, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go func() {
-				defer conn.Close()
-				_, _ = io.Copy(echo{conn, &b.hangs}, struct{ io.Reader }{conn})
-			}()
-		}
-	}(b.listener)
-}
-
-// echo discards what it is given while the program hangs.
-type echo struct {
-	conn  net.Conn
-	hangs *atomic.Bool
-}
-
-func (e echo) Write(p []byte) (int, error) {
-	if e.hangs.Load() {
-		return len(p), nil
-	}
-	return e.conn.Write(p)
 }
 
 // kill ends the program: its host refuses connections.
-func (b *backend) kill() {
-	if b.listener != nil {
-		_ = b.listener.Close()
-		b.listener = nil
-	}
-}
+func (b *backend) kill() { b.Close() }
 
 // hang makes the program accept connections without responding.
-func (b *backend) hang() { b.hangs.Store(true) }
+func (b *backend) hang() { b.Hangs.Store(true) }
 
-func (b *backend) wake() { b.hangs.Store(false) }
+func (b *backend) wake() { b.Hangs.Store(false) }
 
 // silence makes the host drop all packets.
 func (b *backend) silence() {
@@ -94,6 +57,12 @@ func (b *backend) silence() {
 func (b *backend) speak() {
 	b.lab.t.Helper()
 	b.lab.run("ip", "netns", "exec", b.ns, "nft", "delete table inet silent")
+}
+
+// occupy listens at a TCP address of a host until the test ends.
+func (l *lab) occupy(ns, address string) net.Listener {
+	l.t.Helper()
+	return netlab.Open(l.net(), ns, func() (net.Listener, error) { return net.Listen("tcp", address) })
 }
 
 // arrivals are the new connections to virtual addresses that reach a host, whether or not the host
@@ -115,24 +84,10 @@ type arrival struct {
 // watchArrivals records what reaches a host with the given address.
 func (l *lab) watchArrivals(ns, address string) *arrivals {
 	l.t.Helper()
-	a := &arrivals{}
-	err := inNamespace(ns, func() error {
-		eth0, err := net.InterfaceByName("eth0")
-		if err != nil {
-			return err
-		}
-		protocol := uint16(unix.ETH_P_IP>>8 | unix.ETH_P_IP&0xff<<8) // network order
-		if a.fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM, int(protocol)); err != nil {
-			return err
-		}
-		return errors.Join(
-			unix.Bind(a.fd, &unix.SockaddrLinklayer{Protocol: protocol, Ifindex: eth0.Index}),
-			unix.SetsockoptInt(a.fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1),
-			unix.SetsockoptTimeval(a.fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &unix.Timeval{Usec: 50_000}),
-		)
-	})
-	if err != nil {
-		l.t.Fatalf("watch what arrives in %s: %v", ns, err)
+	a := &arrivals{fd: l.net().PacketSocket(ns, "eth0", unix.SOCK_DGRAM, unix.ETH_P_IP)}
+	if err := errors.Join(unix.SetsockoptInt(a.fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1),
+		unix.SetsockoptTimeval(a.fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &unix.Timeval{Usec: 50_000})); err != nil {
+		l.t.Fatal(err)
 	}
 	a.done.Go(func() { a.receive(netip.MustParseAddr(address)) })
 	l.t.Cleanup(func() {

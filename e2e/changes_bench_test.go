@@ -60,10 +60,7 @@ func newReloader(b *testing.B) *reloader {
 	k := &reloader{lab: newLab(b), path: keepalivedPath(b), weight: 1}
 	k.ns = k.prefix + "k"
 	k.host(k.ns, "10.9.0.11")
-	if err := inNamespace(k.ns, func() (err error) { k.kernel, err = kernel.Dial(); return err }); err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() { _ = k.kernel.Close() })
+	k.kernel = k.kernelOf(k.ns)
 	return k
 }
 
@@ -71,22 +68,14 @@ func newReloader(b *testing.B) *reloader {
 func (k *reloader) changes(services int) (took []time.Duration) {
 	k.t.Helper()
 	file := filepath.Join(k.dir, "keepalived.conf")
-	log, err := os.Create(filepath.Join(k.dir, "keepalived.log"))
-	if err != nil {
-		k.t.Fatal(err)
-	}
-	defer log.Close()
 	cmd := exec.Command(k.path, "--check", "--dont-fork", "--log-console", "--use-file", file,
 		"--pid", filepath.Join(k.dir, "k.pid"), "--checkers_pid", filepath.Join(k.dir, "kc.pid"))
-	cmd.Stdout, cmd.Stderr = log, log
 	k.weight++
 	reload(k.t, cmd, file, services, k.weight)
-	if err := inNamespace(k.ns, cmd.Start); err != nil {
-		k.t.Fatal(err)
-	}
+	process := k.net().Start(k.ns, cmd, filepath.Join(k.dir, "keepalived.log"))
 	defer func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
-		_ = cmd.Wait()
+		<-process.Done
 	}()
 	k.awaitWeight(0)
 	k.awaitWeight(services - 1)

@@ -163,10 +163,7 @@ func TestTransfer(t *testing.T) {
 func TestRestartDoesNotRollBack(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
-	l := newLab(t, threeNodes)
-	l.startAll()
-	leader := l.awaitLeader()
-	leader.mustApply(smallTable, "apply", "-f", "-")
+	l, leader := startSmall(t)
 	n := l.others(leader)[0]
 	n.awaitKernel(smallTableSaved)
 	if out, code := n.ha("get", "--stale", "-o", "ipvsadm"); code != 0 || !strings.Contains(out, smallTableSaved) {
@@ -178,7 +175,7 @@ func TestRestartDoesNotRollBack(t *testing.T) {
 	}
 	n.ipvsadm("-e", "-t", "10.9.0.100:80", "-r", "10.9.0.22:80", "-g", "-w", "7")
 	byHand := strings.Replace(smallTableSaved, "-w 2", "-w 7", 1)
-	l.run("ip", "link", "set", n.ns, "down")
+	l.net().Cable(n.ns, false)
 	n.start()
 	l.await("word that it waits for a leader", func() error {
 		s, err := n.status()
@@ -203,6 +200,16 @@ func TestRestartDoesNotRollBack(t *testing.T) {
 	if got := n.ipvsadm("-Sn"); got != byHand {
 		t.Errorf("a node that hears nobody wrote to its kernel:\n%s", got)
 	}
-	l.run("ip", "link", "set", n.ns, "up")
+	l.net().Cable(n.ns, true)
 	n.awaitKernel(smallTableSaved)
+}
+
+// startSmall starts three nodes, and applies smallTable on their leader.
+func startSmall(t *testing.T) (l *lab, leader *node) {
+	t.Helper()
+	l = newLab(t, threeNodes)
+	l.startAll()
+	leader = l.awaitLeader()
+	leader.mustApply(smallTable, "apply", "-f", "-")
+	return l, leader
 }

@@ -72,16 +72,11 @@ func (c *contestant) suffer(what event) (o outcome) {
 	l.awaitShortLease()
 	c.held.awaitMature()
 	p := l.newProbe("10.9.0.100")
-	defer p.close()
+	defer p.Close()
 	come := l.newcomers(c.client(), 5*time.Millisecond, benchService)
 	defer come.close()
 	former := c.owner()
-	l.await("owner that the probe sees", func() error {
-		if p.owner() != former.name {
-			return fmt.Errorf("%q, not %s", p.owner(), former.name)
-		}
-		return nil
-	})
+	p.awaitSeen(former)
 	time.Sleep(time.Second) // this second shows the gaps without an event
 
 	c.held.pause <- true
@@ -93,12 +88,7 @@ func (c *contestant) suffer(what event) (o outcome) {
 			time.Sleep(probeInterval)
 		}
 	} else {
-		l.await("owner that is not "+former.name, func() error {
-			if !p.takenBy(former.name, struck) {
-				return fmt.Errorf("none")
-			}
-			return nil
-		})
+		p.awaitTaken(l, former.name, struck)
 	}
 	o.moved = p.takenBy(former.name, struck)
 	served := come.awaitServed(l, time.Now())
@@ -120,9 +110,7 @@ func (c *contestant) suffer(what event) (o outcome) {
 // takenBy reports whether a director other than former has accepted packets that were sent after
 // the given time.
 func (p *probe) takenBy(former string, after time.Time) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return slices.ContainsFunc(p.accepts, func(a acceptance) bool { return a.director != former && a.sent.After(after) })
+	return slices.ContainsFunc(p.Accepted(), func(a acceptance) bool { return a.Director != former && a.Sent.After(after) })
 }
 
 var benchEvents = []event{hostLoss, kill9, sigstop, sigterm, transfer, drain, rollingRestart, diskHang}

@@ -3,8 +3,7 @@ package e2e_test
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
-	"net"
+	"net/netip"
 	"os/exec"
 	"slices"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -34,15 +34,11 @@ func (n *node) watchPermit() (left func() time.Duration, close func()) {
 	n.lab.t.Helper()
 	var handle *netlink.Handle
 	var eth0 netlink.Link
-	err := inNamespace(n.ns, func() (err error) {
-		if handle, err = netlink.NewHandle(unix.NETLINK_ROUTE); err == nil {
-			eth0, err = handle.LinkByName("eth0")
-		}
+	n.lab.net().Change(n.ns, "eth0", func(link netlink.Link) (err error) {
+		eth0 = link
+		handle, err = netlink.NewHandle(unix.NETLINK_ROUTE)
 		return err
 	})
-	if err != nil {
-		n.lab.t.Fatalf("watch the fence of %s: %v", n.name, err)
-	}
 	return func() time.Duration {
 		filters, _ := handle.FilterList(eth0, netlink.HANDLE_MIN_INGRESS)
 		if len(filters) == 0 {
@@ -101,10 +97,10 @@ func deletedQdisc(l *lab, owner *node) func() {
 func published(strike func(*lab, *node) func()) func(*lab, *node) func() {
 	return func(l *lab, owner *node) func() {
 		container, client := owner.ns+"k", l.prefix+"c9"
-		l.run("ip", "netns", "add", container)
-		l.run("ip", "netns", "add", client)
+		l.net().AddHost(container)
+		l.net().AddHost(client)
 		l.link(l.bridge, client, "eth0", "10.9.0.59/24")
-		l.runIn(client, "ip", "neigh", "add", "10.9.0.100", "lladdr", l.macOf(owner.ns, "eth0").String(), "dev", "eth0")
+		l.runIn(client, "ip", "neigh", "add", "10.9.0.100", "lladdr", l.net().MAC(owner.ns, "eth0").String(), "dev", "eth0")
 		l.runIn(owner.ns, "sh", "-ec", `ip link add docker0 up type veth peer name eth0 netns `+container+`; ip addr add 172.17.0.1/16 dev docker0
 			sysctl -qw net.ipv4.ip_forward=1; ip neigh flush to 10.9.0.59
 			nft 'table ip docker { chain in { type nat hook prerouting priority dstnat; ip daddr 10.9.0.100 tcp dport 8080 dnat to 172.17.0.2; }; }'`)
@@ -117,67 +113,54 @@ func published(strike func(*lab, *node) func()) func(*lab, *node) func() {
 				l.t.Errorf("the container of %s has served for %v beside the next owner", owner.name, newest().Sub(first))
 			}
 			l.runIn(owner.ns, "sh", "-ec", "sysctl -qw net.ipv4.ip_forward=0; nft delete table ip docker; ip link del docker0")
-			l.run("ip", "link", "del", client)
-			l.run("ip", "netns", "del", client)
+			l.net().RemoveHost(client)
 			l.run("ip", "netns", "del", container)
 			heal()
 		}
 	}
 }
 
-// session sends the time from a client to port 8080 of the VIP, over one connection. It returns the newest time that
-// the server has received.
+// session sends from a client to port 8080 of the VIP, over one connection, and gets no answers. After end, newest
+// returns when the last message was sent that the server has received.
 func (l *lab) session(client, server string) (newest func() time.Time, end func()) {
 	l.t.Helper()
-	var listener net.Listener
-	var near, far net.Conn
-	err := inNamespace(server, func() (err error) { listener, err = net.Listen("tcp", ":8080"); return err })
-	if err == nil {
-		defer listener.Close()
-		err = inNamespace(client, func() (err error) { near, err = net.DialTimeout("tcp", "10.9.0.100:8080", patience); return err })
-	}
-	if err == nil {
-		far, err = listener.Accept()
-	}
-	if err != nil {
+	const size = 8 // of a message
+	var received atomic.Int64
+	program := &netlab.Server{Host: server, Saw: func(_ uint16, _ netip.AddrPort, b []byte) { received.Add(int64(len(b))) }}
+	program.Hangs.Store(true)
+	defer program.Close()
+	conn := &netlab.Conn{To: netip.MustParseAddrPort("10.9.0.100:8080"), Graceful: true}
+	if err := errors.Join(program.Listen("tcp", ":8080"), conn.Open(client)); err != nil {
 		l.t.Fatalf("connect to the container: %v", err)
 	}
-	var received atomic.Int64
+	var sent []time.Time
 	var running sync.WaitGroup
 	running.Go(func() {
 		for err := error(nil); err == nil; time.Sleep(probeInterval) {
-			_, err = fmt.Fprintln(near, time.Now().UnixNano())
-		}
-	})
-	running.Go(func() {
-		for sent := int64(0); ; received.Store(sent) {
-			if _, err := fmt.Fscanln(far, &sent); err != nil {
-				return
-			}
+			sent = append(sent, time.Now())
+			err = conn.Send(patience)
 		}
 	})
 	l.await("session with the container", func() error {
-		if received.Load() == 0 {
+		if received.Load() < size {
 			return errors.New("nothing has arrived")
 		}
 		return nil
 	})
-	return func() time.Time { return time.Unix(0, received.Load()) }, func() {
-		_, _ = near.Close(), far.Close()
+	return func() time.Time { return sent[received.Load()/size-1] }, func() {
+		conn.Close()
 		running.Wait()
 	}
 }
 
 // firstOfAnother returns when another director first answered, after the last answer of this one.
 func (p *probe) firstOfAnother(director string) time.Time {
-	last := p.last(director)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	i := slices.IndexFunc(p.accepts, func(a acceptance) bool { return a.director != director && a.sent.After(last) })
+	last, accepts := p.last(director), p.Accepted()
+	i := slices.IndexFunc(accepts, func(a acceptance) bool { return a.Director != director && a.Sent.After(last) })
 	if i < 0 {
 		p.t.Fatalf("nobody has answered after %s", director)
 	}
-	return p.accepts[i].answered
+	return accepts[i].Answered
 }
 
 // TestFenceIsRebuilt removes the owner's fence and its address, and checks that both are restored.
@@ -232,7 +215,7 @@ func TestFenceIsIdle(t *testing.T) {
 	l.settle()
 	changes := make(chan string, len(l.nodes))
 	for _, n := range l.nodes {
-		err := inNamespace(n.ns, func() error {
+		err := netlab.Enter(n.ns, func() error {
 			monitor := nftables.NewMonitor()
 			t.Cleanup(func() { _ = monitor.Close() })
 			events, err := new(nftables.Conn).AddMonitor(monitor)

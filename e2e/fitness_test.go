@@ -13,11 +13,9 @@ import (
 )
 
 func (n *node) addVIPLink() {
-	n.lab.run("ip", "link", "add", n.ns+"v", "type", "veth", "peer", "name", "eth1", "netns", n.ns)
-	n.lab.run("ip", "link", "set", n.ns+"v", "master", n.lab.bridge, "up")
-	n.lab.run("ip", "-n", n.ns, "link", "set", "eth1", "up")
+	n.lab.link(n.lab.bridge, n.ns, "eth1")
 	// Otherwise each interface answers for the addresses of the other, and the cluster uses eth1.
-	n.lab.sysctl(n.ns, "net.ipv4.conf.all.arp_ignore=1")
+	n.lab.net().Sysctl(n.ns, "net.ipv4.conf.all.arp_ignore=1")
 }
 
 // startFit starts three directors with vipLink. obstacle is the only reason that may make them ineligible.
@@ -26,7 +24,7 @@ func startFit(t *testing.T, config, obstacle string) (*lab, *probe) {
 	l := newLab(t, threeNodes, vipLink, slowly, withConfig(config)) // this test checks the owner, not the speed
 	l.startAll()
 	l.awaitLeader().mustApply(l.vipTable(), "apply", "-f", "-")
-	p := l.newProbeAt("10.9.0.100", "eth1")
+	p := l.newProbeEvery(probeInterval, 1, "10.9.0.100", "eth1")
 	p.awaitOwner(l, "nobody")
 	for _, n := range l.nodes {
 		l.awaitEligible(n, obstacle)
@@ -72,11 +70,9 @@ func (p *probe) stays(l *lab, owner string, d time.Duration) {
 // never fails the test if one of the nodes has accepted a packet since the given time.
 func (p *probe) never(since time.Time, nodes ...*node) {
 	p.t.Helper()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, a := range p.accepts {
+	for _, a := range p.Accepted() {
 		for _, n := range nodes {
-			if a.director == n.name && a.sent.After(since) {
+			if a.Director == n.name && a.Sent.After(since) {
 				p.t.Fatalf("%s has accepted packets", n.name)
 			}
 		}

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -78,15 +79,15 @@ func TestFTP(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Guest, testenv.Long)
 	l := newLab(t, barePair, slowly, withoutSyncKey, withKey("vip.networks", "{inside: eth1}"))
 	vsftpd := l.unpacked("vsftpd/usr/sbin/vsftpd")
-	l.addBridge(l.bridge + "i")
+	l.net().AddSegment(l.bridge + "i")
 	for i, n := range l.nodes {
 		l.link(l.bridge+"i", n.ns, "eth1", fmt.Sprintf("10.1.0.%d/24", 11+i))
-		l.sysctl(n.ns, "net.ipv4.ip_forward=1")
+		l.net().Sysctl(n.ns, "net.ipv4.ip_forward=1")
 		l.runIn(n.ns, "nft", ftpRules)
 	}
 	client := l.prefix + "c"
 	l.host(client, "10.9.0.51")
-	l.address(client, "eth0", "10.9.0.52/24")
+	l.net().Address(client, "eth0", "10.9.0.52/24")
 
 	vips, services, direct := "vips:\n  - {address: 10.1.0.1/24, network: inside}\n", "services:\n", []string{}
 	for _, c := range ftpCases {
@@ -170,13 +171,12 @@ func (l *lab) ftpServer(vsftpd, ns, settings string) {
 	dir := filepath.Join(l.dir, ns)
 	settings += "listen=YES\nrun_as_launching_user=YES\nseccomp_sandbox=NO\nisolate=NO\nisolate_network=NO\nanonymous_enable=YES\nno_anon_password=YES\nftp_username=nobody\n" +
 		"connect_from_port_20=YES\npasv_min_port=30000\npasv_max_port=30999\nanon_root=" + dir + "\n"
-	cmd := exec.Command(vsftpd, dir+".conf")
 	err := errors.Join(os.Mkdir(dir, 0o755), os.WriteFile(dir+"/file", make([]byte, ftpFileSize), 0o644), os.WriteFile(dir+"/empty", nil, 0o644),
-		os.WriteFile(dir+".conf", []byte(settings), 0o600), inNamespace(ns, cmd.Start))
+		os.WriteFile(dir+".conf", []byte(settings), 0o600))
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	l.t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
+	l.net().Start(ns, exec.Command(vsftpd, dir+".conf"), os.DevNull)
 }
 
 // An ftpSession is two logins of a client. During the move, one is idle, and the other downloads.
@@ -238,13 +238,8 @@ func smallWindow(_, _ string, c syscall.RawConn) error {
 	return c.Control(func(fd uintptr) { _ = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 8<<10) })
 }
 
-func (s *ftpSession) dial(address string) (conn net.Conn, err error) {
-	err = inNamespace(s.ns, func() (err error) {
-		d := net.Dialer{Timeout: ftpPatience, LocalAddr: &net.TCPAddr{IP: net.ParseIP(s.from)}, Control: smallWindow, KeepAlive: -1}
-		conn, err = d.Dial("tcp4", address)
-		return err
-	})
-	return conn, err
+func (s *ftpSession) dial(address string) (net.Conn, error) {
+	return netlab.Dial(s.ns, net.Dialer{Timeout: ftpPatience, LocalAddr: &net.TCPAddr{IP: net.ParseIP(s.from)}, Control: smallWindow, KeepAlive: -1}, address)
 }
 
 func (s *ftpSession) login(t *testing.T) (*ftpLogin, error) {
@@ -289,7 +284,7 @@ func (f *ftpLogin) retrieve(name string) (data net.Conn, err error) {
 		return data, err
 	}
 	var listener net.Listener
-	if err := inNamespace(f.ns, func() (err error) {
+	if err := netlab.Enter(f.ns, func() (err error) {
 		listener, err = (&net.ListenConfig{Control: smallWindow, KeepAlive: -1}).Listen(context.Background(), "tcp4", f.from+":0")
 		return err
 	}); err != nil {

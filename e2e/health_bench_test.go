@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -10,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // balanced is a virtual address whose port 80 is balanced between three checked servers.
@@ -176,7 +177,7 @@ func (l *lab) patientClients() (wait func() []time.Duration) {
 				return
 			}
 			defer conn.Close()
-			if ping(conn, 0, clientPatience) == nil {
+			if conn.Ping(clientPatience) == nil {
 				waits[i] = time.Since(began)
 			}
 		})
@@ -275,14 +276,7 @@ func (l *lab) awaitOut(server *checkedServer, vip netip.Addr) {
 func (l *lab) keep(count int, vip netip.Addr) {
 	l.t.Helper()
 	for range count {
-		conn, err := connect(l.client, netip.AddrPortFrom(vip, 80))
-		if err == nil {
-			l.t.Cleanup(func() { _ = conn.Close() })
-			err = ping(conn, 0, patience)
-		}
-		if err != nil {
-			l.t.Fatalf("a connection to hold: %v", err)
-		}
+		l.open(l.client, netip.AddrPortFrom(vip, 80).String())
 	}
 }
 
@@ -293,7 +287,7 @@ func measureSchedulers(c *lab, b *testing.B, f *figureTable, system string) {
 	var from []string
 	for i := range clients {
 		from = append(from, fmt.Sprintf("10.9.0.%d", 150+i))
-		c.address(c.client, "eth0", from[i]+"/24")
+		c.net().Address(c.client, "eth0", from[i]+"/24")
 	}
 	services := benchBalanced()
 	dead := c.servers[1]
@@ -302,24 +296,14 @@ func measureSchedulers(c *lab, b *testing.B, f *figureTable, system string) {
 		c.awaitOut(dead, netip.MustParseAddr(s.vip))
 	}
 	refused, all := map[string]int{}, 0
-	err := inNamespace(c.client, func() error {
-		for _, s := range services {
-			for _, address := range from {
-				dialer := net.Dialer{Timeout: time.Second, LocalAddr: &net.TCPAddr{IP: net.ParseIP(address)}}
-				conn, err := dialer.Dial("tcp", s.vip+":80")
-				all++
-				if err != nil {
-					refused[s.scheduler]++
-					continue
-				}
-				_ = conn.(*net.TCPConn).SetLinger(0)
-				_ = conn.Close()
+	for _, s := range services {
+		for _, address := range from {
+			conn := &netlab.Conn{From: netip.MustParseAddrPort(address + ":0"), To: netip.MustParseAddrPort(s.vip + ":80")}
+			if all++; conn.Open(c.client) != nil || conn.Established(time.Second) != nil {
+				refused[s.scheduler]++
 			}
+			conn.Close()
 		}
-		return nil
-	})
-	if err != nil {
-		b.Fatal(err)
 	}
 	var words []string
 	for name, n := range refused {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -83,12 +84,12 @@ func TestCopyLeavesTheGroups(t *testing.T) {
 	}
 	original, clone := l.others(leader)[0], l.addNode("d4", "10.9.0.14")
 	await("the group on the original", func() bool { return announces(original) })
-	l.cable(original.ns, "down")
+	l.net().Cable(original.ns, false)
 	l.run("cp", "-aT", original.dir, clone.dir)
 	clone.name, clone.keys = original.name, original.keys
 	clone.start()
 	await("the group on the copy", func() bool { return announces(clone) })
-	l.cable(original.ns, "up")
+	l.net().Cable(original.ns, true)
 	await("one of them that announces nothing", func() bool { return announces(original) != announces(clone) })
 }
 
@@ -104,21 +105,19 @@ func TestCheckerRestartsWithUnreloadedFile(t *testing.T) {
 			"track: [{exec: [/bin/sh, -c, 'echo %s >%[1]s.ran'], primary: true, timeout: 20s}]\n%[3]s", n.dir, word, more)
 		n.configure()
 	}
-	var checker *exec.Cmd
+	var checker *netlab.Process
 	stop := func() {
 		if checker != nil {
 			_ = checker.Process.Kill()
-			_ = checker.Wait()
+			<-checker.Done
 		}
 	}
 	defer stop()
 	restart := func() {
 		stop()
-		checker = exec.Command(n.binary(), "checker", "--config", n.dir+".yaml")
-		checker.Env = []string{}
-		if err := inNamespace(n.ns, checker.Start); err != nil {
-			t.Fatal(err)
-		}
+		cmd := exec.Command(n.binary(), "checker", "--config", n.dir+".yaml")
+		cmd.Env = []string{}
+		checker = n.lab.net().Start(n.ns, cmd, os.DevNull)
 	}
 	runs := func(word string) {
 		t.Helper()

@@ -7,13 +7,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // BenchmarkManyVIPs moves 300 addresses b.N times in each way, with ipvs-ha and with keepalived. It
 // prints how long no director accepted packets for the first and the last IPv4 address and the last
 // IPv6 address, and compares this with the move of a single address.
 func BenchmarkManyVIPs(b *testing.B) {
-	hurry(b)
+	netlab.Hurry(b, -20) // a delayed probe would look like a gap
 	table, first4, last4, last6 := manyTable()
 	var excluded strings.Builder // an advertisement has no room for this many addresses
 	for line := range strings.Lines(table) {
@@ -78,17 +80,12 @@ func nobodyFor(l *lab, what event, vips []string) []outcome {
 	former := l.owner()
 	var probes []*probe
 	for i, vip := range vips {
-		p := l.newProbeFrom(1+i, vip, "eth0")
-		defer p.close()
+		p := l.newProbeEvery(probeInterval, 1+i, vip, "eth0")
+		defer p.Close()
 		probes = append(probes, p)
 	}
 	for _, p := range probes {
-		l.await("owner that the probe sees", func() error {
-			if p.owner() != former.name {
-				return fmt.Errorf("%q, not %s", p.owner(), former.name)
-			}
-			return nil
-		})
+		p.awaitSeen(former)
 	}
 	l.strike(what, former)
 	var all []outcome

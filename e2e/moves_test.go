@@ -38,7 +38,7 @@ func TestManyVIPs(t *testing.T) {
 	l.startAll()
 	table, first4, last4, last6 := manyTable()
 	l.awaitLeader().mustApply(table, "apply", "-f", "-")
-	probes := []*probe{l.newProbe(first4), l.newProbeFrom(2, last4, "eth0"), l.newProbeFrom(3, last6, "eth0")}
+	probes := []*probe{l.newProbe(first4), l.newProbeEvery(probeInterval, 2, last4, "eth0"), l.newProbeEvery(probeInterval, 3, last6, "eth0")}
 	for event, gaps := range l.move(probes) {
 		t.Logf("%s: the first and the last of IPv4, and the last of IPv6: %v", event, gaps)
 	}
@@ -68,7 +68,7 @@ func (l *lab) move(probes []*probe) map[string][]time.Duration {
 		}
 		for i, p := range probes {
 			p.awaitOwner(l, former.name)
-			p.check(event + " " + p.vip.String())
+			p.check(event + " " + p.VIP.String())
 			if all := p.gaps(); len(all) > before[i] {
 				gaps[event] = append(gaps[event], all[before[i]])
 			}
@@ -149,10 +149,7 @@ func (n *node) watchKernel() *kernelWatch {
 	n.lab.t.Helper()
 	w := &kernelWatch{n: n}
 	w.permit, w.unwatch = n.watchPermit()
-	err := inNamespace(n.ns, func() (err error) { w.ipvs, err = kernel.Dial(); return err })
-	if err != nil {
-		n.lab.t.Fatalf("watch %s: %v", n.name, err)
-	}
+	n.lab.net().Do(n.ns, func() (err error) { w.ipvs, err = kernel.Dial(); return err })
 	return w
 }
 

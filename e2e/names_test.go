@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -38,28 +39,17 @@ func TestHostNames(t *testing.T) {
 			t.Errorf("setup on %s:\n%s", n.name, out)
 		}
 		write(config(n), l.run("cat", config(n))+fmt.Sprintf("data_dir: %s\napi: {socket: %s}\n", n.dir, n.socket))
-		log, err := os.Create(n.dir + ".log")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer log.Close()
 		n.cmd = command(n, "agent", "--config", config(n))
-		n.cmd.Stdout, n.cmd.Stderr = log, log
-		n.run()
+		n.runLogged()
 	}
 	d1 := l.nodes[0]
-	l.await("word of the missing name", func() error {
-		if out, _ := d1.ha("status"); !strings.Contains(out, "cluster.join: d2 does not resolve") {
-			return fmt.Errorf("status:\n%s", out)
-		}
-		return nil
-	})
+	d1.awaitWords("status", "cluster.join: d2 does not resolve")
 	if out := run(d1, "members", "add"); !strings.Contains(out, "ipvs-ha setup --pair --join d1,d2 --cluster lb --secret-checksum ") {
 		t.Errorf("members add, before the cluster exists:\n%s", out)
 	}
 
 	var report []byte
-	_ = inNamespace(d1.ns, func() (err error) { // it exits with status 1
+	_ = netlab.Enter(d1.ns, func() (err error) { // it exits with status 1
 		report, err = command(d1, "doctor", "--config", config(d1)).CombinedOutput()
 		return err
 	})

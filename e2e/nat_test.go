@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -97,7 +98,7 @@ func TestNATJoin(t *testing.T) {
 			s.fail("%s: %d of %d flows have had an answer, and the servers have seen %d", when, answered, flows, seen)
 		}
 	}
-	s.address(s.client, "eth0", "10.9.0.65/24")
+	s.net().Address(s.client, "eth0", "10.9.0.65/24")
 	flood("at first")
 
 	began := time.Now()
@@ -144,7 +145,7 @@ func TestNATLeavesNothing(t *testing.T) {
 	const plain = "vips: [10.9.0.100, 10.9.0.101, '2001:db8::100', '2001:db8::101']\nservices:\n  - {service: 'tcp://10.9.0.100:90', destinations: [{address: 10.9.0.23}]}\n"
 	s := newLab(t, aPair, sourceNAT, slowly, withFence("bpf"))
 	s.serveOn(s.realServer("r23", "10.9.0.23", "10.9.0.100").ns, "90")
-	s.sysctl(s.nodes[0].ns, "net.netfilter.nf_conntrack_udp_timeout=45") // the operator's own value
+	s.net().Sysctl(s.nodes[0].ns, "net.netfilter.nf_conntrack_udp_timeout=45") // the operator's own value
 	untouched := map[*node]string{}
 	for _, n := range s.nodes {
 		untouched[n] = n.natState()
@@ -177,7 +178,7 @@ func TestNATLeavesNothing(t *testing.T) {
 	for _, n := range s.nodes {
 		n.awaitNATState("after the last service", untouched[n])
 	}
-	if err := ping(direct, 1, deadAfter); err != nil {
+	if err := direct.Ping(deadAfter); err != nil {
 		t.Errorf("the connection of the other service: %v", err)
 	}
 
@@ -249,7 +250,7 @@ func TestNATFullTable(t *testing.T) {
 	restore := s.limitConntrack(limit)
 	active := s.startWith(strings.Replace(natTable, "snat: auto", "snat: auto, checks: [tcp], health: {fail_open: never}", 1))
 	held := s.openFlows(natHeld)
-	s.address(s.client, "eth0", "10.9.0.65/24")
+	s.net().Address(s.client, "eth0", "10.9.0.65/24")
 	answered := s.programs.flood(natAddress(0, 65), s.targets()[0], 2*limit)
 	if answered == 0 || answered > limit || active.tracked() >= limit {
 		t.Errorf("%d of %d new flows have had an answer, and %s has %d entries", answered, 2*limit, active.name, active.tracked())
@@ -285,7 +286,7 @@ func TestNATNeedsForwarding(t *testing.T) {
 	s.ports = nil
 	active := s.startWith(tableOfVIPs(pairVIP))
 	standby := s.others(active)[0]
-	s.sysctl(standby.ns, "net.ipv4.ip_forward=0")
+	s.net().Sysctl(standby.ns, "net.ipv4.ip_forward=0")
 	names := func(out string, _ int) error {
 		for line := range strings.Lines(out) {
 			if strings.Contains(line, standby.name) && strings.Contains(line, "net.ipv4.ip_forward") {
@@ -300,7 +301,7 @@ func TestNATNeedsForwarding(t *testing.T) {
 		t.Error(err)
 	}
 	s.await("word of status", func() error { return names(active.ha("status")) })
-	s.sysctl(standby.ns, "net.ipv4.ip_forward=1")
+	s.net().Sysctl(standby.ns, "net.ipv4.ip_forward=1")
 	active.awaitCheck()
 }
 
@@ -317,9 +318,9 @@ func TestNATOnDirectors(t *testing.T) {
 				own6 += fmt.Sprintf("{address: '%s', forward: masq}, ", natAddress(1, 11+i))
 			}
 			first := s.startWith(strings.NewReplacer("[{address: 10", "["+own+"{address: 10", `[{address: "2001`, "["+own6+`{address: "2001`).Replace(natTable))
-			on := func(flows []*natFlow, hosts ...*node) (these, others []*natFlow) {
+			on := func(flows []session, hosts ...*node) (these, others []session) {
 				for _, f := range flows {
-					if slices.ContainsFunc(hosts, func(n *node) bool { return n.ns == s.programs.farEnd(f).server }) {
+					if slices.ContainsFunc(hosts, func(n *node) bool { return n.ns == f.Far().Server }) {
 						these = append(these, f)
 					} else {
 						others = append(others, f)
@@ -327,7 +328,7 @@ func TestNATOnDirectors(t *testing.T) {
 				}
 				return these, others
 			}
-			open := func(when string) []*natFlow {
+			open := func(when string) []session {
 				flows := s.openFlows(natHeld)
 				for _, n := range s.nodes {
 					if these, _ := on(flows, n); len(these) == 0 {
@@ -346,7 +347,8 @@ func TestNATOnDirectors(t *testing.T) {
 			// The active director translates no source for its own server, so the flows of these two change their source.
 			moved, others := on(held, first, heir)
 			s.mustWork("transfer", others)
-			t.Logf("%d of %d flows to the former and the present owner are lost", len(s.programs.lost(moved)), len(moved))
+			lost, _ := netlab.Lost(moved, deadAfter)
+			t.Logf("%d of %d flows to the former and the present owner are lost", len(lost), len(moved))
 			closeFlows(moved)
 			open("after the transfer")
 			heir.consult(0).finds(0, "!server-")
@@ -375,8 +377,8 @@ func TestNATPortLists(t *testing.T) {
 			for _, ns := range s.natServers {
 				s.programs.listen(ns, 81, 83, 6999, 7000, 7009, 7010)
 				if forward == "droute" {
-					s.sysctl(ns, "net.ipv4.conf.all.arp_ignore=1", "net.ipv4.conf.all.arp_announce=2")
-					s.address(ns, "lo", "10.9.0.100/32", "2001:db8::100/128")
+					s.net().Sysctl(ns, "net.ipv4.conf.all.arp_ignore=1", "net.ipv4.conf.all.arp_announce=2")
+					s.net().Address(ns, "lo", "10.9.0.100/32", "2001:db8::100/128")
 				}
 			}
 			if forward == "droute" {
@@ -395,11 +397,11 @@ func TestNATPortLists(t *testing.T) {
 				}
 				return text
 			}
-			flow := func(network string, family, client int, port uint16) *natFlow {
+			flow := func(network string, family, client int, port uint16) session {
 				s.drawn++
-				return &natFlow{
-					network: network, from: netip.AddrPortFrom(natAddress(family, client), uint16(20_000+s.drawn)),
-					to: netip.AddrPortFrom(natAddress(family, 100), port), serverFirst: s.drawn%2 == 0,
+				return &netlab.Conn{
+					UDP: network == "udp", Graceful: true, From: netip.AddrPortFrom(natAddress(family, client), uint16(20_000+s.drawn)),
+					To: netip.AddrPortFrom(natAddress(family, 100), port), ServerFirst: s.drawn%2 == 0,
 				}
 			}
 			closed := func(network string, ports ...uint16) {
@@ -412,7 +414,7 @@ func TestNATPortLists(t *testing.T) {
 					}
 				}
 			}
-			var held []*natFlow
+			var held []session
 			servers := map[netip.Addr]string{}
 			// In another order of the clients, rr cannot repeat its first choices.
 			visit := func(when string, clients ...int) {
@@ -421,9 +423,9 @@ func TestNATPortLists(t *testing.T) {
 					for family := range 2 {
 						for _, port := range s.ports {
 							f := s.mustOpen(flow("tcp", family, client, port))
-							server := s.programs.farEnd(f).server
-							if servers[f.from.Addr()] = cmp.Or(servers[f.from.Addr()], server); servers[f.from.Addr()] != server {
-								t.Errorf("%s: %s has reached %s, want %s", when, f, server, servers[f.from.Addr()])
+							server := f.Far().Server
+							if servers[f.From.Addr()] = cmp.Or(servers[f.From.Addr()], server); servers[f.From.Addr()] != server {
+								t.Errorf("%s: %s has reached %s, want %s", when, f, server, servers[f.From.Addr()])
 							}
 							held = append(held, f)
 						}
@@ -451,7 +453,7 @@ func TestNATPortLists(t *testing.T) {
 			visit("transfer", 62, 64, 61, 63)
 
 			t.Log(heir.mustApply(table("83,7000-7010"), "apply", "-f", "-", "--wait", "all"))
-			s.ports, held = []uint16{83, 7000, 7010}, slices.DeleteFunc(held, func(f *natFlow) bool { return f.to.Port() == 82 })
+			s.ports, held = []uint16{83, 7000, 7010}, slices.DeleteFunc(held, func(f session) bool { return f.To.Port() == 82 })
 			visit("new list", 62, 64, 61, 63)
 			closed("tcp", 82)
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -74,13 +75,13 @@ func (l *lab) addNATHosts() {
 	l.programs = l.newNATFlows(l.client)
 	l.lengthenBacklog()
 	for _, n := range l.nodes {
-		l.sysctl(n.ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
+		l.net().Sysctl(n.ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
 	}
 	add := func(ns string, lasts ...int) {
 		l.namespace(ns)
 		l.link(l.bridge, ns, "eth0")
 		for _, last := range lasts {
-			l.address(ns, "eth0", natAddress(0, last).String()+"/24", natAddress(1, last).String()+"/64")
+			l.net().Address(ns, "eth0", natAddress(0, last).String()+"/24", natAddress(1, last).String()+"/64")
 		}
 		l.neverAskAgain(ns, "eth0")
 	}
@@ -106,30 +107,26 @@ func (l *lab) awaitTranslated() {
 	l.t.Helper()
 	for _, to := range l.targets() {
 		l.await("echo from "+to.String(), func() error {
-			conn, err := connect(l.client, to)
-			if err != nil {
-				return err
-			}
-			defer conn.Close()
-			return ping(conn, 1, attemptTime)
+			return netlab.Enter(l.client, func() error { return request(to, attemptTime) })
 		})
 	}
 }
 
 // draw returns the next flow. Sixteen in a row have the same ports: one for each client, family and protocol.
-func (l *lab) draw() *natFlow {
+func (l *lab) draw() session {
 	i := l.drawn
 	l.drawn++
 	family, row := i/natClients%2, i/16
-	return &natFlow{
-		network:     []string{"tcp", "udp"}[i/8%2],
-		from:        netip.AddrPortFrom(natAddress(family, 61+i%natClients), uint16(20_000+row)),
-		to:          netip.AddrPortFrom(natAddress(family, 100), l.ports[row%len(l.ports)]),
-		serverFirst: (row+i/2)%2 == 0,
+	return &netlab.Conn{
+		UDP:         i/8%2 == 1,
+		Graceful:    true,
+		From:        netip.AddrPortFrom(natAddress(family, 61+i%natClients), uint16(20_000+row)),
+		To:          netip.AddrPortFrom(natAddress(family, 100), l.ports[row%len(l.ports)]),
+		ServerFirst: (row+i/2)%2 == 0,
 	}
 }
 
-func (l *lab) mustOpen(f *natFlow) *natFlow {
+func (l *lab) mustOpen(f session) session {
 	l.t.Helper()
 	if err := l.programs.open(f, deadAfter); err != nil {
 		l.fail("%v", err)
@@ -137,7 +134,7 @@ func (l *lab) mustOpen(f *natFlow) *natFlow {
 	return f
 }
 
-func (l *lab) openFlows(count int) (flows []*natFlow) {
+func (l *lab) openFlows(count int) (flows []session) {
 	l.t.Helper()
 	for range count {
 		flows = append(flows, l.mustOpen(l.draw()))
@@ -156,9 +153,9 @@ func (l *lab) fail(format string, args ...any) {
 }
 
 // mustWork ends the test unless all flows work, and all messages so far had the right source and reached the right client.
-func (l *lab) mustWork(when string, flows []*natFlow) {
+func (l *lab) mustWork(when string, flows []session) {
 	l.t.Helper()
-	lost := l.programs.lost(flows)
+	_, lost := netlab.Lost(flows, deadAfter)
 	l.checkMessages()
 	if len(lost) > 0 || l.t.Failed() {
 		l.fail("%s: %d of %d flows are lost:\n%v", when, len(lost), len(flows), errors.Join(lost[:min(len(lost), 20)]...))
@@ -187,7 +184,7 @@ func (l *lab) checkMessages() {
 
 // transfer moves a group while clients connect. None may fail, and at most three may retransmit. The held flows
 // must survive, and so must those that begin during the move.
-func (l *lab) transfer(group string, heir *node, held []*natFlow) {
+func (l *lab) transfer(group string, heir *node, held []session) {
 	l.t.Helper()
 	l.awaitOwners(l.groups...)
 	began, repeated := time.Now(), l.repeatedHandshakes(l.client)
@@ -208,7 +205,7 @@ func (l *lab) transfer(group string, heir *node, held []*natFlow) {
 	}
 	repeated = l.repeatedHandshakes(l.client) - repeated
 	for _, f := range young {
-		if f.repeated {
+		if f.Stats().Sent > 1 { // its first datagram got no answer
 			repeated++
 		}
 	}
@@ -224,10 +221,10 @@ func (l *lab) transfer(group string, heir *node, held []*natFlow) {
 }
 
 // keepDrawing opens a flow at every interval, whether or not the last one has had its answer.
-func (l *lab) keepDrawing(every time.Duration) (stop func() ([]*natFlow, error)) {
+func (l *lab) keepDrawing(every time.Duration) (stop func() ([]session, error)) {
 	var (
 		mu      sync.Mutex
-		flows   []*natFlow
+		flows   []session
 		errs    []error
 		opening sync.WaitGroup
 	)
@@ -245,7 +242,7 @@ func (l *lab) keepDrawing(every time.Duration) (stop func() ([]*natFlow, error))
 			})
 		}
 	})
-	return func() ([]*natFlow, error) {
+	return func() ([]session, error) {
 		cancel()
 		opening.Wait()
 		return flows, errors.Join(errs...)
@@ -254,23 +251,17 @@ func (l *lab) keepDrawing(every time.Duration) (stop func() ([]*natFlow, error))
 
 // cutPower cuts the power of a director when the youngest of some new flows has just reached safeAge. These and the held
 // flows must survive. It returns a function that starts the director again, whose kernel then has stale entries.
-func (l *lab) cutPower(former *node, held []*natFlow) (boot func()) {
+func (l *lab) cutPower(former *node, held []session) (boot func()) {
 	l.t.Helper()
-	cable, err := netlink.LinkByName(former.ns)
-	if err != nil {
-		l.t.Fatal(err)
-	}
 	young := l.openFlows(16 * len(l.ports))
-	time.Sleep(time.Until(young[len(young)-1].opened.Add(safeAge)))
-	if err := netlink.LinkSetDown(cable); err != nil {
-		l.t.Fatal(err)
-	}
+	time.Sleep(time.Until(young[len(young)-1].Opened.Add(safeAge)))
+	l.changePort(former.ns, "eth0", netlink.LinkSetDown)
 	former.kill(syscall.SIGKILL)
 	l.awaitTranslated()
 	l.mustWork("loss of "+former.name, slices.Concat(held, young))
 	closeFlows(young)
 	return func() {
-		l.cable(former.ns, "up")
+		l.net().Cable(former.ns, true)
 		former.start()
 	}
 }
@@ -281,9 +272,7 @@ func (n *node) ruleset() string { return n.lab.runIn(n.ns, "nft", "--stateless",
 func (n *node) setting(path string) string {
 	n.lab.t.Helper()
 	var text []byte
-	if err := inNamespace(n.ns, func() (err error) { text, err = os.ReadFile("/proc/sys/" + path); return err }); err != nil {
-		n.lab.t.Fatal(err)
-	}
+	n.lab.net().Do(n.ns, func() (err error) { text, err = os.ReadFile("/proc/sys/" + path); return err })
 	return strings.TrimSpace(string(text))
 }
 
@@ -300,7 +289,7 @@ func (n *node) tracked() int {
 // translated returns the number of those that have a translated source.
 func (n *node) translated() (count int) {
 	n.lab.t.Helper()
-	err := inNamespace(n.ns, func() error {
+	n.lab.net().Do(n.ns, func() error {
 		table, err := conntrack.Open(0)
 		if err != nil {
 			return err
@@ -308,9 +297,6 @@ func (n *node) translated() (count int) {
 		defer table.Close()
 		return table.Each(func(conntrack.Translation) error { count++; return nil })
 	})
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
 	return count
 }
 

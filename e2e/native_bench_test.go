@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // newcomerInterval is the time between two new connections. It is also the resolution of the gaps.
@@ -171,7 +173,7 @@ func (a *arena) suffer(what event, runs int) [][]outcome {
 // ip_vs: a server on each director answers connections to the VIP. Only one system runs at a time.
 // It prints tables for docs/benchmarks.md, even if a measurement fails.
 func BenchmarkNative(b *testing.B) {
-	hurry(b)
+	netlab.Hurry(b, -20) // a delayed probe would look like a gap
 	var gaps, idles, notes strings.Builder
 	for _, m := range matches() {
 		b.Run(m.name, func(b *testing.B) {
@@ -226,26 +228,16 @@ func sufferNatively(l *lab, what event) (o outcome) {
 	l.awaitReady()
 	l.awaitShortLease()
 	p := l.newProbe("10.9.0.100")
-	defer p.close()
+	defer p.Close()
 	come := l.newcomers(l.prefix+"c2", newcomerInterval, netip.MustParseAddrPort("10.9.0.100:80"))
 	defer come.close()
 	former := l.owner()
-	l.await("owner that the probe sees", func() error {
-		if p.owner() != former.name {
-			return fmt.Errorf("%q, not %s", p.owner(), former.name)
-		}
-		return nil
-	})
+	p.awaitSeen(former)
 	come.awaitServed(l, time.Now())
 
 	struck := time.Now()
 	l.strike(what, former)
-	l.await("owner that is not "+former.name, func() error {
-		if !p.takenBy(former.name, struck) {
-			return fmt.Errorf("none")
-		}
-		return nil
-	})
+	p.awaitTaken(l, former.name, struck)
 	served := come.awaitServed(l, time.Now())
 	o.gap, o.inVain = come.gap(struck, served)
 	come.close() // waits for the answers to all

@@ -56,16 +56,22 @@ func (n *node) accepts() error {
 func (n *node) start() {
 	n.lab.t.Helper()
 	n.configure()
+	n.cmd = exec.Command(n.binary(), "agent", "--config", n.dir+".yaml")
+	if n.uid != 0 {
+		n.cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: n.uid, Gid: n.uid}}
+	}
+	n.runLogged()
+}
+
+// runLogged is run with the output appended to the node's log.
+func (n *node) runLogged() {
+	n.lab.t.Helper()
 	log, err := os.OpenFile(n.dir+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		n.lab.t.Fatal(err)
 	}
 	defer log.Close()
-	n.cmd = exec.Command(n.binary(), "agent", "--config", n.dir+".yaml")
 	n.cmd.Stdout, n.cmd.Stderr = log, log
-	if n.uid != 0 {
-		n.cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: n.uid, Gid: n.uid}}
-	}
 	n.run()
 }
 
@@ -76,7 +82,7 @@ func (n *node) run() {
 		n.cmd.SysProcAttr = cmp.Or(n.cmd.SysProcAttr, &syscall.SysProcAttr{})
 		n.cmd.SysProcAttr.UseCgroupFD, n.cmd.SysProcAttr.CgroupFD = true, int(n.cgroup.Fd())
 	}
-	err := inNamespace(n.ns, func() error {
+	n.lab.net().Do(n.ns, func() error {
 		// A process inherits the attributes of the thread that starts it.
 		before, err := unix.Getpriority(unix.PRIO_PROCESS, 0)
 		if err == nil {
@@ -88,9 +94,6 @@ func (n *node) run() {
 		defer func() { _ = unix.Setpriority(unix.PRIO_PROCESS, 0, 20-before) }() // the raw system call returns no negative values
 		return n.cmd.Start()
 	})
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
 }
 
 // kill sends a signal to the agent, and waits until it has exited.

@@ -3,12 +3,14 @@ package e2e_test
 import (
 	"context"
 	"fmt"
-	"net"
+	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
@@ -33,11 +35,10 @@ type swapHost struct {
 
 // swapConn is a connection of the client.
 type swapConn struct {
-	opened time.Time
-	local  string // ip:port
-	chatty bool   // sends every 100 ms; otherwise only once
-	conn   net.Conn
-	failed error
+	session
+	opened time.Time // the end of the handshake
+	chatty bool      // sends every 100 ms; otherwise only once
+	failed atomic.Bool
 }
 
 const (
@@ -51,11 +52,8 @@ func newSwap(t testing.TB) *swap {
 		h := &swapHost{ns: fmt.Sprintf("%sd%d", l.prefix, i+1)}
 		l.host(h.ns, fmt.Sprintf("10.9.0.%d", 11+i))
 		l.run("ip", "-n", h.ns, "addr", "add", swapVIP+"/32", "dev", "lo")
-		h.mac = l.macOf(h.ns, "eth0").String()
-		if err := inNamespace(h.ns, func() (err error) { h.kernel, err = kernel.Dial(); return err }); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = h.kernel.Close() })
+		h.mac = l.net().MAC(h.ns, "eth0").String()
+		h.kernel = l.kernelOf(h.ns)
 		l.run("ip", "netns", "exec", h.ns, "ipvsadm", "-A", "-t", swapVIP+":80", "-s", "rr")
 		l.run("ip", "netns", "exec", h.ns, "ipvsadm", "-a", "-t", swapVIP+":80", "-r", "10.9.0.21:80", "-g")
 		l.directors[i] = h
@@ -63,42 +61,10 @@ func newSwap(t testing.TB) *swap {
 	server := l.prefix + "rs"
 	l.host(server, "10.9.0.21")
 	l.run("ip", "netns", "exec", server, "sh", "-c", "echo 1 >/proc/sys/net/ipv4/conf/all/arp_ignore; ip addr add "+swapVIP+"/32 dev lo")
-	if err := inNamespace(server, func() error { return l.echo(swapVIP + ":80") }); err != nil {
-		t.Fatal(err)
-	}
+	l.serve(server)
 	l.client = l.prefix + "c1"
 	l.host(l.client, "10.9.0.50")
 	return l
-}
-
-// echo serves connections until the test ends.
-func (l *swap) echo(address string) error {
-	listener, err := net.Listen("tcp", address)
-	if err != nil {
-		return err
-	}
-	l.t.Cleanup(func() { _ = listener.Close() })
-	go func() {
-		for {
-			conn, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go func() {
-				defer conn.Close()
-				b := make([]byte, 1)
-				for {
-					if _, err := conn.Read(b); err != nil {
-						return
-					}
-					if _, err := conn.Write(b); err != nil {
-						return
-					}
-				}
-			}()
-		}
-	}()
-	return nil
 }
 
 // point sends the client's packets for the VIP to a MAC address.
@@ -110,7 +76,6 @@ func (l *swap) point(mac string) {
 func (l *swap) generate(ctx context.Context) {
 	var all sync.WaitGroup
 	defer all.Wait()
-	dialer := net.Dialer{Timeout: swapLife}
 	tick := time.NewTicker(25 * time.Millisecond)
 	defer tick.Stop()
 	for i := 0; ctx.Err() == nil; i++ {
@@ -120,30 +85,19 @@ func (l *swap) generate(ctx context.Context) {
 		case <-tick.C:
 		}
 		all.Go(func() {
-			var conn net.Conn
-			err := inNamespace(l.client, func() (err error) {
-				conn, err = dialer.Dial("tcp4", swapVIP+":80")
-				return err
-			})
-			if err != nil {
+			conn := &netlab.Conn{To: netip.MustParseAddrPort(swapVIP + ":80"), Graceful: true}
+			defer conn.Close()
+			if conn.Open(l.client) != nil || conn.Established(swapLife) != nil {
 				return // opened during the gap, so that it cannot get lost
 			}
-			defer conn.Close()
-			c := &swapConn{opened: time.Now(), local: conn.LocalAddr().String(), chatty: i%4 == 0, conn: conn}
+			c := &swapConn{session: conn, opened: time.Now(), chatty: i%4 == 0}
 			l.mu.Lock()
 			l.conns = append(l.conns, c)
 			l.mu.Unlock()
 			end := c.opened.Add(swapLife)
-			for b := make([]byte, 1); ; {
-				_ = conn.SetDeadline(time.Now().Add(swapLife))
-				_, err := conn.Write(b)
-				if err == nil {
-					_, err = conn.Read(b)
-				}
-				if err != nil {
-					l.mu.Lock()
-					c.failed = err
-					l.mu.Unlock()
+			for time.Now().Before(end) {
+				if conn.Ping(swapLife) != nil {
+					c.failed.Store(true)
 					return
 				}
 				wait := 100 * time.Millisecond
@@ -151,9 +105,6 @@ func (l *swap) generate(ctx context.Context) {
 					wait = time.Until(end)
 				}
 				time.Sleep(wait)
-				if !time.Now().Before(end) {
-					return
-				}
 			}
 		})
 	}
@@ -248,16 +199,16 @@ func BenchmarkOrderOfDaemons(b *testing.B) {
 						had[bin]++
 						if c.chatty {
 							chatty++
-							if c.failed != nil {
+							if c.failed.Load() {
 								resets++
 							}
 						}
-						if !ours[c.local] {
+						if !ours[c.From.String()] {
 							lost[bin]++
 						}
-					case c.opened.After(began) && c.opened.Before(began.Add(500*time.Millisecond)) && c.failed == nil:
+					case c.opened.After(began) && c.opened.Before(began.Add(500*time.Millisecond)) && !c.failed.Load():
 						fresh++
-						if !theirs[c.local] {
+						if !theirs[c.From.String()] {
 							unsynced++
 						}
 					}

@@ -4,13 +4,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 	"time"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 const (
@@ -55,13 +56,13 @@ func (n *node) leavePair(keys string) {
 func (l *lab) addGateway() {
 	l.t.Helper()
 	l.gateway, l.near, l.far = l.prefix+"g", l.prefix+"n", l.prefix+"f"
-	l.addBridge(l.bridge + "f")
+	l.net().AddSegment(l.bridge + "f")
 	for _, ns := range []string{l.gateway, l.near, l.far} {
 		l.namespace(ns)
 	}
 	l.link(l.bridge, l.gateway, "eth0", "10.9.0.1/24", "2001:db8::1/64")
 	l.link(l.bridge+"f", l.gateway, "eth1", "10.8.0.1/24", "2001:db8:8::1/64")
-	l.sysctl(l.gateway, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
+	l.net().Sysctl(l.gateway, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
 	l.link(l.bridge, l.near, "eth0", "10.9.0.60/24", "2001:db8::60/64")
 	l.link(l.bridge+"f", l.far, "eth0", "10.8.0.60/24", "2001:db8:8::60/64")
 	l.defaultRoutes(l.far, "10.8.0.1", "2001:db8:8::1")
@@ -83,7 +84,7 @@ func (l *lab) defaultRoutes(ns string, gateways ...string) {
 // make up for a missing announcement within the patience of a test.
 func (l *lab) neverAskAgain(ns, device string) {
 	l.t.Helper()
-	l.sysctl(ns, "net.ipv4.neigh."+device+".delay_first_probe_time=3600", "net.ipv6.neigh."+device+".delay_first_probe_time=3600")
+	l.net().Sysctl(ns, "net.ipv4.neigh."+device+".delay_first_probe_time=3600", "net.ipv6.neigh."+device+".delay_first_probe_time=3600")
 }
 
 // startWatched starts the pair, and a probe for each family of its VIPs. It returns the owner and the standby.
@@ -143,7 +144,7 @@ func (l *lab) awaitServing(n *node) {
 	l.t.Helper()
 	since := time.Now()
 	for _, probe := range l.probes() {
-		l.await(fmt.Sprintf("%s on %s alone", probe.vip, n.name), func() error {
+		l.await(fmt.Sprintf("%s on %s alone", probe.VIP, n.name), func() error {
 			if owner := probe.owner(); owner != n.name || probe.stayed() < stay || probe.last(n.name).Before(since) {
 				return fmt.Errorf("%q has had it for %v", owner, probe.stayed())
 			}
@@ -165,29 +166,17 @@ func (l *lab) awaitClients(clients ...string) {
 func (l *lab) awaitEcho(client, vip string) {
 	l.t.Helper()
 	l.await(fmt.Sprintf("echo from %s to %s", vip, client), func() error {
-		conn, err := connect(client, netip.AddrPortFrom(netip.MustParseAddr(vip), 80))
-		if err != nil {
-			return err
-		}
-		defer conn.Close()
-		return ping(conn, 1, attemptTime)
+		return netlab.Enter(client, func() error { return request(netip.AddrPortFrom(netip.MustParseAddr(vip), 80), attemptTime) })
 	})
-}
-
-// between returns the requests that were sent in this time, and accepted.
-func (p *probe) between(from, to time.Time) []acceptance {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(p.accepts), func(a acceptance) bool { return a.sent.Before(from) || a.sent.After(to) })
 }
 
 // checkOneOwner fails the test if both directors accepted packets at once in this time. The zero time is the start.
 func (l *lab) checkOneOwner(from, to time.Time) {
 	l.t.Helper()
 	for _, probe := range l.probes() {
-		if _, overlap := movesOf(probe.between(from, to)); overlap > 0 {
+		if _, overlap := netlab.MovesOf(probe.between(from, to)); overlap > 0 {
 			l.logs()
-			l.t.Errorf("%s: %d packets were taken while the other director took them too", probe.vip, overlap)
+			l.t.Errorf("%s: %d packets were taken while the other director took them too", probe.VIP, overlap)
 		}
 	}
 }
@@ -205,41 +194,20 @@ func (l *lab) checkNoGap(n *node, from time.Time) {
 func (p *probe) checkNoGap(l *lab, n *node, from time.Time) {
 	l.t.Helper()
 	to := time.Now()
-	l.await(fmt.Sprintf("%s on %s", p.vip, n.name), func() error { // the answers to earlier requests have then arrived
+	l.await(fmt.Sprintf("%s on %s", p.VIP, n.name), func() error { // the answers to earlier requests have then arrived
 		if p.last(n.name).Before(to.Add(stay)) {
 			return fmt.Errorf("%q has it; the check began at %s", p.owner(), from.Format(time.StampMicro))
 		}
 		return nil
 	})
-	missed, others := p.sentTo(n.name, from, to), 0
-	for _, a := range p.between(from, to) {
-		if a.director == n.name {
-			delete(missed, a.sent)
-		} else {
-			others++
-		}
-	}
+	missed, others := p.missed(n.name, from, to)
 	if len(missed) > 0 || others > 0 {
 		l.logs()
-		l.t.Errorf("%s: %s has not accepted %d requests, and other directors have accepted %d", p.vip, n.name, len(missed), others)
+		l.t.Errorf("%s: %s has not accepted %d requests, and other directors have accepted %d", p.VIP, n.name, len(missed), others)
 	}
 	if len(missed) > 0 {
-		first := slices.MinFunc(slices.Collect(maps.Keys(missed)), time.Time.Compare)
-		l.t.Logf("the first was sent at %s, %v after the check began", first.Format(time.StampMicro), first.Sub(from))
+		l.t.Logf("the first was sent at %s, %v after the check began", missed[0].Format(time.StampMicro), missed[0].Sub(from))
 	}
-}
-
-// sentTo returns the times of the requests to a director.
-func (p *probe) sentTo(director string, from, to time.Time) map[time.Time]bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	times := map[time.Time]bool{}
-	for key, sent := range p.sent {
-		if p.names[key>>16] == director && !sent.Before(from) && !sent.After(to) {
-			times[sent] = true
-		}
-	}
-	return times
 }
 
 // A beaconPath returns the frames, for lab.drop, of one path in one direction.

@@ -3,7 +3,7 @@ package e2e_test
 import (
 	"fmt"
 	"io"
-	"net/netip"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -92,7 +93,7 @@ func follow(t *testing.T, files string, steps []string) {
 	l.host(client, "10.9.0.51")
 	awaitAnswer := func(from *node) {
 		l.await("answer of the haproxy on "+from.name, func() error {
-			conn, err := connect(client, netip.MustParseAddrPort(vip+":80"))
+			conn, err := netlab.Dial(client, net.Dialer{Timeout: attemptTime}, vip+":80")
 			if err != nil {
 				return err
 			}
@@ -110,7 +111,7 @@ func follow(t *testing.T, files string, steps []string) {
 	awaitAnswer(standby)
 	active.sh("systemctl start haproxy")
 	l.awaitEligible(active, "")
-	l.cable(standby.ns, "down")
+	l.net().Cable(standby.ns, false)
 	standby.kill(syscall.SIGKILL)
 	awaitAnswer(active)
 }

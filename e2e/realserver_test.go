@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -58,17 +58,17 @@ func TestDirectorsAreRealServers(t *testing.T) {
 	l := newLab(t, named("d1", "d2", "w1"), slowly, withVIPs)
 	directors := l.nodes[:2]
 	for i, n := range directors {
-		l.address(n.ns, "eth0", fmt.Sprintf("fd09::%d/64", 11+i))
+		l.net().Address(n.ns, "eth0", fmt.Sprintf("fd09::%d/64", 11+i))
 		for _, tunnel := range []string{"tunl0", "ip6tnl0"} {
 			l.run("ip", "-n", n.ns, "link", "set", tunnel, "up")
 		}
-		l.sysctl(n.ns, "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.tunl0.rp_filter=0")
+		l.net().Sysctl(n.ns, "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.tunl0.rp_filter=0")
 		l.run("ip", "netns", "exec", n.ns, "nft", forwardedTwice)
 		l.serve(n.ns)
 	}
 	client := l.prefix + "c2"
 	l.host(client, "10.9.0.51")
-	l.address(client, "eth0", "fd09::51/64")
+	l.net().Address(client, "eth0", "fd09::51/64")
 	l.startAll()
 	l.awaitRoles().mustApply(ownServersTable, "apply", "-f", "-")
 	l.probe = l.newProbeEvery(10*probeInterval, 1, "10.9.0.100", "eth0") // infrequently, to save processor time
@@ -76,15 +76,11 @@ func TestDirectorsAreRealServers(t *testing.T) {
 	droute := []netip.AddrPort{netip.MustParseAddrPort("10.9.0.100:80"), netip.MustParseAddrPort("[fd09::100]:80")}
 	tunnel := []netip.AddrPort{netip.MustParseAddrPort("10.9.0.102:80"), netip.MustParseAddrPort("[fd09::102]:80")}
 	l.awaitBoth(client, append(tunnel, droute...)...)
-	var held []*os.File // with both real servers
+	var held []session // with both real servers
 	for i := range 8 {
-		conn, err := connect(client, droute[i/2%2])
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer conn.Close()
-		for number := range uint64(4) { // the kernels synchronise connections with some packets
-			if err := ping(conn, number, patience); err != nil {
+		conn := l.open(client, droute[i/2%2].String())
+		for range 3 { // the kernels synchronise connections with some packets
+			if err := conn.Ping(patience); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -94,8 +90,8 @@ func TestDirectorsAreRealServers(t *testing.T) {
 		for _, n := range directors {
 			known := n.ipvsadm("-Lnc")
 			for _, conn := range held {
-				if !strings.Contains(known, " "+localAddress(conn)+" ") {
-					return fmt.Errorf("%s does not know the one from %s:\n%s", n.name, localAddress(conn), known)
+				if !strings.Contains(known, " "+conn.From.String()+" ") {
+					return fmt.Errorf("%s does not know the one from %s:\n%s", n.name, conn.From.String(), known)
 				}
 			}
 		}
@@ -116,7 +112,7 @@ func TestDirectorsAreRealServers(t *testing.T) {
 	}
 	l.awaitOther(active)
 	for i, conn := range held {
-		if err := ping(conn, 9, patience); err != nil {
+		if err := conn.Ping(patience); err != nil {
 			t.Errorf("held connection %d: %v", i, err)
 		}
 	}
@@ -125,7 +121,7 @@ func TestDirectorsAreRealServers(t *testing.T) {
 		if again, err := l.ask(n.ns, 4, nil, droute...); err != nil || again > 0 {
 			t.Errorf("%s itself: %d of 4 requests were repeated, %v", n.name, again, err)
 		}
-		l.sysctl(n.ns, "net.ipv4.vs.conntrack=1", "net.ipv4.ip_forward=1")
+		l.net().Sysctl(n.ns, "net.ipv4.vs.conntrack=1", "net.ipv4.ip_forward=1")
 		l.run("ip", "netns", "exec", n.ns, "nft", masqueraded)
 	}
 	l.awaitBoth(client, netip.MustParseAddrPort("10.9.0.101:80"))
@@ -169,17 +165,18 @@ func (l *lab) awaitBoth(ns string, services ...netip.AddrPort) {
 // ask sends requests from a host to the services in turn. Each may be retried once. before is
 // called with the number of each request; nil: nothing is called.
 func (l *lab) ask(ns string, count int, before func(int), to ...netip.AddrPort) (again int, err error) {
-	err = inNamespace(ns, func() error {
+	const retransmitting = 4 * time.Second // the time for one request
+	err = netlab.Enter(ns, func() error {
 		for i := range count {
 			if before != nil {
 				before(i)
 			}
-			first := request(to[i%len(to)])
+			first := request(to[i%len(to)], retransmitting)
 			if first == nil {
 				continue
 			}
 			again++
-			if err := request(to[i%len(to)]); err != nil {
+			if err := request(to[i%len(to)], retransmitting); err != nil {
 				return fmt.Errorf("request %d to %s: %w, after: %w", i, to[i%len(to)], err, first)
 			}
 		}
@@ -188,22 +185,11 @@ func (l *lab) ask(ns string, count int, before func(int), to ...netip.AddrPort) 
 	return again, err
 }
 
-// request opens a connection, waits for an echo and closes the connection. Its timeout allows for
-// retransmissions.
-func request(to netip.AddrPort) error {
-	conn, err := dial(to)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	return ping(conn, 0, 4*time.Second)
-}
-
 // onlyAnswers checks that the owner answers ARP requests and neighbour solicitations for the VIPs,
 // and no other host does.
 func (l *lab) onlyAnswers(ns string, owner *node) {
 	l.t.Helper()
-	mac := l.macOf(owner.ns, "eth0").String()
+	mac := l.net().MAC(owner.ns, "eth0").String()
 	l.await("answers of "+owner.name+" alone", func() error {
 		out := strings.ToLower(l.run("ip", "netns", "exec", ns, "sh", "-c", "busybox arping -c 3 -I eth0 10.9.0.100 || true"))
 		if replies := strings.Count(out, "reply from"); replies == 0 || replies != strings.Count(out, mac) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -25,17 +26,8 @@ const (
 var forTwoGroups = allOf{threeNodes, withoutServices, slowly, allowing(`10.9.0.0/24, 192.0.2.0/24, 198.51.100.0/24, "2001:db8::/64"`)}
 
 // has reports whether the host of n has the address on the device.
-func (n *node) has(device, address string) (found bool) {
-	_ = inNamespace(n.ns, func() error { // a missing device has no address
-		link, err := netlink.LinkByName(device)
-		if err != nil {
-			return err
-		}
-		list, err := netlink.AddrList(link, netlink.FAMILY_ALL)
-		found = slices.ContainsFunc(list, func(a netlink.Addr) bool { return a.IP.String() == address })
-		return err
-	})
-	return found
+func (n *node) has(device, address string) bool {
+	return slices.Contains(netlab.Addresses(n.ns, device, netlink.FAMILY_ALL), address)
 }
 
 // awaitAnnouncing waits until that many directors serve the address, and returns the first.
@@ -75,7 +67,7 @@ func TestFaultsConcernOnlyTheirAddresses(t *testing.T) {
 	l.awaitAnnouncing(addressOfAll, 3)
 
 	unable := l.awaitAnnouncing(addressOfOne, 1)
-	l.address(unable.ns, "eth0", "198.51.100.1/24") // it would now answer ARP for the address
+	l.net().Address(unable.ns, "eth0", "198.51.100.1/24") // it would now answer ARP for the address
 	l.await("another director that serves the group", func() error {
 		if !slices.ContainsFunc(l.others(unable), func(n *node) bool { return n.has("ipvs-serve", addressOfOne) }) {
 			return fmt.Errorf("%s leads", l.awaitLeader().name)
@@ -117,7 +109,7 @@ func TestStandbysNoticeThatIPv6IsDisabled(t *testing.T) {
 	l := newLab(t, forTwoGroups)
 	l.startAll()
 	for _, n := range l.nodes {
-		l.sysctl(n.ns, "net.ipv6.conf.eth0.disable_ipv6=1")
+		l.net().Sysctl(n.ns, "net.ipv6.conf.eth0.disable_ipv6=1")
 	}
 	l.mustHave(tableOfVIPs("10.9.0.100"))
 	if out := l.awaitLeader().mustHA("vip", "add", "2001:db8::100"); !strings.Contains(out, "IPv6 is disabled") {
@@ -127,7 +119,7 @@ func TestStandbysNoticeThatIPv6IsDisabled(t *testing.T) {
 		l.awaitEligible(n, "IPv6 is disabled on eth0")
 	}
 	for _, n := range l.nodes {
-		l.sysctl(n.ns, "net.ipv6.conf.eth0.disable_ipv6=0")
+		l.net().Sysctl(n.ns, "net.ipv6.conf.eth0.disable_ipv6=0")
 	}
 	for _, n := range l.nodes {
 		l.awaitEligible(n, "")

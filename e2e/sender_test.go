@@ -13,6 +13,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 const (
@@ -30,23 +32,9 @@ type sender struct {
 
 func (l *lab) newSender(director *node) *sender {
 	l.t.Helper()
-	s := &sender{director: director}
-	l.configure(director.ns, "eth0", func(link netlink.Link) error {
-		s.to = link.Attrs().HardwareAddr
-		return nil
-	})
-	far, err := netlink.LinkByName(director.ns)
-	if err != nil {
-		l.t.Fatal(err)
-	}
-	// With protocol 0 the socket receives nothing, and so adds nothing to the path.
-	if s.socket, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0); err != nil {
-		l.t.Fatal(err)
-	}
+	s := &sender{director: director, to: l.net().MAC(director.ns, "eth0")}
+	s.socket = l.net().PacketSocket(l.net().Switch(), director.ns, unix.SOCK_RAW, 0) // it receives nothing, and so adds nothing to the path
 	l.t.Cleanup(func() { _ = unix.Close(s.socket) })
-	if err := unix.Bind(s.socket, &unix.SockaddrLinklayer{Ifindex: far.Attrs().Index}); err != nil {
-		l.t.Fatal(err)
-	}
 	// The sender's share must not grow when the director switches on traffic control.
 	if err := unix.SetsockoptInt(s.socket, unix.SOL_PACKET, unix.PACKET_QDISC_BYPASS, 1); err != nil {
 		l.t.Fatal(err)
@@ -57,7 +45,7 @@ func (l *lab) newSender(director *node) *sender {
 // forwarded is like cheapest, but fails unless every frame has left the director: a dropped one is cheap.
 func (s *sender) forwarded(b *testing.B, c packetCase) float64 {
 	sent := func() (packets uint64) {
-		s.director.lab.configure(s.director.ns, "out", func(link netlink.Link) error {
+		s.director.lab.net().Change(s.director.ns, "out", func(link netlink.Link) error {
 			packets = link.Attrs().Statistics.TxPackets
 			return nil
 		})
@@ -153,8 +141,8 @@ func (s *sender) frame(c packetCase, port uint16) []byte {
 		payload[5] = length
 	}
 	addresses := append([]byte{10, 9, 0, 50}, packetVIP.AsSlice()...)
-	binary.BigEndian.PutUint16(payload[sumAt:], checksum(slices.Concat(addresses, []byte{0, protocol, 0, length}, payload)))
+	binary.BigEndian.PutUint16(payload[sumAt:], netlab.Checksum(slices.Concat(addresses, []byte{0, protocol, 0, length}, payload)))
 	ip := append([]byte{0x45, 0, 0, 20 + length, 0, 0, 0x40, 0, 64, protocol, 0, 0}, addresses...)
-	binary.BigEndian.PutUint16(ip[10:], checksum(ip))
+	binary.BigEndian.PutUint16(ip[10:], netlab.Checksum(ip))
 	return slices.Concat([]byte(s.to), []byte{2, 0, 0, 0, 0, 50, 0x08, 0x00}, ip, payload)
 }

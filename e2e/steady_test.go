@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -43,7 +44,7 @@ func returningStandby(t *testing.T, timing option, election time.Duration) {
 	l, _ := startVIP(t, timing)
 	owner := l.settle()
 	terms := l.terms()
-	l.probe.forget()
+	l.probe.Forget()
 	standby := l.others(owner)[0]
 	for i := range times {
 		mend := l.cut(apart(standby, true, true, l.others(standby)...)...)
@@ -91,7 +92,7 @@ func (l *lab) staysIn(trouble func(*lab) func(), lasts time.Duration) {
 	defer trouble(l)()
 	owner := l.settle()
 	terms := l.terms()
-	l.probe.forget()
+	l.probe.Forget()
 	left := owner.permits(lasts)
 	l.checkUnmoved(owner, terms)
 	l.t.Logf("the permit was renewed when it lasted for %v at least, in 99 %% of the looks %v, in half of them %v",
@@ -192,12 +193,12 @@ func busy(l *lab) (end func()) {
 // lossy adds delay and packet loss to all links of the directors.
 func lossy(l *lab) (end func()) {
 	for _, n := range l.nodes {
-		l.run("tc", "-n", n.ns, "qdisc", "add", "dev", "eth0", "root", "netem", "delay", "100ms", "50ms", "loss", "5%", "limit", "10000")
+		l.net().Impair(n.ns, "eth0", netlab.Impairment{Delay: 100 * time.Millisecond, Jitter: 50 * time.Millisecond, Loss: 5})
 	}
 	l.probe.lag = time.Second // before the first request
 	return func() {
 		for _, n := range l.nodes {
-			l.run("tc", "-n", n.ns, "qdisc", "del", "dev", "eth0", "root")
+			l.net().Impair(n.ns, "eth0", netlab.Impairment{})
 		}
 	}
 }

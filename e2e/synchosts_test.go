@@ -12,6 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 )
@@ -38,13 +39,13 @@ func (l *lab) addYoungHosts() {
 	l.t.Helper()
 	for _, last := range []string{"21", "22"} {
 		r := l.realServer("r"+last, "10.9.0."+last, pairVIP)
-		l.address(r.ns, "eth0", "2001:db8::"+last+"/64")
-		l.address(r.ns, "lo", pairVIP6+"/128")
+		l.net().Address(r.ns, "eth0", "2001:db8::"+last+"/64")
+		l.net().Address(r.ns, "lo", pairVIP6+"/128")
 	}
 	if l.client = l.near; l.client == "" {
 		l.client = l.prefix + "c"
 		l.host(l.client, "10.9.0.60")
-		l.address(l.client, "eth0", "2001:db8::60/64")
+		l.net().Address(l.client, "eth0", "2001:db8::60/64")
 	}
 }
 
@@ -99,7 +100,7 @@ func (l *lab) openNext() session {
 	l.t.Helper()
 	to := youngServices[l.opened%2]
 	l.opened++
-	return session{to, time.Now(), l.open(l.client, to.String())}
+	return l.open(l.client, to.String())
 }
 
 // A share counts the connections that have survived, for IPv4 and IPv6.
@@ -120,10 +121,6 @@ func (l *lab) loseActive(rate int, sum *share) (why error) {
 func (l *lab) loseHost(former *node, rate int, sum *share) (why error) {
 	l.t.Helper()
 	const span = 1500 * time.Millisecond
-	cable, err := netlink.LinkByName(former.ns)
-	if err != nil {
-		l.t.Fatal(err)
-	}
 	time.Sleep(rand.N(time.Second)) // any phase of the directors' timers
 	var sessions []session
 	began, every := time.Now(), time.Second/time.Duration(rate)
@@ -133,23 +130,19 @@ func (l *lab) loseHost(former *node, rate int, sum *share) (why error) {
 		sessions = append(sessions, l.openNext())
 	}
 	sessions = sessions[:counted]
-	time.Sleep(time.Until(sessions[counted-1].opened.Add(safeAge)))
-	if err := netlink.LinkSetDown(cable); err != nil {
-		l.t.Fatal(err)
-	}
+	time.Sleep(time.Until(sessions[counted-1].Opened.Add(safeAge)))
+	l.changePort(former.ns, "eth0", netlink.LinkSetDown)
 	l.awaitEcho(l.client, pairVIP)
 	l.awaitEcho(l.client, pairVIP6)
 	lost, why := dead(sessions)
 	for _, one := range sessions {
-		family := slices.Index(youngServices[:], one.to)
+		family := slices.Index(youngServices[:], one.To)
 		sum.of[family]++
 		if !slices.Contains(lost, one) {
 			sum.alive[family]++
 		}
 	}
-	if err := netlink.LinkSetUp(cable); err != nil {
-		l.t.Fatal(err)
-	}
+	l.changePort(former.ns, "eth0", netlink.LinkSetUp)
 	return why
 }
 
@@ -168,13 +161,11 @@ func established(t testing.TB, k *kernel.Client, services ...netip.AddrPort) (su
 }
 
 // kernel returns a client of the node's kernel, which is closed when the test ends.
-func (n *node) kernel() (k *kernel.Client) {
-	n.lab.t.Helper()
-	if err := inNamespace(n.ns, func() (err error) { k, err = kernel.Dial(); return err }); err != nil {
-		n.lab.t.Fatal(err)
-	}
-	n.lab.t.Cleanup(func() { _ = k.Close() })
-	return k
+func (n *node) kernel() *kernel.Client { return n.lab.kernelOf(n.ns) }
+
+func (l *lab) kernelOf(ns string) *kernel.Client {
+	l.t.Helper()
+	return netlab.Open(l.net(), ns, func() (*kernel.Client, error) { return kernel.Dial() })
 }
 
 // delays opens count connections at random intervals, rate a second. For each of them and each standby, it returns
@@ -201,7 +192,7 @@ func (l *lab) delays(rate, count int, standbys ...*node) (all []time.Duration) {
 	opened := make([]time.Time, count)
 	for i := range opened {
 		time.Sleep(every/2 + rand.N(every))
-		opened[i] = l.openNext().opened
+		opened[i] = l.openNext().Opened
 	}
 	polling.Wait()
 	for i, times := range arrivals {
@@ -222,7 +213,7 @@ func (l *lab) delays(rate, count int, standbys ...*node) (all []time.Duration) {
 // awaitSame waits until the kernels of all directors have the same number of established connections.
 func (l *lab) awaitSame() {
 	l.t.Helper()
-	last := localAddress(l.open(l.client, youngServices[0].String())) // no earlier record is under way when this one has arrived
+	last := l.open(l.client, youngServices[0].String()).From.String() // no earlier record is under way when this one has arrived
 	var kernels []*kernel.Client
 	for _, n := range l.nodes {
 		kernels = append(kernels, n.kernel())

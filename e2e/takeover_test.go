@@ -44,7 +44,7 @@ func (l *lab) takeover(k1, k2 *node) takeover {
 		return string(out)
 	}
 	k.table, k.parts = imported(), strings.Split(imported("--config"), "---\n")
-	l.sysctl(k1.ns, "net.ipv4.vs.sync_refresh_period=10", "net.ipv4.vs.sync_threshold=3 0")
+	l.net().Sysctl(k1.ns, "net.ipv4.vs.sync_refresh_period=10", "net.ipv4.vs.sync_threshold=3 0")
 	return k
 }
 
@@ -95,11 +95,10 @@ func (h *held) unknownTo(n *node, before time.Time) (count int) {
 	defer h.mu.Unlock()
 	now, known := time.Now(), n.connections()
 	for _, c := range h.conns {
-		c.mu.Lock()
-		if _, ok := known[c.from]; !ok && c.err == nil && (now.Sub(c.opened) > mature || c.opened.Before(before)) {
+		stats := c.Stats()
+		if _, ok := known[c.From.String()]; (!ok || stats.Answered == 0) && stats.Err == nil && (now.Sub(c.Opened) > mature || c.Opened.Before(before)) {
 			count++
 		}
-		c.mu.Unlock()
 	}
 	return count
 }

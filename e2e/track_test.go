@@ -41,11 +41,7 @@ func (n *node) daemon(name string) (kill func()) {
 // checker starts the process that runs the node's commands.
 func (n *node) checker() {
 	n.lab.t.Helper()
-	cmd := exec.Command(os.Getenv("IPVS_HA_BIN"), "checker", "--config", n.dir+".yaml")
-	if err := inNamespace(n.ns, cmd.Start); err != nil {
-		n.lab.t.Fatal(err)
-	}
-	n.lab.t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+	n.lab.net().Start(n.ns, exec.Command(os.Getenv("IPVS_HA_BIN"), "checker", "--config", n.dir+".yaml"), os.DevNull)
 }
 
 // hooked returns the states for which the node's hook has run, like "standby active".
@@ -66,11 +62,9 @@ func (n *node) awaitHooked(want string) {
 
 // first returns the time of the first request that a director accepted.
 func (p *probe) first(director string) (sent time.Time) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, a := range p.accepts {
-		if a.director == director && (sent.IsZero() || a.sent.Before(sent)) {
-			sent = a.sent
+	for _, a := range p.Accepted() {
+		if a.Director == director && (sent.IsZero() || a.Sent.Before(sent)) {
+			sent = a.Sent
 		}
 	}
 	return sent

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -21,7 +22,7 @@ func BenchmarkJoin(b *testing.B) {
 	if err != nil {
 		b.Fatalf("IPVS_HA_CONNECTIONS: %v", err)
 	}
-	hurry(b)
+	netlab.Hurry(b, -20) // a delayed probe would look like a gap
 	var f figureTable
 	w := startWarm(b)
 	delete(w.d2.keys, "vip.networks") // after emptyHost, eth1 is missing
@@ -56,10 +57,7 @@ func (l *lab) tellAnother(count int) time.Duration {
 	l.t.Helper()
 	n := l.newNode("other", "10.9.0.19", l.prefix+"other")
 	l.host(n.ns, n.address)
-	defer func() {
-		l.run("ip", "link", "del", n.ns)
-		l.run("ip", "netns", "del", n.ns)
-	}()
+	defer l.net().RemoveHost(n.ns)
 	l.run("sh", "-c", fmt.Sprintf("ip netns exec %s ipvsadm -Sn | ip netns exec %s ipvsadm -R", l.d1.ns, n.ns))
 	l.awaitIdle()
 	return n.fill(count)
@@ -122,7 +120,7 @@ func (l *lab) load() (sum load) {
 	began, before := time.Now(), l.d1.processorTime()
 	for time.Since(began) < time.Minute {
 		sent := time.Now()
-		if err := ping(conn, 1, patience); err != nil {
+		if err := conn.Ping(patience); err != nil {
 			l.t.Fatal(err)
 		}
 		sum.trips = append(sum.trips, time.Since(sent))

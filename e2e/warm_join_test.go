@@ -64,7 +64,7 @@ func (l *lab) join(t *testing.T, others int) {
 	// A client of a persistent service keeps its server, although new clients get the other one.
 	const persistent = 20
 	for range persistent {
-		l.idle = append(l.idle, session{netip.MustParseAddrPort(persistentService), time.Now(), l.open(l.client, persistentService)})
+		l.idle = append(l.idle, l.open(l.client, persistentService))
 	}
 	kept, other := persistentService+" 10.1.0.21:81", persistentService+" 10.1.0.22:81"
 	if l.d1.assigned()[kept] == 0 {
@@ -74,13 +74,13 @@ func (l *lab) join(t *testing.T, others int) {
 	l.d1.mustHA("destination", "set", "tcp://"+persistentService, server, "--weight", "1000")
 
 	took := l.d1.fill(others)
-	meanwhile := l.keepOpening(t.Context())
+	_, stop := l.keepOpening()
 	began := time.Now()
 	l.d2.start()
 	l.awaitVoters(l.d1, "d1", "d2", "w1")
 	l.awaitWarm(l.d2)
 	t.Logf("d1 learned %d connections in %v; d2 knows them %v after its start", others, took.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
-	opened := slices.DeleteFunc(slices.Clone(meanwhile.stop(1)), func(s session) bool { return time.Since(s.opened) < mature })
+	opened := slices.DeleteFunc(slices.Clone(stop(1)), func(s session) bool { return time.Since(s.Opened) < mature })
 	l.d1.kill(syscall.SIGKILL)
 	l.awaitVIP(l.d2)
 	if lost, why := dead(opened); len(lost) > 0 {
@@ -110,7 +110,7 @@ func (n *node) filledServers() map[netip.AddrPort]netip.AddrPort {
 	defer table.Close()
 	clients := netip.MustParsePrefix("10.8.0.0/16")
 	servers := map[netip.AddrPort]netip.AddrPort{}
-	err := inNamespace(n.ns, func() error {
+	n.lab.net().Do(n.ns, func() error {
 		return table.Each(n.lab.t.Context(), func(c *conns.Connection) error {
 			if clients.Contains(c.Client.Addr()) {
 				servers[c.Client] = c.Server
@@ -118,8 +118,5 @@ func (n *node) filledServers() map[netip.AddrPort]netip.AddrPort {
 			return nil
 		})
 	})
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
 	return servers
 }

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -38,13 +38,6 @@ const comparing = 3 * time.Minute
 type warmState struct {
 	d1, d2 *node
 	idle   []session
-}
-
-// A session is a connection that has had at least one answer.
-type session struct {
-	to     netip.AddrPort
-	opened time.Time
-	conn   *os.File
 }
 
 // startWarm starts d1 and the witness of a lateDirector lab with warmTable.
@@ -86,26 +79,9 @@ func (l *lab) openIdle(each int) {
 	l.t.Helper()
 	for range each {
 		for _, to := range heldServices {
-			l.idle = append(l.idle, session{to, time.Now(), l.open(l.client, to.String())})
+			l.idle = append(l.idle, l.open(l.client, to.String()))
 		}
 	}
-}
-
-// dead returns the sessions that do not answer, and why.
-func dead(sessions []session) (dead []session, why error) {
-	errs := make([]error, len(sessions))
-	var asking sync.WaitGroup
-	for i, s := range sessions {
-		asking.Go(func() { errs[i] = ping(s.conn, 1, patience) })
-	}
-	asking.Wait()
-	for i, err := range errs {
-		if err != nil {
-			dead = append(dead, sessions[i])
-			errs[i] = fmt.Errorf("%s, %v old: %w", sessions[i].to, time.Since(sessions[i].opened).Round(time.Millisecond), err)
-		}
-	}
-	return dead, errors.Join(errs...)
 }
 
 // TestWarmStandby: a standby knows all connections of the active director soon after it has joined,
@@ -138,7 +114,7 @@ func (l *lab) comeBackStale(t *testing.T) {
 	l.open(second, persistentService)
 
 	now := l.d2.entries()
-	service := l.idle[0].to.String()
+	service := l.idle[0].To.String()
 	swapped := func(client, service string) (server netip.AddrPort) {
 		is := now["TCP "+client+" "+service]
 		if strings.Contains(is, ".21:") {
@@ -147,12 +123,12 @@ func (l *lab) comeBackStale(t *testing.T) {
 		return netip.MustParseAddrPort(strings.Replace(is, ".22:", ".21:", 1))
 	}
 	at := netip.MustParseAddrPort
-	established := localAddress(l.idle[0].conn)
+	established := l.idle[0].From.String()
 	wrong := []record{
 		{at(established), at(service), swapped(established, service), toldRoute, 900},
 		{at("10.9.0.21:0"), at(persistentService), swapped("10.9.0.21:0", persistentService), toldTemplate | toldMasq, 300},
 		{at("10.8.255.1:1"), at(service), at("10.9.0.21:80"), toldRoute, 900}, // d2 does not have it
-		{at(localAddress(unassigned)), at(added), at("10.1.0.21:82"), toldMasq, 900},
+		{at(unassigned.From.String()), at(added), at("10.1.0.21:82"), toldMasq, 900},
 	}
 	l.d1.tell(wrong, func() error {
 		has := l.d1.entries()
@@ -200,7 +176,7 @@ func TestWarmPlannedMoves(t *testing.T) {
 	connections, moves := 100*min(runs(t), 10), max(runs(t), 4)
 	w := startWarm(t)
 	// Connections soon reuse the ports of earlier ones, so a stale entry does harm.
-	w.sysctl(w.client, "net.ipv4.ip_local_port_range=32768 33767")
+	w.net().Sysctl(w.client, "net.ipv4.ip_local_port_range=32768 33767")
 	w.d2.start()
 	w.awaitVoters(w.d1, "d1", "d2", "w1")
 	w.openIdle(1 + connections/len(heldServices))
@@ -220,8 +196,8 @@ func (l *lab) movePlanned(t *testing.T, moves, each int) {
 	var busy []session
 	for move := range moves {
 		l.awaitWarm(to)
-		young := l.keepOpening(t.Context())
-		young.await(each / 2)
+		awaitYoung, stop := l.keepOpening()
+		awaitYoung(each / 2)
 		what := transfer
 		if move%2 == 1 {
 			what = drain
@@ -234,7 +210,7 @@ func (l *lab) movePlanned(t *testing.T, moves, each int) {
 			return err
 		})
 		l.awaitVIP(to)
-		opened := young.stop(each)
+		opened := stop(each)
 		if what == drain {
 			to.mustHA("undrain", from.name)
 		}
@@ -253,68 +229,40 @@ func (l *lab) movePlanned(t *testing.T, moves, each int) {
 	}
 }
 
-const openEvery = 20 * time.Millisecond // the interval of an opener
-
-// An opener opens one connection after the other.
-type opener struct {
-	lab    *lab
-	cancel context.CancelFunc
-	done   sync.WaitGroup
-
-	mu       sync.Mutex
-	sessions []session
-}
-
-func (l *lab) keepOpening(ctx context.Context) *opener {
-	o := &opener{lab: l}
-	ctx, o.cancel = context.WithCancel(ctx)
-	l.t.Cleanup(o.done.Wait)
-	o.done.Go(func() {
+// keepOpening opens one connection after the other. await waits until there are that many. stop does so too, and then
+// ends the opening and returns them.
+func (l *lab) keepOpening() (await func(count int), stop func(count int) []session) {
+	var (
+		sessions []session
+		opened   atomic.Int32
+		opening  sync.WaitGroup
+	)
+	ctx, cancel := context.WithCancel(l.t.Context())
+	l.t.Cleanup(opening.Wait)
+	opening.Go(func() {
 		for i := 0; ctx.Err() == nil; i++ {
-			time.Sleep(openEvery)
-			s := session{to: heldServices[i%len(heldServices)], opened: time.Now()}
-			var err error
-			if s.conn, err = connect(l.client, s.to); err != nil {
+			time.Sleep(20 * time.Millisecond)
+			s, err := connect(l.client, heldServices[i%len(heldServices)])
+			if l.t.Cleanup(s.Close); err != nil {
 				continue
 			}
-			if err := ping(s.conn, 0, patience); err != nil {
-				l.t.Errorf("new connection to %s: %v", s.to, err)
-				_ = s.conn.Close()
+			if err := s.Ping(patience); err != nil {
+				l.t.Errorf("new connection to %s: %v", s.To, err)
 				continue
 			}
-			o.mu.Lock()
-			o.sessions = append(o.sessions, s)
-			o.mu.Unlock()
+			sessions = append(sessions, s)
+			opened.Add(1)
 		}
 	})
-	return o
-}
-
-// await waits until the client has opened that many connections.
-func (o *opener) await(count int) {
-	o.lab.t.Helper()
-	o.lab.await("new connections", func() error {
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		if len(o.sessions) < count {
-			return fmt.Errorf("%d of %d", len(o.sessions), count)
-		}
-		return nil
-	})
-}
-
-// stop ends the opener when it has opened that many connections, and returns them.
-func (o *opener) stop(count int) []session {
-	o.lab.t.Helper()
-	o.await(count)
-	o.cancel()
-	o.done.Wait()
-	o.lab.t.Cleanup(func() {
-		for _, s := range o.sessions {
-			_ = s.conn.Close()
-		}
-	})
-	return o.sessions
+	await = func(count int) {
+		l.await("new connections", func() error {
+			if has := int(opened.Load()); has < count {
+				return fmt.Errorf("%d of %d", has, count)
+			}
+			return nil
+		})
+	}
+	return await, func(count int) []session { await(count); cancel(); opening.Wait(); return sessions }
 }
 
 // TestWarmWithoutMulticast: the standbys get no messages from the active director's kernel, and still
@@ -339,7 +287,7 @@ func TestWarmWithoutMulticast(t *testing.T) {
 	slow := c.checkSlow(t, client, owner)
 	answer := func(after string) {
 		for _, conn := range slow {
-			if err := ping(conn, 0, patience); err != nil {
+			if err := conn.Ping(patience); err != nil {
 				t.Fatalf("after %s: %v", after, err)
 			}
 		}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"strings"
 	"testing"
 
@@ -39,28 +38,28 @@ func TestWhy(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, named("d1", "w1"), twoVoters, slowly, withVIPs)
 	director, witness := l.nodes[0], l.nodes[1]
-	l.sysctl(director.ns, "net.ipv4.ip_forward=1")
+	l.net().Sysctl(director.ns, "net.ipv4.ip_forward=1")
 	l.realServer("r1", "10.9.0.21", "10.9.0.100", "10.9.0.102")
 	l.realServer("r2", "10.9.0.22", "10.9.0.100")
-	l.address(witness.ns, "lo", "10.9.0.103/32") // without the sysctls that hide it
+	l.net().Address(witness.ns, "lo", "10.9.0.103/32") // without the sysctls that hide it
 	client := l.prefix + "c"
 	l.host(client, "10.9.0.51")
 	l.run("ip", "-n", client, "route", "add", "blackhole", "10.9.0.105")
 	l.startAll()
 
 	apply := func(table string) { l.applyOn(nil, table) }
-	connection := func(ns, vip string) *os.File { // stays open until the test ends
+	connection := func(ns, vip string) session { // stays open until the test ends
 		t.Helper()
 		conn, err := connect(ns, netip.AddrPortFrom(netip.MustParseAddr(vip), 80))
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { _ = conn.Close() })
+		t.Cleanup(conn.Close)
 		return conn
 	}
 	served := func() {
 		t.Helper()
-		l.await("answer", func() error { return ping(connection(client, "10.9.0.100"), 0, patience) })
+		l.await("answer", func() error { return connection(client, "10.9.0.100").Ping(patience) })
 	}
 	// explained waits until the only cause is want. An empty one means that the service works.
 	explained := func(situation, vip string, want api.CauseCode) {

@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -62,6 +63,27 @@ func TestSyncTransports(t *testing.T) {
 	defer s.dropMulticast()()
 	s.awaitPaths(active, "cluster")
 	s.checkLoss(2)
+}
+
+// TestWithoutSyncConnectionsBreak is the control of all tests in which held connections survive: the lab sees them break.
+func TestWithoutSyncConnectionsBreak(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Long)
+	s := newLab(t, threeNodes, withVIPs, urgent, youngServers)
+	s.startAll()
+	s.mustTake(youngTable + "sync: {enabled: false}\n")
+	s.awaitEcho(s.client, pairVIP)
+	s.awaitEcho(s.client, pairVIP6)
+	held := []session{s.openNext(), s.openNext(), s.openNext(), s.openNext()}
+	time.Sleep(mature) // sync would have told the standbys by now
+	if _, why := dead(held); why != nil {
+		t.Fatalf("before the failover: %v", why)
+	}
+	s.net().Cable(s.owner().ns, false)
+	s.awaitEcho(s.client, pairVIP)
+	s.awaitEcho(s.client, pairVIP6)
+	if lost, why := netlab.Lost(held, deadAfter); len(lost) != len(held) {
+		t.Errorf("only %d of %d connections broke: %v", len(lost), len(held), why)
+	}
 }
 
 // paced reports whether the clock counts instructions.
@@ -138,13 +160,15 @@ func (l *lab) checkNudgesHidden(active *node) {
 	}
 }
 
+// get asks for a path on the node's socket.
+func (n *node) get(path string) (*http.Response, error) {
+	dial := func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", n.socket) }
+	return (&http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}).Get("http://localhost" + path)
+}
+
 func (n *node) metrics() string {
 	n.lab.t.Helper()
-	client := http.Client{Timeout: patience, Transport: &http.Transport{
-		DisableKeepAlives: true,
-		DialContext:       func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", n.socket) },
-	}}
-	answer, err := client.Get("http://localhost/metrics")
+	answer, err := n.get("/metrics")
 	if err != nil {
 		n.lab.t.Fatal(err)
 	}
@@ -180,22 +204,8 @@ func (l *lab) clientsSeen(active *node) (seen int) {
 func (n *node) capture(from *node) (stop func() [][]byte) {
 	t := n.lab.t
 	t.Helper()
-	var fd int
-	err := inNamespace(n.ns, func() error {
-		eth0, err := net.InterfaceByName("eth0")
-		if err != nil {
-			return err
-		}
-		if fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0); err != nil {
-			return err
-		}
-		const ipv4 = unix.ETH_P_IP>>8 | unix.ETH_P_IP&0xff<<8 // network order
-		return errors.Join(
-			unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 32<<20),
-			unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: ipv4, Ifindex: eth0.Index}),
-		)
-	})
-	if err != nil {
+	fd := n.lab.net().PacketSocket(n.ns, "eth0", unix.SOCK_DGRAM|unix.SOCK_NONBLOCK, unix.ETH_P_IP)
+	if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 32<<20); err != nil {
 		t.Fatalf("capture on %s: %v", n.name, err)
 	}
 	source := netip.MustParseAddr(from.address).AsSlice()
@@ -235,7 +245,7 @@ func (l *lab) checkForeignRecords(active *node) {
 		message[1] = byte(d.SyncID)
 		l.await("record in the control's kernel", func() error {
 			for _, to := range []netip.Addr{netip.MustParseAddr(standby.address), d.Group} {
-				if err := inNamespace(ns, func() error { return sendOnEth0(message, netip.AddrPortFrom(to, d.Port)) }); err != nil {
+				if err := netlab.Enter(ns, func() error { return sendOnEth0(message, netip.AddrPortFrom(to, d.Port)) }); err != nil {
 					return err
 				}
 			}

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // A view is one look at the cluster from outside.
@@ -139,7 +141,7 @@ func (r *run) look(ask func(*host) verdict) *view {
 		})
 	}
 	defer asking.Wait()
-	v.owners = r.eye.owners(mainVIP)
+	v.owners = r.owners(mainVIP)
 	for _, f := range r.features {
 		if f.look != nil {
 			f.look(r, v)
@@ -151,45 +153,29 @@ func (r *run) look(ask func(*host) verdict) *view {
 	return v
 }
 
-func (r *run) dial(address string) (conn net.Conn, err error) {
-	err = r.client.enter(func() (err error) {
-		conn, err = (&net.Dialer{Timeout: 500 * time.Millisecond, KeepAlive: -1}).Dial("tcp4", address)
-		return err
-	})
-	return conn, err
-}
+// How long the client waits.
+const (
+	connectTime = 500 * time.Millisecond
+	answerTime  = 2 * time.Second
+)
 
 // visit returns the host whose program answers the client at a VIP, or "".
 func (r *run) visit(vip string) string {
-	conn, err := r.dial(vip + ":80")
+	conn, err := lab.Dial(r.client, net.Dialer{Timeout: connectTime, KeepAlive: -1}, vip+":80")
 	if err != nil {
 		return ""
 	}
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(2 * time.Second))
+	_ = conn.SetDeadline(time.Now().Add(answerTime))
 	name, _ := io.ReadAll(conn)
 	return string(name)
 }
 
-// addresses returns the IPv4 addresses on a device of the host.
-func (h *host) addresses(device string) (list []string) {
-	if h.ns == nil {
-		return nil
-	}
-	link, err := h.ns.LinkByName(device)
-	if err != nil {
-		return nil
-	}
-	addresses, _ := h.ns.AddrList(link, netlink.FAMILY_V4) // a change may interrupt the list; the next view has all
-	for _, a := range addresses {
-		list = append(list, a.IP.String())
-	}
-	return list
+func (h *host) has(device, address string) bool {
+	return slices.Contains(lab.Addresses(h.ns, device, netlink.FAMILY_V4), address)
 }
-
-func (h *host) has(device, address string) bool { return slices.Contains(h.addresses(device), address) }
 
 // vips returns the addresses on eth0 that are not the host's own, and not in ownedVIPs.
 func (h *host) vips() []string {
-	return slices.DeleteFunc(h.addresses("eth0"), func(a string) bool { return a == frontAddress(h.number) || slices.Contains(ownedVIPs, a) })
+	return slices.DeleteFunc(lab.Addresses(h.ns, "eth0", netlink.FAMILY_V4), func(a string) bool { return a == frontAddress(h.number) || slices.Contains(ownedVIPs, a) })
 }
