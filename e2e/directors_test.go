@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -61,6 +62,9 @@ func (l *lab) startWith(table string) *node {
 		l.startRouting()
 	}
 	l.startAll()
+	if l.nodes[0].keys["cluster.profile"] == "rack" {
+		l.awaitPunctualStart()
+	}
 	l.mustTake(table + l.groupKeys)
 	l.awaitWhole()
 	l.awaitTranslated() // without sourceNAT, there are no such services
@@ -253,6 +257,23 @@ func (n *node) ownDisk() {
 	n.lab.t.Cleanup(func() {
 		n.kill(syscall.SIGKILL)
 		n.lab.run("umount", "-l", n.dir)
+	})
+}
+
+// awaitPunctualStart restarts, as systemd does, each new agent that refuses a short lease because a timer was late.
+func (l *lab) awaitPunctualStart() {
+	l.t.Helper()
+	l.await("agents that accept the profile", func() (err error) {
+		for _, n := range l.nodes {
+			if n.ended() && strings.HasSuffix(fileText(l.t, n.dir+".log"), "use a slower profile on all nodes") {
+				n.kill(syscall.SIGKILL)
+				n.start()
+			}
+			if s, failed := n.status(); failed != nil || s.Leader == "" {
+				err = fmt.Errorf("%s knows no leader: %v", n.name, failed)
+			}
+		}
+		return err
 	})
 }
 

@@ -36,27 +36,22 @@ func startWatchedVIPs(t *testing.T, profile, fence string) *lab {
 	return c
 }
 
-// needProfile skips a test where it cannot have the profile. An agent refuses a short lease if its timers are late.
-func needProfile(t *testing.T, profile string) {
-	place := testenv.Netns
-	if profile == "rack" || profile == "fast" {
-		place = testenv.Calm
-	}
-	testenv.Need(t, place, testenv.NativeCampaign, testenv.Long)
-}
-
-// TestOneOwnerInEachProfile injects the faults of TestOneOwner with each profile, on directors that
-// have VIPs but no services. On a shared machine, it leaves out the faults that affect
-// the whole machine.
+// TestOneOwnerInEachProfile injects the faults of TestOneOwner with each profile, on directors that have VIPs but no
+// services. A busy machine stalls for longer than a short lease, so the faults that must move nothing need a calm one.
 func TestOneOwnerInEachProfile(t *testing.T) {
 	for _, profile := range profiles {
 		t.Run(profile, func(t *testing.T) {
-			needProfile(t, profile)
 			for _, fence := range fences {
-				t.Run(fence, func(t *testing.T) {
-					chosen := faultsOf(fence, func(f fault) bool { return !native || !f.shared })
-					oneOwner(t, "`"+profile+"`, "+fence+": ", chosen, func(t *testing.T) *lab { return startWatchedVIPs(t, profile, fence) })
-				})
+				for name, place := range map[string]testenv.Requirement{fence: testenv.Netns, fence + " stays": testenv.Calm} {
+					t.Run(name, func(t *testing.T) {
+						testenv.Need(t, place, testenv.NativeCampaign, testenv.Long)
+						if profile == "rack" && paced() {
+							testenv.Skip(t, "only in make campaign-native, because an emulator is too slow for a lease of 30 ms")
+						}
+						chosen := faultsOf(fence, func(f fault) bool { return !f.shared && f.stays == (place == testenv.Calm) })
+						oneOwner(t, "`"+profile+"`, "+fence+": ", chosen, func(t *testing.T) *lab { return startWatchedVIPs(t, profile, fence) })
+					})
+				}
 			}
 		})
 	}

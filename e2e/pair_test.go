@@ -33,10 +33,10 @@ func TestPairFaults(t *testing.T) {
 
 // TestPairInEachProfile does the same with each profile.
 func TestPairInEachProfile(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.NativeCampaign, testenv.Long)
 	n := runs(t)
 	for _, profile := range []string{"rack", "fast", "lan", "wan"} {
 		t.Run(profile, func(t *testing.T) {
-			needProfile(t, profile)
 			timings, err := timing.ByName(profile)
 			if err != nil {
 				t.Fatal(err)
