@@ -166,11 +166,9 @@ type known struct{ state, destination string }
 func (n *node) connections() map[string]known {
 	n.lab.t.Helper()
 	list := map[string]known{}
-	for range 2 { // a list leaves out some connections while others end
-		for line := range strings.Lines(n.ipvsadm("-Lnc")) {
-			if f := strings.Fields(line); len(f) == 6 && f[2] != "NONE" && f[2] != "ASSURED" { // these states mark persistence templates
-				list[f[3]] = known{state: f[2], destination: f[5]}
-			}
+	for _, f := range n.listed() {
+		if f[2] != "NONE" && f[2] != "ASSURED" { // these states mark persistence templates
+			list[f[3]] = known{state: f[2], destination: f[5]}
 		}
 	}
 	return list

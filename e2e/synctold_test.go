@@ -201,17 +201,24 @@ func (n *node) assigned() map[string]int {
 	return counts
 }
 
+// listed returns the fields of each line in two lists of the kernel's connections. One list skips some while others end.
+func (n *node) listed() (lines [][]string) {
+	n.lab.t.Helper()
+	for line := range strings.Lines(n.ipvsadm("-Lnc") + n.ipvsadm("-Lnc")) {
+		if f := strings.Fields(line); len(f) == 6 {
+			lines = append(lines, f)
+		}
+	}
+	return lines
+}
+
 // entries returns the node's connection table, templates included: destinations by protocol, client
 // and service. For a minute, the kernel may list a connection a second time, with a former destination.
 // It uses the first.
 func (n *node) entries() map[string]string {
 	n.lab.t.Helper()
 	all := map[string]string{}
-	for line := range strings.Lines(n.ipvsadm("-Lnc")) {
-		f := strings.Fields(line)
-		if len(f) != 6 {
-			continue
-		}
+	for _, f := range n.listed() {
 		key := f[0] + " " + f[3] + " " + f[4]
 		if _, listed := all[key]; !listed {
 			all[key] = f[5]

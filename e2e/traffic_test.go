@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -160,12 +159,8 @@ func (h *held) awaitMature() {
 		var strange error
 		for _, n := range h.lab.nodes {
 			states := map[string]string{}
-			for range 2 { // a list leaves out some connections while others end
-				for line := range strings.Lines(n.ipvsadm("-Lnc")) {
-					if f := strings.Fields(line); len(f) > 3 {
-						states[f[3]] = f[2]
-					}
-				}
+			for _, f := range n.listed() {
+				states[f[3]] = f[2]
 			}
 			alive = slices.DeleteFunc(alive, func(c session) (replaced bool) {
 				if states[c.From.String()] == "ESTABLISHED" {
