@@ -36,10 +36,10 @@ func (m *membership) groupsSettled() bool {
 	return !g.exist() || s.since != 0 && readLease(m.lease, func(*lease.Machine) bool { return g.leases.Settled(s.since) })
 }
 
-// awaitGroups returns when groupsSettled. Errors match ErrRefused, or errAgain when this node does not lead.
-func (m *membership) awaitGroups(ctx context.Context) error {
-	for !m.groupsSettled() {
-		if !m.raft.isLeader() {
+// awaitSettled returns when settled is true. Errors match ErrRefused, or errAgain when this node does not lead.
+func (b *base) awaitSettled(ctx context.Context, settled func() bool) error {
+	for !settled() {
+		if !b.raft.isLeader() {
 			return errAgain
 		}
 		if !notify.Sleep(ctx, pollInterval) {
@@ -52,7 +52,7 @@ func (m *membership) awaitGroups(ctx context.Context) error {
 // demote takes the vote of e, which first hands over its groups for the reason why. If insists is false, it keeps its vote
 // unless it can.
 func (m *membership) demote(ctx context.Context, e entry, why string, insists bool) error {
-	if err := m.awaitGroups(ctx); err != nil {
+	if err := m.awaitSettled(ctx, m.groupsSettled); err != nil {
 		return err
 	}
 	if m.lease.groups.exist() {
@@ -79,5 +79,5 @@ func (m *membership) demoteFirst(ctx context.Context, id raft.ServerID) (done bo
 		}
 	}
 	m.leadership.awaitLog(ctx, e)
-	return true, m.awaitGroups(ctx) // it may have missed its demotion
+	return true, m.awaitSettled(ctx, m.groupsSettled) // it may have missed its demotion
 }

@@ -264,20 +264,13 @@ var errUnsettled = fmt.Errorf("%w: the last voter change is still taking effect;
 // beginChange waits until the voters may be changed. The caller must call endChange
 // afterwards. Errors match ErrRefused, or errAgain when this node does not lead.
 func (l *leaseRunner) beginChange(ctx context.Context) error {
-	for l.cfg.Profile.Lease != 0 {
-		settled := false
-		l.do(func(m *lease.Machine) { m.BeginChange(); settled = m.Settled() })
-		if settled {
-			return nil
-		}
-		if !l.raft.isLeader() {
-			return errAgain
-		}
-		if !notify.Sleep(ctx, pollInterval) {
-			return errUnsettled
-		}
+	if l.cfg.Profile.Lease == 0 {
+		return nil
 	}
-	return nil
+	return l.awaitSettled(ctx, func() (settled bool) {
+		l.do(func(m *lease.Machine) { m.BeginChange(); settled = m.Settled() })
+		return settled
+	})
 }
 
 func (l *leaseRunner) endChange() { l.do((*lease.Machine).EndChange) }

@@ -112,7 +112,7 @@ func (m *membership) change(ctx context.Context, f func(*raft.Raft) raft.IndexFu
 
 // changeVoters adds or removes a voter, once no lease depends on an earlier set of voters.
 func (m *membership) changeVoters(ctx context.Context, f func(*raft.Raft) raft.IndexFuture) error {
-	if err := m.awaitGroups(ctx); err != nil {
+	if err := m.awaitSettled(ctx, m.groupsSettled); err != nil {
 		return err
 	}
 	if err := m.lease.beginChange(ctx); err != nil {

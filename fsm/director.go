@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -143,8 +142,7 @@ func set(directors []Director, settings []DirectorSetting) ([]Director, error) {
 
 // directorsSection keeps the settings in the first line of a snapshot.
 var directorsSection = section{
-	head:  func(s State, head *snapshotHead) { head.Directors = s.directors },
-	write: func(State, *json.Encoder) error { return nil },
+	head: func(s State, head *snapshotHead) { head.Directors = s.directors },
 	read: func(s *State, head snapshotHead, _ *lineReader) error {
 		s.directors = head.Directors
 		if err := checkDirectors(s.directors); err != nil {

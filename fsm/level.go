@@ -131,8 +131,7 @@ func extendsSync(s *ipvs.Sync) bool {
 
 // levelSection keeps the level in the first line of a snapshot.
 var levelSection = section{
-	head:  func(s State, head *snapshotHead) { head.Level = s.level },
-	write: func(State, *json.Encoder) error { return nil },
+	head: func(s State, head *snapshotHead) { head.Level = s.level },
 	read: func(s *State, head snapshotHead, _ *lineReader) error {
 		if head.Level < 0 {
 			return fmt.Errorf("line 1: level %d", head.Level)

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
@@ -14,8 +13,7 @@ import (
 
 // listsSection keeps the marks in the first line of a snapshot.
 var listsSection = section{
-	head:  func(s State, head *snapshotHead) { head.Lists = s.table.ListMarks() },
-	write: func(State, *json.Encoder) error { return nil },
+	head: func(s State, head *snapshotHead) { head.Lists = s.table.ListMarks() },
 	read: func(s *State, head snapshotHead, _ *lineReader) error {
 		if *s = s.withListMarks(head.Lists); s.table.Len() > 0 && !s.table.ListMarks().Equal(head.Lists) {
 			return errors.New("line 1: the marks do not fit the port lists of the table")

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -157,8 +156,7 @@ func (s State) storedSlots() storedSlots {
 
 // slotsSection keeps the slots in the first line of a snapshot.
 var slotsSection = section{
-	head:  func(s State, head *snapshotHead) { head.Slots = s.storedSlots() },
-	write: func(State, *json.Encoder) error { return nil },
+	head: func(s State, head *snapshotHead) { head.Slots = s.storedSlots() },
 	read: func(s *State, head snapshotHead, _ *lineReader) error {
 		var names [slot.Count]string
 		stored := head.Slots

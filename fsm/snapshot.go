@@ -24,7 +24,7 @@ const maxLine = 32 << 20
 // section is a part of the state in a snapshot; see sections.
 type section struct {
 	head  func(s State, head *snapshotHead)                          // sets the section's fields of the first line
-	write func(s State, enc *json.Encoder) error                     // writes the section's lines
+	write func(s State, enc *json.Encoder) error                     // writes the section's lines; nil if it has none
 	read  func(s *State, head snapshotHead, lines *lineReader) error // checks the fields and reads the lines; s has its table
 }
 
@@ -112,6 +112,9 @@ func (s State) encode(w io.Writer) error {
 		}
 	}
 	for _, section := range sections {
+		if section.write == nil {
+			continue
+		}
 		if err := section.write(s, enc); err != nil {
 			return err
 		}

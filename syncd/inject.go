@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -147,10 +148,8 @@ func (i *Injector) Ready(ctx context.Context, size int) error {
 			i.waits = 0
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !notify.Sleep(ctx, readPoll) {
 			return fmt.Errorf("the backup daemon on %s is not reading its messages: %w", i.daemon.Interface, ctx.Err())
-		case <-time.After(readPoll):
 		}
 	}
 }

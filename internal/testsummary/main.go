@@ -5,8 +5,7 @@
 // The directory has a file "stages", with the name, the exit status and the seconds of one stage in each
 // line. STAGE.json is the output of go test -json, if the stage has any.
 //
-// A test or subtest that one stage skips must pass in another, unless it has an excuse from package testenv.
-// After the long tests, its length is no excuse.
+// A test or subtest that one stage skips must pass in another, unless it has an excuse from package testenv that still holds.
 package main
 
 import (
@@ -29,12 +28,9 @@ import (
 
 func main() {
 	log.SetFlags(0)
-	if len(os.Args) != 4 {
+	took, err := time.ParseDuration(os.Args[len(os.Args)-1] + "s")
+	if err != nil || len(os.Args) != 4 {
 		log.Fatal("usage: testsummary short|long DIRECTORY SECONDS")
-	}
-	took, err := time.ParseDuration(os.Args[3] + "s")
-	if err != nil {
-		log.Fatal(err)
 	}
 	if err := summarize(os.Stdout, os.DirFS(os.Args[2]), took, os.Args[1]); err != nil {
 		log.Fatalf("%v; the output of each stage is in %s", err, os.Args[2])

@@ -40,7 +40,7 @@ func (s *Sync) watchReception(ctx context.Context) error {
 	tick := time.NewTicker(mastersEvery)
 	defer tick.Stop()
 	for {
-		r := s.receive(ctx, s.received())
+		r := s.receive(ctx, *s.reception.Load())
 		s.reception.Store(&r)
 		select {
 		case <-ctx.Done():
@@ -48,14 +48,6 @@ func (s *Sync) watchReception(ctx context.Context) error {
 		case <-tick.C:
 		}
 	}
-}
-
-// received returns the newest reception.
-func (s *Sync) received() reception {
-	if r := s.reception.Load(); r != nil {
-		return *r
-	}
-	return reception{}
 }
 
 // receive returns the reception after r. A standby listens for messages from the active director's kernel.

@@ -89,7 +89,7 @@ func (s *Sync) knowledge(r role.Role) knowledge {
 	loop := s.loop.Status()
 	f := knowledge{
 		now: boottime.Now(), since: max(s.started, r.Since), active: r.Active, table: s.replica.State().Table(),
-		daemon: len(loop.Daemons) > 0, compared: s.standby.Status(), reception: s.received(),
+		daemon: len(loop.Daemons) > 0, compared: s.standby.Status(), reception: *s.reception.Load(),
 	}
 	f.reader, f.noBPF = s.table.Used()
 	f.refusal = s.translations.Refusal(s.replica.State().Slots().InUse())

@@ -68,7 +68,7 @@ type Sync struct {
 	progress progress     // whether the kernel knows the connections; Poll writes it
 
 	otherMaster atomic.Pointer[otherMaster] // the last sync master of another cluster; nil = none; findMasters writes it
-	reception   atomic.Pointer[reception]   // nil = not known yet; watchReception writes it
+	reception   atomic.Pointer[reception]   // never nil; watchReception writes it
 }
 
 // New returns a Sync, which the caller must close.
@@ -77,6 +77,7 @@ func New(c Config) *Sync {
 		cfg: c.Settings, node: c.Node, replica: c.Replica, role: c.Role, kernel: c.Kernel, loop: c.Loop, tracker: c.Tracker,
 		log: c.Logger, started: boottime.Now(),
 	}
+	s.reception.Store(&reception{})
 	s.translations = s.newTranslations()
 	if s.kernel != nil {
 		s.openConnections()
