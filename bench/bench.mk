@@ -154,7 +154,7 @@ campaign: build ## every fault RUNS times, in about an hour; prints a table
 		-exec "$(GUEST) --guest --timeout 7200 $(lab-files) $(keepalived-files) --" ./e2e
 
 # One profile, 50 times: make campaign-native PROFILE=fast RUNS=50
-# One test: make campaign-native RUN=TestUnnoticedMoves RUNS=100
+# One test: make campaign-native RUN=TestUnnoticedMovesAtSpeed RUNS=100
 # Groups with one owner, in more labs at a time: make campaign-native RUN=TestGroupFaults PROFILE=lan RUNS=20 LABS=7
 campaign-native: LABS = 4
 campaign-native: build ## faults that do not affect the whole host, RUNS times in each profile, in namespaces of this host; prints a table
