@@ -53,8 +53,7 @@ func blockedNFT(l *lab, owner *node) (heal func()) {
 	}
 	done, heal := l.fillNFT(owner, size)
 	l.await("owner whose fence is not renewed", func() error {
-		o := l.probe.owner()
-		if o == "" {
+		if l.probe.owner() != owner.name { // on a busy machine, the next owner may be there already
 			return nil
 		}
 		select {
@@ -64,7 +63,7 @@ func blockedNFT(l *lab, owner *node) (heal func()) {
 			done, heal = l.fillNFT(owner, size)
 		default:
 		}
-		return fmt.Errorf("%s accepts", o)
+		return fmt.Errorf("%s accepts", owner.name)
 	})
 	return heal
 }

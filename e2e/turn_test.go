@@ -62,7 +62,7 @@ func TestTurns(t *testing.T) {
 			if i == 0 && slices.Contains(upgraded, other) {
 				// The other candidate drains itself to ask for the turn, and must then give way.
 				l.await("retreat of "+other.name, func() error {
-					if err == nil && slices.Equal(seen.Obstacles, []string{"drained by the operator"}) {
+					if err == nil && (seen.Drained || slices.Equal(seen.Obstacles, []string{"drained by the operator"})) { // either may change first
 						seen, err = now.node.sees(other)
 						return errors.New("it is drained")
 					}
