@@ -158,6 +158,24 @@ func TestUpgradeUnderOverload(t *testing.T) {
 	}
 }
 
+// TestUpgradeOfNATInGroups upgrades a pair, and takes that back on one half. Its translated flows survive each step.
+func TestUpgradeOfNATInGroups(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Paced)
+	old := released(t, newest)
+	l := newLab(t, aPair, sourceNAT, ownedGroups, slowly, withProgram(old))
+	l.startWith(natTable)
+	held := l.openFlows(48)
+	for i, program := range []string{"", "", old} {
+		n := l.nodes[i%2]
+		n.kill(syscall.SIGTERM)
+		l.mustWork("the stop of "+n.name, held)
+		n.program = program
+		n.start()
+		l.awaitOwners(l.groups...)
+	}
+	l.transfer(l.groups[0], l.nodes[0], held)
+}
+
 // upgradeWrites adds one service after the other, so that no write hides the loss of another.
 type upgradeWrites struct {
 	lab  *lab
