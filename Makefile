@@ -52,7 +52,7 @@ commit  = $(shell git rev-parse --quiet --verify --short=12 '$(1)^{commit}' 2>/d
 release = $(CURDIR)/bin/_release/$(or $(call commit,$(1)),$(1))/ipvs-ha
 # Without the git history, the tests of upgrades are skipped, and the summary names them.
 releases := $(if $(IPVS_HA_NOT_LONG),,$(foreach r,$(FROM) $(OLDER),$(if $(call commit,$(r)),$(call release,$(r)))))
-with-releases = $(if $(word 2,$(releases)),IPVS_HA_OLD_BIN=$(word 1,$(releases)) IPVS_HA_OLDER_BIN=$(word 2,$(releases)))
+with-releases = IPVS_HA_OLD_BIN=$(filter $(releases),$(call release,$(FROM))) IPVS_HA_OLDER_BIN=$(filter $(releases),$(call release,$(OLDER)))
 
 # A guest with a constant speed of 2^PACE ns per instruction: make bench-failover PACE=1
 export IPVS_HA_PACE = $(PACE)
@@ -95,8 +95,7 @@ demo-anycast: build guest ## three active directors behind a router with BIRD; o
 
 KERNELS ?= default 6.12
 test: ## all but the long tests, with a summary; the kernel tests run on each of KERNELS
-	@tools/test $(KERNELS)
-	@$(if $(LONG),tools/test --long)
+	@tools/test $(KERNELS) $(if $(LONG),; tools/test --long)
 
 test-all: ## make test, and then every other test once, as in CI; the tests of upgrades need the git history
 	@$(MAKE) --no-print-directory test LONG=yes
@@ -172,8 +171,8 @@ native: build guest releases ## the VIPs and clusters without services, in names
 		$(call needing,Netns) ./e2e -test.parallel=6 $(select-in-test)
 
 oracle-test: ## every kind of track script, check and server script, and instances that move apart, with keepalived and with its import side by side
-	$(MAKE) native RUN='$(or $(RUN),^TestOracle(Track|Groups))'
-	$(MAKE) e2e RUN='$(or $(RUN),^TestOracle(Checks|ServerScripts))'
+	$(MAKE) native $(if $(RUN),,RUN='^TestOracle(Track|Groups)')
+	$(MAKE) e2e $(if $(RUN),,RUN='^TestOracle(Checks|ServerScripts)')
 
 # A guest with a constant speed misses no deadline when this machine is busy, and skips the time in which it
 # only waits. For two processors and the real clock: make e2e PACE=
@@ -194,17 +193,17 @@ precompile-race:
 
 e2e: build guest releases ## whole clusters with IPVS, in the guest
 	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(with-releases) $(call only,ipvs guest paced calm) $(call report,testname) \
-		e2e/guest/test --guest --timeout 2730 $(lab-files) $(routing-files) $(server-files) $(keepalived-files) $(addprefix --file ,$(releases)) -- \
+		e2e/guest/test --guest --timeout $(if $(PACE),2730,10830) $(lab-files) $(routing-files) $(server-files) $(keepalived-files) $(addprefix --file ,$(releases)) -- \
 		./e2e -test.timeout=3h $(select-in-test)
 
 anycast-test: ## the tests of anycast, in the guest
-	$(MAKE) e2e RUN='$(or $(RUN),^TestAnycast)'
+	$(MAKE) e2e $(if $(RUN),,RUN='^TestAnycast')
 
 nat-test: ## the tests of source NAT and port lists
-	$(MAKE) e2e RUN='$(or $(RUN),^TestNAT)'
+	$(MAKE) e2e $(if $(RUN),,RUN='^TestNAT')
 
 doctor-test: ## doctor with IPVS and tunnels
-	$(MAKE) e2e RUN='$(or $(RUN),^TestDoctorWith)'
+	$(MAKE) e2e $(if $(RUN),,RUN='^TestDoctorWith')
 
 linearizable = IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_SEED=$(SEED) IPVS_HA_ROUNDS=$(ROUNDS) $(call report,testname) \
 	e2e/guest/test --native --timeout $(1) -- ./internal/linearizability -test.run=TestUnderFaults
@@ -244,9 +243,9 @@ compat: apidiff ## all comparisons with the releases; they are also part of test
 	go test $(isolated) -run TestCompat ./internal/compat ./cmd/ipvs-ha ./reconcile ./vip
 
 upgrade-test: ## the tests with a release: rolling upgrades from FROM, under traffic and under overload; needs the git history
-	$(MAKE) $(call release,$(FROM))
-	$(MAKE) native RUN='$(or $(RUN),Upgrade)'
-	$(MAKE) e2e RUN='$(or $(RUN),^Test(Upgrade|UpgradeGuessesMarks|NATUpgrade)$$)'
+	$(MAKE) $(call release,$(FROM)) $(call release,$(OLDER))
+	$(MAKE) native $(if $(RUN),,RUN='Upgrade')
+	$(MAKE) e2e $(if $(RUN),,RUN='^Test(Upgrade|UpgradeGuessesMarks|UpgradeOfNATInGroups|NATUpgrade)$$')
 
 steady: MINUTES = 5
 steady: ## 200 changes a second for MINUTES, through all three agents on this machine

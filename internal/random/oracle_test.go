@@ -267,7 +267,7 @@ func (r *run) checkSafety() {
 	// The stopwatch may never reach a limit, and the agents add to the load.
 	if time.Since(r.began)-r.watch.read() > r.maxStalls {
 		r.checkLogs()
-		if r.short { // make test must not pass without it
+		if r.short || r.until.IsZero() { // make test-all must not pass without its clusters
 			r.t.Fatalf("no verdict on %s: the machine has stalled for %s", r, r.maxStalls)
 		}
 		testenv.Skip(r.t, "the machine is too busy to judge a cluster")

@@ -65,7 +65,7 @@ func campaign(t *testing.T, target, minutes string, ipvs bool) {
 	}
 	var lanes sync.WaitGroup
 	for i, size := range sizes {
-		p := plan{seed: first, episodes: 6, hold: 3 * time.Second, maxStalls: 4 * time.Minute, ipvs: ipvs, only: only}
+		p := plan{seed: first, episodes: 6, hold: 3 * time.Second, maxStalls: 10 * time.Minute, ipvs: ipvs, only: only}
 		p.size, _ = strconv.Atoi(size)
 		if length > 0 {
 			p.until = time.Now().Add(length)
