@@ -56,8 +56,7 @@ func (f *figureTable) print(b *testing.B, column string) {
 	if len(f.rows) == 0 {
 		return
 	}
-	fmt.Printf("\n%s, `%s`, Linux %s on a %s, host: %s\n\n", time.Now().Format("2 January 2006"), os.Getenv("IPVS_HA_BENCH_COMMAND"),
-		fileText(b, "/proc/sys/kernel/osrelease"), processor(b), os.Getenv("IPVS_HA_BENCH_HOST"))
+	printHeading(b)
 	fmt.Printf("| what | %s | figure |\n|---|---|---|\n%s\n", column, strings.Join(f.rows, ""))
 }
 
@@ -210,15 +209,11 @@ func milliseconds(d time.Duration) string {
 func (n *node) memory() float64 {
 	n.lab.t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.cmd.Process.Pid))
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
+	must(n.lab.t, err)
 	for line := range strings.Lines(string(text)) {
 		if fields := strings.Fields(line); len(fields) == 3 && fields[0] == "VmRSS:" {
 			kib, err := strconv.ParseFloat(fields[1], 64)
-			if err != nil {
-				n.lab.t.Fatal(err)
-			}
+			must(n.lab.t, err)
 			return kib / 1024
 		}
 	}

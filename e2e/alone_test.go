@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"errors"
 	"testing"
 	"time"
 
@@ -24,9 +23,6 @@ func TestAloneServesThroughAStall(t *testing.T) {
 	defer goOn()
 	began := time.Now()
 	l.await("packets that are accepted three leases later", func() error {
-		if p.last(only.name).Before(began.Add(time.Second)) {
-			return errors.New("none yet")
-		}
-		return nil
+		return unless(!p.last(only.name).Before(began.Add(time.Second)), "none yet")
 	})
 }

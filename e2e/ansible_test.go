@@ -34,10 +34,8 @@ func TestAnsible(t *testing.T) {
 		}
 		a.onEach(func(n *node) {
 			a.await("the tracked process", func() error {
-				if s, err := n.sees(n); err != nil || len(s.Track) != 1 {
-					return fmt.Errorf("%+v, %v", s, err)
-				}
-				return nil
+				s, err := n.sees(n)
+				return unless(err == nil && len(s.Track) == 1, "%+v, %v", s, err)
 			})
 		})
 

@@ -100,9 +100,7 @@ func (l *lab) measureSyncCPU(b *testing.B, add func(what, format string, args ..
 			}
 			return nil
 		})
-		if err != nil {
-			b.Fatal(err)
-		}
+		must(b, err)
 	}
 	measure := func(settings string, lasts time.Duration) (all float64, agents []float64) {
 		l.apply(settings + timeouts + edge("") + tunnelled("udp", discardPort, byFlow, 1, 1, 1, 1))

@@ -102,10 +102,8 @@ func TestAnycastWithoutServices(t *testing.T) {
 	a.changePort(former.ns, "eth0", netlink.LinkSetDown)
 	a.nodes = a.but(former)
 	a.await("another leader", func() error {
-		if s, err := a.nodes[0].status(); err != nil || s.Leader == former.name {
-			return fmt.Errorf("%s leads: %v", s.Leader, err)
-		}
-		return nil
+		s, err := a.nodes[0].status()
+		return unless(err == nil && s.Leader != former.name, "%s leads: %v", s.Leader, err)
 	})
 	a.checkAnswers(a.awaitOnlyLeader())
 }

@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"errors"
 	"fmt"
 	"path/filepath"
 	"regexp"
@@ -135,10 +134,7 @@ func TestAnycastDaemons(t *testing.T) {
 		}
 		for _, n := range d.directors {
 			d.await("expiry on "+n.name, func() error {
-				if n.has("ipvs-serve", anycastVIPs[0].String()) || n.has("ipvs-serve", anycastVIPs[1].String()) {
-					return errors.New("it still serves")
-				}
-				return nil
+				return unless(!n.has("ipvs-serve", anycastVIPs[0].String()) && !n.has("ipvs-serve", anycastVIPs[1].String()), "it still serves")
 			})
 		}
 		d.checkAlive("the loss of all agents", d.held)

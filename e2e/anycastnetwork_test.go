@@ -129,9 +129,7 @@ func (l *lab) addServer(number int) {
 	datagrams := &netlab.Server{Host: ns}
 	l.t.Cleanup(datagrams.Close)
 	for _, vip := range anycastVIPs {
-		if err := datagrams.Listen("udp", netip.AddrPortFrom(vip, echoPort).String()); err != nil {
-			l.t.Fatal(err)
-		}
+		must(l.t, datagrams.Listen("udp", netip.AddrPortFrom(vip, echoPort).String()))
 	}
 }
 
@@ -310,8 +308,6 @@ func (l *lab) awaitScheduled(port uint16, directors ...*node) {
 func (n *node) scheduled(protocol ipvs.Protocol, service netip.AddrPort) int {
 	n.lab.t.Helper()
 	entry, err := n.kernel().Service(n.lab.t.Context(), ipvs.ServiceAt(protocol, service))
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
+	must(n.lab.t, err)
 	return int(entry.Stats.Connections)
 }

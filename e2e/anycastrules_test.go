@@ -147,9 +147,7 @@ func (l *lab) checkUnknownPackets() {
 	for _, vip := range anycastVIPs {
 		began := time.Now()
 		conn, err := connect(l.client, netip.AddrPortFrom(vip, echoPort))
-		if err != nil {
-			l.t.Fatal(err)
-		}
+		must(l.t, err)
 		err = conn.Ping(deadAfter)
 		conn.Close()
 		l.t.Logf("unknown flow to %s: %v after %v", vip, err, time.Since(began))

@@ -35,9 +35,7 @@ func (l *lab) serveOn(ns, port string) *backend {
 
 func (b *backend) start() {
 	b.lab.t.Helper()
-	if err := b.Listen("tcp", ":"+b.port); err != nil {
-		b.lab.t.Fatal(err)
-	}
+	must(b.lab.t, b.Listen("tcp", ":"+b.port))
 }
 
 // kill ends the program: its host refuses connections.

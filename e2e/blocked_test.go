@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"errors"
 	"strings"
 	"testing"
 
@@ -30,10 +29,8 @@ func TestStatusOfABlockedPort(t *testing.T) {
 	l.awaitLeader()
 	for _, n := range l.nodes {
 		l.await("no blocked port in the status of "+n.name, func() error {
-			if out, _ := n.ha("status"); strings.Contains(out, "blocked") {
-				return errors.New(out)
-			}
-			return nil
+			out, _ := n.ha("status")
+			return unless(!strings.Contains(out, "blocked"), "%s", out)
 		})
 	}
 }

@@ -127,12 +127,8 @@ func reload(t testing.TB, cmd *exec.Cmd, file string, services int, weight int32
 		fmt.Fprintf(&b, "virtual_server %s %d {\n\tlb_algo wrr\n\tlb_kind NAT\n\tprotocol TCP\n\treal_server %s %d {\n\t\tweight %d\n\t}\n}\n",
 			at.Addr(), at.Port(), d.Addr.Addr(), d.Addr.Port(), d.Weight)
 	}
-	if err := os.WriteFile(file, []byte(b.String()), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(file, []byte(b.String()), 0o600))
 	if cmd.Process != nil {
-		if err := cmd.Process.Signal(syscall.SIGHUP); err != nil {
-			t.Fatal(err)
-		}
+		must(t, cmd.Process.Signal(syscall.SIGHUP))
 	}
 }

@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -85,10 +84,8 @@ func (l *lab) awaitWeights(want string, directors ...*node) time.Time {
 	l.t.Helper()
 	for _, n := range directors {
 		l.await("weights "+want+" in the kernel of "+n.name, func() error {
-			if got := n.weights(l.vip); got != want {
-				return fmt.Errorf("%s", got)
-			}
-			return nil
+			got := n.weights(l.vip)
+			return unless(got == want, "%s", got)
 		})
 	}
 	return time.Now()

@@ -83,10 +83,8 @@ func (l *lab) awaitAttached(not *node) (owner *node) {
 		if owner = l.attachedTo(); owner == nil || owner == not {
 			return errors.New("the provider has not moved it")
 		}
-		if code := owner.active(); code != http.StatusOK {
-			return fmt.Errorf("/active on %s answers %d", owner.name, code)
-		}
-		return nil
+		code := owner.active()
+		return unless(code == http.StatusOK, "/active on %s answers %d", owner.name, code)
 	})
 	l.awaitEcho(l.router, cloudVIP)
 	return owner
@@ -111,9 +109,7 @@ func (l *lab) complete(n *node) {
 func (l *lab) trouble(name string) (mend func()) {
 	path := l.write(name, "")
 	return func() {
-		if err := os.Remove(path); err != nil {
-			l.t.Fatal(err)
-		}
+		must(l.t, os.Remove(path))
 	}
 }
 
@@ -150,10 +146,8 @@ func (l *lab) checkSlowTransfer(from, to *node) {
 				l.t.Fatalf("/active on %s answers %d before the address has arrived", n.name, code)
 			}
 		}
-		if requests := l.record("requests"); strings.Count(requests, to.name) < before+2 {
-			return errors.New(requests)
-		}
-		return nil
+		requests := l.record("requests")
+		return unless(strings.Count(requests, to.name) >= before+2, "%s", requests)
 	})
 	select {
 	case err := <-ended:
@@ -214,10 +208,8 @@ func TestCloudRefuses(t *testing.T) {
 		if code := owner.active(); code != http.StatusOK {
 			t.Fatalf("/active on %s answers %d during an outage of the API", owner.name, code)
 		}
-		if unanswered := c.record("unanswered"); strings.Count(unanswered, owner.name) < 3 {
-			return errors.New(unanswered)
-		}
-		return nil
+		unanswered := c.record("unanswered")
+		return unless(strings.Count(unanswered, owner.name) >= 3, "%s", unanswered)
 	})
 	owner.says(0, `cannot ask the provider: vip.attach.verify: exit status 2: "503 service unavailable"`, "status")
 	mend()
@@ -243,10 +235,7 @@ func TestCloudFailsEverywhere(t *testing.T) {
 	last := c.awaitLeader()
 	before := c.record("requests")
 	c.await("another request", func() error {
-		if c.record("requests") == before {
-			return errors.New(before)
-		}
-		return nil
+		return unless(c.record("requests") != before, "%s", before)
 	})
 	for _, mend := range mends {
 		mend()

@@ -33,9 +33,7 @@ func TestDemo(t *testing.T) {
 			longIf(t, variant != "")
 			out, err := exec.Command("./demo", variant).CombinedOutput()
 			t.Logf("%s", out)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 		})
 	}
 }
@@ -59,10 +57,8 @@ func TestTwoDirectorsAndAWitness(t *testing.T) {
 
 	leader.kill(syscall.SIGKILL)
 	l.await("new leader", func() error {
-		if s, err := standby.status(); err != nil || s.Leader != standby.name {
-			return fmt.Errorf("status %+v, %v", s, err)
-		}
-		return nil
+		s, err := standby.status()
+		return unless(err == nil && s.Leader == standby.name, "status %+v, %v", s, err)
 	})
 	standby.awaitDaemons("master")
 	standby.mustHA("destination", "set", "tcp://10.9.0.100:80", "10.9.0.22:80", "--weight", "5")
@@ -83,10 +79,8 @@ func TestWitnessNeedsNoRoot(t *testing.T) {
 	w.uid = 65534
 	l.startAll()
 	l.await("leader that is a director", func() error {
-		if leader := l.awaitLeader(); leader.name == "w1" {
-			return fmt.Errorf("the witness leads")
-		}
-		return nil
+		leader := l.awaitLeader()
+		return unless(leader.name != "w1", "the witness leads")
 	})
 	w.mustHA("members")
 }
@@ -127,10 +121,7 @@ func TestFourStartAtOnce(t *testing.T) {
 				voters++
 			}
 		}
-		if voters != 4 || len(s.Nodes) != 4 {
-			return fmt.Errorf("%d voters of %d nodes", voters, len(s.Nodes))
-		}
-		return nil
+		return unless(voters == 4 && len(s.Nodes) == 4, "%d voters of %d nodes", voters, len(s.Nodes))
 	})
 	l.nodes[3].mustApply(smallTable, "apply", "-f", "-")
 	for _, n := range l.nodes {
@@ -147,10 +138,8 @@ func TestTransfer(t *testing.T) {
 	target := l.others(leader)[0]
 	l.others(leader)[1].mustHA("transfer", target.name, "--timeout", "1m")
 	l.await("leadership of "+target.name, func() error {
-		if got := l.awaitLeader(); got != target {
-			return fmt.Errorf("%s leads", got.name)
-		}
-		return nil
+		got := l.awaitLeader()
+		return unless(got == target, "%s leads", got.name)
 	})
 	l.awaitRoles()
 	if out, code := target.ha("transfer", "nobody"); code != 1 || !strings.Contains(out, "nobody") {

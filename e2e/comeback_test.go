@@ -34,10 +34,8 @@ func TestWipedNodeComesBack(t *testing.T) {
 	// It leaves services that are no longer in its record alone, and reports them.
 	n.awaitKernel(strings.Replace(smallTableSaved, "-w 2", "-w 5", 1) + "-A -f 7 -s rr\n")
 	l.await("foreign service in status", func() error {
-		if out := leader.mustHA("status"); !strings.Contains(out, "fwmark://7") {
-			return fmt.Errorf("%s", out)
-		}
-		return nil
+		out := leader.mustHA("status")
+		return unless(strings.Contains(out, "fwmark://7"), "%s", out)
 	})
 	l.awaitVoters(leader, "d1", "d2", "d3")
 	l.awaitRoles()
@@ -74,9 +72,7 @@ func TestWipedMajorityFoundsNoSecondCluster(t *testing.T) {
 	l.await("word of what they wait for", noLeader)
 	// Check again after several times the duration of a bootstrap.
 	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); {
-		if err := noLeader(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, noLeader())
 	}
 	if got := leader.ipvsadm("-Sn"); got != smallTableSaved {
 		t.Errorf("the survivor's kernel changed:\n%s", got)
@@ -115,10 +111,8 @@ func TestAddressChangesWithoutCeremony(t *testing.T) {
 	l.run("ip", "-n", n.ns, "addr", "add", n.address+"/24", "dev", "eth0")
 	n.start()
 	l.await("new address in members", func() error {
-		if out := leader.mustHA("members"); !strings.Contains(out, "10.9.0.77") {
-			return fmt.Errorf("%s", out)
-		}
-		return nil
+		out := leader.mustHA("members")
+		return unless(strings.Contains(out, "10.9.0.77"), "%s", out)
 	})
 	n.mustApply(smallTable, "apply", "-f", "-")
 	n.awaitKernel(smallTableSaved)
@@ -239,10 +233,8 @@ func TestAcknowledgedWritesSurviveKills(t *testing.T) {
 	}
 	for k := range kills {
 		l.await("progress of the writes", func() error {
-			if done := int(next.Load()); done < (k+1)*writes/(kills+2) {
-				return fmt.Errorf("%d writes so far", done)
-			}
-			return nil
+			done := int(next.Load())
+			return unless(done >= (k+1)*writes/(kills+2), "%d writes so far", done)
 		})
 		victim := l.awaitLeader()
 		if k%3 == 2 {

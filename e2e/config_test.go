@@ -31,9 +31,7 @@ func (n *node) configure() {
 	} else {
 		config = n.merged(config)
 	}
-	if err := os.WriteFile(n.dir+".yaml", []byte(config), 0o644); err != nil {
-		n.lab.t.Fatal(err)
-	}
+	must(n.lab.t, os.WriteFile(n.dir+".yaml", []byte(config), 0o644))
 }
 
 // merged adds the node's role, the keys of the lab's options, and the test's own text to a configuration.
@@ -60,9 +58,7 @@ func (n *node) merged(config string) string {
 		}
 	}
 	text, err := yaml.Marshal(all)
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
+	must(n.lab.t, err)
 	return string(text) + broken
 }
 

@@ -47,9 +47,7 @@ func (l *lab) addContainer(root, name, address string) *node {
 	l.run("unshare", "--cgroup", "mount", "-t", "cgroup2", "cgroup2", groups) // this process's group, and what is below it
 	l.t.Cleanup(func() { l.run("umount", groups) })
 	group, err := os.MkdirTemp(groups, "ipvs-ha-test-")
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, err)
 	l.t.Cleanup(func() {
 		if l.t.Failed() && n.cmd != nil {
 			journal, _ := n.try("journalctl --no-pager -n 40")
@@ -60,9 +58,7 @@ func (l *lab) addContainer(root, name, address string) *node {
 	})
 	open := func(path string) *os.File {
 		f, err := os.Open(path)
-		if err != nil {
-			l.t.Fatal(err)
-		}
+		must(l.t, err)
 		l.t.Cleanup(func() { f.Close() })
 		return f
 	}
@@ -75,9 +71,7 @@ func (l *lab) addContainer(root, name, address string) *node {
 			syscall.CLONE_NEWNET | syscall.CLONE_NEWCGROUP,
 		UseCgroupFD: true, CgroupFD: int(open(group).Fd()),
 	}
-	if err := cmd.Start(); err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, cmd.Start())
 	n.cmd, n.socket = cmd, fmt.Sprintf("/proc/%d/root/run/ipvs-ha/api.sock", cmd.Process.Pid)
 	l.run("ip", "netns", "attach", n.ns, fmt.Sprint(cmd.Process.Pid))
 	l.t.Cleanup(func() { l.run("ip", "netns", "del", n.ns) })

@@ -92,10 +92,8 @@ func (l *lab) applyOn(n *node, table string, flags ...string) {
 		if asked == nil {
 			asked = l.awaitLeader()
 		}
-		if out, code := asked.haInput(table, append([]string{"apply", "-f", "-"}, flags...)...); code != 0 {
-			return fmt.Errorf("exit status %d: %s", code, out)
-		}
-		return nil
+		out, code := asked.haInput(table, append([]string{"apply", "-f", "-"}, flags...)...)
+		return unless(code == 0, "exit status %d: %s", code, out)
 	})
 }
 
@@ -153,9 +151,7 @@ func (l *lab) strike(what event, n *node) {
 		weight := fmt.Sprint(2 + time.Now().UnixNano()%1000)
 		change := exec.Command(os.Getenv("IPVS_HA_BIN"), "destination", "set", "tcp://10.9.0.100:80", "10.9.0.21:80",
 			"--weight", weight, "--wait", "none", "--api", "unix://"+l.others(n)[0].socket)
-		if err := change.Start(); err != nil {
-			l.t.Fatal(err)
-		}
+		must(l.t, change.Start())
 		go func() { _ = change.Wait() }() // the write may fail
 	}
 }
@@ -182,10 +178,7 @@ func (l *lab) heal(what event, n *node) {
 	case diskHang:
 		n.disk("--unfreeze")
 		l.await("exit of "+n.name, func() error {
-			if !n.ended() {
-				return errors.New("it is still running")
-			}
-			return nil
+			return unless(n.ended(), "it is still running")
 		})
 		n.kill(syscall.SIGKILL)
 		n.start() // as systemd does

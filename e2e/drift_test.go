@@ -49,10 +49,8 @@ func TestDriftIsRepaired(t *testing.T) {
 		n.awaitKernel(tt.want)
 		within(t, tt.name, start)
 		l.await("count of the "+tt.name, func() error {
-			if got := l.repaired(n); got <= before {
-				return fmt.Errorf("%d repairs before, %d now", before, got)
-			}
-			return nil
+			got := l.repaired(n)
+			return unless(got > before, "%d repairs before, %d now", before, got)
 		})
 	}
 	if got := l.repaired(leader); got != 0 {
@@ -65,10 +63,8 @@ func TestDriftIsRepaired(t *testing.T) {
 		n.awaitDaemons(daemon)
 		within(t, "stopped "+daemon, start)
 		l.await("count of the stopped "+daemon, func() error {
-			if got := l.repaired(n); got <= before {
-				return fmt.Errorf("%d repairs before, %d now", before, got)
-			}
-			return nil
+			got := l.repaired(n)
+			return unless(got > before, "%d repairs before, %d now", before, got)
 		})
 	}
 }
@@ -186,9 +182,7 @@ func TestRefusals(t *testing.T) {
 func (l *lab) repaired(n *node) int {
 	l.t.Helper()
 	s, err := n.status()
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, err)
 	for _, node := range s.Nodes {
 		if node.Name == n.name {
 			return int(node.DriftRepaired)
@@ -225,9 +219,7 @@ func TestMissingScheduler(t *testing.T) {
 		t.Errorf("a service that no kernel takes: exit %d, want 4: %s", code, out)
 	}
 	s, err := leader.status()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, n := range s.Nodes {
 		if !strings.Contains(out, n.Name+": "+service) || !strings.Contains(out, "modprobe ip_vs_mh") {
 			t.Errorf("the answer does not name %s, the service and what to do: %s", n.Name, out)

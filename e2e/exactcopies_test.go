@@ -65,10 +65,8 @@ func (n *node) awaitStaleRemoved() {
 	r := record{at("10.8.255.1:1"), heldServices[0], at("10.9.0.21:80"), toldRoute, 900}
 	has := func(want bool) func() error {
 		return func() error {
-			if _, ok := n.entries()[fmt.Sprintf("TCP %s %s", r.client, r.virtual)]; ok != want {
-				return fmt.Errorf("the kernel has it: %t", ok)
-			}
-			return nil
+			_, ok := n.entries()[fmt.Sprintf("TCP %s %s", r.client, r.virtual)]
+			return unless(ok == want, "the kernel has it: %t", ok)
 		}
 	}
 	n.ipvsadm("--stop-daemon", "backup") // tell starts its own, and the agent then restores this one

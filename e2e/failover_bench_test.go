@@ -133,9 +133,7 @@ func (what event) runs(profile string, n int) int {
 // docs/benchmarks.md, even if a measurement fails.
 func BenchmarkFailover(b *testing.B) {
 	keepalived, err := exec.Command(keepalivedPath(b), "--version").CombinedOutput()
-	if err != nil {
-		b.Fatal(err)
-	}
+	must(b, err)
 	version, _, _ := strings.Cut(string(keepalived), "\n")
 	var table, notes strings.Builder
 	for _, pair := range []struct{ profile, advert string }{{"lan", "1"}, {"fast", "0.1"}} {
@@ -181,8 +179,7 @@ func BenchmarkFailover(b *testing.B) {
 			}
 		})
 	}
-	fmt.Printf("\n%s, `%s`, %s, Linux %s on a %s, host: %s\n\n", time.Now().Format("2 January 2006"), os.Getenv("IPVS_HA_BENCH_COMMAND"), version,
-		fileText(b, "/proc/sys/kernel/osrelease"), processor(b), os.Getenv("IPVS_HA_BENCH_HOST"))
+	printHeading(b, version)
 	fmt.Print("| event | system | gap: median | worst | in vain: median | worst | nobody | two | held: old | young | calm | shorter than keepalived |\n|---|---|---|---|---|---|---|---|---|---|---|---|\n", table.String(), "\n", notes.String(), "\n")
 }
 
@@ -213,12 +210,17 @@ func course(name string, outcomes []outcome) string {
 	return text + ".\n"
 }
 
+// printHeading prints when, how and where the table below it was measured. versions are those of other programs.
+func printHeading(t testing.TB, versions ...string) {
+	how := append([]string{"`" + os.Getenv("IPVS_HA_BENCH_COMMAND") + "`"}, versions...)
+	fmt.Printf("\n%s, %s, Linux %s on a %s, host: %s\n\n", time.Now().Format("2 January 2006"), strings.Join(how, ", "),
+		fileText(t, "/proc/sys/kernel/osrelease"), processor(t), os.Getenv("IPVS_HA_BENCH_HOST"))
+}
+
 func fileText(b testing.TB, path string) string {
 	b.Helper()
 	text, err := os.ReadFile(path)
-	if err != nil {
-		b.Fatal(err)
-	}
+	must(b, err)
 	return strings.TrimSpace(string(text))
 }
 

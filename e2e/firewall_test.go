@@ -84,10 +84,7 @@ func TestOtherSoftware(t *testing.T) {
 		t.Helper()
 		l.await(from+" in "+want, func() error {
 			out := l.runIn(d.ns, "ipvsadm", "-Lnc")
-			if !strings.Contains(strings.Join(strings.Fields(out), " "), want+" "+from+" ") {
-				return errors.New(out)
-			}
-			return nil
+			return unless(strings.Contains(strings.Join(strings.Fields(out), " "), want+" "+from+" "), "%s", out)
 		})
 	}
 
@@ -112,10 +109,7 @@ func TestOtherSoftware(t *testing.T) {
 		before := l.repaired(d)
 		d.ipvsadm("-D", "-t", "10.9.0.100:80")
 		l.await("repair", func() error {
-			if l.repaired(d) == before {
-				return errors.New("none")
-			}
-			return nil
+			return unless(l.repaired(d) != before, "none")
 		})
 	}
 	faults("kube-proxy", 1)

@@ -150,10 +150,8 @@ func TestDrainedDirectorsAreNotActive(t *testing.T) {
 	p.stays(l, first.name, time.Second)
 	first.mustHA("undrain", drained.name) // the other directors stay drained
 	l.await("VIP on the one that may have it", func() error {
-		if owner := p.owner(); owner != drained.name {
-			return fmt.Errorf("owner %q", owner)
-		}
-		return nil
+		owner := p.owner()
+		return unless(owner == drained.name, "owner %q", owner)
 	})
 	p.check("drain of all")
 	if out, code := first.ha("drain", "nobody"); code != 1 || !strings.Contains(out, "nobody") {
@@ -211,9 +209,7 @@ func TestTrackedGateway(t *testing.T) {
 	}
 	// On a busy machine, the active director may lose its lease. The gateway is not the cause.
 	events, err := l.nodes[0].events()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, e := range events.Events {
 		if e.Time.After(since) && strings.Contains(e.Cause, "gateway") {
 			l.logs()

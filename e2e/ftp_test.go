@@ -173,9 +173,7 @@ func (l *lab) ftpServer(vsftpd, ns, settings string) {
 		"connect_from_port_20=YES\npasv_min_port=30000\npasv_max_port=30999\nanon_root=" + dir + "\n"
 	err := errors.Join(os.Mkdir(dir, 0o755), os.WriteFile(dir+"/file", make([]byte, ftpFileSize), 0o644), os.WriteFile(dir+"/empty", nil, 0o644),
 		os.WriteFile(dir+".conf", []byte(settings), 0o600))
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, err)
 	l.net().Start(ns, exec.Command(vsftpd, dir+".conf"), os.DevNull)
 }
 

@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -33,10 +32,8 @@ func TestMistakenGroups(t *testing.T) {
 	await := func(table, words string) (out string) {
 		t.Helper()
 		l.await(words, func() error {
-			if out, _ = n.haInput(table, "plan", "-f", "-"); !strings.Contains(out, words) || strings.Contains(out, "not checked") {
-				return errors.New(out)
-			}
-			return nil
+			out, _ = n.haInput(table, "plan", "-f", "-")
+			return unless(strings.Contains(out, words) && !strings.Contains(out, "not checked"), "%s", out)
 		})
 		return out
 	}

@@ -3,9 +3,7 @@ package e2e_test
 import (
 	"fmt"
 	"maps"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -22,10 +20,7 @@ func BenchmarkGroups(b *testing.B) {
 		settle  = 15 * time.Second // the first two series of announcements
 		measure = 30 * time.Second
 	)
-	drains, err := strconv.Atoi(os.Getenv("IPVS_HA_RUNS"))
-	if err != nil || drains < 1 {
-		b.Fatalf("IPVS_HA_RUNS=%s: must be a number of runs", os.Getenv("IPVS_HA_RUNS"))
-	}
+	drains := runs(b)
 	b.ReportMetric(0, "ns/op")
 	cases := []*struct {
 		title  string
@@ -114,10 +109,7 @@ func (l *lab) timeDrain(n *node, vips int) time.Duration {
 		for _, o := range l.others(n) {
 			held += strings.Count(l.runIn(o.ns, "ip", "-o", "addr", "show", "eth0"), "noprefixroute")
 		}
-		if held != vips {
-			return fmt.Errorf("%d of %d", held, vips)
-		}
-		return nil
+		return unless(held == vips, "%d of %d", held, vips)
 	})
 	took := time.Since(began)
 	n.mustHA("undrain", n.name)

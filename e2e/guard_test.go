@@ -32,10 +32,8 @@ func TestMistakenVIPs(t *testing.T) {
 	await := func(vips, command, words string) {
 		t.Helper()
 		l.await(words, func() error {
-			if out, _ := n.haInput(table(vips), strings.Fields(command)...); !strings.Contains(out, words) {
-				return errors.New(out)
-			}
-			return nil
+			out, _ := n.haInput(table(vips), strings.Fields(command)...)
+			return unless(strings.Contains(out, words), "%s", out)
 		})
 	}
 	const good, taken = "{address: 10.9.0.100}", `{address: 10.9.0.77}, {address: "2001:db8::77"}`
@@ -65,10 +63,8 @@ func TestMistakenVIPs(t *testing.T) {
 	}
 	const routed, misrouted = "{address: 10.9.0.100, routes: [{to: default, via: 10.9.0.77, table: 7}]}", "{address: 10.9.0.100, routes: [{to: default, via: 10.90.0.77, table: 7}]}"
 	l.await("no warning of a gateway that answers", func() error {
-		if out, _ := n.haInput(table(routed), "plan", "-f", "-"); strings.Contains(out, "warning") {
-			return errors.New(out)
-		}
-		return nil
+		out, _ := n.haInput(table(routed), "plan", "-f", "-")
+		return unless(!strings.Contains(out, "warning"), "%s", out)
 	})
 	try("", "plan -f -", 0, "--allow-deletes 1")
 	try("", "apply -f - --allow-deletes 0", 1, "remove the VIP 10.9.0.100")

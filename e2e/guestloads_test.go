@@ -28,9 +28,7 @@ func confine(o *lab) {
 		if err == nil {
 			n.cgroup, err = os.Open(path)
 		}
-		if err != nil {
-			o.t.Fatal(err)
-		}
+		must(o.t, err)
 		o.t.Cleanup(func() { _ = n.cgroup.Close() })
 	}
 }
@@ -38,9 +36,7 @@ func confine(o *lab) {
 // limit writes a file of the node's cgroup.
 func (n *node) limit(file, value string) {
 	n.lab.t.Helper()
-	if err := os.WriteFile(filepath.Join(n.cgroup.Name(), file), []byte(value), 0); err != nil {
-		n.lab.t.Fatal(err)
-	}
+	must(n.lab.t, os.WriteFile(filepath.Join(n.cgroup.Name(), file), []byte(value), 0))
 }
 
 // counted returns a counter of the node's cgroup.
@@ -131,9 +127,7 @@ func exhaustMemory(o *lab) {
 	const times = 3
 	for _, n := range o.nodes {
 		var disk unix.Stat_t
-		if err := unix.Stat(n.dir, &disk); err != nil {
-			o.t.Fatal(err)
-		}
+		must(o.t, unix.Stat(n.dir, &disk))
 		n.limit("io.max", fmt.Sprintf("%d:%d riops=100", unix.Major(disk.Dev), unix.Minor(disk.Dev)))
 		n.limit("memory.max", "128M")
 	}

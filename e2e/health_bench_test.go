@@ -240,10 +240,7 @@ func measureReturn(c *lab, b *testing.B, f *figureTable, system string) {
 	c.keep(held, vip)
 	back.start()
 	c.await("weight of the server that is back", func() error {
-		if !c.gives(c.owner(), back, vip) {
-			return fmt.Errorf("none")
-		}
-		return nil
+		return unless(c.gives(c.owner(), back, vip), "none")
 	})
 	from := time.Now()
 	c.keep(more, vip)
@@ -265,10 +262,7 @@ func (l *lab) gives(director *node, server *checkedServer, vip netip.Addr) bool 
 func (l *lab) awaitOut(server *checkedServer, vip netip.Addr) {
 	l.t.Helper()
 	l.await(server.address+" to be out", func() error {
-		if l.gives(l.owner(), server, vip) {
-			return fmt.Errorf("it has a weight")
-		}
-		return nil
+		return unless(!l.gives(l.owner(), server, vip), "it has a weight")
 	})
 }
 
@@ -342,10 +336,8 @@ func measureFailoverWithDead(b *testing.B, f *figureTable) {
 	lost.silence()
 	for _, n := range c.nodes {
 		c.await("dead servers in the kernel of "+n.name, func() error {
-			if weights := n.weights(c.vip); strings.Count(weights, "0") != dead || strings.Count(weights, "1") != alive {
-				return fmt.Errorf("%d of %d are out", strings.Count(weights, "0"), dead)
-			}
-			return nil
+			weights := n.weights(c.vip)
+			return unless(strings.Count(weights, "0") == dead && strings.Count(weights, "1") == alive, "%d of %d are out", strings.Count(weights, "0"), dead)
 		})
 	}
 	out := time.Now()

@@ -80,10 +80,8 @@ func TestHealthChecks(t *testing.T) {
 	c.flap(c.servers[0], owner)
 	c.come.close() // the server must now pass for a minute
 	c.awaitWithin(2*patience, "return of the flapping server", func() error {
-		if got := owner.weights(c.vip); got != c.without(nil) {
-			return errors.New(got)
-		}
-		return nil
+		got := owner.weights(c.vip)
+		return unless(got == c.without(nil), "%s", got)
 	})
 	c.connect()
 
@@ -166,9 +164,7 @@ func (l *lab) drain(server *checkedServer, owner *node) {
 			defer conn.Close()
 			err = conn.Ping(comeLimit)
 		}
-		if err != nil {
-			l.t.Fatal(err)
-		}
+		must(l.t, err)
 		list = append(list, conn)
 	}
 	l.awaitTraffic(l.others(owner)[0], held)
@@ -207,10 +203,8 @@ func (l *lab) awaitTraffic(through *node, open uint64) {
 		if err := json.Unmarshal([]byte(out), &report); err != nil {
 			return err
 		}
-		if s := report.Services[0]; s.Open < open || s.ConnectionsPerSecond == 0 || s.IncomingBytesPerSecond == 0 || s.Up != len(l.servers) {
-			return fmt.Errorf("%s", out)
-		}
-		return nil
+		s := report.Services[0]
+		return unless(s.Open >= open && s.ConnectionsPerSecond != 0 && s.IncomingBytesPerSecond != 0 && s.Up == len(l.servers), "%s", out)
 	})
 }
 
@@ -269,10 +263,7 @@ func TestStandbyMissesAServer(t *testing.T) {
 		c.t.Helper()
 		c.await(fmt.Sprintf("a fault of the standby: %v", named), func() error {
 			out := owner.mustHA("status")
-			if strings.Contains(out, standby.name+": cannot reach 10.9.0.21:80, but "+owner.name+" can") != named {
-				return fmt.Errorf("%s", out)
-			}
-			return nil
+			return unless(strings.Contains(out, standby.name+": cannot reach 10.9.0.21:80, but "+owner.name+" can") == named, "%s", out)
 		})
 	}
 	mend := c.blockChecks([]string{c.servers[0].address}, standby)

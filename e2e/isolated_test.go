@@ -71,10 +71,8 @@ func TestOwnerLosesTheNetworkOfTheVIPs(t *testing.T) {
 	l.awaitEcho(client, vip)
 	other.awaitIsolated(owner.name)
 	l.await("a failed check that names the interface", func() error {
-		if out, code := other.ha("status", "--check"); code == 0 || !strings.Contains(out, "is heard on eth1") {
-			return fmt.Errorf("status --check exits with %d:\n%s", code, out)
-		}
-		return nil
+		out, code := other.ha("status", "--check")
+		return unless(code != 0 && strings.Contains(out, "is heard on eth1"), "status --check exits with %d:\n%s", code, out)
 	})
 
 	owner.kill(syscall.SIGKILL)

@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -45,9 +44,7 @@ func (l *lab) addKeepalived(advert string) *keepalived {
 	}
 	for _, n := range k.nodes {
 		n.nice = -15
-		if err := os.MkdirAll(n.dir, 0o700); err != nil {
-			l.t.Fatal(err)
-		}
+		must(l.t, os.MkdirAll(n.dir, 0o700))
 		l.t.Cleanup(func() {
 			k.signal(n, syscall.SIGCONT)
 			k.signal(n, syscall.SIGKILL)
@@ -63,10 +60,7 @@ func (k keepalived) start() {
 		k.launch(n)
 		// If both start at the same time, both may keep the VIP.
 		k.await("VIP on k1", func() error {
-			if !k.has(k.nodes[0]) {
-				return errors.New("it has none")
-			}
-			return nil
+			return unless(k.has(k.nodes[0]), "it has none")
 		})
 	}
 	k.awaitWhole()
@@ -107,9 +101,7 @@ vrrp_instance VI_1 {
 %s	}
 }
 %s`, n.name, version, daemon, priority, k.advert, k.more, k.services)
-	if err := os.WriteFile(n.dir+"/keepalived.conf", []byte(config), 0o600); err != nil {
-		k.t.Fatal(err)
-	}
+	must(k.t, os.WriteFile(n.dir+"/keepalived.conf", []byte(config), 0o600))
 }
 
 // virtualServer returns the configuration of port 80 of a virtual address, which is balanced by direct

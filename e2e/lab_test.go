@@ -79,9 +79,7 @@ func newLab(t testing.TB, options ...option) *lab {
 	t.Helper()
 	testenv.Need(t, testenv.Netns)
 	features, err := plan(options...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	l := &lab{t: t, dir: t.TempDir(), bridge: "lan", prefix: netlab.New(t, "lan").Prefix, vipOnly: native, table: "services: []\n"}
 	for dir := l.dir; dir != os.TempDir(); dir = filepath.Dir(dir) {
 		if err := os.Chmod(dir, 0o777); err != nil { // agents may run without root
@@ -262,6 +260,23 @@ func (l *lab) awaitWithin(limit time.Duration, what string, check func() error) 
 			l.t.Fatalf("no %s within %s: %v", what, limit, err)
 		case <-time.After(pause):
 		}
+	}
+}
+
+// unless returns the error of a check for await, or nil if ok. Its arguments are evaluated in either case, so they
+// must be cheap and safe.
+func unless(ok bool, format string, args ...any) error {
+	if ok {
+		return nil
+	}
+	return fmt.Errorf(format, args...)
+}
+
+// must ends the test if err is not nil.
+func must(t testing.TB, err error) {
+	if err != nil {
+		t.Helper()
+		t.Fatal(err)
 	}
 }
 

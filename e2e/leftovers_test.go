@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -29,10 +28,8 @@ func TestRemovedDirectorLeavesNothing(t *testing.T) {
 	}
 	for _, n := range l.nodes {
 		l.await("reserve on "+n.name, func() error {
-			if got := l.runIn(n.ns, "ip", "-brief", "address"); !strings.Contains(got, "192.0.2.6") {
-				return errors.New(got)
-			}
-			return nil
+			got := l.runIn(n.ns, "ip", "-brief", "address")
+			return unless(strings.Contains(got, "192.0.2.6"), "%s", got)
 		})
 	}
 	leaves := func(n *node) {
@@ -49,10 +46,7 @@ func TestRemovedDirectorLeavesNothing(t *testing.T) {
 	stopped.kill(syscall.SIGTERM)
 	l.await("a leader that misses "+stopped.name, func() error {
 		members, err := leader.client().Members(t.Context())
-		if !slices.ContainsFunc(members, func(m api.Member) bool { return m.Name == stopped.name && !m.Reachable }) {
-			return fmt.Errorf("%v, %v", members, err)
-		}
-		return nil
+		return unless(slices.ContainsFunc(members, func(m api.Member) bool { return m.Name == stopped.name && !m.Reachable }), "%v, %v", members, err)
 	})
 	if out := leader.mustHA("members", "remove", stopped.name); !strings.Contains(out, "ipvs-ha release --all") {
 		t.Errorf("members remove says: %s", out)
@@ -76,10 +70,7 @@ func TestCopyLeavesTheGroups(t *testing.T) {
 	await := func(what string, check func() bool) {
 		t.Helper()
 		l.await(what, func() error {
-			if !check() {
-				return errors.New("not yet")
-			}
-			return nil
+			return unless(check(), "not yet")
 		})
 	}
 	original, clone := l.others(leader)[0], l.addNode("d4", "10.9.0.14")
@@ -124,10 +115,8 @@ func TestCheckerRestartsWithUnreloadedFile(t *testing.T) {
 		for range 2 { // a command of the killed checker may write once more
 			_ = os.Remove(n.dir + ".ran")
 			l.await("a run of the command "+word, func() error {
-				if text, err := os.ReadFile(n.dir + ".ran"); err != nil || string(text) != word+"\n" {
-					return fmt.Errorf("%q, %v", text, err)
-				}
-				return nil
+				text, err := os.ReadFile(n.dir + ".ran")
+				return unless(err == nil && string(text) == word+"\n", "%q, %v", text, err)
 			})
 		}
 	}
@@ -145,9 +134,7 @@ func TestCheckerRestartsWithUnreloadedFile(t *testing.T) {
 
 	write("new", "")
 	stop()
-	if err := os.Remove(n.dir + ".checker.commands"); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Remove(n.dir+".checker.commands"))
 	restart()
 	n.awaitWords("status", "lacks commands that are in effect")
 	n.mustHA("reload")

@@ -108,9 +108,7 @@ func (l *lab) fillLink() (end func()) {
 		waits := 0
 		for _, n := range l.nodes {
 			var queues []struct{ Overlimits int }
-			if err := json.Unmarshal([]byte(l.links.tc[n]("-s -j qdisc show DEV root")), &queues); err != nil {
-				l.t.Fatal(err)
-			}
+			must(l.t, json.Unmarshal([]byte(l.links.tc[n]("-s -j qdisc show DEV root")), &queues))
 			waits += queues[0].Overlimits
 		}
 		if waits == 0 {

@@ -17,9 +17,7 @@ func TestHostNames(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, named("d1", "d2"), dualStack)
 	write := func(path, text string) { // in place, because the file is mounted
-		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(path, []byte(text), 0o644))
 	}
 	// command returns ipvs-ha with the node's own /etc/hosts.
 	command := func(n *node, args ...string) *exec.Cmd {

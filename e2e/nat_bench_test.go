@@ -152,9 +152,7 @@ func benchNATRate(b *testing.B, f *figureTable, rate int, span time.Duration) {
 		})
 		return failure
 	})
-	if err != nil {
-		b.Fatal(err)
-	}
+	must(b, err)
 	time.Sleep(lifetime)
 	settle(0)
 	figure := fmt.Sprintf("%.0f a second; %d of %d fail", float64(made)/span.Seconds(), failed, made+failed)

@@ -53,9 +53,7 @@ func (x *natFlows) listen(ns string, ports ...uint16) {
 	}}
 	x.lab.t.Cleanup(server.Close)
 	for _, port := range ports {
-		if err := errors.Join(server.Listen("tcp", fmt.Sprint(":", port)), server.Listen("udp", fmt.Sprint(":", port))); err != nil {
-			x.lab.t.Fatal(err)
-		}
+		must(x.lab.t, errors.Join(server.Listen("tcp", fmt.Sprint(":", port)), server.Listen("udp", fmt.Sprint(":", port))))
 	}
 }
 

@@ -280,9 +280,7 @@ func (n *node) setting(path string) string {
 func (n *node) tracked() int {
 	n.lab.t.Helper()
 	count, err := strconv.Atoi(n.setting("net/netfilter/nf_conntrack_count"))
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
+	must(n.lab.t, err)
 	return count
 }
 

@@ -76,9 +76,7 @@ func versions(profile string, secret bool) []rival {
 			}
 			c := newLab(b, options)
 			b.Setenv("IPVS_HA_BIN", binary)
-			if err := c.nodes[0].accepts(); err != nil {
-				b.Fatal(err)
-			}
+			must(b, c.nodes[0].accepts())
 			return c
 		}}
 	}
@@ -212,8 +210,7 @@ func BenchmarkNative(b *testing.B) {
 			}
 		})
 	}
-	fmt.Printf("\n%s, `%s`, Linux %s on a %s, host: %s\n\n", time.Now().Format("2 January 2006"), os.Getenv("IPVS_HA_BENCH_COMMAND"),
-		fileText(b, "/proc/sys/kernel/osrelease"), processor(b), os.Getenv("IPVS_HA_BENCH_HOST"))
+	printHeading(b)
 	if gaps.Len() > 0 {
 		fmt.Printf("| event | system | runs | gap: median | 95 %% | worst | unserved | two |\n|---|---|---|---|---|---|---|---|\n%s\n%s\n", &gaps, &notes)
 	}

@@ -52,14 +52,10 @@ func TestNginx(t *testing.T) {
 	for i := range 4 {
 		file := filepath.Join(l.dir, fmt.Sprint("download", i))
 		downloads[file] = exec.CommandContext(t.Context(), "busybox", "timeout", "90", "busybox", "wget", "-q", "-O", file, "http://10.9.0.100/file")
-		if err := netlab.Enter(l.far, downloads[file].Start); err != nil {
-			t.Fatal(err)
-		}
+		must(t, netlab.Enter(l.far, downloads[file].Start))
 		l.await("download under way", func() error {
-			if info, err := os.Stat(file); err != nil || info.Size() < 200<<10 {
-				return fmt.Errorf("%v, %v", info, err)
-			}
-			return nil
+			info, err := os.Stat(file)
+			return unless(err == nil && info.Size() >= 200<<10, "%v, %v", info, err)
 		})
 	}
 	t.Log(active.mustHA("why", "10.8.0.60", "web"))
@@ -93,9 +89,7 @@ func (l *lab) nginxServer(nginx, ns string, content []byte) (log string) {
 	cmd.Stderr = os.Stderr
 	err := errors.Join(os.Mkdir(dir, 0o755), os.MkdirAll("/var/lib/nginx", 0o755), os.WriteFile(dir+"/file", content, 0o644),
 		os.WriteFile(dir+"/index.html", nil, 0o644), os.WriteFile(dir+"/config", []byte(config), 0o644), netlab.Enter(ns, cmd.Start))
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, err)
 	l.t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
 	return dir + "/log"
 }

@@ -67,9 +67,7 @@ func (n *node) start() {
 func (n *node) runLogged() {
 	n.lab.t.Helper()
 	log, err := os.OpenFile(n.dir+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
+	must(n.lab.t, err)
 	defer log.Close()
 	n.cmd.Stdout, n.cmd.Stderr = log, log
 	n.run()
@@ -130,9 +128,7 @@ func (n *node) cleanup() { n.kill(syscall.SIGKILL) }
 
 // wipe deletes the data directory of a stopped node.
 func (n *node) wipe() {
-	if err := os.RemoveAll(n.dir); err != nil {
-		n.lab.t.Fatal(err)
-	}
+	must(n.lab.t, os.RemoveAll(n.dir))
 }
 
 // ha runs ipvs-ha as a client of this node. It returns the output, including standard error, and
@@ -179,10 +175,8 @@ func (n *node) ipvsadm(args ...string) string {
 func (n *node) awaitKernel(want string) {
 	n.lab.t.Helper()
 	n.lab.await("table in "+n.name+"'s kernel", func() error {
-		if got := n.ipvsadm("-Sn"); got != want {
-			return fmt.Errorf("got\n%swant\n%s", got, want)
-		}
-		return nil
+		got := n.ipvsadm("-Sn")
+		return unless(got == want, "got\n%swant\n%s", got, want)
 	})
 }
 
@@ -196,9 +190,6 @@ func (n *node) awaitDaemons(want ...string) {
 				got = append(got, state)
 			}
 		}
-		if fmt.Sprint(got) != fmt.Sprint(want) {
-			return fmt.Errorf("got %v", got)
-		}
-		return nil
+		return unless(fmt.Sprint(got) == fmt.Sprint(want), "got %v", got)
 	})
 }

@@ -163,9 +163,7 @@ func onlyVIPs(vips ...string) option {
 		name: fmt.Sprint("onlyVIPs", vips), stage: checking, claims: []string{theTable, theVIPs},
 		build: func(l *lab) {
 			l.vips = append([]string{}, vips...)
-			if err := l.nodes[0].accepts(); err != nil {
-				l.t.Fatal(err)
-			}
+			must(l.t, l.nodes[0].accepts())
 		},
 	}}
 }

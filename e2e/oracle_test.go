@@ -88,9 +88,7 @@ func newOracleHost(n *node) *oracleHost {
 	t := n.lab.t
 	t.Helper()
 	h := &oracleHost{node: n}
-	if err := os.MkdirAll(n.dir+"/ipvs-ha", 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.MkdirAll(n.dir+"/ipvs-ha", 0o755))
 	if err := os.Symlink(h.path("/run/log"), n.dir+".log"); err != nil { // for lab.logs
 		t.Fatal(err)
 	}
@@ -99,13 +97,9 @@ func newOracleHost(n *node) *oracleHost {
 	n.cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWUTS, Unshareflags: syscall.CLONE_NEWNS}
 	n.cmd.Stderr = os.Stderr
 	scripts, err := n.cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	results, err := n.cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	h.scripts, h.results = scripts, bufio.NewReader(results)
 	n.run() // the node's cleanup kills it, and with it all processes of the host
 	return h
@@ -126,9 +120,7 @@ func (h *oracleHost) write(name, text string) {
 	syscall.ForkLock.RLock() // a child of another test would keep the file open, and it could not be run
 	err := os.WriteFile(h.path(name), []byte(text), mode)
 	syscall.ForkLock.RUnlock()
-	if err != nil {
-		h.lab.t.Fatal(err)
-	}
+	must(h.lab.t, err)
 }
 
 // read returns a file in /run, or "" if it is missing.
@@ -156,9 +148,7 @@ func (h *oracleHost) try(script string) (string, error) {
 func (h *oracleHost) sh(script string) string {
 	h.lab.t.Helper()
 	out, err := h.try(script)
-	if err != nil {
-		h.lab.t.Fatal(err)
-	}
+	must(h.lab.t, err)
 	return out
 }
 
@@ -210,10 +200,8 @@ func (o *oracle) start() {
 	k.await("VIP on lb1", func() error { return k.owns(0) })
 	k.hosts[1].startKeepalived()
 	k.await("lb2 as a backup", func() error {
-		if log := k.hosts[1].read("/run/log"); !strings.Contains(log, "Entering BACKUP STATE") {
-			return fmt.Errorf("its log:\n%s", log)
-		}
-		return nil
+		log := k.hosts[1].read("/run/log")
+		return unless(strings.Contains(log, "Entering BACKUP STATE"), "its log:\n%s", log)
 	})
 	o.moveToFirst()
 }
@@ -256,10 +244,8 @@ func shellWord(text string) string { return "'" + strings.ReplaceAll(text, "'", 
 
 // owns returns an error unless only the host with that index has the VIP.
 func (s *oracleSide) owns(i int) error {
-	if has, other := s.hosts[i].hasVIP(), s.hosts[1-i].hasVIP(); !has || other {
-		return fmt.Errorf("with %s, %s has the VIP: %t, %s has it: %t", s.program, s.hosts[i].name, has, s.hosts[1-i].name, other)
-	}
-	return nil
+	has, other := s.hosts[i].hasVIP(), s.hosts[1-i].hasVIP()
+	return unless(has && !other, "with %s, %s has the VIP: %t, %s has it: %t", s.program, s.hosts[i].name, has, s.hosts[1-i].name, other)
 }
 
 // awaitOwner waits until the host with that index has the VIP on both sides.

@@ -85,15 +85,11 @@ func TestOracleChecks(t *testing.T) {
 	o.agents.net().Sysctl(h.ns, "net.ipv4.ip_nonlocal_bind=1")
 	o.agents.runIn(h.ns, "ip", "address", "del", "10.9.0.110/24", "dev", "eth0")
 	o.agents.await("the fault", func() error {
-		if out, _ := h.try(`"$IPVS_HA_BIN" status`); !strings.Contains(out, "lacks the address 10.9.0.110") {
-			return fmt.Errorf("status:\n%s", out)
-		}
-		return nil
+		out, _ := h.try(`"$IPVS_HA_BIN" status`)
+		return unless(strings.Contains(out, "lacks the address 10.9.0.110"), "status:\n%s", out)
 	})
 	for end := time.Now().Add(2 * time.Second); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
-		if err := h.hasWeights(0); err != nil {
-			t.Fatal(err)
-		}
+		must(t, h.hasWeights(0))
 	}
 }
 
@@ -112,10 +108,7 @@ func (h *oracleHost) hasWeights(state int) error {
 			wrong = append(wrong, fmt.Sprintf("%s: weight %s, want %s", check.name, got, want))
 		}
 	}
-	if len(wrong) > 0 {
-		return errors.New(strings.Join(wrong, "; "))
-	}
-	return nil
+	return unless(len(wrong) == 0, "%s", strings.Join(wrong, "; "))
 }
 
 // A flippedServer answers all oracleChecks. While it is down, most of its programs still answer, but wrongly.
@@ -191,9 +184,7 @@ func (s *flippedServer) serveWeb() {
 	template := &x509.Certificate{NotAfter: time.Now().Add(time.Hour)}
 	der, err2 := x509.CreateCertificate(rand.Reader, template, template, public, private)
 	key, err3 := x509.MarshalPKCS8PrivateKey(private)
-	if err := errors.Join(err, err2, err3); err != nil {
-		s.lab.t.Fatal(err)
-	}
+	must(s.lab.t, errors.Join(err, err2, err3))
 	s.certificate = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})) + string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))
 	secure.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert, Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}}
 	secure.StartTLS()

@@ -60,10 +60,7 @@ func (s *oracleSide) startAgents() {
 			out, _ := h.try(`"$IPVS_HA_BIN" status -o json 2>/dev/null`)
 			var status api.Status
 			err := json.Unmarshal([]byte(out), &status)
-			if err != nil || len(status.Nodes) != 2 || !status.Nodes[0].Eligible || !status.Nodes[1].Eligible {
-				return fmt.Errorf("%v: %s", err, out)
-			}
-			return nil
+			return unless(err == nil && len(status.Nodes) == 2 && status.Nodes[0].Eligible && status.Nodes[1].Eligible, "%v: %s", err, out)
 		})
 	}
 }

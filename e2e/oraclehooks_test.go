@@ -110,10 +110,7 @@ func TestOracleNotify(t *testing.T) {
 			o.agree("the end of the fault", 0, tt.backup, tt.lines)
 			o.agents.await("the lines in the script of the FIFO", func() error {
 				want, got := o.heard(o.keepalived.hosts[0], "/run/followed"), o.heard(o.agents.hosts[0], "/run/followed")
-				if len(want) != 2*tt.lines || !slices.Equal(got, want) {
-					return fmt.Errorf("%q, with keepalived %q", got, want)
-				}
-				return nil
+				return unless(len(want) == 2*tt.lines && slices.Equal(got, want), "%q, with keepalived %q", got, want)
 			})
 			for _, h := range o.both(1) {
 				h.stop()

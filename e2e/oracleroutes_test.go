@@ -70,10 +70,7 @@ func TestOracleRoutes(t *testing.T) {
 						return fmt.Errorf("%s on host %d, while host %d has the VIP:\n%s", entry, i, owner, want)
 					}
 				}
-				if got != want {
-					return fmt.Errorf("keepalived:\n%s\n\nipvs-ha:\n%s", want, got)
-				}
-				return nil
+				return unless(got == want, "keepalived:\n%s\n\nipvs-ha:\n%s", want, got)
 			})
 		}
 	}

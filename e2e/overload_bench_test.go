@@ -104,8 +104,7 @@ func TestBenchOverload(t *testing.T) {
 	for _, e := range all {
 		titles = append(titles, e.title)
 	}
-	fmt.Printf("\n%s, `%s`, Linux %s on a %s, host: %s\n\n", time.Now().Format("2 January 2006"), os.Getenv("IPVS_HA_BENCH_COMMAND"),
-		fileText(t, "/proc/sys/kernel/osrelease"), processor(t), os.Getenv("IPVS_HA_BENCH_HOST"))
+	printHeading(t)
 	fmt.Printf("| seconds without service (moves) | %s |\n|---%s|\n%s\n", strings.Join(titles, " | "), strings.Repeat("|---", len(all)), &rows)
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 // runs returns how many times each fault is injected. That number is all that a campaign changes.
-func runs(t *testing.T) int {
+func runs(t testing.TB) int {
 	t.Helper()
 	value := cmp.Or(os.Getenv("IPVS_HA_RUNS"), "1")
 	n, err := strconv.Atoi(value)

@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -42,10 +41,8 @@ func TestPackage(t *testing.T) {
 	})
 	l.awaitLeader().mustApply(l.vipTable(), "apply", "-f", "-")
 	l.await("BPF fence under the unit", func() error {
-		if out := l.nodes[0].sh("ipvs-ha status -o wide"); !strings.Contains(out, "fence of d1, d2, d3: bpf") {
-			return errors.New(out)
-		}
-		return nil
+		out := l.nodes[0].sh("ipvs-ha status -o wide")
+		return unless(strings.Contains(out, "fence of d1, d2, d3: bpf"), "%s", out)
 	})
 
 	client := l.prefix + "c1"
@@ -103,10 +100,8 @@ func TestPackage(t *testing.T) {
 			l.awaitWithin(comparing, "connections on "+n.name, func() error {
 				kernel := n.watchKernel()
 				defer kernel.close()
-				if has := kernel.filled(); has < connections {
-					return fmt.Errorf("%d of %d", has, connections)
-				}
-				return nil
+				has := kernel.filled()
+				return unless(has >= connections, "%d of %d", has, connections)
 			})
 		}
 		l.onEach(func(n *node) { n.mustSay("0", "systemctl show -P NRestarts ipvs-ha") })
@@ -164,9 +159,7 @@ func (n *node) boot(files string) {
 	l.run("sh", "-c", fmt.Sprintf("cd %s && echo %s >etc/hostname && : >etc/machine-id && ln -s /dev/null etc/systemd/system/getty.target", n.dir, n.name))
 
 	cgroup, err := os.Open(group)
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, err)
 	defer cgroup.Close()
 	n.cmd = exec.Command("/lib/systemd/systemd")
 	n.cmd.Dir, n.cmd.Env = "/", []string{"container=test"} // systemd leaves the hardware alone
@@ -178,10 +171,8 @@ func (n *node) boot(files string) {
 	n.run()
 	n.socket = fmt.Sprintf("/proc/%d/root/run/ipvs-ha/api.sock", n.cmd.Process.Pid)
 	l.await("systemd on "+n.name, func() error {
-		if out, _ := n.try("systemctl is-system-running"); !strings.Contains(out, "running") {
-			return errors.New(out)
-		}
-		return nil
+		out, _ := n.try("systemctl is-system-running")
+		return unless(strings.Contains(out, "running"), "%s", out)
 	})
 }
 

@@ -303,7 +303,5 @@ func packetTable(rows []packetRow) string {
 // emulator's time. The thread ends with the goroutine.
 func slacken(t testing.TB) {
 	runtime.LockOSThread()
-	if err := unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(2*time.Millisecond), 0, 0, 0); err != nil {
-		t.Fatal(err)
-	}
+	must(t, unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(2*time.Millisecond), 0, 0, 0))
 }

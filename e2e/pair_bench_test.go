@@ -3,9 +3,7 @@ package e2e_test
 import (
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -32,23 +30,14 @@ type duellist struct {
 	struck time.Time
 	mend   func()
 
-	rounds map[event][]duelRound
-}
-
-// duelRound is the result of one fault.
-type duelRound struct {
-	gap time.Duration // between served connections
-	two bool          // owners, during the fault or at its repair
+	rounds map[event][]outcome // only gap and overlap, which includes the repair
 }
 
 // BenchmarkPair compares a pair with two keepalived pairs, of which one has tuned timers. They suffer each fault at
 // the same time, so that other load on the machine hits all alike. It prints tables for docs/benchmarks.md,
 // and fails if the pair has two owners. Its aim is a quarter of keepalived's gap after the loss of a host.
 func BenchmarkPair(b *testing.B) {
-	n, err := strconv.Atoi(os.Getenv("IPVS_HA_RUNS"))
-	if err != nil || n < 1 {
-		b.Fatalf("IPVS_HA_RUNS=%s: must be a number of runs", os.Getenv("IPVS_HA_RUNS"))
-	}
+	n := runs(b)
 	netlab.Hurry(b, -20) // a delayed probe would look like a gap
 	b.ReportMetric(0, "ns/op")
 	p := newLab(b, aPair, onlyVIPs(pairVIP), echoing)
@@ -79,8 +68,8 @@ func BenchmarkPair(b *testing.B) {
 			b.Errorf("%s: the pair had two owners in %d runs", what, runs)
 		}
 	}
-	gap, _ := ours.gaps(hostLoss)
-	if limit, _ := theirs.gaps(hostLoss); gap > limit/4 {
+	gap, _ := gapsOf(ours.rounds[hostLoss])
+	if limit, _ := gapsOf(theirs.rounds[hostLoss]); gap > limit/4 {
 		missed(b, "%s: the median gap is %v, more than a quarter of keepalived's %v", hostLoss, gap, limit)
 	}
 }
@@ -91,7 +80,7 @@ func keepalivedDuellist(b *testing.B, interval string) *duellist {
 }
 
 func newDuellist(title string, l *lab) *duellist {
-	d := &duellist{lab: l, title: title, client: l.prefix + "c2", rounds: map[event][]duelRound{}}
+	d := &duellist{lab: l, title: title, client: l.prefix + "c2", rounds: map[event][]outcome{}}
 	l.host(d.client, "10.9.0.51")
 	l.start()
 	return d
@@ -124,7 +113,7 @@ func (d *duellist) begin(what event) {
 
 // endDuel ends the fault, and records the results.
 func endDuel(what event, all ...*duellist) {
-	rounds := make([]duelRound, len(all))
+	rounds := make([]outcome, len(all))
 	for i, d := range all {
 		served := d.come.awaitServed(d.lab, time.Now())
 		rounds[i].gap, _ = d.come.gap(d.struck, served)
@@ -135,24 +124,15 @@ func endDuel(what event, all ...*duellist) {
 		d.awaitWhole()
 		probe := d.lab.probe
 		probe.Close()
-		_, overlap := probe.moves()
-		rounds[i].two = overlap > 0
+		_, rounds[i].overlap = probe.moves()
 		d.rounds[what] = append(d.rounds[what], rounds[i])
 	}
-}
-
-func (d *duellist) gaps(what event) (median, worst time.Duration) {
-	var all []time.Duration
-	for _, r := range d.rounds[what] {
-		all = append(all, r.gap)
-	}
-	return middle(all)
 }
 
 // twoOwners returns the number of runs with two owners.
 func (d *duellist) twoOwners(what event) (runs int) {
 	for _, r := range d.rounds[what] {
-		if r.two {
+		if r.overlap > 0 {
 			runs++
 		}
 	}
@@ -164,13 +144,12 @@ func printDuel(b *testing.B, events []event, idles string, all ...*duellist) {
 	for _, what := range events {
 		for _, d := range all {
 			if runs := len(d.rounds[what]); runs > 0 {
-				median, worst := d.gaps(what)
+				median, worst := gapsOf(d.rounds[what])
 				fmt.Fprintf(&rows, "| %s | %s | %d | %d ms | %d ms | %d |\n", what, d.title, runs, median.Milliseconds(), worst.Milliseconds(), d.twoOwners(what))
 			}
 		}
 	}
-	fmt.Printf("\n%s, `%s`, Linux %s on a %s, host: %s\n\n", time.Now().Format("2 January 2006"), os.Getenv("IPVS_HA_BENCH_COMMAND"),
-		fileText(b, "/proc/sys/kernel/osrelease"), processor(b), os.Getenv("IPVS_HA_BENCH_HOST"))
+	printHeading(b)
 	fmt.Printf("| fault | system | runs | gap: median | worst | runs with two owners |\n|---|---|---|---|---|---|\n%s\n", &rows)
 	fmt.Printf("| idle | active | standby |\n|---|---|---|\n%s\n", idles)
 }

@@ -38,16 +38,12 @@ func TestPairInEachProfile(t *testing.T) {
 	for _, profile := range []string{"rack", "fast", "lan", "wan"} {
 		t.Run(profile, func(t *testing.T) {
 			timings, err := timing.ByName(profile)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			for _, f := range pairFaults {
 				t.Run(f.name, func(t *testing.T) {
 					alongside(t)
 					p := newLab(t, aPair, echoedVIPs, withProfile(profile))
-					if err := p.nodes[0].accepts(); err != nil {
-						t.Fatal(err)
-					}
+					must(t, p.nodes[0].accepts())
 					p.startWatched()
 					for range n {
 						p.endure(f, timings.Lease)

@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"errors"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -59,10 +58,8 @@ func TestPairBootsAloneWithTheLastChange(t *testing.T) {
 	b.start() // the rollback has waited for it, and the refused changes had no effect
 	a.awaitAnswer(0, "was not confirmed", "history")
 	p.await("a read without the note", func() error {
-		if out, status := b.ha("get"); status != 0 || strings.Contains(out, "alone") || strings.Contains(out, added) {
-			return errors.New(out)
-		}
-		return nil
+		out, status := b.ha("get")
+		return unless(status == 0 && !strings.Contains(out, "alone") && !strings.Contains(out, added), "%s", out)
 	})
 	b.awaitAnswer(0, "reader", "token", "list")
 }

@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -119,10 +118,7 @@ func (n *node) paired() error {
 	if err := json.Unmarshal(text, &record); err != nil {
 		return err
 	}
-	if record.Peer.ID == "" {
-		return errors.New("node.json names no peer")
-	}
-	return nil
+	return unless(record.Peer.ID != "", "node.json names no peer")
 }
 
 // awaitCalm waits until the pair is whole, and the leader serves both clients. It returns that director and the standby.

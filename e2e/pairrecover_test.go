@@ -28,10 +28,8 @@ func (n *node) replies(command string, status int, words string) {
 func (n *node) awaitWords(command, words string) {
 	n.lab.t.Helper()
 	n.lab.await(fmt.Sprintf("%q from %s on %s", words, command, n.name), func() error {
-		if out, _ := n.ha(strings.Fields(command)...); !strings.Contains(strings.Join(strings.Fields(out), " "), words) {
-			return fmt.Errorf("%s", out)
-		}
-		return nil
+		out, _ := n.ha(strings.Fields(command)...)
+		return unless(strings.Contains(strings.Join(strings.Fields(out), " "), words), "%s", out)
 	})
 }
 
@@ -125,16 +123,12 @@ func TestPairRecoversFromAFrozenPeer(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	p, a, b := startPair(t)
-	if err := a.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	must(t, a.cmd.Process.Signal(syscall.SIGSTOP))
 	p.awaitServing(b)
 	from := time.Now()
 	b.replies("recover --yes --dead "+a.name, 0, "Done")
 	p.addVIP(b, "10.9.0.101")
-	if err := a.cmd.Process.Signal(syscall.SIGCONT); err != nil {
-		t.Fatal(err)
-	}
+	must(t, a.cmd.Process.Signal(syscall.SIGCONT))
 	p.awaitPeerOf(b)
 	p.checkNoGap(b, from)
 	p.checkOneOwner(time.Time{}, time.Now())

@@ -32,10 +32,8 @@ func (n *node) awaitNoFault() {
 func (n *node) awaitCheck() {
 	n.lab.t.Helper()
 	n.lab.await("status that needs no attention on "+n.name, func() error {
-		if out, code := n.ha("status", "--check"); code != 0 {
-			return errors.New(out)
-		}
-		return nil
+		out, code := n.ha("status", "--check")
+		return unless(code == 0, "%s", out)
 	})
 }
 
@@ -179,9 +177,7 @@ func TestPairStatusAllowsTurns(t *testing.T) {
 		cmd := exec.CommandContext(t.Context(), os.Getenv("IPVS_HA_BIN"), "turn", "--wait", "2m", "--config", n.dir+".yaml", "--", "sh", "-c", "echo; cat")
 		in, err := cmd.StdinPipe()
 		out, err2 := cmd.StdoutPipe()
-		if err := errors.Join(err, err2, cmd.Start()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(err, err2, cmd.Start()))
 		go func() {
 			if _, err := out.Read(make([]byte, 1)); err == nil {
 				turns <- turn{n, in}
@@ -191,10 +187,7 @@ func TestPairStatusAllowsTurns(t *testing.T) {
 	}
 	for range p.nodes {
 		p.await("a turn", func() error {
-			if len(turns) == 0 {
-				return errors.New("nobody has one")
-			}
-			return nil
+			return unless(len(turns) > 0, "nobody has one")
 		})
 		now := <-turns
 		other := p.others(now.node)[0]

@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -22,19 +21,15 @@ func (n *node) mark(name string, exists bool) {
 	} else {
 		err = os.Remove(n.dir + "." + name)
 	}
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
+	must(n.lab.t, err)
 }
 
 // awaitAnswer waits until a command exits with that status, and prints the words.
 func (n *node) awaitAnswer(status int, words string, args ...string) {
 	n.lab.t.Helper()
 	n.lab.await(fmt.Sprintf("exit status %d and %q from %v", status, words, args), func() error {
-		if out, code := n.ha(args...); code != status || !strings.Contains(out, words) {
-			return errors.New(out)
-		}
-		return nil
+		out, code := n.ha(args...)
+		return unless(code == status && strings.Contains(out, words), "%s", out)
 	})
 }
 
@@ -80,19 +75,15 @@ func TestTrackedPrimary(t *testing.T) {
 	d2.mark("primary", false)
 	d2.awaitEvent("d2", "standby", "gave up the VIPs: not the primary")
 	c.await("no VIP on the demoted node", func() error {
-		if out := c.runIn(d2.ns, "ip", "addr", "show", "eth0"); strings.Contains(out, "10.9.0.100") {
-			return errors.New(out)
-		}
-		return nil
+		out := c.runIn(d2.ns, "ip", "addr", "show", "eth0")
+		return unless(!strings.Contains(out, "10.9.0.100"), "%s", out)
 	})
 	d2.mark("primary", true)
 	d3.awaitAnswer(0, "lb: d2 ", "status")
 	p.never(began, d3)
 	p.check("switchovers")
 	told, err := d3.events()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, e := range told.Events {
 		if e.Node == "d3" && e.Kind == "active" {
 			t.Errorf("an event of a replica: %+v", e)

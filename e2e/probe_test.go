@@ -81,10 +81,8 @@ func (p *probe) last(director string) (sent time.Time) {
 func (p *probe) awaitOwner(l *lab, former string) (owner string) {
 	p.t.Helper()
 	l.await("owner of the VIP that is not "+former, func() error {
-		if owner = p.owner(); owner == "" || owner == former || p.stayed() < stay {
-			return fmt.Errorf("owner %q", owner)
-		}
-		return nil
+		owner = p.owner()
+		return unless(owner != "" && owner != former && p.stayed() >= stay, "owner %q", owner)
 	})
 	return owner
 }
@@ -93,10 +91,8 @@ func (p *probe) awaitOwner(l *lab, former string) (owner string) {
 func (p *probe) awaitSeen(n *node) {
 	p.t.Helper()
 	n.lab.await("owner that the probe sees", func() error {
-		if p.owner() != n.name {
-			return fmt.Errorf("%q, not %s", p.owner(), n.name)
-		}
-		return nil
+		owner := p.owner()
+		return unless(owner == n.name, "%q, not %s", owner, n.name)
 	})
 }
 
@@ -104,10 +100,7 @@ func (p *probe) awaitSeen(n *node) {
 func (p *probe) awaitTaken(l *lab, former string, after time.Time) {
 	l.t.Helper()
 	l.await(fmt.Sprintf("director other than %q that serves", former), func() error {
-		if !p.takenBy(former, after) {
-			return fmt.Errorf("none since %s", after.Format(time.StampMilli))
-		}
-		return nil
+		return unless(p.takenBy(former, after), "none since %s", after.Format(time.StampMilli))
 	})
 }
 

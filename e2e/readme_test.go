@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"fmt"
 	"io"
 	"net"
 	"os"
@@ -21,9 +20,7 @@ import (
 func TestReadme(t *testing.T) {
 	files := testenv.Given(t, "IPVS_HA_PACKAGES", "make install-test")
 	text, err := os.ReadFile("../README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	screen, _, _ := strings.Cut(string(text), "**Try and test**")
 	var steps []string
 	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)\n```").FindAllStringSubmatch(screen, -1) {
@@ -100,10 +97,8 @@ func follow(t *testing.T, files string, steps []string) {
 			defer conn.Close()
 			_ = conn.SetDeadline(time.Now().Add(attemptTime))
 			_, _ = io.WriteString(conn, "GET / HTTP/1.0\r\n\r\n") // the read fails too
-			if answer, err := io.ReadAll(conn); !strings.HasSuffix(string(answer), "\r\n\r\n"+from.name) {
-				return fmt.Errorf("%q, %v", answer, err)
-			}
-			return nil
+			answer, err := io.ReadAll(conn)
+			return unless(strings.HasSuffix(string(answer), "\r\n\r\n"+from.name), "%q, %v", answer, err)
 		})
 	}
 	awaitAnswer(active)

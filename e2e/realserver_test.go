@@ -80,9 +80,7 @@ func TestDirectorsAreRealServers(t *testing.T) {
 	for i := range 8 {
 		conn := l.open(client, droute[i/2%2].String())
 		for range 3 { // the kernels synchronise connections with some packets
-			if err := conn.Ping(patience); err != nil {
-				t.Fatal(err)
-			}
+			must(t, conn.Ping(patience))
 		}
 		held = append(held, conn)
 	}
@@ -197,9 +195,7 @@ func (l *lab) onlyAnswers(ns string, owner *node) {
 		}
 		l.run("ip", "-n", ns, "neigh", "flush", "dev", "eth0")
 		l.run("ip", "netns", "exec", ns, "sh", "-c", "busybox ping -6 -c 1 -W 3 fd09::100 || true")
-		if out := l.run("ip", "-n", ns, "neigh", "show", "fd09::100"); !strings.Contains(out, mac) {
-			return errors.New(out)
-		}
-		return nil
+		out = l.run("ip", "-n", ns, "neigh", "show", "fd09::100")
+		return unless(strings.Contains(out, mac), "%s", out)
 	})
 }

@@ -46,9 +46,7 @@ func reloadUnderTraffic(l *lab, p *probe, active *node) {
 	}
 	const passes = "{exec: [/bin/sh, -c, 'sleep 0.2'], timeout: 20s}, {interface: eth0}"
 	const primary = passes + ", {exec: [/usr/bin/test, -e, DIR.primary], primary: true, timeout: 20s"
-	if err := os.WriteFile(active.dir+".primary", nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(active.dir+".primary", nil, 0o600))
 
 	write(active, "{process: no-such-proxy}", "")
 	active.replies("reload", 1, "no process no-such-proxy runs")
@@ -60,9 +58,7 @@ func reloadUnderTraffic(l *lab, p *probe, active *node) {
 	for _, n := range all {
 		write(n, passes, "ownership: exclusive\n")
 		n.awaitWords("status", "has changes that are not reloaded: hooks.active, hooks.standby, track")
-		if err := n.cmd.Process.Signal(syscall.SIGHUP); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.cmd.Process.Signal(syscall.SIGHUP))
 		n.awaitEvent(n.name, "reloaded", "added interface eth0")
 		n.awaitWords("status", "has changes that need a restart: ownership")
 	}

@@ -71,9 +71,7 @@ func (l *lab) routingProgram(path string) []string {
 func (l *lab) write(name, text string) (path string) {
 	l.t.Helper()
 	path = filepath.Join(l.dir, name)
-	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, os.WriteFile(path, []byte(text), 0o644))
 	return path
 }
 
@@ -112,9 +110,7 @@ const frrHost = `mount -o bind "$0/passwd" /etc/passwd; mount -o bind "$0/group"
 func (l *lab) startFRR(ns, config string) (processes []*node) {
 	l.t.Helper()
 	dir := filepath.Join(l.dir, ns+".frr")
-	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o777), os.Chmod(dir, 0o777)); err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o777), os.Chmod(dir, 0o777)))
 	l.write(ns+".frr/passwd", "root:x:0:0::/:/bin/sh\nfrr:x:101:101::/:/bin/false\n")
 	l.write(ns+".frr/group", "root:x:0:\nfrr:x:101:\nfrrvty:x:102:frr\n")
 	bfd, bgp, _ := strings.Cut(config, "\nexit\n") // each daemon reads its own part

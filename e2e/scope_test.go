@@ -86,9 +86,7 @@ func TestStopHandsOverBeforeItWithdraws(t *testing.T) {
 	l.mustHave(twoGroups)
 	l.awaitAnnouncing(addressOfAll, 3)
 	former := l.awaitAnnouncing(addressOfOne, 1)
-	if err := former.cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
+	must(t, former.cmd.Process.Signal(syscall.SIGTERM))
 	for end := time.Now().Add(time.Minute); former.has("ipvs-serve", addressOfOne); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("the stopping director still serves")

@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,9 +15,7 @@ import (
 func (l *lab) shareSecret(name, secret string) string {
 	l.t.Helper()
 	path := filepath.Join(l.dir, name)
-	if err := os.WriteFile(path, []byte(secret+"\n"), 0o600); err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, os.WriteFile(path, []byte(secret+"\n"), 0o600))
 	return ", secret_file: " + path
 }
 
@@ -48,10 +45,7 @@ func TestSecret(t *testing.T) {
 		} {
 			l.await("words of "+n.name, func() error {
 				out, _ := n.ha("status")
-				if !strings.Contains(out, want) {
-					return fmt.Errorf("no %q in\n%s", want, out)
-				}
-				return nil
+				return unless(strings.Contains(out, want), "no %q in\n%s", want, out)
 			})
 		}
 		stranger.kill(syscall.SIGTERM)
@@ -63,9 +57,7 @@ func TestSecret(t *testing.T) {
 	p.check("strangers")
 
 	// The agent refuses to start with a secret that other users can read.
-	if err := os.Chmod(filepath.Join(l.dir, "secret"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Chmod(filepath.Join(l.dir, "secret"), 0o644))
 	out, err := exec.Command(os.Getenv("IPVS_HA_BIN"), "agent", "--check", "--config", next.dir+".yaml").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "mode 0644") {
 		t.Errorf("%v: %s", err, out)

@@ -36,9 +36,7 @@ func (l *lab) newSender(director *node) *sender {
 	s.socket = l.net().PacketSocket(l.net().Switch(), director.ns, unix.SOCK_RAW, 0) // it receives nothing, and so adds nothing to the path
 	l.t.Cleanup(func() { _ = unix.Close(s.socket) })
 	// The sender's share must not grow when the director switches on traffic control.
-	if err := unix.SetsockoptInt(s.socket, unix.SOL_PACKET, unix.PACKET_QDISC_BYPASS, 1); err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, unix.SetsockoptInt(s.socket, unix.SOL_PACKET, unix.PACKET_QDISC_BYPASS, 1))
 	return s
 }
 
@@ -65,17 +63,13 @@ func (s *sender) cheapest(b *testing.B, c packetCase) float64 {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	schedule := func(attr unix.SchedAttr) {
-		if err := unix.SchedSetAttr(0, &attr, 0); err != nil {
-			b.Fatal(err)
-		}
+		must(b, unix.SchedSetAttr(0, &attr, 0))
 	}
 	schedule(unix.SchedAttr{Policy: unix.SCHED_FIFO, Priority: 1, Flags: unix.SCHED_FLAG_RESET_ON_FORK}) // no process interrupts a burst
 	defer schedule(unix.SchedAttr{Policy: unix.SCHED_NORMAL})
 
 	statistics, err := os.Open("/proc/net/softnet_stat")
-	if err != nil {
-		b.Fatal(err)
-	}
+	must(b, err)
 	defer statistics.Close()
 	// received returns how many frames the only processor has taken from its queue.
 	received := func() uint32 {

@@ -1,8 +1,6 @@
 package e2e_test
 
 import (
-	"errors"
-	"fmt"
 	"strings"
 	"syscall"
 	"testing"
@@ -15,10 +13,8 @@ import (
 func (n *node) awaitStatus(words string) {
 	n.lab.t.Helper()
 	n.lab.await("status with "+words, func() error {
-		if out, code := n.ha("status"); code != 0 || !strings.Contains(out, words) {
-			return errors.New(out)
-		}
-		return nil
+		out, code := n.ha("status")
+		return unless(code == 0 && strings.Contains(out, words), "%s", out)
 	})
 }
 
@@ -37,10 +33,8 @@ func TestStatusSaysWhoServes(t *testing.T) {
 	asked.haInput(l.vipTable(), "apply", "--force", "-f", "-")
 	asked.awaitStatus("lb: NOBODY SERVES: d1, d2, d3: vip 10.9.0.100/32@eth0")
 	l.await("status --check that says the same", func() error { // directors notice such a fault at different times
-		if out, code := asked.ha("status", "--check"); code != 1 || !strings.HasPrefix(out, "lb: NOBODY SERVES: d1, d2, d3: vip ") {
-			return fmt.Errorf("exit %d, %s", code, out)
-		}
-		return nil
+		out, code := asked.ha("status", "--check")
+		return unless(code == 1 && strings.HasPrefix(out, "lb: NOBODY SERVES: d1, d2, d3: vip "), "exit %d, %s", code, out)
 	})
 	for _, n := range l.nodes {
 		n.kill(syscall.SIGTERM)
@@ -49,10 +43,8 @@ func TestStatusSaysWhoServes(t *testing.T) {
 	}
 	asked.awaitStatus(" has been serving for ")
 	l.await("nothing that needs attention", func() error {
-		if out, code := asked.ha("status", "--check"); code != 0 || out != "" {
-			return errors.New(out)
-		}
-		return nil
+		out, code := asked.ha("status", "--check")
+		return unless(code == 0 && out == "", "%s", out)
 	})
 	for _, n := range l.others(asked) {
 		n.kill(syscall.SIGKILL)

@@ -18,7 +18,7 @@ func marksOf(l *lab, former *node, lost time.Time) (marks []mark) {
 	if l.keepalived != nil {
 		return nil
 	}
-	l.await("the successor'l event", func() error {
+	l.await("the successor's event", func() error {
 		for _, n := range l.others(former) {
 			events, err := n.events("--node", n.name)
 			if err != nil {

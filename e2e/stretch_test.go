@@ -57,10 +57,8 @@ func (l *lab) stretchLease(least time.Duration) {
 		if stretch, err := l.active.stretch(); err != nil || stretch == nil {
 			return errors.Join(err, fmt.Errorf("%s reports none", l.active.name))
 		}
-		if left := l.active.permit(); left < least {
-			return fmt.Errorf("the permit of %s lasts for %v", l.active.name, left)
-		}
-		return nil
+		left := l.active.permit()
+		return unless(left >= least, "the permit of %s lasts for %v", l.active.name, left)
 	})
 }
 

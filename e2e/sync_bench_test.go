@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -61,10 +60,7 @@ func BenchmarkSync(b *testing.B) {
 }
 
 func benchLoss(b *testing.B, f *figureTable) {
-	losses, err := strconv.Atoi(os.Getenv("IPVS_HA_RUNS"))
-	if err != nil || losses < 1 {
-		b.Fatalf("IPVS_HA_RUNS=%s: must be a number of runs", os.Getenv("IPVS_HA_RUNS"))
-	}
+	losses := runs(b)
 	measure := func(b *testing.B, s *lab, name string, promised bool) {
 		for _, rate := range []int{2, 50} {
 			var sum share
@@ -105,9 +101,7 @@ func benchDelay(b *testing.B, f *figureTable, c syncCase) {
 		s.awaitSame()
 		all := s.delays(load.rate, load.count, s.others(active)...)
 		status, err := active.sees(active)
-		if err != nil {
-			b.Fatal(err)
-		}
+		must(b, err)
 		var own []int64
 		for _, p := range status.SyncPaths {
 			own = append(own, p.DelayMS)
@@ -187,9 +181,7 @@ func busyShare(b *testing.B, do func()) float64 {
 	read := func() (ns float64) {
 		_, line, _ := strings.Cut(fileText(b, "/proc/schedstat"), "\ncpu0 ")
 		ns, err := strconv.ParseFloat(strings.Fields(line)[6], 64)
-		if err != nil {
-			b.Fatal(err)
-		}
+		must(b, err)
 		return ns
 	}
 	began, before := time.Now(), read()
@@ -279,10 +271,8 @@ func benchBurst(b *testing.B, f *figureTable) {
 		for _, n := range nodes {
 			k := n.kernel()
 			s.await("connections on "+n.name, func() error {
-				if has := established(b, k, floodService); has != want {
-					return fmt.Errorf("%d of %d", has, want)
-				}
-				return nil
+				has := established(b, k, floodService)
+				return unless(has == want, "%d of %d", has, want)
 			})
 		}
 		return milliseconds(time.Since(began))

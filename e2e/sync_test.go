@@ -111,9 +111,7 @@ func (l *lab) checkSlow(t *testing.T, client string, owner *node) []session {
 	}
 	for began := time.Now(); time.Since(began) < lasts; {
 		for _, conn := range slow {
-			if err := conn.Ping(patience); err != nil {
-				t.Fatal(err)
-			}
+			must(t, conn.Ping(patience))
 		}
 		for end := time.Now().Add(rest); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
 			if time.Since(began) < settled {

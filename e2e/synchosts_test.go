@@ -226,9 +226,6 @@ func (l *lab) awaitSame() {
 			}
 			counts = append(counts, established(l.t, k, youngServices[:]...))
 		}
-		if slices.Min(counts) != slices.Max(counts) {
-			return fmt.Errorf("%v", counts)
-		}
-		return nil
+		return unless(slices.Min(counts) == slices.Max(counts), "%v", counts)
 	})
 }

@@ -159,10 +159,8 @@ func (n *node) fill(count int) time.Duration {
 	kernel := n.watchKernel()
 	defer kernel.close()
 	return n.tell(records, func() error {
-		if has := kernel.filled(); has < count {
-			return fmt.Errorf("%d of %d", has, count)
-		}
-		return nil
+		has := kernel.filled()
+		return unless(has >= count, "%d of %d", has, count)
 	})
 }
 
@@ -172,9 +170,7 @@ func (w *kernelWatch) filled() (sum int) {
 	t := w.n.lab.t
 	t.Helper()
 	destinations, err := w.ipvs.Destinations(t.Context(), ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:80")))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, d := range destinations {
 		sum += int(d.ActiveConnections + d.InactiveConnections)
 	}

@@ -38,9 +38,7 @@ func (l *lab) takeover(k1, k2 *node) takeover {
 
 	imported := func(flags ...string) string {
 		out, err := exec.Command(os.Getenv("IPVS_HA_BIN"), append([]string{"import", "keepalived", k1.dir + "/keepalived.conf"}, flags...)...).Output()
-		if err != nil {
-			l.t.Fatal(err)
-		}
+		must(l.t, err)
 		return string(out)
 	}
 	k.table, k.parts = imported(), strings.Split(imported("--config"), "---\n")
@@ -70,10 +68,8 @@ func (k takeover) learn(directors ...*node) {
 	k.applyOn(directors[0], k.table, "--yes", "--no-vips")
 	for _, n := range directors {
 		k.await("backup daemon on "+n.name, func() error {
-			if daemons := n.ipvsadm("-l", "--daemon"); !strings.Contains(daemons, "backup") {
-				return errors.New(daemons)
-			}
-			return nil
+			daemons := n.ipvsadm("-l", "--daemon")
+			return unless(strings.Contains(daemons, "backup"), "%s", daemons)
 		})
 	}
 	// A connection from before now may have been sent while no daemon ran, however young it is. It is sent again

@@ -95,7 +95,7 @@ func (l *lab) newTrace(vips ...netip.Addr) *trace {
 		tr.vips[vip] = nil
 	}
 	tr.forget()
-	must := func(err error) {
+	check := func(err error) {
 		l.t.Helper()
 		if err != nil {
 			l.t.Fatalf("trace: %v", err)
@@ -108,12 +108,12 @@ func (l *lab) newTrace(vips ...netip.Addr) *trace {
 		}
 		return err
 	})
-	must(tr.tap.SetPromiscuous(true)) // otherwise the bridge's socket does not receive frames between two ports
+	check(tr.tap.SetPromiscuous(true)) // otherwise the bridge's socket does not receive frames between two ports
 	raw, err := tr.tap.SyscallConn()
-	must(err)
-	must(raw.Control(func(fd uintptr) {
-		must(unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 16<<20))
-		must(unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1))
+	check(err)
+	check(raw.Control(func(fd uintptr) {
+		check(unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 16<<20))
+		check(unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1))
 	}))
 	var done sync.WaitGroup
 	done.Go(func() { tr.read(raw) })
@@ -274,10 +274,8 @@ func (tr *trace) whole(former, next string) error {
 			return fmt.Errorf("%s: %w", vip, err)
 		}
 	}
-	if held := tr.resets[former]; !tr.told[former].After(held) {
-		return fmt.Errorf("%s has not told of the last connection that it saw end, at %v", former, held)
-	}
-	return nil
+	held := tr.resets[former]
+	return unless(tr.told[former].After(held), "%s has not told of the last connection that it saw end, at %v", former, held)
 }
 
 // overlap returns an error unless the last action of the former owner came before the first frame
@@ -320,10 +318,7 @@ func (k *talk) served(owner string) error {
 			return fmt.Errorf("%s has not taken a request that was sent %v after its first announcement", owner, q.sent.Sub(times[0]))
 		}
 	}
-	if !asked[owner] {
-		return fmt.Errorf("%s was not asked after its first announcement", owner)
-	}
-	return nil
+	return unless(asked[owner], "%s was not asked after its first announcement", owner)
 }
 
 // tell logs the times of all events.

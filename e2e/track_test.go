@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,21 +17,15 @@ const vipsOnly = "vips: [{address: 10.9.0.100}]\nservices: []\n"
 func (n *node) daemon(name string) (kill func()) {
 	n.lab.t.Helper()
 	shell, err := exec.LookPath("bash")
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
+	must(n.lab.t, err)
 	path := filepath.Join(n.lab.dir, name)
-	if err := os.Symlink(shell, path); err != nil {
-		n.lab.t.Fatal(err)
-	}
+	must(n.lab.t, os.Symlink(shell, path))
 	cmd := exec.Command(path, "-c", "while :; do read; done")
 	input, err := cmd.StdinPipe() // blocks read
 	if err == nil {
 		err = cmd.Start()
 	}
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
+	must(n.lab.t, err)
 	kill = func() { _ = cmd.Process.Kill(); _ = cmd.Wait(); _ = input.Close() }
 	n.lab.t.Cleanup(kill)
 	return kill
@@ -53,10 +46,8 @@ func (n *node) hooked() string {
 func (n *node) awaitHooked(want string) {
 	n.lab.t.Helper()
 	n.lab.await("hook of "+n.name+" for "+want, func() error {
-		if got := n.hooked(); got != want {
-			return errors.New(got)
-		}
-		return nil
+		got := n.hooked()
+		return unless(got == want, "%s", got)
 	})
 }
 

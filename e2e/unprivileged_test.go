@@ -18,9 +18,7 @@ func (l *lab) addUnprivileged(name, address string) *node {
 	ids := []syscall.SysProcIDMap{{Size: 65536}}
 	first := exec.Command("sleep", "3600")
 	first.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWUSER | syscall.CLONE_NEWNET, UidMappings: ids, GidMappings: ids, GidMappingsEnableSetgroups: true}
-	if err := first.Start(); err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, first.Start())
 	l.t.Cleanup(func() { _, _ = first.Process.Kill(), first.Wait() })
 	n := l.newNode(name, address, l.prefix+name)
 	l.run("ip", "netns", "attach", n.ns, fmt.Sprint(first.Process.Pid))
@@ -29,9 +27,7 @@ func (l *lab) addUnprivileged(name, address string) *node {
 	l.link(l.bridge, n.ns, "eth0", address+"/24")
 	script := fmt.Sprintf("#!/bin/sh\nexec nsenter -t %d -U -n %s \"$@\"\n", first.Process.Pid, n.binary())
 	n.program = n.dir + ".sh"
-	if err := os.WriteFile(n.program, []byte(script), 0o755); err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, os.WriteFile(n.program, []byte(script), 0o755))
 	l.nodes = append(l.nodes, n)
 	return n
 }

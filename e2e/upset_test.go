@@ -73,9 +73,7 @@ func (l *lab) flushing(nodes ...*node) (stop func()) {
 	var flushers sync.WaitGroup
 	for _, n := range nodes {
 		there, err := netns.GetFromName(n.ns)
-		if err != nil {
-			l.t.Fatal(err)
-		}
+		must(l.t, err)
 		flush := func() error {
 			conn, err := nftables.New(nftables.WithNetNSFd(int(there)))
 			if err != nil {

@@ -66,10 +66,8 @@ func TestVIPFollowsTheLeader(t *testing.T) {
 	third := p.awaitOwner(l, next)
 	p.check("SIGTERM")
 	l.await("no address on the one that has stopped", func() error {
-		if out := l.run("ip", "-n", l.node(next).ns, "addr", "show", "eth0"); strings.Contains(out, "10.9.0.100") {
-			return fmt.Errorf("%s", out)
-		}
-		return nil
+		out := l.run("ip", "-n", l.node(next).ns, "addr", "show", "eth0")
+		return unless(!strings.Contains(out, "10.9.0.100"), "%s", out)
 	})
 	l.node(next).start()
 	l.awaitVoters(l.node(third), "d1", "d2", "d3")

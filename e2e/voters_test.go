@@ -37,10 +37,7 @@ func (l *lab) awaitSeats(asked *node) (voters, others []*node) {
 				others = append(others, n)
 			}
 		}
-		if len(s.Nodes) != len(l.nodes) || len(voters) != 5 {
-			return fmt.Errorf("%d voters among %d nodes", len(voters), len(s.Nodes))
-		}
-		return nil
+		return unless(len(s.Nodes) == len(l.nodes) && len(voters) == 5, "%d voters among %d nodes", len(voters), len(s.Nodes))
 	})
 	return voters, others
 }
@@ -59,9 +56,7 @@ func (l *lab) leaseMessages(nodes []*node) (rate float64) {
 	time.Sleep(2 * time.Second) // the length of the measurement
 	for _, n := range nodes {
 		packets, err := strconv.Atoi(packetCount.FindStringSubmatch(l.runIn(n.ns, "nft", "list chain ip count in"))[1])
-		if err != nil {
-			l.t.Fatal(err)
-		}
+		must(l.t, err)
 		rate += float64(packets) / time.Since(began[n]).Seconds()
 		l.runIn(n.ns, "nft", "delete table ip count")
 	}
@@ -89,10 +84,8 @@ func TestSixteenDirectors(t *testing.T) {
 
 	table := l.vipTable() + "groups: {edge: {vips: [192.0.2.6], everywhere: true}}\n"
 	l.await("a plan", func() error { // a node refuses groups until it has heard from all members
-		if out, code := others[0].haInput(table, "plan", "-f", "-"); code != 0 {
-			return errors.New(out)
-		}
-		return nil
+		out, code := others[0].haInput(table, "plan", "-f", "-")
+		return unless(code == 0, "%s", out)
 	})
 	others[0].mustApply(table, "apply", "-f", "-")
 	l.await("the change on all nodes, and no fault", func() error {
@@ -108,10 +101,7 @@ func TestSixteenDirectors(t *testing.T) {
 				return fmt.Errorf("%s does not serve the group: %+v", m.Name, m.Groups)
 			}
 		}
-		if s.Serving == nil || slices.ContainsFunc(s.Faults, func(f api.Fault) bool { return f.Severity != api.Note }) {
-			return fmt.Errorf("serving: %+v, faults: %+v", s.Serving, s.Faults)
-		}
-		return nil
+		return unless(s.Serving != nil && !slices.ContainsFunc(s.Faults, func(f api.Fault) bool { return f.Severity != api.Note }), "serving: %+v, faults: %+v", s.Serving, s.Faults)
 	})
 
 	// Five nodes exchange a request and a grant with each of four followers, six times a lease. 16 voters would need
@@ -138,10 +128,7 @@ func TestSixteenDirectors(t *testing.T) {
 	t.Logf("%s was replaced after %s", lost.name, time.Since(began).Round(time.Second))
 	l.await("an event", func() error {
 		out, _ := others[0].ha("events")
-		if !strings.Contains(out, " votes instead of "+lost.name+": "+lost.name+" has not answered") {
-			return fmt.Errorf("events:\n%s", out)
-		}
-		return nil
+		return unless(strings.Contains(out, " votes instead of "+lost.name+": "+lost.name+" has not answered"), "events:\n%s", out)
 	})
 	lost.start()
 	if _, others = l.awaitSeats(lost); !slices.Contains(others, lost) {

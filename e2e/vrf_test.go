@@ -63,10 +63,8 @@ func TestVRFs(t *testing.T) {
 					if out, code := l.owner().ha("status", "--check"); code != 0 {
 						return errors.New(out)
 					}
-					if out, _ := l.owner().ha("health"); !strings.Contains(out, ": 1 up") {
-						return errors.New(out)
-					}
-					return nil
+					out, _ := l.owner().ha("health")
+					return unless(strings.Contains(out, ": 1 up"), "%s", out)
 				})
 			}
 			awaitHealth()
@@ -93,8 +91,6 @@ func (n *node) refusesVRF() {
 func (n *node) inVRF(name string) string {
 	n.lab.t.Helper()
 	script := fmt.Sprintf("#!/bin/sh\nexec ip vrf exec %s %s \"$@\"\n", name, n.binary())
-	if err := os.WriteFile(n.dir+".sh", []byte(script), 0o700); err != nil {
-		n.lab.t.Fatal(err)
-	}
+	must(n.lab.t, os.WriteFile(n.dir+".sh", []byte(script), 0o700))
 	return n.dir + ".sh"
 }

@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"runtime"
@@ -92,10 +91,7 @@ func (l *lab) timeJoin(count int) time.Duration {
 	kernel := l.d2.watchKernel()
 	defer kernel.close()
 	l.await("backup daemon", func() error {
-		if !kernel.daemons()[ipvs.Backup] {
-			return errors.New("none")
-		}
-		return nil
+		return unless(kernel.daemons()[ipvs.Backup], "none")
 	})
 	began := time.Now()
 	for kernel.filled() < count {
@@ -120,9 +116,7 @@ func (l *lab) load() (sum load) {
 	began, before := time.Now(), l.d1.processorTime()
 	for time.Since(began) < time.Minute {
 		sent := time.Now()
-		if err := conn.Ping(patience); err != nil {
-			l.t.Fatal(err)
-		}
+		must(l.t, conn.Ping(patience))
 		sum.trips = append(sum.trips, time.Since(sent))
 		time.Sleep(5 * time.Millisecond)
 	}

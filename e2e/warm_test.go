@@ -55,10 +55,7 @@ func startWarm(t testing.TB, options ...option) *lab {
 func (l *lab) awaitVIP(n *node) {
 	l.t.Helper()
 	l.await("virtual addresses on "+n.name, func() error {
-		if !strings.Contains(l.runIn(n.ns, "ip", "addr", "show", "eth0"), "10.9.0.100/32") {
-			return errors.New("none")
-		}
-		return nil
+		return unless(strings.Contains(l.runIn(n.ns, "ip", "addr", "show", "eth0"), "10.9.0.100/32"), "none")
 	})
 }
 
@@ -145,10 +142,7 @@ func (l *lab) comeBackStale(t *testing.T) {
 		if own, active := l.d1.entries(), l.d2.entries(); !maps.Equal(own, active) {
 			return differences(own, active)
 		}
-		if l.d1.assigned()[added+" 10.1.0.21:82"] != 1 {
-			return fmt.Errorf("the connection to %s is not assigned to its destination", added)
-		}
-		return nil
+		return unless(l.d1.assigned()[added+" 10.1.0.21:82"] == 1, "the connection to %s is not assigned to its destination", added)
 	})
 }
 
@@ -256,10 +250,8 @@ func (l *lab) keepOpening() (await func(count int), stop func(count int) []sessi
 	})
 	await = func(count int) {
 		l.await("new connections", func() error {
-			if has := int(opened.Load()); has < count {
-				return fmt.Errorf("%d of %d", has, count)
-			}
-			return nil
+			has := int(opened.Load())
+			return unless(has >= count, "%d of %d", has, count)
 		})
 	}
 	return await, func(count int) []session { await(count); cancel(); opening.Wait(); return sessions }

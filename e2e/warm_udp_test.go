@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"fmt"
 	"maps"
 	"net/netip"
 	"strings"
@@ -27,10 +26,7 @@ func (l *lab) sendUDP() map[string]string {
 	l.await("UDP packets on "+l.d1.name, func() error {
 		flows = l.d1.entries()
 		maps.DeleteFunc(flows, func(flow, _ string) bool { return !strings.HasPrefix(flow, "UDP ") })
-		if len(flows) != clients {
-			return fmt.Errorf("%d flows, want %d", len(flows), clients)
-		}
-		return nil
+		return unless(len(flows) == clients, "%d flows, want %d", len(flows), clients)
 	})
 	return flows
 }

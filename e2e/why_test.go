@@ -51,9 +51,7 @@ func TestWhy(t *testing.T) {
 	connection := func(ns, vip string) session { // stays open until the test ends
 		t.Helper()
 		conn, err := connect(ns, netip.AddrPortFrom(netip.MustParseAddr(vip), 80))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		t.Cleanup(conn.Close)
 		return conn
 	}

@@ -125,9 +125,7 @@ func (l *lab) checkFrozenStandby(active *node) {
 func (l *lab) checkStayedActive(active *node, since time.Time) {
 	l.t.Helper()
 	events, err := active.events()
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, err)
 	for _, e := range events.Events {
 		if e.Time.After(since) && (e.Kind == "active" || e.Kind == "standby") {
 			l.t.Errorf("a role has changed: %+v", e)
@@ -169,9 +167,7 @@ func (n *node) get(path string) (*http.Response, error) {
 func (n *node) metrics() string {
 	n.lab.t.Helper()
 	answer, err := n.get("/metrics")
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
+	must(n.lab.t, err)
 	defer answer.Body.Close()
 	text, err := io.ReadAll(answer.Body)
 	if err != nil || !bytes.Contains(text, []byte(pairVIP)) {
@@ -249,10 +245,8 @@ func (l *lab) checkForeignRecords(active *node) {
 					return err
 				}
 			}
-			if known := l.runIn(control, "ipvsadm", "-Lnc"); !strings.Contains(known, client.String()) {
-				return errors.New(known)
-			}
-			return nil
+			known := l.runIn(control, "ipvsadm", "-Lnc")
+			return unless(strings.Contains(known, client.String()), "%s", known)
 		})
 		if known := standby.ipvsadm("-Lnc"); strings.Contains(known, client.String()) {
 			l.t.Errorf("%s has learned a record from %s:\n%s", standby.name, ns, known)
