@@ -42,6 +42,7 @@ type anycastNetwork struct {
 	backends  []*backend
 	behind    map[int]*node     // by the index of the router's interface
 	routing   map[*node][]*node // the processes of each director's routing daemon
+	fetched   int               // the connections of fetch so far
 	steered   bool
 	slowBFD   bool // a busy machine ends no session
 	oneOwner  bool // the directors can announce ownedVIPs
@@ -149,7 +150,8 @@ func (l *lab) fetch(client int, vip netip.Addr, port uint16, within time.Duratio
 	if vip.Is4() {
 		from = fmt.Sprint("10.6.0.", client)
 	}
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}, Deadline: time.Now().Add(within), KeepAlive: -1}
+	l.fetched++ // a port that is used again may find a copy of its former connection, which leads to a server that is gone
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from), Port: 20_000 + l.fetched}, Deadline: time.Now().Add(within), KeepAlive: -1}
 	conn, err := netlab.Dial(l.client, dialer, netip.AddrPortFrom(vip, port).String())
 	if err != nil {
 		return "", err
