@@ -76,13 +76,11 @@ func TestKernelPortsOfAnEarlierProcess(t *testing.T) {
 }
 
 func TestKernelOtherMasters(t *testing.T) {
-	testenv.Need(t, testenv.Netns)
+	testenv.Need(t, testenv.Guest) // a host's kernel may lack bonds and VRFs
 	t.Parallel()
 	for kind, want := range map[string]string{"bond": "", "vrf table 7": fenced} {
 		b, v := newBench(t), address(vip4)
-		if strings.Contains(b.in(b.director, "ip link add top type "+kind+" || echo missing"), "missing") {
-			testenv.Skip(t, "needs interfaces of the type "+kind)
-		}
+		b.in(b.director, "ip link add top type "+kind)
 		b.in(b.director, "ip link add member type veth peer name alone")
 		b.keep(Config{Fence: true, Kind: BPF})
 		b.own(time.Minute, v)
