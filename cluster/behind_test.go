@@ -13,6 +13,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -78,6 +79,7 @@ func (n tableNode) write(t *testing.T, c fsm.Command) (longest time.Duration) {
 // TestCatchesUpWhileOthersWrite: a follower returns over a slow link and needs a snapshot of
 // several megabytes. In the meantime the leader serves writes and keeps its lease.
 func TestCatchesUpWhileOthersWrite(t *testing.T) {
+	testenv.Need(t, testenv.Long)
 	onFakeClock(t, func(t *testing.T) {
 		const services, kept, missed, writers = 4000, 600, 800, 50
 		var tenures struct {

@@ -29,7 +29,7 @@ services:
 // TestConnectionSync checks the sync behaviour that depends on the net.ipv4.vs sysctls that the
 // agent sets. It also checks that the agent detects another cluster with the same sync id.
 func TestConnectionSync(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	t.Parallel()
 	c := newLab(t, threeNodes, owning(syncTable), withProfile("wan"))
 	for _, last := range []string{"21", "22"} {
@@ -61,7 +61,6 @@ func TestConnectionSync(t *testing.T) {
 	c.sendAsMaster(client, 141) // master of another cluster; detected while the next part runs
 
 	t.Run("standbys know slow connections", func(t *testing.T) {
-		testenv.Need(t, testenv.Long)
 		alone := c.others(owner)[0] // without its agent, this kernel depends on the sysctls alone
 		c.strike(kill9, alone)
 		defer c.awaitWarm(alone)

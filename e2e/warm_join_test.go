@@ -18,7 +18,7 @@ import (
 // TestWarmJoin: 140 idle sessions among 100,000 connections survive a failover to a director that has
 // just joined. A campaign tries that three times.
 func TestWarmJoin(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
 	const others = 100_000
 	n := runs(t)
 	for round := range min(n, 3) {
