@@ -19,7 +19,7 @@ import (
 // TestNginx does what a new user does. One command puts two untouched hosts with nginx behind the VIP of a pair
 // with default settings. Downloads from behind a router then survive the loss of the active director.
 func TestNginx(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Guest, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Guest)
 	l := newLab(t, aPair, withoutSyncKey)
 	nginx := l.unpacked("nginx/usr/sbin/nginx")
 	for _, n := range l.nodes {
