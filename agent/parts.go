@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -29,6 +30,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
+	"github.com/ipvs-ha/ipvs-ha/internal/tracked"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
@@ -50,6 +52,7 @@ type Agent struct {
 	reporter  *status.Reporter
 	turns     *turns.Keeper
 	initial   *initialvips.Writer
+	tracks    director.Tracks
 	prompter  vip.Prompter // from the rules of a pair to the keeper
 	balancer  *balancer    // nil on a witness
 }
@@ -97,7 +100,8 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 	settings := clusterConfig(cfg, opts.Logger, machine)
 	settings.Secret, settings.Owner, settings.Version = shared, owner, opts.Version
 	settings.WatchNetworks = opts.Kernel == nil && opts.VIPs == nil && !opts.Dev // the agent uses this host's network
-	settings.Requires = func() string { return director.PrimaryChecks(*a.settings.Get()) }
+	settings.Declares = func() string { text, _ := a.tracks.Declare(a.settings.Get()); return text }
+	settings.Requires = func() string { _, text := a.tracks.Declare(a.settings.Get()); return text }
 	settings.OnRepair = func(from string) {
 		a.events.Add(api.Event{Kind: events.Repaired, Cause: "this node's replicated state was replaced with that of " + from})
 	}
@@ -124,9 +128,27 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 		return err
 	}
 	a.replica = replica.New(replica.Config{
-		Name: cfg.Node, Node: a.node, Machine: machine, Changed: changed, Recorder: a.recorder, Logger: opts.Logger,
+		Name: cfg.Node, Node: a.node, Machine: machine, Changed: changed, Recorder: a.recorder, Tracks: a.allTracks, Logger: opts.Logger,
 	})
 	return nil
+}
+
+// allTracks returns the tracked checks of all directors.
+func (a *Agent) allTracks() tracked.Cluster {
+	return a.tracks.All(a.settings.Get(), a.node.Declarations())
+}
+
+// warnOfPrimaries tells the operator who stops this agent if that may hand an address to a stale primary.
+func (a *Agent) warnOfPrimaries(ctx context.Context, log *slog.Logger) {
+	own := a.reporter.Own()
+	if !slices.ContainsFunc(append(own.OwnedGroups(), api.DefaultGroup), func(g string) bool { return own.For(g).Primary == api.PrimaryYes }) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, status.Timeout/4)
+	defer cancel()
+	if warning := own.Contested(a.reporter.Directors(ctx)); warning != "" {
+		log.Warn("this agent is stopping, although " + warning)
+	}
 }
 
 // start starts the parts in group. When ctx ends, they stop in four stages: the groups, after the active role, then
@@ -139,7 +161,11 @@ func (a *Agent) start(ctx context.Context, group *errgroup.Group, log *slog.Logg
 	if a.balancer != nil {
 		var left context.CancelFunc
 		member, left = context.WithCancel(host)
-		context.AfterFunc(ctx, func() { a.balancer.director.LeaveGroups(host, a.node.Leave); left() })
+		context.AfterFunc(ctx, func() {
+			a.warnOfPrimaries(host, log)
+			a.balancer.director.LeaveGroups(host, a.node.Leave)
+			left()
+		})
 		a.balancer.start(ctx, host, recording, group)
 		group.Go(func() error { extendStop(recording, a.balancer.hooks.StopTime, log); return nil })
 	} else {

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -36,14 +37,18 @@ func (a *Agent) newReloader(opts Options) *reload.Reloader {
 type reloadHost struct{ *Agent }
 
 func (h reloadHost) Try(ctx context.Context, next configs.Config) (warnings []string, err error) {
-	if required := director.PrimaryChecks(next); required != "" && required != director.PrimaryChecks(*h.settings.Get()) {
+	all := h.allTracks()
+	if required := director.PrimaryChecks(&next); len(required) > 0 && !reflect.DeepEqual(required, director.PrimaryChecks(h.settings.Get())) {
 		status, err := h.reporter.Status(ctx)
 		if err != nil {
 			return nil, err
 		}
-		if i := slices.IndexFunc(status.Nodes, func(n api.NodeStatus) bool { return director.WouldBar(next, n) }); i >= 0 {
+		if i := slices.IndexFunc(status.Nodes, func(n api.NodeStatus) bool { return director.WouldBar(all, next, n) }); i >= 0 {
 			return nil, fmt.Errorf("track: %s serves, and would lose its VIPs, because it lacks an entry that has primary: true here; reload %[1]s first", status.Nodes[i].Name)
 		}
+	}
+	if groups := director.Unbound(all, next, h.replica.State().Table()); len(groups) > 0 {
+		warnings = append(warnings, "track: no director has a primary check for "+api.GroupsText(groups)+" any more, so a replica may serve there")
 	}
 	ctx, cancel := context.WithTimeout(ctx, trialTime)
 	defer cancel()

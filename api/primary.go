@@ -1,5 +1,10 @@
 package api
 
+import (
+	"fmt"
+	"strings"
+)
+
 // Values of NodeStatus.Primary: what a director's tracked objects with "primary: true" say.
 const (
 	PrimaryYes     = "yes"     // all pass
@@ -12,3 +17,36 @@ func (n NodeStatus) Barred() bool { return n.Primary == PrimaryNo || n.Primary =
 
 // Fit reports whether n is eligible, or is a replica that would be eligible as the primary.
 func (n NodeStatus) Fit() bool { return n.Eligible || n.Primary == PrimaryNo && len(n.Obstacles) == 1 }
+
+// Contested returns a text for people if n serves a group as its primary, and another of nodes claims to be that too. A
+// move could then give the group to a stale database. Otherwise it returns "".
+func (n NodeStatus) Contested(nodes []NodeStatus) string {
+	groups := n.OwnedGroups()
+	if n.Serving != nil {
+		groups = append(groups, DefaultGroup)
+	}
+	for _, group := range groups {
+		if text := n.ContestedFor(group, nodes); text != "" {
+			return text
+		}
+	}
+	return ""
+}
+
+// ContestedFor is like Contested, for one group, whether or not n serves it.
+func (n NodeStatus) ContestedFor(group string, nodes []NodeStatus) string {
+	var rivals []string
+	for _, o := range nodes {
+		if o.Name != n.Name && o.For(group).Primary == PrimaryYes {
+			rivals = append(rivals, o.Name)
+		}
+	}
+	if rivals == nil || n.For(group).Primary != PrimaryYes {
+		return ""
+	}
+	of := " of group " + group
+	if group == DefaultGroup {
+		of = ""
+	}
+	return fmt.Sprintf("%s and %s claim to be the primary%s, so a move may lead clients to a stale database; demote all but one", n.Name, strings.Join(rivals, ", "), of)
+}

@@ -119,14 +119,17 @@ func (b *addressBook) learn(e entry) {
 }
 
 // learnIndirect stores entries that a node has sent about other nodes. An entry that a node
-// has sent about itself takes precedence.
+// has sent about itself takes precedence, except for a declaration that it made while this node was away.
 func (b *addressBook) learnIndirect(list []entry) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, e := range list {
-		if _, ok := b.entries[e.ID]; !ok {
+		if own, ok := b.entries[e.ID]; !ok {
 			b.entries[e.ID] = e
 			b.changed = true
+		} else if e.Declared > own.Declared {
+			own.Requires, own.Declares, own.Declared = e.Requires, e.Declares, e.Declared
+			b.entries[e.ID], b.changed = own, true
 		}
 	}
 }

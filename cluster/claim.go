@@ -26,7 +26,7 @@ type Handicap struct {
 	Key    string `json:"key,omitempty"` // equal on directors that share the handicap; "": none shares it
 	Why    string `json:"why"`           // for people, as is Remedy
 	Remedy string `json:"remedy,omitempty"`
-	Pins   bool   `json:"pins,omitempty"` // no move could finish now, so no failback leaves this director either
+	Pins   bool   `json:"pins,omitempty"` // no failback leaves this director either
 	// Spares has the slots whose failbacks the handicap does not concern.
 	Spares slot.Set `json:"spares,omitempty"`
 }
@@ -91,7 +91,7 @@ func (h hello) claimantOf(id slot.ID, flags string, own Claim) claimant {
 		c.obstacle = claim.Handicaps[i]
 	} else if failed := h.Fitness.Failed; failed != nil {
 		c.obstacle = Handicap{Why: "when it was last active: " + failed.Why(), Remedy: "repair that, then run: ipvs-ha transfer " + h.Name + flags}
-	} else if i := slices.IndexFunc(own.Handicaps, func(ours Handicap) bool { return ours.Pins }); i >= 0 {
+	} else if i := slices.IndexFunc(own.Handicaps, func(ours Handicap) bool { return ours.Pins }); i >= 0 && !h.Fitness.Barred {
 		c.obstacle = own.Handicaps[i]
 		if id == slot.Default {
 			c.obstacle.Why = "on the active director, " + c.obstacle.Why

@@ -25,7 +25,9 @@ type Group struct {
 	Rank int
 	// Failback makes the owner hand over to a director of a higher Rank, like Config.Failback. 0: never.
 	Failback time.Duration
-	Holder   Holder // the same for each slot, for as long as the node runs
+	// Pinned says that only a fault or an operator may take the group from its owner, and the need for a vote may not.
+	Pinned bool
+	Holder Holder // the same for each slot, for as long as the node runs
 }
 
 // A GroupState is a Group's lease as this node sees it.

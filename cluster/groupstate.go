@@ -15,6 +15,7 @@ type helloGroup struct {
 	Name    string  `json:"name"`
 	Usable  bool    `json:"usable,omitempty"`
 	Owns    bool    `json:"owns,omitempty"` // the node has the lease, or a pair's permit
+	Pinned  bool    `json:"pinned,omitempty"`
 	Rank    int     `json:"rank,omitempty"`
 	Fitness Fitness `json:"fitness,omitzero"`
 	// Told is like hello.Told, if that is worse than Fitness.
@@ -50,7 +51,7 @@ func (g *groupRunner) helloGroups() (groups []helloGroup, failback bool) {
 	defer g.mu.Unlock()
 	for i := range list {
 		o, h := &list[i], &groups[i]
-		*h = helloGroup{Slot: o.Slot, Name: o.Name, Usable: o.Usable, Rank: o.Rank, Fitness: g.groupFitness(o)}
+		*h = helloGroup{Slot: o.Slot, Name: o.Name, Usable: o.Usable, Pinned: o.Pinned, Rank: o.Rank, Fitness: g.groupFitness(o)}
 		h.Owns = permits.Has(o.Slot) || now < g.leases.Status(o.Slot).Until
 		if told := g.leases.Told(o.Slot); h.Fitness.Fitter(told) {
 			h.Told = &Fitness{Class: told.Class, Weights: told.Weights}

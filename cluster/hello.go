@@ -80,9 +80,7 @@ func (n *Node) hello() hello {
 		Paired:    rec.Peer.ID != "",
 	}
 	h.Former, h.RecoveredBy = rec.Former, rec.RecoveredBy
-	if n.cfg.Requires != nil {
-		h.Requires = n.cfg.Requires()
-	}
+	n.declarer.declare(&n.cfg, &h.entry)
 	_, h.Blocked = n.peers.blocks.list()
 	if n.cfg.MACs != nil {
 		h.MACs = n.cfg.MACs()

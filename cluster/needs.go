@@ -65,7 +65,7 @@ func (all seats) weighGroups() {
 				continue
 			}
 			need := needOwner
-			if !slices.ContainsFunc(runners, func(o runner) bool { return o.voter && !o.Owns && !r.Fitness.Fitter(o.told().Expected()) }) {
+			if r.Pinned && r.Fitness.Class == 0 || !slices.ContainsFunc(runners, func(o runner) bool { return o.voter && !o.Owns && !r.Fitness.Fitter(o.told().Expected()) }) {
 				need = needFittest
 			} else if r.Rank > 0 {
 				need = needPreferred

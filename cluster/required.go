@@ -1,23 +1,78 @@
 package cluster
 
-import "cmp"
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
 
-// Required returns the Config.Requires of another node that has one, and that node's name. A member counts
-// even while it is down, also after a restart of this node. Required does not block.
-func (n *Node) Required() (requires, by string) {
-	var found entry
-	consider := func(e entry) {
-		if e.Requires != "" && e.ID != n.id && (found.ID == "" || e.ID < found.ID) {
-			found = e
+// A Declaration is what another node has last said that it needs.
+type Declaration struct {
+	ID, Name           string
+	Requires, Declares string // see Config
+}
+
+// Declarations returns those of the other nodes that have one, sorted by id. A member counts even while it is down, also
+// after a restart of this node. Declarations does not block.
+func (n *Node) Declarations() (list []Declaration) {
+	add := func(e entry) {
+		if e.ID != n.id && e.Requires+e.Declares != "" && !slices.ContainsFunc(list, func(d Declaration) bool { return d.ID == e.ID }) {
+			list = append(list, Declaration{e.ID, cmp.Or(e.Name, e.ID), e.Requires, e.Declares})
 		}
 	}
-	for _, h := range n.book.lastAnswers() { // a node that has just joined has no book yet
-		consider(h.entry)
-	}
+	answers := n.book.lastAnswers()
 	n.book.mu.Lock()
 	defer n.book.mu.Unlock()
-	for _, e := range n.book.entries {
-		consider(e)
+	for id, e := range n.book.entries {
+		if _, answered := answers[id]; !answered {
+			add(e)
+		}
 	}
-	return found.Requires, cmp.Or(found.Name, found.ID)
+	for h := range maps.Values(answers) {
+		add(h.entry)
+	}
+	if len(n.book.entries) == 0 { // a node that has just joined has no book yet
+		for h := range maps.Values(answers) {
+			for _, e := range h.Members {
+				add(e)
+			}
+		}
+	}
+	slices.SortFunc(list, func(a, b Declaration) int { return strings.Compare(a.ID, b.ID) })
+	return list
+}
+
+// Required returns the Config.Requires of the first of Declarations that has one, and that node's name.
+func (n *Node) Required() (requires, by string) {
+	for _, d := range n.Declarations() {
+		if d.Requires != "" {
+			return d.Requires, d.Name
+		}
+	}
+	return "", ""
+}
+
+// A declarer remembers when this node's declaration has last changed.
+type declarer struct {
+	mu   sync.Mutex
+	last entry
+}
+
+// declare adds the current declaration to e.
+func (d *declarer) declare(cfg *Config, e *entry) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if cfg.Requires != nil {
+		e.Requires = cfg.Requires()
+	}
+	if cfg.Declares != nil {
+		e.Declares = cfg.Declares()
+	}
+	if e.Declared = d.last.Declared; e.Declared == 0 || e.Requires != d.last.Requires || e.Declares != d.last.Declares {
+		e.Declared = max(time.Now().UnixMilli(), e.Declared+1)
+	}
+	d.last = *e
 }

@@ -161,3 +161,54 @@ func TestTrackedBesideASharedFault(t *testing.T) {
 	d1.mark("works", false)
 	d3.awaitAnswer(0, "lb: d2 ", "status")
 }
+
+// TestWriterStaysWithItsPrimary: neither a change of the table nor a former primary that returns takes the writer's address.
+func TestWriterStaysWithItsPrimary(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	const table = "groups: {%s: {vips: [10.9.0.100], prefer: [d1, d2], failback: 1s}}\nservices: []\n"
+	for _, group := range []string{"writer", "default"} {
+		t.Run(group, func(t *testing.T) {
+			alongside(t)
+			c := newLab(t, aPair, owning(vipsOnly), slowly, withKey("cluster.failback", "1s"))
+			for _, n := range c.nodes {
+				n.config += fmt.Sprintf("track: [{file: %s.primary, primary: true, groups: [%s]}]\n", n.dir, group)
+			}
+			d1, d2 := c.nodes[0], c.nodes[1]
+			d1.mark("primary", true)
+			c.startAll()
+			c.awaitLeader()
+			d1.awaitAnswer(0, "", "prefer", "d1", "100")
+			d1.awaitAnswer(0, "", "apply", "-f", c.tableFile())
+			if group != "default" {
+				backup := d1.dir + ".backup"
+				d1.mustHA("backup", backup)
+				d1.mustApply(fmt.Sprintf(table, group), "apply", "-f", "-", "--allow-deletes", "9")
+				for _, args := range [][]string{{"apply", "-f", "-"}, {"restore", "--yes", "--allow-deletes", "9", backup}, {"rollback"}} {
+					if out, code := d2.haInput(fmt.Sprintf(table, "db"), args...); code != 1 || !strings.Contains(out, "a replica could serve") {
+						t.Fatalf("%v: exit status %d: %s", args, code, out)
+					}
+				}
+			}
+			p := c.newProbe("10.9.0.100")
+			p.awaitOwner(c, "nobody")
+			d1.awaitAnswer(0, "", "status", "--check")
+
+			d1.kill(syscall.SIGTERM)
+			d2.mark("primary", true)
+			p.awaitOwner(c, "d1")
+			promoted := time.Now()
+			d1.start()
+			d2.awaitAnswer(0, "two directors claim to be the primary", "status")
+			out, _ := exec.Command(os.Getenv("IPVS_HA_BIN"), "turn", "--wait", "8s", "--config", d2.dir+".yaml", "--", "true").CombinedOutput()
+			if !strings.Contains(string(out), "got no turn") {
+				t.Errorf("turn: %s", out)
+			}
+			p.never(promoted, d1)
+
+			d2.awaitAnswer(0, "warning: d2 and d1 claim to be the primary", "drain", "d2")
+			p.awaitOwner(c, "d2")
+			d2.awaitAnswer(0, "", "undrain", "d2")
+			d2.awaitAnswer(0, "warning: d1 and d2 claim to be the primary", "transfer", "d2", "--group", group)
+		})
+	}
+}

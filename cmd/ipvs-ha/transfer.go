@@ -60,6 +60,11 @@ func transfer(ctx context.Context, cmd *cobra.Command, client *api.Client, group
 		fmt.Fprintf(cmd.OutOrStdout(), "%s serves%s already\n", to, what)
 		return nil
 	}
+	for _, n := range before.Nodes {
+		if warning := n.ContestedFor(group, before.Nodes); warning != "" && former != nil && n.Name == former.Node {
+			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
+		}
+	}
 	began := time.Now()
 	if err := client.TransferGroup(ctx, group, to); err != nil {
 		return err

@@ -34,7 +34,7 @@ func writeFlags(cmd *cobra.Command, o *options) {
 	choiceFlag(cmd.PersistentFlags(), &o.wait, "wait", "", "kernels to wait for: all (of every reachable director), leader or none", string(api.WaitAll), string(api.WaitLeader), string(api.WaitNone))
 	o.resultFlag(cmd.PersistentFlags())
 	cmd.PersistentFlags().StringVarP(&o.message, "message", "m", "", "reason, shown in the history, at most 256 bytes")
-	cmd.PersistentFlags().BoolVar(&o.force, "force", false, "accept a VIP or a route that no director can take, or that would cut off a node")
+	cmd.PersistentFlags().BoolVar(&o.force, "force", false, "accept a VIP or a route that no director can take, that would cut off a node, or that a replica could serve")
 }
 
 // changeFlags adds writeFlags, and the flag for changes that the cluster undoes unless confirmed.

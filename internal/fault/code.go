@@ -198,4 +198,5 @@ const (
 
 	DrainedServers Code = "drained-servers" // an operator drained real servers
 	Unconfirmed    Code = "unconfirmed"     // a change to the table is awaiting confirmation
+	RollbackWaits  Code = "rollback-waits"  // the automatic rollback of that change is due, but would do harm now
 )

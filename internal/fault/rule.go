@@ -256,6 +256,7 @@ var rules = map[Code]Rule{
 
 	DrainedServers: {Severity: Note, Scope: OfServices, Remedy: "when the work is done: ipvs-ha destination undrain ADDRESS; the list: ipvs-ha destination drained"},
 	Unconfirmed:    {Severity: Note, Remedy: "to keep it: ipvs-ha confirm; to undo it now: ipvs-ha rollback"},
+	RollbackWaits:  {Severity: Attention, Remedy: "to keep the change: ipvs-ha confirm"},
 }
 
 // Rule returns the rule for faults of code c. Group is always set. A code without a rule

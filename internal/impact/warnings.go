@@ -38,6 +38,8 @@ const (
 	HostWide     = "host-wide"     // the first use of a feature changes all traffic of the directors
 	NewSource    = "new-source"    // the servers of a service see another source address
 	NewService   = "new-service"   // ports pass between a port list and another service
+	LostPrimary  = "lost-primary"  // a replica could serve an address that should follow a primary
+	LostCheck    = "lost-check"    // an address leaves the groups of another tracked check
 	Silent       = "silent"        // a director does not answer, so no address can change groups
 	Unchecked    = "unchecked"     // it is not known whether a VIP works
 )

@@ -96,6 +96,7 @@ type Director struct {
 
 	owners  [slot.Count]*owner
 	tried   [slot.Count]sharedTrial
+	tracks  Tracks
 	wake    notify.Change // makes Run look again
 	started time.Duration // when the agent started, as time since boot
 

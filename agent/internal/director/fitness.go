@@ -15,34 +15,34 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
-	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/internal/tracked"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
 // eligibility is the input for the eligibility of a director as the owner of one slot.
 type eligibility struct {
-	slot      slot.ID
-	slots     *slot.Map
-	placed    *ingress.Placement // nil before the table is known
-	now       time.Time
-	running   time.Duration // since the agent started
-	active    bool          // this node has the slot's lease
-	set       fsm.Director
-	caughtUp  bool     // with the leader, since the agent started
-	synced    bool     // the kernel knows the slot's connections
-	knows     slot.Set // the slots for which that is so
-	kernel    reconcile.Status
-	vips      vip.Status    // zero when this node takes no VIPs
-	unmapped  []fault.Fault // VIPs without an interface on this node
-	lacking   int           // VIPs of the slot that its owner does not have
-	tracked   []fault.Fault // of all slots
-	attach    []fault.Fault // of vip.attach
-	anycast   []fault.Fault // of anycast addresses
-	layout    *fault.Layout
-	primary   bool              // the slot's VIPs follow a primary
-	primaries []ipvs.GroupNames // the groups that do, by check; an empty one stands for all
-	replica   *fault.Fault      // nil: none
+	slot     slot.ID
+	slots    *slot.Map
+	placed   *ingress.Placement // nil before the table is known
+	now      time.Time
+	running  time.Duration // since the agent started
+	active   bool          // this node has the slot's lease
+	set      fsm.Director
+	caughtUp bool     // with the leader, since the agent started
+	synced   bool     // the kernel knows the slot's connections
+	knows    slot.Set // the slots for which that is so
+	kernel   reconcile.Status
+	vips     vip.Status    // zero when this node takes no VIPs
+	unmapped []fault.Fault // VIPs without an interface on this node
+	lacking  int           // VIPs of the slot that its owner does not have
+	tracked  []fault.Fault // of all slots
+	attach   []fault.Fault // of vip.attach
+	anycast  []fault.Fault // of anycast addresses
+	layout   *fault.Layout
+	primary  bool // the slot's VIPs follow a primary
+	tracks   tracked.Cluster
+	replica  *fault.Fault // nil: none
 }
 
 // KnowsConnections reports whether a planned move to this director would lose no connection. Unlike Fitness,
@@ -88,7 +88,7 @@ func (d *Director) share(h eligibility, id slot.ID) eligibility {
 	if h.active {
 		h.lacking = max(h.placed.Count(id)-h.vips.Slot(id).HeldCount, 0)
 	}
-	h.primary = followsPrimary(h.primaries, h.group())
+	h.primary = h.tracks.Follows(h.group())
 	return h
 }
 
@@ -115,7 +115,8 @@ func (d *Director) hostState(r role.Role) eligibility {
 	if d.announcer != nil {
 		h.anycast = d.announcer.Status().Faults
 	}
-	d.applyPrimary(&h, d.settings.Get())
+	cfg := d.settings.Get()
+	h.followPrimary(cfg, d.tracks.All(cfg, d.node.Declarations()))
 	if f := d.servers.CutOff(); f != nil {
 		h.tracked = append(slices.Clone(h.tracked), *f)
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/tracked"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // Objection returns an error if this director serves, and would have a new fault with the track of next. tried
@@ -27,7 +29,7 @@ func (d *Director) Objection(next configs.Config, tried []fault.Fault) error {
 		served = append(served, r.Slots.Name(id))
 	}
 	then := eligibility{now: now.now, layout: now.layout, tracked: slices.Clone(tried)}
-	d.applyPrimary(&then, &next)
+	then.followPrimary(&next, withOwn(now.tracks, &next))
 	var fresh []string
 	for _, f := range then.tracked {
 		isNew := func(group string) bool {
@@ -45,9 +47,14 @@ func (d *Director) Objection(next configs.Config, tried []fault.Fault) error {
 	return fmt.Errorf("track: %s serves, and might lose its VIPs: %s; correct that, or first move the VIPs with: ipvs-ha drain %[1]s", d.cfg.Node, strings.Join(fresh, "; "))
 }
 
-// WouldBar reports whether other serves, and would be barred by the entries of next with "primary: true" because
-// it lacks one; see followPrimary.
-func WouldBar(next configs.Config, other api.NodeStatus) bool {
+// withOwn returns all with the checks of cfg in place of this node's.
+func withOwn(all tracked.Cluster, cfg *configs.Config) tracked.Cluster {
+	return append(tracked.Cluster{ownChecks(cfg)}, all[1:]...)
+}
+
+// WouldBar reports whether other serves, and would be barred by the primary checks of next, because it lacks one. all is
+// the result of Tracks.All.
+func WouldBar(all tracked.Cluster, next configs.Config, other api.NodeStatus) bool {
 	if other.Name == next.Node || other.Track == nil {
 		return false
 	}
@@ -55,11 +62,25 @@ func WouldBar(next configs.Config, other api.NodeStatus) bool {
 	if other.Serving != nil {
 		served = append(served, slot.DefaultName)
 	}
-	served = slices.DeleteFunc(served, func(group string) bool {
-		return slices.ContainsFunc(other.For(group).Track, func(t api.Tracked) bool { return t.Primary })
-	})
-	return slices.ContainsFunc(next.Track, func(t configs.Tracked) bool {
-		return t.Primary && slices.ContainsFunc(served, fault.Subject{Groups: t.Groups}.CountsFor) &&
-			!slices.ContainsFunc(other.Track, func(o api.Tracked) bool { return o.Kind+" "+o.Name == checkName(next, t) })
-	})
+	var theirs tracked.Director
+	if i := slices.IndexFunc(all, func(d tracked.Director) bool { return d.Name == other.Name && !d.Older }); i >= 0 {
+		theirs = all[i]
+	} else { // an older release names all its checks only in its status
+		for _, t := range other.Track {
+			theirs.Checks = append(theirs.Checks, tracked.Check{Name: t.Kind + " " + t.Name, Primary: t.Primary, Groups: t.Groups})
+		}
+	}
+	return slices.ContainsFunc(served, func(group string) bool { return withOwn(all, &next).Bind(theirs, group).Lacks != "" })
+}
+
+// Unbound returns the groups of t that follow a primary, and would follow none with the checks of next.
+func Unbound(all tracked.Cluster, next configs.Config, t ipvs.Table) (groups []string) {
+	if len(t.VIPs()) > 0 {
+		groups = append(groups, slot.DefaultName)
+	}
+	for _, g := range t.Groups() {
+		groups = append(groups, g.Name)
+	}
+	then := withOwn(all, &next)
+	return slices.DeleteFunc(groups, func(group string) bool { return !all.Follows(group) || then.Follows(group) })
 }

@@ -2,89 +2,104 @@ package director
 
 import (
 	"slices"
-	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/tracked"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/track"
 )
 
-// PrimaryChecks names the entries of track with "primary: true", one on each line, followed by its
-// groups. It is this node's cluster.Config.Requires.
-func PrimaryChecks(cfg configs.Config) string {
-	var names []string
-	for _, t := range cfg.Track {
-		if t.Primary {
-			names = append(names, strings.Join(append([]string{checkName(cfg, t)}, t.Groups.List()...), beforeGroup))
-		}
-	}
-	return strings.Join(names, "\n")
-}
+// anyGroup stands for the groups that no check names.
+const anyGroup = ""
 
-// beforeGroup is in no name of a check.
-const beforeGroup = "\x00"
-
-// checkName returns a name for t that is the same on all directors.
-func checkName(cfg configs.Config, t configs.Tracked) string {
-	kind, name := track.Object(t).Summary(cfg.Cluster.Address)
-	return kind + " " + strings.ReplaceAll(name, "\n", " ")
-}
-
-// followsPrimary reports whether one of the checks with these groups counts for a group.
-func followsPrimary(checks []ipvs.GroupNames, group string) bool {
-	return slices.ContainsFunc(checks, func(groups ipvs.GroupNames) bool { return fault.Subject{Groups: groups}.CountsFor(group) })
-}
-
-// applyPrimary notes in h which groups follow a primary, by the track of cfg or by that of another director.
-func (d *Director) applyPrimary(h *eligibility, cfg *configs.Config) {
-	for _, t := range cfg.Track {
-		if t.Primary {
-			h.primaries = append(h.primaries, t.Groups)
-		}
-	}
-	if slices.ContainsFunc(h.primaries, ipvs.GroupNames.IsZero) {
+// followPrimary bars this director from the groups for which it does not pass another director's primary checks. all
+// begins with the checks of cfg.
+func (h *eligibility) followPrimary(cfg *configs.Config, all tracked.Cluster) {
+	h.tracks = all
+	groups := h.boundGroups()
+	if groups == nil {
 		return
 	}
-	if checks, by := d.node.Required(); checks != "" {
-		h.followPrimary(*cfg, checks, by)
+	own := all[0]
+	borrowed, lacked := make([][]string, len(own.Checks)), map[[2]string][]string{}
+	var order [][2]string
+	for _, group := range groups {
+		b := all.Bind(own, group)
+		if key := [2]string{b.Lacks, b.By}; b.Lacks != "" {
+			if lacked[key] = append(lacked[key], group); len(lacked[key]) == 1 {
+				order = append(order, key)
+			}
+		}
+		for _, i := range b.Checks {
+			if c := own.Checks[i]; !c.Primary || !c.Covers(group) {
+				borrowed[i] = append(borrowed[i], group)
+			}
+		}
+	}
+	scope := func(names []string) ipvs.GroupNames {
+		if len(names) == len(groups) {
+			return ipvs.GroupNames{}
+		}
+		return ipvs.GroupNamesOf(slices.DeleteFunc(names, func(name string) bool { return name == anyGroup })...)
+	}
+	for i, names := range borrowed {
+		if names != nil {
+			h.promote(track.Object(cfg.Track[i]), scope(names))
+		}
+	}
+	for _, key := range order {
+		name, by, groups := key[0], key[1], scope(lacked[key])
+		message := "never serves" + ofGroups(groups.List()) + ", because it does not track " + name + " with primary: true, as " + by + " does"
+		if slices.ContainsFunc(own.Checks, func(c tracked.Check) bool { return c.Name == name }) {
+			message += "; its own entry of that name tests something else"
+		}
+		h.tracked = append(h.tracked, fault.Fault{
+			Code: fault.PrimaryUnknown, Subject: fault.Subject{Tracked: name, Groups: groups}, Object: name, Since: h.now.Add(-h.running),
+			Message: message, Remedy: fault.TrackDiffers.Rule().Remedy,
+		})
 	}
 }
 
-// followPrimary applies the PrimaryChecks of another director to the groups for which this one has none. Without that,
-// one forgotten entry would let a replica take the VIPs in a switchover, and keep them. The same check without the
-// key counts as if it had the key, so the key can be added and removed one node at a time.
-func (h *eligibility) followPrimary(cfg configs.Config, checks, by string) {
-	own := h.primaries
-	for line := range strings.SplitSeq(checks, "\n") {
-		words := strings.Split(line, beforeGroup)
-		name, groups := words[0], words[1:]
-		if len(own) > 0 {
-			if len(groups) == 0 {
-				groups = append(h.layout.Names(), slot.DefaultName)
+// boundGroups returns all groups that may exist, or nil if no other director has a primary check.
+func (h *eligibility) boundGroups() []string {
+	if !slices.ContainsFunc(h.tracks[1:], func(d tracked.Director) bool {
+		return slices.ContainsFunc(d.Checks, func(c tracked.Check) bool { return c.Primary })
+	}) {
+		return nil
+	}
+	groups := append(h.layout.Names(), anyGroup, slot.DefaultName)
+	for id := range h.slots.InUse().All() { // the role may be behind the table
+		groups = append(groups, h.slots.Name(id))
+	}
+	for _, d := range h.tracks {
+		for _, c := range d.Checks {
+			if c.Primary {
+				groups = append(groups, c.Groups.List()...)
 			}
-			if groups = slices.DeleteFunc(groups, func(g string) bool { return followsPrimary(own, g) }); len(groups) == 0 {
-				continue
-			}
-		}
-		scope, found := ipvs.GroupNamesOf(groups...), false
-		h.primaries = append(h.primaries, scope)
-		for _, t := range cfg.Track {
-			if checkName(cfg, t) == name {
-				found = true
-				h.promote(track.Object(t), scope)
-			}
-		}
-		if !found {
-			h.tracked = append(h.tracked, fault.Fault{
-				Code: fault.PrimaryUnknown, Subject: fault.Subject{Tracked: name, Groups: scope}, Object: name, Since: h.now.Add(-h.running),
-				Message: "never serves" + ofGroups(groups) + ", because it does not track " + name + " with primary: true, as " + by + " does",
-				Remedy:  fault.TrackDiffers.Rule().Remedy,
-			})
 		}
 	}
+	slices.Sort(groups)
+	return slices.Compact(groups)
+}
+
+// primaryHandicap keeps failbacks away from the slots of which this director is the primary. A failback goes from one
+// eligible director to another, so both would claim to be the primary, and the one that returns is usually the stale one.
+func (h eligibility) primaryHandicap() []cluster.Handicap {
+	var primary slot.Set
+	for h.slot = range h.slots.InUse().All() {
+		primary = primary.With(h.slot, h.tracks.Follows(h.group()) && h.bar() == nil)
+	}
+	if primary == 0 {
+		return nil
+	}
+	return []cluster.Handicap{{
+		Key: string(fault.TwoPrimaries), Why: "the primary check passes too, so two directors claim to be the primary",
+		Remedy: fault.TwoPrimaries.Rule().Remedy, Pins: true, Spares: h.slots.InUse() &^ primary,
+	}}
 }
 
 func ofGroups(names []string) string {

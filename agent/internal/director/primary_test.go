@@ -1,22 +1,21 @@
 package director
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/tracked"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 func TestPrimaryOfAnotherDirectorBinds(t *testing.T) {
-	parse := func(address, track string) configs.Config {
-		cfg, err := configs.Parse([]byte("node: d\ncluster: {name: lb, address: "+address+", expect: 1}\ntrack: ["+track+"]"), "c.yaml")
-		if err != nil {
-			t.Fatal(err)
-		}
-		return cfg
-	}
-	checks := PrimaryChecks(parse("10.9.0.1", "{process: a}, {http: 'http://10.9.0.1:8008/primary', primary: true}"))
+	parse := func(address, track string) configs.Config { return tracking(t, "d", address, track) }
+	other := parse("10.9.0.1", "{process: a}, {http: 'http://10.9.0.1:8008/primary', primary: true}")
 	const same, object = "{process: a}, {http: 'http://10.9.0.2:8008/primary'}", "http://10.9.0.2:8008/primary"
 	for _, c := range []struct {
 		track  string
@@ -32,9 +31,86 @@ func TestPrimaryOfAnotherDirectorBinds(t *testing.T) {
 	} {
 		h := having(c.faults...)
 		h.primary = true
-		h.followPrimary(parse("10.9.0.2", c.track), checks, "d1")
+		h.follow(parse("10.9.0.2", c.track), other)
 		if got, f := h.primaryState(), h.fitness(); got != c.want || f.Barred == (c.want == api.PrimaryYes) {
 			t.Errorf("[%s] with %v: primary %q, want %q; %+v", c.track, c.faults, got, c.want, f)
 		}
+	}
+}
+
+func tracking(t *testing.T, node, address, track string) configs.Config {
+	t.Helper()
+	cfg, err := configs.Parse([]byte("node: "+node+"\ncluster: {name: lb, address: "+address+", expect: 1}\ntrack: ["+track+"]"), "c.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cfg
+}
+
+// allTracks returns what the director own knows once the others have declared their checks.
+func allTracks(own *configs.Config, others ...configs.Config) tracked.Cluster {
+	var list []cluster.Declaration
+	for _, o := range others {
+		declares, requires := new(Tracks).Declare(&o)
+		list = append(list, cluster.Declaration{Name: o.Node, Declares: declares, Requires: requires})
+	}
+	return new(Tracks).All(own, list)
+}
+
+func (h *eligibility) follow(own configs.Config, others ...configs.Config) {
+	h.followPrimary(&own, allTracks(&own, others...))
+}
+
+func TestThePrimaryChecksOfAllDirectorsBind(t *testing.T) {
+	const web, db = "{file: /web, primary: true, groups: [web]}", "{file: /db, primary: true, groups: [db]}"
+	one, both := tracking(t, "d2", "10.9.0.2", web), tracking(t, "d3", "10.9.0.3", web+", "+db)
+	for _, others := range [][]configs.Config{{one, both}, {both, one}} {
+		h := withTwoGroups(t)
+		if h.follow(tracking(t, "d1", "10.9.0.1", web), others...); unfit(h) != "!db" {
+			t.Errorf("beside %s and %s, unfit for %q", others[0].Node, others[1].Node, unfit(h))
+		}
+	}
+}
+
+func TestDifferentChecksAreNotTakenForOne(t *testing.T) {
+	for _, c := range []struct {
+		theirs, ours string
+		same         bool
+	}{
+		{"exec: [/role, primary]", "exec: [/role, primary]", true},
+		{"exec: [/role, primary]", "exec: [/role, replica]", false},
+		{"exec: [/role, -h, 10.9.0.2]", "exec: [/role, -h, 10.9.0.1]", true},
+		{"exec: [/role, d2]", "exec: [/role, d1]", true},
+		{"exec: [/role, 10.9.0.100]", "exec: [/role, 10.9.0.100], interval: 3s", true},
+		{"http: 'http://localhost/?role=primary'", "http: 'http://localhost/?role=replica'", false},
+		{"http: 'http://localhost/', status: 200", "http: 'http://localhost/', status: 503", false},
+		{"process: pg", "process: pg, match: name", true},
+		{"process: pg", "process: pg, match: command_line", false},
+	} {
+		h := withTwoGroups(t)
+		h.follow(tracking(t, "d1", "10.9.0.1", "{"+c.ours+"}"), tracking(t, "d2", "10.9.0.2", "{"+c.theirs+", primary: true, groups: [db]}"))
+		if got := unfit(h); (got == "") != c.same {
+			t.Errorf("%s beside %s: unfit for %q", c.ours, c.theirs, got)
+		}
+	}
+}
+
+func TestADeclarationHasNoPassword(t *testing.T) {
+	cfg := tracking(t, "d1", "10.9.0.1", "{exec: [/role, hunter2], primary: true}, {http: 'http://localhost/?key=hunter2'}")
+	if declares, requires := new(Tracks).Declare(&cfg); strings.Contains(declares+requires, "hunter2") || requires != "exec /role" {
+		t.Errorf("%q, %q", declares, requires)
+	}
+}
+
+func TestAPrimaryPinsItsGroups(t *testing.T) {
+	h := withTwoGroups(t)
+	h.follow(tracking(t, "d1", "10.9.0.1", "{file: /db, primary: true, groups: [db]}"))
+	db, _ := h.slots.Named("db")
+	if got := h.primaryHandicap(); len(got) != 1 || !got[0].Pins || got[0].Spares != h.slots.InUse()&^slot.Of(db) {
+		t.Errorf("the primary: %+v", got)
+	}
+	h.tracked = []fault.Fault{{Code: fault.NotPrimary, Subject: fault.Subject{Groups: ipvs.GroupNamesOf("db")}}}
+	if got := h.primaryHandicap(); got != nil {
+		t.Errorf("a replica: %+v", got)
 	}
 }

@@ -29,7 +29,8 @@ func (d *Director) LeasedGroups() []cluster.Group {
 	}
 	list, h := slices.Clone(*planned), d.hostState(d.role.Get())
 	for i, g := range list {
-		list[i].Fitness = d.explainedFitness(d.share(h, g.Slot))
+		share := d.share(h, g.Slot)
+		list[i].Fitness, list[i].Pinned = d.explainedFitness(share), share.primary
 	}
 	return list
 }

@@ -119,13 +119,13 @@ func TestAnotherDirectorsPrimaryCountsForItsGroups(t *testing.T) {
 		for i, own := range c.own {
 			f := fault.Fault{Code: fault.TrackedFile, Subject: fault.Subject{Tracked: track.Object(own).ID(), Groups: own.Groups}}
 			if own.Primary {
-				f.Code, h.primaries = fault.NotPrimary, append(h.primaries, own.Groups)
+				f.Code = fault.NotPrimary
 			}
 			if i == 0 {
 				h.tracked = append(h.tracked, f)
 			}
 		}
-		h.followPrimary(configs.Config{Track: c.own}, PrimaryChecks(configs.Config{Track: []configs.Tracked{c.other}}), "d2")
+		h.follow(configs.Config{Track: c.own}, configs.Config{Node: "d2", Track: []configs.Tracked{c.other}})
 		if got := unfit(h); got != c.want {
 			t.Errorf("%s: unfit for %q, want %q", name, got, c.want)
 		}
@@ -136,7 +136,7 @@ func TestAReloadMustNotBarTheOwnerOfAGroup(t *testing.T) {
 	other := api.NodeStatus{Name: "d2", Track: []api.Tracked{}, Groups: []api.GroupStatus{{Name: "db", OneOwner: true, State: api.GroupServing}}}
 	for group, want := range map[string]bool{"db": true, "web": false, "default": false} {
 		next := configs.Config{Track: []configs.Tracked{{File: "/p", Primary: true, Groups: ipvs.GroupNamesOf(group)}}}
-		if WouldBar(next, other) != want {
+		if WouldBar(allTracks(&configs.Config{}), next, other) != want {
 			t.Errorf("a primary for %s bars the owner of db: %t", group, !want)
 		}
 	}

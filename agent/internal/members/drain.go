@@ -34,7 +34,9 @@ func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSetti
 	before := ms.replica.State().Director(m.Name)
 	drains := s.Drained != nil && *s.Drained
 	var carried, owned []string
+	var contested string
 	if drains {
+		contested = ms.contested(ctx, m)
 		carried, owned = ms.carried(ctx, m), ms.owned(m)
 		ms.introduce(ctx, m, len(owned) > 0)
 	}
@@ -64,7 +66,7 @@ func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSetti
 		configured.StillActive = kept[api.DefaultGroup]
 		delete(kept, api.DefaultGroup)
 		configured.Unserved = strings.Trim(configured.Unserved+"\n"+describeKept(kept), "\n")
-		configured.Warning = ms.awaitMajority(ctx)
+		configured.Warning = strings.Trim(contested+"\n"+ms.awaitMajority(ctx), "\n")
 	}
 	return configured, nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/tracked"
 )
 
 // A Handler answers the request to the member with that id.
@@ -24,6 +25,7 @@ type Handler func(id, method string, body []byte) ([]byte, error)
 // A Node is the member d1 of a cluster of the directors d1, d2 and d3. It commits each proposal at once.
 type Node struct {
 	Replica *replica.Replica
+	Tracks  tracked.Cluster // for Replica; set it before the first request
 
 	handler Handler
 	machine *fsm.Machine
@@ -47,6 +49,7 @@ func New(handler Handler) *Node {
 	n.machine = fsm.New(n.changed.Tell)
 	n.Replica = replica.New(replica.Config{
 		Name: n.ID(), Node: n, Machine: n.machine, Changed: &n.changed, Logger: slog.New(slog.DiscardHandler),
+		Tracks: func() tracked.Cluster { return n.Tracks },
 	})
 	return n
 }
@@ -89,8 +92,8 @@ func (n *Node) State() cluster.State {
 	return state
 }
 
-// Required implements peers.Node.
-func (n *Node) Required() (requires, by string) { return "", "" }
+// Declarations implements peers.Node.
+func (n *Node) Declarations() []cluster.Declaration { return nil }
 
 // Call implements peers.Node.
 func (n *Node) Call(_ context.Context, id, method string, body []byte) ([]byte, error) {

@@ -22,7 +22,7 @@ import (
 type Node interface {
 	ID() string
 	State() cluster.State
-	Required() (requires, by string)
+	Declarations() []cluster.Declaration
 	Call(ctx context.Context, id, method string, body []byte) ([]byte, error)
 	Stream(ctx context.Context, id, method string) (io.ReadCloser, error)
 	DialSync(ctx context.Context, id string) (net.Conn, error)

@@ -9,9 +9,11 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/tracked"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
 )
 
@@ -35,9 +37,10 @@ type Node interface {
 type Config struct {
 	Name     string // of this node
 	Node     Node
-	Machine  *fsm.Machine      // to which Node applies the log
-	Changed  *notify.Change    // Machine and Node tell it about their changes
-	Recorder *metrics.Recorder // nil records nothing
+	Machine  *fsm.Machine           // to which Node applies the log
+	Changed  *notify.Change         // Machine and Node tell it about their changes
+	Recorder *metrics.Recorder      // nil records nothing
+	Tracks   func() tracked.Cluster // nil: no director tracks anything
 	Logger   *slog.Logger
 }
 
@@ -56,7 +59,9 @@ type Replica struct {
 	setWhole context.CancelFunc
 	started  time.Time
 	changes  changeHistory
-	indexes  peers.Shared[uint64]      // of the leader
+	indexes  peers.Shared[uint64] // of the leader
+	tracks   func() tracked.Cluster
+	delayed  atomic.Pointer[api.Fault] // UndoUnconfirmed writes it
 	awaited  atomic.Pointer[[]silence] // EndWaits writes it
 }
 
@@ -64,7 +69,7 @@ type Replica struct {
 func New(c Config) *Replica {
 	whole, setWhole := context.WithCancel(context.Background())
 	return &Replica{
-		name: c.Name, log: c.Logger, recorder: c.Recorder, machine: c.Machine, node: c.Node, changed: c.Changed,
+		name: c.Name, log: c.Logger, recorder: c.Recorder, machine: c.Machine, node: c.Node, changed: c.Changed, tracks: c.Tracks,
 		staging: make(chan struct{}, 1), started: time.Now().Truncate(time.Millisecond), whole: whole, setWhole: setWhole,
 	}
 }
@@ -77,6 +82,14 @@ func (r *Replica) State() fsm.State {
 		return fsm.State{}
 	}
 	return r.machine.Newest()
+}
+
+// Tracks returns the tracked checks of all directors. The caller must not modify them.
+func (r *Replica) Tracks() tracked.Cluster {
+	if r.tracks == nil {
+		return nil
+	}
+	return r.tracks()
 }
 
 // ReadAhead implements cluster.PairConfig.ReadAhead.

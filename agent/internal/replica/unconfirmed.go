@@ -4,17 +4,24 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 const (
 	undoTimeout = 5 * time.Second        // for one attempt to undo a change
 	undoRetry   = 100 * time.Millisecond // between attempts
+	undoPause   = time.Second            // between looks at a rollback that has to wait
 )
 
 // UndoUnconfirmed undoes each change that is not confirmed in time. Every node runs the timer, so that a new leader
@@ -39,6 +46,7 @@ func (r *Replica) UndoUnconfirmed(ctx context.Context, log *events.Log) error {
 		changed := r.changed.Next()
 		state = r.machine.State()
 		newest, wait := state.Unconfirmed(), time.Hour
+		var delayed *api.Fault
 		if newest != nil {
 			if waiting == nil || waiting.Number != newest.Number {
 				due = time.Now().Add(newest.Confirm.Duration())
@@ -47,9 +55,16 @@ func (r *Replica) UndoUnconfirmed(ctx context.Context, log *events.Log) error {
 			if wait <= 0 {
 				wait = undoRetry
 				if r.node.State().IsLeader {
-					r.undo(ctx, state, log)
+					if delayed = r.delay(ctx, state); delayed != nil {
+						wait = undoPause
+					} else {
+						r.undo(ctx, state, log)
+					}
 				}
 			}
+		}
+		if r.delayed.Swap(delayed) == nil && delayed != nil {
+			r.log.Warn(delayed.Message)
 		}
 		waiting = newest
 		timer.Reset(wait)
@@ -60,6 +75,44 @@ func (r *Replica) UndoUnconfirmed(ctx context.Context, log *events.Log) error {
 		case <-timer.C:
 		}
 	}
+}
+
+// DelayedRollback returns why an automatic rollback that is due has to wait, or nil. Only the leader knows it.
+func (r *Replica) DelayedRollback() *api.Fault { return r.delayed.Load() }
+
+// delay returns a fault if the rollback of the newest change in s would now stop a working VIP, or give it to a replica.
+func (r *Replica) delay(ctx context.Context, s fsm.State) *api.Fault {
+	history := s.History()
+	newest, former := history[len(history)-1].Number, history[len(history)-2].Number
+	after, err := s.Preview(fsm.Command{ID: "plan", Request: fsm.Rollback{To: former, Unconfirmed: true}})
+	if err != nil {
+		return nil // undo reports it
+	}
+	why, remedy := r.unsafe(s, after), "to keep the change: ipvs-ha confirm; to undo it anyway: ipvs-ha rollback --force"
+	had, keeps := s.Table().AllVIPs(), after.Table().AllVIPs()
+	works := func(a netip.Addr) bool {
+		is := func(v ipvs.VIP) bool { return v.Prefix.Addr() == a }
+		return s.Slots().Of(a) != slot.Waiting && slices.ContainsFunc(had, is) && slices.ContainsFunc(keeps, is)
+	}
+	if why == "" && slices.ContainsFunc(after.Regrouped(s), works) {
+		why, remedy = strings.ReplaceAll(r.checkDirectors(ctx, s, after), "\n", " "), "to keep the change instead: ipvs-ha confirm"
+	}
+	if why == "" {
+		return nil
+	}
+	f := reply.Fault(fault.RollbackWaits, fmt.Sprintf("revision %d was not confirmed, but its rollback waits: %s", newest, why))
+	f.Remedy = remedy
+	return &f
+}
+
+// unsafe returns why the step between two states needs an operator's force for a primary's sake, or "".
+func (r *Replica) unsafe(before, after fsm.State) string {
+	for _, w := range r.untracked(before, after) {
+		if w.Blocks {
+			return w.Message
+		}
+	}
+	return ""
 }
 
 // undo restores the table as it was before the newest change in s, unless the change was confirmed meanwhile.

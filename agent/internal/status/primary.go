@@ -1,8 +1,11 @@
 package status
 
 import (
+	"context"
 	"strings"
+	"sync"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
@@ -38,4 +41,16 @@ func (v view) primaryFaults(serving *api.Serving) []api.Fault {
 	f := reply.Fault(fault.NoPrimary, message+" ("+strings.Join(reasons, "; ")+")")
 	f.Severity, f.Blocks = api.Outage, true
 	return []api.Fault{f}
+}
+
+// Directors asks the directors for their status.
+func (r *Reporter) Directors(ctx context.Context) []api.NodeStatus {
+	members := peers.Directors(r.node.State())
+	list := make([]api.NodeStatus, len(members))
+	var wg sync.WaitGroup
+	for i, m := range members {
+		wg.Go(func() { list[i] = r.Member(ctx, m) })
+	}
+	wg.Wait()
+	return list
 }

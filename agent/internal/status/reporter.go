@@ -232,6 +232,9 @@ func (r *Reporter) Own() api.NodeStatus {
 	if f := r.replica.Fault(); f != nil {
 		status.Faults = append(status.Faults, reply.Lasting(*f, time.Now(), servesAny(status)))
 	}
+	if f := r.replica.DelayedRollback(); f != nil {
+		status.Faults = append(status.Faults, *f)
+	}
 	own := r.outbox.List()
 	if r.file != nil {
 		own = append(own, r.file()...)

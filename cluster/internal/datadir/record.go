@@ -80,6 +80,8 @@ type Entry struct {
 	MACs     string `json:"macs,omitempty"`     // see cluster.Config.MACs
 	Version  string `json:"version,omitempty"`  // see cluster.Config.Version
 	Requires string `json:"requires,omitempty"` // see cluster.Config.Requires
+	Declares string `json:"declares,omitempty"` // see cluster.Config.Declares
+	Declared int64  `json:"declared,omitempty"` // since when the node has said both, in Unix milliseconds by its own clock
 
 	Stretch time.Duration `json:"stretch,omitempty"` // see Profile.Stretch; older releases send none
 	Pair    bool          `json:"pair,omitempty"`    // see cluster.PairConfig.Wanted

@@ -28,10 +28,12 @@ func TestTurnWithOwnedGroups(t *testing.T) {
 		status      api.Status
 		waits, stay bool // stay: the group may stay after the drain
 	}{
-		"a standby":       {withWeb("d1", fit, fit), false, false},
-		"a cold standby":  {withWeb("d1", fit, cold), true, false},
-		"another owner":   {withWeb("d2", cold, fit), false, false},
-		"its own primary": {withWeb("d1", primary, replica), false, true},
+		"a standby":                  {withWeb("d1", fit, fit), false, false},
+		"a cold standby":             {withWeb("d1", fit, cold), true, false},
+		"another owner":              {withWeb("d2", cold, fit), false, false},
+		"its own primary":            {withWeb("d1", primary, replica), false, true},
+		"two primaries":              {withWeb("d1", primary, primary), true, true},
+		"the other of two primaries": {withWeb("d2", primary, primary), false, true},
 	} {
 		if err := (&Turn{Node: "d1"}).othersAreHealthy(tt.status); (err != nil) != tt.waits {
 			t.Errorf("%s: %v", name, err)

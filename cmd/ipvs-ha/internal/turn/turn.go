@@ -146,6 +146,9 @@ func (t *Turn) othersAreHealthy(status api.Status) error {
 	for _, n := range status.Nodes {
 		switch {
 		case n.Name == t.Node:
+			if why := n.Contested(status.Nodes); why != "" {
+				return errors.New(why)
+			}
 		case n.State == api.StateUnreachable:
 			return fmt.Errorf("%s cannot be reached", n.Name)
 		case n.Drained:

@@ -1,0 +1,17 @@
+package members
+
+import (
+	"context"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+)
+
+// contested returns a warning if a drain of m would move a group from one primary to another.
+func (ms *Manager) contested(ctx context.Context, m cluster.Member) string {
+	if !slices.ContainsFunc(ms.movable(), ms.replica.Tracks().Follows) { // a routine drain asks no other director
+		return ""
+	}
+	own, others := ms.directors(ctx, m)
+	return own.Contested(others)
+}

@@ -1,0 +1,102 @@
+// Package tracked says which groups follow which tracked checks, in the whole cluster. Each director has its own file,
+// and declares its checks to the others. Every decision about a primary reads the same Cluster. It does no I/O.
+package tracked
+
+import (
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// A Check is an entry of a director's track.
+type Check struct {
+	Name string `json:"name"` // for people, without the director's own address
+	// Digests stand for what Name leaves out, such as arguments. Two entries are the same check if they share one.
+	Digests []string        `json:"digests,omitempty"`
+	Primary bool            `json:"primary,omitempty"`
+	Groups  ipvs.GroupNames `json:"groups,omitzero"` // empty: all
+}
+
+// Covers reports whether c counts for a group.
+func (c Check) Covers(group string) bool { return c.Groups.IsZero() || c.Groups.Has(group) }
+
+// Same reports whether c and o test the same thing. Of an older release's check, only the name is known.
+func (c Check) Same(o Check) bool {
+	return c.Name == o.Name && (c.Digests == nil || o.Digests == nil ||
+		slices.ContainsFunc(c.Digests, func(d string) bool { return slices.Contains(o.Digests, d) }))
+}
+
+// A Director is a member with its checks, in the order of its file.
+type Director struct {
+	Name   string
+	Checks []Check
+	Older  bool // its release declares only the primary checks
+}
+
+// A Cluster has this node, and the directors that track something. One that is down counts with its last declaration.
+type Cluster []Director
+
+// Follows reports whether a group follows a primary.
+func (c Cluster) Follows(group string) bool {
+	return slices.ContainsFunc(c, func(d Director) bool { return d.primaries(group) != nil })
+}
+
+// primaries returns the indexes of d's primary checks for a group.
+func (d Director) primaries(group string) (list []int) {
+	for i, c := range d.Checks {
+		if c.Primary && c.Covers(group) {
+			list = append(list, i)
+		}
+	}
+	return list
+}
+
+// A Binding says what makes one director the primary of one group. It is zero if the group follows no primary.
+type Binding struct {
+	Checks []int // these of the director's checks must pass
+	// Lacks is the name of a primary check that the director By has, and this one does not. It never serves the group.
+	Lacks, By string
+}
+
+// Bind returns what d must pass to serve a group. Its own primary checks for the group decide. If it has none, those of
+// another director do, or one forgotten entry would let a replica serve. The same check without the key then counts as
+// if it had the key, so that the key can be added and removed on one director at a time.
+func (c Cluster) Bind(d Director, group string) (b Binding) {
+	if own := d.primaries(group); own != nil {
+		return Binding{Checks: own}
+	}
+	for _, other := range c {
+		found, lacks := d.match(other, group)
+		if b.Checks = append(b.Checks, found...); lacks != "" && b.Lacks == "" {
+			b.Lacks, b.By = lacks, other.Name
+		}
+	}
+	if b.Checks != nil { // directors may name their checks differently, so one director's are enough
+		slices.Sort(b.Checks)
+		return Binding{Checks: slices.Compact(b.Checks)}
+	}
+	return b
+}
+
+// match returns the checks of d that are the same as other's primary checks for a group, or the name of one that it lacks.
+func (d Director) match(other Director, group string) (found []int, lacks string) {
+	for _, i := range other.primaries(group) {
+		want := other.Checks[i]
+		same := d.same(want)
+		// An older release gives checks with different arguments one name.
+		if len(same) == 0 || other.Older && len(same) < len(other.same(want)) {
+			return nil, want.Name
+		}
+		found = append(found, same...)
+	}
+	return found, ""
+}
+
+func (d Director) same(want Check) (list []int) {
+	for i, c := range d.Checks {
+		if c.Same(want) {
+			list = append(list, i)
+		}
+	}
+	return list
+}
