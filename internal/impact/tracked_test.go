@@ -1,11 +1,9 @@
-package impact_test
+package impact
 
 import (
 	"strings"
 	"testing"
 
-	"github.com/ipvs-ha/ipvs-ha/configs"
-	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/tracked"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -58,18 +56,9 @@ func TestAddressesThatLeaveTrackedChecks(t *testing.T) {
 		"a backup in a rebuilt cluster": {none, plain, "p!:writer", "lost-primary"},
 		"the first table":               {none, writer, "p!:writer", ""},
 	} {
-		var tables [2]ipvs.Table
-		for i, text := range []string{c.before, c.after} {
-			document, err := configs.ParseTable([]byte(text+"\nservices: []"), "t.yaml")
-			if err == nil {
-				tables[i], err = ipvs.NewTable(document)
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
+		before, after := table(t, noServices+c.before), table(t, noServices+c.after)
 		var got []string
-		for _, w := range impact.OfTracking(tables[0], tables[1], directorsWith(c.directors)) {
+		for _, w := range OfTracking(before, after, directorsWith(c.directors)) {
 			got = append(got, w.Code+map[bool]string{true: "!"}[w.Blocks])
 		}
 		if strings.Join(got, " ") != c.want {
