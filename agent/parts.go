@@ -115,6 +115,7 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 	if cfg.Role == configs.Director {
 		settings.Sync = func(ctx context.Context, from string, conn net.Conn) { a.balancer.connections.Serve(ctx, from, conn) }
 		settings.Groups = func() []cluster.Group { return a.balancer.director.LeasedGroups() }
+		settings.Networks = func() map[string]cluster.Network { return a.balancer.director.Networks() }
 		settings.Warm = func() bool { return a.balancer.director.KnowsConnections() }
 		settings.Claim = func() cluster.Claim { return a.balancer.claim() }
 		settings.MACs = func() string { return ingress.MACs(a.balancer.path) }

@@ -56,6 +56,9 @@ type Config struct {
 	// WatchNetworks makes a director notice when one of Pair.Interfaces loses its network, in a cluster of any size, and
 	// lets a witness help with that. They then send frames there. Pair.Wanted implies it.
 	WatchNetworks bool
+	// Networks returns those of Pair.Interfaces that have VIPs, or nil until that is known. It must not block, and
+	// nobody modifies the result. May be nil.
+	Networks func() map[string]Network
 	// NoSuccession makes this node wait for raft's timers after the loss of a leader. Otherwise it
 	// stands for election as soon as the leader's lease has expired. Both are equally safe.
 	NoSuccession bool

@@ -27,7 +27,10 @@ const (
 	maxNetworksFile = 1 << 20
 )
 
-// An Isolation is a VIP interface that has a carrier, but has lost its network.
+// A Network has the next hops of the routes that move with the VIPs of one interface.
+type Network = isolation.Network
+
+// An Isolation is a VIP interface that has a carrier, but has lost its network. It may have no VIPs at present.
 type Isolation struct {
 	Interface string
 	Reason    string // for people
@@ -138,7 +141,9 @@ func (w *networkWatch) round(machine *isolation.Machine, wire *beacon.Watch, mem
 	w.mu.Lock()
 	r.Reports, w.reports = w.reports, nil
 	w.mu.Unlock()
-	r.Links = wire.Observe()
+	if r.Links = wire.Observe(); w.cfg.Networks != nil {
+		r.Networks = w.cfg.Networks()
+	}
 	noBeacons := w.noBeacons()
 	for i, o := range r.Links {
 		r.Links[i].NoBeacons = slices.Contains(noBeacons, o.Link)

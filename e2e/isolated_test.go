@@ -84,3 +84,67 @@ func TestOwnerLosesTheNetworkOfTheVIPs(t *testing.T) {
 	l.awaitEligible(owner, "")
 	l.awaitEcho(client, vip)
 }
+
+// awaitStored waits until what n has heard on its VIP interfaces includes that text.
+func (n *node) awaitStored(text string) {
+	n.lab.t.Helper()
+	n.lab.await(text+" in networks.json of "+n.name, func() error {
+		stored, err := os.ReadFile(filepath.Join(n.dir, "networks.json"))
+		return unless(strings.Contains(string(stored), text), "%s, %v", stored, err)
+	})
+}
+
+// TestIsolationFollowsTheTable has a pair whose eth1 has only the VIP, which brings the default route. eth2 has no VIP.
+func TestIsolationFollowsTheTable(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	t.Parallel()
+	const vip = "192.0.2.5"
+	l := newLab(t, barePair, withoutServices, slowly, echoing,
+		withKey("vip.interface", "eth1"), withKey("vip.networks", "{dmz: eth2}"), withKey("vip.allow", "[192.0.2.0/29]"))
+	front, dmz, router := l.bridge+"f", l.bridge+"z", l.prefix+"r"
+	l.net().AddSegment(front)
+	l.net().AddSegment(dmz)
+	l.namespace(router)
+	l.link(front, router, "eth1", "192.0.2.1/29")
+	l.link(dmz, router, "eth2", "10.7.0.1/24")
+	for i, n := range l.nodes {
+		l.link(front, n.ns, "eth1")
+		l.link(dmz, n.ns, "eth2", fmt.Sprintf("10.7.0.%d/24", 11+i))
+		l.runIn(n.ns, "ip", "route", "add", "default", "via", "10.7.0.1", "metric", "200")
+		n.config += fmt.Sprintf("track: [{file: %s.works}]\n", n.dir)
+		n.mark("works", true)
+	}
+	cut := func(ns, device string) { l.runIn(l.net().Switch(), "ip", "link", "set", ns+device, "nomaster") }
+	awaitService := func(n *node) {
+		t.Helper()
+		l.await(n.name+" serving without an outage", func() error {
+			s, err := n.status()
+			outage := slices.ContainsFunc(s.Faults, func(f api.Fault) bool { return f.Severity == api.Outage })
+			return unless(s.Serving != nil && s.Serving.Node == n.name && !outage, "%+v, %+v, %v", s.Serving, s.Faults, err)
+		})
+		l.awaitEcho(router, vip)
+	}
+	l.startAll()
+	l.awaitLeader().mustApply("{services: [], vips: [{address: "+vip+"/29, routes: [{to: default, via: 192.0.2.1}]}]}", "apply", "-f", "-")
+	l.awaitEcho(router, vip)
+	for _, n := range l.nodes {
+		n.awaitStored(`"10.7.0.1"`)
+		n.awaitStored(`"link":"eth1"`)
+	}
+
+	first := l.awaitLeader()
+	second := l.others(first)[0]
+	cut(second.ns, "eth2")
+	second.awaitStored(`"silence"`)
+	first.mark("works", false)
+	awaitService(second)
+	second.awaitIsolated()
+
+	cut(router, "eth2") // only the gateway of the table is left to tell who is cut off
+	first.mark("works", true)
+	l.awaitEligible(first, "")
+	second.awaitStored(`"192.0.2.1"`)
+	cut(second.ns, "eth1")
+	awaitService(first)
+	first.awaitIsolated(second.name)
+}

@@ -122,6 +122,9 @@ func (f *follower) update() roleState {
 		f.group.give(d, asked)
 	}
 	owned, moved := f.next.Owns, f.place(replicated)
+	if moved { // before the role: a fault of an interface that has lost its last VIP would count for all slots
+		f.noteIsolation(state.Isolated)
+	}
 	s.daemons, s.overdue = f.loop.Status().Seen >= f.number, !time.Now().Before(f.dueBy)
 	f.next = f.next.In(s.mayOwn(), state.Term, boottime.Now())
 	f.next.Owns = f.next.Slots.InUse().With(slot.Default, f.next.Active) // groups wait for no daemon: all directors run both

@@ -18,10 +18,17 @@ type isolationFaults struct {
 	undecided []fault.Fault
 }
 
+// Networks implements cluster.Config.Networks.
+func (d *Director) Networks() map[string]cluster.Network { return d.role.Get().VIPs.Networks() }
+
 // noteIsolation publishes the faults. Fitness cannot read the cluster's state itself, because the cluster calls it.
+// Like a lost carrier, a lost network is no fault on an interface without VIPs.
 func (f *follower) noteIsolation(list []cluster.Isolation) {
 	var next isolationFaults
 	for _, i := range list {
+		if f.next.VIPs.Unused(i.Interface) {
+			continue
+		}
 		one := fault.Fault{Code: fault.VIPIsolated, Subject: fault.Subject{Interface: i.Interface}, Message: i.Reason}
 		if i.Mutual {
 			one.Lag = otherHalfLag

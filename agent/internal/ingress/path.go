@@ -73,9 +73,10 @@ type Placement struct {
 	Undecided int           // the directors are being asked about that many
 
 	// In sets these.
-	Mark   uint64
-	counts [slot.Count]int
-	links  map[string]slot.Set
+	Mark     uint64
+	networks map[string]cluster.Network
+	counts   [slot.Count]int
+	links    map[string]slot.Set
 }
 
 // In returns p with each address in its slot, and with a mark for Path.Set.
@@ -88,6 +89,7 @@ func (p Placement) In(slots *slot.Map, mark uint64) *Placement {
 		}
 		p.links[a.Interface] |= slot.Of(slots.Home(a.Addr()))
 	}
+	p.networks = networksOf(p.Addresses)
 	return &p
 }
 

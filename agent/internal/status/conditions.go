@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 )
 
@@ -59,6 +60,14 @@ func (r *review) connected() string {
 		r.loseOwner(f, !r.owner.Eligible && r.table.networks <= 1, f.Message)
 	}
 	return explainedBy(f)
+}
+
+// gatewayLost returns api.NodeStatus.GatewayLost of a director with these faults. An interface without VIPs has none.
+func gatewayLost(isolated []cluster.Isolation, faults []api.Fault) bool {
+	return slices.ContainsFunc(faults, func(f api.Fault) bool {
+		return f.Code == string(fault.VIPIsolated) &&
+			slices.ContainsFunc(isolated, func(i cluster.Isolation) bool { return i.NoGateway && i.Interface == f.Interface })
+	})
 }
 
 // passes judges one tracked object of a director that serves.

@@ -53,7 +53,9 @@ type scanner struct {
 	changes host.Subscription
 	await   func(ctx context.Context, limit time.Duration)
 
-	lacksOwn bool // by the last complete list
+	// These are from the last complete list.
+	lacksOwn bool
+	sources  []host.Address // no VIPs; never modified
 }
 
 func openScanner(names []string, own netip.Addr, await func(context.Context, time.Duration)) (*scanner, error) {
@@ -116,6 +118,12 @@ func (h *scanner) scan() ([]device, error) {
 		return nil, fmt.Errorf("list the addresses: %w", incomplete)
 	}
 	if incomplete == nil {
+		h.sources = nil
+		for _, a := range addresses {
+			if !h.mayBeVIP(a) {
+				h.sources = append(h.sources, a)
+			}
+		}
 		if h.lacksOwn = !host.Has(addresses, h.own); h.lacksOwn {
 			r, _ := h.kernel.RouteOf(host.Packet{To: h.own}) // a local route will do
 			h.lacksOwn = !r.Local
@@ -184,8 +192,13 @@ func (h *scanner) nextHop(index int, ipv6 bool) netip.Addr {
 	return netip.Addr{}
 }
 
+// mayBeVIP relies on VIPs having the longest prefix, or being secondary if keepalived has added them.
+func (h *scanner) mayBeVIP(a host.Address) bool {
+	return a.Prefix.Addr() != h.own && (a.Prefix.IsSingleIP() || a.Flags&unix.IFA_F_SECONDARY != 0)
+}
+
 // source returns the address from which to ask for hop. It is never a VIP, since the question would attract
-// the VIP's traffic. VIPs have the longest prefix, or are secondary if keepalived has added them.
+// the VIP's traffic. Any goroutine may call it.
 func (h *scanner) source(index int, hop netip.Addr, addresses []host.Address) (source netip.Addr) {
 	if hop.Is4() {
 		source = netip.IPv4Unspecified() // in IPv6, that would dispute the address of a router that is starting
@@ -196,7 +209,7 @@ func (h *scanner) source(index int, hop netip.Addr, addresses []host.Address) (s
 			continue
 		}
 		switch {
-		case own != h.own && (a.Prefix.IsSingleIP() || a.Flags&unix.IFA_F_SECONDARY != 0):
+		case h.mayBeVIP(a):
 		case own.Is6() && own.IsLinkLocalUnicast(), own.Is4() && a.Prefix.Contains(hop):
 			return own
 		case own.Is6() || own == h.own:

@@ -15,11 +15,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/isolation"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
-// maxLearned limits the interfaces of a witness.
-const maxLearned = 8
+const (
+	maxLearned = 8 // interfaces of a witness
+	maxAsked   = 4 // gateways of the table whose answers count, on one interface
+)
 
 // A Watch carries the frames and the questions to gateways of package isolation, for a cluster of any size. A witness
 // has no VIP interfaces, and takes part on those on which it hears a member. One goroutine calls Observe and Send, which
@@ -29,6 +32,7 @@ type Watch struct {
 	log     *slog.Logger
 	host    *scanner // nil on a witness
 	devices atomic.Pointer[[]device]
+	sources atomic.Pointer[[]host.Address] // stored before devices
 
 	codec                       *codec
 	buffer                      []byte
@@ -42,7 +46,8 @@ type watched struct {
 	name     string
 	out      socket
 	peerMACs map[mac]bool
-	peerHas  netip.Addr // a gateway that has turned out to be an address of a peer, such as a VIP
+	peerHas  netip.Addr   // a gateway that has turned out to be an address of a peer, such as a VIP
+	routes   []netip.Addr // the table's gateways that were asked last, the newest first
 }
 
 // OpenWatch opens the sockets in the network namespace of the calling thread. It does not use cfg.Port and cfg.DataDir.
@@ -83,6 +88,7 @@ func (w *Watch) Run(ctx context.Context) {
 	w.host.follow(ctx, w.log, func() error {
 		devices, err := w.host.scan()
 		if err == nil { // an incomplete list of addresses could hide the gateway
+			w.sources.Store(new(w.host.sources))
 			w.devices.Store(&devices)
 		}
 		return err
@@ -127,14 +133,16 @@ func (w *Watch) Observe() []isolation.Observation {
 	})
 	w.arp.drainFrames(w.buffer, func(index int, _ mac, body []byte) {
 		if slot := w.slotOf(index); slot != noSlot {
-			who, at, ok := rawip.ParseARPReply(body, w.links[slot].mac)
-			list[slot].Answered = ok && w.links[slot].isGateway(who, at) || list[slot].Answered
+			if who, at, ok := rawip.ParseARPReply(body, w.links[slot].mac); ok {
+				w.links[slot].noteAnswer(&list[slot], who, at)
+			}
 		}
 	})
 	w.advertisements.drainICMP(w.buffer, func(index int, message []byte) {
 		if slot := w.slotOf(index); slot != noSlot {
-			who, at, ok := rawip.ParseSolicited(message)
-			list[slot].Answered = ok && w.links[slot].isGateway(who, at) || list[slot].Answered
+			if who, at, ok := rawip.ParseSolicited(message); ok {
+				w.links[slot].noteAnswer(&list[slot], who, at)
+			}
 		}
 	})
 	for i, l := range w.links {
@@ -173,15 +181,30 @@ func (l *watched) notePeer(at mac) {
 	l.peerMACs[at] = true
 }
 
-// isGateway reports whether an answer is that of the gateway.
-func (l *watched) isGateway(who netip.Addr, at mac) bool {
-	if who != l.gateway || at == (mac{}) || at == rawip.Broadcast {
-		return false
-	}
-	if l.peerHas = (netip.Addr{}); l.peerMACs[at] {
+// noteAnswer adds an answer to o, if it is that of a gateway.
+func (l *watched) noteAnswer(o *isolation.Observation, who netip.Addr, at mac) {
+	switch {
+	case at == (mac{}) || at == rawip.Broadcast:
+	case who == l.gateway && l.peerMACs[at]:
 		l.peerHas = who
+	case who == l.gateway:
+		l.peerHas, o.Answered = netip.Addr{}, true
+	case slices.Contains(l.routes, who) && !l.peerMACs[at]:
+		o.Route = who
 	}
-	return !l.peerMACs[at]
+}
+
+// ask sends a question to a gateway of the table, or to the host's if route is zero. Neither needs a route.
+func (w *Watch) ask(l *watched, route netip.Addr) {
+	source, gateway := l.source, l.gateway
+	if route.IsValid() {
+		source, gateway = w.host.source(l.index, route, *w.sources.Load()), route
+		l.routes = slices.Insert(l.routes[:min(len(l.routes), maxAsked-1)], 0, route)
+	}
+	if source.IsValid() {
+		to, protocol, body := rawip.Question(source, gateway, l.mac[:])
+		_ = l.out.send(l.index, frame{to, protocol, body})
+	}
 }
 
 // Send sends what a round has planned. A frame that cannot be sent counts as lost: so would the answers to clients.
@@ -191,8 +214,7 @@ func (w *Watch) Send(sends []isolation.Send) {
 		l := w.links[slot]
 		err := l.out.send(l.index, frame{rawip.Broadcast, etherType, w.codec.encodeFrame(w.buffer, isolation.Peer{Node: w.self, Link: l.name}, s.Hears)})
 		if s.AskGateway {
-			to, protocol, body := rawip.Question(l.source, l.gateway, l.mac[:])
-			_ = l.out.send(l.index, frame{to, protocol, body})
+			w.ask(l, s.Route)
 		}
 		if w.host == nil && (err == unix.ENXIO || err == unix.ENETDOWN) { // the next frame that arrives brings it back
 			l.out.close()

@@ -122,3 +122,23 @@ func TestKernelNoFramesFromAVirtualMAC(t *testing.T) {
 		t.Error("a pair would send beacons on vm0")
 	}
 }
+
+// TestKernelWatchAsksRoutes asks from an interface without a route, whose only address is a link-local one.
+func TestKernelWatchAsksRoutes(t *testing.T) {
+	b := newBench(t)
+	b.in("a", "ip addr flush dev eth0 scope global")
+	w := b.watch("a", "eth0")
+	for _, gateway := range []string{"10.9.0.1", "fe80::1", "2001:db8::1"} {
+		route := netip.MustParseAddr(gateway)
+		for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+			if o := w.Observe()[0]; o.Route == route {
+				break
+			} else if o.Up {
+				w.Send([]isolation.Send{{Link: "eth0", AskGateway: true, Route: route}})
+			}
+			if time.Now().After(deadline) {
+				t.Fatalf("%s does not answer", route)
+			}
+		}
+	}
+}

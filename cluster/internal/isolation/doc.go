@@ -2,8 +2,9 @@
 // It is a state machine without I/O, goroutines or its own clock.
 //
 // In each round, a node broadcasts a frame on each VIP interface, which lists the nodes that it hears there. Two nodes
-// are in contact while each hears the other. A director also asks its gateway now and then. A director whose gateway
-// answers is never isolated.
+// are in contact while each hears the other. A director also asks its gateway now and then. That is the next hop of
+// a default route of the host or of the table; if there are several, any will do. A director whose gateway answers is
+// never isolated.
 //
 // Silence proves nothing, because the other side may be dead, or may never have been audible. So a director that misses
 // a gateway or a peer that it once heard asks the members for their Report, over the cluster network. It is isolated if

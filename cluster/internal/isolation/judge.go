@@ -64,12 +64,24 @@ func (l *link) consider(now time.Duration, id string, r Report) {
 		return p.Node == id && !slices.ContainsFunc(r.Links, func(o LinkReport) bool { return o.Name == p.Link })
 	})
 	// A witness on another network says nothing about this one, and neither does a director that has lost it.
-	if r.Older || slices.ContainsFunc(r.Links, func(o LinkReport) bool { return !o.Isolated }) {
+	if r.Older || slices.ContainsFunc(l.counterparts(id, r), func(o LinkReport) bool { return !o.Isolated }) {
 		l.informed = now
 	}
 	cause, rounds := l.weigh(now, id, r)
 	l.renew(now, id, cause, rounds)
 }
+
+// counterparts returns the interfaces of a member that have been on this link's network, or else all that may be.
+func (l *link) counterparts(id string, r Report) []LinkReport {
+	known := slices.DeleteFunc(slices.Clone(r.Links), func(o LinkReport) bool { _, known := l.peers[Peer{id, o.Name}]; return !known })
+	if len(known) > 0 {
+		return known
+	}
+	return slices.DeleteFunc(slices.Clone(r.Links), l.unlike)
+}
+
+// unlike reports whether the table shows that another node's interface does not correspond to this link.
+func (l *link) unlike(o LinkReport) bool { return o.Unused && !l.unused }
 
 // renew begins, continues or ends the claim of a member.
 func (l *link) renew(now time.Duration, id string, cause Cause, rounds uint64) {
@@ -91,20 +103,23 @@ func (l *link) weigh(now time.Duration, id string, r Report) (cause Cause, round
 		return NoBeacons, 0
 	}
 	// A pair is set up for a shared link, so there the gateway need not have answered before.
-	if rounds, ok := l.otherGateway(r); ok && (l.proven.IsValid() || l.gateway.IsValid() && l.noBeacons && deaf) {
+	if rounds, ok := l.otherGateway(r, deaf); ok && (l.proven.IsValid() || l.gateway.IsValid() && l.noBeacons && deaf) {
 		if deaf {
 			return Silence, rounds
 		}
 		return GatewayLost, rounds
 	}
 	for _, o := range r.Links {
-		if _, known := l.peers[Peer{id, o.Name}]; !known || o.Rounds == 0 || o.Isolated || slices.Contains(contacts, id) {
+		contact, known := l.peers[Peer{id, o.Name}]
+		if !known || o.Rounds == 0 || o.Isolated || slices.Contains(contacts, id) {
 			continue
 		}
+		// That node can ask the table's gateway only as the owner, and this one has lost both at once. So it gets one try.
+		untried := !r.AsksRoutes && !o.Gateway.IsValid() && l.network.has(l.proven) && l.waiting+frameLife >= contact
 		apart := !slices.ContainsFunc(o.Contacts, func(c string) bool { return slices.Contains(contacts, c) })
 		var found Cause
 		switch {
-		case deaf && (o.Answers || len(o.Contacts) > 0):
+		case deaf && (o.Answers || len(o.Contacts) > 0 || untried):
 			found = Silence
 		case deaf:
 			found = Undecided
@@ -119,11 +134,13 @@ func (l *link) weigh(now time.Duration, id string, r Report) (cause Cause, round
 }
 
 // otherGateway reports whether the node of r hears this link's gateway. If it has other gateways, as in another
-// subnet, all of them must answer: nothing tells which one corresponds to this link's.
-func (l *link) otherGateway(r Report) (rounds uint64, answers bool) {
-	shared := slices.ContainsFunc(r.Links, func(o LinkReport) bool { return o.Gateway.IsValid() && o.Gateway == l.gateway })
+// subnet, all of them must answer: nothing tells which one corresponds to this link's. But a gateway of the table moves
+// with the VIPs, so no other is a reason to leave a link that has contacts.
+func (l *link) otherGateway(r Report, deaf bool) (rounds uint64, answers bool) {
+	same := func(o LinkReport) bool { return slices.Contains(l.gateways, o.Gateway) }
+	shared := slices.ContainsFunc(r.Links, same) || !deaf && l.network.has(l.gateway)
 	for _, o := range r.Links {
-		if !o.Gateway.IsValid() || shared && o.Gateway != l.gateway {
+		if !o.Gateway.IsValid() || !same(o) && (shared || l.unlike(o)) {
 			continue
 		}
 		if !o.Answers {

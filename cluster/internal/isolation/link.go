@@ -25,13 +25,17 @@ type link struct {
 	name      string
 	rounds    uint64 // since it came up
 	noBeacons bool
+	network   Network
+	unused    bool // the table has no VIP here
 
 	heard map[string]time.Duration // the last frame of each node
 	peers map[Peer]time.Duration   // the last contact with each one that has ever had any
 
-	gateway  netip.Addr
-	proven   netip.Addr // the gateway, if it has ever answered
-	answered bool       // since the link came up
+	gateways []netip.Addr // any of them proves the network
+	turn     int          // the index of the one that is asked
+	gateway  netip.Addr   // the last one that has answered, or else the first
+	proven   netip.Addr   // the gateway, if it has ever answered
+	answered bool         // since the link came up
 	asked    time.Duration
 	waiting  time.Duration // the first question since the last answer; never: none
 
@@ -48,6 +52,9 @@ func newLink(name string, stored LinkMemory) *link {
 	for _, p := range stored.Peers {
 		l.peers[p] = never
 	}
+	if stored.Route { // until the table is known
+		l.network.Gateways = []netip.Addr{stored.Gateway}
+	}
 	if stored.Silence {
 		l.verdict = Verdict{Link: name, Cause: Silence}
 	}
@@ -57,8 +64,12 @@ func newLink(name string, stored LinkMemory) *link {
 func (l *link) observe(now time.Duration, o Observation, members []string) {
 	maps.DeleteFunc(l.heard, func(id string, at time.Duration) bool { return now-at > frameLife })
 	maps.DeleteFunc(l.peers, func(p Peer, _ time.Duration) bool { return !slices.Contains(members, p.Node) })
-	if !o.Up || o.Gateway != l.gateway {
-		l.gateway, l.answered, l.asked, l.waiting = o.Gateway, false, never, never
+	gateways, gateway := l.network.gateways(o.Gateway), netip.Addr{}
+	if len(gateways) > 0 {
+		gateway = gateways[max(slices.Index(gateways, l.proven), 0)]
+	}
+	if !o.Up || gateway != l.gateway {
+		l.gateway, l.answered, l.asked, l.waiting = gateway, false, never, never
 		clear(l.claims)
 	}
 	if !o.Up {
@@ -69,8 +80,11 @@ func (l *link) observe(now time.Duration, o Observation, members []string) {
 	if l.proven != l.gateway {
 		l.proven = netip.Addr{}
 	}
-	if o.Answered && l.gateway.IsValid() {
-		l.proven, l.answered, l.waiting = l.gateway, true, never
+	if i := slices.IndexFunc(gateways, func(g netip.Addr) bool { return g == o.Route || o.Answered && g == o.Gateway }); i >= 0 {
+		l.gateway, l.proven, l.turn, l.answered, l.waiting = gateways[i], gateways[i], i, true, never
+	}
+	if !slices.Equal(gateways, l.gateways) {
+		l.gateways, l.turn = gateways, 0
 	}
 	for _, f := range o.Frames {
 		if !slices.Contains(members, f.From.Node) {
@@ -122,8 +136,8 @@ func (l *link) gatewayAnswers(now time.Duration) bool {
 	return l.answered && (l.waiting == never || now-l.waiting < answerTime)
 }
 
-// askGateway reports whether a question is due, and records it.
-func (l *link) askGateway(now time.Duration, quick bool) bool {
+// askGateway returns the gateway to which a question is due, or zero, and records the question.
+func (l *link) askGateway(now time.Duration, quick bool) netip.Addr {
 	pause := calmQuestions
 	switch {
 	case quick, l.waiting != never && l.proven.IsValid():
@@ -132,10 +146,12 @@ func (l *link) askGateway(now time.Duration, quick bool) bool {
 		pause = lonelyQuestions
 	}
 	if !l.gateway.IsValid() || now-l.asked < pause-answerTime { // rounds are not exactly on time
-		return false
+		return netip.Addr{}
 	}
 	if l.asked = now; l.waiting == never {
 		l.waiting = now
+	} else {
+		l.turn = (l.turn + 1) % len(l.gateways)
 	}
-	return true
+	return l.gateways[l.turn]
 }

@@ -43,6 +43,9 @@ func (m *Machine) Step(r Round) (p Plan) {
 	for i, o := range r.Links {
 		l := m.link(o.Link)
 		links[i] = l
+		if network, used := r.Networks[o.Link]; r.Networks != nil {
+			l.network, l.unused = network, !used
+		}
 		if l.observe(m.now, o, r.Members); !o.Up {
 			continue
 		}
@@ -53,7 +56,12 @@ func (m *Machine) Step(r Round) (p Plan) {
 		p.Ask = append(p.Ask, l.witnesses(m.now, r.Members)...)
 		p.Hurry = p.Hurry || l.pending()
 		p.Quick = p.Quick || p.Hurry || l.justLost(m.now)
-		p.Sends = append(p.Sends, Send{Link: l.name, Hears: l.hears(), AskGateway: l.askGateway(m.now, p.Quick)})
+		gateway := l.askGateway(m.now, p.Quick)
+		s := Send{Link: l.name, Hears: l.hears(), AskGateway: gateway.IsValid()}
+		if gateway != o.Gateway {
+			s.Route = gateway
+		}
+		p.Sends = append(p.Sends, s)
 	}
 	m.links = links
 	if !p.Quick && m.now-m.asked < askInterval {
@@ -84,9 +92,11 @@ func (m *Machine) Verdicts() (list []Verdict) {
 
 // Report returns the answer to other nodes.
 func (m *Machine) Report() (r Report) {
+	r.AsksRoutes = true
 	for _, l := range m.links {
 		r.Links = append(r.Links, LinkReport{
-			Name: l.name, Rounds: l.rounds, Contacts: l.contacts(m.now), Gateway: l.proven, Answers: l.gatewayAnswers(m.now), Isolated: l.verdict.Cause > NoBeacons,
+			Name: l.name, Rounds: l.rounds, Contacts: l.contacts(m.now), Gateway: l.proven, Answers: l.gatewayAnswers(m.now),
+			Isolated: l.verdict.Cause > NoBeacons, Unused: l.unused,
 		})
 	}
 	return r
@@ -98,7 +108,7 @@ func (m *Machine) Memory() Memory {
 	for _, l := range m.links {
 		if l.proven.IsValid() || len(l.peers) > 0 {
 			peers := slices.SortedFunc(maps.Keys(l.peers), func(a, b Peer) int { return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Link, b.Link)) })
-			memory[l.name] = LinkMemory{Gateway: l.proven, Peers: peers, Silence: l.verdict.Cause == Silence}
+			memory[l.name] = LinkMemory{Gateway: l.proven, Route: l.network.has(l.proven), Peers: peers, Silence: l.verdict.Cause == Silence}
 		}
 	}
 	return memory

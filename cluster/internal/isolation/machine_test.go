@@ -51,10 +51,42 @@ func otherSite(w *world) {
 	w.eth0("a").segment, w.eth0("a").gateway, w.routers["site"] = "site", router2, []netip.Addr{router2}
 }
 
+// routes gives the VIPs on eth0 default routes through these gateways, which answer.
+func routes(gateways ...netip.Addr) func(*world) {
+	return func(w *world) {
+		w.table, w.routers["lan"] = map[string]Network{"eth0": {Gateways: gateways}}, append(w.routers["lan"], gateways...)
+	}
+}
+
+// nextHop gives the VIPs on eth0 a route to a subnet, through router3.
+func nextHop(w *world) {
+	w.table, w.routers["lan"] = map[string]Network{"eth0": {NextHops: []netip.Addr{router3}}}, append(w.routers["lan"], router3)
+}
+
+// owner gives only that node the first default route of the table.
+func owner(id string) func(*world) {
+	return func(w *world) {
+		for _, n := range w.nodes {
+			n.ports[0].gateway = netip.Addr{}
+		}
+		w.eth0(id).gateway = w.table["eth0"].Gateways[0]
+	}
+}
+
+// answering leaves only these routers on a segment.
+func answering(segment string, routers ...netip.Addr) func(*world) {
+	return func(w *world) { w.routers[segment] = routers }
+}
+
+func noRoutes(id string) func(*world)         { return func(w *world) { w.node(id).noRoutes = true } }
+func noTable(id string, on bool) func(*world) { return func(w *world) { w.node(id).noTable = on } }
+func passing(verdicts string) func(*world)    { return func(w *world) { w.passing = verdicts } }
+
 func TestVerdicts(t *testing.T) {
 	const a, tie, slow = "a/eth0 silence", "a/eth0 undecided, b/eth0 undecided", 7 * time.Second
 	var none netip.Addr
 	second := func(gateway netip.Addr) func(*world) { return func(w *world) { w.connect("eth1", "dmz", gateway) } }
+	onVIP := all(routes(router), owner("a"))
 	for _, tt := range []struct {
 		name    string
 		size    int
@@ -107,6 +139,31 @@ func TestVerdicts(t *testing.T) {
 		{"nobody is left to ask", 2, router, pair, []phase{{kill("b"), "", 0}, {cut("a"), "a/eth0 unconfirmed", 12 * time.Second}, {mend("a"), "", 0}}},
 		{"a single director", 1, router, nil, []phase{{cut("a"), "", 0}}},
 		{"a pair with an older half", 2, router, all(pair, older("b")), []phase{{routerDies, "", 0}, {routerReturns, "", 0}, {cut("b"), "", 0}, {all(mend("b"), cut("a")), "a/eth0 no-beacons", 0}, {mend("a"), "", 0}}},
+
+		{"the route is on the VIP", 2, none, all(pair, onVIP), []phase{{cut("a"), a, 0}, {owner("b"), a, 0}, {mend("a"), "", 0}, {cut("b"), "b/eth0 silence", 0}}},
+		{"the route is link-local", 2, none, all(routes(router2), owner("a")), []phase{{cut("a"), a, 0}, {owner("b"), a, 0}, {mend("a"), "", 0}}},
+		{"the route is in another routing table", 2, none, routes(router), []phase{{cut("a"), a, 0}, {mend("a"), "", 0}}},
+		{"the route leads to a subnet", 2, none, nextHop, []phase{{cut("a"), a, 0}, {mend("a"), "", 0}}},
+		{"the route is in a cloud", 3, none, all(cloud, onVIP), []phase{{cut("a"), a, slow}, {owner("b"), a, 0}, {mend("a"), "", 0}}},
+		{"the route outweighs the majority", 3, none, onVIP, []phase{{move("other", "a", "b"), "a/eth0 gateway, b/eth0 gateway", slow}, {owner("c"), "a/eth0 gateway, b/eth0 gateway", 0}}},
+		{"the route's gateway is gone for all", 3, none, onVIP, []phase{{routerDies, "", 0}, {owner("b"), "", 0}, {restart("a"), "", 0}, {owner("a"), "", 0}, {routerReturns, "", 0}}},
+		{"the route's switch dies", 2, none, all(pair, onVIP), []phase{{cut("a", "b"), tie, slow}, {owner("b"), tie, 0}, {mend("a", "b"), "", 0}}},
+		{"the route comes and goes", 2, none, cloud, []phase{{routes(router), "", 0}, {cut("a"), a, slow}, {routes(), "", 0}}},
+		{"the route outlasts a restart", 2, none, all(cloud, routes(router)), []phase{{all(kill("a"), cut("a")), "", 0}, {all(restart("a"), noTable("a", true)), a, 0}, {noTable("a", false), a, 0}}},
+		{"one gateway of two is gone for all", 2, none, routes(router, router2), []phase{{answering("lan", router2), "", 0}, {cut("a"), a, 0}, {mend("a"), "", 0}}},
+		{"the same in a cloud, of four", 2, router, all(cloud, routes(router2, router3, router3.Next())), []phase{{answering("lan", router), "", 0}, {cut("a"), a, slow}}},
+		{"the route's gateway has never answered", 2, router, all(routes(router3), answering("lan", router)), []phase{{all(), "", 0}, {cut("a"), a, 0}}},
+		{"the route hides the host's, and is gone for all", 2, router, all(routes(router3), func(w *world) { w.eth0("a").gateway = router3 }), []phase{{answering("lan", router), "", 0}}},
+		{"a next hop does not replace the gateway", 2, router, nextHop, []phase{{all(move("other", "a"), answering("other", router3)), a, 0}}},
+
+		{"the standby asks no routes", 2, none, all(pair, onVIP, noRoutes("b"), passing(tie)), []phase{{cut("a"), a, slow}, {owner("b"), a, 0}, {mend("a"), "", 0}}},
+		{"the same, and it is cut off", 2, none, all(pair, onVIP, noRoutes("b")), []phase{{cut("b"), "b/eth0 silence", 0}}},
+		{"the same, and the switch dies", 2, none, all(pair, onVIP, noRoutes("b"), passing(tie)), []phase{{cut("a", "b"), a, slow}, {owner("b"), a, 0}}},
+		{"the same, and the gateway has died before", 2, none, all(pair, onVIP, noRoutes("b"), second(router2)), []phase{{routerDies, "", 0}, {all(answering("dmz"), owner("a")), "", 0}, {cut("b"), tie, 0}}},
+		{"the owner asks no routes", 2, none, all(pair, onVIP, noRoutes("a")), []phase{{cut("a"), a, 0}, {owner("b"), a, 0}, {mend("a"), "", 0}}},
+
+		{"an unused interface has lost its gateway", 2, router, all(otherSite, second(router3), routes()), []phase{{answering("dmz"), "", 0}, {cut("a"), a, slow}}},
+		{"one after the other, with a second interface", 2, router, all(pair, second(none)), []phase{{cut("a"), a, 0}, {cut("b"), a + ", b/eth0 unconfirmed", 12 * time.Second}}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			for seed := range uint64(10) {
@@ -122,7 +179,7 @@ func TestVerdicts(t *testing.T) {
 						limit += 3600 * time.Millisecond
 					}
 					w.run(15*time.Second, func() {
-						unexpected := func(v string) bool { return !strings.Contains(before+p.want, v) }
+						unexpected := func(v string) bool { return !strings.Contains(before+p.want+w.passing, v) }
 						if w.now >= limit && w.String() != p.want || slices.ContainsFunc(w.verdicts(), unexpected) {
 							t.Fatalf("seed %d, phase %d, %v before the limit: %q, want %q", seed, i, limit-w.now, w, p.want)
 						}

@@ -2,6 +2,7 @@ package isolation
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 )
 
@@ -17,12 +18,42 @@ type Frame struct {
 	HearsMe bool
 }
 
+// A Network is what the table has on an interface with VIPs. Only their owner has their routes, but every director can
+// ask the next hops.
+type Network struct {
+	Gateways []netip.Addr // of default routes, in any routing table
+	NextHops []netip.Addr // of other routes; they stand in if the interface has no gateway
+}
+
+// maxRoutes limits the gateways of the table on one interface. All get their turn well within proofRounds.
+const maxRoutes = 3
+
+// gateways returns whom to ask on an interface on which the host has that gateway, which may be zero. The table's come
+// first, because they are the same for all directors.
+func (n Network) gateways(host netip.Addr) []netip.Addr {
+	list := n.Gateways
+	if len(list) == 0 && !host.IsValid() {
+		list = n.NextHops
+	}
+	list = slices.Clip(list[:min(len(list), maxRoutes)])
+	if host.IsValid() && !slices.Contains(list, host) {
+		list = append(list, host)
+	}
+	return list
+}
+
+// has reports whether a route of the table leads through that gateway.
+func (n Network) has(gateway netip.Addr) bool {
+	return slices.Contains(n.Gateways, gateway) || slices.Contains(n.NextHops, gateway)
+}
+
 // An Observation is what has happened on one interface since the last round.
 type Observation struct {
 	Link     string
 	Up       bool       // frames can be sent and received
-	Gateway  netip.Addr // zero: none
-	Answered bool       // by the gateway
+	Gateway  netip.Addr // of the host's default route; zero: none
+	Answered bool       // by that gateway
+	Route    netip.Addr // a Send.Route that has answered; zero: none
 	Frames   []Frame
 	// NoBeacons means that this node is half of a pair, and hears the beacons of the other half, but not on this link.
 	NoBeacons bool
@@ -33,6 +64,8 @@ type Round struct {
 	Now     time.Duration
 	Members []string // the ids of the other members
 	Links   []Observation
+	// Networks has the interfaces with VIPs. Nil: the table is not known yet, or this node is a witness.
+	Networks map[string]Network
 	// Reports are by id. They must have arrived before Links was observed.
 	Reports map[string]Report
 	Hurried bool // another node has asked with Plan.Hurry
@@ -42,6 +75,8 @@ type Round struct {
 type Report struct {
 	Links []LinkReport `json:"links"`
 	Older bool         `json:"-"` // the node runs a release that has no reports
+	// AsksRoutes is false in 0.4.0, whose standby does not ask the gateways of the table's routes.
+	AsksRoutes bool `json:"asks_routes,omitempty"`
 }
 
 // A LinkReport is the part of a Report for one interface.
@@ -52,6 +87,7 @@ type LinkReport struct {
 	Gateway  netip.Addr `json:"gateway,omitzero"`   // only one that has ever answered
 	Answers  bool       `json:"answers,omitempty"`  // the gateway does
 	Isolated bool       `json:"isolated,omitempty"`
+	Unused   bool       `json:"unused,omitempty"` // the table has no VIP there
 }
 
 // A Plan is what the caller does after a round.
@@ -67,6 +103,7 @@ type Send struct {
 	Link       string
 	Hears      []string // ids
 	AskGateway bool
+	Route      netip.Addr // the table's gateway to ask; zero: the host's
 }
 
 // A Cause is the ground for a verdict. Higher ones prevail.
@@ -97,6 +134,7 @@ type Memory map[string]LinkMemory
 // A LinkMemory is the part of Memory for one interface.
 type LinkMemory struct {
 	Gateway netip.Addr `json:"gateway,omitzero"`
+	Route   bool       `json:"route,omitempty"` // Gateway is one of the table's
 	Peers   []Peer     `json:"peers,omitempty"`
 	Silence bool       `json:"silence,omitempty"` // the last verdict
 }

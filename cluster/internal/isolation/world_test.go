@@ -1,6 +1,7 @@
 package isolation
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
@@ -25,6 +26,8 @@ type node struct {
 	m     *Machine
 
 	dead, paused, older bool
+	noTable             bool // it has not caught up
+	noRoutes            bool // as in 0.4.0
 	due                 time.Duration
 	reports             map[string]Report
 	hurried             bool
@@ -35,7 +38,9 @@ type world struct {
 	now      time.Duration
 	nodes    []*node
 	routers  map[string][]netip.Addr // by segment
-	noFrames bool                    // as in a cloud
+	table    map[string]Network
+	passing  string // verdicts that may come and go before the limit of a phase
+	noFrames bool   // as in a cloud
 	pair     bool
 	noTCP    bool // a pair's beacons still pass
 	loss     float64
@@ -47,6 +52,7 @@ type world struct {
 var (
 	router  = netip.MustParseAddr("10.9.0.1")
 	router2 = netip.MustParseAddr("fe80::1")
+	router3 = netip.MustParseAddr("10.9.0.3")
 )
 
 // newWorld returns the nodes a, b and so on, whose eth0 share a segment. gateway may be zero.
@@ -98,6 +104,9 @@ func (w *world) run(d time.Duration, each func()) {
 func (w *world) round(n *node) {
 	r := Round{Now: w.now, Reports: n.reports, Hurried: n.hurried}
 	n.reports, n.hurried = map[string]Report{}, false
+	if !n.noTable && !n.noRoutes {
+		r.Networks = w.table
+	}
 	others := slices.DeleteFunc(slices.Clone(w.nodes), func(o *node) bool { return o == n })
 	for _, o := range others {
 		r.Members = append(r.Members, o.id)
@@ -121,7 +130,10 @@ func (w *world) round(n *node) {
 		}
 		if s.AskGateway {
 			w.questions++
-			from.arrived.Answered = !from.mute && !from.deaf && slices.Contains(w.routers[from.segment], from.gateway) && w.passes()
+			answered := !from.mute && !from.deaf && slices.Contains(w.routers[from.segment], cmp.Or(s.Route, from.gateway)) && w.passes()
+			if from.arrived.Answered = answered && !s.Route.IsValid(); answered {
+				from.arrived.Route = s.Route
+			}
 		}
 	}
 	for _, id := range plan.Ask {
@@ -131,7 +143,9 @@ func (w *world) round(n *node) {
 		case o.older:
 			n.reports[id] = Report{Older: true}
 		case len(o.m.links) > 0: // even a node whose rounds are held up may answer
-			n.reports[id], o.hurried = o.m.Report(), o.hurried || plan.Hurry
+			report := o.m.Report()
+			report.AsksRoutes = report.AsksRoutes && !o.noRoutes
+			n.reports[id], o.hurried = report, o.hurried || plan.Hurry
 		}
 	}
 	if n.due = w.now + Interval; plan.Quick {
