@@ -253,7 +253,7 @@ func (r *Reporter) Own() api.NodeStatus {
 	}
 	status.Faults = append(status.Faults, pendingFailback(state.Failback, time.Now())...)
 	status.Faults = append(status.Faults, pausedMove(state.Spared)...)
-	status.GatewayLost = slices.ContainsFunc(state.Isolated, func(i cluster.Isolation) bool { return i.NoGateway })
+	status.GatewayLost = gatewayLost(state.Isolated, status.Faults)
 	reportPair(&status, state, r.cfg.VIP.Attach.On())
 	reportAddress(&status, state, r.cfg.Cluster.Address)
 	reportCopies(&status, state)
