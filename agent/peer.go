@@ -9,6 +9,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/status"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
@@ -34,11 +35,11 @@ func (a *Agent) handle(ctx context.Context, _, method string, body []byte) ([]by
 			return struct{}{}, a.replica.Placed(ctx, q, a.balancer.director.AwaitPlaced)
 		})
 	case peers.Status:
-		status := a.reporter.Own()
+		own := a.reporter.Own()
 		if a.balancer != nil {
-			a.balancer.meter.AddRates(ctx, status.Groups)
+			a.balancer.meter.AddRates(ctx, own.Groups)
 		}
-		return json.Marshal(status)
+		return json.Marshal(status.ForPeers(own))
 	case peers.Events:
 		return peers.Answer(ctx, method, body, a.collector.Own)
 	}

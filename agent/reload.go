@@ -49,7 +49,7 @@ func (h reloadHost) Try(ctx context.Context, next configs.Config) (warnings []st
 	defer cancel()
 	tried := h.balancer.tracker.Try(ctx, trackedObjects(next))
 	for _, f := range tried {
-		if f.Code != fault.NotPrimary { // a replica is no fault
+		if f.Code != fault.NotPrimary && !f.Harmless() { // a replica is no fault
 			warnings = append(warnings, "track: "+f.Message)
 		}
 	}

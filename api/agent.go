@@ -247,6 +247,8 @@ type Tracked struct {
 	Cause   string `json:"cause,omitempty"` // why it does not pass
 
 	Groups ipvs.GroupNames `json:"groups,omitzero"` // it counts only for these, of which DefaultGroup may be one; empty: for all
+
+	Optional bool `json:"optional,omitempty"` // directors on which it passes come first, and TrackedFailing is no fault
 }
 
 // The states of a tracked object.

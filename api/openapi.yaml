@@ -1285,6 +1285,7 @@ components:
         kind: {type: string, description: "The entry's key, such as process or http."}
         name: {type: string, description: "What it tracks, without arguments and queries."}
         primary: {type: boolean, description: "The entry marks the primary."}
+        optional: {type: boolean, description: "Directors on which the entry passes come first. Failing it is no fault."}
         state: {type: string, description: "passing, failing, or unknown: there is no current result. Missing for older releases."}
         cause: {type: string, description: "Why it does not pass."}
         groups: {type: array, items: {type: string}, description: "It counts only for these groups, of which default may be one. Missing if it counts for all."}

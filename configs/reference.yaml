@@ -172,6 +172,7 @@ track:
   # or of the command line (command_line). min and max limit the number of processes.
   - {process: "java .*app.jar", match: command_line, min: 2}
   - {process: backup, invert: true}   # any form: fails while its test passes
+  - {file: /run/replica, optional: true}   # any form: directors that pass come first; failing is no fault
   # The command exits with status 0. "ipvs-ha checker" runs it.
   # All forms except interfaces may have these keys:
   # interval: time between two checks, 200ms to 1h. 1s; for files 250ms.

@@ -151,6 +151,7 @@ var configMeanings = map[string]string{
 	"track.file":           "The absolute path of a file that must exist.",
 	"track.absent":         "true: the file must not exist instead.",
 	"track.primary":        "true: only a node on which this entry passes may have the VIPs.",
+	"track.optional":       "true: directors on which this entry passes come first. Failing it is no fault, and such a director serves if no other can.",
 	"track.groups":         "The entry counts only for these groups of the table. The VIPs outside groups are the group default.",
 	"track.invert":         "true: the entry fails while its test passes.",
 	"track.match":          "What process is: the whole name, a pattern for a part of it, or a pattern for the command line. Default: name.",

@@ -46,6 +46,7 @@ func (c *Config) tracked(i int) reader {
 			{name: "file", read: text(&t.File, checkPath)},
 			{name: "absent", read: boolean(&t.Absent)},
 			{name: "primary", read: boolean(&t.Primary)},
+			{name: "optional", read: boolean(&t.Optional)},
 			{name: "groups", read: t.groups()},
 			{name: "invert", read: boolean(&t.Invert)},
 			{name: "match", read: taking(among(processMatches...), text(&t.Match, checkMatch))},
@@ -125,6 +126,8 @@ func (t *Tracked) check(f *file, path string, n *yaml.Node) {
 	case has("retry_interval") && !has("interval"):
 		f.failf(joinPath(path, "retry_interval"), "needs interval, which is its limit")
 		return
+	case t.Optional && t.Primary:
+		f.failf(joinPath(path, "optional"), "cannot be combined with primary: true, which forbids a director that fails the entry to serve; remove one of them")
 	case t.Invert && t.Primary:
 		f.failf(joinPath(path, "invert"), "cannot be combined with primary: true, because a node whose check is broken would count as the primary")
 	}

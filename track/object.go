@@ -32,6 +32,8 @@ type Object struct {
 	Primary bool // only a node on which the object passes may have the VIPs
 	Invert  bool // the object fails while its test passes; Check's rise and fall count the inverted results
 
+	Optional bool // directors on which the object passes come first, but failing it is no fault
+
 	Groups ipvs.GroupNames // the object counts only for these groups, of which default may be one; empty: for all
 
 	// Match says how Process is compared: "" or "name" for the whole name. With "pattern" it is a regular

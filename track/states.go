@@ -10,6 +10,7 @@ import (
 type State struct {
 	Kind, Name string // see Object.Summary
 	Primary    bool
+	Optional   bool
 	Groups     ipvs.GroupNames
 	Failing    string // why, by the last result; empty: it passed, or there was none
 	Unknown    string // why there is no current result; empty: there is one
@@ -21,9 +22,21 @@ func (t *Tracker) States(own netip.Addr) []State {
 	defer t.mu.Unlock()
 	list := make([]State, len(t.entries))
 	for i, e := range t.entries {
-		s := State{Primary: e.Primary, Groups: e.Groups, Failing: e.failing.Message, Unknown: e.unknown.Message}
+		s := State{Primary: e.Primary, Optional: e.Optional, Groups: e.Groups, Failing: e.failing.Message, Unknown: e.unknown.Message}
 		s.Kind, s.Name = e.Summary(own)
 		list[i] = s
 	}
 	return list
+}
+
+// Optional returns the number of objects that are optional.
+func (t *Tracker) Optional() (count int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, e := range t.entries {
+		if e.Optional {
+			count++
+		}
+	}
+	return count
 }

@@ -72,6 +72,7 @@ func newEntry(o Object) *entry {
 		Code: fault.TrackedUnknown, Subject: e.failing.Subject, Object: e.failing.Object, Lag: o.lag(),
 		Message: o.uncertainty("it has no result yet"), Since: time.Now(),
 	}
+	e.failing.Optional, e.unknown.Optional = o.Optional, o.Optional
 	if o.Primary {
 		e.unknown.Code = fault.PrimaryUnknown
 	}
@@ -182,6 +183,8 @@ func (t *Tracker) update(f *fault.Fault, message string, lasted time.Duration) {
 		t.log.Info("tracked: the fault has ended", "object", f.Object)
 	case f.Code == fault.NotPrimary:
 		t.log.Info("tracked: this node is not the primary: " + message)
+	case f.Harmless():
+		t.log.Info("tracked: an optional check does not pass: " + message)
 	default:
 		t.log.Warn("tracked: " + message)
 	}

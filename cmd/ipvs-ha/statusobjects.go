@@ -63,10 +63,10 @@ type trackedObject struct {
 	nodes map[string][]string
 }
 
-// onReplica is the state of a primary's check where it fails, which is no fault.
-const onReplica = "replica"
+// The states of a primary's check and of an optional one where they fail, which is no fault.
+const onReplica, unmet = "replica", "not met (optional)"
 
-var trackedStates = []string{api.TrackedFailing, api.TrackedUnknown, api.TrackedPassing, onReplica}
+var trackedStates = []string{api.TrackedFailing, api.TrackedUnknown, api.TrackedPassing, onReplica, unmet}
 
 // trackedObjects returns the objects of all nodes, first those that fail somewhere.
 func trackedObjects(nodes []api.NodeStatus) (list []trackedObject) {
@@ -78,6 +78,8 @@ func trackedObjects(nodes []api.NodeStatus) (list []trackedObject) {
 			}
 			if t.Primary && state == api.TrackedFailing {
 				state = onReplica
+			} else if t.Optional && state == api.TrackedFailing {
+				state = unmet
 			} else if !slices.Contains(trackedStates, state) { // another release
 				state = api.TrackedUnknown
 			}

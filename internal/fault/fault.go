@@ -36,7 +36,15 @@ type Fault struct {
 	Lag time.Duration
 	// Delay is how long after its cause the fault may begin, and Linger how long it may outlast its cause.
 	Delay, Linger time.Duration
+
+	Optional bool // the entry of "track" has "optional: true"
 }
+
+// OnlyRanks reports whether f puts a director behind those without it, but leaves it eligible.
+func (f Fault) OnlyRanks() bool { return f.Optional && !f.Code.Rule().Bars }
+
+// Harmless reports whether f is an optional check that fails, which is no fault. One without a result needs repair.
+func (f Fault) Harmless() bool { return f.OnlyRanks() && f.Code != TrackedUnknown }
 
 // Severity returns the severity of f at the given time, on the active director or on a standby.
 func (f Fault) Severity(now time.Time, active bool) Severity {
@@ -55,12 +63,15 @@ func (f Fault) HeadStart() time.Duration {
 	return after.Active + f.Lag - after.Standby
 }
 
-// Class returns the effect of f on a director's eligibility at the given time, or 0 for none.
+// Class returns the effect of f on a director's rank at the given time, or 0 for none.
 func (f Fault) Class(now time.Time, active bool) Class {
 	rule := f.Code.Rule()
 	rule.CountsAfter.Active += f.Lag
 	if !rule.CountsAfter.over(now.Sub(f.Since), active) {
 		return 0
+	}
+	if f.OnlyRanks() { // the lowest class, because all releases and the beacons of a pair rank by it
+		return ClassNotSynced
 	}
 	return rule.Class
 }

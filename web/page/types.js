@@ -8,7 +8,7 @@
  * @typedef {{state: string, service: string, working: string, title?: string, cause?: string}} Judgement
  * @typedef {{node: string, seconds: number, cause: string, alone?: boolean, vips_wait?: boolean}} Serving
  * @typedef {{node: string, transport: string, delay_ms?: number, broken: boolean, problem?: string, remedy?: string}} SyncPath
- * @typedef {{kind: string, name: string, primary?: boolean, groups?: string[], state?: string, cause?: string}} Tracked
+ * @typedef {{kind: string, name: string, primary?: boolean, optional?: boolean, groups?: string[], state?: string, cause?: string}} Tracked
  * @typedef {{
  *   name: string, state: string, reason?: string, traffic?: {packets_per_second: number},
  *   one_owner?: boolean, eligible?: boolean, share?: {obstacles?: string[], primary?: string, vip_count: number}

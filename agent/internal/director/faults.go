@@ -47,7 +47,7 @@ func (c condition) faults() []api.Fault {
 		add(f, f.Code == fault.Attaching)
 	}
 	for _, f := range c.tracked {
-		if f.Code == fault.NotPrimary {
+		if f.Code == fault.NotPrimary || f.Harmless() {
 			continue // a replica is no fault
 		}
 		if reply.HasFault(list, fault.VIPLink) && slices.Contains(c.vips.Down, f.Interface) {

@@ -37,6 +37,7 @@ type eligibility struct {
 	unmapped  []fault.Fault // VIPs without an interface on this node
 	lacking   int           // VIPs of the slot that its owner does not have
 	tracked   []fault.Fault // of all slots
+	optional  int           // entries of track with "optional: true"
 	attach    []fault.Fault // of vip.attach
 	anycast   []fault.Fault // of anycast addresses
 	layout    *fault.Layout
@@ -109,6 +110,7 @@ func (d *Director) hostState(r role.Role) eligibility {
 		vips:     d.path.Status(),
 		tracked:  d.tracker.Faults(),
 		replica:  d.replica.Fault(),
+		optional: d.tracker.Optional(),
 	}
 	h.layout = d.layout.Load().For(state.Table())
 	d.layout.Store(h.layout)
@@ -191,9 +193,10 @@ func (h eligibility) vipFaults() []fault.Fault {
 	return list
 }
 
-// activeFaults returns those of faults that concern the slot.
+// activeFaults returns those of faults that concern the slot. Optional checks do not rank primaries: they could only
+// take the address from one to another.
 func (h eligibility) activeFaults() []fault.Fault {
-	return slices.DeleteFunc(h.faults(), func(f fault.Fault) bool { return !h.concerns(f) })
+	return slices.DeleteFunc(h.faults(), func(f fault.Fault) bool { return !h.concerns(f) || h.primary && f.OnlyRanks() })
 }
 
 // concerns reports whether f concerns the addresses of the slot, or the work of their owner.
@@ -202,8 +205,10 @@ func (h *eligibility) concerns(f fault.Fault) bool {
 	return h.layout.Concerns(f, h.slots.Name(h.slot)) && !(ofLink && h.placed.Spares(h.slot, f.Interface))
 }
 
-// fitness returns how well this director could serve the slot.
-func (h eligibility) fitness() cluster.Fitness { return h.fitnessWith(h.activeFaults()) }
+// fitness returns how well this director could serve the slot. Its rank, triedFitness, also counts optional checks.
+func (h eligibility) fitness() cluster.Fitness {
+	return h.fitnessWith(slices.DeleteFunc(h.activeFaults(), fault.Fault.OnlyRanks))
+}
 
 // fitnessWith combines the classes of faults, and gives the reasons of the most serious first.
 func (h eligibility) fitnessWith(faults []fault.Fault) cluster.Fitness {
@@ -251,7 +256,7 @@ const wholeWeight = 4 * max(vip.MaxListed, reconcile.MaxListed)
 // weight returns how much f adds to the faults of its class, after those in before.
 func (h eligibility) weight(f fault.Fault, before []fault.Fault) int {
 	fails := func(o fault.Fault) bool {
-		return o.Subject == f.Subject && o.Code != f.Code && o.Class(h.now, h.active) != 0
+		return o.Subject == f.Subject && o.Optional == f.Optional && o.Code != f.Code && o.Class(h.now, h.active) != 0
 	}
 	counts := func(codes ...fault.Code) bool {
 		return slices.ContainsFunc(before, func(o fault.Fault) bool { return slices.Contains(codes, o.Code) && o.Class(h.now, h.active) != 0 })
@@ -265,6 +270,8 @@ func (h eligibility) weight(f fault.Fault, before []fault.Fault) int {
 		return 0
 	case f.Code == fault.VIPAddresses: // an owner that gets some of its addresses does better than one that gets none
 		return wholeWeight + h.lacking
+	case f.Code == fault.NotSynced: // no optional check is worth the connections
+		return 1 + h.optional
 	case rule.Whole:
 		return wholeWeight
 	}
@@ -294,6 +301,9 @@ func (h eligibility) bar() *fault.Fault {
 
 // sentence describes f in one line.
 func sentence(f fault.Fault) string {
+	if f.OnlyRanks() {
+		return "an optional check does not pass: " + f.Message
+	}
 	switch f.Code {
 	case fault.NoIPVS, fault.Kernel:
 		return "the kernel cannot be programmed: " + f.Message

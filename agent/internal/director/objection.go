@@ -32,10 +32,10 @@ func (d *Director) Objection(next configs.Config, tried []fault.Fault) error {
 	for _, f := range then.tracked {
 		isNew := func(group string) bool {
 			return f.CountsFor(group) && !slices.ContainsFunc(now.tracked, func(o fault.Fault) bool {
-				return o.Code == f.Code && o.Tracked == f.Tracked && o.Interface == f.Interface && o.CountsFor(group)
+				return o.Code == f.Code && o.Optional == f.Optional && o.Tracked == f.Tracked && o.Interface == f.Interface && o.CountsFor(group)
 			})
 		}
-		if slices.ContainsFunc(served, isNew) {
+		if !f.Harmless() && slices.ContainsFunc(served, isNew) {
 			fresh = append(fresh, sentence(f))
 		}
 	}

@@ -59,7 +59,7 @@ func (h eligibility) groupObstacles() map[netip.Addr]obstacle {
 	for _, f := range h.bars() {
 		add(f, fault.ClassNotServing)
 	}
-	for _, f := range h.faults() {
+	for _, f := range slices.DeleteFunc(h.faults(), fault.Fault.OnlyRanks) { // all directors serve, so none comes first
 		if class := f.Class(h.now, h.active); class != 0 && f.Code != fault.Anycast { // the announcer must keep trying
 			add(f, class)
 		}

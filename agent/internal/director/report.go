@@ -110,7 +110,7 @@ func (c condition) report(node string, faults []api.Fault) api.GroupStatus {
 func (d *Director) tracked() []api.Tracked {
 	list := []api.Tracked{}
 	for _, s := range d.tracker.States(d.cfg.Cluster.Address) {
-		t := api.Tracked{Kind: s.Kind, Name: s.Name, Primary: s.Primary, Groups: s.Groups, State: api.TrackedPassing}
+		t := api.Tracked{Kind: s.Kind, Name: s.Name, Primary: s.Primary, Optional: s.Optional, Groups: s.Groups, State: api.TrackedPassing}
 		if s.Unknown != "" {
 			t.State, t.Cause = api.TrackedUnknown, s.Unknown
 		} else if s.Failing != "" {

@@ -42,6 +42,7 @@ type findings struct {
 // serious first. Each condition needs proof, or else a fault that needs attention, so that a program that reads only
 // the faults comes to the same result. It reports whether the members may have answered at different moments of a move.
 func (v view) judge(s *api.Status) (mayBeAMove bool) {
+	v.nodes = withoutOptional(v.nodes)
 	r := review{view: v, findings: &findings{}}
 	var parts []*review
 	for _, holding := range v.holdings() {

@@ -44,8 +44,9 @@ func (m Monitor) Ready() []api.Condition {
 		{Name: "knows a leader", Met: state.Leader != "" || state.Pair.Alone || state.Pair.PeerAlone, Reason: "see ipvs-ha status"},
 	}
 	if m.reporter.director != nil {
-		f := m.reporter.director.Fitness()
-		conditions = append(conditions, api.Condition{Name: "eligible as the active director", Met: f.Class == 0, Reason: strings.Join(f.Reasons, "; ")})
+		var own api.NodeStatus
+		m.reporter.director.Report(&own, state)
+		conditions = append(conditions, api.Condition{Name: "eligible as the active director", Met: own.Fit(), Reason: strings.Join(own.Obstacles, "; ")})
 	}
 	return conditions
 }

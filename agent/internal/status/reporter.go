@@ -35,7 +35,6 @@ const secondLook = 200 * time.Millisecond
 // Director is the part of *director.Director that a Reporter uses.
 type Director interface {
 	Report(status *api.NodeStatus, state cluster.State) (serves bool)
-	Fitness() cluster.Fitness
 	Sample(state fsm.State, serves bool) *metrics.Director
 }
 
@@ -170,6 +169,7 @@ func (r *Reporter) Member(ctx context.Context, m cluster.Member) api.NodeStatus 
 		status.Version = release.OfMember(status.Version, m.Level, m.Reachable)
 	}
 	status.Complete()
+	restoreOptional(status.Track)
 	status.Voter, status.Address = m.Voter, m.Address
 	if status.Stage == api.StageStarting && status.AppliedRevision == 0 && !m.Witness { // it has not read its own drain yet
 		status.Drained = status.Drained || r.replica.State().Director(m.Name).Drained

@@ -35,8 +35,12 @@ func trackFaults(n api.NodeStatus, nodes []api.NodeStatus) []api.Fault {
 			text := t.Kind + " " + t.Name
 			if t.Primary {
 				text += " with primary: true"
+			} else if t.Optional {
+				text += " with optional: true"
 			}
-			same := slices.DeleteFunc(slices.Clone(n.Track), func(o api.Tracked) bool { return o.Kind != t.Kind || o.Name != t.Name || t.Primary && !o.Primary })
+			same := slices.DeleteFunc(slices.Clone(n.Track), func(o api.Tracked) bool {
+				return o.Kind != t.Kind || o.Name != t.Name || t.Primary && !o.Primary || t.Optional != o.Optional
+			})
 			unwatched := slices.DeleteFunc(t.Groups.List(), func(g string) bool {
 				return slices.ContainsFunc(same, func(o api.Tracked) bool { return o.Concerns(g) })
 			})
@@ -74,7 +78,7 @@ func trackFaults(n api.NodeStatus, nodes []api.NodeStatus) []api.Fault {
 
 func countLike(list []api.Tracked, like api.Tracked) (count int) {
 	for _, t := range list {
-		if t.Kind == like.Kind && t.Primary == like.Primary && (t.Groups == like.Groups || t.Groups.IsZero()) {
+		if t.Kind == like.Kind && t.Primary == like.Primary && t.Optional == like.Optional && (t.Groups == like.Groups || t.Groups.IsZero()) {
 			count++
 		}
 	}

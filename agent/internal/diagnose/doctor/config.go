@@ -40,7 +40,9 @@ func Interfaces(cfg configs.Config) []api.Fault {
 	}
 	check(fault.TrackedInterface, "sync.interface", cfg.Sync.Interface)
 	for _, t := range cfg.Track {
-		check(fault.TrackedInterface, "track", t.Interface)
+		if !t.Optional {
+			check(fault.TrackedInterface, "track", t.Interface)
+		}
 	}
 
 	addresses := map[string][]netip.Addr{
