@@ -41,7 +41,7 @@ func TestOptionalChecksRank(t *testing.T) {
 		}
 	}
 	needed := unknown
-	if needed.Optional = false; !rankOf(having(a)).Fitter(rankOf(having(a, needed))) {
+	if needed.Optional = false; !rankOf(having(fault.Fault{Code: fault.Drained})).Fitter(rankOf(having(a, needed))) {
 		t.Error("an optional check hides that the same object is needed, and has no result")
 	}
 	if a.Groups = ipvs.GroupNamesOf("reader"); rankOf(having(a)).Class != 0 {
