@@ -27,7 +27,7 @@ func (d *Director) Claim() cluster.Claim {
 func (h eligibility) handicaps(faults []fault.Fault, node string) (list []cluster.Handicap) {
 	for _, f := range faults {
 		rule := f.Code.Rule()
-		if !rule.Hinders {
+		if !rule.Hinders && !f.OnlyRanks() { // status then says why an eligible director gets no failback
 			continue
 		}
 		var concerned slot.Set
@@ -40,6 +40,9 @@ func (h eligibility) handicaps(faults []fault.Fault, node string) (list []cluste
 		}
 		one := cluster.Handicap{
 			Why: sentence(f), Remedy: cmp.Or(f.Remedy, rule.Remedy), Pins: f.Code == fault.AttachUnanswered, Spares: h.slots.InUse() &^ concerned,
+		}
+		if f.Harmless() {
+			one.Remedy = "none is needed; the failback follows when the check passes"
 		}
 		switch {
 		case failedToAttach(f):

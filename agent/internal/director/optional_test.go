@@ -80,3 +80,10 @@ func TestOptionalCheckDoesNotRankPrimaries(t *testing.T) {
 		t.Error("optional: true lifts a bar")
 	}
 }
+
+func TestOptionalCheckExplainsAHeldFailback(t *testing.T) {
+	h := having(optionally(fault.TrackedCheck, "a"))
+	if list := h.handicaps(h.faults(), "d1"); len(list) != 1 || list[0].Why != "an optional check does not pass: a fails" {
+		t.Errorf("status would promise a failback to an eligible director: %+v", list)
+	}
+}
