@@ -20,6 +20,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/newvips"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/rivals"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/roleevents"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
@@ -45,6 +46,7 @@ type balancer struct {
 	announcer   *anycast.Keeper    // nil: the agent does not own this host's network
 	strays      *resetguard.Keeper // runs with announcer
 	attacher    *attach.Attacher
+	rivals      *rivals.Watcher
 	tracker     *track.Tracker
 	hooks       *hooks.Hooks
 	sweeper     *staleconns.Sweeper
@@ -90,6 +92,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Path: b.path, Role: current, Logger: log.With("part", "vip"),
 		Members: func() []cluster.Member { return node.State().Members }, Table: func() ipvs.Table { return r.State().Table() },
 	})
+	b.rivals = rivals.New(rivals.Config{Role: current, Status: b.path.Status, Ask: vip.Contested, Logger: log.With("part", "vip")})
 	b.tenure = roleevents.OfDirector(e, current, b.path)
 	b.checker = servers.NewChecker(servers.Config{
 		Name: cfg.Node, DataDir: cfg.DataDir, Node: node, Replica: r, Role: current, Events: e,
@@ -115,7 +118,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	b.director = director.New(director.Config{
 		Settings: settings, InMemory: k.inMemory,
 		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker, Attach: b.attacher.Faults,
-		Notices: slices.Concat(b.hooks.Notices(), []func() *fault.Fault{b.sweeper.Fault, b.strays.Fault}, b.connections.Notices(), b.others.Notices()),
+		Notices: slices.Concat(b.hooks.Notices(), []func() *fault.Fault{b.sweeper.Fault, b.strays.Fault, b.rivals.Fault}, b.connections.Notices(), b.others.Notices()),
 		Role:    current, Loop: b.loop, Path: b.path, NewVIPs: b.newVIPs, Announcer: announcer, Connections: b.connections, Events: e, Record: b.tenure.Record,
 		GroupsChanged: node.GroupsChanged,
 	})
@@ -141,6 +144,9 @@ func (b *balancer) start(ctx, host, recording context.Context, group *errgroup.G
 	group.Go(func() error { return b.path.Run(host) })
 	if b.newVIPs != nil {
 		group.Go(func() error { return b.newVIPs.Run(host) })
+	}
+	if ingress.NetworkOf(b.path) != nil && !b.settings.Get().VIP.Attach.On() { // in a cloud, ARP does not decide who gets the packets
+		group.Go(func() error { return b.rivals.Run(ctx) })
 	}
 	if b.announcer != nil {
 		group.Go(func() error { return b.announcer.Run(host) })

@@ -116,6 +116,7 @@ func ofDirector() []metric {
 		series(gauge, "vips", "Virtual addresses on this host, outside groups.", func(s *Sample) int { return s.Director.VIPs.Slot(slot.Default).HeldCount }),
 		series(counter, "vip_repairs_total", "Virtual addresses that another program removed and the agent restored.", func(s *Sample) uint64 { return s.Director.VIPs.AddressesRepaired }),
 		series(counter, "vip_conflicts_total", "Announcements of this director's virtual addresses by other hosts.", func(s *Sample) uint64 { return s.Director.VIPs.ForeignAnnouncements }),
+		series(gauge, "vips_contested", "Virtual addresses of this director for which another host has been answering for over a minute.", (*Sample).contested),
 		series(counter, "fence_repairs_total", "Times that another program removed a part of the fence and the agent restored it.", func(s *Sample) uint64 { return s.Director.VIPs.FenceRebuilt }),
 		series(counter, "fence_lapses_total", "Times that the fence blocked the virtual addresses during a valid lease, because its renewal came too late.", func(s *Sample) uint64 { return s.Director.VIPs.FenceLapses }),
 

@@ -3,6 +3,7 @@ package metrics
 import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -45,6 +46,16 @@ func (s *Sample) faults(severity api.Severity) (n int) {
 	for _, f := range s.Status.Faults {
 		if f.Severity == severity {
 			n++
+		}
+	}
+	return n
+}
+
+// contested returns the number of VIPs whose conflict with another host needs attention.
+func (s *Sample) contested() (n int) {
+	for _, f := range s.Status.Faults {
+		if f.Code == string(fault.VIPContested) && f.Severity != api.Note {
+			n += f.More + 1
 		}
 	}
 	return n

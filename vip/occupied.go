@@ -62,9 +62,19 @@ func ours(a Address, found host.Address, recorded map[Address]bool) bool {
 // Answering returns the other hosts that answer ARP or neighbour discovery for the addresses. It takes about 100 ms for
 // each interface and family, and needs CAP_NET_RAW. With an error, the result lacks some interfaces.
 func Answering(ctx context.Context, all []Address) (map[netip.Addr]net.HardwareAddr, error) {
+	found := map[netip.Addr]net.HardwareAddr{}
+	return found, eachSegment(all, func(h host.Snapshot, l host.Link, targets []netip.Addr) error {
+		some, err := neighbor.WhoHas(ctx, h, l, targets, nil)
+		maps.Copy(found, some)
+		return err
+	})
+}
+
+// eachSegment calls ask with the sorted addresses of each interface and family, if the interface has neighbours.
+func eachSegment(all []Address, ask func(host.Snapshot, host.Link, []netip.Addr) error) error {
 	h, err := takeSnapshot()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	type segment struct {
 		name string
@@ -77,12 +87,9 @@ func Answering(ctx context.Context, all []Address) (map[netip.Addr]net.HardwareA
 			asked[s] = append(asked[s], a.Addr())
 		}
 	}
-	found := map[netip.Addr]net.HardwareAddr{}
 	for s, targets := range asked {
 		slices.SortFunc(targets, netip.Addr.Compare)
-		some, failed := neighbor.WhoHas(ctx, h, h.Links[s.name], targets, nil)
-		maps.Copy(found, some)
-		err = errors.Join(err, failed)
+		err = errors.Join(err, ask(h, h.Links[s.name], targets))
 	}
-	return found, err
+	return err
 }

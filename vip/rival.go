@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"net"
 	"net/netip"
 	"slices"
@@ -71,6 +72,50 @@ func AnsweredBy(ctx context.Context, device string, neighbour net.HardwareAddr, 
 	}
 	found, err := neighbor.WhoHas(ctx, h, l, addresses, neighbour)
 	return slices.SortedFunc(maps.Keys(found), netip.Addr.Compare), err
+}
+
+// Contested is like Answering, but leaves out proxies, such as a router with proxy ARP or a cloud's network. A proxy
+// also answers for most of a few nearby addresses that are no VIPs.
+func Contested(ctx context.Context, all []Address, isVIP func(netip.Addr) bool) (map[netip.Addr]net.HardwareAddr, error) {
+	found := map[netip.Addr]net.HardwareAddr{}
+	return found, eachSegment(all, func(h host.Snapshot, l host.Link, targets []netip.Addr) error {
+		claimants, err := neighbor.Claimants(ctx, h, l, targets)
+		if err != nil {
+			return err
+		}
+		proxy := map[[6]byte]bool{}
+		for _, a := range targets {
+			for _, mac := range claimants[a] {
+				if _, known := proxy[mac]; !known {
+					answered, err := neighbor.WhoHas(ctx, h, l, nearby(a, isVIP), mac[:])
+					if err != nil {
+						return err
+					}
+					proxy[mac] = 2*len(answered) > nearbyCount
+				}
+				if !proxy[mac] {
+					found[a] = mac[:]
+				}
+			}
+		}
+		return nil
+	})
+}
+
+const nearbyCount = 3
+
+// nearby returns addresses near a. They are scattered, because one host often has consecutive ones.
+func nearby(a netip.Addr, skip func(netip.Addr) bool) (list []netip.Addr) {
+	const stride = 37
+	for mask := stride; mask <= math.MaxUint16 && len(list) < nearbyCount; mask += stride {
+		b := a.AsSlice()
+		b[len(b)-2] ^= byte(mask >> 8)
+		b[len(b)-1] ^= byte(mask)
+		if other, _ := netip.AddrFromSlice(b); !skip(other) || mask > math.MaxUint16-nearbyCount*stride {
+			list = append(list, other)
+		}
+	}
+	return list
 }
 
 // addressesOf returns the IPv4 addresses of a neighbour that this host knows.

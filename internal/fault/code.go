@@ -42,6 +42,7 @@ const (
 	VIPRelay         Code = "vip-relay"         // the kernel cannot relay packets in a planned move
 	VIPCopied        Code = "vip-copied"        // another program also has a VIP on its interface, behind the fence
 	VIPReclaimed     Code = "vip-reclaimed"     // another program has lately made the owner's VIP permanent
+	VIPContested     Code = "vip-contested"     // another host keeps answering for a VIP of this owner
 	VIPAnswers       Code = "vip-answers"       // an interface answers ARP for another interface's VIP
 )
 
@@ -190,6 +191,7 @@ const (
 	RejectedPeer   Code = "rejected-peer"   // a peer failed authentication, or has a different cluster name
 	OtherCluster   Code = "other-cluster"   // another cluster of the same name is running
 	Copied         Code = "copied"          // another node runs with a copy of this node's data directory
+	SameName       Code = "same-name"       // several members have one name
 	NoDatagrams    Code = "no-datagrams"    // datagrams are not getting through between two nodes
 	Diverged       Code = "diverged"        // a node's replicated state is wrong
 	Disputed       Code = "disputed"        // replicated states differ, and no majority shows which is right

@@ -131,6 +131,7 @@ var rules = map[Code]Rule{
 	VIPReclaimed:     {Severity: Note, Scope: OfVIPs, Group: VIP, Remedy: cloudHelpers},
 	VIPWaits:         {Severity: Attention, Scope: OfVIPs, Shared: true, Remedy: "stop that program, or remove the address there; the VIP then starts by itself. If it is keepalived, stop its standby first"},
 	InitialWaits:     {Severity: Attention, Shared: true},
+	VIPContested:     {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}}, // a move would not help, so it has no class
 	VIPRelay:         {Severity: Note, Scope: OfVIPs},
 
 	Attaching:     {Severity: Note, Scope: OfVIPs, Remedy: lookAgain},
@@ -213,6 +214,7 @@ var rules = map[Code]Rule{
 	RejectedPeer:   {Severity: Note, Remedy: "compare cluster.name and cluster.secret_file on both nodes"},
 	OtherCluster:   {Severity: Attention, Remedy: "stop the agents of the cluster that you do not want, run ipvsadm -C there, and delete their data directories"},
 	Copied:         {Severity: Attention, Remedy: "there, stop the agent, run ipvsadm -C, and delete the data directory; it then joins as a new node"},
+	SameName:       {Severity: Attention, Shared: true, Remedy: "give one of them another name with the key node, and restart its agent; if one is gone for good: ipvs-ha members remove ID"},
 	NoDatagrams:    {Severity: Note, Remedy: "allow UDP to cluster.port between these nodes; older releases do not use it"},
 	Diverged:       {Severity: Attention, Class: ClassIncomplete, Whole: true, Remedy: chooseState},
 	Disputed:       {Severity: Attention, Remedy: chooseState},

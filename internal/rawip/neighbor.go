@@ -101,6 +101,19 @@ func ParseAnnouncement(frame []byte) (a netip.Addr, mac net.HardwareAddr, ok boo
 	return a, nil, false
 }
 
+// IsReply reports whether a frame that ParseAnnouncement accepts only answers a question, and tells no other host.
+func IsReply(frame []byte) bool {
+	unicast, body := frame[0]&1 == 0, frame[EtherSize:]
+	return unicast && !(isARP(body) && body[7] == ARPRequest)
+}
+
+// IsProxied reports whether such a frame is an advertisement that yields to the address's owner, as those of proxies and
+// for anycast do (RFC 4861, section 7.2.4).
+func IsProxied(frame []byte) bool {
+	body := frame[EtherSize:]
+	return !isARP(body) && body[IPv6Size+4]&override == 0
+}
+
 func isARP(b []byte) bool { return len(b) >= arpSize && bytes.HasPrefix(b, arpHeader) }
 
 // ParseARPReply returns who is where, according to a reply to own, without the Ethernet header.

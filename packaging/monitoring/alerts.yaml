@@ -210,6 +210,13 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}: another host announces a virtual address of {{ $labels.node }}"
           description: "ipvs-ha events has the address and the MAC address of the host."
+      - alert: IpvsHaVIPContested
+        # The agent has already waited for a minute.
+        expr: ipvs_ha_vips_contested > 0
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.cluster }}: another host keeps answering for a virtual address of {{ $labels.node }}"
+          description: "Clients may reach the wrong host. ipvs-ha status has the address and the MAC address of that host."
       - alert: IpvsHaKernelChangedByOthers
         expr: increase(ipvs_ha_kernel_repairs_total[1h]) > 10
         labels: {severity: ticket}

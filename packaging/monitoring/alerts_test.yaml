@@ -431,3 +431,18 @@ tests:
             exp_annotations:
               summary: "lb: the conntrack table of d2 is 87.5% full"
               description: "Near the limit, new connections fail, and a standby cannot take over. Raise net.netfilter.nf_conntrack_max on all directors."
+
+  - name: another host keeps answering for a VIP
+    interval: 1m
+    input_series:
+      - {series: 'ipvs_ha_vips_contested{cluster="lb",node="d1"}', values: '0 0 1 1 0'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: IpvsHaVIPContested}
+      - eval_time: 2m
+        alertname: IpvsHaVIPContested
+        exp_alerts:
+          - exp_labels: {cluster: lb, node: d1, severity: page}
+            exp_annotations:
+              summary: "lb: another host keeps answering for a virtual address of d1"
+              description: "Clients may reach the wrong host. ipvs-ha status has the address and the MAC address of that host."
+      - {eval_time: 4m, alertname: IpvsHaVIPContested}

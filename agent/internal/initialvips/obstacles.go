@@ -17,6 +17,7 @@ const (
 	lookAgain = "check again in a moment"
 	correct   = "correct vip.initial on the directors, and run there: ipvs-ha reload"
 	vacate    = "remove the address there, and the VIPs start by themselves; or " + correct
+	joinIt    = "if that host is in the cluster that this node is meant for, join it: stop this agent, delete its data directory, and follow ipvs-ha members add there; otherwise "
 	proxied   = "; if the network itself answers, as with proxy ARP or in a cloud, run: "
 )
 
@@ -74,7 +75,7 @@ func heldElsewhere(list []netip.Prefix, members []impact.Member, directors []clu
 		for _, m := range members {
 			switch f := m.Answer[p.Addr()]; {
 			case f.Rival != "":
-				return waits(fmt.Sprintf("another host (%s) answers for %s", f.Rival, p.Addr()), vacate+proxied+byHand(list))
+				return waits(fmt.Sprintf("another host (%s) answers for %s", f.Rival, p.Addr()), joinIt+vacate+proxied+byHand(list))
 			case f.Present && (!f.Occupied || older):
 				return waits(fmt.Sprintf("another program has put %s on %s", p.Addr(), m.Name), vacate)
 			}

@@ -44,7 +44,15 @@ func (r *review) oneOwner() string {
 	case r.owner.Fence == "" && r.vips > 0: // another program moves the addresses
 		return api.ConditionExcused
 	}
-	return r.ownsAll()
+	return worst(r.ownsAll(), r.uncontested())
+}
+
+// uncontested looks for a host outside the lease that answers for a VIP. A note may be a takeover in progress.
+func (r *review) uncontested() string {
+	if f := r.find(r.owner.Name, fault.VIPContested); f != nil {
+		return explainedBy(f)
+	}
+	return api.ConditionMet
 }
 
 // whoServes returns the serving director as the status shows it, or nil.

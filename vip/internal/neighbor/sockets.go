@@ -236,7 +236,8 @@ func (w *Sockets) read(conn net.PacketConn, index int) error {
 		} else if err != nil {
 			return err
 		}
-		if a, mac, ok := rawip.ParseAnnouncement(buffer[:n]); ok {
+		// A proxy replies too, so only Claimants and its callers can judge replies.
+		if a, mac, ok := rawip.ParseAnnouncement(buffer[:n]); ok && !rawip.IsReply(buffer[:n]) && !rawip.IsProxied(buffer[:n]) {
 			w.heard(index, a, mac)
 		}
 	}

@@ -25,9 +25,27 @@ const (
 	whoHasBurst  = 64                    // questions whose answers fit into the socket's buffer
 )
 
+const maxClaimants = 4
+
 // WhoHas asks the neighbours on l for addresses of one family, and returns the other hosts that answer. If only is
 // not nil, it asks no other host than that.
-func WhoHas(ctx context.Context, h host.Snapshot, l host.Link, addresses []netip.Addr, only net.HardwareAddr) (_ map[netip.Addr]net.HardwareAddr, err error) {
+func WhoHas(ctx context.Context, h host.Snapshot, l host.Link, addresses []netip.Addr, only net.HardwareAddr) (map[netip.Addr]net.HardwareAddr, error) {
+	found := map[netip.Addr]net.HardwareAddr{}
+	return found, ask(ctx, h, l, addresses, only, func(a netip.Addr, mac net.HardwareAddr, _ []byte) { found[a] = slices.Clone(mac) })
+}
+
+// Claimants is like WhoHas, but returns up to maxClaimants hosts for each address, and none that says that it is a proxy.
+func Claimants(ctx context.Context, h host.Snapshot, l host.Link, addresses []netip.Addr) (map[netip.Addr][][6]byte, error) {
+	found := map[netip.Addr][][6]byte{}
+	return found, ask(ctx, h, l, addresses, nil, func(a netip.Addr, mac net.HardwareAddr, frame []byte) {
+		if !rawip.IsProxied(frame) && len(found[a]) < maxClaimants && !slices.Contains(found[a], [6]byte(mac)) {
+			found[a] = append(found[a], [6]byte(mac))
+		}
+	})
+}
+
+// ask calls answered for each answer. The memory of its arguments is used again.
+func ask(ctx context.Context, h host.Snapshot, l host.Link, addresses []netip.Addr, only net.HardwareAddr, answered func(a netip.Addr, mac net.HardwareAddr, frame []byte)) (err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("ask the neighbours on %s: %w", l.Name, err)
@@ -35,21 +53,21 @@ func WhoHas(ctx context.Context, h host.Snapshot, l host.Link, addresses []netip
 	}()
 	conn, err := listenForAnswers(l, addresses[0].Is4())
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer conn.Close()
 	own := map[string]bool{} // another interface of this host may answer too
 	for _, l := range h.Links {
 		own[string(l.MAC)] = true
 	}
-	found, buffer := map[netip.Addr]net.HardwareAddr{}, make([]byte, maxFrame)
+	buffer := make([]byte, maxFrame)
 	collect := func(wait time.Duration) error {
 		err := conn.SetReadDeadline(time.Now().Add(wait))
 		for err == nil {
 			var n int
 			n, _, err = conn.ReadFrom(buffer)
 			if a, mac, ok := rawip.ParseAnnouncement(buffer[:max(n, 0)]); ok && !own[string(mac)] && (only == nil || slices.Equal(mac, only)) && slices.Contains(addresses, a) {
-				found[a] = slices.Clone(mac)
+				answered(a, mac, buffer[:n])
 			}
 		}
 		if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -73,14 +91,14 @@ func WhoHas(ctx context.Context, h host.Snapshot, l host.Link, addresses []netip
 				err = collect(whoHasWait / 10)
 			}
 			if err != nil {
-				return found, err
+				return err
 			}
 		}
 		if err := collect(whoHasWait); err != nil {
-			return found, err
+			return err
 		}
 	}
-	return found, nil
+	return nil
 }
 
 // listenForAnswers opens a socket that receives only ARP replies, or only neighbour advertisements.
