@@ -56,7 +56,8 @@ func transfer(ctx context.Context, cmd *cobra.Command, client *api.Client, group
 	}
 	before, _ := client.Status(ctx) // the transfer reports what is wrong
 	former := before.Owner(group)
-	if former != nil && former.Node == to {
+	bearers := slices.DeleteFunc(slices.Clone(before.Nodes), func(n api.NodeStatus) bool { return n.Name != to || n.State == api.StateUnreachable })
+	if former != nil && former.Node == to && len(bearers) < 2 { // the agent refuses a name that two members have
 		fmt.Fprintf(cmd.OutOrStdout(), "%s serves%s already\n", to, what)
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os/exec"
 	"strings"
 	"time"
@@ -53,7 +54,8 @@ The exit status is 1 if the node gets no turn in time, and then COMMAND does not
 			}
 			client := api.NewClient("unix://" + cfg.API.Socket)
 			t := &turn.Turn{
-				Client: client, Node: cfg.Node, By: caller(), Timeout: moveTimeout, MaxAbsence: absence,
+				Client: client, Node: cfg.Node, Address: netip.AddrPortFrom(cfg.Cluster.Address, uint16(cfg.Cluster.Port)).String(),
+				By: caller(), Timeout: moveTimeout, MaxAbsence: absence,
 				Hold: func(ctx context.Context, held func()) error { return api.HoldTurn(ctx, client, held) },
 			}
 			if err := t.Await(cmd.Context(), wait, cmd.ErrOrStderr()); err != nil {

@@ -102,10 +102,22 @@ func (q OwnedQuestion) judge(members []Member) []api.Warning {
 				warn(NoMember, fresh, false, "prefer names %s, which is no member; correct that, unless it will join", entry)
 			} else if members[i].Witness {
 				warn(NoMember, fresh, false, "prefer names %s, which is a witness and never owns a group; name a director", entry)
+			} else if count := bearers(members, entry); count > 1 {
+				warn(NoGroup, fresh, true, "prefer names %s, which is the name of %d directors; give one of them another name, or write the cluster address of the one that you mean", entry, count)
 			}
 		}
 	}
 	return w.list("group")
+}
+
+// bearers counts the directors with that name. A node that waits to join has not been asked, and does not count.
+func bearers(members []Member, name string) (count int) {
+	for _, m := range members {
+		if m.Name == name && (m.Answer != nil || m.Silent != "") {
+			count++
+		}
+	}
+	return count
 }
 
 // former returns the group with one owner that had that name before the change.

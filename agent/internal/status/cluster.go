@@ -229,7 +229,7 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 	faults := slices.Clone(n.Faults)
 	if n.Drained && !servesAny(n) { // planned work
 		for i := range faults {
-			if code := fault.Code(faults[i].Code); code != fault.Diverged && code != fault.Disputed && code != fault.Copied { // no planned work explains these
+			if code := fault.Code(faults[i].Code); code != fault.Diverged && code != fault.Disputed && code != fault.Copied && code != fault.SameName { // no planned work explains these
 				faults[i].Severity = api.Note
 			}
 		}

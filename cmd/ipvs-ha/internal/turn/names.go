@@ -1,0 +1,24 @@
+package turn
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+)
+
+// checkName returns an absentError if the name of this node may mean another member, which the turn would then drain
+// or overlook. The name is from the file, and the agent may still run under a former one.
+func (t *Turn) checkName(status api.Status) error {
+	bearers := slices.DeleteFunc(slices.Clone(status.Nodes), func(n api.NodeStatus) bool {
+		return n.Name != t.Node || !n.Voter && n.State == api.StateUnreachable // it may be waiting to replace this node
+	})
+	own := slices.IndexFunc(status.Nodes, func(n api.NodeStatus) bool { return t.Address != "" && n.Address == t.Address })
+	switch {
+	case len(bearers) > 1:
+		return absentError{fmt.Errorf("the members at %s and %s both have that name; give one of them another with the key node, and restart its agent without turn", bearers[0].Address, bearers[1].Address)}
+	case len(bearers) == 1 && own >= 0 && status.Nodes[own].Name != t.Node:
+		return absentError{fmt.Errorf("that is the name of the member at %s, and this node runs as %s; correct the key node in the configuration", bearers[0].Address, status.Nodes[own].Name)}
+	}
+	return nil
+}
