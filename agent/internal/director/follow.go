@@ -86,6 +86,8 @@ type follower struct {
 
 	stretch stretchWatch
 
+	nameless slot.Set // see rankedName
+
 	waits bool // this director copies no connections, perhaps for lack of a backup daemon
 
 	judged struct { // the last result of table with this director's own verdicts
@@ -133,7 +135,7 @@ func (f *follower) update() roleState {
 	for id := range (owned ^ f.next.Owns).All() {
 		f.owners[id].push()
 	}
-	if moved {
+	if f.noteNamesakes(state) || moved {
 		f.offerGroups()
 	}
 	f.waits = f.connections.Follow(state.Active, s.role())

@@ -69,7 +69,7 @@ func (f *follower) offerGroups() {
 		if id, ok := slots.Named(g.Name); ok {
 			list = append(list, cluster.Group{
 				Slot: id, Name: g.Name, Usable: slots.Usable().Has(id), Holder: f.owners[id],
-				Rank: g.Rank(f.cfg.Node, netip.AddrPortFrom(f.cfg.Cluster.Address, uint16(f.cfg.Cluster.Port))), Failback: time.Duration(g.Failback),
+				Rank: g.Rank(f.rankedName(id), netip.AddrPortFrom(f.cfg.Cluster.Address, uint16(f.cfg.Cluster.Port))), Failback: time.Duration(g.Failback),
 			})
 		}
 	}

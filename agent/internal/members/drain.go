@@ -90,7 +90,7 @@ func (ms *Manager) director(node string) (cluster.Member, error) {
 		if m.Witness {
 			return m, api.NewProblem(api.Refused, fmt.Sprintf("%s is a witness and cannot become the active director", m.Name))
 		}
-		return m, nil
+		return m, reply.Ambiguous(ms.node.State(), m.Name) // the log knows a director only by its name, so its id does not help
 	}
 	return cluster.Member{}, reply.Problem(cluster.NotFound(node))
 }

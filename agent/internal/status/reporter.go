@@ -104,11 +104,11 @@ func (r *Reporter) Status(parent context.Context) (api.Status, error) {
 		status.Nodes = []api.NodeStatus{r.Own()}
 	}
 	v := r.view(state, replicated, status.Nodes)
-	if v.judge(&status) && notify.Sleep(parent, secondLook) {
+	if v.judgeByID(&status) && notify.Sleep(parent, secondLook) {
 		r.askAgain(parent, state, v.nodes)
 		now := r.node.State()
 		v.state.Pair, v.state.Groups = now.Pair, now.Groups
-		v.judge(&status)
+		v.judgeByID(&status)
 	}
 	status.VIPs = api.VIPStates(replicated.Table(), status, api.MaxStatusVIPs)
 	status.Faults = append(status.Faults, drainedServers(replicated.Effective().Drains())...)
@@ -257,6 +257,7 @@ func (r *Reporter) Own() api.NodeStatus {
 	reportPair(&status, state, r.cfg.VIP.Attach.On())
 	reportAddress(&status, state, r.cfg.Cluster.Address)
 	reportCopies(&status, state)
+	reportNamesakes(&status, state)
 	reportStretch(&status, state, boottime.Now())
 	r.reportGroups(&status, state)
 	r.pace.report(&status, r.cfg.Cluster.Timings())

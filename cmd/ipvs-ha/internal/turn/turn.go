@@ -34,6 +34,7 @@ type Cluster interface {
 type Turn struct {
 	Client  Cluster
 	Node    string        // this node
+	Address string        // its cluster address and port; may be empty
 	By      string        // who drains it
 	Timeout time.Duration // of one attempt to take the turn
 	// MaxAbsence ends the wait when another node has been gone for that long. 0: never.
@@ -82,7 +83,7 @@ func (t *Turn) take(ctx context.Context, progress io.Writer) error {
 	if len(status.Nodes) == 1 && !status.Nodes[0].Voter && status.Serving == nil {
 		return nil // this node is in no cluster, so it interrupts nothing
 	}
-	if err := cmp.Or(t.checkAbsent(ctx, status), t.othersAreHealthy(status)); err != nil {
+	if err := cmp.Or(t.checkName(status), t.checkAbsent(ctx, status), t.othersAreHealthy(status)); err != nil {
 		return err
 	}
 	// A witness cannot be drained. A single director has nobody to take turns with.
