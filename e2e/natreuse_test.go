@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/api"
 	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
@@ -34,4 +35,29 @@ func TestNATReusedPorts(t *testing.T) {
 		}
 	}
 	s.cutPower(active, second)
+}
+
+// TestNATReusedPortsAfterMove: clients use their ports again through the next owner, which has only copies of their closed
+// connections. None has to repeat its SYN.
+func TestNATReusedPortsAfterMove(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
+	s := newLab(t, aPair, sourceNAT, slowly)
+	s.ports = s.ports[:1]
+	heir := s.others(s.startWith(natPortTable))[0]
+	open := func() (flows []session) {
+		for i := range 8 {
+			flows = append(flows, s.mustOpen(&netlab.Conn{From: netip.AddrPortFrom(natAddress(i%2, 61), uint16(10_000+i)), To: s.targets()[i%2]}))
+		}
+		return flows
+	}
+	first := open()
+	time.Sleep(safeAge)
+	closeFlows(first) // with resets
+	heir.mustHA("transfer", heir.name)
+	s.awaitOwners(api.DefaultGroup)
+	before := s.repeatedHandshakes(s.client)
+	s.mustWork("the same ports", open())
+	if repeated := s.repeatedHandshakes(s.client) - before; repeated > 0 {
+		s.fail("%d of %d connections have repeated their SYN", repeated, len(first))
+	}
 }

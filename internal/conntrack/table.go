@@ -22,6 +22,9 @@ const (
 	fullAt = 95
 	// recount is the number of new entries after which Put counts again.
 	recount = 256
+	// closeInit is IP_CT_TCP_FLAG_CLOSE_INIT. Only with it does a SYN from the same port replace a closed copy. IPVS drops
+	// a SYN that meets an old entry, so the client would wait a second.
+	closeInit = 1 << 2
 )
 
 // A Table reads and writes the translations of one kernel. It is safe for concurrent use.
@@ -178,7 +181,12 @@ func (t *Table) write(one Translation, create bool) error {
 			state = nl.TCP_CONNTRACK_ESTABLISHED
 		}
 		r.nest(nl.CTA_PROTOINFO, func(r request) {
-			r.nest(nl.CTA_PROTOINFO_TCP, func(r request) { r.Uint8(nl.CTA_PROTOINFO_TCP_STATE, state) })
+			r.nest(nl.CTA_PROTOINFO_TCP, func(r request) {
+				r.Uint8(nl.CTA_PROTOINFO_TCP_STATE, state)
+				if state > nl.TCP_CONNTRACK_ESTABLISHED {
+					r.Bytes(nl.CTA_PROTOINFO_TCP_FLAGS_ORIGINAL, []byte{closeInit, closeInit}) // flags and mask
+				}
+			})
 		})
 	}
 	err := t.socket.do(msgNew, flags, r, nil)

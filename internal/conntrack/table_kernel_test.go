@@ -13,8 +13,10 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	vlink "github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -140,9 +142,8 @@ func TestKernelIgnoresOtherEntries(t *testing.T) {
 	}
 }
 
-// TestKernelTranslatesWithCopies: a server's packet to the source reaches the client.
-func TestKernelTranslatesWithCopies(t *testing.T) {
-	table := isolated(t)
+// tracking makes the kernel track and translate packets, and returns the loopback interface.
+func tracking(t *testing.T) vlink.Link {
 	lo, err := vlink.LinkByName("lo")
 	must(t, err)
 	must(t, vlink.LinkSetUp(lo))
@@ -151,17 +152,27 @@ func TestKernelTranslatesWithCopies(t *testing.T) {
 	chain := rules.AddChain(&nftables.Chain{Table: nat, Name: "nat", Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookPostrouting, Priority: nftables.ChainPriorityNATSource})
 	rules.AddRule(&nftables.Rule{Table: nat, Chain: chain, Exprs: []expr.Any{&expr.Ct{Register: 1, Key: expr.CtKeySTATE}}}) // switches conntrack on
 	must(t, rules.Flush())
+	return lo
+}
+
+func makeLocal(t *testing.T, lo vlink.Link, a netip.Addr) {
+	must(t, vlink.RouteAdd(&vlink.Route{
+		LinkIndex: lo.Attrs().Index, Table: unix.RT_TABLE_LOCAL, Type: unix.RTN_LOCAL, Scope: vlink.SCOPE_HOST,
+		Dst: &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(a.BitLen(), a.BitLen())},
+	}))
+	if a.Is6() {
+		must(t, vlink.AddrAdd(lo, &vlink.Addr{IPNet: vlink.NewIPNet(a.AsSlice()), Flags: unix.IFA_F_NODAD}))
+	}
+}
+
+// TestKernelTranslatesWithCopies: a server's packet to the source reaches the client.
+func TestKernelTranslatesWithCopies(t *testing.T) {
+	table := isolated(t)
+	lo := tracking(t)
 	for _, one := range []Translation{samples()[0], samples()[2]} {
 		var sockets []*net.UDPConn
 		for _, end := range []netip.AddrPort{one.Client, one.Server, one.Source} {
-			a := end.Addr()
-			must(t, vlink.RouteAdd(&vlink.Route{
-				LinkIndex: lo.Attrs().Index, Table: unix.RT_TABLE_LOCAL, Type: unix.RTN_LOCAL, Scope: vlink.SCOPE_HOST,
-				Dst: &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(a.BitLen(), a.BitLen())},
-			}))
-			if a.Is6() {
-				must(t, vlink.AddrAdd(lo, &vlink.Addr{IPNet: vlink.NewIPNet(a.AsSlice()), Flags: unix.IFA_F_NODAD}))
-			}
+			makeLocal(t, lo, end.Addr())
 			socket, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(end))
 			must(t, err)
 			defer socket.Close()
@@ -252,4 +263,47 @@ func TestKernelFullTable(t *testing.T) {
 		t.Errorf("%d entries are left, want all but the former client of a port: %v", len(left), err)
 	}
 	must(t, table.Put(flow(2), true))
+}
+
+// TestKernelReopensClosedCopies: a SYN from the same port replaces the copy of a closed connection, as it does an original.
+// So it does if the copy was made before the last packets of its connection.
+func TestKernelReopensClosedCopies(t *testing.T) {
+	table := isolated(t)
+	lo := tracking(t)
+	const established, finWait, closeWait, lastAck, timeWait, reset = 3, 4, 5, 6, 7, 8
+	for _, one := range []Translation{samples()[1], samples()[3]} {
+		makeLocal(t, lo, one.Client.Addr())
+		makeLocal(t, lo, one.Service.Addr())
+		for _, c := range []struct {
+			states []uint8
+			stays  bool
+		}{
+			{[]uint8{established}, true},
+			{[]uint8{timeWait}, false},
+			{[]uint8{reset}, false},
+			{[]uint8{established, timeWait}, false},
+			{[]uint8{established, reset}, false},
+			{[]uint8{finWait}, false},
+			{[]uint8{closeWait}, false},
+			{[]uint8{lastAck}, false},
+		} {
+			one.Client, one.Source = port(one.Client, int(one.Client.Port())+1), port(one.Source, int(one.Source.Port())+1)
+			for _, one.State = range c.states {
+				must(t, table.Put(one, true))
+			}
+			if !one.Established() && !one.Closed() { // the last packets change only the state
+				r := about(one.Protocol, one.Client, one.Service)
+				r.nest(nl.CTA_PROTOINFO, func(r request) {
+					r.nest(nl.CTA_PROTOINFO_TCP, func(r request) { r.Uint8(nl.CTA_PROTOINFO_TCP_STATE, timeWait) })
+				})
+				must(t, table.socket.do(msgNew, 0, r, nil))
+			}
+			client := &lab.Conn{From: one.Client, To: one.Service}
+			must(t, client.Dial()) // its SYN has passed conntrack
+			client.Close()
+			if stays := slices.Contains(all(t, table), one.Identity()); stays != c.stays {
+				t.Errorf("%s after the states %v: the copy stays: %t, want %t", one.Client, c.states, stays, c.stays)
+			}
+		}
+	}
 }
