@@ -141,13 +141,10 @@ func (a *Agent) allTracks() tracked.Cluster {
 
 // warnOfPrimaries tells the operator who stops this agent if that may hand an address to a stale primary.
 func (a *Agent) warnOfPrimaries(ctx context.Context, log *slog.Logger) {
-	own := a.reporter.Own()
-	if !slices.ContainsFunc(append(own.OwnedGroups(), api.DefaultGroup), func(g string) bool { return own.For(g).Primary == api.PrimaryYes }) {
+	if !slices.ContainsFunc(a.allTracks(), tracked.Director.HasPrimary) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, status.Timeout/4)
-	defer cancel()
-	if warning := own.Contested(a.reporter.Directors(ctx)); warning != "" {
+	if warning := status.Contested(ctx, a.reporter.Member, peers.Directors(a.node.State()), a.node.ID()); warning != "" {
 		log.Warn("this agent is stopping, although " + warning)
 	}
 }

@@ -239,8 +239,12 @@ func (p *peerMonitor) updateBook(answers map[string]hello) {
 	}
 	for id, h := range answers {
 		if members[id] {
-			p.book.learn(h.entry)
 			p.book.learnIndirect(h.Members)
+		}
+	}
+	for id, h := range answers { // last, because a node's own word counts even if its clock has gone back
+		if members[id] {
+			p.book.learn(h.entry)
 			p.book.learnCommitted(id, h.Committed)
 		}
 	}

@@ -33,6 +33,11 @@ type Director struct {
 	Older  bool // its release declares only the primary checks
 }
 
+// HasPrimary reports whether d has a check with "primary: true".
+func (d Director) HasPrimary() bool {
+	return slices.ContainsFunc(d.Checks, func(c Check) bool { return c.Primary })
+}
+
 // A Cluster has this node, and the directors that track something. One that is down counts with its last declaration.
 type Cluster []Director
 

@@ -46,12 +46,18 @@ func (h *eligibility) followPrimary(cfg *configs.Config, all tracked.Cluster) {
 		}
 		return ipvs.GroupNamesOf(slices.DeleteFunc(names, func(name string) bool { return name == anyGroup })...)
 	}
+	named := func(names []string) bool {
+		return slices.ContainsFunc(names, func(name string) bool { return name != anyGroup })
+	}
 	for i, names := range borrowed {
-		if names != nil {
+		if named(names) {
 			h.promote(track.Object(cfg.Track[i]), scope(names))
 		}
 	}
 	for _, key := range order {
+		if !named(lacked[key]) {
+			continue
+		}
 		name, by, groups := key[0], key[1], scope(lacked[key])
 		message := "never serves" + ofGroups(groups.List()) + ", because it does not track " + name + " with primary: true, as " + by + " does"
 		if slices.ContainsFunc(own.Checks, func(c tracked.Check) bool { return c.Name == name }) {
@@ -66,9 +72,7 @@ func (h *eligibility) followPrimary(cfg *configs.Config, all tracked.Cluster) {
 
 // boundGroups returns all groups that may exist, or nil if no other director has a primary check.
 func (h *eligibility) boundGroups() []string {
-	if !slices.ContainsFunc(h.tracks[1:], func(d tracked.Director) bool {
-		return slices.ContainsFunc(d.Checks, func(c tracked.Check) bool { return c.Primary })
-	}) {
+	if !slices.ContainsFunc(h.tracks[1:], tracked.Director.HasPrimary) {
 		return nil
 	}
 	groups := append(h.layout.Names(), anyGroup, slot.DefaultName)

@@ -72,6 +72,14 @@ func TestThePrimaryChecksOfAllDirectorsBind(t *testing.T) {
 	}
 }
 
+func TestOwnPrimaryChecksForEachGroupAreEnough(t *testing.T) {
+	h := withTwoGroups(t)
+	h.follow(tracking(t, "d1", "10.9.0.1", "{file: /a, primary: true, groups: [default, web, db]}"), tracking(t, "d2", "10.9.0.2", "{file: /b, primary: true}"))
+	if got := unfit(h); got != "" {
+		t.Errorf("unfit for %q", got)
+	}
+}
+
 func TestDifferentChecksAreNotTakenForOne(t *testing.T) {
 	for _, c := range []struct {
 		theirs, ours string
@@ -81,6 +89,7 @@ func TestDifferentChecksAreNotTakenForOne(t *testing.T) {
 		{"exec: [/role, primary]", "exec: [/role, replica]", false},
 		{"exec: [/role, -h, 10.9.0.2]", "exec: [/role, -h, 10.9.0.1]", true},
 		{"exec: [/role, d2]", "exec: [/role, d1]", true},
+		{"exec: [/role, d2, /pg/d16, 10.9.0.100]", "exec: [/role, d1, /pg/d16, 10.9.0.100]", true},
 		{"exec: [/role, 10.9.0.100]", "exec: [/role, 10.9.0.100], interval: 3s", true},
 		{"http: 'http://localhost/?role=primary'", "http: 'http://localhost/?role=replica'", false},
 		{"http: 'http://localhost/', status: 200", "http: 'http://localhost/', status: 503", false},

@@ -3,6 +3,7 @@ package director
 import (
 	"crypto/sha256"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -55,7 +56,7 @@ func (t *Tracks) derive(cfg *configs.Config, others []cluster.Declaration) *deri
 // ownChecks returns the entries of track as the other directors compare them.
 func ownChecks(cfg *configs.Config) tracked.Director {
 	d := tracked.Director{Name: cfg.Node}
-	anyHost := strings.NewReplacer(cfg.Cluster.Address.String(), "\x00", cfg.Node, "\x01")
+	anyHost := regexp.MustCompile(`\b(` + regexp.QuoteMeta(cfg.Cluster.Address.String()) + "|" + regexp.QuoteMeta(cfg.Node) + `)\b`)
 	for _, t := range cfg.Track {
 		kind, name := track.Object(t).Summary(cfg.Cluster.Address)
 		var text, fixed string // text may name this host
@@ -69,10 +70,10 @@ func ownChecks(cfg *configs.Config) tracked.Director {
 			fixed = t.Match
 		}
 		// Arguments and queries may contain passwords, so the others get only a short digest.
-		digest := func(text string) string { return fmt.Sprintf("%.6x", sha256.Sum256([]byte(fixed+text))) }
+		digest := func(text string) string { return fmt.Sprintf("%.4x", sha256.Sum256([]byte(fixed+text))) }
 		d.Checks = append(d.Checks, tracked.Check{
 			Name: kind + " " + strings.ReplaceAll(name, "\n", " "), Primary: t.Primary, Groups: t.Groups,
-			Digests: slices.Compact([]string{digest(text), digest(anyHost.Replace(text))}),
+			Digests: slices.Compact([]string{digest(text), digest(anyHost.ReplaceAllString(text, "\x00"))}),
 		})
 	}
 	return d

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/status"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 )
 
@@ -12,6 +14,5 @@ func (ms *Manager) contested(ctx context.Context, m cluster.Member) string {
 	if !slices.ContainsFunc(ms.movable(), ms.replica.Tracks().Follows) { // a routine drain asks no other director
 		return ""
 	}
-	own, others := ms.directors(ctx, m)
-	return own.Contested(others)
+	return status.Contested(ctx, ms.reporter.Member, peers.Directors(ms.node.State()), m.ID)
 }

@@ -122,7 +122,7 @@ func (r *Replica) undo(ctx context.Context, s fsm.State, log *events.Log) {
 	history := s.History()
 	newest, former := history[len(history)-1], history[len(history)-2].Number
 	reason := fmt.Sprintf("revision %d was not confirmed within %s", newest.Number, newest.Confirm)
-	_, _, err := r.commit(ctx, r.withOrigin(fsm.Command{
+	index, _, err := r.commit(ctx, r.withOrigin(fsm.Command{
 		ID:         fmt.Sprintf("undo-%d", newest.Number), // an attempt whose answer was lost still counts
 		IfRevision: &newest.Number,
 		Request:    fsm.Rollback{To: former, Unconfirmed: true},
@@ -133,6 +133,10 @@ func (r *Replica) undo(ctx context.Context, s fsm.State, log *events.Log) {
 	if err != nil {
 		r.log.Warn("cannot undo a change that was not confirmed", "revision", newest.Number, "error", err)
 		return
+	}
+	_ = r.machine.Wait(ctx, index) // the leader has usually applied it
+	for _, w := range r.untracked(s, r.machine.State()) { // no operator sees a plan
+		r.log.Warn("after the automatic rollback: " + w.Message)
 	}
 	log.Add(api.Event{Kind: events.RolledBack, Cause: fmt.Sprintf("%s; the table is that of revision %d again", reason, former)})
 }

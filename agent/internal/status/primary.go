@@ -2,12 +2,13 @@ package status
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync"
 
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 )
 
@@ -43,14 +44,20 @@ func (v view) primaryFaults(serving *api.Serving) []api.Fault {
 	return []api.Fault{f}
 }
 
-// Directors asks the directors for their status.
-func (r *Reporter) Directors(ctx context.Context) []api.NodeStatus {
-	members := peers.Directors(r.node.State())
-	list := make([]api.NodeStatus, len(members))
+// Contested asks the directors that are reachable, and returns api.NodeStatus.Contested of the one with that id.
+func Contested(ctx context.Context, ask func(context.Context, cluster.Member) api.NodeStatus, directors []cluster.Member, id string) string {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	list := make([]api.NodeStatus, len(directors))
 	var wg sync.WaitGroup
-	for i, m := range members {
-		wg.Go(func() { list[i] = r.Member(ctx, m) })
+	for i, m := range directors {
+		if m.Reachable {
+			wg.Go(func() { list[i] = ask(ctx, m) })
+		}
 	}
 	wg.Wait()
-	return list
+	if i := slices.IndexFunc(directors, func(m cluster.Member) bool { return m.ID == id }); i >= 0 {
+		return list[i].Contested(list)
+	}
+	return ""
 }

@@ -170,7 +170,8 @@ func (l *link) judge(now time.Duration, members []string) {
 		return
 	}
 	l.verdict = Verdict{}
-	if deaf && l.proven.IsValid() && now-l.informed > lonelyTime {
+	gatewayLost := deaf && l.proven.IsValid() && !l.standIn
+	if gatewayLost && now-l.informed > lonelyTime {
 		l.verdict = Verdict{Link: l.name, Cause: Unconfirmed}
 	}
 	for id, c := range l.claims {
@@ -178,5 +179,5 @@ func (l *link) judge(now time.Duration, members []string) {
 			l.verdict = Verdict{Link: l.name, Cause: c.cause, Other: id}
 		}
 	}
-	l.verdict.NoGateway = l.verdict.Cause != 0 && deaf && l.proven.IsValid()
+	l.verdict.NoGateway = l.verdict.Cause != 0 && gatewayLost
 }

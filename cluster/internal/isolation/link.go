@@ -32,6 +32,7 @@ type link struct {
 	peers map[Peer]time.Duration   // the last contact with each one that has ever had any
 
 	gateways []netip.Addr // any of them proves the network
+	standIn  bool         // they lead only to subnets, so their silence alone proves no outage
 	turn     int          // the index of the one that is asked
 	gateway  netip.Addr   // the last one that has answered, or else the first
 	proven   netip.Addr   // the gateway, if it has ever answered
@@ -65,6 +66,7 @@ func (l *link) observe(now time.Duration, o Observation, members []string) {
 	maps.DeleteFunc(l.heard, func(id string, at time.Duration) bool { return now-at > frameLife })
 	maps.DeleteFunc(l.peers, func(p Peer, _ time.Duration) bool { return !slices.Contains(members, p.Node) })
 	gateways, gateway := l.network.gateways(o.Gateway), netip.Addr{}
+	l.standIn = len(l.network.Gateways) == 0 && !o.Gateway.IsValid()
 	if len(gateways) > 0 {
 		gateway = gateways[max(slices.Index(gateways, l.proven), 0)]
 	}

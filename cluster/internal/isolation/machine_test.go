@@ -144,6 +144,7 @@ func TestVerdicts(t *testing.T) {
 		{"the route is link-local", 2, none, all(routes(router2), owner("a")), []phase{{cut("a"), a, 0}, {owner("b"), a, 0}, {mend("a"), "", 0}}},
 		{"the route is in another routing table", 2, none, routes(router), []phase{{cut("a"), a, 0}, {mend("a"), "", 0}}},
 		{"the route leads to a subnet", 2, none, nextHop, []phase{{cut("a"), a, 0}, {mend("a"), "", 0}}},
+		{"its next hop dies while the peer is off", 2, none, nextHop, []phase{{all(kill("b"), routerDies), "", 12 * time.Second}}},
 		{"the route is in a cloud", 3, none, all(cloud, onVIP), []phase{{cut("a"), a, slow}, {owner("b"), a, 0}, {mend("a"), "", 0}}},
 		{"the route outweighs the majority", 3, none, onVIP, []phase{{move("other", "a", "b"), "a/eth0 gateway, b/eth0 gateway", slow}, {owner("c"), "a/eth0 gateway, b/eth0 gateway", 0}}},
 		{"the route's gateway is gone for all", 3, none, onVIP, []phase{{routerDies, "", 0}, {owner("b"), "", 0}, {restart("a"), "", 0}, {owner("a"), "", 0}, {routerReturns, "", 0}}},
