@@ -11,14 +11,15 @@ import (
 )
 
 // A groupLink carries asks and answers to one other node. Each is a datagram. Asks also go over TCP while the node's
-// datagrams bring no answer, and answers while its asks come that way.
+// datagrams bring no answer, and answers while its asks come that way. Detours do so in both cases.
 type groupLink struct {
 	waiting  time.Duration     // since when no datagram has answered an ask; 0: none is open
 	answered time.Duration     // when the newest ask that a datagram has answered was sent
 	tcpUntil time.Duration     // until then answers go over TCP too
+	askedTCP bool              // the last ask went over TCP too
 	answer   grouplease.Answer // the newest one to the node
 	sending  int               // messages on their way over TCP; at most maxByTCP
-	queued   [2][]byte         // the newest ask and answer that wait for them
+	queued   [3][]byte         // the newest ask, answer and detour that wait for them
 }
 
 // link returns the link to a node. The caller must hold mu, as for all methods in this file but hear and answerMessage.
@@ -46,7 +47,14 @@ func (g *groupRunner) Ask(to string, a grouplease.Ask) {
 	if a.Wants == 0 { // no lease is at stake
 		most = g.cfg.Profile.Stretch / 2
 	}
-	g.send(to, &groupMessage{kind: groupAsk, ask: a}, now-k.waiting >= g.late.patience(to, now, g.cfg.Profile.Interval()*3/4, most))
+	k.askedTCP = now-k.waiting >= g.late.patience(to, now, g.cfg.Profile.Interval()*3/4, most)
+	g.send(to, &groupMessage{kind: groupAsk, ask: a}, k.askedTCP)
+}
+
+// Detour implements grouplease.Node. Releases up to 0.4.0 ignore it.
+func (g *groupRunner) Detour(to string, t grouplease.Detour) {
+	k := g.link(to)
+	g.send(to, &groupMessage{kind: groupDetour, from: t.From, to: t.To, ask: t.Ask}, k.askedTCP || g.now() < k.tcpUntil)
 }
 
 // Answer implements grouplease.Node.
@@ -73,8 +81,8 @@ func (g *groupRunner) sendQueued(to string, k *groupLink) {
 	for {
 		g.mu.Lock()
 		queued := k.queued
-		done := g.closed || queued[0] == nil && queued[1] == nil
-		if k.queued = [2][]byte{}; done {
+		done := g.closed || queued[0] == nil && queued[1] == nil && queued[2] == nil
+		if k.queued = [3][]byte{}; done {
 			k.sending--
 		}
 		g.mu.Unlock()
@@ -97,7 +105,7 @@ func (g *groupRunner) hear(from string, datagram []byte) {
 	if _, member := g.raft.server(from); err != nil || !member {
 		return
 	}
-	if m.ask.Wants != 0 && m.ask.Length > g.identity.Get().Promised {
+	if m.kind == groupAsk && m.ask.Wants != 0 && m.ask.Length > g.identity.Get().Promised {
 		return // it is resent over TCP, and answerMessage writes to disk first
 	}
 	g.step(func() {
@@ -118,7 +126,7 @@ func (g *groupRunner) answerMessage(from string, body []byte) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
-	if m.ask.Wants != 0 {
+	if m.kind == groupAsk && m.ask.Wants != 0 {
 		if err := g.promises.cover(m.ask.Length); err != nil {
 			return err
 		}
@@ -136,10 +144,13 @@ func (g *groupRunner) answerMessage(from string, body []byte) error {
 }
 
 func (g *groupRunner) handle(from string, m *groupMessage) {
-	if m.kind == groupAsk {
+	switch m.kind {
+	case groupAsk:
 		g.heard = g.now()
 		g.leases.HandleAsk(from, m.ask)
-	} else {
+	case groupDetour:
+		g.leases.HandleDetour(from, grouplease.Detour{From: m.from, To: m.to, Ask: m.ask})
+	default:
 		g.leases.HandleAnswer(from, m.answer)
 	}
 }

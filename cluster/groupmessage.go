@@ -11,16 +11,17 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
-// A groupMessage is an ask or an answer about the leases of groups, in a datagram or as the body of methodGroupLease.
+// A groupMessage is an ask, an answer or a detour about the leases of groups, in a datagram or as the body of methodGroupLease.
 //
 // Its kind (1 byte) is followed by the fields in the order in which package grouplease declares them, encoded like
 // those of a leaseMessage. A set of slots has 4 bytes, whose lowest bit is slot 1. A list begins with its length (1
 // byte). A word is slot, flags and rank, 1 byte each, and a fitness; with wordFailed, the class of the failure follows, and with
 // wordFailedWeights its weights.
 type groupMessage struct {
-	kind   leaseKind
-	ask    grouplease.Ask
-	answer grouplease.Answer
+	kind     leaseKind
+	from, to string // of a detour, which also has an ask
+	ask      grouplease.Ask
+	answer   grouplease.Answer
 }
 
 // The flags of a word.
@@ -37,14 +38,18 @@ const (
 
 // isGroupMessage reports whether a datagram is for parseGroupMessage.
 func isGroupMessage(b []byte) bool {
-	return len(b) > 0 && (leaseKind(b[0]) == groupAsk || leaseKind(b[0]) == groupAnswer)
+	return len(b) > 0 && leaseKind(b[0]) >= groupAsk && leaseKind(b[0]) <= groupDetour
 }
 
 // append appends m to b. It returns false if an id has no binary form. An ask that would not fit into a datagram loses
 // the reasons of its moves and the weights of its failures, on which no lease depends.
 func (m *groupMessage) append(b []byte) ([]byte, bool) {
 	e := leaseEncoder{b: append(b, byte(m.kind))}
-	if m.kind == groupAnswer {
+	if m.kind == groupDetour {
+		e.id(m.from)
+		e.id(m.to)
+	}
+	if head := len(e.b); m.kind == groupAnswer {
 		a := &m.answer
 		e.number(a.Run)
 		e.time(a.Sent)
@@ -54,7 +59,7 @@ func (m *groupMessage) append(b []byte) ([]byte, bool) {
 		e.number(a.Settled.Term)
 		e.number(a.Settled.Index)
 	} else if e.ask(&m.ask, true); len(e.b)-len(b) > peer.MaxDatagram {
-		e.b = e.b[:len(b)+1]
+		e.b = e.b[:head]
 		e.ask(&m.ask, false)
 	}
 	return e.b, !e.failed
@@ -117,6 +122,9 @@ func parseGroupMessage(b []byte) (m groupMessage, err error) {
 			Settled: grouplease.Entry{Term: d.number(), Index: d.number()},
 		}
 		d.check(m.answer.Length <= timing.MaxLease)
+	case groupDetour:
+		m.from, m.to = d.id(), d.id()
+		fallthrough
 	case groupAsk:
 		m.ask = grouplease.Ask{
 			Run: d.number(), Sent: d.time(), Length: d.time(), Usual: d.time(), Voters: d.number(), Echo: d.number(),

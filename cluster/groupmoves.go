@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -35,6 +36,8 @@ type moveRequest struct {
 	Why    string `json:"why"`
 	// Failback says that no operator has asked for the move.
 	Failback bool `json:"failback,omitempty"`
+	// For is the id of the director to which the receiver shall pass the request on; "": it is for the receiver.
+	For string `json:"for,omitempty"`
 }
 
 // moveTimeout bounds a move that has begun: the heir prepares, the owner leaves, and its lease may have to expire.
@@ -83,7 +86,7 @@ func (m *groupMover) answerMove(ctx context.Context, r moveRequest) ([]byte, err
 	if r.Target == m.id {
 		return []byte(m.id), nil
 	}
-	h, err := m.greet(ctx, m.entryOf(r.Target))
+	h, err := m.greetHeir(ctx, m.entryOf(r.Target), g)
 	if err == nil {
 		err = checkHeir(h, g.Name, m.groupFitness(&g))
 	}
@@ -102,6 +105,22 @@ func (m *groupMover) answerMove(ctx context.Context, r moveRequest) ([]byte, err
 		return nil, fmt.Errorf("%w: %s did not ask for the lease in time, so %s keeps the group", ErrRefused, h.Name, m.cfg.Node)
 	}
 	return []byte(h.ID), nil
+}
+
+// greetHeir is like greet. If e is heard only through another voter, its asks stand in for its hello.
+func (m *groupMover) greetHeir(ctx context.Context, e entry, g Group) (hello, error) {
+	h, err := m.greet(ctx, e)
+	if err == nil || m.runner.via(e.ID) == "" {
+		return h, err
+	}
+	return readLease(m.runner.leaseRunner, func(*lease.Machine) hello {
+		word, _ := m.runner.leases.Heard(e.ID, g.Slot)
+		if word.Slot != g.Slot {
+			return hello{entry: e}
+		}
+		word.Fitness.Reasons = []string{"ipvs-ha status on " + e.Name + " says why"}
+		return hello{entry: e, Groups: []helloGroup{{Name: g.Name, Fitness: word.Fitness}}}
+	}), nil
 }
 
 // best returns the id of the best other director that could take the group now, or "".
@@ -193,15 +212,18 @@ func (m *groupMover) yield(ctx context.Context, why string) error {
 
 // askToYield makes the member e hand over its groups. A member that does not answer has none for long.
 func (m *groupMover) askToYield(ctx context.Context, e entry, why string) error {
-	if !m.requests.answers(ctx, e) {
+	if m.runner.via(e.ID) == "" && !m.requests.answers(ctx, e) {
 		return nil
 	}
 	_, err := m.request(ctx, e, methodYieldGroups, moveRequest{Why: why})
 	return err
 }
 
-// request sends r to the groupMover of e, which may be this node.
+// request sends r to the groupMover of e, which may be this node. It takes the way that the asks of e have come.
 func (m *groupMover) request(ctx context.Context, e entry, method string, r moveRequest) ([]byte, error) {
+	if via := m.runner.via(e.ID); via != "" && r.For == "" {
+		r.For, e = e.ID, m.entryOf(via)
+	}
 	body, _ := json.Marshal(r) // cannot fail
 	if e.ID == m.id {
 		return m.answer(ctx, method, body)
@@ -215,10 +237,24 @@ func (m *groupMover) answer(ctx context.Context, method string, body []byte) ([]
 	if err := json.Unmarshal(body, &r); err != nil {
 		return nil, err
 	}
+	if r.For != "" && r.For != m.id {
+		return m.passOn(ctx, method, r)
+	}
 	if method == methodYieldGroups {
 		return nil, m.yield(ctx, r.Why)
 	}
 	return m.answerMove(ctx, r)
+}
+
+// passOn sends r to the director for which it is. Errors say whether that may have carried it out.
+func (m *groupMover) passOn(ctx context.Context, method string, r moveRequest) ([]byte, error) {
+	answer, err := m.request(ctx, m.entryOf(r.For), method, r)
+	if errors.Is(err, peer.ErrNotSent) {
+		err = fmt.Errorf("%w: %w", errAgain, err)
+	} else if err != nil && peer.Code(err) == "" {
+		err = fmt.Errorf("%w: %w", ErrUnknown, err)
+	}
+	return answer, err
 }
 
 // states returns State.Groups.

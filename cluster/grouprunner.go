@@ -175,6 +175,11 @@ func (g *groupRunner) status(id slot.ID) grouplease.Status {
 	return readLease(g.leaseRunner, func(*lease.Machine) grouplease.Status { return g.leases.Status(id) })
 }
 
+// via returns grouplease.Machine.Via.
+func (g *groupRunner) via(director string) string {
+	return readLease(g.leaseRunner, func(*lease.Machine) string { return g.leases.Via(director) })
+}
+
 // Store implements grouplease.Node.
 func (g *groupRunner) Store(note grouplease.Note) {
 	g.note = note

@@ -131,7 +131,7 @@ func (n *Node) awaitOwner(ctx context.Context, group string, e entry) error {
 	for {
 		if s := n.mover.state(group); s.Owner != e.ID {
 			n.wakePeers.Send() // a non-voter learns it from the hellos
-		} else if s.Alone {
+		} else if s.Alone || n.lease.groups.servesAfar(e.ID, s.Slot) {
 			return nil
 		} else if h, err := n.helloOf(ctx, e); err == nil {
 			if g, _ := h.group(group); g.Owns {
@@ -142,6 +142,24 @@ func (n *Node) awaitOwner(ctx context.Context, group string, e entry) error {
 			return fmt.Errorf("%w: %s does not have the lease yet", ErrUnknown, e.Name)
 		}
 	}
+}
+
+// GroupVacant reports whether a majority of the voters hears no owner of the group with that name. An empty
+// GroupState.Owner says less: the owner may only be out of this node's reach.
+func (n *Node) GroupVacant(group string) bool {
+	_, votes := n.raft.otherVoters()
+	for _, g := range n.lease.groups.known() {
+		if votes && g.Name == group {
+			return readLease(n.lease, func(*lease.Machine) bool { return n.lease.groups.leases.Vacant(g.Slot) })
+		}
+	}
+	n.wakePeers.Send() // only voting directors ask the voters
+	vacant := false
+	for _, h := range n.book.lastAnswers() {
+		g, _ := h.group(group)
+		vacant = vacant || g.Vacant
+	}
+	return vacant && n.ownerByHellos(group) == ""
 }
 
 // GroupsChanged makes the node call Config.Groups soon. It does not block.

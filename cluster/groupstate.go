@@ -14,7 +14,8 @@ type helloGroup struct {
 	Slot    slot.ID `json:"slot"`
 	Name    string  `json:"name"`
 	Usable  bool    `json:"usable,omitempty"`
-	Owns    bool    `json:"owns,omitempty"` // the node has the lease, or a pair's permit
+	Owns    bool    `json:"owns,omitempty"`   // the node has the lease, or a pair's permit
+	Vacant  bool    `json:"vacant,omitempty"` // see Node.GroupVacant
 	Rank    int     `json:"rank,omitempty"`
 	Fitness Fitness `json:"fitness,omitzero"`
 	// Told is like hello.Told, if that is worse than Fitness.
@@ -52,6 +53,7 @@ func (g *groupRunner) helloGroups() (groups []helloGroup, failback bool) {
 		o, h := &list[i], &groups[i]
 		*h = helloGroup{Slot: o.Slot, Name: o.Name, Usable: o.Usable, Rank: o.Rank, Fitness: g.groupFitness(o)}
 		h.Owns = permits.Has(o.Slot) || now < g.leases.Status(o.Slot).Until
+		h.Vacant = !h.Owns && g.leases.Vacant(o.Slot)
 		if told := g.leases.Told(o.Slot); h.Fitness.Fitter(told) {
 			h.Told = &Fitness{Class: told.Class, Weights: told.Weights}
 		}
@@ -94,6 +96,11 @@ func (g *groupRunner) states() []GroupState {
 		s.OwnerName = names[s.Owner]
 	}
 	return states
+}
+
+// servesAfar reports whether a director that is heard only through another voter says that it serves a slot.
+func (g *groupRunner) servesAfar(director string, id slot.ID) bool {
+	return readLease(g.leaseRunner, func(*lease.Machine) bool { return g.leases.Via(director) != "" && g.leases.Serves(director, id) })
 }
 
 // ownerByHellos returns the id of the other node that owned the group in the last round of hellos, or "".

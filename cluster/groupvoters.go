@@ -8,7 +8,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
@@ -33,7 +32,11 @@ func (m *membership) groupsSettled() bool {
 	if committed, _, now := m.raft.indexes(); s.since == 0 && s.index != 0 && committed >= s.index && now == term {
 		s.since = m.cfg.Now()
 	}
-	return !g.exist() || s.since != 0 && readLease(m.lease, func(*lease.Machine) bool { return g.leases.Settled(s.since) })
+	settled := !g.exist()
+	if !settled && s.since != 0 {
+		g.step(func() { settled = g.leases.Settled(s.since) })
+	}
+	return settled
 }
 
 // awaitSettled returns when settled is true. Errors match ErrRefused, or errAgain when this node does not lead.

@@ -47,6 +47,7 @@ const (
 
 	groupAsk // see groupMessage
 	groupAnswer
+	groupDetour
 )
 
 // Message limits. Longer strings are truncated; a request with the fitness of more nodes goes over TCP.

@@ -23,6 +23,9 @@ import (
 // drainPoll is the time between status checks of a director that is to hand over.
 const drainPoll = 50 * time.Millisecond
 
+// vacantTime is how long the voters must hear no owner of a group before a drain believes that it has none.
+const vacantTime = time.Second
+
 // Configure implements api.Agent. It commits an operator's settings for a director. If they
 // drain the director, Configure waits until another director is active, others serve its groups, and a majority
 // can do without it.
@@ -104,10 +107,12 @@ func (ms *Manager) owned(m cluster.Member) (names []string) {
 }
 
 // awaitDrained waits until other members have the default group and those in owned, and m has no group. It returns the
-// reasons for each group that has not moved when ctx ends, or whose only primary is m.
+// reasons for each group that has not moved when ctx ends, or whose only primary is m. If m does not answer, it may own
+// any group that is not seen to have another owner, or none.
 func (ms *Manager) awaitDrained(ctx context.Context, m cluster.Member, owned []string) (kept map[string]string) {
 	ctx, cancel := reply.InTime(ctx)
 	defer cancel()
+	doubted := map[string]time.Time{} // when each group was last not known to be vacant
 	for {
 		asked, cancel := context.WithTimeout(context.WithoutCancel(ctx), status.Timeout)
 		state, report := ms.node.State(), ms.reporter.Member(asked, m)
@@ -116,10 +121,22 @@ func (ms *Manager) awaitDrained(ctx context.Context, m cluster.Member, owned []s
 		waits := false
 		for _, group := range ms.movable() {
 			own, owner := report.For(group), status.LeaseOf(state, group).Active
+			if own.State == api.StateActive && !slices.Contains(owned, group) { // a witness knows no owners
+				owned = append(owned, group)
+			}
+			if doubted[group].IsZero() || own.State == api.StateUnreachable && (owner != "" || !ms.node.GroupVacant(group)) {
+				doubted[group] = time.Now()
+			}
 			had := group == api.DefaultGroup || slices.Contains(owned, group)
-			if own.Primary == api.PrimaryYes && !slices.ContainsFunc(reports(), func(n api.NodeStatus) bool { return !n.For(group).Barred() }) {
+			mayHave := own.State == api.StateUnreachable && time.Since(doubted[group]) < vacantTime
+			serves := func(n api.NodeStatus) bool { return n.For(group).State == api.StateActive }
+			switch {
+			case own.Primary == api.PrimaryYes && !slices.ContainsFunc(reports(), func(n api.NodeStatus) bool { return !n.For(group).Barred() }):
 				left = append(left, group)
-			} else if own.State == api.StateActive || !own.Barred() && (owner == m.ID || owner == "" && had) {
+			case own.State == api.StateActive, !own.Barred() && owner == m.ID:
+				left, waits = append(left, group), true
+			case own.Barred() || owner != "" || !had && !mayHave:
+			case group == api.DefaultGroup || !slices.ContainsFunc(reports(), serves):
 				left, waits = append(left, group), true
 			}
 		}
@@ -129,10 +146,23 @@ func (ms *Manager) awaitDrained(ctx context.Context, m cluster.Member, owned []s
 		}
 		kept = map[string]string{}
 		for _, group := range left {
-			kept[group] = whyNotReplaced(group, reports())
+			if kept[group] = whyNotReplaced(group, reports()); waits && group != api.DefaultGroup {
+				kept[group] = whyUnmoved(m, report) + kept[group]
+			}
 		}
 		return kept
 	}
+}
+
+// whyUnmoved returns a line if the drained director m, which has sent report, is itself the reason why a group has not moved.
+func whyUnmoved(m cluster.Member, report api.NodeStatus) string {
+	switch {
+	case report.State == api.StateUnreachable:
+		return fmt.Sprintf("%s: does not answer, and may still serve; repair the network, or run: ipvs-ha transfer --group NAME\n", m.Name)
+	case report.Voter && !report.Drained:
+		return fmt.Sprintf("%s: has not learned of the drain; repair its network to the leader, or run: ipvs-ha transfer --group NAME\n", m.Name)
+	}
+	return ""
 }
 
 // whyNotReplaced returns the reasons why none of the other directors has taken over a group, one line for each.

@@ -26,6 +26,7 @@ type Node interface {
 	peers.Node
 	Transfer(ctx context.Context, nameOrID string) error
 	TransferGroup(ctx context.Context, group, nameOrID string) error
+	GroupVacant(group string) bool
 	Repair(ctx context.Context, nameOrID, from string) error
 	RemoveMember(ctx context.Context, nameOrID string) error
 	ReplaceMember(ctx context.Context, nameOrID string) error

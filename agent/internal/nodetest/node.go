@@ -131,5 +131,8 @@ func (n *Node) Rewound() bool { return false }
 // Alone implements replica.Node.
 func (n *Node) Alone() error { return nil }
 
+// GroupVacant reports that no group is known to be without an owner.
+func (n *Node) GroupVacant(string) bool { return false }
+
 // ReadAhead implements replica.Node.
 func (n *Node) ReadAhead() error { return nil }

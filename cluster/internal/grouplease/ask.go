@@ -67,9 +67,14 @@ func (m *Machine) count(from string, a Answer) {
 	}
 }
 
+// silent reports whether this node has nothing to say about any group.
+func (m *Machine) silent() bool {
+	return m.cfg.Witness || m.active == 0 && len(m.said.Words) == 0 && m.said.Wants == 0
+}
+
 // ask sends an ask to each voter, if one is due or this director has something new to say. It reports whether it did.
 func (m *Machine) ask() bool {
-	if m.cfg.Witness || m.active == 0 && len(m.said.Words) == 0 && m.said.Wants == 0 {
+	if m.silent() && m.now >= m.change.asksUntil {
 		return false
 	}
 	a, r := m.compose(), &m.renewal
@@ -96,9 +101,10 @@ func (m *Machine) ask() bool {
 	}
 	for _, v := range m.voters {
 		if a.Echo = v.Token; v.id == m.cfg.ID {
-			m.hear(v.id, a)
+			m.hear(v.id, a, "")
 		} else {
 			m.cfg.Node.Ask(v.id, a)
+			m.detour(v, a)
 		}
 	}
 	return true

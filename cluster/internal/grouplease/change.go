@@ -19,6 +19,7 @@ type change struct {
 	older     time.Duration       // the end of this node's promises under other voters
 	committed time.Duration       // the last argument of Settled
 	entry     Entry               // the newest one when Settled was first called with it
+	asksUntil time.Duration       // until then this node asks even if it is silent, because Settled needs answers
 	early     map[string]earlyAsk // by director
 }
 
@@ -65,7 +66,7 @@ func (m *Machine) setVoters(members []lease.Voter) {
 	}
 	for _, id := range ids {
 		if e := m.change.early[id]; m.now < e.useless {
-			m.hear(id, e.Ask)
+			m.hear(id, e.Ask, "")
 		}
 	}
 }
@@ -96,5 +97,10 @@ func (m *Machine) Settled(committed time.Duration) bool {
 		}
 		return v.Sent
 	})
-	return confirmed > committed || now >= committed+timing.MaxLease || !m.applies(PauseChanges)
+	settled := confirmed > committed || now >= committed+timing.MaxLease || !m.applies(PauseChanges)
+	if !settled && m.silent() && m.applies(AskSettled) {
+		c.asksUntil = now + m.cfg.Timing.Lease
+		m.Advance()
+	}
+	return settled
 }

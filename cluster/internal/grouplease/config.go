@@ -23,6 +23,8 @@ type Node interface {
 	Ask(to string, a Ask)
 	// Answer sends a to a director's Machine.HandleAnswer, in the same way.
 	Answer(to string, a Answer)
+	// Detour sends t to a node's Machine.HandleDetour, in the same way.
+	Detour(to string, t Detour)
 	// Store writes the next run's Config.Note to disk, and calls Machine.Stored if that succeeds.
 	Store(Note)
 

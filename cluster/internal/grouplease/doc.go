@@ -21,7 +21,8 @@
 //	Releasing  this node shuts its fence, and is Idle after that
 //
 // succession.go says who comes first. The lease stretches like the leader's, by the rules of package leasing, and all
-// groups of one director have the same length. restart.go spares a restarted voter the long wait.
+// groups of one director have the same length. restart.go spares a restarted voter the long wait. detour.go lets two
+// directors hear each other through a third voter.
 //
 // # Structure
 //

@@ -151,6 +151,19 @@ func (m *Machine) Status(id slot.ID) Status {
 	return s
 }
 
+// Serves reports whether a director's newest ask says that it serves the slot.
+func (m *Machine) Serves(director string, id slot.ID) bool {
+	d := m.director(director)
+	return d != nil && d.ask.Holds.Has(id)
+}
+
+// Vacant reports whether a majority of the voters answers this node, and neither it nor they hear an owner of the slot.
+func (m *Machine) Vacant(id slot.ID) bool {
+	since := m.cfg.Now() - m.cfg.Timing.Lease
+	return m.votes && m.answered() > max(since, 0) && m.Status(id).Owner == "" &&
+		!slices.ContainsFunc(m.voters, func(v *voter) bool { return v.Busy.Has(id) && v.arrived > since })
+}
+
 // Told returns this node's fitness for a slot as the other nodes hear it.
 func (m *Machine) Told(id slot.ID) lease.Fitness {
 	if !m.known.Has(id) {

@@ -47,6 +47,12 @@ type Move struct {
 	Why   string // for the heir's Tenure; it may be cut short on the way
 }
 
+// A Detour is an Ask on its way through a third voter.
+type Detour struct {
+	From, To string // ids
+	Ask      Ask
+}
+
 // An Answer says what a voter has promised for an Ask. An Ask may have several.
 type Answer struct {
 	Run    uint64        // of the Ask

@@ -84,16 +84,18 @@ func (m *Machine) allowed(director string, length time.Duration) time.Duration {
 func (m *Machine) keepNote() {
 	m.directors = slices.DeleteFunc(m.directors, func(d *director) bool { return m.now >= d.keep })
 	n := &m.notes
-	same := n.stored.Lease == m.cfg.Timing.Lease && len(n.stored.Directors) == len(m.directors) &&
-		!slices.ContainsFunc(m.directors, func(d *director) bool { return !slices.Contains(n.stored.Directors, d.id) })
-	if same || n.writes || len(m.directors) == 0 || m.now < n.unknown || !m.votes {
+	ids := make([]string, 0, 8) // on the stack
+	for _, d := range m.directors {
+		if !d.witness { // after a restart, this voter would wait for its next ask
+			ids = append(ids, d.id)
+		}
+	}
+	slices.Sort(ids)
+	same := n.stored.Lease == m.cfg.Timing.Lease && slices.Equal(n.stored.Directors, ids)
+	if same || n.writes || len(ids) == 0 || m.now < n.unknown || !m.votes {
 		return
 	}
-	n.storing, n.writes = Note{Lease: m.cfg.Timing.Lease}, true
-	for _, d := range m.directors {
-		n.storing.Directors = append(n.storing.Directors, d.id)
-	}
-	slices.Sort(n.storing.Directors)
+	n.storing, n.writes = Note{Lease: m.cfg.Timing.Lease, Directors: append([]string(nil), ids...)}, true
 	m.cfg.Node.Store(n.storing)
 }
 

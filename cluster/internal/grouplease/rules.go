@@ -28,6 +28,10 @@ const (
 	AwaitTable leasing.Rule = "nobody takes over a group that its owner knows to be empty"
 	SpareClaim leasing.Rule = "a voter promises nothing to a half of a pair that hears no answers"
 	Resume     leasing.Rule = "an owner that has lost its lease does not wait for its turn"
+
+	TakeDetour  leasing.Rule = "an ask for a director that does not answer also goes through the other voters"
+	DirectFirst leasing.Rule = "a detour counts only while no ask arrives directly"
+	AskSettled  leasing.Rule = "a leader without groups asks the voters whether they have settled"
 )
 
 func (m *Machine) applies(r leasing.Rule) bool { return m.cfg.Without.Keeps(r) }

@@ -128,6 +128,9 @@ func (s scenario) strike(w *world, frail *host) {
 		h = owner
 	}
 	d, kinds := w.upTo(oneOf(w, 30*ms, 400*ms, 1200*ms, 3*second)), 16
+	if len(w.hosts) > 2 && w.rng.IntN(12) == 0 { // the other faults then meet detours
+		w.part(w.upTo(4*second), h, other)
+	}
 	if s.seats {
 		kinds = 32
 	}

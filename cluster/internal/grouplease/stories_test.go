@@ -134,6 +134,7 @@ var stories = []story{
 		w.expect(1, "d1", "d3")
 	}},
 	{"a director that does not hear the owner", three, HeedBusy, func(w *world, d1, d2, d3 *host) {
+		d2.old = true
 		w.cutOff(forever, d1, d3)
 		for range 30 {
 			if w.run(100 * ms); d3.machine.Wants().Has(1) {
@@ -443,7 +444,7 @@ var traps = []story{
 // TestSimulationOfStories also switches off the rule that each story needs.
 func TestSimulationOfStories(t *testing.T) {
 	testenv.Need(t, testenv.Slow)
-	for i, s := range slices.Concat(stories, traps) {
+	for i, s := range slices.Concat(stories, detours, traps) {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			caught := ""
@@ -454,7 +455,7 @@ func TestSimulationOfStories(t *testing.T) {
 					t.Fatalf("seed %d: %s\n%s", seed, bad, &trace)
 				}
 				if s.needs != "" && caught == "" {
-					if bad := s.tell(seed, s.needs, nil); i < len(stories) || strings.HasPrefix(bad, "two owners") {
+					if bad := s.tell(seed, s.needs, nil); i < len(stories)+len(detours) || strings.HasPrefix(bad, "two owners") {
 						caught = bad
 					}
 				}

@@ -1,6 +1,7 @@
 package grouplease
 
 import (
+	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
@@ -14,6 +15,9 @@ type director struct {
 	id      string
 	ask     Ask               // the newest one; zero: none
 	arrived time.Duration     // when that arrived
+	via     string            // id of the voter that has passed it on; "": it came directly
+	direct  time.Duration     // when any ask last came directly
+	witness bool              // it asks only for Answer.Settled
 	words   [slot.Count]uint8 // by slot: the index in ask.Words, plus 1
 	answer  Answer            // to ask
 	unsent  bool              // answer has changed
@@ -78,12 +82,12 @@ func (m *Machine) director(id string) *director {
 // HandleAsk handles an ask of the director from. Its slots must be below slot.Count.
 func (m *Machine) HandleAsk(from string, a Ask) {
 	m.begin()
-	m.hear(from, a)
+	m.hear(from, a, "")
 	m.advance()
 }
 
-// hear takes an ask, and ends the promises that it releases.
-func (m *Machine) hear(from string, a Ask) {
+// hear takes an ask, and ends the promises that it releases. via is "" unless it has taken a detour.
+func (m *Machine) hear(from string, a Ask, via string) {
 	if !m.sameVoters(a) {
 		m.keepEarly(from, a)
 		return
@@ -93,8 +97,11 @@ func (m *Machine) hear(from string, a Ask) {
 	}
 	d := m.director(from)
 	if d == nil {
-		d = &director{id: from}
+		d = &director{id: from, witness: m.isWitness(from)}
 		m.directors = append(m.directors, d)
+	}
+	if via == "" {
+		d.direct = m.now
 	}
 	switch {
 	case d.arrived == 0 || a.Run != d.ask.Run:
@@ -103,14 +110,16 @@ func (m *Machine) hear(from string, a Ask) {
 		}
 		m.changeProcess(d)
 	case a.Sent <= d.ask.Sent && m.applies(NewerAsk):
-		d.unsent = d.unsent || a.Sent == d.ask.Sent // the answer may be lost
+		if a.Sent == d.ask.Sent && via == "" { // the answer may be lost, or the detour was faster
+			d.unsent, d.via = true, ""
+		}
 		return
 	}
 	m.endFormer(d, a)
 	for id := range (d.ask.Wants &^ a.Wants).All() {
 		d.until[id] = 0
 	}
-	d.ask, d.arrived, d.keep, d.words = a, m.now, max(d.keep, m.now+timing.MaxLease), [slot.Count]uint8{}
+	d.ask, d.via, d.arrived, d.keep, d.words = a, via, m.now, max(d.keep, m.now+timing.MaxLease), [slot.Count]uint8{}
 	for i, w := range a.Words {
 		d.words[w.Slot] = uint8(i + 1)
 	}
@@ -119,6 +128,10 @@ func (m *Machine) hear(from string, a Ask) {
 }
 
 func (m *Machine) sameVoters(a Ask) bool { return a.Voters == m.hash || !m.applies(SameVoters) }
+
+func (m *Machine) isWitness(id string) bool {
+	return slices.ContainsFunc(m.members, func(v lease.Voter) bool { return v.ID == id && v.Witness })
+}
 
 // noteOwners records which slots d serves, and which it has given up.
 func (m *Machine) noteOwners(d *director) {
@@ -150,7 +163,7 @@ func (m *Machine) answer() (own bool) {
 		if d.ask.Holds != 0 {
 			m.wake(d.arrived + d.ask.Length) // to notice a stall
 		}
-		if m.now >= end || !m.sameVoters(d.ask) {
+		if m.now >= end || d.via != "" || !m.sameVoters(d.ask) {
 			continue
 		}
 		before := d.answer

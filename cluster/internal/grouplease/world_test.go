@@ -42,6 +42,7 @@ type world struct {
 	strike  func() // injects one fault; nil: none
 
 	cut        [maxHosts][maxHosts]time.Duration // by sender and receiver: nothing arrives until then
+	slow       [maxHosts][maxHosts]time.Duration // by sender and receiver: messages take that much longer
 	loss, late float64                           // shares of the messages; as many are doubled as are late
 	stuck      bool                              // a fence misses every order to shut early, but that of a release
 	slack      time.Duration                     // the longest time that a host needs for an action
@@ -156,6 +157,7 @@ type host struct {
 	id      string
 	profile timing.Profile
 	witness bool
+	old     bool // its release ignores detours
 	copied  bool // its next process runs on a copy of the data directory
 	fitness [slots]lease.Fitness
 	rank    [slots]int
@@ -217,7 +219,7 @@ func (h *host) send(to *host, do func()) {
 	if w.cut[h.n][to.n] > w.now {
 		return
 	}
-	at, luck := w.now+50*time.Microsecond+w.upTo(ms/2)+to.queue, w.rng.Float64()
+	at, luck := w.now+50*time.Microsecond+w.upTo(ms/2)+to.queue+w.slow[h.n][to.n], w.rng.Float64()
 	if luck < 2*w.late {
 		w.schedule(event{at + w.upTo(oneOf(w, 10*ms, 600*ms, 2*second)), to, 0, do})
 	}
@@ -335,6 +337,13 @@ func (h *host) Ask(to string, a Ask) {
 func (h *host) Answer(to string, a Answer) {
 	peer := h.w.host(to)
 	h.send(peer, func() { peer.machine.HandleAnswer(h.id, a) })
+}
+
+func (h *host) Detour(to string, t Detour) {
+	peer := h.w.host(to)
+	if !peer.old {
+		h.send(peer, func() { peer.machine.HandleDetour(h.id, t) })
+	}
 }
 
 // Store may reach the disk well before the machine hears of that.
