@@ -67,7 +67,7 @@ func TestALeadingWitnessRemovesAMember(t *testing.T) {
 		_, nodes := three(t, func(c *Config) {
 			c.Witness = c.Node == "d3"
 			e.give(c)
-			c.Owner = barredOwner{c.Owner}
+			ownerOf(c).fitness = func() Fitness { return Fitness{Barred: true} }
 		})
 		witness := nodes[2]
 		e.owner("a", nodes...)
@@ -83,10 +83,6 @@ func TestALeadingWitnessRemovesAMember(t *testing.T) {
 		e.owner("b", nodes[0])
 	})
 }
-
-type barredOwner struct{ Owner }
-
-func (barredOwner) Fitness() Fitness { return Fitness{Barred: true, Class: 128} }
 
 func TestDetourMessages(t *testing.T) {
 	m, _ := fullGroupMessages()
