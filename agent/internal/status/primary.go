@@ -35,6 +35,14 @@ func (v view) primaryFaults(serving *api.Serving) []api.Fault {
 	if len(primaries) == 1 || len(barred) == 0 || serving != nil || v.undecided() {
 		return nil
 	}
+	for _, n := range v.nodes {
+		if v.named() && n.State == api.StateStandby && n.Group(v.group).Share == nil { // it does not know the group, and may well be its primary
+			f := reply.Fault(fault.CatchingUp, "the agent has not caught up with the leader, and no other director is the primary")
+			f.Nodes, f.Severity, f.Blocks = []string{n.Name}, api.Outage, true
+			f.Remedy = "if this lasts, repair the network between NODE and the leader; promote nothing while NODE may be the primary"
+			return []api.Fault{f}
+		}
+	}
 	var reasons []string
 	for _, b := range barred {
 		reasons = append(reasons, b.Cause())
