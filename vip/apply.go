@@ -1,6 +1,8 @@
 package vip
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -132,7 +134,7 @@ func (k *Keeper) apply(p plan, again bool) {
 	errs := slices.Concat(k.applyAll(removeAddress, p.displace, nil), k.applyAll(addAddress, p.add, lost), k.applyAll(readdAddress, p.readd, nil))
 	k.handOverSubnets(p.remove)
 	errs = append(errs, k.applyAll(removeAddress, p.remove, nil)...)
-	k.failures.set(fault.VIPAddresses, fault.OneLine(append(errs, k.applyAll(addSubnetRoute, k.subnetRoutes(), nil)...)))
+	k.failures.set(fault.VIPAddresses, changeErrors(append(errs, k.applyAll(addSubnetRoute, k.subnetRoutes(), nil)...)).orNil())
 	k.route()
 }
 
@@ -256,6 +258,47 @@ func readd(n network, changes []change) []error {
 	return errs
 }
 
+// A failedChange is the kernel's refusal to change one address.
+type failedChange struct {
+	error
+	vip netip.Addr // zero for a removal: that address may be in no group any more, so it concerns the whole host
+}
+
 func changeError(kind changeKind, a Address, err error) error {
-	return fmt.Errorf("%s %s: %w", [...]string{"add", "renew", "remove", "add a route to the subnet of", "remove and add"}[kind], a, err)
+	f := failedChange{error: fmt.Errorf("%s %s: %w", [...]string{"add", "renew", "remove", "add a route to the subnet of", "remove and add"}[kind], a, err)}
+	if kind != removeAddress {
+		f.vip = a.Addr()
+	}
+	return f
+}
+
+func (f failedChange) Unwrap() error { return f.error }
+
+// changeErrors are the results of changeError in one round.
+type changeErrors []error
+
+func (errs changeErrors) Error() string { return fault.OneLine(errs).Error() }
+
+func (errs changeErrors) orNil() error {
+	if len(errs) == 0 {
+		return nil
+	}
+	return errs
+}
+
+// faults returns one fault for each slot, so that a group's refused address speaks against no other group.
+func (errs changeErrors) faults(slotOf func(netip.Addr) slot.ID) (list []fault.Fault) {
+	bySlot, vips := map[slot.ID][]error{}, map[slot.ID]netip.Addr{}
+	for _, err := range errs {
+		id := slot.Waiting
+		if f, _ := errors.AsType[failedChange](err); f.vip.IsValid() && slotOf(f.vip) != slot.Waiting {
+			id = slotOf(f.vip)
+			vips[id] = cmp.Or(vips[id], f.vip)
+		}
+		bySlot[id] = append(bySlot[id], err)
+	}
+	for id, own := range bySlot {
+		list = append(list, fault.Fault{Code: fault.VIPAddresses, Subject: fault.Subject{Address: vips[id]}, Object: objects[fault.VIPAddresses], Message: fault.OneLine(own).Error()})
+	}
+	return list
 }

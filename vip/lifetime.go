@@ -62,7 +62,7 @@ func (k *Keeper) renewAddresses(scanned bool) {
 	k.expires = host.Forever // each batch lowers it
 	errs := slices.Concat(k.applyAll(renewAddress, wanted, nil), k.applyAll(addSubnetRoute, k.subnetRoutes(), nil))
 	if len(errs) > 0 {
-		k.failures.set(fault.VIPAddresses, fault.OneLine(errs))
+		k.failures.set(fault.VIPAddresses, changeErrors(errs))
 		k.expires, k.nextScan = 0, min(k.nextScan, k.now()+scanRetry)
 	}
 }

@@ -114,7 +114,7 @@ type Foreign struct {
 	MAC     string // of the other host
 }
 
-// failures holds the errors that affect all of a host's VIPs, by fault code.
+// failures holds the errors of a round, by fault code. They affect all of a host's VIPs, except for changeErrors.
 type failures map[fault.Code]error
 
 // set sets the error of a fault. A nil error clears the fault.
@@ -193,7 +193,11 @@ func (k *Keeper) publish() {
 	w := k.newestRequest()
 	var errs []fault.Fault
 	for code, err := range k.failures {
-		errs = append(errs, fault.Fault{Code: code, Object: objects[code], Message: err.Error()})
+		if refused, ok := errors.AsType[changeErrors](err); ok {
+			errs = append(errs, refused.faults(k.slotOf)...)
+		} else {
+			errs = append(errs, fault.Fault{Code: code, Object: objects[code], Message: err.Error()})
+		}
 	}
 	if _, failure := k.recorder.current(); failure != "" {
 		errs = append(errs, fault.Fault{Code: fault.VIPRecord, Object: "record", Message: failure})
