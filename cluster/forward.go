@@ -71,7 +71,11 @@ func (f *forwarder) try(ctx context.Context, leader entry, method string, body [
 	case f.id:
 		return f.local(ctx, method, body)
 	}
-	ctx, cancel := f.whileLeads(ctx, leader.ID)
+	late := lateAnswer
+	if method == methodTransfer || method == methodRemove { // the leader may hand over first, and answers after that
+		late += f.transferTimeout()
+	}
+	ctx, cancel := f.whileLeads(ctx, leader.ID, late)
 	defer cancel()
 	request := peer.Request{Method: method, Body: body}
 	if o := origin.Of(ctx); method == methodTransfer {
@@ -80,14 +84,14 @@ func (f *forwarder) try(ctx context.Context, leader entry, method string, body [
 	return f.requests.Do(ctx, leader.ID, leader.Address, request)
 }
 
-// whileLeads returns a context that ends soon after the node with that id has stopped
-// leading, so that a request to a dead host does not have to time out.
-func (f *forwarder) whileLeads(ctx context.Context, id string) (context.Context, context.CancelFunc) {
+// whileLeads returns a context that ends when the node with that id has not led for
+// about late, so that a request to a dead host does not have to time out.
+func (f *forwarder) whileLeads(ctx context.Context, id string, late time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		tick := time.NewTicker(lateAnswer / 2)
 		defer tick.Stop()
-		for gone := 0; gone < 2; { // the former leader may be about to answer
+		for gone := time.Duration(0); gone < late; { // the former leader may be about to answer
 			select {
 			case <-ctx.Done():
 				return
@@ -96,7 +100,7 @@ func (f *forwarder) whileLeads(ctx context.Context, id string) (context.Context,
 			if f.raft.leader().ID == id {
 				gone = 0
 			} else {
-				gone++
+				gone += lateAnswer / 2
 			}
 		}
 		cancel()

@@ -278,8 +278,8 @@ func (l *leadership) transferTo(e entry, reason string) error {
 
 // transferTimeout bounds a transfer: the wait for the target's log, the lease requests that
 // name the target, raft's own transfer of up to two elections, and the release of the lease.
-func (l *leadership) transferTimeout() time.Duration {
-	return 2*askTimeout + 2*l.cfg.Profile.Election + l.cfg.Profile.Lease
+func (b *base) transferTimeout() time.Duration {
+	return 2*askTimeout + 2*b.cfg.Profile.Election + b.cfg.Profile.Lease
 }
 
 // awaitLog returns when the member e has all entries that are in this leader's log now.

@@ -21,5 +21,6 @@ func membersRemoveCommand(o *options) (cmd *cobra.Command) {
 		}
 		return err
 	})
+	cmd.PreRun = func(cmd *cobra.Command, _ []string) { o.waitForStandby(cmd) } // the node first hands over its leases
 	return cmd
 }
