@@ -30,7 +30,7 @@ import (
 // because nothing would tell it about new members. The table stays. An agent running with the same configuration
 // would restore all of them. Release succeeds if there is nothing to remove.
 //
-// If the agent has crashed while it led, the other members are told that its lease is free. The host stops serving
+// If the agent has crashed, the other members are told that all its leases are free. The host stops serving anycast
 // groups, but stays in reserve for them. With vip.attach, the fence stays while another program has a VIP on this host.
 func Release(ctx context.Context, cfg configs.Config) error { return release(ctx, cfg, false) }
 

@@ -256,6 +256,12 @@ func (b *bed) run(cfg Config, tweaks ...func(*Node)) *running {
 		delete(r.accepted, conn)
 		r.mu.Unlock()
 	}
+	n.crashAt = func(step string) error {
+		if step == "release" && r.isCut.Load() { // the fences of a killed node stay open
+			return errors.New("killed")
+		}
+		return nil
+	}
 	for _, tweak := range tweaks {
 		tweak(n)
 	}

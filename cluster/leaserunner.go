@@ -37,6 +37,7 @@ type leaseRunner struct {
 	planned  time.Duration  // the next call to Advance, since boot
 	after    []func()       // calls that do makes after it has unlocked mu
 	transfer *transfer      // in progress; nil: none
+	released lease.Release  // the last argument of Release
 	asks     []ask          // in flight
 	late     lateness       // of the answers to those, and to the groups' asks
 	left     leftAtRenewal  // limits the wait for late answers

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"sync"
 	"time"
 
@@ -62,25 +63,19 @@ func (l *leaseRunner) endTransfer(t *transfer) {
 }
 
 // awaitTransfer returns when the target of t, which has been elected, has the lease or no
-// longer needs this node to get the lease.
+// longer needs this node to get the lease. It waits for one lease, and longer if the lease is stretched.
 func (l *leaseRunner) awaitTransfer(ctx context.Context, t *transfer) {
-	timer := time.NewTimer(l.cfg.Profile.Lease)
-	defer timer.Stop()
-	select {
-	case <-t.done:
-		return
-	case <-ctx.Done():
-		return
-	case <-timer.C:
-	}
-	switch readLease(l, (*lease.Machine).Status).Phase {
-	case lease.Leaving, lease.Releasing, lease.Released:
-	default:
-		return
-	}
-	select {
-	case <-t.done:
-	case <-ctx.Done():
+	for wait := l.cfg.Profile.Lease; ; wait = transferInterval {
+		select {
+		case <-t.done:
+			return
+		case <-ctx.Done():
+			return
+		case <-time.After(wait):
+		}
+		if !readLease(l, (*lease.Machine).AwaitsTarget) {
+			return
+		}
 	}
 }
 
@@ -108,10 +103,12 @@ func (l *leaseRunner) Release(r lease.Release) {
 	if t != nil {
 		next = t.Target
 	}
+	first := r != l.released
+	l.released = r
 	l.sending.Go(func() {
 		err := l.owner.Release(l.work, next)
-		if err != nil {
-			l.log.Warn("cannot release the lease early; it expires instead", "error", err)
+		if err != nil && first && !errors.Is(err, errServesAlone) {
+			l.log.Warn("cannot release the lease early; trying again until it expires", "error", err)
 		}
 		l.do(func(m *lease.Machine) { m.Released(r, err) })
 		if err == nil {
@@ -139,19 +136,20 @@ func (l *leaseRunner) sendRelease(r lease.Release) {
 	for _, s := range others {
 		voters = append(voters, l.raft.member(s))
 	}
-	l.sendReleaseTo(ctx, voters, r)
+	l.tellAll(ctx, voters, releaseRequest(r))
 }
 
-// sendReleaseTo sends r over TCP to the other nodes in the list.
-func (l *leaseRunner) sendReleaseTo(ctx context.Context, nodes []entry, r lease.Release) {
-	body, err := json.Marshal(r)
-	if err != nil {
-		return
-	}
+func releaseRequest(r lease.Release) peer.Request {
+	body, _ := json.Marshal(r) // only strings and numbers
+	return peer.Request{Method: methodRelease, Body: body}
+}
+
+// tellAll sends r over TCP to the other nodes in the list.
+func (l *leaseRunner) tellAll(ctx context.Context, nodes []entry, r peer.Request) {
 	var sent sync.WaitGroup
 	for _, e := range nodes {
 		if e.ID != l.id {
-			sent.Go(func() { _, _ = l.requests.Do(ctx, e.ID, e.Address, peer.Request{Method: methodRelease, Body: body}) })
+			sent.Go(func() { _, _ = l.requests.Do(ctx, e.ID, e.Address, r) })
 		}
 	}
 	sent.Wait()

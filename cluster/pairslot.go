@@ -73,6 +73,8 @@ func (p *pairSlot) permits(now time.Duration) bool {
 	return now < p.ownPermit()
 }
 
+var errServesAlone = errors.New("this half of a pair serves on alone")
+
 // Release implements Holder. The permit ends only for a peer that is waiting for the lease.
 func (p *pairSlot) Release(ctx context.Context, next string) error {
 	p.mu.Lock()
@@ -83,7 +85,7 @@ func (p *pairSlot) Release(ctx context.Context, next string) error {
 	}
 	p.mu.Unlock()
 	if keeps {
-		return errors.New("this half of a pair serves on alone")
+		return errServesAlone
 	}
 	if err := p.Holder.Release(ctx, next); err != nil || machine == nil {
 		return err

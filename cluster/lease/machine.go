@@ -141,6 +141,9 @@ type holder struct {
 	muteUntil  time.Duration // no lease request is sent before this time
 	changing   bool          // see BeginChange
 
+	unreleased *Release      // that has failed; nil: none
+	repeatAt   time.Duration // when it is tried again
+
 	probes     probes
 	deposed    time.Duration // when this node was seen not to lead any more; 0: it leads
 	stoodAgain bool          // it has stood for election since
@@ -220,6 +223,7 @@ func (m *Machine) advance(now time.Duration) {
 	if m.phase == Closed {
 		return
 	}
+	m.repeatRelease(now)
 	if leader := m.cfg.Raft.Leader(); leader != "" && leader != m.leader {
 		if m.leader = leader; leader != m.cfg.ID {
 			m.tenures.leads(m.cfg.Node.Name(leader))

@@ -19,6 +19,7 @@ const (
 	missedElection rule = "it outlives a leadership that was too short to be seen"
 	campaign       rule = "voters renew it while its holder stands for election"
 	releaseLong    rule = "a deposed leader releases a long lease"
+	releaseAgain   rule = "a release that has failed is repeated"
 	stayFollower   rule = "raft's timers do not run out during a long promise"
 	recallBinding  rule = "a restarted voter grants its leader without the long wait"
 )

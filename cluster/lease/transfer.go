@@ -1,6 +1,10 @@
 package lease
 
-import "time"
+import (
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+)
 
 // A Transfer is one attempt to transfer leadership to another node.
 type Transfer struct {
@@ -49,6 +53,19 @@ func (m *Machine) HandsOver() bool {
 		return false
 	}
 	return m.transfer != nil && m.cfg.Now() < m.served
+}
+
+// AwaitsTarget reports whether it is too early to end a transfer whose target is late: the lease is being handed over,
+// or is stretched so far that this node can serve on, and still release it before the fence shuts.
+func (m *Machine) AwaitsTarget() bool {
+	if m.phase == Leaving || m.phase == Releasing || m.phase == Released {
+		return true
+	}
+	if m.transfer == nil {
+		return false
+	}
+	leader, left := m.cfg.Raft.Leader(), m.served-m.cfg.Now()
+	return (leader == "" || leader == m.transfer.Target) && left > m.cfg.Timing.Lease+m.renewal.Length/timing.Slew
 }
 
 // handOver enters phase Leaving if the request w comes from the transfer target, as the leader
@@ -109,11 +126,15 @@ func (m *Machine) release(now time.Duration) {
 }
 
 // Released must be called with the argument of Node.Release once this node has stopped serving. If
-// err is not nil, the lease expires instead.
+// err is not nil, the release is repeated until the lease expires.
 func (m *Machine) Released(r Release, err error) {
 	now := m.cfg.Now()
 	if m.phase == Releasing {
 		m.phase = Released
+	}
+	if err != nil && r.Term == m.term && m.promise.applies(releaseAgain) {
+		m.unreleased, m.repeatAt = &r, now+m.interval()
+		m.wake(m.repeatAt)
 	}
 	if err == nil && m.promise.release(m.cfg.ID, r.Term, r.Sent) {
 		m.renewWaits(now)
@@ -124,4 +145,18 @@ func (m *Machine) Released(r Release, err error) {
 		}
 	}
 	m.retry(now)
+}
+
+// repeatRelease tries a failed release again. A stretched lease lasts much longer than a slow fence needs to shut, or
+// than half of a pair needs to yield.
+func (m *Machine) repeatRelease(now time.Duration) {
+	switch r := m.unreleased; {
+	case r == nil || m.phase != Released || m.promise.leader != m.cfg.ID || now >= m.promise.until:
+		m.unreleased = nil
+	case now < m.repeatAt:
+		m.wake(m.repeatAt)
+	default:
+		m.phase, m.unreleased = Releasing, nil
+		m.cfg.Node.Release(*r)
+	}
 }

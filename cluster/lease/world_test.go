@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -25,6 +26,7 @@ type world struct {
 	slow    map[string]delay            // by receiver
 	noRaft  map[string]time.Duration    // by receiver: a firewall lets only lease messages in until this time
 	stuck   bool                        // a fence may miss every order to shut early, except that of a release
+	jammed  time.Duration               // until then no release shuts a fence
 	without rule
 	disk    time.Duration // the longest write of a binding
 	loss    float64       // of all messages
@@ -447,6 +449,10 @@ func (h *host) Release(r Release) {
 		return
 	}
 	h.w.tempt()
+	if w := h.w; w.now < w.jammed || w.stuck && w.rng.IntN(4) == 0 {
+		h.after(w.upTo(5*ms), func() { h.machine.Released(r, errors.New("the fence is still open")) })
+		return
+	}
 	h.shut(5 * ms)
 	h.after(5*ms+time.Microsecond, tell)
 }

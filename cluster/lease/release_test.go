@@ -1,0 +1,57 @@
+package lease
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+)
+
+// TestSimulationRepeatsARelease moves a stretched lease from a host whose fence stays open for half a second.
+func TestSimulationRepeatsARelease(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
+	move := func(seed uint64, without rule) error {
+		w := scenario{nodes: 3, voters: 3, without: without}.start(seed, "", nil)
+		owner := w.strain()
+		next := w.others(owner)[0]
+		w.stuck, w.jammed = true, w.now+500*ms
+		owner.do(func() { owner.raft.transfer(next.id) })
+		w.run(w.jammed)
+		w.stuck = false
+		if w.run(w.now + 200*ms); len(w.bad) > 0 {
+			t.Fatalf("seed %d: %q", seed, w.bad)
+		}
+		if w.owner() != next {
+			return errors.New("the target waits for the stretched lease")
+		}
+		return nil
+	}
+	for seed := uint64(1); seed <= 20; seed++ {
+		if err := move(seed, ""); err != nil {
+			t.Errorf("seed %d: %v", seed, err)
+		}
+	}
+	if move(1, releaseAgain) == nil {
+		t.Error("it passes without the rule")
+	}
+}
+
+// TestReleaseBeforeTheTargetIsElected: the leader ends in the middle of a transfer, and its last request arrives once more.
+func TestReleaseBeforeTheTargetIsElected(t *testing.T) {
+	w := scenario{nodes: 3, voters: 3}.start(1, "", nil)
+	owner := w.strain()
+	next := w.others(owner)[0]
+	owner.do(func() { owner.machine.BeginTransfer(&Transfer{Target: next.id}) })
+	w.run(w.now + 10*ms)
+	w.powerOff(owner)
+	last := Request{Term: owner.term, Sent: owner.machine.renewal.Asked, Length: owner.profile.Stretch, Target: next.id}
+	for _, h := range w.others(owner) {
+		h.do(func() {
+			h.machine.HandleRelease(owner.id, Release{Term: owner.term, Sent: owner.clock()})
+			h.machine.HandleRequest(owner.id, last, h.clock()+last.Length, func(Report, error) {})
+		})
+	}
+	if err := w.loses("the end", second, 30*ms); err != nil {
+		t.Error(err)
+	}
+}

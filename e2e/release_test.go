@@ -1,0 +1,37 @@
+package e2e_test
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+)
+
+// TestReleaseFreesAGroup kills an owner that does not lead. Its lease is far longer than a busy machine needs for a move.
+func TestReleaseFreesAGroup(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	alongside(t)
+	g := newLab(t, aPair, echoedVIPs, withKey("cluster.timing.stretch", "10s"))
+	g.startAll()
+	g.mustTake("services: []" + groupsTable)
+	g.watchGroups(groupProbeInterval)
+	var owner *node
+	g.await("a stretched lease of the group", func() error {
+		g.stall(allNodes, 500*time.Millisecond)
+		owner = g.arrange("a", "b", false)["a"]
+		own, err := owner.sees(owner)
+		return errors.Join(err, unless(own.For("a").Stretch != nil, "%s reports none", owner.name))
+	})
+	began := time.Now()
+	g.strike(kill9, owner)
+	g.runIn(owner.ns, owner.binary(), "release", "--config", owner.dir+".yaml")
+	p := g.watched["a"]
+	next := p.awaitOwner(g, owner.name)
+	p.check("group a")
+	if !slices.ContainsFunc(p.between(began, began.Add(8*time.Second)), func(a acceptance) bool { return a.Director != owner.name }) {
+		g.logs()
+		t.Fatalf("%s has waited for the end of the lease", next)
+	}
+}
