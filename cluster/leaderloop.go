@@ -93,8 +93,11 @@ func (l *leadership) watches() bool {
 		slices.ContainsFunc(l.raft.servers(), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
 }
 
-// taskTimeout bounds a task. A leadership transfer may take two elections.
-func (b *base) taskTimeout() time.Duration { return changeTimeout + 2*b.cfg.Profile.Election }
+// taskTimeout bounds a task. A leadership transfer may take two elections, and a change of the voters waits for
+// the stretched leases that rest on the earlier ones.
+func (b *base) taskTimeout() time.Duration {
+	return changeTimeout + 2*b.cfg.Profile.Election + b.cfg.Profile.Stretch
+}
 
 // onLeader runs f on the leader loop. An error matches errAgain if f did not run. If ctx ends
 // first, f may still be running and the error matches ErrUnknown.

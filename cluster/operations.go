@@ -15,7 +15,7 @@ import (
 // director could lead. Any member may call it. Errors match ErrNotFound, ErrRefused,
 // ErrNoLeader or ErrUnknown.
 func (n *Node) Transfer(ctx context.Context, nameOrID string) error {
-	ctx, cancel := context.WithTimeout(ctx, n.forwarder.leaderTimeout()+changeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, n.forwarder.leaderTimeout()+changeTimeout+n.cfg.Profile.Stretch) // see taskTimeout
 	defer cancel()
 	target, err := n.forwarder.do(ctx, methodTransfer, []byte(nameOrID), false)
 	if err != nil {

@@ -244,3 +244,13 @@ func TestRequestsThatMoveTheLeader(t *testing.T) {
 		})
 	}
 }
+
+// TestRemovalOutlastsStretchedLeases: between the demotion and the removal, the groups' leases must have ended.
+func TestRemovalOutlastsStretchedLeases(t *testing.T) {
+	withAndWithoutAWitness(t, func(t *testing.T, size int) {
+		c := newStretchedCluster(t, size, nil)
+		if err := c.next.RemoveMember(t.Context(), "d1"); err != nil {
+			t.Error(err)
+		}
+	})
+}
