@@ -230,7 +230,7 @@ func (g *groupRunner) Release(id slot.ID, heir string) {
 	g.spawn(func() {
 		err := g.pair.slots[id].Release(g.work, heir)
 		if err != nil && heir != "" {
-			g.log.Warn("cannot release the lease of a group early; it expires instead", "group", g.nameOf(id), "error", err)
+			g.log.Warn("cannot release the lease of a group yet", "group", g.nameOf(id), "error", err)
 		}
 		g.step(func() { g.leases.Released(id, err) })
 	})

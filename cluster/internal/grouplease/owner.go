@@ -123,6 +123,9 @@ func (m *Machine) step(g *group) {
 	if g.phase == lease.Releasing {
 		if m.wake(g.open()); m.now >= g.open() {
 			g.phase, g.until = lease.Idle, 0
+		} else if m.wake(g.limit); !g.shutting && m.now >= g.limit { // the release has failed, and the lease may be long
+			g.shutting = true
+			m.cfg.Node.Release(g.Slot, g.move.Heir)
 		}
 		return
 	}
@@ -252,12 +255,14 @@ func (m *Machine) release(g *group, how lease.Tenure) {
 	m.cfg.Node.Release(g.Slot, g.move.Heir)
 }
 
-// Released must be called once for each call of Node.Release. If err is not nil, the lease expires instead.
+// Released must be called once for each call of Node.Release. If err is not nil, that call is repeated until the lease expires.
 func (m *Machine) Released(id slot.ID, err error) {
 	m.begin()
 	g := &m.groups[id]
 	if g.shutting = false; err == nil {
 		g.shut, g.until, g.moveEnd = true, 0, m.now+m.cfg.Timing.Lease
+	} else if g.phase == lease.Releasing {
+		g.limit = min(m.now+m.cfg.Timing.Interval(), g.open())
 	}
 	m.advance()
 }

@@ -91,11 +91,11 @@ func (m *Machine) keepNote() {
 		}
 	}
 	slices.Sort(ids)
-	same := n.stored.Lease == m.cfg.Timing.Lease && slices.Equal(n.stored.Directors, ids)
+	same := n.stored.Lease == m.cfg.Timing.Lease && slices.Equal(n.stored.Directors, ids) && n.stored.Run == m.said.Run && n.stored.Voters == m.said.Voters
 	if same || n.writes || len(ids) == 0 || m.now < n.unknown || !m.votes {
 		return
 	}
-	n.storing, n.writes = Note{Lease: m.cfg.Timing.Lease, Directors: append([]string(nil), ids...)}, true
+	n.storing, n.writes = Note{Lease: m.cfg.Timing.Lease, Directors: append([]string(nil), ids...), Run: m.said.Run, Voters: m.said.Voters}, true
 	m.cfg.Node.Store(n.storing)
 }
 

@@ -147,6 +147,9 @@ func (m *Machine) noteOwners(d *director) {
 		o.heir, o.why = move.Heir, move.Why
 		if !d.ask.Wants.Has(id) && d.former[id] <= m.now {
 			o.until, o.gone = min(o.until, m.now), true
+			if v := m.voter(d.id); v != nil { // after a crash, no newer answer comes
+				v.Busy = v.Busy.With(id, false)
+			}
 			o.meant = d.ask.Run == o.run && (o.heir != "" || w == nil || w.Fitness.Class == lease.WitnessClass)
 		}
 	}
