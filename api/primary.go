@@ -37,7 +37,7 @@ func (n NodeStatus) Contested(nodes []NodeStatus) string {
 func (n NodeStatus) ContestedFor(group string, nodes []NodeStatus) string {
 	var rivals []string
 	for _, o := range nodes {
-		if o.Name != n.Name && o.For(group).Primary == PrimaryYes {
+		if (o.Name != n.Name || o.Address != n.Address) && o.For(group).Primary == PrimaryYes {
 			rivals = append(rivals, o.Name)
 		}
 	}

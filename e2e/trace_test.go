@@ -191,10 +191,10 @@ func (tr *trace) note(frame []byte, at time.Time) {
 	v6 := func(offset int) netip.Addr { return netip.AddrFrom16([16]byte(ip[offset:])) }
 	switch binary.BigEndian.Uint16(frame[12:]) {
 	case unix.ETH_P_ARP:
-		if sender, target := v4(14), v4(24); sender.IsUnspecified() {
-			tr.vips[target].ask("", ip[8:14], at)
-		} else {
+		if sender, target := v4(14), v4(24); !sender.IsUnspecified() {
 			tr.vips[sender].say(from, ip[18:24], sender == target, at)
+		} else if from == "" { // an owner also asks, to find other hosts with its addresses
+			tr.vips[target].ask("", ip[8:14], at)
 		}
 	case unix.ETH_P_IP:
 		switch sender, target, body := v4(12), v4(16), ip[20:]; {

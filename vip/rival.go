@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"math"
 	"net"
 	"net/netip"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
 
@@ -79,6 +79,7 @@ func AnsweredBy(ctx context.Context, device string, neighbour net.HardwareAddr, 
 func Contested(ctx context.Context, all []Address, isVIP func(netip.Addr) bool) (map[netip.Addr]net.HardwareAddr, error) {
 	found := map[netip.Addr]net.HardwareAddr{}
 	return found, eachSegment(all, func(h host.Snapshot, l host.Link, targets []netip.Addr) error {
+		l = belowVirtualMAC(h, l)
 		claimants, err := neighbor.Claimants(ctx, h, l, targets)
 		if err != nil {
 			return err
@@ -87,7 +88,7 @@ func Contested(ctx context.Context, all []Address, isVIP func(netip.Addr) bool) 
 		for _, a := range targets {
 			for _, mac := range claimants[a] {
 				if _, known := proxy[mac]; !known {
-					answered, err := neighbor.WhoHas(ctx, h, l, nearby(a, isVIP), mac[:])
+					answered, err := neighbor.WhoHas(ctx, h, l, nearby(a, subnetBits(h, l, a), isVIP), mac[:])
 					if err != nil {
 						return err
 					}
@@ -104,15 +105,41 @@ func Contested(ctx context.Context, all []Address, isVIP func(netip.Addr) bool) 
 
 const nearbyCount = 3
 
-// nearby returns addresses near a. They are scattered, because one host often has consecutive ones.
-func nearby(a netip.Addr, skip func(netip.Addr) bool) (list []netip.Addr) {
-	const stride = 37
-	for mask := stride; mask <= math.MaxUint16 && len(list) < nearbyCount; mask += stride {
-		b := a.AsSlice()
-		b[len(b)-2] ^= byte(mask >> 8)
-		b[len(b)-1] ^= byte(mask)
-		if other, _ := netip.AddrFromSlice(b); !skip(other) || mask > math.MaxUint16-nearbyCount*stride {
-			list = append(list, other)
+// belowVirtualMAC returns the interface through which to ask for the addresses of l. A frame from a MAC address that all
+// directors share would draw the traffic here if the VIP has just moved.
+func belowVirtualMAC(h host.Snapshot, l host.Link) host.Link {
+	for _, below := range h.Links {
+		if below.Index == l.Parent && rawip.IsVirtualMAC(l.MAC) && !rawip.IsVirtualMAC(below.MAC) {
+			return below
+		}
+	}
+	return l
+}
+
+// subnetBits returns the number of host bits in the subnet of l that has a. It is at most 16, also without such a subnet.
+func subnetBits(h host.Snapshot, l host.Link, a netip.Addr) int {
+	bits := 16
+	for _, own := range h.Addresses {
+		if n := a.BitLen() - own.Prefix.Bits(); own.Index == l.Index && own.Prefix.Contains(a) && n > 2 {
+			bits = min(bits, n)
+		}
+	}
+	return bits
+}
+
+// nearby returns addresses that differ from a in its last bits. They are scattered, because one host often has
+// consecutive ones. They are in its subnet if that has enough, because a proxy may answer for no others.
+func nearby(a netip.Addr, bits int, skip func(netip.Addr) bool) (list []netip.Addr) {
+	const stride = 37 // odd, so that it reaches every address
+	for _, size := range []int{1 << bits, 1 << 16} {
+		for i := 1; i < size && len(list) < nearbyCount; i++ {
+			mask, b := i*stride%size, a.AsSlice()
+			last := (int(b[len(b)-2])<<8 | int(b[len(b)-1])) ^ mask
+			b[len(b)-2], b[len(b)-1] = byte(last>>8), byte(last)
+			other, _ := netip.AddrFromSlice(b)
+			if edge := last%size == 0 || last%size == size-1; !edge && !skip(other) && !slices.Contains(list, other) {
+				list = append(list, other)
+			}
 		}
 	}
 	return list

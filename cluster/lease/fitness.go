@@ -40,6 +40,8 @@ type Fitness struct {
 	Failed *Failure `json:"failed,omitempty"`
 	// Fresh means that the director is active, and has a fault that began well after it took over.
 	Fresh bool `json:"-"`
+	// Content means that the director serves well, although others may rank higher. No move from it is worth a risk.
+	Content bool `json:"-"`
 
 	// Settle is how much longer than usual the next improvement must last before the others hear
 	// of it. It gives the active director time to notice the end of a fault that affected all directors.

@@ -101,6 +101,12 @@ func ParseAnnouncement(frame []byte) (a netip.Addr, mac net.HardwareAddr, ok boo
 	return a, nil, false
 }
 
+// IsVirtualMAC reports whether m is the address of a virtual router, which all directors share. A standby's frame from it
+// would make the switch send the VIPs' traffic to that standby.
+func IsVirtualMAC(m net.HardwareAddr) bool {
+	return len(m) == 6 && [4]byte(m) == [4]byte{0, 0, 0x5e, 0} && (m[4] == 1 || m[4] == 2)
+}
+
 // IsReply reports whether a frame that ParseAnnouncement accepts only answers a question, and tells no other host.
 func IsReply(frame []byte) bool {
 	unicast, body := frame[0]&1 == 0, frame[EtherSize:]

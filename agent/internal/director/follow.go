@@ -111,7 +111,7 @@ func (f *follower) update() roleState {
 	f.serveLocally(state)
 	f.noteIsolation(state.Isolated)
 	s.leads = f.leads(state)
-	s.stands = state.Stands && eligible(f.Fitness()) && !syncd.Host{}.BackupOnly() // its backup daemon must receive the connections of the winner
+	s.stands = state.Stands && eligible(f.eligibility(f.role.Get()).fitness()) && !syncd.Host{}.BackupOnly() // its backup daemon must receive the connections of the winner
 	replicated := f.replica.State()
 	if d := f.desired(replicated, s.role()); !f.next.CaughtUp || differ(d, f.given) {
 		asked := f.loop.Set(d)
@@ -179,7 +179,7 @@ func differ(d, given reconcile.Desired) bool {
 // planned transfer until its successor is ready. A barred director is a standby in all these cases.
 // So is half of a pair that is elected while the other half serves alone: it will hand leadership over.
 func (f *follower) leads(state cluster.State) bool {
-	fitness := f.Fitness()
+	fitness := f.eligibility(f.role.Get()).fitness() // optional checks only rank
 	if fitness.Barred {
 		return false
 	}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -85,5 +86,15 @@ func TestOptionalCheckExplainsAHeldFailback(t *testing.T) {
 	h := having(optionally(fault.TrackedCheck, "a"))
 	if list := h.handicaps(h.faults(), "d1"); len(list) != 1 || list[0].Why != "an optional check does not pass: a fails" {
 		t.Errorf("status would promise a failback to an eligible director: %+v", list)
+	}
+}
+
+func TestOptionalCheckRisksNoMoveToAFailedOwner(t *testing.T) {
+	other := cluster.Fitness{Failed: &lease.Failure{Fitness: rankOf(having(fault.Fault{Code: fault.VIP}))}}
+	if other.Helps(rankOf(having(optionally(fault.TrackedCheck, "a")))) {
+		t.Error("a working VIP would move")
+	}
+	if !other.Helps(rankOf(having(fault.Fault{Code: fault.Drained}))) {
+		t.Error("a drained owner would keep its VIPs")
 	}
 }

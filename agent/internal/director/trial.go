@@ -156,6 +156,7 @@ func (d *Director) triedFitness(h eligibility) cluster.Fitness {
 	s := &d.tried[h.slot]
 	faults := h.activeFaults()
 	f := h.fitnessWith(faults)
+	f.Content = f.Class != 0 && !slices.ContainsFunc(faults, func(o fault.Fault) bool { return !o.OnlyRanks() && o.Class(h.now, h.active) != 0 })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !h.now.Before(s.at) { // otherwise another caller has overtaken this one

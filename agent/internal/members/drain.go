@@ -36,6 +36,10 @@ func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSetti
 	}
 	before := ms.replica.State().Director(m.Name)
 	drains := s.Drained != nil && *s.Drained
+	// The log knows a director only by its name, so its id does not help. To undrain all that have the name guesses nothing.
+	if err := reply.Ambiguous(ms.node.State(), m.Name); err != nil && (drains || s.Preference != nil) {
+		return api.MemberConfigured{}, err
+	}
 	var carried, owned []string
 	var contested string
 	if drains {
@@ -93,7 +97,7 @@ func (ms *Manager) director(node string) (cluster.Member, error) {
 		if m.Witness {
 			return m, api.NewProblem(api.Refused, fmt.Sprintf("%s is a witness and cannot become the active director", m.Name))
 		}
-		return m, reply.Ambiguous(ms.node.State(), m.Name) // the log knows a director only by its name, so its id does not help
+		return m, nil
 	}
 	return cluster.Member{}, reply.Problem(cluster.NotFound(node))
 }

@@ -18,12 +18,6 @@ const (
 // A mac is an Ethernet address. The zero value is none.
 type mac [6]byte
 
-// virtual reports whether m is the address of a virtual router, which all directors share. A standby's frame from it
-// would make the switch send the VIPs' traffic to that standby.
-func (m mac) virtual() bool {
-	return [4]byte(m[:]) == [4]byte{0, 0, 0x5e, 0} && (m[4] == 1 || m[4] == 2)
-}
-
 // A frame is what a packet socket sends. The kernel adds the Ethernet header.
 type frame struct {
 	to       mac

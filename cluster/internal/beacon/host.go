@@ -140,7 +140,7 @@ func (h *scanner) scan() ([]device, error) {
 			return nil, fmt.Errorf("read interface %s: %w", name, err)
 		}
 		d.index, d.carrier = l.Index, l.Up && l.LowerUp
-		d.skipped = slices.ContainsFunc(devices[:i], func(o device) bool { return o.index == d.index }) || l.Ethernet && mac(l.MAC).virtual()
+		d.skipped = slices.ContainsFunc(devices[:i], func(o device) bool { return o.index == d.index }) || l.Ethernet && rawip.IsVirtualMAC(l.MAC)
 		switch {
 		case !l.Up:
 			d.problem = "the interface is down"
