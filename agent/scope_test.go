@@ -83,18 +83,26 @@ func TestLimitedTokenStaysInItsScope(t *testing.T) {
 
 	named := add(ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.67:80")), "rr")
 	named.Changes[0].Service.Name = "web"
-	if _, err := shop.Write(ctx, named); api.KindOf(err) != api.Forbidden || !strings.Contains(err.Error(), `may not name a service "web"`) {
-		t.Errorf("another team's name: %v", err)
+	if plan, err := shop.Plan(ctx, api.Proposal{Changes: named.Changes}); err != nil || !strings.Contains(fmt.Sprint(plan.Warnings), "name web: already in use") {
+		t.Errorf("the plan for another team's name: %+v, %v", plan, err)
 	}
-	if _, err := shop.Plan(ctx, api.Proposal{Changes: named.Changes}); api.KindOf(err) != api.Refused {
-		t.Errorf("the plan for another team's name: %v", err)
+	if result, err := shop.Write(ctx, named); err != nil || !strings.Contains(fmt.Sprint(result.Warnings), "name web: already in use") {
+		t.Errorf("another team's name: %+v, %v", result, err)
 	}
-	if _, err := addServer(shop, own, "10.9.0.23:80", "web1"); api.KindOf(err) != api.Forbidden {
-		t.Errorf("the name of another team's server: %v", err)
+	for caller, want := range map[*api.Client]ipvs.ServiceKey{admin: web, shop: named.Changes[0].Key} {
+		await(t, "the meaning of the name", func(ctx context.Context) error {
+			if report, err := caller.Services(ctx, api.ServicesQuery{Service: "web"}); err != nil || report.Services[0].Service != want {
+				return fmt.Errorf("%+v, %v; want %s", report, err, want)
+			}
+			return nil
+		})
 	}
-	must(addServer(shop, own, "10.9.0.22:80", "web1")) // the same server
-	named.ID, named.Only = "", scope
-	must(admin.Write(ctx, named))
+	if result, err := addServer(shop, own, "10.9.0.22:80", "web1"); err != nil || len(result.Warnings) > 0 {
+		t.Errorf("the same server: %+v, %v", result, err)
+	}
+	if result, err := addServer(shop, own, "10.9.0.23:80", "web1"); err != nil || !strings.Contains(fmt.Sprint(result.Warnings), "name web1: already in use") {
+		t.Errorf("the name of another team's server: %+v, %v", result, err)
+	}
 	must(addServer(shop, named.Changes[0].Key, "10.9.0.23:80", "")) // a name that it has already is no obstacle
 	second := add(ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.67:443")), "rr")
 	second.Changes[0].Service.Name = "web"

@@ -107,6 +107,20 @@ type Whoami struct {
 	Role   access.Role `json:"role"`
 	Only   ipvs.Scope  `json:"only"` // the services that the caller may change; empty: no limit
 	May    []string    `json:"may"`  // names of actions
+	// LocalNames and Only decide what a name with several bearers means to the caller; see ipvs.LocalNames.Meant.
+	LocalNames ipvs.LocalNames `json:"local_names,omitempty"`
+}
+
+// NameKeeper is an Agent that knows which names a limited caller has taken from others.
+type NameKeeper interface {
+	LocalNames() ipvs.LocalNames
+}
+
+func (rs *resources) localNames() ipvs.LocalNames {
+	if keeper, ok := rs.agent.(NameKeeper); ok {
+		return keeper.LocalNames()
+	}
+	return nil
 }
 
 // actions are the names in Whoami.May, with the route of each.
@@ -121,7 +135,7 @@ var actions = []struct{ name, route string }{
 func (rs *resources) getWhoami(w http.ResponseWriter, r *http.Request) error {
 	caller, routes := callerOf(r), rs.routes()
 	grant := caller.Grant()
-	answer := Whoami{Caller: caller.Author(""), Role: grant.Role, Only: orEmpty(grant.Only), May: []string{}}
+	answer := Whoami{Caller: caller.Author(""), Role: grant.Role, Only: orEmpty(grant.Only), May: []string{}, LocalNames: rs.localNames()}
 	for _, a := range actions {
 		if routes[a.route].needs.in(grant) {
 			answer.May = append(answer.May, a.name)

@@ -58,13 +58,18 @@ func (rs *resources) postDrain(w http.ResponseWriter, r *http.Request) error {
 	if !d.Address.IsValid() {
 		return NewProblem(Malformed, "address is missing")
 	}
+	if d.Only != "" {
+		return NewProblem(Malformed, "only: the agent sets it to the scope of the caller's token; leave it out")
+	}
 	services, err := rs.checkServer(r, d.Target())
 	if err != nil {
 		return err
 	}
 	op := operation{kind: EventServerDrained, did: "drained the server " + d.Target().String(), by: d.By, reason: d.Reason}
 	d.By, d.Reason = author(r, d.By), cmp.Or(d.Reason, r.URL.Query().Get("message"))
-	return answerDrain(rs.agent, w, r, op, func(ctx context.Context) (DrainResult, error) { return rs.drain(ctx, d, services) })
+	return answerDrain(rs.agent, w, r, op, func(ctx context.Context) (DrainResult, error) {
+		return rs.drain(ctx, d, callerOf(r).Grant().Only, services)
+	})
 }
 
 // DrainServer stops new connections to a real server. It returns when the active director sends
@@ -136,6 +141,9 @@ func targetQuery(t ipvs.Target) string {
 	if t.Service != (ipvs.ServiceKey{}) {
 		query.Set("service", t.Service.String())
 	}
+	if t.Only != "" {
+		query.Set(only, string(t.Only))
+	}
 	return query.Encode()
 }
 
@@ -155,6 +163,11 @@ func readTarget(r *http.Request) (t ipvs.Target, err error) {
 	if text := query.Get("service"); text != "" {
 		if t.Service, err = ipvs.ParseServiceKey(text); err != nil {
 			return t, NewProblem(Malformed, err.Error())
+		}
+	}
+	if t.Only = ipvs.ScopeText(query.Get(only)); t.Only != "" {
+		if _, err := ipvs.ParseScope(string(t.Only)); err != nil {
+			return t, NewProblem(Malformed, only+": "+err.Error())
 		}
 	}
 	return t, nil

@@ -11,7 +11,14 @@ import (
 )
 
 // A drain without a service also holds in the services that get the server later. A caller who may change only some
-// services therefore gets one drain for each of them, and the same request ends these together.
+// services therefore gets a drain for its scope. Older releases store one for each of its services instead, or one for
+// all. The same request ends any of these.
+
+// ScopeDrainer is an Agent that drains servers for a caller with limits.
+type ScopeDrainer interface {
+	// DrainServerWithin is DrainServer for the services in scope. Those that have the server now are in services.
+	DrainServerWithin(ctx context.Context, d ipvs.Drain, scope ipvs.Scope, services []ipvs.ServiceKey) (DrainResult, error)
+}
 
 // BatchDrainer is an Agent that changes several drains of one server at once, all or none.
 type BatchDrainer interface {
@@ -43,7 +50,10 @@ func (rs *resources) checkServer(r *http.Request, t ipvs.Target) ([]ipvs.Service
 }
 
 // drain drains the server of d in the services from checkServer.
-func (rs *resources) drain(ctx context.Context, d ipvs.Drain, services []ipvs.ServiceKey) (DrainResult, error) {
+func (rs *resources) drain(ctx context.Context, d ipvs.Drain, scope ipvs.Scope, services []ipvs.ServiceKey) (DrainResult, error) {
+	if scoped, ok := rs.agent.(ScopeDrainer); ok && len(services) > 0 {
+		return scoped.DrainServerWithin(ctx, d, scope, services)
+	}
 	if len(services) == 1 {
 		d.Service = services[0]
 	}
@@ -83,13 +93,19 @@ func (rs *resources) drainsMeant(r *http.Request, t ipvs.Target) (meant []ipvs.T
 		return nil, nil, err
 	}
 	exact := slices.ContainsFunc(drains, func(d DrainedServer) bool { return d.Drain.Target() == t })
-	if t.Service == none && (len(scope) > 0 || !exact) {
-		for _, one := range drains {
-			d := one.Drain
-			part := d.Service != none && scope.Has(d.Service) && strings.HasPrefix(d.By, token{}.Author(""))
-			own := d.Service == none && d.By == callerOf(r).Author("") // an older release has stored it for all services
-			if d.Address == t.Address && d.Port == t.Port && (part || own) {
-				meant = append(meant, d.Target())
+	widely := t.Service == none && (len(scope) > 0 || !exact)
+	for _, one := range drains {
+		d := one.Drain
+		if !widely || d.Address != t.Address || d.Port != t.Port || t.Only != "" && t.Only != d.Only {
+			continue
+		}
+		part := d.Service != none && scope.Has(d.Service) && strings.HasPrefix(d.By, token{}.Author(""))
+		own := d.Service == none && d.By == callerOf(r).Author("")
+		if part || own || d.Only != "" && scope.Covers(d.Only.Scope()) {
+			meant = append(meant, d.Target())
+		} else if d.Only != "" { // of a wider scope: it ends in the caller's services
+			for _, k := range slices.DeleteFunc(slices.Clone(one.Services), func(k ipvs.ServiceKey) bool { return !scope.Has(k) }) {
+				meant = append(meant, ipvs.Target{Address: t.Address, Port: t.Port, Service: k})
 			}
 		}
 	}
@@ -103,6 +119,10 @@ func (rs *resources) drainsMeant(r *http.Request, t ipvs.Target) (meant []ipvs.T
 		d := one.Drain
 		overlaps := d.Address == t.Address && (d.Port == 0 || t.Port == 0 || d.Port == t.Port) &&
 			(d.Service == none || d.Service == t.Service || t.Service == none && scope.Has(d.Service))
+		if d.Only != "" {
+			ends := d.Port == t.Port && (t.Service != none || widely && t.Only == "")
+			overlaps = overlaps && !ends && slices.ContainsFunc(one.Services, func(k ipvs.ServiceKey) bool { return k == t.Service || t.Service == none && scope.Has(k) })
+		}
 		if overlaps && len(one.Services) > 0 && len(stay) < maxStaying && !slices.Contains(meant, d.Target()) {
 			stay = append(stay, Warning{Code: "drained", Message: fmt.Sprintf("another drain of %s stays; see: ipvs-ha destination drained", d.Target())})
 		}

@@ -100,6 +100,13 @@ func (rs *resources) getServices(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	report, err := rs.agent.Services(r.Context(), query)
+	if KindOf(err) == Refused && query.Service != "" { // several services may have that name
+		if view, unread := rs.agent.Table(r.Context(), true); unread == nil {
+			if meant := rs.localNames().Meant(query.Service, view.Table.Bearers(query.Service, false), callerOf(r).Grant().Only); len(meant) == 1 {
+				report, err = rs.agent.Services(r.Context(), ServicesQuery{Service: meant[0].Service.String()})
+			}
+		}
+	}
 	if err != nil {
 		return err
 	}

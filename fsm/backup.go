@@ -52,16 +52,20 @@ type Backup struct {
 func (s State) Backup(origin BackupOrigin) ([]byte, error) {
 	saved := State{
 		table: s.table, revision: s.revision, index: s.revision, level: s.level, history: s.history,
-		directors: s.directors, tokens: s.tokens, effective: ipvs.Effective{}.WithDrains(s.effective.Drains()),
+		directors: s.directors, tokens: s.tokens, names: s.names, effective: ipvs.Effective{}.WithDrains(s.effective.Drains()),
 	}
 	if s.Unconfirmed() != nil {
 		saved.history = s.history[:len(s.history)-1]
 		last := saved.history[len(saved.history)-1]
 		origin.Unconfirmed, saved.table, saved.revision = s.revision, s.table.Replace(last.Table), last.Number
 		saved.effective = saved.effective.WithDrains(s.effective.WithTable(saved.table).Drains()) // a list may have had other ports
+		saved.names = s.names.Following(s.table, saved.table, nil)
 	}
 	// The cluster that restores the backup has slots of its own, and needs their level only if a table has such groups.
 	saved.slots = saved.newSlots(assign(nil, saved.table.Owned()), nil, 0)
+	if saved.level == levelTeams && !saved.hasTeams() {
+		saved.level = levelNAT
+	}
 	if saved.level == levelNAT && !saved.hadNAT() {
 		saved.level, saved.table = levelOwners, saved.table.WithListMarks(ipvs.ListMarks{})
 	}
@@ -147,6 +151,9 @@ func (b *Backup) unpack(packed []byte) error {
 	}
 	if s.level < levelNAT && (s.hadNAT() || !s.table.ListMarks().IsZero()) {
 		return fmt.Errorf("level %d has no source NAT and no port lists", s.level)
+	}
+	if s.level < levelTeams && s.hasTeams() {
+		return fmt.Errorf("level %d has no drains for a scope, no local names and at most %d drains", s.level, ipvs.MaxDrains)
 	}
 	for _, t := range s.tokens {
 		if err := t.check(); err != nil {

@@ -45,6 +45,9 @@ type Command struct {
 	// Only limits an Edit, Replace or Rollback to a part of the table, and keeps the rest. It needs
 	// levelTokens. The command is refused with ErrOutside if it would change something else.
 	Only ipvs.Scope
+	// Team is the scope of a limited caller. The names that its change takes from others become local; see
+	// ipvs.LocalName. It needs levelTeams.
+	Team ipvs.Scope
 
 	size int // bytes of the log entry; set by decode
 }
@@ -67,7 +70,7 @@ func (c Command) encode(limit int) ([]byte, error) {
 func (c Command) marshal(limit int) ([]byte, error) {
 	e := envelope{
 		V: c.V, ID: c.ID, By: c.By, IfRevision: c.IfRevision, Limit: c.Limit,
-		Time: c.Time, Node: c.Node, Message: c.Message, Confirm: c.Confirm, Only: c.Only,
+		Time: c.Time, Node: c.Node, Message: c.Message, Confirm: c.Confirm, Only: c.Only, Team: c.Team,
 	}
 	request, err := json.Marshal(c.Request)
 	if err != nil {
@@ -110,7 +113,7 @@ func decode(data []byte) (Command, digest, error) {
 	}
 	c := Command{
 		V: e.V, ID: e.ID, By: e.By, IfRevision: e.IfRevision, Limit: e.Limit,
-		Time: e.Time, Node: e.Node, Message: e.Message, Confirm: e.Confirm, Only: e.Only, size: len(data),
+		Time: e.Time, Node: e.Node, Message: e.Message, Confirm: e.Confirm, Only: e.Only, Team: e.Team, size: len(data),
 	}
 	if c.V != Version {
 		return Command{}, digest{}, unsupported(c.V)
@@ -182,7 +185,7 @@ func (c Command) check() error {
 	if len(c.Only) > 0 && k != nil && !k.limited {
 		errs = append(errs, errors.New("only changes of the table can be limited to a part of it"))
 	}
-	errs = append(errs, c.Only.Validate())
+	errs = append(errs, c.Only.Validate(), c.Team.Validate())
 	if err := errors.Join(errs...); err != nil {
 		return reject(Invalid, err)
 	}

@@ -106,19 +106,20 @@ func (d *digester) of(s State) Digest {
 		history = append(history, [2]uint64{r.Number, uint64(r.Confirm)})
 	}
 	sum := sumOf(struct {
-		Objects   string         `json:"objects"`
-		Settings  ipvs.Document  `json:"settings"`
-		Revision  uint64         `json:"revision"`
-		Level     int            `json:"level,omitempty"`
-		Term      uint64         `json:"term,omitempty"`
-		Directors []Director     `json:"directors,omitempty"`
-		Drains    []ipvs.Drain   `json:"drains,omitempty"`
-		History   [][2]uint64    `json:"history,omitempty"`
-		Tokens    []Token        `json:"tokens,omitempty"`
-		Ahead     uint64         `json:"ahead,omitempty"`
-		Slots     storedSlots    `json:"slots,omitzero"`
-		Lists     ipvs.ListMarks `json:"lists,omitzero"`
-	}{d.objects.String(), s.table.Settings(), s.revision, s.level, s.term, s.directors, s.effective.Drains().List(), history, s.tokens, s.ahead, s.storedSlots(), s.table.ListMarks()})
+		Objects   string          `json:"objects"`
+		Settings  ipvs.Document   `json:"settings"`
+		Revision  uint64          `json:"revision"`
+		Level     int             `json:"level,omitempty"`
+		Term      uint64          `json:"term,omitempty"`
+		Directors []Director      `json:"directors,omitempty"`
+		Drains    []ipvs.Drain    `json:"drains,omitempty"`
+		History   [][2]uint64     `json:"history,omitempty"`
+		Tokens    []Token         `json:"tokens,omitempty"`
+		Ahead     uint64          `json:"ahead,omitempty"`
+		Slots     storedSlots     `json:"slots,omitzero"`
+		Lists     ipvs.ListMarks  `json:"lists,omitzero"`
+		Names     ipvs.LocalNames `json:"names,omitempty"`
+	}{d.objects.String(), s.table.Settings(), s.revision, s.level, s.term, s.directors, s.effective.Drains().List(), history, s.tokens, s.ahead, s.storedSlots(), s.table.ListMarks(), s.names})
 	progress := uint64(s.level + len(s.answers))
 	if len(s.answers) == maxAnswers {
 		progress += s.answers[0].result.Index

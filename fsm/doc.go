@@ -15,7 +15,8 @@
 //   - Members can be upgraded in any order. Below a level, entries and snapshots have only the
 //     fields of the older releases.
 //   - The level is raised by a command, Raise, when the first write needs it and all members are
-//     known to support it. For a member that is down, the release that it last ran counts.
+//     known to support it. For a member that is down, the release that it last ran counts. A write
+//     that is refused or changes nothing raises no level.
 //   - The leader does not admit a new node whose release does not support the level: this node
 //     would refuse old log entries.
 //   - A snapshot names its level, and an older release refuses it. After a raise, package cluster

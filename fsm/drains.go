@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +15,9 @@ import (
 type DrainServers struct {
 	Add    []ipvs.Drain  `json:"add,omitempty"`    // each must cover a destination of the table
 	Remove []ipvs.Target `json:"remove,omitempty"` // each must be drained
+	// Limit is the number of drains up to which the request may add, at most ipvs.MaxStoredDrains. 0 means
+	// ipvs.MaxDrains; any other value needs levelTeams.
+	Limit int `json:"limit,omitempty"`
 }
 
 func (r DrainServers) check(Command) error {
@@ -22,6 +26,8 @@ func (r DrainServers) check(Command) error {
 		return errNotOne
 	case n > ipvs.MaxDrains:
 		return fmt.Errorf("%d drained servers, the limit is %d", n, ipvs.MaxDrains)
+	case r.Limit < 0 || r.Limit > ipvs.MaxStoredDrains:
+		return fmt.Errorf("the limit of drains is %d: want 0 to %d", r.Limit, ipvs.MaxStoredDrains)
 	}
 	var errs []error
 	for _, d := range r.Add {
@@ -33,6 +39,9 @@ func (r DrainServers) check(Command) error {
 }
 
 func (r DrainServers) level() int {
+	if r.Limit != 0 || slices.ContainsFunc(r.Add, drainsScope) || slices.ContainsFunc(r.Remove, func(t ipvs.Target) bool { return t.Only != "" }) {
+		return levelTeams
+	}
 	if slices.ContainsFunc(r.Add, drainsList) || slices.ContainsFunc(r.Remove, func(t ipvs.Target) bool { return t.Service.IsList() }) {
 		return levelNAT
 	}
@@ -53,7 +62,7 @@ func (r DrainServers) apply(s State, _ Command, _ *Result) (State, error) {
 			return s, reject(NotFound, fmt.Errorf("drain %s: the table has no such destination", d.Target()))
 		}
 	}
-	drains, err := ipvs.DrainsOf(append(list, r.Add...)...)
+	drains, err := ipvs.DrainsUpTo(max(cmp.Or(r.Limit, ipvs.MaxDrains), len(have.List())), append(list, r.Add...)...)
 	if err != nil {
 		return s, err
 	}
@@ -78,8 +87,8 @@ var drainsSection = section{
 		return writeLines(enc, slices.Values(s.effective.Drains().List()))
 	},
 	read: func(s *State, head snapshotHead, lines *lineReader) error {
-		if head.Drains < 0 || head.Drains > ipvs.MaxDrains {
-			return fmt.Errorf("line 1: %d drained servers, the limit is %d", head.Drains, ipvs.MaxDrains)
+		if head.Drains < 0 || head.Drains > ipvs.MaxStoredDrains {
+			return fmt.Errorf("line 1: %d drained servers, the limit is %d", head.Drains, ipvs.MaxStoredDrains)
 		}
 		var list []ipvs.Drain
 		for range head.Drains {
@@ -89,7 +98,7 @@ var drainsSection = section{
 			}
 			list = append(list, d)
 		}
-		drains, err := ipvs.DrainsOf(list...)
+		drains, err := ipvs.DrainsUpTo(len(list), list...)
 		if err != nil {
 			return err
 		}

@@ -40,7 +40,7 @@ var kinds = []kind{
 }
 
 // sections lists what a snapshot holds after the table and the answers, in this order.
-var sections = []section{levelSection, listsSection, directorsSection, stagesSection, verdictsSection, drainsSection, historySection, tokensSection, slotsSection}
+var sections = []section{levelSection, listsSection, directorsSection, stagesSection, verdictsSection, drainsSection, historySection, tokensSection, slotsSection, namesSection}
 
 // kind describes one kind of request.
 type kind struct {
@@ -109,4 +109,5 @@ type envelope struct {
 	Message string       `json:"message,omitempty"`
 	Confirm ipvs.Seconds `json:"confirm,omitempty"`
 	Only    ipvs.Scope   `json:"only,omitempty"`
+	Team    ipvs.Scope   `json:"team,omitempty"`
 }

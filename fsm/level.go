@@ -12,7 +12,7 @@ import (
 
 // MaxLevel is the highest level that this release supports. Each level allows requests and
 // fields that earlier releases refuse. The package comment explains why a cluster needs levels.
-const MaxLevel = levelNAT
+const MaxLevel = levelTeams
 
 const (
 	// levelChecks allows health checks and related features: backups, verdicts and drained
@@ -31,6 +31,8 @@ const (
 	// levelNAT allows source NAT and port lists. Earlier releases cannot even decode the key of a list, so every
 	// request that names one needs it.
 	levelNAT = 6
+	// levelTeams allows drains for a scope, more than ipvs.MaxDrains drains, and local names.
+	levelTeams = 7
 )
 
 // Raise is a Request that raises the cluster to the given level. A cluster never returns to a lower
@@ -59,6 +61,9 @@ func (s State) Level() int { return s.level }
 
 // Level returns the level that the cluster must have before it accepts c.
 func (c Command) Level() int {
+	if len(c.Team) > 0 {
+		return levelTeams
+	}
 	if namesList(c.Only) {
 		return max(levelNAT, c.Request.level())
 	}

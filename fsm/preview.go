@@ -1,9 +1,19 @@
 package fsm
 
-// Preview returns the state that c would lead to, whatever the level of the cluster and c.Limit. Only its tables are
-// meaningful. The error is a *Rejection.
+import (
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// Preview returns the state that c would lead to, whatever the level of the cluster and the limits in c. Only its tables
+// and its local names are meaningful. The error is a *Rejection.
 func (s State) Preview(c Command) (State, error) {
 	c.V, c.Limit = Version, nil
+	if r, ok := c.Request.(DrainServers); ok {
+		r.Limit = ipvs.MaxStoredDrains
+		c.Request = r
+	}
 	if err := c.check(); err != nil {
 		return s, err
 	}
@@ -12,4 +22,14 @@ func (s State) Preview(c Command) (State, error) {
 		return s, rejectFor(err)
 	}
 	return next, nil
+}
+
+// Unchanged reports whether c is a valid request of an operator that would change nothing, and returns the answer to it.
+func (s State) Unchanged(c Command) (Result, bool) {
+	next, err := s.Preview(c)
+	_, restores := c.Request.(restore) // it always makes a revision
+	return Result{Revision: s.revision, Index: s.index + 1, Ahead: s.ahead},
+		err == nil && kindOf(c.Request).remembered && !restores && next.table.Equal(s.table) && next.Unconfirmed() == s.Unconfirmed() &&
+			slices.Equal(next.directors, s.directors) && len(next.tokens) == len(s.tokens) &&
+			slices.Equal(next.effective.Drains().List(), s.effective.Drains().List())
 }

@@ -63,6 +63,7 @@ func (r restore) apply(s State, c Command, result *Result) (_ State, err error) 
 	}
 	next = next.withListMarks(restoredMarks(s.table, saved.table, next.table))
 	next.effective, next.directors = next.effective.WithDrains(saved.effective.Drains()), saved.directors
+	next.names = saved.names
 	if !r.KeepTokens {
 		next.tokens = saved.tokens
 	}

@@ -63,6 +63,7 @@ type snapshotHead struct {
 
 	Slots storedSlots    `json:"slots,omitzero"`
 	Lists ipvs.ListMarks `json:"lists,omitzero"`
+	Names int            `json:"names,omitempty"` // local names
 }
 
 type snapshotAnswer struct {

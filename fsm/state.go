@@ -26,6 +26,7 @@ type State struct {
 	history   []*Revision
 	tokens    []Token   // by name
 	slots     *slot.Map // see withSlots
+	names     ipvs.LocalNames
 }
 
 // Revision returns the log index of the last command that changed the operator's table, or
@@ -79,6 +80,11 @@ func (s State) after(c Command, result *Result) (State, error) {
 	next, err := c.Request.apply(s, c, result)
 	if err := next.checkWaiting(s, c.Request); err != nil {
 		return s, err
+	}
+	if !kindOf(c.Request).staged && !next.table.Same(s.table) { // a staged request calls after itself
+		if next.names = s.names.Following(s.table, next.table, c.Team); len(next.names) > max(maxLocalNames, len(s.names)) {
+			return s, fmt.Errorf("teams would share %d names, the limit is %d: choose names that no other team has", len(next.names), maxLocalNames)
+		}
 	}
 	return next, err
 }

@@ -18,6 +18,7 @@ type Drain struct {
 	Reason  string     `json:"reason,omitempty"` // for people; at most MaxComment bytes
 	By      string     `json:"by,omitempty"`     // who asked, for people; at most 128 bytes
 	Since   time.Time  `json:"since,omitzero"`   // when the operator asked
+	Only    ScopeText  `json:"only,omitempty"`   // only the services in this scope, also later ones; empty = no limit
 }
 
 // Target identifies the object of a drain. It is comparable.
@@ -25,12 +26,13 @@ type Target struct {
 	Address netip.Addr `json:"address"`
 	Port    uint16     `json:"port,omitzero"`    // 0 = every port
 	Service ServiceKey `json:"service,omitzero"` // the zero value = every service
+	Only    ScopeText  `json:"only,omitempty"`   // see Drain
 }
 
 // Target returns the identity of d.
-func (d Drain) Target() Target { return Target{d.Address, d.Port, d.Service} }
+func (d Drain) Target() Target { return Target{d.Address, d.Port, d.Service, d.Only} }
 
-// String names the server, and the service if d is for one service.
+// String names the server, and the service or the scope to which t is limited.
 func (t Target) String() string {
 	name := t.Address.String()
 	if t.Port != 0 {
@@ -39,32 +41,50 @@ func (t Target) String() string {
 	if t.Service != (ServiceKey{}) {
 		name += " in " + t.Service.String()
 	}
+	if t.Only != "" {
+		name += " in " + string(t.Only)
+	}
 	return name
 }
 
 // Covers reports whether t includes the destination addr of the service k.
 func (t Target) Covers(k ServiceKey, addr netip.AddrPort) bool {
-	return t.Address == addr.Addr() && (t.Port == 0 || t.Port == addr.Port()) && (t.Service == ServiceKey{} || t.Service == k)
+	return t.Address == addr.Addr() && (t.Port == 0 || t.Port == addr.Port()) && (t.Service == ServiceKey{} || t.Service == k) &&
+		t.Only.Scope().Has(k)
 }
 
 // Covered returns the services of t with a destination that target includes, in key
 // order. It visits all services.
 func (t Table) Covered(target Target) []ServiceKey {
 	var keys []ServiceKey
+	r := reachOf(target)
 	for s := range t.Services() {
-		if slices.ContainsFunc(s.Destinations, func(d Destination) bool { return target.Covers(s.Key, d.Addr) }) {
+		if slices.ContainsFunc(s.Destinations, func(d Destination) bool { return r.covers(s.Key, d.Addr) }) {
 			keys = append(keys, s.Key)
 		}
 	}
 	return keys
 }
 
-// compare orders by address, port and service.
+// A reach is a Target that is compared with many destinations, and so has its scope parsed.
+type reach struct {
+	Target
+	scope Scope
+}
+
+func reachOf(t Target) reach { return reach{t, t.Only.Scope()} }
+
+func (r reach) covers(k ServiceKey, addr netip.AddrPort) bool {
+	r.Only = ""
+	return r.Covers(k, addr) && r.scope.Has(k)
+}
+
+// compare orders by address, port, service and scope.
 func (t Target) compare(o Target) int {
 	if c := compareAddrPort(netip.AddrPortFrom(t.Address, t.Port), netip.AddrPortFrom(o.Address, o.Port)); c != 0 {
 		return c
 	}
-	return t.Service.Compare(o.Service)
+	return cmp.Or(t.Service.Compare(o.Service), cmp.Compare(t.Only, o.Only))
 }
 
 // Validate reports all invalid fields of d.
@@ -74,6 +94,10 @@ func (d Drain) Validate() error {
 	if d.Service != (ServiceKey{}) {
 		f.add("service", d.Service.Validate())
 	}
+	if d.Only != "" {
+		_, err := ParseScope(string(d.Only))
+		f.add("only", err)
+	}
 	f.add("reason", CheckText(d.Reason, MaxComment))
 	f.add("by", CheckText(d.By, 128))
 	return f.err()
@@ -82,12 +106,15 @@ func (d Drain) Validate() error {
 // Drains are the drained real servers. The value is immutable. The zero value has none.
 type Drains struct {
 	list      []Drain // sorted by target
-	byAddress map[netip.Addr][]Target
+	byAddress map[netip.Addr][]reach
 }
 
 // DrainsOf returns the drains in list. If two have the same target, the last one wins. The error
 // matches ErrInvalid.
-func DrainsOf(list ...Drain) (Drains, error) {
+func DrainsOf(list ...Drain) (Drains, error) { return DrainsUpTo(MaxDrains, list...) }
+
+// DrainsUpTo is DrainsOf with another limit than MaxDrains.
+func DrainsUpTo(limit int, list ...Drain) (Drains, error) {
 	var d Drains
 	for _, one := range list {
 		if err := one.Validate(); err != nil {
@@ -100,14 +127,14 @@ func DrainsOf(list ...Drain) (Drains, error) {
 			d.list = slices.Insert(d.list, i, one)
 		}
 	}
-	if len(d.list) > MaxDrains {
-		return Drains{}, invalidf("%d drained servers, the limit is %d: undrain those that are back", len(d.list), MaxDrains)
+	if len(d.list) > limit {
+		return Drains{}, invalidf("%d drained servers, the limit is %d: undrain those that are back", len(d.list), limit)
 	}
 	if len(d.list) > 0 {
-		d.byAddress = map[netip.Addr][]Target{}
+		d.byAddress = map[netip.Addr][]reach{}
 	}
 	for _, one := range d.list {
-		d.byAddress[one.Address] = append(d.byAddress[one.Address], one.Target())
+		d.byAddress[one.Address] = append(d.byAddress[one.Address], reachOf(one.Target()))
 	}
 	return d, nil
 }
@@ -120,8 +147,13 @@ func (d Drains) following(edited map[ServiceKey]ServiceKey) Drains {
 	list := slices.Clone(d.list)
 	for i, one := range list {
 		list[i].Service = cmp.Or(edited[one.Service], one.Service)
+		scope := one.Only.Scope()
+		for j, a := range scope {
+			scope[j].Service = cmp.Or(edited[a.Service], a.Service)
+		}
+		list[i].Only = ScopeText(scope.String())
 	}
-	if moved, err := DrainsOf(list...); err == nil { // they are as valid and as many as before
+	if moved, err := DrainsUpTo(len(list), list...); err == nil { // they are as valid and as many as before
 		return moved
 	}
 	return d
@@ -144,14 +176,14 @@ func (d Drains) Cover(k ServiceKey, addr netip.AddrPort) bool {
 	if d.byAddress == nil {
 		return false
 	}
-	return slices.ContainsFunc(d.byAddress[addr.Addr()], func(t Target) bool { return t.Covers(k, addr) })
+	return slices.ContainsFunc(d.byAddress[addr.Addr()], func(r reach) bool { return r.covers(k, addr) })
 }
 
 // Covering returns the first drain that covers the destination addr of the service k.
 func (d Drains) Covering(k ServiceKey, addr netip.AddrPort) (Drain, bool) {
-	for _, t := range d.byAddress[addr.Addr()] {
-		if t.Covers(k, addr) {
-			return d.Find(t)
+	for _, r := range d.byAddress[addr.Addr()] {
+		if r.covers(k, addr) {
+			return d.Find(r.Target)
 		}
 	}
 	return Drain{}, false

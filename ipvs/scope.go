@@ -15,6 +15,17 @@ const MaxScope = 64
 // settings.
 type Scope []Area
 
+// ScopeText is a Scope in the form of Scope.String, which is comparable.
+type ScopeText string
+
+// Scope parses t. Invalid parts select nothing.
+func (t ScopeText) Scope() (s Scope) {
+	if t != "" {
+		s, _ = ParseScope(string(t))
+	}
+	return s
+}
+
 // Area selects services: those with an address in Prefix, or the single one with the key Service.
 // Exactly one field is set. Area is comparable.
 type Area struct {

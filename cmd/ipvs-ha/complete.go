@@ -151,7 +151,7 @@ func completeDestinations(ctx context.Context, client *api.Client, cmd *cobra.Co
 	}
 	services := slices.Collect(view.Table.Services())
 	if len(args) > 0 && cmd.Parent().Name() == "destination" {
-		s, err := findService(view.Table, args[0])
+		s, err := findService(ctx, client, view.Table, args[0])
 		if err != nil {
 			return nil, err
 		}

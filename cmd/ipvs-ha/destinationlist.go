@@ -44,7 +44,7 @@ func listDestinationsCommand(o *options) *cobra.Command {
 				services := slices.Collect(view.Table.Services())
 				var query api.HealthQuery
 				if len(args) > 0 {
-					s, err := findService(view.Table, args[0])
+					s, err := findService(ctx, client, view.Table, args[0])
 					if err != nil {
 						return nil, err
 					}

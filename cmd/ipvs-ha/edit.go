@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -35,7 +36,11 @@ if the table has changed in the meantime, the command names the file that holds 
 			noteWithheld(cmd.ErrOrStderr(), "ipvs-ha: ", view.Table.Checks(), notATable)
 			shown := view.Table.Document()
 			if len(args) > 0 {
-				if shown, err = documentOf(view.Table, args); err != nil {
+				err = o.withClient(cmd, func(ctx context.Context, client *api.Client) (err error) {
+					shown, err = documentOf(ctx, client, view.Table, args)
+					return err
+				})
+				if err != nil {
 					return err
 				}
 				shown.Checks = view.Table.Checks() // the service may use them

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -24,7 +25,7 @@ func (o *options) serviceKey(ctx context.Context, client *api.Client, text strin
 	if err != nil {
 		return ipvs.ServiceKey{}, err
 	}
-	service, err := findService(view.Table, text)
+	service, err := findService(ctx, client, view.Table, text)
 	if err != nil {
 		return ipvs.ServiceKey{}, err
 	}
@@ -35,7 +36,7 @@ func (o *options) serviceKey(ctx context.Context, client *api.Client, text strin
 func isKey(text string) bool { return strings.Contains(text, "://") }
 
 // findService returns the service of the table that text names by its key or its name.
-func findService(t ipvs.Table, text string) (*ipvs.Service, error) {
+func findService(ctx context.Context, client *api.Client, t ipvs.Table, text string) (*ipvs.Service, error) {
 	if isKey(text) {
 		key, err := parseService(text)
 		if err != nil {
@@ -46,20 +47,28 @@ func findService(t ipvs.Table, text string) (*ipvs.Service, error) {
 		}
 		return nil, errors.New(typed.NoService(t, key))
 	}
-	var found *ipvs.Service
 	var keys []ipvs.ServiceKey
-	for s := range t.Services() {
-		if s.Name == text && text != "" { // an empty variable in a script names no service
-			found, keys = s, append(keys, s.Key)
-		}
+	for _, b := range meant(ctx, client, text, t.Bearers(text, false)) {
+		keys = append(keys, b.Service)
 	}
 	switch len(keys) {
 	case 0:
 		return nil, fmt.Errorf("no virtual service has the name %q; a service is named by its name or by its key, such as tcp://10.9.0.100:80", text)
 	case 1:
-		return found, nil
+		return t.Service(keys[0]), nil
 	}
 	return nil, fmt.Errorf("%d virtual services have the name %q: %s; use the key", len(keys), text, joinFirst(keys, len(keys)))
+}
+
+// meant returns the bearers of a name that the caller means. If the agent cannot tell, they are all, which is an error
+// where they differ.
+func meant(ctx context.Context, client *api.Client, name string, bearers []ipvs.Bearer) []ipvs.Bearer {
+	if len(bearers) > 1 {
+		if caller, err := client.Whoami(ctx); err == nil {
+			return caller.LocalNames.Meant(name, bearers, caller.Only)
+		}
+	}
+	return bearers
 }
 
 // findDestination returns the destination of s that text names by ADDRESS:PORT, by its address or by its
@@ -137,19 +146,12 @@ func namedServer(ctx context.Context, client *api.Client, name string, in ipvs.S
 	if err != nil {
 		return addr, err
 	}
-	for s := range view.Table.Services() {
-		if in != (ipvs.ServiceKey{}) && s.Key != in {
-			continue
+	bearers := slices.DeleteFunc(view.Table.Bearers(name, true), func(b ipvs.Bearer) bool { return in != ipvs.ServiceKey{} && b.Service != in })
+	for _, b := range meant(ctx, client, name, bearers) {
+		if addr.IsValid() && b.Server != addr {
+			return addr, fmt.Errorf("several destinations have the name %q, such as %s and %s; use the address", name, addr, b.Server)
 		}
-		for _, d := range s.Destinations {
-			switch {
-			case d.Name == "" || d.Name != name || d.Addr == addr:
-			case addr.IsValid():
-				return addr, fmt.Errorf("several destinations have the name %q, such as %s and %s; use the address", name, addr, d.Addr)
-			default:
-				addr = d.Addr
-			}
-		}
+		addr = b.Server
 	}
 	if !addr.IsValid() {
 		return addr, usagef("%q is neither an IP address nor ADDRESS:PORT, and no destination has that name", name)

@@ -229,7 +229,7 @@ pass to commands. A note on standard error then says so, and apply refuses the o
 				}
 				doc, only := view.Table.Document(), ""
 				if len(args) > 0 {
-					if doc, err = documentOf(view.Table, args); err != nil {
+					if doc, err = documentOf(ctx, client, view.Table, args); err != nil {
 						return err
 					}
 					only = fmt.Sprintf(", %d of %d services", len(doc.Services), view.Table.Len())
@@ -274,9 +274,9 @@ func noteWithheld(out io.Writer, prefix string, checks ipvs.Checks, effect strin
 }
 
 // documentOf returns the named services, without the settings of the table.
-func documentOf(t ipvs.Table, names []string) (doc ipvs.Document, err error) {
+func documentOf(ctx context.Context, client *api.Client, t ipvs.Table, names []string) (doc ipvs.Document, err error) {
 	for _, name := range names {
-		s, err := findService(t, name)
+		s, err := findService(ctx, client, t, name)
 		if err != nil {
 			return doc, err
 		}

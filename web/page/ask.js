@@ -59,11 +59,12 @@ const changes = {
     title: `Undrain ${address}?`, text: "The server gets new connections again, according to its weight. If it was drained in other services too, that ends as well.", verb: "Undrain",
     async run() {
       const [, host, port] = address.match(/^\[?(.*?)\]?:(\d+)$/);
-      const drains = (await request("GET", "drains")).map((d) => d.drain);
+      const drains = (await request("GET", "drains")).filter((d) => !d.drain.only || d.services.includes(service)).map((d) => d.drain);
       for (const d of drains.filter((d) => d.address === host && (!d.port || d.port === Number(port)) && (!d.service || d.service === service))) {
         const target = new URLSearchParams({ address: host });
         if (d.port) target.set("port", d.port);
         if (d.service) target.set("service", d.service);
+        if (d.only) target.set("only", d.only);
         await request("DELETE", "drains?" + target);
       }
       return `${address} is not drained any more.`;

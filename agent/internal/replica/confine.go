@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -26,13 +27,13 @@ func confine(granted ipvs.Scope, before, after ipvs.Table, plan api.Plan) error 
 	return nil
 }
 
-// overreach describes how a change of the services in granted takes an address or a name from the others, or changes their
+// overreach describes how a change of the services in granted takes an address from the others, or changes their
 // hosts, or returns "".
 func overreach(granted ipvs.Scope, before, after ipvs.Table) string {
 	if len(granted) == 0 {
 		return ""
 	}
-	return cmp.Or(firstSNAT(before, after), foreignSource(granted, before, after), nameClash(granted, before, after))
+	return cmp.Or(firstSNAT(before, after), foreignSource(granted, before, after))
 }
 
 // firstSNAT describes a change that turns source NAT on, or returns "".
@@ -67,57 +68,13 @@ func foreignSource(granted ipvs.Scope, before, after ipvs.Table) string {
 	return ""
 }
 
-// nameClash describes a new name in granted that already stands for one service or one server outside, or returns "".
-func nameClash(granted ipvs.Scope, before, after ipvs.Table) string {
-	const harm = "; commands that use the name would fail, so choose another"
-	services, servers := map[string]bool{}, map[string][]netip.AddrPort{}
-	for have, want := range ipvs.Unshared(before, after) {
-		if want == nil {
-			continue
-		}
-		if have == nil {
-			have = &ipvs.Service{}
-		}
-		if want.Name != "" && want.Name != have.Name {
-			services[want.Name] = true
-		}
-		for _, d := range want.Destinations {
-			if old, _ := have.Destination(d.Addr); d.Name != "" && d.Name != old.Name {
-				servers[d.Name] = append(servers[d.Name], d.Addr)
-			}
-		}
+// LocalNames implements api.NameKeeper.
+func (r *Replica) LocalNames() ipvs.LocalNames { return r.State().LocalNames() }
+
+// withTeam returns c without its Team, and so without the need for that level, unless plan shows that it takes a name.
+func withTeam(c fsm.Command, plan api.Plan) fsm.Command {
+	if !slices.ContainsFunc(plan.Warnings, func(w api.Warning) bool { return w.Code == impact.SharedName }) {
+		c.Team = nil
 	}
-	if len(services)+len(servers) == 0 {
-		return ""
-	}
-	clashes := map[string]string{}
-	bearers := map[string][]ipvs.ServiceKey{}
-	meanings := map[string]netip.AddrPort{}
-	for s := range before.Services() {
-		if services[s.Name] {
-			bearers[s.Name] = append(bearers[s.Name], s.Key)
-		}
-		for _, d := range s.Destinations {
-			switch first, known := meanings[d.Name]; {
-			case servers[d.Name] == nil:
-			case known && first != d.Addr: // commands already need the service with this name
-				delete(servers, d.Name)
-				delete(clashes, d.Name)
-			default:
-				meanings[d.Name] = d.Addr
-				if !granted.Has(s.Key) && slices.ContainsFunc(servers[d.Name], func(a netip.AddrPort) bool { return a != d.Addr }) {
-					clashes[d.Name] = fmt.Sprintf("may not name a server %q, as %s of %s is named", d.Name, d.Addr, s.Key)
-				}
-			}
-		}
-	}
-	for name, keys := range bearers {
-		if len(keys) == 1 && !granted.Has(keys[0]) { // with more, commands already need the key
-			return fmt.Sprintf("may not name a service %q, as %s is named", name, keys[0]) + harm
-		}
-	}
-	for _, clash := range clashes {
-		return clash + harm
-	}
-	return ""
+	return c
 }

@@ -94,8 +94,7 @@ func (r *Replica) Confirm(ctx context.Context, revision uint64) error {
 func (r *Replica) withOrigin(c fsm.Command, message string) fsm.Command {
 	origin := c
 	origin.Time, origin.Node, origin.Message = time.Now().UTC().Truncate(time.Millisecond), r.name, message
-	level, members := origin.Level(), r.node.State().Members // none right after startup
-	if c.Level() < level && r.machine.State().Level() < level && (len(members) == 0 || len(tooOld(members, level)) > 0) {
+	if c.Level() < origin.Level() && (!r.Supports(origin) || r.machine.State().Answered(c.ID)) { // a retry must raise no level
 		return c
 	}
 	return origin

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -12,21 +13,46 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// raiseLevel makes sure that the cluster has the level that c needs. Package fsm explains
-// levels. The error names the members that do not support the level.
-func (r *Replica) raiseLevel(ctx context.Context, c fsm.Command) error {
+// raiseLevel makes sure that the cluster has the level that c needs. Package fsm explains levels. The error names the
+// members that do not support the level. A raise cannot be undone, so there is none for a command that would be refused,
+// or would change nothing. The latter is not to be committed, and unchanged is the answer to it.
+func (r *Replica) raiseLevel(ctx context.Context, c fsm.Command) (unchanged *fsm.Result, err error) {
 	level := c.Level()
-	if err := r.checkMembers(ctx, level, "features that"); err != nil || r.machine.State().Level() >= level {
-		return err
+	if r.machine.State().Level() >= level {
+		return nil, nil
 	}
-	_, _, err := r.commit(ctx, fsm.Command{ID: api.NewID(), By: c.By, Request: fsm.Raise(level)})
-	if err != nil {
-		return reply.Problem(err)
+	if err := r.tryCatchUp(ctx); err != nil {
+		return nil, reply.Problem(err)
+	}
+	s := r.machine.State()
+	if err := s.Check(c); !errors.Is(err, fsm.ErrLevel) {
+		return nil, reply.Problem(err)
+	}
+	if s.Answered(c.ID) { // that write needed no such level
+		return nil, reply.Problem(fmt.Errorf("%w, for a different write: use a new id instead of %q", fsm.ErrIDReused, c.ID))
+	}
+	if result, ok := s.Unchanged(c); ok {
+		return &result, nil
+	}
+	if _, err := c.Entries(); err != nil { // too large
+		return nil, reply.Problem(err)
+	}
+	if err := r.checkMembers(ctx, level, "features that"); err != nil {
+		return nil, err
+	}
+	if _, _, err := r.commit(ctx, fsm.Command{ID: api.NewID(), By: c.By, Request: fsm.Raise(level)}); err != nil {
+		return nil, reply.Problem(err)
 	}
 	if s := r.machine.State(); s.Revision() > 0 && !onlyInitialized(s) { // a new cluster has no release to return to
 		r.log.Info("the cluster begins to use the features of a higher level; this matters only for a downgrade", "level", level)
 	}
-	return nil
+	return nil, nil
+}
+
+// Supports reports whether the cluster has the level that c needs, or is known to allow it.
+func (r *Replica) Supports(c fsm.Command) bool {
+	level, members := c.Level(), r.node.State().Members // none right after startup
+	return r.machine.State().Level() >= level || len(members) > 0 && len(tooOld(members, level)) == 0
 }
 
 // checkMembers returns an error unless the cluster has the level, or can be raised to it. what needs the level.
@@ -44,9 +70,12 @@ func (r *Replica) checkMembers(ctx context.Context, level int, what string) erro
 	return nil
 }
 
-// admit refuses a state with groups, source NAT or port lists while a member is too old for them. It comes before the
-// directors are asked, because an older one would ignore the question, and so seem to agree.
+// admit refuses a state with local names, groups, source NAT or port lists while a member is too old for them. It comes
+// before the directors are asked, because an older one would ignore the question, and so seem to agree.
 func (r *Replica) admit(ctx context.Context, s fsm.State) error {
+	if names := s.LocalNames(); len(names) > 0 {
+		return r.checkMembers(ctx, fsm.Command{Team: names[0].Only.Scope()}.Level(), fmt.Sprintf("names of another team, such as %q, which", names[0].Name))
+	}
 	if t := s.Table(); t.UsesSNAT() || t.UsesPortLists() {
 		level := fsm.Command{Request: fsm.Replace{Services: []ipvs.Service{{SNAT: ipvs.SNAT{Auto: true}}}}}.Level()
 		return r.checkMembers(ctx, level, "source NAT or port lists, which")

@@ -9,12 +9,16 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// drainPoll is the time between checks of whether the kernel has applied a drain.
-const drainPoll = 50 * time.Millisecond
+const (
+	drainPoll  = 50 * time.Millisecond                 // between checks of whether the kernel has applied a drain
+	teamDrains = ipvs.MaxStoredDrains - ipvs.MaxDrains // limited callers leave the rest to the others
+	notLater   = "the drain does not cover services that get the server later"
+)
 
 // Drains implements api.Agent.
 func (i Inspector) Drains(context.Context) ([]api.DrainedServer, error) {
@@ -33,12 +37,44 @@ func (i Inspector) DrainServer(ctx context.Context, d ipvs.Drain) (api.DrainResu
 
 // DrainServerIn implements api.BatchDrainer.
 func (i Inspector) DrainServerIn(ctx context.Context, d ipvs.Drain, services []ipvs.ServiceKey) (api.DrainResult, error) {
+	return i.drain(ctx, d, services, ipvs.MaxStoredDrains)
+}
+
+// DrainServerWithin implements api.ScopeDrainer.
+func (i Inspector) DrainServerWithin(ctx context.Context, d ipvs.Drain, scope ipvs.Scope, services []ipvs.ServiceKey) (api.DrainResult, error) {
+	whole, scoped := d.Service == ipvs.ServiceKey{}, d
+	scoped.Only = ipvs.ScopeText(scope.String())
+	if whole && i.replica.Supports(fsm.Command{Request: fsm.DrainServers{Add: []ipvs.Drain{scoped}}}) {
+		return i.drain(ctx, scoped, []ipvs.ServiceKey{{}}, teamDrains)
+	}
+	result, err := i.drain(ctx, d, services, teamDrains)
+	if whole {
+		result.Warnings = append(result.Warnings, api.Warning{Code: impact.Drained, Message: notLater + ", because a member runs an older release"})
+	}
+	return result, err
+}
+
+// drain adds d for each of the services, while the cluster has at most limit drains.
+func (i Inspector) drain(ctx context.Context, d ipvs.Drain, services []ipvs.ServiceKey, limit int) (api.DrainResult, error) {
 	d.Since = time.Now().UTC().Truncate(time.Second)
 	plan, err := i.replica.Plan(ctx, api.Proposal{Drain: &d})
 	if err != nil {
 		return api.DrainResult{}, err
 	}
-	var request fsm.DrainServers
+	request, scope := fsm.DrainServers{Limit: limit}, d.Only.Scope()
+	own := map[ipvs.Target]bool{serverOf(d.Target()): true}
+	for _, o := range i.replica.State().Effective().Drains().List() {
+		if o.By != d.By {
+			continue
+		}
+		own[serverOf(o.Target())] = true
+		if d.Only != "" && serverOf(o.Target()) == serverOf(d.Target()) && o.Service != (ipvs.ServiceKey{}) && scope.Has(o.Service) && len(request.Remove) < ipvs.MaxDrains-1 {
+			request.Remove = append(request.Remove, o.Target()) // d takes its place
+		}
+	}
+	if len(own) > ipvs.MaxDrains {
+		return api.DrainResult{}, api.NewProblem(api.Invalid, fmt.Sprintf("%d drained servers, the limit is %d: undrain those that are back", len(own), ipvs.MaxDrains))
+	}
 	var targets []ipvs.Target
 	for _, service := range services {
 		one := d
@@ -57,26 +93,69 @@ func (i Inspector) UndrainServer(ctx context.Context, t ipvs.Target) (api.DrainR
 	return i.UndrainServers(ctx, []ipvs.Target{t})
 }
 
-// UndrainServers implements api.BatchDrainer.
+// UndrainServers implements api.BatchDrainer. A drain for a scope that ends in some of its services becomes one drain for
+// each of the others.
 func (i Inspector) UndrainServers(ctx context.Context, targets []ipvs.Target) (api.DrainResult, error) {
-	return i.changeDrains(ctx, "", targets, fsm.DrainServers{Remove: targets})
+	if _, err := i.replica.Table(ctx, false); err != nil { // to catch up
+		return api.DrainResult{}, err
+	}
+	state, request := i.replica.State(), fsm.DrainServers{Limit: teamDrains}
+	have, ends, split := state.Effective().Drains(), map[ipvs.Target]bool{}, map[ipvs.Target]bool{}
+	for _, t := range targets {
+		ends[t] = true
+	}
+	for _, d := range have.List() {
+		if d.Only == "" || serverOf(d.Target()) != serverOf(targets[0]) || ends[d.Target()] {
+			continue
+		}
+		var rest []ipvs.Drain
+		whole, parted := d.Target(), false
+		for _, service := range state.Table().Covered(whole) {
+			d.Service, d.Only = service, ""
+			if _, drained := have.Find(d.Target()); ends[d.Target()] {
+				split[d.Target()], parted = !drained, true
+			} else if !drained {
+				rest = append(rest, d)
+			}
+		}
+		if parted {
+			request.Remove, request.Add = append(request.Remove, whole), append(request.Add, rest...)
+		}
+	}
+	request.Remove = append(request.Remove, slices.DeleteFunc(slices.Clone(targets), func(t ipvs.Target) bool { return split[t] })...)
+	result, err := i.changeDrains(ctx, "", targets, request)
+	if result.Changed = err == nil; len(request.Add) > 0 {
+		result.Warnings = []api.Warning{{Code: impact.Drained, Message: "the server stays drained in other services; " + notLater}}
+	}
+	return result, err
 }
 
-// changeDrains commits a request for targets, which differ only in their service.
+// serverOf returns t for all services.
+func serverOf(t ipvs.Target) ipvs.Target { return ipvs.Target{Address: t.Address, Port: t.Port} }
+
+// changeDrains commits a request for targets, which concern one server. It uses request.Limit only if the default is too
+// low, because that needs a level.
 func (i Inspector) changeDrains(ctx context.Context, by string, targets []ipvs.Target, request fsm.DrainServers) (api.DrainResult, error) {
 	before := i.replica.State().Effective().Drains()
+	count := len(before.List()) - len(request.Remove)
+	for _, d := range request.Add {
+		if _, drained := before.Find(d.Target()); !drained {
+			count++
+		}
+	}
+	if count <= ipvs.MaxDrains || !i.replica.Supports(fsm.Command{Request: request}) {
+		request.Limit = 0
+	}
 	_, _, err := i.replica.Propose(ctx, fsm.Command{V: fsm.Version, ID: api.NewID(), By: by, Request: request})
 	if err != nil {
 		return api.DrainResult{}, err
 	}
-	changed, named := false, map[ipvs.ServiceKey]bool{}
-	for _, t := range targets {
-		_, drained := before.Find(t)
-		changed, named[t.Service] = changed || drained != (len(request.Add) > 0), true
-	}
-	services := i.replica.State().Table().Covered(ipvs.Target{Address: targets[0].Address, Port: targets[0].Port})
-	services = slices.DeleteFunc(services, func(k ipvs.ServiceKey) bool { return !named[k] && !named[ipvs.ServiceKey{}] })
-	return api.DrainResult{Changed: changed, Services: services}, nil
+	services := slices.DeleteFunc(i.replica.State().Table().Covered(serverOf(targets[0])), func(k ipvs.ServiceKey) bool {
+		return !slices.ContainsFunc(targets, func(t ipvs.Target) bool {
+			return t.Service == k || t.Service == ipvs.ServiceKey{} && t.Only.Scope().Has(k)
+		})
+	})
+	return api.DrainResult{Changed: count > len(before.List())-len(request.Remove), Services: services}, nil
 }
 
 // awaitDrainApplied waits until the directors send no new connections to t. If ctx ends first, it returns

@@ -18,11 +18,17 @@ import (
 // drainedServers returns one fault per drain reason, ordered by the first server with that reason.
 func drainedServers(drains ipvs.Drains) []api.Fault {
 	servers, reasons := map[string][]string{}, []string{}
+	counts := map[ipvs.Drain]int{} // by server and reason
 	for _, d := range drains.List() {
 		if servers[d.Reason] == nil {
 			reasons = append(reasons, d.Reason)
 		}
-		servers[d.Reason] = append(servers[d.Reason], d.Target().String())
+		server, names := ipvs.Drain{Address: d.Address, Port: d.Port, Reason: d.Reason}, servers[d.Reason]
+		if counts[server]++; counts[server] == 1 {
+			servers[d.Reason] = append(names, d.Target().String())
+		} else { // the drains of a server are neighbours
+			names[len(names)-1] = fmt.Sprintf("%s with %d drains", server.Target(), counts[server])
+		}
 	}
 	var list []api.Fault
 	for _, reason := range reasons {
