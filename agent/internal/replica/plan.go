@@ -21,7 +21,7 @@ const examineTimeout = 2 * time.Second
 
 // Plan implements api.Planner.
 func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
-	c := fsm.Command{ID: "plan", Only: p.Only, Request: fsm.Edit(p.Changes)}
+	c := fsm.Command{ID: "plan", Only: p.Only, Team: p.Granted, Request: fsm.Edit(p.Changes)}
 	switch {
 	case p.Replace != nil:
 		c.Request = fsm.Replace(*p.Replace)

@@ -25,7 +25,7 @@ func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (
 	if err := r.refuseAlone(); err != nil {
 		return api.WriteResult{}, err
 	}
-	command := fsm.Command{V: fsm.Version, ID: w.ID, By: w.By, IfRevision: w.IfRevision, Confirm: w.Confirm, Only: w.Only, Request: fsm.Edit(w.Changes)}
+	command := fsm.Command{V: fsm.Version, ID: w.ID, By: w.By, IfRevision: w.IfRevision, Confirm: w.Confirm, Only: w.Only, Team: w.Granted, Request: fsm.Edit(w.Changes)}
 	message := w.Message
 	switch {
 	case w.Rollback != nil:
@@ -45,7 +45,7 @@ func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (
 	if err != nil {
 		return api.WriteResult{}, err
 	}
-	if command, err = r.settleLimit(ctx, r.withOrigin(command, message)); err != nil {
+	if command, err = r.settleLimit(ctx, r.withOrigin(withTeam(command, plan), message)); err != nil {
 		return api.WriteResult{}, err
 	}
 	result, index, err := r.Propose(ctx, command)
@@ -91,8 +91,10 @@ func (r *Replica) Propose(ctx context.Context, command fsm.Command) (result fsm.
 	if err := r.check(ctx, command); err != nil {
 		return fsm.Result{}, 0, err
 	}
-	if err := r.raiseLevel(ctx, command); err != nil {
+	if unchanged, err := r.raiseLevel(ctx, command); err != nil {
 		return fsm.Result{}, 0, err
+	} else if unchanged != nil {
+		return *unchanged, r.machine.State().Index(), nil
 	}
 	index, result, err = r.commit(ctx, command)
 	if err != nil {
