@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -30,7 +29,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
-	"github.com/ipvs-ha/ipvs-ha/internal/tracked"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
@@ -129,24 +127,9 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 		return err
 	}
 	a.replica = replica.New(replica.Config{
-		Name: cfg.Node, Node: a.node, Machine: machine, Changed: changed, Recorder: a.recorder, Tracks: a.allTracks, Logger: opts.Logger,
+		Name: cfg.Node, Node: a.node, Machine: machine, Changed: changed, Recorder: a.recorder, Tracks: agentTracks{a}, Logger: opts.Logger,
 	})
 	return nil
-}
-
-// allTracks returns the tracked checks of all directors.
-func (a *Agent) allTracks() tracked.Cluster {
-	return a.tracks.All(a.settings.Get(), a.node.Declarations())
-}
-
-// warnOfPrimaries tells the operator who stops this agent if that may hand an address to a stale primary.
-func (a *Agent) warnOfPrimaries(ctx context.Context, log *slog.Logger) {
-	if !slices.ContainsFunc(a.allTracks(), tracked.Director.HasPrimary) {
-		return
-	}
-	if warning := status.Contested(ctx, a.reporter.Member, peers.Directors(a.node.State()), a.node.ID()); warning != "" {
-		log.Warn("this agent is stopping, although " + warning)
-	}
 }
 
 // start starts the parts in group. When ctx ends, they stop in four stages: the groups, after the active role, then

@@ -37,7 +37,7 @@ func (a *Agent) newReloader(opts Options) *reload.Reloader {
 type reloadHost struct{ *Agent }
 
 func (h reloadHost) Try(ctx context.Context, next configs.Config) (warnings []string, err error) {
-	all := h.allTracks()
+	all := agentTracks(h).AskTracks(ctx)
 	if required := director.PrimaryChecks(&next); len(required) > 0 && !reflect.DeepEqual(required, director.PrimaryChecks(h.settings.Get())) {
 		status, err := h.reporter.Status(ctx)
 		if err != nil {

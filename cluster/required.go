@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -17,13 +18,38 @@ type Declaration struct {
 
 // Declarations returns those of the other nodes that have one, sorted by id. A member counts even while it is down, also
 // after a restart of this node. Declarations does not block.
-func (n *Node) Declarations() (list []Declaration) {
+func (n *Node) Declarations() []Declaration { return n.declarations(n.book.lastAnswers()) }
+
+// AskDeclarations is like Declarations, but asks the other directors first, because their last hellos may be older than
+// a change that an operator has just made. It waits for half a second at most.
+func (n *Node) AskDeclarations(ctx context.Context) []Declaration {
+	var (
+		mu      sync.Mutex
+		wg      sync.WaitGroup
+		answers = map[string]hello{}
+	)
+	maps.Copy(answers, n.book.lastAnswers())
+	for _, e := range n.book.list() {
+		if e.ID != n.id && !e.Witness {
+			wg.Go(func() {
+				if h, err := n.greet(ctx, e); err == nil {
+					mu.Lock()
+					defer mu.Unlock()
+					answers[e.ID] = h
+				}
+			})
+		}
+	}
+	wg.Wait()
+	return n.declarations(answers)
+}
+
+func (n *Node) declarations(answers map[string]hello) (list []Declaration) {
 	add := func(e entry) {
 		if e.ID != n.id && e.Requires+e.Declares != "" && !slices.ContainsFunc(list, func(d Declaration) bool { return d.ID == e.ID }) {
 			list = append(list, Declaration{e.ID, cmp.Or(e.Name, e.ID), e.Requires, e.Declares})
 		}
 	}
-	answers := n.book.lastAnswers()
 	n.book.mu.Lock()
 	defer n.book.mu.Unlock()
 	for id, e := range n.book.entries {

@@ -2,7 +2,9 @@ package cluster
 
 import (
 	"log/slog"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
@@ -55,4 +57,17 @@ func TestAPrimaryKeepsItsVote(t *testing.T) {
 	if all.weigh(); all.yields("").ID == "b" {
 		t.Error("the owner of a pinned group would yield")
 	}
+}
+
+func TestAskingForDeclarationsWaitsForNoRound(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		var text atomic.Value
+		text.Store("old")
+		_, _, nodes := examined(t, func(cfg *Config) { cfg.Declares = func() string { return text.Load().(string) } })
+		time.Sleep(2 * settledInterval)
+		text.Store("new")
+		if got := nodes[0].AskDeclarations(t.Context()); len(got) != 2 || got[0].Declares != "new" || got[1].Declares != "new" {
+			t.Errorf("%+v", got)
+		}
+	})
 }

@@ -209,6 +209,11 @@ func TestWriterStaysWithItsPrimary(t *testing.T) {
 			p.awaitOwner(c, "d2")
 			d2.awaitAnswer(0, "", "undrain", "d2")
 			d2.awaitAnswer(0, "warning: d1 and d2 claim to be the primary", "transfer", "d2", "--group", group)
+			p.awaitOwner(c, "d1")
+			d2.kill(syscall.SIGTERM)
+			if log, err := os.ReadFile(d2.dir + ".log"); !strings.Contains(string(log), "is stopping, although d2 and d1 claim") {
+				t.Errorf("the stop of d2 has logged no warning: %v", err)
+			}
 		})
 	}
 }

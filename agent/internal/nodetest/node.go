@@ -49,7 +49,7 @@ func New(handler Handler) *Node {
 	n.machine = fsm.New(n.changed.Tell)
 	n.Replica = replica.New(replica.Config{
 		Name: n.ID(), Node: n, Machine: n.machine, Changed: &n.changed, Logger: slog.New(slog.DiscardHandler),
-		Tracks: func() tracked.Cluster { return n.Tracks },
+		Tracks: n,
 	})
 	return n
 }
@@ -94,6 +94,12 @@ func (n *Node) State() cluster.State {
 
 // Declarations implements peers.Node.
 func (n *Node) Declarations() []cluster.Declaration { return nil }
+
+// KnownTracks implements replica.Tracks.
+func (n *Node) KnownTracks() tracked.Cluster { return n.Tracks }
+
+// AskTracks implements replica.Tracks.
+func (n *Node) AskTracks(context.Context) tracked.Cluster { return n.Tracks }
 
 // Call implements peers.Node.
 func (n *Node) Call(_ context.Context, id, method string, body []byte) ([]byte, error) {

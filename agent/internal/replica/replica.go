@@ -33,14 +33,20 @@ type Node interface {
 	ReadAhead() error
 }
 
+// Tracks gives the tracked checks of all directors.
+type Tracks interface {
+	KnownTracks() tracked.Cluster // does not block
+	AskTracks(ctx context.Context) tracked.Cluster
+}
+
 // Config holds what a Replica needs.
 type Config struct {
 	Name     string // of this node
 	Node     Node
-	Machine  *fsm.Machine           // to which Node applies the log
-	Changed  *notify.Change         // Machine and Node tell it about their changes
-	Recorder *metrics.Recorder      // nil records nothing
-	Tracks   func() tracked.Cluster // nil: no director tracks anything
+	Machine  *fsm.Machine      // to which Node applies the log
+	Changed  *notify.Change    // Machine and Node tell it about their changes
+	Recorder *metrics.Recorder // nil records nothing
+	Tracks   Tracks            // nil: no director tracks anything
 	Logger   *slog.Logger
 }
 
@@ -60,7 +66,7 @@ type Replica struct {
 	started  time.Time
 	changes  changeHistory
 	indexes  peers.Shared[uint64] // of the leader
-	tracks   func() tracked.Cluster
+	tracks   Tracks
 	delayed  atomic.Pointer[api.Fault] // UndoUnconfirmed writes it
 	awaited  atomic.Pointer[[]silence] // EndWaits writes it
 }
@@ -89,7 +95,7 @@ func (r *Replica) Tracks() tracked.Cluster {
 	if r.tracks == nil {
 		return nil
 	}
-	return r.tracks()
+	return r.tracks.KnownTracks()
 }
 
 // ReadAhead implements cluster.PairConfig.ReadAhead.

@@ -14,6 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -107,7 +108,7 @@ func (r *Replica) delay(ctx context.Context, s fsm.State) *api.Fault {
 
 // unsafe returns why the step between two states needs an operator's force for a primary's sake, or "".
 func (r *Replica) unsafe(before, after fsm.State) string {
-	for _, w := range r.untracked(before, after) {
+	for _, w := range impact.OfTracking(before.Table(), after.Table(), r.Tracks()) {
 		if w.Blocks {
 			return w.Message
 		}
@@ -134,8 +135,8 @@ func (r *Replica) undo(ctx context.Context, s fsm.State, log *events.Log) {
 		r.log.Warn("cannot undo a change that was not confirmed", "revision", newest.Number, "error", err)
 		return
 	}
-	_ = r.machine.Wait(ctx, index) // the leader has usually applied it
-	for _, w := range r.untracked(s, r.machine.State()) { // no operator sees a plan
+	_ = r.machine.Wait(ctx, index)                                                          // the leader has usually applied it
+	for _, w := range impact.OfTracking(s.Table(), r.machine.State().Table(), r.Tracks()) { // no operator sees a plan
 		r.log.Warn("after the automatic rollback: " + w.Message)
 	}
 	log.Add(api.Event{Kind: events.RolledBack, Cause: fmt.Sprintf("%s; the table is that of revision %d again", reason, former)})
