@@ -143,7 +143,15 @@ func TestPostgreSQL(t *testing.T) {
 		replica.awaitRow("select count(*) from writes where number in ("+strings.Join(numbers, ",")+")", strconv.Itoa(len(numbers)))
 		t.Logf("%s: healthy after %v, with %d writes", step, time.Since(began).Round(time.Second), len(numbers))
 	}
+	hold := func(length time.Duration, writes, reads *database) {
+		t.Helper()
+		for from := time.Now(); time.Since(from) < length; {
+			writer.awaitServer(writes)
+			reader.awaitServer(reads)
+		}
+	}
 	healthy("start", db1, db2)
+	hold(5*time.Second, db1, db2) // a fault that comes and goes with the address would keep it away for a minute
 
 	reader.confine("")
 	db2.down(cleanly)
@@ -179,11 +187,7 @@ func TestPostgreSQL(t *testing.T) {
 	stale := db2.sql("select count(*) from writes")
 	db2.start()
 	w1.awaitAnswer(1, "more than one director is the primary", "status", "--check")
-	returned := time.Now()
-	for time.Since(returned) < 12*time.Second { // a failback would be due after about 6 s
-		writer.awaitServer(db1)
-		reader.awaitServer(db1)
-	}
+	hold(12*time.Second, db1, db1) // a failback would be due after about 6 s
 	w1.awaitAnswer(1, "more than one director is the primary", "status", "--check")
 	if now := db2.sql("select count(*) from writes"); now != stale {
 		t.Fatalf("the stale primary had %s rows, and has %s", stale, now)
@@ -218,6 +222,5 @@ func TestPostgreSQL(t *testing.T) {
 	}
 	rename("writer", "db", strings.Replace(w1.mustHA("get"), "writer:", "db:", 1), "apply", "-f", "-")
 	rename("db", "writer", "", "restore", backup, "--yes")
-	writer.awaitServer(db1)
-	reader.awaitServer(db2)
+	hold(time.Second, db1, db2)
 }
