@@ -86,6 +86,8 @@ type follower struct {
 
 	stretch stretchWatch
 
+	nameless slot.Set // see rankedName
+
 	waits bool // this director copies no connections, perhaps for lack of a backup daemon
 
 	judged struct { // the last result of table with this director's own verdicts
@@ -109,7 +111,7 @@ func (f *follower) update() roleState {
 	f.serveLocally(state)
 	f.noteIsolation(state.Isolated)
 	s.leads = f.leads(state)
-	s.stands = state.Stands && eligible(f.Fitness()) && !syncd.Host{}.BackupOnly() // its backup daemon must receive the connections of the winner
+	s.stands = state.Stands && eligible(f.eligibility(f.role.Get()).fitness()) && !syncd.Host{}.BackupOnly() // its backup daemon must receive the connections of the winner
 	replicated := f.replica.State()
 	if d := f.desired(replicated, s.role()); !f.next.CaughtUp || differ(d, f.given) {
 		asked := f.loop.Set(d)
@@ -122,6 +124,9 @@ func (f *follower) update() roleState {
 		f.group.give(d, asked)
 	}
 	owned, moved := f.next.Owns, f.place(replicated)
+	if moved { // before the role: a fault of an interface that has lost its last VIP would count for all slots
+		f.noteIsolation(state.Isolated)
+	}
 	s.daemons, s.overdue = f.loop.Status().Seen >= f.number, !time.Now().Before(f.dueBy)
 	f.next = f.next.In(s.mayOwn(), state.Term, boottime.Now())
 	f.next.Owns = f.next.Slots.InUse().With(slot.Default, f.next.Active) // groups wait for no daemon: all directors run both
@@ -130,7 +135,7 @@ func (f *follower) update() roleState {
 	for id := range (owned ^ f.next.Owns).All() {
 		f.owners[id].push()
 	}
-	if moved {
+	if f.noteNamesakes(state) || moved {
 		f.offerGroups()
 	}
 	f.waits = f.connections.Follow(state.Active, s.role())
@@ -174,7 +179,7 @@ func differ(d, given reconcile.Desired) bool {
 // planned transfer until its successor is ready. A barred director is a standby in all these cases.
 // So is half of a pair that is elected while the other half serves alone: it will hand leadership over.
 func (f *follower) leads(state cluster.State) bool {
-	fitness := f.Fitness()
+	fitness := f.eligibility(f.role.Get()).fitness() // optional checks only rank
 	if fitness.Barred {
 		return false
 	}

@@ -99,6 +99,8 @@ func (v view) serving() *api.Serving {
 			s = v.peerServing()
 		} else if s == nil && active && n.State == api.StateUnreachable && n.Role == api.RoleDirector && (v.state.Members[i].Reachable || v.state.Members[i].Blocked) {
 			s = &api.Serving{Node: n.Name, Cause: "leader; no status report in time, so this is not certain"}
+		} else if active && n.State == api.StateUnreachable && v.named() {
+			s = &api.Serving{Node: n.Name, Cause: "heard only through another voter, so this is not certain"}
 		}
 		if s != nil && (found == nil || active) {
 			found = s
@@ -229,7 +231,7 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 	faults := slices.Clone(n.Faults)
 	if n.Drained && !servesAny(n) { // planned work
 		for i := range faults {
-			if code := fault.Code(faults[i].Code); code != fault.Diverged && code != fault.Disputed && code != fault.Copied { // no planned work explains these
+			if code := fault.Code(faults[i].Code); code != fault.Diverged && code != fault.Disputed && code != fault.Copied && code != fault.SameName { // no planned work explains these
 				faults[i].Severity = api.Note
 			}
 		}
