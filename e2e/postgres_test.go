@@ -208,19 +208,26 @@ func TestPostgreSQL(t *testing.T) {
 			d.mustHA("reload")
 		}
 	}
-	rename := func(from, to, input string, args ...string) {
+	refused := func(input string, args ...string) {
 		t.Helper()
-		if out, code := w1.haInput(input, args...); code != 1 || !strings.Contains(out, from) || !strings.Contains(out, "primary") {
+		if out, code := w1.haInput(input, args...); code != 1 || !strings.Contains(out, "a replica could serve") {
 			t.Fatalf("%v leaves the primary check without its group: exit %d\n%s", args, code, out)
 		}
+	}
+	rename := func(to, input string, args ...string) {
+		t.Helper()
 		follow("writer, db")
 		w1.mustApply(input, args...)
-		w1.awaitAnswer(0, to+"  ", "status")
+		w1.awaitAnswer(0, "\n"+to+"  ", "status")
 		writer.awaitServer(db1)
 		follow(to)
-		healthy(args[0], db1, db2)
 	}
-	rename("writer", "db", strings.Replace(w1.mustHA("get"), "writer:", "db:", 1), "apply", "-f", "-")
-	rename("db", "writer", "", "restore", backup, "--yes")
+	renamed := strings.Replace(w1.mustHA("get"), "writer:", "db:", 1)
+	refused(renamed, "apply", "-f", "-")
+	rename("db", renamed, "apply", "-f", "-")
+	refused("", "restore", backup, "--yes") // at once after the reloads
+	healthy("rename", db1, db2)
+	rename("writer", "", "restore", backup, "--yes")
+	healthy("restore", db1, db2)
 	hold(time.Second, db1, db2)
 }
