@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
@@ -17,8 +18,8 @@ import (
 
 // ReleaseLease tells the other members that the node of cfg, whose process has ended, no longer uses the leader's lease
 // or that of any group. Its successors then need not wait for leases that may be stretched. The caller must have made
-// sure that the host has stopped serving. ReleaseLease fails if the node is running, and does nothing if it cannot have
-// had a lease. Members that miss a message wait until that lease ends.
+// sure that the host has stopped serving. ReleaseLease fails if the node is running or its port is in use, and does nothing
+// if it cannot have had a lease. Members that miss a message wait until that lease ends.
 func ReleaseLease(ctx context.Context, cfg Config) error {
 	var rec record
 	data, err := os.ReadFile(filepath.Join(cfg.DataDir, datadir.IdentityName))
@@ -31,13 +32,16 @@ func ReleaseLease(ctx context.Context, cfg Config) error {
 	if err != nil || !mayHaveLed(rec, cfg) && !askedForGroups(rec) {
 		return err
 	}
-	n, err := New(cfg) // its lock keeps the next run from starting meanwhile
+	// It waits neither for the lock nor for the port: a node that has them may serve again after the caller's clean-up.
+	n, err := newNode(cfg, 0) // its lock keeps the next run from starting meanwhile
 	if err != nil {
 		return err
 	}
-	// A copy of the data directory on another host must not speak for the original.
+	// A copy of the data directory must not speak for the original. On the same host, only the port shows that one runs.
 	if !n.copies.displaced() {
-		err = n.lease.releaseLast(ctx, n.disk)
+		if err = n.port.Probe(); err == nil || errors.Is(err, syscall.EADDRNOTAVAIL) {
+			err = n.lease.releaseLast(ctx, n.disk)
+		}
 	}
 	return errors.Join(err, n.Close())
 }

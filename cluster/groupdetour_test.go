@@ -1,9 +1,18 @@
 package cluster
 
 import (
+	"encoding/json"
+	"fmt"
+	"maps"
 	"reflect"
+	"slices"
+	"strconv"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/grouplease"
 )
 
 // apart returns two directors and a witness. d1 leads, and d2 owns both groups. The directors reach only the witness.
@@ -81,6 +90,114 @@ func TestALeadingWitnessRemovesAMember(t *testing.T) {
 			t.Fatal(err)
 		}
 		e.owner("b", nodes[0])
+	})
+}
+
+func TestAnOwnerIsAfarOnlyWhileItIsHeard(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		d1, d2, _ := apart(t, newEstate(t))
+		if there, here := d1.State().Groups[0], d2.State().Groups[0]; !there.Afar || here.Afar {
+			t.Errorf("d1 sees %+v, and d2 sees %+v", there, here)
+		}
+		d2.kill()
+		time.Sleep(leaseProfile.Lease)
+		if s := d1.State().Groups[0]; s.Afar {
+			t.Errorf("d1 sees %+v", s)
+		}
+	})
+}
+
+func TestAnOptionalCheckMovesNothingByADetour(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		e := newEstate(t)
+		_, d2, _ := apart(t, e)
+		e.change("a", func(g *Group) { g.Fitness = Fitness{Class: 1, Content: true, Reasons: []string{"optional"}} }, d2)
+		time.Sleep(10 * time.Second)
+		if owner, _ := e.watches["a"].held(); owner != "d2" {
+			t.Errorf("the owner is %q", owner)
+		}
+	})
+}
+
+func TestVacancyByHellos(t *testing.T) {
+	cfg, fsm := newBed(t, 1).config(1, 1), &list{}
+	cfg.FSM, cfg.Applied = fsm, fsm.applied
+	n, err := New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	for _, tt := range []struct {
+		groups []string // as each director sends it
+		want   bool
+	}{
+		{[]string{`{"name":"a"}`, `{"name":"a"}`}, true}, // 0.4.0
+		{[]string{`{"name":"a"}`, `{"name":"a","owns":true}`}, false},
+		{[]string{`{"name":"a"}`, `{"name":"a","vacant":false}`}, false},
+		{[]string{`{"name":"a","vacant":true}`, `{"name":"a","vacant":false}`}, true},
+	} {
+		answers := map[string]hello{}
+		for i, group := range tt.groups {
+			var h hello
+			if err := json.Unmarshal([]byte(`{"groups":[`+group+`]}`), &h); err != nil {
+				t.Fatal(err)
+			}
+			answers[strconv.Itoa(i)] = h
+		}
+		if n.book.setAnswers(answers); n.GroupVacant("a") != tt.want {
+			t.Errorf("%s: want vacant: %t", tt.groups, tt.want)
+		}
+	}
+}
+
+// TestDetoursOverTCP queues detours faster than they are sent.
+func TestDetoursOverTCP(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		d1, _, witness := apart(t, newEstate(t))
+		g := d1.lease.groups
+		g.step(func() {
+			k := g.link(witness.id)
+			clear(k.detours)
+			k.askedTCP = true
+			for sent := range time.Duration(2) {
+				for i := range 2 * maxDetours {
+					g.Detour(witness.id, grouplease.Detour{From: fmt.Sprintf("%016x", i/4), To: fmt.Sprintf("%016x", i%4), Ask: grouplease.Ask{Sent: sent}})
+				}
+			}
+			waiting := slices.Collect(maps.Values(k.detours))
+			for _, b := range waiting {
+				if m, err := parseGroupMessage(b); err != nil || m.ask.Sent != 1 {
+					t.Errorf("%+v is not the newest: %v", m, err)
+				}
+			}
+			if len(waiting) != maxDetours {
+				t.Errorf("%d detours wait, want %d", len(waiting), maxDetours)
+			}
+		})
+		eventually(t, "an empty queue", func() bool {
+			g.mu.Lock()
+			defer g.mu.Unlock()
+			return len(g.link(witness.id).detours) == 0
+		})
+	})
+}
+
+func TestSettledGroupsCostNoFitness(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		e := newEstate(t)
+		var judged atomic.Int64
+		_, nodes := three(t, func(c *Config) {
+			e.give(c)
+			ownerOf(c).fitness = func() Fitness { judged.Add(1); return Fitness{} }
+		})
+		e.owner("a", nodes...)
+		leader, _ := leaderOf(nodes...)
+		m := &membership{base: leader.base, lease: leader.lease}
+		synctest.Wait()
+		before := judged.Load()
+		if m.groupsSettled(); m.settling.since == 0 || judged.Load() != before {
+			t.Errorf("%+v; the fitness was judged %d times", m.settling, judged.Load()-before)
+		}
 	})
 }
 

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -13,14 +14,18 @@ import (
 // A groupLink carries asks and answers to one other node. Each is a datagram. Asks also go over TCP while the node's
 // datagrams bring no answer, and answers while its asks come that way. Detours do so in both cases.
 type groupLink struct {
-	waiting  time.Duration     // since when no datagram has answered an ask; 0: none is open
-	answered time.Duration     // when the newest ask that a datagram has answered was sent
-	tcpUntil time.Duration     // until then answers go over TCP too
-	askedTCP bool              // the last ask went over TCP too
-	answer   grouplease.Answer // the newest one to the node
-	sending  int               // messages on their way over TCP; at most maxByTCP
-	queued   [3][]byte         // the newest ask, answer and detour that wait for them
+	waiting  time.Duration        // since when no datagram has answered an ask; 0: none is open
+	answered time.Duration        // when the newest ask that a datagram has answered was sent
+	tcpUntil time.Duration        // until then answers go over TCP too
+	askedTCP bool                 // the last ask went over TCP too
+	answer   grouplease.Answer    // the newest one to the node
+	sending  int                  // messages on their way over TCP; at most maxByTCP
+	queued   [2][]byte            // the newest ask and answer that wait for them
+	detours  map[[2]string][]byte // the same for detours, by their ends; at most maxDetours
 }
+
+// maxDetours is more than the detours that start or end at one node of seven voters.
+const maxDetours = 16
 
 // link returns the link to a node. The caller must hold mu, as for all methods in this file but hear and answerMessage.
 func (g *groupRunner) link(id string) *groupLink {
@@ -31,7 +36,7 @@ func (g *groupRunner) link(id string) *groupLink {
 				delete(g.links, other)
 			}
 		}
-		k = &groupLink{}
+		k = &groupLink{detours: map[[2]string][]byte{}}
 		g.links[id] = k
 	}
 	return k
@@ -70,7 +75,12 @@ func (g *groupRunner) send(to string, m *groupMessage, byTCP bool) {
 		return
 	}
 	k := g.link(to)
-	if k.queued[m.kind-groupAsk] = slices.Clone(b); k.sending < maxByTCP {
+	if ends := [2]string{m.from, m.to}; m.kind != groupDetour {
+		k.queued[m.kind-groupAsk] = slices.Clone(b)
+	} else if k.detours[ends] != nil || len(k.detours) < maxDetours {
+		k.detours[ends] = slices.Clone(b)
+	}
+	if k.sending < maxByTCP {
 		k.sending++
 		g.sending.Go(func() { g.sendQueued(to, k) })
 	}
@@ -80,9 +90,10 @@ func (g *groupRunner) send(to string, m *groupMessage, byTCP bool) {
 func (g *groupRunner) sendQueued(to string, k *groupLink) {
 	for {
 		g.mu.Lock()
-		queued := k.queued
-		done := g.closed || queued[0] == nil && queued[1] == nil && queued[2] == nil
-		if k.queued = [3][]byte{}; done {
+		queued := slices.AppendSeq(slices.Clone(k.queued[:]), maps.Values(k.detours))
+		done := g.closed || queued[0] == nil && queued[1] == nil && len(k.detours) == 0
+		clear(k.detours)
+		if k.queued = [2][]byte{}; done {
 			k.sending--
 		}
 		g.mu.Unlock()

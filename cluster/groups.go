@@ -36,6 +36,7 @@ type GroupState struct {
 	Name             string
 	Owner, OwnerName string   // id and name of the node that serves, or is about to; "": none, or unknown to this node
 	Alone            bool     // that node is half of a pair, and has no majority lease
+	Afar             bool     // that node is heard only through another voter, and says that it serves
 	PeerServes       bool     // the beacons of the other half of a pair say that it serves, even if this node does too
 	Stretch          Stretch  // of this node's lease
 	Failback         Failback // the one that is pending; only the owner knows it
@@ -147,7 +148,8 @@ func (n *Node) awaitOwner(ctx context.Context, group string, e entry) error {
 }
 
 // GroupVacant reports whether a majority of the voters hears no owner of the group with that name. An empty
-// GroupState.Owner says less: the owner may only be out of this node's reach.
+// GroupState.Owner says less: the owner may only be out of this node's reach. If no voting director can tell, as up to
+// 0.4.0, it is enough that no node that answers owns the group.
 func (n *Node) GroupVacant(group string) bool {
 	_, votes := n.raft.otherVoters()
 	for _, g := range n.lease.groups.known() {
@@ -156,12 +158,13 @@ func (n *Node) GroupVacant(group string) bool {
 		}
 	}
 	n.wakePeers.Send() // only voting directors ask the voters
-	vacant := false
+	told, vacant := false, false
 	for _, h := range n.book.lastAnswers() {
-		g, _ := h.group(group)
-		vacant = vacant || g.Vacant
+		if g, _ := h.group(group); g.Vacant != nil {
+			told, vacant = true, vacant || *g.Vacant
+		}
 	}
-	return vacant && n.ownerByHellos(group) == ""
+	return (vacant || !told) && n.ownerByHellos(group) == ""
 }
 
 // GroupsChanged makes the node call Config.Groups soon. It does not block.

@@ -16,7 +16,7 @@ type helloGroup struct {
 	Usable  bool    `json:"usable,omitempty"`
 	Pinned  bool    `json:"pinned,omitempty"`
 	Owns    bool    `json:"owns,omitempty"`   // the node has the lease, or a pair's permit
-	Vacant  bool    `json:"vacant,omitempty"` // see Node.GroupVacant
+	Vacant  *bool   `json:"vacant,omitempty"` // see Node.GroupVacant; nil: the node has no vote, or an older release
 	Rank    int     `json:"rank,omitempty"`
 	Fitness Fitness `json:"fitness,omitzero"`
 	// Told is like hello.Told, if that is worse than Fitness.
@@ -47,6 +47,7 @@ func (g *groupRunner) helloGroups() (groups []helloGroup, failback bool) {
 		return nil, false
 	}
 	permits, now := g.pair.owners().serves, g.cfg.Now()
+	_, votes := g.raft.otherVoters()
 	groups = make([]helloGroup, len(list))
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -54,7 +55,9 @@ func (g *groupRunner) helloGroups() (groups []helloGroup, failback bool) {
 		o, h := &list[i], &groups[i]
 		*h = helloGroup{Slot: o.Slot, Name: o.Name, Usable: o.Usable, Pinned: o.Pinned, Rank: o.Rank, Fitness: g.groupFitness(o)}
 		h.Owns = permits.Has(o.Slot) || now < g.leases.Status(o.Slot).Until
-		h.Vacant = !h.Owns && g.leases.Vacant(o.Slot)
+		if votes {
+			h.Vacant = new(!h.Owns && g.leases.Vacant(o.Slot))
+		}
 		if told := g.leases.Told(o.Slot); h.Fitness.Fitter(told) {
 			h.Told = &Fitness{Class: told.Class, Weights: told.Weights}
 		}
@@ -94,7 +97,7 @@ func (g *groupRunner) states() []GroupState {
 		if _, ok := names[s.Owner]; !ok {
 			names[s.Owner] = g.raft.name(s.Owner)
 		}
-		s.OwnerName = names[s.Owner]
+		s.OwnerName, s.Afar = names[s.Owner], g.servesAfar(s.Owner, s.Slot)
 	}
 	return states
 }

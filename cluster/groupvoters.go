@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
@@ -34,7 +35,13 @@ func (m *membership) groupsSettled() bool {
 	}
 	settled := !g.exist()
 	if !settled && s.since != 0 {
-		g.step(func() { settled = g.leases.Settled(s.since) })
+		asks := readLease(m.lease, func(*lease.Machine) bool {
+			settled = g.leases.Settled(s.since)
+			return g.leases.Next() == 0
+		})
+		if asks { // a step judges this node's fitness, which is too costly for each round
+			g.step(g.leases.Advance)
+		}
 	}
 	return settled
 }

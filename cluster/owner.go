@@ -40,8 +40,8 @@ type Holder interface {
 	// the lease is not renewed.
 	Leave(ctx context.Context, next string)
 	// Release follows Hold(0) when this node gives up its lease early. It returns nil
-	// when the Owner no longer uses the lease. After an error the lease expires instead. The node
-	// with the id next is waiting for the lease; next is "" if no node is.
+	// when the Owner no longer uses the lease. After an error it is called again, until the lease expires.
+	// The node with the id next is waiting for the lease; next is "" if no node is.
 	Release(ctx context.Context, next string) error
 	// Record is called when a tenure of this node begins, and again when the tenure has ended.
 	Record(t Tenure)

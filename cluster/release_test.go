@@ -2,10 +2,16 @@ package cluster
 
 import (
 	"context"
+	"errors"
+	"os"
+	"path/filepath"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
@@ -131,6 +137,51 @@ func TestReleaseFreesEveryLease(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.movesSoon(t)
+	})
+}
+
+// TestReleaseOfACopyBesideItsOriginal: the copy has the same host, address and port, but a lock of its own.
+func TestReleaseOfACopyBesideItsOriginal(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		c := newStretchedCluster(t, 3, nil)
+		copied := c.leader.cfg.unowned()
+		copied.DataDir = filepath.Join(t.TempDir(), "copy")
+		synctest.Wait()
+		if err := os.CopyFS(copied.DataDir, os.DirFS(c.leader.cfg.DataDir)); err != nil {
+			t.Fatal(err)
+		}
+		c.leader.cut()
+		if err := ReleaseLease(t.Context(), copied); !errors.Is(err, syscall.EADDRINUSE) {
+			t.Errorf("got %v, want that the port is in use", err)
+		}
+		time.Sleep(2 * leaseProfile.Lease) // the watches fail if the copy has freed anything
+	})
+}
+
+func TestAStartWaitsForARelease(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		c := newStretchedCluster(t, 3, nil)
+		c.leader.kill()
+		for _, w := range c.leases {
+			w.shut("d1")
+		}
+		defer c.others[1].deaf.begin()()
+		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		defer cancel()
+		released := make(chan error, 1)
+		go func() { released <- ReleaseLease(ctx, c.leader.cfg.unowned()) }()
+		time.Sleep(10 * time.Millisecond)
+		began := time.Now()
+		if err := ReleaseLease(ctx, c.leader.cfg.unowned()); !errors.Is(err, datadir.ErrInUse) || time.Since(began) != 0 {
+			t.Errorf("a second release: %v, after %v", err, time.Since(began))
+		}
+		n, err := New(c.leader.cfg.unowned())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(<-released, n.port.Probe(), n.Close()); err != nil {
+			t.Error(err)
+		}
 	})
 }
 

@@ -26,11 +26,19 @@ func TestReleaseFreesAGroup(t *testing.T) {
 	})
 	began := time.Now()
 	g.strike(kill9, owner)
-	g.runIn(owner.ns, owner.binary(), "release", "--config", owner.dir+".yaml")
 	p := g.watched["a"]
+	end := began.Add(8 * time.Second)
+	moved := func() bool {
+		return slices.ContainsFunc(p.between(began, end), func(a acceptance) bool { return a.Director != owner.name })
+	}
+	// The command gives up after half a second, which a busy machine may use up. Package cluster shows that one message is enough.
+	for again := true; again; again = !moved() && time.Now().Before(end) {
+		g.runIn(owner.ns, owner.binary(), "release", "--config", owner.dir+".yaml")
+		time.Sleep(500 * time.Millisecond)
+	}
 	next := p.awaitOwner(g, owner.name)
 	p.check("group a")
-	if !slices.ContainsFunc(p.between(began, began.Add(8*time.Second)), func(a acceptance) bool { return a.Director != owner.name }) {
+	if !moved() {
 		g.logs()
 		t.Fatalf("%s has waited for the end of the lease", next)
 	}

@@ -3,6 +3,7 @@ package lease
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
@@ -38,7 +39,16 @@ func TestSimulationRepeatsARelease(t *testing.T) {
 
 // TestReleaseBeforeTheTargetIsElected: the leader ends in the middle of a transfer, and its last request arrives once more.
 func TestReleaseBeforeTheTargetIsElected(t *testing.T) {
-	w := scenario{nodes: 3, voters: 3}.start(1, "", nil)
+	if err := releaseInATransfer(""); err != nil {
+		t.Error(err)
+	}
+	if releaseInATransfer(releaseMidway) == nil {
+		t.Error("it passes without the rule")
+	}
+}
+
+func releaseInATransfer(without rule) error {
+	w := scenario{nodes: 3, voters: 3, without: without}.start(1, "", nil)
 	owner := w.strain()
 	next := w.others(owner)[0]
 	owner.do(func() { owner.machine.BeginTransfer(&Transfer{Target: next.id}) })
@@ -51,7 +61,24 @@ func TestReleaseBeforeTheTargetIsElected(t *testing.T) {
 			h.machine.HandleRequest(owner.id, last, h.clock()+last.Length, func(Report, error) {})
 		})
 	}
-	if err := w.loses("the end", second, 30*ms); err != nil {
-		t.Error(err)
-	}
+	return w.loses("the end", second, 30*ms)
+}
+
+// cleanUpLate does what ipvs-ha release does, within d, unless a process is running then. Its message arrives once more,
+// often after the restart.
+func (h *host) cleanUpLate(d time.Duration) {
+	w := h.w
+	w.after(w.upTo(d), func() {
+		if h.up {
+			return
+		}
+		w.log("%s shuts its fence, and releases the terms up to %d", h.id, h.term)
+		h.shut(0)
+		r := Release{Term: h.term, Sent: h.clock()}
+		for _, other := range w.others(h) {
+			tell := func() { h.send(other.id, func(peer *host) { peer.machine.HandleRelease(h.id, r) }) }
+			tell()
+			w.after(w.upTo(d+2*second), tell)
+		}
+	})
 }

@@ -20,6 +20,7 @@ const (
 	campaign       rule = "voters renew it while its holder stands for election"
 	releaseLong    rule = "a deposed leader releases a long lease"
 	releaseAgain   rule = "a release that has failed is repeated"
+	releaseMidway  rule = "a release before the election of the transfer target withdraws all requests"
 	stayFollower   rule = "raft's timers do not run out during a long promise"
 	recallBinding  rule = "a restarted voter grants its leader without the long wait"
 )

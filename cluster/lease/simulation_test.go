@@ -166,6 +166,9 @@ func (s scenario) strike(w *world) {
 	if revealing := revealedBy[w.seeded]; len(revealing) > 0 {
 		kind = revealing[w.rng.IntN(len(revealing))]
 	}
+	if kind <= 1 && w.rng.IntN(2) == 0 {
+		h.cleanUpLate(length)
+	}
 	switch kind {
 	case 0: // the process is killed
 		h.kill()

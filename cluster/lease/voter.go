@@ -131,7 +131,8 @@ func (m *Machine) HandleRelease(from string, r Release) {
 	m.tenures.freed(m.cfg.Node.Name(from), bounded(r.Why), now) // before this node may have the lease
 	m.releasedBy = releasedBy{from, bounded(r.Why), r.Term}
 	term, _ := m.cfg.Raft.Leads()
-	unplanned := m.promise.leader == from && (m.promise.target == "" || term <= m.promise.term) // no target was elected
+	unelected := m.promise.target == "" || term <= m.promise.term && m.promise.applies(releaseMidway) // no target was elected
+	unplanned := m.promise.leader == from && unelected
 	if m.promise.release(from, r.Term, r.Sent) {
 		if unplanned { // the succession needs to know the former leader
 			m.promise.ranOut(from, r.Term, r.Sent, now)

@@ -71,15 +71,9 @@ type Port struct {
 // Listen binds the address. Connections wait until [Port.Run] accepts them. After
 // [Port.Close] the error matches net.ErrClosed.
 func (p *Port) Listen() error {
-	config := net.ListenConfig{Control: opensAs(rawip.Control)}
-	config.SetMultipathTCP(false) // no peer dials with it, and such a socket refuses the class in IPv6
-	listen := config.Listen
-	if p.listen != nil {
-		listen = p.listen
-	}
-	l, err := listen(context.Background(), "tcp", p.Address.String())
+	l, err := p.bind()
 	if err != nil {
-		return fmt.Errorf("cluster port: %w", host.Explain(err, p.Address.Addr()))
+		return err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -94,6 +88,30 @@ func (p *Port) Listen() error {
 		}
 	}
 	return nil
+}
+
+// Probe binds the address for a moment. The error matches syscall.EADDRINUSE while any process listens there, but not
+// for connections that an ended one has left behind. Children of a process do not inherit its port.
+func (p *Port) Probe() error {
+	l, err := p.bind()
+	if err != nil {
+		return err
+	}
+	return l.Close()
+}
+
+func (p *Port) bind() (net.Listener, error) {
+	config := net.ListenConfig{Control: opensAs(rawip.Control)}
+	config.SetMultipathTCP(false) // no peer dials with it, and such a socket refuses the class in IPv6
+	listen := config.Listen
+	if p.listen != nil {
+		listen = p.listen
+	}
+	l, err := listen(context.Background(), "tcp", p.Address.String())
+	if err != nil {
+		return nil, fmt.Errorf("cluster port: %w", host.Explain(err, p.Address.Addr()))
+	}
+	return l, nil
 }
 
 // Run accepts and serves connections until ctx ends or the port is closed. Then it closes

@@ -21,7 +21,7 @@ import (
 )
 
 // releaseTimeout is how long a planned handover waits for the fence to shut. After that, the
-// lease is left to expire.
+// cluster repeats the release until the lease expires.
 const releaseTimeout = time.Second
 
 const (

@@ -73,7 +73,11 @@ func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSetti
 		configured.StillActive = kept[api.DefaultGroup]
 		delete(kept, api.DefaultGroup)
 		configured.Unserved = strings.Trim(configured.Unserved+"\n"+describeKept(kept), "\n")
-		configured.Warning = strings.Trim(contested+"\n"+ms.awaitMajority(ctx), "\n")
+		warnings := []string{contested, ms.awaitMajority(ctx)}
+		if configured.Unserved == "" { // otherwise that says it
+			warnings = append(warnings, ms.awaitLearned(ctx, m))
+		}
+		configured.Warning = strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), "\n")
 	}
 	return configured, nil
 }
@@ -157,6 +161,25 @@ func (ms *Manager) awaitDrained(ctx context.Context, m cluster.Member, owned []s
 			}
 		}
 		return kept
+	}
+}
+
+// learnTime is how long a drain waits for the drained director to apply it.
+const learnTime = 5 * time.Second
+
+// awaitLearned returns a warning if m answers, but does not learn of its drain. It could then still take a group.
+func (ms *Manager) awaitLearned(ctx context.Context, m cluster.Member) string {
+	ctx, cancel := reply.InTime(ctx)
+	defer cancel()
+	for end := time.Now().Add(learnTime); ; {
+		asked, cancel := context.WithTimeout(context.WithoutCancel(ctx), status.Timeout)
+		report := ms.reporter.Member(asked, m)
+		if cancel(); report.State == api.StateUnreachable || !report.Voter || report.Drained {
+			return ""
+		}
+		if time.Now().After(end) || !notify.Sleep(ctx, drainPoll) {
+			return m.Name + " has not learned of the drain, and may still take over a group; repair its network to the leader, or stop its agent"
+		}
 	}
 }
 

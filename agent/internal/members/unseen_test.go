@@ -14,9 +14,10 @@ import (
 // A blindCluster knows no owner of web, like a witness, or a director that does not hear the owner.
 type blindCluster struct {
 	ownedCluster
-	silent bool // d1 does not answer
-	serves func(id string) bool
-	vacant func() bool
+	silent  bool // d1 does not answer
+	serves  func(id string) bool
+	vacant  func() bool
+	learned func() bool // d1 knows of its drain; nil: unless it serves
 }
 
 func (c blindCluster) State() cluster.State    { return c.Node.State() }
@@ -30,7 +31,11 @@ func (c blindCluster) Member(_ context.Context, m cluster.Member) api.NodeStatus
 	if c.serves(m.ID) {
 		web.Share.Serving = &api.Serving{}
 	}
-	return api.NodeStatus{Role: api.RoleDirector, Voter: true, Groups: []api.GroupStatus{web, {Name: "edge", State: api.GroupWithdrawn}}}
+	drained := m.ID == "d1" && !c.serves("d1")
+	if c.learned != nil {
+		drained = drained && c.learned()
+	}
+	return api.NodeStatus{Role: api.RoleDirector, Voter: true, Drained: drained, Groups: []api.GroupStatus{web, {Name: "edge", State: api.GroupWithdrawn}}}
 }
 
 func TestDrainMustSeeGroupsLeave(t *testing.T) {
@@ -71,6 +76,23 @@ func TestDrainMustSeeGroupsLeave(t *testing.T) {
 			took := time.Since(began).Round(time.Second)
 			if err != nil || !strings.Contains(got.Unserved, tt.want) || (got.Unserved == "") != (tt.want == "") || took != tt.takes {
 				t.Errorf("%s: %+v, %v, after %v", tt.name, got, err, took)
+			}
+		})
+	}
+}
+
+func TestDrainWarnsOfADirectorThatDoesNotLearnOfIt(t *testing.T) {
+	for late, warns := range map[time.Duration]bool{0: false, time.Second: false, time.Hour: true} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			c := blindCluster{
+				ownedCluster: newOwnedCluster(t, 0, false), serves: func(id string) bool { return id == "d2" },
+				learned: func() bool { return time.Since(began) >= late },
+			}
+			c.Apply(t, `{groups: {web: {vips: [10.0.0.2]}}, services: []}`)
+			got, err := New(c, c.Replica, c).Configure(t.Context(), "d1", api.MemberSettings{Drained: new(true)})
+			if err != nil || got.Unserved != "" || strings.Contains(got.Warning, "d1 has not learned of the drain") != warns {
+				t.Errorf("it learns after %v: %+v, %v", late, got, err)
 			}
 		})
 	}

@@ -99,7 +99,7 @@ func (v view) serving() *api.Serving {
 			s = v.peerServing()
 		} else if s == nil && active && n.State == api.StateUnreachable && n.Role == api.RoleDirector && (v.state.Members[i].Reachable || v.state.Members[i].Blocked) {
 			s = &api.Serving{Node: n.Name, Cause: "leader; no status report in time, so this is not certain"}
-		} else if active && n.State == api.StateUnreachable && v.named() {
+		} else if active && n.State == api.StateUnreachable && v.afar() {
 			s = &api.Serving{Node: n.Name, Cause: "heard only through another voter, so this is not certain"}
 		}
 		if s != nil && (found == nil || active) {

@@ -61,6 +61,11 @@ func (v view) of(group string, table outline, vips int) view {
 // named reports whether v is the view of a group other than the default one.
 func (v view) named() bool { return v.group != "" && v.group != api.DefaultGroup }
 
+// afar reports whether the owner of v's group is heard only through another voter.
+func (v view) afar() bool {
+	return slices.ContainsFunc(v.state.Groups, func(g cluster.GroupState) bool { return g.Name == v.group && g.Afar })
+}
+
 // inUse returns the names of the groups of both kinds, and that of the default group unless it is vacant.
 func (v view) inUse() (names []string) {
 	for _, g := range slices.Concat(v.groups, v.owned) {

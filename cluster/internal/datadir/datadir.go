@@ -30,9 +30,12 @@ var (
 	ErrDiskStalled = errors.New("the disk is stalled or failing")
 )
 
-// inUse returns the error for a data directory that another process has locked.
+// ErrInUse means that another process has locked the data directory.
+var ErrInUse = errors.New("an agent is using the data directory")
+
+// inUse returns an error that matches ErrInUse and contains the remedy.
 func inUse(dir string) error {
-	return fmt.Errorf("an agent is using the data directory %s; stop it first (systemctl stop ipvs-ha)", dir)
+	return fmt.Errorf("%w %s; stop it first (systemctl stop ipvs-ha)", ErrInUse, dir)
 }
 
 // Damaged returns an error that matches ErrDamaged and contains the remedy. problem is a phrase

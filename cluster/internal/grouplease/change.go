@@ -83,6 +83,7 @@ func (m *Machine) newest() Entry { return Entry{m.cfg.Raft.LastTerm(), m.cfg.Raf
 
 // Settled reports whether the leader may change the voters, or remove a member that has voted. The last change and an entry
 // of its term have been committed since that time. A lease of older voters rests on one of any majority of the new ones.
+// If the voters must be asked first, Next returns 0 afterwards.
 func (m *Machine) Settled(committed time.Duration) bool {
 	now, c := m.cfg.Now(), &m.change
 	if len(m.voters) == 1 && m.renewal.BoundsLong(now) { // after a restart, this voter would not honour a sole lease
@@ -99,8 +100,7 @@ func (m *Machine) Settled(committed time.Duration) bool {
 	})
 	settled := confirmed > committed || now >= committed+timing.MaxLease || !m.applies(PauseChanges)
 	if !settled && m.silent() && m.applies(AskSettled) {
-		c.asksUntil = now + m.cfg.Timing.Lease
-		m.Advance()
+		c.asksUntil, m.next = now+m.cfg.Timing.Lease, 0
 	}
 	return settled
 }

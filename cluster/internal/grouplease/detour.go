@@ -6,16 +6,23 @@ package grouplease
 
 // detour sends a copy of a to the director v through each voter that answers, unless v does.
 func (m *Machine) detour(v *voter, a Ask) {
-	answers := func(v *voter) bool { return v.arrived != 0 && m.now < v.arrived+m.cfg.Timing.Lease }
-	if answers(v) || m.cfg.Witness || m.isWitness(v.id) || !m.applies(TakeDetour) {
+	if m.answers(v) || m.cfg.Witness || m.isWitness(v.id) || !m.applies(TakeDetour) {
 		return
 	}
 	for _, via := range m.voters {
-		if via.id != m.cfg.ID && answers(via) {
+		if via.id != m.cfg.ID && m.answers(via) {
 			m.cfg.Node.Detour(via.id, Detour{From: m.cfg.ID, To: v.id, Ask: a})
 		}
 	}
 }
+
+// answers reports whether v, which may be nil, has answered within a lease.
+func (m *Machine) answers(v *voter) bool {
+	return v != nil && v.arrived != 0 && m.now < v.arrived+m.cfg.Timing.Lease
+}
+
+// apart reports whether the asks between this node and d need a detour, in either direction.
+func (m *Machine) apart(d *director) bool { return d.via != "" || !m.answers(m.voter(d.id)) }
 
 // HandleDetour handles a detour that the node sender has sent. Its slots must be below slot.Count.
 func (m *Machine) HandleDetour(sender string, t Detour) {

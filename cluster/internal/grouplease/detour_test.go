@@ -30,6 +30,19 @@ func faultApart(w *world, links ...[2]*host) {
 	w.expect(2, "d2")
 }
 
+// contentApart is like faultApart, but d1 serves well. The group must stay until the links are repaired.
+func contentApart(w *world, links ...[2]*host) {
+	for _, l := range links {
+		w.cutOff(leasing.SteadyTime+5*second, l[0], l[1])
+	}
+	w.loses(leasing.SteadyTime, 0)
+	w.hosts[0].setFitness(1, lease.Fitness{Class: 1, Content: true})
+	w.loses(5*second, 0)
+	w.expect(1, "d1")
+	w.loses(second, 5*ms)
+	w.expect(1, "d1", "d2")
+}
+
 // detours are stories of directors that do not hear each other, and of a leader that has no groups.
 var detours = []story{
 	{"a fault of an owner that hears only the witness", witness, TakeDetour, func(w *world, d1, d2, _ *host) {
@@ -46,6 +59,19 @@ var detours = []story{
 			h.setFitness(1, lease.Fitness{Class: 16})
 		}
 		faultApart(w, [2]*host{d1, d2}, [2]*host{d2, d1})
+	}},
+	{"an optional check of an owner that hears only the witness", witness, StayContent, func(w *world, d1, d2, _ *host) {
+		contentApart(w, [2]*host{d1, d2}, [2]*host{d2, d1})
+	}},
+	{"an optional check of an owner that its heir does not hear", witness, StayContent, func(w *world, d1, d2, _ *host) {
+		contentApart(w, [2]*host{d1, d2})
+	}},
+	{"an owner whose asks arrive only by a detour", witness, OnlyDirect, func(w *world, d1, d2, _ *host) {
+		w.cutOff(forever, d1, d2)
+		w.loses(2*second, 0)
+		if d2.machine.Via("d1") != "d3" || d2.machine.Bound(1) > d2.clock() || d1.machine.voter("d2").until[1] > d1.clock() {
+			w.fail("d2 hears d1 through %q, or backs its lease", d2.machine.Via("d1"))
+		}
 	}},
 	{"a fault that directors share while apart", witness, "", func(w *world, d1, d2, _ *host) {
 		w.part(forever, d1, d2)

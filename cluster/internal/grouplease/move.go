@@ -31,15 +31,15 @@ func (m *Machine) Best(id slot.ID) string {
 }
 
 func (m *Machine) best(g *group) string {
-	return m.bestOf(g, func(*Word) bool { return true })
+	return m.bestOf(g, func(*director) bool { return true })
 }
 
-// bestOf is like best, but considers only the directors whose words pass.
-func (m *Machine) bestOf(g *group, pass func(*Word) bool) (id string) {
+// bestOf is like best, but considers only the directors that pass.
+func (m *Machine) bestOf(g *group, pass func(*director) bool) (id string) {
 	var best lease.Fitness
 	for d := range m.others {
 		w := d.word(g.Slot)
-		if w != nil && w.Able && pass(w) && (id == "" || cmp.Or(w.ranked().CompareTried(best), cmp.Compare(d.id, id)) < 0) {
+		if w != nil && w.Able && pass(d) && (id == "" || cmp.Or(w.ranked().CompareTried(best), cmp.Compare(d.id, id)) < 0) {
 			id, best = d.id, w.ranked()
 		}
 	}
@@ -56,8 +56,12 @@ func (m *Machine) name(g *group, heir, why string) {
 // handOver is the owner's part of a planned move, until the heir is ready.
 func (m *Machine) handOver(g *group) {
 	heir, own := m.director(g.move.Heir), g.Fitness
-	helps := func(w *Word) bool { return w != nil && !w.Untried && w.Fitness.Helps(own) }
-	if g.helps && heir != nil && !helps(heir.word(g.Slot)) { // the fault has ended, or has reached the heir too
+	helps := func(d *director) bool {
+		w := d.word(g.Slot)
+		risky := own.Content && m.apart(d) && m.applies(StayContent) // its table may be frozen
+		return w != nil && !w.Untried && w.Fitness.Helps(own) && !risky
+	}
+	if g.helps && heir != nil && !helps(heir) { // the fault has ended, or has reached the heir too
 		g.move = Move{}
 	}
 	switch {

@@ -123,7 +123,7 @@ func (m *Machine) step(g *group) {
 	if g.phase == lease.Releasing {
 		if m.wake(g.open()); m.now >= g.open() {
 			g.phase, g.until = lease.Idle, 0
-		} else if m.wake(g.limit); !g.shutting && m.now >= g.limit { // the release has failed, and the lease may be long
+		} else if m.wake(g.limit); !g.shutting && m.now >= g.limit && m.applies(ReleaseAgain) { // the release has failed, and the lease may be long
 			g.shutting = true
 			m.cfg.Node.Release(g.Slot, g.move.Heir)
 		}

@@ -20,6 +20,20 @@ func (h *host) cleanUp() Ask {
 	return last
 }
 
+// cleanUpLate runs cleanUp within d, unless a process is running then. Its ask arrives once more, often after the restart.
+func (h *host) cleanUpLate(d time.Duration) {
+	w := h.w
+	w.after(w.upTo(d), func() {
+		if h.up || h.note.Run == 0 {
+			return
+		}
+		last := h.cleanUp()
+		for _, other := range w.others(h) {
+			w.after(w.upTo(d+2*second), func() { h.Ask(other.id, last) })
+		}
+	})
+}
+
 func crashAndRelease(limit time.Duration) func(w *world, d1, _, _ *host) {
 	return func(w *world, d1, d2, _ *host) {
 		w.strain()
@@ -67,7 +81,7 @@ var releases = []story{
 			w.run(100 * ms)
 		}
 	}},
-	{name: "that fails at first", in: three, run: func(w *world, d1, _, d3 *host) {
+	{name: "that fails at first", in: three, needs: ReleaseAgain, run: func(w *world, d1, _, d3 *host) {
 		w.strain()
 		w.stuck = true // one release in four fails
 		d1.give(1, d3)
@@ -81,12 +95,17 @@ func TestSimulationOfReleases(t *testing.T) {
 	for _, s := range releases {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
+			caught := s.needs == ""
 			for seed := uint64(1); seed <= 20; seed++ {
+				caught = caught || s.tell(seed, s.needs, nil) != ""
 				if bad := s.tell(seed, "", nil); bad != "" {
 					var trace strings.Builder
 					s.tell(seed, "", &trace)
 					t.Fatalf("seed %d: %s\n%s", seed, bad, &trace)
 				}
+			}
+			if !caught {
+				t.Errorf("it passes without the rule %q", s.needs)
 			}
 		})
 	}

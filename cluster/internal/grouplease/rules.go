@@ -29,9 +29,12 @@ const (
 	SpareClaim leasing.Rule = "a voter promises nothing to a half of a pair that hears no answers"
 	Resume     leasing.Rule = "an owner that has lost its lease does not wait for its turn"
 
-	TakeDetour  leasing.Rule = "an ask for a director that does not answer also goes through the other voters"
-	DirectFirst leasing.Rule = "a detour counts only while no ask arrives directly"
-	AskSettled  leasing.Rule = "a leader without groups asks the voters whether they have settled"
+	TakeDetour   leasing.Rule = "an ask for a director that does not answer also goes through the other voters"
+	DirectFirst  leasing.Rule = "a detour counts only while no ask arrives directly"
+	OnlyDirect   leasing.Rule = "a detour promises nothing"
+	StayContent  leasing.Rule = "an owner that serves well hands nothing over by a detour"
+	ReleaseAgain leasing.Rule = "a release that has failed is repeated"
+	AskSettled   leasing.Rule = "a leader without groups asks the voters whether they have settled"
 )
 
 func (m *Machine) applies(r leasing.Rule) bool { return m.cfg.Without.Keeps(r) }

@@ -183,6 +183,9 @@ func (s scenario) harm(w *world, h *host, kind int, d time.Duration) {
 		} else {
 			h.kill()
 		}
+		if w.rng.IntN(2) == 0 {
+			h.cleanUpLate(d)
+		}
 		var back func()
 		run := h.run
 		back = func() {

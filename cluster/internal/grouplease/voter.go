@@ -166,7 +166,7 @@ func (m *Machine) answer() (own bool) {
 		if d.ask.Holds != 0 {
 			m.wake(d.arrived + d.ask.Length) // to notice a stall
 		}
-		if m.now >= end || d.via != "" || !m.sameVoters(d.ask) {
+		if m.now >= end || d.via != "" && m.applies(OnlyDirect) || !m.sameVoters(d.ask) {
 			continue
 		}
 		before := d.answer
