@@ -99,4 +99,31 @@ func TestATeamsDrainCoversItsLaterServices(t *testing.T) {
 	drained("[[65 66 67]]")
 	quiet(admin.UndrainServer(ctx, server.Target()))
 	drained("[]")
+
+	// A listed drain can be posted again, by callers whose scope covers it.
+	must(shop.DrainServer(ctx, server))
+	listed, err := admin.Drains(ctx)
+	must(nil, err)
+	for _, by := range []*api.Client{admin, shop} {
+		must(admin.UndrainServer(ctx, server.Target()))
+		must(by.DrainServer(ctx, listed[0].Drain))
+		if now, err := admin.Drains(ctx); err != nil || len(now) != 1 || now[0].Drain.Target() != listed[0].Drain.Target() {
+			t.Fatalf("posted again: %+v, %v", now, err)
+		}
+	}
+	if _, err := narrow.DrainServer(ctx, listed[0].Drain); api.KindOf(err) != api.Forbidden {
+		t.Errorf("a narrower token posts it: %v", err)
+	}
+	if _, err := admin.DrainServer(ctx, ipvs.Drain{Address: server.Address, Only: "shop"}); api.KindOf(err) != api.Malformed {
+		t.Errorf("no scope: %v", err)
+	}
+
+	// The author's name gives no rights outside the token's scope.
+	must(nil, admin.RevokeToken(ctx, "shop"))
+	must(login("shop", "10.9.0.65").UndrainServer(ctx, server.Target()))
+	drained("[[66] [67]]")
+	must(narrow.DrainServer(ctx, ipvs.Drain{Address: server.Address, Only: "tcp://10.9.0.66:80"}))
+	if now, err := admin.Drains(ctx); err != nil || now[0].Drain.Only != "tcp://10.9.0.66:80" {
+		t.Errorf("a part of the token's scope: %+v, %v", now, err)
+	}
 }

@@ -59,7 +59,13 @@ func (rs *resources) postDrain(w http.ResponseWriter, r *http.Request) error {
 		return NewProblem(Malformed, "address is missing")
 	}
 	if d.Only != "" {
-		return NewProblem(Malformed, "only: the agent sets it to the scope of the caller's token; leave it out")
+		scope, err := ipvs.ParseScope(string(d.Only))
+		if err != nil || d.Service != (ipvs.ServiceKey{}) {
+			return NewProblem(Malformed, "only: want prefixes or keys of services, with commas between them, in a drain without a service")
+		}
+		if d.Only = ipvs.ScopeText(scope.String()); !callerOf(r).Grant().Only.Covers(scope) {
+			return forbidden(r, "may not drain "+d.Target().String())
+		}
 	}
 	services, err := rs.checkServer(r, d.Target())
 	if err != nil {
@@ -90,7 +96,7 @@ func (rs *resources) deleteDrain(w http.ResponseWriter, r *http.Request) error {
 	}
 	op := operation{kind: EventServerUndrained, did: "undrained the server " + t.String()}
 	return answerDrain(rs.agent, w, r, op, func(ctx context.Context) (DrainResult, error) {
-		result, err := rs.undrain(ctx, meant)
+		result, err := rs.undrain(ctx, callerOf(r).Grant().Only, meant)
 		result.Warnings = append(result.Warnings, stay...)
 		return result, err
 	})

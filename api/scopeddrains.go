@@ -51,6 +51,9 @@ func (rs *resources) checkServer(r *http.Request, t ipvs.Target) ([]ipvs.Service
 
 // drain drains the server of d in the services from checkServer.
 func (rs *resources) drain(ctx context.Context, d ipvs.Drain, scope ipvs.Scope, services []ipvs.ServiceKey) (DrainResult, error) {
+	if d.Only != "" && len(services) > 0 {
+		scope, d.Only = d.Only.Scope(), ""
+	}
 	if scoped, ok := rs.agent.(ScopeDrainer); ok && len(services) > 0 {
 		return scoped.DrainServerWithin(ctx, d, scope, services)
 	}
@@ -68,13 +71,13 @@ func (rs *resources) drain(ctx context.Context, d ipvs.Drain, scope ipvs.Scope, 
 
 var errNoBatch = NewProblem(Refused, "this agent changes one drain at a time; name one service")
 
-// undrain ends the drains from drainsMeant.
-func (rs *resources) undrain(ctx context.Context, targets []ipvs.Target) (DrainResult, error) {
+// undrain ends the drains from drainsMeant. A limited caller's are always a batch, for which the agent has a lower limit.
+func (rs *resources) undrain(ctx context.Context, scope ipvs.Scope, targets []ipvs.Target) (DrainResult, error) {
+	if batch, ok := rs.agent.(BatchDrainer); ok && (len(targets) > 1 || len(scope) > 0) {
+		return batch.UndrainServers(ctx, targets)
+	}
 	if len(targets) == 1 {
 		return rs.agent.UndrainServer(ctx, targets[0])
-	}
-	if batch, ok := rs.agent.(BatchDrainer); ok {
-		return batch.UndrainServers(ctx, targets)
 	}
 	return DrainResult{}, errNoBatch
 }
@@ -100,7 +103,7 @@ func (rs *resources) drainsMeant(r *http.Request, t ipvs.Target) (meant []ipvs.T
 			continue
 		}
 		part := d.Service != none && scope.Has(d.Service) && strings.HasPrefix(d.By, token{}.Author(""))
-		own := d.Service == none && d.By == callerOf(r).Author("")
+		own := d.Service == none && d.Only == "" && d.By == callerOf(r).Author("")
 		if part || own || d.Only != "" && scope.Covers(d.Only.Scope()) {
 			meant = append(meant, d.Target())
 		} else if d.Only != "" { // of a wider scope: it ends in the caller's services

@@ -59,7 +59,7 @@ func (s State) Backup(origin BackupOrigin) ([]byte, error) {
 		last := saved.history[len(saved.history)-1]
 		origin.Unconfirmed, saved.table, saved.revision = s.revision, s.table.Replace(last.Table), last.Number
 		saved.effective = saved.effective.WithDrains(s.effective.WithTable(saved.table).Drains()) // a list may have had other ports
-		saved.names = s.names.Following(s.table, saved.table, nil)
+		saved.names = last.names
 	}
 	// The cluster that restores the backup has slots of its own, and needs their level only if a table has such groups.
 	saved.slots = saved.newSlots(assign(nil, saved.table.Owned()), nil, 0)
@@ -226,7 +226,7 @@ func (s State) hadOwners() bool {
 // revisions returns the history or, if none is kept, the current table alone.
 func (s State) revisions() []*Revision {
 	if len(s.history) == 0 {
-		return []*Revision{{Number: s.revision, Table: s.table}}
+		return []*Revision{{Number: s.revision, Table: s.table, names: s.names}}
 	}
 	return s.history
 }

@@ -24,7 +24,7 @@ func (r DrainServers) check(Command) error {
 	switch n := len(r.Add) + len(r.Remove); {
 	case n == 0:
 		return errNotOne
-	case n > ipvs.MaxDrains:
+	case n > ipvs.MaxDrains && r.Limit == 0:
 		return fmt.Errorf("%d drained servers, the limit is %d", n, ipvs.MaxDrains)
 	case r.Limit < 0 || r.Limit > ipvs.MaxStoredDrains:
 		return fmt.Errorf("the limit of drains is %d: want 0 to %d", r.Limit, ipvs.MaxStoredDrains)

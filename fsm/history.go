@@ -33,7 +33,8 @@ type Revision struct {
 
 	// kept counts the services and destinations that the history has held for all tables before this
 	// one. The difference between two revisions is the cost of the tables in between.
-	kept int
+	kept  int
+	names ipvs.LocalNames // of Table
 }
 
 // History returns the newest revisions of the operator's table, oldest first. The last one is the
@@ -59,7 +60,7 @@ func (s State) record(former State, c Command, d ipvs.Difference) State {
 		history = []*Revision{{Number: former.revision, Table: former.table}}
 	}
 	added := &Revision{
-		Number: s.revision, Difference: d, Table: s.table,
+		Number: s.revision, Difference: d, Table: s.table, names: s.names,
 		Time: c.Time, By: c.By, Node: c.Node, Message: c.Message, Confirm: c.Confirm,
 	}
 	_, added.Restore = c.Request.(restore)

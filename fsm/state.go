@@ -82,7 +82,7 @@ func (s State) after(c Command, result *Result) (State, error) {
 		return s, err
 	}
 	if !kindOf(c.Request).staged && !next.table.Same(s.table) { // a staged request calls after itself
-		if next.names = s.names.Following(s.table, next.table, c.Team); len(next.names) > max(maxLocalNames, len(s.names)) {
+		if next.names = s.namesAfter(c, next.table); len(next.names) > max(maxLocalNames, len(s.names)) {
 			return s, fmt.Errorf("teams would share %d names, the limit is %d: choose names that no other team has", len(next.names), maxLocalNames)
 		}
 	}

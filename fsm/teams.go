@@ -13,17 +13,52 @@ const maxLocalNames = 10_000
 // LocalNames returns the names that limited callers have taken from others.
 func (s State) LocalNames() ipvs.LocalNames { return s.names }
 
-// namesSection writes a line for each local name.
+// namesAfter returns the local names of the table that c has made.
+func (s State) namesAfter(c Command, table ipvs.Table) ipvs.LocalNames {
+	r, undoes := c.Request.(Rollback)
+	if !undoes {
+		return s.names.Following(s.table, table, c.Team)
+	}
+	to := s.history[slices.IndexFunc(s.history, func(h *Revision) bool { return h.Number == r.To })]
+	if len(c.Only) == 0 {
+		return to.names
+	}
+	return s.names.Following(s.table, table, c.Team, to.names.Following(to.Table, table, nil)...)
+}
+
+// nameChange is a local name that a revision has added or removed. The oldest revision adds all that it has.
+type nameChange struct {
+	ipvs.LocalName
+	Revision uint64 `json:"revision"`
+}
+
+func (s State) nameChanges() (changes []nameChange) {
+	var older ipvs.LocalNames
+	for _, r := range s.history {
+		for _, n := range older.Toggled(r.names) {
+			changes = append(changes, nameChange{n, r.Number})
+		}
+		older = r.names
+	}
+	return changes
+}
+
+// namesSection writes a line for each nameChange. The local names of the state are those of its newest revision.
 var namesSection = section{
-	head:  func(s State, head *snapshotHead) { head.Names = len(s.names) },
-	write: func(s State, enc *json.Encoder) error { return writeLines(enc, slices.Values(s.names)) },
+	head:  func(s State, head *snapshotHead) { head.Names = len(s.nameChanges()) },
+	write: func(s State, enc *json.Encoder) error { return writeLines(enc, slices.Values(s.nameChanges())) },
 	read: func(s *State, head snapshotHead, lines *lineReader) error {
+		changes := map[uint64]ipvs.LocalNames{}
 		for range head.Names {
-			var n ipvs.LocalName
-			if err := lines.next(&n); err != nil {
+			var c nameChange
+			if err := lines.next(&c); err != nil {
 				return err
 			}
-			s.names = append(s.names, n)
+			changes[c.Revision] = append(changes[c.Revision], c.LocalName)
+		}
+		for _, r := range s.history {
+			s.names = s.names.Toggled(changes[r.Number])
+			r.names = s.names
 		}
 		return nil
 	},
@@ -34,5 +69,5 @@ func drainsScope(d ipvs.Drain) bool { return d.Only != "" }
 // hasTeams reports whether a part of s needs levelTeams.
 func (s State) hasTeams() bool {
 	drains := s.effective.Drains().List()
-	return len(s.names) > 0 || len(drains) > ipvs.MaxDrains || slices.ContainsFunc(drains, drainsScope)
+	return len(s.nameChanges()) > 0 || len(drains) > ipvs.MaxDrains || slices.ContainsFunc(drains, drainsScope)
 }

@@ -147,11 +147,7 @@ func (d Drains) following(edited map[ServiceKey]ServiceKey) Drains {
 	list := slices.Clone(d.list)
 	for i, one := range list {
 		list[i].Service = cmp.Or(edited[one.Service], one.Service)
-		scope := one.Only.Scope()
-		for j, a := range scope {
-			scope[j].Service = cmp.Or(edited[a.Service], a.Service)
-		}
-		list[i].Only = ScopeText(scope.String())
+		list[i].Only = one.Only.following(edited)
 	}
 	if moved, err := DrainsUpTo(len(list), list...); err == nil { // they are as valid and as many as before
 		return moved

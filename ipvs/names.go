@@ -1,6 +1,7 @@
 package ipvs
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 )
@@ -13,8 +14,25 @@ type LocalName struct {
 	Only   ScopeText `json:"only"`             // the services of the team
 }
 
-// LocalNames are the local names of a table, oldest first. The slice must not be modified.
+// LocalNames are the local names of a table, sorted. The slice must not be modified.
 type LocalNames []LocalName
+
+// sorted returns each name of l once, in order.
+func (l LocalNames) sorted() LocalNames {
+	kind := map[bool]int{true: 1}
+	return slices.Compact(slices.SortedFunc(slices.Values(l), func(a, b LocalName) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Only, b.Only), kind[a.Server]-kind[b.Server])
+	}))
+}
+
+// Toggled returns the names that are in l or in o, but not in both.
+func (l LocalNames) Toggled(o LocalNames) LocalNames {
+	count := map[LocalName]int{}
+	for _, n := range slices.Concat(l, o) {
+		count[n]++
+	}
+	return slices.DeleteFunc(slices.Concat(l, o), func(n LocalName) bool { return count[n] > 1 }).sorted()
+}
 
 // Bearer is a service, or a destination of it, that has a name.
 type Bearer struct {
@@ -45,11 +63,16 @@ func (l LocalNames) first(name string, bearers []Bearer) []Bearer {
 }
 
 // Following returns the local names after a change of the table by a caller with the scope team. Without a scope, none
-// are added. A name stays local while it has bearers on both sides. The result is replicated, so it must not change
-// within a feature level.
-func (l LocalNames) Following(before, after Table, team Scope) LocalNames {
-	if len(l) == 0 && len(team) == 0 {
+// are added. A name stays local while it has bearers on both sides. A rollback passes the local names of its
+// revision as former: they return for each changed name that they give one meaning. The result is replicated, so it
+// must not change within a feature level.
+func (l LocalNames) Following(before, after Table, team Scope, former ...LocalName) LocalNames {
+	if len(l)+len(former) == 0 && len(team) == 0 {
 		return nil
+	}
+	moved, edited := slices.Clone(l), after.EditedLists(before)
+	for i := 0; i < len(l) && len(edited) > 0; i++ {
+		moved[i].Only = l[i].Only.following(edited)
 	}
 	var given []LocalName
 	changed := map[LocalName]bool{} // without Only
@@ -67,21 +90,25 @@ func (l LocalNames) Following(before, after Table, team Scope) LocalNames {
 			changed[LocalName{Name: name, Server: b.Server.IsValid()}] = true
 		}
 	}
-	if len(changed) == 0 {
+	if len(changed)+len(edited) == 0 {
 		return l
 	}
-	old, now, next := before.bearers(changed), after.bearers(changed), slices.Clone(l)
+	old, now, all := before.bearers(changed), after.bearers(changed), slices.Concat(moved, former)
+	next := slices.Concat(moved, slices.DeleteFunc(slices.Clone(former), func(n LocalName) bool {
+		first := all.first(n.Name, now[LocalName{Name: n.Name, Server: n.Server}])
+		return len(first) == 0 || !agree(first)
+	}))
 	for _, n := range given {
 		if old[n] == nil {
 			continue
 		}
 		was := l.Meant(n.Name, old[n], nil)
 		delete(old, n) // once for each name
-		if agree(was) && len(within(was, team, false)) > 0 && !agree(l.Meant(n.Name, now[n], nil)) {
+		if agree(was) && len(within(was, team, false)) > 0 && !agree(next.Meant(n.Name, now[n], nil)) {
 			next = append(next, LocalName{n.Name, n.Server, ScopeText(team.String())})
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(next), func(n LocalName) bool {
+	return slices.DeleteFunc(next.sorted(), func(n LocalName) bool {
 		name := LocalName{Name: n.Name, Server: n.Server}
 		return changed[name] && (len(within(now[name], n.Only.Scope(), true)) == 0 || len(next.first(n.Name, now[name])) == 0)
 	})

@@ -1,6 +1,7 @@
 package ipvs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -24,6 +25,15 @@ func (t ScopeText) Scope() (s Scope) {
 		s, _ = ParseScope(string(t))
 	}
 	return s
+}
+
+// following returns t with the new key of each edited port list.
+func (t ScopeText) following(edited map[ServiceKey]ServiceKey) ScopeText {
+	scope := t.Scope()
+	for i, a := range scope {
+		scope[i].Service = cmp.Or(edited[a.Service], a.Service)
+	}
+	return ScopeText(scope.String())
 }
 
 // Area selects services: those with an address in Prefix, or the single one with the key Service.

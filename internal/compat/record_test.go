@@ -72,6 +72,12 @@ func hasSNAT() bool {
 	return bytes.Contains(out, []byte("--snat"))
 }
 
+// hasTeams reports whether the release has drains for a scope. No help text shows that.
+func hasTeams() bool {
+	binary, _ := os.ReadFile(os.Getenv("IPVS_HA_BIN"))
+	return bytes.Contains(binary, []byte(`json:"local_names`))
+}
+
 // takeVIP founds the cluster, and does what --dev cannot do: it takes a VIP and creates a token.
 func (r *recorder) takeVIP() {
 	r.listen()
@@ -161,6 +167,9 @@ func (r *recorder) fill(snapshot bool) {
 	r.ok(`PATCH /v1/members/dev {"drained": true, "preference": 70}`)
 	if has("restore") {
 		r.extend()
+	}
+	if hasTeams() { // level 7
+		r.ok(`POST /v1/drains {"address": "127.77.0.1", "only": "192.0.2.0/24"}`)
 	}
 	if hasSNAT() {
 		r.translate()

@@ -13,7 +13,7 @@ func localNames(s State) ipvs.LocalNames {
 	return whole.LocalNames()
 }
 
-// sharedNames warns of the names that a change takes from another team.
+// sharedNames warns of the names that a change takes from another team. before has the keys of the new table.
 func sharedNames(before, after ipvs.LocalNames) []api.Warning {
 	var w warnings
 	for i, n := range after {

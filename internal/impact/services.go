@@ -79,7 +79,7 @@ func Of(before, after State) api.Plan {
 	plan.Warnings = append(w.list("service"), oddChecks(old.Checks(), next.Checks())...)
 	plan.Warnings = append(lostRoutes(old, next), plan.Warnings...)
 	plan.Warnings = append(plan.Warnings, addedDrained(old, next, after.Effective().Drains())...)
-	plan.Warnings = append(plan.Warnings, sharedNames(localNames(before), localNames(after))...)
+	plan.Warnings = append(plan.Warnings, sharedNames(localNames(before).Following(before.Table(), after.Table(), nil), localNames(after))...)
 	plan.Warnings = append(plan.Warnings, oddSync(old, next)...)
 	plan.Warnings = append(plan.Warnings, oddAnycast(old, next)...)
 	plan.Warnings = append(plan.Warnings, oddReplies(old, next)...)

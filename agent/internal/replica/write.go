@@ -45,7 +45,7 @@ func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (
 	if err != nil {
 		return api.WriteResult{}, err
 	}
-	if command, err = r.settleLimit(ctx, r.withOrigin(withTeam(command, plan), message)); err != nil {
+	if command, err = r.settleLimit(ctx, r.withOrigin(r.withTeam(command, plan), message)); err != nil {
 		return api.WriteResult{}, err
 	}
 	result, index, err := r.Propose(ctx, command)

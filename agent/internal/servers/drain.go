@@ -90,16 +90,21 @@ func (i Inspector) drain(ctx context.Context, d ipvs.Drain, services []ipvs.Serv
 
 // UndrainServer implements api.Agent.
 func (i Inspector) UndrainServer(ctx context.Context, t ipvs.Target) (api.DrainResult, error) {
-	return i.UndrainServers(ctx, []ipvs.Target{t})
+	return i.undrain(ctx, []ipvs.Target{t}, ipvs.MaxStoredDrains)
 }
 
-// UndrainServers implements api.BatchDrainer. A drain for a scope that ends in some of its services becomes one drain for
-// each of the others.
+// UndrainServers implements api.BatchDrainer. Only the batch of a limited caller ends a part of a drain.
 func (i Inspector) UndrainServers(ctx context.Context, targets []ipvs.Target) (api.DrainResult, error) {
+	return i.undrain(ctx, targets, teamDrains)
+}
+
+// undrain ends drains. A drain for a scope that ends in some of its services becomes one drain for each of the others,
+// while the cluster has at most limit drains.
+func (i Inspector) undrain(ctx context.Context, targets []ipvs.Target, limit int) (api.DrainResult, error) {
 	if _, err := i.replica.Table(ctx, false); err != nil { // to catch up
 		return api.DrainResult{}, err
 	}
-	state, request := i.replica.State(), fsm.DrainServers{Limit: teamDrains}
+	state, request := i.replica.State(), fsm.DrainServers{Limit: limit}
 	have, ends, split := state.Effective().Drains(), map[ipvs.Target]bool{}, map[ipvs.Target]bool{}
 	for _, t := range targets {
 		ends[t] = true
@@ -124,8 +129,11 @@ func (i Inspector) UndrainServers(ctx context.Context, targets []ipvs.Target) (a
 	}
 	request.Remove = append(request.Remove, slices.DeleteFunc(slices.Clone(targets), func(t ipvs.Target) bool { return split[t] })...)
 	result, err := i.changeDrains(ctx, "", targets, request)
-	if result.Changed = err == nil; len(request.Add) > 0 {
-		result.Warnings = []api.Warning{{Code: impact.Drained, Message: "the server stays drained in other services; " + notLater}}
+	if kind := api.KindOf(err); len(request.Add) > 0 && (kind == api.Invalid || kind == api.TooLarge) {
+		err = api.NewProblem(kind, fmt.Sprintf("no room for a drain in each of the %d other services of the scope, so undrain the server without naming a service: %v", len(request.Add), err))
+	}
+	if result.Changed = err == nil; len(split) > 0 {
+		result.Warnings = []api.Warning{{Code: impact.Drained, Message: "the server stays drained in any other services of the scope; " + notLater}}
 	}
 	return result, err
 }
@@ -133,8 +141,8 @@ func (i Inspector) UndrainServers(ctx context.Context, targets []ipvs.Target) (a
 // serverOf returns t for all services.
 func serverOf(t ipvs.Target) ipvs.Target { return ipvs.Target{Address: t.Address, Port: t.Port} }
 
-// changeDrains commits a request for targets, which concern one server. It uses request.Limit only if the default is too
-// low, because that needs a level.
+// changeDrains commits a request for targets, which concern one server. request.Limit needs a level, which is raised
+// only if the default is too low.
 func (i Inspector) changeDrains(ctx context.Context, by string, targets []ipvs.Target, request fsm.DrainServers) (api.DrainResult, error) {
 	before := i.replica.State().Effective().Drains()
 	count := len(before.List()) - len(request.Remove)
@@ -143,7 +151,7 @@ func (i Inspector) changeDrains(ctx context.Context, by string, targets []ipvs.T
 			count++
 		}
 	}
-	if count <= ipvs.MaxDrains || !i.replica.Supports(fsm.Command{Request: request}) {
+	if c := (fsm.Command{Request: request}); i.replica.State().Level() < c.Level() && (count <= ipvs.MaxDrains || !i.replica.Supports(c)) {
 		request.Limit = 0
 	}
 	_, _, err := i.replica.Propose(ctx, fsm.Command{V: fsm.Version, ID: api.NewID(), By: by, Request: request})

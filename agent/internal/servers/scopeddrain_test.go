@@ -30,6 +30,7 @@ type teams struct {
 	inspector Inspector
 	machine   *fsm.Machine
 	level     int
+	meanwhile func()            // runs once, before the next proposal
 	services  []ipvs.ServiceKey // of the shop
 }
 
@@ -40,6 +41,10 @@ func (c *teams) State() cluster.State {
 }
 
 func (c *teams) Propose(_ context.Context, entry []byte) (uint64, []byte, error) {
+	if overtake := c.meanwhile; overtake != nil {
+		c.meanwhile = nil
+		overtake()
+	}
 	index := c.machine.State().Index() + 1
 	return index, c.machine.Apply(&raft.Log{Index: index, Data: entry}).([]byte), nil
 }
@@ -157,5 +162,111 @@ func TestATeamTakesANameOnlyIfEveryMemberCanKeepItsMeaning(t *testing.T) {
 	c.want(t, 0, false)
 	if err := add(31, "web25"); err != nil || len(c.machine.State().LocalNames()) != 1 {
 		t.Errorf("%v, %v", c.machine.State().LocalNames(), err)
+	}
+}
+
+func (c *teams) propose(t *testing.T, request fsm.Request) {
+	t.Helper()
+	if _, _, err := c.inspector.replica.Propose(t.Context(), fsm.Command{ID: api.NewID(), Request: request}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// fill drains ten servers in each of the shop's services, which makes 1,000 drains.
+func (c *teams) fill(t *testing.T, first int) {
+	fill := fsm.DrainServers{Limit: teamDrains}
+	for n := range 1000 {
+		fill.Add = append(fill.Add, ipvs.Drain{Address: teamServer(first + n/100), Service: c.services[n%100]})
+	}
+	c.propose(t, fill)
+}
+
+func addServer(k ipvs.ServiceKey, n int, name string) ipvs.Change {
+	d := ipvs.DefaultDestination
+	d.Addr, d.Name = netip.AddrPortFrom(teamServer(n), k.Port), name
+	return ipvs.Change{Op: ipvs.AddDestination, Key: k, Destination: &d}
+}
+
+func TestAChangeThatIsOvertakenKeepsItsTeamAndItsLimit(t *testing.T) {
+	c := newTeams(t, fsm.MaxLevel)
+	write := func(w api.Write) api.WriteResult {
+		w.Wait, w.Only, w.Granted = api.WaitNone, shop.Scope(), shop.Scope()
+		result, err := c.inspector.replica.Write(t.Context(), w)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return result
+	}
+	early := api.Write{ID: "early", Changes: []ipvs.Change{addServer(c.services[0], 29, "web29")}}
+	write(early)
+	c.propose(t, fsm.Raise(fsm.MaxLevel))
+	if result := write(early); !result.Repeated {
+		t.Errorf("a retry after the level has risen: %+v", result)
+	}
+
+	other := ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.2.1:80"))
+	c.meanwhile = func() { c.propose(t, fsm.Edit{addServer(other, 30, "new")}) }
+	write(api.Write{ID: "late", Changes: []ipvs.Change{addServer(c.services[0], 31, "new")}})
+	if names := c.machine.State().LocalNames(); len(names) != 1 {
+		t.Errorf("local names: %v", names)
+	}
+
+	c.meanwhile = func() { c.fill(t, 1) }
+	if _, err := c.inspector.DrainServer(t.Context(), ipvs.Drain{Address: teamServer(25), By: "root"}); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestAnAdministratorCanUndrainInOneServiceOfALargeScope(t *testing.T) {
+	c := newTeams(t, fsm.MaxLevel)
+	var more fsm.Edit
+	for n := range 1000 {
+		k := ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(c.services[0].Addr, uint16(1000+n)))
+		more = append(more, ipvs.Change{Op: ipvs.AddService, Key: k, Service: &ipvs.Service{Key: k, NoVIP: true}}, addServer(k, 24, ""))
+	}
+	c.propose(t, more[:1000])
+	c.propose(t, more[1000:])
+	if _, err := c.drainAsShop(t, 24); err != nil {
+		t.Fatal(err)
+	}
+	c.fill(t, 1)
+	one := ipvs.Target{Address: teamServer(24), Service: c.services[1]}
+	if _, err := c.inspector.UndrainServers(t.Context(), []ipvs.Target{one}); api.KindOf(err) != api.Invalid || !strings.Contains(err.Error(), "without naming a service") {
+		t.Errorf("a team takes the administrators' room: %v", err)
+	}
+	if _, err := c.inspector.UndrainServer(t.Context(), one); err != nil {
+		t.Fatal(err)
+	}
+	c.want(t, 1000+1099, true)
+}
+
+func TestTheEndOfADrainForAScopeInItsLastServiceWarns(t *testing.T) {
+	c := newTeams(t, fsm.MaxLevel)
+	c.propose(t, fsm.Edit{addServer(c.services[0], 30, "")})
+	if _, err := c.drainAsShop(t, 30); err != nil {
+		t.Fatal(err)
+	}
+	result, err := c.inspector.UndrainServer(t.Context(), ipvs.Target{Address: teamServer(30), Service: c.services[0]})
+	if err != nil || !strings.Contains(fmt.Sprint(result.Warnings), notLater) {
+		t.Errorf("%+v, %v", result, err)
+	}
+	c.want(t, 0, true)
+}
+
+func TestALocalNameFollowsAnEditedList(t *testing.T) {
+	c := newTeams(t, fsm.MaxLevel)
+	old, _ := ipvs.ParseServiceKey("tcp://10.9.3.1:80,443")
+	heir, _ := ipvs.ParseServiceKey("tcp://10.9.3.1:80,443,8443")
+	add := func(k ipvs.ServiceKey) []ipvs.Change {
+		return []ipvs.Change{{Op: ipvs.AddService, Key: k, Service: &ipvs.Service{Key: k, NoVIP: true}}, addServer(k, 30, "web25")}
+	}
+	team := ipvs.Scope{{Service: old}}
+	if _, err := c.inspector.replica.Write(t.Context(), api.Write{ID: "take", Wait: api.WaitNone, Only: team, Granted: team, Changes: add(old)}); err != nil {
+		t.Fatal(err)
+	}
+	edit := append([]ipvs.Change{{Op: ipvs.DeleteService, Key: old}}, add(heir)...)
+	result, err := c.inspector.replica.Write(t.Context(), api.Write{ID: "edit", Wait: api.WaitNone, Changes: edit})
+	if names := c.machine.State().LocalNames(); err != nil || len(names) != 1 || string(names[0].Only) != heir.String() || strings.Contains(fmt.Sprint(result.Warnings), "shared-name") {
+		t.Errorf("local names %v, warnings %v, %v", names, result.Warnings, err)
 	}
 }
