@@ -1656,7 +1656,7 @@ components:
         reason: {type: string, maxLength: 256}
         by: {type: string, description: "The author's name. Only root may set it; for other callers it is the name of their user."}
         since: {type: string, format: date-time, description: "Set by the agent."}
-        only: {type: string, description: "Set by the agent: the scope of a limited token, with commas between its parts. The drain covers only the services in it."}
+        only: {type: string, description: "A scope, with commas between its parts. The drain covers only the services in it. The default is the scope of the caller, which must cover it. Not together with service."}
     DrainedServer:
       type: object
       required: [drain, services]

@@ -18,10 +18,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-const (
-	shop         ipvs.ScopeText = "10.9.1.0/24"
-	earlierLevel                = 6 // of 0.4.0
-)
+const shop ipvs.ScopeText = "10.9.1.0/24"
+
+const earlierLevel = 6 // of 0.4.0
 
 // teams is a cluster whose last member has the given level. The shop has 100 services on the servers 1 to 24, and
 // another team has one on the server 25.
