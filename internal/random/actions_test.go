@@ -46,6 +46,13 @@ var actions = []action{
 	{"transfer-group", 4, false, with("owners"), on((*host).director, transferGroup)},
 	{"regroup", 4, false, with("owners"), regroup},
 
+	{"switch-database", 6, true, with("databases"), switchDatabase},
+	{"careless-change", 6, true, with("databases"), carelessChange},
+	{"forget-check", 4, false, with("databases"), forgetCheck},
+	{"replica-changes", 8, true, with("optional"), toggleReplica},
+	{"move-address", 5, false, hasTies, moveDrifter},
+	{"transfer-tie", 3, false, hasTies, on((*host).director, transferTie)},
+
 	{"drain", 4, true, nil, on((*host).director, func(r *run, h *host) { r.setDrained(h, "drain", yes) })},
 	{"undrain", 1, false, nil, on((*host).director, func(r *run, h *host) { r.setDrained(h, "undrain", no) })},
 	{"prefer", 3, false, nil, on((*host).director, func(r *run, h *host) { r.try("prefer", h.name, oneOf(r, "30", "50", "70", "90")) })},
@@ -96,11 +103,33 @@ func (r *run) try(args ...string) (status int) {
 }
 
 func (r *run) setDrained(h *host, command string, want fact) {
-	if status := r.try(command, h.name); status == 0 || status == 4 {
+	before := r.tenures(h)
+	status := r.try(command, h.name)
+	if status == 0 || status == 4 {
 		h.drained = want
 	} else if h.drained != want {
 		h.drained = perhaps
 	}
+	if status != 0 || want != yes || r.contactLost() || r.watch.stopped() {
+		return
+	}
+	for vip, tenure := range r.tenures(h) {
+		if before[vip] == tenure {
+			r.fail("drain has reported success, but %s has not left %s", vip, h)
+		}
+	}
+}
+
+// tenures returns the addresses that a director owns, each with the number of its owners so far. It leaves out those
+// that change groups, and so may be in none.
+func (r *run) tenures(h *host) map[string]int {
+	owned := map[string]int{}
+	for _, vip := range r.watched {
+		if vip != roamer && vip != drifter && slices.Equal(r.owners(vip), []*host{h}) {
+			owned[vip] = len(r.history(vip))
+		}
+	}
+	return owned
 }
 
 func crashAgent(r *run, h *host) {
@@ -239,6 +268,11 @@ func (r *run) repair() {
 		}
 		if h.barred {
 			r.bar(h, false)
+		}
+		for _, t := range r.ties {
+			if t.lacks[h] {
+				r.setLacks(t, h, false)
+			}
 		}
 		if !h.running() {
 			r.start(h)

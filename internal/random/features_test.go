@@ -33,6 +33,7 @@ type choices struct {
 	clusterNetwork bool
 	needsChecker   bool
 	serve          string // of the group; empty: no group
+	ties           []*tie
 }
 
 // features is the table of all features. Each is drawn on its own, so a new one changes no other in any seed.
@@ -55,6 +56,10 @@ var features = []feature{
 	{name: "hooks", odds: 0.35, choose: needChecker, director: addHooks, check: hooksRan},
 	{name: "cloud", odds: 0.25, choose: needChecker, prepare: addCloud, director: attachToCloud, look: routeCloud},
 	{name: "owners", odds: 0.6, prepare: addOwners, director: trackForGroup, look: visitOwners, check: groupsOwned},
+	{name: "databases", odds: 0.6, fits: func(r *run) bool { return !r.has("primary") }, choose: chooseDatabases},
+	{name: "optional", odds: 0.5, fits: knowsOptional, choose: chooseReader},
+	// What the last two have in common.
+	{name: "ties", odds: 1, fits: hasTies, prepare: addTies, director: trackTies, begin: findDrifter, look: visitTies, check: tiesHold},
 	// These two change the service.
 	{name: "snat", odds: 0.6, fits: func(r *run) bool { return r.ipvs }},
 	{name: "port-list", odds: 0.6, fits: func(r *run) bool { return r.ipvs }},
@@ -104,7 +109,7 @@ func (r *run) promote(h *host) {
 	if r.primary != nil {
 		r.must(os.Remove(r.primary.file("primary")))
 	}
-	r.primary = h
+	r.rebind(func() { r.primary = h })
 	r.write(h.file("primary"), "")
 }
 
@@ -155,7 +160,7 @@ func routeGroup(r *run, v *view) {
 	working := 0
 	for _, h := range hops {
 		r.route(r.client, netlink.RouteReplace, &netlink.Route{Dst: r.prefix(groupVIP + "/32"), Gw: net.ParseIP(frontAddress(h.number))})
-		if r.visit(groupVIP) == h.name && (r.primary == nil || r.primary == h) { // a replica is of no use to the client
+		if r.visit(groupVIP) == h.name && r.mayServe(h) { // a replica is of no use to the client
 			working++
 		}
 	}

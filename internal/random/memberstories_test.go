@@ -111,7 +111,10 @@ func loseDisk(r *run) {
 
 // remove follows the manual, and then adds the host again as a new node.
 func remove(r *run) {
-	h := r.target(func(h *host) bool { return h != r.primary })
+	h := r.target(func(h *host) bool { return !r.isPrimary(h) })
+	if h == nil {
+		return
+	}
 	if !h.witness {
 		r.insist("drain", h.name)
 		h.drained = yes

@@ -44,7 +44,9 @@ type condition struct {
 // situation is what the actions have done to the cluster as a whole.
 type situation struct {
 	cuts    []cut
-	primary *host  // nil: the VIPs follow no primary
+	primary *host // nil: the VIPs follow no primary
+	stale   *host // a former primary that still takes itself for one
+	drift   drift
 	frozen  bool   // the writer rests
 	deaf    bool   // the halves of a pair reject each other's beacons
 	unwell  bool   // a story has caused a fault that status may report
@@ -91,8 +93,11 @@ func (r *run) contactLost() bool {
 
 // works reports whether a director has all that any address needs.
 func (r *run) works(h *host) bool {
-	return h.director() && r.present(h) && !h.frontLost && h.program != nil && (r.primary == nil || r.primary == h)
+	return h.director() && r.present(h) && !h.frontLost && h.program != nil && r.mayServe(h)
 }
+
+// mayServe reports whether a director passes the primary check for all addresses, if there is one.
+func (r *run) mayServe(h *host) bool { return r.primary == nil || r.primary == h || r.stale == h }
 
 // able reports whether clients would be served if this director had the VIPs.
 func (r *run) able(h *host) bool { return r.works(h) && !h.denied }
@@ -126,7 +131,7 @@ func (r *run) mustServe() bool {
 
 // faulty reports whether anything is wrong with a host.
 func (r *run) faulty(h *host) bool {
-	return h.standing != retired && (!r.present(h) || h.frontLost || h.denied || h.barred || h.failsGroup || !h.witness && h.program == nil)
+	return h.standing != retired && (!r.present(h) || h.frontLost || h.denied || h.barred || h.failsGroup || r.lacksCheck(h) || !h.witness && h.program == nil)
 }
 
 // intact reports whether the cluster has no fault. Directors may be drained.
@@ -139,7 +144,7 @@ func (r *run) onlyFaulty(except *host) bool {
 
 // mustPass reports whether status --check must exit with 0: all is intact, but for one director that is drained and stopped.
 func (r *run) mustPass() bool {
-	if !r.some(func(h *host) bool { return r.able(h) && h.drained == no }) {
+	if !r.some(func(h *host) bool { return r.able(h) && h.drained == no }) || !r.primariesReady() {
 		return false
 	}
 	return r.intact() || r.some(func(h *host) bool {

@@ -30,6 +30,7 @@ type rule struct {
 // rules apply to every cluster. Features add their own.
 var rules = []rule{
 	{"one owner", grace, oneOwner},
+	{"no barred director serves", grace, barsHold},
 	{"clients are served whenever they could be", patience, served},
 	{"no write is lost", patience, noLostWrite},
 	{"nothing is left on the wrong host", patience, nothingLeft},
@@ -49,9 +50,6 @@ func oneOwner(r *run, v *view) error {
 func served(r *run, v *view) error {
 	if r.mustServe() && v.answer == "" {
 		return fmt.Errorf("the client gets nothing; owners: %v, able: %v", v.owners, r.where(r.able))
-	}
-	if r.primary != nil && slices.ContainsFunc(v.owners, func(h *host) bool { return h != r.primary }) {
-		return fmt.Errorf("owners: %v, primary: %s", v.owners, r.primary)
 	}
 	return nil
 }
@@ -253,6 +251,7 @@ func (r *run) settle(v *view) {
 
 // checkSafety fails for what must not happen even once. Every wait calls it.
 func (r *run) checkSafety() {
+	r.checkBars()
 	for _, p := range r.probes {
 		if proof := p.Proof(); proof != "" {
 			r.fail("two owners: %s", proof)

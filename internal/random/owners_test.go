@@ -1,10 +1,8 @@
 package random
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -46,7 +44,6 @@ func (r *run) failGroup(h *host, fails bool) {
 }
 
 func visitOwners(r *run, v *view) {
-	v.ownersOf, v.answers = map[string][]*host{}, map[string]string{}
 	for _, vip := range ownedVIPs {
 		v.ownersOf[vip], v.answers[vip] = r.owners(vip), r.visit(vip)
 		switch {
@@ -69,8 +66,6 @@ func groupsOwned(r *run, v *view) error {
 			return fmt.Errorf("%v accept packets for %s", owners, vip)
 		case v.answers[vip] == "" && r.mustServe() && (vip != roamer || r.intact()):
 			return fmt.Errorf("the client gets nothing from %s; owners: %v, able: %v", vip, owners, r.where(r.able))
-		case r.primary != nil && slices.ContainsFunc(owners, func(h *host) bool { return h != r.primary }):
-			return fmt.Errorf("the owners of %s: %v, primary: %s", vip, owners, r.primary)
 		case slices.ContainsFunc(holders, func(h *host) bool { return !slices.Contains(owners, h) }):
 			return fmt.Errorf("%v have %s; owners: %v", holders, vip, owners)
 		}
@@ -120,30 +115,12 @@ func transferGroup(r *run, h *host) { r.try("transfer", h.name, "--group", oneOf
 
 // regroup moves the roamer to any group. The faults may make that fail, or strike while the address waits.
 func regroup(r *run) {
-	h := r.pick(r.where((*host).answers))
-	if h == nil {
+	d := r.newDraft()
+	if d == nil {
 		return
 	}
-	r.writer.use(nil)
-	var plan struct{ Revision uint64 }
-	var table object
-	if h.getJSON("/v1/status", &plan) != nil || h.getJSON("/v1/table", &table) != nil {
-		return
-	}
-	lists := map[string]object{"default": table}
-	for name := range groupVIPs {
-		lists[name] = table["groups"].(object)[name].(object)
-	}
-	to := oneOf(r, "default", "a", "b")
-	for name, list := range lists {
-		vips := slices.DeleteFunc(list["vips"].([]any), func(vip any) bool { text, _ := json.Marshal(vip); return strings.Contains(string(text), roamer) })
-		if name == to {
-			vips = append(vips, object{"address": roamer})
-		}
-		list["vips"] = vips
-	}
-	file := filepath.Join(r.dir, "regrouped.yaml")
-	r.writeJSON(file, table)
+	to := oneOf(r, defaultGroup, "a", "b")
 	r.note("%s goes to %s", roamer, to)
-	r.operate(h, "apply", "-f", file, "--if-revision", fmt.Sprint(plan.Revision), "--wait", "none", "--timeout", "4s")
+	d.move(roamer, to)
+	r.apply(d, "--wait", "none")
 }

@@ -66,6 +66,11 @@ func replace(r *run) {
 	if r.primary == old {
 		r.promote(h)
 	}
+	for _, t := range r.databases() {
+		if t.passes[old] {
+			r.switchOver(t, h)
+		}
+	}
 	r.join(survivor, h)
 	r.repair()
 	r.judge()

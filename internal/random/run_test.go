@@ -49,6 +49,7 @@ type run struct {
 	trace    []string
 	began    time.Time
 	steps    int
+	names    int // of groups, so far
 	watch    stopwatch
 
 	network lab.Network
@@ -56,6 +57,7 @@ type run struct {
 	servers []string // that answer to a VIP, because of source NAT
 	watched []string // the VIPs that have a probe
 	probes  map[string]*lab.Probe
+	bars    map[post]bar
 	writer  *writer
 	held    held
 }

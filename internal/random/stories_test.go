@@ -14,14 +14,19 @@ var stories = []action{
 	{"rotate-secret", 1, false, func(r *run) bool { return r.size < 5 }, rotateSecret},
 	{"remove", 3, false, notPair, remove},
 	{"maintenance", 2, false, nil, maintenance},
-	{"drain-voters", 4, false, func(r *run) bool { return r.size > 5 && r.primary == nil }, drainVoters},
+	{"drain-voters", 4, false, func(r *run) bool { return r.size > 5 && !r.hasPrimaries() }, drainVoters},
 	{"turn", 3, false, nil, takeTurn},
 	{"unconfirmed", 1, false, nil, unconfirmed},
 	{"restore", 1, false, nil, restore},
 	{"foreign-holder", 3, false, nil, foreignHolder},
 	{"owner-only-fault", 2, false, nil, ownerOnlyFault},
 	{"route-conflict", 2, false, with("route"), routeConflict},
-	{"cloud-denies", 4, false, func(r *run) bool { return r.has("cloud") && r.primary == nil }, cloudDenies},
+	{"cloud-denies", 4, false, func(r *run) bool { return r.has("cloud") && !r.hasPrimaries() }, cloudDenies},
+	{"stale-primary", 8, false, (*run).hasPrimaries, stalePrimary},
+	{"lone-check", 4, false, with("databases"), loneCheck},
+	{"dissolve", 4, false, with("databases"), dissolve},
+	{"rename", 4, false, hasTies, rename},
+	{"unconfirmed-move", 4, false, hasTies, unconfirmedMove},
 }
 
 func notPair(r *run) bool { return !r.pair() }

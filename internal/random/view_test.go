@@ -129,7 +129,7 @@ func (h *host) printedVerdict() verdict {
 
 // look returns a view, with the verdicts that ask returns.
 func (r *run) look(ask func(*host) verdict) *view {
-	v := &view{verdicts: map[*host]verdict{}}
+	v := &view{verdicts: map[*host]verdict{}, ownersOf: map[string][]*host{}, answers: map[string]string{}}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for _, h := range r.where((*host).answers) {
@@ -175,7 +175,9 @@ func (h *host) has(device, address string) bool {
 	return slices.Contains(lab.Addresses(h.ns, device, netlink.FAMILY_V4), address)
 }
 
-// vips returns the addresses on eth0 that are not the host's own, and not in ownedVIPs.
+// vips returns the addresses on eth0 that are not the host's own, and not in ownedVIPs or tiedVIPs.
 func (h *host) vips() []string {
-	return slices.DeleteFunc(lab.Addresses(h.ns, "eth0", netlink.FAMILY_V4), func(a string) bool { return a == frontAddress(h.number) || slices.Contains(ownedVIPs, a) })
+	return slices.DeleteFunc(lab.Addresses(h.ns, "eth0", netlink.FAMILY_V4), func(a string) bool {
+		return a == frontAddress(h.number) || slices.Contains(ownedVIPs, a) || slices.Contains(tiedVIPs, a)
+	})
 }

@@ -29,11 +29,16 @@ func restore(r *run) {
 	file := r.hosts[0].file("backup")
 	r.writer.use(nil)
 	r.insist("backup", "--force", file)
-	saved := maps.Clone(r.writer.known)
+	saved, home := maps.Clone(r.writer.known), r.drift.home
+	if hasTies(r) {
+		r.sendDrifter(r.otherHome())
+	}
 	r.writer.use(r.where((*host).answers))
 	r.linger(4 * time.Second)
 	r.writer.use(nil)
+	r.setDrift(drift{unsure: true})
 	r.insist("restore", file, "--yes", "--allow-deletes", "999", "--wait", "none")
+	r.setDrift(drift{home: home})
 	r.writer.known = saved
 }
 
