@@ -2,6 +2,7 @@ package random
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -27,7 +28,7 @@ func (r *run) reloadTies() {
 
 // saveBackup keeps a backup for a time when the address of t is in another group than now.
 func (r *run) saveBackup(t *tie) string {
-	file := filepath.Join(r.dir, fmt.Sprint(t, len(t.backups), ".backup"))
+	file := filepath.Join(r.dir, fmt.Sprintf("%s-%d.backup", t, len(t.backups)))
 	r.insist("backup", "--force", file)
 	t.backups = append(t.backups, file)
 	return file
@@ -162,7 +163,9 @@ func stalePrimary(r *run) {
 		old, vips, group = r.pick(r.where(func(h *host) bool { return t.passes[h] })), []string{t.vip}, t.group
 		claim = func(h *host, primary bool) { r.pass(t, h, primary) }
 		if r.rand.IntN(3) > 0 {
-			r.edit(group+" prefers "+old.name, func(d *draft) { d.groups()[group].(object)["prefer"] = []string{old.name} })
+			r.edit(group+" fails back to "+old.name, func(d *draft) {
+				maps.Copy(d.lists()[group], object{"prefer": []string{old.name}, "failback": "3s"})
+			})
 		}
 	} else if r.rand.IntN(3) > 0 {
 		r.insist("prefer", old.name, "95")
@@ -212,10 +215,10 @@ func (r *run) claim(h *host, primary bool) {
 	})
 }
 
-var lostLease = regexp.MustCompile(`lease not renewed|a later term began`)
+// unhealthy matches what an owner logs when a busy machine costs it a lease or a tracked check.
+var unhealthy = regexp.MustCompile(`lease not renewed|a later term began|level=WARN msg="tracked`)
 
-// staysOn returns the rule that the addresses stay on their owner for as long as that is healthy. On a busy machine it
-// may lose a lease, and then any primary may follow.
+// staysOn returns the rule that the addresses stay on their owner for as long as that is healthy.
 func (r *run) staysOn(owner *host, vips []string) rule {
 	log := func() string { text, _ := os.ReadFile(owner.file("agent.log")); return string(text) }
 	before, excused := log(), false
@@ -226,7 +229,7 @@ func (r *run) staysOn(owner *host, vips []string) rule {
 				continue
 			}
 			time.Sleep(time.Second) // for the log
-			if excused = r.watch.stopped() || lostLease.MatchString(strings.TrimPrefix(log(), before)); !excused {
+			if excused = unhealthy.MatchString(strings.TrimPrefix(log(), before)); !excused {
 				r.fail("with two primaries, %s has gone from the healthy %s to %s", vip, owner, history[len(history)-1])
 			}
 		}
