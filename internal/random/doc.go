@@ -7,15 +7,17 @@
 //
 //	features_test.go  what a cluster may use; each feature has its settings and its own rule
 //	owners_test.go    the feature of groups with one owner
+//	ties_test.go      the features of primary and optional checks for groups
 //	actions_test.go   faults and commands that may come in any order
-//	stories_test.go   procedures of several steps, about pairs, members and VIPs
+//	stories_test.go   procedures of several steps, about pairs, members, VIPs and ties
 //	model_test.go     what follows from the actions so far
 //	oracle_test.go    the rules for every cluster, and when a broken rule is a finding
+//	bars_test.go      the rule that no director serves an address from which a primary check bars it
 //	lasting_test.go   a cluster that lasts for the whole campaign, to show leaks
 //	random_test.go    the tests and their variables
 //
-// Two owners, a panic and an unexpected exit are findings at once. The other rules describe stable states: one is
-// broken only if it fails in every view for a long time, so a busy machine causes no finding.
+// Two owners, a barred director that serves, a panic and an unexpected exit are findings at once. The other rules
+// describe stable states: one is broken only if it fails in every view for a long time, so a busy machine causes no finding.
 //
 // Some targets depend on who serves, so a seed repeats the features and the kinds of actions, but not every outcome.
 package random
