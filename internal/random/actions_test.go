@@ -110,7 +110,7 @@ func (r *run) setDrained(h *host, command string, want fact) {
 	} else if h.drained != want {
 		h.drained = perhaps
 	}
-	if status != 0 || want != yes || r.contactLost() || r.watch.stopped() {
+	if status != 0 || want != yes || !h.awake() || r.contactLost() || r.watch.stopped() {
 		return
 	}
 	for vip, tenure := range r.tenures(h) {

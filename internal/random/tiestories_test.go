@@ -181,8 +181,9 @@ func stalePrimary(r *run) {
 	switch oneOf(r, "turn", "transfer", "") {
 	case "turn":
 		r.note("%s asks for a turn", promoted)
+		owns := slices.Contains(r.owners(vips[0]), promoted)
 		turn := r.spawn(promoted, "turn", "--wait", "4s", "--", "/bin/true")
-		if r.await("turn ends", 100*time.Millisecond, turn.Ended); turn.ProcessState.Success() {
+		if r.await("turn ends", 100*time.Millisecond, turn.Ended); owns && turn.ProcessState.Success() {
 			r.fail("%s has got a turn, although %s is a primary too", promoted, old)
 		}
 		r.judgeFor(r.hold, stays)
