@@ -417,7 +417,7 @@ paths:
     post:
       operationId: drainServer
       summary: Stop new connections to a real server
-      description: The table stays as it is, and a new table does not end the drain. The response comes when the active director sends no new connections, or at the timeout. The drain stays in both cases. Open connections continue. A token that is limited to some services gets one drain for each of them that has the server.
+      description: The table stays as it is, and a new table does not end the drain. The response comes when the active director sends no new connections, or at the timeout. The drain stays in both cases. Open connections continue. Without a service, a limited token gets one drain for its scope; beside a member older than 0.5.0, one for each of its services that has the server.
       parameters: [{$ref: "#/components/parameters/reason"}, {$ref: "#/components/parameters/by"}, {$ref: "#/components/parameters/timeout"}]
       requestBody:
         required: true
@@ -432,8 +432,9 @@ paths:
     delete:
       operationId: undrainServer
       summary: End a drain
-      description: Without a service, it also ends the drains that a limited token got for its services. A caller without limits first ends a drain for all services.
+      description: Without a service, it also ends the drains that a limited token got for its services. A caller without limits first ends a drain for all services. With a service, a drain for a scope becomes one for each of its other services.
       parameters:
+        - {name: only, in: query, description: "Ends only the drain with this value of only.", schema: {type: string}}
         - {$ref: "#/components/parameters/server"}
         - {$ref: "#/components/parameters/port"}
         - {$ref: "#/components/parameters/service"}
@@ -1131,7 +1132,7 @@ components:
       description: A way in which a change may stop traffic.
       required: [code, message]
       properties:
-        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, drained, no-server, mixed-forward, odd-check, odd-keys, ftp, odd-sync, no-anycast, odd-anycast, no-group, odd-group, no-member, lost-primary, lost-check, no-forwarding, host-wide, new-source, new-service or silent. Later versions may add codes."}
+        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, drained, shared-name, no-server, mixed-forward, odd-check, odd-keys, ftp, odd-sync, no-anycast, odd-anycast, no-group, odd-group, no-member, lost-primary, lost-check, no-forwarding, host-wide, new-source, new-service or silent. Later versions may add codes."}
         message: {type: string}
         blocks: {type: boolean, description: "The change is refused without force."}
     Difference:
@@ -1475,6 +1476,16 @@ components:
         role: {$ref: "#/components/schemas/Role"}
         only: {$ref: "#/components/schemas/Scope"}
         may: {type: array, items: {type: string, enum: [drain-server, drain-director, transfer, confirm, rollback]}, description: "Actions. If only is not empty, they concern only these services."}
+        local_names:
+          type: array
+          description: Names that a limited token took when they stood for one service or server outside its scope. Other callers do not mean the bearers in that scope.
+          items:
+            type: object
+            required: [name, only]
+            properties:
+              name: {type: string}
+              server: {type: boolean, description: "The name of destinations; otherwise of services."}
+              only: {type: string, description: "The scope, with commas between its parts."}
     Token:
       type: object
       required: [name, role]
@@ -1645,6 +1656,7 @@ components:
         reason: {type: string, maxLength: 256}
         by: {type: string, description: "The author's name. Only root may set it; for other callers it is the name of their user."}
         since: {type: string, format: date-time, description: "Set by the agent."}
+        only: {type: string, description: "Set by the agent: the scope of a limited token, with commas between its parts. The drain covers only the services in it."}
     DrainedServer:
       type: object
       required: [drain, services]

@@ -175,6 +175,11 @@ func (g *groupRunner) status(id slot.ID) grouplease.Status {
 	return readLease(g.leaseRunner, func(*lease.Machine) grouplease.Status { return g.leases.Status(id) })
 }
 
+// via returns grouplease.Machine.Via.
+func (g *groupRunner) via(director string) string {
+	return readLease(g.leaseRunner, func(*lease.Machine) string { return g.leases.Via(director) })
+}
+
 // Store implements grouplease.Node.
 func (g *groupRunner) Store(note grouplease.Note) {
 	g.note = note
@@ -225,7 +230,7 @@ func (g *groupRunner) Release(id slot.ID, heir string) {
 	g.spawn(func() {
 		err := g.pair.slots[id].Release(g.work, heir)
 		if err != nil && heir != "" {
-			g.log.Warn("cannot release the lease of a group early; it expires instead", "group", g.nameOf(id), "error", err)
+			g.log.Warn("cannot release the lease of a group yet", "group", g.nameOf(id), "error", err)
 		}
 		g.step(func() { g.leases.Released(id, err) })
 	})

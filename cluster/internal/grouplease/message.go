@@ -47,6 +47,12 @@ type Move struct {
 	Why   string // for the heir's Tenure; it may be cut short on the way
 }
 
+// A Detour is an Ask on its way through a third voter.
+type Detour struct {
+	From, To string // ids
+	Ask      Ask
+}
+
 // An Answer says what a voter has promised for an Ask. An Ask may have several.
 type Answer struct {
 	Run    uint64        // of the Ask
@@ -70,4 +76,18 @@ type Entry struct{ Term, Index uint64 }
 type Note struct {
 	Lease     time.Duration `json:"lease"`
 	Directors []string      `json:"directors"` // ids, sorted
+	// Run and Voters are those of the asks that this node sends, for LastAsk. 0: it sends none.
+	Run    uint64 `json:"run,omitempty"`
+	Voters uint64 `json:"voters,omitempty"`
+}
+
+// LastAsk returns an ask that ends the promises to the process that has stored n, and to no other. That process must
+// have ended, and all its fences must be shut. now is read from its clock. The ask has no length, so it gets no answer,
+// and the next process is heard at once.
+func (n Note) LastAsk(now time.Duration) Ask {
+	a := Ask{Run: n.Run, Sent: now, Voters: n.Voters}
+	for id := slot.ID(1); id < slot.Count; id++ { // a group without a word would count as deleted, not as failed
+		a.Words = append(a.Words, Word{Slot: id, Fitness: lease.Fitness{Class: lease.MaxClass}})
+	}
+	return a
 }
