@@ -49,6 +49,7 @@ type situation struct {
 	drift   drift
 	frozen  bool   // the writer rests
 	deaf    bool   // the halves of a pair reject each other's beacons
+	rivals  bool   // each half of a pair is a cluster. One leaves all groups to the other, and cannot tell whether that is their primary
 	unwell  bool   // a story has caused a fault that status may report
 	trouble string // one that status must report
 	unowned bool   // a story's own VIP has no owner, which status may call an outage

@@ -91,13 +91,13 @@ func recoverBoth(r *run) {
 	r.sever([]cut{{from: kept, to: discarded}}, true, "")
 	r.recover(kept, discarded)
 	r.recover(discarded, kept)
-	r.trouble = "both halves were recovered"
+	r.trouble, r.rivals = "both halves were recovered", true
 	r.mendNetwork()
 	r.judge()
 	r.powerOff(discarded)
 	r.wipe(discarded)
 	r.excuse(true)
-	discarded.standing, r.trouble, r.frozen = joining, "", false
+	discarded.standing, r.trouble, r.rivals, r.frozen = joining, "", false, false
 }
 
 func wrongSecret(r *run) {

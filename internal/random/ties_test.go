@@ -170,6 +170,8 @@ func visitTies(r *run, v *view) {
 		case v.answers[vip] != "":
 		case vip == drifter: // it may wait for a director that has failed
 			v.partial = true
+		case r.rivals && !r.tieOf(vip).optional:
+			v.partial = true
 		default:
 			v.dark = append(v.dark, vip)
 		}
@@ -181,7 +183,7 @@ func (r *run) servable(t *tie) bool {
 	if t == nil || t.optional || t.loose {
 		return r.mustServe()
 	}
-	return r.mustServe() && len(r.cuts) == 0 && r.some(func(h *host) bool { return t.allows(h) && r.able(h) && r.quorate(h) })
+	return r.mustServe() && len(r.cuts) == 0 && !r.rivals && r.some(func(h *host) bool { return t.allows(h) && r.able(h) && r.quorate(h) })
 }
 
 func tiesHold(r *run, v *view) error {
