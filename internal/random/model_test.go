@@ -44,9 +44,12 @@ type condition struct {
 // situation is what the actions have done to the cluster as a whole.
 type situation struct {
 	cuts    []cut
-	primary *host  // nil: the VIPs follow no primary
+	primary *host // nil: the VIPs follow no primary
+	stale   *host // a former primary that still takes itself for one
+	drift   drift
 	frozen  bool   // the writer rests
 	deaf    bool   // the halves of a pair reject each other's beacons
+	rivals  bool   // each half of a pair is a cluster. One leaves all groups to the other, and cannot tell whether that is their primary
 	unwell  bool   // a story has caused a fault that status may report
 	trouble string // one that status must report
 	unowned bool   // a story's own VIP has no owner, which status may call an outage
@@ -91,8 +94,11 @@ func (r *run) contactLost() bool {
 
 // works reports whether a director has all that any address needs.
 func (r *run) works(h *host) bool {
-	return h.director() && r.present(h) && !h.frontLost && h.program != nil && (r.primary == nil || r.primary == h)
+	return h.director() && r.present(h) && !h.frontLost && h.program != nil && r.mayServe(h)
 }
+
+// mayServe reports whether a director passes the primary check for all addresses, if there is one.
+func (r *run) mayServe(h *host) bool { return r.primary == nil || r.primary == h || r.stale == h }
 
 // able reports whether clients would be served if this director had the VIPs.
 func (r *run) able(h *host) bool { return r.works(h) && !h.denied }
@@ -126,7 +132,7 @@ func (r *run) mustServe() bool {
 
 // faulty reports whether anything is wrong with a host.
 func (r *run) faulty(h *host) bool {
-	return h.standing != retired && (!r.present(h) || h.frontLost || h.denied || h.barred || h.failsGroup || !h.witness && h.program == nil)
+	return h.standing != retired && (!r.present(h) || h.frontLost || h.denied || h.barred || h.failsGroup || r.lacksCheck(h) || !h.witness && h.program == nil)
 }
 
 // intact reports whether the cluster has no fault. Directors may be drained.
@@ -139,7 +145,7 @@ func (r *run) onlyFaulty(except *host) bool {
 
 // mustPass reports whether status --check must exit with 0: all is intact, but for one director that is drained and stopped.
 func (r *run) mustPass() bool {
-	if !r.some(func(h *host) bool { return r.able(h) && h.drained == no }) {
+	if !r.some(func(h *host) bool { return r.able(h) && h.drained == no }) || !r.primariesReady() {
 		return false
 	}
 	return r.intact() || r.some(func(h *host) bool {
