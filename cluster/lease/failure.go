@@ -21,7 +21,7 @@ func (f Fitness) Expected() Fitness {
 // Helps reports whether a move from a leader with fitness o to a director with fitness f is likely to help. If something has
 // gone wrong since the leader took over, any fitter director is worth a try.
 func (f Fitness) Helps(o Fitness) bool {
-	if o.Content && f.Failed != nil && !f.Failed.Fitter(o) {
+	if o.Content && f.Failed != nil && o.Fitter(f.Failed.Fitness) {
 		return false
 	}
 	return f.Fitter(o) && (o.Fresh || f.Expected().Fitter(o))

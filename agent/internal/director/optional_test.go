@@ -94,6 +94,9 @@ func TestOptionalCheckRisksNoMoveToAFailedOwner(t *testing.T) {
 	if other.Helps(rankOf(having(optionally(fault.TrackedCheck, "a")))) {
 		t.Error("a working VIP would move")
 	}
+	if content := rankOf(having(optionally(fault.TrackedCheck, "a"))); !(cluster.Fitness{Failed: &lease.Failure{Fitness: content}}).Helps(content) {
+		t.Error("a director that has only failed the optional check gets no further try")
+	}
 	if !other.Helps(rankOf(having(fault.Fault{Code: fault.Drained}))) {
 		t.Error("a drained owner would keep its VIPs")
 	}

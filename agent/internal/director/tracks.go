@@ -56,10 +56,11 @@ func (t *Tracks) derive(cfg *configs.Config, others []cluster.Declaration) *deri
 // ownChecks returns the entries of track as the other directors compare them.
 func ownChecks(cfg *configs.Config) tracked.Director {
 	d := tracked.Director{Name: cfg.Node}
-	anyHost := regexp.MustCompile(`\b(` + regexp.QuoteMeta(cfg.Cluster.Address.String()) + "|" + regexp.QuoteMeta(cfg.Node) + `)\b`)
+	// Not the host's name: that may also be the name of a role or of a database.
+	anyHost := regexp.MustCompile(`\b` + regexp.QuoteMeta(cfg.Cluster.Address.String()) + `\b`)
 	for _, t := range cfg.Track {
 		kind, name := track.Object(t).Summary(cfg.Cluster.Address)
-		var text, fixed string // text may name this host
+		var text, fixed string // text may have this host's address
 		switch c := t.Check; {
 		case c.Exec != nil:
 			text = c.Exec.Run

@@ -44,7 +44,7 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 	plan := r.foresee(ctx, before, after, w.Replace != nil && len(w.Only) == 0 && w.Wait == api.WaitAll)
 	plan.Warnings = append(plan.Warnings, lostInitial(c, before, plan.VIPs)...)
 	if w.Confirm != 0 {
-		if why := r.unsafe(after, before); why != "" {
+		if why := r.unsafe(ctx, after, before); why != "" {
 			plan.Warnings = append(plan.Warnings, api.Warning{Code: impact.LostPrimary, Message: "the automatic rollback will wait, so confirm or undo the change yourself; after it, " + why})
 		}
 	}

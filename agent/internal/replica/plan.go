@@ -75,12 +75,17 @@ func (r *Replica) foresee(ctx context.Context, before, after fsm.State, all bool
 	if q := impact.Ask(before.Table(), after.Table(), all); !q.Empty() {
 		plan.Warnings = append(q.Judge(r.AskDirectors(ctx, q)), plan.Warnings...)
 	}
+	plan.Warnings = append(r.untracked(ctx, before, after), plan.Warnings...)
+	return plan
+}
+
+// untracked returns the warnings about the addresses that the step between two states takes from tracked checks.
+func (r *Replica) untracked(ctx context.Context, before, after fsm.State) []api.Warning {
 	tracks := r.Tracks()
-	if r.tracks != nil && !before.Table().Groups().Equal(after.Table().Groups()) { // a reload may have prepared the change
+	if r.tracks != nil && !before.Table().Groups().Equal(after.Table().Groups()) { // a reload may have come just before
 		tracks = r.tracks.AskTracks(ctx)
 	}
-	plan.Warnings = append(impact.OfTracking(before.Table(), after.Table(), tracks), plan.Warnings...)
-	return plan
+	return impact.OfTracking(before.Table(), after.Table(), tracks)
 }
 
 // askLimit returns how long a write may wait for the answers of the directors.

@@ -89,7 +89,7 @@ func (r *Replica) delay(ctx context.Context, s fsm.State) *api.Fault {
 	if err != nil {
 		return nil // undo reports it
 	}
-	why, remedy := r.unsafe(s, after), "to keep the change: ipvs-ha confirm; to undo it anyway: ipvs-ha rollback --force"
+	why, remedy := r.unsafe(ctx, s, after), "to keep the change: ipvs-ha confirm; to undo it anyway: ipvs-ha rollback --force"
 	had, keeps := s.Table().AllVIPs(), after.Table().AllVIPs()
 	works := func(a netip.Addr) bool {
 		is := func(v ipvs.VIP) bool { return v.Prefix.Addr() == a }
@@ -107,8 +107,8 @@ func (r *Replica) delay(ctx context.Context, s fsm.State) *api.Fault {
 }
 
 // unsafe returns why the step between two states needs an operator's force for a primary's sake, or "".
-func (r *Replica) unsafe(before, after fsm.State) string {
-	for _, w := range impact.OfTracking(before.Table(), after.Table(), r.Tracks()) {
+func (r *Replica) unsafe(ctx context.Context, before, after fsm.State) string {
+	for _, w := range r.untracked(ctx, before, after) {
 		if w.Blocks {
 			return w.Message
 		}
