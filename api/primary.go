@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -18,15 +19,19 @@ func (n NodeStatus) Barred() bool { return n.Primary == PrimaryNo || n.Primary =
 // Fit reports whether n is eligible, or is a replica that would be eligible as the primary.
 func (n NodeStatus) Fit() bool { return n.Eligible || n.Primary == PrimaryNo && len(n.Obstacles) == 1 }
 
-// Contested returns a text for people if n serves a group as its primary, and another of nodes claims to be that too. A
-// move could then give the group to a stale database. Otherwise it returns "".
+// Contested returns a text for people if n may own a group as its primary, and another of nodes claims to be that too. A
+// move could then give the group to a stale database. Otherwise it returns "". An owner is not always seen to serve, as
+// while a cloud attaches an address, so n may own each group that no other node is seen to have.
 func (n NodeStatus) Contested(nodes []NodeStatus) string {
-	groups := n.OwnedGroups()
-	if n.Serving != nil {
-		groups = append(groups, DefaultGroup)
+	groups := []string{DefaultGroup}
+	for _, g := range n.Groups {
+		if g.OneOwner {
+			groups = append(groups, g.Name)
+		}
 	}
 	for _, group := range groups {
-		if text := n.ContestedFor(group, nodes); text != "" {
+		owns := func(o NodeStatus) bool { return o.For(group).State == StateActive }
+		if text := n.ContestedFor(group, nodes); text != "" && (owns(n) || !slices.ContainsFunc(nodes, owns)) {
 			return text
 		}
 	}

@@ -62,8 +62,9 @@ func transfer(ctx context.Context, cmd *cobra.Command, client *api.Client, group
 		return nil
 	}
 	for _, n := range before.Nodes {
-		if warning := n.ContestedFor(group, before.Nodes); warning != "" && former != nil && n.Name == former.Node {
+		if warning := n.ContestedFor(group, before.Nodes); warning != "" && (former == nil || n.Name == former.Node) {
 			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
+			break
 		}
 	}
 	began := time.Now()

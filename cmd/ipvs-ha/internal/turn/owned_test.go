@@ -12,7 +12,7 @@ func withWeb(owner string, shares ...api.GroupShare) api.Status {
 	for i, share := range shares {
 		g := api.GroupStatus{Name: "web", OneOwner: true, State: api.GroupWithdrawn, Eligible: share.Obstacles == nil, Share: &share}
 		if s.Nodes[i].Name == owner {
-			g.State = api.GroupServing
+			g.State, share.Serving = api.GroupServing, &api.Serving{Node: owner}
 		} else if g.Eligible {
 			s.Groups[0].Standby = append(s.Groups[0].Standby, s.Nodes[i].Name)
 		}
@@ -28,12 +28,13 @@ func TestTurnWithOwnedGroups(t *testing.T) {
 		status      api.Status
 		waits, stay bool // stay: the group may stay after the drain
 	}{
-		"a standby":                  {withWeb("d1", fit, fit), false, false},
-		"a cold standby":             {withWeb("d1", fit, cold), true, false},
-		"another owner":              {withWeb("d2", cold, fit), false, false},
-		"its own primary":            {withWeb("d1", primary, replica), false, true},
-		"two primaries":              {withWeb("d1", primary, primary), true, true},
-		"the other of two primaries": {withWeb("d2", primary, primary), false, true},
+		"a standby":                           {withWeb("d1", fit, fit), false, false},
+		"a cold standby":                      {withWeb("d1", fit, cold), true, false},
+		"another owner":                       {withWeb("d2", cold, fit), false, false},
+		"its own primary":                     {withWeb("d1", primary, replica), false, true},
+		"two primaries":                       {withWeb("d1", primary, primary), true, true},
+		"two primaries, and no owner is seen": {withWeb("", primary, primary), true, true},
+		"the other of two primaries":          {withWeb("d2", primary, primary), false, true},
 	} {
 		if err := (&Turn{Node: "d1"}).othersAreHealthy(tt.status); (err != nil) != tt.waits {
 			t.Errorf("%s: %v", name, err)
