@@ -51,7 +51,7 @@ func (l *link) witnesses(now time.Duration, members []string) []string {
 	switch {
 	case l.gatewayAnswers(now):
 		return nil
-	case l.proven.IsValid() || l.noBeacons:
+	case l.provenGateway().IsValid() || l.noBeacons:
 		return members
 	}
 	return l.lost(now)
@@ -103,7 +103,8 @@ func (l *link) weigh(now time.Duration, id string, r Report) (cause Cause, round
 		return NoBeacons, 0
 	}
 	// A pair is set up for a shared link, so there the gateway need not have answered before.
-	if rounds, ok := l.otherGateway(r, deaf); ok && (l.proven.IsValid() || l.gateway.IsValid() && l.noBeacons && deaf) {
+	expected := l.proven.IsValid() || l.noBeacons && deaf && (l.ofHost.IsValid() || slices.ContainsFunc(r.Links, l.sameGateway))
+	if rounds, ok := l.otherGateway(r, deaf); ok && expected && !l.standIn {
 		if deaf {
 			return Silence, rounds
 		}
@@ -119,7 +120,10 @@ func (l *link) weigh(now time.Duration, id string, r Report) (cause Cause, round
 		apart := !slices.ContainsFunc(o.Contacts, func(c string) bool { return slices.Contains(contacts, c) })
 		var found Cause
 		switch {
-		case deaf && (o.Answers || len(o.Contacts) > 0 || untried):
+		case deaf && (o.Answers || len(o.Contacts) > 0):
+			found = Silence
+		case deaf && l.hearsHop(now): // the other node hears no more than this one
+		case deaf && (o.HearsHop || untried):
 			found = Silence
 		case deaf:
 			found = Undecided
@@ -133,14 +137,15 @@ func (l *link) weigh(now time.Duration, id string, r Report) (cause Cause, round
 	return cause, rounds
 }
 
+func (l *link) sameGateway(o LinkReport) bool { return slices.Contains(l.gateways, o.Gateway) }
+
 // otherGateway reports whether the node of r hears this link's gateway. If it has other gateways, as in another
 // subnet, all of them must answer: nothing tells which one corresponds to this link's. But a gateway of the table moves
 // with the VIPs, so no other is a reason to leave a link that has contacts.
 func (l *link) otherGateway(r Report, deaf bool) (rounds uint64, answers bool) {
-	same := func(o LinkReport) bool { return slices.Contains(l.gateways, o.Gateway) }
-	shared := slices.ContainsFunc(r.Links, same) || !deaf && l.network.has(l.gateway)
+	shared := slices.ContainsFunc(r.Links, l.sameGateway) || !deaf && l.network.has(l.gateway)
 	for _, o := range r.Links {
-		if !o.Gateway.IsValid() || !same(o) && (shared || l.unlike(o)) {
+		if !o.Gateway.IsValid() || !l.sameGateway(o) && (shared || o.OfTable || l.unlike(o)) {
 			continue
 		}
 		if !o.Answers {
@@ -158,7 +163,7 @@ func (l *link) judge(now time.Duration, members []string) {
 		l.informed = now
 	}
 	// Beacons can move the VIPs of a pair while its connections are blocked.
-	if worked := l.proven.IsValid() || len(l.peers) > 0; worked && l.noBeacons && len(witnesses) == 1 && now-l.informed > claimLife {
+	if worked := l.provenGateway().IsValid() || len(l.peers) > 0; worked && l.noBeacons && len(witnesses) == 1 && now-l.informed > claimLife {
 		l.renew(now, witnesses[0], NoBeacons, 0)
 	}
 	maps.DeleteFunc(l.claims, func(id string, c *claim) bool {
@@ -166,11 +171,11 @@ func (l *link) judge(now time.Duration, members []string) {
 		return !slices.Contains(witnesses, id) || now-c.renewed > claimLife || needsDeaf && !deaf
 	})
 	// Silence ends only when something is heard. The nodes that proved it may die, and this one still cannot replace them.
-	if l.verdict.Cause == Silence && deaf && len(witnesses) > 0 {
+	if l.verdict.Cause == Silence && deaf && len(witnesses) > 0 && !l.hearsHop(now) {
 		return
 	}
 	l.verdict = Verdict{}
-	gatewayLost := deaf && l.proven.IsValid() && !l.standIn
+	gatewayLost := deaf && l.provenGateway().IsValid()
 	if gatewayLost && now-l.informed > lonelyTime {
 		l.verdict = Verdict{Link: l.name, Cause: Unconfirmed}
 	}

@@ -32,7 +32,8 @@ type link struct {
 	peers map[Peer]time.Duration   // the last contact with each one that has ever had any
 
 	gateways []netip.Addr // any of them proves the network
-	standIn  bool         // they lead only to subnets, so their silence alone proves no outage
+	standIn  bool         // they lead only to subnets, so they only break a tie
+	ofHost   netip.Addr   // the gateway of the host's default route; zero: none
 	turn     int          // the index of the one that is asked
 	gateway  netip.Addr   // the last one that has answered, or else the first
 	proven   netip.Addr   // the gateway, if it has ever answered
@@ -66,7 +67,7 @@ func (l *link) observe(now time.Duration, o Observation, members []string) {
 	maps.DeleteFunc(l.heard, func(id string, at time.Duration) bool { return now-at > frameLife })
 	maps.DeleteFunc(l.peers, func(p Peer, _ time.Duration) bool { return !slices.Contains(members, p.Node) })
 	gateways, gateway := l.network.gateways(o.Gateway), netip.Addr{}
-	l.standIn = len(l.network.Gateways) == 0 && !o.Gateway.IsValid()
+	l.ofHost, l.standIn = o.Gateway, len(l.network.Gateways) == 0 && !o.Gateway.IsValid()
 	if len(gateways) > 0 {
 		gateway = gateways[max(slices.Index(gateways, l.proven), 0)]
 	}
@@ -134,7 +135,19 @@ func (l *link) justLost(now time.Duration) bool {
 	return false
 }
 
-func (l *link) gatewayAnswers(now time.Duration) bool {
+// provenGateway returns the gateway of a default route that has ever answered, or zero.
+func (l *link) provenGateway() netip.Addr {
+	if l.standIn {
+		return netip.Addr{}
+	}
+	return l.proven
+}
+
+func (l *link) gatewayAnswers(now time.Duration) bool { return !l.standIn && l.getsAnswers(now) }
+
+func (l *link) hearsHop(now time.Duration) bool { return l.standIn && l.getsAnswers(now) }
+
+func (l *link) getsAnswers(now time.Duration) bool {
 	return l.answered && (l.waiting == never || now-l.waiting < answerTime)
 }
 

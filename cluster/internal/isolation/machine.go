@@ -94,9 +94,10 @@ func (m *Machine) Verdicts() (list []Verdict) {
 func (m *Machine) Report() (r Report) {
 	r.AsksRoutes = true
 	for _, l := range m.links {
+		gateway := l.provenGateway()
 		r.Links = append(r.Links, LinkReport{
-			Name: l.name, Rounds: l.rounds, Contacts: l.contacts(m.now), Gateway: l.proven, Answers: l.gatewayAnswers(m.now),
-			Isolated: l.verdict.Cause > NoBeacons, Unused: l.unused,
+			Name: l.name, Rounds: l.rounds, Contacts: l.contacts(m.now), Gateway: gateway, Answers: l.gatewayAnswers(m.now),
+			Isolated: l.verdict.Cause > NoBeacons, Unused: l.unused, OfTable: gateway.IsValid() && gateway != l.ofHost, HearsHop: l.hearsHop(m.now),
 		})
 	}
 	return r
@@ -106,9 +107,9 @@ func (m *Machine) Report() (r Report) {
 func (m *Machine) Memory() Memory {
 	memory := Memory{}
 	for _, l := range m.links {
-		if l.proven.IsValid() || len(l.peers) > 0 {
+		if gateway := l.provenGateway(); gateway.IsValid() || len(l.peers) > 0 {
 			peers := slices.SortedFunc(maps.Keys(l.peers), func(a, b Peer) int { return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Link, b.Link)) })
-			memory[l.name] = LinkMemory{Gateway: l.proven, Route: l.network.has(l.proven), Peers: peers, Silence: l.verdict.Cause == Silence}
+			memory[l.name] = LinkMemory{Gateway: gateway, Route: l.network.has(gateway), Peers: peers, Silence: l.verdict.Cause == Silence}
 		}
 	}
 	return memory

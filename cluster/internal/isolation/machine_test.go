@@ -87,6 +87,10 @@ func TestVerdicts(t *testing.T) {
 	var none netip.Addr
 	second := func(gateway netip.Addr) func(*world) { return func(w *world) { w.connect("eth1", "dmz", gateway) } }
 	onVIP := all(routes(router), owner("a"))
+	onSecond := func(n Network) func(*world) {
+		return all(second(none), func(w *world) { w.table = map[string]Network{"eth0": {}, "eth1": n} })
+	}
+	secondHop, secondRoute := onSecond(Network{NextHops: []netip.Addr{router3}}), onSecond(Network{Gateways: []netip.Addr{router3}})
 	for _, tt := range []struct {
 		name    string
 		size    int
@@ -156,6 +160,14 @@ func TestVerdicts(t *testing.T) {
 		{"the route's gateway has never answered", 2, router, all(routes(router3), answering("lan", router)), []phase{{all(), "", 0}, {cut("a"), a, 0}}},
 		{"the route hides the host's, and is gone for all", 2, router, all(routes(router3), func(w *world) { w.eth0("a").gateway = router3 }), []phase{{answering("lan", router), "", 0}}},
 		{"a next hop does not replace the gateway", 2, router, nextHop, []phase{{all(move("other", "a"), answering("other", router3)), a, 0}}},
+		{"a next hop does not outweigh the majority", 3, none, nextHop, []phase{{all(move("other", "a"), answering("other", router3), routerDies), a, 0}}},
+		{"a next hop ends the silence", 2, none, all(pair, nextHop), []phase{{cut("a"), a, 0}, {kill("b"), a, 0}, {mend("a"), "", 0}}},
+		{"another interface's next hop has never answered", 2, router, all(pair, cloud, secondHop), []phase{{all(), "", 0}}},
+		{"another interface's route has never answered", 2, router, all(pair, cloud, secondRoute), []phase{{all(), "", 0}}},
+		{"another interface's next hop has died", 2, router, all(otherSite, secondHop, answering("dmz", router3)), []phase{{answering("dmz"), "", 0}, {cut("a"), a, slow}}},
+		{"another interface's route has died", 2, router, all(otherSite, secondRoute, answering("dmz", router3)), []phase{{answering("dmz"), "", 0}, {cut("a"), a, slow}}},
+		{"only another interface's next hop is left", 2, router, all(secondHop, answering("dmz", router3), func(w *world) { w.eth0("b").gateway = none }), []phase{{routerDies, "", 0}}},
+		{"the route has answered only the other half", 2, none, all(pair, cloud), []phase{{all(cut("a"), routes(router)), a, slow}}},
 
 		{"the standby asks no routes", 2, none, all(pair, onVIP, noRoutes("b"), passing(tie)), []phase{{cut("a"), a, slow}, {owner("b"), a, 0}, {mend("a"), "", 0}}},
 		{"the same, and it is cut off", 2, none, all(pair, onVIP, noRoutes("b")), []phase{{cut("b"), "b/eth0 silence", 0}}},

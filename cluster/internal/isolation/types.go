@@ -22,7 +22,7 @@ type Frame struct {
 // ask the next hops.
 type Network struct {
 	Gateways []netip.Addr // of default routes, in any routing table
-	NextHops []netip.Addr // of other routes; they stand in if the interface has no gateway
+	NextHops []netip.Addr // of other routes; without a gateway, they decide between two nodes that hear nothing else
 }
 
 // maxRoutes limits the gateways of the table on one interface. All get their turn well within proofRounds.
@@ -88,6 +88,10 @@ type LinkReport struct {
 	Answers  bool       `json:"answers,omitempty"`  // the gateway does
 	Isolated bool       `json:"isolated,omitempty"`
 	Unused   bool       `json:"unused,omitempty"` // the table has no VIP there
+	// OfTable means that only the table has Gateway, so the corresponding interface of every director has it too.
+	OfTable bool `json:"of_table,omitempty"`
+	// HearsHop means that there is no gateway, and the next hop of another route answers.
+	HearsHop bool `json:"hears_hop,omitempty"`
 }
 
 // A Plan is what the caller does after a round.
