@@ -242,10 +242,12 @@ apidiff: ## whether the exported Go API still has all that the releases had
 compat: apidiff ## all comparisons with the releases; they are also part of test
 	go test $(isolated) -run TestCompat ./internal/compat ./cmd/ipvs-ha ./reconcile ./vip
 
+# Source NAT and groups came with 0.4.0.
+from-has-nat = $(shell git merge-base --is-ancestor 0af5f87b $(FROM) && echo yes)
 upgrade-test: ## the tests with a release: rolling upgrades from FROM, under traffic and under overload; needs the git history
 	$(MAKE) $(call release,$(FROM)) $(call release,$(OLDER))
 	$(MAKE) native $(if $(RUN),,RUN='Upgrade')
-	$(MAKE) e2e $(if $(RUN),,RUN='^Test(Upgrade|UpgradeGuessesMarks|UpgradeOfNATInGroups|NATUpgrade)$$')
+	$(MAKE) e2e $(if $(RUN),,RUN='^Test(Upgrade|UpgradeGuessesMarks|NATUpgrade$(if $(from-has-nat),|UpgradeOfNATInGroups))$$')
 
 steady: MINUTES = 5
 steady: ## 200 changes a second for MINUTES, through all three agents on this machine

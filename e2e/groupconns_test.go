@@ -48,7 +48,7 @@ func (l *lab) moveGroup(move int, held []session) []session {
 	group := groupNames[1+move%2]
 	before := l.awaitCalmGroups()
 	others := l.others(before[group])
-	heir := others[move/4%len(others)]
+	heir := others[(move+move/4)%len(others)]
 	l.awaitEcho(l.client, pairVIP)
 	l.awaitEcho(l.client, pairVIP6)
 	began, repeated := time.Now(), l.repeatedHandshakes(l.client)
