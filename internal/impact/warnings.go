@@ -14,6 +14,7 @@ const (
 	NoServer     = "no-server"     // a service loses its last healthy server
 	Drained      = "drained"       // a new destination is drained
 	SharedName   = "shared-name"   // a limited token takes a name that another team has
+	PassedName   = "passed-name"   // a shared name loses its first bearer, and so means another team's
 	NoVIP        = "no-vip"        // the address of a service is no VIP
 	MixedForward = "mixed-forward" // a service gets a second forwarding method
 	NoDirector   = "no-director"   // no director can take a VIP
