@@ -9,13 +9,15 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/access"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 )
 
 func TestATeamsDrainCoversItsLaterServices(t *testing.T) {
 	t.Parallel()
-	admin, ctx := startRemote(t, memkernel.New())[0].client, t.Context()
+	n := startRemote(t, memkernel.New())[0]
+	admin, ctx := n.client, t.Context()
 	must := func(_ any, err error) {
 		t.Helper()
 		if err != nil {
@@ -82,6 +84,18 @@ func TestATeamsDrainCoversItsLaterServices(t *testing.T) {
 		}
 	}
 
+	// A command of 0.4.0 sends no query, and reads at most level 6.
+	_, older := get(t, n, "/v1/backup")
+	exact, err := admin.Backup(ctx)
+	must(nil, err)
+	for drains, file := range map[int][]byte{3: []byte(older), 1: exact} {
+		b, err := fsm.ReadBackup(file)
+		must(nil, err)
+		if got := b.State.Effective().Drains().List(); len(got) != drains || (b.State.Level() > 6) != (drains == 1) {
+			t.Errorf("a backup has level %d and the drains %v, want %d", b.State.Level(), got, drains)
+		}
+	}
+
 	// The drain can end in single services.
 	if result, err := narrow.UndrainServer(ctx, server.Target()); err != nil || !strings.Contains(fmt.Sprint(result.Warnings), "get the server later") {
 		t.Errorf("a narrower token: %+v, %v", result, err)
@@ -95,7 +109,7 @@ func TestATeamsDrainCoversItsLaterServices(t *testing.T) {
 
 	must(shop.DrainServer(ctx, server))
 	must(admin.DrainServer(ctx, server))
-	must(admin.UndrainServer(ctx, ipvs.Target{Address: server.Address, Only: "10.9.0.64/28"}))
+	must(admin.UndrainServer(ctx, ipvs.Target{Address: server.Address, Only: "10.9.0.65/28"})) // any spelling
 	drained("[[65 66 67]]")
 	quiet(admin.UndrainServer(ctx, server.Target()))
 	drained("[]")

@@ -23,6 +23,12 @@ type Archiver interface {
 	Restore(ctx context.Context, w Write, r Restore) (WriteResult, error)
 }
 
+// PortableArchiver is an Archiver that serves the commands of 0.4.0, which refuse a backup with a drain for a scope.
+type PortableArchiver interface {
+	// PortableBackup is Backup with one drain for each service of such a drain, if that lets them read it.
+	PortableBackup(ctx context.Context) ([]byte, error)
+}
+
 // Restore asks to replace the replicated state with a backup.
 type Restore struct {
 	File        []byte
@@ -86,7 +92,15 @@ func (rs *resources) getBackup(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	file, err := a.Backup(r.Context())
+	scoped, err := boolQuery(r, "scoped_drains")
+	if err != nil {
+		return err
+	}
+	backup := a.Backup
+	if portable, ok := a.(PortableArchiver); ok && !scoped {
+		backup = portable.PortableBackup
+	}
+	file, err := backup(r.Context())
 	if err != nil {
 		return err
 	}
@@ -100,7 +114,7 @@ func (rs *resources) getBackup(w http.ResponseWriter, r *http.Request) error {
 // An agent of an older release gives a Problem of kind NotFound.
 func (c *Client) Backup(ctx context.Context) ([]byte, error) {
 	var file binary
-	_, err := c.do(ctx, http.MethodGet, "/v1/backup", nil, nil, &file)
+	_, err := c.do(ctx, http.MethodGet, "/v1/backup?scoped_drains=true", nil, nil, &file)
 	return file, noBackups(err)
 }
 

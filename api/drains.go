@@ -171,10 +171,12 @@ func readTarget(r *http.Request) (t ipvs.Target, err error) {
 			return t, NewProblem(Malformed, err.Error())
 		}
 	}
-	if t.Only = ipvs.ScopeText(query.Get(only)); t.Only != "" {
-		if _, err := ipvs.ParseScope(string(t.Only)); err != nil {
+	if text := query.Get(only); text != "" {
+		scope, err := ipvs.ParseScope(text)
+		if err != nil {
 			return t, NewProblem(Malformed, only+": "+err.Error())
 		}
+		t.Only = ipvs.ScopeText(scope.String())
 	}
 	return t, nil
 }

@@ -586,7 +586,9 @@ paths:
       operationId: getBackup
       summary: A backup of the table, its history, drains, settings of directors and tokens
       description: It has all writes that were committed before the request, except a change that waits for its confirmation. Needs the role admin.
-      parameters: [{$ref: "#/components/parameters/timeout"}]
+      parameters:
+        - {$ref: "#/components/parameters/timeout"}
+        - {name: scoped_drains, in: query, description: "Keep each drain for a scope as it is. Otherwise it becomes one drain for each of its services, if release 0.4.0 can then read the file.", schema: {type: boolean}}
       responses:
         "200":
           description: The backup file, at most 128 MiB.
@@ -1132,7 +1134,7 @@ components:
       description: A way in which a change may stop traffic.
       required: [code, message]
       properties:
-        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, drained, shared-name, no-server, mixed-forward, odd-check, odd-keys, ftp, odd-sync, no-anycast, odd-anycast, no-group, odd-group, no-member, lost-primary, lost-check, no-forwarding, host-wide, new-source, new-service or silent. Later versions may add codes."}
+        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, drained, shared-name, passed-name, no-server, mixed-forward, odd-check, odd-keys, ftp, odd-sync, no-anycast, odd-anycast, no-group, odd-group, no-member, lost-primary, lost-check, no-forwarding, host-wide, new-source, new-service or silent. Later versions may add codes."}
         message: {type: string}
         blocks: {type: boolean, description: "The change is refused without force."}
     Difference:

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -13,7 +14,7 @@ import (
 // DrainServers is a Request that drains and undrains real servers. It keeps the table. A drain
 // of the same target replaces the previous one.
 type DrainServers struct {
-	Add    []ipvs.Drain  `json:"add,omitempty"`    // each must cover a destination of the table
+	Add    []ipvs.Drain  `json:"add,omitempty"`    // each must cover a destination of the table, or be a part of a scope in Remove
 	Remove []ipvs.Target `json:"remove,omitempty"` // each must be drained
 	// Limit is the number of drains up to which the request may add, at most ipvs.MaxStoredDrains. 0 means
 	// ipvs.MaxDrains; any other value needs levelTeams.
@@ -58,7 +59,10 @@ func (r DrainServers) apply(s State, _ Command, _ *Result) (State, error) {
 		list = slices.DeleteFunc(list, func(d ipvs.Drain) bool { return d.Target() == t })
 	}
 	for _, d := range r.Add {
-		if len(s.table.Covered(d.Target())) == 0 {
+		includes := func(t ipvs.Target) bool {
+			return t.Only != "" && t.Covers(d.Service, netip.AddrPortFrom(d.Address, d.Port))
+		}
+		if !slices.ContainsFunc(r.Remove, includes) && len(s.table.Covered(d.Target())) == 0 {
 			return s, reject(NotFound, fmt.Errorf("drain %s: the table has no such destination", d.Target()))
 		}
 	}

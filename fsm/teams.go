@@ -66,6 +66,40 @@ var namesSection = section{
 
 func drainsScope(d ipvs.Drain) bool { return d.Only != "" }
 
+// Split returns what stands for a drain for a scope: one drain for each service that has had the server since the drain
+// began, as far as the history tells. A drain outlasts a table that lacks its server.
+func (s State) Split(d ipvs.Drain) (parts []ipvs.Drain) {
+	var services []ipvs.ServiceKey
+	for _, r := range slices.Backward(s.revisions()) {
+		services = append(services, r.Table.Covered(d.Target())...)
+		if r.Time.Before(d.Since) {
+			break
+		}
+	}
+	slices.SortFunc(services, ipvs.ServiceKey.Compare)
+	for _, k := range slices.Compact(services) {
+		d.Service, d.Only = k, ""
+		parts = append(parts, d)
+	}
+	return parts
+}
+
+// WithSplitDrains returns s with its drains as 0.4.0 stores them, or s itself if that release could not read it anyway.
+func (s State) WithSplitDrains() State {
+	var parts, plain []ipvs.Drain
+	for _, d := range s.effective.Drains().List() {
+		if !drainsScope(d) {
+			plain = append(plain, d)
+		} else if parts = append(parts, s.Split(d)...); len(parts) > ipvs.MaxStoredDrains {
+			return s
+		}
+	}
+	if drains, err := ipvs.DrainsOf(append(parts, plain...)...); err == nil && len(s.nameChanges()) == 0 {
+		s.effective = s.effective.WithDrains(drains)
+	}
+	return s
+}
+
 // hasTeams reports whether a part of s needs levelTeams.
 func (s State) hasTeams() bool {
 	drains := s.effective.Drains().List()

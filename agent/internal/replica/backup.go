@@ -43,10 +43,18 @@ func (a Archive) current(ctx context.Context) (fsm.State, error) {
 }
 
 // Backup implements api.Archiver.
-func (a Archive) Backup(ctx context.Context) ([]byte, error) {
+func (a Archive) Backup(ctx context.Context) ([]byte, error) { return a.backup(ctx, false) }
+
+// PortableBackup implements api.PortableArchiver.
+func (a Archive) PortableBackup(ctx context.Context) ([]byte, error) { return a.backup(ctx, true) }
+
+func (a Archive) backup(ctx context.Context, portable bool) ([]byte, error) {
 	state, err := a.current(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if portable {
+		state = state.WithSplitDrains()
 	}
 	return state.Backup(fsm.BackupOrigin{
 		Cluster: a.cluster, ClusterID: a.replica.node.State().ClusterID, Authority: a.authority,

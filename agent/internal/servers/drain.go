@@ -113,18 +113,20 @@ func (i Inspector) undrain(ctx context.Context, targets []ipvs.Target, limit int
 		if d.Only == "" || serverOf(d.Target()) != serverOf(targets[0]) || ends[d.Target()] {
 			continue
 		}
-		var rest []ipvs.Drain
-		whole, parted := d.Target(), false
-		for _, service := range state.Table().Covered(whole) {
-			d.Service, d.Only = service, ""
-			if _, drained := have.Find(d.Target()); ends[d.Target()] {
-				split[d.Target()], parted = !drained, true
-			} else if !drained {
-				rest = append(rest, d)
+		scope, parted := d.Only.Scope(), false
+		for _, t := range targets {
+			if _, drained := have.Find(t); t.Only == "" && scope.Has(t.Service) {
+				split[t], parted = !drained, true
 			}
 		}
-		if parted {
-			request.Remove, request.Add = append(request.Remove, whole), append(request.Add, rest...)
+		if !parted {
+			continue
+		}
+		request.Remove = append(request.Remove, d.Target())
+		for _, part := range state.Split(d) {
+			if _, drained := have.Find(part.Target()); !drained && !ends[part.Target()] {
+				request.Add = append(request.Add, part)
+			}
 		}
 	}
 	request.Remove = append(request.Remove, slices.DeleteFunc(slices.Clone(targets), func(t ipvs.Target) bool { return split[t] })...)

@@ -269,3 +269,54 @@ func TestALocalNameFollowsAnEditedList(t *testing.T) {
 		t.Errorf("local names %v, warnings %v, %v", names, result.Warnings, err)
 	}
 }
+
+func deleteServer(k ipvs.ServiceKey, n int) ipvs.Change {
+	return ipvs.Change{Op: ipvs.DeleteDestination, Key: k, Address: netip.AddrPortFrom(teamServer(n), k.Port)}
+}
+
+func (c *teams) writeAs(t *testing.T, team ipvs.ScopeText, changes ...ipvs.Change) (warnings string) {
+	t.Helper()
+	result, err := c.inspector.replica.Write(t.Context(), api.Write{ID: api.NewID(), Wait: api.WaitNone, Only: team.Scope(), Granted: team.Scope(), Changes: changes})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return fmt.Sprint(result.Warnings)
+}
+
+func TestUndrainInOneServiceWhileTheServerIsAway(t *testing.T) {
+	for _, level := range []int{earlierLevel, fsm.MaxLevel} {
+		c := newTeams(t, level)
+		if _, err := c.drainAsShop(t, 1); err != nil {
+			t.Fatal(err)
+		}
+		c.writeAs(t, shop, deleteServer(c.services[0], 1), deleteServer(c.services[1], 1))
+		if _, err := c.inspector.UndrainServers(t.Context(), []ipvs.Target{{Address: teamServer(1), Service: c.services[0]}}); err != nil {
+			t.Fatalf("level %d: %v", level, err)
+		}
+		for i, want := range []bool{false, true, true} {
+			if c.machine.State().Effective().Drains().Cover(c.services[i], netip.AddrPortFrom(teamServer(1), 80)) != want {
+				t.Errorf("level %d, service %d: want drained to be %t", level, i, want)
+			}
+		}
+	}
+}
+
+func TestANameThatPassesToAnotherTeamIsWarnedOf(t *testing.T) {
+	c := newTeams(t, fsm.MaxLevel)
+	other := ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.2.1:80"))
+	for i, step := range []struct {
+		team    ipvs.ScopeText
+		changes []ipvs.Change
+		warns   bool
+	}{
+		{shop, []ipvs.Change{addServer(c.services[0], 31, "web25")}, false},
+		{shop, []ipvs.Change{deleteServer(c.services[0], 31)}, false},
+		{shop, []ipvs.Change{addServer(c.services[0], 31, "web25")}, false},
+		{"", []ipvs.Change{deleteServer(other, 25), addServer(other, 26, "web25")}, false},
+		{"", []ipvs.Change{deleteServer(other, 26), addServer(other, 27, "")}, true},
+	} {
+		if warnings := c.writeAs(t, step.team, step.changes...); strings.Contains(warnings, "passed-name") != step.warns {
+			t.Errorf("step %d: %s", i, warnings)
+		}
+	}
+}
