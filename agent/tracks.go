@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/status"
+	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/tracked"
 )
 
@@ -19,6 +20,10 @@ func (a agentTracks) KnownTracks() tracked.Cluster {
 
 func (a agentTracks) AskTracks(ctx context.Context) tracked.Cluster {
 	return a.tracks.All(a.settings.Get(), a.node.AskDeclarations(ctx))
+}
+
+func (a agentTracks) AskStatus(ctx context.Context) []api.NodeStatus {
+	return status.AskReachable(ctx, a.reporter.Member, peers.Directors(a.node.State()))
 }
 
 // warnOfPrimaries tells the operator who stops this agent if that may hand an address to a stale primary.

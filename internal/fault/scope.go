@@ -74,6 +74,18 @@ func (l *Layout) Names() (names []string) {
 	return names
 }
 
+// ServeOne returns the names of the anycast groups that follow the active director.
+func (l *Layout) ServeOne() (names []string) {
+	if l != nil {
+		for _, g := range l.table.Groups() {
+			if g.ServeOne {
+				names = append(names, g.Name)
+			}
+		}
+	}
+	return names
+}
+
 // address returns the only address that s can concern, or the zero value.
 func (s Subject) address() netip.Addr { return cmp.Or(s.Address, s.Service.Addr) }
 

@@ -41,6 +41,7 @@ const (
 	NewSource    = "new-source"    // the servers of a service see another source address
 	NewService   = "new-service"   // ports pass between a port list and another service
 	LostPrimary  = "lost-primary"  // a replica could serve an address that should follow a primary
+	TwoPrimaries = "two-primaries" // an address changes groups while two directors claim to be its primary
 	LostCheck    = "lost-check"    // an address leaves the groups of another tracked check
 	Silent       = "silent"        // a director does not answer, so no address can change groups
 	Unchecked    = "unchecked"     // it is not known whether a VIP works

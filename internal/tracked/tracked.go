@@ -4,6 +4,7 @@ package tracked
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -15,6 +16,8 @@ type Check struct {
 	Digests []string        `json:"digests,omitempty"`
 	Primary bool            `json:"primary,omitempty"`
 	Groups  ipvs.GroupNames `json:"groups,omitzero"` // empty: all
+	// Nameless is the digest without the director's own name. It proves less, because a database may be called like a host.
+	Nameless string `json:"nameless,omitempty"`
 }
 
 // Covers reports whether c counts for a group.
@@ -88,13 +91,35 @@ func (d Director) match(other Director, group string) (found []int, lacks string
 	for _, i := range other.primaries(group) {
 		want := other.Checks[i]
 		same := d.same(want)
-		// An older release gives checks with different arguments one name.
-		if len(same) == 0 || other.Older && len(same) < len(other.same(want)) {
+		if same == nil {
+			same = d.withOwnName(other, want, group)
+		}
+		// Of several checks that cannot be told apart, an entry for another group may stand for the wrong one.
+		borrowed := slices.ContainsFunc(same, func(i int) bool { return !d.Checks[i].Covers(group) })
+		alike := slices.DeleteFunc(other.same(want), func(i int) bool { return !borrowed && !other.Checks[i].Covers(group) })
+		if len(same) == 0 || other.Vague(want) && len(same) < len(alike) {
 			return nil, want.Name
 		}
 		found = append(found, same...)
 	}
 	return found, ""
+}
+
+// withOwnName returns d's checks for a group that differ from want only in the directors' names. One that other has too,
+// word for word, tests something else.
+func (d Director) withOwnName(other Director, want Check, group string) (list []int) {
+	for i, c := range d.Checks {
+		if c.Name == want.Name && c.Nameless != "" && c.Nameless == want.Nameless && c.Covers(group) && other.same(c) == nil {
+			list = append(list, i)
+		}
+	}
+	return list
+}
+
+// Vague reports whether d's checks with the name of c may differ: an older release declares no arguments, query or match.
+func (d Director) Vague(c Check) bool {
+	kind, _, _ := strings.Cut(c.Name, " ")
+	return d.Older && (kind == "exec" || kind == "http" || kind == "process")
 }
 
 func (d Director) same(want Check) (list []int) {

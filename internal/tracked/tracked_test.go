@@ -37,3 +37,12 @@ func TestAnOlderDirectorBindsByName(t *testing.T) {
 		}
 	}
 }
+
+func TestAnOlderDirectorMayRepeatACheckForEachGroup(t *testing.T) {
+	for _, c := range []Check{role("a", false, "one", "two"), {Name: "file /p", Primary: true, Groups: ipvs.GroupNamesOf("one")}} {
+		own := Director{Name: "d1", Checks: []Check{c}}
+		if got := (Cluster{own, Declared("d2", "", c.Name+"\x00one\n"+c.Name+"\x00two")}).Bind(own, "two"); len(got.Checks) != 1 {
+			t.Errorf("%s: %+v", c.Name, got)
+		}
+	}
+}

@@ -197,7 +197,7 @@ func (h eligibility) vipFaults() []fault.Fault {
 // activeFaults returns those of faults that concern the slot. Optional checks do not rank primaries: they could only
 // take the address from one to another.
 func (h eligibility) activeFaults() []fault.Fault {
-	return slices.DeleteFunc(h.faults(), func(f fault.Fault) bool { return !h.concerns(f) || h.primary && f.OnlyRanks() })
+	return slices.DeleteFunc(h.faults(), func(f fault.Fault) bool { return !h.concerns(f) || f.OnlyRanks() && h.movesPrimary() })
 }
 
 // concerns reports whether f concerns the addresses of the slot, or the work of their owner.

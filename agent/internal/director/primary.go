@@ -92,18 +92,33 @@ func (h *eligibility) boundGroups() []string {
 
 // primaryHandicap keeps failbacks away from the slots of which this director is the primary. A failback goes from one
 // eligible director to another, so both would claim to be the primary, and the one that returns is usually the stale one.
-func (h eligibility) primaryHandicap() []cluster.Handicap {
+func (h eligibility) primaryHandicap() (list []cluster.Handicap) {
 	var primary slot.Set
 	for h.slot = range h.slots.InUse().All() {
 		primary = primary.With(h.slot, h.tracks.Follows(h.group()) && h.bar() == nil)
 	}
-	if primary == 0 {
-		return nil
+	if primary != 0 {
+		list = append(list, cluster.Handicap{
+			Key: string(fault.TwoPrimaries), Why: "the primary check passes too, so two directors claim to be the primary",
+			Remedy: fault.TwoPrimaries.Rule().Remedy, Pins: true, Spares: h.slots.InUse() &^ primary,
+		})
 	}
-	return []cluster.Handicap{{
-		Key: string(fault.TwoPrimaries), Why: "the primary check passes too, so two directors claim to be the primary",
-		Remedy: fault.TwoPrimaries.Rule().Remedy, Pins: true, Spares: h.slots.InUse() &^ primary,
-	}}
+	// The primary check of an anycast group keeps no replica from being active, so a failback to the primary must go ahead.
+	for _, group := range h.layout.ServeOne() {
+		barred := slices.ContainsFunc(h.bars(), func(f fault.Fault) bool { return f.CountsFor(group) })
+		if h.active && h.tracks.Follows(group) && !barred {
+			return append(list, cluster.Handicap{
+				Why: "the primary check of group " + group + " passes", Remedy: "switch the database over",
+				Pins: true, Spares: h.slots.InUse().With(slot.Default, false),
+			})
+		}
+	}
+	return list
+}
+
+// movesPrimary reports whether an address that follows a primary moves with the slot.
+func (h eligibility) movesPrimary() bool {
+	return h.primary || h.slot == slot.Default && slices.ContainsFunc(h.layout.ServeOne(), h.tracks.Follows)
 }
 
 func ofGroups(names []string) string {

@@ -88,7 +88,11 @@ func TestDifferentChecksAreNotTakenForOne(t *testing.T) {
 		{"exec: [/role, primary]", "exec: [/role, primary]", true},
 		{"exec: [/role, primary]", "exec: [/role, replica]", false},
 		{"exec: [/role, -h, 10.9.0.2]", "exec: [/role, -h, 10.9.0.1]", true},
-		{"exec: [/role, d2]", "exec: [/role, d1]", false},
+		{"exec: [/role, d2]", "exec: [/role, d1]", true},
+		{"exec: [/role, d2]", "exec: [/role, d1], primary: true, groups: [web]", false},
+		{"exec: [/role, d2]", "exec: [/role, d1], optional: true", false},
+		{"exec: [/role, d1]}, {exec: [/role, d2]", "exec: [/role, d1]", false},
+		{"http: 'http://localhost/?node=d2'", "http: 'http://localhost/?node=d1'", true},
 		{"exec: [/role, 10.9.0.2, 10.9.0.100]", "exec: [/role, 10.9.0.1, 10.9.0.100]", true},
 		{"exec: [/role, 10.9.0.100]", "exec: [/role, 10.9.0.100], interval: 3s", true},
 		{"http: 'http://localhost/?role=primary'", "http: 'http://localhost/?role=replica'", false},
@@ -121,5 +125,24 @@ func TestAPrimaryPinsItsGroups(t *testing.T) {
 	h.tracked = []fault.Fault{{Code: fault.NotPrimary, Subject: fault.Subject{Groups: ipvs.GroupNamesOf("db")}}}
 	if got := h.primaryHandicap(); got != nil {
 		t.Errorf("a replica: %+v", got)
+	}
+}
+
+func TestAPrimaryPinsTheRoleThatItsAnycastGroupFollows(t *testing.T) {
+	table, err := parseTable(t, "services: []\ngroups: {db: {everywhere: true, serve: one, vips: [192.0.2.1]}}").Table()
+	if err != nil {
+		t.Fatal(err)
+	}
+	replica := []fault.Fault{{Code: fault.NotPrimary, Subject: fault.Subject{Groups: ipvs.GroupNamesOf("db")}}}
+	for _, c := range []struct {
+		active, pins bool
+		faults       []fault.Fault
+	}{{true, true, nil}, {false, false, nil}, {true, false, replica}} {
+		h := having()
+		h.layout, h.active, h.tracked = h.layout.For(table), c.active, c.faults
+		h.follow(tracking(t, "d1", "10.9.0.1", "{file: /db, primary: true, groups: [db]}"))
+		if got := h.primaryHandicap(); (got != nil) != c.pins || c.pins && (!got[0].Pins || got[0].Spares.Has(slot.Default)) || !h.movesPrimary() {
+			t.Errorf("%+v: %+v; optional checks count: %t", c, got, !h.movesPrimary())
+		}
 	}
 }

@@ -56,8 +56,8 @@ func (t *Tracks) derive(cfg *configs.Config, others []cluster.Declaration) *deri
 // ownChecks returns the entries of track as the other directors compare them.
 func ownChecks(cfg *configs.Config) tracked.Director {
 	d := tracked.Director{Name: cfg.Node}
-	// Not the host's name: that may also be the name of a role or of a database.
 	anyHost := regexp.MustCompile(`\b` + regexp.QuoteMeta(cfg.Cluster.Address.String()) + `\b`)
+	anyName := regexp.MustCompile(anyHost.String() + `|\b` + regexp.QuoteMeta(cfg.Node) + `\b`)
 	for _, t := range cfg.Track {
 		kind, name := track.Object(t).Summary(cfg.Cluster.Address)
 		var text, fixed string // text may have this host's address
@@ -72,10 +72,14 @@ func ownChecks(cfg *configs.Config) tracked.Director {
 		}
 		// Arguments and queries may contain passwords, so the others get only a short digest.
 		digest := func(text string) string { return fmt.Sprintf("%.4x", sha256.Sum256([]byte(fixed+text))) }
-		d.Checks = append(d.Checks, tracked.Check{
+		check := tracked.Check{
 			Name: kind + " " + strings.ReplaceAll(name, "\n", " "), Primary: t.Primary, Groups: t.Groups,
 			Digests: slices.Compact([]string{digest(text), digest(anyHost.ReplaceAllString(text, "\x00"))}),
-		})
+		}
+		if !t.Optional {
+			check.Nameless = digest(anyName.ReplaceAllString(text, "\x00"))
+		}
+		d.Checks = append(d.Checks, check)
 	}
 	return d
 }

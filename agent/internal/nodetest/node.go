@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
+	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
@@ -25,7 +26,8 @@ type Handler func(id, method string, body []byte) ([]byte, error)
 // A Node is the member d1 of a cluster of the directors d1, d2 and d3. It commits each proposal at once.
 type Node struct {
 	Replica *replica.Replica
-	Tracks  tracked.Cluster // for Replica; set it before the first request
+	Tracks  tracked.Cluster         // for Replica; set it before the first request
+	Status  func() []api.NodeStatus // for Replica; nil: no director answers
 
 	handler Handler
 	machine *fsm.Machine
@@ -100,6 +102,14 @@ func (n *Node) KnownTracks() tracked.Cluster { return n.Tracks }
 
 // AskTracks implements replica.Tracks.
 func (n *Node) AskTracks(context.Context) tracked.Cluster { return n.Tracks }
+
+// AskStatus implements replica.Tracks.
+func (n *Node) AskStatus(context.Context) []api.NodeStatus {
+	if n.Status == nil {
+		return nil
+	}
+	return n.Status()
+}
 
 // Call implements peers.Node.
 func (n *Node) Call(_ context.Context, id, method string, body []byte) ([]byte, error) {

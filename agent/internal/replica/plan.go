@@ -13,6 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
+	"github.com/ipvs-ha/ipvs-ha/internal/tracked"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -85,7 +86,29 @@ func (r *Replica) untracked(ctx context.Context, before, after fsm.State) []api.
 	if r.tracks != nil && !before.Table().Groups().Equal(after.Table().Groups()) { // a reload may have come just before
 		tracks = r.tracks.AskTracks(ctx)
 	}
-	return impact.OfTracking(before.Table(), after.Table(), tracks)
+	return append(impact.OfTracking(before.Table(), after.Table(), tracks), r.contested(ctx, before, after, tracks)...)
+}
+
+// contested warns if an address with two primaries changes groups. Its next group has another lease, which either may get.
+func (r *Replica) contested(ctx context.Context, before, after fsm.State, tracks tracked.Cluster) []api.Warning {
+	var nodes []api.NodeStatus
+	for _, a := range regroupedInService(before, after) {
+		group := before.Slots().Name(before.Slots().Home(a))
+		if !tracks.Follows(group) {
+			continue
+		}
+		if nodes == nil {
+			ctx, cancel := context.WithTimeout(ctx, askLimit(ctx))
+			nodes = r.tracks.AskStatus(ctx)
+			cancel()
+		}
+		for _, n := range nodes {
+			if text := n.ContestedFor(group, nodes); text != "" {
+				return []api.Warning{{Code: impact.TwoPrimaries, Message: "VIP " + a.String() + " changes groups while " + text}}
+			}
+		}
+	}
+	return nil
 }
 
 // askLimit returns how long a write may wait for the answers of the directors.

@@ -88,3 +88,34 @@ func TestAnAutomaticRollbackWaitsWhileItIsUnsafe(t *testing.T) {
 		})
 	}
 }
+
+func TestAnAutomaticRollbackMovesNothingBetweenTwoPrimaries(t *testing.T) {
+	regrouping(t, func(t *testing.T, n *nodetest.Node, _ *atomic.Bool) {
+		var stale atomic.Bool
+		n.Tracks, n.Status = primaryOf(), func() []api.NodeStatus {
+			nodes := []api.NodeStatus{{Name: "d1", Primary: api.PrimaryNo}, {Name: "d2", Primary: api.PrimaryYes}}
+			if stale.Load() {
+				nodes[0].Primary = api.PrimaryYes
+			}
+			return nodes
+		}
+		go n.Replica.UndoUnconfirmed(t.Context(), events.NewLog("d1", nil, slog.New(slog.DiscardHandler)))
+		vips := ipvs.VIPs{Listed: true, List: []ipvs.VIP{{Prefix: netip.MustParsePrefix("10.9.0.101/32")}}}
+		plain := api.Write{ID: "a", Wait: api.WaitAll, Confirm: 10, Changes: []ipvs.Change{{Op: ipvs.SetGroups, Groups: &ipvs.Groups{}}, {Op: ipvs.SetVIPs, VIPs: &vips}}}
+		for _, w := range []api.Write{inGroup("writer"), plain} {
+			if result, err := n.Replica.Write(t.Context(), w); err != nil || len(result.Warnings) > 0 {
+				t.Fatalf("%+v, %v", result, err)
+			}
+		}
+		stale.Store(true)
+		time.Sleep(time.Minute)
+		if f := n.Replica.DelayedRollback(); n.Replica.State().Unconfirmed() == nil || f == nil || !strings.Contains(f.Message, "d1 and d2 claim") {
+			t.Fatalf("with two primaries, the fault is %+v", f)
+		}
+		stale.Store(false)
+		time.Sleep(time.Minute)
+		if n.Replica.State().Unconfirmed() != nil || firstGroup(n) != "writer" {
+			t.Errorf("with one primary, the fault is %+v", n.Replica.DelayedRollback())
+		}
+	})
+}

@@ -37,6 +37,8 @@ type Node interface {
 type Tracks interface {
 	KnownTracks() tracked.Cluster // does not block
 	AskTracks(ctx context.Context) tracked.Cluster
+	// AskStatus returns the reports of the directors. That of a silent one says nothing about a primary.
+	AskStatus(ctx context.Context) []api.NodeStatus
 }
 
 // Config holds what a Replica needs.

@@ -16,7 +16,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
-	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 const (
@@ -90,12 +89,7 @@ func (r *Replica) delay(ctx context.Context, s fsm.State) *api.Fault {
 		return nil // undo reports it
 	}
 	why, remedy := r.unsafe(ctx, s, after), "to keep the change: ipvs-ha confirm; to undo it anyway: ipvs-ha rollback --force"
-	had, keeps := s.Table().AllVIPs(), after.Table().AllVIPs()
-	works := func(a netip.Addr) bool {
-		is := func(v ipvs.VIP) bool { return v.Prefix.Addr() == a }
-		return s.Slots().Of(a) != slot.Waiting && slices.ContainsFunc(had, is) && slices.ContainsFunc(keeps, is)
-	}
-	if why == "" && slices.ContainsFunc(after.Regrouped(s), works) {
+	if why == "" && len(regroupedInService(s, after)) > 0 {
 		why, remedy = strings.ReplaceAll(r.checkDirectors(ctx, s, after), "\n", " "), "to keep the change instead: ipvs-ha confirm"
 	}
 	if why == "" {
@@ -106,10 +100,23 @@ func (r *Replica) delay(ctx context.Context, s fsm.State) *api.Fault {
 	return &f
 }
 
-// unsafe returns why the step between two states needs an operator's force for a primary's sake, or "".
+// regroupedInService returns the VIPs of both states that change groups, and do not wait already.
+func regroupedInService(before, after fsm.State) []netip.Addr {
+	moved := after.Regrouped(before)
+	if len(moved) == 0 {
+		return nil
+	}
+	states := map[netip.Addr]int{}
+	for _, v := range slices.Concat(before.Table().AllVIPs(), after.Table().AllVIPs()) {
+		states[v.Prefix.Addr()]++
+	}
+	return slices.DeleteFunc(moved, func(a netip.Addr) bool { return states[a] < 2 || before.Slots().Of(a) == slot.Waiting })
+}
+
+// unsafe returns why the step between two states could take an address from its primary, or "".
 func (r *Replica) unsafe(ctx context.Context, before, after fsm.State) string {
 	for _, w := range r.untracked(ctx, before, after) {
-		if w.Blocks {
+		if w.Blocks || w.Code == impact.TwoPrimaries {
 			return w.Message
 		}
 	}

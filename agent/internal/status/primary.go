@@ -54,6 +54,15 @@ func (v view) primaryFaults(serving *api.Serving) []api.Fault {
 
 // Contested asks the directors that are reachable, and returns api.NodeStatus.Contested of the one with that id.
 func Contested(ctx context.Context, ask func(context.Context, cluster.Member) api.NodeStatus, directors []cluster.Member, id string) string {
+	list := AskReachable(ctx, ask, directors)
+	if i := slices.IndexFunc(directors, func(m cluster.Member) bool { return m.ID == id }); i >= 0 {
+		return list[i].Contested(list)
+	}
+	return ""
+}
+
+// AskReachable returns a report for each director, which is empty for one that is not reachable.
+func AskReachable(ctx context.Context, ask func(context.Context, cluster.Member) api.NodeStatus, directors []cluster.Member) []api.NodeStatus {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	list := make([]api.NodeStatus, len(directors))
@@ -64,8 +73,5 @@ func Contested(ctx context.Context, ask func(context.Context, cluster.Member) ap
 		}
 	}
 	wg.Wait()
-	if i := slices.IndexFunc(directors, func(m cluster.Member) bool { return m.ID == id }); i >= 0 {
-		return list[i].Contested(list)
-	}
-	return ""
+	return list
 }
