@@ -39,3 +39,16 @@ func TestStatusWithoutIPVS(t *testing.T) {
 	}
 	says("test: no server in tcp://10.9.0.100:80; d", 0)
 }
+
+func TestStatusSaysWhoAnswers(t *testing.T) {
+	t.Parallel()
+	for _, n := range start(t, memkernel.New(), memkernel.New(), nil) {
+		await(t, "the address of "+n.name, func(ctx context.Context) error {
+			s, err := n.client.Status(ctx)
+			if err == nil && !strings.HasPrefix(s.AnsweredBy, n.address.String()+":") {
+				err = errors.New("answered by " + s.AnsweredBy)
+			}
+			return err
+		})
+	}
+}

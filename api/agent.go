@@ -184,6 +184,8 @@ type Status struct {
 	VIPs []VIPState `json:"vips,omitempty"`
 	// Judgement is nil for an older release.
 	Judgement *Judgement `json:"judgement,omitempty"`
+	// AnsweredBy is the NodeStatus.Address of the agent that was asked; empty: an older release, or no member yet.
+	AnsweredBy string `json:"answered_by,omitempty"`
 }
 
 // NodeStatus is the state of one node. State, Serving, Eligible, Obstacles, Primary, Fence and Stretch concern the default

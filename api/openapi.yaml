@@ -1168,6 +1168,7 @@ components:
         groups: {type: array, items: {$ref: "#/components/schemas/GroupSummary"}, description: "The groups of anycast addresses. Missing if the table has none."}
         vips: {type: array, maxItems: 100, items: {$ref: "#/components/schemas/VIPState"}, description: "The first addresses, including those of groups. /v1/vips has all."}
         judgement: {$ref: "#/components/schemas/Judgement"}
+        answered_by: {type: string, description: "The address in nodes of the agent that was asked. Missing from an older release, and before the node is a member."}
     Judgement:
       type: object
       description: How the cluster is doing. The first line of status, its exit status, the metrics and the page show it. Missing for older releases.

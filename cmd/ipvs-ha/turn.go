@@ -16,6 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/turn"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
 func turnCommand() *cobra.Command {
@@ -55,7 +56,7 @@ The exit status is 1 if the node gets no turn in time, and then COMMAND does not
 			client := api.NewClient("unix://" + cfg.API.Socket)
 			t := &turn.Turn{
 				Client: client, Node: cfg.Node, Address: netip.AddrPortFrom(cfg.Cluster.Address, uint16(cfg.Cluster.Port)).String(),
-				By: caller(), Timeout: moveTimeout, MaxAbsence: absence,
+				By: caller(), Timeout: moveTimeout, MaxAbsence: absence, IsLocal: host.IsLocal,
 				Hold: func(ctx context.Context, held func()) error { return api.HoldTurn(ctx, client, held) },
 			}
 			if err := t.Await(cmd.Context(), wait, cmd.ErrOrStderr()); err != nil {

@@ -83,3 +83,16 @@ func TestTurnOfFailingCommand(t *testing.T) {
 		t.Errorf("the node stays drained: %q", c.agent.asked)
 	}
 }
+
+func TestTurnWithTheFileOfAnotherNode(t *testing.T) {
+	c := newCLI(t)
+	c.agent.status = api.Status{Leader: "d2", AnsweredBy: "127.0.0.1:7000", Nodes: []api.NodeStatus{
+		{Name: "d1", Address: "192.0.2.11:7000", Role: api.RoleDirector, Eligible: true},
+		{Name: "d2", Address: "127.0.0.1:7000", Role: api.RoleDirector, Eligible: true},
+	}}
+	file := c.file("node: d1\ncluster: {name: lb, address: 192.0.2.11, port: 7000, expect: 1}\napi: {socket: " + c.socket + "}\n")
+	out, errOut, code := c.run("", "turn", "--config", file, "--", "echo", "restarted")
+	if out != "" || code != exitFailed || !strings.Contains(errOut, "this node runs as d2") || len(c.agent.asked) > 0 {
+		t.Errorf("exit %d, output %q, %q, requests %q", code, out, errOut, c.agent.asked)
+	}
+}

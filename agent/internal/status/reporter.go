@@ -89,6 +89,9 @@ func (r *Reporter) Status(parent context.Context) (api.Status, error) {
 	defer cancel()
 	var wg sync.WaitGroup
 	for i, m := range state.Members {
+		if m.Local {
+			status.AnsweredBy = m.Address
+		}
 		wg.Go(func() { status.Nodes[i] = r.Member(ctx, m) })
 	}
 	wg.Wait()

@@ -3,6 +3,7 @@ package turn
 import (
 	"fmt"
 	"io"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -43,5 +44,29 @@ func TestTurnDoesNotGuess(t *testing.T) {
 				t.Error(err)
 			}
 		})
+	}
+}
+
+func TestTheLocalAgentKnowsWhoThisNodeIs(t *testing.T) {
+	const d1, d2, fresh = "10.9.0.1:7000", "10.9.0.2:7000", "10.9.0.9:7000"
+	for name, tt := range map[string]struct {
+		file, agent string
+		host        []string
+		refused     bool
+	}{
+		"its own file":           {d1, d1, []string{d1}, false},
+		"a whole copied file":    {d1, d2, []string{d2}, true},
+		"a copy, a new address":  {fresh, d2, []string{d2, fresh}, true},
+		"an older agent":         {d1, "", []string{d1}, false},
+		"another node's socket":  {d1, d2, []string{d1}, false},
+		"from a workstation":     {d1, d2, nil, false},
+		"from another director":  {d1, d1, []string{d2}, false},
+		"two agents on one host": {d1, d2, []string{d1, d2}, false},
+	} {
+		turn := Turn{Node: "d1", Address: tt.file, IsLocal: func(a netip.Addr) bool { return slices.Contains(tt.host, a.String()+":7000") }}
+		err := turn.checkName(api.Status{AnsweredBy: tt.agent, Nodes: []api.NodeStatus{{Name: "d1", Address: d1}, {Name: "d2", Address: d2}}})
+		if (err != nil) != tt.refused {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }

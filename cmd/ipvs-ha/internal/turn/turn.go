@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -39,6 +40,8 @@ type Turn struct {
 	Timeout time.Duration // of one attempt to take the turn
 	// MaxAbsence ends the wait when another node has been gone for that long. 0: never.
 	MaxAbsence time.Duration
+	// IsLocal reports whether this host has an address; nil: unknown.
+	IsLocal func(netip.Addr) bool
 	// Hold is api.HoldTurn for this node's agent.
 	Hold func(ctx context.Context, held func()) error
 
