@@ -2,6 +2,7 @@ package director
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -55,7 +56,8 @@ func withOwn(all tracked.Cluster, cfg *configs.Config) tracked.Cluster {
 // WouldBar reports whether other serves, and would be barred by the primary checks of next, because it lacks one. all is
 // the result of Tracks.All.
 func WouldBar(all tracked.Cluster, next configs.Config, other api.NodeStatus) bool {
-	if other.Name == next.Node || other.Track == nil {
+	self := netip.AddrPortFrom(next.Cluster.Address, uint16(next.Cluster.Port)).String()
+	if other.Address == self || other.Address == "" && other.Name == next.Node || other.Track == nil {
 		return false
 	}
 	served := other.OwnedGroups()
@@ -63,9 +65,10 @@ func WouldBar(all tracked.Cluster, next configs.Config, other api.NodeStatus) bo
 		served = append(served, slot.DefaultName)
 	}
 	var theirs tracked.Director
-	if i := slices.IndexFunc(all, func(d tracked.Director) bool { return d.Name == other.Name && !d.Older }); i >= 0 {
-		theirs = all[i]
-	} else { // an older release names all its checks only in its status
+	named := slices.DeleteFunc(slices.Clone(all[1:]), func(d tracked.Director) bool { return d.Name != other.Name })
+	if len(named) == 1 && !named[0].Older && len(other.Track) > 0 {
+		theirs = named[0]
+	} else { // the declaration may be a namesake's, and an older release names all its checks only in its status
 		for _, t := range other.Track {
 			theirs.Checks = append(theirs.Checks, tracked.Check{Name: t.Kind + " " + t.Name, Primary: t.Primary, Groups: t.Groups})
 		}

@@ -28,6 +28,7 @@ func Directors(state cluster.State) (list []cluster.Member) {
 // A Reply is a director's answer, or the reason why there is none.
 type Reply[Result any] struct {
 	Node   string // its name
+	ID     string // unique, which a name need not be
 	Result Result
 	Err    error
 }
@@ -35,10 +36,10 @@ type Reply[Result any] struct {
 // Ask sends a request to one director. It does not wait for one that is known to be unreachable.
 func Ask[Result any](ctx context.Context, node Node, m cluster.Member, method string, request any) Reply[Result] {
 	if !m.Reachable && !m.Local {
-		return Reply[Result]{Node: m.Name, Err: errors.New("cannot be reached")}
+		return Reply[Result]{Node: m.Name, ID: m.ID, Err: errors.New("cannot be reached")}
 	}
 	result, err := Call[Result](ctx, node, m.ID, method, request)
-	return Reply[Result]{m.Name, result, err}
+	return Reply[Result]{m.Name, m.ID, result, err}
 }
 
 // AskAll sends a request to directors at once, and returns their replies in the same order.

@@ -58,13 +58,13 @@ func (i Inspector) Connections(ctx context.Context, t ipvs.Target) (c api.Connec
 	unowned := carried // any director may be the next to have these
 	for n, r := range replies {
 		if r.Err == nil {
-			replies[n].Result.Owns = r.Result.Owns.With(slot.Default, r.Node == members.ActiveName)
+			replies[n].Result.Owns = r.Result.Owns.With(slot.Default, r.ID == members.Active)
 			unowned &^= replies[n].Result.Owns
 		}
 	}
 	var open [slot.Count]uint64
 	for _, r := range replies {
-		if r.Err != nil && (!anycast && unowned == 0 || state.Director(r.Node).Drained && r.Node != members.ActiveName) {
+		if r.Err != nil && (!anycast && unowned == 0 || state.Director(r.Node).Drained && r.ID != members.Active) {
 			continue
 		}
 		if r.Err != nil {

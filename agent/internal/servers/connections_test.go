@@ -56,5 +56,11 @@ services:
 		if got != tt.want || (err == nil) != (tt.problem == "") || err != nil && !strings.Contains(err.Error(), tt.problem) {
 			t.Errorf("%s: %+v, %v, want %+v, %q", name, got, err, tt.want, tt.problem)
 		}
+		if tt.silent == "" {
+			got, err = NewInspector(namesakes{node}, node.Replica, nil).Connections(t.Context(), ipvs.Drain{Address: netip.MustParseAddr("10.8.0.21")}.Target())
+			if err != nil || got.Open != tt.want.Open {
+				t.Errorf("%s, with one name: %+v, %v", name, got, err)
+			}
+		}
 	}
 }

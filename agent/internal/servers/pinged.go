@@ -199,7 +199,7 @@ func (c *Checker) borrowPinged(ctx context.Context, revision uint64, unheard []p
 		for i, h := range hosts {
 			var theirs pinged.State
 			for _, r := range replies {
-				if r.Node != c.name && len(r.Result) == len(hosts) {
+				if r.ID != c.node.ID() && len(r.Result) == len(hosts) {
 					theirs = max(theirs, r.Result[i])
 				}
 			}

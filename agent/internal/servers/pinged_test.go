@@ -44,7 +44,7 @@ func newPingedCluster(t *testing.T) *pingedCluster {
 }
 
 func (c *pingedCluster) checker(name, dir string) *Checker {
-	return NewChecker(Config{Name: name, DataDir: dir, Node: c.node, Replica: c.node.Replica, Logger: slog.New(slog.DiscardHandler)})
+	return NewChecker(Config{Name: name, DataDir: dir, Node: nodeWithID{c.node, name}, Replica: c.node.Replica, Logger: slog.New(slog.DiscardHandler)})
 }
 
 func (c *pingedCluster) apply(check, server string) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -83,11 +84,15 @@ func servers(n int) string {
 	return fmt.Sprintf("%d real servers", n)
 }
 
+// directorKey tells directors with one name apart. It sorts by name, because older releases break ties so.
+func directorKey(name, id string) string { return name + "\x00" + id }
+
 // compare returns the director that reaches the most targets that this one cannot, and their number. known is false
 // if this director cannot reach some and no other one has answered: it may be cut off, and hands over as soon as
 // another one is back.
 func compare(mine []bool, others map[string][]bool) (node string, missed int, known bool) {
-	for name, theirs := range others {
+	for key, theirs := range others {
+		name, _, _ := strings.Cut(key, "\x00")
 		if n := judge.CutOff(mine, theirs); n > missed || n == missed && n > 0 && name < node {
 			node, missed = name, n
 		}
@@ -96,7 +101,7 @@ func compare(mine []bool, others map[string][]bool) (node string, missed int, kn
 }
 
 // reachFromAll probes the targets from this director and from the others at the same time. others holds the results
-// of those that answer, by name.
+// of those that answer, by directorKey.
 func (c *Checker) reachFromAll(ctx context.Context, question []health.Target) (mine []bool, others map[string][]bool) {
 	ctx, cancel := context.WithTimeout(ctx, opinionTimeout)
 	defer cancel()
@@ -116,7 +121,7 @@ func (c *Checker) reachFromAll(ctx context.Context, question []health.Target) (m
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			others[m.Name] = theirs
+			others[directorKey(m.Name, m.ID)] = theirs
 		})
 	}
 	wg.Wait()

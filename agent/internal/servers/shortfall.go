@@ -117,8 +117,8 @@ func (c *Checker) missedInGroups(ctx context.Context, before []netip.AddrPort) (
 		return missed
 	}
 	mine, others := c.reachFromAll(ctx, question)
-	if active := c.node.State().ActiveName; active != c.name { // what the active director misses too is about to be down for all
-		maps.DeleteFunc(others, func(name string, _ []bool) bool { return name != active })
+	if state := c.node.State(); state.Active != c.node.ID() { // what the active director misses too is about to be down for all
+		maps.DeleteFunc(others, func(key string, _ []bool) bool { return key != directorKey(state.ActiveName, state.Active) })
 	}
 	for i, server := range doubtful {
 		if !mine[i] && slices.ContainsFunc(slices.Collect(maps.Values(others)), func(theirs []bool) bool { return theirs[i] }) {
@@ -136,10 +136,11 @@ func (c *Checker) mayStandAside(ctx context.Context) bool {
 		c.short.claims.Store(false)
 		return own.Missed > 0
 	}
-	deserves, room := places(c.name, own.Missed, c.othersShortfalls(ctx))
+	self := directorKey(c.name, c.node.ID())
+	deserves, room := places(self, own.Missed, c.othersShortfalls(ctx))
 	if deserves && room && !own.Claims {
 		c.short.claims.Store(true)
-		deserves, room = places(c.name, own.Missed, c.othersShortfalls(ctx))
+		deserves, room = places(self, own.Missed, c.othersShortfalls(ctx))
 	}
 	c.short.claims.Store(deserves && room)
 	return deserves && room
@@ -147,7 +148,7 @@ func (c *Checker) mayStandAside(ctx context.Context) bool {
 
 // places reports whether a director is in the half that misses the most servers, and whether the others' claims leave room
 // for it. Only directors that are able to serve count.
-func places(name string, missed int, others map[string]Shortfall) (deserves, room bool) {
+func places(self string, missed int, others map[string]Shortfall) (deserves, room bool) {
 	able, worse, claims := 1, 0, 0
 	for other, s := range others {
 		if !s.Able {
@@ -157,21 +158,21 @@ func places(name string, missed int, others map[string]Shortfall) (deserves, roo
 		if s.Claims {
 			claims++
 		}
-		if s.Missed > missed || s.Missed == missed && other < name {
+		if s.Missed > missed || s.Missed == missed && other < self {
 			worse++
 		}
 	}
 	return worse < able/2, claims < able/2
 }
 
-// othersShortfalls returns the answers of the other directors, by name. One that gives none may not be serving.
+// othersShortfalls returns the answers of the other directors, by directorKey. One that gives none may not be serving.
 func (c *Checker) othersShortfalls(ctx context.Context) map[string]Shortfall {
 	ctx, cancel := context.WithTimeout(ctx, shortfallInterval)
 	defer cancel()
 	others := map[string]Shortfall{}
 	for _, r := range peers.AskAll[Shortfall](ctx, c.node, peers.Directors(c.node.State()), peers.Shortfall, nil) {
-		if r.Err == nil && r.Node != c.name {
-			others[r.Node] = r.Result
+		if r.Err == nil && r.ID != c.node.ID() {
+			others[directorKey(r.Node, r.ID)] = r.Result
 		}
 	}
 	return others

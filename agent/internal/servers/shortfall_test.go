@@ -25,13 +25,13 @@ func TestAtMostHalfStandAside(t *testing.T) {
 	var missed [3]int
 	var all [3]*Checker
 	for i, name := range names {
-		all[i] = &Checker{name: name, node: nodetest.New(func(id, _ string, _ []byte) ([]byte, error) {
+		all[i] = &Checker{name: name, node: nodeWithID{id: name, Node: nodetest.New(func(id, _ string, _ []byte) ([]byte, error) {
 			asked := slices.Index(names, id)
 			if missed[asked] == silent {
 				return nil, io.EOF
 			}
 			return json.Marshal(all[asked].Shortfall())
-		})}
+		})}}
 	}
 	for range 200 {
 		for _, step := range []struct {
@@ -128,8 +128,10 @@ func TestMissedInGroups(t *testing.T) {
 		checker.newest.Store(s)
 		checker.publish(c.active == "d1", s.verdicts)
 		checker.blind.Store(c.blind)
-		if missed := checker.missedInGroups(t.Context(), c.before); slices.Contains(missed, server) != c.want {
-			t.Errorf("%s: misses %v", c.name, missed)
+		for _, checker.node = range []peers.Node{node, namesakes{node}} {
+			if missed := checker.missedInGroups(t.Context(), c.before); slices.Contains(missed, server) != c.want {
+				t.Errorf("%s, %T: misses %v", c.name, checker.node, missed)
+			}
 		}
 	}
 }

@@ -109,9 +109,9 @@ func (c *Checker) missed(ctx context.Context, s *survey) []fault.Fault {
 	if len(suspects) == 0 || c.cutOff.Load() != nil { // status already lists the fault
 		return nil
 	}
-	active := c.node.State().ActiveName
+	state := c.node.State()
 	mine, others := c.reachFromAll(ctx, question)
-	theirs := others[active]
+	theirs := others[directorKey(state.ActiveName, state.Active)]
 	var missed []netip.AddrPort
 	for i, server := range suspects {
 		if theirs != nil && theirs[i] && !mine[i] {
@@ -121,7 +121,7 @@ func (c *Checker) missed(ctx context.Context, s *survey) []fault.Fault {
 	if len(missed) == 0 {
 		return nil
 	}
-	return []fault.Fault{{Code: fault.ServersMissed, Message: fmt.Sprintf("cannot reach %s, but %s can", firstFew(missed, netip.AddrPort.String), active)}}
+	return []fault.Fault{{Code: fault.ServersMissed, Message: fmt.Sprintf("cannot reach %s, but %s can", firstFew(missed, netip.AddrPort.String), state.ActiveName)}}
 }
 
 // suspects returns the first of the servers that are down on this director, although the cluster's verdicts give

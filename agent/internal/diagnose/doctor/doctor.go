@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -272,7 +273,12 @@ func (e *exam) says(code fault.Code) bool {
 // own returns what this host's agent says about itself, or nil.
 func (e *exam) own() *api.NodeStatus {
 	if e.status != nil && e.cfg != nil {
-		if i := slices.IndexFunc(e.status.Nodes, func(n api.NodeStatus) bool { return n.Name == e.cfg.Node }); i >= 0 {
+		self := cmp.Or(e.status.AnsweredBy, netip.AddrPortFrom(e.cfg.Cluster.Address, uint16(e.cfg.Cluster.Port)).String())
+		i := slices.IndexFunc(e.status.Nodes, func(n api.NodeStatus) bool { return n.Address == self })
+		if i < 0 { // an older agent, or no member yet
+			i = slices.IndexFunc(e.status.Nodes, func(n api.NodeStatus) bool { return n.Name == e.cfg.Node })
+		}
+		if i >= 0 {
 			return &e.status.Nodes[i]
 		}
 	}

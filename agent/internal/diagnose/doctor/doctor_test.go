@@ -245,3 +245,14 @@ func TestChecksLeftOutForOneReasonAreJoined(t *testing.T) {
 	director().silent(&l, use{}, "down")
 	want(t, "alike", alike(l), "unchecked note, unchecked note, server-silent note, server-silent note", "a, b, c and 2 more: one reason")
 }
+
+func TestANamesakeIsNotThisHost(t *testing.T) {
+	nodes := []api.NodeStatus{{Name: "d1", Address: "10.9.0.3:7000"}, {Name: "d1", Address: "10.9.0.1:7000"}, {Name: "d2", Address: "10.9.0.2:7000"}}
+	for agent, own := range map[string]int{"": 1, "10.9.0.1:7000": 1, "10.9.0.2:7000": 2} {
+		e := director()
+		e.status = &api.Status{AnsweredBy: agent, Nodes: nodes}
+		if got := e.own(); got != &nodes[own] {
+			t.Errorf("the agent at %q is taken for that at %s", agent, got.Address)
+		}
+	}
+}
