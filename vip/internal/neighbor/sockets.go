@@ -237,7 +237,7 @@ func (w *Sockets) read(conn net.PacketConn, index int) error {
 			return err
 		}
 		// A proxy replies too, so only Claimants and its callers can judge replies.
-		if a, mac, ok := rawip.ParseAnnouncement(buffer[:n]); ok && !rawip.IsReply(buffer[:n]) && !rawip.IsProxied(buffer[:n]) {
+		if a, mac, ok := rawip.ParseAnnouncement(buffer[:n]); ok && !mayAnswerUs(buffer[:n]) {
 			w.heard(index, a, mac)
 		}
 	}

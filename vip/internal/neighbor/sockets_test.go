@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
@@ -78,5 +79,35 @@ func TestListensAgain(t *testing.T) {
 		if len(from) != 1 {
 			t.Errorf("heard %v", from)
 		}
+	})
+}
+
+func TestAnAdvertisementWithoutOverrideCounts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		defer askedWithoutSource.Store(nil)
+		conn := &fakeConn{frames: make(chan []byte), closed: make(chan struct{})}
+		defer conn.Close()
+		var heard bool
+		go func() { _ = NewSockets(func(int, netip.Addr, net.HardwareAddr) { heard = true }).read(conn, 2) }()
+		vip, own := netip.MustParseAddr("2001:db8::100"), net.HardwareAddr{2, 0, 0, 0, 0, 2}
+		frame, _ := rawip.Announcement(vip, net.HardwareAddr{2, 0, 0, 0, 0, 99}, false, false)
+		frame[rawip.EtherSize+rawip.IPv6Size+4] = 0 // the flags
+		expect := func(when string, want bool) {
+			heard = false
+			conn.frames <- frame
+			if synctest.Wait(); heard != want {
+				t.Errorf("%s: heard: %t", when, heard)
+			}
+		}
+		expect("unasked", true)
+		beginQuestion(netip.MustParseAddr("fe80::2"), vip, own)
+		expect("after a question whose answers are unicast", true)
+		beginQuestion(netip.IPv6Unspecified(), vip, own)
+		time.Sleep(time.Second)
+		expect("after a question without a source", false)
+		time.Sleep(proxyWait)
+		expect("later", true)
+		copy(frame, own)
+		expect("as a reply", false)
 	})
 }

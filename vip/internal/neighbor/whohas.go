@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/mdlayher/packet"
@@ -81,11 +82,10 @@ func ask(ctx context.Context, h host.Snapshot, l host.Link, addresses []netip.Ad
 	}
 	for range whoHasRounds {
 		for i, a := range addresses {
-			to, protocol, question := rawip.Question(source, a, l.MAC)
-			frame := rawip.Frame(to[:], l.MAC, protocol, question)
+			frame := beginQuestion(source, a, l.MAC)
 			copy(frame, only)
 			if err = conn.SetWriteDeadline(time.Now().Add(time.Second)); err == nil {
-				_, err = conn.WriteTo(frame, &packet.Addr{HardwareAddr: frame[:len(to)]})
+				_, err = conn.WriteTo(frame, &packet.Addr{HardwareAddr: frame[:6]})
 			}
 			if err == nil && (i+1)%whoHasBurst == 0 {
 				err = collect(whoHasWait / 10)
@@ -99,6 +99,28 @@ func ask(ctx context.Context, h host.Snapshot, l host.Link, addresses []netip.Ad
 		}
 	}
 	return nil
+}
+
+// A proxy delays its answer by up to a second (RFC 4861, section 7.2.4).
+const proxyWait = 2 * time.Second
+
+// askedWithoutSource is when this process last asked from the address ::, to which hosts answer by multicast. It is one
+// value for all links, because a question may leave through the interface below a VIP's.
+var askedWithoutSource atomic.Pointer[time.Time]
+
+// beginQuestion returns the frame that asks for a, and lets mayAnswerUs expect the answers.
+func beginQuestion(source, a netip.Addr, mac net.HardwareAddr) []byte {
+	if source == netip.IPv6Unspecified() {
+		askedWithoutSource.Store(new(time.Now()))
+	}
+	to, protocol, question := rawip.Question(source, a, mac)
+	return rawip.Frame(to[:], mac, protocol, question)
+}
+
+// mayAnswerUs reports whether an announcement may be a proxy's answer to a question of this process.
+func mayAnswerUs(frame []byte) bool {
+	asked := askedWithoutSource.Load()
+	return rawip.IsReply(frame) || rawip.IsProxied(frame) && asked != nil && time.Since(*asked) < proxyWait
 }
 
 // listenForAnswers opens a socket that receives only ARP replies, or only neighbour advertisements.
