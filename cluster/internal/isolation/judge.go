@@ -170,8 +170,11 @@ func (l *link) judge(now time.Duration, members []string) {
 		needsDeaf := c.cause != Minority && c.cause != GatewayLost
 		return !slices.Contains(witnesses, id) || now-c.renewed > claimLife || needsDeaf && !deaf
 	})
+	unanswered := l.waiting != never && now-l.waiting > frameLife
+	l.hopLost = l.verdict.Cause == Silence && (l.hopLost || unanswered)
+	repaired := l.hopLost && l.hearsHop(now)
 	// Silence ends only when something is heard. The nodes that proved it may die, and this one still cannot replace them.
-	if l.verdict.Cause == Silence && deaf && len(witnesses) > 0 && !l.hearsHop(now) {
+	if l.verdict.Cause == Silence && deaf && len(witnesses) > 0 && !repaired {
 		return
 	}
 	l.verdict = Verdict{}

@@ -44,6 +44,7 @@ type link struct {
 	claims   map[string]*claim // by id
 	informed time.Duration     // when it last got a report, or needed none
 	verdict  Verdict
+	hopLost  bool // the next hop has been silent during the verdict Silence, so its answer shows a repair
 }
 
 func newLink(name string, stored LinkMemory) *link {

@@ -160,7 +160,7 @@ func TestVerdicts(t *testing.T) {
 		{"the route's gateway has never answered", 2, router, all(routes(router3), answering("lan", router)), []phase{{all(), "", 0}, {cut("a"), a, 0}}},
 		{"the route hides the host's, and is gone for all", 2, router, all(routes(router3), func(w *world) { w.eth0("a").gateway = router3 }), []phase{{answering("lan", router), "", 0}}},
 		{"a next hop does not replace the gateway", 2, router, nextHop, []phase{{all(move("other", "a"), answering("other", router3)), a, 0}}},
-		{"a next hop does not outweigh the majority", 3, none, nextHop, []phase{{all(move("other", "a"), answering("other", router3), routerDies), a, 0}}},
+		{"a next hop does not outweigh the majority", 3, none, nextHop, []phase{{all(move("other", "a"), answering("other", router3), routerDies), a, 0}, {kill("c"), a, 0}, {restart("a"), a, 0}}},
 		{"a next hop ends the silence", 2, none, all(pair, nextHop), []phase{{cut("a"), a, 0}, {kill("b"), a, 0}, {mend("a"), "", 0}}},
 		{"another interface's next hop has never answered", 2, router, all(pair, cloud, secondHop), []phase{{all(), "", 0}}},
 		{"another interface's route has never answered", 2, router, all(pair, cloud, secondRoute), []phase{{all(), "", 0}}},
