@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 
@@ -70,14 +71,22 @@ func drainsScope(d ipvs.Drain) bool { return d.Only != "" }
 // began, as far as the history tells. A drain outlasts a table that lacks its server.
 func (s State) Split(d ipvs.Drain) (parts []ipvs.Drain) {
 	var services []ipvs.ServiceKey
-	for _, r := range slices.Backward(s.revisions()) {
-		services = append(services, r.Table.Covered(d.Target())...)
-		if r.Time.Before(d.Since) {
-			break
-		}
+	history := s.revisions()
+	first := len(history) - 1
+	for first > 0 && !history[first].Time.Before(d.Since) {
+		first--
 	}
-	slices.SortFunc(services, ipvs.ServiceKey.Compare)
-	for _, k := range slices.Compact(services) {
+	older := history[first].Table
+	for _, r := range history[first:] {
+		edited := r.Table.EditedLists(older)
+		for i, k := range services {
+			services[i] = cmp.Or(edited[k], k)
+		}
+		services = append(services, r.Table.Covered(d.Target())...)
+		slices.SortFunc(services, ipvs.ServiceKey.Compare)
+		services, older = slices.Compact(services), r.Table
+	}
+	for _, k := range services {
 		d.Service, d.Only = k, ""
 		parts = append(parts, d)
 	}

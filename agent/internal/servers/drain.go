@@ -113,20 +113,17 @@ func (i Inspector) undrain(ctx context.Context, targets []ipvs.Target, limit int
 		if d.Only == "" || serverOf(d.Target()) != serverOf(targets[0]) || ends[d.Target()] {
 			continue
 		}
-		scope, parted := d.Only.Scope(), false
-		for _, t := range targets {
-			if _, drained := have.Find(t); t.Only == "" && scope.Has(t.Service) {
-				split[t], parted = !drained, true
-			}
-		}
-		if !parted {
-			continue
-		}
-		request.Remove = append(request.Remove, d.Target())
+		var rest []ipvs.Drain
+		parted := false
 		for _, part := range state.Split(d) {
-			if _, drained := have.Find(part.Target()); !drained && !ends[part.Target()] {
-				request.Add = append(request.Add, part)
+			if _, drained := have.Find(part.Target()); ends[part.Target()] {
+				split[part.Target()], parted = !drained, true
+			} else if !drained {
+				rest = append(rest, part)
 			}
+		}
+		if parted {
+			request.Remove, request.Add = append(request.Remove, d.Target()), append(request.Add, rest...)
 		}
 	}
 	request.Remove = append(request.Remove, slices.DeleteFunc(slices.Clone(targets), func(t ipvs.Target) bool { return split[t] })...)

@@ -320,3 +320,24 @@ func TestANameThatPassesToAnotherTeamIsWarnedOf(t *testing.T) {
 		}
 	}
 }
+
+func TestUndrainInAnEditedList(t *testing.T) {
+	c := newTeams(t, fsm.MaxLevel)
+	old, _ := ipvs.ParseServiceKey("tcp://10.9.1.200:80,443")
+	heir, _ := ipvs.ParseServiceKey("tcp://10.9.1.200:80,443,8443")
+	add := func(k ipvs.ServiceKey) ipvs.Change {
+		return ipvs.Change{Op: ipvs.AddService, Key: k, Service: &ipvs.Service{Key: k, NoVIP: true}}
+	}
+	c.writeAs(t, "", add(old), addServer(old, 30, ""))
+	if _, err := c.drainAsShop(t, 30); err != nil {
+		t.Fatal(err)
+	}
+	c.writeAs(t, "", ipvs.Change{Op: ipvs.DeleteService, Key: old}, add(heir), addServer(heir, 30, ""))
+	if _, err := c.inspector.UndrainServer(t.Context(), ipvs.Target{Address: teamServer(30), Service: c.services[0]}); api.KindOf(err) != api.NotFound {
+		t.Errorf("in a service that never had the server: %v", err)
+	}
+	if _, err := c.inspector.UndrainServer(t.Context(), ipvs.Target{Address: teamServer(30), Service: heir}); err != nil {
+		t.Fatal(err)
+	}
+	c.want(t, 0, true)
+}
