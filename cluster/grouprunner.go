@@ -208,6 +208,7 @@ func (g *groupRunner) Gate(id slot.ID, usual time.Duration, grant func() bool) (
 
 // Prepare implements grouplease.Node.
 func (g *groupRunner) Prepare(id slot.ID, limit time.Duration) {
+	g.outdated.Store(true) // or a fault that has just ended would make this node hand the group back
 	g.spawn(func() {
 		g.prepare(&g.pair.slots[id], limit)
 		g.step(func() { g.leases.Prepared(id) })

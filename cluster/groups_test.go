@@ -225,3 +225,27 @@ func TestAHandicapHoldsUpOnlyItsGroups(t *testing.T) {
 		}
 	}
 }
+
+// A director judges its groups only once in a while. As an heir, it must not hand a group back for a fault that has ended.
+func TestAnHeirKeepsAGroupJustAfterItsFaultHasEnded(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		e := newEstate(t)
+		_, nodes := three(t, func(c *Config) { c.Witness = c.Node == "d3"; e.give(c) })
+		d1, d2 := nodes[0], nodes[1]
+		e.move("a", d1, d1)
+		time.Sleep(10 * time.Second) // until d1 is known to be fit
+		e.mu.Lock()
+		healthy := e.groups["d2"]
+		e.mu.Unlock()
+		e.change("a", func(g *Group) { g.Fitness = Fitness{Class: 1, Reasons: []string{"drained"}} }, d2)
+		time.Sleep(time.Millisecond)
+		e.mu.Lock()
+		e.groups["d2"] = healthy
+		e.mu.Unlock()
+		err := d1.TransferGroup(t.Context(), "a", "d2")
+		time.Sleep(time.Second)
+		if owner := e.owner("a", nodes...); err != nil || owner != d2 {
+			t.Errorf("the owner is %s: %v", owner.cfg.Node, err)
+		}
+	})
+}
