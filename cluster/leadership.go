@@ -245,6 +245,11 @@ func checkFitness(name, role string, f, holder Fitness) error {
 // transferTimeout, and when this node stops. If the error matches ErrUnknown, the transfer may
 // still happen.
 func (l *leadership) transferTo(e entry, reason string) error {
+	return l.transferIf(e, reason, func() bool { return true })
+}
+
+// transferIf is like transferTo, but does nothing unless the reason still holds when the voters know the target.
+func (l *leadership) transferIf(e entry, reason string, holds func() bool) error {
 	// A transfer outlives the request that started it.
 	ctx, cancel := context.WithTimeout(l.work, l.transferTimeout())
 	defer cancel()
@@ -259,6 +264,9 @@ func (l *leadership) transferTo(e entry, reason string) error {
 	}
 	t := l.lease.beginTransfer(ctx, e, Fitness{Reasons: []string{reason}}.Bounded().Why())
 	defer l.lease.endTransfer(t)
+	if !holds() {
+		return nil
+	}
 	_, err := await(ctx, func() (struct{}, error) {
 		return struct{}{}, r.LeadershipTransferToServer(s.ID, s.Address).Error()
 	})

@@ -217,14 +217,16 @@ func (m *membership) refuseThird() string {
 // The former owner in a planned move may seem to do so for a moment. This is rule 11.
 func (h *pairHalf) followOwner() {
 	term, _ := h.raft.leading()
-	if !h.pair.peerOutlasts(term) {
+	// If the peer's permit lapses meanwhile, this node gets the lease, and the transfer would only move the VIPs again.
+	outlasts := func() bool { return h.pair.peerOutlasts(term) }
+	if !outlasts() {
 		return
 	}
 	e, ok := h.otherHalf()
 	if !ok {
 		return
 	}
-	if err := h.leadership.transferTo(e, e.Name+" serves"); err != nil {
+	if err := h.leadership.transferIf(e, e.Name+" serves", outlasts); err != nil {
 		h.log.Warn("cannot transfer leadership to the director that serves", "node", e.Name, "error", err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -264,6 +265,21 @@ func TestMoveToALateTarget(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestATransferWhoseReasonHasEndedMovesNothing(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		w := &watch{t: t, until: map[string]time.Duration{}}
+		_, nodes := three(t, func(c *Config) { c.Profile = leaseProfile; w.see(c) })
+		time.Sleep(10 * time.Second)
+		owner, since := w.held()
+		i := slices.IndexFunc(nodes, func(r *running) bool { return r.cfg.Node == owner })
+		err := nodes[i].leadership.transferIf(nodes[i].entryOf(nodes[(i+1)%3].ID()), "it served", func() bool { return false })
+		time.Sleep(10 * time.Second)
+		if now, from := w.held(); err != nil || now != owner || from != since {
+			t.Errorf("%s had the lease since %v, and %s has it since %v: %v", owner, since, now, from, err)
+		}
+	})
 }
 
 // TestRequestsThatMoveTheLeader come from another member, and the leader answers long after it has ceased to lead.
