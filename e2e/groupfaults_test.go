@@ -54,8 +54,7 @@ func groupFaults(fence string) (all []groupFault) {
 // TestGroupFaults injects faults on either owner of two groups: the one that leads, and the other. No address may have
 // two owners beyond the exception of a pair, and a group whose owner is not hit must lose no probe.
 func TestGroupFaults(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.NativeCampaign)
-	alongside(t)
+	testenv.Need(t, testenv.Netns, testenv.NativeCampaign) // not alongside: its own labs fill the machine
 	n := runs(t)
 	for _, v := range []struct {
 		name, fence string

@@ -89,7 +89,12 @@ var separateDisks = feature{name: "separateDisks", stage: equipping, build: onNo
 var withoutServices = feature{name: "withoutServices", stage: equipping, build: func(l *lab) { l.vipOnly = true }}
 
 // withVIPs lets the directors own VIPs on eth0.
-var withVIPs = feature{name: "withVIPs", stage: equipping, build: func(l *lab) { l.set("vip.interface", "eth0") }}
+var withVIPs = feature{name: "withVIPs", stage: equipping, build: func(l *lab) {
+	l.set("vip.interface", "eth0")
+	if native { // labs run side by side there, and the urgent agents of others would hold these up for longer than a lease
+		urgent.build(l)
+	}
+}}
 
 // urgent gives the agents priority over the rest of the lab, unless withNice says otherwise.
 var urgent = feature{name: "urgent", stage: equipping, build: onNodes(func(n *node) { n.nice = -15 })}
