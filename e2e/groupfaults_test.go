@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -55,7 +56,10 @@ func groupFaults(fence string) (all []groupFault) {
 // two owners beyond the exception of a pair, and a group whose owner is not hit must lose no probe.
 func TestGroupFaults(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.NativeCampaign) // not alongside: its own labs fill the machine
-	n := runs(t)
+	n, limit := runs(t), flag.Lookup("test.parallel").Value.(flag.Getter).Get().(int)
+	if !testenv.Offered(testenv.Calm) { // six labs need a whole processor, and lose their leases if other work takes a part of it
+		limit = min(limit, runtime.NumCPU()+1)
+	}
 	for _, v := range []struct {
 		name, fence string
 		timing      option
@@ -65,7 +69,7 @@ func TestGroupFaults(t *testing.T) {
 		t.Run(v.name, func(t *testing.T) {
 			longIf(t, v.name != "lan_stretched")
 			var labs errgroup.Group // unlike t.Parallel, it keeps the order, so that the longest faults do not begin last
-			labs.SetLimit(flag.Lookup("test.parallel").Value.(flag.Getter).Get().(int))
+			labs.SetLimit(limit)
 			for _, f := range groupFaults(v.fence) {
 				for role, leads := range map[string]bool{"leader": true, "follower": false} {
 					name := fmt.Sprintf("%s %s: %s", f.formation, role, strings.ReplaceAll(f.name, ",", "")) // part of paths in YAML
