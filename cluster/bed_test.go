@@ -166,7 +166,7 @@ func (b *bed) config(host, expect int) Config {
 	cfg := Config{
 		Cluster: "lb", Node: fmt.Sprintf("d%d", host), DataDir: filepath.Join(b.t.TempDir(), "data"),
 		Address: netip.MustParseAddr(fmt.Sprintf("127.0.0.%d", host)), Port: b.port,
-		Join: b.join, Expect: expect, MaxCommand: maxCommand, Profile: testProfile, Logger: testLogger(b.t),
+		Join: b.join, Expect: expect, MaxCommand: maxCommand, Profile: b.profile(), Logger: testLogger(b.t),
 		writeLimit: patience,
 	}
 	if b.network != nil {
@@ -514,4 +514,13 @@ func insist(t *testing.T, n *running, command string) {
 			return
 		}
 	}
+}
+
+// profile has longer timings on the real clock, where a handshake on a busy machine outlasts those of testProfile.
+func (b *bed) profile() Profile {
+	p := testProfile
+	if b.network == nil {
+		p.Heartbeat, p.Election, p.LeaderLease, p.Transport = 2*time.Second, 2*time.Second, 2*time.Second, 5*time.Second
+	}
+	return p
 }
