@@ -26,16 +26,15 @@ const smallTableSaved = `-A -t 10.9.0.100:80 -s wrr
 
 // TestDemo runs the demonstration, which checks its own output, with three directors, and with
 // two directors and a witness.
-func TestDemo(t *testing.T) {
+func TestDemo(t *testing.T)             { demo(t, "") }
+func TestDemoWithAWitness(t *testing.T) { demo(t, "witness") }
+
+func demo(t *testing.T, variant string) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	for _, variant := range []string{"", "witness"} {
-		t.Run(variant, func(t *testing.T) {
-			longIf(t, variant != "")
-			out, err := exec.Command("./demo", variant).CombinedOutput()
-			t.Logf("%s", out)
-			must(t, err)
-		})
-	}
+	longIf(t, variant != "")
+	out, err := exec.Command("./demo", variant).CombinedOutput()
+	t.Logf("%s", out)
+	must(t, err)
 }
 
 func TestTwoDirectorsAndAWitness(t *testing.T) {

@@ -33,8 +33,7 @@ func TestNAT(t *testing.T) {
 // return of the lost director.
 func TestNATMoves(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
-	const silence = 35 * time.Second // conntrack forgets a UDP flow after 30 s by default
-	for _, c := range []struct {
+	for i, c := range []struct {
 		formation formation
 		fence     string
 		groups    bool
@@ -45,6 +44,14 @@ func TestNATMoves(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			s := newLab(t, options)
+			// Unless the agent prevents it, conntrack forgets a silent UDP flow. The first case has the default of 30 s.
+			silence := 35 * time.Second
+			if i > 0 {
+				silence = 5 * time.Second
+				for _, n := range s.nodes {
+					s.net().Sysctl(n.ns, "net.netfilter.nf_conntrack_udp_timeout=1", "net.netfilter.nf_conntrack_udp_timeout_stream=1")
+				}
+			}
 			s.startWith(natTable)
 			if c.groups {
 				s.arrange("a", "b", false)
@@ -86,6 +93,7 @@ func TestNATJoin(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	const flows = 50_000
 	s := newLab(t, lateDirector, sourceNAT)
+	s.sizeConntrack("buckets", 1<<16)
 	d1, d2 := s.node("d1"), s.node("d2")
 	s.startEarly(natTable)
 	s.awaitTranslated()
@@ -247,7 +255,7 @@ func TestNATFullTable(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	const limit = 1000
 	s := newLab(t, aPair, sourceNAT, slowly)
-	restore := s.limitConntrack(limit)
+	restore := s.sizeConntrack("max", limit)
 	active := s.startWith(strings.Replace(natTable, "snat: auto", "snat: auto, checks: [tcp], health: {fail_open: never}", 1))
 	held := s.openFlows(natHeld)
 	s.net().Address(s.client, "eth0", "10.9.0.65/24")

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -162,13 +162,15 @@ func (n *node) mustApply(input string, args ...string) string {
 	return out
 }
 
-// nudgeLines are the lines of ipvsadm about the internal service that makes the master daemon send promptly.
-var nudgeLines = regexp.MustCompile(`(?m)^.* (127\.255\.255\.255|192\.0\.0\.8):9\b.*\n`)
+// namesNudge reports whether output of ipvsadm has the internal service that makes the master daemon send promptly.
+func namesNudge(text string) bool {
+	return strings.Contains(text, "127.255.255.255:9") || strings.Contains(text, "192.0.0.8:9")
+}
 
-// ipvsadm runs ipvsadm in the node's namespace. It leaves out nudgeLines.
+// ipvsadm runs ipvsadm in the node's namespace. It leaves out the lines about that internal service.
 func (n *node) ipvsadm(args ...string) string {
 	n.lab.t.Helper()
-	return nudgeLines.ReplaceAllString(n.lab.runIn(n.ns, "ipvsadm", args...), "")
+	return strings.Join(slices.DeleteFunc(strings.SplitAfter(n.lab.runIn(n.ns, "ipvsadm", args...), "\n"), namesNudge), "")
 }
 
 // awaitKernel waits until the node's kernel has the table want.

@@ -143,7 +143,7 @@ func (l *lab) checkNudgesHidden(active *node) {
 	shown["ipvsadm"] = l.runIn(active.ns, "env", "IPVS_HA_API=unix://"+active.socket, os.Getenv("IPVS_HA_BIN"), "ipvsadm", "-Ln")
 	shown["plan"] = active.mustApply(youngTable, "plan", "--exit-code", "-f", "-")
 	for _, n := range []*node{active, l.others(active)[0]} {
-		if table := l.runIn(n.ns, "ipvsadm", "-Sn"); !nudgeLines.MatchString(table) {
+		if table := l.runIn(n.ns, "ipvsadm", "-Sn"); !namesNudge(table) {
 			l.t.Errorf("the kernel of %s lacks the internal service:\n%s", n.name, table)
 		}
 		if own, err := n.sees(n); err != nil || own.Foreign != 0 {
