@@ -59,7 +59,7 @@ func newLink(name string, stored LinkMemory) *link {
 		l.network.Gateways = []netip.Addr{stored.Gateway}
 	}
 	if stored.Silence {
-		l.verdict = Verdict{Link: name, Cause: Silence}
+		l.verdict, l.hopLost = Verdict{Link: name, Cause: Silence}, stored.HopLost
 	}
 	return l
 }

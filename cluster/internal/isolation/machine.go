@@ -109,7 +109,7 @@ func (m *Machine) Memory() Memory {
 	for _, l := range m.links {
 		if gateway := l.provenGateway(); gateway.IsValid() || len(l.peers) > 0 {
 			peers := slices.SortedFunc(maps.Keys(l.peers), func(a, b Peer) int { return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Link, b.Link)) })
-			memory[l.name] = LinkMemory{Gateway: gateway, Route: l.network.has(gateway), Peers: peers, Silence: l.verdict.Cause == Silence}
+			memory[l.name] = LinkMemory{Gateway: gateway, Route: l.network.has(gateway), Peers: peers, Silence: l.verdict.Cause == Silence, HopLost: l.hopLost}
 		}
 	}
 	return memory

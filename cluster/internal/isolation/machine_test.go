@@ -162,6 +162,7 @@ func TestVerdicts(t *testing.T) {
 		{"a next hop does not replace the gateway", 2, router, nextHop, []phase{{all(move("other", "a"), answering("other", router3)), a, 0}}},
 		{"a next hop does not outweigh the majority", 3, none, nextHop, []phase{{all(move("other", "a"), answering("other", router3), routerDies), a, 0}, {kill("c"), a, 0}, {restart("a"), a, 0}}},
 		{"a next hop ends the silence", 2, none, all(pair, nextHop), []phase{{cut("a"), a, 0}, {kill("b"), a, 0}, {mend("a"), "", 0}}},
+		{"the same after a reboot", 2, none, all(pair, nextHop), []phase{{cut("a"), a, 0}, {kill("b"), a, 0}, {all(mend("a"), restart("a")), "", 0}}},
 		{"another interface's next hop has never answered", 2, router, all(pair, cloud, secondHop), []phase{{all(), "", 0}}},
 		{"another interface's route has never answered", 2, router, all(pair, cloud, secondRoute), []phase{{all(), "", 0}}},
 		{"another interface's next hop has died", 2, router, all(otherSite, secondHop, answering("dmz", router3)), []phase{{answering("dmz"), "", 0}, {cut("a"), a, slow}}},

@@ -140,5 +140,6 @@ type LinkMemory struct {
 	Gateway netip.Addr `json:"gateway,omitzero"`
 	Route   bool       `json:"route,omitempty"` // Gateway is one of the table's
 	Peers   []Peer     `json:"peers,omitempty"`
-	Silence bool       `json:"silence,omitempty"` // the last verdict
+	Silence bool       `json:"silence,omitempty"`  // the last verdict
+	HopLost bool       `json:"hop_lost,omitempty"` // the next hop has been silent during that verdict
 }
