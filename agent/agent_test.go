@@ -90,6 +90,7 @@ func startConfigured(t testing.TB, change func(*configs.Config), kernels ...*mem
 // longest that Heartbeat allows, and the first election of each test waits for Heartbeat.
 var unhurried = timing.Profile{
 	Lease: time.Second, LeaderLease: 1500 * time.Millisecond, Heartbeat: 2300 * time.Millisecond, Election: 2300 * time.Millisecond, Transport: 30 * time.Second,
+	Stretch: 2500 * time.Millisecond, // as by default; a leader without it gives up after one late renewal
 }
 
 // defaultTimings is for startConfigured.
