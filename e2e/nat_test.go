@@ -33,20 +33,22 @@ func TestNAT(t *testing.T) {
 // return of the lost director.
 func TestNATMoves(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
-	for i, c := range []struct {
+	cases := []struct {
 		formation formation
 		fence     string
 		groups    bool
-	}{{threeNodes, "bpf", false}, {threeNodes, "nft", false}, {aPair, "bpf", false}, {aPair, "nft", false}, {threeNodes, "bpf", true}, {aPair, "nft", true}} {
+	}{{threeNodes, "bpf", false}, {threeNodes, "nft", false}, {aPair, "bpf", false}, {aPair, "nft", false}, {threeNodes, "bpf", true}, {aPair, "nft", true}}
+	for i, c := range cases {
 		name, options := fmt.Sprint(c.formation, " ", c.fence), allOf{c.formation, sourceNAT, slowly, withFence(c.fence)}
 		if c.groups {
 			name, options = name+" groups", append(options, ownedGroups)
 		}
 		t.Run(name, func(t *testing.T) {
 			s := newLab(t, options)
-			// Unless the agent prevents it, conntrack forgets a silent UDP flow. The first case has the default of 30 s.
+			// Unless the agent prevents it, conntrack forgets a silent UDP flow. The first and the last case, which differ
+			// in every respect, have the default of 30 s.
 			silence := 35 * time.Second
-			if i > 0 {
+			if i > 0 && i < len(cases)-1 {
 				silence = 5 * time.Second
 				for _, n := range s.nodes {
 					s.net().Sysctl(n.ns, "net.netfilter.nf_conntrack_udp_timeout=1", "net.netfilter.nf_conntrack_udp_timeout_stream=1")
