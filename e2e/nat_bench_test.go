@@ -103,7 +103,7 @@ func benchNATRate(b *testing.B, f *figureTable, rate int, span time.Duration) {
 	slacken(b)
 	s := newLab(b, aPair, sourceNAT, slowly)
 	s.ports = nil
-	s.sizeConntrack("max", 1<<18) // only the ports shall run out
+	s.limitConntrack(1 << 18) // only the ports shall run out
 	active := s.startWith("services: [{service: 'tcp://10.9.0.100:80', snat: auto, destinations: [{address: 10.9.0.21, forward: masq}]}]")
 	s.awaitEcho(s.client, pairVIP)
 

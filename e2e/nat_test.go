@@ -95,7 +95,6 @@ func TestNATJoin(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	const flows = 50_000
 	s := newLab(t, lateDirector, sourceNAT)
-	s.sizeConntrack("buckets", 1<<16)
 	d1, d2 := s.node("d1"), s.node("d2")
 	s.startEarly(natTable)
 	s.awaitTranslated()
@@ -257,7 +256,7 @@ func TestNATFullTable(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
 	const limit = 1000
 	s := newLab(t, aPair, sourceNAT, slowly)
-	restore := s.sizeConntrack("max", limit)
+	restore := s.limitConntrack(limit)
 	active := s.startWith(strings.Replace(natTable, "snat: auto", "snat: auto, checks: [tcp], health: {fail_open: never}", 1))
 	held := s.openFlows(natHeld)
 	s.net().Address(s.client, "eth0", "10.9.0.65/24")

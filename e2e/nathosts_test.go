@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"syscall"
-	"testing"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -75,9 +74,6 @@ func (l *lab) addNATHosts() {
 	l.client, l.ports, l.groups = l.prefix+"c", []uint16{80, 82, 7005}, []string{api.DefaultGroup}
 	l.programs = l.newNATFlows(l.client)
 	l.lengthenBacklog()
-	if _, test := l.t.(*testing.T); test && paced() {
-		l.sizeConntrack("buckets", 1<<11) // each comparison visits all of them, which is slow in an emulator
-	}
 	for _, n := range l.nodes {
 		l.net().Sysctl(n.ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
 	}
@@ -302,11 +298,11 @@ func (n *node) translated() (count int) {
 	return count
 }
 
-// sizeConntrack sets nf_conntrack_max or nf_conntrack_buckets for all hosts of a guest, until restore is called or the test ends.
-func (l *lab) sizeConntrack(what string, entries int) (restore func()) {
+// limitConntrack sets nf_conntrack_max, which applies to each host of a guest, until restore is called or the test ends.
+func (l *lab) limitConntrack(entries int) (restore func()) {
 	l.t.Helper()
 	testenv.Need(l.t, testenv.Guest)
-	path := "net/netfilter/nf_conntrack_" + what
+	const path = "net/netfilter/nf_conntrack_max"
 	set := func(value any) { // only the first namespace may
 		l.run("busybox", "nsenter", "-t", "1", "-n", "sh", "-c", fmt.Sprintf("echo %v >/proc/sys/%s", value, path))
 	}
