@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -162,9 +163,11 @@ func (n *node) mustApply(input string, args ...string) string {
 	return out
 }
 
+var nudgeAddress = regexp.MustCompile(` (127\.255\.255\.255|192\.0\.0\.8):9\b`)
+
 // namesNudge reports whether output of ipvsadm has the internal service that makes the master daemon send promptly.
 func namesNudge(text string) bool {
-	return strings.Contains(text, "127.255.255.255:9") || strings.Contains(text, "192.0.0.8:9")
+	return strings.Contains(text, ":9") && nudgeAddress.MatchString(text) // the pattern alone is slow in an emulator
 }
 
 // ipvsadm runs ipvsadm in the node's namespace. It leaves out the lines about that internal service.
