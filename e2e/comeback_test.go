@@ -26,9 +26,8 @@ func TestWipedNodeComesBack(t *testing.T) {
 	n.awaitKernel(smallTableSaved + "-A -f 7 -s rr\n")
 	n.kill(syscall.SIGKILL)
 	n.wipe()
-	if out, code := leader.ha("destination", "set", "tcp://10.9.0.100:80", "10.9.0.22:80", "--weight", "5"); code != 0 && code != 4 { // 4: not in its kernel
-		t.Fatalf("exit %d: %s", code, out)
-	}
+	leader.awaitAbsenceOf(n)
+	leader.mustHA("destination", "set", "tcp://10.9.0.100:80", "10.9.0.22:80", "--weight", "5")
 	leader.mustHA("service", "delete", "fwmark://7")
 	n.start()
 	// It leaves services that are no longer in its record alone, and reports them.

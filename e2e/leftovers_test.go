@@ -4,12 +4,10 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
-	"github.com/ipvs-ha/ipvs-ha/api"
 	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
@@ -44,10 +42,7 @@ func TestRemovedDirectorLeavesNothing(t *testing.T) {
 
 	stopped := l.others(leader)[0]
 	stopped.kill(syscall.SIGTERM)
-	l.await("a leader that misses "+stopped.name, func() error {
-		members, err := leader.client().Members(t.Context())
-		return unless(slices.ContainsFunc(members, func(m api.Member) bool { return m.Name == stopped.name && !m.Reachable }), "%v, %v", members, err)
-	})
+	leader.awaitAbsenceOf(stopped)
 	if out := leader.mustHA("members", "remove", stopped.name); !strings.Contains(out, "ipvs-ha release --all") {
 		t.Errorf("members remove says: %s", out)
 	}

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
 )
 
 // node is a host with an agent.
@@ -125,6 +127,15 @@ func (n *node) awaitExit() error {
 	}
 }
 
+// awaitAbsenceOf waits until n knows that it cannot reach gone. Before that, a change through n exits with 4.
+func (n *node) awaitAbsenceOf(gone *node) {
+	n.lab.t.Helper()
+	n.lab.await(gone.name+" as unreachable on "+n.name, func() error {
+		members, err := n.client().Members(n.lab.t.Context())
+		return unless(slices.ContainsFunc(members, func(m api.Member) bool { return m.Name == gone.name && !m.Reachable }), "%v, %v", members, err)
+	})
+}
+
 func (n *node) cleanup() { n.kill(syscall.SIGKILL) }
 
 // wipe deletes the data directory of a stopped node.
@@ -151,7 +162,10 @@ func (n *node) haInput(input string, args ...string) (string, int) {
 }
 
 // mustHA runs ipvs-ha as a client of this node, and fails the test unless it succeeds.
-func (n *node) mustHA(args ...string) string { return n.mustApply("", args...) }
+func (n *node) mustHA(args ...string) string {
+	n.lab.t.Helper()
+	return n.mustApply("", args...)
+}
 
 func (n *node) mustApply(input string, args ...string) string {
 	n.lab.t.Helper()
