@@ -51,6 +51,9 @@ type outcome struct {
 // The messages shown for a failed test, and for each of its parts. A CI service may keep only the end of the output.
 const maxTold, maxToldOfPart = 24, 12
 
+// maxMessage is the number of characters shown of one message.
+const maxMessage = 300
+
 type outcomes map[string]outcome
 
 // summarize prints the summary, and returns an error unless everything has passed.
@@ -105,6 +108,10 @@ func (all outcomes) read(results fs.FS, stage string) error {
 		switch part := name + "/" + subtest; {
 		case logLine.MatchString(e.Output):
 			recent[part] = append(recent[part][max(0, len(recent[part])+1-maxToldOfPart):], strings.TrimSpace(e.Output))
+		case strings.HasPrefix(e.Output, "        ") && len(recent[part]) > 0: // a further line of the last message
+			if last := &recent[part][len(recent[part])-1]; len(*last) < maxMessage {
+				*last += " " + strings.TrimSpace(e.Output)
+			}
 		case e.Action == "fail" && len(recent[part]) > 0:
 			if subtest != "" {
 				o.told = append(o.told, "in "+subtest+":")
@@ -139,7 +146,7 @@ func (all outcomes) print(w io.Writer, long bool) (failed int) {
 			failed++
 			fmt.Fprintf(&failures, "FAILED in %s: %s\n", strings.Join(o.failed, ", "), name)
 			for _, line := range o.told[:min(len(o.told), maxTold)] {
-				fmt.Fprintf(&failures, "    %.300s\n", line)
+				fmt.Fprintf(&failures, "    %.*s\n", maxMessage, line)
 			}
 		case o.passed:
 			if !o.subtest {

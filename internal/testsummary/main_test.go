@@ -32,6 +32,11 @@ func TestSummary(t *testing.T) {
 		{"it passes in another stage", green, fail, pass, false, "FAILED in unit: vip.TestFence"},
 		{"the failure is explained", green, test + `"output", "Output": "  a_test.go:2: two owners\n"}` + fail, skip, false, "vip.TestFence\n    a_test.go:2: two owners\n0 passed"},
 		{
+			"the reason is in the second line", green,
+			test + `"output", "Output": "    a_test.go:2: exit 4\n"}` + test + `"output", "Output": "        d2: refused\n"}` + fail,
+			skip, false, "a_test.go:2: exit 4 d2: refused\n0 passed",
+		},
+		{
 			"a later subtest passes", green,
 			nft + `"output", "Output": "a_test.go:2: two owners\n"}` + strings.Repeat(bpf+`"output", "Output": "a_test.go:3: fine\n"}`, 50) + nft + `"fail"}` + bpf + `"pass"}` + fail,
 			skip, false, "vip.TestFence\n    in nft:\n    a_test.go:2: two owners\n0 passed",
