@@ -60,6 +60,7 @@ func TestTwoDirectorsAndAWitness(t *testing.T) {
 		return unless(err == nil && s.Leader == standby.name, "status %+v, %v", s, err)
 	})
 	standby.awaitDaemons("master")
+	standby.awaitAbsenceOf(leader)
 	standby.mustHA("destination", "set", "tcp://10.9.0.100:80", "10.9.0.22:80", "--weight", "5")
 	changed := strings.Replace(smallTableSaved, "-w 2", "-w 5", 1)
 	standby.awaitKernel(changed)

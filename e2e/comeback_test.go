@@ -126,6 +126,7 @@ func TestFarBehind(t *testing.T) {
 	n := l.others(leader)[0]
 	n.awaitKernel(smallTableSaved)
 	n.kill(syscall.SIGTERM)
+	leader.awaitAbsenceOf(n)
 
 	const writers, each = 20, 200 // more entries than raft keeps beside a snapshot
 	var wg sync.WaitGroup

@@ -23,12 +23,9 @@ func TestRecoverFromALostMajority(t *testing.T) {
 	for _, n := range l.nodes {
 		n.awaitKernel(smallTableSaved)
 	}
-	l.await("the members' names", func() error {
-		s, err := survivor.status()
-		if err == nil && len(s.Nodes) != 3 {
-			err = fmt.Errorf("%+v", s.Nodes)
-		}
-		return err
+	l.await("the members' names on disk, where recover reads them", func() error {
+		saved, err := os.ReadFile(survivor.dir + "/members.json")
+		return unless(strings.Contains(string(saved), `"d2"`) && strings.Contains(string(saved), `"d3"`), "%s, %v", saved, err)
 	})
 	old.kill(syscall.SIGKILL)
 	l.node("d3").kill(syscall.SIGKILL)
