@@ -12,9 +12,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// The source ports. Without a range, clients whose ports are below it would share a few hundred.
-const firstPort, lastPort = 1024, 65535
-
 // Priorities of chains.
 const (
 	first           = -500
@@ -98,27 +95,6 @@ func (f *family) untrackChains() []nft.Chain {
 	inBlock := f.chain("untrack-block", f.tracked.rules(nil, e.to, accept), one(nft.GoTo(untrack.Chain)))
 	single, block := f.direct.rules(in(f.directPorts, e.to.port), e.to, nft.GoTo(untrack.Chain))[:1], f.direct.rules(nil, e.to, nft.GoTo(inBlock.Chain))[1:]
 	return []nft.Chain{untrack, inBlock, f.hook("arriving", nftables.ChainHookPrerouting, beforeConntrack, single, block)}
-}
-
-// natChains choose the source of new connections. A server on this host keeps seeing its client: a UDP socket that
-// listens on all addresses would answer the source address from that same address.
-func (f *family) natChains() []nft.Chain {
-	e := f.ends()
-	rules := slices.Concat(
-		one(fromThisHost, accept),       // a standby balances its own programs too, and must get the answers itself
-		f.snat.rules(nil, e.to, accept), // IPVS has not taken it: a standby routes it to the owner
-		forEachProtocol(f.sources.rules(nil, e.service, rule{
-			&expr.Immediate{Register: unix.NFT_REG_2, Data: binary.BigEndian.AppendUint16(nil, firstPort)},
-			&expr.Immediate{Register: unix.NFT_REG_3, Data: binary.BigEndian.AppendUint16(nil, lastPort)},
-			&expr.NAT{
-				Type: expr.NATTypeSourceNAT, Family: uint32(f.table.Family), FullyRandom: true, Specified: true,
-				RegAddrMin: nft.Register, RegProtoMin: unix.NFT_REG_2, RegProtoMax: unix.NFT_REG_3,
-			},
-		})),
-	)
-	translate := f.hook("translate", nftables.ChainHookPostrouting, beforeOtherNAT, rules)
-	translate.Type = nftables.ChainTypeNAT
-	return []nft.Chain{translate}
 }
 
 // ownServerChains let a program on a standby reach the server on that host. IPVS changes the destination, but keeps the
