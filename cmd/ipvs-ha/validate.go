@@ -9,7 +9,6 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/validate"
 	"github.com/ipvs-ha/ipvs-ha/configs"
-	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
 )
 
@@ -29,9 +28,13 @@ is checked alone. A table gets the warnings that need no cluster.
 It cannot tell whether the directors can take the VIPs, or what a table would change: plan
 does. Nor does it know a node's interfaces, secret and commands: doctor does, on the node.
 
+--strict fails on the warnings no-vip, odd-check, odd-sync, odd-anycast and odd-group, and
+--pedantic also on odd-keys and ftp. The others, such as host-wide, are only printed, because
+a correct table may have them. -o json shows the code of each warning.
+
 Exit status:
   0  all files are valid
-  1  a file is invalid or cannot be read; with --strict or --pedantic, also a warning
+  1  a file is invalid or cannot be read; with --strict or --pedantic, also such a warning
   2  invalid command line`,
 		Example: `  ipvs-ha validate -f table.yaml
   ipvs-ha validate -f shop.yaml -f mail.yaml --strict
@@ -53,9 +56,9 @@ Exit status:
 				return err
 			case !report.Valid:
 				return errAttention
-			case pedantic && report.Warns():
+			case pedantic && report.Warns(validate.Pedantic):
 				return errors.New("--pedantic: the table has warnings")
-			case strict && report.Warns(impact.OddKeys, impact.FTP): // these are newer than the flag, on which pipelines rely
+			case strict && report.Warns(validate.Strict):
 				return errors.New("--strict: the table has warnings")
 			}
 			return nil
@@ -64,8 +67,8 @@ Exit status:
 	fileFlag(cmd, &files)
 	cmd.Flag("file").Usage = "table or configuration `file` in YAML or JSON; - reads standard input; may be repeated"
 	choiceFlag(cmd.Flags(), &kind, "kind", "", "`kind` of all files: auto, table or config", validate.Auto, validate.Table, validate.Config)
-	cmd.Flags().BoolVar(&strict, "strict", false, "fail if there is a warning, except about keys that do not work together")
-	cmd.Flags().BoolVar(&pedantic, "pedantic", false, "fail if there is any warning")
+	cmd.Flags().BoolVar(&strict, "strict", false, "fail on warnings about VIPs, checks, sync and groups")
+	cmd.Flags().BoolVar(&pedantic, "pedantic", false, "like --strict, and also fail on keys that do not work together")
 	formatFlag(cmd.Flags(), &format, "text", "json")
 	return onlyReads(cmd)
 }

@@ -73,13 +73,6 @@ func Files(kind string, files []configs.TableFile) Report {
 	return r
 }
 
-// Warns reports whether a file has a warning whose code is not among the exceptions.
-func (r Report) Warns(except ...string) bool {
-	return slices.ContainsFunc(r.Results, func(one Result) bool {
-		return slices.ContainsFunc(one.Warnings, func(w api.Warning) bool { return !slices.Contains(except, w.Code) })
-	})
-}
-
 // table has the warnings that apply prints for a cluster with an empty table.
 func table(files []configs.TableFile) Result {
 	doc, err := configs.ParseTables(files...)
