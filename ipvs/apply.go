@@ -30,9 +30,11 @@ func (t Table) Apply(changes ...Change) (Table, error) {
 	if e.movesMarks(t) {
 		next = next.withListMarks(t.ListMarks(), t)
 	}
-	for _, k := range e.order {
-		if s := e.touched[k]; s.before == nil && s.now != nil {
-			if err := next.checkOverlap(k); err != nil {
+	if next.UsesPortLists() {
+		added := slices.DeleteFunc(slices.Clone(e.order), func(k ServiceKey) bool { return e.touched[k].before != nil || e.touched[k].now == nil })
+		overlaps := next.checkOverlaps(added)
+		for _, k := range added {
+			if err := overlaps[k]; err != nil {
 				return Table{}, named(k.String(), err)
 			}
 		}

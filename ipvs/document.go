@@ -108,8 +108,11 @@ func (d Document) Table() (Table, error) {
 		return Table{}, err
 	}
 	t = t.WithListMarks(ListMarks{}) // again, because the settings have marks too
-	for k := range t.Lists() {
-		f.add(fmt.Sprintf("services[%d]", seen[k]), t.checkOverlap(k))
+	if t.UsesPortLists() {
+		overlaps := t.checkOverlaps(t.lists.keys)
+		for k := range t.Lists() {
+			f.add(fmt.Sprintf("services[%d]", seen[k]), overlaps[k])
+		}
 	}
 	if err := f.err(); err != nil {
 		return Table{}, err

@@ -44,7 +44,7 @@ func ServiceMarked(f Family, mark uint32) ServiceKey {
 func ParseServiceKey(s string) (ServiceKey, error) {
 	scheme, rest, ok := strings.Cut(s, "://")
 	if !ok {
-		return ServiceKey{}, fmt.Errorf("service %q: must be tcp://ADDRESS:PORT, udp://, sctp://, fwmark://MARK or fwmark6://MARK", s)
+		return ServiceKey{}, fmt.Errorf("service %q: must be tcp://ADDRESS:PORT, udp://, tcp+udp://, sctp://, fwmark://MARK or fwmark6://MARK", s)
 	}
 	var p Protocol
 	both := false
@@ -73,7 +73,7 @@ func ParseServiceKey(s string) (ServiceKey, error) {
 			p = Protocol(n)
 			break
 		}
-		return ServiceKey{}, fmt.Errorf("service %q: unknown scheme %q; must be tcp, udp, sctp, fwmark or fwmark6", s, scheme)
+		return ServiceKey{}, fmt.Errorf("service %q: unknown scheme %q; must be tcp, udp, tcp+udp, sctp, fwmark or fwmark6", s, scheme)
 	}
 	if ports := rest[strings.LastIndex(rest, ":")+1:]; both || p != 0 && ports != rest && namesSeveral(ports) {
 		k, err := parseList(p, rest)
@@ -84,7 +84,7 @@ func ParseServiceKey(s string) (ServiceKey, error) {
 	}
 	ap, err := ParseAddrPort(rest)
 	if err != nil {
-		return ServiceKey{}, fmt.Errorf("service %q: %w", s, err)
+		return ServiceKey{}, fmt.Errorf("service %q: %w%s", s, err, portsHint(rest))
 	}
 	return ServiceAt(p, ap), nil
 }

@@ -20,6 +20,7 @@ const (
 	MaxProbeServices       = 1000      // destinations with a check through their service
 	MaxPortLists           = 500       // services that are port lists
 	MaxPortRanges          = 64        // ports and ranges of one list
+	MaxSNATAddresses       = 64        // source addresses of one service
 	MaxDrains              = 1000      // drained real servers
 	MaxStoredDrains        = 3000      // drains of all callers together, where a cluster allows more than MaxDrains
 	MaxDocument            = 64 << 20  // bytes of a table in its document form

@@ -22,13 +22,21 @@ func heirs(before, after Table, former, now []ServiceKey) map[ServiceKey]Service
 		from, to               ServiceKey
 		likeness, shared, size int
 	}
+	gone, added := keysNotIn(former, now), keysNotIn(now, former)
+	if len(gone) == 0 || len(added) == 0 {
+		return map[ServiceKey]ServiceKey{}
+	}
+	shared := make([]int32, len(gone)*len(added))
+	sharedPorts(slices.Concat(gone, added), func(i, j, n int) {
+		if i < len(gone) && j >= len(gone) {
+			shared[i*len(added)+j-len(gone)] += int32(n)
+		}
+	})
 	var pairs []pair
-	added := listsNotIn(now, former)
-	for _, from := range listsNotIn(former, now) {
-		for _, to := range added {
-			if shared := from.shared(to); shared > 0 {
-				pairs = append(pairs, pair{from.ServiceKey, to.ServiceKey, likeness(before.Service(from.ServiceKey), after.Service(to.ServiceKey)), shared, from.size + to.size})
-			}
+	for at, n := range shared {
+		if n > 0 {
+			from, to := gone[at/len(added)], added[at%len(added)]
+			pairs = append(pairs, pair{from, to, likeness(before.Service(from), after.Service(to)), int(n), from.size() + to.size()})
 		}
 	}
 	slices.SortStableFunc(pairs, func(a, b pair) int { return cmp.Or(b.likeness-a.likeness, b.shared-a.shared, a.size-b.size) })
@@ -54,38 +62,18 @@ func likeness(a, b *Service) int {
 	return 0
 }
 
-// A decodedList is a list that is compared with many others.
-type decodedList struct {
-	ServiceKey
-	ports []PortRange
-	size  int // the ports of all its protocols
+// keysNotIn returns the keys that the sorted others lack.
+func keysNotIn(keys, others []ServiceKey) []ServiceKey {
+	return slices.DeleteFunc(slices.Clone(keys), func(k ServiceKey) bool {
+		_, found := slices.BinarySearchFunc(others, k, ServiceKey.Compare)
+		return found
+	})
 }
 
-// listsNotIn returns the keys that the sorted others lack.
-func listsNotIn(keys, others []ServiceKey) (lists []decodedList) {
-	for _, k := range keys {
-		if _, found := slices.BinarySearchFunc(others, k, ServiceKey.Compare); !found {
-			l := decodedList{ServiceKey: k, ports: k.PortRanges()}
-			l.size = l.shared(l)
-			lists = append(lists, l)
-		}
+// size counts the ports of k, once for each protocol.
+func (k ServiceKey) size() (n int) {
+	for r := range k.ranges {
+		n += int(r.Last-r.First) + 1
 	}
-	return lists
-}
-
-// shared counts the ports of both l and o, once for each protocol.
-func (l decodedList) shared(o decodedList) (n int) {
-	if l.Addr != o.Addr || l.Protocol != o.Protocol && !l.Has(o.Protocol) && !o.Has(l.Protocol) {
-		return 0
-	}
-	for a, b := l.ports, o.ports; len(a) > 0 && len(b) > 0; a = a[1:] {
-		if a[0].Last > b[0].Last {
-			a, b = b, a
-		}
-		n += max(0, int(a[0].Last)-int(max(a[0].First, b[0].First))+1)
-	}
-	if l.Protocol == 0 && o.Protocol == 0 {
-		return 2 * n
-	}
-	return n
+	return n * len(k.Protocols())
 }

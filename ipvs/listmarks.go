@@ -102,8 +102,8 @@ func (t Table) ForKernel() Table {
 		list := t.Service(k)
 		marked := *list
 		marked.Key = t.KernelKey(k)
-		if source, ok := list.SourceAddress(); ok {
-			marked.SNAT = SNAT{Address: source}
+		if list.SNAT.Auto {
+			marked.SNAT = SNAT{Address: k.Addr}
 		}
 		changed = append(changed, touched{list, nil}, touched{nil, &marked})
 	}

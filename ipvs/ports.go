@@ -57,11 +57,21 @@ func namesSeveral(ports string) bool {
 	return strings.ContainsAny(ports, ",-") && ports[0] >= '0' && ports[0] <= '9'
 }
 
+// portsHint shows how to write several ports, if ADDRESS:PORTS seems to have them in another program's syntax.
+func portsHint(s string) string {
+	host, ports, _ := strings.Cut(s[strings.LastIndex(s, "]")+1:], ":")
+	numbers := strings.FieldsFunc(ports, func(r rune) bool { return r < '0' || r > '9' })
+	if len(numbers) < 2 || !strings.Contains(host, ".") && !strings.HasPrefix(s, "[") {
+		return ""
+	}
+	return "; write a range of ports as 10000-20000, and a list as 80,443"
+}
+
 // parseList reads ADDRESS:PORTS. p is 0 for both TCP and UDP. A single port of one protocol gives a plain key.
 func parseList(p Protocol, s string) (ServiceKey, error) {
 	_, ports, err := net.SplitHostPort(s)
 	if err != nil {
-		return ServiceKey{}, fmt.Errorf("%q is not ADDRESS:PORTS or [IPv6]:PORTS", s)
+		return ServiceKey{}, fmt.Errorf("%q is not ADDRESS:PORTS or [IPv6]:PORTS%s", s, portsHint(s))
 	}
 	ranges, err := parseRanges(ports)
 	if err != nil {
@@ -98,7 +108,7 @@ func parseRanges(s string) ([]PortRange, error) {
 		last, errLast := strconv.ParseUint(to, 10, 16)
 		switch {
 		case errors.Join(errFirst, errLast) != nil || first == 0:
-			return nil, fmt.Errorf("%q is neither a port from 1 to 65535 nor a range such as 7000-7009", part)
+			return nil, fmt.Errorf("%q is neither a port from 1 to 65535 nor a range such as 7000-7009; write a list as 80,443", part)
 		case first > last:
 			return nil, fmt.Errorf("the range %s ends before it begins", part)
 		}
@@ -181,19 +191,6 @@ func (k ServiceKey) meets(o PortRange) bool {
 	return false
 }
 
-// overlaps reports whether a TCP or UDP packet can fit both k and o.
-func (k ServiceKey) overlaps(o ServiceKey) bool {
-	if k.Addr != o.Addr || !(k.Has(TCP) && o.Has(TCP) || k.Has(UDP) && o.Has(UDP)) {
-		return false
-	}
-	for r := range o.ranges {
-		if k.meets(r) {
-			return true
-		}
-	}
-	return false
-}
-
 // ServiceFor returns the service that gets packets without a foreign firewall mark, or nil.
 func (t Table) ServiceFor(p Protocol, to netip.AddrPort) *Service {
 	for _, k := range t.lists.at(to.Addr()) {
@@ -205,26 +202,4 @@ func (t Table) ServiceFor(p Protocol, to netip.AddrPort) *Service {
 		return s
 	}
 	return t.Service(ServiceAt(p, netip.AddrPortFrom(to.Addr(), 0)))
-}
-
-// checkOverlap reports a service that shares a port with k, if one of the two is a list. IPVS prefers a mark to an
-// address, so the list would silently take the other's clients.
-func (t Table) checkOverlap(k ServiceKey) error {
-	others := t.lists.at(k.Addr)
-	if k.IsList() {
-		others = slices.Clone(others)
-		for _, p := range k.Protocols() {
-			prefix := ServiceKey{Family: k.Family, Protocol: p, Addr: k.Addr}.sortable(nil)
-			t.services.Root().WalkPrefix(prefix[:len(prefix)-2], func(_ []byte, s *Service) bool { // without the port
-				others = append(others, s.Key)
-				return false
-			})
-		}
-	}
-	for _, o := range others {
-		if o != k && k.overlaps(o) {
-			return &FieldError{Path: "service", Reason: fmt.Sprintf("shares a port with %s; take that port out of one of them", o)}
-		}
-	}
-	return nil
 }

@@ -298,7 +298,7 @@ func TestTurningOnSNAT(t *testing.T) {
 	if vips := got.VIPs(); got.SameVIPs(have) || !slices.Equal(vips, []ipvs.VIP{vip("10.9.0.1/32"), vip("10.9.0.2/32")}) {
 		t.Errorf("VIPs: %v", vips)
 	}
-	for _, text := range []string{`[]`, `true`, `"10.9.0.2"`, `[""]`, `["10.9.0.2","10.9.0.3"]`} {
+	for _, text := range []string{`[]`, `true`, `"10.9.0.2"`, `[""]`, `["10.9.0.2","10.9.0.2"]`} {
 		if err := json.Unmarshal([]byte(text), new(ipvs.SNAT)); err == nil {
 			t.Errorf("snat: %s is accepted", text)
 		}

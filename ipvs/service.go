@@ -44,6 +44,7 @@ func Schedulers() []string {
 // its scheduler, and one representation of default schedulers and netmasks. Equal services have
 // equal canonical forms. The result shares no writable memory with s.
 func (s Service) Normalize() Service {
+	s.SNAT = s.SNAT.normalize()
 	if s.Scheduler == "" {
 		s.Scheduler = DefaultScheduler
 	}
@@ -104,7 +105,7 @@ func (s *Service) Equal(o *Service) bool {
 
 // sameSettings compares all fields except the destinations.
 func (s *Service) sameSettings(o *Service) bool {
-	return s.Key == o.Key && s.Name == o.Name && s.Comment == o.Comment && s.NoVIP == o.NoVIP && s.SNAT == o.SNAT &&
+	return s.Key == o.Key && s.Name == o.Name && s.Comment == o.Comment && s.NoVIP == o.NoVIP && s.SNAT.Equal(o.SNAT) &&
 		s.Scheduler == o.Scheduler && s.Persistence == o.Persistence && s.Flags == o.Flags && s.Checks == o.Checks && s.Health == o.Health
 }
 

@@ -30,6 +30,7 @@ type counts struct {
 	mixed        int // services with a destination of a different address family
 	checked      int // services with a health check
 	snat         int // services with SNAT
+	pools        int // those with several addresses
 	lists        int // port lists
 }
 
@@ -47,6 +48,9 @@ func (c *counts) add(s *Service, n int) {
 	}
 	if !s.SNAT.IsZero() {
 		c.snat += n
+	}
+	if s.SNAT.IsPool() {
+		c.pools += n
 	}
 	if s.Key.IsList() {
 		c.lists += n

@@ -210,8 +210,10 @@ func (t Table) VIPs() []VIP {
 		if p := hostPrefix(s.Key.Addr); s.Key.FWMark == 0 && !s.NoVIP && checkVIP(p) == nil && t.GroupOf(s.Key.Addr) == nil {
 			vips = append(vips, VIP{Prefix: p})
 		}
-		if a := s.SNAT.Address; a.IsValid() && t.GroupOf(a) == nil {
-			vips = append(vips, VIP{Prefix: hostPrefix(a)})
+		for _, a := range s.SNAT.Addresses() {
+			if t.GroupOf(a) == nil {
+				vips = append(vips, VIP{Prefix: hostPrefix(a)})
+			}
 		}
 	}
 	slices.SortFunc(vips, VIP.compare)
