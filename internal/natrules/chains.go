@@ -1,7 +1,6 @@
 package natrules
 
 import (
-	"encoding/binary"
 	"slices"
 
 	"github.com/google/nftables"
@@ -19,6 +18,7 @@ const (
 	beforeFirewall  = -140
 	beforeIPVS      = 97 // in input; it has 98 and 99
 	afterIPVS       = 101
+	beforeLocalNAT  = -101
 	beforeLocalIPVS = -99 // in output; it takes requests at -98
 	afterLocalIPVS  = -97
 	beforeOtherNAT  = 99
@@ -39,7 +39,8 @@ func (f *family) chains(s shape, a allowance) (all []nft.Chain) {
 	}
 	if s.has(f.snat) {
 		admit := f.admitChain(a)
-		all = slices.Concat(all, []nft.Chain{admit}, f.natChains(), f.guardChains(admit), f.checkChains(admit), f.ownServerChains())
+		answers, local := f.answerChains(s)
+		all = slices.Concat(all, []nft.Chain{admit}, answers, f.natChains(), f.guardChains(admit, local), f.checkChains(admit), f.ownServerChains(local))
 	}
 	for i, ch := range all {
 		all[i].Rules = slices.DeleteFunc(slices.Clone(ch.Rules), func(r rule) bool { // they could never match
@@ -99,10 +100,11 @@ func (f *family) untrackChains() []nft.Chain {
 
 // ownServerChains let a program on a standby reach the server on that host. IPVS changes the destination, but keeps the
 // route to the owner. The kernel looks for a new route if the mark changes, to any value.
-func (f *family) ownServerChains() []nft.Chain {
-	misrouted := join(isRequest, meta(expr.MetaKeyOIFTYPE, 2).isNot(binary.NativeEndian.AppendUint16(nil, unix.ARPHRD_LOOPBACK)...))
+func (f *family) ownServerChains(localAnswer nft.Chain) []nft.Chain {
+	misrouted := join(isRequest, notLoopback(expr.MetaKeyOIFTYPE))
 	reroute := f.hook("own-server", nftables.ChainHookOutput, afterLocalIPVS+1,
 		one(forwarded, accept),
+		one(isReply, nft.GoTo(localAnswer.Chain)),
 		forEachProtocol(f.snat.rules(misrouted, f.ends().service, toThisHost, markWith(ipvs.FirstListMark))),
 	)
 	reroute.Type = nftables.ChainTypeRoute
@@ -111,7 +113,7 @@ func (f *family) ownServerChains() []nft.Chain {
 
 // guardChains drop what arrives without a conntrack entry and cannot get one. The host must not reset or reject the
 // packet of a server: another director may have its entry, as in a planned move. Nor may IPVS take it for a new connection.
-func (f *family) guardChains(admit nft.Chain) []nft.Chain {
+func (f *family) guardChains(admit, localAnswer nft.Chain) []nft.Chain {
 	e := f.ends()
 	known := []rule{join(status.hasAny(confirmed), accept), join(untracked, accept)}
 	fromServer, answer := in(f.servers, e.to.address, e.from.address), end{e.to.address, e.from.port}
@@ -124,14 +126,18 @@ func (f *family) guardChains(admit nft.Chain) []nft.Chain {
 		f.tracked.rules(nil, e.to, accept), f.direct.rules(nil, e.to, accept), // only IPVS knows whether the server is its client
 		one(nft.GoTo(stray.Chain)),
 	)
+	refuse := f.chain("refuse", one(tcpFlags(syn, 0), reset), one(transport.is(unix.IPPROTO_UDP), nft.Drop))
 	return []nft.Chain{
-		stray, early,
+		stray, early, refuse,
 		f.hook("guard", nftables.ChainHookInput, beforeFirewall, known,
+			one(in(f.ended, transport, e.from.address, e.from.port, e.to.address, e.to.port), nft.GoTo(refuse.Chain)),
 			f.snat.rules(state.hasAny(expr.CtStateBitINVALID), e.to, nft.Drop), // it would leave with the client's address
 			f.snat.rules(join(in(f.full, transport), status.hasNone(confirmed)), e.to, nft.Drop),
 			one(fromServer, nft.GoTo(early.Chain)),
 		),
-		f.hook("late-guard", nftables.ChainHookInput, afterIPVS, known,
+		f.hook("late-guard", nftables.ChainHookInput, afterIPVS,
+			one(isReply, notLoopback(expr.MetaKeyIIFTYPE), nft.GoTo(localAnswer.Chain)), // own-server has had the others
+			known,
 			one(fromServer, nft.GoTo(stray.Chain)),
 			forEachProtocol(f.snat.rules(nil, e.service, nft.GoTo(admit.Chain))), // for the server on this host
 		),
@@ -146,7 +152,7 @@ func (f *family) checkChains(admit nft.Chain) []nft.Chain {
 	unmatched := f.chain("unmatched",
 		one(fromThisHost, accept),
 		// In the middle of a connection, a new port could only be wrong.
-		one(begins, tcpFlags(syn, 0), rule{&expr.Counter{}, &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}}),
+		one(begins, tcpFlags(syn, 0), reset),
 		one(begins, nft.GoTo(admit.Chain)),
 		// A flow would keep its entry alive for ever.
 		forEachProtocol(one(load(transport, e.client.address, e.client.port, e.service.address, e.service.port),
@@ -167,12 +173,6 @@ func (f *family) checkChains(admit nft.Chain) []nft.Chain {
 			one(untracked, accept),
 			one(transport.is(unix.IPPROTO_TCP), status.hasAny(confirmed), accept), // of another service, or older than the rules
 			ofService,
-		),
-		// An answer that IPVS has not taken would show the server's address. Other programs' DNAT is undone only later.
-		f.hook("check-answers", nftables.ChainHookForward, afterIPVS,
-			one(status.and(native(sourceNAT|destinationNAT)).isNot(native(sourceNAT)...), accept),
-			f.snat.rules(nil, e.from, accept),
-			forEachProtocol(f.snat.rules(isReply, e.service, nft.Drop)),
 		),
 	}
 }

@@ -15,4 +15,6 @@
 //	output      -500  the mark is cleared
 //	output      -140  the translation must name the same server as IPVS
 //	postrouting  nat  the first packet gets a source address and port
+//
+// An answer gets its client back from conntrack, and its service from IPVS. answers.go corrects the service.
 package natrules

@@ -89,7 +89,7 @@ func snatElements(s *ipvs.Service, add func(element)) {
 }
 
 // changes gives add the elements that the table to needs, and remove those that from needs. It leaves out most of what
-// they share, and so takes time proportional to their difference.
+// they have in common.
 func changes(from, to ipvs.Table, remove, add func(element)) {
 	if !from.ListMarks().Equal(to.ListMarks()) {
 		for list, mark := range from.Lists() {
@@ -107,6 +107,8 @@ func changes(from, to ipvs.Table, remove, add func(element)) {
 		snatElements(before, remove)
 		snatElements(after, add)
 	}
+	sharedElements(ifSNAT(from), remove)
+	sharedElements(ifSNAT(to), add)
 }
 
 func ifSNAT(t ipvs.Table) ipvs.Table {

@@ -96,13 +96,14 @@ func forEachProtocol(rules []rule) (all []rule) {
 
 // Bits of the flags of TCP, and of the status of a conntrack entry.
 const (
-	syn, ack = 0x02, 0x10
+	fin, syn, rst, ack = 0x01, 0x02, 0x04, 0x10
 
 	confirmed, sourceNAT, destinationNAT = 1 << 3, 1 << 4, 1 << 5
 )
 
 var (
 	transport                = meta(expr.MetaKeyL4PROTO, 1)
+	flags                    = payload(expr.PayloadBaseTransportHeader, 13, 1) // of TCP
 	mark                     = meta(expr.MetaKeyMARK, 4)
 	state, status, direction = ct(expr.CtKeySTATE, 0, 4), ct(expr.CtKeySTATUS, 0, 4), ct(expr.CtKeyDIRECTION, 0, 1)
 
@@ -112,6 +113,7 @@ var (
 
 	// accept does not count, because most packets meet it.
 	accept  = rule{&expr.Verdict{Kind: expr.VerdictAccept}}
+	reset   = rule{&expr.Counter{}, &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}}
 	setMark = rule{&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: nft.Register}}
 
 	fromThisHost = join(rule{&expr.Fib{Register: nft.Register, FlagSADDR: true, ResultADDRTYPE: true}}, isLocal)
@@ -127,7 +129,12 @@ var (
 )
 
 func tcpFlags(mask, value byte) rule {
-	return join(transport.is(unix.IPPROTO_TCP), payload(expr.PayloadBaseTransportHeader, 13, 1).and([]byte{mask}).is(value))
+	return join(transport.is(unix.IPPROTO_TCP), flags.and([]byte{mask}).is(value))
+}
+
+// notLoopback tests the type of the incoming or the outgoing interface.
+func notLoopback(key expr.MetaKey) rule {
+	return meta(key, 2).isNot(binary.NativeEndian.AppendUint16(nil, unix.ARPHRD_LOOPBACK)...)
 }
 
 func markWith(value uint32) rule {

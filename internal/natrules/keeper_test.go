@@ -55,6 +55,7 @@ var examples = []string{
 	`{service: "tcp://[fd09::100]:80", snat: auto, destinations: [{address: "fd09::21", forward: masq}]}`,
 	`{service: "udp://[fd09::100]:82,7168-7423", snat: auto, destinations: [{address: "fd09::21", forward: masq}]}`,
 	`{service: "tcp://[fd09::102]:21,30208-30463", destinations: [{address: "fd09::21"}]}`,
+	`{service: "tcp://[fd09::100]:81", snat: auto, destinations: [{address: "[fd09::21]:80", forward: masq}]}`,
 	`{service: "fwmark://7", destinations: [{address: 10.9.0.21}]}`,
 }
 

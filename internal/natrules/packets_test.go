@@ -226,6 +226,7 @@ func TestKernelPackets(t *testing.T) {
 			l.testLostEntry()
 			l.testICMP()
 			l.testFullTable(dns)
+			l.testSharedPort()
 		})
 	}
 }
@@ -310,7 +311,7 @@ func (l *lab) testWrongEntries(older net.Conn, dns *net.UDPConn) {
 
 	// IPVS does not know this one.
 	put(must(l.dial("client", "udp", "", "@9.100:53")), "@9.21:5353", "@9.100:4001")
-	l.awaitDrop("check-answers", func() { must(dns.WriteToUDPAddrPort(nil, l.at("@9.100:4001"))) })
+	l.awaitDrop("routed-answer", func() { must(dns.WriteToUDPAddrPort(nil, l.at("@9.100:4001"))) })
 }
 
 func (l *lab) testStrays(dns *net.UDPConn) {

@@ -30,6 +30,7 @@ type family struct {
 	sources portSet // the same, each with its source address
 	direct  portSet // services that only use droute or tunnel, while any has SNAT
 	tracked portSet // the other services
+	shared  portSet // services with SNAT that have a server's port in common with another
 
 	directPorts *nftables.Set // the single ports in direct: a bitmap, which turns most packets away sooner
 
@@ -40,10 +41,12 @@ type family struct {
 	samePort *nftables.Set // with its port
 	sameHost *nftables.Set // after the address of its list
 
-	// The kernel fills stale and flooded, and all three expire.
+	// The kernel fills stale, flooded and found, and all these expire.
 	stale   *nftables.Set // conntrack entries that the Keeper must delete: protocol, client and service
 	full    *nftables.Set // protocols that get no new entries
 	flooded *nftables.Set // protocols that have exceeded the allowance
+	found   *nftables.Set // client and service of the entries that IPVS has just found for answers of shared
+	ended   *nftables.Set // see Refuse: protocol, client and service
 }
 
 // maxStale bounds the entries that are deleted at a time.
@@ -90,5 +93,9 @@ func newFamily(of nftables.TableFamily, address nftables.SetDatatype, from uint3
 	f.full.HasTimeout = true
 	f.flooded = set("flooded", protocol)
 	f.flooded.Dynamic, f.flooded.HasTimeout, f.flooded.Timeout, f.flooded.Size = true, true, 10*time.Second, 256
+	f.shared, f.found = ports("shared"), set("found", address, port, address, port)
+	f.found.Dynamic, f.found.HasTimeout, f.found.Timeout, f.found.Size = true, true, time.Second, 1<<17
+	f.ended = set("ended", protocol, address, port, address, port)
+	f.ended.HasTimeout = true
 	return f
 }

@@ -24,6 +24,7 @@ func (f *Client) CommitCorrected(fill func(*nftables.Conn) error) error {
 				switch m.Header.Type {
 				case unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_NEWRULE:
 					correctTuples(m.Data)
+					correctChecksums(m.Data)
 				case unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_NEWSET:
 					correctMarkMap(m.Data)
 				}
@@ -46,6 +47,18 @@ func correctMarkMap(set []byte) {
 	})
 	if bytes.Contains(set, ofMarks) { // its user data come last
 		copy(set[len(set)-8:], binary.NativeEndian.AppendUint32([]byte{dataByteOrder, 4}, hostOrder))
+	}
+}
+
+// NoChecksum stands for expr.CsumTypeNone in CommitCorrected. With that type, the library leaves out the checksum's flags.
+const NoChecksum expr.PayloadCsumType = 1<<32 - 1
+
+func correctChecksums(rule []byte) {
+	sample, _ := netlink.MarshalAttributes([]netlink.Attribute{
+		{Type: unix.NFTA_PAYLOAD_CSUM_TYPE, Data: binary.BigEndian.AppendUint32(nil, uint32(NoChecksum))},
+	})
+	for at := bytes.Index(rule, sample); at >= 0; at = bytes.Index(rule, sample) {
+		clear(rule[at+unix.SizeofNlAttr:][:4])
 	}
 }
 

@@ -1,0 +1,106 @@
+package natrules
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"regexp"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestSharedServices(t *testing.T) {
+	for other, want := range map[string]bool{
+		translated("tcp://10.9.0.101:80", "10.9.0.21:5432"):             true,
+		translated("tcp://10.9.0.101:5000-6000", "10.9.0.21"):           true,
+		`{service: "tcp://10.9.0.101:5432", destinations: [10.9.0.21]}`: true,
+		translated("tcp://10.9.0.101:80", "10.9.0.21:5433"):             false,
+		translated("tcp://10.9.0.101:80", "10.9.0.22:5432"):             false,
+		translated("udp://10.9.0.101:80", "10.9.0.21:5432"):             false,
+	} {
+		got := false
+		sharedElements(tableOf(translated("tcp://10.9.0.100:80", "10.9.0.21:5432"), other), func(e element) {
+			got = got || e.key[8:] == address(netip.MustParseAddr("10.9.0.100"))
+		})
+		if got != want {
+			t.Errorf("beside %s: shared is %v", other, got)
+		}
+	}
+}
+
+// dialFrom opens one of several connections from the same port.
+func (l *lab) dialFrom(host, network string, port int, to string) net.Conn {
+	d := net.Dialer{Timeout: patience, LocalAddr: &net.TCPAddr{Port: port}, Control: func(_, _ string, c syscall.RawConn) error {
+		return c.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEADDR, 1) })
+	}}
+	if network == "udp" {
+		d.LocalAddr = &net.UDPAddr{Port: port}
+	}
+	c := must(inHost(l, host, func() (net.Conn, error) { return d.Dial(network, l.text(to)) }))
+	_ = c.SetDeadline(time.Now().Add(patience))
+	return c
+}
+
+// hasState checks what IPVS thinks of a connection.
+func (l *lab) hasState(c net.Conn, want string) {
+	l.Helper()
+	list := must(os.ReadFile("/proc/thread-self/net/ip_vs_conn"))
+	if got := regexp.MustCompile(fmt.Sprintf(`TCP \S+ %04X \S+ %04X \S+ \S+ (\w+)`, local(c).Port(), peer(c).Port())).FindSubmatch(list); got == nil || string(got[1]) != want {
+		l.Errorf("%s to %s is %q, want %s", local(c), peer(c), got, want)
+	}
+}
+
+// A client reaches the same port of a server through two services, from one port. Either may be on the director.
+func (l *lab) testSharedPort() {
+	port := 3000
+	for _, server := range []struct{ host, at string }{{"server", "@9.21:5432"}, {director, "@9.11:5432"}} {
+		both := []string{translated("tcp://@9.100:5000", server.at), translated("tcp://@9.102:5001", server.at)}
+		l.serve(both...)
+		listener := must(inHost(l, server.host, func() (*net.TCPListener, error) {
+			return net.ListenTCP("tcp", net.TCPAddrFromAddrPort(l.at(server.at)))
+		}))
+		defer listener.Close()
+		open := func(client, service string) (near net.Conn, far *net.TCPConn) {
+			near, far = l.dialFrom(client, "tcp", port, service), must(listener.AcceptTCP())
+			l.Cleanup(func() { _, _ = near.Close(), far.Close() })
+			return near, far
+		}
+		closes := func(near, far net.Conn) {
+			_ = far.Close()
+			if _, err := near.Read(make([]byte, 1)); err != io.EOF {
+				l.Errorf("%s to %s has no end: %v", local(near), peer(near), err)
+			}
+		}
+		for _, client := range []string{"client", director} {
+			port++
+			older, olderFar := open(client, "@9.100:5000")
+			l.sh("nft flush set IP " + TableName + " found") // a second passes
+			newer, newerFar := open(client, "@9.102:5001")
+			l.download(older, olderFar)
+			closes(older, olderFar)
+			l.hasState(newer, "ESTABLISHED")
+			l.download(newer, newerFar)
+			closes(newer, newerFar)
+			l.hasState(newer, "FIN_WAIT")
+		}
+		port++
+		older, far := open("client", "@9.100:5000")
+		open("client", "@9.102:5001")
+		l.serve(both[0]) // the other's entry stays
+		l.download(older, far)
+	}
+
+	l.serve(translated("udp://@9.100:5000", "@9.21:5432"), translated("udp://@9.102:5001", "@9.21:5432"))
+	server := l.listen("server", "@9.21:5432")
+	older, newer := l.dialFrom("client", "udp", port, "@9.100:5000"), l.dialFrom("client", "udp", port, "@9.102:5001")
+	for _, c := range []net.Conn{older, newer, older} {
+		l.exchange(c, server)
+	}
+	_ = must(server.SyscallConn()).Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_NO_CHECK, 1) })
+	l.exchange(older, server) // without a checksum
+}
