@@ -144,6 +144,9 @@ func explainOlder(err error) error {
 	if strings.Contains(err.Error(), `unknown field "snat"`) || undecodedList.MatchString(err.Error()) {
 		return NewProblem(Refused, "nothing was changed: this change uses source NAT or port lists, but the agent runs an older release; upgrade every member")
 	}
+	if strings.Contains(err.Error(), "snat: must be auto or a list of one address") {
+		return NewProblem(Refused, "nothing was changed: this change uses several addresses in snat, but the agent runs an older release; upgrade every member")
+	}
 	if strings.Contains(err.Error(), `unknown field "groups"`) {
 		return NewProblem(Refused, "nothing was changed: this change uses groups, but the agent runs an older release; upgrade every member")
 	}

@@ -12,6 +12,7 @@ func TestFailback(t *testing.T) {
 		want                 time.Duration
 	}{
 		{"director", "30s", "", 30 * time.Second},
+		{"director", "30", "", 30 * time.Second},
 		{"director", "Off", "", 0},
 		{"witness", "off", "", 0},
 		{"witness", "30s", "a witness never has the VIPs", 0},

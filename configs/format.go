@@ -124,7 +124,7 @@ func servicePairs(s ipvs.Service) pairs {
 	}
 	p.optional("flags", s.Flags != 0, "["+strings.Join(s.Flags.Names(), ", ")+"]")
 	p.optional("snat", s.SNAT.Auto, "auto")
-	p.optional("snat", s.SNAT.Address.IsValid(), "["+strconv.Quote(s.SNAT.Address.String())+"]")
+	p.optional("snat", s.SNAT.Address.IsValid(), `["`+strings.ReplaceAll(s.SNAT.String(), ",", `", "`)+`"]`)
 	p.optional("checks", s.Checks != "", checkList(s.Checks))
 	p.optional("health", s.Health != (ipvs.Health{}), inline(healthPairs(s.Health)))
 	return p

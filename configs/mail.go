@@ -15,8 +15,6 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
-
-	"github.com/ipvs-ha/ipvs-ha/internal/source"
 )
 
 // MailTLS says how the connection to a mail server is encrypted.
@@ -189,16 +187,12 @@ func oneOrMore(to *[]string, limit int, check func(string) error, words ...strin
 // misplacedPassword matches a password that was written into the file: after a key, unless it is a path, or in a URL.
 var misplacedPassword = regexp.MustCompile(`(?i)\b(?:smtp_|auth_)?pass(?:word|wd)?(?:_file)?["']?\s*[:=]\s*["']?([^/\s"'].*)|smtps?://([^\s"]*)@`)
 
-// hidePassword masks a password in a mistake, because the agent's errors go to the journal.
-func hidePassword(e *source.Error) {
-	match := misplacedPassword.FindStringSubmatchIndex(e.Text)
+// hidePassword masks a password in a line.
+func hidePassword(line string) (masked string, found bool) {
+	match := misplacedPassword.FindStringSubmatchIndex(line)
 	if match == nil {
-		return
+		return line, false
 	}
 	from, to := max(match[2], match[4]), max(match[3], match[5])
-	e.Text = e.Text[:from] + strings.Repeat("*", utf8.RuneCountInString(e.Text[from:to])) + e.Text[to:]
-	if strings.HasPrefix(e.Path, "mail.pass") {
-		e.Path = e.Path[:strings.IndexAny(e.Path+":", ":=")] // without a space after it, the password is a part of the key
-		e.Reason = "put the password into a file of its own, and that file's absolute path into mail.password_file"
-	}
+	return line[:from] + strings.Repeat("*", utf8.RuneCountInString(line[from:to])) + line[to:], true
 }

@@ -38,8 +38,9 @@ func TestSNATAndPortLists(t *testing.T) {
 	}
 	for service, says := range map[string]string{
 		`{service: tcp://10.9.0.100:80,443,8443}`:                                                       "a port list needs quotes",
-		`{service: tcp://10.9.0.100:80, snat: 10.9.0.101}`:                                              "such as [10.9.0.101]",
-		`{service: tcp://10.9.0.100:80, snat: [10.9.0.1, 10.9.0.2]}`:                                    "a list of one VIP",
+		`{service: tcp://10.9.0.100:80, snat: []}`:                                                      "omit snat",
+		`{service: tcp://10.9.0.100:80, snat: [10.9.0.1, 10.9.0.1]}`:                                    "in the list twice",
+		`{service: tcp://10.9.0.100:80, snat: web}`:                                                     "such as [10.9.0.101,",
 		`{service: tcp://10.9.0.100:80, snat: [auto]}`:                                                  `snat[0]: "auto" is not an IP address`,
 		`{service: tcp://10.9.0.100:80, snat: auto, destinations: [{address: 10.9.0.21, forward: dr}]}`: "destinations[0].forward: 10.9.0.21:80 has droute, but snat needs masq",
 		`{service: "tcp://10.9.0.100:80,443"}, {service: tcp://10.9.0.100:443}`:                         "services[0].service: shares a port with tcp://10.9.0.100:443",
@@ -47,5 +48,12 @@ func TestSNATAndPortLists(t *testing.T) {
 		if _, err := ParseTable([]byte("services: ["+service+"]"), "t"); err == nil || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "want one of") {
 			t.Errorf("%s: %v, want %s", service, err, says)
 		}
+	}
+}
+
+func TestFailbackOfAGroupInSeconds(t *testing.T) {
+	table, err := ParseTable([]byte("groups: {web: {vips: [10.9.0.101], prefer: [d1], failback: 30}}\nservices: []"), "t")
+	if err != nil || table.Groups[0].Failback.String() != "30s" {
+		t.Errorf("%v, %v", table.Groups, err)
 	}
 }

@@ -12,8 +12,6 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
-
-	"github.com/ipvs-ha/ipvs-ha/internal/source"
 )
 
 const (
@@ -120,19 +118,13 @@ func checkEventFormat(s string) error {
 // secretOfURL matches what follows a URL's scheme, or its host if the scheme is missing.
 var secretOfURL = regexp.MustCompile(`(://|\w\.\w+/)([^\s"]*[^\s"',\]}])`)
 
-// hideURLs masks the URLs in a mistake under notify, because the agent's errors go to the journal.
-func (f *file) hideURLs(e *source.Error) {
-	section := e.Text
-	for i := min(e.Line, len(f.lines)) - 1; i >= 0; i-- {
-		if section = f.lines[i]; section != "" && !strings.ContainsAny(section[:1], " \t\r-#") {
-			break
-		}
+// urlMasks masks the URLs that a line has.
+func urlMasks(line string) *strings.Replacer {
+	matches := secretOfURL.FindAllStringSubmatch(line, -1)
+	slices.SortFunc(matches, func(a, b []string) int { return len(b[0]) - len(a[0]) }) // one URL may begin with another
+	var pairs []string
+	for _, match := range matches {
+		pairs = append(pairs, match[0], match[1]+strings.Repeat("*", utf8.RuneCountInString(match[2])))
 	}
-	if !strings.Contains(e.Path+section+e.Text, "notif") { // also a misspelt key
-		return
-	}
-	for _, match := range secretOfURL.FindAllStringSubmatch(e.Text, -1) {
-		hide := strings.NewReplacer(match[0], match[1]+strings.Repeat("*", utf8.RuneCountInString(match[2])))
-		e.Text, e.Path, e.Reason = hide.Replace(e.Text), hide.Replace(e.Path), hide.Replace(e.Reason)
-	}
+	return strings.NewReplacer(pairs...)
 }

@@ -66,6 +66,11 @@ func durations() []schema {
 	return append(matching(`[+-]?(0|([0-9.]+ ?`+either(typed.Units()...)+` ?)+)`, "a duration such as 10s or 5m")(), schema{"const": 0})
 }
 
+// sources is what typed.SNAT reads.
+func sources() []schema {
+	return slices.Concat(among("auto", "off", "none")(), matching(`[0-9A-Fa-f "\[]*[.:][0-9A-Fa-f.:, "\[\]]+`, "auto, off or a list of VIPs")())
+}
+
 // formsOf is what typed.Unmarshal reads into to. For a type that it does not know, that is any value.
 func formsOf(to encoding.TextUnmarshaler) forms {
 	return func() []schema {

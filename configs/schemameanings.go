@@ -102,7 +102,7 @@ var tableMeanings = map[string]string{
 	"persistence.prefix":  "All IPv6 clients in a network of this length count as one. Default: 128.",
 	"persistence.engine":  "sip, for UDP services.",
 	"flags":               "one-packet, and the options of the scheduler.",
-	"snat":                "Source NAT: the servers see a VIP instead of the client, and need no preparation. auto is the service's address; a list names another VIP. Default: off.",
+	"snat":                "Source NAT: the servers see a VIP instead of the client, and need no preparation. auto is the service's address; a list names 1 to 64 VIPs. Default: off.",
 	"services.checks":     "The names of the health checks for each destination. tcp and ping need no definition.",
 	"health":              "What the results of the checks mean for the service.",
 	"health.quorum":       "The service is up when the weights of its healthy destinations add up to this number. Default: 1.",

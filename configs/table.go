@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net/netip"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -152,26 +153,25 @@ func serviceKeys(s *ipvs.Service) []key {
 	return append(keys, key{name: "destinations", read: mappings(&s.Destinations, fresh, "address", ofService)})
 }
 
-// snat reads auto, off, or a list of one address.
+// snat reads a list of addresses, or a single value of typed.SNAT.
 func snat(to *ipvs.SNAT) reader {
-	const want = "want auto or a list of one VIP, such as [10.9.0.101]"
-	auto := taking(among("auto", "off"), scalar(func(s string) error {
-		on, isBool := typed.Bool(s)
-		if to.Auto = strings.EqualFold(s, "auto"); !to.Auto && (on || !isBool) {
-			return fmt.Errorf("%s, not %q", want, s)
-		}
-		return nil
+	single := taking(sources, scalar(func(s string) (err error) {
+		*to, err = typed.SNAT(s)
+		return err
 	}))
 	return func(f *file, path string, n *yaml.Node) {
-		switch {
-		case n.Kind == yaml.ScalarNode:
-			auto(f, path, n)
-		case n.Kind != yaml.SequenceNode:
-			f.failAt(n, path, want+", not "+kind(n))
-		case len(n.Content) != 1:
-			f.failAt(n, path, fmt.Sprintf("%s, not of %d; omit snat to disable it", want, len(n.Content)))
+		switch n.Kind {
+		case yaml.ScalarNode:
+			single(f, path, n)
+		case yaml.SequenceNode:
+			addresses, before := make([]netip.Addr, len(n.Content)), len(f.errs)
+			list(func(i int) reader { return address(&addresses[i], nil) })(f, path, n)
+			var err error
+			if *to, err = ipvs.SNATFrom(addresses...); err != nil && len(f.errs) == before {
+				f.failAt(n, path, err.Error())
+			}
 		default:
-			list(func(int) reader { return address(&to.Address, nil) })(f, path, n)
+			f.failAt(n, path, "want auto or a list of VIPs, such as [10.9.0.101], not "+kind(n))
 		}
 	}
 }

@@ -24,6 +24,8 @@ type file struct {
 	root  *yaml.Node // nil: the file is empty
 	errs  []*source.Error
 
+	masked map[maskKey]maskedLine // the lines that errors have quoted
+
 	isTable bool   // not a configuration
 	probe   *probe // set while a schema is written
 }
@@ -72,8 +74,7 @@ func (f *file) failAt(n *yaml.Node, path, reason string) {
 		}
 	}
 	if !f.isTable {
-		f.hideURLs(e)
-		hidePassword(e)
+		f.hideSecrets(e)
 	}
 	e.Path, e.Reason = source.Shorten(e.Path, source.MaxPath), source.Shorten(e.Reason, source.MaxReason)
 	f.errs = append(f.errs, e)

@@ -222,6 +222,9 @@ func TestDoctorAndRealServers(t *testing.T) {
 	l.net().Address(d1.ns, "lo", "192.0.2.1/32") // as on the active director
 	l.realServer("nat", "10.9.0.26")
 	l.defaultRoutes(l.prefix+"nat", "10.9.0.11")
+	l.net().Address(d1.ns, "lo", "192.0.2.2/32", "192.0.2.3/32")
+	l.realServer("has", "10.9.0.29", "192.0.2.2")
+	l.defaultRoutes(l.prefix+"has", "10.9.0.11")
 	l.realServer("far", "10.9.0.27")
 	l.defaultRoutes(l.prefix+"far", "10.9.0.22")
 	l.net().Sysctl(d1.ns, "net.ipv4.ip_forward=0")
@@ -232,10 +235,12 @@ func TestDoctorAndRealServers(t *testing.T) {
   - {service: "tcp://192.0.2.1:80", destinations: [{address: "10.9.0.26:80", forward: masq}, {address: "10.9.0.27:80", forward: masq}]}
   - {service: "fwmark://7", destinations: [{address: "10.9.0.28:0"}]}
   - {service: "tcp://192.0.2.1:81", snat: auto, destinations: ["10.9.0.26:80", "10.9.0.27:80"]}
+  - {service: "tcp://192.0.2.1:82", snat: [192.0.2.1, 192.0.2.2, 192.0.2.3], destinations: ["10.9.0.26:80", "10.9.0.29:80"]}
   - {service: "tcp://10.9.0.101:80,443", destinations: [10.9.0.22]}
 `)
 	want := []string{
 		"10.9.0.27:80*but not 192.0.2.1, from which the clients of tcp://192.0.2.1:81 come", "not at 10.9.0.101:80 by droute",
+		"10.9.0.29:80*but not 192.0.2.2, from which",
 		"!10.9.0.21", "!2001:db8::21", "!real servers*10.9.0.26",
 		"server-setup: 10.9.0.22:80*add 10.9.0.100 to lo", "server-setup: 10.9.0.22:53", "server-setup: [2001:db8::22]:80",
 		"server-answers: 10.9.0.23*ARP for 10.9.0.100*arp_ignore=1", "!server-setup: 10.9.0.23",

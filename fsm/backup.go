@@ -63,6 +63,9 @@ func (s State) Backup(origin BackupOrigin) ([]byte, error) {
 	}
 	// The cluster that restores the backup has slots of its own, and needs their level only if a table has such groups.
 	saved.slots = saved.newSlots(assign(nil, saved.table.Owned()), nil, 0)
+	if saved.level == levelPools && !saved.hadPool() {
+		saved.level = levelTeams
+	}
 	if saved.level == levelTeams && !saved.hasTeams() {
 		saved.level = levelNAT
 	}
@@ -151,6 +154,9 @@ func (b *Backup) unpack(packed []byte) error {
 	}
 	if s.level < levelNAT && (s.hadNAT() || !s.table.ListMarks().IsZero()) {
 		return fmt.Errorf("level %d has no source NAT and no port lists", s.level)
+	}
+	if s.level < levelPools && s.hadPool() {
+		return fmt.Errorf("level %d has only one source address for a service", s.level)
 	}
 	if s.level < levelTeams && s.hasTeams() {
 		return fmt.Errorf("level %d has no drains for a scope, no local names and at most %d drains", s.level, ipvs.MaxDrains)

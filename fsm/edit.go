@@ -17,6 +17,9 @@ func (e Edit) check(Command) error {
 }
 
 func (e Edit) level() int {
+	if slices.ContainsFunc(e, func(c ipvs.Change) bool { return hasPool(c.Service) }) {
+		return levelPools
+	}
 	if slices.ContainsFunc(e, func(c ipvs.Change) bool { return c.Key.IsList() || translates(c.Service) }) {
 		return levelNAT
 	}

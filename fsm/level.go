@@ -12,7 +12,7 @@ import (
 
 // MaxLevel is the highest level that this release supports. Each level allows requests and
 // fields that earlier releases refuse. The package comment explains why a cluster needs levels.
-const MaxLevel = levelTeams
+const MaxLevel = levelPools
 
 const (
 	// levelChecks allows health checks and related features: backups, verdicts and drained
@@ -33,6 +33,8 @@ const (
 	levelNAT = 6
 	// levelTeams allows drains for a scope, more than ipvs.MaxDrains drains, and local names.
 	levelTeams = 7
+	// levelPools allows several source addresses for one service.
+	levelPools = 8
 )
 
 // Raise is a Request that raises the cluster to the given level. A cluster never returns to a lower
@@ -62,7 +64,7 @@ func (s State) Level() int { return s.level }
 // Level returns the level that the cluster must have before it accepts c.
 func (c Command) Level() int {
 	if len(c.Team) > 0 {
-		return levelTeams
+		return max(levelTeams, c.Request.level())
 	}
 	if namesList(c.Only) {
 		return max(levelNAT, c.Request.level())

@@ -14,6 +14,9 @@ type Replace ipvs.Document
 func (r Replace) check(Command) error { return nil }
 
 func (r Replace) level() int {
+	if slices.ContainsFunc(r.Services, func(s ipvs.Service) bool { return hasPool(&s) }) {
+		return levelPools
+	}
 	if slices.ContainsFunc(r.Services, func(s ipvs.Service) bool { return translates(&s) }) {
 		return levelNAT
 	}

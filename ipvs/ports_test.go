@@ -32,16 +32,22 @@ func TestPortListKeys(t *testing.T) {
 		t.Errorf("a single port has the key %#v", k)
 	}
 	for text, says := range map[string]string{
-		"tcp://10.9.0.1:80,":      `"" is neither a port`,
-		"tcp://10.9.0.1:0,80":     `"0" is neither a port`,
-		"tcp+udp://10.9.0.1:0":    `"0" is neither a port`,
-		"tcp://10.9.0.1:1-65536":  `"1-65536" is neither`,
-		"tcp://10.9.0.1:90-80":    "ends before it begins",
-		"tcp://10.9.0.1:-1":       "is not a number from 0 to 65535",
-		"tcp://web:80,443":        "host names are not accepted",
-		"tcp://2001:db8::1:80,81": "[IPv6]:PORTS",
-		"tcp+udp://10.9.0.1":      "ADDRESS:PORTS",
-		"sctp://10.9.0.1:80,443":  "for tcp and udp",
+		"tcp://10.9.0.1:80,":       `"" is neither a port`,
+		"tcp://10.9.0.1:0,80":      `"0" is neither a port`,
+		"tcp+udp://10.9.0.1:0":     `"0" is neither a port`,
+		"tcp://10.9.0.1:1-65536":   `"1-65536" is neither`,
+		"tcp://10.9.0.1:90-80":     "ends before it begins",
+		"udp://10.9.0.1:1000:2000": "as 10000-20000",
+		"udp://[2001:db8::1]:1:2":  "as 10000-20000",
+		"tcp+udp://10.9.0.1:1:2":   "as 10000-20000",
+		"tcp://10.9.0.1:80 443":    "as 80,443",
+		"tcp://10.9.0.1:80;443":    "as 80,443",
+		"tcp/udp://10.9.0.1:53":    "tcp+udp",
+		"tcp://10.9.0.1:-1":        "is not a number from 0 to 65535",
+		"tcp://web:80,443":         "host names are not accepted",
+		"tcp://2001:db8::1:80,81":  "[IPv6]:PORTS",
+		"tcp+udp://10.9.0.1":       "ADDRESS:PORTS",
+		"sctp://10.9.0.1:80,443":   "for tcp and udp",
 		"tcp://10.9.0.1:1" + strings.Repeat(",3", ipvs.MaxPortRanges): "the limit is 64",
 	} {
 		k, err := ipvs.ParseServiceKey(text)

@@ -53,6 +53,8 @@ func Omission(s *ipvs.Service) string {
 	switch source, translated := s.SourceAddress(); {
 	case s.Key.IsList():
 		return fmt.Sprintf("%s is left out: ipvsadm has no port lists", s.Key)
+	case s.SNAT.IsPool():
+		return fmt.Sprintf("%s lacks its source NAT to %s: ipvsadm cannot express it", s.Key, s.SNAT)
 	case translated:
 		return fmt.Sprintf("%s lacks its source NAT to %s: ipvsadm cannot express it", s.Key, source)
 	}

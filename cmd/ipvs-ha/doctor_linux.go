@@ -96,7 +96,7 @@ are not possible here or yet.`,
 	fileFlag(cmd, &files)
 	cmd.Flag("file").Usage = "check the real servers of this table `file` instead of the cluster's; may be repeated"
 	configFlag(cmd, &e.Config)
-	cmd.Flags().DurationVar(&e.Wait, "wait", 0, "wait this long for doctor or an agent on the other hosts, at most 10m")
+	durationFlag(cmd.Flags(), &e.Wait, "wait", 0, "wait this long for doctor or an agent on the other hosts, at most 10m")
 	cmd.Flags().StringVar(&archive, "bundle", "", "also write a bug report to this new tar.gz `file`")
 	return cmd
 }

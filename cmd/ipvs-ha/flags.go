@@ -34,7 +34,7 @@ func flagError(cmd *cobra.Command, err error) error {
 		return &usageError{err}
 	}
 	cause := errors.Unwrap(invalid)
-	if invalid.GetFlag().Value.Type() == "bool" {
+	if invalid.GetFlag().Value.Type() == "bool" && errors.Is(cause, strconv.ErrSyntax) {
 		cause = errors.New("must be true or false")
 	}
 	return usagef("--%s %q: %w", invalid.GetFlag().Name, invalid.GetValue(), cause)
@@ -150,6 +150,24 @@ func parseNumber(text string, low, high uint64) (uint64, error) {
 	return v, nil
 }
 
+// durationValue makes a duration flag take the forms of table files too.
+type durationValue struct{ pflag.Value }
+
+func (v durationValue) Set(text string) error {
+	if d, err := typed.Duration(typed.WithUnit(text)); err == nil {
+		text = d.String()
+	}
+	return v.Value.Set(text)
+}
+
+func durationFlag(flags *pflag.FlagSet, to *time.Duration, name string, standard time.Duration, usage string) {
+	flags.DurationVar(to, name, standard, usage)
+	f := flags.Lookup(name)
+	if f.Value = (durationValue{f.Value}); standard == 0 {
+		f.DefValue = "0" // the help names no such default
+	}
+}
+
 // timeoutValue is the value of --timeout. A number without a unit is in seconds, as in
 // table files.
 type timeoutValue time.Duration
@@ -158,10 +176,7 @@ func (t *timeoutValue) String() string { return time.Duration(*t).String() }
 func (t *timeoutValue) Type() string   { return "duration" }
 
 func (t *timeoutValue) Set(text string) error {
-	d, err := typed.Duration(text)
-	if n, bare := strconv.ParseUint(text, 10, 32); bare == nil {
-		d, err = time.Duration(n)*time.Second, nil
-	}
+	d, err := typed.Duration(typed.WithUnit(text))
 	if err != nil || d <= 0 || d > api.MaxTimeout {
 		return fmt.Errorf("must be above 0 and at most %s, for example 30s or 2m", ipvs.Seconds(api.MaxTimeout/time.Second))
 	}

@@ -3,6 +3,9 @@ package main
 import (
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/spf13/pflag"
 )
 
 func TestSNATAndPortListsInCommands(t *testing.T) {
@@ -45,4 +48,44 @@ func TestTheVIPOfSNATStays(t *testing.T) {
 	c.step("vip delete 10.9.0.101", exitFailed, "tcp://10.9.0.100:81: snat: 10.9.0.101 is not a VIP")
 	c.step("vip add 10.9.0.101 --group web --one-owner", exitFailed, "put both addresses into one group")
 	c.step("vip add 10.9.0.100 10.9.0.101 --group web --one-owner", exitOK, "web")
+}
+
+func TestSNATTakesWhatIsPrinted(t *testing.T) {
+	c := newCLI(t)
+	c.step("service add tcp://10.9.0.100:80 --name web --snat auto", exitUsage, "--snat=auto")
+	c.step("service add --snat tcp://10.9.0.100:80 --name web", exitOK, "added")
+	const pool = `snat: ["10.9.0.101", "10.9.0.102"]`
+	for value, want := range map[string]string{
+		"auto": "snat: auto", "none": "", "off": "", "false": "", "10.9.0.101": `snat: ["10.9.0.101"]`,
+		"10.9.0.102,10.9.0.101": pool, "[10.9.0.101,10.9.0.102]": pool, pool[6:]: pool,
+	} {
+		c.must("", "service", "set", "web", "--snat=10.9.0.109")
+		c.must("", "service", "set", "web", "--snat="+value)
+		got := c.must("", "get", "web")
+		if !strings.Contains(got, want) || want == "" && strings.Contains(got, "snat") {
+			t.Errorf("--snat=%s:\n%s", value, got)
+		}
+		c.must("services:\n- service: tcp://10.9.0.100:80\n  name: web\n  snat: "+value, "apply", "-f", "-")
+		c.want("snat: "+value, got, c.must("", "get", "web"))
+	}
+	for _, flag := range []string{"--snat=10.9.0.101,10.9.0.102", "--snat", "--snat=true", "--snat=1", "--snat=yes", "--persistence-timeout=none"} {
+		c.must("", "service", "set", "web", flag)
+		c.step("get web", exitOK, pool)
+	}
+	c.step("service set web --snat 10.9.0.101", exitUsage, "--snat=10.9.0.101")
+	c.step("service set web --snat=10.9.0.101,x", exitUsage, "a list of VIPs")
+	c.step("service set web --snat=10.9.0.101,10.9.0.101", exitUsage, "twice")
+	c.step("vip delete 10.9.0.102", exitFailed, "10.9.0.102 is not a VIP")
+	c.step("get -o ipvsadm", exitOK, "source NAT to 10.9.0.101,10.9.0.102")
+}
+
+func TestDurationFlagsTakeWhatIsPrinted(t *testing.T) {
+	var got time.Duration
+	var flags pflag.FlagSet
+	durationFlag(&flags, &got, "wait", 0, "")
+	for text, want := range map[string]time.Duration{"2 days": 48 * time.Hour, "5 min": 5 * time.Minute, "30": 30 * time.Second, "1m0s": time.Minute} {
+		if err := flags.Set("wait", text); err != nil || got != want {
+			t.Errorf("%s: %v, %v", text, got, err)
+		}
+	}
 }

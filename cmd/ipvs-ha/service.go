@@ -60,7 +60,7 @@ func setServiceCommand(o *options) *cobra.Command {
 		Long:  "Change the given settings of a virtual service.\n\n" + serviceForms + "\nThe name of a service works too.",
 		Example: `  ipvs-ha service set tcp://10.9.0.100:80 --scheduler wrr
   ipvs-ha service set web --checks tcp --persistence-timeout 0`,
-		Args: namedArgs,
+		Args: serviceArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return o.edit(cmd, args[0], func(s ipvs.Service) (ipvs.Change, error) {
 				s.Destinations = nil
@@ -94,7 +94,8 @@ func changeChecks(cmd *cobra.Command, names []string, checks *ipvs.CheckNames) e
 type serviceFlags struct {
 	scheduler, timeout, netmask, engine, name, comment string
 	prefix                                             uint8
-	vip, snat                                          bool
+	snat                                               snatValue
+	vip                                                bool
 	flags, checks                                      []string
 }
 
@@ -108,7 +109,7 @@ func (f *serviceFlags) add(cmd *cobra.Command) {
 	flags.StringSliceVar(&f.flags, "flags", nil, "service and scheduler flags, separated by commas: one-packet, sh-fallback, sh-port, mh-fallback, mh-port, flag-1, flag-2, flag-3")
 	flags.StringSliceVar(&f.checks, "checks", nil, "health `checks` of the servers, separated by commas: tcp, ping, or names from the table's checks; empty: none")
 	flags.BoolVar(&f.vip, "vip", true, "let the active director own the service's address, if the table's vips are auto")
-	flags.BoolVar(&f.snat, "snat", false, "source NAT: the servers get masq, see the service's address instead of the client's, and need no preparation")
+	flags.VarPF(&f.snat, "snat", "", "source NAT: the servers get masq, see the service's address instead of the client's, and need no preparation; --snat=ADDRESS,... names up to 64 VIPs for that, and --snat=auto or --snat=off undoes it").NoOptDefVal = "true"
 	flags.StringVar(&f.name, "name", "", "display name, at most 64 bytes")
 	flags.StringVar(&f.comment, "comment", "", "comment, at most 256 bytes")
 }
@@ -132,8 +133,8 @@ func (f *serviceFlags) change(cmd *cobra.Command, s *ipvs.Service) error {
 	if given("vip") {
 		s.NoVIP = ipvs.Negated(!f.vip)
 	}
-	if given("snat") && f.snat == s.SNAT.IsZero() { // another address from the table stays
-		s.SNAT = ipvs.SNAT{Auto: f.snat}
+	if given("snat") && (!f.snat.keep || s.SNAT.IsZero()) {
+		s.SNAT = f.snat.snat
 	}
 	if given("engine") {
 		if f.engine != "" && f.engine != "sip" {
@@ -158,6 +159,9 @@ func (f *serviceFlags) change(cmd *cobra.Command, s *ipvs.Service) error {
 		}
 	}
 	if given("persistence-timeout") {
+		if strings.EqualFold(f.timeout, "none") || strings.EqualFold(f.timeout, "off") {
+			f.timeout = "0"
+		}
 		timeout, err := typed.Seconds(f.timeout)
 		if err != nil {
 			return usagef("--persistence-timeout: %w", err)

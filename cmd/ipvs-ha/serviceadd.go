@@ -38,7 +38,7 @@ list have no port, so its checks must name one, as with --check-port.`,
   ipvs-ha service add tcp://10.9.0.100:80,443 --server 10.9.0.21,10.9.0.22 --snat --check-port 80
   ipvs-ha service add udp://[2001:db8::100]:53 --flags one-packet
   ipvs-ha service add fwmark://7 --persistence-timeout 5m`,
-		Args: namedArgs,
+		Args: serviceArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key, err := parseService(args[0])
 			if err != nil {

@@ -72,7 +72,7 @@ The exit status is 1 if the node gets no turn in time, and then COMMAND does not
 		},
 	}
 	cmd.Flags().StringVar(&file, "config", defaultConfig, "configuration `file` of the agent")
-	cmd.Flags().DurationVar(&wait, "wait", wait, "how long to wait for the turn")
-	cmd.Flags().DurationVar(&absence, "max-absence", 0, "give up at once when another node has been gone for this long; 0: never")
+	durationFlag(cmd.Flags(), &wait, "wait", wait, "how long to wait for the turn")
+	durationFlag(cmd.Flags(), &absence, "max-absence", 0, "give up at once when another node has been gone for this long; 0: never")
 	return cmd
 }

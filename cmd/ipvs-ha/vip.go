@@ -178,7 +178,7 @@ func readOwnerFlags(cmd *cobra.Command, r *vipedit.Request) error {
 	}
 	if text, _ := flags.GetString("failback"); flags.Changed("failback") {
 		if r.Failback = new(ipvs.Duration); !strings.EqualFold(text, "off") {
-			if err := typed.Unmarshal(r.Failback, text); err != nil {
+			if err := typed.Unmarshal(r.Failback, typed.WithUnit(text)); err != nil {
 				return fmt.Errorf("--failback: %w", err)
 			}
 		}

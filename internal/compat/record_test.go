@@ -168,8 +168,10 @@ func (r *recorder) fill(snapshot bool) {
 	if has("restore") {
 		r.extend()
 	}
-	if hasTeams() { // level 7
+	if hasTeams() { // levels 7 and 8
 		r.ok(`POST /v1/drains {"address": "127.77.0.1", "only": "192.0.2.0/24"}`)
+		r.ok(`POST /v1/changes {"changes": [{"op": "set-groups", "groups": {"mail": {"vips": ["192.0.2.111", "192.0.2.112"]}}},
+			{"op": "add-service", "key": "tcp://192.0.2.111:26", "service": {"service": "tcp://192.0.2.111:26", "snat": ["192.0.2.111", "192.0.2.112"]}}]}`)
 	}
 	if hasSNAT() {
 		r.translate()

@@ -2,6 +2,7 @@ package impact
 
 import (
 	"fmt"
+	"iter"
 	"net/netip"
 	"slices"
 
@@ -36,15 +37,26 @@ func (h holding) conflict(needs ipvs.ServiceKey) Conflict {
 	}
 }
 
-// heldSources returns a conflict for each server of s that has the source address of s.
+// sourceUses yields each destination of s with each source address, as the holding that it must not have.
+func sourceUses(s *ipvs.Service) iter.Seq2[ipvs.Destination, holding] {
+	return func(yield func(ipvs.Destination, holding) bool) {
+		for _, source := range s.SourceAddresses() {
+			for _, d := range s.Destinations {
+				if !yield(d, holding{d.Addr.Addr(), source}) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// heldSources returns a conflict for each server of s that has a source address of s.
 func heldSources(t ipvs.Table, s *ipvs.Service) (found []Conflict) {
-	source := sourceOf(s)
-	if !source.IsValid() {
+	if s.SNAT.IsZero() {
 		return nil
 	}
 	all := holdings(t)
-	for _, d := range s.Destinations {
-		h := holding{d.Addr.Addr(), source}
+	for _, h := range sourceUses(s) {
 		if needs, held := all[h]; held {
 			found = append(found, h.conflict(needs))
 		}
@@ -60,25 +72,24 @@ func warnOfHeldSources(w *warnings, old, next ipvs.Table, formers map[ipvs.Servi
 	}
 	before, after := holdings(old), holdings(next)
 	for want := range next.Services() {
-		source, have := sourceOf(want), old.Service(want.Key)
-		if !source.IsValid() {
+		have := old.Service(want.Key)
+		if want.SNAT.IsZero() {
 			continue
 		}
 		if have == nil {
 			have = formers[want.Key]
 		}
-		for _, d := range want.Destinations {
-			h := holding{d.Addr.Addr(), source}
+		for d, h := range sourceUses(want) {
 			needed, was := before[h]
 			needs, is := after[h]
 			switch {
-			case was && sourceOf(have) == source && hasServer(have, d): // nothing is worse
+			case was && slices.Contains(sourcesOf(have), h.address) && hasServer(have, d): // nothing is worse
 			case is:
 				c := h.conflict(needs)
 				w.add(want.Key, api.Warning{Code: c.Code, Message: c.Effect + "; " + c.Remedy})
 			case was:
 				w.add(want.Key, api.Warning{Code: NewSource, Message: fmt.Sprintf(
-					"%s has needed %s itself for %s, and cannot answer to that source while it has it, though its health checks pass; remove the address there", h.server, source, needed)})
+					"%s has needed %s itself for %s, and cannot answer to that source while it has it, though its health checks pass; remove the address there", h.server, h.address, needed)})
 			}
 		}
 	}
@@ -87,7 +98,7 @@ func warnOfHeldSources(w *warnings, old, next ipvs.Table, formers map[ipvs.Servi
 // mayHoldSources reports whether a service gains a source or a server. Other changes are spared a visit to all services.
 func mayHoldSources(old, next ipvs.Table) bool {
 	for have, want := range ipvs.Unshared(old, next) {
-		if want != nil && (have == nil || sourceOf(have) != sourceOf(want) ||
+		if want != nil && (have == nil || have.SNAT != want.SNAT ||
 			slices.ContainsFunc(want.Destinations, func(d ipvs.Destination) bool { return !hasServer(have, d) })) {
 			return true
 		}

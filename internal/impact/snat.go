@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/forwarding"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -31,7 +32,15 @@ func askForwarding(before, after ipvs.Table, all bool) (q ForwardingQuestion) {
 	return q
 }
 
-// sourceOf returns the address that the servers of s see instead of the clients', if there is one. s may be nil.
+// sourcesOf returns the addresses that the servers of s see instead of the clients'. s may be nil.
+func sourcesOf(s *ipvs.Service) []netip.Addr {
+	if s == nil {
+		return nil
+	}
+	return s.SourceAddresses()
+}
+
+// sourceOf returns the lowest address that the servers of s see instead of the clients', if there is one. s may be nil.
 func sourceOf(s *ipvs.Service) netip.Addr {
 	if s == nil {
 		return netip.Addr{}
@@ -67,12 +76,16 @@ func (q ForwardingQuestion) judge(members []Member) (list []api.Warning) {
 	return list
 }
 
-// hostWide names what the first service with snat, and the first port list, change for all traffic of the directors.
+// hostWide names what the first service with snat, the first pool and the first port list, change for all traffic of the directors.
 func hostWide(old, next ipvs.Table) (list []api.Warning) {
 	if next.UsesSNAT() && !old.UsesSNAT() {
 		list = append(list, api.Warning{Code: HostWide, Message: "with the first snat service, each director turns on connection tracking, which makes all packets cost more, " +
 			"and sets net.ipv4.vs.conntrack and conntrack's sysctls for TCP windows and timeouts; see docs/snat.md"})
 		list = append(list, besideSNAT(next)...)
+	}
+	if next.UsesSNATPool() && !old.UsesSNATPool() {
+		list = append(list, api.Warning{Code: HostWide, Message: "with the first snat of several addresses, each director shortens conntrack's TIME_WAIT to 65 s (nf_conntrack_tcp_timeout_time_wait) " +
+			"and enlarges its table (nf_conntrack_max, nf_conntrack_buckets), for all connections of the host; see docs/snat.md"})
 	}
 	if next.UsesPortLists() && !old.UsesPortLists() {
 		list = append(list, api.Warning{Code: HostWide, Message: "with the first port list, each director adds nftables rules, which make all packets to it cost more, " +
@@ -104,12 +117,16 @@ func besideSNAT(t ipvs.Table) []api.Warning {
 
 // otherSource describes what it does to the connections of have if its servers see another address, or returns "".
 func otherSource(have, want *ipvs.Service) string {
-	if sourceOf(have) == sourceOf(want) || len(have.Destinations) == 0 {
-		return ""
-	}
+	was, is := sourcesOf(have), sourcesOf(want)
+	gone := slices.DeleteFunc(slices.Clone(was), func(a netip.Addr) bool { return slices.Contains(is, a) })
 	seen := "the clients' addresses"
-	if a := sourceOf(want); a.IsValid() {
-		seen = a.String()
+	switch {
+	case len(have.Destinations) == 0, len(gone) == 0 && have.SNAT.IsZero() == want.SNAT.IsZero():
+		return ""
+	case len(gone) < len(was):
+		return "snat loses " + shorten.Sentence(gone, 3, netip.Addr.String) + ", so the open connections with such a source may break"
+	case len(is) > 0:
+		seen = shorten.Sentence(is, 3, netip.Addr.String)
 	}
 	return "the servers will see " + seen + " as the source, so open connections may break"
 }

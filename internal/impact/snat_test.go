@@ -19,6 +19,7 @@ func TestWarningsAboutSNATAndLists(t *testing.T) {
 	const services = "services:\n"
 	snat, list := natService("tcp://10.9.0.100:25", "snat: auto"), natService("tcp://10.9.0.100:80,443", "")
 	plain := natService("tcp://10.9.0.100:81", "")
+	pool := func(list string) string { return services + natService("tcp://10.9.0.100:25", "snat: ["+list+"]") }
 	for name, tt := range map[string]struct{ before, after, want string }{
 		"the first snat":     {noServices, services + snat, "host-wide with the first snat service"},
 		"another one":        {services + snat, services + snat + natService("tcp://10.9.0.100:26", "snat: auto"), ""},
@@ -26,6 +27,9 @@ func TestWarningsAboutSNATAndLists(t *testing.T) {
 		"snat is added":      {services + snat + plain, services + snat + natService("tcp://10.9.0.100:81", "snat: auto"), "new-source service tcp://10.9.0.100:81: the servers will see 10.9.0.100"},
 		"snat is removed":    {services + snat, services + natService("tcp://10.9.0.100:25", ""), "the servers will see the clients' addresses"},
 		"the same address":   {services + snat, services + natService("tcp://10.9.0.100:25", "snat: [10.9.0.100]"), ""},
+		"the first pool":     {services + snat, pool("10.9.0.99, 10.9.0.100"), "TIME_WAIT to 65 s (nf_conntrack_tcp_timeout_time_wait) and enlarges its table"},
+		"a pool grows":       {pool("10.9.0.2, 10.9.0.3"), pool("10.9.0.1, 10.9.0.2, 10.9.0.3"), ""},
+		"a pool shrinks":     {pool("10.9.0.2, 10.9.0.3"), pool("10.9.0.2"), "new-source service tcp://10.9.0.100:25: snat loses 10.9.0.3,"},
 		"a list grows":       {services + list, services + natService("tcp://10.9.0.100:80,443,8443", ""), ""},
 		"it takes a service": {services + list + plain, services + natService("tcp://10.9.0.100:80,81,443", ""), "new-service service tcp://10.9.0.100:80-81,443: it takes ports from tcp://10.9.0.100:81"},
 		"one port is left":   {services + list, services + natService("tcp://10.9.0.100:443", ""), "new-service service tcp://10.9.0.100:443"},
@@ -41,7 +45,7 @@ func TestWarningsAboutSNATAndLists(t *testing.T) {
 }
 
 func TestServersThatHaveTheSourceAddress(t *testing.T) {
-	const services = "services:\n- {service: 'tcp://10.9.0.9:25', snat: auto}\n"
+	const services = "services:\n- {service: 'tcp://10.9.0.9:25', snat: [10.9.0.8, 10.9.0.9]}\n"
 	direct := func(key, server string) string {
 		return "- {service: '" + key + "', destinations: [" + server + "]}\n"
 	}
@@ -57,6 +61,7 @@ func TestServersThatHaveTheSourceAddress(t *testing.T) {
 		"it is known":      {web + snat, web + snat + direct("tcp://10.9.0.100:81", "10.1.0.21"), "", true},
 		"droute goes":      {web + snat, snat + direct("tcp://10.9.0.100:80", "10.1.0.23"), "", false},
 		"another source":   {web, web + natService("tcp://10.9.0.100:25", "snat: [10.9.0.101]"), "", false},
+		"a pool":           {web, web + natService("tcp://10.9.0.100:25", "snat: [10.9.0.99, 10.9.0.100]"), is, true},
 		"another server":   {snat, snat + direct("tcp://10.9.0.100:80", "10.1.0.23"), "", false},
 		"it was droute":    {direct("tcp://10.9.0.100:25", "10.1.0.21"), snat, "new-source service tcp://10.9.0.100:25: 10.1.0.21 has needed 10.9.0.100", false},
 	} {

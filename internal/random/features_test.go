@@ -60,8 +60,9 @@ var features = []feature{
 	{name: "optional", odds: 0.5, fits: knowsOptional, choose: chooseReader},
 	// What the last two have in common.
 	{name: "ties", odds: 1, fits: hasTies, prepare: addTies, director: trackTies, begin: findDrifter, look: visitTies, check: tiesHold},
-	// These two change the service.
+	// These three change the service.
 	{name: "snat", odds: 0.6, fits: func(r *run) bool { return r.ipvs }},
+	{name: "pool", odds: 0.5, fits: func(r *run) bool { return r.has("snat") && knowsOptional(r) }}, // one release brought both
 	{name: "port-list", odds: 0.6, fits: func(r *run) bool { return r.ipvs }},
 	{name: "services", odds: 1, fits: func(r *run) bool { return r.ipvs }, prepare: addService, begin: holdConnections, check: connectionsLive},
 }

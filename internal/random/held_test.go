@@ -28,6 +28,9 @@ func (r *run) ports() []int {
 	return []int{81}
 }
 
+// poolVIP is the second source address of the service.
+const poolVIP = "10.77.0.108"
+
 // addService adds echo servers behind direct routing or source NAT. With several, a director cannot guess a connection's server.
 func addService(r *run) {
 	service := object{"service": "tcp://" + mainVIP + ":81", "scheduler": "rr"}
@@ -50,6 +53,11 @@ func addService(r *run) {
 			r.must(server.Listen("tcp4", fmt.Sprint(":", port)))
 		}
 		destinations = append(destinations, object{"address": frontAddress(number), "forward": forward})
+	}
+	if r.has("pool") {
+		service["snat"] = []string{mainVIP, poolVIP}
+		r.table["vips"] = append(r.table["vips"].([]object), object{"address": poolVIP})
+		r.probe(poolVIP)
 	}
 	service["destinations"] = destinations
 	r.table["services"] = []object{service}
@@ -116,7 +124,7 @@ func (h *held) translatedBy(director *host) bool {
 	})
 	return !slices.ContainsFunc(h.conns, func(conn *lab.Conn) bool {
 		return !slices.ContainsFunc(flows, func(f *netlink.ConntrackFlow) bool {
-			return f.Forward.SrcIP.Equal(conn.From.Addr().AsSlice()) && f.Forward.SrcPort == conn.From.Port() && f.Reverse.DstIP.String() == mainVIP
+			return f.Forward.SrcIP.Equal(conn.From.Addr().AsSlice()) && f.Forward.SrcPort == conn.From.Port() && slices.Contains([]string{mainVIP, poolVIP}, f.Reverse.DstIP.String())
 		})
 	})
 }

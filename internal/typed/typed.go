@@ -29,6 +29,14 @@ func Bool(s string) (value, ok bool) {
 // Duration is time.ParseDuration with days, any letter case, and units such as "5 min".
 func Duration(s string) (time.Duration, error) { return time.ParseDuration(duration(s)) }
 
+// WithUnit returns s with the unit of seconds if it is a bare whole number, and otherwise unchanged.
+func WithUnit(s string) string {
+	if _, err := strconv.ParseUint(s, 10, 32); err == nil {
+		return s + "s"
+	}
+	return s
+}
+
 // Seconds is ipvs.ParseSeconds with the forms of Duration.
 func Seconds(s string) (ipvs.Seconds, error) { return ipvs.ParseSeconds(duration(s)) }
 

@@ -199,7 +199,7 @@ func (d *Director) sources() []netip.Addr {
 		return nil
 	}
 	for s := range t.Services() {
-		if a, ok := s.SourceAddress(); ok {
+		for _, a := range s.SourceAddresses() {
 			found[a] = true
 		}
 	}

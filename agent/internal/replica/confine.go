@@ -36,13 +36,16 @@ func overreach(granted ipvs.Scope, before, after ipvs.Table) string {
 	return cmp.Or(firstSNAT(before, after), foreignSource(granted, before, after))
 }
 
-// firstSNAT describes a change that turns source NAT on, or returns "".
+// firstSNAT describes a change that turns source NAT on, or adds the first pool, or returns "".
 func firstSNAT(before, after ipvs.Table) string {
-	if before.UsesSNAT() || !after.UsesSNAT() {
-		return ""
+	const remedy = "add the first one with a token without limits, or on a node"
+	switch {
+	case after.UsesSNAT() && !before.UsesSNAT():
+		return "may not add the table's first snat, which changes the directors' sysctls and connection tracking for all services; " + remedy
+	case after.UsesSNATPool() && !before.UsesSNATPool():
+		return "may not add the table's first snat with several addresses, which changes conntrack's sysctls for all services; " + remedy
 	}
-	return "may not add the table's first snat, which changes the directors' sysctls and connection tracking for all services; " +
-		"add the first one with a token without limits, or on a node"
+	return ""
 }
 
 // foreignSource describes a new address for source NAT outside granted, or returns "". It would become a VIP, or use
@@ -54,15 +57,19 @@ func foreignSource(granted ipvs.Scope, before, after ipvs.Table) string {
 	had := map[netip.Addr]bool{}
 	for have := range ipvs.Unshared(before, after) {
 		if have != nil {
-			had[have.SNAT.Address] = true
+			for _, a := range have.SNAT.Addresses() {
+				had[a] = true
+			}
 		}
 	}
 	for _, want := range ipvs.Unshared(before, after) {
 		if want == nil {
 			continue
 		}
-		if a := want.SNAT.Address; a.IsValid() && a != want.Key.Addr && !had[a] && !granted.Covers(ipvs.Scope{{Prefix: netip.PrefixFrom(a, a.BitLen())}}) {
-			return fmt.Sprintf("may not use %s for the snat of %s, because that address is outside %s; write snat: auto", a, want.Key, granted)
+		for _, a := range want.SNAT.Addresses() {
+			if a != want.Key.Addr && !had[a] && !granted.Covers(ipvs.Scope{{Prefix: netip.PrefixFrom(a, a.BitLen())}}) {
+				return fmt.Sprintf("may not use %s for the snat of %s, because that address is outside %s; write snat: auto", a, want.Key, granted)
+			}
 		}
 	}
 	return ""

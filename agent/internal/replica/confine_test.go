@@ -55,3 +55,24 @@ func TestALimitedCallerDoesNotTurnSNATOn(t *testing.T) {
 		}
 	}
 }
+
+func tableWithSources(t *testing.T, list string) (table ipvs.Table) {
+	t.Helper()
+	if err := table.UnmarshalJSON([]byte(`{"services":[{"service":"tcp://10.9.0.65:80","snat":["10.9.0.65"` + list + `]}]}`)); err != nil {
+		t.Fatal(err)
+	}
+	return table
+}
+
+func TestALimitedCallerAndPools(t *testing.T) {
+	scope, _ := ipvs.ParseScope("10.9.0.64/28")
+	for _, c := range []struct{ before, after, want string }{
+		{"", `,"10.9.0.66"`, "first snat with several addresses"},
+		{`,"10.9.0.100"`, `,"10.9.0.66","10.9.0.100"`, ""},
+		{`,"10.9.0.66"`, `,"10.9.0.66","10.9.0.100"`, "may not use 10.9.0.100"},
+	} {
+		if got := overreach(scope, tableWithSources(t, c.before), tableWithSources(t, c.after)); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}

@@ -66,3 +66,21 @@ func TestSNATAndListsWithOlderMember(t *testing.T) {
 		}
 	}
 }
+
+func TestPoolWithOlderMember(t *testing.T) {
+	machine, level := fsm.New(nil), 7
+	r := New(Config{Node: upgrading{firstRelease{t: t, machine: machine}, &level}, Machine: machine, Logger: slog.New(slog.DiscardHandler)})
+	table := tableWithSources(t, `,"10.9.0.66"`)
+	edit := api.Write{ID: "a", Wait: api.WaitNone, Force: true, Changes: ipvs.Diff(ipvs.Table{}, table)}
+	_, edited := r.Write(t.Context(), edit)
+	_, planned := r.Plan(t.Context(), api.Proposal{Replace: new(table.Document())})
+	for _, err := range []error{edited, planned} {
+		if api.KindOf(err) != api.Refused || !strings.Contains(err.Error(), "several addresses in snat, which need a newer release on every member:\nd2") {
+			t.Errorf("%v, want a refusal that names d2", err)
+		}
+	}
+	level = fsm.MaxLevel
+	if _, err := r.Write(t.Context(), edit); err != nil || !machine.State().Table().Equal(table) {
+		t.Errorf("after the upgrade: %v", err)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
@@ -73,8 +74,13 @@ func (r *Replica) checkMembers(ctx context.Context, level int, what string) erro
 // admit refuses a state with local names, groups, source NAT or port lists while a member is too old for them. It comes
 // before the directors are asked, because an older one would ignore the question, and so seem to agree.
 func (r *Replica) admit(ctx context.Context, s fsm.State) error {
+	if s.Table().UsesSNATPool() {
+		pool, _ := ipvs.SNATFrom(netip.AddrFrom4([4]byte{1}), netip.AddrFrom4([4]byte{2})) // any two
+		level := fsm.Command{Request: fsm.Replace{Services: []ipvs.Service{{SNAT: pool}}}}.Level()
+		return r.checkMembers(ctx, level, "several addresses in snat, which")
+	}
 	if names := s.LocalNames(); len(names) > 0 {
-		return r.checkMembers(ctx, fsm.Command{Team: names[0].Only.Scope()}.Level(), fmt.Sprintf("names of another team, such as %q, which", names[0].Name))
+		return r.checkMembers(ctx, fsm.Command{Team: names[0].Only.Scope(), Request: fsm.Edit{}}.Level(), fmt.Sprintf("names of another team, such as %q, which", names[0].Name))
 	}
 	if t := s.Table(); t.UsesSNAT() || t.UsesPortLists() {
 		level := fsm.Command{Request: fsm.Replace{Services: []ipvs.Service{{SNAT: ipvs.SNAT{Auto: true}}}}}.Level()

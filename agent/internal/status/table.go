@@ -73,9 +73,7 @@ func outlineOf(table ipvs.Table, effective ipvs.Effective, settled ipvs.Table, r
 			o.grouped++
 			services[g.Name]++
 		}
-		if a := s.SNAT.Address; a.IsValid() {
-			served = append(served, a)
-		}
+		served = append(served, s.SNAT.Addresses()...)
 		if len(s.Destinations) == 0 {
 			o.empty.add(s)
 		} else if e := effective.Table().Service(s.Key); e == nil || !slices.ContainsFunc(e.Destinations, func(d ipvs.Destination) bool { return d.Weight > 0 }) {

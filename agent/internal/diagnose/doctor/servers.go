@@ -138,7 +138,7 @@ func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadl
 			l.unchecked(u.Addr.String(), fmt.Sprint("the other servers have used up the ", serverTime), "repair those, or name a smaller table with -f FILE")
 			continue
 		}
-		l = append(l, e.destination(ctx, u)...)
+		l = append(l, e.destination(ctx, u, deadline)...)
 		if a := u.service.Key.Addr; u.Forward != ipvs.Masq && a.IsValid() && a.Is4() == address.Is4() && a != address && !slices.Contains(hidden, a) {
 			hidden = append(hidden, a)
 		}
@@ -161,7 +161,7 @@ func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadl
 
 // destination checks a server for one service. It uses TCP for every service: a reset shows as well as a SYN-ACK that
 // the server has an address.
-func (e *exam) destination(ctx context.Context, u use) (l findings) {
+func (e *exam) destination(ctx context.Context, u use, deadline time.Time) (l findings) {
 	who, address, virtual, tcp := u.Addr.String(), u.Addr.Addr(), u.service.Key.Addr, u.listens()
 	front, back := u.ports()
 	switch {
@@ -198,6 +198,8 @@ func (e *exam) destination(ctx context.Context, u use) (l findings) {
 		case tcp && own != portcheck.Open:
 			e.silent(&l, u, "it does not accept connections: %v", err)
 			return l
+		case u.service.SNAT.IsPool() && (own == portcheck.Open || own == portcheck.Refused) && slices.ContainsFunc(u.service.SourceAddresses(), host.IsLocal):
+			return e.pool(ctx, u, way, p, deadline)
 		case !host.IsLocal(p.from):
 			l.beyond(who, "only the director that has the VIP sees the route back", e.runOnOwner(virtual))
 			return l
