@@ -812,10 +812,10 @@ components:
         scheduler: {type: string, maxLength: 15, default: wlc}
         persistence: {$ref: "#/components/schemas/Persistence"}
         snat:
-          description: "Source NAT to the service's address (auto), or to another VIP of its group. Every destination must then have forward: masq."
+          description: "Source NAT to the service's address (auto), or to VIPs of its group, which new connections use in turn. Every destination must then have forward: masq."
           oneOf:
             - {type: string, enum: [auto]}
-            - {type: array, items: {type: string}, minItems: 1, maxItems: 1}
+            - {type: array, items: {type: string}, minItems: 1, maxItems: 64}
         flags: {type: array, items: {type: string, enum: [one-packet, sh-fallback, sh-port, mh-fallback, mh-port, flag-1, flag-2, flag-3]}}
         checks: {type: array, maxItems: 8, items: {$ref: "#/components/schemas/CheckName"}, description: "The health checks of each destination that has no list of its own."}
         health: {$ref: "#/components/schemas/Health"}

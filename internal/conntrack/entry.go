@@ -14,8 +14,9 @@ type entry struct {
 	flow vlink.ConntrackFlow
 	tcp  vlink.ProtoInfoTCP
 
-	status uint32
-	zoned  bool // it is not in the default zone
+	id, status    uint32
+	flags, shifts [2]uint8 // of TCP, for the client and the server
+	zoned         bool     // it is not in the default zone
 }
 
 // read replaces e, and reports whether the message names an entry. A request to delete any other would empty the table.
@@ -37,12 +38,28 @@ func (e *entry) read(message []byte) bool {
 		case nl.CTA_ZONE:
 			e.zoned = true
 		case nl.CTA_PROTOINFO:
-			if state := find(find(value, nl.CTA_PROTOINFO_TCP), nl.CTA_PROTOINFO_TCP_STATE); len(state) == 1 {
-				e.tcp.State, e.flow.ProtoInfo = state[0], &e.tcp
-			}
+			e.readTCP(find(value, nl.CTA_PROTOINFO_TCP))
+		case nl.CTA_ID:
+			e.id = number(value)
 		}
 	}
 	return e.flow.Forward.SrcIP != nil
+}
+
+func (e *entry) readTCP(list []byte) {
+	for kind, value := range attributes(list) {
+		if len(value) == 0 {
+			continue
+		}
+		switch kind {
+		case nl.CTA_PROTOINFO_TCP_STATE:
+			e.tcp.State, e.flow.ProtoInfo = value[0], &e.tcp
+		case nl.CTA_PROTOINFO_TCP_WSCALE_ORIGINAL, nl.CTA_PROTOINFO_TCP_WSCALE_REPLY:
+			e.shifts[kind-nl.CTA_PROTOINFO_TCP_WSCALE_ORIGINAL] = value[0]
+		case nl.CTA_PROTOINFO_TCP_FLAGS_ORIGINAL, nl.CTA_PROTOINFO_TCP_FLAGS_REPLY:
+			e.flags[kind-nl.CTA_PROTOINFO_TCP_FLAGS_ORIGINAL] = value[0]
+		}
+	}
 }
 
 func readTuple(tuple []byte) (t vlink.IPTuple) {
@@ -91,7 +108,9 @@ func attributes(list []byte) iter.Seq2[uint16, []byte] {
 			if size < unix.NLA_HDRLEN || size > len(rest) || !yield(kind&nl.NLA_TYPE_MASK, rest[unix.NLA_HDRLEN:size]) {
 				return
 			}
-			rest = rest[min((size+unix.NLA_ALIGNTO-1)&^(unix.NLA_ALIGNTO-1), len(rest)):]
+			rest = rest[min(aligned(size), len(rest)):]
 		}
 	}
 }
+
+func aligned(size int) int { return (size + unix.NLA_ALIGNTO - 1) &^ (unix.NLA_ALIGNTO - 1) }

@@ -5,146 +5,122 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"net/netip"
+	"os"
 	"syscall"
 
 	"github.com/mdlayher/netlink"
-	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
 
-// Requests (include/uapi/linux/netfilter/nfnetlink_conntrack.h).
-const (
-	msgNew    = unix.NFNL_SUBSYS_CTNETLINK << 8
-	msgGet    = unix.NFNL_SUBSYS_CTNETLINK<<8 | 1
-	msgDelete = unix.NFNL_SUBSYS_CTNETLINK<<8 | 2
-	msgCount  = unix.NFNL_SUBSYS_CTNETLINK<<8 | 5
-)
-
-// A socket reads ctnetlink's messages itself. The library would wait for ever after the answer about one entry, which
-// the kernel marks as part of a list, and it cannot tell when no more events wait.
+// A socket exchanges ctnetlink's messages. It never waits, because the kernel answers within the system call. Go's poller
+// does not know it: that would wake a thread for each message, even while nobody reads.
 type socket struct {
-	*netlink.Conn
+	*os.File
 	raw    syscall.RawConn
+	port   uint32
 	buffer []byte
 }
 
 // dial opens a socket in the network namespace with that descriptor; 0 = that of the calling thread.
-func dial(netns int) (*socket, error) {
+func dial(netns int, prepare func(*netlink.Conn) error) (*socket, error) {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, &netlink.Config{NetNS: netns})
 	if err != nil {
 		return nil, fmt.Errorf("open conntrack, which needs the kernel module nf_conntrack_netlink: %w", err)
 	}
+	defer conn.Close()
 	raw, err := conn.SyscallConn()
-	if err != nil {
-		return nil, errors.Join(err, conn.Close())
-	}
-	return &socket{conn, raw, make([]byte, 32<<10)}, nil // the largest part of a dump
-}
-
-// receive returns the messages of one datagram, which are valid until the next call. Without wait, the error is
-// EAGAIN if there is none.
-func (s *socket) receive(wait bool) ([]syscall.NetlinkMessage, error) {
-	var n int
-	var failed error
-	err := s.raw.Read(func(fd uintptr) bool {
-		n, failed = unix.Read(int(fd), s.buffer)
-		return !wait || failed != unix.EAGAIN
-	})
-	if err = cmp.Or(err, failed); err != nil {
+	if err = cmp.Or(err, prepare(conn)); err != nil {
 		return nil, err
 	}
-	return syscall.ParseNetlinkMessage(s.buffer[:n])
+	var own int
+	if err := control(raw, func(fd int) (err error) { own, err = unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0); return err }); err != nil {
+		return nil, err
+	}
+	blocking := unix.SetNonblock(own, false) // NewFile gives any other descriptor to the poller
+	const largest = 32 << 10                 // part of a dump
+	s := &socket{File: os.NewFile(uintptr(own), "conntrack"), port: conn.PID(), buffer: make([]byte, largest)}
+	s.raw, err = s.SyscallConn()
+	if err = cmp.Or(err, blocking, unix.SetNonblock(own, true)); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
 }
 
-// ask sends a request, and passes the answers to each until it fails. An answer is valid only during the call.
-func (s *socket) ask(kind netlink.HeaderType, flags netlink.HeaderFlags, body []byte, each func(answer []byte) error) error {
-	sent, err := s.Send(netlink.Message{Header: netlink.Header{Type: kind, Flags: flags | netlink.Request | netlink.Acknowledge}, Data: body})
-	for err == nil {
-		var messages []syscall.NetlinkMessage
-		messages, err = s.receive(true)
-		for _, m := range messages {
-			switch {
-			case m.Header.Seq != sent.Header.Sequence:
-			case m.Header.Type == unix.NLMSG_ERROR || m.Header.Type == unix.NLMSG_DONE:
-				if len(m.Data) >= 4 && binary.NativeEndian.Uint32(m.Data) != 0 {
-					return syscall.Errno(-int32(binary.NativeEndian.Uint32(m.Data)))
-				}
+func control(raw syscall.RawConn, do func(fd int) error) (failed error) {
+	err := raw.Control(func(fd uintptr) { failed = do(int(fd)) })
+	return cmp.Or(err, failed)
+}
+
+// A message comes from the kernel. Its body is valid until the socket reads again.
+type message struct {
+	kind, flags uint16
+	tag         uint32
+	body        []byte
+}
+
+// result reports whether m ends a request, and with which error.
+func (m message) result() (ends bool, err error) {
+	if ends = m.kind == unix.NLMSG_ERROR || m.kind == unix.NLMSG_DONE; ends && len(m.body) >= 4 {
+		if code := int32(binary.NativeEndian.Uint32(m.body)); code != 0 {
+			err = syscall.Errno(-code)
+		}
+	}
+	return ends, err
+}
+
+// receive passes the messages that wait to each, until that fails.
+func (s *socket) receive(read func(fd int, b []byte) (int, error), each func(message) error) error {
+	return control(s.raw, func(fd int) error {
+		for host := binary.NativeEndian; ; {
+			n, err := read(fd, s.buffer)
+			if err == unix.EAGAIN {
 				return nil
-			case each != nil:
-				if err := each(m.Data); err != nil {
+			} else if err != nil {
+				return err
+			}
+			for b := s.buffer[:n]; len(b) >= unix.NLMSG_HDRLEN; {
+				size := int(host.Uint32(b))
+				if size < unix.NLMSG_HDRLEN || size > len(b) {
+					return unix.EBADMSG
+				}
+				if err := each(message{host.Uint16(b[4:]), host.Uint16(b[6:]), host.Uint32(b[8:]), b[unix.NLMSG_HDRLEN:size]}); err != nil {
 					return err
 				}
+				b = b[min(aligned(size), len(b)):]
 			}
 		}
+	})
+}
+
+// send sends and empties r.
+func (s *socket) send(r *requests) (err error) {
+	if len(r.b) > 0 {
+		_, err = s.Write(r.b)
+	}
+	r.b = r.b[:0]
+	return err
+}
+
+// exchange sends r, and passes the answers to each. A change that succeeds has none.
+func (s *socket) exchange(r *requests, each func(tag uint32, body []byte, refusal error)) error {
+	if err := s.send(r); err != nil {
+		return err
+	}
+	err := s.receive(quiet.Receive, func(m message) error {
+		_, refusal := m.result()
+		each(m.tag, m.body, refusal)
+		return nil
+	})
+	if err != nil { // the next requests must not get the remaining answers
+		_ = s.receive(quiet.Receive, func(message) error { return nil })
 	}
 	return err
 }
 
-// A request is the body of a message about one entry.
-type request struct {
-	*netlink.AttributeEncoder
-	protocol uint8
-	ipv6     bool
-}
-
-// about begins a request about the entry that has this tuple in either direction.
-func about(protocol uint8, from, to netip.AddrPort) request {
-	r := request{netlink.NewAttributeEncoder(), protocol, from.Addr().Is6()}
-	r.ByteOrder = binary.BigEndian
-	r.tuple(nl.CTA_TUPLE_ORIG, from, to)
-	return r
-}
-
-func (r request) nest(kind uint16, fill func(request)) {
-	r.Nested(kind, func(inner *netlink.AttributeEncoder) error {
-		fill(request{inner, r.protocol, r.ipv6})
-		return nil
-	})
-}
-
-// addresses adds two addresses. The types of their attributes begin at four or six, depending on the family.
-func (r request) addresses(four, six uint16, a, b netip.Addr) {
-	first := four
-	if r.ipv6 {
-		first = six
-	}
-	r.Bytes(first, a.AsSlice())
-	r.Bytes(first+1, b.AsSlice())
-}
-
-func (r request) tuple(kind uint16, from, to netip.AddrPort) {
-	r.nest(kind, func(r request) {
-		r.nest(nl.CTA_TUPLE_IP, func(r request) { r.addresses(nl.CTA_IP_V4_SRC, nl.CTA_IP_V6_SRC, from.Addr(), to.Addr()) })
-		r.nest(nl.CTA_TUPLE_PROTO, func(r request) {
-			r.Uint8(nl.CTA_PROTO_NUM, r.protocol)
-			r.Uint16(nl.CTA_PROTO_SRC_PORT, from.Port())
-			r.Uint16(nl.CTA_PROTO_DST_PORT, to.Port())
-		})
-	})
-}
-
-// sourceNAT adds CTA_NAT_SRC, with a range of one address and port.
-func (r request) sourceNAT(to netip.AddrPort) {
-	const source, minIPv4, ports, minIPv6, minPort, maxPort = 6, 1, 3, 4, 1, 2
-	r.nest(source, func(r request) {
-		r.addresses(minIPv4, minIPv6, to.Addr(), to.Addr())
-		r.nest(ports, func(r request) {
-			r.Uint16(minPort, to.Port())
-			r.Uint16(maxPort, to.Port())
-		})
-	})
-}
-
-// do sends r.
-func (s *socket) do(kind netlink.HeaderType, flags netlink.HeaderFlags, r request, each func([]byte) error) error {
-	list, err := r.Encode()
-	if err != nil {
-		return err
-	}
-	family := byte(unix.AF_INET)
-	if r.ipv6 {
-		family = unix.AF_INET6
-	}
-	return s.ask(kind, flags, append([]byte{family, nl.NFNETLINK_V0, 0, 0}, list...), each)
+// ask is exchange for one request.
+func (s *socket) ask(r *requests) (answer []byte, refused error) {
+	err := s.exchange(r, func(_ uint32, body []byte, refusal error) { answer, refused = body, refusal })
+	return answer, cmp.Or(err, refused)
 }

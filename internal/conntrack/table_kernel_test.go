@@ -54,8 +54,9 @@ func TestKernelKeepsTranslations(t *testing.T) {
 	for _, one := range samples() {
 		check := func(step string) {
 			t.Helper()
-			message, err := table.holder(one.Protocol, one.Client, one.Service)
-			got, found := readTranslation(message)
+			table.out.about(msgGet, 0, 0, one.request())
+			message, err := table.socket.ask(&table.out)
+			got, found := new(entry).translation(message)
 			if got.Timeout <= one.Timeout && got.Timeout+100 > one.Timeout {
 				got.Timeout = one.Timeout
 			}
@@ -193,7 +194,7 @@ func TestKernelEvents(t *testing.T) {
 	events, err := table.Listen()
 	must(t, err)
 	defer events.Close()
-	must(t, events.socket.SetReadDeadline(time.Now().Add(time.Minute)))
+	must(t, events.bell.SetReadDeadline(time.Now().Add(time.Minute)))
 	one := samples()[3]
 	must(t, table.Put(samples()[0], true)) // its own changes are no events
 	must(t, other.Put(one, true))
@@ -209,7 +210,7 @@ func TestKernelEvents(t *testing.T) {
 		t.Fatalf("%+v: %v", b, err)
 	}
 
-	must(t, events.socket.SetReadBuffer(1))
+	must(t, control(events.socket.raw, func(fd int) error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, 1) }))
 	for p := range 100 {
 		one.Client, one.Source = port(one.Client, 5000+p), port(one.Source, 5000+p)
 		must(t, other.Put(one, true))
@@ -255,7 +256,8 @@ func TestKernelFullTable(t *testing.T) {
 		}
 	}
 	fill(room*fullAt/100, func(one Translation) error { return table.Put(one, true) })
-	fill(room, func(one Translation) error { return table.write(one, true) })
+	fill(room, func(one Translation) error { table.room = 1; return table.Put(one, true) })
+	table.room = 0
 	successor := flow(1)
 	successor.Client = port(successor.Client, 1000)
 	err = table.Put(successor, true)
@@ -292,11 +294,13 @@ func TestKernelReopensClosedCopies(t *testing.T) {
 				must(t, table.Put(one, true))
 			}
 			if !one.Established() && !one.Closed() { // the last packets change only the state
-				r := about(one.Protocol, one.Client, one.Service)
-				r.nest(nl.CTA_PROTOINFO, func(r request) {
-					r.nest(nl.CTA_PROTOINFO_TCP, func(r request) { r.Uint8(nl.CTA_PROTOINFO_TCP_STATE, timeWait) })
+				r := &table.out
+				r.about(msgNew, 0, 0, one.request())
+				r.nest(nl.CTA_PROTOINFO, func() {
+					r.nest(nl.CTA_PROTOINFO_TCP, func() { r.add(nl.CTA_PROTOINFO_TCP_STATE, timeWait) })
 				})
-				must(t, table.socket.do(msgNew, 0, r, nil))
+				_, err := table.socket.ask(r)
+				must(t, err)
 			}
 			client := &lab.Conn{From: one.Client, To: one.Service}
 			must(t, client.Dial()) // its SYN has passed conntrack

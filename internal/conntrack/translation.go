@@ -21,6 +21,27 @@ const (
 	destinationNAT = 1 << 5
 )
 
+// Flags of each direction of TCP (include/uapi/linux/netfilter/nf_conntrack_tcp.h).
+const (
+	windowScale   = 1 << 0
+	sackPermitted = 1 << 1
+	// Only with closeInit does a SYN from the same port replace a closed copy. IPVS drops a SYN that meets an old entry, so
+	// the client would wait a second.
+	closeInit = 1 << 2
+	liberal   = 1 << 3
+	seenACK   = 1 << 5
+)
+
+// Scales says by how much the window scales of the client and the server are below the largest, in four bits each.
+// Unknown ones are thus the largest. With too small a window, conntrack would miss an ACK, and shorten the timeout.
+type Scales uint8
+
+const maxShift = 14
+
+func (s Scales) shifts() (client, server uint8) {
+	return maxShift - min(uint8(s>>4), maxShift), maxShift - min(uint8(s&15), maxShift)
+}
+
 // A Translation is the entry of a connection that IPVS forwards to a server, and that has got another source.
 type Translation struct {
 	Protocol        uint8          // TCP or UDP
@@ -28,11 +49,27 @@ type Translation struct {
 	Server, Source  netip.AddrPort // as the server sees it
 	State           uint8          // of TCP, in conntrack's numbering; 0 = not known
 	Assured         bool           // a full table does not evict it
+	Scales          Scales         // of TCP
+	Used            bool           // this kernel has sequence numbers of it; no Record says so
 	Timeout         uint32         // seconds until it expires without another packet
 }
 
 // Established reports whether t is a TCP connection between its handshake and its first FIN.
 func (t Translation) Established() bool { return t.State == nl.TCP_CONNTRACK_ESTABLISHED }
+
+// HalfClosed reports whether t is a TCP connection between its first FIN and its end.
+func (t Translation) HalfClosed() bool {
+	return t.State >= nl.TCP_CONNTRACK_FIN_WAIT && t.State <= nl.TCP_CONNTRACK_LAST_ACK
+}
+
+// CopyState returns the State of a copy. A handshake goes on without that kernel, and each of its packets is valid in an
+// established connection.
+func (t Translation) CopyState() uint8 {
+	if t.Protocol == unix.IPPROTO_TCP && !t.HalfClosed() && !t.Closed() {
+		return nl.TCP_CONNTRACK_ESTABLISHED
+	}
+	return t.State
+}
 
 // Closed reports whether t is a TCP connection that has ended, and only keeps its port.
 func (t Translation) Closed() bool {
@@ -41,13 +78,12 @@ func (t Translation) Closed() bool {
 
 // Identity returns t without what changes during its life.
 func (t Translation) Identity() Translation {
-	t.State, t.Assured, t.Timeout = 0, false, 0
+	t.State, t.Assured, t.Scales, t.Used, t.Timeout = 0, false, 0, false, 0
 	return t
 }
 
-// readTranslation reads a message of the kernel. It returns false for any other entry, and for one in a zone.
-func readTranslation(message []byte) (t Translation, ok bool) {
-	var e entry
+// translation reads a message of the kernel into e. It returns false for any other entry, and for one in a zone.
+func (e *entry) translation(message []byte) (t Translation, ok bool) {
 	if !e.read(message) || e.zoned || e.status&(sourceNAT|destinationNAT) != sourceNAT {
 		return t, false
 	}
@@ -61,6 +97,10 @@ func readTranslation(message []byte) (t Translation, ok bool) {
 		Client: at(request.SrcIP, request.SrcPort), Service: at(request.DstIP, request.DstPort),
 		Server: at(reply.SrcIP, reply.SrcPort), Source: at(reply.DstIP, reply.DstPort),
 	}
+	t.Used = (e.flags[0]|e.flags[1])&seenACK != 0
+	if e.flags[0]&e.flags[1]&windowScale != 0 {
+		t.Scales = Scales((maxShift-e.shifts[0])<<4 | (maxShift-e.shifts[1])&15)
+	}
 	// Only IPVS changes the destination without destination NAT.
 	return t, (t.Protocol == unix.IPPROTO_TCP || t.Protocol == unix.IPPROTO_UDP) && t.Server != t.Service
 }
@@ -70,7 +110,7 @@ func readTranslation(message []byte) (t Translation, ok bool) {
 //	 0  flags
 //	 1  protocol
 //	 2  state
-//	 3  spare
+//	 3  scales; release 0.4.0 sends 0, and ignores them
 //	 4  timeout
 //	 8  ports of the client, the service, the server and the source
 //	16  their addresses
@@ -102,7 +142,7 @@ func when(set bool, flag byte) byte {
 // Append appends r to b.
 func (r Record) Append(b []byte) []byte {
 	flags := when(r.Client.Addr().Is6(), flagIPv6) | when(r.Assured, flagAssured) | when(r.Gone, flagGone) | when(r.Owner, flagOwner)
-	b = binary.BigEndian.AppendUint32(append(b, flags, r.Protocol, r.State, 0), r.Timeout)
+	b = binary.BigEndian.AppendUint32(append(b, flags, r.Protocol, r.State, byte(r.Scales)), r.Timeout)
 	ends := [...]netip.AddrPort{r.Client, r.Service, r.Server, r.Source}
 	for _, end := range ends {
 		b = binary.BigEndian.AppendUint16(b, end.Port())
@@ -122,7 +162,7 @@ func NextRecord(b []byte) (r Record, rest []byte, err error) {
 	if len(b) < recordHeader+4*size || b[1] != unix.IPPROTO_TCP && (b[1] != unix.IPPROTO_UDP || b[2] != 0) {
 		return r, nil, errRecord
 	}
-	r.Protocol, r.State, r.Timeout = b[1], b[2], binary.BigEndian.Uint32(b[4:])
+	r.Protocol, r.State, r.Scales, r.Timeout = b[1], b[2], Scales(b[3]), binary.BigEndian.Uint32(b[4:])
 	r.Assured, r.Gone, r.Owner = b[0]&flagAssured != 0, b[0]&flagGone != 0, b[0]&flagOwner != 0
 	for i, end := range [...]*netip.AddrPort{&r.Client, &r.Service, &r.Server, &r.Source} {
 		a, _ := netip.AddrFromSlice(b[recordHeader+i*size:][:size])

@@ -46,7 +46,7 @@ func FuzzRecord(f *testing.F) {
 		f.Add(r.Append(nil))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		readTranslation(b)
+		new(entry).translation(b)
 		r, rest, err := NextRecord(b)
 		if err != nil {
 			return

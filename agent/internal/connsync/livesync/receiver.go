@@ -22,7 +22,8 @@ var errNoBackup = errors.New("its backup daemon is not running")
 // A Receiver gives streamed messages to this host's backup daemon, and confirms the probes that reach the daemon
 // either way. It holds sockets only while a Sender is linked. It is safe for concurrent use.
 type Receiver struct {
-	// Translations applies what Sender.SendTranslations was given, and keeps none of it. Set it before Serve.
+	// Translations applies what Sender.SendTranslations was given, and keeps none of it. It gets nil for a Sender.Confirm,
+	// which precedes a planned move to this host. Set it before Serve.
 	Translations func(records []byte)
 
 	kernel Kernel
@@ -158,6 +159,7 @@ func (r *Receiver) receive(ctx context.Context, c *caller, w *wire) error {
 		case k == kindTranslations:
 			r.Translations(content)
 		case k == kindMark && len(content) == 1:
+			r.Translations(nil)
 			select {
 			case c.heard <- confirmation{kindMark, content[0]}:
 			default: // the link has stalled

@@ -35,15 +35,21 @@ type key uint64
 
 var seed = maphash.MakeSeed()
 
-func keyOf(t conntrack.Translation) key { return key(maphash.Comparable(seed, t.Identity())) }
+func keyOf(t conntrack.Translation) key {
+	request, reply := tuples(t)
+	return request ^ reply
+}
 
 // tuples returns the keys of both directions. No two entries of a kernel share one.
 func tuples(t conntrack.Translation) (request, reply key) {
-	type tuple struct {
-		protocol uint8
-		from, to netip.AddrPort
+	type tuple struct { // without pointers and padding, so that it is hashed in one piece
+		from, to                   [16]byte
+		protocol, fromPort, toPort uint16
 	}
-	return key(maphash.Comparable(seed, tuple{t.Protocol, t.Client, t.Service})), key(maphash.Comparable(seed, tuple{t.Protocol, t.Server, t.Source}))
+	hash := func(from, to netip.AddrPort) key {
+		return key(maphash.Comparable(seed, tuple{from.Addr().As16(), to.Addr().As16(), uint16(t.Protocol), from.Port(), to.Port()}))
+	}
+	return hash(t.Client, t.Service), hash(t.Server, t.Source)
 }
 
 // A round is a comparison that is under way.
@@ -62,16 +68,19 @@ func (k *Keeper) touch(t conntrack.Translation) {
 
 // A state is what changes during the life of an entry.
 type state struct {
-	timeout         uint32
-	closed, assured bool
-	slot            slot.ID
-	told            bool // the owner has the entry too
+	timeout       uint32
+	tcp           uint8
+	scales        conntrack.Scales
+	assured, used bool
+	slot          slot.ID
+	told          bool // the owner has the entry too
 }
 
 // lags reports whether the copy needs the state of t. Its timeout may fall a little behind, so that a busy
 // connection is not written in each round.
 func (s state) lags(t conntrack.Translation) bool {
-	return s.closed != t.Closed() || t.Assured && !s.assured || t.Timeout > s.timeout && t.Timeout-s.timeout > max(t.Timeout/16, 2)
+	return s.tcp != t.CopyState() || s.scales != t.Scales || t.Assured && !s.assured ||
+		t.Timeout > s.timeout && t.Timeout-s.timeout > max(t.Timeout/16, 2)
 }
 
 // Write sends the translations of those slots whose lease this host has to w: a slot.Set of eight bytes, then records.
@@ -141,7 +150,7 @@ func (k *Keeper) Compare(ctx context.Context, owner string, ids slot.Set, fetch 
 	// This kernel comes first: what the owner lacks afterwards is not merely newer than its list.
 	own := map[key]state{}
 	err := k.each(ctx, v, ids, func(t conntrack.Translation) error {
-		own[keyOf(t)] = state{timeout: t.Timeout, closed: t.Closed(), assured: t.Assured, slot: v.slot(t)}
+		own[keyOf(t)] = state{timeout: t.Timeout, tcp: t.State, scales: t.Scales, used: t.Used, assured: t.Assured, slot: v.slot(t)}
 		return nil
 	})
 	if err != nil {
@@ -190,40 +199,41 @@ func receive(fetch func() (io.ReadCloser, error), ids slot.Set) ([]byte, error) 
 
 // repair gives the kernel the entries in told that it lacks, or that lag. asked is when the owner began its list.
 func (k *Keeper) repair(ctx context.Context, v *view, ids slot.Set, r *round, own map[key]state, told []byte, asked time.Duration) error {
-	put := func(id slot.ID, t conntrack.Translation) error {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		switch request, reply := tuples(t); {
-		case k.cfg.Holds(id):
-			return errMoved
-		case len(r.touched) >= maxTouched:
-			return errors.New("they change faster than this host compares them")
-		case !r.touched[request] && !r.touched[reply]:
-			k.put(id, t, true)
-		}
-		return ctx.Err()
-	}
-	for len(told) > 0 {
-		record, rest, err := conntrack.NextRecord(told)
-		if err != nil {
-			return err
-		}
+	var age uint32
+	one := func(record conntrack.Record) error {
 		t, id := record.Translation, v.slot(record.Translation)
-		if told = rest; !ids.Has(id) || !v.has(t) {
-			continue
+		if !ids.Has(id) {
+			return nil
 		}
 		s, found := own[keyOf(t)]
 		if s.told = true; found {
 			own[keyOf(t)] = s
 		}
-		if age := uint32((k.now() - asked) / time.Second); t.Timeout > age && (!found || s.lags(t)) {
-			t.Timeout -= age
-			if err := put(id, t); err != nil {
-				return err
-			}
+		// A former owner's sequence numbers are stale. If the connection returned, conntrack would miss its ACKs and resets.
+		// Those of the next owner are in use.
+		action := conntrack.Force
+		if s.used && !t.Closed() && !k.during(&k.arriving) {
+			action = conntrack.Renew
+		} else if found && !s.lags(t) {
+			return nil
 		}
+		switch request, reply := tuples(t); {
+		case k.cfg.Holds(id):
+			return errMoved
+		case len(r.touched) >= maxTouched:
+			return errors.New("they change faster than this host compares them")
+		case t.Timeout > age && !r.touched[request] && !r.touched[reply]:
+			t.Timeout -= age
+			k.queue(t, action)
+		}
+		return ctx.Err()
 	}
-	return nil
+	var err error
+	for len(told) > 0 && err == nil {
+		age = uint32((k.now() - asked) / time.Second)
+		told, err = k.batch(v, told, one)
+	}
+	return err
 }
 
 // removeStale deletes the entries that the same owner has lacked for moveTime. A younger one may be the next owner's.
@@ -261,8 +271,8 @@ func (k *Keeper) removeStale(ctx context.Context, v *view, owner string, ids slo
 	return k.each(ctx, v, ids, func(t conntrack.Translation) error {
 		if id := v.slot(t); stale[keyOf(t)] && !k.cfg.Holds(id) {
 			k.mu.Lock()
-			defer k.mu.Unlock()
-			k.write(id, func(kernel Kernel) error { return kernel.Remove(t) })
+			defer k.unlock()
+			k.queue(t, conntrack.Remove)
 		}
 		return nil
 	})

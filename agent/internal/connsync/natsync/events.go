@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -14,9 +15,9 @@ import (
 
 const (
 	// maxBatch is the number of events in one message of the stream.
-	maxBatch = 64
-	// expiring is the remaining time, in seconds, below which a deleted copy would soon have ended anyway.
-	expiring = 3
+	maxBatch = 256
+	// gather is the time in which events collect, because waking costs more than they do. The records of IPVS wait longer.
+	gather = 20 * time.Millisecond
 )
 
 var errNoEvents = errors.New("the kernel reports no new entries: set net.netfilter.nf_conntrack_events=1, which needs CONFIG_NF_CONNTRACK_EVENTS")
@@ -60,23 +61,13 @@ func (k *Keeper) listen() error {
 
 // forward sends the events until l fails or is closed.
 func (k *Keeper) forward(l *listener) error {
-	room := make([]conntrack.Event, maxBatch)
+	room, places := make([]conntrack.Event, maxBatch), map[key]int{}
 	for {
 		batch, err := l.Read(room)
 		if err != nil {
 			return err
 		}
-		v := k.view.Load()
-		var records []byte
-		for _, e := range batch.Events {
-			if !v.has(e.Translation) {
-				continue
-			}
-			if r, tell := k.handle(e, k.cfg.Holds(v.slot(e.Translation))); tell {
-				records = r.Append(records)
-			}
-		}
-		if records != nil {
+		if records := k.records(batch.Events, places); len(records) > 0 {
 			k.cfg.Send(records)
 		}
 		if batch.Lost {
@@ -88,7 +79,45 @@ func (k *Keeper) forward(l *listener) error {
 			l.sent.Store(batch.Mark)
 			l.sentAnother.Tell()
 		}
+		if len(batch.Events) < maxBatch && !k.during(&k.leaving) && !k.during(&k.arriving) {
+			k.moves.Sleep(context.Background(), k.gather)
+		}
 	}
+}
+
+// beginMove ends the gathering for the time of a planned move, in which a late translation costs a retransmission.
+func (k *Keeper) beginMove(until *atomic.Int64) {
+	until.Store(int64(k.now() + moveTime))
+	k.moves.Send()
+}
+
+func (k *Keeper) during(until *atomic.Int64) bool { return k.now() < time.Duration(until.Load()) }
+
+// records handles events, and returns what the others need. An entry's newer state takes the place of its older one,
+// which keeps the order: no other entry has had its tuples in between. places is only for reuse.
+func (k *Keeper) records(events []conntrack.Event, places map[key]int) (records []byte) {
+	clear(places)
+	v := k.view.Load()
+	held := k.holding(v.translating())
+	for _, e := range events {
+		if !v.has(e.Translation) {
+			continue
+		}
+		r, tell := k.handle(e, held.Has(v.slot(e.Translation)))
+		if !tell {
+			continue
+		}
+		one := keyOf(e.Translation)
+		if at, found := places[one]; found && !e.New {
+			r.Append(records[:at])
+		} else {
+			places[one], records = len(records), r.Append(records)
+		}
+		if e.Gone {
+			delete(places, one)
+		}
+	}
+	return records
 }
 
 // handle returns the record of an event, and whether the others need it. A director without the lease tells only of the
@@ -96,7 +125,7 @@ func (k *Keeper) forward(l *listener) error {
 func (k *Keeper) handle(e conntrack.Event, owner bool) (r conntrack.Record, tell bool) {
 	r = conntrack.Record{Translation: e.Translation, Gone: e.Gone, Owner: owner}
 	switch udp := e.Protocol == unix.IPPROTO_UDP; {
-	case e.Gone && !owner && e.Timeout > expiring && (udp || e.Established()):
+	case e.Gone && !owner && !e.Closed():
 		// IPVS deletes the entry whenever it replaces its own copy, as when a client uses a port again.
 		k.restore(e.Translation)
 	case e.New && udp:
@@ -106,7 +135,7 @@ func (k *Keeper) handle(e conntrack.Event, owner bool) (r conntrack.Record, tell
 		}
 		r.Assured = true
 	}
-	if e.Gone || e.Closed() {
+	if e.Gone || e.Closed() || e.HalfClosed() {
 		return r, owner
 	}
 	return r, e.New || e.Established()
@@ -118,6 +147,7 @@ func (k *Keeper) Drain(ctx context.Context) bool {
 	if l == nil {
 		return false
 	}
+	k.beginMove(&k.leaving)
 	losses, mark := l.losses.Load(), l.marks.Add(1)
 	if l.Mark(mark) != nil {
 		return false

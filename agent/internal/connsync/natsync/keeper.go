@@ -15,6 +15,7 @@ import (
 	"errors"
 	"io"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,7 +31,7 @@ import (
 // A Kernel is a *conntrack.Table.
 type Kernel interface {
 	Each(func(conntrack.Translation) error) error
-	Put(t conntrack.Translation, force bool) error
+	Apply([]conntrack.Change)
 	Remove(conntrack.Translation) error
 	Assure(conntrack.Translation) error
 	Count() (entries, limit int, err error)
@@ -53,6 +54,7 @@ type Config struct {
 type Keeper struct {
 	cfg    Config
 	now    func() time.Duration
+	gather time.Duration
 	view   atomic.Pointer[view] // Set writes it
 	wake   notify.Ping          // the view has changed
 	due    atomic.Uint64        // a slot.Set: see Due
@@ -60,10 +62,15 @@ type Keeper struct {
 	events atomic.Pointer[listener] // nil = none; Run writes it
 	slots  [slot.Count]copies
 
-	mu     sync.Mutex // held for one entry, and never while the network is used
+	leaving, arriving atomic.Int64 // until when a planned move from or to this host may last, since boot
+	moves             notify.Ping  // one has begun
+
+	mu     sync.Mutex // held for one batch of entries, and never while the network is used
 	kernel Kernel     // nil = not open
 	local  map[netip.Addr]bool
-	rounds map[*round]bool // that are under way
+	rounds map[*round]bool    // that are under way
+	queued []conntrack.Change // empty while mu is free
+	recent recent
 }
 
 // copies is the state of the copies of one slot.
@@ -86,7 +93,7 @@ type refusal struct {
 
 // New returns a Keeper with an empty table.
 func New(c Config) *Keeper {
-	k := &Keeper{cfg: c, now: boottime.Now, wake: notify.NewPing(), rounds: map[*round]bool{}}
+	k := &Keeper{cfg: c, now: boottime.Now, gather: gather, wake: notify.NewPing(), moves: notify.NewPing(), rounds: map[*round]bool{}}
 	k.view.Store(newView(newServices(ipvs.Table{}), nil))
 	return k
 }
@@ -134,11 +141,8 @@ func newServices(t ipvs.Table) *services {
 // that the service had earlier.
 func (s *services) has(t conntrack.Translation) bool {
 	service := s.table.ServiceFor(ipvs.Protocol(t.Protocol), t.Service)
-	if service == nil {
-		return false
-	}
-	source, translates := service.SourceAddress()
-	return translates && (source == t.Source.Addr() || s.vips()[t.Source.Addr()])
+	return service != nil && !service.SNAT.IsZero() &&
+		(s.vips()[t.Source.Addr()] || slices.Contains(service.SourceAddresses(), t.Source.Addr()))
 }
 
 func (v *view) slot(t conntrack.Translation) slot.ID { return v.slots.Home(t.Service.Addr()) }
@@ -239,6 +243,7 @@ func (k *Keeper) opened() (Kernel, error) {
 func (k *Keeper) close() {
 	if l := k.events.Swap(nil); l != nil {
 		_ = l.Close() // it only reads
+		k.moves.Send()
 		<-l.ended
 	}
 	k.report.Store(nil)
@@ -248,6 +253,7 @@ func (k *Keeper) close() {
 		_ = k.kernel.Close() // nothing is buffered
 		k.kernel = nil
 	}
+	k.recent, k.queued = nil, nil
 	for i := range k.slots {
 		c := &k.slots[i]
 		c.deferred, c.absent = nil, nil

@@ -108,13 +108,18 @@ func (l limited) Count() (entries, limit int, err error) {
 	return entries, limit, err
 }
 
-func (l limited) Put(t conntrack.Translation, force bool) error {
-	if limit := l.limit.Load(); limit != 0 {
-		if entries, _, _ := l.Count(); int64(entries) >= limit {
-			return conntrack.ErrFull
+func (l limited) Apply(changes []conntrack.Change) {
+	if l.limit.Load() == 0 {
+		l.Table.Apply(changes)
+		return
+	}
+	for i, c := range changes {
+		if entries, limit, _ := l.Count(); entries >= limit && c.Action != conntrack.Remove {
+			changes[i].Err = conntrack.ErrFull
+		} else {
+			l.Table.Apply(changes[i : i+1])
 		}
 	}
-	return l.Table.Put(t, force)
 }
 
 // newLab returns three running directors. The first has the lease of the default group, and the second the other one.
@@ -148,6 +153,7 @@ func newLab(t testing.TB) (d1, d2, d3 *director) {
 			},
 			Gap: func() {}, Hurry: func() { d.hurried.Add(1) },
 		})
+		d.gather = time.Hour // a drain must end it
 		d.now = func() time.Duration { return boottime.Now() + time.Duration(skipped.Load()) }
 	}
 	all[0].hold(ordinary)

@@ -1,0 +1,173 @@
+package conntrack
+
+import (
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
+
+// MaxChanges is the number of changes that share their system calls.
+const MaxChanges = 64
+
+// An Action says what a Change does.
+type Action uint8
+
+const (
+	// Offer adds a translation, or gives its state and timeout to the same entry. An entry that has one of its two tuples
+	// makes way only if it is no translation, or has closed before this one.
+	Offer Action = iota
+	// Force is Offer, but any entry makes way.
+	Force
+	// Renew is Force, but also replaces the same entry. Nothing else makes the kernel forget its sequence numbers.
+	Renew
+	// Remove deletes a translation. An entry of the same client with another server or port stays.
+	Remove
+)
+
+// A Change is an argument of [Table.Apply], which sets Err.
+type Change struct {
+	Translation
+	Action Action
+	Err    error
+}
+
+// A step is a Change that is under way.
+type step struct {
+	*Change
+	holders [2]holder // of the client's tuple, and of the server's
+	tries   int       // the first ignores the server's tuple, which is rarely taken
+	creates bool
+	done    bool
+}
+
+// A holder is the entry that has a tuple.
+type holder struct {
+	id                  uint32
+	found, same, yields bool
+}
+
+// Apply makes the changes. Those that share a tuple keep their order.
+func (t *Table) Apply(changes []Change) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for chunk := range slices.Chunk(changes, MaxChanges) {
+		steps := t.steps[:len(chunk)]
+		for i := range chunk {
+			steps[i] = step{Change: &chunk[i]}
+		}
+		for len(steps) > 0 {
+			if err := t.try(independent(steps)); err != nil {
+				for _, s := range steps {
+					s.Err = err
+				}
+				break
+			}
+			steps = slices.DeleteFunc(steps, func(s step) bool { return s.done })
+		}
+	}
+}
+
+// independent returns steps that share no tuple with an earlier one, and at least the first.
+func independent(steps []step) []*step {
+	free := make([]*step, 0, len(steps))
+	var seen [1 << 12]bool // by a hash: a collision only makes a step wait
+	hash := func(t tuple) uint32 {
+		a := t.from.Addr().As16()
+		return (binary.BigEndian.Uint32(a[12:])*31 + uint32(t.from.Port())<<16 + uint32(t.to.Port())) * 0x9e3779b1 >> 20
+	}
+	for i := range steps {
+		request, reply := hash(steps[i].request()), hash(steps[i].reply())
+		if !seen[request] && !seen[reply] {
+			free = append(free, &steps[i])
+		}
+		seen[request], seen[reply] = true, true
+	}
+	return free
+}
+
+// try looks the entries up, and then changes them. The kernel compares only one tuple, so a change without that look
+// could hit another connection.
+func (t *Table) try(steps []*step) error {
+	if err := errors.Join(t.measure(len(steps)), t.look(steps)); err != nil {
+		return err
+	}
+	for i, s := range steps {
+		if s.Err == nil {
+			t.write(uint32(i), s)
+		}
+	}
+	err := t.socket.exchange(&t.out, func(tag uint32, _ []byte, refusal error) {
+		switch s := steps[tag/2]; {
+		case tag%2 == 1 && refusal == unix.ENOENT: // it was to be deleted
+		case refusal == unix.ENOMEM:
+			s.Err = ErrFull
+		default:
+			s.Err = refusal
+		}
+	})
+	for _, s := range steps {
+		if s.creates && s.Err != nil {
+			t.room++
+		}
+		s.tries++
+		raced := s.Err == unix.EEXIST || s.Err == unix.ENOENT
+		again := raced && s.tries < 3 || s.Err == ErrFull && s.tries < 2 // a full table must lose wrong entries too
+		if s.done = !again; raced && s.Action == Offer {
+			s.Err = nil // a packet was quicker
+		}
+	}
+	return err
+}
+
+// look finds the holders.
+func (t *Table) look(steps []*step) error {
+	for i, s := range steps {
+		s.holders, s.creates, s.Err = [2]holder{}, false, nil
+		if t.out.about(msgGet, 0, uint32(2*i), s.request()); s.tries > 0 {
+			t.out.about(msgGet, 0, uint32(2*i+1), s.reply())
+		}
+	}
+	var e entry
+	return t.socket.exchange(&t.out, func(tag uint32, body []byte, refusal error) {
+		if s := steps[tag/2]; refusal == nil {
+			other, ok := e.translation(body)
+			s.holders[tag%2] = holder{
+				id: e.id, found: true, same: ok && other.request() == s.request() && other.reply() == s.reply(),
+				yields: s.Action != Offer || !ok || other.Closed() && !s.Closed(),
+			}
+		} else if refusal != unix.ENOENT {
+			s.Err = refusal
+		}
+	})
+}
+
+// write adds the requests of the step with that index. Deletions have odd tags.
+func (t *Table) write(index uint32, s *step) {
+	ofClient, ofServer := s.holders[0], s.holders[1]
+	switch {
+	case s.Action == Remove && !ofClient.same, s.Action == Offer && !ofClient.same && (ofClient.stays() || ofServer.stays()):
+		return
+	case ofClient.same && (s.Action == Offer || s.Action == Force):
+		t.out.update(2*index, &s.Translation)
+		return
+	}
+	if ofClient.found {
+		t.out.delete(2*index+1, s.request(), ofClient.id)
+	}
+	if ofServer.found {
+		t.out.delete(2*index+1, s.reply(), ofServer.id)
+	}
+	switch {
+	case s.Action == Remove:
+	case t.room <= 0 && !ofClient.same:
+		s.Err = ErrFull
+	default:
+		t.room--
+		s.creates = true
+		t.out.create(2*index, &s.Translation)
+	}
+}
+
+func (h holder) stays() bool { return h.found && !h.yields }
