@@ -17,6 +17,7 @@ const (
 
 	NATRules     Code = "nat-rules"     // a service lacks the rules or sysctls for snat or for its port list
 	NATUpkeep    Code = "nat-upkeep"    // such rules or sysctls cannot be undone, or wrong conntrack entries cannot be deleted
+	NATTuning    Code = "nat-tuning"    // a sysctl that snat can do without is not set, or not restored yet
 	NoForwarding Code = "no-forwarding" // a service has snat, but IP forwarding is off
 
 	NoPromptSync Code = "no-prompt-sync" // the kernel refuses the internal service of prompt sync

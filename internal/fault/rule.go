@@ -109,6 +109,7 @@ var rules = map[Code]Rule{
 
 	NATRules:     {Severity: Attention, Scope: OfServices, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief},
 	NATUpkeep:    {Severity: Attention, Scope: OfServices, AlertAfter: brief},
+	NATTuning:    {Severity: Note, Scope: OfServices},
 	NoForwarding: {Severity: Attention, Scope: OfServices, Class: ClassIncomplete, CountsAfter: brief},
 
 	NoPromptSync: {Severity: Note, Scope: OfServices, Remedy: "set sync: {prompt: false} in the table"},

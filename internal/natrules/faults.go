@@ -19,7 +19,14 @@ func (k *Keeper) Faults() (refused, unfit, warnings []fault.Fault) {
 			warnings = append(warnings, fault.Fault{Code: fault.NATUpkeep, Message: firstLine(err), Remedy: remedy})
 		}
 	}
-	warn(k.restoreErr, "make /proc/sys writable for the agent")
+	if errors.Is(k.restoreErr, errCrowded) {
+		warnings = append(warnings, fault.Fault{Code: fault.NATTuning, Message: errCrowded.Error(), Remedy: "the agent restores it when they are fewer"})
+	} else {
+		warn(k.restoreErr, "make /proc/sys writable for the agent")
+	}
+	if k.lacking.optional.cause != nil {
+		warnings = append(warnings, k.lacking.optional.fault(fault.NATTuning, "snat works better with"))
+	}
 	if t.UsesSNAT() {
 		warn(k.entriesErr, "load the kernel modules nf_conntrack_netlink and nft_limit")
 		if k.flooded {
@@ -35,10 +42,10 @@ func (k *Keeper) Faults() (refused, unfit, warnings []fault.Fault) {
 	off := func(f ipvs.Family) bool {
 		return k.noForwarding[f] != "" && k.rules.shape(familyOf(f))[familyOf(f).stale]
 	}
-	if k.rulesErr == nil && k.lacking.cause == nil && !off(ipvs.IPv4) && !off(ipvs.IPv6) {
+	if k.rulesErr == nil && k.lacking.required.cause == nil && !off(ipvs.IPv4) && !off(ipvs.IPv6) {
 		return nil, nil, warnings
 	}
-	rules, sysctls := k.rulesFault(), k.sysctlFault()
+	rules, sysctls := k.rulesFault(), k.lacking.required.fault(fault.NATRules, "snat needs")
 	for s := range t.Services() {
 		of := func(f fault.Fault) fault.Fault {
 			f.Service, f.Object = s.Key, s.Key.String()
@@ -47,7 +54,7 @@ func (k *Keeper) Faults() (refused, unfit, warnings []fault.Fault) {
 		snat := !s.SNAT.IsZero()
 		if k.rulesErr != nil && (snat || s.Key.IsList()) {
 			refused = append(refused, of(rules))
-		} else if k.lacking.cause != nil && snat {
+		} else if k.lacking.required.cause != nil && snat {
 			refused = append(refused, of(sysctls))
 		}
 		if name := k.noForwarding[s.Key.Family]; name != "" && snat {
@@ -81,12 +88,16 @@ func firstLine(err error) string {
 	return line
 }
 
-func (k *Keeper) sysctlFault() fault.Fault {
-	f := fault.Fault{Code: fault.NATRules, Message: fmt.Sprintf("snat needs the sysctls%s: %v", k.lacking.assignments, k.lacking.cause)}
+func (e sysctlError) fault(code fault.Code, subject string) fault.Fault {
+	f := fault.Fault{Code: code, Message: fmt.Sprintf("%s the sysctls%s: %v", subject, e.assignments, e.cause)}
 	f.Remedy = "make /proc/sys writable for the agent"
-	if errors.Is(k.lacking.cause, errSysctlsOff) {
+	if errors.Is(e.cause, errSysctlsOff) {
 		f.Remedy = "set reconcile.sysctls to true and restart the agent"
 	}
-	f.Remedy += ", or run: sysctl -w" + k.lacking.assignments
+	f.Remedy += ", or run"
+	if e.global {
+		f.Remedy += " (for the size of the table, in the host's first network namespace)"
+	}
+	f.Remedy += ": sysctl -w" + e.assignments
 	return f
 }

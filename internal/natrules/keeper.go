@@ -47,7 +47,7 @@ type Keeper struct {
 	stopWatch func()
 
 	rulesErr, entriesErr, restoreErr error
-	lacking                          sysctlError
+	lacking                          tuning
 	noForwarding                     map[ipvs.Family]string // the sysctls that are off
 }
 
@@ -64,11 +64,11 @@ func (k *Keeper) Extend(t ipvs.Table, timeouts ipvs.Timeouts) {
 	if t.Same(k.rules.table) && timeouts == k.timeouts {
 		return
 	}
-	retune := t.UsesSNAT() != k.rules.table.UsesSNAT() || timeouts != k.timeouts
+	retune := t.UsesSNAT() != k.rules.table.UsesSNAT() || t.UsesSNATPool() != k.rules.table.UsesSNATPool() || timeouts != k.timeouts
 	k.rules.follow(t)
 	k.timeouts, k.trimmed = timeouts, k.trimmed && !k.used && !needsRules(t)
 	if !needsRules(t) {
-		k.rulesErr, k.lacking = nil, sysctlError{}
+		k.rulesErr, k.lacking = nil, tuning{}
 		return
 	}
 	k.watch()
@@ -82,8 +82,9 @@ func (k *Keeper) Extend(t ipvs.Table, timeouts ipvs.Timeouts) {
 
 // tune sets the sysctls that the table needs, and returns those that it has changed.
 func (k *Keeper) tune() (changed []string) {
-	k.lacking, k.noForwarding = sysctlError{}, map[ipvs.Family]string{}
+	k.noForwarding = map[ipvs.Family]string{}
 	if !k.rules.table.UsesSNAT() {
+		k.lacking = tuning{}
 		return nil
 	}
 	for _, f := range []ipvs.Family{ipvs.IPv4, ipvs.IPv6} {
@@ -91,8 +92,20 @@ func (k *Keeper) tune() (changed []string) {
 			k.noForwarding[f] = name
 		}
 	}
-	changed, k.lacking = tune(k.notes, k.timeouts, k.cfg.Sysctls)
-	return changed
+	needed, _ := settings(k.rules.table, k.timeouts)
+	return k.lacking.tune(k.notes, needed, k.cfg.Sysctls)
+}
+
+// restore restores the sysctls that the table does not need.
+func (k *Keeper) restore() {
+	if !k.cfg.Sysctls {
+		return
+	}
+	_, others := settings(k.rules.table, k.timeouts)
+	var changed []string
+	if changed, k.restoreErr = restore(k.notes, others); len(changed) > 0 {
+		k.cfg.Logger.Info("restored the sysctls that snat had needed", "sysctls", changed)
+	}
 }
 
 // Trim takes away what the table of the last Extend does not need, also what an earlier process has left.
@@ -101,13 +114,8 @@ func (k *Keeper) Trim() {
 		return
 	}
 	t := k.rules.table
-	k.trimmed, k.restoreErr = true, nil
-	if !t.UsesSNAT() && k.cfg.Sysctls {
-		var changed []string
-		if changed, k.restoreErr = restore(k.notes); len(changed) > 0 {
-			k.cfg.Logger.Info("restored the sysctls that snat had needed", "sysctls", changed)
-		}
-	}
+	k.trimmed = true
+	k.restore()
 	if k.rulesErr == nil || !needsRules(t) {
 		k.rulesErr = k.rules.write(true)
 	}
@@ -153,7 +161,10 @@ func (k *Keeper) Check() (repaired int, changed bool) {
 		k.cfg.Logger.Warn("another program changed the rules for snat and port lists; repaired", "change", drift)
 		repaired++
 	}
-	failed := k.lacking.cause != nil
+	if k.trimmed && k.restoreErr != nil {
+		k.restore()
+	}
+	failed := k.lacking.required.cause != nil
 	if set := k.tune(); len(set) > 0 && !failed {
 		k.cfg.Logger.Warn("another program changed the sysctls for snat; restored", "sysctls", set)
 		repaired += len(set)
@@ -184,14 +195,17 @@ func (k *Keeper) Close() {
 func Remove(dataDir string) error {
 	var w writer
 	defer w.nft.Close()
-	_, err := restore(sysctlnote.Notes{Sysctls: hostSysctls{}, Dir: dataDir})
 	services := ReadServices()
-	if failed := w.write(true); failed != nil {
-		return errors.Join(err, fmt.Errorf("remove the nftables tables %s: %w", TableName, failed))
+	err := w.write(true)
+	if err != nil {
+		err = fmt.Errorf("remove the nftables tables %s: %w", TableName, err)
+	} else if len(services) > 0 {
+		_, err = conntrack.DeleteTranslations(func(t conntrack.Translation) bool { return services.Cover(t.Protocol, t.Service) })
 	}
-	if len(services) > 0 {
-		_, failed := conntrack.DeleteTranslations(func(t conntrack.Translation) bool { return services.Cover(t.Protocol, t.Service) })
-		err = errors.Join(err, failed)
+	_, all := settings(ipvs.Table{}, ipvs.Timeouts{})
+	_, failed := restore(sysctlnote.Notes{Sysctls: hostSysctls{}, Dir: dataDir}, all) // last, when the entries are fewest
+	if errors.Is(failed, errCrowded) {
+		failed = fmt.Errorf("%w; try again when they have expired", failed)
 	}
-	return err
+	return errors.Join(err, failed)
 }

@@ -79,6 +79,7 @@ func (f *fakeSysctls) SetSysctl(name, value string) error {
 func defaultSysctls() *fakeSysctls {
 	return &fakeSysctls{values: map[string]string{
 		"tcp_be_liberal": "0", "events": "2", "udp_timeout": "30", "udp_timeout_stream": "120", "tcp_timeout_established": "432000",
+		"tcp_timeout_unacknowledged": "900", "tcp_timeout_max_retrans": "900", "tcp_timeout_time_wait": "120", "max": "1000", "buckets": "1000",
 		"net.ipv4.vs.conntrack": "0", "net.ipv4.ip_forward": "1", "net.ipv6.conf.all.forwarding": "1",
 	}}
 }

@@ -1,10 +1,16 @@
 package natrules
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/forwarding"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
@@ -23,70 +29,162 @@ func (hostSysctls) SetSysctl(name, value string) error {
 	return host.SetSysctl(strings.ReplaceAll(name, ".", "/"), value)
 }
 
-// A setting is a sysctl that SNAT needs.
+// A setting is a sysctl for SNAT.
 type setting struct {
-	name    string
-	value   int
-	atLeast bool // a higher value of the operator stays
+	name     string
+	value    func(own int) int // from that of the operator
+	optional bool              // services work without it
 }
 
-// settings returns the sysctls for SNAT with these timeouts of IPVS. A translation must last as long as its connection.
-func settings(t ipvs.Timeouts) []setting {
-	const conntrack = "net.netfilter.nf_conntrack_"
+func exactly(n int) func(int) int { return func(int) int { return n } }
+func atLeast(n int) func(int) int { return func(own int) int { return max(own, n) } }
+func atMost(n int) func(int) int  { return func(own int) int { return min(own, n) } }
+
+const (
+	ofConntrack            = "net.netfilter.nf_conntrack_"
+	maxEntries, hashLength = ofConntrack + "max", ofConntrack + "buckets"
+)
+
+// global reports whether s sizes the conntrack table, which all network namespaces share.
+func (s setting) global() bool { return s.name == maxEntries || s.name == hashLength }
+
+// snatSettings returns the sysctls for these timeouts of IPVS. A translation must last as long as its connection.
+func snatSettings(t ipvs.Timeouts) []setting {
 	return []setting{
-		{conntrack + "tcp_be_liberal", 1, false}, // a former owner's sequence numbers are stale
-		{conntrack + "events", 1, false},         // by default, entries that begin while no agent listens never have events
-		{conntrack + "udp_timeout", int(t.UDP), true},
-		{conntrack + "udp_timeout_stream", int(t.UDP), true},
-		{conntrack + "tcp_timeout_established", int(t.TCP), true},
-		{"net.ipv4.vs.conntrack", 1, false},
+		{ofConntrack + "tcp_be_liberal", exactly(1), false}, // a former owner's sequence numbers are stale
+		{ofConntrack + "events", exactly(1), false},         // by default, entries that begin while no agent listens never have events
+		{ofConntrack + "udp_timeout", atLeast(int(t.UDP)), false},
+		{ofConntrack + "udp_timeout_stream", atLeast(int(t.UDP)), false},
+		{ofConntrack + "tcp_timeout_established", atLeast(int(t.TCP)), false},
+		// With stale sequence numbers, conntrack misses the acknowledgements. These two only cut a state's own timeout
+		// short, so entries that are opening or closing last no longer.
+		{ofConntrack + "tcp_timeout_unacknowledged", atLeast(int(t.TCP)), true},
+		{ofConntrack + "tcp_timeout_max_retrans", atLeast(int(t.TCP)), true},
+		{"net.ipv4.vs.conntrack", exactly(1), false},
 	}
+}
+
+// poolSettings are the further sysctls for a pool of source addresses.
+var poolSettings = []setting{
+	{ofConntrack + "tcp_timeout_time_wait", atMost(65), true}, // a server keeps the port for 60 s
+	{hashLength, forMemory, true},
+	{maxEntries, forMemory, true},
+}
+
+func forMemory(own int) int {
+	if own == 0 { // no limit
+		return 0
+	}
+	return max(own, entriesFor(memory()))
+}
+
+// memory is read once, because a balloon driver changes it, and packets wait while the kernel resizes the table.
+var memory = sync.OnceValue(func() uint64 {
+	var info unix.Sysinfo_t
+	_ = unix.Sysinfo(&info) // 0 raises nothing
+	return uint64(info.Totalram) * uint64(info.Unit)
+})
+
+// entriesFor returns how many conntrack entries fit into a sixteenth of so many bytes.
+func entriesFor(memory uint64) int {
+	const (
+		entryBytes = 400
+		most       = 1 << 24 // each dump visits all buckets
+		perPage    = 1 << 13 // the kernel would round the buckets up to whole pages
+	)
+	return int(min(memory/16/entryBytes, most)) / perPage * perPage
+}
+
+// settings returns the sysctls that a table needs, and the others.
+func settings(t ipvs.Table, timeouts ipvs.Timeouts) (needed, others []setting) {
+	all, n := slices.Concat(snatSettings(timeouts), poolSettings), 0
+	if t.UsesSNATPool() {
+		n = len(all)
+	} else if t.UsesSNAT() {
+		n = len(all) - len(poolSettings)
+	}
+	return all[:n], all[n:]
 }
 
 // A sysctlError names the settings that this host lacks.
 type sysctlError struct {
 	cause       error
 	assignments string // for sysctl -w, each after a space
+	global      bool   // one of them is
 }
 
 var errSysctlsOff = errors.New("reconcile.sysctls is false")
 
-// tune sets the sysctls that differ, if it may, and returns those that it has changed.
-func tune(notes sysctlnote.Notes, t ipvs.Timeouts, may bool) (changed []string, lacking sysctlError) {
-	for _, s := range settings(t) {
+// A tuning is the result of setting the sysctls.
+type tuning struct {
+	required, optional sysctlError
+	denied             map[string]denial // by assignment
+}
+
+// A denial is a failure to set a sysctl. That of an optional one may last for ever, and each attempt writes to the disk.
+type denial struct {
+	cause error
+	retry time.Time
+}
+
+// tune sets the sysctls that differ, if it may. It returns those that it has changed at the first attempt.
+func (t *tuning) tune(notes sysctlnote.Notes, needed []setting, may bool) (changed []string) {
+	before := t.denied
+	*t = tuning{denied: map[string]denial{}}
+	for _, s := range needed {
 		now, original, err := notes.Original(s.name)
-		if own, _ := strconv.Atoi(original); s.atLeast {
-			s.value = max(s.value, own)
-		}
-		want := strconv.Itoa(s.value)
+		own, _ := strconv.Atoi(original)
+		want := strconv.Itoa(s.value(own))
+		assignment := s.name + "=" + want
+		last, failed := before[assignment]
+		d := denial{cause: err}
 		switch {
 		case err != nil:
 		case now == want:
 			continue
 		case !may:
-			err = errSysctlsOff
+			d.cause = errSysctlsOff
+		case s.optional && time.Now().Before(last.retry):
+			d = last
 		default:
-			err = notes.SetSysctl(s.name, want)
+			d = denial{notes.SetSysctl(s.name, want), time.Now().Add(time.Minute)}
 		}
-		if err == nil {
-			changed = append(changed, s.name+"="+want)
-		} else {
-			lacking = sysctlError{err, lacking.assignments + " " + s.name + "=" + want}
+		lacking := &t.required
+		if s.optional {
+			lacking = &t.optional
+		}
+		if d.cause != nil {
+			t.denied[assignment], *lacking = d, sysctlError{d.cause, lacking.assignments + " " + assignment, lacking.global || s.global()}
+		} else if !failed {
+			changed = append(changed, assignment)
 		}
 	}
-	return changed, lacking
+	return changed
 }
 
+var errCrowded = errors.New(maxEntries + " stays raised, because conntrack has too many entries for its former value")
+
 // restore undoes tune, and returns the names of the sysctls that it has changed.
-func restore(notes sysctlnote.Notes) (changed []string, failed error) {
-	for _, s := range settings(ipvs.Timeouts{}) {
-		if set, err := notes.Restore(s.name); err != nil {
+func restore(notes sysctlnote.Notes, list []setting) (changed []string, failed error) {
+	for _, s := range list {
+		if s.global() && outgrown(notes) {
+			failed = cmp.Or(failed, errCrowded)
+		} else if set, err := notes.Restore(s.name); err != nil {
 			failed = fmt.Errorf("restore the sysctl %s: %w", s.name, err)
 		} else if set {
 			changed = append(changed, s.name)
 		}
 	}
 	return changed, failed
+}
+
+// outgrown reports whether the conntrack table is enlarged, and would be crowded at its original size.
+func outgrown(notes sysctlnote.Notes) bool {
+	now, original, _ := notes.Original(maxEntries) // Restore reports the error
+	count, _ := notes.Sysctl(ofConntrack + "count")
+	entries, _ := strconv.Atoi(count)
+	limit, _ := strconv.Atoi(original)
+	return now != original && reaches(entries, limit, crowded)
 }
 
 // Forwarding reports whether this host forwards the packets of a family, and names the sysctl for that.

@@ -1,0 +1,92 @@
+package natrules
+
+import (
+	"maps"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+)
+
+const pooled = `{service: "tcp://10.9.0.100:80", snat: [10.9.0.100, 10.9.0.101], destinations: [{address: 10.9.0.21}]}`
+
+func (f *fakeSysctls) expect(t *testing.T, when string, pairs ...string) {
+	t.Helper()
+	for ; len(pairs) > 0; pairs = pairs[2:] {
+		if have := f.values[pairs[0]]; have != pairs[1] {
+			t.Errorf("%s: %s is %s, want %s", when, pairs[0], have, pairs[1])
+		}
+	}
+}
+
+func (k *Keeper) expectNote(t *testing.T, text string) {
+	t.Helper()
+	refused, unfit, list := k.Faults()
+	if len(refused)+len(unfit) > 0 || len(list) != 1 || list[0].Code.Rule().Severity != fault.Note || !strings.Contains(list[0].Message, text) {
+		t.Errorf("want only a note with %q, have %+v", text, k.allFaults())
+	}
+}
+
+func TestKernelPoolSysctls(t *testing.T) {
+	isolate(t)
+	dir, host, size := t.TempDir(), defaultSysctls(), strconv.Itoa(entriesFor(memory()))
+	maps.Copy(host.values, map[string]string{"tcp_timeout_unacknowledged": "300", "tcp_timeout_max_retrans": "300"})
+	k := newKeeper(t, dir, host)
+	k.apply(t, tableOf(examples[0]))
+	host.expect(t, "one address", "tcp_timeout_unacknowledged", "900", "tcp_timeout_max_retrans", "900", "tcp_timeout_time_wait", "120", "max", "1000")
+	for _, next := range []string{examples[0], examples[5]} {
+		k.apply(t, tableOf(pooled))
+		host.expect(t, "a pool", "tcp_timeout_time_wait", "65", "max", size, "buckets", size)
+		host.values["count"] = "950"
+		k.Extend(tableOf(next), timeouts)
+		k.Trim()
+		host.expect(t, "many entries", "tcp_timeout_time_wait", "120", "max", size, "buckets", size)
+		k.expectNote(t, "stays raised")
+		host.values["count"] = "100"
+		k.Check()
+		host.expect(t, "few entries", "max", "1000", "buckets", "1000")
+	}
+	host.expect(t, "no snat", "tcp_timeout_unacknowledged", "300", "tcp_timeout_max_retrans", "300")
+	if notes := must(os.ReadDir(dir)); len(notes) > 0 || k.used {
+		t.Errorf("left: %v, checks: %t", notes, k.used)
+	}
+	maps.Copy(host.values, map[string]string{"tcp_timeout_time_wait": "1", "max": "0", "buckets": "33554432"})
+	k.apply(t, tableOf(pooled))
+	host.expect(t, "the operator's values", "tcp_timeout_time_wait", "1", "max", "0", "buckets", "33554432")
+}
+
+// The host has what release 0.4.0 asked for, and nothing else.
+func TestKernelOptionalSysctls(t *testing.T) {
+	isolate(t)
+	for _, readOnly := range []bool{true, false} {
+		host := defaultSysctls()
+		newKeeper(t, t.TempDir(), host).apply(t, tableOf(examples[0]))
+		host.values["tcp_timeout_unacknowledged"], host.readOnly = "300", readOnly
+		k := newKeeper(t, t.TempDir(), host)
+		k.cfg.Sysctls = readOnly
+		k.Extend(tableOf(pooled), timeouts)
+		k.Trim()
+		k.expectNote(t, "unacknowledged=900")
+		host.readOnly = false
+		if repaired, changed := k.Check(); repaired > 0 || changed {
+			t.Errorf("the next check tries again: %d repairs, %+v", repaired, k.allFaults())
+		}
+		for assignment := range strings.FieldsSeq(k.lacking.optional.assignments) {
+			name, value, _ := strings.Cut(assignment, "=")
+			_ = host.SetSysctl(name, value)
+		}
+		if k.Check(); len(k.allFaults()) > 0 {
+			t.Errorf("after the remedy: %+v", k.allFaults())
+		}
+	}
+}
+
+func TestEntriesForMemory(t *testing.T) {
+	for bytes, want := range map[uint64]int{0: 0, 8 << 30: 1_335_296, 4 << 40: 1 << 24} {
+		if have := entriesFor(bytes); have != want {
+			t.Errorf("%d bytes: %d entries, want %d", bytes, have, want)
+		}
+	}
+}
