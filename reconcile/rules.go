@@ -43,7 +43,7 @@ func (l *Loop) extendRules(ctx context.Context, d Desired) {
 			l.applied.timeouts = have
 		}
 		want, have := d.Written.Timeouts(), l.applied.timeouts
-		t = ipvs.Timeouts{TCP: cmp.Or(want.TCP, have.TCP), UDP: cmp.Or(want.UDP, have.UDP)}
+		t = ipvs.Timeouts{TCP: cmp.Or(want.TCP, have.TCP), TCPFin: cmp.Or(want.TCPFin, have.TCPFin), UDP: cmp.Or(want.UDP, have.UDP)}
 	}
 	l.rules.Extend(d.Written, t)
 }

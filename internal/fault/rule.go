@@ -173,7 +173,7 @@ var rules = map[Code]Rule{
 	ServicesDeleted:    {Severity: Note, Scope: OfServices},
 
 	SNATSync:      {Severity: Attention, Hinders: true, Scope: OfServices, Remedy: "repair that; the agent tries again"},
-	SNATPorts:     {Severity: Attention, Scope: OfServices, Remedy: "add servers, or give services that share this one different snat addresses"},
+	SNATPorts:     {Severity: Attention, Scope: OfServices, Remedy: "give the service a pool with that many addresses, as in snat: [A, B], or add servers"},
 	ConntrackFull: {Severity: Attention, Scope: OfServices, Remedy: "raise the sysctl net.netfilter.nf_conntrack_max on all directors"},
 
 	ConfigInvalid:   {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: "correct the file, and run there: " + reload},

@@ -1,11 +1,11 @@
 package natrules
 
 import (
-	"encoding/binary"
 	"net/netip"
 
 	"github.com/google/nftables"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/natsets"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -26,94 +26,52 @@ func address(a netip.Addr) string     { return string(a.AsSlice()) }
 func port(p uint16) string            { return string([]byte{byte(p >> 8), byte(p), 0, 0}) }
 func protocol(p ipvs.Protocol) string { return string([]byte{byte(p), 0, 0, 0}) }
 
+func (s portSet) of(blocks bool) *nftables.Set {
+	if blocks {
+		return s.blocks
+	}
+	return s.single
+}
+
 // elements gives add the elements for the protocols of k and these ports at the address a.
 func (s portSet) elements(a netip.Addr, k ipvs.ServiceKey, ranges []ipvs.PortRange, value string, add func(element)) {
-	for _, proto := range k.Protocols() {
-		rest := protocol(proto) + address(a)
-		for _, r := range ranges {
-			next := int(r.First)
-			if next == 1 && r.Last >= blockSize-1 { // nobody uses port 0
-				next = 0
-			}
-			for next <= int(r.Last) {
-				set, size := s.single, 1
-				if next%blockSize == 0 && next+blockSize-1 <= int(r.Last) {
-					set, size = s.blocks, blockSize
-				}
-				add(element{place{set, port(uint16(next)) + rest}, value})
-				next += size
-			}
-		}
-	}
+	natsets.EachPort(a, k, ranges, func(key string, block bool) { add(element{place{s.of(block), key}, value}) })
 }
 
-// markElements gives add the elements for a port list.
-func markElements(list ipvs.ServiceKey, mark uint32, add func(element)) {
-	familyOf(list.Family).marks.elements(list.Addr, list, list.PortRanges(), string(binary.NativeEndian.AppendUint32(nil, mark)), add)
+func elementOf(e natsets.Element) element {
+	return element{place{familyOf(e.Set.Family).kinds[e.Set.Kind].of(e.Set.Blocks), e.Key}, e.Value}
 }
 
-// snatElements gives add the elements for a service, which may be nil, of a table that uses SNAT.
-func snatElements(s *ipvs.Service, add func(element)) {
-	if s == nil || s.Key.FWMark != 0 {
+// follow makes t the table that the next writes are for.
+func (w *writer) follow(t ipvs.Table) {
+	if t.Same(w.table) {
 		return
 	}
-	k, f, ranges := s.Key, familyOf(s.Key.Family), s.Key.PortRanges()
-	source, translated := s.SourceAddress()
-	if Untracked(s) {
-		f.direct.elements(k.Addr, k, ranges, "", func(e element) {
-			if add(e); e.set == f.direct.single {
-				add(element{place: place{f.directPorts, e.key[:2]}})
-			}
-		})
-		return
+	if w.touched == nil {
+		w.touched, w.contents = map[element]bool{}, map[*nftables.Set]map[string]string{}
 	}
-	f.tracked.elements(k.Addr, k, ranges, "", add)
-	if !translated {
-		return
+	w.table = t
+	w.tally.Follow(t, func(e natsets.Element, needed bool) { w.touched[elementOf(e)] = needed })
+
+	// These depend on pairs of services, and do not count towards the limit. They are a part of those in f.snat.
+	for _, e := range w.shared {
+		w.touched[e] = false
 	}
-	f.snat.elements(k.Addr, k, ranges, "", add)
-	f.sources.elements(k.Addr, k, ranges, address(source), add)
-	if k.IsList() {
-		f.answers.elements(source, k, ranges, "", add)
-	}
-	for _, d := range s.Destinations {
-		server, p := address(d.Addr.Addr()), d.Addr.Port()
-		add(element{place: place{f.servers, address(source) + server}})
-		if k.IsList() {
-			add(element{place: place{f.sameHost, address(k.Addr) + server + server}})
-		} else {
-			add(element{place: place{f.samePort, server + port(p) + server + port(p)}})
-			f.answers.elements(source, k, []ipvs.PortRange{{First: p, Last: p}}, "", add)
-		}
+	if w.shared = nil; t.UsesSNAT() {
+		sharedElements(w.fitting(), func(e element) { w.touched[e], w.shared = true, append(w.shared, e) })
 	}
 }
 
-// changes gives add the elements that the table to needs, and remove those that from needs. It leaves out most of what
-// they have in common.
-func changes(from, to ipvs.Table, remove, add func(element)) {
-	if !from.ListMarks().Equal(to.ListMarks()) {
-		for list, mark := range from.Lists() {
-			if to.ListMark(list) != mark {
-				markElements(list, mark, remove)
-			}
-		}
-		for list, mark := range to.Lists() {
-			if from.ListMark(list) != mark {
-				markElements(list, mark, add)
-			}
+// fitting returns the services for which the sets have room.
+func (w *writer) fitting() ipvs.Table {
+	if len(w.tally.LeftOut()) == 0 {
+		return w.table
+	}
+	var list []ipvs.Service
+	for s := range w.table.Services() {
+		if !w.tally.Lacks(s.Key) {
+			list = append(list, *s)
 		}
 	}
-	for before, after := range ipvs.Unshared(ifSNAT(from), ifSNAT(to)) {
-		snatElements(before, remove)
-		snatElements(after, add)
-	}
-	sharedElements(ifSNAT(from), remove)
-	sharedElements(ifSNAT(to), add)
-}
-
-func ifSNAT(t ipvs.Table) ipvs.Table {
-	if !t.UsesSNAT() {
-		return ipvs.Table{}
-	}
-	return t
+	return ipvs.TableOf(list...)
 }

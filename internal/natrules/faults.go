@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/natsets"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -28,7 +29,7 @@ func (k *Keeper) Faults() (refused, unfit, warnings []fault.Fault) {
 		warnings = append(warnings, k.lacking.optional.fault(fault.NATTuning, "snat works better with"))
 	}
 	if t.UsesSNAT() {
-		warn(k.entriesErr, "load the kernel modules nf_conntrack_netlink and nft_limit")
+		warn(k.entriesErr, "load the kernel modules nf_conntrack_netlink (CONFIG_NF_CT_NETLINK) and "+module("nft_limit"))
 		if k.flooded {
 			warnings = append(warnings, fault.Fault{
 				Code: fault.ConntrackFull, Message: "services with snat drop new connections, because so many arrive that they could fill the conntrack table",
@@ -42,7 +43,7 @@ func (k *Keeper) Faults() (refused, unfit, warnings []fault.Fault) {
 	off := func(f ipvs.Family) bool {
 		return k.noForwarding[f] != "" && k.rules.shape(familyOf(f))[familyOf(f).stale]
 	}
-	if k.rulesErr == nil && k.lacking.required.cause == nil && !off(ipvs.IPv4) && !off(ipvs.IPv6) {
+	if k.rulesErr == nil && k.lacking.required.cause == nil && !off(ipvs.IPv4) && !off(ipvs.IPv6) && len(k.rules.tally.LeftOut()) == 0 {
 		return nil, nil, warnings
 	}
 	rules, sysctls := k.rulesFault(), k.lacking.required.fault(fault.NATRules, "snat needs")
@@ -52,7 +53,9 @@ func (k *Keeper) Faults() (refused, unfit, warnings []fault.Fault) {
 			return f
 		}
 		snat := !s.SNAT.IsZero()
-		if k.rulesErr != nil && (snat || s.Key.IsList()) {
+		if k.rules.tally.Lacks(s.Key) {
+			refused = append(refused, of(noRoom))
+		} else if k.rulesErr != nil && (snat || s.Key.IsList()) {
 			refused = append(refused, of(rules))
 		} else if k.lacking.required.cause != nil && snat {
 			refused = append(refused, of(sysctls))
@@ -67,14 +70,19 @@ func (k *Keeper) Faults() (refused, unfit, warnings []fault.Fault) {
 	return refused, unfit, warnings
 }
 
+var noRoom = fault.Fault{
+	Code: fault.NATRules, Remedy: natsets.Remedy,
+	Message: fmt.Sprintf("has no nftables rules, because the table needs more than the limit of %d set elements", natsets.MaxElements),
+}
+
 func (k *Keeper) rulesFault() fault.Fault {
-	f := fault.Fault{Code: fault.NATRules, Remedy: "let the kernel load nf_tables, and for snat nft_ct, nft_limit, nft_nat, nft_chain_nat, nft_fib_ipv4, nft_reject_ipv4, the same for ipv6, and nft_socket"}
+	f := fault.Fault{Code: fault.NATRules, Remedy: "see the kernel's log; the agent tries again"}
 	cause := k.rulesErr
 	switch {
 	case cause == nil:
 		return f
-	case errors.Is(cause, errTooLarge):
-		f.Remedy = "use fewer services with snat, or fewer ranges of ports"
+	case errors.As(cause, new(missingModules)):
+		f.Remedy = moduleRemedy
 	case errors.Is(cause, os.ErrPermission):
 		f.Remedy = fault.Capability.Rule().Remedy
 	}

@@ -22,7 +22,7 @@ import (
 
 const patience = 20 * time.Second
 
-var timeouts = ipvs.Timeouts{TCP: 900, UDP: 300}
+var timeouts = ipvs.Timeouts{TCP: 900, TCPFin: 120, UDP: 300}
 
 func must[T any](v T, err error) T {
 	if err != nil {
@@ -56,6 +56,7 @@ var examples = []string{
 	`{service: "udp://[fd09::100]:82,7168-7423", snat: auto, destinations: [{address: "fd09::21", forward: masq}]}`,
 	`{service: "tcp://[fd09::102]:21,30208-30463", destinations: [{address: "fd09::21"}]}`,
 	`{service: "tcp://[fd09::100]:81", snat: auto, destinations: [{address: "[fd09::21]:80", forward: masq}]}`,
+	`{service: "tcp://10.9.0.105:82,7168-7423", snat: [10.9.0.101, 10.9.0.102, 10.9.0.103], destinations: [{address: 10.9.0.21}]}`,
 	`{service: "fwmark://7", destinations: [{address: 10.9.0.21}]}`,
 }
 
@@ -80,6 +81,7 @@ func defaultSysctls() *fakeSysctls {
 	return &fakeSysctls{values: map[string]string{
 		"tcp_be_liberal": "0", "events": "2", "udp_timeout": "30", "udp_timeout_stream": "120", "tcp_timeout_established": "432000",
 		"tcp_timeout_unacknowledged": "900", "tcp_timeout_max_retrans": "900", "tcp_timeout_time_wait": "120", "max": "1000", "buckets": "1000",
+		"tcp_timeout_close_wait": "120", "tcp_timeout_fin_wait": "120",
 		"net.ipv4.vs.conntrack": "0", "net.ipv4.ip_forward": "1", "net.ipv6.conf.all.forwarding": "1",
 	}}
 }
@@ -97,7 +99,9 @@ func (k *Keeper) apply(t *testing.T, table ipvs.Table) {
 	t.Helper()
 	k.Extend(table, timeouts)
 	k.Trim()
-	if list := slices.Concat(k.Faults()); len(list) > 0 {
+	// Only the first network namespace can size the conntrack table.
+	global := func(f fault.Fault) bool { return f.Code == fault.NATTuning && k.lacking.optional.global }
+	if list := slices.DeleteFunc(k.allFaults(), global); len(list) > 0 {
 		t.Fatal(list[0].Message)
 	}
 }
@@ -125,7 +129,7 @@ func TestPortSet(t *testing.T) {
 	for _, ports := range []string{"80,443", "1-65535", "1-254,256", "2-511", "255-512", "10000-20000", "65279-65535"} {
 		key, found := must(ipvs.ParseServiceKey("udp://10.9.0.100:"+ports)), map[place]bool{}
 		ranges := key.PortRanges()
-		markElements(key, 1, func(e element) { found[e.place] = true })
+		family4.marks.elements(key.Addr, key, ranges, "", func(e element) { found[e.place] = true })
 		for p := 1; p < 1<<16; p++ {
 			at := func(p int) string { return port(uint16(p)) + protocol(ipvs.UDP) + address(key.Addr) }
 			want := slices.ContainsFunc(ranges, func(r ipvs.PortRange) bool { return int(r.First) <= p && p <= int(r.Last) })
@@ -296,15 +300,22 @@ func TestKernelSysctls(t *testing.T) {
 func TestKernelRefusesHugeRules(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	testenv.Isolate(t)
-	defer func(usual int) { maxElements = usual }(maxElements)
-	maxElements = 100
 	k := newKeeper(t, t.TempDir(), defaultSysctls())
-	k.apply(t, tableOf(examples[0]))
+	small := []string{examples[0], examples[2]}
+	huge := tableOf(append(small, `{service: "tcp://10.9.1.1:2-200", snat: auto, destinations: [{address: 10.9.0.21}]}`)...)
+	k.apply(t, huge.Replace(tableOf(small...)))
 	before := ruleset(t)
-	k.Extend(tableOf(examples[0], `{service: "tcp://10.9.1.1:2-200"}`), timeouts)
-	k.Trim()
-	if refused, _, _ := k.Faults(); len(refused) != 2 || ruleset(t) != before {
-		t.Errorf("faults %v, rules %s", refused, ruleset(t))
+	for _, when := range []string{"after a change", "after a reboot"} {
+		if when == "after a reboot" {
+			shell(t, "nft flush ruleset")
+			k = newKeeper(t, t.TempDir(), defaultSysctls())
+		}
+		k.rules.tally.Limit = 100
+		k.Extend(huge, timeouts)
+		k.Trim()
+		if refused, _, _ := k.Faults(); len(refused) != 1 || refused[0].Object != "tcp://10.9.1.1:2-200" || ruleset(t) != before {
+			t.Errorf("%s: faults %v, rules %s", when, refused, ruleset(t))
+		}
 	}
 	if k.apply(t, tableOf(examples[6])); strings.Contains(ruleset(t), "10.9.") {
 		t.Errorf("afterwards: %s", ruleset(t))

@@ -139,7 +139,7 @@ func (w *writer) allow(entries, limit int) error {
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("limit the new connections with snat: %w", err)
+		return fmt.Errorf("limit the new connections with snat: %w", w.explain(err))
 	}
 	w.allowance = next
 	return nil

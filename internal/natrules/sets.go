@@ -1,11 +1,13 @@
 package natrules
 
 import (
+	"strconv"
 	"time"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/binaryutil"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/natsets"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -13,7 +15,7 @@ import (
 const TableName = "ipvs-ha-nat"
 
 // blockSize is the number of ports for which one element can stand.
-const blockSize = 256
+const blockSize = natsets.BlockSize
 
 // A portSet holds addresses with a protocol and ranges of ports. It consists of two hash sets, because a lookup in a set
 // of ranges takes longer with each element. The port comes first, because nft reads a mask only there.
@@ -24,13 +26,14 @@ type family struct {
 	table                *nftables.Table
 	from, to, addressLen uint32 // of the addresses in a header
 	sets                 []*nftables.Set
+	kinds                []portSet // by natsets.Kind
 
-	marks   portSet // port lists, each with its mark
-	snat    portSet // services with SNAT
-	sources portSet // the same, each with its source address
-	direct  portSet // services that only use droute or tunnel, while any has SNAT
-	tracked portSet // the other services
-	shared  portSet // services with SNAT that have a server's port in common with another
+	marks   portSet   // port lists, each with its mark
+	snat    portSet   // services with SNAT
+	sources []portSet // the same, each with its first source address; then those that have a second one, and so on
+	direct  portSet   // services that only use droute or tunnel, while any has SNAT
+	tracked portSet   // the other services
+	shared  portSet   // services with SNAT that have a server's port in common with another
 
 	directPorts *nftables.Set // the single ports in direct: a bitmap, which turns most packets away sooner
 
@@ -84,7 +87,10 @@ func newFamily(of nftables.TableFamily, address nftables.SetDatatype, from uint3
 		p.single.IsMap, p.single.DataType, p.blocks.IsMap, p.blocks.DataType = true, value, true, value
 		return p
 	}
-	f.marks, f.sources = mapOf("marks", nftables.TypeMark), mapOf("sources", address)
+	f.marks, f.sources = mapOf("marks", nftables.TypeMark), []portSet{mapOf("sources", address)}
+	for n := 2; n <= ipvs.MaxSNATAddresses; n++ {
+		f.sources = append(f.sources, mapOf("sources"+strconv.Itoa(n), address))
+	}
 	f.snat, f.direct, f.tracked, f.answers = ports("translated"), ports("direct"), ports("tracked"), ports("answers")
 	f.servers, f.samePort, f.sameHost = set("servers", address, address), set("same-port", address, port, address, port), set("same-host", address, address, address)
 	f.directPorts = set("direct-ports", port)
@@ -97,5 +103,10 @@ func newFamily(of nftables.TableFamily, address nftables.SetDatatype, from uint3
 	f.found.Dynamic, f.found.HasTimeout, f.found.Timeout, f.found.Size = true, true, time.Second, 1<<17
 	f.ended = set("ended", protocol, address, port, address, port)
 	f.ended.HasTimeout = true
+	f.kinds = append([]portSet{
+		natsets.Marks: f.marks, natsets.Translated: f.snat, natsets.Direct: f.direct, natsets.DirectPorts: {single: f.directPorts},
+		natsets.Tracked: f.tracked, natsets.Servers: {single: f.servers}, natsets.Answers: f.answers,
+		natsets.SamePort: {single: f.samePort}, natsets.SameHost: {single: f.sameHost},
+	}, f.sources...)
 	return f
 }

@@ -60,6 +60,8 @@ func snatSettings(t ipvs.Timeouts) []setting {
 		// short, so entries that are opening or closing last no longer.
 		{ofConntrack + "tcp_timeout_unacknowledged", atLeast(int(t.TCP)), true},
 		{ofConntrack + "tcp_timeout_max_retrans", atLeast(int(t.TCP)), true},
+		{ofConntrack + "tcp_timeout_close_wait", atLeast(int(t.TCPFin)), true}, // half-closed connections
+		{ofConntrack + "tcp_timeout_fin_wait", atLeast(int(t.TCPFin)), true},
 		{"net.ipv4.vs.conntrack", exactly(1), false},
 	}
 }

@@ -32,10 +32,10 @@ func (k *Keeper) expectNote(t *testing.T, text string) {
 func TestKernelPoolSysctls(t *testing.T) {
 	isolate(t)
 	dir, host, size := t.TempDir(), defaultSysctls(), strconv.Itoa(entriesFor(memory()))
-	maps.Copy(host.values, map[string]string{"tcp_timeout_unacknowledged": "300", "tcp_timeout_max_retrans": "300"})
+	maps.Copy(host.values, map[string]string{"tcp_timeout_unacknowledged": "300", "tcp_timeout_max_retrans": "300", "tcp_timeout_close_wait": "60"})
 	k := newKeeper(t, dir, host)
 	k.apply(t, tableOf(examples[0]))
-	host.expect(t, "one address", "tcp_timeout_unacknowledged", "900", "tcp_timeout_max_retrans", "900", "tcp_timeout_time_wait", "120", "max", "1000")
+	host.expect(t, "one address", "tcp_timeout_close_wait", "120", "tcp_timeout_unacknowledged", "900", "tcp_timeout_max_retrans", "900", "tcp_timeout_time_wait", "120", "max", "1000")
 	for _, next := range []string{examples[0], examples[5]} {
 		k.apply(t, tableOf(pooled))
 		host.expect(t, "a pool", "tcp_timeout_time_wait", "65", "max", size, "buckets", size)

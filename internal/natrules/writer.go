@@ -1,70 +1,36 @@
 package natrules
 
 import (
-	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/google/nftables"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/natsets"
 	"github.com/ipvs-ha/ipvs-ha/internal/nft"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// maxElements bounds the memory, and fits into one transaction. A test lowers it.
-var maxElements = 400_000
-
 // maxVerified is the size of the largest set whose elements are compared. Reading more would hold up the converge loop.
 const maxVerified = 1000
-
-var errTooLarge = fmt.Errorf("they need more than %d set elements", maxElements)
 
 // A writer keeps the nftables tables. Each write is one transaction with the differences. The zero value is ready to use.
 type writer struct {
 	nft nft.Client
 
-	table    ipvs.Table
-	tooLarge bool             // table is; uses is then empty
-	uses     map[element]int  // how often table needs each element
-	touched  map[element]bool // their uses have changed, and contents may not show that yet
+	table   ipvs.Table
+	tally   natsets.Tally    // its elements
+	shared  []element        // those beside tally
+	touched map[element]bool // whether table needs each element, where contents may not show that yet
 
 	contents map[*nftables.Set]map[string]string // what the kernel should have, by key; no set is empty
 	shapes   map[*family]shape                   // what it has; nil: unknown, so the next write replaces the tables
 
 	allowance allowance
-}
 
-// follow makes t the table that the next writes are for.
-func (w *writer) follow(t ipvs.Table) {
-	if t.Same(w.table) {
-		return
-	}
-	if w.uses == nil {
-		w.table, w.uses = ipvs.Table{}, map[element]int{}
-	}
-	if w.touched == nil {
-		w.touched, w.contents = map[element]bool{}, map[*nftables.Set]map[string]string{}
-	}
-	count := func(n int) func(element) {
-		return func(e element) {
-			if w.tooLarge = w.tooLarge || len(w.uses) > maxElements; !w.tooLarge {
-				w.touched[e] = true
-				if w.uses[e] += n; w.uses[e] == 0 {
-					delete(w.uses, e)
-				}
-			}
-		}
-	}
-	w.tooLarge = false
-	changes(w.table, t, count(-1), count(1))
-	if w.table = t; w.tooLarge { // the kernel keeps what it has, and the next table is compared with all of that
-		w.uses, w.touched = nil, map[element]bool{}
-		for set, values := range w.contents {
-			for key, value := range values {
-				w.touched[element{place{set, key}, value}] = true
-			}
-		}
-	}
+	missing   missingModules
+	explained time.Time // when they were found
 }
 
 // An edit has the elements that a transaction removes from each set, and those that it adds afterwards.
@@ -75,9 +41,8 @@ type edit struct {
 // plan brings contents up to date. Elements that the table no longer needs stay, unless trim is set.
 func (w *writer) plan(trim bool) edit {
 	ed := edit{map[*nftables.Set][]nftables.SetElement{}, map[*nftables.Set][]nftables.SetElement{}}
-	for e := range w.touched {
+	for e, needed := range w.touched {
 		value, there := w.contents[e.set][e.key]
-		needed := w.uses[e] > 0
 		if !needed && !trim {
 			continue
 		}
@@ -117,9 +82,6 @@ func (w *writer) shape(f *family) shape {
 
 // write gives the kernel what the table needs, and with trim takes away the rest.
 func (w *writer) write(trim bool) error {
-	if w.tooLarge {
-		return errTooLarge
-	}
 	ed := w.plan(trim)
 	if w.shapes != nil && len(ed.add)+len(ed.remove) > 0 && w.commit(ed) != nil {
 		w.shapes = nil // another program may have changed the tables
@@ -140,7 +102,7 @@ func (w *writer) write(trim bool) error {
 			ed.add[set] = append(ed.add[set], nftables.SetElement{Key: []byte(key), Val: []byte(value)})
 		}
 	}
-	return w.commit(ed)
+	return w.explain(w.commit(ed))
 }
 
 func (w *writer) commit(ed edit) error {
