@@ -128,6 +128,7 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 	}
 	a.replica = replica.New(replica.Config{
 		Name: cfg.Node, Node: a.node, Machine: machine, Changed: changed, Recorder: a.recorder, Tracks: agentTracks{a}, Logger: opts.Logger,
+		GossipPort: uint16(cfg.Cluster.GossipPort), API: cfg.API.Listen,
 	})
 	return nil
 }

@@ -81,6 +81,7 @@ func Of(before, after State) api.Plan {
 	plan.Warnings = append(plan.Warnings, addedDrained(old, next, after.Effective().Drains())...)
 	plan.Warnings = append(plan.Warnings, sharedNames(localNames(before).Following(before.Table(), after.Table(), nil), localNames(after))...)
 	plan.Warnings = append(plan.Warnings, passedNames(localNames(before), localNames(after), after.Table())...)
+	plan.Warnings = append(plan.Warnings, sizeWithoutAgent(before, after)...)
 	plan.Warnings = append(plan.Warnings, oddSync(old, next)...)
 	plan.Warnings = append(plan.Warnings, oddAnycast(old, next)...)
 	plan.Warnings = append(plan.Warnings, oddReplies(old, next)...)

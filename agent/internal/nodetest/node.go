@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 
@@ -51,7 +52,7 @@ func New(handler Handler) *Node {
 	n.machine = fsm.New(n.changed.Tell)
 	n.Replica = replica.New(replica.Config{
 		Name: n.ID(), Node: n, Machine: n.machine, Changed: &n.changed, Logger: slog.New(slog.DiscardHandler),
-		Tracks: n,
+		Tracks: n, GossipPort: 7401, API: netip.MustParseAddrPort("0.0.0.0:7402"),
 	})
 	return n
 }
@@ -64,6 +65,15 @@ func (n *Node) Elect(leader, active string) {
 	n.state.Term++
 	n.state.Leader, n.state.LeaderName, n.state.IsLeader = leader, leader, leader == n.ID()
 	n.state.Active, n.state.ActiveName = active, active
+}
+
+// SetAddresses gives the first members the addresses of their cluster ports.
+func (n *Node) SetAddresses(list ...string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for i, a := range list {
+		n.state.Members[i].Address = a
+	}
 }
 
 // SetPair makes this node half of a pair.

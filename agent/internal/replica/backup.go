@@ -73,8 +73,9 @@ func (a Archive) PlanRestore(ctx context.Context, restore api.Restore) (api.Rest
 		return plan, reply.Problem(err)
 	}
 	traffic := a.replica.rehearse(ctx, before, after, true)
-	plan.VIPs, plan.Warnings = traffic.VIPs, append(traffic.Warnings, plan.Warnings...)
-	return plan, nil
+	ofRules, err := a.replica.checkRules(ctx, b.Restore(restore.KeepTokens), before.Table(), after.Table())
+	plan.VIPs, plan.Warnings = traffic.VIPs, slices.Concat(ofRules, traffic.Warnings, plan.Warnings)
+	return plan, err
 }
 
 // Restore implements api.Archiver. The guard treats a restore like a new table.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
@@ -41,8 +42,12 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 	if silent := r.checkDirectors(ctx, before, after); silent != "" {
 		return api.Plan{}, nil, api.NewProblem(api.Refused, "nothing was changed: "+silent)
 	}
+	ofRules, err := r.checkRules(ctx, c.Request, before.Table(), after.Table())
+	if err != nil {
+		return api.Plan{}, nil, err
+	}
 	plan := r.foresee(ctx, before, after, w.Replace != nil && len(w.Only) == 0 && w.Wait == api.WaitAll)
-	plan.Warnings = append(plan.Warnings, lostInitial(c, before, plan.VIPs)...)
+	plan.Warnings = slices.Concat(ofRules, plan.Warnings, lostInitial(c, before, plan.VIPs))
 	if w.Confirm != 0 {
 		if why := r.unsafe(ctx, after, before); why != "" {
 			plan.Warnings = append(plan.Warnings, api.Warning{Code: impact.LostPrimary, Message: "the automatic rollback will wait, so confirm or undo the change yourself; after it, " + why})

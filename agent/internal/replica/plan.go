@@ -46,8 +46,12 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 	if err := r.admit(ctx, after); err != nil {
 		return api.Plan{}, err
 	}
+	ofRules, err := r.checkRules(ctx, c.Request, before.Table(), after.Table())
+	if err != nil {
+		return api.Plan{}, err
+	}
 	plan := r.rehearse(ctx, before, after, p.Replace != nil && len(p.Only) == 0)
-	plan.Warnings = append(plan.Warnings, lostInitial(c, before, plan.VIPs)...)
+	plan.Warnings = slices.Concat(ofRules, plan.Warnings, lostInitial(c, before, plan.VIPs))
 	plan.Alone = alone
 	if p.Rollback != nil { // the caller of any other change knows both tables
 		plan.Changes = impact.Lines(before.Table(), after.Table(), plan.VIPs)

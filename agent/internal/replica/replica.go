@@ -3,6 +3,8 @@ package replica
 import (
 	"context"
 	"log/slog"
+	"net/netip"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/natsets"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/tracked"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
@@ -50,6 +53,9 @@ type Config struct {
 	Recorder *metrics.Recorder // nil records nothing
 	Tracks   Tracks            // nil: no director tracks anything
 	Logger   *slog.Logger
+
+	GossipPort uint16         // of all members
+	API        netip.AddrPort // api.listen of this node
 }
 
 // A Replica is this node's copy of the replicated state, with the means to read and change the state of the
@@ -71,6 +77,11 @@ type Replica struct {
 	tracks   Tracks
 	delayed  atomic.Pointer[api.Fault] // UndoUnconfirmed writes it
 	awaited  atomic.Pointer[[]silence] // EndWaits writes it
+
+	gossipPort uint16
+	api        netip.AddrPort
+	tallying   sync.Mutex
+	tally      natsets.Tally // of the table that checkRules saw last
 }
 
 // New returns a Replica.
@@ -79,6 +90,7 @@ func New(c Config) *Replica {
 	return &Replica{
 		name: c.Name, log: c.Logger, recorder: c.Recorder, machine: c.Machine, node: c.Node, changed: c.Changed, tracks: c.Tracks,
 		staging: make(chan struct{}, 1), started: time.Now().Truncate(time.Millisecond), whole: whole, setWhole: setWhole,
+		gossipPort: c.GossipPort, api: c.API,
 	}
 }
 
