@@ -12,6 +12,8 @@ import (
 // global converts the settings for IPVS in global_defs. It needs the instances.
 func (c *converter) global(root *statement) {
 	for _, g := range root.All("global_defs") {
+		// All would keep the keyword from leftovers.
+		c.marksGroups = c.marksGroups || slices.ContainsFunc(g.Body, func(s *statement) bool { return s.Keyword() == "nftables_ipvs" })
 		for _, s := range g.All("lvs_timeouts") {
 			c.timeouts(s)
 		}

@@ -32,6 +32,9 @@ func (c *converter) groupKeys(group *statement) (keys []ipvs.ServiceKey) {
 			group.MarkAll()
 			return keys
 		}
+		if len(found) > 0 && found[0].FWMark != 0 {
+			c.notes.add(Todo, entry.Line, "virtual_server_group", needsMark)
+		}
 		keys = append(keys, found...)
 	}
 	has := func(family ipvs.Family) bool {
@@ -42,6 +45,25 @@ func (c *converter) groupKeys(group *statement) (keys []ipvs.ServiceKey) {
 		return nil
 	}
 	return keys
+}
+
+// noteSharedPersistence notes the loss of a group's common persistence. With nftables_ipvs, keepalived makes one service
+// for each address family of a group without marks.
+func (c *converter) noteSharedPersistence(v *virtual) {
+	if !c.marksGroups || v.service.Persistence.Timeout == 0 {
+		return
+	}
+	count := map[ipvs.Family]int{}
+	for _, k := range v.keys {
+		if k.FWMark != 0 {
+			return
+		}
+		count[k.Family]++
+	}
+	if max(count[ipvs.IPv4], count[ipvs.IPv6]) > 1 {
+		c.notes.add(Lost, v.Line, "persistence_timeout", "with nftables_ipvs, the whole group has one persistence. Here each service has its own, so a client may reach two servers. "+
+			"Join the ports of one address in a port list, such as tcp://ADDRESS:80,443; for several addresses, use a fwmark service")
+	}
 }
 
 // entryKeys returns the keys of one entry: "fwmark N [FAMILY]", or "ADDRESSES [PORT]", or the reason

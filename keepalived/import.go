@@ -118,8 +118,9 @@ type converter struct {
 	doc          ipvs.Document
 	groups       map[string]*statement // virtual_server_group by name
 	groupEntries map[*statement][]ipvs.ServiceKey
-	expanded     int // addresses of groups
-	added        int // destinations, with duplicates
+	expanded     int  // addresses of groups
+	added        int  // destinations, with duplicates
+	marksGroups  bool // nftables_ipvs
 
 	index    map[ipvs.ServiceKey]int                     // in doc.Services
 	places   map[ipvs.ServiceKey]line                    // of the services

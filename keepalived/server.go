@@ -195,7 +195,15 @@ func (c *converter) destination(v *virtual, r *server, k ipvs.ServiceKey) (ipvs.
 		Addr: netip.AddrPortFrom(r.addr.Addr(), port), Forward: f.method, Tunnel: f.tunnel,
 		Weight: int32(r.weightIn(v)), Upper: int32(r.upper), Lower: int32(r.lower), Comment: syntax.CommentOf(r.Line),
 	}
-	if text := d.Addr.Addr().String(); f.method != ipvs.Masq && (text == c.router.source || slices.Contains(c.router.peers, text)) {
+	switch text := d.Addr.Addr().String(); {
+	case text != c.router.source && !slices.Contains(c.router.peers, text):
+		unnamed := len(c.router.instances) > 0 && len(c.router.peers) == 0 // only unicast names the directors
+		if unnamed && f.method == ipvs.Masq && sameSubnet(k.Addr, d.Addr.Addr()) {
+			c.notes.add(Differs, v.Line, "virtual_server", "the service uses NAT, and its real servers seem to be in its own subnet. If they are the directors, or a firewall rule masquerades the clients, add snat: auto to the service")
+		}
+	case f.method == ipvs.Masq:
+		c.notes.add(Todo, r.Line, r.Keyword(), "this real server is a director too. With NAT, a standby's replies bypass the active director, so its clients time out; add snat: auto to the service, or use forward: droute")
+	default:
 		c.notes.add(Todo, r.Line, r.Keyword(), "this real server is a director too. The agents add the virtual address to lo there; when you switch, remove the address that you have added yourself")
 	}
 	if d.Lower > d.Upper {
@@ -203,6 +211,11 @@ func (c *converter) destination(v *virtual, r *server, k ipvs.ServiceKey) (ipvs.
 		d.Lower = 0
 	}
 	return d, true
+}
+
+// sameSubnet assumes the usual prefix length, because keepalived needs none.
+func sameSubnet(a, b netip.Addr) bool {
+	return netip.PrefixFrom(a, map[bool]int{true: 24, false: 64}[a.Is4()]).Contains(b)
 }
 
 // shareChecks moves the most common checks from the destinations to the service.

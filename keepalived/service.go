@@ -14,6 +14,8 @@ import (
 // defaultPersistence is the time of persistence_timeout without a number, in seconds.
 const defaultPersistence = 360
 
+const needsMark = "each director needs the firewall rule that sets the mark"
+
 // virtual is a virtual_server being parsed.
 type virtual struct {
 	*statement
@@ -50,6 +52,7 @@ func (c *converter) virtualServer(s *statement) {
 		return
 	}
 	c.complete(v)
+	c.noteSharedPersistence(v)
 	for _, k := range v.keys {
 		if c.added += len(v.servers); c.added > ipvs.MaxDestinations {
 			c.notes.Omit(s.Line, "virtual_server", "this and the following virtual servers are left out, because a table has at most %d destinations", ipvs.MaxDestinations)
@@ -92,7 +95,7 @@ func (c *converter) addresses(v *virtual) bool {
 			return ignored("%q is not a firewall mark", v.Arg(2))
 		}
 		v.keys = []ipvs.ServiceKey{{FWMark: uint32(mark)}}
-		c.notes.add(Todo, v.Line, "virtual_server", "each director needs the firewall rule that sets the mark")
+		c.notes.add(Todo, v.Line, "virtual_server", needsMark)
 		return true
 	}
 	addr, ok := hostPort(v.Arg(1), v.Arg(2))
