@@ -15,7 +15,7 @@ var tableMeanings = map[string]string{
 	"sync.maxlen":    "The maximum size of a sync message in bytes. Default: the kernel's.",
 
 	"timeouts":         "How long the kernel keeps an idle connection. Default: the kernel's timeouts.",
-	"timeouts.tcp":     "The timeout of established TCP connections, such as 15m.",
+	"timeouts.tcp":     "The timeout of established TCP connections. Default: the kernel's, 15m. Sessions that are idle for longer end: raise it, or use keepalives.",
 	"timeouts.tcp_fin": "The timeout of TCP connections after a FIN, such as 2m.",
 	"timeouts.udp":     "The timeout of UDP flows, such as 5m.",
 

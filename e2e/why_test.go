@@ -27,11 +27,13 @@ services:
     destinations: [{address: "10.9.0.12:80"}]
   - service: tcp://10.9.0.104:80
     destinations: [{address: "10.9.0.21:80", forward: masq}]
+  - service: tcp://10.9.0.106:80,443
+    destinations: [{address: 10.9.0.21}]
   - service: tcp://10.9.0.105:80
     destinations: [{address: "10.9.0.21:80"}]
 `
 
-// TestWhy asks why a client is not served, in six situations. It asks a witness, which passes the
+// TestWhy asks why a client is not served, in seven situations. It asks a witness, which passes the
 // question on to the active director. The host of the witness is a real server and a client too.
 func TestWhy(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
@@ -39,7 +41,7 @@ func TestWhy(t *testing.T) {
 	l := newLab(t, named("d1", "w1"), twoVoters, slowly, withVIPs)
 	director, witness := l.nodes[0], l.nodes[1]
 	l.net().Sysctl(director.ns, "net.ipv4.ip_forward=1")
-	l.realServer("r1", "10.9.0.21", "10.9.0.100", "10.9.0.102")
+	l.realServer("r1", "10.9.0.21", "10.9.0.100", "10.9.0.102", "10.9.0.106")
 	l.realServer("r2", "10.9.0.22", "10.9.0.100")
 	l.net().Address(witness.ns, "lo", "10.9.0.103/32") // without the sysctls that hide it
 	client := l.prefix + "c"
@@ -87,6 +89,8 @@ func TestWhy(t *testing.T) {
 	apply(strings.Replace(brokenTable, "10.9.0.21", "10.9.0.22", 1))
 	served() // by the other server, although persistence had assigned the client to the deleted one
 	explained("connection with a deleted server, and persistence", "10.9.0.100", api.CauseDeleted)
+	must(t, connection(client, "10.9.0.106").Ping(patience))
+	explained("a port list works", "10.9.0.106", "")
 	explained("weight 0", "10.9.0.101", api.CauseWeight)
 	connection(witness.ns, "10.9.0.102")
 	explained("full server", "10.9.0.102", api.CauseFull)

@@ -25,6 +25,8 @@ func TestValidate(t *testing.T) {
 		"vips": "vips: [10.9.0.101]",
 		"odd":  `services: [{service: "tcp://10.9.0.100:21", scheduler: dh, destinations: [10.9.0.21, 10.9.0.22]}]`,
 		"nat":  `services: [{service: "tcp://10.9.0.100:80,443", snat: auto, destinations: [10.9.0.21]}]`,
+		"tftp": `services: [{service: "udp://10.9.0.100:69", snat: auto, destinations: [10.9.0.21]}]`,
+		"same": `services: [{service: "tcp://10.9.0.101:80", destinations: [{address: 10.9.0.21, forward: masq}]}]`,
 		// This host has none of these.
 		"d1":  "cluster: {name: lb, address: 192.0.2.11, pair: true, secret_file: /no/secret}\nvip: {interface: none0}\nhooks: {active: [/no/hook]}",
 		"bad": "cluster: {name: lb, address: 192.0.2.11}\nrole: witnes\nnotify: ['htp://example.org/token']",
@@ -48,6 +50,8 @@ func TestValidate(t *testing.T) {
 		{"-f web -f up --pedantic", exitOK, "valid table", ""},
 		{"-f nat --strict --pedantic", exitOK, "valid table", "with the first snat service"},
 		{"-f web -f up -f vips --pedantic", exitFailed, ": valid table", "--pedantic: the table has warnings"},
+		{"-f tftp --pedantic", exitOK, "valid table", "TFTP"},
+		{"-f nat -f same --pedantic", exitOK, "valid table", "the same port of a server"},
 		{"-f d1", exitOK, "d1: valid configuration\n  not checked: ", ""},
 		{"-f bad -f - -f d1", exitFailed, "bad: invalid configuration\nd1: valid configuration", "bad:2: role: "},
 		{"-f d1 --kind table", exitFailed, "d1: invalid table", "is the configuration of an agent"},

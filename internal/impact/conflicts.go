@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -14,9 +15,17 @@ type Conflict struct {
 	Fails                bool // connections may fail now; otherwise they are only balanced badly, or suffer in a move
 }
 
+func (c Conflict) warning() api.Warning {
+	return api.Warning{Code: c.Code, Message: c.Effect + "; " + c.Remedy}
+}
+
 // Conflicts returns the conflicts of s, which is a service of t, or nil.
 func Conflicts(t ipvs.Table, s *ipvs.Service) []Conflict {
-	return append(heldSources(t, s), ownConflicts(t, s)...)
+	found := append(heldSources(t, s), ownConflicts(t, s)...)
+	if s != nil && sharingPorts(t, s.Destinations)[s.Key] {
+		found = append(found, sharedPort)
+	}
+	return found
 }
 
 // ownConflicts returns those that do not need a visit to all services.
@@ -33,6 +42,7 @@ func ownConflicts(t ipvs.Table, s *ipvs.Service) []Conflict {
 	}
 	c.forwarding()
 	c.ftp()
+	c.protocols()
 	c.balancing()
 	c.hashing()
 	c.health()
@@ -125,6 +135,9 @@ func (c *conflicts) ftp() {
 	switch {
 	case c.table.Service(ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(c.Key.Addr, 0))) != nil && c.persistent && !c.any(masq):
 		return // the standbys bind the templates, whose port is 0, to that service
+	case !c.SNAT.IsZero():
+		c.found = append(c.found, Conflict{FTP, "with snat, this service does not carry the data connections of FTP, even with ip_vs_ftp", "use a persistent port list for all ports of FTP; see docs/ftp.md", true})
+		return
 	case c.any(masq):
 		effect = "FTP with masq needs the module ip_vs_ftp on each director, and sessions that have used passive mode hang when the VIP moves"
 	case !c.persistent:

@@ -38,7 +38,7 @@ func TestDirectorsAboutOwners(t *testing.T) {
 
 func TestWarningsAboutOwners(t *testing.T) {
 	service := func(host, keys string) string {
-		return "- {service: 'tcp://10.9.0." + host + ":80', destinations: [{address: '10.1.0.21:80', forward: masq}], " + keys + "}\n"
+		return "- {service: 'tcp://10.9.0." + host + ":80', destinations: [{address: '10.1.0.21:8" + host + "', forward: masq}], " + keys + "}\n"
 	}
 	one := "services:\n" + service("101", "")
 	two := one + service("100", "")

@@ -54,7 +54,7 @@ func Of(before, after State) api.Plan {
 			unserved = !found && len(listed) > 0 // an empty list leaves all addresses to another program
 		}
 		for _, c := range newConflicts(old, next, have, want) {
-			w.add(want.Key, api.Warning{Code: c.Code, Message: c.Effect + "; " + c.Remedy})
+			w.add(want.Key, c.warning())
 		}
 		if unserved {
 			w.add(want.Key, api.Warning{Code: NoVIP, Message: "no director takes the address, because it is not among the table's vips; add it with ipvs-ha vip add, unless another program provides it"})
@@ -75,6 +75,7 @@ func Of(before, after State) api.Plan {
 		}
 	}
 	warnOfHeldSources(&w, old, next, formers)
+	warnOfSharedPorts(&w, old, next)
 	warnOfLostConnections(&w, old, next, edited)
 	plan.Warnings = append(w.list("service"), oddChecks(old.Checks(), next.Checks())...)
 	plan.Warnings = append(lostRoutes(old, next), plan.Warnings...)

@@ -45,6 +45,10 @@ const (
 	LostCheck    = "lost-check"    // an address leaves the groups of another tracked check
 	Silent       = "silent"        // a director does not answer, so no address can change groups
 	Unchecked    = "unchecked"     // it is not known whether a VIP works
+
+	SNATProtocol   = "snat-protocol"   // the protocol of a port needs the client's own address or port
+	SharedPort     = "shared-port"     // two services with masq use the same port of a server
+	DirectorServer = "director-server" // a server with masq is a director
 )
 
 // ForceHint ends the refusal of a change with a warning that blocks it.

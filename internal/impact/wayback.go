@@ -3,6 +3,7 @@ package impact
 import (
 	"fmt"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -12,8 +13,12 @@ func WayBack(s *ipvs.Service, server ipvs.Destination, client string) string {
 	if s.Key.FWMark == 0 {
 		virtual = s.Key.Addr.String()
 	}
-	if source, ok := s.SourceAddress(); ok {
-		return fmt.Sprintf("on %s, check the route to %s, that no firewall drops that source, and that the host does not have that address itself", host, source)
+	if !s.SNAT.IsZero() {
+		sources := shorten.SomeOf(s.SourceAddresses())
+		if len(s.SourceAddresses()) > 1 {
+			sources = "each of " + sources
+		}
+		return fmt.Sprintf("on %s, check the route to %s, that no firewall drops that source, and that the host does not have that address itself", host, sources)
 	}
 	hide := "" // a server that answers ARP for the VIP takes all clients past the directors
 	if s.Key.Family == ipvs.IPv4 {
@@ -21,7 +26,11 @@ func WayBack(s *ipvs.Service, server ipvs.Destination, client string) string {
 	}
 	switch server.Forward {
 	case ipvs.Masq:
-		return fmt.Sprintf("on %s, route packets to %s through a virtual address of the directors", host, client)
+		remedy := fmt.Sprintf("on %s, route packets to %s through a virtual address of the directors", host, client)
+		if allowsSNAT(s) {
+			remedy += ", or give the service snat"
+		}
+		return remedy
 	case ipvs.Tunnel:
 		return fmt.Sprintf("on %s, %sset up the tunnel interface with rp_filter=0, add %s to it or to lo, and check the route to %s", host, hide, virtual, client)
 	}

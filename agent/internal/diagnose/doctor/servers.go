@@ -123,6 +123,7 @@ func (e *exam) runOnOwner(a netip.Addr) string {
 // server checks one host for all its services.
 func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadline time.Time) (l findings) {
 	if local := host.IsLocal(address); local || slices.ContainsFunc(e.peers, func(m member) bool { return m.address.Addr() == address }) {
+		l = e.masqOnDirector(address, local, uses)
 		// Like any server, another director must be able to answer to the source address of snat.
 		tried := slices.DeleteFunc(slices.Clone(uses), func(u use) bool { return local || u.service.SNAT.IsZero() })
 		if e.status == nil && len(tried) < len(uses) { // otherwise status has the fault

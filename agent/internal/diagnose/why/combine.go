@@ -168,7 +168,7 @@ func merge(t ipvs.Table, s *api.WhyService, opinions []Opinion, complete bool) (
 		s.Unexamined = addText(s.Unexamined, noneFound)
 	default:
 		if len(opinions) > 1 {
-			silence.Message = fmt.Sprintf("none of %s has a connection of %s with this service: the client's packets do not arrive", shorten.SomeOf(s.Nodes), opinions[0].Why.Client)
+			silence.Message = fmt.Sprintf("none of %s has a connection of %s with this service: %s", shorten.SomeOf(s.Nodes), opinions[0].Why.Client, unheard)
 		}
 		if g := t.GroupOf(s.Service.Addr); len(opinions[0].Groups) > 0 && s.Service.FWMark == 0 && (g == nil || g.Everywhere) {
 			silence.Remedy += ", and that the routers have learned " + s.Service.Addr.String() + " from the directors' BGP daemons"

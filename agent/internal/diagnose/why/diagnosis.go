@@ -20,6 +20,7 @@ import (
 const (
 	seeStatus = "run ipvs-ha status, and repair what it reports"
 	noneFound = "whether the client's packets arrive: no connection was found, but not all could be listed"
+	unheard   = "the client's packets do not arrive, or its connections were idle for too long"
 )
 
 // A diagnosis holds what a director knows about a client and a service. Its methods do no I/O.
@@ -49,6 +50,11 @@ type diagnosis struct {
 	partial bool              // flows may be incomplete
 	others  []ipvs.ServiceKey // other services that the client has connections to
 
+	directors []netip.Addr // the servers with masq that are directors
+	ownServer netip.Addr   // the one of them that is this host
+	ownClient bool         // the client is this host
+
+	idle      ipvs.Seconds // after which the kernel forgets a TCP session; 0: unknown
 	sysctls   sysctls
 	firewall  []firewall.Finding
 	kubeProxy *fault.Fault // nil: it deletes no services
@@ -124,10 +130,14 @@ func (d diagnosis) judge() api.WhyService {
 		}
 		d.judgeSilence(f, s)
 		d.judgeFirewall(f, firewall.Closing) // after that, because it does not explain silence
+		d.judgeUnseen(f, s)
 		for _, c := range impact.Conflicts(d.table, s) {
-			if c.Fails {
+			switch {
+			case c.Fails:
 				f.Causes = append(f.Causes, api.Cause{Code: api.CauseKeys, Message: c.Effect, Remedy: c.Remedy})
-			} else {
+			case c.Code == impact.SNATProtocol:
+				f.unexamined("whether the protocol works: %s; %s", c.Effect, c.Remedy)
+			default:
 				f.fact("%s; %s", c.Effect, c.Remedy)
 			}
 		}
@@ -271,6 +281,10 @@ func (d diagnosis) wayBack(s *ipvs.Service, server ipvs.Destination, health api.
 		return "run on each director: sysctl -w " + forwarding.Sysctl(ipvs.FamilyOf(server.Addr.Addr())) + "=1"
 	}
 	remedy := impact.WayBack(s, server, d.client.String())
+	if a := server.Addr.Addr(); s.SNAT.IsZero() && a != d.ownServer && slices.Contains(d.directors, a) {
+		c, _ := impact.OnDirector(s)
+		remedy = c.Remedy
+	}
 	if health.State != api.ServerUp && d.key.Protocol == ipvs.TCP && !d.key.IsList() {
 		remedy = fmt.Sprintf("check whether the server works: ipvs-ha check tcp %s; if so, %s", server.Addr, remedy)
 	}
@@ -291,7 +305,11 @@ func (d diagnosis) judgeServers(f *findings, s *ipvs.Service) {
 		return
 	}
 	if len(s.Destinations) == 0 {
-		f.cause(api.CauseNoServer, "the service has no destinations", fmt.Sprintf("add one: ipvs-ha destination add %s ADDRESS:PORT", d.key))
+		remedy := fmt.Sprintf("add one: ipvs-ha destination add %s ADDRESS", d.key)
+		if !d.key.IsList() {
+			remedy += ":PORT"
+		}
+		f.cause(api.CauseNoServer, "the service has no destinations", remedy)
 		return
 	}
 	f.fact("no real server takes new connections")
@@ -375,7 +393,7 @@ func (d diagnosis) judgeSilence(f *findings, s *ipvs.Service) {
 	if d.key.FWMark != 0 {
 		remedy += ", and the rule that sets the firewall mark"
 	}
-	f.cause(api.CauseNoPacket, fmt.Sprintf("%s has no connection of %s with this service: the client's packets do not arrive", d.node, d.client), remedy)
+	f.cause(api.CauseNoPacket, fmt.Sprintf("%s has no connection of %s with this service: %s", d.node, d.client, unheard), remedy)
 }
 
 func (d diagnosis) entry(server netip.AddrPort) (ipvs.DestinationEntry, bool) {

@@ -50,6 +50,8 @@ type Config struct {
 	OnHost  bool                     // the kernel is no fake, and lists its connections
 	Faults  func() []api.Fault       // of the director
 	Groups  func() []api.GroupStatus // the anycast groups
+
+	Timeouts func(context.Context) (ipvs.Timeouts, error) // of this host's kernel
 }
 
 // An Explainer answers the question on a director.
@@ -181,13 +183,22 @@ func (e *Explainer) examine(ctx context.Context, to *diagnosis, owner bool) erro
 		to.listeners = new(readListeners(to.key.Protocol))
 		return nil
 	}
-	to.missing = errors.New("it lists no destinations")
-	if e.cfg.Counter != nil {
-		to.servers, to.missing = e.cfg.Counter.Destinations(ctx, to.key)
-	}
+	e.examineKernel(ctx, to)
+	to.findDirectors(to.table.Service(to.key), e.cfg.Replica.DirectorTest(), host.IsLocal)
 	h, err := e.cfg.Checker.Health(ctx, api.HealthQuery{Service: &to.key})
 	to.health = h.Servers
 	return err
+}
+
+// examineKernel adds to d what IPVS has for the service.
+func (e *Explainer) examineKernel(ctx context.Context, to *diagnosis) {
+	to.missing = errors.New("it lists no destinations")
+	if e.cfg.Counter != nil {
+		to.servers, to.missing = e.cfg.Counter.Destinations(ctx, to.table.KernelKey(to.key))
+	}
+	if timeouts, err := e.cfg.Timeouts(ctx); err == nil { // otherwise status has the fault
+		to.idle = timeouts.TCP
+	}
 }
 
 // examineAddress adds to d the state of the service's address on this host, and another host that

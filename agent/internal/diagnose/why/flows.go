@@ -66,6 +66,13 @@ func (f *flows) add(c ipvs.Connection) {
 	f.found[key] = one
 }
 
+// isFTPData reports whether a flow without a service may belong to an FTP session of the client.
+func (f *flows) isFTPData(one flow) bool {
+	const data, control, unprivileged = 20, 21, 1024
+	_, session := f.found[flowKey{one.Protocol, netip.AddrPortFrom(one.Virtual.Addr(), control), netip.AddrPortFrom(one.Server.Addr(), control), false}]
+	return session && (one.Virtual.Port() == data || one.Virtual.Port() >= unprivileged)
+}
+
 // byService returns the flows of each service, templates first. Connections that belong to no service in the table
 // are assigned to the service that the table presumably once contained.
 func (f *flows) byService() map[ipvs.ServiceKey][]flow {
@@ -82,6 +89,8 @@ func (f *flows) byService() map[ipvs.ServiceKey][]flow {
 			key = s.Key
 		} else if i := slices.IndexFunc(marked, func(s *ipvs.Service) bool { return slices.ContainsFunc(s.Destinations, one.with) }); i >= 0 {
 			key = marked[i].Key
+		} else if f.isFTPData(one) {
+			continue
 		}
 		services[key] = append(services[key], one)
 	}

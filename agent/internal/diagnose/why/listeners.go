@@ -110,6 +110,9 @@ func (d diagnosis) judgeListener(f *findings) (explained bool) {
 		case accepts(at.Addr(), d.key.Addr):
 			f.fact("the table has no service on this port, and a program on %s listens on %s", d.node, at)
 			f.fact("the network between the client and %s is not examined, nor what the program answers", d.node)
+			if d.key.Protocol == ipvs.UDP && !slices.Contains(d.listeners.at, netip.AddrPortFrom(d.key.Addr, d.key.Port)) {
+				doubtSource(f, "the program", d.key.Addr.String())
+			}
 			if n := d.listeners.queued[at]; n > 0 { // a busy program has a queue too, so this is no cause
 				f.fact("connections that the program has not accepted yet: %d", n)
 				f.Unexamined = addText(f.Unexamined, "whether the program on "+d.node+" hangs; connect to it there, and give it a tracked http check")
@@ -124,8 +127,12 @@ func (d diagnosis) judgeListener(f *findings) (explained bool) {
 		f.fact("it is not known whether a program on %s listens on port %d: %v", d.node, d.key.Port, err)
 		return false
 	case len(elsewhere) > 0:
+		remedy := "on the VIP with net.ipv4.ip_nonlocal_bind=1"
+		if d.key.Protocol != ipvs.UDP { // see doubtSource
+			remedy = "on all addresses, or " + remedy
+		}
 		f.cause(api.CauseNoListener, fmt.Sprintf("a program on %s listens on %s, but not on %s", d.node, shorten.SomeOf(elsewhere), d.key.Addr),
-			"make it listen on all addresses, or on the VIP with net.ipv4.ip_nonlocal_bind=1")
+			"make it listen "+remedy)
 	case len(d.near()) > 0 || d.deletion() != nil:
 		f.fact("no program on %s listens on port %d", d.node, d.key.Port)
 		return false

@@ -6,14 +6,18 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // judgeSource explains what keeps the director from translating the client's address, and the answers from coming back.
 func (d diagnosis) judgeSource(f *findings, s *ipvs.Service) {
-	source, ok := s.SourceAddress()
-	if !ok {
+	if s.SNAT.IsZero() {
 		return
+	}
+	source := shorten.SomeOf(s.SourceAddresses())
+	if len(s.SourceAddresses()) > 1 {
+		source = "any of " + source
 	}
 	f.fact("the servers see the client as %s (snat)", source)
 	// A full table keeps a SYN from IPVS. Without a free port, it is dropped after IPVS has made a connection.

@@ -1,0 +1,34 @@
+package replica
+
+import (
+	"net/netip"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
+)
+
+// maxLookups limits the addresses about which one result of DirectorTest asks the kernel.
+const maxLookups = 100
+
+// DirectorTest returns a function for one goroutine that reports whether a real server is one of several directors. It
+// asks no other node, so it knows only their cluster addresses, and the addresses of this host.
+func (r *Replica) DirectorTest() func(netip.Addr) bool {
+	directors, known, lookups := peers.Directors(r.node.State()), map[netip.Addr]bool{}, 0
+	for _, m := range directors {
+		address, _ := netip.ParseAddrPort(m.Address) // an unknown address equals no server
+		known[address.Addr()] = true
+		if m.Local {
+			lookups = maxLookups
+		}
+	}
+	return func(a netip.Addr) bool {
+		if len(directors) < 2 || a.IsLoopback() { // such a server is never on a standby
+			return false
+		}
+		if _, found := known[a]; !found && lookups > 0 {
+			known[a] = host.IsLocal(a)
+			lookups--
+		}
+		return known[a]
+	}
+}

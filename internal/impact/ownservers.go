@@ -1,0 +1,42 @@
+package impact
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// OnDirector returns what speaks against a server of s with masq on one of several directors, if anything does.
+func OnDirector(s *ipvs.Service) (Conflict, bool) {
+	if !s.SNAT.IsZero() { // IPVS refuses to deliver a synced connection with masq to its own host
+		return Conflict{
+			DirectorServer, "a real server is a director, so a move resets the TCP sessions to the servers on the former and on the next owner",
+			"to keep them, use droute without snat", false,
+		}, s.Key.Has(ipvs.TCP)
+	}
+	remedy := "use droute, because snat is not possible for this service"
+	if allowsSNAT(s) {
+		remedy = "give the service snat (--snat, or snat: auto), or use droute"
+	}
+	return Conflict{DirectorServer, "a real server with masq is a director, so while that is a standby, its replies bypass the owner, and its clients time out", remedy, false}, true
+}
+
+// allowsSNAT reports whether the key and the flags of s go with source NAT.
+func allowsSNAT(s *ipvs.Service) bool {
+	return (s.Key.Port != 0 || s.Key.IsList()) && s.Key.Protocol != ipvs.SCTP && s.Flags&ipvs.OnePacket == 0
+}
+
+// OfDirectors warns of the servers with masq that a change puts on directors.
+func OfDirectors(old, next ipvs.Table, isDirector func(netip.Addr) bool) []api.Warning {
+	var w warnings
+	for have, want := range ipvs.Unshared(old, next) {
+		if slices.ContainsFunc(newMasq(have, want), func(d ipvs.Destination) bool { return isDirector(d.Addr.Addr()) }) {
+			if c, ok := OnDirector(want); ok {
+				w.add(want.Key, c.warning())
+			}
+		}
+	}
+	return w.list("service")
+}

@@ -1,0 +1,99 @@
+package impact
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// sharedPort arises because IPVS finds the connection of an answer by its client and its server alone.
+var sharedPort = Conflict{
+	SharedPort, "another service with masq uses the same port of a server, so if a client reaches both from one port, its newer connection breaks the older",
+	"give both services snat, or each its own port on the server", false,
+}
+
+// sharingPorts returns the services of t without snat that share a port with another service on the host of one of the
+// servers. It leaves out firewall marks, whose protocols and ports are unknown.
+func sharingPorts(t ipvs.Table, servers []ipvs.Destination) map[ipvs.ServiceKey]bool {
+	type span struct {
+		first, last int // the protocol, then the port
+		service     *ipvs.Service
+	}
+	hosts := map[netip.Addr][]span{}
+	for _, d := range servers {
+		if masq(d) {
+			hosts[d.Addr.Addr()] = nil
+		}
+	}
+	if len(hosts) == 0 {
+		return nil
+	}
+	for s := range t.Services() {
+		for _, d := range s.Destinations {
+			spans, asked := hosts[d.Addr.Addr()]
+			if !asked || !masq(d) || s.Key.FWMark != 0 {
+				continue
+			}
+			ranges := []ipvs.PortRange{{First: d.Addr.Port(), Last: d.Addr.Port()}}
+			if d.Addr.Port() == 0 {
+				ranges = s.Key.PortRanges()
+			}
+			for _, p := range s.Key.Protocols() {
+				for _, r := range ranges {
+					spans = append(spans, span{int(p)<<16 | int(r.First), int(p)<<16 | int(r.Last), s})
+				}
+			}
+			hosts[d.Addr.Addr()] = spans
+		}
+	}
+	sharing := map[ipvs.ServiceKey]bool{}
+	for _, spans := range hosts {
+		slices.SortFunc(spans, func(a, b span) int { return cmp.Compare(a.first, b.first) })
+		var farthest span
+		for _, one := range spans {
+			for _, s := range []*ipvs.Service{one.service, farthest.service} {
+				if one.first <= farthest.last && one.service != farthest.service && s.SNAT.IsZero() {
+					sharing[s.Key] = true
+				}
+			}
+			if one.last > farthest.last {
+				farthest = one
+			}
+		}
+	}
+	return sharing
+}
+
+// warnOfSharedPorts warns of the services that begin to share a server's port, also through a change of another service.
+func warnOfSharedPorts(w *warnings, old, next ipvs.Table) {
+	var servers []ipvs.Destination
+	for have, want := range ipvs.Unshared(old, next) {
+		servers = append(servers, newMasq(have, want)...)
+	}
+	found := sharingPorts(next, servers)
+	if len(found) == 0 {
+		return
+	}
+	known := sharingPorts(old, servers)
+	for _, k := range slices.SortedFunc(maps.Keys(found), ipvs.ServiceKey.Compare) {
+		if !known[k] {
+			w.add(k, sharedPort.warning())
+		}
+	}
+}
+
+// newMasq returns the servers with masq that a service gains, or all of them if it gains or loses snat. Either may be nil.
+func newMasq(have, want *ipvs.Service) (servers []ipvs.Destination) {
+	if want == nil {
+		return nil
+	}
+	for _, d := range want.Destinations {
+		if masq(d) && (have == nil || have.SNAT.IsZero() != want.SNAT.IsZero() || !hasServer(have, d)) {
+			servers = append(servers, d)
+		}
+	}
+	return servers
+}
