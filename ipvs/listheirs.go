@@ -19,7 +19,7 @@ func (t Table) EditedLists(before Table) map[ServiceKey]ServiceKey {
 // must not change within a feature level.
 func heirs(before, after Table, former, now []ServiceKey) map[ServiceKey]ServiceKey {
 	type pair struct {
-		from, to               ServiceKey
+		from, to               int // in gone and in added
 		likeness, shared, size int
 	}
 	gone, added := keysNotIn(former, now), keysNotIn(now, former)
@@ -32,18 +32,20 @@ func heirs(before, after Table, former, now []ServiceKey) map[ServiceKey]Service
 			shared[i*len(added)+j-len(gone)] += int32(n)
 		}
 	})
+	was, wasSizes := before.withSizes(gone)
+	is, isSizes := after.withSizes(added)
 	var pairs []pair
 	for at, n := range shared {
 		if n > 0 {
-			from, to := gone[at/len(added)], added[at%len(added)]
-			pairs = append(pairs, pair{from, to, likeness(before.Service(from), after.Service(to)), int(n), from.size() + to.size()})
+			from, to := at/len(added), at%len(added)
+			pairs = append(pairs, pair{from, to, likeness(was[from], is[to]), int(n), wasSizes[from] + isSizes[to]})
 		}
 	}
 	slices.SortStableFunc(pairs, func(a, b pair) int { return cmp.Or(b.likeness-a.likeness, b.shared-a.shared, a.size-b.size) })
-	heirs, taken := map[ServiceKey]ServiceKey{}, map[ServiceKey]bool{}
+	heirs, given, taken := map[ServiceKey]ServiceKey{}, make([]bool, len(gone)), make([]bool, len(added))
 	for _, p := range pairs {
-		if !taken[p.from] && !taken[p.to] {
-			heirs[p.from], taken[p.from], taken[p.to] = p.to, true, true
+		if !given[p.from] && !taken[p.to] {
+			heirs[gone[p.from]], given[p.from], taken[p.to] = added[p.to], true, true
 		}
 	}
 	return heirs
@@ -68,6 +70,14 @@ func keysNotIn(keys, others []ServiceKey) []ServiceKey {
 		_, found := slices.BinarySearchFunc(others, k, ServiceKey.Compare)
 		return found
 	})
+}
+
+// withSizes returns the service, or nil, and the size of each key.
+func (t Table) withSizes(keys []ServiceKey) (services []*Service, sizes []int) {
+	for _, k := range keys {
+		services, sizes = append(services, t.Service(k)), append(sizes, k.size())
+	}
+	return services, sizes
 }
 
 // size counts the ports of k, once for each protocol.

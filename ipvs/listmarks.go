@@ -36,6 +36,7 @@ type listIndex struct {
 	keys      []ServiceKey // sorted
 	byMark    map[uint32]ServiceKey
 	byAddress map[netip.Addr][]ServiceKey
+	spans     map[portSpace][]span // see disjointSpans
 }
 
 func (x *listIndex) at(a netip.Addr) []ServiceKey {
@@ -119,7 +120,7 @@ func (t Table) withListMarks(before ListMarks, services Table) Table {
 	if t.counts.lists == 0 && t.lists == nil && before.IsZero() {
 		return t
 	}
-	next := &listIndex{ListMarks{map[ServiceKey]uint32{}, before.Last}, nil, map[uint32]ServiceKey{}, map[netip.Addr][]ServiceKey{}}
+	next := &listIndex{ListMarks{map[ServiceKey]uint32{}, before.Last}, nil, map[uint32]ServiceKey{}, map[netip.Addr][]ServiceKey{}, nil}
 	if t.counts.lists > 0 {
 		for s := range t.Services() {
 			if k := s.Key; k.IsList() {
@@ -130,7 +131,7 @@ func (t Table) withListMarks(before ListMarks, services Table) Table {
 		next.assign(before.Marks, heirs(services, t, former, next.keys), t.ownMarks())
 	}
 	if !next.Equal(t.ListMarks()) {
-		t.lists = next
+		t.lists, next.spans = next, disjointSpans(next.keys)
 	}
 	return t
 }

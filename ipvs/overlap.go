@@ -6,32 +6,69 @@ import (
 	"slices"
 )
 
-// sharedPorts calls found for each run of n ports that keys[i] and keys[j] share in one protocol, with i < j. It sorts
-// the ranges of an address once, because 500 lists have a billion pairs of ranges.
-func sharedPorts(keys []ServiceKey, found func(i, j, n int)) {
-	type space struct {
-		netip.Addr
-		Protocol
-	}
-	spaces := map[space][]uint64{} // first port, last port and index in one number, which sorts fast
+// A span is a range of ports and the index of its key. It is one number, which sorts fast, by the first port.
+type span uint64
+
+func (s span) first() int { return int(s >> 48) }
+func (s span) last() int  { return int(uint16(s >> 32)) }
+func (s span) index() int { return int(uint32(s)) }
+
+type portSpace struct {
+	address  netip.Addr
+	protocol Protocol
+}
+
+// spansOf sorts the ranges of the keys, because 500 lists on one address have a billion pairs of ranges.
+func spansOf(keys []ServiceKey) map[portSpace][]span {
+	spaces := map[portSpace][]span{}
 	for i, k := range keys {
 		for _, p := range k.Protocols() {
-			spans := spaces[space{k.Addr, p}]
+			spans := spaces[portSpace{k.Addr, p}]
 			for r := range k.ranges {
-				spans = append(spans, uint64(r.First)<<48|uint64(r.Last)<<32|uint64(i))
+				spans = append(spans, span(r.First)<<48|span(r.Last)<<32|span(i))
 			}
-			spaces[space{k.Addr, p}] = spans
+			spaces[portSpace{k.Addr, p}] = spans
 		}
 	}
-	type span struct{ last, index int }
 	for _, spans := range spaces {
 		slices.Sort(spans)
+	}
+	return spaces
+}
+
+// disjointSpans is spansOf, or nil if two keys share a port.
+func disjointSpans(keys []ServiceKey) map[portSpace][]span {
+	spaces := spansOf(keys)
+	for _, spans := range spaces {
+		for i, s := range spans[1:] {
+			if s.first() <= spans[i].last() {
+				return nil
+			}
+		}
+	}
+	return spaces
+}
+
+// candidates returns the lists that may have a port: at most one in a valid table.
+func (x *listIndex) candidates(p Protocol, to netip.AddrPort) []ServiceKey {
+	if x == nil || x.spans == nil {
+		return x.at(to.Addr())
+	}
+	spans := x.spans[portSpace{to.Addr(), p}]
+	if after, _ := slices.BinarySearch(spans, span(to.Port())<<48|(1<<48-1)); after > 0 {
+		return x.keys[spans[after-1].index():][:1]
+	}
+	return nil
+}
+
+// sharedPorts calls found for each run of n ports that keys[i] and keys[j] share in one protocol, with i < j.
+func sharedPorts(keys []ServiceKey, found func(i, j, n int)) {
+	for _, spans := range spansOf(keys) {
 		var open []span
-		for _, packed := range spans {
-			first, s := int(packed>>48), span{int(uint16(packed >> 32)), int(uint32(packed))}
-			open = slices.DeleteFunc(open, func(o span) bool { return o.last < first })
+		for _, s := range spans {
+			open = slices.DeleteFunc(open, func(o span) bool { return o.last() < s.first() })
 			for _, o := range open {
-				found(min(o.index, s.index), max(o.index, s.index), min(o.last, s.last)-first+1)
+				found(min(o.index(), s.index()), max(o.index(), s.index()), min(o.last(), s.last())-s.first()+1)
 			}
 			open = append(open, s)
 		}

@@ -14,7 +14,7 @@ import (
 func TestOverlapsAgreeWithEachPort(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var services []Service
-		for range 6 {
+		for range rapid.IntRange(1, 6).Draw(t, "services") {
 			var ports []string
 			for _, first := range rapid.SliceOfN(rapid.IntRange(65520, 65535), 1, 3).Draw(t, "first") {
 				ports = append(ports, fmt.Sprint(first, "-", rapid.IntRange(first, 65535).Draw(t, "last")))
@@ -43,6 +43,13 @@ func TestOverlapsAgreeWithEachPort(t *testing.T) {
 				}
 			}
 			return n
+		}
+		for port := uint16(65519); port != 0; port++ {
+			to := netip.AddrPortFrom(keys[0].Addr, port)
+			want := slices.IndexFunc(keys, func(k ServiceKey) bool { return k.Covers(TCP, to) })
+			if got := table.ServiceFor(TCP, to); (got != nil) != (want >= 0) || got != nil && got.Key != keys[want] {
+				t.Fatalf("%s has the service %v, want number %d of %v", to, got, want, keys)
+			}
 		}
 		var shared [6][6]int
 		sharedPorts(keys, func(i, j, n int) { shared[i][j] += n })

@@ -193,7 +193,7 @@ func (k ServiceKey) meets(o PortRange) bool {
 
 // ServiceFor returns the service that gets packets without a foreign firewall mark, or nil.
 func (t Table) ServiceFor(p Protocol, to netip.AddrPort) *Service {
-	for _, k := range t.lists.at(to.Addr()) {
+	for _, k := range t.lists.candidates(p, to) {
 		if k.Covers(p, to) {
 			return t.Service(k)
 		}
