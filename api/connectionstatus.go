@@ -25,7 +25,7 @@ type ConnectionStatus struct {
 	SNAT *SNATStatus `json:"snat,omitempty"` // nil: no service has source NAT, or the conntrack table has not been read
 }
 
-// SNATStatus says how near a director is to the limits of source NAT. It is measured every 2 to 30 s.
+// SNATStatus says how near a director is to the limits of source NAT. It is measured every 2 to 90 s.
 type SNATStatus struct {
 	Translations int `json:"translations"` // conntrack entries of services with source NAT, closed connections included
 
@@ -38,6 +38,17 @@ type SNATStatus struct {
 
 	Entries    int `json:"entries"`     // of the whole conntrack table
 	EntryLimit int `json:"entry_limit"` // net.netfilter.nf_conntrack_max; 0: none
+
+	Demand SNATDemand `json:"demand,omitzero"` // zero: this director forwards no such connection
+}
+
+// SNATDemand describes the port of a server that needs the most source addresses.
+type SNATDemand struct {
+	Protocol  string `json:"protocol"`  // "tcp" or "udp"
+	Server    string `json:"server"`    // with its port
+	Rate      int    `json:"rate"`      // new connections a second
+	Open      int    `json:"open"`      // connections
+	Addresses int    `json:"addresses"` // that both need together
 }
 
 // A SyncPath is the way of a director's sync records to one other director.

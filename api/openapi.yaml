@@ -1422,6 +1422,17 @@ components:
         server: {type: string, description: "The server, with its port."}
         entries: {type: integer, description: "Entries of the whole conntrack table."}
         entry_limit: {type: integer, description: "The sysctl net.netfilter.nf_conntrack_max, or 0 for no limit."}
+        demand: {$ref: "#/components/schemas/SNATDemand"}
+    SNATDemand:
+      type: object
+      description: The port of a server that needs the most source addresses. Missing if the director forwards no connection with snat.
+      required: [protocol, server, rate, open, addresses]
+      properties:
+        protocol: {type: string, description: "tcp or udp."}
+        server: {type: string, description: "The server, with its port."}
+        rate: {type: integer, description: "New connections a second."}
+        open: {type: integer, description: "Open connections."}
+        addresses: {type: integer, description: "Source addresses that the new and the open connections need."}
     SyncPath:
       type: object
       description: The way of a director's sync records to one other director.

@@ -1,11 +1,19 @@
 package e2e_test
 
 import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
 	"net/netip"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
 	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
@@ -59,5 +67,66 @@ func TestNATReusedPortsAfterMove(t *testing.T) {
 	s.mustWork("the same ports", open())
 	if repeated := s.repeatedHandshakes(s.client) - before; repeated > 0 {
 		s.fail("%d of %d connections have repeated their SYN", repeated, len(first))
+	}
+}
+
+// TestNATBusyMoves moves connections there and back while their data is under way. Conntrack must then follow their ACKs:
+// otherwise it gives them its timeout for unacknowledged data, and not the five days of an established connection.
+func TestNATBusyMoves(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
+	const flows, day = 4, 24 * 60 * 60
+	s := newLab(t, aPair, sourceNAT, slowly)
+	s.ports = s.ports[:1]
+	owner := s.startWith(natPortTable)
+	s.net().Impair(s.client, "eth0", netlab.Impairment{Delay: 30 * time.Millisecond})
+	conns := map[netip.AddrPort]net.Conn{}
+	for i := range flows {
+		conn, err := netlab.Dial(s.client, net.Dialer{Timeout: deadAfter, KeepAlive: -1}, s.targets()[i%2].String())
+		must(t, err)
+		defer conn.Close()
+		conns[netip.MustParseAddrPort(conn.LocalAddr().String())] = conn
+	}
+	echo := func(conn net.Conn, size int) error {
+		data, late := make([]byte, size), conn.SetDeadline(time.Now().Add(time.Minute))
+		_, unsent := conn.Write(data)
+		_, err := io.ReadFull(conn, data)
+		return errors.Join(late, unsent, err)
+	}
+	await := func(n *node, what string, good func(conntrack.Translation) bool) {
+		table := netlab.Open(s.net(), n.ns, func() (*conntrack.Table, error) { return conntrack.Open(0) })
+		s.await(what+" on "+n.name, func() error {
+			found := 0
+			err := table.Each(func(one conntrack.Translation) error {
+				if conns[one.Client] == nil {
+					return nil
+				} else if found++; !good(one) {
+					return fmt.Errorf("%+v", one)
+				}
+				return nil
+			})
+			if err == nil && found < flows {
+				err = fmt.Errorf("%d of %d entries", found, flows)
+			}
+			return err
+		})
+	}
+	for range 2 {
+		owner = s.others(owner)[0]
+		await(owner, "copies without sequence numbers", func(one conntrack.Translation) bool { return !one.Used })
+		var busy errgroup.Group
+		var moved atomic.Bool
+		for _, conn := range conns {
+			busy.Go(func() (err error) {
+				for err == nil && !moved.Load() {
+					err = echo(conn, 20_000)
+				}
+				return errors.Join(err, echo(conn, 200_000)) // more than a window
+			})
+		}
+		owner.mustHA("transfer", owner.name)
+		s.awaitOwners(api.DefaultGroup)
+		moved.Store(true)
+		must(t, busy.Wait())
+		await(owner, "whole timeouts", func(one conntrack.Translation) bool { return one.Used && one.Timeout > day })
 	}
 }

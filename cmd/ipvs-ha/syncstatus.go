@@ -44,7 +44,8 @@ director may drop connections that are younger. With groups of anycast addresses
 directors send connections, and these columns show the worst path to each.
 
 If a service has snat, a second table shows the limits of source NAT: the entries of each
-conntrack table, and the ports in use towards the server that has the fewest left.
+conntrack table, and the ports in use towards the server that has the fewest left. A line
+below it says how many source addresses the busiest server needs at the present rate.
 
 --check is for monitoring: it prints only the standbys that may lack connections, or that
 new ones do not reach, and exits with status 1 if there are any. It ignores problems that
@@ -187,6 +188,7 @@ func (r syncReport) print(out io.Writer) error {
 // printSNAT prints how near the directors are to the limits of source NAT, if a service has that.
 func (r syncReport) printSNAT(out io.Writer) error {
 	w, head := newColumns(out), "\nNODE\tTRANSLATIONS\tCONNTRACK\tPORTS\tFULLEST\n"
+	var most api.SNATDemand
 	for _, d := range r.Directors {
 		if d.Connections == nil || d.Connections.SNAT == nil {
 			continue
@@ -197,6 +199,13 @@ func (r syncReport) printSNAT(out io.Writer) error {
 		}
 		fmt.Fprintf(w, "%s%s\t%d\t%s\t%s\t%s\n", head, d.Name, s.Translations, useText(s.Entries, s.EntryLimit), useText(s.Ports, s.PortLimit), fullest)
 		head = ""
+		if cmp.Or(s.Demand.Addresses-most.Addresses, s.Demand.Rate-most.Rate) > 0 {
+			most = s.Demand
+		}
+	}
+	if most.Addresses > 0 {
+		fmt.Fprintf(w, "\nSource addresses needed: %d, for %s to %s with %d new connections a second and %d open.\n",
+			most.Addresses, most.Protocol, most.Server, most.Rate, most.Open)
 	}
 	return w.Flush()
 }

@@ -145,4 +145,7 @@ func TestStatusSyncShowsTheLimitsOfSNAT(t *testing.T) {
 d1    50000         52429 of 65536 (80 %)  32256 of 64512 (50 %)  tcp from 10.9.0.100 to 10.9.0.21:80
 d3    0             7                      0 of 64512 (0 %)       -
 `, limits)
+	c.agent.status.Nodes[0].Connections.SNAT.Demand = api.SNATDemand{Protocol: "tcp", Server: "10.9.0.21:80", Rate: 2000, Open: 40, Addresses: 3}
+	_, demand, _ := strings.Cut(c.must("", "status", "sync"), limits)
+	c.want("the demand", "\nSource addresses needed: 3, for tcp to 10.9.0.21:80 with 2000 new connections a second and 40 open.\n", demand)
 }

@@ -3,7 +3,6 @@ package natsync
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -18,12 +17,15 @@ import (
 )
 
 const (
-	// maxSnapshot is the size of the largest list that a director receives, in bytes: eight million entries over IPv4.
-	maxSnapshot = 256 << 20
-	// maxTouched is the number of tuples that the stream may change during one comparison.
-	maxTouched = 1 << 21
-	// maxPause is well below the time after which conntrack forgets a half-closed connection.
-	maxPause = 20 * time.Second
+	// minCapacity is the least number of entries for which a comparison has room. It grows with nf_conntrack_max.
+	minCapacity = 1 << 22
+	// largestRecord is the size of a record with IPv6, in bytes.
+	largestRecord = 80
+	// maxClosed is the number of closed connections in a comparison. They only keep their ports from being used too
+	// soon, and at a high rate they are nearly all entries.
+	maxClosed = 1 << 19
+	// maxPause is well below minHalfClosed and maxRestored.
+	maxPause = time.Minute
 	// defaultUDP is the timeout of IPVS for UDP.
 	defaultUDP = 300 * time.Second
 )
@@ -54,13 +56,18 @@ func tuples(t conntrack.Translation) (request, reply key) {
 
 // A round is a comparison that is under way.
 type round struct {
-	touched map[key]bool // the tuples about which the stream has said something newer than the owner's list; Keeper.mu guards it
+	touched  map[key]bool // the tuples about which the stream has said something newer than the owner's list; Keeper.mu guards it
+	capacity int          // in entries
+	partial  bool         // it has left out closed connections of this kernel
 }
+
+// overrun reports whether the stream has changed both tuples of more entries than two full tables have.
+func (r *round) overrun() bool { return len(r.touched)/4 >= r.capacity }
 
 // touch keeps the comparisons from undoing a record. The caller holds k.mu.
 func (k *Keeper) touch(t conntrack.Translation) {
 	for r := range k.rounds {
-		if request, reply := tuples(t); len(r.touched) < maxTouched {
+		if request, reply := tuples(t); !r.overrun() {
 			r.touched[request], r.touched[reply] = true, true
 		}
 	}
@@ -73,7 +80,7 @@ type state struct {
 	scales        conntrack.Scales
 	assured, used bool
 	slot          slot.ID
-	told          bool // the owner has the entry too
+	stays         bool // the owner has the entry too, or it is closed and soon expires
 }
 
 // lags reports whether the copy needs the state of t. Its timeout may fall a little behind, so that a busy
@@ -89,7 +96,7 @@ func (k *Keeper) Write(ctx context.Context, w io.Writer, ids slot.Set) error {
 	held := k.holding(ids)
 	_, _ = out.Write(binary.BigEndian.AppendUint64(nil, uint64(held))) // Flush returns the error
 	if held&v.translating() != 0 {
-		err := k.each(ctx, v, held, func(t conntrack.Translation) error {
+		_, err := k.each(ctx, v, held, func(t conntrack.Translation) error {
 			_, err := out.Write(conntrack.Record{Translation: t, Owner: true}.Append(out.AvailableBuffer()))
 			return err
 		})
@@ -111,23 +118,47 @@ func (k *Keeper) holding(ids slot.Set) slot.Set {
 	return ids
 }
 
-// each calls f for this kernel's translations in these slots.
-func (k *Keeper) each(ctx context.Context, v *view, ids slot.Set, f func(conntrack.Translation) error) error {
+// each calls f for this kernel's translations in these slots, and reports whether it has left out closed ones.
+func (k *Keeper) each(ctx context.Context, v *view, ids slot.Set, f func(conntrack.Translation) error) (partial bool, err error) {
 	kernel, err := k.opened()
 	if err != nil {
-		return err
+		return false, err
 	}
-	return kernel.Each(func(t conntrack.Translation) error {
-		if err := ctx.Err(); err != nil || !ids.Has(v.slot(t)) || !v.has(t) {
-			return err
+	closed := 0
+	c, err := walk(ctx, kernel, v, func(t conntrack.Translation, ours bool) error {
+		if !ours || !ids.Has(v.slot(t)) {
+			return nil
+		}
+		if t.Closed() {
+			if closed++; closed > k.maxClosed {
+				return nil
+			}
 		}
 		return f(t)
 	})
+	if err == nil {
+		k.counted.Store(&c)
+	}
+	return closed > k.maxClosed, err
+}
+
+// capacity returns the number of entries for which a comparison has room: all that this kernel could hold.
+func (k *Keeper) capacity() int {
+	var entries, limit int
+	if kernel, err := k.opened(); err == nil { // the pass reports a failure
+		entries, limit, _ = kernel.Count()
+	}
+	return max(minCapacity, limit, 2*entries)
 }
 
 // Pause returns the longest time between two comparisons of a slot: only they keep a copy from expiring.
 func (k *Keeper) Pause() time.Duration {
-	return min(cmp.Or(time.Duration(k.view.Load().table.Timeouts().UDP)*time.Second, defaultUDP)/4, maxPause)
+	v := k.view.Load()
+	pause := min(v.udpTimeout()/4, maxPause)
+	if tcp := time.Duration(v.table.Timeouts().TCP) * time.Second; tcp != 0 { // conntrack's timeout may be just as short
+		pause = min(pause, max(tcp/4, maxPause/3))
+	}
+	return pause
 }
 
 // Compare makes this kernel's translations in these slots like those of their owner. fetch opens what the owner's Write
@@ -138,7 +169,7 @@ func (k *Keeper) Compare(ctx context.Context, owner string, ids slot.Set, fetch 
 	if ids &= v.translating(); ids == 0 {
 		return nil
 	}
-	r := &round{touched: map[key]bool{}}
+	r := &round{touched: map[key]bool{}, capacity: k.capacity()}
 	k.mu.Lock()
 	k.rounds[r] = true
 	k.mu.Unlock()
@@ -149,15 +180,16 @@ func (k *Keeper) Compare(ctx context.Context, owner string, ids slot.Set, fetch 
 	}()
 	// This kernel comes first: what the owner lacks afterwards is not merely newer than its list.
 	own := map[key]state{}
-	err := k.each(ctx, v, ids, func(t conntrack.Translation) error {
-		own[keyOf(t)] = state{timeout: t.Timeout, tcp: t.State, scales: t.Scales, used: t.Used, assured: t.Assured, slot: v.slot(t)}
+	var err error
+	r.partial, err = k.each(ctx, v, ids, func(t conntrack.Translation) error {
+		own[keyOf(t)] = state{timeout: t.Timeout, tcp: t.State, scales: t.Scales, used: t.Used, assured: t.Assured, slot: v.slot(t), stays: t.Closed()}
 		return nil
 	})
 	if err != nil {
 		return fmt.Errorf("read this host's translations of source NAT: %w", err)
 	}
 	asked := k.now()
-	told, err := receive(fetch, ids)
+	told, err := receive(fetch, ids, int64(r.capacity)*largestRecord)
 	if err == nil {
 		err = k.repair(ctx, v, ids, r, own, told, asked)
 	}
@@ -179,18 +211,18 @@ func (k *Keeper) Compare(ctx context.Context, owner string, ids slot.Set, fetch 
 }
 
 // receive returns the records that Write has sent, if they cover these slots.
-func receive(fetch func() (io.ReadCloser, error), ids slot.Set) ([]byte, error) {
+func receive(fetch func() (io.ReadCloser, error), ids slot.Set, maxBytes int64) ([]byte, error) {
 	stream, err := fetch()
 	if err != nil {
 		return nil, err
 	}
 	var list bytes.Buffer
-	_, err = list.ReadFrom(io.LimitReader(stream, maxSnapshot))
+	_, err = list.ReadFrom(io.LimitReader(stream, maxBytes))
 	switch err = errors.Join(err, stream.Close()); {
 	case err != nil:
 		return nil, err
-	case list.Len() == maxSnapshot:
-		return nil, fmt.Errorf("they take more than %d MiB", maxSnapshot>>20)
+	case int64(list.Len()) == maxBytes:
+		return nil, fmt.Errorf("they take more than %d MiB, and do not fit into this host's table: raise net.netfilter.nf_conntrack_max", maxBytes>>20)
 	case list.Len() < 8 || ids&^slot.Set(binary.BigEndian.Uint64(list.Bytes())) != 0:
 		return nil, errMoved
 	}
@@ -206,7 +238,7 @@ func (k *Keeper) repair(ctx context.Context, v *view, ids slot.Set, r *round, ow
 			return nil
 		}
 		s, found := own[keyOf(t)]
-		if s.told = true; found {
+		if s.stays = true; found {
 			own[keyOf(t)] = s
 		}
 		// A former owner's sequence numbers are stale. If the connection returned, conntrack would miss its ACKs and resets.
@@ -214,13 +246,13 @@ func (k *Keeper) repair(ctx context.Context, v *view, ids slot.Set, r *round, ow
 		action := conntrack.Force
 		if s.used && !t.Closed() && !k.during(&k.arriving) {
 			action = conntrack.Renew
-		} else if found && !s.lags(t) {
+		} else if found && !s.lags(t) || !found && t.Closed() && r.partial {
 			return nil
 		}
 		switch request, reply := tuples(t); {
 		case k.cfg.Holds(id):
 			return errMoved
-		case len(r.touched) >= maxTouched:
+		case r.overrun():
 			return errors.New("they change faster than this host compares them")
 		case t.Timeout > age && !r.touched[request] && !r.touched[reply]:
 			t.Timeout -= age
@@ -251,7 +283,7 @@ func (k *Keeper) removeStale(ctx context.Context, v *view, owner string, ids slo
 	stale, now := map[key]bool{}, k.now()
 	for one, s := range own {
 		switch since, known := before[s.slot][one]; {
-		case s.told:
+		case s.stays:
 		case !known:
 			after[s.slot][one] = now
 		case asked-since < moveTime:
@@ -268,7 +300,7 @@ func (k *Keeper) removeStale(ctx context.Context, v *view, owner string, ids slo
 	if len(stale) == 0 {
 		return nil
 	}
-	return k.each(ctx, v, ids, func(t conntrack.Translation) error {
+	_, err := k.each(ctx, v, ids, func(t conntrack.Translation) error {
 		if id := v.slot(t); stale[keyOf(t)] && !k.cfg.Holds(id) {
 			k.mu.Lock()
 			defer k.unlock()
@@ -276,6 +308,7 @@ func (k *Keeper) removeStale(ctx context.Context, v *view, owner string, ids slo
 		}
 		return nil
 	})
+	return err
 }
 
 // Unproven returns the slots with source NAT for which no comparison has succeeded that began after since.

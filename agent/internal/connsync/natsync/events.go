@@ -103,6 +103,9 @@ func (k *Keeper) records(events []conntrack.Event, places map[key]int) (records 
 		if !v.has(e.Translation) {
 			continue
 		}
+		if e.New {
+			k.meter.count(target{e.Protocol, e.Server})
+		}
 		r, tell := k.handle(e, held.Has(v.slot(e.Translation)))
 		if !tell {
 			continue

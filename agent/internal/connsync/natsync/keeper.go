@@ -5,12 +5,14 @@
 //   - events.go turns this kernel's changes into records, which livesync streams;
 //   - take.go decides what another director's record may change;
 //   - compare.go repairs the differences to an owner, in each round of a conns.Follower;
-//   - usage.go measures the limits, and reports the faults.
+//   - usage.go measures the limits, and reports the faults;
+//   - demand.go says how many source addresses the traffic needs.
 //
 // No copy outlives its original by design: it would get the answers for the next client with that port.
 package natsync
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -52,15 +54,18 @@ type Config struct {
 // A Keeper is the only writer of this kernel's copies of translations. It opens no socket while the table has no source
 // NAT. It is safe for concurrent use.
 type Keeper struct {
-	cfg    Config
-	now    func() time.Duration
-	gather time.Duration
-	view   atomic.Pointer[view] // Set writes it
-	wake   notify.Ping          // the view has changed
-	due    atomic.Uint64        // a slot.Set: see Due
-	report atomic.Pointer[report]
-	events atomic.Pointer[listener] // nil = none; Run writes it
-	slots  [slot.Count]copies
+	cfg       Config
+	now       func() time.Duration
+	gather    time.Duration
+	maxClosed int
+	view      atomic.Pointer[view] // Set writes it
+	wake      notify.Ping          // the view has changed
+	due       atomic.Uint64        // a slot.Set: see Due
+	report    atomic.Pointer[report]
+	counted   atomic.Pointer[census] // by a comparison, until Run takes it
+	meter     meter
+	events    atomic.Pointer[listener] // nil = none; Run writes it
+	slots     [slot.Count]copies
 
 	leaving, arriving atomic.Int64 // until when a planned move from or to this host may last, since boot
 	moves             notify.Ping  // one has begun
@@ -93,7 +98,7 @@ type refusal struct {
 
 // New returns a Keeper with an empty table.
 func New(c Config) *Keeper {
-	k := &Keeper{cfg: c, now: boottime.Now, gather: gather, wake: notify.NewPing(), moves: notify.NewPing(), rounds: map[*round]bool{}}
+	k := &Keeper{cfg: c, now: boottime.Now, gather: gather, maxClosed: maxClosed, wake: notify.NewPing(), moves: notify.NewPing(), rounds: map[*round]bool{}}
 	k.view.Store(newView(newServices(ipvs.Table{}), nil))
 	return k
 }
@@ -145,6 +150,10 @@ func (s *services) has(t conntrack.Translation) bool {
 		(s.vips()[t.Source.Addr()] || slices.Contains(service.SourceAddresses(), t.Source.Addr()))
 }
 
+func (s *services) udpTimeout() time.Duration {
+	return cmp.Or(time.Duration(s.table.Timeouts().UDP)*time.Second, defaultUDP)
+}
+
 func (v *view) slot(t conntrack.Translation) slot.ID { return v.slots.Home(t.Service.Addr()) }
 
 // Set gives k the newest table, and the slots whose lease this host has. One goroutine calls it. It does not block.
@@ -186,7 +195,7 @@ func (k *Keeper) Due() slot.Set { return slot.Set(k.due.Load()) & k.view.Load().
 func (k *Keeper) Run(ctx context.Context) error {
 	defer k.close()
 	tended := k.view.Load().services // all its translations may still be in the kernel
-	var next time.Duration
+	var next, took time.Duration
 	for ctx.Err() == nil {
 		v, now := k.view.Load(), k.now()
 		if !v.table.UsesSNAT() && !tended.table.UsesSNAT() {
@@ -199,14 +208,21 @@ func (k *Keeper) Run(ctx context.Context) error {
 			continue
 		}
 		k.resume(v.slots.InUse())
-		if now >= next {
+		if counted := k.counted.Swap(nil); now >= next || counted != nil {
+			var c census
+			if counted != nil && tended == v.services {
+				c = *counted
+			}
 			deaf := k.listen()
-			r, err := k.tend(ctx, v, tended)
+			r, err := k.tend(ctx, v, tended, c)
+			if c == nil {
+				took = k.now() - now
+			}
 			if r.failure = errors.Join(err, deaf); err == nil {
 				tended = v.services
 			}
 			k.report.Store(&r)
-			if next = now + tendPause(k.now()-now); !tended.table.UsesSNAT() && !v.table.UsesSNAT() {
+			if next = now + tendPause(took); !tended.table.UsesSNAT() && !v.table.UsesSNAT() {
 				continue
 			}
 		}

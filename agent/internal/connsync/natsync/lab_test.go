@@ -93,12 +93,18 @@ type director struct {
 	limit   atomic.Int64 // of its table; 0 = the kernel's
 	hurried atomic.Int64
 	opens   atomic.Int64
+	passes  atomic.Int64
 }
 
 // limited is a kernel with the limit of a director, because all namespaces share nf_conntrack_max.
 type limited struct {
 	*conntrack.Table
-	limit *atomic.Int64
+	limit, passes *atomic.Int64
+}
+
+func (l limited) Each(each func(conntrack.Translation) error) error {
+	l.passes.Add(1)
+	return l.Table.Each(each)
 }
 
 func (l limited) Count() (entries, limit int, err error) {
@@ -138,7 +144,7 @@ func newLab(t testing.TB) (d1, d2, d3 *director) {
 			Open: func() (Kernel, error) {
 				d.opens.Add(1)
 				table, err := conntrack.Open(int(ns))
-				return limited{table, &d.limit}, err
+				return limited{table, &d.limit, &d.passes}, err
 			},
 			Local: func() (map[netip.Addr]bool, error) {
 				return map[netip.Addr]bool{netip.AddrFrom4([4]byte{10, 9, 0, byte(11 + i)}): true}, nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net/netip"
 	"strings"
 	"time"
@@ -18,32 +19,61 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// tendPause returns the time between two passes over the kernel's table that take so long.
+// tendPause returns the time between two passes over the kernel's table that take so long. At its limit, the
+// comparisons make all passes.
 func tendPause(took time.Duration) time.Duration {
-	return min(max(2*time.Second, 50*took), 30*time.Second)
+	return min(max(2*time.Second, 50*took), maxPause*3/2)
 }
 
 // A report is the result of a pass. It is immutable.
 type report struct {
 	status  *api.SNATStatus // nil = the pass has failed
 	fullest slot.ID         // of the ports in status
+	needed  int             // source addresses, for the server of those ports
 	failure error
 }
 
 // A pool is the ports that clients share.
 type pool struct {
-	protocol uint8
-	source   netip.Addr
-	server   netip.AddrPort
+	target
+	source netip.Addr
 }
 
 func (p pool) compare(o pool) int {
 	return cmp.Or(cmp.Compare(p.protocol, o.protocol), p.source.Compare(o.source), p.server.Compare(o.server))
 }
 
-// tend passes over the kernel's table. It counts the ports, deletes the translations that only the services in before
-// have, and assures the UDP flows whose event was lost.
-func (k *Keeper) tend(ctx context.Context, v *view, before *services) (r report, err error) {
+// A census is the ports that a pass has found in use.
+type census map[pool]struct{ all, open int }
+
+// walk passes over the kernel's table, and tells f whether each translation belongs to v. On the way it counts the ports,
+// and assures the UDP flows whose event was lost.
+func walk(ctx context.Context, kernel Kernel, v *view, f func(t conntrack.Translation, ours bool) error) (census, error) {
+	c := census{}
+	return c, kernel.Each(func(t conntrack.Translation) error {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if !v.has(t) {
+			return f(t, false)
+		}
+		p := pool{target{t.Protocol, t.Server}, t.Source.Addr()}
+		n := c[p]
+		if n.all++; !t.Closed() {
+			n.open++
+		}
+		if c[p] = n; t.Protocol == unix.IPPROTO_UDP && !t.Assured {
+			if err := kernel.Assure(t); err != nil {
+				return err
+			}
+		}
+		return f(t, true)
+	})
+}
+
+// tend measures the limits. Without the census of a comparison it makes a pass, which also deletes the translations that
+// only the services in before have.
+func (k *Keeper) tend(ctx context.Context, v *view, before *services, c census) (r report, err error) {
 	kernel, err := k.opened()
 	if err != nil {
 		return r, err
@@ -53,38 +83,50 @@ func (k *Keeper) tend(ctx context.Context, v *view, before *services) (r report,
 		k.local = local
 		k.mu.Unlock()
 	}
-	s, used := &api.SNATStatus{PortLimit: conntrack.SourcePorts}, map[pool]int{}
-	err = kernel.Each(func(t conntrack.Translation) error {
-		switch {
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case v.has(t):
-			s.Translations++
-			used[pool{t.Protocol, t.Source.Addr(), t.Server}]++
-			if t.Protocol == unix.IPPROTO_UDP && !t.Assured {
-				return kernel.Assure(t)
+	if c == nil {
+		c, err = walk(ctx, kernel, v, func(t conntrack.Translation, ours bool) error {
+			if !ours && before.has(t) && !k.view.Load().has(t) {
+				return kernel.Remove(t)
 			}
-		case before.has(t) && !k.view.Load().has(t):
-			return kernel.Remove(t)
-		}
-		return nil
-	})
-	if err == nil {
-		s.Entries, s.EntryLimit, err = kernel.Count()
+			return nil
+		})
+	}
+	if r = c.report(v, k.meter.rates(k.now())); err == nil {
+		r.status.Entries, r.status.EntryLimit, err = kernel.Count()
 	}
 	if err != nil {
-		return r, fmt.Errorf("read the conntrack table: %w", err)
+		return report{}, fmt.Errorf("read the conntrack table: %w", err)
 	}
-	var fullest pool
-	for p, n := range used {
-		if n > s.Ports || n == s.Ports && p.compare(fullest) < 0 {
-			fullest, s.Ports = p, n
+	return r, nil
+}
+
+// report finds the fullest pool, and the server that needs the most source addresses.
+func (c census) report(v *view, rates map[target]float64) report {
+	s, open := &api.SNATStatus{PortLimit: conntrack.SourcePorts}, map[target]int{}
+	var fullest, busiest pool
+	for p, n := range c {
+		s.Translations += n.all
+		open[p.target] += n.open
+		if n.all > s.Ports || n.all == s.Ports && p.compare(fullest) < 0 {
+			fullest, s.Ports = p, n.all
 		}
 	}
 	if s.Ports > 0 {
 		s.Protocol, s.Source, s.Server = ipvs.Protocol(fullest.protocol).String(), fullest.source.String(), fullest.server.String()
 	}
-	return report{status: s, fullest: v.slots.Home(fullest.source)}, nil
+	demand, most := func(p pool) float64 { return v.demand(p.protocol, open[p.target], rates[p.target]) }, 0.0
+	for p := range c {
+		if d := demand(p); v.held.Has(v.slots.Home(p.source)) && (d > most || d == most && p.compare(busiest) < 0) {
+			busiest, most = p, d
+		}
+	}
+	if most > 0 {
+		s.Demand = api.SNATDemand{
+			Protocol: ipvs.Protocol(busiest.protocol).String(), Server: busiest.server.String(),
+			Rate: int(math.Round(rates[busiest.target])), Open: open[busiest.target], Addresses: int(math.Ceil(most)),
+		}
+	}
+	return report{status: s, fullest: v.slots.Home(fullest.source), needed: int(math.Ceil(demand(fullest)))}
 }
 
 // Status returns the use of the limits. It is nil without source NAT, and while it is not known.
@@ -107,8 +149,20 @@ func (k *Keeper) PortsFault() *fault.Fault {
 		return nil
 	}
 	s := r.status
-	return &fault.Fault{Code: fault.SNATPorts, Object: s.Protocol + " to " + s.Server, Message: fmt.Sprintf(
+	f := &fault.Fault{Code: fault.SNATPorts, Object: s.Protocol + " to " + s.Server, Message: fmt.Sprintf(
 		"uses %d %% or more of the %d ports of %s, and new connections fail near the limit", warnAt, s.PortLimit, s.Source)}
+	switch {
+	case r.needed > ipvs.MaxSNATAddresses:
+		f.Remedy = fmt.Sprintf("the present rate needs %d source addresses, and snat takes at most %d: add servers", r.needed, ipvs.MaxSNATAddresses)
+	case r.needed > 1:
+		f.Remedy = fmt.Sprintf("the present rate needs %d source addresses: list that many in the service's snat, or add servers", r.needed)
+	default: // the ports are left from a peak
+		f.Remedy = "the present rate needs one source address; for such peaks, list more in the service's snat, or add servers"
+	}
+	if s.Protocol == ipvs.UDP.String() {
+		f.Remedy += "; a shorter timeouts.udp also frees ports"
+	}
+	return f
 }
 
 // TableFault returns the fault of a conntrack table that is running out of room, or nil.
