@@ -94,7 +94,7 @@ func TestNATBusyMoves(t *testing.T) {
 	}
 	await := func(n *node, what string, good func(conntrack.Translation) bool) {
 		table := netlab.Open(s.net(), n.ns, func() (*conntrack.Table, error) { return conntrack.Open(0) })
-		s.await(what+" on "+n.name, func() error {
+		check := func() error {
 			found := 0
 			err := table.Each(func(one conntrack.Translation) error {
 				if conns[one.Client] == nil {
@@ -108,7 +108,8 @@ func TestNATBusyMoves(t *testing.T) {
 				err = fmt.Errorf("%d of %d entries", found, flows)
 			}
 			return err
-		})
+		}
+		s.await(what+" on "+n.name, func() error { return netlab.Enter(n.ns, check) })
 	}
 	for range 2 {
 		owner = s.others(owner)[0]

@@ -101,10 +101,14 @@ func (w *wire) entry() (Translation, map[string]string) {
 	must(w.t, err)
 	var e entry
 	one, _ := e.translation(message)
+	if one.Protocol == unix.IPPROTO_UDP { // an agent assures each
+		e.status |= assured
+	}
+	const synproxy = 24 // the kernel gives each entry from netlink an empty one
 	fields := map[string]string{}
 	for kind, value := range attributes(message[nl.SizeofNfgenmsg:]) {
 		switch kind {
-		case nl.CTA_ID, nl.CTA_USE, nl.CTA_TIMEOUT:
+		case nl.CTA_ID, nl.CTA_USE, nl.CTA_TIMEOUT, synproxy:
 		case nl.CTA_STATUS: // the answer may pass the owner at any time
 			fields["status"] = fmt.Sprintf("%b", e.status|seenReply)
 		case nl.CTA_PROTOINFO:

@@ -107,7 +107,7 @@ func (k *Keeper) resumeSlot(id slot.ID) {
 func (k *Keeper) restore(t conntrack.Translation) {
 	k.mu.Lock()
 	defer k.unlock()
-	if t = k.recent.update(t, k.now()); t.Timeout > conntrack.Expiring && t.State == t.CopyState() {
+	if t = k.recent.update(t, k.now()); t.Timeout > conntrack.Expiring && t.State == t.CopyState() && !t.Closed() {
 		t.Timeout = min(t.Timeout, maxRestored)
 		k.queue(t, conntrack.Offer)
 	}
