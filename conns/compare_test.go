@@ -10,9 +10,7 @@ func snapshotOf(t *testing.T, entries ...Connection) *snapshot {
 	t.Helper()
 	s := &snapshot{}
 	for _, c := range entries {
-		if err := s.add(&c); err != nil {
-			t.Fatal(err)
-		}
+		s.addRecord(appendRecord(nil, &c))
 	}
 	return s
 }

@@ -18,8 +18,8 @@ import (
 const (
 	minPause    = 2 * time.Second // between two rounds
 	maxPause    = time.Minute
-	maxRound    = time.Minute
-	comparisons = 3 // in a round, until the kernel has everything
+	maxRound    = 5 * time.Minute // both kernels may have tens of millions of closed connections to list
+	comparisons = 3               // in a round, until the kernel has everything
 
 	// A pause is idleShare times as long as the CPU time that this host needs to read its table. The active
 	// director reads an equally large table and also sends it, so each standby costs it less than 2 % of a CPU.
@@ -252,8 +252,9 @@ func (f *Follower) fetch(ctx context.Context, active string, to *feed) (*snapsho
 // whether the kernel then knew all connections, and sets the pause and the counts of s.
 func (f *Follower) repair(ctx context.Context, to *feed, s *Status, c comparison, began time.Duration) (proven bool, err error) {
 	for range comparisons {
+		var entries int
 		cost, err := timed(func() error {
-			c.own, err = take(ctx, f.Table)
+			c.own, entries, err = take(ctx, f.Table, c.active, c.partial)
 			return err
 		})
 		if err != nil {
@@ -274,7 +275,7 @@ func (f *Follower) repair(ctx context.Context, to *feed, s *Status, c comparison
 			f.unknown, s.Told, s.Guessed, s.Unlike = found.unknown, c.active.count, 0, 0
 		}
 		s.Guessed, s.Unlike = s.Guessed+found.guessed, s.Unlike+found.unlike
-		if s.Own = c.own.count; found.wrong.count == 0 {
+		if s.Own = entries; found.wrong.count == 0 {
 			return true, nil
 		}
 		// A busy table changes all the time, so an entry that was right once is not compared again.

@@ -66,3 +66,41 @@ func TestKernelFollower(t *testing.T) {
 		t.Errorf("%s has sent %d bytes", d.Interface, n)
 	}
 }
+
+// mostlyClosed is a table whose connections are in TIME_WAIT, except for every hundredth.
+type mostlyClosed struct{ many }
+
+func (t mostlyClosed) Each(ctx context.Context, each func(*conns.Connection) error) error {
+	n := 0
+	return t.many.Each(ctx, func(open *conns.Connection) error {
+		c := *open
+		if n++; n%100 != 0 {
+			c.State, c.Flags = 5, c.Flags|conns.Inactive
+		}
+		return each(&c)
+	})
+}
+
+// TestKernelManyClosed: a kernel gets all open connections, and a proof, although there are too many closed ones to copy.
+func TestKernelManyClosed(t *testing.T) {
+	const connections = 100_000
+	_, services := kinds()
+	d := enter(t, services...)
+	table := conns.NewTable(conns.BPF, func() ipvs.Table { return ipvs.TableOf(services...) })
+	defer table.Close()
+	f := &conns.Follower{Table: table, Empty: func() bool { return true }, Open: func(d ipvs.Daemon) (conns.Daemon, error) { return syncd.OpenInjector(d) }}
+	f.Fetch = func(ctx context.Context, _ string) (io.ReadCloser, error) {
+		var records bytes.Buffer
+		return io.NopCloser(&records), conns.Write(ctx, &records, mostlyClosed{connections})
+	}
+	s, open := f.Round(t.Context(), conns.Target{Active: "d1", Daemon: d}), 0
+	err := table.Each(t.Context(), func(c *conns.Connection) error {
+		if c.Flags&conns.Inactive == 0 {
+			open++
+		}
+		return nil
+	})
+	if err != nil || open != connections/100 || s.Proven == 0 || s.Own != s.Told || s.Own == connections {
+		t.Errorf("%d open connections, %v; %+v", open, err, s)
+	}
+}

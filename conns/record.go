@@ -163,6 +163,8 @@ func (r record) closing() bool {
 	return r[1] == unix.IPPROTO_TCP && r.flags()&(Inactive|Template) == Inactive
 }
 
+func (r record) phase() phase { return phaseOf(r[1], binary.BigEndian.Uint16(r[8:]), r.flags()) }
+
 // bound reports whether the entry of r is known to have a destination.
 func (r record) bound() bool { return r.flags()&local != 0 || r.flags()&(exact|unbound) == exact }
 

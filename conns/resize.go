@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"math"
 	"runtime"
@@ -26,6 +27,9 @@ const (
 	// the entries of all network namespaces, and skips as many as have expired meanwhile.
 	readSize = 64 << 10
 
+	// maxBuffered is the most of a list that is kept in memory, in bytes: about 450,000 entries over IPv4.
+	maxBuffered = 32 << 20
+
 	listAttempts = 5
 	// resizePause follows the first incomplete list. Each further pause is four times as long.
 	resizePause = 10 * time.Millisecond
@@ -34,10 +38,14 @@ const (
 // readList returns the kernel's list of connections with that name from net, a directory such as /proc/net. It reads the list again
 // if a resize may have cut it short. If the kernel needs more CPU time than limit for one list, the error is
 // ErrTooLarge.
-func readList(ctx context.Context, net fs.FS, name string, limit time.Duration) (*bytes.Buffer, error) {
+//
+// Of a list that exceeds maxBuffered, it returns only the last part. early gets the others, each with the header line. Such a list
+// is not read again.
+func readList(ctx context.Context, net fs.FS, name string, limit time.Duration, early func(io.Reader) error) (*bytes.Buffer, error) {
 	runtime.LockOSThread() // patient counts the time of one thread
 	defer runtime.UnlockOSThread()
 	var lines bytes.Buffer
+	passed := 0 // entries that early has got
 	read := func() error {
 		f, err := net.Open(name)
 		if err != nil {
@@ -45,8 +53,23 @@ func readList(ctx context.Context, net fs.FS, name string, limit time.Duration) 
 		}
 		defer f.Close()
 		lines.Reset()
-		_, err = lines.ReadFrom(bufio.NewReaderSize(&patient{ctx, f, limit}, readSize))
-		return err
+		from := bufio.NewReaderSize(&patient{ctx, f, limit}, readSize)
+		for {
+			room := int64(maxBuffered - bytes.MinRead - lines.Len()) // ReadFrom doubles a buffer that is fuller
+			if n, err := lines.ReadFrom(io.LimitReader(from, room)); err != nil || n < room {
+				return err
+			}
+			b := lines.Bytes()
+			header, whole := bytes.IndexByte(b, '\n')+1, bytes.LastIndexByte(b, '\n')+1
+			if header == whole {
+				return fmt.Errorf("list the kernel's connections: %w", bufio.ErrTooLong)
+			}
+			passed += bytes.Count(b[header:], []byte("\n"))
+			if err := early(bytes.NewReader(b[:whole])); err != nil {
+				return err
+			}
+			lines.Truncate(header + copy(b[header:], b[whole:]))
+		}
 	}
 	if _, err := fs.Stat(net, resizableFile); errors.Is(err, fs.ErrNotExist) {
 		return &lines, read()
@@ -63,13 +86,16 @@ func readList(ctx context.Context, net fs.FS, name string, limit time.Duration) 
 		if err != nil {
 			return nil, err
 		}
-		doubt := doubtList(max(bytes.Count(lines.Bytes(), []byte("\n"))-1, 0), before, after)
+		doubt := doubtList(passed+max(bytes.Count(lines.Bytes(), []byte("\n"))-1, 0), before, after)
 		if doubt == nil {
 			return &lines, nil
 		}
 		if attempt == listAttempts {
 			return nil, fmt.Errorf("the kernel's list of connections was incomplete %d times in a row: %w; "+
 				"this ends when the number of connections is steadier", attempt, doubt)
+		}
+		if passed > 0 {
+			return nil, fmt.Errorf("the kernel's list of connections is incomplete: %w; this ends when the number of connections is steadier", doubt)
 		}
 		if !notify.Sleep(ctx, pause) {
 			return nil, fmt.Errorf("the kernel's list of connections is incomplete: %w: %w", doubt, ctx.Err())

@@ -81,7 +81,7 @@ func TestListDuringResize(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				net := &scriptedNet{fixed: c.fixed, now: small, script: c.script}
-				lines, err := readList(t.Context(), net, "ip_vs_conn", math.MaxInt64)
+				lines, err := readList(t.Context(), net, "ip_vs_conn", math.MaxInt64, nil)
 				if net.reads != c.reads {
 					t.Errorf("read the list %d times, want %d", net.reads, c.reads)
 				}
@@ -107,7 +107,7 @@ func TestListDuringResizeEndsWithContext(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), resizePause/2)
 		defer cancel()
 		began, table := time.Now(), census{4096, 1000}
-		_, err := readList(ctx, &scriptedNet{now: table, script: []listing{{0, table}}}, "ip_vs_conn", math.MaxInt64)
+		_, err := readList(ctx, &scriptedNet{now: table, script: []listing{{0, table}}}, "ip_vs_conn", math.MaxInt64, nil)
 		if !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != resizePause/2 {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
@@ -117,7 +117,7 @@ func TestListDuringResizeEndsWithContext(t *testing.T) {
 func TestListWithoutCensus(t *testing.T) {
 	for _, services := range []string{"", "IP Virtual Server version 2\n", "(size=16)\n  -> 0A090015:0050 Route 1 many 0\n"} {
 		net := fstest.MapFS{"ip_vs_status": {}, "ip_vs": {Data: []byte(services)}, "ip_vs_conn": {Data: []byte(list)}}
-		if _, err := readList(t.Context(), net, "ip_vs_conn", math.MaxInt64); err == nil || !strings.Contains(err.Error(), "/proc/net/ip_vs:") {
+		if _, err := readList(t.Context(), net, "ip_vs_conn", math.MaxInt64, nil); err == nil || !strings.Contains(err.Error(), "/proc/net/ip_vs:") {
 			t.Errorf("%q: %v", services, err)
 		}
 	}
@@ -151,8 +151,33 @@ func (e *expiringNet) Read(b []byte) (n int, _ error) {
 
 func TestPageOfTheListIsReadAtOnce(t *testing.T) {
 	page := slices.Repeat([]string{strings.Repeat("x", 127) + "\n"}, 32)
-	got, err := readList(t.Context(), &expiringNet{lines: page}, originsFile, math.MaxInt64)
+	got, err := readList(t.Context(), &expiringNet{lines: page}, originsFile, math.MaxInt64, nil)
 	if err != nil || got.Len() != 4096 {
 		t.Errorf("read %d of 4096 bytes: %v", got.Len(), err)
+	}
+}
+
+// TestLongList: a long list is passed on in parts of whole lines, and a resize is still noticed.
+func TestLongList(t *testing.T) {
+	lines := strings.SplitAfter(list, "\n")
+	entries := maxBuffered/len(lines[1]) + 1000
+	for _, buckets := range []int{4096, 8192} {
+		net, got := &scriptedNet{now: census{4096, entries}, script: []listing{{entries, census{buckets, entries}}}}, 0
+		parse := func(r io.Reader) error {
+			var part strings.Builder
+			_, err := io.Copy(&part, r)
+			n := strings.Count(part.String(), "\n") - 1
+			if got += n; part.Len() > maxBuffered || part.String() != lines[0]+strings.Repeat(lines[1], n) {
+				t.Errorf("a part of %d bytes is too long, or no header with whole lines", part.Len())
+			}
+			return err
+		}
+		last, err := readList(t.Context(), net, "ip_vs_conn", math.MaxInt64, parse)
+		if err == nil {
+			err = parse(last)
+		}
+		if complete := err == nil && got == entries; complete != (buckets == 4096) || net.reads != 1 {
+			t.Errorf("%d buckets afterwards: %d of %d entries in %d reads, %v", buckets, got, entries, net.reads, err)
+		}
 	}
 }

@@ -3,11 +3,13 @@ package conns
 import (
 	"bufio"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/maphash"
 	"io"
 	"slices"
+	"sync"
 )
 
 // maxSnapshot is the largest table that a director reads or receives, in bytes: about seven million
@@ -24,33 +26,46 @@ type snapshot struct {
 	count   int
 }
 
-// add appends a connection.
-func (s *snapshot) add(c *Connection) error {
-	before := len(s.records)
-	s.records = appendRecord(s.records, c)
-	if len(s.records) > before {
-		s.count++
-	}
-	return checkSize(len(s.records))
-}
-
 // addRecord appends a record of another snapshot.
 func (s *snapshot) addRecord(r record) {
+	if cap(s.records)-len(s.records) < maxRecord { // append would copy a large table five times
+		s.records = slices.Grow(s.records, max(len(s.records), maxRecord))
+	}
 	s.records = pad(append(s.records, r...))
 	s.count++
 }
 
 func checkSize(bytes int) error {
 	if bytes > maxSnapshot {
-		return fmt.Errorf("%w: more than %d MiB", ErrTooLarge, maxSnapshot>>20)
+		return fmt.Errorf("%w: its open connections, UDP flows and persistence templates need more than %d MiB; "+
+			"shorten timeouts.udp, timeouts.tcp or persistence.timeout", ErrTooLarge, maxSnapshot>>20)
 	}
 	return nil
 }
 
-// take reads a whole table.
-func take(ctx context.Context, reader Reader) (*snapshot, error) {
-	s := &snapshot{}
-	return s, reader.Each(ctx, s.add)
+// take reads a table for a comparison with other, and counts all its entries. Of those that open or end, it keeps only the ones
+// that other has too, in whatever state. The rest expire soon, and must not seem stale because [Write] has left them out.
+// If other is partial, that holds for all entries.
+func take(ctx context.Context, reader Reader, other *snapshot, partial bool) (s *snapshot, entries int, err error) {
+	s = &snapshot{}
+	index := sync.OnceValues(other.index)
+	buffer := make([]byte, 0, maxRecord)
+	err = reader.Each(ctx, func(c *Connection) error {
+		b := appendRecord(buffer, c)
+		if len(b) == 0 {
+			return nil
+		}
+		r := record(b[:binary.BigEndian.Uint16(b[2:])]) // without the padding
+		if entries++; partial || c.opening() || c.phase() != lasting {
+			offsets, err := index()
+			if _, listed := offsets[r.key()]; !listed {
+				return err
+			}
+		}
+		s.addRecord(r)
+		return checkSize(len(s.records))
+	})
+	return s, entries, err
 }
 
 // each calls f for all records until it returns an error.
@@ -77,12 +92,13 @@ func (s *snapshot) at(offset int) record {
 
 // Write sends the table of this host's kernel to w, in the format that [Follower] reads. It leaves out
 // TCP connections whose handshake is not complete, as the kernel's sync daemon does. A SYN flood
-// therefore stays on one host.
+// therefore stays on one host. Of closed and half-closed connections, it sends a limited number.
 func Write(ctx context.Context, w io.Writer, reader Reader) error {
 	out := bufio.NewWriterSize(w, 64<<10)
 	buffer := make([]byte, 0, maxRecord)
+	var q quota
 	err := reader.Each(ctx, func(c *Connection) error {
-		if c.opening() {
+		if c.opening() || !q.admits(c.phase(), c.lively()) {
 			return nil
 		}
 		_, err := out.Write(appendRecord(buffer[:0], c))
@@ -129,30 +145,31 @@ func (c *Connection) opening() bool {
 // end of the table, and stops at the first error.
 func receive(from io.Reader, arrived func(record) error) (*snapshot, error) {
 	s := &snapshot{}
-	for parsed, ended := 0, false; !ended; {
-		b := s.records
-		if len(b) == cap(b) { // append would copy a large table five times
-			b = slices.Grow(b, max(len(b), maxRecord))
-		}
-		n, err := from.Read(b[len(b):cap(b)])
-		s.records, ended = b[:len(b)+n], errors.Is(err, io.EOF)
-		if err == nil || ended {
-			err = checkSize(len(s.records))
-		}
-		if err != nil {
+	var q quota // releases up to 0.4.0 have none
+	buffer := make([]byte, 64<<10)
+	var rest []byte
+	for ended := false; !ended; {
+		kept := copy(buffer, rest)
+		n, err := from.Read(buffer[kept:])
+		if rest, ended = buffer[:kept+n], errors.Is(err, io.EOF); err != nil && !ended {
 			return nil, err
 		}
 		// Fewer than maxRecord bytes may be an incomplete record.
-		for rest := s.records[parsed:]; len(rest) >= maxRecord || ended && len(rest) > 0; {
+		for len(rest) >= maxRecord || ended && len(rest) > 0 {
 			var r record
 			if r, rest, err = nextRecord(rest); err != nil {
+				return nil, err
+			}
+			if !q.admits(r.phase(), true) { // a record does not say when its last packet came
+				continue
+			}
+			if err := checkSize(len(s.records) + len(r)); err != nil {
 				return nil, err
 			}
 			if err := arrived(r); err != nil {
 				return nil, err
 			}
-			parsed = len(s.records) - len(rest)
-			s.count++
+			s.addRecord(r)
 		}
 	}
 	return s, nil

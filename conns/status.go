@@ -7,7 +7,7 @@ type Status struct {
 	Active  string        // id of the active director; "" = this director follows none
 	Began   time.Duration // boot time at which the last complete round began; 0 = none yet
 	Proven  time.Duration // like Began, for the last round that left this kernel with every connection; 0 = none yet
-	Told    int           // connections of the active director in the last complete round
+	Told    int           // connections that the active director has listed in the last complete round; see [Write]
 	Own     int           // connections of this kernel in the last complete round
 	Guessed int           // of Told, those whose service or forwarding method one of the two readers does not know
 	Unlike  int           // of Told, those that this kernel does not hold with their original's service, forwarding method or server

@@ -142,29 +142,39 @@ func (t *Table) doubtful() bool {
 }
 
 // list reads the kernel's list. If the kernel needs more CPU time than limit, list returns ErrTooLarge
-// without calling each.
+// without calling each: no kernel that needs a limit lists maxBuffered within it.
 func (t *Table) list(ctx context.Context, limit time.Duration, each func(*Connection) error) error {
 	began, net := time.Now(), os.DirFS(path.Dir(listFile))
 	l := &lister{owners: t.currentOwners(), doubts: t.history.current(), older: map[identity]bool{}}
-	lines, err := readList(ctx, net, originsFile, limit)
-	if err == nil && l.engines {
-		l.local = map[identity]bool{}
-		err = (&lister{owners: &owners{}}).each(lines, func(c *Connection) error {
-			l.local[c.identity()] = l.local[c.identity()] || c.Local
-			return nil
+	read := func(name string, parse func(io.Reader) error) error {
+		lines, err := readList(ctx, net, name, limit, parse)
+		if err != nil {
+			return err
+		}
+		return parse(lines)
+	}
+	name := originsFile
+	if l.engines {
+		name, l.local = path.Base(listFile), map[identity]bool{}
+		err := read(originsFile, func(lines io.Reader) error {
+			return (&lister{owners: &owners{}}).each(lines, func(c *Connection) error {
+				if c.Local {
+					l.local[c.identity()] = true
+				}
+				return nil
+			})
 		})
-		if err == nil {
-			lines, err = readList(ctx, net, path.Base(listFile), limit)
+		if err != nil {
+			return err
 		}
 	}
-	if err != nil {
-		return err
-	}
-	effective := t.history.effective(l.table)
-	t.mu.Lock()
-	l.known, t.known = t.known, effective
-	t.mu.Unlock()
-	if err := l.each(lines, each); err != nil {
+	remember := sync.OnceFunc(func() {
+		effective := t.history.effective(l.table)
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		l.known, t.known = t.known, effective
+	})
+	if err := read(name, func(lines io.Reader) error { remember(); return l.each(lines, each) }); err != nil {
 		return err
 	}
 	t.history.listed(began, l.older)
