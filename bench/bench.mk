@@ -1,5 +1,5 @@
 # The benchmarks and campaigns. The Makefile includes this file.
-.PHONY: bench bench-failover bench-native bench-pair bench-overload bench-packets bench-idle-vips bench-groups bench-vips bench-order bench-join bench-sync bench-nat bench-anycast bench-agent bench-health campaign campaign-native
+.PHONY: bench bench-failover bench-native bench-pair bench-overload bench-packets bench-connections bench-idle-vips bench-groups bench-vips bench-order bench-join bench-sync bench-nat bench-anycast bench-agent bench-health campaign campaign-native
 
 BENCHSTAT := go tool -modfile=tools/benchstat/go.mod benchstat
 
@@ -76,6 +76,13 @@ bench-packets: build guest ## instructions for each forwarded packet and each ne
 		-bench 'BenchmarkPackets/^($(if $(FENCE),alone|release|$(FENCE)(_.*)?,.*))$$/^($(or $(VIPS),.*))$$/$(PART)' \
 		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 600 --file $(CURDIR)/bin/ipvs-ha $(if $(OLD),--file $(call release,$(OLD))) --' ./e2e
 
+# PART: droute, masq or snat; or kernel or ipvs-ha, for the rows with that sync.
+bench-connections: override PACE = 0
+bench-connections: build guest ## instructions for a short connection in the kernels and agents of a pair, beside the kernel's sync alone; prints a table
+	IPVS_HA_BENCH_COMMAND='make bench-connections$(call given,PART KERNEL)' IPVS_HA_BENCH_HOST="$(host)" \
+	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkConnections/$(PART)' -benchtime 1x -timeout 1h \
+		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 360 $(lab-files) --' ./e2e
+
 bench-idle-vips: build ## idle directors with one VIP and with 1,000; prints a table
 	$(on-lab) -run '^$$' -bench BenchmarkIdleVIPs -benchtime 1x -exec "$(GUEST) --native --tmpfs --timeout 600 --" ./e2e
 
@@ -92,13 +99,14 @@ bench-vips: build ## moving 300 addresses, with ipvs-ha and with keepalived; pri
 bench-order: guest ## what a planned move loses, by the order of the sync daemons
 	$(on-lab) -run '^$$' -bench BenchmarkOrderOfDaemons -benchtime 4x -timeout 15m -exec '$(GUEST) --timeout 900 $(lab-files) --' ./e2e
 
-# A million of them: make bench-join CONNECTIONS=1000000
+# PART: droute or snat. One case: make bench-join PART=droute CONNECTIONS=100000
 # The kernel's table has 2^BITS hash buckets. The Debian 12 default: make bench-join BITS=12
-bench-join: CONNECTIONS = 100000
+bench-join: PACE = 0
+bench-join: CONNECTIONS = 100000 1000000
 bench-join: BITS = 20
-bench-join: build guest ## how long a standby needs to learn CONNECTIONS, and what that costs the active director; prints a table
-	IPVS_HA_BENCH_COMMAND='make bench-join CONNECTIONS=$(CONNECTIONS) BITS=$(BITS)' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_CONNECTIONS=$(CONNECTIONS) \
-	$(on-lab) -run '^$$' -bench BenchmarkJoin -benchtime 1x -timeout 20m \
+bench-join: build guest ## how long a standby needs to learn CONNECTIONS, and the memory and CPU time that they cost; prints a table
+	IPVS_HA_BENCH_COMMAND='make bench-join$(call given,PART BITS) CONNECTIONS="$(CONNECTIONS)"' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_CONNECTIONS='$(CONNECTIONS)' \
+	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkJoin/$(PART)' -benchtime 1x -timeout 1h \
 		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=$(BITS) --mem 4096 --timeout 1200 $(lab-files) --' ./e2e
 
 # PART: loss, delay, cpu or burst. One case: make bench-sync PART=loss/keepalived
@@ -111,13 +119,15 @@ bench-sync: build guest ## which young connections survive, compared with keepal
 		-exec "$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 360 $(lab-files) $(keepalived-files) --" ./e2e
 
 # PART: loss or rate. RATES are the new connections a second that one real server is offered, each for MINUTES.
+# Through a pool of two source addresses: make bench-nat PART=rate SOURCES=2 RATES=1500
 bench-nat: override PACE = 0
 bench-nat: RATES = 400 500 700
 bench-nat: MINUTES = 5
+bench-nat: SOURCES = 1
 bench-nat: build guest ## source NAT: what a host loss breaks, compared with keepalived; the rate of connections to one server; prints a table
 	$(with-keepalived) && \
-	IPVS_HA_BENCH_COMMAND='make bench-nat$(call given,PART KERNEL) RATES="$(RATES)"' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_RATES='$(RATES)' IPVS_HA_MINUTES=$(MINUTES) \
-	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkNAT/$(PART)' -benchtime 1x -timeout 2h \
+	IPVS_HA_BENCH_COMMAND='make bench-nat$(call given,PART KERNEL SOURCES MINUTES) RATES="$(RATES)"' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_RATES='$(RATES)' IPVS_HA_MINUTES=$(MINUTES) \
+	IPVS_HA_SOURCES=$(SOURCES) $(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkNAT/$(PART)' -benchtime 1x -timeout 2h \
 		-exec "$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 720 $(lab-files) $(keepalived-files) --" ./e2e
 
 # One number of directors: make bench-anycast PART=4

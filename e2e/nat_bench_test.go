@@ -3,6 +3,7 @@ package e2e_test
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"strconv"
@@ -38,12 +39,16 @@ func BenchmarkNAT(b *testing.B) {
 		if err != nil {
 			b.Fatalf("MINUTES: %v", err)
 		}
+		sources, err := strconv.Atoi(os.Getenv("IPVS_HA_SOURCES"))
+		if err != nil || sources < 1 || sources > 64 {
+			b.Fatal("SOURCES must be a number of addresses from 1 to 64")
+		}
 		for text := range strings.FieldsSeq(os.Getenv("IPVS_HA_RATES")) {
 			rate, err := strconv.Atoi(text)
 			if err != nil || rate < 1 {
 				b.Fatalf("RATES: %q is no number of connections a second", text)
 			}
-			b.Run(text, func(b *testing.B) { benchNATRate(b, &f, rate, span) })
+			b.Run(text, func(b *testing.B) { benchNATRate(b, &f, rate, sources, span) })
 		}
 	})
 }
@@ -96,15 +101,36 @@ func (l *lab) measureNATLoss(b *testing.B, f *figureTable, name string, active *
 	return lost
 }
 
+// closeAtOnce starts a server that closes each connection, and has room for all of them in TIME_WAIT.
+func (l *lab) closeAtOnce(ns, address string) {
+	l.net().Sysctl(ns, "net.ipv4.tcp_max_tw_buckets=4194304")
+	listener := netlab.Open(l.net(), ns, func() (net.Listener, error) { return net.Listen("tcp4", address) })
+	go func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			_ = conn.Close()
+		}
+	}()
+}
+
 // benchNATRate opens connections to one port of one server, each from a new address and port. A connection fails
-// unless it is established without a retransmission. The client then closes it in the usual way.
-func benchNATRate(b *testing.B, f *figureTable, rate int, span time.Duration) {
+// unless it is established within 0.2 s. The server closes first, and so keeps each source in TIME_WAIT.
+func benchNATRate(b *testing.B, f *figureTable, rate, sources int, span time.Duration) {
 	const firstPort, ports = 1024, 64_512
 	slacken(b)
 	s := newLab(b, aPair, sourceNAT, slowly)
 	s.ports = nil
-	s.limitConntrack(1 << 18) // only the ports shall run out
-	active := s.startWith("services: [{service: 'tcp://10.9.0.100:80', snat: auto, destinations: [{address: 10.9.0.21, forward: masq}]}]")
+	s.limitConntrack(sources << 18) // only the ports shall run out
+	s.closeAtOnce(s.natServers[0], ":81")
+	pool, snat := pairVIP, "auto"
+	for i := 1; i < sources; i++ {
+		pool += ", " + natAddress(0, 100+i).String()
+		snat = "[" + pool + "]"
+	}
+	active := s.startWith(fmt.Sprintf(`vips: [%s]
+services:
+  - {service: 'tcp://10.9.0.100:80', snat: %s, destinations: [{address: 10.9.0.21, forward: masq}]}
+  - {service: 'tcp://10.9.0.100:81', snat: %[2]s, destinations: [{address: 10.9.0.21, forward: masq}]}
+`, pool, snat))
 	s.awaitEcho(s.client, pairVIP)
 
 	type attempt struct {
@@ -116,7 +142,7 @@ func benchNATRate(b *testing.B, f *figureTable, rate int, span time.Duration) {
 		made, failed  int
 		first         time.Duration // failure
 		began         = time.Now()
-		server        = &unix.SockaddrInet4{Addr: netip.MustParseAddr(pairVIP).As4(), Port: 80}
+		server        = &unix.SockaddrInet4{Addr: netip.MustParseAddr(pairVIP).As4(), Port: 81}
 		failure, most = error(nil), 0
 	)
 	settle := func(age time.Duration) {
@@ -159,7 +185,7 @@ func benchNATRate(b *testing.B, f *figureTable, rate int, span time.Duration) {
 	if failed > 0 {
 		figure += fmt.Sprint(", the first after ", first.Round(time.Second))
 	}
-	f.add(b, fmt.Sprint("new connections to one server for ", span), fmt.Sprint(rate, " a second"), "%s; up to %d conntrack entries", figure, most)
+	f.add(b, fmt.Sprint("new connections to one server for ", span), fmt.Sprintf("%d a second, `snat: %s`", rate, snat), "%s; up to %d conntrack entries", figure, most)
 	out, _ := active.ha("status")
 	b.Logf("the standby has %d entries\n%s", s.others(active)[0].tracked(), out)
 }

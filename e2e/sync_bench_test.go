@@ -256,12 +256,7 @@ func benchBurst(b *testing.B, f *figureTable) {
 	time.Sleep(10 * time.Second)
 	memory := func() (mib []float64) {
 		for _, n := range append([]*node{active}, standbys...) {
-			var kib float64
-			_, line, _ := strings.Cut(fileText(b, fmt.Sprintf("/proc/%d/status", n.cmd.Process.Pid)), "RssAnon:")
-			if _, err := fmt.Sscan(line, &kib); err != nil {
-				b.Fatal(err)
-			}
-			mib = append(mib, kib/1024)
+			mib = append(mib, mebibytes(b, fmt.Sprintf("/proc/%d/status", n.cmd.Process.Pid), "RssAnon:"))
 		}
 		return mib
 	}
