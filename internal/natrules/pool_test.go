@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -105,7 +106,8 @@ func TestKernelLargestPool(t *testing.T) {
 	if k.apply(t, tableOf(examples[0])); ruleset(t) != single || strings.Contains(single, "meta random") {
 		t.Errorf("without a pool: %s", ruleset(t))
 	}
-	if loaded := shell(t, "nft flush ruleset; nft -f "+saved+"; nft list ruleset"); !strings.Contains(loaded, "meta random < 67108864") {
+	chances := regexp.MustCompile(`meta random < 67108864 .*@sources64\b(?s:.*)meta random < 2147483648 .*@sources2\b`) // of 2^32
+	if loaded := shell(t, "nft flush ruleset; nft -f "+saved+"; nft list ruleset"); !chances.MatchString(loaded) {
 		t.Errorf("the saved ruleset gives %s", loaded)
 	}
 }
