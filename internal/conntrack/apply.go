@@ -26,25 +26,37 @@ const (
 	Remove
 )
 
-// A Change is an argument of [Table.Apply], which sets Err.
+// A Hint spares a Change the look-up of its entry, which costs as much as the change itself.
+type Hint uint8
+
+const (
+	// Absent says that the entry is probably new. If it is not, that only costs time.
+	Absent Hint = iota + 1
+	// Present says that the entry is probably there, and that certainly no other has its source port.
+	Present
+)
+
+// A Change is an argument of [Table.Apply], which clears Hint, and sets Written and Err.
 type Change struct {
 	Translation
-	Action Action
-	Err    error
+	Action  Action
+	Hint    Hint
+	Written bool // the kernel has the translation now
+	Err     error
 }
 
 // A step is a Change that is under way.
 type step struct {
 	*Change
 	holders [2]holder // of the client's tuple, and of the server's
-	tries   int       // the first ignores the server's tuple, which is rarely taken
+	tries   int       // with a look-up; the first ignores the server's tuple, which is rarely taken
 	creates bool
 	done    bool
 }
 
 // A holder is the entry that has a tuple.
 type holder struct {
-	id                  uint32
+	id                  uint32 // 0 = not known
 	found, same, yields bool
 }
 
@@ -60,7 +72,7 @@ func (t *Table) Apply(changes []Change) {
 		for len(steps) > 0 {
 			if err := t.try(independent(steps)); err != nil {
 				for _, s := range steps {
-					s.Err = err
+					s.Written, s.Err = false, err
 				}
 				break
 			}
@@ -111,7 +123,10 @@ func (t *Table) try(steps []*step) error {
 		if s.creates && s.Err != nil {
 			t.room++
 		}
-		s.tries++
+		if s.Hint == 0 {
+			s.tries++
+		}
+		s.Hint, s.Written = 0, s.Written && s.Err == nil
 		raced := s.Err == unix.EEXIST || s.Err == unix.ENOENT
 		again := raced && s.tries < 3 || s.Err == ErrFull && s.tries < 2 // a full table must lose wrong entries too
 		if s.done = !again; raced && s.Action == Offer {
@@ -124,7 +139,13 @@ func (t *Table) try(steps []*step) error {
 // look finds the holders.
 func (t *Table) look(steps []*step) error {
 	for i, s := range steps {
-		s.holders, s.creates, s.Err = [2]holder{}, false, nil
+		s.holders, s.creates, s.Written, s.Err = [2]holder{}, false, false, nil
+		if s.Hint == Present {
+			s.holders[0] = holder{found: true, same: true}
+		}
+		if s.Hint == Present || s.Hint == Absent && s.Action != Remove {
+			continue
+		}
 		if t.out.about(msgGet, 0, uint32(2*i), s.request()); s.tries > 0 {
 			t.out.about(msgGet, 0, uint32(2*i+1), s.reply())
 		}
@@ -150,10 +171,13 @@ func (t *Table) write(index uint32, s *step) {
 	case s.Action == Remove && !ofClient.same, s.Action == Offer && !ofClient.same && (ofClient.stays() || ofServer.stays()):
 		return
 	case ofClient.same && (s.Action == Offer || s.Action == Force):
+		s.Written = true
 		t.out.update(2*index, &s.Translation)
 		return
 	}
-	if ofClient.found {
+	if ofClient.same {
+		ofServer = ofClient
+	} else if ofClient.found {
 		t.out.delete(2*index+1, s.request(), ofClient.id)
 	}
 	if ofServer.found {
@@ -165,7 +189,7 @@ func (t *Table) write(index uint32, s *step) {
 		s.Err = ErrFull
 	default:
 		t.room--
-		s.creates = true
+		s.creates, s.Written = true, true
 		t.out.create(2*index, &s.Translation)
 	}
 }

@@ -221,6 +221,9 @@ func TestKernelApplyKeepsTheOrder(t *testing.T) {
 			one.Client, one.Source = port(one.Client, 4000+random.IntN(ports)), port(one.Source, 2000+random.IntN(ports))
 			one.State = uint8(3 + random.IntN(5))
 			changes[i] = Change{Translation: one, Action: Force + Action(random.IntN(3))}
+			if changes[i].Hint = Hint(random.IntN(3)); changes[i].Hint == Present && want[one.Identity()] == 0 {
+				changes[i].Hint = Absent
+			}
 			if delete(want, one.Identity()); changes[i].Action != Remove {
 				maps.DeleteFunc(want, func(o Translation, _ uint8) bool { return o.Client == one.Client || o.Source == one.Source })
 				want[one.Identity()] = one.State

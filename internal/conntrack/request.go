@@ -95,10 +95,11 @@ func (r *requests) tuple(kind uint16, t tuple) {
 	})
 }
 
-// delete deletes the entry with that tuple and id, and so no newer one.
+// delete deletes the entry with that tuple and id, and so no newer one; 0 = any id.
 func (r *requests) delete(tag uint32, t tuple, id uint32) {
-	r.about(msgDelete, 0, tag, t)
-	r.number(nl.CTA_ID, id)
+	if r.about(msgDelete, 0, tag, t); id != 0 {
+		r.number(nl.CTA_ID, id)
+	}
 }
 
 // create adds a copy of one.

@@ -95,16 +95,17 @@ func (s *socket) receive(read func(fd int, b []byte) (int, error), each func(mes
 }
 
 // send sends and empties r.
-func (s *socket) send(r *requests) (err error) {
-	if len(r.b) > 0 {
-		_, err = s.Write(r.b)
-	}
+func (s *socket) send(r *requests) error {
+	_, err := s.Write(r.b)
 	r.b = r.b[:0]
 	return err
 }
 
 // exchange sends r, and passes the answers to each. A change that succeeds has none.
 func (s *socket) exchange(r *requests, each func(tag uint32, body []byte, refusal error)) error {
+	if len(r.b) == 0 {
+		return nil
+	}
 	if err := s.send(r); err != nil {
 		return err
 	}

@@ -192,6 +192,19 @@ func TestAddressesNeeded(t *testing.T) {
 	}
 }
 
+// TestKernelLateRecordsHitNoOther: the next owner has given the port of a recent copy to another client.
+func TestKernelLateRecordsHitNoOther(t *testing.T) {
+	former, other, next := newLab(t)
+	old, young := closed(tcp(1, 2001)), tcp(2, 2001)
+	former.open(old)
+	next.Take(nil)
+	next.open(young)
+	former.open(old)
+	former.end(old)
+	next.has("the next owner", young)
+	other.has("the standby", young)
+}
+
 // BenchmarkTake is a standby's work for twenty connections, each with a record for its start, its end and its deletion.
 func BenchmarkTake(b *testing.B) {
 	_, _, d3 := newLab(b)

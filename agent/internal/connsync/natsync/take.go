@@ -129,14 +129,22 @@ func (k *Keeper) unlock() {
 	if k.queued = k.queued[:0]; len(changes) == 0 {
 		return
 	}
+	v, now := k.view.Load(), k.now()
 	kernel, err := k.open()
 	if err == nil {
 		changes = slices.DeleteFunc(changes, func(c conntrack.Change) bool {
 			return c.Action != conntrack.Remove && k.local[c.Server.Addr()] // the connection has its own entry here, as a real server's
 		})
+		moving := k.during(&k.arriving) || k.during(&k.leaving) // packets then make entries here
+		for i := range changes {
+			c := &changes[i]
+			// Only the owner tells of an end. Any other Offer may meet the entries of a former or a next owner.
+			if hint := k.recent.hint(c.Translation, now); !moving && (c.Action != conntrack.Offer || c.Closed()) {
+				c.Hint = hint
+			}
+		}
 		kernel.Apply(changes)
 	}
-	v, now := k.view.Load(), k.now()
 	for i := range changes {
 		c := &changes[i]
 		k.recent.note(c, now)
