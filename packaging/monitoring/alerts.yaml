@@ -153,7 +153,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.cluster }}: source NAT uses {{ $value | humanizePercentage }} of its ports for one server"
-          description: "New connections fail near the limit. ipvs-ha status sync names the server. Add servers, or give its services different snat addresses."
+          description: "New connections fail near the limit. ipvs-ha status sync names the server, and how many source addresses it needs. Add them to snat, or add servers."
       - alert: IpvsHaConntrackTableFilling
         expr: ipvs_ha_conntrack_entries / ipvs_ha_conntrack_entries_limit >= 0.8
         for: 2m

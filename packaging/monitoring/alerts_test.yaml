@@ -423,7 +423,7 @@ tests:
           - exp_labels: {cluster: lb, severity: page}
             exp_annotations:
               summary: "lb: source NAT uses 90% of its ports for one server"
-              description: "New connections fail near the limit. ipvs-ha status sync names the server. Add servers, or give its services different snat addresses."
+              description: "New connections fail near the limit. ipvs-ha status sync names the server, and how many source addresses it needs. Add them to snat, or add servers."
       - eval_time: 8m
         alertname: IpvsHaConntrackTableFilling
         exp_alerts:
