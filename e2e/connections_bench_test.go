@@ -111,13 +111,17 @@ func benchConnections(b *testing.B, method string, agents bool, rate int) (least
 			time.Sleep(time.Until(began.Add((step + 1) * time.Second / steps)))
 		}
 	}
-	idle, idleSum := measure(func() { time.Sleep(time.Second) })
+	idle, _ := measure(func() { time.Sleep(time.Second / 2) }) // few whole seconds are free of comparisons
 	load()
 	busy, busySum := measure(load)
-	b.Logf("each second when idle: %v\nunder load: %v", idle, busy)
+	b.Logf("half seconds when idle: %v\nseconds under load: %v", idle, busy)
+	for _, last := range open { // by default, the kernel syncs no connection that has had only its handshake
+		p.finish(last)
+	}
 	p.check(standby)
 	for w := range workers {
-		least[w], mean[w] = (slices.Min(busy[w])-slices.Min(idle[w]))/time.Duration(rate), (busySum[w]-idleSum[w])/time.Duration(seconds*rate)
+		rest := 2 * slices.Min(idle[w])
+		least[w], mean[w] = (slices.Min(busy[w])-rest)/time.Duration(rate), (busySum[w]/seconds-rest)/time.Duration(rate)
 	}
 	return least, mean
 }
