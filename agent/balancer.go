@@ -155,6 +155,7 @@ func (b *balancer) start(ctx, host, recording context.Context, group *errgroup.G
 	group.Go(func() error { return b.attacher.Run(host) })
 	if b.kernel.onHost() && b.path.TakesVIPs() {
 		group.Go(func() error { return b.sweeper.Run(host) })
+		group.Go(func() error { return b.sweeper.EndOrphans(ctx, b.connections) })
 	}
 	if b.kernel.onHost() {
 		group.Go(func() error { return b.others.Run(ctx) })

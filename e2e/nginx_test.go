@@ -84,7 +84,7 @@ func (l *lab) nginxServer(nginx, ns string, content []byte) (log string) {
 	l.t.Helper()
 	dir := filepath.Join(l.dir, ns)
 	config := `daemon off; master_process off; pid pid; events {}
-		http { log_format short '$remote_addr $uri'; access_log log short; server { listen 80; root .; limit_rate 200k; } }`
+		http { log_format short '$remote_addr $uri'; access_log log short; server { listen 80; listen [::]:80; root .; limit_rate 200k; } }`
 	cmd := exec.Command(nginx, "-p", dir, "-c", "config", "-e", "stderr")
 	cmd.Stderr = os.Stderr
 	err := errors.Join(os.Mkdir(dir, 0o755), os.MkdirAll("/var/lib/nginx", 0o755), os.WriteFile(dir+"/file", content, 0o644),

@@ -28,7 +28,6 @@ type database struct {
 // newDatabases returns a server without data for each of the nodes.
 func (l *lab) newDatabases(nodes ...*node) (list []*database) {
 	l.t.Helper()
-	testenv.Program(l.t, "pg_basebackup")
 	// The server refuses to run as root, and another user may be unable to reach the checkout.
 	root := filepath.Join(l.dir, "usr")
 	l.run("cp", "-r", l.unpacked("postgresql/usr"), root)
@@ -70,6 +69,7 @@ func (d *database) create() {
 // replicate replaces the data of a stopped server, and starts it as a streaming replica.
 func (d *database) replicate(primary *database) {
 	d.lab.t.Helper()
+	testenv.Program(d.lab.t, "pg_basebackup")
 	must(d.lab.t, os.RemoveAll(d.data))
 	d.finish(d.launch("pg_basebackup", "--no-sync", "--checkpoint=fast", "--write-recovery-conf", "-h", primary.address, "-U", "postgres", "-D", d.data))
 	d.up()
@@ -122,39 +122,43 @@ func askPostgres(host, address, statement string, limit time.Duration) (server, 
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(limit))
-	in := bufio.NewReader(conn)
-	ask := func(kind, body string) (row string, err error) {
-		if _, err := conn.Write(append(binary.BigEndian.AppendUint32([]byte(kind), uint32(len(body)+4)), body...)); err != nil {
-			return "", err
-		}
-		for {
-			var head struct {
-				Kind   byte
-				Length uint32
-			}
-			if err := binary.Read(in, binary.BigEndian, &head); err != nil {
-				return "", err
-			}
-			message := make([]byte, head.Length-4)
-			if _, err := io.ReadFull(in, message); err != nil {
-				return "", err
-			}
-			switch head.Kind {
-			case 'D': // after the number of columns, and the length of the first
-				row = string(message[6:])
-			case 'E':
-				return "", errors.New(strings.ReplaceAll(string(message), "\x00", " "))
-			case 'Z':
-				return row, nil
-			}
-		}
-	}
-	if _, err = ask("", "\x00\x03\x00\x00user\x00postgres\x00\x00"); err != nil {
+	if _, err = tellPostgres(conn, "", postgresLogin); err != nil {
 		return "", "", err
 	}
-	if server, err = ask("Q", "show cluster_name\x00"); err == nil {
-		row, err = ask("Q", statement+"\x00")
+	if server, err = tellPostgres(conn, "Q", "show cluster_name\x00"); err == nil {
+		row, err = tellPostgres(conn, "Q", statement+"\x00")
 	}
 	_, _ = conn.Write([]byte("X\x00\x00\x00\x04"))
 	return server, row, err
+}
+
+const postgresLogin = "\x00\x03\x00\x00user\x00postgres\x00\x00"
+
+// tellPostgres sends a message, and returns the only column of the answer's last row.
+func tellPostgres(conn net.Conn, kind, body string) (row string, err error) {
+	in := bufio.NewReader(conn)
+	if _, err := conn.Write(append(binary.BigEndian.AppendUint32([]byte(kind), uint32(len(body)+4)), body...)); err != nil {
+		return "", err
+	}
+	for {
+		var head struct {
+			Kind   byte
+			Length uint32
+		}
+		if err := binary.Read(in, binary.BigEndian, &head); err != nil {
+			return "", err
+		}
+		message := make([]byte, head.Length-4)
+		if _, err := io.ReadFull(in, message); err != nil {
+			return "", err
+		}
+		switch head.Kind {
+		case 'D': // after the number of columns, and the length of the first
+			row = string(message[6:])
+		case 'E':
+			return "", errors.New(strings.ReplaceAll(string(message), "\x00", " "))
+		case 'Z':
+			return row, nil
+		}
+	}
 }

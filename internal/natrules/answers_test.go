@@ -10,8 +10,11 @@ import (
 	"syscall"
 	"testing"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 func TestSharedServices(t *testing.T) {
@@ -56,7 +59,30 @@ func (l *lab) hasState(c net.Conn, want string) {
 }
 
 // A client reaches the same port of a server through two services, from one port. Either may be on the director.
+func TestKernelSharedPort(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.EachKernel)
+	for name, ipv6 := range map[string]bool{"IPv4": false, "IPv6": true} {
+		t.Run(name, func(t *testing.T) { newLab(t, ipv6).testSharedPort() })
+	}
+}
+
+// writeChecksums switches the offload of the server's link off. With it, nobody would verify them.
+func writeChecksums() (any, error) {
+	fd := must(unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0))
+	defer unix.Close(fd)
+	request := struct {
+		name  [unix.IFNAMSIZ]byte
+		value *[2]uint32
+		_     [16]byte
+	}{name: [unix.IFNAMSIZ]byte{'u', 'p', '0'}, value: &[2]uint32{unix.ETHTOOL_STXCSUM}}
+	if _, _, err := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.SIOCETHTOOL, uintptr(unsafe.Pointer(&request))); err != 0 {
+		return nil, err
+	}
+	return nil, nil
+}
+
 func (l *lab) testSharedPort() {
+	must(inHost(l, "server", writeChecksums))
 	port := 3000
 	for _, server := range []struct{ host, at string }{{"server", "@9.21:5432"}, {director, "@9.11:5432"}} {
 		both := []string{translated("tcp://@9.100:5000", server.at), translated("tcp://@9.102:5001", server.at)}

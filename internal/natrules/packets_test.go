@@ -226,7 +226,6 @@ func TestKernelPackets(t *testing.T) {
 			l.testLostEntry()
 			l.testICMP()
 			l.testFullTable(dns)
-			l.testSharedPort()
 		})
 	}
 }

@@ -19,6 +19,8 @@ import (
 // their last packet. The master daemon of the kernel then sends a connection after up to 3 s.
 const newest = 5
 
+var errNoBackup = errors.New("no backup daemon is running")
+
 // heirs are the directors to which slots are moving. Slots that move together share the work.
 type heirs struct {
 	mu   sync.Mutex
@@ -124,7 +126,7 @@ func (s *Sync) give(ctx context.Context, next string, table conns.Reader, limit 
 func (s *Sync) TakeOver(ctx context.Context, records []byte) error {
 	daemon := s.backup()
 	if s.standby == nil || daemon == (ipvs.Daemon{}) {
-		return errors.New("no backup daemon is running")
+		return errNoBackup
 	}
 	state := s.replica.State()
 	awaited := state.Slots().InUse() &^ s.leases()
@@ -132,4 +134,21 @@ func (s *Sync) TakeOver(ctx context.Context, records []byte) error {
 		return errors.New("this director is already active")
 	}
 	return s.standby.TakeOnly(ctx, daemon, records, inSlots(state.Table(), state.Slots(), awaited))
+}
+
+// Connections returns a Reader of this kernel's connections, or nil if the kernel is a fake.
+func (s *Sync) Connections() conns.Reader {
+	if s.table == nil {
+		return nil
+	}
+	return s.table
+}
+
+// End makes connections of this host's kernel expire. Like TakeOver, it needs the backup daemon.
+func (s *Sync) End(ctx context.Context, list []conns.Connection) error {
+	daemon := s.backup()
+	if daemon == (ipvs.Daemon{}) {
+		return errNoBackup
+	}
+	return s.standby.End(ctx, daemon, list)
 }

@@ -16,7 +16,8 @@ type flowFilter struct {
 	ended     map[tuple]bool // to the stranded sockets
 	away      func() bool
 	table     ipvs.Table
-	marked    addresses // real servers of firewall-mark services
+	marked    addresses      // real servers of firewall-mark services
+	served    map[tuple]bool // it adds the sockets of this host's real servers whose connections have ended
 }
 
 func (f *flowFilter) setTable(t ipvs.Table) {
@@ -44,6 +45,9 @@ func (f flowFilter) MatchConntrackFlow(flow *vlink.ConntrackFlow) bool {
 // stranded judges an entry by its two directions. open means a TCP connection that has not ended.
 func (f flowFilter) stranded(request, reply tuple, open bool) bool {
 	switch {
+	case open && f.toOwnServer(request, reply):
+		f.served[reply] = true
+		return true
 	case f.ended[request], f.ended[reply.reversed()], f.vips[request.from.Addr()]:
 		return true
 	case f.balanced(request, reply): // it goes on elsewhere, and needs its entry if the VIP returns
@@ -57,6 +61,18 @@ func (f flowFilter) stranded(request, reply tuple, open bool) bool {
 	}
 	// What this host sends or routes to the VIP reaches the new owner.
 	return !f.own[reply.to.Addr()] && !open
+}
+
+// toOwnServer reports whether a service with source NAT has given another host's connection to the server on this host.
+// That gets no translation, so the next owner cannot continue it.
+func (f flowFilter) toOwnServer(request, reply tuple) bool {
+	return f.vips[request.to.Addr()] && f.own[reply.from.Addr()] && !f.own[request.from.Addr()] && translates(f.table, request)
+}
+
+// translates reports whether a request is for a service with source NAT.
+func translates(t ipvs.Table, request tuple) bool {
+	s := t.ServiceFor(ipvs.Protocol(request.protocol), request.to)
+	return s != nil && !s.SNAT.IsZero()
 }
 
 // balanced reports whether IPVS forwards a connection.

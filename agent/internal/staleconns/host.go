@@ -35,7 +35,7 @@ func (linux) sweep(vips addresses, t ipvs.Table, away func() bool) (sockets, flo
 	if err != nil {
 		return 0, 0, fmt.Errorf("read this host's addresses: %w", err)
 	}
-	f := flowFilter{vips: maps.Clone(vips), own: addresses{}, ended: map[tuple]bool{}, away: away}
+	f := flowFilter{vips: maps.Clone(vips), own: addresses{}, ended: map[tuple]bool{}, served: map[tuple]bool{}, away: away}
 	for _, a := range configured {
 		f.own[a.Prefix.Addr()] = true
 		delete(f.vips, a.Prefix.Addr()) // another program keeps it here
@@ -47,5 +47,10 @@ func (linux) sweep(vips addresses, t ipvs.Table, away func() bool) (sockets, flo
 	}
 	sockets, unended := endSockets(list, away)
 	flows, err = conntrack.Delete(f)
+	if len(f.served) > 0 {
+		list, unlisted := tcpSockets(func(t tuple) bool { return f.served[t] })
+		ended, failed := endSockets(list, func() bool { return true }) // their entries are gone
+		sockets, err = sockets+ended, cmp.Or(err, unlisted, failed)
+	}
 	return sockets, flows, cmp.Or(unended, unread, err)
 }

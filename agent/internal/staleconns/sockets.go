@@ -69,6 +69,21 @@ func findSockets(vips addresses) (list []socket, failed error) {
 	return append(slices.DeleteFunc(clients, func(s socket) bool { return !served[s.tuple] }), list...), failed
 }
 
+// tcpSockets returns the connected TCP sockets that are wanted.
+func tcpSockets(wanted func(tuple) bool) (list []socket, failed error) {
+	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
+		err := eachSocket(family, unix.IPPROTO_TCP, func(s socket) {
+			if wanted(s.tuple) {
+				list = append(list, s)
+			}
+		})
+		if err != nil {
+			failed = fmt.Errorf("list the sockets, which needs the kernel module tcp_diag: %w", err)
+		}
+	}
+	return list, failed
+}
+
 func eachSocket(family, protocol uint8, visit func(socket)) error {
 	conn, err := netlink.Dial(unix.NETLINK_SOCK_DIAG, nil)
 	if err != nil {

@@ -4,6 +4,8 @@
 // The loss of the lease is not enough, and neither is another leader: the VIPs may return without having been
 // elsewhere, and the connections then continue. The proof is that another member answers for a VIP on the link, which
 // an agent can also see while it is cut off from the cluster, or has stopped its node.
+//
+// The new owner has a part too: orphans.go ends the connections with source NAT that it cannot continue.
 package staleconns
 
 import (
