@@ -44,7 +44,7 @@ routing-files = --file $(CURDIR)/docs/anycast.md --file $(CURDIR)/.guest/bird2 \
 	$(if $(DEBIAN),--file $(CURDIR)/.guest/routing-$(DEBIAN),$(if $(filter frr,$(ROUTING)),--file $(CURDIR)/.guest/frr))
 
 server-files = --file $(CURDIR)/.guest/nginx --file $(CURDIR)/.guest/vsftpd --file $(CURDIR)/agent/internal/diagnose/firewall/testdata \
-	$(if $(IPVS_HA_NOT_LONG),,--file $(CURDIR)/.guest/postgresql/usr --file /usr/bin/setpriv)
+	$(if $(IPVS_HA_NOT_LONG),,--file $(CURDIR)/.guest/postgresql/usr --file /usr/bin/nice --file /usr/bin/setpriv)
 
 # Upgrades begin with FROM, the newest release. OLDER lacks features that a cluster must refuse beside it.
 FROM  ?= 0af5f87b

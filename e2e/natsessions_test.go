@@ -70,7 +70,7 @@ func TestNATPostgreSQL(t *testing.T) {
 	l.ports = nil
 	l.newDatabases(&node{lab: l, name: "db", ns: l.natServers[0], dir: filepath.Join(l.dir, "db")})[0].create()
 	for _, n := range l.nodes {
-		l.runIn(n.ns, "nft", "table ip own { chain out { type nat hook postrouting priority srcnat; oifname eth0 masquerade; }; }")
+		l.runIn(n.ns, "nft", "table ip own { chain out { type nat hook postrouting priority 0; oifname eth0 masquerade; }; }")
 	}
 	first := l.startWith(`services:
   - {service: "tcp://10.9.0.100:5000", snat: auto, destinations: ["10.9.0.21:5432"]}
@@ -111,7 +111,7 @@ func TestNATNginxOnDirectors(t *testing.T) {
 		l.nginxServer(l.unpacked("nginx/usr/sbin/nginx"), n.ns, []byte(n.name))
 		l.programs.listen(n.ns, 53)
 	}
-	const keys = `scheduler: rr, snat: auto, checks: [tcp], health: {interval: 1s}`
+	const keys = `scheduler: rr, snat: auto, checks: [tcp]`
 	first := l.startWith(`services:
   - {service: "tcp://10.9.0.100:443", ` + keys + `, destinations: ["10.9.0.11:80", "10.9.0.12:80"]}
   - {service: "tcp://[2001:db8::100]:80", ` + keys + `, destinations: ["2001:db8::11", "2001:db8::12"]}

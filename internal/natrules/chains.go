@@ -21,7 +21,7 @@ const (
 	beforeLocalNAT  = -101
 	beforeLocalIPVS = -99 // in output; it takes requests at -98
 	afterLocalIPVS  = -97
-	beforeOtherNAT  = 99
+	beforeOtherNAT  = -199 // the first rule that translates wins; this is the earliest for the type nat
 )
 
 // A shape says which sets of a family exist. They are those with elements, and those that the kernel fills.

@@ -18,7 +18,7 @@ type Flow struct {
 }
 
 // Refuse keeps the packets of flows from IPVS for a time, so that their entries can expire. TCP gets a reset, and may
-// connect again from the same port.
+// connect again from the same port. The flows replace those of the last call.
 func Refuse(flows []Flow, lasting time.Duration) error {
 	keys := map[*family][][]byte{}
 	for _, o := range flows {
@@ -28,7 +28,11 @@ func Refuse(flows []Flow, lasting time.Duration) error {
 	var client nft.Client
 	defer client.Close()
 	for f, list := range keys {
-		if err := client.Commit(func(c *nftables.Conn) error { return nft.AddKeys(c, f.ended, list, lasting) }); err != nil {
+		err := client.Commit(func(c *nftables.Conn) error {
+			c.FlushSet(f.ended) // an element that exists would keep its timeout
+			return nft.AddKeys(c, f.ended, list, lasting)
+		})
+		if err != nil {
 			return fmt.Errorf("add to the set %s of the nftables table %s: %w", f.ended.Name, TableName, err)
 		}
 	}

@@ -28,7 +28,7 @@ const (
 	// firstLook lets the announcements pass, so that the answers to the probes come here.
 	firstLook = 100 * time.Millisecond
 	// secondLook is for late sync records and lost probes. The backup daemon is still running then.
-	secondLook = time.Second
+	secondLook = refusal
 	// refusal is longer than an entry lasts after Kernel.End.
 	refusal = 1500 * time.Millisecond
 	// maxOrphans limits the memory of one look.
