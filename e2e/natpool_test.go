@@ -12,7 +12,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
-// TestNATPool: flows survive when one source address becomes three, and then a transfer. Each server sees each address.
+// TestNATPool: flows survive when one source address becomes three, when the service's own address leaves the pool,
+// and a transfer after each. Each server sees each address.
 func TestNATPool(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	const pools = `"2001:db8::100", "2001:db8::101", "2001:db8::102"`
@@ -35,6 +36,10 @@ func TestNATPool(t *testing.T) {
 	during("growth", func() { first.mustApply(table, "apply", "-f", "-") })
 	heir := s.others(s.awaitOwners(api.DefaultGroup)[api.DefaultGroup])[0]
 	during("transfer", func() { heir.mustHA("transfer", heir.name) })
+	without := strings.NewReplacer(`"10.9.0.100", `, "", `"2001:db8::100", `, "").Replace(table)
+	during("a source leaves, but stays a VIP", func() { heir.mustApply(without, "apply", "-f", "-") })
+	s.awaitOwners(api.DefaultGroup)
+	during("transfer back", func() { s.others(heir)[0].mustHA("transfer", s.others(heir)[0].name) })
 
 	s.programs.mu.Lock()
 	defer s.programs.mu.Unlock()

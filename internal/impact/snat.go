@@ -123,6 +123,8 @@ func otherSource(have, want *ipvs.Service) string {
 	switch {
 	case len(have.Destinations) == 0, len(gone) == 0 && have.SNAT.IsZero() == want.SNAT.IsZero():
 		return ""
+	case len(is) > 0 && slices.Equal(gone, []netip.Addr{want.Key.Addr}) && !bool(want.NoVIP): // it stays a VIP
+		return fmt.Sprintf("the servers will see %s as the source of new connections; open ones keep %s", shorten.Sentence(is, 3, netip.Addr.String), gone[0])
 	case len(gone) < len(was):
 		return "snat loses " + shorten.Sentence(gone, 3, netip.Addr.String) + ", so the open connections with such a source may break"
 	case len(is) > 0:

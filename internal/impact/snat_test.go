@@ -28,6 +28,7 @@ func TestWarningsAboutSNATAndLists(t *testing.T) {
 		"snat is removed":    {services + snat, services + natService("tcp://10.9.0.100:25", ""), "the servers will see the clients' addresses"},
 		"the same address":   {services + snat, services + natService("tcp://10.9.0.100:25", "snat: [10.9.0.100]"), ""},
 		"the first pool":     {services + snat, pool("10.9.0.99, 10.9.0.100"), "TIME_WAIT to 65 s (nf_conntrack_tcp_timeout_time_wait) and enlarges its table"},
+		"auto leaves":        {services + snat, pool("10.9.0.2"), "open ones keep 10.9.0.100"},
 		"a pool grows":       {pool("10.9.0.2, 10.9.0.3"), pool("10.9.0.1, 10.9.0.2, 10.9.0.3"), ""},
 		"a pool shrinks":     {pool("10.9.0.2, 10.9.0.3"), pool("10.9.0.2"), "new-source service tcp://10.9.0.100:25: snat loses 10.9.0.3,"},
 		"a list grows":       {services + list, services + natService("tcp://10.9.0.100:80,443,8443", ""), ""},
