@@ -101,11 +101,13 @@ func (f *family) untrackChains() []nft.Chain {
 // ownServerChains let a program on a standby reach the server on that host. IPVS changes the destination, but keeps the
 // route to the owner. The kernel looks for a new route if the mark changes, to any value.
 func (f *family) ownServerChains(localAnswer nft.Chain) []nft.Chain {
-	misrouted := join(isRequest, notLoopback(expr.MetaKeyOIFTYPE))
+	e, leaves, rerouted := f.ends(), notLoopback(expr.MetaKeyOIFTYPE), join(toThisHost, markWith(ipvs.FirstListMark))
 	reroute := f.hook("own-server", nftables.ChainHookOutput, afterLocalIPVS+1,
 		one(forwarded, accept),
+		// With IPv6, a server's socket keeps its route to the former owner, and would never get its reset.
+		one(leaves, in(f.servers, e.to.address, e.from.address), tcpFlags(syn, 0), rerouted),
 		one(isReply, nft.GoTo(localAnswer.Chain)),
-		forEachProtocol(f.snat.rules(misrouted, f.ends().service, toThisHost, markWith(ipvs.FirstListMark))),
+		forEachProtocol(f.snat.rules(join(isRequest, leaves), e.service, rerouted)),
 	)
 	reroute.Type = nftables.ChainTypeRoute
 	return []nft.Chain{reroute}
