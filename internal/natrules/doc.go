@@ -2,7 +2,7 @@
 // without those keys needs nothing.
 //
 // The rules are a pure function of the operator's table, apart from one limit (room.go).
-// Services only add elements to hash sets (elements.go), and the
+// Services only add elements to hash sets (package natsets), and the
 // rules depend only on which sets have elements (chains.go), so a packet's cost does not grow with the services. Each
 // address family has its own nftables table, which spares the rules a test, and the other family connection tracking.
 //
