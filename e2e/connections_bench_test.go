@@ -56,7 +56,7 @@ func BenchmarkConnections(b *testing.B) {
 		b.Fatal("nothing was measured: PART is droute, masq, snat, kernel or ipvs-ha")
 	}
 	printHeading(b)
-	fmt.Print("Instructions for a connection in the cheapest second, and in brackets the mean of all, with comparisons and garbage collections.\n\n",
+	fmt.Print("Instructions for a connection in the cheapest second, and in brackets the mean of all, which may include comparisons and the loading of their BPF program.\n\n",
 		"| method | sync | connections a second | active: kernel | agent | standby: kernel | agent |\n|---|---|---|---|---|---|---|\n", rows, "\n")
 }
 
