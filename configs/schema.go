@@ -119,6 +119,9 @@ func (w *schemaWriter) mapping(path string, keys []key, required string) schema 
 		} else {
 			s = w.value(full, own.read)
 		}
+		if w.isTable && takesNone(full) {
+			s = schema{"if": schema{"anyOf": among("none")()}, "else": s}
+		}
 		s["description"] = w.describe(full, own)
 		w.definitions[full] = s
 		ref, pattern := schema{"$ref": "#/definitions/" + full}, "^"+anyCase(name)+"$"

@@ -217,6 +217,9 @@ func (f *file) keys(n *yaml.Node, path string, keys []key) {
 			continue
 		}
 		seen[name] = true
+		if f.isTable && isNone(value) && takesNone(full) && slices.Contains(names(keys), name) {
+			continue
+		}
 		if i := slices.IndexFunc(keys, func(k key) bool { return k.name == name }); i >= 0 {
 			f.value(at, value, full, keys[i].read)
 			continue

@@ -1,0 +1,19 @@
+package configs
+
+import (
+	"regexp"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+)
+
+// omittable leaves out the keys whose none could mean something else: a text, a time without end, or a server that is
+// exempt from the checks of its service.
+var omittable = regexp.MustCompile(`^(services\.(persistence|flags|checks|health|destinations\.tunnel)|(groups\..+\.)?vips\.(routes|rules)|checks\..+\.(address|port|mark|through))$`)
+
+// takesNone reports whether none, which plan prints for an unset key, is the same as omitting the key of a table at path.
+func takesNone(path string) bool { return omittable.MatchString(index.ReplaceAllString(path, "")) }
+
+func isNone(n *yaml.Node) bool {
+	return plain(n, yaml.ScalarNode) && strings.EqualFold(trimmed(n), "none")
+}
