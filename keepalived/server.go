@@ -128,7 +128,7 @@ func (c *converter) addDestinations(v *virtual, s *ipvs.Service) {
 	drains, added := 0, make(map[netip.AddrPort]bool, len(v.servers))
 	s.Destinations = make([]ipvs.Destination, 0, len(v.servers))
 	for _, r := range v.servers {
-		d, ok := c.destination(v, r, s.Key)
+		d, ok := c.destination(v, r, s)
 		if !ok {
 			continue
 		}
@@ -159,7 +159,7 @@ func (c *converter) addBackup(v *virtual, s *ipvs.Service) {
 	if v.sorry == nil {
 		return
 	}
-	d, ok := c.destination(v, v.sorry, s.Key)
+	d, ok := c.destination(v, v.sorry, s)
 	if !ok {
 		return
 	}
@@ -174,9 +174,9 @@ func (c *converter) addBackup(v *virtual, s *ipvs.Service) {
 	s.Destinations = append(s.Destinations, d)
 }
 
-// destination returns r as a destination of the service with key k.
-func (c *converter) destination(v *virtual, r *server, k ipvs.ServiceKey) (ipvs.Destination, bool) {
-	f := r.method(v)
+// destination returns r as a destination of s.
+func (c *converter) destination(v *virtual, r *server, s *ipvs.Service) (ipvs.Destination, bool) {
+	f, k := r.method(v), s.Key
 	if ipvs.FamilyOf(r.addr.Addr()) != k.Family && f.method != ipvs.Tunnel {
 		c.notes.add(Ignored, r.Line, r.Keyword(), "%s cannot serve %s, which is %s; only TUN can mix IPv4 and IPv6", r.addr.Addr(), k, k.Family)
 		return ipvs.Destination{}, false
@@ -195,14 +195,18 @@ func (c *converter) destination(v *virtual, r *server, k ipvs.ServiceKey) (ipvs.
 		Addr: netip.AddrPortFrom(r.addr.Addr(), port), Forward: f.method, Tunnel: f.tunnel,
 		Weight: int32(r.weightIn(v)), Upper: int32(r.upper), Lower: int32(r.lower), Comment: syntax.CommentOf(r.Line),
 	}
+	remedy := "add snat: auto to the service"
+	if k.Port == 0 || k.Protocol == ipvs.SCTP || s.Flags&ipvs.OnePacket != 0 { // snat is refused; a fwmark has no port
+		remedy = "masquerade the clients with your own rule on each director"
+	}
 	switch text := d.Addr.Addr().String(); {
 	case text != c.router.source && !slices.Contains(c.router.peers, text):
 		unnamed := len(c.router.instances) > 0 && len(c.router.peers) == 0 // only unicast names the directors
 		if unnamed && f.method == ipvs.Masq && sameSubnet(k.Addr, d.Addr.Addr()) {
-			c.notes.add(Differs, v.Line, "virtual_server", "the service uses NAT, and its real servers seem to be in its own subnet. If they are the directors, or a firewall rule masquerades the clients, add snat: auto to the service")
+			c.notes.add(Differs, v.Line, "virtual_server", "the service uses NAT, and its real servers seem to be in its own subnet. If they are the directors, or a firewall rule masquerades the clients, %s", remedy)
 		}
 	case f.method == ipvs.Masq:
-		c.notes.add(Todo, r.Line, r.Keyword(), "this real server is a director too. With NAT, a standby's replies bypass the active director, so its clients time out; add snat: auto to the service, or use forward: droute")
+		c.notes.add(Todo, r.Line, r.Keyword(), "this real server is a director too. With NAT, a standby's replies bypass the active director, so its clients time out, unless your own rules rewrite the source; %s, or use forward: droute", remedy)
 	default:
 		c.notes.add(Todo, r.Line, r.Keyword(), "this real server is a director too. The agents add the virtual address to lo there; when you switch, remove the address that you have added yourself")
 	}

@@ -24,6 +24,11 @@ func TestProtocolsThatNeedTheirClients(t *testing.T) {
 	for _, c := range []struct{ protocol, ports, server, keys, want string }{
 		{"tcp", "21", "", "", "even with ip_vs_ftp"},
 		{"tcp", "20-21,30000-30999", "", "", "active mode"},
+		{"tcp", "2121", ":21", "", "no data ports"},
+		{"tcp+udp", "21", "", "", "no data ports"},
+		{"tcp", "514", "", "", "rsh"},
+		{"tcp", "514", "", "", "syslog"},
+		{"tcp", "80", "", "persistence: {timeout: 5m}", ""},
 		{"udp", "69", "", "", "TFTP"},
 		{"udp", "6969", ":69", "", "TFTP"},
 		{"tcp", "69", "", "", ""},
@@ -46,6 +51,10 @@ func TestProtocolsThatNeedTheirClients(t *testing.T) {
 	pool := withServices(t, translated("tcp", "21,30000-30999", "10.1.0.21", "snat: [10.9.0.101, 10.9.0.102]"))
 	if got := Of(state{}, pool).Warnings; !strings.Contains(fmt.Sprint(got), "give snat one address") {
 		t.Errorf("FTP with a pool: %v", got)
+	}
+	for keys, want := range map[string]string{"": "", "persistence: {timeout: 5m}": "another source"} {
+		got := Of(state{}, withServices(t, translated("tcp", "80", "10.1.0.21", "snat: [10.9.0.101, 10.9.0.102], "+keys))).Warnings
+		expect(t, keys, slices.DeleteFunc(got, func(w api.Warning) bool { return w.Code != SNATProtocol }), want)
 	}
 }
 
@@ -81,6 +90,7 @@ func TestServersOnDirectors(t *testing.T) {
 	plain := translated("tcp", "80", d2, "")
 	for name, c := range map[string]struct{ before, after, want string }{
 		"masq":         {"", plain, "give the service snat"},
+		"own rules":    {"", plain, "unless your own rules rewrite the source"},
 		"SCTP":         {"", translated("sctp", "80", d2, ""), "snat is not possible"},
 		"snat":         {plain, translated("tcp", "80", d2, "snat: auto"), "to keep them, use droute"},
 		"droute":       {"", strings.Replace(plain, "masq", "droute", 1), ""},
@@ -89,5 +99,17 @@ func TestServersOnDirectors(t *testing.T) {
 		"deleted":      {plain, "", ""},
 	} {
 		expect(t, name, OfDirectors(withServices(t, c.before).table, withServices(t, c.after).table, func(a netip.Addr) bool { return a.String() == d2 }), c.want)
+	}
+}
+
+func TestSharedPortsWhereSNATIsRefused(t *testing.T) {
+	const server, own = "10.1.0.21:53", "its own port or address"
+	for _, c := range []struct{ protocol, port, server, keys, want string }{
+		{"sctp", "54", server, "", own},
+		{"tcp", "0", "10.1.0.21:0", "persistence: {timeout: 5m}", own},
+		{"udp", "54", server, "flags: [one-packet]", ""},
+	} {
+		got := Of(state{}, withServices(t, translated(c.protocol, "53", server, "")+translated(c.protocol, c.port, c.server, c.keys))).Warnings
+		expect(t, c.protocol, slices.DeleteFunc(got, func(w api.Warning) bool { return w.Code != SharedPort }), c.want)
 	}
 }

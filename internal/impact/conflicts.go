@@ -22,8 +22,10 @@ func (c Conflict) warning() api.Warning {
 // Conflicts returns the conflicts of s, which is a service of t, or nil.
 func Conflicts(t ipvs.Table, s *ipvs.Service) []Conflict {
 	found := append(heldSources(t, s), ownConflicts(t, s)...)
-	if s != nil && sharingPorts(t, s.Destinations)[s.Key] {
-		found = append(found, sharedPort)
+	if s != nil {
+		if c, ok := sharingPorts(t, s.Destinations)[s.Key]; ok {
+			found = append(found, c)
+		}
 	}
 	return found
 }

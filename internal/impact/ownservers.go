@@ -20,12 +20,18 @@ func OnDirector(s *ipvs.Service) (Conflict, bool) {
 	if allowsSNAT(s) {
 		remedy = "give the service snat (--snat, or snat: auto), or use droute"
 	}
-	return Conflict{DirectorServer, "a real server with masq is a director, so while that is a standby, its replies bypass the owner, and its clients time out", remedy, false}, true
+	return Conflict{DirectorServer, "a real server with masq is a director, so while that is a standby, its replies bypass the owner, and its clients time out, unless your own rules rewrite the source", remedy, false}, true
 }
 
 // allowsSNAT reports whether the key and the flags of s go with source NAT.
 func allowsSNAT(s *ipvs.Service) bool {
 	return (s.Key.Port != 0 || s.Key.IsList()) && s.Key.Protocol != ipvs.SCTP && s.Flags&ipvs.OnePacket == 0
+}
+
+// IsVIP reports whether a is a VIP of t. Such a server is on its owner, and is no director's own address.
+func IsVIP(t ipvs.Table, a netip.Addr) bool {
+	_, found := find(t.AllVIPs(), a)
+	return found
 }
 
 // OfDirectors warns of the servers with masq that a change puts on directors.

@@ -22,10 +22,10 @@ var needClients = []struct {
 	{nil, []uint16{547}, "DHCPv6 relays get no answers, which the server sends to a fixed port"},
 	{nil, []uint16{5060}, sipEffect},
 	{[]uint16{2049}, []uint16{2049}, "NFS" + lowPort + ", as Linux does without the export option insecure"},
-	{[]uint16{513, 515}, nil, "rlogin and LPD" + lowPort},
+	{[]uint16{513, 514, 515}, nil, "rlogin, rsh and LPD" + lowPort},
 	{[]uint16{49}, []uint16{1645, 1646, 1812, 1813}, "RADIUS and TACACS+ servers" + byAddress + ", so all need the same secret"},
 	{nil, []uint16{500, 4500}, "IKE servers" + byAddress + ", so a key or a policy for a peer's address does not match"},
-	{nil, []uint16{162, 514, 2055, 4739}, "collectors of syslog, SNMP traps, NetFlow and IPFIX" + byAddress},
+	{[]uint16{514}, []uint16{162, 514, 2055, 4739}, "collectors of syslog, SNMP traps, NetFlow and IPFIX" + byAddress},
 }
 
 // protocols adds what source NAT does to the protocols that the ports suggest. A port proves nothing, so none Fails.
@@ -38,8 +38,17 @@ func (c *conflicts) protocols() {
 			c.found = append(c.found, Conflict{SNATProtocol, "with snat, " + p.effect, "if that matters, use droute, or masq without snat; see docs/protocols.md", false})
 		}
 	}
-	if c.hasPort(ipvs.TCP, 21) && len(c.SourceAddresses()) > 1 {
+	ftp, pool := c.hasPort(ipvs.TCP, 21), len(c.SourceAddresses()) > 1
+	if r := c.Key.PortRanges(); ftp && c.Key.Port != 21 && len(r) == 1 && r[0].First == r[0].Last { // c.ftp judges port 21
+		c.found = append(c.found, Conflict{SNATProtocol, "with snat, this service has no data ports for the passive mode of FTP", "use a persistent port list for all ports of FTP; see docs/ftp.md", false})
+	}
+	if pool && ftp {
 		c.found = append(c.found, Conflict{SNATProtocol, "with a pool, a data connection of FTP may have another source than its session, which most servers refuse", "give snat one address", false})
+	} else if pool && c.persistent {
+		c.found = append(c.found, Conflict{
+			SNATProtocol, "with a pool, persistence keeps a client's server, but each of its connections may have another source",
+			"if the server ties a session to an address, give snat one address; see docs/protocols.md", false,
+		})
 	}
 }
 

@@ -17,7 +17,7 @@ var sharedPort = Conflict{
 
 // sharingPorts returns the services of t without snat that share a port with another service on the host of one of the
 // servers. It leaves out firewall marks, whose protocols and ports are unknown.
-func sharingPorts(t ipvs.Table, servers []ipvs.Destination) map[ipvs.ServiceKey]bool {
+func sharingPorts(t ipvs.Table, servers []ipvs.Destination) map[ipvs.ServiceKey]Conflict {
 	type span struct {
 		first, last int // the protocol, then the port
 		service     *ipvs.Service
@@ -42,6 +42,9 @@ func sharingPorts(t ipvs.Table, servers []ipvs.Destination) map[ipvs.ServiceKey]
 				ranges = s.Key.PortRanges()
 			}
 			for _, p := range s.Key.Protocols() {
+				if p == ipvs.UDP && s.Flags&ipvs.OnePacket != 0 { // IPVS keeps no connection
+					continue
+				}
 				for _, r := range ranges {
 					spans = append(spans, span{int(p)<<16 | int(r.First), int(p)<<16 | int(r.Last), s})
 				}
@@ -49,14 +52,18 @@ func sharingPorts(t ipvs.Table, servers []ipvs.Destination) map[ipvs.ServiceKey]
 			hosts[d.Addr.Addr()] = spans
 		}
 	}
-	sharing := map[ipvs.ServiceKey]bool{}
+	sharing := map[ipvs.ServiceKey]Conflict{}
 	for _, spans := range hosts {
 		slices.SortFunc(spans, func(a, b span) int { return cmp.Compare(a.first, b.first) })
 		var farthest span
 		for _, one := range spans {
 			for _, s := range []*ipvs.Service{one.service, farthest.service} {
 				if one.first <= farthest.last && one.service != farthest.service && s.SNAT.IsZero() {
-					sharing[s.Key] = true
+					c := cmp.Or(sharing[s.Key], sharedPort)
+					if !allowsSNAT(one.service) || !allowsSNAT(farthest.service) {
+						c.Remedy = "give each service its own port or address on the server"
+					}
+					sharing[s.Key] = c
 				}
 			}
 			if one.last > farthest.last {
@@ -79,8 +86,8 @@ func warnOfSharedPorts(w *warnings, old, next ipvs.Table) {
 	}
 	known := sharingPorts(old, servers)
 	for _, k := range slices.SortedFunc(maps.Keys(found), ipvs.ServiceKey.Compare) {
-		if !known[k] {
-			w.add(k, sharedPort.warning())
+		if _, had := known[k]; !had {
+			w.add(k, found[k].warning())
 		}
 	}
 }

@@ -73,7 +73,7 @@ func (a Archive) PlanRestore(ctx context.Context, restore api.Restore) (api.Rest
 		return plan, reply.Problem(err)
 	}
 	traffic := a.replica.rehearse(ctx, before, after, true)
-	ofRules, err := a.replica.checkRules(ctx, b.Restore(restore.KeepTokens), before.Table(), after.Table())
+	ofRules, err := a.replica.checkRules(ctx, fsm.Command{Request: b.Restore(restore.KeepTokens)}, before.Table(), after.Table())
 	plan.VIPs, plan.Warnings = traffic.VIPs, slices.Concat(ofRules, traffic.Warnings, plan.Warnings)
 	return plan, err
 }

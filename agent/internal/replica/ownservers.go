@@ -2,17 +2,20 @@ package replica
 
 import (
 	"net/netip"
+	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // maxLookups limits the addresses about which one result of DirectorTest asks the kernel.
 const maxLookups = 100
 
 // DirectorTest returns a function for one goroutine that reports whether a real server is one of several directors. It
-// asks no other node, so it knows only their cluster addresses, and the addresses of this host.
-func (r *Replica) DirectorTest() func(netip.Addr) bool {
+// asks no other node, so it knows only their cluster addresses, and those of this host that are no VIPs of the tables.
+func (r *Replica) DirectorTest(tables ...ipvs.Table) func(netip.Addr) bool {
 	directors, known, lookups := peers.Directors(r.node.State()), map[netip.Addr]bool{}, 0
 	for _, m := range directors {
 		address, _ := netip.ParseAddrPort(m.Address) // an unknown address equals no server
@@ -26,7 +29,7 @@ func (r *Replica) DirectorTest() func(netip.Addr) bool {
 			return false
 		}
 		if _, found := known[a]; !found && lookups > 0 {
-			known[a] = host.IsLocal(a)
+			known[a] = host.IsLocal(a) && !slices.ContainsFunc(tables, func(t ipvs.Table) bool { return impact.IsVIP(t, a) })
 			lookups--
 		}
 		return known[a]

@@ -46,7 +46,7 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 	if err := r.admit(ctx, after); err != nil {
 		return api.Plan{}, err
 	}
-	ofRules, err := r.checkRules(ctx, c.Request, before.Table(), after.Table())
+	ofRules, err := r.checkRules(ctx, c, before.Table(), after.Table())
 	if err != nil {
 		return api.Plan{}, err
 	}
@@ -77,7 +77,7 @@ func (r *Replica) rehearse(ctx context.Context, before, after fsm.State, all boo
 // foresee returns what the step between two states does to traffic. With all, it examines unchanged VIPs too.
 func (r *Replica) foresee(ctx context.Context, before, after fsm.State, all bool) api.Plan {
 	plan := impact.Of(before, after)
-	plan.Warnings = append(plan.Warnings, impact.OfDirectors(before.Table(), after.Table(), r.DirectorTest())...)
+	plan.Warnings = append(plan.Warnings, impact.OfDirectors(before.Table(), after.Table(), r.DirectorTest(before.Table(), after.Table()))...)
 	if q := impact.Ask(before.Table(), after.Table(), all); !q.Empty() {
 		plan.Warnings = append(q.Judge(r.AskDirectors(ctx, q)), plan.Warnings...)
 	}

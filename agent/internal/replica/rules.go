@@ -11,11 +11,12 @@ import (
 )
 
 // checkRules refuses a request that outgrows the directors' rules, and warns of one that takes the members' own ports.
-// A restore or a rollback brings back a table that was accepted once, so its warnings block nothing.
-func (r *Replica) checkRules(ctx context.Context, request fsm.Request, before, after ipvs.Table) ([]api.Warning, error) {
-	_, edits := request.(fsm.Edit)
-	_, replaces := request.(fsm.Replace)
-	strict := edits || replaces
+// A restore or a whole rollback brings back a table that was accepted once, so its warnings block nothing.
+func (r *Replica) checkRules(ctx context.Context, c fsm.Command, before, after ipvs.Table) ([]api.Warning, error) {
+	_, edits := c.Request.(fsm.Edit)
+	_, replaces := c.Request.(fsm.Replace)
+	_, undoes := c.Request.(fsm.Rollback)
+	strict := edits || replaces || undoes && len(c.Only) > 0
 	r.tallying.Lock()
 	list, grows := impact.OfSize(&r.tally, before, after)
 	r.tallying.Unlock()

@@ -34,6 +34,7 @@ func warningOf(code string, list []api.Warning) api.Warning {
 }
 
 func TestGuardOfOwnPorts(t *testing.T) {
+	team := ipvs.Scope{{Prefix: netip.MustParsePrefix("10.0.0.0/8")}, {Prefix: netip.MustParsePrefix("fd09::/64")}}
 	for _, tt := range []struct {
 		before, after, names string
 		blocks               bool
@@ -76,13 +77,27 @@ func TestGuardOfOwnPorts(t *testing.T) {
 				if err := write(tt.after, false, nil); api.KindOf(err) != api.Refused {
 					t.Errorf("without force: %v", err)
 				}
-				team := ipvs.Scope{{Prefix: netip.MustParsePrefix("10.0.0.0/8")}, {Prefix: netip.MustParsePrefix("fd09::/64")}}
 				if err := write(tt.after, true, team); api.KindOf(err) != api.Forbidden {
 					t.Errorf("a limited token: %v", err)
 				}
 			}
 			if err := write(tt.after, tt.blocks, nil); err != nil {
 				t.Error(err)
+			}
+			revision := node.Replica.State().Revision()
+			if err := write("tcp://10.9.0.100:80", true, nil); err != nil {
+				t.Fatal(err)
+			}
+			if tt.blocks {
+				for want, w := range map[api.Kind]api.Write{api.Refused: {}, api.Forbidden: {Force: true, Granted: team}} {
+					w.ID, w.Rollback, w.Only = rand.Text(), &revision, team
+					if _, err := node.Replica.Write(t.Context(), w); api.KindOf(err) != want {
+						t.Errorf("a rollback of a part: %v, want %s", err, want)
+					}
+				}
+			}
+			if _, err := node.Replica.Write(t.Context(), api.Write{ID: "back", Rollback: &revision}); err != nil {
+				t.Errorf("a whole rollback: %v", err)
 			}
 		})
 	}
@@ -103,7 +118,7 @@ func TestGuardOfSize(t *testing.T) {
 	refused := func(w api.Write) {
 		t.Helper()
 		w.Force = true
-		_, planned := r.Plan(ctx, api.Proposal{Replace: w.Replace})
+		_, planned := r.Plan(ctx, api.Proposal{Replace: w.Replace, Rollback: w.Rollback, Only: w.Only})
 		_, written := r.Write(ctx, w)
 		for _, err := range []error{planned, written} {
 			if api.KindOf(err) != api.Refused || !strings.Contains(err.Error(), "limit of 400000") || strings.Contains(err.Error(), "10.9.0.100") {
@@ -137,6 +152,7 @@ func TestGuardOfSize(t *testing.T) {
 	}
 	refused(replacing(t, small, large(64)))
 	warned(r.Write(ctx, replacing(t, small, large(62))))
+	refused(api.Write{ID: "part", Rollback: &revision, Only: ipvs.Scope{{Prefix: netip.MustParsePrefix("10.9.0.64/28")}}})
 	warned(r.Write(ctx, api.Write{ID: "back", Rollback: &revision}))
 	warned(r.Write(ctx, replacing(t, large(63))))
 	warned(archive.Restore(ctx, api.Write{ID: "restore"}, api.Restore{File: backup}))

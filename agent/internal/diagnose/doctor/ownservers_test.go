@@ -18,8 +18,13 @@ func TestMasqOnADirectorLeadsToSNAT(t *testing.T) {
 		e.status, e.peers, e.table = &api.Status{}, []member{{address: server}}, &ipvs.Table{}
 		e.members = []api.Member{{Address: "192.0.2.11:7400"}, {Address: "192.0.2.12:7400", Role: role}, {Address: "192.0.2.13:7400"}}
 		got := e.server(t.Context(), server.Addr(), []use{u}, time.Time{}) // too late to send a packet
-		if len(got) != count || count > 0 && !strings.Contains(got[0].Remedy, "--snat") {
+		if len(got) != count || count > 0 && (!strings.Contains(got[0].Remedy, "--snat") || got[0].Severity != api.Note) {
 			t.Errorf("%s: %+v", role, got)
+		}
+		table, err := ipvs.Document{Services: []ipvs.Service{*u.service}}.Table()
+		e.table = &table
+		if got := e.masqOnDirector(u.service.Key.Addr, true, []use{u}); err != nil || got != nil {
+			t.Errorf("a VIP as the server: %+v, %v", got, err)
 		}
 	}
 }

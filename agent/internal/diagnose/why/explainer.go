@@ -184,7 +184,7 @@ func (e *Explainer) examine(ctx context.Context, to *diagnosis, owner bool) erro
 		return nil
 	}
 	e.examineKernel(ctx, to)
-	to.findDirectors(to.table.Service(to.key), e.cfg.Replica.DirectorTest(), host.IsLocal)
+	to.findDirectors(to.table.Service(to.key), e.cfg.Replica.DirectorTest(to.table), host.IsLocal)
 	h, err := e.cfg.Checker.Health(ctx, api.HealthQuery{Service: &to.key})
 	to.health = h.Servers
 	return err
