@@ -147,6 +147,7 @@ func printStatus(out io.Writer, s api.Status, wide bool) error {
 	if err := errors.Join(printHeld(out, s, wide), printTracked(out, s.Nodes, wide)); err != nil {
 		return err
 	}
+	newSyncReport(s).printDemand(out, 2)
 	fmt.Fprintf(out, "\ntable: revision %d, services: %d, virtual addresses: %d%s\n", s.Revision, s.Services, s.VIPCount, grouped)
 	if !wide {
 		return nil

@@ -188,7 +188,6 @@ func (r syncReport) print(out io.Writer) error {
 // printSNAT prints how near the directors are to the limits of source NAT, if a service has that.
 func (r syncReport) printSNAT(out io.Writer) error {
 	w, head := newColumns(out), "\nNODE\tTRANSLATIONS\tCONNTRACK\tPORTS\tFULLEST\n"
-	var most api.SNATDemand
 	for _, d := range r.Directors {
 		if d.Connections == nil || d.Connections.SNAT == nil {
 			continue
@@ -199,15 +198,23 @@ func (r syncReport) printSNAT(out io.Writer) error {
 		}
 		fmt.Fprintf(w, "%s%s\t%d\t%s\t%s\t%s\n", head, d.Name, s.Translations, useText(s.Entries, s.EntryLimit), useText(s.Ports, s.PortLimit), fullest)
 		head = ""
-		if cmp.Or(s.Demand.Addresses-most.Addresses, s.Demand.Rate-most.Rate) > 0 {
-			most = s.Demand
+	}
+	r.printDemand(w, 1)
+	return w.Flush()
+}
+
+// printDemand prints how many source addresses the busiest server needs, unless they are fewer than least.
+func (r syncReport) printDemand(out io.Writer, least int) {
+	var most api.SNATDemand
+	for _, d := range r.Directors {
+		if c := d.Connections; c != nil && c.SNAT != nil && cmp.Or(c.SNAT.Demand.Addresses-most.Addresses, c.SNAT.Demand.Rate-most.Rate) > 0 {
+			most = c.SNAT.Demand
 		}
 	}
-	if most.Addresses > 0 {
-		fmt.Fprintf(w, "\nSource addresses needed: %d, for %s to %s with %d new connections a second and %d open.\n",
+	if most.Addresses >= least {
+		fmt.Fprintf(out, "\nSource addresses needed: %d, for %s to %s with %d new connections a second and %d open.\n",
 			most.Addresses, most.Protocol, most.Server, most.Rate, most.Open)
 	}
-	return w.Flush()
 }
 
 // useText says how much of a limit is used. 0 is no limit.

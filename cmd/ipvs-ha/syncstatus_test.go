@@ -148,4 +148,11 @@ d3    0             7                      0 of 64512 (0 %)       -
 	c.agent.status.Nodes[0].Connections.SNAT.Demand = api.SNATDemand{Protocol: "tcp", Server: "10.9.0.21:80", Rate: 2000, Open: 40, Addresses: 3}
 	_, demand, _ := strings.Cut(c.must("", "status", "sync"), limits)
 	c.want("the demand", "\nSource addresses needed: 3, for tcp to 10.9.0.21:80 with 2000 new connections a second and 40 open.\n", demand)
+	for addresses := range 3 {
+		c.agent.status.Nodes[0].Connections.SNAT.Demand.Addresses = addresses
+		if out := c.must("", "status"); strings.Contains(out, "Source addresses needed") != (addresses > 1) {
+			t.Errorf("status with a demand of %d:\n%s", addresses, out)
+		}
+		c.must("", "status", "--check")
+	}
 }

@@ -28,9 +28,9 @@ is checked alone. A table gets the warnings that need no cluster.
 It cannot tell whether the directors can take the VIPs, or what a table would change: plan
 does. Nor does it know a node's interfaces, secret and commands: doctor does, on the node.
 
---strict fails on the warnings no-vip, odd-check, odd-sync, odd-anycast and odd-group, and
---pedantic also on odd-keys and ftp. The others, such as host-wide, are only printed, because
-a correct table may have them. -o json shows the code of each warning.
+--strict fails on the warnings no-vip, odd-check, odd-sync, odd-anycast, odd-group and
+too-large, and --pedantic also on odd-keys and ftp. The others, such as host-wide, are only
+printed, because a correct table may have them. -o json shows the code of each warning.
 
 Exit status:
   0  all files are valid
@@ -67,7 +67,7 @@ Exit status:
 	fileFlag(cmd, &files)
 	cmd.Flag("file").Usage = "table or configuration `file` in YAML or JSON; - reads standard input; may be repeated"
 	choiceFlag(cmd.Flags(), &kind, "kind", "", "`kind` of all files: auto, table or config", validate.Auto, validate.Table, validate.Config)
-	cmd.Flags().BoolVar(&strict, "strict", false, "fail on warnings about VIPs, checks, sync and groups")
+	cmd.Flags().BoolVar(&strict, "strict", false, "fail on warnings about VIPs, checks, sync, groups and size")
 	cmd.Flags().BoolVar(&pedantic, "pedantic", false, "like --strict, and also fail on keys that do not work together")
 	formatFlag(cmd.Flags(), &format, "text", "json")
 	return onlyReads(cmd)

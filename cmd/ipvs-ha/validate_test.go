@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -18,6 +19,10 @@ func runOffline(t *testing.T, in, line string) (out, errOut string, code int) {
 }
 
 func TestValidate(t *testing.T) {
+	var ports []string
+	for i := range 64 {
+		ports = append(ports, fmt.Sprintf("%d-%d", 512*i+513, 512*i+1022))
+	}
 	t.Chdir(t.TempDir())
 	for name, text := range map[string]string{
 		"web":  `services: [{service: "tcp://10.9.0.100:80", checks: [up], destinations: [10.9.0.21]}]`,
@@ -27,6 +32,7 @@ func TestValidate(t *testing.T) {
 		"nat":  `services: [{service: "tcp://10.9.0.100:80,443", snat: auto, destinations: [10.9.0.21]}]`,
 		"tftp": `services: [{service: "udp://10.9.0.100:69", snat: auto, destinations: [10.9.0.21]}]`,
 		"same": `services: [{service: "tcp://10.9.0.101:80", destinations: [{address: 10.9.0.21, forward: masq}]}]`,
+		"huge": `services: [{service: "tcp+udp://10.9.0.70:` + strings.Join(ports, ",") + `", snat: [10.9.0.70, 10.9.0.71]}]`,
 		// This host has none of these.
 		"d1":  "cluster: {name: lb, address: 192.0.2.11, pair: true, secret_file: /no/secret}\nvip: {interface: none0}\nhooks: {active: [/no/hook]}",
 		"bad": "cluster: {name: lb, address: 192.0.2.11}\nrole: witnes\nnotify: ['htp://example.org/token']",
@@ -50,6 +56,9 @@ func TestValidate(t *testing.T) {
 		{"-f web -f up --pedantic", exitOK, "valid table", ""},
 		{"-f nat --strict --pedantic", exitOK, "valid table", "with the first snat service"},
 		{"-f web -f up -f vips --pedantic", exitFailed, ": valid table", "--pedantic: the table has warnings"},
+		{"-f huge", exitOK, "valid table", "set elements"},
+		{"-f huge --strict", exitFailed, "valid table", "set elements"},
+		{"-f huge --pedantic", exitFailed, "valid table", "set elements"},
 		{"-f tftp --pedantic", exitOK, "valid table", "TFTP"},
 		{"-f nat -f same --pedantic", exitOK, "valid table", "the same port of a server"},
 		{"-f d1", exitOK, "d1: valid configuration\n  not checked: ", ""},
