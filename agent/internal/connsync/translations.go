@@ -59,6 +59,12 @@ func (s *Sync) compareTranslations(ctx context.Context, id, stream string, slots
 	return s.translations.Pause() / time.Duration(every), err
 }
 
+// Leaving begins a planned move from this host. It returns when the translations that wait are on their way, or ctx ends.
+func (s *Sync) Leaving(ctx context.Context) { s.translations.Drain(ctx) }
+
+// Arriving begins a planned move to this host. It does not block.
+func (s *Sync) Arriving() { s.translations.Arrive() }
+
 // flushTranslations reports whether the node with the id next has confirmed all translations so far before ctx ended.
 func (s *Sync) flushTranslations(ctx context.Context, next string) bool {
 	return !s.replica.State().Table().UsesSNAT() || s.translations.Drain(ctx) && s.sender.Confirm(ctx, next)

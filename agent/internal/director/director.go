@@ -43,6 +43,8 @@ type Connections interface {
 	Poll() (synced bool)
 	Needed(t ipvs.Table) bool
 	Warm(inTouch bool) (warm bool, waits string)
+	Leaving(ctx context.Context)
+	Arriving()
 	HandOverSlot(ctx context.Context, id slot.ID, next string, limit time.Duration) (complete bool)
 	Flush(ctx context.Context, next string) (confirmed bool)
 	Report(r role.Role) connsync.Report
@@ -121,6 +123,7 @@ func New(c Config) *Director {
 			slot: id, path: c.Path, role: c.Role, length: d.cfg.Cluster.Timings().Lease,
 			fitness: func() cluster.Fitness { return d.explainedFitness(d.share(d.hostState(d.role.Get()), id)) },
 			record:  c.Record, handOver: c.Connections.HandOverSlot, flush: c.Connections.Flush, leased: d.wake.Tell, sources: d.sources,
+			leaving: c.Connections.Leaving, arriving: c.Connections.Arriving,
 		}
 	}
 	return d

@@ -74,6 +74,8 @@ func (c *fakeConnections) Follow(active string, _ syncd.Role) bool {
 func (*fakeConnections) Warm(bool) (bool, string)           { return true, "" }
 func (*fakeConnections) Poll() bool                         { return true }
 func (*fakeConnections) Needed(ipvs.Table) bool             { return true }
+func (*fakeConnections) Leaving(context.Context)            {}
+func (*fakeConnections) Arriving()                          {}
 func (*fakeConnections) Flush(context.Context, string) bool { return true }
 func (*fakeConnections) HandOverSlot(context.Context, slot.ID, string, time.Duration) bool {
 	return true

@@ -47,6 +47,9 @@ type owner struct {
 	// flush gives that node the connections that have been established since.
 	flush  func(ctx context.Context, next string) bool
 	leased func() // called when this node has acquired or lost a lease; must not block
+	// leaving and arriving tell the connection sync that a planned move begins. arriving must not block.
+	leaving  func(context.Context)
+	arriving func()
 
 	// handedOver means that the last Leave called handOver. If Leave is late, Release does not wait for it.
 	handedOver atomic.Bool
@@ -100,13 +103,17 @@ func (o *owner) Hold(until time.Duration) {
 
 // Leave implements cluster.Owner. First it makes this host relay new connections to the next owner.
 // Then it tells the next owner about the connections that the next owner does not know yet. This host
-// serves them until Release. If the next owner cannot receive relayed packets, Leave does nothing.
+// serves them until Release. If the next owner cannot receive relayed packets, Leave does neither.
 func (o *owner) Leave(ctx context.Context, next string) {
 	o.handedOver.Store(false)
+	// The next owner must know the ports in use before it chooses any, and only a lease lets this host report an end.
+	end, _ := ctx.Deadline()
+	brief, stop := context.WithTimeout(ctx, time.Until(end)/8)
+	o.leaving(brief)
+	stop()
 	if !o.path.Relay(ctx, o.slot, next, o.sources()) {
 		return
 	}
-	end, _ := ctx.Deadline()
 	limit := min(time.Until(end)*3/4, maxHandOver) // a busy host must still relay all packets before its lease ends
 	lingered := time.After(min(limit, maxLinger))
 	o.handedOver.Store(true)
@@ -224,6 +231,7 @@ func (o *owner) receive(ctx context.Context, from []vip.Uplink) ([]vip.Uplink, e
 	if !o.role.Get().Ready(o.slot) {
 		return nil, errors.New("the sync daemons are not ready")
 	}
+	o.arriving()
 	o.receives.Store(true)
 	o.path.Prepare(o.slot, boottime.Now()+o.length) // it may take most of a lease before this node gets its own
 	own, err := o.path.Receive(ctx, o.slot, from)

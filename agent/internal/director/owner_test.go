@@ -11,6 +11,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -99,9 +100,10 @@ func TestOwnerIsReady(t *testing.T) {
 // TestOwnerHandsOverOnce checks that the next owner gets the newest connections while this host still
 // serves, if this host can relay, and otherwise after it has left the VIPs.
 func TestOwnerHandsOverOnce(t *testing.T) {
-	for relays, want := range map[bool]string{true: "relay hand-over left", false: "relay left hand-over"} {
+	for relays, want := range map[bool]string{true: "drain relay hand-over left", false: "drain relay left hand-over"} {
 		var steps []string
 		o := &owner{
+			leaving: func(context.Context) { steps = append(steps, "drain") },
 			sources: func() []netip.Addr { return nil },
 			path:    &fakePath{relay: func() bool { steps = append(steps, "relay"); return relays }},
 			handOver: func(context.Context, slot.ID, string, time.Duration) bool {
@@ -136,6 +138,7 @@ func TestOwnerLingers(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var flushed time.Time
 			o := &owner{
+				leaving:  func(context.Context) {},
 				sources:  func() []netip.Addr { return nil },
 				flush:    func(context.Context, string) bool { flushed = time.Now(); return true },
 				path:     &fakePath{serves: true, relay: func() bool { return true }},
@@ -164,4 +167,14 @@ func TestAGroupIsNotReleasedBehindAnUnknownFence(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestOwnerAnnouncesItsArrival: the connection sync does not depend on the former owner for that.
+func TestOwnerAnnouncesItsArrival(t *testing.T) {
+	told := false
+	o := &owner{path: &fakePath{}, role: &role.Current{}, fitness: func() (f cluster.Fitness) { return f }, arriving: func() { told = true }}
+	o.role.Set(role.Role{Prepared: true})
+	if _, err := o.receive(t.Context(), nil); !told {
+		t.Errorf("the sync was not told: %v", err)
+	}
 }

@@ -244,7 +244,7 @@ func (k *Keeper) repair(ctx context.Context, v *view, ids slot.Set, r *round, ow
 		// A former owner's sequence numbers are stale. If the connection returned, conntrack would miss its ACKs and resets.
 		// Those of the next owner are in use.
 		action := conntrack.Force
-		if s.used && !t.Closed() && !k.during(&k.arriving) {
+		if s.used && !t.Closed() && !k.arrives(v, id) {
 			action = conntrack.Renew
 		} else if found && !s.lags(t) || !found && t.Closed() && r.partial {
 			return nil
@@ -284,6 +284,8 @@ func (k *Keeper) removeStale(ctx context.Context, v *view, owner string, ids slo
 	for one, s := range own {
 		switch since, known := before[s.slot][one]; {
 		case s.stays:
+		case s.used && !k.arrives(v, s.slot): // the move has ended it, which it would hide if the address returned
+			stale[one] = true
 		case !known:
 			after[s.slot][one] = now
 		case asked-since < moveTime:

@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 const (
@@ -89,6 +90,14 @@ func (k *Keeper) forward(l *listener) error {
 func (k *Keeper) beginMove(until *atomic.Int64) {
 	until.Store(int64(k.now() + moveTime))
 	k.moves.Send()
+}
+
+// Arrive announces a planned move to this host. It does not block.
+func (k *Keeper) Arrive() { k.beginMove(&k.arriving) }
+
+// arrives reports whether a slot may be moving to this host. The move that has brought its last lease is over.
+func (k *Keeper) arrives(v *view, id slot.ID) bool {
+	return k.during(&k.arriving) && time.Duration(k.arriving.Load())-moveTime > v.since[id]
 }
 
 func (k *Keeper) during(until *atomic.Int64) bool { return k.now() < time.Duration(until.Load()) }

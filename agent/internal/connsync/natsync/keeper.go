@@ -108,7 +108,7 @@ type view struct {
 	*services
 	slots *slot.Map
 	held  slot.Set
-	since [slot.Count]time.Duration // of the leases in held
+	since [slot.Count]time.Duration // when this host last got each lease
 
 	translating func() slot.Set // the slots that have a service with source NAT
 }

@@ -94,17 +94,19 @@ type director struct {
 	hurried atomic.Int64
 	opens   atomic.Int64
 	passes  atomic.Int64
+	used    atomic.Bool // its entries seem to have carried packets
 }
 
 // limited is a kernel with the limit of a director, because all namespaces share nf_conntrack_max.
 type limited struct {
 	*conntrack.Table
 	limit, passes *atomic.Int64
+	used          *atomic.Bool
 }
 
 func (l limited) Each(each func(conntrack.Translation) error) error {
 	l.passes.Add(1)
-	return l.Table.Each(each)
+	return l.Table.Each(func(t conntrack.Translation) error { t.Used = l.used.Load(); return each(t) })
 }
 
 func (l limited) Count() (entries, limit int, err error) {
@@ -144,7 +146,7 @@ func newLab(t testing.TB) (d1, d2, d3 *director) {
 			Open: func() (Kernel, error) {
 				d.opens.Add(1)
 				table, err := conntrack.Open(int(ns))
-				return limited{table, &d.limit, &d.passes}, err
+				return limited{table, &d.limit, &d.passes, &d.used}, err
 			},
 			Local: func() (map[netip.Addr]bool, error) {
 				return map[netip.Addr]bool{netip.AddrFrom4([4]byte{10, 9, 0, byte(11 + i)}): true}, nil

@@ -260,3 +260,23 @@ func BenchmarkComparison(b *testing.B) {
 		})
 	}
 }
+
+// TestKernelFormerOwnerForgetsAtOnce: the move has ended the connections to the next owner's server.
+func TestKernelFormerOwnerForgetsAtOnce(t *testing.T) {
+	d1, _, d3 := newLab(t)
+	kept, ended, relayed := tcp(1, 2001), tcp(2, 2002), tcp(3, 2003)
+	ended.Server = netip.MustParseAddrPort("10.9.0.11:80")
+	d3.used.Store(true)
+	d3.Arrive()
+	d1.hold(0)
+	d3.hold(ordinary)
+	d3.open(kept, ended)
+	d3.hold(0)
+	d1.hold(ordinary)
+	must(t, d3.compare(d1, ordinary))
+	d3.has("after a short tenure", kept)
+	d3.Arrive()
+	d3.open(relayed)
+	must(t, d3.compare(d1, ordinary))
+	d3.has("while the address returns", kept, relayed)
+}

@@ -27,7 +27,7 @@ const (
 // Take applies the records that another director has sent. A call without any announces a planned move to this host.
 func (k *Keeper) Take(records []byte) {
 	if len(records) == 0 {
-		k.beginMove(&k.arriving)
+		k.Arrive()
 	}
 	for v := k.view.Load(); v.table.UsesSNAT() && len(records) > 0; {
 		var err error
