@@ -43,7 +43,7 @@ func TestPhases(t *testing.T) {
 	}
 	for _, p := range []ipvs.Protocol{ipvs.TCP, ipvs.UDP, ipvs.SCTP} {
 		for number, s := range statesOf(p) {
-			if got := phaseOf(uint8(p), uint16(number), 0); got != want[s.name] || phaseOf(uint8(p), uint16(number), Template) != lasting {
+			if got := phaseOf(uint8(p), uint16(number), Route); got != want[s.name] || phaseOf(uint8(p), uint16(number), Template) != lasting {
 				t.Errorf("%v in %s has the phase %d, want %d; a template must last", p, s.name, got, want[s.name])
 			}
 		}
@@ -60,11 +60,15 @@ func TestWriteAtAnyRate(t *testing.T) {
 	}{
 		"masq":       {crowd{ended(0, "TIME_WAIT"), maxSnapshot/fixed4 + 1, append(open, ended(1, "CLOSE_WAIT"))}, maxClosed},
 		"droute":     {crowd{ended(0, "FIN_WAIT"), 2 * maxLively, append(open, download)}, maxHalfClosed},
+		"both":       {crowd{ended(0, "FIN_WAIT"), maxHalfClosed, fixed{with(ended(1, "CLOSE_WAIT"), func(c *Connection) { c.Flags = Masq | Inactive })}}, maxHalfClosed},
 		"all lively": {crowd{download, maxLively + 1000, open}, maxLively},
 	} {
 		var sent bytes.Buffer
 		if err := Write(t.Context(), &sent, tt.table); err != nil {
 			t.Fatal(err)
+		}
+		if s, err := receive(bytes.NewReader(sent.Bytes()), func(record) error { return nil }); err != nil || len(s.records) != sent.Len() {
+			t.Errorf("%s: the standby does not keep all that was sent: %v", name, err)
 		}
 		rest, complete := bytes.CutSuffix(sent.Bytes(), snapshotOf(t, tt.table.others...).records)
 		if got, want := len(rest)/fixed4, tt.limit+(tt.table.count-tt.limit)/trickle; got != want || !complete {
@@ -76,12 +80,12 @@ func TestWriteAtAnyRate(t *testing.T) {
 // TestReceiveFromOlderRelease: such a director sends all its closed connections.
 func TestReceiveFromOlderRelease(t *testing.T) {
 	open := snapshotOf(t, tcp(1, serverA)).records
-	sent := append(bytes.Repeat(snapshotOf(t, ended(0, "TIME_WAIT")).records, maxClosed+10*trickle), open...)
+	sent := append(bytes.Repeat(snapshotOf(t, ended(0, "TIME_WAIT")).records, maxClosed+maxTrickled+10*trickle), open...)
 	s, err := receive(bytes.NewReader(sent), func(record) error { return nil })
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.count != maxClosed+10+1 || !bytes.HasSuffix(s.records, open) {
+	if s.count != maxClosed+maxTrickled+10+1 || !bytes.HasSuffix(s.records, open) {
 		t.Errorf("%d records are kept, or the open connection is not", s.count)
 	}
 }

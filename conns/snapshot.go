@@ -145,7 +145,7 @@ func (c *Connection) opening() bool {
 // end of the table, and stops at the first error.
 func receive(from io.Reader, arrived func(record) error) (*snapshot, error) {
 	s := &snapshot{}
-	var q quota // releases up to 0.4.0 have none
+	q := quota{spare: maxTrickled} // releases up to 0.4.0 have none
 	buffer := make([]byte, 64<<10)
 	var rest []byte
 	for ended := false; !ended; {

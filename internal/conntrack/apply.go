@@ -16,7 +16,7 @@ type Action uint8
 
 const (
 	// Offer adds a translation, or gives its state and timeout to the same entry. An entry that has one of its two tuples
-	// makes way only if it is no translation, or has closed before this one.
+	// makes way only if it is no translation, or has closed before this one. A state that packets have advanced here stays.
 	Offer Action = iota
 	// Force is Offer, but any entry makes way.
 	Force
@@ -58,6 +58,7 @@ type step struct {
 type holder struct {
 	id                  uint32 // 0 = not known
 	found, same, yields bool
+	ahead               bool // the change is late, and would set its state back
 }
 
 // Apply makes the changes. Those that share a tuple keep their order.
@@ -157,6 +158,7 @@ func (t *Table) look(steps []*step) error {
 			s.holders[tag%2] = holder{
 				id: e.id, found: true, same: ok && other.request() == s.request() && other.reply() == s.reply(),
 				yields: s.Action != Offer || !ok || other.Closed() && !s.Closed(),
+				ahead:  other.CopyState() > s.CopyState() && (other.Used || s.Action == Offer && s.HalfClosed()),
 			}
 		} else if refusal != unix.ENOENT {
 			s.Err = refusal
@@ -171,8 +173,9 @@ func (t *Table) write(index uint32, s *step) {
 	case s.Action == Remove && !ofClient.same, s.Action == Offer && !ofClient.same && (ofClient.stays() || ofServer.stays()):
 		return
 	case ofClient.same && (s.Action == Offer || s.Action == Force):
-		s.Written = true
-		t.out.update(2*index, &s.Translation)
+		if s.Written = !ofClient.ahead; s.Written {
+			t.out.update(2*index, &s.Translation)
+		}
 		return
 	}
 	if ofClient.same {

@@ -265,3 +265,42 @@ func TestKernelFiltersEvents(t *testing.T) {
 		t.Errorf("the states %v, want %v: %v", states, want, err)
 	}
 }
+
+// TestKernelLateRecordSetsNothingBack: the connection has ended here, and the former owner still tells of its past.
+func TestKernelLateRecordSetsNothingBack(t *testing.T) {
+	w := newWire(t)
+	w.one = samples()[1]
+	for _, c := range []struct {
+		used       bool
+		action     Action
+		late, want uint8
+	}{{true, Offer, 5, 7}, {true, Force, 5, 7}, {true, Offer, 3, 7}, {false, Offer, 5, 7}, {false, Force, 5, 5}, {true, Renew, 3, 3}} {
+		w.one.State = nl.TCP_CONNTRACK_TIME_WAIT
+		if must(t, w.table.applyOne(w.one, Renew)); c.used {
+			w.send(packet{true, ack, 1, 1, 0})
+		}
+		w.one.State = c.late
+		must(t, w.table.applyOne(w.one, c.action))
+		if got, _ := w.entry(); got.State != c.want {
+			t.Errorf("%+v: %+v", c, got)
+		}
+	}
+}
+
+// TestKernelScalesAnOlderCopy: without the flag, which release 0.4.0 does not set, the scales read like the largest.
+func TestKernelScalesAnOlderCopy(t *testing.T) {
+	w := newWire(t)
+	w.one = samples()[1]
+	w.one.State, w.one.Scales = nl.TCP_CONNTRACK_ESTABLISHED, 0
+	r := &w.table.out
+	r.create(0, &w.one)
+	r.nest(nl.CTA_PROTOINFO, func() { // the last one counts
+		r.nest(nl.CTA_PROTOINFO_TCP, func() { r.add(nl.CTA_PROTOINFO_TCP_STATE, w.one.State) })
+	})
+	must(t, w.table.socket.exchange(r, func(_ uint32, _ []byte, refusal error) { must(t, refusal) }))
+	old, _ := w.entry()
+	must(t, w.table.Put(old, true))
+	if got, fields := w.entry(); !old.Unscaled || got.Unscaled || fields["scales"] != "[14 14]" {
+		t.Errorf("%+v, and then %+v %v", old, got, fields)
+	}
+}

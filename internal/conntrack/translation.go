@@ -50,6 +50,7 @@ type Translation struct {
 	State           uint8          // of TCP, in conntrack's numbering; 0 = not known
 	Assured         bool           // a full table does not evict it
 	Scales          Scales         // of TCP
+	Unscaled        bool           // it is established without window scales, like a copy that release 0.4.0 has made; no Record says so
 	Used            bool           // this kernel has sequence numbers of it; no Record says so
 	Timeout         uint32         // seconds until it expires without another packet
 }
@@ -78,7 +79,7 @@ func (t Translation) Closed() bool {
 
 // Identity returns t without what changes during its life.
 func (t Translation) Identity() Translation {
-	t.State, t.Assured, t.Scales, t.Used, t.Timeout = 0, false, 0, false, 0
+	t.State, t.Assured, t.Scales, t.Unscaled, t.Used, t.Timeout = 0, false, 0, false, false, 0
 	return t
 }
 
@@ -100,6 +101,8 @@ func (e *entry) translation(message []byte) (t Translation, ok bool) {
 	t.Used = (e.flags[0]|e.flags[1])&seenACK != 0
 	if e.flags[0]&e.flags[1]&windowScale != 0 {
 		t.Scales = Scales((maxShift-e.shifts[0])<<4 | (maxShift-e.shifts[1])&15)
+	} else {
+		t.Unscaled = t.Established()
 	}
 	// Only IPVS changes the destination without destination NAT.
 	return t, (t.Protocol == unix.IPPROTO_TCP || t.Protocol == unix.IPPROTO_UDP) && t.Server != t.Service

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 const (
@@ -79,6 +80,7 @@ type state struct {
 	tcp           uint8
 	scales        conntrack.Scales
 	assured, used bool
+	unscaled      bool
 	slot          slot.ID
 	stays         bool // the owner has the entry too, or it is closed and soon expires
 }
@@ -86,7 +88,7 @@ type state struct {
 // lags reports whether the copy needs the state of t. Its timeout may fall a little behind, so that a busy
 // connection is not written in each round.
 func (s state) lags(t conntrack.Translation) bool {
-	return s.tcp != t.CopyState() || s.scales != t.Scales || t.Assured && !s.assured ||
+	return s.tcp != t.CopyState() || s.scales != t.Scales || s.unscaled || t.Assured && !s.assured ||
 		t.Timeout > s.timeout && t.Timeout-s.timeout > max(t.Timeout/16, 2)
 }
 
@@ -158,6 +160,11 @@ func (k *Keeper) Pause() time.Duration {
 	if tcp := time.Duration(v.table.Timeouts().TCP) * time.Second; tcp != 0 { // conntrack's timeout may be just as short
 		pause = min(pause, max(tcp/4, maxPause/3))
 	}
+	for s := range v.table.Services() {
+		if !s.SNAT.IsZero() && s.Key.Has(ipvs.UDP) { // a flow may be silent for its timeout less this pause
+			return min(pause, maxPause/3)
+		}
+	}
 	return pause
 }
 
@@ -182,7 +189,10 @@ func (k *Keeper) Compare(ctx context.Context, owner string, ids slot.Set, fetch 
 	own := map[key]state{}
 	var err error
 	r.partial, err = k.each(ctx, v, ids, func(t conntrack.Translation) error {
-		own[keyOf(t)] = state{timeout: t.Timeout, tcp: t.State, scales: t.Scales, used: t.Used, assured: t.Assured, slot: v.slot(t), stays: t.Closed()}
+		own[keyOf(t)] = state{
+			timeout: t.Timeout, tcp: t.State, scales: t.Scales, unscaled: t.Unscaled, used: t.Used, assured: t.Assured,
+			slot: v.slot(t), stays: t.Closed(),
+		}
 		return nil
 	})
 	if err != nil {

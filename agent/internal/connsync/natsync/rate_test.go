@@ -221,3 +221,45 @@ func BenchmarkTake(b *testing.B) {
 		}
 	}
 }
+
+func TestPauseWithUDP(t *testing.T) {
+	for protocol, want := range map[string]time.Duration{"tcp": time.Minute, "udp": 20 * time.Second, "tcp+udp": 20 * time.Second} {
+		key, err := ipvs.ParseServiceKey(protocol + "://10.9.0.100:80")
+		must(t, err)
+		if got := ownerOf(ipvs.TableOf(ipvs.Service{Key: key, SNAT: ipvs.SNAT{Auto: true}})).Pause(); got != want {
+			t.Errorf("%s: %v, want %v", protocol, got, want)
+		}
+	}
+}
+
+// TestRecentKeepsOpenCopies: only they are restored, and most records are about ends.
+func TestRecentKeepsOpenCopies(t *testing.T) {
+	var r recent
+	write := func(one conntrack.Translation, a conntrack.Action) {
+		c := &conntrack.Change{Translation: one, Action: a, Written: a != conntrack.Remove}
+		r.hint(c, 0)
+		r.note(c, 0)
+	}
+	place := func(one conntrack.Translation) key { _, reply := tuples(one); return reply % maxRecent }
+	open, other := tcp(1, 2001), tcp(2, 2002)
+	for place(other) != place(open) {
+		other.Server = netip.AddrPortFrom(other.Server.Addr().Next(), 80)
+	}
+	for one, stays := range map[conntrack.Translation]bool{other: true, open: false, tcp(3, 2001): false} {
+		for action, end := range map[conntrack.Action]conntrack.Translation{conntrack.Offer: closed(one), conntrack.Remove: one} {
+			write(open, conntrack.Force)
+			write(end, action)
+			if got := r.update(open.Identity(), 0); (got.Timeout == open.Timeout) != stays {
+				t.Errorf("after the action %d for %+v: %+v", action, end, got)
+			}
+		}
+	}
+}
+
+func TestUnscaledCopyLags(t *testing.T) {
+	for _, unscaled := range []bool{false, true} {
+		if s := (state{timeout: 9000, tcp: 3, assured: true, unscaled: unscaled}); s.lags(tcp(1, 2001)) != unscaled {
+			t.Errorf("%+v lags: %t", s, !unscaled)
+		}
+	}
+}

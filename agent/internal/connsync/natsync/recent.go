@@ -9,7 +9,7 @@ import (
 const (
 	// recentTime is longer than the record of IPVS follows that of a translation.
 	recentTime = 10 * time.Second
-	// maxRecent is the number of places in a recent. A newer change takes the place of an older one.
+	// maxRecent is the number of places in a recent. A newer change takes the place of an older one, unless that outlasts it.
 	maxRecent = 1 << 16
 )
 
@@ -17,36 +17,47 @@ const (
 type recent []written
 
 type written struct {
-	key     key
-	at      time.Duration
-	timeout uint32 // 0 = the change has left no copy
-	state   uint8
-	scales  conntrack.Scales
+	request, reply key
+	at             time.Duration
+	timeout        uint32 // 0 = the change has left no copy
+	state          uint8
+	scales         conntrack.Scales
 }
 
-// find returns the place and the key of t, and whether that place tells of t.
-func (r *recent) find(t conntrack.Translation, now time.Duration) (w *written, one key, known bool) {
+// find returns the place and the keys of t, and whether that place tells of t.
+func (r *recent) find(t conntrack.Translation, now time.Duration) (w *written, request, reply key, known bool) {
 	if *r == nil {
 		*r = make(recent, maxRecent)
 	}
-	request, reply := tuples(t)
-	w, one = &(*r)[reply%maxRecent], request^reply
-	return w, one, w.key == one && now-w.at < recentTime
+	request, reply = tuples(t)
+	w = &(*r)[reply%maxRecent]
+	return w, request, reply, w.request == request && w.reply == reply && now-w.at < recentTime
 }
 
-// hint returns what the kernel has, unless packets have made entries. A change of t must follow.
-func (r *recent) hint(t conntrack.Translation, now time.Duration) conntrack.Hint {
-	w, _, known := r.find(t, now)
+// outlasts reports whether w is an open copy, which may have to be restored, and c only an end at another port.
+func (w *written) outlasts(c *conntrack.Change, reply key, now time.Duration) bool {
+	open := w.timeout > 0 && now-w.at < recentTime && !conntrack.Translation{State: w.state}.Closed()
+	return open && w.reply != reply && (c.Closed() || c.Action == conntrack.Remove)
+}
+
+// hint returns what the kernel has, unless packets have made entries. The change must follow.
+func (r *recent) hint(c *conntrack.Change, now time.Duration) conntrack.Hint {
+	w, _, reply, known := r.find(c.Translation, now)
 	if known && w.timeout > 0 {
 		return conntrack.Present
 	}
-	*w = written{} // t may displace that copy
+	if w.reply == reply { // c may displace that copy
+		*w = written{}
+	}
 	return conntrack.Absent
 }
 
 func (r *recent) note(c *conntrack.Change, now time.Duration) {
-	w, one, _ := r.find(c.Translation, now)
-	if *w = (written{one, now, c.Timeout, c.CopyState(), c.Scales}); !c.Written {
+	w, request, reply, _ := r.find(c.Translation, now)
+	if w.outlasts(c, reply, now) {
+		return
+	}
+	if *w = (written{request, reply, now, c.Timeout, c.CopyState(), c.Scales}); !c.Written {
 		w.timeout = 0
 	}
 }
@@ -54,7 +65,7 @@ func (r *recent) note(c *conntrack.Change, now time.Duration) {
 // update returns a deleted copy as it was last written, if that is known. Its event may be older than the owner's last
 // record, has no scales, and before Linux 5.11 neither state nor timeout.
 func (r *recent) update(t conntrack.Translation, now time.Duration) conntrack.Translation {
-	if w, _, known := r.find(t, now); known {
+	if w, _, _, known := r.find(t, now); known {
 		t.State, t.Scales, t.Timeout = w.state, w.scales, w.timeout-min(w.timeout, uint32((now-w.at)/time.Second))
 	}
 	return t

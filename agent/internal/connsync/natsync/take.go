@@ -139,7 +139,7 @@ func (k *Keeper) unlock() {
 		for i := range changes {
 			c := &changes[i]
 			// Only the owner tells of an end. Any other Offer may meet the entries of a former or a next owner.
-			if hint := k.recent.hint(c.Translation, now); !moving && (c.Action != conntrack.Offer || c.Closed()) {
+			if hint := k.recent.hint(c, now); !moving && (c.Action != conntrack.Offer || c.Closed()) {
 				c.Hint = hint
 			}
 		}
