@@ -29,6 +29,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
@@ -57,6 +58,8 @@ type balancer struct {
 	director    *director.Director
 	meter       *traffic.Meter
 	explainer   *why.Explainer
+
+	watchClashes func(context.Context) error
 }
 
 // openBalancer opens this host's kernel, reads what a previous run recorded, and builds each part from earlier ones.
@@ -110,6 +113,9 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Table:   func() (ipvs.Table, bool) { known := current.Get().CaughtUp; return r.State().Table(), known },
 		Changed: r.Changed, Logger: log.With("part", "anycast"),
 	})
+	b.watchClashes = func(ctx context.Context) error {
+		return natrules.WatchClashes(ctx, func() ipvs.Table { return r.State().Table() }, r.Changed, log.With("part", "reconcile"))
+	}
 	var announcer director.Announcer
 	if k.onHost() && !opts.Dev {
 		b.announcer = anycast.New(cfg.VIP.Allow, log.With("part", "anycast"))
@@ -159,6 +165,7 @@ func (b *balancer) start(ctx, host, recording context.Context, group *errgroup.G
 	}
 	if b.kernel.onHost() {
 		group.Go(func() error { return b.others.Run(ctx) })
+		group.Go(func() error { return b.watchClashes(ctx) })
 	}
 	group.Go(func() error { return b.hooks.Run(ctx, recording, b.director.Standing) })
 }

@@ -76,7 +76,7 @@ func TestNATPostgreSQL(t *testing.T) {
   - {service: "tcp://10.9.0.100:5000", snat: auto, destinations: ["10.9.0.21:5432"]}
   - {service: "tcp://10.9.0.100:5001", snat: auto, destinations: ["10.9.0.21:5432"]}`)
 	var held []net.Conn
-	l.throughMoves(first, func(when string, _ ...*node) {
+	l.throughMoves(first, func(when string, alive ...*node) {
 		tell := func(c net.Conn, kind, body, want string) {
 			_ = c.SetDeadline(time.Now().Add(deadAfter))
 			if row, err := tellPostgres(c, kind, body); err != nil || row != want {
@@ -98,6 +98,16 @@ func TestNATPostgreSQL(t *testing.T) {
 			_ = short.Close()
 			tell(held[i], "Q", "select 3\x00", "3")
 		}
+		pair := l.dialFrom(l.client, 10_000, pairVIP+":5001")
+		tell(pair, "", postgresLogin, "")
+		l.await("the clash in the rules", func() error {
+			set := l.runIn(alive[0].ns, "nft", "list set ip ipvs-ha-nat clashes")
+			return unless(strings.Contains(set, "10000 . 10.9.0.21 . 5432"), "%s", set)
+		})
+		if _, err := tellPostgres(pair, "X", ""); err != io.EOF {
+			l.fail("%s: the server's close does not pass IPVS: %v", when, err)
+		}
+		_ = pair.Close()
 	})
 }
 

@@ -20,11 +20,7 @@ var ofOtherNAT = one(status.hasAny(destinationNAT), accept)
 // answerChains correct the answers that IPVS has seen. Those to and from this host's programs must go to local.
 func (f *family) answerChains(s shape) (all []nft.Chain, local nft.Chain) {
 	e, tcp := f.ends(), transport.is(unix.IPPROTO_TCP)
-	restore := f.chain("restore-source",
-		f.shared.rules(tcpFlags(fin|rst, 0), e.from, load(e.client.address, e.client.port, e.from.address, e.from.port),
-			rule{&expr.Dynset{SrcRegKey: nft.Register, SetName: f.found.Name, Operation: unix.NFT_DYNSET_OP_UPDATE}}),
-		f.sourceFromConntrack(),
-	)
+	restore := f.chain("restore-source", f.sourceFromConntrack())
 	restored := nft.GoTo(restore.Chain)
 	local = f.chain("local-answer", ofOtherNAT, f.snat.rules(nil, e.from, restored), forEachProtocol(f.snat.rules(nil, e.service, restored)))
 	routed := f.chain("routed-answer", ofOtherNAT,
@@ -41,17 +37,12 @@ func (f *family) answerChains(s shape) (all []nft.Chain, local nft.Chain) {
 	return all, local
 }
 
-// closingChains take a server's FIN or RST past IPVS, which might close another connection's entry. IPVS sees it only if
-// it has just found the right entry for another answer, as for every short connection.
+// closingChains take a server's FIN or RST past IPVS if it might close the entry of another open connection.
 func (f *family) closingChains(restore nft.Chain) []nft.Chain {
-	e, tcp := f.ends(), transport.is(unix.IPPROTO_TCP)
-	closing := f.chain("closing", ofOtherNAT,
-		one(tcp, in(f.found, e.client.address, e.client.port, e.service.address, e.service.port), accept),
-		f.shared.rules(tcp, e.service, nft.GoTo(restore.Chain)),
-	)
-	closes := one(tcp, flags.and([]byte{fin | rst}).isNot(0), isReply, nft.GoTo(closing.Chain))
+	e := f.ends()
+	closes := one(transport.is(unix.IPPROTO_TCP), flags.and([]byte{fin | rst}).isNot(0), isReply, status.hasNone(destinationNAT),
+		in(f.clashes, e.client.address, e.client.port, e.server.address, e.server.port), nft.GoTo(restore.Chain))
 	return []nft.Chain{
-		closing,
 		f.hook("closing-routed", nftables.ChainHookForward, beforeIPVS, closes),
 		f.hook("closing-delivered", nftables.ChainHookInput, beforeIPVS, closes),
 		f.hook("closing-local", nftables.ChainHookOutput, beforeLocalNAT, closes),

@@ -83,7 +83,12 @@ func writeChecksums() (any, error) {
 
 func (l *lab) testSharedPort() {
 	must(inHost(l, "server", writeChecksums))
-	port := 3000
+	port, marked := 3000, map[*family]bool{}
+	search := func() {
+		if err := markClashes(l.Context(), map[*family]bool{family4: !l.ipv6, family6: l.ipv6}, marked); err != nil {
+			l.Fatal(err)
+		}
+	}
 	for _, server := range []struct{ host, at string }{{"server", "@9.21:5432"}, {director, "@9.11:5432"}} {
 		both := []string{translated("tcp://@9.100:5000", server.at), translated("tcp://@9.102:5001", server.at)}
 		l.serve(both...)
@@ -105,12 +110,14 @@ func (l *lab) testSharedPort() {
 		for _, client := range []string{"client", director} {
 			port++
 			older, olderFar := open(client, "@9.100:5000")
-			l.sh("nft flush set IP " + TableName + " found") // a second passes
 			newer, newerFar := open(client, "@9.102:5001")
 			l.download(older, olderFar)
+			search()
 			closes(older, olderFar)
+			_ = older.Close()
 			l.hasState(newer, "ESTABLISHED")
 			l.download(newer, newerFar)
+			search()
 			closes(newer, newerFar)
 			l.hasState(newer, "FIN_WAIT")
 		}

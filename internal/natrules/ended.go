@@ -20,21 +20,31 @@ type Flow struct {
 // Refuse keeps the packets of flows from IPVS for a time, so that their entries can expire. TCP gets a reset, and may
 // connect again from the same port. The flows replace those of the last call.
 func Refuse(flows []Flow, lasting time.Duration) error {
-	keys := map[*family][][]byte{}
+	keys := nft.Contents{}
 	for _, o := range flows {
-		f := familyOf(ipvs.FamilyOf(o.Service.Addr()))
-		keys[f] = append(keys[f], []byte(protocol(o.Protocol)+address(o.Client.Addr())+port(o.Client.Port())+address(o.Service.Addr())+port(o.Service.Port())))
+		set := familyOf(ipvs.FamilyOf(o.Service.Addr())).ended
+		keys[set] = append(keys[set], []byte(protocol(o.Protocol)+endpoint(o.Client)+endpoint(o.Service)))
+	}
+	return refill(keys, lasting)
+}
+
+func endpoint(a netip.AddrPort) string { return address(a.Addr()) + port(a.Port()) }
+
+// refill replaces the elements of sets that the Keeper only creates. It may run beside the Keeper.
+func refill(keys nft.Contents, lasting time.Duration) error {
+	if len(keys) == 0 {
+		return nil
 	}
 	var client nft.Client
 	defer client.Close()
-	for f, list := range keys {
-		err := client.Commit(func(c *nftables.Conn) error {
-			c.FlushSet(f.ended) // an element that exists would keep its timeout
-			return nft.AddKeys(c, f.ended, list, lasting)
-		})
-		if err != nil {
-			return fmt.Errorf("add to the set %s of the nftables table %s: %w", f.ended.Name, TableName, err)
+	err := client.Commit(func(c *nftables.Conn) error {
+		for set := range keys {
+			c.FlushSet(set) // an element that exists would keep its timeout
 		}
+		return keys.Add(c, lasting)
+	})
+	if err != nil {
+		return fmt.Errorf("write to the nftables table %s: %w", TableName, err)
 	}
 	return nil
 }

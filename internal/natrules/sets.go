@@ -44,11 +44,11 @@ type family struct {
 	samePort *nftables.Set // with its port
 	sameHost *nftables.Set // after the address of its list
 
-	// The kernel fills stale, flooded and found, and all these expire.
+	// The kernel fills stale and flooded, and all these expire.
 	stale   *nftables.Set // conntrack entries that the Keeper must delete: protocol, client and service
 	full    *nftables.Set // protocols that get no new entries
 	flooded *nftables.Set // protocols that have exceeded the allowance
-	found   *nftables.Set // client and service of the entries that IPVS has just found for answers of shared
+	clashes *nftables.Set // see WatchClashes: client and server
 	ended   *nftables.Set // see Refuse: protocol, client and service
 }
 
@@ -99,8 +99,8 @@ func newFamily(of nftables.TableFamily, address nftables.SetDatatype, from uint3
 	f.full.HasTimeout = true
 	f.flooded = set("flooded", protocol)
 	f.flooded.Dynamic, f.flooded.HasTimeout, f.flooded.Timeout, f.flooded.Size = true, true, 10*time.Second, 256
-	f.shared, f.found = ports("shared"), set("found", address, port, address, port)
-	f.found.Dynamic, f.found.HasTimeout, f.found.Timeout, f.found.Size = true, true, time.Second, 1<<17
+	f.shared, f.clashes = ports("shared"), set("clashes", address, port, address, port)
+	f.clashes.HasTimeout = true
 	f.ended = set("ended", protocol, address, port, address, port)
 	f.ended.HasTimeout = true
 	f.kinds = append([]portSet{

@@ -75,7 +75,7 @@ func (w *writer) shape(f *family) shape {
 		}
 	}
 	if s.has(f.snat) {
-		s[f.stale], s[f.full], s[f.flooded], s[f.found], s[f.ended] = true, true, true, true, true
+		s[f.stale], s[f.full], s[f.flooded], s[f.clashes], s[f.ended] = true, true, true, true, true
 	}
 	return s
 }

@@ -6,15 +6,13 @@ import (
 	"hash/maphash"
 	"maps"
 	"net/netip"
-	"time"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
-	"github.com/ipvs-ha/ipvs-ha/internal/host"
-	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -24,99 +22,10 @@ import (
 //
 // An end that only waits would never find out, so each gets a probe, which does no harm to a working connection.
 
-const (
-	// firstLook lets the announcements pass, so that the answers to the probes come here.
-	firstLook = 100 * time.Millisecond
-	// secondLook is for late sync records and lost probes. The backup daemon is still running then.
-	secondLook = refusal
-	// refusal is longer than an entry lasts after Kernel.End.
-	refusal = 1500 * time.Millisecond
-	// maxOrphans limits the memory of one look.
-	maxOrphans = 1 << 17
-)
+// maxOrphans limits the memory.
+const maxOrphans = 1 << 17
 
 var errTooMany = errors.New("there are too many to end at once")
-
-// A Kernel has the connections of IPVS.
-type Kernel interface {
-	Connections() conns.Reader // nil = none
-	End(context.Context, []conns.Connection) error
-}
-
-// EndOrphans looks for orphans twice whenever a slot has come to this host, until ctx ends.
-func (s *Sweeper) EndOrphans(ctx context.Context, k Kernel) error {
-	var (
-		held, first, second slot.Set
-		due                 <-chan time.Time
-	)
-	for ctx.Err() == nil && k.Connections() != nil {
-		changed, now := s.cfg.Path.Changed(), s.here()
-		if now&^held != 0 && s.cfg.Table().UsesSNAT() {
-			first, due = first|now&^held, time.After(firstLook)
-		}
-		held = now
-		select {
-		case <-ctx.Done():
-		case <-changed:
-		case <-due:
-			slots := (first | second) & s.here()
-			if first, second = 0, first; second != 0 {
-				due = time.After(secondLook)
-			}
-			if probed, err := s.look(ctx, k, slots); err != nil && ctx.Err() == nil {
-				s.cfg.Logger.Warn("cannot end all connections with snat that the move has broken; they wait for their timeouts", "error", err)
-			} else if probed > 0 {
-				s.cfg.Logger.Info("reset the connections with snat that the move has broken", "ends", probed)
-			}
-		}
-	}
-	return nil
-}
-
-// here returns the slots whose addresses this host serves.
-func (s *Sweeper) here() slot.Set {
-	status, slots := s.cfg.Path.Status(), s.cfg.Role.Get().Slots.InUse()
-	for id := range slots.All() {
-		one := status.Slot(id)
-		slots = slots.With(id, one.MayServe() && one.HeldCount > 0)
-	}
-	return slots
-}
-
-// look ends the orphans of these slots, and returns the number of its probes.
-func (s *Sweeper) look(ctx context.Context, k Kernel, slots slot.Set) (int, error) {
-	configured, err := host.Addresses()
-	if err != nil || slots == 0 {
-		return 0, err
-	}
-	o, homes := newOrphans(s.cfg.Table()), s.cfg.Role.Get().Slots
-	for _, a := range configured {
-		o.own[a.Prefix.Addr()] = true
-	}
-	for _, v := range o.table.OwnedVIPs() {
-		o.vips[v.Prefix.Addr()] = slots.Has(homes.Home(v.Prefix.Addr()))
-	}
-	if err := eachTranslation(ctx, func(request tuple) { o.translated[o.hash(request)] = true }); err != nil {
-		return 0, err
-	}
-	err = k.Connections().Each(ctx, o.note)
-	if s.here()&slots != slots { // they have moved on
-		return 0, nil
-	}
-	if len(o.stuck) > 0 {
-		flows := make([]natrules.Flow, len(o.stuck))
-		for i, c := range o.stuck {
-			flows[i] = natrules.Flow{Protocol: ipvs.Protocol(c.Protocol), Client: c.Client, Service: c.Virtual}
-		}
-		err = errors.Join(err, natrules.Refuse(flows, refusal), k.End(ctx, o.stuck))
-	}
-	if len(o.probes) > 0 { // some have begun since the first list
-		err = errors.Join(err, eachTranslation(ctx, func(request tuple) { delete(o.probes, request) }))
-	}
-	sockets, unlisted := tcpSockets(func(tuple) bool { return true })
-	o.noteSockets(sockets)
-	return len(o.probes), errors.Join(err, unlisted, send(ctx, maps.Values(o.probes)))
-}
 
 func eachTranslation(ctx context.Context, visit func(request tuple)) error {
 	table, err := conntrack.Open(0)
@@ -136,6 +45,7 @@ func eachTranslation(ctx context.Context, visit func(request tuple)) error {
 type orphans struct {
 	table      ipvs.Table
 	own, vips  addresses // of this host, and of the slots that have come
+	suspects   addresses // the servers whose connections may lack a translation
 	seed       maphash.Seed
 	translated map[uint64]bool // hashes of requests, because there may be millions
 
@@ -146,12 +56,28 @@ type orphans struct {
 
 func newOrphans(t ipvs.Table) *orphans {
 	return &orphans{
-		table: t, own: addresses{}, vips: addresses{}, seed: maphash.MakeSeed(), translated: map[uint64]bool{},
+		table: t, own: addresses{}, vips: addresses{}, suspects: addresses{}, seed: maphash.MakeSeed(), translated: map[uint64]bool{},
 		probes: map[tuple]probe{}, inner: map[tuple]bool{},
 	}
 }
 
 func (o *orphans) hash(t tuple) uint64 { return maphash.Comparable(o.seed, t) }
+
+// suspect chooses all servers, or those of the services that have one on a member. Only a member's cluster address is known.
+func (o *orphans) suspect(members []cluster.Member, all bool) {
+	known := maps.Clone(o.own)
+	for _, m := range members {
+		at, _ := netip.ParseAddrPort(m.Address) // an unknown address equals no server
+		known[at.Addr()] = true
+	}
+	for s := range o.table.Services() {
+		if all || slices.ContainsFunc(s.Destinations, func(d ipvs.Destination) bool { return known[d.Addr.Addr()] }) {
+			for _, d := range s.Destinations {
+				o.suspects[d.Addr.Addr()] = true
+			}
+		}
+	}
+}
 
 // note judges an entry of IPVS.
 func (o *orphans) note(c *conns.Connection) error {
@@ -177,7 +103,7 @@ func (o *orphans) note(c *conns.Connection) error {
 	case ownClient:
 	case ownServer:
 		o.probes[answer] = probe{request.reversed(), asServer}
-	case !o.translated[o.hash(request)]:
+	case o.suspects[c.Server.Addr()] && !o.translated[o.hash(request)]:
 		o.probes[request] = probe{request.reversed(), asServer}
 	}
 	return nil
@@ -201,4 +127,28 @@ func (o *orphans) noteSockets(list []socket) {
 			o.probes[s.tuple] = probe{s.reversed(), asClient}
 		}
 	}
+}
+
+// confirm adds the probes of the connections that have neither a translation nor their socket now. The value says whether
+// IPVS would drop the answer.
+func (o *orphans) confirm(ctx context.Context, probes map[probe]bool) error {
+	if len(o.probes) > 0 {
+		if err := eachTranslation(ctx, func(request tuple) { delete(o.probes, request) }); err != nil {
+			return err
+		}
+	}
+	sockets, err := tcpSockets(func(tuple) bool { return true })
+	o.noteSockets(sockets)
+	for _, p := range o.probes {
+		if _, known := probes[p]; !known && len(probes) < maxOrphans {
+			probes[p] = false
+		}
+	}
+	for _, c := range o.stuck {
+		p := probe{tuple{c.Protocol, c.Virtual, c.Client}, asServer}
+		if _, known := probes[p]; known {
+			probes[p] = true
+		}
+	}
+	return err
 }

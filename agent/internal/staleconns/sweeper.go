@@ -5,7 +5,7 @@
 // elsewhere, and the connections then continue. The proof is that another member answers for a VIP on the link, which
 // an agent can also see while it is cut off from the cluster, or has stopped its node.
 //
-// The new owner has a part too: orphans.go ends the connections with source NAT that it cannot continue.
+// The new owner has a part too: arrival.go ends the connections with source NAT that it cannot continue.
 package staleconns
 
 import (
