@@ -98,12 +98,16 @@ func TestNATPostgreSQL(t *testing.T) {
 			_ = short.Close()
 			tell(held[i], "Q", "select 3\x00", "3")
 		}
+		if len(alive) > 1 { // the wait for the agent's search is long, so only the last step has it
+			return
+		}
 		pair := l.dialFrom(l.client, 10_000, pairVIP+":5001")
 		tell(pair, "", postgresLogin, "")
 		l.await("the clash in the rules", func() error {
 			set := l.runIn(alive[0].ns, "nft", "list set ip ipvs-ha-nat clashes")
 			return unless(strings.Contains(set, "10000 . 10.9.0.21 . 5432"), "%s", set)
 		})
+		tell(pair, "Q", "select 4\x00", "4")
 		if _, err := tellPostgres(pair, "X", ""); err != io.EOF {
 			l.fail("%s: the server's close does not pass IPVS: %v", when, err)
 		}

@@ -3,6 +3,7 @@
 package conntrack
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -42,27 +43,22 @@ func sweep(filter vlink.CustomConntrackFilter) (deleted int, failed error) {
 	}
 	defer conn.Close()
 	var e entry
-	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
-		dump := nl.NewNetlinkRequest(unix.NFNL_SUBSYS_CTNETLINK<<8|nl.IPCTNL_MSG_CT_GET, unix.NLM_F_DUMP)
-		dump.AddData(&nl.Nfgenmsg{NfgenFamily: family, Version: nl.NFNETLINK_V0})
-		err := dump.ExecuteIter(unix.NETLINK_NETFILTER, 0, func(message []byte) bool {
-			if !e.read(message) || !filter.MatchConntrackFlow(&e.flow) {
-				return true
-			}
-			// The whole message names the entry with its zone and id, so a newer one with the same tuple stays.
-			_, err := conn.Execute(netlink.Message{Data: message, Header: netlink.Header{
-				Type: unix.NFNL_SUBSYS_CTNETLINK<<8 | nl.IPCTNL_MSG_CT_DELETE, Flags: netlink.Request | netlink.Acknowledge,
-			}})
-			if err == nil || errors.Is(err, unix.ENOENT) {
-				deleted++
-			} else {
-				failed = err
-			}
+	dump := nl.NewNetlinkRequest(unix.NFNL_SUBSYS_CTNETLINK<<8|nl.IPCTNL_MSG_CT_GET, unix.NLM_F_DUMP)
+	dump.AddData(&nl.Nfgenmsg{NfgenFamily: unix.AF_UNSPEC, Version: nl.NFNETLINK_V0})
+	err = dump.ExecuteIter(unix.NETLINK_NETFILTER, 0, func(message []byte) bool {
+		if !e.read(message) || !filter.MatchConntrackFlow(&e.flow) {
 			return true
-		})
-		if err != nil {
-			return deleted, err
 		}
-	}
-	return deleted, failed
+		// The whole message names the entry with its zone and id, so a newer one with the same tuple stays.
+		_, err := conn.Execute(netlink.Message{Data: message, Header: netlink.Header{
+			Type: unix.NFNL_SUBSYS_CTNETLINK<<8 | nl.IPCTNL_MSG_CT_DELETE, Flags: netlink.Request | netlink.Acknowledge,
+		}})
+		if err == nil || errors.Is(err, unix.ENOENT) {
+			deleted++
+		} else {
+			failed = err
+		}
+		return true
+	})
+	return deleted, cmp.Or(err, failed)
 }

@@ -14,7 +14,7 @@ import (
 
 const (
 	maxClashes = 1 << 16
-	// Within these limits, the pause between two searches keeps them to about a hundredth of a CPU.
+	// Within these limits, the pause between two searches keeps them to about 2 % of a CPU.
 	clashPause, maxClashPause = 2 * time.Second, time.Minute
 )
 
@@ -50,7 +50,7 @@ func WatchClashes(ctx context.Context, table func() ipvs.Table, changed func() <
 			log.Warn("cannot find the connections that IPVS mixes up; the end of one may shorten the other's timeout", "error", err)
 		}
 		failed = err
-		notify.Sleep(ctx, quiet.UntilBeat(clashPause)+min(100*time.Since(began), maxClashPause-clashPause).Truncate(clashPause))
+		notify.Sleep(ctx, quiet.UntilBeat(clashPause)+min(50*time.Since(began), maxClashPause-clashPause).Truncate(clashPause))
 	}
 	return nil
 }
