@@ -1,6 +1,7 @@
 package e2e_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -117,7 +118,7 @@ func (l *lab) closeAtOnce(ns, address string) {
 func benchNATRate(b *testing.B, f *figureTable, rate, sources int, span time.Duration) {
 	const firstPort, ports = 1024, 64_512
 	slacken(b)
-	s := newLab(b, aPair, sourceNAT, slowly)
+	s := newLab(b, aPair, sourceNAT, slowly, withNice(5)) // urgent agents would take the only processor from client and server
 	s.ports = nil
 	s.limitConntrack(sources << 18) // only the ports shall run out
 	s.closeAtOnce(s.natServers[0], ":81")
@@ -140,6 +141,7 @@ services:
 	var (
 		waiting       []attempt
 		made, failed  int
+		refused       int           // of failed
 		first         time.Duration // failure
 		began         = time.Now()
 		server        = &unix.SockaddrInet4{Addr: netip.MustParseAddr(pairVIP).As4(), Port: 81}
@@ -149,8 +151,12 @@ services:
 		for ; len(waiting) > 0 && time.Since(waiting[0].began) >= age; waiting = waiting[1:] {
 			if _, err := unix.Getpeername(waiting[0].socket); err == nil {
 				made++
-			} else if failed++; first == 0 {
-				first = waiting[0].began.Sub(began)
+			} else {
+				at := waiting[0].began.Sub(began)
+				failed, first = failed+1, cmp.Or(first, at)
+				if reason, _ := unix.GetsockoptInt(waiting[0].socket, unix.SOL_SOCKET, unix.SO_ERROR); reason != 0 {
+					refused++
+				}
 			}
 			_ = unix.Close(waiting[0].socket)
 		}
@@ -174,6 +180,9 @@ services:
 			}
 			if waiting = append(waiting, attempt{socket, time.Now()}); i%rate == 0 {
 				most = max(most, active.tracked())
+			}
+			if i%(5*rate) == 0 {
+				b.Logf("after %.1f s, %d of %d have failed, %d of them with an error", time.Since(began).Seconds(), failed, i, refused)
 			}
 		})
 		return failure
