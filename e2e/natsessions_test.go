@@ -124,6 +124,8 @@ func TestNATNginxOnDirectors(t *testing.T) {
 	for _, n := range l.nodes {
 		l.nginxServer(l.unpacked("nginx/usr/sbin/nginx"), n.ns, []byte(n.name))
 		l.programs.listen(n.ns, 53)
+		l.runIn(n.ns, "nft", `table inet own { chain in { type filter hook input priority 0
+			tcp dport { 80, 443 } ct state new,invalid tcp flags & syn == 0 drop; }; }`) // a common rule of firewalls
 	}
 	const keys = `scheduler: rr, snat: auto, checks: [tcp]`
 	first := l.startWith(`services:

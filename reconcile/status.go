@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -172,7 +173,7 @@ func (l *Loop) publish(revision, number uint64, o outcome) (asked bool) {
 	s.Restored = l.restored
 	s.Warnings = slices.Concat(l.damaged, o.warnings)
 	for _, w := range fault.Date(s.Warnings, l.status.Warnings, now) {
-		l.log.Warn(w.Object, "error", w.Message)
+		l.log.Warn(cmp.Or(w.Object, string(w.Code)), "error", w.Message)
 	}
 	count := s.setErrors(o.refused, l.applied.unfit, o.daemons, o.daemon)
 	fresh := fault.Date(s.Errors, l.status.Errors, now)

@@ -44,7 +44,7 @@ func (s *Sweeper) EndOrphans(ctx context.Context, k Kernel) error {
 		held, come slot.Set
 		todo       []step
 		due        <-chan time.Time
-		probes     map[probe]bool // true: IPVS would drop the answer
+		probes     map[probe]bool
 	)
 	for ctx.Err() == nil && k.Connections() != nil {
 		changed, now := s.cfg.Path.Changed(), s.here()
@@ -109,7 +109,7 @@ func (s *Sweeper) take(ctx context.Context, step step, k Kernel, slots slot.Set,
 	for _, c := range o.stuck {
 		refused = append(refused, natrules.Flow{Protocol: ipvs.Protocol(c.Protocol), Client: c.Client, Service: c.Virtual})
 	}
-	if len(refused) > 0 {
+	if len(refused) > 0 && !step.all { // by then, the backup daemon has stopped
 		err = errors.Join(err, natrules.Refuse(refused, refusal), k.End(ctx, o.stuck))
 	}
 	if before := len(probes); step.looks {
@@ -117,10 +117,10 @@ func (s *Sweeper) take(ctx context.Context, step step, k Kernel, slots slot.Set,
 			s.cfg.Logger.Info("resetting the connections with snat that the move has broken", "ends", len(probes)-before)
 		}
 	}
-	for p, stuck := range probes {
+	for p := range probes {
 		if !o.vips[p.from.Addr()] {
 			delete(probes, p)
-		} else if stuck {
+		} else if p.flags == asServer { // IPVS or the host's firewall might drop the answer
 			refused = append(refused, natrules.Flow{Protocol: ipvs.TCP, Client: p.to, Service: p.from})
 		}
 	}

@@ -129,8 +129,7 @@ func (o *orphans) noteSockets(list []socket) {
 	}
 }
 
-// confirm adds the probes of the connections that have neither a translation nor their socket now. The value says whether
-// IPVS would drop the answer.
+// confirm adds the probes of the connections that have neither a translation nor their socket now.
 func (o *orphans) confirm(ctx context.Context, probes map[probe]bool) error {
 	if len(o.probes) > 0 {
 		if err := eachTranslation(ctx, func(request tuple) { delete(o.probes, request) }); err != nil {
@@ -140,13 +139,7 @@ func (o *orphans) confirm(ctx context.Context, probes map[probe]bool) error {
 	sockets, err := tcpSockets(func(tuple) bool { return true })
 	o.noteSockets(sockets)
 	for _, p := range o.probes {
-		if _, known := probes[p]; !known && len(probes) < maxOrphans {
-			probes[p] = false
-		}
-	}
-	for _, c := range o.stuck {
-		p := probe{tuple{c.Protocol, c.Virtual, c.Client}, asServer}
-		if _, known := probes[p]; known {
+		if len(probes) < maxOrphans {
 			probes[p] = true
 		}
 	}
