@@ -137,3 +137,25 @@ func (l *lab) testSharedPort() {
 	_ = must(server.SyscallConn()).Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_NO_CHECK, 1) })
 	l.exchange(older, server) // without a checksum
 }
+
+func TestKernelRefusesManyFlows(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	testenv.Isolate(t)
+	newKeeper(t, t.TempDir(), defaultSysctls()).apply(t, tableOf(examples[0]))
+	var w writer
+	defer w.nft.Close()
+	for _, count := range []int{5000, 3} {
+		flows := make([]Flow, count)
+		for i := range flows {
+			flows[i] = Flow{unix.IPPROTO_TCP, netip.AddrPortFrom(netip.MustParseAddr("10.8.0.1"), uint16(i)), netip.MustParseAddrPort("10.9.0.100:80")}
+		}
+		if err := Refuse(flows, time.Hour); err != nil {
+			t.Fatal(err)
+		}
+		for end := time.Now().Add(patience); len(must(w.keys(family4.ended))) != count; { // the list is inexact while the kernel resizes the set
+			if time.Now().After(end) {
+				t.Fatalf("the set does not have %d flows", count)
+			}
+		}
+	}
+}

@@ -32,19 +32,21 @@ func endpoint(a netip.AddrPort) string { return address(a.Addr()) + port(a.Port(
 
 // refill replaces the elements of sets that the Keeper only creates. It may run beside the Keeper.
 func refill(keys nft.Contents, lasting time.Duration) error {
-	if len(keys) == 0 {
-		return nil
-	}
+	const atOnce = 2048 // the renewals of the nftables fence wait for each transaction
 	var client nft.Client
 	defer client.Close()
-	err := client.Commit(func(c *nftables.Conn) error {
-		for set := range keys {
-			c.FlushSet(set) // an element that exists would keep its timeout
+	for set, list := range keys {
+		for done := 0; done == 0 || done < len(list); done += atOnce {
+			err := client.Commit(func(c *nftables.Conn) error {
+				if done == 0 {
+					c.FlushSet(set) // an element that exists would keep its timeout
+				}
+				return nft.AddKeys(c, set, list[done:min(done+atOnce, len(list))], lasting)
+			})
+			if err != nil {
+				return fmt.Errorf("write the set %s of the nftables table %s: %w", set.Name, TableName, err)
+			}
 		}
-		return keys.Add(c, lasting)
-	})
-	if err != nil {
-		return fmt.Errorf("write to the nftables table %s: %w", TableName, err)
 	}
 	return nil
 }

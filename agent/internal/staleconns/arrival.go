@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/conns"
@@ -102,8 +103,8 @@ func (s *Sweeper) take(ctx context.Context, step step, k Kernel, slots slot.Set,
 	if step.looks && err == nil {
 		err = k.Connections().Each(ctx, o.note)
 	}
-	if s.here()&slots != slots { // they have moved on
-		return nil
+	if rest := s.here() & slots; rest != slots { // some have moved on
+		return s.take(ctx, step, k, rest, probes)
 	}
 	var refused []natrules.Flow
 	for _, c := range o.stuck {
@@ -117,6 +118,7 @@ func (s *Sweeper) take(ctx context.Context, step step, k Kernel, slots slot.Set,
 			s.cfg.Logger.Info("resetting the connections with snat that the move has broken", "ends", len(probes)-before)
 		}
 	}
+	refused = slices.DeleteFunc(refused, func(f natrules.Flow) bool { return f.Protocol == ipvs.TCP }) // these have probes
 	for p := range probes {
 		if !o.vips[p.from.Addr()] {
 			delete(probes, p)

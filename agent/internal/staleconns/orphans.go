@@ -86,7 +86,7 @@ func (o *orphans) note(c *conns.Connection) error {
 	if state == "" || state == "TIME_WAIT" || state == "CLOSE" || !o.vips[c.Virtual.Addr()] || !translates(o.table, request) {
 		return nil
 	}
-	if len(o.stuck) == maxOrphans || len(o.probes) == maxOrphans {
+	if len(o.stuck) == maxOrphans || len(o.probes) == 2*maxOrphans {
 		return errTooMany
 	}
 	ownServer, ownClient := o.own[c.Server.Addr()], o.own[c.Client.Addr()]
@@ -103,7 +103,7 @@ func (o *orphans) note(c *conns.Connection) error {
 	case ownClient:
 	case ownServer:
 		o.probes[answer] = probe{request.reversed(), asServer}
-	case o.suspects[c.Server.Addr()] && !o.translated[o.hash(request)]:
+	case o.suspects[c.Server.Addr()] && !o.translated[o.hash(request)] && len(o.probes) < maxOrphans: // most suspects are whole
 		o.probes[request] = probe{request.reversed(), asServer}
 	}
 	return nil
