@@ -9,7 +9,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
-func TestAVIPIsNoDirector(t *testing.T) {
+func TestKernelVIPIsNoDirector(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	testenv.Program(t, "ip")
 	testenv.Isolate(t)
