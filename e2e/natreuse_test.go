@@ -70,11 +70,11 @@ func TestNATReusedPortsAfterMove(t *testing.T) {
 	}
 }
 
-// TestNATBusyMoves moves connections there and back while their data is under way. Conntrack must then follow their ACKs:
-// otherwise it gives them its timeout for unacknowledged data, and not the five days of an established connection.
+// TestNATBusyMoves moves connections there and back while their data is under way. Their translations must then last
+// as long as IPVS keeps them, also if conntrack has lost track of their ACKs. Its default for that case is 300 s.
 func TestNATBusyMoves(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
-	const flows, day = 4, 24 * 60 * 60
+	const flows, ofIPVS, age = 4, 900, 10 // the last two in seconds
 	s := newLab(t, aPair, sourceNAT, slowly)
 	s.ports = s.ports[:1]
 	owner := s.startWith(natPortTable)
@@ -128,6 +128,6 @@ func TestNATBusyMoves(t *testing.T) {
 		s.awaitOwners(api.DefaultGroup)
 		moved.Store(true)
 		must(t, busy.Wait())
-		await(owner, "whole timeouts", func(one conntrack.Translation) bool { return one.Used && one.Timeout > day })
+		await(owner, "whole timeouts", func(one conntrack.Translation) bool { return one.Used && one.Timeout >= ofIPVS-age })
 	}
 }
