@@ -38,7 +38,7 @@ func (c *conflicts) protocols() {
 			c.found = append(c.found, Conflict{SNATProtocol, "with snat, " + p.effect, "if that matters, use droute, or masq without snat; see docs/protocols.md", false})
 		}
 	}
-	ftp, pool := c.hasPort(ipvs.TCP, 21), len(c.SourceAddresses()) > 1
+	ftp, pool := c.hasPort(ipvs.TCP, 21), c.SNAT.IsPool()
 	if r := c.Key.PortRanges(); ftp && c.Key.Port != 21 && len(r) == 1 && r[0].First == r[0].Last { // c.ftp judges port 21
 		c.found = append(c.found, Conflict{SNATProtocol, "with snat, this service has no data ports for the passive mode of FTP", "use a persistent port list for all ports of FTP; see docs/ftp.md", false})
 	}

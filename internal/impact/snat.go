@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/forwarding"
+	"github.com/ipvs-ha/ipvs-ha/internal/natsets"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -104,7 +105,7 @@ func besideSNAT(t ipvs.Table) []api.Warning {
 		switch {
 		case !s.SNAT.IsZero() || len(s.Destinations) == 0:
 			continue
-		case s.Key.FWMark == 0 && !slices.ContainsFunc(s.Destinations, masq): // natrules.Untracked, which needs Linux
+		case natsets.Untracked(s):
 			warn("the packets are untracked, so a firewall that opens the port only for the state new drops them; see docs/other-software.md")
 			continue
 		case slices.ContainsFunc(s.Destinations, func(d ipvs.Destination) bool { return !masq(d) }):

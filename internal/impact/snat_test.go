@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
+	"github.com/ipvs-ha/ipvs-ha/internal/natsets"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -100,7 +100,7 @@ func TestTheFirstSNATNamesOtherServices(t *testing.T) {
 			t.Errorf("%s with %s: %+v, want %q", tt.key, tt.servers, got, tt.want)
 		}
 		for s := range before.Services() {
-			if natrules.Untracked(s) != slices.Contains(tt.want, untracked) {
+			if natsets.Untracked(s) != slices.Contains(tt.want, untracked) {
 				t.Errorf("%s with %s: the rules disagree", tt.key, tt.servers)
 			}
 		}

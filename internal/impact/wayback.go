@@ -15,7 +15,7 @@ func WayBack(s *ipvs.Service, server ipvs.Destination, client string) string {
 	}
 	if !s.SNAT.IsZero() {
 		sources := shorten.SomeOf(s.SourceAddresses())
-		if len(s.SourceAddresses()) > 1 {
+		if s.SNAT.IsPool() {
 			sources = "each of " + sources
 		}
 		return fmt.Sprintf("on %s, check the route to %s, that no firewall drops that source, and that the host does not have that address itself", host, sources)

@@ -17,7 +17,7 @@ func sharedElements(t ipvs.Table, add func(element)) {
 	}
 	servers := map[netip.Addr][]use{}
 	for s := range t.Services() {
-		if !slices.Contains(s.Key.Protocols(), ipvs.TCP) {
+		if !s.Key.Has(ipvs.TCP) {
 			continue
 		}
 		ranges := s.Key.PortRanges()

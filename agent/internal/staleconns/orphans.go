@@ -82,8 +82,7 @@ func (o *orphans) suspect(members []cluster.Member, all bool) {
 // note judges an entry of IPVS.
 func (o *orphans) note(c *conns.Connection) error {
 	request, answer := tuple{c.Protocol, c.Client, c.Virtual}, tuple{c.Protocol, c.Server, c.Client}
-	state := c.StateName()
-	if state == "" || state == "TIME_WAIT" || state == "CLOSE" || !o.vips[c.Virtual.Addr()] || !translates(o.table, request) {
+	if c.Flags&conns.Template != 0 || c.Closed() || !o.vips[c.Virtual.Addr()] || !translates(o.table, request) {
 		return nil
 	}
 	if len(o.stuck) == maxOrphans || len(o.probes) == 2*maxOrphans {

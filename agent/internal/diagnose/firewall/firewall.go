@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/firewall/ruleset"
-	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
+	"github.com/ipvs-ha/ipvs-ha/internal/natsets"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -152,7 +152,7 @@ func (h *filter) examinePort(name, key ipvs.ServiceKey, s *ipvs.Service, client 
 	if s == nil {
 		p.Way = ruleset.ToProgram
 	}
-	exempt := s != nil && h.snat && natrules.Untracked(s)
+	exempt := s != nil && h.snat && natsets.Untracked(s)
 	if exempt {
 		p.State = ruleset.Untracked
 	}

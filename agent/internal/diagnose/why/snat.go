@@ -16,7 +16,7 @@ func (d diagnosis) judgeSource(f *findings, s *ipvs.Service) {
 		return
 	}
 	source := shorten.SomeOf(s.SourceAddresses())
-	if len(s.SourceAddresses()) > 1 {
+	if s.SNAT.IsPool() {
 		source = "any of " + source
 	}
 	f.fact("the servers see the client as %s (snat)", source)
