@@ -257,3 +257,38 @@ func TestKernelRelayOfAnswers(t *testing.T) {
 		}
 	})
 }
+
+// TestKernelRelayEndsResolution stops a move just before the former owner shuts its fence. The next director answers
+// relayed packets by then, so the former one must have stopped answering ARP and neighbour discovery.
+func TestKernelRelayEndsResolution(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
+	t.Parallel()
+	s, moving := newBench(t).fenceSlots(NFT, 0, 1), vipsOf(0)
+	f := s.f.(*fence.NFT)
+	resolved := func(addrs ...netip.Addr) {
+		t.Helper()
+		for _, a := range addrs {
+			s.awaitResolved(a)
+		}
+	}
+	s.permit(time.Hour, 0, 1)
+	s.do(func() error {
+		eth0, err := net.InterfaceByName("eth0")
+		if err != nil {
+			return err
+		}
+		to := fence.Port{Interface: "eth0", Index: eth0.Index, MAC: fence.MAC(s.mac), Next: fence.MAC{2, 0, 0, 0, 0, 1}}
+		return f.RelayNew(fence.Relay{VIPs: moving, Ports: []fence.Port{to}}, time.Hour)
+	})
+	resolved(moving...)
+
+	s.do(func() error { return f.RelayAll(moving, time.Hour) })
+	resolved(append(vipsOf(1), netip.MustParseAddr("10.9.0.11"), netip.MustParseAddr("2001:db8::11"))...)
+	for _, a := range moving {
+		if s.resolves(a) {
+			t.Errorf("the host resolves %s while it relays all its packets", a)
+		}
+	}
+	s.do(f.EndRelay)
+	resolved(moving...)
+}

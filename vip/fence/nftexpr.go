@@ -30,7 +30,8 @@ var (
 	source4, destination4 = load(l3, 12, 4), load(l3, 16, 4)
 	source6, destination6 = load(l3, 8, 16), load(l3, 24, 16)
 	arpProtocol           = load(l3, 2, 2)
-	arpSender             = load(l3, 14, 4)
+	arpSender, arpTarget  = load(l3, 14, 4), load(l3, 24, 4)
+	arpRequest            = rule(load(l3, 6, 2), equal([]byte{0, 1}))
 	// etherSource loads the hardware address that a frame came from.
 	etherSource = rule(meta(expr.MetaKeyIIFTYPE), equal(native16(unix.ARPHRD_ETHER)), load(l2, 6, 6))
 )
@@ -90,6 +91,9 @@ func protocol(op expr.CmpOp, number byte) []expr.Any {
 }
 
 // icmpv6 matches ICMPv6 messages of one type.
-func icmpv6(kind byte) []expr.Any {
-	return rule(family(ipv6), protocol(expr.CmpOpEq, unix.IPPROTO_ICMPV6), load(l4, 0, 1), equal([]byte{kind}))
+func icmpv6(kind byte) []expr.Any { return rule(family(ipv6), icmpv6Type(kind)) }
+
+// icmpv6Type is icmpv6 for a packet that is known to be IPv6.
+func icmpv6Type(kind byte) []expr.Any {
+	return rule(protocol(expr.CmpOpEq, unix.IPPROTO_ICMPV6), load(l4, 0, 1), equal([]byte{kind}))
 }

@@ -128,14 +128,11 @@ func (c *content) chains() ([]nft.Chain, constants) {
 			of6, targets[id] = append(of6, to), append(targets[id], nftables.SetElement{Key: key})
 		}
 	}
-	// nft cannot read a rule that looks for the target of an advertisement in a set of addresses.
-	target, number := load(l4, 8, 16), nftables.TypeInteger
-	number.Bytes = 16
 	for id := range c.doors().All() {
 		all = slices.Concat(all, doors[id].permitChains(time.Unix(0, 0)), doors[id].entries(doors[id]))
-		advertised = append(advertised, sets.lookUp(inetTable, target, number, targets[id], jump(doors[id].entry))...)
+		advertised = append(advertised, sets.lookUpTarget(inetTable, nil, targets[id], jump(doors[id].entry))...)
 	}
-	advertised = append(advertised, sets.lookUp(inetTable, target, number, every6, nft.Drop)...)
+	advertised = append(advertised, sets.lookUpTarget(inetTable, nil, every6, nft.Drop)...)
 	if c.grouped() {
 		byFamily := func(field4, field6 []expr.Any) [][]expr.Any {
 			return append(sets.lookUp(inetTable, rule(family(ipv4), field4), nftables.TypeIPAddr, of4, nil),
@@ -174,6 +171,13 @@ func (all *constants) lookUp(t *nftables.Table, field []expr.Any, of nftables.Se
 		rules = append(rules, rule(field, []expr.Any{&expr.Lookup{SourceRegister: nft.Register, SetName: s.Name, SetID: s.ID, IsDestRegSet: s.IsMap}}, then))
 	}
 	return rules
+}
+
+// lookUpTarget is lookUp for the target of the neighbour solicitations or advertisements that match.
+func (all *constants) lookUpTarget(t *nftables.Table, match []expr.Any, elements []nftables.SetElement, then []expr.Any) [][]expr.Any {
+	number := nftables.TypeInteger // nft cannot read a rule that looks for the target in a set of addresses
+	number.Bytes = 16
+	return all.lookUp(t, rule(match, load(l4, 8, 16)), number, elements, then)
 }
 
 func (all constants) add(c *nftables.Conn) error {

@@ -44,7 +44,7 @@ func (d *door) answered() []expr.Any {
 
 // asked sends ARP requests from a VIP to a chain that replaces their sender; see askAsProbe.
 func (d *door) asked() []expr.Any {
-	return rule(arpProtocol, nft.InSet(d.arpReceiving), load(l3, 6, 2), equal([]byte{0, 1}), arpSender, nft.InSet(arpVIPs), jump(ask))
+	return rule(arpProtocol, nft.InSet(d.arpReceiving), arpRequest, arpSender, nft.InSet(arpVIPs), jump(ask))
 }
 
 // solicited does the same for IPv6. It sends neighbour solicitations from a VIP to a chain that

@@ -132,7 +132,7 @@ func (r *relayFamily) answerRules(p Port) [][]expr.Any {
 }
 
 func (r *relayFamily) family() []expr.Any {
-	return nft.MetaIs(expr.MetaKeyPROTOCOL, byte(r.etherType>>8), byte(r.etherType))
+	return nft.MetaIs(expr.MetaKeyPROTOCOL, etherType(r.etherType)...)
 }
 
 // remember adds the key that was loaded last to s.
@@ -196,13 +196,17 @@ func (f *NFT) RelayNewOf(id slot.ID, r Relay, d time.Duration) error {
 				}
 			}
 		}
+		resolution, err := addResolution(c, table, r.VIPs)
+		if err != nil {
+			return err
+		}
 		for _, p := range r.Ports {
 			ch := nft.BaseChain(table, p.Interface, nftables.ChainHookIngress, beforeAll)
 			ch.Device = p.Interface
 			// An interface in promiscuous mode also receives packets for other hosts. The packet's type does
 			// not tell, because the BPF fence changes it.
 			others := rule(load(l2, 0, 6), compare(expr.CmpOpNeq, p.MAC[:]), pass)
-			rules := slices.Concat([][]expr.Any{others}, relay4.rules(id, p), relay6.rules(id, p))
+			rules := slices.Concat([][]expr.Any{resolution, others}, relay4.rules(id, p), relay6.rules(id, p))
 			if len(r.Sources) > 0 {
 				rules = slices.Concat(rules, relay4.answerRules(p), relay6.answerRules(p))
 			}
@@ -219,17 +223,19 @@ func (f *NFT) RelayNewOf(id slot.ID, r Relay, d time.Duration) error {
 	return nil
 }
 
-// RelayAll makes the relay send all packets to the VIPs to the next director, for the duration d.
+// RelayAll makes the relay send all packets to the VIPs to the next director, for the duration d. Meanwhile this host
+// answers neither ARP nor neighbour discovery for them.
 func (f *NFT) RelayAll(vips []netip.Addr, d time.Duration) error {
 	return f.RelayAllOf(slot.Default, vips, d)
 }
 
 // RelayAllOf is RelayAll for a slot.
 func (f *NFT) RelayAllOf(id slot.ID, vips []netip.Addr, d time.Duration) error {
-	relay4, relay6 := relayFamilies(relayTable(id))
-	err := f.nft.Commit(func(c *nftables.Conn) error {
-		return addressKeys(vips, relay4.all, relay6.all).Add(c, d)
-	})
+	table := relayTable(id)
+	relay4, relay6 := relayFamilies(table)
+	keys := addressKeys(vips, relay4.all, relay6.all)
+	keys[silentSet(table)] = silentKeys
+	err := f.nft.Commit(func(c *nftables.Conn) error { return keys.Add(c, d) })
 	if err != nil {
 		return fmt.Errorf("relay all packets to the next director: %w", err)
 	}
