@@ -12,7 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
@@ -264,7 +267,7 @@ func TestKernelRelayEndsResolution(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	t.Parallel()
 	s, moving := newBench(t).fenceSlots(NFT, 0, 1), vipsOf(0)
-	f := s.f.(*fence.NFT)
+	f, next := s.f.(*fence.NFT), fence.MAC{2, 0, 0, 0, 0, 1}
 	resolved := func(addrs ...netip.Addr) {
 		t.Helper()
 		for _, a := range addrs {
@@ -277,7 +280,7 @@ func TestKernelRelayEndsResolution(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		to := fence.Port{Interface: "eth0", Index: eth0.Index, MAC: fence.MAC(s.mac), Next: fence.MAC{2, 0, 0, 0, 0, 1}}
+		to := fence.Port{Interface: "eth0", Index: eth0.Index, MAC: fence.MAC(s.mac), Next: next}
 		return f.RelayNew(fence.Relay{VIPs: moving, Ports: []fence.Port{to}}, time.Hour)
 	})
 	resolved(moving...)
@@ -289,6 +292,19 @@ func TestKernelRelayEndsResolution(t *testing.T) {
 			t.Errorf("the host resolves %s while it relays all its packets", a)
 		}
 	}
-	s.do(f.EndRelay)
-	resolved(moving...)
+
+	s.in(s.client, fmt.Sprintf("ip neigh replace %s lladdr %s dev eth0 nud probe", moving[1], s.mac))
+	if !s.hear(patience, func(frame []byte) bool { return fence.MAC(frame) == next }) {
+		t.Error("a solicitation that is addressed to the VIP is not relayed")
+	}
+	s.in(s.director, "ip addr del 10.9.0.100/32 dev eth0; ip neigh replace 10.9.0.100 lladdr 02:00:00:00:00:02 dev eth0 nud stale")
+	heir, vip := s.macOfProbe(), moving[0].AsSlice()
+	announcement := slices.Concat([]byte{0, 1, 8, 0, 6, 4, 0, 1}, heir, vip, make([]byte, 6), vip)
+	s.put(rawip.Frame(rawip.Broadcast[:], heir, unix.ETH_P_ARP, announcement), rawip.Broadcast[:])
+	s.await("the announced hardware address", func() error {
+		if entry := s.in(s.director, "ip neigh show 10.9.0.100"); !strings.Contains(entry, heir.String()) {
+			return fmt.Errorf("the cache has %s", entry)
+		}
+		return nil
+	})
 }

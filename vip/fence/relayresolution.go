@@ -33,7 +33,7 @@ func addResolution(c *nftables.Conn, t *nftables.Table, vips []netip.Addr) (entr
 		}
 	}
 	v4, v6 := relayFamilies(t)
-	// This host must still hear the next director's announcements, which have a VIP as their sender.
+	// Announcements have a VIP as their sender. They pass, so that this host's ARP cache learns the next director.
 	asked := rule(nft.MetaIs(expr.MetaKeyPROTOCOL, etherType(unix.ETH_P_ARP)...), arpRequest,
 		arpTarget, nft.InSet(v4.all), arpSender, notInSet(v4.all), nft.Drop)
 	// A solicitation that is addressed to the VIP is relayed like any other packet.
