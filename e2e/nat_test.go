@@ -131,10 +131,13 @@ func TestNATJoin(t *testing.T) {
 // syncRules guard the sync daemons, with any table.
 var syncRules = regexp.MustCompile(`(?ms)^table inet ipvs-ha-sync \{.*?^\}\n`)
 
+// expiring matches the elements of sets with timeouts. They come with a move or with traffic, and the kernel removes them.
+var expiring = regexp.MustCompile(`(flags \S*timeout\n(?:\s*timeout \S+\n)?)\s*elements = \{[^}]*\}\n`)
+
 // natState returns all that source NAT and port lists may change on a host.
 func (n *node) natState() string {
 	return n.lab.runIn(n.ns, "sh", "-c", "cd /proc/sys/net && grep . ipv4/vs/conntrack ipv4/vs/snat_reroute ipv4/ip_forward netfilter/nf_conntrack_tcp_* netfilter/nf_conntrack_udp_* netfilter/nf_conntrack_events") +
-		syncRules.ReplaceAllString(n.ruleset(), "")
+		expiring.ReplaceAllString(syncRules.ReplaceAllString(n.ruleset(), ""), "$1")
 }
 
 func (n *node) awaitNATState(when, want string) {
@@ -171,10 +174,12 @@ func TestNATLeavesNothing(t *testing.T) {
 	}
 
 	full := plain + strings.TrimPrefix(natTable, "\nservices:\n")
+	var flows []session
 	use := func() {
 		s.mustTake(full)
 		s.awaitTranslated()
-		s.mustWork("with the keys", s.openFlows(48))
+		flows = s.openFlows(48)
+		s.mustWork("with the keys", flows)
 	}
 	if out := active.mustApply(full, "plan", "-f", "-"); !strings.Contains(out, "net.ipv4.vs.conntrack") {
 		t.Errorf("plan does not name what changes for the whole host:\n%s", out)
@@ -192,8 +197,10 @@ func TestNATLeavesNothing(t *testing.T) {
 	}
 
 	use()
-	for _, n := range s.nodes {
+	// The standby takes over before it stops. It ends the connections of the deleted services, and no others.
+	for _, n := range append([]*node{active}, s.others(active)...) {
 		used := n.natState()
+		s.mustWork("before the stop of "+n.name, flows)
 		n.kill(syscall.SIGTERM)
 		s.runIn(n.ns, n.binary(), "release", "--config", n.dir+".yaml")
 		if n.natState() != used || n.translated() < 48 {
