@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
@@ -298,9 +296,8 @@ func TestKernelRelayEndsResolution(t *testing.T) {
 		t.Error("a solicitation that is addressed to the VIP is not relayed")
 	}
 	s.in(s.director, "ip addr del 10.9.0.100/32 dev eth0; ip neigh replace 10.9.0.100 lladdr 02:00:00:00:00:02 dev eth0 nud stale")
-	heir, vip := s.macOfProbe(), moving[0].AsSlice()
-	announcement := slices.Concat([]byte{0, 1, 8, 0, 6, 4, 0, 1}, heir, vip, make([]byte, 6), vip)
-	s.put(rawip.Frame(rawip.Broadcast[:], heir, unix.ETH_P_ARP, announcement), rawip.Broadcast[:])
+	heir := s.macOfProbe()
+	s.put(rawip.Announcement(moving[0], heir, false, false))
 	s.await("the announced hardware address", func() error {
 		if entry := s.in(s.director, "ip neigh show 10.9.0.100"); !strings.Contains(entry, heir.String()) {
 			return fmt.Errorf("the cache has %s", entry)

@@ -68,6 +68,8 @@ func tagged(note uint32) []expr.Any { return nft.MetaIs(expr.MetaKeyPRIORITY, na
 func native16(n uint16) []byte { return binary.NativeEndian.AppendUint16(nil, n) }
 func native32(n uint32) []byte { return binary.NativeEndian.AppendUint32(nil, n) }
 
+func etherType(number uint16) []byte { return binary.BigEndian.AppendUint16(nil, number) }
+
 func jump(to *nftables.Chain) []expr.Any {
 	return []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: to.Name}}
 }

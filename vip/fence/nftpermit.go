@@ -19,7 +19,7 @@ import (
 
 var (
 	ipKeys  = [][]byte{{ipv4}, {ipv6}}
-	arpKeys = [][]byte{binary.BigEndian.AppendUint16(nil, unix.ETH_P_IP)}
+	arpKeys = [][]byte{etherType(unix.ETH_P_IP)}
 )
 
 // A grant is a Permit that has been given. The zero value is none.

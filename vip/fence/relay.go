@@ -53,19 +53,21 @@ func relayTable(id slot.ID) *nftables.Table {
 }
 
 func relayFamilies(t *nftables.Table) (v4, v6 *relayFamily) {
-	return &relayFamily{
+	v4 = &relayFamily{
 		etherType: unix.ETH_P_IP, source: source4, destination: destination4, port: unix.NFT_REG32_01,
 		vips: timedSet(t, 20, "vips4", nftables.TypeIPAddr), all: timedSet(t, 21, "all4", nftables.TypeIPAddr),
 		moved:     movedSet(t, 22, "moved4", nftables.TypeIPAddr, nftables.TypeInetService),
 		sources:   timedSet(t, 26, "sources4", nftables.TypeIPAddr),
 		answering: movedSet(t, 27, "answering4", nftables.TypeIPAddr, nftables.TypeInetService, nftables.TypeInetService),
-	}, &relayFamily{
+	}
+	v6 = &relayFamily{
 		etherType: unix.ETH_P_IPV6, source: source6, destination: destination6, port: unix.NFT_REG32_04,
 		vips: timedSet(t, 23, "vips6", nftables.TypeIP6Addr), all: timedSet(t, 24, "all6", nftables.TypeIP6Addr),
 		moved:     movedSet(t, 25, "moved6", nftables.TypeIP6Addr, nftables.TypeInetService),
 		sources:   timedSet(t, 28, "sources6", nftables.TypeIP6Addr),
 		answering: movedSet(t, 29, "answering6", nftables.TypeIP6Addr, nftables.TypeInetService, nftables.TypeInetService),
 	}
+	return v4, v6
 }
 
 // A relayFamily has the sets of a relay for IPv4 or IPv6.

@@ -1,7 +1,6 @@
 package fence
 
 import (
-	"encoding/binary"
 	"net/netip"
 
 	"github.com/google/nftables"
@@ -21,8 +20,6 @@ func silentSet(t *nftables.Table) *nftables.Set {
 }
 
 var silentKeys = [][]byte{etherType(unix.ETH_P_ARP), etherType(unix.ETH_P_IPV6)}
-
-func etherType(number uint16) []byte { return binary.BigEndian.AppendUint16(nil, number) }
 
 // addResolution adds the chain that drops requests for the hardware address of vips. It returns the rule that leads there.
 func addResolution(c *nftables.Conn, t *nftables.Table, vips []netip.Addr) (entry []expr.Any, err error) {
