@@ -6,6 +6,7 @@ package boottime
 
 import (
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 	"unsafe"
@@ -13,23 +14,65 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// slept is how long the machine has been suspended since it booted, in nanoseconds.
-var slept atomic.Int64
-
 // Now returns the time since boot: CLOCK_MONOTONIC_RAW plus the time for which the machine was
 // suspended. CLOCK_BOOTTIME is not suitable, because it runs up to a tenth too fast or too slow
 // while an NTP client corrects the wall clock. Over time the two clocks drift apart. Code that
 // needs a different clock in tests takes a func() time.Duration and uses Now by default.
-func Now() time.Duration {
+func Now() time.Duration { return system.now() }
+
+// The kernel's clocks take system calls, and each renewal reads them several times for each group. So a reading is
+// carried forward by the monotonic clock for a moment, which is shorter than the kernel needs to suspend and resume.
+// The error is at most quick plus the slew of that moment: 30 µs.
+const (
+	moment = int64(200 * time.Microsecond)
+	quick  = int64(10 * time.Microsecond) // a reading that took longer is used only once
+)
+
+var system = clocks{read: read, monotonic: monotonic}
+
+// clocks has the last reading of the kernel's clocks. All times are nanoseconds.
+type clocks struct {
+	read      func(clock int32) int64
+	monotonic func() int64
+
+	slept  atomic.Int64 // how long the machine has been suspended since it booted
+	latest atomic.Int64 // result of now
+
+	mu                 sync.Mutex // nobody waits for it
+	until, raw, slewed int64      // until the monotonic clock shows until, the results of both are that far ahead of it
+}
+
+func (c *clocks) now() time.Duration {
+	raw, _ := c.both()
+	return time.Duration(raise(&c.latest, raw))
+}
+
+// both returns the times for Now and for Slewed.
+func (c *clocks) both() (raw, slewed int64) {
+	locked := c.mu.TryLock()
+	if locked {
+		defer c.mu.Unlock()
+		if at := c.monotonic(); at < c.until {
+			return at + c.raw, at + c.slewed
+		}
+	}
 	// CLOCK_BOOTTIME runs during a suspend, CLOCK_MONOTONIC does not. A delay between the two reads
 	// makes the difference too small, never too large, so the largest difference is the right one.
-	asleep := read(unix.CLOCK_BOOTTIME) - monotonic()
+	began := c.monotonic()
+	slewed = c.read(unix.CLOCK_BOOTTIME)
+	raw = raise(&c.slept, slewed-c.monotonic()) + c.read(unix.CLOCK_MONOTONIC_RAW)
+	if at := c.monotonic(); locked && at-began <= quick {
+		c.until, c.raw, c.slewed = began+moment, raw-at, slewed-at
+	}
+	return raw, slewed
+}
+
+// raise makes v at least n, and returns it.
+func raise(v *atomic.Int64, n int64) int64 {
 	for {
-		most := slept.Load()
-		if asleep <= most {
-			return time.Duration(read(unix.CLOCK_MONOTONIC_RAW) + most)
+		if most := v.Load(); n <= most || v.CompareAndSwap(most, n) {
+			return max(most, n)
 		}
-		slept.CompareAndSwap(most, asleep)
 	}
 }
 
@@ -38,8 +81,11 @@ func Now() time.Duration {
 //go:linkname monotonic runtime.nanotime
 func monotonic() int64
 
-// Slewed returns CLOCK_BOOTTIME, the clock of BPF programs. Its values cannot be compared with those of Now.
-func Slewed() time.Duration { return time.Duration(read(unix.CLOCK_BOOTTIME)) }
+// Slewed returns CLOCK_BOOTTIME, the clock of BPF programs, and is never ahead of it. Its values cannot be compared with those of Now.
+func Slewed() time.Duration {
+	_, slewed := system.both()
+	return time.Duration(slewed)
+}
 
 // read makes a raw system call, because reading a clock never blocks. For other system calls, Go's
 // runtime prepares for a long wait, which takes longer than reading the clock.
