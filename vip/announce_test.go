@@ -177,6 +177,27 @@ func TestAnnouncementsWhileTheKernelWorks(t *testing.T) {
 	})
 }
 
+func TestPeriodicAnnouncementsShareTheirTimes(t *testing.T) {
+	var s schedule
+	timing, last, times := Announce{}.withDefaults(), map[netip.Addr]time.Duration{}, map[time.Duration]bool{}
+	for i := range 30 {
+		s.restart(netip.AddrFrom16([16]byte{15: byte(i)}), time.Duration(i)*timing.Every/30)
+	}
+	for now := time.Duration(0); now < 5*timing.Every; now, _ = s.next() {
+		f := s.due(now)
+		if pause := now - last[f.a]; f.announcements >= 2*timing.Count && (pause > timing.Every || pause < timing.Every/2) {
+			t.Errorf("%s is announced after %v", f.a, pause)
+		}
+		if last[f.a] = now; now >= 4*timing.Every {
+			times[now] = true
+		}
+		s.frameSent(f, now, timing)
+	}
+	if len(times) == 0 || len(times) > 2 {
+		t.Errorf("%d wake-ups in one period, want 1 or 2", len(times))
+	}
+}
+
 func TestScheduleOfOne(t *testing.T) {
 	timing := Announce{Count: 1, Interval: time.Second, Again: 2 * time.Second, Every: 3 * time.Second}
 	for n, want := range map[int]time.Duration{1: 2 * time.Second, 2: 3 * time.Second, 3: 3 * time.Second} {

@@ -56,6 +56,7 @@ func (a Announce) after(n int) time.Duration {
 type schedule struct {
 	frames map[netip.Addr]*nextFrame
 	queues [2]frameQueue // by framesSent
+	shared time.Duration // the newest time of an announcement at Announce.Every
 }
 
 type nextFrame struct {
@@ -101,6 +102,12 @@ func (s *schedule) frameSent(t *nextFrame, now time.Duration, timing Announce) {
 	} else {
 		t.announcements, t.framesSent = t.announcements+1, 0
 		t.at = now + timing.after(t.announcements)
+		if t.announcements >= 2*timing.Count { // addresses that began at different times come to share a wake-up
+			if s.shared < now+timing.Every/2 {
+				s.shared = t.at
+			}
+			t.at = s.shared
+		}
 	}
 	heap.Push(&s.queues[t.framesSent], t)
 }
