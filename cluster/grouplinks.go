@@ -22,6 +22,7 @@ type groupLink struct {
 	sending  int                  // messages on their way over TCP; at most maxByTCP
 	queued   [2][]byte            // the newest ask and answer that wait for them
 	detours  map[[2]string][]byte // the same for detours, by their ends; at most maxDetours
+	parser   groupParser          // of the node's datagrams
 }
 
 // maxDetours is more than the detours that start or end at one node of seven voters.
@@ -112,8 +113,13 @@ func (g *groupRunner) sendQueued(to string, k *groupLink) {
 
 // hear handles a datagram. It does not block.
 func (g *groupRunner) hear(from string, datagram []byte) {
-	m, err := parseGroupMessage(datagram)
-	if _, member := g.raft.server(from); err != nil || !member {
+	if _, member := g.raft.server(from); !member {
+		return
+	}
+	g.mu.Lock()
+	m, err := g.link(from).parser.parse(datagram)
+	g.mu.Unlock()
+	if err != nil {
 		return
 	}
 	if m.kind == groupAsk && m.ask.Wants != 0 && m.ask.Length > g.identity.Get().Promised {

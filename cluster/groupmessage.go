@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"encoding/binary"
 	"math"
 
@@ -113,7 +114,24 @@ func (e *leaseEncoder) word(w *grouplease.Word, whole bool) {
 }
 
 // parseGroupMessage is the inverse of append. It accepts only what a grouplease.Machine may be told.
-func parseGroupMessage(b []byte) (m groupMessage, err error) {
+func parseGroupMessage(b []byte) (groupMessage, error) { return new(groupParser).parse(b) }
+
+// A groupParser remembers the last words of one sender, which seldom change.
+type groupParser struct {
+	encoded []byte
+	last    []grouplease.Word
+}
+
+func (p *groupParser) words(d *leaseDecoder) []grouplease.Word {
+	if b := d.b; len(p.encoded) > 0 && bytes.HasPrefix(b, p.encoded) {
+		d.b = b[len(p.encoded):]
+	} else if words := d.words(); !d.failed {
+		p.encoded, p.last = bytes.Clone(b[:len(b)-len(d.b)]), words
+	}
+	return p.last
+}
+
+func (p *groupParser) parse(b []byte) (m groupMessage, err error) {
 	d := leaseDecoder{b: b}
 	switch m.kind = leaseKind(d.byte()); m.kind {
 	case groupAnswer:
@@ -128,7 +146,7 @@ func parseGroupMessage(b []byte) (m groupMessage, err error) {
 	case groupAsk:
 		m.ask = grouplease.Ask{
 			Run: d.number(), Sent: d.time(), Length: d.time(), Usual: d.time(), Voters: d.number(), Echo: d.number(),
-			Wants: d.slots(), Holds: d.slots(), Shut: d.slots(), Words: d.words(), Moves: d.moves(),
+			Wants: d.slots(), Holds: d.slots(), Shut: d.slots(), Words: p.words(&d), Moves: d.moves(),
 		}
 		d.check(m.ask.Usual <= m.ask.Length && m.ask.Length <= timing.MaxLease)
 	default:

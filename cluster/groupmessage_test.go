@@ -57,6 +57,25 @@ func TestGroupMessages(t *testing.T) {
 	}
 }
 
+// TestAParserFollowsEachByte: what it remembers never changes a result.
+func TestAParserFollowsEachByte(t *testing.T) {
+	ask, _ := fullGroupMessages()
+	whole, _ := ask.append(nil)
+	var p groupParser
+	var buffer []byte // shared, like that of a socket
+	for i := range whole {
+		changed := bytes.Clone(whole)
+		changed[i] ^= 2
+		for _, b := range [][]byte{whole, whole, changed, changed, whole[:i]} {
+			buffer = append(buffer[:0], b...)
+			want, refused := parseGroupMessage(b)
+			if got, err := p.parse(buffer); (err == nil) != (refused == nil) || !reflect.DeepEqual(got, want) {
+				t.Fatalf("%x: got %+v (%v), want %+v (%v)", b, got, err, want, refused)
+			}
+		}
+	}
+}
+
 func TestImpossibleAsksAreRefused(t *testing.T) {
 	for name, change := range map[string]func(*grouplease.Ask){
 		"too long":           func(a *grouplease.Ask) { a.Length = timing.MaxLease + 1 },

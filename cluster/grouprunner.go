@@ -26,9 +26,8 @@ type groupRunner struct {
 	newest   atomic.Pointer[[]Group] // the result
 
 	list    []Group // the one that the machine has
-	set     []grouplease.Group
-	stops   bool // base.leaving when it got that
-	touched bool // the machine has been called since the last call of tend
+	stops   bool    // base.leaving when it got that
+	touched bool    // the machine has been called since the last call of tend
 	views   [slot.Count]groupView
 	heard   time.Duration   // when another director's ask last arrived; 0: never
 	note    grouplease.Note // the newest one to store
@@ -55,14 +54,14 @@ func newGroupRunner(l *leaseRunner, notBefore time.Duration) *groupRunner {
 }
 
 // look returns a result of Config.Groups that is at most an interval old. Each message leads here, and to judge
-// all groups costs more than to handle it. The caller must hold judging.
+// all groups costs more than to handle it. The slice is the same until a group changes. The caller must hold judging.
 func (g *groupRunner) look() []Group {
 	list := g.known()
 	if g.outdated.Swap(false) || len(list) == 0 || g.cfg.Now()-g.looked >= g.cfg.Profile.Interval() {
-		if fresh := slices.Clone(g.listGroups()); len(fresh)+len(list) > 0 {
-			g.looked = g.cfg.Now()
-			g.newest.Store(new(fresh))
-			return fresh
+		fresh := g.listGroups()
+		if g.looked = g.cfg.Now(); !slices.EqualFunc(fresh, list, func(a, b Group) bool { return a.Equal(&b) }) {
+			list = slices.Clone(fresh)
+			g.newest.Store(new(list))
 		}
 	}
 	return list
@@ -104,22 +103,22 @@ func (g *groupRunner) judge(list []Group) {
 	for i := range g.list {
 		gone = gone.With(g.list[i].Slot, true)
 	}
-	g.set = make([]grouplease.Group, len(list))
+	set := make([]grouplease.Group, len(list))
 	for i := range list {
 		o := &list[i]
 		if !gone.Has(o.Slot) {
 			g.pair.slots[o.Slot].setHolder(o.Holder)
 		}
 		gone = gone.With(o.Slot, false)
-		g.set[i] = grouplease.Group{Slot: o.Slot, Name: o.Name, Usable: o.Usable, Fitness: g.groupFitness(o), Rank: o.Rank}
+		set[i] = grouplease.Group{Slot: o.Slot, Name: o.Name, Usable: o.Usable, Fitness: g.groupFitness(o), Rank: o.Rank}
 	}
 	if !slices.EqualFunc(list, g.list, func(a, b Group) bool { return a.Slot == b.Slot && a.Name == b.Name && a.Failback == b.Failback }) {
 		g.owners.Send()
 		g.after = append(g.after, g.cfg.OnChange)
 	}
 	g.list, g.stops, g.touched = list, stops, true
-	g.leases.Set(g.set)
-	for _, o := range g.set {
+	g.leases.Set(set)
+	for _, o := range set {
 		g.pair.slots[o.Slot].setFitness(o.Fitness, g.leases.Told(o.Slot).Expected().Class, o.Rank, o.Usable)
 	}
 	for id := range gone.All() {
@@ -137,7 +136,11 @@ func (g *groupRunner) advance() {
 
 // step calls f, which may call the machine, with mu held. It does not block.
 func (g *groupRunner) step(f func()) {
-	g.carryOut(g.locked(func(m *lease.Machine) {
+	g.judging.Lock()
+	list := g.look() // as in locked, but the fitness for the leader's lease does not matter here
+	g.carryOut(g.lockedAsJudged(func(*lease.Machine) {
+		g.judging.Unlock()
+		g.judge(list)
 		g.touched = true
 		f()
 		// After the last answer of a round, the alarm would go off before the next, and find nothing to do.
@@ -155,14 +158,17 @@ func (g *groupRunner) tend() {
 	g.touched = false
 	var views [slot.Count]groupView
 	paired := g.raft.paired.Load()
+	g.pair.mu.Lock()
 	for i := range g.list {
 		id := g.list[i].Slot
 		s := g.leases.Status(id)
 		views[id] = groupView{owner: s.Owner, held: s.Phase == lease.Held, stretched: s.Stretch.Length != 0}
-		if paired {
-			g.pair.slots[id].setPromised(g.leases.Bound(id))
+		p := &g.pair.slots[id]
+		if p.told = g.leases.Told(id).Expected().Class; paired {
+			p.promised = g.leases.Bound(id)
 		}
 	}
+	g.pair.mu.Unlock()
 	if views != g.views {
 		g.views = views
 		g.owners.Send()
@@ -195,8 +201,16 @@ func (g *groupRunner) Hold(id slot.ID, until time.Duration) {
 // Tenure implements grouplease.Node.
 func (g *groupRunner) Tenure(id slot.ID, t lease.Tenure) { g.pair.slots[id].Record(t) }
 
-// Permit implements grouplease.Node.
-func (g *groupRunner) Permit(id slot.ID) bool { return g.pair.slots[id].permits(g.now()) }
+// Permits implements grouplease.Node.
+func (g *groupRunner) Permits() (ids slot.Set) {
+	now := g.now()
+	g.pair.mu.Lock()
+	defer g.pair.mu.Unlock()
+	for s := range g.pair.inUse() {
+		ids = ids.With(s.id, now < s.ownPermit())
+	}
+	return ids
+}
 
 // Gate implements grouplease.Node.
 func (g *groupRunner) Gate(id slot.ID, usual time.Duration, grant func() bool) (allowed bool) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
@@ -28,6 +29,15 @@ type Group struct {
 	// Pinned says that only a fault or an operator may take the group from its owner, and the need for a vote may not.
 	Pinned bool
 	Holder Holder // the same for each slot, for as long as the node runs
+}
+
+// Equal reports whether g and o say the same. It compares Fitness.Failed by its address, and ignores Holder.
+func (g *Group) Equal(o *Group) bool {
+	a, b := &g.Fitness, &o.Fitness
+	return g.Slot == o.Slot && g.Name == o.Name && g.Usable == o.Usable && g.Rank == o.Rank && g.Failback == o.Failback &&
+		g.Pinned == o.Pinned &&
+		a.Class == b.Class && a.Preference == b.Preference && slices.Equal(a.Reasons, b.Reasons) && a.Weights == b.Weights &&
+		a.Barred == b.Barred && a.Failed == b.Failed && a.Fresh == b.Fresh && a.Content == b.Content && a.Settle == b.Settle
 }
 
 // A GroupState is a Group's lease as this node sees it.

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -248,4 +249,31 @@ func TestAnHeirKeepsAGroupJustAfterItsFaultHasEnded(t *testing.T) {
 			t.Errorf("the owner is %s: %v", owner.cfg.Node, err)
 		}
 	})
+}
+
+// TestGroupsDifferInEachField: the node would not act on a change that Equal overlooks.
+func TestGroupsDifferInEachField(t *testing.T) {
+	var g Group
+	for _, part := range []any{&g, &g.Fitness} {
+		for field, v := range reflect.ValueOf(part).Elem().Fields() {
+			switch g = (Group{}); v.Kind() {
+			case reflect.Bool:
+				v.SetBool(true)
+			case reflect.Slice:
+				v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+			case reflect.Array:
+				v.Index(0).SetUint(1)
+			case reflect.Pointer:
+				v.Set(reflect.New(v.Type().Elem()))
+			default:
+				if field.Name == "Fitness" || field.Name == "Holder" {
+					continue
+				}
+				v.Set(reflect.ValueOf(1).Convert(v.Type()))
+			}
+			if g.Equal(&Group{}) || !g.Equal(new(g)) {
+				t.Errorf("Equal does not follow %s", field.Name)
+			}
+		}
+	}
 }

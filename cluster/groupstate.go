@@ -97,7 +97,7 @@ func (g *groupRunner) states() []GroupState {
 		if _, ok := names[s.Owner]; !ok {
 			names[s.Owner] = g.raft.name(s.Owner)
 		}
-		s.OwnerName, s.Afar = names[s.Owner], g.servesAfar(s.Owner, s.Slot)
+		s.OwnerName, s.Afar = names[s.Owner], s.Owner != g.id && g.servesAfar(s.Owner, s.Slot)
 	}
 	return states
 }

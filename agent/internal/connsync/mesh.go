@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -140,7 +141,7 @@ func (s *Sync) mergeConnections(ctx context.Context) error {
 					}
 				}
 			}
-			changed, poll = nil, time.After(meshPoll)
+			changed, poll = nil, time.After(quiet.UntilBeat(meshPoll))
 		}
 		select {
 		case <-ctx.Done():

@@ -105,6 +105,7 @@ type Director struct {
 	isolated atomic.Pointer[isolationFaults]  // Run writes it; see noteIsolation
 	groups   atomic.Pointer[[]publishedGroup] // Run writes it
 	leased   atomic.Pointer[[]cluster.Group]  // without their fitness; Run writes it
+	rated    atomic.Pointer[[]cluster.Group]  // a recent result of LeasedGroups
 	layout   atomic.Pointer[fault.Layout]     // the last one in use; see eligibility
 	drainer  atomic.Pointer[drainer]          // nil: none so far
 	leaving  atomic.Bool                      // see LeaveGroups
@@ -121,7 +122,7 @@ func New(c Config) *Director {
 		id := slot.ID(i)
 		d.owners[id] = &owner{
 			slot: id, path: c.Path, role: c.Role, length: d.cfg.Cluster.Timings().Lease,
-			fitness: func() cluster.Fitness { return d.explainedFitness(d.share(d.hostState(d.role.Get()), id)) },
+			fitness: func() cluster.Fitness { return d.explainedFitness(new(d.share(d.hostState(d.role.Get()), id))) },
 			record:  c.Record, handOver: c.Connections.HandOverSlot, flush: c.Connections.Flush, leased: d.wake.Tell, sources: d.sources,
 			leaving: c.Connections.Leaving, arriving: c.Connections.Arriving,
 		}

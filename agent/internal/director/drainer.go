@@ -29,7 +29,7 @@ func (d *Director) ExpectDrain(_ context.Context, o origin.Origin) (struct{}, er
 
 // explainedFitness is triedFitness with the drainer's name in the reasons of an owner. The cluster takes the
 // cause of a move from them. A last resort has the lowest preference.
-func (d *Director) explainedFitness(h eligibility) cluster.Fitness {
+func (d *Director) explainedFitness(h *eligibility) cluster.Fitness {
 	f, by, now := d.triedFitness(h), d.drainer.Load(), d.started+h.running
 	if i := slices.Index(f.Reasons, drainedByOperator); i >= 0 && by != nil && now-by.at < drainerTime && h.active {
 		f.Reasons[i] = by.Did("drained it")

@@ -66,6 +66,6 @@ func failedToAttach(f fault.Fault) bool {
 
 // isLastResort reports whether this director is a standby whose last attempt to attach a VIP of the slot has failed. The
 // cluster then sees it with the lowest preference, which members of all releases understand.
-func (h eligibility) isLastResort() bool {
+func (h *eligibility) isLastResort() bool {
 	return !h.active && slices.ContainsFunc(h.attach, func(f fault.Fault) bool { return failedToAttach(f) && h.concerns(f) })
 }

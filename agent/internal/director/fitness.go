@@ -85,16 +85,21 @@ func (d *Director) eligibility(r role.Role) eligibility { return d.share(d.hostS
 
 // share completes the result of hostState for a slot.
 func (d *Director) share(h eligibility, id slot.ID) eligibility {
-	h.slot, h.active, h.synced = id, d.role.Lease(id) > d.started+h.running, h.knows.Has(id)
-	if h.active {
-		h.lacking = max(h.placed.Count(id)-h.vips.Slot(id).HeldCount, 0)
-	}
-	h.primary = h.tracks.Follows(h.group())
+	d.turnTo(&h, id)
 	return h
 }
 
+// turnTo is share in place, because an eligibility is too large to copy for each group.
+func (d *Director) turnTo(h *eligibility, id slot.ID) {
+	h.slot, h.active, h.synced = id, d.role.Lease(id) > d.started+h.running, h.knows.Has(id)
+	if h.lacking = 0; h.active {
+		h.lacking = max(h.placed.Count(id)-h.vips.Slot(id).HeldCount, 0)
+	}
+	h.primary = h.tracks.Follows(h.group())
+}
+
 // group returns the name of the slot's group.
-func (h eligibility) group() string { return h.slots.Name(h.slot) }
+func (h *eligibility) group() string { return h.slots.Name(h.slot) }
 
 // hostState gathers the input that all slots share.
 func (d *Director) hostState(r role.Role) eligibility {
@@ -140,7 +145,7 @@ func (d *Director) hostState(r role.Role) eligibility {
 }
 
 // faults returns the faults that may make this director ineligible, or keep it from serving groups.
-func (h eligibility) faults() []fault.Fault {
+func (h *eligibility) faults() []fault.Fault {
 	var list []fault.Fault
 	if !h.caughtUp {
 		list = append(list, fault.Fault{
@@ -180,12 +185,12 @@ func (h eligibility) faults() []fault.Fault {
 }
 
 // unprogrammable reports whether a fault of the whole kernel counts against this director.
-func (h eligibility) unprogrammable() bool {
+func (h *eligibility) unprogrammable() bool {
 	return slices.ContainsFunc(h.kernel.Errors, func(f fault.Fault) bool { return f.Class(h.now, h.active) == fault.ClassNotServing })
 }
 
 // vipFaults returns the VIP faults, excluding those of their interfaces.
-func (h eligibility) vipFaults() []fault.Fault {
+func (h *eligibility) vipFaults() []fault.Fault {
 	list := slices.Clone(h.unmapped)
 	for _, f := range h.vips.Errors {
 		f.Object = "vip " + f.Object
@@ -196,7 +201,7 @@ func (h eligibility) vipFaults() []fault.Fault {
 
 // activeFaults returns those of faults that concern the slot. Optional checks do not rank primaries: they could only
 // take the address from one to another.
-func (h eligibility) activeFaults() []fault.Fault {
+func (h *eligibility) activeFaults() []fault.Fault {
 	return slices.DeleteFunc(h.faults(), func(f fault.Fault) bool { return !h.concerns(f) || f.OnlyRanks() && h.movesPrimary() })
 }
 
@@ -212,7 +217,7 @@ func (h eligibility) fitness() cluster.Fitness {
 }
 
 // fitnessWith combines the classes of faults, and gives the reasons of the most serious first.
-func (h eligibility) fitnessWith(faults []fault.Fault) cluster.Fitness {
+func (h *eligibility) fitnessWith(faults []fault.Fault) cluster.Fitness {
 	f := cluster.Fitness{Preference: h.set.Preference}
 	if len(faults) == 0 {
 		return f

@@ -16,7 +16,7 @@ func optionally(code fault.Code, name string) fault.Fault {
 // rankOf returns what the cluster compares, for a director with two optional checks.
 func rankOf(h eligibility) cluster.Fitness {
 	h.optional = 2
-	return new(Director).triedFitness(h)
+	return new(Director).triedFitness(&h)
 }
 
 func TestOptionalChecksRank(t *testing.T) {

@@ -21,16 +21,28 @@ func (d *Director) shares() (list []eligibility) {
 	return list
 }
 
-// LeasedGroups implements cluster.Config.Groups.
+// LeasedGroups implements cluster.Config.Groups. It judges all groups anew, but allocates only if the result has changed.
 func (d *Director) LeasedGroups() []cluster.Group {
 	planned := d.leased.Load()
 	if planned == nil || len(*planned) == 0 {
 		return nil
 	}
-	list, h := slices.Clone(*planned), d.hostState(d.role.Get())
-	for i, g := range list {
-		share := d.share(h, g.Slot)
-		list[i].Fitness, list[i].Pinned = d.explainedFitness(share), share.primary
+	list, shared, h := *planned, true, d.hostState(d.role.Get())
+	if last := d.rated.Load(); last != nil && len(*last) == len(list) {
+		list = *last
+	}
+	for i, g := range *planned {
+		d.turnTo(&h, g.Slot)
+		if g.Fitness, g.Pinned = d.explainedFitness(&h), h.primary; g.Equal(&list[i]) {
+			continue
+		}
+		if shared {
+			list, shared = slices.Clone(list), false
+		}
+		list[i] = g
+	}
+	if !shared {
+		d.rated.Store(new(list))
 	}
 	return list
 }

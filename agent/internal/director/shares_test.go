@@ -148,6 +148,7 @@ type slottedPath struct {
 	mu      sync.Mutex
 	placed  *ingress.Placement
 	mark    uint64
+	down    []string
 	until   [slot.Count]time.Duration
 	changed notify.Change
 }
@@ -164,7 +165,10 @@ func (p *slottedPath) do(f func()) { p.mu.Lock(); defer p.mu.Unlock(); f() }
 func (p *slottedPath) Set(placed *ingress.Placement)         { p.do(func() { p.placed = placed }) }
 func (p *slottedPath) Serve(id slot.ID, until time.Duration) { p.do(func() { p.until[id] = until }) }
 
-func (p *slottedPath) Status() (s vip.Status) { p.do(func() { s.Mark = p.mark }); return s }
+func (p *slottedPath) Status() (s vip.Status) {
+	p.do(func() { s.Mark, s.Down = p.mark, p.down })
+	return s
+}
 
 func TestAStandbyOwnsAGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -202,6 +206,33 @@ func TestAStandbyOwnsAGroup(t *testing.T) {
 		d.Owner().Hold(until)
 		if synctest.Wait(); path.until != [slot.Count]time.Duration{2: until} {
 			t.Errorf("a standby with the lease of slot %d serves until %v", web.Slot, path.until)
+		}
+	})
+}
+
+func TestLeasedGroupsFollowTheHostAndTheTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := &slottedPath{}
+		d, node := startStandby(t, memkernel.New(), path, &fakeConnections{})
+		write := func(id, table string) {
+			if _, err := node.Replica.Write(t.Context(), api.Write{ID: id, Replace: new(parseTable(t, table)), AllowDeletes: new(1), Wait: api.WaitNone}); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Second)
+		}
+		write("b", twoGroups)
+		sound := d.LeasedGroups()
+		if again := d.LeasedGroups(); &again[0] != &sound[0] {
+			t.Error("nothing has changed, but the list is new")
+		}
+		path.do(func() { path.down = []string{"eth1"} })
+		if got := d.LeasedGroups(); !sound[0].Fitness.Fitter(got[0].Fitness) {
+			t.Errorf("without its link, db has %+v, and the earlier result %+v", got[0].Fitness, sound[0].Fitness)
+		}
+		path.do(func() { path.down = nil })
+		write("c", strings.Replace(twoGroups, "30s", "1m", 1))
+		if got := d.LeasedGroups(); got[0].Fitness.Class != sound[0].Fitness.Class || got[1].Failback != time.Minute {
+			t.Errorf("after the repair and a new failback: %+v", got)
 		}
 	})
 }

@@ -60,7 +60,7 @@ func mayFollowRole(c fault.Code) bool {
 }
 
 // judge takes the state of the director and its activeFaults, and returns Failed and Fresh of its fitness.
-func (t *trial) judge(h eligibility, faults []fault.Fault) (failed *lease.Failure, fresh bool) {
+func (t *trial) judge(h *eligibility, faults []fault.Fault) (failed *lease.Failure, fresh bool) {
 	if h.active != t.active {
 		if t.active && len(t.failed) > 0 && !t.seen.Before(t.changed) {
 			t.until = h.now.Add(min(retryPause<<min(t.count, 16), maxRetryPause))
@@ -89,13 +89,13 @@ func (t *trial) judge(h eligibility, faults []fault.Fault) (failed *lease.Failur
 	recent := h.now.Before(t.until)
 	// Any other fault may have come by chance, so it keeps a failback away for good only after a second tenure.
 	if recent || t.count > 1 || slices.ContainsFunc(t.failed, func(o fault.Fault) bool { return o.Code.Rule().AsOwner }) {
-		failed = t.failure(h, faults, present, recent)
+		failed = t.failure(*h, faults, present, recent)
 	}
 	return failed, fresh
 }
 
 // serve notes the faults of the active director, and reports whether one counts that began after the takeover.
-func (t *trial) serve(h eligibility, faults []fault.Fault, present map[faultKey]bool) (fresh bool) {
+func (t *trial) serve(h *eligibility, faults []fault.Fault, present map[faultKey]bool) (fresh bool) {
 	age := h.now.Sub(t.changed)
 	maps.DeleteFunc(t.opening, func(k faultKey, _ bool) bool { return !present[k] })
 	var failed []fault.Fault
@@ -148,11 +148,11 @@ type sharedTrial struct {
 }
 
 // Fitness returns the fitness of this director as the active one.
-func (d *Director) Fitness() cluster.Fitness { return d.triedFitness(d.eligibility(d.role.Get())) }
+func (d *Director) Fitness() cluster.Fitness { return d.triedFitness(new(d.eligibility(d.role.Get()))) }
 
 // triedFitness returns the fitness for the slot of h, and what this director knows from its last tenure there. The
 // cluster calls it many times a second.
-func (d *Director) triedFitness(h eligibility) cluster.Fitness {
+func (d *Director) triedFitness(h *eligibility) cluster.Fitness {
 	s := &d.tried[h.slot]
 	faults := h.activeFaults()
 	f := h.fitnessWith(faults)

@@ -77,7 +77,7 @@ func (c *candidate) look(now time.Time, active bool) {
 	}
 	fault.Date(h.tracked, c.faults, now)
 	c.faults, c.fitness = slices.Clone(h.tracked), h.fitness()
-	c.fitness.Failed, c.fitness.Fresh = c.trial.judge(h, h.activeFaults())
+	c.fitness.Failed, c.fitness.Fresh = c.trial.judge(&h, h.activeFaults())
 	if c.fitness.Class != 0 {
 		c.unfit = now
 	}

@@ -60,6 +60,7 @@ func (m *Machine) count(from string, a Answer) {
 		m.newEcho = m.newEcho || a.Token != v.Token
 		v.contact = contact{a, m.now}
 	}
+	m.granted |= a.Granted
 	for id := range (a.Granted & m.said.Wants).All() {
 		if a.Sent > m.groups[id].since || !m.applies(FreshGrants) {
 			v.granted[id], v.until[id] = max(v.granted[id], a.Sent), max(v.until[id], leasing.Until(a.Sent, a.Length))
@@ -77,19 +78,17 @@ func (m *Machine) ask() bool {
 	if m.silent() && m.now >= m.change.asksUntil {
 		return false
 	}
-	a, r := m.compose(), &m.renewal
+	r := &m.renewal
+	a, newWords := m.compose()
 	due, early := r.Asked+m.cfg.Timing.Interval(), time.Duration(0)
 	if !slices.ContainsFunc(m.voters, m.needsRepeat) {
-		due = r.Asked + m.cfg.Timing.CalmInterval()
-		early = (due - r.Asked) / 4 // the directors fall into step, and an idle node wakes less often
+		// A node that is awake asks early, and its own timer is a little slower than the leader's. So all directors
+		// fall into step with the leader's lease, and an idle node wakes once for both.
+		calm := m.cfg.Timing.CalmInterval()
+		due, early = r.Asked+calm, calm/4
 	}
 	news := a.Voters != m.said.Voters || a.Wants != m.said.Wants || a.Holds != m.said.Holds || a.Shut != m.said.Shut ||
-		!slices.Equal(a.Moves, m.said.Moves)
-	if slices.EqualFunc(a.Words, m.said.Words, sameWord) {
-		a.Words = m.said.Words
-	} else {
-		a.Words, news = slices.Clone(a.Words), true
-	}
+		newWords || !slices.Equal(a.Moves, m.said.Moves)
 	if !news && !m.newEcho && m.now < due-early {
 		m.wake(due)
 		return false
@@ -117,9 +116,10 @@ func (m *Machine) needsRepeat(v *voter) bool {
 	return v.Sent < m.said.Sent && (m.renewal.Stretched == 0 || !slow)
 }
 
-// compose returns what this director has to say. Its Words are valid until the next call.
-func (m *Machine) compose() Ask {
-	a := Ask{Run: m.cfg.Run, Usual: m.cfg.Timing.Lease, Voters: m.hash, Words: m.words[:0]}
+// compose returns what this director has to say, and whether its Words differ from the last ones.
+func (m *Machine) compose() (a Ask, newWords bool) {
+	said := m.said.Words
+	a = Ask{Run: m.cfg.Run, Usual: m.cfg.Timing.Lease, Voters: m.hash, Words: said[:0]}
 	if m.now >= m.cfg.NotBefore {
 		a.Shut = slot.Set(1<<slot.Count - 1).Groups()
 	}
@@ -132,8 +132,14 @@ func (m *Machine) compose() Ask {
 		if g.shut {
 			a.Shut |= bit
 		}
-		if m.known.Has(id) && g.Usable {
+		switch n := len(a.Words); {
+		case !m.known.Has(id) || !g.Usable:
+		case newWords:
 			a.Words = append(a.Words, g.word)
+		case n < len(said) && sameWord(&said[n], &g.word):
+			a.Words = said[:n+1]
+		default:
+			a.Words, newWords = append(slices.Clone(a.Words), g.word), true
 		}
 		if g.move.Heir == "" {
 			continue
@@ -147,8 +153,7 @@ func (m *Machine) compose() Ask {
 	if m.now < m.cfg.DisplacedUntil && m.applies(OwnFence) {
 		a.Shut = 0
 	}
-	m.words = a.Words
-	return a
+	return a, newWords || len(a.Words) != len(said)
 }
 
 // chooseLength returns the length of the ask that is sent now.
@@ -171,13 +176,13 @@ func (m *Machine) chooseLength(wants slot.Set) time.Duration {
 
 func (m *Machine) longest() time.Duration { return m.renewal.Longest(len(m.voters), m.cfg.Longest) }
 
-func sameWord(a, b Word) bool {
+func sameWord(a, b *Word) bool {
 	return a.Slot == b.Slot && a.Rank == b.Rank && a.Able == b.Able && a.Untried == b.Untried && a.Unanswered == b.Unanswered &&
-		sameFitness(a.Fitness, b.Fitness)
+		sameFitness(&a.Fitness, &b.Fitness)
 }
 
 // sameFitness compares what a Word carries.
-func sameFitness(a, b lease.Fitness) bool {
+func sameFitness(a, b *lease.Fitness) bool {
 	if a.Class != b.Class || a.Preference != b.Preference || a.Weights != b.Weights || a.Barred != b.Barred {
 		return false
 	}

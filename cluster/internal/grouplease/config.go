@@ -44,8 +44,8 @@ type Node interface {
 	// Name returns the name of the node with that id, or the id.
 	Name(id string) string
 
-	// Permit reports whether this half of a pair may serve the slot without a majority.
-	Permit(id slot.ID) bool
+	// Permits returns the slots that this half of a pair may serve without a majority.
+	Permits() slot.Set
 	// Gate is like lease.Config.Gate, for one slot. grant may be followed by a call of Machine.Bound.
 	Gate(id slot.ID, usual time.Duration, grant func() bool) (allowed bool)
 }

@@ -42,7 +42,7 @@ func (m *Machine) HandleDetour(sender string, t Detour) {
 
 // Via returns the id of the voter through which this node hears a director, or "" if it hears it directly or not at all.
 func (m *Machine) Via(director string) string {
-	if d := m.director(director); d != nil && m.cfg.Now() < d.arrived+d.ask.Usual {
+	if d := m.director(director); d != nil && d.via != "" && m.cfg.Now() < d.arrived+d.ask.Usual {
 		return d.via
 	}
 	return ""

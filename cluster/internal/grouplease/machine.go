@@ -41,9 +41,9 @@ type Machine struct {
 	active  slot.Set // known, or not idle
 	voters  []*voter
 	renewal leasing.Renewal
-	said    Ask    // the last one
-	words   []Word // for the next one
-	newEcho bool   // a voter has a new token
+	said    Ask      // the last one
+	granted slot.Set // by a voter, since renew last looked
+	newEcho bool     // a voter has a new token
 	closed  bool
 }
 
@@ -69,9 +69,10 @@ func (m *Machine) Set(groups []Group) {
 			to.Fitness.Class, to.Fitness.Weights = lease.WitnessClass, lease.Weights{}
 		}
 		if !m.known.Has(g.Slot) {
-			g.damper = leasing.NewDamper(m.started, lease.Fitness{Class: lease.MaxClass})
+			g.damped = lease.Fitness{Class: lease.MaxClass}
+			g.damper = leasing.NewDamper(m.started, g.damped)
 		}
-		if g.Usable != to.Usable || g.Rank != to.Rank || !sameFitness(g.Fitness, to.Fitness) {
+		if g.Usable != to.Usable || g.Rank != to.Rank || !sameFitness(&g.Fitness, &to.Fitness) {
 			m.next = 0
 		}
 		g.Group = to

@@ -14,8 +14,9 @@ import (
 type group struct {
 	Group
 	damper leasing.Damper[lease.Fitness]
+	damped lease.Fitness // its last result
 	word   Word
-	permit bool // see Node.Permit
+	permit bool // see Node.Permits
 
 	phase    lease.Phase
 	limit    time.Duration // when Preparing or Leaving ends at the latest; in Idle, the end of a pause
@@ -58,11 +59,11 @@ func (g *group) open() time.Duration {
 
 // direct does what is due for each of this director's groups.
 func (m *Machine) direct() {
-	inTouch := m.inTouch()
+	inTouch, permits := m.inTouch(), m.cfg.Node.Permits()
 	m.watch()
 	for id := range m.active.All() {
 		g := &m.groups[id]
-		g.permit = m.cfg.Node.Permit(id)
+		g.permit = permits.Has(id)
 		if m.known.Has(id) {
 			m.shutFormer(g)
 		}
@@ -97,21 +98,21 @@ func (m *Machine) watch() {
 	r.Watch(m.now, until)
 }
 
-// obstacle returns how a tenure must end now, or the zero Tenure if this node may serve g.
-func (m *Machine) obstacle(g *group) lease.Tenure {
+// obstacle returns how a tenure must end now, or "" if this node may serve g.
+func (m *Machine) obstacle(g *group) (fall lease.Fall, why string) {
 	switch {
 	case m.closed:
-		return lease.Tenure{Fall: lease.Stopped}
+		return lease.Stopped, ""
 	case !m.known.Has(g.Slot):
-		return lease.Tenure{Fall: lease.Given, Why: "the group was deleted"}
+		return lease.Given, "the group was deleted"
 	case !g.Usable:
-		return lease.Tenure{Fall: lease.Given, Why: "the group has no address to serve"}
+		return lease.Given, "the group has no address to serve"
 	case g.Fitness.Barred:
-		return lease.Tenure{Fall: lease.Barred, Why: g.Fitness.Bounded().Why()}
+		return lease.Barred, g.Fitness.Bounded().Why()
 	case !m.votes:
-		return lease.Tenure{Fall: lease.Given, Why: "this director no longer votes"}
+		return lease.Given, "this director no longer votes"
 	}
-	return lease.Tenure{}
+	return "", ""
 }
 
 // step does what is due in g's phase.
@@ -129,15 +130,18 @@ func (m *Machine) step(g *group) {
 		}
 		return
 	}
-	if how := m.obstacle(g); how.Fall != "" {
-		m.abdicate(g, how)
+	if fall, why := m.obstacle(g); fall != "" {
+		m.abdicate(g, lease.Tenure{Fall: fall, Why: why})
 		return
 	}
 	if g.phase == lease.Preparing {
 		m.prepare(g)
 		return
 	}
-	m.renew(g)
+	if m.granted.Has(g.Slot) {
+		m.granted &^= slot.Of(g.Slot)
+		m.renew(g)
+	}
 	switch {
 	case g.phase == lease.Requesting:
 		m.request(g)

@@ -87,7 +87,7 @@ func (p *half) resign(id slot.ID) (permit time.Duration) {
 
 // release returns what to call when the fence is shut.
 func (p *half) release(id slot.ID, heir string) (shut func(), err error) {
-	if heir == "" && p.Permit(id) {
+	if heir == "" && p.Permits().Has(id) {
 		return nil, errOpen
 	}
 	permit := p.resign(id)

@@ -11,7 +11,7 @@ import (
 
 // judge updates what this director says about g.
 func (m *Machine) judge(g *group, inTouch bool) {
-	f, o := g.Fitness, &m.owners[g.Slot]
+	f, o := &g.Fitness, &m.owners[g.Slot]
 	usable := m.known.Has(g.Slot) && g.Usable
 	switch {
 	case !usable && g.ready != 0: // whatever comes next in this slot is placed anew
@@ -28,17 +28,17 @@ func (m *Machine) judge(g *group, inTouch bool) {
 		g.probed = 0
 		m.renewal.Probed(&g.patience, m.now, m.now-m.answered(), m.longest())
 	}
-	told := g.damper.Set(m.now, leasing.Rating[lease.Fitness]{Fitness: f, Barred: f.Barred, Settle: f.Settle})
-	untried := o.id == "" && m.now < m.started+leasing.SteadyTime
-	if untried {
+	if f.Class != 0 || f.Settle != 0 || g.damped.Class != 0 { // otherwise nothing can improve
+		g.damped = g.damper.Set(m.now, leasing.Rating[lease.Fitness]{Fitness: *f, Barred: f.Barred, Settle: f.Settle})
+	}
+	w, told := &g.word, &g.damped
+	if w.Untried = o.id == "" && m.now < m.started+leasing.SteadyTime; w.Untried {
 		told = f
 	}
-	g.word = Word{
-		Slot: g.Slot, Rank: g.Rank, Untried: untried, Unanswered: g.permit && !inTouch,
-		Fitness: lease.Fitness{Class: told.Class, Weights: told.Weights, Barred: told.Barred, Preference: f.Preference, Failed: f.Failed},
-		Able: usable && inTouch && !m.closed && f.Class != lease.WitnessClass && !g.shutting && g.probed == 0 &&
-			m.now >= m.notes.unknown && (g.phase != lease.Idle || m.now >= g.limit),
-	}
+	w.Slot, w.Rank, w.Unanswered = g.Slot, g.Rank, g.permit && !inTouch
+	w.Fitness = lease.Fitness{Class: told.Class, Weights: told.Weights, Barred: told.Barred, Preference: f.Preference, Failed: f.Failed}
+	w.Able = usable && inTouch && !m.closed && f.Class != lease.WitnessClass && !g.shutting && g.probed == 0 &&
+		m.now >= m.notes.unknown && (g.phase != lease.Idle || m.now >= g.limit)
 	if m.closed {
 		g.word.Fitness = lease.Fitness{Class: lease.WitnessClass}
 	}
@@ -73,8 +73,8 @@ func (m *Machine) await(g *group) {
 	if m.wake(g.limit); g.move.Heir != "" && (m.now >= g.moveEnd || o.id != m.cfg.ID) {
 		g.move = Move{}
 	}
-	switch {
-	case g.permit && !g.shutting && m.obstacle(g).Fall == "":
+	switch fall, _ := m.obstacle(g); {
+	case g.permit && !g.shutting && fall == "":
 		g.tenure = lease.Tenure{Rise: lease.Resumption}
 		m.want(g)
 	case !g.word.Able:

@@ -120,8 +120,8 @@ func (m *Machine) hear(from string, a Ask, via string) {
 		d.until[id] = 0
 	}
 	d.ask, d.via, d.arrived, d.keep, d.words = a, via, m.now, max(d.keep, m.now+timing.MaxLease), [slot.Count]uint8{}
-	for i, w := range a.Words {
-		d.words[w.Slot] = uint8(i + 1)
+	for i := range a.Words {
+		d.words[a.Words[i].Slot] = uint8(i + 1)
 	}
 	d.answer, d.unsent = Answer{Run: a.Run, Sent: a.Sent, Length: m.allowed(from, a.Length), Token: d.answer.Token, Settled: m.settled()}, true
 	m.noteOwners(d)
@@ -204,16 +204,16 @@ func (m *Machine) promise(d *director, id slot.ID, end time.Duration) {
 		m.wake(free)
 		return
 	}
-	grant := func() bool {
-		d.until[id] = max(d.until[id], end)
-		d.answer.Granted |= slot.Of(id)
-		return true
-	}
 	if d.id == m.cfg.ID {
-		grant()
+		d.grant(id, end)
 	} else {
-		m.cfg.Node.Gate(id, d.ask.Usual, grant)
+		m.cfg.Node.Gate(id, d.ask.Usual, func() bool { d.grant(id, end); return true })
 	}
+}
+
+func (d *director) grant(id slot.ID, end time.Duration) {
+	d.until[id] = max(d.until[id], end)
+	d.answer.Granted |= slot.Of(id)
 }
 
 // busy returns the slots that another director than to serves. to may not hear that one.

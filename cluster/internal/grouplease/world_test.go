@@ -435,7 +435,12 @@ func (h *host) Tenure(id slot.ID, t lease.Tenure) {
 
 func (h *host) Name(id string) string { return id }
 
-func (h *host) Permit(id slot.ID) bool { return h.pair != nil && h.clock() < h.pair.permit(id) }
+func (h *host) Permits() (ids slot.Set) {
+	for id := slot.ID(1); id < slots; id++ {
+		ids = ids.With(id, h.pair != nil && h.clock() < h.pair.permit(id))
+	}
+	return ids
+}
 
 func (h *host) Gate(id slot.ID, usual time.Duration, grant func() bool) bool {
 	if h.pair != nil {
