@@ -144,8 +144,8 @@ var stories = []story{
 	}},
 	{"two successors at once", three, GiveWay, func(w *world, d1, d2, d3 *host) {
 		d1.powerOff()
-		w.run(50 * ms)
-		w.cutOff(260*ms, d2, d3)
+		w.run(120 * ms)
+		w.cutOff(190*ms, d2, d3)
 		w.loses(2*second, 450*ms)
 		w.expect(1, "d1", "d2")
 	}},
