@@ -46,7 +46,9 @@ func (l *Layout) For(t ipvs.Table) *Layout {
 	case l != nil && l.table.Same(t):
 		return l
 	}
-	return &Layout{table: t, uses: sync.OnceValue(func() uses { return usesOf(t) })}
+	fresh := &Layout{table: t} // a closure over t would allocate in each call
+	fresh.uses = sync.OnceValue(func() uses { return usesOf(fresh.table) })
+	return fresh
 }
 
 func usesOf(t ipvs.Table) uses {
