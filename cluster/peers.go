@@ -57,6 +57,7 @@ func (n *Node) runPeers(ctx context.Context) error {
 			return err
 		}
 		n.peers.updateBook(answers)
+		n.lease.meet(answers)
 		if err := n.half.updatePair(answers); err != nil {
 			n.log.Warn("the next round tries again", "directory", n.cfg.DataDir, "error", err)
 		}

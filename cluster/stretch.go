@@ -11,6 +11,16 @@ import (
 // A Stretch describes a lease that is longer than Profile.Lease, because its holder is under strain.
 type Stretch = lease.Stretch
 
+// meet tells the machines which processes have answered a round of hellos.
+func (l *leaseRunner) meet(answers map[string]hello) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for id, h := range answers {
+		l.machine.Met(id, h.Run.ID)
+		l.groups.leases.Met(id, h.Run.ID)
+	}
+}
+
 // longestLease implements lease.Config.Longest. The address book also knows the voters that do not answer.
 func (s *raftState) longestLease() time.Duration {
 	longest := timing.MaxLease

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
@@ -48,6 +49,23 @@ func stretched(t *testing.T) (*bed, *watch, []*running) {
 		return leader.State().Stretch.Length == timing.MaxLease
 	}, nodes...)
 	return b, w, append([]*running{leader}, followers...)
+}
+
+// TestStalledVotersKeepTheLeaseStretched: their hellos show that they were not down.
+func TestStalledVotersKeepTheLeaseStretched(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		_, _, nodes := leased(t, stretching)
+		time.Sleep(2 * settledInterval)
+		strain(t, nodes[0], nodes[1:]...) // so that the lease survives what follows
+		eventually(t, "a stretched lease", func() bool { return nodes[0].State().Stretch.Length != 0 }, nodes...)
+		for _, n := range nodes[1:] {
+			time.AfterFunc(2*leaseProfile.Lease, n.deaf.begin())
+		}
+		eventually(t, "lasting strain", func() bool {
+			s := nodes[0].State().Stretch
+			return s.Cause == lease.SlowVoters && s.Until-sinceBoot() > leasing.BriefStrain
+		}, nodes...)
+	})
 }
 
 // TestLeaseOutlivesLeadership: raft deposes a leader that reaches nobody, but its stretched lease goes on.

@@ -23,7 +23,7 @@ func (m *Machine) lead(now time.Duration, term uint64) {
 		m.beginTerm(now, term)
 	}
 	if m.asking() {
-		m.renewal.Watch(now, m.until)
+		m.renewal.Watch(now, m.until, m.lastGranted)
 	}
 	if now >= m.until {
 		if m.until != 0 {
@@ -230,7 +230,7 @@ func (m *Machine) renew(now time.Duration) {
 	}
 	if m.until <= now {
 		if m.until != 0 {
-			m.renewal.Watch(now, m.until)
+			m.renewal.Watch(now, m.until, m.lastGranted)
 			m.noteEnd(now)
 		}
 		m.renewal.Backed, m.renewal.Stretched = now, 0 // the requests may have waited for the former leader

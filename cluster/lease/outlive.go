@@ -53,15 +53,15 @@ func (m *Machine) outlive(now time.Duration) bool {
 	}
 	if m.deposed == 0 {
 		m.deposed = now
-		m.renewal.Strain.Note(leasing.NoLeader, now+leasing.BriefStrain)
+		m.renewal.Note(leasing.NoLeader, now, leasing.BriefStrain)
 	}
 	if now >= m.served { // a deposed transfer target must stop taking relayed packets
 		m.hold(0)
 	}
 	switch {
-	case now >= m.until && (!m.renewal.Strained(now) || m.longest() == m.cfg.Timing.Lease): // only probes can end a lapse
+	case now >= m.until && (!m.renewal.Troubled(now) || m.longest() == m.cfg.Timing.Lease): // only probes can end a lapse
 		return false
-	case !m.renewal.Strained(now):
+	case !m.renewal.Troubled(now):
 		m.wake(m.until)
 		return true
 	}

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
@@ -27,7 +28,15 @@ type Stretch struct {
 }
 
 // Strained reports whether this node has seen trouble recently, whether or not its lease may stretch.
-func (h *holder) Strained() bool { return h.renewal.Strained(h.cfg.Now()) }
+func (h *holder) Strained() bool { return h.renewal.Troubled(h.cfg.Now()) }
+
+// Met should be called every second for each member that answers. run identifies its process, to tell a stall from a restart.
+func (m *Machine) Met(id string, run uint64) { m.renewal.Met(m.cfg.Now(), id, run) }
+
+// lastGranted returns when the newest request that a node has granted was sent, and whether that node votes.
+func (h *holder) lastGranted(id string) (sent time.Duration, votes bool) {
+	return h.voters.granted(id), slices.ContainsFunc(h.cfg.Raft.Voters(), func(v Voter) bool { return v.ID == id })
+}
 
 // Stretch describes this node's lease.
 func (h *holder) Stretch() Stretch {

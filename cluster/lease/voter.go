@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 )
 
 // Limits on requests waiting for a promise to end.
@@ -91,7 +89,8 @@ func (g *grantor) grant(now time.Duration, w *waiting) (done bool) {
 		}
 		g.granted = now
 		g.cfg.Node.Heard(w.from, w.Term)
-		g.grantedLong, g.renewal.Strain = w.Usual != 0, leasing.Strain{} // the leader judges the strain
+		g.grantedLong = w.Usual != 0
+		g.renewal.Forget() // the leader judges the strain
 		w.answer(g.report(now, w), nil)
 		return true
 	case wait == 0:

@@ -271,6 +271,7 @@ func (h *host) start() {
 	}
 	h.storing = false
 	h.do(func() { h.raft.begin(); h.machine.Advance() })
+	h.after(0, h.greet)
 }
 
 // storeBinding writes a new binding, which takes a while.

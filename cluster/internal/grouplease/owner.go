@@ -92,10 +92,10 @@ func (m *Machine) watch() {
 		return
 	}
 	if m.now >= until { // late answers do not hide it
-		r.Watch(m.now, until)
+		r.Watch(m.now, until, m.lastAnswered)
 	}
 	r.Backed = max(r.Backed, m.answered())
-	r.Watch(m.now, until)
+	r.Watch(m.now, until, m.lastAnswered)
 }
 
 // obstacle returns how a tenure must end now, or "" if this node may serve g.

@@ -405,6 +405,8 @@ var traps = []story{
 		w.run(3 * second)
 		d2.give(1, d1)
 		w.run(second)
+		w.stop(240*ms, d1) // it asks for long leases from now on
+		w.run(second)
 		w.cutOff(forever, d1, d2)
 		w.run(3 * second)
 		w.isolate(forever, d1)
@@ -444,7 +446,7 @@ var traps = []story{
 // TestSimulationOfStories also switches off the rule that each story needs.
 func TestSimulationOfStories(t *testing.T) {
 	testenv.Need(t, testenv.Slow)
-	for i, s := range slices.Concat(stories, detours, traps) {
+	for i, s := range slices.Concat(stories, strains, detours, traps) {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			caught := ""
@@ -455,7 +457,7 @@ func TestSimulationOfStories(t *testing.T) {
 					t.Fatalf("seed %d: %s\n%s", seed, bad, &trace)
 				}
 				if s.needs != "" && caught == "" {
-					if bad := s.tell(seed, s.needs, nil); i < len(stories)+len(detours) || strings.HasPrefix(bad, "two owners") {
+					if bad := s.tell(seed, s.needs, nil); i < len(stories)+len(strains)+len(detours) || strings.HasPrefix(bad, "two owners") {
 						caught = bad
 					}
 				}

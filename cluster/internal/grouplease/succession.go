@@ -107,7 +107,7 @@ func (m *Machine) succession(g *group) lease.Tenure {
 	default:
 		t.Rise, t.Former, t.Freed = lease.Succession, m.cfg.Node.Name(o.id), min(o.until, m.now)
 		if !o.meant {
-			m.renewal.NoteFailover(t.Freed)
+			m.renewal.NoteFailover(o.id, t.Freed)
 		}
 	}
 	return t

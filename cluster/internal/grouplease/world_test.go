@@ -251,6 +251,7 @@ func (h *host) start() {
 	}
 	h.process = process{}
 	h.do(h.follow)
+	h.after(second/2, h.greet)
 	if h.pair != nil {
 		h.pair.start()
 	}

@@ -34,10 +34,10 @@ type Strain struct {
 	Cause string
 }
 
-// Note records trouble that counts until then.
-func (s *Strain) Note(cause string, until time.Duration) {
-	if until > s.Until {
-		s.Cause, s.Until = cause, until
+// extend replaces s by o, if that lasts longer.
+func (s *Strain) extend(o Strain) {
+	if o.Until > s.Until {
+		*s = o
 	}
 }
 
@@ -46,14 +46,17 @@ type Renewal struct {
 	Timing  timing.Profile
 	Without Rule // set by tests only
 
-	Strain     Strain
+	Strain     Strain        // the longest that is certain or proven
 	Asked      time.Duration // when the voters were last asked
 	Backed     time.Duration // the newest request that a majority has granted, or the lease's start; 0: no lease
 	Length     time.Duration // of the newest request
 	AskedUntil time.Duration // the latest end that a request has asked for
 	Stretched  time.Duration // since when the lease is longer than usual; 0: it is not
 
-	stalled time.Duration // when this node last found that it had not asked in time
+	stalled   time.Duration       // when this node last found that it had not asked in time
+	certain   Strain              // see Note
+	unsettled time.Duration       // see Troubled
+	processes map[string]*process // by id
 }
 
 // Longest returns the lease to ask for under strain. others is lease.Config.Longest.
@@ -68,37 +71,49 @@ func (r *Renewal) Longest(voters int, others func() time.Duration) time.Duration
 func (r *Renewal) Strained(now time.Duration) bool { return now < r.Strain.Until }
 
 // Watch records trouble with the renewals of a lease that ends at until. Only the majority counts, so a voter that is
-// gone strains nothing.
-func (r *Renewal) Watch(now, until time.Duration) {
+// gone strains nothing. answered returns when the newest request that a node has answered was sent.
+func (r *Renewal) Watch(now, until time.Duration, answered func(id string) (sent time.Duration, votes bool)) {
 	lease, age := r.Timing.Lease, now-r.Backed
 	unanswered := r.Backed < r.Asked && now-r.Asked >= r.Timing.Interval()
 	if r.Backed == 0 || !unanswered && age < lease/2 || now < until && !r.Without.Keeps(StretchEarly) {
 		return
 	}
-	cause, memory := SlowVoters, BriefStrain
+	cause := SlowVoters
 	if now-r.Asked >= lease/2 {
 		r.stalled = now
 	}
 	if r.Backed < r.stalled && now-r.stalled < lease/2 { // the voters have hardly had time to answer since
 		cause = SlowLeader
 	}
-	if age >= lease*3/4 && r.Without.Keeps(Remember) {
-		memory = LastingStrain
+	r.Note(cause, now, BriefStrain)
+	switch {
+	case age < lease*3/4 || !r.Without.Keeps(Remember):
+	case cause == SlowLeader:
+		r.Note(cause, now, LastingStrain)
+	default:
+		for id := range r.processes {
+			if sent, votes := answered(id); votes && (now-sent >= lease/2 || !r.Without.Keeps(OnlySilent)) {
+				r.suspect(id, cause, now)
+			}
+		}
 	}
-	r.Strain.Note(cause, now+memory)
 }
 
-// NoteFailover records that another node's lease ran out then. Whatever has stopped it may strike its successor too.
-func (r *Renewal) NoteFailover(ended time.Duration) {
+// NoteFailover records that the lease of the node former ran out then. Whatever has stopped it may strike its successor too.
+func (r *Renewal) NoteFailover(former string, ended time.Duration) {
 	if r.Without.Keeps(AfterFailover) {
-		r.Strain.Note(Failover, ended+LastingStrain)
+		r.Note(Failover, ended, BriefStrain)
+		r.suspect(former, Failover, ended)
 	}
 }
 
-// NoteInheritance records that this node takes over a stretched lease. The load moves too.
+// NoteInheritance records that this node takes over a stretched lease. If the load moves too, Watch soon notices it.
 func (r *Renewal) NoteInheritance(now time.Duration) {
 	if r.Without.Keeps(Inherit) {
-		r.Strain.Note(Inherited, now+LastingStrain)
+		r.Note(Inherited, now, BriefStrain)
+	}
+	if !r.Without.Keeps(InheritBriefly) {
+		r.Note(Inherited, now, LastingStrain)
 	}
 }
 

@@ -7,14 +7,20 @@ type Rule string
 
 // Without one of these, nobody serves for too long, or the VIPs move without need.
 const (
-	StretchEarly  Rule = "a missing answer stretches the lease before it lapses"
-	Remember      Rule = "the lease stays long after serious trouble"
-	AfterFailover Rule = "a successor begins with a long lease"
-	Inherit       Rule = "an heir takes over a long lease"
-	Taper         Rule = "the lease's end advances while it shrinks"
-	Withdraw      Rule = "a node without answers takes its requests back"
-	AdaptPatience Rule = "it waits longer for answers that are slow"
-	ExcuseStall   Rule = "a voter that was stalled does not replace the owner at once"
+	StretchEarly   Rule = "a missing answer stretches the lease before it lapses"
+	Remember       Rule = "the lease stays long after serious trouble"
+	AfterFailover  Rule = "a successor begins with a long lease"
+	Inherit        Rule = "an heir takes over a long lease"
+	Taper          Rule = "the lease's end advances while it shrinks"
+	Withdraw       Rule = "a node without answers takes its requests back"
+	AdaptPatience  Rule = "it waits longer for answers that are slow"
+	ExcuseStall    Rule = "a voter that was stalled does not replace the owner at once"
+	AwaitProof     Rule = "silence alone stretches the lease only briefly"
+	ProveStall     Rule = "a silent process that is heard again was stalled"
+	OnlySilent     Rule = "a voter that went on answering proves no stall"
+	ForgetRun      Rule = "the strain that a process has caused ends with it"
+	ExcuseStart    Rule = "a voter that has just restarted is not stalled"
+	InheritBriefly Rule = "an heir without trouble of its own soon shrinks the lease"
 )
 
 // Keeps reports whether r applies while off is switched off.
