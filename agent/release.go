@@ -43,9 +43,10 @@ func release(ctx context.Context, cfg configs.Config, all bool) error {
 	if cfg.VIP.Attach.On() && !all {
 		releaseVIPs = vip.ReleaseBehindFence
 	}
+	ended := cluster.FindEndedRun(cfg.DataDir)
 	released := releaseVIPs(cfg.DataDir)
 	if released == nil && !vip.PermitMayRun() {
-		defer releaseLease(ctx, cfg)()
+		defer releaseLease(ctx, cfg, ended)()
 	}
 	released = errors.Join(released, unlessWitness(cfg.Role, anycast.Release(all)))
 	if all { // a director in reserve still gets connections from the others
@@ -87,14 +88,14 @@ const leaseTimeout = 500 * time.Millisecond
 
 // releaseLease begins to tell the other members that this host has stopped serving, and returns a function that
 // waits for that. A failure only delays the successor until the lease ends.
-func releaseLease(ctx context.Context, cfg configs.Config) (wait func()) {
+func releaseLease(ctx context.Context, cfg configs.Config, ended cluster.EndedRun) (wait func()) {
 	ctx, cancel := context.WithTimeout(ctx, leaseTimeout)
 	go func() {
 		defer cancel()
 		settings := clusterConfig(cfg, slog.New(slog.DiscardHandler), fsm.New(nil))
 		var err error
 		if settings.Secret, err = readSecret(cfg); err == nil {
-			err = cluster.ReleaseLease(ctx, settings)
+			err = ended.Release(ctx, settings)
 		}
 		if err != nil {
 			slog.Debug("the other members wait until the lease ends", "error", err)

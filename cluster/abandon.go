@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
@@ -20,7 +22,17 @@ import (
 // or that of any group. Its successors then need not wait for leases that may be stretched. The caller must have made
 // sure that the host has stopped serving. ReleaseLease fails if the node is running or its port is in use, and does nothing
 // if it cannot have had a lease. Members that miss a message wait until that lease ends.
-func ReleaseLease(ctx context.Context, cfg Config) error {
+func ReleaseLease(ctx context.Context, cfg Config) error { return EndedRun{}.Release(ctx, cfg) }
+
+// An EndedRun is proof that a process of half of a pair has ended on this host. The zero value proves nothing.
+type EndedRun struct{ id uint64 }
+
+// FindEndedRun looks for that proof in a data directory. Call it before making the host stop serving: a process that
+// ends later may have undone that.
+func FindEndedRun(dataDir string) EndedRun { return EndedRun{datadir.EndedRun(dataDir)} }
+
+// Release is ReleaseLease. Unless the node has run again, it also lets the other half of a pair serve at once.
+func (e EndedRun) Release(ctx context.Context, cfg Config) error {
 	var rec record
 	data, err := os.ReadFile(filepath.Join(cfg.DataDir, datadir.IdentityName))
 	if errors.Is(err, os.ErrNotExist) {
@@ -29,7 +41,7 @@ func ReleaseLease(ctx context.Context, cfg Config) error {
 	if err == nil {
 		err = json.Unmarshal(data, &rec)
 	}
-	if err != nil || !mayHaveLed(rec, cfg) && !askedForGroups(rec) {
+	if err != nil || !mayHaveLed(rec, cfg) && !askedForGroups(rec) && (e.id == 0 || rec.Peer.ID == "" || rec.Superseded) {
 		return err
 	}
 	// It waits neither for the lock nor for the port: a node that has them may serve again after the caller's clean-up.
@@ -40,10 +52,60 @@ func ReleaseLease(ctx context.Context, cfg Config) error {
 	// A copy of the data directory must not speak for the original. On the same host, only the port shows that one runs.
 	if !n.copies.displaced() {
 		if err = n.port.Probe(); err == nil || errors.Is(err, syscall.EADDRNOTAVAIL) {
+			var notice sync.WaitGroup
+			notice.Go(func() { n.sendNotice(ctx, e.id) })
 			err = n.lease.releaseLast(ctx, n.disk)
+			notice.Wait()
+			n.requests.CloseIdle()
 		}
 	}
 	return errors.Join(err, n.Close())
+}
+
+// sendNotice sends a pair.Notice. The first request only fetches the echo. A peer that refuses or misses it, as 0.4.0
+// does, waits as for a lost host.
+func (n *Node) sendNotice(ctx context.Context, run uint64) {
+	to := n.identity.Get().Peer
+	if to.ID == "" || run == 0 || run != n.identity.LastRun() {
+		return
+	}
+	var notice pair.Notice
+	for range 2 {
+		body, _ := json.Marshal(notice) // only numbers
+		answer, err := n.requests.Do(ctx, to.ID, to.Address, peer.Request{Method: methodShut, Body: body})
+		if err != nil || json.Unmarshal(answer, &notice) != nil {
+			return
+		}
+		notice.Run = run
+	}
+}
+
+// answerNotice serves methodShut.
+func (p *pairOwner) answerNotice(from string, body []byte) ([]byte, error) {
+	var notice pair.Notice
+	if err := json.Unmarshal(body, &notice); err != nil {
+		return nil, err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if from != p.peer.ID || p.alarm == nil {
+		return nil, fmt.Errorf("%w: this node does not form a pair with node %s", ErrRefused, from)
+	}
+	if notice.Run != 0 {
+		p.notice = notice
+		p.alarm.Reset(0)
+	}
+	return json.Marshal(pair.Notice{Echo: p.now()})
+}
+
+// takeNotice passes a waiting notice to the rules. It begins a tick, so that this node reads its whole log before it serves.
+func (p *pairOwner) takeNotice() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.notice.Run != 0 {
+		p.rules.Ended(p.now(), p.notice)
+		p.notice, p.leaders().granted = pair.Notice{}, 0
+	}
 }
 
 // mayHaveLed reports whether the last run may have had the leader's lease. Without stretching, it records no leader.
@@ -57,7 +119,6 @@ func askedForGroups(rec record) bool { return rec.GroupNote.Run != 0 && !rec.Sup
 // last election, but raft's term does not. A later run has another id and later terms, so a late message spares it.
 func (l *leaseRunner) releaseLast(ctx context.Context, d *datadir.Disk) (err error) {
 	rec, members := l.identity.Get(), l.book.list()
-	defer l.requests.CloseIdle()
 	var groups sync.WaitGroup
 	defer groups.Wait()
 	if askedForGroups(rec) {

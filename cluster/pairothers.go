@@ -69,7 +69,7 @@ func (p *pairOwner) meet(now time.Duration, self pair.Self, heard []beacon.Messa
 	for i := range heard {
 		b := &heard[i]
 		from := b.Sender()
-		relation := p.rules.Meet(now-p.leaders().machine().Interval()/2, from, b.Beacon, &b.Shares) // it arrived since the last tick
+		relation := p.rules.Meet(p.leaders().machine().Date(now, b.Arrived), from, b.Beacon, &b.Shares)
 		if b.From == p.peer.ID {
 			p.peerAlone = b.Alone
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
@@ -25,6 +26,9 @@ type pairOwner struct {
 	paths *beacon.Paths
 	peer  entry
 	began time.Duration // when the rules began with this peer
+
+	alarm  quiet.Alarm // causes a tick; nil before the first
+	notice pair.Notice // for the next tick
 
 	slots     [slot.Count]pairSlot
 	known     slot.Set // the slots that have had a fitness

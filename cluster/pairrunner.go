@@ -14,6 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
@@ -44,6 +45,9 @@ func (h *pairHalf) exchangeBeacons(ctx context.Context) error {
 		return fmt.Errorf("beacons of the pair: %w", err)
 	}
 	defer paths.Close()
+	if err := h.identity.NoteRun(h.beacons.Run); err != nil {
+		h.log.Warn("if this agent crashes, its peer will wait as for a lost host", "directory", h.cfg.DataDir, "error", err)
+	}
 	ctx, stop := context.WithCancel(ctx)
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return paths.Run(ctx) })
@@ -70,7 +74,7 @@ func (h *pairHalf) exchangeBeacons(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			alarm.Reset(next - h.cfg.Now())
+			h.pair.plan(alarm, next)
 		}
 		r.sayGoodbye()
 		return nil
@@ -135,6 +139,7 @@ func (r *pairRunner) setPeer(peer entry) {
 // send, and only then extend the permit. A pause anywhere in between then cannot make two owners.
 func (r *pairRunner) tick(rec record) (next time.Duration, err error) {
 	p := r.pair
+	p.takeNotice()
 	calm, hasTable := p.hasMajority(), true
 	if !calm {
 		r.lease.do(func(*lease.Machine) {}) // passes the fitness on, which no lease message does now
@@ -152,13 +157,13 @@ func (r *pairRunner) tick(rec record) (next time.Duration, err error) {
 		r.paths.AskGateway(now)
 	}
 	term, _ := r.raft.leading()
-	view, others, announce, interval := p.extend(term)
+	view, others, announce, next := p.extend(term)
 	if announce && r.cfg.Pair.Announce != nil {
 		r.cfg.Pair.Announce()
 	}
 	r.tell(view)
 	r.tellOthers(others)
-	return now + interval, nil
+	return next, nil
 }
 
 func (r *pairRunner) send(now time.Duration, out beacon.Message, viaGateway bool) {
@@ -197,6 +202,16 @@ func (r *pairRunner) tell(view pairView) {
 	r.cfg.OnChange()
 }
 
+// plan sets the alarm for the next tick. A notice that has come during this one must not wait.
+func (p *pairOwner) plan(alarm quiet.Alarm, next time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.alarm = alarm; p.notice.Run != 0 {
+		next = 0
+	}
+	alarm.Reset(next - p.now())
+}
+
 // decide returns the next beacon, and whether to ask the gateway.
 func (p *pairOwner) decide(now time.Duration, gateway, hasTable, carrier bool) (out beacon.Message, ask bool) {
 	p.mu.Lock()
@@ -221,7 +236,7 @@ func (p *pairOwner) decide(now time.Duration, gateway, hasTable, carrier bool) (
 }
 
 // extend passes the permits on, after their beacon was sent.
-func (p *pairOwner) extend(term uint64) (view pairView, others []OtherDirector, announce bool, interval time.Duration) {
+func (p *pairOwner) extend(term uint64) (view pairView, others []OtherDirector, announce bool, next time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now, aside := p.now(), ""
@@ -234,5 +249,5 @@ func (p *pairOwner) extend(term uint64) (view pairView, others []OtherDirector, 
 		announce = p.rules.Of(id).Announce() || announce
 	}
 	m := p.leaders().machine()
-	return pairView{pairOwners: p.ownersAt(now), hears: m.Own().HearsPeer, deaf: m.PeerIsDeaf()}, others, announce, m.Interval()
+	return pairView{pairOwners: p.ownersAt(now), hears: m.Own().HearsPeer, deaf: m.PeerIsDeaf()}, others, announce, p.rules.Next()
 }

@@ -26,6 +26,7 @@ const (
 	methodPropose   = "propose"    // command -> index and response; to the leader
 	methodLease     = "lease"      // lease.Request -> lease.Report; to a voter; an error is a refusal
 	methodRelease   = "release"    // lease.Release; to a voter
+	methodShut      = "shut"       // pair.Notice -> pair.Notice with a new echo; to the other half of a pair
 	methodPoll      = "poll"       // lease.PollRequest -> lease.PollAnswer; to a voter
 	methodReadIndex = "read-index" // -> index; to the leader
 	methodTransfer  = "transfer"   // name or id -> the new leader's id; to the leader
@@ -161,6 +162,8 @@ func (n *Node) answer(ctx context.Context, from peer.Preface, request peer.Reque
 		return n.lease.answerRequest(ctx, from.ID, request.Body)
 	case methodRelease:
 		return nil, n.lease.answerRelease(from.ID, request.Body)
+	case methodShut:
+		return n.pair.answerNotice(from.ID, request.Body)
 	case methodPoll:
 		return n.lease.answerPoll(from.ID, request.Body)
 	case methodGroupLease:

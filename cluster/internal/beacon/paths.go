@@ -20,11 +20,12 @@ import (
 // Message is a beacon with its sender.
 type Message struct {
 	pair.Beacon
-	From      string   // the node's id; Send sets it
-	ClusterID string   // may be ""
-	FormerID  string   // the cluster's id before its last recovery; may be ""
-	Alone     slot.Set // what the sender serves without a majority lease
-	Address   string   // of the sender's cluster port; Drain sets it
+	From      string        // the node's id; Send sets it
+	ClusterID string        // may be ""
+	FormerID  string        // the cluster's id before its last recovery; may be ""
+	Alone     slot.Set      // what the sender serves without a majority lease
+	Address   string        // of the sender's cluster port; Drain sets it
+	Arrived   time.Duration // when the cluster port has read it; 0: only a frame has come, at an unknown time
 	Details   pair.Details
 	Shares    pair.Shares // sent only with Details
 }
@@ -52,6 +53,7 @@ type Config struct {
 	Interfaces []string // of the VIPs
 	Port       Port
 	Logger     *slog.Logger
+	Now        func() time.Duration                           // for Message.Arrived; may be nil
 	Await      func(ctx context.Context, limit time.Duration) // lets tests with a fake clock replace the wait for a changed interface
 }
 

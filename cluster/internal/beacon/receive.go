@@ -62,6 +62,10 @@ func (p *Paths) receive(b []byte, isFrame bool, slot int) bool {
 		}
 		return false
 	}
+	// SO_TIMESTAMP would date frames too, but makes the kernel read its clock for each packet that it forwards.
+	if !isFrame && p.cfg.Now != nil {
+		in.Arrived = p.cfg.Now()
+	}
 	s := p.senders.get(in.From, 0, p.peer)
 	news := p.senders.admit(p.now, s, &in, slot)
 	// Even an old beacon names the peer: one that has lost its numbers needs the echo.

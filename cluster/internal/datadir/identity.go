@@ -106,7 +106,7 @@ func (i *Identity) takeLock() error {
 	if err := os.MkdirAll(i.dir, 0o700); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
-	path := filepath.Join(i.dir, "lock")
+	path := filepath.Join(i.dir, lockName)
 	lock, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if errors.Is(err, unix.EROFS) { // only NFS needs a writable file for a lock
 		lock, err = os.OpenFile(path, os.O_RDONLY|os.O_CREATE, 0o600)

@@ -39,6 +39,8 @@ type Beacon struct {
 	HearsGateway bool
 	WasCutOff    bool          // in the last 10 L
 	Lease        time.Duration // the sender's own
+
+	run uint64 // the ID of the sender's run; Meet sets it
 }
 
 func (b Beacon) cutOff() bool { return !b.HearsPeer && !b.HearsGateway }

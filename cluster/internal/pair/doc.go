@@ -29,6 +29,9 @@
 //  14. Heed every director that is heard. One that was replaced or removed, or is a copy, stands
 //     aside at once, even with a majority lease. So does one of two clusters with the same VIPs.
 //     See Relation.
+//  15. Serve at once, whatever you have promised, if the peer's host says that the agent that you last heard
+//     serving has ended, and that its fence is shut. That holds for L/2 after the time that it echoes, unless
+//     you have granted a lease or heard another agent since. See Notice.
 //
 // If the owner's beacons arrive, the standby does not claim. If the standby's arrive, the owner
 // stops extending, and its fence shuts before the wait is over. So the two never both serve if,

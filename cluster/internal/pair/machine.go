@@ -32,9 +32,13 @@ type Machine struct {
 	cut       time.Duration // when it had last been cut off for L/2
 
 	promised time.Duration // the end of its promises to the peer
+	granted  time.Duration // the last of them, or the start of this run
+
+	ended   uint64        // the peer's run, by the last Notice
+	vacated time.Duration // the echo of that Notice, if the run was the owner; never after a newer beacon
 
 	quiet   time.Duration // it does not claim before then
-	waiting time.Duration // the start of the wait; forever if that is the next tick
+	waiting time.Duration // the start of the wait; forever until the claim is sent
 	sure    time.Duration // when the claim was last not in doubt
 	doubt   bool
 
@@ -62,8 +66,8 @@ func New(lease time.Duration, first bool, now time.Duration, number uint64) *Mac
 		gateway: gateway{asked: never, answered: never, counted: never, trusted: never},
 		own:     Beacon{Number: number, Class: NotReady, Lease: lease},
 		until:   never, unsent: never, released: never, heard: never, mutual: never, cut: never, quiet: never, promised: never,
-		aside: never, contested: never,
-		ticked: now, connected: now,
+		aside: never, contested: never, vacated: never,
+		ticked: now, connected: now, granted: now,
 	}
 }
 
@@ -71,6 +75,12 @@ func New(lease time.Duration, first bool, now time.Duration, number uint64) *Mac
 func (m *Machine) Hear(now time.Duration, b Beacon) {
 	if b.Number <= m.peer.Number && m.applies(ignoreOlder) { // rule 4
 		return
+	}
+	if b.run != 0 && b.run == m.ended && m.applies(ignoreEnded) { // rule 15
+		return
+	}
+	if m.applies(beaconEndsNotice) {
+		m.vacated = never
 	}
 	m.peer, m.heard = b, now
 	if b.HearsPeer {
@@ -85,9 +95,6 @@ func (m *Machine) Hear(now time.Duration, b Beacon) {
 func (m *Machine) Tick(now time.Duration, class uint8, backed bool) Beacon {
 	// The peer may know no longer lease than this director's own.
 	stalled := now-m.ticked > m.leases.own/3
-	if m.waiting == forever { // only now is the last beacon known to have been sent
-		m.waiting = now
-	}
 	heardPeer, doubted := m.own.HearsPeer, m.doubt
 	m.ticked, m.unsent = now, m.until
 	m.own.Number++
@@ -118,6 +125,9 @@ func (m *Machine) Tick(now time.Duration, class uint8, backed bool) Beacon {
 // pauses in a row could otherwise keep an owner serving for longer than its peer waits for a beacon.
 func (m *Machine) Sent(now time.Duration) {
 	m.leases.date(now)
+	if m.waiting == forever {
+		m.waiting = now
+	}
 	if now-m.ticked <= m.leases.shortest()/3 || m.until <= m.unsent || !m.applies(sendInTime) {
 		return
 	}
@@ -153,41 +163,15 @@ func (m *Machine) decide(now time.Duration, backed bool) {
 		if m.PeerServes(now) && m.peer.HearsPeer && !backed && m.applies(shutAtOnce) {
 			own.State = Standby // m.until stays for rule 10: a pause may delay the fence
 		}
-	case yields || own.State == Standby && now < m.quiet:
+	case yields:
 		own.State = Standby
-	case own.State == Standby: // rule 1
-		own.State, m.sure = Claiming, now
-		m.startWait(now)
-	case own.State == Serving || m.hasWaited(now): // rules 3 and 1
+	case own.State == Serving || now >= m.endOfWait() || m.inherits(now): // rules 3, 1 and 15
 		l := m.leases.shortest()
 		own.State, m.until = Serving, max(m.until, now+l-l/timing.Drift-timing.FenceLateness)
+	case own.State == Standby && now >= m.quiet: // rule 1
+		own.State, m.sure = Claiming, now
+		m.startWait(now)
 	}
-}
-
-// startWait lets the wait begin with the next tick: a pause may delay this tick's beacon.
-func (m *Machine) startWait(now time.Duration) {
-	m.waiting = forever
-	if !m.applies(countFromSend) {
-		m.waiting = now
-	}
-}
-
-func (m *Machine) hasWaited(now time.Duration) bool {
-	l := m.Longest()
-	if m.own.HearsPeer && m.peer.HearsPeer && m.peer.State != Standby && m.applies(awaitLoser) { // rule 8
-		return false
-	}
-	if m.doubt && now-m.sure < 7*l && m.applies(waitInDoubt) { // rule 7
-		return false
-	}
-	// Rule 13. A peer that makes a permit of the lease at its very end needs the time to be heard.
-	if now < m.promised+2*l/3 && m.applies(awaitPromise) {
-		return false
-	}
-	if !m.applies(fullWait) {
-		return now-m.waiting >= l/2
-	}
-	return now-m.waiting >= l+l/6 // rule 1: the claim's way to the peer, and the rest of its permit
 }
 
 func (m *Machine) hearsPeer(now time.Duration) bool { return now-m.heard < m.Longest()/2 }
@@ -210,7 +194,7 @@ func (m *Machine) MayGrant(now time.Duration) bool {
 
 // Granted reports that this director has granted its peer a lease. That ends its claim (rule 10).
 func (m *Machine) Granted(now time.Duration) {
-	if m.applies(grantEndsClaim) {
+	if m.granted = now; m.applies(grantEndsClaim) {
 		m.own.State, m.quiet = Standby, max(m.quiet, now+m.Longest()/2)
 	}
 }
@@ -225,7 +209,7 @@ func (m *Machine) Release(now time.Duration) (permit time.Duration) {
 	if m.applies(awaitFence) {
 		m.released = max(m.released, m.until)
 	}
-	m.own.State, m.until, m.quiet = Standby, never, now+m.Longest()
+	m.own.State, m.until, m.vacated, m.quiet = Standby, never, never, now+m.Longest()
 	return m.released
 }
 
@@ -238,9 +222,6 @@ func (m *Machine) Shut(permit time.Duration) {
 
 // Releasing reports whether the fence may still have a permit that was given up.
 func (m *Machine) Releasing(now time.Duration) bool { return now < m.released+timing.FenceLateness }
-
-// Interval returns the time between ticks. It may change with each beacon heard.
-func (m *Machine) Interval() time.Duration { return m.leases.shortest() / timing.Requests }
 
 // Until returns the end of the permit, or 0 unless this director serves. When it falls to 0, the
 // caller shuts the fence.

@@ -32,6 +32,7 @@ type Other struct {
 func (m *Machine) Introduce(self Self) {
 	if m.self.Peer != "" && self.Peer != m.self.Peer {
 		m.peer, m.heard, m.mutual, m.challenged, m.leases = Beacon{}, never, never, false, leases{own: m.leases.own}
+		m.vacated = never
 	}
 	m.self, m.first = self, self.ID < self.Peer
 }
@@ -50,7 +51,7 @@ func (m *Machine) Sender() Sender {
 // Meet reports a beacon of any director, and returns what that is to this one. After Successor or Original, the
 // caller must end this run. This is rule 14.
 func (m *Machine) Meet(now time.Duration, from Sender, b Beacon) Relation {
-	if from.ID == m.self.Peer {
+	if b.run = from.Run.ID; from.ID == m.self.Peer {
 		m.Hear(now, b)
 	}
 	return m.heed(now, from, b, m.sideServes(now))

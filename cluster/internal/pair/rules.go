@@ -11,6 +11,7 @@ const (
 	lapse                            // rule 3
 	ignoreOlder                      // rule 4
 	sendInTime                       // rule 4
+	heedDelayed                      // rule 4
 	hearerYields                     // rule 5
 	claimStands                      // rule 5
 	deafPeer                         // rule 6
@@ -25,6 +26,12 @@ const (
 	grantEndsClaim                   // rule 10
 	awaitPromise                     // rule 13
 	heedOthers                       // rule 14
+	sameRun                          // rule 15
+	ownerEnded                       // rule 15
+	freshEcho                        // rule 15
+	grantEndsNotice                  // rule 15
+	beaconEndsNotice                 // rule 15
+	ignoreEnded                      // rule 15
 	freshAnswer                      // see Machine.Gateway
 	dateAfterHearing                 // see leases.date
 	awaitHearing                     // see Machine.expireLease

@@ -19,6 +19,7 @@ type bench struct {
 	backed  bool
 	number  uint64
 	asks    int
+	sending time.Duration // what each beacon takes
 }
 
 func newBench(lease time.Duration, without rule) *bench {
@@ -38,7 +39,7 @@ func (b *bench) run(d time.Duration) State {
 			b.Hear(b.now, beacon)
 		}
 		b.Tick(b.now, b.class, b.backed)
-		b.Sent(b.now)
+		b.Sent(b.now + b.sending)
 		if b.Ask(b.now) {
 			b.asks++
 			if b.answers {
@@ -82,7 +83,8 @@ func TestRules(t *testing.T) {
 			return b.hears(standby, 7*tick) == Claiming && b.hears(standby, 2*tick) == Serving
 		}},
 		{"1 the wait begins after the claim is sent", countFromSend, func(b *bench) bool {
-			return b.hears(standby, 8*tick) == Claiming && b.hears(standby, tick) == Serving
+			b.sending = ms
+			return b.hears(standby, 8*tick) == Claiming && b.Next() == b.now+ms && b.hears(standby, tick) == Serving
 		}},
 		{"1 without a table or a carrier it does not claim", 0, func(b *bench) bool {
 			b.class = NotReady

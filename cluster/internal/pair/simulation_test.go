@@ -41,6 +41,10 @@ func play(seed uint64, seeded fault, trace *strings.Builder) error {
 		w.stretch = oneOf(w, 3*l, 8*l)
 	}
 	w.slow = seed%4 == 0
+	if w.hosts[0].older, w.hosts[1].older = true, true; !seeded.released {
+		w.hosts[0].older, w.hosts[1].older = w.rng.IntN(8) == 0, w.rng.IntN(8) == 0
+		w.exact, w.eager = w.rng.IntN(4) != 0, w.rng.IntN(4) == 0
+	}
 	pace := oneOf(w, l/2, 2*l, 6*l)
 	spared := oneOf(w, w.hosts[0], w.hosts[1], nil) // its link and gateway always work
 	for w.now < 100*l && w.err == nil {
@@ -75,7 +79,9 @@ func (w *world) strike(h *host, leases []time.Duration) {
 		h.pause, h.stopAt = w.upTo(oneOf(w, l, 2*l, 8*l)), w.rng.IntN(steps)
 	case 8:
 		w.kill(h, w.upTo(oneOf(w, l/6, 4*l)))
-		h.lease = oneOf(w, leases...)
+		if h.lease = oneOf(w, leases...); !h.older && w.rng.IntN(3) != 0 {
+			w.cleanUp(h)
+		}
 	case 9, 10:
 		h.leads, h.peer.leads = w.rng.IntN(2) == 0, w.rng.IntN(8) == 0
 		if w.stretch != 0 {
@@ -152,7 +158,7 @@ func TestSimulation(t *testing.T) {
 // TestTwoPausesInARow repeats schedules that occur once in some hundred thousand.
 func TestTwoPausesInARow(t *testing.T) {
 	for _, seed := range []uint64{194969, 223986, 511571} {
-		if with, without := play(seed, fault{}, nil), play(seed, fault{without: sendInTime}, nil); with != nil || without == nil {
+		if with, without := play(seed, fault{released: true}, nil), play(seed, fault{released: true, without: sendInTime}, nil); with != nil || without == nil {
 			t.Errorf("seed %d: %v; without the rule: %v", seed, with, without)
 		}
 	}
@@ -161,11 +167,11 @@ func TestTwoPausesInARow(t *testing.T) {
 // TestRareChangesOfProfile repeats such schedules with unequal leases.
 func TestRareChangesOfProfile(t *testing.T) {
 	for seed, r := range map[uint64]rule{463725: dateAfterHearing, 298659: awaitHearing} {
-		if with, without := play(seed, fault{}, nil), play(seed, fault{without: r}, nil); with != nil || without == nil {
+		if with, without := play(seed, fault{released: true}, nil), play(seed, fault{released: true, without: r}, nil); with != nil || without == nil {
 			t.Errorf("seed %d: %v; without the rule: %v", seed, with, without)
 		}
 	}
-	if err := play(760351, fault{}, nil); err != nil { // a paused host is killed with a request in its socket
+	if err := play(760351, fault{released: true}, nil); err != nil { // a paused host is killed with a request in its socket
 		t.Error(err)
 	}
 }

@@ -50,7 +50,7 @@ func (s *Slots) Of(id slot.ID) *Machine {
 	if !s.used.Has(id) {
 		m := *s.machines[slot.Default]
 		m.own.State, m.own.Class, m.peer.State, m.peer.Class = Standby, NotReady, Standby, NotReady
-		m.until, m.unsent, m.released, m.quiet, m.promised = never, never, never, never, never
+		m.until, m.unsent, m.released, m.quiet, m.promised, m.vacated = never, never, never, never, never, never
 		m.challenged, m.rival, m.announce = false, false, false
 		s.used, s.machines[id] = s.used.With(id, true), &m
 	}
@@ -72,6 +72,16 @@ func (s *Slots) Gateway(now time.Duration) { s.each(func(m *Machine) { m.Gateway
 // Recall is Machine.Recall.
 func (s *Slots) Recall(lease time.Duration) { s.each(func(m *Machine) { m.Recall(lease) }) }
 
+// Ended is Machine.Ended.
+func (s *Slots) Ended(now time.Duration, n Notice) { s.each(func(m *Machine) { m.Ended(now, n) }) }
+
+// Next is the earliest Machine.Next.
+func (s *Slots) Next() time.Duration {
+	next := forever
+	s.each(func(m *Machine) { next = min(next, m.Next()) })
+	return next
+}
+
 // Ask is Machine.Ask.
 func (s *Slots) Ask(now time.Duration) (ask bool) {
 	s.each(func(m *Machine) { ask = m.Ask(now) })
@@ -85,7 +95,7 @@ func (s *Slots) Meet(now time.Duration, from Sender, b Beacon, shares *Shares) R
 	for id := range shares.Slots.All() {
 		whole.State, whole.Class = max(whole.State, shares.Of[id].State), min(whole.Class, shares.Of[id].Class)
 	}
-	if from.ID == first.self.Peer {
+	if b.run = from.Run.ID; from.ID == first.self.Peer {
 		for id := range shares.Slots.All() {
 			s.Of(id) // before the first machine hears b
 		}

@@ -20,6 +20,8 @@ type fault struct {
 	drainsLate   bool // it decides before it empties the sockets
 	noRecall     bool
 	noPeerRecall bool
+	noLock       bool // an agent can start while its host fetches the echo for a Notice
+	released     bool // no fault: both hosts run 0.4.0
 }
 
 // A condition is that of one direction of a path.
@@ -55,7 +57,7 @@ type arrival struct {
 	beacon Beacon // without a number, it is the gateway's answer
 }
 
-// A leaseMessage is a request for the majority lease, or its grant.
+// A leaseMessage is a request for the majority lease, its grant, or a step of a Notice.
 type leaseMessage struct {
 	at           time.Duration // true time
 	to           *host
@@ -64,6 +66,8 @@ type leaseMessage struct {
 	sent, length time.Duration // by the leader's clock
 	usual        time.Duration // the length when it is not stretched
 	socket       uint64        // the run of the paused host in whose socket it waits; 0: none
+	notice       Notice
+	leg          int // of the notice; 0: it is none
 }
 
 // A host runs a Machine as the agent does.
@@ -80,6 +84,9 @@ type host struct {
 	leads        bool          // raft's choice is arbitrary: both may lead
 	out          [paths]condition
 	gatewayWorks bool
+	older        bool   // it runs 0.4.0, which ticks evenly, begins its wait at a tick, and knows no Notice
+	recalls      bool   // its next run knows when its promises to the peer end
+	notice       Notice // for its next tick
 
 	run    uint64
 	dead   bool
@@ -110,6 +117,8 @@ type world struct {
 	stretch  time.Duration  // the longest request in this world
 	delay    time.Duration  // the longest on a path that works
 	backdate bool           // the runner dates beacons to the middle of the last interval
+	exact    bool           // it knows when they have arrived
+	eager    bool           // it often ticks before that is due
 	slow     bool           // the fences take up to two leases to shut after a release
 
 	promised time.Duration // from when on the guarantee applies, if the network stays as it is
@@ -162,7 +171,10 @@ func (w *world) start(h *host) {
 	}
 	h.dead, h.step, h.majority, h.backed, h.shuts = false, readClock, 0, 0, 0
 	wait := max(w.longest, w.stretch)
-	h.promisedSelf, h.promisedPeer = now+wait, now+wait
+	if !h.recalls {
+		h.promisedPeer = now + wait
+	}
+	h.promisedSelf, h.recalls, h.notice = now+wait, false, Notice{}
 	if w.stretch != 0 { // otherwise rule 13 would hide the faults of other rules
 		h.Promised(h.promisedPeer)
 	}
@@ -262,31 +274,50 @@ func (w *world) tick(h *host) {
 		switch h.step {
 		case readClock:
 			h.read = h.clock(w.now)
+			h.Ended(h.read, h.notice)
+			if h.notice = (Notice{}); h.older && h.waiting == forever {
+				h.waiting = h.read
+			}
 		case decide:
 			if !w.seeded.drainsLate {
 				w.drain(h)
 			}
 			h.Majority(h.read, h.majority)
 			h.beacon = h.Tick(h.read, h.class, h.read < h.backed)
+			h.beacon.run = h.run
 			if w.seeded.drainsLate {
 				w.drain(h)
 			}
 		case send:
 			w.send(h)
 		case extend:
-			h.Sent(h.clock(w.now))
+			waiting := h.waiting
+			if h.Sent(h.clock(w.now)); h.older {
+				h.waiting = waiting
+			}
 			w.hold(h)
 		}
 	}
 	if w.trace != nil {
 		fmt.Fprintf(w.trace, "%v d%d %+v, fence %v, paths %v, gateway %v\n", w.now, h.id, h.beacon, h.fence, h.out, h.gatewayWorks)
 	}
-	h.step, h.next = readClock, w.now+h.Interval()+w.upTo(h.Interval()/50)
+	h.step, h.next = readClock, w.now+w.untilTick(h)+w.upTo(h.Interval()/50)
 	if now := h.clock(w.now); h.leads && now >= h.promisedPeer {
 		length := max(h.own.Lease, h.stretch)
 		h.promisedSelf = max(h.promisedSelf, now+length)
 		w.post(leaseMessage{at: w.travel(h.out[port]), to: h.peer, run: h.run, sent: now, length: length, usual: h.own.Lease})
 	}
+}
+
+func (w *world) untilTick(h *host) time.Duration {
+	if h.older {
+		return h.Interval()
+	}
+	d := max(time.Duration(float64(h.Next()-h.clock(w.now))/h.rate), 0) + 1
+	if w.eager && w.rng.IntN(4) == 0 {
+		return w.upTo(d)
+	}
+	return d
 }
 
 func (w *world) drain(h *host) {
@@ -301,6 +332,8 @@ func (w *world) drain(h *host) {
 			kept++
 		case a.beacon.Number == 0:
 			h.Gateway(h.read)
+		case w.exact && !h.older:
+			h.Hear(h.Date(h.read, h.clock(a.at)), a.beacon)
 		default:
 			h.Hear(heard, a.beacon)
 		}
@@ -371,10 +404,14 @@ func (w *world) deliver(m leaseMessage) {
 		h.shuts = 0
 	}
 	switch {
+	case m.leg == echoLeg:
+		w.passNotice(m)
 	case h.dead || m.socket != 0 && m.socket != h.run:
 	case w.now < h.paused:
 		m.at, m.socket = h.paused, h.run
 		w.post(m)
+	case m.leg != 0:
+		w.passNotice(m)
 	case m.grant:
 		if until := m.sent + m.length - m.length/timing.Drift - timing.FenceLateness; m.run == h.run && until > max(now, h.majority) {
 			h.majority, h.backed = until, min(until-m.usual/2, now+m.usual/2)

@@ -1,0 +1,35 @@
+package pair
+
+// The legs of a Notice.
+const (
+	questionLeg = iota + 1
+	echoLeg
+	noticeLeg
+)
+
+// cleanUp is ipvs-ha release on a host whose agent has just been killed. The next agent may start at any time.
+func (w *world) cleanUp(h *host) {
+	h.fence, h.recalls = min(h.fence, w.now), h.run != 0 && w.rng.IntN(2) == 0
+	w.post(leaseMessage{at: w.travel(h.out[port]), to: h.peer, leg: questionLeg, notice: Notice{Run: h.run}})
+}
+
+// passNotice delivers one leg, and begins the next.
+func (w *world) passNotice(m leaseMessage) {
+	h := m.to
+	switch {
+	case h.older, m.leg == echoLeg && h.run != m.notice.Run && !w.seeded.noLock:
+		return
+	case m.leg == noticeLeg:
+		if h.notice = m.notice; h.step == readClock {
+			h.next = w.now
+		}
+		return
+	case m.leg == questionLeg:
+		m.notice.Echo = h.clock(w.now)
+	}
+	m.at, m.to, m.socket, m.leg = w.travel(h.out[port]), h.peer, 0, m.leg+1
+	if w.post(m); m.leg == noticeLeg { // a replay, even if the message itself is lost
+		m.at = w.now + w.upTo(oneOf(w, w.longest/2, 4*w.longest))
+		w.post(m)
+	}
+}
