@@ -66,13 +66,6 @@ func (p *pairSlot) ownPermit() time.Duration {
 	return min(p.permit, p.machine().Until())
 }
 
-// permits reports whether this node has a permit.
-func (p *pairSlot) permits(now time.Duration) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return now < p.ownPermit()
-}
-
 var errServesAlone = errors.New("this half of a pair serves on alone")
 
 // Release implements Holder. The permit ends only for a peer that is waiting for the lease.

@@ -63,8 +63,14 @@ func (s *Slots) each(f func(*Machine)) {
 	}
 }
 
-// Introduce is Machine.Introduce.
-func (s *Slots) Introduce(self Self) { s.each(func(m *Machine) { m.Introduce(self) }) }
+// Introduce is Machine.Introduce. Only the first machine meets other directors, so the rest need only the ids.
+func (s *Slots) Introduce(self Self) {
+	if first := s.machines[slot.Default]; self.Peer == first.self.Peer && self.Partner == first.self.Partner {
+		first.Introduce(self)
+		return
+	}
+	s.each(func(m *Machine) { m.Introduce(self) })
+}
 
 // Gateway is Machine.Gateway.
 func (s *Slots) Gateway(now time.Duration) { s.each(func(m *Machine) { m.Gateway(now) }) }

@@ -104,3 +104,18 @@ func TestRivalsYieldInAllSlots(t *testing.T) {
 		}
 	}
 }
+
+func TestAllSlotsLearnOfAnotherPeerOrPartner(t *testing.T) {
+	a, b, now := newSlotted("a", "c", "b", "b", nil), newSlotted("b", "c", "a", "a", map[slot.ID]uint8{1: 0}), time.Hour
+	if exchange(&now, func() {}, a, b); !a.Of(1).sideServes(now) {
+		t.Fatal("the partner does not serve")
+	}
+	a.self.Partner = ""
+	if a.Introduce(a.self); a.Of(1).sideServes(now) {
+		t.Error("the former partner still counts for this side")
+	}
+	a.self.Peer = "x"
+	if a.Introduce(a.self); a.Of(1).PeerServes(now) {
+		t.Error("the former peer is still heard")
+	}
+}
