@@ -128,7 +128,8 @@ func (g *groupRunner) judge(list []Group) {
 
 // advance calls Advance, unless there is nothing to do. The caller must hold mu.
 func (g *groupRunner) advance() {
-	if len(g.list) > 0 || g.leases.Next() != grouplease.Never {
+	rung := g.planned == 0 // the voters or the permits may have changed
+	if rung && (len(g.list) > 0 || g.leases.Next() != grouplease.Never) || g.leases.Soon() {
 		g.touched = true
 		g.leases.Advance()
 	}

@@ -43,10 +43,9 @@ func (r *rest) allows(id slot.ID, end time.Duration) bool {
 func (r *rest) extend(newest *request, now time.Duration) (glance func()) {
 	at := host.Forever
 	for id := range r.owned.All() {
-		at = min(at, newest.leases[id].wake)
-	}
-	if at < r.at+restStep {
-		return nil
+		if at = min(at, newest.leases[id].wake); at < r.at+restStep {
+			return nil
+		}
 	}
 	r.at = at
 	r.alarm.reset(min(r.until, at) - now)

@@ -181,7 +181,8 @@ func (k *Keeper) describeSlots(s *Status, r *request) {
 			s.Owner, s.Opening, s.Prepared = g.Owner, g.Opening, g.Prepared
 		case g == s.Fence.idleSlot(), g == SlotStatus{Shut: true} && !k.guard.placement.inUse.Has(id):
 		case s.Groups == nil:
-			s.Groups = map[slot.ID]SlotStatus{id: g}
+			s.Groups = make(map[slot.ID]SlotStatus, len(k.status.Groups))
+			fallthrough
 		default:
 			s.Groups[id] = g
 		}

@@ -141,7 +141,11 @@ func (s *Sync) mergeConnections(ctx context.Context) error {
 					}
 				}
 			}
-			changed, poll = nil, time.After(quiet.UntilBeat(meshPoll))
+			if w.eligible && !synchronises(table) && len(table.Anycast()) == 0 { // nothing to compare until the table changes
+				poll = time.After(quiet.UntilBeat(PollInterval))
+			} else {
+				changed, poll = nil, time.After(quiet.UntilBeat(meshPoll))
+			}
 		}
 		select {
 		case <-ctx.Done():

@@ -85,7 +85,7 @@ func (m *Machine) ask() bool {
 		// A node that is awake asks early, and its own timer is a little slower than the leader's. So all directors
 		// fall into step with the leader's lease, and an idle node wakes once for both.
 		calm := m.cfg.Timing.CalmInterval()
-		due, early = r.Asked+calm+calm/32, calm/4
+		due, early = r.Asked+calm+calm/32, m.early()
 	}
 	news := a.Voters != m.said.Voters || a.Wants != m.said.Wants || a.Holds != m.said.Holds || a.Shut != m.said.Shut ||
 		newWords || !slices.Equal(a.Moves, m.said.Moves)

@@ -10,7 +10,10 @@ func TestAsksFallIntoStep(t *testing.T) {
 		for round := range 100 {
 			w.run(w.hosts[0].profile.CalmInterval() + w.upTo(ms))
 			for _, h := range w.hosts {
-				if h.do(h.machine.Advance); round >= 80 && h.machine.said.Sent != h.clock() {
+				if h.machine.Soon() {
+					h.do(h.machine.Advance)
+				}
+				if round >= 80 && h.machine.said.Sent != h.clock() {
 					t.Fatalf("seed %d: %s has asked %v before round %d", seed, h.id, h.clock()-h.machine.said.Sent, round)
 				}
 			}

@@ -86,6 +86,12 @@ func (m *Machine) Set(groups []Group) {
 // Next returns when Advance must be called, if nothing else happens.
 func (m *Machine) Next() time.Duration { return m.next }
 
+// Soon reports whether a node that is awake anyway should call Advance before Next.
+func (m *Machine) Soon() bool { return m.cfg.Now() >= m.next-m.early() }
+
+// early returns how long before its time a calm ask may be sent.
+func (m *Machine) early() time.Duration { return m.cfg.Timing.CalmInterval() / 4 }
+
 // wake makes sure that Advance is called at that time, unless it has passed.
 func (m *Machine) wake(at time.Duration) {
 	if at > m.now {
