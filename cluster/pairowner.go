@@ -154,6 +154,7 @@ func (p *pairOwner) state() (s PairState, o pairOwners) {
 	}
 	now, m := p.now(), p.leaders().machine()
 	own, o := m.Own(), p.ownersAt(now)
+	own.HearsPeer = own.HearsPeer && !m.PeerEnded()
 	s = PairState{
 		Peer: p.peer.ID, PeerName: p.peer.Name, Alone: o.alone.Has(slot.Default), PeerAlone: o.peerAlone.Has(slot.Default), PeerServes: m.PeerServes(now),
 		HearsPeer: own.HearsPeer, HeardByPeer: own.HearsPeer && m.Peer().HearsPeer, HearsGateway: own.HearsGateway,

@@ -241,7 +241,7 @@ func (l *life) react(s *server, r Relation) bool {
 		if l.note("%s exits as a copy", s.address); !s.copied {
 			l.fail("the original %s takes itself for the copy", s.address)
 		}
-		s.up, s.fence = false, 0
+		l.cleanUp(s)
 	case Successor:
 		if l.note("%s is superseded", s.address); !s.stale && !s.copied {
 			l.fail("%s is superseded, but is a member", s.address)
@@ -252,6 +252,17 @@ func (l *life) react(s *server, r Relation) bool {
 		return true
 	}
 	return false
+}
+
+// cleanUp ends an agent, and is ipvs-ha release. Even a copy sends its Notice, as if it did not know that it has moved.
+func (l *life) cleanUp(s *server) {
+	s.up, s.fence = false, 0
+	for _, o := range l.servers {
+		if o.up && o.Machine != nil && !o.copied && o.id == s.recorded && o.recorded == s.id && o.partner() == s.id && o.cluster == s.cluster {
+			l.note("%s tells %s that it has ended", s.address, o.address)
+			o.Ended(l.now, Notice{Run: s.run.ID, Echo: l.now})
+		}
+	}
 }
 
 func (l *life) owners() (list []*server) {
@@ -324,6 +335,9 @@ func (l *life) act() {
 func (l *life) kill(s *server) {
 	l.note("%s is killed", s.address)
 	owners := l.owners()
+	if l.rng.IntN(2) == 0 {
+		l.cleanUp(s)
+	}
 	if s.up = false; len(owners) != 1 || l.forked || l.rng.IntN(2) == 0 {
 		return
 	}

@@ -21,6 +21,9 @@ func (m *Machine) Ended(now time.Duration, n Notice) {
 	m.ended, m.peer.State, m.peer.Class = n.Run, Standby, NotReady
 }
 
+// PeerEnded reports whether the agent that was last heard is known to have ended.
+func (m *Machine) PeerEnded() bool { return m.ended != 0 && m.ended == m.peer.run }
+
 // inherits reports whether this director may serve without a wait. The peer's next agent needs a grant, or a claim
 // that began after the echo. That leaves this tick L/3 to send its beacon, and the beacon L/6 to arrive.
 func (m *Machine) inherits(now time.Duration) bool {

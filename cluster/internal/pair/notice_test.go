@@ -1,11 +1,32 @@
 package pair
 
+import "time"
+
 // The legs of a Notice.
 const (
 	questionLeg = iota + 1
 	echoLeg
 	noticeLeg
 )
+
+// strikeAroundACrash is like strike, but often lets an owner crash, and its next agent race with the Notice.
+func (w *world) strikeAroundACrash(h *host, leases []time.Duration) {
+	if h.older || h.fence <= w.now || w.rng.IntN(2) == 0 {
+		w.strike(h, leases)
+		return
+	}
+	l := w.longest
+	h.out = [paths]condition{oneOf(w, works, late), oneOf(w, works, broken), broken}
+	h.leads, h.peer.leads, h.peer.class = w.rng.IntN(2) == 0, false, oneOf[uint8](w, 0, NotReady)
+	w.kill(h, w.upTo(l/6))
+	w.cleanUp(h)
+	w.rewire()
+	w.run(w.upTo(l / 6))
+	h.out[port] = oneOf(w, works, lossy, broken)
+	w.rewire()
+	w.run(w.upTo(oneOf(w, l/2, 3*l)))
+	h.peer.class = 0
+}
 
 // cleanUp is ipvs-ha release on a host whose agent has just been killed. The next agent may start at any time.
 func (w *world) cleanUp(h *host) {

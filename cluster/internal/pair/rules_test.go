@@ -60,6 +60,14 @@ func (b *bench) hears(beacon Beacon, d time.Duration) State {
 // owns makes it the owner, next to a standby.
 func (b *bench) owns() bool { return b.hears(standby, 2*lan) == Serving }
 
+// isTold hears the peer's run 1 without serving, and then a Notice about a run, with an echo of that age.
+func (b *bench) isTold(last Beacon, run uint64, age time.Duration) bool {
+	last.run = 1
+	waits := b.hears(last, 4*tick) != Serving
+	b.Ended(b.now, Notice{Run: run, Echo: b.now - age})
+	return waits
+}
+
 func (b *bench) extends() bool { return b.Until() > b.now+lan-lan/12 }
 
 const tick = lan / 6
@@ -203,6 +211,44 @@ func TestRules(t *testing.T) {
 			b.answers = false
 			b.Promised(8 * lan)
 			return b.run(8*lan+lan/2) == Claiming && b.run(2*tick) == Serving
+		}},
+		{"1 it ticks when a rule falls due", 0, func(b *bench) bool {
+			b.hears(owner, lan)
+			last := b.now + 7*ms
+			b.Hear(last, Beacon{Number: b.number + 1, State: Serving, HearsPeer: true, Lease: lan})
+			for range 20 {
+				if b.now = b.Next() - tick; b.run(tick) == Serving {
+					break
+				}
+			}
+			return b.now == last+lan/2+7*lan/6
+		}},
+		{"4 a beacon counts however long it has waited for the tick", heedDelayed, func(b *bench) bool {
+			b.Hear(b.Date(lan, ms), Beacon{Number: 1, State: Serving})
+			return b.PeerServes(lan)
+		}},
+		{"15 it succeeds an owner that has ended, in spite of its promise", 0, func(b *bench) bool {
+			b.Promised(forever)
+			return b.isTold(owner, 1, 0) && b.PeerEnded() && b.run(tick) == Serving
+		}},
+		{"15 but not without a table", 0, func(b *bench) bool {
+			b.class = NotReady
+			return b.isTold(owner, 1, 0) && b.run(tick) == Standby
+		}},
+		{"15 nor for another run", sameRun, func(b *bench) bool { return b.isTold(owner, 2, 0) && b.run(tick) != Serving }},
+		{"15 nor for a run that did not serve", ownerEnded, func(b *bench) bool { return b.isTold(standby, 1, 0) && b.run(tick) != Serving }},
+		{"15 nor with an old echo", freshEcho, func(b *bench) bool { return b.isTold(owner, 1, lan/2) && b.run(tick) != Serving }},
+		{"15 nor with the echo of another clock", 0, func(b *bench) bool { return b.isTold(owner, 1, -ms) && b.run(tick) != Serving }},
+		{"15 nor after a grant", grantEndsNotice, func(b *bench) bool {
+			b.isTold(owner, 1, 0)
+			b.Granted(b.now)
+			return b.run(tick) != Serving
+		}},
+		{"15 nor after a beacon of the next run", beaconEndsNotice, func(b *bench) bool {
+			return b.isTold(owner, 1, 0) && b.hears(Beacon{HearsPeer: true, run: 2}, tick) != Serving && !b.PeerEnded()
+		}},
+		{"15 a late beacon of the ended run is ignored", ignoreEnded, func(b *bench) bool {
+			return b.isTold(owner, 1, 0) && b.hears(Beacon{State: Serving, HearsPeer: true, run: 1}, tick) == Serving
 		}},
 		{"after a boot it has heard nothing", 0, func(b *bench) bool {
 			return b.Tick(ms, 0, false) == Beacon{Number: 1, State: Claiming, Lease: lan} && b.Ask(ms)

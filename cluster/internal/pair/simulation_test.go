@@ -45,11 +45,15 @@ func play(seed uint64, seeded fault, trace *strings.Builder) error {
 		w.hosts[0].older, w.hosts[1].older = w.rng.IntN(8) == 0, w.rng.IntN(8) == 0
 		w.exact, w.eager = w.rng.IntN(4) != 0, w.rng.IntN(4) == 0
 	}
+	strike := w.strike
+	if !seeded.released && seed%5 == 0 {
+		strike = w.strikeAroundACrash
+	}
 	pace := oneOf(w, l/2, 2*l, 6*l)
 	spared := oneOf(w, w.hosts[0], w.hosts[1], nil) // its link and gateway always work
 	for w.now < 100*l && w.err == nil {
 		w.run(w.upTo(pace))
-		w.strike(oneOf(w, w.hosts[0], w.hosts[1]), leases)
+		strike(oneOf(w, w.hosts[0], w.hosts[1]), leases)
 		if spared != nil {
 			spared.out[link], spared.gatewayWorks = works, true
 		}
