@@ -30,6 +30,7 @@ type addressBook struct {
 	// for members that have no entry yet.
 	configured func(id string) string
 	answers    atomic.Pointer[map[string]hello] // to the last round of hellos, by id
+	edition    atomic.Uint64                    // grows with each change of answers or entries
 
 	mu      sync.Mutex
 	entries map[string]entry // by id
@@ -91,6 +92,7 @@ func (b *addressBook) lastAnswers() map[string]hello {
 // setAnswers stores the answers to a round of hellos, by id.
 func (b *addressBook) setAnswers(answers map[string]hello) {
 	b.answers.Store(&answers)
+	b.edition.Add(1)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id := range answers {
@@ -108,13 +110,19 @@ func (b *addressBook) lastHeard(id string) time.Time {
 	return b.opened
 }
 
+// touch records a change of the entries. The caller must hold mu.
+func (b *addressBook) touch() {
+	b.changed = true
+	b.edition.Add(1)
+}
+
 // learn stores the entry that a node sent about itself.
 func (b *addressBook) learn(e entry) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.entries[e.ID] != e {
 		b.entries[e.ID] = e
-		b.changed = true
+		b.touch()
 	}
 }
 
@@ -126,10 +134,11 @@ func (b *addressBook) learnIndirect(list []entry) {
 	for _, e := range list {
 		if own, ok := b.entries[e.ID]; !ok {
 			b.entries[e.ID] = e
-			b.changed = true
+			b.touch()
 		} else if e.Declared > own.Declared {
 			own.Requires, own.Declares, own.Declared = e.Requires, e.Declares, e.Declared
-			b.entries[e.ID], b.changed = own, true
+			b.entries[e.ID] = own
+			b.touch()
 		}
 	}
 }
@@ -155,7 +164,7 @@ func (b *addressBook) retain(members map[string]bool) {
 	for id := range b.entries {
 		if !members[id] {
 			delete(b.entries, id)
-			b.changed = true
+			b.touch()
 		}
 	}
 	maps.DeleteFunc(b.committed, func(id string, _ uint64) bool { return !members[id] })

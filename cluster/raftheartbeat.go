@@ -182,8 +182,14 @@ func (l *leaseRunner) Heard(leader string, term uint64) {
 	header := l.transport.header
 	header.ID, header.Addr = []byte(leader), []byte(address)
 	granted := time.Now().Add(-l.machine.Silence())
-	l.after = append(l.after, func() {
+	pass := func() {
 		(*handle)(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: header, Term: term}, RespChan: make(chan raft.RPCResponse, 1)})
 		h.last.Store(&passedOn{r.LastContact(), granted})
-	})
+	}
+	// Another goroutine would wake a thread. But a raft that has just timed out writes its term to disk.
+	if time.Since(r.LastContact()) < l.cfg.Profile.Heartbeat/2 {
+		pass()
+	} else {
+		l.after = append(l.after, pass)
+	}
 }

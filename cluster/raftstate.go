@@ -3,8 +3,11 @@ package cluster
 import (
 	"cmp"
 	"fmt"
+	"reflect"
+	"slices"
 	"strconv"
 	"sync/atomic"
+	"unsafe"
 
 	"github.com/hashicorp/raft"
 
@@ -28,6 +31,15 @@ type raftState struct {
 	elected atomic.Uint64 // the newest term in which this node was elected; see Node.observe
 	paired  atomic.Bool   // record.Peer is set
 	logTerm atomic.Uint64 // the last result of leaseRaft.LastTerm
+	derived atomic.Pointer[roster]
+}
+
+// A roster is what follows from one configuration and one edition of the address book. Each renewal of a lease reads
+// it many times. Nobody may modify it.
+type roster struct {
+	edition         uint64
+	servers, others []raft.Server
+	voters          []lease.Voter
 }
 
 // leading returns raft's term and whether this node leads in that term.
@@ -65,17 +77,37 @@ func (s *raftState) leader() entry {
 	return s.member(server)
 }
 
-// servers returns the newest configuration that this node has, committed or not.
+// latestConfiguration is the field that Raft.GetConfiguration wraps in a new future and a new channel. See raft.md:
+// latest-configuration.
+var latestConfiguration, _ = reflect.TypeFor[raft.Raft]().FieldByName("latestConfiguration")
+
+// servers returns the newest configuration that this node has, committed or not. The caller must not modify it.
 func (s *raftState) servers() []raft.Server {
 	r := s.Load()
 	if r == nil {
 		return nil
 	}
-	future := r.GetConfiguration()
-	if future.Error() != nil {
-		return nil
+	latest, _ := (*atomic.Value)(unsafe.Add(unsafe.Pointer(r), latestConfiguration.Offset)).Load().(raft.Configuration)
+	return latest.Servers
+}
+
+func (s *raftState) roster() *roster {
+	edition, servers := s.book.edition.Load(), s.servers()
+	if r := s.derived.Load(); r != nil && r.edition == edition && slices.Equal(r.servers, servers) {
+		return r
 	}
-	return future.Configuration().Servers
+	r := &roster{edition: edition, servers: servers}
+	for _, server := range servers {
+		if server.Suffrage != raft.Voter {
+			continue
+		}
+		r.voters = append(r.voters, lease.Voter{ID: string(server.ID), Witness: s.member(server).Witness})
+		if string(server.ID) != s.self.ID {
+			r.others = append(r.others, server)
+		}
+	}
+	s.derived.Store(r)
+	return r
 }
 
 func (s *raftState) server(id string) (raft.Server, bool) {
@@ -87,18 +119,10 @@ func (s *raftState) server(id string) (raft.Server, bool) {
 	return raft.Server{}, false
 }
 
-// otherVoters returns all voters except this node, and whether this node is a voter.
+// otherVoters returns all voters except this node, which the caller must not modify, and whether this node is a voter.
 func (s *raftState) otherVoters() (others []raft.Server, votes bool) {
-	for _, server := range s.servers() {
-		switch {
-		case server.Suffrage != raft.Voter:
-		case string(server.ID) == s.self.ID:
-			votes = true
-		default:
-			others = append(others, server)
-		}
-	}
-	return others, votes
+	r := s.roster()
+	return slices.Clip(r.others), len(r.voters) > len(r.others)
 }
 
 // member returns the name, role and newest known address of a server.
@@ -218,15 +242,7 @@ func (l leaseRaft) LastTerm() uint64 {
 	return newest
 }
 
-func (l leaseRaft) Voters() []lease.Voter {
-	var voters []lease.Voter
-	for _, s := range l.servers() {
-		if s.Suffrage == raft.Voter {
-			voters = append(voters, lease.Voter{ID: string(s.ID), Witness: l.member(s).Witness})
-		}
-	}
-	return voters
-}
+func (l leaseRaft) Voters() []lease.Voter { return slices.Clip(l.roster().voters) }
 
 func (l leaseRaft) Sole() bool {
 	servers := l.servers()

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
 
 // A tlsConn closes without TLS's close notification: sending it could block on a peer that
@@ -28,9 +30,7 @@ func isOpen(conn net.Conn) bool {
 	}
 	empty := false
 	err = raw.Read(func(fd uintptr) bool {
-		var b [1]byte
-		_, _, err := syscall.Recvfrom(int(fd), b[:], syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
-		empty = errors.Is(err, syscall.EAGAIN)
+		empty = quiet.Empty(int(fd))
 		return true
 	})
 	return err == nil && empty

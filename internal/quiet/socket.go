@@ -31,7 +31,8 @@ func ReceiveFrame(fd int, b []byte, from *unix.RawSockaddrLinklayer) (int, error
 
 // Empty reports whether a socket is open and has nothing to read. It clears an error that the socket holds.
 func Empty(fd int) bool {
-	_, err := result(unix.RawSyscall6(unix.SYS_RECVFROM, uintptr(fd), 0, 0, unix.MSG_PEEK|unix.MSG_DONTWAIT, 0, 0))
+	var b byte
+	_, err := result(unix.RawSyscall6(unix.SYS_RECVFROM, uintptr(fd), uintptr(unsafe.Pointer(&b)), 1, unix.MSG_PEEK|unix.MSG_DONTWAIT, 0, 0))
 	return err == unix.EAGAIN
 }
 

@@ -3,6 +3,7 @@ package quiet
 import (
 	"fmt"
 	"os"
+	"sync"
 	"syscall"
 	"time"
 	"unsafe"
@@ -24,6 +25,12 @@ type Alarm interface {
 type timerFile struct {
 	file *os.File
 	raw  syscall.RawConn
+	fd   uintptr
+	poll func(uintptr) bool // expired
+
+	mu      sync.Mutex
+	due     time.Time // zero: not set
+	stopped bool
 }
 
 // NewAlarm returns an Alarm that is due at once. The caller must call Stop.
@@ -32,7 +39,8 @@ func NewAlarm() (Alarm, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create a timer: %w", err)
 	}
-	a := &timerFile{file: os.NewFile(uintptr(fd), "timer")}
+	a := &timerFile{file: os.NewFile(uintptr(fd), "timer"), fd: uintptr(fd)}
+	a.poll = a.expired
 	// A file without deadlines is one that the poller has refused.
 	if err = a.file.SetDeadline(time.Time{}); err == nil {
 		a.raw, err = a.file.SyscallConn()
@@ -45,22 +53,35 @@ func NewAlarm() (Alarm, error) {
 	return a, nil
 }
 
-func (a *timerFile) Wait() bool { return a.raw.Read(expired) == nil }
+func (a *timerFile) Wait() bool { return a.raw.Read(a.poll) == nil }
 
-func expired(fd uintptr) bool {
-	var count uint64
-	_, _, errno := unix.RawSyscall(unix.SYS_READ, fd, uintptr(unsafe.Pointer(&count)), unsafe.Sizeof(count))
-	return errno == 0
+// expired asks the clock, which needs no system call. The poller reports each expiry, although nobody reads the file.
+func (a *timerFile) expired(uintptr) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.due.IsZero() || time.Until(a.due) > 0 {
+		return false
+	}
+	a.due = time.Time{}
+	return true
 }
 
 func (a *timerFile) Reset(d time.Duration) {
 	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(max(d, 1)))} // 0 would disarm it
-	_ = a.raw.Control(func(fd uintptr) {
-		_, _, _ = unix.RawSyscall6(unix.SYS_TIMERFD_SETTIME, fd, 0, uintptr(unsafe.Pointer(&spec)), 0, 0, 0) // the arguments are valid
-	})
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.stopped {
+		a.due = time.Now().Add(d)                                                                              // first, so that the kernel's timer ends no earlier
+		_, _, _ = unix.RawSyscall6(unix.SYS_TIMERFD_SETTIME, a.fd, 0, uintptr(unsafe.Pointer(&spec)), 0, 0, 0) // the arguments are valid
+	}
 }
 
-func (a *timerFile) Stop() { _ = a.file.Close() }
+func (a *timerFile) Stop() {
+	a.mu.Lock()
+	a.stopped = true
+	a.mu.Unlock()
+	_ = a.file.Close()
+}
 
 // A Timer is an [Alarm] for a select statement. It may fire once for its former time just after Reset.
 type Timer struct {
