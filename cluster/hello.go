@@ -50,6 +50,8 @@ type hello struct {
 	Blocked []string `json:"blocked,omitempty"`
 	// Groups has an entry for each result of Config.Groups.
 	Groups []helloGroup `json:"groups,omitempty"`
+
+	encoded string // as it was received
 }
 
 // forAll returns as much of f as all members that answer understand. Directors that rank each other
@@ -110,6 +112,7 @@ type client struct {
 	*peer.Client
 	self    string        // this node's id
 	timeout time.Duration // for a peer that may have to be dialed first
+	book    *addressBook
 }
 
 // hello asks the node at address for its hello. If id is "", any node may answer.
@@ -123,7 +126,10 @@ func (c *client) helloTo(ctx context.Context, id, address string, request peer.R
 	if err != nil {
 		return hello{}, err
 	}
-	var h hello
+	if last, ok := c.book.lastAnswers()[id]; ok && last.encoded == string(answer) {
+		return last, nil
+	}
+	h := hello{encoded: string(answer)}
 	if err := json.Unmarshal(answer, &h); err != nil {
 		return hello{}, fmt.Errorf("hello of %s: %w", address, err)
 	}

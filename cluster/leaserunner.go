@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -25,6 +26,8 @@ type leaseRunner struct {
 	promises  *promiseKeeper
 	groups    *groupRunner
 	datagram  func(to string, message []byte) bool // peer.Datagrams.Send; tests wrap it
+	bundle    func(func())                         // peer.Datagrams.Bundle
+	beacons   atomic.Pointer[pairRunner]           // nil unless the rules of a pair apply
 
 	judging sync.Mutex // keeps an older fitness from overtaking a newer one, which would lift a bar
 
@@ -144,14 +147,30 @@ func (l *leaseRunner) run(ctx context.Context) error {
 	defer l.sending.Wait()
 	l.sending.Go(func() { l.promises.run(ctx) })
 	for alarm.Wait() {
-		l.do(func(m *lease.Machine) {
-			l.planned = 0 // the alarm has gone off
-			l.advance(m)
-		})
+		for _, f := range l.onAlarm() {
+			f()
+		}
 	}
 	l.do((*lease.Machine).Close)
 	l.do(func(*lease.Machine) { l.closed = true; l.groups.leases.Close() })
 	return nil
+}
+
+// onAlarm advances the machine, and returns like locked. In a pair, a round of requests takes a beacon along.
+func (l *leaseRunner) onAlarm() (after []func()) {
+	l.bundle(func() {
+		var asked bool
+		after = l.locked(func(m *lease.Machine) {
+			before := l.asked
+			l.planned = 0 // the alarm has gone off
+			l.advance(m)
+			asked = l.asked != before
+		})
+		if asked {
+			l.beacons.Load().tickAlong(true)
+		}
+	})
+	return after
 }
 
 // advance calls Advance, and sets the alarm for the next call. The caller must hold mu.

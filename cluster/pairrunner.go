@@ -6,6 +6,7 @@ import (
 	"math"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -63,34 +64,38 @@ func (h *pairHalf) exchangeBeacons(ctx context.Context) error {
 		}
 		defer alarm.Stop()
 		defer context.AfterFunc(ctx, alarm.Stop)()
+		r.alarm = alarm
+		h.lease.beacons.Store(&r)
 		for alarm.Wait() {
-			rec := h.identity.Get()
-			if rec.Peer.ID != "" {
-				r.setPeer(rec.Peer)
-			} else if !h.pair.releasing() {
-				return nil
+			if !r.tickOnTime() {
+				break
 			}
-			next, err := r.tick(rec)
-			if err != nil {
-				return err
-			}
-			h.pair.plan(alarm, next)
 		}
-		r.sayGoodbye()
-		return nil
+		h.lease.beacons.Store(nil)
+		r.ticking.Lock() // for good
+		if r.err == nil && ctx.Err() != nil {
+			r.sayGoodbye()
+		}
+		return r.err
 	})
 	return group.Wait()
 }
 
-// A pairRunner runs this node's pair.Slots. Only one goroutine uses it.
+// A pairRunner runs this node's pair.Slots.
 type pairRunner struct {
 	*pairHalf
-	paths  *beacon.Paths
-	peer   entry
-	number uint64   // of the last beacon
-	seen   pairView // at the last tick
-	others []OtherDirector
-	vips   *vipSummary
+	paths *beacon.Paths
+	alarm quiet.Alarm
+
+	ticking sync.Mutex    // guards the rest
+	early   time.Duration // from then on tickAlong may tick; 0: it may not
+	round   time.Duration // when this node is expected to ask for its lease again
+	err     error         // ends the run
+	peer    entry
+	number  uint64   // of the last beacon
+	seen    pairView // at the last tick
+	others  []OtherDirector
+	vips    *vipSummary
 }
 
 // pairView is what others must be told of when it changes.
@@ -135,12 +140,42 @@ func (r *pairRunner) setPeer(peer entry) {
 	r.tell(pairView{})
 }
 
-// tick returns when the next one is due. The order of its steps is rule 4: read the clock, empty the sockets, decide,
+// tickOnTime serves the alarm. It returns false when the rules or the run end.
+func (r *pairRunner) tickOnTime() bool {
+	r.ticking.Lock()
+	defer r.ticking.Unlock()
+	rec := r.identity.Get()
+	if r.early = 0; r.err != nil || rec.Peer.ID == "" && !r.pair.releasing() {
+		return false
+	}
+	if rec.Peer.ID != "" {
+		r.setPeer(rec.Peer)
+	}
+	r.pair.takeNotice()
+	r.tick(rec, r.pair.hasMajority())
+	return true
+}
+
+// tickAlong ticks a little early, in a goroutine that is awake anyway: on the leader after a round of lease requests,
+// and on its peer after a beacon. It never waits, so it leaves all but calm ticks to the alarm. r may be nil.
+func (r *pairRunner) tickAlong(leads bool) {
+	if r == nil || r.raft.isLeader() != leads || !r.ticking.TryLock() {
+		return
+	}
+	defer r.ticking.Unlock()
+	now := r.pair.now()
+	if leads {
+		r.round = now + r.cfg.Profile.CalmInterval()
+	}
+	if rec := r.identity.Get(); r.early != 0 && now >= r.early && rec.Peer == r.peer && r.pair.hasMajority() {
+		r.tick(rec, true)
+	}
+}
+
+// tick also plans the next one. The order of its steps is rule 4: read the clock, empty the sockets, decide,
 // send, and only then extend the permit. A pause anywhere in between then cannot make two owners.
-func (r *pairRunner) tick(rec record) (next time.Duration, err error) {
-	p := r.pair
-	p.takeNotice()
-	calm, hasTable := p.hasMajority(), true
+func (r *pairRunner) tick(rec record, calm bool) {
+	p, hasTable := r.pair, true
 	if !calm {
 		r.lease.do(func(*lease.Machine) {}) // passes the fitness on, which no lease message does now
 		hasTable = r.ahead.current()
@@ -148,22 +183,31 @@ func (r *pairRunner) tick(rec record) (next time.Duration, err error) {
 	self := r.introduce(rec, calm)
 	now := p.now()
 	heard, gateway := r.paths.Drain(now)
-	if err := r.follow(p.meet(now, self, heard)); err != nil {
-		return 0, err
+	if r.err = r.follow(p.meet(now, self, heard)); r.err != nil {
+		r.early = 0
+		r.alarm.Reset(0)
+		return
 	}
 	out, ask := p.decide(now, gateway, hasTable, r.paths.Carrier())
 	r.send(now, out, !calm)
 	if ask {
 		r.paths.AskGateway(now)
 	}
-	term, _ := r.raft.leading()
+	term, leads := r.raft.leading()
 	view, others, announce, next := p.extend(term)
 	if announce && r.cfg.Pair.Announce != nil {
 		r.cfg.Pair.Announce()
 	}
 	r.tell(view)
 	r.tellOthers(others)
-	return next, nil
+	// The alarm must not go off just before tickAlong, so it waits a little if that is expected. No due rule is put off.
+	interval := r.cfg.Profile.Interval()
+	r.early = now + interval/4
+	along := leads && now < r.round && r.round < next+interval/4 || !leads && len(heard) > 0 && heard[0].Arrived != 0
+	if calm && along && next == now+interval {
+		next += interval / 4
+	}
+	p.plan(r.alarm, next)
 }
 
 func (r *pairRunner) send(now time.Duration, out beacon.Message, viaGateway bool) {

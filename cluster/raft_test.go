@@ -4,9 +4,11 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -87,5 +89,31 @@ func TestLastTermFollowsTheLog(t *testing.T) {
 		eventually(t, "an entry of the current term", func() bool { before = log.LastTerm(); return before == log.Load().CurrentTerm() }, nodes...)
 		eventually(t, "a transfer", func() bool { return nodes[0].Transfer(t.Context(), "") == nil }, nodes...)
 		eventually(t, "an entry of a later term", func() bool { return log.LastTerm() > before }, nodes...)
+	})
+}
+
+func TestRosterFollowsRaft(t *testing.T) {
+	if latestConfiguration.Type != reflect.TypeFor[atomic.Value]() {
+		t.Fatalf("raft's latestConfiguration is a %v", latestConfiguration.Type)
+	}
+	onFakeClock(t, func(t *testing.T) {
+		_, nodes := three(t, func(*Config) {})
+		leader, followers := leaderOf(nodes...)
+		r, s := leader.raft.Load(), &raftState{self: leader.self, book: &addressBook{entries: map[string]entry{}}}
+		if others, votes := s.otherVoters(); votes || len(others) != 0 {
+			t.Errorf("before raft runs: %v, %v", others, votes)
+		}
+		s.Store(r)
+		if others, votes := s.otherVoters(); !votes || len(others) != 2 || !slices.Equal(s.servers(), r.GetConfiguration().Configuration().Servers) {
+			t.Errorf("others %v of %v, votes: %v", others, s.servers(), votes)
+		}
+		s.book.learn(entry{ID: followers[0].id, Witness: true})
+		s.roster()
+		s.book.setAnswers(map[string]hello{followers[1].id: {entry: entry{Witness: true}}})
+		for _, v := range s.roster().voters {
+			if v.Witness != (v.ID != leader.id) {
+				t.Errorf("%+v does not follow the address book", v)
+			}
+		}
 	})
 }

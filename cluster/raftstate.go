@@ -40,6 +40,7 @@ type roster struct {
 	edition         uint64
 	servers, others []raft.Server
 	voters          []lease.Voter
+	declarations    []Declaration
 }
 
 // leading returns raft's term and whether this node leads in that term.
@@ -96,7 +97,7 @@ func (s *raftState) roster() *roster {
 	if r := s.derived.Load(); r != nil && r.edition == edition && slices.Equal(r.servers, servers) {
 		return r
 	}
-	r := &roster{edition: edition, servers: servers}
+	r := &roster{edition: edition, servers: servers, declarations: s.declarations(s.book.lastAnswers())}
 	for _, server := range servers {
 		if server.Suffrage != raft.Voter {
 			continue

@@ -18,7 +18,7 @@ type Declaration struct {
 
 // Declarations returns those of the other nodes that have one, sorted by id. A member counts even while it is down, also
 // after a restart of this node. Declarations does not block.
-func (n *Node) Declarations() []Declaration { return n.declarations(n.book.lastAnswers()) }
+func (n *Node) Declarations() []Declaration { return slices.Clone(n.raft.roster().declarations) }
 
 // AskDeclarations is like Declarations, but asks the other directors first, because their last hellos may be older than
 // a change that an operator has just made. It waits for half a second at most.
@@ -41,18 +41,18 @@ func (n *Node) AskDeclarations(ctx context.Context) []Declaration {
 		}
 	}
 	wg.Wait()
-	return n.declarations(answers)
+	return n.raft.declarations(answers)
 }
 
-func (n *Node) declarations(answers map[string]hello) (list []Declaration) {
+func (s *raftState) declarations(answers map[string]hello) (list []Declaration) {
 	add := func(e entry) {
-		if e.ID != n.id && e.Requires+e.Declares != "" && !slices.ContainsFunc(list, func(d Declaration) bool { return d.ID == e.ID }) {
+		if e.ID != s.self.ID && e.Requires+e.Declares != "" && !slices.ContainsFunc(list, func(d Declaration) bool { return d.ID == e.ID }) {
 			list = append(list, Declaration{e.ID, cmp.Or(e.Name, e.ID), e.Requires, e.Declares})
 		}
 	}
-	n.book.mu.Lock()
-	defer n.book.mu.Unlock()
-	for id, e := range n.book.entries {
+	s.book.mu.Lock()
+	defer s.book.mu.Unlock()
+	for id, e := range s.book.entries {
 		if _, answered := answers[id]; !answered {
 			add(e)
 		}
@@ -60,7 +60,7 @@ func (n *Node) declarations(answers map[string]hello) (list []Declaration) {
 	for h := range maps.Values(answers) {
 		add(h.entry)
 	}
-	if len(n.book.entries) == 0 { // a node that has just joined has no book yet
+	if len(s.book.entries) == 0 { // a node that has just joined has no book yet
 		for h := range maps.Values(answers) {
 			for _, e := range h.Members {
 				add(e)

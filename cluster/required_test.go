@@ -12,6 +12,7 @@ import (
 
 func TestTheNewestDeclarationOfEachMemberCounts(t *testing.T) {
 	n := &Node{base: &base{id: "a", book: openAddressBook(&datadir.Disk{Dir: t.TempDir()}, slog.New(slog.DiscardHandler))}}
+	n.raft = &raftState{self: entry{ID: n.id}, book: n.book}
 	want := func(when, texts string) {
 		t.Helper()
 		got := ""

@@ -2,8 +2,6 @@ package peer
 
 import (
 	"bytes"
-	"cmp"
-	"net"
 	"net/netip"
 	"sync"
 	"time"
@@ -54,31 +52,28 @@ func (d *Datagrams) DrainBeacons() {
 	})
 }
 
-// SendBeacon sends a datagram as it is. It fails instead of waiting.
+// SendBeacon sends a datagram as it is, followed by the messages that wait; see Bundle. It fails instead of waiting.
 func (d *Datagrams) SendBeacon(to netip.AddrPort, datagram []byte) error {
 	d.mu.Lock()
-	raw := d.raw
-	d.mu.Unlock()
-	if raw == nil {
-		return net.ErrClosed
+	defer d.mu.Unlock()
+	d.beacons.setAddress(netip.AddrPortFrom(to.Addr().WithZone(""), to.Port())) // a link-local socket has its zone; a lookup may wait
+	if len(d.held) > 0 && len(datagram)+len(d.held) <= maxPacket {
+		datagram, d.held = append(append(d.sealed[:0], datagram...), d.held...), d.held[:0]
 	}
-	var s session
-	s.setAddress(netip.AddrPortFrom(to.Addr().WithZone(""), to.Port())) // a link-local socket has its zone; a lookup may wait
-	var err error
-	closed := raw.Control(func(fd uintptr) { err = d.sendTo(int(fd), datagram, s.socket) })
-	return cmp.Or(closed, err)
+	d.flush()
+	return d.write(&d.beacons, datagram)
 }
 
-// next copies the next datagram to b. The length of a beacon is 0.
-func (in *inbox) next(fd uintptr, b []byte) (int, error) {
+// next copies the next datagram to b. Of a beacon, it leaves what is bundled with it.
+func (in *inbox) next(fd uintptr, b []byte) (n int, beacon bool, err error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if len(in.waiting) == 0 {
 		return in.read(fd, b)
 	}
-	n := copy(b, in.waiting[0])
+	n = copy(b, in.waiting[0])
 	in.waiting[0], in.waiting = nil, in.waiting[1:]
-	return n, nil
+	return n, false, nil
 }
 
 // drain empties the socket, and reports whether datagrams wait for next.
@@ -90,7 +85,7 @@ func (in *inbox) drain(fd uintptr) bool {
 		_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, drainedBuffer)
 	}
 	for range maxDrained {
-		n, err := in.read(fd, in.buffer)
+		n, _, err := in.read(fd, in.buffer)
 		if err == unix.EAGAIN {
 			break
 		}
@@ -101,14 +96,14 @@ func (in *inbox) drain(fd uintptr) bool {
 	return len(in.waiting) > 0
 }
 
-func (in *inbox) read(fd uintptr, b []byte) (int, error) {
-	n, err := in.receive(int(fd), b)
-	if err != nil {
-		return 0, err
+func (in *inbox) read(fd uintptr, b []byte) (n int, beacon bool, err error) {
+	n, err = in.receive(int(fd), b)
+	if err != nil || !bytes.HasPrefix(b[:n], []byte(beaconProtocol)) {
+		return n, false, err
 	}
-	if in.onBeacon != nil && bytes.HasPrefix(b[:n], []byte(beaconProtocol)) {
-		in.onBeacon(b[:n])
-		return 0, nil
+	end := lengthAt(b[:n], beaconLength)
+	if in.onBeacon != nil {
+		in.onBeacon(b[:end])
 	}
-	return n, nil
+	return copy(b, b[end:n]), true, nil
 }

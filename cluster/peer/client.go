@@ -13,7 +13,7 @@ import (
 const (
 	defaultTimeout = time.Minute      // for a request whose context has no deadline
 	idleTimeout    = 30 * time.Second // until an unused connection is closed
-	maxIdle        = 4                // unused connections to a node
+	maxIdle        = 6                // unused connections to a node; with less room above minIdle, periodic requests cause handshakes
 	minIdle        = 3                // unused connections that KeepIdle opens to a node
 )
 

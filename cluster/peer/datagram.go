@@ -37,6 +37,8 @@ type Datagrams struct {
 	Receive func(from string, message []byte)
 	// Other gets the packets of other protocols in the same way. It may be nil.
 	Other func(packet []byte)
+	// AfterBeacon is called by the same goroutine when it has passed on a beacon. It may call DrainBeacons, and may be nil.
+	AfterBeacon func()
 
 	address  netip.AddrPort
 	keys     []cipher.AEAD // the first is for sending
@@ -52,6 +54,8 @@ type Datagrams struct {
 	mu       sync.Mutex
 	conn     net.Conn        // nil: not listening
 	raw      syscall.RawConn // of conn
+	fd       int             // the same; valid until closed is set
+	beacons  session         // only has the address of the last beacon
 	closed   bool
 	cluster  uint64              // the cluster's id
 	self     uint64              // this node's id
@@ -59,6 +63,8 @@ type Datagrams struct {
 	number   uint32              // of the last datagram in this run
 	sessions map[uint64]*session // by the peer's id
 	sealed   []byte              // the datagram that is being sent
+	bundling bool                // see Bundle
+	held     []byte              // waits for a beacon
 }
 
 // NewDatagrams returns the datagrams of the node with that id, which listens on address. The keys
@@ -166,7 +172,7 @@ func (d *Datagrams) listen() error {
 		return net.ErrClosed
 	}
 	d.conn, d.raw = conn, raw
-	return nil
+	return raw.Control(func(fd uintptr) { d.fd = int(fd) })
 }
 
 // receive receives datagrams until ctx ends or close is called.
@@ -178,9 +184,10 @@ func (d *Datagrams) receive(ctx context.Context) {
 		return
 	}
 	var n int
+	var beacon bool
 	var failed error
 	next := func(fd uintptr) bool {
-		n, failed = d.inbox.next(fd, d.packet)
+		n, beacon, failed = d.inbox.next(fd, d.packet)
 		return failed != unix.EAGAIN
 	}
 	for {
@@ -197,8 +204,10 @@ func (d *Datagrams) receive(ctx context.Context) {
 			}
 			continue
 		}
-		if from, message, ok := d.open(d.packet[:n]); ok {
-			d.Receive(from, message)
+		if beacon && d.AfterBeacon != nil {
+			d.Bundle(func() { d.deliver(d.packet[:n]); d.AfterBeacon() })
+		} else {
+			d.deliver(d.packet[:n])
 		}
 	}
 }
@@ -215,15 +224,10 @@ func (d *Datagrams) close() {
 }
 
 // write sends a datagram. It fails instead of waiting for space in the socket's buffer: a caller
-// may hold locks, and a late message is useless.
+// may hold locks, and a late message is useless. The caller must hold mu.
 func (d *Datagrams) write(to *session, datagram []byte) error {
-	if d.conn == nil {
+	if d.conn == nil || d.closed {
 		return net.ErrClosed
 	}
-	var err error
-	sent := d.raw.Write(func(fd uintptr) bool {
-		err = d.sendTo(int(fd), datagram, to.socket)
-		return true
-	})
-	return cmp.Or(sent, err)
+	return d.sendTo(d.fd, datagram, to.socket)
 }

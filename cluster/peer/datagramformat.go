@@ -40,8 +40,8 @@ const MaxDatagram = maxPacket - headerSize - tagSize
 // The kinds of datagrams.
 const (
 	kindMessage byte = iota + 1
-	kindHello        // no message; requests a reply
-	kindAnswer       // no message; tells the receiver the sender's run
+	kindHello        // requests a reply; see readsBundles
+	kindAnswer       // tells the receiver the sender's run
 )
 
 // A datagramHeader is the header of a datagram without its protocol.

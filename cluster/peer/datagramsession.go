@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"bytes"
 	"crypto/rand"
 	"encoding/binary"
 	"math"
@@ -23,6 +24,8 @@ import (
 // If a node refuses a datagram because it does not know the run, it replies with its challenge. So two
 // nodes accept each other's messages after three datagrams.
 type session struct {
+	bundles bool // the peer reads them
+
 	name    string
 	id      uint64
 	address netip.AddrPort
@@ -102,7 +105,13 @@ func (d *Datagrams) send(to *session, kind byte, proof uint64, message []byte) e
 		kind: kind, cluster: d.cluster, from: d.self, to: to.id,
 		proof: proof, challenge: to.challenge, run: d.run, number: d.number,
 	})
-	return d.transmit(to, seal(d.keys[0], header, message))
+	if kind != kindMessage {
+		message = []byte(readsBundles)
+	}
+	if datagram := seal(d.keys[0], header, message); !d.hold(to, datagram) {
+		return d.transmit(to, datagram)
+	}
+	return nil
 }
 
 // open returns the message of a packet and its sender, or false if the packet has no message for
@@ -132,9 +141,11 @@ func (d *Datagrams) open(packet []byte) (from string, message []byte, ok bool) {
 		}
 		return "", nil, false
 	}
-	switch h.kind {
-	case kindMessage:
+	if h.kind == kindMessage {
 		return s.name, message, true
+	}
+	s.bundles = bytes.HasPrefix(message, []byte(readsBundles))
+	switch h.kind {
 	case kindHello:
 		_ = d.send(s, kindAnswer, s.proof, nil)
 	case kindAnswer:

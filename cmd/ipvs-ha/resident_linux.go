@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -22,6 +23,9 @@ const (
 	// timeSlice is the shortest that Linux offers. A thread with a shorter slice runs sooner after it wakes, and gets
 	// no more processor time for it.
 	timeSlice = 100 * time.Microsecond
+	// timerSlack is how late the kernel may end a thread's sleep. While the process is awake, Go's monitor thread sleeps
+	// for 20 microseconds at a time, which was half of an idle agent's wake-ups. A quiet.Alarm has no slack.
+	timerSlack = time.Millisecond
 )
 
 // stayResponsive keeps a host that lacks memory or processors from delaying the lease, as far as this process may.
@@ -33,6 +37,7 @@ func stayResponsive(log *slog.Logger) {
 	if err := shortenSlices(); err != nil {
 		log.Info("the agent's threads cannot ask to be scheduled promptly", "error", err)
 	}
+	_, _, _ = syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_TIMERSLACK, uintptr(timerSlack), 0) // a build with cgo does without
 	if err := lockProgram(); err != nil {
 		log.Info("the program is not locked in memory; see: ipvs-ha doctor", "error", err)
 	}

@@ -40,10 +40,10 @@ func appendDetails(b []byte, d *pair.Details) []byte {
 	return appendTexts(append(b, d.Run.Hops, flags), detailTexts(d), maxDetailText)
 }
 
-// parseDetails returns the zero values unless b begins with complete details.
-func parseDetails(b []byte) (d pair.Details, rest []byte) {
+// parseDetails returns the zero values unless b begins with complete details. It reuses the strings of d.
+func parseDetails(b []byte, d pair.Details) (_ pair.Details, rest []byte) {
 	if len(b) < detailsSize {
-		return d, nil
+		return pair.Details{}, nil
 	}
 	field := func(i int) uint64 { return binary.BigEndian.Uint64(b[8*i:]) }
 	d.Run.ID, d.Run.Began, d.Run.Moves, d.Echo, d.Clock, d.Index = field(0), int64(field(1)), field(2), field(3), int64(field(4)), field(5)

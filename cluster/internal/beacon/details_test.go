@@ -31,7 +31,7 @@ func TestDetailsAreStable(t *testing.T) {
 	}
 	whole := appendDetails(nil, &sampleDetails)
 	for i := range whole {
-		if got, _ := parseDetails(whole[:i]); got != (pair.Details{}) {
+		if got, _ := parseDetails(whole[:i], detailed.Details); got != (pair.Details{}) {
 			t.Errorf("the first %d bytes give %+v", i, got)
 		}
 	}

@@ -18,7 +18,7 @@ import (
 //
 //	0  protocol and its version, 4 bytes
 //	4  a hash of the cluster's name, 4 bytes, by which the kernel drops the frames of other clusters
-//	8  the length of the beacon, 2 bytes; Ethernet may pad it
+//	8  the length of the beacon, 2 bytes; Ethernet may pad it, and package peer may append a bundle
 //	10 the path's kind and slot, the state, the class and the flags, 1 byte each
 //	15 number, lease in nanoseconds, echo, and the heard slots of each kind, 8 bytes each
 //	63 From, ClusterID, FormerID, to and address, each after its length in 1 byte
@@ -84,6 +84,7 @@ type codec struct {
 	prefix []byte
 	keys   []hash.Hash // the first is for sending
 	sum    [sha256.Size]byte
+	last   packet // decoded
 }
 
 func newCodec(cluster string, keys [][]byte) *codec {
@@ -137,7 +138,8 @@ func (c *codec) decode(b []byte) (packet, error) {
 	body, tag := b[:size-tagSize], b[size-tagSize:size]
 	for _, key := range c.keys {
 		if hmac.Equal(c.tag(key, body), tag) {
-			return parse(body)
+			err := c.last.parse(body)
+			return c.last, err
 		}
 	}
 	var claimed packet
@@ -145,23 +147,24 @@ func (c *codec) decode(b []byte) (packet, error) {
 	return claimed, errSecret
 }
 
-// parse reads an authentic beacon of at least fixedSize bytes, without its tag.
-func parse(b []byte) (packet, error) {
+// parse reads an authentic beacon of at least fixedSize bytes, without its tag. It overwrites p, but keeps the
+// strings that are the same.
+func (p *packet) parse(b []byte) error {
 	field := func(i int) uint64 { return binary.BigEndian.Uint64(b[15+8*i:]) }
-	p := packet{path: path{b[10], b[11]}, echo: field(2), heard: pathSet{field(3), field(4), field(5)}}
+	p.path, p.echo, p.heard, p.Shares = path{b[10], b[11]}, field(2), pathSet{field(3), field(4), field(5)}, pair.Shares{}
 	p.State, p.Class, p.Number, p.Lease = pair.State(b[12]), b[13], field(0), time.Duration(field(1))
 	var alone bool
 	for i, set := range p.flags(&alone) {
 		*set = b[14]&(1<<i) != 0
 	}
-	p.Alone = p.Alone.With(slot.Default, alone)
+	p.Alone = slot.Set(0).With(slot.Default, alone)
 	rest, ok := parseTexts(b[fixedSize:], p.texts(), maxText)
-	p.Details, rest = parseDetails(rest)
+	p.Details, rest = parseDetails(rest, p.Details)
 	if !ok || !parseShares(rest, &p.Message) || p.From == "" || p.path.kind >= kinds || p.path.slot >= maxSlots || p.State > pair.Serving ||
 		p.Lease < 0 || p.Lease > maxLease || max(p.Number, p.echo) > math.MaxInt64 {
-		return packet{}, errMalformed
+		return errMalformed
 	}
-	return p, nil
+	return nil
 }
 
 func appendTexts(b []byte, texts [5]*string, limit int) []byte {
@@ -177,7 +180,10 @@ func parseTexts(b []byte, texts [5]*string, limit int) (rest []byte, ok bool) {
 		if len(b) == 0 || int(b[0]) > limit || int(b[0]) >= len(b) {
 			return nil, false
 		}
-		*text, b = string(b[1:1+b[0]]), b[1+b[0]:]
+		if read := b[1 : 1+b[0]]; *text != string(read) {
+			*text = string(read)
+		}
+		b = b[1+b[0]:]
 	}
 	return b, true
 }

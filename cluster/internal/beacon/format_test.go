@@ -84,7 +84,8 @@ func FuzzDecode(f *testing.F) {
 		if len(b) < fixedSize {
 			return
 		}
-		p, err := parse(b) // a fuzzer cannot guess the tag
+		var p packet
+		err := p.parse(b) // a fuzzer cannot guess the tag
 		if err != nil {
 			return
 		}

@@ -76,8 +76,11 @@ type Paths struct {
 	number                      uint64 // the last one sent
 	senders                     senders
 	peerAddress                 netip.AddrPort
-	peer                        *sender // nil: not heard yet
-	portErr                     error   // of the last beacon
+	peerText                    string        // the same
+	answersRead                 time.Duration // see readAnswers
+	answered                    bool          // for the next Drain
+	peer                        *sender       // nil: not heard yet
+	portErr                     error         // of the last beacon
 	wrongSecret                 time.Duration
 	lacksAddress                bool // this host has lost cfg.Address
 }
@@ -185,7 +188,7 @@ func (p *Paths) SetPeer(address netip.AddrPort) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if address = plain(address); address != p.peerAddress {
-		p.peerAddress, p.peer, p.portErr = address, nil, nil
+		p.peerAddress, p.peerText, p.peer, p.portErr = address, address.String(), nil, nil
 	}
 }
 

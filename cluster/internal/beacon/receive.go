@@ -10,7 +10,7 @@ import (
 // Drain returns the authentic, new messages that have arrived before the call, oldest first. They may be from
 // any other node with the cluster's name and secret. Last come those of other runs with this node's id, which may be
 // replays. gateway reports that a gateway has answered AskGateway
-// since the last call.
+// since the last call. heard is valid until the next one.
 func (p *Paths) Drain(now time.Duration) (heard []Message, gateway bool) {
 	p.mu.Lock()
 	p.now = now
@@ -24,20 +24,29 @@ func (p *Paths) Drain(now time.Duration) (heard []Message, gateway bool) {
 			p.links[slot].peerMAC = from
 		}
 	})
+	if now-p.answersRead >= repeatedQuestions || slices.ContainsFunc(p.links, func(l *link) bool { return l.router.misses > 0 }) {
+		p.readAnswers(now)
+	}
+	heard, p.senders.twins = append(p.senders.take(), p.senders.twins...), nil
+	gateway, p.answered = p.answered, false
+	return heard, gateway
+}
+
+// readAnswers empties the sockets for the gateways' answers. That is not urgent while no question is open.
+func (p *Paths) readAnswers(now time.Duration) {
+	p.answersRead = now
 	p.arp.drainFrames(p.buffer, func(index int, _ mac, body []byte) {
 		if slot := p.slotOf(index); slot != noSlot {
 			who, at, ok := rawip.ParseARPReply(body, p.links[slot].mac)
-			gateway = ok && p.links[slot].answer(who, at) || gateway
+			p.answered = ok && p.links[slot].answer(who, at) || p.answered
 		}
 	})
 	p.advertisements.drainICMP(p.buffer, func(index int, message []byte) {
 		if slot := p.slotOf(index); slot != noSlot {
 			who, at, ok := rawip.ParseSolicited(message)
-			gateway = ok && p.links[slot].answer(who, at) || gateway
+			p.answered = ok && p.links[slot].answer(who, at) || p.answered
 		}
 	})
-	heard, p.senders.twins = append(p.senders.take(), p.senders.twins...), nil
-	return heard, gateway
 }
 
 func (p *Paths) slotOf(index int) int {
@@ -49,7 +58,7 @@ func (p *Paths) slotOf(index int) int {
 func (p *Paths) receive(b []byte, isFrame bool, slot int) bool {
 	in, err := p.codec.decode(b)
 	// Another cluster on the link may have the same name, but it sends no datagrams here.
-	fromPeer := !isFrame || in.address == p.peerAddress.String()
+	fromPeer := !isFrame || in.address == p.peerText
 	if err == errSecret && fromPeer {
 		p.wrongSecret = p.now
 	}

@@ -22,10 +22,7 @@ func (p *Paths) Send(now time.Duration, m Message, viaGateway bool) {
 		out.path = path{kind, slot}
 		return p.codec.encode(p.buffer, &out)
 	}
-	if p.peerAddress.IsValid() {
-		p.portErr = p.cfg.Port.SendBeacon(p.peerAddress, encode(byPort, 0))
-	}
-	for slot, l := range p.links {
+	for _, l := range p.links {
 		if !l.usable() {
 			continue
 		}
@@ -33,6 +30,12 @@ func (p *Paths) Send(now time.Duration, m Message, viaGateway bool) {
 			l.since = now
 		}
 		l.frameErr = l.out.send(l.index, frame{rawip.Broadcast, etherType, encode(byLink, l.slot)})
+	}
+	// After the frames, because it wakes the peer, and before the routed copies, which carry no lease messages.
+	if p.peerAddress.IsValid() {
+		p.portErr = p.cfg.Port.SendBeacon(p.peerAddress, encode(byPort, 0))
+	}
+	for slot, l := range p.links {
 		if !l.hasGateway() {
 			continue
 		}
@@ -54,6 +57,7 @@ func (p *Paths) routable() bool {
 func (p *Paths) AskGateway(now time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.readAnswers(now) // an earlier answer must not count for this question
 	for _, l := range p.links {
 		if l.hasGateway() {
 			l.router.wanted = true

@@ -47,6 +47,7 @@ type sender struct {
 type senders struct {
 	byID  map[string]*sender
 	queue []Message // ordered by number
+	taken []Message // the queue before, whose memory is reused
 	twins []Message // the newest one of each other run with this node's id
 }
 
@@ -115,7 +116,9 @@ func (ss *senders) dropOne() {
 
 // take returns the messages since the last call.
 func (ss *senders) take() (heard []Message) {
-	heard, ss.queue = ss.queue, nil
+	if len(ss.queue) > 0 {
+		heard, ss.queue, ss.taken = ss.queue, ss.taken[:0], ss.queue
+	}
 	for _, s := range ss.byID {
 		s.delivered = s.highest
 	}

@@ -37,7 +37,7 @@ func TestSharesAreStable(t *testing.T) {
 		t.Errorf("decoded as %+v, %v", got, err)
 	}
 	for n := len(old) - tagSize + 1; n < len(b)-tagSize; n++ {
-		if _, err := parse(b[:n]); err == nil {
+		if err := new(packet).parse(b[:n]); err == nil {
 			t.Errorf("accepted the first %d bytes", n)
 		}
 	}
