@@ -190,7 +190,7 @@ func (l *leaseRunner) advance(m *lease.Machine) {
 
 // next returns when advance must be called. The caller must hold mu.
 func (l *leaseRunner) next() time.Duration {
-	return l.repeatAsks(min(l.machine.Next(), l.groups.leases.Next()))
+	return l.repeatAsks(min(l.machine.Next(), l.groups.leases.Next(), l.transport.beats.next))
 }
 
 // spawn runs f in a goroutine, unless this node has stopped. The caller must hold mu.
@@ -266,7 +266,7 @@ func (l *leaseRunner) Stand() {
 			time.AfterFunc(l.cfg.Profile.Lease, l.cfg.OnChange)
 			l.owner.Prepare()
 		}
-		l.transport.toRaft(l.work, raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: l.transport.header}, RespChan: make(chan raft.RPCResponse, 1)})
+		l.transport.inject(l.work, &raft.TimeoutNowRequest{RPCHeader: l.transport.header})
 	})
 }
 

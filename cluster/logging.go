@@ -61,7 +61,7 @@ type raftSink struct{ *limitedLog }
 
 // Accept implements hclog.SinkAdapter.
 func (s raftSink) Accept(_ string, level hclog.Level, message string, args ...any) {
-	// Held heartbeats cause this for a healthy follower. Messages that fail have lines of their own. See raft.md: heartbeats.
+	// Messages that fail have lines of their own.
 	if message == "failed to contact" {
 		return
 	}

@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"net"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
+	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 )
@@ -135,5 +138,32 @@ func TestJoinerWithoutALogIsSuperseded(t *testing.T) {
 				t.Fatal(err)
 			}
 		}))
+	})
+}
+
+// An idle pair sends its beacons at the usual rate, and needs no further packets for the lease.
+func TestBeaconsCarryTheLease(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		h := newWatchedBed(t)
+		var beacons, others atomic.Int32
+		count := func(n *Node) {
+			setField(n.port.Datagrams, func(fd int, b []byte, to unix.Sockaddr) error {
+				if string(b[:4]) == "IHB1" {
+					beacons.Add(1)
+				} else {
+					others.Add(1)
+				}
+				return h.network.sendTo(fd, b, to)
+			}, "sendTo")
+		}
+		d1, d2 := h.half(h.config(1, 1), count), h.half(h.config(2, 0), count)
+		awaitPaired(t, d1, d2)
+		time.Sleep(3 * time.Second)
+		beacons.Store(0)
+		others.Store(0)
+		time.Sleep(60 * d1.cfg.Profile.Interval())
+		if b, o := beacons.Load(), others.Load(); b < 118 || b > 122 || o > 8 { // sessions have hellos
+			t.Errorf("%d beacons and %d other packets in 60 intervals", b, o)
+		}
 	})
 }

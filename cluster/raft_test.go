@@ -4,12 +4,11 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
+	"time"
 )
 
 // TestRaftDocument compares raft.md with go.mod and with the code: the version of raft, the
@@ -93,13 +92,10 @@ func TestLastTermFollowsTheLog(t *testing.T) {
 }
 
 func TestRosterFollowsRaft(t *testing.T) {
-	if latestConfiguration.Type != reflect.TypeFor[atomic.Value]() {
-		t.Fatalf("raft's latestConfiguration is a %v", latestConfiguration.Type)
-	}
 	onFakeClock(t, func(t *testing.T) {
 		_, nodes := three(t, func(*Config) {})
 		leader, followers := leaderOf(nodes...)
-		r, s := leader.raft.Load(), &raftState{self: leader.self, book: &addressBook{entries: map[string]entry{}}}
+		r, s := leader.raft.Load(), &raftState{self: leader.self, book: &addressBook{entries: map[string]entry{}, heard: map[string]time.Time{}}}
 		if others, votes := s.otherVoters(); votes || len(others) != 0 {
 			t.Errorf("before raft runs: %v, %v", others, votes)
 		}

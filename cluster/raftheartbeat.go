@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -11,17 +12,20 @@ import (
 // prove the same, and more often: a leader of that term is alive, and the voter that grants the
 // request follows it. So they replace most heartbeats. See raft.md: heartbeats.
 
-// heartbeats decides which of raft's heartbeats a leader has to send. The lock of the leaseRunner guards it.
+// heartbeats decides which of raft's heartbeats a leader has to send, and when it has lost its majority. The
+// lock of the leaseRunner guards it.
 type heartbeats struct {
 	lease     *leaseRunner
 	followers map[raft.ServerID]*contact
+	next      time.Duration // when tend must be called
+	deposed   uint64        // the last term that tend has ended
 }
 
 // A contact is what a leader knows of raft's messages to a follower. Times are since boot.
 type contact struct {
 	term     uint64
 	answered time.Duration // when the last raft message that it has answered was sent; 0: none
-	noted    time.Duration // when raft last counted an answer
+	noted    time.Duration // the last sign of it that counts for Profile.LeaderLease
 	held     chan bool     // of a heartbeat that waits; gets whether it is needless; nil: none
 }
 
@@ -38,7 +42,7 @@ func (h *heartbeats) of(id raft.ServerID, term uint64) *contact {
 	case h.followers == nil:
 		h.followers = map[raft.ServerID]*contact{}
 	}
-	f = &contact{term: term}
+	f = &contact{term: term, noted: h.lease.now()}
 	h.followers[id] = f
 	return f
 }
@@ -51,11 +55,13 @@ func (f *contact) release(needless bool) {
 }
 
 // answered records that a follower has answered a raft message that was sent at that time.
-func (h *heartbeats) answered(id raft.ServerID, term uint64, sent time.Duration) {
+func (h *heartbeats) answered(id raft.ServerID, term uint64, sent time.Duration, success bool) {
 	h.lease.mu.Lock()
 	defer h.lease.mu.Unlock()
 	if f := h.of(id, term); f != nil {
-		f.answered, f.noted = sent, max(f.noted, sent)
+		if f.noted = h.lease.now(); success {
+			f.answered = sent
+		}
 	}
 }
 
@@ -70,7 +76,7 @@ func (h *heartbeats) needless(id raft.ServerID, f *contact, now time.Duration) b
 	return m.Follows(f.term, string(id)) && (f.answered != 0 && now-f.answered < 2*h.lease.cfg.Profile.Heartbeat || m.Strained())
 }
 
-// skip reports whether a heartbeat is needless. While all is calm, it holds the heartbeat back until raft needs it:
+// skip reports whether a heartbeat is needless. While all is calm, it holds the heartbeat back:
 // raft would begin the next one within a fifth of Profile.Heartbeat, and its timers wake several threads.
 func (h *heartbeats) skip(id raft.ServerID, term uint64) bool {
 	l := h.lease
@@ -80,7 +86,7 @@ func (h *heartbeats) skip(id raft.ServerID, term uint64) bool {
 		l.mu.Unlock()
 		return false
 	}
-	if l.machine.Strained() || h.due(term, now) {
+	if l.machine.Strained() {
 		f.noted = now
 		l.mu.Unlock()
 		return true
@@ -97,27 +103,10 @@ func (h *heartbeats) skip(id raft.ServerID, term uint64) bool {
 	}
 }
 
-// due reports whether raft's contact with a majority must be refreshed now, or the next round would be late for that.
-func (h *heartbeats) due(term uint64, now time.Duration) bool {
-	p := h.lease.cfg.Profile
-	others, _ := h.lease.raft.otherVoters()
-	fresh := 1
-	for _, v := range others {
-		if f := h.followers[v.ID]; f != nil && f.term == term && now-f.noted+p.CalmInterval() < p.LeaderLease*2/3 {
-			fresh++
-		}
-	}
-	return fresh <= (len(others)+1)/2
-}
-
-// tend releases the heartbeats that must not wait for the next round.
+// tend releases the heartbeats that must not wait for the next round, and deposes a leader without a majority.
 func (h *heartbeats) tend() {
-	if len(h.followers) == 0 {
-		return
-	}
-	now := h.lease.now()
-	term, leads := h.lease.raft.leading()
-	due := leads && h.due(term, now)
+	l, now := h.lease, h.lease.now()
+	term, leads := l.raft.leading()
 	for id, f := range h.followers {
 		switch {
 		case !leads || f.term != term:
@@ -126,12 +115,33 @@ func (h *heartbeats) tend() {
 		case f.held == nil:
 		case !h.needless(id, f, now):
 			f.release(false)
-		case due || h.lease.machine.Strained():
+		case l.machine.Strained():
 			f.noted = now
 			f.release(true)
-			due = h.due(term, now)
+		default:
+			f.noted = max(f.noted, now-l.cfg.Profile.CalmInterval()) // the last round
 		}
 	}
+	h.next = math.MaxInt64
+	if leads && !h.hasMajority(term, now) && !l.recovering() && h.deposed != term {
+		h.deposed = term
+		l.log.Warn("this node has no contact with a majority of the voters, and steps down")
+		l.spawn(func() {
+			l.transport.inject(l.work, &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: l.transport.header.ProtocolVersion}, Term: term})
+		})
+	}
+}
+
+// hasMajority takes the place of raft's own check. It lowers next to when the result may change. See raft.md: step-down.
+func (h *heartbeats) hasMajority(term uint64, now time.Duration) bool {
+	r, limit := h.lease.raft.roster(), h.lease.cfg.Profile.LeaderLease
+	reached := len(r.voters) - len(r.others)
+	for _, v := range r.others {
+		if f := h.of(v.ID, term); f != nil && now < f.noted+limit {
+			reached, h.next = reached+1, min(h.next, f.noted+limit)
+		}
+	}
+	return reached > len(r.voters)/2
 }
 
 // isHeartbeat reports whether a request is one of raft's heartbeats: only these have no indexes.

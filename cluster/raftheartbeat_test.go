@@ -70,3 +70,28 @@ func TestLeaseReplacesHeartbeats(t *testing.T) {
 		eventually(t, "a needless heartbeat to the other follower", needless(other), nodes...)
 	})
 }
+
+func TestLeaderStepsDownInTime(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		p := leaseProfile
+		_, nodes := three(t, func(c *Config) { c.Profile = p })
+		leader, followers := leaderOf(nodes...)
+		term, _ := leader.raft.leading()
+		want := func(after time.Duration, leads bool) {
+			t.Helper()
+			time.Sleep(after)
+			if now, ok := leader.raft.leading(); ok != leads || now != term {
+				t.Fatalf("after %s: leads: %v, in term %d; want %v in %d", after, ok, now, leads, term)
+			}
+		}
+		want(10*p.Heartbeat, true)
+		followers[0].kill()
+		want(10*p.Heartbeat, true)
+		followers[1].kill()
+		want(p.LeaderLease/2, true)
+		want(p.LeaderLease/2+p.Lease/2, false)
+		if known := leader.raft.leader(); known.ID != "" {
+			t.Errorf("it follows %s", known.ID)
+		}
+	})
+}

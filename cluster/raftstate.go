@@ -78,9 +78,19 @@ func (s *raftState) leader() entry {
 	return s.member(server)
 }
 
-// latestConfiguration is the field that Raft.GetConfiguration wraps in a new future and a new channel. See raft.md:
-// latest-configuration.
-var latestConfiguration, _ = reflect.TypeFor[raft.Raft]().FieldByName("latestConfiguration")
+// raftField returns a function that finds an unexported atomic.Value of raft.
+func raftField(name string) func(*raft.Raft) *atomic.Value {
+	field, _ := reflect.TypeFor[raft.Raft]().FieldByName(name)
+	if field.Type != reflect.TypeFor[atomic.Value]() {
+		panic("cluster: this version of hashicorp/raft has no atomic.Value " + name)
+	}
+	return func(r *raft.Raft) *atomic.Value { return (*atomic.Value)(unsafe.Add(unsafe.Pointer(r), field.Offset)) }
+}
+
+var (
+	latestConfiguration = raftField("latestConfiguration") // see raft.md: latest-configuration
+	raftSettings        = raftField("conf")                // see raft.md: step-down
+)
 
 // servers returns the newest configuration that this node has, committed or not. The caller must not modify it.
 func (s *raftState) servers() []raft.Server {
@@ -88,7 +98,7 @@ func (s *raftState) servers() []raft.Server {
 	if r == nil {
 		return nil
 	}
-	latest, _ := (*atomic.Value)(unsafe.Add(unsafe.Pointer(r), latestConfiguration.Offset)).Load().(raft.Configuration)
+	latest, _ := latestConfiguration(r).Load().(raft.Configuration)
 	return latest.Servers
 }
 

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"io"
 	"sync"
@@ -75,8 +76,8 @@ func (t *transport) append(id raft.ServerID, target raft.ServerAddress, args *ra
 	}
 	sent := t.lease.cfg.Now()
 	err := retryStale(func() error { return t.NetworkTransport.AppendEntries(id, target, args, resp) })
-	if err == nil && resp.Success {
-		t.beats.answered(id, args.Term, sent)
+	if err == nil {
+		t.beats.answered(id, args.Term, sent, resp.Success)
 	}
 	return err
 }
@@ -115,6 +116,11 @@ func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 		return nil
 	}
 	return retryStale(func() error { return t.NetworkTransport.InstallSnapshot(id, target, args, resp, data) })
+}
+
+// inject gives this node's raft a request whose answer nobody needs.
+func (t *transport) inject(ctx context.Context, request any) {
+	t.toRaft(ctx, raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)})
 }
 
 // retryStale retries call, which sends one message, as long as it fails because the peer had

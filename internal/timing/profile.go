@@ -52,8 +52,7 @@ type Profile struct {
 	Heartbeat time.Duration `json:"heartbeat"`
 	// Election is raft's ElectionTimeout.
 	Election time.Duration `json:"election"`
-	// LeaderLease is raft's LeaderLeaseTimeout: how long a leader stays leader without replies from
-	// a majority.
+	// LeaderLease is how long a leader stays leader without replies from a majority.
 	LeaderLease time.Duration `json:"leader_lease"`
 	// Stagger is the delay between successors: how long the second in line waits for the first. It
 	// must be longer than an election takes.

@@ -210,6 +210,9 @@ func (s *Store) Set(key, value []byte) error {
 
 // SetUint64 implements raft.StableStore.
 func (s *Store) SetUint64(key []byte, value uint64) error {
+	if stored, err := s.GetUint64(key); err == nil && stored == value { // a leader must be able to step down without its disk
+		return nil
+	}
 	return s.persist("store raft's term", 0, func() error { return s.BoltStore.SetUint64(key, value) })
 }
 
