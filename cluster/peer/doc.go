@@ -17,5 +17,6 @@
 // [StreamBytes] carries one answer of any length. One of type [StreamSync] belongs to the agents.
 //
 // [Datagrams] exchanges short messages over UDP, on the same port number. datagramformat.go describes
-// their format, and the comment on session explains how they are protected against replays.
+// their format, and the comment on session explains how they are protected against replays. In a pair,
+// they share packets with beacons; see bundle.go.
 package peer

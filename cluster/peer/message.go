@@ -68,7 +68,7 @@ func readMessage(r io.Reader, header any, limit int) (body []byte, err error) {
 	return readPart(r, limit)
 }
 
-// readPart reads a length and that many bytes. It allocates memory only as the bytes arrive,
+// readPart reads a length and that many bytes. Beyond 4 KiB it allocates memory only as the bytes arrive,
 // because the length is untrusted.
 func readPart(r io.Reader, limit int) ([]byte, error) {
 	var length [4]byte
@@ -79,8 +79,8 @@ func readPart(r io.Reader, limit int) ([]byte, error) {
 	if int64(size) > int64(limit) {
 		return nil, fmt.Errorf("message part of %d bytes: %w: at most %d", size, ErrTooLarge, limit)
 	}
-	var buffer bytes.Buffer
-	n, err := io.Copy(&buffer, io.LimitReader(r, int64(size)))
+	buffer := bytes.NewBuffer(make([]byte, 0, min(size, 4<<10)+bytes.MinRead))
+	n, err := buffer.ReadFrom(io.LimitReader(r, int64(size)))
 	if err == nil && n < int64(size) {
 		err = io.ErrUnexpectedEOF
 	}

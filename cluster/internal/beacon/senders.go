@@ -83,8 +83,8 @@ func (ss *senders) admit(now time.Duration, s *sender, p *packet, slot int) bool
 		}
 		s.highest, s.at, s.lease = p.Number, now, p.Lease
 	}
-	i, queued := slices.BinarySearchFunc(ss.queue, p, func(m Message, p *packet) int {
-		return cmp.Or(cmp.Compare(m.Number, p.Number), cmp.Compare(m.From, p.From))
+	i, queued := slices.BinarySearchFunc(ss.queue, p.Number, func(m Message, number uint64) int {
+		return cmp.Or(cmp.Compare(m.Number, number), cmp.Compare(m.From, p.From))
 	})
 	if !queued && p.Number > s.delivered {
 		if ss.queue = slices.Insert(ss.queue, i, p.Message); len(ss.queue) > maxQueued {
