@@ -204,6 +204,9 @@ func (p *pairSlot) extendPermit(now time.Duration, term uint64, aside string) {
 	switch {
 	case serves && !p.inTenure():
 		p.tenure = Tenure{Term: term, Rise: lease.Alone, Former: p.peer.Name, Leased: now}
+		if m.PeerEnded() {
+			p.tenure.Reason = "its agent has ended"
+		}
 		p.Holder.Record(p.tenure)
 	case serves || before == 0 || now < p.majority:
 	case aside != "":

@@ -48,7 +48,7 @@ func (n *Node) runPeers(ctx context.Context) error {
 			saved = time.Now()
 		}
 		n.peers.keepDatagrams()
-		before := n.identity.Get().BootstrapVote
+		before, asked := n.identity.Get().BootstrapVote, time.Now()
 		answers := n.peers.sayHello(ctx, n.peers.targets())
 		if ctx.Err() != nil {
 			return nil
@@ -57,7 +57,7 @@ func (n *Node) runPeers(ctx context.Context) error {
 			return err
 		}
 		n.peers.updateBook(answers)
-		n.lease.meet(answers)
+		n.lease.meet(answers, time.Since(asked))
 		if err := n.half.updatePair(answers); err != nil {
 			n.log.Warn("the next round tries again", "directory", n.cfg.DataDir, "error", err)
 		}

@@ -141,6 +141,35 @@ func TestReleaseFreesEveryLease(t *testing.T) {
 	})
 }
 
+// TestReleaseLetsThePeerServeAtOnce: without the notice, half of a pair that has no gateway waits for seven leases.
+func TestReleaseLetsThePeerServeAtOnce(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		c := newStretchedCluster(t, 2, nil)
+		cfg := c.leader.cfg.unowned()
+		early := FindEndedRun(cfg.DataDir)
+		c.leader.kill()
+		if err := early.Release(t.Context(), cfg); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(leaseProfile.Lease / 6) // the watches fail if the peer serves
+		for _, w := range c.leases {
+			w.shut("d1")
+		}
+		if err := FindEndedRun(cfg.DataDir).Release(t.Context(), cfg); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Millisecond)
+		for name, w := range c.leases {
+			if w.left("d2") <= 0 {
+				t.Errorf("d2 does not serve %s", name)
+			}
+		}
+		if s := c.next.State().Pair; !s.Alone || s.HearsPeer {
+			t.Errorf("d2 reports %+v", s)
+		}
+	})
+}
+
 // TestReleaseOfACopyBesideItsOriginal: the copy has the same host, address and port, but a lock of its own.
 func TestReleaseOfACopyBesideItsOriginal(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {

@@ -11,13 +11,13 @@ import (
 // A Stretch describes a lease that is longer than Profile.Lease, because its holder is under strain.
 type Stretch = lease.Stretch
 
-// meet tells the machines which processes have answered a round of hellos.
-func (l *leaseRunner) meet(answers map[string]hello) {
+// meet tells the machines which processes have answered a round of hellos, which has taken that long.
+func (l *leaseRunner) meet(answers map[string]hello, took time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, h := range answers {
-		l.machine.Met(id, h.Run.ID)
-		l.groups.leases.Met(id, h.Run.ID)
+		l.machine.Met(id, h.Run.ID, took)
+		l.groups.leases.Met(id, h.Run.ID, took)
 	}
 }
 

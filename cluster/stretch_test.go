@@ -31,6 +31,7 @@ func strain(t *testing.T, leader *running, voters ...*running) {
 func stretched(t *testing.T) (*bed, *watch, []*running) {
 	t.Helper()
 	b, w, nodes := leased(t, stretching)
+	time.Sleep(2 * settledInterval) // the strain lasts only if hellos have named the voters' runs before
 	strain(t, nodes[0], nodes[1:]...)
 	// The voters answer the delayed requests in any order, and act on the last one, which may be for a short lease.
 	answered := sinceBoot() + pollInterval

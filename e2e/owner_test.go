@@ -40,7 +40,7 @@ func alongside(t *testing.T) {
 }
 
 // TestOneOwner injects the faults of one host on the owner, and checks that no two directors ever accept
-// packets at the same time. Each fault stretches the lease for the next one, so the short lease has labs of its own.
+// packets at the same time. Stalls and cuts stretch the lease for the next faults, so the short lease has labs of its own.
 func TestOneOwner(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.Campaign)
 	alongside(t)

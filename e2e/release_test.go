@@ -13,7 +13,14 @@ import (
 func TestReleaseFreesAGroup(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	g := newLab(t, aPair, echoedVIPs, withKey("cluster.timing.stretch", "10s"))
+	for _, f := range []formation{aPair, threeNodes} {
+		t.Run(string(f), func(t *testing.T) { releaseFreesAGroup(t, f) })
+	}
+}
+
+func releaseFreesAGroup(t *testing.T, f formation) {
+	alongside(t)
+	g := newLab(t, f, echoedVIPs, withKey("cluster.timing.stretch", "10s"))
 	g.startAll()
 	g.mustTake("services: []" + groupsTable)
 	g.watchGroups(groupProbeInterval)

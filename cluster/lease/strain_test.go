@@ -18,7 +18,7 @@ func (h *host) greet() {
 	w := h.w
 	for _, o := range w.others(h) {
 		if o.up && max(o.stopped, w.cut[[2]string{h.id, o.id}], w.cut[[2]string{o.id, h.id}]) <= w.now {
-			h.machine.Met(o.id, uint64(o.run))
+			h.machine.Met(o.id, uint64(o.run), 0)
 		}
 	}
 	h.after(second, h.greet)

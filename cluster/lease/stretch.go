@@ -31,7 +31,10 @@ type Stretch struct {
 func (h *holder) Strained() bool { return h.renewal.Troubled(h.cfg.Now()) }
 
 // Met should be called every second for each member that answers. run identifies its process, to tell a stall from a restart.
-func (m *Machine) Met(id string, run uint64) { m.renewal.Met(m.cfg.Now(), id, run) }
+// The answer is no older than age.
+func (m *Machine) Met(id string, run uint64, age time.Duration) {
+	m.renewal.Met(m.cfg.Now(), age, id, run)
+}
 
 // lastGranted returns when the newest request that a node has granted was sent, and whether that node votes.
 func (h *holder) lastGranted(id string) (sent time.Duration, votes bool) {

@@ -11,7 +11,7 @@ type Tenure struct {
 	Term    uint64
 	Rise    Rise
 	Former  string        // name of the former leader; "" = unknown
-	Reason  string        // for a Handover: the reason that Former gave
+	Reason  string        // for a Handover, or Alone after a release: the reason that Former gave
 	Freed   time.Duration // when Former's lease ended; for a Handover: when the release was reported, after the election
 	Stood   time.Duration // when this node stood for election
 	Elected time.Duration

@@ -28,6 +28,9 @@ func riseCause(id slot.ID, t cluster.Tenure) string {
 		}
 		return cause
 	case lease.Alone:
+		if t.Reason != "" {
+			return servingCause(slot.Default, t)
+		}
 		return fmt.Sprintf("took the VIPs without a majority: no beacon said that %s serves", t.Former)
 	case lease.Unbarred:
 		return "became the primary; this node was already the leader"
@@ -57,6 +60,9 @@ func servingCause(id slot.ID, t cluster.Tenure) string {
 		}
 		return cause
 	case lease.Alone:
+		if t.Reason != "" {
+			return fmt.Sprintf("took over from %s: %s", t.Former, t.Reason)
+		}
 		return fmt.Sprintf("took over when %s was not heard serving", t.Former)
 	case lease.Unbarred:
 		return "became the primary"

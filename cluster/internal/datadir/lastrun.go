@@ -30,7 +30,7 @@ func (i *Identity) NoteRun(id uint64) error {
 func (i *Identity) LastRun() uint64 { return lastRun(i.lock.Load()) }
 
 // EndedRun returns the id of the last run in dir, if that has ended and its fence is the caller's. Otherwise it returns 0:
-// in a copy of the directory, on a clone of the host, in another network namespace, and after a boot.
+// in a copy of the directory, in another network namespace, and after a boot, such as that of a cloned disk.
 func EndedRun(dir string) uint64 {
 	lock, err := os.Open(filepath.Join(dir, lockName))
 	if err != nil {

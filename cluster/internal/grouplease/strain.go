@@ -3,7 +3,9 @@ package grouplease
 import "time"
 
 // Met is like lease.Machine.Met.
-func (m *Machine) Met(id string, run uint64) { m.renewal.Met(m.cfg.Now(), id, run) }
+func (m *Machine) Met(id string, run uint64, age time.Duration) {
+	m.renewal.Met(m.cfg.Now(), age, id, run)
+}
 
 // lastAnswered returns when the newest ask that a node has answered was sent, and whether that node votes.
 func (m *Machine) lastAnswered(id string) (sent time.Duration, votes bool) {

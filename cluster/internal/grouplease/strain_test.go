@@ -14,7 +14,7 @@ func (h *host) greet() {
 	w := h.w
 	for _, o := range w.others(h) {
 		if o.up && max(o.stopped, w.cut[h.n][o.n], w.cut[o.n][h.n]) <= w.now {
-			o.machine.Met(h.id, h.machine.cfg.Run)
+			o.machine.Met(h.id, h.machine.cfg.Run, 0)
 		}
 	}
 	h.after(second, h.greet)

@@ -34,8 +34,8 @@ func (r *Renewal) suspect(id, cause string, at time.Duration) {
 	}
 }
 
-// Met records that the node with that id has just been heard, and which of its runs that was.
-func (r *Renewal) Met(now time.Duration, id string, run uint64) {
+// Met records that the node with that id has answered within the last age, and which of its runs that was.
+func (r *Renewal) Met(now, age time.Duration, id string, run uint64) {
 	switch p := r.processes[id]; {
 	case p == nil:
 		if r.processes == nil {
@@ -45,6 +45,8 @@ func (r *Renewal) Met(now time.Duration, id string, run uint64) {
 		r.processes[id] = &process{run: run, met: now}
 	case p.run != run && r.Without.Keeps(ForgetRun):
 		*p = process{run: run, met: now, starts: now + r.Timing.Stretch}
+	case p.suspected.Until-LastingStrain > now-age: // the answer may be older than the silence
+		p.met = now
 	case r.Without.Keeps(ProveStall):
 		p.met, p.proven = now, p.suspected
 	}

@@ -393,10 +393,12 @@ func TestSimulationOfALife(t *testing.T) {
 
 func TestSimulationOfALifeFindsSeededFaults(t *testing.T) {
 	testenv.Need(t, testenv.Slow)
-	for finding, seeded := range map[string]lifeFault{
-		"the loss of":  {pairsLate: true},
-		" serve at ":   {without: heedOthers},
-		"the original": {forgetsHome: true},
+	for seeded, finding := range map[lifeFault]string{
+		{pairsLate: true}:     "the loss of",
+		{without: heedOthers}: " serve at ",
+		{without: sameRun}:    " serve at ",
+		{without: ownerEnded}: " serve at ",
+		{forgetsHome: true}:   "the original",
 	} {
 		found := false
 		for seed := uint64(0); seed < 2000 && !found; seed++ {

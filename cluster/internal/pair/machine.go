@@ -34,8 +34,8 @@ type Machine struct {
 	promised time.Duration // the end of its promises to the peer
 	granted  time.Duration // the last of them, or the start of this run
 
-	ended   uint64        // the peer's run, by the last Notice
-	vacated time.Duration // the echo of that Notice, if the run was the owner; never after a newer beacon
+	ended   Notice        // about the run of the peer's last beacon; zero: none
+	vacated time.Duration // its echo, if that run was the owner
 
 	quiet   time.Duration // it does not claim before then
 	waiting time.Duration // the start of the wait; forever until the claim is sent
@@ -76,13 +76,14 @@ func (m *Machine) Hear(now time.Duration, b Beacon) {
 	if b.Number <= m.peer.Number && m.applies(ignoreOlder) { // rule 4
 		return
 	}
-	if b.run != 0 && b.run == m.ended && m.applies(ignoreEnded) { // rule 15
+	// Rule 15. A run that is still heard later has come back, with a snapshot of its host's memory.
+	if m.PeerEnded() && b.run == m.ended.Run && now-m.ended.Echo < m.leases.shortest()/2 && m.applies(ignoreEnded) {
 		return
 	}
 	if m.applies(beaconEndsNotice) {
 		m.vacated = never
 	}
-	m.peer, m.heard = b, now
+	m.peer, m.heard, m.ended = b, now, Notice{}
 	if b.HearsPeer {
 		m.mutual = now
 	}

@@ -18,11 +18,11 @@ func (m *Machine) Ended(now time.Duration, n Notice) {
 	if m.peer.State == Serving || !m.applies(ownerEnded) {
 		m.vacated = n.Echo
 	}
-	m.ended, m.peer.State, m.peer.Class = n.Run, Standby, NotReady
+	m.ended, m.peer.State, m.peer.Class = n, Standby, NotReady
 }
 
 // PeerEnded reports whether the agent that was last heard is known to have ended.
-func (m *Machine) PeerEnded() bool { return m.ended != 0 && m.ended == m.peer.run }
+func (m *Machine) PeerEnded() bool { return m.ended.Run != 0 }
 
 // inherits reports whether this director may serve without a wait. The peer's next agent needs a grant, or a claim
 // that began after the echo. That leaves this tick L/3 to send its beacon, and the beacon L/6 to arrive.

@@ -32,7 +32,7 @@ type Other struct {
 func (m *Machine) Introduce(self Self) {
 	if m.self.Peer != "" && self.Peer != m.self.Peer {
 		m.peer, m.heard, m.mutual, m.challenged, m.leases = Beacon{}, never, never, false, leases{own: m.leases.own}
-		m.vacated = never
+		m.ended, m.vacated = Notice{}, never
 	}
 	m.self, m.first = self, self.ID < self.Peer
 }

@@ -250,6 +250,9 @@ func TestRules(t *testing.T) {
 		{"15 a late beacon of the ended run is ignored", ignoreEnded, func(b *bench) bool {
 			return b.isTold(owner, 1, 0) && b.hears(Beacon{State: Serving, HearsPeer: true, run: 1}, tick) == Serving
 		}},
+		{"15 but a run that comes back is heard", 0, func(b *bench) bool {
+			return b.isTold(owner, 1, 0) && b.hears(Beacon{State: Serving, HearsPeer: true, run: 1}, lan/2) == Standby
+		}},
 		{"after a boot it has heard nothing", 0, func(b *bench) bool {
 			return b.Tick(ms, 0, false) == Beacon{Number: 1, State: Claiming, Lease: lan} && b.Ask(ms)
 		}},

@@ -196,6 +196,9 @@ func TestSimulationFindsSeededFaults(t *testing.T) {
 		"10 grants before the fence shuts": {without: awaitFence},
 		"10 a claim outlives a grant":      {without: grantEndsClaim},
 		"13 it serves during a promise":    {without: awaitPromise},
+		"15 an old echo counts":            {without: freshEcho},
+		"15 a notice outlives a grant":     {without: grantEndsNotice},
+		"15 an agent starts meanwhile":     {noLock: true},
 		"longer leases are forgotten":      {noRecall: true},
 	} {
 		t.Run(name, func(t *testing.T) {
