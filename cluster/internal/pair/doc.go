@@ -28,7 +28,7 @@
 //  13. Serve no earlier than 2 L/3 after your promise to the peer has ended, however long that is.
 //  14. Heed every director that is heard. One that was replaced or removed, or is a copy, stands
 //     aside at once, even with a majority lease. So does one of two clusters with the same VIPs.
-//     See Relation.
+//     Meanwhile it grants no lease to a peer that it does not hear. See Relation.
 //  15. Serve at once, whatever you have promised, if the peer's host says that the agent that you last heard
 //     serving has ended, and that its fence is shut. That holds for L/2 after the time that it echoes, unless
 //     you have granted a lease or heard another agent since. See Notice.

@@ -391,6 +391,13 @@ func TestSimulationOfALife(t *testing.T) {
 	}
 }
 
+// TestJoinerOfTheYieldingSide repeats a rare schedule: both halves were recovered, and a joiner leads before its first beacon.
+func TestJoinerOfTheYieldingSide(t *testing.T) {
+	if with, without := live(20492, lifeFault{}), live(20492, lifeFault{without: asideForBoth}); with != nil || without == nil {
+		t.Errorf("%v; without the rule: %v", with, without)
+	}
+}
+
 func TestSimulationOfALifeFindsSeededFaults(t *testing.T) {
 	testenv.Need(t, testenv.Slow)
 	for seeded, finding := range map[lifeFault]string{

@@ -190,6 +190,10 @@ func (m *Machine) Majority(now, until time.Duration) {
 // MayGrant reports whether this director may grant its peer a lease (rule 10). The caller holds
 // one lock from MayGrant to Granted, and from Tick until the fence knows Until.
 func (m *Machine) MayGrant(now time.Duration) bool {
+	// Rule 14. A peer that has just joined does not follow the rules yet, and would not stand aside too.
+	if now < m.aside && !m.hearsPeer(now) && m.applies(asideForBoth) {
+		return false
+	}
 	return now >= max(m.until, m.released)+timing.FenceLateness || !m.applies(withholdGrant)
 }
 

@@ -1,6 +1,11 @@
 package pair
 
-import "time"
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
 
 // The legs of a Notice.
 const (
@@ -26,6 +31,32 @@ func (w *world) strikeAroundACrash(h *host, leases []time.Duration) {
 	w.rewire()
 	w.run(w.upTo(oneOf(w, l/2, 3*l)))
 	h.peer.class = 0
+}
+
+// crashInCalm checks that the crash of an owner costs no more than the three legs of its Notice.
+func (w *world) crashInCalm() {
+	h := w.hosts[0]
+	if h.fence <= w.now {
+		h = h.peer
+	}
+	if w.err != nil || h.older || h.peer.older || h.peer.dead || h.peer.class == NotReady {
+		return
+	}
+	began := w.now
+	w.kill(h, forever)
+	w.cleanUp(h)
+	if w.run(2 * w.longest); w.unserved > began+3*w.delay {
+		w.err = fmt.Errorf("nobody serves at %v, although the owner was released at %v", w.unserved, began)
+	}
+}
+
+func TestSimulationFindsALostNotice(t *testing.T) {
+	for seed := range uint64(100) {
+		if err := play(seed, fault{without: ignoreEnded}, nil); err != nil && strings.Contains(err.Error(), "was released") {
+			return
+		}
+	}
+	t.Error("no late beacon of an ended run delays a takeover")
 }
 
 // cleanUp is ipvs-ha release on a host whose agent has just been killed. The next agent may start at any time.

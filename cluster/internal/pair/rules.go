@@ -26,6 +26,7 @@ const (
 	grantEndsClaim                   // rule 10
 	awaitPromise                     // rule 13
 	heedOthers                       // rule 14
+	asideForBoth                     // rule 14
 	sameRun                          // rule 15
 	ownerEnded                       // rule 15
 	freshEcho                        // rule 15
