@@ -73,10 +73,15 @@ func (h *heartbeats) answered(id raft.ServerID, term uint64, sent time.Duration,
 // with the follower for 200 ms, which can depose a leader without other followers.
 func (h *heartbeats) needless(id raft.ServerID, f *contact, now time.Duration) bool {
 	m := h.lease.machine
-	return m.Follows(f.term, string(id)) && (f.answered != 0 && now-f.answered < 2*h.lease.cfg.Profile.Heartbeat || m.Strained())
+	return m.Follows(f.term, string(id)) && (h.answers(f, now) || m.Strained())
 }
 
-// skip reports whether a heartbeat is needless. While all is calm, it holds the heartbeat back:
+// answers reports whether raft's own messages reach the follower.
+func (h *heartbeats) answers(f *contact, now time.Duration) bool {
+	return f.answered != 0 && now-f.answered < 2*h.lease.cfg.Profile.Heartbeat
+}
+
+// skip reports whether a heartbeat is needless. While raft has contact anyway, it holds the heartbeat back:
 // raft would begin the next one within a fifth of Profile.Heartbeat, and its timers wake several threads.
 func (h *heartbeats) skip(id raft.ServerID, term uint64) bool {
 	l := h.lease
@@ -86,7 +91,7 @@ func (h *heartbeats) skip(id raft.ServerID, term uint64) bool {
 		l.mu.Unlock()
 		return false
 	}
-	if l.machine.Strained() {
+	if !h.answers(f, now) {
 		f.noted = now
 		l.mu.Unlock()
 		return true
@@ -115,7 +120,7 @@ func (h *heartbeats) tend() {
 		case f.held == nil:
 		case !h.needless(id, f, now):
 			f.release(false)
-		case l.machine.Strained():
+		case !h.answers(f, now):
 			f.noted = now
 			f.release(true)
 		default:
