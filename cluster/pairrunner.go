@@ -194,18 +194,18 @@ func (r *pairRunner) tick(rec record, calm bool) {
 		r.paths.AskGateway(now)
 	}
 	term, leads := r.raft.leading()
-	view, others, announce, next := p.extend(term)
+	view, others, announce, next, latest := p.extend(term)
 	if announce && r.cfg.Pair.Announce != nil {
 		r.cfg.Pair.Announce()
 	}
 	r.tell(view)
 	r.tellOthers(others)
-	// The alarm must not go off just before tickAlong, so it waits a little if that is expected. No due rule is put off.
+	// The alarm must not go off just before tickAlong, so it waits a little if that is expected.
 	interval := r.cfg.Profile.Interval()
 	r.early = now + interval/4
 	along := leads && now < r.round && r.round < next+interval/4 || !leads && len(heard) > 0 && heard[0].Arrived != 0
 	if calm && along && next == now+interval {
-		next += interval / 4
+		next = latest
 	}
 	p.plan(r.alarm, next)
 }
@@ -280,7 +280,7 @@ func (p *pairOwner) decide(now time.Duration, gateway, hasTable, carrier bool) (
 }
 
 // extend passes the permits on, after their beacon was sent.
-func (p *pairOwner) extend(term uint64) (view pairView, others []OtherDirector, announce bool, next time.Duration) {
+func (p *pairOwner) extend(term uint64) (view pairView, others []OtherDirector, announce bool, next, latest time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now, aside := p.now(), ""
@@ -293,5 +293,6 @@ func (p *pairOwner) extend(term uint64) (view pairView, others []OtherDirector, 
 		announce = p.rules.Of(id).Announce() || announce
 	}
 	m := p.leaders().machine()
-	return pairView{pairOwners: p.ownersAt(now), hears: m.Own().HearsPeer, deaf: m.PeerIsDeaf()}, others, announce, p.rules.Next()
+	next, latest = p.rules.Next()
+	return pairView{pairOwners: p.ownersAt(now), hears: m.Own().HearsPeer, deaf: m.PeerIsDeaf()}, others, announce, next, latest
 }

@@ -124,7 +124,7 @@ func (h *heartbeats) tend() {
 			f.noted = now
 			f.release(true)
 		default:
-			f.noted = max(f.noted, now-l.cfg.Profile.CalmInterval()) // the last round
+			f.noted = now
 		}
 	}
 	h.next = math.MaxInt64
@@ -201,7 +201,7 @@ func (l *leaseRunner) Heard(leader string, term uint64) {
 		(*handle)(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: header, Term: term}, RespChan: make(chan raft.RPCResponse, 1)})
 		h.last.Store(&passedOn{r.LastContact(), granted})
 	}
-	// Another goroutine would wake a thread. But a raft that has just timed out writes its term to disk.
+	// Another goroutine would wake a thread. But a raft that has just timed out changes its state, and may wait for the disk.
 	if time.Since(r.LastContact()) < l.cfg.Profile.Heartbeat/2 {
 		pass()
 	} else {

@@ -61,7 +61,8 @@ func (d *Datagrams) SendBeacon(to netip.AddrPort, datagram []byte) error {
 		datagram, d.held = append(append(d.sealed[:0], datagram...), d.held...), d.held[:0]
 	}
 	d.flush()
-	return d.write(&d.beacons, datagram)
+	d.beaconErr = d.write(&d.beacons, datagram)
+	return d.beaconErr
 }
 
 // next copies the next datagram to b. Of a beacon, it leaves what is bundled with it.

@@ -19,9 +19,14 @@ const (
 // leave with the next beacon, or else when f returns.
 func (d *Datagrams) Bundle(f func()) {
 	d.mu.Lock()
-	d.bundling = true
+	d.bundling = d.beaconErr == nil
 	d.mu.Unlock()
 	f()
+	d.Flush()
+}
+
+// Flush sends the messages that Bundle holds back.
+func (d *Datagrams) Flush() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.flush()

@@ -51,20 +51,21 @@ type Datagrams struct {
 	bind   func(netip.AddrPort) (net.Conn, error)
 	sendTo func(fd int, b []byte, to unix.Sockaddr) error
 
-	mu       sync.Mutex
-	conn     net.Conn        // nil: not listening
-	raw      syscall.RawConn // of conn
-	fd       int             // the same; valid until closed is set
-	beacons  session         // only has the address of the last beacon
-	closed   bool
-	cluster  uint64              // the cluster's id
-	self     uint64              // this node's id
-	run      uint64              // random; see session
-	number   uint32              // of the last datagram in this run
-	sessions map[uint64]*session // by the peer's id
-	sealed   []byte              // the datagram that is being sent
-	bundling bool                // see Bundle
-	held     []byte              // waits for a beacon
+	mu        sync.Mutex
+	conn      net.Conn        // nil: not listening
+	raw       syscall.RawConn // of conn
+	fd        int             // the same; valid until closed is set
+	beacons   session         // only has the address of the last beacon
+	closed    bool
+	cluster   uint64              // the cluster's id
+	self      uint64              // this node's id
+	run       uint64              // random; see session
+	number    uint32              // of the last datagram in this run
+	sessions  map[uint64]*session // by the peer's id
+	sealed    []byte              // the datagram that is being sent
+	bundling  bool                // see Bundle
+	held      []byte              // waits for a beacon
+	beaconErr error               // of the last one; a held message could not report it
 }
 
 // NewDatagrams returns the datagrams of the node with that id, which listens on address. The keys

@@ -52,7 +52,7 @@ func (s *session) accept(h datagramHeader) bool {
 			return false
 		}
 		s.run, s.newest, s.seen = h.run, h.number, math.MaxUint64
-		s.proof, s.challenge = h.challenge, randomNumber()
+		s.proof, s.challenge, s.bundles = h.challenge, randomNumber(), false
 	case h.number > s.newest:
 		s.seen = s.seen<<(h.number-s.newest) | 1
 		s.newest, s.proof = h.number, h.challenge

@@ -39,6 +39,7 @@ func (m *Message) Sender() pair.Sender {
 type Port interface {
 	OnBeacon(receive func(datagram []byte))
 	DrainBeacons()
+	Flush()
 	SendBeacon(to netip.AddrPort, datagram []byte) error
 }
 
@@ -79,6 +80,7 @@ type Paths struct {
 	peerText                    string        // the same
 	answersRead                 time.Duration // see readAnswers
 	answered                    bool          // for the next Drain
+	read                        int           // packets since the last Drain began
 	peer                        *sender       // nil: not heard yet
 	portErr                     error         // of the last beacon
 	wrongSecret                 time.Duration

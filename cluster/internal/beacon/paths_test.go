@@ -20,6 +20,7 @@ type fakePort struct {
 }
 
 func (f *fakePort) OnBeacon(receive func([]byte)) { f.receive = receive }
+func (f *fakePort) Flush()                        {}
 func (f *fakePort) DrainBeacons()                 {}
 func (f *fakePort) SendBeacon(_ netip.AddrPort, b []byte) error {
 	f.sent = append(f.sent, bytes.Clone(b))

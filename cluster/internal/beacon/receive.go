@@ -13,7 +13,7 @@ import (
 // since the last call. heard is valid until the next one.
 func (p *Paths) Drain(now time.Duration) (heard []Message, gateway bool) {
 	p.mu.Lock()
-	p.now = now
+	p.now, p.read = now, 0
 	p.mu.Unlock()
 	p.cfg.Port.DrainBeacons() // its reader takes p.mu
 
@@ -36,17 +36,26 @@ func (p *Paths) Drain(now time.Duration) (heard []Message, gateway bool) {
 func (p *Paths) readAnswers(now time.Duration) {
 	p.answersRead = now
 	p.arp.drainFrames(p.buffer, func(index int, _ mac, body []byte) {
+		p.count()
 		if slot := p.slotOf(index); slot != noSlot {
 			who, at, ok := rawip.ParseARPReply(body, p.links[slot].mac)
 			p.answered = ok && p.links[slot].answer(who, at) || p.answered
 		}
 	})
 	p.advertisements.drainICMP(p.buffer, func(index int, message []byte) {
+		p.count()
 		if slot := p.slotOf(index); slot != noSlot {
 			who, at, ok := rawip.ParseSolicited(message)
 			p.answered = ok && p.links[slot].answer(who, at) || p.answered
 		}
 	})
+}
+
+// count notes a packet. Lease messages may be waiting for the next beacon, and a flood must not delay them.
+func (p *Paths) count() {
+	if p.read++; p.read == 8+2*len(p.links) {
+		p.cfg.Port.Flush()
+	}
 }
 
 func (p *Paths) slotOf(index int) int {
@@ -56,6 +65,7 @@ func (p *Paths) slotOf(index int) int {
 // receive handles a frame or a datagram, and reports whether it is news from the peer. Its time is that of
 // the last Drain. The caller holds p.mu.
 func (p *Paths) receive(b []byte, isFrame bool, slot int) bool {
+	p.count()
 	in, err := p.codec.decode(b)
 	// Another cluster on the link may have the same name, but it sends no datagrams here.
 	fromPeer := !isFrame || in.address == p.peerText

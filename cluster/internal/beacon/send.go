@@ -58,6 +58,7 @@ func (p *Paths) AskGateway(now time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.readAnswers(now) // an earlier answer must not count for this question
+	p.answered = false
 	for _, l := range p.links {
 		if l.hasGateway() {
 			l.router.wanted = true

@@ -36,6 +36,8 @@ type Store struct {
 	LastCommand atomic.Uint64 // no later entry is a command
 	// LastConfiguration is the same for configurations. The lease needs it, and must not wait for raft.db.
 	LastConfiguration atomic.Uint64
+
+	term atomic.Uint64 // known to be durable; bbolt shows a value earlier
 }
 
 var (
@@ -210,10 +212,15 @@ func (s *Store) Set(key, value []byte) error {
 
 // SetUint64 implements raft.StableStore.
 func (s *Store) SetUint64(key []byte, value uint64) error {
-	if stored, err := s.GetUint64(key); err == nil && stored == value { // a leader must be able to step down without its disk
+	isTerm := string(key) == string(termKey)
+	if isTerm && value != 0 && s.term.Load() == value { // a leader must be able to step down without its disk
 		return nil
 	}
-	return s.persist("store raft's term", 0, func() error { return s.BoltStore.SetUint64(key, value) })
+	err := s.persist("store raft's term", 0, func() error { return s.BoltStore.SetUint64(key, value) })
+	if isTerm && err == nil {
+		s.term.Store(value)
+	}
+	return err
 }
 
 // OpenStore opens raft.db in the disk's directory, and creates the file if isNew is true. Errors

@@ -81,11 +81,11 @@ func (s *Slots) Recall(lease time.Duration) { s.each(func(m *Machine) { m.Recall
 // Ended is Machine.Ended.
 func (s *Slots) Ended(now time.Duration, n Notice) { s.each(func(m *Machine) { m.Ended(now, n) }) }
 
-// Next is the earliest Machine.Next.
-func (s *Slots) Next() time.Duration {
-	next := forever
-	s.each(func(m *Machine) { next = min(next, m.Next()) })
-	return next
+// Next returns the earliest Machine.Next and Machine.Latest.
+func (s *Slots) Next() (next, latest time.Duration) {
+	next, latest = forever, forever
+	s.each(func(m *Machine) { next, latest = min(next, m.Next()), min(latest, m.Latest()) })
+	return next, latest
 }
 
 // Ask is Machine.Ask.

@@ -6,14 +6,24 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
-// Interval returns the longest time between ticks. It may change with each beacon heard.
+// Interval returns the usual time between ticks. It may change with each beacon heard.
 func (m *Machine) Interval() time.Duration { return m.leases.shortest() / timing.Requests }
 
 // Next returns when the next tick is due: after an Interval, or when a rule falls due. An earlier tick is safe.
 // The caller calls it after Sent.
 func (m *Machine) Next() time.Duration {
-	l, next := m.Longest(), m.ticked+m.Interval()
-	for _, due := range [...]time.Duration{m.mutual + l/3, m.heard + l/2, m.quiet, m.endOfWait()} {
+	next := min(m.ticked+m.Interval(), m.Latest())
+	if ask := m.mutual + m.Longest()/3; ask > m.ticked {
+		return min(next, ask)
+	}
+	return next
+}
+
+// Latest is Next for a calm director that expects to be woken anyway. It may put off a beacon and a question to the
+// gateway by a quarter of an Interval, but no decision.
+func (m *Machine) Latest() time.Duration {
+	next := m.ticked + m.Interval()*5/4
+	for _, due := range [...]time.Duration{m.heard + m.Longest()/2, m.quiet, m.endOfWait()} {
 		if due > m.ticked {
 			next = min(next, due)
 		}

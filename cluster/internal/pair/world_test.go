@@ -109,6 +109,7 @@ type host struct {
 type world struct {
 	rng      *rand.Rand
 	seeded   fault
+	lazy     bool // ticks come as late as Latest allows
 	trace    *strings.Builder
 	now      time.Duration
 	hosts    [2]*host
@@ -130,7 +131,7 @@ type world struct {
 }
 
 func newWorld(seed uint64, seeded fault, leases ...time.Duration) *world {
-	w := &world{rng: rand.New(rand.NewPCG(seed, 1)), seeded: seeded, longest: slices.Max(leases), delay: ms, twice: never}
+	w := &world{rng: rand.New(rand.NewPCG(seed, 1)), seeded: seeded, lazy: seed%7 == 3, longest: slices.Max(leases), delay: ms, twice: never}
 	w.pathsOK, w.routerOK, w.promised = [2]time.Duration{never, never}, [2]time.Duration{never, never}, never
 	for i := range w.hosts {
 		h := &host{id: i, lease: leases[i%len(leases)], peerLease: w.longest, gatewayWorks: true, dead: true}
@@ -313,7 +314,11 @@ func (w *world) untilTick(h *host) time.Duration {
 	if h.older {
 		return h.Interval()
 	}
-	d := max(time.Duration(float64(h.Next()-h.clock(w.now))/h.rate), 0) + 1
+	next := h.Next()
+	if w.lazy && next == h.ticked+h.Interval() && h.own.HearsPeer {
+		next = h.Latest()
+	}
+	d := max(time.Duration(float64(next-h.clock(w.now))/h.rate), 0) + 1
 	if w.eager && w.rng.IntN(4) == 0 {
 		return w.upTo(d)
 	}
