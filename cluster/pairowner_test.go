@@ -21,7 +21,8 @@ type half struct {
 	until   time.Duration
 	tenures []string
 	number  uint64
-	stuck   error // from Release
+	stuck   error  // from Release
+	sending func() // runs while a beacon is sent
 }
 
 const halfLease = 300 * time.Millisecond
@@ -52,6 +53,9 @@ func (h *half) run(d time.Duration, peer *pair.Beacon) (served bool) {
 		}
 		h.p.meet(h.now, pair.Self{Sender: pair.Sender{ID: "a", Details: pair.Details{Peer: "b", Partner: "b"}}}, heard)
 		h.p.decide(h.now, true, true, true)
+		if h.sending != nil {
+			h.sending()
+		}
 		h.p.extend(1)
 	}
 	return served
@@ -122,6 +126,20 @@ func TestNoGrantWhileTheFenceIsOpen(t *testing.T) {
 	if h.now += halfLease / 6; !h.grants() {
 		t.Error("it grants no lease after the end of the permit")
 	}
+}
+
+func TestBarredWhileItWinsItsClaim(t *testing.T) {
+	h, barred := newHalf(), false
+	h.sending = func() {
+		if !barred && h.p.machine().Until() != 0 {
+			barred = true
+			h.p.setFitness(Fitness{Class: lease.WitnessClass, Barred: true}, lease.WitnessClass, 0, true)
+		}
+	}
+	if h.run(9*halfLease, nil); !barred {
+		t.Fatal("it has won no claim")
+	}
+	h.expect(t)
 }
 
 func TestEndsOfServingAlone(t *testing.T) {

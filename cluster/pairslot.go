@@ -143,7 +143,7 @@ func (p *pairSlot) setFitness(f Fitness, told, rank int, usable bool) {
 	defer p.mu.Unlock()
 	// The class of a witness is that of a node that is barred, or stops.
 	p.willing, p.told, p.rank, p.usable = f.Class != lease.WitnessClass, told, rank, usable
-	if f.Barred && p.ownPermit() != 0 {
+	if f.Barred && p.rules != nil && p.machine().Until() != 0 { // also a permit whose first beacon is being sent
 		p.resign(Tenure{Fall: lease.Barred, Why: f.Why()})
 	}
 	p.known = p.known.With(p.id, true)

@@ -144,7 +144,10 @@ func (s *Store) Term() (term uint64, err error) {
 }
 
 // ResetTerm lets raft bootstrap again.
-func (s *Store) ResetTerm() error { return s.BoltStore.SetUint64(termKey, 0) }
+func (s *Store) ResetTerm() error {
+	s.term.Store(0)
+	return s.BoltStore.SetUint64(termKey, 0)
+}
 
 // GetLog implements raft.LogStore.
 func (s *Store) GetLog(index uint64, log *raft.Log) error {

@@ -149,6 +149,15 @@ var stories = []story{
 		w.loses(2*second, 450*ms)
 		w.expect(1, "d1", "d2")
 	}},
+	{"two successors that have lost touch", three, "", func(w *world, d1, d2, d3 *host) {
+		d1.powerOff()
+		w.run(50 * ms)
+		w.cutOff(260*ms, d2, d3)
+		if w.loses(2*second, 450*ms); w.owner(1) == d3 { // each has taken the other for lost
+			d2 = d3
+		}
+		w.expect(1, "d1", d2.id)
+	}},
 	{"a group that is deleted", three, AwaitTable, func(w *world, _, _, d3 *host) {
 		d3.lags = w.now + 100*ms
 		w.regroup(1, slot.Default)

@@ -396,6 +396,9 @@ func TestJoinerOfTheYieldingSide(t *testing.T) {
 	if with, without := live(20492, lifeFault{}), live(20492, lifeFault{without: asideForBoth}); with != nil || without == nil {
 		t.Errorf("%v; without the rule: %v", with, without)
 	}
+	if err := cmp.Or(live(42359, lifeFault{}), live(58366, lifeFault{})); err != nil { // it leads when the standing aside ends
+		t.Error(err)
+	}
 }
 
 func TestSimulationOfALifeFindsSeededFaults(t *testing.T) {

@@ -191,7 +191,7 @@ func (m *Machine) Majority(now, until time.Duration) {
 // one lock from MayGrant to Granted, and from Tick until the fence knows Until.
 func (m *Machine) MayGrant(now time.Duration) bool {
 	// Rule 14. A peer that has just joined does not follow the rules yet, and would not stand aside too.
-	if now < m.aside && !m.hearsPeer(now) && m.applies(asideForBoth) {
+	if m.Suspended(now) && !m.hearsPeer(now) && m.applies(asideForBoth) {
 		return false
 	}
 	return now >= max(m.until, m.released)+timing.FenceLateness || !m.applies(withholdGrant)
