@@ -27,8 +27,8 @@ func ReleaseLease(ctx context.Context, cfg Config) error { return EndedRun{}.Rel
 // An EndedRun is proof that a process of half of a pair has ended on this host. The zero value proves nothing.
 type EndedRun struct{ id uint64 }
 
-// FindEndedRun looks for that proof in a data directory. Call it before making the host stop serving: a process that
-// ends later may have undone that.
+// FindEndedRun looks for that proof in a data directory, and waits a moment for a process that is ending. Call it before
+// making the host stop serving: a process that ends later may have undone that.
 func FindEndedRun(dataDir string) EndedRun { return EndedRun{datadir.EndedRun(dataDir)} }
 
 // Release is ReleaseLease. Unless the node has run again, it also lets the other half of a pair serve at once.

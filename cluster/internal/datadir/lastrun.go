@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -15,6 +16,9 @@ import (
 // lockName is the file that locks the directory. It may hold the id of the last run, in 8 bytes, and that run's place.
 // Neither needs to survive a boot.
 const lockName = "lock"
+
+// exitTime is how long EndedRun waits for the lock. A killed process keeps it while the kernel closes its packet sockets.
+const exitTime = 400 * time.Millisecond
 
 // NoteRun writes the id of this run for EndedRun.
 func (i *Identity) NoteRun(id uint64) error {
@@ -37,8 +41,10 @@ func EndedRun(dir string) uint64 {
 		return 0
 	}
 	defer lock.Close()
-	if unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) != nil {
-		return 0
+	for end := time.Now().Add(exitTime); unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) != nil; time.Sleep(2 * time.Millisecond) {
+		if time.Now().After(end) {
+			return 0
+		}
 	}
 	return lastRun(lock)
 }

@@ -5,10 +5,13 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
-func TestEndedRun(t *testing.T) {
+func TestEndedRun(t *testing.T) { synctest.Test(t, testEndedRun) }
+
+func testEndedRun(t *testing.T) {
 	dir, copied := t.TempDir(), t.TempDir()
 	expect := func(what, dir string, want uint64, err error) {
 		t.Helper()
@@ -20,7 +23,8 @@ func TestEndedRun(t *testing.T) {
 	i, err := OpenIdentity(NewDisk(dir, time.Minute), "lb")
 	expect("at the start", dir, 0, err)
 	expect("while it runs", dir, 0, errors.Join(i.NoteRun(5), i.NoteRun(7)))
-	expect("after its end", dir, 7, i.Close())
+	time.AfterFunc(exitTime/2, func() { i.Close() })
+	expect("while it ends", dir, 7, nil)
 	expect("in a copy", copied, 0, os.CopyFS(copied, os.DirFS(dir)))
 	expect("with a part of the note", dir, 0, os.Truncate(filepath.Join(dir, lockName), 20))
 	expect("with the empty lock of an older release", dir, 0, os.Truncate(filepath.Join(dir, lockName), 0))
