@@ -91,6 +91,9 @@ func (r *review) announced() string {
 			if why := r.uselessReserves(s); why != "" {
 				r.loseGroup(&f, s, why+" ("+r.reasons(s)+")")
 			}
+		case r.rivalServing() != nil:
+			f = reply.Fault(fault.GroupWithdrawn, "no member announces it ("+r.reasons(s)+"); ask "+r.rivalServing().Node+", which is no member, whether it does")
+			f.Severity = api.Attention
 		default:
 			f = reply.Fault(fault.GroupWithdrawn, "no director announces it ("+r.reasons(s)+")")
 			r.loseGroup(&f, s, f.Message)

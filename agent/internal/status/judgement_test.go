@@ -227,6 +227,9 @@ func TestJudgement(t *testing.T) {
 		{"a group is left to a stranger", anycast(api.GroupWithdrawn, api.GroupWithdrawn, api.GroupWithdrawn).also(func(v *view) { v.groups[0].ServeOne = true }).
 			with(func(n *api.NodeStatus) { n.Serving = nil }, "d1").
 			paired(other(cluster.OtherDirector{ID: "old", Name: "d0", Serves: true, Conflict: true, Yields: true})), "attention full; no no yes yes", "lb: d0 serves: d1 leaves the VIPs to it"},
+		{"a stranger may announce a group", anycast(api.GroupWithdrawn, api.GroupWithdrawn, api.GroupWithdrawn).
+			with(func(n *api.NodeStatus) { n.Serving = nil }, "d1").
+			paired(other(cluster.OtherDirector{ID: "old", Name: "d0", Serves: true, Conflict: true, Yields: true})), "attention full; no no yes yes", "lb: d0 serves: d1 leaves the VIPs to it"},
 		{"nobody announces", anycast(api.GroupWithdrawn, api.GroupWithdrawn, api.GroupWithdrawn), "outage none; no no yes yes", "lb: NOBODY SERVES group edge: no director announces it"},
 		{"one serves a part", anycast(serving, serving, serving).with(partly, "d1"), "ok full; yes yes yes yes", "lb: 3 of 3 directors"},
 		{"each serves a part", anycast(serving, serving, serving).with(partly, "d1", "d2", "d3"), "attention degraded; no yes yes yes", "lb: 3 of 3 directors serve group edge; 1 fault"},
