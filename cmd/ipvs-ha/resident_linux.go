@@ -37,7 +37,9 @@ func stayResponsive(log *slog.Logger) {
 	if err := shortenSlices(); err != nil {
 		log.Info("the agent's threads cannot ask to be scheduled promptly", "error", err)
 	}
-	_, _, _ = syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_TIMERSLACK, uintptr(timerSlack), 0) // a build with cgo does without
+	if slack, _ := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0); time.Duration(slack) < timerSlack {
+		_, _, _ = syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_TIMERSLACK, uintptr(timerSlack), 0) // a build with cgo does without
+	}
 	if err := lockProgram(); err != nil {
 		log.Info("the program is not locked in memory; see: ipvs-ha doctor", "error", err)
 	}
