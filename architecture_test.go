@@ -19,7 +19,7 @@ const module = "github.com/ipvs-ha/ipvs-ha/"
 var importRules = []struct{ packages, forbidden, except, why string }{
 	{`^/ipvs$`, `^/|^[^/]*\.`, `/go-immutable-radix/|/golang-lru/`, "programs that only handle tables import it"},
 	{`^/kernel$`, `hashicorp/(raft|memberlist)|^/cluster`, ``, "it is a library, independent of the cluster"},
-	{`^/cluster/(lease|internal/(grouplease|leasing|pair|isolation|twin))$`, `hashicorp/|^net$|^/cluster$`, ``, "the simulations run the protocols without raft or a network"},
+	{`^/cluster/(lease|internal/(grouplease|leasing|loan|pair|isolation|twin))$`, `hashicorp/|^net$|^/cluster$`, ``, "the simulations run the protocols without raft or a network"},
 	{`^/cluster(/|$)`, `^/(ipvs|fsm|api|configs)$`, ``, "the cluster does not know what it replicates"},
 	{`^/fsm$`, `^/`, `^/(ipvs|access|internal/slot)$`, "every member must apply an entry in the same way, whatever its host"},
 	{`^/agent/internal/`, `^/agent$`, ``, "a part is tested without an agent"},

@@ -5,11 +5,18 @@ import "context"
 // headerAlone marks an answer that no leader has confirmed. It names the director that serves alone.
 const headerAlone = "Ipvs-Ha-Alone"
 
-type aloneKey struct{}
+// headerOutdated marks an answer of a director that may lack acknowledged changes.
+const headerOutdated = "Ipvs-Ha-Outdated"
+
+type (
+	aloneKey    struct{}
+	outdatedKey struct{}
+)
 
 // OnAlone returns a context for calls of a Client or an Agent. If such a call reads while half of a pair serves
 // alone, it calls note with the name of that director before it returns. The answer has every acknowledged change,
 // but is not linearizable: it may have changes whose outcome was unknown, and which the other half lacks.
+// OnOutdated has the exception.
 func OnAlone(ctx context.Context, note func(director string)) context.Context {
 	return context.WithValue(ctx, aloneKey{}, note)
 }
@@ -18,5 +25,18 @@ func OnAlone(ctx context.Context, note func(director string)) context.Context {
 func NoteAlone(ctx context.Context, director string) {
 	if note, ok := ctx.Value(aloneKey{}).(func(string)); ok && director != "" {
 		note(director)
+	}
+}
+
+// OnOutdated is like OnAlone, for reads and recoveries on a director whose table may be old: its peer may have accepted
+// changes while it was stopped. That needs cluster.changes_alone.
+func OnOutdated(ctx context.Context, note func()) context.Context {
+	return context.WithValue(ctx, outdatedKey{}, note)
+}
+
+// NoteOutdated is how an Agent marks its answer; see OnOutdated.
+func NoteOutdated(ctx context.Context) {
+	if note, ok := ctx.Value(outdatedKey{}).(func()); ok {
+		note()
 	}
 }

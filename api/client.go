@@ -112,6 +112,9 @@ func (c *Client) do(ctx context.Context, method, path string, header http.Header
 	for try := 1; ; try++ {
 		answer, err := c.once(wait, method, target, header, body, out)
 		NoteAlone(ctx, answer.Get(headerAlone))
+		if answer.Get(headerOutdated) != "" {
+			NoteOutdated(ctx)
+		}
 		var p *Problem
 		if err == nil || errors.As(err, &p) {
 			return answer, afterSilence(p, sent && method != http.MethodGet, err)

@@ -8,6 +8,9 @@ type PairStatus struct {
 	HearsPeer   bool         `json:"hears_peer"`    // on any path
 	HeardByPeer bool         `json:"heard_by_peer"` // false also if the peer is not heard
 	Paths       []BeaconPath `json:"paths"`
+
+	ChangesAlone bool `json:"changes_alone,omitempty"` // this director accepts changes without its stopped peer
+	Outdated     bool `json:"outdated,omitempty"`      // it may lack changes that the peer has accepted in that way
 }
 
 // BeaconPath is one way for the beacons of a pair.

@@ -105,6 +105,7 @@ func (s *Server) mux(routes map[string]route) http.Handler {
 			}
 			if err == nil && pattern != getStream { // its parts are read after the header was sent
 				ctx = OnAlone(ctx, func(director string) { w.Header().Set(headerAlone, director) })
+				ctx = OnOutdated(ctx, func() { w.Header().Set(headerOutdated, "true") })
 			}
 			if err == nil {
 				err = route.handle(w, r.WithContext(lane.With(ctx)))

@@ -85,6 +85,8 @@ type Serving struct {
 	// Alone means that half of a pair serves without a majority. Cause then says why. Seconds is 0 if only its
 	// beacons are heard.
 	Alone bool `json:"alone,omitempty"`
+	// Changes is set with Alone, and says in words whether changes are accepted. Before 0.5.0 it is empty, and they are not.
+	Changes string `json:"changes,omitempty"`
 	// VIPsWait means that the director has none of its VIPs yet, because another program still has them. Only
 	// Status.Serving and GroupSummary.Owner have it.
 	VIPsWait bool `json:"vips_wait,omitempty"`

@@ -107,7 +107,7 @@ func (s *Serving) withoutAge() *Serving {
 	if s == nil {
 		return nil
 	}
-	return &Serving{Node: s.Node, Cause: s.Cause, Alone: s.Alone}
+	return &Serving{Node: s.Node, Cause: s.Cause, Alone: s.Alone, Changes: s.Changes}
 }
 
 // servicesSource returns the services that query selects, or why there are none.

@@ -214,6 +214,9 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
+	if c.Pair.ChangesAlone == nil {
+		c.Pair.ChangesAlone = func() bool { return false }
+	}
 	if c.OnChange == nil {
 		c.OnChange = func() {}
 	}

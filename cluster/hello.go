@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/loan"
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/twin"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
@@ -38,6 +39,8 @@ type hello struct {
 	Recalls bool `json:"recalls,omitempty"`
 	// Paired means that the node follows the rules of a pair.
 	Paired bool `json:"paired,omitempty"`
+	// Loan is set with Paired, unless the release is older than 0.5.0.
+	Loan *loan.Party `json:"loan,omitempty"`
 	// Former and RecoveredBy are those of the node's record.
 	Former      []string          `json:"former,omitempty"`
 	RecoveredBy map[string]string `json:"recovered_by,omitempty"`
@@ -94,6 +97,9 @@ func (n *Node) hello() hello {
 	h.Committed, h.LastIndex, h.Term, h.Fitness = r.CommitIndex(), r.LastIndex(), r.CurrentTerm(), n.fitness()
 	if n.cfg.Profile.Lease != 0 {
 		h.Told = new(readLease(n.lease, (*lease.Machine).Told))
+	}
+	if h.Paired {
+		h.Loan = new(n.lending.party(rec))
 	}
 	var failback bool
 	h.Groups, failback = n.lease.groups.helloGroups()

@@ -262,6 +262,9 @@ func (l *leadership) transferIf(e entry, reason string, holds func() bool) error
 	if !l.awaitLog(ctx, e) && l.cutOff(e.ID) {
 		return fmt.Errorf("%w: %s does not answer over TCP", ErrRefused, e.Name)
 	}
+	if l.holdsVote() { // raft takes its log for complete
+		return fmt.Errorf("%w: %s has stopped, and has not caught up yet", ErrRefused, e.Name)
+	}
 	t := l.lease.beginTransfer(ctx, e, Fitness{Reasons: []string{reason}}.Bounded().Why())
 	defer l.lease.endTransfer(t)
 	if !holds() {
@@ -297,7 +300,7 @@ func (l *leadership) awaitLog(ctx context.Context, e entry) bool {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	for last := l.raft.Load().LastIndex(); ; {
-		if h, err := l.requests.hello(ctx, e.ID, e.Address); err != nil || h.LastIndex >= last {
+		if h, err := l.requests.hello(ctx, e.ID, e.Address); err != nil || h.LastIndex >= last && h.party().Lent == 0 {
 			return err == nil
 		}
 		if !notify.Sleep(ctx, pollInterval) {
@@ -309,6 +312,9 @@ func (l *leadership) awaitLog(ctx context.Context, e entry) bool {
 // Leave does the first step of a stop in advance: this node hands over its leadership and its groups, and from now on is
 // the last choice for them. The node keeps running. Leave may be called once the node has heard from a leader.
 func (n *Node) Leave() {
+	if !n.leaving.Load() {
+		n.lending.awaitEnd()
+	}
 	n.leaving.Store(true)
 	var groups sync.WaitGroup
 	defer groups.Wait()

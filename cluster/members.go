@@ -136,6 +136,9 @@ func (c voterChange) Error() error {
 }
 
 func (m *membership) removeServer(ctx context.Context, id raft.ServerID) error {
+	if s, _ := m.lease.pair.state(); m.holdsVote() && s.HearsPeer { // it may serve, and the only voter would not wait for that
+		return fmt.Errorf("%w: %s is alive: its beacons arrive; repair the way to its cluster port, or stop its agent first", ErrRefused, s.PeerName)
+	}
 	if err := m.checkQuorum(ctx, id); err != nil {
 		return err
 	}

@@ -6,13 +6,15 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/beacon"
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/loan"
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
 
 	"github.com/hashicorp/raft"
 )
 
 // PairConfig lets two directors fail over without a majority. They exchange beacons, and one that hears no owner
-// serves alone. Raft and the majority lease work as in any cluster, so a lone director cannot change anything.
+// serves alone. Raft and the majority lease work as in any cluster, so a lone director can change nothing
+// without ChangesAlone.
 //
 // The rules begin when both voters want them, and end when neither does. In between, each node can be
 // restarted with another setting.
@@ -31,6 +33,9 @@ type PairConfig struct {
 	// ReadAhead applies the log up to index last to a copy of the state, for readers; see fsm.Machine.ReadAhead. After
 	// each call, they have every acknowledged change. Nil: this node serves alone only if raft has applied its whole log.
 	ReadAhead func(last uint64, read func(index uint64, entry *raft.Log) error) error
+	// ChangesAlone reports whether one half may commit alone while the other is cleanly stopped. Both must allow that.
+	// It must not block. Nil: never.
+	ChangesAlone func() bool
 }
 
 // A PairState is this node's half of a pair.
@@ -59,6 +64,11 @@ type PairState struct {
 	Paths            []PairPath // of the beacons
 	NoGateway        bool       // no working VIP interface has one, so Paths lists none
 	Isolated         []string   // the interfaces of State.Isolated
+
+	// ChangesAlone means that this node commits changes without its stopped peer. For Outdated, see Node.Outdated.
+	ChangesAlone, Outdated bool
+	// ChangesObstacle says why PairConfig.ChangesAlone has no effect.
+	ChangesObstacle string
 }
 
 // An OtherDirector sends authentic beacons, although it is not the other half of this node's pair: a replaced or
@@ -146,6 +156,7 @@ func (h *pairHalf) updatePair(answers map[string]hello) error {
 	}
 	p, other := h.pairing(rec.Peer.ID, answers)
 	p.Majority = h.pair.hasMajority() && h.pair.owners().alone.Groups() == 0
+	p.Answers = p.Answers && !rec.Loan.Open() // the pair outlasts a loan
 	next := rec.Peer
 	switch p.Peer() {
 	case "":
@@ -160,7 +171,12 @@ func (h *pairHalf) updatePair(answers map[string]hello) error {
 	if next == rec.Peer && leases == rec.PairLeases {
 		return nil
 	}
-	if _, err := h.identity.Update(func(r *record) error { r.Peer, r.PairLeases = next, leases; return nil }); err != nil {
+	if _, err := h.identity.Update(func(r *record) error {
+		if r.Peer, r.PairLeases = next, leases; next.ID != rec.Peer.ID {
+			r.Loan = loan.State{}
+		}
+		return nil
+	}); err != nil {
 		return fmt.Errorf("record the other half of the pair: %w", err)
 	}
 	if next.ID == "" && rec.Peer.ID != "" {
@@ -219,7 +235,7 @@ func (h *pairHalf) followOwner() {
 	term, _ := h.raft.leading()
 	// If the peer's permit lapses meanwhile, this node gets the lease, and the transfer would only move the VIPs again.
 	outlasts := func() bool { return h.pair.peerOutlasts(term) }
-	if !outlasts() {
+	if !outlasts() || h.holdsVote() {
 		return
 	}
 	e, ok := h.otherHalf()

@@ -6,9 +6,24 @@ import "fmt"
 type AloneError struct {
 	Server, Other string // names of the half that serves, and of the one that does not
 	Local         bool   // this node is Server
+	Outdated      bool   // see Node.Outdated
+	Unplanned     bool   // this node has PairConfig.ChangesAlone, which does not apply
 }
 
 func (e *AloneError) Error() string {
+	switch {
+	case e.Outdated && e.Local:
+		return fmt.Sprintf("%s serves alone with a table that may be old, so nothing was changed; start %s or repair the network to it; "+
+			"if it is gone for good, run on %[1]s: ipvs-ha recover --dead %[2]s; that loses what %[2]s accepted while %[1]s was stopped", e.Server, e.Other)
+	case e.Outdated:
+		return fmt.Sprintf("%s serves alone, and the table on %s may be old, so nothing was changed; repair the network between the two, or try on %[1]s", e.Server, e.Other)
+	case e.Unplanned:
+		return e.refusal() + "; cluster.changes_alone applies only after a clean stop, and if both directors have it"
+	}
+	return e.refusal()
+}
+
+func (e *AloneError) refusal() string {
 	if e.Local {
 		return fmt.Sprintf("%s serves alone, and a change needs both directors, so nothing was changed; start %s or repair the network to it; "+
 			"if it is gone for good, run on %[1]s: ipvs-ha recover --dead %[2]s", e.Server, e.Other)
@@ -26,17 +41,18 @@ func (n *Node) Alone() error {
 		return nil
 	}
 	s, o := n.pair.state()
-	if o.alone|o.peerAlone == 0 {
+	if o.alone|o.peerAlone == 0 || n.holdsVote() || n.lending.settles() {
 		return nil
 	}
 	// After a planned move or the peer's return, one of two connected nodes serves alone for a moment.
 	if _, answers := n.book.lastAnswers()[s.Peer]; s.HeardByPeer && (answers || n.raft.leader().ID != "") {
 		return nil
 	}
+	err := &AloneError{Server: s.PeerName, Other: n.cfg.Node, Outdated: n.hasLent(), Unplanned: n.cfg.Pair.ChangesAlone()}
 	if s.Alone || !s.PeerAlone && o.alone != 0 { // each half may serve some groups; both then name the one with the other VIPs
-		return &AloneError{Server: n.cfg.Node, Other: s.PeerName, Local: true}
+		err.Server, err.Other, err.Local = err.Other, err.Server, true
 	}
-	return &AloneError{Server: s.PeerName, Other: n.cfg.Node}
+	return err
 }
 
 // ReadAhead passes this node's whole log to PairConfig.ReadAhead, if it has not done so yet. Call it instead of

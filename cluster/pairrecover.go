@@ -95,7 +95,7 @@ func (h *pairHalf) checkLost(ctx context.Context, rec record, dead string) error
 	return ctx.Err()
 }
 
-// recovering reports whether the transport answers for all other members. See raft.md: stand-in.
+// recovering reports whether Recover has begun, and is not complete.
 func (b *base) recovering() bool { return b.identity.Get().Recovering }
 
 // finishRecovery removes all other members, if this leader is recovering. Unlike changeVoters, it waits for no

@@ -58,7 +58,8 @@ func (n *Node) runPeers(ctx context.Context) error {
 		}
 		n.peers.updateBook(answers)
 		n.lease.meet(answers, time.Since(asked))
-		if err := n.half.updatePair(answers); err != nil {
+		lends, err := n.lending.update(ctx, answers)
+		if err := errors.Join(err, n.half.updatePair(answers)); err != nil {
 			n.log.Warn("the next round tries again", "directory", n.cfg.DataDir, "error", err)
 		}
 		n.peers.keepConnected(ctx, answers)
@@ -71,7 +72,6 @@ func (n *Node) runPeers(ctx context.Context) error {
 		}
 		waiting := ""
 		if !settled || forced || !n.wasMember() { // a non-voter learns only from the leader's answer that it is a member for good
-			var err error
 			waiting, err = n.joiner.step(ctx, before, slices.Collect(maps.Values(answers)), n.peers.refused)
 			if err != nil {
 				return err
@@ -94,7 +94,7 @@ func (n *Node) runPeers(ctx context.Context) error {
 			n.cfg.OnChange()
 		}
 		interval := quiet.UntilBeat(settledInterval)
-		if !settled || n.half.beginsSoon() {
+		if !settled || lends || n.half.beginsSoon() {
 			interval = unsettledInterval
 		}
 		select {
@@ -288,7 +288,7 @@ func (p *peerMonitor) keepConnected(ctx context.Context, answers map[string]hell
 func (p *peerMonitor) awaitAnswer(id string) bool {
 	for p.work.Err() == nil && p.raft.isLeader() {
 		s, ok := p.raft.server(id)
-		if !ok || p.recovering() {
+		if !ok || p.standsIn(id) {
 			return ok
 		}
 		ctx, cancel := context.WithTimeout(p.work, p.requests.timeout)

@@ -149,6 +149,10 @@ func (p *proposer) confirmTerm(ctx context.Context, term uint64) error {
 	}
 	answers := make(chan bool, len(others))
 	for _, s := range others {
+		if p.standsIn(string(s.ID)) {
+			answers <- true
+			continue
+		}
 		go func() { // not bound to ctx: canceling a request closes its connection
 			ctx, cancel := context.WithTimeout(p.work, p.requests.timeout)
 			defer cancel()

@@ -128,7 +128,7 @@ func (h *heartbeats) tend() {
 		}
 	}
 	h.next = math.MaxInt64
-	if leads && !h.hasMajority(term, now) && !l.recovering() && h.deposed != term {
+	if leads && !h.hasMajority(term, now) && !l.recovering() && !l.holdsVote() && h.deposed != term {
 		h.deposed = term
 		l.log.Warn("this node has no contact with a majority of the voters, and steps down")
 		l.spawn(func() {

@@ -12,7 +12,8 @@ import (
 )
 
 // A readAhead lets half of a pair use its whole log, committed or not. Both voters must store a change before it is
-// acknowledged, so that log has them all. Both must also elect a leader, so no entry is ever overwritten.
+// acknowledged, so that log has them all. Both must also elect a leader, so no entry is ever overwritten. After a
+// loan, the lender's log may be too short, but is not overwritten either; see package loan.
 type readAhead struct {
 	*base
 	wanted notify.Ping // wakes run

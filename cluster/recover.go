@@ -26,6 +26,7 @@ type Recovery struct {
 	Others    []Member // neither this node nor dead; they must join as new nodes, with empty data directories
 	LastIndex uint64   // of this node's log
 	LastTerm  uint64
+	Outdated  bool // see Node.Outdated
 
 	node *Node
 }
@@ -46,7 +47,7 @@ func OpenRecovery(cfg Config, dead []string) (*Recovery, error) {
 	if err != nil {
 		return nil, fmt.Errorf("recover: %w", err)
 	}
-	r := &Recovery{ClusterID: n.identity.Get().ClusterID, node: n}
+	r := &Recovery{ClusterID: n.identity.Get().ClusterID, Outdated: n.hasLent(), node: n}
 	if err = n.openStores(); err == nil {
 		err = r.checkDead(dead)
 	}

@@ -27,6 +27,7 @@ const (
 	methodLease     = "lease"      // lease.Request -> lease.Report; to a voter; an error is a refusal
 	methodRelease   = "release"    // lease.Release; to a voter
 	methodShut      = "shut"       // pair.Notice -> pair.Notice with a new echo; to the other half of a pair
+	methodLoan      = "loan"       // tells the other half of a pair to ask for a hello
 	methodPoll      = "poll"       // lease.PollRequest -> lease.PollAnswer; to a voter
 	methodReadIndex = "read-index" // -> index; to the leader
 	methodTransfer  = "transfer"   // name or id -> the new leader's id; to the leader
@@ -164,6 +165,9 @@ func (n *Node) answer(ctx context.Context, from peer.Preface, request peer.Reque
 		return nil, n.lease.answerRelease(from.ID, request.Body)
 	case methodShut:
 		return n.pair.answerNotice(from.ID, request.Body)
+	case methodLoan:
+		n.wakePeers.Send()
+		return nil, nil
 	case methodPoll:
 		return n.lease.answerPoll(from.ID, request.Body)
 	case methodGroupLease:

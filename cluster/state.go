@@ -125,6 +125,8 @@ func (n *Node) State() State {
 	serves := halves.serves.Has(slot.Default)
 	n.networks.addTo(&state)
 	state.Pair.Wanted, state.Pair.Obstacle = n.cfg.Pair.Wanted, n.pairObstacle(n.book.lastAnswers())
+	state.Pair.ChangesAlone, state.Pair.ChangesObstacle = n.holdsVote(), n.lending.obstacle()
+	_, state.Pair.Outdated = n.Outdated()
 	if state.Holds = state.Holds || serves && !state.IsLeader && !state.Passes && !state.Outlives; state.Holds || state.Outlives {
 		state.Active, state.ActiveName = n.id, n.cfg.Node
 	} else if state.Pair.PeerAlone && !serves {
@@ -155,6 +157,7 @@ func (n *Node) State() State {
 	for _, s := range n.raft.servers() {
 		e := n.raft.member(s)
 		h, reachable := answers[e.ID]
+		reachable = reachable && !(state.Pair.ChangesAlone && h.party().Offers) // it gets no more changes
 		m := Member{
 			ID: e.ID, Name: cmp.Or(e.Name, e.ID), Address: e.Address,
 			Voter: s.Suffrage == raft.Voter, Witness: e.Witness,

@@ -25,8 +25,9 @@ type transport struct {
 	// has nothing more to send to that peer.
 	awaitPeer func(id string) bool
 	awaited   sync.Map // the ids of the peers that awaitPeer waits for
-	// standsIn reports whether the transport sends nothing, and agrees in the name of each peer. See Node.Recover.
-	standsIn func() bool
+	// standsIn reports whether the transport sends nothing, and agrees in the name of that peer. See base.standsIn.
+	standsIn func(id string) bool
+	hasLent  func() bool // this node then asks for no votes; see package loan
 	notifier commitNotifier
 	beats    heartbeats    // to followers
 	heard    leaderContact // from the leader
@@ -50,7 +51,7 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	if err != nil && !isHeartbeat(args) && t.await(string(id)) {
 		err = t.append(id, target, args, resp)
 	}
-	if err == nil && resp.Success && !t.standsIn() {
+	if err == nil && resp.Success && !t.standsIn(string(id)) {
 		t.notifier.appended(id, target, args)
 	}
 	return err
@@ -70,11 +71,12 @@ func (t *transport) awaits(id string) bool {
 
 // append sends one AppendEntries message.
 func (t *transport) append(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if t.standsIn() {
+	sent := t.lease.cfg.Now()
+	if t.standsIn(string(id)) {
 		resp.Term, resp.Success = args.Term, true
+		t.beats.answered(id, args.Term, sent, false) // a returning peer gets the usual time to answer
 		return nil
 	}
-	sent := t.lease.cfg.Now()
 	err := retryStale(func() error { return t.NetworkTransport.AppendEntries(id, target, args, resp) })
 	if err == nil {
 		t.beats.answered(id, args.Term, sent, resp.Success)
@@ -84,8 +86,11 @@ func (t *transport) append(id raft.ServerID, target raft.ServerAddress, args *ra
 
 // RequestVote implements raft.Transport.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	if t.standsIn() {
+	if t.standsIn(string(id)) {
 		resp.Term, resp.Granted = args.Term, true
+		return nil
+	}
+	if t.hasLent() {
 		return nil
 	}
 	return retryStale(func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
@@ -93,12 +98,12 @@ func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if t.standsIn() {
+	if t.standsIn(string(id)) {
 		resp.Term, resp.Granted = args.Term, true
 		return nil
 	}
 	// A candidate votes for itself, so its own promise counts too.
-	if !readLease(t.lease, func(m *lease.Machine) bool { return m.MayPreVote(t.lease.id) }) {
+	if t.hasLent() || !readLease(t.lease, func(m *lease.Machine) bool { return m.MayPreVote(t.lease.id) }) {
 		return nil
 	}
 	return retryStale(func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })
@@ -111,7 +116,7 @@ func (t *transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args
 
 // InstallSnapshot implements raft.Transport.
 func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	if t.standsIn() {
+	if t.standsIn(string(id)) {
 		resp.Term, resp.Success = args.Term, true
 		return nil
 	}

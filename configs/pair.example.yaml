@@ -6,6 +6,7 @@ cluster:
   address: 10.9.0.11
   join: [10.9.0.11, 10.9.0.12]
   pair: true
+  changes_alone: after-stop
   secret_file: /etc/ipvs-ha/secret
 vip:
   interface: eth0

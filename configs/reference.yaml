@@ -45,6 +45,10 @@ cluster:
   # allow_two_voters then; see docs/pairs.md. A witness refuses true.
   pair: false
 
+  # after-stop on both directors of a pair: while one is cleanly stopped, the other
+  # accepts changes. never: every change needs both.
+  changes_alone: never
+
   # Election timings, the same on all nodes: rack or fast (one rack), lan or
   # wan.
   profile: lan

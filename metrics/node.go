@@ -86,7 +86,7 @@ func ofDirector() []metric {
 		series(gauge, "active", "1 if this director is active: it has the lease, and may own the virtual addresses.", func(s *Sample) bool { return s.Director.Active }),
 		series(gauge, "serving", "1 if this director serves: it is active, and has no fault that keeps it from balancing traffic.", func(s *Sample) bool { return s.Status.Serving != nil }),
 		series(gauge, "paired", "1 if this director is half of a pair.", func(s *Sample) bool { return s.Cluster.Pair.Peer != "" }),
-		series(gauge, "serving_alone", "1 if this half of a pair serves without a majority, and refuses changes.", func(s *Sample) bool { return s.Cluster.Pair.Alone }),
+		series(gauge, "serving_alone", "1 if this half of a pair serves without a majority.", func(s *Sample) bool { return s.Cluster.Pair.Alone }),
 		series(gauge, "peer_heard", "1 if this half of a pair hears the beacons of the other on any path.", func(s *Sample) bool { return s.Cluster.Pair.HearsPeer }),
 		series(gauge, "eligible", "1 if this director can be the active one, or is a replica that can as soon as it is the primary.", func(s *Sample) bool { return s.Status.Fit() }),
 		series(gauge, "primary", "1 if this director tracks a primary, and is the primary.", func(s *Sample) bool { return s.Status.Primary == api.PrimaryYes }),

@@ -87,21 +87,30 @@ func (o *options) stoppedHere(cmd *cobra.Command) bool {
 	return o.target == "" && (errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.ECONNREFUSED))
 }
 
+const outdatedWarning = `Warning: the table of this director may be old. The changes that its peer accepted while
+this one was stopped are lost by a recovery, even if that peer returns later.
+`
+
 // recoverPair recovers the running half of a pair.
 func recoverPair(ctx context.Context, w io.Writer, client *api.Client, dead string, yes bool) error {
-	if err := client.Recover(ctx, dead, !yes); err != nil {
+	outdated, loss := false, " No acknowledged change is lost."
+	if err := client.Recover(api.OnOutdated(ctx, func() { outdated = true }), dead, !yes); err != nil {
 		return err
+	}
+	if outdated {
+		loss = ""
+		fmt.Fprint(w, outdatedWarning, "\n")
 	}
 	if yes {
 		fmt.Fprintf(w, "Done: %s is no longer a member, and changes are accepted. When it returns or is replaced, it joins by itself.\n", dead)
 		return nil
 	}
 	fmt.Fprintf(w, `%[1]s does not answer, and its beacons do not arrive. The survivor would keep serving, become
-the only member of a new cluster, and accept changes. No acknowledged change is lost.
+the only member of a new cluster, and accept changes.%[2]s
 
 If %[1]s is still running, both may serve the VIPs until they hear each other. Do not run recover there too.
 
 Nothing was changed. To start the new cluster, run the command again with --yes.
-`, dead)
+`, dead, loss)
 	return nil
 }

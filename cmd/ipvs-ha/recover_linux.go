@@ -70,6 +70,9 @@ func printRecovery(w io.Writer, name string, r *cluster.Recovery) {
 	fmt.Fprintf(w, "dead            %s\n", listMembers(r.Dead))
 	fmt.Fprintf(w, "members after   %s, with a new cluster id\n", r.Node.Name)
 	fmt.Fprint(w, "\nWrites that only the dead members have are lost, even acknowledged ones.\n")
+	if r.Outdated {
+		fmt.Fprint(w, outdatedWarning)
+	}
 	fmt.Fprint(w, "If dead members are still running, or restart with their old data directories, two clusters may serve the VIPs.\n")
 	if len(r.Others) > 0 {
 		fmt.Fprintf(w, "Not in the new cluster: %s. Do not run recover there. Empty their data directories before they join.\n", listMembers(r.Others))

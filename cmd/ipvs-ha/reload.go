@@ -22,9 +22,10 @@ func reloadCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "reload",
 		Short: "Apply the changed configuration file of this host's agent",
-		Long: `Make this host's agent and its checker apply track, hooks, notify, mail, checks and
-vip.initial of the configuration file, and wait for the outcome. No VIP moves. Other keys
-need a restart, and the output names them. "systemctl reload ipvs-ha" runs this command.
+		Long: `Make this host's agent and its checker apply track, hooks, notify, mail, checks,
+vip.initial and cluster.changes_alone of the configuration file, and wait for the outcome.
+No VIP moves. Other keys need a restart, and the output names them.
+"systemctl reload ipvs-ha" runs this command.
 
 A file with a mistake changes nothing, and the exit status is 1. So does a new entry of
 track that fails on a director that serves.

@@ -33,7 +33,8 @@ line for the other nodes, which asks nothing. Each flag answers a question. With
 without a terminal, --others is required, and the other questions get their default answers.
 
 Two machines fail over without a third one if they are a pair. The dialogue offers that;
-otherwise, add --pair.
+otherwise, add --pair. With --changes-alone, either of them accepts changes while the other
+is cleanly stopped, as during a reboot.
 
 --initial-vip gives a new cluster its first VIP, so that you need not run "ipvs-ha vip add".
 It has no effect on a cluster that has had a table. --vip names the interface.
@@ -104,6 +105,7 @@ also installs the program and its units in /usr/local, and creates the user ipvs
 	flags.StringVar(&s.SecretFile, "secret-file", "", "read the cluster's secret from this `file`, or with - from standard input")
 	flags.StringVar(&s.Checksum, "secret-checksum", "", "refuse a secret that does not have this `checksum`, which members add prints")
 	flags.StringArrayVar(&s.Track, "track", nil, "an `entry` of track, which a director needs: process=haproxy, or YAML such as '{process: haproxy, fall: 3}', or none; may be repeated")
+	flags.BoolVar(&s.ChangesAlone, "changes-alone", false, "with --pair: accept changes while the other director is cleanly stopped")
 	flags.BoolVar(&s.Pair, "pair", false, "the cluster is two directors that fail over without a witness")
 	flags.BoolVar(&s.IsWitness, "witness", false, "this node only votes")
 	return cmd
@@ -133,6 +135,8 @@ func checkSetupFlags(cmd *cobra.Command, s *setup.Setup) error {
 		return usagef("setup: --witness needs --join; set up a director first")
 	case s.IsWitness && s.VIP != "":
 		return usagef("setup: --vip is for directors: a witness takes no virtual addresses")
+	case s.ChangesAlone && !s.Pair:
+		return usagef("setup: --changes-alone needs --pair; a larger cluster accepts changes while one node is down anyway")
 	case s.Pair && (s.IsWitness || s.Witness != "" && s.Witness != "none"):
 		return usagef("setup: a pair has no witness: leave out --pair, or the witness; to add one to a running pair, see docs/pairs.md#from-a-pair-to-three-nodes")
 	case s.SecretFile == "-" && isTerminal(cmd.InOrStdin()):

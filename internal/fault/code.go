@@ -120,10 +120,11 @@ const (
 // Faults of a pair, based on its beacons.
 const (
 	ServesAlone Code = "serves-alone" // half of a pair serves without a majority
+	OldTable    Code = "old-table"    // its peer may have accepted changes while this director was stopped
 	BeaconPath  Code = "beacon-path"  // a path of the beacons does not work, although both directors run
 	NoGateway   Code = "no-gateway"   // no VIP interface has a default gateway
 	VIPIsolated Code = "vip-isolated" // in any cluster: a VIP interface has a carrier, but has lost its network
-	PairKey     Code = "pair-key"     // cluster.pair has no effect, or only one half still sets it
+	PairKey     Code = "pair-key"     // cluster.pair or cluster.changes_alone has no effect, or only one half still sets it
 )
 
 // Faults that status finds when it compares the reports of all members with the table.

@@ -51,6 +51,9 @@ var moment = Grace{Active: 400 * time.Millisecond}
 // systemd waits 2 s after a crash.
 var silence = Grace{Active: 5 * time.Second}
 
+// catchUp is the time that half of a pair has to fetch the changes of a peer that it hears.
+const catchUp = 10 * time.Second
+
 // over reports whether a fault that has lasted for the given duration counts.
 func (g Grace) over(lasted time.Duration, active bool) bool {
 	if active {
@@ -238,6 +241,7 @@ var rules = map[Code]Rule{
 	VIPUnwatched: {Severity: Note, Remedy: "name the program under track in each director's configuration, as in track: [{process: haproxy}], and run there: " + reload},
 
 	ServesAlone: {Severity: Attention, Remedy: startAgents},
+	OldTable:    {Severity: Attention, AlertAfter: Grace{Standby: catchUp}, Class: ClassIncomplete, Whole: true, CountsAfter: Grace{Active: catchUp}, Remedy: "start the other director, or open cluster.port between the two"},
 	BeaconPath:  {Severity: Attention, Remedy: "repair it, or let the beacons pass: UDP to cluster.port, and frames of EtherType 0x88B5"},
 	NoGateway:   {Severity: Note, Scope: OfVIPs, Remedy: "add a default route, if the network has a router"},
 	VIPIsolated: {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Class: ClassIsolated, CountsAfter: moment, Remedy: "repair the switch port or the VLAN of this interface"},

@@ -173,7 +173,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $labels.node }} serves alone, and refuses changes"
+          summary: "{{ $labels.cluster }}: {{ $labels.node }} serves alone"
           description: "ipvs-ha status says why, with the remedy."
       - alert: IpvsHaBeaconPathDown
         # No path reaches a peer that is down, and many gateways do not route between the two.

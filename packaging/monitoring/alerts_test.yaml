@@ -196,7 +196,7 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: lb, node: d2, severity: ticket}
             exp_annotations:
-              summary: "lb: d2 serves alone, and refuses changes"
+              summary: "lb: d2 serves alone"
               description: "ipvs-ha status says why, with the remedy."
 
   - name: a pair lacks one beacon path

@@ -41,7 +41,7 @@ function present(s, j) {
   if (title) return { state, headline: title, reason: sentence };
   if (j.service === "idle") return { state, headline: "Nothing to serve", reason: `The table is empty. ${s.serving?.node} is ready.` };
   const alone = aloneInBanner(s);
-  if (alone) return { state, headline: who, reason: `${why ? why + "; changes are refused" : alone.message} – ${alone.remedy}` };
+  if (alone) return { state, headline: who, reason: `${why ? `${why}; ${s.serving?.changes ?? "changes are refused"}` : alone.message} – ${alone.remedy}` };
   return { state, headline: who, reason: why };
 }
 

@@ -6,7 +6,7 @@
  *   service?: string, group?: string, more?: number, impact?: string
  * }} Fault
  * @typedef {{state: string, service: string, working: string, title?: string, cause?: string}} Judgement
- * @typedef {{node: string, seconds: number, cause: string, alone?: boolean, vips_wait?: boolean}} Serving
+ * @typedef {{node: string, seconds: number, cause: string, alone?: boolean, changes?: string, vips_wait?: boolean}} Serving
  * @typedef {{node: string, transport: string, delay_ms?: number, broken: boolean, problem?: string, remedy?: string}} SyncPath
  * @typedef {{kind: string, name: string, primary?: boolean, optional?: boolean, groups?: string[], state?: string, cause?: string}} Tracked
  * @typedef {{
@@ -23,7 +23,8 @@
  *   name: string, role: string, state: string, eligible: boolean, obstacles: string[], drained: boolean, preference: number, raft: string,
  *   applied_revision: number, sync_daemons: {state: string}[], vips: string[], vip_count: number, errors: {message: string}[],
  *   address?: string, version?: string, api?: string, primary?: string, fence?: string, fence_kind?: string, serving?: Serving,
- *   sync_paths?: SyncPath[], groups?: GroupStatus[], track?: Tracked[], pair?: {peer: string, paths: {name: string, problem?: string}[]}
+ *   sync_paths?: SyncPath[], groups?: GroupStatus[], track?: Tracked[],
+ *   pair?: {peer: string, changes_alone?: boolean, paths: {name: string, problem?: string}[]}
  * }} Member
  * @typedef {{
  *   cluster: string, leader: string, revision: number, services: number, vip_count: number, faults: Fault[], nodes: Member[],

@@ -45,7 +45,7 @@ export const view = {
 };
 
 /** @returns {boolean} whether the cluster has the majority that every change needs */
-export const takesChanges = () => Boolean(view.status?.leader) && !view.status?.serving?.alone;
+export const takesChanges = () => Boolean(view.status?.leader) && (!view.status?.serving?.alone || view.status.nodes.some((n) => n.pair?.changes_alone));
 
 /**
  * @param {string} action as the agent names it

@@ -20,7 +20,8 @@ func (f *follower) noteAlone(state cluster.State) {
 	e := api.Event{Kind: events.AloneEnded, Cause: "this node no longer serves"}
 	switch {
 	case alone:
-		e = api.Event{Kind: events.Alone, Cause: reply.Alone(state).String() + "; changes are refused"}
+		lone := reply.Alone(state)
+		e = api.Event{Kind: events.Alone, Cause: lone.String() + "; " + lone.Changes}
 	case f.role.Lease(slot.Default) > boottime.Now():
 		e.Cause = "this node has a majority again; changes are accepted"
 	}

@@ -76,6 +76,9 @@ func (ms *Manager) ReplaceMember(ctx context.Context, node string) error {
 
 // Recover implements api.Recoverer.
 func (ms *Manager) Recover(ctx context.Context, dead string, dryRun bool) error {
+	if ms.node.State().Pair.Outdated {
+		api.NoteOutdated(ctx)
+	}
 	if dryRun {
 		return reply.Problem(ms.node.CheckRecovery(ctx, dead))
 	}

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -156,6 +157,9 @@ func (n *Node) Divergence() *cluster.Divergence { return nil }
 
 // Rewound implements replica.Node.
 func (n *Node) Rewound() bool { return false }
+
+// Outdated implements replica.Node.
+func (n *Node) Outdated() (time.Time, bool) { return time.Time{}, false }
 
 // Alone implements replica.Node.
 func (n *Node) Alone() error { return nil }

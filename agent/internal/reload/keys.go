@@ -17,7 +17,7 @@ func merge(running, file configs.Config) configs.Config {
 	running.Track, running.Hooks, running.Checks = file.Track, file.Hooks, file.Checks
 	running.Notify, running.Receivers, running.Mail = file.Notify, file.Receivers, file.Mail
 	running.Checks.Socket = socket
-	running.VIP.Initial = file.VIP.Initial
+	running.VIP.Initial, running.Cluster.ChangesAlone = file.VIP.Initial, file.Cluster.ChangesAlone
 	return running
 }
 

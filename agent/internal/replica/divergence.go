@@ -26,6 +26,9 @@ func (c Compared) Digests() (list []cluster.Digest) {
 func (r *Replica) Fault() *fault.Fault {
 	d := r.node.Divergence()
 	if d == nil {
+		if contact, outdated := r.node.Outdated(); outdated {
+			return &fault.Fault{Code: fault.OldTable, Since: contact, Message: "the table may be old: the other director may have accepted changes while this one was stopped"}
+		}
 		return nil
 	}
 	f := &fault.Fault{Code: fault.Diverged, Message: "the table or other replicated state differs from that of " + strings.Join(d.Others, ", ")}

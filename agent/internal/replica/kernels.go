@@ -66,6 +66,7 @@ func (r *Replica) awaitKernel(ctx context.Context, m cluster.Member, body []byte
 	answer, err := r.node.Call(ctx, m.ID, peers.Applied, body)
 	switch {
 	case err == nil:
+	case !m.Local && r.node.State().Pair.ChangesAlone: // it has just stopped, and catches up when it returns
 	case ctx.Err() != nil:
 		return "timed out before the change was in the kernel"
 	default:

@@ -69,7 +69,7 @@ func (r *Replica) readAlone(ctx context.Context, cause error) (state fsm.State, 
 	if err := r.node.ReadAhead(); err != nil {
 		return fsm.State{}, "", err
 	}
-	api.NoteAlone(ctx, lone.Server)
+	markAlone(ctx, lone)
 	return r.machine.Newest(), lone.Server, nil
 }
 
@@ -79,6 +79,12 @@ func (r *Replica) Alone(ctx context.Context) string {
 	if !ok {
 		return ""
 	}
-	api.NoteAlone(ctx, lone.Server)
+	markAlone(ctx, lone)
 	return lone.Server
+}
+
+func markAlone(ctx context.Context, lone *cluster.AloneError) {
+	if api.NoteAlone(ctx, lone.Server); lone.Outdated {
+		api.NoteOutdated(ctx)
+	}
 }

@@ -33,6 +33,7 @@ type Node interface {
 	Divergence() *cluster.Divergence
 	Rewound() bool
 	Alone() error
+	Outdated() (contact time.Time, outdated bool)
 	ReadAhead() error
 }
 

@@ -15,6 +15,7 @@ const RestoreAddress = "give the host that address again, and make it static; or
 type Lone struct {
 	Node, Other string // names
 	Why, Remedy string
+	Changes     string // whether they are accepted
 }
 
 // String returns who serves alone, and why.
@@ -29,11 +30,18 @@ func Alone(state cluster.State) *Lone {
 	if i := slices.IndexFunc(state.Members, func(m cluster.Member) bool { return m.Local }); i >= 0 {
 		self = state.Members[i].Name
 	}
-	l := &Lone{Node: self, Other: p.PeerName}
+	l := &Lone{Node: self, Other: p.PeerName, Changes: "changes are refused"}
 	if !p.Alone {
 		l.Node, l.Other = l.Other, l.Node
 	}
+	if p.ChangesAlone {
+		l.Changes = fmt.Sprintf("changes are accepted, and are on one disk only until %s returns", p.PeerName)
+	} else if p.Outdated {
+		l.Changes = fmt.Sprintf("the table on %s may be old, and changes are refused there", self)
+	}
 	switch {
+	case !p.HearsPeer && p.ChangesAlone:
+		l.Why, l.Remedy = p.PeerName+" has stopped cleanly", "start the agent on "+p.PeerName+"; if it runs, repair the network"
 	case !p.HearsPeer:
 		l.Why = p.PeerName + " is not heard on any path"
 		l.Remedy = fmt.Sprintf("start the agent on %[1]s, or repair the network; if %[1]s is lost for good, run on %[2]s: ipvs-ha recover --dead %[1]s", p.PeerName, self)

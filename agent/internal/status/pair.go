@@ -20,11 +20,17 @@ func reportPair(status *api.NodeStatus, state cluster.State, cloud bool) {
 		}
 		status.Faults = append(status.Faults, f)
 	}
+	if p.ChangesObstacle != "" {
+		f := reply.Fault(fault.PairKey, p.ChangesObstacle)
+		f.Severity, f.Remedy = api.Note, "set it on both directors of a pair or on none, and run there: ipvs-ha reload"
+		status.Faults = append(status.Faults, f)
+	}
 	if p.Peer == "" {
 		return
 	}
 	status.Pair = &api.PairStatus{
 		Peer: p.PeerName, Alone: p.Alone, PeerAlone: p.PeerAlone, HearsPeer: p.HearsPeer, HeardByPeer: p.HeardByPeer, Paths: []api.BeaconPath{},
+		ChangesAlone: p.ChangesAlone, Outdated: p.Outdated,
 	}
 	markAlone(status.Serving, state)
 	if p.NoGateway && !reply.HasFault(status.Faults, fault.VIPLink) {
@@ -53,7 +59,8 @@ func reportPair(status *api.NodeStatus, state cluster.State, cloud bool) {
 // markAlone notes in s, which may be nil, that this half of a pair serves without a majority.
 func markAlone(s *api.Serving, state cluster.State) {
 	if s != nil && state.Pair.Alone {
-		s.Alone, s.Cause = true, view{state: state}.lone().Why
+		lone := view{state: state}.lone()
+		s.Alone, s.Cause, s.Changes = true, lone.Why, lone.Changes
 	}
 }
 
@@ -64,7 +71,7 @@ func (v view) peerServing() *api.Serving {
 	case p.Alone || !p.PeerServes:
 		return nil
 	case p.PeerAlone:
-		return &api.Serving{Node: p.PeerName, Alone: true, Cause: v.lone().Why}
+		return &api.Serving{Node: p.PeerName, Alone: true, Cause: v.lone().Why, Changes: v.lone().Changes}
 	}
 	return &api.Serving{Node: p.PeerName, Cause: "its beacons say so; no status report in time"}
 }
@@ -94,7 +101,7 @@ func (v view) aloneFaults() []api.Fault {
 	if lone == nil || v.state.Pair.Rival || slices.ContainsFunc(v.nodes, over) {
 		return nil
 	}
-	f := reply.Fault(fault.ServesAlone, fmt.Sprintf("%s; changes are refused", lone))
+	f := reply.Fault(fault.ServesAlone, fmt.Sprintf("%s; %s", lone, lone.Changes))
 	var others []string
 	for _, g := range v.state.Groups {
 		if g.Alone && g.OwnerName == lone.Other {
@@ -102,12 +109,12 @@ func (v view) aloneFaults() []api.Fault {
 		}
 	}
 	if f.Remedy = lone.Remedy; len(others) > 0 {
-		f.Message = fmt.Sprintf("%s; %s serves %s alone; changes are refused", lone, lone.Other, api.GroupsText(others))
+		f.Message = fmt.Sprintf("%s; %s serves %s alone; %s", lone, lone.Other, api.GroupsText(others), lone.Changes)
 	}
 	planned := func(n api.NodeStatus) bool { // it is down, or has just come back
 		return n.Name == lone.Other && n.Drained && (!v.state.Pair.HearsPeer || n.Stage == api.StageStarting)
 	}
-	if !v.rejectsPeer() && len(others) == 0 && slices.ContainsFunc(v.nodes, planned) {
+	if !v.rejectsPeer() && !v.state.Pair.Outdated && len(others) == 0 && slices.ContainsFunc(v.nodes, planned) {
 		f.Severity = api.Note
 	}
 	return []api.Fault{f}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/grouplease"
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/loan"
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/twin"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
@@ -54,6 +55,8 @@ type Record struct {
 	Peer Entry `json:"peer,omitzero"`
 	// PairLeases are what the next run must know before it hears the peer.
 	PairLeases PairLeases `json:"pair_leases,omitzero"`
+	// Loan says whether this node or Peer may commit changes without the other.
+	Loan loan.State `json:"loan,omitzero"`
 	// Recovering means that this node has left its peer behind, but raft has not removed it yet. See cluster.Node.Recover.
 	Recovering bool `json:"recovering,omitempty"`
 	// Superseded means that the peer has left this node behind. See setAside.
@@ -119,5 +122,5 @@ func (r *Record) Renew() {
 	r.Former = r.Former[max(0, len(r.Former)-maxFormer):]
 	r.RecoveredBy = maps.Clone(r.RecoveredBy)
 	maps.DeleteFunc(r.RecoveredBy, func(id, _ string) bool { return !slices.Contains(r.Former, id) })
-	r.ClusterID, r.Member, r.BootstrapVote, r.Servers = RandomID(), true, nil, nil
+	r.ClusterID, r.Member, r.BootstrapVote, r.Servers, r.Loan = RandomID(), true, nil, nil, loan.State{}
 }

@@ -21,6 +21,9 @@ func (n Node) JoinLine(iface string, witness bool) string {
 	if n.Pair {
 		line += " --pair"
 	}
+	if n.ChangesAlone {
+		line += " --changes-alone"
+	}
 	line += " --join " + Quote(strings.Join(n.Join, ",")) + " --cluster " + Quote(n.Cluster)
 	if witness {
 		return line + " --witness"
@@ -76,6 +79,7 @@ func Load(file string) (n Node, cfg configs.Config, left []string, err error) {
 	n = Node{
 		Name: cfg.Node, Cluster: cfg.Cluster.Name, Address: cfg.Cluster.Address, Join: cfg.Cluster.Join, Expect: cfg.Cluster.Expect,
 		IsWitness: cfg.Role == configs.Witness, Pair: cfg.Cluster.Pair, Sync: cfg.Sync.Interface, VIP: cfg.VIP.Interface,
+		ChangesAlone: cfg.Cluster.Pair && cfg.Cluster.ChangesAlone == configs.AfterStop,
 	}
 	for _, p := range cfg.VIP.Initial {
 		n.Initial = append(n.Initial, strings.TrimSuffix(p.String(), fmt.Sprint("/", p.Addr().BitLen())))

@@ -23,7 +23,7 @@ import (
 func decided(c configs.Config) map[string]any {
 	return map[string]any{
 		"node": c.Node, "role": c.Role, "track": c.Track, "cluster.name": c.Cluster.Name, "cluster.address": c.Cluster.Address,
-		"cluster.join": c.Cluster.Join, "cluster.expect": c.Cluster.Expect, "cluster.pair": c.Cluster.Pair,
+		"cluster.join": c.Cluster.Join, "cluster.expect": c.Cluster.Expect, "cluster.pair": c.Cluster.Pair, "cluster.changes_alone": c.Cluster.ChangesAlone,
 		"cluster.secret_file": c.Cluster.SecretFile, "sync.interface": c.Sync.Interface, "vip.interface": c.VIP.Interface,
 		"vip.initial": slices.SortedFunc(slices.Values(c.VIP.Initial), netip.Prefix.Compare),
 	}

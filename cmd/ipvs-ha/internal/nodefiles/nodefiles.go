@@ -36,6 +36,8 @@ type Node struct {
 	Track     []string // entries, as YAML
 	Initial   []string // addresses; they need VIP
 	Keep      bool     // the other keys of an existing file stay
+
+	ChangesAlone bool // needs Pair
 }
 
 // config returns the configuration file.
@@ -57,6 +59,9 @@ func (n Node) config(secretFile string) string {
 		b.WriteString("  expect: 2\n  allow_two_voters: true\n")
 	case n.Expect > 0:
 		fmt.Fprintf(&b, "  expect: %d\n", n.Expect)
+	}
+	if n.ChangesAlone {
+		b.WriteString("  changes_alone: after-stop\n")
 	}
 	fmt.Fprintf(&b, "  secret_file: %q\n", secretFile)
 	if n.Sync != "" {

@@ -17,7 +17,7 @@ import (
 
 // first returns the configuration of the first node.
 func (s *Setup) first(q *questions, hosts hostnet.Interfaces) (nodefiles.Node, error) {
-	n := nodefiles.Node{Pair: s.Pair}
+	n := nodefiles.Node{Pair: s.Pair, ChangesAlone: s.ChangesAlone}
 	var own hostnet.Interface
 	var others, witness hostnet.Peers
 	all := func() hostnet.Peers { return slices.Concat(hostnet.Peers{hostnet.At(own.Address)}, others, witness) }

@@ -43,7 +43,8 @@ type Setup struct {
 	Witness   string // on the first node: the witness, or none
 	Track     []string
 	Initial   []string // the first VIPs
-	Pair      bool
+
+	Pair, ChangesAlone bool
 
 	Join       string // on the other nodes: all nodes
 	Secret     string
@@ -220,7 +221,7 @@ func (s *Setup) next(ctx context.Context, hosts hostnet.Interfaces) (nodefiles.N
 		return nodefiles.Node{}, flagf("--join: %w", err)
 	}
 	index, own, err := hosts.Find(join, s.Interface, s.former)
-	n := nodefiles.Node{Cluster: s.Cluster, Address: own.Address, Join: join.Hosts(), Expect: expected(len(join), index), IsWitness: s.IsWitness, Pair: s.Pair}
+	n := nodefiles.Node{Cluster: s.Cluster, Address: own.Address, Join: join.Hosts(), Expect: expected(len(join), index), IsWitness: s.IsWitness, Pair: s.Pair, ChangesAlone: s.ChangesAlone}
 	if err == nil && !n.IsWitness {
 		n.VIP, err = hostnet.ForVIPs(cmp.Or(s.VIP, own.Name))
 	}

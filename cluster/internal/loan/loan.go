@@ -1,0 +1,94 @@
+// Package loan decides when half of a pair may commit changes without the other. It does no I/O and reads no clock.
+//
+// A director that stops cleanly lends its raft vote to the leader. The holder then agrees to its own elections and entries
+// in the lender's name. A loan grants no lease, so it has no part in who serves.
+//
+//  1. A director stores its State before it tells or uses it.
+//  2. A stopping director lends its vote to a peer that would take it. Each loan has a higher number.
+//  3. A lender asks for no votes, so its log cannot get an entry that the holder lacks.
+//  4. A director takes a loan only from a lender that still follows it, and not while it is a lender itself.
+//  5. It returns the vote when the lender runs again, and a loan that it does not want. It never takes that number again.
+//  6. A lender remains one until its vote is returned, and its log is as long as the peer's was after that.
+//
+// Every quorum thus contains the holder, and a director that is no lender has every committed entry.
+package loan
+
+import "cmp"
+
+// State is what a director stores. The numbers are those of loans; 0: none.
+type State struct {
+	Lent     uint64 `json:"lent,omitempty"`     // its own; its log may lack committed entries
+	Due      uint64 `json:"due,omitempty"`      // the log index that ends Lent; 0: not known yet
+	Held     uint64 `json:"held,omitempty"`     // the peer's
+	Returned uint64 `json:"returned,omitempty"` // the peer's newest one that is over
+}
+
+// Open reports whether the two logs may differ in committed entries.
+func (s State) Open() bool { return s.Lent != 0 || s.Held != 0 }
+
+// A Party is what a director tells its peer. It reads State first, and raft's state after that.
+type Party struct {
+	State
+	Wants   bool   `json:"wants,omitempty"`   // its configuration allows loans
+	Leaves  bool   `json:"leaves,omitempty"`  // it has begun to stop
+	Offers  bool   `json:"offers,omitempty"`  // it has handed over, and needs no more entries
+	Follows bool   `json:"follows,omitempty"` // the peer is its leader
+	Index   uint64 `json:"index"`             // of the last entry in its log
+	Older   bool   `json:"-"`                 // it knows no loans; only Index is set
+
+	without rule // set by tests only
+}
+
+// A rule is a part of the protocol that tests switch off, to show that they notice.
+type rule uint8
+
+const (
+	newNumber    rule = iota + 1 // rule 2
+	fromFollower                 // rule 4
+	notAsLender                  // rule 4
+	takeOnce                     // rule 5
+	giveBack                     // rule 5
+	awaitReturn                  // rule 6
+	awaitLog                     // rule 6
+)
+
+// Takes reports whether the director would take a loan.
+func (p Party) Takes() bool { return p.Wants && !p.Leaves && (p.Lent == 0 || p.without == notAsLender) }
+
+// Next returns the director's next State. peer is nil if it does not answer.
+func (p Party) Next(peer *Party) State {
+	back := peer != nil && (!peer.Offers || peer.Lent != p.Held) && p.without != giveBack
+	if p.Held != 0 && (!p.Wants || back) {
+		p.Held, p.Returned = 0, p.Held
+	}
+	if peer != nil {
+		p.borrow(peer)
+		p.lend(peer)
+	}
+	return p.State
+}
+
+func (p *Party) borrow(peer *Party) {
+	switch {
+	case p.Held != 0 || peer.Lent == 0 || peer.Lent <= p.Returned && p.without != takeOnce:
+	case !peer.Offers || !p.Takes():
+		p.Returned = peer.Lent
+	case peer.Follows || p.without == fromFollower:
+		p.Held = peer.Lent
+	}
+}
+
+func (p *Party) lend(peer *Party) {
+	switch {
+	case peer.Returned < p.Lent && !peer.Older && p.without != awaitReturn:
+	case p.Offers && p.Wants && p.Follows && peer.Takes():
+		if p.Lent, p.Due = peer.Returned+1, 0; p.without == newNumber {
+			p.Lent = 1
+		}
+	case p.Lent != 0:
+		// A fixed index, because a busy leader's log is always a little longer.
+		if p.Due = cmp.Or(p.Due, peer.Index); p.Index >= p.Due || p.without == awaitLog {
+			p.Lent, p.Due = 0, 0
+		}
+	}
+}

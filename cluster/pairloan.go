@@ -1,0 +1,168 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/loan"
+	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+)
+
+// loanTimeout bounds each of the two waits that a loan adds to a stop.
+const loanTimeout = 2 * time.Second
+
+// A lending follows the rules of package loan. The peer loop calls update, the only writer of record.Loan in a pair.
+type lending struct {
+	*base
+	pair     *pairOwner
+	proposer *proposer
+
+	offers  atomic.Bool               // see loan.Party.Offers
+	met     atomic.Pointer[time.Time] // when the peer last answered during a loan; nil: never
+	unheard atomic.Pointer[time.Time] // when a lender last missed the peer's beacons, or else the start
+}
+
+// wantsLoans is false on what may be a copy, which would commit beside its original.
+func (b *base) wantsLoans() bool {
+	return b.cfg.Pair.Wanted && b.cfg.Pair.ChangesAlone() && !b.copies.displaced()
+}
+
+// standsIn reports whether this node agrees to everything in the name of the member with that id. See raft.md: stand-in.
+func (b *base) standsIn(id string) bool {
+	rec := b.identity.Get()
+	return rec.Recovering || rec.Loan.Held != 0 && id == rec.Peer.ID && b.wantsLoans()
+}
+
+// holdsVote reports whether this node commits alone, with the vote of its stopped peer.
+func (b *base) holdsVote() bool { return b.identity.Get().Loan.Held != 0 && b.wantsLoans() }
+
+func (b *base) hasLent() bool { return b.identity.Get().Loan.Lent != 0 }
+
+// Outdated reports whether this half of a pair may lack changes that its peer has accepted alone. contact is about when
+// it began to hear that peer, and recent if it does not. Outdated does not wait.
+func (n *Node) Outdated() (contact time.Time, outdated bool) {
+	return *n.lending.unheard.Load(), n.hasLent() && !n.lending.offers.Load()
+}
+
+// party returns this node's side of the rules. rec must have been read before.
+func (l *lending) party(rec record) loan.Party {
+	return loan.Party{
+		State: rec.Loan, Wants: l.wantsLoans(), Leaves: l.leaving.Load(), Offers: l.offers.Load(),
+		Follows: l.raft.leader().ID == rec.Peer.ID, Index: l.raft.Load().LastIndex(),
+	}
+}
+
+// party returns the sender's side of the rules, or nil for the zero value.
+func (h hello) party() *loan.Party {
+	if h.ID != "" && h.Loan == nil {
+		return &loan.Party{Older: true, Index: h.LastIndex}
+	}
+	return h.Loan
+}
+
+// update takes the next step after a round of hellos, and reports whether another one is expected soon.
+func (l *lending) update(ctx context.Context, answers map[string]hello) (soon bool, err error) {
+	rec := l.identity.Get()
+	if rec.Peer.ID == "" {
+		return false, nil
+	}
+	own, other := l.party(rec), answers[rec.Peer.ID].party()
+	if _, two := l.otherHalf(); !two { // the peer was removed, or is still joining
+		own.Wants = false
+	}
+	if own.Lent != 0 {
+		if s, _ := l.pair.state(); !s.HearsPeer {
+			l.unheard.Store(new(time.Now()))
+		}
+	}
+	next := own.Next(other)
+	if soon = other != nil && (own.Open() || next.Open() || other.Open()); soon {
+		l.met.Store(new(time.Now()))
+	}
+	if next != rec.Loan {
+		if _, err := l.identity.Update(func(r *record) error {
+			if r.ClusterID == rec.ClusterID { // Recover may have run meanwhile
+				r.Loan = next
+			}
+			return nil
+		}); err != nil {
+			return false, fmt.Errorf("record whether changes need %s: %w", rec.Peer.Name, err)
+		}
+		l.tell(rec, next)
+	}
+	if other != nil && !other.Older && other.Next(new(l.party(l.identity.Get()))) != other.State {
+		ctx, cancel := context.WithTimeout(ctx, askTimeout)
+		defer cancel()
+		_, _ = l.requests.Do(ctx, rec.Peer.ID, rec.Peer.Address, peer.Request{Method: methodLoan}) // it only saves time
+	}
+	return soon, nil
+}
+
+// tell acts on a change of rec.Loan.
+func (l *lending) tell(rec record, next loan.State) {
+	switch {
+	case next.Held > rec.Loan.Held:
+		l.log.Info("the peer is stopping; this node accepts changes alone until it returns", "peer", rec.Peer.Name)
+	case next.Held < rec.Loan.Held:
+		l.log.Info("changes need both directors again", "peer", rec.Peer.Name)
+		go func() { _ = l.proposer.commitAll(l.work) }() // an idle raft would be slow to send the missing entries
+	case next.Lent < rec.Loan.Lent:
+		l.log.Info("this node has every change that its peer has accepted", "peer", rec.Peer.Name)
+	}
+	l.cfg.OnChange()
+}
+
+// settles reports whether a loan is just beginning or ending, so that a leader is worth waiting for.
+func (l *lending) settles() bool {
+	met := l.met.Load()
+	return met != nil && time.Since(*met) < settledInterval
+}
+
+// awaitEnd lets a stopping node finish the last loan with a peer that is back, so that it can hand over to it.
+func (l *lending) awaitEnd() {
+	if rec := l.identity.Get(); rec.Loan != (loan.State{}) {
+		l.await(func(own, other loan.Party) bool { return other.Leaves || !own.Open() && !other.Open() })
+	}
+}
+
+// lend offers this stopping node's vote, and waits for the outcome.
+func (l *lending) lend() {
+	if _, two := l.otherHalf(); !two || !l.wantsLoans() || !l.raft.paired.Load() {
+		return
+	}
+	l.offers.Store(true)
+	taken := false
+	l.await(func(own, other loan.Party) bool {
+		taken = own.Lent != 0 && other.Held == own.Lent
+		return taken || own.Lent == 0 && (!other.Wants || other.Leaves)
+	})
+	l.log.Info("this director stops", "peer_accepts_changes", taken)
+}
+
+// await returns when done is true, the peer does not answer, or loanTimeout has passed.
+func (l *lending) await(done func(own, other loan.Party) bool) {
+	ctx, cancel := context.WithTimeout(l.work, loanTimeout)
+	defer cancel()
+	for to := l.identity.Get().Peer; ; {
+		l.wakePeers.Send()
+		h, err := l.requests.hello(ctx, to.ID, to.Address)
+		if err != nil || done(l.party(l.identity.Get()), *h.party()) || !notify.Sleep(ctx, pollInterval) {
+			return
+		}
+	}
+}
+
+// obstacle returns PairState.ChangesObstacle.
+func (l *lending) obstacle() string {
+	to, wants := l.identity.Get().Peer, l.cfg.Pair.ChangesAlone()
+	switch other := l.book.lastAnswers()[to.ID].party(); {
+	case wants && !l.cfg.Pair.Wanted:
+		return "cluster.changes_alone has no effect without cluster.pair"
+	case wants && other != nil && !other.Wants:
+		return fmt.Sprintf("cluster.changes_alone has no effect, because %s does not set it", to.Name)
+	}
+	return ""
+}
