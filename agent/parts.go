@@ -109,7 +109,7 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 	settings.Pair.Recovered = func(dead string) {
 		a.events.Add(api.Event{Kind: events.Recovered, Cause: dead + " was declared dead; this node is the only member, and accepts changes"})
 	}
-	settings.Pair.ChangesAlone = func() bool { return a.settings.Get().Cluster.ChangesAlone == configs.AfterStop }
+	settings.Pair.ChangesAlone = func() bool { return a.settings.Get().Cluster.ChangesAlone }
 	settings.Pair.VIPs = vipNames(func() fsm.State { return a.replica.State() })
 	settings.Handler, settings.Stream, settings.OnChange = a.handle, a.stream, changed.Tell
 	settings.Pair.ReadAhead = func(last uint64, read func(uint64, *raft.Log) error) error { return a.replica.ReadAhead(last, read) }

@@ -14,6 +14,10 @@ info:
     tokens or a backup then has the header Ipvs-Ha-Alone, with the name of that director. It has every acknowledged change, but is not
     linearizable: it may have changes whose outcome was unknown, and which the other half lacks.
 
+    With cluster.changes_alone, changes and reads work as usual while the other half is cleanly stopped. Until that half has caught up, it
+    may lack acknowledged changes. Its answers to the reads above, to stale reads and to a recovery or its plan then have the header
+    Ipvs-Ha-Outdated. Ask for the plan first: such a recovery loses those changes.
+
     Other machines reach the API over TLS at the address in api.listen, with a token:
 
         curl --cacert api.pem -H 'Authorization: Bearer iha1_...' https://10.9.0.11:7402/v1/table
@@ -34,6 +38,7 @@ paths:
           headers:
             ETag: {description: "The revision in quotes.", schema: {type: string}}
             Ipvs-Ha-Node: {description: "The node that answered.", schema: {type: string}}
+            Ipvs-Ha-Outdated: {description: "true if the answer may lack changes that the other half has accepted alone. Missing otherwise.", schema: {type: string}}
             Ipvs-Ha-Alone: {description: "The half of a pair that serves alone. Missing otherwise.", schema: {type: string}}
             Ipvs-Ha-Withheld: {description: "true if health checks have (withheld) in place of their values, as on read.sock. Writes refuse such checks.", schema: {type: string}}
             Ipvs-Ha-Age: {description: "For a stale table, the seconds since the node last heard from a leader, or 'never'.", schema: {type: string}}
@@ -1243,7 +1248,8 @@ components:
         node: {type: string}
         seconds: {type: integer, description: "Time since it began to serve."}
         cause: {type: string, description: "Why this director serves, as text. Empty when the cause is not known yet."}
-        alone: {type: boolean, description: "Half of a pair serves without a majority, and refuses changes. cause then says why, and seconds is 0 if only its beacons are heard. Absent when false."}
+        changes: {type: string, description: "With alone: whether changes are accepted, in words for people."}
+        alone: {type: boolean, description: "Half of a pair serves without a majority. cause then says why, and seconds is 0 if only its beacons are heard. Absent when false."}
         vips_wait: {type: boolean, description: "The director has none of its VIPs yet, because another program still has them. Absent when false, and in the report of a single node."}
     PairStatus:
       type: object
@@ -1252,6 +1258,8 @@ components:
       properties:
         peer: {type: string, description: "The name of the other half."}
         alone: {type: boolean, description: "This director serves without a majority."}
+        changes_alone: {type: boolean, description: "This director accepts changes without its stopped peer. Absent when false."}
+        outdated: {type: boolean, description: "It may lack changes that its peer has accepted in that way. Absent when false."}
         peer_alone: {type: boolean, description: "The other half does, by its beacons."}
         hears_peer: {type: boolean, description: "On any path."}
         heard_by_peer: {type: boolean, description: "Also false if the peer is not heard."}

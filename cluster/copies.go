@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
@@ -39,6 +40,7 @@ type copyWatch struct {
 
 	rejection  func(netip.Addr) string // peer.Port.Rejection
 	unrecorded bool                    // a write of record.Home has failed
+	settled    atomic.Bool             // other voters have accepted this process
 
 	mu       sync.Mutex
 	run      twin.Run
@@ -292,6 +294,7 @@ func (c *copyWatch) watch(ctx context.Context) error {
 func (c *copyWatch) settle() {
 	c.mu.Lock()
 	if c.err == nil {
+		c.settled.Store(true)
 		c.home = c.home.Accepted()
 		if c.run = c.run.From(c.home); time.Since(c.began) > hostPatience {
 			c.home.Host = c.host

@@ -259,10 +259,11 @@ func (l *leadership) transferIf(e entry, reason string, holds func() bool) error
 		return NotFound(e.Name)
 	}
 	// Datagrams may pass where TCP does not. See raft.md: stuck-transfer.
-	if !l.awaitLog(ctx, e) && l.cutOff(e.ID) {
+	complete := l.awaitLog(ctx, e)
+	if !complete && l.cutOff(e.ID) {
 		return fmt.Errorf("%w: %s does not answer over TCP", ErrRefused, e.Name)
 	}
-	if l.holdsVote() { // raft takes its log for complete
+	if l.holdsVote() || !complete && l.isLender(e.ID) { // raft takes its log for complete
 		return fmt.Errorf("%w: %s has stopped, and has not caught up yet", ErrRefused, e.Name)
 	}
 	t := l.lease.beginTransfer(ctx, e, Fitness{Reasons: []string{reason}}.Bounded().Why())

@@ -31,7 +31,8 @@ type PairConfig struct {
 	// Recovered is called with the peer's name when Node.Recover is complete, perhaps only in the next run. May be nil.
 	Recovered func(dead string)
 	// ReadAhead applies the log up to index last to a copy of the state, for readers; see fsm.Machine.ReadAhead. After
-	// each call, they have every acknowledged change. Nil: this node serves alone only if raft has applied its whole log.
+	// each call, they have every acknowledged change, unless Node.Outdated. Nil: this node serves alone only if raft has
+	// applied its whole log.
 	ReadAhead func(last uint64, read func(index uint64, entry *raft.Log) error) error
 	// ChangesAlone reports whether one half may commit alone while the other is cleanly stopped. Both must allow that.
 	// It must not block. Nil: never.

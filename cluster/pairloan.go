@@ -11,8 +11,12 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
-// loanTimeout bounds each of the two waits that a loan adds to a stop.
-const loanTimeout = 2 * time.Second
+const (
+	loanTimeout = 1800 * time.Millisecond // for each of the two waits that a loan adds to a stop
+	// lenderPatience is how long the holder hears a lender's beacons before it returns the vote without an answer. A
+	// leader that cannot reach a running peer must step down, or the VIPs could not move there.
+	lenderPatience = 3 * time.Second
+)
 
 // A lending follows the rules of package loan. The peer loop calls update, the only writer of record.Loan in a pair.
 type lending struct {
@@ -21,13 +25,14 @@ type lending struct {
 	proposer *proposer
 
 	offers  atomic.Bool               // see loan.Party.Offers
-	met     atomic.Pointer[time.Time] // when the peer last answered during a loan; nil: never
-	unheard atomic.Pointer[time.Time] // when a lender last missed the peer's beacons, or else the start
+	met     atomic.Pointer[time.Time] // when a loan last made progress; nil: never
+	unheard atomic.Pointer[time.Time] // when the peer was last silent or stopping during a loan, or else the start
+	talks   bool                      // the last result of update
 }
 
 // wantsLoans is false on what may be a copy, which would commit beside its original.
 func (b *base) wantsLoans() bool {
-	return b.cfg.Pair.Wanted && b.cfg.Pair.ChangesAlone() && !b.copies.displaced()
+	return b.cfg.Pair.Wanted && b.cfg.Pair.ChangesAlone() && (b.copies.settled.Load() || !b.copies.displaced())
 }
 
 // standsIn reports whether this node agrees to everything in the name of the member with that id. See raft.md: stand-in.
@@ -40,6 +45,12 @@ func (b *base) standsIn(id string) bool {
 func (b *base) holdsVote() bool { return b.identity.Get().Loan.Held != 0 && b.wantsLoans() }
 
 func (b *base) hasLent() bool { return b.identity.Get().Loan.Lent != 0 }
+
+// isLender reports whether the member with that id had lent its vote when it last answered.
+func (b *base) isLender(id string) bool {
+	other := b.book.lastAnswers()[id].Loan
+	return other != nil && other.Lent != 0
+}
 
 // Outdated reports whether this half of a pair may lack changes that its peer has accepted alone. contact is about when
 // it began to hear that peer, and recent if it does not. Outdated does not wait.
@@ -70,18 +81,18 @@ func (l *lending) update(ctx context.Context, answers map[string]hello) (soon bo
 		return false, nil
 	}
 	own, other := l.party(rec), answers[rec.Peer.ID].party()
-	if _, two := l.otherHalf(); !two { // the peer was removed, or is still joining
+	if other != nil && other.Offers || own.Open() && !l.hearsPeer() {
+		l.unheard.Store(new(time.Now()))
+	}
+	_, two := l.otherHalf() // false: the peer was removed, or is still joining
+	if !two || own.Held != 0 && time.Since(*l.unheard.Load()) > lenderPatience {
 		own.Wants = false
 	}
-	if own.Lent != 0 {
-		if s, _ := l.pair.state(); !s.HearsPeer {
-			l.unheard.Store(new(time.Now()))
-		}
-	}
 	next := own.Next(other)
-	if soon = other != nil && (own.Open() || next.Open() || other.Open()); soon {
+	if soon = other != nil && (own.Open() || next.Open() || other.Open()); soon && (!l.talks || next != rec.Loan) {
 		l.met.Store(new(time.Now()))
 	}
+	l.talks = soon
 	if next != rec.Loan {
 		if _, err := l.identity.Update(func(r *record) error {
 			if r.ClusterID == rec.ClusterID { // Recover may have run meanwhile
@@ -99,6 +110,11 @@ func (l *lending) update(ctx context.Context, answers map[string]hello) (soon bo
 		_, _ = l.requests.Do(ctx, rec.Peer.ID, rec.Peer.Address, peer.Request{Method: methodLoan}) // it only saves time
 	}
 	return soon, nil
+}
+
+func (l *lending) hearsPeer() bool {
+	s, _ := l.pair.state()
+	return s.HearsPeer
 }
 
 // tell acts on a change of rec.Loan.
@@ -123,7 +139,8 @@ func (l *lending) settles() bool {
 
 // awaitEnd lets a stopping node finish the last loan with a peer that is back, so that it can hand over to it.
 func (l *lending) awaitEnd() {
-	if rec := l.identity.Get(); rec.Loan != (loan.State{}) {
+	rec := l.identity.Get()
+	if rec.Loan.Open() || l.isLender(rec.Peer.ID) {
 		l.await(func(own, other loan.Party) bool { return other.Leaves || !own.Open() && !other.Open() })
 	}
 }

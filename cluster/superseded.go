@@ -15,7 +15,8 @@ import (
 // never change. The name of the refusing node follows, or the id of another one that has recovered the cluster.
 const recoveredFrom = "the cluster was recovered from node"
 
-// A supersededError says that the survivor has recovered this node's cluster, and has all that this node has committed.
+// A supersededError says that the survivor has recovered this node's cluster, and has all that this node has committed,
+// except with a lent vote.
 type supersededError struct{ survivor entry }
 
 func (e supersededError) Error() string {
@@ -92,6 +93,9 @@ func (b *base) markSuperseded(err error) error {
 	var by supersededError
 	if !errors.As(err, &by) {
 		return err
+	}
+	if b.identity.Get().Loan.Held != 0 {
+		err = fmt.Errorf("%w, and lacks the changes that this node has accepted alone", err)
 	}
 	if _, failed := b.identity.Update(func(r *record) error { r.Superseded, r.Peer = true, by.survivor; return nil }); failed != nil {
 		return fmt.Errorf("%v, but cannot record that: %w", err, failed)

@@ -75,15 +75,6 @@ const (
 	Hold    OnQuorumLoss = "hold"    // keeps them, in a cluster of exactly two voters
 )
 
-// ChangesAlone says when one director of a pair accepts changes without the other.
-type ChangesAlone string
-
-// The values of ChangesAlone. The empty string means Never.
-const (
-	Never     ChangesAlone = "never"
-	AfterStop ChangesAlone = "after-stop" // while the other is cleanly stopped
-)
-
 // Config is the configuration of one agent.
 type Config struct {
 	Node      string // 1..63 of a-z, 0-9, '.' and '-'
@@ -127,8 +118,9 @@ type Cluster struct {
 
 	// Pair makes two directors fail over without a third voter. Load and Parse then set Expect to 2, and
 	// AllowTwoVoters.
-	Pair         bool
-	ChangesAlone ChangesAlone
+	Pair bool
+	// ChangesAlone lets half of a pair accept changes while the other is cleanly stopped.
+	ChangesAlone bool
 }
 
 // Timings returns the timings of the profile with the overrides in Timing. They are valid if Load
@@ -248,7 +240,7 @@ func Default() Config {
 	return Config{
 		Role:      Director,
 		DataDir:   "/var/lib/ipvs-ha",
-		Cluster:   Cluster{Port: 7400, GossipPort: 7401, Profile: LAN, OnQuorumLoss: Release, ChangesAlone: Never, Succession: true},
+		Cluster:   Cluster{Port: 7400, GossipPort: 7401, Profile: LAN, OnQuorumLoss: Release, Succession: true},
 		Sync:      Sync{Reader: Auto},
 		VIP:       VIP{Fence: AutoFence, Attach: Attach{Timeout: 90 * time.Second}},
 		Ownership: Shared,

@@ -112,6 +112,16 @@ func word[T ~string](to *T, words ...T) reader {
 	}))
 }
 
+// twoWords reads one of two words as false or true, in any letter case.
+func twoWords(to *bool, no, yes string) reader {
+	return taking(among(no, yes), scalar(func(s string) error {
+		if *to = strings.EqualFold(s, yes); !*to && !strings.EqualFold(s, no) {
+			return fmt.Errorf("%q is not one of [%s %s]", s, no, yes)
+		}
+		return nil
+	}))
+}
+
 // number reads a whole number from low to high.
 func number[T ~int | ~int32 | ~uint8 | ~uint16 | ~uint32](to *T, low, high int64) reader {
 	return taking(between(low, high), scalar(func(s string) error {

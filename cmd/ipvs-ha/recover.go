@@ -18,7 +18,7 @@ import (
 func recoverCommand(o *options) *cobra.Command {
 	var file string
 	var dead []string
-	var yes bool
+	var yes, force bool
 	cmd := &cobra.Command{
 		Use:   "recover [--config FILE] --dead NODE[,NODE...] [--yes]",
 		Short: "Start a new cluster from this node after a permanent loss of the majority",
@@ -28,7 +28,8 @@ started, start them instead.
 
 In a pair, run it without --config while the survivor's agent runs. The survivor keeps
 serving, and accepts changes again. The dead peer may return, or be replaced: it joins by
-itself.
+itself. With cluster.changes_alone, that peer may have accepted changes while this director
+was stopped. The command then warns, and needs --force.
 
 In any other cluster, stop the agent first, and run recover on its host.
 
@@ -50,7 +51,7 @@ Without --yes, recover only prints what it would do.`,
 			switch {
 			case file == "" && len(dead) == 1 && dead[0] != "" && !o.stoppedHere(cmd):
 				return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
-					return recoverPair(ctx, cmd.OutOrStdout(), client, dead[0], yes)
+					return recoverPair(ctx, cmd.OutOrStdout(), client, dead[0], yes, force)
 				})
 			case len(dead) == 0 || slices.Contains(dead, ""):
 				return usagef("recover: --dead NODE[,NODE...] is required")
@@ -65,6 +66,7 @@ Without --yes, recover only prints what it would do.`,
 	configFlag(cmd, &file)
 	cmd.Flags().StringSliceVar(&dead, "dead", nil, "all lost `nodes`, by name or id, separated by commas")
 	cmd.Flags().BoolVar(&yes, "yes", false, "start the new cluster instead of printing the plan")
+	cmd.Flags().BoolVar(&force, "force", false, "recover the running half of a pair although its table may be old")
 	return cmd
 }
 
@@ -92,16 +94,22 @@ this one was stopped are lost by a recovery, even if that peer returns later.
 `
 
 // recoverPair recovers the running half of a pair.
-func recoverPair(ctx context.Context, w io.Writer, client *api.Client, dead string, yes bool) error {
-	outdated, loss := false, " No acknowledged change is lost."
-	if err := client.Recover(api.OnOutdated(ctx, func() { outdated = true }), dead, !yes); err != nil {
+func recoverPair(ctx context.Context, w io.Writer, client *api.Client, dead string, yes, force bool) error {
+	outdated, loss, flags := false, " No acknowledged change is lost.", "--yes"
+	ctx = api.OnOutdated(ctx, func() { outdated = true })
+	if err := client.Recover(ctx, dead, true); err != nil {
 		return err
 	}
 	if outdated {
-		loss = ""
-		fmt.Fprint(w, outdatedWarning, "\n")
+		loss, flags = "", "--yes --force"
+		if fmt.Fprint(w, outdatedWarning, "\n"); yes && !force {
+			return fmt.Errorf("recover: nothing was changed; start %s, or add --force to give those changes up", dead)
+		}
 	}
 	if yes {
+		if err := client.Recover(ctx, dead, false); err != nil {
+			return err
+		}
 		fmt.Fprintf(w, "Done: %s is no longer a member, and changes are accepted. When it returns or is replaced, it joins by itself.\n", dead)
 		return nil
 	}
@@ -110,7 +118,7 @@ the only member of a new cluster, and accept changes.%[2]s
 
 If %[1]s is still running, both may serve the VIPs until they hear each other. Do not run recover there too.
 
-Nothing was changed. To start the new cluster, run the command again with --yes.
-`, dead, loss)
+Nothing was changed. To start the new cluster, run the command again with %[3]s.
+`, dead, loss, flags)
 	return nil
 }

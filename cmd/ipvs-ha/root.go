@@ -48,10 +48,10 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	ctx = api.OnOutdated(ctx, func() { outdated.Store(true) })
 	err := root.ExecuteContext(api.OnAlone(ctx, func(director string) { alone.Store(&director) }))
 	switch director := alone.Load(); {
-	case director == nil || api.KindOf(err) == api.NoLeader: // that error says it already
+	case api.KindOf(err) == api.NoLeader: // that error says it already
 	case outdated.Load():
-		fmt.Fprintf(errOut, "warning: %s serves alone, and this may be old: it lacks any change that was accepted while the answering director was stopped\n", *director)
-	default:
+		fmt.Fprintln(errOut, "warning: this may be old: the director that has answered lacks any change that was accepted while it was stopped")
+	case director != nil:
 		fmt.Fprintf(errOut, "note: %s serves alone: this has every acknowledged change, and perhaps some whose outcome was unknown\n", *director)
 	}
 	var pending *pendingError

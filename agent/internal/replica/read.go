@@ -52,6 +52,9 @@ func (r *Replica) readOwn(ctx context.Context) (state fsm.State, alone string, e
 	if err := r.node.Alone(); err != nil {
 		return r.readAlone(ctx, err)
 	}
+	if _, outdated := r.node.Outdated(); outdated {
+		api.NoteOutdated(ctx)
+	}
 	if state = r.State(); state.Index() == 0 {
 		// The table is unknown, not empty: only a leader can tell which entries of this
 		// node's log are committed.

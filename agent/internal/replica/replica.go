@@ -128,7 +128,7 @@ func (r *Replica) ReadAhead(last uint64, read func(index uint64, entry *raft.Log
 func (r *Replica) Changed() <-chan struct{} { return r.changed.Next() }
 
 // CatchUp waits until State has every change that was acknowledged before this node started. A leader can tell, and
-// so can the log of half of a pair. It returns false if ctx ends first.
+// so can the log of half of a pair, unless Node.Outdated. It returns false if ctx ends first.
 func (r *Replica) CatchUp(ctx context.Context) bool {
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -74,7 +74,10 @@ func (ts TokenStore) change(ctx context.Context, by string, request fsm.ChangeTo
 }
 
 // KnowsTokens reports whether FindToken finds all tokens that existed when the agent started.
-func (ts TokenStore) KnowsTokens() bool { return ts.replica.caughtUp.Load() }
+func (ts TokenStore) KnowsTokens() bool {
+	_, outdated := ts.replica.node.Outdated()
+	return ts.replica.caughtUp.Load() && !outdated
+}
 
 // FindToken implements api.Node.
 func (ts TokenStore) FindToken(secret access.Secret) (access.Token, bool) {

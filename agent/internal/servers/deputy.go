@@ -23,8 +23,11 @@ type deputy struct {
 	judges atomic.Bool
 }
 
-// leaderless reports whether no verdicts can reach this node through the log.
-func leaderless(s cluster.State) bool { return s.Leader == "" || s.Active == "" }
+// leaderless reports whether no verdicts can reach this node through the log. Half of a pair that leads alone may be
+// barred from the active role.
+func leaderless(s cluster.State) bool {
+	return s.Leader == "" || s.Active == "" || s.Pair.ChangesAlone && !s.Pair.Alone
+}
 
 // update reports whether it must be called again after deputyPoll.
 func (d *deputy) update(unheard bool, leases role.Reader, now time.Time) (again bool) {

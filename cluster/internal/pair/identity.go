@@ -32,7 +32,7 @@ type Details struct {
 // Known reports whether the beacon had details.
 func (d *Details) Known() bool { return d.Run.ID != 0 }
 
-// lone reports whether the director has a partner, without which it can have committed nothing, and lacks it now.
+// lone reports whether the director has a partner, without whose vote it can have committed nothing, and lacks it now.
 func (d *Details) lone() bool { return d.Partner != "" && !d.Whole }
 
 // Self is who a director is. The Machine sets FormerID, FormerBy and Echo.

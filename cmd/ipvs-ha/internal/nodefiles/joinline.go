@@ -79,7 +79,7 @@ func Load(file string) (n Node, cfg configs.Config, left []string, err error) {
 	n = Node{
 		Name: cfg.Node, Cluster: cfg.Cluster.Name, Address: cfg.Cluster.Address, Join: cfg.Cluster.Join, Expect: cfg.Cluster.Expect,
 		IsWitness: cfg.Role == configs.Witness, Pair: cfg.Cluster.Pair, Sync: cfg.Sync.Interface, VIP: cfg.VIP.Interface,
-		ChangesAlone: cfg.Cluster.Pair && cfg.Cluster.ChangesAlone == configs.AfterStop,
+		ChangesAlone: cfg.Cluster.Pair && cfg.Cluster.ChangesAlone,
 	}
 	for _, p := range cfg.VIP.Initial {
 		n.Initial = append(n.Initial, strings.TrimSuffix(p.String(), fmt.Sprint("/", p.Addr().BitLen())))
