@@ -26,6 +26,10 @@ const (
 	idleShare = 80
 	// hurry divides the pause after lost messages. Directors that lose some all the time are overloaded already.
 	hurry = 10
+	// onePage is a number of entries that /proc gives in one read, and so without skipping any.
+	onePage = 16
+	// maxReread is about the longest list that kernels before Linux 6.14 can give through /proc.
+	maxReread = 20_000
 	// maxParked is more than the members of a cluster. Only those that have left can exceed it.
 	maxParked = 64
 )
@@ -178,6 +182,7 @@ func (f *Follower) round(ctx context.Context, target Target) Status {
 	s.Active = target.Active
 	began := boottime.Now()
 	to := f.newFeed(ctx, target.Daemon)
+	first := !f.fetched
 	told, err := f.fetch(ctx, target.Active, to)
 	proven := false
 	c := comparison{active: told, unknown: f.unknown, onlyAdds: f.OnlyAdds, services: to.services}
@@ -189,6 +194,12 @@ func (f *Follower) round(ctx context.Context, target Target) Status {
 	}
 	if err == nil {
 		proven, err = f.repair(ctx, to, &s, c, began)
+	}
+	// The list in /proc skips entries while others expire, and a kernel that has just started has no other source for them.
+	if first && proven && told.count > onePage && told.count <= maxReread {
+		if c.active, err = f.fetch(ctx, target.Active, to); err == nil {
+			proven, err = f.repair(ctx, to, &s, c, began)
+		}
 	}
 	err = errors.Join(err, to.close())
 	var within time.Duration

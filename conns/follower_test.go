@@ -101,6 +101,23 @@ func TestFollowerAfterRestart(t *testing.T) {
 	})
 }
 
+// TestFirstListSkipsEntries: the first proof does not rest on one list from /proc.
+func TestFirstListSkipsEntries(t *testing.T) {
+	var entries []Connection
+	for n := range 100 {
+		entries = append(entries, tcp(n, serverA))
+	}
+	own, listed := newKernel(t), entries[10:]
+	f := &Follower{Table: own, Empty: func() bool { return true }, Open: func(ipvs.Daemon) (Daemon, error) { return own, nil }}
+	f.Fetch = func(ctx context.Context, _ string) (io.ReadCloser, error) {
+		defer func() { listed = entries[:90] }()
+		return stream(ctx, newKernel(t, listed...)), nil
+	}
+	if s := f.Round(t.Context(), Target{"d1", backup}); s.Proven == 0 || len(own.servers()) != len(entries) {
+		t.Errorf("%d of %d entries, %+v", len(own.servers()), len(entries), s)
+	}
+}
+
 // TestFollowerLosesMessages: lost messages delay the proof, and the next rounds resend them.
 func TestFollowerLosesMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
