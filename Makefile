@@ -255,9 +255,9 @@ steady: ## 200 changes a second for MINUTES, through all three agents on this ma
 	IPVS_HA_STEADY=$(MINUTES)m go test -count=1 -vet=off $(isolated) -v -run TestSteadyWrites ./agent | grep -v level=
 
 simulation: SCHEDULES = 10000000
-simulation: ## SCHEDULES fault schedules against the leader's lease and the rules of a pair, and a fifth as many against the groups' leases; 10,000 are in test
-	LEASE_SCHEDULES=$(SCHEDULES) PAIR_SCHEDULES=$(SCHEDULES) GROUP_SCHEDULES=$$(($(SCHEDULES) / 5)) $(call report,testname) \
-		go test -json -count=1 -run '^TestSimulation' -timeout 5h ./cluster/lease ./cluster/internal/pair ./cluster/internal/grouplease
+simulation: ## SCHEDULES fault schedules against the leader's lease, the rules of a pair and its loans, and a fifth as many against the groups' leases; 10,000 are in test
+	LEASE_SCHEDULES=$(SCHEDULES) PAIR_SCHEDULES=$(SCHEDULES) LOAN_SCHEDULES=$(SCHEDULES) GROUP_SCHEDULES=$$(($(SCHEDULES) / 5)) $(call report,testname) \
+		go test -json -count=1 -run '^TestSimulation' -timeout 5h ./cluster/lease ./cluster/internal/pair ./cluster/internal/loan ./cluster/internal/grouplease
 
 guest: ## what the tests need from the distribution
 	e2e/guest/install

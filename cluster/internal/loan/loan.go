@@ -8,6 +8,7 @@
 //  3. A lender asks for no votes, so its log cannot get an entry that the holder lacks.
 //  4. A director takes a loan only from a lender that still follows it, and not while it is a lender itself.
 //  5. It returns the vote when the lender runs again, and a loan that it does not want. It never takes that number again.
+//     A downgrade forgets the number, so it takes no loan that has a Due either.
 //  6. A lender remains one until its vote is returned, and its log is as long as the peer's was after that.
 //
 // Every quorum thus contains the holder, and a director that is no lender has every committed entry.
@@ -47,6 +48,7 @@ const (
 	fromFollower                 // rule 4
 	notAsLender                  // rule 4
 	takeOnce                     // rule 5
+	notWhenDue                   // rule 5
 	giveBack                     // rule 5
 	awaitReturn                  // rule 6
 	awaitLog                     // rule 6
@@ -71,7 +73,7 @@ func (p Party) Next(peer *Party) State {
 func (p *Party) borrow(peer *Party) {
 	switch {
 	case p.Held != 0 || peer.Lent == 0 || peer.Lent <= p.Returned && p.without != takeOnce:
-	case !peer.Offers || !p.Takes():
+	case !peer.Offers || !p.Takes() || peer.Due != 0 && p.without != notWhenDue:
 		p.Returned = peer.Lent
 	case peer.Follows || p.without == fromFollower:
 		p.Held = peer.Lent

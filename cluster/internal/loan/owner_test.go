@@ -1,0 +1,67 @@
+package loan
+
+import (
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+)
+
+const (
+	lease = 300 * time.Millisecond
+	slots = 2 // the default one and a group
+)
+
+// An owner is the part of a director that decides whether it serves. Its gateway always answers.
+type owner struct {
+	rules              *pair.Slots
+	majority, promised [slots]time.Duration
+}
+
+func (d *director) startOwner() {
+	d.rules = pair.NewSlots(pair.New(lease, false, d.now, uint64(d.now)))
+	self := pair.Self{Sender: pair.Sender{ID: d.name, Address: d.name, Cluster: "c"}}
+	self.Run.ID, self.Peer, self.Partner = uint64(d.run), d.peer.name, d.peer.name
+	d.rules.Introduce(self)
+	d.started = d.now
+}
+
+// renew asks for a majority lease: the leader for the default slot, and its follower or a holder for the group.
+func (d *director) renew(id slot.ID) {
+	switch p := d.peer; {
+	case d.now < max(d.promised[id], d.started+lease):
+		return
+	case d.role == leader && d.standsIn() && d.standInGrants:
+	case id == slot.Default && d.role != leader, id != slot.Default && d.role != follower && !d.standsIn():
+		return
+	case !d.connected() || d.now < max(p.majority[id], p.started+lease) || !p.rules.Of(id).MayGrant(d.now):
+		return
+	default:
+		p.promised[id] = d.now + lease
+		p.rules.Of(id).Granted(d.now)
+		p.rules.Of(id).Promised(p.promised[id])
+	}
+	d.majority[id] = d.now + lease*11/12
+}
+
+func (d *director) beacon() {
+	for id := range slot.ID(slots) {
+		d.renew(id)
+		d.rules.Of(id).Majority(d.now, d.majority[id])
+	}
+	b, shares := d.rules.Tick(d.now, func(id slot.ID) (uint8, uint8, bool) { return 0, d.name[0], d.majority[id] > d.now+lease/2 })
+	if d.peer.up && !d.silent {
+		d.peer.rules.Meet(d.now, d.rules.Of(slot.Default).Sender(), b, &shares)
+	}
+	if d.rules.Ask(d.now) {
+		d.rules.Gateway(d.now)
+	}
+	for id := range slot.ID(slots) {
+		m := d.rules.Of(id)
+		if m.Sent(d.now); m.Until() != 0 || d.now > d.started+lease { // an earlier run's fence stays
+			d.fence[id] = max(m.Until(), d.majority[id])
+		}
+		passes := !(d.silent && d.peer.silent) && d.now > d.rewired+4*lease
+		d.check(!passes || min(d.fence[id], d.peer.fence[id]) <= d.now, "a slot has two owners")
+	}
+}
