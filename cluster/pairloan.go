@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/loan"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
@@ -74,13 +75,17 @@ func (h hello) party() *loan.Party {
 	return h.Loan
 }
 
-// update takes the next step after a round of hellos, and reports whether another one is expected soon.
+// update takes the next step after a round of hellos, and reports whether another one is expected soon. After
+// ErrDamaged, the node must stop.
 func (l *lending) update(ctx context.Context, answers map[string]hello) (soon bool, err error) {
 	rec := l.identity.Get()
 	if rec.Peer.ID == "" {
 		return false, nil
 	}
 	own, other := l.party(rec), answers[rec.Peer.ID].party()
+	if own.Restored(other) {
+		return false, datadir.Damaged(l.cfg.DataDir, datadir.IdentityName, "is an older copy, from a time when "+rec.Peer.Name+" was stopped")
+	}
 	if other != nil && other.Offers || own.Open() && !l.hearsPeer() {
 		l.unheard.Store(new(time.Now()))
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -160,6 +161,35 @@ func TestRecoveryDuringALoan(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRestoredHolderOfALoanStops(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		h, c1, c2, d1, d2 := newLenders(t, true, true)
+		d1.stop()
+		d2.stop()
+		snapshot := t.TempDir()
+		if err := os.CopyFS(snapshot, os.DirFS(c2.DataDir)); err != nil {
+			t.Fatal(err)
+		}
+		d1, d2 = h.half(c1), h.half(c2)
+		awaitNoLoan(t, "before", d1, d2)
+		insist(t, d1, "both")
+		d1.kill()
+		d2.kill()
+		c2.DataDir = snapshot
+		d2 = h.half(c2)
+		insist(t, d2, "restored")
+		d1 = h.half(c1)
+		select {
+		case <-d2.done:
+		case <-time.After(patience):
+			t.Fatal("the restored director still runs")
+		}
+		if !errors.Is(d2.err, ErrDamaged) || d1.fsm.has("restored") {
+			t.Errorf("%v; commands %v", d2.err, d1.fsm.get())
+		}
+	})
 }
 
 func TestLenderIsReplaced(t *testing.T) {

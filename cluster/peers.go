@@ -59,6 +59,9 @@ func (n *Node) runPeers(ctx context.Context) error {
 		n.peers.updateBook(answers)
 		n.lease.meet(answers, time.Since(asked))
 		lends, err := n.lending.update(ctx, answers)
+		if errors.Is(err, ErrDamaged) {
+			return err
+		}
 		if err := errors.Join(err, n.half.updatePair(answers)); err != nil {
 			n.log.Warn("the next round tries again", "directory", n.cfg.DataDir, "error", err)
 		}

@@ -20,6 +20,7 @@ import "cmp"
 type State struct {
 	Lent     uint64 `json:"lent,omitempty"`     // its own; its log may lack committed entries
 	Due      uint64 `json:"due,omitempty"`      // the log index that ends Lent; 0: not known yet
+	Ended    uint64 `json:"ended,omitempty"`    // its own newest one that was returned
 	Held     uint64 `json:"held,omitempty"`     // the peer's
 	Returned uint64 `json:"returned,omitempty"` // the peer's newest one that is over
 }
@@ -57,6 +58,10 @@ const (
 // Takes reports whether the director would take a loan.
 func (p Party) Takes() bool { return p.Wants && !p.Leaves && (p.Lent == 0 || p.without == notAsLender) }
 
+// Restored reports whether the director holds a loan that it has once returned, so its disk must be an older copy. It
+// must then stop: the entries that it has committed since could overwrite the peer's.
+func (p Party) Restored(peer *Party) bool { return p.Held != 0 && peer != nil && peer.Ended >= p.Held }
+
 // Next returns the director's next State. peer is nil if it does not answer.
 func (p Party) Next(peer *Party) State {
 	back := peer != nil && (!peer.Offers || peer.Lent != p.Held) && p.without != giveBack
@@ -84,13 +89,13 @@ func (p *Party) lend(peer *Party) {
 	switch {
 	case peer.Returned < p.Lent && !peer.Older && p.without != awaitReturn:
 	case p.Offers && p.Wants && p.Follows && peer.Takes():
-		if p.Lent, p.Due = peer.Returned+1, 0; p.without == newNumber {
+		if p.Lent, p.Due = max(peer.Returned, p.Ended)+1, 0; p.without == newNumber {
 			p.Lent = 1
 		}
 	case p.Lent != 0:
 		// A fixed index, because a busy leader's log is always a little longer.
 		if p.Due = cmp.Or(p.Due, peer.Index); p.Index >= p.Due || p.without == awaitLog {
-			p.Lent, p.Due = 0, 0
+			p.Lent, p.Due, p.Ended = 0, 0, max(p.Ended, peer.Returned)
 		}
 	}
 }

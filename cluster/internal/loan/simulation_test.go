@@ -139,6 +139,7 @@ func (d *director) peerLoop() {
 		if d.read(&d.own, 3); !d.answered {
 			hello = nil
 		}
+		d.check(!d.own.Restored(hello), "a sound disk is taken for a restored one")
 		if d.decided = d.own.Next(hello); d.tellsFirst {
 			d.told = d.decided
 		}
