@@ -34,6 +34,13 @@ func testAlone(t *testing.T, browser *chromium) {
 	p.await("document.querySelector('#faults').hidden", "true")
 	p.await(buttons, "")
 
+	c.change(func() { // d2 has stopped cleanly
+		c.status.Leader, c.status.Nodes[0].Pair = "d1", &api.PairStatus{Peer: "d2", ChangesAlone: true, Paths: []api.BeaconPath{}}
+		c.status.Serving = &api.Serving{Node: "d1", Alone: true, Cause: "d2 has stopped", Changes: "changes are accepted"}
+	})
+	p.shows("#reason", "d2 has stopped; changes are accepted – start d2")
+	p.await(buttons+".includes('Undo')", "true")
+
 	c.change(func() { // worse news takes the banner
 		c.status.Judgement = &api.Judgement{State: api.JudgedAttention, Service: api.ServicePartial, Title: "no server in web"}
 	})

@@ -97,6 +97,18 @@ func TestSetupOfPair(t *testing.T) {
 	}
 }
 
+func TestSetupWithChangesAlone(t *testing.T) {
+	c := newCLI(t)
+	_, one, out := c.setUp("--interface", "lo", "--others", "10.9.0.12", "--pair", "--changes-alone")
+	if _, two, _ := c.setUp(printed(t, out, false)...); !one.Cluster.ChangesAlone || !two.Cluster.ChangesAlone {
+		t.Errorf("configurations %+v and %+v, output %s", one.Cluster, two.Cluster, out)
+	}
+	_, errOut, code := c.run("", "setup", "--config", t.TempDir()+"/config.yaml", "--interface", "lo", "--others", "10.9.0.12", "--changes-alone")
+	if code == 0 || !strings.Contains(errOut, "needs --pair") {
+		t.Errorf("without --pair: exit %d, %s", code, errOut)
+	}
+}
+
 func TestSetupOfOneDirector(t *testing.T) {
 	c := newCLI(t)
 	_, one, out := c.setUp("--interface", "lo", "--others", "none")

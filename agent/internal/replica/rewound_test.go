@@ -2,6 +2,7 @@ package replica
 
 import (
 	"testing"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
@@ -12,6 +13,8 @@ import (
 type rewound struct{ firstRelease }
 
 func (rewound) Rewound() bool { return true }
+
+func (rewound) Outdated() (time.Time, bool) { return time.Time{}, false }
 
 func TestEarlySnapshotCountsOnlyAfterCatchingUp(t *testing.T) {
 	machine := fsm.New(nil)
