@@ -28,8 +28,8 @@ var register = ipvs.ServiceMarked(ipvs.IPv4, 1)
 
 // A recorder sends requests, and keeps their history. It is safe for concurrent use.
 type recorder struct {
+	setup
 	t     *testing.T
-	pair  bool
 	began time.Time
 	ids   atomic.Int64
 
@@ -59,6 +59,9 @@ func (r *recorder) send(ctx context.Context, client int, n *node, in request) an
 	o := operation{client: client, node: n.name, in: in, begin: r.now()}
 	out, err := call(ctx, n.api, in)
 	o.end = r.now()
+	if out.outdated && !r.changesAlone {
+		r.t.Errorf("%s marks a read as outdated, without cluster.changes_alone", n.name)
+	}
 	if err != nil {
 		out = answer{outcome: r.outcomeOf(in, err)}
 	} else if r.pair && (in.verb == staleRead || out.alone != "") {
@@ -80,8 +83,9 @@ func call(ctx context.Context, agent *api.Client, in request) (answer, error) {
 	service := ipvs.Service{Key: register, Scheduler: "rr", Comment: in.id}
 	switch in.verb {
 	case read, staleRead:
-		view, err := agent.Table(ctx, in.verb == staleRead)
-		out := answer{outcome: done, revision: view.Revision, alone: view.Alone}
+		outdated := false
+		view, err := agent.Table(api.OnOutdated(ctx, func() { outdated = true }), in.verb == staleRead)
+		out := answer{outcome: done, revision: view.Revision, alone: view.Alone, outdated: outdated}
 		if s := view.Table.Service(register); s != nil {
 			out.value = s.Comment
 		}

@@ -35,9 +35,15 @@ type node struct {
 	agent                                  *lab.Process // nil: the test expects it to be down
 }
 
+// A setup is a kind of cluster, and what happens to it.
+type setup struct {
+	pair, changesAlone bool
+	faults             []fault
+}
+
 type cluster struct {
+	setup
 	t     *testing.T
-	pair  bool
 	nodes []*node
 }
 
@@ -49,11 +55,14 @@ func must(t *testing.T, err error) {
 }
 
 // startCluster starts three agents or a pair, which write their logs to the directory logs.
-func startCluster(t *testing.T, logs string, pair bool) *cluster {
-	c := &cluster{t: t, pair: pair}
+func startCluster(t *testing.T, logs string, s setup) *cluster {
+	c := &cluster{t: t, setup: s}
 	size, settings := 3, "join: [10.9.0.1, 10.9.0.2, 10.9.0.3], expect: 3}"
-	if pair {
+	if s.pair {
 		size, settings = 2, "join: [10.9.0.1, 10.9.0.2], pair: true}\nvip: {interface: eth0}"
+	}
+	if s.changesAlone {
+		settings = "changes_alone: after-stop, " + settings
 	}
 	network := lab.New(t, segment)
 	addHost := func(name, address string) string {

@@ -17,6 +17,9 @@
 // leadership. A read that is marked because a director serves alone counts as a stale read, but must have every
 // acknowledged write. A stale read from a pair may show a write that is committed only later.
 //
+// TestUnderFaultsWithChangesAlone gives a pair cluster.changes_alone. It stops either half and both, kills the survivor,
+// and boots each alone. The survivor must accept writes, and only a read that api.OnOutdated marks may lack them.
+//
 // Power loss, snapshots sent to a follower, changes of membership, tables of several log entries
 // and confirmations are not covered.
 //

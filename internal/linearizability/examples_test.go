@@ -22,6 +22,7 @@ func TestModel(t *testing.T) {
 		o.out.ahead, o.out.alone = true, alone
 		return o
 	}
+	outdated := func(o operation) operation { o.out.outdated = true; return o }
 	slow := func(o operation) operation { o.end = 1000; return o }
 	a, b := request{verb: replace, id: "a"}, request{verb: edit, id: "b"}
 	x, y, back := request{swap, "x", 1}, request{swap, "y", 1}, request{rollback, "r", 1}
@@ -49,6 +50,8 @@ func TestModel(t *testing.T) {
 		{"marked read of a write that is never committed", illegal, ops{gets(b, unknown, 0), ahead("d1", "b", 5), gets(b, done, 6)}},
 		{"marked read of a refused write", illegal, ops{gets(b, refused, 0), ahead("d1", "b", 5), written}},
 		{"marked read without an acknowledged write", illegal, ops{written, ahead("d1", "a", 1)}},
+		{"outdated read without an acknowledged write", legal, ops{written, outdated(ahead("d1", "a", 1))}},
+		{"outdated read of a wrong value", illegal, ops{written, outdated(ahead("d1", "b", 1))}},
 		{"old stale read from a pair", legal, ops{written, ahead("", "a", 1)}},
 		{"one swap wins", legal, ops{slow(gets(x, conflict, 0)), gets(y, done, 2)}},
 		{"two swaps win", illegal, ops{slow(gets(x, done, 3)), gets(y, done, 2)}},

@@ -52,6 +52,7 @@ type answer struct {
 	changed  bool   // by a write
 	ahead    bool   // a stale read from a pair, which may show writes that are committed later
 	alone    string // the mark on a read: this director serves alone
+	outdated bool   // another mark: the read may lack acknowledged writes
 }
 
 type operation struct {

@@ -64,11 +64,11 @@ func (r *round) awaitAlone(n *node, servers ...*node) {
 }
 
 // readsAheadInTime checks the times of the reads that may show uncommitted writes. None shows a write before its request,
-// and a marked one has every revision that was acknowledged before it began.
+// and a marked one has every revision that was acknowledged before it began, unless it is also marked as outdated.
 func readsAheadInTime(history []operation) bool {
 	for _, r := range history {
 		if r.out.ahead && slices.ContainsFunc(history, func(o operation) bool {
-			misses := r.out.alone != "" && !o.out.ahead && o.end < r.begin && o.out.revision > r.out.revision
+			misses := r.out.alone != "" && !r.out.outdated && !o.out.ahead && o.end < r.begin && o.out.revision > r.out.revision
 			foresees := o.out.changed && o.out.outcome != repeated && o.out.revision == r.out.revision && o.begin > r.end
 			return misses || foresees
 		}) {

@@ -25,18 +25,22 @@ const (
 	longPasses = 3
 )
 
-func TestUnderFaults(t *testing.T) { runRounds(t, false) }
+func TestUnderFaults(t *testing.T) { runRounds(t, setup{faults: faults}) }
 
-func TestUnderFaultsOfAPair(t *testing.T) { runRounds(t, true) }
+func TestUnderFaultsOfAPair(t *testing.T) { runRounds(t, setup{pair: true, faults: pairFaults}) }
 
-func runRounds(t *testing.T, pair bool) {
+func TestUnderFaultsWithChangesAlone(t *testing.T) {
+	runRounds(t, setup{pair: true, changesAlone: true, faults: loanFaults})
+}
+
+func runRounds(t *testing.T, s setup) {
 	testenv.Need(t, testenv.Netns)
 	if !filepath.IsAbs(os.Getenv("IPVS_HA_BIN")) {
 		t.Fatal("IPVS_HA_BIN must be the absolute path of ipvs-ha")
 	}
 	first := number(t, "IPVS_HA_SEED", 1+rand.Uint64N(1e6))
 	for i := range number(t, "IPVS_HA_ROUNDS", 1) {
-		if !t.Run(fmt.Sprint("seed ", first+i), func(t *testing.T) { runRound(t, first+i, pair) }) {
+		if !t.Run(fmt.Sprint("seed ", first+i), func(t *testing.T) { runRound(t, first+i, s) }) {
 			break
 		}
 	}
@@ -62,7 +66,7 @@ type round struct {
 	struck  []porcupine.Annotation
 }
 
-func runRound(t *testing.T, seed uint64, pair bool) {
+func runRound(t *testing.T, seed uint64, s setup) {
 	evidence, err := os.MkdirTemp("", "ipvs-ha-linearizability-")
 	must(t, err)
 	t.Cleanup(func() {
@@ -72,7 +76,7 @@ func runRound(t *testing.T, seed uint64, pair bool) {
 		}
 		must(t, os.RemoveAll(evidence))
 	})
-	r := &round{cluster: startCluster(t, evidence, pair), clients: &recorder{t: t, pair: pair, began: time.Now()}, dice: rand.New(rand.NewPCG(seed, 0))}
+	r := &round{cluster: startCluster(t, evidence, s), clients: &recorder{t: t, setup: s, began: time.Now()}, dice: rand.New(rand.NewPCG(seed, 0))}
 	defer r.judge(filepath.Join(evidence, "history.html")) // also if the round gets stuck
 	r.exercise()
 	for i, in := range unsettled(r.clients.history()) {
@@ -116,10 +120,7 @@ func (r *round) exercise() {
 }
 
 func (r *round) injectFaults() {
-	faults := faults
-	if r.pair {
-		faults = pairFaults
-	}
+	faults := r.faults
 	for _, i := range r.dice.Perm(len(faults)) {
 		leader, a, b := r.roles()
 		r.t.Logf("%s: %s (%s leads)", time.Now().Format("15:04:05.000"), faults[i].name, leader.name)
@@ -209,7 +210,9 @@ func (r *round) judge(picture string) {
 	switch result {
 	case porcupine.Ok:
 		spoil, how := withoutStaleReads, "stale reads as ordinary ones"
-		if r.pair { // its stale reads are rarely old
+		if r.changesAlone {
+			spoil, how = withoutOutdatedMarks, "no read marked as outdated"
+		} else if r.pair { // its stale reads are rarely old
 			spoil, how = withForgetfulRead, "a marked read that lacks changes"
 		}
 		spoil(history)
