@@ -105,7 +105,7 @@ func (r *run) try(args ...string) (status int) {
 func (r *run) setDrained(h *host, command string, want fact) {
 	before := r.tenures(h)
 	status := r.try(command, h.name)
-	if status == 0 || status == 4 {
+	if (status == 0 || status == 4) && !r.some((*host).mayHaveLent) { // a lender may boot without knowing of it
 		h.drained = want
 	} else if h.drained != want {
 		h.drained = perhaps

@@ -24,6 +24,7 @@ type feature struct {
 	look     func(*run, *view) // does what the network would do, and adds to a view
 	check    func(*run, *view) error
 	begin    func(*run) // before each episode
+	settle   func(*run) // after each step
 }
 
 // choices are the effects of features that actions and rules depend on.
@@ -60,6 +61,8 @@ var features = []feature{
 	{name: "optional", odds: 0.5, fits: knowsOptional, choose: chooseReader},
 	// What the last two have in common.
 	{name: "ties", odds: 1, fits: hasTies, prepare: addTies, director: trackTies, begin: findDrifter, look: visitTies, check: tiesHold},
+	{name: "changes-alone", odds: 0.6, fits: fitsChangesAlone, director: allowChangesAlone, check: loansReported, settle: tryChanges},
+	{name: "one-sided", odds: 0.2, fits: with("changes-alone")}, // d2 lacks that key
 	// These three change the service.
 	{name: "snat", odds: 0.6, fits: func(r *run) bool { return r.ipvs }},
 	{name: "pool", odds: 0.5, fits: func(r *run) bool { return r.has("snat") && knowsOptional(r) }}, // one release brought both

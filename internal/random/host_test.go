@@ -29,6 +29,7 @@ type host struct {
 	spared  bool // its agent runs to the end
 	dir     string
 	config  object
+	boots   int
 
 	ns      string         // its name in the lab; empty: the power is off
 	agent   *lab.Process   // nil: not started
@@ -120,6 +121,7 @@ func (r *run) newSecret() string {
 // boot switches a host on, with an empty kernel. It does not start the agent.
 func (r *run) boot(h *host) {
 	r.note("boot %s", h)
+	h.boots++
 	h.ns, h.cold = r.newMachine(h.name, h.number), true
 	if r.clusterNetwork {
 		r.network.Link("eth1", h.ns, "eth1", nil, r.clusterAddress(h)+"/24")
@@ -178,10 +180,16 @@ func (r *run) start(h *host) {
 	r.note("start %s", h)
 	r.writeJSON(h.file("config.yaml"), h.config)
 	h.agent, h.settled = r.spawn(h, "agent"), false
+	r.doubtLoans()
+	// Each boot gives eth1 another hardware address, and an agent that may be a copy gives up its peer's vote.
+	if peer := r.peer(h); peer != nil && r.clusterNetwork && h.boots > 1 {
+		peer.lent = min(peer.lent, perhaps)
+	}
 }
 
 // stop ends the agent with SIGTERM or SIGKILL.
 func (r *run) stop(h *host, signal syscall.Signal) {
+	calm, began := r.calm, time.Now()
 	r.note("%s: %s", h, signal)
 	agent := h.agent
 	h.agent, h.paused = nil, false
@@ -191,6 +199,9 @@ func (r *run) stop(h *host, signal syscall.Signal) {
 	// The status is -1 if the signal came before the program could handle it.
 	if status := agent.ProcessState.ExitCode(); signal == syscall.SIGTERM && status > 0 && h.standing == member {
 		r.fail("%s has stopped with status %d", h, status)
+	}
+	if signal == syscall.SIGTERM {
+		r.lend(h, began, calm && !r.watch.stopped())
 	}
 }
 

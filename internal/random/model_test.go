@@ -3,6 +3,7 @@ package random
 import (
 	"math/bits"
 	"slices"
+	"time"
 )
 
 // The model is what the test knows from its own actions. Where the manual allows several outcomes, it demands none.
@@ -39,6 +40,9 @@ type condition struct {
 	spare      bool // it has given up its vote
 	settled    bool // its agent has seen the whole network work
 	cold       bool // it has booted since the held connections were opened
+
+	lent   fact      // it has stopped so that its peer accepts changes alone, and has not caught up since
+	lentAt time.Time // it has all writes that were acknowledged before
 }
 
 // situation is what the actions have done to the cluster as a whole.
@@ -47,6 +51,7 @@ type situation struct {
 	primary *host // nil: the VIPs follow no primary
 	stale   *host // a former primary that still takes itself for one
 	drift   drift
+	calm    bool   // it was intact after the last step, and nothing was done since
 	frozen  bool   // the writer rests
 	deaf    bool   // the halves of a pair reject each other's beacons
 	rivals  bool   // each half of a pair is a cluster. One leaves all groups to the other, and cannot tell whether that is their primary

@@ -76,6 +76,7 @@ type cut struct {
 
 // program makes the switch drop what the model says.
 func (r *run) program() {
+	r.doubtLoans()
 	if r.contactLost() {
 		r.excuse(true)
 	}
@@ -97,6 +98,7 @@ func (r *run) program() {
 func (r *run) cable(h *host, connected bool) {
 	r.note("cables of %s connected: %t", h, connected)
 	h.unplugged = !connected
+	r.doubtLoans()
 	if r.contactLost() {
 		r.excuse(true)
 	}

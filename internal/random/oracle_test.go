@@ -58,7 +58,11 @@ var frontVIP = regexp.MustCompile(`10\.77\.\d+\.\d+`)
 
 func noLostWrite(r *run, v *view) error {
 	for _, h := range v.owners {
-		if err := r.writer.compare(h.vips()); err != nil && h.standing != stranger {
+		until := time.Now()
+		if v.outdated(h) {
+			until = h.lentAt
+		}
+		if err := r.writer.compare(h.vips(), until); err != nil && h.standing != stranger {
 			return fmt.Errorf("the owner %s %w", h, err)
 		}
 	}
@@ -68,7 +72,7 @@ func noLostWrite(r *run, v *view) error {
 	for _, h := range r.where((*host).answers) {
 		table, err := h.get("/v1/table?stale=true")
 		if err == nil {
-			err = r.writer.compare(frontVIP.FindAllString(string(table), -1))
+			err = r.writer.compare(frontVIP.FindAllString(string(table), -1), time.Now())
 		}
 		if err != nil {
 			return fmt.Errorf("the table on %s: %w", h, err)
@@ -129,7 +133,7 @@ func firstLineIsTrue(r *run, v *view) error {
 
 func checkPasses(r *run, v *view) error {
 	for h, verdict := range v.verdicts {
-		if r.mustPass() && !verdict.passes {
+		if r.mustPass() && !verdict.passes && !v.outdated(h) {
 			return fmt.Errorf("it fails on %s: %s", h, verdict.text)
 		}
 	}
@@ -244,6 +248,12 @@ func (r *run) settle(v *view) {
 	for _, h := range r.hosts {
 		h.settled = h.settled || r.intact()
 	}
+	for _, f := range r.features {
+		if f.settle != nil {
+			f.settle(r)
+		}
+	}
+	r.calm = r.intact()
 	if !r.frozen {
 		r.writer.use(r.where((*host).answers))
 	}

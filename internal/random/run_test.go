@@ -210,6 +210,15 @@ func (r *run) episode(number int) {
 			r.judge()
 		}
 	}
+	r.heal()
+	// These come on top, so that a seed has the same episodes with and without the key.
+	if extra := r.fitting(loanStories); !r.lasting && len(extra) > 0 && (len(stories)+len(actions) == 0 || draw.IntN(3) == 0) {
+		perform(weighted(draw, extra))
+		r.heal()
+	}
+}
+
+func (r *run) heal() {
 	r.note("== repair")
 	r.repair()
 	r.judge()
@@ -242,7 +251,9 @@ func (r *run) every(pause time.Duration, do func()) {
 	})
 }
 
+// note adds to the trace. Every action does, so any line but a heading ends the calm.
 func (r *run) note(format string, args ...any) {
+	r.calm = r.calm && strings.HasPrefix(format, "==")
 	r.trace = append(r.trace, time.Now().Format(clock)+" "+fmt.Sprintf(format, args...))
 }
 

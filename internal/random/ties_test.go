@@ -79,20 +79,24 @@ func chooseDatabases(r *run) {
 
 func chooseReader(r *run) { r.addTie("replica", readerVIP, true) }
 
-// knowsOptional reports whether the program accepts the key optional. Only another version than this one may refuse it.
 func knowsOptional(r *run) bool {
+	return r.knows("optional", "track: [{file: /run/replica, optional: true}]")
+}
+
+// knows reports whether the program accepts the key in the example. Only another version than this one may refuse it.
+func (r *run) knows(key, example string) bool {
 	h := &host{dir: r.dir}
 	validate := h.command(context.Background(), "validate", "--kind", "config", "-f", "-")
-	validate.Stdin = strings.NewReader("track: [{file: /run/replica, optional: true}]")
+	validate.Stdin = strings.NewReader(example)
 	out, _ := validate.CombinedOutput() // other keys are missing, so it always fails
-	if !strings.Contains(string(out), "optional: unknown key") {
+	if !strings.Contains(string(out), key+": unknown key") {
 		return true
 	}
 	version, _ := h.ask("version")
 	if strings.Contains(version, release.Version) {
 		r.t.Fatalf("%s%s", version, out)
 	}
-	r.t.Logf("no optional check is drawn, because this program does not know the key: %s", version)
+	r.t.Logf("%s is not drawn, because this program does not know the key: %s", key, version)
 	return false
 }
 

@@ -63,6 +63,13 @@ type nodeStatus struct {
 	Name                     string
 	Voter, Drained, Eligible bool
 	Preference               int
+	Pair                     pairStatus
+}
+
+// pairStatus is empty before 0.5.0.
+type pairStatus struct {
+	ChangesAlone bool `json:"changes_alone"`
+	Outdated     bool
 }
 
 func (s status) node(h *host) (nodeStatus, bool) {
