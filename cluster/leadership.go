@@ -333,6 +333,9 @@ func (l *leadership) leave() {
 	ctx, cancel := context.WithTimeout(l.work, l.transferTimeout()+2*askTimeout)
 	defer cancel()
 	_, err := onLeader(ctx, l.base, func(ctx context.Context) (struct{}, error) {
+		if l.holdsVote() {
+			return struct{}{}, nil
+		}
 		best, ok := l.bestVoter(ctx, true)
 		if !ok || !l.raft.isLeader() {
 			return struct{}{}, nil

@@ -152,7 +152,10 @@ func (l *lending) awaitEnd() {
 
 // lend offers this stopping node's vote, and waits for the outcome.
 func (l *lending) lend() {
-	if _, two := l.otherHalf(); !two || !l.wantsLoans() || !l.raft.paired.Load() {
+	if _, two := l.otherHalf(); !two || !l.wantsLoans() {
+		return
+	}
+	if l.holdsVote() || !l.hearsPeer() { // nobody else serves, so a wait would prolong the outage
 		return
 	}
 	l.offers.Store(true)
@@ -164,14 +167,14 @@ func (l *lending) lend() {
 	l.log.Info("this director stops", "peer_accepts_changes", taken)
 }
 
-// await returns when done is true, the peer does not answer, or loanTimeout has passed.
+// await returns when done is true, the peer gives no sign of life, or loanTimeout has passed.
 func (l *lending) await(done func(own, other loan.Party) bool) {
 	ctx, cancel := context.WithTimeout(l.work, loanTimeout)
 	defer cancel()
 	for to := l.identity.Get().Peer; ; {
 		l.wakePeers.Send()
-		h, err := l.requests.hello(ctx, to.ID, to.Address)
-		if err != nil || done(l.party(l.identity.Get()), *h.party()) || !notify.Sleep(ctx, pollInterval) {
+		h, err := l.greet(ctx, to)
+		if err != nil && !l.hearsPeer() || err == nil && done(l.party(l.identity.Get()), *h.party()) || !notify.Sleep(ctx, pollInterval) {
 			return
 		}
 	}
