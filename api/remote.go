@@ -82,7 +82,7 @@ func (s *Server) identifyToken(conn net.Conn, r *http.Request) (Caller, error) {
 	t, found := s.agent.FindToken(credential.Secret)
 	switch {
 	case !found && !known:
-		return nil, NewProblem(NoLeader, "this node has just started, and cannot check tokens until it has heard from a leader; try again, or use another node")
+		return nil, NewProblem(NoLeader, "this node has just started, or has an old table, and cannot check tokens until it has heard from a leader; try again, or use another node")
 	case !found:
 		return nil, NewProblem(Unauthenticated, "the token is unknown or revoked")
 	case t.Expired(time.Now()):

@@ -14,7 +14,7 @@ import (
 
 const (
 	loanTimeout = 1800 * time.Millisecond // for each of the two waits that a loan adds to a stop
-	// lenderPatience is how long the holder hears a lender's beacons before it returns the vote without an answer. A
+	// lenderPatience is how long the holder hears a lender's beacons without an answer before it stops using the vote. A
 	// leader that cannot reach a running peer must step down, or the VIPs could not move there.
 	lenderPatience = 3 * time.Second
 )
@@ -39,11 +39,13 @@ func (b *base) wantsLoans() bool {
 // standsIn reports whether this node agrees to everything in the name of the member with that id. See raft.md: stand-in.
 func (b *base) standsIn(id string) bool {
 	rec := b.identity.Get()
-	return rec.Recovering || rec.Loan.Held != 0 && id == rec.Peer.ID && b.wantsLoans()
+	return rec.Recovering || id == rec.Peer.ID && b.holdsVote()
 }
 
 // holdsVote reports whether this node commits alone, with the vote of its stopped peer.
-func (b *base) holdsVote() bool { return b.identity.Get().Loan.Held != 0 && b.wantsLoans() }
+func (b *base) holdsVote() bool {
+	return b.identity.Get().Loan.Held != 0 && b.wantsLoans() && !b.lenderRuns.Load()
+}
 
 func (b *base) hasLent() bool { return b.identity.Get().Loan.Lent != 0 }
 
@@ -89,9 +91,11 @@ func (l *lending) update(ctx context.Context, answers map[string]hello) (soon bo
 	if other != nil && other.Offers || own.Open() && !l.hearsPeer() {
 		l.unheard.Store(new(time.Now()))
 	}
-	_, two := l.otherHalf() // false: the peer was removed, or is still joining
-	if !two || own.Held != 0 && time.Since(*l.unheard.Load()) > lenderPatience {
-		own.Wants = false
+	l.lenderRuns.Store(own.Held != 0 && time.Since(*l.unheard.Load()) > lenderPatience)
+	_, two := l.otherHalf()                                // false: the peer was removed, or is still joining
+	if own.Wants = own.Wants && two; two && other == nil { // only an answer can show that this disk was restored
+		l.talks = false
+		return false, nil
 	}
 	next := own.Next(other)
 	if soon = other != nil && (own.Open() || next.Open() || other.Open()); soon && (!l.talks || next != rec.Loan) {
@@ -155,7 +159,7 @@ func (l *lending) lend() {
 	if _, two := l.otherHalf(); !two || !l.wantsLoans() {
 		return
 	}
-	if l.holdsVote() || !l.hearsPeer() { // nobody else serves, so a wait would prolong the outage
+	if l.holdsVote() || !l.hearsPeer() && !l.party(l.identity.Get()).Follows { // nobody else serves, so a wait would prolong the outage
 		return
 	}
 	l.offers.Store(true)
@@ -186,7 +190,9 @@ func (l *lending) obstacle() string {
 	switch other := l.book.lastAnswers()[to.ID].party(); {
 	case wants && !l.cfg.Pair.Wanted:
 		return "cluster.changes_alone has no effect without cluster.pair"
-	case wants && other != nil && !other.Wants:
+	case wants && other != nil && other.Older && l.book.lastAnswers()[to.ID].Paired:
+		return fmt.Sprintf("cluster.changes_alone has no effect until %s is upgraded", to.Name)
+	case wants && other != nil && !other.Older && !other.Wants:
 		return fmt.Sprintf("cluster.changes_alone has no effect, because %s does not set it", to.Name)
 	}
 	return ""

@@ -27,7 +27,7 @@ type transport struct {
 	awaited   sync.Map // the ids of the peers that awaitPeer waits for
 	// standsIn reports whether the transport sends nothing, and agrees in the name of that peer. See base.standsIn.
 	standsIn func(id string) bool
-	hasLent  func() bool // this node then asks for no votes; see package loan
+	inLoan   func() bool // this node then asks its peer for no votes; see package loan
 	notifier commitNotifier
 	beats    heartbeats    // to followers
 	heard    leaderContact // from the leader
@@ -90,7 +90,7 @@ func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 		resp.Term, resp.Granted = args.Term, true
 		return nil
 	}
-	if t.hasLent() {
+	if t.inLoan() {
 		return nil
 	}
 	return retryStale(func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
@@ -103,7 +103,7 @@ func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 		return nil
 	}
 	// A candidate votes for itself, so its own promise counts too.
-	if t.hasLent() || !readLease(t.lease, func(m *lease.Machine) bool { return m.MayPreVote(t.lease.id) }) {
+	if t.inLoan() || !readLease(t.lease, func(m *lease.Machine) bool { return m.MayPreVote(t.lease.id) }) {
 		return nil
 	}
 	return retryStale(func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })

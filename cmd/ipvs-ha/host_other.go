@@ -22,7 +22,7 @@ func turnCommand() *cobra.Command    { return linuxCommand("turn") }
 func doctorCommand(*options) *cobra.Command    { return linuxCommand("doctor") }
 func addMemberCommand(*options) *cobra.Command { return linuxCommand("add") }
 
-func recoverStopped(*cobra.Command, string, []string, bool) error {
+func recoverStopped(*cobra.Command, string, []string, bool, bool) error {
 	return needsLinux("recover --config")
 }
 

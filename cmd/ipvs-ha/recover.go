@@ -60,13 +60,13 @@ Without --yes, recover only prints what it would do.`,
 			case o.api != "" || o.cluster != "":
 				return usagef("recover: --config is for a stopped node of this host, and --api and --cluster are for a running one; leave one out")
 			}
-			return recoverStopped(cmd, file, dead, yes)
+			return recoverStopped(cmd, file, dead, yes, force)
 		},
 	}
 	configFlag(cmd, &file)
 	cmd.Flags().StringSliceVar(&dead, "dead", nil, "all lost `nodes`, by name or id, separated by commas")
 	cmd.Flags().BoolVar(&yes, "yes", false, "start the new cluster instead of printing the plan")
-	cmd.Flags().BoolVar(&force, "force", false, "recover the running half of a pair although its table may be old")
+	cmd.Flags().BoolVar(&force, "force", false, "recover half of a pair although its table may be old")
 	return cmd
 }
 
@@ -93,6 +93,8 @@ const outdatedWarning = `Warning: the table of this director may be old. The cha
 this one was stopped are lost by a recovery, even if that peer returns later.
 `
 
+var errOutdated = errors.New("recover: nothing was changed; start the other director, or add --force to give its changes up")
+
 // recoverPair recovers the running half of a pair.
 func recoverPair(ctx context.Context, w io.Writer, client *api.Client, dead string, yes, force bool) error {
 	outdated, loss, flags := false, " No acknowledged change is lost.", "--yes"
@@ -103,7 +105,7 @@ func recoverPair(ctx context.Context, w io.Writer, client *api.Client, dead stri
 	if outdated {
 		loss, flags = "", "--yes --force"
 		if fmt.Fprint(w, outdatedWarning, "\n"); yes && !force {
-			return fmt.Errorf("recover: nothing was changed; start %s, or add --force to give those changes up", dead)
+			return errOutdated
 		}
 	}
 	if yes {

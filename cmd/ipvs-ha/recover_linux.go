@@ -15,7 +15,7 @@ import (
 )
 
 // recoverStopped recovers the stopped node of this host whose configuration is in file.
-func recoverStopped(cmd *cobra.Command, file string, dead []string, yes bool) (err error) {
+func recoverStopped(cmd *cobra.Command, file string, dead []string, yes, force bool) (err error) {
 	cfg, err := loadConfig(cmd, file)
 	if err != nil {
 		return err
@@ -37,6 +37,9 @@ func recoverStopped(cmd *cobra.Command, file string, dead []string, yes bool) (e
 	if !yes {
 		fmt.Fprintln(out, "\nNothing was changed. To start the new cluster, run the command again with --yes.")
 		return nil
+	}
+	if r.Outdated && !force {
+		return errOutdated
 	}
 	id, err := r.Run()
 	if err != nil {

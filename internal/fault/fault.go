@@ -59,6 +59,9 @@ func (f Fault) Severity(now time.Time, active bool) Severity {
 // The active director has the same advantage at the end of f. So a fault that affects all directors causes no
 // failover, either when it begins or when it ends.
 func (f Fault) HeadStart() time.Duration {
+	if f.Code == OldTable { // its grace is for catching up; every planned restart has this fault for a moment
+		return 0
+	}
 	after := f.Code.Rule().CountsAfter
 	return after.Active + f.Lag - after.Standby
 }

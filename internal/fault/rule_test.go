@@ -112,6 +112,7 @@ func TestHeadStart(t *testing.T) {
 		fault Fault
 		want  time.Duration
 	}{
+		{Fault{Code: OldTable}, 0},
 		{Fault{Code: TrackedGateway, Lag: time.Second}, 4 * time.Second},
 		{Fault{Code: Refused}, 2 * time.Second},
 		{Fault{Code: VIPLink}, 0},

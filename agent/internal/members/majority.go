@@ -53,6 +53,9 @@ func (c census) left() int { return c.voters - len(c.drained) - len(c.silent) }
 func (c census) endangered() bool { return c.voters > 1 && len(c.drained) > 0 && c.left() < c.needed }
 
 func (c census) String() string {
+	if c.needed == 1 && len(c.silent) == 1 {
+		return fmt.Sprintf("%s is the only director that runs, so it keeps the VIPs; first start %s", c.drained[0], c.silent[0])
+	}
 	text := fmt.Sprintf("stopping the drained %s would lose the majority, and nobody would have the VIPs: %d of %d voters would remain",
 		strings.Join(c.drained, ", "), c.left(), c.voters)
 	if len(c.silent) > 0 {

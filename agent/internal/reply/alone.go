@@ -35,7 +35,7 @@ func Alone(state cluster.State) *Lone {
 		l.Node, l.Other = l.Other, l.Node
 	}
 	if p.ChangesAlone {
-		l.Changes = fmt.Sprintf("changes are accepted, and are on one disk only until %s returns", p.PeerName)
+		l.Changes = OneDisk(p)
 	} else if p.Outdated {
 		l.Changes = fmt.Sprintf("the table on %s may be old, and changes are refused there", self)
 	}
@@ -63,6 +63,11 @@ func Alone(state cluster.State) *Lone {
 		l.Remedy = "check again in a moment; then look for a firewall on cluster.port, and for errors in the logs of both agents"
 	}
 	return l
+}
+
+// OneDisk says what becomes of changes while p.ChangesAlone is set.
+func OneDisk(p cluster.PairState) string {
+	return "changes are accepted, and are on one disk only until " + p.PeerName + " returns"
 }
 
 // PeerAnswers reports whether the other half of a pair has lately answered on the cluster port.

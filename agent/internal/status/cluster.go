@@ -217,6 +217,8 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 			f.Message, f.Remedy = "is in another cluster", ""
 		} else if p := v.state.Pair; m.ID == p.Peer && p.HearsPeer {
 			f.Message, f.Remedy = "cannot be reached, but its beacons are heard", "repair the network, or open cluster.port"
+		} else if m.ID == p.Peer && p.ChangesAlone {
+			f.Message, f.Remedy = "has stopped", "start its agent"
 		}
 		f.Blocks = n.Role == api.RoleDirector
 		if voters, missing := v.quorum(); voters > 2 && m.Voter && serving != nil && voters-len(missing) == voters/2+1 {

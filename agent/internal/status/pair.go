@@ -97,6 +97,11 @@ func (v view) rejectsPeer() bool {
 // aloneFaults returns a fault if one half of a pair serves alone.
 func (v view) aloneFaults() []api.Fault {
 	lone := v.lone()
+	if lone == nil && v.state.Pair.ChangesAlone { // for example, the replica of a database
+		f := reply.Fault(fault.ServesAlone, v.node+" is alone; "+reply.OneDisk(v.state.Pair))
+		f.Severity, f.Remedy = api.Note, ""
+		return []api.Fault{f}
+	}
 	over := func(n api.NodeStatus) bool { return n.Name == lone.Node && n.Pair != nil && !n.Pair.Alone } // newer than its beacon
 	if lone == nil || v.state.Pair.Rival || slices.ContainsFunc(v.nodes, over) {
 		return nil
