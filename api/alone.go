@@ -11,6 +11,7 @@ const headerOutdated = "Ipvs-Ha-Outdated"
 type (
 	aloneKey    struct{}
 	outdatedKey struct{}
+	forceKey    struct{}
 )
 
 // OnAlone returns a context for calls of a Client or an Agent. If such a call reads while half of a pair serves
@@ -40,3 +41,11 @@ func NoteOutdated(ctx context.Context) {
 		note()
 	}
 }
+
+// ForceRecovery returns a context for Recoverer.Recover. Without force, a director whose table may be old refuses.
+func ForceRecovery(ctx context.Context, force bool) context.Context {
+	return context.WithValue(ctx, forceKey{}, force)
+}
+
+// RecoveryForced returns the argument of ForceRecovery, or false.
+func RecoveryForced(ctx context.Context) bool { return ctx.Value(forceKey{}) == true }

@@ -71,12 +71,16 @@ func (rs *resources) postRecover(dryRun bool) func(http.ResponseWriter, *http.Re
 		if dead == "" {
 			return NewProblem(Malformed, "dead is missing: name the other half of the pair")
 		}
+		force, err := boolQuery(r, "force")
+		if err != nil {
+			return err
+		}
 		agent, ok := rs.agent.(Recoverer)
 		if !ok {
 			return NewProblem(Refused, "this agent cannot recover a pair")
 		}
 		return done(w, perform(rs.agent, r, operation{kind: EventDeclaredDead, did: "declared " + dead + " dead"}, func(ctx context.Context) (bool, error) {
-			return !dryRun, agent.Recover(ctx, dead, dryRun)
+			return !dryRun, agent.Recover(ForceRecovery(ctx, force), dead, dryRun)
 		}))
 	}
 }
@@ -87,7 +91,10 @@ func (c *Client) Recover(ctx context.Context, dead string, dryRun bool) error {
 	if dryRun {
 		path += "/plan"
 	}
-	return c.act(ctx, http.MethodPost, path+"?dead="+url.QueryEscape(dead))
+	if path += "?dead=" + url.QueryEscape(dead); RecoveryForced(ctx) && !dryRun {
+		path += "&force=true"
+	}
+	return c.act(ctx, http.MethodPost, path)
 }
 
 func (rs *resources) patchMember(w http.ResponseWriter, r *http.Request) error {

@@ -16,7 +16,7 @@ info:
 
     With cluster.changes_alone, changes and reads work as usual while the other half is cleanly stopped. Until that half has caught up, it
     may lack acknowledged changes. Its answers to the reads above, to stale reads and to a recovery or its plan then have the header
-    Ipvs-Ha-Outdated. Ask for the plan first: such a recovery loses those changes.
+    Ipvs-Ha-Outdated. Such a recovery loses those changes, and needs force.
 
     Other machines reach the API over TLS at the address in api.listen, with a token:
 
@@ -391,6 +391,7 @@ paths:
       description: It keeps serving, and accepts changes again. Refused while the other half answers or its beacons arrive.
       parameters:
         - {name: dead, in: query, required: true, schema: {type: string}, description: "Name or id of the other half."}
+        - {name: force, in: query, schema: {type: boolean}, description: "Recover although the table may be old, and lose the changes that only the other half has."}
         - {$ref: "#/components/parameters/reason"}
         - {$ref: "#/components/parameters/by"}
         - {$ref: "#/components/parameters/timeout"}

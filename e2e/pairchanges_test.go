@@ -77,4 +77,12 @@ func TestPairBootsWithAnOldTable(t *testing.T) {
 	b.awaitAnswer(0, "", "status", "--check")
 	b.replies("get --stale", 0, added)
 	p.checkOneOwner(time.Time{}, time.Now())
+
+	a, b = p.awaitCalm()
+	b.kill(syscall.SIGTERM)
+	a.kill(syscall.SIGKILL)
+	b.start()
+	p.awaitServing(b)
+	b.replies("recover --yes --force --dead "+a.name, 0, "are lost by a recovery")
+	b.mustHA("vip", "add", "10.9.0.122")
 }

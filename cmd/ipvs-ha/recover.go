@@ -93,25 +93,18 @@ const outdatedWarning = `Warning: the table of this director may be old. The cha
 this one was stopped are lost by a recovery, even if that peer returns later.
 `
 
-var errOutdated = errors.New("recover: nothing was changed; start the other director, or add --force to give its changes up")
-
 // recoverPair recovers the running half of a pair.
 func recoverPair(ctx context.Context, w io.Writer, client *api.Client, dead string, yes, force bool) error {
 	outdated, loss, flags := false, " No acknowledged change is lost.", "--yes"
 	ctx = api.OnOutdated(ctx, func() { outdated = true })
-	if err := client.Recover(ctx, dead, true); err != nil {
+	if err := client.Recover(api.ForceRecovery(ctx, force), dead, !yes); err != nil {
 		return err
 	}
 	if outdated {
 		loss, flags = "", "--yes --force"
-		if fmt.Fprint(w, outdatedWarning, "\n"); yes && !force {
-			return errOutdated
-		}
+		fmt.Fprint(w, outdatedWarning, "\n")
 	}
 	if yes {
-		if err := client.Recover(ctx, dead, false); err != nil {
-			return err
-		}
 		fmt.Fprintf(w, "Done: %s is no longer a member, and changes are accepted. When it returns or is replaced, it joins by itself.\n", dead)
 		return nil
 	}

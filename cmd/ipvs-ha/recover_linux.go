@@ -39,7 +39,7 @@ func recoverStopped(cmd *cobra.Command, file string, dead []string, yes, force b
 		return nil
 	}
 	if r.Outdated && !force {
-		return errOutdated
+		return errors.New("recover: nothing was changed; start the other director, or add --force to give its changes up")
 	}
 	id, err := r.Run()
 	if err != nil {

@@ -77,7 +77,9 @@ func (ms *Manager) ReplaceMember(ctx context.Context, node string) error {
 // Recover implements api.Recoverer.
 func (ms *Manager) Recover(ctx context.Context, dead string, dryRun bool) error {
 	if ms.node.State().Pair.Outdated {
-		api.NoteOutdated(ctx)
+		if api.NoteOutdated(ctx); !dryRun && !api.RecoveryForced(ctx) {
+			return api.NewProblem(api.Refused, "recover: nothing was changed, because the table may be old; start the other director, or add --force to lose the changes that only it has")
+		}
 	}
 	if dryRun {
 		return reply.Problem(ms.node.CheckRecovery(ctx, dead))
