@@ -136,7 +136,7 @@ func TestProbeSeesTwoOwners(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.Campaign)
 	alongside(t)
 	n := min(runs(t), 10)
-	l, _ := startVIP(t, withFence("off"))
+	l, _ := startVIP(t, withFence("off"), unstretched) // a stretched lease lasts almost as long as the faults
 	for _, f := range []fault{
 		{name: "kill -9", strike: killed, moves: true, lasts: time.Second},
 		{name: "SIGSTOP for 3 s", strike: stopped, moves: true, lasts: 3 * time.Second},
