@@ -75,6 +75,22 @@ func TestChangesDuringRollingStops(t *testing.T) {
 	})
 }
 
+// A round of hellos waits for its slowest target, such as a replaced host in the join list.
+func TestLenderWithoutALeaderAsksOnlyItsPeer(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		_, _, _, d1, d2 := newLenders(t, true, true)
+		answers := d2.book.lastAnswers()
+		lose(t, d1, d2)
+		d2.stop()
+		d2.book.setAnswers(nil)
+		alone := d2.peers.targets()
+		d2.book.setAnswers(answers)
+		if met := d2.peers.targets(); len(met) != 1 || len(alone) < 2 {
+			t.Errorf("it asks %v beside its peer, and %v alone", met, alone)
+		}
+	})
+}
+
 func TestChangesAloneNeedBothKeys(t *testing.T) {
 	for _, stopping := range []bool{false, true} {
 		variant(t, stopping, func(t *testing.T) {

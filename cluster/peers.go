@@ -160,7 +160,9 @@ func (p *peerMonitor) targets() []peer.Target {
 			set[peer.Target{ID: e.ID, Address: e.Address}] = true
 		}
 	}
-	if !p.joiner.settled() || p.joiner.forced.Load() {
+	// A loan follows a change of the leader, and must not wait for the silent address of a replaced host.
+	_, hasPeer := p.book.lastAnswers()[p.identity.Get().Peer.ID]
+	if !p.joiner.settled() && !(hasPeer && p.wantsLoans()) || p.joiner.forced.Load() {
 		for _, address := range p.joinList.Addresses() {
 			set[peer.Target{Address: address}] = true
 		}
