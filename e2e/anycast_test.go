@@ -136,7 +136,7 @@ func (l *lab) checkAnswers(directors ...*node) {
 	}
 }
 
-// TestAnycastBesideOneOwner follows "One owner, announced by route" in docs/anycast.md, in a table that has a group too.
+// TestAnycastBesideOneOwner follows "One owner, announced by route" in docs/reference/anycast.md, in a table that has a group too.
 func TestAnycastBesideOneOwner(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)

@@ -83,7 +83,7 @@ func (l *lab) addAnycastNetwork(servers int) {
 	}
 }
 
-// allowOneOwner prepares the directors as "One owner, announced by route" in docs/anycast.md says.
+// allowOneOwner prepares the directors as "One owner, announced by route" in docs/reference/anycast.md says.
 func (l *lab) allowOneOwner() {
 	l.t.Helper()
 	kind := "dummy"

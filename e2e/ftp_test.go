@@ -25,7 +25,7 @@ const (
 	ftpFileSize = 64 << 10
 )
 
-// An ftpCase is a way to balance FTP, and what docs/ftp.md says about it.
+// An ftpCase is a way to balance FTP, and what docs/reference/port-lists.md says about it.
 type ftpCase struct {
 	name, vip string
 	service   string // the keys of the service, without destinations

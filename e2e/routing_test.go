@@ -26,8 +26,8 @@ protocol kernel { ipv6 { export all; }; merge paths on; }
 template bgp director { local as 65000; bfd on; passive on; error wait time 1, 1; debug { routes }; }
 `
 
-// manual returns the code blocks of docs/anycast.md that have this language.
-func (l *lab) manual(language string) []string { return l.blocks("../docs/anycast.md", language) }
+// manual returns the code blocks of docs/reference/anycast.md that have this language.
+func (l *lab) manual(language string) []string { return l.blocks("../docs/reference/anycast.md", language) }
 
 func (l *lab) blocks(file, language string) (blocks []string) {
 	l.t.Helper()

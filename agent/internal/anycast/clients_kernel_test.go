@@ -29,7 +29,7 @@ func TestKernelClientsOnADirector(t *testing.T) {
 		}
 		return string(out)
 	}
-	manual, err := os.ReadFile("../../../docs/anycast.md")
+	manual, err := os.ReadFile("../../../docs/reference/anycast.md")
 	if err != nil {
 		t.Fatal(err)
 	}
