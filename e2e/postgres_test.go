@@ -22,7 +22,7 @@ const writerVIP, readerVIP = "10.9.0.110", "10.9.0.111"
 // the recipe's configuration and table.
 func (l *lab) postgresRecipe() (config, table string) {
 	l.t.Helper()
-	const manual, bin = "../docs/groups.md", "/usr/local/bin/"
+	const manual, bin = "../docs/database.md", "/usr/local/bin/"
 	block := func(language, words string) string {
 		blocks := slices.DeleteFunc(l.blocks(manual, language), func(b string) bool { return !strings.Contains(b, words) })
 		must(l.t, unless(len(blocks) == 1, "%s has %d blocks with %q", manual, len(blocks), words))

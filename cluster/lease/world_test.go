@@ -369,7 +369,7 @@ func (h *host) Hold(until time.Duration) {
 			w.log("TWO OWNERS: %s", w.bad[len(w.bad)-1])
 		}
 		limit := deposed
-		if !other.up || other.term < h.term { // it cannot know of the election; see "Limits" in docs/failover.md
+		if !other.up || other.term < h.term { // it cannot know of the election; see "Limits" in docs/reference/failover.md
 			limit = other.receivesFor
 		}
 		if other != h && other.receives > w.now+limit && other.from != h {
