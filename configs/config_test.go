@@ -2,7 +2,6 @@ package configs
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"net/netip"
 	"os"
@@ -17,8 +16,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
-
-var update = flag.Bool("update", false, "rewrite the generated part of docs/configuration.md")
 
 var compareAddr = cmp.Options{
 	cmp.Comparer(func(a, b ipvs.GroupNames) bool { return a == b }),
@@ -393,42 +390,5 @@ func TestDocumentedDefaults(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got, compareAddr); diff != "" {
 		t.Errorf("a stated default is not the default (-default +stated)\n%s", diff)
-	}
-}
-
-// TestConfigurationDocument keeps the table of keys in docs/configuration.md equal
-// to the code; -update rewrites it.
-func TestConfigurationDocument(t *testing.T) {
-	const path, start, end = "../docs/configuration.md", "<!-- keys: start -->\n", "<!-- keys: end -->\n"
-	data, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var b strings.Builder
-	b.WriteString("| key | default | meaning |\n|---|---|---|\n")
-	var c Config
-	for _, k := range c.keys() {
-		standard := "required"
-		switch k.standard {
-		case "":
-		case "none", "the host name", "the profile's":
-			standard = k.standard
-		default:
-			standard = "`" + k.standard + "`"
-		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s |\n", k.name, standard, k.meaning)
-	}
-	head, rest, ok := strings.Cut(string(data), start)
-	old, tail, ok2 := strings.Cut(rest, end)
-	if !ok || !ok2 {
-		t.Fatalf("%s lacks the lines %q and %q", path, start, end)
-	}
-	if diff := cmp.Diff(b.String(), old); diff != "" {
-		if !*update {
-			t.Fatalf("%s is not what the code says; go test ./configs -update (-want +got)\n%s", path, diff)
-		}
-		if err := os.WriteFile(path, []byte(head+start+b.String()+end+tail), 0o644); err != nil {
-			t.Fatal(err)
-		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
-// openedFirewalls follows docs/other-software.md: firewalld opens the services' ports, and Docker's forward chain
+// openedFirewalls follows docs/reference/firewall.md: firewalld opens the services' ports, and Docker's forward chain
 // accepts the servers. The first rule is for the cluster's own traffic.
 const openedFirewalls = `
 add rule inet firewalld filter_IN_dmz_allow ip saddr 10.9.0.11-10.9.0.13 accept

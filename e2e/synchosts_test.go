@@ -49,7 +49,7 @@ func (l *lab) addYoungHosts() {
 	}
 }
 
-// closeFirewalls makes the directors drop all input but that of docs/firewall.md, without the port for multicast.
+// closeFirewalls makes the directors drop all input but that of docs/reference/firewall.md, without the port for multicast.
 func (l *lab) closeFirewalls() {
 	l.t.Helper()
 	for _, n := range l.nodes {

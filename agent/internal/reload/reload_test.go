@@ -170,7 +170,7 @@ func TestABrokenFileIsNoticed(t *testing.T) {
 
 // TestKeysAreThoseOfTheFile fails for a new field that is not named like its key; add it to renamed.
 func TestKeysAreThoseOfTheFile(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/configuration.md")
+	manual, err := os.ReadFile("../../../docs/reference/configuration.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,136 @@
+package configs
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/testmanual"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+const referencePages = "../docs/reference/"
+
+func TestManualHasConfigurationKeys(t *testing.T) {
+	var rows [][]string
+	for _, k := range new(Config).keys() {
+		standard := "required"
+		switch k.standard {
+		case "":
+		case "none", "the host name", "the profile's":
+			standard = k.standard
+		default:
+			standard = "`" + k.standard + "`"
+		}
+		rows = append(rows, []string{"`" + k.name + "`", standard, k.meaning})
+	}
+	testmanual.Table(t, referencePages+"configuration.md", "keys", []string{"key", "default", "meaning"}, rows)
+}
+
+// TestManualNamesInnerKeys covers the keys inside entries of track, hooks and notify, which pages explain by example.
+func TestManualNamesInnerKeys(t *testing.T) {
+	var text []byte
+	for _, page := range []string{"configuration.md", "tracking.md", "hooks.md", "notifications.md"} {
+		data, err := os.ReadFile(referencePages + page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text = append(text, data...)
+	}
+	for _, k := range new(Config).keys() {
+		for _, path := range pathsInside(k.name, k.read) {
+			name := path[strings.LastIndex(path, ".")+1:]
+			if !regexp.MustCompile("[`{ ]" + name + "[`:]").Match(text) {
+				t.Errorf("no page names the key %s", path)
+			}
+		}
+	}
+}
+
+func TestManualHasTableKeys(t *testing.T) {
+	repeated := regexp.MustCompile(`^groups\.NAME\.vips\[|\.(http|grpc)\.tls\.`) // the keys of vips and tls
+	sections := []struct{ name, prefix string }{
+		{"servers", "services[].destinations[]."}, {"services", "services[]."}, {"checks", "checks.NAME."}, {"settings", ""},
+	}
+	w, tables := schemaWriter{meanings: tableMeanings}, map[string][][]string{}
+	for _, path := range slices.DeleteFunc(keyPaths("", tableKeys(new(ipvs.Document))), repeated.MatchString) {
+		for _, s := range sections {
+			if name, ok := strings.CutPrefix(path, s.prefix); ok {
+				tables[s.name] = append(tables[s.name], []string{"`" + name + "`", w.describe(strings.ReplaceAll(path, "[]", ""), key{})})
+				break
+			}
+		}
+	}
+	for _, s := range sections {
+		testmanual.Table(t, referencePages+"table-keys.md", s.name, []string{"key", "meaning"}, tables[s.name])
+	}
+}
+
+// keyPaths returns the paths of keys and of all keys inside them, in the order of the code, which the schemas lose.
+func keyPaths(parent string, keys []key) (paths []string) {
+	for _, k := range keys {
+		path := joinPath(parent, k.name)
+		paths = append(append(paths, path), pathsInside(path, k.read)...)
+	}
+	return paths
+}
+
+func pathsInside(path string, read reader) []string {
+	p := &probe{node: &yaml.Node{Kind: yaml.MappingNode}}
+	read(&file{probe: p}, path, p.node)
+	if p.entry != nil {
+		return pathsInside(path+".NAME", p.entry("name"))
+	}
+	if !p.isMapping {
+		path += "[]"
+		read(&file{probe: p}, path, &yaml.Node{Kind: yaml.SequenceNode, Content: []*yaml.Node{p.node}})
+	}
+	return keyPaths(path, p.keys)
+}
+
+func TestManualHasLimits(t *testing.T) {
+	var rows [][]string
+	for _, l := range []struct {
+		what  string
+		limit int
+		unit  string
+	}{
+		{"services", ipvs.MaxServices, ""},
+		{"real servers of all services", ipvs.MaxDestinations, ""},
+		{"real servers of one service", ipvs.MaxServiceDestinations, ""},
+		{"port lists", ipvs.MaxPortLists, ""},
+		{"ports and ranges of one list", ipvs.MaxPortRanges, ""},
+		{"VIPs in `vips`", ipvs.MaxVIPs, ""},
+		{"anycast groups", ipvs.MaxGroups, ""},
+		{"other groups", ipvs.MaxOwnedGroups, ""},
+		{"directors in `prefer`", ipvs.MaxPrefer, ""},
+		{"addresses of all groups", ipvs.MaxGroupVIPs, ""},
+		{"definitions of health checks", ipvs.MaxChecks, ""},
+		{"all of these definitions, as JSON", ipvs.MaxCheckBytes >> 10, " KiB"},
+		{"health checks of one real server", ipvs.MaxServiceChecks, ""},
+		{"a name", ipvs.MaxName, " bytes"},
+		{"a comment", ipvs.MaxComment, " bytes"},
+		{"a network's name", ipvs.MaxNetwork, " characters"},
+		{"a table, as a file or as a request", ipvs.MaxDocument >> 20, " MiB"},
+		{"keys and values in a table file", maxTableValues, ""},
+		{"keys and values in a configuration, or in a table's settings", maxSettingValues, ""},
+		{"entries of one list or mapping in a file", maxElements, ""},
+		{"a configuration file", maxFile >> 20, " MiB"},
+		{"a batch of changes, as one log entry", fsm.MaxCommandSize >> 10, " KiB"},
+		{"any other request", api.MaxRequest >> 20, " MiB"},
+	} {
+		number := strconv.Itoa(l.limit)
+		for i := len(number) - 3; i > 0; i -= 3 {
+			number = number[:i] + "," + number[i:]
+		}
+		rows = append(rows, []string{l.what, number + l.unit})
+	}
+	testmanual.Table(t, referencePages+"table-keys.md", "limits", []string{"what", "limit"}, rows)
+}
