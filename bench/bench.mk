@@ -47,10 +47,12 @@ bench-native: build ## failovers and idle directors in namespaces of this host, 
 	IPVS_HA_FENCE=$(FENCE) $(with-old) $(on-lab) -run '^$$' -bench 'BenchmarkNative/^($(or $(PROFILE),.*))$$/^($(or $(EVENT),.*))$$' -benchtime $(RUNS)x -timeout 2h \
 		-exec "$(GUEST) --native --timeout 7200 --" ./e2e
 
-bench-pair: build ## a pair beside keepalived with default and tuned timers, RUNS times each fault, in namespaces of this host; needs no ip_vs; prints a table
+# PART: host, daemon, haproxy or no_gateway.
+bench-pair: build ## a pair beside keepalived, both with default and short timers, RUNS times each fault, in namespaces of this host; needs no ip_vs; prints tables
+	e2e/guest/install haproxy:haproxy
 	$(with-keepalived) && \
-	IPVS_HA_BENCH_COMMAND='make bench-pair RUNS=$(RUNS)' IPVS_HA_BENCH_HOST="$(host)" \
-	IPVS_HA_RUNS=$(RUNS) $(on-lab) -run '^$$' -bench 'BenchmarkPair$$' -benchtime 1x -timeout 2h \
+	IPVS_HA_BENCH_COMMAND='make bench-pair$(call given,RUNS PART)' IPVS_HA_BENCH_HOST="$(host)" \
+	IPVS_HA_RUNS=$(RUNS) $(on-lab) -run '^$$' -bench 'BenchmarkPair$$/$(PART)' -benchtime 1x -timeout 2h \
 		-exec "$(GUEST) --native --timeout 7200 --" ./e2e
 
 # EVENT is a pattern for the rows, with _ for a space: make bench-overload EVENT=full_link

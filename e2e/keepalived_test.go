@@ -20,6 +20,8 @@ type keepalived struct {
 	more   string // additional virtual addresses, one per line; an advertisement has room for only a few
 
 	services string // see virtualServer
+
+	tracked func(*node) string // the name of a process that a script looks for at each advertisement, if not nil
 }
 
 // keepalivedPath is the path of the program, from the environment. The comparison is skipped
@@ -83,12 +85,17 @@ func (k keepalived) configure(n *node, priority int) {
 	if k.vipOnly {
 		daemon = ""
 	}
+	var script, track string
+	if k.tracked != nil {
+		script = fmt.Sprintf("vrrp_script alive {\n\tscript \"/usr/bin/killall -0 %s\"\n\tinterval %s\n\tuser root\n}\n", k.tracked(n), k.advert)
+		track = "\ttrack_script {\n\t\talive\n\t}\n"
+	}
 	config := fmt.Sprintf(`global_defs {
 	router_id %s
 	vrrp_version %d
 	%s
 }
-vrrp_instance VI_1 {
+%svrrp_instance VI_1 {
 	state BACKUP
 	interface eth0
 	virtual_router_id 51
@@ -99,8 +106,8 @@ vrrp_instance VI_1 {
 	}
 	virtual_ipaddress_excluded {
 %s	}
-}
-%s`, n.name, version, daemon, priority, k.advert, k.more, k.services)
+%s}
+%s`, n.name, version, daemon, script, priority, k.advert, k.more, track, k.services)
 	must(k.t, os.WriteFile(n.dir+"/keepalived.conf", []byte(config), 0o600))
 }
 

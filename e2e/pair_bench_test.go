@@ -3,7 +3,9 @@ package e2e_test
 import (
 	"fmt"
 	"net/netip"
-	"slices"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -14,16 +16,19 @@ import (
 const (
 	firewalled event = "firewall on the cluster port and VRRP"
 	oneWayLoss event = "owner to standby lost"
+	secondLoss event = "second host loss" // right after the repair of a first one
+	deadProxy  event = "haproxy killed"
 
 	// duelFault is how long each fault lasts. keepalived takes over after 3.6 s at most.
 	duelFault = 4200 * time.Millisecond
 )
 
-// duellist is a pair of directors of either system, with a gateway.
+// duellist is a pair of directors of either system.
 type duellist struct {
 	*lab
-	title  string
-	client string
+	title   string
+	client  string
+	proxies map[*node]*netlab.Process
 
 	// The current run.
 	come   *newcomers
@@ -33,63 +38,114 @@ type duellist struct {
 	rounds map[event][]outcome // only gap and overlap, which includes the repair
 }
 
-// BenchmarkPair compares a pair with two keepalived pairs, of which one has tuned timers. They suffer each fault at
-// the same time, so that other load on the machine hits all alike. It prints tables for docs/benchmarks.md,
-// and fails if the pair has two owners. Its aim is a quarter of keepalived's gap after the loss of a host.
+// BenchmarkPair compares a pair with a keepalived pair, each with default and with short timers. They suffer each fault at
+// the same time, so that other load on the machine hits all alike. It prints tables for docs/reference/benchmarks.md,
+// and fails if ipvs-ha has two owners. Its aim is a quarter of keepalived's gap after the loss of a host.
 func BenchmarkPair(b *testing.B) {
-	n := runs(b)
 	netlab.Hurry(b, -20) // a delayed probe would look like a gap
+	b.Run("host", func(b *testing.B) {
+		all := duellists(b, aPair, (*duellist).echo)
+		fmt.Print("\n| idle | active | standby |\n|---|---|---|\n")
+		for _, d := range all {
+			shares := idleShares(d.lab)
+			fmt.Printf("| %s | %.2f %% | %.2f %% |\n", d.title, shares[0], shares[1])
+		}
+		duel(b, all, sigterm, hostLoss, secondLoss)
+		gap, _ := gapsOf(all[2].rounds[hostLoss])
+		if limit, _ := gapsOf(all[0].rounds[hostLoss]); gap > limit/4 {
+			missed(b, "%s: the median gap is %v, more than a quarter of keepalived's %v", hostLoss, gap, limit)
+		}
+	})
+	b.Run("daemon", func(b *testing.B) {
+		duel(b, duellists(b, aPair, (*duellist).echo), kill9, sigstop, firewalled, oneWayLoss)
+	})
+	b.Run("haproxy", func(b *testing.B) { duel(b, duellists(b, aPair, (*duellist).proxy), deadProxy) })
+	b.Run("no_gateway", func(b *testing.B) { duel(b, duellists(b, barePair, (*duellist).echo), hostLoss) })
+}
+
+// duel gives all systems these faults in turn, as often as runs says.
+func duel(b *testing.B, all []*duellist, events ...event) {
 	b.ReportMetric(0, "ns/op")
-	p := newLab(b, aPair, onlyVIPs(pairVIP), echoing)
-	ours, theirs := newDuellist("ipvs-ha", p), keepalivedDuellist(b, "1")
-	all := []*duellist{theirs, keepalivedDuellist(b, "0.1"), ours}
-	var idles string
-	for _, d := range all {
-		shares := idleShares(d.lab)
-		idles += fmt.Sprintf("| %s | %.2f %% | %.2f %% |\n", d.title, shares[0], shares[1])
-	}
-	events := []event{sigterm, hostLoss, kill9, sigstop, firewalled, oneWayLoss}
-	defer printDuel(b, events, idles, all...)
-	for _, what := range events {
-		for i := range n {
-			for _, d := range slices.Backward(all) { // ours may take long
+	defer printDuel(b, events, all...)
+	n := runs(b)
+	for i := range n {
+		for _, what := range events {
+			for _, d := range all {
+				if what != secondLoss {
+					d.awaitShortLease()
+				}
+			}
+			for _, d := range all {
 				d.prepare()
 			}
-			if what == hostLoss { // keepalived's gap depends on the time since its last advertisement
-				time.Sleep(time.Duration(i) * time.Second / time.Duration(n))
-			}
+			time.Sleep(time.Duration(i) * time.Second / time.Duration(n)) // keepalived's gap depends on the phase of its timers
 			for _, d := range all {
 				d.begin(what)
 			}
 			time.Sleep(duelFault)
 			endDuel(what, all...)
+			for _, d := range all {
+				if d.keepalived == nil && d.rounds[what][i].overlap > 0 {
+					b.Errorf("%s: %s had two owners", what, d.title)
+				}
+			}
 		}
-		if runs := ours.twoOwners(what); runs > 0 {
-			b.Errorf("%s: the pair had two owners in %d runs", what, runs)
-		}
-	}
-	gap, _ := gapsOf(ours.rounds[hostLoss])
-	if limit, _ := gapsOf(theirs.rounds[hostLoss]); gap > limit/4 {
-		missed(b, "%s: the median gap is %v, more than a quarter of keepalived's %v", hostLoss, gap, limit)
 	}
 }
 
-// keepalivedDuellist starts a keepalived pair that advertises at this interval, in seconds.
-func keepalivedDuellist(b *testing.B, interval string) *duellist {
-	return newDuellist("keepalived, "+interval+" s", newLab(b, advertising(interval), withoutServices, routed, echoing))
+// duellists starts the two keepalived pairs, and then ours. serve makes their directors answer on port 80.
+func duellists(b *testing.B, ours formation, serve func(*duellist)) (all []*duellist) {
+	add := func(title string, l *lab) {
+		d := &duellist{lab: l, title: title, client: l.prefix + "c2", rounds: map[event][]outcome{}, proxies: map[*node]*netlab.Process{}}
+		l.host(d.client, "10.9.0.51")
+		serve(d)
+		l.start()
+		all = append(all, d)
+	}
+	for _, interval := range []string{"1", "0.1"} {
+		add("keepalived, "+interval+" s", newLab(b, advertising(interval), withoutServices, routed))
+	}
+	for _, profile := range []string{"lan", "fast"} {
+		add("ipvs-ha, "+profile, newLab(b, ours, onlyVIPs(pairVIP), withSecret, withProfile(profile)))
+	}
+	return all
 }
 
-func newDuellist(title string, l *lab) *duellist {
-	d := &duellist{lab: l, title: title, client: l.prefix + "c2", rounds: map[event][]outcome{}}
-	l.host(d.client, "10.9.0.51")
-	l.start()
-	return d
+func (d *duellist) echo() {
+	for _, n := range d.nodes {
+		d.serve(n.ns)
+	}
+}
+
+// proxy puts a tracked haproxy in front of the echo server of each director.
+func (d *duellist) proxy() {
+	haproxy, err := exec.LookPath("haproxy")
+	must(d.t, err)
+	for _, n := range d.nodes {
+		d.serveOn(n.ns, "8080")
+		must(d.t, os.Symlink(haproxy, n.proxyPath()))
+		must(d.t, os.WriteFile(n.proxyPath()+".cfg", []byte("global\n nbthread 1\n maxconn 2000\nlisten echo\n bind :80\n server echo 127.0.0.1:8080\n"), 0o600))
+		n.config += "track: [{process: " + n.proxyName() + "}]\n"
+		d.startProxy(n)
+	}
+	if d.keepalived != nil {
+		d.keepalived.tracked = (*node).proxyName
+	}
+}
+
+// proxyName differs between the hosts, because they see each other's processes.
+func (n *node) proxyName() string { return "p" + n.ns }
+
+func (n *node) proxyPath() string { return filepath.Join(filepath.Dir(n.dir), n.proxyName()) }
+
+func (d *duellist) startProxy(n *node) {
+	path := n.proxyPath()
+	d.proxies[n] = d.net().Start(n.ns, exec.Command(path, "-f", path+".cfg"), path+".log")
 }
 
 // prepare starts the probe and the client.
 func (d *duellist) prepare() {
 	p := d.lab
-	p.awaitShortLease()
 	p.runIn(d.client, "ip", "neighbour", "flush", "all") // no run pays for the one before
 	p.probe = p.newProbe(pairVIP)
 	d.come = p.newcomers(d.client, newcomerInterval, netip.MustParseAddrPort(pairVIP+":80"))
@@ -105,6 +161,11 @@ func (d *duellist) begin(what event) {
 		d.mend = p.firewall()
 	case oneWayLoss:
 		d.mend = ownerUnheard(p, a, p.others(a)[0])
+	case secondLoss:
+		d.begin(hostLoss)
+	case deadProxy:
+		d.proxies[a].Kill()
+		d.mend = func() { d.startProxy(a) }
 	default:
 		d.strike(what, a)
 		d.mend = func() { d.heal(what, a) }
@@ -139,7 +200,7 @@ func (d *duellist) twoOwners(what event) (runs int) {
 	return runs
 }
 
-func printDuel(b *testing.B, events []event, idles string, all ...*duellist) {
+func printDuel(b *testing.B, events []event, all ...*duellist) {
 	var rows strings.Builder
 	for _, what := range events {
 		for _, d := range all {
@@ -151,5 +212,4 @@ func printDuel(b *testing.B, events []event, idles string, all ...*duellist) {
 	}
 	printHeading(b)
 	fmt.Printf("| fault | system | runs | gap: median | worst | runs with two owners |\n|---|---|---|---|---|---|\n%s\n", &rows)
-	fmt.Printf("| idle | active | standby |\n|---|---|---|\n%s\n", idles)
 }
