@@ -24,15 +24,25 @@ const smallTableSaved = `-A -t 10.9.0.100:80 -s wrr
 -a -t 10.9.0.100:80 -r 10.9.0.22:80 -g -w 2
 `
 
-// TestDemo runs the demonstration, which checks its own output, with three directors, and with
-// two directors and a witness.
-func TestDemo(t *testing.T)             { demo(t, "") }
-func TestDemoWithAWitness(t *testing.T) { demo(t, "witness") }
+func TestDemo(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Paced)
+	selfChecking(t, "./demo")
+}
 
-func demo(t *testing.T, variant string) {
+// TestLifecycle takes three directors from their start through two failovers to a dead real server.
+func TestLifecycle(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	longIf(t, variant != "")
-	out, err := exec.Command("./demo", variant).CombinedOutput()
+	selfChecking(t, "testdata/lifecycle")
+}
+
+func TestLifecycleWithAWitness(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	selfChecking(t, "testdata/lifecycle", "witness")
+}
+
+// selfChecking runs a script that fails if one of its steps has a wrong result.
+func selfChecking(t *testing.T, script string, args ...string) {
+	out, err := exec.Command(script, args...).CombinedOutput()
 	t.Logf("%s", out)
 	must(t, err)
 }
