@@ -13,7 +13,7 @@ import (
 var (
 	codeBlock    = regexp.MustCompile("(?s)```.*?```")
 	markdownLink = regexp.MustCompile(`\]\(([^):\s]+)\)`) // without a colon, so not a URL
-	pageMention  = regexp.MustCompile(`(?:\\?"([\w ]+)\\?" in )?\b(docs/[\w-]+\.(?:md|png))(?:#([\w-]+))?`)
+	pageMention  = regexp.MustCompile(`(?:\\?"([\w ]+)\\?" in )?\b(docs/[\w/-]+\.(?:md|png))(?:#([\w-]+))?`)
 	pageHeading  = regexp.MustCompile(`(?m)^#+ (.+)$`)
 	notInAnchor  = regexp.MustCompile(`[^\w -]`)
 	testMention  = regexp.MustCompile("[`=]((?:Test|Benchmark)[A-Z]\\w+)")
@@ -27,6 +27,8 @@ func TestDocumentLinks(t *testing.T) {
 	check := func(from, target, anchor string) {
 		if _, err := os.Stat(target); err != nil {
 			t.Errorf("%s refers to %s, which does not exist", from, target)
+		} else if isPointer(files[target]) && !strings.Contains(from, "/compat/testdata/") {
+			t.Errorf("%s refers to %s, which has moved", from, target)
 		} else if anchor != "" && !hasAnchor(files[target], anchor) {
 			t.Errorf("%s refers to %s, which has no heading for #%s", from, target, anchor)
 		}
@@ -45,11 +47,50 @@ func TestDocumentLinks(t *testing.T) {
 			if target == "" {
 				target = path.Base(name)
 			}
-			check(name, path.Join(path.Dir(name), target), anchor)
+			target = path.Join(path.Dir(name), target)
+			check(name, target, anchor)
+			if inManual(name) && !inManual(target) && path.Dir(target) != "." && target != "cluster/protocol.md" {
+				t.Errorf("%s sends an operator into the source, to %s", name, target)
+			}
 		}
-		if path.Dir(name) == "docs" && !strings.Contains(files["README.md"], "]("+name+") |") {
-			t.Errorf("the table of pages in README.md lacks %s", name)
+		if inManual(name) && !isPointer(text) && !strings.Contains(files["README.md"], "]("+name+")") {
+			t.Errorf("the tables of pages in README.md lack %s", name)
 		}
+	}
+}
+
+func inManual(name string) bool { return strings.HasPrefix(name, "docs/") }
+
+// isPointer reports whether a page only says where its text has gone.
+func isPointer(page string) bool { return strings.Contains(page, "\nThis page is now ") }
+
+// TestPagesThatReleasesName keeps the pages to which messages and generated configurations of 0.4.0 refer.
+func TestPagesThatReleasesName(t *testing.T) {
+	for name := range strings.FieldsSeq(`ansible anycast configuration containers ftp groups health hooks kubernetes mail other-software
+		pairs#from-a-pair-to-three-nodes port-lists real-servers routes#a-second-uplink security#giving-a-secret-to-a-cluster-that-has-none
+		snat tracking`) {
+		page, anchor, _ := strings.Cut(name, "#")
+		if text, err := os.ReadFile("docs/" + page + ".md"); err != nil || anchor != "" && !hasAnchor(string(text), anchor) {
+			t.Errorf("the manual lacks %s: %v", name, err)
+		}
+	}
+}
+
+// TestManualSize keeps the guide short enough to be read in an hour. It counts words as wc does.
+func TestManualSize(t *testing.T) {
+	var guide, all int
+	for name, text := range repositoryTexts(t) {
+		if path.Ext(name) != ".md" {
+			continue
+		}
+		words := len(strings.Fields(text))
+		all += words
+		if path.Dir(name) == "docs" {
+			guide += words
+		}
+	}
+	if guide > 15_000 || all > 70_000 {
+		t.Errorf("the guide has %d words, and all Markdown files %d; the limits are 15,000 and 70,000", guide, all)
 	}
 }
 
