@@ -16,7 +16,7 @@ import (
 const (
 	firewalled event = "firewall on the cluster port and VRRP"
 	oneWayLoss event = "owner to standby lost"
-	secondLoss event = "second host loss" // right after the repair of a first one
+	secondLoss event = "second host loss" // soon after the repair of a first one
 	deadProxy  event = "haproxy killed"
 
 	// duelFault is how long each fault lasts. keepalived takes over after 3.6 s at most.
@@ -70,8 +70,10 @@ func duel(b *testing.B, all []*duellist, events ...event) {
 	n := runs(b)
 	for i := range n {
 		for _, what := range events {
-			for _, d := range all {
-				if what != secondLoss {
+			if what == secondLoss {
+				time.Sleep(5 * time.Second)
+			} else {
+				for _, d := range all {
 					d.awaitShortLease()
 				}
 			}
@@ -161,8 +163,13 @@ func (d *duellist) begin(what event) {
 		d.mend = p.firewall()
 	case oneWayLoss:
 		d.mend = ownerUnheard(p, a, p.others(a)[0])
-	case secondLoss:
-		d.begin(hostLoss)
+	case hostLoss, secondLoss:
+		d.strike(hostLoss, a)
+		d.mend = func() { // the daemon starts anew, as after a power cut
+			d.strike(kill9, a)
+			d.heal(hostLoss, a)
+			d.heal(kill9, a)
+		}
 	case deadProxy:
 		d.proxies[a].Kill()
 		d.mend = func() { d.startProxy(a) }
