@@ -60,9 +60,7 @@
   loop_control: {loop_var: _ipvs_ha_node}
 
 - name: Wait for the cluster, and compare the table
-  ansible.builtin.command:
-    cmd: ipvs-ha plan --exit-code -f -
-    stdin: "{{ _ipvs_ha_table }}"
+  ansible.builtin.command: ipvs-ha plan --exit-code -f {{ _ipvs_ha_table }}
   register: _ipvs_ha_plan
   when: ipvs_ha_table is truthy and (_ipvs_ha_runs or not ansible_check_mode)
   until: _ipvs_ha_plan.rc in [0, 7]
@@ -75,10 +73,18 @@
 
 - name: Apply the table
   ansible.builtin.command:
-    argv: "{{ ['ipvs-ha', 'apply', '--yes', '--message', 'Ansible', '-f', '-'] + ipvs_ha_apply_flags }}"
-    stdin: "{{ _ipvs_ha_table }}"
+    argv: "{{ ['ipvs-ha', 'apply', '--yes', '--message', 'Ansible', '-f', _ipvs_ha_table] + ipvs_ha_apply_flags }}"
   when: _ipvs_ha_plan.rc | default(0) == 7
   changed_when: true
+  run_once: true
+
+- name: Delete the copy of the table
+  ansible.builtin.file:
+    path: "{{ _ipvs_ha_table }}"
+    state: absent
+  changed_when: false
+  check_mode: false
+  diff: false
   run_once: true
 
 - name: Wait until nothing needs attention

@@ -1,8 +1,18 @@
 # Works out each node's configuration and checks it. Nothing here touches a file that an agent reads.
+- name: Copy the table # in a variable, Ansible would rewrite JSON
+  ansible.builtin.copy:
+    src: "{{ omit if ipvs_ha_table is mapping else ipvs_ha_table }}"
+    content: "{{ ipvs_ha_table | to_json | from_json | to_nice_yaml if ipvs_ha_table is mapping else omit }}"
+    dest: "{{ _ipvs_ha_table }}"
+    mode: "0600"
+  when: ipvs_ha_table is truthy
+  changed_when: false
+  check_mode: false
+  diff: false
+  run_once: true
+
 - name: Validate the table
-  ansible.builtin.command:
-    cmd: ipvs-ha validate --kind table -f -
-    stdin: "{{ _ipvs_ha_table }}"
+  ansible.builtin.command: ipvs-ha validate --kind table -f {{ _ipvs_ha_table }}
   when: ipvs_ha_table is truthy
   changed_when: false
   check_mode: false

@@ -3,6 +3,7 @@ _ipvs_ha_file: /etc/ipvs-ha/config.yaml
 _ipvs_ha_usual_secret: /etc/ipvs-ha/secret
 _ipvs_ha_secret: "{{ _ipvs_ha_wanted.cluster.secret_file | default(_ipvs_ha_usual_secret, true) }}"
 _ipvs_ha_drafts: /run/ipvs-ha-ansible
+_ipvs_ha_table: /run/ipvs-ha-ansible-table
 # systemd deletes the directory when the agent stops, so this file lasts exactly as long as the old secret is in use.
 _ipvs_ha_new_secret: /run/ipvs-ha/new-secret
 
@@ -47,5 +48,3 @@ _ipvs_ha_self: >-
   | selectattr('name', 'eq', _ipvs_ha_wanted.node) | first | default({}) }}
 _ipvs_ha_order: >-
   {{ ansible_play_batch | zip(ansible_play_batch | map('extract', hostvars, '_ipvs_ha_rank')) | sort(attribute='1') | map('first') | list }}
-
-_ipvs_ha_table: "{{ ipvs_ha_table | to_json | from_json | to_nice_yaml if ipvs_ha_table is mapping else lookup('file', ipvs_ha_table) }}"
