@@ -9,7 +9,7 @@ services:
     pid: host # only needed to track a process
     read_only: true
     cap_drop: [ALL]
-    cap_add: [NET_ADMIN, NET_RAW, BPF, IPC_LOCK]
+    cap_add: [NET_ADMIN, NET_RAW, BPF, IPC_LOCK] # before Docker 23 or Linux 5.8, remove BPF; the fence then uses nftables
     # security_opt: [seccomp=unconfined] # for the BPF fence under Podman 4.3
     volumes:
       - /etc/ipvs-ha:/etc/ipvs-ha:ro
