@@ -65,7 +65,7 @@ export IPVS_HA_ROUTING = $(ROUTING)
 export IPVS_HA_DEBIAN = $(DEBIAN)
 
 .NOTPARALLEL:
-.PHONY: help build releases package demo demo-anycast test test-all quick lint browser unit readers package-test install-test ansible-test native oracle-test
+.PHONY: help build releases deb package check-tag demo demo-anycast test test-all quick lint browser unit readers package-test install-test ansible-test native oracle-test
 .PHONY: kernel precompile precompile-race e2e anycast-test nat-test doctor-test linearizability linearizability-long apidiff compat upgrade-test
 .PHONY: random random-short random-ipvs steady simulation guest fmt licenses clean
 
@@ -82,11 +82,18 @@ $(CURDIR)/bin/_release/%/ipvs-ha:
 	$(MAKE) -C $(@D)/source build $$([ -d $(@D)/source/internal/release ] || echo VERSION=$*)
 	mv $(@D)/source/bin/ipvs-ha $@ && rm -rf $(@D)/source
 
-ARCH = amd64 arm64
+deb: ARCH = $(shell go env GOHOSTARCH)
+deb: build ## only the deb, in bin/packages, for this machine's architecture or ARCH
+	ONLY=deb packaging/build '$(VERSION)' $(ARCH)
+
+package: ARCH = amd64 arm64
 package: build ## deb, rpm, container images and SHA256SUMS, in bin/packages; ARCH=amd64 or ARCH=arm64 builds only one
 	packaging/build '$(VERSION)' $(ARCH)
 
-demo: build guest ## three directors on a real kernel, from bootstrap to failover
+check-tag:
+	@[ "$$TAG" = 'v$(VERSION)' ] || { echo "the tag $$TAG is not v$(VERSION); change it, or Version in internal/release/release.go" >&2; exit 1; }
+
+demo: build ## a pair with IPVS on a real kernel: a change, a host loss, and a download that survives it
 	$(GUEST) --file bin/ipvs-ha --file e2e/demo -- e2e/demo
 
 # With a constant speed, because BFD takes a stalled emulator for a lost host.
@@ -101,15 +108,17 @@ test: ## all but the long tests, with a summary; the kernel tests run on each of
 test-all: ## make test, and then every other test once, as in CI; the tests of upgrades need the git history
 	@$(MAKE) --no-print-directory test LONG=yes
 
-lint: ## the linters for Go, shell and JavaScript, and whether THIRD_PARTY_LICENSES is current
+lint: ## the linters for Go, shell, JavaScript and workflows, and whether THIRD_PARTY_LICENSES is current
 	go vet ./...
 	$(STATICCHECK) ./...
 	go vet -tags record ./internal/compat
 	GOARCH=arm go vet ./...
 	go test -count=1 -vet=off -run TestClientBuildsForMacOS .
 	go -C tools/apidiff vet .
+	go -C tools/roots vet .
 	go -C bench vet ./...
 	tools/lint-scripts
+	go tool -modfile=tools/actionlint/go.mod actionlint .github/workflows/*
 	@files=$$($(GOFUMPT) -l .); [ -z "$$files" ] || { echo "not formatted (make fmt):" $$files; exit 1; }
 	@tools/licenses | cmp -s - THIRD_PARTY_LICENSES || { echo "THIRD_PARTY_LICENSES does not fit the linked modules: make licenses"; exit 1; }
 
@@ -150,7 +159,7 @@ $(install)/debian.tar $(ansible)/debian.tar:
 	mkdir -p $(@D)
 	mmdebstrap --variant=minbase --include=systemd-sysv,libkmod2$(INCLUDE) $(suite) $(@D)/new.tar && mv $(@D)/new.tar $@
 # $(call build-deb,VERSION,DIRECTORY)
-build-deb = OUT=$(2)/new packaging/build v$(1) amd64 && mv $(2)/new/ipvs-ha_$(1)_amd64.deb $(2)/ && rm -r $(2)/new
+build-deb = ONLY=deb OUT=$(2)/new packaging/build v$(1) amd64 && mv $(2)/new/ipvs-ha_$(1)_amd64.deb $(2)/ && rm -r $(2)/new
 installed = IPVS_HA_PACKAGES=$(install) $(on-lab) -v -timeout 20m \
 	-exec '$(GUEST) --guest --mem 4096 --timeout 1200 $(lab-files) --file $(CURDIR)/README.md --file $(install) --' ./e2e
 # The README's hosts have the default timings, which need a guest with a constant speed.

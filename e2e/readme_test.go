@@ -60,7 +60,7 @@ func follow(t *testing.T, files string, steps []string) {
 		command = strings.TrimSpace(command)
 		gobin := regexp.MustCompile(`^GOBIN=(\S+) go install ./cmd/ipvs-ha$`).FindStringSubmatch(command)
 		switch {
-		case command == "make package ARCH=amd64": // the guest has no compiler, so the Makefile has run this step and the next
+		case command == "make deb": // the guest has no compiler, so the Makefile has run this step and the next
 			l.onEach(func(n *node) { n.sh("cp /ipvs-ha_1_amd64.deb " + checkout) })
 		case gobin != nil:
 			l.onEach(func(n *node) { l.run("cp", filepath.Join(files, "ipvs-ha"), n.dir+gobin[1]) })
