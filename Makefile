@@ -38,7 +38,7 @@ on-lab    = IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(on-kernel)
 with-keepalived = e2e/guest/install keepalived:keepalived && IPVS_HA_KEEPALIVED=$$(PATH=$$PATH:/usr/sbin command -v keepalived) && export IPVS_HA_KEEPALIVED
 # keepalived 2.3 of Debian 13 does not start without the list of its build options.
 keepalived-files = --file $$IPVS_HA_KEEPALIVED $$(find /etc/keepalived -name '*.config-opts' -printf '--file %p' 2>/dev/null)
-lab-files = --file $(CURDIR)/bin/ipvs-ha --file $(CURDIR)/e2e/demo --file $(CURDIR)/docs/health.md
+lab-files = --file $(CURDIR)/bin/ipvs-ha --file $(CURDIR)/e2e/demo
 # The anycast tests take the routing daemons' configurations from the manual.
 routing-files = --file $(CURDIR)/docs/anycast.md --file $(CURDIR)/.guest/bird2 \
 	$(if $(DEBIAN),--file $(CURDIR)/.guest/routing-$(DEBIAN),$(if $(filter frr,$(ROUTING)),--file $(CURDIR)/.guest/frr))
@@ -93,11 +93,12 @@ package: build ## deb, rpm, container images and SHA256SUMS, in bin/packages; AR
 check-tag:
 	@[ "$$TAG" = 'v$(VERSION)' ] || { echo "the tag $$TAG is not v$(VERSION); change it, or Version in internal/release/release.go" >&2; exit 1; }
 
+# With a constant speed, because leases and BFD take a stalled emulator for a lost host.
+demo demo-anycast: PACE = 0
 demo: build ## a pair with IPVS on a real kernel: a change, a host loss, and a download that survives it
-	$(GUEST) --file bin/ipvs-ha --file e2e/demo -- e2e/demo
+	@e2e/guest/install --guest-only
+	@$(GUEST) --timeout 0 --file bin/ipvs-ha -- e2e/demo
 
-# With a constant speed, because BFD takes a stalled emulator for a lost host.
-demo-anycast: PACE = 0
 demo-anycast: build guest ## three active directors behind a router with BIRD; one is lost, and no connection breaks
 	$(GUEST) --file bin/ipvs-ha $(routing-files) -- e2e/demo-anycast
 
