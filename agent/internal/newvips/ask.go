@@ -116,10 +116,12 @@ func (g *Gate) publish(start []netip.Addr, before, after holders) {
 
 // ask returns a finding for each director.
 func (g *Gate) ask(ctx context.Context, q Question, pending []vip.Address) []finding {
-	directors := peers.Directors(g.c.Node.State())
+	state := g.c.Node.State()
+	directors := peers.Directors(state)
 	findings := make([]finding, len(directors))
 	var wg sync.WaitGroup
 	for i, m := range directors {
+		m.Reachable = m.Reachable || m.ID == state.Leader // after a start, its table may come before its first hello
 		wg.Go(func() { findings[i] = g.askDirector(ctx, m, q) })
 	}
 	wg.Wait()

@@ -37,6 +37,7 @@ var (
 
 // world is what the director d1 can find out. d3 always answers that it knows nothing.
 type world struct {
+	starting bool // d2 leads, and has not answered a hello yet
 	recorded []netip.Addr
 	here     bool             // another program has fresh on d1
 	d2       any              // its Answer, its error, or the api.NodeStatus of an older release
@@ -73,6 +74,9 @@ func (s *site) Answering(context.Context, []vip.Address) (map[netip.Addr]net.Har
 func (s *site) State() cluster.State {
 	state := s.Node.State()
 	state.Members[1].MACs = "02:00:00:00:00:07 " + macOfD2.String()
+	if s.world().starting {
+		state.Leader, state.Members[1].Reachable = "d2", false
+	}
 	return state
 }
 
@@ -297,5 +301,13 @@ func TestAddressThatLeavesAGroupIsInService(t *testing.T) {
 		s.list(old, fresh)
 		s.set(world{d2: io.EOF, answers: macOfD2})
 		s.after(0, both)
+	})
+}
+
+func TestLeaderIsAskedBeforeItsFirstHello(t *testing.T) {
+	inSite(t, func(s *site) {
+		s.set(world{starting: true, d2: Answer{Started: []netip.Addr{fresh}, Revision: 99}, answers: macOfD2})
+		s.list(old, fresh)
+		s.after(0, "10.9.0.100 2001:db8::101")
 	})
 }
