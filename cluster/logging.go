@@ -3,105 +3,65 @@ package cluster
 import (
 	"bytes"
 	"context"
-	"fmt"
+	"errors"
 	"io"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
-const (
-	repeatInterval = time.Minute // between two lines of one kind; lines in between are logged at debug level
-	maxKinds       = 256
-)
+// repeatInterval is the time between two warnings with the same message; raft repeats one with every attempt.
+const repeatInterval = time.Minute
 
-// A limitedLog logs a library's messages, each kind of message at most once a minute. The
-// libraries repeat a warning with every attempt to reach a dead peer.
-type limitedLog struct {
-	log  *slog.Logger
-	mu   sync.Mutex
-	last map[string]time.Time // by kind of line
-}
-
-func newLimitedLog(log *slog.Logger) *limitedLog {
-	return &limitedLog{log: log, last: map[string]time.Time{}}
-}
-
-func (l *limitedLog) line(level slog.Level, kind, message string, args ...any) {
-	if level > slog.LevelDebug && !l.first(kind) {
-		level = slog.LevelDebug
-	}
-	l.log.Log(context.Background(), level, message, args...)
-}
-
-func (l *limitedLog) first(kind string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if time.Since(l.last[kind]) < repeatInterval {
-		return false
-	}
-	if len(l.last) >= maxKinds {
-		clear(l.last)
-	}
-	l.last[kind] = time.Now()
-	return true
-}
-
-// raftLogger returns a logger for raft. It lowers raft's errors to warnings, because the node
-// keeps running.
+// raftLogger returns a logger for raft. Errors of this node itself, as of its disk, are warnings, and the rest is for debugging.
 func raftLogger(log *slog.Logger) hclog.Logger {
 	logger := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard, Level: hclog.Off})
-	logger.RegisterSink(raftSink{newLimitedLog(log)})
+	logger.RegisterSink(&raftSink{log: log})
 	return logger
 }
 
-type raftSink struct{ *limitedLog }
+type raftSink struct {
+	log    *slog.Logger
+	warned sync.Map // the time.Time for each message; those are constants
+}
 
 // Accept implements hclog.SinkAdapter.
-func (s raftSink) Accept(_ string, level hclog.Level, message string, args ...any) {
+func (s *raftSink) Accept(_ string, level hclog.Level, message string, args ...any) {
 	// Messages that fail have lines of their own.
 	if message == "failed to contact" {
 		return
 	}
 	to := slog.LevelDebug
-	switch level {
-	case hclog.Error:
-		to = slog.LevelWarn
-	case hclog.Warn:
-		to = slog.LevelInfo
-	}
-	kind := message
-	for i := 0; i+1 < len(args); i += 2 {
-		if args[i] == "peer" || args[i] == "server-id" {
-			kind += fmt.Sprint(args[i+1])
+	if level == hclog.Error && !isRoutine(message, args) {
+		if last, ok := s.warned.Load(message); !ok || time.Since(last.(time.Time)) >= repeatInterval {
+			s.warned.Store(message, time.Now())
+			to = slog.LevelWarn
 		}
 	}
-	s.line(to, kind, "raft: "+message, args...)
+	s.log.Log(context.Background(), to, "raft: "+message, args...)
 }
 
-// gossipLog is an io.Writer for memberlist's log lines. It logs them at info level or lower,
-// because the cluster does not depend on gossip.
-type gossipLog struct{ *limitedLog }
+// isRoutine reports whether any restart of a member can cause an error of raft. logMembers names those that fall silent.
+func isRoutine(message string, args []any) bool {
+	switch message {
+	case "failed to accept connection", "failed to decode incoming command", "failed to flush response":
+		return true
+	}
+	return slices.ContainsFunc(args, func(arg any) bool {
+		err, _ := arg.(error)
+		return arg == "peer" || arg == "target" || errors.Is(err, raft.ErrLogNotFound) // a snapshot is sent instead
+	})
+}
+
+// gossipLog is an io.Writer for memberlist's log lines. They are for debugging: the cluster does not depend on gossip.
+type gossipLog struct{ log *slog.Logger }
 
 // Write implements io.Writer.
 func (g gossipLog) Write(line []byte) (int, error) {
-	level, text := slog.LevelDebug, bytes.TrimSpace(line)
-	for _, prefix := range []string{"[ERR] ", "[WARN] ", "[INFO] ", "[DEBUG] "} {
-		if rest, ok := bytes.CutPrefix(text, []byte(prefix)); ok {
-			text = rest
-			if prefix == "[ERR] " || prefix == "[WARN] " {
-				level = slog.LevelInfo
-			}
-			break
-		}
-	}
-	kind, _, _ := bytes.Cut(text, []byte(": ")) // "memberlist: What happened: to whom"
-	if rest := text[len(kind):]; len(rest) > 2 {
-		what, _, _ := bytes.Cut(rest[2:], []byte(":"))
-		kind = what
-	}
-	g.line(level, string(kind), string(text))
+	g.log.Debug(string(bytes.TrimSpace(line)))
 	return len(line), nil
 }

@@ -5,39 +5,40 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
-	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
-func TestLimitedLog(t *testing.T) {
+func TestLibrariesLogOnlyLocalTrouble(t *testing.T) {
 	var out bytes.Buffer
-	log := raftLogger(slog.New(slog.NewTextHandler(&out, nil)))
+	to := slog.New(slog.NewTextHandler(&out, nil))
+	log := raftLogger(to)
 	for range 3 {
 		log.Error("failed to heartbeat to", "peer", "a")
+		log.Error("failed to make requestVote RPC", "target", raft.Server{})
+		log.Error("failed to decode incoming command", "error", syscall.ECONNRESET)
+		log.Error("failed to get log", "index", 1, "error", raft.ErrLogNotFound)
+		log.Error("failed to append to logs", "stored", []byte{1}, "error", syscall.EIO)
+		log.Warn("Election timeout reached, restarting election")
+		fmt.Fprintln(gossipLog{to}, "[WARN] memberlist: Refuting a dead message")
 	}
-	log.Error("failed to heartbeat to", "peer", "b")
-	log.Named("x").With("k", "v").Warn("odd")
-	log.Info("steady")
-	log.Warn("failed to contact", "server-id", "a steady follower")
-	if n := strings.Count(out.String(), "failed to heartbeat"); n != 2 {
-		t.Errorf("%d lines for two peers:\n%s", n, out.String())
+	if got := out.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, `level=WARN msg="raft: failed to append to logs"`) {
+		t.Errorf("want one warning about the disk, got:\n%s", got)
 	}
-	for _, want := range []string{"level=WARN", `level=INFO msg="raft: odd"`, "k=v"} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("no %q in:\n%s", want, out.String())
+}
+
+func TestPlannedStopExcusesOneRun(t *testing.T) {
+	var s plannedStops
+	var h hello
+	s.runs.Store("a", "7")
+	for i, want := range []bool{true, false} {
+		h.Run.ID = uint64(7 + i)
+		s.noteReturns(map[string]hello{"a": h}, time.Hour)
+		if got := s.stopped("a"); got != want || s.stopped("b") {
+			t.Errorf("run %d answers: stopped is %v, want %v", h.Run.ID, got, want)
 		}
-	}
-	if strings.Contains(out.String(), "steady") || log.GetLevel() != hclog.Off {
-		t.Errorf("steady state is not quiet:\n%s", out.String())
-	}
-	out.Reset()
-	gossip := gossipLog{newLimitedLog(slog.New(slog.NewTextHandler(&out, nil)))}
-	for i := range 3 {
-		fmt.Fprintf(gossip, "[WARN] memberlist: Failed to join: %d\n", i)
-	}
-	fmt.Fprintln(gossip, "[DEBUG] memberlist: detail")
-	if got := strings.Count(out.String(), "\n"); got != 1 || !strings.Contains(out.String(), "level=INFO") {
-		t.Errorf("want one line at INFO, got:\n%s", out.String())
 	}
 }

@@ -238,7 +238,7 @@ func (r *pairRunner) tell(view pairView) {
 		r.lease.advanceSoon() // a director with a permit asks for the lease
 	}
 	if view.alone != 0 && before.alone == 0 {
-		r.log.Warn("this node serves alone", "peer", r.peer.Name, "hears_peer", view.hears)
+		r.log.Log(r.work, warnUnless(r.peerRestarts(r.pair.now())), "this node serves alone", "peer", r.peer.Name, "hears_peer", view.hears)
 	} else if before.alone != 0 && view.alone == 0 {
 		r.log.Info("this node no longer serves alone")
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"log/slog"
 	"maps"
 	"reflect"
 	"slices"
@@ -57,6 +56,7 @@ func (n *Node) runPeers(ctx context.Context) error {
 			return err
 		}
 		n.peers.updateBook(answers)
+		n.stops.noteReturns(answers, n.cfg.Now())
 		n.lease.meet(answers, time.Since(asked))
 		lends, err := n.lending.update(ctx, answers)
 		if errors.Is(err, ErrDamaged) {
@@ -92,7 +92,7 @@ func (n *Node) runPeers(ctx context.Context) error {
 		state := n.State()
 		state.LeaderAge = 0
 		if !reflect.DeepEqual(state, last) {
-			warnOfTimings(n.log, last, state)
+			n.logMembers(last, state)
 			last = state
 			n.cfg.OnChange()
 		}
@@ -112,13 +112,15 @@ func (n *Node) runPeers(ctx context.Context) error {
 	return nil
 }
 
-// warnOfTimings logs each member whose timings differ from this node's and did not do so in
-// last.
-func warnOfTimings(log *slog.Logger, last, state State) {
+// logMembers logs each member that has fallen silent since last, or whose timings have begun to differ from this node's.
+func (n *Node) logMembers(last, state State) {
 	for _, m := range state.Members {
+		if !m.Reachable && slices.ContainsFunc(last.Members, func(o Member) bool { return o.ID == m.ID && o.Reachable }) {
+			n.log.Log(n.work, warnUnless(n.stops.stopped(m.ID)), "a member has stopped answering", "node", m.Name)
+		}
 		known := slices.ContainsFunc(last.Members, func(o Member) bool { return o.ID == m.ID && o.OtherTimings == m.OtherTimings })
 		if m.OtherTimings != "" && !known {
-			log.Warn("a member's timings differ from this node's; all nodes need the same profile", "node", m.Name, "there", m.OtherTimings)
+			n.log.Warn("a member's timings differ from this node's; all nodes need the same profile", "node", m.Name, "there", m.OtherTimings)
 		}
 	}
 }

@@ -130,7 +130,7 @@ func (h *heartbeats) tend() {
 	h.next = math.MaxInt64
 	if leads && !h.hasMajority(term, now) && !l.recovering() && !l.holdsVote() && h.deposed != term {
 		h.deposed = term
-		l.log.Warn("this node has no contact with a majority of the voters, and steps down")
+		l.log.Log(l.work, warnUnless(l.peerRestarts(now)), "this node has no contact with a majority of the nodes, and accepts no changes")
 		l.spawn(func() {
 			l.transport.inject(l.work, &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: l.transport.header.ProtocolVersion}, Term: term})
 		})

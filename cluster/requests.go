@@ -28,6 +28,7 @@ const (
 	methodRelease   = "release"    // lease.Release; to a voter
 	methodShut      = "shut"       // pair.Notice -> pair.Notice with a new echo; to the other half of a pair
 	methodLoan      = "loan"       // tells the other half of a pair to ask for a hello
+	methodStop      = "stop"       // the id of the caller's run, which is about to end as planned
 	methodPoll      = "poll"       // lease.PollRequest -> lease.PollAnswer; to a voter
 	methodReadIndex = "read-index" // -> index; to the leader
 	methodTransfer  = "transfer"   // name or id -> the new leader's id; to the leader
@@ -167,6 +168,9 @@ func (n *Node) answer(ctx context.Context, from peer.Preface, request peer.Reque
 		return n.pair.answerNotice(from.ID, request.Body)
 	case methodLoan:
 		n.wakePeers.Send()
+		return nil, nil
+	case methodStop:
+		n.stops.runs.Store(from.ID, string(request.Body))
 		return nil, nil
 	case methodPoll:
 		return n.lease.answerPoll(from.ID, request.Body)

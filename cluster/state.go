@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
@@ -119,6 +120,7 @@ func (n *Node) State() State {
 		state.Stands = role == raft.Candidate && readLease(n.lease, (*lease.Machine).Stands)
 	}
 	state.Stretch, state.StretchObstacle = readLease(n.lease, (*lease.Machine).Stretch), n.stretchObstacle()
+	state.Stretch.Restart = state.Stretch.Length != 0 && n.peerRestarts(state.Stretch.Until-leasing.BriefStrain)
 	state.Active, state.ActiveName = state.Leader, state.LeaderName
 	var halves pairOwners
 	state.Pair, halves = n.pair.state()

@@ -21,10 +21,11 @@ const (
 
 // A Stretch describes a lease that is longer than usual. Times are since boot.
 type Stretch struct {
-	Length time.Duration // of the newest request; 0: the lease is not stretched
-	Cause  Cause         // of the trouble that keeps it stretched for longest
-	Since  time.Duration
-	Until  time.Duration // it begins to shrink then, unless there is more trouble
+	Length  time.Duration // of the newest request; 0: the lease is not stretched
+	Cause   Cause         // of the trouble that keeps it stretched for longest
+	Since   time.Duration
+	Until   time.Duration // it begins to shrink then, unless there is more trouble
+	Restart bool          // the trouble was a planned restart of a pair's peer; set by package cluster
 }
 
 // Strained reports whether this node has seen trouble recently, whether or not its lease may stretch.

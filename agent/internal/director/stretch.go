@@ -21,7 +21,7 @@ type stretchWatch struct {
 // look returns an event if the lease has become stretched, or is no longer. leased says that this node has a lease.
 func (w *stretchWatch) look(state cluster.State, leased bool, now time.Duration) (api.Event, bool) {
 	switch stretched := state.Stretch.Length != 0; {
-	case stretched && !w.told && now >= w.next:
+	case stretched && !w.told && now >= w.next && !state.Stretch.Restart:
 		w.told, w.next = true, now+stretchEventGap
 		return api.Event{Kind: events.Stretched, Term: state.Term, Cause: reply.Stretched(state.Stretch)}, true
 	case !stretched && w.told:

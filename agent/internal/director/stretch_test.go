@@ -35,3 +35,10 @@ func TestStretchEvents(t *testing.T) {
 		}
 	}
 }
+
+func TestPlannedRestartIsNoStretchEvent(t *testing.T) {
+	state := cluster.State{IsLeader: true, Stretch: cluster.Stretch{Length: time.Second, Restart: true}}
+	if e, ok := new(stretchWatch).look(state, true, time.Second); ok {
+		t.Errorf("event: %s", e.Cause)
+	}
+}

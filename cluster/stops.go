@@ -1,0 +1,59 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
+	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
+)
+
+// plannedStops knows which members have announced their stop. Only logs and reports depend on it.
+type plannedStops struct {
+	runs sync.Map     // by id, the run that has stopped, until another one answers
+	back atomic.Int64 // when that last happened, since boot
+}
+
+// announceStop tells the members that answer. One that misses it, as 0.4.0 does, warns as after a crash.
+func (n *Node) announceStop() {
+	ctx, cancel := context.WithTimeout(n.work, askTimeout)
+	defer cancel()
+	var members []entry
+	for _, h := range n.book.lastAnswers() {
+		members = append(members, h.entry)
+	}
+	n.lease.tellAll(ctx, members, peer.Request{Method: methodStop, Body: fmt.Append(nil, n.copies.own().ID)})
+}
+
+// noteReturns forgets the stop of each member that runs again.
+func (s *plannedStops) noteReturns(answers map[string]hello, now time.Duration) {
+	for id, h := range answers {
+		if run, ok := s.runs.Load(id); ok && run != fmt.Sprint(h.Run.ID) {
+			s.back.Store(int64(now))
+			s.runs.CompareAndDelete(id, run)
+		}
+	}
+}
+
+func (s *plannedStops) stopped(id string) bool {
+	_, ok := s.runs.Load(id)
+	return ok
+}
+
+// peerRestarts reports whether a planned restart of a pair's peer explains trouble at that time. A new run answers
+// hellos a moment before it grants leases.
+func (b *base) peerRestarts(at time.Duration) bool {
+	id := b.identity.Get().Peer.ID
+	return id != "" && (b.stops.stopped(id) || at < time.Duration(b.stops.back.Load())+leasing.BriefStrain)
+}
+
+func warnUnless(planned bool) slog.Level {
+	if planned {
+		return slog.LevelInfo
+	}
+	return slog.LevelWarn
+}

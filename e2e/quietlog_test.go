@@ -1,0 +1,101 @@
+package e2e_test
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+)
+
+var (
+	libraryLine = regexp.MustCompile(`.*(raft|memberlist): .*`)
+	alarming    = regexp.MustCompile(`.*level=(WARN|ERROR).*`)
+)
+
+// TestRoutineLogsNoWarning makes planned moves and restarts, and then crashes a node.
+func TestRoutineLogsNoWarning(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	alongside(t)
+	for name, nodes := range map[string]option{"pair": aPair, "changes alone": allOf{aPair, changesAlone}, "three": threeNodes} {
+		t.Run(name, func(t *testing.T) {
+			alongside(t)
+			l := newLab(t, nodes, onlyVIPs(pairVIP), withSecret)
+			l.start()
+			standby := func() *node { return l.others(l.awaitLeader())[0] }
+			l.checkQuiet("a move", func() { l.awaitLeader().awaitAnswer(0, "", "transfer") })
+			l.checkQuiet("a restart of the owner", func() { l.restartAsPlanned(l.awaitLeader()) })
+			l.checkQuiet("a restart of a standby", func() { l.restartAsPlanned(standby()) })
+			var n *node
+			l.checkQuiet("a drain and a restart", func() {
+				n = l.awaitLeader()
+				n.awaitAnswer(0, "", "drain", n.name)
+				l.restartAsPlanned(n)
+				n.awaitAnswer(0, "", "undrain", n.name)
+			})
+
+			logged := l.logsFromNow()
+			n.kill(syscall.SIGKILL)
+			l.await("a warning about the crash", func() error {
+				return unless(strings.Contains(logged(), `level=WARN msg="a member has stopped answering"`), "got:\n%s", logged())
+			})
+		})
+	}
+}
+
+// restartAsPlanned stops and starts the agent as its unit does, and lets the others notice.
+func (l *lab) restartAsPlanned(n *node) {
+	n.kill(syscall.SIGTERM)
+	l.runIn(n.ns, n.binary(), "release", "--config", n.dir+".yaml")
+	for _, other := range l.others(n) {
+		other.awaitAbsenceOf(n)
+		if other.isHalf() {
+			other.awaitWords("status", "alone")
+		}
+	}
+	n.start()
+}
+
+// checkQuiet fails if step warns every time. It may do so now and then: a stalled machine deserves a warning.
+func (l *lab) checkQuiet(name string, step func()) {
+	l.t.Helper()
+	for range 5 {
+		logged := l.logsFromNow()
+		step()
+		l.awaitWhole()
+		for _, n := range l.nodes {
+			n.awaitAnswer(0, "", "status", "--check")
+		}
+		if line := libraryLine.FindString(logged()); line != "" {
+			l.t.Fatalf("%s has logged: %s", name, line)
+		}
+		l.t.Log(name, logged()) // DEBUG
+		warnings := alarming.FindAllString(logged(), -1)
+		if warnings == nil {
+			return
+		}
+		l.t.Logf("%s has logged:\n%s", name, strings.Join(warnings, "\n"))
+	}
+	l.t.Errorf("%s always warns", name)
+}
+
+// logsFromNow returns a function that returns what all nodes have logged since this call.
+func (l *lab) logsFromNow() func() string {
+	read := func(n *node) string {
+		text, err := os.ReadFile(n.dir + ".log")
+		must(l.t, err)
+		return string(text)
+	}
+	old := map[*node]int{}
+	for _, n := range l.nodes {
+		old[n] = len(read(n))
+	}
+	return func() (text string) {
+		for _, n := range l.nodes {
+			text += n.name + ":\n" + read(n)[old[n]:]
+		}
+		return text
+	}
+}
