@@ -3,6 +3,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"os"
 	"strings"
 	"syscall"
+	"unicode"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
@@ -59,7 +61,7 @@ Exit status:
 			if dev && supervised {
 				return usagef("agent: takes either --supervise or --dev")
 			}
-			log, err := newLogger(cmd.ErrOrStderr(), level, format)
+			log, err := newLogger(cmd, cmd.ErrOrStderr(), level, format)
 			if err != nil {
 				return err
 			}
@@ -103,7 +105,7 @@ Exit status:
 				return superviseAgent(cmd, cfg, log, "--config", file, "--log-level", level, "--log-format", format)
 			}
 			queue := newLogQueue()
-			if log, err = newLogger(queue, level, format); err != nil {
+			if log, err = newLogger(cmd, queue, level, format); err != nil {
 				return err
 			}
 			defer queue.start(cmd.ErrOrStderr(), func(dropped int64) {
@@ -190,13 +192,15 @@ func lockDirectory(dir string) (lock io.Closer, err error) {
 	return f, nil
 }
 
-func newLogger(w io.Writer, level, format string) (*slog.Logger, error) {
+// newLogger returns a logger that writes to w, which leads to the standard error of cmd.
+func newLogger(cmd *cobra.Command, w io.Writer, level, format string) (*slog.Logger, error) {
 	var l slog.Level
 	if err := l.UnmarshalText([]byte(level)); err != nil {
 		return nil, usagef("--log-level %q: must be debug, info, warn or error", level)
 	}
 	options := &slog.HandlerOptions{Level: l}
-	if os.Getenv("JOURNAL_STREAM") != "" { // the journal adds its own timestamps
+	if isJournal(cmd.ErrOrStderr()) { // the journal adds its own timestamps
+		w = journalWriter{w}
 		options.ReplaceAttr = func(groups []string, a slog.Attr) slog.Attr {
 			if len(groups) == 0 && a.Key == slog.TimeKey {
 				return slog.Attr{}
@@ -211,4 +215,15 @@ func newLogger(w io.Writer, level, format string) (*slog.Logger, error) {
 		return slog.New(slog.NewJSONHandler(w, options)), nil
 	}
 	return nil, usagef("--log-format %q: must be text or json", format)
+}
+
+// A journalWriter gives each record its priority. Without a time, the level is the first field in both formats.
+type journalWriter struct{ w io.Writer }
+
+// Write implements io.Writer.
+func (j journalWriter) Write(record []byte) (int, error) {
+	level := record[max(0, bytes.IndexFunc(record, unicode.IsUpper)):]
+	level = level[:max(0, bytes.IndexAny(level, ` "`))]
+	_, err := j.w.Write(append([]byte(priorities[string(level)]), record...))
+	return len(record), err
 }

@@ -40,7 +40,7 @@ an unprivileged user. Run it as root only if a command needs that.`,
 		Example: "  ipvs-ha checker --config /etc/ipvs-ha/config.yaml",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			log, err := newLogger(cmd.ErrOrStderr(), level, format)
+			log, err := newLogger(cmd, cmd.ErrOrStderr(), level, format)
 			if err != nil {
 				return err
 			}

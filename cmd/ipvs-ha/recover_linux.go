@@ -20,7 +20,7 @@ func recoverStopped(cmd *cobra.Command, file string, dead []string, yes, force b
 	if err != nil {
 		return err
 	}
-	log, err := newLogger(cmd.ErrOrStderr(), "error", "text")
+	log, err := newLogger(cmd, cmd.ErrOrStderr(), "error", "text")
 	if err != nil {
 		return err
 	}

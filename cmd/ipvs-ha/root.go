@@ -73,7 +73,11 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 		fmt.Fprint(errOut, source.EscapeLines(err.Error()))
 		return exitPending
 	}
-	fmt.Fprintln(errOut, "ipvs-ha: "+source.EscapeLines(message(err)))
+	text := "ipvs-ha: " + source.EscapeLines(message(err))
+	if p := priorities["ERROR"]; isJournal(errOut) {
+		text = p + strings.ReplaceAll(text, "\n", "\n"+p)
+	}
+	fmt.Fprintln(errOut, text)
 	switch {
 	case errors.As(err, &usage):
 		fmt.Fprintln(errOut, "run the command with --help to see its usage")
