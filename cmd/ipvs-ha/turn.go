@@ -35,7 +35,8 @@ If this process dies, as in a reboot, the agent undrains the director when it is
 With anycast groups, a node gets its turn only while all other directors serve them. With
 groups that have one owner, the others must be eligible for each.
 VIPs that follow a primary stay with it: nobody has them while its agent is stopped.
-The exit status is 1 if the node gets no turn in time, and then COMMAND does not run.`,
+The exit status is 1 if the node gets no turn in time, and then COMMAND does not run.
+It is 0 if COMMAND succeeds and the host is shutting down, as with systemctl reboot.`,
 		Example: `  ipvs-ha turn -- systemctl restart ipvs-ha
   ipvs-ha turn --wait 1h -- sh -c "apt upgrade -y && systemctl restart ipvs-ha"`,
 		Args: func(_ *cobra.Command, args []string) error {
@@ -64,15 +65,23 @@ The exit status is 1 if the node gets no turn in time, and then COMMAND does not
 			}
 			command := exec.CommandContext(cmd.Context(), args[0], args[1:]...)
 			command.Stdin, command.Stdout, command.Stderr = cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr()
-			err = command.Run()
-			if err != nil {
-				err = fmt.Errorf("%s: %w", args[0], err)
+			// Run also fails if the shutdown that the command has begun interrupts this process.
+			if err := command.Run(); command.ProcessState == nil || !command.ProcessState.Success() {
+				return errors.Join(fmt.Errorf("%s: %w", args[0], err), t.End(cmd.Context()))
 			}
-			return errors.Join(err, t.End(cmd.Context()))
+			return t.Finish(cmd.Context(), shuttingDown, cmd.ErrOrStderr())
 		},
 	}
 	cmd.Flags().StringVar(&file, "config", defaultConfig, "configuration `file` of the agent")
 	durationFlag(cmd.Flags(), &wait, "wait", wait, "how long to wait for the turn")
 	durationFlag(cmd.Flags(), &absence, "max-absence", 0, "give up at once when another node has been gone for this long; 0: never")
 	return cmd
+}
+
+// shuttingDown reports whether systemd is stopping this host.
+func shuttingDown() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	state, _ := exec.CommandContext(ctx, "systemctl", "is-system-running").Output() // fails for all states but running
+	return string(state) == "stopping\n"
 }

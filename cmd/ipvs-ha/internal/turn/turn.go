@@ -187,6 +187,18 @@ func (t *Turn) othersServe(status api.Status) error {
 	return nil
 }
 
+// Finish is End after a command that has succeeded. If the host shuts down, the agent's next run undrains it.
+func (t *Turn) Finish(ctx context.Context, shuttingDown func() bool, progress io.Writer) error {
+	leftToAgent := func() bool { return t.hold != nil && t.hold.recorded.Load() && shuttingDown() }
+	if leftToAgent() {
+		t.hold.stop()
+	} else if err := t.End(ctx); err == nil || !leftToAgent() { // a shutdown may begin after its command has returned
+		return err
+	}
+	fmt.Fprintf(progress, "%s is shutting down, and stays drained until its agent is back and healthy\n", t.Node)
+	return nil
+}
+
 // End undrains this node, if this process has drained it. It waits for an agent that has just started,
 // and also works after an interrupt.
 func (t *Turn) End(parent context.Context) error {

@@ -204,3 +204,32 @@ func TestWaitForAnAbsentPeer(t *testing.T) {
 		})
 	}
 }
+
+func TestFinishDuringShutdown(t *testing.T) {
+	records := func(_ context.Context, held func()) error { held(); return nil }
+	for name, tt := range map[string]struct {
+		hold           func(context.Context, func()) error
+		gone, shutdown time.Duration // how long the agent is away, and when the shutdown begins
+		fails, drained bool
+	}{
+		"a restart":            {records, time.Second, time.Hour, false, false},
+		"the agent stays away": {records, time.Hour, time.Hour, true, true},
+		"the agent still runs": {records, 0, 0, false, true},
+		"a late shutdown":      {records, time.Hour, time.Second, false, true},
+		"nobody would undrain": {olderAgent, time.Hour, 0, true, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := newDirectors("d1", "d2")
+			turn := Turn{Client: d, Node: "d1", Timeout: time.Second, Hold: tt.hold}
+			if err := turn.Await(t.Context(), time.Hour, io.Discard); err != nil {
+				t.Fatal(err)
+			}
+			ran := time.Now()
+			d.back = ran.Add(tt.gone)
+			err := turn.Finish(t.Context(), func() bool { return time.Since(ran) >= tt.shutdown }, io.Discard)
+			if (err != nil) != tt.fails || d.nodes[0].Drained != tt.drained {
+				t.Errorf("%s: error %v, drained %v", name, err, d.nodes[0].Drained)
+			}
+		})
+	}
+}
