@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,7 +66,7 @@ func printVIPs(out io.Writer, list []api.VIPState) error {
 	w := newColumns(out)
 	fmt.Fprintf(w, "VIP%s\tSERVICES\tHELD BY\n", group("GROUP")+network("NETWORK")+label("LABEL"))
 	for _, v := range list {
-		fmt.Fprintf(w, "%s\t%d\t%s\n", prefixText(v.Address)+group(v.Group)+network(v.Network)+label(v.Label), v.Services, holders(v))
+		fmt.Fprintf(w, "%s\t%d\t%s\n", prefixText(v.Address)+group(cmp.Or(v.Group, api.DefaultGroup))+network(v.Network)+label(v.Label), v.Services, holders(v))
 	}
 	return w.Flush()
 }
@@ -106,9 +107,10 @@ refused, unless you add --force.
 By default, the addresses of the services are the VIPs. Another VIP turns them into a list,
 which keeps them all. From then on, the address of a new service needs vip add too.
 
---group puts the address into a group. A new group is an anycast group, unless you add
---one-owner: it then has one owner, which need not be the active director. An existing group
-keeps its kind.
+--group puts the address into a group, whose owner need not be the active director. If the
+address is outside the directors' subnets, or with --force, a new group is an anycast group,
+unless you add --one-owner or a setting that anycast lacks, such as --prefer. An existing
+group keeps its kind.
 
 For routes and rules, and for the settings of an anycast group, use ipvs-ha edit.`,
 		Example: `  ipvs-ha vip add 10.9.0.100
@@ -127,6 +129,9 @@ For routes and rules, and for the settings of an anycast group, use ipvs-ha edit
 				return nil
 			}
 			r := vipedit.Request{Network: given("network"), Label: given("label"), Group: given("group")}
+			if r.Group != nil && *r.Group == api.DefaultGroup {
+				*r.Group = ""
+			}
 			if err := readOwnerFlags(cmd, &r); err != nil {
 				return usagef("vip add: %w", err)
 			}
@@ -146,12 +151,18 @@ For routes and rules, and for the settings of an anycast group, use ipvs-ha edit
 				}
 				requests = append(requests, r)
 			}
-			return o.editVIPs(cmd, func(t ipvs.Table) ([]ipvs.Change, error) { return vipedit.Add(t, requests...) }, nil)
+			return o.editVIPs(cmd, func(ctx context.Context, client *api.Client, t ipvs.Table) ([]ipvs.Change, error) {
+				changes, inferred, err := vipedit.AddInferring(t, requests, func(c []ipvs.Change) bool { return !o.force && nobodyTakes(ctx, client, c) })
+				if inferred {
+					fmt.Fprintf(cmd.ErrOrStderr(), "note: %s cannot be an anycast group, so --one-owner is assumed; give that flag if you add --force\n", *r.Group)
+				}
+				return changes, err
+			}, nil)
 		},
 	}
 	cmd.Flags().String("network", "", "put the VIP on the interface that has this `name` in the directors' vip.networks (default: vip.interface)")
 	cmd.Flags().String("label", "", "`label` of an IPv4 address, such as eth0:web")
-	cmd.Flags().String("group", "", "put the address into this `group`, which is created if necessary; empty: into none")
+	cmd.Flags().String("group", "", "put the address into this `group`, which is created if necessary; empty: into default")
 	cmd.Flags().Bool("one-owner", false, "create the group with one owner, not as an anycast group")
 	cmd.Flags().StringSlice("prefer", nil, "the `directors` that a group with one owner prefers, the best first, separated by commas; empty: none")
 	cmd.Flags().String("failback", "", "a group with one owner returns to a preferred director after this `duration`; off: never")
@@ -161,12 +172,18 @@ For routes and rules, and for the settings of an anycast group, use ipvs-ha edit
 	return cmd
 }
 
+// nobodyTakes reports whether changes would be refused because no director can take a new address.
+func nobodyTakes(ctx context.Context, client *api.Client, changes []ipvs.Change) bool {
+	plan, err := client.Plan(ctx, api.Proposal{Changes: changes})
+	return err == nil && slices.ContainsFunc(plan.Warnings, func(w api.Warning) bool { return w.Blocks && w.Code == impact.NoDirector })
+}
+
 // readOwnerFlags adds the flags for a group with one owner to r, which has the group.
 func readOwnerFlags(cmd *cobra.Command, r *vipedit.Request) error {
 	flags := cmd.Flags()
 	for _, name := range []string{"one-owner", "prefer", "failback"} {
 		if flags.Changed(name) && (r.Group == nil || *r.Group == "") {
-			return fmt.Errorf("--%s needs --group with the name of the group", name)
+			return fmt.Errorf("--%s needs --group with the name of a group other than default", name)
 		}
 	}
 	r.OneOwner, _ = flags.GetBool("one-owner")
@@ -207,7 +224,9 @@ stay in the table, but no director takes their address.`,
 				}
 				addresses = append(addresses, p.Addr())
 			}
-			return o.editVIPs(cmd, func(t ipvs.Table) ([]ipvs.Change, error) { return vipedit.Delete(t, addresses...) }, func(before, after ipvs.Table) error {
+			return o.editVIPs(cmd, func(_ context.Context, _ *api.Client, t ipvs.Table) ([]ipvs.Change, error) {
+				return vipedit.Delete(t, addresses...)
+			}, func(before, after ipvs.Table) error {
 				had := before.AllVIPs()
 				for _, a := range addresses {
 					if !slices.ContainsFunc(had, func(v ipvs.VIP) bool { return v.Prefix.Addr() == a }) {
@@ -228,13 +247,13 @@ stay in the table, but no director takes their address.`,
 }
 
 // editVIPs commits the changes that edit makes to the current table, unless guard, which may be nil, refuses them.
-func (o *options) editVIPs(cmd *cobra.Command, edit func(ipvs.Table) ([]ipvs.Change, error), guard func(before, after ipvs.Table) error) error {
+func (o *options) editVIPs(cmd *cobra.Command, edit func(context.Context, *api.Client, ipvs.Table) ([]ipvs.Change, error), guard func(before, after ipvs.Table) error) error {
 	return o.rereading(cmd, func(ctx context.Context, client *api.Client) error {
 		view, err := client.Table(ctx, false)
 		if err != nil {
 			return err
 		}
-		changes, err := edit(view.Table)
+		changes, err := edit(ctx, client, view.Table)
 		if err != nil {
 			return err
 		}

@@ -11,9 +11,8 @@ func TestVIPsOfGroupsWithOneOwner(t *testing.T) {
 	c := newCLI(t)
 	c.must(smallTable, "apply", "-f", "-")
 	c.step("vip add 10.9.0.101 --one-owner", exitUsage, "--one-owner needs --group")
-	c.step("vip add 10.9.0.101 --group web --prefer d1", exitFailed, "add --one-owner")
 	c.step("vip add 10.9.0.101 --group web --one-owner --failback 30s", exitFailed, "needs prefer")
-	c.step("vip add 10.9.0.101/24 --group web --one-owner --prefer d2,d1 --failback 30s", exitOK, "group web added, VIP 10.9.0.101 added")
+	c.step("vip add 10.9.0.101/24 --group web --prefer d2,d1 --failback 30s", exitOK, "group web added, VIP 10.9.0.101 added")
 	c.step("vip add 10.9.0.100 --group web", exitOK, "VIP 10.9.0.100 moved to another group")
 	c.wantAutoVIPs()
 	c.step("vip add 10.9.0.101 --label eth0:w", exitOK, "label none -> eth0:w")
@@ -24,8 +23,9 @@ func TestVIPsOfGroupsWithOneOwner(t *testing.T) {
 	c.step("vip add 10.9.0.100 --group web --prefer= --failback off", exitOK, "group web changed (prefer: [], failback: off)")
 	c.step("vip add 192.0.2.6 --group edge", exitOK, "group edge added")
 	c.step("vip add 192.0.2.7 --group edge --one-owner", exitFailed, "edge is an anycast group, and keeps its kind")
+	c.step("vip add 192.0.2.7 --group edge --prefer d1", exitFailed, "not for the anycast group edge")
 	c.step("vip delete 10.9.0.101", exitOK, "VIP 10.9.0.101 removed")
-	c.step("vip add 10.9.0.100 --group=", exitOK, "group web removed")
+	c.step("vip add 10.9.0.100 --group default", exitOK, "group web removed")
 	c.wantAutoVIPs()
 }
 

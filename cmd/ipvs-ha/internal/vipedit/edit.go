@@ -41,6 +41,21 @@ func Add(t ipvs.Table, requests ...Request) ([]ipvs.Change, error) {
 	return d.changes(t)
 }
 
+// AddInferring is Add for requests with one Group. If that is new and cannot be an anycast group, it gets one owner.
+// refused reports whether the directors would refuse the addresses; inferred means that this has decided.
+func AddInferring(t ipvs.Table, requests []Request, refused func([]ipvs.Change) bool) (changes []ipvs.Change, inferred bool, err error) {
+	changes, err = Add(t, requests...)
+	if r := requests[0]; r.OneOwner || r.Group == nil || *r.Group == "" || slices.ContainsFunc(t.Groups(), func(g ipvs.Group) bool { return g.Name == *r.Group }) {
+		return changes, false, err
+	}
+	requests = slices.Clone(requests)
+	requests[0].OneOwner = true // it creates the group
+	if owned, ownedErr := Add(t, requests...); err != nil || ownedErr == nil && refused(changes) && !refused(owned) {
+		return owned, err == nil, ownedErr
+	}
+	return changes, false, nil
+}
+
 func set[T any](to, value *T) {
 	if value != nil {
 		*to = *value
@@ -106,7 +121,7 @@ func (d *draft) put(v ipvs.VIP, group string, r Request) error {
 	case r.OneOwner:
 		return fmt.Errorf("%s is an anycast group, and keeps its kind; leave out --one-owner, or choose another name, or change the group with ipvs-ha edit", group)
 	case r.Prefer != nil || r.Failback != nil:
-		return fmt.Errorf("--prefer and --failback are not for the anycast group %s; to create a group with one owner, add --one-owner", group)
+		return fmt.Errorf("--prefer and --failback are not for the anycast group %s; leave them out, or choose another group", group)
 	case !v.Plain():
 		return fmt.Errorf("an address of the anycast group %s cannot have a prefix length, network, label, routes or rules", group)
 	}
