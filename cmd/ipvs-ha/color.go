@@ -22,7 +22,7 @@ var colors = []struct {
 	parts *regexp.Regexp
 }{
 	{red, regexp.MustCompile(`(?m)^-.*$|NOBODY SERVES|TWO OWNERS|OUTAGE|  (nobody|failing|down|unreachable|not serving|withdrawn)\b`)},
-	{green, regexp.MustCompile(`(?m)^\+.*$|  (active|up|serving)\b`)},
+	{green, regexp.MustCompile(`(?m)^\+.*$|  (active|owner|anycast|up|serving)\b`)},
 	{yellow, regexp.MustCompile(`(?m)^attention:`)},
 }
 

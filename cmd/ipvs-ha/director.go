@@ -86,7 +86,7 @@ func (o *options) drain(cmd *cobra.Command, node string, drained bool) error {
 		case drained:
 			return o.printResult(cmd, configured, node+" is drained and not active")
 		}
-		return o.printResult(cmd, configured, node+" is not drained")
+		return o.printResult(cmd, configured, node+" is not drained any more")
 	})
 }
 

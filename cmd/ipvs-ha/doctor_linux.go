@@ -139,6 +139,9 @@ func (d diagnosis) print(out io.Writer) error {
 			}
 		}
 	}
+	if !d.OK && d.Problems == 0 {
+		fmt.Fprintln(out, "\nthe exit status is 1 because some checks could not be made, as when another node is down")
+	}
 	_, err := fmt.Fprintf(out, "\nproblems: %d, notes: %d, not checked: %d\n", d.Problems, d.Notes, d.Unchecked)
 	return err
 }

@@ -25,6 +25,7 @@ func eventsCommand(o *options) *cobra.Command {
 		Long: `Show recent events of all nodes, oldest first: role changes with their cause, real servers
 that fail their checks or return, VIPs and fences that another program removed, and other
 hosts that use a VIP. Timestamps come from the clock of the node that reports the event.
+An outage has the events outage and outage-ended; the second gives its length.
 -o wide adds raft's term and the duration of each step of a role change.
 
 Each node keeps its newest 1,000 events, even across restarts, and writes every event to

@@ -843,7 +843,7 @@ w     b2  10.9.0.12:7400  witness   no     no      no         for the operator
 		{"transfer d1", "d1 serves already"},
 		{"reconcile", "the kernel of every reachable director matches the table"},
 		{"drain d1", "d1 is drained and not active"},
-		{"undrain d1", "d1 is not drained"},
+		{"undrain d1", "d1 is not drained any more"},
 		{"prefer d2 70", "d2 has preference 70"},
 	} {
 		c.want(step.args, step.says+"\n", c.must("", strings.Fields(step.args)...))

@@ -246,8 +246,10 @@ func state(n api.NodeStatus) string {
 	switch {
 	case n.State == api.StateActive && n.Serving == nil:
 		return "not serving"
+	case n.State == api.StateStandby && len(n.OwnedGroups()) > 0:
+		return "owner"
 	case n.State == api.StateStandby && n.ServesGroups():
-		return api.GroupServing
+		return "anycast"
 	}
 	return n.State
 }
