@@ -71,7 +71,6 @@ func (l *lab) checkQuiet(name string, step func()) {
 		if line := libraryLine.FindString(logged()); line != "" {
 			l.t.Fatalf("%s has logged: %s", name, line)
 		}
-		l.t.Log(name, logged()) // DEBUG
 		warnings := alarming.FindAllString(logged(), -1)
 		if warnings == nil {
 			return
