@@ -47,6 +47,6 @@ func (d turnDirector) Undrain(ctx context.Context) error {
 	if _, _, err := d.Propose(ctx, fsm.Command{V: fsm.Version, ID: api.NewID(), By: d.name, Request: request}); err != nil {
 		return err
 	}
-	d.agent.events.Add(api.Event{Kind: api.EventUndrained, Cause: d.name + " has undrained itself: the process of its turn is gone"})
+	d.agent.events.Add(api.Event{Kind: api.EventUndrained, Cause: d.name + " has undrained itself: ipvs-ha turn, which drained it, no longer runs"})
 	return nil
 }

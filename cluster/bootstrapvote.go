@@ -64,7 +64,7 @@ func (b *bootstrap) answerVote(body []byte) error {
 		return err
 	}
 	if b.cfg.Expect != request.Expect {
-		return fmt.Errorf("%w: this node expects %d voters, the coordinator %d", ErrRefused, b.cfg.Expect, request.Expect)
+		return fmt.Errorf("%w: this node expects %d nodes, the coordinator %d", ErrRefused, b.cfg.Expect, request.Expect)
 	}
 	if b.seen.Load() != seenNone {
 		return fmt.Errorf("%w: a peer may already have a cluster", ErrRefused)

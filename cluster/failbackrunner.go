@@ -63,7 +63,7 @@ func (l *leadership) failBack(ctx context.Context, f Failback) error {
 		return fmt.Errorf("%w: %s is no longer ready, or no longer preferred", ErrRefused, e.Name)
 	}
 	reason := f.reason()
-	l.log.Info("transferring leadership to the preferred director", "node", e.Name, "reason", reason)
+	l.log.Info("moving the active role to the preferred director", "node", e.Name, "reason", reason)
 	if s.Suffrage != raft.Voter {
 		if err := l.giveVote(ctx, e, reason); err != nil {
 			return err

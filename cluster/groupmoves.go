@@ -67,9 +67,9 @@ func (e groupNotFound) Unwrap() error { return ErrNotFound }
 
 func (e groupNotFound) Error() string {
 	if len(e.others) == 0 {
-		return fmt.Sprintf("no group with one owner has the name %q; the table has none", e.name)
+		return fmt.Sprintf("no group that can be moved has the name %q; the table has none", e.name)
 	}
-	return fmt.Sprintf("no group with one owner has the name %q; the table has %s", e.name, strings.Join(e.others, ", "))
+	return fmt.Sprintf("no group that can be moved has the name %q; the table has %s", e.name, strings.Join(e.others, ", "))
 }
 
 // answerMove serves methodMoveGroup, and returns the id of the heir. Errors match errAgain if this node is not the owner.
@@ -168,7 +168,7 @@ func (m *groupMover) give(ctx context.Context, g Group, e entry, r moveRequest) 
 		case able:
 			return fmt.Errorf("%w: another move of the group is under way; try again", ErrRefused)
 		default:
-			return fmt.Errorf("%w: %s cannot get a lease now, because a majority of the voters does not answer it", ErrRefused, e.Name)
+			return fmt.Errorf("%w: %s cannot get a lease now, because a majority of the nodes does not answer it", ErrRefused, e.Name)
 		}
 	}
 }

@@ -97,7 +97,7 @@ func (j *joiner) join(ctx context.Context, rec record, peers []hello) (waiting s
 	}
 	if leader.ID == "" {
 		if i := slices.IndexFunc(peers, func(h hello) bool { return h.Paired }); i >= 0 && !rec.Member {
-			return fmt.Sprintf("%s is half of a pair, and cannot admit a node without its peer; if this node replaces that peer, run on %[1]s: ipvs-ha recover --dead PEER", peers[i].Name), nil
+			return fmt.Sprintf("%s belongs to a pair, and cannot admit a node without its peer; if this node replaces that peer, run on %[1]s: ipvs-ha recover --dead PEER", peers[i].Name), nil
 		}
 		return fmt.Sprintf("no reachable member of cluster %s knows a leader", j.cfg.Cluster) + startOthers, nil
 	}

@@ -65,7 +65,7 @@ func (l *leadership) transferToFitter(own Fitness) {
 		spared = nil
 	}
 	if len(spared) > 0 && !slices.Equal(spared, l.listSpared()) {
-		l.log.Warn("this node stays leader for now; the fitter directors did no better when they were active", "nodes", spared, "reason", own.Why())
+		l.log.Warn("this director stays active for now; the fitter directors did no better when they were active", "nodes", spared, "reason", own.Why())
 	}
 	l.spared.Store(&spared)
 	if !ok || time.Since(l.failed) < l.pause(own) {
@@ -73,9 +73,9 @@ func (l *leadership) transferToFitter(own Fitness) {
 	}
 	l.lease.do(func(m *lease.Machine) { m.LeaveUntil(l.cfg.Now() + l.cfg.Profile.Lease) })
 	defer l.lease.do(func(m *lease.Machine) { m.LeaveUntil(0) }) // after one attempt, this node takes the lease
-	l.log.Info("transferring leadership to a fitter director", "node", best.Name, "reason", own.Why())
+	l.log.Info("moving the active role to a fitter director", "node", best.Name, "reason", own.Why())
 	if err := l.transferTo(best, shortReason(own.Reasons)); err != nil {
-		l.log.Warn("leadership transfer failed; this node stays leader", "fitter", best.Name, "reason", own.Why(), "error", err)
+		l.log.Warn("the move failed; this director stays active", "fitter", best.Name, "reason", own.Why(), "error", err)
 		l.failed = time.Now()
 		l.failures++
 		return

@@ -219,7 +219,7 @@ type leaseView struct{ alone, stretched, outlives bool }
 
 func (l *leaseRunner) tellChange(before, now leaseView) {
 	if now.alone && !before.alone {
-		l.log.Warn("the other voter does not answer; this node keeps the lease without a quorum")
+		l.log.Warn("the other director does not answer; this node keeps the lease without a quorum")
 	} else if before.alone && !now.alone {
 		l.log.Info("this node no longer keeps the lease without a quorum")
 	}
@@ -260,9 +260,9 @@ func (l *leaseRunner) Stand() {
 	again := l.machine.Outlives() // see raft.md: same-leader
 	l.sending.Go(func() {         // raft may be waiting for the disk
 		if again {
-			l.log.Info("this node still has the lease, and stands for election again")
+			l.log.Info("this node still has the lease, and asks to be the leader again")
 		} else {
-			l.log.Info("the leader's lease has expired; this node stands for election")
+			l.log.Info("the active director's lease has expired; this node tries to take over")
 			time.AfterFunc(l.cfg.Profile.Lease, l.cfg.OnChange)
 			l.owner.Prepare()
 		}
@@ -279,7 +279,7 @@ func (l *leaseRunner) Tenure(t lease.Tenure) { l.owner.Record(t) }
 // Name implements lease.Node.
 func (l *leaseRunner) Name(id string) string { return l.raft.name(id) }
 
-var errUnsettled = fmt.Errorf("%w: the last voter change is still taking effect; try again in a few seconds", ErrRefused)
+var errUnsettled = fmt.Errorf("%w: the last change of the voting nodes is still taking effect; try again in a few seconds", ErrRefused)
 
 // beginChange waits until the voters may be changed. The caller must call endChange
 // afterwards. Errors match ErrRefused, or errAgain when this node does not lead.

@@ -39,7 +39,7 @@ func (m *membership) remove(ctx context.Context, nameOrID string) error {
 	if e.ID == m.id {
 		best, ok := m.leadership.bestVoter(ctx, true)
 		if !ok {
-			return fmt.Errorf("%w: %s leads, and no other voter answers", ErrRefused, e.Name)
+			return fmt.Errorf("%w: %s leads, and no other voting node answers", ErrRefused, e.Name)
 		}
 		if err := m.leadership.transferTo(best.entry, e.Name+" was being removed from the cluster"); err != nil {
 			return err
@@ -137,7 +137,7 @@ func (c voterChange) Error() error {
 
 func (m *membership) removeServer(ctx context.Context, id raft.ServerID) error {
 	if s, _ := m.lease.pair.state(); m.holdsVote() && s.HearsPeer { // it may serve, and the only voter would not wait for that
-		return fmt.Errorf("%w: %s is alive: its beacons arrive; repair the way to its cluster port, or stop its agent first", ErrRefused, s.PeerName)
+		return fmt.Errorf("%w: %s is alive: its heartbeats arrive; repair the way to its cluster port, or stop its agent first", ErrRefused, s.PeerName)
 	}
 	if err := m.checkQuorum(ctx, id); err != nil {
 		return err
@@ -186,7 +186,7 @@ func (m *membership) checkQuorum(ctx context.Context, removed raft.ServerID) err
 	wg.Wait()
 	if all-len(down) <= all/2 {
 		slices.Sort(down)
-		return fmt.Errorf("%w: the cluster would lose its quorum: %d voters would remain, and of these %s would not answer; start %s first",
+		return fmt.Errorf("%w: the cluster would lose its quorum: %d voting nodes would remain, and of these %s would not answer; start %s first",
 			ErrRefused, all, strings.Join(down, ", "), strings.Join(down, ", "))
 	}
 	return nil

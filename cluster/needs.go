@@ -99,6 +99,6 @@ func (all seats) checkSpareVote(limit need) error {
 	if len(all.voters()) < WantedVoters || all.yields("").need < limit {
 		return nil
 	}
-	return fmt.Errorf("%w: only %d directors vote, and each of them leads or is needed for a group; first move the groups of one to another voter",
+	return fmt.Errorf("%w: only %d directors vote, and each of them leads or is needed for a group; first move the groups of one to another of them",
 		ErrRefused, len(all.voters()))
 }

@@ -178,12 +178,12 @@ func (h *pairHalf) updatePair(answers map[string]hello) error {
 		}
 		return nil
 	}); err != nil {
-		return fmt.Errorf("record the other half of the pair: %w", err)
+		return fmt.Errorf("record the peer: %w", err)
 	}
 	if next.ID == "" && rec.Peer.ID != "" {
-		h.log.Info("this node is no longer half of a pair")
+		h.log.Info("this node no longer belongs to a pair")
 	} else if next.ID != rec.Peer.ID {
-		h.log.Info("this node is half of a pair, and may serve alone", "peer", next.Name)
+		h.log.Info("this node belongs to a pair, and may serve alone", "peer", next.Name)
 	}
 	h.raft.paired.Store(next.ID != "")
 	h.pair.changed.Send()
@@ -201,7 +201,7 @@ func (b *base) pairObstacle(answers map[string]hello) string {
 	name := cmp.Or(other.Name, other.ID)
 	switch others, _ := b.raft.otherVoters(); {
 	case len(others) > 1:
-		return fmt.Sprintf("cluster.pair has no effect with %d voters", len(others)+1)
+		return fmt.Sprintf("cluster.pair has no effect with %d nodes", len(others)+1)
 	case !two || !answered:
 		return ""
 	case h.Witness:
@@ -225,7 +225,7 @@ func (m *membership) refuseThird() string {
 		return ""
 	}
 	if h := m.book.lastAnswers()[other.ID]; m.raft.paired.Load() || h.Paired || m.cfg.Pair.Wanted && h.Pair {
-		return fmt.Sprintf("%s and %s are a pair, which has no third voter; remove cluster.pair on both, and restart one after the other", m.cfg.Node, other.Name)
+		return fmt.Sprintf("%s and %s are a pair, which has no third node; remove cluster.pair on both, and restart one after the other", m.cfg.Node, other.Name)
 	}
 	return ""
 }

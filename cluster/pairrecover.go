@@ -68,7 +68,7 @@ func (h *pairHalf) checkLost(ctx context.Context, rec record, dead string) error
 	case h.raft.Load() == nil:
 		return fmt.Errorf("%w: %s is still starting; try again", ErrRefused, h.cfg.Node)
 	case rec.Peer.ID == "":
-		return fmt.Errorf("%w: %s is not half of a pair; if its cluster has lost the majority for good, %s", ErrRefused, h.cfg.Node, stopped)
+		return fmt.Errorf("%w: %s does not belong to a pair; if its cluster has lost the majority for good, %s", ErrRefused, h.cfg.Node, stopped)
 	case dead == h.id || dead == h.cfg.Node:
 		return fmt.Errorf("%w: %s is this node; its peer is %s", ErrRefused, dead, rec.Peer.Name)
 	case dead != rec.Peer.ID && dead != rec.Peer.Name:
@@ -78,7 +78,7 @@ func (h *pairHalf) checkLost(ctx context.Context, rec record, dead string) error
 	case !two || other.ID != rec.Peer.ID:
 		return fmt.Errorf("%w: %s has no vote, so there is nothing to recover; start it or its replacement", ErrRefused, dead)
 	case !h.cfg.Pair.Wanted:
-		return fmt.Errorf("%w: without cluster.pair, %s would send no more beacons, and %s would serve too if it returned; set the key again, and restart the agent",
+		return fmt.Errorf("%w: without cluster.pair, %s would send no more heartbeats, and %s would serve too if it returned; set the key again, and restart the agent",
 			ErrRefused, h.cfg.Node, other.Name)
 	}
 	ask, cancel := context.WithTimeout(ctx, h.requests.timeout)
@@ -89,7 +89,7 @@ func (h *pairHalf) checkLost(ctx context.Context, rec record, dead string) error
 	// One look could fall between two beacons of a peer that is busy.
 	for end := time.Now().Add(2 * h.cfg.Profile.Lease); time.Now().Before(end) && ctx.Err() == nil; notify.Sleep(ctx, pollInterval) {
 		if s, _ := h.pair.state(); s.HearsPeer {
-			return fmt.Errorf("%w: %s is alive: its beacons arrive; repair the way to its cluster port %s, or stop its agent first", ErrRefused, other.Name, other.Address)
+			return fmt.Errorf("%w: %s is alive: its heartbeats arrive; repair the way to its cluster port %s, or stop its agent first", ErrRefused, other.Name, other.Address)
 		}
 	}
 	return ctx.Err()

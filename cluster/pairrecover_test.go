@@ -105,7 +105,7 @@ func TestRecoverWhileServing(t *testing.T) {
 		}
 		refused("d1", ErrRefused, "d1 answers")
 		d1.cut() // beacons still pass
-		refused("d1", ErrRefused, "its beacons arrive")
+		refused("d1", ErrRefused, "its heartbeats arrive")
 		lose(t, d1, d2)
 		refused("d2", ErrRefused, "is this node")
 		refused("d3", ErrNotFound, "the peer of d2 is d1")

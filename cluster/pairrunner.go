@@ -43,7 +43,7 @@ func (h *pairHalf) runPair(ctx context.Context) error {
 func (h *pairHalf) exchangeBeacons(ctx context.Context) error {
 	paths, err := beacon.Open(h.beacons)
 	if err != nil {
-		return fmt.Errorf("beacons of the pair: %w", err)
+		return fmt.Errorf("heartbeats of the pair: %w", err)
 	}
 	defer paths.Close()
 	if err := h.identity.NoteRun(h.beacons.Run); err != nil {
@@ -60,7 +60,7 @@ func (h *pairHalf) exchangeBeacons(ctx context.Context) error {
 		defer r.setPeer(entry{})
 		alarm, err := h.cfg.newAlarm()
 		if err != nil {
-			return fmt.Errorf("beacons of the pair: %w", err)
+			return fmt.Errorf("heartbeats of the pair: %w", err)
 		}
 		defer alarm.Stop()
 		defer context.AfterFunc(ctx, alarm.Stop)()

@@ -66,7 +66,7 @@ func (p *pairSlot) ownPermit() time.Duration {
 	return min(p.permit, p.machine().Until())
 }
 
-var errServesAlone = errors.New("this half of a pair serves on alone")
+var errServesAlone = errors.New("this director serves on alone")
 
 // Release implements Holder. The permit ends only for a peer that is waiting for the lease.
 func (p *pairSlot) Release(ctx context.Context, next string) error {

@@ -62,7 +62,7 @@ func (a *readAhead) read() error {
 		return a.raft.store.Read(index, entry)
 	})
 	if err != nil {
-		return fmt.Errorf("apply the log in %s without the other half of the pair: %w", a.cfg.DataDir, err)
+		return fmt.Errorf("apply the log in %s without the peer: %w", a.cfg.DataDir, err)
 	}
 	a.next.Store(last + 1)
 	return nil

@@ -107,7 +107,7 @@ func (r *Recovery) checkDead(dead []string) error {
 		}
 	}
 	if alive > voters/2 {
-		return fmt.Errorf("%w: %d of %d voters are not listed as dead, and they are a majority; start them, and remove the dead ones with ipvs-ha members remove", ErrRefused, alive, voters)
+		return fmt.Errorf("%w: %d of %d voting nodes are not listed as dead, and they are a majority; start them, and remove the dead ones with ipvs-ha members remove", ErrRefused, alive, voters)
 	}
 	return nil
 }

@@ -101,7 +101,7 @@ func TestRecoverRefuses(t *testing.T) {
 			want error
 			says string
 		}{
-			{"d2", ErrRefused, "2 of 3 voters are not listed as dead"},
+			{"d2", ErrRefused, "2 of 3 voting nodes are not listed as dead"},
 			{"", ErrNotFound, ""},
 			{"d2,d9", ErrNotFound, `"d9"; the members are d1, d2, d3`},
 			{"d2,d1", ErrRefused, "d1 is this node"},

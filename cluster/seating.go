@@ -77,7 +77,7 @@ func (s *seating) adjust(ctx context.Context) {
 			continue
 		}
 		if err != nil {
-			s.log.Warn("the voters could not be changed; the leader tries again", "error", err)
+			s.log.Warn("a vote could not be given or taken; the leader tries again", "error", err)
 		}
 		return
 	}

@@ -119,7 +119,7 @@ func trueFirst(a, b bool) int {
 func (all seats) next(patience time.Duration) reseating {
 	voters := all.voters()
 	if all.surplus() {
-		return reseating{demote: all.yields("").entry, why: "an even number of voters survives no more faults than one voter fewer", wait: swapDelay}
+		return reseating{demote: all.yields("").entry, why: "an even number of votes survives no more faults than one vote fewer", wait: swapDelay}
 	}
 	spare := all.where(func(s seat) bool { return !s.voter && !s.behind && s.silent < patience })
 	if len(voters) < WantedVoters && len(spare) > 0 { // a node that has just joined has not been asked yet

@@ -36,7 +36,7 @@ func (f *file) group(n *yaml.Node, path, name string) ipvs.Group {
 	if len(f.errs) == before && !g.Everywhere { // a Group does not show that a default was written
 		for _, name := range []string{"serve", "fallback"} {
 			if key, _ := pair(n, name); key != nil {
-				f.failAt(key, joinPath(path, name), "is for an anycast group; add everywhere: true, or remove it for a group with one owner")
+				f.failAt(key, joinPath(path, name), "is for an anycast group; add everywhere: true, or remove it")
 			}
 		}
 	}

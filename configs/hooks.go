@@ -94,7 +94,7 @@ func (h *Hooks) group(name string) reader {
 		case name == slot.DefaultName:
 			f.failAt(n, path, "hooks.active, hooks.standby and hooks.fault follow the default group; move the commands there")
 		case len(h.Groups) == MaxHookGroups:
-			f.failAt(n, path, fmt.Sprintf("more than %d entries; a table has no more groups with one owner", MaxHookGroups))
+			f.failAt(n, path, fmt.Sprintf("more than %d entries; a table has no more groups", MaxHookGroups))
 		case len(f.errs) == before && len(g.Commands()) == 0:
 			f.failAt(n, path, "needs active, standby or fault, such as {active: [/usr/local/bin/announce, up]}")
 		}

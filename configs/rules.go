@@ -46,18 +46,18 @@ func (c *Config) check(f *file) {
 		f.failf("cluster.expect", "is 1, but a cluster needs a director, and this node is a witness")
 	}
 	if c.Cluster.Expect == 2 && !c.Cluster.AllowTwoVoters {
-		f.failf("cluster.expect", "is 2, but a cluster of two voters does not survive the loss of either: set cluster.pair: true on both directors, or start a third node with role: witness on any machine that both can reach and set 3; cluster.allow_two_voters: true accepts two voters without failover")
+		f.failf("cluster.expect", "is 2, but a cluster of two nodes does not survive the loss of either: set cluster.pair: true on both directors, or start a third node with role: witness on any machine that both can reach and set 3; cluster.allow_two_voters: true accepts two nodes without failover")
 	}
 	if c.Cluster.OnQuorumLoss == Hold {
 		switch {
 		case c.Role == Witness:
 			f.failf("cluster.on_quorum_loss", "hold is for directors: a witness has no virtual addresses")
 		case c.Cluster.Expect > 2:
-			f.failf("cluster.on_quorum_loss", "hold needs exactly two voters, but cluster.expect is %d: the other voters elect a new director, so a director without a majority must release", c.Cluster.Expect)
+			f.failf("cluster.on_quorum_loss", "hold needs exactly two voters, but cluster.expect is %d: the other nodes choose a new active director, so a director without a majority must release", c.Cluster.Expect)
 		}
 	}
 	if t := c.Cluster.Timings(); t.Stretch != 0 && t.Stretch < t.Lease {
-		f.failf("cluster.timing.stretch", "%s: must be at least lease, %s; or 0, which switches stretching off", t.Stretch, t.Lease)
+		f.failf("cluster.timing.stretch", "%s: must be at least lease, %s; or 0, for a lease that never grows", t.Stretch, t.Lease)
 	}
 	for _, e := range broken(c.Cluster.Timings().Check()) {
 		f.failf("cluster.timing."+e.Key, "%s", e.Reason)
@@ -98,13 +98,13 @@ func (c *Config) settlePair(f *file) {
 	case c.Role == Witness:
 		f.failf("cluster.pair", "is for the two directors of a cluster without a witness: remove it from this node")
 	case c.VIP.Interface == "":
-		f.failf("cluster.pair", "needs vip.interface: the two directors exchange beacons there")
+		f.failf("cluster.pair", "needs vip.interface: the two directors exchange heartbeats there")
 	}
 	if f.has("cluster.expect") && c.Cluster.Expect != 2 {
 		f.failf("cluster.expect", "is %d, but cluster.pair means 2: remove cluster.expect; it only counts when a cluster is created, so an existing cluster keeps its members and its table", c.Cluster.Expect)
 	}
 	if f.has("cluster.allow_two_voters") && !c.Cluster.AllowTwoVoters {
-		f.failf("cluster.allow_two_voters", "is false, but cluster.pair means two voters: remove cluster.allow_two_voters")
+		f.failf("cluster.allow_two_voters", "is false, but cluster.pair means two nodes: remove cluster.allow_two_voters")
 	}
 	if c.Cluster.OnQuorumLoss == Hold && c.Role != Witness {
 		f.failf("cluster.on_quorum_loss", "hold cannot be combined with cluster.pair: remove cluster.on_quorum_loss; the active director of a pair keeps the virtual addresses when it loses its peer")

@@ -217,7 +217,7 @@ func TestPairGrowsAndShrinks(t *testing.T) {
 	from := time.Now()
 	third := p.addNode("w3", "10.9.0.13")
 	third.start()
-	a.awaitWords("status", "are a pair, which has no third voter; remove cluster.pair on both")
+	a.awaitWords("status", "are a pair, which has no third node; remove cluster.pair on both")
 	third.kill(syscall.SIGTERM)
 	a.mustHA("transfer", b.name) // forgets the waiting node
 
@@ -229,7 +229,7 @@ func TestPairGrowsAndShrinks(t *testing.T) {
 
 	p.restartWith(a, true, "d1", "d2", "w3")
 	p.restartWith(b, true, "d1", "d2", "w3")
-	b.awaitWords("status", "cluster.pair has no effect with 3 voters")
+	b.awaitWords("status", "cluster.pair has no effect with 3 nodes")
 	b.mustHA("members", "remove", "w3")
 	a, b = p.awaitCalm()
 	p.checkOneOwner(time.Time{}, time.Now())
@@ -260,7 +260,7 @@ func TestPairKeyOnOneNode(t *testing.T) {
 	probe.awaitOwner(p, "")
 	without.kill(syscall.SIGKILL)
 	with.awaitWords("status", "no director may serve")
-	with.replies("recover --yes --dead d2", 1, "is not half of a pair")
+	with.replies("recover --yes --dead d2", 1, "does not belong to a pair")
 	from := time.Now()
 	time.Sleep(3 * time.Second) // half of a pair would have begun to serve
 	if with.paired() == nil || probe.last(with.name).After(from) {

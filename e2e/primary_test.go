@@ -200,7 +200,7 @@ func TestWriterStaysWithItsPrimary(t *testing.T) {
 			d1.start()
 			d2.awaitAnswer(0, "two directors claim to be the primary", "status")
 			out, _ := exec.Command(os.Getenv("IPVS_HA_BIN"), "turn", "--wait", "8s", "--config", d2.dir+".yaml", "--", "true").CombinedOutput()
-			if !strings.Contains(string(out), "got no turn") {
+			if !strings.Contains(string(out), "could not be interrupted") {
 				t.Errorf("turn: %s", out)
 			}
 			p.never(promoted, d1)

@@ -150,7 +150,7 @@ func (b *Backup) unpack(packed []byte) error {
 		}
 	}
 	if s.level < levelOwners && s.hadOwners() {
-		return fmt.Errorf("level %d has no groups with one owner", s.level)
+		return fmt.Errorf("level %d has no groups other than anycast groups", s.level)
 	}
 	if s.level < levelNAT && (s.hadNAT() || !s.table.ListMarks().IsZero()) {
 		return fmt.Errorf("level %d has no source NAT and no port lists", s.level)

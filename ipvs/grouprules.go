@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-const needsEverywhere = "serve and fallback are for anycast groups; add everywhere: true, or remove them for a group with one owner"
+const needsEverywhere = "serve and fallback are for anycast groups; add everywhere: true, or remove them"
 
 // The range of Group.Failback.
 const (
@@ -28,7 +28,7 @@ func (g Groups) Validate() error {
 		f.addf("groups", "%d groups, the limit is %d", n, MaxGroups)
 	}
 	if n := len(g.only(false)); n > MaxOwnedGroups {
-		f.addf("groups", "%d groups with one owner, the limit is %d; put addresses that may move together into one group", n, MaxOwnedGroups)
+		f.addf("groups", "%d groups apart from anycast groups, the limit is %d; put addresses that may move together into one group", n, MaxOwnedGroups)
 	}
 	if addresses > MaxGroupVIPs {
 		f.addf("groups", "%d addresses in all groups, the limit is %d", addresses, MaxGroupVIPs)
@@ -43,7 +43,7 @@ func (g Groups) Validate() error {
 		case err != nil:
 			f.add(path, err)
 		case group.Name == "default":
-			f.addf(path, "the name default is reserved for the addresses outside of groups")
+			f.addf(path, "the name default is reserved for the VIPs that are in no other group")
 		case names[group.Name]:
 			f.addf(path, "duplicate: two groups have this name")
 		}
@@ -59,7 +59,7 @@ func (g Groups) Validate() error {
 
 // validateKind checks the settings that only one kind of group has.
 func (g Group) validateKind(f *fields, path string) {
-	const oneOwner = "is for a group with one owner; remove it, or remove everywhere: true"
+	const oneOwner = "is not for an anycast group; remove it, or remove everywhere: true"
 	if !g.Everywhere && (g.ServeOne || g.NoFallback) {
 		f.addf(path, needsEverywhere)
 	}

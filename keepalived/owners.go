@@ -84,9 +84,9 @@ func (c *converter) shares() (list []share) {
 		rest = append(rest, s...)
 	}
 	if others := instancesOf(rest); moveApart(rest) {
-		c.notes.add(Lost, others[0].Line, "vrrp_instance", "%s move apart in keepalived, but a group needs an address, and a table has at most %d groups with one owner. Here they all follow the active director, which must pass all that they track", instanceNames(others), ipvs.MaxOwnedGroups)
+		c.notes.add(Lost, others[0].Line, "vrrp_instance", "%s move apart in keepalived, but a group needs an address, and a table has at most %d groups. Here they all follow the active director, which must pass all that they track", instanceNames(others), ipvs.MaxOwnedGroups)
 	} else if len(rest) > 0 {
-		c.notes.add(Differs, others[0].Line, "vrrp_instance", "the default group, which the active director has, stands for %s, because a group needs an address, and a table has at most %d groups with one owner", instanceNames(others), ipvs.MaxOwnedGroups)
+		c.notes.add(Differs, others[0].Line, "vrrp_instance", "the default group, which the active director has, stands for %s, because a group needs an address, and a table has at most %d groups", instanceNames(others), ipvs.MaxOwnedGroups)
 	}
 	return list[:min(len(list), ipvs.MaxOwnedGroups)]
 }
@@ -107,7 +107,7 @@ func (c *converter) joinAlike(shares []share) (list []share) {
 		}
 	}
 	if len(list) < len(shares) {
-		c.notes.add(Differs, c.router.instances[0].Line, "vrrp_instance", "a table has at most %d groups with one owner, so instances that track the same and prefer the same host share a group, and move together", ipvs.MaxOwnedGroups)
+		c.notes.add(Differs, c.router.instances[0].Line, "vrrp_instance", "a table has at most %d groups, so instances that track the same and prefer the same host share a group, and move together", ipvs.MaxOwnedGroups)
 	}
 	return list
 }
@@ -139,7 +139,7 @@ func (c *converter) noteGroups(shares []share) {
 		}
 	}
 	at := c.router.instances[0].Line
-	c.notes.add(Differs, at, "", "the instances move apart, so the table has a group with one owner for %s; see docs/groups.md. Take the table and all configurations from files whose imports have the same groups", some(names))
+	c.notes.add(Differs, at, "", "the instances move apart, so the table has a group for %s; see docs/groups.md. Take the table and all configurations from files whose imports have the same groups", some(names))
 	if slices.ContainsFunc(c.router.tracked, func(use trackUse) bool { return use.linkOf == nil && use.by.group != "" }) {
 		c.notes.add(Differs, at, "", "if a tracked check fails on all directors, one of them still has the group. Where only a host that passes may have the address, as with the writer of a database, add primary: true to the entry in track")
 	}

@@ -45,7 +45,7 @@ A director that has just started learns the connections first, which takes a few
 command waits for that, so --timeout is 30 s unless you set it.
 
 The vote of NODE moves to a director without one, if there is any. The command warns if
-stopping all drained directors would lose the majority of the voters.
+stopping all drained directors would lose the majority of the votes.
 
 The exit status is 4 if NODE is drained but still active, because no other director can
 take over, or if no other director serves one of its groups.`,

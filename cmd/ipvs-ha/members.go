@@ -70,7 +70,7 @@ func repairCommand(o *options) *cobra.Command {
 	cmd.Long = `Replace the table, history, drains and tokens of NODE with those of another member. Changes
 that only NODE has are lost: to keep a copy, run ipvs-ha get --stale there first.
 
-A node that differs from a majority of the voters repairs itself. Use this command when
+A node that differs from a majority of the nodes repairs itself. Use this command when
 status reports different tables and no majority shows which one is right.`
 	cmd.Example = "  ipvs-ha members repair d2 --from d1"
 	cmd.PreRunE = func(*cobra.Command, []string) error {

@@ -65,7 +65,7 @@ The command names the other keys of this node's configuration, which you must co
 				n.Join = []string{n.Address.String()}
 			}
 			if n.Pair {
-				fmt.Fprintln(notes, "note: this line is for the other half of the pair; for a third node, see docs/pairs.md#from-a-pair-to-three-nodes")
+				fmt.Fprintln(notes, "note: this line is for the other director of the pair; for a third node, see docs/pairs.md#from-a-pair-to-three-nodes")
 			}
 			if n.IsWitness && !witness {
 				fmt.Fprintln(notes, "note: a witness does not know the directors' interfaces and tracked checks; for those, run this command on a director")

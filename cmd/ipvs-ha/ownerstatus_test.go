@@ -35,7 +35,7 @@ func TestStatusShowsOwners(t *testing.T) {
 db     10.9.0.102  nobody  -      d1 (replica)
 web    10.9.0.101  d2      1 min  d1
 
-VIP         GROUP  HELD BY
+VIP         GROUP  SERVED BY
 10.9.0.102  db     nobody
 10.9.0.101  web    d2
 `

@@ -66,7 +66,7 @@ Without --yes, recover only prints what it would do.`,
 	configFlag(cmd, &file)
 	cmd.Flags().StringSliceVar(&dead, "dead", nil, "all lost `nodes`, by name or id, separated by commas")
 	cmd.Flags().BoolVar(&yes, "yes", false, "start the new cluster instead of printing the plan")
-	cmd.Flags().BoolVar(&force, "force", false, "recover half of a pair although its table may be old")
+	cmd.Flags().BoolVar(&force, "force", false, "recover a director of a pair although its table may be old")
 	return cmd
 }
 
@@ -108,7 +108,7 @@ func recoverPair(ctx context.Context, w io.Writer, client *api.Client, dead stri
 		fmt.Fprintf(w, "Done: %s is no longer a member, and changes are accepted. When it returns or is replaced, it joins by itself.\n", dead)
 		return nil
 	}
-	fmt.Fprintf(w, `%[1]s does not answer, and its beacons do not arrive. The survivor would keep serving, become
+	fmt.Fprintf(w, `%[1]s does not answer, and its heartbeats do not arrive. The survivor would keep serving, become
 the only member of a new cluster, and accept changes.%[2]s
 
 If %[1]s is still running, both may serve the VIPs until they hear each other. Do not run recover there too.

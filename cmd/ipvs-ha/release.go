@@ -27,7 +27,7 @@ active director, the command waits up to 2 s for that to end. The IPVS table and
 daemon stay.
 If this host is a real server too, its VIPs on lo and the fence also stay.
 
-The host stops serving groups of anycast addresses, but stays in reserve: routers use it if no
+The host stops serving anycast groups, but stays in reserve: routers use it if no
 director serves. With --all it announces nothing, as is right for a host that leaves for good,
 such as one that was removed from the cluster while its agent was stopped.
 
@@ -48,6 +48,6 @@ The rules, sysctls and conntrack entries for snat and port lists stay, except wi
 		},
 	}
 	configFlag(cmd, &file)
-	cmd.Flags().BoolVar(&all, "all", false, "also remove the reserve addresses of groups, their nftables table, and what snat and port lists need")
+	cmd.Flags().BoolVar(&all, "all", false, "also remove the addresses of anycast groups, their nftables table, and what snat and port lists need")
 	return cmd
 }

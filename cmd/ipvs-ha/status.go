@@ -36,7 +36,7 @@ func statusCommand(o *options) *cobra.Command {
 The first line names the active director, how long it has served and why it took over.
 If clients get nothing, the line gives the cause and its remedy. The other faults follow,
 each with its nodes and remedy, and then a table of all nodes, the first VIPs with their
-holders, and the tracked checks with their state. For each group with one owner, status
+owners, and the tracked checks with their state. For each group, status
 lists the owner and the standbys. For each anycast group, it lists who serves and who is in
 reserve, with their packet rates.
 

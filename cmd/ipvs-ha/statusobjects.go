@@ -35,7 +35,7 @@ func printHeld(out io.Writer, s api.Status, wide bool) error {
 		list = list[:min(len(list), statusRows)]
 	}
 	w := newColumns(out)
-	fmt.Fprintln(w, "\nVIP"+group("GROUP")+"\tHELD BY")
+	fmt.Fprintln(w, "\nVIP"+group("GROUP")+"\tSERVED BY")
 	for _, v := range list {
 		text := holders(v)
 		if anycast(v) && held(v) { // the table of groups names the directors

@@ -29,7 +29,7 @@ func TestStatusShowsVIPsAndTrackedObjects(t *testing.T) {
 	}
 	c.step("status", exitOK, `
 
-VIP          HELD BY
+VIP          SERVED BY
 10.9.1.1/24  nobody
 10.9.0.100   d1
 192.0.2.6    group edge

@@ -40,7 +40,7 @@ director reads its connections: from /proc while that suffices, otherwise with B
 
 TRANSPORT is how new connections reach a standby: by multicast, or over the cluster port.
 DELAY is the longest time that this takes, as last measured. A failure of the active
-director may drop connections that are younger. With groups of anycast addresses, all
+director may drop connections that are younger. With anycast groups, all
 directors send connections, and these columns show the worst path to each.
 
 If a service has snat, a second table shows the limits of source NAT: the entries of each

@@ -87,7 +87,7 @@ The default timeout is 5 s longer for each MiB of the file.`,
 	numberFlag(cmd.Flags(), &revision, "if-revision", "", 0, 0, math.MaxUint64, "apply only if the table is at this revision")
 	numberFlag(cmd.Flags(), &deletes, "allow-deletes", "", 0, 0, math.MaxInt32, "maximum number of services and VIPs to remove (default 3 or 20 %, whichever is more; with confirmation, as many as shown)")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
-	cmd.Flags().BoolVar(&noVIPs, "no-vips", false, "apply the table with vips: [] and without groups with one owner, while another load balancer has the addresses")
+	cmd.Flags().BoolVar(&noVIPs, "no-vips", false, "apply the table with vips: [] and no groups other than anycast groups, while another load balancer has the addresses")
 	onlyFlag(cmd, &only, replaceOnly)
 	changeFlags(cmd, o)
 	return cmd
@@ -197,7 +197,7 @@ func getCommand(o *options) *cobra.Command {
 		Use:   "get [SERVICE...]",
 		Short: "Print the table, or some of its services",
 		Long: `Print the table, or only the services that you name by key or by name. The output includes every
-change committed so far. Any node can answer, as long as the cluster has a leader, or half
+change committed so far. Any node can answer, as long as the cluster has a leader, or a director
 of a pair serves alone; a note on standard error then says so.
 
 --stale prints this node's own copy instead. It works without a leader, and reports the

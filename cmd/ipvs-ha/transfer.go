@@ -19,13 +19,13 @@ func transferCommand(o *options) *cobra.Command {
 	var group string
 	cmd := &cobra.Command{
 		Use:   "transfer [NODE]",
-		Short: "Move leadership and the VIPs, or one group, to another director",
-		Long: `Move leadership and the VIPs to NODE or, without NODE, to the director that is next in
-line. Unlike drain, transfer does not keep the old leader from taking over again,
+		Short: "Move the active role with its VIPs, or one group, to another director",
+		Long: `Make NODE the active director or, without NODE, the director that is next in
+line. Unlike drain, transfer does not keep the former owner from taking over again,
 for example by a failback (cluster.failback).
 
-The VIPs of groups stay where they are. With --group, only that group moves; it must be a
-group with one owner. The VIPs outside groups are the group default.
+That moves the group default, which has all VIPs that are in no other group. With --group,
+only that group moves. An anycast group cannot be moved.
 
 A director that has just started learns the connections first, which takes a few seconds. The
 command waits for that, and in a cloud until the VIPs are attached, so --timeout is 30 s unless
@@ -86,7 +86,7 @@ func transfer(ctx context.Context, cmd *cobra.Command, client *api.Client, group
 		fmt.Fprintf(cmd.OutOrStdout(), "%s serves%s, after %s\n", node, what, took)
 		warnOfFailback(ctx, client, group, cmd.ErrOrStderr())
 	case group == api.DefaultGroup:
-		fmt.Fprintln(cmd.OutOrStdout(), "the leader is not serving yet; see: ipvs-ha status")
+		fmt.Fprintln(cmd.OutOrStdout(), "the new owner is not serving yet; see: ipvs-ha status")
 	default:
 		fmt.Fprintf(cmd.OutOrStdout(), "the new owner is not serving%s yet; see: ipvs-ha status\n", what)
 	}

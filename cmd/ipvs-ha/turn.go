@@ -32,10 +32,10 @@ the agent in this way after an upgrade.
 
 A director is drained first, so that another one has the VIPs, and undrained afterwards.
 If this process dies, as in a reboot, the agent undrains the director when it is healthy again.
-With anycast groups, a node gets its turn only while all other directors serve them. With
-groups that have one owner, the others must be eligible for each.
+With anycast groups, COMMAND runs only while all other directors serve them. For every
+other group, another director must be eligible.
 VIPs that follow a primary stay with it: nobody has them while its agent is stopped.
-The exit status is 1 if the node gets no turn in time, and then COMMAND does not run.
+The exit status is 1 if the others are not ready in time, and then COMMAND does not run.
 It is 0 if COMMAND succeeds and the host is shutting down, as with systemctl reboot.`,
 		Example: `  ipvs-ha turn -- systemctl restart ipvs-ha
   ipvs-ha turn --wait 1h -- sh -c "apt upgrade -y && systemctl restart ipvs-ha"`,
@@ -73,7 +73,7 @@ It is 0 if COMMAND succeeds and the host is shutting down, as with systemctl reb
 		},
 	}
 	cmd.Flags().StringVar(&file, "config", defaultConfig, "configuration `file` of the agent")
-	durationFlag(cmd.Flags(), &wait, "wait", wait, "how long to wait for the turn")
+	durationFlag(cmd.Flags(), &wait, "wait", wait, "how long to wait until the other nodes are ready")
 	durationFlag(cmd.Flags(), &absence, "max-absence", 0, "give up at once when another node has been gone for this long; 0: never")
 	return cmd
 }

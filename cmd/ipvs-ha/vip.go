@@ -35,8 +35,8 @@ func listVIPsCommand(o *options) *cobra.Command {
 	var f output
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List the VIPs, and the directors that hold them",
-		Long: `List the VIPs, and the directors that hold them. For an address of an anycast group, these are
+		Short: "List the VIPs, and the directors that serve them",
+		Long: `List the VIPs, and the directors that serve them. For an address of an anycast group, these are
 the directors that serve the group. The list needs no leader.`,
 		Example: `  ipvs-ha vip list
   ipvs-ha vip list -o name`,
@@ -64,7 +64,7 @@ func printVIPs(out io.Writer, list []api.VIPState) error {
 	network := optionalColumn(list, func(v api.VIPState) string { return v.Network })
 	label := optionalColumn(list, func(v api.VIPState) string { return v.Label })
 	w := newColumns(out)
-	fmt.Fprintf(w, "VIP%s\tSERVICES\tHELD BY\n", group("GROUP")+network("NETWORK")+label("LABEL"))
+	fmt.Fprintf(w, "VIP%s\tSERVICES\tSERVED BY\n", group("GROUP")+network("NETWORK")+label("LABEL"))
 	for _, v := range list {
 		fmt.Fprintf(w, "%s\t%d\t%s\n", prefixText(v.Address)+group(cmp.Or(v.Group, api.DefaultGroup))+network(v.Network)+label(v.Label), v.Services, holders(v))
 	}
@@ -100,7 +100,7 @@ func addVIPsCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add ADDRESS[/LENGTH]...",
 		Short: "Add VIPs, or change the given settings of existing ones",
-		Long: `Add VIPs, or change the given settings of existing ones. The active director holds a VIP, which
+		Long: `Add VIPs, or change the given settings of existing ones. The active director serves a VIP, which
 is an unused address in the directors' subnet. An address that no director can take is
 refused, unless you add --force.
 
@@ -163,9 +163,9 @@ For routes and rules, and for the settings of an anycast group, use ipvs-ha edit
 	cmd.Flags().String("network", "", "put the VIP on the interface that has this `name` in the directors' vip.networks (default: vip.interface)")
 	cmd.Flags().String("label", "", "`label` of an IPv4 address, such as eth0:web")
 	cmd.Flags().String("group", "", "put the address into this `group`, which is created if necessary; empty: into default")
-	cmd.Flags().Bool("one-owner", false, "create the group with one owner, not as an anycast group")
-	cmd.Flags().StringSlice("prefer", nil, "the `directors` that a group with one owner prefers, the best first, separated by commas; empty: none")
-	cmd.Flags().String("failback", "", "a group with one owner returns to a preferred director after this `duration`; off: never")
+	cmd.Flags().Bool("one-owner", false, "never make the new group an anycast group")
+	cmd.Flags().StringSlice("prefer", nil, "the `directors` that the group prefers, the best first, separated by commas; empty: none")
+	cmd.Flags().String("failback", "", "the group returns to a preferred director after this `duration`; off: never")
 	cmd.Flags().String("interface", "", "")
 	cmd.Flag("interface").Hidden = true // exists to explain --network
 	changeFlags(cmd, o)
@@ -267,7 +267,7 @@ func (o *options) editVIPs(cmd *cobra.Command, edit func(context.Context, *api.C
 		}
 		result, err := o.commit(ctx, client, api.Write{Changes: changes, IfRevision: &view.Revision})
 		if api.KindOf(err) == api.Refused && len(after.Anycast()) > len(before.Anycast()) { // its remedies are for anycast
-			return api.NewProblem(api.Refused, message(err)+"\nthe new group would be an anycast group; for a group with one owner, add --one-owner instead")
+			return api.NewProblem(api.Refused, message(err)+"\nthe new group would be an anycast group; if one director should serve it, add --one-owner instead")
 		}
 		if err != nil {
 			return err

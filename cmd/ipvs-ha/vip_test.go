@@ -97,7 +97,7 @@ func TestVIPList(t *testing.T) {
 		Groups: []api.GroupSummary{{Name: "edge", Serving: []string{"d1"}, Reserve: []string{"d2"}}},
 		Nodes:  []api.NodeStatus{{Name: "d1", Role: api.RoleDirector, VIPs: []netip.Addr{netip.MustParseAddr("10.9.0.100")}, VIPCount: 1}},
 	}
-	c.want("list", `VIP          GROUP    NETWORK  SERVICES  HELD BY
+	c.want("list", `VIP          GROUP    NETWORK  SERVICES  SERVED BY
 10.1.0.1/24  default  inside   0         nobody
 10.9.0.100   default  -        1         d1
 192.0.2.6    edge     -        0         d1; in reserve: d2

@@ -86,7 +86,7 @@ func (q OwnedQuestion) judge(members []Member) []api.Warning {
 			warn(NoGroup, !existed, true, "with the sysctl net.ipv4.vs.backup_only, %s cannot forward while receiving the connections of other owners; set it to 0", nodes)
 		}
 		if nodes := having(members, g.VIPs[0], func(f Finding) bool { return f.Holds }); nodes != "" && !existed {
-			warn(OddGroup, true, false, "on_quorum_loss: hold (on %s) keeps only the VIPs outside groups, so nobody serves a group without a quorum; to keep it too, use cluster.pair", nodes)
+			warn(OddGroup, true, false, "on_quorum_loss: hold (on %s) keeps only the group default, so nobody serves another group without a quorum; to keep it too, use cluster.pair", nodes)
 		}
 		for _, a := range g.VIPs {
 			for _, source := range q.Sources {

@@ -36,7 +36,7 @@ func (p Profile) Fits(pace Pace) error {
 	case pace.Timers > slack:
 		return tooShort("timers were up to %s late; the limit is %s", round(pace.Timers), round(slack))
 	case pace.Grants > slack:
-		return tooShort("the voters took up to %s to renew it; the limit is %s", round(pace.Grants), round(slack))
+		return tooShort("the nodes took up to %s to renew it; the limit is %s", round(pace.Grants), round(slack))
 	case voteWrites*pace.Write > p.Lease:
 		return tooShort("a write to the disk of the data directory takes %s; the limit is %s", round(pace.Write), round(p.Lease/voteWrites))
 	}

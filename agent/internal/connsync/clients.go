@@ -63,7 +63,7 @@ func (s *Sync) uses() (use func(*conns.Connection) conns.Use) {
 	return func(c *conns.Connection) conns.Use {
 		h, err := look()
 		if err != nil {
-			s.log.Debug("keep an entry of the connection table until the next comparison", "error", err)
+			s.log.Debug("keep an entry of the connection table until the tables are next compared", "error", err)
 			return conns.Own
 		}
 		return h.use(c)

@@ -57,7 +57,7 @@ func (c condition) faults() []api.Fault {
 		add(f, false)
 	}
 	if c.leads && !c.active && c.bar() == nil {
-		add(fault.Fault{Code: fault.NoLease, Message: "this director leads, but a majority of the voters does not grant the lease"}, true)
+		add(fault.Fault{Code: fault.NoLease, Message: "this director leads, but a majority of the nodes does not grant the lease"}, true)
 	}
 	for _, f := range only(all, fault.Drained) {
 		add(f, false)

@@ -108,7 +108,7 @@ no-scheduler attention: tcp://10.9.0.3:80: the kernel lacks the scheduler or per
 			c.leads, c.active, c.vips.Owner = true, true, false
 			c.vips.Errors = []fault.Fault{{Code: fault.VIPFence, Object: "fence", Message: "no nftables", Since: long}}
 		}}, "!vips attention: vip fence: no nftables"},
-		{"no lease", []func(*condition){func(c *condition) { c.leads = true }}, "!no-lease attention: this director leads, but a majority of the voters does not grant the lease; check again in a moment, then at: ipvs-ha events"},
+		{"no lease", []func(*condition){func(c *condition) { c.leads = true }}, "!no-lease attention: this director leads, but a majority of the nodes does not grant the lease; check again in a moment, then at: ipvs-ha events"},
 		{"just started", []func(*condition){func(c *condition) { c.caughtUp, c.synced, c.kernel.LastFull = false, false, time.Time{} }}, "!catching-up note: not yet caught up with the leader; the kernel is not programmed until then; after a minute, look for errors in the agent's log"},
 		{"started long ago", []func(*condition){func(c *condition) { c.caughtUp, c.running = false, time.Hour }}, "!catching-up attention: not yet caught up with the leader; the kernel is not programmed until then; after a minute, look for errors in the agent's log"},
 		{"not programmed yet", []func(*condition){func(c *condition) { c.kernel.LastFull = time.Time{} }}, "!kernel note: the kernel is being programmed; check again in a moment"},

@@ -81,7 +81,7 @@ type follower struct {
 	placed placement
 	real   realServer // the VIPs for which this director is also a real server
 	group  groupState
-	holds  bool // this node keeps the lease without a quorum, and is not half of a pair
+	holds  bool // this node holds the lease without a quorum, and is not half of a pair
 	alone  bool // this half of a pair serves alone
 
 	stretch stretchWatch
@@ -158,7 +158,7 @@ func (f *follower) listen() { f.next.Synced = f.connections.Poll() }
 // noteHold adds an event when this node starts or stops holding the lease without a quorum.
 func (f *follower) noteHold() {
 	if f.holds {
-		f.events.Add(api.Event{Kind: events.Holding, Cause: "the other voter is unreachable; this node holds the lease without a quorum (on_quorum_loss: hold)"})
+		f.events.Add(api.Event{Kind: events.Holding, Cause: "the other director is unreachable; this node holds the lease without a quorum (on_quorum_loss: hold)"})
 	} else {
 		f.events.Add(api.Event{Kind: events.Quorum, Cause: "this node no longer holds the lease without a quorum"})
 	}

@@ -83,7 +83,7 @@ func (o offer) refusal(g ipvs.Group, a netip.Addr) (reason string, grace time.Du
 	grace = math.MaxInt64
 	add := func(why string, limit time.Duration) { reason, grace = cmp.Or(reason, why), min(grace, limit) }
 	if o.slots.Of(a) == slot.Waiting {
-		add("the address is leaving a group with one owner", 0)
+		add("the address is still leaving its former group", 0)
 	}
 	if o.stopping {
 		add("the agent is stopping", overlapTime)

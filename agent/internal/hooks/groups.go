@@ -78,7 +78,7 @@ func (h host) unknownGroups() string {
 		return ""
 	}
 	names := slices.Sorted(maps.Keys(keys))
-	return fmt.Sprintf("%s: the table has no group with one owner named %s; correct the name, or add the group", keys[names[0]], shorten.SomeOf(names))
+	return fmt.Sprintf("%s: the table has no group named %s, or it is an anycast group; correct the name, or add the group", keys[names[0]], shorten.SomeOf(names))
 }
 
 // followed returns the group whose state an instance gets.

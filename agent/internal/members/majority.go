@@ -56,7 +56,7 @@ func (c census) String() string {
 	if c.needed == 1 && len(c.silent) == 1 {
 		return fmt.Sprintf("%s is the only director that runs, so it keeps the VIPs; first start %s", c.drained[0], c.silent[0])
 	}
-	text := fmt.Sprintf("stopping the drained %s would lose the majority, and nobody would have the VIPs: %d of %d voters would remain",
+	text := fmt.Sprintf("stopping the drained %s would lose the majority, and nobody would have the VIPs: %d of %d votes would remain",
 		strings.Join(c.drained, ", "), c.left(), c.voters)
 	if len(c.silent) > 0 {
 		return text + fmt.Sprintf("; first start %s, or keep %d of the drained running", strings.Join(c.silent, ", "), c.needed-c.left())

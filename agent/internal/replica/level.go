@@ -86,9 +86,9 @@ func (r *Replica) admit(ctx context.Context, s fsm.State) error {
 		level := fsm.Command{Request: fsm.Replace{Services: []ipvs.Service{{SNAT: ipvs.SNAT{Auto: true}}}}}.Level()
 		return r.checkMembers(ctx, level, "source NAT or port lists, which")
 	}
-	what := "groups, which"
+	what := "anycast groups, which"
 	if len(s.Table().Owned()) > 0 {
-		what = "groups with one owner, which"
+		what = "groups, which"
 	}
 	return r.checkMembers(ctx, fsm.Command{Request: fsm.Replace{Groups: s.Table().Groups()}}.Level(), what)
 }

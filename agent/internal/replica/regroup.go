@@ -147,7 +147,7 @@ func (r *Replica) checkDirectors(ctx context.Context, before, after fsm.State) s
 		return ""
 	}
 	slices.Sort(lines)
-	return someOf(moved) + " would enter or leave a group with one owner, which every director must confirm:\n" + strings.Join(lines, "\n")
+	return someOf(moved) + " would enter or leave a group, which every director must confirm:\n" + strings.Join(lines, "\n")
 }
 
 // awaitServed waits until the addresses have changed groups, and briefly for the owners of their groups. It returns

@@ -69,7 +69,7 @@ func New(dir string, d Director, log *slog.Logger) *Keeper {
 		k.order, err = strconv.ParseUint(strings.TrimSpace(string(data)), 10, 64)
 	}
 	if k.recorded = err == nil; err != nil && !errors.Is(err, fs.ErrNotExist) {
-		log.Warn("the record of a turn is damaged; if this director stays drained, run ipvs-ha undrain", "file", k.path, "error", err)
+		log.Warn("the record of ipvs-ha turn is damaged; if this director stays drained, run ipvs-ha undrain", "file", k.path, "error", err)
 	}
 	return k
 }
@@ -79,10 +79,10 @@ func (k *Keeper) HoldTurn() (release func(), err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.holders == maxHolders {
-		return nil, api.NewProblem(api.Refused, fmt.Sprintf("%d processes already hold a turn of this node; end some of them", maxHolders))
+		return nil, api.NewProblem(api.Refused, fmt.Sprintf("%d processes already run ipvs-ha turn on this node; end some of them", maxHolders))
 	}
 	if err := k.record(); err != nil {
-		return nil, api.NewProblem(api.Refused, "the turn cannot be recorded: "+err.Error())
+		return nil, api.NewProblem(api.Refused, "the drain by ipvs-ha turn cannot be recorded: "+err.Error())
 	}
 	k.holders++
 	k.wake.Send()
@@ -110,7 +110,7 @@ func (k *Keeper) record() error {
 // note is record for callers that can tell nobody.
 func (k *Keeper) note() {
 	if err := k.record(); err != nil {
-		k.log.Warn("the turn was not recorded; if this director stays drained, run ipvs-ha undrain", "error", err)
+		k.log.Warn("the drain by ipvs-ha turn was not recorded; if this director stays drained, run ipvs-ha undrain", "error", err)
 	}
 }
 
@@ -131,7 +131,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 			later = time.After(poll)
 			if dead >= healthTime || dead >= patience && k.director.Healthy() {
 				if err := k.director.Undrain(ctx); err != nil {
-					k.log.Debug("the turn has not ended yet", "error", err)
+					k.log.Debug("the drain by ipvs-ha turn has not ended yet", "error", err)
 					changed = nil
 				}
 			}

@@ -75,8 +75,8 @@ func (p *packet) texts() [5]*string {
 }
 
 var (
-	errMalformed = errors.New("not a beacon of this cluster")
-	errSecret    = errors.New("a beacon with another secret")
+	errMalformed = errors.New("not a heartbeat of this cluster")
+	errSecret    = errors.New("a heartbeat with another secret")
 )
 
 // A codec encodes and decodes the beacons of one cluster, for one goroutine at a time.

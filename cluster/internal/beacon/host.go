@@ -149,7 +149,7 @@ func (h *scanner) scan() ([]device, error) {
 		case !l.Ethernet:
 			d.problem = "the interface is not Ethernet"
 		case i >= maxSlots:
-			d.problem = fmt.Sprintf("beacons use only the first %d VIP interfaces", maxSlots)
+			d.problem = fmt.Sprintf("heartbeats use only the first %d VIP interfaces", maxSlots)
 		default:
 			d.mac = mac(l.MAC)
 			h.findGateway(d, addresses)

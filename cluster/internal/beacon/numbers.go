@@ -51,7 +51,7 @@ func (f *numberFile) load() (n numbers) {
 		return n
 	}
 	if !errors.Is(err, os.ErrNotExist) {
-		f.log.Warn("cannot read the numbers of beacons: they continue from the clock", "file", f.path, "error", err)
+		f.log.Warn("cannot read the numbers of heartbeats: they continue from the clock", "file", f.path, "error", err)
 	}
 	return numbers{}
 }
@@ -65,7 +65,7 @@ func (f *numberFile) save(current func() numbers) {
 		err = durable.Replace(f.path, data)
 	}
 	if err != nil && !f.failed {
-		f.log.Warn("cannot store the numbers of beacons: do not set the clock back until the disk works", "file", f.path, "error", err)
+		f.log.Warn("cannot store the numbers of heartbeats: do not set the clock back until the disk works", "file", f.path, "error", err)
 	}
 	f.failed = err != nil
 }

@@ -91,12 +91,12 @@ type Paths struct {
 // interface, gateway or capability is no error, but a path that does not work.
 func Open(cfg Config) (*Paths, error) {
 	if cfg.Self == "" || len(cfg.Self) > maxText || cfg.Port == nil || cfg.DataDir == "" {
-		return nil, errors.New("open the paths for beacons: a node id, a port and a data directory are required")
+		return nil, errors.New("open the paths for heartbeats: a node id, a port and a data directory are required")
 	}
 	cfg.Logger, cfg.Address = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)), plain(cfg.Address)
 	h, err := openScanner(slices.Clone(cfg.Interfaces), cfg.Address.Addr().WithZone(""), cfg.Await)
 	if err != nil {
-		return nil, fmt.Errorf("follow the interfaces for beacons: %w", err)
+		return nil, fmt.Errorf("follow the interfaces for heartbeats: %w", err)
 	}
 	p := &Paths{
 		cfg: cfg, address: cfg.Address.String(), host: h, file: &numberFile{path: filepath.Join(cfg.DataDir, fileName), log: cfg.Logger},

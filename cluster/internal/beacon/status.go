@@ -27,11 +27,11 @@ type Path struct {
 }
 
 const (
-	problemSilence   = "no beacon of the peer arrives on any path"
-	problemSecret    = "beacons arrive, but with another secret"
-	problemBoth      = "beacons pass in neither direction"
-	problemIn        = "the peer's beacons do not arrive here"
-	problemOut       = "this node's beacons do not reach the peer"
+	problemSilence   = "no heartbeat of the peer arrives on any path"
+	problemSecret    = "heartbeats arrive, but with another secret"
+	problemBoth      = "heartbeats pass in neither direction"
+	problemIn        = "the peer's heartbeats do not arrive here"
+	problemOut       = "this node's heartbeats do not reach the peer"
 	problemNoGateway = "no default route has a next hop on a working VIP interface"
 	problemNoAnswer  = "it does not answer this node"
 	problemIsPeer    = "it is an address of the peer, not a router"

@@ -30,7 +30,7 @@ func TestPaths(t *testing.T) {
 		"frozen":             {"lo", ipvs.Sync{}, host{frozen: true}, "cluster", true, true, ""},
 		"older":              {"eth0", ipvs.Sync{}, host{older: true}, "multicast", false, false, "older release"},
 		"older, no iface":    {"lo", ipvs.Sync{}, host{older: true}, "cluster", true, true, "older release"},
-		"not prompt":         {"eth0", late, host{}, "cluster", true, false, "prompt sync is off"},
+		"not prompt":         {"eth0", late, host{}, "cluster", true, false, "sync.prompt is off"},
 		"not prompt, frozen": {"lo", late, host{frozen: true}, "cluster", true, true, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

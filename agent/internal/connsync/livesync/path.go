@@ -98,7 +98,7 @@ func (p *path) status(o origin, now time.Time) api.SyncPath {
 	case recent(p.began):
 		s.Problem = "not measured yet"
 	case !o.probes() && recent(p.beaten) && (!streams || o.capturing == nil):
-		s.Problem, s.Remedy = cmp.Or(o.late, "prompt sync is off, so records may be 3 s late"), o.lateRemedy
+		s.Problem, s.Remedy = cmp.Or(o.late, "sync.prompt is off, so records may be 3 s late"), o.lateRemedy
 		if o.nudging != nil {
 			s.Problem, s.Remedy = fmt.Sprintf("records may be 3 s late, because the master daemon cannot be nudged: %v", o.nudging), socketRemedy(o.nudging)
 		}

@@ -21,7 +21,7 @@ func (t *Turn) checkName(status api.Status) error {
 	}
 	switch {
 	case len(bearers) > 1:
-		return absentError{fmt.Errorf("the members at %s and %s both have that name; give one of them another with the key node, and restart its agent without turn", bearers[0].Address, bearers[1].Address)}
+		return absentError{fmt.Errorf("the members at %s and %s both have that name; give one of them another with the key node, and restart its agent without ipvs-ha turn", bearers[0].Address, bearers[1].Address)}
 	case len(bearers) == 1 && own >= 0 && status.Nodes[own].Name != t.Node:
 		return absentError{fmt.Errorf("that is the name of the member at %s, and this node runs as %s; correct the key node in the configuration", bearers[0].Address, status.Nodes[own].Name)}
 	}

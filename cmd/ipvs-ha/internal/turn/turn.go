@@ -63,14 +63,14 @@ func (t *Turn) Await(parent context.Context, wait time.Duration, progress io.Wri
 			return err
 		}
 		if errors.As(obstacle, new(absentError)) {
-			return fmt.Errorf("%s gets no turn: %w", t.Node, obstacle)
+			return fmt.Errorf("%s cannot be interrupted: %w", t.Node, obstacle)
 		}
 		if ctx.Err() == nil && obstacle.Error() != said {
 			said = obstacle.Error()
-			fmt.Fprintf(progress, "waiting for the turn of %s: %s\n", t.Node, said)
+			fmt.Fprintf(progress, "waiting until %s can be interrupted: %s\n", t.Node, said)
 		}
 		if !notify.Sleep(ctx, turnPause+rand.N(turnPause)) {
-			return fmt.Errorf("%s got no turn in %v: %w", t.Node, wait, obstacle)
+			return fmt.Errorf("%s could not be interrupted within %v: %w", t.Node, wait, obstacle)
 		}
 	}
 }
