@@ -23,20 +23,23 @@ func TestRoutineLogsNoWarning(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			alongside(t)
 			l := newLab(t, nodes, onlyVIPs(pairVIP), withSecret)
+			l.nodes[0].join = "10.9.0.11, 10.9.0.12, 10.9.0.13" // in a pair, the last one is dead
 			l.start()
+			l.nodes[0].awaitAnswer(0, "", "vip", "add", "10.9.0.120", "--group", "web", "--one-owner")
+			l.awaitOwners("web")
 			standby := func() *node { return l.others(l.awaitLeader())[0] }
 			l.checkQuiet("a move", func() { l.awaitLeader().awaitAnswer(0, "", "transfer") })
 			l.checkQuiet("a restart of the owner", func() { l.restartAsPlanned(l.awaitLeader()) })
 			l.checkQuiet("a restart of a standby", func() { l.restartAsPlanned(standby()) })
 			var n *node
+			var logged func() string
 			l.checkQuiet("a drain and a restart", func() {
-				n = l.awaitLeader()
+				n, logged = l.awaitLeader(), l.logsFromNow()
 				n.awaitAnswer(0, "", "drain", n.name)
 				l.restartAsPlanned(n)
 				n.awaitAnswer(0, "", "undrain", n.name)
 			})
 
-			logged := l.logsFromNow()
 			n.kill(syscall.SIGKILL)
 			l.await("a warning about the crash", func() error {
 				return unless(strings.Contains(logged(), `level=WARN msg="a member has stopped answering"`), "got:\n%s", logged())
@@ -45,16 +48,18 @@ func TestRoutineLogsNoWarning(t *testing.T) {
 	}
 }
 
-// restartAsPlanned stops and starts the agent as its unit does, and lets the others notice.
+// restartAsPlanned stops and starts the agent as in a reboot, and lets the others notice.
 func (l *lab) restartAsPlanned(n *node) {
 	n.kill(syscall.SIGTERM)
 	l.runIn(n.ns, n.binary(), "release", "--config", n.dir+".yaml")
+	l.net().Cable(n.ns, false)
 	for _, other := range l.others(n) {
 		other.awaitAbsenceOf(n)
 		if other.isHalf() {
 			other.awaitWords("status", "alone")
 		}
 	}
+	l.net().Cable(n.ns, true)
 	n.start()
 }
 
@@ -64,7 +69,7 @@ func (l *lab) checkQuiet(name string, step func()) {
 	for range 5 {
 		logged := l.logsFromNow()
 		step()
-		l.awaitWhole()
+		l.awaitOwners("default", "web")
 		for _, n := range l.nodes {
 			n.awaitAnswer(0, "", "status", "--check")
 		}

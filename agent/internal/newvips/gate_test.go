@@ -308,6 +308,6 @@ func TestLeaderIsAskedBeforeItsFirstHello(t *testing.T) {
 	inSite(t, func(s *site) {
 		s.set(world{starting: true, d2: Answer{Started: []netip.Addr{fresh}, Revision: 99}, answers: macOfD2})
 		s.list(old, fresh)
-		s.after(0, "10.9.0.100 2001:db8::101")
+		s.after(0, "10.9.0.100, 2001:db8::101")
 	})
 }
