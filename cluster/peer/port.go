@@ -208,7 +208,9 @@ func (p *Port) handle(ctx context.Context, raw net.Conn) {
 	conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	if p.TLS != nil {
 		secure := tls.Server(raw, p.TLS)
-		if err := secure.HandshakeContext(ctx); err != nil {
+		if err := secure.HandshakeContext(ctx); hungUp(err) {
+			return
+		} else if err != nil {
 			p.rejectCaller(raw, err)
 			return
 		}
@@ -218,6 +220,8 @@ func (p *Port) handle(ctx context.Context, raw net.Conn) {
 	if err := readPreface(conn, &from); errors.Is(err, errTLS) && p.TLS == nil {
 		p.reject(remoteIP(raw).String(), secretOnlyThere)
 		sendRejection(raw, alertNoSecret)
+		return
+	} else if hungUp(err) {
 		return
 	} else if err != nil {
 		p.logRefusal(remoteIP(raw).String(), "preface: "+withoutPorts(err))
