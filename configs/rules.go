@@ -57,7 +57,7 @@ func (c *Config) check(f *file) {
 		}
 	}
 	if t := c.Cluster.Timings(); t.Stretch != 0 && t.Stretch < t.Lease {
-		f.failf("cluster.timing.stretch", "%s: must be at least lease, %s; or 0, for a lease that never grows", t.Stretch, t.Lease)
+		f.failf("cluster.timing.stretch", "%s: must be at least lease, %s; or 0, for a lease that is never extended", t.Stretch, t.Lease)
 	}
 	for _, e := range broken(c.Cluster.Timings().Check()) {
 		f.failf("cluster.timing."+e.Key, "%s", e.Reason)
