@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,14 +19,13 @@ type plannedStops struct {
 	back atomic.Int64 // when that last happened, since boot
 }
 
-// announceStop tells the members that answer. One that misses it, as 0.4.0 does, warns as after a crash.
+// announceStop tells the members that are heard. One that misses it, as 0.4.0 does, warns as after a crash.
 func (n *Node) announceStop() {
 	ctx, cancel := context.WithTimeout(n.work, askTimeout)
 	defer cancel()
-	var members []entry
-	for _, h := range n.book.lastAnswers() {
-		members = append(members, h.entry)
-	}
+	members := slices.DeleteFunc(n.book.list(), func(e entry) bool { // a lost host must not delay a restart
+		return n.book.lastAnswers()[e.ID].ID == "" && e.ID != n.raft.leader().ID && !n.lending.hearsPeer()
+	})
 	n.lease.tellAll(ctx, members, peer.Request{Method: methodStop, Body: fmt.Append(nil, n.copies.own().ID)})
 }
 

@@ -3,10 +3,12 @@ package e2e_test
 import (
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -41,7 +43,7 @@ func TestRoutineLogsNoWarning(t *testing.T) {
 			})
 
 			n.kill(syscall.SIGKILL)
-			l.await("a warning about the crash", func() error {
+			l.await("warning about the crash", func() error {
 				return unless(strings.Contains(logged(), `level=WARN msg="a member has stopped answering"`), "got:\n%s", logged())
 			})
 		})
@@ -72,6 +74,10 @@ func (l *lab) checkQuiet(name string, step func()) {
 		l.awaitOwners("default", "web")
 		for _, n := range l.nodes {
 			n.awaitAnswer(0, "", "status", "--check")
+			l.await("answers of all members on "+n.name, func() error {
+				members, err := n.client().Members(l.t.Context())
+				return unless(err == nil && !slices.ContainsFunc(members, func(m api.Member) bool { return !m.Reachable }), "%v, %v", members, err)
+			})
 		}
 		if line := libraryLine.FindString(logged()); line != "" {
 			l.t.Fatalf("%s has logged: %s", name, line)
