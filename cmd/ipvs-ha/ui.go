@@ -14,9 +14,9 @@ func uiCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ui",
 		Short: "Show the cluster in a browser",
-		Long: `Show the cluster in a browser: the active director, faults, services with their traffic,
+		Long: `Show the cluster in a browser: the owner of each group, faults, services with their traffic,
 real servers, changes and events, as they happen. The page can drain directors and real
-servers, make a director active, and undo or confirm changes.
+servers, move a group, and undo or confirm changes.
 
 The command serves the page on this machine until you interrupt it, and passes requests on
 to the agent. The link that it prints works once, in one browser.
