@@ -242,6 +242,9 @@ func (p *Port) handle(ctx context.Context, raw net.Conn) {
 	}
 	conn.SetDeadline(time.Time{})
 	setClass(raw, classOf(from.Stream))
+	if from.ClusterID != "" && from.ClusterID == self.ClusterID {
+		p.forgetOtherCluster(remoteIP(raw).String())
+	}
 	p.Serve(ctx, conn, from)
 }
 

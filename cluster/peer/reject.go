@@ -111,6 +111,15 @@ func (p *Port) compareClusters(ip, cluster, clusterID string) {
 	}
 }
 
+// forgetOtherCluster records that the peer at ip is in this node's cluster now.
+func (p *Port) forgetOtherCluster(ip string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.rejected[ip].reason == "" {
+		delete(p.rejected, ip)
+	}
+}
+
 // reject records and logs that the peer at that IP address could not be authenticated.
 func (p *Port) reject(ip, reason string) {
 	p.logRefusal(ip, reason)
