@@ -38,13 +38,22 @@ func (v *changeHistory) of(history []*fsm.Revision) []revisionChange {
 		id := revisionID{history[i].Number, history[i].Time}
 		c, ok := v.known[id]
 		if !ok {
-			c.vips = impact.VIPs(history[i-1].Table, history[i].Table)
-			c.lines = impact.Lines(history[i-1].Table, history[i].Table, c.vips)
+			c.vips = impact.VIPs(tableBefore(history, i), history[i].Table)
+			c.lines = impact.Lines(tableBefore(history, i), history[i].Table, c.vips)
 		}
 		changes[i], known[id] = c, c
 	}
 	v.known = known
 	return changes
+}
+
+// tableBefore returns the table that a revision has changed. A restore puts the revisions of its backup before that of
+// vip.initial, which only ever fills an empty table.
+func tableBefore(history []*fsm.Revision, i int) ipvs.Table {
+	if history[i].By == initialAuthor {
+		return ipvs.Table{}
+	}
+	return history[i-1].Table
 }
 
 // History implements api.Agent.
@@ -60,6 +69,9 @@ func (r *Replica) History(ctx context.Context) ([]api.Revision, error) {
 		one := api.Revision{Revision: h.Number, Time: h.Time, By: h.By, Node: h.Node, Message: h.Message, Confirm: h.Confirm, VIPs: changes[i].vips, Changes: changes[i].lines}
 		if h.Difference != (ipvs.Difference{}) {
 			one.Difference = &h.Difference
+		}
+		if h.By == initialAuthor {
+			one.Difference = new(tableBefore(history, i).Difference(h.Table))
 		}
 		list = append(list, one)
 	}
@@ -80,7 +92,7 @@ func (r *Replica) RevisionChange(ctx context.Context, revision uint64) (api.Tabl
 	case at == 0:
 		return api.TableChange{}, api.NewProblem(api.NotFound, fmt.Sprintf("revision %d is the oldest in the history: the table before it was not kept", revision))
 	}
-	return api.ChangeBetween(history[at-1].Table, history[at].Table), nil
+	return api.ChangeBetween(tableBefore(history, at), history[at].Table), nil
 }
 
 // Confirm implements api.Agent.
