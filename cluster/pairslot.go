@@ -109,6 +109,11 @@ func (p *pairSlot) Record(t Tenure) {
 	switch {
 	case t.Ended == 0 && (p.inTenure() || p.suspended(p.now())):
 	case t.Ended == 0:
+		if m := p.machine(); m != nil {
+			t.Heard = m.PeerServed()
+		} else if p.id == slot.Default {
+			t.Heard = p.granted
+		}
 		p.tenure = t
 		p.Holder.Record(t)
 	case p.rules != nil && (t.Fall == lease.Given || t.Fall == lease.Stopped || t.Fall == lease.Barred):
@@ -203,9 +208,11 @@ func (p *pairSlot) extendPermit(now time.Duration, term uint64, aside string) {
 	serves := now < p.permit
 	switch {
 	case serves && !p.inTenure():
-		p.tenure = Tenure{Term: term, Rise: lease.Alone, Former: p.peer.Name, Leased: now}
+		p.tenure = Tenure{Term: term, Rise: lease.Alone, Former: p.peer.Name, Heard: m.PeerServed(), Leased: now}
 		if m.PeerEnded() {
 			p.tenure.Reason = "its agent has ended"
+		} else if m.Own().HearsPeer && m.PeerServed() != 0 {
+			p.tenure.Reason = "it no longer served"
 		}
 		p.Holder.Record(p.tenure)
 	case serves || before == 0 || now < p.majority:

@@ -13,6 +13,7 @@ type Tenure struct {
 	Former  string        // name of the former leader; "" = unknown
 	Reason  string        // for a Handover, or Alone after a release: the reason that Former gave
 	Freed   time.Duration // when Former's lease ended; for a Handover: when the release was reported, after the election
+	Heard   time.Duration // when Former was last heard with the lease
 	Stood   time.Duration // when this node stood for election
 	Elected time.Duration
 	Leased  time.Duration // when a majority granted the lease
@@ -117,7 +118,7 @@ func (t *tenures) leased(now time.Duration) {
 	case t.current.Term == 0 || t.current.Ended == 0 && t.current.Leased != 0:
 		return
 	case t.withheld || t.current.Fall == Barred:
-		t.current, t.withheld = Tenure{Term: t.current.Term, Rise: Unbarred}, false
+		t.current, t.withheld = Tenure{Term: t.current.Term, Rise: Unbarred, Former: t.current.Former}, false
 	case t.current.Ended != 0:
 		t.current = Tenure{Term: t.current.Term, Rise: Resumption, Freed: t.current.Ended}
 	}

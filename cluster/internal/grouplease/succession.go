@@ -96,16 +96,19 @@ func (m *Machine) await(g *group) {
 
 // succession returns the beginning of a tenure for which nobody has named this node.
 func (m *Machine) succession(g *group) lease.Tenure {
-	o, t := &m.owners[g.Slot], lease.Tenure{Stood: m.now}
+	o, t := &m.owners[g.Slot], lease.Tenure{Stood: m.now, Heard: m.owners[g.Slot].heard}
 	switch {
 	case g.barredAt > o.until && o.id != "":
-		t.Rise = lease.Unbarred
+		t.Rise, t.Former = lease.Unbarred, m.cfg.Node.Name(o.id)
 	case o.id == "":
 		t.Rise = lease.Placed
 	case o.id == m.cfg.ID:
 		t.Rise, t.Freed = lease.Resumption, min(o.until, m.now)
 	default:
 		t.Rise, t.Former, t.Freed = lease.Succession, m.cfg.Node.Name(o.id), min(o.until, m.now)
+		if o.gone {
+			t.Reason = "it no longer served"
+		}
 		if !o.meant {
 			m.renewal.NoteFailover(o.id, t.Freed)
 		}

@@ -53,6 +53,7 @@ type owner struct {
 	id     string        // "": none
 	run    uint64        // its process
 	until  time.Duration // the end of its lease, by this node's clock
+	heard  time.Duration // when it last said that it serves
 	long   bool          // that lease is stretched
 	gone   bool          // it has given the lease up
 	meant  bool          // it meant to: nothing has struck it
@@ -138,7 +139,7 @@ func (m *Machine) noteOwners(d *director) {
 	for id := slot.ID(1); id < slot.Count; id++ {
 		o := &m.owners[id]
 		if d.ask.Holds.Has(id) {
-			*o = owner{id: d.id, run: d.ask.Run, until: m.now + d.ask.Length, long: d.ask.Length > d.ask.Usual, excuse: o.excuse}
+			*o = owner{id: d.id, run: d.ask.Run, heard: m.now, until: m.now + d.ask.Length, long: d.ask.Length > d.ask.Usual, excuse: o.excuse}
 		}
 		if o.id != d.id || o.gone {
 			continue

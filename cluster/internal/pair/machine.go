@@ -27,6 +27,7 @@ type Machine struct {
 
 	ticked    time.Duration
 	heard     time.Duration // the peer's last beacon
+	served    time.Duration // the last one in which it served; 0: none
 	mutual    time.Duration // the last one in which it heard this director
 	connected time.Duration // when this director was last not cut off
 	cut       time.Duration // when it had last been cut off for L/2
@@ -84,6 +85,9 @@ func (m *Machine) Hear(now time.Duration, b Beacon) {
 		m.vacated = never
 	}
 	m.peer, m.heard, m.ended = b, now, Notice{}
+	if b.State == Serving {
+		m.served = now
+	}
 	if b.HearsPeer {
 		m.mutual = now
 	}
@@ -247,6 +251,9 @@ func (m *Machine) Peer() Beacon { return m.peer }
 func (m *Machine) PeerServes(now time.Duration) bool {
 	return m.hearsPeer(now) && m.peer.State == Serving
 }
+
+// PeerServed returns when the peer was last heard serving, or 0.
+func (m *Machine) PeerServed() time.Duration { return m.served }
 
 // PeerIsDeaf reports whether the peer is heard but hears nothing. It may then announce the VIPs,
 // and the owner answers each announcement with its own (rule 12).
