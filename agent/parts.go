@@ -88,6 +88,7 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 		Settings: cfg, Version: opts.Version, Node: a.node, Replica: a.replica, Director: reported, Tenure: a.tenure, Pace: a.pace,
 		Outbox: a.unsent, File: a.reloader.Faults, Initial: a.initial,
 	})
+	a.collector.Groups = a.reporter.GroupsInUse
 	return a, nil
 }
 
@@ -150,6 +151,7 @@ func (a *Agent) start(ctx context.Context, group *errgroup.Group, log *slog.Logg
 			left()
 		})
 		a.balancer.start(ctx, host, recording, group)
+		group.Go(func() error { return a.reporter.ReportOutages(ctx, a.events, a.collector, a.balancer.tracker) })
 		group.Go(func() error { extendStop(recording, a.balancer.hooks.StopTime, log); return nil })
 	} else {
 		group.Go(func() error { a.replica.CatchUp(ctx); return nil }) // as a director does: until then, tokens are unknown

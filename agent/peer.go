@@ -38,6 +38,7 @@ func (a *Agent) handle(ctx context.Context, _, method string, body []byte) ([]by
 		own := a.reporter.Own()
 		if a.balancer != nil {
 			a.balancer.meter.AddRates(ctx, own.Groups)
+			own.Faults = append(own.Faults, a.reporter.Listening(own)...)
 		}
 		return json.Marshal(status.ForPeers(own))
 	case peers.Events:

@@ -54,9 +54,20 @@ type Event struct {
 	From     string    `json:"from,omitempty"`   // the moment from which the first step is counted
 	Steps    []Step    `json:"steps,omitempty"`
 	TotalMS  int64     `json:"total_ms,omitempty"`  // sum of the steps
-	Groups   []string  `json:"groups,omitempty"`    // for serving, reserve and withdrawn; the first 100
+	Groups   []string  `json:"groups,omitempty"`    // for serving, reserve, withdrawn and outages; the first 100
 	OneOwner bool      `json:"one_owner,omitempty"` // each of Groups has one owner; otherwise they are anycast groups
+	// Former is the previous owner, for active and serving. Without Since, it has handed over.
+	Former string `json:"former,omitempty"`
+	// Since is the last proof of service: when Former was last heard, when the previous run was last alive (started),
+	// or when the outage began (EventOutageEnded).
+	Since time.Time `json:"since,omitzero"`
 }
+
+// The kinds of event for an outage. They are dated back to its start and its end. Their Groups may name DefaultGroup.
+const (
+	EventOutage      = "outage"
+	EventOutageEnded = "outage-ended"
+)
 
 // Step is one part of an event, such as the start of the sync daemon in a failover.
 type Step struct {

@@ -69,7 +69,7 @@ func (rs *resources) postRecover(dryRun bool) func(http.ResponseWriter, *http.Re
 	return func(w http.ResponseWriter, r *http.Request) error {
 		dead := r.URL.Query().Get("dead")
 		if dead == "" {
-			return NewProblem(Malformed, "dead is missing: name the other half of the pair")
+			return NewProblem(Malformed, "dead is missing: name the peer")
 		}
 		force, err := boolQuery(r, "force")
 		if err != nil {

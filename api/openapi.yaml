@@ -1214,7 +1214,7 @@ components:
       type: object
       required: [state, start, cause]
       properties:
-        state: {type: string, description: "serving; moving: between two directors in a planned move; nobody; or unknown: the events of a director that may have served are missing."}
+        state: {type: string, description: "serving; moving: between two directors in a planned move; nobody: an outage, also while the owner cannot serve its clients; or unknown: the events of a director that may have served are missing."}
         node: {type: string}
         group: {type: string}
         one_owner: {type: boolean, description: "The group has one owner. Absent for an anycast group."}
@@ -1222,7 +1222,8 @@ components:
         end: {type: string, format: date-time, description: "Missing if the period goes on."}
         cause: {type: string, description: "Of the start, as text."}
         end_cause: {type: string}
-        end_estimated: {type: boolean, description: "The node crashed and recorded no end. end is the latest possible time."}
+        end_estimated: {type: boolean, description: "The node crashed and recorded no end. end is the last proof of service; with events from before 0.5.0, the latest possible time."}
+        start_estimated: {type: boolean, description: "The outage begins at the last proof of service, and so may have been shorter."}
     GroupSummary:
       type: object
       description: The names of the directors, by what they do for a group. The default group has no entry.
@@ -1747,7 +1748,7 @@ components:
         id: {type: string, description: "Unique in the cluster, also after a restart. The id ends with a number that increases with each event of a node."}
         time: {type: string, format: date-time, description: "By the node's clock, to the millisecond."}
         node: {type: string}
-        kind: {type: string, description: "One word: started, stopping, active, standby, serving, reserve or withdrawn (of groups), leader or follower (of a witness), holding, quorum, alone, alone-ended, stretched, stretch-ended, fence-rebuilt, fence-lapsed, address-restored, foreign-announcement, servers-down, servers-up, services-down, services-up, fault, fault-ended, vips-added, vips-removed, rolled-back, restored, repaired, vote-moved, recovered, superseded; for operations: drained, undrained, preferred, transferred, member-removed, member-replaced, member-repaired, declared-dead, token-created, token-revoked, server-drained, server-undrained, confirmed, reconciled. Later versions may add kinds."}
+        kind: {type: string, description: "One word: started, stopping, active, standby, serving, reserve or withdrawn (of groups), leader or follower (of a witness), holding, quorum, alone, alone-ended, stretched, stretch-ended, fence-rebuilt, fence-lapsed, address-restored, foreign-announcement, servers-down, servers-up, services-down, services-up, outage, outage-ended, fault, fault-ended, vips-added, vips-removed, rolled-back, restored, repaired, vote-moved, recovered, superseded; for operations: drained, undrained, preferred, transferred, member-removed, member-replaced, member-repaired, declared-dead, token-created, token-revoked, server-drained, server-undrained, confirmed, reconciled. Later versions may add kinds."}
         term: {type: integer, description: "Raft's term, for a change of role."}
         cause: {type: string, description: "As text."}
         by: {type: string, description: "The caller of an operation. The cause names it too."}
@@ -1756,8 +1757,10 @@ components:
         steps: {type: array, items: {$ref: "#/components/schemas/Step"}}
         total_ms: {type: integer, description: "The sum of the steps."}
         to: {type: string, description: "The intended successor, if the node stepped down for a planned move."}
-        groups: {type: array, maxItems: 100, items: {type: string}, description: "For serving, reserve and withdrawn. Groups that change together for the same cause share one event."}
+        groups: {type: array, maxItems: 100, items: {type: string}, description: "For serving, reserve and withdrawn, and for outage and outage-ended, which also name the group default. Groups that change together for the same cause share one event."}
         one_owner: {type: boolean, description: "Each of groups has one owner. Absent for anycast groups."}
+        former: {type: string, description: "For active and serving: the previous owner. Without since, it has handed over."}
+        since: {type: string, format: date-time, description: "The last proof of service: when former was last heard, when the previous run was last alive (started), or when the outage began (outage-ended)."}
     Step:
       type: object
       required: [name, ms]

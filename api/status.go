@@ -134,7 +134,7 @@ func (s Status) OutageLine(f Fault) string {
 	if i := slices.IndexFunc(s.Groups, func(g GroupSummary) bool { return f.group() == g.Name }); i >= 0 && f.Code == string(fault.GroupWithdrawn) {
 		what, certain, f.Object = " "+f.Object, len(s.Groups[i].Unknown) == 0, ""
 	} else if len(s.Groups) > 0 {
-		what = " the VIPs outside groups"
+		what = " group default"
 	}
 	if !certain {
 		what += " as far as this node can see"

@@ -13,7 +13,7 @@ import (
 const (
 	PeriodServing = "serving"
 	PeriodMoving  = "moving"  // between two directors in a planned move; the former one relays packets if it can
-	PeriodNobody  = "nobody"  // no director was active, or owned the group
+	PeriodNobody  = "nobody"  // an outage: the group had no owner, or one that could not serve its clients
 	PeriodUnknown = "unknown" // the events of a director that may have been active are missing
 )
 
@@ -46,8 +46,11 @@ type Period struct {
 	End      time.Time `json:"end,omitzero"` // zero: it goes on
 	Cause    string    `json:"cause"`        // of the start, as text
 	EndCause string    `json:"end_cause,omitempty"`
-	// EndEstimated means that the node recorded no end, because it crashed. End is the latest possible time.
+	// EndEstimated means that the node recorded no end, as after a crash. End is the last proof of service;
+	// with events from before 0.5.0, it is the latest possible time.
 	EndEstimated bool `json:"end_estimated,omitempty"`
+	// StartEstimated means that an outage begins at the last proof of service, and so may have been shorter.
+	StartEstimated bool `json:"start_estimated,omitempty"`
 }
 
 // A stint is a period in which a director served.
@@ -56,15 +59,24 @@ type stint struct {
 	term  uint64
 	heir  string    // to whom it handed over; empty: its end was not planned
 	freed time.Time // by then the predecessor had stopped serving
+
+	former  string    // Event.Former
+	heard   time.Time // when former was last heard; zero: it has handed over
+	lacked  time.Time // the start of the outage before it, as far as its own node knows
+	proof   time.Time // the last proof of service, if the true end is not known
+	failed  bool      // EventOutage has ended it
+	owns    bool      // its node has been the owner ever since that
+	resumes bool      // EventOutageEnded has begun it
 }
 
 const (
 	unrecordedEnd = "the agent recorded no end: it was killed, or its host went down"
 	unheardEnd    = "its later events are missing"
+	silentEnd     = " stopped answering" // after the node's name
 )
 
-// timelineOf derives the timeline from all events, and from the present status.
-func timelineOf(events Events, status Status, now time.Time) Timeline {
+// TimelineOf derives the timeline from all events, and from the present status.
+func TimelineOf(events Events, status Status, now time.Time) Timeline {
 	t := Timeline{Now: now, Periods: []Period{}, Silent: orEmpty(events.Silent)}
 	owners := map[string]*Serving{"": status.Serving}
 	for _, g := range status.Groups {
@@ -83,9 +95,12 @@ func timelineOf(events Events, status Status, now time.Time) Timeline {
 		}
 	}
 	for group, s := range owners {
+		if s == nil {
+			continue
+		}
 		// The event with which the owner began may be forgotten, or missing.
-		if s != nil && !slices.ContainsFunc(owned[group], func(o stint) bool { return o.Node == s.Node && o.End.IsZero() }) {
-			start := now.Add(-time.Duration(s.Seconds) * time.Second)
+		start := now.Add(-time.Duration(s.Seconds) * time.Second)
+		if !slices.ContainsFunc(owned[group], func(o stint) bool { return o.Node == s.Node && (o.End.IsZero() || o.owns) }) {
 			owned[group] = append(owned[group], stint{Period: Period{State: PeriodServing, Node: s.Node, Start: start, Cause: s.Cause}, freed: start})
 		}
 	}
@@ -119,7 +134,7 @@ func endSilent(stints []stint, silent []SilentNode, nodes []NodeStatus, owners m
 		if at := slices.IndexFunc(nodes, func(n NodeStatus) bool { return n.Name == s.Node }); at >= 0 {
 			heard = now.Add(-time.Duration(nodes[at].AbsentSeconds) * time.Second)
 		}
-		stints[i].End, stints[i].EndCause = slices.MaxFunc([]time.Time{s.Start, heard}, time.Time.Compare), unheardEnd
+		stints[i].End, stints[i].EndCause = later(s.Start, heard), unheardEnd
 	}
 }
 
@@ -140,29 +155,68 @@ func newest(list []Period) []Period {
 // each owner of the default group has a term of its own.
 func periodsOf(stints []stint, complete func(from, to time.Time) bool, terms bool) (list []Period) {
 	slices.SortStableFunc(stints, func(a, b stint) int { return a.Start.Compare(b.Start) })
+	add := func(p Period) {
+		if n := len(list) - 1; n >= 0 && p.State == PeriodNobody && list[n].State == PeriodNobody {
+			list[n].End = p.End // the owner in between served no client
+		} else if !p.End.Equal(p.Start) || p.State == PeriodServing {
+			list = append(list, p)
+		}
+	}
 	var last stint // of those so far, the one that ends last
 	for i, s := range stints {
-		if (s.EndEstimated || s.EndCause == unheardEnd) && i+1 < len(stints) && stints[i+1].freed.Before(s.End) {
-			s.End = slices.MaxFunc([]time.Time{s.Start, stints[i+1].freed}, time.Time.Compare)
+		if i+1 < len(stints) {
+			s.precede(stints[i+1])
 		}
+		if !s.proof.IsZero() && s.proof.Before(s.End) {
+			s.End = later(s.Start, s.proof)
+		}
+		var gap Period
 		if !last.End.IsZero() && last.End.Before(s.Start) {
 			// Each term has one leader, but half of a pair serves without a term of its own.
 			adjacent := s.term != 0 && last.term != 0 && s.term-last.term <= 1 && terms
-			gap := gapAfter(last, s.Start, adjacent || complete(last.End, s.Start))
+			gap = gapAfter(last, s.Start, adjacent || s.former == last.Node || s.resumes && s.Node == last.Node || complete(last.End, s.Start))
 			if last.heir == s.Node && s.Start.Sub(last.End) < maxMove {
 				gap = Period{State: PeriodMoving, Start: last.End, End: s.Start, Cause: "a planned move from " + last.Node + " to " + s.Node}
 			}
-			list = append(list, gap)
 		}
-		list = append(list, s.Period)
+		// The predecessor's events may be missing, or it may have been cut off without knowing.
+		if !s.lacked.IsZero() && (gap.State == "" || gap.State == PeriodUnknown && last.EndCause != unheardEnd) {
+			start := later(s.lacked, later(last.Start, gap.Start))
+			if gap.End = start; gap.State != "" {
+				add(gap)
+			}
+			gap = Period{State: PeriodNobody, Start: start, End: s.Start, StartEstimated: true, Cause: cmp.Or(s.former, "the owner") + silentEnd}
+		}
+		add(gap)
+		if !s.failed || s.End.After(s.Start) {
+			add(s.Period)
+		}
 		if i == 0 || s.End.IsZero() || !last.End.IsZero() && s.End.After(last.End) {
 			last = s
 		}
 	}
 	if !last.End.IsZero() {
-		list = append(list, gapAfter(last, time.Time{}, complete(last.End, time.Time{})))
+		add(gapAfter(last, time.Time{}, complete(last.End, time.Time{})))
 	}
 	return list
+}
+
+func later(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }
+
+// precede corrects the end of s by what its successor knows.
+func (s *stint) precede(next stint) {
+	silent, known := s.EndCause == unheardEnd, next.former == s.Node
+	unrecorded := silent || s.EndCause == unrecordedEnd
+	switch heard := known && !next.heard.IsZero() && s.heir == "" && !s.failed && (silent || next.heard.Before(s.End)); {
+	case heard && unrecorded:
+		s.End, s.proof, s.EndEstimated, s.EndCause = next.Start, next.heard, true, s.Node+silentEnd
+	case heard && !s.End.After(next.Start): // a host that is cut off loses its clients before its lease
+		s.proof = next.heard
+	case known && silent: // it was switched off before its last events were copied
+		s.End, s.heir, s.EndCause = later(s.Start, next.freed), next.Node, "handed over to "+next.Node
+	case unrecorded && next.freed.Before(s.End):
+		s.End = later(s.Start, next.freed)
+	}
 }
 
 // gapAfter returns the period from the end of s to end. certain says that no unknown director served in it.
@@ -170,47 +224,62 @@ func gapAfter(s stint, end time.Time, certain bool) Period {
 	if s.EndCause == unheardEnd {
 		return Period{State: PeriodUnknown, Start: s.End, End: end, Cause: s.Node + " no longer answers, so it is not known how long it went on serving"}
 	}
+	if s.failed && (certain || s.owns) || s.EndCause == s.Node+silentEnd {
+		return Period{State: PeriodNobody, Start: s.End, End: end, StartEstimated: true, Cause: s.EndCause}
+	}
 	if !certain {
 		return Period{State: PeriodUnknown, Start: s.End, End: end, Cause: "the events of a director that may have served are missing"}
 	}
-	return Period{State: PeriodNobody, Start: s.End, End: end, Cause: s.Node + ": " + s.EndCause}
+	return Period{State: PeriodNobody, Start: s.End, End: end, StartEstimated: !s.proof.IsZero(), Cause: s.Node + ": " + s.EndCause}
 }
 
 // stintsOf pairs the events that begin and end a director's service. The result is ordered like events.
 func stintsOf(events []Event) (list []stint) {
 	type key struct{ node, group string }
-	open := map[key]int{}
-	end := func(k key, at time.Time, cause, heir string) {
-		if i, ok := open[k]; ok {
-			list[i].End, list[i].EndCause, list[i].EndEstimated, list[i].heir = at, cause, cause == unrecordedEnd, heir
+	open := map[key]int{} // the newest stint of each owner
+	end := func(k key, at time.Time, cause string, e Event) {
+		i, ok := open[k]
+		if !ok {
+			return
+		}
+		s := &list[i]
+		if s.owns = e.Kind == EventOutage; !s.owns {
 			delete(open, k)
 		}
-	}
-	begin := func(k key, e Event) {
-		freed := e.Time.Add(-time.Duration(e.TotalMS) * time.Millisecond)
-		end(k, freed, unrecordedEnd, "")
-		open[k] = len(list)
-		list = append(list, stint{Period{State: PeriodServing, Node: e.Node, Group: k.group, OneOwner: e.OneOwner, Start: e.Time, Cause: e.Cause}, e.Term, "", freed})
+		if s.End.IsZero() {
+			s.End, s.EndCause, s.EndEstimated, s.heir, s.proof, s.failed = at, cause, cause == unrecordedEnd, e.To, e.Since, s.owns
+		}
 	}
 	for _, e := range events {
+		groups := e.Groups
 		switch e.Kind {
-		case StateActive:
-			begin(key{node: e.Node}, e)
-		case StateStandby:
-			end(key{node: e.Node}, e.Time, e.Cause, e.To)
-		case GroupServing:
-			for _, g := range e.Groups {
-				begin(key{e.Node, g}, e)
-			}
-		case GroupReserve, GroupWithdrawn:
-			for _, g := range e.Groups {
-				end(key{e.Node, g}, e.Time, e.Cause, e.To)
-			}
+		case StateActive, StateStandby:
+			groups = []string{""}
 		case "started":
 			for k := range open {
 				if k.node == e.Node {
-					end(k, e.Time, unrecordedEnd, "")
+					end(k, e.Time, unrecordedEnd, e)
 				}
+			}
+		}
+		for _, g := range groups {
+			if g == DefaultGroup && e.OneOwner {
+				g = ""
+			}
+			k := key{e.Node, g}
+			switch e.Kind {
+			case StateStandby, GroupReserve, GroupWithdrawn, EventOutage:
+				end(k, e.Time, e.Cause, e)
+			case StateActive, GroupServing, EventOutageEnded:
+				if i, ok := open[k]; ok && e.Kind == EventOutageEnded && list[i].Start.Equal(e.Time) { // a takeover has ended it
+					list[i].lacked = e.Since
+					continue
+				}
+				freed := e.Time.Add(-time.Duration(e.TotalMS) * time.Millisecond)
+				end(k, freed, unrecordedEnd, Event{})
+				open[k] = len(list)
+				p := Period{State: PeriodServing, Node: e.Node, Group: g, OneOwner: e.OneOwner, Start: e.Time, Cause: e.Cause}
+				list = append(list, stint{Period: p, term: e.Term, freed: freed, former: e.Former, heard: e.Since, lacked: e.Since, resumes: e.Kind == EventOutageEnded})
 			}
 		}
 	}
@@ -226,6 +295,9 @@ func completeness(events Events, status Status) func(from, to time.Time) bool {
 	}
 	silent := slices.DeleteFunc(slices.Clone(events.Silent), func(n SilentNode) bool { return seen[n.Node] })
 	for _, e := range events.Events {
+		if e.Kind == EventOutage { // it may be dated before the first start of its node
+			continue
+		}
 		last[e.Node] = e.Time
 		forgotten := !seen[e.Node] && e.Kind != "started"
 		if seen[e.Node] = true; forgotten || e.Kind == EventMemberRemoved || e.Kind == EventMemberReplaced || e.Kind == "recovered" {
@@ -247,7 +319,7 @@ func timeline(ctx context.Context, agent Agent, limit int) (Timeline, error) {
 	if err != nil {
 		return Timeline{}, err
 	}
-	return timelineOf(events, status, time.Now().UTC().Truncate(time.Millisecond)), nil
+	return TimelineOf(events, status, time.Now().UTC().Truncate(time.Millisecond)), nil
 }
 
 func (rs *resources) getTimeline(w http.ResponseWriter, r *http.Request) error {

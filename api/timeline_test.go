@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -49,7 +50,7 @@ func TestTimeline(t *testing.T) {
 			e.Time, e.Groups = zero.Add(time.Duration(second)*time.Second), []string{last}
 			events.Events = append(events.Events, e)
 		}
-		timeline := timelineOf(events, status, zero.Add(100*time.Second))
+		timeline := TimelineOf(events, status, zero.Add(100*time.Second))
 		var got []string
 		for _, p := range append(timeline.Periods, timeline.Groups...) {
 			text := strings.TrimPrefix(p.Group+":"+p.Node, ":")
@@ -67,6 +68,47 @@ func TestTimeline(t *testing.T) {
 		}
 		if got := strings.Join(got, ", "); got != c.want {
 			t.Errorf("%s: %s, want %s", c.name, got, c.want)
+		}
+	}
+}
+
+func TestTimelineShowsNoOutageShorter(t *testing.T) {
+	zero := time.Unix(1e9, 0)
+	for name, c := range map[string]struct {
+		events              string // second, node, kind, since, former
+		silent, owner, want string
+	}{
+		"a lost host":                 {"20 d2 active 15 d1", "d1", "d2", "d1 1, nobody 15, d2 20"},
+		"it has rebooted":             {"20 d2 active 15 d1, 50 d1 started 10", "", "d2", "d1 1, nobody 15, d2 20"},
+		"with the successor's events": {"15 d2 outage, 20 d2 active 15 d1, 20 d2 outage-ended 15", "d1", "d2", "d1 1, nobody 15, d2 20"},
+		"cut off":                     {"18 d1 standby, 20 d2 active 15 d1", "", "d2", "d1 1, nobody 15, d2 20"},
+		"cut off without knowing":     {"20 d2 active 15 d1, 40 d1 standby", "", "d2", "d1 1, nobody 15, d2 20"},
+		"all hosts down":              {"50 d1 started 10, 52 d1 active", "", "d1", "d1 1, nobody 10, d1 52"},
+		"a planned reboot":            {"20 d2 active 0 d1", "d1", "d2", "d1 1, d2 20"},
+		"a dead program":              {"10 d1 outage, 11 d1 standby, 11 d2 active 0 d1", "", "d2", "d1 1, nobody 10, d2 11"},
+		"a silent one in between":     {"10 d1 outage, 11 d1 standby, 30 d1 active 0 d2", "d2", "d1", "d1 1, unknown 10, d1 30"},
+		"dead on a lone director":     {"10 d1 outage, 20 d1 outage-ended 10", "d2", "d1", "d1 1, nobody 10, d1 20"},
+		"still dead":                  {"10 d1 outage", "d2", "d1", "d1 1, nobody 10"},
+		"dead on both":                {"10 d1 outage, 11 d1 standby, 12 d2 active 0 d1, 12 d2 outage, 30 d2 outage-ended 12", "", "d2", "d1 1, nobody 10, d2 30"},
+	} {
+		var events Events
+		if c.silent != "" {
+			events.Silent = []SilentNode{{Node: c.silent}}
+		}
+		for text := range strings.SplitSeq("0 d1 started, 0 d2 started, 1 d1 active, "+c.events, ", ") {
+			e, second, since := Event{Groups: []string{DefaultGroup}, OneOwner: true}, 0, 0
+			_, _ = fmt.Sscan(text, &second, &e.Node, &e.Kind, &since, &e.Former)
+			if e.Time = zero.Add(time.Duration(second) * time.Second); since > 0 {
+				e.Since = zero.Add(time.Duration(since) * time.Second)
+			}
+			events.Events = append(events.Events, e)
+		}
+		var got []string
+		for _, p := range TimelineOf(events, Status{Serving: &Serving{Node: c.owner, Seconds: 99}}, zero.Add(100*time.Second)).Periods {
+			got = append(got, fmt.Sprint(cmp.Or(p.Node, p.State), " ", p.Start.Sub(zero).Seconds()))
+		}
+		if got := strings.Join(got, ", "); got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}
 	}
 }

@@ -75,7 +75,7 @@ func TestEventsTellWhyTheRoleMoved(t *testing.T) {
 	former := p.awaitOwner(l, "nobody")
 	l.node(former).kill(syscall.SIGKILL)
 	next := l.node(p.awaitOwner(l, former))
-	e := next.awaitEvent(next.name, "active", "succeeded "+former+", whose lease ended; this node called the election")
+	e := next.awaitEvent(next.name, "active", "took over because "+former+" stopped answering")
 	checkSteps(t, e, "stood for election", "elected", "lease granted", "daemons ready", "VIPs up")
 	events, err := next.events()
 	if err != nil || len(events.Silent) != 1 || events.Silent[0].Node != former {
@@ -89,7 +89,7 @@ func TestEventsTellWhyTheRoleMoved(t *testing.T) {
 
 	l.awaitLeader().mustHA("transfer", former)
 	p.awaitOwner(l, next.name)
-	e = l.node(former).awaitEvent(former, "active", "leadership transferred from "+next.name+": ")
+	e = l.node(former).awaitEvent(former, "active", "took over from "+next.name+": ")
 	checkSteps(t, e, "elected", "lease ended", "lease granted", "daemons ready", "VIPs up")
 	l.node(former).awaitEvent(former, "active", "root asked for it")
 	e = l.node(former).awaitEvent(next.name, "standby", "released the lease for a transfer to "+former+": ")
@@ -123,7 +123,7 @@ func TestEventsTellWhyTheRoleMoved(t *testing.T) {
 
 	third.kill(syscall.SIGTERM)
 	fourth := l.node(p.awaitOwner(l, third.name))
-	fourth.awaitEvent(fourth.name, "active", "leadership transferred from "+third.name+": the agent on "+third.name+" was shutting down")
+	fourth.awaitEvent(fourth.name, "active", "took over from "+third.name+": the agent on "+third.name+" was shutting down")
 	if only, err := fourth.events("--node", fourth.name); err != nil || slices.ContainsFunc(only.Events, func(e api.Event) bool { return e.Node != fourth.name }) {
 		t.Errorf("--node %s: %+v, %v", fourth.name, only, err)
 	}

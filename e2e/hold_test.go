@@ -22,7 +22,7 @@ func TestPairHoldsItsVIPs(t *testing.T) {
 	other := l.others(owner)[0]
 	holds := func() error {
 		s, err := owner.status()
-		if err == nil && !strings.Contains(fmt.Sprint(s.Warnings), owner.name+" holds the VIPs without a quorum") {
+		if err == nil && !strings.Contains(fmt.Sprint(s.Warnings), owner.name+" serves the VIPs without a quorum") {
 			err = fmt.Errorf("%v", s.Warnings)
 		}
 		return err

@@ -65,7 +65,7 @@ func TestPackage(t *testing.T) {
 			t.Error(err)
 		}
 		for _, e := range events.Events {
-			if e.Kind == "active" && e.Time.After(began) && !strings.HasPrefix(e.Cause, "leadership transferred") {
+			if e.Kind == "active" && e.Time.After(began) && (!strings.HasPrefix(e.Cause, "took over from") || !e.Since.IsZero()) {
 				t.Errorf("%s: %s is active: %s", name, e.Node, e.Cause)
 			}
 		}

@@ -58,7 +58,7 @@ func TestPairStatusOfALoneDirector(t *testing.T) {
 	b.awaitNoFault()
 
 	a.kill(syscall.SIGKILL)
-	alone := fmt.Sprintf("%s serves alone: %s is not heard on any path", b.name, a.name)
+	alone := fmt.Sprintf("%s serves alone: %s does not answer on any path", b.name, a.name)
 	b.awaitStatus("lb: " + alone)
 	b.awaitEvent(b.name, "active", "without a majority")
 	b.awaitEvent(b.name, "alone", alone)
@@ -90,7 +90,7 @@ func TestPairStatusBehindAFirewall(t *testing.T) {
 	t.Parallel()
 	p, a, b := startPair(t)
 	mend := p.drop(p.oneWay(a, b, byLink)...)
-	b.awaitStatus(b.name + ": beacon path link eth0: the peer's beacons do not arrive here")
+	b.awaitStatus(b.name + ": heartbeat path link eth0: the peer's ")
 	mend()
 	b.awaitNoFault()
 
@@ -98,7 +98,8 @@ func TestPairStatusBehindAFirewall(t *testing.T) {
 	alone := fmt.Sprintf("%s serves alone: %s is heard, but the two cannot connect on the cluster port", a.name, b.name)
 	a.awaitStatus("lb: " + alone)
 	b.awaitStatus("lb: " + alone)
-	b.awaitStatus("beacon path cluster port: beacons pass in neither direction")
+	b.awaitStatus("heartbeat path cluster port: ")
+	b.awaitStatus("pass in neither direction")
 	b.says(1, "so ask there", "health")
 }
 

@@ -16,10 +16,10 @@ var (
 
 // Only a group with one owner has these.
 var (
-	groupOneOwner = ofGroup("one_owner", "1 for a group with one owner. Missing for an anycast group.")
+	groupOneOwner = ofGroup("one_owner", "1 for an ordinary group. Missing for an anycast group.")
 	groupEligible = ofGroup("eligible", "1 if this director can own the group, or is a replica that can as soon as it is the primary. Missing for an anycast group.")
 	groupPrimary  = ofGroup("primary", "1 if this director tracks a primary for the group, and is the primary. Missing for an anycast group.")
-	groupVIPs     = ofGroup("vips", "Virtual addresses of the group on this host. Missing for an anycast group.")
+	groupVIPs     = ofGroup("vips", "VIPs of the group on this host. Missing for an anycast group.")
 )
 
 func ofGroup(name, help string) *prometheus.Desc {

@@ -62,17 +62,18 @@ func ofNode() []metric {
 		series(gauge, "faults", "Faults of this node in ipvs-ha status.", func(s *Sample) int { return s.faults(api.Attention) }, "severity", string(api.Attention)),
 		series(gauge, "faults", "Faults of this node in ipvs-ha status.", func(s *Sample) int { return s.faults(api.Note) }, "severity", string(api.Note)),
 		stretched(lease.SlowVoters), stretched(lease.SlowLeader), stretched(lease.NoLeader), stretched(lease.Failover), stretched(lease.Inherited),
+		series(gauge, "directors_drained", "Directors of the cluster that are drained, including those that are down.", func(s *Sample) int { return s.Drained }),
 		series(gauge, "table_revision", "Revision of the table on this node.", func(s *Sample) uint64 { return s.Revision }),
-		series(gauge, "table_services", "Virtual services in the table.", func(s *Sample) int { return s.Table.Len() }),
-		series(gauge, "table_destinations", "Destinations in the table.", func(s *Sample) int { return s.Table.Destinations() }),
-		series(gauge, "table_vips", "Virtual addresses in the table, outside groups. The active director has all of them; see ipvs_ha_vips.", func(s *Sample) int { return len(s.Table.VIPs()) }),
+		series(gauge, "table_services", "Services in the table.", func(s *Sample) int { return s.Table.Len() }),
+		series(gauge, "table_destinations", "Real servers in the table.", func(s *Sample) int { return s.Table.Destinations() }),
+		series(gauge, "table_vips", "VIPs in the table that are in the group default. The active director has all of them; see ipvs_ha_vips.", func(s *Sample) int { return len(s.Table.VIPs()) }),
 		series(gauge, "table_groups", "Groups of anycast addresses in the table.", func(s *Sample) int { return len(s.Table.Anycast()) }),
 	}
 }
 
 // stretched returns the series of one cause of a stretched lease.
 func stretched(cause lease.Cause) metric {
-	return series(gauge, "lease_stretched_seconds", "Length of this node's lease while it is stretched for this cause, and otherwise 0.", func(s *Sample) float64 {
+	return series(gauge, "lease_stretched_seconds", "Length of this node's lease while it is extended for this cause, and otherwise 0.", func(s *Sample) float64 {
 		if s.Cluster.Stretch.Cause != cause {
 			return 0
 		}
@@ -83,11 +84,11 @@ func stretched(cause lease.Cause) metric {
 // ofDirector returns the series that only directors have.
 func ofDirector() []metric {
 	return []metric{
-		series(gauge, "active", "1 if this director is active: it has the lease, and may own the virtual addresses.", func(s *Sample) bool { return s.Director.Active }),
+		series(gauge, "active", "1 if this director is active: it has the lease, and may own the VIPs.", func(s *Sample) bool { return s.Director.Active }),
 		series(gauge, "serving", "1 if this director serves: it is active, and has no fault that keeps it from balancing traffic.", func(s *Sample) bool { return s.Status.Serving != nil }),
-		series(gauge, "paired", "1 if this director is half of a pair.", func(s *Sample) bool { return s.Cluster.Pair.Peer != "" }),
-		series(gauge, "serving_alone", "1 if this half of a pair serves without a majority.", func(s *Sample) bool { return s.Cluster.Pair.Alone }),
-		series(gauge, "peer_heard", "1 if this half of a pair hears the beacons of the other on any path.", func(s *Sample) bool { return s.Cluster.Pair.HearsPeer }),
+		series(gauge, "paired", "1 if this director is one of a pair.", func(s *Sample) bool { return s.Cluster.Pair.Peer != "" }),
+		series(gauge, "serving_alone", "1 if this director of a pair serves without a majority.", func(s *Sample) bool { return s.Cluster.Pair.Alone }),
+		series(gauge, "peer_heard", "1 if this director of a pair hears the heartbeats of the other on any path.", func(s *Sample) bool { return s.Cluster.Pair.HearsPeer }),
 		series(gauge, "eligible", "1 if this director can be the active one, or is a replica that can as soon as it is the primary.", func(s *Sample) bool { return s.Status.Fit() }),
 		series(gauge, "primary", "1 if this director tracks a primary, and is the primary.", func(s *Sample) bool { return s.Status.Primary == api.PrimaryYes }),
 		series(gauge, "drained", "1 if an operator has drained this director.", func(s *Sample) bool { return s.Status.Drained }),
@@ -105,7 +106,7 @@ func ofDirector() []metric {
 		series(gauge, "kernel_converged", "1 if the kernel matches the table and the role of this director.", func(s *Sample) bool { return s.Director.Kernel.Converged }),
 		series(gauge, "kernel_errors", "Objects that the kernel refuses.", func(s *Sample) int { return s.Director.Kernel.ErrorCount }),
 		series(counter, "kernel_repairs_total", "Objects in the kernel that another program changed and the agent restored.", func(s *Sample) uint64 { return s.Director.Kernel.DriftRepaired }),
-		series(gauge, "kernel_foreign_services", "Virtual services in the kernel that are not in the table.", func(s *Sample) int { return s.Director.Kernel.ForeignCount }),
+		series(gauge, "kernel_foreign_services", "Services in the kernel that are not in the table.", func(s *Sample) int { return s.Director.Kernel.ForeignCount }),
 		series(gauge, "kernel_read_timestamp_seconds", "Time at which the agent last read the whole kernel table, including traffic counters; 0 before the first time.", func(s *Sample) float64 {
 			if s.Director.Kernel.LastFull.IsZero() {
 				return 0
@@ -113,15 +114,15 @@ func ofDirector() []metric {
 			return float64(s.Director.Kernel.LastFull.UnixMilli()) / 1000
 		}),
 
-		series(gauge, "vips", "Virtual addresses on this host, outside groups.", func(s *Sample) int { return s.Director.VIPs.Slot(slot.Default).HeldCount }),
-		series(counter, "vip_repairs_total", "Virtual addresses that another program removed and the agent restored.", func(s *Sample) uint64 { return s.Director.VIPs.AddressesRepaired }),
-		series(counter, "vip_conflicts_total", "Announcements of this director's virtual addresses by other hosts.", func(s *Sample) uint64 { return s.Director.VIPs.ForeignAnnouncements }),
-		series(gauge, "vips_contested", "Virtual addresses of this director for which another host has been answering for over a minute.", (*Sample).contested),
+		series(gauge, "vips", "VIPs on this host that are in the group default.", func(s *Sample) int { return s.Director.VIPs.Slot(slot.Default).HeldCount }),
+		series(counter, "vip_repairs_total", "VIPs that another program removed and the agent restored.", func(s *Sample) uint64 { return s.Director.VIPs.AddressesRepaired }),
+		series(counter, "vip_conflicts_total", "Announcements of this director's VIPs by other hosts.", func(s *Sample) uint64 { return s.Director.VIPs.ForeignAnnouncements }),
+		series(gauge, "vips_contested", "VIPs of this director for which another host has been answering for over a minute.", (*Sample).contested),
 		series(counter, "fence_repairs_total", "Times that another program removed a part of the fence and the agent restored it.", func(s *Sample) uint64 { return s.Director.VIPs.FenceRebuilt }),
-		series(counter, "fence_lapses_total", "Times that the fence blocked the virtual addresses during a valid lease, because its renewal came too late.", func(s *Sample) uint64 { return s.Director.VIPs.FenceLapses }),
+		series(counter, "fence_lapses_total", "Times that the fence blocked the VIPs during a valid lease, because its renewal came too late.", func(s *Sample) uint64 { return s.Director.VIPs.FenceLapses }),
 
-		series(gauge, "services_unavailable", "Virtual services with destinations that all fail their health checks or get no new connections.", (*Sample).unavailable),
-		series(gauge, "destinations_down", "Destinations that fail their health checks.", func(s *Sample) int { return s.Director.down() }),
+		series(gauge, "services_unavailable", "Services with real servers that all fail their health checks or get no new connections.", (*Sample).unavailable),
+		series(gauge, "destinations_down", "Real servers that fail their health checks.", func(s *Sample) int { return s.Director.down() }),
 		series(gauge, "metrics_omitted", "Objects that have no series unless a request asks for them with ?scope=, because there are too many.", func(s *Sample) int { return omitted(s.Table.Len(), maxServices) }, "scope", string(api.ScopeService)),
 		series(gauge, "metrics_omitted", "Objects that have no series unless a request asks for them with ?scope=, because there are too many.", func(s *Sample) int { return omitted(s.Table.Destinations(), maxDestinations) }, "scope", string(api.ScopeDestination)),
 	}
@@ -142,7 +143,7 @@ func omitted(count, limit int) int {
 }
 
 // beaconPath has one series for each path of a pair.
-var beaconPath = prometheus.NewDesc("ipvs_ha_beacon_path_up", "1 if the beacons of a pair pass this path in both directions.", []string{"path"}, nil)
+var beaconPath = prometheus.NewDesc("ipvs_ha_beacon_path_up", "1 if the heartbeats of a pair pass this path in both directions.", []string{"path"}, nil)
 
 // A collector reads the series of a node from one sample for each request.
 type collector struct {

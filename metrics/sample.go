@@ -15,6 +15,7 @@ type Sample struct {
 	Cluster  cluster.State
 	Table    ipvs.Table // the operator's
 	Revision uint64     // of Table
+	Drained  int        // members that an operator has drained
 	Director *Director  // nil on a witness
 }
 

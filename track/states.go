@@ -2,6 +2,7 @@ package track
 
 import (
 	"net/netip"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -39,4 +40,21 @@ func (t *Tracker) Optional() (count int) {
 		}
 	}
 	return count
+}
+
+// Changed returns a channel that is closed when a state changes. To miss no change, call it before States.
+func (t *Tracker) Changed() <-chan struct{} { return t.changed.Next() }
+
+// FailingSince returns the earliest time at which the object with that State.Failing may have ceased to work, or now.
+func (t *Tracker) FailingSince(failing string) time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, e := range t.entries {
+		if since := e.failing.Since.Add(-e.failing.Delay); e.failing.Message == failing && e.probed() {
+			return since.Add(-time.Duration(e.Check.Fall) * time.Duration(e.Check.Timeout))
+		} else if e.failing.Message == failing {
+			return since
+		}
+	}
+	return time.Now()
 }

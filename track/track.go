@@ -36,6 +36,7 @@ type Tracker struct {
 
 	wanted  notify.Change // entries or trial has changed
 	checked notify.Change // an entry was checked for the first time
+	changed notify.Change // a fault has begun, changed or ended
 
 	mu      sync.Mutex // guards the two lists, and the state of their entries
 	entries []*entry
@@ -192,4 +193,5 @@ func (t *Tracker) update(f *fault.Fault, message string, lasted time.Duration) {
 		f.Since = time.Now().Add(-lasted)
 	}
 	f.Message = message
+	t.changed.Tell()
 }

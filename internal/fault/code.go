@@ -12,25 +12,25 @@ const (
 	Refused     Code = "refused"      // the kernel refuses part of the table
 	Sync        Code = "sync"         // a sync daemon is not running as it should
 	Sysctl      Code = "sysctl"       // a sysctl cannot be set
-	Disk        Code = "disk"         // the ownership record cannot be written
+	Disk        Code = "disk"         // the data directory cannot be written, or its disk stalls
 	Record      Code = "record"       // a file in the data directory was damaged, and was replaced
 
 	NATRules     Code = "nat-rules"     // a service lacks the rules or sysctls for snat or for its port list
-	NATUpkeep    Code = "nat-upkeep"    // such rules or sysctls cannot be undone, or wrong conntrack entries cannot be deleted
+	NATUpkeep    Code = "nat-upkeep"    // rules, sysctls or conntrack entries of snat or port lists cannot be removed
 	NATTuning    Code = "nat-tuning"    // a sysctl that snat can do without is not set, or not restored yet
 	NoForwarding Code = "no-forwarding" // a service has snat, but IP forwarding is off
 
-	NoPromptSync Code = "no-prompt-sync" // the kernel refuses the internal service of prompt sync
+	NoPromptSync Code = "no-prompt-sync" // the kernel refuses the internal service that speeds up connection sync
 	Reader       Code = "reader"         // the BPF program cannot read the connection table
 	Guessed      Code = "guessed"        // the service or the forwarding method of some copied connections is a guess
-	Unlike       Code = "unlike"         // the kernel cannot make some copies like their originals
+	Unlike       Code = "unlike"         // some copied connections differ from their originals
 )
 
 // Virtual address faults, from package vip.
 const (
-	VIP              Code = "vips"              // this host cannot hold a VIP
+	VIP              Code = "vips"              // a director cannot take, fence or announce a VIP
 	VIPLink          Code = "vip-link"          // a VIP interface is missing, down or without carrier
-	VIPWithoutLink   Code = "vip-without-link"  // this host cannot hold a VIP; its interface has a VIPLink fault
+	VIPWithoutLink   Code = "vip-without-link"  // this host cannot serve a VIP; its interface has a VIPLink fault
 	VIPFence         Code = "vip-fence"         // the fence cannot be read or written
 	VIPAddresses     Code = "vip-addresses"     // addresses cannot be read or changed
 	VIPAnnouncements Code = "vip-announcements" // VIPs cannot be announced
@@ -47,7 +47,7 @@ const (
 	VIPAnswers       Code = "vip-answers"       // an interface answers ARP for another interface's VIP
 )
 
-// Faults in tracked objects, from package track.
+// Faults in tracked checks, from package track.
 const (
 	TrackedInterface Code = "tracked-interface" // an interface is missing, down or without carrier
 	TrackedGateway   Code = "tracked-gateway"   // a gateway is not responding
@@ -70,7 +70,7 @@ const (
 	NotSynced          Code = "cold"                 // the kernel does not know the connections yet
 	Unproven           Code = "unproven"             // for several minutes, nothing has proven that a standby knows the connections
 	ServersUnreachable Code = "servers-unreachable"  // other directors reach real servers that this one cannot
-	Anycast            Code = "anycast"              // this director cannot announce an address of a group
+	Anycast            Code = "anycast"              // this director cannot announce an address of an anycast group
 	SyncPath           Code = "sync-path"            // this director's sync records do not reach another director
 	SyncID             Code = "sync-id"              // another cluster's master sync daemon has the same sync id
 	Foreign            Code = "foreign-services"     // the kernel has services that are not in the table
@@ -84,23 +84,23 @@ const (
 
 // Faults in the translations of source NAT, from package agent.
 const (
-	SNATSync      Code = "snat-sync"      // translations cannot be sent, or a standby's kernel refuses them
+	SNATSync      Code = "snat-sync"      // the translations of source NAT do not reach a standby
 	SNATPorts     Code = "snat-ports"     // a source address has few ports left for a server
 	ConntrackFull Code = "conntrack-full" // the conntrack table has little room left
 )
 
 // Faults of the configuration file, from package agent.
 const (
-	ConfigInvalid   Code = "config-invalid"   // the file has a mistake, or a reload has refused it
+	ConfigInvalid   Code = "config-invalid"   // the configuration has a mistake, or a reload has refused it
 	CheckerCommands Code = "checker-commands" // the checker lacks commands that are in effect, or would after its restart
-	ConfigChanged   Code = "config-changed"   // the file has changes that a reload would apply
-	RestartNeeded   Code = "restart-needed"   // the file has changes that only a restart applies
+	ConfigChanged   Code = "config-changed"   // the configuration has changes that a reload would apply
+	RestartNeeded   Code = "restart-needed"   // the configuration has changes that only a restart applies
 )
 
 // Faults of vip.attach, from package agent.
 const (
 	Attaching     Code = "attaching"      // the provider has not confirmed that a VIP is attached to its owner
-	Attach        Code = "attach"         // a VIP is late; that moves nothing
+	Attach        Code = "attach"         // a cloud refuses to move a VIP, is late or does not answer
 	AttachFailed  Code = "attach-failed"  // a VIP did not arrive in time, so another director should try
 	AttachUnknown Code = "attach-unknown" // a standby keeps getting no answer from the provider
 
@@ -111,37 +111,39 @@ const (
 // Faults of a group, based on what all directors report.
 const (
 	GroupWithdrawn Code = "group-withdrawn" // the group has no owner, or no director announces it
-	GroupInReserve Code = "group-reserve"   // no director serves the group, and routers use the reserves
+	GroupInReserve Code = "group-reserve"   // no director serves an anycast group, so routers use the longer paths
 	NoPackets      Code = "no-packets"      // a serving director gets no packets, although others do
 	VIPRegrouping  Code = "vip-regrouping"  // nobody serves an address until all directors know that it has changed groups
 	TrackGroup     Code = "track-group"     // an entry of track names a group that the table does not have
 )
 
-// Faults of a pair, based on its beacons.
+// Faults of a pair, based on its heartbeats.
 const (
-	ServesAlone Code = "serves-alone" // half of a pair serves without a majority
-	OldTable    Code = "old-table"    // its peer may have accepted changes while this director was stopped
-	BeaconPath  Code = "beacon-path"  // a path of the beacons does not work, although both directors run
+	ServesAlone Code = "serves-alone" // a director of a pair serves without its peer
+	OldTable    Code = "old-table"    // a director may lack changes that its peer accepted while it was stopped
+	BeaconPath  Code = "beacon-path"  // a path of the heartbeats does not work, although both directors run
 	NoGateway   Code = "no-gateway"   // no VIP interface has a default gateway
-	VIPIsolated Code = "vip-isolated" // in any cluster: a VIP interface has a carrier, but has lost its network
-	PairKey     Code = "pair-key"     // cluster.pair or cluster.changes_alone has no effect, or only one half still sets it
+	VIPIsolated Code = "vip-isolated" // a VIP interface has a carrier, but has lost its network
+	PairKey     Code = "pair-key"     // cluster.pair or cluster.changes_alone has no effect, or only one director still sets it
 )
 
 // Faults that status finds when it compares the reports of all members with the table.
 const (
-	TwoOwners    Code = "two-owners"    // more than one director accepts packets for the VIPs
-	VIPUnowned   Code = "vip-unowned"   // the serving director lacks a VIP
-	GroupPartial Code = "group-partial" // no director serves all addresses of a group
-	Behind       Code = "behind"        // a member lacks the current table
-	NoStandby    Code = "no-standby"    // no other director can take over, and no fault says why
-	NoSecret     Code = "no-secret"     // the cluster has no secret
-	PreferAbsent Code = "prefer-absent" // a group prefers a host that is no director
-	VIPUnwatched Code = "vip-unwatched" // a VIP has neither a service nor a tracked object
+	TwoOwners     Code = "two-owners"      // more than one director accepts packets for the VIPs
+	VIPUnowned    Code = "vip-unowned"     // the serving director lacks a VIP
+	GroupPartial  Code = "group-partial"   // no director serves all addresses of a group
+	Behind        Code = "behind"          // a member lacks the current table
+	NoStandby     Code = "no-standby"      // no other director can take over, and no fault says why
+	NoSecret      Code = "no-secret"       // the cluster has no secret
+	PreferAbsent  Code = "prefer-absent"   // a group prefers a host that is no director
+	VIPNoListener Code = "vip-no-listener" // the owner's program listens on another address, but not on a VIP
+	DrainedLong   Code = "drained-long"    // a director has been drained for more than an hour
+	VIPUnwatched  Code = "vip-unwatched"   // a VIP has neither a service nor a tracked check
 )
 
 // Faults that only doctor finds.
 const (
-	Unchecked     Code = "unchecked"      // a check could not be made
+	Unchecked     Code = "unchecked"      // doctor could not make a check
 	NoAgent       Code = "no-agent"       // no agent answers on this host
 	NoAddress     Code = "no-address"     // the configuration names an address that this host does not have
 	PortTaken     Code = "port-taken"     // another program has a port of the agent
@@ -169,8 +171,8 @@ const (
 
 // Cluster faults, based on what package cluster reports.
 const (
-	CutOff         Code = "cut-off"         // this node may be the only one that is cut off
-	NoMajority     Code = "no-majority"     // most voters cannot be reached
+	CutOff         Code = "cut-off"         // this node reaches no majority, and the others may be working
+	NoMajority     Code = "no-majority"     // most voting nodes cannot be reached
 	Election       Code = "election"        // a leader is being elected
 	Unreachable    Code = "unreachable"     // a node is not responding
 	NotJoined      Code = "not-joined"      // a node is waiting to join
@@ -180,15 +182,15 @@ const (
 	Failback       Code = "failback"        // a preferred director is going to take the VIPs back
 	MovePaused     Code = "move-paused"     // the VIPs stay, because the fitter directors did no better when they were active
 	Stretched      Code = "stretched"       // the lease is longer than usual, because of overload
-	StretchLimited Code = "stretch-limited" // a voter keeps the lease from stretching
+	StretchLimited Code = "stretch-limited" // a voting node keeps the lease from stretching
 	Timings        Code = "timings"         // two nodes have different timings
-	TrackDiffers   Code = "track-differs"   // two directors track different objects
+	TrackDiffers   Code = "track-differs"   // two directors have different tracked checks
 	InitialDiffers Code = "initial-differs" // two directors have different lists in vip.initial, which no longer applies
 	Unpunctual     Code = "unpunctual"      // a node is too slow for the leases of its profile
 	OldRelease     Code = "old-release"     // a member's release does not understand all changes
-	Holding        Code = "holding"         // a director holds the VIPs without a quorum
+	Holding        Code = "holding"         // a director keeps the VIPs without a majority, by on_quorum_loss: hold
 	OneDirector    Code = "one-director"    // there is no standby
-	TwoVoters      Code = "two-voters"      // losing one voter means losing the majority
+	TwoVoters      Code = "two-voters"      // losing one voting node means losing the majority
 	HoldIgnored    Code = "hold-ignored"    // cluster.on_quorum_loss: hold has no effect
 	RejectedPeer   Code = "rejected-peer"   // a peer failed authentication, or has a different cluster name
 	OtherCluster   Code = "other-cluster"   // another cluster of the same name is running
@@ -202,5 +204,5 @@ const (
 
 	DrainedServers Code = "drained-servers" // an operator drained real servers
 	Unconfirmed    Code = "unconfirmed"     // a change to the table is awaiting confirmation
-	RollbackWaits  Code = "rollback-waits"  // the automatic rollback of that change is due, but would do harm now
+	RollbackWaits  Code = "rollback-waits"  // the automatic rollback of an unconfirmed change is due, but would do harm now
 )

@@ -82,7 +82,7 @@ type Rule struct {
 const Tracked Code = "tracked"
 
 // LeaveContainer is the remedy for services on a director in an unprivileged container.
-const LeaveContainer = "an unprivileged container can hold VIPs, but cannot use IPVS: run this director on a host, in a virtual machine or in a privileged container, or delete the services"
+const LeaveContainer = "an unprivileged container can serve VIPs, but cannot use IPVS: run this director on a host, in a virtual machine or in a privileged container, or delete the services"
 
 // Remedies that several codes share.
 const (
@@ -240,9 +240,12 @@ var rules = map[Code]Rule{
 	PreferAbsent: {Severity: Note, Remedy: "unless that host will join, correct the group's prefer: ipvs-ha edit"},
 	VIPUnwatched: {Severity: Note, Remedy: "name the program under track in each director's configuration, as in track: [{process: haproxy}], and run there: " + reload},
 
+	VIPNoListener: {Severity: Note, Remedy: "if clients need that port, make the program listen on all addresses, or on the VIP with net.ipv4.ip_nonlocal_bind=1"},
+	DrainedLong:   {Severity: Note, Remedy: "finish the work and undrain it, or replace the host"},
+
 	ServesAlone: {Severity: Attention, Remedy: startAgents},
 	OldTable:    {Severity: Attention, AlertAfter: Grace{Standby: catchUp}, Class: ClassIncomplete, Whole: true, CountsAfter: Grace{Active: catchUp}, Remedy: "start the other director, or open cluster.port between the two"},
-	BeaconPath:  {Severity: Attention, Remedy: "repair it, or let the beacons pass: UDP to cluster.port, and frames of EtherType 0x88B5"},
+	BeaconPath:  {Severity: Attention, Remedy: "repair it, or let the heartbeats pass: UDP to cluster.port, and frames of EtherType 0x88B5"},
 	NoGateway:   {Severity: Note, Scope: OfVIPs, Remedy: "add a default route, if the network has a router"},
 	VIPIsolated: {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Class: ClassIsolated, CountsAfter: moment, Remedy: "repair the switch port or the VLAN of this interface"},
 	PairKey:     {Severity: Attention, Shared: true, Remedy: "set cluster.pair on two directors, or on none, and restart their agents"},

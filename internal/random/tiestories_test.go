@@ -217,7 +217,7 @@ func (r *run) claim(h *host, primary bool) {
 }
 
 // unhealthy matches what an owner logs when a busy machine costs it a lease or a tracked check.
-var unhealthy = regexp.MustCompile(`lease not renewed|a later term began|level=WARN msg="tracked`)
+var unhealthy = regexp.MustCompile(`lease not renewed|began to choose a new active director|level=WARN msg="tracked`)
 
 // staysOn returns the rule that the addresses stay on their owner for as long as that is healthy.
 func (r *run) staysOn(owner *host, vips []string) rule {

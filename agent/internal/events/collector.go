@@ -21,6 +21,9 @@ type Collector struct {
 	node   peers.Node
 	events *Log     // of this node
 	copies sync.Map // a *Log for the id of each other member; Run writes it
+
+	// Groups returns the groups whose outages Run records. It must be set before Run; nil: none.
+	Groups func() []string
 }
 
 // NewCollector returns the Collector of the node that has the events e.
@@ -68,12 +71,12 @@ func (c *Collector) Events(ctx context.Context, query api.EventQuery) (api.Event
 	}
 	wg.Wait()
 	slices.SortFunc(answer.Silent, func(x, y api.SilentNode) int { return cmp.Compare(x.Node, y.Node) })
-	slices.SortStableFunc(answer.Events, func(x, y api.Event) int {
-		return cmp.Or(x.Time.Compare(y.Time), cmp.Compare(x.Node, y.Node))
-	})
+	slices.SortStableFunc(answer.Events, byTime)
 	answer.Events = answer.Events[max(0, len(answer.Events)-query.Limit):]
 	return answer, nil
 }
+
+func byTime(x, y api.Event) int { return cmp.Or(x.Time.Compare(y.Time), cmp.Compare(x.Node, y.Node)) }
 
 // eventSources returns the members to ask for events: the member with that name or id, or all members if node is "".
 func (c *Collector) eventSources(node string) ([]cluster.Member, error) {

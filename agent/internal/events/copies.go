@@ -20,9 +20,12 @@ const (
 
 // Run copies the events of the other members into memory until ctx ends. They are needed most when a member is down.
 func (c *Collector) Run(ctx context.Context) error {
-	for ctx.Err() == nil {
-		added := c.events.Added()
+	for gaps := (gapWatch{looked: time.Now()}); ctx.Err() == nil; {
+		added, began := c.events.Added(), time.Now()
 		c.updateCopies(ctx)
+		if c.Groups != nil {
+			gaps.record(c, began)
+		}
 		select {
 		case <-ctx.Done():
 		case <-time.After(quiet.UntilBeat(copyInterval)):
@@ -46,11 +49,13 @@ func (c *Collector) updateCopies(ctx context.Context) {
 	var wg sync.WaitGroup
 	for _, m := range members {
 		if m.Local || !m.Reachable || m.Waiting != "" {
+			c.copyOf(m).current.Store(false)
 			continue
 		}
 		wg.Go(func() {
 			kept := c.copyOf(m)
-			if list, err := c.memberEvents(ctx, m, Request{After: kept.number, Limit: maxEvents}); err == nil {
+			list, err := c.memberEvents(ctx, m, Request{After: kept.number, Limit: maxEvents})
+			if kept.current.Store(err == nil); err == nil {
 				known := func(e api.Event) bool { return api.EventNumber(e.ID) <= kept.number } // 0.1.0 ignores After
 				kept.restore(slices.DeleteFunc(list, known))
 				c.copies.Store(m.ID, kept)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/durable"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
 
 const (
@@ -89,6 +90,9 @@ func (e *Log) OpenFile(dir string) *File {
 		f.log.Warn("ignored damaged events from previous runs", "file", f.path, "lines", damaged)
 	}
 	e.restore(list)
+	if info, err := os.Stat(f.path); err == nil {
+		e.alive = info.ModTime()
+	}
 	_, f.seen = e.since(0)
 	return f
 }
@@ -129,6 +133,8 @@ func (f *File) write(ctx context.Context) {
 			f.note(f.add())
 			return
 		case <-added:
+		case now := <-time.After(quiet.UntilBeat(copyInterval)):
+			_ = os.Chtimes(f.path, now, now) // for Log.alive; after a failure, an outage only looks longer
 		case <-calm.C:
 			f.note(f.settle())
 			if f.failed {

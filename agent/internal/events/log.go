@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -81,6 +82,8 @@ type Log struct {
 	log      *slog.Logger
 	recorder *metrics.Recorder // of role changes
 	added    notify.Change
+	alive    time.Time   // the last sign of life of the previous run; zero: none
+	current  atomic.Bool // this is a copy, and its last update has succeeded
 
 	mu     sync.Mutex
 	list   []event // oldest first, at most maxEvents and maxEventBytes
@@ -108,7 +111,10 @@ func (e *Log) Add(event api.Event) {
 	if event.Time.IsZero() {
 		event.Time = time.Now()
 	}
-	event.Time = event.Time.UTC().Truncate(time.Millisecond)
+	if event.Kind == Started {
+		event.Since = e.alive
+	}
+	event.Time, event.Since = stamp(event.Time), stamp(event.Since)
 	event.Cause = withoutArguments(event) // it may quote why another member has stepped down
 	if len(event.Cause) > maxCause {
 		event.Cause = strings.ToValidUTF8(event.Cause[:maxCause], "")
@@ -135,6 +141,8 @@ func (e *Log) Add(event api.Event) {
 	}
 	e.log.Info("event", args...)
 }
+
+func stamp(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond) }
 
 // withoutArguments returns the cause without the arguments and queries with which an older release names tracked objects.
 // The caller's reason stays whole: a bug report finds it in the cause by its text.

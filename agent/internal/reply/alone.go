@@ -43,7 +43,7 @@ func Alone(state cluster.State) *Lone {
 	case !p.HearsPeer && p.ChangesAlone:
 		l.Why, l.Remedy = p.PeerName+" has stopped cleanly", "start the agent on "+p.PeerName+"; if it runs, repair the network"
 	case !p.HearsPeer:
-		l.Why = p.PeerName + " is not heard on any path"
+		l.Why = p.PeerName + " does not answer on any path"
 		l.Remedy = fmt.Sprintf("start the agent on %[1]s, or repair the network; if %[1]s is lost for good, run on %[2]s: ipvs-ha recover --dead %[1]s", p.PeerName, self)
 	case p.PeerLacksAddress:
 		l.Why, l.Remedy = p.PeerName+" has lost the address of its cluster.address", "on "+p.PeerName+", "+RestoreAddress

@@ -9,14 +9,14 @@ import (
 )
 
 var stretchCauses = map[lease.Cause]string{
-	lease.SlowVoters: "the voters did not answer in time",
+	lease.SlowVoters: "the other nodes did not answer in time",
 	lease.SlowLeader: "this node was stalled, or too busy to renew it in time",
-	lease.NoLeader:   "raft's messages did not get through",
+	lease.NoLeader:   "the leader's messages did not get through",
 	lease.Failover:   "the former owner has failed",
-	lease.Inherited:  "it was stretched on the former owner",
+	lease.Inherited:  "it was extended on the former owner",
 }
 
 // Stretched says how far the lease is stretched, and why.
 func Stretched(s cluster.Stretch) string {
-	return fmt.Sprintf("the lease is stretched to %s, because %s", s.Length.Round(10*time.Millisecond), stretchCauses[s.Cause])
+	return fmt.Sprintf("the lease is extended to %s, because %s", s.Length.Round(10*time.Millisecond), stretchCauses[s.Cause])
 }

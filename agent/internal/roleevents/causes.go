@@ -14,68 +14,21 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
-func riseCause(id slot.ID, t cluster.Tenure) string {
-	if id != slot.Default && t.Rise != lease.Alone { // a group has no election to explain
-		return servingCause(id, t)
-	}
-	switch t.Rise {
-	case lease.Succession:
-		return fmt.Sprintf("succeeded %s, whose lease ended; this node called the election", t.Former)
-	case lease.Handover:
-		cause := fmt.Sprintf("leadership transferred from %s", t.Former)
-		if t.Reason != "" {
-			cause += ": " + reasonOf(t)
-		}
-		return cause
-	case lease.Alone:
-		if t.Reason != "" {
-			return servingCause(slot.Default, t)
-		}
-		return fmt.Sprintf("took the VIPs without a majority: no beacon said that %s serves", t.Former)
-	case lease.Unbarred:
-		return "became the primary; this node was already the leader"
-	case lease.Resumption:
-		return "the lease was granted again; no other node had led in between"
-	}
-	if t.Former == "" {
-		return "elected; no leader was known before"
-	}
-	return fmt.Sprintf("elected after raft's election timeout; the former leader was %s", t.Former)
-}
-
-// reasonOf returns why the former leader handed over. An older release begins the reason with its own name.
-func reasonOf(t cluster.Tenure) string { return strings.TrimPrefix(t.Reason, t.Former+": ") }
-
-// servingCause returns in a few words why this node became the owner of a slot.
-func servingCause(id slot.ID, t cluster.Tenure) string {
-	switch t.Rise {
-	case lease.Succession:
-		if t.Former != "" {
-			return fmt.Sprintf("succeeded %s, whose lease ended", t.Former)
-		}
-	case lease.Handover:
-		cause := "took over from " + t.Former
-		if t.Reason != "" {
-			cause += ": " + reasonOf(t)
-		}
-		return cause
-	case lease.Alone:
-		if t.Reason != "" {
-			return fmt.Sprintf("took over from %s: %s", t.Former, t.Reason)
-		}
-		return fmt.Sprintf("took over when %s was not heard serving", t.Former)
-	case lease.Unbarred:
-		return "became the primary"
-	case lease.Resumption:
-		return "its lease had expired and was granted again"
-	}
+// riseCause returns in a few words why this node became the owner of a slot.
+func riseCause(t cluster.Tenure) string {
 	switch {
-	case id != slot.Default:
-		return "got the lease; no owner was known before"
-	case t.Former == "":
-		return "elected; no leader was known before"
+	case t.Rise == lease.Unbarred:
+		return "became the primary"
+	case t.Rise == lease.Resumption:
+		return "its lease had expired and was granted again"
+	case t.Rise == lease.Handover && t.Reason == "":
+		return "took over from " + t.Former
+	case t.Reason != "": // an older release begins the reason with its own name
+		return "took over from " + t.Former + ": " + strings.TrimPrefix(t.Reason, t.Former+": ")
+	case t.Former == "", t.Rise == lease.Alone && t.Heard == 0:
+		return "no other director was serving"
 	}
-	return fmt.Sprintf("elected after the former leader, %s", t.Former)
+	return "took over because " + t.Former + " stopped answering"
 }
 
 func fallCause(id slot.ID, t cluster.Tenure) string {
@@ -87,7 +40,7 @@ func fallCause(id slot.ID, t cluster.Tenure) string {
 		return fmt.Sprintf("released the lease for a transfer to %s: %s", t.Heir, t.Why)
 	case lease.Unheard:
 		if len(t.Silent) == 0 {
-			return "lease not renewed: a majority of the voters did not grant it"
+			return "lease not renewed: most nodes did not grant it"
 		}
 		cause := "lease not renewed: no answer from " + strings.Join(t.Silent, ", ")
 		if t.Since != 0 {
@@ -102,14 +55,14 @@ func fallCause(id slot.ID, t cluster.Tenure) string {
 		if t.Heir == "" {
 			return "gave up serving alone: " + t.Why
 		}
-		return fmt.Sprintf("yielded the VIPs to %s, which claims them or is fitter; the two have no majority", t.Heir)
+		return fmt.Sprintf("yielded the VIPs to %s, which claims them or is fitter, while the two could not agree on the cluster port", t.Heir)
 	case lease.Stopped:
 		return "shut down without a handover"
 	}
 	if id != slot.Default {
 		return cmp.Or(t.Why, "the lease has ended")
 	}
-	return "a later term began"
+	return "the other nodes began to choose a new active director"
 }
 
 // stopCause returns why the agent is shutting down. It waits for ctx to end, which happens immediately after the

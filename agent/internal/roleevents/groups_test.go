@@ -49,7 +49,7 @@ func TestEventsOfAGroup(t *testing.T) {
 	expect(w.look(observation{now: 1006 * ms}), "") // the role does not have the group yet
 	expect(w.look(observation{now: 1007 * ms, role: web}), "")
 	expect(w.look(observation{now: 1009 * ms, role: web, owner: true, held: 1}),
-		"web serving: succeeded d1, whose lease ended: lease ended -> asked for the lease 2 ms -> lease granted 3 ms -> VIPs up 4 ms")
+		"web serving: took over because d1 stopped answering: lease ended -> asked for the lease 2 ms -> lease granted 3 ms -> VIPs up 4 ms")
 	tenure.Ended, tenure.Fall, tenure.Heir, tenure.Why = 2000*ms, lease.Given, "d2", "failback"
 	w.tell(tenure, 2000*ms)
 	expect(w.look(observation{now: 2001 * ms, role: web}),
@@ -60,8 +60,8 @@ func TestEventsOfAGroup(t *testing.T) {
 
 	tenure = cluster.Tenure{Leased: 3000 * ms}
 	w.tell(tenure, 3000*ms)
-	expect(w.look(observation{now: 3002 * ms, role: web, owner: true, held: 1}), "web serving: got the lease; no owner was known before: lease granted -> VIPs up 2 ms")
-	const gone = "withdrawn: no longer a group with one owner in the table"
+	expect(w.look(observation{now: 3002 * ms, role: web, owner: true, held: 1}), "web serving: no other director was serving: lease granted -> VIPs up 2 ms")
+	const gone = "withdrawn: removed from the table, or now an anycast group"
 	expect(w.look(observation{now: 4000 * ms, role: roleWith("www"), owner: true, held: 1}), "web,www "+gone+"\nserving: has the lease of the former group web")
 	expect(w.look(observation{now: 5000 * ms, owner: true, held: 1}), "www "+gone)
 	tenure.Ended, tenure.Fall = 5001*ms, lease.Given

@@ -10,6 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
@@ -83,7 +84,7 @@ func (w *roleWatch) follow(s observation) (told []api.Event) {
 		}
 		if holds || w.phase == falling {
 			w.former = w.group
-			cause := "no longer a group with one owner in the table"
+			cause := "removed from the table, or now an anycast group"
 			if _, exists := slots.Named(w.group); exists {
 				cause = "no address is left that is not changing groups"
 			}
@@ -148,7 +149,7 @@ func (w *roleWatch) finish(now time.Duration) []api.Event {
 	event := api.Event{Term: t.Term}
 	switch w.phase {
 	case rising:
-		event.Kind, event.Cause = events.Active, riseCause(w.id, t)
+		event.Kind, event.Cause = events.Active, riseCause(t)
 		if w.witness {
 			event.Kind = events.Leader
 		}
@@ -170,6 +171,13 @@ func (w *roleWatch) finish(now time.Duration) []api.Event {
 		event.From = from.name
 		steps := []mark{{"lease ended", t.Freed}, {stood, t.Stood}, {"elected", t.Elected}, {"lease granted", t.Leased}, {"daemons ready", ready}, {"VIPs up", w.up}}
 		event.Steps, event.TotalMS = stepsSince(from, steps)
+		switch {
+		case w.former != "":
+		case t.Rise == lease.Handover:
+			event.Former = t.Former
+		case t.Former != "" && t.Heard > 0:
+			event.Former, event.Since = t.Former, time.Now().Add(t.Heard-boottime.Now())
+		}
 		if w.former != "" && w.former != w.group {
 			event.Cause = "has the lease of the former group " + w.former
 		}

@@ -60,7 +60,7 @@ func OfWitness(e *events.Log) *Watcher {
 // Serving reports how long this node has served a slot without a break, and why. Both are zero if that is not known.
 func (w *Watcher) Serving(id slot.ID) (lasted time.Duration, cause string) {
 	if t := w.tenure[id].Load(); t != nil && t.Ended == 0 {
-		return boottime.Now() - max(t.Leased, time.Duration(w.gotVIPs[id].Load())), servingCause(id, *t)
+		return boottime.Now() - max(t.Leased, time.Duration(w.gotVIPs[id].Load())), riseCause(*t)
 	}
 	return 0, ""
 }

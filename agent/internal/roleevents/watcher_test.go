@@ -66,7 +66,7 @@ func TestRoleWatch(t *testing.T) {
 			{observation: observation{now: 1021 * ms, role: known}},
 			{
 				observation: observation{now: 1028*ms + 400*time.Microsecond, role: known, owner: true, held: 1},
-				want:        "active: succeeded d1, whose lease ended; this node called the election: lease ended -> stood for election 3 ms -> elected 12 ms -> lease granted 1 ms -> daemons ready 4 ms -> VIPs up 8 ms",
+				want:        "active: took over because d1 stopped answering: lease ended -> stood for election 3 ms -> elected 12 ms -> lease granted 1 ms -> daemons ready 4 ms -> VIPs up 8 ms",
 			},
 			{observation: observation{now: 1029 * ms, role: known, owner: true, held: 1}},
 			{tell: given, observation: observation{now: 9000 * ms, role: known, owner: true, held: 1}},
@@ -79,26 +79,26 @@ func TestRoleWatch(t *testing.T) {
 			{tell: resumed, observation: observation{now: 9100 * ms, role: known}},
 			{
 				observation: observation{now: 9105 * ms, role: known, owner: true, held: 1},
-				want:        "active: the lease was granted again; no other node had led in between: lease ended -> lease granted 100 ms -> VIPs up 5 ms",
+				want:        "active: its lease had expired and was granted again: lease ended -> lease granted 100 ms -> VIPs up 5 ms",
 			},
 		}},
 		{"no VIPs here", roleWatch{}, []step{
 			{tell: succession, observation: observation{now: 1017 * ms}},
-			{observation: observation{now: 1021 * ms, role: known}, want: "active: succeeded d1, whose lease ended; this node called the election: lease ended -> stood for election 3 ms -> elected 12 ms -> lease granted 1 ms -> daemons ready 4 ms"},
+			{observation: observation{now: 1021 * ms, role: known}, want: "active: took over because d1 stopped answering: lease ended -> stood for election 3 ms -> elected 12 ms -> lease granted 1 ms -> daemons ready 4 ms"},
 			{tell: unheard, observation: observation{now: 9001 * ms}, want: "standby: lease not renewed: no answer from d2, d3 in the last 288 ms of the lease"},
 		}},
 		{"lost before the VIPs were up", roleWatch{keeps: true}, []step{
 			{tell: succession, observation: observation{now: 1017 * ms}},
-			{tell: unheard, observation: observation{now: 9001 * ms}, want: "active: succeeded d1, whose lease ended; this node called the election; the VIPs are not up yet, see status: lease ended -> stood for election 3 ms -> elected 12 ms -> lease granted 1 ms\n" +
+			{tell: unheard, observation: observation{now: 9001 * ms}, want: "active: took over because d1 stopped answering; the VIPs are not up yet, see status: lease ended -> stood for election 3 ms -> elected 12 ms -> lease granted 1 ms\n" +
 				"standby: lease not renewed: no answer from d2, d3 in the last 288 ms of the lease: lease ended -> fence shut 1 ms -> VIPs gone 0 ms"},
 		}},
 		{"never up", roleWatch{keeps: true}, []step{
 			{tell: succession, observation: observation{now: 1017 * ms, role: known}},
 			{observation: observation{now: 1017*ms + changeLimit - 1, role: known}},
-			{observation: observation{now: 1017*ms + changeLimit, role: known}, want: "active: succeeded d1, whose lease ended; this node called the election; the VIPs are not up yet, see status: lease ended -> stood for election 3 ms -> elected 12 ms -> lease granted 1 ms -> daemons ready 4 ms"},
+			{observation: observation{now: 1017*ms + changeLimit, role: known}, want: "active: took over because d1 stopped answering; the VIPs are not up yet, see status: lease ended -> stood for election 3 ms -> elected 12 ms -> lease granted 1 ms -> daemons ready 4 ms"},
 		}},
 		{"witness", roleWatch{witness: true}, []step{
-			{tell: cluster.Tenure{Term: 2, Rise: lease.Timers, Elected: 10 * ms, Leased: 12 * ms}, observation: observation{now: 12 * ms}, want: "leader: elected; no leader was known before: elected -> lease granted 2 ms"},
+			{tell: cluster.Tenure{Term: 2, Rise: lease.Timers, Elected: 10 * ms, Leased: 12 * ms}, observation: observation{now: 12 * ms}, want: "leader: no other director was serving: elected -> lease granted 2 ms"},
 			{tell: cluster.Tenure{Term: 2, Leased: 12 * ms, Ended: 20 * ms, Fall: lease.Given, Heir: "d1", Why: "w is a witness"}, observation: observation{now: 20 * ms}, want: "follower: released the lease for a transfer to d1: w is a witness"},
 		}},
 	}
@@ -174,14 +174,14 @@ func TestStopCause(t *testing.T) {
 
 // TestTenureAlone checks that the event, and so the hook, does not wait for a term that a lone director never leads.
 func TestTenureAlone(t *testing.T) {
-	w, alone := roleWatch{keeps: true}, cluster.Tenure{Term: 7, Rise: lease.Alone, Former: "d1", Leased: 1000 * ms}
+	w, alone := roleWatch{keeps: true}, cluster.Tenure{Term: 7, Rise: lease.Alone, Heard: ms, Former: "d1", Leased: 1000 * ms}
 	w.tell(alone, 1000*ms)
 	got := lines(w.look(observation{now: 1005 * ms, role: role.Role{Active: true, Term: 8, Since: 1002 * ms}, owner: true, held: 1}))
 	alone.Ended, alone.Fall, alone.Heir = 2000*ms, lease.Yielded, "d1"
 	w.tell(alone, 2000*ms)
 	got += "\n" + lines(w.look(observation{now: 2001 * ms}))
-	want := `active: took the VIPs without a majority: no beacon said that d1 serves: claim won -> daemons ready 2 ms -> VIPs up 3 ms
-standby: yielded the VIPs to d1, which claims them or is fitter; the two have no majority: lease ended -> fence shut 1 ms -> VIPs gone 0 ms`
+	want := `active: took over because d1 stopped answering: claim won -> daemons ready 2 ms -> VIPs up 3 ms
+standby: yielded the VIPs to d1, which claims them or is fitter, while the two could not agree on the cluster port: lease ended -> fence shut 1 ms -> VIPs gone 0 ms`
 	if got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}

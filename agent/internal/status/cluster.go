@@ -98,7 +98,7 @@ func (v view) serving() *api.Serving {
 		if n.State == api.StateUnreachable && v.state.Pair.Peer != "" { // the beacons know better than raft
 			s = v.peerServing()
 		} else if s == nil && active && n.State == api.StateUnreachable && n.Role == api.RoleDirector && (v.state.Members[i].Reachable || v.state.Members[i].Blocked) {
-			s = &api.Serving{Node: n.Name, Cause: "leader; no status report in time, so this is not certain"}
+			s = &api.Serving{Node: n.Name, Cause: "no status report in time, so this is not certain"}
 		} else if active && n.State == api.StateUnreachable && v.afar() {
 			s = &api.Serving{Node: n.Name, Cause: "heard only through another voter, so this is not certain"}
 		}
@@ -147,7 +147,7 @@ func (v view) leaderless() []api.Fault {
 		f = reply.Fault(fault.NoMajority, fmt.Sprintf("cannot be reached; without a majority of the %d voters no director may serve, and changes are refused", voters))
 		f.Nodes = missing
 	default:
-		f = reply.Fault(fault.Election, "a leader is being elected")
+		f = reply.Fault(fault.Election, "the nodes are choosing a director")
 	}
 	f.Severity, f.Blocks = api.Outage, true
 	return append([]api.Fault{f}, details...)
@@ -172,7 +172,7 @@ func (v view) blame(list []api.Fault) []api.Fault {
 		}
 	}
 	if best < 0 {
-		message := active + " leads, and a director is taking over"
+		message := "a director is taking over"
 		if v.state.Pair.Alone {
 			message = active + " is taking over alone"
 		} else if v.named() {
@@ -216,7 +216,7 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 		} else if v.isElsewhere(m) {
 			f.Message, f.Remedy = "is in another cluster", ""
 		} else if p := v.state.Pair; m.ID == p.Peer && p.HearsPeer {
-			f.Message, f.Remedy = "cannot be reached, but its beacons are heard", "repair the network, or open cluster.port"
+			f.Message, f.Remedy = "cannot be reached, but its heartbeats are heard", "repair the network, or open cluster.port"
 		} else if m.ID == p.Peer && p.ChangesAlone {
 			f.Message, f.Remedy = "has stopped", "start its agent"
 		}
@@ -251,7 +251,7 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 // that: the member runs, and cannot be heard.
 func (v view) rejection(m cluster.Member) string {
 	if p := v.state.Pair; m.Rejection == "" && m.ID == p.Peer && p.RejectsBeacons {
-		return "its beacons have a different cluster secret (cluster.secret_file)"
+		return "its heartbeats have a different cluster secret (cluster.secret_file)"
 	}
 	return m.Rejection
 }
@@ -302,16 +302,16 @@ func (v view) clusterFaults() (list []api.Fault) {
 	} else if v.state.Holds && slices.ContainsFunc(v.nodes, func(n api.NodeStatus) bool { return n.Name == v.node && n.Barred() }) {
 		add(fault.Holding, "%s has no quorum: changes are refused, and no other director can take the VIPs", v.node)
 	} else if v.state.Holds {
-		add(fault.Holding, "%[1]s holds the VIPs without a quorum (cluster.on_quorum_loss): changes are refused, and the loss of %[1]s ends service", v.node)
+		add(fault.Holding, "%[1]s serves the VIPs without a quorum (cluster.on_quorum_loss): changes are refused, and the loss of %[1]s ends service", v.node)
 	}
 	switch {
 	case v.state.Pair.Rival: // the fault below says more
 	case v.state.Pair.Wanted && (directors == 1 || voters == 1):
 		add(fault.OneDirector, "not highly available: the pair has only one director left")
 		f := &list[len(list)-1]
-		f.Severity, f.Remedy = api.Attention, "start the other half of the pair; if one director is all you want, remove cluster.pair"
+		f.Severity, f.Remedy = api.Attention, "start the peer; if one director is all you want, remove cluster.pair"
 		if directors > 1 {
-			f.Message, f.Remedy = "not highly available: the other half of the pair does not vote yet", "check again in a moment; then look for errors in its agent's log"
+			f.Message, f.Remedy = "not highly available: the peer does not vote yet", "check again in a moment; then look for errors in its agent's log"
 		}
 	case directors == 1:
 		add(fault.OneDirector, "not highly available: there is one director")

@@ -136,7 +136,7 @@ attention: d3: cannot be reached; with 2 of 3 voters left, losing one more stops
 			v := cast("d2", "d1", "d3").lose("d2")
 			v.state.Members[0].Blocked, v.state.Members[0].Address, v.state.Members[0].ID = true, "10.9.0.12:7400", "1b22"
 			return v
-		}(), 1, `lb: d2 serves: leader; no status report in time, so this is not certain
+		}(), 1, `lb: d2 serves: no status report in time, so this is not certain
 attention: d2: connections from d1 to 10.9.0.12:7400 are blocked, but the other direction works; on d2, allow incoming TCP and UDP to port 7400
 attention: d2: cannot be reached; with 2 of 3 voters left, losing one more stops traffic and blocks changes`},
 		{"the own port is blocked", func() view {
@@ -170,12 +170,12 @@ attention: d2, d3: the kernel has no IPVS; run modprobe ip_vs`},
 			"d2 cannot be reached; without a majority of the 2 voters no director may serve, and changes are refused; start the agent there, or repair the network; when a majority is lost for good, see: ipvs-ha recover --help\n" +
 			"note: not highly available: with two voters the loss of either ends changes and failover; add a director or a witness, or set cluster.pair on two directors"},
 		{"one that holds without a quorum, and without ip_vs", cast("d1", "d2").suffer(noIPVS, "d1").lose("d2").headless().holding(), 1, `lb: NOBODY SERVES: on d1, the kernel has no IPVS; run modprobe ip_vs
-attention: d1 holds the VIPs without a quorum (cluster.on_quorum_loss): changes are refused, and the loss of d1 ends service; bring the other director back
+attention: d1 serves the VIPs without a quorum (cluster.on_quorum_loss): changes are refused, and the loss of d1 ends service; bring the other director back
 attention: d2: cannot be reached; start the agent there, or repair the network
 note: not highly available: with two voters the loss of either ends changes and failover; add a director or a witness, or set cluster.pair on two directors`},
-		{"an election", cast("d1", "d2", "d3").headless(), 1, "lb: NOBODY SERVES: a leader is being elected; check again in a moment"},
+		{"an election", cast("d1", "d2", "d3").headless(), 1, "lb: NOBODY SERVES: the nodes are choosing a director; check again in a moment"},
 		{"witnesses only", cast("w1", "w2", "w3", "d1", "d2").lose("d1", "d2"), 1, "lb: NOBODY SERVES: d1, d2 cannot be reached; start the agent there, or repair the network"},
-		{"a witness leads for a moment", cast("w1", "d1", "d2"), 1, "lb: NOBODY SERVES: w1 leads, and a director is taking over; check again in a moment"},
+		{"a witness leads for a moment", cast("w1", "d1", "d2"), 1, "lb: NOBODY SERVES: a director is taking over; check again in a moment"},
 		{"not in a cluster", view{node: "d1", state: cluster.State{Waiting: "1 of 3 nodes are reachable"}, nodes: []api.NodeStatus{{Name: "d1", Role: api.RoleDirector, State: api.StateStandby}}}, 0, "lb: NOBODY SERVES as far as this node can see: d1 is not in a cluster yet\nattention: 1 of 3 nodes are reachable"},
 		{"recovered elsewhere", cast("d2", "d3", "d1").lose("d3").meet("10.9.0.13"), 1, `lb: d2 has been serving for 4 min: succeeded d9, whose lease ended
 attention: another cluster of the same name runs at 10.9.0.13, and both may serve the VIPs; stop the agents of the cluster that you do not want, run ipvsadm -C there, and delete their data directories
@@ -219,7 +219,7 @@ func TestPlannedWorkAlarmsNobody(t *testing.T) {
 func TestABusyLeaderIsNoOutage(t *testing.T) {
 	v := cast("d2", "d1", "d3").lose("d2")
 	v.state.Members[0].Reachable = true
-	if got := told(v, 1); !strings.HasPrefix(got, "lb: d2 serves: leader; no status report in time, so this is not certain\n") {
+	if got := told(v, 1); !strings.HasPrefix(got, "lb: d2 serves: no status report in time, so this is not certain\n") {
 		t.Error(got)
 	}
 }

@@ -97,14 +97,17 @@ func (r *review) trackedFault(n api.NodeStatus, t api.Tracked) *api.Fault {
 	return r.find(n.Name, fault.Tracked)
 }
 
+func isProgram(t api.Tracked) bool {
+	return t.Kind != "interface" && t.Kind != "gateway" && t.Kind != "file"
+}
+
 // deadProgram returns the tracked object whose failure leaves the clients of n without an answer, or nil. Clients
 // may not need an interface or a gateway. A file stands for the program only if nothing else tells of it: neither
 // another object, nor one of the services at the addresses in question.
 func deadProgram(n api.NodeStatus, services int) *api.Tracked {
-	program := func(t api.Tracked) bool { return t.Kind != "interface" && t.Kind != "gateway" && t.Kind != "file" }
-	onlyFiles := services == 0 && !slices.ContainsFunc(n.Track, program)
+	onlyFiles := services == 0 && !slices.ContainsFunc(n.Track, isProgram)
 	for i, t := range n.Track {
-		if t.State == api.TrackedFailing && (program(t) || onlyFiles && t.Kind == "file") {
+		if t.State == api.TrackedFailing && (isProgram(t) || onlyFiles && t.Kind == "file") {
 			return &n.Track[i]
 		}
 	}

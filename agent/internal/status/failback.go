@@ -8,12 +8,13 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 )
 
-// pendingFailback returns the note about f, if there is one.
-func pendingFailback(f cluster.Failback, now time.Time) []api.Fault {
-	if f.ID == "" {
+// pendingFailback returns the note about f, if there is one. A drained director takes nothing back.
+func pendingFailback(f cluster.Failback, replicated fsm.State, now time.Time) []api.Fault {
+	if f.ID == "" || replicated.Director(f.Name).Drained {
 		return nil
 	}
 	if f.Obstacle != "" {

@@ -56,7 +56,7 @@ func TestGroups(t *testing.T) {
 		"withdrawn":       {three().inGroup(withdrawn, withdrawn, withdrawn), "lb: NOBODY SERVES group edge: no director announces it (d1, d2, d3: a reason)", []string{"outage group-withdrawn []"}},
 		"cut off":         {cutOff(reserve, 0), "lb: only reserves carry group edge", []string{"attention cut-off [d2 d3]", "attention group-reserve []"}},
 		"cut off, no one": {cutOff(withdrawn, 0), "lb: NOBODY SERVES group edge as far as this node can see", []string{"outage group-withdrawn []", "attention cut-off [d2 d3]"}},
-		"cut off, a VIP":  {cutOff(reserve, 1), "lb: NOBODY SERVES the VIPs outside groups as far as", []string{"outage cut-off [d2 d3]", "attention group-reserve []"}},
+		"cut off, a VIP":  {cutOff(reserve, 1), "lb: NOBODY SERVES group default as far as", []string{"outage cut-off [d2 d3]", "attention group-reserve []"}},
 		"no packets":      {rates(60, 100, 10), all, []string{"attention no-packets [d3]"}},
 		"few flows":       {rates(60, 100, 0), all, []string{"note no-packets [d3]"}},
 		"idle":            {rates(60, 1, 0), all, nil},
@@ -76,7 +76,7 @@ func TestGroups(t *testing.T) {
 
 // IPVS may go on without a tracked program, but only at the addresses that have services.
 func TestServicesCountOnlyForTheirGroup(t *testing.T) {
-	const edge, others = "NOBODY SERVES group edge", "NOBODY SERVES the VIPs outside groups"
+	const edge, others = "NOBODY SERVES group edge", "NOBODY SERVES group default"
 	for service, want := range map[string][]string{
 		"tcp://10.9.0.100:80": {edge},
 		"tcp://10.9.2.1:80":   {others},

@@ -133,17 +133,17 @@ func TestJudgementOfGroupsWithOneOwner(t *testing.T) {
 
 		{"a dead program", split().with(deadFor("b"), "d1", "d2", "d3"), "outage partial; yes no yes no", "lb: NOBODY SERVES group b: d2 has the VIP, but no process haproxy runs; start it"},
 		{"a dead program on a drained owner", split().with(deadFor("b"), "d2").with(drained, "d2"), "outage partial; yes no yes yes", "lb: NOBODY SERVES group b: d2 has the VIP"},
-		{"a dead program of the default group", split().with(deadFor("default"), "d1"), "outage partial; yes no yes yes", "lb: NOBODY SERVES the VIPs outside groups: d1 has the VIPs"},
+		{"a dead program of the default group", split().with(deadFor("default"), "d1"), "outage partial; yes no yes yes", "lb: NOBODY SERVES group default: d1 has the VIPs"},
 		{
 			"a dead program of all", split().with(deadFor(), "d1", "d2", "d3"), "outage none; yes no yes no",
-			"lb: NOBODY SERVES the VIPs outside groups: d1 has\nlb: NOBODY SERVES group a: d1 has\nlb: NOBODY SERVES group b: d2 has",
+			"lb: NOBODY SERVES group default: d1 has\nlb: NOBODY SERVES group a: d1 has\nlb: NOBODY SERVES group b: d2 has",
 		},
 		{"no primary", three().owning("b", "").with(replica, "d1", "d2", "d3"), "outage partial; no no yes excused", "lb: NOBODY SERVES group b: no director is the primary (d1, d2, d3: not the primary); promote a node"},
 		{"the primary is lost", three().lose("d2").owning("b", "").with(replica, "d1", "d3"), "outage partial; no no no no", "lb: NOBODY SERVES group b as far as this node can see: no reachable director is the primary"},
 		{"a failover", three().owning("b", ""), "outage partial; no no yes yes", "lb: NOBODY SERVES group b: a director is taking over"},
 		{
 			"no majority", many(serve("d1", "d2").lose("d2").headless(), ""), "outage none; no no no excused",
-			"lb: NOBODY SERVES the VIPs outside groups: d2 cannot be reached\nlb: NOBODY SERVES group g00 (likewise groups g01, g02, g03 and 28 more): d2 cannot be reached; without a majority",
+			"lb: NOBODY SERVES group default: d2 cannot be reached\nlb: NOBODY SERVES group g00 (likewise groups g01, g02, g03 and 28 more): d2 cannot be reached; without a majority",
 		},
 		{"two owners", split().with(takes("b", groupVIP(1)), "d3"), "outage partial; no yes yes yes", "lb: TWO OWNERS of group b: d2 and d3 accept"},
 		{"both halves serve it", apart(cluster.GroupState{Owner: "d1", Alone: true, PeerServes: true}), "outage partial; no yes no no", "lb: TWO OWNERS of group b: d1 and d2"},

@@ -151,7 +151,7 @@ func raise(f *api.Fault, impact, reason string) {
 // allVIPs returns the impact of an outage of all addresses of the group.
 func (v view) allVIPs() string {
 	if !v.named() && len(v.groups)+len(v.owned) > 0 {
-		return nobodyServes + " the VIPs outside groups"
+		return nobodyServes + " group default"
 	}
 	return nobodyServes + v.label("")
 }

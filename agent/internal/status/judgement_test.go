@@ -132,7 +132,7 @@ func TestJudgement(t *testing.T) {
 		{"drained and down", three().lose("d3").with(drained, "d3"), "ok full; yes yes excused excused", healthy},
 		{"drained, with a dead program", pair().with(dead, "d2").with(drained, "d2"), "ok full; yes yes yes excused", healthy},
 		{"drained and behind", three().with(drained, "d3").with(behind, "d3"), "ok full; yes yes excused yes", healthy},
-		{"half of a pair drained and down", alone(cluster.PairState{}).with(drained, "d2"), "ok degraded; yes yes excused excused", "lb: d1 serves alone: d2 is not heard"},
+		{"half of a pair drained and down", alone(cluster.PairState{}).with(drained, "d2"), "ok degraded; yes yes excused excused", "lb: d1 serves alone: d2 does not answer"},
 		{"vips: []", cast("d1", "d2", "d3").also(services(1, 0)), "ok full; yes yes yes yes", healthy},
 		{"another program moves the VIPs", three().with(holdingOnly(), "d1").with(func(n *api.NodeStatus) { n.Fence = "" }, "d1"), "ok full; excused yes yes yes", healthy},
 		{"all servers drained", three().also(services(1, 1)), "ok none; yes yes yes yes", "lb: no server takes new connections in tcp://10.9.0.100:80; d1 has been"},
@@ -155,7 +155,7 @@ func TestJudgement(t *testing.T) {
 		{"addresses behind a shut fence", three().with(holdingOnly(vipA, vipB), "d2"), "ok full; yes yes yes yes", healthy},
 
 		// Clients get nothing.
-		{"nobody serves", three().headless().with(holdingOnly(), "d1"), "outage none; no no yes yes", "lb: NOBODY SERVES: a leader is being elected"},
+		{"nobody serves", three().headless().with(holdingOnly(), "d1"), "outage none; no no yes yes", "lb: NOBODY SERVES: the nodes are choosing a director"},
 		{"the program is dead on all", pair().with(dead, "d1", "d2"), "outage none; yes no yes no", "lb: NOBODY SERVES: d1 has the VIPs, but no process haproxy runs; start it"},
 		{"the program is dead on a drained owner", serve("d1").with(dead, "d1").with(drained, "d1"), "outage none; yes no yes excused", "lb: NOBODY SERVES: d1 has the VIPs, but no process"},
 		{"a check fails on all", pair().with(failing("http", "http x fails", api.Attention), "d1", "d2"), "outage none; yes no yes no", "lb: NOBODY SERVES: d1 has the VIPs, but http x fails"},
@@ -183,7 +183,7 @@ func TestJudgement(t *testing.T) {
 
 		// A drained member that runs, and cannot be heard.
 		{"its connections are rejected", alone(cluster.PairState{}).with(drained, "d2").also(rejected), "attention degraded; no yes no no", "lb: d1 serves alone"},
-		{"its beacons are rejected", alone(cluster.PairState{RejectsBeacons: true}).with(drained, "d2"), "attention degraded; no yes no no", "lb: d1 serves alone: d2 runs but is rejected"},
+		{"its heartbeats are rejected", alone(cluster.PairState{RejectsBeacons: true}).with(drained, "d2"), "attention degraded; no yes no no", "lb: d1 serves alone: d2 runs but is rejected"},
 		{"one of three is rejected", three().lose("d3").with(drained, "d3").also(rejected), "attention full; yes yes no no", healthy + "; 1 fault"},
 		{"it is in another cluster", three().lose("d3").with(drained, "d3").meet("10.9.0.13"), "attention full; no yes no no", healthy + "; 2 faults"},
 		{"it serves", serve("d2", "d1").lose("d2").with(drained, "d2").paired(cluster.PairState{PeerServes: true, HearsPeer: true}), "attention full; no no no yes", "lb: d2 serves"},
@@ -193,7 +193,7 @@ func TestJudgement(t *testing.T) {
 		{"a pair with one member", serve("d1").also(func(v *view) { v.state.Pair.Wanted = true }), "attention full; yes yes yes no", healthy + "; 1 fault needs attention"},
 		{"the other half does not vote", serve("d1", "d2").also(func(v *view) { v.state.Pair.Wanted, v.state.Members[1].Voter = true, false }), "attention full; yes yes yes no", healthy},
 		{"the half that yields after both have recovered", serve("d1").with(func(n *api.NodeStatus) { n.Serving, n.Fence = nil, "shut" }, "d1").
-			paired(cluster.PairState{Rival: true, PeerAlone: true, PeerServes: true, HearsPeer: true, HeardByPeer: true, Paths: []cluster.PairPath{{Problem: "x"}}}), "attention degraded; no no yes yes", "lb: d2 serves alone: each half has become a cluster of its own"},
+			paired(cluster.PairState{Rival: true, PeerAlone: true, PeerServes: true, HearsPeer: true, HeardByPeer: true, Paths: []cluster.PairPath{{Problem: "x"}}}), "attention degraded; no no yes yes", "lb: d2 serves alone: each director has become a cluster of its own"},
 		{"a pair that yields to a stranger", serve("d1", "d2").with(func(n *api.NodeStatus) { n.Serving, n.Fence = nil, "shut" }, "d1").
 			paired(other(cluster.OtherDirector{ID: "old", Name: "d0", Serves: true, Conflict: true, Yields: true})), "attention full; no no yes yes", "lb: d0 serves: d1 leaves the VIPs to it"},
 		{"the program is dead on the standby", pair().with(dead, "d2"), "attention full; yes yes yes no", healthy + "; 1 fault needs attention"},

@@ -55,6 +55,11 @@ func (m Monitor) Ready() []api.Condition {
 func (r *Reporter) sample() metrics.Sample {
 	state := r.replica.State()
 	s := metrics.Sample{Status: r.Own(), Cluster: r.node.State(), Table: state.Table(), Revision: state.Revision()}
+	for _, m := range s.Cluster.Members {
+		if state.Director(m.Name).Drained {
+			s.Drained++
+		}
+	}
 	if r.director != nil {
 		s.Director = r.director.Sample(state, s.Status.Serving != nil)
 	}

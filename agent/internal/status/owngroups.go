@@ -41,7 +41,7 @@ func (r *Reporter) reportGroups(status *api.NodeStatus, state cluster.State) {
 		var own api.NodeStatus
 		reportStretch(&own, lease, boottime.Now())
 		g.Share.Stretch, status.Faults = own.Stretch, reply.AddFor(status.Faults, g.Name, own.Faults...)
-		for _, f := range pendingFailback(lease.Failback, time.Now()) {
+		for _, f := range pendingFailback(lease.Failback, replicated, time.Now()) {
 			f.Group, f.Groups, f.Object = g.Name, ipvs.GroupNamesOf(g.Name), "group "+g.Name
 			if lease.Failback.Obstacle == "" {
 				f.Remedy = "to prevent it: ipvs-ha drain " + lease.Failback.Name + ", or change the group's prefer or failback"

@@ -22,7 +22,7 @@ func reportPair(status *api.NodeStatus, state cluster.State, cloud bool) {
 	}
 	if p.ChangesObstacle != "" {
 		f := reply.Fault(fault.PairKey, p.ChangesObstacle)
-		f.Severity, f.Remedy = api.Note, "set it on both directors of a pair or on none, and run there: ipvs-ha reload"
+		f.Severity, f.Remedy = api.Note, "both directors need release 0.5.0 or later, cluster.pair and this key; after changing the key, run there: ipvs-ha reload"
 		status.Faults = append(status.Faults, f)
 	}
 	if p.Peer == "" {
@@ -34,10 +34,10 @@ func reportPair(status *api.NodeStatus, state cluster.State, cloud bool) {
 	}
 	markAlone(status.Serving, state)
 	if p.NoGateway && !reply.HasFault(status.Faults, fault.VIPLink) {
-		status.Faults = append(status.Faults, reply.Fault(fault.NoGateway, "no VIP interface has a default gateway: a takeover is slower, and the beacons lack a path"))
+		status.Faults = append(status.Faults, reply.Fault(fault.NoGateway, "no VIP interface has a default gateway: a takeover is slower, and the heartbeats lack a path"))
 	}
 	if p.Starting && slices.ContainsFunc(p.Paths, func(path cluster.PairPath) bool { return path.Problem != "" }) {
-		f := reply.Fault(fault.BeaconPath, "the beacons have just begun, and not all paths have been heard yet")
+		f := reply.Fault(fault.BeaconPath, "the heartbeats have just begun, and not all paths have been heard yet")
 		f.Severity, f.Remedy = api.Note, ""
 		status.Faults = append(status.Faults, f)
 	}
@@ -45,7 +45,7 @@ func reportPair(status *api.NodeStatus, state cluster.State, cloud bool) {
 		status.Pair.Paths = append(status.Pair.Paths, api.BeaconPath{Name: path.Name, Problem: path.Problem})
 		if path.Problem != "" && !p.Starting && !p.Rival && (p.HearsPeer || reply.PeerAnswers(state)) { // no path reaches a peer that is down
 			f := reply.Fault(fault.BeaconPath, path.Problem)
-			f.Object = "beacon path " + path.Name
+			f.Object = "heartbeat path " + path.Name
 			if path.Gateway { // many healthy networks lack it, such as a separate cluster network
 				f.Severity, f.Remedy = api.Note, "if you can, let the gateway route UDP to cluster.port between the two directors. If it does not even answer, a failover takes seconds"
 			} else if cloud && path.Link {
@@ -73,7 +73,7 @@ func (v view) peerServing() *api.Serving {
 	case p.PeerAlone:
 		return &api.Serving{Node: p.PeerName, Alone: true, Cause: v.lone().Why, Changes: v.lone().Changes}
 	}
-	return &api.Serving{Node: p.PeerName, Cause: "its beacons say so; no status report in time"}
+	return &api.Serving{Node: p.PeerName, Cause: "its heartbeats say so; no status report in time"}
 }
 
 // lone returns who serves alone and why, or nil.
@@ -82,7 +82,7 @@ func (v view) lone() *reply.Lone {
 	switch {
 	case lone == nil:
 	case v.state.Pair.Rival:
-		lone.Why = "each half has become a cluster of its own"
+		lone.Why = "each director has become a cluster of its own"
 	case v.rejectsPeer() && !v.state.Pair.HearsPeer:
 		lone.Why, lone.Remedy = peer+" runs but is rejected, so it probably has the VIPs too", "stop the agent on "+peer+", and "+fault.RejectedPeer.Rule().Remedy
 	}
@@ -120,7 +120,7 @@ func (v view) aloneFaults() []api.Fault {
 		return n.Name == lone.Other && n.Drained && (!v.state.Pair.HearsPeer || n.Stage == api.StageStarting)
 	}
 	if !v.rejectsPeer() && !v.state.Pair.Outdated && len(others) == 0 && slices.ContainsFunc(v.nodes, planned) {
-		f.Severity = api.Note
+		f.Severity, f.Remedy = api.Note, "" // the note about the drain has it
 	}
 	return []api.Fault{f}
 }

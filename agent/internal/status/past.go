@@ -1,13 +1,16 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -20,7 +23,7 @@ const (
 type past struct {
 	mu        sync.Mutex
 	tables    []pastTable              // oldest first; only the first may have settled
-	drained   []string                 // directors
+	drained   map[string]time.Duration // since when, by director
 	undrained map[string]time.Duration // when, by director
 }
 
@@ -57,14 +60,14 @@ func (p *past) note(table ipvs.Table, revision uint64, directors []fsm.Director,
 		p.tables = append(p.tables, pastTable{table, revision, now, now})
 	}
 	p.forget(now)
-	var drained []string
+	drained := map[string]time.Duration{}
 	for _, d := range directors {
 		if d.Drained {
-			drained = append(drained, d.Node)
+			drained[d.Node] = cmp.Or(p.drained[d.Node], now)
 		}
 	}
-	for _, name := range p.drained {
-		if !slices.Contains(drained, name) {
+	for name := range p.drained {
+		if _, still := drained[name]; !still {
 			if p.undrained == nil || len(p.undrained) >= maxUndrained {
 				p.undrained = map[string]time.Duration{}
 			}
@@ -100,5 +103,18 @@ func (p *past) drainEnded(name string, since time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	at, ok := p.undrained[name]
-	return ok && at >= since && !slices.Contains(p.drained, name)
+	_, again := p.drained[name]
+	return ok && at >= since && !again
+}
+
+// longDrains returns a note for each director whose drain may be forgotten. It counts from this agent's start at most.
+func (p *past) longDrains(nodes []api.NodeStatus, now time.Duration) (list []api.Fault) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, n := range nodes {
+		if since, ok := p.drained[n.Name]; ok && now-since >= time.Hour {
+			list = append(list, newFault(fault.DrainedLong, "has been drained for more than "+api.Age(int64((now-since)/time.Second))+", and is missing as a standby", n.Name))
+		}
+	}
+	return list
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/why"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/initialvips"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
@@ -65,6 +66,7 @@ type Reporter struct {
 	file     func() []fault.Fault
 	initial  *initialvips.Writer
 	past     past
+	sockets  why.Sockets
 	started  time.Duration // since boot
 }
 
@@ -115,6 +117,7 @@ func (r *Reporter) Status(parent context.Context) (api.Status, error) {
 	}
 	status.VIPs = api.VIPStates(replicated.Table(), status, api.MaxStatusVIPs)
 	status.Faults = append(status.Faults, drainedServers(replicated.Effective().Drains())...)
+	status.Faults = append(status.Faults, r.past.longDrains(status.Nodes, boottime.Now())...)
 	status.Faults = append(status.Faults, unconfirmed(replicated)...)
 	status.Faults = append(status.Faults, initialDiffers(status)...)
 	status.Faults = append(status.Faults, api.MixedVersions(Members(state))...)
@@ -254,7 +257,7 @@ func (r *Reporter) Own() api.NodeStatus {
 	for _, f := range own {
 		status.Faults = append(status.Faults, reply.Lasting(f, time.Now(), servesAny(status)))
 	}
-	status.Faults = append(status.Faults, pendingFailback(state.Failback, time.Now())...)
+	status.Faults = append(status.Faults, pendingFailback(state.Failback, r.replica.State(), time.Now())...)
 	status.Faults = append(status.Faults, pausedMove(state.Spared)...)
 	status.GatewayLost = gatewayLost(state.Isolated, status.Faults)
 	reportPair(&status, state, r.cfg.VIP.Attach.On())

@@ -19,7 +19,7 @@ func TestReportStretch(t *testing.T) {
 	if want := (api.Stretch{Lease: 2_500_000, Cause: "slow-voters", Seconds: 7}); *status.Stretch != want {
 		t.Errorf("got %+v, want %+v", *status.Stretch, want)
 	}
-	const want = "the lease is stretched to 2.5s, because the voters did not answer in time; a failover would take that long; it shrinks in 23s unless that happens again"
+	const want = "the lease is extended to 2.5s, because the other nodes did not answer in time; a failover would take that long; it shrinks in 23s unless that happens again"
 	if f := status.Faults[0]; f.Code != "stretched" || f.Severity != api.Note || f.Message != want {
 		t.Errorf("got %+v", f)
 	}

@@ -76,7 +76,7 @@ func (e *exam) capabilities(ctx context.Context) (l findings) {
 		l.add(fault.Capability, "", "%s CAP_NET_ADMIN, which IPVS, the VIPs and the fence need", who)
 	}
 	if have&(1<<unix.CAP_NET_RAW) == 0 {
-		l.add(fault.Capability, "", "%s CAP_NET_RAW, which announcements, beacons and connection sync need", who)
+		l.add(fault.Capability, "", "%s CAP_NET_RAW, which announcements, heartbeats and connection sync need", who)
 	}
 	return l
 }

@@ -133,7 +133,7 @@ func (e *exam) visitMembers(ctx context.Context) (ports, differences findings) {
 		}
 	}
 	if own := e.own(); c.Pair && (own == nil || own.Pair == nil) { // otherwise status has the faults of each path
-		ports.beyond("beacons", "only two running agents exchange them, as frames of EtherType 0x88B5 and through the gateway", "run doctor again when both run")
+		ports.beyond("heartbeats", "only two running agents exchange them, as frames of EtherType 0x88B5 and through the gateway", "run doctor again when both run")
 	}
 	return ports, append(differences, e.compare(members)...)
 }

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
@@ -146,7 +148,7 @@ func (d diagnosis) judgeListener(f *findings) (explained bool) {
 // overview says what a client finds on a director whose table has no services. held are the VIPs on the host.
 func overview(node string, held []netip.Addr, l listeners) []string {
 	if len(held) == 0 {
-		return []string{"the table has no services, and " + node + " has no VIP outside groups"}
+		return []string{"the table has no services, and " + node + " has no VIP of the group default"}
 	}
 	facts := []string{fmt.Sprintf("the table has no services: %s has %s, and its own programs take the connections", node, shorten.SomeOf(held))}
 	var ports []uint16
@@ -166,4 +168,40 @@ func overview(node string, held []netip.Addr, l listeners) []string {
 		return append(facts, fmt.Sprintf("they listen there on %d TCP ports", len(ports)))
 	}
 	return append(facts, "they listen there on these TCP ports: "+strings.Trim(fmt.Sprint(ports), "[]"))
+}
+
+// socketsAge is how long Sockets keeps its list. To make one, the kernel may visit its whole table of connections.
+const socketsAge = 5 * time.Second
+
+// hostPorts belong to programs that many hosts run for themselves: ssh, rpcbind and LLMNR. On loopback, so do
+// localPorts: mail, a resolver and printing.
+var hostPorts, localPorts = []uint16{22, 111, 5355}, []uint16{25, 53, 631}
+
+// Sockets tells status about the TCP listeners of this host. It is safe for concurrent use.
+type Sockets struct {
+	mu   sync.Mutex
+	read time.Time
+	list listeners
+}
+
+// Elsewhere returns where the program behind a VIP listens instead of there, or the zero value. The agent may not see
+// whose a socket is, so it takes the lowest port for the program's, apart from the host's and its own.
+func (s *Sockets) Elsewhere(vip netip.Addr, own ...uint16) (lowest netip.AddrPort) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.read) > socketsAge {
+		s.read, s.list = time.Now(), readListeners(ipvs.TCP)
+	}
+	for _, at := range s.list.at {
+		other := slices.Contains(own, at.Port()) || slices.Contains(hostPorts, at.Port()) || at.Addr().IsLoopback() && slices.Contains(localPorts, at.Port())
+		if !other && (!lowest.IsValid() || at.Port() < lowest.Port()) {
+			lowest = at
+		}
+	}
+	if s.list.err != nil || slices.ContainsFunc(s.list.at, func(at netip.AddrPort) bool {
+		return at.Addr() == vip || at.Port() == lowest.Port() && accepts(at.Addr(), vip)
+	}) {
+		return netip.AddrPort{}
+	}
+	return lowest
 }

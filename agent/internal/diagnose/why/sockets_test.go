@@ -1,0 +1,23 @@
+package why
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestProgramListensElsewhere(t *testing.T) {
+	for sockets, want := range map[string]bool{
+		"": false, "10.0.0.1:80 0.0.0.0:9100": true, "127.0.0.1:5432": true,
+		"[::]:80 10.0.0.1:8404": false, "10.0.0.1:80 10.0.0.100:443": false,
+	} {
+		s := Sockets{read: time.Now().Add(time.Hour)}
+		for at := range strings.FieldsSeq("0.0.0.0:22 127.0.0.53:53 10.0.0.1:7400 " + sockets) {
+			s.list.at = append(s.list.at, netip.MustParseAddrPort(at))
+		}
+		if got := s.Elsewhere(netip.MustParseAddr("10.0.0.100"), 7400); got.IsValid() != want {
+			t.Errorf("%q: %v", sockets, got)
+		}
+	}
+}

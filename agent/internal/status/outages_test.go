@@ -1,0 +1,46 @@
+package status
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+func TestOutageWatch(t *testing.T) {
+	at := func(second int64) time.Time { return time.Unix(second, 0) }
+	w := outageWatch{}
+	expect := func(now, lostSince int64, want events.Outage) {
+		t.Helper()
+		losses := map[string]events.Outage{}
+		if lostSince > 0 {
+			losses["a"] = events.Outage{Start: at(lostSince)}
+		}
+		if got := w.look(losses, at(now)); (len(got) == 0) != want.Start.IsZero() || len(got) != len(got[want]) {
+			t.Errorf("at %d: %v, want %v", now, got, want)
+		}
+	}
+	expect(2, 1, events.Outage{}) // a standby
+	w.follow([]api.Event{{Kind: events.Serving, Time: at(3), Groups: []string{"a"}, OneOwner: true}})
+	expect(4, 1, events.Outage{Start: at(3)})
+	expect(5, 0, events.Outage{})
+	expect(5, 5, events.Outage{}) // a crash loop
+	expect(7, 0, events.Outage{})
+	expect(8, 0, events.Outage{Start: at(3), End: at(7)})
+	w.follow([]api.Event{{Kind: events.Withdrawn, Time: at(9), Groups: []string{"a"}, OneOwner: true}})
+	expect(11, 10, events.Outage{}) // stopped after a drain
+}
+
+func TestLongDrainIsANote(t *testing.T) {
+	var p past
+	nodes := []api.NodeStatus{{Name: "d1"}, {Name: "d2", State: api.StateUnreachable}}
+	for _, now := range []time.Duration{time.Minute, time.Hour} {
+		p.note(ipvs.Table{}, 1, []fsm.Director{{Node: "d2", Drained: true}, {Node: "removed", Drained: true}}, now)
+	}
+	if early, due := p.longDrains(nodes, time.Hour), p.longDrains(nodes, 61*time.Minute); len(early) != 0 || len(due) != 1 || due[0].Severity != api.Note {
+		t.Errorf("after 59 minutes: %v; after 60: %v", early, due)
+	}
+}
