@@ -129,6 +129,14 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}: no standby can take over"
           description: "ipvs-ha status says why each director is not eligible."
+      - alert: IpvsHaDrainedForLong
+        # Every node counts the drained directors, so this works while they are off.
+        expr: max by (cluster) (ipvs_ha_directors_drained) > 0
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.cluster }}: a director has been drained for an hour"
+          description: "ipvs-ha status names it. Finish the work and undrain it, or replace the host."
       - alert: IpvsHaStandbyMayLackConnections
         expr: ipvs_ha_connections_proven == 0 and on (cluster, node) ipvs_ha_sync_daemon{state="backup"} == 1
         for: 10m
@@ -181,7 +189,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.cluster }}: the beacon path {{ $labels.path }} of {{ $labels.node }} does not work"
+          summary: "{{ $labels.cluster }}: the heartbeat path {{ $labels.path }} of {{ $labels.node }} does not work"
           description: "ipvs-ha status says why. If the other paths fail too, both directors serve."
       - alert: IpvsHaNeedsAttention
         expr: max by (cluster, node) (ipvs_ha_faults{severity="attention"}) > 0
@@ -191,7 +199,8 @@ groups:
           summary: "{{ $labels.cluster }}: {{ $labels.node }} has {{ $value }} faults that need attention"
           description: "ipvs-ha status lists them with their remedies."
       - alert: IpvsHaManyElections
-        expr: max by (cluster) (max_over_time(ipvs_ha_term[30m])) - min by (cluster) (min_over_time(ipvs_ha_term[30m])) > 3
+        # A node exports 0 until it has joined.
+        expr: max by (cluster) (max_over_time(ipvs_ha_term[30m])) - min by (cluster) (min_over_time((ipvs_ha_term > 0)[30m:1m])) > 3
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.cluster }}: {{ $value }} elections in 30 minutes"

@@ -199,7 +199,7 @@ tests:
               summary: "lb: d2 serves alone"
               description: "ipvs-ha status says why, with the remedy."
 
-  - name: a pair lacks one beacon path
+  - name: a pair lacks one heartbeat path
     interval: 1m
     input_series:
       - {series: 'ipvs_ha_peer_heard{cluster="lb",node="d2"}', values: '1x20'}
@@ -212,7 +212,7 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: lb, node: d2, path: link eth0, severity: ticket}
             exp_annotations:
-              summary: "lb: the beacon path link eth0 of d2 does not work"
+              summary: "lb: the heartbeat path link eth0 of d2 does not work"
               description: "ipvs-ha status says why. If the other paths fail too, both directors serve."
 
   - name: groups need no active director, but other addresses do
@@ -446,3 +446,20 @@ tests:
               summary: "lb: another host keeps answering for a virtual address of d1"
               description: "Clients may reach the wrong host. ipvs-ha status has the address and the MAC address of that host."
       - {eval_time: 4m, alertname: IpvsHaVIPContested}
+
+  - name: a drained director starts once, and then stays off
+    interval: 1m
+    input_series:
+      - {series: 'ipvs_ha_directors_drained{cluster="lb",node="d1"}', values: '1x70'}
+      - {series: 'ipvs_ha_term{cluster="lb",node="d1"}', values: '7x70'}
+      - {series: 'ipvs_ha_term{cluster="lb",node="d2"}', values: '7 0 7'}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: IpvsHaManyElections}
+      - {eval_time: 59m, alertname: IpvsHaDrainedForLong}
+      - eval_time: 61m
+        alertname: IpvsHaDrainedForLong
+        exp_alerts:
+          - exp_labels: {cluster: lb, severity: ticket}
+            exp_annotations:
+              summary: "lb: a director has been drained for an hour"
+              description: "ipvs-ha status names it. Finish the work and undrain it, or replace the host."
