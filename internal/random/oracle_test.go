@@ -173,7 +173,9 @@ func (r *run) judge() { r.judgeFor(r.hold) }
 // judgeFor waits until all rules, also the extra ones, have held for the given time without a move, and then in a view
 // with the real commands. The time keeps a passing fault from standing in for a lasting one.
 func (r *run) judgeFor(hold time.Duration, extra ...rule) {
-	time.Sleep(time.Second) // for writes while the cluster reacts
+	for began := time.Now(); time.Since(began) < time.Second; time.Sleep(darkInterval) { // for writes while the cluster reacts
+		r.noteDark()
+	}
 	r.writer.use(nil)
 	all := slices.Concat(rules, extra)
 	for _, f := range r.features {
@@ -199,6 +201,7 @@ func (r *run) judgeFor(hold time.Duration, extra ...rule) {
 		}
 		v, good := r.look(ask), true
 		r.checkSafety()
+		r.noteDark()
 		for i, rule := range all {
 			err := rule.check(r, v)
 			if err == nil {

@@ -60,6 +60,7 @@ type run struct {
 	bars    map[post]bar
 	writer  *writer
 	held    held
+	dark    []moment // in this episode
 }
 
 const clock = "15:04:05.000"
@@ -186,6 +187,7 @@ func (r *run) episode(number int) {
 			f.begin(r)
 		}
 	}
+	r.dark = nil
 	draw := r.source(fmt.Sprint("episode ", number))
 	perform := func(a action) {
 		r.note("== %s", a.name)
@@ -196,6 +198,7 @@ func (r *run) episode(number int) {
 	switch {
 	case !r.lasting && len(stories) > 0 && (len(actions) == 0 || draw.IntN(2) == 0):
 		perform(weighted(draw, stories))
+		r.dark = nil // a story may delete the events
 	case len(actions) > 0:
 		for range 2 + draw.IntN(2+r.size/5) {
 			next := weighted(draw, actions)
@@ -211,6 +214,7 @@ func (r *run) episode(number int) {
 		}
 	}
 	r.heal()
+	r.checkTimeline()
 	// These come on top, so that a seed has the same episodes with and without the key.
 	if extra := r.fitting(loanStories); !r.lasting && len(extra) > 0 && (len(stories)+len(actions) == 0 || draw.IntN(3) == 0) {
 		perform(weighted(draw, extra))
