@@ -34,6 +34,7 @@ type cluster struct {
 	drains   []ipvs.Drain
 	writes   []api.Write
 	asked    []string
+	timeline string // the response from /v1/timeline; empty: derived from the events
 	caller   string // the response from /v1/whoami; empty: there is no such endpoint
 }
 
@@ -271,6 +272,11 @@ func (c *cluster) Transfer(_ context.Context, node string) error {
 	return nil
 }
 
+func (c *cluster) TransferGroup(_ context.Context, group, node string) error {
+	c.ask("transfer %s to %s", group, node)
+	return nil
+}
+
 func (c *cluster) ask(format string, args ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -303,21 +309,24 @@ func (c *cluster) link(t *testing.T) (link string) {
 	return local.URL(page.Listener.Addr())
 }
 
-// passport reports who the caller is, and passes all other requests to the agent.
+// passport reports who the caller is and a fixed timeline, and passes all other requests to the agent.
 type passport struct {
 	*cluster
 	agent http.RoundTripper
 }
 
 func (p passport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if r.URL.Path != "/v1/whoami" {
+	body := p.caller
+	if r.URL.Path == "/v1/timeline" && p.timeline != "" {
+		body = p.timeline
+	} else if r.URL.Path != "/v1/whoami" {
 		return p.agent.RoundTrip(r)
 	}
 	answer := httptest.NewRecorder()
 	answer.Header().Set("Content-Type", "application/json")
-	if p.caller == "" {
+	if body == "" {
 		answer.WriteHeader(http.StatusNotFound)
 	}
-	_, _ = io.WriteString(answer, cmp.Or(p.caller, "{}"))
+	_, _ = io.WriteString(answer, cmp.Or(body, "{}"))
 	return answer.Result(), nil
 }

@@ -21,15 +21,14 @@ func testJudgement(t *testing.T, browser *chromium) {
 	link := c.link(t)
 	p := browser.open(t, link)
 	p.shows("#serving.good", "d1 serves")
-	const green = "document.querySelectorAll('#nodes .mark.good, #vips .mark.good, #timeline .good').length"
-	p.await(green, "4")
+	const green = "document.querySelectorAll('#nodes .mark.good, #vips .mark.good').length"
+	p.await(green, "2")
 
 	judge(api.Judgement{State: api.JudgedOutage, Service: api.ServiceNone, Title: "Nobody serves", Cause: "d1 has the VIP, but no process haproxy runs"},
 		api.Fault{Code: "tracked", Severity: api.Outage, Nodes: []string{"d1", "d2"}, Message: "no process haproxy runs", Remedy: "start it", Impact: "NOBODY SERVES"})
 	p.shows("#serving.outage", "Nobody serves")
 	p.shows("#reason", "d1 has the VIP, but no process haproxy runs; start it")
 	p.shows("#nodes [data-key=d1]", "no process haproxy runs")
-	p.shows("#timeline tbody", "now an outage: no process haproxy runs")
 	p.await(green, "0")
 
 	judge(api.Judgement{State: api.JudgedOutage, Service: api.ServicePartial, Title: "Two owners", Cause: "d1 and d2 accept packets"},
@@ -52,6 +51,7 @@ func testJudgement(t *testing.T, browser *chromium) {
 		}}
 	})
 	judge(api.Judgement{State: api.JudgedAttention, Service: api.ServiceFull, Title: "another program has 10.9.0.100"}, api.Fault{Code: "vip-waits", Severity: api.Attention})
-	p.shows("#reason", "d1 is ready to take over. d1 is ready to take over group a")
+	p.shows("#reason", "d1 is ready to take over groups default, a")
+	p.shows("#vips [data-key=a] .warn", "waiting")
 	finish(t, p, link)
 }

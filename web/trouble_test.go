@@ -19,7 +19,7 @@ func testAlone(t *testing.T, browser *chromium) {
 	c.status.Nodes, c.history = c.status.Nodes[:2], []api.Revision{{Revision: 120}, {Revision: 128}}
 	p := browser.open(t, c.link(t))
 	const buttons = "[...document.querySelectorAll('[data-do]')].map((b) => b.innerText).join()"
-	p.await(buttons, "Drain,Make active,Drain,Undo,Restore")
+	p.await(buttons, "Move to d2,Drain,Drain,Undo,Restore")
 	c.lose("d2")
 	c.change(func() {
 		c.status.Leader, c.status.Serving = "", &api.Serving{Node: "d1", Alone: true, Cause: "d2 is not heard"}
@@ -57,7 +57,7 @@ func testPhone(t *testing.T, browser *chromium) {
 	p.click("d1")
 	p.shows("#nodes .more", "10.9.0.11")
 	p.await("document.documentElement.scrollWidth", "390")
-	p.click("Make active d2")
+	p.click("Move to d2 (group default)")
 	p.shows("dialog[open]", "d2 takes over")
 }
 

@@ -1,20 +1,22 @@
 // The questions before a change. Each says what happens to connections.
 
-import { servedGroups } from "./groups.js";
+import { defaultGroup, groupsOf, groupsText, servedBy } from "./groups.js";
 import { lineItems, linesOf } from "./history.js";
 import { $, count, prose } from "./parts.js";
 import { consequences } from "./warnings.js";
 
+// What a planned move does to connections.
+const moveEffect = ({ services }) => (services > 0 ? "Open connections to services continue. " : "") + "Connections to a program on the director, such as haproxy, end. New ones may wait for a moment.";
+
 // The changes that the page can make. Each returns its question and the function that makes the change, which returns a sentence.
 const changes = {
   "drain-director": ({ node }, { status }, request) => {
-    const active = status.serving?.node === node, member = status.nodes.find((n) => n.name === node);
-    const groups = servedGroups(member, false), owned = servedGroups(member, true);
+    const served = servedBy(status, node), owned = served.filter((g) => g.one_owner), anycast = served.filter((g) => !g.one_owner);
     return {
       title: `Drain ${node}?`,
-      text: (active ? "Another director takes over now. Open connections continue, and new ones may wait for a moment. " : groups || owned ? "" : "Connections are not affected. ") +
-        (owned && `${node} hands over the groups that it owns (${owned}), with their connections. `) +
-        (groups && `${node} stops serving its groups (${groups}), and routers move their connections to the other directors. `) +
+      text: (served.length > 0 ? "" : "Connections are not affected. ") +
+        (owned.length > 0 ? `Another director takes over${status.groups ? ` ${groupsText(owned)}` : ""} now. ${moveEffect(status)} ` : "") +
+        (anycast.length > 0 ? `${node} stops serving ${groupsText(anycast)}, and routers move the connections to the other directors. ` : "") +
         `Until you undrain ${node}, it serves only if no other director can.`,
       verb: "Drain",
       async run() {
@@ -26,22 +28,25 @@ const changes = {
   },
   "undrain-director": ({ node }, { status }, request) => ({
     title: `Undrain ${node}?`, verb: "Undrain",
-    text: `${node} can take over again. The active director stays, and ${status.groups?.some((g) => !g.one_owner) ? `routers may move connections of the groups to ${node}` : "connections are not affected"}.` +
-      (status.groups?.some((g) => g.one_owner) ? ` Groups with failback may return to ${node}.` : ""),
+    text: `${node} can take over again. VIPs return to it only with failback.` +
+      (status.groups?.some((g) => !g.one_owner) ? ` Routers may move connections of the anycast groups to ${node}.` : ""),
     async run() {
       await request("PATCH", "members/" + encodeURIComponent(node), { body: { drained: false } });
       return `${node} is not drained any more.`;
     },
   }),
-  transfer: ({ node }, { status }, request) => ({
-    title: `Make ${node} active?`, verb: "Make active",
-    text: `${node} takes over${status.serving ? ` from ${status.serving.node}` : ""} now. Open connections continue, and new ones may wait for a moment.` +
-      (status.groups?.some((g) => g.one_owner) ? " Groups with one owner stay where they are." : ""),
-    async run() {
-      await request("POST", "transfer?" + new URLSearchParams({ to: node }));
-      return `${node} is active.`;
-    },
-  }),
+  transfer: ({ node, group }, { status }, request) => {
+    const what = status.groups ? `group ${group}` : "the VIPs", owner = groupsOf(status, true).find((g) => g.name === group)?.owner;
+    return {
+      title: `Move ${what} to ${node}?`, verb: "Move",
+      text: `${node} takes over${owner ? ` from ${owner.node}` : ""} now. ${moveEffect(status)} If failback is set, it may undo the move.`,
+      async run() {
+        // An older agent has only the short route.
+        await request("POST", `${group === defaultGroup ? "" : `groups/${encodeURIComponent(group)}/`}transfer?` + new URLSearchParams({ to: node }));
+        return `${node} is the owner of ${what}.`;
+      },
+    };
+  },
   "drain-server": ({ service, address, active }, _, request) => {
     const [, host, port] = address.match(/^\[?(.*?)\]?:(\d+)$/);
     const target = (all) => ({ address: host, ...(!all && { port: Number(port), service }) });

@@ -3,7 +3,7 @@ import { amount, el, fill, say, span } from "./draw.js";
 import { aloneInBanner } from "./faults.js";
 import { groupsHeadline } from "./groups.js";
 import { judgeOlder } from "./older.js";
-import { $, prose } from "./parts.js";
+import { $, prose, tenure } from "./parts.js";
 import { agentIsLate, servicesAreFresh, view } from "./view.js";
 
 /** @import {Judgement, Status} from "./types.js" */
@@ -15,14 +15,10 @@ import { agentIsLate, servicesAreFresh, view } from "./view.js";
  * @returns {{who: string, why: string, sentence: string}}
  */
 function whoServes(s) {
-  const groups = groupsHeadline(s).text;
-  if (groups && s.vip_count === 0) return { who: groups, why: "", sentence: groups };
-  if (!s.serving) return { who: "Nobody serves", why: "", sentence: "Nobody serves" };
-  const { node, alone } = s.serving, since = alone ? "" : `for ${span(Date.now() - view.begun)}`;
-  const why = [[since, s.serving.cause].filter(Boolean).join(": "), groups].filter(Boolean).join(". ");
-  if (s.serving.vips_wait) return { who: `${node} is ready`, why: groups, sentence: [`${node} is ready to take over`, groups].filter(Boolean).join(". ") };
-  if (alone) return { who: `${node} serves alone`, why, sentence: `${node} serves alone: ${why}` };
-  return { who: `${node} serves`, why, sentence: `${node} has been serving ${why}` };
+  const who = groupsHeadline(s) || "Nobody serves", owner = s.serving;
+  if (owner?.alone) return { who, why: owner.cause, sentence: `${who}: ${owner.cause}` };
+  if (s.groups || !owner || owner.vips_wait) return { who, why: "", sentence: who }; // each group's row says since when
+  return { who, why: tenure(owner), sentence: `${owner.node} has been serving ${tenure(owner)}` };
 }
 
 /** @type {Record<string, Verdict["state"]>} by what clients get, unless the agent sees an outage */
@@ -87,5 +83,5 @@ export function drawBanner() {
   document.body.classList.toggle("lost", Boolean(view.lost));
   if (!s) return;
   say($("#cluster"), s.cluster);
-  document.title = `${state === "outage" ? (s.faults[0]?.impact ?? "NOBODY SERVES") : headline} – ${s.cluster}`;
+  document.title = `${state === "outage" && !s.groups ? (s.faults[0]?.impact ?? "NOBODY SERVES") : headline} – ${s.cluster}`;
 }

@@ -1,6 +1,6 @@
 // Elements, numbers and times as text.
 
-const drawing = new Set(["svg", "path", "rect", "text", "title"]);
+const drawing = new Set(["svg", "g", "path", "rect", "text", "title"]);
 
 // el returns a new element. Children are elements, text, or nothing (false, null, undefined, ""). Text never becomes markup.
 export function el(name, attributes, ...children) {

@@ -6,7 +6,7 @@ import { view } from "./view.js";
 /** @type {Record<string, string>} */
 const looks = {
   active: "good", serving: "good", reserve: "warn", withdrawn: "bad", "servers-up": "good", "servers-down": "bad", "services-up": "good", "services-down": "bad",
-  fault: "warn", "fault-ended": "good", holding: "bad", alone: "bad", "foreign-announcement": "bad", "rolled-back": "warn", repaired: "warn",
+  outage: "bad", "outage-ended": "good", fault: "warn", "fault-ended": "good", holding: "bad", alone: "bad", "foreign-announcement": "bad", "rolled-back": "warn", repaired: "warn",
 };
 
 /** @param {import("./types.js").ClusterEvent} e */

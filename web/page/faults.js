@@ -15,14 +15,6 @@ const ofServers = new Set(["no-healthy-server", "few-healthy-servers", "servers-
 export const cause = (f) => [f.nodes?.join(", "), f.object, f.message].filter(Boolean).join(": ");
 
 /**
- * Returns the outage that leaves a director's clients without an answer, if there is one.
- * @param {Status} status
- * @param {string} node
- * @returns {Fault | undefined}
- */
-export const outageOf = ({ faults, judgement }, node) => faults.find((f) => f.severity === "outage" && (judgement?.service === "none" || f.nodes?.includes(node)));
-
-/**
  * Returns the fault of a pair whose half serves alone, if that is the news in the banner.
  * @param {Status} status
  * @returns {Fault | undefined}
@@ -65,8 +57,9 @@ function remedy(f) {
 
 /** @param {Status} status */
 export function drawFaults(status) {
-  const elsewhere = [aloneInBanner(status), lostPeer(status)];
-  const faults = status.faults.filter((f, i) => !elsewhere.includes(f) && (i > 0 || f.severity !== "outage")); // the banner has the first outage
+  const elsewhere = [aloneInBanner(status), lostPeer(status)], [first] = status.faults;
+  const inBanner = (/** @type {Fault} */ f) => f.severity === "outage" && f.message === first.message && f.remedy === first.remedy; // each group has a copy
+  const faults = status.faults.filter((f) => !elsewhere.includes(f) && !inBanner(f));
   const [shown, more] = folded(faults, "faults", 4);
   $("#faults").hidden = faults.length === 0;
   const items = shown.map((f) => {

@@ -8,7 +8,7 @@ import { trendMemory, view } from "./view.js";
 export const shownServices = 200; // the agent filters and sorts, so a large table costs the browser nothing
 const keptEvents = 200;
 const retry = 2000; // milliseconds
-const roleEvents = new Set(["active", "standby", "serving", "reserve", "withdrawn", "started"]);
+const roleEvents = new Set(["active", "standby", "serving", "reserve", "withdrawn", "started", "outage", "outage-ended"]);
 
 let changed = () => {};
 const pause = () => new Promise((resolve) => setTimeout(resolve, retry));
@@ -113,10 +113,10 @@ function complete(f) {
 function takeStatus(status, before) {
   status.faults.forEach(complete);
   const differs = (/** @type {(s: Status) => unknown} */ part) => !before || JSON.stringify(part(before)) !== JSON.stringify(part(status));
-  [view.status, view.begun, view.lost] = [status, Date.now() - 1000 * (status.serving?.seconds ?? 0), ""];
+  [view.status, view.received, view.lost] = [status, Date.now(), ""];
   if (!before) loadCaller();
   if (differs((s) => [s.revision, s.faults.some((f) => f.code === "unconfirmed")])) loadHistory();
-  if (differs((s) => [s.serving?.node, s.nodes.map((n) => n.state), s.groups?.map((g) => g.owner?.node)])) loadTimeline();
+  if (differs((s) => [s.serving?.node, s.judgement?.state, s.nodes.map((n) => n.state), s.groups?.map((g) => g.owner?.node)])) loadTimeline();
   if (status.nodes.some((n) => !n.address) && differs((s) => s.nodes.map((n) => n.name))) loadAddresses();
 }
 

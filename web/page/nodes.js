@@ -1,14 +1,26 @@
 // The nodes: one line each, and details on request.
 import { el, fill } from "./draw.js";
-import { lostPeer, outageOf } from "./faults.js";
-import { pathTo, servedGroups } from "./groups.js";
+import { lostPeer } from "./faults.js";
+import { conditionOf, defaultGroup, groupsOf, sayOfEach, servedBy } from "./groups.js";
 import { $, address, button, facts, mark, prose } from "./parts.js";
 import { view } from "./view.js";
 
-/** @import {Member, Status, SyncPath} from "./types.js" */
+/** @import {Group, Member, Status, SyncPath} from "./types.js" */
 /** @import {Child} from "./parts.js" */
 
 const hostOf = (/** @type {Member} */ n) => (n.address ?? view.addresses.get(n.name) ?? "").replace(/^\[?(.*?)\]?:\d+$/, "$1");
+
+/**
+ * Returns the way in which new connections reach a director. With groups all directors send, and it returns the worst.
+ * @param {Status} status
+ * @param {string} name
+ * @returns {SyncPath | undefined}
+ */
+function pathTo({ nodes, groups }, name) {
+  const badness = (/** @type {SyncPath} */ p) => (p.broken ? Number.MAX_SAFE_INTEGER : p.delay_ms || Number.MAX_SAFE_INTEGER - 1);
+  return nodes.filter((from) => groups || from.state === "active").flatMap((from) => from.sync_paths ?? [])
+    .filter((p) => p.node === name).sort((a, b) => badness(b) - badness(a))[0];
+}
 
 /**
  * Says how new connections reach a standby. The status is sent again only when a delay moves to another step of 0.2 s.
@@ -25,37 +37,45 @@ function pathText(path) {
 }
 
 /**
+ * Says what a director does for a group, or could do.
+ * @param {Member} n
+ * @param {Group} g
+ * @param {Status} status
+ * @param {string} [names] what to call the group
+ * @returns {{text: string, bad?: boolean}}
+ */
+function partIn(n, g, status, names) {
+  const what = status.groups ? ` ${names}` : "", share = g.name === defaultGroup ? n : n.groups?.find((o) => o.name === g.name)?.share;
+  const obstacles = share ? share.obstacles ?? [] : ["does not know the group yet"];
+  if (g.serving.includes(n.name)) {
+    const { state, why } = conditionOf(g, status), vips = what || (g.vip_count === 1 ? " the VIP" : ` ${g.vip_count} VIPs`);
+    if (state === "outage") return { text: [`outage${what && ` in${what}`}`, why].filter(Boolean).join(": "), bad: true };
+    return { text: g.vip_count === 0 ? "" : `${g.owner?.vips_wait ? "waits for" : "serves"}${vips}` };
+  }
+  if (g.standby?.includes(n.name)) return { text: `can take over${what}` };
+  if (!g.one_owner || obstacles.length === 0) return { text: "" };
+  if (share?.primary === "no" && obstacles.length === 1) return { text: `a replica; takes over${what} when it is the primary` };
+  if (n.drained && obstacles.length === 1) return { text: "serves only if no other director can" };
+  return { text: `cannot take over${what}: ${obstacles.join("; ")}`, bad: true };
+}
+
+/**
  * Says in a few words what a node does, or why it cannot.
  * @param {Member} n
  * @param {Status} status
  * @returns {Child}
  */
 function summary(n, status) {
-  const owned = servedGroups(n, true), rest = ability(n, status);
-  return owned ? el("span", {}, `owns ${owned}`, rest && "; ", rest) : rest;
-}
-
-/**
- * Says the same without the groups that have one owner.
- * @param {Member} n
- * @param {Status} status
- * @returns {Child}
- */
-function ability(n, status) {
-  const groups = servedGroups(n, false), bad = (/** @type {string} */ text) => el("span", { class: "bad" }, prose(text));
+  const bad = (/** @type {string} */ text) => el("span", { class: "bad" }, prose(text));
   const lost = lostPeer(status);
   if (lost?.nodes?.includes(n.name)) return bad(lost.message);
   if (n.state === "unreachable") return bad(n.errors[0]?.message ?? "no answer");
   if (n.role === "witness") return "votes; takes no traffic";
-  const outage = n.serving && outageOf(status, n.name);
-  if (outage) return bad(outage.message);
-  if (n.primary === "no" && n.obstacles.length === 1) return "a replica; takes over when it is the primary";
-  if (n.state !== "active" && n.drained && n.obstacles.length === 1) return "serves only if no other director can";
-  if (n.state !== "active" && !n.eligible) return bad("cannot take over: " + n.obstacles.join("; "));
-  if (n.applied_revision < status.revision) return el("span", { class: "warn" }, `has revision ${n.applied_revision}, not yet ${status.revision}`);
-  const vips = (n.groups ?? []).reduce((rest, g) => rest - (g.share?.vip_count ?? 0), n.vip_count);
-  const holds = n.state === "active" && n.serving && vips > 0 && `holds ${vips === 1 ? "the VIP" : `${vips} VIPs`}`;
-  return [holds, groups && `serves ${groups}`, n.state !== "active" && (status.vip_count > 0 || !status.groups) && "can take over", n.pair && `paired with ${n.pair.peer}`].filter(Boolean).join("; ");
+  const say = (/** @type {Group[]} */ groups) => sayOfEach(groups, (g, names) => partIn(n, g, status, names).text);
+  const all = groupsOf(status), failing = all.filter((g) => partIn(n, g, status).bad), fine = all.filter((g) => !failing.includes(g));
+  const parts = [say(fine.filter((g) => g.serving.includes(n.name))), say(fine.filter((g) => !g.serving.includes(n.name))), failing.length > 0 && bad(say(failing)),
+    n.applied_revision < status.revision && el("span", { class: "warn" }, `has revision ${n.applied_revision}, not yet ${status.revision}`)];
+  return el("span", {}, parts.filter(Boolean).flatMap((part, i) => [i > 0 && "; ", part]));
 }
 
 /**
@@ -69,26 +89,25 @@ function details(n, status) {
     ["Address", hostOf(n) && address(hostOf(n))], ["Version", n.version], ["Raft", n.raft], ["API", n.api && address(n.api)], ["Preference", director && String(n.preference)], ["Primary", n.primary],
     ["Table", n.state !== "unreachable" && `revision ${n.applied_revision}`], ["Fence", n.fence && n.fence + (n.fence_kind ? ` (${n.fence_kind})` : "")],
     ["Connection sync", director && (n.sync_daemons.map((d) => d.state).join(" and ") || "off")], ["New connections", pathText(pathTo(status, n.name))],
-    ["Beacons", (n.pair?.paths ?? []).map((p) => el("div", {}, mark(p.problem ? "bad" : "good", p.name + (p.problem ? `: ${p.problem}` : ""))))],
+    ["Peer", n.pair?.peer], ["Heartbeats", (n.pair?.paths ?? []).map((p) => el("div", {}, mark(p.problem ? "bad" : "good", p.name + (p.problem ? `: ${p.problem}` : ""))))],
   ]);
 }
 
 /** @param {Status} status */
 export function drawNodes(status) {
   fill($("#nodes tbody"), status.nodes.flatMap((n) => {
-    const serves = n.state === "active" ? n.serving : servedGroups(n), key = "node " + n.name, open = view.unfolded.has(key);
-    const state = n.state === "active" && !serves ? "not serving" : n.state === "standby" && serves ? "serving" : n.state;
-    const unfit = n.state === "standby" && !n.eligible && n.primary !== "no";
-    const look = n.state === "unreachable" || state === "not serving" || serves && outageOf(status, n.name) ? "bad" : n.drained || unfit ? "warn" : serves ? "good" : "soft";
-    const buttons = n.role === "director" && [
-      n.state === "standby" && n.eligible && button("transfer", "Make active", n.name, { node: n.name }), " ",
-      button("drain-director", n.drained ? "Undrain" : "Drain", n.name, { do: n.drained ? "undrain-director" : "drain-director", node: n.name })];
+    const served = servedBy(status, n.name), key = "node " + n.name, open = view.unfolded.has(key);
+    const role = served.some((g) => g.one_owner) ? "owner" : served.length > 0 ? "serves" : "standby";
+    const state = n.state !== "active" && n.state !== "standby" ? n.state : status.groups ? role : n.state === "active" && !n.serving ? "not serving" : n.state;
+    const bad = (/** @type {Group} */ g) => n.role === "director" && partIn(n, g, status).bad;
+    const look = state === "unreachable" || state === "not serving" || served.some(bad) ? "bad" : n.drained || groupsOf(status).some(bad) ? "warn" : served.length > 0 ? "good" : "soft";
+    const drain = n.role === "director" && button("drain-director", n.drained ? "Undrain" : "Drain", n.name, { do: n.drained ? "undrain-director" : "drain-director", node: n.name });
     const row = el("tr", { "data-key": n.name, class: state.replace(" ", "-") },
       el("th", { scope: "row" }, el("button", { class: "text fold", "data-unfold": key, "aria-expanded": String(open) }, n.name)),
       el("td", { class: "nowrap" }, mark(look, state + (n.drained ? ", drained" : ""))),
       el("td", { class: "wide" }, address(hostOf(n))),
       el("td", { class: "version soft wide", title: n.version }, n.version ?? "unknown"),
-      el("td", { class: "wide rest" }, summary(n, status)), el("td", { class: "action" }, buttons));
+      el("td", { class: "wide rest" }, summary(n, status)), el("td", { class: "action" }, drain));
     return !open ? [row] : [row, el("tr", { "data-key": n.name + " details", class: "more" }, el("td", { colspan: 6 },
       el("p", { class: "narrow" }, summary(n, status)), details(n, status)))];
   }));

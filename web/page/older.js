@@ -1,6 +1,6 @@
 // The banner for an older agent, whose status has no judgement.
 import { cause } from "./faults.js";
-import { groupsHeadline, outageHeadline } from "./groups.js";
+import { conditionOf, groupsOf, groupsText, onlyReserves } from "./groups.js";
 import { count } from "./parts.js";
 import { view } from "./view.js";
 
@@ -28,11 +28,13 @@ function deadServices(s) {
  */
 export function judgeOlder(s, { who, why, sentence: reason }) {
   const outage = s.faults.find((f) => f.severity === "outage"), dead = deadServices(s);
-  if (outage) return { state: "outage", headline: outageHeadline(s, outage), reason: [cause(outage), outage.remedy].filter(Boolean).join("; ") };
+  const down = groupsOf(s).filter((g) => conditionOf(g, s).state === "outage"), unsure = outage?.code === "cut-off" || down.some((g) => !g.one_owner && g.unknown.length > 0);
+  const headline = `Nobody serves${s.groups && down.length > 0 ? ` ${groupsText(down)}` : ""}${unsure ? ", as far as this node can see" : ""}`;
+  if (outage) return { state: "outage", headline, reason: [cause(outage), outage.remedy].filter(Boolean).join("; ") };
   if (!s.serving && (s.vip_count > 0 || !s.groups)) return { state: "outage", headline: who, reason: "" };
   const urgent = s.faults.filter((f) => f.severity !== "note").length;
   if (dead) return { state: "failing", headline: dead, reason };
-  if (s.serving?.alone || groupsHeadline(s).weak) return { state: "weak", headline: who, reason: why };
+  if (s.serving?.alone || s.groups?.some(onlyReserves)) return { state: "weak", headline: who, reason: why };
   if (urgent > 0) return { state: "weak", headline: `${count(urgent, "fault")} ${urgent === 1 ? "needs" : "need"} attention`, reason };
   if (s.services + s.vip_count === 0 && !s.groups) return { state: "unknown", headline: "Nothing to serve", reason: `The table is empty. ${s.serving?.node} is ready.` };
   const trouble = s.services > 0 ? view.worst?.trouble : 0, first = view.worst?.services[0];

@@ -2,10 +2,9 @@
 import { request } from "./agent.js";
 import { ask } from "./ask.js";
 import { drawBanner } from "./banner.js";
-import { el, fill, say } from "./draw.js";
+import { el, say } from "./draw.js";
 import { drawEvents } from "./events.js";
 import { drawFaults } from "./faults.js";
-import { groupRows, ownerRows } from "./groups.js";
 import { drawHistory } from "./history.js";
 import { keepLoading, loadHistory, loadOpen, loadSelected, shownServices } from "./load.js";
 import { drawNodes } from "./nodes.js";
@@ -28,10 +27,6 @@ function draw() {
   say($("#caller"), !caller?.caller ? "" : `${caller.caller}, ${caller.may.length ? caller.role : "read only"}${caller.only?.length ? ` for ${caller.only.join(", ")}` : ""}`);
   if (!status) return;
   $("#sections").hidden = $("nav").hidden = false;
-  for (const [id, rows] of Object.entries({ owners: ownerRows(status), groups: groupRows(status) })) {
-    $(`#${id}`).hidden = rows.length === 0;
-    fill($(`#${id} tbody`), rows);
-  }
   for (const section of [drawFaults, drawNodes, drawServices, drawVIPs, drawTracked, drawTimeline, drawHistory, drawEvents]) section(status);
   if (focused !== document.activeElement && focused instanceof HTMLElement && focused.isConnected) focused.focus({ preventScroll: true }); // its row has moved
   const open = view.open.get(view.linked);

@@ -1,5 +1,5 @@
 // Small pieces that all sections of the page use.
-import { el } from "./draw.js";
+import { el, span } from "./draw.js";
 import { may, takesChanges, view } from "./view.js";
 
 /** @typedef {Element | string | false | null | undefined} Child */
@@ -24,6 +24,12 @@ export const input = (selector) => /** @type {HTMLInputElement} */ ($(selector))
  * @returns {string}
  */
 export const count = (n, noun) => `${n.toLocaleString()} ${noun}${n === 1 ? "" : "s"}`;
+
+/**
+ * @param {import("./types.js").Serving} owner
+ * @returns {string} since when it serves, and why
+ */
+export const tenure = ({ alone, seconds, cause }) => [alone ? "alone" : `for ${span(Date.now() - view.received + 1000 * seconds)}`, cause].filter(Boolean).join(": ");
 
 /**
  * Returns a button for a change, or nothing if the caller lacks the right or the cluster would refuse it.

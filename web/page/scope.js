@@ -12,13 +12,15 @@ function bits(address) {
   return head + tail.padStart(128 - head.length, "0");
 }
 
+export const hostOf = (/** @type {string} */ service) => service.match(/:\/\/\[?(.*?)\]?:[\d,-]+$/)?.[1];
+
 /**
  * @param {string} area a prefix, or the key of a service
  * @param {string} service its key
  * @returns {boolean}
  */
 export function covers(area, service) {
-  const host = service.match(/:\/\/\[?(.*?)\]?:[\d,-]+$/)?.[1];
+  const host = hostOf(service);
   if (area.includes("://") || !host) return area === service;
   const [network, length] = area.split("/"), wanted = bits(network), have = bits(host);
   return wanted.length === have.length && have.startsWith(wanted.slice(0, Number(length)));

@@ -3,7 +3,7 @@
 /**
  * @typedef {{
  *   code: string, severity: string, nodes?: string[], object?: string, message: string, remedy?: string,
- *   service?: string, group?: string, more?: number, impact?: string
+ *   address?: string, service?: string, group?: string, more?: number, impact?: string
  * }} Fault
  * @typedef {{state: string, service: string, working: string, title?: string, cause?: string}} Judgement
  * @typedef {{node: string, seconds: number, cause: string, alone?: boolean, changes?: string, vips_wait?: boolean}} Serving
@@ -15,7 +15,7 @@
  * }} GroupStatus
  * @typedef {{
  *   name: string, vips: string[], vip_count: number, serving: string[], reserve: string[], withdrawn: string[], unknown: string[],
- *   one_owner?: boolean, owner?: Serving, waiting?: string[]
+ *   one_owner?: boolean, serve_one?: boolean, owner?: Serving, standby?: string[], waiting?: string[]
  * }} Group
  * @typedef {{address: string, network?: string, label?: string, group?: string, services?: number, holders: string[], reserve?: string[], unknown?: string[]}} VIP
  *
@@ -50,7 +50,7 @@
  *   difference?: {added: number, changed: number, deleted: number, settings: boolean}, vips?: import("./warnings.js").Plan["vips"]
  * }} Revision
  * @typedef {{id: string, time: string, node: string, kind: string, cause: string, one_owner?: boolean, total_ms?: number, steps?: {name: string, ms: number}[]}} ClusterEvent
- * @typedef {{state: string, node?: string, group?: string, one_owner?: boolean, start: string, end?: string, cause: string, end_cause?: string, end_estimated?: boolean}} Period
+ * @typedef {{state: string, node?: string, group?: string, one_owner?: boolean, start: string, end?: string, cause: string, end_cause?: string, start_estimated?: boolean, end_estimated?: boolean}} Period
  * @typedef {{now: string, periods: Period[], groups?: Period[], silent: {node: string}[]}} Timeline
  * @typedef {{caller: string, role: string, only?: string[], may: string[]}} Caller
  */

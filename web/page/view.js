@@ -14,7 +14,7 @@ export const view = {
   caller: { caller: "", role: "", may: [] },
   /** @type {Status | null} */
   status: null,
-  begun: 0, // when the active director began to serve
+  received: 0, // when status came
   /** @type {Map<string, string>} of the nodes, if the status lacks them */
   addresses: new Map(),
 

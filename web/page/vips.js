@@ -1,42 +1,64 @@
-// The virtual addresses, and what the directors track.
-import { el, fill } from "./draw.js";
-import { outageOf } from "./faults.js";
-import { hasOneOwner } from "./groups.js";
-import { $, address, count, folded, mark, prose, withFoot } from "./parts.js";
+// The virtual addresses, in one row for each group, and what the directors track.
+import { amount, el, fill } from "./draw.js";
+import { conditionOf, defaultGroup, groupsOf } from "./groups.js";
+import { $, address, button, count, folded, mark, prose, tenure, withFoot } from "./parts.js";
 
-/** @import {Member, Status, Tracked, VIP} from "./types.js" */
-
-/**
- * An older agent lists only the addresses that directors have.
- * @param {Status} status
- * @returns {VIP[]}
- */
-function listOf({ vips, nodes }) {
-  if (vips) return vips;
-  const held = new Set(nodes.flatMap((n) => n.vips ?? []));
-  return [...held].map((one) => ({ address: one, holders: nodes.filter((n) => n.vips?.includes(one)).map((n) => n.name) }));
-}
+/** @import {Group, Member, Status, Tracked, VIP} from "./types.js" */
 
 /**
- * @param {VIP} v
+ * Lists the VIPs of a group, first those that its owner lacks. The status has details only of the first ones in the table.
+ * @param {Group} g
  * @param {Status} status
  * @returns {Element}
  */
-function holders({ holders, reserve, unknown, group }, status) {
-  const dead = holders.every((name) => outageOf(status, name)) && status.judgement?.service === "none";
-  if (holders.length > 0) return mark(!dead && (group && !hasOneOwner(status, group) || holders.length === 1) ? "good" : "bad", holders.join(", "));
-  if (reserve?.length) return mark("warn", `only reserves: ${reserve.join(", ")}`);
-  return unknown?.length ? mark("warn", `unknown: ${unknown.join(", ")} may have it`) : mark("bad", "nobody");
+function addresses(g, { vips = [] }) {
+  const detailed = vips.filter((v) => (v.group ?? defaultGroup) === g.name), astray = (/** @type {VIP} */ v) => String(v.holders) !== String(g.serving);
+  /** @type {VIP[]} */
+  const list = [...detailed, ...g.vips.filter((a) => !detailed.some((v) => v.address.startsWith(a + "/"))).map((a) => ({ address: a, holders: g.serving }))];
+  const [shown, more] = folded(list.sort((a, b) => Number(astray(b)) - Number(astray(a))), "vips " + g.name, 3);
+  return el("td", { class: "addresses" }, shown.map((v) => el("div", {}, address(v.address.replace(v.address.includes(":") ? /\/128$/ : /\/32$/, "")), " ",
+    astray(v) && mark(v.unknown ? "warn" : "bad", v.holders.join(", ") || (v.unknown ? "unknown" : "nobody")), " ",
+    el("span", { class: "soft" }, [v.services && count(v.services, "service"), v.network && `network ${v.network}`, v.label].filter(Boolean).join(", ")))), more,
+  g.vip_count === 0 && el("div", { class: "soft" }, "to add one: ipvs-ha vip add"),
+  g.vip_count > list.length && shown.length === list.length && el("div", { class: "soft" }, `${g.vip_count - list.length} more: ipvs-ha vip list`));
 }
+
+/**
+ * Rounds a rate down. The status is sent again only when its first digit changes.
+ * @param {number} packets per second
+ * @returns {string}
+ */
+function rateText(packets) {
+  const step = 10 ** (String(packets).length - 1);
+  return `${step > 1 ? "at least " : ""}${amount(packets - packets % step)} packets/s`;
+}
+
+/**
+ * Says what each director does for an anycast group.
+ * @param {Group} g
+ * @param {Status} status
+ * @returns {Element[]}
+ */
+const anycastLines = (g, { nodes }) => [g.serving, g.reserve, g.withdrawn, g.unknown].flat().map((name) => {
+  const own = nodes.find((n) => n.name === name)?.groups?.find((o) => o.name === g.name), serves = own?.state === "serving";
+  const details = [serves ? "serves" : own?.state ?? "unknown", own?.traffic && rateText(own.traffic.packets_per_second), own?.reason];
+  return el("div", { class: serves ? "soft" : "warn" }, prose(`${name}: ${details.filter(Boolean).join("; ")}`));
+});
 
 /** @param {Status} status */
 export function drawVIPs(status) {
-  const list = listOf(status), total = (status.groups ?? []).reduce((sum, g) => sum + g.vip_count, status.vip_count), [shown, more] = folded(list, "vips", 8);
-  const rows = shown.map((v) => el("tr", { "data-key": v.address },
-    el("th", { scope: "row" }, address(v.address.replace(v.address.includes(":") ? /\/128$/ : /\/32$/, ""))), el("td", {}, holders(v, status)),
-    el("td", { class: "soft" }, [v.services && count(v.services, "service"), v.group && `group ${v.group}`, v.network && `network ${v.network}`, v.label].filter(Boolean).join(", "))));
-  const note = total === 0 ? "No VIP yet. To add one: ipvs-ha vip add, or ipvs-ha service add" : total > list.length && shown.length === list.length && ` ${total - list.length} more: ipvs-ha vip list`;
-  fill($("#vips tbody"), withFoot(rows, (more || note) && el("span", {}, more, note), 3));
+  // Even without VIPs, the owner of default checks the real servers and serves the groups with serve_one.
+  const groups = groupsOf(status, status.services > 0 || status.groups?.some((g) => g.serve_one)).map((g) => ({ g, ...conditionOf(g, status) }));
+  const [shown, more] = folded(groups.sort((a, b) => Number(b.look === "bad") - Number(a.look === "bad")), "groups", 8);
+  $("#vips th").hidden = !status.groups;
+  fill($("#vips tbody"), withFoot(shown.map(({ g, look, state, why }) => {
+    const heirs = /^\.\.?$/.test(g.name) ? [] : g.standby ?? []; // a browser drops these names from a path, and would move another group
+    return el("tr", { "data-key": g.name }, status.groups && el("th", { scope: "row" }, g.name), addresses(g, status),
+      el("td", { class: "owner" }, g.one_owner ? g.serving.join(", ") || g.owner?.node || (g.unknown.length > 0 ? "unknown" : "nobody") : "anycast"),
+      el("td", { class: "rest" }, mark(look, state), el("span", { class: "soft" }, prose(why ? ` – ${why}` : look === "good" && status.groups && g.owner ? ` ${tenure(g.owner)}` : "")),
+        !g.one_owner && anycastLines(g, status)),
+      el("td", { class: "action" }, heirs.flatMap((node) => [button("transfer", `Move to ${node}`, `(group ${g.name})`, { node, group: g.name }), " "])));
+  }), more, 5));
 }
 
 /**
