@@ -115,8 +115,14 @@ func testGroupStates(t *testing.T, browser *chromium) {
 	p.await(green, "reader")
 	p.shows("#headline", "Nobody serves groups default, writer")
 	p.await("document.querySelector('#faults').hidden", "true")
-	c.own("d1", "d2", api.Fault{Severity: api.Note, Nodes: []string{"d1"}, Address: netip.MustParseAddr("10.9.0.101"), Message: "nothing listens"})
+	c.change(func() {
+		c.status.Judgement = &api.Judgement{State: api.JudgedOutage, Service: api.ServicePartial, Title: "Outage"}
+	})
+	p.shows("#headline", "Outage in groups default, writer")
+	c.change(func() { c.status.Judgement = &api.Judgement{State: api.JudgedOK, Service: api.ServiceFull} })
+	c.own("d1", "d2", api.Fault{Code: "vip-no-listener", Severity: api.Note, Nodes: []string{"d1"}, Address: netip.MustParseAddr("10.9.0.101"), Message: "nothing listens"})
 	p.await(green, "default,writer")
+	p.shows("#serving.weak", "d1 serves")
 	c.set(0, 0, api.ServerDown, "refused")
 	c.set(0, 1, api.ServerDown, "refused")
 	p.await(green, "default")

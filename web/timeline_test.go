@@ -9,7 +9,7 @@ func testTimeline(t *testing.T, browser *chromium) {
 	c.timeline = `{"now": "2026-01-01T12:00:00Z", "silent": [], "periods": [
 		{"state": "serving", "node": "d1", "start": "2026-01-01T00:00:00Z", "end": "2026-01-01T01:00:00Z"},
 		{"state": "nobody", "start": "2026-01-01T01:00:00Z", "end": "2026-01-01T01:00:01.410Z", "start_estimated": true, "cause": "<b>lost"},
-		{"state": "serving", "node": "d2", "start": "2026-01-01T01:00:01.410Z", "end": "2026-01-01T04:00:00Z"},
+		{"state": "serving", "node": "d2", "start": "2026-01-01T01:00:01.410Z", "end": "2026-01-01T04:00:00Z", "end_estimated": true},
 		{"state": "nobody", "start": "2026-01-01T04:00:00Z", "end": "2026-01-01T04:01:58.200Z"},
 		{"state": "serving", "node": "d1", "start": "2026-01-01T04:01:58.200Z"}
 	], "groups": [
@@ -21,7 +21,7 @@ func testTimeline(t *testing.T, browser *chromium) {
 	p.await(texts("#lanes > span:has(+ svg)"), "default,reader,writer")
 	p.await(texts("#lanes .legend > *"), "d1,d2,outage")
 	p.shows("#timeline tbody", "default\toutage\tat most 1.5 s\t<b>lost")
-	p.shows("#timeline tbody", "default\toutage\t1 min 59 s")
+	p.shows("#timeline tbody", "default\toutage\tat least 1 min 59 s")
 	p.await("new Set([...document.querySelectorAll('#lanes rect')].map((r) => getComputedStyle(r).fill)).size", "3")
 	p.await("new Set([...document.querySelectorAll('#lanes svg:last-of-type rect')].map((r) => r.getBBox().y)).size", "2") // two owners at once
 	p.resize(390, 800)

@@ -1,7 +1,7 @@
 // The banner: the agent's judgement of the cluster, and its totals.
 import { amount, el, fill, say, span } from "./draw.js";
 import { aloneInBanner } from "./faults.js";
-import { groupsHeadline } from "./groups.js";
+import { groupsHeadline, groupsIn, groupsText } from "./groups.js";
 import { judgeOlder } from "./older.js";
 import { $, prose, tenure } from "./parts.js";
 import { agentIsLate, servicesAreFresh, view } from "./view.js";
@@ -32,8 +32,11 @@ const looks = { full: "good", idle: "unknown", degraded: "weak", partial: "faili
  */
 function present(s, j) {
   const { who, why, sentence } = whoServes(s), title = j.title && j.title[0].toUpperCase() + j.title.slice(1);
-  if (j.state === "outage") return { state: "outage", headline: title ?? who, reason: [j.cause, s.faults[0]?.remedy].filter(Boolean).join("; ") };
-  const look = looks[j.service] ?? "unknown", state = j.state !== "ok" && look !== "failing" ? "weak" : look;
+  // The title may tell of only one of several groups.
+  const down = groupsIn(s, "outage"), several = down.length > 1 && !s.faults.some((f) => f.code === "two-owners" || f.code === "cut-off");
+  const all = several ? `${j.service === "none" ? "Nobody serves" : "Outage in"} ${groupsText(down)}` : title;
+  if (j.state === "outage") return { state: "outage", headline: all ?? who, reason: [j.cause, s.faults[0]?.remedy].filter(Boolean).join("; ") };
+  const look = looks[j.service] ?? "unknown", state = (j.state !== "ok" || groupsIn(s, "in doubt").length > 0) && look !== "failing" ? "weak" : look;
   if (title) return { state, headline: title, reason: sentence };
   if (j.service === "idle") return { state, headline: "Nothing to serve", reason: `The table is empty. ${s.serving?.node} is ready.` };
   const alone = aloneInBanner(s);

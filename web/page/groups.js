@@ -4,6 +4,7 @@ import { view } from "./view.js";
 
 /** @import {Group, Member, Status} from "./types.js" */
 
+const doubts = new Set(["vip-no-listener", "vip-contested", "vip-waits", "group-partial", "no-healthy-server"]); // some clients may get nothing
 const named = 3; // items in a sentence
 const some = (/** @type {string[]} */ list, separator = ", ") => [...list.slice(0, named), ...(list.length > named ? [`and ${list.length - named} more`] : [])].join(separator);
 
@@ -51,7 +52,8 @@ export const groupsHeadline = (status) => sayOfEach([...groupsOf(status)].sort((
   const node = g.owner?.node ?? g.serving[0], what = status.groups ? ` ${names}` : "";
   if (!node) return onlyReserves(g) ? `Only reserves carry ${names}` : "";
   if (!g.one_owner && g.serving.length > 1) return `${g.serving.length} of ${[g.serving, g.reserve, g.withdrawn, g.unknown].flat().length} directors serve ${names}`;
-  return g.owner?.vips_wait ? `${node} is ready to take over${what}` : `${node} serves${what}${g.owner?.alone ? " alone" : ""}`;
+  if (g.owner?.vips_wait) return `${node} is ready to take over${what}`;
+  return `${node} ${!g.owner?.alone ? "serves" : what ? "alone serves" : "serves alone"}${what}`;
 });
 
 /**
@@ -62,7 +64,9 @@ export const groupsHeadline = (status) => sayOfEach([...groupsOf(status)].sort((
  */
 export function conditionOf(g, { faults, groups, judgement }) {
   const own = faults.filter((f) => (f.group ?? groupAt(groups, f.address ?? hostOf(f.service ?? ""))) === g.name);
-  const outage = own.find((f) => f.severity === "outage"), doubt = own.find((f) => f.address && f.nodes?.some((n) => g.serving.includes(n)) || f.code === "no-healthy-server" || f.code === "group-partial");
+  const outage = own.find((f) => f.severity === "outage");
+  const unnamed = faults.filter((f) => f.code === "vip-no-listener" && f.more && f.nodes?.some((n) => g.serving.includes(n))); // it names one VIP of its director
+  const doubt = [...own, ...unnamed].find((f) => doubts.has(f.code));
   const dead = view.worst?.services.filter((s) => s.up === 0 && groupAt(groups, hostOf(s.service)) === g.name) ?? [];
   if (outage || judgement?.service === "none") return { look: "bad", state: "outage", why: outage?.message };
   if (dead.length > 0) return { look: "bad", state: "no real server", why: `in ${some(dead.map((s) => s.name || s.service))}` };
@@ -73,3 +77,5 @@ export function conditionOf(g, { faults, groups, judgement }) {
   if (g.serving.length === 0) return g.owner || g.unknown.length > 0 ? { look: "warn", state: "unknown" } : { look: "bad", state: "not served" };
   return doubt ? { look: "warn", state: "in doubt", why: doubt.message } : { look: "good", state: "served" };
 }
+
+export const groupsIn = (/** @type {Status} */ status, /** @type {string} */ state) => groupsOf(status).filter((g) => conditionOf(g, status).state === state);

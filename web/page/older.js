@@ -1,6 +1,6 @@
 // The banner for an older agent, whose status has no judgement.
 import { cause } from "./faults.js";
-import { conditionOf, groupsOf, groupsText, onlyReserves } from "./groups.js";
+import { groupsIn, groupsText, onlyReserves } from "./groups.js";
 import { count } from "./parts.js";
 import { view } from "./view.js";
 
@@ -28,7 +28,7 @@ function deadServices(s) {
  */
 export function judgeOlder(s, { who, why, sentence: reason }) {
   const outage = s.faults.find((f) => f.severity === "outage"), dead = deadServices(s);
-  const down = groupsOf(s).filter((g) => conditionOf(g, s).state === "outage"), unsure = outage?.code === "cut-off" || down.some((g) => !g.one_owner && g.unknown.length > 0);
+  const down = groupsIn(s, "outage"), unsure = outage?.code === "cut-off" || down.some((g) => !g.one_owner && g.unknown.length > 0);
   const headline = `Nobody serves${s.groups && down.length > 0 ? ` ${groupsText(down)}` : ""}${unsure ? ", as far as this node can see" : ""}`;
   if (outage) return { state: "outage", headline, reason: [cause(outage), outage.remedy].filter(Boolean).join("; ") };
   if (!s.serving && (s.vip_count > 0 || !s.groups)) return { state: "outage", headline: who, reason: "" };

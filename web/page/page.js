@@ -102,6 +102,7 @@ $("#filter").addEventListener("submit", (submit) => submit.preventDefault());
 $("#all-servers").addEventListener("click", () => { toggleAll(); loadOpen(); });
 document.addEventListener("click", act);
 addEventListener("hashchange", arrive);
+addEventListener("resize", redraw);
 setInterval(redraw, 1000); // ages grow, and what is old becomes unknown
 arrive();
 keepLoading(redraw);

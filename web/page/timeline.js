@@ -30,7 +30,10 @@ function length(p, now) {
   const ms = Math.max(0, endOf(p, now) - Date.parse(p.start)), s = Math.ceil(ms / 1000);
   const exact = [[Math.floor(s / 3600), "h"], [Math.floor(s / 60) % 60, "min"], [s % 60, "s"]].filter(([n]) => n).flat().join(" ");
   const text = ms < 1000 ? `${ms} ms` : !isOutage(p) ? span(ms) : p.end && s < 60 ? `${Math.ceil(ms / 100) / 10} s` : exact;
-  return (isOutage(p) && p.start_estimated ? "at most " : p.end_estimated ? "about " : "") + text + (p.end ? "" : " so far");
+  if (!p.end) return `${text} so far`;
+  // After a crash, the events of an older agent tell only when the takeover began.
+  const late = isOutage(p) && (p.group ? view.timeline?.groups : view.timeline?.periods)?.some((o) => o.end_estimated && o.end === p.start);
+  return (p.start_estimated ? "at most " : late ? "at least " : p.end_estimated ? "about " : "") + text;
 }
 
 /**
