@@ -55,7 +55,7 @@ export function drawVIPs(status) {
     const heirs = /^\.\.?$/.test(g.name) ? [] : g.standby ?? []; // a browser drops these names from a path, and would move another group
     return el("tr", { "data-key": g.name }, status.groups && el("th", { scope: "row" }, g.name), addresses(g, status),
       el("td", { class: "owner" }, g.one_owner ? g.serving.join(", ") || g.owner?.node || (g.unknown.length > 0 ? "unknown" : "nobody") : "anycast"),
-      el("td", { class: "rest" }, mark(look, state), el("span", { class: "soft" }, prose(why ? ` – ${why}` : look === "good" && status.groups && g.owner ? ` ${tenure(g.owner)}` : "")),
+      el("td", { class: "rest" }, mark(look, state), el("span", { class: "soft" }, prose(why ? ` – ${why}` : look === "good" && status.groups && g.owner ? ` – ${g.owner.alone ? "" : "owner "}${tenure(g.owner)}` : "")),
         !g.one_owner && anycastLines(g, status)),
       el("td", { class: "action" }, heirs.flatMap((node) => [button("transfer", `Move to ${node}`, `(group ${g.name})`, { node, group: g.name }), " "])));
   }), more, 5));
