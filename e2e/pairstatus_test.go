@@ -60,7 +60,7 @@ func TestPairStatusOfALoneDirector(t *testing.T) {
 	a.kill(syscall.SIGKILL)
 	alone := fmt.Sprintf("%s serves alone: %s does not answer on any path", b.name, a.name)
 	b.awaitStatus("lb: " + alone)
-	b.awaitEvent(b.name, "active", "without a majority")
+	b.awaitEvent(b.name, "active", "stopped answering")
 	b.awaitEvent(b.name, "alone", alone)
 	b.awaitHooked("standby active")
 	b.says(1, "ipvs-ha recover --dead "+a.name, "status", "--check")
