@@ -40,7 +40,7 @@ with-keepalived = e2e/guest/install keepalived:keepalived && IPVS_HA_KEEPALIVED=
 keepalived-files = --file $$IPVS_HA_KEEPALIVED $$(find /etc/keepalived -name '*.config-opts' -printf '--file %p' 2>/dev/null)
 lab-files = --file $(CURDIR)/bin/ipvs-ha --file $(CURDIR)/e2e/demo
 # The anycast tests take the routing daemons' configurations from the manual.
-routing-files = --file $(CURDIR)/docs/anycast.md --file $(CURDIR)/.guest/bird2 \
+routing-files = --file $(CURDIR)/docs/reference/anycast.md --file $(CURDIR)/.guest/bird2 \
 	$(if $(DEBIAN),--file $(CURDIR)/.guest/routing-$(DEBIAN),$(if $(filter frr,$(ROUTING)),--file $(CURDIR)/.guest/frr))
 
 server-files = --file $(CURDIR)/.guest/nginx --file $(CURDIR)/.guest/vsftpd --file $(CURDIR)/agent/internal/diagnose/firewall/testdata \

@@ -223,7 +223,7 @@ func processorTime(b *testing.B) time.Duration {
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
 }
 
-// row prints a line of the table in bench/results.md.
+// row prints a line of the table in docs/reference/measurements.md.
 func row(what, format string, args ...any) {
 	fmt.Printf("\n| %s | ipvs-ha, not in the guest | %s |\n", what, fmt.Sprintf(format, args...))
 }

@@ -123,7 +123,9 @@ func TestSchemasAcceptTheExamples(t *testing.T) {
 	}
 	// The manual has parts of files, and YAML for other programs.
 	known, blocks := slices.Concat(names(new(Config).keys()), names(tableKeys(new(ipvs.Document)))), 0
-	for name, text := range readAll(t, "../docs/*.md") {
+	pages := readAll(t, "../docs/*.md")
+	maps.Copy(pages, readAll(t, "../docs/reference/*.md"))
+	for name, text := range pages {
 		for _, block := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(text, -1) {
 			if !slices.ContainsFunc(topKeys([]byte(block[1])), func(key string) bool { return slices.Contains(known, key) }) {
 				continue

@@ -22,7 +22,7 @@ import (
 const loading = 3 * time.Minute
 
 // BenchmarkAgent measures a cluster of three directors with VIPs and the lan profile, and prints a
-// table for bench/results.md. Each part runs once, regardless of b.N.
+// table for docs/reference/measurements.md. Each part runs once, regardless of b.N.
 func BenchmarkAgent(b *testing.B) {
 	var f figureTable
 	for _, part := range []struct {

@@ -16,7 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// BenchmarkAnycast measures several numbers of active directors, and prints a table for bench/results.md. It fails
+// BenchmarkAnycast measures several numbers of active directors, and prints a table for docs/reference/measurements.md. It fails
 // if a host loss breaks a connection despite sync.
 func BenchmarkAnycast(b *testing.B) {
 	timed(b)

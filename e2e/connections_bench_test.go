@@ -24,7 +24,7 @@ const (
 )
 
 // BenchmarkConnections counts the instructions that both directors of a pair execute for a short TCP connection. It prints a
-// table for bench/results.md.
+// table for docs/reference/measurements.md.
 func BenchmarkConnections(b *testing.B) {
 	if os.Getenv("IPVS_HA_GUEST") == "" || os.Getenv("IPVS_HA_PACE") != "0" {
 		b.Skip("needs the guest whose clock counts instructions: make bench-connections")

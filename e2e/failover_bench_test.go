@@ -130,7 +130,7 @@ func (what event) runs(profile string, n int) int {
 
 // BenchmarkFailover compares ipvs-ha with keepalived. It measures each event as often as runs
 // returns for b.N, alternating between the systems, after one warm-up. It prints a table for
-// docs/benchmarks.md, even if a measurement fails.
+// docs/reference/benchmarks.md, even if a measurement fails.
 func BenchmarkFailover(b *testing.B) {
 	keepalived, err := exec.Command(keepalivedPath(b), "--version").CombinedOutput()
 	must(b, err)

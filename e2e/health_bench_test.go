@@ -67,7 +67,7 @@ func vipsOf(services []balanced) (vips []string) {
 }
 
 // BenchmarkHealth measures how health checks protect clients, and prints a table for
-// bench/results.md. Each part starts both systems anew, because a server that fails often has to
+// docs/reference/measurements.md. Each part starts both systems anew, because a server that fails often has to
 // pass for longer. It runs once, regardless of b.N.
 func BenchmarkHealth(b *testing.B) {
 	var f figureTable

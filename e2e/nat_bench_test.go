@@ -17,7 +17,7 @@ import (
 	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
-// BenchmarkNAT measures source NAT, and prints a table for bench/results.md.
+// BenchmarkNAT measures source NAT, and prints a table for docs/reference/measurements.md.
 func BenchmarkNAT(b *testing.B) {
 	timed(b)
 	var f figureTable

@@ -169,7 +169,7 @@ func (a *arena) suffer(what event, runs int) [][]outcome {
 
 // BenchmarkNative measures failovers and idle directors in namespaces of this machine, which needs no
 // ip_vs: a server on each director answers connections to the VIP. Only one system runs at a time.
-// It prints tables for docs/benchmarks.md, even if a measurement fails.
+// It prints tables for docs/reference/benchmarks.md, even if a measurement fails.
 func BenchmarkNative(b *testing.B) {
 	netlab.Hurry(b, -20) // a delayed probe would look like a gap
 	var gaps, idles, notes strings.Builder

@@ -61,7 +61,7 @@ func entrants() []entrant {
 	return all
 }
 
-// TestBenchOverload prints the rows of a table for docs/benchmarks.md. It fails if this checkout has two owners, but
+// TestBenchOverload prints the rows of a table for docs/reference/benchmarks.md. It fails if this checkout has two owners, but
 // not for any other figure. It is a test because benchmarks cannot run in parallel: outside the guest, all entrants
 // suffer a load at the same time, so that other load on the machine hits them alike.
 func TestBenchOverload(t *testing.T) {

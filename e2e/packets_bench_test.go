@@ -82,7 +82,7 @@ func packetVariants() []packetVariant {
 }
 
 // BenchmarkPackets counts the instructions that a director's kernel executes for a forwarded packet and for a new
-// connection. It prints a table for docs/benchmarks.md, even if a measurement fails.
+// connection. It prints a table for docs/reference/benchmarks.md, even if a measurement fails.
 func BenchmarkPackets(b *testing.B) {
 	if os.Getenv("IPVS_HA_GUEST") == "" || os.Getenv("IPVS_HA_PACE") != "0" {
 		b.Skip("needs the guest whose clock counts instructions: make bench-packets")

@@ -36,7 +36,7 @@ func missed(b testing.TB, format string, args ...any) {
 	fmt.Printf("%s has missed an aim: %s\n", b.Name(), fmt.Sprintf(format, args...)) // without -v, a log may be cut short
 }
 
-// results holds the tallies of this process, for a table in bench/results.md.
+// results holds the tallies of this process, for a table in docs/reference/measurements.md.
 var results table
 
 type table struct {

@@ -43,7 +43,7 @@ func (c syncCase) start(b *testing.B, f formation) (s *lab, active *node) {
 	return s, active
 }
 
-// BenchmarkSync measures connection sync, and prints a table for bench/results.md. It fails if a promised
+// BenchmarkSync measures connection sync, and prints a table for docs/reference/measurements.md. It fails if a promised
 // connection is lost, or an agent keeps its memory.
 func BenchmarkSync(b *testing.B) {
 	timed(b)

@@ -57,7 +57,7 @@ func (c *converter) anycast() {
 		for _, s := range n.All("quorum_up", "quorum_down") {
 			s.MarkAll()
 		}
-		c.notes.add(Todo, at.Line, "quorum_up", "the commands only add and delete the address of the service, so it is in the group anycast: each director has it while all its services have their quorum, and not while its agent is stopped. Let the routing daemon announce the addresses of the interface ipvs-serve; see docs/anycast.md")
+		c.notes.add(Todo, at.Line, "quorum_up", "the commands only add and delete the address of the service, so it is in the group anycast: each director has it while all its services have their quorum, and not while its agent is stopped. Let the routing daemon announce the addresses of the interface ipvs-serve; see docs/reference/anycast.md")
 	}
 	if len(group.VIPs) > 0 {
 		slices.SortFunc(group.VIPs, netip.Addr.Compare)

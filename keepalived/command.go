@@ -37,8 +37,8 @@ var shellOperator = regexp.MustCompile(`^(\|\|?|&&?|;|[12&]?>.*|<|</.*)$`)
 var hiddenPath = regexp.MustCompile(`(?:^|[\s=<>'"])((?:/tmp|/var/tmp|/home|/root|/run/user)/[^\s'";&|)]*)`)
 
 const (
-	needsRoot      = `needs root, which the checker's commands lack; see "Privileged commands" in docs/hooks.md`
-	needsProcesses = `sees no processes of other users when the checker runs it; track them with {process: NAME}, or see "Commands" in docs/tracking.md`
+	needsRoot      = `needs root, which the checker's commands lack; see "Privileged commands" in docs/reference/hooks.md`
+	needsProcesses = `sees no processes of other users when the checker runs it; track them with {process: NAME}, or see "Commands" in docs/reference/tracking.md`
 )
 
 // needs says what programs lack in the checker's systemd unit.
@@ -46,7 +46,7 @@ var needs = []struct {
 	command *regexp.Regexp
 	text    string
 }{
-	{programs(`(sudo|su|runuser)`), `cannot change the user when the checker runs it; remove it, and see "Privileged commands" in docs/hooks.md`},
+	{programs(`(sudo|su|runuser)`), `cannot change the user when the checker runs it; remove it, and see "Privileged commands" in docs/reference/hooks.md`},
 	{programs(`(ip6?tables|nft|ipvsadm|ipset|conntrack|arping|ping6?|fping|docker|podman|crictl|birdc|vtysh|mount|umount|drbdadm|kill|killall|pkill)`), needsRoot},
 	{programs(`(systemctl|service)\s(?:[^;&|]*\s)?(?:start|stop|restart|reload)`), needsRoot},
 	{programs(`(ip)\s(?:[^;&|]*\s)?(?:add|del|delete|set|replace|flush)`), needsRoot},
@@ -81,7 +81,7 @@ func (c *converter) noteHidden(at line, keyword, text string) {
 
 // noteChecker notes what the commands in the agent's configuration need.
 func (c *converter) noteChecker(at line) {
-	c.notes.add(Todo, at, "", "the configuration of each director has commands, which ipvs-ha-checker runs: enable that service. Commands run without privileges, cannot write files, and see no processes of other users; if they need more, see \"Privileged commands\" in docs/hooks.md")
+	c.notes.add(Todo, at, "", "the configuration of each director has commands, which ipvs-ha-checker runs: enable that service. Commands run without privileges, cannot write files, and see no processes of other users; if they need more, see \"Privileged commands\" in docs/reference/hooks.md")
 }
 
 // stopsKeepalived reports whether a command stops keepalived, which gives up the VIP.

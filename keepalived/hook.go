@@ -138,7 +138,7 @@ func (c *converter) notifyScript(owner *statement, keyword string) (*statement, 
 	case needsShell(args):
 		c.notes.add(Ignored, s.Line, keyword, "keepalived uses no shell, finds no program %s, and never runs this command", args[0])
 	case stopsKeepalived(text):
-		c.notes.add(Todo, s.Line, keyword, "the command stops keepalived to give up the VIPs. That has no effect on ipvs-ha, so it is left out. To give them up when a program on this host fails, track it; see docs/tracking.md")
+		c.notes.add(Todo, s.Line, keyword, "the command stops keepalived to give up the VIPs. That has no effect on ipvs-ha, so it is left out. To give them up when a program on this host fails, track it; see docs/reference/tracking.md")
 	default:
 		if len(user) > 0 {
 			c.notes.add(Differs, s.Line, keyword, "keepalived takes %q for the user and group of the command, not for arguments, and ignores the line if they do not exist. Here all commands run as the checker's user", strings.Join(user, " "))
@@ -158,7 +158,7 @@ func (c *converter) hookCommand(s *statement, args []string) string {
 	c.noteChecker(s.Line)
 	c.noteCommand(s.Line, s.Keyword(), args)
 	if !strings.HasSuffix(s.Keyword(), "fifo_script") {
-		c.notes.add(Differs, s.Line, "notify", "keepalived starts its scripts without waiting for any. Here they run one after another, and a state that has ended before its turn is skipped. A script is killed after 30 s (hooks.timeout), and so is what it leaves in the background; see docs/hooks.md")
+		c.notes.add(Differs, s.Line, "notify", "keepalived starts its scripts without waiting for any. Here they run one after another, and a state that has ended before its turn is skipped. A script is killed after 30 s (hooks.timeout), and so is what it leaves in the background; see docs/reference/hooks.md")
 	}
 	return command
 }

@@ -81,7 +81,7 @@ func (c *converter) readSSL(block *statement) {
 	case certificate == "" || key == "":
 		c.notes.add(Ignored, block.Line, "SSL", "keepalived sends no client certificate, because that needs both certificate and key, not only %s", certificate+key)
 	case !path.IsAbs(certificate) || !path.IsAbs(key):
-		c.notes.add(Lost, block.Line, "SSL", "the checks send no client certificate, because %s and %s are not both absolute paths; see checks.certificates in docs/configuration.md", certificate, key)
+		c.notes.add(Lost, block.Line, "SSL", "the checks send no client certificate, because %s and %s are not both absolute paths; see checks.certificates in docs/reference/configuration.md", certificate, key)
 	default:
 		c.local.certificate = "{certificate: " + yamlText(certificate) + ", key: " + yamlText(key) + "}"
 		c.notes.add(Todo, block.Line, "SSL", "each director needs the client certificate and its key, readable by the user ipvs-ha")

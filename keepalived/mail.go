@@ -94,7 +94,7 @@ func (c *converter) mail(routers, services *statement) {
 	slices.SortFunc(all, func(a, b *statement) int { return a.Order - b.Order })
 	for _, s := range slices.Compact(all) {
 		s.MarkAll()
-		c.notes.add(Ignored, s.Line, "mail", "keepalived sends no mail, because %s. The agents send none either; to get mail, see docs/mail.md", silent)
+		c.notes.add(Ignored, s.Line, "mail", "keepalived sends no mail, because %s. The agents send none either; to get mail, see docs/reference/notifications.md", silent)
 	}
 }
 
@@ -210,7 +210,7 @@ func (c *converter) mailEntry(global *statement, recipients []recipient, roles, 
 		return // each has its note
 	}
 	c.mailYAML = fmt.Sprintf("mail: {%s, events: %s}\n", entry, yamlList(topics))
-	c.notes.add(Differs, server.Line, "mail", "events that come together are one mail, with another subject and text than keepalived's. Only the active director mails about real servers. See docs/mail.md")
+	c.notes.add(Differs, server.Line, "mail", "events that come together are one mail, with another subject and text than keepalived's. Only the active director mails about real servers. See docs/reference/notifications.md")
 	if roles.on > 0 && roles.off > 0 {
 		c.notes.add(Differs, server.Line, "smtp_alert", "keepalived sends no mail about %d of the instances; the agents mail about all VIPs", roles.off)
 	}

@@ -96,7 +96,7 @@ func (c *converter) cluster(address string, join []string, size string) string {
 }
 
 // secretKey is a comment, because an agent does not start while the file is missing.
-const secretKey = "  # secret_file: /etc/ipvs-ha/secret,   # to do: create it, and uncomment this line; see docs/security.md\n"
+const secretKey = "  # secret_file: /etc/ipvs-ha/secret,   # to do: create it, and uncomment this line; see docs/reference/security.md\n"
 
 // clusterName returns a name with the virtual_router_id, which is unique on its network, too.
 func (c *converter) clusterName() string {

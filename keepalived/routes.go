@@ -138,7 +138,7 @@ func (g *routing) addRoute(i *instance, at line, w *routeWords) {
 		g.notes.add(Differs, at, "onlink", "a director sets onlink on every route that has a next hop")
 	}
 	if r.order != "" && r.order != "add" || r.order == "" && r.To == "default" && r.Table == 0 && r.Metric == 0 {
-		g.notes.add(Differs, at, "virtual_routes", "if the host has a route to %s with the same table and metric, keepalived can %s this one, but a director refuses it; see docs/routes.md", r.To, cmp.Or(r.order, "prepend"))
+		g.notes.add(Differs, at, "virtual_routes", "if the host has a route to %s with the same table and metric, keepalived can %s this one, but a director refuses it; see docs/reference/routes.md", r.To, cmp.Or(r.order, "prepend"))
 	}
 }
 

@@ -97,7 +97,7 @@ func (t *tracking) noteScript(at line, args []string, user *statement) {
 	switch {
 	case user == nil: // root, or keepalived_script if it exists; see noteChecker
 	case user.Arg(1) == "root":
-		t.notes.add(Todo, user.Line, user.Keyword(), "keepalived runs scripts as %s, and the checker does not. If they need root, see \"Privileged commands\" in docs/hooks.md", strings.Join(user.Args(), ":"))
+		t.notes.add(Todo, user.Line, user.Keyword(), "keepalived runs scripts as %s, and the checker does not. If they need root, see \"Privileged commands\" in docs/reference/hooks.md", strings.Join(user.Args(), ":"))
 	default:
 		t.notes.add(Todo, user.Line, user.Keyword(), "keepalived runs scripts as %s. The checker has one user for all commands; to choose it, set DynamicUser=no and User=%s with systemctl edit ipvs-ha-checker", strings.Join(user.Args(), ":"), user.Arg(1))
 	}

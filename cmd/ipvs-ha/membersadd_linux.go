@@ -40,7 +40,7 @@ The command names the other keys of this node's configuration, which you must co
 			case err != nil:
 				return fmt.Errorf("members add needs the configuration of a node: %w", err)
 			case cfg.Cluster.SecretFile == "":
-				return fmt.Errorf("%s has no cluster.secret_file, and setup makes only nodes with a secret; copy the file to the new node and change node and cluster.address, or see docs/security.md#giving-a-secret-to-a-cluster-that-has-none", file)
+				return fmt.Errorf("%s has no cluster.secret_file, and setup makes only nodes with a secret; copy the file to the new node and change node and cluster.address, or see docs/reference/security.md#giving-a-secret-to-a-cluster-that-has-none", file)
 			case n.Pair && witness:
 				return errors.New("a pair has no witness; see docs/pairs.md#from-a-pair-to-three-nodes")
 			}

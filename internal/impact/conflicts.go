@@ -128,7 +128,7 @@ func (c *conflicts) needsTemplates() bool {
 
 func (c *conflicts) ftp() {
 	if c.Key.IsList() && c.Key.Covers(ipvs.TCP, netip.AddrPortFrom(c.Key.Addr, 21)) && !c.persistent && c.servers > 1 && !c.uses("sh", "mh") {
-		c.found = append(c.found, Conflict{FTP, "without persistence, the data connections of FTP may reach another server than their session", "add persistence; see docs/ftp.md", false})
+		c.found = append(c.found, Conflict{FTP, "without persistence, the data connections of FTP may reach another server than their session", "add persistence; see docs/reference/port-lists.md#ftp", false})
 	}
 	if c.Key.Protocol != ipvs.TCP || c.Key.Port != 21 {
 		return
@@ -138,7 +138,7 @@ func (c *conflicts) ftp() {
 	case c.table.Service(ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(c.Key.Addr, 0))) != nil && c.persistent && !c.any(masq):
 		return // the standbys bind the templates, whose port is 0, to that service
 	case !c.SNAT.IsZero():
-		c.found = append(c.found, Conflict{FTP, "with snat, this service does not carry the data connections of FTP, even with ip_vs_ftp", "use a persistent port list for all ports of FTP; see docs/ftp.md", true})
+		c.found = append(c.found, Conflict{FTP, "with snat, this service does not carry the data connections of FTP, even with ip_vs_ftp", "use a persistent port list for all ports of FTP; see docs/reference/port-lists.md#ftp", true})
 		return
 	case c.any(masq):
 		effect = "FTP with masq needs the module ip_vs_ftp on each director, and sessions that have used passive mode hang when the VIP moves"
@@ -149,7 +149,7 @@ func (c *conflicts) ftp() {
 	default:
 		return
 	}
-	c.found = append(c.found, Conflict{FTP, effect, "use a persistent port list, or a fwmark service, for all ports of FTP; see docs/ftp.md", !c.persistent && !c.any(masq)})
+	c.found = append(c.found, Conflict{FTP, effect, "use a persistent port list, or a fwmark service, for all ports of FTP; see docs/reference/port-lists.md#ftp", !c.persistent && !c.any(masq)})
 }
 
 func (c *conflicts) balancing() {

@@ -35,19 +35,19 @@ func (c *conflicts) protocols() {
 	}
 	for _, p := range needClients {
 		if c.hasPort(ipvs.TCP, p.tcp...) || c.hasPort(ipvs.UDP, p.udp...) || p.effect == sipEffect && c.Persistence.Engine == "sip" {
-			c.found = append(c.found, Conflict{SNATProtocol, "with snat, " + p.effect, "if that matters, use droute, or masq without snat; see docs/protocols.md", false})
+			c.found = append(c.found, Conflict{SNATProtocol, "with snat, " + p.effect, "if that matters, use droute, or masq without snat; see docs/reference/snat.md#protocols", false})
 		}
 	}
 	ftp, pool := c.hasPort(ipvs.TCP, 21), c.SNAT.IsPool()
 	if r := c.Key.PortRanges(); ftp && c.Key.Port != 21 && len(r) == 1 && r[0].First == r[0].Last { // c.ftp judges port 21
-		c.found = append(c.found, Conflict{SNATProtocol, "with snat, this service has no data ports for the passive mode of FTP", "use a persistent port list for all ports of FTP; see docs/ftp.md", false})
+		c.found = append(c.found, Conflict{SNATProtocol, "with snat, this service has no data ports for the passive mode of FTP", "use a persistent port list for all ports of FTP; see docs/reference/port-lists.md#ftp", false})
 	}
 	if pool && ftp {
 		c.found = append(c.found, Conflict{SNATProtocol, "with a pool, a data connection of FTP may have another source than its session, which most servers refuse", "give snat one address", false})
 	} else if pool && c.persistent {
 		c.found = append(c.found, Conflict{
 			SNATProtocol, "with a pool, persistence keeps a client's server, but each of its connections may have another source",
-			"if the server ties a session to an address, give snat one address; see docs/protocols.md", false,
+			"if the server ties a session to an address, give snat one address; see docs/reference/snat.md#protocols", false,
 		})
 	}
 }

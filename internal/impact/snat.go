@@ -81,16 +81,16 @@ func (q ForwardingQuestion) judge(members []Member) (list []api.Warning) {
 func hostWide(old, next ipvs.Table) (list []api.Warning) {
 	if next.UsesSNAT() && !old.UsesSNAT() {
 		list = append(list, api.Warning{Code: HostWide, Message: "with the first snat service, each director turns on connection tracking, which makes all packets cost more, " +
-			"and sets net.ipv4.vs.conntrack and conntrack's sysctls for TCP windows and timeouts; see docs/snat.md"})
+			"and sets net.ipv4.vs.conntrack and conntrack's sysctls for TCP windows and timeouts; see docs/reference/snat.md"})
 		list = append(list, besideSNAT(next)...)
 	}
 	if next.UsesSNATPool() && !old.UsesSNATPool() {
 		list = append(list, api.Warning{Code: HostWide, Message: "with the first snat of several addresses, each director shortens conntrack's TIME_WAIT to 65 s (nf_conntrack_tcp_timeout_time_wait) " +
-			"and enlarges its table (nf_conntrack_max, nf_conntrack_buckets), for all connections of the host; see docs/snat.md"})
+			"and enlarges its table (nf_conntrack_max, nf_conntrack_buckets), for all connections of the host; see docs/reference/snat.md"})
 	}
 	if next.UsesPortLists() && !old.UsesPortLists() {
 		list = append(list, api.Warning{Code: HostWide, Message: "with the first port list, each director adds nftables rules, which make all packets to it cost more, " +
-			"and replace the firewall marks of the list's packets; see docs/port-lists.md"})
+			"and replace the firewall marks of the list's packets; see docs/reference/port-lists.md"})
 	}
 	return list
 }
@@ -106,10 +106,10 @@ func besideSNAT(t ipvs.Table) []api.Warning {
 		case !s.SNAT.IsZero() || len(s.Destinations) == 0:
 			continue
 		case natsets.Untracked(s):
-			warn("the packets are untracked, so a firewall that opens the port only for the state new drops them; see docs/other-software.md")
+			warn("the packets are untracked, so a firewall that opens the port only for the state new drops them; see docs/reference/firewall.md")
 			continue
 		case slices.ContainsFunc(s.Destinations, func(d ipvs.Destination) bool { return !masq(d) }):
-			warn("the packets for droute and tunnel are invalid after the SYN, and ufw and firewalld drop those; see docs/other-software.md")
+			warn("the packets for droute and tunnel are invalid after the SYN, and ufw and firewalld drop those; see docs/reference/firewall.md")
 		}
 		warn("each connection takes a conntrack entry, even when the table is 90 % full and snat is held back; check net.netfilter.nf_conntrack_max")
 	}

@@ -4,7 +4,7 @@
 #   (umask 077; head -c 32 /dev/urandom | base64 >secret)    # once; ansible-vault may encrypt it
 #   ansible-playbook -i inventory.yaml playbook.yaml
 #
-# Run it again after each change. docs/ansible.md explains the variables.
+# Run it again after each change. docs/reference/ansible.md explains the variables.
 - name: Run ipvs-ha
   hosts: ipvs_ha
   become: true

@@ -1,4 +1,4 @@
-# A director. Write /etc/ipvs-ha with "setup" first: see docs/containers.md.
+# A director. Write /etc/ipvs-ha with "setup" first: see docs/reference/containers.md.
 services:
   ipvs-ha:
     image: ipvs-ha:0.5.0

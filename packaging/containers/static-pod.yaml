@@ -1,4 +1,4 @@
-# A director for the VIP of the Kubernetes API. Copy it to /etc/kubernetes/manifests/ipvs-ha.yaml: see docs/kubernetes.md.
+# A director for the VIP of the Kubernetes API. Copy it to /etc/kubernetes/manifests/ipvs-ha.yaml: see docs/reference/kubernetes.md.
 apiVersion: v1
 kind: Pod
 metadata:

@@ -28,7 +28,7 @@ func (n *notice) set(log *slog.Logger, message string) {
 func remedyFor(message string) string {
 	for _, complaint := range []string{"Permission denied", "Read-only file system", "Operation not permitted"} {
 		if strings.Contains(message, complaint) {
-			return `hooks run without privileges; set User= and ReadWritePaths= with systemctl edit ipvs-ha-checker, as "Privileged commands" in docs/hooks.md shows`
+			return `hooks run without privileges; set User= and ReadWritePaths= with systemctl edit ipvs-ha-checker, as "Privileged commands" in docs/reference/hooks.md shows`
 		}
 	}
 	return ""

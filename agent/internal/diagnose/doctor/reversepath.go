@@ -49,7 +49,7 @@ func (e *exam) reversePaths() (l findings) {
 		case refused:
 			f := l.add(fault.Sysctl, object, "it is strict, so clients behind the default route cannot reach %s: replies would leave through %s", a, uplink.Name)
 			f.Severity, f.Interface, f.Address = api.Note, name, a
-			f.Remedy = "for such clients, route the VIP's replies through " + name + " (docs/routes.md#a-second-uplink), or run on each director: sysctl -w net/ipv4/conf/" + link.Name + "/rp_filter=2"
+			f.Remedy = "for such clients, route the VIP's replies through " + name + " (docs/reference/routes.md#a-second-uplink), or run on each director: sysctl -w net/ipv4/conf/" + link.Name + "/rp_filter=2"
 		default:
 			continue
 		}

@@ -54,12 +54,12 @@ func (d diagnosis) judgeWay(f *findings, s *ipvs.Service) {
 	switch {
 	case w.back == "" && (replies || w.refused):
 		f.cause(api.CauseRoute, fmt.Sprintf("%s has no route from %s to %s", d.node, d.key.Addr, d.client),
-			"add a route to the client on each director, or give the VIP a route: see docs/routes.md")
+			"add a route to the client on each director, or give the VIP a route: see docs/reference/routes.md")
 	case len(d.flows) > 0: // the packets have found a way
 	case w.refused:
 		f.cause(api.CauseRoute,
 			fmt.Sprintf("%s drops the packets of %s that arrive on %s: rp_filter is strict there, and replies would leave through %s", d.node, d.client, d.address.link, w.back),
-			fmt.Sprintf("route the VIP's replies through %s (docs/routes.md#a-second-uplink), or run on each director: sysctl -w net/ipv4/conf/%[1]s/rp_filter=2", d.address.link))
+			fmt.Sprintf("route the VIP's replies through %s (docs/reference/routes.md#a-second-uplink), or run on each director: sysctl -w net/ipv4/conf/%[1]s/rp_filter=2", d.address.link))
 	case w.err != nil:
 		f.unexamined("whether the routes of %s accept the client's packets: %v", d.node, w.err)
 	}

@@ -82,7 +82,7 @@
 
 - name: Refuse another secret
   ansible.builtin.fail:
-    msg: "{{ _ipvs_ha_secret }} contains a different secret. To replace it, read docs/security.md and add: -e ipvs_ha_force=true"
+    msg: "{{ _ipvs_ha_secret }} contains a different secret. To replace it, read docs/reference/security.md and add: -e ipvs_ha_force=true"
   when: _ipvs_ha_secrets.rc == 1 and not ipvs_ha_force | bool
 
 - name: Refuse a change that needs ipvs_ha_force
