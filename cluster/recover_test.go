@@ -89,6 +89,7 @@ func TestRecover(t *testing.T) {
 		}
 		back := b.run(old.cfg)
 		formed(t, alone, back)
+		eventually(t, "no other cluster", func() bool { return len(alone.State().OtherClusters) == 0 }, alone)
 		eventually(t, "the data", func() bool { return back.fsm.has("kept") && back.fsm.has("new") })
 	})
 }

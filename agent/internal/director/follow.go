@@ -81,7 +81,7 @@ type follower struct {
 	placed placement
 	real   realServer // the VIPs for which this director is also a real server
 	group  groupState
-	holds  bool // this node holds the lease without a quorum, and is not half of a pair
+	holds  bool // this node keeps the lease without a quorum, and is not half of a pair
 	alone  bool // this half of a pair serves alone
 
 	stretch stretchWatch

@@ -18,5 +18,9 @@ var stretchCauses = map[lease.Cause]string{
 
 // Stretched says how far the lease is stretched, and why.
 func Stretched(s cluster.Stretch) string {
-	return fmt.Sprintf("the lease is extended to %s, because %s", s.Length.Round(10*time.Millisecond), stretchCauses[s.Cause])
+	cause := stretchCauses[s.Cause]
+	if s.Restart {
+		cause = "the peer has just restarted"
+	}
+	return fmt.Sprintf("the lease is extended to %s, because %s", s.Length.Round(10*time.Millisecond), cause)
 }
