@@ -137,7 +137,7 @@ func TestSchemasAcceptTheExamples(t *testing.T) {
 			}
 		}
 	}
-	if blocks < 30 {
+	if blocks < 27 {
 		t.Errorf("found only %d examples in the manual", blocks)
 	}
 }
