@@ -7,8 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -94,11 +94,7 @@ func httpPairs(c ipvs.HTTPCheck) pairs {
 		p.add("headers", inline(headers))
 	}
 	if len(c.Status) > 0 {
-		var status []string
-		for _, r := range c.Status {
-			status = append(status, r.String())
-		}
-		p.add("status", "["+strings.Join(status, ", ")+"]")
+		p.add("status", "["+shorten.Join(c.Status, ", ", ipvs.StatusRange.String)+"]")
 	}
 	p.text("body", c.Body)
 	p.text("not_body", c.NotBody)
@@ -127,11 +123,7 @@ func (p *pairs) tls(c *ipvs.TLSCheck) {
 }
 
 func quotedList(texts []string) string {
-	quoted := make([]string, len(texts))
-	for i, text := range texts {
-		quoted[i] = strconv.Quote(text)
-	}
-	return "[" + strings.Join(quoted, ", ") + "]"
+	return "[" + shorten.Join(texts, ", ", strconv.Quote) + "]"
 }
 
 // plainOrQuoted returns a name that CheckCheckName accepts, in quotes if YAML could read it as something
@@ -146,9 +138,5 @@ func plainOrQuoted(name string) string {
 var plainName = regexp.MustCompile(`^[a-z][a-z0-9._-]*$`)
 
 func checkList(names ipvs.CheckNames) string {
-	var list []string
-	for _, name := range names.List() {
-		list = append(list, plainOrQuoted(name))
-	}
-	return "[" + strings.Join(list, ", ") + "]"
+	return "[" + shorten.Join(names.List(), ", ", plainOrQuoted) + "]"
 }

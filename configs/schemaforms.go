@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -96,11 +97,7 @@ func flagNames() []schema  { return among(typed.Flags()...)() }
 
 // either returns a pattern for one of the words, in any letter case.
 func either[T ~string](words ...T) string {
-	patterns := make([]string, len(words))
-	for i, w := range words {
-		patterns[i] = anyCase(string(w))
-	}
-	return "(" + strings.Join(patterns, "|") + ")"
+	return "(" + shorten.Join(words, "|", func(w T) string { return anyCase(string(w)) }) + ")"
 }
 
 // anyCase returns a pattern for word in any letter case. The patterns of JSON Schema have no flag for that.

@@ -9,6 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -101,11 +102,7 @@ func vipPairs(vip ipvs.VIP) pairs {
 }
 
 func inlineEach[T any](items []T, pairsOf func(T) pairs) string {
-	all := make([]string, len(items))
-	for i, item := range items {
-		all[i] = inline(pairsOf(item))
-	}
-	return "[" + strings.Join(all, ", ") + "]"
+	return "[" + shorten.Join(items, ", ", func(item T) string { return inline(pairsOf(item)) }) + "]"
 }
 
 func routePairs(r ipvs.Route) pairs {

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -135,20 +136,11 @@ func headerOf(c *ipvs.HTTPCheck) http.Header {
 }
 
 func accepts(ranges []ipvs.StatusRange, status int) bool {
-	for _, r := range ranges {
-		if r.Low <= status && status <= r.High {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(ranges, func(r ipvs.StatusRange) bool { return r.Low <= status && status <= r.High })
 }
 
 func rangesText(ranges []ipvs.StatusRange) string {
-	texts := make([]string, len(ranges))
-	for i, r := range ranges {
-		texts[i] = r.String()
-	}
-	return strings.Join(texts, " or ")
+	return shorten.Join(ranges, " or ", ipvs.StatusRange.String)
 }
 
 func checkDigest(body io.Reader, want string) error {

@@ -88,11 +88,7 @@ func idPlaceholder(id string) string {
 }
 
 func (c *converter) cluster(address string, join []string, size string) string {
-	quoted := make([]string, len(join))
-	for i, one := range join {
-		quoted[i] = yamlText(one)
-	}
-	return fmt.Sprintf("cluster: {name: %s, address: %s, join: [%s], %s,\n%s  }\n", c.clusterName(), yamlText(address), strings.Join(quoted, ", "), size, secretKey)
+	return fmt.Sprintf("cluster: {name: %s, address: %s, join: %s, %s,\n%s  }\n", c.clusterName(), yamlText(address), yamlList(join), size, secretKey)
 }
 
 // secretKey is a comment, because an agent does not start while the file is missing.
@@ -110,10 +106,7 @@ func (c *converter) clusterName() string {
 func (c *converter) director(at line) string {
 	r := &c.router
 	var b strings.Builder
-	sync := r.sync
-	if sync == "" {
-		sync = r.main
-	}
+	sync := cmp.Or(r.sync, r.main)
 	if len(c.doc.Services) > 0 && sync != "" {
 		fmt.Fprintf(&b, "sync: {interface: %s} # to receive keepalived's connections\n", yamlText(sync))
 	}

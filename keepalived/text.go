@@ -3,6 +3,8 @@ package keepalived
 import (
 	"strconv"
 	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 )
 
 // joinWords returns "a, b and c".
@@ -29,9 +31,5 @@ func yamlText(text string) string {
 }
 
 func yamlList(words []string) string {
-	quoted := make([]string, len(words))
-	for i, word := range words {
-		quoted[i] = yamlText(word)
-	}
-	return "[" + strings.Join(quoted, ", ") + "]"
+	return "[" + shorten.Join(words, ", ", yamlText) + "]"
 }

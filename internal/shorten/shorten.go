@@ -14,6 +14,11 @@ func Names[T any](list []T, most int, name func(T) string) (names []string) {
 	return names
 }
 
+// Join names all elements of list.
+func Join[T any](list []T, separator string, name func(T) string) string {
+	return strings.Join(Names(list, len(list), name), separator)
+}
+
 // Sentence names the first elements of list: "a, b and 3 more".
 func Sentence[T any](list []T, most int, name func(T) string) string {
 	names := strings.Join(Names(list, most, name), ", ")

@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
@@ -190,8 +191,5 @@ func (r *Replica) until(ctx context.Context, met func() bool) bool {
 }
 
 func someOf(addresses []netip.Addr) string {
-	if len(addresses) == 1 {
-		return addresses[0].String()
-	}
-	return fmt.Sprintf("%s and %d more", addresses[0], len(addresses)-1)
+	return shorten.Sentence(addresses, 1, netip.Addr.String)
 }

@@ -3,7 +3,6 @@ package status
 import (
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -178,11 +177,7 @@ func (v view) reasons(s api.GroupSummary) string {
 	if len(s.Unknown) > 0 {
 		causes = append(causes, api.Fault{Nodes: s.Unknown, Message: "unknown"})
 	}
-	var texts []string
-	for _, c := range causes {
-		texts = append(texts, shorten.SomeOf(c.Nodes)+": "+c.Message)
-	}
-	return strings.Join(texts, "; ")
+	return shorten.Join(causes, "; ", func(c api.Fault) string { return shorten.SomeOf(c.Nodes) + ": " + c.Message })
 }
 
 // starved returns a fault whose nodes serve a group, but get none of its packets. The agent cannot see BGP sessions,

@@ -3,13 +3,13 @@ package status
 import (
 	"context"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 )
 
 // primaryFaults returns a fault if the VIPs follow a primary, and there is not exactly one.
@@ -43,11 +43,7 @@ func (v view) primaryFaults(serving *api.Serving) []api.Fault {
 			return []api.Fault{f}
 		}
 	}
-	var reasons []string
-	for _, b := range barred {
-		reasons = append(reasons, b.Cause())
-	}
-	f := reply.Fault(fault.NoPrimary, message+" ("+strings.Join(reasons, "; ")+")")
+	f := reply.Fault(fault.NoPrimary, message+" ("+shorten.Join(barred, "; ", api.Fault.Cause)+")")
 	f.Severity, f.Blocks = api.Outage, true
 	return []api.Fault{f}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 )
 
 // maxSecretFile is the size in bytes up to which the agent reads a secret file.
@@ -68,11 +69,7 @@ func (n Node) config(secretFile string) string {
 		fmt.Fprintf(&b, "sync: {interface: %q}\n", n.Sync)
 	}
 	if len(n.Initial) > 0 {
-		quoted := make([]string, len(n.Initial))
-		for i, a := range n.Initial {
-			quoted[i] = strconv.Quote(a)
-		}
-		fmt.Fprintf(&b, "vip: {interface: %q, initial: [%s]}\n", n.VIP, strings.Join(quoted, ", "))
+		fmt.Fprintf(&b, "vip: {interface: %q, initial: [%s]}\n", n.VIP, shorten.Join(n.Initial, ", ", strconv.Quote))
 	} else if n.VIP != "" {
 		fmt.Fprintf(&b, "vip: {interface: %q}\n", n.VIP)
 	}
