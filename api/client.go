@@ -146,9 +146,7 @@ func (c *Client) once(ctx context.Context, method, target string, header http.He
 	if err != nil {
 		return nil, err
 	}
-	for k, v := range header {
-		r.Header[k] = v
-	}
+	maps.Copy(r.Header, header)
 	response, err := c.RoundTrip(r)
 	if err != nil {
 		return nil, err

@@ -117,12 +117,7 @@ func (n NodeStatus) OwnedGroups() (names []string) {
 
 // ServesGroups reports whether n serves any group, of either kind.
 func (n NodeStatus) ServesGroups() bool {
-	for _, g := range n.Groups {
-		if g.State == GroupServing {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(n.Groups, func(g GroupStatus) bool { return g.State == GroupServing })
 }
 
 // GroupSummary names the directors by what they do for a group.

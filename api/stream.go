@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -168,10 +169,7 @@ func (s *streams) sources(r *http.Request) (list []source, err error) {
 		"status":   {time.Second, s.statusSource()},
 		"services": {2 * time.Second, s.servicesSource(services)},
 	}
-	only := r.URL.Query().Get("only")
-	if only == "" {
-		only = "event,status,services"
-	}
+	only := cmp.Or(r.URL.Query().Get("only"), "event,status,services")
 	for kind := range strings.SplitSeq(only, ",") {
 		one, ok := all[kind]
 		if !ok {

@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -60,10 +62,7 @@ func (c *commitNotifier) appended(id raft.ServerID, target raft.ServerAddress, a
 // committed notifies all followers of a new commit index.
 func (c *commitNotifier) committed() {
 	c.mu.Lock()
-	var ids []raft.ServerID
-	for id := range c.followers {
-		ids = append(ids, id)
-	}
+	ids := slices.Collect(maps.Keys(c.followers))
 	c.mu.Unlock()
 	for _, id := range ids {
 		c.notify(id)

@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"container/list"
+	"maps"
 	"slices"
 	"sync"
 
@@ -96,10 +97,7 @@ func (r *results) allMissing() []Missing {
 		}
 		byReason[reason] = Missing{reason, m.Targets + 1, m.Example}
 	}
-	all := make([]Missing, 0, len(byReason))
-	for _, m := range byReason {
-		all = append(all, m)
-	}
+	all := slices.AppendSeq(make([]Missing, 0, len(byReason)), maps.Values(byReason))
 	slices.SortFunc(all, func(a, b Missing) int {
 		return cmp.Or(cmp.Compare(b.Targets, a.Targets), cmp.Compare(a.Reason, b.Reason))
 	})

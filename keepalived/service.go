@@ -367,10 +367,7 @@ func (c *converter) addService(v *virtual, k ipvs.ServiceKey) {
 		default:
 			known[d.Addr] = true
 			if d.Checks == "" && first.Checks != s.Checks {
-				d.Checks = s.Checks
-				if d.Checks == "" {
-					d.Checks = ipvs.NoChecks
-				}
+				d.Checks = cmp.Or(s.Checks, ipvs.NoChecks)
 			}
 			first.Destinations = append(first.Destinations, d)
 		}

@@ -21,21 +21,11 @@ const (
 
 // over returns t with its missing values taken from outer.
 func (t timings) over(outer timings) timings {
-	if t.interval == nil {
-		t.interval = outer.interval
-	}
-	if t.timeout == nil {
-		t.timeout = outer.timeout
-	}
-	if t.retryAfter == nil {
-		t.retryAfter = outer.retryAfter
-	}
-	if t.retries == nil {
-		t.retries = outer.retries
-	}
-	if t.host == "" {
-		t.host = outer.host
-	}
+	t.interval = cmp.Or(t.interval, outer.interval)
+	t.timeout = cmp.Or(t.timeout, outer.timeout)
+	t.retryAfter = cmp.Or(t.retryAfter, outer.retryAfter)
+	t.retries = cmp.Or(t.retries, outer.retries)
+	t.host = cmp.Or(t.host, outer.host)
 	return t
 }
 

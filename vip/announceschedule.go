@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"cmp"
 	"container/heap"
 	"net/netip"
 	"time"
@@ -26,18 +27,10 @@ type Announce struct {
 }
 
 func (a Announce) withDefaults() Announce {
-	if a.Count == 0 {
-		a.Count = 5
-	}
-	if a.Interval == 0 {
-		a.Interval = 200 * time.Millisecond
-	}
-	if a.Again == 0 {
-		a.Again = 5 * time.Second
-	}
-	if a.Every == 0 {
-		a.Every = 10 * time.Second
-	}
+	a.Count = cmp.Or(a.Count, 5)
+	a.Interval = cmp.Or(a.Interval, 200*time.Millisecond)
+	a.Again = cmp.Or(a.Again, 5*time.Second)
+	a.Every = cmp.Or(a.Every, 10*time.Second)
 	return a
 }
 

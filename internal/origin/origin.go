@@ -1,7 +1,10 @@
 // Package origin carries who asked for an operation, and why, from a command to the parts that report it.
 package origin
 
-import "context"
+import (
+	"cmp"
+	"context"
+)
 
 // An Origin is text for people. It grants nothing.
 type Origin struct {
@@ -22,10 +25,7 @@ func Of(ctx context.Context) Origin {
 
 // Did returns a sentence such as "anna drained d1: new kernel".
 func (o Origin) Did(what string) string {
-	who := o.By
-	if who == "" {
-		who = "an operator"
-	}
+	who := cmp.Or(o.By, "an operator")
 	if o.Reason != "" {
 		what += ": " + o.Reason
 	}
