@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -54,11 +55,7 @@ func (p *pace) read(ctx context.Context, n int) error {
 	if p.times == 0 || p.size < chunkSize {
 		return nil
 	}
-	timer := time.NewTimer(min(time.Duration(p.times)*time.Since(p.began), longestRest))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
+	if !notify.Sleep(ctx, min(time.Duration(p.times)*time.Since(p.began), longestRest)) {
 		return ctx.Err()
 	}
 	p.size, p.began = 0, time.Now()

@@ -109,10 +109,7 @@ func (s *Sender) Flush(ctx context.Context, id string) bool {
 	current.mu.Lock()
 	l, before := current.links[id], current.count
 	current.mu.Unlock()
-	select {
-	case current.urgent <- struct{}{}:
-	default: // a probe is about to be sent
-	}
+	current.urgent.Send() // if one is pending, a probe is about to be sent
 	return current.await(ctx, l, func() bool { return l.path.newest > before })
 }
 

@@ -23,8 +23,8 @@ type session struct {
 	serves    func() bool
 	elsewhere func(netip.Addr) bool
 	table     func() ipvs.Table
-	sender    uint16        // in the tokens
-	urgent    chan struct{} // asks for a probe at once
+	sender    uint16      // in the tokens
+	urgent    notify.Ping // asks for a probe at once
 	work      sync.WaitGroup
 
 	// These belong to the goroutine that calls run.
@@ -55,7 +55,7 @@ type capture struct {
 func newSession(c Config, o origin) *session {
 	return &session{
 		kernel: c.Kernel, node: c.Node, serves: c.Serves, elsewhere: c.Elsewhere, table: c.Table, origin: o,
-		sender: uint16(rand.Uint32()), urgent: make(chan struct{}, 1), links: map[string]*link{},
+		sender: uint16(rand.Uint32()), urgent: notify.NewPing(), links: map[string]*link{},
 	}
 }
 
