@@ -71,7 +71,8 @@ func (v view) peerServing() *api.Serving {
 	case p.Alone || !p.PeerServes:
 		return nil
 	case p.PeerAlone:
-		return &api.Serving{Node: p.PeerName, Alone: true, Cause: v.lone().Why, Changes: v.lone().Changes}
+		lone := v.lone()
+		return &api.Serving{Node: p.PeerName, Alone: true, Cause: lone.Why, Changes: lone.Changes}
 	}
 	return &api.Serving{Node: p.PeerName, Cause: "its heartbeats say so; no status report in time"}
 }
