@@ -27,7 +27,9 @@ template bgp director { local as 65000; bfd on; passive on; error wait time 1, 1
 `
 
 // manual returns the code blocks of docs/reference/anycast.md that have this language.
-func (l *lab) manual(language string) []string { return l.blocks("../docs/reference/anycast.md", language) }
+func (l *lab) manual(language string) []string {
+	return l.blocks("../docs/reference/anycast.md", language)
+}
 
 func (l *lab) blocks(file, language string) (blocks []string) {
 	l.t.Helper()
