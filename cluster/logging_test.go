@@ -42,3 +42,15 @@ func TestPlannedStopExcusesOneRun(t *testing.T) {
 		}
 	}
 }
+
+func TestStartWithoutTheOthersWarnsOnce(t *testing.T) {
+	var out bytes.Buffer
+	n := &Node{base: &base{work: t.Context(), log: slog.New(slog.NewTextHandler(&out, nil))}}
+	alone := State{Members: []Member{{ID: "a", Name: "d1", Reachable: true}, {ID: "b", Name: "d2"}}}
+	n.logMembers(State{}, State{Leader: "a", Members: alone.Members}) // a new member, which was not asked yet
+	n.logMembers(State{}, alone)
+	n.logMembers(alone, alone)
+	if got := out.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, `level=WARN msg="a member does not answer" node=d2`) {
+		t.Errorf("want one warning about d2, got:\n%s", got)
+	}
+}

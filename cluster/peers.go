@@ -112,14 +112,14 @@ func (n *Node) runPeers(ctx context.Context) error {
 	return nil
 }
 
-// logMembers logs each member that has fallen silent since last, or whose timings have begun to differ from this node's.
+// logMembers logs each member that has fallen silent since last, is missed at a start without a leader, or now has other timings.
 func (n *Node) logMembers(last, state State) {
 	for _, m := range state.Members {
-		if !m.Reachable && slices.ContainsFunc(last.Members, func(o Member) bool { return o.ID == m.ID && o.Reachable }) {
-			n.log.Log(n.work, warnUnless(n.stops.stopped(m.ID)), "a member has stopped answering", "node", m.Name)
+		i := slices.IndexFunc(last.Members, func(o Member) bool { return o.ID == m.ID })
+		if !m.Reachable && (i >= 0 && last.Members[i].Reachable || i < 0 && state.Leader == "") {
+			n.log.Log(n.work, warnUnless(n.stops.stopped(m.ID)), "a member does not answer", "node", m.Name)
 		}
-		known := slices.ContainsFunc(last.Members, func(o Member) bool { return o.ID == m.ID && o.OtherTimings == m.OtherTimings })
-		if m.OtherTimings != "" && !known {
+		if m.OtherTimings != "" && (i < 0 || last.Members[i].OtherTimings != m.OtherTimings) {
 			n.log.Warn("a member's timings differ from this node's; all nodes need the same profile", "node", m.Name, "there", m.OtherTimings)
 		}
 	}

@@ -44,7 +44,7 @@ func TestRoutineLogsNoWarning(t *testing.T) {
 
 			n.kill(syscall.SIGKILL)
 			l.await("warning about the crash", func() error {
-				return unless(strings.Contains(logged(), `level=WARN msg="a member has stopped answering"`), "got:\n%s", logged())
+				return unless(strings.Contains(logged(), `level=WARN msg="a member does not answer"`), "got:\n%s", logged())
 			})
 		})
 	}
