@@ -152,7 +152,7 @@ func (rs *resources) postTransfer(w http.ResponseWriter, r *http.Request) error 
 	}
 	heir := cmp.Or(to, "the next director")
 	if group == DefaultGroup {
-		return act(rs.agent, w, r, EventTransferred, "transferred leadership to "+heir, func(ctx context.Context) error { return rs.agent.Transfer(ctx, to) })
+		return act(rs.agent, w, r, EventTransferred, "transferred the active role to "+heir, func(ctx context.Context) error { return rs.agent.Transfer(ctx, to) })
 	}
 	agent, ok := rs.agent.(GroupTransferrer)
 	if !ok {

@@ -21,7 +21,7 @@ func TestOperationsLeaveEvents(t *testing.T) {
 	}{
 		{"DELETE", "/v1/members/d9?message=old+rack", "", 204, "member-removed: removed the member d9: old rack"},
 		{"POST", "/v1/members/d9/replace", "", 204, "member-replaced: replaced the member d9"},
-		{"POST", "/v1/transfer?message=%E2%80%AEx", "", 204, `transferred: transferred leadership to the next director: \u202ex`},
+		{"POST", "/v1/transfer?message=%E2%80%AEx", "", 204, `transferred: transferred the active role to the next director: \u202ex`},
 		{"POST", "/v1/reconcile", "", 204, "reconciled: had the kernels compared with the table"},
 		{"POST", "/v1/history/13/confirm", "", 204, "confirmed: confirmed revision 13"},
 		{"DELETE", "/v1/members/nobody", "", 404, ""},

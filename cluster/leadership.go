@@ -276,13 +276,13 @@ func (l *leadership) transferIf(e entry, reason string, holds func() bool) error
 	})
 	leads := l.raft.isLeader()
 	if err != nil && leads && !errors.Is(err, ErrUnknown) {
-		return fmt.Errorf("%w: transfer leadership to %s: %v", ErrRefused, e.Name, err)
+		return fmt.Errorf("%w: hand over to %s: %v", ErrRefused, e.Name, err)
 	}
 	if !leads {
 		l.lease.awaitTransfer(ctx, t)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: transfer leadership to %s: %w", ErrUnknown, e.Name, err)
+		return fmt.Errorf("%w: hand over to %s: %w", ErrUnknown, e.Name, err)
 	}
 	l.log.Info("leadership transferred", "to", e.Name)
 	return nil
@@ -343,7 +343,7 @@ func (l *leadership) leave() {
 		return struct{}{}, l.transferTo(best.entry, "the agent on "+l.cfg.Node+" was shutting down")
 	})
 	if err != nil && l.raft.isLeader() {
-		l.log.Warn("leadership transfer failed; this node is stopping while still the leader", "error", err)
+		l.log.Warn("the handover failed; this node stops anyway", "error", err)
 	}
 	l.lease.mu.Lock()
 	t := l.lease.transfer

@@ -19,11 +19,11 @@ func (n *Node) Transfer(ctx context.Context, nameOrID string) error {
 	defer cancel()
 	target, err := n.forwarder.do(ctx, methodTransfer, []byte(nameOrID), false)
 	if err != nil {
-		return fmt.Errorf("transfer leadership: %w", err)
+		return fmt.Errorf("transfer the active role: %w", err)
 	}
 	for n.raft.leader().ID != string(target) {
 		if !notify.Sleep(ctx, pollInterval) {
-			return fmt.Errorf("transfer leadership: %w: %s does not lead yet", ErrUnknown, n.book.get(string(target)).Name)
+			return fmt.Errorf("transfer the active role: %w: %s has not taken over yet", ErrUnknown, n.book.get(string(target)).Name)
 		}
 	}
 	return nil
