@@ -23,7 +23,7 @@ const (
 	NoPromptSync Code = "no-prompt-sync" // the kernel refuses the internal service that speeds up connection sync
 	Reader       Code = "reader"         // the BPF program cannot read the connection table
 	Guessed      Code = "guessed"        // the service or the forwarding method of some copied connections is a guess
-	Unlike       Code = "unlike"         // some copied connections differ from their originals
+	Unlike       Code = "unlike"         // some copied connections differ from their originals, and may end in a failover
 )
 
 // Virtual address faults, from package vip.
@@ -61,13 +61,13 @@ const (
 
 // Director faults, from package agent.
 const (
-	CatchingUp         Code = "catching-up"          // the director has not caught up with the leader since startup
+	CatchingUp         Code = "catching-up"          // a director has started, and may still lack changes to the table
 	NotProgrammed      Code = "not-programmed"       // the kernel has not been programmed since startup
 	NoVIPInterface     Code = "no-vip-interface"     // the configuration names no interface for VIPs
-	NoLease            Code = "no-lease"             // the director leads without a lease
+	NoLease            Code = "no-lease"             // most nodes do not grant the active director its lease, so it cannot serve
 	Takeover           Code = "takeover"             // a director is about to serve
 	Drained            Code = "drained"              // an operator drained the director
-	NotSynced          Code = "cold"                 // the kernel does not know the connections yet
+	NotSynced          Code = "cold"                 // a director does not have a copy of the IPVS connections yet
 	Unproven           Code = "unproven"             // for several minutes, nothing has proven that a standby knows the connections
 	ServersUnreachable Code = "servers-unreachable"  // other directors reach real servers that this one cannot
 	Anycast            Code = "anycast"              // this director cannot announce an address of an anycast group
@@ -100,7 +100,7 @@ const (
 // Faults of vip.attach, from package agent.
 const (
 	Attaching     Code = "attaching"      // the provider has not confirmed that a VIP is attached to its owner
-	Attach        Code = "attach"         // a cloud refuses to move a VIP, is late or does not answer
+	Attach        Code = "attach"         // vip.attach has not moved a VIP in time, or cannot ask the cloud's provider
 	AttachFailed  Code = "attach-failed"  // a VIP did not arrive in time, so another director should try
 	AttachUnknown Code = "attach-unknown" // a standby keeps getting no answer from the provider
 
@@ -163,7 +163,7 @@ const (
 	NoHealthyServer   Code = "no-healthy-server"   // none of a service's servers passes its checks
 	FewHealthyServers Code = "few-healthy-servers" // too few of a service's servers pass their checks
 	ServersDown       Code = "servers-down"        // servers are failing their checks, but their services have others
-	CheckIgnored      Code = "check-ignored"       // a check has failed everywhere since it was changed
+	CheckIgnored      Code = "check-ignored"       // a check has failed on all servers since it was changed, so it does not count
 	NoCheckResult     Code = "no-check-result"     // checks have no result, because of this host
 	ChecksLate        Code = "checks-late"         // checks run less often than configured, because this host is overloaded
 	ServersMissed     Code = "servers-missed"      // a standby cannot reach servers that the active director can
@@ -173,7 +173,7 @@ const (
 const (
 	CutOff         Code = "cut-off"         // this node reaches no majority, and the others may be working
 	NoMajority     Code = "no-majority"     // most voting nodes cannot be reached
-	Election       Code = "election"        // a leader is being elected
+	Election       Code = "election"        // the nodes are choosing the active director
 	Unreachable    Code = "unreachable"     // a node is not responding
 	NotJoined      Code = "not-joined"      // a node is waiting to join
 	NoPrimary      Code = "no-primary"      // the VIPs follow a primary, and there is none
@@ -181,8 +181,8 @@ const (
 	NotEligible    Code = "not-eligible"    // a director is not eligible, for a reason other than a fault
 	Failback       Code = "failback"        // a preferred director is going to take the VIPs back
 	MovePaused     Code = "move-paused"     // the VIPs stay, because the fitter directors did no better when they were active
-	Stretched      Code = "stretched"       // the lease is longer than usual, because of overload
-	StretchLimited Code = "stretch-limited" // a voting node keeps the lease from stretching
+	Stretched      Code = "stretched"       // the lease is extended after an overload, a fault or a restart, so a failover takes longer
+	StretchLimited Code = "stretch-limited" // a node's release or timings limit how far the lease is extended under overload
 	Timings        Code = "timings"         // two nodes have different timings
 	TrackDiffers   Code = "track-differs"   // two directors have different tracked checks
 	InitialDiffers Code = "initial-differs" // two directors have different lists in vip.initial, which no longer applies
@@ -196,9 +196,9 @@ const (
 	OtherCluster   Code = "other-cluster"   // another cluster of the same name is running
 	Copied         Code = "copied"          // another node runs with a copy of this node's data directory
 	SameName       Code = "same-name"       // several members have one name
-	NoDatagrams    Code = "no-datagrams"    // datagrams are not getting through between two nodes
-	Diverged       Code = "diverged"        // a node's replicated state is wrong
-	Disputed       Code = "disputed"        // replicated states differ, and no majority shows which is right
+	NoDatagrams    Code = "no-datagrams"    // UDP to the cluster port is lost between two nodes, so they use the slower TCP
+	Diverged       Code = "diverged"        // a node's copy of the cluster's data, such as the table, is wrong
+	Disputed       Code = "disputed"        // the nodes' copies of the cluster's data differ, and no majority shows which is right
 	Versions       Code = "versions"        // nodes run different versions
 	NodeError      Code = "node-error"      // an error from a release that has no codes
 
