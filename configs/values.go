@@ -114,12 +114,11 @@ func word[T ~string](to *T, words ...T) reader {
 
 // twoWords reads one of two words as false or true, in any letter case.
 func twoWords(to *bool, no, yes string) reader {
-	return taking(among(no, yes), scalar(func(s string) error {
-		if *to = strings.EqualFold(s, yes); !*to && !strings.EqualFold(s, no) {
-			return fmt.Errorf("%q is not one of [%s %s]", s, no, yes)
-		}
-		return nil
-	}))
+	return func(f *file, path string, n *yaml.Node) {
+		var chosen string
+		word(&chosen, no, yes)(f, path, n)
+		*to = chosen == yes
+	}
 }
 
 // number reads a whole number from low to high.
