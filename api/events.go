@@ -58,8 +58,8 @@ type Event struct {
 	OneOwner bool      `json:"one_owner,omitempty"` // each of Groups has one owner; otherwise they are anycast groups
 	// Former is the previous owner, for active and serving. Without Since, it has handed over.
 	Former string `json:"former,omitempty"`
-	// Since is the last proof of service: when Former was last heard, when the previous run was last alive (started),
-	// or when the outage began (EventOutageEnded).
+	// Since is the last proof of service: when Former was last heard (without Former: when this node last served),
+	// when the previous run was last alive (started), or when the outage began (EventOutageEnded).
 	Since time.Time `json:"since,omitzero"`
 }
 

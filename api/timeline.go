@@ -17,8 +17,10 @@ const (
 	PeriodUnknown = "unknown" // the events of a director that may have been active are missing
 )
 
-// maxMove is how long a former director relays packets. A planned move that takes longer is an outage.
-const maxMove = 2 * time.Second
+const (
+	maxMove    = 2 * time.Second  // how long a former director relays packets; a planned move that takes longer is an outage
+	maxUnaware = 10 * time.Second // how long an owner may be cut off before it steps down
+)
 
 // MaxPeriods is the maximum length of each list of a Timeline. The newest periods are kept.
 const MaxPeriods = 500
@@ -66,7 +68,8 @@ type stint struct {
 	proof   time.Time // the last proof of service, if the true end is not known
 	failed  bool      // EventOutage has ended it
 	owns    bool      // its node has been the owner ever since that
-	resumes bool      // EventOutageEnded has begun it
+	resumes bool      // its node has served before, and heard of no owner since
+	removed time.Time // when the group left the table
 }
 
 const (
@@ -95,12 +98,9 @@ func TimelineOf(events Events, status Status, now time.Time) Timeline {
 		}
 	}
 	for group, s := range owners {
-		if s == nil {
-			continue
-		}
 		// The event with which the owner began may be forgotten, or missing.
-		start := now.Add(-time.Duration(s.Seconds) * time.Second)
-		if !slices.ContainsFunc(owned[group], func(o stint) bool { return o.Node == s.Node && (o.End.IsZero() || o.owns) }) {
+		if s != nil && !slices.ContainsFunc(owned[group], func(o stint) bool { return o.Node == s.Node && (o.End.IsZero() || o.owns) }) {
+			start := now.Add(-time.Duration(s.Seconds) * time.Second)
 			owned[group] = append(owned[group], stint{Period: Period{State: PeriodServing, Node: s.Node, Start: start, Cause: s.Cause}, freed: start})
 		}
 	}
@@ -156,7 +156,7 @@ func newest(list []Period) []Period {
 func periodsOf(stints []stint, complete func(from, to time.Time) bool, terms bool) (list []Period) {
 	slices.SortStableFunc(stints, func(a, b stint) int { return a.Start.Compare(b.Start) })
 	add := func(p Period) {
-		if n := len(list) - 1; n >= 0 && p.State == PeriodNobody && list[n].State == PeriodNobody {
+		if n := len(list) - 1; n >= 0 && p.State == PeriodNobody && list[n].State == PeriodNobody && !list[n].End.Before(p.Start) {
 			list[n].End = p.End // the owner in between served no client
 		} else if !p.End.Equal(p.Start) || p.State == PeriodServing {
 			list = append(list, p)
@@ -180,7 +180,7 @@ func periodsOf(stints []stint, complete func(from, to time.Time) bool, terms boo
 			}
 		}
 		// The predecessor's events may be missing, or it may have been cut off without knowing.
-		if !s.lacked.IsZero() && (gap.State == "" || gap.State == PeriodUnknown && last.EndCause != unheardEnd) {
+		if !s.lacked.IsZero() && (gap.State == "" && s.lacked.After(last.Start) || gap.State == PeriodUnknown && last.EndCause != unheardEnd) {
 			start := later(s.lacked, later(last.Start, gap.Start))
 			if gap.End = start; gap.State != "" {
 				add(gap)
@@ -191,7 +191,10 @@ func periodsOf(stints []stint, complete func(from, to time.Time) bool, terms boo
 		if !s.failed || s.End.After(s.Start) {
 			add(s.Period)
 		}
-		if i == 0 || s.End.IsZero() || !last.End.IsZero() && s.End.After(last.End) {
+		if !s.removed.IsZero() {
+			add(gapAfter(s, s.removed, true))
+			last = stint{}
+		} else if last.Node == "" || s.End.IsZero() || !last.End.IsZero() && s.End.After(last.End) {
 			last = s
 		}
 	}
@@ -211,7 +214,7 @@ func (s *stint) precede(next stint) {
 	case heard && unrecorded:
 		s.End, s.proof, s.EndEstimated, s.EndCause = next.Start, next.heard, true, s.Node+silentEnd
 	case heard && !s.End.After(next.Start): // a host that is cut off loses its clients before its lease
-		s.proof = next.heard
+		s.proof = later(next.heard, s.End.Add(-maxUnaware)) // the successor may have been away itself
 	case known && silent: // it was switched off before its last events were copied
 		s.End, s.heir, s.EndCause = later(s.Start, next.freed), next.Node, "handed over to "+next.Node
 	case unrecorded && next.freed.Before(s.End):
@@ -246,6 +249,9 @@ func stintsOf(events []Event) (list []stint) {
 		if s.owns = e.Kind == EventOutage; !s.owns {
 			delete(open, k)
 		}
+		if e.Kind == GroupWithdrawn && e.From == "" && e.To == "" { // no lease has ended
+			s.removed = at
+		}
 		if s.End.IsZero() {
 			s.End, s.EndCause, s.EndEstimated, s.heir, s.proof, s.failed = at, cause, cause == unrecordedEnd, e.To, e.Since, s.owns
 		}
@@ -279,7 +285,7 @@ func stintsOf(events []Event) (list []stint) {
 				end(k, freed, unrecordedEnd, Event{})
 				open[k] = len(list)
 				p := Period{State: PeriodServing, Node: e.Node, Group: g, OneOwner: e.OneOwner, Start: e.Time, Cause: e.Cause}
-				list = append(list, stint{Period: p, term: e.Term, freed: freed, former: e.Former, heard: e.Since, lacked: e.Since, resumes: e.Kind == EventOutageEnded})
+				list = append(list, stint{Period: p, term: e.Term, freed: freed, former: e.Former, heard: e.Since, lacked: e.Since, resumes: e.Former == "" && !e.Since.IsZero()})
 			}
 		}
 	}
@@ -299,7 +305,7 @@ func completeness(events Events, status Status) func(from, to time.Time) bool {
 			continue
 		}
 		last[e.Node] = e.Time
-		forgotten := !seen[e.Node] && e.Kind != "started"
+		forgotten := !seen[e.Node] && e.Kind != "started" || e.Former != "" && !seen[e.Former]
 		if seen[e.Node] = true; forgotten || e.Kind == EventMemberRemoved || e.Kind == EventMemberReplaced || e.Kind == "recovered" {
 			since = e.Time
 		}

@@ -11,7 +11,7 @@ func TestTimelineOfGroupsWithOneOwner(t *testing.T) {
 	zero := time.Unix(1e9, 0)
 	var events Events
 	for text := range strings.SplitSeq("0 d1 started, 0 d2 started, 1 d1 serving a+b+gone, 10 d1 withdrawn a d2, 11 d2 serving a, 20 d1 withdrawn b+gone, 30 d1 serving a", ", ") {
-		e, second, groups := Event{OneOwner: true}, 0, ""
+		e, second, groups := Event{OneOwner: true, From: "lease ended"}, 0, ""
 		_, _ = fmt.Sscan(text, &second, &e.Node, &e.Kind, &groups, &e.To)
 		e.Time, e.Groups = zero.Add(time.Duration(second)*time.Second), strings.Split(groups, "+")
 		events.Events = append(events.Events, e)

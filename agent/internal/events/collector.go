@@ -22,7 +22,7 @@ type Collector struct {
 	events *Log     // of this node
 	copies sync.Map // a *Log for the id of each other member; Run writes it
 
-	// Groups returns the groups whose outages Run records. It must be set before Run; nil: none.
+	// Groups returns the groups whose outages Run records. It must be set before Run.
 	Groups func() []string
 }
 

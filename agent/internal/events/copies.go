@@ -23,9 +23,7 @@ func (c *Collector) Run(ctx context.Context) error {
 	for gaps := (gapWatch{looked: time.Now()}); ctx.Err() == nil; {
 		added, began := c.events.Added(), time.Now()
 		c.updateCopies(ctx)
-		if c.Groups != nil {
-			gaps.record(c, began)
-		}
+		gaps.record(c, began)
 		select {
 		case <-ctx.Done():
 		case <-time.After(quiet.UntilBeat(copyInterval)):

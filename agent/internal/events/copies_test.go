@@ -42,6 +42,7 @@ func TestEventsOutliveTheirMember(t *testing.T) {
 		log := slog.New(slog.DiscardHandler)
 		own, peer := NewLog("d1", nil, log), &mortalPeer{events: NewLog("d2", nil, log)}
 		c := NewCollector(peer, own)
+		c.Groups = func() []string { return nil }
 		go func() { _ = c.Run(t.Context()) }()
 		expect := func(after time.Duration, since api.Position, want string) api.Events {
 			t.Helper()

@@ -29,8 +29,9 @@ func (all Outages) events(node string) (list []api.Event) {
 		slices.Sort(groups)
 		e := api.Event{Node: node, Kind: api.EventOutage, Time: stamp(o.Start), Groups: groups, OneOwner: true, Cause: api.GroupsText(groups) + ": " + o.Cause}
 		if !o.End.IsZero() {
-			e.Kind, e.Since, e.Time = api.EventOutageEnded, e.Time, stamp(o.End)
-			e.Cause = fmt.Sprintf("%s: served again after at most %v", api.GroupsText(groups), e.Time.Sub(e.Since))
+			length := max(stamp(o.End).Sub(e.Time), time.Millisecond) // also if the clock was set back
+			e.Kind, e.Since, e.Time = api.EventOutageEnded, e.Time, e.Time.Add(length)
+			e.Cause = fmt.Sprintf("%s: served again after at most %v", api.GroupsText(groups), length)
 		}
 		list = append(list, e)
 	}
@@ -63,14 +64,11 @@ func (c *Collector) RecordOutages(found Outages) {
 func (c *Collector) timeline(more []api.Event) (rows map[string][]api.Period, outages []api.Event) {
 	all, status := api.Events{Events: append(c.events.last(0, maxEvents), more...)}, api.Status{}
 	for _, m := range c.node.State().Members {
-		kept, n := c.copyOf(m), api.NodeStatus{Name: m.Name}
-		if m.Witness {
-			n.Role = api.RoleWitness
-		}
-		if !m.Local && m.Waiting == "" && !kept.current.Load() {
+		kept := c.copyOf(m)
+		if !m.Local && !m.Witness && m.Waiting == "" && !kept.current.Load() {
 			all.Silent = append(all.Silent, api.SilentNode{Node: m.Name})
 		}
-		all.Events, status.Nodes = append(all.Events, kept.last(0, maxEvents)...), append(status.Nodes, n)
+		all.Events, status.Nodes = append(all.Events, kept.last(0, maxEvents)...), append(status.Nodes, api.NodeStatus{Name: m.Name})
 	}
 	for _, g := range c.Groups() {
 		status.Groups = append(status.Groups, api.GroupSummary{Name: g, OneOwner: true})
@@ -89,18 +87,20 @@ func (c *Collector) timeline(more []api.Event) (rows map[string][]api.Period, ou
 type gapWatch struct {
 	looked time.Time
 	since  map[string]time.Time // by group: earlier gaps concerned no client, or an earlier run
+	own    int                  // the position of this node's last event
 	done   int                  // the number of events when nothing was left to do
 }
 
 // record follows an update of the copies that began at now.
 func (w *gapWatch) record(c *Collector, now time.Time) {
-	since, count := map[string]time.Time{}, c.events.count()
+	_, w.own = c.events.since(w.own)
+	since, count := map[string]time.Time{}, w.own
 	for _, g := range c.Groups() {
 		since[g] = cmp.Or(w.since[g], w.looked)
 	}
 	for _, kept := range c.copies.Range {
 		if kept := kept.(*Log); kept.current.Load() {
-			count += kept.count()
+			count += kept.newest
 		}
 	}
 	if w.since, w.looked = since, now; count == w.done {
@@ -122,6 +122,7 @@ func (w *gapWatch) record(c *Collector, now time.Time) {
 			}
 			switch {
 			case p.State != api.PeriodNobody || author == len(rows[g]) || rows[g][author].Node != c.events.node || due.Before(since[g]):
+			case !p.End.IsZero() && rows[g][author].Start.After(p.End): // the group was deleted, and has come back
 			case due.After(now): // the copies are older
 				w.done = 0
 			case lacks(api.EventOutageEnded, cmp.Or(p.End, now)):

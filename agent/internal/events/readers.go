@@ -34,10 +34,3 @@ func Outliving(ctx context.Context, by time.Duration) (life context.Context, end
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(by, cancel) })
 	return life, func() { stop(); cancel() }
 }
-
-// count returns the position of the last event.
-func (e *Log) count() int {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.newest
-}

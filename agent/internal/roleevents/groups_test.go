@@ -120,3 +120,25 @@ func TestBatchKeepsTheOrderOfAGroup(t *testing.T) {
 		t.Errorf("told\n%s", lines(got))
 	}
 }
+
+func TestProofOfServiceIsNotStale(t *testing.T) {
+	w, web := roleWatch{id: 1}, roleWith("web")
+	w.look(observation{now: 100 * ms, role: web})
+	serve := func(heard, now time.Duration) api.Event {
+		tenure := cluster.Tenure{Rise: lease.Alone, Former: "d1", Heard: heard, Leased: now}
+		w.tell(tenure, now)
+		e := w.look(observation{now: now, role: web})[0]
+		tenure.Ended = now + 50*ms
+		w.tell(tenure, tenure.Ended)
+		return e
+	}
+	if e := serve(50*ms, 200*ms); e.Former != "" || !e.Since.IsZero() {
+		t.Errorf("d1 was heard with an earlier group of this slot: %+v", e)
+	}
+	if e := serve(290*ms, 300*ms); e.Former != "d1" || e.Since.IsZero() {
+		t.Errorf("d1 was the owner: %+v", e)
+	}
+	if e := serve(290*ms, 400*ms); e.Former != "" || e.Since.IsZero() {
+		t.Errorf("this node has served since d1: %+v", e)
+	}
+}

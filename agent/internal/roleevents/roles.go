@@ -31,7 +31,9 @@ type roleWatch struct {
 	keeps   bool // this node takes VIPs
 
 	tenure  cluster.Tenure
-	former  string // the name under which this tenure has been told, if that has left the slot since
+	former  string        // the name under which this tenure has been told, if that has left the slot since
+	came    time.Duration // when group came into the slot
+	served  time.Duration // when the previous tenure ended
 	phase   phase
 	ready   time.Duration // times of the steps that are not in tenure; 0: not done
 	up      time.Duration
@@ -55,7 +57,7 @@ func (w *roleWatch) tell(t cluster.Tenure, now time.Duration) (told []api.Event)
 		told = w.finish(now)
 	}
 	if began {
-		w.ready, w.up, w.former = 0, 0, ""
+		w.ready, w.up, w.former, w.served = 0, 0, "", w.tenure.Ended
 	}
 	w.tenure, w.phase, w.dueLate = t, rising, now+changeLimit
 	if t.Ended != 0 {
@@ -91,7 +93,7 @@ func (w *roleWatch) follow(s observation) (told []api.Event) {
 			told = append(told, w.ofGroup(api.Event{Kind: events.Withdrawn, Time: time.Now(), Cause: cause}))
 		}
 	}
-	if w.group, w.phase = group, resting; holds {
+	if w.group, w.came, w.phase = group, s.now, resting; holds {
 		w.phase, w.ready, w.up, w.dueLate = rising, 0, 0, s.now+changeLimit
 	}
 	return told
@@ -175,7 +177,9 @@ func (w *roleWatch) finish(now time.Duration) []api.Event {
 		case w.former != "":
 		case t.Rise == lease.Handover:
 			event.Former = t.Former
-		case t.Former != "" && t.Heard > 0:
+		case w.served > max(t.Heard, w.came):
+			event.Since = time.Now().Add(w.served - boottime.Now())
+		case t.Former != "" && t.Heard > w.came:
 			event.Former, event.Since = t.Former, time.Now().Add(t.Heard-boottime.Now())
 		}
 		if w.former != "" && w.former != w.group {

@@ -36,14 +36,13 @@ func (r *Reporter) ReportOutages(ctx context.Context, log *events.Log, to *event
 	owned, position, looked := outageWatch{}, log.Former(), time.Now()
 	for ctx.Err() == nil {
 		added, changed, now := log.Added(), tracker.Changed(), time.Now()
-		var fresh []api.Event
+		fresh, newest := log.Since(position)
 		var poll <-chan time.Time
-		fresh, position = log.Since(position)
 		if owned.follow(fresh); len(owned) > 0 {
-			to.RecordOutages(owned.look(r.losses(tracker, looked), time.Now()))
+			to.RecordOutages(owned.look(r.losses(owned, tracker, looked), time.Now()))
 			poll = time.After(quiet.UntilBeat(faultPoll))
 		}
-		looked = now
+		position, looked = newest, now
 		select {
 		case <-ctx.Done():
 		case <-added:
@@ -55,18 +54,17 @@ func (r *Reporter) ReportOutages(ctx context.Context, log *events.Log, to *event
 }
 
 // losses returns the groups whose clients would get nothing from this director. A new fault was not there at looked.
-func (r *Reporter) losses(tracker *track.Tracker, looked time.Time) map[string]events.Outage {
+func (r *Reporter) losses(owned outageWatch, tracker *track.Tracker, looked time.Time) map[string]events.Outage {
 	var own api.NodeStatus
 	state, replicated, found := r.node.State(), r.replica.State(), map[string]events.Outage{}
 	r.director.Report(&own, state)
-	own.Role, own.Track = api.RoleDirector, nil
+	own.Track = nil
 	failing := reply.HasFault(own.Faults, fault.NoHealthyServer) || reply.HasFault(own.Faults, fault.FewHealthyServers)
 	for _, s := range tracker.States(r.cfg.Cluster.Address) {
-		t := api.Tracked{Kind: s.Kind, Groups: s.Groups, Cause: s.Failing}
-		if s.Failing != "" && !s.Optional { // also while it has no current result
-			t.State, failing = api.TrackedFailing, true
-		}
-		if !s.Optional {
+		if t := (api.Tracked{Kind: s.Kind, Groups: s.Groups, Cause: s.Failing}); !s.Optional {
+			if s.Failing != "" { // also while it has no current result
+				t.State, failing = api.TrackedFailing, true
+			}
 			own.Track = append(own.Track, t)
 		}
 	}
@@ -75,9 +73,9 @@ func (r *Reporter) losses(tracker *track.Tracker, looked time.Time) map[string]e
 		all.view = r.view(state, replicated, nil)
 		all.judgeServices()
 	}
-	for _, g := range r.GroupsInUse() {
+	for g := range owned {
 		lose := func(start time.Time, cause string) {
-			if o, ok := found[g]; !ok || start.Before(o.Start) {
+			if o, ok := found[g]; (!ok || start.Before(o.Start)) && (g != api.DefaultGroup || len(replicated.Table().VIPs()) > 0) {
 				found[g] = events.Outage{Start: start, Cause: "on " + r.cfg.Node + ", " + cause}
 			}
 		}
@@ -94,7 +92,7 @@ func (r *Reporter) losses(tracker *track.Tracker, looked time.Time) map[string]e
 				lose(looked.Add(-code.Rule().AlertAfter.Active), f.Cause())
 			case code == fault.VIPIsolated && (!n.Eligible || gatewayLost(state.Isolated, n.Faults)):
 				lose(looked.Add(-isolationDelay), f.Cause())
-			case f.Severity == api.Outage && services > 0 && all.table.ignored == 0: // no service has a server left
+			case f.Severity == api.Outage && services > 0: // no service has a healthy server left
 				for _, c := range replicated.Table().Checks() {
 					c = c.WithDefaults()
 					lose(looked.Add(-time.Duration(c.Fall)*time.Duration(max(c.Interval, c.Retry)+c.Timeout)), f.Reason)

@@ -5,9 +5,14 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/nodetest"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/metrics"
+	"github.com/ipvs-ha/ipvs-ha/track"
 )
 
 func TestOutageWatch(t *testing.T) {
@@ -42,5 +47,42 @@ func TestLongDrainIsANote(t *testing.T) {
 	}
 	if early, due := p.longDrains(nodes, time.Hour), p.longDrains(nodes, 61*time.Minute); len(early) != 0 || len(due) != 1 || due[0].Severity != api.Note {
 		t.Errorf("after 59 minutes: %v; after 60: %v", early, due)
+	}
+}
+
+// bereft is a director whose real servers all fail their checks.
+type bereft struct{}
+
+func (bereft) Report(status *api.NodeStatus, _ cluster.State) bool {
+	status.Faults = []api.Fault{newFault(fault.NoHealthyServer, "the only server fails its checks")}
+	return true
+}
+
+func (bereft) Sample(state fsm.State, _ bool) *metrics.Director {
+	effective := state.Effective()
+	for s := range state.Table().Services() {
+		effective = effective.WithVerdicts(ipvs.ServiceVerdict{Key: s.Key, Verdict: ipvs.Verdict{Shares: []ipvs.Share{{Address: s.Destinations[0].Addr}}}})
+	}
+	return &metrics.Director{Effective: effective}
+}
+
+func TestNoRealServerLeftIsAnOutage(t *testing.T) {
+	for vip, want := range map[string]bool{"true": true, "false": false} {
+		node, looked := nodetest.New(func(string, string, []byte) ([]byte, error) { return []byte("{}"), nil }), time.Now()
+		node.Elect("d1", "d1")
+		node.Apply(t, `{checks: {tcp: {tcp: {}}}, services: [{service: "tcp://10.9.0.100:80", vip: `+vip+`, checks: [tcp], destinations: ["10.9.0.21:80"]}]}`)
+		r := New(Config{Node: node, Director: bereft{}, Replica: node.Replica})
+		if o, lost := r.losses(outageWatch{api.DefaultGroup: {}}, track.New(track.Config{}), looked)[api.DefaultGroup]; lost != want || !o.Start.Before(looked) {
+			t.Errorf("vip: %s: %+v, want an outage: %t", vip, o, want)
+		}
+	}
+}
+
+func TestDrainedDirectorHasNoFailbackNote(t *testing.T) {
+	for _, drained := range []bool{false, true} {
+		state, err := fsm.State{}.Preview(fsm.Command{ID: "1", Request: fsm.Configure{{Node: "d2", Drained: &drained}}})
+		if notes := pendingFailback(cluster.Failback{ID: "2", Name: "d2"}, state, time.Now()); err != nil || (len(notes) == 0) != drained {
+			t.Errorf("drained %t: %v, %v", drained, notes, err)
+		}
 	}
 }

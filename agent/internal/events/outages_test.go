@@ -1,0 +1,71 @@
+package events
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+)
+
+func TestGapsGetEventsOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		events string // second, node, kind, since, former
+		silent bool   // d2
+		want   string // by d1
+	}{
+		"a first start":         {"5 d1 serving", false, ""},
+		"a lost owner":          {"5 d2 serving, 20 d1 serving 15 d2", true, "outage 15, outage-ended 20"},
+		"a routine reboot":      {"5 d2 serving, 20 d1 serving 0 d2", true, ""},
+		"a successor of 0.4.0":  {"5 d1 serving, 10 d1 withdrawn, 20 d2 serving", false, ""},
+		"no successor":          {"5 d1 serving, 10 d1 withdrawn", false, "outage 10"},
+		"a removed owner":       {"5 d1 serving, 10 d1 withdrawn, 90 d1 serving 0 d3", false, ""},
+		"a group that returns":  {"5 d1 serving, 10 d1 deleted, 90 d1 serving", false, ""},
+		"deleted in an outage":  {"5 d1 serving, 8 d1 outage, 10 d1 deleted, 90 d1 serving", false, ""},
+		"a lone owner resumes":  {"5 d1 serving, 9 d1 outage, 10 d1 withdrawn, 20 d1 serving 10", true, "outage-ended 20"},
+		"an absent successor":   {"5 d2 serving, 80 d2 withdrawn, 90 d1 serving 7 d2", false, "outage 70, outage-ended 90"},
+		"the peer served since": {"5 d1 serving, 10 d1 withdrawn, 11 d2 serving, 90 d1 serving 4 d2", false, ""},
+	} {
+		log, peer := slog.New(slog.DiscardHandler), &mortalPeer{}
+		logs := map[string]*Log{"d1": NewLog("d1", nil, log), "d2": NewLog("d2", nil, log)}
+		for text := range strings.SplitSeq("1 d1 started, 1 d2 started, "+c.events, ", ") {
+			var second, since int64
+			e := api.Event{Groups: []string{"a"}, OneOwner: true, From: "lease ended"}
+			_, _ = fmt.Sscan(text, &second, &e.Node, &e.Kind, &since, &e.Former)
+			if e.Time = time.Unix(second, 0); since > 0 {
+				e.Since = time.Unix(since, 0)
+			}
+			if e.Kind == "deleted" {
+				e.Kind, e.From = Withdrawn, ""
+			}
+			logs[e.Node].Add(e)
+		}
+		collector := NewCollector(peer, logs["d1"])
+		peer.events, collector.Groups = logs["d2"], func() []string { return []string{"a"} }
+		collector.updateCopies(t.Context())
+		peer.down.Store(c.silent)
+		_, before := logs["d1"].Since(0)
+		gaps := gapWatch{looked: time.Unix(1, 0)}
+		for range 3 {
+			collector.updateCopies(t.Context())
+			gaps.record(collector, time.Unix(100, 0))
+		}
+		var got []string
+		added, _ := logs["d1"].Since(before)
+		for _, e := range added {
+			got = append(got, fmt.Sprint(e.Kind, " ", e.Time.Unix()))
+		}
+		if got := strings.Join(got, ", "); got != c.want {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestOutageEndsAfterAClockStep(t *testing.T) {
+	start := time.Unix(100, 0)
+	if e := (Outages{{Start: start, End: time.Unix(50, 0)}: {"a"}}).events("d1")[0]; !e.Time.After(start) {
+		t.Errorf("the timeline would put this before the start: %+v", e)
+	}
+}
