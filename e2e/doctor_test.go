@@ -164,7 +164,7 @@ func TestDoctorBeforeTheFirstStart(t *testing.T) {
 	d1.consult(0).finds(1, "ports*unchecked*names no other node", "!config-invalid", "!127.0.0.1")
 	reset()
 	d1.consult(65534).finds(1, "configuration*unchecked*secret*as root", "firewall*unchecked*as root", "fence*unchecked", "ports*unchecked*secret", "!rejected-peer")
-	both(0, []string{"!differences", "!port-blocked", "unchecked: beacons"}, []string{"!differences", "!port-blocked"})
+	both(0, []string{"!differences", "!port-blocked", "unchecked: heartbeats"}, []string{"!differences", "!port-blocked"})
 
 	mend := d2.block("udp dport 7400 drop; iifname eth0 tcp dport 7401 reject with tcp reset")
 	both(1,
