@@ -126,7 +126,10 @@ func (e *Log) Add(event api.Event) {
 	e.remember(event)
 	e.mu.Unlock()
 	e.added.Tell()
+	log := e.log.Info
 	switch event.Kind {
+	case api.EventOutage:
+		log = e.log.Warn
 	case Active:
 		e.recorder.Active(time.Duration(event.TotalMS) * time.Millisecond)
 	case Standby:
@@ -139,7 +142,7 @@ func (e *Log) Add(event api.Event) {
 	if len(event.Steps) > 0 {
 		args = append(args, "steps", event.StepsText(), "total", time.Duration(event.TotalMS)*time.Millisecond)
 	}
-	e.log.Info("event", args...)
+	log("event", args...)
 }
 
 func stamp(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond) }

@@ -59,3 +59,13 @@ func TestEventsAreBounded(t *testing.T) {
 		t.Errorf("%d events, the newest %d: %+v", len(e.list), len(got), got[2])
 	}
 }
+
+func TestOutageIsLoggedAsAWarning(t *testing.T) {
+	var out strings.Builder
+	e := &Log{node: "d1", log: slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelWarn}))}
+	e.Add(api.Event{Kind: api.EventOutage})
+	e.Add(api.Event{Kind: api.EventOutageEnded})
+	if got := out.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "event=outage ") {
+		t.Errorf("the warnings are %q, want only the start of the outage", got)
+	}
+}
