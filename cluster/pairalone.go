@@ -26,7 +26,7 @@ func (e *AloneError) Error() string {
 func (e *AloneError) refusal() string {
 	if e.Local {
 		return fmt.Sprintf("%s serves alone, and a change needs both directors, so nothing was changed; start %s or repair the network to it; "+
-			"if it is gone for good, run on %[1]s: ipvs-ha recover --dead %[2]s", e.Server, e.Other)
+			"if it is off and the change cannot wait, run on %[1]s: ipvs-ha recover --dead %[2]s", e.Server, e.Other)
 	}
 	return fmt.Sprintf("%s serves alone, and a change needs both directors, so nothing was changed; repair the network between %[1]s and %[2]s; "+
 		"or stop %[2]s, and run on %[1]s: ipvs-ha recover --dead %[2]s", e.Server, e.Other)

@@ -36,6 +36,7 @@ func TestPairChangesAlone(t *testing.T) {
 		p.awaitEcho(p.near, "10.9.0.120")
 		b.awaitWords("status", "changes are accepted, and are on one disk only until "+a.name+" returns")
 		b.replies("vip add 10.9.0.130 --group web", 1, "every director must confirm")
+		b.replies("vip add 10.9.0.130 --group web", 1, "or run ipvs-ha recover --dead ")
 		a.start()
 		a.awaitAnswer(0, "", "status", "--check")
 		a.replies("get --stale", 0, added)

@@ -40,7 +40,7 @@ the agent restarts, and misses no events. With -o json it prints one event per l
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var err error
 			if query.Since, err = api.ParsePosition(since); err != nil {
-				return usagef("--since %w", err)
+				return usagef("--since %w; to find a time, search the output of ipvs-ha events --limit 2000", err)
 			}
 			if follow && cmd.Flags().Changed("limit") {
 				return usagef("--limit has no effect with --follow; use --since")

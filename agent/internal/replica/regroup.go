@@ -142,7 +142,7 @@ func (r *Replica) checkDirectors(ctx context.Context, before, after fsm.State) s
 	}
 	var lines []string
 	for _, s := range r.askPlaced(ctx, before, askLimit(ctx)) {
-		lines = append(lines, fmt.Sprintf("%s does not answer (%s): bring it back, or run ipvs-ha members remove %[1]s", s.Name, s.reason))
+		lines = append(lines, fmt.Sprintf("%s does not answer (%s): bring it back, or run %s", s.Name, s.reason, reply.GoOnWithout(r.node.State(), s.Name)))
 	}
 	if len(lines) == 0 {
 		return ""

@@ -44,7 +44,7 @@ func Alone(state cluster.State) *Lone {
 		l.Why, l.Remedy = p.PeerName+" has stopped cleanly", "start the agent on "+p.PeerName+"; if it runs, repair the network"
 	case !p.HearsPeer:
 		l.Why = p.PeerName + " does not answer on any path"
-		l.Remedy = fmt.Sprintf("start the agent on %[1]s, or repair the network; if %[1]s is lost for good, run on %[2]s: ipvs-ha recover --dead %[1]s", p.PeerName, self)
+		l.Remedy = fmt.Sprintf("start the agent on %[1]s, or repair the network; if %[1]s is off and a change cannot wait, run on %[2]s: ipvs-ha recover --dead %[1]s", p.PeerName, self)
 	case p.PeerLacksAddress:
 		l.Why, l.Remedy = p.PeerName+" has lost the address of its cluster.address", "on "+p.PeerName+", "+RestoreAddress
 	case p.LacksAddress:
@@ -83,4 +83,13 @@ var ErrNoContact = errors.New("it cannot be reached on the cluster port")
 func NoContact(state cluster.State, m cluster.Member) bool {
 	p := state.Pair
 	return m.ID == p.Peer && (p.Alone || p.PeerAlone) && (!PeerAnswers(state) || !p.HeardByPeer)
+}
+
+// GoOnWithout returns the command after which the cluster no longer waits for a member. In a pair, "members remove"
+// would need the peer's vote, or keep it from coming back.
+func GoOnWithout(state cluster.State, member string) string {
+	if state.Pair.Peer != "" {
+		return "ipvs-ha recover --dead " + member
+	}
+	return "ipvs-ha members remove " + member
 }

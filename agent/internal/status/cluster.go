@@ -204,7 +204,7 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 		return []api.Fault{f}
 	case n.State == api.StateUnreachable && n.Drained && !v.isElsewhere(m):
 		f := reply.Fault(fault.Unreachable, "drained by the operator, and cannot be reached")
-		f.Severity, f.Blocks, f.Remedy = api.Note, true, "when the work is done, start its agent, then: ipvs-ha undrain NODE"
+		f.Severity, f.Blocks, f.Remedy = api.Note, true, "when it is back, and unless ipvs-ha turn has drained it: ipvs-ha undrain NODE"
 		return []api.Fault{f}
 	case n.State == api.StateUnreachable:
 		f := reply.Fault(fault.Unreachable, "cannot be reached")

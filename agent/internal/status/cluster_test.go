@@ -158,7 +158,7 @@ note: d3: drained by the operator`},
 			v.nodes[2].Drained = true
 			return v
 		}(), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
-note: d3: drained by the operator, and cannot be reached; when the work is done, start its agent, then: ipvs-ha undrain d3`},
+note: d3: drained by the operator, and cannot be reached; when it is back, and unless ipvs-ha turn has drained it: ipvs-ha undrain d3`},
 		{"standbys without ip_vs", cast("d1", "d2", "d3").suffer(noIPVS, "d2", "d3"), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
 attention: d2, d3: the kernel has no IPVS; run modprobe ip_vs`},
 		{"nobody has ip_vs", cast("d1", "d2", "d3").suffer(noIPVS, "d1", "d2", "d3"), 1, "lb: NOBODY SERVES: d1, d2, d3: the kernel has no IPVS; run modprobe ip_vs"},

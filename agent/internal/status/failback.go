@@ -22,7 +22,7 @@ func pendingFailback(f cluster.Failback, replicated fsm.State, now time.Time) []
 		note.Remedy = cmp.Or(f.Remedy, "repair that")
 		return []api.Fault{note}
 	}
-	when := fmt.Sprintf("once it has been eligible, and has known the connections, for %v", f.After)
+	when := fmt.Sprintf("once it has been ready to take over for %v", f.After)
 	if !f.Due.IsZero() {
 		when = fmt.Sprint("in ", max(f.Due.Sub(now).Round(time.Second), time.Second))
 	}

@@ -2,7 +2,6 @@ package status
 
 import (
 	"cmp"
-	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -129,11 +128,8 @@ func (r *review) withdraw(cause api.Fault) {
 
 // waitsFor returns the fault of addresses whose change of groups these directors have not confirmed.
 func waitsFor(names []string, why string, state cluster.State) api.Fault {
-	f, remove := reply.Fault(fault.VIPRegrouping, "a change of groups waits for "+shorten.SomeOf(names)+", which "+why), "members remove"
-	if state.Pair.Peer != "" {
-		remove = "recover --dead"
-	}
-	f.Severity, f.Remedy = api.Attention, fmt.Sprintf("start the agent there, or repair its faults or the network; if it is lost for good: ipvs-ha %s %s", remove, names[0])
+	f := reply.Fault(fault.VIPRegrouping, "a change of groups waits for "+shorten.SomeOf(names)+", which "+why)
+	f.Severity, f.Remedy = api.Attention, "start the agent there, or repair its faults or the network; if it is lost for good: "+reply.GoOnWithout(state, names[0])
 	return f
 }
 

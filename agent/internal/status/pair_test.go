@@ -46,7 +46,7 @@ note: d1: the heartbeats have just begun, and not all paths have been heard yet`
 attention: cluster.pair has no effect; set cluster.pair on two directors, or on none, and restart their agents
 note: not highly available: with two voters the loss of either ends changes and failover; add a director or a witness, or set cluster.pair on two directors`},
 		"alone": {cast("d1", "d2").lose("d2").paired(cluster.PairState{Alone: true, Paths: broken}), `lb: d1 serves alone: d2 does not answer on any path
-attention: d1 serves alone: d2 does not answer on any path; changes are refused; start the agent on d2, or repair the network; if d2 is lost for good, run on d1: ipvs-ha recover --dead d2
+attention: d1 serves alone: d2 does not answer on any path; changes are refused; start the agent on d2, or repair the network; if d2 is off and a change cannot wait, run on d1: ipvs-ha recover --dead d2
 attention: d2: cannot be reached; start the agent there, or repair the network`},
 		"an unheard standby": {
 			cast("d2", "d1").lose("d2").headless().paired(cluster.PairState{PeerAlone: true, PeerServes: true, HearsPeer: true}),

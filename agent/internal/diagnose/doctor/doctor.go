@@ -207,7 +207,7 @@ func (e *exam) askAgent(ctx context.Context, client *api.Client) (l findings) {
 		l.unchecked("", "you may not use the agent's socket "+e.Socket, asRoot)
 		return l
 	case err != nil && e.unstarted:
-		l.beyond("", "the agent has not been started yet", "run systemctl enable --now ipvs-ha on each node, and then doctor again")
+		l.beyond("", "the agent has not been started yet", "run systemctl enable --now ipvs-ha on each node, and then doctor again; if it does not start, see: journalctl -u ipvs-ha")
 		return l
 	case err != nil && e.cfg == nil:
 		l.unchecked("", "no agent answers at "+e.Socket, "")
