@@ -3,6 +3,7 @@ package events
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -88,25 +89,25 @@ type gapWatch struct {
 	looked time.Time
 	since  map[string]time.Time // by group: earlier gaps concerned no client, or an earlier run
 	own    int                  // the position of this node's last event
-	done   int                  // the number of events when nothing was left to do
+	done   map[*Log]int         // that of each current log when nothing was left to do
 }
 
 // record follows an update of the copies that began at now.
 func (w *gapWatch) record(c *Collector, now time.Time) {
 	_, w.own = c.events.since(w.own)
-	since, count := map[string]time.Time{}, w.own
+	since, positions := map[string]time.Time{}, map[*Log]int{c.events: w.own}
 	for _, g := range c.Groups() {
 		since[g] = cmp.Or(w.since[g], w.looked)
 	}
 	for _, kept := range c.copies.Range {
 		if kept := kept.(*Log); kept.current.Load() {
-			count += kept.newest
+			positions[kept] = kept.newest
 		}
 	}
-	if w.since, w.looked = since, now; count == w.done {
+	if w.since, w.looked = since, now; maps.Equal(positions, w.done) {
 		return
 	}
-	w.done = count
+	w.done = positions
 	rows, told := c.timeline(nil)
 	found := Outages{}
 	for g := range since {
@@ -124,7 +125,7 @@ func (w *gapWatch) record(c *Collector, now time.Time) {
 			case p.State != api.PeriodNobody || author == len(rows[g]) || rows[g][author].Node != c.events.node || due.Before(since[g]):
 			case !p.End.IsZero() && rows[g][author].Start.After(p.End): // the group was deleted, and has come back
 			case due.After(now): // the copies are older
-				w.done = 0
+				w.done = nil
 			case lacks(api.EventOutageEnded, cmp.Or(p.End, now)):
 				if lacks(api.EventOutage, p.Start) {
 					found.Add(g, Outage{Start: p.Start, Cause: p.Cause})

@@ -63,6 +63,36 @@ func TestGapsGetEventsOnce(t *testing.T) {
 	}
 }
 
+// The copy of a lost owner stops counting while its successor adds events, so their total may not change.
+func TestLostOwnerGetsEventsAfterAnyHistory(t *testing.T) {
+	for history := range 4 {
+		log := slog.New(slog.DiscardHandler)
+		own, peer := NewLog("d1", nil, log), &mortalPeer{events: NewLog("d2", nil, log)}
+		collector, gaps := NewCollector(peer, own), gapWatch{looked: time.Unix(1, 0)}
+		collector.Groups = func() []string { return []string{"a"} }
+		look := func(second int64) {
+			collector.updateCopies(t.Context())
+			gaps.record(collector, time.Unix(second, 0))
+		}
+		serving := api.Event{Kind: Serving, Time: time.Unix(5, 0), Groups: []string{"a"}, OneOwner: true}
+		peer.events.Add(serving)
+		for range history {
+			peer.events.Add(api.Event{Kind: Reloaded, Time: time.Unix(6, 0)})
+		}
+		look(10)
+
+		peer.down.Store(true)
+		serving.Time, serving.Former, serving.Since = time.Unix(20, 0), "d2", time.Unix(15, 0)
+		own.Add(api.Event{Kind: Alone, Time: serving.Time})
+		own.Add(serving)
+		_, before := own.Since(0)
+		look(21)
+		if added, _ := own.Since(before); len(added) != 2 || added[0].Kind != api.EventOutage || added[1].Kind != api.EventOutageEnded {
+			t.Errorf("after %d more events of the owner: %+v, want the start and the end of an outage", history, added)
+		}
+	}
+}
+
 func TestOutageEndsAfterAClockStep(t *testing.T) {
 	start := time.Unix(100, 0)
 	if e := (Outages{{Start: start, End: time.Unix(50, 0)}: {"a"}}).events("d1")[0]; !e.Time.After(start) {
