@@ -59,6 +59,7 @@ type Period struct {
 type stint struct {
 	Period
 	term  uint64
+	ended ending
 	heir  string    // to whom it handed over; empty: its end was not planned
 	freed time.Time // by then the predecessor had stopped serving
 
@@ -72,11 +73,17 @@ type stint struct {
 	removed time.Time // when the group left the table
 }
 
+// An ending says how the end of a stint is known.
+type ending int
+
 const (
-	unrecordedEnd = "the agent recorded no end: it was killed, or its host went down"
-	unheardEnd    = "its later events are missing"
-	silentEnd     = " stopped answering" // after the node's name
+	recordedEnd   ending = iota // from an event of its node, if it has ended at all
+	unrecordedEnd               // its node has started, or begun to serve, again
+	unheardEnd                  // its node does not answer
+	lostEnd                     // its successor has stopped hearing it
 )
+
+const stoppedAnswering = " stopped answering" // after the node's name
 
 // TimelineOf derives the timeline from all events, and from the present status.
 func TimelineOf(events Events, status Status, now time.Time) Timeline {
@@ -134,7 +141,7 @@ func endSilent(stints []stint, silent []SilentNode, nodes []NodeStatus, owners m
 		if at := slices.IndexFunc(nodes, func(n NodeStatus) bool { return n.Name == s.Node }); at >= 0 {
 			heard = now.Add(-time.Duration(nodes[at].AbsentSeconds) * time.Second)
 		}
-		stints[i].End, stints[i].EndCause = later(s.Start, heard), unheardEnd
+		stints[i].End, stints[i].ended, stints[i].EndCause = later(s.Start, heard), unheardEnd, "its later events are missing"
 	}
 }
 
@@ -180,12 +187,12 @@ func periodsOf(stints []stint, complete func(from, to time.Time) bool, terms boo
 			}
 		}
 		// The predecessor's events may be missing, or it may have been cut off without knowing.
-		if !s.lacked.IsZero() && (gap.State == "" && s.lacked.After(last.Start) || gap.State == PeriodUnknown && last.EndCause != unheardEnd) {
+		if !s.lacked.IsZero() && (gap.State == "" && s.lacked.After(last.Start) || gap.State == PeriodUnknown && last.ended != unheardEnd) {
 			start := later(s.lacked, later(last.Start, gap.Start))
 			if gap.End = start; gap.State != "" {
 				add(gap)
 			}
-			gap = Period{State: PeriodNobody, Start: start, End: s.Start, StartEstimated: true, Cause: cmp.Or(s.former, "the owner") + silentEnd}
+			gap = Period{State: PeriodNobody, Start: start, End: s.Start, StartEstimated: true, Cause: cmp.Or(s.former, "the owner") + stoppedAnswering}
 		}
 		add(gap)
 		if !s.failed || s.End.After(s.Start) {
@@ -208,15 +215,15 @@ func later(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, 
 
 // precede corrects the end of s by what its successor knows.
 func (s *stint) precede(next stint) {
-	silent, known := s.EndCause == unheardEnd, next.former == s.Node
-	unrecorded := silent || s.EndCause == unrecordedEnd
+	silent, known := s.ended == unheardEnd, next.former == s.Node
+	unrecorded := silent || s.ended == unrecordedEnd
 	switch heard := known && !next.heard.IsZero() && s.heir == "" && !s.failed && (silent || next.heard.Before(s.End)); {
 	case heard && unrecorded:
-		s.End, s.proof, s.EndEstimated, s.EndCause = next.Start, next.heard, true, s.Node+silentEnd
+		s.End, s.proof, s.EndEstimated, s.ended, s.EndCause = next.Start, next.heard, true, lostEnd, s.Node+stoppedAnswering
 	case heard && !s.End.After(next.Start): // a host that is cut off loses its clients before its lease
 		s.proof = later(next.heard, s.End.Add(-maxUnaware)) // the successor may have been away itself
 	case known && silent: // it was switched off before its last events were copied
-		s.End, s.heir, s.EndCause = later(s.Start, next.freed), next.Node, "handed over to "+next.Node
+		s.End, s.heir, s.ended, s.EndCause = later(s.Start, next.freed), next.Node, recordedEnd, "handed over to "+next.Node
 	case unrecorded && next.freed.Before(s.End):
 		s.End = later(s.Start, next.freed)
 	}
@@ -224,10 +231,10 @@ func (s *stint) precede(next stint) {
 
 // gapAfter returns the period from the end of s to end. certain says that no unknown director served in it.
 func gapAfter(s stint, end time.Time, certain bool) Period {
-	if s.EndCause == unheardEnd {
+	if s.ended == unheardEnd {
 		return Period{State: PeriodUnknown, Start: s.End, End: end, Cause: s.Node + " no longer answers, so it is not known how long it went on serving"}
 	}
-	if s.failed && (certain || s.owns) || s.EndCause == s.Node+silentEnd {
+	if s.failed && (certain || s.owns) || s.ended == lostEnd {
 		return Period{State: PeriodNobody, Start: s.End, End: end, StartEstimated: true, Cause: s.EndCause}
 	}
 	if !certain {
@@ -240,7 +247,7 @@ func gapAfter(s stint, end time.Time, certain bool) Period {
 func stintsOf(events []Event) (list []stint) {
 	type key struct{ node, group string }
 	open := map[key]int{} // the newest stint of each owner
-	end := func(k key, at time.Time, cause string, e Event) {
+	end := func(k key, at time.Time, how ending, e Event) {
 		i, ok := open[k]
 		if !ok {
 			return
@@ -252,8 +259,12 @@ func stintsOf(events []Event) (list []stint) {
 		if e.Kind == GroupWithdrawn && e.From == "" && e.To == "" { // no lease has ended
 			s.removed = at
 		}
-		if s.End.IsZero() {
-			s.End, s.EndCause, s.EndEstimated, s.heir, s.proof, s.failed = at, cause, cause == unrecordedEnd, e.To, e.Since, s.owns
+		if !s.End.IsZero() {
+			return
+		}
+		s.End, s.ended, s.EndCause, s.heir, s.proof, s.failed = at, how, e.Cause, e.To, e.Since, s.owns
+		if how == unrecordedEnd {
+			s.EndEstimated, s.EndCause = true, "the agent recorded no end: it was killed, or its host went down"
 		}
 	}
 	for _, e := range events {
@@ -275,7 +286,7 @@ func stintsOf(events []Event) (list []stint) {
 			k := key{e.Node, g}
 			switch e.Kind {
 			case StateStandby, GroupReserve, GroupWithdrawn, EventOutage:
-				end(k, e.Time, e.Cause, e)
+				end(k, e.Time, recordedEnd, e)
 			case StateActive, GroupServing, EventOutageEnded:
 				if i, ok := open[k]; ok && e.Kind == EventOutageEnded && list[i].Start.Equal(e.Time) { // a takeover has ended it
 					list[i].lacked = e.Since
