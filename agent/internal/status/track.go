@@ -99,7 +99,10 @@ func (r *Reporter) Listening(own api.NodeStatus) []api.Fault {
 		runs := func(t api.Tracked) bool {
 			return isProgram(t) && t.State == api.TrackedPassing && t.Concerns(slots.Name(slots.Home(a)))
 		}
-		if at := r.sockets.Elsewhere(a, uint16(c.Port), uint16(c.GossipPort), r.cfg.API.Listen.Port(), r.cfg.API.Metrics.Port()); at.IsValid() && slices.ContainsFunc(own.Track, runs) {
+		if !slices.ContainsFunc(own.Track, runs) {
+			continue
+		}
+		if at := r.sockets.Elsewhere(a, uint16(c.Port), uint16(c.GossipPort), r.cfg.API.Listen.Port(), r.cfg.API.Metrics.Port()); at.IsValid() {
 			if count++; count == 1 {
 				f.Address, f.Message = a, fmt.Sprintf("a program listens on %s, but not on the VIP %s", at, a)
 			}
