@@ -161,7 +161,7 @@ func TestConfigRefuses(t *testing.T) {
 		{"join port", "cluster: {name: lb, address: 10.9.0.11, join: [\"10.9.0.12:70000\"]}", "cluster.join[0]: \"10.9.0.12:70000\" is not ADDRESS:PORT or [IPv6]:PORT: port \"70000\" is not a number from 0 to 65535"},
 		{"join a mapping", "cluster: {name: lb, address: 10.9.0.11, join: {a: b}}", "cluster.join: want a list, not a mapping"},
 		{"two voters", "cluster: {name: lb, address: 10.9.0.11, expect: 2}", "start a third node with role: witness"},
-		{"hold of three", "cluster: {name: lb, address: 10.9.0.11, expect: 3, on_quorum_loss: hold}", "cluster.on_quorum_loss: hold needs exactly two voters, but cluster.expect is 3"},
+		{"hold of three", "cluster: {name: lb, address: 10.9.0.11, expect: 3, on_quorum_loss: hold}", "cluster.on_quorum_loss: hold needs exactly two voting nodes, but cluster.expect is 3"},
 		{"hold of a witness", "cluster: {name: lb, address: 10.9.0.11, join: [10.9.0.12], on_quorum_loss: hold}\nrole: witness", "cluster.on_quorum_loss: hold is for directors"},
 		{"hold on", "cluster: {name: lb, address: 10.9.0.11, expect: 1, on_quorum_loss: keep}", "cluster.on_quorum_loss: \"keep\" is not one of [release hold]"},
 		{"witness alone", minimal + "role: witness", "cluster.expect: is 1, but a cluster needs a director"},

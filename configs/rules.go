@@ -53,7 +53,7 @@ func (c *Config) check(f *file) {
 		case c.Role == Witness:
 			f.failf("cluster.on_quorum_loss", "hold is for directors: a witness has no virtual addresses")
 		case c.Cluster.Expect > 2:
-			f.failf("cluster.on_quorum_loss", "hold needs exactly two voters, but cluster.expect is %d: the other nodes choose a new active director, so a director without a majority must release", c.Cluster.Expect)
+			f.failf("cluster.on_quorum_loss", "hold needs exactly two voting nodes, but cluster.expect is %d: the other nodes choose a new active director, so a director without a majority must release", c.Cluster.Expect)
 		}
 	}
 	if t := c.Cluster.Timings(); t.Stretch != 0 && t.Stretch < t.Lease {

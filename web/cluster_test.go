@@ -101,7 +101,7 @@ func (c *cluster) lose(node string) {
 	}
 	c.status.Faults = append(slices.Clone(c.status.Faults), api.Fault{
 		Code: "unreachable", Severity: api.Attention, Nodes: []string{node},
-		Message: "cannot be reached; with 2 of 3 voters left, losing one more stops traffic and blocks changes", Remedy: "start the agent there, or repair the network",
+		Message: "cannot be reached; with 2 of 3 voting nodes left, losing one more stops traffic and blocks changes", Remedy: "start the agent there, or repair the network",
 	})
 }
 

@@ -100,7 +100,7 @@ func (v view) serving() *api.Serving {
 		} else if s == nil && active && n.State == api.StateUnreachable && n.Role == api.RoleDirector && (v.state.Members[i].Reachable || v.state.Members[i].Blocked) {
 			s = &api.Serving{Node: n.Name, Cause: "no status report in time, so this is not certain"}
 		} else if active && n.State == api.StateUnreachable && v.afar() {
-			s = &api.Serving{Node: n.Name, Cause: "heard only through another voter, so this is not certain"}
+			s = &api.Serving{Node: n.Name, Cause: "heard only through another node, so this is not certain"}
 		}
 		if s != nil && (found == nil || active) {
 			found = s
@@ -144,7 +144,7 @@ func (v view) leaderless() []api.Fault {
 		f = reply.Fault(fault.CutOff, fmt.Sprintf("cannot be reached from %s; if they are running, they may be serving without it", v.node))
 		f.Nodes = missing
 	case 2*len(missing) == voters:
-		f = reply.Fault(fault.NoMajority, fmt.Sprintf("cannot be reached; without a majority of the %d voters no director may serve, and changes are refused", voters))
+		f = reply.Fault(fault.NoMajority, fmt.Sprintf("cannot be reached; without a majority of the %d voting nodes no director may serve, and changes are refused", voters))
 		f.Nodes = missing
 	default:
 		f = reply.Fault(fault.Election, "the nodes are choosing a director")
@@ -226,7 +226,7 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 			if !v.needsMajority() {
 				loss = "blocks changes and leaves the groups to the reserves"
 			}
-			f.Message += fmt.Sprintf("; with %d of %d voters left, losing one more %s", voters-len(missing), voters, loss)
+			f.Message += fmt.Sprintf("; with %d of %d voting nodes left, losing one more %s", voters-len(missing), voters, loss)
 		}
 		return []api.Fault{f}
 	}
@@ -316,13 +316,13 @@ func (v view) clusterFaults() (list []api.Fault) {
 	case directors == 1:
 		add(fault.OneDirector, "not highly available: there is one director")
 	case voters == 2 && !paired:
-		add(fault.TwoVoters, "not highly available: with two voters the loss of either ends changes and failover")
+		add(fault.TwoVoters, "not highly available: with two voting nodes the loss of either ends changes and failover")
 		if v.state.Pair.Wanted && v.state.Pair.Obstacle == "" {
 			list[len(list)-1].Remedy = "the two become a pair once they have met, if both have cluster.pair"
 		}
 	}
 	if v.hold && (voters > 2 || voters == 2 && witnesses > 0) {
-		add(fault.HoldIgnored, "cluster.on_quorum_loss: hold is ignored: it needs exactly two voters, both directors, but %d of the %d voters are witnesses", witnesses, voters)
+		add(fault.HoldIgnored, "cluster.on_quorum_loss: hold is ignored: it needs exactly two voting nodes, both directors, but %d of the %d are witnesses", witnesses, voters)
 	}
 	if v.state.Waiting != "" && v.state.Leader != "" { // without a leader, the outage says so
 		add(fault.NotJoined, "%s is not in the cluster: %s", v.node, v.state.Waiting)

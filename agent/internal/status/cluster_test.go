@@ -127,18 +127,18 @@ func TestJudge(t *testing.T) {
 attention: d2 runs an older release, which ignores some of the changes: its table may be wrong; upgrade it; the members then compare their tables`},
 		{"an empty table is no fault", cast("d1", "d2", "d3"), 0, "lb: nothing to serve: the table is empty; d1 is ready"},
 		{"a pair", cast("d1", "d2"), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
-note: not highly available: with two voters the loss of either ends changes and failover; add a director or a witness, or set cluster.pair on two directors`},
+note: not highly available: with two voting nodes the loss of either ends changes and failover; add a director or a witness, or set cluster.pair on two directors`},
 		{"one director", cast("d1"), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
 note: not highly available: there is one director; add a second one, and a witness or cluster.pair`},
 		{"one of three lost", cast("d1", "d2", "d3").lose("d3"), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
-attention: d3: cannot be reached; with 2 of 3 voters left, losing one more stops traffic and blocks changes; start the agent there, or repair the network`},
+attention: d3: cannot be reached; with 2 of 3 voting nodes left, losing one more stops traffic and blocks changes; start the agent there, or repair the network`},
 		{"the leader's port is blocked", func() view {
 			v := cast("d2", "d1", "d3").lose("d2")
 			v.state.Members[0].Blocked, v.state.Members[0].Address, v.state.Members[0].ID = true, "10.9.0.12:7400", "1b22"
 			return v
 		}(), 1, `lb: d2 serves: no status report in time, so this is not certain
 attention: d2: connections from d1 to 10.9.0.12:7400 are blocked, but the other direction works; on d2, allow incoming TCP and UDP to port 7400
-attention: d2: cannot be reached; with 2 of 3 voters left, losing one more stops traffic and blocks changes`},
+attention: d2: cannot be reached; with 2 of 3 voting nodes left, losing one more stops traffic and blocks changes`},
 		{"the own port is blocked", func() view {
 			v := cast("d1", "d2", "d3")
 			v.gossipPort, v.state.Members[0].Address, v.state.Members[1].BlockedHere, v.state.Members[2].BlockedHere = 7401, "10.9.0.11:7400", true, true
@@ -167,19 +167,19 @@ attention: d2, d3: the kernel has no IPVS; run modprobe ip_vs`},
 		{"two of three lost", cast("d1", "d2", "d3").lose("d2", "d3").headless(), 1, "lb: NOBODY SERVES as far as this node can see: " +
 			"d2, d3 cannot be reached from d1; if they are running, they may be serving without it; start the agent there, or repair the network; when a majority is lost for good, see: ipvs-ha recover --help"},
 		{"one of two lost", cast("d1", "d2").lose("d2").headless(), 1, "lb: NOBODY SERVES: " +
-			"d2 cannot be reached; without a majority of the 2 voters no director may serve, and changes are refused; start the agent there, or repair the network; when a majority is lost for good, see: ipvs-ha recover --help\n" +
-			"note: not highly available: with two voters the loss of either ends changes and failover; add a director or a witness, or set cluster.pair on two directors"},
+			"d2 cannot be reached; without a majority of the 2 voting nodes no director may serve, and changes are refused; start the agent there, or repair the network; when a majority is lost for good, see: ipvs-ha recover --help\n" +
+			"note: not highly available: with two voting nodes the loss of either ends changes and failover; add a director or a witness, or set cluster.pair on two directors"},
 		{"one that holds without a quorum, and without ip_vs", cast("d1", "d2").suffer(noIPVS, "d1").lose("d2").headless().holding(), 1, `lb: NOBODY SERVES: on d1, the kernel has no IPVS; run modprobe ip_vs
 attention: d1 serves the VIPs without a quorum (cluster.on_quorum_loss): changes are refused, and the loss of d1 ends service; bring the other director back
 attention: d2: cannot be reached; start the agent there, or repair the network
-note: not highly available: with two voters the loss of either ends changes and failover; add a director or a witness, or set cluster.pair on two directors`},
+note: not highly available: with two voting nodes the loss of either ends changes and failover; add a director or a witness, or set cluster.pair on two directors`},
 		{"an election", cast("d1", "d2", "d3").headless(), 1, "lb: NOBODY SERVES: the nodes are choosing a director; check again in a moment"},
 		{"witnesses only", cast("w1", "w2", "w3", "d1", "d2").lose("d1", "d2"), 1, "lb: NOBODY SERVES: d1, d2 cannot be reached; start the agent there, or repair the network"},
 		{"a witness leads for a moment", cast("w1", "d1", "d2"), 1, "lb: NOBODY SERVES: a director is taking over; check again in a moment"},
 		{"not in a cluster", view{node: "d1", state: cluster.State{Waiting: "1 of 3 nodes are reachable"}, nodes: []api.NodeStatus{{Name: "d1", Role: api.RoleDirector, State: api.StateStandby}}}, 0, "lb: NOBODY SERVES as far as this node can see: d1 is not in a cluster yet\nattention: 1 of 3 nodes are reachable"},
 		{"recovered elsewhere", cast("d2", "d3", "d1").lose("d3").meet("10.9.0.13"), 1, `lb: d2 has been serving for 4 min: succeeded d9, whose lease ended
 attention: another cluster of the same name runs at 10.9.0.13, and both may serve the VIPs; stop the agents of the cluster that you do not want, run ipvsadm -C there, and delete their data directories
-attention: d3: is in another cluster; with 2 of 3 voters left, losing one more stops traffic and blocks changes`},
+attention: d3: is in another cluster; with 2 of 3 voting nodes left, losing one more stops traffic and blocks changes`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if diff := cmp.Diff(tt.want, told(tt.view, tt.services)); diff != "" {

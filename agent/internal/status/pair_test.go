@@ -44,7 +44,7 @@ note: d1: heartbeat path router: silent; if you can, let the gateway route UDP t
 note: d1: the heartbeats have just begun, and not all paths have been heard yet`},
 		"one key": {oneKey, healthy + `
 attention: cluster.pair has no effect; set cluster.pair on two directors, or on none, and restart their agents
-note: not highly available: with two voters the loss of either ends changes and failover; add a director or a witness, or set cluster.pair on two directors`},
+note: not highly available: with two voting nodes the loss of either ends changes and failover; add a director or a witness, or set cluster.pair on two directors`},
 		"alone": {cast("d1", "d2").lose("d2").paired(cluster.PairState{Alone: true, Paths: broken}), `lb: d1 serves alone: d2 does not answer on any path
 attention: d1 serves alone: d2 does not answer on any path; changes are refused; start the agent on d2, or repair the network; if d2 is off and a change cannot wait, run on d1: ipvs-ha recover --dead d2
 attention: d2: cannot be reached; start the agent there, or repair the network`},
