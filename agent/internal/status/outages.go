@@ -6,15 +6,16 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/track"
 )
 
 const (
 	outageSettle   = time.Second      // of service before an outage has ended: a program in a crash loop has only one
+	verdictDelay   = time.Second      // until a verdict has reached all directors
 	isolationDelay = 10 * time.Second // the longest that a director takes to notice that it has lost its network
 )
 
@@ -34,13 +35,18 @@ func (r *Reporter) GroupsInUse() (names []string) {
 // outages without an owner.
 func (r *Reporter) ReportOutages(ctx context.Context, log *events.Log, to *events.Collector, tracker *track.Tracker) error {
 	owned, position, looked := outageWatch{}, log.Former(), time.Now()
+	var servers serverWatch
 	for ctx.Err() == nil {
 		added, changed, now := log.Added(), tracker.Changed(), time.Now()
 		fresh, newest := log.Since(position)
 		var poll <-chan time.Time
 		if owned.follow(fresh); len(owned) > 0 {
-			to.RecordOutages(owned.look(r.losses(owned, tracker, looked), time.Now()))
+			state := r.replica.State()
+			bereft := servers.look(state.Table(), r.director.Sample(state, false).Effective, looked)
+			to.RecordOutages(owned.look(r.losses(owned, tracker, looked, bereft), time.Now()))
 			poll = time.After(quiet.UntilBeat(faultPoll))
+		} else {
+			servers = serverWatch{}
 		}
 		position, looked = newest, now
 		select {
@@ -54,12 +60,13 @@ func (r *Reporter) ReportOutages(ctx context.Context, log *events.Log, to *event
 }
 
 // losses returns the groups whose clients would get nothing from this director. A new fault was not there at looked.
-func (r *Reporter) losses(owned outageWatch, tracker *track.Tracker, looked time.Time) map[string]events.Outage {
+// Since bereft, unless that is zero, no service has had enough real servers.
+func (r *Reporter) losses(owned outageWatch, tracker *track.Tracker, looked, bereft time.Time) map[string]events.Outage {
 	var own api.NodeStatus
 	state, replicated, found := r.node.State(), r.replica.State(), map[string]events.Outage{}
 	r.director.Report(&own, state)
 	own.Track = nil
-	failing := reply.HasFault(own.Faults, fault.NoHealthyServer) || reply.HasFault(own.Faults, fault.FewHealthyServers)
+	failing := !bereft.IsZero()
 	for _, s := range tracker.States(r.cfg.Cluster.Address) {
 		if t := (api.Tracked{Kind: s.Kind, Groups: s.Groups, Cause: s.Failing}); !s.Optional {
 			if s.Failing != "" { // also while it has no current result
@@ -68,10 +75,9 @@ func (r *Reporter) losses(owned outageWatch, tracker *track.Tracker, looked time
 			own.Track = append(own.Track, t)
 		}
 	}
-	all := review{findings: &findings{faults: own.Faults}}
+	var table outline
 	if failing { // the view takes long for a large table
-		all.view = r.view(state, replicated, nil)
-		all.judgeServices()
+		table = r.view(state, replicated, nil).table
 	}
 	for g := range owned {
 		lose := func(start time.Time, cause string) {
@@ -79,12 +85,15 @@ func (r *Reporter) losses(owned outageWatch, tracker *track.Tracker, looked time
 				found[g] = events.Outage{Start: start, Cause: "on " + r.cfg.Node + ", " + cause}
 			}
 		}
-		n, services := own.For(g), all.table.owned[g].services
+		n, services := own.For(g), table.owned[g].services
 		if g == api.DefaultGroup {
-			services = all.table.services - all.table.grouped
+			services = table.services - table.grouped
 		}
 		if t := deadProgram(n, services); t != nil {
 			lose(tracker.FailingSince(t.Cause), t.Cause)
+		}
+		if services > 0 && !bereft.IsZero() {
+			lose(bereft, "no service has enough healthy real servers")
 		}
 		for _, f := range n.Faults {
 			switch code := fault.Code(f.Code); {
@@ -92,15 +101,46 @@ func (r *Reporter) losses(owned outageWatch, tracker *track.Tracker, looked time
 				lose(looked.Add(-code.Rule().AlertAfter.Active), f.Cause())
 			case code == fault.VIPIsolated && (!n.Eligible || gatewayLost(state.Isolated, n.Faults)):
 				lose(looked.Add(-isolationDelay), f.Cause())
-			case f.Severity == api.Outage && services > 0: // no service has a healthy server left
-				for _, c := range replicated.Table().Checks() {
-					c = c.WithDefaults()
-					lose(looked.Add(-time.Duration(c.Fall)*time.Duration(max(c.Interval, c.Retry)+c.Timeout)), f.Reason)
-				}
 			}
 		}
 	}
 	return found
+}
+
+// A serverWatch follows whether the health checks have left no service with enough real servers. It reads the verdicts,
+// because only the active director has a fault for that.
+type serverWatch struct{ enough time.Time } // the last look before the lack; zero: there is none
+
+// look returns the earliest time at which the servers may have failed, or zero. looked is the time of the previous call.
+// A lack must outlast verdictDelay, so that new servers have had their first check.
+func (w *serverWatch) look(table ipvs.Table, effective ipvs.Effective, looked time.Time) time.Time {
+	if !lacksServers(table, effective) {
+		w.enough = time.Time{}
+		return time.Time{}
+	}
+	if w.enough = cmp.Or(w.enough, looked); looked.Sub(w.enough) < verdictDelay {
+		return time.Time{}
+	}
+	detection := func(c ipvs.Check) time.Duration {
+		c = c.WithDefaults()
+		return time.Duration(c.Fall) * time.Duration(max(c.Interval, c.Retry)+c.Timeout)
+	}
+	longest := detection(ipvs.Check{}) // of the built-in checks
+	for _, c := range table.Checks() {
+		longest = max(longest, detection(c))
+	}
+	return w.enough.Add(-longest - verdictDelay)
+}
+
+// lacksServers reports whether no service works, and health checks are a reason for that.
+func lacksServers(table ipvs.Table, effective ipvs.Effective) (lacks bool) {
+	for s := range table.Services() {
+		if !isClosed(s, effective) && !ignoresChecks(s, effective) {
+			return false
+		}
+		lacks = lacks || s.Standing(effective.Verdicts().Of(s.Key), effective.Drains()).Servers > 0
+	}
+	return lacks
 }
 
 // An outageWatch has the groups that this director serves, according to its events.

@@ -9,7 +9,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
-	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
 	"github.com/ipvs-ha/ipvs-ha/track"
@@ -50,13 +49,10 @@ func TestLongDrainIsANote(t *testing.T) {
 	}
 }
 
-// bereft is a director whose real servers all fail their checks.
+// bereft is a director whose real servers all fail their checks. It is not the active one, and so has no fault.
 type bereft struct{}
 
-func (bereft) Report(status *api.NodeStatus, _ cluster.State) bool {
-	status.Faults = []api.Fault{newFault(fault.NoHealthyServer, "the only server fails its checks")}
-	return true
-}
+func (bereft) Report(*api.NodeStatus, cluster.State) bool { return false }
 
 func (bereft) Sample(state fsm.State, _ bool) *metrics.Director {
 	effective := state.Effective()
@@ -70,9 +66,18 @@ func TestNoRealServerLeftIsAnOutage(t *testing.T) {
 	for vip, want := range map[string]bool{"true": true, "false": false} {
 		node, looked := nodetest.New(func(string, string, []byte) ([]byte, error) { return []byte("{}"), nil }), time.Now()
 		node.Elect("d1", "d1")
-		node.Apply(t, `{checks: {tcp: {tcp: {}}}, services: [{service: "tcp://10.9.0.100:80", vip: `+vip+`, checks: [tcp], destinations: ["10.9.0.21:80"]}]}`)
+		node.Apply(t, `{services: [{service: "tcp://10.9.0.100:80", vip: `+vip+`, checks: [tcp], destinations: ["10.9.0.21:80"]}]}`)
 		r := New(Config{Node: node, Director: bereft{}, Replica: node.Replica})
-		if o, lost := r.losses(outageWatch{api.DefaultGroup: {}}, track.New(track.Config{}), looked)[api.DefaultGroup]; lost != want || !o.Start.Before(looked) {
+		state, servers := node.Replica.State(), serverWatch{}
+		dead := bereft{}.Sample(state, false).Effective
+		if since := servers.look(state.Table(), dead, looked); !since.IsZero() {
+			t.Errorf("an outage since %v, while the first checks may be running", since)
+		}
+		since := servers.look(state.Table(), dead, looked.Add(verdictDelay))
+		if since := servers.look(state.Table(), state.Effective(), looked.Add(2*verdictDelay)); !since.IsZero() {
+			t.Errorf("an outage since %v, with a healthy server", since)
+		}
+		if o, lost := r.losses(outageWatch{api.DefaultGroup: {}}, track.New(track.Config{}), looked, since)[api.DefaultGroup]; lost != want || !o.Start.Before(looked.Add(-verdictDelay)) {
 			t.Errorf("vip: %s: %+v, want an outage: %t", vip, o, want)
 		}
 	}

@@ -74,14 +74,13 @@ func outlineOf(table ipvs.Table, effective ipvs.Effective, settled ipvs.Table, r
 			services[g.Name]++
 		}
 		served = append(served, s.SNAT.Addresses()...)
-		if len(s.Destinations) == 0 {
+		switch {
+		case len(s.Destinations) == 0:
 			o.empty.add(s)
-		} else if e := effective.Table().Service(s.Key); e == nil || !slices.ContainsFunc(e.Destinations, func(d ipvs.Destination) bool { return d.Weight > 0 }) {
+		case isClosed(s, effective):
 			o.closed.add(s)
-		} else if v := effective.Verdicts().Of(s.Key); len(v.Shares) > 0 {
-			if standing := s.Standing(v, effective.Drains()); standing.Ignored && standing.Healthy == 0 {
-				o.ignored++
-			}
+		case ignoresChecks(s, effective):
+			o.ignored++
 		}
 	}
 	all := slices.Concat(o.addresses, o.waiting)
@@ -101,6 +100,22 @@ func outlineOf(table ipvs.Table, effective ipvs.Effective, settled ipvs.Table, r
 	}
 	o.bare = without(slices.DeleteFunc(all, func(a netip.Addr) bool { return marks[ipvs.FamilyOf(a)] > 0 }), slices.Compact(served))
 	return o
+}
+
+// isClosed reports whether no destination of s gets new connections.
+func isClosed(s *ipvs.Service, effective ipvs.Effective) bool {
+	e := effective.Table().Service(s.Key)
+	return e == nil || !slices.ContainsFunc(e.Destinations, func(d ipvs.Destination) bool { return d.Weight > 0 })
+}
+
+// ignoresChecks reports whether all servers of s get connections, because none passes its checks.
+func ignoresChecks(s *ipvs.Service, effective ipvs.Effective) bool {
+	v := effective.Verdicts().Of(s.Key)
+	if len(v.Shares) == 0 {
+		return false
+	}
+	standing := s.Standing(v, effective.Drains())
+	return standing.Ignored && standing.Healthy == 0
 }
 
 func addressesOf(vips []ipvs.VIP) []netip.Addr {
