@@ -56,6 +56,9 @@ func (w *roleWatch) tell(t cluster.Tenure, now time.Duration) (told []api.Event)
 	if began || w.phase == rising {
 		told = w.finish(now)
 	}
+	if !began && t.Ended != 0 && len(told) > 0 { // the end is dated back, and the beginning must stay before it
+		told[0].Time = time.Now().Add(t.Ended - now - time.Millisecond)
+	}
 	if began {
 		w.ready, w.up, w.former, w.served = 0, 0, "", w.tenure.Ended
 	}

@@ -186,3 +186,12 @@ standby: yielded the VIPs to d1, which claims them or is fitter, while the two c
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
+
+func TestShortTenureBeginsBeforeItEnds(t *testing.T) {
+	w := roleWatch{keeps: true, group: api.DefaultGroup}
+	w.tell(succession, 1017*ms)
+	got := append(w.tell(unheard, 9500*ms), w.finish(9500*ms)...)
+	if len(got) != 2 || got[0].Time.IsZero() || !got[0].Time.Before(got[1].Time) {
+		t.Errorf("the timeline would leave this tenure open: %+v", got)
+	}
+}
