@@ -95,7 +95,7 @@ func TimelineOf(events Events, status Status, now time.Time) Timeline {
 		}
 	}
 	stints := stintsOf(events.Events)
-	endSilent(stints, events.Silent, status.Nodes, owners, now)
+	endSilent(stints, events, status.Nodes, owners, now)
 	owned := map[string][]stint{"": nil} // by group; "" is the default group
 	for _, s := range stints {
 		if s.Group == "" || s.OneOwner {
@@ -128,13 +128,16 @@ func TimelineOf(events Events, status Status, now time.Time) Timeline {
 }
 
 // endSilent ends the open stints of silent nodes at their last answer, unless they are known to go on.
-func endSilent(stints []stint, silent []SilentNode, nodes []NodeStatus, owners map[string]*Serving, now time.Time) {
+func endSilent(stints []stint, events Events, nodes []NodeStatus, owners map[string]*Serving, now time.Time) {
+	silent := func(node string) bool {
+		return slices.ContainsFunc(events.Silent, func(n SilentNode) bool { return n.Node == node })
+	}
 	for i, s := range stints {
-		if !s.End.IsZero() || !slices.ContainsFunc(silent, func(n SilentNode) bool { return n.Node == s.Node }) {
+		if !s.End.IsZero() || !silent(s.Node) {
 			continue
 		}
-		succeeded := slices.ContainsFunc(stints[i+1:], func(o stint) bool { return o.Group == s.Group })
-		if owner := owners[s.Group]; owner != nil && owner.Node == s.Node && !succeeded {
+		succeeded := slices.IndexFunc(stints[i+1:], func(o stint) bool { return o.Group == s.Group })
+		if owner := owners[s.Group]; owner != nil && owner.Node == s.Node && succeeded < 0 {
 			continue
 		}
 		heard := now
@@ -142,6 +145,15 @@ func endSilent(stints []stint, silent []SilentNode, nodes []NodeStatus, owners m
 			heard = now.Add(-time.Duration(nodes[at].AbsentSeconds) * time.Second)
 		}
 		stints[i].End, stints[i].ended, stints[i].EndCause = later(s.Start, heard), unheardEnd, "its later events are missing"
+		if succeeded < 0 || s.Group != "" {
+			continue
+		}
+		// A replica or a witness may lead in between, and hand over. If its events reach back, they show that it never served.
+		next := &stints[i+1+succeeded]
+		earlier := func(e Event) bool { return e.Node == next.former && e.Time.Before(heard) }
+		if !silent(next.former) && heard.Before(next.freed) && slices.ContainsFunc(events.Events, earlier) {
+			next.former, next.heard = s.Node, cmp.Or(next.lacked, heard.Add(-time.Second)) // AbsentSeconds is rounded down
+		}
 	}
 }
 

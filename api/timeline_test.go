@@ -87,6 +87,10 @@ func TestTimelineShowsNoOutageShorter(t *testing.T) {
 		"a planned reboot":            {"20 d2 active 0 d1", "d1", "d2", "d1 1, d2 20"},
 		"a dead program":              {"10 d1 outage, 11 d1 standby, 11 d2 active 0 d1", "", "d2", "d1 1, nobody 10, d2 11"},
 		"a silent one in between":     {"10 d1 outage, 11 d1 standby, 30 d1 active 0 d2", "d2", "d1", "d1 1, unknown 10, d1 30"},
+		"a replica leads in between":  {"2 d3 started, 90 d2 active 0 d3", "d1", "d2", "d1 1, nobody 59, d2 90"},
+		"and with its events":         {"2 d3 started, 58 d2 outage, 90 d2 active 0 d3, 90 d2 outage-ended 58", "d1", "d2", "d1 1, nobody 58, d2 90"},
+		"a removed one in between":    {"90 d2 active 0 d3", "d1", "d2", "d1 1, unknown 60, d2 90"},
+		"an owner in between":         {"90 d3 standby, 90 d2 active 0 d3", "d1", "d2", "d1 1, unknown 60, d2 90"},
 		"dead on a lone director":     {"10 d1 outage, 20 d1 outage-ended 10", "d2", "d1", "d1 1, nobody 10, d1 20"},
 		"still dead":                  {"10 d1 outage", "d2", "d1", "d1 1, nobody 10"},
 		"dead on both":                {"10 d1 outage, 11 d1 standby, 12 d2 active 0 d1, 12 d2 outage, 30 d2 outage-ended 12", "", "d2", "d1 1, nobody 10, d2 30"},
@@ -103,8 +107,9 @@ func TestTimelineShowsNoOutageShorter(t *testing.T) {
 			}
 			events.Events = append(events.Events, e)
 		}
+		status := Status{Serving: &Serving{Node: c.owner, Seconds: 99}, Nodes: []NodeStatus{{Name: c.silent, AbsentSeconds: 40}}}
 		var got []string
-		for _, p := range TimelineOf(events, Status{Serving: &Serving{Node: c.owner, Seconds: 99}}, zero.Add(100*time.Second)).Periods {
+		for _, p := range TimelineOf(events, status, zero.Add(100*time.Second)).Periods {
 			got = append(got, fmt.Sprint(cmp.Or(p.Node, p.State), " ", p.Start.Sub(zero).Seconds()))
 		}
 		if got := strings.Join(got, ", "); got != c.want {

@@ -1,9 +1,11 @@
 package e2e_test
 
 import (
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -37,17 +39,6 @@ func TestOutagesLeaveEvents(t *testing.T) {
 		must(t, os.Remove(filepath.Join(p.dir, "missed-"+n.name)))
 		n.daemon("missed-" + n.name)
 	}
-	covered := func(at time.Time) {
-		p.await("the end of the outage", func() error {
-			events, err := b.events()
-			for _, e := range events.Events {
-				if e.Kind == api.EventOutageEnded && e.Since.Before(at) && e.Time.After(at) {
-					return nil
-				}
-			}
-			return unless(false, "%+v, %v", events, err)
-		})
-	}
 
 	kill[b]()
 	p.awaitEligible(b, "no process")
@@ -55,12 +46,58 @@ func TestOutagesLeaveEvents(t *testing.T) {
 	b.awaitEvent(a.name, api.EventOutage, "no process missed-"+a.name)
 	dead := time.Now()
 	restart(a)
-	covered(dead)
+	b.awaitOutageAround(dead)
 	restart(b)
 	p.awaitEligible(b, "")
 
 	a, b = p.awaitCalm()
 	a.kill(syscall.SIGKILL)
-	covered(b.awaitEvent(b.name, "active", a.name+" stopped answering").Time.Add(-100 * time.Millisecond))
+	b.awaitOutageAround(b.awaitEvent(b.name, "active", a.name+" stopped answering").Time.Add(-100 * time.Millisecond))
 	t.Log(b.mustHA("events"))
+}
+
+// TestOutageOfALostPrimary promotes the replica that has not won the election, so that it gets the VIP by a handover.
+func TestOutageOfALostPrimary(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.Long)
+	t.Parallel()
+	c := newLab(t, threeNodes, owning(vipsOnly), slowly)
+	for _, n := range c.nodes {
+		n.config += fmt.Sprintf("track: [{file: %s.primary, primary: true}]\n", n.dir)
+	}
+	lost, promoted, leader := c.nodes[0], c.nodes[1], c.nodes[2]
+	lost.mark("primary", true)
+	c.startAll()
+	c.awaitLeader()
+	lost.awaitAnswer(0, "", "apply", "-f", c.tableFile())
+	lost.awaitAnswer(0, "", "status", "--check")
+	time.Sleep(22 * time.Second) // two rounds of copying events; nothing shows a copy while its node runs
+
+	lost.kill(syscall.SIGKILL)
+	down := time.Now()
+	c.await("a replica that follows the other, and misses the primary", func() error {
+		s, err := promoted.status()
+		if s.Leader == promoted.name {
+			promoted, leader = leader, promoted
+			return unless(false, "%s leads", leader.name)
+		}
+		missed := func(n api.NodeStatus) bool { return n.AbsentSeconds > 1 }
+		return unless(err == nil && s.Leader == leader.name && slices.ContainsFunc(s.Nodes, missed), "%+v, %v", s, err)
+	})
+	promoted.mark("primary", true)
+	promoted.awaitOutageAround(down)
+	t.Log(promoted.mustHA("events"))
+}
+
+// awaitOutageAround waits for the end of an outage that includes a time.
+func (n *node) awaitOutageAround(at time.Time) {
+	n.lab.t.Helper()
+	n.lab.await("the end of the outage", func() error {
+		events, err := n.events()
+		for _, e := range events.Events {
+			if e.Kind == api.EventOutageEnded && e.Since.Before(at) && e.Time.After(at) {
+				return nil
+			}
+		}
+		return unless(false, "%+v, %v", events, err)
+	})
 }

@@ -69,7 +69,11 @@ func (c *Collector) timeline(more []api.Event) (rows map[string][]api.Period, ou
 		if !m.Local && !m.Witness && m.Waiting == "" && !kept.current.Load() {
 			all.Silent = append(all.Silent, api.SilentNode{Node: m.Name})
 		}
-		all.Events, status.Nodes = append(all.Events, kept.last(0, maxEvents)...), append(status.Nodes, api.NodeStatus{Name: m.Name})
+		n := api.NodeStatus{Name: m.Name}
+		if !m.AbsentSince.IsZero() {
+			n.AbsentSeconds = int64(time.Since(m.AbsentSince).Seconds())
+		}
+		all.Events, status.Nodes = append(all.Events, kept.last(0, maxEvents)...), append(status.Nodes, n)
 	}
 	for _, g := range c.Groups() {
 		status.Groups = append(status.Groups, api.GroupSummary{Name: g, OneOwner: true})
