@@ -46,7 +46,7 @@ func (r *Reporter) ReportOutages(ctx context.Context, log *events.Log, to *event
 			to.RecordOutages(owned.look(r.losses(owned, tracker, looked, bereft), time.Now()))
 			poll = time.After(quiet.UntilBeat(faultPoll))
 		} else {
-			servers = serverWatch{}
+			servers.enough = now.Add(-verdictDelay) // a lack that a new owner inherits counts at once
 		}
 		position, looked = newest, now
 		select {
@@ -121,9 +121,10 @@ func (w *serverWatch) look(table ipvs.Table, effective ipvs.Effective, looked ti
 	if w.enough = cmp.Or(w.enough, looked); looked.Sub(w.enough) < verdictDelay {
 		return time.Time{}
 	}
+	// The first failed attempt begins within an interval, and the retries follow it.
 	detection := func(c ipvs.Check) time.Duration {
 		c = c.WithDefaults()
-		return time.Duration(c.Fall) * time.Duration(max(c.Interval, c.Retry)+c.Timeout)
+		return time.Duration(max(c.Interval, c.Timeout)) + time.Duration(c.Fall)*time.Duration(max(c.Retry, c.Timeout))
 	}
 	longest := detection(ipvs.Check{}) // of the built-in checks
 	for _, c := range table.Checks() {

@@ -77,7 +77,7 @@ func TestNoRealServerLeftIsAnOutage(t *testing.T) {
 		if since := servers.look(state.Table(), state.Effective(), looked.Add(2*verdictDelay)); !since.IsZero() {
 			t.Errorf("an outage since %v, with a healthy server", since)
 		}
-		if o, lost := r.losses(outageWatch{api.DefaultGroup: {}}, track.New(track.Config{}), looked, since)[api.DefaultGroup]; lost != want || !o.Start.Before(looked.Add(-verdictDelay)) {
+		if o, lost := r.losses(outageWatch{api.DefaultGroup: {}}, track.New(track.Config{}), looked, since)[api.DefaultGroup]; lost != want || lost && looked.Sub(o.Start) != 5*time.Second+verdictDelay {
 			t.Errorf("vip: %s: %+v, want an outage: %t", vip, o, want)
 		}
 	}
