@@ -34,6 +34,7 @@ type roleWatch struct {
 	former  string        // the name under which this tenure has been told, if that has left the slot since
 	came    time.Duration // when group came into the slot
 	served  time.Duration // when the previous tenure ended
+	ended   time.Time     // tenure.Ended, by the wall clock
 	phase   phase
 	ready   time.Duration // times of the steps that are not in tenure; 0: not done
 	up      time.Duration
@@ -54,10 +55,11 @@ const (
 func (w *roleWatch) tell(t cluster.Tenure, now time.Duration) (told []api.Event) {
 	began := w.tenure.Term != t.Term || w.tenure.Leased != t.Leased
 	if began || w.phase == rising {
-		told = w.finish(now)
+		told = w.finish()
 	}
+	w.ended = time.Now().Add(t.Ended - now)
 	if !began && t.Ended != 0 && len(told) > 0 { // the end is dated back, and the beginning must stay before it
-		told[0].Time = time.Now().Add(t.Ended - now - time.Millisecond)
+		told[0].Time = w.ended.Add(-time.Millisecond)
 	}
 	if began {
 		w.ready, w.up, w.former, w.served = 0, 0, "", w.tenure.Ended
@@ -85,7 +87,7 @@ func (w *roleWatch) follow(s observation) (told []api.Event) {
 	holds := w.tenure.Leased != 0 && w.tenure.Ended == 0
 	if w.group != "" {
 		if w.phase == rising {
-			told = w.finish(s.now)
+			told = w.finish()
 		}
 		if holds || w.phase == falling {
 			w.former = w.group
@@ -132,7 +134,7 @@ func (w *roleWatch) look(s observation) []api.Event {
 		done = !w.keeps || w.gone != 0
 	}
 	if done || s.now >= w.dueLate {
-		told = append(told, w.finish(s.now)...)
+		told = append(told, w.finish()...)
 	}
 	return told
 }
@@ -146,7 +148,7 @@ func (w *roleWatch) wait(now time.Duration) time.Duration {
 }
 
 // finish returns the event that reports the current phase, listing the steps completed so far.
-func (w *roleWatch) finish(now time.Duration) []api.Event {
+func (w *roleWatch) finish() []api.Event {
 	if w.group == "" {
 		return nil
 	}
@@ -204,7 +206,7 @@ func (w *roleWatch) finish(now time.Duration) []api.Event {
 		} else if w.id != slot.Default {
 			event.Kind = events.Withdrawn
 		}
-		event.Time = time.Now().Add(t.Ended - now)
+		event.Time = w.ended
 		from := mark{"lease ended", t.Ended}
 		event.From = from.name
 		if w.keeps {

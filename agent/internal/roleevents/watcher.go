@@ -131,9 +131,8 @@ func (w *Watcher) Run(ctx context.Context, ended <-chan struct{}) error {
 			for len(w.tenures) > 0 {
 				tell(<-w.tenures)
 			}
-			now = boottime.Now()
 			for id := range roles {
-				out.take(roles[id].finish(now))
+				out.take(roles[id].finish())
 			}
 			out.flush()
 			return nil

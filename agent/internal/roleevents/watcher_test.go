@@ -190,7 +190,7 @@ standby: yielded the VIPs to d1, which claims them or is fitter, while the two c
 func TestShortTenureBeginsBeforeItEnds(t *testing.T) {
 	w := roleWatch{keeps: true, group: api.DefaultGroup}
 	w.tell(succession, 1017*ms)
-	got := append(w.tell(unheard, 9500*ms), w.finish(9500*ms)...)
+	got := append(w.tell(unheard, 9500*ms), w.finish()...)
 	if len(got) != 2 || got[0].Time.IsZero() || !got[0].Time.Before(got[1].Time) {
 		t.Errorf("the timeline would leave this tenure open: %+v", got)
 	}
