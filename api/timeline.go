@@ -149,10 +149,10 @@ func endSilent(stints []stint, events Events, nodes []NodeStatus, owners map[str
 			continue
 		}
 		// A replica or a witness may lead in between, and hand over. If its events reach back, they show that it never served.
-		next := &stints[i+1+succeeded]
-		earlier := func(e Event) bool { return e.Node == next.former && e.Time.Before(heard) }
-		if !silent(next.former) && heard.Before(next.freed) && slices.ContainsFunc(events.Events, earlier) {
-			next.former, next.heard = s.Node, cmp.Or(next.lacked, heard.Add(-time.Second)) // AbsentSeconds is rounded down
+		next, proof := &stints[i+1+succeeded], heard.Add(-time.Second) // AbsentSeconds is rounded down
+		before := func(e Event) bool { return e.Node == next.former && e.Time.Before(heard) }
+		if !silent(next.former) && proof.Before(next.freed) && slices.ContainsFunc(events.Events, before) {
+			next.former, next.heard = s.Node, earlier(proof, cmp.Or(next.lacked, proof))
 		}
 	}
 }
@@ -222,6 +222,8 @@ func periodsOf(stints []stint, complete func(from, to time.Time) bool, terms boo
 	}
 	return list
 }
+
+func earlier(a, b time.Time) time.Time { return slices.MinFunc([]time.Time{a, b}, time.Time.Compare) }
 
 func later(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }
 

@@ -89,6 +89,7 @@ func TestTimelineShowsNoOutageShorter(t *testing.T) {
 		"a silent one in between":     {"10 d1 outage, 11 d1 standby, 30 d1 active 0 d2", "d2", "d1", "d1 1, unknown 10, d1 30"},
 		"a replica leads in between":  {"2 d3 started, 90 d2 active 0 d3", "d1", "d2", "d1 1, nobody 59, d2 90"},
 		"and with its events":         {"2 d3 started, 58 d2 outage, 90 d2 active 0 d3, 90 d2 outage-ended 58", "d1", "d2", "d1 1, nobody 58, d2 90"},
+		"and is replaced itself":      {"2 d3 started, 90 d2 active 88 d3", "d1", "d2", "d1 1, nobody 59, d2 90"},
 		"a removed one in between":    {"90 d2 active 0 d3", "d1", "d2", "d1 1, unknown 60, d2 90"},
 		"an owner in between":         {"90 d3 standby, 90 d2 active 0 d3", "d1", "d2", "d1 1, unknown 60, d2 90"},
 		"dead on a lone director":     {"10 d1 outage, 20 d1 outage-ended 10", "d2", "d1", "d1 1, nobody 10, d1 20"},

@@ -19,6 +19,7 @@ type mortalPeer struct {
 	peers.Node
 	events        *Log // of d2
 	down, removed atomic.Bool
+	lost          *cluster.Member // a third member
 }
 
 func (*mortalPeer) ID() string { return "1" }
@@ -27,11 +28,15 @@ func (p *mortalPeer) State() cluster.State {
 	if p.removed.Load() {
 		return cluster.State{}
 	}
-	return cluster.State{Members: []cluster.Member{{ID: "2", Name: "d2", Reachable: true}}}
+	members := []cluster.Member{{ID: "2", Name: "d2", Reachable: true}}
+	if p.lost != nil {
+		members = append(members, *p.lost)
+	}
+	return cluster.State{Members: members}
 }
 
-func (p *mortalPeer) Call(ctx context.Context, _, method string, body []byte) ([]byte, error) {
-	if p.down.Load() {
+func (p *mortalPeer) Call(ctx context.Context, id, method string, body []byte) ([]byte, error) {
+	if p.down.Load() || id != "2" {
 		return nil, errors.New("no answer")
 	}
 	return peers.Answer(ctx, method, body, NewCollector(nil, p.events).Own)

@@ -93,20 +93,25 @@ type gapWatch struct {
 	looked time.Time
 	since  map[string]time.Time // by group: earlier gaps concerned no client, or an earlier run
 	own    int                  // the position of this node's last event
-	done   map[*Log]int         // that of each current log when nothing was left to do
+	done   map[string]progress  // by member, when nothing was left to do
+}
+
+// progress is what the timeline depends on, for one member.
+type progress struct {
+	newest             int // the position of its last event
+	current, reachable bool
 }
 
 // record follows an update of the copies that began at now.
 func (w *gapWatch) record(c *Collector, now time.Time) {
 	_, w.own = c.events.since(w.own)
-	since, positions := map[string]time.Time{}, map[*Log]int{c.events: w.own}
+	since, positions := map[string]time.Time{}, map[string]progress{"": {newest: w.own}}
 	for _, g := range c.Groups() {
 		since[g] = cmp.Or(w.since[g], w.looked)
 	}
-	for _, kept := range c.copies.Range {
-		if kept := kept.(*Log); kept.current.Load() {
-			positions[kept] = kept.newest
-		}
+	for _, m := range c.node.State().Members {
+		kept := c.copyOf(m)
+		positions[m.ID] = progress{kept.newest, kept.current.Load(), m.Reachable}
 	}
 	if w.since, w.looked = since, now; maps.Equal(positions, w.done) {
 		return

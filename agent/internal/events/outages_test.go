@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 )
 
 func TestGapsGetEventsOnce(t *testing.T) {
@@ -90,6 +91,27 @@ func TestLostOwnerGetsEventsAfterAnyHistory(t *testing.T) {
 		if added, _ := own.Since(before); len(added) != 2 || added[0].Kind != api.EventOutage || added[1].Kind != api.EventOutageEnded {
 			t.Errorf("after %d more events of the owner: %+v, want the start and the end of an outage", history, added)
 		}
+	}
+}
+
+// A replica may hand over before the lost owner counts as absent, and no event marks that moment.
+func TestLostOwnerGetsEventsOnceItIsAbsent(t *testing.T) {
+	log, now := slog.New(slog.DiscardHandler), time.Now()
+	own, former := NewLog("d1", nil, log), NewLog("d3", nil, log)
+	peer := &mortalPeer{events: NewLog("d2", nil, log), lost: &cluster.Member{ID: "3", Name: "d3", Reachable: true}}
+	collector, gaps := NewCollector(peer, own), gapWatch{looked: now.Add(-time.Hour)}
+	collector.Groups = func() []string { return []string{api.DefaultGroup} }
+	collector.copies.Store("3", former)
+	peer.events.Add(api.Event{Kind: Started, Time: now.Add(-2 * time.Minute)})
+	former.Add(api.Event{Kind: Active, Time: now.Add(-time.Minute)})
+	own.Add(api.Event{Kind: Active, Time: now.Add(-5 * time.Second), Former: "d2"})
+	for _, want := range []int{0, 2} {
+		collector.updateCopies(t.Context())
+		gaps.record(collector, now)
+		if added, _ := own.Since(1); len(added) != want {
+			t.Errorf("reachable %t: %+v, want %d events", peer.lost.Reachable, added, want)
+		}
+		peer.lost.Reachable, peer.lost.AbsentSince = false, now.Add(-10*time.Second)
 	}
 }
 
