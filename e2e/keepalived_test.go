@@ -87,7 +87,7 @@ func (k keepalived) configure(n *node, priority int) {
 	}
 	var script, track string
 	if k.tracked != nil {
-		script = fmt.Sprintf("vrrp_script alive {\n\tscript \"/usr/bin/killall -0 %s\"\n\tinterval %s\n\tuser root\n}\n", k.tracked(n), k.advert)
+		script = fmt.Sprintf("vrrp_script alive {\n\tscript \"/usr/bin/killall -0 %s\"\n\tinterval 1\n\tuser root\n}\n", k.tracked(n)) // the shortest that 2.2.7 takes
 		track = "\ttrack_script {\n\t\talive\n\t}\n"
 	}
 	config := fmt.Sprintf(`global_defs {
