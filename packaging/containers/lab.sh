@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Hosts for tests of the image. The script that sources this starts again in new namespaces, where it is the hosts'
 # gateway and client, and process 1: all that it starts ends with it.
-[ $$ = 1 ] || go -C "$(dirname "$0")/../../tools/roots" mod download # for packaging/image, while there is a network
+[ $$ = 1 ] || go -C "$(dirname "${BASH_SOURCE[0]}")/../../tools/roots" mod download # for packaging/image, while there is a network
 [ $$ = 1 ] || exec unshare --net --pid --mount-proc --kill-child "$0" "$@"
 export PATH=$PATH:/usr/sbin:/sbin
 work=$(mktemp -d)
