@@ -160,9 +160,10 @@ type tab struct {
 	browser *chromium
 	session string
 
-	mu       sync.Mutex
-	requests []string // URLs
-	errors   []string // that the browser logs
+	mu        sync.Mutex
+	requests  []string // URLs
+	tokenless []string // URLs of the API that were asked without a token
+	errors    []string // that the browser logs
 }
 
 // violations is a script that lists what the page's policy has refused.
@@ -203,7 +204,12 @@ func (b *chromium) open(t *testing.T, url string) *tab {
 
 func (p *tab) take(method string, params json.RawMessage) {
 	var event struct {
-		Request          struct{ URL string }
+		Request struct {
+			URL     string
+			Headers struct{ Authorization string }
+		}
+		Type, ErrorText  string
+		Canceled         bool
 		Entry            struct{ Level, Text string }
 		ExceptionDetails struct{ Exception struct{ Description string } }
 	}
@@ -213,6 +219,11 @@ func (p *tab) take(method string, params json.RawMessage) {
 	switch {
 	case method == "Network.requestWillBeSent":
 		p.requests = append(p.requests, event.Request.URL)
+		if strings.Contains(event.Request.URL, "/v1/") && event.Request.Headers.Authorization == "" {
+			p.tokenless = append(p.tokenless, event.Request.URL)
+		}
+	case method == "Network.loadingFailed" && event.Type == "Document" && !event.Canceled:
+		p.errors = append(p.errors, "the page itself did not load: "+event.ErrorText)
 	case method == "Log.entryAdded" && event.Entry.Level == "error":
 		p.errors = append(p.errors, event.Entry.Text)
 	case method == "Runtime.exceptionThrown":

@@ -139,6 +139,19 @@ func (p *tab) signIn(token string) {
 	p.click("Sign in")
 }
 
+// slowAnswer is a script that sends a request, whose answer comes just after the agent has refused the token.
+const slowAnswer = `{
+	const real = fetch;
+	let answered = false;
+	window.fetch = () => new Promise((resolve) => agent.tokenEvents.addEventListener("refused", () => setTimeout(() => {
+		answered = true;
+		resolve(new Response(""));
+	}, 200)));
+	agent.request("GET", "whoami");
+	window.fetch = real;
+	addEventListener("beforeunload", () => sessionStorage.setItem("answered before the reload", answered));
+}`
+
 // TestTeam opens the page on the api.listen of real agents.
 func TestTeam(t *testing.T) {
 	t.Parallel()
@@ -200,10 +213,13 @@ func TestTeam(t *testing.T) {
 	p.await("[...document.querySelectorAll('#nodes tbody tr')].every((r) => r.offsetHeight < 45)", "true")
 	p.await("document.querySelectorAll('main img, dialog img').length + refused.length + document.cookie.length + localStorage.length", "0")
 
+	p.await("import('./agent.js').then((m) => { window.agent = m }) && Boolean(window.agent)", "true")
+	p.eval(slowAnswer)
 	if err := m.admin.RevokeToken(t.Context(), "anna"); err != nil {
 		t.Fatal(err)
 	}
 	p.shows("#sign-in", "Signed out: the token is unknown or revoked")
+	p.await("sessionStorage.getItem('answered before the reload')", "true")
 	p.await("document.body.textContent.includes('shop')", "false")
 
 	const buttons = "[...new Set([...document.querySelectorAll('[data-do]')].map((b) => b.dataset.service ?? b.dataset.do))].join()"
@@ -212,8 +228,12 @@ func TestTeam(t *testing.T) {
 	p.click(markup)
 	p.await("document.querySelectorAll('#services .more table').length", "2")
 	p.await(buttons, "tcp://[2001:db8::1]:443,rollback")
+	// On a busy machine, the page goes on asking between the click and its reload.
+	p.await("import('./load.js').then((m) => { window.load = m }) && Boolean(window.load)", "true")
+	p.eval("document.querySelector('#sign-out').addEventListener('click', load.loadOpen)")
 	p.click("Sign out")
 	p.await("document.querySelector('#sign-in').checkVisibility() && !JSON.stringify(sessionStorage).includes('iha1_')", "true")
+	p.await("document.querySelector('#sign-in [role=alert]').innerText", "")
 
 	p.signIn(m.token("viewer", access.Read))
 	p.shows("#caller", "token viewer, read only")
@@ -235,6 +255,9 @@ func TestTeam(t *testing.T) {
 	defer p.mu.Unlock()
 	if i := slices.IndexFunc(p.requests, func(u string) bool { return strings.Contains(u, "iha1_") }); i >= 0 {
 		t.Errorf("a URL has a token: %s", p.requests[i])
+	}
+	if len(p.tokenless) > 0 {
+		t.Errorf("requests without a token, which make the agent close the connection: %s", p.tokenless)
 	}
 	if i := slices.IndexFunc(p.errors, func(text string) bool { return !strings.HasPrefix(text, "Failed to load resource") }); i >= 0 {
 		t.Errorf("the browser logged %q", p.errors[i])

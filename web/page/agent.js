@@ -2,6 +2,10 @@
 
 const tokenKey = "ipvs-ha token";
 const silenceLimit = 20000; // milliseconds; the agent says something at least every 15 s
+const answerLimit = 5000; // milliseconds
+
+/** @type {Set<Promise<Response>>} */
+const unanswered = new Set();
 
 /** The agent's refusal, in its own words. */
 export class Refusal extends Error {
@@ -36,6 +40,21 @@ export function forgetToken() {
   localStorage.removeItem(tokenKey);
 }
 
+/**
+ * Waits for the answers to the requests that are under way, but not for long.
+ * @returns {Promise<unknown>}
+ */
+export const answered = () => Promise.race([Promise.allSettled(unanswered), new Promise((resolve) => setTimeout(resolve, answerLimit))]);
+
+/**
+ * @param {string} detail
+ * @returns {Refusal}
+ */
+function tokenRefused(detail) {
+  tokenEvents.dispatchEvent(new CustomEvent("refused", { detail }));
+  return new Refusal(detail, 401);
+}
+
 /** @typedef {{body?: object, headers?: Record<string, string>, token?: string, signal?: AbortSignal}} Options token: instead of the stored one */
 
 /**
@@ -46,15 +65,18 @@ export function forgetToken() {
  */
 async function send(method, path, { body, headers, token, signal }) {
   const bearer = token ?? storedToken();
-  const answer = await fetch("v1/" + path, {
+  // The agent would refuse it and close the connection. A reload that has just chosen that connection ends on an error page.
+  if (!bearer && location.protocol === "https:") throw tokenRefused("this browser no longer has the token");
+  const sent = fetch("v1/" + path, {
     method, signal, body: body && JSON.stringify(body),
     headers: { ...(body && { "Content-Type": "application/json" }), ...(bearer && { Authorization: "Bearer " + bearer }), ...headers },
   });
+  unanswered.add(sent);
+  const answer = await sent.finally(() => unanswered.delete(sent));
   if (answer.ok) return answer;
   const text = await answer.text();
   const detail = /json/.test(answer.headers.get("Content-Type") ?? "") ? JSON.parse(text).detail : text;
-  if (answer.status === 401 && token === undefined) tokenEvents.dispatchEvent(new CustomEvent("refused", { detail }));
-  throw new Refusal(detail, answer.status);
+  throw answer.status === 401 && token === undefined ? tokenRefused(detail) : new Refusal(detail, answer.status);
 }
 
 /**

@@ -1,17 +1,25 @@
 // Signing in with a token, and out.
-import { forgetToken, request, storedToken, storeToken, tokenEvents } from "./agent.js";
+import { answered, forgetToken, request, storedToken, storeToken, tokenEvents } from "./agent.js";
 import { $, input } from "./parts.js";
 
 const reasonKey = "ipvs-ha signed out";
+const session = new AbortController(); // ends when the page begins to reload
+
+/** Starts the page again, so that nothing of the cluster stays in it. */
+function reload() {
+  session.abort();
+  location.reload();
+}
 
 /**
- * Forgets the token and starts the page again, so that nothing of the cluster stays in it.
- * @param {string} reason for the form to show
+ * Forgets the token and reloads.
+ * @param {string} refusal for the form to show; empty if the user has asked for it
  */
-function signOut(reason) {
+async function signOut(refusal) {
   forgetToken();
-  sessionStorage.setItem(reasonKey, reason);
-  location.reload();
+  sessionStorage.setItem(reasonKey, refusal);
+  if (refusal) await answered(); // each further refusal closes its connection, which the reload must not be on
+  reload();
 }
 
 /**
@@ -50,9 +58,9 @@ export async function admit() {
   if (location.protocol !== "https:") return;
   if (!storedToken()) await askForToken();
   const token = storedToken();
-  tokenEvents.addEventListener("refused", (e) => signOut(`Signed out: ${/** @type {CustomEvent} */ (e).detail}.`), { once: true });
-  addEventListener("storage", () => storedToken() !== token && location.reload()); // another tab has signed out
-  addEventListener("pageshow", (e) => e.persisted && location.reload()); // the back button must not bring a former session back
+  tokenEvents.addEventListener("refused", (e) => signOut(`Signed out: ${/** @type {CustomEvent} */ (e).detail}.`), { once: true, signal: session.signal });
+  addEventListener("storage", () => storedToken() !== token && reload()); // another tab has signed out
+  addEventListener("pageshow", (e) => e.persisted && reload()); // the back button must not bring a former session back
   $("#sign-out").hidden = false;
   $("#sign-out").onclick = () => signOut("");
 }
