@@ -22,8 +22,11 @@ func TestCompatRecordedOwnership(t *testing.T) {
 		want := []string{"fwmark://7", "tcp://192.0.2.100:80", "udp://[2001:db8::100]:53"}
 		if !regexp.MustCompile(`/(9b261cd|0d464c9|be7b6915)/`).MatchString(t.Name()) { // later releases have a port list and source NAT
 			want = append(want, "fwmark://1769013249", "tcp://192.0.2.101:81")
-			slices.Sort(want)
 		}
+		if !regexp.MustCompile(`/(9b261cd|0d464c9|be7b6915|0af5f87b)/`).MatchString(t.Name()) { // and then a pool
+			want = append(want, "tcp://192.0.2.111:26")
+		}
+		slices.Sort(want)
 		if !slices.Equal(owned, want) {
 			t.Errorf("owns %v, want %v", owned, want)
 		}

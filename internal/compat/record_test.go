@@ -39,7 +39,11 @@ func TestRecordDataDirs(t *testing.T) {
 			r.fill(name == "snapshot")
 			path := filepath.Join(compat.Recording(), name)
 			if has("restore") {
-				must(t, os.WriteFile(path+".backup", r.ok("GET /v1/backup"), 0o644))
+				request := "GET /v1/backup"
+				if hasTeams() {
+					request += "?scoped_drains=true" // as the release's command asks; else it gets the form of 0.4.0
+				}
+				must(t, os.WriteFile(path+".backup", r.ok(request), 0o644))
 			}
 			kill()
 			r.store(path)
