@@ -9,7 +9,7 @@ SHELL       := /bin/bash
 # To select tests within a target: make kernel RUN=TestRealConformance
 RUN     ?=
 SELECT  := $(if $(RUN),-run '$(RUN)' -v)
-# tools/test selects with TESTS, which keeps the output short, and leaves to other stages what they can run.
+# Unlike RUN, TESTS keeps the output short, and leaves to other stages what they can run.
 select-in-test := $(if $(RUN)$(TESTS),'-test.run=$(or $(RUN),$(TESTS))')
 
 STATICCHECK := go tool -modfile=tools/staticcheck/go.mod staticcheck
@@ -44,19 +44,26 @@ routing-files = --file $(CURDIR)/docs/reference/anycast.md --file $(CURDIR)/.gue
 	$(if $(DEBIAN),--file $(CURDIR)/.guest/routing-$(DEBIAN),$(if $(filter frr,$(ROUTING)),--file $(CURDIR)/.guest/frr))
 
 server-files = --file $(CURDIR)/.guest/nginx --file $(CURDIR)/.guest/vsftpd --file $(CURDIR)/agent/internal/diagnose/firewall/testdata \
-	$(if $(IPVS_HA_NOT_LONG),,--file $(CURDIR)/.guest/postgresql/usr --file /usr/bin/nice --file /usr/bin/setpriv)
+	--file $(CURDIR)/.guest/postgresql/usr --file /usr/bin/nice --file /usr/bin/setpriv
 
-# Upgrades begin with FROM, the newest release. OLDER lacks features that a cluster must refuse beside it.
-FROM  ?= 0af5f87b
+# Upgrades begin with FROM, the newest release. 0.4.0 and OLDER lack features that must be safe beside them.
+FROM  ?= 070d2fbf
+0.4.0 := 0af5f87b
 OLDER := be7b6915
 commit  = $(shell git rev-parse --quiet --verify --short=12 '$(1)^{commit}' 2>/dev/null)
 release = $(CURDIR)/bin/_release/$(or $(call commit,$(1)),$(1))/ipvs-ha
 # Without the git history, the tests of upgrades are skipped, and the summary names them.
-releases := $(if $(IPVS_HA_NOT_LONG),,$(foreach r,$(FROM) $(OLDER),$(if $(call commit,$(r)),$(call release,$(r)))))
-with-releases = IPVS_HA_OLD_BIN=$(filter $(releases),$(call release,$(FROM))) IPVS_HA_OLDER_BIN=$(filter $(releases),$(call release,$(OLDER)))
+built = $(if $(call commit,$($(1))),$(call release,$($(1))))
+releases := $(sort $(foreach r,FROM 0.4.0 OLDER,$(call built,$(r))))
+with-releases = IPVS_HA_OLD_BIN=$(call built,FROM) IPVS_HA_040_BIN=$(call built,0.4.0) IPVS_HA_OLDER_BIN=$(call built,OLDER)
 
 # A guest with a constant speed of 2^PACE ns per instruction: make bench-failover PACE=1
 export IPVS_HA_PACE = $(PACE)
+# Repeats a paced guest exactly, and the actions of the random tests: make e2e RUN=TestNAT SEED=7
+export IPVS_HA_SEED = $(SEED)
+# One part of a stage, without the tests that a suite leaves out there: make e2e SHARE=3/8 SUITE=test-all
+export IPVS_HA_SHARE = $(SHARE)
+export IPVS_HA_SUITE = $(SUITE)
 # The guest's version of Linux, if not the distribution's default: make e2e KERNEL=6.12
 export IPVS_HA_KERNEL = $(KERNEL)
 # The directors' routing daemon, if not BIRD: make anycast-test ROUTING=frr RUN='TestAnycast$$'
@@ -65,9 +72,7 @@ export IPVS_HA_ROUTING = $(ROUTING)
 export IPVS_HA_DEBIAN = $(DEBIAN)
 
 .NOTPARALLEL:
-.PHONY: help build releases deb package check-tag demo demo-anycast test test-all quick lint browser unit readers package-test install-test ansible-test native oracle-test
-.PHONY: kernel precompile precompile-race e2e anycast-test nat-test doctor-test linearizability linearizability-long apidiff compat upgrade-test
-.PHONY: random random-short random-ipvs steady simulation guest fmt licenses clean
+.PHONY: $(shell sed -n 's/^\([a-z][a-z0-9 -]*\):.*/\1/p' Makefile)
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -82,17 +87,6 @@ $(CURDIR)/bin/_release/%/ipvs-ha:
 	$(MAKE) -C $(@D)/source build $$([ -d $(@D)/source/internal/release ] || echo VERSION=$*)
 	mv $(@D)/source/bin/ipvs-ha $@ && rm -rf $(@D)/source
 
-deb: ARCH = $(shell go env GOHOSTARCH)
-deb: build ## only the deb, in bin/packages, for this machine's architecture or ARCH
-	ONLY=deb packaging/build '$(VERSION)' $(ARCH)
-
-package: ARCH = amd64 arm64
-package: build ## deb, rpm, container images and SHA256SUMS, in bin/packages; ARCH=amd64 or ARCH=arm64 builds only one
-	packaging/build '$(VERSION)' $(ARCH)
-
-check-tag:
-	@[ "$$TAG" = 'v$(VERSION)' ] || { echo "the tag $$TAG is not v$(VERSION); change it, or Version in internal/release/release.go" >&2; exit 1; }
-
 # With a constant speed, because leases and BFD take a stalled emulator for a lost host.
 demo demo-anycast: PACE = 0
 demo: build ## a pair with IPVS on a real kernel: a change, a host loss, and a download that survives it
@@ -102,19 +96,33 @@ demo: build ## a pair with IPVS on a real kernel: a change, a host loss, and a d
 demo-anycast: build guest ## three active directors behind a router with BIRD; one is lost, and no connection breaks
 	$(GUEST) --file bin/ipvs-ha $(routing-files) -- e2e/demo-anycast
 
-KERNELS ?= default 6.12
-test: ## all but the long tests, with a summary; the kernel tests run on each of KERNELS
-	@tools/test $(KERNELS) $(if $(LONG),; tools/test --long)
+test: ## in a few minutes: the unit tests, vet, the faults of a pair, and host losses on real IPVS, on each of KERNELS
+	@tools/test $(if $(LONG),test-all,test) $(KERNELS)
 
 test-all: ## make test, and then every other test once, as in CI; the tests of upgrades need the git history
-	@$(MAKE) --no-print-directory test LONG=yes
+	@tools/test $@ $(KERNELS)
 
-lint: ## the linters for Go, shell, JavaScript and workflows, and whether THIRD_PARTY_LICENSES is current
-	go vet ./...
+test-full: ## the same with all combinations and a new SEED, before a release
+	@tools/test $@ $(KERNELS)
+
+first-native first-guest: SUITE = test
+first-native: build
+	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call report,testname) \
+		e2e/guest/test --native --tmpfs --timeout 900 -- ./e2e -test.parallel=6 $(select-in-test)
+
+first-guest: build
+	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call only,ipvs guest paced) $(call report,testname) \
+		e2e/guest/test --guest --timeout 600 $(lab-files) -- ./e2e $(select-in-test)
+
+replay: ## a guest that has failed, from the DIR that it has named
+	$(call report,standard-verbose) e2e/guest/boot '$(DIR)'
+
+vet:
+	GOOS=linux go vet ./...
+
+lint: vet ## the linters for Go, shell, JavaScript and workflows, and whether THIRD_PARTY_LICENSES is current
 	$(STATICCHECK) ./...
 	go vet -tags record ./internal/compat
-	GOARCH=arm go vet ./...
-	go test -count=1 -vet=off -run TestClientBuildsForMacOS .
 	go -C tools/apidiff vet .
 	go -C tools/roots vet .
 	go -C bench vet ./...
@@ -128,7 +136,7 @@ browser:
 
 # If this user may create namespaces, each package has a network of its own, and so all ports to itself.
 # Its files are in memory, because a write that waits behind those of the compiler costs a leader its role.
-isolate  = $(shell unshare --net --mount true 2>/dev/null && echo '$(GUEST) --native --tmpfs --timeout 3600 --')
+isolate  = $(shell PATH=$$PATH:/usr/sbin unshare --net --mount ip link set lo up 2>/dev/null && echo '$(GUEST) --native --tmpfs --timeout 3600 --')
 isolated = $(if $(isolate),-exec '$(isolate)')
 # These packages start no goroutines. The race detector would slow them down, and distort their tests of memory.
 READERS := . ./configs ./ipvsadm ./keepalived ./cmd/ipvs-ha/internal/bundle
@@ -144,39 +152,6 @@ quick: ## the tests that need neither root nor much time, in about a minute; ski
 readers: ## the readers of configurations, tables, and the files of ipvsadm and keepalived; bug reports; the manual's links
 	$(call report,pkgname) go test -json -count=1 -vet=off -p 1 $(isolated) $(SELECT) $(READERS)
 
-package-test: build guest ## the files in the packages, the container image, and the dashboard with a real Prometheus
-	packaging/test
-	IPVS_HA_PROMETHEUS=$(CURDIR)/.guest/prometheus $(call report,pkgname) go test -json -count=1 -vet=off $(isolated) -timeout 2m -run TestPrometheus ./agent
-
-# The hosts' release of Debian, if not this machine's: make install-test DEBIAN=trixie
-suite := $(or $(DEBIAN),$(shell . /etc/os-release 2>/dev/null && [ "$$ID" = debian ] && echo "$$VERSION_CODENAME"),bookworm)
-# Contains Debian roots, which stay until make clean, two versions of the package, and the result of go install.
-install := $(CURDIR)/bin/install-test/$(suite)
-ansible := $(CURDIR)/bin/ansible-test/$(suite)
-$(install)/debian.tar: INCLUDE = ,haproxy
-$(ansible)/debian.tar: INCLUDE = ,openssh-server,python3-apt,needrestart
-$(install)/debian.tar $(ansible)/debian.tar:
-	e2e/guest/install mmdebstrap:mmdebstrap
-	mkdir -p $(@D)
-	mmdebstrap --variant=minbase --include=systemd-sysv,libkmod2$(INCLUDE) $(suite) $(@D)/new.tar && mv $(@D)/new.tar $@
-# $(call build-deb,VERSION,DIRECTORY)
-build-deb = ONLY=deb OUT=$(2)/new packaging/build v$(1) amd64 && mv $(2)/new/ipvs-ha_$(1)_amd64.deb $(2)/ && rm -r $(2)/new
-installed = IPVS_HA_PACKAGES=$(install) $(on-lab) -v -timeout 20m \
-	-exec '$(GUEST) --guest --mem 4096 --timeout 1200 $(lab-files) --file $(CURDIR)/README.md --file $(install) --' ./e2e
-# The README's hosts have the default timings, which need a guest with a constant speed.
-install-test: build guest $(install)/debian.tar ## Debian hosts with systemd: the README's commands; installation, upgrade and removal of the deb under traffic
-	$(call build-deb,1,$(install))
-	$(call build-deb,2,$(install))
-	GOBIN=$(install) go install ./cmd/ipvs-ha
-	$(if $(filter TestPackage,$(RUN)),,IPVS_HA_PACE=1 $(installed) -run '$(or $(RUN),TestReadme)')
-	$(if $(filter TestReadme%,$(RUN)),,$(installed) -run 'TestPackage$$')
-
-ansible-test: build $(ansible)/debian.tar ## the Ansible role, and the scripts of the deb, on Debian containers with systemd and ssh
-	e2e/guest/install ansible-playbook:ansible-core ssh:openssh-client
-	packaging/test-role bin/ipvs-ha
-	$(call build-deb,1,$(ansible))
-	IPVS_HA_ANSIBLE=$(ansible) $(on-lab) -v -run '$(or $(RUN),TestAnsible|TestServiceFromHome|TestPackageWithRealTools)' -timeout 40m -exec '$(GUEST) --native --timeout 2400 --' ./e2e
-
 native: build guest releases ## the VIPs and clusters without services, in namespaces of this host
 	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(with-releases) $(call report,testname) e2e/guest/test --native --tmpfs --timeout 3000 -- \
 		$(call needing,Netns) ./e2e -test.parallel=6 $(select-in-test)
@@ -187,24 +162,23 @@ oracle-test: ## every kind of track script, check and server script, and instanc
 
 # A guest with a constant speed misses no deadline when this machine is busy, and skips the time in which it
 # only waits. For two processors and the real clock: make e2e PACE=
-kernel e2e: PACE = 1
+first-guest kernel e2e: PACE = 1
+first-guest kernel e2e: SEED = 1
 # Only what this host cannot run: make kernel NEEDS='ipvs guest'. Only what depends on the kernel's version: make kernel QUICK=yes
 NEEDS = $(if $(QUICK),each-kernel)
 kernel: guest ## the conformance suite, the converge loop and the VIPs on a real kernel, in the guest
 	$(call only,$(NEEDS)) $(call report,pkgname) e2e/guest/test --guest --timeout 600 -- \
 		$(call needing,$(if $(QUICK),,IPVS|Guest|)EachKernel) -test.timeout=10m $(select-in-test)
 
-# Fills the build cache, so that make test does not compile at a high priority while other tests run.
+# These fill the build cache, so that stages do not compile the same packages at once, or at a high priority.
 precompile:
 	go list -export -test $(call needing,Netns|IPVS|Guest) ./e2e ./agent >/dev/null
-
-# The same for make unit.
 precompile-race:
 	CGO_ENABLED=1 go list -export -race -test $(raced) >/dev/null
 
 e2e: build guest releases ## whole clusters with IPVS, in the guest
 	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(with-releases) $(call only,ipvs guest paced calm) $(call report,testname) \
-		e2e/guest/test --guest --timeout $(if $(PACE),2730,10830) $(lab-files) $(routing-files) $(server-files) $(keepalived-files) $(addprefix --file ,$(releases)) -- \
+		e2e/guest/test --guest --timeout $(if $(PACE),2730,10830) $(lab-files) $(routing-files) $(server-files) $(keepalived-files) $(addprefix --file ,$(call built,FROM) $(call built,OLDER)) -- \
 		./e2e -test.timeout=3h $(select-in-test)
 
 anycast-test: ## the tests of anycast, in the guest
@@ -216,7 +190,7 @@ nat-test: ## the tests of source NAT and port lists
 doctor-test: ## doctor with IPVS and tunnels
 	$(MAKE) e2e $(if $(RUN),,RUN='^TestDoctorWith')
 
-linearizable = IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_SEED=$(SEED) IPVS_HA_ROUNDS=$(ROUNDS) $(call report,testname) \
+linearizable = IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_ROUNDS=$(ROUNDS) $(call report,testname) \
 	e2e/guest/test --native --timeout $(1) -- ./internal/linearizability -test.run=TestUnderFaults
 linearizability: build guest ## reads and writes on three agents under faults, judged by porcupine
 	$(call linearizable,600)
@@ -229,7 +203,7 @@ linearizability-long: build guest ## the same in ROUNDS longer rounds, of over a
 BIN = $(CURDIR)/bin/ipvs-ha
 # $(call at-random,TEST,OPTIONS OF THE GUEST). The last cluster may take a quarter of an hour more than MINUTES.
 at-random = IPVS_HA_BIN=$(abspath $(BIN)) IPVS_HA_LOGS=$(if $(findstring --native,$(2)),$(CURDIR)/bin/random) IPVS_HA_TRACE=$(TRACE) \
-	IPVS_HA_MINUTES=$(MINUTES) IPVS_HA_SEED=$(SEED) IPVS_HA_SIZES='$(SIZES)' IPVS_HA_LASTING='$(LASTING)' IPVS_HA_ACTIONS='$(ACTIONS)' \
+	IPVS_HA_MINUTES=$(MINUTES) IPVS_HA_SIZES='$(SIZES)' IPVS_HA_LASTING='$(LASTING)' IPVS_HA_ACTIONS='$(ACTIONS)' \
 	$(call report,$(if $(MINUTES),standard-verbose,testname)) e2e/guest/test $(2) --timeout $$((($(or $(MINUTES),0) + 15) * 60)) -- ./internal/random -test.run=$(1)
 random-short: MINUTES =
 random-short: build guest ## a few seeded faults and commands on a pair, three and seven nodes; status must tell what clients get
@@ -250,11 +224,11 @@ apidiff: ## whether the exported Go API still has all that the releases had
 	go -C tools/apidiff test .
 	go -C tools/apidiff run . $(CURDIR) $(CURDIR)/internal/compat/testdata/*/go.txt
 
-compat: apidiff ## all comparisons with the releases; they are also part of test
+compat: apidiff ## all comparisons with the releases; they are also part of test-all
 	go test $(isolated) -run TestCompat ./internal/compat ./cmd/ipvs-ha ./reconcile ./vip
 
 # Source NAT and groups came with 0.4.0.
-from-has-nat = $(shell git merge-base --is-ancestor 0af5f87b $(FROM) && echo yes)
+from-has-nat = $(shell git merge-base --is-ancestor $(0.4.0) $(FROM) && echo yes)
 upgrade-test: ## the tests with a release: rolling upgrades from FROM, under traffic and under overload; needs the git history
 	$(MAKE) $(call release,$(FROM)) $(call release,$(OLDER))
 	$(MAKE) native $(if $(RUN),,RUN='Upgrade')
@@ -265,7 +239,7 @@ steady: ## 200 changes a second for MINUTES, through all three agents on this ma
 	IPVS_HA_STEADY=$(MINUTES)m go test -count=1 -vet=off $(isolated) -v -run TestSteadyWrites ./agent | grep -v level=
 
 simulation: SCHEDULES = 10000000
-simulation: ## SCHEDULES fault schedules against the leader's lease, the rules of a pair and its loans, and a fifth as many against the groups' leases; 10,000 are in test
+simulation: ## SCHEDULES fault schedules against the leader's lease, the rules of a pair and its loans, and a fifth as many against the groups' leases; 10,000 are in test-all
 	LEASE_SCHEDULES=$(SCHEDULES) PAIR_SCHEDULES=$(SCHEDULES) LOAN_SCHEDULES=$(SCHEDULES) GROUP_SCHEDULES=$$(($(SCHEDULES) / 5)) $(call report,testname) \
 		go test -json -count=1 -run '^TestSimulation' -timeout 5h ./cluster/lease ./cluster/internal/pair ./cluster/internal/loan ./cluster/internal/grouplease
 
@@ -281,4 +255,4 @@ licenses: ## THIRD_PARTY_LICENSES, from the modules that are linked
 clean: ## remove build output, including the guest image
 	rm -rf bin .guest
 
-include bench/bench.mk packaging/containers.mk
+include bench/bench.mk packaging/packages.mk packaging/containers.mk

@@ -1,6 +1,6 @@
 //go:build !race
 
-// The race detector would make this test ten times slower. make lint runs it.
+// The race detector would make this test ten times slower. make readers runs it.
 
 package ipvsha_test
 
@@ -26,9 +26,19 @@ func (i importer) Import(path string) (*types.Package, error) { return i(path) }
 // TestClientBuildsForMacOS checks the types from source, because a build for another system would first
 // compile the standard library and all modules again.
 func TestClientBuildsForMacOS(t *testing.T) {
+	checkTypes(t, "darwin", "arm64", "./cmd/ipvs-ha",
+		"in cmd/ipvs-ha, name a file that needs Linux NAME_linux.go, and add a stand-in to host_other.go")
+}
+
+// TestBuildsFor32Bits does the same for all packages, but not their tests, on a machine whose int has 32 bits.
+func TestBuildsFor32Bits(t *testing.T) {
+	checkTypes(t, "linux", "arm", "./...", "give large constants, and fields of system calls, an explicit type")
+}
+
+func checkTypes(t *testing.T, system, arch, packages, remedy string) {
 	testenv.Need(t, testenv.Slow)
-	list := exec.Command("go", "list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap,Standard", "./cmd/ipvs-ha")
-	list.Env, list.Stderr = append(os.Environ(), "GOOS=darwin", "GOARCH=arm64", "CGO_ENABLED=0"), os.Stderr
+	list := exec.Command("go", "list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap,Standard", packages)
+	list.Env, list.Stderr = append(os.Environ(), "GOOS="+system, "GOARCH="+arch, "CGO_ENABLED=0"), os.Stderr
 	out, err := list.Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
@@ -55,7 +65,7 @@ func TestClientBuildsForMacOS(t *testing.T) {
 		}
 		config := types.Config{
 			IgnoreFuncBodies: p.Standard,
-			Sizes:            types.SizesFor("gc", "arm64"),
+			Sizes:            types.SizesFor("gc", arch),
 			Error:            func(err error) { t.Error(err) },
 			Importer: importer(func(path string) (*types.Package, error) {
 				if vendored, ok := p.ImportMap[path]; ok {
@@ -65,7 +75,7 @@ func TestClientBuildsForMacOS(t *testing.T) {
 			}),
 		}
 		if checked[p.ImportPath], err = config.Check(p.ImportPath, positions, files, nil); err != nil {
-			t.Fatalf("%s does not build for macOS; in cmd/ipvs-ha, name a file that needs Linux NAME_linux.go, and add a stand-in to host_other.go", p.ImportPath)
+			t.Fatalf("%s does not build for %s/%s; %s", p.ImportPath, system, arch, remedy)
 		}
 	}
 	if checked[module+"cmd/ipvs-ha"] == nil {

@@ -30,7 +30,7 @@ func largeDocument(destinations int, weight int32) *ipvs.Document {
 // leadership has moved during the write. Every reader must see either the old or the new table as a
 // whole.
 func TestLargeApplyWhileTheLeaderChanges(t *testing.T) {
-	testenv.Need(t, testenv.Long)
+	testenv.Need(t, testenv.Slow)
 	nodes := start(t, memkernel.New(), memkernel.New(), memkernel.New())
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

@@ -79,7 +79,7 @@ func (n tableNode) write(t *testing.T, c fsm.Command) (longest time.Duration) {
 // TestCatchesUpWhileOthersWrite: a follower returns over a slow link and needs a snapshot of
 // several megabytes. In the meantime the leader serves writes and keeps its lease.
 func TestCatchesUpWhileOthersWrite(t *testing.T) {
-	testenv.Need(t, testenv.Long)
+	testenv.Need(t, testenv.Slow)
 	onFakeClock(t, func(t *testing.T) {
 		const services, kept, missed, writers = 4000, 600, 800, 50
 		var tenures struct {

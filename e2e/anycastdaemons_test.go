@@ -98,7 +98,7 @@ func (d *daemonTrial) freeze() {
 
 // TestAnycastDaemons shows that the routing daemon follows every change of a director. Run it with each ROUTING and DEBIAN.
 func TestAnycastDaemons(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.Long)
+	testenv.Need(t, testenv.Netns)
 	withEachFallback(t, "", func(d *daemonTrial) {
 		n := d.subject
 		d.awaitPaths()

@@ -18,7 +18,7 @@ const silenceLimit = 400 * time.Millisecond
 
 // TestAnycastMoves tries what the clients notice when the routes change.
 func TestAnycastMoves(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Long)
+	testenv.Need(t, testenv.IPVS)
 	runAnycastParts(t, []anycastPart{
 		{"rolling restart", (*lab).checkRollingRestart},
 		{"host loss", (*lab).checkHostLoss},

@@ -37,7 +37,7 @@ func runAnycastParts(t *testing.T, parts []anycastPart) {
 
 // TestAnycastRules tries what must hold because a flow's packets may pass any director.
 func TestAnycastRules(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Long)
+	testenv.Need(t, testenv.IPVS)
 	runAnycastParts(t, []anycastPart{
 		{"comparisons only add", (*lab).checkOnlyAdds},
 		{"masq", (*lab).checkMasq},

@@ -14,7 +14,7 @@ import (
 
 // TestAnycastFigures checks that each connection counts once, whichever director carries it, and however many know it.
 func TestAnycastFigures(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Long)
+	testenv.Need(t, testenv.IPVS)
 	const count, server = 60, "10.8.0.21" // half of the connections use IPv4
 	services := edge("") + tunnelled("tcp", echoPort, byLoad, 1) + tunnelled("udp", echoPort, byLoad, 1)
 	tcp := ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(anycastVIPs[0], echoPort)).String()

@@ -25,7 +25,7 @@ const smallTableSaved = `-A -t 10.9.0.100:80 -s wrr
 `
 
 func TestDemo(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Paced)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.First)
 	selfChecking(t, "./demo")
 }
 
@@ -36,7 +36,8 @@ func TestLifecycle(t *testing.T) {
 }
 
 func TestLifecycleWithAWitness(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	// In make test-all, TestLifecycle and TestTwoDirectorsAndAWitness cover this.
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
 	selfChecking(t, "testdata/lifecycle", "witness")
 }
 
@@ -115,7 +116,8 @@ func TestAllStartAtOnce(t *testing.T) {
 
 // TestFourStartAtOnce starts one more node than the cluster expects.
 func TestFourStartAtOnce(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long) // package cluster tests the same in one process
+	// In make test-all, cluster.TestBootstrapsOneCluster covers this.
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
 	t.Parallel()
 	l := newLab(t, named("d1", "d2", "d3", "d4"))
 	l.startAll()

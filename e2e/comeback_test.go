@@ -18,7 +18,8 @@ import (
 )
 
 func TestWipedNodeComesBack(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long) // package cluster tests the same in one process
+	// In make test-all, cluster.TestWipedNode and TestForeignServiceIsReported cover this.
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
 	t.Parallel()
 	l, leader := startSmall(t)
 	leader.mustHA("service", "add", "fwmark://7", "--scheduler", "rr")
@@ -43,7 +44,8 @@ func TestWipedNodeComesBack(t *testing.T) {
 // TestWipedMajorityFoundsNoSecondCluster wipes two of three nodes. As long as the third one is
 // reachable, they must not bootstrap a new cluster.
 func TestWipedMajorityFoundsNoSecondCluster(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long) // package cluster tests the same in one process
+	// In make test-all, cluster.TestWipedMajorityDoesNotBootstrap covers this.
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
 	l, leader := startSmall(t)
 	wiped := l.others(leader)
 	for _, n := range wiped {
@@ -79,7 +81,8 @@ func TestWipedMajorityFoundsNoSecondCluster(t *testing.T) {
 }
 
 func TestRemovedNodeComesBackOnlyAsANewOne(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long) // package cluster tests the same in one process
+	// In make test-all, cluster.TestRemovedWhileOn covers this.
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
 	t.Parallel()
 	l, leader := startSmall(t)
 	n := l.others(leader)[0]
@@ -98,7 +101,8 @@ func TestRemovedNodeComesBackOnlyAsANewOne(t *testing.T) {
 }
 
 func TestAddressChangesWithoutCeremony(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long) // package cluster tests the same in one process
+	// In make test-all, cluster.TestAddressChange covers this.
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
 	t.Parallel()
 	l := newLab(t, threeNodes)
 	l.startAll()
@@ -119,9 +123,10 @@ func TestAddressChangesWithoutCeremony(t *testing.T) {
 }
 
 // TestFarBehind stops a node for 4,000 writes. The leader's log then begins after the end of the
-// node's log, so that the node needs a snapshot. Package cluster tests the same with a shorter log.
+// node's log, so that the node needs a snapshot.
 func TestFarBehind(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	// In make test-all, cluster.TestSnapshotInstall covers this.
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
 	l, leader := startSmall(t)
 	n := l.others(leader)[0]
 	n.awaitKernel(smallTableSaved)
@@ -211,7 +216,7 @@ func weightWrite(writer, turn int) api.Write {
 // TestAcknowledgedWritesSurviveKills sends 500 writes through varying nodes while agents are
 // killed, leaders first. Every kernel must have every acknowledged write.
 func TestAcknowledgedWritesSurviveKills(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	l := newLab(t, threeNodes)
 	l.startAll()
 	l.awaitLeader().mustApply(smallTable, "apply", "-f", "-")

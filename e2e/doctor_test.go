@@ -322,7 +322,7 @@ func TestDoctorWithAnycast(t *testing.T) {
 }
 
 func TestDoctorWithServices(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Long)
+	testenv.Need(t, testenv.IPVS)
 	c := newLab(t, threeNodes, owning(`services:
   - {service: "tcp://10.9.0.100:80", checks: [tcp], destinations: [{address: "10.9.0.21:80"}, {address: "10.9.0.22:80"}]}
 `), withProfile("wan"))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os/exec"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 // TestDriftIsRepaired changes the kernel of one director by hand, and checks that the agent repairs
 // and counts each change.
 func TestDriftIsRepaired(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Long)
+	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
 	l := newLab(t, threeNodes, slowly)
 	l.startAll()
@@ -109,6 +110,19 @@ func TestForeignServiceIsReported(t *testing.T) {
 	leader.mustHA("service", "add", "udp://10.9.0.200:53", "--scheduler", "rr")
 	leader.mustHA("service", "delete", "udp://10.9.0.200:53")
 	n.awaitKernel(smallTableSaved)
+
+	// A node that has lost its data no longer knows which services were its own.
+	n = l.others(leader)[0]
+	leader.mustHA("service", "add", "fwmark://7", "--scheduler", "rr")
+	n.awaitKernel(smallTableSaved + "-A -f 7 -s rr\n")
+	n.kill(syscall.SIGKILL)
+	n.wipe()
+	leader.awaitAbsenceOf(n)
+	leader.mustHA("destination", "set", "tcp://10.9.0.100:80", "10.9.0.22:80", "--weight", "5")
+	leader.mustHA("service", "delete", "fwmark://7")
+	n.start()
+	n.awaitKernel(strings.Replace(smallTableSaved, "-w 2", "-w 5", 1) + "-A -f 7 -s rr\n")
+	leader.awaitWords("status", "fwmark://7")
 }
 
 func TestExclusiveOwnershipRemovesForeignServices(t *testing.T) {

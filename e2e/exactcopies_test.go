@@ -76,7 +76,7 @@ func (n *node) awaitStaleRemoved() {
 
 // TestOwnClients: the idle connections of a standby's programs last, also after it has been active.
 func TestOwnClients(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	w := startMarked(t)
 	w.d2.start()
 	w.awaitVoters(w.d1, "d1", "d2", "w1")
@@ -121,7 +121,7 @@ func TestOwnClients(t *testing.T) {
 
 // TestCopiedMarks: a new standby gives each connection its original's service, or does not say all.
 func TestCopiedMarks(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	for reader, knows := range map[string]string{"auto": "all 3,", "proc": "3 (2 guessed),"} {
 		t.Run(reader, func(t *testing.T) {
 			w := startMarked(t, withKey("sync.reader", reader))
@@ -171,7 +171,7 @@ func TestUpgradeGuessesMarks(t *testing.T) {
 
 // TestCopiedMethods: a new standby does not say all while a connection is older than a change of its forwarding method.
 func TestCopiedMethods(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	for reader, knows := range map[string]string{"auto": "(1 unlike)", "proc": "(1 guessed)"} {
 		t.Run(reader, func(t *testing.T) {
 			w := startWarm(t, withKey("sync.reader", reader))

@@ -14,11 +14,10 @@ type fault struct {
 	moves  bool          // the fault lasts until another director owns the VIP
 	stays  bool          // no other director may take the VIP
 	only   string        // the fence that it applies to; empty = both
-	long   bool          // make test leaves it out
 	alive  bool          // the agent itself removes its addresses, possibly late
 	shared bool          // affects the whole machine, not only the lab
 	alone  bool          // stalls nftables in other namespaces too, so no other test may run
-	apart  bool          // takes so long that make test leaves it out, and that it gets a lab of its own
+	apart  bool          // takes so long that it gets a lab of its own
 
 	hitsAll bool // the owners of other groups may lose them too
 	hitsNFT bool // removes the nftables fence of the other directors, which interrupts their groups
@@ -29,9 +28,9 @@ type fault struct {
 var faults = []fault{
 	{name: "kill -9", strike: killed, moves: true},
 	{name: "SIGSTOP for 0.1 s", strike: stopped, lasts: 100 * time.Millisecond},
-	{name: "SIGSTOP for 0.3 s", strike: stopped, lasts: 300 * time.Millisecond, long: true},
+	{name: "SIGSTOP for 0.3 s", strike: stopped, lasts: 300 * time.Millisecond},
 	{name: "SIGSTOP for 0.5 s", strike: stopped, lasts: 500 * time.Millisecond},
-	{name: "SIGSTOP for 1 s", strike: stopped, lasts: time.Second, moves: true, long: true},
+	{name: "SIGSTOP for 1 s", strike: stopped, lasts: time.Second, moves: true},
 	{name: "SIGSTOP for 3 s", strike: stopped, lasts: 3 * time.Second, moves: true},
 	{name: "SIGSTOP for 10 s", strike: stopped, lasts: 10 * time.Second, moves: true, apart: true},
 	{name: "SIGSTOP for 30 s", strike: stopped, lasts: 30 * time.Second, moves: true, apart: true},
@@ -48,13 +47,13 @@ var faults = []fault{
 	{name: "cut off, rtnetlink is blocked", strike: both(cutFromAll(true, true), blockedRTNL), lasts: time.Second, shared: true},
 	{name: "the clock is set forward 1 h", strike: clockStep(time.Hour), lasts: time.Second, stays: true, shared: true},
 	{name: "the clock is set back 1 h", strike: clockStep(-time.Hour), lasts: time.Second, stays: true, shared: true},
-	{name: "its ruleset flushed, then cut off", strike: both(flushedOwner, cutFromAll(true, true)), moves: true, long: true},
+	{name: "its ruleset flushed, then cut off", strike: both(flushedOwner, cutFromAll(true, true)), moves: true},
 	{name: "standby rulesets flushed, then cut off", strike: both(flushedStandbys, cutFromAll(true, true)), moves: true, hitsNFT: true},
-	{name: "a session with a container, kill -9", strike: published(killed), moves: true, lasts: 6 * time.Second, long: true}, // outlasts the address
+	{name: "a session with a container, kill -9", strike: published(killed), moves: true, lasts: 6 * time.Second}, // outlasts the address
 	{name: "a session with a container, cut off", strike: published(cutFromAll(true, true)), moves: true, lasts: time.Second},
 	{name: "kill -9, then its ruleset flushed", strike: flushedAfterDeath, moves: true, lasts: time.Second, only: "bpf"},
 	{name: "its qdisc deleted, then cut off", strike: both(deletedQdisc, cutFromAll(true, true)), moves: true, only: "bpf"},
-	{name: "cut off, then its qdisc deleted", strike: both(cutFromAll(true, true), deletedQdisc), moves: true, only: "bpf", long: true},
+	{name: "cut off, then its qdisc deleted", strike: both(cutFromAll(true, true), deletedQdisc), moves: true, only: "bpf"},
 }
 
 // both injects two faults at once.

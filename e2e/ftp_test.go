@@ -76,7 +76,7 @@ const ftpRules = `table ip ftp {
 
 // TestFTP moves the VIPs under sessions with vsftpd.
 func TestFTP(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Guest, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Guest)
 	l := newLab(t, barePair, slowly, withoutSyncKey, withKey("vip.networks", "{inside: eth1}"))
 	vsftpd := l.unpacked("vsftpd/usr/sbin/vsftpd")
 	l.net().AddSegment(l.bridge + "i")

@@ -10,10 +10,11 @@ import (
 // TestGroupConnections has a service in each of two groups with different owners. Planned moves must lose no connection,
 // and the loss of either owner none of safeAge.
 func TestGroupConnections(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	moves, losses := max(runs(t), 2), 4 // each owner is lost while it leads, and while it does not
 	for _, f := range []formation{threeNodes, aPair} {
 		t.Run(string(f), func(t *testing.T) {
+			fullUnless(t, f == threeNodes) // TestNATMoves has a pair with groups
 			s := newLab(t, f, ownedGroups, youngServers)
 			s.lengthenBacklog()
 			s.startWith(youngTable)

@@ -60,14 +60,13 @@ func TestGroupFaults(t *testing.T) {
 	if !testenv.Offered(testenv.Calm) { // six labs need a whole processor, and lose their leases if other work takes a part of it
 		limit = min(limit, runtime.NumCPU()+1)
 	}
-	for _, v := range []struct {
+	for variant, v := range []struct {
 		name, fence string
 		timing      option
 	}{
 		{"lan", "bpf", unstretched}, {"lan_nft", "nft", unstretched}, {"lan_stretched", "bpf", allOf{}},
 	} {
 		t.Run(v.name, func(t *testing.T) {
-			longIf(t, v.name != "lan_stretched")
 			var labs errgroup.Group // unlike t.Parallel, it keeps the order, so that the longest faults do not begin last
 			labs.SetLimit(limit)
 			for _, f := range groupFaults(v.fence) {
@@ -75,7 +74,7 @@ func TestGroupFaults(t *testing.T) {
 					name := fmt.Sprintf("%s %s: %s", f.formation, role, strings.ReplaceAll(f.name, ",", "")) // part of paths in YAML
 					labs.Go(func() error {
 						t.Run(name, func(t *testing.T) {
-							longIf(t, leads && f.name != ownerLost.name || !leads && f.name != "kill -9")
+							fullUnless(t, variant == f.variant(leads))
 							f.start(t, withFence(v.fence), v.timing).campaign(t, "`"+v.name+"`, "+name, f, leads, n)
 						})
 						return nil
@@ -85,6 +84,18 @@ func TestGroupFaults(t *testing.T) {
 			_ = labs.Wait()
 		})
 	}
+}
+
+// variant returns the one of TestGroupFaults in which make test-all injects the fault. They take turns.
+func (f groupFault) variant(leads bool) int {
+	turn := slices.IndexFunc(groupFaults("bpf"), func(o groupFault) bool { return o.name == f.name && o.formation == f.formation })
+	if leads {
+		turn++
+	}
+	if f.only == "bpf" {
+		return turn % 2 * 2
+	}
+	return turn % 3
 }
 
 // start starts a lab for the fault.

@@ -61,7 +61,7 @@ func (l *lab) awaitPassed(n *node, address netip.AddrPort, servers int) {
 // TestHealthChecks: however a server fails, no client is sent to it once it is known to be dead, by
 // any director, and no healthy server is taken out by mistake.
 func TestHealthChecks(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	c := startChecked(t)
 	owner := c.owner()
 	c.drain(c.servers[2], owner) // first, because a failure leaves half-open connections, which count for a minute
@@ -211,7 +211,7 @@ func (l *lab) awaitTraffic(through *node, open uint64) {
 // TestCutOffFromServers: a director hands over if only it cannot reach the real servers, and all
 // servers keep their weight when no director reaches them.
 func TestCutOffFromServers(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Long)
+	testenv.Need(t, testenv.IPVS)
 	c := startChecked(t)
 	owner := c.owner()
 	for _, n := range c.nodes {
@@ -255,7 +255,7 @@ func TestCutOffFromServers(t *testing.T) {
 // TestStandbyMissesAServer: status names a server that the active director reaches and a standby does
 // not, before a failover takes it from the clients.
 func TestStandbyMissesAServer(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	c := startChecked(t)
 	owner := c.owner()
 	standby := c.others(owner)[0]

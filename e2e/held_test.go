@@ -105,7 +105,7 @@ func (l *lab) realServer(name, address string, vips ...string) *backend {
 // The leases are long, because the traffic keeps an emulated kernel busy, and this test does not
 // measure time.
 func TestHeldConnections(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	c := newLab(t, threeNodes, owning(heldTable), heldServers, withProfile("wan"))
 	c.start()
 	client := c.prefix + "c2"

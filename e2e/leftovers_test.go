@@ -56,7 +56,7 @@ func TestRemovedDirectorLeavesNothing(t *testing.T) {
 
 // TestCopyLeavesTheGroups lets a copy of a director announce a group while the original is cut off.
 func TestCopyLeavesTheGroups(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.Campaign, testenv.NativeCampaign, testenv.Long)
+	testenv.Need(t, testenv.Netns, testenv.Campaign, testenv.NativeCampaign)
 	l := newLab(t, threeNodes, withoutServices, slowly, withKey("vip.allow", "[192.0.2.0/24]"))
 	l.startAll()
 	leader := l.awaitLeader()

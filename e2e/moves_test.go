@@ -33,7 +33,7 @@ var manyNetworks = allowing(`10.9.0.0/16, "2001:db8::/32"`)
 // TestManyVIPs checks that 300 addresses move together, in every way. make bench-vips compares them
 // with one address.
 func TestManyVIPs(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	l := newLab(t, threeNodes, dualStack, manyNetworks)
 	l.startAll()
 	table, first4, last4, last6 := manyTable()
@@ -96,7 +96,8 @@ func (p *probe) gaps() []time.Duration {
 
 // TestRollingRestart restarts all directors, one after the other.
 func TestRollingRestart(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	// In make test-all, TestUpgrade and TestHeldConnections cover this.
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
 	l, p := startVIP(t)
 	for _, n := range l.nodes {
 		owner := p.awaitOwner(l, "nobody")
@@ -112,7 +113,7 @@ func TestRollingRestart(t *testing.T) {
 // TestOrderOfARole polls the kernels while the role moves. With the sysctl backup_only, a kernel
 // with a backup daemon forwards no packets.
 func TestOrderOfARole(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	l, p := startVIP(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	var watching sync.WaitGroup

@@ -20,7 +20,7 @@ import (
 // TestNAT holds 240 flows with source NAT, two thirds of them to port lists, through a transfer, the transfer back
 // and a host loss.
 func TestNAT(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Paced)
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.First)
 	s := newLab(t, threeNodes, sourceNAT, slowly)
 	first := s.startWith(natTable)
 	held := s.openFlows(natHeld)
@@ -32,7 +32,7 @@ func TestNAT(t *testing.T) {
 // TestNATMoves does the same in each formation, with each fence, and with groups. It adds times of silence, and the
 // return of the lost director.
 func TestNATMoves(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	cases := []struct {
 		formation formation
 		fence     string
@@ -44,11 +44,13 @@ func TestNATMoves(t *testing.T) {
 			name, options = name+" groups", append(options, ownedGroups)
 		}
 		t.Run(name, func(t *testing.T) {
+			extreme := i == 0 || i == len(cases)-1
+			fullUnless(t, extreme)
 			s := newLab(t, options)
 			// Unless the agent prevents it, conntrack forgets a silent UDP flow. The first and the last case, which differ
 			// in every respect, have the default of 30 s.
 			silence := 35 * time.Second
-			if i > 0 && i < len(cases)-1 {
+			if !extreme {
 				silence = 5 * time.Second
 				for _, n := range s.nodes {
 					s.net().Sysctl(n.ns, "net.netfilter.nf_conntrack_udp_timeout=1", "net.netfilter.nf_conntrack_udp_timeout_stream=1")
@@ -79,7 +81,7 @@ func TestNATMoves(t *testing.T) {
 // TestNATReturn moves the VIPs to a restarted director as soon as it is eligible, as a rolling restart does. Its
 // absences differ, so that it returns at different times between the owner's attempts to link to it.
 func TestNATReturn(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	s := newLab(t, aPair, sourceNAT, slowly)
 	former := s.startWith(natTable)
 	for i := range 6 {
@@ -90,10 +92,18 @@ func TestNATReturn(t *testing.T) {
 	}
 }
 
-// TestNATJoin: a new director is not eligible before it has the translations of 50,000 flows, and then keeps them all.
+// TestNATJoin: a new director is not eligible before it has the translations of many flows, and then keeps them all.
 func TestNATJoin(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
-	const flows = 50_000
+	testenv.Need(t, testenv.IPVS, testenv.Paced)
+	for _, flows := range []int{10_000, 50_000} {
+		t.Run(fmt.Sprint(flows), func(t *testing.T) {
+			fullUnless(t, flows == 10_000)
+			joinAmong(t, flows)
+		})
+	}
+}
+
+func joinAmong(t *testing.T, flows int) {
 	s := newLab(t, lateDirector, sourceNAT)
 	d1, d2 := s.node("d1"), s.node("d2")
 	s.startEarly(natTable)
@@ -153,7 +163,7 @@ func (n *node) awaitNATState(when, want string) {
 // TestNATLeavesNothing: a table without the keys changes no rule or sysctl of conntrack, and nothing is left after the
 // last service that has them, or after release --all.
 func TestNATLeavesNothing(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	const plain = "vips: [10.9.0.100, 10.9.0.101, '2001:db8::100', '2001:db8::101']\nservices:\n  - {service: 'tcp://10.9.0.100:90', destinations: [{address: 10.9.0.23}]}\n"
 	s := newLab(t, aPair, sourceNAT, slowly, withFence("bpf"))
 	s.serveOn(s.realServer("r23", "10.9.0.23", "10.9.0.100").ns, "90")
@@ -216,9 +226,10 @@ func TestNATLeavesNothing(t *testing.T) {
 
 // TestNATRepairs: flows survive flushed rulesets, and restarts of the agents.
 func TestNATRepairs(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	for _, fence := range []string{"bpf", "nft"} {
 		t.Run(fence, func(t *testing.T) {
+			fullUnless(t, fence == "nft") // a flush removes that fence too
 			s := newLab(t, threeNodes, sourceNAT, slowly, withFence(fence))
 			s.startWith(natTable)
 			held := s.openFlows(natHeld)
@@ -260,7 +271,7 @@ func TestNATRepairs(t *testing.T) {
 // TestNATFullTable fills the conntrack table. That shows in the status, breaks no flow, and gives no client another's
 // answers.
 func TestNATFullTable(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	const limit = 1000
 	s := newLab(t, aPair, sourceNAT, slowly)
 	restore := s.limitConntrack(limit)
@@ -297,7 +308,7 @@ func TestNATFullTable(t *testing.T) {
 
 // TestNATNeedsForwarding: plan, service add and status name a director that does not forward.
 func TestNATNeedsForwarding(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	s := newLab(t, aPair, sourceNAT, slowly)
 	s.ports = nil
 	active := s.startWith(tableOfVIPs(pairVIP))
@@ -323,9 +334,10 @@ func TestNATNeedsForwarding(t *testing.T) {
 
 // TestNATOnDirectors makes each director a real server and a client.
 func TestNATOnDirectors(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	for _, fence := range []string{"bpf", "nft"} {
 		t.Run(fence, func(t *testing.T) {
+			fullUnless(t, fence == "nft") // TestNATNginxOnDirectors has the other
 			s := newLab(t, threeNodes, sourceNAT, slowly, withFence(fence))
 			var own, own6 string
 			for i, n := range s.nodes {
@@ -384,7 +396,7 @@ func TestNATOnDirectors(t *testing.T) {
 // TestNATPortLists: only the ports of a list answer, and a client keeps its server on all of them, also after moves
 // and after a change of the list.
 func TestNATPortLists(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	for _, forward := range []string{"droute", "masq"} {
 		t.Run(forward, func(t *testing.T) {
 			s := newLab(t, threeNodes, sourceNAT, slowly)

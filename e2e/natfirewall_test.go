@@ -19,7 +19,7 @@ table ip nat { chain POSTROUTING { type nat hook postrouting priority srcnat
 
 // TestNATBesideFirewalls moves flows between directors that have the recorded rules of firewalld, and rules like Docker's.
 func TestNATBesideFirewalls(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	s := newLab(t, threeNodes, sourceNAT, slowly)
 	for _, n := range s.nodes {
 		s.runIn(n.ns, "nft", "-f", "../agent/internal/diagnose/firewall/testdata/firewalld-1.nft")

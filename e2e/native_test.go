@@ -3,6 +3,7 @@ package e2e_test
 import (
 	"fmt"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -39,15 +40,17 @@ func startWatchedVIPs(t *testing.T, profile, fence string) *lab {
 // TestOneOwnerInEachProfile injects the faults of TestOneOwner with each profile, on directors that have VIPs but no
 // services. A busy machine stalls for longer than a short lease, so the faults that must move nothing need a calm one.
 func TestOneOwnerInEachProfile(t *testing.T) {
+	once := []string{"rack bpf", "fast nft", "fast bpf stays"} // TestOneOwner has lan
 	for _, profile := range profiles {
 		t.Run(profile, func(t *testing.T) {
 			for _, fence := range fences {
 				for name, place := range map[string]testenv.Requirement{fence: testenv.Netns, fence + " stays": testenv.Calm} {
 					t.Run(name, func(t *testing.T) {
-						testenv.Need(t, place, testenv.NativeCampaign, testenv.Long)
+						testenv.Need(t, place, testenv.NativeCampaign)
 						if profile == "rack" && paced() {
 							testenv.Skip(t, "only in make campaign-native, because an emulator is too slow for a lease of 30 ms")
 						}
+						fullUnless(t, slices.Contains(once, profile+" "+name))
 						chosen := faultsOf(fence, func(f fault) bool { return !f.shared && f.stays == (place == testenv.Calm) })
 						oneOwner(t, "`"+profile+"`, "+fence+": ", chosen, func(t *testing.T) *lab { return startWatchedVIPs(t, profile, fence) })
 					})
@@ -60,7 +63,8 @@ func TestOneOwnerInEachProfile(t *testing.T) {
 // TestNoNeedlessMoveWithVIPs watches directors without services on a busy machine, for 12 s
 // in each run. It logs which profiles fit that machine.
 func TestNoNeedlessMoveWithVIPs(t *testing.T) {
-	testenv.Need(t, testenv.Calm, testenv.NativeCampaign, testenv.Long)
+	// In make test-all, TestNoNeedlessMoveWhenBusy covers this.
+	testenv.Need(t, testenv.Calm, testenv.NativeCampaign, testenv.Full)
 	n := runs(t)
 	t.Run("lan", func(t *testing.T) {
 		l := startWatchedVIPs(t, "lan", "auto")

@@ -21,7 +21,7 @@ import (
 // TestNATReusedPorts: clients use their ports again, and get other servers. A standby's IPVS then replaces its copies,
 // and deletes the new translations with them. The connections survive a host loss before the next comparison.
 func TestNATReusedPorts(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	s := newLab(t, threeNodes, sourceNAT, slowly, delayed(2*time.Millisecond))
 	s.ports = s.ports[:1]
 	active := s.startWith(natPortTable)
@@ -48,7 +48,7 @@ func TestNATReusedPorts(t *testing.T) {
 // TestNATReusedPortsAfterMove: clients use their ports again through the next owner, which has only copies of their closed
 // connections. None has to repeat its SYN.
 func TestNATReusedPortsAfterMove(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	s := newLab(t, aPair, sourceNAT, slowly)
 	s.ports = s.ports[:1]
 	heir := s.others(s.startWith(natPortTable))[0]
@@ -73,7 +73,7 @@ func TestNATReusedPortsAfterMove(t *testing.T) {
 // TestNATBusyMoves moves connections there and back while their data is under way. Their translations must then last
 // as long as IPVS keeps them, also if conntrack has lost track of their ACKs. Its default for that case is 300 s.
 func TestNATBusyMoves(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	const flows, ofIPVS, age = 4, 900, 10 // the last two in seconds
 	s := newLab(t, aPair, sourceNAT, slowly)
 	s.ports = s.ports[:1]

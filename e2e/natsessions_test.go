@@ -65,7 +65,7 @@ func (l *lab) throughMoves(first *node, check func(when string, alive ...*node))
 // TestNATPostgreSQL has a writer's and a reader's port in front of the same server, on directors that masquerade all else.
 // Short sessions to one port come from the client ports of long sessions to the other.
 func TestNATPostgreSQL(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	l := newLab(t, aPair, sourceNAT, slowly)
 	l.ports = nil
 	l.newDatabases(&node{lab: l, name: "db", ns: l.natServers[0], dir: filepath.Join(l.dir, "db")})[0].create()
@@ -118,7 +118,7 @@ func TestNATPostgreSQL(t *testing.T) {
 // TestNATNginxOnDirectors: a move ends the sessions through the owner to the servers on a pair. Their clients and servers
 // find out without sending anything. The sessions of a standby's programs go on, and UDP flows find a server again.
 func TestNATNginxOnDirectors(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	l := newLab(t, aPair, sourceNAT, slowly)
 	l.ports = nil
 	for _, n := range l.nodes {

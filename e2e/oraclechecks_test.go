@@ -51,7 +51,7 @@ var oracleChecks = []struct {
 // TestOracleChecks compares which servers are in service with keepalived and with its imported
 // configuration, while a server fails in the way that each kind of check notices, and recovers.
 func TestOracleChecks(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Long)
+	testenv.Need(t, testenv.IPVS)
 	conf := oracleInstance("") + "SSL {\ncertificate /run/client.pem\nkey /run/client.pem\n}\n"
 	for i, check := range oracleChecks { // with alpha, a server is in service only if it has passed
 		conf += fmt.Sprintf("virtual_server %s %d {\nprotocol TCP\nalpha\ndelay_loop 1\nconnect_timeout 2\nretry 1\ndelay_before_retry 0.2\nvirtualhost shop.example.org\n"+

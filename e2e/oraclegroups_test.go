@@ -23,7 +23,7 @@ type groupsOracle struct {
 
 // newGroupsOracle gives each instance its lines, and a script that fails while the host has /run/NAME.off.
 func newGroupsOracle(t *testing.T, lines ...string) *groupsOracle {
-	testenv.Need(t, testenv.Netns, testenv.Long)
+	testenv.Need(t, testenv.Netns)
 	var conf string
 	for i, v := range apartVIPs {
 		conf += fmt.Sprintf("vrrp_script %s {\nscript \"/run/check %[1]s\"\ntimeout 10\n}\n", v.instance)

@@ -133,7 +133,7 @@ func TestOracleNotify(t *testing.T) {
 
 // TestOracleServerScripts has a server that fails and returns, on port 81, and one that never answers.
 func TestOracleServerScripts(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Long)
+	testenv.Need(t, testenv.IPVS)
 	conf := "global_defs {\nlvs_notify_fifo /run/fifo\n}\n" + oracleInstance("")
 	service := func(port int, settings string, servers ...int) (text string) {
 		for _, p := range servers {

@@ -59,37 +59,35 @@ func TestOracleTrack(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name, conf, prepare, flip string
-		always                    bool // make test leaves out the others
 	}{
-		{"slow script", trackedScripts("", "/run/check\ninterval 4"), fmt.Sprintf(script, "sleep 1.2; ! test -e /run/off"), off, true},
+		{"slow script", trackedScripts("", "/run/check\ninterval 4"), fmt.Sprintf(script, "sleep 1.2; ! test -e /run/off"), off},
 		// Without libmagic, as in Debian, keepalived regards a script without #! as passing, so that one cannot fail here.
-		{"no interpreter line", trackedScripts("", "/run/check", `"test ! -e /run/off"`), "echo true >/run/check; chmod +x /run/check", off, true},
-		{"part of a name", trackedScripts("", `"pgrep cache"`), server, kill, true},
-		{"reversed entry", trackedScripts("weight -20 reverse", `"/usr/bin/test -e /run/off"`), "", off, true},
-		{"dev tcp", trackedScripts("", `"</dev/tcp/127.0.0.1/8080"`), "mount --bind /bin/bash /bin/sh", "touch /run/closed", true},
+		{"no interpreter line", trackedScripts("", "/run/check", `"test ! -e /run/off"`), "echo true >/run/check; chmod +x /run/check", off},
+		{"part of a name", trackedScripts("", `"pgrep cache"`), server, kill},
+		{"reversed entry", trackedScripts("weight -20 reverse", `"/usr/bin/test -e /run/off"`), "", off},
+		{"dev tcp", trackedScripts("", `"</dev/tcp/127.0.0.1/8080"`), "mount --bind /bin/bash /bin/sh", "touch /run/closed"},
 		// keepalived disables the first script, and gives the second its operator as an argument.
-		{"shell syntax", trackedScripts("", `"[[ -e /run/never ]] && exit 0 || exit 1"`, `"/bin/echo && false"`, `"test ! -f /run/off"`), "", off, true},
-		{"reversed script", trackedScripts("", "/run/check\nweight 0 reverse\nrise 2"), fmt.Sprintf(script, "test -e /run/off"), off, true},
-		{"number in a file", file("0"), "echo 0 >/run/number", "echo 3 >/run/number", true},
-		{"weighted file", file("20 reverse"), "", "echo 1 >/run/number", false},
-		{"reversed file", file("0 reverse"), "echo 1 >/run/number", "echo 0 >/run/number", false},
-		{"command line", trackedScripts("weight 20", `"pgrep -af 'server 9'"`), server, kill, false},
-		{"whole name", trackedScripts("", "\"killall -0 cache-server\"\nfall 2", `"/bin/sh -c 'pidof cache-server'"`), server, kill, false},
-		{"reversed process", trackedScripts("weight 20 reverse", `"pgrep -x cache-server"`), "", server, false},
-		{"curl", trackedScripts("", `"curl -fsS -m 2 http://localhost:8080/health"`+"\ninterval 2"), "", off, false},
-		{"curl with redirects", trackedScripts("", `"curl -fsL http://127.0.0.1:8080/moved"`+"\ninterval 2"), "", off, false},
-		{"nc", trackedScripts("", `"nc -z -w 1 127.0.0.1 8080"`), "", "touch /run/closed", false},
-		{"ping", trackedScripts("", `"ping -c2 -W1 10.8.0.1"`+"\ninterval 3"), "ip addr add 10.8.0.1/32 dev lo", "ip addr del 10.8.0.1/32 dev lo", false},
-		{"weighted interface", oracleInstance("track_interface {\neth1 weight -20\n}"), link, "ip link set eth1 down", false},
-		{"reversed interface", oracleInstance("track_interface {\neth1 weight 20 reverse\n}"), link + "; ip link set eth1 down", "ip link set eth1 up", false},
+		{"shell syntax", trackedScripts("", `"[[ -e /run/never ]] && exit 0 || exit 1"`, `"/bin/echo && false"`, `"test ! -f /run/off"`), "", off},
+		{"reversed script", trackedScripts("", "/run/check\nweight 0 reverse\nrise 2"), fmt.Sprintf(script, "test -e /run/off"), off},
+		{"number in a file", file("0"), "echo 0 >/run/number", "echo 3 >/run/number"},
+		{"weighted file", file("20 reverse"), "", "echo 1 >/run/number"},
+		{"reversed file", file("0 reverse"), "echo 1 >/run/number", "echo 0 >/run/number"},
+		{"command line", trackedScripts("weight 20", `"pgrep -af 'server 9'"`), server, kill},
+		{"whole name", trackedScripts("", "\"killall -0 cache-server\"\nfall 2", `"/bin/sh -c 'pidof cache-server'"`), server, kill},
+		{"reversed process", trackedScripts("weight 20 reverse", `"pgrep -x cache-server"`), "", server},
+		{"curl", trackedScripts("", `"curl -fsS -m 2 http://localhost:8080/health"`+"\ninterval 2"), "", off},
+		{"curl with redirects", trackedScripts("", `"curl -fsL http://127.0.0.1:8080/moved"`+"\ninterval 2"), "", off},
+		{"nc", trackedScripts("", `"nc -z -w 1 127.0.0.1 8080"`), "", "touch /run/closed"},
+		{"ping", trackedScripts("", `"ping -c2 -W1 10.8.0.1"`+"\ninterval 3"), "ip addr add 10.8.0.1/32 dev lo", "ip addr del 10.8.0.1/32 dev lo"},
+		{"weighted interface", oracleInstance("track_interface {\neth1 weight -20\n}"), link, "ip link set eth1 down"},
+		{"reversed interface", oracleInstance("track_interface {\neth1 weight 20 reverse\n}"), link + "; ip link set eth1 down", "ip link set eth1 up"},
 		// keepalived ignores the script, which fails, because of its weight.
 		{
 			"sync group", "vrrp_sync_group G {\ngroup {\nVI_1\n}\ntrack_interface {\neth1\n}\n}\n" + trackedScripts("weight -20", `"test -e /run/never"`),
-			link, "ip link set eth1 down", false,
+			link, "ip link set eth1 down",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			longIf(t, !c.always)
 			alongside(t)
 			o := newOracle(t, c.conf)
 			for _, h := range o.all() {

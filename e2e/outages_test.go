@@ -58,7 +58,7 @@ func TestOutagesLeaveEvents(t *testing.T) {
 
 // TestOutageOfALostPrimary promotes the replica that has not won the election, so that it gets the VIP by a handover.
 func TestOutageOfALostPrimary(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.Long)
+	testenv.Need(t, testenv.Netns)
 	t.Parallel()
 	c := newLab(t, threeNodes, owning(vipsOnly), slowly)
 	for _, n := range c.nodes {

@@ -25,10 +25,11 @@ func runs(t testing.TB) int {
 	return n
 }
 
-// longIf leaves a case to make test-all.
-func longIf(t *testing.T, long bool) {
-	if long {
-		testenv.Need(t, testenv.Long)
+// fullUnless leaves a case to make test-full, unless make test-all needs it.
+func fullUnless(t *testing.T, needed bool) {
+	t.Helper()
+	if !needed {
+		testenv.Need(t, testenv.Full)
 	}
 }
 
@@ -86,7 +87,7 @@ func oneOwner(t *testing.T, prefix string, faults []fault, start func(t *testing
 	for _, f := range faults {
 		if f.apart {
 			t.Run(f.name, func(t *testing.T) {
-				testenv.Need(t, testenv.Long)
+				testenv.Need(t)
 				t.Parallel()
 				report(t, prefix+f.name, start(t).suffer(t, f, n))
 			})
@@ -105,7 +106,6 @@ func oneOwner(t *testing.T, prefix string, faults []fault, start func(t *testing
 				l = start(t)
 			}
 			t.Run(f.name, func(t *testing.T) {
-				longIf(t, f.long)
 				report(t, prefix+f.name, l.suffer(t, f, n))
 			})
 			if t.Failed() {
@@ -144,7 +144,6 @@ func TestProbeSeesTwoOwners(t *testing.T) {
 		{name: "cannot hear the others", strike: cutFromAll(true, false), moves: true, alive: true},
 	} {
 		t.Run(f.name, func(t *testing.T) {
-			longIf(t, f.alive)
 			o := l.suffer(t, f, n)
 			results.add(f.name+", `fence: off`", o)
 			if o.overlap == 0 && !f.alive {
@@ -157,7 +156,7 @@ func TestProbeSeesTwoOwners(t *testing.T) {
 
 // compareKeepalived injects some of the faults on a pair of keepalived directors.
 func compareKeepalived(t *testing.T, n int) {
-	testenv.Need(t, testenv.Long)
+	testenv.Need(t)
 	k := newLab(t, keepalivedPair, separateDisks).keepalived
 	k.start()
 	k.probe = k.newProbe("10.9.0.100")

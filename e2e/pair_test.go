@@ -18,9 +18,10 @@ const (
 	healGrace = 2 * time.Second
 )
 
-// TestPairFaults injects each fault on a pair with default settings.
+// TestPairFaults injects each fault on a pair with default settings. Where only the fence prevents two owners, it tries
+// the other fence too.
 func TestPairFaults(t *testing.T) {
-	testenv.Need(t, testenv.Netns)
+	testenv.Need(t, testenv.Netns, testenv.First)
 	alongside(t)
 	for _, f := range pairFaults {
 		t.Run(f.name, func(t *testing.T) {
@@ -29,18 +30,28 @@ func TestPairFaults(t *testing.T) {
 			p.endure(f, defaultLease)
 		})
 	}
+	for _, f := range []pairFault{ownerKilled, ownerStopped} {
+		t.Run(f.name+" with nft", func(t *testing.T) {
+			alongside(t)
+			p := newLab(t, aPair, echoedVIPs, withFence("nft"))
+			p.startWatched()
+			p.endure(f, defaultLease)
+		})
+	}
 }
 
-// TestPairInEachProfile does the same with each profile.
+// TestPairInEachProfile does the same with each profile. In make test-all, those other than the default take turns.
 func TestPairInEachProfile(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.NativeCampaign, testenv.Long)
+	testenv.Need(t, testenv.Netns, testenv.NativeCampaign)
 	n := runs(t)
+	inTurn := []string{"rack", "fast", "wan"}
 	for _, profile := range []string{"rack", "fast", "lan", "wan"} {
 		t.Run(profile, func(t *testing.T) {
 			timings, err := timing.ByName(profile)
 			must(t, err)
-			for _, f := range pairFaults {
+			for i, f := range pairFaults {
 				t.Run(f.name, func(t *testing.T) {
+					fullUnless(t, profile == inTurn[i%len(inTurn)])
 					alongside(t)
 					p := newLab(t, aPair, echoedVIPs, withProfile(profile))
 					must(t, p.nodes[0].accepts())

@@ -34,14 +34,17 @@ var (
 	walled    = pairFault{name: "a firewall drops the cluster port", strike: func(p *lab, _, _ *node) func() { return p.firewall() }}
 	separated = pairFault{name: "isolated but for the gateway", strike: separate(bySwitch)}
 	ownerDeaf = pairFault{name: "the owner receives nothing", strike: ofOwner(deafened), serves: standbyTakesOver, split: true}
+
+	ownerKilled  = pairFault{name: "kill -9", strike: ofOwner(killed), serves: standbyTakesOver}
+	ownerStopped = pairFault{name: "SIGSTOP", strike: ofOwner(stopped), serves: standbyTakesOver}
 )
 
 var pairFaults = []pairFault{
 	ownerLost,
 	{name: "the owner's cable is pulled", strike: ofOwner(unplugged), serves: standbyTakesOver},
 	{name: "the standby's host is lost", strike: ofStandby(powerCut), mirrored: true},
-	{name: "kill -9", strike: ofOwner(killed), serves: standbyTakesOver},
-	{name: "SIGSTOP", strike: ofOwner(stopped), serves: standbyTakesOver},
+	ownerKilled,
+	ownerStopped,
 	walled,
 	{name: "owner to standby lost on all paths", strike: ownerUnheard, serves: standbyTakesOver},
 	{name: "standby to owner lost on all paths", strike: func(p *lab, a, b *node) func() { return ownerUnheard(p, b, a) }, mirrored: true},

@@ -12,7 +12,7 @@ import (
 // TestTakeoverByAPair follows "Take over on the same hosts" in docs/migration.md. The connections that were opened
 // through keepalived must survive that, and then the loss of either host.
 func TestTakeoverByAPair(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	l := newLab(t, named("k1", "k2"), routed)
 	k1, k2 := l.nodes[0], l.nodes[1]
 	d1, d2 := l.newNode("d1", k1.address, k1.ns), l.newNode("d2", k2.address, k2.ns)
@@ -57,7 +57,7 @@ func TestTakeoverByAPair(t *testing.T) {
 // TestLoneDirectorChecksAndRunsHooks checks that a director without a majority takes a failed real server out and
 // puts it back, and runs its hooks once for each change of its role.
 func TestLoneDirectorChecksAndRunsHooks(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Long)
+	testenv.Need(t, testenv.IPVS)
 	p := newLab(t, aPair, owning(checkedTable), checkedServers(pairVIP), slowly, withHooks) // this test counts the changes of a role
 	p.begin()
 	a := p.owner()

@@ -104,7 +104,7 @@ func (c *sqlClient) awaitServer(d *database) {
 // TestPostgreSQL follows the manual's recipe with real servers and streaming replication, through a switchover, a
 // failover, the return of the former primary, a rename of the writer's group, and a restore.
 func TestPostgreSQL(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.Long)
+	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	began := time.Now()
 	c := newLab(t, named("db1", "db2", "w1"), withVIPs, urgent, withoutServices, slowly)

@@ -34,7 +34,7 @@ func withEachTiming(t *testing.T, test func(t *testing.T, timing option, electio
 		test(t, slowly, 2100*time.Millisecond)
 	})
 	t.Run("default timings", func(t *testing.T) {
-		testenv.Need(t, testenv.Calm, testenv.Campaign, testenv.Long)
+		testenv.Need(t, testenv.Calm, testenv.Campaign)
 		test(t, allOf{}, 700*time.Millisecond)
 	})
 }
@@ -75,7 +75,7 @@ func TestNoNeedlessMoveWhenBusy(t *testing.T) {
 }
 
 func TestNoNeedlessMoveWithLoss(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	noNeedlessMove(t, withProfile("wan"), lossy)
 }
 

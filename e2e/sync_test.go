@@ -29,7 +29,7 @@ services:
 // TestConnectionSync checks the sync behaviour that depends on the net.ipv4.vs sysctls that the
 // agent sets. It also checks that the agent detects another cluster with the same sync id.
 func TestConnectionSync(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	t.Parallel()
 	c := newLab(t, threeNodes, owning(syncTable), withProfile("wan"))
 	for _, last := range []string{"21", "22"} {

@@ -119,7 +119,7 @@ func (k takeover) switchOver(director *node) time.Duration {
 
 // TestTakeoverByNewHosts compares the takeover with a failover of keepalived itself.
 func TestTakeoverByNewHosts(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	l := newLab(t, named("d1", "d2", "d3", "k1", "k2"))
 	c, k1, k2 := l.part(l.nodes[:3]...), l.node("k1"), l.node("k2")
 	k := l.takeover(k1, k2)
@@ -147,7 +147,7 @@ func TestTakeoverByNewHosts(t *testing.T) {
 
 // TestTakeoverOnTheSameHosts also checks that the last keepalived host becomes a director.
 func TestTakeoverOnTheSameHosts(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	t.Parallel()
 	l := newLab(t, named("k1", "k2", "w3"))
 	k1, k2, w3 := l.nodes[0], l.nodes[1], l.nodes[2]

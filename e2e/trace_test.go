@@ -25,7 +25,7 @@ import (
 // on orderings that do not depend on queueing delays: a request is accepted after it was sent and
 // before it was answered.
 func TestTraceOfAMove(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	l := startTwoVIPs(t, withFence("auto"), slowly) // a long lease, so that the role moves only on request
 	l.realServer("r1", "10.9.0.21", "10.9.0.100")
 	client := l.prefix + "c3"

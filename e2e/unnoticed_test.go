@@ -23,7 +23,7 @@ func TestUnnoticedMoves(t *testing.T) {
 
 // TestUnnoticedMovesAtSpeed does the same with the default profile and at least 2,000 connections a second.
 func TestUnnoticedMovesAtSpeed(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.NativeCampaign, testenv.Long)
+	testenv.Need(t, testenv.Netns, testenv.NativeCampaign)
 	unnoticedMoves(t, "lan", 450*time.Microsecond) // a late client leaves out some connections
 }
 
@@ -42,7 +42,7 @@ func unnoticedMoves(t *testing.T, profile string, every time.Duration) {
 // TestUnnoticedMovesOfServices does the same with IPVS and services of each forwarding method.
 // Only a guest with PACE=0 is fast enough for the profile lan and 2,000 connections a second.
 func TestUnnoticedMovesOfServices(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	profile, every := "wan", 50*time.Millisecond/time.Duration(min(runs(t), 5))
 	if os.Getenv("IPVS_HA_PACE") == "0" {
 		profile, every = "lan", 450*time.Microsecond

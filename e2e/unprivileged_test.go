@@ -34,7 +34,7 @@ func (l *lab) addUnprivileged(name, address string) *node {
 
 // TestUnprivilegedContainers runs a pair on a kernel that has IPVS, but denies it to the agents.
 func TestUnprivilegedContainers(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	l := newLab(t, withoutServices)
 	for i, name := range []string{"d1", "d2"} {
 		n := l.addUnprivileged(name, fmt.Sprintf("10.9.0.%d", 11+i))

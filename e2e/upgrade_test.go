@@ -19,13 +19,14 @@ import (
 
 // These variables name the programs of releases, which make builds from the git history.
 const (
-	newest       = "IPVS_HA_OLD_BIN"   // FROM in the Makefile
-	beforeGroups = "IPVS_HA_OLDER_BIN" // it lacks groups with one owner, source NAT, and the marks of connections
+	newest         = "IPVS_HA_OLD_BIN"   // FROM in the Makefile
+	beforeOptional = "IPVS_HA_040_BIN"   // it lacks optional checks
+	beforeGroups   = "IPVS_HA_OLDER_BIN" // it lacks groups with one owner, source NAT, and the marks of connections
 )
 
 func released(t *testing.T, variable string) string {
 	t.Helper()
-	testenv.Need(t, testenv.Long)
+	testenv.Need(t)
 	return testenv.Given(t, variable, "a clone with the git history")
 }
 

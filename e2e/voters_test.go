@@ -65,7 +65,7 @@ func (l *lab) leaseMessages(nodes []*node) (rate float64) {
 
 // TestSixteenDirectors grows a cluster from 5 to 16 directors, replaces a voter, and makes a non-voter active.
 func TestSixteenDirectors(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.Long)
+	testenv.Need(t, testenv.Netns)
 	var names []string
 	for i := range 16 {
 		names = append(names, fmt.Sprintf("d%d", i+1))

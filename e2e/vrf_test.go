@@ -18,9 +18,10 @@ services:
 
 // TestVRFs runs a pair whose cluster addresses are on eth0 and whose VIPs are on eth1, with either or both in a VRF.
 func TestVRFs(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	for name, members := range map[string]string{"cluster": "eth0", "VIPs": "eth1", "both": "eth0 eth1"} {
 		t.Run(name, func(t *testing.T) {
+			fullUnless(t, name == "both")
 			l := newLab(t, barePair, withoutSyncKey, withKey("vip.interface", "eth1"), withKey("vip.networks", "{front: eth1}"))
 			front, client, server := l.bridge+"v", l.prefix+"c", l.prefix+"r"
 			l.net().AddSegment(front)

@@ -18,7 +18,7 @@ import (
 // TestWarmJoin: 140 idle sessions among 100,000 connections survive a failover to a director that has
 // just joined. A campaign tries that three times.
 func TestWarmJoin(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	const others = 100_000
 	n := runs(t)
 	for round := range min(n, 3) {
@@ -34,7 +34,7 @@ func TestWarmJoin(t *testing.T) {
 // TestColdJoin is the control of TestWarmJoin. The active director cannot read its large table, so no idle
 // session survives. The standby reports the reason, and takes over nevertheless.
 func TestColdJoin(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	w := startWarm(t, withKey("sync.reader", "proc"))
 	w.openIdle(20)
 	opened := time.Now()

@@ -260,7 +260,7 @@ func (l *lab) keepOpening() (await func(count int), stop func(count int) []sessi
 // TestWarmWithoutMulticast: the standbys get no messages from the active director's kernel, and still
 // know slow connections. These survive a transfer and a failover.
 func TestWarmWithoutMulticast(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Long)
+	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	t.Parallel()
 	c := newLab(t, threeNodes, owning(syncTable+"sync: {transport: multicast}\n"), withProfile("wan"))
 	for _, last := range []string{"21", "22"} {

@@ -38,7 +38,7 @@ func TestSyncWithoutSettings(t *testing.T) {
 
 // TestSyncTransports changes the network and the table under directors that have sync.interface and a secret.
 func TestSyncTransports(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Long)
+	testenv.Need(t, testenv.IPVS)
 	s := newLab(t, threeNodes, owning(youngTable), youngServers, withSecret)
 	s.start()
 	active := s.awaitSynced()
@@ -67,7 +67,7 @@ func TestSyncTransports(t *testing.T) {
 
 // TestWithoutSyncConnectionsBreak is the control of all tests in which held connections survive: the lab sees them break.
 func TestWithoutSyncConnectionsBreak(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Long)
+	testenv.Need(t, testenv.IPVS)
 	s := newLab(t, threeNodes, withVIPs, urgent, youngServers)
 	s.startAll()
 	s.mustTake(youngTable + "sync: {enabled: false}\n")

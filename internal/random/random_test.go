@@ -13,7 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
-// TestRandomShort is part of make test. Between them, its seeds have most features.
+// TestRandomShort is part of make test-all. Between them, its seeds have most features.
 func TestRandomShort(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	until := time.Now().Add(35 * time.Second)

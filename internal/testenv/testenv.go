@@ -1,18 +1,17 @@
 // Package testenv lets a test say what it needs, and so decides which make target runs it.
 //
-// A test whose needs are not met is skipped. make test fails unless another of its stages has run that test.
+// A test whose needs are not met is skipped. make test-all fails unless another of its stages has run that test.
 package testenv
 
 import (
+	"fmt"
+	"hash/crc32"
 	"os"
 	"os/exec"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
-
-	"golang.org/x/sys/unix"
 )
 
 // A Requirement is something that a test needs from the place where it runs, or a label that selects it there.
@@ -33,9 +32,11 @@ const (
 	Calm Requirement = "calm"
 	// Slow is more than a second or two. go test -short does not offer that.
 	Slow Requirement = "slow"
-	// Long is time that make test does not offer. make test-all and the target of a single stage do.
-	Long Requirement = "long"
+	// Full is time for a further combination of what other tests have. Only make test-all does not offer it.
+	Full Requirement = "full"
 
+	// First labels a test of make test. It may need only the programs of make demo.
+	First Requirement = "first"
 	// EachKernel labels a test of something that depends on the version of Linux.
 	EachKernel Requirement = "each-kernel"
 	// Campaign labels a test of make campaign.
@@ -44,11 +45,11 @@ const (
 	NativeCampaign Requirement = "native-campaign"
 )
 
-// Excuse is the key of an attribute of a skipped test. Its value says why no stage of make test runs the test.
+// Excuse is the key of an attribute of a skipped test. Its value says why no stage of make test-all runs the test.
 const Excuse = "excuse"
 
-// TooLong is the excuse of a test that needs Long.
-const TooLong = "only in make test-all"
+// OnlyInFull is the excuse of a test that needs Full.
+const OnlyInFull = "only in make test-full"
 
 func set(variable string) bool { return os.Getenv(variable) != "" }
 
@@ -69,8 +70,8 @@ func Offered(r Requirement) bool {
 		return Offered(Paced) || Offered(Netns) && set("IPVS_HA_RUNS")
 	case Slow:
 		return !testing.Short()
-	case Long:
-		return !testing.Short() && !set("IPVS_HA_NOT_LONG")
+	case Full:
+		return os.Getenv("IPVS_HA_SUITE") != "test-all"
 	}
 	return true
 }
@@ -79,12 +80,13 @@ var selected sync.Map // the names of the running tests that IPVS_HA_ONLY has se
 
 // Need skips the test unless all needs are met.
 //
-// An expensive stage lists in IPVS_HA_ONLY what only it offers, and skips the tests that a cheaper one can run. The first
+// An expensive stage lists in IPVS_HA_ONLY what only it offers, and skips the tests that a cheaper one can run. If
+// IPVS_HA_SUITE is test, the stage runs only tests with the label First, and in the longer suites only the others. The first
 // call of a test decides that, also for its helpers and subtests.
 func Need(t testing.TB, needs ...Requirement) {
 	t.Helper()
 	for _, r := range needs {
-		if r == Long || Offered(r) {
+		if r == Full || Offered(r) {
 			continue
 		}
 		if r == Root {
@@ -92,19 +94,42 @@ func Need(t testing.TB, needs ...Requirement) {
 		}
 		t.Skipf("needs %s; see CONTRIBUTING.md", r)
 	}
-	only := strings.Fields(os.Getenv("IPVS_HA_ONLY"))
-	chosen := len(only) == 0 || slices.ContainsFunc(needs, func(r Requirement) bool { return slices.Contains(only, string(r)) })
+	if !inShare(t) {
+		t.Skipf("another guest runs it")
+	}
+	only, suite := strings.Fields(os.Getenv("IPVS_HA_ONLY")), os.Getenv("IPVS_HA_SUITE")
+	inStage := len(only) == 0 || slices.ContainsFunc(needs, func(r Requirement) bool { return slices.Contains(only, string(r)) })
+	inSuite := suite == "" || slices.Contains(needs, First) == (suite == "test")
+	chosen := inStage && inSuite
 	for name := t.Name(); !chosen && name != ""; name = name[:max(0, strings.LastIndexByte(name, '/'))] {
 		_, chosen = selected.Load(name)
 	}
 	if !chosen {
-		t.Skipf("this stage runs only tests with one of %v", only)
+		t.Skipf("another stage runs it; this one has the needs %v and the suite %q", only, suite)
 	}
-	selected.Store(t.Name(), true)
-	// This comes last, because make test-all gives the test to the stage in which it had this excuse.
-	if slices.Contains(needs, Long) && !Offered(Long) {
-		Skip(t, TooLong)
+	if _, again := selected.LoadOrStore(t.Name(), true); !again && Offered(Paced) {
+		count(t)
 	}
+	// This comes last, so that a test that no stage of make test-full would run has no excuse.
+	if slices.Contains(needs, Full) && !Offered(Full) {
+		Skip(t, OnlyInFull)
+	}
+}
+
+// inShare reports whether the test belongs to the part that IPVS_HA_SHARE names, such as 3/8. That depends only on its
+// name, so a guest gets the same tests on any machine.
+func inShare(t testing.TB) bool {
+	t.Helper()
+	text := os.Getenv("IPVS_HA_SHARE")
+	if text == "" {
+		return true
+	}
+	var share, shares uint32
+	if _, err := fmt.Sscanf(text+"\n", "%d/%d\n", &share, &shares); err != nil || share < 1 || share > shares {
+		t.Fatalf("SHARE=%s: name one part and the number of parts, such as 3/8", text)
+	}
+	test, _, _ := strings.Cut(t.Name(), "/")
+	return crc32.ChecksumIEEE([]byte(test))%shares == share-1
 }
 
 // Program returns the path of the first of these programs that is installed. Without any, the test fails under make, and
@@ -125,7 +150,7 @@ func Program(t testing.TB, names ...string) string {
 	return ""
 }
 
-// Given returns a variable that only another command than make test sets, and skips the test without it.
+// Given returns a variable that only another command than make test-all sets, and skips the test without it.
 func Given(t testing.TB, variable, command string) string {
 	t.Helper()
 	if !set(variable) {
@@ -134,18 +159,9 @@ func Given(t testing.TB, variable, command string) string {
 	return os.Getenv(variable)
 }
 
-// Skip skips a test for a reason that no stage of make test can remove, such as a host without IPv6.
+// Skip skips a test for a reason that no stage of make test-all can remove, such as a host without IPv6.
 func Skip(t testing.TB, excuse string) {
 	t.Helper()
 	t.Attr(Excuse, excuse)
 	t.Skipf("%s", excuse)
-}
-
-// Isolate moves the calling goroutine, and the programs that it starts, into a new network namespace until it ends.
-func Isolate(t testing.TB) {
-	t.Helper()
-	runtime.LockOSThread() // never unlocked, so that the thread ends with the goroutine
-	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-		t.Fatalf("create a network namespace: %v", err)
-	}
 }

@@ -1,6 +1,7 @@
 package testenv
 
 import (
+	"fmt"
 	"runtime"
 	"strings"
 	"testing"
@@ -29,7 +30,7 @@ func try(t *testing.T, name string, test func(testing.TB)) *recorder {
 
 func stage(t *testing.T, variables string) {
 	t.Cleanup(selected.Clear)
-	for name := range strings.FieldsSeq("REAL_KERNEL NATIVE GUEST PACE ONLY PROGRAMS NOT_LONG RUNS") {
+	for name := range strings.FieldsSeq("REAL_KERNEL NATIVE GUEST PACE ONLY PROGRAMS SUITE SHARE RUNS") {
 		t.Setenv("IPVS_HA_"+name, "")
 	}
 	for variable := range strings.FieldsSeq(variables) {
@@ -92,13 +93,56 @@ func TestMissingProgram(t *testing.T) {
 	}
 }
 
-func TestLongIsAnExcuse(t *testing.T) {
-	Need(t, Slow)
-	for variables, want := range map[string]string{"": "pass", "NOT_LONG=y": "skip only in make test-all", "NOT_LONG=y ONLY=ipvs": "skip"} {
+func TestEachSuiteRunsItsTests(t *testing.T) {
+	for variables, want := range map[string]string{
+		"":                         "pass, pass, pass",
+		"SUITE=test":               "pass, skip, skip",
+		"SUITE=test ONLY=ipvs":     "skip, skip, skip",
+		"SUITE=test-all":           "skip, pass, skip only in make test-full",
+		"SUITE=test-all ONLY=ipvs": "skip, skip, skip",
+		"SUITE=test-full":          "skip, pass, pass",
+	} {
 		stage(t, variables)
-		selected.Clear()
-		if r := try(t, "", func(t testing.TB) { Need(t, Long) }); strings.TrimSpace(r.end+" "+r.excuse) != want {
-			t.Errorf("with %q: %+v, want %s", variables, r, want)
+		var got []string
+		for _, need := range []Requirement{First, Campaign, Full} {
+			selected.Clear()
+			r := try(t, "", func(t testing.TB) { Need(t, need) })
+			got = append(got, strings.TrimSpace(r.end+" "+r.excuse))
+		}
+		if strings.Join(got, ", ") != want {
+			t.Errorf("with %q: %q, want %s", variables, got, want)
+		}
+	}
+}
+
+func TestEachTestIsInOneShare(t *testing.T) {
+	runs := map[int]int{}
+	for share := range 3 {
+		stage(t, fmt.Sprintf("SHARE=%d/3", share+1))
+		size := 0
+		for i := range 30 {
+			test := try(t, fmt.Sprint(i), func(t testing.TB) { Need(t) })
+			if part := try(t, fmt.Sprint(i, "/part"), func(t testing.TB) { Need(t) }); part.end != test.end {
+				t.Errorf("test %d: %s, but its subtest: %s", i, test.end, part.end)
+			}
+			if test.end == "pass" {
+				runs[i]++
+				size++
+			}
+		}
+		if size < 5 {
+			t.Errorf("share %d has %d of 30 tests", share+1, size)
+		}
+	}
+	for i := range 30 {
+		if runs[i] != 1 {
+			t.Errorf("test %d has run %d times", i, runs[i])
+		}
+	}
+	for _, wrong := range []string{"3", "0/3", "4/3", "1/0", "1/3x"} {
+		stage(t, "SHARE="+wrong)
+		if r := try(t, "", func(t testing.TB) { Need(t) }); r.end != "fail" {
+			t.Errorf("SHARE=%s: %s", wrong, r.end)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -42,14 +43,14 @@ func TestSummary(t *testing.T) {
 			skip, false, "vip.TestFence\n    in nft:\n    a_test.go:2: two owners\n0 passed",
 		},
 		{"it passes on a second try", green, "", fail + pass, false, "0 passed, 1 failed"},
-		{"a stage without tests fails", green + "lint 2 5\n", pass, pass, false, "lint             FAILED"},
+		{"a stage without tests fails", green + "lint 2 5\n", pass, pass, false, "lint                 FAILED"},
 		{"results are cut short", green, pass, test, false, "1m1s"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var out strings.Builder
 			err := summarize(&out, fstest.MapFS{
 				"stages": {Data: []byte(c.stages)}, "unit.json": {Data: []byte(c.unit)}, "kernel.json": {Data: []byte(c.kernel)},
-			}, time.Minute, "short")
+			}, time.Minute, "test-all", true)
 			if (err == nil) != c.ok || !strings.Contains(out.String(), c.says) {
 				t.Errorf("error %v, want success: %t and %q in%s", err, c.ok, c.says, &out)
 			}
@@ -57,26 +58,84 @@ func TestSummary(t *testing.T) {
 	}
 }
 
-func TestLongTestsMustRunInTheEnd(t *testing.T) {
-	const (
-		fence   = `{"Package": "github.com/ipvs-ha/ipvs-ha/vip/fence", "Test": "TestFence", "Action": `
-		nft     = `{"Package": "github.com/ipvs-ha/ipvs-ha/vip/fence", "Test": "TestFence/a_0.1_s", "Action": `
-		ansible = `{"Package": "e2e", "Test": "TestAnsible", "Action": "attr", "Key": "excuse", "Value": "only in make ansible-test"}`
-	)
-	results := fstest.MapFS{
-		"stages":      {Data: []byte("native 0 1\nnative-long 0 1\n")},
-		"native.json": {Data: []byte(ansible + nft + `"attr", "Key": "excuse", "Value": "only in make test-all"}` + nft + `"skip"}` + fence + `"pass"}`)},
+// summaryOf returns the summary of these files, whose stages are green unless they say otherwise.
+func summaryOf(suite string, whole bool, files map[string]string) (string, error) {
+	results := fstest.MapFS{"stages": {Data: []byte("e2e 0 1 e2e\n")}}
+	for name, text := range files {
+		results[name] = &fstest.MapFile{Data: []byte(text)}
 	}
 	var out strings.Builder
-	check := func(which string, ok bool, says string) {
-		t.Helper()
-		out.Reset()
-		if err := summarize(&out, results, time.Minute, which); (err == nil) != ok || !strings.Contains(out.String(), says) {
-			t.Errorf("error %v, want success: %t and %q in%s", err, ok, says, &out)
+	err := summarize(&out, results, time.Minute, suite, whole)
+	return out.String(), err
+}
+
+func event(test, action, key, value string) string {
+	return fmt.Sprintf(`{"Package": "e2e", "Test": %q, "Action": %q, "Key": %q, "Value": %q}`, test, action, key, value)
+}
+
+func TestOnlyTheLongerSuitesRequireEveryTest(t *testing.T) {
+	files := map[string]string{"e2e.json": event("TestNAT", "pass", "", "") + event("TestFTP", "skip", "", "")}
+	for suite, want := range map[string]string{"test": "1 passed, 0 failed, 1 skipped\n", "test-all": "1 passed, 1 failed, 0 skipped\n", "test-full": "1 passed, 1 failed, 0 skipped\n"} {
+		if out, err := summaryOf(suite, true, files); (err == nil) != (suite == "test") || !strings.HasSuffix(out, want) {
+			t.Errorf("%s: error %v, want %q at the end of%s", suite, err, want, out)
 		}
 	}
-	check("short", true, "only in make test-all: vip/fence.TestFence/a_0.1_s\n")
-	check("long", false, "in every stage: vip/fence.TestFence/a_0.1_s\n")
-	results["native-long.json"] = &fstest.MapFile{Data: []byte(nft + `"pass"}` + fence + `"pass"}`)}
-	check("long", true, "only in make ansible-test: e2e.TestAnsible\n1 passed, 0 failed, 1 skipped")
+}
+
+func TestPartial(t *testing.T) {
+	const reason = "the faults of a pair: they need root\n"
+	files := map[string]string{"left-out": reason}
+	if out, err := summaryOf("test", false, files); err != nil || !strings.HasSuffix(out, "left out "+reason+"PARTIAL\n") {
+		t.Errorf("error %v:%s", err, out)
+	}
+	if out, err := summaryOf("test", true, files); err == nil || !strings.HasSuffix(out, reason) {
+		t.Errorf("with -whole, error %v:%s", err, out)
+	}
+	files["stages"] = "vet 2 1 vet\n"
+	if out, err := summaryOf("test", false, files); err == nil || strings.Contains(out, "PARTIAL") {
+		t.Errorf("with a failure, error %v:%s", err, out)
+	}
+}
+
+func TestFailureSaysHowToRepeatIt(t *testing.T) {
+	out, err := summaryOf("test-all", true, map[string]string{"stages": "e2e-3 2 9 e2e SHARE=3/8 SEED=1\nvet 0 1 vet\n", "e2e-3.replay": "make replay DIR=x\n"})
+	if err == nil || !strings.HasSuffix(out, "skipped\nrepeat the stage e2e-3: make e2e SHARE=3/8 SEED=1\nmake replay DIR=x\n") {
+		t.Errorf("error %v:%s", err, out)
+	}
+}
+
+func TestManyCasesAreCounted(t *testing.T) {
+	events := event("TestVRFs/VIPs", "attr", "excuse", "only in make test-full")
+	for i := range 5 {
+		events += event(fmt.Sprint("TestGroupFaults/lan/", i), "attr", "excuse", "only in make test-full")
+	}
+	const want = "skipped 6, only in make test-full: e2e.TestGroupFaults (5 cases) e2e.TestVRFs/VIPs\n"
+	events += event("TestVRFs", "pass", "", "") + event("TestGroupFaults", "pass", "", "")
+	if out, err := summaryOf("test-all", true, map[string]string{"e2e.json": events}); err != nil || !strings.Contains(out, want) {
+		t.Errorf("error %v, want %q in%s", err, want, out)
+	}
+}
+
+func TestBudget(t *testing.T) {
+	var events string
+	add := func(test string, cost int64) {
+		events += event(test, "attr", "instructions", fmt.Sprint(cost)) + event(test, "pass", "", "")
+	}
+	for i := range int64(11) {
+		add(fmt.Sprint("Test", i+1), (i+1)*1e9)
+	}
+	add("Test1/part", 20e9)
+	out, err := summaryOf("test-all", true, map[string]string{"e2e.json": events})
+	if want := fmt.Sprintf("86.0 billion instructions, of a budget of %d\n   21.0 e2e.Test1\n   11.0 e2e.Test11\n", budget/1e9); err != nil || !strings.Contains(out, want) {
+		t.Errorf("error %v, want %q in%s", err, want, out)
+	}
+	if !strings.Contains(out, "e2e.Test3\n") || strings.Contains(out, "e2e.Test2\n") {
+		t.Errorf("want the ten dearest tests:%s", out)
+	}
+	add("TestNew", budget)
+	for suite, over := range map[string]bool{"test-all": true, "test-full": false} {
+		if out, err := summaryOf(suite, true, map[string]string{"e2e.json": events}); err != nil || strings.Contains(out, "OVER THE BUDGET") != over {
+			t.Errorf("%s: error %v:%s", suite, err, out)
+		}
+	}
 }

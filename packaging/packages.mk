@@ -1,0 +1,46 @@
+# The packages and their tests. The Makefile includes this file.
+.PHONY: deb package check-tag package-test install-test ansible-test
+
+deb: ARCH = $(shell go env GOHOSTARCH)
+deb: build ## only the deb, in bin/packages, for this machine's architecture or ARCH
+	ONLY=deb packaging/build '$(VERSION)' $(ARCH)
+
+package: ARCH = amd64 arm64
+package: build ## deb, rpm, container images and SHA256SUMS, in bin/packages; ARCH=amd64 or ARCH=arm64 builds only one
+	packaging/build '$(VERSION)' $(ARCH)
+
+check-tag:
+	@[ "$$TAG" = 'v$(VERSION)' ] || { echo "the tag $$TAG is not v$(VERSION); change it, or Version in internal/release/release.go" >&2; exit 1; }
+
+package-test: build guest ## the files in the packages, the container image, and the dashboard with a real Prometheus
+	packaging/test
+	IPVS_HA_PROMETHEUS=$(CURDIR)/.guest/prometheus $(call report,pkgname) go test -json -count=1 -vet=off $(isolated) -timeout 2m -run TestPrometheus ./agent
+
+# The hosts' release of Debian, if not this machine's: make install-test DEBIAN=trixie
+suite := $(or $(DEBIAN),$(shell . /etc/os-release 2>/dev/null && [ "$$ID" = debian ] && echo "$$VERSION_CODENAME"),bookworm)
+# Contains Debian roots, which stay until make clean, two versions of the package, and the result of go install.
+install := $(CURDIR)/bin/install-test/$(suite)
+ansible := $(CURDIR)/bin/ansible-test/$(suite)
+$(install)/debian.tar: INCLUDE = ,haproxy
+$(ansible)/debian.tar: INCLUDE = ,openssh-server,python3-apt,needrestart
+$(install)/debian.tar $(ansible)/debian.tar:
+	e2e/guest/install mmdebstrap:mmdebstrap
+	mkdir -p $(@D)
+	mmdebstrap --variant=minbase --include=systemd-sysv,libkmod2$(INCLUDE) $(suite) $(@D)/new.tar && mv $(@D)/new.tar $@
+# $(call build-deb,VERSION,DIRECTORY)
+build-deb = ONLY=deb OUT=$(2)/new packaging/build v$(1) amd64 && mv $(2)/new/ipvs-ha_$(1)_amd64.deb $(2)/ && rm -r $(2)/new
+installed = IPVS_HA_PACKAGES=$(install) $(on-lab) -v -timeout 20m \
+	-exec '$(GUEST) --guest --mem 4096 --timeout 1200 $(lab-files) --file $(CURDIR)/README.md --file $(install) --' ./e2e
+# The README's hosts have the default timings, which need a guest with a constant speed.
+install-test: build guest $(install)/debian.tar ## Debian hosts with systemd: the README's commands; installation, upgrade and removal of the deb under traffic
+	$(call build-deb,1,$(install))
+	$(call build-deb,2,$(install))
+	GOBIN=$(install) go install ./cmd/ipvs-ha
+	$(if $(filter TestPackage,$(RUN)),,IPVS_HA_PACE=1 $(installed) -run '$(or $(RUN),TestReadme)')
+	$(if $(filter TestReadme%,$(RUN)),,$(installed) -run 'TestPackage$$')
+
+ansible-test: build $(ansible)/debian.tar ## the Ansible role, and the scripts of the deb, on Debian containers with systemd and ssh
+	e2e/guest/install ansible-playbook:ansible-core ssh:openssh-client
+	packaging/test-role bin/ipvs-ha
+	$(call build-deb,1,$(ansible))
+	IPVS_HA_ANSIBLE=$(ansible) $(on-lab) -v -run '$(or $(RUN),TestAnsible|TestServiceFromHome|TestPackageWithRealTools)' -timeout 40m -exec '$(GUEST) --native --timeout 2400 --' ./e2e
