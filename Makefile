@@ -59,9 +59,11 @@ with-releases = IPVS_HA_OLD_BIN=$(call built,FROM) IPVS_HA_040_BIN=$(call built,
 
 # A guest with a constant speed of 2^PACE ns per instruction: make bench-failover PACE=1
 export IPVS_HA_PACE = $(PACE)
-# Repeats a paced guest exactly, and the actions of the random tests: make e2e RUN=TestNAT SEED=7
+# Repeats the guests of the suites exactly, and the actions of the random tests: make e2e RUN=TestNAT SEED=7
 export IPVS_HA_SEED = $(SEED)
 # One part of a stage, without the tests that a suite leaves out there: make e2e SHARE=3/8 SUITE=test-all
+SHARE :=
+SUITE :=
 export IPVS_HA_SHARE = $(SHARE)
 export IPVS_HA_SUITE = $(SUITE)
 # The guest's version of Linux, if not the distribution's default: make e2e KERNEL=6.12
@@ -99,7 +101,7 @@ demo-anycast: build guest ## three active directors behind a router with BIRD; o
 test: ## in a few minutes: the unit tests, vet, the faults of a pair, and host losses on real IPVS, on each of KERNELS
 	@tools/test $(if $(LONG),test-all,test) $(KERNELS)
 
-test-all: ## make test, and then every other test once, as in CI; the tests of upgrades need the git history
+test-all: ## make test, and then the other stages once, as in CI; the tests of upgrades need the git history
 	@tools/test $@ $(KERNELS)
 
 test-full: ## the same with all combinations and a new SEED, before a release
@@ -110,6 +112,7 @@ first-native: build
 	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call report,testname) \
 		e2e/guest/test --native --tmpfs --timeout 900 -- ./e2e -test.parallel=6 $(select-in-test)
 
+first-guest: override PACE := $(or $(PACE),1)
 first-guest: build
 	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(call only,ipvs guest paced) $(call report,testname) \
 		e2e/guest/test --guest --timeout 600 $(lab-files) -- ./e2e $(select-in-test)
@@ -162,7 +165,7 @@ oracle-test: ## every kind of track script, check and server script, and instanc
 
 # A guest with a constant speed misses no deadline when this machine is busy, and skips the time in which it
 # only waits. For two processors and the real clock: make e2e PACE=
-first-guest kernel e2e: PACE = 1
+kernel e2e: PACE = 1
 first-guest kernel e2e: SEED = 1
 # Only what this host cannot run: make kernel NEEDS='ipvs guest'. Only what depends on the kernel's version: make kernel QUICK=yes
 NEEDS = $(if $(QUICK),each-kernel)
@@ -178,7 +181,7 @@ precompile-race:
 
 e2e: build guest releases ## whole clusters with IPVS, in the guest
 	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(with-releases) $(call only,ipvs guest paced calm) $(call report,testname) \
-		e2e/guest/test --guest --timeout $(if $(PACE),2730,10830) $(lab-files) $(routing-files) $(server-files) $(keepalived-files) $(addprefix --file ,$(call built,FROM) $(call built,OLDER)) -- \
+		e2e/guest/test --guest --timeout $(if $(PACE),2730,10830) $(lab-files) $(routing-files) $(server-files) $(keepalived-files) $(addprefix --file ,$(releases)) -- \
 		./e2e -test.timeout=3h $(select-in-test)
 
 anycast-test: ## the tests of anycast, in the guest

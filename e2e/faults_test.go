@@ -21,6 +21,7 @@ type fault struct {
 
 	hitsAll bool // the owners of other groups may lose them too
 	hitsNFT bool // removes the nftables fence of the other directors, which interrupts their groups
+	flushes bool // tries the nftables fence, but not the other
 	disk    bool // needs ownDisk
 }
 
@@ -47,8 +48,8 @@ var faults = []fault{
 	{name: "cut off, rtnetlink is blocked", strike: both(cutFromAll(true, true), blockedRTNL), lasts: time.Second, shared: true},
 	{name: "the clock is set forward 1 h", strike: clockStep(time.Hour), lasts: time.Second, stays: true, shared: true},
 	{name: "the clock is set back 1 h", strike: clockStep(-time.Hour), lasts: time.Second, stays: true, shared: true},
-	{name: "its ruleset flushed, then cut off", strike: both(flushedOwner, cutFromAll(true, true)), moves: true},
-	{name: "standby rulesets flushed, then cut off", strike: both(flushedStandbys, cutFromAll(true, true)), moves: true, hitsNFT: true},
+	{name: "its ruleset flushed, then cut off", strike: both(flushedOwner, cutFromAll(true, true)), moves: true, flushes: true},
+	{name: "standby rulesets flushed, then cut off", strike: both(flushedStandbys, cutFromAll(true, true)), moves: true, flushes: true, hitsNFT: true},
 	{name: "a session with a container, kill -9", strike: published(killed), moves: true, lasts: 6 * time.Second}, // outlasts the address
 	{name: "a session with a container, cut off", strike: published(cutFromAll(true, true)), moves: true, lasts: time.Second},
 	{name: "kill -9, then its ruleset flushed", strike: flushedAfterDeath, moves: true, lasts: time.Second, only: "bpf"},

@@ -60,7 +60,7 @@ func TestGroupFaults(t *testing.T) {
 	if !testenv.Offered(testenv.Calm) { // six labs need a whole processor, and lose their leases if other work takes a part of it
 		limit = min(limit, runtime.NumCPU()+1)
 	}
-	for variant, v := range []struct {
+	for _, v := range []struct {
 		name, fence string
 		timing      option
 	}{
@@ -74,7 +74,7 @@ func TestGroupFaults(t *testing.T) {
 					name := fmt.Sprintf("%s %s: %s", f.formation, role, strings.ReplaceAll(f.name, ",", "")) // part of paths in YAML
 					labs.Go(func() error {
 						t.Run(name, func(t *testing.T) {
-							fullUnless(t, variant == f.variant(leads))
+							fullUnless(t, v.name == f.variant(leads))
 							f.start(t, withFence(v.fence), v.timing).campaign(t, "`"+v.name+"`, "+name, f, leads, n)
 						})
 						return nil
@@ -87,15 +87,19 @@ func TestGroupFaults(t *testing.T) {
 }
 
 // variant returns the one of TestGroupFaults in which make test-all injects the fault. They take turns.
-func (f groupFault) variant(leads bool) int {
+func (f groupFault) variant(leads bool) string {
+	variants := []string{"lan", "lan_stretched", "lan_nft"}
+	switch {
+	case f.flushes && leads:
+		return "lan_nft"
+	case f.flushes || f.only == "bpf":
+		variants = variants[:2]
+	}
 	turn := slices.IndexFunc(groupFaults("bpf"), func(o groupFault) bool { return o.name == f.name && o.formation == f.formation })
 	if leads {
 		turn++
 	}
-	if f.only == "bpf" {
-		return turn % 2 * 2
-	}
-	return turn % 3
+	return variants[turn%len(variants)]
 }
 
 // start starts a lab for the fault.

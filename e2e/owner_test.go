@@ -87,7 +87,6 @@ func oneOwner(t *testing.T, prefix string, faults []fault, start func(t *testing
 	for _, f := range faults {
 		if f.apart {
 			t.Run(f.name, func(t *testing.T) {
-				testenv.Need(t)
 				t.Parallel()
 				report(t, prefix+f.name, start(t).suffer(t, f, n))
 			})
@@ -156,7 +155,6 @@ func TestProbeSeesTwoOwners(t *testing.T) {
 
 // compareKeepalived injects some of the faults on a pair of keepalived directors.
 func compareKeepalived(t *testing.T, n int) {
-	testenv.Need(t)
 	k := newLab(t, keepalivedPair, separateDisks).keepalived
 	k.start()
 	k.probe = k.newProbe("10.9.0.100")

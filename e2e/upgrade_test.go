@@ -19,14 +19,13 @@ import (
 
 // These variables name the programs of releases, which make builds from the git history.
 const (
-	newest         = "IPVS_HA_OLD_BIN"   // FROM in the Makefile
-	beforeOptional = "IPVS_HA_040_BIN"   // it lacks optional checks
-	beforeGroups   = "IPVS_HA_OLDER_BIN" // it lacks groups with one owner, source NAT, and the marks of connections
+	newest       = "IPVS_HA_OLD_BIN"   // FROM in the Makefile
+	previous     = "IPVS_HA_040_BIN"   // it lacks optional checks and loans
+	beforeGroups = "IPVS_HA_OLDER_BIN" // it lacks groups with one owner, source NAT, and the marks of connections
 )
 
 func released(t *testing.T, variable string) string {
 	t.Helper()
-	testenv.Need(t)
 	return testenv.Given(t, variable, "a clone with the git history")
 }
 
@@ -34,7 +33,15 @@ func released(t *testing.T, variable string) string {
 // connections and writes go through all nodes. Each version is active beside standbys of the other.
 func TestUpgrade(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
-	old, current := released(t, newest), os.Getenv("IPVS_HA_BIN")
+	t.Run("newest", func(t *testing.T) { upgradeFrom(t, released(t, newest)) })
+	t.Run("0.4.0", func(t *testing.T) {
+		testenv.Need(t, testenv.Full) // TestUpgradeOfNATInGroups has that release too
+		upgradeFrom(t, released(t, previous))
+	})
+}
+
+func upgradeFrom(t *testing.T, old string) {
+	current := os.Getenv("IPVS_HA_BIN")
 	t.Setenv("IPVS_HA_BIN", old)
 	c := newLab(t, threeNodes, owning(heldTable), heldServers, withProfile("wan"))
 	c.start()
@@ -117,11 +124,14 @@ func TestUpgrade(t *testing.T) {
 // mixture, a director of each version is active during stalls, and is then cut off while its lease may be stretched.
 func TestUpgradeUnderOverload(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	old := released(t, newest)
-	for _, f := range []formation{threeNodes, aPair} {
-		t.Run(string(f), func(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		formation formation
+		release   string
+	}{{"three nodes", threeNodes, newest}, {"a pair", aPair, newest}, {"a pair of 0.4.0", aPair, previous}} {
+		t.Run(c.name, func(t *testing.T) {
 			alongside(t)
-			o := newLab(t, asDeployed(f), withProgram(old))
+			o := newLab(t, asDeployed(c.formation), withProgram(released(t, c.release)))
 			o.startProbed()
 			inwardFIFO.narrow(o)
 			step := func(name string, load func(*lab)) {
@@ -162,7 +172,11 @@ func TestUpgradeUnderOverload(t *testing.T) {
 // TestUpgradeOfNATInGroups upgrades a pair, and takes that back on one half. Its translated flows survive each step.
 func TestUpgradeOfNATInGroups(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced)
-	old := released(t, newest)
+	t.Run("newest", func(t *testing.T) { upgradeNATFrom(t, released(t, newest)) })
+	t.Run("0.4.0", func(t *testing.T) { upgradeNATFrom(t, released(t, previous)) })
+}
+
+func upgradeNATFrom(t *testing.T, old string) {
 	l := newLab(t, aPair, sourceNAT, ownedGroups, slowly, withProgram(old))
 	l.startWith(natTable)
 	held := l.openFlows(48)

@@ -5,9 +5,13 @@ import { $, input } from "./parts.js";
 const reasonKey = "ipvs-ha signed out";
 const session = new AbortController(); // ends when the page begins to reload
 
-/** Starts the page again, so that nothing of the cluster stays in it. */
-function reload() {
+/**
+ * Starts the page again, so that nothing of the cluster stays in it.
+ * @param {boolean} refused the agent may refuse requests that are under way
+ */
+async function reload(refused) {
   session.abort();
+  if (refused) await answered(); // each refusal closes its connection, which the reload must not be on
   location.reload();
 }
 
@@ -15,11 +19,10 @@ function reload() {
  * Forgets the token and reloads.
  * @param {string} refusal for the form to show; empty if the user has asked for it
  */
-async function signOut(refusal) {
+function signOut(refusal) {
   forgetToken();
   sessionStorage.setItem(reasonKey, refusal);
-  if (refusal) await answered(); // each further refusal closes its connection, which the reload must not be on
-  reload();
+  reload(Boolean(refusal));
 }
 
 /**
@@ -59,8 +62,8 @@ export async function admit() {
   if (!storedToken()) await askForToken();
   const token = storedToken();
   tokenEvents.addEventListener("refused", (e) => signOut(`Signed out: ${/** @type {CustomEvent} */ (e).detail}.`), { once: true, signal: session.signal });
-  addEventListener("storage", () => storedToken() !== token && reload()); // another tab has signed out
-  addEventListener("pageshow", (e) => e.persisted && reload()); // the back button must not bring a former session back
+  addEventListener("storage", () => storedToken() !== token && reload(true)); // another tab has signed out
+  addEventListener("pageshow", (e) => e.persisted && reload(false)); // the back button must not bring a former session back
   $("#sign-out").hidden = false;
   $("#sign-out").onclick = () => signOut("");
 }
