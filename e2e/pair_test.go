@@ -44,7 +44,8 @@ func TestPairFaults(t *testing.T) {
 func TestPairInEachProfile(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.NativeCampaign)
 	n := runs(t)
-	inTurn := []string{"rack", "fast", "wan"}
+	// In this order, SIGSTOP meets the longest lease, whose permit would outlast a wait that is too short.
+	inTurn := []string{"fast", "wan", "rack"}
 	for _, profile := range []string{"rack", "fast", "lan", "wan"} {
 		t.Run(profile, func(t *testing.T) {
 			timings, err := timing.ByName(profile)
