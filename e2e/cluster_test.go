@@ -97,7 +97,8 @@ func TestWitnessNeedsNoRoot(t *testing.T) {
 }
 
 func TestAllStartAtOnce(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
+	// In make test-all, cluster.TestBootstrapsOneCluster and the start of every lab cover this.
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
 	for round := range max(runs(t), 2) {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
 			l := newLab(t, threeNodes)

@@ -216,7 +216,8 @@ func weightWrite(writer, turn int) api.Write {
 // TestAcknowledgedWritesSurviveKills sends 500 writes through varying nodes while agents are
 // killed, leaders first. Every kernel must have every acknowledged write.
 func TestAcknowledgedWritesSurviveKills(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
+	// In make test-all, linearizability.TestUnderFaults and TestUpgrade cover this.
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
 	l := newLab(t, threeNodes)
 	l.startAll()
 	l.awaitLeader().mustApply(smallTable, "apply", "-f", "-")

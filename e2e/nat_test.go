@@ -44,13 +44,12 @@ func TestNATMoves(t *testing.T) {
 			name, options = name+" groups", append(options, ownedGroups)
 		}
 		t.Run(name, func(t *testing.T) {
-			extreme := i == 0 || i == len(cases)-1
-			fullUnless(t, extreme)
+			fullUnless(t, i == len(cases)-1) // it differs from TestNAT in every respect
 			s := newLab(t, options)
 			// Unless the agent prevents it, conntrack forgets a silent UDP flow. The first and the last case, which differ
 			// in every respect, have the default of 30 s.
 			silence := 35 * time.Second
-			if !extreme {
+			if i > 0 && i < len(cases)-1 {
 				silence = 5 * time.Second
 				for _, n := range s.nodes {
 					s.net().Sysctl(n.ns, "net.netfilter.nf_conntrack_udp_timeout=1", "net.netfilter.nf_conntrack_udp_timeout_stream=1")

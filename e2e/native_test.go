@@ -63,8 +63,7 @@ func TestOneOwnerInEachProfile(t *testing.T) {
 // TestNoNeedlessMoveWithVIPs watches directors without services on a busy machine, for 12 s
 // in each run. It logs which profiles fit that machine.
 func TestNoNeedlessMoveWithVIPs(t *testing.T) {
-	// In make test-all, TestNoNeedlessMoveWhenBusy covers this.
-	testenv.Need(t, testenv.Calm, testenv.NativeCampaign, testenv.Full)
+	testenv.Need(t, testenv.Calm, testenv.NativeCampaign)
 	n := runs(t)
 	t.Run("lan", func(t *testing.T) {
 		l := startWatchedVIPs(t, "lan", "auto")

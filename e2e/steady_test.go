@@ -71,7 +71,10 @@ func returningStandby(t *testing.T, timing option, election time.Duration) {
 }
 
 func TestNoNeedlessMoveWhenBusy(t *testing.T) {
-	withEachTiming(t, func(t *testing.T, timing option, _ time.Duration) { noNeedlessMove(t, timing, busy) })
+	withEachTiming(t, func(t *testing.T, timing option, _ time.Duration) {
+		fullUnless(t, native) // TestNoNeedlessMoveWithVIPs has the default timings
+		noNeedlessMove(t, timing, busy)
+	})
 }
 
 func TestNoNeedlessMoveWithLoss(t *testing.T) {

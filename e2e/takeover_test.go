@@ -147,7 +147,8 @@ func TestTakeoverByNewHosts(t *testing.T) {
 
 // TestTakeoverOnTheSameHosts also checks that the last keepalived host becomes a director.
 func TestTakeoverOnTheSameHosts(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
+	// In make test-all, TestTakeoverByAPair and TestTakeoverByNewHosts cover this.
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
 	t.Parallel()
 	l := newLab(t, named("k1", "k2", "w3"))
 	k1, k2, w3 := l.nodes[0], l.nodes[1], l.nodes[2]
