@@ -118,7 +118,7 @@ first-guest: build
 		e2e/guest/test --guest --timeout 600 $(lab-files) -- ./e2e $(select-in-test)
 
 replay: ## a guest that has failed, from the DIR that it has named
-	$(call report,standard-verbose) e2e/guest/boot '$(DIR)'
+	e2e/guest/boot '$(DIR)' | $(call report,standard-verbose) cat
 
 vet:
 	GOOS=linux go vet ./...
