@@ -35,7 +35,7 @@ on-kernel = IPVS_HA_REAL_KERNEL=required go test -count=1 -p 1 $(SELECT)
 
 on-lab    = IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(on-kernel)
 # Comparisons with keepalived need its binary, in the guest too.
-with-keepalived = e2e/guest/install keepalived:keepalived && IPVS_HA_KEEPALIVED=$$(PATH=$$PATH:/usr/sbin command -v keepalived) && export IPVS_HA_KEEPALIVED
+with-keepalived = e2e/guest/install keepalived:keepalived && IPVS_HA_KEEPALIVED=$$(realpath $$(PATH=$$PATH:/usr/sbin command -v keepalived)) && export IPVS_HA_KEEPALIVED
 # keepalived 2.3 of Debian 13 does not start without the list of its build options.
 keepalived-files = --file $$IPVS_HA_KEEPALIVED $$(find /etc/keepalived -name '*.config-opts' -printf '--file %p' 2>/dev/null)
 lab-files = --file $(CURDIR)/bin/ipvs-ha --file $(CURDIR)/e2e/demo
