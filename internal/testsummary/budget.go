@@ -9,8 +9,9 @@ import (
 )
 
 // budget is how many instructions the tests of make test-all may execute in guests. It keeps the whole run within
-// 45 minutes on two processors. Exceeding it fails nothing, because the count differs with the kernel's version.
-const budget int64 = 270e9
+// 40 minutes on two processors, if the packages are built. Exceeding it fails nothing, because the count differs
+// with the kernel's version.
+const budget int64 = 350e9
 
 // printCosts prints what the guests have executed, and the ten tests that cost most.
 func (all outcomes) printCosts(w io.Writer, budgeted bool) {
