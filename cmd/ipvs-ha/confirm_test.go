@@ -37,6 +37,10 @@ func openTerminal(t *testing.T) (person, terminal *os.File) {
 // ctrlC is an answer that interrupts the command.
 const ctrlC = "\x03"
 
+// endOfOutput follows a command's output. Closing the terminal would not end it while a read of an interrupted
+// question still blocks.
+const endOfOutput = "\x00"
+
 // onTerminal runs a command on a terminal, with one answer for each question. It returns the output
 // and the exit status.
 func (c *cli) onTerminal(answers []func() string, args ...string) (screen string, code int) {
@@ -50,10 +54,11 @@ func (c *cli) onTerminal(answers []func() string, args ...string) (screen string
 		defer func() { shown <- text.String() }()
 		for buffer := make([]byte, 4096); ; {
 			n, err := person.Read(buffer)
-			if err != nil { // the other end is closed
+			output, ended := strings.CutSuffix(string(buffer[:n]), endOfOutput)
+			text.WriteString(output)
+			if err != nil || ended {
 				return
 			}
-			text.Write(buffer[:n])
 			if !strings.HasSuffix(text.String(), "[y/N] ") && !strings.HasSuffix(text.String(), "]: ") {
 				continue
 			}
@@ -69,7 +74,10 @@ func (c *cli) onTerminal(answers []func() string, args ...string) (screen string
 		}
 	}()
 	code = run(ctx, args, terminal, terminal, terminal)
-	terminal.Close()
+	defer terminal.Close()
+	if _, err := terminal.WriteString(endOfOutput); err != nil {
+		c.t.Fatal(err)
+	}
 	return strings.ReplaceAll(<-shown, "\r\n", "\n"), code
 }
 
