@@ -20,6 +20,8 @@ var importRules = []struct{ packages, forbidden, except, why string }{
 	{`^/ipvs$`, `^/|^[^/]*\.`, `/go-immutable-radix/|/golang-lru/`, "programs that only handle tables import it"},
 	{`^/kernel$`, `hashicorp/(raft|memberlist)|^/cluster`, ``, "it is a library, independent of the cluster"},
 	{`^/cluster/(lease|internal/(grouplease|leasing|loan|pair|isolation|twin))$`, `hashicorp/|^net$|^/cluster$`, ``, "the simulations run the protocols without raft or a network"},
+	{`^/cluster/internal/serving$`, `hashicorp/memberlist|^/cluster$|^/cluster/internal/(discovery|transport)$`, ``, "it sees the node only through its interfaces"},
+	{`^/cluster/(lease|peer|internal/)`, `^/cluster/internal/serving$`, ``, "only package cluster connects the leases to a node"},
 	{`^/cluster(/|$)`, `^/(ipvs|fsm|api|configs)$`, ``, "the cluster does not know what it replicates"},
 	{`^/fsm$`, `^/`, `^/(ipvs|access|internal/slot)$`, "every member must apply an entry in the same way, whatever its host"},
 	{`^/agent/internal/`, `^/agent$`, ``, "a part is tested without an agent"},
@@ -59,6 +61,25 @@ func TestImportRules(t *testing.T) {
 		}
 		if !applied {
 			t.Errorf("no package matches %s", rule.packages)
+		}
+	}
+	checkLeaseBorder(t)
+}
+
+// checkLeaseBorder keeps the machines that prevent two owners, and so their locks, out of package cluster.
+func checkLeaseBorder(t *testing.T) {
+	files, err := filepath.Glob("cluster/*.go")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no files in cluster: %v", err)
+	}
+	crossing := regexp.MustCompile(`(lease|pair)\.(New\w*\(|Slots\b)|\*(lease|grouplease|pair)\.Machine|\.Inspect\b`)
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if found := crossing.Find(text); found != nil && !strings.HasSuffix(file, "_test.go") {
+			t.Errorf("%s has %s: only package serving may run those machines", file, found)
 		}
 	}
 }

@@ -15,10 +15,10 @@
 //	leadership   which node should lead?        leadership.go
 //	proposer     what is committed?             propose.go
 //	forwarder    where is the leader?           forward.go
-//	leaseRunner  may this node serve?           leaserunner.go; the protocol is package lease
-//	groupRunner  which groups may it serve?     grouprunner.go; the protocol is package grouplease
-//	groupMover   which of them should move?     groupmoves.go, groupfailback.go
-//	pairOwner    what may it serve alone?       pairowner.go, pairslot.go; the protocol is package pair
+//	serving      what may this node serve?      serving.go; the code is in internal/serving
+//	groupMover   which groups should move?      groupmoves.go, groupfailback.go
+//	pairHalf     is it half of a pair?          pair.go, pairrecover.go
+//	lending      may it commit alone?           pairloan.go; the rules are in internal/loan
 //	auditor      is this node's state right?    audit.go, divergence.go
 //	saver        which snapshots may remain?    snapshots.go
 //	raftState    what does raft know?           raftstate.go
@@ -38,7 +38,7 @@
 //
 // Raft and the requests between nodes share one TCP port. Package peer describes the protocol;
 // requests.go lists the requests and decides which connections are refused. Lease messages are UDP
-// datagrams to the same port number (leasedatagram.go). If one gets no reply, it is retransmitted over
+// datagrams to the same port number. If one gets no reply, it is retransmitted over
 // TCP. Gossip has an optional port of its own (UDP and TCP). It only discovers addresses
 // (internal/discovery), and does not affect membership.
 //
