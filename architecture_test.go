@@ -21,6 +21,7 @@ var importRules = []struct{ packages, forbidden, except, why string }{
 	{`^/kernel$`, `hashicorp/(raft|memberlist)|^/cluster`, ``, "it is a library, independent of the cluster"},
 	{`^/cluster/(lease|internal/(grouplease|leasing|loan|pair|isolation|twin))$`, `hashicorp/|^net$|^/cluster$`, ``, "the simulations run the protocols without raft or a network"},
 	{`^/cluster/internal/serving$`, `hashicorp/memberlist|^/cluster$|^/cluster/internal/(discovery|transport)$`, ``, "it sees the node only through its interfaces"},
+	{`^/cluster/internal/transport$`, `^/cluster(/lease)?$|^/cluster/internal/`, ``, "it sees the node only through its configuration"},
 	{`^/cluster/(lease|peer|internal/)`, `^/cluster/internal/serving$`, ``, "only package cluster connects the leases to a node"},
 	{`^/cluster(/|$)`, `^/(ipvs|fsm|api|configs)$`, ``, "the cluster does not know what it replicates"},
 	{`^/fsm$`, `^/`, `^/(ipvs|access|internal/slot)$`, "every member must apply an entry in the same way, whatever its host"},

@@ -30,8 +30,7 @@
 // The peer loop asks all peers for their state about once a second, and is the only writer of the address
 // book, and of the bootstrap vote and the membership in node.json. The lease goroutine advances the lease
 // machines when they are due, and calls the Owner and the Holders of groups. An observer wakes these two and the leader loop when raft's
-// state changes. The transport holds back a vote request while a granted lease prevents this node from
-// voting, and sends followers the commit index at once. Each write to the data directory is timed, and a
+// state changes. Raft's messages pass internal/transport. Each write to the data directory is timed, and a
 // slow one stops the node.
 //
 // # Ports

@@ -379,8 +379,8 @@ func TestOneFailedMessage(t *testing.T) {
 			cfg.Profile.Heartbeat, cfg.Profile.Election, cfg.Profile.LeaderLease = time.Second, time.Second, time.Second
 			nodes = append(nodes, b.run(cfg, func(n *Node) {
 				n.requests.timeout = 2 * patience
-				await := n.transport.awaitPeer
-				n.transport.awaitPeer = func(id string) bool { failed <- id; return await(id) }
+				await := n.transport.AwaitPeer
+				n.transport.AwaitPeer = func(id string) bool { failed <- id; return await(id) }
 			}))
 		}
 		formed(t, nodes...)

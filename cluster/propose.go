@@ -47,7 +47,7 @@ func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
 // A proposer writes to this leader's log and determines which entries are committed.
 type proposer struct {
 	*base
-	notifier     *commitNotifier
+	committed    func() // see Transport.Committed
 	divergence   func() *Divergence
 	blockedSince atomic.Pointer[time.Time] // when a leadership transfer began blocking writes; nil: not blocked
 	barrierTerm  atomic.Uint64             // the last term in which readIndex has waited for a barrier
@@ -73,7 +73,7 @@ func (p *proposer) propose(ctx context.Context, cmd []byte) (index uint64, respo
 	if err != nil {
 		return 0, nil, classify(err)
 	}
-	p.notifier.committed()
+	p.committed()
 	response, ok := future.Response().([]byte)
 	if !ok {
 		return 0, nil, fmt.Errorf("command %d is committed, but the state machine returned %T", future.Index(), future.Response())

@@ -183,7 +183,7 @@ func (c Config) unowned() Config {
 // depose sends raft a vote request of that term with an empty log, which ends its leadership and gets no vote.
 func (r *running) depose(term uint64) {
 	others, _ := r.raft.otherVoters()
-	request := &raft.RequestVoteRequest{RPCHeader: r.transport.header, Term: term, LeadershipTransfer: true}
+	request := &raft.RequestVoteRequest{RPCHeader: r.transport.Header, Term: term, LeadershipTransfer: true}
 	request.ID, request.Addr = []byte(others[0].ID), []byte(others[0].Address)
-	r.transport.toRaft(r.t.Context(), raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)})
+	r.transport.Inject(r.t.Context(), request)
 }

@@ -1,4 +1,4 @@
-package cluster
+package transport
 
 import (
 	"context"
@@ -13,10 +13,10 @@ const maxDelayedVotes = 16
 
 // Consumer implements raft.Transport. It returns the peers' requests to raft, but withholds a
 // vote request while a promise to a leader forbids that vote. See raft.md: consumer.
-func (t *transport) Consumer() <-chan raft.RPC { return t.allowed }
+func (t *Transport) Consumer() <-chan raft.RPC { return t.allowed }
 
-// forwardRequests forwards the peers' requests to raft until ctx ends.
-func (t *transport) forwardRequests(ctx context.Context) error {
+// ForwardRequests forwards the peers' requests to raft until ctx ends.
+func (t *Transport) ForwardRequests(ctx context.Context) error {
 	var delayed errgroup.Group
 	defer func() { _ = delayed.Wait() }() // the functions return no error
 	delayed.SetLimit(maxDelayedVotes)
@@ -31,16 +31,16 @@ func (t *transport) forwardRequests(ctx context.Context) error {
 		switch request := rpc.Command.(type) {
 		case *raft.RequestVoteRequest:
 			if !delayed.TryGo(func() error { t.forwardVote(ctx, rpc, request); return nil }) {
-				rpc.Respond(&raft.RequestVoteResponse{RPCHeader: t.header}, nil)
+				rpc.Respond(&raft.RequestVoteResponse{RPCHeader: t.Header}, nil)
 			}
 		case *raft.RequestPreVoteRequest:
-			if !t.lease.MayPreVote(string(request.ID)) {
-				rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: t.header}, nil)
+			if !t.Promises.MayPreVote(string(request.ID)) {
+				rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: t.Header}, nil)
 				continue
 			}
 			t.toRaft(ctx, rpc)
 		case *raft.TimeoutNowRequest: // the leader transfers leadership to this node
-			t.lease.Called(string(request.ID))
+			t.Promises.Called(string(request.ID))
 			t.toRaft(ctx, rpc)
 		default:
 			t.toRaft(ctx, rpc)
@@ -50,15 +50,15 @@ func (t *transport) forwardRequests(ctx context.Context) error {
 
 // forwardVote forwards a vote request to raft once no promise forbids the vote. If the promise
 // is renewed in the meantime, it refuses the vote.
-func (t *transport) forwardVote(ctx context.Context, rpc raft.RPC, request *raft.RequestVoteRequest) {
+func (t *Transport) forwardVote(ctx context.Context, rpc raft.RPC, request *raft.RequestVoteRequest) {
 	decided := make(chan bool, 1)
-	t.lease.HandleVote(string(request.ID), request.Term, func(allowed bool) { decided <- allowed })
+	t.Promises.HandleVote(string(request.ID), request.Term, func(allowed bool) { decided <- allowed })
 	select {
 	case <-ctx.Done():
 		return
 	case allowed := <-decided:
 		if !allowed {
-			rpc.Respond(&raft.RequestVoteResponse{RPCHeader: t.header}, nil)
+			rpc.Respond(&raft.RequestVoteResponse{RPCHeader: t.Header}, nil)
 			return
 		}
 	}
@@ -70,13 +70,13 @@ func (t *transport) forwardVote(ctx context.Context, rpc raft.RPC, request *raft
 	case <-ctx.Done():
 	case answer := <-answers:
 		response, isVote := answer.Response.(*raft.RequestVoteResponse)
-		t.lease.VoteDecided(request.Term, isVote && response.Granted)
+		t.Promises.VoteDecided(request.Term, isVote && response.Granted)
 		rpc.RespChan <- answer
 	}
 }
 
 // toRaft hands a request to raft. It returns false when ctx ends first.
-func (t *transport) toRaft(ctx context.Context, rpc raft.RPC) bool {
+func (t *Transport) toRaft(ctx context.Context, rpc raft.RPC) bool {
 	select {
 	case <-ctx.Done():
 		return false
