@@ -1,0 +1,135 @@
+package serving
+
+import (
+	"flag"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+)
+
+var seeds = flag.Uint64("seeds", 3, "how many runs of each formation")
+
+var formations = map[string]formation{
+	"pair":                 {nodes: 2},
+	"pair without gateway": {nodes: 2, noGateway: true},
+	"pair with groups":     {nodes: 2, groups: 2},
+	"three":                {nodes: 3},
+	"three with groups":    {nodes: 3, groups: 2},
+}
+
+// inEachWorld runs test with each formation and seed, once all slots have owners.
+func inEachWorld(t *testing.T, fits func(formation) bool, test func(*world)) {
+	for name, f := range formations {
+		for seed := uint64(1); seed <= *seeds && fits(f); seed++ {
+			t.Run(fmt.Sprint(name, "/", seed), func(t *testing.T) {
+				t.Parallel()
+				synctest.Test(t, func(t *testing.T) {
+					w := newWorld(t, f, seed)
+					w.await("the first owners", 10*time.Second, func() bool { return w.ownedWithout(nil) })
+					test(w)
+				})
+			})
+		}
+	}
+}
+
+func anyFormation(formation) bool { return true }
+
+// A mishap strikes one host, and returns its repair.
+type mishap struct {
+	name   string
+	strike func(h *host) (repair func())
+	// fatal means that the host cannot serve until the repair.
+	fatal bool
+}
+
+var mishaps = []mishap{
+	{"a pulled cable", func(h *host) func() { return h.set(&h.noCarrier) }, true},
+	{"a closed port", func(h *host) func() { return h.set(&h.portClosed) }, false},
+	{"a crash", func(h *host) func() { h.kill(); return h.start }, true},
+	{"a stop", func(h *host) func() { h.stop(); return h.start }, true},
+	{"a pause", func(h *host) func() {
+		d := h.w.between(0, 4*time.Second)
+		h.pause(d)
+		return func() { h.current().awake() }
+	}, false},
+	{"a pause before a beacon", func(h *host) func() {
+		open, a, d := h.set(&h.portClosed), h.current(), h.w.between(time.Millisecond, 2*time.Second)
+		h.w.change(func() { a.paths.stall = d })
+		return func() { h.w.change(func() { a.paths.stall = 0 }); a.awake(); open() }
+	}, false},
+	{"a fault", func(h *host) func() { return h.setFitness(Fitness{Class: 8}) }, false},
+	{"a bar", func(h *host) func() { return h.setFitness(Fitness{Barred: true}.Bounded()) }, false},
+	{"a planned move", func(h *host) func() {
+		a, to := h.current(), h.w.other(h)
+		for id := slot.ID(1); int(id) <= h.w.groups; id++ {
+			a.Groups().Give(id, to.id, "a test")
+		}
+		if a.leads() {
+			fakeRaft{a}.transfer(to)
+		}
+		return func() {}
+	}, false},
+}
+
+func (h *host) set(flag *bool) (undo func()) {
+	h.w.change(func() { *flag = true })
+	return func() { h.w.change(func() { *flag = false }) }
+}
+
+func (h *host) setFitness(f Fitness) (undo func()) {
+	h.w.change(func() { h.fitness = f })
+	return func() { h.w.change(func() { h.fitness = Fitness{} }) }
+}
+
+// TestOneOwner lets mishaps strike at any moment, also two at once. The world checks the fences.
+func TestOneOwner(t *testing.T) {
+	inEachWorld(t, anyFormation, func(w *world) {
+		strike := func(h *host) (repair func()) {
+			m := mishaps[w.pick(len(mishaps))]
+			w.change(func() { w.tell("%s: %s", h.name, m.name) })
+			undo := m.strike(h)
+			time.Sleep(w.between(0, 50*time.Millisecond<<w.pick(8)))
+			return func() {
+				undo()
+				w.change(func() { w.tell("%s: the end of %s", h.name, m.name) })
+			}
+		}
+		for range 40 {
+			victim := w.owner(slot.ID(w.pick(w.groups + 1)))
+			if victim == nil {
+				victim = w.hosts[w.pick(w.nodes)]
+			}
+			repair := strike(victim)
+			if w.pick(3) == 0 {
+				strike(w.other(victim))()
+			}
+			repair()
+			time.Sleep(w.between(0, 100*time.Millisecond<<w.pick(8)))
+		}
+		w.await("owners after the last repair", 10*time.Second, func() bool { return w.ownedWithout(nil) })
+	})
+}
+
+// settle waits until no trouble is remembered.
+func (w *world) settle() { time.Sleep(40*time.Second + w.between(0, time.Second)) }
+
+// TestFailover requires a new owner within two leases of each fatal mishap in a calm cluster.
+func TestFailover(t *testing.T) {
+	inEachWorld(t, func(f formation) bool { return !f.noGateway }, func(w *world) {
+		for _, m := range mishaps {
+			if !m.fatal {
+				continue
+			}
+			w.settle()
+			victim := w.owner(slot.ID(w.pick(w.groups + 1)))
+			repair := m.strike(victim)
+			w.await("new owners after "+m.name, 2*w.profile.Lease, func() bool { return w.ownedWithout(victim) })
+			time.Sleep(w.between(0, 5*time.Second))
+			repair()
+		}
+	})
+}
