@@ -95,7 +95,7 @@ func TestChangesAloneNeedBothKeys(t *testing.T) {
 	for _, stopping := range []bool{false, true} {
 		variant(t, stopping, func(t *testing.T) {
 			_, _, _, d1, d2 := newLenders(t, stopping, !stopping)
-			if d1.stop(); d1.hasLent() {
+			if d1.stop(); d1.loan().Lender {
 				t.Error("d1 takes its table for old")
 			}
 			refuses(t, d2, "recover --dead d1")
@@ -150,7 +150,7 @@ func TestBothLendersStopAtOnce(t *testing.T) {
 			stops.Go(d1.stop)
 			time.Sleep(lag)
 			d2.stop()
-			if stops.Wait(); d1.holdsVote() && !d2.hasLent() || d2.holdsVote() && (!d1.hasLent() || d1.holdsVote()) {
+			if stops.Wait(); d1.loan().StandsIn && !d2.loan().Lender || d2.loan().StandsIn && (!d1.loan().Lender || d1.loan().StandsIn) {
 				t.Fatalf("%+v and %+v", d1.identity.Get().Loan, d2.identity.Get().Loan)
 			}
 			awaitNoLoan(t, "before", h.half(c1), h.half(c2))

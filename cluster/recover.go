@@ -47,7 +47,7 @@ func OpenRecovery(cfg Config, dead []string) (*Recovery, error) {
 	if err != nil {
 		return nil, fmt.Errorf("recover: %w", err)
 	}
-	r := &Recovery{ClusterID: n.identity.Get().ClusterID, Outdated: n.hasLent(), node: n}
+	r := &Recovery{ClusterID: n.identity.Get().ClusterID, Outdated: n.loan().Lender, node: n}
 	if err = n.openStores(); err == nil {
 		err = r.checkDead(dead)
 	}

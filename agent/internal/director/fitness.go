@@ -114,7 +114,7 @@ func (d *Director) hostState(r role.Role) eligibility {
 		kernel:   d.loop.Status(),
 		vips:     d.path.Status(),
 		tracked:  d.tracker.Faults(),
-		replica:  d.replica.Fault(),
+		replica:  d.replica.RankedFault(),
 		optional: d.tracker.Optional(),
 	}
 	h.layout = d.layout.Load().For(state.Table())
@@ -199,10 +199,13 @@ func (h *eligibility) vipFaults() []fault.Fault {
 	return list
 }
 
-// activeFaults returns those of faults that concern the slot. Optional checks do not rank primaries: they could only
-// take the address from one to another.
+// activeFaults returns those of faults that concern the slot. Optional checks and an old table do not rank primaries:
+// they could only take the address from one to another.
 func (h *eligibility) activeFaults() []fault.Fault {
-	return slices.DeleteFunc(h.faults(), func(f fault.Fault) bool { return !h.concerns(f) || f.OnlyRanks() && h.movesPrimary() })
+	return slices.DeleteFunc(h.faults(), func(f fault.Fault) bool {
+		minor := f.OnlyRanks() || f.Code == fault.OldTable
+		return !h.concerns(f) || minor && h.movesPrimary()
+	})
 }
 
 // concerns reports whether f concerns the addresses of the slot, or the work of their owner.

@@ -47,7 +47,10 @@ func (h eligibility) groupObstacles() map[netip.Addr]obstacle {
 	worst := map[netip.Addr]obstacle{}
 	add := func(f fault.Fault, class fault.Class) {
 		o := obstacle{class: class}
-		for _, a := range h.layout.Grouped(f) {
+		for g, a := range h.layout.Grouped(f) {
+			if f.Code == fault.OldTable && h.tracks.Follows(g.Name) { // see activeFaults
+				continue
+			}
 			if class > worst[a].class {
 				if o.reason == "" {
 					o.reason = sentence(f)

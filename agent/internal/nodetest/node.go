@@ -158,6 +158,9 @@ func (n *Node) Divergence() *cluster.Divergence { return nil }
 // Rewound implements replica.Node.
 func (n *Node) Rewound() bool { return false }
 
+// Lags implements replica.Node.
+func (n *Node) Lags() bool { return false }
+
 // Outdated implements replica.Node.
 func (n *Node) Outdated() (time.Time, bool) { return time.Time{}, false }
 

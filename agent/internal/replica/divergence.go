@@ -22,6 +22,16 @@ func (c Compared) Digests() (list []cluster.Digest) {
 	return list
 }
 
+// RankedFault is Fault, as far as it counts against this director. Half of a pair whose log is as long as its peer's
+// serves just as well, although it must still call its table old.
+func (r *Replica) RankedFault() *fault.Fault {
+	f := r.Fault()
+	if f != nil && f.Code == fault.OldTable && !r.node.Lags() {
+		return nil
+	}
+	return f
+}
+
 // Fault returns nil unless this node's copy of the state is wrong or in doubt. It is cheap.
 func (r *Replica) Fault() *fault.Fault {
 	d := r.node.Divergence()

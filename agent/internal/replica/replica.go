@@ -34,6 +34,7 @@ type Node interface {
 	Rewound() bool
 	Alone() error
 	Outdated() (contact time.Time, outdated bool)
+	Lags() bool
 	ReadAhead() error
 }
 

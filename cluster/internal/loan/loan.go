@@ -10,8 +10,11 @@
 //  5. It returns the vote when the lender runs again, and a loan that it does not want. It never takes that number again.
 //     A downgrade forgets the number, so it takes no loan that has a Due either.
 //  6. A lender remains one until its vote is returned, and its log is as long as the peer's was after that.
+//  7. A holder does not use the vote while it has heard the lender's beacons for 3 s.
+//  8. A lender ranks lower, unless those of its peer show that their logs are equally long.
 //
-// Every quorum thus contains the holder, and a director that is no lender has every committed entry.
+// Every quorum thus contains the holder, and a director that is no lender has every committed entry. A [Watch] takes the
+// steps, and its [View] is all that the rest of the director needs.
 package loan
 
 import "cmp"
@@ -53,6 +56,8 @@ const (
 	giveBack                     // rule 5
 	awaitReturn                  // rule 6
 	awaitLog                     // rule 6
+	pause                        // rule 7
+	compareLogs                  // rule 8
 )
 
 // Takes reports whether the director would take a loan.

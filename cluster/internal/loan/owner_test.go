@@ -34,6 +34,8 @@ func (d *director) renew(id slot.ID) {
 	case d.role == leader && d.standsIn() && d.standInGrants:
 	case id == slot.Default && d.role != leader, id != slot.Default && d.role != follower && !d.standsIn():
 		return
+	case id != slot.Default && d.rank() > p.rank(): // the owner of a group hands over by itself
+		return
 	case !d.connected() || d.now < max(p.majority[id], p.started+lease) || !p.rules.Of(id).MayGrant(d.now):
 		return
 	default:
@@ -44,14 +46,60 @@ func (d *director) renew(id slot.ID) {
 	d.majority[id] = d.now + lease*11/12
 }
 
+// The classes of package fault that matter here.
+const (
+	drained  = 2
+	oldTable = 4
+	failed   = 16
+)
+
+func (d *director) rank() uint8 {
+	if d.view().Lags {
+		return d.class | oldTable
+	}
+	return d.class
+}
+
+func (w *world) passTime(d time.Duration) { w.pass(int(d/(lease/6)) * stepsPerTick) }
+
+// lendForever stops and starts d, and keeps its loan from ending. Its peer's faults must then move the VIPs to it.
+func (d *director) lendForever() {
+	p := d.peer
+	d.silent, p.silent, d.rewired = false, false, d.now
+	d.stopCleanly()
+	d.awaitCommit("the survivor does not commit")
+	d.await("the survivor does not serve", func() bool { return min(p.fence[0], p.fence[1]) > d.now })
+	obstacles := []*bool{&d.blind, &d.diskFull, &p.blind, &p.diskFull, &d.mute}
+	obstacle := obstacles[d.draw(len(obstacles))]
+	*obstacle = true
+	d.start()
+	d.passTime(patience + 2*stride)
+	acked := len(d.acked)
+	p.class = failed
+	if d.blind || d.diskFull { // it gets the entries all the same
+		p.class = drained
+	}
+	d.passTime(4 * lease)
+	d.check(d.stored.Lent != 0, "a loan ends in spite of its obstacle")
+	d.check(min(d.fence[0], d.fence[1]) > d.now, "a loan prevents a failover")
+	d.check(!d.mute || len(d.acked) == acked, "a holder commits beside a running lender")
+	d.check(!d.mute || d.view().Lags, "a short log is taken for complete")
+	*obstacle, p.class = false, 0
+}
+
 func (d *director) beacon() {
+	d.rules.SetLoan(pair.Loan{Lender: d.view().Lender && !d.hidesLoan, Index: uint64(len(d.log))})
 	for id := range slot.ID(slots) {
 		d.renew(id)
 		d.rules.Of(id).Majority(d.now, d.majority[id])
 	}
-	b, shares := d.rules.Tick(d.now, func(id slot.ID) (uint8, uint8, bool) { return 0, d.name[0], d.majority[id] > d.now+lease/2 })
+	b, shares := d.rules.Tick(d.now, func(id slot.ID) (uint8, uint8, bool) {
+		return d.rank(), d.name[0], d.majority[id] > d.now+lease/2
+	})
 	if d.peer.up && !d.silent {
-		d.peer.rules.Meet(d.now, d.rules.Of(slot.Default).Sender(), b, &shares)
+		from := d.rules.Of(slot.Default).Sender()
+		from.Index = uint64(len(d.log))
+		d.peer.rules.Meet(d.now, from, b, &shares)
 	}
 	if d.rules.Ask(d.now) {
 		d.rules.Gateway(d.now)

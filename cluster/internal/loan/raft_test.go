@@ -45,7 +45,11 @@ func upToDate(a, b []entry) bool {
 	return last(a).term > last(b).term || last(a).term == last(b).term && len(a) >= len(b)
 }
 
-func (d *director) standsIn() bool { return d.stored.Held != 0 && d.key }
+func (d *director) view() View {
+	return d.watch.View(Party{State: d.stored, Wants: d.key, Offers: d.stop == offers})
+}
+
+func (d *director) standsIn() bool { return d.stored.Held != 0 && d.view().StandsIn }
 
 func (d *director) send(m message) {
 	if m.term = d.term; d.peer.up && !d.mute {

@@ -13,8 +13,8 @@ import (
 
 // A fault is seeded to show that the simulation finds it.
 type fault struct {
-	without                                           rule
-	lenderAsks, indexFirst, tellsFirst, standInGrants bool
+	without                                                      rule
+	lenderAsks, indexFirst, tellsFirst, standInGrants, hidesLoan bool
 }
 
 // A world interleaves the steps of two directors. A schedule is a storm of faults, and then a calm that must make progress.
@@ -42,8 +42,11 @@ type director struct {
 	term, run          int
 	key, hadKey, older bool
 	mute, silent       bool // its TCP, its beacons do not arrive
-	started            time.Duration
-	fence              [slots]time.Duration
+	// A blind director gets no hellos, although all other messages pass.
+	blind, diskFull bool
+	class           uint8
+	started         time.Duration
+	fence           [slots]time.Duration
 }
 
 // A process is what a crash loses.
@@ -58,6 +61,7 @@ type process struct {
 	busy          int // the step until which the disk writes
 	own, hello    Party
 	told, decided State
+	watch         Watch
 }
 
 // The stages of a stop.
@@ -83,6 +87,8 @@ func (d *director) note(event string) {
 	}
 }
 
+func (w *world) clock() time.Time { return time.Unix(0, int64(w.now)) }
+
 func (d *director) connected() bool { return d.peer.up && !d.mute && !d.peer.mute }
 
 func (d *director) start() {
@@ -90,7 +96,8 @@ func (d *director) start() {
 		return
 	}
 	d.note("starts")
-	if d.up, d.run, d.told = true, d.run+1, d.stored; d.owners {
+	d.up, d.run, d.told, d.watch = true, d.run+1, d.stored, NewWatch(d.clock())
+	if d.owners {
 		d.startOwner()
 	}
 }
@@ -126,7 +133,7 @@ func (d *director) peerLoop() {
 	}
 	step, p := d.round, d.peer
 	if d.round = (step + 1) % 9; step == 0 {
-		d.hello, d.askedRun, d.answered = Party{}, p.run, !d.rarely(10)
+		d.hello, d.askedRun, d.answered = Party{}, p.run, !d.rarely(10) && !d.blind
 	}
 	switch {
 	case step < 4:
@@ -140,7 +147,8 @@ func (d *director) peerLoop() {
 			hello = nil
 		}
 		d.check(!d.own.Restored(hello), "a sound disk is taken for a restored one")
-		if d.decided = d.own.Next(hello); d.tellsFirst {
+		d.decided = d.watch.Step(d.clock(), Round{Own: d.own, Peer: hello, Votes: true, Heard: p.up && !p.silent, Index: uint64(len(p.log))})
+		if d.tellsFirst {
 			d.told = d.decided
 		}
 		if d.decided != d.stored && d.rarely(3) { // a slow disk, and leadership may move meanwhile
@@ -148,8 +156,9 @@ func (d *director) peerLoop() {
 				p.transfer()
 			}
 		}
-	case d.decided != d.stored && !d.rarely(20): // the disk may be full
+	case d.decided != d.stored && !d.rarely(20) && !d.diskFull:
 		d.stored, d.told = d.decided, d.decided
+		d.watch.Stored(d.clock())
 		d.note("stores")
 		d.check(d.hadKey && p.hadKey, "a State is stored without the key on both")
 		d.check(d.stored.Lent == 0 || d.stored.Held == 0, "a holder is a lender")
@@ -196,11 +205,13 @@ var tasks = [...]func(*director){
 	(*director).peerLoop, (*director).receive, (*director).transport, (*director).stopping, (*director).timer, (*director).client,
 }
 
+const stepsPerTick = 12
+
 func (w *world) step() {
-	if w.steps++; w.owners && w.steps%12 == 0 {
+	if w.steps++; w.steps%stepsPerTick == 0 {
 		w.now += lease / 6
 		for i := range w.pair {
-			if d := &w.pair[i]; d.up {
+			if d := &w.pair[i]; d.up && w.owners {
 				d.beacon()
 			}
 		}
@@ -332,6 +343,10 @@ func play(seed uint64, seeded fault, trace func(...any)) string {
 	}
 	w.heal()
 	d := &w.pair[w.draw(2)]
+	if keys := d.key && d.peer.key && !d.older && !d.peer.older; keys && w.owners {
+		d.lendForever()
+		w.heal()
+	}
 	d.end("crashes")
 	w.pass(60)
 	w.check(has(d.log, w.acked), "a commit does not need both")
@@ -388,6 +403,9 @@ func TestSimulationFindsSeededFaults(t *testing.T) {
 		{indexFirst: true}:      lacks,
 		{tellsFirst: true}:      lacks,
 		{standInGrants: true}:   "a slot has two owners",
+		{without: pause}:        "a holder commits beside a running lender",
+		{without: compareLogs}:  "a loan prevents a failover",
+		{hidesLoan: true}:       "a loan prevents a failover",
 	} {
 		seed := uint64(1)
 		for play(seed, seeded, nil) != finding {

@@ -40,7 +40,8 @@ type Beacon struct {
 	WasCutOff    bool          // in the last 10 L
 	Lease        time.Duration // the sender's own
 
-	run uint64 // the ID of the sender's run; Meet sets it
+	// Meet sets these from the Sender: the ID of its run, and its Index.
+	run, index uint64
 }
 
 func (b Beacon) cutOff() bool { return !b.HearsPeer && !b.HearsGateway }

@@ -16,6 +16,8 @@ const (
 type Machine struct {
 	first     bool
 	outranked bool // the peer has a higher Share.Rank
+	ofGroup   bool
+	loan      Loan
 	without   rule // set by tests only
 	leases    leases
 	gateway   gateway
@@ -31,6 +33,9 @@ type Machine struct {
 	mutual    time.Duration // the last one in which it heard this director
 	connected time.Duration // when this director was last not cut off
 	cut       time.Duration // when it had last been cut off for L/2
+
+	// contact is when this director last began to hear its peer.
+	contact time.Duration
 
 	promised time.Duration // the end of its promises to the peer
 	granted  time.Duration // the last of them, or the start of this run
@@ -84,6 +89,9 @@ func (m *Machine) Hear(now time.Duration, b Beacon) {
 	if m.applies(beaconEndsNotice) {
 		m.vacated = never
 	}
+	if !m.hearsPeer(now) {
+		m.contact = now
+	}
 	m.peer, m.heard, m.ended = b, now, Notice{}
 	if b.State == Serving {
 		m.served = now
@@ -105,6 +113,9 @@ func (m *Machine) Tick(now time.Duration, class uint8, backed bool) Beacon {
 	m.own.Number++
 	if m.own.Class = class; now < m.aside { // rule 14; m.until stays for rule 10
 		m.own.State, m.own.Class = Standby, NotReady
+	}
+	if m.Defers(now) { // rule 17
+		m.own.Class = NotReady
 	}
 	m.expireLease(now)
 	m.observe(now, stalled)
@@ -196,6 +207,9 @@ func (m *Machine) Majority(now, until time.Duration) {
 func (m *Machine) MayGrant(now time.Duration) bool {
 	// Rule 14. A peer that has just joined does not follow the rules yet, and would not stand aside too.
 	if m.Suspended(now) && !m.hearsPeer(now) && m.applies(asideForBoth) {
+		return false
+	}
+	if m.wantsLease(now) { // rule 16
 		return false
 	}
 	return now >= max(m.until, m.released)+timing.FenceLateness || !m.applies(withholdGrant)

@@ -51,7 +51,8 @@ func (m *Machine) Sender() Sender {
 // Meet reports a beacon of any director, and returns what that is to this one. After Successor or Original, the
 // caller must end this run. This is rule 14.
 func (m *Machine) Meet(now time.Duration, from Sender, b Beacon) Relation {
-	if b.run = from.Run.ID; from.ID == m.self.Peer {
+	b.run, b.index = from.Run.ID, from.Index
+	if from.ID == m.self.Peer {
 		m.Hear(now, b)
 	}
 	return m.heed(now, from, b, m.sideServes(now))

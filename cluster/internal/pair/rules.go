@@ -33,6 +33,9 @@ const (
 	grantEndsNotice                  // rule 15
 	beaconEndsNotice                 // rule 15
 	ignoreEnded                      // rule 15
+	lenderRefuses                    // rule 16
+	lenderDefers                     // rule 17
+	deferBriefly                     // rule 17
 	freshAnswer                      // see Machine.Gateway
 	dateAfterHearing                 // see leases.date
 	awaitHearing                     // see Machine.expireLease

@@ -41,6 +41,11 @@ func play(seed uint64, seeded fault, trace *strings.Builder) error {
 		w.stretch = oneOf(w, 3*l, 8*l)
 	}
 	w.slow = seed%4 == 0
+	lends := seed%3 == 0 && (seeded == fault{} || slices.Contains(lenderRules, seeded.without))
+	lender := w.hosts[seed/3%2]
+	if lends {
+		lender.loan, lender.peer.loan = Loan{Lender: true, Index: 1}, Loan{Index: 1 + seed/6%2}
+	}
 	if w.hosts[0].older, w.hosts[1].older = true, true; !seeded.released {
 		w.hosts[0].older, w.hosts[1].older = w.rng.IntN(8) == 0, w.rng.IntN(8) == 0
 		w.exact, w.eager = w.rng.IntN(4) != 0, w.rng.IntN(4) == 0
@@ -62,6 +67,13 @@ func play(seed uint64, seeded fault, trace *strings.Builder) error {
 	if w.err != nil {
 		return w.err
 	}
+	if !lends {
+		return w.calm()
+	}
+	if err := w.endlessLoan(lender); err != nil {
+		return err
+	}
+	lender.loan = Loan{}
 	return w.calm()
 }
 

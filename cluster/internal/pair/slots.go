@@ -51,7 +51,7 @@ func (s *Slots) Of(id slot.ID) *Machine {
 		m := *s.machines[slot.Default]
 		m.own.State, m.own.Class, m.peer.State, m.peer.Class = Standby, NotReady, Standby, NotReady
 		m.until, m.unsent, m.released, m.quiet, m.promised, m.vacated = never, never, never, never, never, never
-		m.challenged, m.rival, m.announce = false, false, false
+		m.challenged, m.rival, m.announce, m.ofGroup = false, false, false, true
 		s.used, s.machines[id] = s.used.With(id, true), &m
 	}
 	return s.machines[id]
@@ -71,6 +71,9 @@ func (s *Slots) Introduce(self Self) {
 	}
 	s.each(func(m *Machine) { m.Introduce(self) })
 }
+
+// SetLoan is Machine.SetLoan.
+func (s *Slots) SetLoan(l Loan) { s.each(func(m *Machine) { m.SetLoan(l) }) }
 
 // Gateway is Machine.Gateway.
 func (s *Slots) Gateway(now time.Duration) { s.each(func(m *Machine) { m.Gateway(now) }) }
@@ -101,7 +104,8 @@ func (s *Slots) Meet(now time.Duration, from Sender, b Beacon, shares *Shares) R
 	for id := range shares.Slots.All() {
 		whole.State, whole.Class = max(whole.State, shares.Of[id].State), min(whole.Class, shares.Of[id].Class)
 	}
-	if b.run = from.Run.ID; from.ID == first.self.Peer {
+	b.run, b.index = from.Run.ID, from.Index
+	if from.ID == first.self.Peer {
 		for id := range shares.Slots.All() {
 			s.Of(id) // before the first machine hears b
 		}

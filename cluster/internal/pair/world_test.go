@@ -87,6 +87,7 @@ type host struct {
 	older        bool   // it runs 0.4.0, which ticks evenly, begins its wait at a tick, and knows no Notice
 	recalls      bool   // its next run knows when its promises to the peer end
 	notice       Notice // for its next tick
+	loan         Loan
 
 	run    uint64
 	dead   bool
@@ -284,8 +285,9 @@ func (w *world) tick(h *host) {
 				w.drain(h)
 			}
 			h.Majority(h.read, h.majority)
+			h.SetLoan(h.loan)
 			h.beacon = h.Tick(h.read, h.class, h.read < h.backed)
-			h.beacon.run = h.run
+			h.beacon.run, h.beacon.index = h.run, h.loan.Index
 			if w.seeded.drainsLate {
 				w.drain(h)
 			}
