@@ -33,8 +33,7 @@ func TestPairFaults(t *testing.T) {
 	for _, f := range []pairFault{ownerKilled, ownerStopped} {
 		t.Run(f.name+" with nft", func(t *testing.T) {
 			alongside(t)
-			p := newLab(t, aPair, echoedVIPs, withFence("nft"))
-			p.startWatched()
+			p, _, _ := startPair(t, withFence("nft"))
 			p.endure(f, defaultLease)
 		})
 	}

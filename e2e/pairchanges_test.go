@@ -39,7 +39,7 @@ func TestPairChangesAlone(t *testing.T) {
 		b.replies("vip add 10.9.0.130 --group web", 1, "or run ipvs-ha recover --dead ")
 		a.start()
 		a.awaitAnswer(0, "", "status", "--check")
-		a.replies("get --stale", 0, added)
+		a.awaitAnswer(0, added, "get", "--stale") // the check allows it time to catch up
 		p.checkNoGap(b, since)
 		a, b = p.awaitCalm()
 	}

@@ -30,9 +30,9 @@ type gatewayHosts struct {
 }
 
 // startPair starts a pair with a VIP of each family, and probes both. It returns the owner and the standby.
-func startPair(t testing.TB) (p *lab, a, b *node) {
+func startPair(t testing.TB, options ...option) (p *lab, a, b *node) {
 	t.Helper()
-	p = newLab(t, aPair, echoedVIPs)
+	p = newLab(t, aPair, echoedVIPs, allOf(options))
 	a, b = p.startWatched()
 	return p, a, b
 }

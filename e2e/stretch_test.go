@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -37,14 +38,16 @@ func (l *lab) awaitShortLease() {
 	if l.keepalived != nil {
 		return
 	}
-	l.awaitWithin(10*patience, "short lease", func() error { // each stall of this machine stretches it again
-		for _, n := range l.nodes {
-			if stretch, err := n.stretch(); err != nil || stretch != nil {
-				return fmt.Errorf("%s: %+v, %v", n.name, stretch, err)
-			}
+	l.awaitWithin(10*patience, "short lease", l.shortLease) // each stall of this machine stretches it again
+}
+
+func (l *lab) shortLease() error {
+	for _, n := range l.nodes {
+		if stretch, err := n.stretch(); err != nil || stretch != nil {
+			return fmt.Errorf("%s: %+v, %v", n.name, stretch, err)
 		}
-		return nil
-	})
+	}
+	return nil
 }
 
 // stretchLease stalls all directors, which may move the VIP. It returns when the active one reports a stretched
@@ -118,6 +121,20 @@ func TestStretchDelaysNoHandover(t *testing.T) {
 			o.heal(what, former)
 			o.awaitActive()
 		}
+	})
+}
+
+// TestPulledCableIsNoStrain has a lease that the stalls of a busy machine do not stretch.
+func TestPulledCableIsNoStrain(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	inEachFormation(t, withKey("cluster.timing", strings.TrimSuffix(strings.TrimPrefix(unhurried, ", timing: "), "}")+", stretch: 4s}"), func(_ *testing.T, o *lab) {
+		o.awaitShortLease()
+		o.awaitActive()
+		plug := unplugged(o, o.active)
+		o.probe.awaitOwner(o, o.active.name)
+		plug()
+		time.Sleep(5 * time.Second) // a stall would be proven by now, and would count for another 20 s
+		o.awaitWithin(15*time.Second, "short lease", o.shortLease)
 	})
 }
 

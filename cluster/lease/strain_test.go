@@ -18,10 +18,24 @@ func (h *host) greet() {
 	w := h.w
 	for _, o := range w.others(h) {
 		if o.up && max(o.stopped, w.cut[[2]string{h.id, o.id}], w.cut[[2]string{o.id, h.id}]) <= w.now {
+			for _, cable := range [][2]time.Duration{h.unplugged, o.unplugged} {
+				if cable[1] != 0 {
+					h.machine.Unplugged(o.id, 0, h.clock()-(w.now-cable[0]), h.clock()-(w.now-cable[1]))
+				}
+			}
 			h.machine.Met(o.id, uint64(o.run), 0)
 		}
 	}
 	h.after(second, h.greet)
+}
+
+// unplug pulls the cable of h for d.
+func (w *world) unplug(d time.Duration, h *host) {
+	for _, o := range w.others(h) {
+		w.cut[[2]string{h.id, o.id}], w.cut[[2]string{o.id, h.id}] = w.now+d, w.now+d
+	}
+	w.run(w.now + d)
+	h.unplugged = [2]time.Duration{w.now - d, w.now}
 }
 
 // reboot switches hosts off for d.
@@ -64,6 +78,22 @@ func TestSimulationStretchesOnlyUnderStrain(t *testing.T) {
 				err = w.shortAfter(calmAgain)
 			}
 			return err
+		}},
+		{"three owners lose their cables", []scenario{two, three, witness, five}, leasing.ExcuseCable, func(w *world) (err error) {
+			for i := 0; i < 3 && err == nil; i++ {
+				w.unplug(second/2+w.upTo(8*second), w.owner())
+				err = w.shortAfter(calmAgain)
+			}
+			return err
+		}},
+		{"the owner stalls, and loses its cable for a moment", []scenario{three, five}, leasing.CoverSilence, func(w *world) error {
+			owner := w.owner()
+			w.stop(4*second, owner)
+			w.run(w.now + 2*second)
+			w.unplug(second, owner)
+			w.run(w.now + 15*second)
+			w.stop(2*second, w.owner())
+			return w.loses("a stall of its successor", 3*second, 0)
 		}},
 		{"the owner stays away", []scenario{three, witness, five}, leasing.AwaitProof, func(w *world) error {
 			w.powerOff(w.owner())

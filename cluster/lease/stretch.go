@@ -37,6 +37,12 @@ func (m *Machine) Met(id string, run uint64, age time.Duration) {
 	m.renewal.Met(m.cfg.Now(), age, id, run)
 }
 
+// Unplugged reports, before Met, that this node or that member had no carrier between two times since boot. A silence
+// that this covers does not keep the lease stretched.
+func (m *Machine) Unplugged(id string, age, began, ended time.Duration) {
+	m.renewal.Unplugged(m.cfg.Now(), age, id, began, ended)
+}
+
 // lastGranted returns when the newest request that a node has granted was sent, and whether that node votes.
 func (h *holder) lastGranted(id string) (sent time.Duration, votes bool) {
 	return h.voters.granted(id), slices.ContainsFunc(h.cfg.Raft.Voters(), func(v Voter) bool { return v.ID == id })

@@ -101,6 +101,9 @@ const deposed = 2 * ms
 
 // A host is one node of a world.
 type host struct {
+	// unplugged is when its carrier was last lost, and when it returned.
+	unplugged [2]time.Duration
+
 	w       *world
 	id      string
 	profile timing.Profile

@@ -146,3 +146,16 @@ func TestAPrimaryPinsTheRoleThatItsAnycastGroupFollows(t *testing.T) {
 		}
 	}
 }
+
+func TestAnOldTableRanksNoPrimaries(t *testing.T) {
+	_, layout := mixedTable(t)
+	for track, moves := range map[string]bool{"{file: /db}": true, "{file: /db, primary: true}": false} {
+		h := having()
+		h.layout, h.replica = layout, &fault.Fault{Code: fault.OldTable}
+		h.follow(tracking(t, "d1", "10.9.0.1", track))
+		h.primary = h.tracks.Follows(slot.DefaultName)
+		if class, obstacles := rankOf(h).Class, h.groupObstacles(); (class != 0) != moves || (len(obstacles) > 0) != moves {
+			t.Errorf("%s: class %d, obstacles %v", track, class, obstacles)
+		}
+	}
+}

@@ -14,6 +14,11 @@ func (h *host) greet() {
 	w := h.w
 	for _, o := range w.others(h) {
 		if o.up && max(o.stopped, w.cut[h.n][o.n], w.cut[o.n][h.n]) <= w.now {
+			for _, cable := range [][2]time.Duration{h.unplugged, o.unplugged} {
+				if now := o.machine.cfg.Now(); cable[1] != 0 {
+					o.machine.Unplugged(h.id, 0, now-(w.now-cable[0]), now-(w.now-cable[1]))
+				}
+			}
 			o.machine.Met(h.id, h.machine.cfg.Run, 0)
 		}
 	}
@@ -33,11 +38,25 @@ func loseThreeOwners(limit time.Duration) func(w *world, _, _, _ *host) {
 	}
 }
 
+// unplugThreeOwners pulls the cable of each owner, soon after the one before is back.
+func unplugThreeOwners(w *world, _, _, _ *host) {
+	for i := 0; i < 3 && w.bad == ""; i++ {
+		owner, d := w.owner(1), second+w.upTo(3*second)
+		for _, o := range w.others(owner) {
+			w.cut[owner.n][o.n], w.cut[o.n][owner.n] = w.now+d, w.now+d
+		}
+		w.loses(d, 340*ms)
+		owner.unplugged = [2]time.Duration{w.now - d, w.now}
+		w.loses(calmAgain, 0)
+	}
+}
+
 // strains tell a host that was down from one that was stalled.
 var strains = []story{
 	{"three host losses", three, leasing.ForgetRun, loseThreeOwners(340 * ms)},
 	{"three host losses with a witness", witness, leasing.ForgetRun, loseThreeOwners(340 * ms)},
 	{"three host losses in a pair", couple, leasing.ForgetRun, loseThreeOwners(700 * ms)},
+	{"three pulled cables", three, leasing.ExcuseCable, unplugThreeOwners},
 	{"two hosts that stay away", five, leasing.AwaitProof, func(w *world, d1, d2, _ *host) {
 		d1.powerOff()
 		w.loses(6*second, 340*ms)

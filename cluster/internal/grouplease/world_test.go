@@ -152,6 +152,9 @@ func (h *host) check() {
 
 // A host is one node of a world. It implements Node.
 type host struct {
+	// unplugged is when its carrier was last lost, and when it returned.
+	unplugged [2]time.Duration
+
 	w       *world
 	n       int
 	id      string

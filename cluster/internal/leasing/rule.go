@@ -20,6 +20,8 @@ const (
 	OnlySilent     Rule = "a voter that went on answering proves no stall"
 	ForgetRun      Rule = "the strain that a process has caused ends with it"
 	ExcuseStart    Rule = "a voter that has just restarted is not stalled"
+	ExcuseCable    Rule = "a silence without a carrier is no stall"
+	CoverSilence   Rule = "a lost carrier excuses only the silence that it covers"
 	InheritBriefly Rule = "an heir without trouble of its own soon shrinks the lease"
 )
 

@@ -1,20 +1,31 @@
 package leasing
 
 import (
+	"cmp"
 	"maps"
 	"time"
 )
 
 // A voter that has fallen silent is either overloaded or down, and only overload is likely to strike again. So its
-// silence stretches the lease briefly, and counts as lasting strain only once the same process is heard again.
+// silence stretches the lease briefly, and counts as lasting strain only once the same process is heard again,
+// unless a lost carrier explains it.
+
+const (
+	// noticeTime is how long a network card may take to notice that its cable is gone.
+	noticeTime = time.Second
+	// reconnectTime is how long two nodes may take to greet each other when the carrier is back.
+	reconnectTime = 3 * time.Second
+)
 
 // A process is the last known run of another node.
 type process struct {
 	run       uint64
 	met       time.Duration // when it was last heard
-	starts    time.Duration // until then it may be waiting for the promises of its earlier run to end
+	starts    time.Duration // until then it may be waiting for the promises of its earlier run to end, or reconnecting
 	suspected Strain        // its silence
 	proven    Strain        // the silence that it has survived
+	// silent is when the silence that is suspected, but not proven, began; 0: there is none.
+	silent time.Duration
 }
 
 // Note records trouble that counts for that long, whatever becomes of the other nodes.
@@ -31,6 +42,21 @@ func (r *Renewal) suspect(id, cause string, at time.Duration) {
 	r.unsettled = max(r.unsettled, at+LastingStrain)
 	if p := r.processes[id]; p != nil && (at >= p.starts || !r.Without.Keeps(ExcuseStart)) {
 		p.suspected.extend(Strain{at + LastingStrain, cause})
+		p.silent = cmp.Or(p.silent, at-r.Timing.Lease)
+	}
+}
+
+// Unplugged records that this node, or the one with that id, had no carrier between two times. Call it before Met, with
+// the same age. If that covers the node's silence, it counts as a restart does, but earlier stalls are remembered.
+func (r *Renewal) Unplugged(now, age time.Duration, id string, began, ended time.Duration) {
+	p := r.processes[id]
+	if p == nil || p.silent == 0 || !r.Without.Keeps(ExcuseCable) {
+		return
+	}
+	coversStart := began <= p.silent+noticeTime && p.silent <= ended
+	coversEnd := now-age <= ended+reconnectTime
+	if coversStart && coversEnd || !r.Without.Keeps(CoverSilence) {
+		p.suspected, p.silent, p.starts = p.proven, 0, max(p.starts, ended+reconnectTime)
 	}
 }
 
@@ -48,7 +74,7 @@ func (r *Renewal) Met(now, age time.Duration, id string, run uint64) {
 	case p.suspected.Until-LastingStrain > now-age: // the answer may be older than the silence
 		p.met = now
 	case r.Without.Keeps(ProveStall):
-		p.met, p.proven = now, p.suspected
+		p.met, p.proven, p.silent = now, p.suspected, 0
 	}
 	r.Strain = r.certain
 	for _, p := range r.processes {
@@ -60,7 +86,7 @@ func (r *Renewal) Met(now, age time.Duration, id string, run uint64) {
 func (r *Renewal) Forget() {
 	r.Strain, r.certain, r.unsettled = Strain{}, Strain{}, 0
 	for _, p := range r.processes {
-		p.suspected, p.proven = Strain{}, Strain{}
+		p.suspected, p.proven, p.silent = Strain{}, Strain{}, 0
 	}
 }
 

@@ -1,6 +1,9 @@
 package loan
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 func TestNext(t *testing.T) {
 	runs := func(s State, index uint64) *Party { return &Party{State: s, Wants: true, Index: index} }
@@ -32,6 +35,46 @@ func TestNext(t *testing.T) {
 	} {
 		if got := tt.own.Next(tt.peer); got != tt.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, tt.want)
+		}
+	}
+}
+
+// A director whose disk takes no step must not make its readers wait for a leader.
+func TestOnlyStoredStepsAreProgress(t *testing.T) {
+	now := time.Unix(0, 0)
+	w, holder := NewWatch(now), Party{State: State{Held: 3}, Wants: true}
+	for range 20 {
+		now = now.Add(200 * time.Millisecond)
+		w.Step(now, Round{Own: holder, Peer: &Party{State: State{Lent: 3}, Wants: true}, Votes: true, Heard: true})
+	}
+	if v := w.View(holder); v.Settles.After(now) || v.StandsIn || !v.Talks {
+		t.Errorf("after 4 s without a step: %+v", v)
+	}
+	if w.Stored(now); !w.View(holder).Settles.After(now) {
+		t.Error("a stored step is no progress")
+	}
+}
+
+func TestLags(t *testing.T) {
+	now := time.Unix(0, 0)
+	w := NewWatch(now)
+	for i, tt := range []struct {
+		own, peers uint64
+		heard      bool
+		want       bool
+	}{
+		{5, 0, true, true},   // 0.4.0 tells no index
+		{5, 9, true, true},   // short
+		{9, 10, true, false}, // it has what the peer had
+		{9, 12, true, false}, // an entry may be on its way
+		{9, 12, true, true},  // but not for long
+		{12, 12, true, false},
+		{12, 12, false, true}, // a silent peer may accept changes again
+	} {
+		now = now.Add(600 * time.Millisecond)
+		lender := Party{State: State{Lent: 3}, Index: tt.own}
+		if w.Step(now, Round{Own: lender, Votes: true, Heard: tt.heard, Index: tt.peers}); w.View(lender).Lags != tt.want {
+			t.Errorf("round %d: %+v", i, w.View(lender))
 		}
 	}
 }

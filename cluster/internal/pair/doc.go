@@ -6,7 +6,8 @@
 // owner has a permit, a deadline that the fence enforces. To yield is to drop a claim, or to stop
 // extending the permit.
 //
-//  1. A ready standby claims, unless it must yield. It serves 7 L/6 after the claim was sent.
+//  1. A ready standby claims, unless it must yield. It serves 7 L/6 after the claim was sent. After a start it
+//     listens for L/3 first.
 //  2. The wait starts over if it sent nothing for L/3, or if contact or doubt begins or ends.
 //  3. An owner extends its permit to L with each beacon. If the permit lapses, it is a standby.
 //  4. Read the clock, empty the sockets, decide, send, then extend, unless that took L/3. Ignore

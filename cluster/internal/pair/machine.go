@@ -43,7 +43,9 @@ type Machine struct {
 	ended   Notice        // about the run of the peer's last beacon; zero: none
 	vacated time.Duration // its echo, if that run was the owner
 
-	quiet   time.Duration // it does not claim before then
+	// It does not claim before these. Unlike quiet, listens holds for all slots.
+	quiet, listens time.Duration
+
 	waiting time.Duration // the start of the wait; forever until the claim is sent
 	sure    time.Duration // when the claim was last not in doubt
 	doubt   bool
@@ -74,6 +76,14 @@ func New(lease time.Duration, first bool, now time.Duration, number uint64) *Mac
 		until:   never, unsent: never, released: never, heard: never, mutual: never, cut: never, quiet: never, promised: never,
 		aside: never, contested: never, vacated: never,
 		ticked: now, connected: now, granted: now,
+	}
+}
+
+// Listen keeps a new Machine from claiming until it would have heard an owner. That owner would yield to the claim,
+// and go on yielding if this director stalls while it starts (rule 5).
+func (m *Machine) Listen(now time.Duration) {
+	if m.applies(listenFirst) {
+		m.listens = now + m.Longest()/3
 	}
 }
 
@@ -184,7 +194,7 @@ func (m *Machine) decide(now time.Duration, backed bool) {
 	case own.State == Serving || now >= m.endOfWait() || m.inherits(now): // rules 3, 1 and 15
 		l := m.leases.shortest()
 		own.State, m.until = Serving, max(m.until, now+l-l/timing.Drift-timing.FenceLateness)
-	case own.State == Standby && now >= m.quiet: // rule 1
+	case own.State == Standby && now >= max(m.quiet, m.listens): // rule 1
 		own.State, m.sure = Claiming, now
 		m.startWait(now)
 	}

@@ -6,6 +6,7 @@ type rule uint8
 const (
 	fullWait         rule = iota + 1 // rule 1
 	countFromSend                    // rule 1
+	listenFirst                      // rule 1
 	restartOnStall                   // rule 2
 	restartOnChange                  // rule 2
 	lapse                            // rule 3

@@ -1,6 +1,7 @@
 package pair
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -41,6 +42,7 @@ func play(seed uint64, seeded fault, trace *strings.Builder) error {
 		w.stretch = oneOf(w, 3*l, 8*l)
 	}
 	w.slow = seed%4 == 0
+	w.listens = seeded == fault{} && seed%2 == 0 || seeded.without == listenFirst
 	lends := seed%3 == 0 && (seeded == fault{} || slices.Contains(lenderRules, seeded.without))
 	lender := w.hosts[seed/3%2]
 	if lends {
@@ -66,6 +68,11 @@ func play(seed uint64, seeded fault, trace *strings.Builder) error {
 	}
 	if w.err != nil {
 		return w.err
+	}
+	if w.listens {
+		if err := w.stallAtStart(); err != nil {
+			return err
+		}
 	}
 	if !lends {
 		return w.calm()
@@ -227,4 +234,34 @@ func TestSimulationFindsSeededFaults(t *testing.T) {
 			t.Errorf("%d schedules keep the guarantee", schedules)
 		})
 	}
+}
+
+// stallAtStart starts an agent beside a lone owner, and stalls it after its first ticks. The owner must serve on.
+func (w *world) stallAtStart() error {
+	l, late := w.longest, oneOf(w, w.hosts[0], w.hosts[1])
+	if late.lease != late.peer.lease || w.delay > l/30 { // it is certain to hear the owner only in time
+		return nil
+	}
+	w.bootBoth()
+	w.kill(late, forever)
+	w.servesWithin(late.peer, 10*l+w.stretch+3*askGap)
+	w.kill(late, l)
+	w.run(l + w.upTo(l/2))
+	late.pause, late.stopAt = 2*l, readClock
+	began := w.now
+	if w.run(4 * l); w.err == nil && w.unserved > began {
+		return errors.New("a starting agent interrupts the owner")
+	}
+	return w.err
+}
+
+func TestSimulationNeedsToListenFirst(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
+	for seed := range uint64(20_000) {
+		if err := play(seed, fault{without: listenFirst}, nil); err != nil && strings.Contains(err.Error(), "interrupts") {
+			t.Logf("seed %d: %v", seed, err)
+			return
+		}
+	}
+	t.Error("no schedule fails without the rule")
 }

@@ -23,7 +23,7 @@ func (m *Machine) Next() time.Duration {
 // gateway by a quarter of an Interval, but no decision.
 func (m *Machine) Latest() time.Duration {
 	next := m.ticked + m.Interval()*5/4
-	for _, due := range [...]time.Duration{m.heard + m.Longest()/2, m.quiet, m.endOfWait()} {
+	for _, due := range [...]time.Duration{m.heard + m.Longest()/2, m.quiet, m.listens, m.endOfWait()} {
 		if due > m.ticked {
 			next = min(next, due)
 		}

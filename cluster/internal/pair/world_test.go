@@ -108,9 +108,11 @@ type host struct {
 
 // A world is two hosts and the network between them, in simulated time.
 type world struct {
-	rng      *rand.Rand
-	seeded   fault
-	lazy     bool // ticks come as late as Latest allows
+	rng    *rand.Rand
+	seeded fault
+	lazy   bool // ticks come as late as Latest allows
+	// listens is false for the releases up to 0.5.0, which claim at once.
+	listens  bool
 	trace    *strings.Builder
 	now      time.Duration
 	hosts    [2]*host
@@ -168,6 +170,9 @@ func (w *world) start(h *host) {
 	h.Machine = New(h.lease, h.id == 0, now, h.run<<32)
 	h.without = w.seeded.without
 	w.recall(h, stored)
+	if w.listens && !h.older {
+		h.Listen(now)
+	}
 	if !w.seeded.noPeerRecall {
 		h.RecallPeer(h.peerLease)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
@@ -47,7 +48,7 @@ type mishap struct {
 }
 
 var mishaps = []mishap{
-	{"a pulled cable", func(h *host) func() { return h.set(&h.noCarrier) }, true},
+	{"a pulled cable", (*host).unplug, true},
 	{"a closed port", func(h *host) func() { return h.set(&h.portClosed) }, false},
 	{"a crash", func(h *host) func() { h.kill(); return h.start }, true},
 	{"a stop", func(h *host) func() { h.stop(); return h.start }, true},
@@ -119,7 +120,7 @@ func (w *world) settle() { time.Sleep(40*time.Second + w.between(0, time.Second)
 
 // TestFailover requires a new owner within two leases of each fatal mishap in a calm cluster.
 func TestFailover(t *testing.T) {
-	inEachWorld(t, func(f formation) bool { return !f.noGateway }, func(w *world) {
+	inEachWorld(t, hasGateway, func(w *world) {
 		for _, m := range mishaps {
 			if !m.fatal {
 				continue
@@ -130,6 +131,51 @@ func TestFailover(t *testing.T) {
 			w.await("new owners after "+m.name, 2*w.profile.Lease, func() bool { return w.ownedWithout(victim) })
 			time.Sleep(w.between(0, 5*time.Second))
 			repair()
+		}
+	})
+}
+
+// TestReturningHostLeavesTheOwnerAlone boots half of a pair, which is deaf at first, or whose agent stalls.
+func TestReturningHostLeavesTheOwnerAlone(t *testing.T) {
+	inEachWorld(t, func(f formation) bool { return f.nodes == 2 }, func(w *world) {
+		for range 10 {
+			gone := w.hosts[w.pick(2)]
+			owner := w.other(gone)
+			gone.kill()
+			w.await("a lone owner", 10*time.Second, func() bool { return w.ownedWithout(gone) })
+			time.Sleep(w.between(4*time.Second, 5*time.Second))
+			before := locked(w, func() int { return len(owner.tenures) })
+			gone.start()
+			if w.pick(3) == 0 {
+				hear := gone.set(&gone.deaf)
+				time.Sleep(w.between(0, 1500*time.Millisecond))
+				hear()
+			} else {
+				time.Sleep(w.between(0, w.profile.Lease/2))
+				gone.pause(w.between(0, 2*time.Second))
+			}
+			time.Sleep(8 * time.Second)
+			if news := locked(w, func() []Tenure { return owner.tenures[before:] }); len(news) > 0 {
+				w.t.Fatalf("%s has stopped serving: %+v", owner.name, news[0])
+			}
+		}
+	})
+}
+
+// TestStalledOwnerSaysSo stalls a lone owner just after its peer has returned, and so claims the VIPs.
+func TestStalledOwnerSaysSo(t *testing.T) {
+	inEachWorld(t, func(f formation) bool { return f == formation{nodes: 2} }, func(w *world) {
+		owner := w.owner(slot.Default)
+		gone := w.other(owner)
+		gone.kill()
+		w.settle()
+		before := locked(w, func() int { return len(owner.tenures) })
+		gone.start()
+		time.Sleep(w.profile.Lease)
+		owner.pause(2 * w.profile.Lease)
+		time.Sleep(3 * time.Second)
+		if end := locked(w, func() Tenure { return owner.tenures[before] }); end.Fall != lease.Stalled {
+			w.t.Errorf("its tenure ends with %+v", end)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/beacon"
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/carrier"
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/twin"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
@@ -19,7 +20,7 @@ func (w *world) latency() time.Duration { return w.between(50*time.Microsecond, 
 // reach returns the agent that a packet to the cluster port of h would reach, or nil.
 func (a *agent) reach(h *host) *agent {
 	return locked(a.w, func() *agent {
-		cut := a.noCarrier || a.portClosed || h.noCarrier || h.portClosed
+		cut := a.noCarrier || a.portClosed || h.noCarrier || h.portClosed || h.deaf
 		if cut || a.host.agent != a {
 			return nil
 		}
@@ -62,19 +63,31 @@ func call[T any](ctx context.Context, a *agent, h *host, f func(to *agent) T) (a
 
 // greet is the peer loop.
 func (a *agent) greet(ctx context.Context) error {
+	type hello struct {
+		run       uint64
+		unplugged *carrier.Loss
+	}
 	for notify.Sleep(ctx, time.Second) && a.awake() {
 		for _, h := range a.w.hosts {
+			if h == a.host {
+				continue
+			}
 			asked := now()
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
-			if h != a.host {
-				if run, err := call(ctx, a, h, func(to *agent) uint64 { return to.run }); err == nil {
-					a.Met(h.id, run, now()-asked)
-				}
+			got, err := call(ctx, a, h, func(to *agent) hello { return hello{to.run, to.carrier.Last(now())} })
+			if cancel(); err == nil {
+				a.Met(h.id, got.run, now()-asked, a.carrier.Last(now()), got.unplugged)
 			}
-			cancel()
 		}
 	}
 	return nil
+}
+
+// unplug pulls the cable of a host whose agent runs.
+func (h *host) unplug() (plug func()) {
+	a, undo := h.current(), h.set(&h.noCarrier)
+	a.carrier.Set(now(), false)
+	return func() { undo(); a.carrier.Set(now(), true) }
 }
 
 // A fakeNode implements Node.
@@ -129,7 +142,7 @@ func (p *fakePaths) Send(_ time.Duration, m beacon.Message, viaGateway bool) {
 	}
 	other := w.other(a.host)
 	to := locked(w, func() *agent {
-		if a.noCarrier || other.noCarrier || a.host.agent != a {
+		if a.noCarrier || other.noCarrier || other.deaf || a.host.agent != a {
 			return nil
 		}
 		return other.agent
@@ -152,7 +165,7 @@ func (p *fakePaths) Send(_ time.Duration, m beacon.Message, viaGateway bool) {
 func (p *fakePaths) AskGateway(time.Duration) {
 	w := p.agent.w
 	time.AfterFunc(w.latency(), func() {
-		w.change(func() { p.gateway = !w.noGateway && !p.agent.noCarrier })
+		w.change(func() { p.gateway = !w.noGateway && !p.agent.noCarrier && !p.agent.deaf })
 	})
 }
 
