@@ -10,6 +10,7 @@
 //	ties_test.go      the features of primary and optional checks for groups
 //	actions_test.go   faults and commands that may come in any order
 //	stories_test.go   procedures of several steps, about pairs, members, VIPs and ties
+//	disks_test.go     the story of a full disk
 //	model_test.go     what follows from the actions so far
 //	oracle_test.go    the rules for every cluster, and when a broken rule is a finding
 //	bars_test.go      the rule that no director serves an address from which a primary check bars it

@@ -108,6 +108,7 @@ func (r *run) writeJSON(file string, value any) {
 func (r *run) addHost(name string) *host {
 	h := &host{name: name, number: 11 + len(r.hosts), witness: name[0] == 'w', dir: filepath.Join(r.dir, name)}
 	r.must(os.Mkdir(h.dir, 0o700))
+	r.addDisk(h)
 	r.write(h.file("secret"), r.secret)
 	r.hosts = append(r.hosts, h)
 	r.t.Cleanup(func() { h.end() })
@@ -222,7 +223,7 @@ func (r *run) pause(h *host, paused bool) {
 
 func (r *run) wipe(h *host) {
 	r.note("delete the data directory of %s", h)
-	r.must(os.RemoveAll(h.file("data")))
+	r.must(os.RemoveAll(h.data()))
 }
 
 // startProgram starts what clients come for: it tells them the name of its host.

@@ -41,8 +41,10 @@ func (r *run) apart(a, b *host) bool {
 		slices.Contains(r.cuts, cut{from: a, to: b}) && slices.Contains(r.cuts, cut{from: b, to: a})
 }
 
-// together reports whether both halves of a pair run, and reach each other.
-func (r *run) together() bool { return r.connected() && !r.rivals && len(r.where(r.present)) == 2 }
+// together reports whether both halves of a pair run, can write, and reach each other.
+func (r *run) together() bool {
+	return r.connected() && !r.rivals && len(r.where(func(h *host) bool { return r.present(h) && !h.diskFull })) == 2
+}
 
 // lend records a clean stop that began at the given time.
 func (r *run) lend(h *host, began time.Time, calm bool) {

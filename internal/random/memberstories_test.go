@@ -74,9 +74,9 @@ func clone(r *run) {
 	r.powerOff(h)
 	r.judge()
 	r.note("%s gets a copy of the data directory of %s", h, original)
-	r.must(os.Rename(h.file("data"), h.file("own data")))
+	r.must(os.Rename(h.data(), h.data()+".own"))
 	r.pause(original, true)
-	r.must(os.CopyFS(h.file("data"), os.DirFS(original.file("data"))))
+	r.must(os.CopyFS(h.data(), os.DirFS(original.data())))
 	r.pause(original, false)
 	h.standing = stranger
 	r.boot(h)
@@ -93,7 +93,7 @@ func clone(r *run) {
 	}
 	r.powerOff(h)
 	r.wipe(h)
-	r.must(os.Rename(h.file("own data"), h.file("data")))
+	r.must(os.Rename(h.data()+".own", h.data()))
 	h.standing = member
 	r.judge()
 }

@@ -37,6 +37,7 @@ type condition struct {
 	denied     bool // the cloud refuses its requests
 	barred     bool // its vip.allow lacks the group
 	failsGroup bool // what only the group a tracks has failed
+	diskFull   bool
 	spare      bool // it has given up its vote
 	settled    bool // its agent has seen the whole network work
 	cold       bool // it has booted since the held connections were opened
@@ -97,6 +98,11 @@ func (r *run) contactLost() bool {
 	return both || r.deaf || r.some(func(h *host) bool { return r.isolated(h) || h.frontLost && len(r.cuts) > 0 })
 }
 
+// heartbeatsPass reports whether the halves of a pair hear each other, whatever else is cut.
+func (r *run) heartbeatsPass() bool {
+	return r.pair() && !r.contactLost() && !slices.ContainsFunc(r.cuts, func(c cut) bool { return c.only == "" })
+}
+
 // works reports whether a director has all that any address needs.
 func (r *run) works(h *host) bool {
 	return h.director() && r.present(h) && !h.frontLost && h.program != nil && r.mayServe(h)
@@ -129,7 +135,7 @@ func (r *run) quorate(h *host) bool {
 func (r *run) mustServe() bool {
 	// An owner that cannot serve needs contact to hand over.
 	hindered := r.some(func(h *host) bool { return h.director() && h.answers() && !r.able(h) && (r.pair() || !r.isolated(h)) })
-	if hindered && len(r.cuts) > 0 || r.deaf {
+	if hindered && len(r.cuts) > 0 && !r.heartbeatsPass() || r.deaf {
 		return false
 	}
 	return r.some(func(h *host) bool { return r.able(h) && r.quorate(h) })

@@ -74,6 +74,9 @@ type cut struct {
 	only     string
 }
 
+// newConnections is what a stateful firewall drops. It goes unnoticed until an agent restarts.
+const newConnections = "tcp flags & (syn | ack) == syn"
+
 // program makes the switch drop what the model says.
 func (r *run) program() {
 	r.doubtLoans()

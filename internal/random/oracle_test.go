@@ -272,7 +272,8 @@ func (r *run) checkSafety() {
 		p.Forget() // the record would grow for hours
 	}
 	for _, h := range r.hosts {
-		if h.running() && h.agent.Ended() && (h.standing == member || h.standing == joining) {
+		r.noteDiskFailure(h)
+		if h.running() && h.agent.Ended() && !h.diskFull && (h.standing == member || h.standing == joining) {
 			r.fail("the agent of %s has exited with status %d", h, h.agent.ProcessState.ExitCode())
 		}
 	}

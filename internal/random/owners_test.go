@@ -72,19 +72,21 @@ func groupsOwned(r *run, v *view) error {
 			return fmt.Errorf("%v have %s; owners: %v", holders, vip, owners)
 		}
 	}
-	if !r.connected() {
+	if !r.connected() && !r.heartbeatsPass() {
 		return nil
 	}
 	for name, vip := range groupVIPs {
 		fit := func(h *host) bool {
 			return r.able(h) && r.quorate(h) && h.drained == no && (name != "a" || !h.failsGroup)
 		}
-		unfit := func(h *host) bool { return h.drained == yes || name == "a" && h.failsGroup }
+		unfit := func(h *host) bool { return h.drained == yes && r.connected() || name == "a" && h.failsGroup }
 		if r.some(fit) && slices.ContainsFunc(v.ownersOf[vip], unfit) {
 			return fmt.Errorf("%s stays on %v, although %v could take it", name, v.ownersOf[vip], r.where(fit))
 		}
 	}
-	for _, h := range r.where(func(h *host) bool { return r.has("hooks") && h.director() && r.present(h) && !h.frontLost }) {
+	for _, h := range r.where(func(h *host) bool {
+		return r.has("hooks") && r.connected() && h.director() && r.present(h) && !h.frontLost
+	}) {
 		owners := v.ownersOf[groupVIPs["a"]]
 		if state, _ := os.ReadFile(h.file("state.a")); string(state) == "active\n" != slices.Contains(owners, h) {
 			return fmt.Errorf("the last hook of a on %s was %q; owners: %v", h, state, owners)

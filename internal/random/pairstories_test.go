@@ -2,6 +2,7 @@ package random
 
 import (
 	"fmt"
+	"slices"
 	"syscall"
 	"time"
 )
@@ -115,4 +116,43 @@ func wrongSecret(r *run) {
 	r.stop(h, syscall.SIGTERM)
 	r.write(h.file("secret"), r.secret)
 	h.standing, r.deaf = member, false
+}
+
+// bothWays returns the two directions between the halves of a pair.
+func (r *run) bothWays() []cut {
+	a := r.target(anyHost)
+	b := r.peer(a)
+	return []cut{{from: a, to: b}, {from: b, to: a}}
+}
+
+// restartBehind stops half of a pair cleanly, and starts it when these links take no new connections.
+func (r *run) restartBehind(links []cut) {
+	h := r.target(anyHost)
+	r.stop(h, syscall.SIGTERM)
+	if r.rand.IntN(2) == 0 {
+		r.powerOff(h)
+	}
+	r.judge()
+	r.sever(links, false, newConnections)
+	r.start(h)
+	r.judge()
+}
+
+// failOwner causes a fault that must move addresses, if the cluster tracks anything.
+func (r *run) failOwner() {
+	faults := slices.DeleteFunc(slices.Clone(actions), func(a action) bool {
+		return !slices.Contains([]string{"switchover", "switch-database", "group-fails"}, a.name) || !a.fits(r)
+	})
+	if owner := r.owner; r.has("track") && owner != nil && hasProgram(owner) && (len(faults) == 0 || r.rand.IntN(3) > 0) {
+		r.killProgram(owner)
+	} else if len(faults) > 0 {
+		oneOf(r, faults...).do(r)
+	}
+	r.judge()
+}
+
+// lateFirewall requires the same failovers with and without changes_alone, whose loan cannot end.
+func lateFirewall(r *run) {
+	r.restartBehind(r.bothWays()[:1+r.rand.IntN(2)])
+	r.failOwner()
 }

@@ -159,7 +159,7 @@ func (r *run) configure(h *host) {
 		join = append(join, r.clusterAddress(o))
 	}
 	h.config = object{
-		"node": h.name, "data_dir": h.file("data"), "api": object{"socket": h.socket()},
+		"node": h.name, "data_dir": h.data(), "api": object{"socket": h.socket()},
 		"cluster": object{"name": "lab", "address": r.clusterAddress(h), "join": join, "secret_file": h.file("secret"), "timing": r.timing},
 	}
 	if r.pair() {

@@ -8,6 +8,8 @@ var stories = []action{
 	{"replace", 3, false, (*run).pair, replace},
 	{"wrong-secret", 2, false, (*run).pair, wrongSecret},
 	{"recover-both", 1, false, (*run).pair, recoverBoth},
+	{"late-firewall", 6, false, (*run).pair, lateFirewall},
+	{"full-disk", 4, false, func(r *run) bool { return !r.ipvs }, fullDisk},
 	{"clone", 3, false, nil, clone},
 	{"lose-disk", 2, false, notPair, loseDisk},
 	{"lose-majority", 1, false, notPair, loseMajority},

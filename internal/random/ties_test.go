@@ -187,7 +187,7 @@ func (r *run) servable(t *tie) bool {
 	if t == nil || t.optional || t.loose {
 		return r.mustServe()
 	}
-	return r.mustServe() && len(r.cuts) == 0 && !r.rivals && r.some(func(h *host) bool { return t.allows(h) && r.able(h) && r.quorate(h) })
+	return r.mustServe() && (len(r.cuts) == 0 || r.heartbeatsPass()) && !r.rivals && r.some(func(h *host) bool { return t.allows(h) && r.able(h) && r.quorate(h) })
 }
 
 func tiesHold(r *run, v *view) error {
