@@ -129,7 +129,9 @@ func TestFailover(t *testing.T) {
 			victim := w.owner(slot.ID(w.pick(w.groups + 1)))
 			repair := m.strike(victim)
 			w.await("new owners after "+m.name, 2*w.profile.Lease, func() bool { return w.ownedWithout(victim) })
-			time.Sleep(w.between(0, 5*time.Second))
+			if time.Sleep(w.between(time.Second, 5*time.Second)); isPair(w.formation) && w.stretched() {
+				w.t.Fatal("a permit is longer than a lease")
+			}
 			repair()
 		}
 	})
@@ -137,7 +139,7 @@ func TestFailover(t *testing.T) {
 
 // TestReturningHostLeavesTheOwnerAlone boots half of a pair, which is deaf at first, or whose agent stalls.
 func TestReturningHostLeavesTheOwnerAlone(t *testing.T) {
-	inEachWorld(t, func(f formation) bool { return f.nodes == 2 }, func(w *world) {
+	inEachWorld(t, isPair, func(w *world) {
 		for range 10 {
 			gone := w.hosts[w.pick(2)]
 			owner := w.other(gone)
@@ -152,6 +154,9 @@ func TestReturningHostLeavesTheOwnerAlone(t *testing.T) {
 				hear()
 			} else {
 				time.Sleep(w.between(0, w.profile.Lease/2))
+				if locked(w, func() bool { return gone.agent.paths.claimed }) {
+					w.t.Fatal("it claims before it has listened")
+				}
 				gone.pause(w.between(0, 2*time.Second))
 			}
 			time.Sleep(8 * time.Second)

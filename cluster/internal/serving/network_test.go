@@ -129,6 +129,7 @@ type fakePaths struct {
 	agent   *agent
 	queue   []beacon.Message
 	gateway bool
+	claimed bool
 	// stall is how long the agent pauses between its next decision without a majority and the beacon; 0: not at all.
 	stall time.Duration
 }
@@ -142,6 +143,7 @@ func (p *fakePaths) Send(_ time.Duration, m beacon.Message, viaGateway bool) {
 	}
 	other := w.other(a.host)
 	to := locked(w, func() *agent {
+		p.claimed = p.claimed || m.State == pair.Claiming
 		if a.noCarrier || other.noCarrier || other.deaf || a.host.agent != a {
 			return nil
 		}

@@ -33,7 +33,7 @@ func (r fakeRaft) Paired() bool                { return r.w.nodes == 2 }
 func (r fakeRaft) Longest() time.Duration      { return r.w.profile.Stretch }
 func (r fakeRaft) Name(id string) string       { return r.w.host(id).name }
 func (fakeRaft) LastTerm() uint64              { return 1 }
-func (fakeRaft) LastIndex() uint64             { return 1 }
+func (r fakeRaft) LastIndex() uint64           { return 1 + locked(r.w, func() uint64 { return r.changes }) }
 func (fakeRaft) Sole() bool                    { return false }
 func (fakeRaft) Pair() bool                    { return false }
 func (fakeRaft) Elected() uint64               { return 0 }
@@ -132,6 +132,9 @@ func (r fakeRaft) poll(ctx context.Context, agrees func(*agent) bool) bool {
 }
 
 func (r fakeRaft) Stand(ctx context.Context) {
+	if r.identity.Get().Loan.Open() {
+		return
+	}
 	var term uint64
 	r.w.change(func() {
 		term = r.term + 1
