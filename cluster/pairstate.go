@@ -31,6 +31,8 @@ type PairState struct {
 
 	// ChangesAlone means that this node commits changes without its stopped peer. For Outdated, see Node.Outdated.
 	ChangesAlone, Outdated bool
+	// PeerOutdated means that the peer had lent its vote when it last answered. It cannot be elected then.
+	PeerOutdated bool
 	// ChangesObstacle says why PairConfig.ChangesAlone has no effect.
 	ChangesObstacle string
 }

@@ -1,11 +1,13 @@
 package e2e_test
 
 import (
+	"cmp"
 	"fmt"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -16,13 +18,15 @@ func (n *node) refuseNew() {
 		"meta l4proto { tcp, udp } th dport "+pairPort+" ct state new drop; }; }")
 }
 
-// startTracking starts a pair with changes_alone whose directors track their file "mark". keys are those of the entry.
+// startTracking starts a pair with changes_alone whose directors track their files "mark" and "shared". keys are those
+// of the first entry.
 func startTracking(t *testing.T, keys string) (p *lab, a, b *node) {
 	t.Helper()
 	p = newLab(t, aPair, echoedVIPs, changesAlone)
 	for _, n := range p.nodes {
-		n.config += fmt.Sprintf("track: [{file: %s.mark%s}]\n", n.dir, keys)
+		n.config += fmt.Sprintf("track: [{file: %s.mark%s}, {file: %[1]s.shared}]\n", n.dir, keys)
 		n.mark("mark", true)
+		n.mark("shared", true)
 	}
 	a, b = p.startWatched()
 	return p, a, b
@@ -33,12 +37,13 @@ func TestEndlessLoanPreventsNoFailover(t *testing.T) {
 	alongside(t)
 	const settled = 2 * time.Second // a fault that begins with a takeover would pause the next move
 	for name, c := range map[string]struct {
-		atLender, changes bool
-		keys              string
+		atLender, changes, shared bool
+		keys                      string
 	}{
-		"a firewall at the holder":         {changes: true},
-		"a firewall at the lender":         {atLender: true, changes: true},
-		"an optional check": {atLender: true, keys: ", optional: true"},
+		"a firewall at the holder": {changes: true},
+		"a firewall at the lender": {atLender: true, changes: true},
+		"beside a shared fault":    {shared: true},
+		"an optional check":        {atLender: true, keys: ", optional: true"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			alongside(t)
@@ -46,6 +51,10 @@ func TestEndlessLoanPreventsNoFailover(t *testing.T) {
 			b.kill(syscall.SIGTERM)
 			if c.changes {
 				a.mustHA("vip", "add", "10.9.0.121")
+			}
+			if c.shared {
+				a.mark("shared", false)
+				b.mark("shared", false)
 			}
 			if c.atLender {
 				b.refuseNew()
@@ -57,9 +66,16 @@ func TestEndlessLoanPreventsNoFailover(t *testing.T) {
 			time.Sleep(settled)
 			a.mark("mark", false)
 			p.awaitServing(b)
+			p.await(a.name+" as a standby", func() error {
+				own, err := a.sees(a)
+				return cmp.Or(err, unless(own.State == api.StateStandby, "it is %s", own.State))
+			})
 			time.Sleep(settled)
 			a.mark("mark", true)
 			b.mark("mark", false)
+			if c.shared { // without a majority, only the class of a fault counts
+				a.mark("shared", true)
+			}
 			p.awaitServing(a)
 			p.checkOneOwner(time.Time{}, time.Now())
 		})

@@ -178,13 +178,15 @@ func differ(d, given reconcile.Desired) bool {
 // lease without a quorum or stands again, since no other node can commit anything then, and during a
 // planned transfer until its successor is ready. A barred director is a standby in all these cases.
 // So is half of a pair that is elected while the other half serves alone: it will hand leadership over.
+// So is one that has yielded to an outdated peer, although that cannot be elected.
 func (f *follower) leads(state cluster.State) bool {
 	fitness := f.eligibility(f.role.Get()).fitness() // optional checks only rank
 	if fitness.Barred {
 		return false
 	}
 	if state.IsLeader {
-		return f.given.Role == syncd.Active || f.role.Lease(slot.Default) != 0 || !state.Pair.PeerAlone && (!f.next.CaughtUp || eligible(fitness))
+		stays := f.given.Role == syncd.Active && !(state.Pair.PeerAlone && state.Pair.PeerOutdated)
+		return stays || f.role.Lease(slot.Default) != 0 || !state.Pair.PeerAlone && (!f.next.CaughtUp || eligible(fitness))
 	}
 	keeps := state.Holds || state.Outlives
 	return (keeps || state.Passes) && f.next.Active || keeps && f.role.Lease(slot.Default) != 0

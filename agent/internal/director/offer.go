@@ -48,7 +48,8 @@ func (h eligibility) groupObstacles() map[netip.Addr]obstacle {
 	add := func(f fault.Fault, class fault.Class) {
 		o := obstacle{class: class}
 		for g, a := range h.layout.Grouped(f) {
-			if f.Code == fault.OldTable && h.tracks.Follows(g.Name) { // see activeFaults
+			// An old table could only take the address from one primary to another.
+			if f.Code == fault.OldTable && h.tracks.Follows(g.Name) {
 				continue
 			}
 			if class > worst[a].class {

@@ -34,8 +34,8 @@
 //     serving has ended, and that its fence is shut. That holds for L/2 after the time that it echoes, unless
 //     you have granted a lease or heard another agent since. See Notice.
 //  16. If you have lent your vote, grant the leader's lease to no peer that is less fit. It yields by rule 9.
-//  17. If your log is shorter too, be not ready for the first 3 s + 2 L in which you hear the peer, unless one of you
-//     serves or the peer has served.
+//  17. If your log is shorter too, be not ready for 3 s + 2 L after you first hear the peer, unless you serve,
+//     or it has served or falls silent.
 //
 // If the owner's beacons arrive, the standby does not claim. If the standby's arrive, the owner
 // stops extending, and its fence shuts before the wait is over. So the two never both serve if,

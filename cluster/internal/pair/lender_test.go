@@ -48,6 +48,11 @@ func (w *world) endlessLoan(lender *host) error {
 	if !w.servesWithin(lender, wait+limit) {
 		return errors.New("a lender waits without end")
 	}
+	lender.pause, lender.stopAt = 2*l, readClock
+	w.run(4 * l)
+	if !w.servesWithin(lender, limit) {
+		return errors.New("a lender waits again after a stall")
+	}
 	lender.class, peer.class, peer.leads = 2, 0, true
 	if !w.servesWithin(peer, limit) {
 		return errors.New("a lender keeps the VIPs from a fitter peer")

@@ -34,7 +34,7 @@ type Machine struct {
 	connected time.Duration // when this director was last not cut off
 	cut       time.Duration // when it had last been cut off for L/2
 
-	// contact is when this director last began to hear its peer.
+	// contact is when this run first heard the peer.
 	contact time.Duration
 
 	promised time.Duration // the end of its promises to the peer
@@ -74,7 +74,7 @@ func New(lease time.Duration, first bool, now time.Duration, number uint64) *Mac
 		gateway: gateway{asked: never, answered: never, counted: never, trusted: never},
 		own:     Beacon{Number: number, Class: NotReady, Lease: lease},
 		until:   never, unsent: never, released: never, heard: never, mutual: never, cut: never, quiet: never, promised: never,
-		aside: never, contested: never, vacated: never,
+		aside: never, contested: never, vacated: never, contact: forever,
 		ticked: now, connected: now, granted: now,
 	}
 }
@@ -99,9 +99,7 @@ func (m *Machine) Hear(now time.Duration, b Beacon) {
 	if m.applies(beaconEndsNotice) {
 		m.vacated = never
 	}
-	if !m.hearsPeer(now) {
-		m.contact = now
-	}
+	m.contact = min(m.contact, now)
 	m.peer, m.heard, m.ended = b, now, Notice{}
 	if b.State == Serving {
 		m.served = now

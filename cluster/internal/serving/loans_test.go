@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
@@ -54,5 +55,26 @@ func TestNewerTableServesFirst(t *testing.T) {
 				w.t.Fatal(err)
 			}
 		}
+	})
+}
+
+func TestLeaderGivesWayWithinAClass(t *testing.T) {
+	inEachWorld(t, func(f formation) bool { return isPair(f) && f.groups == 0 }, func(w *world) {
+		lender := w.hosts[w.pick(2)]
+		leader := w.other(lender)
+		lender.lend()
+		w.settle()
+		lender.start()
+		worse := Fitness{Class: 1, Weights: lease.Weights{2}}
+		lender.setFitness(Fitness{Class: 1, Weights: lease.Weights{1}})
+		leader.setFitness(worse)
+		w.settle()
+		leader.current().Runner.Pair().GiveWay(worse)
+		w.await("a failover", 4*w.profile.Lease, func() bool { return w.ownedWithout(leader) })
+		if w.settle(); w.owner(slot.Default) != lender {
+			w.t.Fatal("the VIPs have moved back")
+		}
+		leader.setFitness(Fitness{})
+		w.await("a move to the repaired leader", 5*time.Second, func() bool { return w.ownedWithout(lender) })
 	})
 }

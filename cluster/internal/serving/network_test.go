@@ -83,11 +83,22 @@ func (a *agent) greet(ctx context.Context) error {
 	return nil
 }
 
-// unplug pulls the cable of a host whose agent runs.
+// followCarrier is carrier.Log.Follow.
+func (a *agent) followCarrier(ctx context.Context) error {
+	for notify.Sleep(ctx, 100*time.Millisecond) && a.awake() {
+		a.carrier.Set(now(), a.paths.Carrier())
+	}
+	return nil
+}
+
 func (h *host) unplug() (plug func()) {
-	a, undo := h.current(), h.set(&h.noCarrier)
-	a.carrier.Set(now(), false)
-	return func() { undo(); a.carrier.Set(now(), true) }
+	undo := h.set(&h.noCarrier)
+	return func() {
+		undo()
+		if a := h.current(); locked(h.w, func() bool { return h.pausedUntil <= now() }) { // as Last does, before any answer
+			a.carrier.Set(now(), true)
+		}
+	}
 }
 
 // A fakeNode implements Node.

@@ -58,7 +58,7 @@ func TestStrainBesideAPulledCable(t *testing.T) {
 			owner := w.owner(slot.Default)
 			for range 2 {
 				plug := owner.unplug()
-				time.Sleep(20 * time.Millisecond)
+				time.Sleep(110 * time.Millisecond)
 				plug()
 				time.Sleep(2 * time.Second)
 			}
@@ -76,10 +76,12 @@ func TestStrainBesideAPulledCable(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			owner.pull(2 * time.Second)
 		},
-		"a silence that ends later": func(w *world) {
+		"a stall that follows": func(w *world) {
 			owner := w.owner(slot.Default)
-			owner.pause(5 * time.Second)
-			owner.pull(time.Second)
+			plug := owner.unplug()
+			time.Sleep(150 * time.Millisecond)
+			plug()
+			owner.pause(1500 * time.Millisecond)
 			time.Sleep(calmAgain)
 		},
 	} {
