@@ -21,7 +21,7 @@ func (r *run) addDisk(h *host) {
 	r.t.Cleanup(func() { r.must(unix.Unmount(disk, unix.MNT_DETACH)) })
 }
 
-// fill shrinks the disk of h to what is in use, and returns the repair.
+// fill shrinks the disk of h to what is in use, and returns the repair. A director takes no new VIP that it cannot record.
 func (r *run) fill(h *host) (makeRoom func()) {
 	r.note("the disk of %s is full", h)
 	resize := func(size string) error { return unix.Mount("", h.file("disk"), "", unix.MS_REMOUNT, size) }
@@ -30,7 +30,7 @@ func (r *run) fill(h *host) (makeRoom func()) {
 		r.must(unix.Statfs(h.file("disk"), &s))
 		return resize(fmt.Sprint("nr_blocks=", s.Blocks-s.Bfree)) == nil
 	})
-	h.diskFull, r.unwell = true, true
+	h.diskFull, r.unwell, r.unowned = true, true, true
 	return func() {
 		r.note("%s has room again", h)
 		r.must(resize(diskSize))
@@ -38,7 +38,7 @@ func (r *run) fill(h *host) (makeRoom func()) {
 		for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 			r.checkSafety()
 		}
-		h.diskFull, r.unwell = false, false
+		h.diskFull, r.unwell, r.unowned = false, false, false
 	}
 }
 

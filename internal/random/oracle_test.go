@@ -62,7 +62,7 @@ func noLostWrite(r *run, v *view) error {
 		if v.outdated(h) {
 			until = h.lentAt
 		}
-		if err := r.writer.compare(h.vips(), until); err != nil && h.standing != stranger {
+		if err := r.writer.compare(h.vips(), until); err != nil && h.standing != stranger && !h.diskFull {
 			return fmt.Errorf("the owner %s %w", h, err)
 		}
 	}
