@@ -78,3 +78,17 @@ func TestLeaderGivesWayWithinAClass(t *testing.T) {
 		w.await("a move to the repaired leader", 5*time.Second, func() bool { return w.ownedWithout(lender) })
 	})
 }
+
+// TestRestartedHalfReadsItsLog lets it grant the lease before its first beacon. A firewall may keep it from asking the leader.
+func TestRestartedHalfReadsItsLog(t *testing.T) {
+	inEachWorld(t, func(f formation) bool { return f == formation{nodes: 2} }, func(w *world) {
+		w.settle()
+		h := w.other(w.owner(slot.Default))
+		h.lend()
+		w.change(func() { h.slowPaths = 10 * time.Second })
+		h.start()
+		if w.settle(); !locked(w, func() bool { return h.agent.readsLog }) {
+			w.t.Error("it has no table")
+		}
+	})
+}

@@ -115,10 +115,14 @@ func (n fakeNode) GroupFitness(*Group) Fitness               { return n.Fitness(
 func (n fakeNode) Leaving() bool                             { return locked(n.w, func() bool { return n.leaving }) }
 func (n fakeNode) OwnRun() twin.Run                          { return twin.Run{ID: n.run} }
 func (fakeNode) CommitsAlone() bool                          { return false }
-func (fakeNode) HasTable() bool                              { return true }
 func (fakeNode) PeerRestarts(time.Duration) bool             { return false }
 func (fakeNode) WakeLeader()                                 {}
 func (fakeNode) Met(pair.Sender, pair.Relation, entry) error { return nil }
+
+func (n fakeNode) HasTable() bool {
+	n.w.change(func() { n.readsLog = true })
+	return true
+}
 
 func (n fakeNode) Do(ctx context.Context, id string, r peer.Request) ([]byte, error) {
 	type answer struct {
