@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"math"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -41,9 +42,18 @@ func (o Object) compare(what string, n int64) string {
 	return fmt.Sprintf("%s is %d, want %s", what, n, o.bounds())
 }
 
-func (o Object) countProcesses(p *process) (string, error) {
-	pids, err := p.all()
-	return o.compare("the number of processes "+o.Process, int64(len(pids))), err
+// counted is a looker for a number of processes.
+type counted struct {
+	*process
+	object Object
+}
+
+func (c counted) look(context.Context) (string, error) {
+	pids, err := c.all()
+	if len(pids) > 0 && !slices.Contains(pids, c.pid) {
+		c.pid, _ = c.oldest()
+	}
+	return c.object.compare("the number of processes "+c.name, int64(len(pids))), err
 }
 
 // maxNumberFile is the number of bytes that are read of a file with a number.

@@ -46,6 +46,7 @@ func (p *process) look(context.Context) (string, error) {
 		return "", nil
 	}
 	p.close()
+	p.pid = 0
 	for range 10 { // a process may exit while it is being looked up
 		pid, err := p.oldest()
 		if err != nil {

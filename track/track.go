@@ -49,6 +49,7 @@ type entry struct {
 	failing fault.Fault // by the last result
 	unknown fault.Fault // why there is no current result
 	checked bool        // it has had a result, or a reason for none
+	place   place
 }
 
 // New returns a tracker of the objects in c. Their state is unknown until Run has checked them.

@@ -16,6 +16,8 @@ type unit struct {
 
 	conn   *dbus.Conn // nil = not connected
 	object dbus.BusObject
+	cgroup string // empty: not known
+	asked  bool
 }
 
 // Names on the bus.
@@ -42,8 +44,13 @@ func (u *unit) look(ctx context.Context) (string, error) {
 	}
 	switch state {
 	case "active", "reloading", "refreshing":
+		if !u.asked { // only a service has this property
+			u.asked = true
+			_ = u.object.CallWithContext(ctx, dbusProperties+".Get", 0, systemd+".Service", "ControlGroup").Store(&u.cgroup)
+		}
 		return "", nil
 	}
+	u.asked = false
 	return fmt.Sprintf("unit %s is %s", u.name, state), nil
 }
 
@@ -77,6 +84,6 @@ func (u *unit) DeliverSignal(string, string, *dbus.Signal) { u.wake.Send() }
 func (u *unit) close() {
 	if u.conn != nil {
 		_ = u.conn.Close()
-		u.conn = nil
+		u.conn, u.asked = nil, false
 	}
 }

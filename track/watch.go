@@ -33,7 +33,7 @@ func newLooker(o Object, wake notify.Ping) looker {
 			return polled(func() (string, error) { return "", err })
 		}
 		if o.Counted {
-			return polled(func() (string, error) { return o.countProcesses(p) })
+			return counted{p, o}
 		}
 		return p
 	case o.File != "" && o.Counted:
@@ -57,6 +57,11 @@ func (t *Tracker) watch(ctx context.Context, e *entry) {
 			return
 		}
 		now := time.Now()
+		if program, ok := looker.(placed); ok {
+			t.mu.Lock()
+			e.place = program.place()
+			t.mu.Unlock()
+		}
 		if err != nil {
 			v = verdict{object: e.Object}
 			t.setUnknown(e, err.Error())

@@ -1,10 +1,8 @@
 package staleconns
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 
 	"github.com/mdlayher/netlink"
@@ -14,36 +12,12 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
-// This file speaks sock_diag(7) itself, because vlink.SocketDestroy handles only TCP over IPv4, and ignores the cookie
-// that tells a socket from a newer one with the same ports.
-
-const (
-	idSize = 48 // of struct inet_diag_sockid
-	// connected has a bit for each state in which a socket waits for its peer. An unconnected UDP socket is in TCP_CLOSE.
-	connected = 0xffe &^ (1<<vlink.TCP_LISTEN | 1<<vlink.TCP_CLOSE | 1<<vlink.TCP_TIME_WAIT)
-)
+// connected has a bit for each state in which a socket waits for its peer. An unconnected UDP socket is in TCP_CLOSE.
+const connected = 0xffe &^ (1<<vlink.TCP_LISTEN | 1<<vlink.TCP_CLOSE | 1<<vlink.TCP_TIME_WAIT)
 
 type socket struct {
-	tuple  // from this host
-	family uint8
-	id     [idSize]byte
-}
-
-// request returns a message with a struct inet_diag_req_v2.
-func (s socket) request(kind netlink.HeaderType, flags netlink.HeaderFlags) netlink.Message {
-	data := binary.NativeEndian.AppendUint32([]byte{s.family, s.protocol, 0, 0}, connected)
-	return netlink.Message{Header: netlink.Header{Type: kind, Flags: netlink.Request | flags}, Data: append(data, s.id[:]...)}
-}
-
-// read reads the beginning of a struct inet_diag_msg.
-func (s *socket) read(data []byte) {
-	s.id = [idSize]byte(data[4:])
-	size := 16
-	if s.family == unix.AF_INET {
-		size = 4
-	}
-	s.from = netip.AddrPortFrom(host.Addr(s.id[4:4+size]), binary.BigEndian.Uint16(s.id[0:]))
-	s.to = netip.AddrPortFrom(host.Addr(s.id[20:20+size]), binary.BigEndian.Uint16(s.id[2:]))
+	tuple // from this host
+	host.Socket
 }
 
 // findSockets returns the connected sockets whose own address is a VIP, and their TCP clients on this host. Any other
@@ -85,25 +59,9 @@ func tcpSockets(wanted func(tuple) bool) (list []socket, failed error) {
 }
 
 func eachSocket(family, protocol uint8, visit func(socket)) error {
-	conn, err := netlink.Dial(unix.NETLINK_SOCK_DIAG, nil)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	s := socket{tuple: tuple{protocol: protocol}, family: family}
-	if _, err := conn.Send(s.request(unix.SOCK_DIAG_BY_FAMILY, netlink.Dump)); err != nil {
-		return err
-	}
-	for m, err := range conn.ReceiveIter() {
-		if err != nil {
-			return err
-		}
-		if m.Header.Type == unix.SOCK_DIAG_BY_FAMILY && len(m.Data) >= 4+idSize {
-			s.read(m.Data)
-			visit(s)
-		}
-	}
-	return nil
+	return host.EachSocket(family, protocol, connected, func(s host.Socket) {
+		visit(socket{tuple{protocol: protocol, from: s.Local, to: s.Remote}, s})
+	})
 }
 
 // endSockets makes the sockets fail with ECONNABORTED.
@@ -121,7 +79,7 @@ func destroy(conn *netlink.Conn, list []socket, away func() bool) (ended int, fa
 		if !away() {
 			break
 		}
-		switch _, err := conn.Execute(s.request(unix.SOCK_DESTROY, netlink.Acknowledge)); {
+		switch _, err := conn.Execute(s.Request(unix.SOCK_DESTROY, netlink.Acknowledge)); {
 		case err == nil:
 			ended++
 		case errors.Is(err, unix.ENOENT), errors.Is(err, unix.ESTALE): // closed in the meantime
