@@ -18,6 +18,8 @@ type probe struct {
 	def     *definition
 	phase   uint64
 	counter counter
+	// undamped counts only for Config.Attempted.
+	undamped counter
 
 	index   int           // in a queue; -1 = in none
 	at      time.Duration // in loop.idle: the next start; in loop.connecting: the timeout
@@ -297,6 +299,9 @@ func (l *loop) setMissing(p *probe, reason string) {
 func (l *loop) count(p *probe, share uint8, err error, now time.Duration) {
 	rules := l.thresholds(p)
 	changed := p.counter.next(err == nil, rules, now)
+	if tell := l.prober.config.Attempted; tell != nil {
+		tell(l.attempted(p, err, now))
+	}
 	if !p.counter.decided {
 		return
 	}
@@ -326,6 +331,18 @@ func (l *loop) count(p *probe, share uint8, err error, now time.Duration) {
 		return // an outcome that contradicts the state does not confirm it
 	}
 	l.publish(p, result)
+}
+
+// attempted counts an outcome without damping.
+func (l *loop) attempted(p *probe, err error, now time.Duration) Attempt {
+	a := Attempt{Target: p.target, Began: l.epoch.Add(p.began), Passed: err == nil}
+	if err != nil {
+		a.Reason = p.def.reason(err)
+	}
+	p.undamped.next(a.Passed, thresholds{p.def.check.Rise, p.def.check.Fall, maxDamping}, now)
+	a.Decisive = p.undamped.decided && p.undamped.passing == a.Passed
+	a.HeldBack = p.undamped.passing && !p.counter.passing
+	return a
 }
 
 func (l *loop) publish(p *probe, result Result) {

@@ -33,6 +33,8 @@ type Config struct {
 	IsVirtual func(netip.Addr) bool
 	// Pinged remembers which hosts answer pings. With nil, only this Prober remembers them.
 	Pinged *pinged.Memory
+	// Attempted is told of each probe that has an outcome. It must not block.
+	Attempted func(Attempt)
 }
 
 // Certificate names the PEM files of a client certificate. Probes use a renewed file within a

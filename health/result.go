@@ -44,3 +44,15 @@ type Result struct {
 	Reason   string    // of the newest failure, or of the last one if Passing; printable, at most 100 bytes
 	Flapping bool      // the target needs more successes than the check's Rise, because it has failed often
 }
+
+// An Attempt is one probe of a target.
+type Attempt struct {
+	Target Target
+	Began  time.Time
+	Passed bool
+	Reason string // empty if Passed
+	// Decisive says that the outcome is the target's state by Rise and Fall alone.
+	Decisive bool
+	// HeldBack says that the target passes by those, but not yet by its Result, because it has failed often.
+	HeldBack bool
+}

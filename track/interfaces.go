@@ -46,7 +46,7 @@ func (t *Tracker) watchInterfaces(ctx context.Context, entries []*entry) {
 			if flags, exists, err := t.flags(e.Interface); err != nil {
 				t.setUnknown(e, err.Error())
 			} else {
-				t.set(e, e.outcome(host.Problem(e.Interface, flags, exists)), 0)
+				t.set(e, e.outcome(host.Problem(e.Interface, flags, exists)))
 			}
 		}
 		if !notify.Sleep(ctx, listPause) {

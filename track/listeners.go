@@ -67,7 +67,7 @@ func (u *unit) place() place    { return place{cgroup: u.cgroup} }
 
 // sockets returns the listening sockets of o's program, and whether they can be told from those of others.
 func (o Object) sockets(at place) (list []host.Socket, known bool) {
-	if at == (place{}) || o.Invert {
+	if at == (place{}) || !o.program() {
 		return nil, false
 	}
 	cgroup := at.ownCgroup()

@@ -60,6 +60,11 @@ const (
 // probed reports whether a prober determines the state of o.
 func (o Object) probed() bool { return o.Check.Kind() != "" }
 
+// program reports whether o is a process or unit that must run.
+func (o Object) program() bool {
+	return (o.Process != "" || o.Unit != "") && !o.Invert && (!o.Counted || o.Min > 0)
+}
+
 // withDefaults returns o with a value for each timing and count that is 0. Processes, units and files
 // do not fail spuriously, so the first failure counts.
 func (o Object) withDefaults() Object {
@@ -109,7 +114,7 @@ func (o Object) code() fault.Code {
 
 // instant reports whether the exit of o is noticed at once, and is a fault at once.
 func (o Object) instant() bool {
-	return (o.Process != "" || o.Unit != "") && o.Check.Fall == 1 && !o.Invert && !o.Counted
+	return o.program() && o.Check.Fall == 1 && !o.Counted
 }
 
 // outcome returns what is wrong with o, given what its test has found wrong. Both are "" for nothing.

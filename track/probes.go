@@ -27,10 +27,21 @@ func newProber(c health.Config, o Object) (*health.Prober, health.Work) {
 
 // probe watches an object with a prober of its own.
 func (t *Tracker) probe(ctx context.Context, e *entry) {
-	prober, work := newProber(t.probes, e.Object)
+	config := t.probes
+	config.Attempted = func(a health.Attempt) {
+		var problem string
+		if !a.Passed {
+			problem = e.failure(a.Reason)
+		}
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.record(e, attempt{began: a.Began, problem: e.outcome(problem), decisive: a.Decisive, heldBack: a.HeldBack})
+	}
+	prober, work := newProber(config, e.Object)
+	prober.Set(work)
 	var watching sync.WaitGroup
 	defer watching.Wait()
-	watching.Go(func() { t.watchProbes(ctx, e, prober, work) })
+	watching.Go(func() { t.watchMissing(ctx, e, prober) })
 	for { // it cannot start while the process lacks file descriptors
 		err := prober.Run(ctx)
 		if err == nil {
@@ -42,32 +53,11 @@ func (t *Tracker) probe(ctx context.Context, e *entry) {
 	}
 }
 
-// watchProbes turns the results of a prober into faults.
-func (t *Tracker) watchProbes(ctx context.Context, e *entry, prober *health.Prober, work health.Work) {
-	tick := time.NewTicker(min(time.Duration(e.Check.Interval), time.Second)) // nothing signals a missing result
-	defer tick.Stop()
-	prober.Set(work)
-	for last := uint64(0); ; {
-		changed := prober.Changed()
-		var results []health.Result
-		results, last = prober.Results(last)
-		for _, r := range results {
-			if r.Passing {
-				t.set(e, e.outcome(""), 0)
-			} else {
-				t.set(e, e.outcome(e.failure(r.Reason)), 0)
-			}
-		}
+// watchMissing looks for probes without a result, which nothing signals.
+func (t *Tracker) watchMissing(ctx context.Context, e *entry, prober *health.Prober) {
+	for notify.Sleep(ctx, min(time.Duration(e.Check.Interval), time.Second)) {
 		for _, m := range prober.Status().Missing {
 			t.setUnknown(e, m.Reason)
-			work.Again++ // the old result counts again only when a probe confirms it
-			prober.Set(work)
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-changed:
-		case <-tick.C:
 		}
 	}
 }

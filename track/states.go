@@ -1,6 +1,7 @@
 package track
 
 import (
+	"cmp"
 	"net/netip"
 	"time"
 
@@ -15,6 +16,8 @@ type State struct {
 	Groups     ipvs.GroupNames
 	Failing    string // why, by the last result; empty: it passed, or there was none
 	Unknown    string // why there is no current result; empty: there is one
+	// HeldBack says why an object that passes again still has a fault, or is empty.
+	HeldBack string
 }
 
 // States returns the state of each object, in the order of the configuration. own is the address of this host.
@@ -23,8 +26,11 @@ func (t *Tracker) States(own netip.Addr) []State {
 	defer t.mu.Unlock()
 	list := make([]State, len(t.entries))
 	for i, e := range t.entries {
-		s := State{Primary: e.Primary, Optional: e.Optional, Groups: e.Groups, Failing: e.failing.Message, Unknown: e.unknown.Message}
+		s := State{Primary: e.Primary, Optional: e.Optional, Groups: e.Groups, Failing: e.cause, Unknown: e.unknown.Message}
 		s.Kind, s.Name = e.Summary(own)
+		if s.Failing == "" {
+			s.HeldBack = e.failing.Message
+		}
 		list[i] = s
 	}
 	return list
@@ -50,10 +56,8 @@ func (t *Tracker) FailingSince(failing string) time.Time {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, e := range t.entries {
-		if since := e.failing.Since.Add(-e.failing.Delay); e.failing.Message == failing && e.probed() {
-			return since.Add(-time.Duration(e.Check.Fall) * time.Duration(e.Check.Timeout))
-		} else if e.failing.Message == failing {
-			return since
+		if failing != "" && e.cause == failing {
+			return cmp.Or(e.until, e.failing.Since.Add(-e.failing.Delay))
 		}
 	}
 	return time.Now()

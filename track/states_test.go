@@ -15,8 +15,8 @@ func TestStatesHideArguments(t *testing.T) {
 		want State
 	}{
 		{func() {}, State{Unknown: "the state of command /bin/check is unknown: it has no result yet"}},
-		{func() { tracker.set(e, e.failure("exit status 1"), 0) }, State{Failing: "command /bin/check fails: exit status 1"}},
-		{func() { tracker.set(e, "", 0) }, State{}},
+		{func() { tracker.set(e, e.failure("exit status 1")) }, State{Failing: "command /bin/check fails: exit status 1"}},
+		{func() { tracker.set(e, "") }, State{}},
 	} {
 		step.do()
 		step.want.Kind, step.want.Name = "exec", "/bin/check"

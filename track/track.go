@@ -9,6 +9,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -49,7 +50,11 @@ type entry struct {
 	failing fault.Fault // by the last result
 	unknown fault.Fault // why there is no current result
 	checked bool        // it has had a result, or a reason for none
-	place   place
+
+	kind string
+	evidence
+	place place
+	ports []port
 }
 
 // New returns a tracker of the objects in c. Their state is unknown until Run has checked them.
@@ -68,6 +73,7 @@ func newEntry(o Object) *entry {
 		Object:  o,
 		failing: fault.Fault{Code: o.code(), Subject: fault.Subject{Interface: o.Interface, Tracked: o.ID(), Groups: o.Groups}, Object: cmp.Or(o.Interface, o.String()), Lag: o.lag()},
 	}
+	e.kind, _ = o.Summary(netip.Addr{})
 	e.failing.Delay = o.lag() + time.Duration(max(o.Check.Fall-1, 0))*time.Duration(cmp.Or(o.Check.Retry, o.Check.Interval))
 	e.failing.Linger = time.Duration(o.Check.Rise+1) * o.lag() // a failing probe may be under way
 	e.unknown = fault.Fault{
@@ -151,13 +157,25 @@ func (t *Tracker) Run(ctx context.Context) error {
 	}
 }
 
-// set records a result: what is wrong with the object, or "". A new fault counts as having lasted for
-// the given time already.
-func (t *Tracker) set(e *entry, problem string, lasted time.Duration) {
+// set records a result: what is wrong with the object, or "".
+func (t *Tracker) set(e *entry, problem string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	e.unknown.Message = ""
-	t.update(&e.failing, problem, lasted)
+	t.record(e, attempt{began: time.Now(), problem: problem, decisive: true})
+}
+
+// record adds an attempt. The caller holds t.mu.
+func (t *Tracker) record(e *entry, a attempt) {
+	e.prove(a)
+	if !a.decisive {
+		return
+	}
+	e.unknown.Message, e.failing.Remedy = "", ""
+	if a.heldBack {
+		a.problem = e.String() + " passes again, but is held back because it has failed often"
+		e.failing.Remedy = "wait for up to a minute"
+	}
+	t.update(&e.failing, a.problem, a.lasted)
 	t.noteChecked(e)
 }
 

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
 
 // minPause is the shortest time between two checks of an object that changes constantly.
@@ -49,43 +51,55 @@ func (t *Tracker) watch(ctx context.Context, e *entry) {
 	wake := notify.NewPing()
 	looker := t.look(e.Object, wake)
 	defer looker.close()
-	tick := time.NewTicker(time.Duration(e.Check.Interval))
-	defer tick.Stop()
+	var ports portWatch
+	defer ports.Close()
+	interval := time.Duration(e.Check.Interval)
 	for v := (verdict{object: e.Object}); ; {
+		began := time.Now()
 		problem, err := t.lookAt(ctx, e, looker)
 		if ctx.Err() != nil {
 			return
 		}
 		now := time.Now()
-		if program, ok := looker.(placed); ok {
-			t.mu.Lock()
-			e.place = program.place()
-			t.mu.Unlock()
-		}
 		if err != nil {
 			v = verdict{object: e.Object}
 			t.setUnknown(e, err.Error())
-		} else if v.count(problem != "", now) {
-			t.set(e, problem, v.outage(now))
+		} else {
+			decisive := v.count(problem != "", now)
+			t.recordLook(e, attempt{began: began, problem: problem, decisive: decisive, lasted: v.outage(now)}, looker, &ports)
 		}
-		if !notify.Sleep(ctx, minPause) {
-			return
-		}
-		if v.restarting(now) { // nothing signals that a process has started
-			continue
-		}
-		signals := wake
+		signals, pause := wake, max(quiet.UntilBeat(interval), minPause)
+		starting := !v.failing && now.Sub(v.since) < restartTime && slices.ContainsFunc(ports.ports, port.closed)
 		if v.contrary > 0 { // rise and fall count intervals, not the signals of one restart
-			tick.Reset(time.Duration(e.Check.Interval))
-			signals = nil
+			signals, pause = nil, minPause+interval
+		} else if v.restarting(now) || starting { // nothing signals that a process has started, or listens
+			pause = minPause
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-signals:
-		case <-tick.C:
+			notify.Sleep(ctx, minPause-time.Since(now))
+		case <-time.After(pause):
 		}
 	}
+}
+
+// recordLook records a look together with the program's ports, so that no Proof has one without the other.
+func (t *Tracker) recordLook(e *entry, a attempt, l looker, w *portWatch) {
+	if program, ok := l.(placed); ok {
+		t.mu.Lock()
+		lastOpen := e.workedUntil(a)
+		t.mu.Unlock()
+		w.look(e.Object, program.place(), a.problem == "", lastOpen)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !slices.Equal(e.ports, w.ports) {
+		t.changed.Tell()
+	}
+	e.place, e.ports = w.place, w.ports
+	t.record(e, a)
 }
 
 // lookAt looks once. The state is unknown while a look hangs, as on a file system whose server is gone.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
@@ -101,4 +102,37 @@ func Listening() (list []Socket, err error) {
 		_ = EachSocket(family, unix.IPPROTO_UDP, 1<<unix.BPF_TCP_CLOSE, add)
 	}
 	return list, nil
+}
+
+// Ports looks up single listeners, which is much cheaper than a list. It is for one goroutine. The zero value connects on
+// first use.
+type Ports struct{ conn *netlink.Conn }
+
+// Taken reports whether any socket is known to listen at the address of s, which is from Listening.
+func (p *Ports) Taken(s Socket) bool {
+	if p.conn == nil {
+		conn, err := netlink.Dial(unix.NETLINK_SOCK_DIAG, nil)
+		if err != nil {
+			return false
+		}
+		p.conn = conn
+	}
+	if id := s.id; s.Protocol == unix.IPPROTO_UDP { // udp_diag wants the two ends swapped
+		copy(s.id[:], slices.Concat(id[2:4], id[0:2], id[20:36], id[4:20]))
+	}
+	const anyCookie = ^uint64(0)
+	binary.NativeEndian.PutUint64(s.id[40:], anyCookie)
+	replies, err := p.conn.Execute(s.Request(unix.SOCK_DIAG_BY_FAMILY, 0))
+	if err != nil && !isRefusal(err) {
+		p.Close()
+	}
+	return len(replies) == 1 && len(replies[0].Data) >= diagSize && s.with(replies[0].Data).Local == s.Local
+}
+
+// Close closes the socket.
+func (p *Ports) Close() {
+	if p.conn != nil {
+		_ = p.conn.Close()
+		p.conn = nil
+	}
 }

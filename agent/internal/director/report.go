@@ -115,6 +115,8 @@ func (d *Director) tracked() []api.Tracked {
 			t.State, t.Cause = api.TrackedUnknown, s.Unknown
 		} else if s.Failing != "" {
 			t.State, t.Cause = api.TrackedFailing, s.Failing
+		} else if s.Optional && s.HeldBack != "" { // no fault explains its rank
+			t.State, t.Cause = api.TrackedFailing, s.HeldBack
 		}
 		list = append(list, t)
 	}
