@@ -39,6 +39,7 @@ import (
 
 // A balancer holds the parts that a director has and a witness lacks.
 type balancer struct {
+	role        role.Reader
 	settings    *notify.Value[configs.Config]
 	kernel      hostKernel
 	loop        *reconcile.Loop
@@ -86,6 +87,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		return nil, errors.Join(err, k.close())
 	}
 	current := &role.Current{}
+	b.role = current
 	if network := ingress.NetworkOf(b.path); network != nil {
 		b.newVIPs = newvips.New(newvips.Config{Node: node, Role: current, Host: network, DataDir: cfg.DataDir, Logger: log.With("part", "vip")})
 	}

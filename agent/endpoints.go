@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/why"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/history"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/members"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
@@ -16,6 +17,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/traffic"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/spans"
 )
 
 // endpoints implements api.Node: each part of an agent answers the requests for its resources.
@@ -31,6 +33,7 @@ type endpoints struct {
 	api.Reloader
 	api.TurnKeeper
 	node     peers.Node
+	history  *history.Keeper
 	statuses *peers.Shared[api.Status]
 }
 
@@ -53,6 +56,7 @@ func (a *Agent) endpoints(cluster, version string, authority [32]byte) api.Node 
 		Reloader:   a.reloader,
 		TurnKeeper: a.turns,
 		node:       a.asked,
+		history:    a.history,
 		statuses:   &peers.Shared[api.Status]{},
 	}
 }
@@ -63,6 +67,9 @@ func (e endpoints) Status(ctx context.Context) (api.Status, error) {
 	ctx = context.WithoutCancel(ctx) // a caller that gave up would otherwise ask all members on its own
 	return e.statuses.Ask(ctx, "", func() (api.Status, error) { return e.Reporter.Status(ctx) })
 }
+
+// ServiceRecord gives the API the input for the timeline and the outages.
+func (e endpoints) ServiceRecord(ctx context.Context) spans.Record { return e.history.Record(ctx) }
 
 // Services implements api.Agent.
 func (e endpoints) Services(ctx context.Context, query api.ServicesQuery) (api.ServicesReport, error) {

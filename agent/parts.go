@@ -12,6 +12,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/director"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/history"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/initialvips"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/outbox"
@@ -44,7 +45,9 @@ type Agent struct {
 	replica   *replica.Replica
 	events    *events.Log
 	file      *events.File
+	copies    *events.File
 	collector *events.Collector
+	history   *history.Keeper
 	unsent    *outbox.Faults
 	tenure    *roleevents.Watcher
 	reporter  *status.Reporter
@@ -69,6 +72,7 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 	a.events = events.NewLog(cfg.Node, a.recorder, opts.Logger.With("part", "events"))
 	a.file = a.events.OpenFile(cfg.DataDir)
 	a.collector = events.NewCollector(a.asked, a.events)
+	a.copies = a.collector.OpenCopies(cfg.DataDir)
 	var reported status.Director
 	if cfg.Role == configs.Director {
 		b, err := openBalancer(ctx, settings, opts, a.node, a.replica, a.events, &a.prompter)
@@ -88,7 +92,15 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 		Settings: cfg, Version: opts.Version, Node: a.node, Replica: a.replica, Director: reported, Tenure: a.tenure, Pace: a.pace,
 		Outbox: a.unsent, File: a.reloader.Faults, Initial: a.initial,
 	})
-	a.collector.Groups = a.reporter.GroupsInUse
+	kept := history.Config{
+		Name: cfg.Node, DataDir: cfg.DataDir, Node: a.node, Events: a.events, Collector: a.collector, Changed: a.replica.Changed,
+		Logger: opts.Logger.With("part", "events"),
+	}
+	if b := a.balancer; b != nil {
+		prover := &status.Prover{Reporter: a.reporter, Tracker: b.tracker, Role: b.role, Doubts: a.node.Doubts}
+		kept.Look, kept.Tracked, kept.VIPs = prover.Look, b.tracker.Changed, b.path.Changed
+	}
+	a.history = history.Open(kept)
 	return a, nil
 }
 
@@ -151,7 +163,6 @@ func (a *Agent) start(ctx context.Context, group *errgroup.Group, log *slog.Logg
 			left()
 		})
 		a.balancer.start(ctx, host, recording, group)
-		group.Go(func() error { return a.reporter.ReportOutages(ctx, a.events, a.collector, a.balancer.tracker) })
 		group.Go(func() error { extendStop(recording, a.balancer.hooks.StopTime, log); return nil })
 	} else {
 		group.Go(func() error { a.replica.CatchUp(ctx); return nil }) // as a director does: until then, tokens are unknown
@@ -173,7 +184,8 @@ func (a *Agent) start(ctx context.Context, group *errgroup.Group, log *slog.Logg
 	})
 	group.Go(func() error { defer recorded(); return a.tenure.Run(ctx, host.Done()) })
 	group.Go(func() error { return a.file.Run(recording) })
-	group.Go(func() error { return a.collector.Run(ctx) })
+	group.Go(func() error { return a.copies.Run(recording) })
+	group.Go(func() error { return a.history.Run(ctx, recording) })
 	group.Go(func() error { return a.pace.Run(ctx) })
 	group.Go(func() error { return a.reporter.Run(ctx) })
 	group.Go(func() error { return a.turns.Run(ctx) })

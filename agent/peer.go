@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/history"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/status"
@@ -19,7 +20,7 @@ import (
 )
 
 // handle serves a request from another agent.
-func (a *Agent) handle(ctx context.Context, _, method string, body []byte) ([]byte, error) {
+func (a *Agent) handle(ctx context.Context, from, method string, body []byte) ([]byte, error) {
 	switch method {
 	case peers.Applied:
 		var loop *reconcile.Loop
@@ -43,6 +44,10 @@ func (a *Agent) handle(ctx context.Context, _, method string, body []byte) ([]by
 		return json.Marshal(status.ForPeers(own))
 	case peers.Events:
 		return peers.Answer(ctx, method, body, a.collector.Own)
+	case peers.Spans:
+		return peers.Answer(ctx, method, body, func(ctx context.Context, q history.Request) (history.Answer, error) {
+			return a.history.Answer(ctx, from, q), nil
+		})
 	}
 	if a.balancer == nil {
 		return nil, refuseAsWitness(method)

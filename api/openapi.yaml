@@ -217,7 +217,7 @@ paths:
   /v1/timeline:
     get:
       operationId: getTimeline
-      summary: Who served when, as far back as the events of the members reach
+      summary: Who served when, as far back as the record of service reaches
       parameters:
         - {$ref: "#/components/parameters/timeout"}
       responses:
@@ -225,6 +225,18 @@ paths:
           description: The periods.
           content:
             application/json: {schema: {$ref: "#/components/schemas/Timeline"}}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/outages:
+    get:
+      operationId: getOutages
+      summary: The gaps in the record of service, oldest first
+      parameters:
+        - {$ref: "#/components/parameters/timeout"}
+      responses:
+        "200":
+          description: The outages.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Outages"}}
         default: {$ref: "#/components/responses/problem"}
   /v1/events:
     get:
@@ -1214,16 +1226,39 @@ components:
       type: object
       required: [state, start, cause]
       properties:
-        state: {type: string, description: "serving; moving: between two directors in a planned move; nobody: an outage, also while the owner cannot serve its clients; or unknown: the events of a director that may have served are missing."}
+        state: {type: string, description: "serving; moving: between two directors in a planned move; nobody: an outage, also while the owner cannot serve its clients; or unknown: the record cannot tell whether clients were served."}
         node: {type: string}
         group: {type: string}
         one_owner: {type: boolean, description: "The group has one owner. Absent for an anycast group."}
-        start: {type: string, format: date-time, description: "By the node's clock."}
+        start: {type: string, format: date-time, description: "By the clock of the agent that answers; for anycast groups and members before 0.6.0, by the node's."}
         end: {type: string, format: date-time, description: "Missing if the period goes on."}
         cause: {type: string, description: "Of the start, as text."}
         end_cause: {type: string}
         end_estimated: {type: boolean, description: "The node crashed and recorded no end. end is the last proof of service; with events from before 0.5.0, the latest possible time."}
         start_estimated: {type: boolean, description: "The outage begins at the last proof of service, and so may have been shorter."}
+        estimate: {type: boolean, description: "As in RecordedOutage."}
+        at_least: {type: boolean, description: "As in RecordedOutage."}
+    Outages:
+      type: object
+      required: [now, outages, silent]
+      properties:
+        now: {type: string, format: date-time}
+        recorded_since: {type: string, format: date-time, description: "The start of the record. Missing if no director has served yet."}
+        outages: {type: array, items: {$ref: "#/components/schemas/RecordedOutage"}}
+        silent: {type: array, items: {$ref: "#/components/schemas/SilentNode"}}
+    RecordedOutage:
+      type: object
+      required: [state, start, length_ms, groups, causes]
+      properties:
+        state: {type: string, description: "nobody: clients got nothing; or unknown: the record cannot tell."}
+        start: {type: string, format: date-time, description: "The last proof of service."}
+        end: {type: string, format: date-time, description: "Missing if the outage goes on."}
+        length_ms: {type: integer, description: "Until end, or else until now."}
+        estimate: {type: boolean, description: "The length may be off by more than 2 s. It errs on the long side, except with at_least."}
+        at_least: {type: boolean, description: "Clients may have got nothing for longer."}
+        groups: {type: array, items: {type: string}}
+        causes: {type: array, items: {type: string}, description: "As text."}
+        ended_by: {type: string, description: "The director that served afterwards, if that is known."}
     GroupSummary:
       type: object
       description: The names of the directors, by what they do for a group. The default group has no entry.

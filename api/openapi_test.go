@@ -103,11 +103,13 @@ func TestOpenAPISchemas(t *testing.T) {
 		"RestoredItem": reflect.TypeFor[RestoredItem](),
 		"RestorePlan":  reflect.TypeFor[RestorePlan](),
 
-		"VIPState":    reflect.TypeFor[VIPState](),
-		"Timeline":    reflect.TypeFor[Timeline](),
-		"Period":      reflect.TypeFor[Period](),
-		"ChangeLines": reflect.TypeFor[ChangeLines](),
-		"Tracked":     reflect.TypeFor[Tracked](),
+		"VIPState":       reflect.TypeFor[VIPState](),
+		"Outages":        reflect.TypeFor[Outages](),
+		"RecordedOutage": reflect.TypeFor[RecordedOutage](),
+		"Timeline":       reflect.TypeFor[Timeline](),
+		"Period":         reflect.TypeFor[Period](),
+		"ChangeLines":    reflect.TypeFor[ChangeLines](),
+		"Tracked":        reflect.TypeFor[Tracked](),
 
 		"ProbeResult": reflect.TypeFor[ProbeResult](),
 		"ProbeStep":   reflect.TypeFor[ProbeStep](),
@@ -134,7 +136,7 @@ func TestOpenAPISchemas(t *testing.T) {
 		"FieldError":       reflect.TypeFor[FieldError](),
 	}
 	// Responses; requests may omit defaults.
-	answers := []string{"VIPState", "Timeline", "Period", "ChangeLines", "Tracked", "BackupInfo", "Restored", "RestoredItem", "RestorePlan", "WriteResult", "Revision", "TableChange", "Difference", "PendingNode", "Status", "NodeStatus", "ConnectionStatus", "Repaired", "ObjectError", "Events", "Event", "Step", "SilentNode", "HealthReport", "HealthCount", "ServerHealth", "ServicesReport", "ServiceState", "DestinationState", "ProbeResult", "ProbeStep", "Member", "DrainedServer", "DrainResult", "Connections", "Why", "WhyService", "Cause", "Whoami", "Token", "CreatedToken", "Problem", "FieldError", "Daemon"}
+	answers := []string{"VIPState", "Timeline", "Outages", "RecordedOutage", "Period", "ChangeLines", "Tracked", "BackupInfo", "Restored", "RestoredItem", "RestorePlan", "WriteResult", "Revision", "TableChange", "Difference", "PendingNode", "Status", "NodeStatus", "ConnectionStatus", "Repaired", "ObjectError", "Events", "Event", "Step", "SilentNode", "HealthReport", "HealthCount", "ServerHealth", "ServicesReport", "ServiceState", "DestinationState", "ProbeResult", "ProbeStep", "Member", "DrainedServer", "DrainResult", "Connections", "Why", "WhyService", "Cause", "Whoami", "Token", "CreatedToken", "Problem", "FieldError", "Daemon"}
 	for name, typ := range types {
 		schema := doc.Components.Schemas[name]
 		if schema == nil {
@@ -203,6 +205,7 @@ func TestOpenAPIAnswers(t *testing.T) {
 		{"POST", "/v1/history/13/confirm", "/v1/history/{revision}/confirm", ""},
 		{"GET", "/v1/status", "", ""},
 		{"GET", "/v1/vips", "", ""},
+		{"GET", "/v1/outages", "", ""},
 		{"GET", "/v1/timeline", "", ""},
 		{"GET", "/v1/events?node=d1&limit=7", "/v1/events", ""},
 		{"GET", "/v1/events?limit=0", "/v1/events", ""},

@@ -36,6 +36,7 @@ func (rs *resources) routes() map[string]route {
 		"GET /v1/status":                       {read, rs.getStatus},
 		"GET /v1/vips":                         {read, rs.getVIPs},
 		"GET /v1/timeline":                     {read, rs.getTimeline},
+		"GET /v1/outages":                      {read, rs.getOutages},
 		"GET /v1/events":                       {read, rs.getEvents},
 		"GET /v1/health":                       {read, rs.getHealth},
 		"GET /v1/services":                     {read, rs.getServices},

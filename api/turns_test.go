@@ -35,7 +35,7 @@ func TestLargeAnswersTakeTurns(t *testing.T) {
 	gone, cancel := context.WithCancel(t.Context()) // such a client does not wait for a turn
 	cancel()
 	for path, heavy := range map[string]bool{
-		"/v1/table": true, "/v1/services": true, "/v1/status": true, "/v1/vips": true, "/v1/events": true, "/v1/timeline": true,
+		"/v1/table": true, "/v1/services": true, "/v1/status": true, "/v1/vips": true, "/v1/events": true, "/v1/timeline": true, "/v1/outages": true,
 		"/v1/history/1": true, "/metrics": true, "/livez": false, "/v1/members": false,
 	} {
 		release, w := takeAllTurns(), httptest.NewRecorder()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -25,7 +26,7 @@ func eventsCommand(o *options) *cobra.Command {
 		Long: `Show recent events of all nodes, oldest first: role changes with their cause, real servers
 that fail their checks or return, VIPs and fences that another program removed, and other
 hosts that use a VIP. Timestamps come from the clock of the node that reports the event.
-An outage has the events outage and outage-ended; the second gives its length.
+They are in UTC, or in the zone of the time after --since. "ipvs-ha outages" sums up the outages.
 -o wide adds raft's term and the duration of each step of a role change.
 
 Each node keeps its newest 1,000 events, even across restarts, and writes every event to
@@ -34,13 +35,19 @@ its log. For a node that cannot be reached, the agent shows the events that it h
 --follow then prints new events as they happen, until you interrupt it. It reconnects when
 the agent restarts, and misses no events. With -o json it prints one event per line.`,
 		Example: `  ipvs-ha events
+  ipvs-ha events --since 03:00
   ipvs-ha events --follow
   ipvs-ha events --node d1 --limit 20`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var err error
-			if query.Since, err = api.ParsePosition(since); err != nil {
-				return usagef("--since %w; to find a time, search the output of ipvs-ha events --limit 2000", err)
+			from, ids, err := parseSince(since, time.Now())
+			if err != nil {
+				return err
+			}
+			query.Since = ids
+			if !from.IsZero() {
+				// The numbers in ids are microseconds, and that of any node counts for all.
+				query.Since = api.Position{"_": max(from.UnixMicro()-1, 1)}
 			}
 			if follow && cmd.Flags().Changed("limit") {
 				return usagef("--limit has no effect with --follow; use --since")
@@ -51,15 +58,22 @@ the agent restarts, and misses no events. With -o json it prints one event per l
 			if follow {
 				return o.followEvents(cmd, query, f.format)
 			}
-			get := func(client *api.Client, ctx context.Context) (api.Events, error) { return client.Events(ctx, query) }
+			get := func(client *api.Client, ctx context.Context) (api.Events, error) {
+				events, err := client.Events(ctx, query)
+				events.Events = slices.DeleteFunc(events.Events, func(e api.Event) bool { return e.Time.Before(from) })
+				return events, err
+			}
 			return show(o, cmd, &f, get, func(out io.Writer, events api.Events) error {
+				for i, e := range events.Events {
+					events.Events[i].Time = e.Time.In(from.Location())
+				}
 				return printEvents(out, cmd.ErrOrStderr(), events, f.format == "wide")
 			})
 		},
 	}
 	f.add(cmd, "table", "wide", "json", "yaml")
 	cmd.Flags().StringVar(&query.Node, "node", "", "show only the events of this `node` (default all nodes)")
-	cmd.Flags().StringVar(&since, "since", "", "show all events after the one with this `id`; -o json shows ids")
+	cmd.Flags().StringVar(&since, "since", "", "show all events from this `time` on, such as 03:00, 2h or 2026-12-24, or after this id; -o json shows ids")
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "keep printing new events")
 	numberFlag(cmd.Flags(), &query.Limit, "limit", "", api.DefaultEvents, 1, api.MaxEvents, "maximum number of events, 1 to 2000; the newest are shown")
 	return cmd

@@ -18,7 +18,7 @@ type helpGroup struct {
 var helpGroups = []helpGroup{
 	{"Getting started", []string{"setup", "status", "apply"}},
 	{"Change the table", []string{"vip", "service", "destination", "get", "edit", "validate", "plan", "confirm", "history", "rollback", "ipvsadm", "import"}},
-	{"Monitor and troubleshoot", []string{"top", "health", "events", "ui", "doctor", "why", "check"}},
+	{"Monitor and troubleshoot", []string{"top", "health", "outages", "events", "ui", "doctor", "why", "check"}},
 	{"Manage the nodes", []string{"members", "transfer", "drain", "undrain", "prefer", "timing", "reconcile", "backup", "restore", "recover"}},
 	{"Remote access", []string{"login", "logout", "cluster", "token"}},
 	{"Run on a node", []string{"agent", "reload", "checker", "turn", "release"}},

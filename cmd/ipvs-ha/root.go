@@ -153,7 +153,7 @@ func newRoot() *cobra.Command {
 	for _, c := range []*cobra.Command{
 		applyCommand(&o), planCommand(&o), getCommand(&o), editCommand(&o), vipCommand(&o), serviceCommand(&o), destinationCommand(&o),
 		historyCommand(&o), rollbackCommand(&o), confirmCommand(&o), backupCommand(&o), restoreCommand(&o),
-		statusCommand(&o), topCommand(&o), healthCommand(&o), checkCommand(&o), whyCommand(&o), eventsCommand(&o), membersCommand(&o), recoverCommand(&o), transferCommand(&o), reconcileCommand(&o), timingCommand(&o),
+		statusCommand(&o), topCommand(&o), healthCommand(&o), checkCommand(&o), whyCommand(&o), eventsCommand(&o), outagesCommand(&o), membersCommand(&o), recoverCommand(&o), transferCommand(&o), reconcileCommand(&o), timingCommand(&o),
 		drainCommand(&o), undrainCommand(&o), preferCommand(&o), tokenCommand(&o), uiCommand(&o),
 	} {
 		c.PersistentFlags().StringVar(&o.api, "api", "", "`address` of the agent's API: unix:///PATH, ssh://[USER@]HOST or https://HOST:PORT (default $IPVS_HA_API, the current cluster or "+defaultAPI+")")

@@ -19,11 +19,8 @@ const eventsTimeout = time.Second
 // A Collector answers API requests for the events of all members.
 type Collector struct {
 	node   peers.Node
-	events *Log     // of this node
-	copies sync.Map // a *Log for the id of each other member; Run writes it
-
-	// Groups returns the groups whose outages Run records. It must be set before Run.
-	Groups func() []string
+	events *Log // of this node
+	copies copies
 }
 
 // NewCollector returns the Collector of the node that has the events e.
@@ -43,12 +40,15 @@ func (c *Collector) Own(_ context.Context, request Request) ([]api.Event, error)
 // Events implements api.Agent. The events of all members are ordered by time. Since has no limit, so that
 // a reader misses none.
 func (c *Collector) Events(ctx context.Context, query api.EventQuery) (api.Events, error) {
-	members, err := c.eventSources(query.Node)
-	if err != nil {
-		return api.Events{}, err
+	members := c.eventSources(query.Node)
+	former := slices.DeleteFunc(c.copies.names(), func(name string) bool {
+		return query.Node != "" && query.Node != name || slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Name == name })
+	})
+	if len(members)+len(former) == 0 {
+		return api.Events{}, reply.Problem(cluster.NotFound(query.Node))
 	}
 	if len(query.Since) > 0 {
-		query.Limit = len(members) * maxEvents
+		query.Limit = (len(members) + len(former)) * maxEvents
 	}
 	ctx, cancel := context.WithTimeout(ctx, eventsTimeout)
 	defer cancel()
@@ -57,6 +57,9 @@ func (c *Collector) Events(ctx context.Context, query api.EventQuery) (api.Event
 		mu     sync.Mutex
 		answer api.Events
 	)
+	for _, name := range former {
+		answer.Events = append(answer.Events, c.copies.last(name, query.Since.Of(name), query.Limit)...)
+	}
 	for _, m := range members {
 		wg.Go(func() {
 			list, err := c.memberEvents(ctx, m, Request{After: query.Since.Of(m.Name), Limit: query.Limit})
@@ -64,7 +67,10 @@ func (c *Collector) Events(ctx context.Context, query api.EventQuery) (api.Event
 			defer mu.Unlock()
 			if err != nil {
 				answer.Silent = append(answer.Silent, api.SilentNode{Node: m.Name, Reason: err.Error()})
-				list = c.copyOf(m).last(query.Since.Of(m.Name), query.Limit)
+			}
+			if len(list) < query.Limit {
+				// The copy may also have the events of an earlier host with that name.
+				list = append(c.copies.last(m.Name, query.Since.Of(m.Name), query.Limit), list...)
 			}
 			answer.Events = append(answer.Events, list...)
 		})
@@ -72,14 +78,17 @@ func (c *Collector) Events(ctx context.Context, query api.EventQuery) (api.Event
 	wg.Wait()
 	slices.SortFunc(answer.Silent, func(x, y api.SilentNode) int { return cmp.Compare(x.Node, y.Node) })
 	slices.SortStableFunc(answer.Events, byTime)
+	answer.Events = slices.CompactFunc(answer.Events, func(x, y api.Event) bool { return x.ID == y.ID })
 	answer.Events = answer.Events[max(0, len(answer.Events)-query.Limit):]
 	return answer, nil
 }
 
-func byTime(x, y api.Event) int { return cmp.Or(x.Time.Compare(y.Time), cmp.Compare(x.Node, y.Node)) }
+func byTime(x, y api.Event) int {
+	return cmp.Or(x.Time.Compare(y.Time), cmp.Compare(x.Node, y.Node), cmp.Compare(x.ID, y.ID))
+}
 
 // eventSources returns the members to ask for events: the member with that name or id, or all members if node is "".
-func (c *Collector) eventSources(node string) ([]cluster.Member, error) {
+func (c *Collector) eventSources(node string) []cluster.Member {
 	members := slices.DeleteFunc(c.node.State().Members, func(m cluster.Member) bool {
 		return m.Waiting != "" && !m.Local || node != "" && m.Name != node && m.ID != node
 	})
@@ -87,10 +96,7 @@ func (c *Collector) eventSources(node string) ([]cluster.Member, error) {
 	if !local && (node == "" || node == c.events.node || node == c.node.ID()) { // not a member yet
 		members = append(members, cluster.Member{Name: c.events.node, ID: c.node.ID(), Local: true})
 	}
-	if len(members) == 0 {
-		return nil, reply.Problem(cluster.NotFound(node))
-	}
-	return members, nil
+	return members
 }
 
 func (c *Collector) memberEvents(ctx context.Context, m cluster.Member, ask Request) ([]api.Event, error) {

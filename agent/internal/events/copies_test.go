@@ -19,7 +19,6 @@ type mortalPeer struct {
 	peers.Node
 	events        *Log // of d2
 	down, removed atomic.Bool
-	lost          *cluster.Member // a third member
 }
 
 func (*mortalPeer) ID() string { return "1" }
@@ -29,9 +28,6 @@ func (p *mortalPeer) State() cluster.State {
 		return cluster.State{}
 	}
 	members := []cluster.Member{{ID: "2", Name: "d2", Reachable: true}}
-	if p.lost != nil {
-		members = append(members, *p.lost)
-	}
 	return cluster.State{Members: members}
 }
 
@@ -47,12 +43,11 @@ func TestEventsOutliveTheirMember(t *testing.T) {
 		log := slog.New(slog.DiscardHandler)
 		own, peer := NewLog("d1", nil, log), &mortalPeer{events: NewLog("d2", nil, log)}
 		c := NewCollector(peer, own)
-		c.Groups = func() []string { return nil }
-		go func() { _ = c.Run(t.Context()) }()
-		expect := func(after time.Duration, since api.Position, want string) api.Events {
+		dir := t.TempDir()
+		file := c.OpenCopies(dir)
+		expect := func(since api.Position, want string) api.Events {
 			t.Helper()
-			time.Sleep(after)
-			synctest.Wait()
+			_ = c.Copy(t.Context(), cluster.Member{ID: "2", Name: "d2"}, 0)
 			peer.down.Store(true)
 			defer peer.down.Store(false)
 			answer, err := c.Events(t.Context(), api.EventQuery{Node: "d2", Limit: 10, Since: since})
@@ -60,24 +55,34 @@ func TestEventsOutliveTheirMember(t *testing.T) {
 			for _, e := range answer.Events {
 				got += e.Cause
 			}
-			if err != nil || got != want || len(answer.Silent) != 1 {
+			if err != nil || got != want || len(answer.Silent) != len(peer.State().Members) {
 				t.Fatalf("%+v, %v; want %q of a silent node", answer, err, want)
 			}
 			return answer
 		}
-		expect(0, nil, "")
-		peer.events.Add(api.Event{Cause: "a"})
-		first := expect(copyInterval, nil, "a").Events[0]
+		expect(nil, "")
+		peer.events.Add(api.Event{Kind: Started, Cause: "a"})
+		first := expect(nil, "a").Events[0]
 		own.Add(api.Event{Cause: "a move"})
-		peer.events.Add(api.Event{Cause: "b"})
-		expect(copyDelay, nil, "ab")
+		peer.events.Add(api.Event{Kind: Stopping, Cause: "b"})
+		expect(nil, "ab")
 		peer.down.Store(true)
-		expect(time.Hour, api.Position{"d2": api.EventNumber(first.ID)}, "b")
+		expect(api.Position{"d2": api.EventNumber(first.ID)}, "b")
 
 		peer.removed.Store(true)
-		time.Sleep(2 * copyInterval)
-		if _, kept := c.copies.Load("2"); kept {
-			t.Error("the events of a former member stay in memory")
+		stopped, stop := context.WithCancel(t.Context())
+		stop()
+		_ = file.Run(stopped)
+		time.Sleep(time.Second)
+		peer.events, c = NewLog("d2", nil, log), NewCollector(peer, own)
+		c.OpenCopies(dir)
+		expect(nil, "ab")
+
+		peer.removed.Store(false)
+		peer.events.Add(api.Event{Kind: Started, Cause: "c"})
+		expect(nil, "abc")
+		if answer, _ := c.Events(t.Context(), api.EventQuery{Node: "d2", Limit: 10}); len(answer.Events) != 3 {
+			t.Errorf("with a new host of that name: %+v, want the events of both", answer)
 		}
 	})
 }

@@ -4,5 +4,6 @@
 // own: File, and the packages hooks and outbox. Nothing waits for a reader, so a hung disk, command or URL delays no
 // failover.
 //
-// A Collector merges the events of all members for the API. It keeps copies for the time when a member is down.
+// A Collector merges the events of all members for the API. It keeps copies for the time when a member is down, or has
+// left. Package history says when to update them.
 package events

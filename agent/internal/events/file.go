@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/durable"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
+	"github.com/ipvs-ha/ipvs-ha/internal/spans"
 )
 
 const (
@@ -26,24 +27,58 @@ const (
 	lastWrite = time.Second
 )
 
-// A File keeps the newest events of a node in a file in its data directory, one JSON object per line. A
+// A Source has the lines of a File.
+type Source interface {
+	// Added returns a channel that is closed when there are new lines.
+	Added() <-chan struct{}
+	// Lines returns the lines after a position, and the position of the last one. Position 0 asks for all that is kept.
+	Lines(after int) (lines []byte, newest int)
+}
+
+// A File keeps a part of a node's history in a file in its data directory, one JSON object per line. A
 // dedicated goroutine writes the file, because a disk can hang. If the file cannot be written, only the history is
 // lost.
 type File struct {
 	path string
 	log  *slog.Logger
-	list *Log // the events to write
+	list Source
+	// Touch makes the file's time of modification a sign of life. It must be set before Run.
+	Touch bool
 
 	seen   int      // position in list of the newest event that was written, or attempted
 	file   *os.File // nil: the next write replaces the whole file
-	size   int      // of the file, in bytes
-	count  int      // of its lines
+	size   int      // bytes that were appended
+	count  int      // lines that were appended
 	failed bool     // the last attempt to write failed
 }
 
-// readFile returns the events in the file at path, oldest first, and the number of damaged lines. It
-// reads only the end of a file that is too large. A missing file has no events.
-func readFile(path string) (list []api.Event, damaged int, err error) {
+// NewFile returns the File that keeps the lines of source at path. Its first write replaces the file.
+func NewFile(path string, source Source, log *slog.Logger) *File {
+	_, seen := source.Lines(0)
+	return &File{path: path, log: log, list: source, seen: seen}
+}
+
+// ReadFile returns the valid objects in the last limit bytes of a File, and its time of modification. It logs what it
+// cannot read.
+func ReadFile[T any](path string, limit int64, valid func(T) bool, log *slog.Logger) (list []T, touched time.Time) {
+	list, damaged, err := readLines(path, limit, valid)
+	switch {
+	case err != nil:
+		log.Warn("cannot read the events from previous runs", "file", path, "error", err)
+	case damaged > 0:
+		log.Warn("ignored damaged events from previous runs", "file", path, "lines", damaged)
+	}
+	if info, err := os.Stat(path); err == nil {
+		touched = info.ModTime()
+	}
+	return list, touched
+}
+
+func isEvent(e api.Event) bool { return e.ID != "" && e.Kind != "" && !e.Time.IsZero() }
+
+// readLines returns the objects in the file at path, oldest first, and the number of damaged lines. It
+// reads only the end of a file that is too large. A missing file has no objects.
+func readLines[T any](path string, limit int64, valid func(T) bool) (list []T, damaged int, err error) {
 	file, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, 0, nil
@@ -59,8 +94,8 @@ func readFile(path string) (list []api.Event, damaged int, err error) {
 	if !info.Mode().IsRegular() {
 		return nil, 0, fmt.Errorf("%s is not a regular file", path)
 	}
-	start := max(0, info.Size()-2*maxEventBytes)
-	data, err := io.ReadAll(io.NewSectionReader(file, start, 2*maxEventBytes))
+	start := max(0, info.Size()-limit)
+	data, err := io.ReadAll(io.NewSectionReader(file, start, limit))
 	if err != nil {
 		return nil, 0, err
 	}
@@ -68,8 +103,8 @@ func readFile(path string) (list []api.Event, damaged int, err error) {
 		_, data, _ = bytes.Cut(data, []byte("\n"))
 	}
 	for line := range bytes.Lines(data) {
-		var e api.Event
-		if !bytes.HasSuffix(line, []byte("\n")) || json.Unmarshal(line, &e) != nil || e.ID == "" || e.Kind == "" || e.Time.IsZero() {
+		var e T
+		if !bytes.HasSuffix(line, []byte("\n")) || json.Unmarshal(line, &e) != nil || !valid(e) {
 			damaged++
 			continue
 		}
@@ -81,19 +116,12 @@ func readFile(path string) (list []api.Event, damaged int, err error) {
 // OpenFile reads the events from previous runs from dir into e, and returns the File that keeps the events of
 // e there. It must be called before e is used.
 func (e *Log) OpenFile(dir string) *File {
-	f := &File{path: filepath.Join(dir, fileName), log: e.log, list: e}
-	list, damaged, err := readFile(f.path)
-	switch {
-	case err != nil:
-		f.log.Warn("cannot read the events from previous runs", "file", f.path, "error", err)
-	case damaged > 0:
-		f.log.Warn("ignored damaged events from previous runs", "file", f.path, "lines", damaged)
-	}
+	path := filepath.Join(dir, fileName)
+	list, alive := ReadFile(path, 2*maxEventBytes, isEvent, e.log)
 	e.restore(list)
-	if info, err := os.Stat(f.path); err == nil {
-		e.alive = info.ModTime()
-	}
-	_, f.seen = e.since(0)
+	e.alive = alive
+	f := NewFile(path, e, e.log)
+	f.Touch = true
 	return f
 }
 
@@ -122,19 +150,25 @@ func (f *File) write(ctx context.Context) {
 	}()
 	calm := time.NewTimer(calmTime)
 	defer calm.Stop()
-	for {
-		added := f.list.added.Next()
-		if fresh, _ := f.list.since(f.seen); len(fresh) > 0 {
+	for added, news := f.list.Added(), true; ; {
+		if news {
+			added, news = f.list.Added(), false
 			f.note(f.add())
 			calm.Reset(calmTime)
+		}
+		var touch <-chan time.Time
+		// A file that lacks lines must not look current.
+		if f.Touch && !f.failed {
+			touch = time.After(quiet.UntilBeat(spans.CopyInterval))
 		}
 		select {
 		case <-ctx.Done():
 			f.note(f.add())
 			return
 		case <-added:
-		case now := <-time.After(quiet.UntilBeat(copyInterval)):
-			_ = os.Chtimes(f.path, now, now) // for Log.alive; after a failure, an outage only looks longer
+			news = true
+		case now := <-touch:
+			_ = os.Chtimes(f.path, now, now) // after a failure, an outage only looks longer
 		case <-calm.C:
 			f.note(f.settle())
 			if f.failed {
@@ -158,23 +192,16 @@ func (f *File) note(err error) {
 
 // add appends the new events to the file.
 func (f *File) add() error {
-	if f.file == nil {
+	lines, newest := f.list.Lines(f.seen)
+	switch {
+	case len(lines) == 0 && !f.failed:
+		return nil
+	case f.file == nil, f.size > 2*maxEventBytes:
 		return f.replace()
 	}
-	lines, count := f.take(f.seen)
-	f.size, f.count = f.size+len(lines), f.count+count
+	f.seen, f.size, f.count = newest, f.size+len(lines), f.count+bytes.Count(lines, []byte("\n"))
 	_, err := f.file.Write(lines)
 	return err
-}
-
-// take returns the lines of the events after position, and how many there are.
-func (f *File) take(position int) (lines []byte, count int) {
-	list, newest := f.list.since(position)
-	f.seen = newest
-	for _, e := range list {
-		lines = append(lines, e.line...)
-	}
-	return lines, len(list)
 }
 
 // settle syncs the file to disk, or replaces a file that has become too large.
@@ -182,7 +209,7 @@ func (f *File) settle() error {
 	switch {
 	case f.file == nil && !f.failed:
 		return nil // no new events yet
-	case f.file == nil, f.count > 2*maxEvents, f.size > 2*maxEventBytes:
+	case f.file == nil, f.count > maxEvents, f.size > maxEventBytes:
 		return f.replace()
 	}
 	return f.file.Sync()
@@ -194,11 +221,12 @@ func (f *File) replace() error {
 		f.file.Close()
 		f.file = nil
 	}
-	lines, count := f.take(0)
+	lines, newest := f.list.Lines(0)
+	f.seen = newest
 	if err := durable.Replace(f.path, lines); err != nil {
 		return err
 	}
 	file, err := os.OpenFile(f.path, os.O_APPEND|os.O_WRONLY, 0o600)
-	f.file, f.size, f.count = file, len(lines), count
+	f.file, f.size, f.count = file, 0, 0
 	return err
 }

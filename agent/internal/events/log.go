@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -49,7 +48,6 @@ const (
 	ServersDown = "servers-down" // only on the active director
 	ServersUp   = "servers-up"
 
-	// Only on nodes that send their events somewhere.
 	Fault        = "fault"
 	FaultEnded   = "fault-ended"
 	ServicesDown = "services-down" // too few of their servers are healthy; only on the active director
@@ -82,8 +80,7 @@ type Log struct {
 	log      *slog.Logger
 	recorder *metrics.Recorder // of role changes
 	added    notify.Change
-	alive    time.Time   // the last sign of life of the previous run; zero: none
-	current  atomic.Bool // this is a copy, and its last update has succeeded
+	alive    time.Time // the last sign of life of the previous run; zero: none
 
 	mu     sync.Mutex
 	list   []event // oldest first, at most maxEvents and maxEventBytes

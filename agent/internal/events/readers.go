@@ -17,6 +17,22 @@ func (e *Log) Since(position int) (list []api.Event, newest int) {
 	return list, newest
 }
 
+// Lines implements Source.
+func (e *Log) Lines(after int) (lines []byte, newest int) {
+	list, newest := e.since(after)
+	for _, one := range list {
+		lines = append(lines, one.line...)
+	}
+	return lines, newest
+}
+
+// Number returns the number in the id of the newest event, or 0.
+func (e *Log) Number() int64 {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.number
+}
+
 // Added returns a channel that is closed at the next event. To miss none, call it before Since.
 func (e *Log) Added() <-chan struct{} { return e.added.Next() }
 

@@ -5,6 +5,7 @@ const (
 	Applied     = "applied"     // replica.appliedRequest -> "", or why the kernel lacks the write
 	Status      = "status"      // nothing -> api.NodeStatus
 	Events      = "events"      // events.Request -> []api.Event
+	Spans       = "spans"       // history.Request -> history.Answer
 	Reconcile   = "reconcile"   // nothing -> nothing
 	Health      = "health"      // api.HealthQuery -> api.HealthReport: the results of the director's checks
 	Reach       = "reach"       // []health.Target -> []bool: does the director reach them now?

@@ -39,7 +39,9 @@ type link struct {
 	proven   netip.Addr   // the gateway, if it has ever answered
 	answered bool         // since the link came up
 	asked    time.Duration
-	waiting  time.Duration // the first question since the last answer; never: none
+	// reached is the time of the last question that has got an answer.
+	reached time.Duration
+	waiting time.Duration // the first question since the last answer; never: none
 
 	claims   map[string]*claim // by id
 	informed time.Duration     // when it last got a report, or needed none
@@ -86,6 +88,7 @@ func (l *link) observe(now time.Duration, o Observation, members []string) {
 	}
 	if i := slices.IndexFunc(gateways, func(g netip.Addr) bool { return g == o.Route || o.Answered && g == o.Gateway }); i >= 0 {
 		l.gateway, l.proven, l.turn, l.answered, l.waiting = gateways[i], gateways[i], i, true, never
+		l.reached = l.asked
 	}
 	if !slices.Equal(gateways, l.gateways) {
 		l.gateways, l.turn = gateways, 0

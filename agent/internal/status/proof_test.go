@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/nodetest"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
@@ -13,30 +13,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/metrics"
 	"github.com/ipvs-ha/ipvs-ha/track"
 )
-
-func TestOutageWatch(t *testing.T) {
-	at := func(second int64) time.Time { return time.Unix(second, 0) }
-	w := outageWatch{}
-	expect := func(now, lostSince int64, want events.Outage) {
-		t.Helper()
-		losses := map[string]events.Outage{}
-		if lostSince > 0 {
-			losses["a"] = events.Outage{Start: at(lostSince)}
-		}
-		if got := w.look(losses, at(now)); (len(got) == 0) != want.Start.IsZero() || len(got) != len(got[want]) {
-			t.Errorf("at %d: %v, want %v", now, got, want)
-		}
-	}
-	expect(2, 1, events.Outage{}) // a standby
-	w.follow([]api.Event{{Kind: events.Serving, Time: at(3), Groups: []string{"a"}, OneOwner: true}})
-	expect(4, 1, events.Outage{Start: at(3)})
-	expect(5, 0, events.Outage{})
-	expect(5, 5, events.Outage{}) // a crash loop
-	expect(7, 0, events.Outage{})
-	expect(8, 0, events.Outage{Start: at(3), End: at(7)})
-	w.follow([]api.Event{{Kind: events.Withdrawn, Time: at(9), Groups: []string{"a"}, OneOwner: true}})
-	expect(11, 10, events.Outage{}) // stopped after a drain
-}
 
 func TestLongDrainIsANote(t *testing.T) {
 	var p past
@@ -77,8 +53,14 @@ func TestNoRealServerLeftIsAnOutage(t *testing.T) {
 		if since := servers.look(state.Table(), state.Effective(), looked.Add(2*verdictDelay)); !since.IsZero() {
 			t.Errorf("an outage since %v, with a healthy server", since)
 		}
-		if o, lost := r.losses(outageWatch{api.DefaultGroup: {}}, track.New(track.Config{}), looked, since)[api.DefaultGroup]; lost != want || lost && looked.Sub(o.Start) != 5*time.Second+verdictDelay {
-			t.Errorf("vip: %s: %+v, want an outage: %t", vip, o, want)
+		var current role.Current
+		current.Set(role.Role{CaughtUp: true})
+		p := Prover{Reporter: r, Tracker: track.New(track.Config{}), Role: &current, Doubts: func() []cluster.Contact { return nil }, looked: looked}
+		p.Look([]string{api.DefaultGroup}, looked.Add(verdictDelay))
+		look := p.Look([]string{api.DefaultGroup}, looked.Add(2*verdictDelay))
+		proof := look.Proofs[api.DefaultGroup]
+		if look.InUse[api.DefaultGroup] != want || len(proof.Lacks) != 1 || !proof.Estimate || !proof.Until.Equal(since) || looked.Sub(since) != 5*time.Second+verdictDelay {
+			t.Errorf("vip: %s: %+v, want an outage: %t", vip, look, want)
 		}
 	}
 }

@@ -1,0 +1,116 @@
+package history
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/spans"
+)
+
+// listenTime is how long a new run takes to hear the members that are there.
+const listenTime = 3 * time.Second
+
+// absences records which members this node does not hear, and which have left.
+type absences struct {
+	// silences has the open Silence about each node; nil: the run has not listened long enough.
+	silences map[string]*entry
+	// heard has the members that this run has heard. If only by their beacons, it says when that was last.
+	heard map[string]time.Time
+	// names has the members of the last look for removals.
+	names []string
+}
+
+// write takes an observation, and returns the interval at which it wants the next ones.
+func (a *absences) write(b *book, o observation) time.Duration {
+	pace := spans.CopyInterval
+	if !o.cluster.Joined {
+		return pace
+	}
+	if a.heard == nil {
+		a.heard = map[string]time.Time{}
+	}
+	silent, names := map[string]cluster.Member{}, []string{}
+	for _, m := range o.cluster.Members {
+		if m.Waiting != "" {
+			continue
+		}
+		switch names = append(names, m.Name); {
+		case m.Reachable:
+			a.heard[m.Name] = time.Time{}
+		case m.ID == o.cluster.Pair.Peer && o.cluster.Pair.HearsPeer:
+			a.heard[m.Name], pace = time.Now(), proofInterval
+		default:
+			silent[m.Name] = m
+		}
+	}
+	if b.present.Sub(b.running.Start) < listenTime {
+		return proofInterval
+	}
+	if a.silences == nil {
+		a.resume(b)
+	}
+	for name, e := range a.silences {
+		if !slices.Contains(names, name) {
+			b.prove(e, b.present)
+		}
+		if _, still := silent[name]; !still {
+			b.end(e, e.End, spans.Closed)
+			delete(a.silences, name)
+		}
+	}
+	for name, m := range silent {
+		if a.silences[name] == nil {
+			s := spans.Span{Kind: spans.Silence, Other: name, Start: b.running.Start}
+			if beacon, heard := a.heard[name]; heard {
+				s.Heard, s.Start = b.at(m.AbsentSince), b.at(spans.Later(m.AbsentSince, beacon))
+			}
+			a.silences[name] = b.add(s)
+		}
+		b.prove(a.silences[name], b.present)
+	}
+	if !slices.Equal(names, a.names) {
+		writeRemovals(b, names, slices.Concat(a.names, o.others))
+		maps.DeleteFunc(a.heard, func(name string, _ time.Time) bool { return !slices.Contains(names, name) })
+		a.names = names
+	}
+	return pace
+}
+
+// resume takes up the silences of the previous run, so that a director which stays away is known to be down while the
+// survivor reboots.
+func (a *absences) resume(b *book) {
+	a.silences = map[string]*entry{}
+	for _, e := range b.since(0) {
+		if e.Kind != spans.Silence || e.Node != b.node || e.Ending != spans.Open {
+			continue
+		}
+		if _, back := a.heard[e.Other]; back || b.alive.IsZero() || a.silences[e.Other] != nil {
+			b.end(e, e.End, spans.Closed)
+		} else {
+			a.silences[e.Other], b.ownNews = e, true
+		}
+	}
+}
+
+// writeRemovals marks each node that is known, or has spans, but is no member any more.
+func writeRemovals(b *book, members, known []string) {
+	started, removed := map[string]time.Time{}, map[string]time.Time{}
+	for _, name := range known {
+		started[name] = time.Time{}
+	}
+	for _, e := range b.entries {
+		switch e.Kind {
+		case spans.Run:
+			started[e.Node] = spans.Later(started[e.Node], e.Start)
+		case spans.Removal:
+			removed[e.Other] = spans.Later(removed[e.Other], e.Start)
+		}
+	}
+	for name, at := range started {
+		if !slices.Contains(members, name) && !removed[name].After(at) {
+			b.add(spans.Span{Kind: spans.Removal, Other: name, Start: b.present, Ending: spans.Closed})
+		}
+	}
+}

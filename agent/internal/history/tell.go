@@ -1,0 +1,70 @@
+package history
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/spans"
+)
+
+// tell records the events of outages that are this node's to record, and marks them in the record. It reports whether
+// more may fall due without any news.
+func (k *Keeper) tell(record spans.Record) (waits bool) {
+	starts, ends, waits := untold(spans.Periods(record), k.Name, record.Now)
+	for _, o := range spans.Outages(starts) {
+		cause := api.GroupsText(o.Groups) + ": " + strings.Join(o.Causes, "; ")
+		k.Events.Add(api.Event{Kind: api.EventOutage, Time: o.Start, Groups: o.Groups, OneOwner: true, Cause: cause})
+	}
+	for _, o := range spans.Outages(ends) {
+		cause := api.GroupsText(o.Groups) + ": served again after " + o.Length(o.End.Sub(o.Start))
+		k.Events.Add(api.Event{Kind: api.EventOutageEnded, Time: o.End, Since: o.Start, Groups: o.Groups, OneOwner: true, Cause: cause})
+	}
+	k.store.edit(func(b *book) {
+		for kind, list := range map[spans.Kind][]spans.Period{spans.ToldStart: starts, spans.ToldEnd: ends} {
+			for _, p := range list {
+				b.add(spans.Span{Kind: kind, Group: p.Group, Start: p.Start, End: cmp.Or(p.End, b.present), Ending: spans.Closed})
+			}
+		}
+	})
+	return waits
+}
+
+// untold returns the outages whose start or end node must record. An owner records its own failure at once. Whoever ends
+// an outage records what is missing then, once the copies are new enough to show that.
+func untold(periods []spans.Period, node string, now time.Time) (starts, ends []spans.Period, waits bool) {
+	// Spans without an id come from the events of an older release, which has recorded its outages itself.
+	own := func(s *spans.Span) bool { return s != nil && s.Node == node && s.ID != "" }
+	for _, p := range periods {
+		waits = waits || p.State == spans.Moving && p.End.IsZero()
+		told := func(kind spans.Kind, by string) bool {
+			return slices.ContainsFunc(p.Told, func(s *spans.Span) bool { return s.Kind == kind && cmp.Or(by, s.Node) == s.Node })
+		}
+		if p.State != spans.Nobody || p.Harmless || told(spans.ToldEnd, "") {
+			continue
+		}
+		failed := slices.IndexFunc(p.Owners, func(s *spans.Span) bool { return own(s) && s.Kind == spans.Unable })
+		responsible, due := own(p.Next), p.End.Add(copyDelay)
+		if p.End.IsZero() && len(p.Owners) > 0 {
+			responsible, due = own(p.Owners[len(p.Owners)-1]), p.Start.Add(spans.MaxMove)
+		}
+		ripe := responsible && !due.After(now)
+		waits = waits || responsible && !ripe
+		switch {
+		case !told(spans.ToldStart, "") && (ripe || failed >= 0):
+			starts = append(starts, p)
+		case !told(spans.ToldStart, node) && failed >= 0:
+			// The outage goes on under this owner, for causes of its own.
+			part := p
+			part.Start, part.Causes = spans.Later(p.Start, p.Owners[failed].Start), p.Owners[failed].Causes
+			starts = append(starts, part)
+		}
+		if ripe && !p.End.IsZero() {
+			ends = append(ends, p)
+		}
+	}
+	slices.SortStableFunc(starts, func(a, b spans.Period) int { return a.Start.Compare(b.Start) })
+	return starts, ends, waits
+}

@@ -1,0 +1,198 @@
+package history
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/spans"
+)
+
+const (
+	// proofInterval is the time between an owner's looks.
+	proofInterval = time.Second
+	// settleTime is the service after which an outage has ended, so that a program in a crash loop has only one.
+	settleTime = time.Second
+)
+
+// A Look is what a director finds when it examines itself. Its times have a monotonic reading.
+type Look struct {
+	// InUse says for each group with one owner whether it has VIPs. It is nil while the table is not known.
+	InUse map[string]bool
+	// Proofs has an entry for each group that the director owns.
+	Proofs map[string]Proof
+	// Obstacles says why it could not take a group over. The key "" stands for all groups.
+	Obstacles map[string][]string
+}
+
+// A Proof says whether the clients of a group are served.
+type Proof struct {
+	// Lacks says why they are not. Until is then the last time at which all conditions held, or zero if they never have.
+	Lacks []string
+	Until time.Time
+	// Since is otherwise the time from which they have held, as far as that is known.
+	Since time.Time
+	// CutOff and Doubt are those of the span.
+	CutOff bool
+	spans.Doubt
+}
+
+// An observation is the input for one step of a writer.
+type observation struct {
+	Look
+	// events has this node's events since the last step.
+	events []spans.Event
+	// cluster is zero while the node stops. others names the nodes whose events it has.
+	cluster cluster.State
+	others  []string
+	last    bool
+}
+
+// A writer turns observations into the spans of one node.
+type writer struct {
+	tenures  map[string]*tenure
+	unfit    map[string]*entry
+	inUse    map[string]bool
+	absences absences
+}
+
+// A tenure is the lease of one group.
+type tenure struct {
+	span *entry
+	// well is for how long the span, which is Unable, had lasted when the proof returned; nil: it has not.
+	well *time.Duration
+}
+
+func newWriter() *writer { return &writer{tenures: map[string]*tenure{}, unfit: map[string]*entry{}} }
+
+// owned returns the groups that need a Proof with these events. One that has left needs it for the fault that moved it.
+func (w *writer) owned(fresh []spans.Event) []string {
+	groups := slices.Collect(maps.Keys(w.tenures))
+	for _, e := range fresh {
+		if e.Begins("") != nil {
+			groups = append(groups, e.Owned()...)
+		}
+	}
+	slices.Sort(groups)
+	return slices.Compact(groups)
+}
+
+// write takes an observation, and returns the interval at which it wants the next ones.
+func (w *writer) write(b *book, o observation) time.Duration {
+	for _, e := range o.events {
+		w.follow(b, e, o.Look)
+	}
+	if b.running == nil {
+		return spans.CopyInterval
+	}
+	pace := w.absences.write(b, o)
+	for group, t := range w.tenures {
+		t.judge(b, o.idle(group), o.Proofs[group], b.present, settleTime)
+		if pace = min(pace, proofInterval); t.well != nil {
+			pace = lookPause
+		}
+	}
+	w.writeObstacles(b, o.Obstacles)
+	if o.InUse != nil {
+		for group, used := range w.inUse {
+			if used && !o.InUse[group] && w.tenures[group] == nil {
+				b.add(spans.Span{Kind: spans.Removal, Group: group, Start: b.present, Ending: spans.Closed})
+			}
+		}
+		w.inUse = o.InUse
+	}
+	b.prove(b.running, b.present)
+	if o.last {
+		b.end(b.running, b.present, spans.Closed)
+	}
+	return pace
+}
+
+func (l Look) idle(group string) bool {
+	used, known := l.InUse[group]
+	return known && !used
+}
+
+// follow begins and ends what an event says.
+func (w *writer) follow(b *book, e spans.Event, look Look) {
+	if e.Kind == events.Started {
+		run := spans.Span{Kind: spans.Run, Start: e.Time, Heard: b.alive, Event: e.Number}
+		if b.ended != "" {
+			run.Causes = []string{b.ended}
+		}
+		b.running = b.add(run)
+	}
+	for _, group := range e.Owned() {
+		next := e.Begins(group)
+		if t := w.tenures[group]; t != nil && (e.Ends() || next != nil) {
+			t.judge(b, t.span.Kind == spans.Idle, look.Proofs[group], e.Time, 0)
+			if removal := e.End(&t.span.Span); removal != nil {
+				b.add(*removal)
+			}
+			b.end(t.span, t.span.End, t.span.Ending)
+			delete(w.tenures, group)
+		}
+		if next != nil {
+			if look.idle(group) {
+				next.Kind = spans.Idle
+			}
+			w.tenures[group] = &tenure{span: b.add(*next)}
+		}
+	}
+}
+
+// judge carries the tenure forward to now. A proof that has returned must last for settle.
+func (t *tenure) judge(b *book, idle bool, p Proof, now time.Time, settle time.Duration) {
+	lacks := len(p.Lacks) > 0 && !idle && b.at(p.Until).Before(now)
+	if idle != (t.span.Kind == spans.Idle) {
+		t.turn(b, map[bool]spans.Kind{true: spans.Idle, false: spans.Serving}[idle], now, "the VIPs in the table have changed")
+	}
+	switch {
+	case lacks:
+		if t.span.Kind != spans.Unable {
+			t.turn(b, spans.Unable, b.at(p.Until))
+		}
+		t.well, t.span.CutOff = nil, t.span.CutOff || p.CutOff
+		t.span.Add(p.Doubt)
+		b.explain(t.span, p.Lacks)
+	case t.span.Kind == spans.Unable:
+		if since := b.at(p.Since); t.well == nil && since.After(t.span.Start) {
+			t.well = new(since.Sub(t.span.Start))
+		} else if t.well == nil {
+			t.well = new(now.Sub(t.span.Start))
+		}
+		if since := t.span.Start.Add(*t.well); now.Sub(since) > settle {
+			t.turn(b, spans.Serving, since, "served again")
+		}
+	}
+	b.prove(t.span, now)
+}
+
+// turn ends the tenure's span, and begins one of another kind.
+func (t *tenure) turn(b *book, kind spans.Kind, at time.Time, causes ...string) {
+	b.end(t.span, at, spans.Closed)
+	t.span, t.well = b.add(spans.Span{Kind: kind, Group: t.span.Group, Start: t.span.End, Causes: causes}), nil
+}
+
+func (w *writer) writeObstacles(b *book, obstacles map[string][]string) {
+	for group, e := range w.unfit {
+		switch {
+		case e.Ending == spans.Open && len(obstacles[group]) == 0:
+			b.end(e, b.present, spans.Closed)
+		case e.Ending != spans.Open && b.present.Sub(e.End) > spans.CopyInterval:
+			delete(w.unfit, group)
+		case e.Ending != spans.Open && len(obstacles[group]) > 0:
+			// A check that flaps on a standby must not push the outages out of the record.
+			b.end(e, b.present, spans.Open)
+		}
+	}
+	for group, causes := range obstacles {
+		if w.unfit[group] == nil {
+			w.unfit[group] = b.add(spans.Span{Kind: spans.Unfit, Group: group, Start: b.present})
+		}
+		b.explain(w.unfit[group], causes)
+		b.prove(w.unfit[group], b.present)
+	}
+}

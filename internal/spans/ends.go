@@ -1,0 +1,164 @@
+package spans
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	// CopyInterval is the time between two copies of a member's spans while none begins or ends.
+	CopyInterval = 10 * time.Second
+	// copyAge is the greatest age of a copy while its author can pass on news. Nobody can vouch for an older one.
+	copyAge = CopyInterval + 3*time.Second
+	// maxUnaware is how long an owner may be cut off before it loses its lease.
+	maxUnaware = 10 * time.Second
+
+	stoppedAnswering = " stopped answering"
+)
+
+// A history is a Record whose spans have their best known ends. Its lists are sorted by start.
+type history struct {
+	Record
+	// owned is by group, runs by node, and absences has the Silences and Removals of each node.
+	owned, runs, absences map[string][]*Span
+	others                map[Kind][]*Span
+	// directors also has former members.
+	directors []string
+}
+
+func byStart(a, b *Span) int {
+	return cmp.Or(a.Start.Compare(b.Start), a.End.Compare(b.End), cmp.Compare(a.ID, b.ID))
+}
+
+func historyOf(r Record) history {
+	h := history{r, map[string][]*Span{}, map[string][]*Span{}, map[string][]*Span{}, map[Kind][]*Span{}, nil}
+	all := fromEvents(r)
+	for _, s := range r.Spans {
+		all = append(all, &s)
+	}
+	slices.SortStableFunc(all, byStart)
+	for _, m := range r.Members {
+		h.runs[m.Name] = nil
+	}
+	for _, s := range all {
+		switch {
+		case s.owns():
+			h.owned[s.Group] = append(h.owned[s.Group], s)
+		case s.Kind == Run:
+			h.runs[s.Node] = append(h.runs[s.Node], s)
+		case s.Kind == Silence, s.Kind == Removal && s.Other != "":
+			h.absences[s.Other] = append(h.absences[s.Other], s)
+		default:
+			h.others[s.Kind] = append(h.others[s.Kind], s)
+		}
+	}
+	h.directors = slices.DeleteFunc(slices.Sorted(maps.Keys(h.runs)), func(node string) bool { m, _ := r.member(node); return m.Witness })
+	for _, s := range all {
+		if s.Ending == Open && !s.inferred {
+			h.extend(s)
+		}
+	}
+	for group, list := range h.owned {
+		for i, s := range list {
+			if s.Other != "" && !s.Heard.IsZero() {
+				h.testify(s, list[:i])
+			}
+		}
+		slices.SortStableFunc(h.owned[group], byStart)
+	}
+	return h
+}
+
+// extend moves the end of an open span to the last sign of life of its author, which would have passed on an earlier end.
+func (h history) extend(s *Span) {
+	runs, limit := h.runs[s.Node], forever
+	switch i := slices.IndexFunc(runs, func(run *Span) bool { return run.Start.After(s.End) }); {
+	case i >= 0:
+		s.End, s.Ending, limit = Later(s.End, runs[i].Heard), lost, runs[i].Start
+		s.EndCause = strings.Join(append([]string{s.Node + stoppedAnswering}, runs[i].Causes...), ": ")
+	case h.answers(s.Node):
+		s.End, s.Ending = forever, ongoing
+		return
+	default:
+		s.EndCause = s.Node + stoppedAnswering
+	}
+	limit = Earlier(limit, s.End.Add(copyAge))
+	for _, silence := range h.absences[s.Node] {
+		if silence.Heard.Before(limit) {
+			s.End = Later(s.End, silence.Heard)
+		}
+	}
+	s.Estimate = s.Estimate || s.Kind == Serving
+}
+
+// testify corrects the end of an owner's span by what its successor has heard. before has the spans that precede next.
+func (h history) testify(next *Span, before []*Span) {
+	s := &Span{Ending: Closed}
+	for _, candidate := range slices.Backward(before) {
+		if candidate.Node == next.Other && !candidate.Start.After(next.Heard) {
+			s = candidate
+			break
+		}
+	}
+	recent := s.inferred || next.Heard.Sub(s.End) < copyAge && s.End.Sub(next.Heard) < maxUnaware
+	unended := (s.Ending == Open || s.Ending == lost) && recent && !s.End.After(next.Start) && !h.restarted(s, next.Heard)
+	// An owner whose agent hangs serves until its lease ends, which may be just before the takeover.
+	estimate := next.Start.Sub(next.Heard) > Accuracy
+	if unended && s.Kind != Unable {
+		s.Doubt = Doubt{}
+	}
+	switch {
+	case unended && next.Handed:
+		s.End, s.Ending, s.Heir, s.EndCause = next.Heard, HandedOver, next.Node, "handed over to "+next.Node
+	case next.Handed:
+	case unended:
+		s.End, s.Ending, s.Estimate = next.Heard, lost, s.Estimate || estimate
+		if s.inferred {
+			s.EndCause = s.Node + stoppedAnswering
+		}
+	case s.Ending == Failed && s.End.After(next.Heard) && !s.End.After(next.Start):
+		// A host that is cut off loses its clients before its lease. After longer, the successor was away itself.
+		if s.End.Sub(next.Heard) < maxUnaware {
+			s.End, s.Estimate = next.Heard, s.Estimate || estimate
+		}
+	case s.End.Before(next.Heard) && len(h.unrecorded(next.Other, intervals{{next.Heard, next.Start}})) > 0:
+		h.owned[next.Group] = append(h.owned[next.Group], &Span{
+			Kind: lastHeard, Node: next.Other, Group: next.Group, Start: next.Heard, End: next.Heard,
+			Ending: lost, EndCause: next.Other + stoppedAnswering, Doubt: Doubt{Estimate: estimate},
+		})
+	}
+}
+
+// restarted reports whether the author of s has started again by that time.
+func (h history) restarted(s *Span, by time.Time) bool {
+	return slices.ContainsFunc(h.runs[s.Node], func(run *Span) bool { return run.Start.After(s.Start) && run.Start.Before(by) })
+}
+
+// unrecorded returns the parts of list for which spans of that node may be missing.
+func (h history) unrecorded(node string, list intervals) intervals {
+	runs, known := h.runs[node], time.Time{}
+	if len(runs) == 0 && h.answers(node) {
+		return nil
+	}
+	for i, run := range runs {
+		// A host that replaces another of the same name cannot say what that one has done last.
+		if i > 0 && run.Heard.IsZero() && !run.inferred {
+			known = run.Start
+		}
+		list, known = list.without(known, run.End), run.End
+	}
+	for _, s := range h.absences[node] {
+		if s.Kind != Removal {
+			continue
+		}
+		back := forever
+		if i := slices.IndexFunc(runs, func(run *Span) bool { return run.End.Sub(s.Start) > copyAge }); i >= 0 {
+			back = runs[i].Start
+		}
+		list = list.without(s.Start, back)
+	}
+	return list
+}

@@ -1,0 +1,166 @@
+// Package spans is the record of service, and finds the outages in it.
+//
+// An owner records the spans for which it has proof that it served a group, and an outage is a gap between them. The
+// other kinds of span say whether a gap is certain, and what has caused it. The package does no I/O and reads no clock.
+package spans
+
+import (
+	"slices"
+	"time"
+)
+
+// DefaultGroup is the name of the VIPs that are in no other group.
+const DefaultGroup = "default"
+
+// A Kind says what a Span states. Readers pass unknown kinds on, and ignore them otherwise.
+type Kind string
+
+// The kinds of span.
+const (
+	// Serving means that Node had proof that it served Group.
+	Serving Kind = "serving"
+	// Idle means that Node was the owner of Group, which had no VIPs.
+	Idle Kind = "idle"
+	// Unable means that Node was the owner of Group, but that its clients got nothing.
+	Unable Kind = "unable"
+	// Unfit means that Node could not have taken over Group or, without a Group, anything.
+	Unfit Kind = "unfit"
+	// Run is one run of Node's agent. Whoever has it also has all that Node recorded until its End.
+	Run Kind = "run"
+	// Silence means that Node did not hear Other.
+	Silence Kind = "silence"
+	// Removal is the moment at which Node saw Group leave the table, or Other the cluster.
+	Removal Kind = "removal"
+	// ToldStart and ToldEnd mean that Node has recorded that event for an outage of Group in this time.
+	ToldStart Kind = "told-start"
+	ToldEnd   Kind = "told-end"
+
+	// lastHeard stands for an owner's span of which only the end is known, from its successor.
+	lastHeard Kind = "last-heard"
+	// forgotten is a time from which events may be missing.
+	forgotten Kind = "forgotten"
+	// announced means that Node served an anycast group. Such groups have no gaps.
+	announced Kind = "announced"
+)
+
+// An Ending says how a Span has ended.
+type Ending string
+
+// The endings of a span.
+const (
+	// Open means that it goes on, or that its author could not record or pass on its end.
+	Open Ending = ""
+	// Closed means that its statement has ceased to be true. An owner stays the owner.
+	Closed Ending = "closed"
+	// HandedOver is the start of a planned move to Heir.
+	HandedOver Ending = "handed-over"
+	// Failed is any other end of a lease.
+	Failed Ending = "failed"
+
+	// lost replaces Open if the author is known to have ended.
+	lost Ending = "lost"
+	// ongoing replaces Open if the author has just confirmed the span.
+	ongoing Ending = "ongoing"
+)
+
+// A Span is one statement of one node. Only that node changes it. Its JSON form is stored, and sent to other releases.
+type Span struct {
+	ID string `json:"id"`
+	// Version rises with each change.
+	Version int64  `json:"version"`
+	Kind    Kind   `json:"kind"`
+	Node    string `json:"node"`
+	Group   string `json:"group,omitempty"`
+
+	// Times are by the clock of whoever holds the span. End is the last proof.
+	Start    time.Time `json:"start"`
+	End      time.Time `json:"end"`
+	Ending   Ending    `json:"ending,omitempty"`
+	Heir     string    `json:"heir,omitempty"`
+	Causes   []string  `json:"causes,omitempty"`
+	EndCause string    `json:"end_cause,omitempty"`
+
+	// An owner's first span names its predecessor in Other. Heard is when that last had the lease, and Handed says that
+	// it gave the lease away. For a Silence, Heard is the last answer in the same run. For a Run, it is the last sign of
+	// life of the previous one, and Causes says how that has ended. It is zero if it is not known.
+	Other  string    `json:"other,omitempty"`
+	Heard  time.Time `json:"heard,omitzero"`
+	Handed bool      `json:"handed,omitempty"`
+
+	// Event is the number of the event with which a Run has started.
+	Event int64 `json:"event,omitempty"`
+	// CutOff means that an owner is unable because it has lost its network, so that it would not notice another owner.
+	CutOff bool `json:"cut_off,omitempty"`
+	Doubt
+
+	// inferred means that the span comes from events. With follows, these show that no unknown owner came before it.
+	inferred, follows bool
+}
+
+// Doubt says how far the length of an outage can be trusted. Without any, it is at most Accuracy too long.
+type Doubt struct {
+	// Estimate means that it may be off by more.
+	Estimate bool `json:"estimate,omitempty"`
+	// AtLeast means that clients may have got nothing for longer.
+	AtLeast bool `json:"at_least,omitempty"`
+}
+
+// Accuracy is by how much an outage may look longer than it was, unless it is called an estimate.
+const Accuracy = 2 * time.Second
+
+// Add adds other doubts to d.
+func (d *Doubt) Add(other Doubt) {
+	d.AtLeast = d.AtLeast || other.AtLeast
+	d.Estimate = d.Estimate || other.Estimate || d.AtLeast
+}
+
+// Length describes the length of an outage that has ended.
+func (d Doubt) Length(length time.Duration) string {
+	switch {
+	case d.AtLeast:
+		return "at least " + length.String()
+	case d.Estimate:
+		return "at most " + length.String() + " (estimate)"
+	}
+	return "at most " + length.String()
+}
+
+// owns reports whether s says that its node was the owner.
+func (s Span) owns() bool { return s.Kind == Serving || s.Kind == Idle || s.Kind == Unable }
+
+// A Record is all that one node knows at one moment.
+type Record struct {
+	Now     time.Time
+	Spans   []Span
+	Members []Member
+	// Groups has the groups with one owner that are in the table.
+	Groups []string
+
+	// Events stand in for the spans of releases without a record, and of anycast groups. Owners has the present owners,
+	// for those whose events no longer reach back to the takeover.
+	Events []Event
+	Owners []Span
+	// Horizon is the time before which spans were dropped.
+	Horizon time.Time
+}
+
+// A Member is a present member of the cluster.
+type Member struct {
+	Name    string
+	Witness bool
+	// Silent says why its part of the Record may be outdated; it is empty if the member has just answered.
+	Silent string
+}
+
+func (r Record) member(name string) (Member, bool) {
+	i := slices.IndexFunc(r.Members, func(m Member) bool { return m.Name == name })
+	if i < 0 {
+		return Member{}, false
+	}
+	return r.Members[i], true
+}
+
+func (r Record) answers(name string) bool {
+	m, found := r.member(name)
+	return found && m.Silent == ""
+}
