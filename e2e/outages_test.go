@@ -53,7 +53,17 @@ func TestOutagesLeaveEvents(t *testing.T) {
 	a, b = p.awaitCalm()
 	a.kill(syscall.SIGKILL)
 	b.awaitOutageAround(b.awaitEvent(b.name, "active", a.name+" stopped answering").Time.Add(-100 * time.Millisecond))
-	t.Log(b.mustHA("events"))
+	b.says(0, "no process missed-", "events", "--since", "1h")
+
+	// The dead director's part of the history outlives its membership, and the survivor's agent.
+	b.awaitAnswer(0, "", "recover", "--dead", a.name, "--yes")
+	b.kill(syscall.SIGTERM)
+	b.start()
+	for _, cause := range []string{"no process missed-", a.name + " stopped answering", b.name + ": "} {
+		b.awaitAnswer(0, cause, "outages", "--since", "1h")
+	}
+	b.says(0, "started", "events", "--node", a.name)
+	t.Log(b.mustHA("outages"))
 }
 
 // TestOutageOfALostPrimary promotes the replica that has not won the election, so that it gets the VIP by a handover.

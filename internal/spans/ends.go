@@ -25,6 +25,7 @@ type history struct {
 	// owned is by group, runs by node, and absences has the Silences and Removals of each node.
 	owned, runs, absences map[string][]*Span
 	others                map[Kind][]*Span
+	byGroup               map[string]index
 	// directors also has former members.
 	directors []string
 }
@@ -34,7 +35,7 @@ func byStart(a, b *Span) int {
 }
 
 func historyOf(r Record) history {
-	h := history{r, map[string][]*Span{}, map[string][]*Span{}, map[string][]*Span{}, map[Kind][]*Span{}, nil}
+	h := history{r, map[string][]*Span{}, map[string][]*Span{}, map[string][]*Span{}, map[Kind][]*Span{}, map[string]index{}, nil}
 	all := fromEvents(r)
 	for _, s := range r.Spans {
 		all = append(all, &s)
@@ -68,6 +69,11 @@ func historyOf(r Record) history {
 			}
 		}
 		slices.SortStableFunc(h.owned[group], byStart)
+	}
+	for _, s := range all {
+		if s.Group != "" || s.Kind == Unfit {
+			h.byGroup[s.Group] = h.byGroup[s.Group].with(s)
+		}
 	}
 	return h
 }

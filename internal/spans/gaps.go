@@ -31,12 +31,14 @@ func (h history) gap(last, next *Span) []Period {
 	if next != nil {
 		g.to = next.Start
 	}
-	removal := slices.IndexFunc(h.others[Removal], func(s *Span) bool { return s.Group == last.Group && g.shared(s) >= 0 })
+	near := h.byGroup[last.Group].near(g.interval)
+	removal := slices.IndexFunc(near, func(s *Span) bool { return s.Kind == Removal && g.shared(s) >= 0 })
 	if removal >= 0 {
-		g.to, g.next = h.others[Removal][removal].Start, nil
+		g.to, g.next = near[removal].Start, nil
 	}
-	for _, s := range h.owned[last.Group] {
-		if within := !s.Start.Before(g.from) && s.Start.Before(g.to); s != last && (within || g.shared(s) > 0) {
+	for _, s := range near {
+		within := !s.Start.Before(g.from) && s.Start.Before(g.to) || g.shared(s) > 0
+		if s.owns() && s != last && within {
 			g.owners = append(g.owners, s)
 		}
 	}
@@ -162,14 +164,12 @@ func (h history) outage(g gap, i interval) Period {
 	if i.to.Equal(g.to) {
 		p.Next = g.next
 	}
-	for _, kind := range []Kind{ToldStart, ToldEnd} {
-		for _, s := range h.others[kind] {
-			if s.Group == p.Group && i.shared(s) > 0 {
-				p.Told = append(p.Told, s)
-			}
+	for _, s := range h.byGroup[p.Group].near(i) {
+		if (s.Kind == ToldStart || s.Kind == ToldEnd) && i.shared(s) > 0 {
+			p.Told = append(p.Told, s)
 		}
 	}
-	p.Causes = AddCauses(p.Causes, h.obstacles(p, interval{i.from, Earlier(i.to, h.Now)})...)
+	p.Causes = addCauses(p.Causes, h.obstacles(p, interval{i.from, Earlier(i.to, h.Now)})...)
 	return p
 }
 
@@ -180,16 +180,16 @@ func (g gap) causes(i interval) (list []string) {
 			continue
 		}
 		if s.Kind == Unable {
-			list = AddCauses(list, s.Causes...)
+			list = addCauses(list, s.Causes...)
 		}
 		// That an unable owner has given way is the remedy, and no cause.
 		gaveWay := s.Kind == Unable && (s.CutOff || s.Ending == HandedOver || i.to.Sub(s.End) < MaxMove)
 		switch {
 		case s.EndCause == "" || !s.End.Before(i.to):
 		case s.Ending == lost || s.Ending == Open:
-			list = AddCauses(list, s.EndCause)
+			list = addCauses(list, s.EndCause)
 		case !gaveWay:
-			list = AddCauses(list, s.Node+": "+s.EndCause)
+			list = addCauses(list, s.Node+": "+s.EndCause)
 		}
 	}
 	return list
@@ -203,8 +203,8 @@ func (h history) obstacles(p Period, i interval) (list []string) {
 	owned := func(node string) bool {
 		return slices.ContainsFunc(p.Owners, func(s *Span) bool { return s.Node == node })
 	}
-	for _, s := range h.others[Unfit] {
-		if (s.Group == "" || s.Group == p.Group) && i.shared(s) > MaxMove && !owned(s.Node) {
+	for _, s := range slices.Concat(h.byGroup[""].near(i), h.byGroup[p.Group].near(i)) {
+		if s.Kind == Unfit && i.shared(s) > MaxMove && !owned(s.Node) {
 			list = append(list, s.Node+" could not take over: "+strings.Join(s.Causes, ", "))
 		}
 	}
@@ -227,8 +227,8 @@ func (h history) obstacles(p Period, i interval) (list []string) {
 	return list
 }
 
-// AddCauses returns list with those of more that it lacks, up to a limit. It does not modify list.
-func AddCauses(list []string, more ...string) []string {
+// addCauses returns list with those of more that it lacks, up to a limit. It does not modify list.
+func addCauses(list []string, more ...string) []string {
 	for _, cause := range more {
 		if len(list) < maxCauses && !slices.Contains(list, cause) {
 			list = append(slices.Clip(list), cause)

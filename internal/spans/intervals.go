@@ -1,6 +1,10 @@
 package spans
 
-import "time"
+import (
+	"slices"
+	"sort"
+	"time"
+)
 
 // forever is the end of what goes on.
 var forever = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -47,4 +51,26 @@ func (list intervals) without(from, to time.Time) (rest intervals) {
 		}
 	}
 	return rest
+}
+
+// An index finds the spans near a gap, so that a long record is not searched once for each.
+type index struct {
+	// list is sorted by start. reach has the latest end up to each of its spans.
+	list  []*Span
+	reach []time.Time
+}
+
+func (x index) with(s *Span) index {
+	reach := s.End
+	if n := len(x.reach); n > 0 {
+		reach = Later(reach, x.reach[n-1])
+	}
+	return index{append(x.list, s), append(x.reach, reach)}
+}
+
+// near returns the spans that touch i, and possibly others.
+func (x index) near(i interval) []*Span {
+	first, _ := slices.BinarySearchFunc(x.reach, i.from, time.Time.Compare)
+	list := x.list[first:]
+	return list[:sort.Search(len(list), func(n int) bool { return list[n].Start.After(i.to) })]
 }

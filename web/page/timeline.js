@@ -12,7 +12,7 @@ const ranges = [["1 h", hour], ["24 h", 24 * hour], ["7 days", 7 * 24 * hour], [
 const narrowest = 3, letter = 8, stripe = 24; // pixels; an outage of milliseconds stays visible
 const colours = 5; // for owners, in page.css
 const skew = 1000; // a shorter overlap of two periods is taken for a difference between clocks
-const listed = 4; // periods, and outages besides
+const listed = 4, listedOutages = 10;
 
 const groupOf = (/** @type {Period} */ p) => p.group ?? defaultGroup;
 const isOutage = (/** @type {Period} */ p) => p.state === "nobody";
@@ -33,7 +33,8 @@ function length(p, now) {
   if (!p.end) return `${text} so far`;
   // After a crash, the events of an older agent tell only when the takeover began.
   const late = isOutage(p) && (p.group ? view.timeline?.groups : view.timeline?.periods)?.some((o) => o.end_estimated && o.end === p.start);
-  return (p.start_estimated ? "at most " : late ? "at least " : p.end_estimated ? "about " : "") + text;
+  if (p.at_least) return `at least ${text}`;
+  return (p.start_estimated ? "at most " : late ? "at least " : p.end_estimated ? "about " : "") + text + (p.estimate ? " (estimate)" : "");
 }
 
 /**
@@ -51,7 +52,7 @@ function lane(periods, directors, from, now) {
   const bars = [...periods.filter((p) => !isOutage(p)), ...periods.filter(isOutage)].map((p) => { // no bar covers an outage
     const left = Math.min(place(Date.parse(p.start)), 100 - narrowest * pixel), width = Math.max(narrowest * pixel, place(endOf(p, now)) - left);
     const x = `${left.toFixed(2)}%`, y = stripe * Math.max(0, stripes.indexOf(p.node ?? "")), label = isOutage(p) ? length(p, now) : nameOf(p);
-    return el("g", { class: lookOf(p, directors) }, el("title", {}, `${nameOf(p)}, ${new Date(p.start).toLocaleString()}, ${length(p, now)}: ${p.cause}`),
+    return el("g", { class: lookOf(p, directors) }, el("title", {}, `${nameOf(p)}, ${new Date(p.start).toLocaleString([], { timeZoneName: "short" })}, ${length(p, now)}: ${p.cause}`),
       el("rect", { x, width: `${width.toFixed(2)}%`, ...(isOutage(p) ? { height: "100%" } : { y: y + 3, height: stripe - 6 }) }),
       width > (label.length + 0.5) * letter * pixel && el("text", { x, dx: 5, y: y + stripe / 2 }, label));
   });
@@ -66,7 +67,7 @@ export function drawTimeline(status) {
   $("#timeline").hidden = $("nav [href='#timeline']").hidden = all.length === 0;
   if (!t || all.length === 0) return;
   const from = view.range < Infinity ? now - view.range : Math.min(now - 1000, Date.parse(all[all.length - 1].start));
-  const periods = all.filter((p) => endOf(p, now) > from), outages = periods.filter(isOutage).slice(0, listed), named = Boolean(status.groups ?? t.groups);
+  const periods = all.filter((p) => endOf(p, now) > from), outages = periods.filter(isOutage).slice(0, listedOutages), named = Boolean(status.groups ?? t.groups);
   const directors = [...new Set([...status.nodes.filter((n) => n.role === "director").map((n) => n.name), ...all.flatMap((p) => p.node ?? [])])];
   const lanes = [...new Set([...current, ...periods.map(groupOf)])].map((name) => periods.filter((p) => groupOf(p) === name)).filter((own) => own.length > 0);
   const [shownLanes, moreLanes] = folded(lanes, "lanes", 12), [newest, more] = folded(periods, "periods", listed);
@@ -75,7 +76,7 @@ export function drawTimeline(status) {
   fill($("#ranges"), ranges.map(([text, range]) => el("button", { "data-range": range, "aria-pressed": String(range === view.range) }, text)));
   fill($("#lanes"), [...shownLanes.flatMap((own) => [el("span", {}, named ? groupOf(own[0]) : "VIPs"), lane(own, directors, from, now)]),
     el("span", {}, moreLanes), el("p", { class: "soft" }, clock(new Date(from).toISOString()), el("span", { class: "legend" }, legend), el("span", {}, "now"))]);
-  const missing = t.silent.length > 0 && ` Events of ${t.silent.map((n) => n.node).join(", ")} may be missing.`;
+  const missing = t.silent.length > 0 && ` The newest record of ${t.silent.map((n) => n.node).join(", ")} may be missing.`;
   fill($("#timeline tbody"), withFoot([...new Set([...newest, ...outages])].map((p) => el("tr", { "data-key": `${groupOf(p)} ${nameOf(p)} ${p.start}` },
     el("td", { class: "nowrap" }, clock(p.start)), named && el("td", { class: "nowrap wide" }, groupOf(p)), el("td", { class: "nowrap wide" }, who(p)), el("td", { class: "nowrap wide" }, length(p, now)),
     el("td", { class: "rest" }, el("div", { class: "narrow" }, named && `${groupOf(p)}: `, who(p), `, ${length(p, now)}`),

@@ -50,7 +50,7 @@
  *   difference?: {added: number, changed: number, deleted: number, settings: boolean}, vips?: import("./warnings.js").Plan["vips"]
  * }} Revision
  * @typedef {{id: string, time: string, node: string, kind: string, cause: string, one_owner?: boolean, total_ms?: number, steps?: {name: string, ms: number}[]}} ClusterEvent
- * @typedef {{state: string, node?: string, group?: string, one_owner?: boolean, start: string, end?: string, cause: string, end_cause?: string, start_estimated?: boolean, end_estimated?: boolean}} Period
+ * @typedef {{state: string, node?: string, group?: string, one_owner?: boolean, start: string, end?: string, cause: string, end_cause?: string, start_estimated?: boolean, end_estimated?: boolean, estimate?: boolean, at_least?: boolean}} Period
  * @typedef {{now: string, periods: Period[], groups?: Period[], silent: {node: string}[]}} Timeline
  * @typedef {{caller: string, role: string, only?: string[], may: string[]}} Caller
  */

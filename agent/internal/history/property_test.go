@@ -141,7 +141,7 @@ func (h *host) hasEvents(p spans.Period) bool {
 	return slices.ContainsFunc(h.hosts, func(o *host) bool {
 		list, _ := o.log.Since(0)
 		return slices.ContainsFunc(list, func(e api.Event) bool {
-			return e.Kind == api.EventOutageEnded && o.since(e.Since) < h.since(p.End) && o.since(e.Time) > h.since(p.Start)
+			return e.Kind == api.EventOutageEnded && o.since(e.Since) <= h.since(p.End) && o.since(e.Time) >= h.since(p.Start)
 		})
 	})
 }

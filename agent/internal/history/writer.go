@@ -90,7 +90,8 @@ func (w *writer) write(b *book, o observation) time.Duration {
 	pace := w.absences.write(b, o)
 	for group, t := range w.tenures {
 		t.judge(b, o.idle(group), o.Proofs[group], b.present, settleTime)
-		if pace = min(pace, proofInterval); t.well != nil {
+		// Nothing signals that the network is back.
+		if pace = min(pace, proofInterval); t.well != nil || t.span.CutOff {
 			pace = lookPause
 		}
 	}

@@ -1,0 +1,101 @@
+package history
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/spans"
+)
+
+func TestCrashLoopIsOneOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 0)
+		for range 5 {
+			w.hosts[0].broken = time.Now()
+			w.run(2 * tick)
+			w.hosts[0].repair()
+			w.run(2 * tick)
+		}
+		w.run(5 * time.Second)
+		if got, want := w.told(), "d1 outage 20, d1 outage-ended 24.5"; got != want {
+			t.Errorf("%s, want %s", got, want)
+		}
+	})
+}
+
+func TestCheckThatNeverPassedIsNoOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &world{t: t, zero: time.Now()}
+		h := w.join("d1", 0)
+		h.broken = time.Now()
+		w.run(10 * time.Second)
+		h.repair()
+		w.run(5 * time.Second)
+		if list := spans.Outages(h.periods()); len(list) > 0 || w.told() != "" || h.timeline() != "unknown 0.75, d1 10" {
+			t.Errorf("%s; outages %+v; events %q", h.timeline(), list, w.told())
+		}
+	})
+}
+
+// A member that was away must not take the spans that the others have dropped meanwhile for an outage.
+func TestFullRecordOpensNoGap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 0, 0, 0)
+		w.hosts[2].shutDown()
+		for _, h := range w.hosts[:2] {
+			h.handOver()
+			w.run(5 * time.Second)
+		}
+		w.hosts[0].keeper.store.edit(func(b *book) {
+			for range maxSpans {
+				b.add(spans.Span{Kind: "of a later release", Start: b.present.Add(-time.Second), Ending: spans.Closed})
+			}
+		})
+		w.hosts[2].start()
+		w.run(5 * time.Second)
+		for _, h := range w.hosts {
+			if list, _ := h.keeper.store.all(); len(list) > maxSpans || h.timeline() != "d1 25" {
+				t.Errorf("%s has %d spans: %s", h.name, len(list), h.timeline())
+			}
+		}
+	})
+}
+
+func TestRecordOutlivesItsAgent(t *testing.T) {
+	dir, h := t.TempDir(), &host{world: &world{}}
+	open := func() *Keeper {
+		log := events.NewLog("d1", nil, silently)
+		never := func() <-chan struct{} { return nil }
+		return Open(Config{Name: "d1", DataDir: dir, Node: h, Events: log, Collector: events.NewCollector(h, log), Changed: never, Logger: silently})
+	}
+	// The fake clock keeps a slow disk from ending the last write.
+	synctest.Test(t, func(t *testing.T) {
+		k := open()
+		k.store.Uptime = func() time.Duration { return time.Hour }
+		for _, kind := range []string{events.Started, events.Serving, events.Withdrawn} {
+			k.Events.Add(api.Event{Kind: kind, Groups: []string{"a"}, OneOwner: true, From: "lease ended", Cause: strings.Repeat("ä", maxCause)})
+		}
+		stopped, stop := context.WithCancel(t.Context())
+		stop()
+		_ = k.Run(stopped, stopped)
+		want, _ := k.store.all()
+		path := filepath.Join(dir, fileName)
+		text, _ := os.ReadFile(path)
+		if err := os.WriteFile(path, append(text, "{}\nnull\n\x00\x00\n{\"id\": \"torn"...), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		again := open()
+		again.store.Uptime = k.store.Uptime
+		if got, _ := again.store.all(); len(got) != 2 || !reflect.DeepEqual(got, want) || again.store.ended != "" {
+			t.Errorf("got  %+v\nwant %+v\nended %q", got, want, again.store.ended)
+		}
+	})
+}

@@ -1,0 +1,88 @@
+package spans
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+func second(n int64) time.Time { return time.Unix(1e9+n, 0) }
+
+// TestEventsOfOlderReleases has events in the order in which their nodes have recorded them.
+func TestEventsOfOlderReleases(t *testing.T) {
+	recorded := []Span{
+		{ID: "1", Kind: Run, Node: "d2", Start: second(15), End: second(100), Event: 4},
+		{ID: "2", Kind: Serving, Node: "d2", Group: "a", Start: second(22), End: second(100), Other: "d1", Heard: second(18)},
+	}
+	for name, c := range map[string]struct {
+		events string // second, node, kind, since, former
+		spans  []Span
+		want   string
+	}{
+		"an outage of another owner": {
+			"20 d2 serving 18 d1, 30 d2 withdrawn, 40 d1 started 10, 42 d1 serving, 30 d1 outage, 42 d1 outage-ended 30", nil,
+			"d1 5-18, nobody 18-20, d2 20-30, nobody 30-42, d1 42",
+		},
+		"a failure that is recorded after the move": {"10 d1 withdrawn, 9 d1 outage, 11 d2 serving 0 d1", nil, "d1 5-9, nobody 9-11, d2 11"},
+		"a group that returns":                      {"10 d1 deleted, 90 d1 serving", nil, "d1 5-10, d1 90"},
+		"deleted in an outage":                      {"8 d1 outage, 10 d1 deleted, 90 d1 serving", nil, "d1 5-8, nobody 8-10, d1 90"},
+		"an absent successor":                       {"80 d1 withdrawn, 90 d2 serving 7 d1", nil, "d1 5-80, nobody 80-90, d2 90"},
+		"a removed owner":                           {"10 d1 withdrawn, 90 d1 serving 0 d3", nil, "d1 5-10, unknown 10-90, d1 90"},
+		"an upgraded successor":                     {"15 d2 started, 20 d2 serving 18 d1, 40 d1 started 10", recorded, "d1 5-18, nobody 18-22, d2 22"},
+	} {
+		r := Record{Now: second(100), Members: []Member{{Name: "d1"}, {Name: "d2"}}, Groups: []string{"a"}, Spans: c.spans}
+		for text := range strings.SplitSeq("1 d1 started, 1 d2 started, 5 d1 serving, "+c.events, ", ") {
+			var at, since int64
+			e := Event{Number: int64(len(r.Events) + 1), Groups: []string{"a"}, OneOwner: true, From: "lease ended"}
+			_, _ = fmt.Sscan(text, &at, &e.Node, &e.Kind, &since, &e.Former)
+			e.Time = second(at)
+			if since > 0 {
+				e.Since = second(since)
+			}
+			if e.Kind == "deleted" {
+				e.Kind, e.From = "withdrawn", ""
+			}
+			r.Events = append(r.Events, e)
+		}
+		var got []string
+		for _, p := range Periods(r) {
+			text := fmt.Sprint(cmp.Or(p.Node, string(p.State)), " ", p.Start.Unix()-1e9)
+			if !p.End.IsZero() {
+				text += fmt.Sprint("-", p.End.Unix()-1e9)
+			}
+			got = append(got, text)
+		}
+		if got := strings.Join(got, ", "); got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestGroupsShareAnOutage(t *testing.T) {
+	gap := func(group string, from, to int64, cause string) Period {
+		return Period{State: Nobody, Group: group, Start: second(from), End: second(to), Causes: []string{cause}}
+	}
+	var got []string
+	for _, o := range Outages([]Period{gap("b", 1, 5, "x"), gap("c", 1, 5, "y"), gap("d", 1, 9, "x"), gap("a", 2, 6, "x"), gap("e", 4, 6, "x")}) {
+		got = append(got, fmt.Sprint(o.Groups, o.End.Sub(o.Start)))
+	}
+	if got, want := strings.Join(got, ", "), "[a b] 5s, [c] 4s, [d] 8s, [e] 2s"; got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+}
+
+// BenchmarkPeriods has a full record: 1,250 failures of a program, with the marks of their events.
+func BenchmarkPeriods(b *testing.B) {
+	r := Record{Now: second(1e6), Members: []Member{{Name: "d1"}}}
+	for i := range int64(1250) {
+		r.Spans = append(r.Spans, Span{Kind: Serving, Node: "d1", Group: DefaultGroup, Start: second(10 * i), End: second(10*i + 5), Ending: Closed})
+		for _, kind := range []Kind{Unable, ToldStart, ToldEnd} {
+			r.Spans = append(r.Spans, Span{Kind: kind, Node: "d1", Group: DefaultGroup, Start: second(10*i + 5), End: second(10*i + 10), Ending: Closed})
+		}
+	}
+	for b.Loop() {
+		Periods(r)
+	}
+}
