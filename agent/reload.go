@@ -66,23 +66,12 @@ func (h reloadHost) Use(cfg configs.Config) {
 	h.balancer.checker.SetNamed(namedForChecks(cfg))
 }
 
-// reportFaults turns faults into events while someone gets the events. Otherwise an idle agent need not wake up for it.
+// reportFaults turns faults into events until ctx ends.
 func (a *Agent) reportFaults(ctx context.Context) error {
-	wanted := func() bool { cfg := a.settings.Get(); return cfg.Mail.On() || len(cfg.AllReceivers()) > 0 }
-	await := func(state bool) {
-		for changed := a.settings.Changed(); wanted() != state && ctx.Err() == nil; changed = a.settings.Changed() {
-			select {
-			case <-changed:
-			case <-ctx.Done():
-			}
-		}
+	sent := func() bool { cfg := a.settings.Get(); return cfg.Mail.On() || len(cfg.AllReceivers()) > 0 }
+	tracked := func() <-chan struct{} { return nil }
+	if a.balancer != nil {
+		tracked = a.balancer.tracker.Changed
 	}
-	for await(true); ctx.Err() == nil; await(true) {
-		reporting, stop := context.WithCancel(ctx)
-		go func() { await(false); stop() }()
-		if err := a.reporter.ReportFaults(reporting, a.events); err != nil {
-			return err
-		}
-	}
-	return nil
+	return a.reporter.ReportFaults(ctx, a.events, tracked, sent)
 }

@@ -211,7 +211,8 @@ func TestTrackedGateway(t *testing.T) {
 	events, err := l.nodes[0].events()
 	must(t, err)
 	for _, e := range events.Events {
-		if e.Time.After(since) && strings.Contains(e.Cause, "gateway") {
+		ofFault := e.Kind == "fault" || e.Kind == "fault-ended"
+		if e.Time.After(since) && !ofFault && strings.Contains(e.Cause, "gateway") {
 			l.logs()
 			t.Fatalf("the role moved because of the gateway: %+v", e)
 		}

@@ -20,6 +20,9 @@ const (
 	faultPoll   = time.Second     // faults become serious as time passes
 	faultSettle = 3 * time.Second // a failover's faults end sooner
 
+	// faultRest is the time between two looks of a node without faults, news and receivers.
+	faultRest = 10 * time.Second
+
 	// Faults that flap must not push out other events.
 	faultEvents       = 10
 	faultEventsPeriod = time.Minute
@@ -30,9 +33,12 @@ const (
 
 // ReportFaults adds an event when a fault begins to need attention, and when it ends. One node speaks for the
 // cluster: the leader about members, and the active director about services.
-func (r *Reporter) ReportFaults(ctx context.Context, log *events.Log) error {
+// tracked signals the next change of a tracked object, and sent reports whether mail or a webhook gets the events.
+func (r *Reporter) ReportFaults(ctx context.Context, log *events.Log, tracked func() <-chan struct{}, sent func() bool) error {
 	var w faultWatch
-	for notify.Sleep(ctx, quiet.UntilBeat(faultPoll)) {
+	for news := time.Now(); notify.Sleep(ctx, quiet.UntilBeat(faultPoll)); {
+		added, changed := log.Added(), tracked()
+		w.setSent(sent())
 		own, state := r.Own(), r.node.State()
 		faults := own.Faults
 		for _, m := range state.Members {
@@ -54,6 +60,17 @@ func (r *Reporter) ReportFaults(ctx context.Context, log *events.Log) error {
 		for _, e := range w.look(faults, speaks, time.Now()) {
 			log.Add(e)
 		}
+		if w.sent || len(w.told)+len(w.differs) > 0 || time.Since(news) < faultRest {
+			continue
+		}
+		select {
+		case <-ctx.Done():
+		case <-added:
+			news = time.Now()
+		case <-changed:
+			news = time.Now()
+		case <-time.After(quiet.UntilBeat(faultRest)):
+		}
 	}
 	return nil
 }
@@ -64,6 +81,16 @@ type faultWatch struct {
 	differs map[fault.Code]time.Time // since when the faults are not those in told
 	began   time.Time                // of the current period
 	events  int                      // in the current period
+	sent    bool
+}
+
+// setSent notes whether the events have a receiver. The first one gets no earlier events, so the watch starts anew: it
+// tells the present faults again, and not the end of one that the receiver never heard of.
+func (w *faultWatch) setSent(sent bool) {
+	if sent && !w.sent {
+		*w = faultWatch{}
+	}
+	w.sent = sent
 }
 
 // look returns an event for each code whose faults have other objects than were reported. It forgets the codes

@@ -42,3 +42,24 @@ func TestFaultEvents(t *testing.T) {
 		t.Errorf("a flapping fault: %v", got)
 	}
 }
+
+func TestFirstReceiverHearsOnlyOfPresentFaults(t *testing.T) {
+	var w faultWatch
+	now := time.Now()
+	settle := func(sent bool, faults ...api.Fault) (list []api.Event) {
+		for range 5 {
+			now = now.Add(faultPoll)
+			w.setSent(sent)
+			list = append(list, w.look(faults, func(fault.Code) bool { return true }, now)...)
+		}
+		return list
+	}
+	lasting, ended := api.Fault{Code: "a", Severity: api.Attention}, api.Fault{Code: "b", Severity: api.Attention}
+	settle(false, lasting, ended)
+	if got := settle(true, lasting); len(got) != 1 || got[0].Kind != "fault" {
+		t.Errorf("with the first receiver: %+v", got)
+	}
+	if got := settle(false); len(got) != 1 || got[0].Kind != "fault-ended" {
+		t.Errorf("after the last receiver: %+v", got)
+	}
+}
