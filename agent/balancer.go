@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/netip"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -20,12 +22,14 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/newvips"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/rivals"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/roleevents"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/staleconns"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/traffic"
+	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
@@ -53,6 +57,7 @@ type balancer struct {
 	hooks       *hooks.Hooks
 	sweeper     *staleconns.Sweeper
 	others      *firewall.Watcher
+	ports       *firewall.Ports
 	tenure      *roleevents.Watcher
 	checker     *servers.Checker
 	connections *connsync.Sync
@@ -111,6 +116,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Table: func() ipvs.Table { return r.State().Table() }, Restored: func() reconcile.Restored { return b.loop.Status().Restored },
 		VIPs: func() []vip.Address { return cmp.Or(current.Get().VIPs, &ingress.Placement{}).Addresses }, Logger: log.With("part", "firewall"),
 	})
+	b.ports = b.others.Ports(settings.Get, func() []netip.Addr { return otherMembers(node.State()) }, b.tracker.Listeners)
 	b.strays = resetguard.New(resetguard.Config{
 		Table:   func() (ipvs.Table, bool) { known := current.Get().CaughtUp; return r.State().Table(), known },
 		Changed: r.Changed, Logger: log.With("part", "anycast"),
@@ -139,6 +145,26 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Counter: counter, OnHost: k.onHost(), Faults: b.director.Faults, Groups: b.director.Groups, Timeouts: k.ipvs.Timeouts,
 	})
 	return b, nil
+}
+
+func otherMembers(state cluster.State) (list []netip.Addr) {
+	for _, m := range state.Members {
+		if at, err := netip.ParseAddrPort(m.Address); err == nil && !m.Local && m.Waiting == "" {
+			list = append(list, at.Addr())
+		}
+	}
+	return list
+}
+
+// closedPorts returns the notes about this host's firewall. They are not among the director's faults, which an idle
+// agent reads too.
+func (b *balancer) closedPorts() (list []api.Fault) {
+	if b.kernel.onHost() {
+		for _, f := range b.ports.Notes() {
+			list = append(list, reply.Lasting(f, time.Now(), false))
+		}
+	}
+	return list
 }
 
 // start starts the parts of the director in group. Those that manage the kernel and the VIPs run

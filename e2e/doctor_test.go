@@ -169,7 +169,7 @@ func TestDoctorBeforeTheFirstStart(t *testing.T) {
 	mend := d2.block("udp dport 7400 drop; iifname eth0 tcp dport 7401 reject with tcp reset")
 	both(1,
 		[]string{"to d2*7400/udp are dropped", "to d2*7401/tcp are refused", "!from d2", "!firewall: "},
-		[]string{"from d1*7400/udp are dropped", "!to d1", "firewall*udp://10.9.0.12:7400*table inet wall*nft insert rule"})
+		[]string{"from d1*7400/udp are dropped", "!to d1", "firewall*from 10.9.0.11*7400/udp*table inet wall*nft insert rule"})
 	mend()
 
 	d2.leavePair(secret + ", allow_two_voters: true, profile: wan")
@@ -290,7 +290,7 @@ func TestDoctorInACluster(t *testing.T) {
 	leader.awaitDiagnosis("to "+standby.name+"*7400/udp, 7401/udp are dropped", "!from "+standby.name)
 	mend()
 	mend = standby.block("tcp dport 7400 tcp flags syn drop")
-	standby.awaitDiagnosis("from "+leader.name+"*7400/tcp are dropped", "!to "+leader.name, "firewall*tcp://*:7400")
+	standby.awaitDiagnosis("from "+leader.name+"*7400/tcp are dropped", "!to "+leader.name, "firewall*the cluster's port 7400/tcp")
 	mend()
 }
 

@@ -30,6 +30,7 @@ type Identity struct {
 // An Exporter writes the metrics of one node. It is safe for concurrent use.
 type Exporter struct {
 	sample   func() Sample
+	node     string
 	labels   string // of each series
 	registry *prometheus.Registry
 }
@@ -37,7 +38,7 @@ type Exporter struct {
 // New returns an Exporter for the series of recorder and for the current state of the node. sample returns this
 // state. It is called several times for each request.
 func New(id Identity, recorder *Recorder, sample func() Sample) *Exporter {
-	e := &Exporter{sample: sample, registry: prometheus.NewRegistry()}
+	e := &Exporter{sample: sample, node: id.Node, registry: prometheus.NewRegistry()}
 	e.labels = `cluster="` + escape(id.Cluster) + `",node="` + escape(id.Node) + `"`
 	node, recorded := collector{sample, ofNode()}, recorder.ofNode()
 	if id.Role == api.RoleDirector {
@@ -68,7 +69,7 @@ func (e *Exporter) Write(w io.Writer, q api.MetricsQuery) error {
 				return err
 			}
 		}
-		writeJudgement(out, e.labels, q.Status)
+		writeJudgement(out, e.labels, e.node, q.Status)
 	}
 	s := e.sample()
 	if s.Director == nil {

@@ -3,12 +3,14 @@ package metrics
 import (
 	"bufio"
 	"fmt"
+	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 )
 
 // writeJudgement writes how the cluster is doing, as this node sees it. labels are those of the node.
-func writeJudgement(out *bufio.Writer, labels string, s *api.Status) {
+func writeJudgement(out *bufio.Writer, labels, node string, s *api.Status) {
 	if s == nil || s.Judgement == nil {
 		return
 	}
@@ -30,6 +32,10 @@ func writeJudgement(out *bufio.Writer, labels string, s *api.Status) {
 	family("condition", "1 if this condition of a healthy cluster is met or excused, as this node sees it.")
 	for _, c := range [][2]string{{"one_owner", j.OneOwner}, {"working", j.Working}, {"current_table", j.CurrentTable}, {"standby", j.Standby}} {
 		series("condition", "condition", c[0], c[1] == api.ConditionMet || c[1] == api.ConditionExcused)
+	}
+	family("firewall_closed", "1 if ipvs-ha status has the note with this code about this node's firewall.")
+	for _, code := range []string{string(fault.ClusterPortsClosed), string(fault.VIPPortsClosed)} {
+		series("firewall_closed", "code", code, slices.ContainsFunc(s.Faults, func(f api.Fault) bool { return f.Code == code && slices.Contains(f.Nodes, node) }))
 	}
 	if outage := s.Outage(); outage != nil {
 		family("outage", "1 during an outage, with the code of the fault that causes it. Missing otherwise.")

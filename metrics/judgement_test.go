@@ -12,7 +12,11 @@ import (
 )
 
 var outage = api.Status{
-	Faults: []api.Fault{{Code: "tracked", Severity: api.Outage}},
+	Faults: []api.Fault{
+		{Code: "tracked", Severity: api.Outage},
+		{Code: "vip-ports-closed", Severity: api.Note, Nodes: []string{"other", identity.Node}},
+		{Code: "cluster-ports-closed", Severity: api.Note, Nodes: []string{"other"}},
+	},
 	Judgement: &api.Judgement{
 		State: api.JudgedOutage, OneOwner: api.ConditionMet, Working: api.ConditionUnmet, CurrentTable: api.ConditionExcused, Standby: api.ConditionUnmet,
 	},
@@ -37,6 +41,7 @@ func TestJudgement(t *testing.T) {
 	want := map[string]float64{
 		"ipvs_ha_status ok": 0, "ipvs_ha_status attention": 0, "ipvs_ha_status outage": 1, "ipvs_ha_outage tracked": 1,
 		"ipvs_ha_condition one_owner": 1, "ipvs_ha_condition working": 0, "ipvs_ha_condition current_table": 1, "ipvs_ha_condition standby": 0,
+		"ipvs_ha_firewall_closed vip-ports-closed": 1, "ipvs_ha_firewall_closed cluster-ports-closed": 0,
 	}
 	if diff := cmp.Diff(want, judged(t, outage)); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)

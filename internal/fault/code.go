@@ -78,6 +78,8 @@ const (
 	Hook               Code = "hook"                 // a hook has failed, lags or matches nothing
 	Notify             Code = "notify"               // a mail server or a webhook does not take this node's events
 	Firewall           Code = "firewall"             // this host's firewall drops packets that a service needs
+	ClusterPortsClosed Code = "cluster-ports-closed" // a director's firewall drops a member's new connections
+	VIPPortsClosed     Code = "vip-ports-closed"     // a director's firewall keeps a VIP's clients from the tracked program
 	KubeProxy          Code = "kube-proxy"           // kube-proxy deletes the table's services from the kernel
 	ServicesDeleted    Code = "services-deleted"     // another program has deleted services lately, and the agent has restored them
 )

@@ -172,6 +172,8 @@ var rules = map[Code]Rule{
 	Hook:               {Severity: Attention},
 	Notify:             {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: "repair the server, or correct mail or notify in the configuration"},
 	Firewall:           {Severity: Attention, Hinders: true},
+	ClusterPortsClosed: {Severity: Note},
+	VIPPortsClosed:     {Severity: Note},
 	KubeProxy:          {Severity: Attention, Hinders: true, Scope: OfServices},
 	ServicesDeleted:    {Severity: Note, Scope: OfServices},
 

@@ -198,6 +198,13 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}: {{ $labels.node }} has {{ $value }} faults that need attention"
           description: "ipvs-ha status lists them with their remedies."
+      - alert: IpvsHaFirewallClosed
+        expr: ipvs_ha_firewall_closed == 1
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.cluster }}: the firewall of {{ $labels.node }} has the fault {{ $labels.code }}"
+          description: "Clients or members cannot connect to it, at the latest after a failover or a restart. ipvs-ha status names the ports and the remedy."
       - alert: IpvsHaManyElections
         # A node exports 0 until it has joined.
         expr: max by (cluster) (max_over_time(ipvs_ha_term[30m])) - min by (cluster) (min_over_time((ipvs_ha_term > 0)[30m:1m])) > 3

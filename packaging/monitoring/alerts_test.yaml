@@ -447,6 +447,22 @@ tests:
               description: "Clients may reach the wrong host. ipvs-ha status has the address and the MAC address of that host."
       - {eval_time: 4m, alertname: IpvsHaVIPContested}
 
+  - name: one firewall stays closed, and another only for a moment
+    interval: 1m
+    input_series:
+      - {series: 'ipvs_ha_firewall_closed{cluster="lb",node="d1",code="cluster-ports-closed"}', values: '0 1 0 0 0 0 1 0'}
+      - {series: 'ipvs_ha_firewall_closed{cluster="lb",node="d2",code="vip-ports-closed"}', values: '0 1 1 1 1 1 1 0'}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: IpvsHaFirewallClosed}
+      - eval_time: 6m
+        alertname: IpvsHaFirewallClosed
+        exp_alerts:
+          - exp_labels: {cluster: lb, node: d2, code: vip-ports-closed, severity: page}
+            exp_annotations:
+              summary: "lb: the firewall of d2 has the fault vip-ports-closed"
+              description: "Clients or members cannot connect to it, at the latest after a failover or a restart. ipvs-ha status names the ports and the remedy."
+      - {eval_time: 7m, alertname: IpvsHaFirewallClosed}
+
   - name: a drained director starts once, and then stays off
     interval: 1m
     input_series:

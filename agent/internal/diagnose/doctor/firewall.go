@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -39,12 +40,14 @@ func (e *exam) firewall(open bool) (l findings) {
 		VIPs:  func() []vip.Address { return ingress.NewLayer2(e.cfg.VIP, nil, nil, nil).Place(table, nil).Addresses },
 	})
 	defer rules.Close()
+	var members []netip.Addr
 	for _, m := range e.peers {
-		for _, port := range []int{e.cfg.Cluster.Port, e.cfg.Cluster.GossipPort} {
-			for _, protocol := range []ipvs.Protocol{ipvs.TCP, ipvs.UDP} {
-				key := ipvs.ServiceAt(protocol, netip.AddrPortFrom(e.cfg.Cluster.Address, uint16(port)))
-				l.addRules(rules.ExamineProgram(m.address.Addr(), key), open)
-			}
+		members = append(members, m.address.Addr())
+	}
+	l.addRules(rules.ExamineCluster(e.cfg.Cluster, members), open)
+	for _, f := range cmp.Or(e.own(), &api.NodeStatus{}).Faults {
+		if f.Code == string(fault.VIPPortsClosed) { // only the agent knows the tracked programs
+			l = append(l, f)
 		}
 	}
 	faults, err := rules.Look()

@@ -41,6 +41,7 @@ type Finding struct {
 	Cause   Cause
 	Message string
 	Remedy  string
+	place   ruleset.Place
 }
 
 // A filter is what decides about packets on this director. Its methods do no I/O, except through route.
@@ -223,7 +224,7 @@ func (h *filter) examinePort(name, key ipvs.ServiceKey, s *ipvs.Service, client 
 // describe words a judgement.
 func (h *filter) describe(kind Kind, key ipvs.ServiceKey, server netip.AddrPort, p ruleset.Packet, j ruleset.Judgement) Finding {
 	owner := ownerOf(j.Place, kind)
-	f := Finding{Kind: kind, Server: server, Remedy: remedy(owner, kind, key, p, j.Place)}
+	f := Finding{Kind: kind, Server: server, Remedy: remedy(owner, kind, key, p, j.Place), place: j.Place}
 	name := key.String()
 	if key.IsList() {
 		name += fmt.Sprintf(" on port %d/%s", either(kind == Replies, p.FromPort, p.ToPort), ipvs.Protocol(p.Protocol))

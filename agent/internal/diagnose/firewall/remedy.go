@@ -2,6 +2,7 @@ package firewall
 
 import (
 	"fmt"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -46,6 +47,7 @@ type selector struct {
 	port, last        uint16 // port 0: all; last 0: only that port
 	reply, ipv6       bool
 	afterSYN          bool
+	from              string // empty: all clients
 }
 
 func either[T any](first bool, a, b T) T {
@@ -62,6 +64,9 @@ func (s selector) ports(sign string) string {
 
 func (s selector) nft() string {
 	text := fmt.Sprintf("%s %s %s", either(s.ipv6, "ip6", "ip"), either(s.reply, "saddr", "daddr"), s.address)
+	if s.from != "" {
+		text += fmt.Sprintf(" %s saddr %s", either(s.ipv6, "ip6", "ip"), s.from)
+	}
 	if s.port != 0 {
 		text += fmt.Sprintf(" %s %s %s", s.protocol, either(s.reply, "sport", "dport"), s.ports("-"))
 	} else if s.protocol != "" {
@@ -71,12 +76,12 @@ func (s selector) nft() string {
 }
 
 func (s selector) iptables() string {
-	text := either(s.reply, "-s ", "-d ") + s.address + either(s.protocol != "", " -p "+s.protocol, "")
+	text := either(s.from != "", "-s "+s.from+" ", "") + either(s.reply, "-s ", "-d ") + s.address + either(s.protocol != "", " -p "+s.protocol, "")
 	return text + either(s.port != 0, fmt.Sprintf(" --%s %s", either(s.reply, "sport", "dport"), s.ports(":")), "")
 }
 
 func (s selector) ufw() string {
-	text := either(s.protocol != "", "proto "+s.protocol+" ", "") + either(s.reply, "from ", "to ") + s.address
+	text := either(s.protocol != "", "proto "+s.protocol+" ", "") + either(s.from != "", "from "+s.from+" ", "") + either(s.reply, "from ", "to ") + s.address
 	return text + either(s.port != 0, " port "+s.ports(":"), "")
 }
 
@@ -99,25 +104,73 @@ func remedy(o owner, kind Kind, key ipvs.ServiceKey, p ruleset.Packet, at rulese
 	} else {
 		s.protocol = ipvs.Protocol(p.Protocol).String()
 	}
-	command := either(s.ipv6, "ip6tables", "iptables")
+	advice, command := s.pass(o, at)
+	return advice + command
+}
+
+// pass returns the two parts of a remedy for these packets.
+func (s selector) pass(o owner, at ruleset.Place) (advice, command string) {
+	command = either(s.ipv6, "ip6tables", "iptables")
 	accept := s.iptables() + either(s.afterSYN, " --tcp-flags SYN NONE", "") + " -j ACCEPT"
 	const keep = "add to the saved rules, and run: "
 	switch {
 	case o == firewalld:
-		return s.firewalld(at)
+		return s.firewalld(at), ""
 	case o == kube: // it puts its rules first when it starts, so no accept would last
-		return keep + command + " -t raw -I PREROUTING " + s.iptables() + untrackReplies
+		return keep, command + " -t raw -I PREROUTING " + s.iptables() + untrackReplies
 	case o == docker:
-		return fmt.Sprintf(keep+"%s -I DOCKER-USER %s", command, accept)
+		return keep, fmt.Sprintf("%s -I DOCKER-USER %s", command, accept)
 	case o == ufw && (s.afterSYN || s.protocol == "sctp"):
 		six := either(s.ipv6, "6", "")
-		return fmt.Sprintf("make this the first rule in /etc/ufw/before%s.rules, and run ufw reload: -A ufw%s-before-%s %s", six, six, either(s.reply, "forward", "input"), accept)
+		return fmt.Sprintf("make this the first rule in /etc/ufw/before%s.rules, and run ufw reload: -A ufw%s-before-%s %s", six, six, either(s.reply, "forward", "input"), accept), ""
 	case o == ufw:
-		return "run: ufw " + either(s.reply, "route ", "") + "prepend allow " + s.ufw()
+		return "run: ", "ufw " + either(s.reply, "route ", "") + "prepend allow " + s.ufw()
 	case o == iptables:
-		return fmt.Sprintf(keep+"%s %s-I %s %s", command, either(at.Table == "filter", "", "-t "+at.Table+" "), at.Base, accept)
+		return keep, fmt.Sprintf("%s %s-I %s %s", command, either(at.Table == "filter", "", "-t "+at.Table+" "), at.Base, accept)
 	}
-	return fmt.Sprintf(keep+"nft insert rule %s %s %s %s accept", at.Family, word(at.Table), word(at.Base), s.nft())
+	return keep, fmt.Sprintf("nft insert rule %s %s %s %s accept", at.Family, word(at.Table), word(at.Base), s.nft())
+}
+
+// A hole is what a place must let pass to a program.
+type hole struct {
+	selector
+	at ruleset.Place
+}
+
+// widen adds a port for a client, of which the zero value stands for all. Adjacent ports share a hole.
+func widen(holes []hole, client netip.Addr, key ipvs.ServiceKey, at ruleset.Place) []hole {
+	s := selector{address: key.Addr.String(), protocol: key.Protocol.String(), port: key.Port, ipv6: key.Addr.Is6(), from: either(client.IsValid(), client.String(), "")}
+	below := s
+	below.port--
+	if i := slices.Index(holes, hole{below, at}); i >= 0 {
+		holes[i].last = key.Port
+		return holes
+	}
+	return append(holes, hole{s, at})
+}
+
+// admit says how to make the holes. It does not reload firewalld, which would close all ports that are not permanent.
+func admit(holes []hole) string {
+	var steps []string
+	var given string
+	for _, h := range holes {
+		o := ownerOf(h.at, Opening)
+		advice, command := h.pass(o, h.at)
+		if o == firewalld && !denies(h.at) {
+			rich := fmt.Sprintf("--add-rich-rule 'rule family=%s source address=%s port port=%s protocol=%s accept'", either(h.ipv6, "ipv6", "ipv4"), h.from, h.ports("-"), h.protocol)
+			option := either(h.from != "", rich, "--add-port "+h.ports("-")+"/"+h.protocol)
+			advice, command = "run: ", "for p in '' --permanent; do firewall-cmd $p "+zoneOption(h.at)+option+"; done"
+		}
+		if step := either(advice == given, "", advice) + command; step != "" {
+			steps, given = append(steps, step), advice
+		}
+	}
+	return strings.Join(steps, "; ")
+}
+
+// denies reports whether firewalld gets to a place before it looks at the open ports.
+func denies(at ruleset.Place) bool {
+	return strings.HasSuffix(at.Chain, "_deny") || strings.HasSuffix(at.Chain, "_pre") || strings.HasPrefix(at.Chain, "filter_IN_policy_")
 }
 
 // firewalld drops invalid packets before it looks at any setting, so only notrack gets them through.
@@ -127,7 +180,7 @@ func (s selector) firewalld(at ruleset.Place) string {
 	notrack := fmt.Sprintf("--direct --add-rule %s raw PREROUTING 0 %s", family, s.iptables())
 	var steps []string
 	switch {
-	case strings.HasSuffix(at.Chain, "_deny") || strings.HasSuffix(at.Chain, "_pre") || strings.HasPrefix(at.Chain, "filter_IN_policy_"):
+	case denies(at):
 		return "remove the rich rule or the policy that does so; see: firewall-cmd --list-all-zones; firewall-cmd --list-all-policies"
 	case s.afterSYN:
 		steps = []string{notrack + " -j CT --notrack"}

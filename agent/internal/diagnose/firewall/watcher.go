@@ -195,11 +195,7 @@ func (w *Watcher) look(last survey) (survey, error) {
 		if h.work > maxWork {
 			break
 		}
-		links := outer
-		if link := own(service.Key.Addr); outer != nil && link.Name != "" {
-			links = ahead(link, outer) // the remedy is for the first
-		}
-		for _, f := range h.examine(service.Key, service.Key, service, netip.Addr{}, links) {
+		for _, f := range h.examine(service.Key, service.Key, service, netip.Addr{}, entrances(own(service.Key.Addr), outer)) {
 			if f.Cause == Drops && s.faults[f.Kind].Code == "" {
 				s.faults[f.Kind] = fault.Fault{Code: fault.Firewall, Message: f.Message, Remedy: f.Remedy}
 			} else if f.Cause == Drops {
@@ -212,6 +208,14 @@ func (w *Watcher) look(last survey) (survey, error) {
 	}
 	s.filter = h
 	return s, nil
+}
+
+// entrances returns the interfaces through which a VIP's clients may come. Its own is first, and so gets the remedy.
+func entrances(own ruleset.Link, outer []ruleset.Link) []ruleset.Link {
+	if outer == nil || own.Name == "" {
+		return outer
+	}
+	return ahead(own, outer)
 }
 
 // ahead returns links with first at the start.

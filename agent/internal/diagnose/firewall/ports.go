@@ -1,0 +1,93 @@
+package firewall
+
+import (
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/track"
+)
+
+const (
+	notesAge   = time.Second            // at least
+	notesShare = 20                     // their age, as a multiple of the look's duration
+	secondLook = 150 * time.Millisecond // after the first
+	patience   = 300 * time.Millisecond // status takes a slow member for unreachable
+
+	// reloadTable drops all new connections while firewalld reloads.
+	reloadTable = "firewalld_policy_drop"
+)
+
+// Ports judges the ports of the cluster and of the tracked programs. It looks only when it is asked, so that an idle
+// agent pays nothing. It is safe for concurrent use.
+type Ports struct {
+	look func(before []fault.Fault) ([]fault.Fault, error)
+
+	mu      sync.Mutex
+	notes   []fault.Fault
+	expires time.Time
+	looked  chan struct{} // nil: no look runs
+}
+
+// Ports returns the judge of this director's ports.
+func (w *Watcher) Ports(settings func() *configs.Config, members func() []netip.Addr, listeners func() []track.Listener) *Ports {
+	return &Ports{look: func(before []fault.Fault) (notes []fault.Fault, err error) {
+		h, err := w.read()
+		switch {
+		case err != nil || h.rules.Empty():
+			return nil, err
+		case h.rules.HasTable(reloadTable):
+			return before, nil
+		}
+		cfg := settings()
+		if len(cfg.Track) > 0 {
+			sockets, _ := host.Listening() // without them, no port is known
+			notes = w.closedVIPs(h, programs{cfg, listeners(), sockets})
+		}
+		for _, f := range w.ExamineCluster(cfg.Cluster, members()) {
+			if f.Cause == Drops {
+				notes = append(notes, fault.Fault{Code: fault.ClusterPortsClosed, Message: f.Message, Remedy: f.Remedy})
+			}
+		}
+		return notes, nil
+	}}
+}
+
+// Notes returns the notes about closed ports: those of the last look, if a new one takes too long.
+func (p *Ports) Notes() []fault.Fault {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.looked == nil && time.Now().After(p.expires) {
+		p.looked = make(chan struct{})
+		go p.renew(p.notes)
+	}
+	if looked := p.looked; looked != nil {
+		p.mu.Unlock()
+		select {
+		case <-looked:
+		case <-time.After(patience):
+		}
+		p.mu.Lock()
+	}
+	return p.notes
+}
+
+// renew looks twice before it adds a note, because one look may fall into a reload of the firewall.
+func (p *Ports) renew(before []fault.Fault) {
+	start := time.Now()
+	notes, err := p.look(before)
+	age := min(max(notesAge, notesShare*time.Since(start)), refresh)
+	if slices.ContainsFunc(notes, func(f fault.Fault) bool { return !slices.Contains(before, f) }) {
+		time.Sleep(secondLook)
+		notes, err = p.look(before)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	close(p.looked)
+	p.notes, p.looked = notes, nil
+	p.expires = time.Now().Add(either(err == nil, age, maxPause)) // each failed attempt may run modprobe
+}

@@ -1,0 +1,123 @@
+package firewall
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/firewall/ruleset"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/track"
+)
+
+const sshPort = 22
+
+// programs is what is known of the programs on this host.
+type programs struct {
+	cfg       *configs.Config
+	listeners []track.Listener // of the tracked processes and units
+	sockets   []host.Socket    // of all programs
+}
+
+// reaches reports whether s gets the packets to a local address.
+func reaches(a netip.Addr, s host.Socket) bool {
+	bound := s.Local.Addr()
+	return bound == a || bound.IsUnspecified() && (bound.Is4() == a.Is4() || s.DualStack)
+}
+
+// ports returns the ports of a VIP on which the tracked programs listen, and others that may be meant for its clients.
+func (p programs) ports(vip netip.Addr, group string, n *network) (tracked, possible []ipvs.ServiceKey) {
+	counts := func(groups ipvs.GroupNames) bool { return groups.IsZero() || groups.Has(group) }
+	key := func(udp bool, at netip.AddrPort) ipvs.ServiceKey {
+		return ipvs.ServiceAt(either(udp, ipvs.UDP, ipvs.TCP), netip.AddrPortFrom(vip, at.Port()))
+	}
+	for _, l := range p.listeners {
+		if counts(l.Groups) && reaches(vip, host.Socket{Local: l.Address}) {
+			tracked = append(tracked, key(l.UDP, l.Address))
+		}
+	}
+	// A check may ask a port for statistics, so the other sockets of that cgroup are possible. Beside a program
+	// with unknown sockets, all are.
+	checked, unknown := map[uint64]bool{}, false
+	for _, o := range p.cfg.Track {
+		switch name := cmp.Or(o.Process, o.Unit); {
+		case o.Invert || !counts(o.Groups):
+		case name != "" || o.Check.Exec != nil:
+			unknown = unknown || !slices.ContainsFunc(p.listeners, func(l track.Listener) bool { return l.Program == name })
+		case o.Address.Port() != 0:
+			_, local := n.route(o.Address.Addr())
+			for _, s := range p.sockets {
+				asked := local && s.Protocol == unix.IPPROTO_TCP && s.Local.Port() == o.Address.Port()
+				if asked && reaches(vip, s) {
+					tracked = append(tracked, key(false, s.Local))
+				}
+				checked[s.Cgroup] = checked[s.Cgroup] || asked
+			}
+		}
+	}
+	hosts := []uint16{sshPort, uint16(p.cfg.Cluster.Port), uint16(p.cfg.Cluster.GossipPort), p.cfg.API.Listen.Port(), p.cfg.API.Metrics.Port()}
+	for _, s := range p.sockets {
+		related := (unknown || checked[s.Cgroup]) && !slices.Contains(hosts, s.Local.Port())
+		if s.Local.Addr() == vip || related && reaches(vip, s) {
+			possible = append(possible, key(s.Protocol == unix.IPPROTO_UDP, s.Local))
+		}
+	}
+	slices.SortFunc(tracked, func(a, b ipvs.ServiceKey) int {
+		return cmp.Or(cmp.Compare(a.Port, b.Port), cmp.Compare(a.Protocol, b.Protocol))
+	})
+	return slices.Compact(tracked), possible
+}
+
+// closedVIPs returns a note about the VIPs without a service on which no client reaches any port of a tracked program.
+// One closed port is no fault, because nothing tells it from a port that is not meant for clients.
+func (w *Watcher) closedVIPs(h *filter, p programs) []fault.Fault {
+	table, n := w.cfg.Table(), h.complete()
+	outer, own := n.outer(), w.vipLinks()
+	balanced := map[netip.Addr]bool{}
+	for s := range table.Services() {
+		balanced[s.Key.Addr] = true
+	}
+	var notes []fault.Fault
+	for _, v := range table.AllVIPs() {
+		vip := v.Prefix.Addr()
+		if balanced[vip] || balanced[netip.Addr{}] || h.work > maxWork { // a service for a mark may have any address
+			continue
+		}
+		judge := func(key ipvs.ServiceKey) ruleset.Judgement {
+			return h.judge(ruleset.Packet{
+				Way: ruleset.ToProgram, IPv6: vip.Is6(), Protocol: uint8(key.Protocol), To: vip, ToPort: key.Port, Flags: ruleset.SYN, State: ruleset.New,
+			}, entrances(own(vip), outer))
+		}
+		open := func(key ipvs.ServiceKey) bool { // or a rule may redirect another port to it
+			return judge(key).Fate != ruleset.Dropped || judge(ipvs.ServiceKey{Protocol: key.Protocol}).Fate == ruleset.Diverted
+		}
+		tracked, possible := p.ports(vip, cmp.Or(table.GroupOf(vip), &ipvs.Group{Name: api.DefaultGroup}).Name, n)
+		if len(tracked) == 0 || slices.ContainsFunc(slices.Concat(tracked, possible), open) {
+			continue
+		}
+		var holes []hole
+		for _, key := range tracked {
+			if key.Port == tracked[0].Port { // a higher one may be for administrators
+				holes = widen(holes, netip.Addr{}, key, judge(key).Place)
+			}
+		}
+		at, ports := holes[0].at, portsText(shorten.Names(tracked, len(tracked), portName))
+		notes = append(notes, fault.Fault{
+			Code: fault.VIPPortsClosed, Subject: fault.Subject{Address: vip},
+			Message: fmt.Sprintf("%s drops new connections to the tracked program's %s on the VIP %s (%s)", ownerOf(at, Opening), ports, vip, at),
+			Remedy:  fmt.Sprintf("open each port that clients need; for port %d, %s", tracked[0].Port, admit(holes)),
+		})
+	}
+	if len(notes) > 1 {
+		notes[0].Message += fmt.Sprintf(", and %d more like it", len(notes)-1)
+	}
+	return notes[:min(len(notes), 1)]
+}
