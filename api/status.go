@@ -100,16 +100,16 @@ func (s Status) Headline() string {
 	}
 	switch j := s.Judgement; {
 	case j == nil || j.Title == "":
-		return s.Cluster + ": " + s.whoServes()
+		return s.Cluster + ": " + s.WhoServes()
 	case j.Service == ServiceNone, j.Service == ServicePartial && j.State != JudgedOK: // the clients come first
-		return s.Cluster + ": " + j.Title + "; " + s.whoServes()
+		return s.Cluster + ": " + j.Title + "; " + s.WhoServes()
 	default:
-		return s.Cluster + ": " + s.whoServes() + "; " + j.Title
+		return s.Cluster + ": " + s.WhoServes() + "; " + j.Title
 	}
 }
 
-// whoServes describes the active director, and those that serve groups.
-func (s Status) whoServes() string {
+// WhoServes describes the active director, and those that serve groups. It ignores the faults.
+func (s Status) WhoServes() string {
 	groups := s.groupsHeadline()
 	switch {
 	case groups == "":

@@ -21,7 +21,7 @@ func TestOptionalCheck(t *testing.T) {
 	c.awaitLeader()
 	d1.awaitAnswer(0, "", "apply", "-f", c.tableFile())
 	d1.awaitAnswer(0, "", "prefer", "d1", "100")
-	d2.awaitAnswer(0, "lb: d1 ", "status")
+	d2.awaitAnswer(0, "\nd1 has been serving", "status")
 	p := c.newProbe("10.9.0.100")
 
 	for _, n := range c.nodes { // also on the owner, which fails the new check
@@ -42,7 +42,7 @@ func TestOptionalCheck(t *testing.T) {
 	if out, err := exec.Command(d2.binary(), "turn", "--wait", "1m", "--config", d2.dir+".yaml", "--", "true").CombinedOutput(); err != nil {
 		t.Fatalf("turn: %v: %s", err, out)
 	}
-	d1.awaitAnswer(0, "lb: d2 ", "status")
+	d1.awaitAnswer(0, "\nd2 has been serving", "status")
 	d2.kill(syscall.SIGKILL)
 	p.awaitSeen(d1)
 }

@@ -59,7 +59,7 @@ func TestPairStatusOfALoneDirector(t *testing.T) {
 
 	a.kill(syscall.SIGKILL)
 	alone := fmt.Sprintf("%s serves alone: %s does not answer on any path", b.name, a.name)
-	b.awaitStatus("lb: " + alone)
+	b.awaitStatus("\n" + alone)
 	b.awaitEvent(b.name, "active", "stopped answering")
 	b.awaitEvent(b.name, "alone", alone)
 	b.awaitHooked("standby active")
@@ -96,8 +96,8 @@ func TestPairStatusBehindAFirewall(t *testing.T) {
 
 	p.firewall()
 	alone := fmt.Sprintf("%s serves alone: %s is heard, but the two cannot connect on the cluster port", a.name, b.name)
-	a.awaitStatus("lb: " + alone)
-	b.awaitStatus("lb: " + alone)
+	a.awaitStatus("\n" + alone)
+	b.awaitStatus("\n" + alone)
 	b.awaitStatus("heartbeat path cluster port: ")
 	b.awaitStatus("pass in neither direction")
 	b.says(1, "so ask there", "health")

@@ -65,7 +65,7 @@ func TestTrackedPrimary(t *testing.T) {
 	d1.kill(syscall.SIGTERM)
 	d3.awaitAnswer(0, "no reachable director is the primary", "status")
 	d1.start()
-	d3.awaitAnswer(0, "lb: d1 ", "status")
+	d3.awaitAnswer(0, "\nd1 has been serving", "status")
 	p.never(began, d2, d3)
 
 	d2.mark("primary", true)
@@ -79,7 +79,7 @@ func TestTrackedPrimary(t *testing.T) {
 		return unless(!strings.Contains(out, "10.9.0.100"), "%s", out)
 	})
 	d2.mark("primary", true)
-	d3.awaitAnswer(0, "lb: d2 ", "status")
+	d3.awaitAnswer(0, "\nd2 has been serving", "status")
 	p.never(began, d3)
 	p.check("switchovers")
 	told, err := d3.events()
@@ -156,10 +156,10 @@ func TestTrackedBesideASharedFault(t *testing.T) {
 	c.awaitLeader()
 	d3.awaitAnswer(0, "", "apply", "-f", c.tableFile())
 	d3.awaitAnswer(0, "", "prefer", "d3", "100")
-	d3.awaitAnswer(0, "lb: d1 ", "status")
+	d3.awaitAnswer(0, "\nd1 has been serving", "status")
 	d2.mark("works", true)
 	d1.mark("works", false)
-	d3.awaitAnswer(0, "lb: d2 ", "status")
+	d3.awaitAnswer(0, "\nd2 has been serving", "status")
 }
 
 // TestWriterStaysWithItsPrimary: neither a change of the table nor a former primary that returns takes the writer's address.

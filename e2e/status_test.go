@@ -29,9 +29,10 @@ func TestStatusSaysWhoServes(t *testing.T) {
 	}
 	l.startAll()
 	asked := l.awaitLeader()
-	asked.awaitStatus("lb: nothing to serve: the table is empty; ")
+	asked.awaitStatus("\nnothing to serve: the table is empty; ")
 	asked.haInput(l.vipTable(), "apply", "--force", "-f", "-")
-	asked.awaitStatus("lb: NOBODY SERVES: d1, d2, d3: vip 10.9.0.100/32@eth0")
+	asked.awaitStatus("lb: NOBODY SERVES; ")
+	asked.awaitStatus("\nd1, d2, d3: vip 10.9.0.100/32@eth0")
 	l.await("status --check that says the same", func() error { // directors notice such a fault at different times
 		out, code := asked.ha("status", "--check")
 		return unless(code == 1 && strings.HasPrefix(out, "lb: NOBODY SERVES: d1, d2, d3: vip "), "exit %d, %s", code, out)
@@ -49,5 +50,5 @@ func TestStatusSaysWhoServes(t *testing.T) {
 	for _, n := range l.others(asked) {
 		n.kill(syscall.SIGKILL)
 	}
-	asked.awaitStatus("lb: NOBODY SERVES as far as this node can see: ")
+	asked.awaitStatus("lb: NOBODY SERVES as far as this node can see; ")
 }

@@ -30,6 +30,13 @@ func testJudgement(t *testing.T, browser *chromium) {
 	p.shows("#reason", "d1 has the VIP, but no process haproxy runs; start it")
 	p.shows("#nodes [data-key=d1]", "no process haproxy runs")
 	p.await(green, "0")
+	c.change(func() {
+		for i := range c.status.Nodes {
+			c.status.Nodes[i].Track = []api.Tracked{{Kind: "exec", Name: "check", State: api.TrackedFailing}}
+		}
+	})
+	p.shows("#serving.outage", "A check fails on every director")
+	p.shows("#vips .bad", "check fails")
 
 	judge(api.Judgement{State: api.JudgedOutage, Service: api.ServicePartial, Title: "Two owners", Cause: "d1 and d2 accept packets"},
 		api.Fault{Code: "two-owners", Severity: api.Outage, Nodes: []string{"d1", "d2"}, Impact: "TWO OWNERS"})

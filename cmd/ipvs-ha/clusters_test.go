@@ -107,9 +107,10 @@ func TestLogin(t *testing.T) {
 func TestTokens(t *testing.T) {
 	t.Setenv("TZ", "UTC")
 	c := newCLI(t)
-	created := time.Unix(1e9, 0).Local().Format(time.DateTime)
+	created := time.Unix(1e9, 0).Local().Format(time.DateTime + " MST")
+	zone := strings.Repeat(" ", len(created)-len(time.DateTime))
 	c.must("", "token", "create", "ci", "--role", "operator", "--only", "10.9.0.64/26,fwmark://7", "--address", "d1:7402")
-	c.want("list", `TOKEN  ROLE      ONLY                     CREATED              BY   EXPIRES
+	c.want("list", `TOKEN  ROLE      ONLY                     CREATED`+zone+`              BY   EXPIRES
 ci     operator  10.9.0.64/26,fwmark://7  `+created+`  ann  -
 `, c.must("", "token", "list"))
 	c.want("revoke", "token ci is revoked\n", c.must("", "token", "revoke", "ci"))

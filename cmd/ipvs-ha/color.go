@@ -21,8 +21,8 @@ var colors = []struct {
 	color string
 	parts *regexp.Regexp
 }{
-	{red, regexp.MustCompile(`(?m)^-.*$|NOBODY SERVES|TWO OWNERS|OUTAGE|  (nobody|failing|down|unreachable|not serving|withdrawn)\b`)},
-	{green, regexp.MustCompile(`(?m)^\+.*$|  (active|owner|anycast|up|serving)\b`)},
+	{red, regexp.MustCompile(`(?m)^-.*$|NOBODY SERVES|TWO OWNERS|OUTAGE|a check fails on every[a-z ]*|  (nobody|outage|check fails|failing|down|unreachable|not serving|withdrawn)\b`)},
+	{green, regexp.MustCompile(`(?m)^\+.*$|  (active|owner|anycast|up|serving|served)\b`)},
 	{yellow, regexp.MustCompile(`(?m)^attention:`)},
 }
 

@@ -120,7 +120,7 @@ func printDrains(out io.Writer, drains []api.DrainedServer) error {
 	w := newColumns(out)
 	fmt.Fprintln(w, "SERVER\tSINCE\tBY\tREASON\tSERVICES")
 	for _, d := range drains {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", d.Drain.Target(), d.Drain.Since.Local().Format(time.DateTime),
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", d.Drain.Target(), zoned(d.Drain.Since),
 			orDash(d.Drain.By), orDash(d.Drain.Reason), orDash(joinFirst(d.Services, len(d.Services))))
 	}
 	return w.Flush()

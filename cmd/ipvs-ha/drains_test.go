@@ -20,8 +20,9 @@ func TestDrainServer(t *testing.T) {
 	yaml := c.must("", "get")
 	c.want("get", "# revision 1\n# drained: 10.9.0.21, 10.9.0.22:80 in tcp://10.9.0.100:80; see: ipvs-ha destination drained\n"+smallTable, yaml)
 	c.want("apply of that", "no change: revision 1\n", c.must(yaml, "apply", "-f", "-"))
-	since := time.Unix(1e9, 0).Local().Format(time.DateTime)
-	c.want("drained", `SERVER                               SINCE                BY   REASON    SERVICES
+	since := time.Unix(1e9, 0).Local().Format(time.DateTime + " MST")
+	zone := strings.Repeat(" ", len(since)-len(time.DateTime))
+	c.want("drained", `SERVER                               SINCE`+zone+`                BY   REASON    SERVICES
 10.9.0.21                            `+since+`  ann  new disk  tcp://10.9.0.100:80
 10.9.0.22:80 in tcp://10.9.0.100:80  `+since+`  ann  -         tcp://10.9.0.100:80
 `, c.must("", "destination", "drained"))

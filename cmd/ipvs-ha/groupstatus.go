@@ -14,9 +14,12 @@ import (
 // directorsWidth is the width at which a list of directors continues in the next row.
 const directorsWidth = 56
 
+// vipsWidth fits any one address. A row that would be wider only counts its VIPs.
+const vipsWidth = 39
+
 // printGroups prints a table for each kind of group that s has.
 func printGroups(out io.Writer, s api.Status) error {
-	owned := slices.DeleteFunc(slices.Clone(s.Groups), func(g api.GroupSummary) bool { return !g.OneOwner })
+	owned := slices.DeleteFunc(groupsOf(s), func(g api.GroupSummary) bool { return !g.OneOwner })
 	anycast := slices.DeleteFunc(slices.Clone(s.Groups), func(g api.GroupSummary) bool { return g.OneOwner })
 	w := newColumns(out)
 	if len(owned) > 0 {
@@ -33,7 +36,7 @@ func printGroups(out io.Writer, s api.Status) error {
 
 // printOwned prints for each group with one owner who serves it and for how long, and who could take over.
 func printOwned(w io.Writer, s api.Status, groups []api.GroupSummary) {
-	fmt.Fprintln(w, "GROUP\tVIPS\tOWNER\tFOR\tSTANDBY")
+	fmt.Fprintln(w, "GROUP\tVIPS\tOWNER\tSTATE\tFOR\tSTANDBY")
 	for _, g := range groups {
 		owner, age, standbys := strings.Join(g.Serving, ", "), "-", slices.Clone(g.Standby)
 		if owner == "" && len(g.Unknown) > 0 {
@@ -47,7 +50,10 @@ func printOwned(w io.Writer, s api.Status, groups []api.GroupSummary) {
 			}
 		}
 		vips := shorten.AndMore(strings.Join(shorten.Names(g.VIPs, 1, shorten.Of), ""), g.VIPCount)
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", g.Name, vips, cmp.Or(owner, "nobody"), age, orDash(shorten.SomeOf(standbys)))
+		if len(g.VIPs) == 0 || len(vips) > vipsWidth {
+			vips = fmt.Sprint(g.VIPCount)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", g.Name, vips, cmp.Or(owner, "nobody"), groupState(s, g), age, orDash(shorten.SomeOf(standbys)))
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -170,7 +169,7 @@ func printHistory(out io.Writer, revisions []api.Revision) error {
 	for _, r := range revisions {
 		at, changes, reason := "", changeLines(r), r.Message
 		if !r.Time.IsZero() {
-			at = r.Time.Local().Format(time.DateTime)
+			at = zoned(r.Time)
 		}
 		if r.Confirm != 0 {
 			reason = strings.TrimSpace(reason + " (not confirmed yet)")

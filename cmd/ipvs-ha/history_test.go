@@ -17,9 +17,10 @@ func TestHistory(t *testing.T) {
 		{Revision: 1, Time: at, By: "root", Node: "d1", Difference: &ipvs.Difference{Added: 1}},
 		{Revision: 2, Time: at, By: "ann", Node: "d2", Message: "new disk", Difference: &ipvs.Difference{Changed: 1}, Confirm: 300},
 	}
-	shown := at.Local().Format(time.DateTime)
-	c.want("history", `REVISION  TIME                 BY    NODE  CHANGE                                  REASON
-0         -                    -     -     -                                       -
+	shown := at.Local().Format(time.DateTime + " MST")
+	zone := strings.Repeat(" ", len(shown)-len(time.DateTime))
+	c.want("history", `REVISION  TIME`+zone+`                 BY    NODE  CHANGE                                  REASON
+0         -`+zone+`                    -     -     -                                       -
 1         `+shown+`  root  d1    1 service added, 0 changed, 0 deleted   -
 2         `+shown+`  ann   d2    0 services added, 1 changed, 0 deleted  new disk (not confirmed yet)
 `, c.must("", "history"))

@@ -711,7 +711,11 @@ func TestStatus(t *testing.T) {
 		status     api.Status
 		want       string
 	}{
-		{"all well", "status", allWell, `lb: d1 has been serving for 4 min: succeeded d2, whose lease ended
+		{"all well", "status", allWell, `lb: all is well
+d1 has been serving for 4 min: succeeded d2, whose lease ended
+
+GROUP    VIPS  OWNER  STATE   FOR  STANDBY
+default  2     d1     served  0 s  director2.example
 
 NODE               STATE    ELIGIBLE  REVISION  SYNC           VIPS
 d1                 active   yes       12        master         1
@@ -720,7 +724,11 @@ w                  witness  -         12        -              -
 
 table: revision 12, services: 3, virtual addresses: 2
 `},
-		{"more columns", "status -o wide", allWell, `lb: d1 has been serving for 4 min: succeeded d2, whose lease ended
+		{"more columns", "status -o wide", allWell, `lb: all is well
+d1 has been serving for 4 min: succeeded d2, whose lease ended
+
+GROUP    VIPS  OWNER  STATE   FOR  STANDBY
+default  2     d1     served  0 s  director2.example
 
 NODE               ROLE      STATE    ELIGIBLE  PREFERENCE  RAFT      VOTER  REVISION  SYNC DAEMONS                              VIPS           FOREIGN  REPAIRED
 d1                 director  active   yes       70          leader    yes    12        master on eth0 id 7                       1, fence open  1        3
@@ -730,7 +738,11 @@ w                  witness   witness  -         -           follower  yes    12 
 table: revision 12, services: 3, virtual addresses: 2
 d1: services not in the table: fwmark://7
 `},
-		{"a pair that has lost one", "status", degraded, `lb: d1 has been serving for 2 h: took over from d2: an operator asked for it
+		{"a pair that has lost one", "status", degraded, `lb: 2 faults need attention; 1 note
+d1 has been serving for 2 h: took over from d2: an operator asked for it
+
+GROUP    VIPS  OWNER  STATE   FOR  STANDBY
+default  2     d1     served  0 s  -
 
 attention: d2: cannot be reached
   remedy: start the agent there
@@ -746,7 +758,11 @@ d2    unreachable  no        -         -     -
 
 table: revision 12, services: 3, virtual addresses: 2
 `},
-		{"nobody serves", "status", outage, `lb: NOBODY SERVES: d1, d2: the kernel has no IPVS; run modprobe ip_vs
+		{"nobody serves", "status", outage, `lb: OUTAGE; 1 note
+NOBODY SERVES: d1, d2: the kernel has no IPVS; run modprobe ip_vs
+
+GROUP    VIPS  OWNER   STATE   FOR  STANDBY
+default  2     nobody  outage  -    -
 
 note: d2: drained by the operator
 

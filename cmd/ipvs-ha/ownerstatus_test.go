@@ -14,6 +14,7 @@ func TestStatusShowsOwners(t *testing.T) {
 	web, db := netip.MustParseAddr("10.9.0.101"), netip.MustParseAddr("10.9.0.102")
 	serving := &api.Serving{Node: "d2", Seconds: 90}
 	s := api.Status{
+		Faults: []api.Fault{{Severity: api.Outage, Group: "db"}},
 		Groups: []api.GroupSummary{
 			{Name: "db", OneOwner: true, VIPs: []netip.Addr{db}, VIPCount: 1},
 			{Name: "web", OneOwner: true, VIPs: []netip.Addr{web}, VIPCount: 1, Serving: []string{"d2"}, Owner: serving, Standby: []string{"d1"}},
@@ -31,9 +32,9 @@ func TestStatusShowsOwners(t *testing.T) {
 	if printGroups(&out, s) != nil || printHeld(&out, s, false) != nil {
 		t.Fatal("cannot print")
 	}
-	const want = `GROUP  VIPS        OWNER   FOR    STANDBY
-db     10.9.0.102  nobody  -      d1 (replica)
-web    10.9.0.101  d2      1 min  d1
+	const want = `GROUP  VIPS        OWNER   STATE   FOR    STANDBY
+db     10.9.0.102  nobody  outage  -      d1 (replica)
+web    10.9.0.101  d2      served  1 min  d1
 
 VIP         GROUP  SERVED BY
 10.9.0.102  db     nobody

@@ -125,7 +125,7 @@ func (o *options) restore(cmd *cobra.Command, w api.Write, restore api.Restore, 
 // restoredLines names the backup, and lists the changes outside the table in the form of plan.
 func restoredLines(r api.Restored) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# backup from %s: %s\n", r.Backup.Time.Local().Format(time.DateTime), describeBackup(r.Backup))
+	fmt.Fprintf(&b, "# backup from %s: %s\n", zoned(r.Backup.Time), describeBackup(r.Backup))
 	for _, c := range r.Changes {
 		if c.Before != "" {
 			fmt.Fprintf(&b, "- %s %s: %s\n", c.Kind, c.Name, c.Before)

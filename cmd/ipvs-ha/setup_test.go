@@ -76,7 +76,7 @@ func TestSetupWithWitness(t *testing.T) {
 func TestSetupOfTwoDirectors(t *testing.T) {
 	c := newCLI(t)
 	_, one, out := c.setUp("--interface", "lo", "--others", "10.9.0.12")
-	if one.Cluster.Expect != 2 || !one.Cluster.AllowTwoVoters || one.Cluster.Pair || !strings.Contains(out, "do NOT fail over") || !strings.Contains(out, "--pair --force") {
+	if one.Cluster.Expect != 2 || !one.Cluster.AllowTwoVoters || one.Cluster.Pair || !strings.Contains(out, "do NOT fail over") || !strings.HasSuffix(out, "--pair --force.\n") {
 		t.Errorf("configuration %+v, output %s", one.Cluster, out)
 	}
 }

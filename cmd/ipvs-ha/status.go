@@ -31,21 +31,21 @@ func statusCommand(o *options) *cobra.Command {
 	var check bool
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show the active director, faults and the state of every node",
-		Long: `Show the active director, faults and the state of every node.
+		Short: "Show whether all is well, who serves what, and every fault",
+		Long: `Show whether all is well, who serves what, and every fault.
 
-The first line names the active director, how long it has served and why it took over.
-If clients get nothing, the line gives the cause and its remedy. The other faults follow,
-each with its nodes and remedy, and then a table of all nodes, the first VIPs with their
-owners, and the tracked checks with their state. For each group, status
-lists the owner and the standbys. For each anycast group, it lists who serves and who is in
-reserve, with their packet rates.
+The first line says whether all is well, and counts the notes. The next says who serves, or
+gives the cause and the remedy of an outage. Each group then has a row with its owner and
+its standbys; an anycast group lists who serves and who is in reserve, with their packet
+rates. The other faults follow, each with its remedy, and then the nodes, further VIPs, and
+the tracked checks.
 
 --check is for monitoring: it prints only the faults that need attention, one per line,
 and exits with status 1 if there are any. Status 0 means that every VIP has one owner,
 what it tracks works there, every member has the current table, and another director could
 take over. It ignores faults that clear within 2 s, such as a failover, and planned states,
-such as a drained director or a single one.`,
+such as a drained director or a single one. It also passes two directors without
+cluster.pair, although they do not fail over.`,
 		Example: `  ipvs-ha status
   ipvs-ha status -o wide
   ipvs-ha status --check`,
@@ -109,7 +109,7 @@ func (o *options) checkStatus(ctx context.Context, cmd *cobra.Command, client *a
 	err = o.print(cmd, cmd.OutOrStdout(), format, faults, func(out io.Writer) error {
 		return printLines(out, faults, func(f api.Fault) string {
 			if f.Severity == api.Outage {
-				return status.OutageLine(f)
+				return status.OutageLine(asKnown(status, f))
 			}
 			return fmt.Sprintf("%s: %s", status.Cluster, f)
 		})
@@ -122,6 +122,12 @@ func (o *options) checkStatus(ctx context.Context, cmd *cobra.Command, client *a
 
 func printStatus(out io.Writer, s api.Status, wide bool) error {
 	fmt.Fprintln(out, strings.Join(headlines(s), "\n"))
+	if len(groupsOf(s)) > 0 {
+		fmt.Fprintln(out)
+		if err := printGroups(out, s); err != nil {
+			return err
+		}
+	}
 	printFaults(out, s.Faults)
 	fmt.Fprintln(out)
 	w := newColumns(out)
@@ -133,23 +139,18 @@ func printStatus(out io.Writer, s api.Status, wide bool) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	grouped := ""
-	if len(s.Groups) > 0 {
-		fmt.Fprintln(out)
-		if err := printGroups(out, s); err != nil {
-			return err
-		}
-		count := 0
-		for _, g := range s.Groups {
-			count += g.VIPCount
-		}
-		grouped = fmt.Sprintf(", and %d in groups", count)
+	addresses := s.VIPCount
+	for _, g := range s.Groups {
+		addresses += g.VIPCount
+	}
+	if !wide && rowsShowVIPs(s) {
+		s.VIPs = nil
 	}
 	if err := errors.Join(printHeld(out, s, wide), printTracked(out, s.Nodes, wide)); err != nil {
 		return err
 	}
 	newSyncReport(s).printDemand(out, 2)
-	fmt.Fprintf(out, "\ntable: revision %d, services: %d, virtual addresses: %d%s\n", s.Revision, s.Services, s.VIPCount, grouped)
+	fmt.Fprintf(out, "\ntable: revision %d, services: %d, virtual addresses: %d\n", s.Revision, s.Services, addresses)
 	if !wide {
 		return nil
 	}
@@ -166,14 +167,6 @@ func printStatus(out io.Writer, s api.Status, wide bool) error {
 		}
 	}
 	return nil
-}
-
-// headlines returns the headline, and a line for each further outage.
-func headlines(s api.Status) []string {
-	if s.Outage() != nil {
-		return s.Outages()
-	}
-	return []string{s.Headline()}
 }
 
 // printFaults prints the faults that are not in the headline, each with its remedy.
@@ -214,7 +207,7 @@ func printNodes(w io.Writer, s api.Status) {
 		if n.Fence == "" {
 			addresses = "-"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", n.Name, state(n), eligible(n), revision, orDash(strings.Join(daemons, "+")), addresses+version(n.Version))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", n.Name, stateIn(s, n), eligible(n), revision, orDash(strings.Join(daemons, "+")), addresses+version(n.Version))
 	}
 }
 
@@ -227,7 +220,7 @@ func printWide(w io.Writer, s api.Status) {
 		if n.Role == api.RoleWitness {
 			preference = "-"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\t%d\t%d%s\n", n.Name, n.Role, state(n), eligible(n), preference, orDash(n.Raft), yesNo(n.Voter),
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\t%d\t%d%s\n", n.Name, n.Role, stateIn(s, n), eligible(n), preference, orDash(n.Raft), yesNo(n.Voter),
 			n.AppliedRevision, orDash(daemonsText(n.SyncDaemons)), vips(n), n.Foreign, n.DriftRepaired, version(n.Version))
 	}
 	printFences(w, s.Nodes)
@@ -240,6 +233,17 @@ func daemonsText(daemons []ipvs.Daemon) string {
 		list = append(list, fmt.Sprintf("%s on %s id %d", d.State, d.Interface, d.SyncID))
 	}
 	return strings.Join(list, ", ")
+}
+
+// stateIn is like state, but treats the group default like the others, if s has any with one owner.
+func stateIn(s api.Status, n api.NodeStatus) string {
+	if n.State == api.StateActive && slices.ContainsFunc(s.Groups, func(g api.GroupSummary) bool { return g.OneOwner }) {
+		if n.Serving != nil && s.VIPCount > 0 {
+			return "owner"
+		}
+		n.State = api.StateStandby
+	}
+	return state(n)
 }
 
 // state returns the state of a node for display.

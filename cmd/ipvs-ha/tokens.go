@@ -108,9 +108,9 @@ func printTokens(out io.Writer, tokens []access.Token) error {
 		case t.Expired(time.Now()):
 			expires = "expired"
 		case !t.Expires.IsZero():
-			expires = t.Expires.Local().Format(time.DateTime)
+			expires = zoned(t.Expires)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", t.Name, t.Role, orDash(t.Only.String()), t.Created.Local().Format(time.DateTime), orDash(t.By), expires)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", t.Name, t.Role, orDash(t.Only.String()), zoned(t.Created), orDash(t.By), expires)
 	}
 	return w.Flush()
 }

@@ -80,7 +80,7 @@ func (t *topView) press(key string) (quit bool) {
 // and the index of the selected service's row. width is that of the terminal; 0: there is none.
 func (t *topView) lines(now time.Time, width int) (head, table []string, selected int) {
 	head = headlines(t.status)
-	head = head[:min(len(head), topFaults)]
+	head = head[:min(len(head), 1+topFaults)]
 	faults := slices.DeleteFunc(t.status.NeedsAttention(), func(f api.Fault) bool { return f.Severity == api.Outage }) // in the headline
 	for _, f := range faults[:min(len(faults), topFaults)] {
 		head = append(head, fmt.Sprintf("%s: %s", f.Severity, f))

@@ -84,11 +84,14 @@ const Tracked Code = "tracked"
 // LeaveContainer is the remedy for services on a director in an unprivileged container.
 const LeaveContainer = "an unprivileged container can serve VIPs, but cannot use IPVS: run this director on a host, in a virtual machine or in a privileged container, or delete the services"
 
+// EitherHost says what two voters risk that are no pair, and do not hold the VIPs without a quorum.
+const EitherHost = "losing either host stops the VIPs"
+
 // Remedies that several codes share.
 const (
 	cloudHelpers  = "in a cloud, keep amazon-ec2-net-utils or nm-cloud-setup from adding it: see clouds.md"
 	lookAgain     = "check again in a moment"
-	repairTracked = "repair it, or correct vip.interface, sync.interface or track in the configuration"
+	repairTracked = "repair it, or correct the interface's name in the configuration"
 	startAgents   = "start the agent there, or repair the network"
 	repairServers = "repair the network between this director and the servers"
 	repairAttach  = "check the commands of vip.attach, their credentials and the provider"
@@ -147,7 +150,7 @@ var rules = map[Code]Rule{
 	AttachFailedBefore: {Severity: Note, Hinders: true, Scope: OfVIPs, Group: Attach, Remedy: repairAttach + "; then try it: ipvs-ha transfer NODE"},
 
 	TrackedInterface: {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, Group: Tracked, Remedy: repairTracked},
-	TrackedGateway:   {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, CountsAfter: Grace{Active: brief.Active}, Group: Tracked, Remedy: repairTracked},
+	TrackedGateway:   {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, CountsAfter: Grace{Active: brief.Active}, Group: Tracked, Remedy: repairLocal},
 	TrackedProcess:   {Severity: Attention, Class: ClassIsolated, CountsAfter: moment, Group: Tracked, Remedy: "start it, or correct track in the configuration"},
 	TrackedFile:      {Severity: Attention, Class: ClassIsolated, CountsAfter: moment, Group: Tracked, Remedy: repairLocal},
 	TrackedCheck:     {Severity: Attention, Class: ClassIsolated, CountsAfter: moment, Group: Tracked, Remedy: repairLocal},
@@ -215,13 +218,13 @@ var rules = map[Code]Rule{
 	OldRelease:     {Severity: Attention, Remedy: "upgrade it; the members then compare their tables"},
 	Holding:        {Severity: Attention, Remedy: "bring the other director back"},
 	OneDirector:    {Severity: Note, Remedy: "add a second one, and a witness or cluster.pair"},
-	TwoVoters:      {Severity: Note, Remedy: "add a director or a witness, or set cluster.pair on two directors"},
+	TwoVoters:      {Severity: Note, Remedy: "set cluster.pair: true on both directors and restart their agents, or add a witness"},
 	HoldIgnored:    {Severity: Note, Remedy: "remove it"},
 	RejectedPeer:   {Severity: Note, Remedy: "compare cluster.name and cluster.secret_file on both nodes"},
 	OtherCluster:   {Severity: Attention, Remedy: "stop the agents of the cluster that you do not want, run ipvsadm -C there, and delete their data directories"},
 	Copied:         {Severity: Attention, Remedy: "there, stop the agent, run ipvsadm -C, and delete the data directory; it then joins as a new node"},
 	SameName:       {Severity: Attention, Shared: true, Remedy: "give one of them another name with the key node, and restart its agent; if one is gone for good: ipvs-ha members remove ID"},
-	NoDatagrams:    {Severity: Note, Remedy: "allow UDP to cluster.port between these nodes; older releases do not use it"},
+	NoDatagrams:    {Severity: Note},
 	Diverged:       {Severity: Attention, Class: ClassIncomplete, Whole: true, Remedy: chooseState},
 	Disputed:       {Severity: Attention, Remedy: chooseState},
 	Versions:       {Severity: Note, Remedy: "finish the upgrade, one node at a time"},
@@ -246,8 +249,8 @@ var rules = map[Code]Rule{
 	DrainedLong:   {Severity: Note, Remedy: "finish the work and undrain it, or replace the host"},
 
 	ServesAlone: {Severity: Attention, Remedy: startAgents},
-	OldTable:    {Severity: Attention, AlertAfter: Grace{Standby: catchUp}, Class: ClassIncomplete, Whole: true, CountsAfter: Grace{Active: catchUp}, Remedy: "start the other director, or open cluster.port between the two"},
-	BeaconPath:  {Severity: Attention, Remedy: "repair it, or let the heartbeats pass: UDP to cluster.port, and frames of EtherType 0x88B5"},
+	OldTable:    {Severity: Attention, AlertAfter: Grace{Standby: catchUp}, Class: ClassIncomplete, Whole: true, CountsAfter: Grace{Active: catchUp}, Remedy: "start the other director, or repair the network between the two"},
+	BeaconPath:  {Severity: Attention},
 	NoGateway:   {Severity: Note, Scope: OfVIPs, Remedy: "add a default route, if the network has a router"},
 	VIPIsolated: {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Class: ClassIsolated, CountsAfter: moment, Remedy: "repair the switch port or the VLAN of this interface"},
 	PairKey:     {Severity: Attention, Shared: true, Remedy: "set cluster.pair on two directors, or on none, and restart their agents"},

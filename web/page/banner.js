@@ -1,7 +1,7 @@
 // The banner: the agent's judgement of the cluster, and its totals.
 import { amount, el, fill, say, span } from "./draw.js";
 import { aloneInBanner } from "./faults.js";
-import { groupsHeadline, groupsIn, groupsText } from "./groups.js";
+import { failsEverywhere, groupsHeadline, groupsIn, groupsText } from "./groups.js";
 import { judgeOlder } from "./older.js";
 import { $, prose, tenure } from "./parts.js";
 import { agentIsLate, servicesAreFresh, view } from "./view.js";
@@ -25,6 +25,15 @@ function whoServes(s) {
 const looks = { full: "good", idle: "unknown", degraded: "weak", partial: "failing", none: "failing" };
 
 /**
+ * @param {Status} s
+ * @returns {string} the headline, if the first outage is a check that fails everywhere
+ */
+function failingCheck(s) {
+  const where = s.faults[0] && failsEverywhere(s, s.faults[0]);
+  return where ? `A check fails on ${where}, so clients may get nothing` : "";
+}
+
+/**
  * Puts the agent's judgement into words and a colour.
  * @param {Status} s
  * @param {Judgement} j
@@ -34,9 +43,9 @@ function present(s, j) {
   const { who, why, sentence } = whoServes(s), title = j.title && j.title[0].toUpperCase() + j.title.slice(1);
   // The title may tell of only one of several groups.
   const down = groupsIn(s, "outage"), several = down.length > 1 && !s.faults.some((f) => f.code === "two-owners" || f.code === "cut-off");
-  const all = several ? `${j.service === "none" ? "Nobody serves" : "Outage in"} ${groupsText(down)}` : title;
+  const all = several ? `${j.service === "none" ? "Nobody serves" : "Outage in"} ${groupsText(down)}` : failingCheck(s) || title;
   if (j.state === "outage") return { state: "outage", headline: all ?? who, reason: [j.cause, s.faults[0]?.remedy].filter(Boolean).join("; ") };
-  const look = looks[j.service] ?? "unknown", state = (j.state !== "ok" || groupsIn(s, "in doubt").length > 0) && look !== "failing" ? "weak" : look;
+  const look = looks[j.service] ?? "unknown", state = (j.state !== "ok" || title || groupsIn(s, "in doubt").length > 0) && look !== "failing" ? "weak" : look;
   if (title) return { state, headline: title, reason: sentence };
   if (j.service === "idle") return { state, headline: "Nothing to serve", reason: `The table is empty. ${s.serving?.node} is ready.` };
   const alone = aloneInBanner(s);
@@ -86,5 +95,5 @@ export function drawBanner() {
   document.body.classList.toggle("lost", Boolean(view.lost));
   if (!s) return;
   say($("#cluster"), s.cluster);
-  document.title = `${state === "outage" && !s.groups ? (s.faults[0]?.impact ?? "NOBODY SERVES") : headline} – ${s.cluster}`;
+  document.title = `${state === "outage" && !s.groups && !failingCheck(s) ? (s.faults[0]?.impact ?? "NOBODY SERVES") : headline} – ${s.cluster}`;
 }

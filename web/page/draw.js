@@ -54,10 +54,10 @@ export function span(milliseconds) {
   return s < 48 * 3600 ? `${Math.floor(s / 3600)} h` : `${Math.floor(s / 86400)} days`;
 }
 
-// clock returns a local time, with its date unless that is today.
+// clock returns a local time with its zone, and with its date unless that is today.
 export function clock(text) {
   const time = new Date(text), today = time.toDateString() === new Date().toDateString();
-  const parts = { hour: "2-digit", minute: "2-digit", hourCycle: "h23", ...(today ? { second: "2-digit" } : { day: "numeric", month: "short" }) };
+  const parts = { hour: "2-digit", minute: "2-digit", hourCycle: "h23", timeZoneName: "short", ...(today ? { second: "2-digit" } : { day: "numeric", month: "short" }) };
   return el("time", { datetime: text, title: text }, time.toLocaleString([], parts));
 }
 

@@ -2,9 +2,9 @@
 import { hostOf } from "./scope.js";
 import { view } from "./view.js";
 
-/** @import {Group, Member, Status} from "./types.js" */
+/** @import {Fault, Group, Member, Status} from "./types.js" */
 
-const doubts = new Set(["vip-no-listener", "vip-contested", "vip-waits", "group-partial", "no-healthy-server"]); // some clients may get nothing
+const doubts = new Set(["vip-no-listener", "vip-ports-closed", "vip-contested", "vip-waits", "group-partial", "no-healthy-server"]); // some clients may get nothing
 const named = 3; // items in a sentence
 const some = (/** @type {string[]} */ list, separator = ", ") => [...list.slice(0, named), ...(list.length > named ? [`and ${list.length - named} more`] : [])].join(separator);
 
@@ -57,17 +57,33 @@ export const groupsHeadline = (status) => sayOfEach([...groupsOf(status)].sort((
 });
 
 /**
+ * Says where a check fails if f is an outage only for that reason, and no director does better. The check itself may be broken then.
+ * @param {Status} status
+ * @param {Fault} f
+ * @returns {string} empty: that is not so
+ */
+export function failsEverywhere({ nodes, groups, serving }, f) {
+  const group = f.group ?? defaultGroup, owner = f.group ? groups?.find((g) => g.name === group)?.owner : serving;
+  const directors = nodes.filter((n) => n.role === "director"), heard = directors.filter((n) => n.state !== "unreachable");
+  const fails = (/** @type {Member} */ n) => n.track?.some((t) => t.state === "failing" && !t.optional && !t.primary && (t.groups?.includes(group) ?? true));
+  const lastProgramIsDead = heard.length === 1 && heard[0].track?.some((t) => t.cause === f.message && (t.kind === "process" || t.kind === "unit"));
+  return f.code === "tracked" && owner && !lastProgramIsDead && heard.every(fails) ? `every ${heard.length < directors.length ? "reachable " : ""}director` : "";
+}
+
+/**
  * Says what the clients of a group get. The agent gives each group an outage of its own; one that names none is that of default.
  * @param {Group} g
  * @param {Status} status
  * @returns {{look: string, state: string, why?: string}}
  */
-export function conditionOf(g, { faults, groups, judgement }) {
+export function conditionOf(g, status) {
+  const { faults, groups, judgement } = status;
   const own = faults.filter((f) => (f.group ?? groupAt(groups, f.address ?? hostOf(f.service ?? ""))) === g.name);
   const outage = own.find((f) => f.severity === "outage");
-  const unnamed = faults.filter((f) => f.code === "vip-no-listener" && f.more && f.nodes?.some((n) => g.serving.includes(n))); // it names one VIP of its director
+  const unnamed = faults.filter((f) => ["vip-no-listener", "vip-ports-closed"].includes(f.code) && f.more && f.nodes?.some((n) => g.serving.includes(n))); // it names one VIP of its director
   const doubt = [...own, ...unnamed].find((f) => doubts.has(f.code));
   const dead = view.worst?.services.filter((s) => s.up === 0 && groupAt(groups, hostOf(s.service)) === g.name) ?? [];
+  if (outage && failsEverywhere(status, outage)) return { look: "bad", state: "check fails", why: outage.message };
   if (outage || judgement?.service === "none") return { look: "bad", state: "outage", why: outage?.message };
   if (dead.length > 0) return { look: "bad", state: "no real server", why: `in ${some(dead.map((s) => s.name || s.service))}` };
   if (g.vip_count === 0) return { look: "soft", state: "no VIP" };

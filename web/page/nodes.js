@@ -49,7 +49,7 @@ function partIn(n, g, status, names) {
   const obstacles = share ? share.obstacles ?? [] : ["does not know the group yet"];
   if (g.serving.includes(n.name)) {
     const { state, why } = conditionOf(g, status), vips = what || (g.vip_count === 1 ? " the VIP" : ` ${g.vip_count} VIPs`);
-    if (state === "outage") return { text: [`outage${what && ` in${what}`}`, why].filter(Boolean).join(": "), bad: true };
+    if (state === "outage" || state === "check fails") return { text: [`${state}${what && ` in${what}`}`, why].filter(Boolean).join(": "), bad: true };
     return { text: g.vip_count === 0 ? "" : `${g.owner?.vips_wait ? "waits for" : "serves"}${vips}` };
   }
   if (g.standby?.includes(n.name)) return { text: `can take over${what}` };

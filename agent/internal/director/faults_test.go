@@ -93,7 +93,7 @@ no-scheduler attention: tcp://10.9.0.3:80: the kernel lacks the scheduler or per
 				c.vips.Errors[i].Code = fault.VIPWithoutLink
 			}
 			c.tracked = []fault.Fault{{Code: fault.TrackedInterface, Subject: fault.Subject{Interface: "eth0"}, Object: "eth0", Message: "there is no interface eth0", Since: long}}
-		}}, "!vip-link attention: there is no interface eth0; repair it, or correct vip.interface, sync.interface or track in the configuration"},
+		}}, "!vip-link attention: there is no interface eth0; repair it, or correct the interface's name in the configuration"},
 		{"one of two links down", []func(*condition){disallow, func(c *condition) {
 			c.vips.Down, c.vips.Errors[0].Code = []string{"eth1"}, fault.VIPWithoutLink
 		}}, `vip-link attention: the VIP interface is down: eth1; ip link set eth1 up, or repair its link
@@ -116,7 +116,7 @@ no-scheduler attention: tcp://10.9.0.3:80: the kernel lacks the scheduler or per
 		{"drained", []func(*condition){func(c *condition) { c.set.Drained = true }}, "drained note: drained by the operator; when the work is done: ipvs-ha undrain NODE"},
 		{"tracked", []func(*condition){func(c *condition) {
 			c.tracked = []fault.Fault{{Code: fault.TrackedInterface, Message: "eth1 is down", Since: long}}
-		}}, "tracked attention: eth1 is down; repair it, or correct vip.interface, sync.interface or track in the configuration"},
+		}}, "tracked attention: eth1 is down; repair it, or correct the interface's name in the configuration"},
 		{"a full disk", []func(*condition){refuse(fault.Fault{Code: fault.Disk, Object: "ownership record", Message: "no space left"})}, "disk attention: cannot record the services of this cluster: no space left; make room on the disk of the data directory, or repair the disk"},
 		{"another cluster's master", []func(*condition){func(c *condition) {
 			c.master = &fault.Fault{Code: fault.SyncID, Message: "same id", Remedy: "change it"}

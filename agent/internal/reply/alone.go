@@ -57,10 +57,10 @@ func Alone(state cluster.State) *Lone {
 		l.Remedy = fmt.Sprintf("repair the network from %s to %s", self, p.PeerName)
 	case !PeerAnswers(state), slices.ContainsFunc(state.Members, func(m cluster.Member) bool { return m.BlockedHere }):
 		l.Why = l.Other + " is heard, but the two cannot connect on the cluster port"
-		l.Remedy = fmt.Sprintf("allow TCP and UDP to cluster.port between %s and %s, in both directions", l.Node, l.Other)
+		l.Remedy = fmt.Sprintf("allow TCP and UDP to %s between %s and %s, in both directions", ClusterPort(state), l.Node, l.Other)
 	default:
 		l.Why = l.Other + " is heard, but the two have no majority"
-		l.Remedy = "check again in a moment; then look for a firewall on cluster.port, and for errors in the logs of both agents"
+		l.Remedy = "check again in a moment; then look for a firewall on " + ClusterPort(state) + ", and for errors in the logs of both agents"
 	}
 	return l
 }

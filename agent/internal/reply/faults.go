@@ -2,10 +2,13 @@ package reply
 
 import (
 	"cmp"
+	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 )
@@ -14,6 +17,17 @@ import (
 func Fault(code fault.Code, message string) api.Fault {
 	rule := code.Rule()
 	return api.Fault{Code: string(rule.Group), Severity: api.Severity(rule.Severity), Nodes: []string{}, Message: message, Remedy: rule.Remedy}
+}
+
+// ClusterPort names the members' cluster port by its number, because most configurations lack its key.
+func ClusterPort(state cluster.State) string {
+	var ports []string
+	for _, m := range state.Members {
+		if _, port, err := net.SplitHostPort(m.Address); err == nil && !slices.Contains(ports, "port "+port) {
+			ports = append(ports, "port "+port)
+		}
+	}
+	return cmp.Or(strings.Join(ports, " and "), "the cluster port")
 }
 
 // HasFault reports whether status lists a fault with the given code.

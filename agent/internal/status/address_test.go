@@ -30,7 +30,7 @@ func TestLostAddress(t *testing.T) {
 		for _, f := range faults {
 			said += fmt.Sprintln(f.Message, f.Remedy)
 		}
-		if !strings.Contains(said, "no longer has the address 203.0.113.77") || strings.Contains(said, "cluster.port") || strings.Contains(said, "repair the network") {
+		if !strings.Contains(said, "no longer has the address 203.0.113.77") || strings.Contains(said, " port") || strings.Contains(said, "repair the network") {
 			t.Errorf("%s:\n%s", name, said)
 		}
 	}

@@ -216,7 +216,7 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 		} else if v.isElsewhere(m) {
 			f.Message, f.Remedy = "is in another cluster", ""
 		} else if p := v.state.Pair; m.ID == p.Peer && p.HearsPeer {
-			f.Message, f.Remedy = "cannot be reached, but its heartbeats are heard", "repair the network, or open cluster.port"
+			f.Message, f.Remedy = "cannot be reached, but its heartbeats are heard", "repair the network, or open "+reply.ClusterPort(v.state)+", TCP and UDP"
 		} else if m.ID == p.Peer && p.ChangesAlone {
 			f.Message, f.Remedy = "has stopped", "start its agent"
 		}
@@ -268,6 +268,14 @@ func (v view) elsewhere(node string) bool {
 	return slices.ContainsFunc(v.nodes, func(n api.NodeStatus) bool { return n.Name == node && n.Serving != nil && n.Fence == "" })
 }
 
+// needsBothHosts reports whether the VIPs stop with either of two voters, which are not about to become a pair.
+func (v view) needsBothHosts() bool {
+	voters, _ := v.quorum()
+	p := v.state.Pair
+	pairs := p.Peer != "" || p.Wanted && p.Obstacle == ""
+	return voters == 2 && !pairs && !v.hold && v.needsMajority() && !v.elsewhere(v.state.ActiveName)
+}
+
 // clusterFaults returns the faults of the cluster as a whole.
 func (v view) clusterFaults() (list []api.Fault) {
 	add := func(code fault.Code, format string, args ...any) {
@@ -291,6 +299,7 @@ func (v view) clusterFaults() (list []api.Fault) {
 		}
 		if m.NoDatagrams {
 			add(fault.NoDatagrams, "%s does not answer UDP datagrams from %s: TCP carries the lease messages, which is slower", m.Name, v.node)
+			list[len(list)-1].Remedy = "allow UDP to " + reply.ClusterPort(v.state) + " between these nodes; older releases do not use it"
 		}
 		if m.OtherTimings != "" {
 			add(fault.Timings, "the timing settings of %s differ from those of %s: %s", m.Name, v.node, m.OtherTimings)
@@ -315,6 +324,8 @@ func (v view) clusterFaults() (list []api.Fault) {
 		}
 	case directors == 1:
 		add(fault.OneDirector, "not highly available: there is one director")
+	case v.needsBothHosts():
+		add(fault.TwoVoters, "not highly available: the two directors are no pair, so %s", fault.EitherHost)
 	case voters == 2 && !paired:
 		add(fault.TwoVoters, "not highly available: with two voting nodes the loss of either ends changes and failover")
 		if v.state.Pair.Wanted && v.state.Pair.Obstacle == "" {

@@ -222,6 +222,10 @@ func (r *review) conclude(j *api.Judgement) {
 	default:
 		j.Title = fmt.Sprintf("%d faults need attention", urgent)
 	}
+	// This is only a note, but the operator probably expects a failover.
+	if j.State != api.JudgedOutage && r.find("", fault.TwoVoters) != nil && r.needsBothHosts() {
+		j.Title = strings.TrimPrefix(j.Title+"; without cluster.pair, "+fault.EitherHost, "; ")
+	}
 }
 
 // service returns what clients get, and a title if some get nothing.

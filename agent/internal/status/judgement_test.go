@@ -246,7 +246,7 @@ func TestJudgement(t *testing.T) {
 			if ok := j.State == api.JudgedOK; ok != (len(s.NeedsAttention()) == 0) || ok && slices.Contains(conditions, api.ConditionUnmet) || (j.State == api.JudgedOutage) != (s.Outage() != nil) {
 				t.Errorf("the judgement %+v does not match the faults %v", j, s.Faults)
 			}
-			if tt.view.state.Pair.Rival && strings.Contains(fmt.Sprint(s.Faults), "cluster.port") {
+			if tt.view.state.Pair.Rival && strings.Contains(fmt.Sprint(s.Faults), " port") {
 				t.Errorf("an open port does not join two clusters: %v", s.Faults)
 			}
 		})

@@ -3,6 +3,7 @@ package status
 import (
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -11,7 +12,8 @@ import (
 )
 
 // reportPair adds this node's half of a pair, and its faults, to the status of this node. A cloud passes only IP.
-func reportPair(status *api.NodeStatus, state cluster.State, cloud bool) {
+// worked gathers the names of the paths that have worked at any call.
+func reportPair(status *api.NodeStatus, state cluster.State, cloud bool, worked *sync.Map) {
 	p := state.Pair
 	if p.Obstacle != "" {
 		f := reply.Fault(fault.PairKey, p.Obstacle)
@@ -41,15 +43,28 @@ func reportPair(status *api.NodeStatus, state cluster.State, cloud bool) {
 		f.Severity, f.Remedy = api.Note, ""
 		status.Faults = append(status.Faults, f)
 	}
+	oneWorks := slices.ContainsFunc(p.Paths, func(path cluster.PairPath) bool { return path.Problem == "" })
 	for _, path := range p.Paths {
+		_, hasWorked := worked.Load(path.Name)
+		if path.Problem == "" && !hasWorked {
+			worked.Store(path.Name, nil)
+		}
 		status.Pair.Paths = append(status.Pair.Paths, api.BeaconPath{Name: path.Name, Problem: path.Problem})
 		if path.Problem != "" && !p.Starting && !p.Rival && (p.HearsPeer || reply.PeerAnswers(state)) { // no path reaches a peer that is down
 			f := reply.Fault(fault.BeaconPath, path.Problem)
 			f.Object = "heartbeat path " + path.Name
-			if path.Gateway { // many healthy networks lack it, such as a separate cluster network
-				f.Severity, f.Remedy = api.Note, "if you can, let the gateway route UDP to cluster.port between the two directors. If it does not even answer, a failover takes seconds"
-			} else if cloud && path.Link {
+			switch {
+			case path.Gateway: // many healthy networks lack it, such as a separate cluster network
+				f.Severity, f.Remedy = api.Note, "if you can, let the gateway route UDP to "+reply.ClusterPort(state)+" between the two directors. If it does not even answer, a failover takes seconds"
+			case !path.Link:
+				f.Remedy = "repair it, or allow UDP to " + reply.ClusterPort(state) + " between the two directors"
+			case cloud:
 				f.Severity, f.Remedy = api.Note, "most clouds lack this path, so prefer a witness to a pair"
+			case oneWorks && !hasWorked:
+				f.Message += "; it has not worked since the agent started"
+				f.Severity, f.Remedy = api.Note, "if you can, let frames of EtherType 0x88B5 pass; port security drops them"
+			default:
+				f.Remedy = "repair it, or let frames of EtherType 0x88B5 pass"
 			}
 			status.Faults = append(status.Faults, f)
 		}

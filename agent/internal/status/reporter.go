@@ -66,6 +66,7 @@ type Reporter struct {
 	file     func() []fault.Fault
 	initial  *initialvips.Writer
 	past     past
+	worked   sync.Map
 	sockets  why.Sockets
 	started  time.Duration // since boot
 }
@@ -260,7 +261,7 @@ func (r *Reporter) Own() api.NodeStatus {
 	status.Faults = append(status.Faults, pendingFailback(state.Failback, r.replica.State(), time.Now())...)
 	status.Faults = append(status.Faults, pausedMove(state.Spared)...)
 	status.GatewayLost = gatewayLost(state.Isolated, status.Faults)
-	reportPair(&status, state, r.cfg.VIP.Attach.On())
+	reportPair(&status, state, r.cfg.VIP.Attach.On(), &r.worked)
 	reportAddress(&status, state, r.cfg.Cluster.Address)
 	reportCopies(&status, state)
 	reportNamesakes(&status, state)

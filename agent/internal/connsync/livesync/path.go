@@ -120,7 +120,7 @@ func socketRemedy(err error) string {
 	case errors.Is(err, syscall.EAFNOSUPPORT):
 		return "load the module af_packet, and let the agent use AF_PACKET and AF_INET sockets"
 	}
-	return "check that lo and sync.interface are up"
+	return "check that lo and the sync daemon's interface are up"
 }
 
 // cause returns why a path is broken, and the remedy.

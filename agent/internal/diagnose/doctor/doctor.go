@@ -208,6 +208,11 @@ func (e *exam) askAgent(ctx context.Context, client *api.Client) (l findings) {
 		return l
 	case err != nil && e.unstarted:
 		l.beyond("", "the agent has not been started yet", "run systemctl enable --now ipvs-ha on each node, and then doctor again; if it does not start, see: journalctl -u ipvs-ha")
+		c := e.cfg.Cluster
+		needsBoth := c.Expect == 2 && !c.Pair && c.OnQuorumLoss != configs.Hold
+		if needsBoth && e.cfg.VIP.Interface != "" {
+			l.add(fault.TwoVoters, "", "not highly available: without cluster.pair, %s", fault.EitherHost)
+		}
 		return l
 	case err != nil && e.cfg == nil:
 		l.unchecked("", "no agent answers at "+e.Socket, "")

@@ -93,13 +93,6 @@ func (s *Setup) printNext(out io.Writer, n nodefiles.Node, text string) {
 			fmt.Fprintf(out, "On the witness, %s, run:\n  %s%s\n", n.Witness[0], n.JoinLine(s.Interface, true), secret)
 		}
 	}
-	if s.Join == "" && len(n.Join) == 2 && !n.Pair {
-		fmt.Fprint(out, "\nThese two nodes do NOT fail over: if either is lost, nobody serves.\n")
-		if n.VIP != "" {
-			fmt.Fprintf(out, "%sFor a pair, run this command again with --pair --force.\n", pairOrWitness)
-		}
-		fmt.Fprintln(out, "To add a witness later, run: ipvs-ha members add --witness")
-	}
 	if len(n.Join) > 1 || s.Join != "" {
 		fmt.Fprintln(out, "\nFirewalls must pass ports 7400 and 7401, TCP and UDP, between all nodes.")
 		if n.Sync != "" && n.Sync != "none" {
@@ -115,5 +108,18 @@ func (s *Setup) printNext(out io.Writer, n nodefiles.Node, text string) {
 		fmt.Fprintf(out, "A new cluster takes %s by itself. One that has had a table keeps its VIPs.\n", strings.Join(n.Initial, ", "))
 	} else if s.Join == "" && n.VIP != "" {
 		fmt.Fprintln(out, "Then give it a virtual address:\n  ipvs-ha vip add ADDRESS")
+	}
+	if n.Expect == 2 && !n.Pair {
+		warnOfTwoVoters(out, n.VIP != "" && len(n.Witness) == 0)
+	}
+}
+
+// warnOfTwoVoters ends the output, so that it is not overlooked.
+func warnOfTwoVoters(out io.Writer, canPair bool) {
+	const warning = "These two nodes do NOT fail over: if either is lost, nobody serves.\nTo add a witness later, run: ipvs-ha members add --witness"
+	if canPair {
+		fmt.Fprintf(out, "\n%s\n%s\nFor a pair, run setup again on both with --pair --force.\n", pairOrWitness, warning)
+	} else {
+		fmt.Fprintf(out, "\n%s\n", warning)
 	}
 }

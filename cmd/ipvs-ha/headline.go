@@ -1,0 +1,111 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+)
+
+// headlines returns a short line that says whether all is well, and then who serves, or a line for each outage.
+func headlines(s api.Status) []string {
+	s.Faults = slices.Clone(s.Faults)
+	for i, f := range s.Faults {
+		s.Faults[i] = asKnown(s, f)
+	}
+	news := worstNews(s)
+	first, notes := cmp.Or(news, "all is well"), len(s.Faults)-len(s.NeedsAttention())
+	if notes > 0 && news == "" {
+		first = "OK apart from " + counted(notes, "note")
+	} else if notes > 0 {
+		first += "; " + counted(notes, "note")
+	}
+	lines := []string{s.Cluster + ": " + first}
+	for _, line := range s.Outages() {
+		lines = append(lines, strings.TrimPrefix(strings.TrimPrefix(line, s.Cluster+": "), news+": "))
+	}
+	if s.Outage() != nil {
+		return slices.Compact(lines)
+	}
+	if len(s.Groups) > 0 {
+		s.Groups, s.VIPCount = groupsOf(s), 0
+	}
+	return append(lines, s.WhoServes())
+}
+
+// worstNews returns what is wrong in a few words, or "".
+func worstNews(s api.Status) string {
+	j, urgent := cmp.Or(s.Judgement, &api.Judgement{}), len(s.NeedsAttention())
+	var impacts []string
+	for _, f := range s.Faults {
+		if impact := cmp.Or(f.Impact, "OUTAGE"); f.Severity == api.Outage && !slices.Contains(impacts, impact) {
+			impacts = append(impacts, impact)
+		}
+	}
+	switch {
+	case len(impacts) > 1:
+		return impacts[0] + ", and " + counted(len(impacts)-1, "more outage")
+	case len(impacts) == 1:
+		return impacts[0]
+	case j.Title != "":
+		return j.Title
+	case urgent == 1:
+		return "1 fault needs attention"
+	case urgent > 1:
+		return fmt.Sprintf("%d faults need attention", urgent)
+	case slices.ContainsFunc(groupsOf(s), func(g api.GroupSummary) bool { return groupState(s, g) == inDoubt }):
+		return "some clients may get nothing"
+	}
+	return ""
+}
+
+func counted(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}
+
+// asKnown returns f with an impact that claims no more than is known.
+func asKnown(s api.Status, f api.Fault) api.Fault {
+	if where := failsEverywhere(s, f); where != "" {
+		f.Impact = "a check fails on " + where + ", so clients may get nothing"
+		command := func(t api.Tracked) bool { return t.Kind == "exec" && t.Cause == f.Message }
+		if slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return slices.ContainsFunc(n.Track, command) }) {
+			f.Remedy += `; if it has never passed, it may lack rights in the checker's sandbox: see "Privileged commands" in hooks.md`
+		}
+	}
+	return f
+}
+
+// failsEverywhere says where a check fails if f is an outage only for that reason, and no director does better.
+// The check itself may be broken then. Otherwise it returns "". The page has the same rule.
+func failsEverywhere(s api.Status, f api.Fault) string {
+	group, where := cmp.Or(f.Group, api.DefaultGroup), "every director"
+	if f.Severity != api.Outage || f.Code != string(fault.Tracked) || s.Owner(group) == nil {
+		return ""
+	}
+	fails := func(t api.Tracked) bool {
+		return t.State == api.TrackedFailing && !t.Optional && !t.Primary && t.Concerns(group)
+	}
+	var heard []api.NodeStatus
+	for _, n := range s.Nodes {
+		switch {
+		case n.Role != api.RoleDirector:
+		case n.State == api.StateUnreachable:
+			where = "every reachable director"
+		case !slices.ContainsFunc(n.Track, fails):
+			return ""
+		default:
+			heard = append(heard, n)
+		}
+	}
+	dead := func(t api.Tracked) bool { return t.Cause == f.Message && (t.Kind == "process" || t.Kind == "unit") }
+	if len(heard) == 1 && slices.ContainsFunc(heard[0].Track, dead) { // nothing suggests that its name is wrong
+		return ""
+	}
+	return where
+}

@@ -1,0 +1,63 @@
+package main
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+)
+
+func TestStatusBeginsWithTheAnswer(t *testing.T) {
+	a, b := netip.MustParsePrefix("10.9.0.100/32"), netip.MustParsePrefix("10.9.0.101/32")
+	d1, d2 := &api.Serving{Node: "d1"}, &api.Serving{Node: "d2"}
+	note := func(node string) func(*api.Status) {
+		return func(s *api.Status) {
+			s.Faults = []api.Fault{{Code: "vip-ports-closed", Severity: api.Note, Nodes: []string{node}, Address: b.Addr()}}
+		}
+	}
+	fails := func(kind string, nodes int, peer string) func(*api.Status) {
+		return func(s *api.Status) {
+			s.Faults = []api.Fault{{Code: "tracked", Severity: api.Outage, Impact: "NOBODY SERVES", Message: "x fails", Remedy: "mend it"}}
+			s.Nodes[1].State = peer
+			for i := range nodes {
+				s.Nodes[i].Track = []api.Tracked{{Kind: kind, State: api.TrackedFailing, Cause: "x fails"}}
+			}
+		}
+	}
+	for _, tt := range []struct {
+		change     func(*api.Status)
+		start, row string
+	}{
+		{func(*api.Status) {}, "all is well\nd1 serves group default; d2 serves group b\n", "default 10.9.0.100 d1 served"},
+		{note("d1"), "OK apart from 1 note\n", "d1 owner"},
+		{note("d2"), "some clients may get nothing; 1 note\n", "b 10.9.0.101 d2 in doubt"},
+		{func(s *api.Status) { s.Judgement = &api.Judgement{Title: "bad news"} }, "bad news\n", "d2 served"},
+		{fails("exec", 2, api.StateStandby), "a check fails on every director, so clients may get nothing\nx fails; mend it; if it has never passed", "d1 check fails"},
+		{fails("exec", 1, api.StateUnreachable), "a check fails on every reachable director,", "d1 check fails"},
+		{fails("exec", 1, api.StateStandby), "NOBODY SERVES\nx fails; mend it\n", "d1 outage"},
+		{fails("process", 1, api.StateUnreachable), "NOBODY SERVES\n", "d1 outage"},
+	} {
+		s := api.Status{
+			Cluster: "lb", Serving: d1, VIPCount: 1, VIPs: []api.VIPState{{Address: a, Holders: []string{"d1"}}},
+			Groups: []api.GroupSummary{{Name: "b", OneOwner: true, VIPs: []netip.Addr{b.Addr()}, VIPCount: 1, Owner: d2, Serving: []string{"d2"}}},
+			Nodes:  []api.NodeStatus{{Name: "d1", Role: api.RoleDirector, State: api.StateActive, Serving: d1}, {Name: "d2", Role: api.RoleDirector}},
+		}
+		tt.change(&s)
+		var out strings.Builder
+		err := printStatus(&out, s, false)
+		words := strings.Join(strings.Fields(out.String()), " ")
+		if err != nil || !strings.HasPrefix(out.String(), "lb: "+tt.start) || !strings.Contains(words, tt.row) {
+			t.Errorf("want %q and %q, got %v:\n%s", tt.start, tt.row, err, &out)
+		}
+	}
+}
+
+func TestTimesNameTheirZone(t *testing.T) {
+	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.Local)
+	zone, _ := at.Zone()
+	if got := zoned(at.UTC()); got != "2026-01-02 03:04:05 "+zone {
+		t.Error(got)
+	}
+}
