@@ -91,7 +91,12 @@ func (r *run) pick(hosts []*host) *host {
 func oneOf[T any](r *run, values ...T) T { return values[r.rand.IntN(len(values))] }
 
 // linger lets up to the given time pass.
-func (r *run) linger(most time.Duration) { time.Sleep(time.Duration(r.rand.Int64N(int64(most)))) }
+func (r *run) linger(most time.Duration) { r.sleep(time.Duration(r.rand.Int64N(int64(most)))) }
+
+func (r *run) sleep(d time.Duration) {
+	r.publish()
+	time.Sleep(d)
+}
 
 // try runs a command on any member. The faults may make it fail.
 func (r *run) try(args ...string) (status int) {
@@ -261,8 +266,7 @@ func (r *run) repair() {
 			r.pause(h, false)
 		}
 		if h.ns != "" && !h.witness && h.program == nil {
-			r.note("the program on %s is back", h)
-			r.startProgram(h)
+			r.reviveProgram(h)
 		}
 		if h.failsGroup {
 			r.failGroup(h, false)

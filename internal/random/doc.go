@@ -9,11 +9,15 @@
 //	owners_test.go    the feature of groups with one owner
 //	ties_test.go      the features of primary and optional checks for groups
 //	actions_test.go   faults and commands that may come in any order
-//	stories_test.go   procedures of several steps, about pairs, members, VIPs and ties
+//	stories_test.go   procedures of several steps, about pairs, members, VIPs, ties and outages
 //	disks_test.go     the story of a full disk
 //	model_test.go     what follows from the actions so far
 //	oracle_test.go    the rules for every cluster, and when a broken rule is a finding
 //	bars_test.go      the rule that no director serves an address from which a primary check bars it
+//	program_test.go   the program that clients come for
+//	client_test.go    a client that tries the main VIP all the time
+//	history_test.go   the rules by which a member's timeline and events must agree with that client
+//	timeline_test.go  when those rules apply, and what a finding prints
 //	lasting_test.go   a cluster that lasts for the whole campaign, to show leaks
 //	random_test.go    the tests and their variables
 //

@@ -47,6 +47,10 @@ var features = []feature{
 	{name: "failback", odds: 0.4, director: func(_ *run, h *host) { h.section("cluster")["failback"] = "3s" }, check: failedBack},
 	{name: "initial", odds: 0.5, fits: func(r *run) bool { return !r.short }, director: func(_ *run, h *host) { h.section("vip")["initial"] = []string{mainVIP} }},
 	{name: "track", odds: 0.7, director: trackProgram},
+	{name: "process", odds: 0.3, fits: func(r *run) bool { return r.has("track") && !r.short && !r.ipvs }},
+	{name: "long-timeout", odds: 0.3, fits: func(r *run) bool { return r.has("track") && !r.short && !r.has("process") }},
+	// The other fence refuses a time namespace.
+	{name: "own-clocks", odds: 0.8, fits: func(r *run) bool { return r.has("nft") && !r.short && !r.ipvs }},
 	{
 		name: "primary", odds: 0.15,
 		prepare:  func(r *run) { r.promote(r.hosts[0]) },
@@ -100,10 +104,15 @@ func failedBack(r *run, v *view) error {
 }
 
 func trackProgram(r *run, h *host) {
+	switch {
+	case r.has("process"):
+		h.track(object{"process": r.processName(h)})
+	case r.has("long-timeout"):
+		h.track(object{"tcp": "127.0.0.1:80", "timeout": "5s"})
 	// Beside a service, a missing file is no outage, so it cannot stand for the program.
-	if r.ipvs || r.source("form of track").IntN(2) == 0 {
+	case r.ipvs || r.source("form of track").IntN(2) == 0:
 		h.track(object{"tcp": "127.0.0.1:80"})
-	} else {
+	default:
 		h.track(object{"file": h.file("program.pid")})
 	}
 }

@@ -34,7 +34,7 @@ type host struct {
 	ns      string         // its name in the lab; empty: the power is off
 	agent   *lab.Process   // nil: not started
 	helpers []*lab.Process // they end with the power
-	program net.Listener
+	program io.Closer
 
 	condition
 }
@@ -74,6 +74,7 @@ func (h *host) ask(args ...string) (string, int) {
 
 // operate is ask with a line in the trace.
 func (r *run) operate(h *host, args ...string) (string, int) {
+	r.publish()
 	out, status := h.ask(args...)
 	r.note("%s$ ipvs-ha %s: status %d: %.200s", h, strings.Join(args, " "), status, strings.Join(strings.Fields(out), " "))
 	return out, status
@@ -92,7 +93,23 @@ func (r *run) insist(args ...string) (out string) {
 // spawn starts a command that takes the host's configuration. Its output goes to a log that is named after it.
 func (r *run) spawn(h *host, command string, args ...string) *lab.Process {
 	cmd := h.command(context.Background(), append([]string{command, "--config", h.file("config.yaml")}, args...)...)
+	if r.has("own-clocks") {
+		r.giveClocks(h, cmd)
+	}
 	return r.network.Start(h.ns, cmd, h.file(command+".log"))
+}
+
+// giveClocks makes a command see a boot id and a time since boot that differ between hosts, and between their boots.
+// The wall clock has no namespace.
+func (r *run) giveClocks(h *host, cmd *exec.Cmd) {
+	id := h.file("run/boot_id")
+	if !exists(id) {
+		r.write(id, fmt.Sprintf("%08x-0000-4000-8000-%012x\n", h.number, h.boots))
+	}
+	offset := fmt.Sprint(5 * r.source(fmt.Sprint("clock ", h, h.boots)).IntN(1000))
+	wrapper := exec.Command("unshare", "--mount", "--time", "--boottime", offset, "--monotonic", offset,
+		"sh", "-c", `mount --bind "$0" /proc/sys/kernel/random/boot_id && exec "$@"`, id)
+	cmd.Path, cmd.Args = wrapper.Path, append(wrapper.Args, cmd.Args...)
 }
 
 func (r *run) write(file, text string) { r.must(os.WriteFile(file, []byte(text), 0o600)) }
@@ -224,21 +241,7 @@ func (r *run) pause(h *host, paused bool) {
 func (r *run) wipe(h *host) {
 	r.note("delete the data directory of %s", h)
 	r.must(os.RemoveAll(h.data()))
-}
-
-// startProgram starts what clients come for: it tells them the name of its host.
-func (r *run) startProgram(h *host) {
-	r.must(lab.Enter(h.ns, func() (err error) {
-		h.program, err = net.Listen("tcp4", ":80")
-		return err
-	}))
-	r.write(h.file("program.pid"), "")
-	go lab.Accept(h.program, func(conn net.Conn) { _, _ = io.WriteString(conn, h.name) })
-}
-
-func (r *run) killProgram(h *host) {
-	r.note("the program on %s dies", h)
-	h.program.Close()
-	h.program = nil
-	r.must(os.Remove(h.file("program.pid")))
+	if h.standing != stranger { // its own directory was put aside
+		r.loseRecord(h)
+	}
 }

@@ -20,6 +20,7 @@ func loseMajority(r *run) {
 			h.standing, lost = joining, append(lost, h.name)
 		}
 	}
+	r.pinOutages()
 	r.boot(survivor)
 	recovery := r.spawn(survivor, "recover", "--dead", strings.Join(lost, ","), "--yes")
 	if r.await("recover ends", 100*time.Millisecond, recovery.Ended); !recovery.ProcessState.Success() {
@@ -119,6 +120,7 @@ func remove(r *run) {
 		r.insist("drain", h.name)
 		h.drained = yes
 	}
+	r.pinOutages()
 	h.standing = retired
 	r.writer.use(r.where((*host).answers))
 	r.await(h.name+" is removed, and exits", time.Second, func() bool {
@@ -142,8 +144,7 @@ func maintenance(r *run) {
 	r.insist("drain", h.name)
 	h.drained = yes
 	r.judge()
-	r.stop(h, syscall.SIGTERM)
-	r.powerOff(h)
+	r.halt(h)
 	r.judgeFor(3 * r.hold)
 }
 

@@ -173,9 +173,7 @@ func (r *run) judge() { r.judgeFor(r.hold) }
 // judgeFor waits until all rules, also the extra ones, have held for the given time without a move, and then in a view
 // with the real commands. The time keeps a passing fault from standing in for a lasting one.
 func (r *run) judgeFor(hold time.Duration, extra ...rule) {
-	for began := time.Now(); time.Since(began) < time.Second; time.Sleep(darkInterval) { // for writes while the cluster reacts
-		r.noteDark()
-	}
+	r.sleep(time.Second) // for writes while the cluster reacts
 	r.writer.use(nil)
 	all := slices.Concat(rules, extra)
 	for _, f := range r.features {
@@ -201,7 +199,6 @@ func (r *run) judgeFor(hold time.Duration, extra ...rule) {
 		}
 		v, good := r.look(ask), true
 		r.checkSafety()
-		r.noteDark()
 		for i, rule := range all {
 			err := rule.check(r, v)
 			if err == nil {
@@ -229,6 +226,9 @@ func (r *run) judgeFor(hold time.Duration, extra ...rule) {
 		switch {
 		case good && printed && time.Since(calmSince) >= hold:
 			r.note("judged: owners %v %v, dark %v", v.owners, v.ownersOf, v.dark)
+			if !r.short && !r.intact() { // each request waits for the silent members
+				r.checkHistory(false)
+			}
 			r.settle(v)
 			return
 		case !good:
@@ -264,6 +264,7 @@ func (r *run) settle(v *view) {
 
 // checkSafety fails for what must not happen even once. Every wait calls it.
 func (r *run) checkSafety() {
+	r.publish()
 	r.checkBars()
 	for _, p := range r.probes {
 		if proof := p.Proof(); proof != "" {

@@ -8,6 +8,7 @@ import (
 )
 
 func (r *run) recover(survivor, lost *host) {
+	r.pinOutages()
 	r.await("recover succeeds", time.Second, func() bool {
 		_, status := r.operate(survivor, "recover", "--dead", lost.name, "--yes")
 		return status == 0
@@ -61,6 +62,7 @@ func rejoin(r *run) {
 func replace(r *run) {
 	survivor, old := r.recoverPair()
 	old.standing = retired
+	r.loseRecord(old)
 	h := r.addHost(fmt.Sprint("d", len(r.hosts)+1))
 	h.standing = joining
 	r.configure(h)

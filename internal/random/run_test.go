@@ -60,7 +60,8 @@ type run struct {
 	bars    map[post]bar
 	writer  *writer
 	held    held
-	dark    []moment // in this episode
+	diary   diary
+	audit   audit
 }
 
 const clock = "15:04:05.000"
@@ -79,7 +80,10 @@ func (p plan) run(t *testing.T) {
 	testenv.Program(t, "nft")
 	lab.Hurry(t, -10) // as an agent in its systemd unit
 	r.every(tickInterval, func() { r.watch.tick(time.Now(), crowded()) })
+	r.audit = audit{shown: map[*host]record{}, verdicts: map[sighting]string{}}
+	defer r.logAudit()
 	r.form()
+	r.startClient()
 	r.logUsage()
 	episodes := 0
 	for episodes < p.episodes && (episodes == 0 || p.until.IsZero() || time.Now().Before(p.until)) {
@@ -187,7 +191,7 @@ func (r *run) episode(number int) {
 			f.begin(r)
 		}
 	}
-	r.dark = nil
+	r.audit.from, r.audit.episode = r.audit.episode, time.Now()
 	draw := r.source(fmt.Sprint("episode ", number))
 	perform := func(a action) {
 		r.note("== %s", a.name)
@@ -198,7 +202,6 @@ func (r *run) episode(number int) {
 	switch {
 	case !r.lasting && len(stories) > 0 && (len(actions) == 0 || draw.IntN(2) == 0):
 		perform(weighted(draw, stories))
-		r.dark = nil // a story may delete the events
 	case len(actions) > 0:
 		for range 2 + draw.IntN(2+r.size/5) {
 			next := weighted(draw, actions)
@@ -214,7 +217,6 @@ func (r *run) episode(number int) {
 		}
 	}
 	r.heal()
-	r.checkTimeline()
 	// These come on top, so that a seed has the same episodes with and without the key.
 	if extra := r.fitting(loanStories); !r.lasting && len(extra) > 0 && (len(stories)+len(actions) == 0 || draw.IntN(3) == 0) {
 		perform(weighted(draw, extra))
@@ -226,6 +228,7 @@ func (r *run) heal() {
 	r.note("== repair")
 	r.repair()
 	r.judge()
+	r.checkHistory(true)
 	r.checkLogs()
 }
 
@@ -257,6 +260,7 @@ func (r *run) every(pause time.Duration, do func()) {
 
 // note adds to the trace. Every action does, so any line but a heading ends the calm.
 func (r *run) note(format string, args ...any) {
+	r.publish()
 	r.calm = r.calm && strings.HasPrefix(format, "==")
 	r.trace = append(r.trace, time.Now().Format(clock)+" "+fmt.Sprintf(format, args...))
 }

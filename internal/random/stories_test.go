@@ -29,6 +29,11 @@ var stories = []action{
 	{"dissolve", 4, false, with("databases"), dissolve},
 	{"rename", 4, false, hasTies, rename},
 	{"unconfirmed-move", 4, false, hasTies, unconfirmedMove},
+	{"lone-reboot", 4, false, (*run).pair, loneReboot},
+	{"miss-each-other", 4, false, (*run).pair, missEachOther},
+	{"flap-programs", 3, false, with("track"), flapPrograms},
+	{"graceful-stop", 8, false, with("process"), stopGracefully},
+	{"drop-after-outage", 3, false, with("track"), dropAfterOutage},
 }
 
 func notPair(r *run) bool { return !r.pair() }

@@ -1,60 +1,156 @@
 package random
 
 import (
-	"net"
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
 	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
-const (
-	darkInterval = 100 * time.Millisecond
-	// blur is how late an agent may read a heartbeat, or look at its program, while the stopwatch notices no stall.
-	blur = 2 * stallLength
-)
-
-// A moment is one at which the client got nothing from the main VIP.
-type moment struct {
-	at    time.Time
-	watch time.Duration
+// An audit is what the comparisons of the members' records with the client remember.
+type audit struct {
+	from, episode time.Time        // the starts of the previous episode and of this one; nothing older is compared
+	diskLost      time.Time        // older events may have gone with a data directory
+	shown         map[*host]record // at the last comparison
+	pinned        map[*host]record // shown before a member was last dropped
+	verdicts      map[sighting]string
 }
 
-// noteDark tries the main VIP. A slow machine also fails a client, so the kernels must confirm that nobody could answer.
-func (r *run) noteDark() {
-	answers := func(h *host) bool {
-		return h.ns != "" && h.has("eth0", mainVIP) && (h.program != nil || !r.has("track"))
-	}
-	// An agent that is paused or cut off cannot tell when another one fell silent.
-	if r.watch.stopped() || !r.connected() || r.some(func(h *host) bool { return h.paused }) || r.some(answers) {
-		return
-	}
-	m := moment{time.Now(), r.watch.read()}
-	if conn, err := lab.Dial(r.client, net.Dialer{Timeout: darkInterval}, mainVIP+":80"); err == nil {
-		conn.Close()
-	} else if !r.some(answers) {
-		r.dark = append(r.dark, m)
-	}
+// A sighting stands for one of the client's outages in one member's record.
+type sighting struct {
+	member *host
+	start  time.Time
+	healed bool
 }
 
-// checkTimeline fails if the timeline of the healed cluster has a director serve while the client got nothing.
-func (r *run) checkTimeline() {
-	dark := slices.DeleteFunc(r.dark, func(m moment) bool { return time.Since(m.at)-(r.watch.read()-m.watch) > stallLength })
-	if len(dark) == 0 {
-		return
-	}
-	var t api.Timeline
-	r.await("a timeline with the events of all members", time.Second, func() bool {
-		t = api.Timeline{}
-		return r.where((*host).answers)[0].getJSON("/v1/timeline", &t) == nil && len(t.Silent) == 0
-	})
-	for _, m := range dark {
-		for _, p := range t.Periods {
-			if p.State == api.PeriodServing && m.at.Sub(p.Start) > blur && (p.End.IsZero() || p.End.Sub(m.at) > blur) {
-				r.fail("the client got nothing at %s, but the timeline has %+v", m.at.Format(clock), p)
+func (h *host) record() (rec record, err error) {
+	var events api.Events
+	var eventsErr error
+	var asking sync.WaitGroup // each request waits for silent members
+	asking.Go(func() { eventsErr = h.getJSON(fmt.Sprint("/v1/events?limit=", api.MaxEvents), &events) })
+	err = h.getJSON("/v1/timeline", &rec)
+	asking.Wait()
+	rec.Events = events.Events
+	return rec, errors.Join(err, eventsErr)
+}
+
+// pinOutages precedes recover and a removal. Each member must go on showing the outages that it has shown last.
+func (r *run) pinOutages() { r.audit.pinned = maps.Clone(r.audit.shown) }
+
+// loseRecord notes that the data directory of h is gone for good.
+func (r *run) loseRecord(h *host) {
+	r.audit.diskLost = time.Now()
+	delete(r.audit.shown, h)
+	delete(r.audit.pinned, h)
+}
+
+// checkHistory waits until the record of each answering member has agreed with what the client has got so far.
+func (r *run) checkHistory(healed bool) {
+	pending, until, began := r.where((*host).answers), time.Now(), r.watch.read()
+	for tries := 1; ; tries++ {
+		records, errs := make([]record, len(pending)), make([]error, len(pending))
+		var asking sync.WaitGroup
+		for i, h := range pending {
+			asking.Go(func() { records[i], errs[i] = h.record() })
+		}
+		asking.Wait()
+		r.checkSafety()
+		samples := between(r.diary.since(r.audit.from), r.audit.from, until)
+		var wrong []*host
+		for i, h := range pending {
+			m := r.judgeRecord(h, records[i], samples, healed)
+			if errs[i] != nil {
+				m = mismatchf(until, until, "no answer: %v", errs[i])
+			}
+			switch {
+			case !h.answers(): // a full disk has ended it
+			case m == nil:
+				r.accept(h, records[i], samples, healed)
+			case tries >= minViews && r.watch.read()-began > grace:
+				r.fail("the history on %s: %s\n%s", h, m.text, m.evidence(records[i], samples))
+			default:
+				wrong = append(wrong, h)
 			}
 		}
+		if pending = wrong; len(pending) == 0 {
+			return
+		}
+		time.Sleep(500 * time.Millisecond)
 	}
-	r.t.Logf("the timeline has all %d moments at which the client got nothing", len(dark))
+}
+
+func (r *run) judgeRecord(h *host, rec record, samples []sample, healed bool) *mismatch {
+	if len(samples) == 0 {
+		return nil
+	}
+	excess := maxExcess
+	if r.short { // its outcome must not depend on timing
+		excess += 2 * blur
+	}
+	lost := rec.loses(r.audit.pinned[h], samples)
+	intact := between(samples, r.audit.diskLost, time.Time{})
+	if len(rec.Periods) > 0 && len(intact) < len(samples) { // the first service may be forgotten
+		samples = between(samples, rec.Periods[0].Start, time.Time{})
+	}
+	m := cmp.Or(lost, rec.compare(samples, excess))
+	if m == nil && healed && len(intact) > 0 {
+		m = rec.lacksEvents(stretch(intact).start(), stretch(intact).end())
+	}
+	return m
+}
+
+// accept keeps a record that agrees with the client, and notes which outages it has left open.
+func (r *run) accept(h *host, rec record, samples []sample, healed bool) {
+	r.audit.shown[h] = rec
+	for _, dark := range outages(samples) {
+		verdict, periods := "compared", rec.near(dark.start(), dark.end(), -sampleInterval)
+		switch {
+		case len(periods) == 0 || slices.ContainsFunc(periods, period.unknown):
+			verdict = "unknown"
+		case slices.ContainsFunc(periods, period.estimated):
+			verdict = "estimate"
+		}
+		if dark.start().After(r.audit.episode) {
+			r.audit.verdicts[sighting{h, dark.start(), healed}] = verdict
+		}
+	}
+}
+
+// logAudit shows how much was compared, because a record that knows nothing passes too.
+func (r *run) logAudit() {
+	for i, when := range []string{"during faults", "after the repair"} {
+		count := map[string]int{}
+		for f, verdict := range r.audit.verdicts {
+			if f.healed == (i == 1) {
+				count[verdict]++
+			}
+		}
+		r.t.Logf("outages in the members' records %s: %d compared, %d excused as unknown, %d excused as estimates",
+			when, count["compared"], count["unknown"], count["estimate"])
+	}
+	r.t.Logf("left out for stalls: %s", (time.Since(r.began) - r.watch.read()).Round(time.Second))
+}
+
+// evidence returns what the client and the member say about the time around a mismatch.
+func (m *mismatch) evidence(rec record, samples []sample) string {
+	const margin = 20 * time.Second
+	from, to := m.from.Add(-margin), m.to.Add(margin)
+	var text strings.Builder
+	fmt.Fprintf(&text, "--- the client\n%s--- the member's periods\n", describe(between(samples, from, to)))
+	for _, p := range rec.near(from, to, 0) {
+		fmt.Fprintln(&text, p)
+	}
+	text.WriteString("--- the member's events, without the writer's\n")
+	for _, e := range rec.Events {
+		if e.Time.After(from) && e.Time.Before(to) && !strings.HasPrefix(e.Kind, "vips-") {
+			fmt.Fprintf(&text, "%s %s %s %v since %s: %s\n", stamp(e.Time), e.Node, e.Kind, e.Groups, stamp(e.Since), e.Cause)
+		}
+	}
+	return text.String()
 }

@@ -1,0 +1,181 @@
+package random
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/lab"
+)
+
+const (
+	sampleInterval = 100 * time.Millisecond
+	// beforeStall is how far back a stall spoils the samples, because an agent may still be dealing with what they show.
+	beforeStall = 2 * time.Second
+)
+
+// A result is what the client got from the main VIP. The history may say anything about those that are neither
+// gotAnswer nor gotNothing.
+type result string
+
+const (
+	gotAnswer  result = "served"
+	gotNothing result = "dark"
+	gotDoubt   result = "in doubt"
+	gotStall   result = "stalled"
+)
+
+// A scene is a copy of the model, for the client's goroutine.
+type scene struct {
+	hosts   map[string]hostScene
+	split   bool // each half of a pair may take the other for dead, and has no way to find out
+	partial bool // a fault that leaves the client served may count as an outage
+}
+
+type hostScene struct {
+	off, awake bool
+	failing    bool // its program is down, or is not the primary
+	cutOff     bool // from the client
+	foreign    bool // it is no member, or cannot record anything
+}
+
+// A sample is one attempt of the client.
+type sample struct {
+	*scene
+	at     time.Time
+	result result
+	by     string // the host that answered
+}
+
+// A diary has the client's samples, oldest first.
+type diary struct {
+	mu      sync.Mutex
+	scene   *scene
+	samples []sample
+}
+
+// publish tells the client's goroutine what the model says. Every note and every wait calls it.
+func (r *run) publish() {
+	s := &scene{hosts: map[string]hostScene{}, split: r.contactLost() && (len(r.cuts) > 0 || r.deaf) || r.rivals, partial: r.unowned}
+	for _, h := range r.hosts {
+		s.hosts[h.name] = hostScene{
+			off: h.ns == "", awake: h.awake(), failing: h.program == nil || !r.mayServe(h), cutOff: h.unplugged || h.frontLost,
+			foreign: h.standing == stranger || h.standing == retired || h.diskFull,
+		}
+	}
+	r.diary.mu.Lock()
+	defer r.diary.mu.Unlock()
+	r.diary.scene = s
+}
+
+// startClient tries the main VIP until the test ends.
+func (r *run) startClient() {
+	probe := r.probes[mainVIP]
+	r.every(sampleInterval/2, func() {
+		var name []byte
+		if conn, err := lab.Dial(r.client, net.Dialer{Timeout: sampleInterval / 2, KeepAlive: -1}, mainVIP+":80"); err == nil {
+			_ = conn.SetDeadline(time.Now().Add(stallLength))
+			name, _ = io.ReadAll(conn)
+			conn.Close()
+		}
+		owners := []string{string(name)}
+		if len(name) == 0 {
+			owners = probe.Owners()
+		}
+		r.diary.add(string(name), owners, r.watch.stopped())
+		if len(name) > 0 {
+			time.Sleep(sampleInterval / 2)
+		}
+	})
+}
+
+// add records an attempt. A slow machine or a stale ARP entry also fails a client, so it is dark only if none of the
+// owners, which accept its packets, could serve it.
+func (d *diary) add(by string, owners []string, stalled bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	s := sample{scene: d.scene, at: time.Now(), by: by, result: gotDoubt}
+	late := len(d.samples) > 0 && s.at.Sub(d.samples[len(d.samples)-1].at) > sampleInterval+stallLength
+	switch {
+	case stalled || late:
+		s.result = gotStall
+		for i := len(d.samples) - 1; i >= 0 && d.samples[len(d.samples)-1].at.Sub(d.samples[i].at) < beforeStall; i-- {
+			d.samples[i].result = gotStall
+		}
+	case !slices.ContainsFunc(owners, func(name string) bool { return !s.hosts[name].failing }):
+		s.result = gotNothing
+	case by != "" && !s.hosts[by].foreign && !s.partial:
+		s.result = gotAnswer
+	}
+	d.samples = append(d.samples, s)
+}
+
+// since returns the samples from a time on, and forgets the older ones.
+func (d *diary) since(from time.Time) []sample {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.samples = between(d.samples, from, time.Time{})
+	return slices.Clone(d.samples)
+}
+
+// between returns the samples from one time until before another. A zero end is no limit.
+func between(samples []sample, from, to time.Time) []sample {
+	index := func(t time.Time) int {
+		i, _ := slices.BinarySearchFunc(samples, t, func(s sample, t time.Time) int { return s.at.Compare(t) })
+		return i
+	}
+	if !to.IsZero() {
+		samples = samples[:index(to)]
+	}
+	return samples[index(from):]
+}
+
+// A stretch is one or more samples in a row.
+type stretch []sample
+
+func (s stretch) start() time.Time      { return s[0].at }
+func (s stretch) end() time.Time        { return s[len(s)-1].at }
+func (s stretch) length() time.Duration { return s.end().Sub(s.start()) }
+
+func (s stretch) String() string {
+	return fmt.Sprintf("%s to %s (%s)", stamp(s.start()), stamp(s.end()), s.length().Round(time.Millisecond))
+}
+
+func stamp(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return t.Local().Format(clock)
+}
+
+// stretches returns the longest stretches whose samples all pass the test.
+func stretches(samples []sample, test func(sample) bool) (list []stretch) {
+	for i := 0; i < len(samples); i++ {
+		first := i
+		for i < len(samples) && test(samples[i]) {
+			i++
+		}
+		if i > first {
+			list = append(list, samples[first:i])
+		}
+	}
+	return list
+}
+
+func (s sample) dark() bool { return s.result == gotNothing }
+
+// describe returns a line for each change of the result.
+func describe(samples []sample) string {
+	var text strings.Builder
+	for len(samples) > 0 {
+		first := samples[0]
+		same := stretches(samples, func(s sample) bool { return s.result == first.result && s.by == first.by })[0]
+		fmt.Fprintln(&text, same, first.result, first.by)
+		samples = samples[len(same):]
+	}
+	return text.String()
+}

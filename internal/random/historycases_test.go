@@ -1,0 +1,57 @@
+package random
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+)
+
+// TestHistoryRules draws the client and the timeline with one letter for each 0.3 s. The client is served (s), or the
+// host is off (o), its program fails (f), it is cut off (c), or the machine stalls (~). The timeline says serving (s),
+// nobody (n), nobody as an estimate (e), moving (m), or unknown (u).
+func TestHistoryRules(t *testing.T) {
+	at := func(i int) time.Time { return time.Unix(1e9, 0).Add(time.Duration(i) * sampleInterval) }
+	states := map[rune]string{'s': api.PeriodServing, 'n': api.PeriodNobody, 'e': api.PeriodNobody, 'm': api.PeriodMoving, 'u': api.PeriodUnknown}
+	for _, c := range []struct{ client, timeline, want string }{
+		{"ssssoooossss", "ssnnnnnnnnss", ""},
+		{"ssssoooossss", "nnnnnnnnnnnn", "too long"},
+		{"ssssoooossss", "eeeeeeeeeeee", ""},
+		{"ssssoooossss", "uuuuuuuuuuuu", ""},
+		{"~~~~oooossss", "nnnnnnnnnnnn", ""},
+		{"ssssoooossss", "sssssseessss", "without power"},
+		{"fsssfsssfsssf", "nnnnnnnnnnnnn", ""},
+		{"fssssfssssf", "nnnnnnnnnnn", "too long"},
+		{"sffffffffffs", "ssssssssssss", "missing"},
+		{"sffffffffffs", "sssnnnnnnnns", "too short"},
+		{"sffffffffffs", "snnnnnnnnsss", "too short"},
+		{"sffffffffffs", "smmmmmmmmmms", "missing"},
+		{"ssssffffssss", "ssssssssssss", ""},
+		{"sccccccccccs", "ssssssssssss", ""},
+		{"sccccccccccs", "sssssnnnnnns", "too short"},
+	} {
+		var samples []sample
+		for i := range 3 * len(c.client) {
+			letter, got := c.client[i/3], gotNothing
+			switch letter {
+			case 's':
+				got = gotAnswer
+			case '~':
+				got = gotStall
+			}
+			h := hostScene{off: letter == 'o', awake: letter != 'o', failing: letter == 'f', cutOff: letter == 'c'}
+			samples = append(samples, sample{scene: &scene{hosts: map[string]hostScene{"d1": h}}, at: at(i), result: got})
+		}
+		var rec record
+		for i, letter := range c.timeline {
+			if i == 0 || c.timeline[i-1] != c.timeline[i] {
+				rec.Periods = append(rec.Periods, period{State: states[letter], Node: "d1", Start: at(3 * i), Estimate: letter == 'e'})
+			}
+			rec.Periods[len(rec.Periods)-1].End = at(3*i + 3)
+		}
+		if m := rec.compare(samples, maxExcess); (m == nil) != (c.want == "") || m != nil && !strings.Contains(m.text, c.want) {
+			t.Errorf("client %s, timeline %s: got %v, want %q", c.client, c.timeline, m, c.want)
+		}
+	}
+}
