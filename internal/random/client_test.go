@@ -111,7 +111,9 @@ func (d *diary) add(by string, owners []string, stalled bool) {
 	case by != "" && !s.hosts[by].foreign && !s.partial:
 		s.result = gotAnswer
 	}
-	d.samples = append(d.samples, s)
+	if len(d.samples) > 0 || s.result == gotAnswer { // nothing before the first service is an outage
+		d.samples = append(d.samples, s)
+	}
 }
 
 // since returns the samples from a time on, and forgets the older ones.

@@ -79,9 +79,9 @@ func (rec record) servesWithoutPower(samples []sample) *mismatch {
 	return nil
 }
 
-// outages returns the client's outages that are long enough to be certain.
+// outages returns the client's outages that a stall cannot explain.
 func outages(samples []sample) []stretch {
-	return slices.DeleteFunc(stretches(samples, sample.dark), func(s stretch) bool { return s.length() <= blur })
+	return slices.DeleteFunc(stretches(samples, sample.dark), func(s stretch) bool { return s.length() < stallLength })
 }
 
 func (rec record) missesOutage(samples []sample) *mismatch {
@@ -93,6 +93,17 @@ func (rec record) missesOutage(samples []sample) *mismatch {
 			if denied.length() > blur {
 				return mismatchf(dark.start(), dark.end(), "an outage is missing or too short: the client got nothing from %s, but the timeline lacks %s", dark, denied)
 			}
+		}
+	}
+	return nil
+}
+
+// missesFailover returns an outage that has left no trace at all, even if it is shorter than blur.
+func (rec record) missesFailover(samples []sample) *mismatch {
+	for _, dark := range outages(samples) {
+		gap := slices.ContainsFunc(rec.near(dark.start(), dark.end(), blur), func(p period) bool { return !p.serving() })
+		if !gap && !slices.ContainsFunc(dark, func(s sample) bool { return rec.explains(s, samples) }) {
+			return mismatchf(dark.start(), dark.end(), "an outage is missing: the client got nothing from %s", dark)
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package random
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +22,8 @@ func TestHistoryRules(t *testing.T) {
 		{"ssssoooossss", "uuuuuuuuuuuu", ""},
 		{"~~~~oooossss", "nnnnnnnnnnnn", ""},
 		{"ssssoooossss", "sssssseessss", "without power"},
+		{"ssssosssssss", "ssssssssssss", "missing"},
+		{"ssssosssssss", "sssssnssssss", ""},
 		{"fsssfsssfsssf", "nnnnnnnnnnnnn", ""},
 		{"fssssfssssf", "nnnnnnnnnnn", "too long"},
 		{"sffffffffffs", "ssssssssssss", "missing"},
@@ -50,7 +53,7 @@ func TestHistoryRules(t *testing.T) {
 			}
 			rec.Periods[len(rec.Periods)-1].End = at(3*i + 3)
 		}
-		if m := rec.compare(samples, maxExcess); (m == nil) != (c.want == "") || m != nil && !strings.Contains(m.text, c.want) {
+		if m := cmp.Or(rec.compare(samples, maxExcess), rec.missesFailover(samples)); (m == nil) != (c.want == "") || m != nil && !strings.Contains(m.text, c.want) {
 			t.Errorf("client %s, timeline %s: got %v, want %q", c.client, c.timeline, m, c.want)
 		}
 	}

@@ -83,7 +83,6 @@ func (p plan) run(t *testing.T) {
 	r.audit = audit{shown: map[*host]record{}, verdicts: map[sighting]string{}}
 	defer r.logAudit()
 	r.form()
-	r.startClient()
 	r.logUsage()
 	episodes := 0
 	for episodes < p.episodes && (episodes == 0 || p.until.IsZero() || time.Now().Before(p.until)) {
@@ -154,6 +153,7 @@ func (r *run) form() {
 	table := filepath.Join(r.dir, "table.yaml")
 	r.writeJSON(table, r.table)
 	r.insist("apply", "-f", table, "--wait", "none")
+	r.startClient()
 	r.judge()
 }
 

@@ -95,10 +95,16 @@ func (r *run) judgeRecord(h *host, rec record, samples []sample, healed bool) *m
 	}
 	lost := rec.loses(r.audit.pinned[h], samples)
 	intact := between(samples, r.audit.diskLost, time.Time{})
-	if len(rec.Periods) > 0 && len(intact) < len(samples) { // the first service may be forgotten
+	if !healed || len(intact) < len(samples) { // the member may have no copy of the first service
+		if len(rec.Periods) == 0 {
+			return lost
+		}
 		samples = between(samples, rec.Periods[0].Start, time.Time{})
 	}
 	m := cmp.Or(lost, rec.compare(samples, excess))
+	if m == nil && !r.short {
+		m = rec.missesFailover(samples)
+	}
 	if m == nil && healed && len(intact) > 0 {
 		m = rec.lacksEvents(stretch(intact).start(), stretch(intact).end())
 	}
