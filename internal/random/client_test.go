@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -86,16 +88,22 @@ func (r *run) startClient() {
 		if len(name) == 0 {
 			owners = probe.Owners()
 		}
-		r.diary.add(string(name), owners, r.watch.stopped())
+		r.diary.add(string(name), owners, r.watch.stopped(), r.attaching())
 		if len(name) > 0 {
 			time.Sleep(sampleInterval / 2)
 		}
 	})
 }
 
+// attaching reports whether the cloud has just got a new VIP. Waiting for it is an outage of the whole group.
+func (r *run) attaching() bool {
+	cloud, err := os.Stat(filepath.Join(r.dir, "cloud"))
+	return err == nil && time.Since(cloud.ModTime()) < maxExcess
+}
+
 // add records an attempt. A slow machine or a stale ARP entry also fails a client, so it is dark only if none of the
 // owners, which accept its packets, could serve it.
-func (d *diary) add(by string, owners []string, stalled bool) {
+func (d *diary) add(by string, owners []string, stalled, attaching bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s := sample{scene: d.scene, at: time.Now(), by: by, result: gotDoubt}
@@ -108,7 +116,7 @@ func (d *diary) add(by string, owners []string, stalled bool) {
 		}
 	case !slices.ContainsFunc(owners, func(name string) bool { return !s.hosts[name].failing }):
 		s.result = gotNothing
-	case by != "" && !s.hosts[by].foreign && !s.partial:
+	case by != "" && !s.hosts[by].foreign && !s.partial && !attaching:
 		s.result = gotAnswer
 	}
 	if len(d.samples) > 0 || s.result == gotAnswer { // nothing before the first service is an outage
