@@ -43,7 +43,7 @@ import (
 
 // A balancer holds the parts that a director has and a witness lacks.
 type balancer struct {
-	role        role.Reader
+	role        *role.Current
 	settings    *notify.Value[configs.Config]
 	kernel      hostKernel
 	loop        *reconcile.Loop

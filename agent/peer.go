@@ -40,6 +40,7 @@ func (a *Agent) handle(ctx context.Context, from, method string, body []byte) ([
 		if a.balancer != nil {
 			a.balancer.meter.AddRates(ctx, own.Groups)
 			own.Faults = append(own.Faults, a.reporter.Listening(own)...)
+			own.Faults = append(own.Faults, a.balancer.closedPorts()...)
 		}
 		return json.Marshal(status.ForPeers(own))
 	case peers.Events:

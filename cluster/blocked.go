@@ -104,14 +104,14 @@ func (p *peerMonitor) explainSilence(waiting string, answers map[string]hello) s
 		}
 	}
 	slices.Sort(shutOut)
-	reason, lacksNodes := strings.CutSuffix(waiting, startOthers)
+	reason, lacksNodes := strings.CutSuffix(waiting, p.cfg.startOthers())
 	switch silent, blocked := p.blocks.list(); {
 	case len(shutOut) > 0:
 		return fmt.Sprintf("%s; connections from %s to this node at %s are blocked, but the other direction works%s", reason, strings.Join(shutOut, ", "), p.cfg.advertised(), open)
 	case len(blocked) > 0:
 		return fmt.Sprintf("%s; connections from this node to %s are blocked, but the other direction works%s there", reason, strings.Join(blocked, ", "), open)
 	case lacksNodes && len(silent) > 0:
-		return fmt.Sprintf("%s; no answer from %s%s", reason, strings.Join(silent[:min(len(silent), WantedVoters)], ", "), startOthers)
+		return fmt.Sprintf("%s; no answer from %s%s", reason, strings.Join(silent[:min(len(silent), WantedVoters)], ", "), p.cfg.startOthers())
 	}
 	return waiting
 }

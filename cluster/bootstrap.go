@@ -55,7 +55,7 @@ func (b *bootstrap) step(ctx context.Context, before *bootstrapVote, peers []hel
 				return "", err
 			}
 		}
-		return "no cluster answers at the join addresses, and this node does not bootstrap one (expect: 0)" + startOthers, nil
+		return "no cluster answers at the join addresses, and this node does not bootstrap one (expect: 0)" + b.cfg.startOthers(), nil
 	}
 	others, conflict := b.bootstrapPeers(peers)
 	if conflict != "" {
@@ -72,7 +72,7 @@ func (b *bootstrap) step(ctx context.Context, before *bootstrapVote, peers []hel
 	}
 	if len(others)+1 < b.cfg.Expect {
 		return fmt.Sprintf("waiting to bootstrap: %d of %d nodes reachable: %s",
-			len(others)+1, b.cfg.Expect, strings.Join(append(names(others), b.cfg.Node), ", ")) + startOthers, nil
+			len(others)+1, b.cfg.Expect, strings.Join(append(names(others), b.cfg.Node), ", ")) + b.cfg.startOthers(), nil
 	}
 	if rec.BootstrapVote == nil {
 		if len(others) > 0 && others[0].ID < b.id {

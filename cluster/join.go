@@ -38,7 +38,13 @@ type joiner struct {
 }
 
 // startOthers is appended to a reason for waiting when starting more nodes would help.
-const startOthers = "; start the other nodes, and open cluster.port in their firewalls; cluster.join and cluster.expect must match on all nodes"
+func (c Config) startOthers() string {
+	ports := fmt.Sprint("port ", c.Port)
+	if c.GossipPort != 0 {
+		ports = fmt.Sprintf("ports %d and %d", c.Port, c.GossipPort)
+	}
+	return "; start the other nodes, and open " + ports + ", TCP and UDP, in all firewalls; if that does not help, run: ipvs-ha doctor"
+}
 
 // waiting returns why this node is not a member, or "" when it is.
 func (j *joiner) waiting() string { return *j.reason.Load() }
@@ -99,7 +105,7 @@ func (j *joiner) join(ctx context.Context, rec record, peers []hello) (waiting s
 		if i := slices.IndexFunc(peers, func(h hello) bool { return h.Paired }); i >= 0 && !rec.Member {
 			return fmt.Sprintf("%s belongs to a pair, and cannot admit a node without its peer; if this node replaces that peer, run on %[1]s: ipvs-ha recover --dead PEER", peers[i].Name), nil
 		}
-		return fmt.Sprintf("no reachable member of cluster %s knows a leader", j.cfg.Cluster) + startOthers, nil
+		return fmt.Sprintf("no reachable member of cluster %s knows a leader", j.cfg.Cluster) + j.cfg.startOthers(), nil
 	}
 	if leader.ID == j.id {
 		return "", nil

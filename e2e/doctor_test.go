@@ -288,6 +288,7 @@ func TestDoctorInACluster(t *testing.T) {
 	standby.consult(65534).finds(1, "firewall*unchecked*as root", "ports*unchecked*secret", "!port-blocked", "!port-taken")
 	mend := standby.block("udp dport { 7400, 7401 } drop")
 	leader.awaitDiagnosis("to "+standby.name+"*7400/udp, 7401/udp are dropped", "!from "+standby.name)
+	leader.awaitStatus("to the cluster's ports 7400/udp, 7401/udp")
 	mend()
 	mend = standby.block("tcp dport 7400 tcp flags syn drop")
 	standby.awaitDiagnosis("from "+leader.name+"*7400/tcp are dropped", "!to "+leader.name, "firewall*the cluster's port 7400/tcp")

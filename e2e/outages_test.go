@@ -55,11 +55,23 @@ func TestOutagesLeaveEvents(t *testing.T) {
 	b.awaitOutageAround(b.awaitEvent(b.name, "active", a.name+" stopped answering").Time.Add(-100 * time.Millisecond))
 	b.says(0, "no process missed-", "events", "--since", "1h")
 
+	// A lone director that stalls stays the owner, but its fence shuts.
+	must(t, b.cmd.Process.Signal(syscall.SIGSTOP))
+	p.await("a shut fence", func() error {
+		conn, err := netlab.Dial(p.client, net.Dialer{Timeout: time.Second}, "10.9.0.100:7")
+		if err == nil {
+			conn.Close()
+		}
+		return unless(os.IsTimeout(err), "%v", err)
+	})
+	must(t, b.cmd.Process.Signal(syscall.SIGCONT))
+	b.awaitAnswer(0, "the process was stopped", "outages")
+
 	// The dead director's part of the history outlives its membership, and the survivor's agent.
 	b.awaitAnswer(0, "", "recover", "--dead", a.name, "--yes")
 	b.kill(syscall.SIGTERM)
 	b.start()
-	for _, cause := range []string{"no process missed-", a.name + " stopped answering", b.name + ": "} {
+	for _, cause := range []string{"no process missed-", a.name + " stopped answering", b.name + ": shut down"} {
 		b.awaitAnswer(0, cause, "outages", "--since", "1h")
 	}
 	b.says(0, "started", "events", "--node", a.name)

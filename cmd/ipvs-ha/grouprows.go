@@ -37,7 +37,7 @@ func groupsOf(s api.Status) []api.GroupSummary {
 const inDoubt = "in doubt"
 
 // doubts are the faults because of which some clients of a serving director may get nothing.
-var doubts = []fault.Code{fault.VIPNoListener, "vip-ports-closed", fault.VIPContested, fault.VIPWaits, fault.NoHealthyServer}
+var doubts = []fault.Code{fault.VIPNoListener, fault.VIPPortsClosed, fault.VIPContested, fault.VIPWaits, fault.NoHealthyServer}
 
 // groupState says what the clients of a group get, in the page's words.
 func groupState(s api.Status, g api.GroupSummary) string {

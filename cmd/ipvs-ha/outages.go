@@ -16,8 +16,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/spans"
 )
 
-const zonedTime = time.DateTime + " MST"
-
 func outagesCommand(o *options) *cobra.Command {
 	var f output
 	var since string

@@ -120,5 +120,7 @@ func printLines[T any](out io.Writer, list []T, line func(T) string) error {
 	return nil
 }
 
+const zonedTime = time.DateTime + " MST"
+
 // zoned formats a time for people: local, and with its zone.
-func zoned(t time.Time) string { return t.Local().Format(time.DateTime + " MST") }
+func zoned(t time.Time) string { return t.Local().Format(zonedTime) }

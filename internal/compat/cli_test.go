@@ -39,7 +39,7 @@ func TestCompatFactsOfOutput(t *testing.T) {
 	observe(n, whole, "get", "import keepalived keepalived.conf", "import keepalived keepalived.conf --config", "import ipvsadm rules")
 	observe(n, 3, "plan -f vips.yaml")
 	observe(n, whole, "validate -f vips.yaml", "validate -f rules")
-	observe(n, 1, "get web", "status", "members", "events", "health", "check web SERVER", "why 192.0.2.50",
+	observe(n, 1, "get web", "status", "members", "events", "outages", "health", "check web SERVER", "why 192.0.2.50",
 		"service list", "service show web", "token list", "prefer dev 70", "undrain dev", "history",
 		"destination drain 192.0.2.22", "destination drained", "destination undrain 192.0.2.22",
 		"service add fwmark://7", "service set fwmark://7 --scheduler sh",

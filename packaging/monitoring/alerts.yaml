@@ -13,7 +13,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.cluster }}: outage, caused by the fault {{ $labels.code }}"
-          description: "Clients get nothing, or a VIP has two owners. The first line of ipvs-ha status names the cause and the remedy."
+          description: "Clients get nothing, or a VIP has two owners. The first lines of ipvs-ha status name the cause and the remedy."
       - alert: IpvsHaCheckFails
         expr: min by (cluster) (ipvs_ha_status{state="ok"}) == 0
         for: 15m

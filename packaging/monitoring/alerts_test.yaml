@@ -310,7 +310,7 @@ tests:
           - exp_labels: {cluster: lb, code: tracked, severity: page}
             exp_annotations:
               summary: "lb: outage, caused by the fault tracked"
-              description: "Clients get nothing, or a VIP has two owners. The first line of ipvs-ha status names the cause and the remedy."
+              description: "Clients get nothing, or a VIP has two owners. The first lines of ipvs-ha status name the cause and the remedy."
 
   - name: one node that is cut off is no outage, but two owners that one node sees are
     interval: 15s
@@ -330,7 +330,7 @@ tests:
           - exp_labels: {cluster: lb, code: two-owners, severity: page}
             exp_annotations:
               summary: "lb: outage, caused by the fault two-owners"
-              description: "Clients get nothing, or a VIP has two owners. The first line of ipvs-ha status names the cause and the remedy."
+              description: "Clients get nothing, or a VIP has two owners. The first lines of ipvs-ha status name the cause and the remedy."
       - eval_time: 16m
         alertname: IpvsHaCheckFails
         exp_alerts:

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
@@ -64,6 +65,8 @@ type Current struct {
 	// until is the end of this node's lease for each slot, since boot; 0 = no lease. It is not part of the
 	// role, because a new expiry time must reach the keeper at once, even while the follow loop is busy.
 	until [slot.Count]atomic.Int64
+	// lapses has the last Lapse of each slot.
+	lapses [slot.Count]atomic.Pointer[Lapse]
 }
 
 // Get implements Reader.
@@ -90,5 +93,16 @@ func (c *Current) Lease(id slot.ID) time.Duration { return time.Duration(c.until
 
 // SetLease publishes the end of the lease, and returns the previous one. Only the cluster's Owner calls it.
 func (c *Current) SetLease(id slot.ID, until time.Duration) (before time.Duration) {
-	return time.Duration(c.until[id].Swap(int64(until)))
+	before = time.Duration(c.until[id].Swap(int64(until)))
+	if now := boottime.Now(); before != 0 && before < now && now < until {
+		c.lapses[id].Store(&Lapse{before, now})
+	}
+	return before
 }
+
+// A Lapse is the time, since boot, between the end of a lease and its late renewal. A director that serves alone and
+// stalls stays the owner, although its fence shuts.
+type Lapse struct{ From, To time.Duration }
+
+// Lapse returns the last one of a slot, or nil.
+func (c *Current) Lapse(id slot.ID) *Lapse { return c.lapses[id].Load() }

@@ -20,14 +20,14 @@ import (
 
 const (
 	verdictDelay   = time.Second      // until a verdict has reached all directors
-	isolationDelay = 10 * time.Second // the longest that a director takes to notice that it has lost its network
+	isolationDelay = 15 * time.Second // the longest that a director takes to notice that it has lost its network
 )
 
 // A Prover tells the record of service whether this director's clients are served. Only one goroutine may use it.
 type Prover struct {
 	Reporter *Reporter
 	Tracker  *track.Tracker
-	Role     role.Reader
+	Role     *role.Current
 	Doubts   func() []cluster.Contact
 
 	looked  time.Time
@@ -42,6 +42,8 @@ type held struct {
 	// failed means that the last look found more amiss than a tracked check. mended is the look after the last such one.
 	failed bool
 	mended time.Time
+	// lapse is the last one that a Proof has had.
+	lapse *role.Lapse
 }
 
 // Look implements history.Config.Look.
@@ -131,13 +133,17 @@ func (g *groupProof) services() int {
 	return g.table().owned[g.name].services
 }
 
-// faults judges the kernel, the VIPs and their network.
+// faults judges the lease, the kernel, the VIPs and their network.
 func (g *groupProof) faults(n api.NodeStatus, nodes cluster.State) {
 	role, blocked := g.Role.Get(), false
 	id, _ := role.Slots.Named(g.name)
+	at := func(sinceBoot time.Duration) time.Time { return time.Now().Add(sinceBoot - boottime.Now()) }
+	if lapse := g.Role.Lapse(id); lapse != nil && lapse != g.last.lapse {
+		g.Lapsed, g.Renewed, g.last.lapse = at(lapse.From), at(lapse.To), lapse
+	}
 	contacts := map[string]time.Time{}
 	for _, c := range g.Doubts() {
-		contacts[c.Link] = g.now.Add(c.Last - boottime.Now())
+		contacts[c.Link] = at(c.Last)
 		if c.Lost && !role.VIPs.Unused(c.Link) && !role.VIPs.Spares(id, c.Link) {
 			// If the peer and the gateway have failed instead, clients on the same subnet are still served.
 			g.lose(contacts[c.Link], "neither another member nor the gateway is heard on "+c.Link, spans.Doubt{Estimate: true})

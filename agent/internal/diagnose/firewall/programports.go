@@ -118,6 +118,7 @@ func (w *Watcher) closedVIPs(h *filter, p programs) []fault.Fault {
 	}
 	if len(notes) > 1 {
 		notes[0].Message += fmt.Sprintf(", and %d more like it", len(notes)-1)
+		notes[0].More = len(notes) - 1
 	}
 	return notes[:min(len(notes), 1)]
 }
