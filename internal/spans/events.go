@@ -104,25 +104,44 @@ func (r *reading) add(s Span) *Span {
 	return &s
 }
 
-// recordedRuns returns the first events of those runs of a node that have spans of their own.
-func (r *reading) recordedRuns(node string) (numbers []int64) {
+// recordedRuns returns the starts of those runs of a node that have spans of their own, by the number of their first event.
+func (r *reading) recordedRuns(node string) map[int64]time.Time {
+	starts := map[int64]time.Time{}
 	for i := range r.Spans {
 		if s := &r.Spans[i]; s.Kind == Run && s.Node == node {
-			numbers = append(numbers, s.Event)
+			starts[s.Event] = s.Start
 		}
 	}
-	return numbers
+	return starts
+}
+
+// align moves the events of older releases as far as the next recorded run has moved with the clocks.
+func align(events []Event, runs map[int64]time.Time) {
+	var by time.Duration
+	for i, e := range slices.Backward(events) {
+		if start, recorded := runs[e.Number]; recorded {
+			by = start.Sub(e.Time)
+		}
+		events[i].Time = e.Time.Add(by)
+		if !e.Since.IsZero() {
+			events[i].Since = e.Since.Add(by)
+		}
+	}
 }
 
 func (r *reading) readNode(node string, events []Event) {
-	runs, heard := r.recordedRuns(node), time.Time{}
-	recorded := len(runs) > 0 && slices.Min(runs) <= events[0].Number
+	runs, heard, recorded := r.recordedRuns(node), time.Time{}, false
+	align(events, runs)
+	if numbers := slices.Sorted(maps.Keys(runs)); len(numbers) > 0 && numbers[0] < events[0].Number {
+		recorded = true
+		r.add(Span{Kind: forgotten, End: runs[numbers[0]]})
+	}
 	r.newest, r.run = map[string]*Span{}, nil
 	m, _ := r.member(node)
 	for _, e := range events {
 		if e.Kind == "started" {
 			r.endAll(cmp.Or(e.Since, e.Time), lost, node+": the agent recorded no end: it was killed, or its host went down", e.Since.IsZero())
-			recorded = slices.Contains(runs, e.Number)
+			_, recorded = runs[e.Number]
 		}
 		if heard = Later(heard, e.Time); len(e.Owned()) == 0 {
 			for _, group := range e.Groups {

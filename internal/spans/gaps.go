@@ -21,8 +21,8 @@ type gap struct {
 	interval
 	last *Span
 	next *Span // nil: nobody has served since
-	// owners has the spans of those who had the lease in between.
-	owners []*Span
+	// owners has the spans of those who had the lease in between, and told the marks of its events.
+	owners, told []*Span
 }
 
 // gap returns the periods between two spans of service.
@@ -40,6 +40,8 @@ func (h history) gap(last, next *Span) []Period {
 		within := !s.Start.Before(g.from) && s.Start.Before(g.to) || g.shared(s) > 0
 		if s.owns() && s != last && within {
 			g.owners = append(g.owners, s)
+		} else if (s.Kind == ToldStart || s.Kind == ToldEnd) && g.shared(s) > 0 {
+			g.told = append(g.told, s)
 		}
 	}
 	brief := len(g.owners) == 0 && Earlier(g.to, h.Now).Sub(g.from) < MaxMove
@@ -60,7 +62,7 @@ func (h history) gap(last, next *Span) []Period {
 			unvouched = intervals{g.interval}
 		}
 		p := h.outage(g, g.interval)
-		p.Add(Doubt{Estimate: h.presumes(unvouched)})
+		p.Add(Doubt{Estimate: h.presumes(unvouched) || h.heirMayHaveServed(g)})
 		return []Period{p}
 	}
 	var list []Period
@@ -79,7 +81,13 @@ func (h history) gap(last, next *Span) []Period {
 
 func (g gap) period(state State, i interval, causes ...string) Period {
 	harmless := g.last.Kind == Idle && (len(g.owners) == 0 || !g.owners[0].inferred)
-	return Period{State: state, Group: g.last.Group, Start: i.from, End: i.to, Causes: causes, Harmless: harmless}
+	// Events do not say whether a group had VIPs.
+	harmless = harmless || g.last.inferred && g.next != nil && g.next.Kind == Idle
+	p := Period{State: state, Group: g.last.Group, Start: i.from, End: i.to, Causes: causes, Harmless: harmless, Told: g.told}
+	if i.to.Equal(g.to) && g.next != nil && g.next.Kind != lastHeard {
+		p.Next = g.next
+	}
+	return p
 }
 
 // unvouched returns the parts of g for which no owner says that clients got nothing. An owner that has left within
@@ -135,6 +143,16 @@ func (h history) presumes(parts intervals) bool {
 	return slices.ContainsFunc(h.directors, func(node string) bool { return slices.ContainsFunc(h.unrecorded(node, parts), long) })
 }
 
+// heirMayHaveServed reports whether g begins with a handover to a run that has no recorded end, as with a full disk.
+func (h history) heirMayHaveServed(g gap) bool {
+	for _, run := range slices.Backward(h.runs[g.last.Heir]) {
+		if run.Start.Before(g.from) {
+			return run.Ending == lost && run.End.Before(g.to)
+		}
+	}
+	return false
+}
+
 // trusts reports whether a silence shows that a director did not serve in g. Its author may have been cut off instead,
 // unless it has got the lease.
 func (g gap) trusts(silence *Span) bool {
@@ -161,14 +179,6 @@ func (h history) outage(g gap, i interval) Period {
 		}
 	}
 	p.Estimate = p.AtLeast || p.Estimate && i.to.Sub(i.from) > Accuracy
-	if i.to.Equal(g.to) {
-		p.Next = g.next
-	}
-	for _, s := range h.byGroup[p.Group].near(i) {
-		if (s.Kind == ToldStart || s.Kind == ToldEnd) && i.shared(s) > 0 {
-			p.Told = append(p.Told, s)
-		}
-	}
 	p.Causes = addCauses(p.Causes, h.obstacles(p, interval{i.from, Earlier(i.to, h.Now)})...)
 	return p
 }

@@ -103,7 +103,7 @@ func (h history) periods(group string) (list []Period) {
 
 // contested returns the time before a takeover from an owner that went on serving. Clients may have reached that, or not.
 func contested(next *Span) Period {
-	p := Period{State: Unknown, Group: next.Group, Start: next.Heard, End: next.Start}
+	p := Period{State: Unknown, Group: next.Group, Start: next.Heard, End: next.Start, Harmless: next.Kind == Idle}
 	p.Causes = []string{next.Node + " took over because it no longer heard " + next.Other + ", which went on serving"}
 	if next.inferred {
 		// Events do not show whether an owner had its network.

@@ -30,6 +30,8 @@ func TestEventsOfOlderReleases(t *testing.T) {
 		"deleted in an outage":                      {"8 d1 outage, 10 d1 deleted, 90 d1 serving", nil, "d1 5-8, nobody 8-10, d1 90"},
 		"an absent successor":                       {"80 d1 withdrawn, 90 d2 serving 7 d1", nil, "d1 5-80, nobody 80-90, d2 90"},
 		"a removed owner":                           {"10 d1 withdrawn, 90 d1 serving 0 d3", nil, "d1 5-10, unknown 10-90, d1 90"},
+		"a clock step after the upgrade":            {"18 d1 withdrawn, 35 d1 started", []Span{{ID: "1", Kind: Run, Node: "d1", Start: second(40), End: second(100), Event: 5}}, "d1 10-23, nobody 23"},
+		"events that have been dropped since":       {"10 d1 withdrawn, 90 d1 serving", []Span{{ID: "1", Kind: Run, Node: "d2", Start: second(95), End: second(100), Event: 1}}, "d1 5-10, unknown 10-90, d1 90"},
 		"an upgraded successor":                     {"15 d2 started, 20 d2 serving 18 d1, 40 d1 started 10", recorded, "d1 5-18, nobody 18-22, d2 22"},
 	} {
 		r := Record{Now: second(100), Members: []Member{{Name: "d1"}, {Name: "d2"}}, Groups: []string{"a"}, Spans: c.spans}

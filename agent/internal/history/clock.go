@@ -13,7 +13,7 @@ const (
 	// minStep is the smallest step of the wall clock that the record follows.
 	minStep = 100 * time.Millisecond
 	// bootSteps is for how long after a boot a step is taken to correct the hardware clock, and so only this boot's times.
-	bootSteps = 10 * time.Minute
+	bootSteps = time.Hour
 )
 
 // A Clock is the clocks of a host.
@@ -46,6 +46,45 @@ type frame struct {
 	// the earlier times are moved back by as much.
 	rebooted bool
 	downtime time.Duration
+	// offsets says for each member's id by how much its clock was behind at its last answer.
+	offsets map[string]time.Duration
+}
+
+// A conversion turns a member's times into those of this node. A reboot of either may have changed their offset, so
+// the times before the seam have the earlier one.
+type conversion struct {
+	offset, earlier time.Duration
+	seam            time.Time
+	// ownSeam is the seam of this node's reboot alone.
+	ownSeam time.Time
+}
+
+func (c conversion) of(t time.Time) time.Time {
+	if t.Before(c.seam) {
+		return shifted(t, c.earlier)
+	}
+	return shifted(t, c.offset)
+}
+
+// seam returns the start of this run if it follows a reboot, and otherwise zero.
+func (b *book) seam() time.Time {
+	if !b.rebooted || b.alive.IsZero() {
+		return time.Time{}
+	}
+	return b.alive.Add(max(b.downtime, 0) + time.Second)
+}
+
+// conversion returns that for the answer of a member. first means that it is the first between these two runs.
+func (b *book) conversion(id string, a Answer, asked time.Time, first bool) conversion {
+	before, known := b.offsets[id]
+	// The member has read its clock between the question and the answer. Clocks that agree thus keep an offset of 0.
+	c := conversion{offset: min(max(before, b.at(asked).Sub(a.Now)-time.Millisecond), b.present.Sub(a.Now)+time.Millisecond)}
+	if first && known {
+		c.earlier, c.ownSeam = before-a.Moved, shifted(b.seam(), -c.offset)
+		c.seam = spans.Later(a.Seam, c.ownSeam)
+	}
+	b.offsets[id], b.news = c.offset, b.news || (c.offset-before).Abs() > askTimeout
+	return c
 }
 
 func stamp(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond) }
@@ -94,6 +133,9 @@ func (b *book) shift(earlier, own time.Duration) {
 		e.End = spans.Later(e.Start, shifted(e.End, by[e.oldEnd]))
 		b.edition++
 		e.edition = b.edition
+	}
+	for id := range b.offsets {
+		b.offsets[id] += earlier
 	}
 	b.alive, b.horizon, b.news = shifted(b.alive, earlier), shifted(b.horizon, earlier), true
 }

@@ -38,15 +38,11 @@ type Answer struct {
 	Spans   []spans.Span `json:"spans"`
 	// Horizon is the time before which the member has dropped spans.
 	Horizon time.Time `json:"horizon,omitzero"`
+	// After a reboot, times before Seam are by the clock of an earlier boot, plus Moved.
+	Seam  time.Time     `json:"seam,omitzero"`
+	Moved time.Duration `json:"moved,omitempty"`
 	// Event is the number of the member's newest event.
 	Event int64 `json:"event"`
-}
-
-// A source is what this node remembers of the last Answer of a member.
-type source struct {
-	next Request
-	// offset is by how much the member's clock is behind.
-	offset time.Duration
 }
 
 // Answer handles the request peers.Spans from the member with that id.
@@ -66,6 +62,7 @@ func (k *Keeper) Answer(ctx context.Context, from string, q Request) Answer {
 		if q.Run != b.run {
 			q.Edition = 0
 		}
+		a.Seam, a.Moved = b.seam(), min(b.downtime, 0)
 		list := b.since(q.Edition)
 		a.Run, a.Edition, a.Now, a.Horizon, a.More = b.run, q.Edition, b.present, b.horizon, len(list) > pageSpans
 		for _, e := range list[:min(len(list), pageSpans)] {
@@ -102,43 +99,46 @@ func (k *Keeper) exchange(ctx context.Context, news bool) (now time.Time, member
 			current = append(current, m.Name)
 		}
 	}
-	k.store.edit(func(b *book) { b.current, b.news = current, b.news || !slices.Equal(current, b.current) })
-	for id := range k.sources.Range {
-		if !slices.ContainsFunc(others, func(m cluster.Member) bool { return m.ID == id }) {
-			k.sources.Delete(id)
+	k.store.edit(func(b *book) {
+		b.current, b.news = current, b.news || !slices.Equal(current, b.current)
+		for id := range b.offsets {
+			if state.Joined && !slices.ContainsFunc(others, func(m cluster.Member) bool { return m.ID == id }) {
+				delete(b.offsets, id)
+				k.next.Delete(id)
+			}
 		}
-	}
+	})
 	return now, append(members, spans.Member{Name: k.Name})
 }
 
 // fetch copies the spans and the events of a member. It takes all pages or none, because a missing span is a gap.
 func (k *Keeper) fetch(ctx context.Context, m cluster.Member, news bool) error {
-	known, _ := k.sources.Load(m.ID)
-	from, _ := known.(source)
+	known, _ := k.next.Load(m.ID)
+	last, _ := known.(Request)
+	next := last
 	var list []spans.Span
 	for range 2 * maxSpans / pageSpans {
 		ctx, cancel := context.WithTimeout(ctx, askTimeout)
 		defer cancel()
-		from.next.News = news && list == nil
+		next.News = news && list == nil
 		asked := time.Now()
-		a, err := peers.Call[Answer](ctx, k.Node, m.ID, peers.Spans, from.next)
+		a, err := peers.Call[Answer](ctx, k.Node, m.ID, peers.Spans, next)
 		switch {
 		case err != nil && peers.IsUnknown(err):
 			return k.Collector.Copy(ctx, m, 0)
 		case err != nil:
 			return err
 		}
-		list, from.next = append(list, a.Spans...), Request{Run: a.Run, Edition: a.Edition}
+		list, next = append(list, a.Spans...), Request{Run: a.Run, Edition: a.Edition}
 		if a.More {
 			continue
 		}
 		k.store.edit(func(b *book) {
-			// The member read its clock between the question and the answer. Clocks that agree thus keep an offset of 0.
-			from.offset = min(max(from.offset, b.at(asked).Sub(a.Now)-time.Millisecond), b.present.Sub(a.Now)+time.Millisecond)
-			b.merge(list, from.offset)
-			b.forget(shifted(a.Horizon, from.offset))
+			c := b.conversion(m.ID, a, asked, a.Run != last.Run)
+			b.merge(list, c)
+			b.forget(c.of(a.Horizon))
 		})
-		k.sources.Store(m.ID, from)
+		k.next.Store(m.ID, next)
 		return k.Collector.Copy(ctx, m, a.Event)
 	}
 	return errors.New("its record is too long")

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
@@ -25,10 +26,11 @@ type line struct {
 
 // A footer has fields of a book.
 type footer struct {
-	Boot    string    `json:"boot"`
-	Booted  time.Time `json:"booted"`
-	Current []string  `json:"current,omitempty"`
-	Horizon time.Time `json:"horizon,omitzero"`
+	Boot    string                   `json:"boot"`
+	Booted  time.Time                `json:"booted"`
+	Current []string                 `json:"current,omitempty"`
+	Horizon time.Time                `json:"horizon,omitzero"`
+	Offsets map[string]time.Duration `json:"offsets,omitempty"`
 }
 
 func openStore(path, node string, clock Clock, log *slog.Logger) *store {
@@ -58,6 +60,7 @@ func (b *book) restore(lines []line, touched time.Time) {
 		}
 	}
 	b.horizon, b.rebooted = last.Horizon, last.Boot != b.Boot || b.Boot == ""
+	maps.Copy(b.offsets, last.Offsets)
 	previous, found := runs[b.node]
 	if !found {
 		return
@@ -65,7 +68,7 @@ func (b *book) restore(lines []line, touched time.Time) {
 	b.alive = previous.End
 	if previous.Ending == spans.Open {
 		b.alive, b.ended = spans.Later(b.alive, touched), "its agent was killed, or crashed"
-		if b.rebooted {
+		if last.Boot != b.Boot {
 			b.ended = "its host went down without a clean stop"
 		}
 	}
@@ -97,7 +100,7 @@ func (s *store) Lines(after int) (text []byte, newest int) {
 		if b.running == nil {
 			lines = nil
 		} else if newest = b.edition; newest != after {
-			lines = append(lines, line{Footer: &footer{b.Boot, b.booted, b.current, b.horizon}})
+			lines = append(lines, line{Footer: &footer{b.Boot, b.booted, b.current, b.horizon, maps.Clone(b.offsets)}})
 		}
 	})
 	var out bytes.Buffer

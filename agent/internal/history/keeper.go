@@ -53,8 +53,8 @@ type Keeper struct {
 	file  *events.File
 	// inUse is Look.InUse.
 	inUse atomic.Pointer[map[string]bool]
-	// sources has a source for the id of each other member.
-	sources sync.Map
+	// next has the next Request for the id of each other member.
+	next    sync.Map
 	records peers.Shared[spans.Record]
 }
 

@@ -60,7 +60,7 @@ type entry struct {
 }
 
 func newStore(node string, clock Clock) *store {
-	return &store{book: book{frame: frame{Clock: clock}, node: node, run: rand.Text()[:10], edition: 1, entries: map[string]*entry{}}}
+	return &store{book: book{frame: frame{Clock: clock, offsets: map[string]time.Duration{}}, node: node, run: rand.Text()[:10], edition: 1, entries: map[string]*entry{}}}
 }
 
 // edit calls change with the lock, after all times have followed any step of the clock.
@@ -146,28 +146,29 @@ func (b *book) keep(e *entry) {
 	b.entries[e.ID], e.edition, e.oldEnd = e, b.edition, false
 }
 
-// merge takes the spans of a member whose clock is behind by offset. A start is converted only once, because clocks
-// drift apart.
-func (b *book) merge(list []spans.Span, offset time.Duration) {
+// merge takes the spans of a member. A start is converted only once, because clocks drift apart.
+func (b *book) merge(list []spans.Span, c conversion) {
 	for _, s := range list {
 		if !valid(s) || strings.HasPrefix(s.ID, b.run) {
 			continue
 		}
-		s.Start, s.End, s.Heard = shifted(s.Start, offset), shifted(s.End, offset), shifted(s.Heard, offset)
-		switch e := b.entries[s.ID]; {
-		case e == nil && s.End.After(b.horizon):
-			b.news = true
-			b.keep(&entry{Span: s})
+		e := b.entries[s.ID]
+		switch {
+		case e == nil && c.of(s.End).After(b.horizon):
+			e, b.news = &entry{Span: spans.Span{Start: c.of(s.Start), Heard: c.of(s.Heard)}, oldStart: s.Start.Before(c.ownSeam)}, true
 		case e != nil && s.Version > e.Version:
 			b.news = b.news || s.Ending != e.Ending || len(s.Causes) != len(e.Causes)
-			empty := s.End.Equal(s.Start)
-			s.Start, s.Heard, s.End = e.Start, e.Heard, spans.Later(e.Start, s.End)
-			if empty {
-				s.End = s.Start
-			}
-			e.Span = s
-			b.keep(e)
+		default:
+			continue
 		}
+		end, oldEnd := e.Start, s.End.Before(c.ownSeam)
+		if s.End.After(s.Start) {
+			end = spans.Later(end, c.of(s.End))
+		}
+		s.Start, s.Heard, s.End = e.Start, e.Heard, end
+		e.Span = s
+		b.keep(e)
+		e.oldEnd = oldEnd
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/spans"
 )
 
 // TestStories gives a pair one step every 10 s, from second 20 on. d1 serves first, and the clock of d2 is 5 s ahead.
@@ -55,6 +57,18 @@ func TestStories(t *testing.T) {
 			[]func(){on(&d1, setBack), on(&d2, setBack), on(&d1, (*host).handOver)},
 			"d1 0.75, d2 40", "",
 		},
+		"a boot with a clock that stays ahead": {
+			[]func(){on(&d1, shutDown), func() { d1.skew = time.Hour }, on(&d1, start), on(&d1, shutDown)},
+			"d1 0.75, d2 20", "",
+		},
+		"a power cut, and a clock that stays behind": {
+			[]func(){on(&d1, powerOff), on(&d1, setBack), on(&d1, start), on(&d1, shutDown)},
+			"d1 0.75, nobody 19.75 (d1 stopped answering: its host went down without a clean stop), d2 20.5", "d2 outage 19.75, d2 outage-ended 20.5",
+		},
+		"an outage whose owner never returns": {
+			[]func(){on(&d2, breaks), on(&d1, breaks), func() {}, func() {}, func() { d1.powerOff(); d2.powerOff() }, on(&d2, start)},
+			"d1 0.75, nobody 30 (no program on d1; d2 could not take over: no program), unknown 40, d2 70.75", "d1 outage 30, d2 outage-ended 70.75",
+		},
 		"a boot with a wrong clock": {
 			[]func(){on(&d1, shutDown), on(&d1, setBack), on(&d1, start), func() { d1.skew = 0 }, on(&d2, (*host).handOver)},
 			"d1 0.75, d2 20, d1 60", "",
@@ -67,6 +81,11 @@ func TestStories(t *testing.T) {
 				for _, step := range c.steps {
 					step()
 					w.run(10 * time.Second)
+					for _, h := range w.up() {
+						if c.events == "" && len(spans.Outages(h.periods())) > 0 {
+							t.Errorf("on %s: %s", h.name, h.timeline())
+						}
+					}
 				}
 				for _, h := range w.up() {
 					if got := h.timeline(); got != c.want {

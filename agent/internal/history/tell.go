@@ -42,7 +42,13 @@ func untold(periods []spans.Period, node string, now time.Time) (starts, ends []
 		told := func(kind spans.Kind, by string) bool {
 			return slices.ContainsFunc(p.Told, func(s *spans.Span) bool { return s.Kind == kind && cmp.Or(by, s.Node) == s.Node })
 		}
-		if p.State != spans.Nobody || p.Harmless || told(spans.ToldEnd, "") {
+		if p.State == spans.Unknown && own(p.Next) && told(spans.ToldStart, "") {
+			// Whoever was told of the start must learn that clients are served again.
+			p.State, p.Start, p.Estimate = spans.Nobody, p.Told[0].Start, true
+		}
+		// A gap that appears so late after an older release's service comes from events that have been dropped.
+		outdated := len(p.Owners) > 0 && p.Owners[0].ID == "" && now.Sub(cmp.Or(p.End, now)) > time.Hour
+		if p.State != spans.Nobody || p.Harmless || outdated || told(spans.ToldEnd, "") {
 			continue
 		}
 		failed := slices.IndexFunc(p.Owners, func(s *spans.Span) bool { return own(s) && s.Kind == spans.Unable })

@@ -58,6 +58,8 @@ type writer struct {
 	unfit    map[string]*entry
 	inUse    map[string]bool
 	absences absences
+	// stopping is when the agent began to stop, and with it the tracked checks.
+	stopping time.Time
 }
 
 // A tenure is the lease of one group.
@@ -127,12 +129,20 @@ func (w *writer) follow(b *book, e spans.Event, look Look) {
 		}
 		b.running = b.add(run)
 	}
+	if e.Kind == events.Stopping {
+		w.stopping = e.Time
+	}
 	for _, group := range e.Owned() {
 		next := e.Begins(group)
 		if t := w.tenures[group]; t != nil && (e.Ends() || next != nil) {
 			t.judge(b, t.span.Kind == spans.Idle, look.Proofs[group], e.Time, 0)
 			if removal := e.End(&t.span.Span); removal != nil {
 				b.add(*removal)
+			}
+			if unchecked := e.Time.Sub(w.stopping); !w.stopping.IsZero() && unchecked > 0 && e.To == "" {
+				// A host that shuts down stops its programs at the same time.
+				t.span.End = w.stopping
+				t.span.Add(spans.Doubt{Estimate: unchecked > spans.Accuracy/2})
 			}
 			b.end(t.span, t.span.End, t.span.Ending)
 			delete(w.tenures, group)
