@@ -14,8 +14,10 @@ const (
 	watchedPorts = 4
 	// maxListPause is the longest time for which a program's new address goes unnoticed.
 	maxListPause = time.Minute
-	// forgetPorts is how long the ports of a program count after its sockets can no longer be told from others.
+	// forgetPorts is how long a port counts after its program has moved, or its sockets can no longer be told from others.
 	forgetPorts = 2 * time.Second
+	// maxStart is how long a program that listens nowhere is taken to be starting.
+	maxStart = time.Minute
 )
 
 // A port is an address at which a program listens, or did. One socket stands for all with that address.
@@ -42,14 +44,16 @@ type portWatch struct {
 	place        place
 	runs         bool
 	changed, due time.Time
+	// restarted says that the last change was one of the process, and not only of its ports.
+	restarted bool
 }
 
 // look brings the ports up to date. One that has closed was still open at lastOpen.
 func (w *portWatch) look(o Object, at place, runs bool, lastOpen time.Time) {
 	now := time.Now()
 	differs := func(p port) bool { return w.Taken(p.socket) != p.taken }
-	if at != w.place || runs != w.runs || slices.ContainsFunc(w.ports[:min(len(w.ports), watchedPorts)], differs) {
-		w.place, w.runs, w.changed = at, runs, now
+	if restarted := at != w.place || runs != w.runs; restarted || slices.ContainsFunc(w.ports[:min(len(w.ports), watchedPorts)], differs) {
+		w.place, w.runs, w.changed, w.restarted = at, runs, now, restarted
 	} else if now.Before(w.due) {
 		return
 	}
@@ -67,6 +71,16 @@ func (w *portWatch) look(o Object, at place, runs bool, lastOpen time.Time) {
 	for i, p := range w.ports[:min(len(w.ports), watchedPorts)] {
 		w.ports[i].taken = p.open || w.Taken(p.socket)
 	}
+	if w.reconfigured(now) {
+		w.ports = slices.DeleteFunc(w.ports, port.closed)
+	}
+}
+
+// reconfigured reports whether the program seems to run without its closed ports on purpose, instead of stopping or starting.
+func (w *portWatch) reconfigured(now time.Time) bool {
+	steady := now.Sub(w.changed)
+	listens := slices.ContainsFunc(w.ports, func(p port) bool { return p.taken })
+	return w.runs && (listens && steady >= forgetPorts || w.restarted && steady >= maxStart)
 }
 
 // nextPorts returns the ports of a program that now has these sockets, the open ones first.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -112,6 +113,31 @@ func TestProofEndsWithThePort(t *testing.T) {
 	restarted := time.Now()
 	serve(t)
 	eventually(t, "it listens on another port", func() bool { return proof().Since.After(restarted) })
+}
+
+func TestPortsOfReconfiguredProgramAreForgotten(t *testing.T) {
+	_, input := serve(t)
+	o := Object{Process: serverName}
+	at := place{pid: must(must(newProcess(o, nil)).oldest())}
+	w := portWatch{ports: []port{{address: netip.MustParseAddr("10.9.0.100"), open: true}}}
+	defer w.Close()
+	lacksPort := func(later time.Duration) bool {
+		w.changed, w.due = w.changed.Add(-later), time.Time{}
+		w.look(o, at, true, time.Now())
+		return slices.ContainsFunc(w.ports, port.closed)
+	}
+	if !lacksPort(0) || lacksPort(forgetPorts) {
+		t.Errorf("it listens elsewhere: %+v", w)
+	}
+	fmt.Fprintln(input)
+	eventually(t, "it closes its last port", func() bool { return !w.Taken(w.ports[0].socket) })
+	if !lacksPort(0) || !lacksPort(time.Hour) {
+		t.Errorf("it stops slowly: %+v", w)
+	}
+	w.look(o, place{}, false, time.Now())
+	if !lacksPort(0) || !lacksPort(forgetPorts) || lacksPort(maxStart) {
+		t.Errorf("it has started without a port: %+v", w)
+	}
 }
 
 // TestPortsAreFoundSingly guards the idle cost: a port that is not found makes each look list all sockets.
