@@ -18,9 +18,10 @@ import (
 type Socket struct {
 	Protocol      uint8
 	Local, Remote netip.AddrPort
-	DualStack     bool // an unconnected IPv6 socket that also takes IPv4
-	Inode         uint32
-	Cgroup        uint64 // 0 before Linux 5.8
+	// DualStack marks an unconnected IPv6 socket that also takes IPv4.
+	DualStack bool
+	Inode     uint32
+	Cgroup    uint64 // 0 before Linux 5.8
 
 	family uint8
 	states uint32

@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -254,9 +255,9 @@ func (e *exam) lastingFaults(ctx context.Context, client *api.Client, asked time
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(faults), func(f api.Fault) bool {
-		return e.cfg != nil && slices.Equal(f.Nodes, []string{e.cfg.Node}) && slices.ContainsFunc(areas, func(a Area) bool {
-			return slices.ContainsFunc(a.Findings, func(o api.Fault) bool { return repeats(f, o) })
-		})
+		onlyHere := e.cfg != nil && slices.Equal(f.Nodes, []string{e.cfg.Node})
+		covers := func(o api.Fault) bool { return onlyHere && repeats(f, o) || reflect.DeepEqual(f, o) }
+		return slices.ContainsFunc(areas, func(a Area) bool { return slices.ContainsFunc(a.Findings, covers) })
 	})
 }
 

@@ -96,6 +96,11 @@ func TestFaultsThatAnAreaHasAreLeftOut(t *testing.T) {
 	if !lasts(api.Fault{Code: "vips", Nodes: own, Interface: gone, Message: "not allowed"}) {
 		t.Error("the fault of an address counts as one of its interface")
 	}
+	shared := api.Fault{Code: "vip-ports-closed", Severity: api.Note, Nodes: []string{"d1", "d2"}}
+	areas = append(areas, Area{Findings: []api.Fault{shared}})
+	if lasts(shared) {
+		t.Error("a note of both directors is listed twice")
+	}
 	if lasts(api.Fault{Code: "vip-link", Nodes: own, Message: said}) {
 		t.Error("the fault of an older agent is listed twice")
 	}

@@ -45,8 +45,9 @@ func (e *exam) firewall(open bool) (l findings) {
 		members = append(members, m.address.Addr())
 	}
 	l.addRules(rules.ExamineCluster(e.cfg.Cluster, members), open)
-	for _, f := range cmp.Or(e.own(), &api.NodeStatus{}).Faults {
-		if f.Code == string(fault.VIPPortsClosed) { // only the agent knows the tracked programs
+	for _, f := range cmp.Or(e.status, &api.Status{}).Faults {
+		// Only the agent knows the tracked programs.
+		if f.Code == string(fault.VIPPortsClosed) && slices.Contains(f.Nodes, e.cfg.Node) {
 			l = append(l, f)
 		}
 	}

@@ -13,10 +13,11 @@ import (
 )
 
 const (
-	notesAge   = time.Second            // at least
-	notesShare = 20                     // their age, as a multiple of the look's duration
-	secondLook = 150 * time.Millisecond // after the first
-	patience   = 300 * time.Millisecond // status takes a slow member for unreachable
+	// Notes are kept for notesShare times the duration of their look, and at least for notesAge.
+	notesAge, notesShare = time.Second, 20
+	secondLook           = 150 * time.Millisecond
+	// patience is short, because status takes a slow member for unreachable.
+	patience = 300 * time.Millisecond
 
 	// reloadTable drops all new connections while firewalld reloads.
 	reloadTable = "firewalld_policy_drop"

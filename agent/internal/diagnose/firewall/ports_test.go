@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
@@ -47,7 +48,8 @@ func TestKernelProgramPorts(t *testing.T) {
 		redirect   = "}; chain nat { type nat hook prerouting priority -100; tcp dport 80 redirect to 8080"
 	)
 	for _, tt := range []struct{ name, table, track, listens, rules, want string }{
-		{"closed", one, nginx, "0.0.0.0:80 [::]:80", "", "port 80/tcp on the VIP 10.9.0.100 (chain input"},
+		{"closed", one, nginx, "0.0.0.0:80 [::]:80", "", "port 80/tcp (chain input"},
+		{"two VIPs", groups, nginx, "0.0.0.0:80", "", "vip 10.9.0.100 (and 1 more): "},
 		{"another program is open", one, nginx, "0.0.0.0:8404 0.0.0.0:80", "tcp dport 9100 accept", "ports 80/tcp, 8404/tcp"},
 		{"statistics", one, nginx, "0.0.0.0:80 0.0.0.0:8404", "tcp dport 80 accept", ""},
 		{"some clients", one, nginx, "0.0.0.0:80", "ip saddr 192.0.2.0/24 tcp dport 80 accept", ""},
@@ -56,9 +58,9 @@ func TestKernelProgramPorts(t *testing.T) {
 		{"redirected", one, nginx, "0.0.0.0:8080", "ct status dnat accept;" + redirect, ""},
 		{"listens elsewhere", one, nginx, "127.0.0.1:80 10.9.0.11:80 [::]:80", "", ""},
 		{"UDP", one, nginx, "0.0.0.0:53/udp", "tcp dport 53 accept", "port 53/udp"},
-		{"IPv6", `"vips":[{"address":"10.9.0.100"},{"address":"fd00::100"}]`, nginx, "0.0.0.0:80 [::]:80", "meta nfproto ipv4 accept", "VIP fd00::100"},
-		{"its group", groups, "{process: nginx, groups: [b]}", "0.0.0.0:80", "", "VIP 10.9.0.101"},
-		{"the default group", groups, "{process: nginx, groups: [default]}", "0.0.0.0:80", "", "VIP 10.9.0.100"},
+		{"IPv6", `"vips":[{"address":"10.9.0.100"},{"address":"fd00::100"}]`, nginx, "0.0.0.0:80 [::]:80", "meta nfproto ipv4 accept", "vip fd00::100"},
+		{"its group", groups, "{process: nginx, groups: [b]}", "0.0.0.0:80", "", "vip 10.9.0.101"},
+		{"the default group", groups, "{process: nginx, groups: [default]}", "0.0.0.0:80", "", "vip 10.9.0.100"},
 		{"another program's VIP", `"vips":[{"address":"10.9.0.102"}]`, nginx, "0.0.0.0:80", "tcp dport 25 accept", ""},
 		{"a service", `"services":[{"service":"tcp://10.9.0.100:443"}]`, nginx, "0.0.0.0:80", "", ""},
 		{"a script's program", one, nginx + ", {exec: [/bin/true]}", "0.0.0.0:80", "tcp dport 9100 accept", ""},
@@ -95,9 +97,9 @@ func TestKernelProgramPorts(t *testing.T) {
 		}
 		switch notes := after(admitting(tt.rules)); {
 		case len(notes) == 0 && tt.want == "":
-		case len(notes) != 1 || tt.want == "" || !strings.Contains(notes[0].Message, tt.want):
+		case len(notes) != 1 || tt.want == "" || !strings.Contains(reply.Lasting(notes[0], time.Now(), false).Cause(), tt.want):
 			t.Errorf("%s: %+v, want %q", tt.name, notes, tt.want)
-		case len(after(commandOf(notes[0]))) > 0 || strings.Contains(notes[0].Remedy, "8404"):
+		case len(after(commandOf(notes[0]))) > notes[0].More || strings.Contains(notes[0].Remedy, "8404"):
 			t.Errorf("%s: wrong remedy: %s", tt.name, notes[0].Remedy)
 		}
 	}

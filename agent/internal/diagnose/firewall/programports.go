@@ -20,11 +20,11 @@ import (
 
 const sshPort = 22
 
-// programs is what is known of the programs on this host.
+// programs has the listeners of the tracked processes and units, and the sockets of all programs on this host.
 type programs struct {
 	cfg       *configs.Config
-	listeners []track.Listener // of the tracked processes and units
-	sockets   []host.Socket    // of all programs
+	listeners []track.Listener
+	sockets   []host.Socket
 }
 
 // reaches reports whether s gets the packets to a local address.
@@ -111,13 +111,12 @@ func (w *Watcher) closedVIPs(h *filter, p programs) []fault.Fault {
 		}
 		at, ports := holes[0].at, portsText(shorten.Names(tracked, len(tracked), portName))
 		notes = append(notes, fault.Fault{
-			Code: fault.VIPPortsClosed, Subject: fault.Subject{Address: vip},
-			Message: fmt.Sprintf("%s drops new connections to the tracked program's %s on the VIP %s (%s)", ownerOf(at, Opening), ports, vip, at),
+			Code: fault.VIPPortsClosed, Subject: fault.Subject{Address: vip}, Object: "vip " + vip.String(),
+			Message: fmt.Sprintf("%s drops new connections to the tracked program's %s (%s)", ownerOf(at, Opening), ports, at),
 			Remedy:  fmt.Sprintf("open each port that clients need; for port %d, %s", tracked[0].Port, admit(holes)),
 		})
 	}
 	if len(notes) > 1 {
-		notes[0].Message += fmt.Sprintf(", and %d more like it", len(notes)-1)
 		notes[0].More = len(notes) - 1
 	}
 	return notes[:min(len(notes), 1)]
