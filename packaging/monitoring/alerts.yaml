@@ -184,8 +184,10 @@ groups:
           summary: "{{ $labels.cluster }}: {{ $labels.node }} serves alone"
           description: "ipvs-ha status says why, with the remedy."
       - alert: IpvsHaBeaconPathDown
-        # No path reaches a peer that is down, and many gateways do not route between the two.
-        expr: ipvs_ha_beacon_path_up{path!~"gateway.*"} == 0 and on (cluster, node) ipvs_ha_peer_heard == 1
+        # No path reaches a peer that is down, and many gateways do not route between the two. A link path that has never worked is only a note.
+        expr: >-
+          ipvs_ha_beacon_path_up{path!~"gateway.*"} == 0 and on (cluster, node) ipvs_ha_peer_heard == 1
+          unless on (cluster, node) ipvs_ha_faults{severity="attention"} == 0
         for: 10m
         labels: {severity: ticket}
         annotations:

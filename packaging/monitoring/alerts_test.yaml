@@ -206,7 +206,9 @@ tests:
       - {series: 'ipvs_ha_beacon_path_up{cluster="lb",node="d2",path="link eth0"}', values: '0x20'}
       - {series: 'ipvs_ha_beacon_path_up{cluster="lb",node="d2",path="cluster port"}', values: '1x20'}
       - {series: 'ipvs_ha_beacon_path_up{cluster="lb",node="d2",path="gateway 10.9.0.1"}', values: '0x20'}
+      - {series: 'ipvs_ha_faults{cluster="lb",node="d2",severity="attention"}', values: '1x14 0x5'}
     alert_rule_test:
+      - {eval_time: 19m, alertname: IpvsHaBeaconPathDown}
       - eval_time: 11m
         alertname: IpvsHaBeaconPathDown
         exp_alerts:
