@@ -32,7 +32,7 @@ func testJudgement(t *testing.T, browser *chromium) {
 	p.await(green, "0")
 	c.change(func() {
 		for i := range c.status.Nodes {
-			c.status.Nodes[i].Track = []api.Tracked{{Kind: "exec", Name: "check", State: api.TrackedFailing}}
+			c.status.Nodes[i].Track = []api.Tracked{{Kind: "exec", Name: "check", State: api.TrackedFailing, Cause: "no process haproxy runs"}}
 		}
 	})
 	p.shows("#serving.outage", "A check fails on every director")

@@ -73,25 +73,34 @@ func counted(n int, noun string) string {
 func asKnown(s api.Status, f api.Fault) api.Fault {
 	if where := failsEverywhere(s, f); where != "" {
 		f.Impact = "a check fails on " + where + ", so clients may get nothing"
-		command := func(t api.Tracked) bool { return t.Kind == "exec" && t.Cause == f.Message }
-		if slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return slices.ContainsFunc(n.Track, command) }) {
+		if kindOfCheck(s, f) == "exec" {
 			f.Remedy += `; if it has never passed, it may lack rights in the checker's sandbox: see "Privileged commands" in hooks.md`
 		}
 	}
 	return f
 }
 
-// failsEverywhere says where a check fails if f is an outage only for that reason, and no director does better.
+// kindOfCheck returns the kind of the tracked check that causes f, or "".
+func kindOfCheck(s api.Status, f api.Fault) string {
+	for _, n := range s.Nodes {
+		if i := slices.IndexFunc(n.Track, func(t api.Tracked) bool { return t.Cause == f.Message }); i >= 0 {
+			return n.Track[i].Kind
+		}
+	}
+	return ""
+}
+
+// failsEverywhere says where a check fails if f is an outage only for that reason, and one of its kind fails on each director.
 // The check itself may be broken then. Otherwise it returns "". The page has the same rule.
 func failsEverywhere(s api.Status, f api.Fault) string {
 	group, where := cmp.Or(f.Group, api.DefaultGroup), "every director"
 	if f.Severity != api.Outage || f.Code != string(fault.Tracked) || s.Owner(group) == nil {
 		return ""
 	}
+	kind, heard := kindOfCheck(s, f), 0
 	fails := func(t api.Tracked) bool {
-		return t.State == api.TrackedFailing && !t.Optional && !t.Primary && t.Concerns(group)
+		return t.Kind == kind && t.State == api.TrackedFailing && !t.Optional && !t.Primary && t.Concerns(group)
 	}
-	var heard []api.NodeStatus
 	for _, n := range s.Nodes {
 		switch {
 		case n.Role != api.RoleDirector:
@@ -100,11 +109,11 @@ func failsEverywhere(s api.Status, f api.Fault) string {
 		case !slices.ContainsFunc(n.Track, fails):
 			return ""
 		default:
-			heard = append(heard, n)
+			heard++
 		}
 	}
-	dead := func(t api.Tracked) bool { return t.Cause == f.Message && (t.Kind == "process" || t.Kind == "unit") }
-	if len(heard) == 1 && slices.ContainsFunc(heard[0].Track, dead) { // nothing suggests that its name is wrong
+	// Nothing suggests that the name of the last director's program is wrong.
+	if heard == 1 && (kind == "process" || kind == "unit") {
 		return ""
 	}
 	return where

@@ -11,7 +11,7 @@ import (
 
 func TestStatusBeginsWithTheAnswer(t *testing.T) {
 	a, b := netip.MustParsePrefix("10.9.0.100/32"), netip.MustParsePrefix("10.9.0.101/32")
-	d1, d2 := &api.Serving{Node: "d1"}, &api.Serving{Node: "d2"}
+	d1, d2 := &api.Serving{Node: "d1", Cause: "it is preferred"}, &api.Serving{Node: "d2"}
 	note := func(node string) func(*api.Status) {
 		return func(s *api.Status) {
 			s.Faults = []api.Fault{{Code: "vip-ports-closed", Severity: api.Note, Nodes: []string{node}, Address: b.Addr()}}
@@ -37,6 +37,10 @@ func TestStatusBeginsWithTheAnswer(t *testing.T) {
 		{fails("exec", 2, api.StateStandby), "a check fails on every director, so clients may get nothing\nx fails; mend it; if it has never passed", "d1 check fails"},
 		{fails("exec", 1, api.StateUnreachable), "a check fails on every reachable director,", "d1 check fails"},
 		{fails("exec", 1, api.StateStandby), "NOBODY SERVES\nx fails; mend it\n", "d1 outage"},
+		{func(s *api.Status) {
+			fails("process", 1, api.StateStandby)(s)
+			s.Nodes[1].Track = []api.Tracked{{Kind: "interface", State: api.TrackedFailing, Cause: "eth0 is down"}}
+		}, "NOBODY SERVES\n", "d1 outage"},
 		{fails("process", 1, api.StateUnreachable), "NOBODY SERVES\n", "d1 outage"},
 	} {
 		s := api.Status{
@@ -50,6 +54,9 @@ func TestStatusBeginsWithTheAnswer(t *testing.T) {
 		words := strings.Join(strings.Fields(out.String()), " ")
 		if err != nil || !strings.HasPrefix(out.String(), "lb: "+tt.start) || !strings.Contains(words, tt.row) {
 			t.Errorf("want %q and %q, got %v:\n%s", tt.start, tt.row, err, &out)
+		}
+		if printStatus(&out, s, true) != nil || !strings.Contains(out.String(), "group default: 10.9.0.100\n  d1 serves: it is preferred") {
+			t.Errorf("-o wide does not explain the owner of default:\n%s", &out)
 		}
 	}
 }

@@ -154,6 +154,9 @@ func printStatus(out io.Writer, s api.Status, wide bool) error {
 	if !wide {
 		return nil
 	}
+	if len(s.Groups) > 0 {
+		s.Groups = groupsOf(s)
+	}
 	for _, g := range s.Groups {
 		fmt.Fprintf(out, "group %s: %s\n", g.Name, joinFirst(g.VIPs, g.VIPCount))
 		printChoice(out, s, g)

@@ -57,7 +57,7 @@ export const groupsHeadline = (status) => sayOfEach([...groupsOf(status)].sort((
 });
 
 /**
- * Says where a check fails if f is an outage only for that reason, and no director does better. The check itself may be broken then.
+ * Says where a check fails if f is an outage only for that reason, and one of its kind fails on each director. It may be broken then.
  * @param {Status} status
  * @param {Fault} f
  * @returns {string} empty: that is not so
@@ -65,8 +65,9 @@ export const groupsHeadline = (status) => sayOfEach([...groupsOf(status)].sort((
 export function failsEverywhere({ nodes, groups, serving }, f) {
   const group = f.group ?? defaultGroup, owner = f.group ? groups?.find((g) => g.name === group)?.owner : serving;
   const directors = nodes.filter((n) => n.role === "director"), heard = directors.filter((n) => n.state !== "unreachable");
-  const fails = (/** @type {Member} */ n) => n.track?.some((t) => t.state === "failing" && !t.optional && !t.primary && (t.groups?.includes(group) ?? true));
-  const lastProgramIsDead = heard.length === 1 && heard[0].track?.some((t) => t.cause === f.message && (t.kind === "process" || t.kind === "unit"));
+  const kind = heard.flatMap((n) => n.track ?? []).find((t) => t.cause === f.message)?.kind;
+  const fails = (/** @type {Member} */ n) => n.track?.some((t) => t.kind === kind && t.state === "failing" && !t.optional && !t.primary && (t.groups?.includes(group) ?? true));
+  const lastProgramIsDead = heard.length === 1 && (kind === "process" || kind === "unit");
   return f.code === "tracked" && owner && !lastProgramIsDead && heard.every(fails) ? `every ${heard.length < directors.length ? "reachable " : ""}director` : "";
 }
 
@@ -80,8 +81,9 @@ export function conditionOf(g, status) {
   const { faults, groups, judgement } = status;
   const own = faults.filter((f) => (f.group ?? groupAt(groups, f.address ?? hostOf(f.service ?? ""))) === g.name);
   const outage = own.find((f) => f.severity === "outage");
-  const unnamed = faults.filter((f) => ["vip-no-listener", "vip-ports-closed"].includes(f.code) && f.more && f.nodes?.some((n) => g.serving.includes(n))); // it names one VIP of its director
-  const doubt = [...own, ...unnamed].find((f) => doubts.has(f.code));
+  const onOwner = (/** @type {Fault} */ f) => f.nodes?.some((n) => g.serving.includes(n));
+  const unnamed = faults.filter((f) => ["vip-no-listener", "vip-ports-closed"].includes(f.code) && f.more && onOwner(f)); // it names one VIP of its director
+  const doubt = [...own, ...unnamed].find((f) => doubts.has(f.code) && (f.code !== "vip-ports-closed" || onOwner(f)));
   const dead = view.worst?.services.filter((s) => s.up === 0 && groupAt(groups, hostOf(s.service)) === g.name) ?? [];
   if (outage && failsEverywhere(status, outage)) return { look: "bad", state: "check fails", why: outage.message };
   if (outage || judgement?.service === "none") return { look: "bad", state: "outage", why: outage?.message };
