@@ -15,6 +15,8 @@ const (
 	proofInterval = time.Second
 	// settleTime is the service after which an outage has ended, so that a program in a crash loop has only one.
 	settleTime = time.Second
+	// stopLead is how much sooner than the agent a tracked program may stop unnoticed, when their host shuts down.
+	stopLead = 200 * time.Millisecond
 )
 
 // A Look is what a director finds when it examines itself. Its times have a monotonic reading.
@@ -140,8 +142,7 @@ func (w *writer) follow(b *book, e spans.Event, look Look) {
 				b.add(*removal)
 			}
 			if unchecked := e.Time.Sub(w.stopping); !w.stopping.IsZero() && unchecked > 0 && e.To == "" {
-				// A host that shuts down stops its programs at the same time.
-				t.span.End = w.stopping
+				t.span.End = w.stopping.Add(-stopLead)
 				t.span.Add(spans.Doubt{Estimate: unchecked > spans.Accuracy/2})
 			}
 			b.end(t.span, t.span.End, t.span.Ending)
