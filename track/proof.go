@@ -111,7 +111,7 @@ func (e *entry) proof(vips []netip.Addr) Proof {
 	case best == nil:
 		p.PortUnknown = e.program()
 	case best.closed():
-		p.Failure = cmp.Or(p.Failure, fmt.Sprintf("%s no longer listens on port %d", cmp.Or(e.Process, e.Unit), best.socket.Local.Port()))
+		p.Failure = cmp.Or(p.Failure, fmt.Sprintf("%s no longer listens on port %d, which alone moves no VIP", cmp.Or(e.Process, e.Unit), best.socket.Local.Port()))
 		p.Until = slices.MinFunc([]time.Time{p.Until, best.until}, time.Time.Compare)
 	case best.since.After(p.Since):
 		p.Since = best.since

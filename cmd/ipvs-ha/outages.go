@@ -65,7 +65,7 @@ func printOutages(out, errOut io.Writer, all api.Outages, from time.Time) error 
 	case len(all.Outages) == 0:
 		fmt.Fprintln(w, "no outages since", zoned(spans.Later(from, all.RecordedSince)))
 	default:
-		fmt.Fprintln(w, "START\tLENGTH\tGROUPS\tTHEN SERVED BY\tCAUSES")
+		fmt.Fprintln(w, "START\tLENGTH\tGROUPS\tSERVED NEXT BY\tCAUSES")
 	}
 	for _, o := range all.Outages {
 		row := fmt.Sprintf("%s\t%s\t%s\t%s\t", zoned(o.Start), outageLength(o), strings.Join(o.Groups, ","), cmp.Or(o.EndedBy, "-"))

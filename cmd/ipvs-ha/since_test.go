@@ -56,7 +56,7 @@ func TestPrintOutages(t *testing.T) {
 	if err := printOutages(&out, &notes, all, start.Add(-time.Hour).In(time.FixedZone("CET", 3600))); err != nil {
 		t.Fatal(err)
 	}
-	const want = `START                    LENGTH                GROUPS     THEN SERVED BY  CAUSES
+	const want = `START                    LENGTH                GROUPS     SERVED NEXT BY  CAUSES
 2026-12-31 03:00:00 CET  at most 12.4s         b,default  d2              one
                                                                           two
 2026-12-31 03:00:00 CET  unknown (0 to 500ms)  b          -               three

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -209,7 +210,7 @@ func (r *reading) read(e Event, group string, kind Kind) {
 		r.add(Span{Kind: ToldStart, Node: e.Node, Group: group, Start: e.Time, End: e.Time.Add(time.Millisecond)})
 		if own := s != nil && s.Kind == Serving && !e.Time.Before(s.Start) && (open || e.Time.Before(s.End)); own {
 			r.newest[group] = r.add(Span{
-				Kind: Unable, Node: e.Node, Group: group, Start: e.Time, End: s.End, Causes: []string{e.Cause},
+				Kind: Unable, Node: e.Node, Group: group, Start: e.Time, End: s.End, Causes: []string{strings.TrimPrefix(e.Cause, "group "+group+": ")},
 				Ending: s.Ending, EndCause: s.EndCause, Doubt: Doubt{Estimate: true},
 			})
 			s.End, s.Ending, s.EndCause = e.Time, Closed, ""

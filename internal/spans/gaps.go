@@ -190,7 +190,11 @@ func (g gap) causes(i interval) (list []string) {
 			continue
 		}
 		if s.Kind == Unable {
-			list = addCauses(list, s.Causes...)
+			causes := slices.Clone(s.Causes)
+			if tookOver := s.Node != g.last.Node && s.Start.After(g.from) && !s.CutOff; tookOver && len(causes) > 0 {
+				causes[0] = s.Node + " took over, but " + causes[0]
+			}
+			list = addCauses(list, causes...)
 		}
 		// That an unable owner has given way is the remedy, and no cause.
 		gaveWay := s.Kind == Unable && (s.CutOff || s.Ending == HandedOver || i.to.Sub(s.End) < MaxMove)
@@ -229,7 +233,7 @@ func (h history) obstacles(p Period, i interval) (list []string) {
 		switch {
 		case owned(node):
 		case down:
-			list = append(list, node+" was down")
+			list = append(list, "the agent of "+node+" was not running")
 		case silent:
 			list = append(list, node+" was down or unreachable")
 		}

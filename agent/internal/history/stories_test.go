@@ -38,12 +38,12 @@ func TestStories(t *testing.T) {
 		},
 		"it is back": {
 			[]func(){on(&d1, powerOff), on(&d2, shutDown), on(&d1, start), on(&d2, start)},
-			"d1 0.75, nobody 19.75 (d1 stopped answering: its host went down without a clean stop), d2 20.5, nobody 30 (d2: shut down; d1 was down), d1 40.75",
+			"d1 0.75, nobody 19.75 (d1 stopped answering: its host went down without a clean stop), d2 20.5, nobody 30 (d2: shut down; the agent of d1 was not running), d1 40.75",
 			"d1 outage 30, d1 outage-ended 40.75, d2 outage 19.75, d2 outage-ended 20.5",
 		},
 		"a lost owner, and a standby without its program": {
 			[]func(){on(&d2, breaks), on(&d1, powerOff), on(&d2, start)},
-			"d1 0.75, nobody 29.75 (d1 stopped answering; no program on d2), d2 40", "d2 outage 29.75, d2 outage-ended 40",
+			"d1 0.75, nobody 29.75 (d1 stopped answering; d2 took over, but no program on d2), d2 40", "d2 outage 29.75, d2 outage-ended 40",
 		},
 		"no program on either": {
 			[]func(){on(&d2, breaks), on(&d1, breaks), on(&d1, start)},
