@@ -69,6 +69,10 @@ func TestStories(t *testing.T) {
 			[]func(){on(&d2, breaks), on(&d1, breaks), func() {}, func() {}, func() { d1.powerOff(); d2.powerOff() }, on(&d2, start)},
 			"d1 0.75, nobody 30 (no program on d1; d2 could not take over: no program), unknown 40, d2 70.75", "d1 outage 30, d2 outage-ended 70.75",
 		},
+		"a clock is set while the agent is stopped": {
+			[]func(){on(&d2, (*host).kill), on(&d2, setBack), on(&d2, start), on(&d1, (*host).handOver)},
+			"d1 0.75, d2 50", "",
+		},
 		"a boot with a wrong clock": {
 			[]func(){on(&d1, shutDown), on(&d1, setBack), on(&d1, start), func() { d1.skew = 0 }, on(&d2, (*host).handOver)},
 			"d1 0.75, d2 20, d1 60", "",

@@ -45,6 +45,17 @@ func TestCheckThatNeverPassedIsNoOutage(t *testing.T) {
 	})
 }
 
+func TestCutOffOwnerClaimsNoOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 0, 0)
+		w.hosts[0].unplugged = time.Now()
+		w.run(20 * time.Second)
+		if got, want := w.hosts[0].timeline(), "d1 0.75, unknown 20"; got != want || strings.Contains(w.told(), "d1") {
+			t.Errorf("%s, want %s; events %s", got, want, w.told())
+		}
+	})
+}
+
 // A member that was away must not take the spans that the others have dropped meanwhile for an outage.
 func TestFullRecordOpensNoGap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -74,12 +85,12 @@ func TestRecordOutlivesItsAgent(t *testing.T) {
 	open := func() *Keeper {
 		log := events.NewLog("d1", nil, silently)
 		never := func() <-chan struct{} { return nil }
-		return Open(Config{Name: "d1", DataDir: dir, Node: h, Events: log, Collector: events.NewCollector(h, log), Changed: never, Logger: silently})
+		clock := &Clock{Boot: "1", Wall: time.Now, Uptime: func() time.Duration { return time.Hour }}
+		return Open(Config{Name: "d1", DataDir: dir, Node: h, Events: log, Collector: events.NewCollector(h, log), Changed: never, Logger: silently, Clock: clock})
 	}
 	// The fake clock keeps a slow disk from ending the last write.
 	synctest.Test(t, func(t *testing.T) {
 		k := open()
-		k.store.Uptime = func() time.Duration { return time.Hour }
 		for _, kind := range []string{events.Started, events.Serving, events.Withdrawn} {
 			k.Events.Add(api.Event{Kind: kind, Groups: []string{"a"}, OneOwner: true, From: "lease ended", Cause: strings.Repeat("ä", maxCause)})
 		}
@@ -93,7 +104,6 @@ func TestRecordOutlivesItsAgent(t *testing.T) {
 			t.Fatal(err)
 		}
 		again := open()
-		again.store.Uptime = k.store.Uptime
 		if got, _ := again.store.all(); len(got) != 2 || !reflect.DeepEqual(got, want) || again.store.ended != "" {
 			t.Errorf("got  %+v\nwant %+v\nended %q", got, want, again.store.ended)
 		}
