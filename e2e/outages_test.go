@@ -57,8 +57,8 @@ func TestOutagesLeaveEvents(t *testing.T) {
 
 	// A lone director that stalls stays the owner, but its fence shuts.
 	must(t, b.cmd.Process.Signal(syscall.SIGSTOP))
-	p.await("a shut fence", func() error {
-		conn, err := netlab.Dial(p.client, net.Dialer{Timeout: time.Second}, "10.9.0.100:7")
+	p.await("shut fence", func() error {
+		conn, err := netlab.Dial(p.prefix+"c1", net.Dialer{Timeout: 2 * time.Second}, pairVIP+":7")
 		if err == nil {
 			conn.Close()
 		}
