@@ -59,7 +59,8 @@ type Event struct {
 	// Former is the previous owner, for active and serving. Without Since, it has handed over.
 	Former string `json:"former,omitempty"`
 	// Since is the last proof of service: when Former was last heard (without Former: when this node last served),
-	// when the previous run was last alive (started), or when the outage began (EventOutageEnded).
+	// when the previous run was last alive (started), when the lease was last granted (standby and withdrawn, if no
+	// majority has renewed it), or when the outage began (EventOutageEnded).
 	Since time.Time `json:"since,omitzero"`
 }
 

@@ -50,6 +50,11 @@ func (e Event) Ends() bool {
 // End ends s. If its group has left the table, it returns the Removal.
 func (e Event) End(s *Span) *Span {
 	s.End, s.Ending, s.Heir, s.EndCause = Later(s.Start, e.Time), Failed, e.To, e.Cause
+	if !e.Since.IsZero() {
+		// An owner that gets no more answers may have lost its clients at the same time.
+		s.End = Later(s.Start, e.Since)
+		s.Add(Doubt{Estimate: e.Time.Sub(e.Since) > Accuracy/2})
+	}
 	if e.To != "" {
 		s.Ending = HandedOver
 	} else if leaseGoesOn := e.Kind == "withdrawn" && e.From == ""; leaseGoesOn && s.owns() {

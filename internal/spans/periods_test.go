@@ -26,6 +26,7 @@ func TestEventsOfOlderReleases(t *testing.T) {
 			"d1 5-18, nobody 18-20, d2 20-30, nobody 30-42, d1 42",
 		},
 		"a failure that is recorded after the move": {"10 d1 withdrawn, 9 d1 outage, 11 d2 serving 0 d1", nil, "d1 5-9, nobody 9-11, d2 11"},
+		"a lease that is not renewed":               {"10 d1 withdrawn 9", nil, "d1 5-9, nobody 9"},
 		"a group that returns":                      {"10 d1 deleted, 90 d1 serving", nil, "d1 5-10, d1 90"},
 		"deleted in an outage":                      {"8 d1 outage, 10 d1 deleted, 90 d1 serving", nil, "d1 5-8, nobody 8-10, d1 90"},
 		"an absent successor":                       {"80 d1 withdrawn, 90 d2 serving 7 d1", nil, "d1 5-80, nobody 80-90, d2 90"},

@@ -142,7 +142,7 @@ func (w *writer) follow(b *book, e spans.Event, look Look) {
 				b.add(*removal)
 			}
 			if unchecked := e.Time.Sub(w.stopping); !w.stopping.IsZero() && unchecked > 0 && e.To == "" {
-				t.span.End = w.stopping.Add(-stopLead)
+				t.span.End = spans.Earlier(t.span.End, w.stopping.Add(-stopLead))
 				t.span.Add(spans.Doubt{Estimate: unchecked > spans.Accuracy/2})
 			}
 			b.end(t.span, t.span.End, t.span.Ending)

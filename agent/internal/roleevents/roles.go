@@ -207,6 +207,9 @@ func (w *roleWatch) finish() []api.Event {
 			event.Kind = events.Withdrawn
 		}
 		event.Time = w.ended
+		if t.Fall == lease.Unheard && t.Since != 0 {
+			event.Since = w.ended.Add(min(t.Since-t.Ended, 0))
+		}
 		from := mark{"lease ended", t.Ended}
 		event.From = from.name
 		if w.keeps {
