@@ -1795,7 +1795,7 @@ components:
         groups: {type: array, maxItems: 100, items: {type: string}, description: "For serving, reserve and withdrawn, and for outage and outage-ended, which also name the group default. Groups that change together for the same cause share one event."}
         one_owner: {type: boolean, description: "Each of groups has one owner. Absent for anycast groups."}
         former: {type: string, description: "For active and serving: the previous owner. Without since, it has handed over."}
-        since: {type: string, format: date-time, description: "The last proof of service: when former was last heard (without former: when this node last served), when the previous run was last alive (started), or when the outage began (outage-ended)."}
+        since: {type: string, format: date-time, description: "The last proof of service: when former was last heard (without former: when this node last served), when the previous run was last alive (started), when a lease that no majority has renewed was last granted (standby, withdrawn), or when the outage began (outage-ended)."}
     Step:
       type: object
       required: [name, ms]
