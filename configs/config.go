@@ -177,6 +177,13 @@ type Tracked struct {
 	// If Counted, the number of processes, or the number in File, must be from Min to Max.
 	Counted  bool
 	Min, Max int32
+
+	// OwnerOnly means that the object counts only on the owner of its groups, once their hook active has had its time.
+	OwnerOnly bool
+	// AtOnce means that the owner does not wait for a Unit that systemd will not start again.
+	AtOnce bool
+	// NoFaultHook means that hooks and FIFOs see a standby, and no fault, while the object fails.
+	NoFaultHook bool
 }
 
 // Reconcile says how the agent keeps the kernel equal to the table.
@@ -222,6 +229,9 @@ type Hooks struct {
 	// Groups has the hooks of groups with one owner, by name; see For. An entry has only Active, Standby, Fault, Then and
 	// KeepalivedArguments. The hooks outside of Groups follow the default group.
 	Groups map[string]Hooks
+
+	// WaitForStandby is how long Active waits at most for the Standby of other directors. It is 0 if it does not wait.
+	WaitForStandby time.Duration
 }
 
 // API says where the agent serves its API.

@@ -111,7 +111,7 @@ func (h Hooks) For(group string) Hooks {
 		return h
 	}
 	g := h.Groups[group]
-	g.Timeout, g.SkipStandby = h.Timeout, h.SkipStandby
+	g.Timeout, g.SkipStandby, g.WaitForStandby = h.Timeout, h.SkipStandby, h.WaitForStandby
 	return g
 }
 

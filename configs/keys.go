@@ -67,6 +67,7 @@ func (c *Config) keys() []key {
 		{"hooks.fault", c.Hooks.commands("fault", &c.Hooks.Fault), "none", "The command to run when a standby has [a fault](hooks.md#faults)."},
 		{"hooks.stop", c.Hooks.commands("stop", &c.Hooks.Stop), "none", "The command to run when the agent stops."},
 		{"hooks.standby_first", negated((*ipvs.Negated)(&c.Hooks.SkipStandby)), "true", "Whether `standby` runs before `fault` and `stop`. `false` behaves like keepalived."},
+		{"hooks.wait_for_standby", duration(&c.Hooks.WaitForStandby, 0, 10*time.Minute), "0s", "How long `active` [waits at most](hooks.md#waiting-for-the-former-owner) for the former owner's `standby`, up to 10m."},
 		{"hooks.groups", entries(c.Hooks.group), "{}", "`active`, `standby`, `fault` and `keepalived_arguments` for up to 32 [groups](hooks.md#hooks-for-groups), such as `{web: {active: [/usr/local/bin/up]}}`."},
 		{"hooks.servers", healthHooks(&c.Hooks.Servers, true), "[]", "Up to 10,000 [hooks for real servers](hooks.md#hooks-for-servers-and-services) that go up or down."},
 		{"hooks.services", healthHooks(&c.Hooks.Services, false), "[]", "The same for services that gain or lose their quorum."},

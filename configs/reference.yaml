@@ -177,6 +177,8 @@ track:
   - {process: "java .*app.jar", match: command_line, min: 2}
   - {process: backup, invert: true}   # any form: fails while its test passes
   - {file: /run/replica, optional: true}   # any form: directors that pass come first; failing is no fault
+  # Any form takes owner_only: true, for a program that hooks.active starts, and fault_hook: false,
+  # with which its failure runs hooks.standby and not hooks.fault. A unit takes at_once: true.
   # The command exits with status 0. "ipvs-ha checker" runs it.
   # All forms except interfaces may have these keys:
   # interval: time between two checks, 200ms to 1h. 1s; for files 250ms.
@@ -239,6 +241,8 @@ hooks:
   stop: [/usr/local/bin/announce, stop]
   # With false, standby does not run before fault and stop.
   standby_first: true
+  # How long active waits at most for the former owner's standby, up to 10m.
+  wait_for_standby: 0s
   # Commands for groups with one owner, with the keys active, standby, fault and
   # keepalived_arguments, such as {web: {active: [/usr/local/bin/announce, up]}}.
   groups: {}

@@ -47,6 +47,9 @@ func (c *Config) tracked(i int) reader {
 			{name: "absent", read: boolean(&t.Absent)},
 			{name: "primary", read: boolean(&t.Primary)},
 			{name: "optional", read: boolean(&t.Optional)},
+			{name: "owner_only", read: boolean(&t.OwnerOnly)},
+			{name: "at_once", read: boolean(&t.AtOnce)},
+			{name: "fault_hook", read: negated((*ipvs.Negated)(&t.NoFaultHook))},
 			{name: "groups", read: t.groups()},
 			{name: "invert", read: boolean(&t.Invert)},
 			{name: "match", read: taking(among(processMatches...), text(&t.Match, checkMatch))},
@@ -98,6 +101,7 @@ func (t *Tracked) check(f *file, path string, n *yaml.Node) {
 	for _, key := range [][]string{
 		{"absent", "file"},
 		{"status", "http"},
+		{"at_once", "unit"},
 		{"match", "process"},
 		{"min", "process", "file"},
 		{"max", "process", "file"},
@@ -128,6 +132,12 @@ func (t *Tracked) check(f *file, path string, n *yaml.Node) {
 		return
 	case t.Optional && t.Primary:
 		f.failf(joinPath(path, "optional"), "cannot be combined with primary: true, which forbids a director that fails the entry to serve; remove one of them")
+	case t.OwnerOnly && t.Primary:
+		f.failf(joinPath(path, "owner_only"), "cannot be combined with primary: true, which a director must pass before it becomes the owner; remove one of them")
+	case t.OwnerOnly && t.Optional:
+		f.failf(joinPath(path, "owner_only"), "cannot be combined with optional: true, which compares the owner's result with those of the standbys; remove one of them")
+	case t.AtOnce && t.Invert:
+		f.failf(joinPath(path, "at_once"), "cannot be combined with invert: true, with which a stopped unit passes; remove one of them")
 	case t.Invert && t.Primary:
 		f.failf(joinPath(path, "invert"), "cannot be combined with primary: true, because a node whose check is broken would count as the primary")
 	}

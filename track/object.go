@@ -43,6 +43,13 @@ type Object struct {
 	// If Counted, the number of processes, or the number in File, must be from Min to Max.
 	Counted  bool
 	Min, Max int32
+
+	// OwnerOnly means that the object counts only on the owner of its groups, once their hook active has had its time.
+	OwnerOnly bool
+	// AtOnce means that the owner does not wait for a Unit that systemd will not start again.
+	AtOnce bool
+	// NoFaultHook means that hooks and FIFOs see a standby, and no fault, while the object fails.
+	NoFaultHook bool
 }
 
 // Default timings of objects. A gateway has its own, because the network may lose pings.

@@ -80,7 +80,9 @@ func newEntry(o Object) *entry {
 		Code: fault.TrackedUnknown, Subject: e.failing.Subject, Object: e.failing.Object, Lag: o.lag(),
 		Message: o.uncertainty("it has no result yet"), Since: time.Now(),
 	}
-	e.failing.Optional, e.unknown.Optional = o.Optional, o.Optional
+	for _, f := range []*fault.Fault{&e.failing, &e.unknown} {
+		f.Optional, f.OwnerOnly, f.NoFaultHook = o.Optional, o.OwnerOnly, o.NoFaultHook
+	}
 	if o.Primary {
 		e.unknown.Code = fault.PrimaryUnknown
 	}

@@ -38,6 +38,8 @@ type Fault struct {
 	Delay, Linger time.Duration
 
 	Optional bool // the entry of "track" has "optional: true"
+	// OwnerOnly and NoFaultHook are as in that entry.
+	OwnerOnly, NoFaultHook bool
 }
 
 // OnlyRanks reports whether f puts a director behind those without it, but leaves it eligible.
