@@ -108,7 +108,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Name: cfg.Node, DataDir: cfg.DataDir, Node: node, Replica: r, Role: current, Events: e,
 		Probes: proberConfig(cfg, node.ID(), r), Logger: log.With("part", "health"),
 	})
-	b.hooks = hooks.New(settings, e, current, b.checker, log.With("part", "hooks"))
+	b.hooks = hooks.New(settings, node, e, current, b.checker, log.With("part", "hooks"))
 	b.connections = connsync.New(connsync.Config{
 		Settings: cfg, Node: node, Replica: r, Role: current, Kernel: k.client, Loop: b.loop, Tracker: b.tracker, Logger: log,
 	})
@@ -196,4 +196,5 @@ func (b *balancer) start(ctx, host, recording context.Context, group *errgroup.G
 		group.Go(func() error { return b.watchClashes(ctx) })
 	}
 	group.Go(func() error { return b.hooks.Run(ctx, recording, b.director.Standing) })
+	group.Go(func() error { return b.hooks.ReportStarts(recording, b.tracker.SetOwned) })
 }

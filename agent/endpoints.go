@@ -9,6 +9,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/why"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/history"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/hooks"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/members"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
@@ -76,6 +77,11 @@ func (e endpoints) Services(ctx context.Context, query api.ServicesQuery) (api.S
 	report, err := traffic.Ask(ctx, e.node, e.State().Table(), query)
 	report.Alone = e.Alone(ctx)
 	return report, err
+}
+
+// RunHooks implements api.HookRunner.
+func (e endpoints) RunHooks(ctx context.Context, q api.HookRequest) ([]api.HookRun, error) {
+	return hooks.RunAll(ctx, e.node, q)
 }
 
 // Why implements api.Agent.

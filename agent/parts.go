@@ -98,7 +98,7 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 	}
 	if b := a.balancer; b != nil {
 		prover := &status.Prover{Reporter: a.reporter, Tracker: b.tracker, Role: b.role, Doubts: a.node.Doubts}
-		kept.Look, kept.Tracked, kept.VIPs = prover.Look, b.tracker.Changed, b.path.Changed
+		kept.Look, kept.Tracked, kept.VIPs, kept.Hooks = prover.Look, b.tracker.Changed, b.path.Changed, b.hooks.Progressed
 	}
 	a.history = history.Open(kept)
 	return a, nil
@@ -160,6 +160,8 @@ func (a *Agent) start(ctx context.Context, group *errgroup.Group, log *slog.Logg
 		context.AfterFunc(ctx, func() {
 			a.warnOfPrimaries(host, log)
 			a.balancer.director.LeaveGroups(host, a.node.Leave)
+			extendStop(ctx, func() time.Duration { return 2 * a.settings.Get().Hooks.WaitForStandby }, log)
+			a.balancer.hooks.Leave(host, a.node.Leave)
 			left()
 		})
 		a.balancer.start(ctx, host, recording, group)

@@ -53,11 +53,11 @@ func (a *Agent) handle(ctx context.Context, from, method string, body []byte) ([
 	if a.balancer == nil {
 		return nil, refuseAsWitness(method)
 	}
-	return a.balancer.handle(ctx, method, body)
+	return a.balancer.handle(ctx, from, method, body)
 }
 
 // handle serves a request that only a director can answer.
-func (b *balancer) handle(ctx context.Context, method string, body []byte) ([]byte, error) {
+func (b *balancer) handle(ctx context.Context, from, method string, body []byte) ([]byte, error) {
 	switch method {
 	case peers.Connections:
 		return peers.Answer(ctx, method, body, b.meter.Connections)
@@ -85,6 +85,13 @@ func (b *balancer) handle(ctx context.Context, method string, body []byte) ([]by
 		return json.Marshal(b.checker.Shortfall())
 	case peers.Drainer:
 		return peers.Answer(ctx, method, body, b.director.ExpectDrain)
+	case peers.Undone:
+		return peers.Answer(ctx, method, body, func(_ context.Context, group string) (bool, error) { return b.hooks.Undone(from, group), nil })
+	case peers.Left:
+		b.hooks.Left(from)
+		return json.Marshal(struct{}{})
+	case peers.RunHook:
+		return peers.Answer(ctx, method, body, b.hooks.Repeat)
 	case peers.Reconcile:
 		return nil, b.loop.Now(ctx)
 	case peers.TakeOver:

@@ -238,6 +238,8 @@ type NodeStatus struct {
 	Stage string `json:"stage,omitempty"`
 	// AbsentSeconds is how long an unreachable member has not answered, at least. 0: unknown, or an older release.
 	AbsentSeconds int64 `json:"absent_seconds,omitempty"`
+	// WaitForStandbyMS is hooks.wait_for_standby of a director. It is nil if its release has neither that key nor owner_only.
+	WaitForStandbyMS *int64 `json:"wait_for_standby_ms,omitempty"`
 }
 
 // Tracked is an entry of "track" in a director's configuration.
@@ -251,12 +253,16 @@ type Tracked struct {
 	Groups ipvs.GroupNames `json:"groups,omitzero"` // it counts only for these, of which DefaultGroup may be one; empty: for all
 
 	Optional bool `json:"optional,omitempty"` // directors on which it passes come first, and TrackedFailing is no fault
+
+	// OwnerOnly means that it counts only on the owner of its groups. Elsewhere, and while its program starts, it is TrackedIdle.
+	OwnerOnly bool `json:"owner_only,omitempty"`
 }
 
 // The states of a tracked object.
 const (
 	TrackedPassing = "passing"
 	TrackedFailing = "failing"
+	TrackedIdle    = "idle"
 	TrackedUnknown = "unknown" // it has no result yet, or no current one
 )
 

@@ -529,6 +529,21 @@ paths:
       responses:
         "204": {description: "Done."}
         default: {$ref: "#/components/responses/problem"}
+  /v1/hooks/run:
+    post:
+      operationId: runHooks
+      summary: Run the hook standby on the directors that do not own a group, and then active on its owner
+      parameters: [{$ref: "#/components/parameters/timeout"}]
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/HookRequest"}}
+      responses:
+        "200":
+          description: One entry for each hook that has commands, including those that have failed.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/HookRun"}}}
+        default: {$ref: "#/components/responses/problem"}
   /v1/reload:
     post:
       operationId: reload
@@ -1335,7 +1350,8 @@ components:
         name: {type: string, description: "What it tracks, without arguments and queries."}
         primary: {type: boolean, description: "The entry marks the primary."}
         optional: {type: boolean, description: "Directors on which the entry passes come first. Failing it is no fault."}
-        state: {type: string, description: "passing, failing, or unknown: there is no current result. Missing for older releases."}
+        owner_only: {type: boolean, description: "The entry counts only on the owner of its groups. Elsewhere, and while its program starts, its state is idle."}
+        state: {type: string, description: "passing, failing, idle, or unknown: there is no current result. Missing for older releases."}
         cause: {type: string, description: "Why it does not pass."}
         groups: {type: array, items: {type: string}, description: "It counts only for these groups, of which default may be one. Missing if it counts for all."}
     GroupStatus:
@@ -1404,6 +1420,7 @@ components:
         vip_count: {type: integer, description: "Number of virtual addresses on the host."}
         fence: {type: string, description: "shut, open, off or unknown: whether packets to virtual addresses pass. Empty when the node takes no virtual addresses."}
         fence_kind: {type: string, description: "bpf, nft or off: the fence in use. Absent when the node takes no virtual addresses, and for older releases."}
+        wait_for_standby_ms: {type: integer, description: "hooks.wait_for_standby of a director. Missing for releases without that key."}
         absent_seconds: {type: integer, description: "How long an unreachable member has not answered the node that reports, at least."}
         fence_reason: {type: string, description: "Why the node uses that kind of fence."}
         api: {type: string, description: "ADDRESS:PORT where other machines reach the API of the node. Not set: nowhere."}
@@ -1518,6 +1535,19 @@ components:
         message: {type: string}
     Role: {type: string, enum: [read, operator, admin]}
     Scope: {type: array, items: {type: string}, description: "Prefixes of addresses, such as 10.9.0.64/26, and services."}
+    HookRequest:
+      type: object
+      properties:
+        group: {type: string, description: "Missing: all groups with one owner."}
+        force: {type: boolean, description: "Run active even if standby has not succeeded on every other director."}
+    HookRun:
+      type: object
+      required: [group, hook]
+      properties:
+        group: {type: string}
+        node: {type: string, description: "Missing if the group has no owner."}
+        hook: {type: string, description: "standby or active."}
+        error: {type: string, description: "Missing if the hook has succeeded."}
     Reloaded:
       type: object
       required: [node, file, changed, restart, warnings]

@@ -83,6 +83,9 @@ func (c *Config) check(f *file) {
 	if c.Role == Witness && f.has("hooks") {
 		f.failf("hooks", "is for directors: a witness is never active")
 	}
+	if c.Hooks.WaitForStandby > 0 && c.Hooks.SkipStandby {
+		f.failf("hooks.wait_for_standby", "cannot be combined with standby_first: false, with which a former owner may run no standby; remove one of them")
+	}
 	const alone = "needs vip.interface; without it this node takes no virtual addresses"
 	if c.VIP.Interface == "" && len(c.VIP.Networks) > 0 {
 		f.failf("vip.networks", alone)

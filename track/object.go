@@ -79,6 +79,9 @@ func (o Object) withDefaults() Object {
 	if o.Primary && o.File == "" {
 		c.Interval, c.Rise = cmp.Or(c.Interval, primaryInterval), cmp.Or(c.Rise, 1)
 	}
+	if o.OwnerOnly { // the program is up at its first success
+		c.Rise = cmp.Or(c.Rise, 1)
+	}
 	if o.Primary && o.probed() && c.Fall == 0 {
 		c.Fall, c.Retry = primaryFall, cmp.Or(c.Retry, c.Interval/2)
 	}

@@ -22,7 +22,7 @@ func newProber(c health.Config, o Object) (*health.Prober, health.Work) {
 		check.Network, c.Networks = "zone", map[string]string{"zone": zone}
 	}
 	target := health.TargetOf(check, ipvs.ServiceKey{}, netip.AddrPortFrom(address.WithZone(""), o.Address.Port()))
-	return health.New(c), health.Work{Checks: ipvs.Checks{check}, Targets: []health.Target{target}, Undamped: map[health.Target]bool{target: o.Primary || o.Invert}}
+	return health.New(c), health.Work{Checks: ipvs.Checks{check}, Targets: []health.Target{target}, Undamped: map[health.Target]bool{target: o.Primary || o.Invert || o.OwnerOnly}}
 }
 
 // probe watches an object with a prober of its own.

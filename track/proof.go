@@ -28,6 +28,8 @@ type Proof struct {
 	Coarse bool
 	// PortUnknown marks a process or unit that was never seen to listen for the VIPs. It may have refused clients while it ran.
 	PortUnknown bool
+	// Pending marks an object with OwnerOnly that has had no result since this director's last change of role. That is its Failure.
+	Pending bool
 }
 
 // precision is the largest error of a Proof that is not coarse.
@@ -109,12 +111,15 @@ func (e *entry) proof(vips []netip.Addr) Proof {
 	}
 	switch best := bestPort(e.ports, vips); {
 	case best == nil:
-		p.PortUnknown = e.program()
+		p.PortUnknown = e.program() && !(e.OwnerOnly && e.until.IsZero())
 	case best.closed():
 		p.Failure = cmp.Or(p.Failure, fmt.Sprintf("%s no longer listens on port %d, which alone moves no VIP", cmp.Or(e.Process, e.Unit), best.socket.Local.Port()))
 		p.Until = slices.MinFunc([]time.Time{p.Until, best.until}, time.Time.Compare)
 	case best.since.After(p.Since):
 		p.Since = best.since
+	}
+	if e.OwnerOnly && !e.checked {
+		p.Pending, p.Failure = true, e.notUp()
 	}
 	if p.Failure != "" {
 		p.Since = time.Time{}

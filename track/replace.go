@@ -21,14 +21,14 @@ func (t *Tracker) Set(objects []Object) {
 // their faults when all were checked, or when ctx ends. A Set of the same objects then needs no moment without results.
 func (t *Tracker) Try(ctx context.Context, objects []Object) []fault.Fault {
 	t.mu.Lock()
-	trial := slices.DeleteFunc(t.entriesFor(objects), func(e *entry) bool { return slices.Contains(t.entries, e) })
+	trial := slices.DeleteFunc(t.entriesFor(objects), func(e *entry) bool { return slices.Contains(t.entries, e) || t.idle(e) })
 	t.trial = trial
 	t.mu.Unlock()
 	t.wanted.Tell()
 	for {
 		checked := t.checked.Next()
 		t.mu.Lock()
-		waits, faults := slices.ContainsFunc(trial, func(e *entry) bool { return !e.checked }), faultsOf(trial)
+		waits, faults := slices.ContainsFunc(trial, func(e *entry) bool { return !e.checked && !t.idle(e) }), t.faultsOf(trial)
 		t.mu.Unlock()
 		if !waits || ctx.Err() != nil {
 			return faults

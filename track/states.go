@@ -18,6 +18,8 @@ type State struct {
 	Unknown    string // why there is no current result; empty: there is one
 	// HeldBack says why an object that passes again still has a fault, or is empty.
 	HeldBack string
+	// Idle means that an object with OwnerOnly neither counts nor passes here. It then has none of the reasons.
+	OwnerOnly, Idle bool
 }
 
 // States returns the state of each object, in the order of the configuration. own is the address of this host.
@@ -30,6 +32,13 @@ func (t *Tracker) States(own netip.Addr) []State {
 		s.Kind, s.Name = e.Summary(own)
 		if s.Failing == "" {
 			s.HeldBack = e.failing.Message
+		}
+		if e.OwnerOnly {
+			counting, _ := t.due(e)
+			s.OwnerOnly, s.Idle = true, len(counting) == 0 && s.Failing+s.Unknown != ""
+		}
+		if s.Idle {
+			s.Failing, s.Unknown = "", ""
 		}
 		list[i] = s
 	}

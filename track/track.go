@@ -39,9 +39,10 @@ type Tracker struct {
 	checked notify.Change // an entry was checked for the first time
 	changed notify.Change // a fault has begun, changed or ended
 
-	mu      sync.Mutex // guards the two lists, and the state of their entries
+	mu      sync.Mutex // guards the fields below, and the state of the entries
 	entries []*entry
 	trial   []*entry // watched, but without effect; see Try
+	owned   map[string]Start
 }
 
 // An entry is an object and its faults. A fault without a message is none.
@@ -94,13 +95,17 @@ func newEntry(o Object) *entry {
 func (t *Tracker) Faults() []fault.Fault {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return faultsOf(t.entries)
+	return t.faultsOf(t.entries)
 }
 
-func faultsOf(entries []*entry) (list []fault.Fault) {
+func (t *Tracker) faultsOf(entries []*entry) (list []fault.Fault) {
 	for _, e := range entries {
 		for _, f := range []fault.Fault{e.failing, e.unknown} {
-			if f.Message != "" {
+			switch {
+			case f.Message == "":
+			case e.OwnerOnly:
+				list = append(list, t.asOwner(e, f)...)
+			default:
 				list = append(list, f)
 			}
 		}
@@ -125,7 +130,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 	for {
 		changed := t.wanted.Next()
 		t.mu.Lock()
-		wanted := slices.Concat(t.entries, t.trial)
+		wanted := slices.DeleteFunc(slices.Concat(t.entries, t.trial), t.idle)
 		t.mu.Unlock()
 		for e, stop := range running {
 			if !slices.Contains(wanted, e) {
@@ -205,6 +210,8 @@ func (t *Tracker) update(f *fault.Fault, message string, lasted time.Duration) {
 		t.log.Info("tracked: the fault has ended", "object", f.Object)
 	case f.Code == fault.NotPrimary:
 		t.log.Info("tracked: this node is not the primary: " + message)
+	case f.OwnerOnly: // it may still be starting
+		t.log.Info("tracked: " + message)
 	case f.Harmless():
 		t.log.Info("tracked: an optional check does not pass: " + message)
 	default:

@@ -19,7 +19,7 @@ var helpGroups = []helpGroup{
 	{"Getting started", []string{"setup", "status", "apply"}},
 	{"Change the table", []string{"vip", "service", "destination", "get", "edit", "validate", "plan", "confirm", "history", "rollback", "ipvsadm", "import"}},
 	{"Monitor and troubleshoot", []string{"top", "health", "outages", "events", "ui", "doctor", "why", "check"}},
-	{"Manage the nodes", []string{"members", "transfer", "drain", "undrain", "prefer", "timing", "reconcile", "backup", "restore", "recover"}},
+	{"Manage the nodes", []string{"members", "transfer", "drain", "undrain", "prefer", "hooks", "timing", "reconcile", "backup", "restore", "recover"}},
 	{"Remote access", []string{"login", "logout", "cluster", "token"}},
 	{"Run on a node", []string{"agent", "reload", "checker", "turn", "release"}},
 	{"Other commands", []string{"version", "schema", "man", "completion", "help"}},

@@ -66,7 +66,10 @@ type trackedObject struct {
 // The states of a primary's check and of an optional one where they fail, which is no fault.
 const onReplica, unmet = "replica", "not met (optional)"
 
-var trackedStates = []string{api.TrackedFailing, api.TrackedUnknown, api.TrackedPassing, onReplica, unmet}
+// notNeeded is api.TrackedIdle for people.
+const notNeeded = "idle (owner only)"
+
+var trackedStates = []string{api.TrackedFailing, api.TrackedUnknown, api.TrackedPassing, onReplica, unmet, notNeeded}
 
 // trackedObjects returns the objects of all nodes, first those that fail somewhere.
 func trackedObjects(nodes []api.NodeStatus) (list []trackedObject) {
@@ -80,6 +83,8 @@ func trackedObjects(nodes []api.NodeStatus) (list []trackedObject) {
 				state = onReplica
 			} else if t.Optional && state == api.TrackedFailing {
 				state = unmet
+			} else if state == api.TrackedIdle {
+				state = notNeeded
 			} else if !slices.Contains(trackedStates, state) { // another release
 				state = api.TrackedUnknown
 			}

@@ -93,6 +93,7 @@ func (c *Checker) Run(ctx context.Context, path string) error {
 	}
 	commands, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
+	mux.HandleFunc("POST /will", func(w http.ResponseWriter, r *http.Request) { c.keepWill(commands, w, r) })
 	server := &http.Server{
 		Handler: mux, ReadHeaderTimeout: headerTimeout,
 		BaseContext: func(net.Listener) context.Context { return commands },

@@ -25,6 +25,10 @@ func (c *Client) Hold(ctx context.Context) {
 func (c *Checker) hold(_ http.ResponseWriter, r *http.Request) {
 	c.holds.Add(1)
 	<-r.Context().Done()
+	c.release()
+}
+
+func (c *Checker) release() {
 	c.holds.Add(-1)
 	c.released.Tell()
 }

@@ -76,6 +76,9 @@ const (
 	Foreign            Code = "foreign-services"     // the kernel has services that are not in the table
 	Stranded           Code = "stranded-connections" // connections of VIPs that have left this host could not be ended
 	Hook               Code = "hook"                 // a hook has failed, lags or matches nothing
+	HooksDiffer        Code = "hooks-differ"         // a director lacks hooks.wait_for_standby, or runs a release without it and "owner_only"
+	HookWaits          Code = "hook-waits"           // the owner's hook active waits for the former owner's hook standby
+	Starting           Code = "program-starting"     // a check with "owner_only" does not pass yet on the new owner
 	Notify             Code = "notify"               // a mail server or a webhook does not take this node's events
 	Firewall           Code = "firewall"             // this host's firewall drops packets that a service needs
 	ClusterPortsClosed Code = "cluster-ports-closed" // a director's firewall drops a member's new connections

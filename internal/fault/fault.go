@@ -40,6 +40,8 @@ type Fault struct {
 	Optional bool // the entry of "track" has "optional: true"
 	// OwnerOnly and NoFaultHook are as in that entry.
 	OwnerOnly, NoFaultHook bool
+	// Worked means that an entry with OwnerOnly has passed since its program was started.
+	Worked bool
 }
 
 // OnlyRanks reports whether f puts a director behind those without it, but leaves it eligible.

@@ -41,6 +41,7 @@ var actions = []action{
 
 	{"program-dies", 5, true, with("track"), on(hasProgram, (*run).killProgram)},
 	{"programs-die", 3, true, with("track"), programsDie},
+	{"follower-dies", 5, false, with("owner-only"), followerDies},
 	{"switchover", 5, true, with("primary"), on((*host).director, (*run).promote)},
 	{"narrow-allow", 3, false, with("group"), on(func(h *host) bool { return h.director() && h.mortal() }, narrowAllow)},
 	{"group-fails", 4, false, with("owners"), on(func(h *host) bool { return h.director() && !h.failsGroup }, func(r *run, h *host) { r.failGroup(h, true) })},

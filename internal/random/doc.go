@@ -7,6 +7,7 @@
 //
 //	features_test.go  what a cluster may use; each feature has its settings and its own rule
 //	owners_test.go    the feature of groups with one owner
+//	follower_test.go  the feature of a program that runs only on the owner
 //	ties_test.go      the features of primary and optional checks for groups
 //	actions_test.go   faults and commands that may come in any order
 //	stories_test.go   procedures of several steps, about pairs, members, VIPs, ties and outages

@@ -59,6 +59,8 @@ var features = []feature{
 	{name: "route", odds: 0.5, prepare: addRoute, check: routeFollows},
 	{name: "group", odds: 0.5, prepare: addGroup, look: routeGroup, check: groupAnnounced},
 	{name: "hooks", odds: 0.35, choose: needChecker, director: addHooks, check: hooksRan},
+	{name: "owner-only", odds: 0.7, fits: fitsOwnerOnly, director: followVIP, check: oneCopy},
+	{name: "wait-for-standby", odds: 0.7, fits: with("owner-only")},
 	{name: "cloud", odds: 0.25, choose: needChecker, prepare: addCloud, director: attachToCloud, look: routeCloud},
 	{name: "owners", odds: 0.6, prepare: addOwners, director: trackForGroup, look: visitOwners, check: groupsOwned},
 	{name: "databases", odds: 0.6, fits: func(r *run) bool { return !r.has("primary") }, choose: chooseDatabases},

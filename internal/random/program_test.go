@@ -52,7 +52,11 @@ func listenAs(name, pidFile string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	go lab.Accept(listener, func(conn net.Conn) { _, _ = io.WriteString(conn, name) })
+	go lab.Accept(listener, func(conn net.Conn) {
+		if conn.LocalAddr().String() != mainVIP+":80" || !exists(filepath.Join(filepath.Dir(pidFile), stoppedFile)) {
+			_, _ = io.WriteString(conn, name)
+		}
+	})
 	return listener, os.WriteFile(pidFile, nil, 0o600)
 }
 

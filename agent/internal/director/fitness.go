@@ -68,7 +68,7 @@ func (d *Director) Standing(id slot.ID) (lacks string, preference int) {
 func (h eligibility) standing() (lacks string, preference int) {
 	h.tracked = slices.DeleteFunc(h.tracked, func(f fault.Fault) bool {
 		missing := f.Code == fault.TrackedUnknown || f.Code == fault.PrimaryUnknown
-		return f.NoFaultHook || missing && h.now.Sub(f.Since) < fault.TrackedUnknown.Rule().CountsAfter.Active+f.Lag
+		return f.NoFaultHook || f.OwnerOnly || missing && h.now.Sub(f.Since) < fault.TrackedUnknown.Rule().CountsAfter.Active+f.Lag
 	})
 	f := h.fitness()
 	if fault.Class(f.Class)&(fault.ClassIsolated|fault.ClassLinkDown) != 0 {

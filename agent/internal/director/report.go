@@ -36,7 +36,7 @@ func (d *Director) Report(status *api.NodeStatus, state cluster.State) (serves b
 	status.Eligible, status.Obstacles = eligible(fitness), append(status.Obstacles, fitness.Reasons...)
 	status.Drained, status.Preference = h.set.Drained, h.set.Preference
 	status.Primary = h.primaryState()
-	status.Track = d.tracked()
+	status.Track, status.WaitForStandbyMS = d.tracked(), new(d.settings.Get().Hooks.WaitForStandby.Milliseconds())
 	loop := d.loop.Status()
 	status.AppliedRevision = loop.AppliedRevision
 	status.SyncDaemons = append(status.SyncDaemons, loop.Daemons...)
@@ -110,8 +110,10 @@ func (c condition) report(node string, faults []api.Fault) api.GroupStatus {
 func (d *Director) tracked() []api.Tracked {
 	list := []api.Tracked{}
 	for _, s := range d.tracker.States(d.cfg.Cluster.Address) {
-		t := api.Tracked{Kind: s.Kind, Name: s.Name, Primary: s.Primary, Optional: s.Optional, Groups: s.Groups, State: api.TrackedPassing}
-		if s.Unknown != "" {
+		t := api.Tracked{Kind: s.Kind, Name: s.Name, Primary: s.Primary, Optional: s.Optional, OwnerOnly: s.OwnerOnly, Groups: s.Groups, State: api.TrackedPassing}
+		if s.Idle {
+			t.State = api.TrackedIdle
+		} else if s.Unknown != "" {
 			t.State, t.Cause = api.TrackedUnknown, s.Unknown
 		} else if s.Failing != "" {
 			t.State, t.Cause = api.TrackedFailing, s.Failing

@@ -60,6 +60,9 @@ func ownChecks(cfg *configs.Config) tracked.Director {
 	anyName := regexp.MustCompile(anyHost.String() + `|\b` + regexp.QuoteMeta(cfg.Node) + `\b`)
 	for _, t := range cfg.Track {
 		kind, name := track.Object(t).Summary(cfg.Cluster.Address)
+		if t.OwnerOnly { // it has no result on a standby, so it must not pass for another director's primary check
+			name += " (owner only)"
+		}
 		var text, fixed string // text may have this host's address
 		switch c := t.Check; {
 		case c.Exec != nil:

@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
@@ -22,6 +23,8 @@ const (
 	// roleSlack is how closely any other fault must follow a change of role to be its effect. It is less than the 3 s for
 	// which a former owner stays unfit, so that programs that fail in turn are not taken for that.
 	roleSlack = 1500 * time.Millisecond
+	// earlyCrashes is how often in a row a program that follows the VIPs may crash soon after its start before moves pause.
+	earlyCrashes = 2
 )
 
 // A trial remembers how this director did as the active one. Some faults come and go with the role, so every standby looks
@@ -43,7 +46,12 @@ type faultKey struct {
 	subject fault.Subject
 }
 
-func keyOf(f fault.Fault) faultKey { return faultKey{f.Code, f.Subject} }
+func keyOf(f fault.Fault) faultKey {
+	if f.OwnerOnly { // its groups change as others come and go
+		f.Groups = ipvs.GroupNames{}
+	}
+	return faultKey{f.Code, f.Subject}
+}
 
 // onset returns how long after a takeover the fault f begins, at the latest, if the takeover is its cause.
 func onset(f fault.Fault) time.Duration {
@@ -54,10 +62,14 @@ func onset(f fault.Fault) time.Duration {
 }
 
 // mayFollowRole reports whether a takeover may be the cause of a fault that begins with it. A lost program or link is
-// taken for a coincidence: the VIPs are of no use there, so a move costs nothing, and a pause would be an outage.
-func mayFollowRole(c fault.Code) bool {
-	return !c.Rule().Bars && c != fault.TrackedProcess && c != fault.TrackedInterface
+// taken for a coincidence: the VIPs are of no use there, so a move costs nothing, and a pause would be an outage. That
+// does not hold for a program that the takeover starts.
+func mayFollowRole(f fault.Fault) bool {
+	return f.OwnerOnly || !f.Code.Rule().Bars && f.Code != fault.TrackedProcess && f.Code != fault.TrackedInterface
 }
+
+// followsRole reports whether a fault that began with a takeover cannot be a coincidence.
+func followsRole(f fault.Fault) bool { return f.Code.Rule().AsOwner || f.OwnerOnly && !f.Worked }
 
 // judge takes the state of the director and its activeFaults, and returns Failed and Fresh of its fitness.
 func (t *trial) judge(h *eligibility, faults []fault.Fault) (failed *lease.Failure, fresh bool) {
@@ -88,7 +100,7 @@ func (t *trial) judge(h *eligibility, faults []fault.Fault) (failed *lease.Failu
 	}
 	recent := h.now.Before(t.until)
 	// Any other fault may have come by chance, so it keeps a failback away for good only after a second tenure.
-	if recent || t.count > 1 || slices.ContainsFunc(t.failed, func(o fault.Fault) bool { return o.Code.Rule().AsOwner }) {
+	if recent || t.count > 1 || slices.ContainsFunc(t.failed, followsRole) {
 		failed = t.failure(*h, faults, present, recent)
 	}
 	return failed, fresh
@@ -110,8 +122,8 @@ func (t *trial) serve(h *eligibility, faults []fault.Fault, present map[faultKey
 		if f.Class(h.now, true) == 0 {
 			continue
 		}
-		fresh = fresh || !t.opening[keyOf(f)]
-		if f.Code.Rule().AsOwner || mayFollowRole(f.Code) && began >= -roleSlack && began <= onset(f) {
+		fresh = fresh || !t.opening[keyOf(f)] || f.Worked && t.count < earlyCrashes
+		if f.Code.Rule().AsOwner || mayFollowRole(f) && began >= -roleSlack && began <= onset(f) {
 			failed = append(failed, f)
 		}
 	}

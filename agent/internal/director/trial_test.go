@@ -21,6 +21,8 @@ type candidate struct {
 	linger  time.Duration // for how long asOwner outlasts the role
 	always  fault.Code    // one that it has in any role
 	drained bool
+	// These describe asOwner.
+	ownerOnly, worked bool
 
 	faults  []fault.Fault
 	fitness cluster.Fitness
@@ -73,7 +75,7 @@ func (c *candidate) look(now time.Time, active bool) {
 		c.owned = now
 	}
 	if c.asOwner != "" && now.Sub(c.owned) <= c.linger {
-		h.tracked, h.lacking = append(h.tracked, fault.Fault{Code: c.asOwner, Linger: c.linger}), c.lacking
+		h.tracked, h.lacking = append(h.tracked, fault.Fault{Code: c.asOwner, Linger: c.linger, OwnerOnly: c.ownerOnly, Worked: c.worked}), c.lacking
 	}
 	fault.Date(h.tracked, c.faults, now)
 	c.faults, c.fitness = slices.Clone(h.tracked), h.fitness()

@@ -42,6 +42,8 @@ type Config struct {
 	Look func(owned []string, now time.Time) Look
 	// These signal the next change of the cluster or its table, of a tracked check, and of the VIPs.
 	Changed, Tracked, VIPs func() <-chan struct{}
+	// Hooks signals their progress. It may be nil.
+	Hooks func() <-chan struct{}
 	// Clock replaces this host's clocks in tests.
 	Clock *Clock
 }
@@ -60,8 +62,11 @@ type Keeper struct {
 
 // Open reads the record from the data directory. A damaged file costs only the spans that no member has a copy of.
 func Open(c Config) *Keeper {
+	never := func() <-chan struct{} { return nil }
+	if c.Hooks == nil {
+		c.Hooks = never
+	}
 	if c.Look == nil {
-		never := func() <-chan struct{} { return nil }
 		c.Look, c.Tracked, c.VIPs = func([]string, time.Time) Look { return Look{} }, never, never
 	}
 	if c.Clock == nil {
@@ -89,7 +94,7 @@ func (k *Keeper) Run(ctx, recording context.Context) error {
 func (k *Keeper) observe(ctx, recording context.Context) {
 	w, position := newWriter(), k.Events.Former()
 	for {
-		added, tracked, changed, moved := k.Events.Added(), k.Tracked(), k.Changed(), k.VIPs()
+		added, tracked, changed, moved, hooked := k.Events.Added(), k.Tracked(), k.Changed(), k.VIPs(), k.Hooks()
 		last := recording.Err() != nil
 		var fresh []api.Event
 		fresh, position = k.Events.Since(position)
@@ -113,6 +118,7 @@ func (k *Keeper) observe(ctx, recording context.Context) {
 			case <-recording.Done():
 			case <-added:
 			case <-tracked:
+			case <-hooked:
 			case <-due:
 			case <-changed:
 				waits = true

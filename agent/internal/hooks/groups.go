@@ -30,7 +30,7 @@ func (h *Hooks) runGroups(ctx, recording, life context.Context, standing Standin
 		on.adopt()
 		var runners []*roleRunner
 		for _, group := range slices.Sorted(maps.Keys(on.cfg.Hooks.Groups)) {
-			r := &roleRunner{host: former, group: group} // it learns from its first reload whether the entry is new
+			r := newRoleRunner(former, group) // it learns from its first reload whether the entry is new
 			if older, found := running.LoadOrStore(group, r); found {
 				runners = append(runners, older.(*roleRunner))
 				continue

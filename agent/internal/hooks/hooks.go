@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/health"
@@ -37,6 +38,7 @@ const (
 type checker interface {
 	Tell(ctx context.Context, name string, args, env []string) error
 	Hold(ctx context.Context)
+	Deposit(ctx context.Context, w command.Will)
 }
 
 // A Standing returns what this director lacks for a slot, "" for nothing, and its preference.
@@ -61,6 +63,9 @@ type host struct {
 	log      *slog.Logger
 	checker  checker
 	current  role.Reader
+
+	others     *others
+	progressed *notify.Change
 }
 
 // standingIn returns what this director lacks for a group, and its preference. It lacks nothing for a group that the
@@ -81,13 +86,13 @@ func (h *host) adopt() (former configs.Hooks, changed bool) {
 }
 
 // New returns the Hooks that the newest settings describe. They ask the checker process to run the commands.
-func New(settings *notify.Value[configs.Config], e *events.Log, current role.Reader, servers Servers, log *slog.Logger) *Hooks {
+func New(settings *notify.Value[configs.Config], node peers.Node, e *events.Log, current role.Reader, servers Servers, log *slog.Logger) *Hooks {
 	cfg := settings.Get()
-	return newHooks(host{settings, cfg, e, log, command.NewClient(cfg.Checks.Socket, health.ErrNoResult), current}, servers)
+	return newHooks(host{settings, cfg, e, log, command.NewClient(cfg.Checks.Socket, health.ErrNoResult), current, &others{node: node}, &notify.Change{}}, servers)
 }
 
 func newHooks(on host, servers Servers) *Hooks {
-	h := &Hooks{host: on, role: &roleRunner{host: on, group: slot.DefaultName}, health: newHealthRunner(on, servers), servers: servers}
+	h := &Hooks{host: on, role: newRoleRunner(on, slot.DefaultName), health: newHealthRunner(on, servers), servers: servers}
 	h.fifos.Store(&[]*fifo{})
 	h.groups.Store(&[]*roleRunner{})
 	return h
@@ -95,7 +100,7 @@ func newHooks(on host, servers Servers) *Hooks {
 
 // Notices returns functions that each return a problem of the hooks, or nil.
 func (h *Hooks) Notices() []func() *fault.Fault {
-	list := []func() *fault.Fault{h.role.fault.Load, h.health.failure.Load, h.health.unmatched.Load, h.health.backlog, h.unknown.Load}
+	list := []func() *fault.Fault{h.role.fault.Load, h.health.failure.Load, h.health.unmatched.Load, h.health.backlog, h.unknown.Load, h.waiting}
 	for i := range configs.MaxHookGroups {
 		list = append(list, func() *fault.Fault {
 			if runners := *h.groups.Load(); i < len(runners) {

@@ -31,6 +31,7 @@ type commands struct {
 	takes   time.Duration
 	err     error
 	errs    map[string]error // by name, instead of err
+	wills   atomic.Int32
 }
 
 func (c *commands) Hold(context.Context) {}
@@ -83,6 +84,7 @@ type hookHost struct {
 	servers  fakeServers
 	hooks    *Hooks
 	role     role.Current
+	node     fakeNode
 	lacksFor atomic.Uint64 // slot.Set; empty: all
 	lacks    atomic.Value  // string
 	stop     func()
@@ -101,7 +103,7 @@ func (h *hookHost) start() {
 	log := slog.New(slog.DiscardHandler)
 	h.events = events.NewLog("d1", nil, log)
 	settings := notify.NewValue(h.cfg)
-	h.hooks = newHooks(host{settings, settings.Get(), h.events, log, &h.commands, &h.role}, &h.servers)
+	h.hooks = newHooks(host{settings, settings.Get(), h.events, log, &h.commands, &h.role, &others{node: &h.node}, &notify.Change{}}, &h.servers)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	standing := func(id slot.ID) (string, int) {

@@ -21,6 +21,8 @@ type handled struct {
 	Boot   string `json:"boot"` // a command's effects on the host may not survive a reboot
 }
 
+func (h handled) undone() bool { return h.State == onStandby || h.State == onFault }
+
 // A record lets a standby restart without running its commands again. Its file exists only while nothing is left to
 // undo, so neither a full disk nor a damaged file can lose a command.
 type record struct {
@@ -59,7 +61,7 @@ func (r *record) set(h handled) {
 	h.Boot = r.boot
 	r.handled = h
 	var err error
-	if h.State == onStandby || h.State == onFault {
+	if h.undone() {
 		data, _ := json.Marshal(h) // strings always have a JSON form
 		err, r.stored = os.WriteFile(r.path, data, 0o600), true
 	} else if r.stored {

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/track"
 )
 
 // The hooks, named as in the configuration and in IPVS_HA_STATE.
@@ -45,6 +47,18 @@ type roleRunner struct {
 	failed  string        // the hook that caused fault
 	partial progress      // of the last call, if it has not finished
 	waited  time.Duration // for the checker, since the agent began to stop
+
+	requests chan request
+	wait     *wait // nil: none
+	deposit  deposit
+	// start belongs to the role change with the id started.
+	start   track.Start
+	started string
+	state   atomic.Pointer[state]
+}
+
+func newRoleRunner(on host, group string) *roleRunner {
+	return &roleRunner{host: on, group: group, requests: make(chan request)}
 }
 
 // progress keeps the commands that have finished from running again when a call is repeated for another command.
@@ -70,6 +84,7 @@ type call struct {
 // early when a reload removes the group's entry.
 func (r *roleRunner) run(ctx, recording, life context.Context, standing Standing) {
 	r.standing, r.record = standing, openRecord(r.cfg.DataDir, r.group, r.log)
+	defer r.insure(false)
 	r.follow(ctx, recording, life)
 	if recording.Err() == nil {
 		r.record.set(handled{})
@@ -106,6 +121,19 @@ func (r *roleRunner) reload() {
 func (r *roleRunner) follow(ctx, recording, life context.Context) {
 	brief, end := events.Outliving(recording, outdatedGrace)
 	defer end()
+	attempt := func(c call) (finished bool, failure error) {
+		limit := brief
+		if c.hook == onStandby {
+			limit = life
+		}
+		r.publish(c.hook == onActive, false)
+		finished, failure = r.perform(limit, c)
+		if finished { // the program gets its time to start, even if the first attempts could not run
+			r.start.Ended = time.Now()
+		}
+		r.publish(false, false)
+		return finished, failure
+	}
 	for failures := 0; recording.Err() == nil; {
 		added, changed := r.events.Added(), r.settings.Changed()
 		r.reload()
@@ -113,12 +141,13 @@ func (r *roleRunner) follow(ctx, recording, life context.Context) {
 			return
 		}
 		var again <-chan time.Time
-		if c, due := r.next(ctx.Err() != nil); due && !r.idle() {
-			limit := brief
-			if c.hook == onStandby {
-				limit = life
-			}
-			if r.perform(limit, c) {
+		c, due := r.next(ctx.Err() != nil)
+		due = due && !r.idle()
+		held := r.held(recording, c, due)
+		r.publish(due && c.hook == onActive, held != nil)
+		r.insure(r.owns(r.group) || !r.record.undone())
+		if due && held == nil {
+			if finished, _ := attempt(c); finished {
 				failures = 0
 				continue
 			}
@@ -132,6 +161,13 @@ func (r *roleRunner) follow(ctx, recording, life context.Context) {
 		case <-added:
 		case <-changed:
 		case <-again:
+		case <-held:
+		case q := <-r.requests:
+			c, err := r.repetition(q.hook, ctx.Err() != nil)
+			if err == nil {
+				_, err = attempt(c)
+			}
+			q.result <- err
 		}
 	}
 }
@@ -141,14 +177,17 @@ func (r *roleRunner) finish(ctx context.Context) {
 	r.read()
 	if r.hooks().SkipStandby {
 		r.record.set(handled{}) // the next start is a change, even without a command for stop
-	} else if r.record.State != onStandby && r.record.State != onFault {
+	} else if !r.record.undone() {
 		r.last(ctx, r.standby())
 	}
 }
 
 // last runs a hook of a stopping agent.
 func (r *roleRunner) last(ctx context.Context, c call) {
-	for len(r.hooks().Of(c.hook)) > 0 && !r.perform(ctx, c) {
+	for len(r.hooks().Of(c.hook)) > 0 {
+		if finished, _ := r.perform(ctx, c); finished {
+			return
+		}
 		if r.waited >= checkerPatience || ctx.Err() != nil {
 			r.log.Error("the agent stops although a hook has not run; keep the checker running until the agent has stopped", "hook", c.hook)
 			return
@@ -189,7 +228,7 @@ func (r *roleRunner) next(stopping bool) (c call, due bool) {
 		return call{hook: onActive, event: r.role}, told.Event != r.role.ID && !stopping
 	}
 	c = r.standby()
-	skip, undone := r.hooks().SkipStandby, told.State == onStandby || told.State == onFault
+	skip, undone := r.hooks().SkipStandby, told.undone()
 	switch {
 	case !undone && (!skip || !stopping && c.lacks == ""):
 		return c, true
@@ -207,8 +246,8 @@ func (r *roleRunner) next(stopping bool) (c call, due bool) {
 	return c, told.State != onFault
 }
 
-// perform runs the commands of a hook. It returns false if one was interrupted, or has not started.
-func (r *roleRunner) perform(ctx context.Context, c call) bool {
+// perform runs the commands of a hook. It has not finished if one was interrupted, or has not started.
+func (r *roleRunner) perform(ctx context.Context, c call) (finished bool, failure error) {
 	var begun handled // what holds if a command is interrupted
 	if c.hook == onFault {
 		begun = handled{Event: c.event.ID, State: onStandby, Faulty: true}
@@ -217,18 +256,13 @@ func (r *roleRunner) perform(ctx context.Context, c call) bool {
 	if p := r.partial; p.hook != c.hook || p.event.ID != c.event.ID || (p.lacks == "") != (c.lacks == "") {
 		r.partial = progress{c, map[step]error{}}
 	}
-	var failure error
-	env := []string{"IPVS_HA_STATE=" + c.hook, "IPVS_HA_EVENT=" + c.event.ID, "IPVS_HA_CAUSE=" + c.event.Cause}
-	if r.group != slot.DefaultName {
-		env = append(env, "IPVS_HA_GROUP="+r.group)
-	}
 	commands, finished := r.hooks().Of(c.hook), true
 	for i, command := range commands {
 		at := step{i, configs.CommandName(command)}
 		err, ended := r.partial.ended[at]
 		if !ended {
 			began := time.Now()
-			err = r.execute(ctx, command, r.arguments(c), env...)
+			err = r.execute(ctx, command, r.arguments(c), r.variables(c)...)
 			if err == nil {
 				r.log.Info("ran the role change command", "state", c.hook, "event", c.event.ID, "took", time.Since(began).Round(time.Millisecond))
 			}
@@ -246,11 +280,19 @@ func (r *roleRunner) perform(ctx context.Context, c call) bool {
 	}
 	r.note(c.hook, failure)
 	if !finished {
-		return false
+		return false, failure
 	}
 	r.partial = progress{}
 	r.record.set(handled{Event: c.event.ID, State: c.hook, Faulty: c.lacks != ""})
-	return true
+	return true, failure
+}
+
+func (r *roleRunner) variables(c call) []string {
+	env := []string{"IPVS_HA_STATE=" + c.hook, "IPVS_HA_EVENT=" + c.event.ID, "IPVS_HA_CAUSE=" + c.event.Cause}
+	if r.group != slot.DefaultName {
+		env = append(env, "IPVS_HA_GROUP="+r.group)
+	}
+	return env
 }
 
 // note reports the outcome of a hook.

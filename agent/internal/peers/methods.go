@@ -26,6 +26,10 @@ const (
 	OwnWhy         = "own-why"         // api.WhyQuery -> why.Opinion
 	Shortfall      = "shortfall"       // nothing -> servers.Shortfall
 
+	Undone  = "undone"   // a group -> bool: has the director's hook standby ended? From the group's new owner
+	Left    = "left"     // nothing -> nothing; from a director that has run all its hooks standby, and stops
+	RunHook = "run-hook" // hooks.Repetition -> bool: has the hook a command? The answer comes when it has ended
+
 	SyncAddresses = "sync-addresses" // nothing -> []netip.Addr: of the director's sync interface
 )
 

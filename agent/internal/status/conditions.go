@@ -18,7 +18,7 @@ func (r *review) working() string {
 	case r.owner == nil:
 		results = append(results, api.ConditionUnmet)
 	default:
-		results = append(results, r.connected())
+		results = append(results, r.connected(), r.started())
 		for _, t := range r.owner.Track {
 			results = append(results, r.passes(*r.owner, t))
 		}
@@ -60,6 +60,16 @@ func (r *review) connected() string {
 		r.loseOwner(f, !r.owner.Eligible && r.table.networks <= 1, f.Message)
 	}
 	return explainedBy(f)
+}
+
+// started judges a program that follows the VIPs. Its start is no fault of the owner, but clients have no answer yet.
+func (r *review) started() string {
+	f := r.find(r.owner.Name, fault.HookWaits, fault.Starting)
+	if f == nil {
+		return api.ConditionMet
+	}
+	f.Severity = api.Attention
+	return api.ConditionUnmet
 }
 
 // gatewayLost returns api.NodeStatus.GatewayLost of a director with these faults. An interface without VIPs has none.

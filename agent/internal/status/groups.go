@@ -155,7 +155,7 @@ func (r *review) groupsWorking() string {
 	var results []string
 	for _, n := range r.nodes {
 		for _, t := range n.Track {
-			if slices.ContainsFunc(n.Groups, func(g api.GroupStatus) bool { return !g.OneOwner && g.State == api.GroupServing && t.Concerns(g.Name) }) {
+			if !t.OwnerOnly && slices.ContainsFunc(n.Groups, func(g api.GroupStatus) bool { return !g.OneOwner && g.State == api.GroupServing && t.Concerns(g.Name) }) {
 				results = append(results, r.passes(n, t))
 			}
 		}

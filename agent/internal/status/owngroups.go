@@ -62,6 +62,11 @@ func unknownGroups(track []api.Tracked, groups ipvs.Groups) []api.Fault {
 	var names []string
 	for _, t := range track {
 		names = append(names, t.Groups.List()...)
+		if i := slices.IndexFunc(groups, func(g ipvs.Group) bool { return t.OwnerOnly && g.Everywhere && t.Groups.Has(g.Name) }); i >= 0 {
+			f := reply.Fault(fault.TrackGroup, "an entry of track with owner_only: true names the anycast group "+groups[i].Name+", which has no owner")
+			f.Remedy = "remove the key or the group from that entry, and run there: ipvs-ha reload"
+			return []api.Fault{f}
+		}
 	}
 	names = slices.DeleteFunc(ipvs.GroupNamesOf(names...).List(), func(name string) bool {
 		return name == api.DefaultGroup || slices.ContainsFunc(groups, func(g ipvs.Group) bool { return g.Name == name })

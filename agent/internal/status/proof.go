@@ -93,7 +93,7 @@ func (p *Prover) obstacles() map[string][]string {
 		found[""] = []string{"it was drained"}
 	}
 	for _, s := range p.Tracker.States(r.cfg.Cluster.Address) {
-		if s.Failing == "" || s.Optional {
+		if s.Failing == "" || s.Optional || s.OwnerOnly {
 			continue
 		}
 		groups := s.Groups.List()
@@ -153,11 +153,11 @@ func (g *groupProof) faults(n api.NodeStatus, nodes cluster.State) {
 	for _, f := range n.Faults {
 		code := fault.Code(f.Code)
 		blocks := f.Blocks && code != fault.NoLease
-		blocked = blocked || blocks
+		blocked = blocked || blocks || code == fault.HookWaits
 		isolated := code == fault.VIPIsolated && (!n.Eligible || gatewayLost(nodes.Isolated, n.Faults))
 		switch {
 		// The other notes are steps of a move, or of a new VIP.
-		case blocks && f.Severity != api.Note, code == fault.Attaching:
+		case blocks && f.Severity != api.Note, code == fault.Attaching, code == fault.HookWaits:
 			g.lose(g.last.unblocked, f.Cause(), spans.Doubt{})
 			g.CutOff = g.CutOff || code == fault.VIPLink
 		case isolated && !g.CutOff:
@@ -173,8 +173,9 @@ func (g *groupProof) faults(n api.NodeStatus, nodes cluster.State) {
 // programs judges the tracked checks that clients need.
 func (g *groupProof) programs() {
 	var vips []netip.Addr
-	if role := g.Role.Get(); role.VIPs != nil {
-		id, _ := role.Slots.Named(g.name)
+	role := g.Role.Get()
+	id, exists := role.Slots.Named(g.name)
+	if role.VIPs != nil {
 		for i := range role.VIPs.Addresses {
 			if a := &role.VIPs.Addresses[i]; a.Slot == id {
 				vips = append(vips, a.Addr())
@@ -187,6 +188,8 @@ func (g *groupProof) programs() {
 	for _, p := range proofs {
 		checked = checked && !p.Until.IsZero()
 		switch {
+		case p.Pending && (!exists || g.Role.Lease(id) == 0): // the check has ended with the tenure, and proves nothing new
+			g.Since = g.now
 		case p.Failure == "":
 			g.Since = spans.Later(g.Since, p.Since)
 		// A file stands for the program only if nothing else tells of it.

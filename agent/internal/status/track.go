@@ -14,8 +14,26 @@ import (
 // compareTracks adds to each director's faults how its track differs.
 func compareTracks(nodes []api.NodeStatus) {
 	for i, n := range nodes {
-		nodes[i].Faults = append(n.Faults, trackFaults(n, nodes)...)
+		nodes[i].Faults = append(append(n.Faults, trackFaults(n, nodes)...), hookFaults(n, nodes)...)
 	}
+}
+
+// hookFaults names a director on which a program would not follow the VIPs as it does on the others.
+func hookFaults(n api.NodeStatus, nodes []api.NodeStatus) []api.Fault {
+	waits := func(o api.NodeStatus) bool { return o.WaitForStandbyMS != nil && *o.WaitForStandbyMS > 0 }
+	follows := func(o api.NodeStatus) bool {
+		return waits(o) || slices.ContainsFunc(o.Track, func(t api.Tracked) bool { return t.OwnerOnly })
+	}
+	f := reply.Fault(fault.HooksDiffer, "lacks hooks.wait_for_standby, which another director has, and so may start a second copy of the program")
+	switch {
+	case n.Role != api.RoleDirector || n.State == api.StateUnreachable || n.Track == nil:
+		return nil
+	case n.WaitForStandbyMS == nil && slices.ContainsFunc(nodes, follows):
+		f.Message, f.Remedy = "runs a release without owner_only and wait_for_standby, and so may start a second copy of the program, or miss its failure", "upgrade it"
+	case waits(n) || !slices.ContainsFunc(nodes, waits):
+		return nil
+	}
+	return []api.Fault{f}
 }
 
 // trackFaults compares what n tracks with the other directors. If it has fewer objects of a kind, it may
@@ -38,9 +56,13 @@ func trackFaults(n api.NodeStatus, nodes []api.NodeStatus) []api.Fault {
 				text += " with primary: true"
 			} else if t.Optional {
 				text += " with optional: true"
+			} else if t.OwnerOnly && n.WaitForStandbyMS == nil && other.WaitForStandbyMS != nil {
+				continue // its release would refuse the key
+			} else if t.OwnerOnly {
+				text += " with owner_only: true"
 			}
 			same := slices.DeleteFunc(slices.Clone(n.Track), func(o api.Tracked) bool {
-				return o.Kind != t.Kind || o.Name != t.Name || t.Primary && !o.Primary || t.Optional != o.Optional
+				return o.Kind != t.Kind || o.Name != t.Name || t.Primary && !o.Primary || t.Optional != o.Optional || t.OwnerOnly && !o.OwnerOnly
 			})
 			unwatched := slices.DeleteFunc(t.Groups.List(), func(g string) bool {
 				return slices.ContainsFunc(same, func(o api.Tracked) bool { return o.Concerns(g) })

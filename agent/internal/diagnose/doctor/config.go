@@ -40,7 +40,7 @@ func Interfaces(cfg configs.Config) []api.Fault {
 	}
 	check(fault.TrackedInterface, "sync.interface", cfg.Sync.Interface)
 	for _, t := range cfg.Track {
-		if !t.Optional {
+		if !t.Optional && !t.OwnerOnly {
 			check(fault.TrackedInterface, "track", t.Interface)
 		}
 	}

@@ -46,7 +46,7 @@ func (e *exam) settings() settings {
 		s.Track = []api.Tracked{}
 		for _, t := range e.cfg.Track {
 			kind, name := track.Object(t).Summary(e.cfg.Cluster.Address)
-			s.Track = append(s.Track, api.Tracked{Kind: kind, Name: name, Primary: t.Primary, Optional: t.Optional, Groups: t.Groups})
+			s.Track = append(s.Track, api.Tracked{Kind: kind, Name: name, Primary: t.Primary, Optional: t.Optional, OwnerOnly: t.OwnerOnly, Groups: t.Groups})
 		}
 	}
 	return s

@@ -1,0 +1,34 @@
+package director
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/tracked"
+)
+
+func TestProgramThatFollowsDoesNotCircle(t *testing.T) {
+	for worked, want := range map[bool]int{false: 1, true: 2 * earlyCrashes} {
+		r := newRota(2)
+		r.active = 1
+		for _, c := range r.all {
+			c.asOwner, c.ownerOnly, c.worked = fault.TrackedProcess, true, worked
+		}
+		if moves := r.run(55 * time.Second); moves != want {
+			t.Errorf("it comes up first: %t; %d moves, want %d", worked, moves, want)
+		}
+		if moves := r.run(10 * time.Minute); moves == 0 || moves > 8 {
+			t.Errorf("it comes up first: %t; %d further tries", worked, moves)
+		}
+	}
+}
+
+func TestOwnerOnlyCheckProvesNoPrimary(t *testing.T) {
+	own := ownChecks(&configs.Config{Node: "d1", Track: []configs.Tracked{{File: "/run/primary", OwnerOnly: true}}})
+	other := ownChecks(&configs.Config{Node: "d2", Track: []configs.Tracked{{File: "/run/primary", Primary: true}}})
+	if b := (tracked.Cluster{own, other}).Bind(own, "default"); b.Lacks == "" {
+		t.Errorf("a replica could serve: %+v", b)
+	}
+}

@@ -1,0 +1,104 @@
+package hooks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+)
+
+// A Repetition asks a director to run the hook of its present role in a group again.
+type Repetition struct {
+	Group string `json:"group"`
+	Hook  string `json:"hook"`
+}
+
+// A request is a Repetition on its way to the roleRunner.
+type request struct {
+	hook   string
+	result chan error
+}
+
+// RunAll implements api.HookRunner. The owner's hook runs only if all others have succeeded, unless q forces it.
+func RunAll(ctx context.Context, node peers.Node, q api.HookRequest) ([]api.HookRun, error) {
+	state := node.State()
+	groups, owners := []string{api.DefaultGroup}, map[string]string{api.DefaultGroup: state.Active}
+	for _, g := range state.Groups {
+		groups, owners[g.Name] = append(groups, g.Name), g.Owner
+	}
+	if _, found := owners[q.Group]; found {
+		groups = []string{q.Group}
+	} else if q.Group != "" {
+		return nil, api.NewProblem(api.Refused, fmt.Sprintf("there is no group %q with one owner; choose one of: %s", q.Group, strings.Join(groups, ", ")))
+	}
+	runs := []api.HookRun{}
+	run := func(on []cluster.Member, group, hook string) (worked bool) {
+		worked = true
+		for _, reply := range peers.AskAll[bool](ctx, node, on, peers.RunHook, Repetition{group, hook}) {
+			one := api.HookRun{Group: group, Node: reply.Node, Hook: hook}
+			switch {
+			case reply.Err != nil && peers.IsUnknown(reply.Err):
+				one.Error = "its release cannot run hooks on request; upgrade it, or run the command there by hand"
+			case reply.Err != nil:
+				one.Error = reply.Err.Error()
+			case !reply.Result:
+				continue
+			}
+			runs, worked = append(runs, one), worked && reply.Err == nil
+		}
+		return worked
+	}
+	for _, group := range groups {
+		all := peers.Directors(state)
+		i := slices.IndexFunc(all, func(m cluster.Member) bool { return m.ID == owners[group] })
+		switch {
+		case i < 0:
+			runs = append(runs, api.HookRun{Group: group, Hook: onActive, Error: "the group has no owner; see: ipvs-ha status"})
+		case run(slices.Concat(all[:i], all[i+1:]), group, onStandby) || q.Force:
+			run(all[i:i+1], group, onActive)
+		default:
+			runs = append(runs, api.HookRun{Group: group, Node: all[i].Name, Hook: onActive, Error: "not run, because standby has not succeeded everywhere; repair that, or use --force"})
+		}
+	}
+	return runs, nil
+}
+
+// Repeat answers peers.RunHook when the hook has ended. It returns false if the hook has no command.
+func (h *Hooks) Repeat(ctx context.Context, q Repetition) (bool, error) {
+	runners := h.runners()
+	i := slices.IndexFunc(runners, func(r *roleRunner) bool { return r.group == q.Group })
+	if i < 0 || len(h.settings.Get().Hooks.For(q.Group).Of(q.Hook)) == 0 {
+		return false, nil
+	}
+	one := request{q.Hook, make(chan error, 1)}
+	for requests := runners[i].requests; ; requests = nil {
+		select {
+		case requests <- one:
+		case err := <-one.result:
+			return true, err
+		case <-ctx.Done():
+			return true, errors.New("the hook has not ended in time, and may still be running; raise --timeout")
+		}
+	}
+}
+
+// repetition returns the call for a request.
+func (r *roleRunner) repetition(hook string, stopping bool) (call, error) {
+	r.reload()
+	r.read()
+	c := r.standby()
+	if r.owns(r.group) {
+		c = call{hook: onActive, event: r.role}
+	}
+	if c.hook != hook || stopping {
+		return c, errors.New("its role is changing; try again")
+	}
+	c.event.Cause = "ipvs-ha hooks run"
+	r.partial, r.started = progress{}, ""
+	return c, nil
+}

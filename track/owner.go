@@ -1,0 +1,97 @@
+package track
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+const (
+	// startTime is how long a program has to come up after the hook that starts it.
+	startTime = 3 * time.Second
+	// earlyTime is how long after that hook a failure still counts as a failed start.
+	earlyTime = 10 * time.Second
+)
+
+// A Start is the time that the owner of a group took to start its programs. Ended is zero until it has tried that.
+type Start struct{ Began, Ended time.Time }
+
+// SetOwned says which groups this director owns. Objects with OwnerOnly are watched only for those.
+func (t *Tracker) SetOwned(groups map[string]Start) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	before := t.owned
+	if maps.Equal(before, groups) {
+		return
+	}
+	t.owned = groups
+	for i, e := range t.entries {
+		if !e.OwnerOnly {
+			continue
+		}
+		// Results from before a start say nothing about the program, and must not delay its first success.
+		outdated := t.idle(e)
+		for group, start := range groups {
+			outdated = outdated || e.cause != "" && e.failing.CountsFor(group) && start.Ended.After(before[group].Ended)
+		}
+		if outdated || !e.concerns(before) {
+			t.entries[i] = newEntry(e.Object)
+		}
+	}
+	t.wanted.Tell()
+	t.changed.Tell()
+}
+
+func (e *entry) concerns(groups map[string]Start) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(groups)), e.failing.CountsFor)
+}
+
+// idle reports whether e is not watched here. The caller holds t.mu.
+func (t *Tracker) idle(e *entry) bool { return e.OwnerOnly && !e.concerns(t.owned) }
+
+// due returns the groups for which an entry with OwnerOnly counts, and those that still wait for its program.
+func (t *Tracker) due(e *entry) (counting, starting []string) {
+	for group, start := range t.owned {
+		overdue := time.Since(start.Ended) > startTime+time.Duration(e.Check.Interval)
+		switch {
+		case !e.failing.CountsFor(group):
+		case !start.Ended.IsZero() && (overdue || !e.until.IsZero()):
+			counting = append(counting, group)
+		default:
+			starting = append(starting, group)
+		}
+	}
+	return counting, starting
+}
+
+// asOwner returns what a fault of an entry with OwnerOnly means for the groups of this director.
+func (t *Tracker) asOwner(e *entry, f fault.Fault) (list []fault.Fault) {
+	counting, starting := t.due(e)
+	if len(starting) > 0 {
+		list = append(list, fault.Fault{
+			Code: fault.Starting, Subject: fault.Subject{Tracked: f.Tracked, Groups: ipvs.GroupNamesOf(starting...)},
+			Message: e.notUp(), Since: f.Since, OwnerOnly: true,
+		})
+	}
+	if len(counting) == 0 {
+		return list
+	}
+	f.Groups, f.Worked = ipvs.GroupNamesOf(counting...), !e.until.IsZero()
+	if f.Code != fault.TrackedUnknown {
+		f.Remedy = cmp.Or(f.Remedy, "repair the program, and start it again with: ipvs-ha hooks run")
+	}
+	var took time.Duration
+	for _, group := range counting {
+		took = max(took, t.owned[group].Ended.Sub(t.owned[group].Began))
+	}
+	f.Delay += took + earlyTime
+	return append(list, f)
+}
+
+func (o Object) notUp() string {
+	return "the program is starting: " + o.String() + " does not pass yet"
+}

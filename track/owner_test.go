@@ -1,0 +1,48 @@
+package track
+
+import (
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+func TestOwnerOnly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &fakeHost{problem: "gone"}
+		tracker := New(Config{Objects: []Object{{Process: "dnsmasq", OwnerOnly: true, Groups: ipvs.GroupNamesOf("a", "b")}}})
+		tracker.look = func(Object, notify.Ping) looker { return h }
+		expect := run(t, tracker)
+		ended := func() Start { return Start{time.Now(), time.Now()} }
+
+		tracker.SetOwned(map[string]Start{"default": ended()})
+		time.Sleep(time.Minute)
+		if expect("the owner of another group", ""); h.looks > 0 || !tracker.States(netip.Addr{})[0].Idle {
+			t.Errorf("%d looks, %+v", h.looks, tracker.States(netip.Addr{}))
+		}
+		tracker.SetOwned(map[string]Start{"a": {}})
+		if counts(tracker, 10*time.Second) || tracker.Proofs(nil)[0].Failure == "" {
+			t.Errorf("while active runs: %v, %v", tracker.Faults(), tracker.Proofs(nil))
+		}
+		tracker.SetOwned(map[string]Start{"a": ended()})
+		if counts(tracker, 3900*time.Millisecond) || !counts(tracker, time.Second) {
+			t.Fatal("the program does not get 4 s for its start")
+		}
+		if f := tracker.Faults()[0]; f.Worked || f.CountsFor("b") || !f.CountsFor("a") {
+			t.Errorf("a failed start: %+v", f)
+		}
+
+		h.change(func() { h.problem = "" })
+		tracker.SetOwned(map[string]Start{"a": ended()})
+		expect("a second start", "")
+		h.change(func() { h.problem = "gone" })
+		if !counts(tracker, 2*time.Second) || !tracker.Faults()[0].Worked {
+			t.Errorf("a crash: %v", tracker.Faults())
+		}
+		tracker.SetOwned(nil)
+		expect("a standby", "")
+	})
+}
