@@ -96,7 +96,7 @@ func TestProgramFollowsTheVIP(t *testing.T) {
 			d1.mark("broken", true)
 			d2.mark("broken", true)
 			transfer(d2)
-			d2.awaitAnswer(1, "did not help", "status", "--check")
+			d2.awaitStatus("did not help")
 			awaitHooks("d1- d2+ d2- d1+")
 			d1.mark("broken", false)
 			d2.awaitAnswer(0, "", "hooks", "run", "--group", group)

@@ -64,7 +64,7 @@ func (r *review) connected() string {
 
 // started judges a program that follows the VIPs. Its start is no fault of the owner, but clients have no answer yet.
 func (r *review) started() string {
-	f := r.find(r.owner.Name, fault.HookWaits, fault.Starting)
+	f := cmp.Or(r.find(r.owner.Name, fault.HookWaits), r.find(r.owner.Name, fault.Starting))
 	if f == nil {
 		return api.ConditionMet
 	}
