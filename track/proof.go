@@ -41,6 +41,8 @@ type attempt struct {
 	problem string // empty: it has passed
 	// decisive says that the undamped verdict agrees with the attempt, and heldBack that the object passes only by that verdict.
 	decisive, heldBack bool
+	// final is as in fault.Fault.
+	final bool
 	// lasted is the age of the fault that the attempt may begin.
 	lasted time.Duration
 }

@@ -9,11 +9,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/godbus/dbus/v5"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // bus starts a message bus that takes the place of the host's, and returns a connection to it.
@@ -50,8 +53,27 @@ func bus(t *testing.T) *dbus.Conn {
 
 // fakeSystemd has one unit, at the path /unit.
 type fakeSystemd struct {
-	mu    sync.Mutex
-	state string
+	mu                  sync.Mutex
+	state, job, restart string
+}
+
+func (s *fakeSystemd) serve(t *testing.T, conn *dbus.Conn) {
+	t.Helper()
+	for path, iface := range map[dbus.ObjectPath]string{systemdPath: systemdManager, "/unit": dbusProperties} {
+		if err := conn.Export(s, path, iface); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if reply, err := conn.RequestName(systemd, 0); err != nil || reply != dbus.RequestNameReplyPrimaryOwner {
+		t.Fatal(reply, err)
+	}
+}
+
+// ListUnitsByNames is a method of the manager.
+func (s *fakeSystemd) ListUnitsByNames([]string) ([]listedUnit, *dbus.Error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return []listedUnit{{ActiveState: s.state, JobType: s.job, Path: "/unit", JobPath: "/"}}, nil
 }
 
 // Subscribe is a method of the manager.
@@ -69,6 +91,9 @@ func (*fakeSystemd) LoadUnit(name string) (dbus.ObjectPath, *dbus.Error) {
 func (s *fakeSystemd) Get(iface, property string) (dbus.Variant, *dbus.Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if iface == systemd+".Service" && property == "Restart" {
+		return dbus.MakeVariant(s.restart), nil
+	}
 	if iface != systemdUnit || property != "ActiveState" {
 		return dbus.Variant{}, dbus.MakeFailedError(fmt.Errorf("no property %s.%s", iface, property))
 	}
@@ -86,14 +111,7 @@ func TestUnit(t *testing.T) {
 	}
 	conn := bus(t)
 	s := &fakeSystemd{state: "active"}
-	for path, iface := range map[dbus.ObjectPath]string{systemdPath: systemdManager, "/unit": dbusProperties} {
-		if err := conn.Export(s, path, iface); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if reply, err := conn.RequestName(systemd, 0); err != nil || reply != dbus.RequestNameReplyPrimaryOwner {
-		t.Fatal(reply, err)
-	}
+	s.serve(t, conn)
 	for _, step := range []struct{ state, want string }{{"active", ""}, {"reloading", ""}, {"failed", "unit haproxy.service is failed"}, {"active", ""}} {
 		s.mu.Lock()
 		changed := s.state != step.state
@@ -108,5 +126,88 @@ func TestUnit(t *testing.T) {
 		if got, err := u.look(t.Context()); got != step.want || err != nil {
 			t.Errorf("%s: %q, %v, want %q", step.state, got, err, step.want)
 		}
+	}
+}
+
+// TestUnitStaysDown plays the states of a service. A step is STATE or STATE/JOB, with "!" if it is final.
+func TestUnitStaysDown(t *testing.T) {
+	s := &fakeSystemd{}
+	s.serve(t, bus(t))
+	for _, c := range []struct{ name, restart, steps string }{
+		{"stop", "always", "deactivating/stop! inactive! activating/start active"},
+		{"shutdown, after other units", "always", "active/stop! deactivating/stop! inactive!"},
+		{"kill -9", "no", "deactivating! failed!"},
+		{"kill -9 with a restart", "always", "deactivating activating activating/restart inactive/start activating/start active"},
+		{"too many restarts", "always", "deactivating activating failed! failed/start"},
+		{"clean exit", "on-failure", "deactivating inactive!"},
+		{"restart, try-restart or upgrade", "no", "active/restart deactivating/restart inactive/start activating/start active"},
+		{"reload", "no", "active/reload reloading/reload active"},
+	} {
+		for _, atOnce := range []bool{true, false} {
+			u := newLooker(Object{Unit: "haproxy.service", AtOnce: atOnce}, notify.NewPing())
+			for step := range strings.FieldsSeq(c.steps) {
+				step, final := strings.CutSuffix(step, "!")
+				state, job, _ := strings.Cut(step, "/")
+				s.mu.Lock()
+				s.state, s.job, s.restart = state, job, c.restart
+				s.mu.Unlock()
+				final = final && atOnce
+				fails := final || state != "active" && state != "reloading"
+				problem, err := u.look(t.Context())
+				if got := u.(foreseer).isFinal(); err != nil || got != final || (problem != "") != fails {
+					t.Errorf("%s, at_once %t, %s: %q, final %t, %v", c.name, atOnce, step, problem, got, err)
+				}
+			}
+			u.close()
+		}
+	}
+}
+
+type foreseeingHost struct {
+	fakeHost
+	final bool
+}
+
+func (h *foreseeingHost) isFinal() (final bool) {
+	h.change(func() { final = h.final })
+	return final
+}
+
+func TestFinalFailureCountsAtOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		fall   ipvs.Check
+		before string
+	}{
+		"a stop":                    {},
+		"a stop, despite fall":      {fall: ipvs.Check{Fall: 3}},
+		"a stop replaces a restart": {before: "deactivating"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			h := &foreseeingHost{}
+			tracker := New(Config{Objects: []Object{{Unit: "haproxy.service", AtOnce: true, Check: c.fall}}})
+			tracker.look = func(_ Object, wake notify.Ping) looker { h.wake = wake; return h }
+			run(t, tracker)("at first", "")
+			moves := func(problem string, final bool, within time.Duration) bool {
+				h.change(func() { h.problem, h.final = problem, final })
+				h.wake.Send()
+				return counts(tracker, within)
+			}
+			if moves(c.before, false, 10*time.Millisecond) {
+				t.Errorf("%s: the VIPs move too early", name)
+			}
+			changed := tracker.Changed()
+			if !moves("deactivating", true, 10*time.Millisecond) {
+				t.Errorf("%s: the VIPs stay", name)
+			}
+			select {
+			case <-changed:
+			default:
+				t.Errorf("%s: nobody is told", name)
+			}
+			moves("", false, 2*time.Second)
+			if moves("deactivating", false, 399*time.Millisecond) {
+				t.Errorf("%s: a later restart moves the VIPs", name)
+			}
+		})
 	}
 }

@@ -16,8 +16,8 @@ type verdict struct {
 	earlier  time.Duration // sum of the outages shortly before this one
 }
 
-// count adds a look, and reports whether the verdict agrees with it.
-func (v *verdict) count(bad bool, now time.Time) bool {
+// count adds a look, and reports whether the verdict agrees with it. A final failure needs no repetition.
+func (v *verdict) count(bad, final bool, now time.Time) bool {
 	need := v.object.Check.Rise
 	switch {
 	case v.since.IsZero():
@@ -25,9 +25,9 @@ func (v *verdict) count(bad bool, now time.Time) bool {
 	case bad == v.failing:
 		v.contrary = 0
 		return true
-	case bad:
+	case bad && !final:
 		need = v.object.Check.Fall
-	case v.restarting(now):
+	case final, v.restarting(now):
 		need = 1
 	}
 	if v.contrary++; v.contrary < need {

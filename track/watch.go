@@ -18,6 +18,9 @@ import (
 // minPause is the shortest time between two checks of an object that changes constantly.
 const minPause = 50 * time.Millisecond
 
+// atOncePause replaces minPause after a signal for an object with AtOnce, because clients wait for that look.
+const atOncePause = 5 * time.Millisecond
+
 // A looker inspects a process, unit or file. One goroutine uses it.
 type looker interface {
 	// look returns what is wrong with the object, or "" if nothing is. An error says why that is unknown.
@@ -25,6 +28,9 @@ type looker interface {
 	// close frees what look has opened.
 	close()
 }
+
+// A foreseer is a looker that can tell whether the problem of its last look is final; see fault.Fault.Final.
+type foreseer interface{ isFinal() bool }
 
 // newLooker returns the looker for o. It wakes the caller when it should look again at once.
 func newLooker(o Object, wake notify.Ping) looker {
@@ -41,7 +47,7 @@ func newLooker(o Object, wake notify.Ping) looker {
 	case o.File != "" && o.Counted:
 		return polled(o.readNumber)
 	case o.Unit != "":
-		return &unit{name: o.Unit, wake: wake}
+		return &unit{name: o.Unit, atOnce: o.AtOnce, wake: wake}
 	}
 	return file{o.File, o.Absent}
 }
@@ -53,7 +59,10 @@ func (t *Tracker) watch(ctx context.Context, e *entry) {
 	defer looker.close()
 	var ports portWatch
 	defer ports.Close()
-	interval := time.Duration(e.Check.Interval)
+	interval, signalPause := time.Duration(e.Check.Interval), minPause
+	if e.AtOnce {
+		signalPause = atOncePause
+	}
 	for v := (verdict{object: e.Object}); ; {
 		began := time.Now()
 		problem, err := t.lookAt(ctx, e, looker)
@@ -65,8 +74,10 @@ func (t *Tracker) watch(ctx context.Context, e *entry) {
 			v = verdict{object: e.Object}
 			t.setUnknown(e, err.Error())
 		} else {
-			decisive := v.count(problem != "", now)
-			t.recordLook(e, attempt{began: began, problem: problem, decisive: decisive, lasted: v.outage(now)}, looker, &ports)
+			f, foresees := looker.(foreseer)
+			final := foresees && f.isFinal()
+			decisive := v.count(problem != "", final, now)
+			t.recordLook(e, attempt{began: began, problem: problem, decisive: decisive, final: final, lasted: v.outage(now)}, looker, &ports)
 		}
 		signals, pause := wake, max(quiet.UntilBeat(interval), minPause)
 		starting := !v.failing && now.Sub(v.since) < restartTime && slices.ContainsFunc(ports.ports, port.closed)
@@ -79,7 +90,7 @@ func (t *Tracker) watch(ctx context.Context, e *entry) {
 		case <-ctx.Done():
 			return
 		case <-signals:
-			notify.Sleep(ctx, minPause-time.Since(now))
+			notify.Sleep(ctx, signalPause-time.Since(now))
 		case <-time.After(pause):
 		}
 	}
@@ -95,10 +106,10 @@ func (t *Tracker) recordLook(e *entry, a attempt, l looker, w *portWatch) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !slices.Equal(e.ports, w.ports) {
+	if !slices.Equal(e.ports, w.ports) || e.failing.Final != a.final {
 		t.changed.Tell()
 	}
-	e.place, e.ports = w.place, w.ports
+	e.place, e.ports, e.failing.Final = w.place, w.ports, a.final
 	t.record(e, a)
 }
 

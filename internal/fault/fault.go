@@ -36,6 +36,8 @@ type Fault struct {
 	Lag time.Duration
 	// Delay is how long after its cause the fault may begin, and Linger how long it may outlast its cause.
 	Delay, Linger time.Duration
+	// Final says that the fault will not end by itself, so the active director counts it as early as a standby.
+	Final bool
 
 	Optional bool // the entry of "track" has "optional: true"
 	// OwnerOnly and NoFaultHook are as in that entry.
@@ -74,7 +76,7 @@ func (f Fault) HeadStart() time.Duration {
 func (f Fault) Class(now time.Time, active bool) Class {
 	rule := f.Code.Rule()
 	rule.CountsAfter.Active += f.Lag
-	if !rule.CountsAfter.over(now.Sub(f.Since), active) {
+	if !rule.CountsAfter.over(now.Sub(f.Since), active && !f.Final) {
 		return 0
 	}
 	if f.OnlyRanks() { // the lowest class, because all releases and the beacons of a pair rank by it
