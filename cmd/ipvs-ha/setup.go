@@ -57,7 +57,7 @@ If systemd runs this host and has no unit for ipvs-ha, as after go install, the 
 also installs the program and its units in /usr/local, and creates the user ipvs-ha.`,
 		Example: `  ipvs-ha setup
   ipvs-ha setup --interface eth0 --others 10.9.0.12 --pair
-  ipvs-ha setup --yes --others 10.9.0.12 --pair --track process=haproxy --initial-vip 10.9.0.100
+  ipvs-ha setup --yes --others 10.9.0.12 --pair --track '{unit: haproxy.service, at_once: true}' --initial-vip 10.9.0.100
   ipvs-ha setup --interface eth0 --others lb2,lb3 --track process=haproxy
   ipvs-ha setup --join lb1,lb2,lb3 --cluster lb --secret-file ./secret --exit-code
   ipvs-ha setup --join 10.9.0.11,10.9.0.12,10.9.0.13 --cluster lb --secret SECRET

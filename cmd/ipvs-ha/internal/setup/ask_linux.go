@@ -85,12 +85,16 @@ func (s *Setup) askTrack(q *questions, n nodefiles.Node) {
 	}
 	fmt.Fprintf(q.out, "\n%s", whyTrack)
 	n.Name = "n"
-	q.ask("", "Program that the VIP follows, such as haproxy, or none", "none", func(answer string) error {
+	q.ask("", "Program that the VIP follows, such as haproxy.service, or none", "none", func(answer string) error {
 		entries := []string{answer} // as for --track
 		if !strings.ContainsAny(answer, "=:") {
 			entries = nil
 			for name := range strings.FieldsFuncSeq(answer, func(r rune) bool { return r == ',' || r == ' ' }) {
-				entries = append(entries, "process="+name)
+				entry := "process=" + name
+				if strings.HasSuffix(name, ".service") {
+					entry = fmt.Sprintf("{unit: %q, at_once: true}", name)
+				}
+				entries = append(entries, entry)
 			}
 		}
 		if strings.EqualFold(answer, "none") || strings.EqualFold(answer, "no") { // tracking a process "no" would be an outage
@@ -112,6 +116,7 @@ func (s *Setup) askTrack(q *questions, n nodefiles.Node) {
 }
 
 const whyTrack = `If a program on these hosts takes the connections, the VIP must move when it stops.
+Name its systemd service, or in a container its process.
 With real servers behind IPVS, answer none.
 `
 
