@@ -72,7 +72,7 @@ type Config struct {
 	Connections   Connections
 	Events        *events.Log
 	Record        func(slot.ID, cluster.Tenure) // see cluster.Holder
-	GroupsChanged func()                        // called when LeasedGroups has a new result; must not block
+	GroupsChanged func()                        // called when LeasedGroups or Fitness may have a new result; must not block
 }
 
 // A Director is the part of an agent that balances traffic: it makes this host's kernel and VIPs

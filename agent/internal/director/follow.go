@@ -47,7 +47,7 @@ func (d *Director) Run(ctx context.Context) error {
 			poll.Reset(quiet.UntilBeat(connsync.PollInterval))
 		}
 	}
-	for {
+	for tracked := d.tracker.Changed(); ; {
 		changed, rounds, owning, verdicts, woken := d.replica.Changed(), d.loop.Changed(), d.path.Changed(), d.servers.Changed(), d.wake.Next()
 		started, announced := d.newVIPs.Changed(), d.announcerChanged()
 		s := f.update()
@@ -65,6 +65,9 @@ func (d *Director) Run(ctx context.Context) error {
 		case <-announced:
 		case <-verdicts:
 		case <-woken:
+		case <-tracked: // the cluster would ask for the fitness only at its next renewal
+			tracked = d.tracker.Changed()
+			d.groupsChanged()
 		case <-f.due.C:
 		case <-poll.C:
 			poll.Reset(quiet.UntilBeat(connsync.PollInterval))
