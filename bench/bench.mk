@@ -49,7 +49,7 @@ bench-native: build ## failovers and idle directors in namespaces of this host, 
 
 # PART: host, daemon, haproxy or no_gateway.
 bench-pair: build ## a pair beside keepalived, both with default and short timers, RUNS times each fault, in namespaces of this host; needs no ip_vs; prints tables
-	e2e/guest/install haproxy:haproxy
+	e2e/guest/install haproxy:haproxy systemctl:systemd dbus-daemon:dbus-daemon
 	$(with-keepalived) && \
 	IPVS_HA_BENCH_COMMAND='make bench-pair$(call given,RUNS PART)' IPVS_HA_BENCH_HOST="$(host)" \
 	IPVS_HA_RUNS=$(RUNS) $(on-lab) -run '^$$' -bench 'BenchmarkPair$$/$(PART)' -benchtime 1x -timeout 2h \

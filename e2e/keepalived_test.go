@@ -21,7 +21,7 @@ type keepalived struct {
 
 	services string // see virtualServer
 
-	tracked func(*node) string // the name of a process that a script looks for at each advertisement, if not nil
+	tracked func(*node) string // the path of a file that holds 0 while the director may serve, if not nil
 }
 
 // keepalivedPath is the path of the program, from the environment. The comparison is skipped
@@ -69,6 +69,9 @@ func (k keepalived) start() {
 }
 
 func (k keepalived) priority(n *node) int {
+	if k.tracked != nil { // the higher a backup's priority, the sooner it follows a master that resigns
+		return 254 - slices.Index(k.nodes, n)
+	}
 	if n.name == "k1" {
 		return 150
 	}
@@ -87,8 +90,8 @@ func (k keepalived) configure(n *node, priority int) {
 	}
 	var script, track string
 	if k.tracked != nil {
-		script = fmt.Sprintf("vrrp_script alive {\n\tscript \"/usr/bin/killall -0 %s\"\n\tinterval 1\n\tuser root\n}\n", k.tracked(n)) // the shortest that 2.2.7 takes
-		track = "\ttrack_script {\n\t\talive\n\t}\n"
+		script = fmt.Sprintf("track_file alive {\n\tfile %s\n\tweight 0\n}\n", k.tracked(n))
+		track = "\ttrack_file {\n\t\talive\n\t}\n"
 	}
 	config := fmt.Sprintf(`global_defs {
 	router_id %s

@@ -38,6 +38,7 @@ type node struct {
 	witness  bool              // always true if the name starts with w
 	program  string            // empty = that of the environment
 	cgroup   *os.File          // in which its processes start; nil = that of the test
+	env      []string          // added to the environment of its agent
 	cmd      *exec.Cmd
 }
 
@@ -60,6 +61,7 @@ func (n *node) start() {
 	n.lab.t.Helper()
 	n.configure()
 	n.cmd = exec.Command(n.binary(), "agent", "--config", n.dir+".yaml")
+	n.cmd.Env = append(os.Environ(), n.env...)
 	if n.uid != 0 {
 		n.cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: n.uid, Gid: n.uid}}
 	}

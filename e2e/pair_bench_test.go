@@ -5,8 +5,11 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
-	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
+	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -14,21 +17,25 @@ import (
 )
 
 const (
-	firewalled event = "firewall on the cluster port and VRRP"
-	oneWayLoss event = "owner to standby lost"
-	secondLoss event = "second host loss" // soon after the repair of a first one
-	deadProxy  event = "haproxy killed"
+	firewalled   event = "firewall on the cluster port and VRRP"
+	oneWayLoss   event = "owner to standby lost"
+	secondLoss   event = "second host loss" // soon after the repair of a first one
+	deadProxy    event = "haproxy killed"
+	stoppedProxy event = "haproxy stopped"
+	revivedProxy event = "haproxy killed, with Restart=always"
 
 	// duelFault is how long each fault lasts. keepalived takes over after 3.6 s at most.
 	duelFault = 4200 * time.Millisecond
+	// proxyFault is the same for haproxy. While three other systems take their turns, a former owner becomes eligible again.
+	proxyFault = 1500 * time.Millisecond
 )
 
 // duellist is a pair of directors of either system.
 type duellist struct {
 	*lab
-	title   string
-	client  string
-	proxies map[*node]*netlab.Process
+	title    string
+	client   string
+	managers map[*node]manager
 
 	// The current run.
 	come   *newcomers
@@ -38,7 +45,7 @@ type duellist struct {
 	rounds map[event][]outcome // only gap and overlap, which includes the repair
 }
 
-// BenchmarkPair compares a pair with a keepalived pair, each with default and with short timers. They suffer each fault at
+// BenchmarkPair compares a pair with a keepalived pair, each with default and with short timers. They suffer most faults at
 // the same time, so that other load on the machine hits all alike. It prints tables for docs/reference/benchmarks.md,
 // and fails if ipvs-ha has two owners. Its aim is a quarter of keepalived's gap after the loss of a host.
 func BenchmarkPair(b *testing.B) {
@@ -59,7 +66,8 @@ func BenchmarkPair(b *testing.B) {
 	b.Run("daemon", func(b *testing.B) {
 		duel(b, duellists(b, aPair, (*duellist).echo), kill9, sigstop, firewalled, oneWayLoss)
 	})
-	b.Run("haproxy", func(b *testing.B) { duel(b, duellists(b, aPair, (*duellist).proxy), deadProxy) })
+	b.Run("haproxy", func(b *testing.B) { duel(b, proxied(b, "no"), stoppedProxy, deadProxy) })
+	b.Run("haproxy_restarted", func(b *testing.B) { duel(b, proxied(b, "always"), revivedProxy) })
 	b.Run("no_gateway", func(b *testing.B) { duel(b, duellists(b, barePair, (*duellist).echo), hostLoss) })
 }
 
@@ -77,15 +85,21 @@ func duel(b *testing.B, all []*duellist, events ...event) {
 					d.awaitShortLease()
 				}
 			}
-			for _, d := range all {
-				d.prepare()
+			together, lasts := len(all), duelFault
+			if len(all[0].managers) > 0 { // these gaps are mostly CPU time, for which the systems must not compete
+				together, lasts = 1, proxyFault
 			}
-			time.Sleep(time.Duration(i) * time.Second / time.Duration(n)) // keepalived's gap depends on the phase of its timers
-			for _, d := range all {
-				d.begin(what)
+			for some := range slices.Chunk(all, together) {
+				for _, d := range some {
+					d.prepare()
+				}
+				time.Sleep(time.Duration(i) * time.Second / time.Duration(n)) // keepalived's gap depends on the phase of its timers
+				for _, d := range some {
+					d.begin(what)
+				}
+				time.Sleep(lasts)
+				endDuel(what, some...)
 			}
-			time.Sleep(duelFault)
-			endDuel(what, all...)
 			for _, d := range all {
 				if d.keepalived == nil && d.rounds[what][i].overlap > 0 {
 					b.Errorf("%s: %s had two owners", what, d.title)
@@ -98,7 +112,7 @@ func duel(b *testing.B, all []*duellist, events ...event) {
 // duellists starts the two keepalived pairs, and then ours. serve makes their directors answer on port 80.
 func duellists(b *testing.B, ours formation, serve func(*duellist)) (all []*duellist) {
 	add := func(title string, l *lab) {
-		d := &duellist{lab: l, title: title, client: l.prefix + "c2", rounds: map[event][]outcome{}, proxies: map[*node]*netlab.Process{}}
+		d := &duellist{lab: l, title: title, client: l.prefix + "c2", rounds: map[event][]outcome{}, managers: map[*node]manager{}}
 		l.host(d.client, "10.9.0.51")
 		serve(d)
 		l.start()
@@ -113,36 +127,57 @@ func duellists(b *testing.B, ours formation, serve func(*duellist)) (all []*duel
 	return all
 }
 
+// proxied returns duellists that track haproxy; see proxy.
+func proxied(b *testing.B, restart string) []*duellist {
+	var mounted sync.Once
+	return duellists(b, aPair, func(d *duellist) {
+		mounted.Do(d.mountCgroups)
+		d.proxy(restart)
+	})
+}
+
 func (d *duellist) echo() {
 	for _, n := range d.nodes {
 		d.serve(n.ns)
 	}
 }
 
-// proxy puts a tracked haproxy in front of the echo server of each director.
-func (d *duellist) proxy() {
+// proxy puts haproxy, as a service of systemd with that value of Restart, in front of the echo server of each director.
+//
+// The unit tells keepalived through a file, even before it stops haproxy. A script would run only once a second, and
+// the kernel gives track_process its events only in the machine's own namespaces.
+func (d *duellist) proxy(restart string) {
 	haproxy, err := exec.LookPath("haproxy")
 	must(d.t, err)
 	for _, n := range d.nodes {
 		d.serveOn(n.ns, "8080")
-		must(d.t, os.Symlink(haproxy, n.proxyPath()))
-		must(d.t, os.WriteFile(n.proxyPath()+".cfg", []byte("global\n nbthread 1\n maxconn 2000\nlisten echo\n bind :80\n server echo 127.0.0.1:8080\n"), 0o600))
-		n.config += "track: [{process: " + n.proxyName() + "}]\n"
-		d.startProxy(n)
-	}
-	if d.keepalived != nil {
-		d.keepalived.tracked = (*node).proxyName
+		must(d.t, os.WriteFile(n.dir+".cfg", []byte("global\n nbthread 1\n maxconn 2000\nlisten echo\n bind :80\n server echo 127.0.0.1:8080\n"), 0o600))
+		unit := fmt.Sprintf("[Service]\nType=notify\nKillMode=mixed\nSuccessExitStatus=143\nRestart=%s\nExecStart=%s -Ws -f %s.cfg\n", restart, hurried+haproxy, n.dir)
+		if d.keepalived != nil {
+			d.keepalived.tracked = func(n *node) string { return n.dir + ".down" }
+			for key, down := range map[string]int{"ExecStartPost": 0, "ExecStop": 1} {
+				unit += fmt.Sprintf("%s=/bin/sh -c 'echo %d 1<>%s'\n", key, down, d.keepalived.tracked(n))
+			}
+		}
+		n.config += "track: [{unit: haproxy.service, at_once: true}]\n"
+		d.managers[n] = n.startManager()
+		d.managers[n].write("haproxy.service", unit)
+		d.managers[n].systemctl("start haproxy")
 	}
 }
 
-// proxyName differs between the hosts, because they see each other's processes.
-func (n *node) proxyName() string { return "p" + n.ns }
-
-func (n *node) proxyPath() string { return filepath.Join(filepath.Dir(n.dir), n.proxyName()) }
-
-func (d *duellist) startProxy(n *node) {
-	path := n.proxyPath()
-	d.proxies[n] = d.net().Start(n.ns, exec.Command(path, "-f", path+".cfg"), path+".log")
+// killProxy kills haproxy's main process, and tells keepalived as early as track_process could.
+func (d *duellist) killProxy(n *node) {
+	out, err := d.managers[n].command("show", "--value", "--property=MainPID", "haproxy").Output()
+	must(d.t, err)
+	pid, _ := strconv.Atoi(strings.TrimSpace(string(out)))
+	if pid <= 0 {
+		d.t.Fatalf("haproxy on %s has the process id %q", n.name, out)
+	}
+	must(d.t, syscall.Kill(pid, syscall.SIGKILL))
+	if d.keepalived != nil {
+		must(d.t, os.WriteFile(d.keepalived.tracked(n), []byte("1\n"), 0o600))
+	}
 }
 
 // prepare starts the probe and the client.
@@ -170,9 +205,13 @@ func (d *duellist) begin(what event) {
 			d.heal(hostLoss, a)
 			d.heal(kill9, a)
 		}
-	case deadProxy:
-		d.proxies[a].Kill()
-		d.mend = func() { d.startProxy(a) }
+	case stoppedProxy, deadProxy, revivedProxy:
+		if what == stoppedProxy {
+			d.managers[a].systemctl("stop haproxy")
+		} else {
+			d.killProxy(a)
+		}
+		d.mend = func() { d.managers[a].systemctl("start haproxy") }
 	default:
 		d.strike(what, a)
 		d.mend = func() { d.heal(what, a) }
