@@ -21,7 +21,7 @@ suite := $(or $(DEBIAN),$(shell . /etc/os-release 2>/dev/null && [ "$$ID" = debi
 # Contains Debian roots, which stay until make clean, two versions of the package, and the result of go install.
 install := $(CURDIR)/bin/install-test/$(suite)
 ansible := $(CURDIR)/bin/ansible-test/$(suite)
-$(install)/debian.tar: INCLUDE = ,haproxy
+$(install)/debian.tar: INCLUDE = ,haproxy,dbus
 $(ansible)/debian.tar: INCLUDE = ,openssh-server,python3-apt,needrestart
 $(install)/debian.tar $(ansible)/debian.tar:
 	e2e/guest/install mmdebstrap:mmdebstrap
