@@ -25,6 +25,19 @@ func TestProgramThatFollowsDoesNotCircle(t *testing.T) {
 	}
 }
 
+func TestOwnerWhoseProgramRunsAgainExpectsNoFailure(t *testing.T) {
+	r := newRota(2)
+	c := r.all[1]
+	r.active, c.asOwner, c.ownerOnly = 1, fault.TrackedProcess, true
+	if r.run(5 * time.Second); c.fitness.Failed == nil {
+		t.Fatal("the failed start is not remembered")
+	}
+	r.active, c.asOwner = 1, ""
+	if r.run(time.Second); c.fitness.Failed != nil {
+		t.Errorf("%+v", c.fitness.Failed)
+	}
+}
+
 func TestOwnerOnlyCheckProvesNoPrimary(t *testing.T) {
 	own := ownChecks(&configs.Config{Node: "d1", Track: []configs.Tracked{{File: "/run/primary", OwnerOnly: true}}})
 	other := ownChecks(&configs.Config{Node: "d2", Track: []configs.Tracked{{File: "/run/primary", Primary: true}}})

@@ -98,6 +98,11 @@ func (t *trial) judge(h *eligibility, faults []fault.Fault) (failed *lease.Failu
 			t.forget()
 		}
 	}
+	// A program may yet crash early again, but while it runs, a returning peer must leave the VIPs here.
+	runs := func(f fault.Fault) bool { return f.OwnerOnly && !present[keyOf(f)] }
+	if h.active && !slices.ContainsFunc(t.failed, func(f fault.Fault) bool { return !runs(f) }) {
+		return nil, fresh
+	}
 	recent := h.now.Before(t.until)
 	// Any other fault may have come by chance, so it keeps a failback away for good only after a second tenure.
 	if recent || t.count > 1 || slices.ContainsFunc(t.failed, followsRole) {

@@ -72,8 +72,9 @@ func (h host) awaitOthers(ctx context.Context, group string, rise api.Event) {
 
 // await returns when nothing is left to wait for on the director m.
 func (o *others) await(ctx context.Context, m cluster.Member, group string, rise api.Event) {
-	suspect, patience := m.Name == rise.Former, lostAfter
-	if handedOver := suspect && rise.Since.IsZero(); handedOver {
+	// A director that has just started may not know who served before it.
+	suspect, patience := m.Name == rise.Former || rise.Former == "", lostAfter
+	if handedOver := m.Name == rise.Former && rise.Since.IsZero(); handedOver {
 		patience = busyFor
 	}
 	for lost := time.Now().Add(patience); time.Now().Before(lost); {

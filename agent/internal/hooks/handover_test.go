@@ -58,6 +58,7 @@ func TestActiveWaitsForStandby(t *testing.T) {
 		"the owner before the last":       {former: "d3", ends: 4 * s, want: 4 * s},
 		"a killed agent that restarts":    {former: "d2", err: syscall.ECONNREFUSED, ends: 5 * s, want: 5 * s},
 		"an agent that has said goodbye":  {former: "d2", err: syscall.ECONNREFUSED, left: true, ends: time.Hour},
+		"a killed agent of unknown role":  {err: syscall.ECONNREFUSED, ends: 5 * s, want: 5 * s},
 		"a stopped bystander":             {former: "d3", err: syscall.ECONNREFUSED, ends: time.Hour},
 		"a lost host":                     {former: "d2", err: silent, ends: time.Hour, want: lostAfter + askPause},
 		"a host lost after its handover":  {former: "d2", planned: true, err: silent, ends: time.Hour, want: busyFor + askPause},

@@ -49,6 +49,13 @@ func (r *Reporter) reportGroups(status *api.NodeStatus, state cluster.State) {
 			status.Faults = append(status.Faults, f)
 		}
 	}
+	for _, g := range state.Groups {
+		if g.Spared != "" {
+			f := pausedMove([]string{g.Spared})[0]
+			f.Group, f.Groups, f.Object, f.Remedy = g.Name, ipvs.GroupNamesOf(g.Name), "group "+g.Name, f.Remedy+" --group "+g.Name
+			status.Faults = append(status.Faults, f)
+		}
+	}
 	if names := r.replica.Awaited(); len(names) > 0 {
 		status.Faults = append(status.Faults, waitsFor(names, "has not confirmed it", state))
 	}

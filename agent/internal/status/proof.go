@@ -157,9 +157,11 @@ func (g *groupProof) faults(n api.NodeStatus, nodes cluster.State) {
 		isolated := code == fault.VIPIsolated && (!n.Eligible || gatewayLost(nodes.Isolated, n.Faults))
 		switch {
 		// The other notes are steps of a move, or of a new VIP.
-		case blocks && f.Severity != api.Note, code == fault.Attaching, code == fault.HookWaits:
+		case blocks && f.Severity != api.Note, code == fault.Attaching:
 			g.lose(g.last.unblocked, f.Cause(), spans.Doubt{})
 			g.CutOff = g.CutOff || code == fault.VIPLink
+		case code == fault.HookWaits:
+			g.lose(g.last.unblocked, f.Message, spans.Doubt{})
 		case isolated && !g.CutOff:
 			g.lose(spans.Later(contacts[f.Interface], g.looked.Add(-isolationDelay)), f.Cause(), spans.Doubt{Estimate: true})
 			g.CutOff = true
