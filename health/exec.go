@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/ipvs-ha/ipvs-ha/health/command"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -14,6 +15,9 @@ func askExec(c *ipvs.ExecCheck, commands Runner) question {
 		}
 		a.note("run %s", c.Run)
 		share, err := commands.Run(ctx, c.Run, c.Args, a.target.Address)
+		if remedy := command.Remedy(err); remedy != "" {
+			a.note("%s", remedy)
+		}
 		switch {
 		case err != nil:
 			return err

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/health/command"
 	"github.com/ipvs-ha/ipvs-ha/internal/pinged"
 )
 
@@ -32,7 +33,7 @@ type probe struct {
 
 	result  *Result // published; nil = none
 	repeats bool    // publish the next result even if it is the same; see Work.Again
-	missing string  // why the newest attempt had no result
+	missing string  // why the newest attempt had no result, and the remedy
 
 	fd       int32 // while the connector has it
 	sockaddr unix.Sockaddr
@@ -267,9 +268,9 @@ func (l *loop) finish(p *probe, share uint8, err error) {
 	case errors.Is(err, errSourceElsewhere):
 		l.forget(p)
 	case err != nil && isLocal(err):
-		l.setMissing(p, reasonOf(err, 0))
+		l.setMissing(p, reasonOf(err, 0), command.Remedy(err))
 	default:
-		l.setMissing(p, "")
+		l.setMissing(p, "", "")
 		l.count(p, share, err, now)
 	}
 	l.release(p, l.next(p, now))
@@ -288,10 +289,10 @@ func (l *loop) release(p *probe, at time.Duration) {
 	}
 }
 
-func (l *loop) setMissing(p *probe, reason string) {
-	if p.missing != reason {
-		p.missing = reason
-		l.prober.results.setMissing(p.target, reason)
+func (l *loop) setMissing(p *probe, reason, remedy string) {
+	if p.missing != reason+remedy {
+		p.missing = reason + remedy
+		l.prober.results.setMissing(p.target, reason, remedy)
 	}
 }
 
@@ -337,7 +338,7 @@ func (l *loop) count(p *probe, share uint8, err error, now time.Duration) {
 func (l *loop) attempted(p *probe, err error, now time.Duration) Attempt {
 	a := Attempt{Target: p.target, Began: l.epoch.Add(p.began), Passed: err == nil}
 	if err != nil {
-		a.Reason = p.def.reason(err)
+		a.Reason, a.Remedy = p.def.reason(err), command.Remedy(err)
 	}
 	p.undamped.next(a.Passed, thresholds{p.def.check.Rise, p.def.check.Fall, maxDamping}, now)
 	a.Decisive = p.undamped.decided && p.undamped.passing == a.Passed

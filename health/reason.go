@@ -15,6 +15,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/ipvs-ha/ipvs-ha/health/command"
 )
 
 // ErrNoResult matches errors whose cause is on this host. A probe with such an error says nothing
@@ -64,7 +66,7 @@ func reasonOf(err error, timeout time.Duration) string {
 	case errors.Is(err, ErrNoResult):
 		return printable(err.Error())
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &network) && network.Timeout():
-		return timeoutReason(timeout)
+		return printable(command.WithOutput(timeoutReason(timeout), err))
 	case errors.As(err, &errno):
 		return errno.Error()
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:

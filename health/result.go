@@ -51,6 +51,7 @@ type Attempt struct {
 	Began  time.Time
 	Passed bool
 	Reason string // empty if Passed
+	Remedy string // empty: none is known
 	// Decisive says that the outcome is the target's state by Rise and Fall alone.
 	Decisive bool
 	// HeldBack says that the target passes by those, but not yet by its Result, because it has failed often.

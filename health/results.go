@@ -19,7 +19,7 @@ type results struct {
 	last     uint64     // number of the last change
 	order    *list.List // of numbered, the last change at the back
 	byTarget map[Target]*list.Element
-	missing  map[Target]string // why the newest probe of a target has no result
+	missing  map[Target]Missing // why the newest probe of a target has no result
 }
 
 type numbered struct {
@@ -28,7 +28,7 @@ type numbered struct {
 }
 
 func newResults() *results {
-	return &results{order: list.New(), byTarget: map[Target]*list.Element{}, missing: map[Target]string{}}
+	return &results{order: list.New(), byTarget: map[Target]*list.Element{}, missing: map[Target]Missing{}}
 }
 
 func (r *results) set(result *Result) {
@@ -69,14 +69,14 @@ func (r *results) since(number uint64) ([]Result, uint64) {
 }
 
 // setMissing records why the newest probe of t has no result; "" means that it has one.
-func (r *results) setMissing(t Target, reason string) {
+func (r *results) setMissing(t Target, reason, remedy string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if reason == "" {
 		delete(r.missing, t)
 		return
 	}
-	r.missing[t] = reason
+	r.missing[t] = Missing{Reason: reason, Remedy: remedy}
 }
 
 // Missing explains why probes have no result. The cause is on this host.
@@ -84,18 +84,19 @@ type Missing struct {
 	Reason  string
 	Targets int    // number of targets with this reason
 	Example Target // one of them
+	Remedy  string // for Example; empty: none is known
 }
 
 func (r *results) allMissing() []Missing {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	byReason := map[string]Missing{}
-	for target, reason := range r.missing {
-		m := byReason[reason]
+	for target, one := range r.missing {
+		m := byReason[one.Reason]
 		if m.Targets == 0 || target.compare(m.Example) < 0 {
-			m.Example = target
+			m.Example, m.Remedy = target, one.Remedy
 		}
-		byReason[reason] = Missing{reason, m.Targets + 1, m.Example}
+		byReason[one.Reason] = Missing{one.Reason, m.Targets + 1, m.Example, m.Remedy}
 	}
 	all := slices.AppendSeq(make([]Missing, 0, len(byReason)), maps.Values(byReason))
 	slices.SortFunc(all, func(a, b Missing) int {

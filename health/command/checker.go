@@ -32,6 +32,7 @@ const (
 	maxReading     = 8 // readers of FIFOs
 	maxConnections = 4 * MaxRunning
 	maxRequest     = 64 << 10 // bytes
+	maxResponse    = 1 << 20  // bytes
 	headerTimeout  = 5 * time.Second
 	stopTimeout    = 3 * time.Second
 )
@@ -55,6 +56,7 @@ type Checker struct {
 	reloaded   atomic.Pointer[Definition] // nil: commands and Linger hold
 
 	commands  map[string][]string
+	limited   bool
 	log       *slog.Logger
 	running   chan struct{} // one element for each command
 	reporting chan struct{} // one element while a command for a server or a service runs
@@ -69,7 +71,7 @@ type Checker struct {
 // arguments.
 func NewChecker(commands map[string][]string, log *slog.Logger) *Checker {
 	return &Checker{
-		commands: commands, log: log,
+		commands: commands, log: log, limited: limited(),
 		running: make(chan struct{}, MaxRunning), attaching: make(chan struct{}, MaxAttaching),
 		reporting: make(chan struct{}, 1), reading: make(chan struct{}, maxReading),
 	}
@@ -159,10 +161,19 @@ func (c *Checker) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	runtime.LockOSThread() // the kernel kills the command when the thread that started it ends
 	defer runtime.UnlockOSThread()
+	if c.limited {
+		w.Header().Set(limitedHeader, "true")
+	}
 	p, err := start(append(slices.Clone(command), q.Args...), q.environment())
 	if err != nil {
 		http.Error(w, strings.ReplaceAll(err.Error(), command[0], withheld.Program(command[0])), http.StatusInternalServerError)
 		return
+	}
+	if q.Progress {
+		p.output.grown = func(text string) {
+			_ = json.NewEncoder(w).Encode(outcome{Running: true, Output: text}.without(withheld.Parameters(command)))
+			_ = http.NewResponseController(w).Flush()
+		}
 	}
 	_ = http.NewResponseController(w).Flush()                // the command has started
 	end := p.wait(ctx).without(withheld.Parameters(command)) // the client does not know those of checks.commands

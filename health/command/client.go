@@ -1,7 +1,7 @@
 package command
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
+	"sync"
 	"syscall"
 	"unicode"
 
@@ -22,6 +23,8 @@ import (
 type Client struct {
 	noResult error
 	http     http.Client
+	// passed has the name and hook of each command that has passed in a limited checker.
+	passed sync.Map
 }
 
 // NewClient returns a client of the checker that listens on the unix socket at path. Errors whose cause
@@ -39,9 +42,9 @@ func NewClient(path string, noResult error) *Client {
 // percentage of its weight that the server gets, 1 to 100. An error is a failure of the server, unless
 // it matches the error given to NewClient.
 func (c *Client) Run(ctx context.Context, name string, args []string, server netip.AddrPort) (uint8, error) {
-	end, err := c.run(ctx, request{Run: name, Args: args, Server: server})
+	end, err := c.run(ctx, request{Run: name, Args: args, Server: server}, maxQuote)
 	if err != nil {
-		return 0, c.mark(err)
+		return 0, err
 	}
 	share, err := end.share()
 	return share, c.mark(err)
@@ -50,21 +53,14 @@ func (c *Client) Run(ctx context.Context, name string, args []string, server net
 // Tell runs the command with that name like Run, with the variables in env, each IPVS_HA_NAME=VALUE.
 // The output only matters in the error of a command that fails.
 func (c *Client) Tell(ctx context.Context, name string, args, env []string) error {
-	end, err := c.run(ctx, request{Run: name, Args: args, Env: env})
-	if err != nil {
-		return c.mark(err)
-	}
-	return c.mark(end.failure(maxHookQuote))
+	_, err := c.run(ctx, request{Run: name, Args: args, Env: env}, maxHookQuote)
+	return err
 }
 
 // Ask is like Tell, and also returns the exit status. That is 0 with an error if the command did not exit by itself.
 func (c *Client) Ask(ctx context.Context, name string, env []string) (status int, err error) {
-	end, err := c.run(ctx, request{Run: name, Env: env})
-	if err != nil {
-		return 0, c.mark(err)
-	}
-	end.Output = strings.TrimSpace(end.Output) // an error message may follow an empty line
-	return end.Status, c.mark(end.failure(maxQuote))
+	end, err := c.run(ctx, request{Run: name, Env: env}, maxQuote)
+	return end.Status, err
 }
 
 // mark makes errors whose cause is on this host match noResult.
@@ -77,38 +73,53 @@ func (c *Client) mark(err error) error {
 	return err
 }
 
-// run returns how the command ended.
-func (c *Client) run(ctx context.Context, q request) (end outcome, err error) {
-	body, err := json.Marshal(q)
+// run returns how the command ended. Unless it has passed, the error quotes at most that many bytes of its output.
+func (c *Client) run(ctx context.Context, q request, most int) (outcome, error) {
+	q.Progress = true
+	response, err := c.post(ctx, "run", q)
 	if err != nil {
-		return end, hostErrorf("%v", err)
-	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://checker/run", bytes.NewReader(body))
-	if err != nil {
-		return end, hostErrorf("%v", err)
-	}
-	response, err := c.http.Do(r)
-	if err != nil {
-		return end, notStarted(ctx, err)
+		return outcome{}, c.mark(notStarted(ctx, err))
 	}
 	defer response.Body.Close()
-	// JSON needs up to six bytes for one byte of output.
-	text, err := io.ReadAll(io.LimitReader(response.Body, 8*maxOutput))
-	if ctx.Err() != nil {
-		return end, fmt.Errorf("the command was killed: %w", ctx.Err())
+	end, err := readOutcome(ctx, q, response)
+	err = c.mark(cmp.Or(err, end.failure(most)))
+	key := [2]string{q.Run, q.value("IPVS_HA_STATE")} // one script may need rights for only one of its hooks
+	interrupted := end.Running && !errors.Is(err, context.DeadlineExceeded)
+	switch _, passed := c.passed.Load(key); {
+	case response.Header.Get(limitedHeader) == "", interrupted:
+	case err == nil:
+		c.passed.Store(key, true)
+	case !passed || denied.MatchString(end.Output):
+		err = limitedError{err}
 	}
-	command := withheld.Command(q.Run)
+	return end, err
+}
+
+// readOutcome returns the last outcome in the response to q, and an error unless the command has ended by itself.
+func readOutcome(ctx context.Context, q request, response *http.Response) (end outcome, err error) {
+	body, command := io.LimitReader(response.Body, maxResponse), withheld.Command(q.Run)
 	switch response.StatusCode {
 	case http.StatusOK:
 	case http.StatusNotFound: // an older checker repeats the arguments
 		return end, hostErrorf("%s", noCommand(q.Run))
 	default:
+		text, _ := io.ReadAll(body)
 		return end, hostErrorf("%s", strings.ReplaceAll(printable(text), command[0], withheld.Program(command[0])))
 	}
-	if err := errors.Join(err, json.Unmarshal(text, &end)); err != nil {
-		return end, hostErrorf("the checker killed the command: it stopped, or %v have passed", maxTime)
+	end.Running = true
+	for outcomes := json.NewDecoder(body); end.Running && err == nil; {
+		var next outcome
+		if err = outcomes.Decode(&next); err == nil {
+			end = next
+		}
 	}
-	return end.without(withheld.Parameters(command)), nil
+	switch end = end.without(withheld.Parameters(command)); {
+	case err == nil:
+		return end, nil
+	case ctx.Err() != nil:
+		return end, killedError{fmt.Errorf("the command was killed: %w", ctx.Err()), firstLine(strings.TrimSpace(end.Output))}
+	}
+	return end, hostErrorf("the checker killed the command: it stopped, or %v have passed", maxTime)
 }
 
 // notStarted returns why a request got no response.

@@ -32,11 +32,14 @@ var (
 
 // newClient starts a checker with a command "sh", which runs a shell script, and returns its client.
 // stop stops the checker and waits for it to exit.
-func newClient(t *testing.T) (c *Client, stop func()) {
+func newClient(t *testing.T, options ...func(*Checker)) (c *Client, stop func()) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "dir", "checker.sock")
 	ctx, cancel := context.WithCancel(t.Context())
 	checker := NewChecker(map[string][]string{"sh": {"/bin/sh", "-c"}, "gone": {"/nowhere"}}, slog.New(slog.DiscardHandler))
+	for _, option := range options {
+		option(checker)
+	}
 	done := make(chan error, 1)
 	go func() { done <- checker.Run(ctx, path) }()
 	stop = sync.OnceFunc(func() {

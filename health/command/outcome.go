@@ -18,16 +18,20 @@ type request struct {
 	Args   []string       `json:"args,omitempty"` // after those of its definition
 	Server netip.AddrPort `json:"server,omitzero"`
 	Env    []string       `json:"env,omitempty"` // each IPVS_HA_NAME=VALUE
+	// Progress asks for outcomes that are Running before the last one, so that a timeout finds the output at the client.
+	Progress bool `json:"progress,omitzero"`
 }
 
 // isHook reports whether the command is for a change of the director's state.
 func (q request) isHook() bool { return q.sets("IPVS_HA_STATE") }
 
 // group returns the group that a hook is for; "" is the default group.
-func (q request) group() string {
+func (q request) group() string { return q.value("IPVS_HA_GROUP") }
+
+func (q request) value(name string) string {
 	for _, variable := range q.Env {
-		if name, ok := strings.CutPrefix(variable, "IPVS_HA_GROUP="); ok {
-			return name
+		if value, ok := strings.CutPrefix(variable, name+"="); ok {
+			return value
 		}
 	}
 	return ""
@@ -53,14 +57,15 @@ func (q request) environment() []string {
 
 // outcome is the body of a response: how a command ended.
 type outcome struct {
-	Status int    `json:"status"`          // exit status
-	Signal int    `json:"signal,omitzero"` // that terminated the command
-	Output string `json:"output,omitzero"` // at most maxOutput bytes
+	Status  int    `json:"status"`          // exit status
+	Signal  int    `json:"signal,omitzero"` // that terminated the command
+	Output  string `json:"output,omitzero"` // at most maxOutput bytes
+	Running bool   `json:"running,omitzero"`
 }
 
 // without returns o without the secrets that a failed command repeats, as in a complaint about its arguments.
 func (o outcome) without(secrets []string) outcome {
-	if o.Status != 0 {
+	if o.Status != 0 || o.Running {
 		o.Output = withheld.Mask(o.Output, secrets)
 	}
 	return o
@@ -88,12 +93,9 @@ func (e hostError) Error() string { return e.text }
 // Is supports errors.Is.
 func (e hostError) Is(target error) bool { return target == e.is }
 
-// share returns the percentage of its weight that the server gets, 1 to 100. It returns a
+// share returns the percentage of its weight that a passed command gives, 1 to 100. It returns a
 // hostError if the command says nothing about the server.
 func (o outcome) share() (uint8, error) {
-	if err := o.failure(maxQuote); err != nil {
-		return 0, err
-	}
 	line := firstLine(o.Output)
 	weight, isWeight := strings.CutPrefix(line, "weight=")
 	if !isWeight {
@@ -112,7 +114,7 @@ func (o outcome) share() (uint8, error) {
 
 // failure returns why a command failed, with at most that many bytes of its output.
 func (o outcome) failure(most int) error {
-	line := firstLine(o.Output)
+	line := firstLine(strings.TrimSpace(o.Output)) // an error message may follow an empty line
 	switch signal := syscall.Signal(o.Signal); {
 	case signal == syscall.SIGKILL: // the kernel does so when it runs out of memory
 		return hostErrorf("something on this host killed the command")
@@ -124,6 +126,23 @@ func (o outcome) failure(most int) error {
 		return fmt.Errorf("exit status %d: %s", o.Status, quote(line, most))
 	}
 	return nil
+}
+
+// killedError is the error of a command whose context has ended.
+type killedError struct {
+	error
+	line string
+}
+
+// Unwrap returns an error that matches that of the context.
+func (e killedError) Unwrap() error { return e.error }
+
+// WithOutput adds to message the first line that a command wrote before it was killed, if err has one.
+func WithOutput(message string, err error) string {
+	if killed, ok := errors.AsType[killedError](err); ok && killed.line != "" {
+		return message + ": " + quote(killed.line, maxHookQuote)
+	}
+	return message
 }
 
 func firstLine(text string) string {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 
@@ -18,15 +19,16 @@ const (
 	maxOutput = 4 << 10
 	// searchPath is the PATH of commands.
 	searchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-	// pipeDelay is how long a process outside of the command's group can delay the outcome of the
-	// command.
+	// pipeDelay is how long a process that the command leaves behind can delay its outcome.
 	pipeDelay = 100 * time.Millisecond
 )
 
 // process is a running command.
 type process struct {
 	cmd    *exec.Cmd
+	pipe   *os.File
 	output output
+	delay  time.Duration
 }
 
 // start starts a program, whose path is the first argument, in a process group of its own. The caller
@@ -51,34 +53,39 @@ func isText(path string) bool {
 }
 
 func execute(args, env []string) (*process, error) {
-	p := &process{cmd: exec.Command(args[0], args[1:]...)}
+	r, w, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	defer w.Close()
+	p := &process{cmd: exec.Command(args[0], args[1:]...), pipe: r, delay: pipeDelay}
 	p.cmd.Dir = "/"
 	p.cmd.Env = env
-	p.cmd.Stdout, p.cmd.Stderr = &p.output, &p.output
+	p.cmd.Stdout, p.cmd.Stderr = w, w
 	// A script that outlived a killed checker could finish after the one that undoes it.
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	p.cmd.WaitDelay = pipeDelay
-	return p, p.cmd.Start()
+	if err = p.cmd.Start(); err != nil {
+		r.Close()
+	}
+	return p, err
 }
 
 // wait returns when the program has exited or ctx is done. In both cases, it kills the process group.
 func (p *process) wait(ctx context.Context) outcome {
-	ended, joined := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(joined)
-		select {
-		case <-ctx.Done():
-			p.kill()
-		case <-ended:
-		}
-	}()
+	defer p.pipe.Close()
+	ctx, ended := context.WithCancel(ctx)
+	var reading, killing sync.WaitGroup
+	reading.Go(func() { _, _ = io.Copy(&p.output, p.pipe) })
+	killing.Go(func() { <-ctx.Done(); p.kill() })
 	p.awaitEnd()
-	close(ended)
-	<-joined
-	p.kill() // the processes that the program has left behind
+	// A daemon may leave the group only after its parent has exited. It closes the pipe after that.
+	_ = p.pipe.SetReadDeadline(time.Now().Add(p.delay))
+	reading.Wait()
+	ended()
+	killing.Wait()
 	_ = p.cmd.Wait()
 	status := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
-	o := outcome{Status: status.ExitStatus(), Output: string(p.output)}
+	o := outcome{Status: status.ExitStatus(), Output: string(p.output.text)}
 	if status.Signaled() {
 		o.Status, o.Signal = 0, int(status.Signal())
 	}
@@ -96,10 +103,18 @@ func (p *process) kill() { _ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL)
 
 // output keeps the first maxOutput bytes that a command writes. It accepts and discards the rest, because a
 // command that cannot write may fail.
-type output []byte
+type output struct {
+	text []byte
+	// grown is called while the part of text that an error can quote grows. It may be nil. Set it before wait.
+	grown func(text string)
+}
 
 // Write implements io.Writer.
 func (o *output) Write(b []byte) (int, error) {
-	*o = append(*o, b[:min(len(b), maxOutput-len(*o))]...)
+	had := len(o.text)
+	o.text = append(o.text, b[:min(len(b), maxOutput-had)]...)
+	if o.grown != nil && had <= maxHookQuote {
+		o.grown(string(o.text))
+	}
 	return len(b), nil
 }
