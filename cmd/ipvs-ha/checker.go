@@ -36,7 +36,7 @@ commands in effect across its own restart, so changes in the file still wait for
 agent stops at the same time, the checker first runs its last hooks.
 
 Commands run as the checker's user. The systemd unit ipvs-ha-checker runs it as
-an unprivileged user. Run it as root only if a command needs that.`,
+an unprivileged user. If a command needs root, see ipvs-ha checker privileges.`,
 		Example: "  ipvs-ha checker --config /etc/ipvs-ha/config.yaml",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -79,6 +79,7 @@ an unprivileged user. Run it as root only if a command needs that.`,
 			return checker.Run(cmd.Context(), memory.Socket)
 		},
 	}
+	cmd.AddCommand(privilegesCommand())
 	configFlag(cmd, &file)
 	logFlags(cmd, &level, &format)
 	return cmd
