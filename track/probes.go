@@ -35,7 +35,7 @@ func (t *Tracker) probe(ctx context.Context, e *entry) {
 		}
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.record(e, attempt{began: a.Began, problem: e.outcome(problem), decisive: a.Decisive, heldBack: a.HeldBack})
+		t.record(e, attempt{began: a.Began, problem: e.outcome(problem), remedy: a.Remedy, decisive: a.Decisive, heldBack: a.HeldBack})
 	}
 	prober, work := newProber(config, e.Object)
 	prober.Set(work)
@@ -57,7 +57,7 @@ func (t *Tracker) probe(ctx context.Context, e *entry) {
 func (t *Tracker) watchMissing(ctx context.Context, e *entry, prober *health.Prober) {
 	for notify.Sleep(ctx, min(time.Duration(e.Check.Interval), time.Second)) {
 		for _, m := range prober.Status().Missing {
-			t.setUnknown(e, m.Reason)
+			t.setMissing(e, m)
 		}
 	}
 }

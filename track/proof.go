@@ -39,6 +39,7 @@ const precision = 1500 * time.Millisecond
 type attempt struct {
 	began   time.Time
 	problem string // empty: it has passed
+	remedy  string // empty: that of the fault's code
 	// decisive says that the undamped verdict agrees with the attempt, and heldBack that the object passes only by that verdict.
 	decisive, heldBack bool
 	// final is as in fault.Fault.

@@ -177,7 +177,7 @@ func (t *Tracker) record(e *entry, a attempt) {
 	if !a.decisive {
 		return
 	}
-	e.unknown.Message, e.failing.Remedy = "", ""
+	e.unknown.Message, e.failing.Remedy = "", a.remedy
 	if a.heldBack {
 		a.problem = e.String() + " passes again, but is held back because it has failed often"
 		e.failing.Remedy = "wait for up to a minute"
@@ -187,10 +187,13 @@ func (t *Tracker) record(e *entry, a attempt) {
 }
 
 // setUnknown records why a check has no result.
-func (t *Tracker) setUnknown(e *entry, reason string) {
+func (t *Tracker) setUnknown(e *entry, why string) { t.setMissing(e, health.Missing{Reason: why}) }
+
+func (t *Tracker) setMissing(e *entry, m health.Missing) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.update(&e.unknown, e.uncertainty(reason), 0)
+	e.unknown.Remedy = m.Remedy
+	t.update(&e.unknown, e.uncertainty(m.Reason), 0)
 	t.noteChecked(e)
 }
 

@@ -73,9 +73,6 @@ func counted(n int, noun string) string {
 func asKnown(s api.Status, f api.Fault) api.Fault {
 	if where := failsEverywhere(s, f); where != "" {
 		f.Impact = "a check fails on " + where + ", so clients may get nothing"
-		if kindOfCheck(s, f) == "exec" {
-			f.Remedy += `; if it has never passed, it may lack rights in the checker's sandbox: see "Privileged commands" in hooks.md`
-		}
 	}
 	return f
 }

@@ -34,7 +34,7 @@ func TestStatusBeginsWithTheAnswer(t *testing.T) {
 		{note("d1"), "OK apart from 1 note\n", "d1 owner"},
 		{note("d2"), "some clients may get nothing; 1 note\n", "b 10.9.0.101 d2 in doubt"},
 		{func(s *api.Status) { s.Judgement = &api.Judgement{Title: "bad news"} }, "bad news\n", "d2 served"},
-		{fails("exec", 2, api.StateStandby), "a check fails on every director, so clients may get nothing\nx fails; mend it; if it has never passed", "d1 check fails"},
+		{fails("exec", 2, api.StateStandby), "a check fails on every director, so clients may get nothing\nx fails; mend it\n", "d1 check fails"},
 		{fails("exec", 1, api.StateUnreachable), "a check fails on every reachable director,", "d1 check fails"},
 		{fails("exec", 1, api.StateStandby), "NOBODY SERVES\nx fails; mend it\n", "d1 outage"},
 		{func(s *api.Status) {

@@ -221,7 +221,7 @@ func (a *Attacher) execute(ctx context.Context, j job) result {
 	case status == 1 && j.verb == verify:
 		return result{job: j, answer: elsewhere}
 	case errors.Is(err, context.DeadlineExceeded):
-		err = fmt.Errorf("the command was killed after %v", limit)
+		err = errors.New(command.WithOutput("the command was killed after "+limit.String(), err))
 	}
 	return result{job: j, problem: fmt.Sprintf("vip.attach.%s: %v", j.verb, err)}
 }

@@ -1,6 +1,7 @@
 package director
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -32,6 +33,7 @@ func (d *Director) Objection(next configs.Config, tried []fault.Fault) error {
 	then := eligibility{now: now.now, layout: now.layout, tracked: slices.Clone(tried)}
 	then.followPrimary(&next, withOwn(now.tracks, &next))
 	var fresh []string
+	remedy := "correct that"
 	for _, f := range then.tracked {
 		isNew := func(group string) bool {
 			return f.CountsFor(group) && !slices.ContainsFunc(now.tracked, func(o fault.Fault) bool {
@@ -39,13 +41,13 @@ func (d *Director) Objection(next configs.Config, tried []fault.Fault) error {
 			})
 		}
 		if !f.Harmless() && slices.ContainsFunc(served, isNew) {
-			fresh = append(fresh, sentence(f))
+			fresh, remedy = append(fresh, sentence(f)), cmp.Or(f.Remedy, remedy)
 		}
 	}
 	if len(fresh) == 0 {
 		return nil
 	}
-	return fmt.Errorf("track: %s serves, and might lose its VIPs: %s; correct that, or first move the VIPs with: ipvs-ha drain %[1]s", d.cfg.Node, strings.Join(fresh, "; "))
+	return fmt.Errorf("track: %s serves, and might lose its VIPs: %s; %s, or first move the VIPs with: ipvs-ha drain %[1]s", d.cfg.Node, strings.Join(fresh, "; "), remedy)
 }
 
 // withOwn returns all with the checks of cfg in place of this node's.

@@ -276,7 +276,7 @@ func (f *fifo) runReader(ctx, reading context.Context, on host, reader []string)
 			err = errors.New("it has exited; let it read until the end of the file")
 		}
 		if ctx.Err() == nil {
-			f.readerFailure.set(f.log, fmt.Sprintf("hooks.fifos: the reader of %s: %v", f.path, err))
+			f.readerFailure.fail(f.log, fmt.Sprintf("hooks.fifos: the reader of %s: %v", f.path, err), err)
 		}
 		notify.Sleep(ctx, time.Second)
 	}

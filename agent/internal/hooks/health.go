@@ -24,7 +24,7 @@ type healthRunner struct {
 	busy               atomic.Pointer[time.Time] // when the current round began
 
 	names     map[*configs.HealthHook]string // as in the configuration
-	failed    map[object]string              // the objects whose last command has failed, and why
+	failed    map[object]error               // the objects whose last command has failed, and why
 	unstarted map[object]bool                // those of them whose command is tried again
 	newest    object                         // of failed
 	unable    map[string]time.Time           // commands that could not start, and when
@@ -148,7 +148,7 @@ func (r *healthRunner) tell(ctx context.Context, c change) delivery {
 		}
 		return blocked
 	}
-	r.failed[c.object], r.newest = fmt.Sprintf("%s.%s for %s: %v", r.names[c.rule], state, subject, err), c.object
+	r.failed[c.object], r.newest = fmt.Errorf("%s.%s for %s: %w", r.names[c.rule], state, subject, err), c.object
 	if r.failure.Load() == nil { // the others wait for the end of the round, so that a storm is not logged line by line
 		r.publish()
 	}
@@ -166,11 +166,14 @@ func (r *healthRunner) publish() {
 			break
 		}
 	}
-	message := r.failed[r.newest]
+	message, err := "", r.failed[r.newest]
+	if err != nil {
+		message = err.Error()
+	}
 	if len(r.failed) > 1 {
 		message += fmt.Sprintf("; %d more commands have failed", len(r.failed)-1)
 	}
-	r.failure.set(r.log, message)
+	r.failure.fail(r.log, message, err)
 }
 
 // backlog returns a fault if the commands lag behind the verdicts.

@@ -164,12 +164,13 @@ func (h *Hooks) Run(ctx, recording context.Context, standing Standing) error {
 }
 
 // execute runs a command for at most hooks.timeout.
-func (h host) execute(ctx context.Context, command, args []string, env ...string) error {
+func (h host) execute(ctx context.Context, program, args []string, env ...string) error {
 	limited, cancel := context.WithTimeout(ctx, h.cfg.Hooks.Timeout)
 	defer cancel()
-	err := h.checker.Tell(limited, configs.CommandName(command), args, h.environment(env...))
+	err := h.checker.Tell(limited, configs.CommandName(program), args, h.environment(env...))
 	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("the command was killed after %v; make it quicker, or raise hooks.timeout", h.cfg.Hooks.Timeout)
+		killed := command.WithOutput("the command was killed after "+h.cfg.Hooks.Timeout.String(), err)
+		return fmt.Errorf("%s; make it quicker, or raise hooks.timeout%.0w", killed, err) // wraps err without its text
 	}
 	return err
 }

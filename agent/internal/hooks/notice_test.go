@@ -1,22 +1,33 @@
 package hooks
 
 import (
+	"fmt"
 	"log/slog"
+	"net"
+	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/health"
+	"github.com/ipvs-ha/ipvs-ha/health/command"
 )
 
 func TestRemedyForMissingRights(t *testing.T) {
-	for message, want := range map[string]bool{
-		`exit status 2: "cannot create /var/run/state: Permission denied"`:     true,
-		`exit status 2: "cannot create /var/run/state: Read-only file system"`: true,
-		`exit status 1: "no such unit"`:                                        false,
-		"hooks.fifos: /run/x: permission denied":                               false,
-	} {
-		var n notice
-		n.set(slog.New(slog.DiscardHandler), message)
-		if remedy := n.Load().Remedy; strings.Contains(remedy, "systemctl edit ipvs-ha-checker") != want {
-			t.Errorf("%s: remedy %q", message, remedy)
+	r := roleRunner{host: host{log: slog.New(slog.DiscardHandler)}}
+	for _, limited := range []string{"true", ""} {
+		l, err := net.Listen("unix", t.TempDir()+"/s")
+		if err != nil {
+			t.Fatal(err)
+		}
+		checker := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Ipvs-Ha-Limited", limited)
+			fmt.Fprintln(w, `{"status": 2, "output": "Permission denied"}`)
+		})}
+		go func() { _ = checker.Serve(l) }()
+		r.note(onActive, command.NewClient(l.Addr().String(), health.ErrNoResult).Tell(t.Context(), "x", nil, nil))
+		checker.Close()
+		if remedy := r.fault.Load().Remedy; strings.Contains(remedy, "ipvs-ha checker privileges root") != (limited != "") {
+			t.Errorf("limited: %q: remedy %q", limited, remedy)
 		}
 	}
 }

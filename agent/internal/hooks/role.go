@@ -307,7 +307,7 @@ func (r *roleRunner) note(hook string, err error) {
 	if r.group != slot.DefaultName {
 		hook = "groups." + r.group + "." + hook
 	}
-	r.fault.set(r.log, fmt.Sprintf("hooks.%s: %v", hook, err))
+	r.fault.fail(r.log, fmt.Sprintf("hooks.%s: %v", hook, err), err)
 }
 
 // arguments returns the additional arguments of a command, as keepalived passes them.

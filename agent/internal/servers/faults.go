@@ -93,7 +93,7 @@ func checkFaults(withheld []judge.Withheld, s health.Status) []fault.Fault {
 		})
 	}
 	for _, m := range s.Missing {
-		list = append(list, fault.Fault{Code: fault.NoCheckResult, Message: "health checks have no result: " + m.Reason})
+		list = append(list, fault.Fault{Code: fault.NoCheckResult, Message: "health checks have no result: " + m.Reason, Remedy: m.Remedy})
 	}
 	if s.Stretch >= 1.5 { // less is hardly noticeable
 		list = append(list, fault.Fault{Code: fault.ChecksLate, Message: "this host is overloaded, and health checks run less often than configured"})

@@ -132,7 +132,7 @@ func (e *exam) hooks(ctx context.Context) findings {
 		}
 		owner, _ := info.Sys().(*syscall.Stat_t)
 		if _, err := os.Lstat(root + path); errors.Is(err, fs.ErrNotExist) {
-			l.add(fault.Hook, path, "the checker's sandbox hides this program").Remedy = "move it to /usr/local/bin or /etc/ipvs-ha"
+			l.add(fault.Hook, path, "the checker's sandbox hides this program").Remedy = "move it to /usr/local/bin or /etc/ipvs-ha, or run: ipvs-ha checker privileges root"
 		} else if checker.Uid != 0 && owner != nil && owner.Uid != checker.Uid && info.Mode()&0o111 == 0o100 {
 			l.add(fault.Hook, path, "only its owner may run this program, and the checker is another user").Remedy = "run: chmod a+rx " + path
 		}
