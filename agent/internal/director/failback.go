@@ -20,7 +20,7 @@ func (d *Director) Claim() cluster.Claim {
 			list = append(list, *f)
 		}
 	}
-	return cluster.Claim{Preference: h.set.Preference, Handicaps: append(h.primaryHandicap(), h.handicaps(list, d.cfg.Node)...)}
+	return cluster.Claim{Preference: h.set.Preference, Handicaps: slices.Concat(h.primaryHandicap(), h.handicaps(list, d.cfg.Node), d.newVIPs.Handicaps())}
 }
 
 // handicaps returns those of the faults of node that would make it serve worse as the owner of any slot.

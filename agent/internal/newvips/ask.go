@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
@@ -56,7 +57,7 @@ func (g *Gate) round(ctx context.Context) (more bool) {
 	g.mu.Lock()
 	pending, before, state := g.pending, g.holders, g.state
 	if len(pending) == 0 {
-		g.holders = nil
+		g.holders, g.courses = nil, [slot.Count]course{}
 	}
 	g.mu.Unlock()
 	if len(pending) == 0 {
@@ -66,14 +67,15 @@ func (g *Gate) round(ctx context.Context) (more bool) {
 	for i, a := range pending {
 		q.VIPs[i] = a.Addr()
 	}
-	owner := g.owns()
+	owner := g.owned() != 0
 	findings := g.ask(ctx, q, pending)
 	for i, f := range findings { // a director may lag behind
 		started := setOf(f.Started)
 		forgetRemoved(started, f.Revision, state)
 		findings[i].Started = listOf(started)
 	}
-	start, after := judge(q.VIPs, findings, before, owner && g.owns(), time.Now())
+	start, after := judge(q.VIPs, findings, before, owner && g.owned() != 0, time.Now())
+	g.steer(ctx, state, findings, before, after)
 	if ctx.Err() != nil { // that is why nobody has answered
 		return false
 	}
@@ -81,8 +83,8 @@ func (g *Gate) round(ctx context.Context) (more bool) {
 	return len(start) < len(pending)
 }
 
-// owns reports whether this director has a lease, of whichever group. It is then not the one that is cut off.
-func (g *Gate) owns() bool { return role.Owned(g.c.Role, boottime.Now()) != 0 }
+// owned returns the groups whose lease this director has. With any of them, it is not the one that is cut off.
+func (g *Gate) owned() slot.Set { return role.Owned(g.c.Role, boottime.Now()) }
 
 // publish records the result of a round.
 func (g *Gate) publish(start []netip.Addr, before, after holders) {
@@ -153,9 +155,9 @@ func (g *Gate) askDirector(ctx context.Context, m cluster.Member, q Question) fi
 		r = peers.Ask[Answer](ctx, g.c.Node, m, peers.NewVIPs, q)
 	}
 	if r.Err == nil {
-		return finding{node: m.Name, Answer: r.Result}
+		return finding{id: m.ID, node: m.Name, Answer: r.Result}
 	}
-	f := finding{node: m.Name, silent: true}
+	f := finding{id: m.ID, node: m.Name, silent: true}
 	if peers.IsUnknown(r.Err) { // an older release starts every VIP, and the status of the owner shows them
 		f.Started, f.Revision = peers.Ask[api.NodeStatus](ctx, g.c.Node, m, peers.Status, nil).Result.VIPs, math.MaxUint64
 	}

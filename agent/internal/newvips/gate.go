@@ -24,6 +24,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
@@ -38,9 +39,16 @@ type Host interface {
 	Answering(ctx context.Context, all []vip.Address) (map[netip.Addr]net.HardwareAddr, error)
 }
 
+// Node is the part of *cluster.Node that a Gate uses.
+type Node interface {
+	peers.Node
+	Transfer(ctx context.Context, nameOrID string) error
+	TransferGroup(ctx context.Context, group, nameOrID string) error
+}
+
 // Config holds what a Gate needs.
 type Config struct {
-	Node    peers.Node
+	Node    Node
 	Role    role.Reader
 	Host    Host
 	DataDir string
@@ -52,6 +60,7 @@ type Gate struct {
 	c       Config
 	wake    notify.Ping
 	changed notify.Change
+	courses [slot.Count]course
 
 	mu       sync.Mutex // never held during I/O
 	started  map[netip.Addr]bool
@@ -139,7 +148,7 @@ func (g *Gate) Answer(_ context.Context, q Question) (a Answer, err error) {
 	occupied, err := g.c.Host.Occupied()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	a.Revision = g.revision
+	a.Revision, a.Steers = g.revision, true
 	for _, v := range q.VIPs {
 		if g.started[v] {
 			a.Started = append(a.Started, v)

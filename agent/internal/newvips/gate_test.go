@@ -42,6 +42,8 @@ type world struct {
 	here     bool             // another program has fresh on d1
 	d2       any              // its Answer, its error, or the api.NodeStatus of an older release
 	answers  net.HardwareAddr // for fresh, on the network
+
+	unfit, hangs bool // the target of a transfer
 }
 
 type site struct {
@@ -52,8 +54,9 @@ type site struct {
 	role role.Current
 	stop func()
 
-	mu sync.Mutex
-	w  world
+	mu    sync.Mutex
+	w     world
+	moves []string
 }
 
 func (s *site) world() world { s.mu.Lock(); defer s.mu.Unlock(); return s.w }

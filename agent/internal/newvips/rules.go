@@ -27,11 +27,12 @@ type Answer struct {
 	Started  []netip.Addr `json:"started,omitempty"`
 	Revision uint64       `json:"revision,omitempty"` // of the table in which they had started
 	Occupied []netip.Addr `json:"occupied,omitempty"` // another program has them on a VIP interface
+	Steers   bool         `json:"steers,omitempty"`   // false: its release lacks Gate.steer
 }
 
 // A finding is what one round has learned about one director.
 type finding struct {
-	node string
+	id, node string
 	Answer
 	silent bool // Occupied is only what its host answers for on the network
 }
