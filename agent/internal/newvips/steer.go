@@ -61,16 +61,16 @@ func (g *Gate) steer(ctx context.Context, state fsm.State, findings []finding, b
 	for id, node := range last.sole(state) {
 		courses[id] = g.courses[id]
 		c, owns := &courses[id], g.owned().Has(id)
-		// The VIPs are about to start. After a change of owner, they may have served already.
-		lastChance := waiting[id] == "" && owns && c.ownedBefore
+		// A new owner waits a round: the VIPs may have served on the former one, or a transfer may still be ending.
+		settled := owns && c.ownedBefore
 		c.ownedBefore = owns
 		holder := slices.IndexFunc(findings, func(f finding) bool { return f.node == node && !f.silent })
 		if holder < 0 || findings[holder].id == owners[id] {
 			continue
 		}
 		older := slices.ContainsFunc(findings, func(f finding) bool { return f.id == owners[id] && !f.silent && !f.Steers })
-		asks := owns || older && findings[holder].id == g.c.Node.ID()
-		if due := waiting[id] != "" && !time.Now().Before(c.next); asks && due || lastChance {
+		asks := settled || older && findings[holder].id == g.c.Node.ID() && waiting[id] != ""
+		if lastChance := waiting[id] == ""; asks && (lastChance || time.Now().After(c.next)) {
 			wg.Go(func() { g.move(ctx, c, state.Slots().Name(id), node) })
 		}
 	}

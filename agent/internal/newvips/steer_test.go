@@ -106,6 +106,8 @@ func TestOnlyTheWaitingGroupMoves(t *testing.T) {
 		s.role.Set(r)
 		s.role.SetLease(web, boottime.Now()+time.Hour)
 		s.after(0, waits)
+		s.moved()
+		s.after(lastPause, waits)
 		s.moved("web to d2")
 		if !s.pinned(web) || s.pinned(slot.Default) {
 			s.t.Errorf("handicaps: %+v, want one for web only", s.gate.Handicaps())
