@@ -68,6 +68,15 @@ func (t *Tracker) due(e *entry) (counting, starting []string) {
 	return counting, starting
 }
 
+// excused reports whether e counts for no group at present.
+func (t *Tracker) excused(e *entry) bool {
+	if !e.OwnerOnly {
+		return false
+	}
+	counting, _ := t.due(e)
+	return len(counting) == 0
+}
+
 // asOwner returns what a fault of an entry with OwnerOnly means for the groups of this director.
 func (t *Tracker) asOwner(e *entry, f fault.Fault) (list []fault.Fault) {
 	counting, starting := t.due(e)

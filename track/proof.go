@@ -99,9 +99,15 @@ func (t *Tracker) Proofs(vips []netip.Addr) (list []Proof) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, e := range t.entries {
-		if !e.Optional {
-			list = append(list, e.proof(vips))
+		if e.Optional {
+			continue
 		}
+		p := e.proof(vips)
+		p.Pending = e.OwnerOnly && !e.checked
+		if p.Pending || p.Failure != "" && t.excused(e) {
+			p.Failure = e.notUp()
+		}
+		list = append(list, p)
 	}
 	return list
 }
@@ -120,9 +126,6 @@ func (e *entry) proof(vips []netip.Addr) Proof {
 		p.Until = slices.MinFunc([]time.Time{p.Until, best.until}, time.Time.Compare)
 	case best.since.After(p.Since):
 		p.Since = best.since
-	}
-	if e.OwnerOnly && !e.checked {
-		p.Pending, p.Failure = true, e.notUp()
 	}
 	if p.Failure != "" {
 		p.Since = time.Time{}

@@ -33,10 +33,7 @@ func (t *Tracker) States(own netip.Addr) []State {
 		if s.Failing == "" {
 			s.HeldBack = e.failing.Message
 		}
-		if e.OwnerOnly {
-			counting, _ := t.due(e)
-			s.OwnerOnly, s.Idle = true, len(counting) == 0 && s.Failing+s.Unknown != ""
-		}
+		s.OwnerOnly, s.Idle = e.OwnerOnly, t.excused(e) && s.Failing+s.Unknown != ""
 		if s.Idle {
 			s.Failing, s.Unknown = "", ""
 		}

@@ -42,6 +42,9 @@ func (d *Director) Objection(next configs.Config, tried []fault.Fault) error {
 		}
 		if !f.Harmless() && slices.ContainsFunc(served, isNew) {
 			fresh, remedy = append(fresh, sentence(f)), cmp.Or(f.Remedy, remedy)
+			if f.OwnerOnly { // the hook that starts it may be in the same refused file
+				remedy = "start the program here"
+			}
 		}
 	}
 	if len(fresh) == 0 {
