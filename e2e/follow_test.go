@@ -107,7 +107,7 @@ func TestProgramFollowsTheVIP(t *testing.T) {
 
 func TestProgramFollowsBesideARelease(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	old := released(t, "IPVS_HA_OLD_BIN")
+	old := released(t, newest)
 	alongside(t)
 	c := newLab(t, barePair, owning(vipsOnly), slowly)
 	d1, d2 := c.nodes[0], c.nodes[1]
