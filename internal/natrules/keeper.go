@@ -65,6 +65,7 @@ func (k *Keeper) Extend(t ipvs.Table, timeouts ipvs.Timeouts) {
 		return
 	}
 	retune := t.UsesSNAT() != k.rules.table.UsesSNAT() || t.UsesSNATPool() != k.rules.table.UsesSNATPool() || timeouts != k.timeouts
+	beginsSNAT := t.UsesSNAT() && !k.rules.table.UsesSNAT()
 	k.rules.follow(t)
 	k.timeouts, k.trimmed = timeouts, k.trimmed && !k.used && !needsRules(t)
 	if !needsRules(t) {
@@ -77,6 +78,9 @@ func (k *Keeper) Extend(t ipvs.Table, timeouts ipvs.Timeouts) {
 		if changed := k.tune(); len(changed) > 0 {
 			k.cfg.Logger.Info("set sysctls for snat", "sysctls", changed)
 		}
+	}
+	if beginsSNAT && k.rulesErr == nil {
+		k.entriesErr = k.keepRoom() // IPVS gets the services before the first check
 	}
 }
 

@@ -164,6 +164,9 @@ func TestKernelFollowsTheTable(t *testing.T) {
 			t.Fatalf("step %d, from %v: %v", step, shapes, err)
 		}
 		if step%6 == 5 {
+			if err := k.keepRoom(); err != nil { // the allowance depends on the number of families
+				t.Fatal(err)
+			}
 			have := ruleset(t)
 			k.Close()
 			k = newKeeper(t, t.TempDir(), defaultSysctls())
@@ -320,4 +323,21 @@ func TestKernelRefusesHugeRules(t *testing.T) {
 	if k.apply(t, tableOf(examples[6])); strings.Contains(ruleset(t), "10.9.") {
 		t.Errorf("afterwards: %s", ruleset(t))
 	}
+}
+
+// Conntrack is empty when the first rules arrive, and a flood may begin before the first check.
+func TestKernelLimitsFromTheStart(t *testing.T) {
+	isolate(t)
+	k := newKeeper(t, t.TempDir(), defaultSysctls())
+	expect := func(when string) {
+		t.Helper()
+		const want = "limit rate over 416/second burst 416 packets" // each is 7/8 of half of 950 entries
+		if have := shell(t, "nft list chain ip ipvs-ha-nat admit"); !strings.Contains(have, want) {
+			t.Errorf("%s: want %q in %s", when, want, have)
+		}
+	}
+	k.Extend(tableOf(examples[0]), timeouts)
+	expect("before IPVS has the service")
+	k.Check()
+	expect("after a count of no entries")
 }

@@ -3,6 +3,7 @@ package natrules
 import (
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/google/nftables"
@@ -54,6 +55,10 @@ func (k *Keeper) keepRoom() error {
 	entries, limit, err := k.count()
 	if err != nil {
 		return err
+	}
+	if limit == 0 { // the count of an empty table comes without its size
+		size, _ := k.notes.Sysctl(maxEntries) // if this fails, the count after the first entry has it
+		limit, _ = strconv.Atoi(size)
 	}
 	if reaches(entries, limit, crowded) {
 		k.timer.Reset(interval / 10)
