@@ -18,7 +18,7 @@ type HookRequest struct {
 	Force bool `json:"force,omitempty"`
 }
 
-// HookRun is the outcome of one hook on one director. A hook without commands has none.
+// HookRun is the outcome of one hook on one director. A group for which no director has hooks has none.
 type HookRun struct {
 	Group string `json:"group"`
 	Node  string `json:"node,omitempty"` // empty: the group has no owner

@@ -540,7 +540,7 @@ paths:
           application/json: {schema: {$ref: "#/components/schemas/HookRequest"}}
       responses:
         "200":
-          description: One entry for each hook that has commands, including those that have failed.
+          description: One entry for each director and each group that has hooks, including failures.
           content:
             application/json: {schema: {type: array, items: {$ref: "#/components/schemas/HookRun"}}}
         default: {$ref: "#/components/responses/problem"}

@@ -2,6 +2,7 @@ package e2e_test
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"strings"
 	"syscall"
@@ -92,6 +93,7 @@ func TestProgramFollowsTheVIP(t *testing.T) {
 			d2.start()
 			awaitHooks("d2- d1+")
 
+			// The restarts have made both directors forget their earlier failures.
 			d1.awaitCheck()
 			d1.mark("broken", true)
 			d2.mark("broken", true)
@@ -113,6 +115,13 @@ func TestProgramFollowsBesideARelease(t *testing.T) {
 	d1, d2 := c.nodes[0], c.nodes[1]
 	d2.program = old
 	c.follow("default", "1s", d1)
+	var taken net.Listener
+	c.net().Do(d1.ns, func() (err error) { taken, err = net.Listen("tcp", ":7400"); return err })
+	d1.start()
+	if err := d1.awaitExit(); fmt.Sprint(err) != "exit status 1" {
+		t.Errorf("an agent whose port is taken: %v", err)
+	}
+	must(t, taken.Close())
 	c.startAll()
 	c.awaitLeader()
 	d1.awaitAnswer(0, "", "vip", "add", "10.9.0.100")

@@ -59,7 +59,7 @@ func (t *Tracker) due(e *entry) (counting, starting []string) {
 		overdue := time.Since(start.Ended) > startTime+time.Duration(e.Check.Interval)
 		switch {
 		case !e.failing.CountsFor(group):
-		case !start.Ended.IsZero() && (overdue || !e.until.IsZero()):
+		case !start.Ended.IsZero() && (overdue || !e.until.Before(start.Ended)):
 			counting = append(counting, group)
 		default:
 			starting = append(starting, group)

@@ -13,7 +13,7 @@ import (
 func TestOwnerOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &fakeHost{problem: "gone"}
-		tracker := New(Config{Objects: []Object{{Process: "dnsmasq", OwnerOnly: true, Groups: ipvs.GroupNamesOf("a", "b")}}})
+		tracker := New(Config{Objects: []Object{{File: "/run/up", Check: ipvs.Check{Interval: interval}, OwnerOnly: true, Groups: ipvs.GroupNamesOf("a", "b")}}})
 		tracker.look = func(Object, notify.Ping) looker { return h }
 		expect := run(t, tracker)
 		ended := func() Start { return Start{time.Now(), time.Now()} }
@@ -39,8 +39,15 @@ func TestOwnerOnly(t *testing.T) {
 		tracker.SetOwned(map[string]Start{"a": ended()})
 		expect("a second start", "")
 		h.change(func() { h.problem = "gone" })
-		if !counts(tracker, 2*time.Second) || !tracker.Faults()[0].Worked {
+		if !counts(tracker, 3*time.Second) || !tracker.Faults()[0].Worked {
 			t.Errorf("a crash: %v", tracker.Faults())
+		}
+		h.change(func() { h.problem = "" })
+		time.Sleep(2300 * time.Millisecond)
+		h.change(func() { h.problem = "gone" })
+		tracker.SetOwned(map[string]Start{"a": ended()})
+		if counts(tracker, 3*time.Second) {
+			t.Error("a success from before a restart ends the time for the start")
 		}
 		tracker.SetOwned(nil)
 		expect("a standby", "")

@@ -22,7 +22,7 @@ func hooksCommand(o *options) *cobra.Command {
 		Short: "Run standby on the other directors, and then active on the owner",
 		Long: `Bring the programs into the roles that their hosts have now, for example after you have added
 hooks. For each group, this runs the hook standby on the directors that do not own it, waits
-for them, and then runs active on the owner. No VIP moves.
+for them, and then runs active on the owner.
 
 If standby fails somewhere, or a director does not answer, active does not run without --force.
 The exit status is 1 unless all hooks have succeeded. --timeout is 10 m unless you set it.`,

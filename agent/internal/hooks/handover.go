@@ -77,8 +77,9 @@ func (o *others) await(ctx context.Context, m cluster.Member, group string, rise
 	if handedOver := m.Name == rise.Former && rise.Since.IsZero(); handedOver {
 		patience = busyFor
 	}
-	for lost := time.Now().Add(patience); time.Now().Before(lost); {
-		asking, cancel := context.WithDeadline(ctx, lost)
+	// One question without an answer proves nothing, because this process may have stalled.
+	for heard, unanswered := time.Now(), 0; unanswered < 2 || time.Since(heard) < patience; {
+		asking, cancel := context.WithTimeout(ctx, patience/2)
 		undone, err := peers.Call[bool](asking, o.node, m.ID, peers.Undone, group)
 		cancel()
 		_, left := o.left.Load(m.ID)
@@ -86,8 +87,8 @@ func (o *others) await(ctx context.Context, m cluster.Member, group string, rise
 			return
 		}
 		// The host of a killed agent refuses, while its checker runs the command. An older release cannot tell.
-		if err == nil || errors.Is(err, syscall.ECONNREFUSED) || peers.IsUnknown(err) {
-			suspect, lost = true, time.Now().Add(busyFor)
+		if unanswered++; err == nil || errors.Is(err, syscall.ECONNREFUSED) || peers.IsUnknown(err) {
+			suspect, patience, heard, unanswered = true, busyFor, time.Now(), 0
 		}
 		if !notify.Sleep(ctx, askPause) {
 			return
@@ -112,14 +113,18 @@ func (h *Hooks) undone(group string) bool {
 // They could not tell it from a killed agent otherwise. handOver gives the groups away, if anybody can take them.
 func (h *Hooks) Leave(ctx context.Context, handOver func()) {
 	limit := h.settings.Get().Hooks.WaitForStandby
-	if limit == 0 {
+	if limit == 0 || ctx.Err() != nil {
 		return
 	}
 	handOver()
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+	began := time.Now()
 	for _, r := range h.runners() {
 		for !h.undone(r.group) && !h.leases(r.group) && notify.Sleep(ctx, askPause) {
+			if h.stateOf(r.group).stuck && time.Since(began) > checkerPatience {
+				return
+			}
 		}
 	}
 	if ctx.Err() == nil && role.Owned(h.current, boottime.Now()) == 0 {

@@ -60,8 +60,8 @@ func TestActiveWaitsForStandby(t *testing.T) {
 		"an agent that has said goodbye":  {former: "d2", err: syscall.ECONNREFUSED, left: true, ends: time.Hour},
 		"a killed agent of unknown role":  {err: syscall.ECONNREFUSED, ends: 5 * s, want: 5 * s},
 		"a stopped bystander":             {former: "d3", err: syscall.ECONNREFUSED, ends: time.Hour},
-		"a lost host":                     {former: "d2", err: silent, ends: time.Hour, want: lostAfter + askPause},
-		"a host lost after its handover":  {former: "d2", planned: true, err: silent, ends: time.Hour, want: busyFor + askPause},
+		"a lost host":                     {former: "d2", err: silent, ends: time.Hour, want: lostAfter + 2*askPause},
+		"a host lost after its handover":  {former: "d2", planned: true, err: silent, ends: time.Hour, want: busyFor + 2*askPause},
 		"an older release":                {former: "d2", planned: true, err: older, ends: time.Hour, want: 10 * s},
 		"a bystander of an older release": {former: "d3", err: older, ends: time.Hour},
 	} {
@@ -174,6 +174,29 @@ func TestStartEndsWithActive(t *testing.T) {
 				t.Errorf("%v, as a standby: %v", err, *told.Load())
 			}
 		})
+	}
+}
+
+func TestLeaveDoesNotWaitForAMissingChecker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, began := newHookHost(t, t.TempDir()), time.Now()
+		h.cfg.Hooks.WaitForStandby, h.commands.err = 10*time.Minute, health.ErrNoResult
+		h.node.answer = func(context.Context, string) (bool, error) { t.Error("it says that standby has run"); return true, nil }
+		h.start()
+		defer h.stop()
+		if h.hooks.Leave(t.Context(), func() {}); time.Since(began) > 2*checkerPatience {
+			t.Errorf("it took %v", time.Since(began))
+		}
+	})
+}
+
+func TestRunAllNamesADirectorWithoutHooks(t *testing.T) {
+	for has, want := range map[string]int{"": 0, "1": 2, "2": 2} {
+		node := &fakeNode{answer: func(_ context.Context, id string) (bool, error) { return id == has, nil }}
+		runs, _ := RunAll(t.Context(), node, api.HookRequest{})
+		if len(runs) != want || want > 0 && !strings.Contains(runs[0].Error+runs[1].Error, "reload") {
+			t.Errorf("hooks on %q: %v", has, runs)
+		}
 	}
 }
 

@@ -37,7 +37,16 @@ func RunAll(ctx context.Context, node peers.Node, q api.HookRequest) ([]api.Hook
 		return nil, api.NewProblem(api.Refused, fmt.Sprintf("there is no group %q with one owner; choose one of: %s", q.Group, strings.Join(groups, ", ")))
 	}
 	runs := []api.HookRun{}
-	run := func(on []cluster.Member, group, hook string) (worked bool) {
+	for _, group := range groups {
+		runs = append(runs, runGroup(ctx, node, peers.Directors(state), group, owners[group], q.Force)...)
+	}
+	return runs, nil
+}
+
+// runGroup returns nothing if no director has hooks for the group. owner is an id.
+func runGroup(ctx context.Context, node peers.Node, all []cluster.Member, group, owner string, force bool) (runs []api.HookRun) {
+	without := 0
+	run := func(on []cluster.Member, hook string) (worked bool) {
 		worked = true
 		for _, reply := range peers.AskAll[bool](ctx, node, on, peers.RunHook, Repetition{group, hook}) {
 			one := api.HookRun{Group: group, Node: reply.Node, Hook: hook}
@@ -47,32 +56,32 @@ func RunAll(ctx context.Context, node peers.Node, q api.HookRequest) ([]api.Hook
 			case reply.Err != nil:
 				one.Error = reply.Err.Error()
 			case !reply.Result:
-				continue
+				one.Error = "it has no hooks for this group; add them, and run there: ipvs-ha reload"
+				without++
 			}
 			runs, worked = append(runs, one), worked && reply.Err == nil
 		}
 		return worked
 	}
-	for _, group := range groups {
-		all := peers.Directors(state)
-		i := slices.IndexFunc(all, func(m cluster.Member) bool { return m.ID == owners[group] })
-		switch {
-		case i < 0:
-			runs = append(runs, api.HookRun{Group: group, Hook: onActive, Error: "the group has no owner; see: ipvs-ha status"})
-		case run(slices.Concat(all[:i], all[i+1:]), group, onStandby) || q.Force:
-			run(all[i:i+1], group, onActive)
-		default:
-			runs = append(runs, api.HookRun{Group: group, Node: all[i].Name, Hook: onActive, Error: "not run, because standby has not succeeded everywhere; repair that, or use --force"})
-		}
+	switch i := slices.IndexFunc(all, func(m cluster.Member) bool { return m.ID == owner }); {
+	case i < 0:
+		runs = append(runs, api.HookRun{Group: group, Hook: onActive, Error: "the group has no owner; see: ipvs-ha status"})
+	case run(slices.Concat(all[:i], all[i+1:]), onStandby) || force:
+		run(all[i:i+1], onActive)
+	default:
+		runs = append(runs, api.HookRun{Group: group, Node: all[i].Name, Hook: onActive, Error: "not run, because standby has not succeeded everywhere; repair that, or use --force"})
 	}
-	return runs, nil
+	if without == len(runs) {
+		return nil
+	}
+	return runs
 }
 
-// Repeat answers peers.RunHook when the hook has ended. It returns false if the hook has no command.
+// Repeat answers peers.RunHook when the hook has ended. It returns false if the group has neither active nor standby.
 func (h *Hooks) Repeat(ctx context.Context, q Repetition) (bool, error) {
 	runners := h.runners()
 	i := slices.IndexFunc(runners, func(r *roleRunner) bool { return r.group == q.Group })
-	if i < 0 || len(h.settings.Get().Hooks.For(q.Group).Of(q.Hook)) == 0 {
+	if own := h.settings.Get().Hooks.For(q.Group); i < 0 || len(own.Active)+len(own.Standby) == 0 {
 		return false, nil
 	}
 	one := request{q.Hook, make(chan error, 1)}

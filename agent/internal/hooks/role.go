@@ -51,6 +51,7 @@ type roleRunner struct {
 	requests chan request
 	wait     *wait // nil: none
 	deposit  deposit
+	stuck    bool
 	// start belongs to the role change with the id started.
 	start   track.Start
 	started string
@@ -121,13 +122,20 @@ func (r *roleRunner) reload() {
 func (r *roleRunner) follow(ctx, recording, life context.Context) {
 	brief, end := events.Outliving(recording, outdatedGrace)
 	defer end()
+	defer context.AfterFunc(ctx, func() {
+		if r.settings.Get().Hooks.WaitForStandby > 0 { // recording then ends only after standby
+			time.AfterFunc(outdatedGrace, end)
+		}
+	})()
 	attempt := func(c call) (finished bool, failure error) {
 		limit := brief
 		if c.hook == onStandby {
 			limit = life
 		}
+		r.stuck = false
 		r.publish(c.hook == onActive, false)
 		finished, failure = r.perform(limit, c)
+		r.stuck = !finished && limit.Err() == nil
 		if finished { // the program gets its time to start, even if the first attempts could not run
 			r.start.Ended = time.Now()
 		}

@@ -20,7 +20,9 @@ type state struct {
 	cleared bool
 	// undone means that it is not the owner, and that nothing of the active command is left.
 	undone bool
-	start  track.Start
+	// stuck means that the last attempt could not run its commands, and that no other is under way.
+	stuck bool
+	start track.Start
 }
 
 // publish updates the state. running says that the active command is due, and held that it has to wait.
@@ -32,7 +34,7 @@ func (r *roleRunner) publish(running, held bool) {
 	if !running && r.start.Ended.IsZero() {
 		r.start.Ended = time.Now()
 	}
-	s.start = r.start
+	s.start, s.stuck = r.start, r.stuck
 	if old := r.state.Swap(&s); old == nil || *old != s {
 		r.progressed.Tell()
 	}

@@ -28,7 +28,7 @@ const (
 
 	Undone  = "undone"   // a group -> bool: has the director's hook standby ended? From the group's new owner
 	Left    = "left"     // nothing -> nothing; from a director that has run all its hooks standby, and stops
-	RunHook = "run-hook" // hooks.Repetition -> bool: has the hook a command? The answer comes when it has ended
+	RunHook = "run-hook" // hooks.Repetition -> bool: has the group hooks? The answer comes when the hook has ended
 
 	SyncAddresses = "sync-addresses" // nothing -> []netip.Addr: of the director's sync interface
 )
