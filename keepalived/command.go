@@ -37,7 +37,7 @@ var shellOperator = regexp.MustCompile(`^(\|\|?|&&?|;|[12&]?>.*|<|</.*)$`)
 var hiddenPath = regexp.MustCompile(`(?:^|[\s=<>'"])((?:/tmp|/var/tmp|/home|/root|/run/user)/[^\s'";&|)]*)`)
 
 const (
-	needsRoot      = `needs root, which the checker's commands lack; see "Privileged commands" in docs/reference/hooks.md`
+	needsRoot      = `needs root, which the checker's commands lack until you run ipvs-ha checker privileges root; see "Privileged commands" in docs/reference/hooks.md`
 	needsProcesses = `sees no processes of other users when the checker runs it; track them with {process: NAME}, or see "Commands" in docs/reference/tracking.md`
 )
 
@@ -81,7 +81,7 @@ func (c *converter) noteHidden(at line, keyword, text string) {
 
 // noteChecker notes what the commands in the agent's configuration need.
 func (c *converter) noteChecker(at line) {
-	c.notes.add(Todo, at, "", "the configuration of each director has commands, which ipvs-ha-checker runs: enable that service. Commands run without privileges, cannot write files, and see no processes of other users; if they need more, see \"Privileged commands\" in docs/reference/hooks.md")
+	c.notes.add(Todo, at, "", "the configuration of each director has commands, which ipvs-ha-checker runs: enable that service. Commands run without privileges, cannot write files, and see no processes of other users. To give them the rights that they had under keepalived, run ipvs-ha checker privileges root; see \"Privileged commands\" in docs/reference/hooks.md")
 }
 
 // stopsKeepalived reports whether a command stops keepalived, which gives up the VIP.

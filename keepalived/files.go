@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/keepalived/internal/syntax"
 )
@@ -15,7 +16,7 @@ type Files interface {
 	Read(name string) ([]byte, error)
 }
 
-// Disk reads included files from the file system.
+// Disk reads included files from the file system. With it, the import also reads the scripts that a configuration names, for its notes.
 type Disk struct{}
 
 // Glob returns the names that match pattern.
@@ -37,4 +38,18 @@ func (Disk) Read(name string) ([]byte, error) {
 	}
 	defer f.Close()
 	return io.ReadAll(io.LimitReader(f, syntax.MaxBytes+1))
+}
+
+// script returns the text of a script, or "" if the file is anything else, or cannot be read.
+func (Disk) script(name string) string {
+	const maxBytes = 64 << 10
+	// Files in /proc have no size, and reading one may block.
+	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() || info.Size() == 0 || info.Size() > maxBytes {
+		return ""
+	}
+	data, err := os.ReadFile(name)
+	if err != nil || slices.Contains(data, 0) {
+		return ""
+	}
+	return string(data)
 }

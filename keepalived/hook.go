@@ -93,14 +93,16 @@ func (c *converter) roleScripts(owner speaker) {
 	for _, hook := range roleHooks {
 		if s, args := c.notifyScript(owner.statement, hook.keyword); s != nil {
 			add(hook.name, s, args)
+			c.noteEffects(s, args)
 		}
 	}
 	if s, args := c.notifyScript(owner.statement, "notify"); s != nil {
 		for _, hook := range roleHooks {
 			add(hook.name, s, slices.Concat(args, []string{owner.kind, owner.Arg(1), hook.state, strconv.FormatInt(owner.priority, 10)}))
 		}
+		c.noteEffects(s, args)
 		if owner.kind == "INSTANCE" {
-			c.notes.add(Differs, s.Line, "notify", "the last argument is always the priority in this file, on each host, and whatever the weights of tracked checks are")
+			c.notes.add(Differs, s.Line, "notify", "the last argument is always the priority in this file, on each host, and whatever the weights of tracked checks are. A script that needs their results can ask ipvs-ha status -o json")
 		}
 	}
 	for _, s := range owner.All("notify_deleted", "notify_master_rx_lower_pri") {
@@ -158,7 +160,7 @@ func (c *converter) hookCommand(s *statement, args []string) string {
 	c.noteChecker(s.Line)
 	c.noteCommand(s.Line, s.Keyword(), args)
 	if !strings.HasSuffix(s.Keyword(), "fifo_script") {
-		c.notes.add(Differs, s.Line, "notify", "keepalived starts its scripts without waiting for any. Here they run one after another, and a state that has ended before its turn is skipped. A script is killed after 30 s (hooks.timeout), and so is what it leaves in the background; see docs/reference/hooks.md")
+		c.notes.add(Differs, s.Line, "notify", "keepalived starts its scripts without waiting for any. Here they run one after another, and a state that has ended before its turn is skipped, as BACKUP may be between FAULT and MASTER, so let each script work after any state. A script is killed after 30 s (hooks.timeout), and so is what it leaves in the background; see docs/reference/hooks.md")
 	}
 	return command
 }

@@ -48,6 +48,8 @@ func read(data []byte, name string, o Options) (*Import, error) {
 		start:        line{File: name, Number: 1},
 		notes:        &notes{},
 		id:           o.ID,
+		files:        o.Files,
+		trackedWords: map[string]bool{},
 		groups:       map[string]*statement{},
 		groupEntries: map[*statement][]ipvs.ServiceKey{},
 		index:        map[ipvs.ServiceKey]int{},
@@ -74,6 +76,7 @@ func read(data []byte, name string, o Options) (*Import, error) {
 	c.virtualServers(services)
 	c.owners(routers)
 	c.convertHooks(routers)
+	c.weighTracked()
 	c.finish()
 	c.mail(routers, services)
 	c.leftovers(routers)
@@ -130,6 +133,9 @@ type converter struct {
 	networks map[string]string // interfaces by network
 
 	serviceCommands string // of quorum_up, notify_down and the like, as text
+	files           Files
+	scriptsRead     int
+	trackedWords    map[string]bool
 
 	router  router // this host
 	hooks   hooks

@@ -52,6 +52,7 @@ func (c *converter) nodes() []Node {
 	if witness {
 		list = append(list, Node{"witness, on a third machine", "role: witness\n" + c.cluster("ADDRESS-OF-THE-WITNESS", addresses, size)})
 	}
+	c.noteHosts(at, len(list))
 	return list
 }
 

@@ -54,7 +54,7 @@ func (c *converter) owners(root *statement) {
 
 	rest := slices.DeleteFunc(slices.Clone(r.units), func(u *unit) bool { return u.group != "" })
 	if len(rest) > 1 && !r.apart {
-		c.notes.add(Differs, rest[1].instances[0].Line, "vrrp_instance", "%s can move alone in keepalived. Here all VIPs move together, as in a vrrp_sync_group", instanceNames(r.instances))
+		c.notes.add(Differs, rest[1].instances[0].Line, "vrrp_instance", "%s can move alone in keepalived. Here all VIPs move together, as in a vrrp_sync_group. To part them, give each a group; see docs/groups.md", instanceNames(r.instances))
 	}
 	c.preempt(instancesOf(rest), strict)
 }
@@ -140,9 +140,6 @@ func (c *converter) noteGroups(shares []share) {
 	}
 	at := c.router.instances[0].Line
 	c.notes.add(Differs, at, "", "the instances move apart, so the table has a group for %s; see docs/groups.md. Take the table and all configurations from files whose imports have the same groups", some(names))
-	if slices.ContainsFunc(c.router.tracked, func(use trackUse) bool { return use.linkOf == nil && use.by.group != "" }) {
-		c.notes.add(Differs, at, "", "if a tracked check fails on all directors, one of them still has the group. Where only a host that passes may have the address, as with the writer of a database, add primary: true to the entry in track")
-	}
 }
 
 // noteMarks notes the persistent fwmark services, because the file does not say which addresses have their marks.

@@ -1,6 +1,7 @@
 package keepalived
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 )
@@ -12,6 +13,9 @@ type weight struct {
 	reverse bool
 	at      line
 }
+
+// onlyRanks reports whether the instance goes on after a failure. A file that takes maxWeight from the priority ends it.
+func (w weight) onlyRanks() bool { return w.value != 0 && max(w.value, -w.value) != maxWeight }
 
 // A trackable is a converted vrrp_script, vrrp_track_process or vrrp_track_file, or an interface.
 type trackable struct {
@@ -106,8 +110,8 @@ func (t *tracking) lists(owner *statement, u *unit, i *instance) {
 				continue
 			}
 			if entry := object.entry(w); entry != "" {
-				t.noteWeight(kind, name, w, i)
-				t.router.tracked = append(t.router.tracked, trackUse{entry: entry, by: u})
+				t.noteWeight(name, w, cmp.Or(i, u.lead))
+				t.router.tracked = append(t.router.tracked, trackUse{entry: entry, by: u, at: s.Line, weighted: w.onlyRanks()})
 			}
 		}
 	}
@@ -151,7 +155,7 @@ func trackEntry(keys string, invert bool, more ...string) string {
 func (t *tracking) ownInterfaces() {
 	for _, i := range t.router.instances {
 		if len(i.All("virtual_ipaddress")) > 0 || t.router.apart {
-			t.router.tracked = append(t.router.tracked, trackUse{trackEntry("interface: "+yamlText(i.interfaceName), false), i.unit, i})
+			t.router.tracked = append(t.router.tracked, trackUse{entry: trackEntry("interface: "+yamlText(i.interfaceName), false), by: i.unit, linkOf: i})
 		}
 	}
 }
@@ -220,14 +224,14 @@ func (t *tracking) instanceWeight(kind, name string, w weight, i *instance) (_ w
 	return w, false
 }
 
-func (t *tracking) noteWeight(kind, name string, w weight, i *instance) {
-	switch {
-	case w.value == 0:
-	case i != nil && !i.master && i.Has("nopreempt"):
-		t.notes.add(Differs, w.at, "weight", "with nopreempt, a weight of %d for %s takes the VIPs from no running host. Here they move to a director on which fewer tracked checks fail; if they should stay, delete the entry from track", w.value, name)
-	case kind != "track_file":
-		t.notes.add(Differs, w.at, "weight", "in keepalived, %s moves the VIPs only if its weight of %d outweighs the difference of the priorities. Here all tracked checks weigh the same, and the VIPs move to a director on which fewer fail", name, w.value)
+func (t *tracking) noteWeight(name string, w weight, i *instance) {
+	if !w.onlyRanks() {
+		return
 	}
+	if i != nil && !i.master && i.Has("nopreempt") {
+		t.notes.add(Differs, w.at, "weight", "with nopreempt, a weight of %d for %s takes the VIPs from no running host. Here they move to a director on which fewer tracked checks fail; if they should stay, delete the entry from track", w.value, name)
+	}
+	t.notes.add(Differs, w.at, "weight", "in keepalived, %s moves the VIPs only if its weight of %d outweighs the difference of the priorities. Here all tracked checks weigh the same, and the VIPs move to a director on which fewer fail; if this one should move nothing, delete the entry from track", name, w.value)
 }
 
 // noteUnused notes the definitions that nothing tracks. Health checks may use files.

@@ -14,6 +14,10 @@ type trackUse struct {
 	entry  string // of "track", in YAML
 	by     *unit
 	linkOf *instance // the object is the interface of this instance; nil: a list names it
+
+	at line
+	// weighted means that a failure only lowers the priority.
+	weighted bool
 }
 
 // dropWatched removes the interfaces of instances that the agent watches by itself, because their group has a VIP there.
@@ -27,6 +31,8 @@ func (r *router) dropWatched() {
 		return i != nil && (watched[[2]string{i.unit.group, i.interfaceName}] || i.Has("dont_track_primary"))
 	})
 }
+
+func withKey(entry, key string) string { return strings.TrimSuffix(entry, "}") + ", " + key + "}" }
 
 // trackEntries returns the entries of "track". One that some group does not track names the groups that do.
 func (r *router) trackEntries() (list []string) {
@@ -42,7 +48,7 @@ func (r *router) trackEntries() (list []string) {
 	}
 	for n, entry := range list {
 		if !maps.Equal(users[entry], all) {
-			list[n] = strings.TrimSuffix(entry, "}") + ", groups: " + yamlList(slices.Sorted(maps.Keys(users[entry]))) + "}"
+			list[n] = withKey(entry, "groups: "+yamlList(slices.Sorted(maps.Keys(users[entry]))))
 		}
 	}
 	return list

@@ -36,6 +36,7 @@ func (t *tracking) process(s *statement) *trackable {
 		t.notes.add(Lost, process.Line, "process", "%s is left out, because its command line is too long; track a part of it with {process: PATTERN, match: command_line}", s.Arg(1))
 		return nil
 	}
+	t.mention(process.Peek())
 	b.keys += t.quorum(s)
 	when := t.delays(s)
 	return &trackable{t.definedWeight(t.first(s, "weight"), weight{}), func(w weight) string {

@@ -57,6 +57,7 @@ func (t *tracking) script(s *statement) *trackable {
 	if t.followsService(s, b.file) {
 		return nil
 	}
+	t.mention(t.scriptText(args))
 	when, user, initFail := t.schedule(s), s.Last("user"), s.Last("init_fail")
 	if user != nil {
 		user.Args()
@@ -91,13 +92,14 @@ func (t *tracking) noteScript(at line, args []string, user *statement) {
 	} else {
 		t.notes.add(Todo, at, "script", "if the script stops keepalived to give up the VIP, let it exit with status 1 instead")
 	}
+	t.notes.add(Todo, at, "script", "if the script starts a program that has died, let it use systemctl start, because a program that it starts directly ends with the check or the checker")
 	if user == nil && t.scriptUser != nil {
 		user, t.scriptUser.Done = t.scriptUser, true
 	}
 	switch {
 	case user == nil: // root, or keepalived_script if it exists; see noteChecker
 	case user.Arg(1) == "root":
-		t.notes.add(Todo, user.Line, user.Keyword(), "keepalived runs scripts as %s, and the checker does not. If they need root, see \"Privileged commands\" in docs/reference/hooks.md", strings.Join(user.Args(), ":"))
+		t.notes.add(Todo, user.Line, user.Keyword(), "keepalived runs scripts as %s, and the checker does not. If they need root, run ipvs-ha checker privileges root; see \"Privileged commands\" in docs/reference/hooks.md", strings.Join(user.Args(), ":"))
 	default:
 		t.notes.add(Todo, user.Line, user.Keyword(), "keepalived runs scripts as %s. The checker has one user for all commands; to choose it, set DynamicUser=no and User=%s with systemctl edit ipvs-ha-checker", strings.Join(user.Args(), ":"), user.Arg(1))
 	}
