@@ -159,8 +159,8 @@ native: build guest releases ## the VIPs and clusters without services, in names
 	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(with-releases) $(call report,testname) e2e/guest/test --native --tmpfs --timeout 3000 -- \
 		$(call needing,Netns) ./e2e -test.parallel=6 $(select-in-test)
 
-oracle-test: ## every kind of track script, check and server script, and instances that move apart, with keepalived and with its import side by side
-	$(MAKE) native $(if $(RUN),,RUN='^TestOracle(Track|Groups)')
+oracle-test: ## every kind of track script, check and server script, instances that move apart, and FILES generated files from SEED on, with keepalived and with its import side by side
+	IPVS_HA_FILES=$(FILES) $(MAKE) native $(if $(RUN),,RUN='^TestOracle(Track|Groups|Drawn)')
 	$(MAKE) e2e $(if $(RUN),,RUN='^TestOracle(Checks|ServerScripts)')
 
 # A guest with a constant speed misses no deadline when this machine is busy, and skips the time in which it

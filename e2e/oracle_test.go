@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -21,13 +22,14 @@ const oracleVIP = "10.9.0.100"
 type oracle struct {
 	t                  *testing.T
 	keepalived, agents *oracleSide
+	lost               []bool
 }
 
-// An oracleSide is a network with the hosts lb1, which is 10.9.0.11 and has the higher priority, and lb2.
+// An oracleSide is a network with the hosts lb1, which is 10.9.0.11 and has the highest priority, lb2, and so on.
 type oracleSide struct {
 	*lab
 	program string
-	hosts   [2]*oracleHost
+	hosts   []*oracleHost
 }
 
 // An oracleHost has its own name, network, processes, /run and /var/lib.
@@ -62,20 +64,32 @@ func oracleInstance(more string) string {
 // and {{priority}} is 110 or 100. {{state}} is MASTER or BACKUP. {{other priority}} and {{other state}} are the peer's.
 func newOracle(t *testing.T, conf string) *oracle {
 	t.Helper()
+	var files []string
+	priorities, states := []string{"110", "100"}, []string{"MASTER", "BACKUP"}
+	for i := range 2 {
+		files = append(files, strings.NewReplacer(
+			"{{self}}", oracleAddress(i), "{{priority}}", priorities[i], "{{state}}", states[i],
+			"{{peer}}", oracleAddress(1-i), "{{other priority}}", priorities[1-i], "{{other state}}", states[1-i],
+		).Replace(conf))
+	}
+	return newOracleOf(t, files)
+}
+
+func oracleAddress(host int) string { return fmt.Sprint("10.9.0.", 11+host) }
+
+// newOracleOf creates a host on each side for each of up to four files.
+func newOracleOf(t *testing.T, files []string) *oracle {
+	t.Helper()
 	side := func(program string) *oracleSide {
-		s := &oracleSide{lab: newLab(t, named("lb1", "lb2")), program: program}
+		s := &oracleSide{lab: newLab(t, named([]string{"lb1", "lb2", "lb3", "lb4"}[:len(files)]...)), program: program}
 		for i, n := range s.nodes {
 			h := newOracleHost(n)
-			priorities, states := []string{"110", "100"}, []string{"MASTER", "BACKUP"}
-			h.write("/run/keepalived.conf", strings.NewReplacer(
-				"{{self}}", n.address, "{{priority}}", priorities[i], "{{state}}", states[i],
-				"{{peer}}", s.nodes[1-i].address, "{{other priority}}", priorities[1-i], "{{other state}}", states[1-i],
-			).Replace(conf))
-			s.hosts[i] = h
+			h.write("/run/keepalived.conf", files[i])
+			s.hosts = append(s.hosts, h)
 		}
 		return s
 	}
-	return &oracle{t: t, keepalived: side("keepalived"), agents: side("ipvs-ha")}
+	return &oracle{t: t, keepalived: side("keepalived"), agents: side("ipvs-ha"), lost: make([]bool, len(files))}
 }
 
 // oracleInit is the first process of a host. It reaps orphans while its child runs a script for each line.
@@ -169,13 +183,13 @@ func (h *oracleHost) stop() {
 
 func (o *oracle) sides() []*oracleSide { return []*oracleSide{o.keepalived, o.agents} }
 
-// both returns the host with that index, 0 or 1, of each side.
+// both returns the host with that index of each side.
 func (o *oracle) both(i int) []*oracleHost {
 	return []*oracleHost{o.keepalived.hosts[i], o.agents.hosts[i]}
 }
 
-// all returns the four hosts.
-func (o *oracle) all() []*oracleHost { return append(o.both(0), o.both(1)...) }
+// all returns the hosts of both sides.
+func (o *oracle) all() []*oracleHost { return slices.Concat(o.keepalived.hosts, o.agents.hosts) }
 
 // on runs a script on the host with that index of each side.
 func (o *oracle) on(i int, script string) {
@@ -230,10 +244,17 @@ func (h *oracleHost) startAgent() {
 	h.lab.t.Helper()
 	h.notes = h.sh(`"$IPVS_HA_BIN" import keepalived /run/keepalived.conf >/run/table.yaml`)
 	own, _, _ := strings.Cut(h.sh(`"$IPVS_HA_BIN" import keepalived --config /run/keepalived.conf 2>/dev/null`), "\n---")
+	var others []string
+	for _, n := range h.lab.others(h.node) {
+		others = append(others, n.address)
+	}
+	size := fmt.Sprint("expect: ", len(h.lab.nodes))
+	if len(h.lab.nodes) == 2 {
+		size = "pair: true" // as the note says for two machines
+	}
 	h.write("/run/config.yaml", strings.NewReplacer(
-		"ADDRESS-OF-THIS-HOST", h.address, "ADDRESS-OF-THE-OTHER-HOST", h.lab.others(h.node)[0].address,
-		"expect: 3", "pair: true"+unhurried, // as the note says for two machines
-		"pair: true", "pair: true"+unhurried,
+		"ADDRESS-OF-THIS-HOST", h.address, "ADDRESS-OF-THE-OTHER-HOST", strings.Join(others, ", "),
+		"expect: 3", size+unhurried, "expect: 4", "expect: 4"+unhurried, "pair: true", "pair: true"+unhurried,
 	).Replace(own)+"\n")
 	h.sh(`"$IPVS_HA_BIN" agent --check --config /run/config.yaml || exit
 [ -e /run/checker.pid ] || { "$IPVS_HA_BIN" checker --config /run/config.yaml >>/run/log 2>&1 & echo $! >/run/checker.pid; }

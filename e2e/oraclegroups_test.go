@@ -18,7 +18,6 @@ var apartVIPs = []struct{ instance, address string }{{"WEB", "10.9.0.101"}, {"DB
 // A groupsOracle compares where both sides have the VIPs of two instances, and what their notify scripts were last told.
 type groupsOracle struct {
 	*oracle
-	lost [2]bool
 }
 
 // newGroupsOracle gives each instance its lines, and a script that fails while the host has /run/NAME.off.
@@ -133,7 +132,7 @@ func (o *groupsOracle) agree(step string, owners ...int) {
 }
 
 // lose makes the host with that index vanish without a word on both sides, and clears what a boot would.
-func (o *groupsOracle) lose(i int) {
+func (o *oracle) lose(i int) {
 	o.t.Helper()
 	o.lost[i] = true
 	o.on(i, `ip link set eth0 down
@@ -143,7 +142,7 @@ for pid in $pids; do while kill -0 $pid 2>/dev/null; do sleep 0.05; done; done
 ip addr flush dev eth0 to 10.9.0.96/29; rm -f /run/*.pid /run/*.state`)
 }
 
-func (o *groupsOracle) boot(i int) {
+func (o *oracle) boot(i int) {
 	o.t.Helper()
 	o.lost[i] = false
 	o.on(i, `id=$(mktemp /run/boot.XXXXXX); cat /proc/sys/kernel/random/uuid >$id
@@ -151,7 +150,7 @@ mount --bind $id /proc/sys/kernel/random/boot_id && ip link set eth0 up`) // wit
 	o.startOn(i)
 }
 
-func (o *groupsOracle) startOn(i int) {
+func (o *oracle) startOn(i int) {
 	o.t.Helper()
 	o.keepalived.hosts[i].startKeepalived()
 	o.agents.hosts[i].startAgent()
