@@ -22,8 +22,8 @@ import (
 func TestOracleDrawn(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	// A pair whose weighted script moves the VIP, and a sync group on three hosts that lose their majority.
-	compareDrawn(t, 4, 72, 60)
+	// A pair whose weighted script moves the VIP, a sync group with faults everywhere, and three hosts that lose their majority.
+	compareDrawn(t, 4, 72, 60, 73)
 }
 
 // TestOracleDrawnMany does so for IPVS_HA_FILES files, whose seeds begin at IPVS_HA_SEED.
@@ -62,6 +62,7 @@ var (
 	ownAddressListed = knownDifference{"the host is its own peer", `unicast_peer.* this host.* add unicast_src_ip`}
 	firstOwner       = knownDifference{"the first owner", `first owner.* ipvs-ha transfer`}
 	noMajority       = knownDifference{"no majority", `majority.* ipvs-ha recover`}
+	briefOwner       = knownDifference{"a brief owner as the majority goes or returns", `serve for a moment.* undo active`}
 	faultsEverywhere = knownDifference{"faults everywhere", `fails on all directors.* primary: true`}
 	faultOrWeight    = knownDifference{"a fault counts like a weight", `without a weight.* optional: true`}
 	sizeOfWeight     = knownDifference{"the size of a weight", `outweighs.* delete the entry`}
@@ -426,8 +427,9 @@ func (o *drawnOracle) compareScripts(u drawnUnit, host int, before, now [2]unitV
 		return
 	}
 	want, got := now[0].scripts[host], now[1].scripts[host]
-	if state == "FAULT" && before[1].owner == nobody && len(tellingOf("MASTER", got)) > 0 { // it served until a better one had caught up
-		o.differs(faultsEverywhere)
+	majorityChanged := (before[1].owner == nobody) != (now[1].owner == nobody)
+	if majorityChanged && len(tellingOf("MASTER", got)) > len(tellingOf("MASTER", want)) {
+		o.differs(briefOwner)
 		return
 	}
 	starts := before[0].states[host] == "STOP" || before[0].states[host] == hostLost
