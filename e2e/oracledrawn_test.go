@@ -224,6 +224,13 @@ func (o *drawnOracle) play(host int, next hostWorld) {
 // stalled reports whether an agent has lost its lease since the last event because it did not run. That is an event
 // which keepalived did not get.
 func (o *drawnOracle) stalled() bool {
+	// A host that is present misses the answers of a majority only if a voter has stalled.
+	unanswered := func(i int) bool {
+		return strings.Contains(o.agents.hosts[i].read("/run/log"), `event=standby cause="lease not renewed`)
+	}
+	if o.hasMajority() && slices.ContainsFunc(presentIn(o.world), unanswered) {
+		return true
+	}
 	return slices.ContainsFunc(o.agents.hosts, func(h *oracleHost) bool {
 		return strings.Contains(h.read("/run/log"), "did not request the lease in time")
 	})

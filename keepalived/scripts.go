@@ -13,7 +13,7 @@ var (
 	// stopping matches a command that stops programs. One of its groups has their names.
 	stopping = regexp.MustCompile(`\b(?:(?:systemctl|docker|podman|supervisorctl)(?: +-\S+)* +stop|(?:killall|pkill)(?: +-(?:9|f|x|q|TERM|KILL))*)((?: +[\w'"][\w@.'"-]*)+)|(?:\bservice +|/init\.d/)([\w@.-]+) +stop\b`)
 	// cloudMove matches a request to a provider to move an address or a route.
-	cloudMove = regexp.MustCompile(`(?i)associate.address|assign.(private.)?ip|replace.route|(floating|reserved|elastic|failover).?ip|\b(gcloud compute|az network|hcloud|doctl)\b`)
+	cloudMove = regexp.MustCompile(`(?i)associate.address|assign.(private.)?ip|replace.route|/(floating|reserved|elastic|failover).?ips?/|floating ip set|\b(gcloud compute|az network|hcloud|doctl)\b`)
 )
 
 // maxScripts limits the files that scriptText reads.
@@ -38,7 +38,7 @@ func (c *converter) scriptText(args []string) string {
 func (c *converter) noteEffects(s *statement, args []string) {
 	const (
 		attach = "give that job to vip.attach, which verifies and repeats it, and use a witness; see docs/reference/clouds.md"
-		follow = "add owner_only: true to its entry in track, or no standby is ever eligible; see docs/follow.md"
+		follow = "add owner_only: true to its entry in track, or no standby is ever eligible, and replace standby_first: false with wait_for_standby: 10s; see docs/follow.md"
 	)
 	text, keyword := c.scriptText(args), s.Keyword()
 	promotes := keyword == "notify" || keyword == "notify_master"

@@ -139,6 +139,9 @@ func (t *tracking) file(s *statement) *trackable {
 		if w.value == 0 {
 			return trackEntry(keys+", min: 0, max: 0", w.reverse)
 		}
+		if w.onlyRanks() {
+			t.notes.add(Differs, w.at, s.Keyword(), "keepalived goes to FAULT if the number in %s lowers the priority by %d or more. If you use that and notify_fault, remove fault_hook: false from the entry in track", file, maxWeight)
+		}
 		factor := w.value
 		if w.reverse {
 			factor = -factor

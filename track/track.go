@@ -178,6 +178,9 @@ func (t *Tracker) record(e *entry, a attempt) {
 		return
 	}
 	e.unknown.Message, e.failing.Remedy = "", a.remedy
+	if e.Primary || e.Optional { // it may never pass here, and be right
+		e.failing.Remedy = ""
+	}
 	if a.heldBack {
 		a.problem = e.String() + " passes again, but is held back because it has failed often"
 		e.failing.Remedy = "wait for up to a minute"

@@ -20,8 +20,8 @@ const (
 	// systemd reads this name after the override.conf of "systemctl edit".
 	rootDropInPath = "/etc/systemd/system/ipvs-ha-checker.service.d/privileges.conf"
 
-	rootMeaning = `All hooks and checks on this host run as root, without a sandbox. Whoever can change one of their
-scripts controls the host, and whoever can change the table chooses the arguments of checks.commands.`
+	rootMeaning = `All hooks and checks on this host run as root, without a sandbox. Whoever can change config.yaml or a
+script controls the host, and whoever can change the table chooses the arguments of checks.commands.`
 	defaultMeaning = "Commands run without privileges, unless your own settings give them some: systemctl cat ipvs-ha-checker"
 )
 

@@ -169,6 +169,9 @@ func (c *Checker) serve(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, strings.ReplaceAll(err.Error(), command[0], withheld.Program(command[0])), http.StatusInternalServerError)
 		return
 	}
+	if !c.limited {
+		p.detach = pipeDelay
+	}
 	if q.Progress {
 		p.output.grown = func(text string) {
 			_ = json.NewEncoder(w).Encode(outcome{Running: true, Output: text}.without(withheld.Parameters(command)))

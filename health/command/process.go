@@ -28,7 +28,8 @@ type process struct {
 	cmd    *exec.Cmd
 	pipe   *os.File
 	output output
-	delay  time.Duration
+	// detach is the time that a daemon has to leave the process group after the command has exited.
+	detach time.Duration
 }
 
 // start starts a program, whose path is the first argument, in a process group of its own. The caller
@@ -58,7 +59,7 @@ func execute(args, env []string) (*process, error) {
 		return nil, err
 	}
 	defer w.Close()
-	p := &process{cmd: exec.Command(args[0], args[1:]...), pipe: r, delay: pipeDelay}
+	p := &process{cmd: exec.Command(args[0], args[1:]...), pipe: r}
 	p.cmd.Dir = "/"
 	p.cmd.Env = env
 	p.cmd.Stdout, p.cmd.Stderr = w, w
@@ -78,11 +79,16 @@ func (p *process) wait(ctx context.Context) outcome {
 	reading.Go(func() { _, _ = io.Copy(&p.output, p.pipe) })
 	killing.Go(func() { <-ctx.Done(); p.kill() })
 	p.awaitEnd()
-	// A daemon may leave the group only after its parent has exited. It closes the pipe after that.
-	_ = p.pipe.SetReadDeadline(time.Now().Add(p.delay))
-	reading.Wait()
+	if p.detach > 0 {
+		_ = p.cmd.Wait() // any process that is left in the group now keeps its id from being reused
+		for end := time.Now().Add(p.detach); time.Now().Before(end) && syscall.Kill(-p.cmd.Process.Pid, 0) == nil; {
+			time.Sleep(time.Millisecond)
+		}
+	}
 	ended()
 	killing.Wait()
+	_ = p.pipe.SetReadDeadline(time.Now().Add(pipeDelay))
+	reading.Wait()
 	_ = p.cmd.Wait()
 	status := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
 	o := outcome{Status: status.ExitStatus(), Output: string(p.output.text)}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -71,12 +72,14 @@ func TestOlderAgentGetsOneOutcome(t *testing.T) {
 }
 
 func TestDaemonDetachesAfterItsScriptHasEnded(t *testing.T) {
-	p, err := start([]string{"/bin/sh", "-c", "(sleep 0.3; echo detached) &"}, request{}.environment())
+	mark := t.TempDir() + "/mark"
+	p, err := start([]string{"/bin/sh", "-c", `(sleep 0.3; : >"$0"; exec setsid true) >/dev/null 2>&1 &`, mark}, request{}.environment())
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.delay = time.Minute
-	if end := p.wait(t.Context()); end.Output != "detached\n" {
+	p.detach = time.Minute
+	end := p.wait(t.Context())
+	if _, err := os.Stat(mark); err != nil {
 		t.Errorf("the script's child got no time: %+v", end)
 	}
 }

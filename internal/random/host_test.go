@@ -139,6 +139,9 @@ func (r *run) newSecret() string {
 // boot switches a host on, with an empty kernel. It does not start the agent.
 func (r *run) boot(h *host) {
 	r.note("boot %s", h)
+	if h.boots > 0 && r.has("own-clocks") {
+		time.Sleep(time.Second) // the history takes a quicker reboot for a clock that was set back
+	}
 	h.boots++
 	h.ns, h.cold = r.newMachine(h.name, h.number), true
 	if r.clusterNetwork {

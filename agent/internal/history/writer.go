@@ -27,6 +27,8 @@ type Look struct {
 	Proofs map[string]Proof
 	// Obstacles says why it could not take a group over. The key "" stands for all groups.
 	Obstacles map[string][]string
+	// Woke is the end of the agent's last stall, or zero.
+	Woke time.Time
 }
 
 // A Proof says whether the clients of a group are served.
@@ -151,6 +153,11 @@ func (w *writer) follow(b *book, e spans.Event, look Look) {
 		if next != nil {
 			if look.idle(group) {
 				next.Kind = spans.Idle
+			}
+			// Messages that have waited during a stall do not show until when their sender served.
+			queued := !look.Woke.IsZero() && next.Heard.Sub(b.at(look.Woke)).Abs() < proofInterval/2
+			if queued && !next.Handed {
+				next.Heard = time.Time{}
 			}
 			w.tenures[group] = &tenure{span: b.add(*next)}
 		}

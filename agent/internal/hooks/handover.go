@@ -59,27 +59,29 @@ func (h host) awaitOthers(ctx context.Context, group string, rise api.Event) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	for _, m := range peers.Directors(h.others.node.State()) {
-		if m.Local || !m.Reachable && m.Name != rise.Former {
+		// A director that has just started may not know who served before it.
+		recent := m.Reachable || time.Since(m.AbsentSince) < h.cfg.Hooks.WaitForStandby
+		suspect := m.Name == rise.Former || rise.Former == "" && recent
+		if m.Local || !m.Reachable && !suspect {
 			continue
 		}
 		all.Go(func() {
-			if h.others.await(ctx, m, group, rise); errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			if h.others.await(ctx, m, group, rise, suspect); errors.Is(ctx.Err(), context.DeadlineExceeded) {
 				h.log.Warn("hooks.wait_for_standby has passed, so active runs although standby may not have ended", "on", m.Name)
 			}
 		})
 	}
 }
 
-// await returns when nothing is left to wait for on the director m.
-func (o *others) await(ctx context.Context, m cluster.Member, group string, rise api.Event) {
-	// A director that has just started may not know who served before it.
-	suspect, patience := m.Name == rise.Former || rise.Former == "", lostAfter
+// await returns when nothing is left to wait for on the director m. suspect says that it may have been the owner.
+func (o *others) await(ctx context.Context, m cluster.Member, group string, rise api.Event, suspect bool) {
+	patience := lostAfter
 	if handedOver := m.Name == rise.Former && rise.Since.IsZero(); handedOver {
 		patience = busyFor
 	}
 	// One question without an answer proves nothing, because this process may have stalled.
 	for heard, unanswered := time.Now(), 0; unanswered < 2 || time.Since(heard) < patience; {
-		asking, cancel := context.WithTimeout(ctx, patience/2)
+		asking, cancel := context.WithTimeout(ctx, max(patience-time.Since(heard), askPause))
 		undone, err := peers.Call[bool](asking, o.node, m.ID, peers.Undone, group)
 		cancel()
 		_, left := o.left.Load(m.ID)
@@ -90,7 +92,7 @@ func (o *others) await(ctx context.Context, m cluster.Member, group string, rise
 		if unanswered++; err == nil || errors.Is(err, syscall.ECONNREFUSED) || peers.IsUnknown(err) {
 			suspect, patience, heard, unanswered = true, busyFor, time.Now(), 0
 		}
-		if !notify.Sleep(ctx, askPause) {
+		if ctx.Err() != nil || time.Since(heard) < patience && !notify.Sleep(ctx, askPause) {
 			return
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -60,8 +61,8 @@ func TestActiveWaitsForStandby(t *testing.T) {
 		"an agent that has said goodbye":  {former: "d2", err: syscall.ECONNREFUSED, left: true, ends: time.Hour},
 		"a killed agent of unknown role":  {err: syscall.ECONNREFUSED, ends: 5 * s, want: 5 * s},
 		"a stopped bystander":             {former: "d3", err: syscall.ECONNREFUSED, ends: time.Hour},
-		"a lost host":                     {former: "d2", err: silent, ends: time.Hour, want: lostAfter + 2*askPause},
-		"a host lost after its handover":  {former: "d2", planned: true, err: silent, ends: time.Hour, want: busyFor + 2*askPause},
+		"a lost host":                     {former: "d2", err: silent, ends: time.Hour, want: lostAfter + askPause},
+		"a host lost after its handover":  {former: "d2", planned: true, err: silent, ends: time.Hour, want: busyFor + askPause},
 		"an older release":                {former: "d2", planned: true, err: older, ends: time.Hour, want: 10 * s},
 		"a bystander of an older release": {former: "d3", err: older, ends: time.Hour},
 	} {
@@ -194,7 +195,7 @@ func TestRunAllNamesADirectorWithoutHooks(t *testing.T) {
 	for has, want := range map[string]int{"": 0, "1": 2, "2": 2} {
 		node := &fakeNode{answer: func(_ context.Context, id string) (bool, error) { return id == has, nil }}
 		runs, _ := RunAll(t.Context(), node, api.HookRequest{})
-		if len(runs) != want || want > 0 && !strings.Contains(runs[0].Error+runs[1].Error, "reload") {
+		if len(runs) != want || want > 0 && (runs[1].Error == "" || !strings.Contains(runs[0].Error+runs[1].Error, "reload")) {
 			t.Errorf("hooks on %q: %v", has, runs)
 		}
 	}
@@ -206,12 +207,16 @@ func TestRunAllKeepsActiveBack(t *testing.T) {
 		force bool
 		want  string
 	}{{nil, false, "21"}, {errors.New("exit status 1"), false, "2"}, {peers.Unknown(peers.RunHook), true, "21"}} {
+		var mu sync.Mutex
 		var asked string
 		node := &fakeNode{answer: func(_ context.Context, id string) (bool, error) {
+			mu.Lock()
+			defer mu.Unlock()
 			asked += id
 			return true, map[string]error{"2": c.err}[id]
 		}}
 		runs, err := RunAll(t.Context(), node, api.HookRequest{Force: c.force})
+		asked = asked[2:] // both are first asked whether they have hooks
 		if err != nil || asked != c.want || len(runs) != 2 || (runs[0].Error != "") != (c.err != nil) || strings.Contains(runs[1].Error, "--force") != (asked == "2") {
 			t.Errorf("%+v: asked %s: %v, %v", c, asked, runs, err)
 		}

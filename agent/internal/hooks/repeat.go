@@ -15,7 +15,7 @@ import (
 // A Repetition asks a director to run the hook of its present role in a group again.
 type Repetition struct {
 	Group string `json:"group"`
-	Hook  string `json:"hook"`
+	Hook  string `json:"hook"` // empty: it only asks whether the group has hooks
 }
 
 // A request is a Repetition on its way to the roleRunner.
@@ -45,7 +45,10 @@ func RunAll(ctx context.Context, node peers.Node, q api.HookRequest) ([]api.Hook
 
 // runGroup returns nothing if no director has hooks for the group. owner is an id.
 func runGroup(ctx context.Context, node peers.Node, all []cluster.Member, group, owner string, force bool) (runs []api.HookRun) {
-	without := 0
+	mayHave := func(reply peers.Reply[bool]) bool { return reply.Result || reply.Err != nil }
+	if !slices.ContainsFunc(peers.AskAll[bool](ctx, node, all, peers.RunHook, Repetition{Group: group}), mayHave) {
+		return nil
+	}
 	run := func(on []cluster.Member, hook string) (worked bool) {
 		worked = true
 		for _, reply := range peers.AskAll[bool](ctx, node, on, peers.RunHook, Repetition{group, hook}) {
@@ -57,9 +60,8 @@ func runGroup(ctx context.Context, node peers.Node, all []cluster.Member, group,
 				one.Error = reply.Err.Error()
 			case !reply.Result:
 				one.Error = "it has no hooks for this group; add them, and run there: ipvs-ha reload"
-				without++
 			}
-			runs, worked = append(runs, one), worked && reply.Err == nil
+			runs, worked = append(runs, one), worked && one.Error == ""
 		}
 		return worked
 	}
@@ -71,9 +73,6 @@ func runGroup(ctx context.Context, node peers.Node, all []cluster.Member, group,
 	default:
 		runs = append(runs, api.HookRun{Group: group, Node: all[i].Name, Hook: onActive, Error: "not run, because standby has not succeeded everywhere; repair that, or use --force"})
 	}
-	if without == len(runs) {
-		return nil
-	}
 	return runs
 }
 
@@ -83,6 +82,9 @@ func (h *Hooks) Repeat(ctx context.Context, q Repetition) (bool, error) {
 	i := slices.IndexFunc(runners, func(r *roleRunner) bool { return r.group == q.Group })
 	if own := h.settings.Get().Hooks.For(q.Group); i < 0 || len(own.Active)+len(own.Standby) == 0 {
 		return false, nil
+	}
+	if q.Hook == "" {
+		return true, nil
 	}
 	one := request{q.Hook, make(chan error, 1)}
 	for requests := runners[i].requests; ; requests = nil {

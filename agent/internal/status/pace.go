@@ -3,6 +3,7 @@ package status
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
@@ -29,6 +30,8 @@ type Pace struct {
 	write   time.Duration // average of the last few writes
 	steady  time.Duration // start of the current series of lease renewals
 	renewed time.Duration // time of the last renewal
+	// woke is the end of the last stall of this process.
+	woke atomic.Pointer[time.Time]
 }
 
 // Run measures timers until ctx ends.
@@ -39,6 +42,9 @@ func (p *Pace) Run(ctx context.Context) error {
 			return nil
 		}
 		now := boottime.Now()
+		if now-due > paceInterval/2 {
+			p.woke.Store(new(time.Now()))
+		}
 		p.note(now, now-due, 0)
 	}
 }

@@ -51,6 +51,9 @@ func (p *Prover) Look(owned []string, now time.Time) history.Look {
 	defer func() { p.looked = now }()
 	r, state := p.Reporter, p.Reporter.replica.State()
 	look := history.Look{Proofs: map[string]history.Proof{}, Obstacles: p.obstacles()}
+	if woke := r.pace.woke.Load(); woke != nil {
+		look.Woke = *woke
+	}
 	if p.Role.Get().CaughtUp {
 		look.InUse = map[string]bool{api.DefaultGroup: len(state.Table().VIPs()) > 0}
 		for _, g := range state.Table().Owned() {

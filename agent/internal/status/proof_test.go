@@ -43,7 +43,7 @@ func TestNoRealServerLeftIsAnOutage(t *testing.T) {
 		node, looked := nodetest.New(func(string, string, []byte) ([]byte, error) { return []byte("{}"), nil }), time.Now()
 		node.Elect("d1", "d1")
 		node.Apply(t, `{services: [{service: "tcp://10.9.0.100:80", vip: `+vip+`, checks: [tcp], destinations: ["10.9.0.21:80"]}]}`)
-		r := New(Config{Node: node, Director: bereft{}, Replica: node.Replica})
+		r := New(Config{Node: node, Director: bereft{}, Replica: node.Replica, Pace: &Pace{}})
 		state, servers := node.Replica.State(), serverWatch{}
 		dead := bereft{}.Sample(state, false).Effective
 		if since := servers.look(state.Table(), dead, looked); !since.IsZero() {
