@@ -99,8 +99,8 @@ func (t *trial) judge(h *eligibility, faults []fault.Fault) (failed *lease.Failu
 		}
 	}
 	// A program may yet crash early again, but while it runs, a returning peer must leave the VIPs here.
-	runs := func(f fault.Fault) bool { return f.OwnerOnly && !present[keyOf(f)] }
-	if h.active && !slices.ContainsFunc(t.failed, func(f fault.Fault) bool { return !runs(f) }) {
+	threatens := func(f fault.Fault) bool { return !f.OwnerOnly || present[keyOf(f)] }
+	if h.active && !slices.ContainsFunc(t.failed, threatens) {
 		return nil, fresh
 	}
 	recent := h.now.Before(t.until)
