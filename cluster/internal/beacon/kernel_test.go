@@ -166,6 +166,8 @@ func TestKernelForgedAndRepeatedBeacons(t *testing.T) {
 	b.await(fmt.Sprint(true), func() string { return fmt.Sprint(b.b.heard[len(b.b.heard)-1].Number > last) })
 	b.b.Drain(b.now)
 	b.now, last = b.now+time.Minute, b.a.number
+	// The port's reader may get a datagram first, and gives it the time of the last Drain.
+	b.b.Drain(b.now)
 	for _, kind := range []uint8{byPort, byLink, byGateway} {
 		inject(newCodec("lb", keys(2)), "a", last+1, kind)
 		inject(newCodec("lb", nil), "a", last+1, kind)
