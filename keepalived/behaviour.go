@@ -42,10 +42,7 @@ func (c *converter) noteHosts(at line, nodes int) {
 	if r.source == "" && len(r.peers) > 1 && len(c.ids) < 2 {
 		c.notes.add(Todo, at, "", "the import takes every address in unicast_peer for another host. If one belongs to this host, the cluster would wait for a director that does not exist: add unicast_src_ip with that address, and import again")
 	}
-	if voters := min(nodes, maxVoters); nodes > 2 && len(r.instances) > 0 {
-		c.notes.add(Differs, at, "", "keepalived serves as long as one host runs. Here nobody serves without a majority, which is %d of %d voting nodes, even if the others were shut down cleanly. When the majority is lost or returns, any director may serve for a moment, so the hooks standby and fault must undo active. If the last host must serve alone, use only two, with pair: true. After a lasting loss, ipvs-ha recover lets one go on; see \"A lost majority\" in docs/troubleshooting.md", voters/2+1, voters)
+	if nodes > 2 && len(r.instances) > 0 { // all nodes of cluster.expect vote
+		c.notes.add(Differs, at, "", "keepalived serves as long as one host runs. Here nobody serves without a majority, which is %d of %d voting nodes, even if the others were shut down cleanly. When the majority is lost or returns, any director may serve for a moment, so the hooks standby and fault must undo active. If the last host must serve alone, use only two, with pair: true. After a lasting loss, ipvs-ha recover lets one go on; see \"A lost majority\" in docs/troubleshooting.md", nodes/2+1, nodes)
 	}
 }
-
-// maxVoters is the number of nodes that vote in a large cluster.
-const maxVoters = 5

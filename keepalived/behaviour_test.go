@@ -48,7 +48,7 @@ func TestNotesAboutHosts(t *testing.T) {
 		{"unicast_peer {;10.9.0.1;10.9.0.2;}", "2 of 3", true},
 		{source + "unicast_peer {;10.9.0.1;10.9.0.2;}", "", false},
 		{source + "unicast_peer {;10.9.0.2;10.9.0.3;10.9.0.4;}", "3 of 4", false},
-		{source + "unicast_peer {;10.9.0.2;10.9.0.3;10.9.0.4;10.9.0.5;10.9.0.6;}", "3 of 5", false},
+		{source + "unicast_peer {;10.9.0.2;10.9.0.3;10.9.0.4;10.9.0.5;10.9.0.6;}", "4 of 6", false},
 	} {
 		im := convert(t, vrrp("A", 100, strings.ReplaceAll(c.lines, ";", "\n")), nil)
 		if noted(im, keepalived.Differs, "majority, which is "+c.majority) != (c.majority != "") || noted(im, keepalived.Todo, "add unicast_src_ip") != c.doubt {
