@@ -71,6 +71,7 @@ func TestNotesAboutWhatScriptsDo(t *testing.T) {
 		{"pidof haproxy", `notify_stop "systemctl stop haproxy"`, "", follow, ""},
 		{"systemctl is-active a1.service", `notify_backup "systemctl stop b1.service"`, "", follow, ""},
 		{"pidof haproxy", "notify FILE", "# systemctl stop haproxy\nkillall -0 haproxy; pkill -HUP haproxy", follow, keepalived.Differs},
+		{"/etc/keepalived/check.sh", "notify FILE", "systemctl start nginx || systemctl stop keepalived", follow, keepalived.Differs},
 		{"pidof haproxy", "notify_master FILE.missing", "", follow, keepalived.Differs},
 		{"true", `notify_master "hcloud floating-ip assign 1 2"`, "", attach, keepalived.Todo},
 		{"true", `notify_master "/bin/sh FILE"`, "aws ec2 associate-address", attach, keepalived.Todo},

@@ -59,7 +59,8 @@ func (c *converter) noteEffects(s *statement, args []string) {
 func (c *converter) stoppedAndTracked(text string) string {
 	for _, found := range stopping.FindAllStringSubmatch(text, -1) {
 		names := wordsOf(cmp.Or(found[1], found[2]))
-		at := slices.IndexFunc(names, func(name string) bool { return c.trackedWords[name] })
+		// Most checks mention keepalived, because they lie in its directory.
+		at := slices.IndexFunc(names, func(name string) bool { return c.trackedWords[name] && name != "keepalived" })
 		if at >= 0 {
 			return names[at]
 		}
