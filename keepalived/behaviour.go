@@ -12,7 +12,7 @@ import (
 func (c *converter) weighTracked() {
 	r := &c.router
 	listened := len(c.hooks.roles)+len(c.hooks.fifos) > 0
-	hasWeights := map[string]bool{}
+	hasWeights, watched := map[string]bool{}, r.watched()
 	for _, use := range r.tracked {
 		hasWeights[use.by.group] = hasWeights[use.by.group] || use.weighted
 	}
@@ -24,7 +24,7 @@ func (c *converter) weighTracked() {
 		if use.weighted && failsBack {
 			c.notes.add(Differs, use.at, "", "there is no failback to a director on which a tracked check fails, even if it fails on the owner too. To allow it, %s", makeOptional)
 		}
-		if use.weighted || use.linkOf != nil {
+		if use.weighted || use.linkOf != nil || watched(use) {
 			continue
 		}
 		c.notes.add(Differs, use.at, "", "if a tracked check fails on all directors, one of them still has the VIPs and runs no fault hook, while keepalived gives them up. Where only a host that passes may have them, as with the writer of a database, add primary: true to the entry in track; its failure then runs standby, not fault")

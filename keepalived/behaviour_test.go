@@ -90,3 +90,13 @@ func TestNotesAboutWhatScriptsDo(t *testing.T) {
 		}
 	}
 }
+
+// A VIP's interface that is down ranks below any tracked check, and runs the hook fault.
+func TestTheInterfaceOfAVIPIsNoOrdinaryCheck(t *testing.T) {
+	for name, want := range map[string]bool{"eth0": false, "eth1": true} {
+		im := convert(t, vrrp("A", 100, "track_interface {\n"+name+"\neth2 weight -10\n}"), nil)
+		if noted(im, keepalived.Differs, "count the same") != want || noted(im, keepalived.Differs, "primary: true") != want {
+			t.Errorf("%s:\n%s", name, render(t, im))
+		}
+	}
+}

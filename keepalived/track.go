@@ -155,7 +155,7 @@ func trackEntry(keys string, invert bool, more ...string) string {
 func (t *tracking) ownInterfaces() {
 	for _, i := range t.router.instances {
 		if len(i.All("virtual_ipaddress")) > 0 || t.router.apart {
-			t.router.tracked = append(t.router.tracked, trackUse{entry: trackEntry("interface: "+yamlText(i.interfaceName), false), by: i.unit, linkOf: i})
+			t.router.tracked = append(t.router.tracked, trackUse{entry: linkEntry(i.interfaceName), by: i.unit, linkOf: i})
 		}
 	}
 }

@@ -20,15 +20,22 @@ type trackUse struct {
 	weighted bool
 }
 
-// dropWatched removes the interfaces of instances that the agent watches by itself, because their group has a VIP there.
-func (r *router) dropWatched() {
-	watched := map[[2]string]bool{{"", r.main}: true}
+func linkEntry(name string) string { return trackEntry("interface: "+yamlText(name), false) }
+
+// watched returns a test for the interfaces that the agent watches by itself, because their group has a VIP there.
+func (r *router) watched() func(trackUse) bool {
+	links := map[[2]string]bool{{"", linkEntry(r.main)}: true}
 	for _, v := range r.vips {
-		watched[[2]string{v.unit.group, v.interfaceName}] = true
+		links[[2]string{v.unit.group, linkEntry(v.interfaceName)}] = true
 	}
+	return func(use trackUse) bool { return links[[2]string{use.by.group, use.entry}] }
+}
+
+// dropWatched removes the interfaces of instances that need no entry.
+func (r *router) dropWatched() {
+	watched := r.watched()
 	r.tracked = slices.DeleteFunc(r.tracked, func(use trackUse) bool {
-		i := use.linkOf
-		return i != nil && (watched[[2]string{i.unit.group, i.interfaceName}] || i.Has("dont_track_primary"))
+		return use.linkOf != nil && (watched(use) || use.linkOf.Has("dont_track_primary"))
 	})
 }
 
