@@ -3,6 +3,7 @@ package keepalived_test
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -97,6 +98,25 @@ func TestTheInterfaceOfAVIPIsNoOrdinaryCheck(t *testing.T) {
 		im := convert(t, vrrp("A", 100, "track_interface {\n"+name+"\neth2 weight -10\n}"), nil)
 		if noted(im, keepalived.Differs, "count the same") != want || noted(im, keepalived.Differs, "primary: true") != want {
 			t.Errorf("%s:\n%s", name, render(t, im))
+		}
+	}
+}
+
+func TestNotesClaimOnlyWhatHolds(t *testing.T) {
+	const (
+		script = "vrrp_script s {;script /bin/check;user nagios;};"
+		file   = "track_file f {;file /run/f;};"
+	)
+	for _, c := range []struct{ object, lines, untrue string }{
+		{script, "track_script {;s;}", "ends with the check or the checker"}, // with root's rights, a daemon outlasts both
+		{"", "notify /bin/up", "so is what it leaves in the background"},
+		{script, "track_script {;s;}", "the rights that they had"},
+		{file, "track_file {;f;}", "remove fault_hook"},
+		{file, "track_file {;f;}", "weight of 1 outweighs"}, // the number in the file multiplies it
+	} {
+		im := convert(t, strings.ReplaceAll(c.object+vrrp("A", 100, c.lines), ";", "\n"), nil)
+		if slices.ContainsFunc(keepalived.Kinds(), func(kind keepalived.Kind) bool { return noted(im, kind, c.untrue) }) {
+			t.Errorf("%+v:\n%s", c, render(t, im))
 		}
 	}
 }

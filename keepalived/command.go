@@ -81,7 +81,7 @@ func (c *converter) noteHidden(at line, keyword, text string) {
 
 // noteChecker notes what the commands in the agent's configuration need.
 func (c *converter) noteChecker(at line) {
-	c.notes.add(Todo, at, "", "the configuration of each director has commands, which ipvs-ha-checker runs: enable that service. Commands run without privileges, cannot write files, and see no processes of other users. To give them the rights that they had under keepalived, run ipvs-ha checker privileges root; see \"Privileged commands\" in docs/reference/hooks.md")
+	c.notes.add(Todo, at, "", "the configuration of each director has commands, which ipvs-ha-checker runs: enable that service. Commands run without privileges, cannot write files, and see no processes of other users. If they need root's rights, run ipvs-ha checker privileges root; see \"Privileged commands\" in docs/reference/hooks.md")
 }
 
 // stopsKeepalived reports whether a command stops keepalived, which gives up the VIP.

@@ -160,7 +160,7 @@ func (c *converter) hookCommand(s *statement, args []string) string {
 	c.noteChecker(s.Line)
 	c.noteCommand(s.Line, s.Keyword(), args)
 	if !strings.HasSuffix(s.Keyword(), "fifo_script") {
-		c.notes.add(Differs, s.Line, "notify", "keepalived starts its scripts without waiting for any. Here they run one after another, and a state that has ended before its turn is skipped. At a start, BACKUP may come before FAULT. Each script must therefore cope with any state before its own. A script is killed after 30 s (hooks.timeout), and so is what it leaves in the background; see docs/reference/hooks.md")
+		c.notes.add(Differs, s.Line, "notify", "keepalived starts its scripts without waiting for any. Here they run one after another, and a state that has ended before its turn is skipped. At a start, BACKUP may come before FAULT. Each script must therefore cope with any state before its own. A script is killed after 30 s (hooks.timeout), and jobs that it starts with & end with it; see docs/reference/hooks.md")
 	}
 	return command
 }

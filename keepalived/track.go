@@ -231,7 +231,7 @@ func (t *tracking) noteWeight(name string, w weight, i *instance) {
 	if i != nil && !i.master && i.Has("nopreempt") {
 		t.notes.add(Differs, w.at, "weight", "with nopreempt, a weight of %d for %s takes the VIPs from no running host. Here they move to a director on which fewer tracked checks fail; if they should stay, delete the entry from track", w.value, name)
 	}
-	t.notes.add(Differs, w.at, "weight", "in keepalived, %s moves the VIPs only if its weight of %d outweighs the difference of the priorities. Here all tracked checks weigh the same, and the VIPs move to a director on which fewer fail; if this one should move nothing, delete the entry from track", name, w.value)
+	t.notes.add(Differs, w.at, "weight", "in keepalived, %s, with its weight of %d, moves the VIPs only if its effect outweighs the difference of the priorities. Here all tracked checks weigh the same, and the VIPs move to a director on which fewer fail; if this one should move nothing, delete the entry from track", name, w.value)
 }
 
 // noteUnused notes the definitions that nothing tracks. Health checks may use files.

@@ -140,7 +140,7 @@ func (t *tracking) file(s *statement) *trackable {
 			return trackEntry(keys+", min: 0, max: 0", w.reverse)
 		}
 		if w.onlyRanks() {
-			t.notes.add(Differs, w.at, s.Keyword(), "keepalived goes to FAULT if the number in %s lowers the priority by %d or more. If you use that and notify_fault, remove fault_hook: false from the entry in track", file, maxWeight)
+			t.notes.add(Differs, w.at, s.Keyword(), "keepalived goes to FAULT if the number in %s lowers the priority by %d or more. If you use that and notify_fault, the entry in track must not have fault_hook: false", file, maxWeight)
 		}
 		factor := w.value
 		if w.reverse {

@@ -92,7 +92,7 @@ func (t *tracking) noteScript(at line, args []string, user *statement) {
 	} else {
 		t.notes.add(Todo, at, "script", "if the script stops keepalived to give up the VIP, let it exit with status 1 instead")
 	}
-	t.notes.add(Todo, at, "script", "if the script starts a program that has died, let it use systemctl start, because a program that it starts directly ends with the check or the checker")
+	t.notes.add(Todo, at, "script", "if the script starts a program that has died, let it use systemctl start, because the program's unit does not know a copy that the script starts directly. Both need ipvs-ha checker privileges root")
 	if user == nil && t.scriptUser != nil {
 		user, t.scriptUser.Done = t.scriptUser, true
 	}
