@@ -255,6 +255,9 @@ func (o *drawnOracle) realign() {
 		if o.groups {
 			command += " --group " + strings.ToLower(u.instances[0].name)
 		}
+		for _, each := range o.agents.hosts { // or rest would take earlier scripts for those of the transfer
+			each.write("/run/said", "")
+		}
 		o.agents.await("transfer", func() error { _, err := h.try(command); return err })
 		o.last = o.rest(time.Second)
 	}
@@ -277,7 +280,7 @@ func (o *drawnOracle) rest(quiet time.Duration) (views [][2]unitView) {
 		if now := fmt.Sprint(views); err != nil || now != former {
 			former, since = now, time.Now()
 		}
-		return unless(time.Since(since) >= quiet, "%v\nkeepalived and ipvs-ha: %v", err, views)
+		return unless(err == nil && time.Since(since) >= quiet, "%v\nkeepalived and ipvs-ha: %v", err, views)
 	})
 	return views
 }
@@ -345,6 +348,9 @@ func (o *drawnOracle) view(side, n int, u drawnUnit, rests func(drawnUnit, int) 
 	for i, h := range s.hosts {
 		state, said := o.state(u, i, v.owner), u.said(h)
 		v.states, v.scripts = append(v.states, state), append(v.scripts, said)
+		if s == o.agents { // their scripts run in turn, so those of an earlier visit to the state are not the last
+			said = said[max(0, len(said)-u.scriptsFor(state)):]
+		}
 		changed := o.last == nil || o.last[n][side].states[i] != state
 		if changed && len(tellingOf(state, said)) < u.scriptsFor(state) {
 			err = errors.Join(err, fmt.Errorf("%s on %s has not run the scripts for %s, but %q", s.program, h.name, state, said))
