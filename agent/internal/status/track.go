@@ -101,7 +101,8 @@ func trackFaults(n api.NodeStatus, nodes []api.NodeStatus) []api.Fault {
 
 func countLike(list []api.Tracked, like api.Tracked) (count int) {
 	for _, t := range list {
-		if t.Kind == like.Kind && t.Primary == like.Primary && t.Optional == like.Optional && (t.Groups == like.Groups || t.Groups.IsZero()) {
+		sameKeys := t.Primary == like.Primary && t.Optional == like.Optional && (t.OwnerOnly || !like.OwnerOnly)
+		if t.Kind == like.Kind && sameKeys && (t.Groups == like.Groups || t.Groups.IsZero()) {
 			count++
 		}
 	}
