@@ -25,10 +25,11 @@ func (t *Tracker) SetOwned(groups map[string]Start) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	before := t.owned
-	if maps.Equal(before, groups) {
+	t.owned = groups // also without such objects: a reload may try one
+	watches := slices.ContainsFunc(slices.Concat(t.entries, t.trial), func(e *entry) bool { return e.OwnerOnly })
+	if !watches || maps.Equal(before, groups) {
 		return
 	}
-	t.owned = groups
 	for i, e := range t.entries {
 		if !e.OwnerOnly {
 			continue

@@ -53,3 +53,14 @@ func TestOwnerOnly(t *testing.T) {
 		expect("a standby", "")
 	})
 }
+
+func TestOwnershipWakesNobodyWithoutOwnerOnly(t *testing.T) {
+	tracker := New(Config{Objects: []Object{{File: "/run/up"}}})
+	changed := tracker.Changed()
+	tracker.SetOwned(map[string]Start{"default": {}})
+	select {
+	case <-changed:
+		t.Error("the readers are woken")
+	default:
+	}
+}
