@@ -57,6 +57,7 @@ type Checker struct {
 
 	commands  map[string][]string
 	limited   bool
+	detach    time.Duration // see process.wait
 	log       *slog.Logger
 	running   chan struct{} // one element for each command
 	reporting chan struct{} // one element while a command for a server or a service runs
@@ -70,8 +71,12 @@ type Checker struct {
 // NewChecker returns a Checker for commands by name. Each command consists of an absolute path and
 // arguments.
 func NewChecker(commands map[string][]string, log *slog.Logger) *Checker {
+	detach := pipeDelay
+	if limited() {
+		detach = 0
+	}
 	return &Checker{
-		commands: commands, log: log, limited: limited(),
+		commands: commands, log: log, limited: limited(), detach: detach,
 		running: make(chan struct{}, MaxRunning), attaching: make(chan struct{}, MaxAttaching),
 		reporting: make(chan struct{}, 1), reading: make(chan struct{}, maxReading),
 	}
@@ -169,17 +174,14 @@ func (c *Checker) serve(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, strings.ReplaceAll(err.Error(), command[0], withheld.Program(command[0])), http.StatusInternalServerError)
 		return
 	}
-	if !c.limited {
-		p.detach = pipeDelay
-	}
 	if q.Progress {
 		p.output.grown = func(text string) {
 			_ = json.NewEncoder(w).Encode(outcome{Running: true, Output: text}.without(withheld.Parameters(command)))
 			_ = http.NewResponseController(w).Flush()
 		}
 	}
-	_ = http.NewResponseController(w).Flush()                // the command has started
-	end := p.wait(ctx).without(withheld.Parameters(command)) // the client does not know those of checks.commands
+	_ = http.NewResponseController(w).Flush()                          // the command has started
+	end := p.wait(ctx, c.detach).without(withheld.Parameters(command)) // the client does not know those of checks.commands
 	if ctx.Err() == nil {
 		_ = json.NewEncoder(w).Encode(end) // fails when the client has gone
 	}

@@ -251,7 +251,7 @@ func TestEnvironment(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := p.wait(t.Context())
+	got := p.wait(t.Context(), 0)
 	if want := "PATH=" + searchPath + "\nIPVS_HA_ADDRESS=10.9.0.21\nIPVS_HA_PORT=80\nIPVS_HA_STATE=active\n"; got != (outcome{Output: want}) {
 		t.Errorf("got %+v, want %q", got, want)
 	}
@@ -280,7 +280,7 @@ func TestOutputHasALimit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := p.wait(t.Context()); got.Status != 0 || len(got.Output) != maxOutput {
+	if got := p.wait(t.Context(), 0); got.Status != 0 || len(got.Output) != maxOutput {
 		t.Errorf("status %d, %d bytes; want 0 and %d", got.Status, len(got.Output), maxOutput)
 	}
 }

@@ -28,8 +28,6 @@ type process struct {
 	cmd    *exec.Cmd
 	pipe   *os.File
 	output output
-	// detach is the time that a daemon has to leave the process group after the command has exited.
-	detach time.Duration
 }
 
 // start starts a program, whose path is the first argument, in a process group of its own. The caller
@@ -72,16 +70,17 @@ func execute(args, env []string) (*process, error) {
 }
 
 // wait returns when the program has exited or ctx is done. In both cases, it kills the process group.
-func (p *process) wait(ctx context.Context) outcome {
+// detach is the time that a daemon has to leave that group after the program has exited.
+func (p *process) wait(ctx context.Context, detach time.Duration) outcome {
 	defer p.pipe.Close()
 	ctx, ended := context.WithCancel(ctx)
 	var reading, killing sync.WaitGroup
 	reading.Go(func() { _, _ = io.Copy(&p.output, p.pipe) })
 	killing.Go(func() { <-ctx.Done(); p.kill() })
 	p.awaitEnd()
-	if p.detach > 0 {
+	if detach > 0 {
 		_ = p.cmd.Wait() // any process that is left in the group now keeps its id from being reused
-		for end := time.Now().Add(p.detach); time.Now().Before(end) && syscall.Kill(-p.cmd.Process.Pid, 0) == nil; {
+		for end := time.Now().Add(detach); time.Now().Before(end) && syscall.Kill(-p.cmd.Process.Pid, 0) == nil; {
 			time.Sleep(time.Millisecond)
 		}
 	}

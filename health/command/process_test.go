@@ -20,7 +20,7 @@ func TestScriptWithoutInterpreterLine(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := p.wait(t.Context()); got != (outcome{Status: 3, Output: "a b\n"}) {
+	if got := p.wait(t.Context(), 0); got != (outcome{Status: 3, Output: "a b\n"}) {
 		t.Errorf("%+v", got)
 	}
 	if _, err := run("\x7fELF\x00\x00"); !errors.Is(err, syscall.ENOEXEC) {

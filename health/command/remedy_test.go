@@ -1,13 +1,18 @@
 package command
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 )
 
@@ -72,14 +77,19 @@ func TestOlderAgentGetsOneOutcome(t *testing.T) {
 }
 
 func TestDaemonDetachesAfterItsScriptHasEnded(t *testing.T) {
+	const script = `(sleep 0.3; : >"$0"; exec setsid true) >/dev/null 2>&1 &`
+	c, _ := newClient(t, func(c *Checker) { c.detach = time.Minute })
 	mark := t.TempDir() + "/mark"
-	p, err := start([]string{"/bin/sh", "-c", `(sleep 0.3; : >"$0"; exec setsid true) >/dev/null 2>&1 &`, mark}, request{}.environment())
-	if err != nil {
-		t.Fatal(err)
+	if err := c.Tell(t.Context(), "sh", []string{script, mark}, nil); err != nil || os.Remove(mark) != nil {
+		t.Errorf("the script's child got no time: %v", err)
 	}
-	p.detach = time.Minute
-	end := p.wait(t.Context())
-	if _, err := os.Stat(mark); err != nil {
-		t.Errorf("the script's child got no time: %+v", end)
+
+	body, _ := json.Marshal(Will{Names: []string{"sh"}, Args: []string{script, mark}, Timeout: time.Minute})
+	killed := io.MultiReader(bytes.NewReader(body), iotest.ErrReader(io.ErrUnexpectedEOF))
+	checker := NewChecker(map[string][]string{"sh": {"/bin/sh", "-c"}}, slog.New(slog.DiscardHandler))
+	checker.detach = time.Minute
+	checker.keepWill(t.Context(), httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/will", killed))
+	if os.Remove(mark) != nil {
+		t.Error("the child of a will got no time")
 	}
 }

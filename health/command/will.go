@@ -68,7 +68,7 @@ func (c *Checker) keepWill(running context.Context, w http.ResponseWriter, r *ht
 		}
 		ctx, cancel := context.WithTimeout(running, min(will.Timeout, maxTime))
 		p, err := start(slices.Concat(command, will.Args), q.environment())
-		worked := err == nil && p.wait(ctx).failure(maxHookQuote) == nil
+		worked := err == nil && p.wait(ctx, c.detach).failure(maxHookQuote) == nil
 		cancel()
 		c.log.Warn("ran a hook because the agent was killed", "program", withheld.Program(command[0]), "succeeded", worked)
 	}
