@@ -215,6 +215,7 @@ func (a *Attacher) execute(ctx context.Context, j job) result {
 		env = append(env, "IPVS_HA_TERM="+strconv.FormatUint(j.term, 10))
 	}
 	status, err := a.checker.Ask(ctx, configs.CommandName(program), env)
+	remedy := command.Remedy(err)
 	switch {
 	case err == nil:
 		return result{job: j, answer: here}
@@ -223,5 +224,5 @@ func (a *Attacher) execute(ctx context.Context, j job) result {
 	case errors.Is(err, context.DeadlineExceeded):
 		err = errors.New(command.WithOutput("the command was killed after "+limit.String(), err))
 	}
-	return result{job: j, problem: fmt.Sprintf("vip.attach.%s: %v", j.verb, err)}
+	return result{job: j, problem: fmt.Sprintf("vip.attach.%s: %v", j.verb, err), remedy: remedy}
 }

@@ -3,7 +3,10 @@ package attach
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"net"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
@@ -16,6 +19,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/health"
+	"github.com/ipvs-ha/ipvs-ha/health/command"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
@@ -131,5 +136,32 @@ func TestOnlyAddressesOfALostNetworkStayAway(t *testing.T) {
 				t.Errorf("%s: taken back on eth0: %t, on eth1: %t", name, eth0, eth1)
 			}
 		})
+	}
+}
+
+func TestFaultsOfALimitedChecker(t *testing.T) {
+	l, err := net.Listen("unix", t.TempDir()+"/s")
+	if err != nil {
+		t.Fatal(err)
+	}
+	checker := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Ipvs-Ha-Limited", "true")
+		fmt.Fprintln(w, `{"status": 1}`) // a failure of run, and an answer of verify
+	})}
+	go func() { _ = checker.Serve(l) }()
+	defer checker.Close()
+	a, w := &Attacher{cfg: settings(), checker: command.NewClient(l.Addr().String(), health.ErrNoResult)}, newWorld(t, vip1)
+	w.own(true)
+	for w.hangs = true; w.rules.byVIP[vip1] == nil || !w.rules.byVIP[vip1].gaveUp; w.running = nil {
+		w.pass(tick)
+		for _, j := range w.running {
+			w.rules.finish(w.now, a.execute(t.Context(), j))
+		}
+	}
+	w.want(fault.Attaching, fault.AttachFailed)
+	for _, f := range w.rules.faults(w.now) {
+		if !strings.Contains(f.Remedy, "ipvs-ha checker privileges root") {
+			t.Errorf("%s: remedy %q", f.Code, f.Remedy)
+		}
 	}
 }

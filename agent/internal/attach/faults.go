@@ -22,7 +22,7 @@ func (r *rules) faults(now time.Time) (list []fault.Fault) {
 		if i := slices.IndexFunc(list, func(f fault.Fault) bool { return f.Code == code && r.byVIP[f.Address].slot == a.slot }); i >= 0 {
 			list[i].More++
 		} else {
-			list = append(list, fault.Fault{Code: code, Subject: fault.Subject{Address: a.vip}, Object: "vip " + a.vip.String(), Message: message(), Since: since})
+			list = append(list, fault.Fault{Code: code, Subject: fault.Subject{Address: a.vip}, Object: "vip " + a.vip.String(), Message: message(), Remedy: a.remedyFor(code), Since: since})
 		}
 	}
 	for _, a := range r.list {
@@ -55,6 +55,14 @@ func (r *rules) faults(now time.Time) (list []fault.Fault) {
 		}
 	}
 	return list
+}
+
+// remedyFor returns "" if the remedy of the code says all.
+func (a *address) remedyFor(code fault.Code) string {
+	if a.remedy == "" {
+		return ""
+	}
+	return code.Rule().Remedy + "; " + a.remedy
 }
 
 // obstacle says why a is not attached yet.

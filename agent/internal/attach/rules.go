@@ -59,6 +59,7 @@ type result struct {
 	job
 	answer  answer // of verify
 	problem string // why run has failed, or the answer is unknown
+	remedy  string // for problem; empty: none is known
 }
 
 // A claim is a VIP of the table.
@@ -86,6 +87,7 @@ type address struct {
 	unknowns  int       // in a row
 	unknownAt time.Time // the first of them
 	problem   string    // of the last verify
+	remedy    string    // for the last run, or a later problem of verify
 
 	attempt
 	failedAt time.Time // when this director last gave up on it; zero: it has not, or is eligible again
@@ -272,6 +274,7 @@ func (r *rules) finish(now time.Time, res result) {
 	}
 	a := r.byVIP[res.vip]
 	a.job = 0
+	a.remedy = a.remedyAfter(res)
 	if res.verb == run {
 		a.ran(now, res.problem)
 		return
@@ -295,6 +298,13 @@ func (r *rules) finish(now time.Time, res result) {
 	default:
 		a.retry(now)
 	}
+}
+
+func (a *address) remedyAfter(res result) string {
+	if res.verb == verify && res.problem == "" { // the reason why run has failed remains
+		return a.remedy
+	}
+	return res.remedy
 }
 
 // ran takes the end of run. Even after a failure the address may be here.
