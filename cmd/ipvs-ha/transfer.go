@@ -67,6 +67,9 @@ func transfer(ctx context.Context, cmd *cobra.Command, client *api.Client, group
 			break
 		}
 	}
+	if former != nil && former.VIPsWait {
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning: the VIPs still wait for another program. If one director has them all, the group returns there unless you drain it")
+	}
 	began := time.Now()
 	if err := client.TransferGroup(ctx, group, to); err != nil {
 		return err
