@@ -256,6 +256,8 @@ type Tracked struct {
 
 	// OwnerOnly means that it counts only on the owner of its groups. Elsewhere, and while its program starts, it is TrackedIdle.
 	OwnerOnly bool `json:"owner_only,omitempty"`
+	// Remedy is set if a command may be failing for lack of rights.
+	Remedy string `json:"remedy,omitempty"`
 }
 
 // The states of a tracked object.

@@ -1353,6 +1353,7 @@ components:
         owner_only: {type: boolean, description: "The entry counts only on the owner of its groups. Elsewhere, and while its program starts, its state is idle."}
         state: {type: string, description: "passing, failing, idle, or unknown: there is no current result. Missing for older releases."}
         cause: {type: string, description: "Why it does not pass."}
+        remedy: {type: string, description: "Set if a command may be failing for lack of rights."}
         groups: {type: array, items: {type: string}, description: "It counts only for these groups, of which default may be one. Missing if it counts for all."}
     GroupStatus:
       type: object

@@ -20,6 +20,8 @@ type State struct {
 	HeldBack string
 	// Idle means that an object with OwnerOnly neither counts nor passes here. It then has none of the reasons.
 	OwnerOnly, Idle bool
+	// Remedy is set if a command may be Failing for lack of rights.
+	Remedy string
 }
 
 // States returns the state of each object, in the order of the configuration. own is the address of this host.
@@ -28,7 +30,7 @@ func (t *Tracker) States(own netip.Addr) []State {
 	defer t.mu.Unlock()
 	list := make([]State, len(t.entries))
 	for i, e := range t.entries {
-		s := State{Primary: e.Primary, Optional: e.Optional, Groups: e.Groups, Failing: e.cause, Unknown: e.unknown.Message}
+		s := State{Primary: e.Primary, Optional: e.Optional, Groups: e.Groups, Failing: e.cause, Unknown: e.unknown.Message, Remedy: e.last.remedy}
 		s.Kind, s.Name = e.Summary(own)
 		if s.Failing == "" {
 			s.HeldBack = e.failing.Message

@@ -61,6 +61,9 @@ func falseFirst(a, b bool) int { return strings.Compare(yesNo(a), yesNo(b)) }
 type trackedObject struct {
 	name  string
 	nodes map[string][]string
+
+	// remedies has one element for each node. It is empty where the check has passed, or a fault gives the remedy.
+	remedies []string
 }
 
 // The states of a primary's check and of an optional one where they fail, which is no fault.
@@ -79,10 +82,11 @@ func trackedObjects(nodes []api.NodeStatus) (list []trackedObject) {
 			if !t.Groups.IsZero() {
 				name += " (" + api.GroupsText(t.Groups.List()) + ")"
 			}
+			remedy := ""
 			if t.Primary && state == api.TrackedFailing {
-				state = onReplica
+				state, remedy = onReplica, t.Remedy
 			} else if t.Optional && state == api.TrackedFailing {
-				state = unmet
+				state, remedy = unmet, t.Remedy
 			} else if state == api.TrackedIdle {
 				state = notNeeded
 			} else if !slices.Contains(trackedStates, state) { // another release
@@ -90,8 +94,9 @@ func trackedObjects(nodes []api.NodeStatus) (list []trackedObject) {
 			}
 			i := slices.IndexFunc(list, func(o trackedObject) bool { return o.name == name })
 			if i < 0 {
-				i, list = len(list), append(list, trackedObject{name, map[string][]string{}})
+				i, list = len(list), append(list, trackedObject{name: name, nodes: map[string][]string{}})
 			}
+			list[i].remedies = append(list[i].remedies, remedy)
 			if !slices.Contains(list[i].nodes[state], n.Name) { // two entries may differ only in their arguments
 				list[i].nodes[state] = append(list[i].nodes[state], n.Name)
 			}
@@ -126,6 +131,11 @@ func printTracked(out io.Writer, nodes []api.NodeStatus, wide bool) error {
 				o.name, state = "", ""
 			}
 		}
+	}
+	// A replica never passes, and is right. So the advice needs the word of all directors.
+	silent := slices.ContainsFunc(nodes, func(n api.NodeStatus) bool { return n.Role == api.RoleDirector && n.State == api.StateUnreachable })
+	if i := slices.IndexFunc(list, func(o trackedObject) bool { return !slices.Contains(o.remedies, "") }); i >= 0 && !silent {
+		fmt.Fprintf(w, "%s passes nowhere; %s\n", list[i].name, list[i].remedies[0])
 	}
 	return w.Flush()
 }

@@ -116,7 +116,7 @@ func (d *Director) tracked() []api.Tracked {
 		} else if s.Unknown != "" {
 			t.State, t.Cause = api.TrackedUnknown, s.Unknown
 		} else if s.Failing != "" {
-			t.State, t.Cause = api.TrackedFailing, s.Failing
+			t.State, t.Cause, t.Remedy = api.TrackedFailing, s.Failing, s.Remedy
 		} else if s.Optional && s.HeldBack != "" { // no fault explains its rank
 			t.State, t.Cause = api.TrackedFailing, s.HeldBack
 		}
