@@ -58,9 +58,11 @@ func (r *roleRunner) held(ctx context.Context, c call, due bool) <-chan struct{}
 func (h host) awaitOthers(ctx context.Context, group string, rise api.Event) {
 	var all sync.WaitGroup
 	defer all.Wait()
-	for _, m := range peers.Directors(h.others.node.State()) {
-		// A director that has just started may not know who served before it.
-		recent := m.Reachable || time.Since(m.AbsentSince) < h.cfg.Hooks.WaitForStandby
+	state := h.others.node.State()
+	for _, m := range peers.Directors(state) {
+		// A director that has just started may not know who served before it. A peer lends its vote only after its standby.
+		lent := state.Pair.ChangesAlone && m.ID == state.Pair.Peer
+		recent := m.Reachable || !lent && time.Since(m.AbsentSince) < h.cfg.Hooks.WaitForStandby
 		suspect := m.Name == rise.Former || rise.Former == "" && recent
 		if m.Local || !m.Reachable && !suspect {
 			continue
@@ -81,7 +83,8 @@ func (o *others) await(ctx context.Context, m cluster.Member, group string, rise
 	}
 	// One question without an answer proves nothing, because this process may have stalled.
 	for heard, unanswered := time.Now(), 0; unanswered < 2 || time.Since(heard) < patience; {
-		asking, cancel := context.WithTimeout(ctx, max(patience-time.Since(heard), askPause))
+		deadline := time.Now().Add(max(patience-time.Since(heard), askPause))
+		asking, cancel := context.WithDeadline(ctx, deadline)
 		undone, err := peers.Call[bool](asking, o.node, m.ID, peers.Undone, group)
 		cancel()
 		_, left := o.left.Load(m.ID)
@@ -91,6 +94,8 @@ func (o *others) await(ctx context.Context, m cluster.Member, group string, rise
 		// The host of a killed agent refuses, while its checker runs the command. An older release cannot tell.
 		if unanswered++; err == nil || errors.Is(err, syscall.ECONNREFUSED) || peers.IsUnknown(err) {
 			suspect, patience, heard, unanswered = true, busyFor, time.Now(), 0
+		} else if stalled := time.Since(deadline) > askPause; stalled { // the silence may be this process's own
+			heard, unanswered = time.Now(), 0
 		}
 		if ctx.Err() != nil || time.Since(heard) < patience && !notify.Sleep(ctx, askPause) {
 			return

@@ -33,10 +33,12 @@ func (c *commands) Deposit(ctx context.Context, _ command.Will) {
 type fakeNode struct {
 	peers.Node
 	answer func(ctx context.Context, id string) (bool, error)
+	lent   bool // d2 has stopped, and lent its vote
 }
 
 func (n *fakeNode) State() cluster.State {
-	return cluster.State{Active: "1", Members: []cluster.Member{{ID: "1", Name: "d1", Local: true}, {ID: "2", Name: "d2", Reachable: true}}}
+	d2 := cluster.Member{ID: "2", Name: "d2", Reachable: !n.lent, AbsentSince: time.Now()}
+	return cluster.State{Active: "1", Members: []cluster.Member{{ID: "1", Name: "d1", Local: true}, d2}, Pair: cluster.PairState{Peer: "2", ChangesAlone: n.lent}}
 }
 
 func (n *fakeNode) Call(ctx context.Context, id, _ string, _ []byte) ([]byte, error) {
@@ -51,6 +53,8 @@ func TestActiveWaitsForStandby(t *testing.T) {
 	for name, c := range map[string]struct {
 		former        string
 		planned, left bool
+		lent          bool
+		stalls        int // of this process, one during each of the first questions
 		err           error
 		ends, want    time.Duration
 	}{
@@ -60,6 +64,8 @@ func TestActiveWaitsForStandby(t *testing.T) {
 		"a killed agent that restarts":    {former: "d2", err: syscall.ECONNREFUSED, ends: 5 * s, want: 5 * s},
 		"an agent that has said goodbye":  {former: "d2", err: syscall.ECONNREFUSED, left: true, ends: time.Hour},
 		"a killed agent of unknown role":  {err: syscall.ECONNREFUSED, ends: 5 * s, want: 5 * s},
+		"a restart beside a stopped peer": {err: syscall.ECONNREFUSED, lent: true, ends: time.Hour},
+		"a new owner that stalls":         {former: "d2", err: syscall.ECONNREFUSED, stalls: 2, ends: 5 * s, want: 5 * s},
 		"a stopped bystander":             {former: "d3", err: syscall.ECONNREFUSED, ends: time.Hour},
 		"a lost host":                     {former: "d2", err: silent, ends: time.Hour, want: lostAfter + askPause},
 		"a host lost after its handover":  {former: "d2", planned: true, err: silent, ends: time.Hour, want: busyFor + askPause},
@@ -68,8 +74,12 @@ func TestActiveWaitsForStandby(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			h, began := newHookHost(t, t.TempDir()), time.Now()
-			h.cfg.Hooks.WaitForStandby = 10 * s
+			h.cfg.Hooks.WaitForStandby, h.node.lent = 10*s, c.lent
 			h.node.answer = func(ctx context.Context, _ string) (bool, error) {
+				if c.stalls--; c.stalls >= 0 {
+					time.Sleep(2 * lostAfter)
+					return false, ctx.Err()
+				}
 				if time.Since(began) >= c.ends {
 					return true, nil
 				} else if c.err == silent {
