@@ -68,7 +68,7 @@ var (
 	sizeOfWeight     = knownDifference{"the size of a weight", `outweighs.* delete the entry`}
 	weightPreempts   = knownDifference{"a weight moves in spite of nopreempt", `with nopreempt.* delete the entry`}
 	noFailback       = knownDifference{"no failback", `move back.* failback`}
-	failbackBarred   = knownDifference{"no failback while a check fails", `no failback.* check fails.* optional: true`}
+	failbackBarred   = knownDifference{"no failback while a check fails", `no failback.* check fails.* ipvs-ha transfer`}
 	movesTogether    = knownDifference{"instances move together", `move together.* docs/groups.md`}
 	fixedPriority    = knownDifference{"the priority in the arguments", `last argument.* ipvs-ha status`}
 	backupAtStart    = knownDifference{"BACKUP before FAULT at a start", `BACKUP may come before FAULT.* any state`}

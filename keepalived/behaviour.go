@@ -22,19 +22,17 @@ func (c *converter) weighTracked() {
 			r.tracked[n].entry = withKey(use.entry, "fault_hook: false")
 		}
 		if use.weighted && failsBack {
-			c.notes.add(Differs, use.at, "", "there is no failback to a director on which a tracked check fails, even if it fails on the owner too. To allow it, %s", makeOptional)
+			c.notes.add(Differs, use.at, "", "there is no failback to a director on which a tracked check fails, even if it fails on the owner too; ipvs-ha transfer then moves the VIPs")
 		}
 		if use.weighted || use.linkOf != nil || watched(use) {
 			continue
 		}
 		c.notes.add(Differs, use.at, "", "if a tracked check fails on all directors, one of them still has the VIPs and runs no fault hook, while keepalived gives them up. Where only a host that passes may have them, as with the writer of a database, add primary: true to the entry in track; its failure then runs standby, not fault")
 		if hasWeights[use.by.group] {
-			c.notes.add(Differs, use.at, "", "in keepalived, a failed check without a weight is worse than any with one. Here they count the same, so a director that fails this one may keep the VIPs. To prevent that, %s", makeOptional)
+			c.notes.add(Differs, use.at, "", "in keepalived, a failed check without a weight is worse than any with one. Here they count the same, so a director that fails this one may keep the VIPs. To prevent that, add optional: true to the entries in track that had a weight; status --check then ignores their failures")
 		}
 	}
 }
-
-const makeOptional = "add optional: true to the entries in track that had a weight; status --check then ignores their failures"
 
 // noteHosts notes what follows from the number of nodes.
 func (c *converter) noteHosts(at line, nodes int) {

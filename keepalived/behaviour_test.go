@@ -111,6 +111,7 @@ func TestNotesClaimOnlyWhatHolds(t *testing.T) {
 		{script, "track_script {;s;}", "ends with the check or the checker"}, // with root's rights, a daemon outlasts both
 		{"", "notify /bin/up", "so is what it leaves in the background"},
 		{script, "track_script {;s;}", "the rights that they had"},
+		{script, "preempt;track_script {;s weight -10;}", "optional: true"}, // it allows no failback either
 		{file, "track_file {;f;}", "remove fault_hook"},
 		{file, "track_file {;f;}", "weight of 1 outweighs"}, // the number in the file multiplies it
 	} {
