@@ -152,6 +152,7 @@ func (s *site) restore(file []byte) {
 
 // filter does what the follow loop does, and describes the result.
 func (s *site) filter() string {
+	defer synctest.Wait() // each call causes a round, which would race with the test's next step
 	state := s.Replica.State()
 	p := s.gate.Filter(ingress.NewLayer2(configs.VIP{Interface: "eth0"}, nil, nil, nil).Place(state.Table(), nil), state)
 	var parts []string

@@ -105,7 +105,7 @@ func TestOnlyTheWaitingGroupMoves(t *testing.T) {
 		r.Owns = r.Owns.With(web, true)
 		s.role.Set(r)
 		s.role.SetLease(web, boottime.Now()+time.Hour)
-		s.after(0, waits)
+		s.filter() // one round
 		s.moved()
 		s.after(lastPause, waits)
 		s.moved("web to d2")
