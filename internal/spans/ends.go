@@ -151,7 +151,8 @@ func (h history) unrecorded(node string, list intervals) intervals {
 	}
 	for i, run := range runs {
 		// A host that replaces another of the same name cannot say what that one has done last.
-		if i > 0 && run.Heard.IsZero() && !run.inferred {
+		// A run that comes from events has its end from the next start, so an upgrade leaves no such doubt.
+		if replaces := i > 0 && run.Heard.IsZero() && !run.inferred && !runs[i-1].inferred; replaces {
 			known = run.Start
 		}
 		list, known = list.without(known, run.End), run.End

@@ -16,6 +16,10 @@ func TestEventsOfOlderReleases(t *testing.T) {
 		{ID: "1", Kind: Run, Node: "d2", Start: second(15), End: second(100), Event: 4},
 		{ID: "2", Kind: Serving, Node: "d2", Group: "a", Start: second(22), End: second(100), Other: "d1", Heard: second(18)},
 	}
+	upgraded := []Span{
+		{ID: "1", Kind: Run, Node: "d1", Start: second(40), End: second(100), Event: 5},
+		{ID: "2", Kind: Serving, Node: "d1", Group: "a", Start: second(42), End: second(100)},
+	}
 	for name, c := range map[string]struct {
 		events string // second, node, kind, since, former
 		spans  []Span
@@ -33,6 +37,7 @@ func TestEventsOfOlderReleases(t *testing.T) {
 		"a removed owner":                           {"10 d1 withdrawn, 90 d1 serving 0 d3", nil, "d1 5-10, unknown 10-90, d1 90"},
 		"a clock step after the upgrade":            {"18 d1 withdrawn, 35 d1 started", []Span{{ID: "1", Kind: Run, Node: "d1", Start: second(40), End: second(100), Event: 5}}, "d1 10-23, nobody 23"},
 		"events that have been dropped since":       {"10 d1 withdrawn, 90 d1 serving", []Span{{ID: "1", Kind: Run, Node: "d2", Start: second(95), End: second(100), Event: 1}}, "d1 5-10, unknown 10-90, d1 90"},
+		"the restart of an upgrade":                 {"18 d1 withdrawn, 40 d1 started 19", upgraded, "d1 5-18, nobody 18-42, d1 42"},
 		"an upgraded successor":                     {"15 d2 started, 20 d2 serving 18 d1, 40 d1 started 10", recorded, "d1 5-18, nobody 18-22, d2 22"},
 	} {
 		r := Record{Now: second(100), Members: []Member{{Name: "d1"}, {Name: "d2"}}, Groups: []string{"a"}, Spans: c.spans}
