@@ -44,7 +44,7 @@ func outagesOf(record spans.Record) Outages {
 	for _, o := range spans.Outages(periods) {
 		all.Outages = append(all.Outages, RecordedOutage{
 			State: string(o.State), Start: o.Start, End: o.End, LengthMS: max(cmp.Or(o.End, record.Now).Sub(o.Start).Milliseconds(), 0),
-			Estimate: o.Estimate, AtLeast: o.AtLeast, Groups: o.Groups, Causes: orEmpty(o.Causes), EndedBy: cmp.Or(o.Next, &spans.Span{}).Node,
+			Estimate: o.Estimate, AtLeast: o.AtLeast, Groups: o.Groups, Causes: orEmpty(o.Causes), EndedBy: o.EndedBy(),
 		})
 	}
 	return all

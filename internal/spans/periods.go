@@ -46,6 +46,9 @@ type Period struct {
 	Next         *Span
 }
 
+// EndedBy returns the node that has served after a gap, or "".
+func (p Period) EndedBy() string { return cmp.Or(p.Next, &Span{}).Node }
+
 // Periods returns who served each group when, and the gaps in between, sorted by their start.
 func Periods(r Record) (list []Period) {
 	h := historyOf(r)
@@ -122,7 +125,7 @@ type Outage struct {
 }
 
 // Outages returns those of the sorted periods in which clients got nothing, or may have got nothing. Groups that have
-// failed together for the same causes share one entry, which has the earliest start and the latest end.
+// failed together for the same causes, and have the same next owner, share one entry with the earliest start and the latest end.
 func Outages(periods []Period) (list []Outage) {
 	recent := 0
 	for _, p := range periods {
@@ -134,7 +137,8 @@ func Outages(periods []Period) (list []Outage) {
 		}
 		i := slices.IndexFunc(list[recent:], func(o Outage) bool {
 			together := cmp.Or(o.End, forever).Sub(cmp.Or(p.End, forever)).Abs() <= sameOutage
-			return together && o.State == p.State && slices.Equal(o.Causes, p.Causes) && !slices.Contains(o.Groups, p.Group)
+			alike := o.State == p.State && slices.Equal(o.Causes, p.Causes) && o.EndedBy() == p.EndedBy()
+			return together && alike && !slices.Contains(o.Groups, p.Group)
 		})
 		if i < 0 {
 			list = append(list, Outage{p, []string{p.Group}})

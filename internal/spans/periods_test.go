@@ -70,13 +70,15 @@ func TestEventsOfOlderReleases(t *testing.T) {
 
 func TestGroupsShareAnOutage(t *testing.T) {
 	gap := func(group string, from, to int64, cause string) Period {
-		return Period{State: Nobody, Group: group, Start: second(from), End: second(to), Causes: []string{cause}}
+		return Period{State: Nobody, Group: group, Start: second(from), End: second(to), Causes: []string{cause}, Next: &Span{Node: "d2"}}
 	}
+	elsewhere := gap("f", 1, 5, "x")
+	elsewhere.Next = &Span{Node: "d3"}
 	var got []string
-	for _, o := range Outages([]Period{gap("b", 1, 5, "x"), gap("c", 1, 5, "y"), gap("d", 1, 9, "x"), gap("a", 2, 6, "x"), gap("e", 4, 6, "x")}) {
+	for _, o := range Outages([]Period{gap("b", 1, 5, "x"), gap("c", 1, 5, "y"), gap("d", 1, 9, "x"), elsewhere, gap("a", 2, 6, "x"), gap("e", 4, 6, "x")}) {
 		got = append(got, fmt.Sprint(o.Groups, o.End.Sub(o.Start)))
 	}
-	if got, want := strings.Join(got, ", "), "[a b] 5s, [c] 4s, [d] 8s, [e] 2s"; got != want {
+	if got, want := strings.Join(got, ", "), "[a b] 5s, [c] 4s, [d] 8s, [f] 4s, [e] 2s"; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
 }
