@@ -56,7 +56,7 @@ the agent restarts, and misses no events. With -o json it prints one event per l
 				return usagef("-o yaml: with --follow, the format must be table, wide or json")
 			}
 			if follow {
-				return o.followEvents(cmd, query, f.format)
+				return o.followEvents(cmd, query, f.format, from.Location())
 			}
 			get := func(client *api.Client, ctx context.Context) (api.Events, error) {
 				events, err := client.Events(ctx, query)

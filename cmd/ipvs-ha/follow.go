@@ -17,8 +17,8 @@ import (
 var reconnectPause = time.Second
 
 // followEvents prints the events that query selects, and new ones until the command is interrupted or
-// --timeout expires.
-func (o *options) followEvents(cmd *cobra.Command, query api.EventQuery, format string) error {
+// --timeout expires. The table has its times in zone.
+func (o *options) followEvents(cmd *cobra.Command, query api.EventQuery, format string, zone *time.Location) error {
 	client, ctx, cancel, err := o.client(cmd)
 	if err != nil {
 		return err
@@ -36,7 +36,7 @@ func (o *options) followEvents(cmd *cobra.Command, query api.EventQuery, format 
 			}
 			return err
 		}
-		_, err := fmt.Fprintf(out, "%s  %s  %s  %s\n", e.Time.Format(eventTime), e.Node, e.Kind, source.EscapeLines(eventCause(e, format == "wide")))
+		_, err := fmt.Fprintf(out, "%s  %s  %s  %s\n", e.Time.In(zone).Format(eventTime), e.Node, e.Kind, source.EscapeLines(eventCause(e, format == "wide")))
 		return err
 	}
 	for failed := false; ; {

@@ -97,5 +97,10 @@ func TestFollowMissesNoEvent(t *testing.T) {
 		t.Errorf("since d1-4: %q", lines.Text())
 	}
 	stop()
+	lines, stop = background(t, "events", "-f", "--since", "1970-01-01 01:00 +01:00", "--api", "unix://"+path)
+	if !lines.Scan() || !strings.HasPrefix(lines.Text(), "1970-01-01T01:00:02.000+01:00 ") {
+		t.Errorf("in another zone: %q", lines.Text())
+	}
+	stop()
 	end()
 }
