@@ -27,6 +27,9 @@ type Request struct {
 	Edition int    `json:"edition,omitempty"`
 	// News asks it to fetch the sender's spans first. Only one who asks can tell the age of an answer, and so convert its times.
 	News bool `json:"news,omitempty"`
+
+	// horizon is that of the last Answer.
+	horizon time.Time
 }
 
 // An Answer has times by the clock that showed Now.
@@ -129,14 +132,17 @@ func (k *Keeper) fetch(ctx context.Context, m cluster.Member, news bool) error {
 		case err != nil:
 			return err
 		}
-		list, next = append(list, a.Spans...), Request{Run: a.Run, Edition: a.Edition}
+		list, next = append(list, a.Spans...), Request{Run: a.Run, Edition: a.Edition, horizon: a.Horizon}
 		if a.More {
 			continue
 		}
 		k.store.edit(func(b *book) {
 			c := b.conversion(m.ID, a, asked, a.Run != last.Run)
 			b.merge(list, c)
-			b.forget(c.of(a.Horizon))
+			// A horizon is converted only once, because a wrong clock after a boot would move it over the whole record.
+			if !a.Horizon.Equal(last.horizon) {
+				b.forget(c.of(a.Horizon))
+			}
 		})
 		k.next.Store(m.ID, next)
 		return k.Collector.Copy(ctx, m, a.Event)

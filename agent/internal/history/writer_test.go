@@ -80,6 +80,24 @@ func TestFullRecordOpensNoGap(t *testing.T) {
 	})
 }
 
+func TestWrongClockAtBootErasesNoFullRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 0, 0)
+		d1, d2 := w.hosts[0], w.hosts[1]
+		d1.keeper.store.edit(func(b *book) { b.forget(b.present.Add(-time.Minute)) })
+		for _, step := range []func(){d1.powerOff, func() { d1.skew = 24 * time.Hour; d1.start() }, func() { d1.skew = 0 }} {
+			w.run(20 * time.Second)
+			step()
+		}
+		w.run(20 * time.Second)
+		for _, h := range []*host{d1, d2} {
+			if got := h.timeline(); !strings.HasPrefix(got, "d1 0.75, nobody 39.75 ") || !strings.HasSuffix(got, ", d2 40.5") {
+				t.Errorf("on %s: %s", h.name, got)
+			}
+		}
+	})
+}
+
 func TestRecordOutlivesItsAgent(t *testing.T) {
 	dir, h := t.TempDir(), &host{world: &world{}}
 	open := func() *Keeper {
