@@ -39,7 +39,7 @@ type copied struct {
 // OpenCopies reads the copies from dir, and returns the File that keeps them there. It must be called before c is used.
 func (c *Collector) OpenCopies(dir string) *File {
 	path := filepath.Join(dir, copiesFile)
-	list, _ := ReadFile(path, maxCopiesFile, isEvent, c.events.log)
+	list, _, _ := ReadFile(path, maxCopiesFile, isEvent, c.events.log)
 	c.copies.add(list, c.events.log)
 	return NewFile(path, &c.copies, c.events.log)
 }

@@ -59,9 +59,9 @@ func NewFile(path string, source Source, log *slog.Logger) *File {
 }
 
 // ReadFile returns the valid objects in the last limit bytes of a File, and its time of modification. It logs what it
-// cannot read.
-func ReadFile[T any](path string, limit int64, valid func(T) bool, log *slog.Logger) (list []T, touched time.Time) {
-	list, damaged, err := readLines(path, limit, valid)
+// cannot read. holed means that a damaged line precedes a valid one, which no interrupted write explains.
+func ReadFile[T any](path string, limit int64, valid func(T) bool, log *slog.Logger) (list []T, touched time.Time, holed bool) {
+	list, damaged, holed, err := readLines(path, limit, valid)
 	switch {
 	case err != nil:
 		log.Warn("cannot read the events from previous runs", "file", path, "error", err)
@@ -71,33 +71,33 @@ func ReadFile[T any](path string, limit int64, valid func(T) bool, log *slog.Log
 	if info, err := os.Stat(path); err == nil {
 		touched = info.ModTime()
 	}
-	return list, touched
+	return list, touched, holed
 }
 
 func isEvent(e api.Event) bool { return e.ID != "" && e.Kind != "" && !e.Time.IsZero() }
 
 // readLines returns the objects in the file at path, oldest first, and the number of damaged lines. It
 // reads only the end of a file that is too large. A missing file has no objects.
-func readLines[T any](path string, limit int64, valid func(T) bool) (list []T, damaged int, err error) {
+func readLines[T any](path string, limit int64, valid func(T) bool) (list []T, damaged int, holed bool, err error) {
 	file, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, 0, nil
+		return nil, 0, false, nil
 	}
 	if err != nil {
-		return nil, 0, err
+		return nil, 0, false, err
 	}
 	defer file.Close()
 	info, err := file.Stat()
 	if err != nil {
-		return nil, 0, err
+		return nil, 0, false, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, 0, fmt.Errorf("%s is not a regular file", path)
+		return nil, 0, false, fmt.Errorf("%s is not a regular file", path)
 	}
 	start := max(0, info.Size()-limit)
 	data, err := io.ReadAll(io.NewSectionReader(file, start, limit))
 	if err != nil {
-		return nil, 0, err
+		return nil, 0, false, err
 	}
 	if start > 0 {
 		_, data, _ = bytes.Cut(data, []byte("\n"))
@@ -108,16 +108,16 @@ func readLines[T any](path string, limit int64, valid func(T) bool) (list []T, d
 			damaged++
 			continue
 		}
-		list = append(list, e)
+		list, holed = append(list, e), damaged > 0
 	}
-	return list, damaged, nil
+	return list, damaged, holed, nil
 }
 
 // OpenFile reads the events from previous runs from dir into e, and returns the File that keeps the events of
 // e there. It must be called before e is used.
 func (e *Log) OpenFile(dir string) *File {
 	path := filepath.Join(dir, fileName)
-	list, alive := ReadFile(path, 2*maxEventBytes, isEvent, e.log)
+	list, alive, _ := ReadFile(path, 2*maxEventBytes, isEvent, e.log)
 	e.restore(list)
 	e.alive = alive
 	f := NewFile(path, e, e.log)

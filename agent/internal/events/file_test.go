@@ -115,7 +115,7 @@ func TestDamagedHistory(t *testing.T) {
 				t.Errorf("%s, want %s", got, c.want)
 			}
 			end()
-			list, damaged, err := readLines(filepath.Join(dir, fileName), 2*maxEventBytes, isEvent)
+			list, damaged, _, err := readLines(filepath.Join(dir, fileName), 2*maxEventBytes, isEvent)
 			if kindsOf(list) != c.want || damaged > 0 || err != nil {
 				t.Errorf("on disk: %s, %d damaged, %v", kindsOf(list), damaged, err)
 			}
@@ -191,7 +191,7 @@ func TestHistoryIsBounded(t *testing.T) {
 	if err != nil || info.Size() > 2*maxEventBytes || e.size > maxEventBytes {
 		t.Errorf("%d bytes on disk, %d in memory, %v", info.Size(), e.size, err)
 	}
-	list, damaged, err := readLines(h.path, 2*maxEventBytes, isEvent)
+	list, damaged, _, err := readLines(h.path, 2*maxEventBytes, isEvent)
 	if err != nil || damaged > 0 || len(list) < len(e.list) || list[len(list)-1].Kind != "last" {
 		t.Errorf("%d events on disk, %d damaged, %v; %d in memory", len(list), damaged, err, len(e.list))
 	}

@@ -34,7 +34,11 @@ type footer struct {
 }
 
 func openStore(path, node string, clock Clock, log *slog.Logger) *store {
-	lines, touched := events.ReadFile(path, maxFile, func(l line) bool { return l.Footer != nil || l.Span != nil && valid(*l.Span) }, log)
+	lines, touched, holed := events.ReadFile(path, maxFile, func(l line) bool { return l.Footer != nil || l.Span != nil && valid(*l.Span) }, log)
+	if holed {
+		// A missing span would pass for an outage. As after a deletion, the members' copies and the events stand in.
+		lines = nil
+	}
 	s := newStore(node, clock)
 	s.restore(lines, stamp(touched))
 	return s

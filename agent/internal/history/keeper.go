@@ -60,7 +60,7 @@ type Keeper struct {
 	records peers.Shared[spans.Record]
 }
 
-// Open reads the record from the data directory. A damaged file costs only the spans that no member has a copy of.
+// Open reads the record from the data directory. A damaged file costs the spans that no member has a copy of.
 func Open(c Config) *Keeper {
 	never := func() <-chan struct{} { return nil }
 	if c.Hooks == nil {

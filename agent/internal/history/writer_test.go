@@ -98,6 +98,32 @@ func TestWrongClockAtBootErasesNoFullRecord(t *testing.T) {
 	})
 }
 
+func TestDamagedRecordInventsNoOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 0, 0)
+		for _, h := range w.hosts {
+			h.handOver()
+			w.run(20 * time.Second)
+		}
+		h, path := w.hosts[0], filepath.Join(t.TempDir(), fileName)
+		h.shutDown()
+		w.run(20 * time.Second)
+		damaged := strings.ReplaceAll(string(h.disk), `"kind":"serving","node":"d2"`, "\x00\x00")
+		if err := os.WriteFile(path, []byte(damaged), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		h.start()
+		h.keeper.store = openStore(path, h.name, h.keeper.store.Clock, silently)
+		// As in a real start, the first exchange reaches nobody.
+		h.observe(false)
+		h.keeper.tell(h.keeper.record(h.keeper.exchange(t.Context(), false)))
+		w.run(20 * time.Second)
+		if got, want := h.timeline(), "d1 0.75, d2 20, d1 40, d2 60"; got != want || w.told() != "" {
+			t.Errorf("%s, want %s; events %q", got, want, w.told())
+		}
+	})
+}
+
 func TestRecordOutlivesItsAgent(t *testing.T) {
 	dir, h := t.TempDir(), &host{world: &world{}}
 	open := func() *Keeper {
