@@ -80,11 +80,24 @@ func (b *book) conversion(id string, a Answer, asked time.Time, first bool) conv
 	// The member has read its clock between the question and the answer. Clocks that agree thus keep an offset of 0.
 	c := conversion{offset: min(max(before, b.at(asked).Sub(a.Now)-time.Millisecond), b.present.Sub(a.Now)+time.Millisecond)}
 	if first && known {
+		if b.remembers(a.Run) {
+			a.Seam, a.Moved = time.Time{}, 0
+		}
 		c.earlier, c.ownSeam = before-a.Moved, shifted(b.seam(), -c.offset)
 		c.seam = spans.Later(a.Seam, c.ownSeam)
 	}
 	b.offsets[id], b.news = c.offset, b.news || (c.offset-before).Abs() > askTimeout
 	return c
+}
+
+// remembers reports whether an earlier run of this node has met that run, so that the offset includes its reboot.
+func (b *book) remembers(run string) bool {
+	for id, e := range b.entries {
+		if e.oldStart && strings.HasPrefix(id, run) {
+			return true
+		}
+	}
+	return false
 }
 
 func stamp(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond) }

@@ -73,6 +73,10 @@ func TestStories(t *testing.T) {
 			[]func(){on(&d2, (*host).kill), on(&d2, setBack), on(&d2, start), on(&d1, (*host).handOver)},
 			"d1 0.75, d2 50", "",
 		},
+		"a reboot beside a clock that stays behind": {
+			[]func(){on(&d2, shutDown), on(&d2, setBack), on(&d2, start), on(&d1, shutDown), on(&d1, start), on(&d2, shutDown)},
+			"d1 0.75, d2 50, d1 70", "",
+		},
 		"a boot with a wrong clock": {
 			[]func(){on(&d1, shutDown), on(&d1, setBack), on(&d1, start), func() { d1.skew = 0 }, on(&d2, (*host).handOver)},
 			"d1 0.75, d2 20, d1 60", "",
