@@ -150,5 +150,6 @@ func (b *book) shift(earlier, own time.Duration) {
 	for id := range b.offsets {
 		b.offsets[id] += earlier
 	}
-	b.alive, b.horizon, b.news = shifted(b.alive, earlier), shifted(b.horizon, earlier), true
+	oldHorizon := b.horizon.Before(b.alive)
+	b.alive, b.horizon, b.news = shifted(b.alive, earlier), shifted(b.horizon, by[oldHorizon]), true
 }

@@ -141,7 +141,7 @@ func (k *Keeper) fetch(ctx context.Context, m cluster.Member, news bool) error {
 			b.merge(list, c)
 			// A horizon is converted only once, because a wrong clock after a boot would move it over the whole record.
 			if !a.Horizon.Equal(last.horizon) {
-				b.forget(c.of(a.Horizon))
+				b.forget(c.of(a.Horizon), list)
 			}
 		})
 		k.next.Store(m.ID, next)

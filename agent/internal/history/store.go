@@ -189,7 +189,13 @@ func (b *book) trim() {
 }
 
 // forget drops the spans that end before a member's horizon. A node that was away may lack what has followed them.
-func (b *book) forget(horizon time.Time) {
+// A horizon beyond a span that the member still has comes from a wrong clock.
+func (b *book) forget(horizon time.Time, kept []spans.Span) {
+	for _, s := range kept {
+		if e := b.entries[s.ID]; e != nil && horizon.Sub(e.End) > askTimeout {
+			return
+		}
+	}
 	if horizon.Sub(b.horizon) > askTimeout {
 		maps.DeleteFunc(b.entries, func(_ string, e *entry) bool { return !e.End.After(horizon) })
 		b.horizon, b.news = horizon, true

@@ -84,16 +84,31 @@ func TestWrongClockAtBootErasesNoFullRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 0, 0)
 		d1, d2 := w.hosts[0], w.hosts[1]
-		d1.keeper.store.edit(func(b *book) { b.forget(b.present.Add(-time.Minute)) })
-		for _, step := range []func(){d1.powerOff, func() { d1.skew = 24 * time.Hour; d1.start() }, func() { d1.skew = 0 }} {
+		d1.keeper.store.edit(func(b *book) { b.horizon = b.present.Add(-time.Minute) })
+		setBy := func(skew time.Duration) func() { return func() { d1.skew = skew } }
+		for _, step := range []func(){d1.powerOff, setBy(90 * time.Second), d1.start, d1.kill, d1.start, setBy(0)} {
 			w.run(20 * time.Second)
 			step()
 		}
 		w.run(20 * time.Second)
 		for _, h := range []*host{d1, d2} {
-			if got := h.timeline(); !strings.HasPrefix(got, "d1 0.75, nobody 39.75 ") || !strings.HasSuffix(got, ", d2 40.5") {
-				t.Errorf("on %s: %s", h.name, got)
+			if len(spans.Outages(h.periods())) != 1 {
+				t.Errorf("on %s: %s", h.name, h.timeline())
 			}
+		}
+	})
+}
+
+func TestCopiedHorizonFollowsTheClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 0, 0)
+		d1, d2 := w.hosts[0], w.hosts[1]
+		d1.keeper.store.edit(func(b *book) { b.horizon = b.present.Add(-time.Minute) })
+		for _, d2.skew = range []time.Duration{time.Hour, 0} {
+			w.run(20 * time.Second)
+		}
+		if _, horizon := d2.keeper.store.all(); d2.since(horizon) != -40*time.Second {
+			t.Errorf("the horizon is at %v", d2.since(horizon))
 		}
 	})
 }
