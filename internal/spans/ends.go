@@ -22,7 +22,7 @@ const (
 // A history is a Record whose spans have their best known ends. Its lists are sorted by start.
 type history struct {
 	Record
-	// owned is by group, runs by node, and absences has the Silences and Removals of each node.
+	// owned is by group, runs by node, and absences has the spans in which others miss each node.
 	owned, runs, absences map[string][]*Span
 	others                map[Kind][]*Span
 	byGroup               map[string]index
@@ -50,7 +50,7 @@ func historyOf(r Record) history {
 			h.owned[s.Group] = append(h.owned[s.Group], s)
 		case s.Kind == Run:
 			h.runs[s.Node] = append(h.runs[s.Node], s)
-		case s.Kind == Silence, s.Kind == Removal && s.Other != "":
+		case s.Kind == Silence, s.Kind == Unconnected, s.Kind == Removal && s.Other != "":
 			h.absences[s.Other] = append(h.absences[s.Other], s)
 		default:
 			h.others[s.Kind] = append(h.others[s.Kind], s)
@@ -115,6 +115,7 @@ func (h history) testify(next *Span, before []*Span) {
 	estimate := next.Start.Sub(next.Heard) > Accuracy
 	if unended && s.Kind != Unable {
 		s.Doubt = Doubt{}
+		s.Add(Doubt{AtLeast: s.Ending == Open && !next.Handed && h.couldNotTell(s, next)})
 	}
 	switch {
 	case unended && next.Handed:
@@ -136,6 +137,16 @@ func (h history) testify(next *Span, before []*Span) {
 			Ending: lost, EndCause: next.Other + stoppedAnswering, Doubt: Doubt{Estimate: estimate},
 		})
 	}
+}
+
+// couldNotTell reports whether the author of s kept its lease after it had lost its connections to its successor. The
+// news of an earlier end would not have arrived.
+func (h history) couldNotTell(s, next *Span) bool {
+	return slices.ContainsFunc(h.absences[s.Node], func(a *Span) bool {
+		// A Silence begins at the last hello, and so a little before any loss of a host.
+		early := a.Kind == Unconnected && a.Start.Before(next.Heard) || a.Kind == Silence && next.Heard.Sub(a.Start) > Accuracy
+		return early && a.Node == next.Node && a.End.After(s.End)
+	})
 }
 
 // restarted reports whether the author of s has started again by that time.

@@ -29,6 +29,8 @@ const (
 	Run Kind = "run"
 	// Silence means that Node did not hear Other.
 	Silence Kind = "silence"
+	// Unconnected means that Node heard its peer Other only by its beacons, which carry no spans. End is when it noticed.
+	Unconnected Kind = "unconnected"
 	// Removal is the moment at which Node saw Group leave the table, or Other the cluster.
 	Removal Kind = "removal"
 	// ToldStart and ToldEnd mean that Node has recorded that event for an outage of Group in this time.

@@ -20,6 +20,8 @@ type absences struct {
 	heard map[string]time.Time
 	// names has the members of the last look for removals.
 	names []string
+	// unconnected means that the last look has heard the peer only by its beacons.
+	unconnected bool
 }
 
 // write takes an observation, and returns the interval at which it wants the next ones.
@@ -32,6 +34,7 @@ func (a *absences) write(b *book, o observation) time.Duration {
 		a.heard = map[string]time.Time{}
 	}
 	silent, names := map[string]cluster.Member{}, []string{}
+	var unconnected *cluster.Member
 	for _, m := range o.cluster.Members {
 		if m.Waiting != "" {
 			continue
@@ -40,7 +43,7 @@ func (a *absences) write(b *book, o observation) time.Duration {
 		case m.Reachable:
 			a.heard[m.Name] = time.Time{}
 		case m.ID == o.cluster.Pair.Peer && o.cluster.Pair.HearsPeer:
-			a.heard[m.Name], pace = time.Now(), proofInterval
+			a.heard[m.Name], pace, unconnected = time.Now(), proofInterval, &m
 		default:
 			silent[m.Name] = m
 		}
@@ -48,6 +51,11 @@ func (a *absences) write(b *book, o observation) time.Duration {
 	if b.present.Sub(b.running.Start) < listenTime {
 		return proofInterval
 	}
+	if unconnected != nil && !a.unconnected {
+		e := b.add(spans.Span{Kind: spans.Unconnected, Other: unconnected.Name, Start: b.at(unconnected.AbsentSince)})
+		b.end(e, b.present, spans.Closed)
+	}
+	a.unconnected = unconnected != nil
 	if a.silences == nil {
 		a.resume(b)
 	}

@@ -107,3 +107,33 @@ func TestStories(t *testing.T) {
 		})
 	}
 }
+
+// The lease shows that an owner was there, but only a connection brings the news that its program has failed.
+func TestOwnerBehindAFirewall(t *testing.T) {
+	for _, skews := range [][]time.Duration{{0, 0}, {0, 0, 0}} {
+		for _, walled := range []bool{true, false} {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, skews...)
+				d1, d2 := w.hosts[0], w.hosts[1]
+				expect := func(atLeast bool, start float64) {
+					t.Helper()
+					list := spans.Outages(d2.periods())
+					if len(list) != 1 || list[0].AtLeast != atLeast || d2.since(list[0].Start).Seconds() != start {
+						t.Errorf("%d nodes, walled in: %t: want one outage from %v with AtLeast %t: %s\n%+v", len(skews), walled, start, atLeast, d2.timeline(), list)
+					}
+				}
+				if d1.walled = walled; walled {
+					d1.broken = time.Now()
+				}
+				w.run(4 * time.Second)
+				d1.kill()
+				w.run(5 * time.Second)
+				expect(walled, 23.75)
+				d1.walled, d1.broken = false, time.Time{}
+				d1.start()
+				w.run(20 * time.Second)
+				expect(false, map[bool]float64{true: 20, false: 23.75}[walled])
+			})
+		}
+	}
+}

@@ -38,9 +38,10 @@ type host struct {
 	*world
 	name string
 	skew time.Duration
-	// An unplugged host reaches nobody. One that is apart reaches only its clients.
-	unplugged, broken, mended time.Time
-	apart, removed, owner     bool
+	// An unplugged host reaches nobody. One that is apart reaches only its clients. One that is walled in is heard, but
+	// has no connections.
+	unplugged, broken, mended     time.Time
+	apart, walled, removed, owner bool
 
 	keeper          *Keeper // nil: down
 	writer          *writer
@@ -128,7 +129,9 @@ func (h *host) handOver() {
 	}
 }
 
-func (h *host) reaches(o *host) bool {
+func (h *host) reaches(o *host) bool { return h.hears(o) && !h.walled && !o.walled }
+
+func (h *host) hears(o *host) bool {
 	online := func(h *host) bool { return h.keeper != nil && h.unplugged.IsZero() && !h.apart }
 	return h != o && online(h) && online(o)
 }
@@ -139,6 +142,9 @@ func (h *host) State() cluster.State {
 		if !o.removed {
 			reachable := o == h || time.Since(h.heard[o]) < 2*time.Second
 			state.Members = append(state.Members, cluster.Member{ID: o.name, Name: o.name, Local: o == h, Reachable: reachable, AbsentSince: h.heard[o]})
+		}
+		if len(h.hosts) == 2 && o != h {
+			state.Pair = cluster.PairState{Peer: o.name, HearsPeer: h.hears(o)}
 		}
 	}
 	return state
@@ -159,12 +165,12 @@ func (h *host) Call(ctx context.Context, id, method string, body []byte) ([]byte
 
 // elect applies the rules of a pair, or those of a majority.
 func (h *host) elect() {
-	mayServe := len(h.State().Members) < 3 || slices.ContainsFunc(h.hosts, h.reaches)
+	mayServe := len(h.State().Members) < 3 || slices.ContainsFunc(h.hosts, h.hears)
 	for _, o := range h.hosts {
 		if h.reaches(o) && len(h.served)%4 == 0 {
 			h.heard[o] = time.Now()
 		}
-		if h.reaches(o) && o.owner {
+		if h.hears(o) && o.owner {
 			if h.owner {
 				h.resign("", "yielded")
 			}
