@@ -36,7 +36,8 @@ type footer struct {
 func openStore(path, node string, clock Clock, log *slog.Logger) *store {
 	lines, touched, holed := events.ReadFile(path, maxFile, func(l line) bool { return l.Footer != nil || l.Span != nil && valid(*l.Span) }, log)
 	if holed {
-		// A missing span would pass for an outage. As after a deletion, the members' copies and the events stand in.
+		// A missing span would pass for an outage.
+		log.Warn("the record of service is damaged, so the members' copies and the events replace it", "file", path)
 		lines = nil
 	}
 	s := newStore(node, clock)
