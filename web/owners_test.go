@@ -122,6 +122,8 @@ func testGroupStates(t *testing.T, browser *chromium) {
 	c.change(func() { c.status.Judgement = &api.Judgement{State: api.JudgedOK, Service: api.ServiceFull} })
 	c.own("d1", "d2", api.Fault{Code: "vip-ports-closed", Severity: api.Note, Nodes: []string{"d2"}, Address: netip.MustParseAddr("10.9.0.100"), Message: "closed on the standby"})
 	p.await(green, "default,reader,writer")
+	c.own("d1", "d2", api.Fault{Code: "hook-waits", Severity: api.Note, Nodes: []string{"d1"}, Groups: ipvs.GroupNamesOf("default"), Message: "active waits"})
+	p.await(green, "reader,writer")
 	c.own("d1", "d2", api.Fault{Code: "vip-no-listener", Severity: api.Note, Nodes: []string{"d1"}, Address: netip.MustParseAddr("10.9.0.101"), Message: "nothing listens"})
 	p.await(green, "default,writer")
 	p.shows("#serving.weak", "d1 serves")

@@ -39,21 +39,29 @@ const inDoubt = "in doubt"
 // doubts are the faults because of which some clients of a serving director may get nothing.
 var doubts = []fault.Code{fault.VIPNoListener, fault.VIPPortsClosed, fault.VIPContested, fault.VIPWaits, fault.NoHealthyServer}
 
+// starts are the faults of an owner whose program does not answer yet.
+var starts = []fault.Code{fault.HookWaits, fault.Starting}
+
 // groupState says what the clients of a group get, in the page's words.
 func groupState(s api.Status, g api.GroupSummary) string {
 	own := slices.DeleteFunc(slices.Clone(s.Faults), func(f api.Fault) bool { return groupOfFault(s, f) != g.Name })
 	outage := api.Status{Faults: own}.Outage()
+	onOwner := func(f api.Fault) bool {
+		return len(f.Nodes) == 0 || slices.ContainsFunc(f.Nodes, func(n string) bool { return slices.Contains(g.Serving, n) })
+	}
+	starting := func(f api.Fault) bool {
+		return slices.Contains(starts, fault.Code(f.Code)) && onOwner(f) && f.Concerns(g.Name)
+	}
 	doubtful := func(f api.Fault) bool {
-		onOwner := len(f.Nodes) == 0 || slices.ContainsFunc(f.Nodes, func(n string) bool { return slices.Contains(g.Serving, n) })
 		mayConcern := groupOfFault(s, f) == g.Name || f.More > 0 && f.Concerns(g.Name) // it names only its first subject
-		return slices.Contains(doubts, fault.Code(f.Code)) && onOwner && mayConcern
+		return slices.Contains(doubts, fault.Code(f.Code)) && onOwner(f) && mayConcern
 	}
 	switch {
 	case outage != nil && failsEverywhere(s, *outage) != "":
 		return "check fails"
 	case outage != nil, s.Judgement != nil && s.Judgement.Service == api.ServiceNone:
 		return "outage"
-	case len(g.Waiting) > 0, g.Owner != nil && g.Owner.VIPsWait:
+	case len(g.Waiting) > 0, g.Owner != nil && g.Owner.VIPsWait, slices.ContainsFunc(s.Faults, starting):
 		return "waiting"
 	case len(g.Serving) == 0:
 		return "unknown"

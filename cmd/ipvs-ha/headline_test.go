@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 func TestStatusBeginsWithTheAnswer(t *testing.T) {
@@ -15,6 +16,11 @@ func TestStatusBeginsWithTheAnswer(t *testing.T) {
 	note := func(node string) func(*api.Status) {
 		return func(s *api.Status) {
 			s.Faults = []api.Fault{{Code: "vip-ports-closed", Severity: api.Note, Nodes: []string{node}, Address: b.Addr()}}
+		}
+	}
+	starts := func(code string) func(*api.Status) {
+		return func(s *api.Status) {
+			s.Faults = []api.Fault{{Code: code, Severity: api.Note, Nodes: []string{"d2"}, Groups: ipvs.GroupNamesOf("b")}}
 		}
 	}
 	fails := func(kind string, nodes int, peer string) func(*api.Status) {
@@ -33,6 +39,8 @@ func TestStatusBeginsWithTheAnswer(t *testing.T) {
 		{func(*api.Status) {}, "all is well\nd1 serves group default; d2 serves group b\n", "default 10.9.0.100 d1 served"},
 		{note("d1"), "OK apart from 1 note\n", "d1 owner"},
 		{note("d2"), "some clients may get nothing; 1 note\n", "b 10.9.0.101 d2 in doubt"},
+		{starts("hook-waits"), "", "d1 served 0 s - b 10.9.0.101 d2 waiting"},
+		{starts("program-starting"), "", "d1 served 0 s - b 10.9.0.101 d2 waiting"},
 		{func(s *api.Status) { s.Judgement = &api.Judgement{Title: "bad news"} }, "bad news\n", "d2 served"},
 		{fails("exec", 2, api.StateStandby), "a check fails on every director, so clients may get nothing\nx fails; mend it\n", "d1 check fails"},
 		{fails("exec", 1, api.StateUnreachable), "a check fails on every reachable director,", "d1 check fails"},

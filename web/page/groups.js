@@ -84,6 +84,7 @@ export function conditionOf(g, status) {
   const onOwner = (/** @type {Fault} */ f) => f.nodes?.some((n) => g.serving.includes(n));
   const unnamed = faults.filter((f) => ["vip-no-listener", "vip-ports-closed"].includes(f.code) && f.more && onOwner(f)); // it names one VIP of its director
   const doubt = [...own, ...unnamed].find((f) => doubts.has(f.code) && (f.code !== "vip-ports-closed" || onOwner(f)));
+  const starting = faults.find((f) => ["hook-waits", "program-starting"].includes(f.code) && onOwner(f) && (f.groups?.includes(g.name) ?? true));
   const dead = view.worst?.services.filter((s) => s.up === 0 && groupAt(groups, hostOf(s.service)) === g.name) ?? [];
   if (outage && failsEverywhere(status, outage)) return { look: "bad", state: "check fails", why: outage.message };
   if (outage || judgement?.service === "none") return { look: "bad", state: "outage", why: outage?.message };
@@ -91,6 +92,7 @@ export function conditionOf(g, status) {
   if (g.vip_count === 0) return { look: "soft", state: "no VIP" };
   if (g.owner?.vips_wait) return { look: "warn", state: "waiting", why: "another program has the VIPs" };
   if (g.waiting) return { look: "warn", state: "waiting", why: `changing groups: ${some(g.waiting)}` };
+  if (starting) return { look: "warn", state: "waiting", why: starting.message };
   if (onlyReserves(g)) return { look: "warn", state: "only reserves" };
   if (g.serving.length === 0) return g.owner || g.unknown.length > 0 ? { look: "warn", state: "unknown" } : { look: "bad", state: "not served" };
   return doubt ? { look: "warn", state: "in doubt", why: doubt.message } : { look: "good", state: "served" };

@@ -3,7 +3,7 @@
 /**
  * @typedef {{
  *   code: string, severity: string, nodes?: string[], object?: string, message: string, remedy?: string,
- *   address?: string, service?: string, group?: string, more?: number, impact?: string
+ *   address?: string, service?: string, group?: string, groups?: string[], more?: number, impact?: string
  * }} Fault
  * @typedef {{state: string, service: string, working: string, title?: string, cause?: string}} Judgement
  * @typedef {{node: string, seconds: number, cause: string, alone?: boolean, changes?: string, vips_wait?: boolean}} Serving
