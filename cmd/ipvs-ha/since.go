@@ -12,8 +12,8 @@ import (
 const sinceForms = `a time such as 03:00 or "03:00 UTC", an age such as 2h or 7d, a date such as 2026-12-24 or "2026-12-24 03:00", or an event id`
 
 var (
-	// dateForm matches a date with an optional time, whether or not they exist.
-	dateForm = regexp.MustCompile(`^\d{4}-\d\d?-\d\d?([T ]\d\d?:.*)?$`)
+	// dateForm matches a date with an optional time, whether or not they exist. A month or another order is no id either.
+	dateForm = regexp.MustCompile(`^(\d{4}-\d\d?(-\d\d?)?|\d\d?-\d\d?-\d{4})([T ]\d\d?:.*)?$`)
 	ageForm  = regexp.MustCompile(`^(?:(\d{1,4})d)?(\d.*[a-z])?$`)
 )
 

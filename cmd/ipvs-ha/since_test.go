@@ -27,6 +27,8 @@ func TestParseSince(t *testing.T) {
 		"2026-12-1766511353000000":  "2026-12-1766511353000000",
 		"2027-01-01":                "in the future",
 		"2026-02-30":                "want a time",
+		"2026-12":                   "want a time",
+		"24-12-2026":                "want a time",
 		"03:00 PST":                 "want a time",
 		"25:00":                     "want a time",
 		"-2h":                       "want a time",
