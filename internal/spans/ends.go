@@ -115,7 +115,7 @@ func (h history) testify(next *Span, before []*Span) {
 	estimate := next.Start.Sub(next.Heard) > Accuracy
 	if unended && s.Kind != Unable {
 		s.Doubt = Doubt{}
-		s.Add(Doubt{AtLeast: s.Ending == Open && !next.Handed && h.couldNotTell(s, next)})
+		s.Add(Doubt{AtLeast: !next.Handed && h.couldNotTell(s, next)})
 	}
 	switch {
 	case unended && next.Handed:
@@ -132,9 +132,11 @@ func (h history) testify(next *Span, before []*Span) {
 			s.End, s.Estimate = next.Heard, s.Estimate || estimate
 		}
 	case s.End.Before(next.Heard) && len(h.unrecorded(next.Other, intervals{{next.Heard, next.Start}})) > 0:
+		doubt := Doubt{Estimate: estimate}
+		doubt.Add(Doubt{AtLeast: h.couldNotTell(s, next)})
 		h.owned[next.Group] = append(h.owned[next.Group], &Span{
 			Kind: lastHeard, Node: next.Other, Group: next.Group, Start: next.Heard, End: next.Heard,
-			Ending: lost, EndCause: next.Other + stoppedAnswering, Doubt: Doubt{Estimate: estimate},
+			Ending: lost, EndCause: next.Other + stoppedAnswering, Doubt: doubt,
 		})
 	}
 }
@@ -142,9 +144,9 @@ func (h history) testify(next *Span, before []*Span) {
 // couldNotTell reports whether the author of s kept its lease after it had lost its connections to its successor. The
 // news of an earlier end would not have arrived.
 func (h history) couldNotTell(s, next *Span) bool {
-	return slices.ContainsFunc(h.absences[s.Node], func(a *Span) bool {
-		// A Silence begins at the last hello, and so a little before any loss of a host.
-		early := a.Kind == Unconnected && a.Start.Before(next.Heard) || a.Kind == Silence && next.Heard.Sub(a.Start) > Accuracy
+	return s.Ending == Open && slices.ContainsFunc(h.absences[s.Node], func(a *Span) bool {
+		// The last hello comes a little before any loss of a host.
+		early := a.Kind == Unconnected && a.Start.Before(next.Heard) || a.Kind == Silence && next.Heard.Sub(cmp.Or(a.Heard, a.Start)) > Accuracy
 		return early && a.Node == next.Node && a.End.After(s.End)
 	})
 }

@@ -29,7 +29,7 @@ const (
 	Run Kind = "run"
 	// Silence means that Node did not hear Other.
 	Silence Kind = "silence"
-	// Unconnected means that Node heard its peer Other only by its beacons, which carry no spans. End is when it noticed.
+	// Unconnected means that Node heard its peer Other, after its last answer, only by beacons, which carry no spans.
 	Unconnected Kind = "unconnected"
 	// Removal is the moment at which Node saw Group leave the table, or Other the cluster.
 	Removal Kind = "removal"

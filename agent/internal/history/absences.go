@@ -20,8 +20,9 @@ type absences struct {
 	heard map[string]time.Time
 	// names has the members of the last look for removals.
 	names []string
-	// unconnected means that the last look has heard the peer only by its beacons.
-	unconnected bool
+	// unconnected is since when the peer is heard only by its beacons, or zero. noted means that this needs no more span.
+	unconnected time.Time
+	noted       bool
 }
 
 // write takes an observation, and returns the interval at which it wants the next ones.
@@ -51,14 +52,10 @@ func (a *absences) write(b *book, o observation) time.Duration {
 	if b.present.Sub(b.running.Start) < listenTime {
 		return proofInterval
 	}
-	if unconnected != nil && !a.unconnected {
-		e := b.add(spans.Span{Kind: spans.Unconnected, Other: unconnected.Name, Start: b.at(unconnected.AbsentSince)})
-		b.end(e, b.present, spans.Closed)
-	}
-	a.unconnected = unconnected != nil
 	if a.silences == nil {
 		a.resume(b)
 	}
+	a.writeUnconnected(b, unconnected)
 	for name, e := range a.silences {
 		if !slices.Contains(names, name) {
 			b.prove(e, b.present)
@@ -84,6 +81,20 @@ func (a *absences) write(b *book, o observation) time.Duration {
 		a.names = names
 	}
 	return pace
+}
+
+// writeUnconnected records a peer that has lost only its connections; it may be nil. The beacons of a killed agent seem to
+// go on for a moment, and those of one that returns from a silence say nothing about its last tenure.
+func (a *absences) writeUnconnected(b *book, peer *cluster.Member) {
+	switch {
+	case peer == nil:
+		a.unconnected = time.Time{}
+	case a.unconnected.IsZero():
+		a.unconnected, a.noted = time.Now(), a.silences[peer.Name] != nil
+	case !a.noted && time.Since(a.unconnected) >= spans.Accuracy:
+		a.noted = true
+		b.add(spans.Span{Kind: spans.Unconnected, Other: peer.Name, Start: b.at(peer.AbsentSince), End: b.present, Ending: spans.Closed})
+	}
 }
 
 // resume takes up the silences of the previous run, so that a director which stays away is known to be down while the

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -110,30 +111,54 @@ func TestStories(t *testing.T) {
 
 // The lease shows that an owner was there, but only a connection brings the news that its program has failed.
 func TestOwnerBehindAFirewall(t *testing.T) {
-	for _, skews := range [][]time.Duration{{0, 0}, {0, 0, 0}} {
-		for _, walled := range []bool{true, false} {
-			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, skews...)
-				d1, d2 := w.hosts[0], w.hosts[1]
-				expect := func(atLeast bool, start float64) {
-					t.Helper()
-					list := spans.Outages(d2.periods())
-					if len(list) != 1 || list[0].AtLeast != atLeast || d2.since(list[0].Start).Seconds() != start {
-						t.Errorf("%d nodes, walled in: %t: want one outage from %v with AtLeast %t: %s\n%+v", len(skews), walled, start, atLeast, d2.timeline(), list)
-					}
-				}
-				if d1.walled = walled; walled {
-					d1.broken = time.Now()
-				}
-				w.run(4 * time.Second)
-				d1.kill()
-				w.run(5 * time.Second)
-				expect(walled, 23.75)
-				d1.walled, d1.broken = false, time.Time{}
-				d1.start()
-				w.run(20 * time.Second)
-				expect(false, map[bool]float64{true: 20, false: 23.75}[walled])
-			})
+	const s = time.Second
+	breaks := func(walled, broken time.Duration, end func(*host)) func(*host) {
+		return func(h *host) {
+			h.walled = true
+			h.run(walled)
+			h.broken = time.Now()
+			h.run(broken)
+			end(h)
 		}
+	}
+	yields := func(h *host) { h.resign("", "yielded"); h.leased = time.Now().Add(time.Hour) }
+	for name, c := range map[string]struct {
+		nodes   int
+		story   func(*host)
+		atLeast bool
+	}{
+		"it yields before the block is noticed": {2, breaks(0, s/2, yields), true},
+		"it dies when the block is noticed":     {2, breaks(0, 3*s, (*host).kill), true},
+		"it dies later":                         {2, breaks(20*s, 4*s, (*host).kill), true},
+		"one of three dies":                     {3, breaks(0, 4*s, (*host).kill), true},
+		"one of three dies later":               {3, breaks(20*s, 4*s, (*host).kill), true},
+		"no firewall":                           {3, (*host).kill, false},
+		"a restart":                             {2, func(h *host) { h.kill(); h.run(2 * s); h.start() }, false},
+		"a return behind a firewall":            {2, func(h *host) { h.powerOff(); h.run(5 * s); h.walled = true; h.start() }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, make([]time.Duration, c.nodes)...)
+				d1, d2 := w.hosts[0], w.hosts[1]
+				last := func() spans.Outage { list := spans.Outages(d2.periods()); return list[len(list)-1] }
+				w.run(3 * tick)
+				c.story(d1)
+				if w.run(10 * s); last().AtLeast != c.atLeast {
+					t.Errorf("want AtLeast %t: %s", c.atLeast, d2.timeline())
+				}
+				if events, _ := d2.log.Since(0); !c.atLeast && !strings.Contains(events[len(events)-1].Cause, "at most") {
+					t.Errorf("events: %+v", events)
+				}
+				broken := d1.broken
+				d1.walled = false
+				if d1.keeper == nil {
+					d1.start()
+				}
+				w.run(20 * s)
+				if o := last(); o.AtLeast || c.atLeast && d2.since(o.Start) != d2.since(broken) {
+					t.Errorf("the record of d1 has not corrected the outage: %s", d2.timeline())
+				}
+			})
+		})
 	}
 }
