@@ -60,7 +60,7 @@ func (h host) awaitOthers(ctx context.Context, group string, rise api.Event) {
 	defer all.Wait()
 	state := h.others.node.State()
 	for _, m := range peers.Directors(state) {
-		// A director that has just started may not know who served before it. A peer lends its vote only after its standby.
+		// A director that has just started may not know who served before it. A stopping peer waits for its standby before it lends its vote.
 		lent := state.Pair.ChangesAlone && m.ID == state.Pair.Peer
 		recent := m.Reachable || !lent && time.Since(m.AbsentSince) < h.cfg.Hooks.WaitForStandby
 		suspect := m.Name == rise.Former || rise.Former == "" && recent
