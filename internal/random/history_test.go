@@ -117,12 +117,16 @@ func (rec record) explains(s sample, samples []sample) bool {
 	}
 	return len(periods) > 0 && !slices.ContainsFunc(periods, func(p period) bool {
 		longMove := p.State == api.PeriodMoving && cmp.Or(p.End, s.at).Sub(p.Start) > maxExcess
-		return longMove || p.serving() && !unnoticed(p, s, samples)
+		return longMove || p.serving() && !rec.unnoticed(p, s, samples)
 	})
 }
 
 // unnoticed reports whether the owner of p had too little time to notice the fault that it had at s, and did not.
-func unnoticed(p period, s sample, samples []sample) bool {
+func (rec record) unnoticed(p period, s sample, samples []sample) bool {
+	// A member that has lost contact at the end of p cannot know what the owner has noticed since.
+	if !p.End.IsZero() && slices.ContainsFunc(rec.near(p.End, p.End, 0), period.unknown) {
+		samples = between(samples, time.Time{}, p.End)
+	}
 	brief := func(limit time.Duration, faulty func(hostScene) bool) bool {
 		exposed := func(s sample) bool { return s.hosts[p.Node].awake && faulty(s.hosts[p.Node]) }
 		around := between(samples, s.at.Add(-2*limit), s.at.Add(2*limit))

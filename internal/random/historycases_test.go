@@ -33,6 +33,8 @@ func TestHistoryRules(t *testing.T) {
 		{"ssssffffssss", "ssssssssssss", ""},
 		{"sccccccccccs", "ssssssssssss", ""},
 		{"sccccccccccs", "sssssnnnnnns", "too short"},
+		{"sffffffffffs", "ssssuuuuuuuu", ""},
+		{"sffffffffffs", "sssssssssuuu", "too short"},
 	} {
 		var samples []sample
 		for i := range 3 * len(c.client) {
