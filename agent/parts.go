@@ -97,7 +97,7 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 		Logger: opts.Logger.With("part", "events"),
 	}
 	if b := a.balancer; b != nil {
-		prover := &status.Prover{Reporter: a.reporter, Tracker: b.tracker, Role: b.role, Doubts: a.node.Doubts}
+		prover := &status.Prover{Reporter: a.reporter, Tracker: b.tracker, Role: b.role, Doubts: a.node.Doubts, VIPs: b.path.Status}
 		kept.Look, kept.Tracked, kept.VIPs, kept.Hooks = prover.Look, b.tracker.Changed, b.path.Changed, b.hooks.Progressed
 	}
 	a.history = history.Open(kept)

@@ -51,6 +51,8 @@ type guard struct {
 	rebuilt         uint64           // how many times another program removed the fence, or a part of it
 	lapses          uint64           // how many times a permit ended although the lease went on
 	lapse           time.Duration    // how late the last of them was noticed
+	lapseEnd        time.Duration
+	lapsed          slot.Set
 }
 
 // adopt builds a fence before the first Set. It covers the addresses that the previous process left

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 const (
@@ -768,6 +770,8 @@ func TestLapse(t *testing.T) {
 		renew(15)
 		if s := k.Status(); s.FenceLapses != 1 || s.FenceLapse != 830*time.Millisecond || !s.Owner {
 			t.Errorf("after a renewal that took a second: %+v", s)
+		} else if ago := h.now() - s.FenceLapseEnd; s.FenceLapseSlots != slot.Of(slot.Default) || ago != 600*time.Millisecond {
+			t.Errorf("the lapse of %v ended %v ago", s.FenceLapseSlots, ago)
 		}
 	})
 }

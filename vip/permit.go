@@ -162,19 +162,20 @@ func (k *Keeper) renewPermits() {
 	}
 	stored := g.catchUp()
 	newest, now := k.newestRequest(), k.now()
-	lapse := time.Duration(-1)
+	var lapse time.Duration
+	var lapsed slot.Set
 	for id := range k.owned.All() {
 		p, l, until := &g.permits[id], newest.leases[id], r.leases[id].end
 		if ends := before[id].end; ends != 0 && now >= ends && l.since < ends && l.end > before[id].granted {
-			lapse = max(lapse, min(now, l.end)-ends)
+			lapse, lapsed = max(lapse, min(now, l.end)-ends), lapsed|slot.Of(id)
 		}
 		outlasts := !stored.Has(id) && p.granted > until // the kernel has refused to shorten it
 		if now >= min(p.end, l.end) || outlasts {
 			k.released[id], lost = until, lost|slot.Of(id)
 		}
 	}
-	if lapse >= 0 {
-		g.lapses, g.lapse = g.lapses+1, lapse
+	if lapsed != 0 {
+		g.lapses, g.lapse, g.lapsed, g.lapseEnd = g.lapses+1, lapse, lapsed, now
 		k.log.Warn("the fence shut during a valid lease, because its renewal came too late", "late", lapse)
 	}
 	k.demote(lost)

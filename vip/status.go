@@ -54,11 +54,13 @@ type Status struct {
 	FenceReason          string        // why that kind
 	FenceLapses          uint64        // how many times the fence shut during a valid lease
 	FenceLapse           time.Duration // for how long, the last time; at least
-	FenceRebuilt         uint64        // how many times another program removed the fence, or a part of it
-	AddressesRepaired    uint64        // how many times another program removed a VIP from the owner
-	Repaired             netip.Addr    // the last VIP that was removed and restored
-	ForeignAnnouncements uint64        // ARP and neighbour advertisements by other hosts for VIPs of this owner
-	Foreign              Foreign       // one of the latest foreign announcements
+	FenceLapseEnd        time.Duration // since boot
+	FenceLapseSlots      slot.Set
+	FenceRebuilt         uint64     // how many times another program removed the fence, or a part of it
+	AddressesRepaired    uint64     // how many times another program removed a VIP from the owner
+	Repaired             netip.Addr // the last VIP that was removed and restored
+	ForeignAnnouncements uint64     // ARP and neighbour advertisements by other hosts for VIPs of this owner
+	Foreign              Foreign    // one of the latest foreign announcements
 	// Errors lists at most MaxListed faults. A director with the code VIP or VIPWithoutLink
 	// for an address cannot own the address, either now or after a failover.
 	Errors     []fault.Fault
@@ -225,6 +227,7 @@ func (k *Keeper) publish() {
 		Held: held[:min(len(held), MaxListed)], HeldCount: len(held), Down: k.plan.down, Missing: k.plan.missing, Served: k.guard.admitted.VIPs, Addresses: k.plan.own, MACs: k.plan.macs,
 		FenceRebuilt: k.guard.rebuilt, AddressesRepaired: k.repaired, Repaired: k.lastRepaired,
 		ForeignAnnouncements: k.foreignCount, Foreign: k.lastForeign, FenceLapses: k.guard.lapses, FenceLapse: k.guard.lapse,
+		FenceLapseEnd: k.guard.lapseEnd, FenceLapseSlots: k.guard.lapsed,
 		Errors: listed, ErrorCount: len(errs), Warnings: k.warnings, Mark: k.newestMark(),
 	}
 	k.describeSlots(&s, &w)

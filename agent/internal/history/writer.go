@@ -38,8 +38,9 @@ type Proof struct {
 	Until time.Time
 	// Since is otherwise the time from which they have held, as far as that is known.
 	Since time.Time
-	// Lapsed and Renewed are set once, after the lease was renewed too late.
+	// Lapsed and Renewed are set once, after the lease or the fence was renewed too late.
 	Lapsed, Renewed time.Time
+	LapseCause      string
 	// CutOff and Doubt are those of the span.
 	CutOff bool
 	spans.Doubt
@@ -172,7 +173,7 @@ func (t *tenure) judge(b *book, idle bool, p Proof, now time.Time, settle time.D
 	}
 	if t.span.Kind == spans.Serving && b.at(p.Lapsed).After(t.span.Start) && !b.at(p.Renewed).After(now) {
 		// This is no Unable span, because another director may have served meanwhile.
-		t.span.EndCause = "lease renewed too late: the process was stopped, or the host too busy"
+		t.span.EndCause = p.LapseCause
 		b.end(t.span, b.at(p.Lapsed), spans.Failed)
 		t.span = b.add(spans.Span{Kind: spans.Serving, Group: t.span.Group, Start: b.at(p.Renewed), Causes: []string{"served again"}})
 	}

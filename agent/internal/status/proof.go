@@ -16,6 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/spans"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/track"
+	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
 const (
@@ -29,6 +30,7 @@ type Prover struct {
 	Tracker  *track.Tracker
 	Role     *role.Current
 	Doubts   func() []cluster.Contact
+	VIPs     func() vip.Status
 
 	looked  time.Time
 	servers serverWatch
@@ -42,8 +44,9 @@ type held struct {
 	// failed means that the last look found more amiss than a tracked check. mended is the look after the last such one.
 	failed bool
 	mended time.Time
-	// lapse is the last one that a Proof has had.
-	lapse *role.Lapse
+	// These are the last lapses that a Proof has had.
+	lapse       *role.Lapse
+	fenceLapses uint64
 }
 
 // Look implements history.Config.Look.
@@ -143,6 +146,10 @@ func (g *groupProof) faults(n api.NodeStatus, nodes cluster.State) {
 	at := func(sinceBoot time.Duration) time.Time { return time.Now().Add(sinceBoot - boottime.Now()) }
 	if lapse := g.Role.Lapse(id); lapse != nil && lapse != g.last.lapse {
 		g.Lapsed, g.Renewed, g.last.lapse = at(lapse.From), at(lapse.To), lapse
+		g.LapseCause = "lease renewed too late: the process was stopped, or the host too busy"
+	} else if s := g.VIPs(); s.FenceLapseSlots.Has(id) && s.FenceLapses != g.last.fenceLapses {
+		g.Lapsed, g.Renewed, g.last.fenceLapses = at(s.FenceLapseEnd-s.FenceLapse), at(s.FenceLapseEnd), s.FenceLapses
+		g.LapseCause = "fence renewed too late: nftables or the host was too busy"
 	}
 	contacts := map[string]time.Time{}
 	for _, c := range g.Doubts() {

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -9,9 +10,12 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
 	"github.com/ipvs-ha/ipvs-ha/track"
+	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
 func TestLongDrainIsANote(t *testing.T) {
@@ -39,10 +43,10 @@ func (bereft) Sample(state fsm.State, _ bool) *metrics.Director {
 }
 
 func TestNoRealServerLeftIsAnOutage(t *testing.T) {
-	for vip, want := range map[string]bool{"true": true, "false": false} {
+	for hasVIP, want := range map[string]bool{"true": true, "false": false} {
 		node, looked := nodetest.New(func(string, string, []byte) ([]byte, error) { return []byte("{}"), nil }), time.Now()
 		node.Elect("d1", "d1")
-		node.Apply(t, `{services: [{service: "tcp://10.9.0.100:80", vip: `+vip+`, checks: [tcp], destinations: ["10.9.0.21:80"]}]}`)
+		node.Apply(t, `{services: [{service: "tcp://10.9.0.100:80", vip: `+hasVIP+`, checks: [tcp], destinations: ["10.9.0.21:80"]}]}`)
 		r := New(Config{Node: node, Director: bereft{}, Replica: node.Replica, Pace: &Pace{}})
 		state, servers := node.Replica.State(), serverWatch{}
 		dead := bereft{}.Sample(state, false).Effective
@@ -56,11 +60,31 @@ func TestNoRealServerLeftIsAnOutage(t *testing.T) {
 		var current role.Current
 		current.Set(role.Role{CaughtUp: true})
 		p := Prover{Reporter: r, Tracker: track.New(track.Config{}), Role: &current, Doubts: func() []cluster.Contact { return nil }, looked: looked}
+		p.VIPs = func() vip.Status { return vip.Status{} }
 		p.Look([]string{api.DefaultGroup}, looked.Add(verdictDelay))
 		look := p.Look([]string{api.DefaultGroup}, looked.Add(2*verdictDelay))
 		proof := look.Proofs[api.DefaultGroup]
 		if look.InUse[api.DefaultGroup] != want || len(proof.Lacks) != 1 || !proof.Estimate || !proof.Until.Equal(since) || looked.Sub(since) != 5*time.Second+verdictDelay {
-			t.Errorf("vip: %s: %+v, want an outage: %t", vip, look, want)
+			t.Errorf("vip: %s: %+v, want an outage: %t", hasVIP, look, want)
+		}
+	}
+}
+
+func TestShutFenceEndsTheProof(t *testing.T) {
+	for lapsed, want := range map[slot.ID]bool{slot.Default: true, 1: false} {
+		node := nodetest.New(func(string, string, []byte) ([]byte, error) { return []byte("{}"), nil })
+		node.Elect("d1", "d1")
+		r := New(Config{Node: node, Director: bereft{}, Replica: node.Replica, Pace: &Pace{}})
+		p := Prover{Reporter: r, Tracker: track.New(track.Config{}), Role: &role.Current{}, Doubts: func() []cluster.Contact { return nil }}
+		vips := vip.Status{FenceLapses: 1, FenceLapse: time.Hour, FenceLapseEnd: boottime.Now(), FenceLapseSlots: slot.Of(lapsed)}
+		p.VIPs = func() vip.Status { return vips }
+		for range 2 {
+			proof := p.Look([]string{api.DefaultGroup}, time.Now()).Proofs[api.DefaultGroup]
+			shut := proof.Renewed.Sub(proof.Lapsed).Round(time.Hour) == time.Hour && strings.HasPrefix(proof.LapseCause, "fence")
+			if shut != want {
+				t.Errorf("a lapse of slot %d: %+v, want one: %t", lapsed, proof, want)
+			}
+			want = false // it counts once
 		}
 	}
 }
