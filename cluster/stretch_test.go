@@ -187,3 +187,29 @@ func (r *running) depose(term uint64) {
 	request.ID, request.Addr = []byte(others[0].ID), []byte(others[0].Address)
 	r.transport.Inject(r.t.Context(), request)
 }
+
+func TestAPlannedRestartExplainsTheStretchOfAGroup(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		e, h := newEstate(t), newWatchedBed(t)
+		start := func(c Config) *running {
+			e.give(&c)
+			h.watch.see(&c)
+			c.Profile.Stretch, c.Pair.Wanted, c.Pair.Interfaces = 8*leaseProfile.Lease, true, []string{"lo"}
+			c.Pair.VIPs = func() []string { return []string{"192.0.2.1"} }
+			return h.run(c)
+		}
+		c2 := h.config(2, 2)
+		d1, d2 := start(h.config(1, 2)), start(c2)
+		awaitPaired(t, d1, d2)
+		e.move("a", d2, d1)
+		time.Sleep(time.Minute) // until the trouble of the start is forgotten
+		d2.stop()
+		time.Sleep(leaseProfile.Lease)
+		d2 = start(c2)
+		var s Stretch
+		eventually(t, "a stretched lease", func() bool { s = d1.mover.state("a").Stretch; return s.Length != 0 }, d1, d2)
+		if !s.Restart {
+			t.Errorf("the restart is not named: %+v", s)
+		}
+	})
+}
