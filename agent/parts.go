@@ -31,6 +31,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
+	"github.com/ipvs-ha/ipvs-ha/track"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
@@ -74,12 +75,13 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 	a.collector = events.NewCollector(a.asked, a.events)
 	a.copies = a.collector.OpenCopies(cfg.DataDir)
 	var reported status.Director
+	var listeners func() []track.Listener
 	if cfg.Role == configs.Director {
 		b, err := openBalancer(ctx, settings, opts, a.node, a.replica, a.events, &a.prompter)
 		if err != nil {
 			return nil, errors.Join(err, a.node.Close())
 		}
-		a.balancer, a.tenure, reported = b, b.tenure, b.director
+		a.balancer, a.tenure, reported, listeners = b, b.tenure, b.director, b.tracker.Listeners
 		owner.Owner = b.director.Owner()
 	} else {
 		a.tenure = roleevents.OfWitness(a.events)
@@ -90,7 +92,7 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 	a.initial = initialvips.New(initialvips.Config{Settings: settings, Node: a.node, Replica: a.replica, Logger: opts.Logger.With("part", "vip")})
 	a.reporter = status.New(status.Config{
 		Settings: cfg, Version: opts.Version, Node: a.node, Replica: a.replica, Director: reported, Tenure: a.tenure, Pace: a.pace,
-		Outbox: a.unsent, File: a.reloader.Faults, Initial: a.initial,
+		Outbox: a.unsent, File: a.reloader.Faults, Initial: a.initial, Listeners: listeners,
 	})
 	kept := history.Config{
 		Name: cfg.Node, DataDir: cfg.DataDir, Node: a.node, Events: a.events, Collector: a.collector, Changed: a.replica.Changed,

@@ -25,6 +25,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
+	"github.com/ipvs-ha/ipvs-ha/track"
 )
 
 // Timeout is how long a peer may take to report its status. After that, status lists it as unreachable.
@@ -51,6 +52,8 @@ type Config struct {
 	Outbox   *outbox.Faults
 	File     func() []fault.Fault // of the configuration file; may be nil
 	Initial  *initialvips.Writer  // may be nil
+
+	Listeners func() []track.Listener // nil on a witness
 }
 
 // A Reporter answers API requests for the status of the cluster, and judges it.
@@ -73,7 +76,10 @@ type Reporter struct {
 
 // New returns a Reporter.
 func New(c Config) *Reporter {
-	return &Reporter{cfg: c.Settings, version: c.Version, node: c.Node, replica: c.Replica, director: c.Director, tenure: c.Tenure, pace: c.Pace, outbox: c.Outbox, file: c.File, initial: c.Initial, started: boottime.Now()}
+	return &Reporter{
+		cfg: c.Settings, version: c.Version, node: c.Node, replica: c.Replica, director: c.Director, tenure: c.Tenure, pace: c.Pace,
+		outbox: c.Outbox, file: c.File, initial: c.Initial, sockets: why.Sockets{Tracked: c.Listeners}, started: boottime.Now(),
+	}
 }
 
 // Status implements api.Agent. It asks every member for its status.

@@ -119,13 +119,14 @@ func (r *Reporter) Listening(own api.NodeStatus) []api.Fault {
 	f, slots, count := reply.Fault(fault.VIPNoListener, ""), replicated.Slots(), 0
 	bare := outlineOf(replicated.Table(), replicated.Effective(), replicated.Table(), 0, nil).bare
 	for _, a := range without(own.VIPs, without(own.VIPs, bare)) {
+		group := slots.Name(slots.Home(a))
 		runs := func(t api.Tracked) bool {
-			return isProgram(t) && t.State == api.TrackedPassing && t.Concerns(slots.Name(slots.Home(a)))
+			return isProgram(t) && t.State == api.TrackedPassing && t.Concerns(group)
 		}
 		if !slices.ContainsFunc(own.Track, runs) {
 			continue
 		}
-		if at := r.sockets.Elsewhere(a, uint16(c.Port), uint16(c.GossipPort), r.cfg.API.Listen.Port(), r.cfg.API.Metrics.Port()); at.IsValid() {
+		if at := r.sockets.Elsewhere(a, group, uint16(c.Port), uint16(c.GossipPort), r.cfg.API.Listen.Port(), r.cfg.API.Metrics.Port()); at.IsValid() {
 			if count++; count == 1 {
 				f.Address, f.Message = a, fmt.Sprintf("a program listens on %s, but not on the VIP %s", at, a)
 			}

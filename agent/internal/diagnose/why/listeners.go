@@ -19,6 +19,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/track"
 )
 
 // maxSockets is the number of lines that are read from one list of sockets.
@@ -179,29 +180,52 @@ var hostPorts, localPorts = []uint16{22, 111, 5355}, []uint16{25, 53, 631}
 
 // Sockets tells status about the TCP listeners of this host. It is safe for concurrent use.
 type Sockets struct {
-	mu   sync.Mutex
-	read time.Time
-	list listeners
+	Tracked func() []track.Listener // may be nil
+
+	mu      sync.Mutex
+	read    time.Time
+	list    listeners
+	tracked []track.Listener
 }
 
-// Elsewhere returns where the program behind a VIP listens instead of there, or the zero value. The agent may not see
-// whose a socket is, so it takes the lowest port for the program's, apart from the host's and its own.
-func (s *Sockets) Elsewhere(vip netip.Addr, own ...uint16) (lowest netip.AddrPort) {
+// Elsewhere returns where the program behind a VIP of that group listens instead of there, or the zero value. Only its
+// lowest port counts, because higher ones are often for statistics. own are the agent's ports.
+func (s *Sockets) Elsewhere(vip netip.Addr, group string, own ...uint16) (lowest netip.AddrPort) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if time.Since(s.read) > socketsAge {
 		s.read, s.list = time.Now(), readListeners(ipvs.TCP)
+		if s.Tracked != nil {
+			s.tracked = s.Tracked()
+		}
 	}
-	for _, at := range s.list.at {
-		other := slices.Contains(own, at.Port()) || slices.Contains(hostPorts, at.Port()) || at.Addr().IsLoopback() && slices.Contains(localPorts, at.Port())
-		if !other && (!lowest.IsValid() || at.Port() < lowest.Port()) {
+	for _, at := range s.ofProgram(group, own) {
+		if !lowest.IsValid() || at.Port() < lowest.Port() {
 			lowest = at
 		}
 	}
-	if s.list.err != nil || slices.ContainsFunc(s.list.at, func(at netip.AddrPort) bool {
+	answers := func(at netip.AddrPort) bool {
 		return at.Addr() == vip || at.Port() == lowest.Port() && accepts(at.Addr(), vip)
-	}) {
+	}
+	if s.list.err != nil || slices.ContainsFunc(s.list.at, answers) {
 		return netip.AddrPort{}
 	}
 	return lowest
+}
+
+// ofProgram returns the TCP listeners of a group's tracked programs. If the agent cannot see whose the sockets are, it
+// returns all but the host's and its own.
+func (s *Sockets) ofProgram(group string, own []uint16) (list []netip.AddrPort) {
+	for _, l := range s.tracked {
+		if !l.UDP && (api.Tracked{Groups: l.Groups}).Concerns(group) {
+			list = append(list, l.Address)
+		}
+	}
+	if len(list) > 0 {
+		return list
+	}
+	return slices.DeleteFunc(slices.Clone(s.list.at), func(at netip.AddrPort) bool {
+		local := at.Addr().IsLoopback() && slices.Contains(localPorts, at.Port())
+		return local || slices.Contains(own, at.Port()) || slices.Contains(hostPorts, at.Port())
+	})
 }

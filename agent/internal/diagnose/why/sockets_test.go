@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/track"
 )
 
 func TestProgramListensElsewhere(t *testing.T) {
@@ -16,8 +19,26 @@ func TestProgramListensElsewhere(t *testing.T) {
 		for at := range strings.FieldsSeq("0.0.0.0:22 127.0.0.53:53 10.0.0.1:7400 " + sockets) {
 			s.list.at = append(s.list.at, netip.MustParseAddrPort(at))
 		}
-		if got := s.Elsewhere(netip.MustParseAddr("10.0.0.100"), 7400); got.IsValid() != want {
+		if got := s.Elsewhere(netip.MustParseAddr("10.0.0.100"), "default", 7400); got.IsValid() != want {
 			t.Errorf("%q: %v", sockets, got)
+		}
+	}
+}
+
+func TestOtherProgramsNeitherHideNorCauseTheNote(t *testing.T) {
+	for _, c := range []struct {
+		tracked, other string
+		want           bool
+	}{
+		{"10.0.0.1:80", "0.0.0.0:25", true},
+		{"10.0.0.1:5432", "[::]:80", true},
+		{"0.0.0.0:443", "10.0.0.1:25", false},
+	} {
+		tracked, other := netip.MustParseAddrPort(c.tracked), netip.MustParseAddrPort(c.other)
+		s := Sockets{read: time.Now().Add(time.Hour), list: listeners{at: []netip.AddrPort{other, tracked}}}
+		s.tracked = []track.Listener{{Address: tracked}, {Address: other, UDP: true}, {Address: other, Groups: ipvs.GroupNamesOf("mail")}}
+		if got := s.Elsewhere(netip.MustParseAddr("10.0.0.100"), "web"); got.IsValid() != c.want {
+			t.Errorf("%+v: %v", c, got)
 		}
 	}
 }
