@@ -76,7 +76,8 @@ func testOwners(t *testing.T, browser *chromium) {
 	p.click("Move to d1 (group writer)")
 	p.shows("dialog[open]", "d1 takes over from d2")
 	p.click("Move")
-	p.shows("#result", "d1 is the owner of group writer")
+	p.shows("#result", "d1 took over group writer")
+	p.shows("#result time", ":")
 	c.change(func() {
 		if want := []string{"transfer writer to d1"}; !slices.Equal(c.asked, want) {
 			t.Errorf("the agent was asked %q, want %q", c.asked, want)

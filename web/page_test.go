@@ -164,7 +164,7 @@ func testChanges(t *testing.T, browser *chromium) {
 	p.eval("requestAnimationFrame(() => setTimeout(() => { window.drawn = true }))")
 	p.await("window.drawn", "true")
 	p.click("Move")
-	p.shows("#result", "d2 is the owner of the VIPs")
+	p.shows("#result", "d2 took over the VIPs")
 	p.shows("#headline", "d2 serves")
 
 	p.shows("#history", "taken back in 23 h")

@@ -43,7 +43,7 @@ const changes = {
       async run() {
         // An older agent has only the short route.
         await request("POST", `${group === defaultGroup ? "" : `groups/${encodeURIComponent(group)}/`}transfer?` + new URLSearchParams({ to: node }));
-        return `${node} is the owner of ${what}.`;
+        return `${node} took over ${what}.`;
       },
     };
   },

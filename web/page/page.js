@@ -2,7 +2,7 @@
 import { request } from "./agent.js";
 import { ask } from "./ask.js";
 import { drawBanner } from "./banner.js";
-import { el, say } from "./draw.js";
+import { clock, el, say } from "./draw.js";
 import { drawEvents } from "./events.js";
 import { drawFaults } from "./faults.js";
 import { drawHistory } from "./history.js";
@@ -83,7 +83,9 @@ async function act(click) {
   else if (range) view.range = Number(range);
   else if (target.id === "dismiss") say($("#result"), "");
   else if (action) {
-    say($("#result"), await ask(action, data, view, request) ?? "");
+    const result = await ask(action, data, view, request);
+    // The result stays until it is closed, so without its time it would pass for the present state.
+    $("#result").replaceChildren(...(result ? [clock(new Date().toISOString()), `: ${result}`] : []));
     loadOpen();
     loadHistory();
   }
