@@ -34,12 +34,13 @@ func (e *stillActiveError) Error() (text string) {
 
 func drainCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "drain NODE",
-		Short: "Move the active role away from a director, for maintenance",
-		Long: `Move the active role away from a director, for maintenance, and wait until another
-director is active. NODE stays drained until undrain, even if it restarts. A drained
-director is active, or owns a group, only while no other director is eligible for that. It
-serves no anycast group. The command waits until others serve all its groups.
+		Use:   "drain [NODE]",
+		Short: "Move all VIPs away from a director, for maintenance",
+		Long: `Move all VIPs away from a director, for maintenance. Without NODE, that is this host.
+
+NODE stays drained until undrain, even if it restarts. A drained director is active, or owns
+a group, only while no other director is eligible for that. It serves no anycast group.
+The command waits until others serve all its groups.
 
 A director that has just started learns the connections first, which takes a few seconds. The
 command waits for that, so --timeout is 30 s unless you set it.
@@ -49,9 +50,10 @@ stopping all drained directors would lose the majority of the votes.
 
 The exit status is 4 if NODE is drained but still active, because no other director can
 take over, or if no other director serves one of its groups.`,
-		Example: `  ipvs-ha drain d1 -m "new kernel"`,
-		Args:    namedArgs,
-		RunE:    func(cmd *cobra.Command, args []string) error { return o.drain(cmd, args[0], true) },
+		Example: `  ipvs-ha drain -m "new kernel"
+  ipvs-ha drain lb2`,
+		Args: namedArgs,
+		RunE: func(cmd *cobra.Command, args []string) error { return o.drain(cmd, args, true) },
 	}
 	o.resultFlag(cmd.Flags())
 	return o.withReason(cmd)
@@ -59,19 +61,24 @@ take over, or if no other director serves one of its groups.`,
 
 func undrainCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "undrain NODE",
+		Use:     "undrain [NODE]",
 		Short:   "Make a drained director eligible again (does not trigger a failover)",
-		Example: "  ipvs-ha undrain d1",
+		Long:    "Make a drained director eligible again. Without NODE, that is this host.\nVIPs return to it only with failback.",
+		Example: "  ipvs-ha undrain\n  ipvs-ha undrain lb2",
 		Args:    namedArgs,
-		RunE:    func(cmd *cobra.Command, args []string) error { return o.drain(cmd, args[0], false) },
+		RunE:    func(cmd *cobra.Command, args []string) error { return o.drain(cmd, args, false) },
 	}
 	o.resultFlag(cmd.Flags())
 	return o.withReason(cmd)
 }
 
-func (o *options) drain(cmd *cobra.Command, node string, drained bool) error {
+func (o *options) drain(cmd *cobra.Command, args []string, drained bool) error {
 	o.waitForStandby(cmd)
 	return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+		node, err := o.namedOrOwnNode(ctx, client, args)
+		if err != nil {
+			return fmt.Errorf("%s%w", commandPath(cmd), err)
+		}
 		configured, err := client.Configure(ctx, node, api.MemberSettings{Drained: &drained, By: caller()})
 		if configured.Warning != "" {
 			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", configured.Warning)
@@ -88,6 +95,26 @@ func (o *options) drain(cmd *cobra.Command, node string, drained bool) error {
 		}
 		return o.printResult(cmd, configured, node+" is not drained any more")
 	})
+}
+
+// namedOrOwnNode returns the only argument, or else the name of this host's agent.
+func (o *options) namedOrOwnNode(ctx context.Context, client *api.Client, args []string) (string, error) {
+	if len(args) > 0 {
+		return args[0], nil
+	}
+	if o.target != "" { // any member may answer
+		return "", usagef("NODE is missing; it may be left out only with this host's agent, not with the cluster %s", o.target)
+	}
+	status, err := client.Status(ctx)
+	if err != nil {
+		return "", err
+	}
+	for _, n := range status.Nodes {
+		if n.Address != "" && n.Address == status.AnsweredBy {
+			return n.Name, nil
+		}
+	}
+	return "", usagef("NODE is missing, and this host's agent is no member yet, or too old to name itself; see: ipvs-ha members")
 }
 
 // isServer reports whether text is the address of a real server, with or without a port.

@@ -979,8 +979,8 @@ func TestExitStatus(t *testing.T) {
 		{name: "no leader", args: "get", err: api.NewProblem(api.NoLeader, "the cluster has no leader"), want: exitFailed, says: "ipvs-ha: the cluster has no leader\nto see this node's own copy of the table, run: ipvs-ha get --stale\n"},
 		{name: "refused", args: "members remove d1", err: api.NewProblem(api.Refused, "the last voter"), want: exitFailed, says: "ipvs-ha: the last voter\n"},
 		{name: "unknown outcome", args: "service delete fwmark://1", err: api.NewProblem(api.Unknown, "the leader went away"), want: exitUnknown, says: "ipvs-ha: outcome unknown: the leader went away"},
-		{name: "drain of nobody", args: "drain", want: exitUsage, says: "ipvs-ha: drain: NODE is missing; usage: ipvs-ha drain NODE\n"},
-		{name: "drain of two", args: "drain d1 d2", want: exitUsage, says: "ipvs-ha: drain: unexpected argument \"d2\"; usage: ipvs-ha drain NODE\n"},
+		{name: "drain of nobody", args: "drain", want: exitUsage, says: "ipvs-ha: drain: NODE is missing, and this host's agent is no member yet"},
+		{name: "drain of two", args: "drain d1 d2", want: exitUsage, says: "ipvs-ha: drain: unexpected argument \"d2\"; usage: ipvs-ha drain [NODE]\n"},
 		{name: "transfer to two", args: "transfer d1 d2", want: exitUsage, says: "ipvs-ha: transfer: unexpected argument \"d2\"; usage: ipvs-ha transfer [NODE]\n"},
 	}
 	for _, tt := range tests {
