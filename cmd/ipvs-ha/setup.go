@@ -37,7 +37,8 @@ otherwise, add --pair. With --changes-alone, either of them accepts changes whil
 is cleanly stopped, as during a reboot.
 
 --initial-vip gives a new cluster its first VIP, so that you need not run "ipvs-ha vip add".
-It has no effect on a cluster that has had a table. --vip names the interface.
+It has no effect on a cluster that has already had VIPs or services, even with --force: use
+"ipvs-ha vip add" and "ipvs-ha vip delete" there. --vip names the interface.
 
 If a program on the directors, such as haproxy, takes the connections, name it with
 --track or in the dialogue. Otherwise the VIP stays on a host where it has stopped.

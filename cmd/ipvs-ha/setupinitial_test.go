@@ -25,3 +25,19 @@ func TestSetupWithYesAsksNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestSetupSaysHowToChangeTheVIPsOfACluster(t *testing.T) {
+	c, file := newCLI(t), t.TempDir()+"/config.yaml"
+	for _, step := range []struct{ list, commands string }{
+		{"10.9.0.10", ""},
+		{"10.9.0.100", "  ipvs-ha vip add 10.9.0.100\n  ipvs-ha vip delete 10.9.0.10\n"},
+		{"10.9.0.100/24,2001:db8::1", "  ipvs-ha vip add 10.9.0.100/24\n  ipvs-ha vip add 2001:db8::1\n"},
+		{"2001:db8::1,10.9.0.100/24", ""},
+		{"none", ""},
+	} {
+		_, warning, code := c.run("", "setup", "--force", "--node", "n1", "--interface", "lo", "--others", "none", "--initial-vip", step.list, "--config", file)
+		if _, commands, _ := strings.Cut(warning, "on one node:\n"); code != exitOK || commands != step.commands {
+			t.Errorf("%s: exit %d, want the commands %q:\n%s", step.list, code, step.commands, warning)
+		}
+	}
+}

@@ -98,7 +98,9 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if old, err := configs.Load(s.File); err == nil {
+	old, err := configs.Load(s.File)
+	existed := err == nil
+	if existed {
 		s.former = old.Cluster.Address
 	}
 	node, err := s.node(ctx)
@@ -134,6 +136,9 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	}
 	if changed, err = s.write(ctx, files); changed {
 		s.printNext(s.Out, node, text)
+	}
+	if changed && existed {
+		s.warnOfOtherVIPs(old.VIP.Initial)
 	}
 	return changed, err
 }

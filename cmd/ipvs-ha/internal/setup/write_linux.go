@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"os"
 	"slices"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/nodefiles"
+	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
 )
 
@@ -94,9 +96,9 @@ func (s *Setup) printNext(out io.Writer, n nodefiles.Node, text string) {
 		}
 	}
 	if len(n.Join) > 1 || s.Join != "" {
-		fmt.Fprintln(out, "\nFirewalls must pass ports 7400 and 7401, TCP and UDP, between all nodes.")
+		fmt.Fprintln(out, "\nFirewalls must pass ports 7400 and 7401, TCP and UDP, between all nodes. Open them only to the nodes' addresses.")
 		if n.Sync != "" && n.Sync != "none" {
-			fmt.Fprintf(out, "Directors must also accept the sync daemon's multicast on %s, by default UDP port 8848.\n", n.Sync)
+			fmt.Fprintf(out, "Directors must also accept the sync daemon's multicast on %s, by default UDP port 8848, only from each other and the hosts that they replace.\n", n.Sync)
 		}
 	}
 	start := "systemctl enable --now ipvs-ha"
@@ -105,12 +107,35 @@ func (s *Setup) printNext(out io.Writer, n nodefiles.Node, text string) {
 	}
 	fmt.Fprintf(out, "\nStart each node, in any order, and look at the cluster:\n  %s\n  ipvs-ha status\n", start)
 	if len(n.Initial) > 0 {
-		fmt.Fprintf(out, "A new cluster takes %s by itself. One that has had a table keeps its VIPs.\n", strings.Join(n.Initial, ", "))
+		fmt.Fprintf(out, "A new cluster takes %s by itself. An existing one keeps its VIPs: see ipvs-ha vip --help.\n", strings.Join(n.Initial, ", "))
 	} else if s.Join == "" && n.VIP != "" {
 		fmt.Fprintln(out, "Then give it a virtual address:\n  ipvs-ha vip add ADDRESS")
 	}
 	if n.Expect == 2 && !n.Pair {
 		warnOfTwoVoters(out, n.VIP != "" && len(n.Witness) == 0)
+	}
+}
+
+// warnOfOtherVIPs names the commands that give an existing cluster the new vip.initial in place of the former one.
+func (s *Setup) warnOfOtherVIPs(former []netip.Prefix) {
+	now, err := configs.Load(s.File)
+	if err != nil || len(now.VIP.Initial) == 0 { // leaving the flag out is no request to delete the VIPs
+		return
+	}
+	var commands []string
+	for _, p := range now.VIP.Initial {
+		if !slices.Contains(former, p) {
+			commands = append(commands, "ipvs-ha vip add "+strings.TrimSuffix(p.String(), fmt.Sprint("/", p.Addr().BitLen())))
+		}
+	}
+	for _, p := range former {
+		if !slices.ContainsFunc(now.VIP.Initial, func(q netip.Prefix) bool { return q.Addr() == p.Addr() }) {
+			commands = append(commands, "ipvs-ha vip delete "+p.Addr().String())
+		}
+	}
+	if len(commands) > 0 {
+		fmt.Fprintf(s.Warnings, "\nwarning: another --initial-vip has no effect on a cluster that has already had VIPs or services. "+
+			"To change its VIPs, run this on one node:\n  %s\n", strings.Join(commands, "\n  "))
 	}
 }
 
