@@ -135,9 +135,19 @@ func newRoot() *cobra.Command {
 	o := options{timeout: api.DefaultTimeout}
 	root := &cobra.Command{
 		Use:   "ipvs-ha",
-		Short: "Run and manage highly available IPVS load balancers",
-		Example: `  ipvs-ha setup
-  ipvs-ha vip add 10.9.0.100
+		Short: "Keep virtual addresses and IPVS load balancers highly available",
+		Long: `ipvs-ha replaces keepalived. It keeps a virtual address (VIP) in front of a program such as
+haproxy or a database, or balances connections across real servers with Linux IPVS.
+
+The hosts that can serve a VIP are called directors. When one fails, or the program on it,
+another takes over. All share one table of VIPs and services, which you can change on any
+of them. The packages put the manual into /usr/share/doc/ipvs-ha.`,
+		Example: `  # A VIP for haproxy on two hosts; setup prints the next steps
+  ipvs-ha setup --yes --others 10.9.0.12 --pair --changes-alone \
+    --track '{unit: haproxy.service, at_once: true}' --initial-vip 10.9.0.100
+
+  # A load balancer
+  ipvs-ha setup
   sysctl -w net.ipv4.ip_forward=1   # on each director, for --snat
   ipvs-ha service add tcp://10.9.0.100:80 --server 10.9.0.21,10.9.0.22 --checks tcp --snat
   ipvs-ha status`,

@@ -54,7 +54,7 @@ func manCommand(root *cobra.Command) *cobra.Command {
 			if err := os.MkdirAll(args[0], 0o755); err != nil {
 				return err
 			}
-			root.DisableAutoGenTag, root.Long = true, root.Short+".\n\n"+exitStatuses
+			root.DisableAutoGenTag, root.Long = true, root.Long+"\n\n"+exitStatuses
 			return doc.GenManTree(root, &doc.GenManHeader{Section: "8", Source: "ipvs-ha " + currentVersion()}, args[0])
 		},
 	}
