@@ -3,15 +3,16 @@
 // A director that stops cleanly lends its raft vote to the leader. The holder then agrees to its own elections and entries
 // in the lender's name. A loan grants no lease, so it has no part in who serves.
 //
-//  1. A director stores its State before it tells or uses it.
-//  2. A stopping director lends its vote to a peer that would take it. Each loan has a higher number.
+//  1. A director stores its State in node.json before it tells or uses it.
+//  2. A stopping director lends its vote to a peer that has changes_alone and is not stopping. Each loan has a higher number.
 //  3. A lender asks for no votes, so its log cannot get an entry that the holder lacks.
 //  4. A director takes a loan only from a lender that still follows it, and not while it is a lender itself.
 //  5. It returns the vote when the lender runs again, and a loan that it does not want. It never takes that number again.
 //     A downgrade forgets the number, so it takes no loan that has a Due either.
 //  6. A lender remains one until its vote is returned, and its log is as long as the peer's was after that.
-//  7. A holder does not use the vote while it has heard the lender's beacons for 3 s.
-//  8. A lender ranks lower, unless those of its peer show that their logs are equally long.
+//  7. A holder does not use the vote while it has heard the lender's beacons for 3 s, nor without changes_alone,
+//     nor on what may be a copy.
+//  8. A lender ranks lower, unless its peer's beacons show that their logs are equally long.
 //
 // Every quorum thus contains the holder, and a director that is no lender has every committed entry. A [Watch] takes the
 // steps, and its [View] is all that the rest of the director needs.

@@ -6,10 +6,11 @@
 // owner has a permit, a deadline that the fence enforces. To yield is to drop a claim, or to stop
 // extending the permit.
 //
-//  1. A ready standby claims, unless it must yield. It serves 7 L/6 after the claim was sent. After a start it
-//     listens for L/3 first.
+//  1. A standby that is ready, with a table and a carrier, claims unless it must yield. It serves 7 L/6 after
+//     the claim was sent. After a start it listens for L/3 first, because an owner would yield to its claim.
 //  2. The wait starts over if it sent nothing for L/3, or if contact or doubt begins or ends.
-//  3. An owner extends its permit to L with each beacon. If the permit lapses, it is a standby.
+//  3. An owner extends its permit to L with each beacon, also while it has a majority lease. If the
+//     permit lapses, it is a standby.
 //  4. Read the clock, empty the sockets, decide, send, then extend, unless that took L/3. Ignore
 //     older beacons.
 //  5. Yield to a peer that claims or serves and does not hear you: only you know of the conflict.
@@ -22,14 +23,16 @@
 //     extends no permit while the loser still claims.
 //  9. Without a majority lease, yield to a fitter standby that hears you. Unless you serve, also yield
 //     to an equally fit one that the group prefers.
-//  10. Grant no lease while the fence may have your permit. A grant ends your claim.
-//  11. A leader whose peer serves transfers leadership to it. Package cluster does that.
+//  10. Grant no lease while the fence may have your permit, but go on voting. A grant ends your claim.
+//  11. A leader whose peer still serves 2 L after the election transfers leadership to it. Package cluster does that.
 //  12. Announce the VIPs again when the peer is heard again or stops serving, and after every
 //     announcement by a deaf peer.
 //  13. Serve no earlier than 2 L/3 after your promise to the peer has ended, however long that is.
+//     Claim meanwhile, so that the waits do not add up.
 //  14. Heed every director that is heard. One that was replaced or removed, or is a copy, stands
 //     aside at once, even with a majority lease. So does one of two clusters with the same VIPs.
-//     Meanwhile it grants no lease to a peer that it does not hear. See Relation.
+//     That lasts until 4 L after the other's last beacon. Meanwhile it grants no lease to a peer that it
+//     does not hear, which may have just joined. See Relation.
 //  15. Serve at once, whatever you have promised, if the peer's host says that the agent that you last heard
 //     serving has ended, and that its fence is shut. That holds for L/2 after the time that it echoes, unless
 //     you have granted a lease or heard another agent since. See Notice.
