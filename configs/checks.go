@@ -51,10 +51,10 @@ func checkKeys(c *ipvs.Check) []key {
 
 // kindOfCheck reads a mapping into a new T.
 func kindOfCheck[T any](to **T, keys func(*T) []key) reader {
-	return func(f *file, path string, n *yaml.Node) {
+	return switched(func(f *file, path string, n *yaml.Node) {
 		*to = new(T)
 		f.keys(n, path, keys(*to))
-	}
+	}, "", "{}")
 }
 
 func tcpKeys(c *ipvs.TCPCheck) []key {
@@ -156,8 +156,8 @@ func healthKeys(h *ipvs.Health) []key {
 	return []key{
 		{name: "health.quorum", read: number(&h.Quorum, 1, math.MaxInt32)},
 		{name: "health.hysteresis", read: number(&h.Hysteresis, 0, math.MaxInt32)},
-		{name: "health.fail_open", read: unmarshal(&h.FailOpen)},
-		{name: "health.slow_start", read: unmarshal(&h.SlowStart)},
+		{name: "health.fail_open", read: switched(unmarshal(&h.FailOpen), "never", "")},
+		{name: "health.slow_start", read: orOff(unmarshal(&h.SlowStart), "30s")},
 		{name: "health.when_down", read: unmarshal(&h.WhenDown)},
 	}
 }

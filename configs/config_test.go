@@ -119,7 +119,7 @@ func TestConfigRefuses(t *testing.T) {
 		fmt.Fprintf(&manyNetworks, "    n%d: eth1\n", i)
 	}
 	tests := []struct{ name, text, says string }{
-		{"unknown key", minimal + "nodes: d1\n", "c.yaml:2: nodes: unknown key; want one of node, role, data_dir, cluster, sync, vip, track, ownership, reconcile, checks, hooks, notify, mail, api\n    nodes: d1\n    ^"},
+		{"unknown key", minimal + "nodes: d1\n", "c.yaml:2: nodes: unknown key; want one of node, role, data_dir, cluster, sync, vip, track, ownership, reconcile, checks, hooks, notify, mail, api\n    nodes: **\n    ^"},
 		{"unknown inner key", "cluster:\n  name: lb\n  adress: 10.9.0.11\n", "c.yaml:3: cluster.adress: unknown key; want one of name, address,"},
 		{"key twice", minimal + "node: a\nnode: b\n", "c.yaml:3: "},
 		{"syntax", "cluster: {name: lb\nnode: [\n", "c.yaml:"},
@@ -130,7 +130,7 @@ func TestConfigRefuses(t *testing.T) {
 		{"no name", "cluster: {name: , address: 10.9.0.11, expect: 1}\n", "c.yaml:1: cluster.name: has no value; want the same name on all nodes of a cluster"},
 		{"empty file", "", "c.yaml: cluster.name: is missing"},
 		{"no address", "cluster: {name: lb, expect: 1}\n", "c.yaml:1: cluster.address: is missing"},
-		{"host name", "cluster: {name: a b, address: 10.9.0.11, expect: 1}", "c.yaml:1: cluster.name: \"a b\" has a character other than"},
+		{"host name", "cluster: {name: a b, address: 10.9.0.11, expect: 1}", "c.yaml:1: cluster.name: \"a *\" has a character other than"},
 		{"long name", minimal + "node: " + strings.Repeat("a", 64), "c.yaml:2: node: "},
 		{"upper case", minimal + "node: D1", "c.yaml:2: node: \"D1\" has a character"},
 		{"role", minimal + "role: leader", "c.yaml:2: role: \"leader\" is not one of [director witness]"},

@@ -52,7 +52,7 @@ func groupKeys(g *ipvs.Group, vips *[]ipvs.VIP, serve, fallback *string) []key {
 		{name: "vips", read: mappings(vips, ipvs.VIP{}, "address", vipKeys)},
 		{name: "everywhere", read: boolean(&g.Everywhere)},
 		{name: "serve", read: word(serve, "all", "one")},
-		{name: "fallback", read: word(fallback, "best", "none")},
+		{name: "fallback", read: switched(word(fallback, "best", "none"), "none", "best")},
 		{name: "prefer", read: list(func(int) reader {
 			return scalar(func(director string) error {
 				g.Prefer = append(g.Prefer, strings.ToLower(director))

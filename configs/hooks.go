@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -171,11 +172,11 @@ func healthHooks(to *[]HealthHook, servers bool) reader {
 }
 
 func (h *HealthHook) setServer(s string) (err error) {
-	if a, err := netip.ParseAddr(s); err == nil {
+	if a, err := typed.Addr(s); err == nil {
 		h.Server = netip.AddrPortFrom(a, 0)
 		return nil
 	}
-	h.Server, err = ipvs.ParseAddrPort(s)
+	h.Server, err = typed.AddrPort(s)
 	return err
 }
 

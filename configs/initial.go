@@ -10,7 +10,7 @@ import (
 )
 
 func (c *Config) initialVIP(i int) reader {
-	return prefixItem(&c.VIP.Initial, i, c.checkInitialVIP, "addresses: put them into a table file")
+	return likeVIP(prefixItem(&c.VIP.Initial, i, c.checkInitialVIP, "addresses: put them into a table file"))
 }
 
 // checkInitialVIP returns why p cannot be the next entry of vip.initial.

@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 	"github.com/ipvs-ha/ipvs-ha/internal/nodeaddr"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -36,7 +37,7 @@ func (c *Config) keys() []key {
 		{"cluster.failback", failback(&c.Cluster.Failback), "off", "How long this director must be eligible before it [takes the VIPs back](failover.md#failback) from one with a lower preference, 1s to 24h."},
 		{"cluster.secret_file", text(&c.Cluster.SecretFile, checkPath), "none", "The file with [the secret](security.md#the-secret) that authenticates and encrypts the nodes' messages."},
 		{"cluster.timing.lease", duration(&c.Cluster.Timing.Lease, timing.MinLease, timing.MaxLease), "the profile's", "The length of a lease: 20ms to 10s, and at least 6 kernel ticks."},
-		{"cluster.timing.stretch", c.stretch(), "the profile's", "The length of a lease [under overload](failover.md#overload), up to 10s; `0` keeps it short. The shortest value among the voting nodes counts."},
+		{"cluster.timing.stretch", switched(c.stretch(), "0", ""), "the profile's", "The length of a lease [under overload](failover.md#overload), up to 10s; `0` keeps it short. The shortest value among the voting nodes counts."},
 		{"cluster.timing.heartbeat", duration(&c.Cluster.Timing.Heartbeat, time.Millisecond, maxTiming), "the profile's", "The election timer, unrelated to a pair's heartbeats: how long a node waits for a silent leader. At least 2.3 times `lease`."},
 		{"cluster.timing.election", duration(&c.Cluster.Timing.Election, time.Millisecond, maxTiming), "the profile's", "How long an election may take. At least `heartbeat`."},
 		{"cluster.timing.leader_lease", duration(&c.Cluster.Timing.LeaderLease, time.Millisecond, maxTiming), "the profile's", "How long a leader stays leader without answers from a majority. At least 2/5 of `heartbeat`, and at most 1.5 times `lease` or 350ms, whichever is longer."},
@@ -49,7 +50,7 @@ func (c *Config) keys() []key {
 		{"vip.initial", list(c.initialVIP), "[]", "Up to 64 [first VIPs](configuration.md#initial-vips) of a cluster that has never had a table."},
 		{"vip.networks", entries(c.network), "{}", "The interface for each `network` in the table, such as `{inside: eth1}`."},
 		{"vip.allow", list(c.allowed), "[]", "The prefixes of the VIPs that this director may take. `[]` allows the interface's subnets, and no anycast address."},
-		{"vip.fence", word(&c.VIP.Fence, AutoFence, BPF, NFT, Off), "auto", "[What blocks VIPs](fence.md) that this director does not serve: `auto`, `bpf` or `nft`. With `off`, a VIP may briefly have two owners."},
+		{"vip.fence", switched(word(&c.VIP.Fence, AutoFence, BPF, NFT, Off), "off", "auto"), "auto", "[What blocks VIPs](fence.md) that this director does not serve: `auto`, `bpf` or `nft`. With `off`, a VIP may briefly have two owners."},
 		{"vip.attach.run", hook(&c.VIP.Attach.Run), "none", "The command that asks [a cloud](clouds.md) to move `IPVS_HA_VIP` to this host. Needs `verify`."},
 		{"vip.attach.verify", hook(&c.VIP.Attach.Verify), "none", "The command that exits with 0 if the address has arrived, and with 1 if not."},
 		{"vip.attach.timeout", duration(&c.VIP.Attach.Timeout, time.Second, 10*time.Minute), "90s", "How long an address may take to arrive before this director hands over. 1s to 10m."},
@@ -67,7 +68,7 @@ func (c *Config) keys() []key {
 		{"hooks.fault", c.Hooks.commands("fault", &c.Hooks.Fault), "none", "The command to run when a standby has [a fault](hooks.md#faults)."},
 		{"hooks.stop", c.Hooks.commands("stop", &c.Hooks.Stop), "none", "The command to run when the agent stops."},
 		{"hooks.standby_first", negated((*ipvs.Negated)(&c.Hooks.SkipStandby)), "true", "Whether `standby` runs before `fault` and `stop`. `false` behaves like keepalived."},
-		{"hooks.wait_for_standby", duration(&c.Hooks.WaitForStandby, 0, 10*time.Minute), "0s", "How long `active` [waits at most](hooks.md#waiting-for-the-former-owner) for the former owner's `standby`, up to 10m."},
+		{"hooks.wait_for_standby", orOff(duration(&c.Hooks.WaitForStandby, 0, 10*time.Minute), "30s"), "0s", "How long `active` [waits at most](hooks.md#waiting-for-the-former-owner) for the former owner's `standby`, up to 10m."},
 		{"hooks.groups", entries(c.Hooks.group), "{}", "`active`, `standby`, `fault` and `keepalived_arguments` for up to 32 [groups](hooks.md#hooks-for-groups), such as `{web: {active: [/usr/local/bin/up]}}`."},
 		{"hooks.servers", healthHooks(&c.Hooks.Servers, true), "[]", "Up to 10,000 [hooks for real servers](hooks.md#hooks-for-servers-and-services) that go up or down."},
 		{"hooks.services", healthHooks(&c.Hooks.Services, false), "[]", "The same for services that gain or lose their quorum."},
@@ -76,20 +77,20 @@ func (c *Config) keys() []key {
 		{"hooks.keepalived_arguments", keepalivedArguments(&c.Hooks.KeepalivedArguments), "none", "The type and name that [keepalived's notify scripts](hooks.md#keepalived-notify-scripts) expect, such as `[INSTANCE, VI_1]`."},
 		{"notify", list(c.notified), "[]", "Up to 4 [webhooks](notifications.md#webhooks) for this node's events."},
 		{"mail.to", oneOrMore(&c.Mail.To, limits.Recipients, CheckMailbox), "none", "Up to 32 recipients of [mail](notifications.md#mail) about this node's events. Needs `mail.server`."},
-		{"mail.server", text(&c.Mail.Server, CheckMailServer), "none", "The SMTP server, as HOST or HOST:PORT. The default port is 465 with `mail.tls: implicit`, otherwise 587 with `mail.user`, otherwise 25."},
+		{"mail.server", scalar(c.Mail.server), "none", "The SMTP server, as HOST or HOST:PORT. The default port is 465 with `mail.tls: implicit`, otherwise 587 with `mail.user`, otherwise 25."},
 		{"mail.from", text(&c.Mail.From, CheckMailbox), "none", "The sender's address. Without it, the sender is `mail.user` if that is an address, otherwise `ipvs-ha@` and the host name."},
 		{"mail.events", oneOrMore(&c.Mail.Events, len(mailTopics), checkMailTopic, mailTopics...), "none", "[The topics to mail](events.md#kinds): `roles`, `servers` and `faults`. Without it, all three."},
-		{"mail.tls", word(&c.Mail.TLS, AutoTLS, StartTLS, ImplicitTLS, NoTLS), "auto", "`starttls`, `implicit` or `none`. `auto` means `implicit` on port 465, `none` for a loopback server without `mail.ca`, and otherwise `starttls`."},
+		{"mail.tls", switched(word(&c.Mail.TLS, AutoTLS, StartTLS, ImplicitTLS, NoTLS), "none", "starttls"), "auto", "`starttls`, `implicit` or `none`. `auto` means `implicit` on port 465, `none` for a loopback server without `mail.ca`, and otherwise `starttls`."},
 		{"mail.ca", text(&c.Mail.CA, checkPath), "none", "A PEM file with CAs to trust instead of the host's."},
 		{"mail.user", text(&c.Mail.User, checkMailUser), "none", "The login name. Needs `mail.password_file`, and TLS for a remote server."},
 		{"mail.password_file", text(&c.Mail.PasswordFile, checkPath), "none", "A file with the password, accessible only to its owner and group."},
 		{"mail.helo", text(&c.Mail.Helo, CheckHelo), "the host name", "The name with which this node greets the server."},
 		{"mail.timeout", duration(&c.Mail.Timeout, time.Second, limits.MaxMailTimeout), "30s", "How long one attempt to send a mail may take. 1s to 10m."},
 		{"api.socket", text(&c.API.Socket, checkSocket), "/run/ipvs-ha/api.sock", "The unix socket of the API. `read.sock` beside it gives all users read access."},
-		{"api.listen", addressPort(&c.API.Listen), "none", "The ADDRESS:PORT of the API and the page for [other machines](security.md#access-from-other-machines). Needs the secret or `api.certificate`."},
+		{"api.listen", orOff(addressPort(&c.API.Listen), "10.9.0.11:7402"), "none", "The ADDRESS:PORT of the API and the page for [other machines](security.md#access-from-other-machines). Needs the secret or `api.certificate`."},
 		{"api.certificate", text(&c.API.Certificate, checkPath), "none", "A PEM certificate for `api.listen`, instead of one derived from the secret. The agent notices a new file."},
 		{"api.key", text(&c.API.Key, checkPath), "none", "The PEM file with the key of `api.certificate`."},
-		{"api.metrics", addressPort(&c.API.Metrics), "none", "The ADDRESS:PORT at which anyone can read [metrics](metrics.md) over plain HTTP."},
+		{"api.metrics", orOff(addressPort(&c.API.Metrics), "10.9.0.11:7403"), "none", "The ADDRESS:PORT at which anyone can read [metrics](metrics.md) over plain HTTP."},
 	}
 }
 
@@ -148,8 +149,14 @@ func (c *Config) joinItem(i int) reader {
 				c.Cluster.Join = append(c.Cluster.Join, s)
 				return nil
 			}
-			addr, err := netip.ParseAddr(s)
+			s, err := typed.Host(s)
 			if err != nil {
+				return err
+			}
+			addr, err := typed.Addr(s)
+			if err == nil {
+				s = strings.Trim(s, "[]")
+			} else {
 				ap, err := ipvs.ParseAddrPort(s)
 				switch host, port, _ := strings.Cut(s, ":"); {
 				case nodeaddr.IsName(host) && !strings.Contains(port, ":"):

@@ -1,6 +1,7 @@
 package configs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -12,9 +13,10 @@ import (
 	"strings"
 	"time"
 	"unicode"
-	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 )
 
 // MailTLS says how the connection to a mail server is encrypted.
@@ -86,6 +88,25 @@ func (m Mail) loopback() bool {
 	host, _ := splitServer(m.Server)
 	a, err := netip.ParseAddr(host)
 	return strings.EqualFold(host, "localhost") || err == nil && a.IsLoopback()
+}
+
+// server reads mail.server.
+func (m *Mail) server(s string) (err error) {
+	m.Server = s
+	if CheckMailServer(s) != nil {
+		m.Server, err = typed.Host(s)
+	}
+	return cmp.Or(err, CheckMailServer(m.Server))
+}
+
+// settleTLS chooses the encryption for tls: true. Unlike auto, that also encrypts for a loopback server.
+func (m *Mail) settleTLS(f *file) {
+	if at, found := f.find("mail.tls"); found {
+		_, port := splitServer(m.Server)
+		if on, _ := switchAt(at); on && port == "465" {
+			m.TLS = ImplicitTLS
+		}
+	}
 }
 
 // check reports what mail lacks, and what contradicts itself.
@@ -184,15 +205,5 @@ func oneOrMore(to *[]string, limit int, check func(string) error, words ...strin
 	}
 }
 
-// misplacedPassword matches a password that was written into the file: after a key, unless it is a path, or in a URL.
-var misplacedPassword = regexp.MustCompile(`(?i)\b(?:smtp_|auth_)?pass(?:word|wd)?(?:_file)?["']?\s*[:=]\s*["']?([^/\s"'].*)|smtps?://([^\s"]*)@`)
-
-// hidePassword masks a password in a line.
-func hidePassword(line string) (masked string, found bool) {
-	match := misplacedPassword.FindStringSubmatchIndex(line)
-	if match == nil {
-		return line, false
-	}
-	from, to := max(match[2], match[4]), max(match[3], match[5])
-	return line[:from] + strings.Repeat("*", utf8.RuneCountInString(line[from:to])) + line[to:], true
-}
+// misplacedPassword matches a password that was written into the file in place of a path.
+var misplacedPassword = regexp.MustCompile(`(?i)\b(?:smtp_|auth_)?pass(?:word|wd)?(?:_file)?["']?\s*[:=]\s*["']?[^/\s"']`)

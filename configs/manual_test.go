@@ -55,7 +55,7 @@ func TestManualNamesInnerKeys(t *testing.T) {
 }
 
 func TestManualHasTableKeys(t *testing.T) {
-	repeated := regexp.MustCompile(`^groups\.NAME\.vips\[|\.(http|grpc)\.tls\.`) // the keys of vips and tls
+	repeated := regexp.MustCompile(`^groups\.NAME\.vips\[|\.snat\[|\.(http|grpc)\.tls\.`) // the keys of vips and tls
 	sections := []struct{ name, prefix string }{
 		{"servers", "services[].destinations[]."}, {"services", "services[]."}, {"checks", "checks.NAME."}, {"settings", ""},
 	}

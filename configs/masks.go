@@ -1,52 +1,167 @@
 package configs
 
 import (
+	"regexp"
+	"slices"
 	"strings"
+	"sync"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v4"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// A maskedLine is a line of a configuration without its secrets.
-type maskedLine struct {
-	text     string
-	urls     *strings.Replacer
-	password bool
-}
+// Errors reach journals and the logs of CI, and a mistake can move a password to any place in a file. An error therefore
+// does not search for secrets. It has stars for every word of the file that is not known to be harmless.
 
-type maskKey struct {
-	line   int
-	notify bool // the path of the mistake has that key
-}
+var (
+	// No part of these keys' values is shown. Some name a file, and get its content by mistake.
+	secretKeys = strings.Fields("args body expect headers host http key md5 not_body notify password password_file path secret_file send url url_file user")
+	// Of other lists, only the first item is shown, because the rest may be the arguments of a command.
+	listKeys = strings.Fields("allow alpn checks destinations events flags groups initial join prefer services snat status to vips")
 
-// hideSecrets masks URLs under notify and passwords in a mistake, because the agent's errors go to the journal. It
-// searches a line only once, since a long one can have a thousand mistakes.
-func (f *file) hideSecrets(e *source.Error) {
-	key := maskKey{e.Line, strings.Contains(e.Path, "notif")} // also a misspelt key
-	m, known := f.masked[key]
-	if !known {
-		m.urls = strings.NewReplacer()
-		if key.notify || strings.Contains(f.section(e.Line)+e.Text, "notif") {
-			m.urls = urlMasks(e.Text)
-		}
-		m.text, m.password = hidePassword(m.urls.Replace(e.Text))
-		if f.masked == nil {
-			f.masked = map[maskKey]maskedLine{}
-		}
-		f.masked[key] = m
-	}
-	e.Text, e.Path, e.Reason = m.text, m.urls.Replace(e.Path), m.urls.Replace(e.Reason)
-	if m.password && strings.HasPrefix(e.Path, "mail.pass") {
-		e.Path = e.Path[:strings.IndexAny(e.Path+":", ":=")] // without a space after it, the password is a part of the key
+	addressWord  = regexp.MustCompile(`(?i)^((tcp|udp|sctp|tcp\+udp|fwmark6?)://[\w.:/%-]*|(\d+\.){3}[\d.:/-]+|[\da-f:]*::[\da-f.:/-]*)$`)
+	riskyWord    = regexp.MustCompile(`[?=]|:.*[@/]|^[^\d]*:\D|^-\D|\.[a-z]+/|\\[nrt]`) // a URL, a login, an option or several lines
+	harmlessHead = regexp.MustCompile(`^((https?|smtps?)://((\d+\.){3}\d+(:\d+)?(/|$))?|--?)`)
+	likeKey      = regexp.MustCompile(`^([A-Za-z_.-]|[^ -~])*\d*$`)
+	oddPath      = regexp.MustCompile(`[^.]*[ :=?@/].*`)
+	namedValue   = regexp.MustCompile(`^(checks\.(commands|ca|sources)|vip\.networks)\.`)
+	secretName   = regexp.MustCompile(`(?i)pass|pw|secret|token|key|auth`)
+
+	// citation matches where a reason repeats the file: a value, a regular expression, an anchor or a tag.
+	citation = regexp.MustCompile(`(?s)"(?:[^"\\]|\\.)*"|` + "`.*`" + `|\B'\S{2,}'|\B[!*]\S+`)
+)
+
+// longLine is the length in bytes from which a line is searched only once, since it can have a thousand mistakes.
+const longLine = 4096
+
+// hideSecrets masks the path, the line and the reason of a mistake in n, which may be nil.
+func (f *file) hideSecrets(e *source.Error, n *yaml.Node) {
+	if strings.HasPrefix(e.Path, "mail.pass") && len(e.Text) < longLine && misplacedPassword.MatchString(e.Text) {
 		e.Reason = "put the password into a file of its own, and that file's absolute path into mail.password_file"
 	}
+	// A command in several lines may have lost the one with its program, and then begins with an argument.
+	inLines := n != nil && n.Kind == yaml.SequenceNode && len(n.Content) > 0 && (n.Style&yaml.FlowStyle == 0 || n.Content[0].Line != n.Line)
+	public := hasPublicValue(e.Path) && !inLines
+	e.Path = oddPath.ReplaceAllStringFunc(e.Path, MaskLine)
+	shown := strings.SplitN(index.ReplaceAllString(e.Path, ""), ".", 16)
+	if public && n != nil && !riskyWord.MatchString(n.Value) {
+		shown = append(shown, n.Value)
+	}
+	if f.masked == nil {
+		f.masked = map[int]string{}
+	}
+	if len(e.Text) < longLine || f.masked[e.Line] == "" {
+		f.masked[e.Line] = mask(e.Text, false, shown)
+	}
+	e.Text = f.masked[e.Line]
+	e.Reason = citation.ReplaceAllStringFunc(e.Reason, func(cited string) string {
+		if len(e.Text) < longLine && strings.Contains(e.Text, strings.Trim(cited, `"'`)) {
+			return cited
+		}
+		return mask(cited, public, shown)
+	})
 }
 
-// section returns the line with the top-level key to which a line belongs.
-func (f *file) section(line int) (text string) {
-	for i := min(line, len(f.lines)) - 1; i >= 0; i-- {
-		if text = f.lines[i]; text != "" && !strings.ContainsAny(text[:1], " \t\r-#") {
-			break
+// MaskLine returns a line of a configuration or a table as errors show it, with stars for what may be a secret.
+func MaskLine(line string) string { return mask(line, false, nil) }
+
+// hasPublicValue reports whether an error may show the first word of the value at path.
+func hasPublicValue(path string) bool {
+	name, _, isItem := strings.Cut(path[strings.LastIndexByte(path, '.')+1:], "[")
+	switch {
+	case strings.Contains(path, ".headers."), slices.Contains(secretKeys, name):
+		return false
+	case namedValue.MatchString(path):
+		return !isItem && !secretName.MatchString(name)
+	case isItem:
+		return slices.Contains(listKeys, name) && !strings.HasPrefix(path, "hooks.")
+	}
+	return isKnownWord(name)
+}
+
+// shownKey returns a key for the path of an error. YAML takes the part of a value after a comma for a key without a value.
+func (f *file) shownKey(key, value *yaml.Node) string {
+	name := resolve(key).Value
+	if value.Tag == nullTag && value.Value == "" {
+		if line := f.line(key.Line); len(line) >= longLine || !strings.Contains(line, name+":") {
+			return MaskLine(name)
 		}
 	}
-	return text
+	return name
+}
+
+// mask returns text with stars for all but punctuation, known words, addresses, the words in shown, and the first word of a
+// public value. public says that text begins with such a value. Each character keeps its column.
+func mask(text string, public bool, shown []string) string {
+	var b strings.Builder
+	var inList, afterAddress bool
+	var suspect bool // a secret may have begun, and what looks like a key may be a part of it
+	for text != "" {
+		size := strings.IndexAny(text, " \t,[]{}\"'`")
+		if size == 0 {
+			public = public && !strings.ContainsAny(text[:1], "]{}")
+			suspect = suspect || strings.HasPrefix(text, "'{") || strings.HasPrefix(text, `"{`)
+			b.WriteByte(text[0])
+			text = text[1:]
+			continue
+		} else if size < 0 {
+			size = len(text)
+		}
+		word, rest := text[:size], text[size:]
+		name := strings.ToLower(strings.Trim(word, ":"))
+		isKey := strings.HasSuffix(word, ":") || strings.HasPrefix(rest, `":`)
+		isPort := afterAddress && word[0] == ':' && strings.Trim(name, "0123456789") == ""
+		afterAddress = strings.ContainsAny(name, ".:") && addressWord.MatchString(word)
+		switch {
+		case name == "":
+		case isKey && (isKnownWord(name) || name == "password"):
+			suspect = suspect || slices.Contains(secretKeys, name)
+			public, inList = !suspect, slices.Contains(listKeys, name)
+		case afterAddress, isPort, isKnownWord(name), public && !riskyWord.MatchString(strings.TrimPrefix(word, ":")):
+			public = public && inList && !isKey && word[0] != '/' && word[0] != '#'
+		case slices.Contains(shown, strings.TrimSuffix(word, ":")):
+			public = false
+		default:
+			word, public, suspect = stars(word), false, true
+		}
+		b.WriteString(word)
+		text = rest
+	}
+	return b.String()
+}
+
+// stars masks a word, except for what shows its form: a scheme, dashes, a colon at its end, or a key that lacks its space.
+func stars(word string) string {
+	head := harmlessHead.FindString(word)
+	if i := strings.IndexAny(word, ":="); head == "" && (i == 0 || i > 0 && (isKnownWord(word[:i]) || word[:i] == "password")) {
+		head = word[:i+1]
+	}
+	hidden := strings.TrimSuffix(word[len(head):], ":")
+	return head + strings.Repeat("*", utf8.RuneCountInString(hidden)) + word[len(head)+len(hidden):]
+}
+
+var known struct {
+	sync.Once
+	words map[string]bool
+}
+
+// isKnownWord reports whether word is a key of either file, a unit, or a word or sign of YAML.
+func isKnownWord(word string) bool {
+	known.Do(func() {
+		w := schemaWriter{definitions: schema{}}
+		w.mapping("", new(Config).keys(), "")
+		w.mapping("", tableKeys(new(ipvs.Document)), "")
+		known.words = map[string]bool{}
+		for path := range w.definitions {
+			known.words[path[strings.LastIndexByte(path, '.')+1:]] = true
+		}
+		for _, word := range append(typed.Units(), strings.Fields("true false yes no on off null none auto - --- # // = ? | > << *a *b *defaults")...) {
+			known.words[word] = true
+		}
+	})
+	return known.words[word]
 }

@@ -2,6 +2,7 @@ package configs
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -14,6 +15,14 @@ var omittable = regexp.MustCompile(`^(services\.(persistence|flags|checks|health
 // takesNone reports whether none, which plan prints for an unset key, is the same as omitting the key of a table at path.
 func takesNone(path string) bool { return omittable.MatchString(index.ReplaceAllString(path, "")) }
 
-func isNone(n *yaml.Node) bool {
-	return plain(n, yaml.ScalarNode) && strings.EqualFold(trimmed(n), "none")
+// noneWords returns the words that omit the key with that name. Only persistence is something to switch off.
+func noneWords(name string) []string {
+	if name == "persistence" {
+		return []string{"none", "off", "no", "false"}
+	}
+	return []string{"none"}
+}
+
+func isNone(name string, n *yaml.Node) bool {
+	return plain(n, yaml.ScalarNode) && slices.Contains(noneWords(name), strings.ToLower(trimmed(n)))
 }

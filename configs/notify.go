@@ -6,7 +6,6 @@ import (
 	"io"
 	"net/url"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -113,18 +112,4 @@ func checkEventFormat(s string) error {
 		return fmt.Errorf("%q is not a format; want json, slack or alertmanager", s)
 	}
 	return nil
-}
-
-// secretOfURL matches what follows a URL's scheme, or its host if the scheme is missing.
-var secretOfURL = regexp.MustCompile(`(://|\w\.\w+/)([^\s"]*[^\s"',\]}])`)
-
-// urlMasks masks the URLs that a line has.
-func urlMasks(line string) *strings.Replacer {
-	matches := secretOfURL.FindAllStringSubmatch(line, -1)
-	slices.SortFunc(matches, func(a, b []string) int { return len(b[0]) - len(a[0]) }) // one URL may begin with another
-	var pairs []string
-	for _, match := range matches {
-		pairs = append(pairs, match[0], match[1]+strings.Repeat("*", utf8.RuneCountInString(match[2])))
-	}
-	return strings.NewReplacer(pairs...)
 }

@@ -24,16 +24,16 @@ func (c *Config) check(f *file) {
 	if c.Cluster.Port == c.Cluster.GossipPort {
 		f.failf("cluster.gossip_port", "must differ from cluster.port, %d", c.Cluster.Port)
 	}
-	if port := int(c.API.Metrics.Port()); f.has("api.metrics") && (port == 0 || port == c.Cluster.Port || port == c.Cluster.GossipPort) {
+	if port := int(c.API.Metrics.Port()); c.API.Metrics.IsValid() && (port == 0 || port == c.Cluster.Port || port == c.Cluster.GossipPort) {
 		f.failf("api.metrics", "needs a port other than 0, cluster.port and cluster.gossip_port")
 	}
-	if port := int(c.API.Listen.Port()); f.has("api.listen") && (port == 0 || port == c.Cluster.Port || port == c.Cluster.GossipPort || c.API.Listen == c.API.Metrics) {
+	if port := int(c.API.Listen.Port()); c.API.Listen.IsValid() && (port == 0 || port == c.Cluster.Port || port == c.Cluster.GossipPort || c.API.Listen == c.API.Metrics) {
 		f.failf("api.listen", "needs a port other than 0, cluster.port and cluster.gossip_port, and an address other than api.metrics")
 	}
 	if (c.API.Certificate == "") != (c.API.Key == "") {
 		f.failf("api.certificate", "needs api.key, and api.key needs api.certificate")
 	}
-	if f.has("api.listen") && c.API.Certificate == "" && c.Cluster.SecretFile == "" {
+	if c.API.Listen.IsValid() && c.API.Certificate == "" && c.Cluster.SecretFile == "" {
 		f.failf("api.listen", "needs a certificate: set cluster.secret_file, from which one is derived, or api.certificate and api.key")
 	}
 	if c.Cluster.Pair {
@@ -73,6 +73,7 @@ func (c *Config) check(f *file) {
 	}
 	c.checkAttach(f)
 	c.checkInitial(f)
+	c.Mail.settleTLS(f)
 	c.Mail.check(f)
 	if c.Role == Witness && len(c.Track) > 0 {
 		f.failf("track", "is for directors: a witness is never active")

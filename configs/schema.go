@@ -120,7 +120,7 @@ func (w *schemaWriter) mapping(path string, keys []key, required string) schema 
 			s = w.value(full, own.read)
 		}
 		if w.isTable && takesNone(full) {
-			s = schema{"if": schema{"anyOf": among("none")()}, "else": s}
+			s = schema{"if": schema{"anyOf": among(noneWords(name)...)()}, "else": s}
 		}
 		s["description"] = w.describe(full, own)
 		w.definitions[full] = s

@@ -33,7 +33,7 @@ func taking(values forms, read reader) reader {
 func among[T ~string](words ...T) forms {
 	return func() []schema {
 		all := []schema{{"enum": words}, {"type": "string", "pattern": "^" + either(words...) + "$"}}
-		if slices.Contains(words, "off") { // see word
+		if slices.Contains(words, "off") { // programs that write YAML 1.1 turn off into false
 			all = append(all, schema{"const": false}, schema{"type": "string", "pattern": "^" + either("no", "false") + "$"})
 		}
 		return all
@@ -69,7 +69,7 @@ func durations() []schema {
 
 // sources is what typed.SNAT reads.
 func sources() []schema {
-	return slices.Concat(among("auto", "off", "none")(), matching(`[0-9A-Fa-f "\[]*[.:][0-9A-Fa-f.:, "\[\]]+`, "auto, off or a list of VIPs")())
+	return slices.Concat(among("auto", "off", "none")(), booleans(), matching(`[0-9A-Fa-f "\[]*[.:][0-9A-Fa-f.:, "\[\]/–-]+`, "auto, off or a list of VIPs")())
 }
 
 // formsOf is what typed.Unmarshal reads into to. For a type that it does not know, that is any value.
@@ -84,6 +84,8 @@ func formsOf(to encoding.TextUnmarshaler) forms {
 			return slices.Concat(among("never")(), matching(`[0-9]+%`, "never, or a percentage")())
 		case *ipvs.ServiceKey:
 			return matching(`[A-Za-z0-9+-]+://.+`, "a service such as tcp://10.9.0.100:80")()
+		case *ipvs.Checksum:
+			return append(among(typed.Words(to)...)(), booleans()...)
 		}
 		if words := typed.Words(to); words != nil {
 			return among(words...)()

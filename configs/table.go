@@ -45,12 +45,12 @@ func ParseTable(data []byte, name string) (ipvs.Document, error) {
 
 func tableKeys(doc *ipvs.Document) []key {
 	return []key{
-		{name: "sync", read: func(f *file, path string, n *yaml.Node) {
+		{name: "sync", read: switched(func(f *file, path string, n *yaml.Node) {
 			doc.Sync = &ipvs.Sync{}
 			enabled := true
 			f.keys(n, path, syncKeys(doc.Sync, &enabled))
 			doc.Sync.Disabled = !enabled
-		}},
+		}, "{enabled: false}", "{}")},
 		{name: "timeouts", read: func(f *file, path string, n *yaml.Node) {
 			doc.Timeouts = &ipvs.Timeouts{}
 			f.keys(n, path, timeoutKeys(doc.Timeouts))
@@ -133,7 +133,10 @@ func serviceKeys(s *ipvs.Service) []key {
 			}
 			return nil
 		}))},
-		{name: "persistence.netmask", read: address(&s.Persistence.Netmask, nil)},
+		{name: "persistence.netmask", read: scalar(func(text string) (err error) {
+			s.Persistence.Netmask, err = typed.Netmask(text)
+			return err
+		})},
 		{name: "persistence.prefix", read: number(&s.Persistence.Prefix, 1, 128)},
 		{name: "persistence.engine", read: cased(&s.Persistence.Engine, strings.ToLower)},
 		{name: "flags", read: list(func(int) reader {
@@ -164,8 +167,14 @@ func snat(to *ipvs.SNAT) reader {
 		case yaml.ScalarNode:
 			single(f, path, n)
 		case yaml.SequenceNode:
-			addresses, before := make([]netip.Addr, len(n.Content)), len(f.errs)
-			list(func(i int) reader { return address(&addresses[i], nil) })(f, path, n)
+			var addresses []netip.Addr
+			before := len(f.errs)
+			item := likeVIP(scalar(func(s string) error {
+				more, err := typed.Sources(s)
+				addresses = append(addresses, more...)
+				return err
+			}))
+			list(func(int) reader { return item })(f, path, n)
 			var err error
 			if *to, err = ipvs.SNATFrom(addresses...); err != nil && len(f.errs) == before {
 				f.failAt(n, path, err.Error())

@@ -147,7 +147,7 @@ var hiddenCauses = []struct{ text, says string }{
 	{"x-a: &a\n  wieght: 1\nservices: [{<<: *a, service: \"fwmark://1\"}]\n", "t:2: services[0].wieght: unknown key"},
 	{"services: []\nServices: []\n", "t:2: services: duplicate key"},
 	{"services: [{service: \"fwmark6://1\", destinations: [\"2001:db8::1:80\"]}]\n", "may or may not end with a port"},
-	{"\"\\e[2J\u202e\": 1\n", `t:1: \x1b[2J\u202e: unknown key`},
+	{"\"\\ec\u202e\": 1\n", `t:1: \x1bc\u202e: unknown key`},
 }
 
 func TestErrorsNameTheCause(t *testing.T) {

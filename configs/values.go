@@ -69,9 +69,9 @@ func unmarshal(to encoding.TextUnmarshaler) reader {
 // address reads an IP address. check may be nil.
 func address(to *netip.Addr, check func(netip.Addr) error) reader {
 	return scalar(func(s string) error {
-		a, err := netip.ParseAddr(s)
+		a, err := typed.Addr(s)
 		if err != nil {
-			return fmt.Errorf("%q is not an IP address", s)
+			return err
 		}
 		*to = a
 		if check == nil {
@@ -84,7 +84,7 @@ func address(to *netip.Addr, check func(netip.Addr) error) reader {
 // prefix reads ADDRESS or ADDRESS/LENGTH. check may be nil.
 func prefix(to *netip.Prefix, check func(netip.Prefix) error) reader {
 	return scalar(func(s string) (err error) {
-		if *to, err = ipvs.ParsePrefix(s); err != nil || check == nil {
+		if *to, err = typed.Prefix(s); err != nil || check == nil {
 			return err
 		}
 		return check(*to)
@@ -93,17 +93,27 @@ func prefix(to *netip.Prefix, check func(netip.Prefix) error) reader {
 
 // addressPort reads ADDRESS:PORT.
 func addressPort(to *netip.AddrPort) reader {
-	return scalar(func(s string) (err error) {
-		*to, err = ipvs.ParseAddrPort(s)
+	return taking(matching(`.+:[0-9]+`, "ADDRESS:PORT"), scalar(func(s string) (err error) {
+		*to, err = typed.AddrPort(s)
 		return err
-	})
+	}))
+}
+
+// likeVIP makes read take {address: ADDRESS} too, as get prints a VIP.
+func likeVIP(read reader) reader {
+	return func(f *file, path string, n *yaml.Node) {
+		if n.Kind == yaml.MappingNode && (len(n.Content) > 0 || f.probes(n)) {
+			f.keys(n, path, []key{{name: "address", read: read, meaning: "The VIP."}})
+		} else {
+			read(f, path, n)
+		}
+	}
 }
 
 // word reads one of the given words, in any letter case.
 func word[T ~string](to *T, words ...T) reader {
 	return taking(among(words...), scalar(func(s string) error {
-		on, isBool := typed.Bool(s) // programs that write YAML 1.1 turn off into false
-		i := slices.IndexFunc(words, func(w T) bool { return strings.EqualFold(string(w), s) || w == "off" && isBool && !on })
+		i := slices.IndexFunc(words, func(w T) bool { return strings.EqualFold(string(w), s) })
 		if i < 0 {
 			return fmt.Errorf("%q is not one of %v", s, words)
 		}
@@ -116,7 +126,7 @@ func word[T ~string](to *T, words ...T) reader {
 func twoWords(to *bool, no, yes string) reader {
 	return func(f *file, path string, n *yaml.Node) {
 		var chosen string
-		word(&chosen, no, yes)(f, path, n)
+		switched(word(&chosen, no, yes), no, yes)(f, path, n)
 		*to = chosen == yes
 	}
 }
@@ -157,8 +167,8 @@ func duration(to *time.Duration, low, high time.Duration) reader {
 // boolean reads true or false, or another word of typed.Bool.
 func boolean(to *bool) reader {
 	return taking(booleans, func(f *file, path string, n *yaml.Node) {
-		value, ok := typed.Bool(trimmed(n))
-		if !plain(n, yaml.ScalarNode) || !ok {
+		value, ok := switchAt(n)
+		if !ok {
 			f.failAt(n, path, "want true or false, not "+kind(n))
 			return
 		}

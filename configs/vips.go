@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -25,7 +26,7 @@ func vipKeys(v *ipvs.VIP) []key {
 
 func routeKeys(r *ipvs.Route) []key {
 	return []key{
-		{name: "to", read: cased(&r.To, strings.ToLower)},
+		{name: "to", read: subnet(&r.To)},
 		{name: "via", read: address(&r.Via, nil)},
 		{name: "metric", read: number(&r.Metric, 0, math.MaxUint32)},
 		{name: "table", read: routingTable(&r.Table)},
@@ -35,12 +36,23 @@ func routeKeys(r *ipvs.Route) []key {
 
 func ruleKeys(r *ipvs.Rule) []key {
 	return []key{
-		{name: "from", read: cased(&r.From, strings.ToLower)},
-		{name: "to", read: cased(&r.To, strings.ToLower)},
+		{name: "from", read: subnet(&r.From)},
+		{name: "to", read: subnet(&r.To)},
 		{name: "fwmark", read: firewallMark(&r.FWMark)},
 		{name: "table", read: routingTable(&r.Table)},
 		{name: "priority", read: number(&r.Priority, 1, math.MaxUint32)},
 	}
+}
+
+// subnet reads the text of a subnet, which the table validates.
+func subnet(to *string) reader {
+	return scalar(func(s string) error {
+		if typed.NoRange(s) != nil {
+			return fmt.Errorf("%q is a range; write a subnet, such as 10.9.0.0/24, or a single address", s)
+		}
+		*to = strings.ToLower(s)
+		return nil
+	})
 }
 
 // firewallMark reads a number, also in hexadecimal, as ip rule and nft print it.

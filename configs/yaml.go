@@ -24,7 +24,7 @@ type file struct {
 	root  *yaml.Node // nil: the file is empty
 	errs  []*source.Error
 
-	masked map[maskKey]maskedLine // the lines that errors have quoted
+	masked map[int]string // the lines that errors have quoted
 
 	isTable bool   // not a configuration
 	probe   *probe // set while a schema is written
@@ -69,12 +69,13 @@ func (f *file) failAt(n *yaml.Node, path, reason string) {
 	e := &source.Error{File: f.name, Path: path, Reason: reason}
 	if n != nil {
 		e.Line, e.Column, e.Text = n.Line, n.Column, f.line(n.Line)
-		if hidden := cause(e.Text); hidden != "" {
-			e.Reason += "; the line has " + hidden
-		}
 	}
-	if !f.isTable {
-		f.hideSecrets(e)
+	hidden := cause(e.Text)
+	if f.probe == nil { // the masks learn the keys from probes
+		f.hideSecrets(e, n)
+	}
+	if hidden != "" {
+		e.Reason += "; the line has " + hidden
 	}
 	e.Path, e.Reason = source.Shorten(e.Path, source.MaxPath), source.Shorten(e.Reason, source.MaxReason)
 	f.errs = append(f.errs, e)
@@ -211,13 +212,13 @@ func (f *file) keys(n *yaml.Node, path string, keys []key) {
 			n.Content[i] = at
 		}
 		name = resolve(at).Value
-		full := joinPath(path, name)
+		full := joinPath(path, f.shownKey(at, value))
 		if seen[name] {
 			f.failAt(at, full, "duplicate key")
 			continue
 		}
 		seen[name] = true
-		if f.isTable && isNone(value) && takesNone(full) && slices.Contains(names(keys), name) {
+		if f.isTable && isNone(name, value) && takesNone(full) && slices.Contains(names(keys), name) {
 			continue
 		}
 		if i := slices.IndexFunc(keys, func(k key) bool { return k.name == name }); i >= 0 {
@@ -233,6 +234,9 @@ func (f *file) keys(n *yaml.Node, path string, keys []key) {
 				}
 			}
 			continue
+		}
+		if !likeKey.MatchString(name) {
+			full = joinPath(path, MaskLine(name))
 		}
 		unknown := "unknown key; want one of " + strings.Join(names(keys), ", ")
 		switch {
@@ -269,12 +273,14 @@ func entries(item func(name string) reader) reader {
 		seen := map[string]bool{}
 		for i := 0; i < len(n.Content) && !f.stopped(); i += 2 {
 			at, name := n.Content[i], resolve(n.Content[i]).Value
+			value := resolve(n.Content[i+1])
+			full := joinPath(path, f.shownKey(at, value))
 			if seen[name] {
-				f.failAt(at, joinPath(path, name), "duplicate key")
+				f.failAt(at, full, "duplicate key")
 				continue
 			}
 			seen[name] = true
-			f.value(at, resolve(n.Content[i+1]), joinPath(path, name), item(name))
+			f.value(at, value, full, item(name))
 		}
 	}
 }

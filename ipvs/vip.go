@@ -64,7 +64,7 @@ func checkVIP(p netip.Prefix) error {
 		return fmt.Errorf("%s: the length is not from 1 to %d", p, a.BitLen())
 	case a.BitLen()-p.Bits() < 2: // such a subnet has no network and broadcast addresses
 	case a == p.Masked().Addr():
-		return fmt.Errorf("%s is the subnet itself, not an address in it", p)
+		return fmt.Errorf("%s is the subnet itself; write each address that you want from it", p)
 	case a.Is4() && a == lastAddr(p):
 		return fmt.Errorf("%s is the broadcast address of its subnet", p)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -12,7 +11,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
-	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 )
 
 // stillActiveError reports a committed drain of a director that no other can replace.
@@ -119,8 +118,8 @@ func (o *options) namedOrOwnNode(ctx context.Context, client *api.Client, args [
 
 // isServer reports whether text is the address of a real server, with or without a port.
 func isServer(text string) bool {
-	_, err := netip.ParseAddr(text)
-	_, portErr := ipvs.ParseAddrPort(text)
+	_, err := typed.Addr(text)
+	_, portErr := typed.AddrPort(text)
 	return err == nil || portErr == nil
 }
 

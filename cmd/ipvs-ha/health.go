@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -100,7 +101,7 @@ try a check before you apply the file. The exit status is 1 if the check does no
   ipvs-ha check web 10.9.0.21:80 -f table.yaml`,
 		Args: namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			address, err := ipvs.ParseAddrPort(args[1])
+			address, err := typed.AddrPort(args[1])
 			if err != nil {
 				return &usageError{err}
 			}

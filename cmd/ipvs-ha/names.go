@@ -91,10 +91,10 @@ func findDestination(s ipvs.Service, text string) (ipvs.Destination, error) {
 
 // names reports whether text names d by ADDRESS:PORT, by its address or by its name.
 func names(text string, d ipvs.Destination) bool {
-	if addr, err := ipvs.ParseAddrPort(text); err == nil {
+	if addr, err := typed.AddrPort(text); err == nil {
 		return addr == d.Addr
 	}
-	if addr, err := netip.ParseAddr(text); err == nil {
+	if addr, err := typed.Addr(text); err == nil {
 		return addr == d.Addr.Addr()
 	}
 	return text != "" && text == d.Name
@@ -121,10 +121,10 @@ func (o *options) drainTarget(cmd *cobra.Command, args []string, service string)
 				return err
 			}
 		}
-		if t.Address, err = netip.ParseAddr(text); err == nil {
+		if t.Address, err = typed.Addr(text); err == nil {
 			return nil
 		}
-		addr, err := ipvs.ParseAddrPort(text)
+		addr, err := typed.AddrPort(text)
 		if err != nil {
 			addr, err = namedServer(ctx, client, text, t.Service)
 		}

@@ -77,12 +77,12 @@ services:
 // harmlessKeys take free text, but no secret: names, addresses, and paths of files whose content is never shown.
 var harmlessKeys = regexp.MustCompile(`^(` + strings.Join([]string{
 	`node|data_dir|sync\.(interface|group6?)|api\.(certificate|key|listen|metrics|socket)|cluster\.(address|join|name)`,
-	`checks\.(ca|socket|sources|certificates\.NAME\.(certificate|key))|vip\.(allow|initial|interface|networks)`,
+	`checks\.(ca|socket|sources|certificates\.NAME\.(certificate|key))|vip\.(allow|initial(\.address)?|interface|networks)`,
 	`hooks\.((groups\.NAME\.)?keepalived_arguments|servers\.server|fifos\.(path|instances\.(follows|group|name)))|mail\.(ca|from|helo|server|to|user)`,
 	`track\.(file|gateway|groups|interface|process|status|tcp|unit)`,
 	`checks\.NAME\.(address|network|source|dns\.(name|type)|exec\.run|grpc\.(host|service)|http\.(md5|method|status)|smtp\.helo)`,
 	`checks\.NAME\.(grpc\.|http\.)?tls\.(alpn|ca|cert|server_name)|groups\.NAME\.prefer`,
-	`services\.(destinations\.)?(checks|comment|name)|services\.(destinations(\.address)?|persistence\.(engine|netmask)|snat)`,
+	`services\.(destinations\.)?(checks|comment|name)|services\.(destinations(\.address)?|persistence\.(engine|netmask)|snat(\.address)?)`,
 	`(groups\.NAME\.)?vips(\.(address|label|network|routes\.(source|to|via)|rules\.(from|to)))?`,
 }, "|") + `)$`)
 

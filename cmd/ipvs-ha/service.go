@@ -148,7 +148,7 @@ func (f *serviceFlags) change(cmd *cobra.Command, s *ipvs.Service) error {
 	if given("netmask") {
 		s.Persistence.Netmask = netip.Addr{}
 		if f.netmask != "" {
-			mask, err := netip.ParseAddr(f.netmask)
+			mask, err := typed.Netmask(f.netmask)
 			if err != nil {
 				return usagef("--netmask %q: must be an IPv4 netmask such as 255.255.255.0", f.netmask)
 			}
@@ -159,7 +159,7 @@ func (f *serviceFlags) change(cmd *cobra.Command, s *ipvs.Service) error {
 		}
 	}
 	if given("persistence-timeout") {
-		if strings.EqualFold(f.timeout, "none") || strings.EqualFold(f.timeout, "off") {
+		if typed.Off(f.timeout) {
 			f.timeout = "0"
 		}
 		timeout, err := typed.Seconds(f.timeout)

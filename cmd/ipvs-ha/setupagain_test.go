@@ -28,6 +28,8 @@ func TestSetupAgain(t *testing.T) {
 	step("second run", exitOK, "no change", "--exit-code")
 	step("with --force", exitOK, "no change", "--exit-code", "--force")
 	step("another flag", exitFailed, "+ track:\n", "--exit-code", "--track", "process=haproxy")
+	step("a password", exitFailed, "{exec: [/bin/check, ******]}", "--track", "{exec: [/bin/check, sesame]}")
+	step("a mistake beside it", exitUsage, "--track: value 1 is not an entry", "--track", "{exec: [/bin/check, sesame}")
 	c.want("configuration", edited, read(t, dir, "config.yaml"))
 
 	secret := read(t, dir, "secret")

@@ -137,7 +137,7 @@ For routes and rules, and for the settings of an anycast group, use ipvs-ha edit
 			}
 			var requests []vipedit.Request
 			for _, arg := range args {
-				p, err := ipvs.ParsePrefix(arg)
+				p, err := typed.Prefix(arg)
 				if err != nil {
 					return usagef("vip add: %w", err)
 				}
@@ -194,7 +194,7 @@ func readOwnerFlags(cmd *cobra.Command, r *vipedit.Request) error {
 		r.Prefer = &directors
 	}
 	if text, _ := flags.GetString("failback"); flags.Changed("failback") {
-		if r.Failback = new(ipvs.Duration); !strings.EqualFold(text, "off") {
+		if r.Failback = new(ipvs.Duration); !typed.Off(text) {
 			if err := typed.Unmarshal(r.Failback, typed.WithUnit(text)); err != nil {
 				return fmt.Errorf("--failback: %w", err)
 			}
@@ -218,7 +218,7 @@ stay in the table, but no director takes their address.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var addresses []netip.Addr
 			for _, arg := range args {
-				p, err := ipvs.ParsePrefix(arg)
+				p, err := typed.Prefix(arg)
 				if err != nil {
 					return usagef("vip delete: %w", err)
 				}

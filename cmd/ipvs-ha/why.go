@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -37,7 +38,7 @@ all directors that serve its group answer.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var query api.WhyQuery
 			var err error
-			if query.Client, err = netip.ParseAddr(args[0]); err != nil {
+			if query.Client, err = typed.Addr(args[0]); err != nil {
 				return usagef("client %q: must be an IP address", args[0])
 			}
 			if err := ipvs.CheckUnicast(query.Client); err != nil {

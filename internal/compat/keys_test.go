@@ -33,9 +33,9 @@ func addKeys(facts compat.Facts, parse func([]byte) error, path, file string) {
 	if strings.Count(file, "{")+strings.Count(file, "[") > 8 { // deeper than any key: the errors have other words now
 		return
 	}
-	if problem := try("true"); !strings.Contains(problem, `, not "true"`) {
+	if !strings.Contains(try("true"), `, not "true"`) {
 		facts.Add("%s: a value", path)
-		if words := wantWords.FindStringSubmatch(problem); words != nil {
+		if words := wantWords.FindStringSubmatch(try("x")); words != nil {
 			for word := range strings.FieldsSeq(words[1]) {
 				facts.Add("%s: may be %s", path, word)
 			}

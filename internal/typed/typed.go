@@ -26,6 +26,12 @@ func Bool(s string) (value, ok bool) {
 	return false, false
 }
 
+// Off reports whether s is none, or a word for false.
+func Off(s string) bool {
+	on, ok := Bool(s)
+	return ok && !on || strings.EqualFold(s, "none")
+}
+
 // Duration is time.ParseDuration with days, any letter case, and units such as "5 min".
 func Duration(s string) (time.Duration, error) { return time.ParseDuration(duration(s)) }
 
@@ -67,11 +73,15 @@ func duration(s string) string {
 	return text
 }
 
-// Service is ipvs.ParseServiceKey with the protocol in any letter case, and with spaces after the commas of a
-// port list.
+// Service is ipvs.ParseServiceKey with the protocol in any letter case, the forms of Host, and spaces after the
+// commas of a port list.
 func Service(s string) (ipvs.ServiceKey, error) {
 	if scheme, rest, ok := strings.Cut(s, "://"); ok {
-		s = strings.ToLower(scheme) + "://" + strings.ReplaceAll(rest, ", ", ",")
+		host, err := Host(strings.ReplaceAll(rest, ", ", ","))
+		if err != nil {
+			return ipvs.ServiceKey{}, err
+		}
+		s = strings.ToLower(scheme) + "://" + host
 	}
 	return ipvs.ParseServiceKey(s)
 }
@@ -104,6 +114,10 @@ func Unmarshal(to encoding.TextUnmarshaler, s string) (err error) {
 		return err
 	case *ipvs.Seconds, *ipvs.Duration:
 		return to.UnmarshalText([]byte(duration(s)))
+	case *ipvs.Checksum:
+		if on, ok := Bool(s); ok {
+			word = map[bool]ipvs.Checksum{false: ipvs.NoCsum, true: ipvs.Csum}[on].String()
+		}
 	case *ipvs.Forward:
 		word = cmp.Or(forwards[word], word)
 	}
@@ -115,15 +129,15 @@ func Unmarshal(to encoding.TextUnmarshaler, s string) (err error) {
 
 // Server reads ADDRESS:PORT, or an address alone, which gets port.
 func Server(s string, port uint16) (netip.AddrPort, error) {
-	host, bracketed := s, len(s) > 2 && s[0] == '[' && s[len(s)-1] == ']'
-	if bracketed {
-		host = s[1 : len(s)-1]
-	}
-	addr, err := netip.ParseAddr(host)
+	host, err := Host(s)
 	if err != nil {
-		return ipvs.ParseAddrPort(s)
+		return netip.AddrPort{}, err
 	}
-	if i := strings.LastIndexByte(s, ':'); i > 0 && !bracketed {
+	addr, err := netip.ParseAddr(unbracketed(host))
+	if err != nil {
+		return ipvs.ParseAddrPort(host)
+	}
+	if i := strings.LastIndexByte(s, ':'); i > 0 && unbracketed(host) == s {
 		_, noAddress := netip.ParseAddr(s[:i])
 		if _, noPort := strconv.ParseUint(s[i+1:], 10, 16); noAddress == nil && noPort == nil {
 			return netip.AddrPort{}, fmt.Errorf(`%q may or may not end with a port; write "[%s]%s" or "[%s]"`, s, s[:i], s[i:], s)

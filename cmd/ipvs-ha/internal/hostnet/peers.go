@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/nodeaddr"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 )
 
 // maxPeers is the limit of cluster.join.
@@ -42,12 +43,15 @@ func ParsePeers(ctx context.Context, text string) (Peers, error) {
 	}
 	var list Peers
 	for word := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || r == ' ' }) {
-		switch a, err := netip.ParseAddr(word); {
+		switch a, err := typed.Addr(word); {
 		case err == nil:
 			list = append(list, At(a))
 		case nodeaddr.IsName(word):
 			list = append(list, Peer{Host: strings.ToLower(word), isName: true})
 		default:
+			if _, err := typed.Host(word); err != nil {
+				return nil, err
+			}
 			return nil, fmt.Errorf("%q is not an IP address or a host name", word)
 		}
 	}

@@ -28,8 +28,9 @@ type File struct {
 	Path  string
 	text  string
 	mode  fs.FileMode
-	means func(old string) bool // whether another text is just as good; may be nil
-	kept  *original             // nil: nothing of the existing file is kept
+	means func(old string) bool    // whether another text is just as good; may be nil
+	mask  func(line string) string // nil: no line has a secret
+	kept  *original                // nil: nothing of the existing file is kept
 }
 
 // Change is a file that must be written.
@@ -76,6 +77,9 @@ func (f File) difference(old string) string {
 		others := strings.Split(notIn, "\n")
 		for line := range strings.SplitSeq(in, "\n") {
 			if line != "" && !slices.Contains(others, line) {
+				if ourComment := in == f.text && line[0] == '#'; f.mask != nil && !ourComment {
+					line = f.mask(line)
+				}
 				text += sign + line + "\n"
 			}
 		}

@@ -151,6 +151,7 @@ func (n Node) Files(file, secret string) ([]File, error) {
 	if n.Keep {
 		f, err = f.keeping(cfg)
 	}
+	f.mask = configs.MaskLine
 	return []File{secretNextTo(file, secret), f}, err
 }
 

@@ -17,7 +17,7 @@ var shortEntry = regexp.MustCompile(`^([a-z]+)[=:](\S+)$`)
 // The same texts are given to all nodes, so the address of any node in a tcp or http check stands for
 // this node. Otherwise all directors would check the first one.
 func (n *Node) SetTrack(texts []string) error {
-	for _, text := range texts {
+	for i, text := range texts {
 		source := text
 		if m := shortEntry.FindStringSubmatch(text); m != nil && m[1] == "exec" {
 			source = fmt.Sprintf("exec: [%q]", m[2])
@@ -26,7 +26,8 @@ func (n *Node) SetTrack(texts []string) error {
 		}
 		var doc yaml.Node
 		err := yaml.Unmarshal([]byte(source), &doc)
-		wrong := fmt.Errorf("%q is not an entry of track; write it like process=haproxy or '{process: haproxy, fall: 3}'", text)
+		// The error does not quote the text, which may have a password.
+		wrong := fmt.Errorf("value %d is not an entry of track; write it like process=haproxy or '{process: haproxy, fall: 3}'", i+1)
 		if err != nil || len(doc.Content) == 0 {
 			return wrong
 		}
