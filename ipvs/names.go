@@ -1,9 +1,10 @@
 package ipvs
 
 import (
-	"cmp"
+	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 )
 
 // LocalName is a name that a team took when it stood for one service, or one server, of another team. Callers outside
@@ -17,21 +18,44 @@ type LocalName struct {
 // LocalNames are the local names of a table, sorted. The slice must not be modified.
 type LocalNames []LocalName
 
+func (n LocalName) compare(o LocalName) int {
+	switch {
+	case n.Name != o.Name:
+		return strings.Compare(n.Name, o.Name)
+	case n.Only != o.Only, n.Server == o.Server:
+		return strings.Compare(string(n.Only), string(o.Only))
+	case n.Server:
+		return 1
+	}
+	return -1
+}
+
+// of returns the same name for another team, or for none.
+func (n LocalName) of(team ScopeText) LocalName { return LocalName{n.Name, n.Server, team} }
+
 // sorted returns each name of l once, in order.
 func (l LocalNames) sorted() LocalNames {
-	kind := map[bool]int{true: 1}
-	return slices.Compact(slices.SortedFunc(slices.Values(l), func(a, b LocalName) int {
-		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Only, b.Only), kind[a.Server]-kind[b.Server])
-	}))
+	l = slices.Clone(l)
+	slices.SortFunc(l, LocalName.compare)
+	return slices.Compact(l)
 }
 
 // Toggled returns the names that are in l or in o, but not in both.
-func (l LocalNames) Toggled(o LocalNames) LocalNames {
-	count := map[LocalName]int{}
-	for _, n := range slices.Concat(l, o) {
-		count[n]++
+func (l LocalNames) Toggled(o LocalNames) (either LocalNames) {
+	if slices.Equal(l, o) {
+		return nil
 	}
-	return slices.DeleteFunc(slices.Concat(l, o), func(n LocalName) bool { return count[n] > 1 }).sorted()
+	for l, o = l.sorted(), o.sorted(); len(l) > 0 && len(o) > 0; {
+		switch order := l[0].compare(o[0]); {
+		case order < 0:
+			either, l = append(either, l[0]), l[1:]
+		case order > 0:
+			either, o = append(either, o[0]), o[1:]
+		default:
+			l, o = l[1:], o[1:]
+		}
+	}
+	return slices.Concat(either, l, o)
 }
 
 // Bearer is a service, or a destination of it, that has a name.
@@ -46,20 +70,19 @@ func (l LocalNames) Meant(name string, bearers []Bearer, caller Scope) []Bearer 
 	if own := within(bearers, caller, true); len(own) > 0 {
 		bearers = own
 	}
-	if first := l.first(name, bearers); len(first) > 0 {
-		return first
-	}
-	return bearers
+	n := LocalName{Name: name, Server: len(bearers) > 0 && bearers[0].Server.IsValid()}
+	return newTeamIndex().meant(l.teams(map[LocalName]bool{n: true})[n], bearers)
 }
 
-// first returns the bearers for which the name is not local. They are all services, or all servers.
-func (l LocalNames) first(name string, bearers []Bearer) []Bearer {
+// teams returns the teams for which each of some names, which lack Only, is local.
+func (l LocalNames) teams(names map[LocalName]bool) map[LocalName][]ScopeText {
+	found := map[LocalName][]ScopeText{}
 	for _, n := range l {
-		if n.Name == name && len(bearers) > 0 && n.Server == bearers[0].Server.IsValid() {
-			bearers = within(bearers, n.Only.Scope(), false)
+		if name := n.of(""); names[name] {
+			found[name] = append(found[name], n.Only)
 		}
 	}
-	return bearers
+	return found
 }
 
 // Following returns the local names after a change of the table by a caller with the scope team. Without a scope, none
@@ -70,12 +93,45 @@ func (l LocalNames) Following(before, after Table, team Scope, former ...LocalNa
 	if len(l)+len(former) == 0 && len(team) == 0 {
 		return nil
 	}
-	moved, edited := slices.Clone(l), after.EditedLists(before)
-	for i := 0; i < len(l) && len(edited) > 0; i++ {
-		moved[i].Only = l[i].Only.following(edited)
+	edited := after.EditedLists(before)
+	changed, given := changedNames(before, after)
+	if len(changed)+len(edited) == 0 {
+		return l
 	}
-	var given []LocalName
-	changed := map[LocalName]bool{} // without Only
+	next := slices.Clone(l)
+	for i := 0; i < len(l) && len(edited) > 0; i++ {
+		next[i].Only = l[i].Only.following(edited)
+	}
+	if len(team) == 0 {
+		given = nil
+	}
+	had, has, returning := l.teams(given), next.teams(changed), LocalNames(former).teams(changed)
+	old := before.bearers(given)
+	// A name that cannot be local is not worth a visit to all services.
+	maps.DeleteFunc(changed, func(n LocalName, _ bool) bool { return len(has[n])+len(returning[n])+len(old[n]) == 0 })
+	next = slices.DeleteFunc(next, func(n LocalName) bool { return changed[n.of("")] })
+	now, index, caller := after.bearers(changed), newTeamIndex(), ScopeText(team.String())
+	for _, n := range slices.SortedFunc(maps.Keys(now), LocalName.compare) {
+		teams := slices.Concat(has[n], returning[n])
+		if first, _ := index.divide(teams, now[n]); len(first) == 0 || !agree(first) {
+			teams = has[n]
+		}
+		was := index.meant(had[n], old[n])
+		if agree(was) && len(within(was, team, false)) > 0 && !agree(index.meant(teams, now[n])) {
+			teams = append(teams, caller)
+		}
+		if first, bearing := index.divide(teams, now[n]); len(first) > 0 {
+			for _, one := range bearing {
+				next = append(next, n.of(one))
+			}
+		}
+	}
+	return next.sorted()
+}
+
+// changedNames returns the names, without Only, that gain or lose a bearer, and those that gain one.
+func changedNames(before, after Table) (changed, given map[LocalName]bool) {
+	changed, given = map[LocalName]bool{}, map[LocalName]bool{}
 	for have, want := range Unshared(before, after) {
 		same := map[Bearer]string{}
 		have.eachName(func(n LocalName, b Bearer) { same[b] = n.Name })
@@ -83,35 +139,14 @@ func (l LocalNames) Following(before, after Table, team Scope, former ...LocalNa
 			if same[b] == n.Name {
 				delete(same, b)
 			} else {
-				given, changed[n] = append(given, n), true
+				given[n], changed[n] = true, true
 			}
 		})
 		for b, name := range same {
 			changed[LocalName{Name: name, Server: b.Server.IsValid()}] = true
 		}
 	}
-	if len(changed)+len(edited) == 0 {
-		return l
-	}
-	old, now, all := before.bearers(changed), after.bearers(changed), slices.Concat(moved, former)
-	next := slices.Concat(moved, slices.DeleteFunc(slices.Clone(former), func(n LocalName) bool {
-		first := all.first(n.Name, now[LocalName{Name: n.Name, Server: n.Server}])
-		return len(first) == 0 || !agree(first)
-	}))
-	for _, n := range given {
-		if old[n] == nil {
-			continue
-		}
-		was := l.Meant(n.Name, old[n], nil)
-		delete(old, n) // once for each name
-		if agree(was) && len(within(was, team, false)) > 0 && !agree(next.Meant(n.Name, now[n], nil)) {
-			next = append(next, LocalName{n.Name, n.Server, ScopeText(team.String())})
-		}
-	}
-	return slices.DeleteFunc(next.sorted(), func(n LocalName) bool {
-		name := LocalName{Name: n.Name, Server: n.Server}
-		return changed[name] && (len(within(now[name], n.Only.Scope(), true)) == 0 || len(next.first(n.Name, now[name])) == 0)
-	})
+	return changed, given
 }
 
 // Bearers returns the services with a name, or the destinations, in the order of the table.
@@ -122,6 +157,9 @@ func (t Table) Bearers(name string, servers bool) []Bearer {
 
 // bearers returns the bearers of some names, which lack Only.
 func (t Table) bearers(names map[LocalName]bool) map[LocalName][]Bearer {
+	if len(names) == 0 {
+		return nil
+	}
 	found := map[LocalName][]Bearer{}
 	for s := range t.Services() {
 		s.eachName(func(n LocalName, b Bearer) {

@@ -1,8 +1,6 @@
 package impact
 
 import (
-	"slices"
-
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -16,8 +14,12 @@ func localNames(s State) ipvs.LocalNames {
 // sharedNames warns of the names that a change takes from another team. before has the keys of the new table.
 func sharedNames(before, after ipvs.LocalNames) []api.Warning {
 	var w warnings
-	for i, n := range after {
-		if (i >= len(before) || before[i] != n) && !slices.Contains(before, n) {
+	differs := map[ipvs.LocalName]bool{}
+	for _, n := range before.Toggled(after) {
+		differs[n] = true
+	}
+	for _, n := range after {
+		if differs[n] {
 			w.add(name(n.Name), api.Warning{Code: SharedName, Message: "already in use outside " + string(n.Only) +
 				"; that meaning stays for all callers except this team's tokens, so others must use the address or the key"})
 		}
@@ -28,7 +30,7 @@ func sharedNames(before, after ipvs.LocalNames) []api.Warning {
 // passedNames warns of the shared names that lose their first bearer. A script that uses one then reaches another team's.
 func passedNames(before, after ipvs.LocalNames, t ipvs.Table) []api.Warning {
 	teams := map[ipvs.LocalName]ipvs.Scope{} // for the names that are no longer local
-	for _, n := range before {
+	for _, n := range before.Toggled(after) {
 		key := ipvs.LocalName{Name: n.Name, Server: n.Server}
 		teams[key] = append(teams[key], n.Only.Scope()...)
 	}
