@@ -132,3 +132,30 @@ func BenchmarkJSON(b *testing.B) {
 		}
 	})
 }
+
+// BenchmarkVIPs measures vips: auto, for services that share a pool of 16 source addresses.
+func BenchmarkVIPs(b *testing.B) {
+	var sources []netip.Addr
+	for i := range byte(16) {
+		sources = append(sources, netip.AddrFrom4([4]byte{10, 7, 0, 1 + i}))
+	}
+	pool, err := ipvs.SNATFrom(sources...)
+	if err != nil {
+		b.Fatal(err)
+	}
+	for _, n := range []int{2000, 20_000} {
+		b.Run(fmt.Sprintf("services=%d", n), func(b *testing.B) {
+			var services []ipvs.Service
+			for i := range n {
+				services = append(services, ipvs.Service{Key: benchKey(i), SNAT: pool})
+			}
+			table := ipvs.TableOf(services...)
+			b.ReportAllocs()
+			for b.Loop() {
+				if got := len(table.VIPs()); got != n+len(sources) {
+					b.Fatalf("%d VIPs", got)
+				}
+			}
+		})
+	}
+}

@@ -200,11 +200,12 @@ func (t Table) checkSource(s *Service) error {
 		return f.err()
 	}
 	for _, source := range sources {
+		_, listed := slices.BinarySearchFunc(t.vips.List, source, func(v VIP, a netip.Addr) int { return v.Prefix.Addr().Compare(a) })
 		switch other := t.GroupOf(source); {
 		case own != other:
 			f.addf("snat", "%s is in the group %s, but the service is in %s, so answers may reach another director; put both addresses into one group", source, nameOf(other), nameOf(own))
 		case own != nil:
-		case t.vips.Listed && !slices.ContainsFunc(t.vips.List, func(v VIP) bool { return v.Prefix.Addr() == source }):
+		case t.vips.Listed && !listed:
 			f.addf("snat", "%s is not a VIP, so no director would get the answers; add it to vips, or remove snat", source)
 		case !t.vips.Listed && bool(s.NoVIP) && source == s.Key.Addr:
 			f.addf("snat", "needs %s as a VIP; remove vip: false, or name another address", source)

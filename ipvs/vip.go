@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -205,19 +206,29 @@ func (t Table) VIPs() []VIP {
 	if t.vips.Listed {
 		return slices.Clone(t.vips.List)
 	}
-	var vips []VIP
+	var addresses []netip.Addr
+	var last netip.Addr
+	// Many services may share an address, or a pool.
+	pools, sources := map[SNAT]bool{}, map[netip.Addr]bool{}
 	for s := range t.Services() {
-		if p := hostPrefix(s.Key.Addr); s.Key.FWMark == 0 && !s.NoVIP && checkVIP(p) == nil && t.GroupOf(s.Key.Addr) == nil {
-			vips = append(vips, VIP{Prefix: p})
+		if a := s.Key.Addr; a != last && s.Key.FWMark == 0 && !s.NoVIP && checkVIP(hostPrefix(a)) == nil {
+			addresses, last = append(addresses, a), a
 		}
-		for _, a := range s.SNAT.Addresses() {
-			if t.GroupOf(a) == nil {
-				vips = append(vips, VIP{Prefix: hostPrefix(a)})
+		if s.SNAT.Address.IsValid() && !pools[s.SNAT] {
+			pools[s.SNAT] = true
+			for _, a := range s.SNAT.Addresses() {
+				sources[a] = true
 			}
 		}
 	}
-	slices.SortFunc(vips, VIP.compare)
-	return slices.Compact(vips)
+	addresses = slices.AppendSeq(addresses, maps.Keys(sources))
+	slices.SortFunc(addresses, netip.Addr.Compare)
+	addresses = slices.DeleteFunc(slices.Compact(addresses), func(a netip.Addr) bool { return t.GroupOf(a) != nil })
+	vips := slices.Grow([]VIP(nil), len(addresses))
+	for _, a := range addresses {
+		vips = append(vips, VIP{Prefix: hostPrefix(a)})
+	}
+	return vips
 }
 
 // ListsVIPs reports whether the table lists its virtual addresses, instead of using auto.

@@ -35,6 +35,9 @@ type Prover struct {
 	looked  time.Time
 	servers serverWatch
 	held    map[string]held
+	// hasVIPs is kept for table, because with auto it takes a visit to all services.
+	table   ipvs.Table
+	hasVIPs bool
 }
 
 // held dates those conditions of a group's service that have no time of their own.
@@ -58,7 +61,10 @@ func (p *Prover) Look(owned []string, now time.Time) history.Look {
 		look.Woke = *woke
 	}
 	if p.Role.Get().CaughtUp {
-		look.InUse = map[string]bool{api.DefaultGroup: len(state.Table().VIPs()) > 0}
+		if !state.Table().SameVIPs(p.table) {
+			p.hasVIPs = len(state.Table().VIPs()) > 0
+		}
+		p.table, look.InUse = state.Table(), map[string]bool{api.DefaultGroup: p.hasVIPs}
 		for _, g := range state.Table().Owned() {
 			look.InUse[g.Name] = true
 		}

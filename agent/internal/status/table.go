@@ -65,7 +65,7 @@ func outlineOf(table ipvs.Table, effective ipvs.Effective, settled ipvs.Table, r
 	o.services, o.owned, o.anycast = table.Len(), map[string]outline{}, map[string]int{}
 	var served []netip.Addr
 	marks := map[ipvs.Family]int{} // a firewall mark may stand for any address of its family
-	services := map[string]int{}
+	services, pools := map[string]int{}, map[ipvs.SNAT]bool{}
 	for s := range table.Services() {
 		if served = append(served, s.Key.Addr); s.Key.FWMark != 0 {
 			marks[s.Key.Family]++
@@ -73,7 +73,9 @@ func outlineOf(table ipvs.Table, effective ipvs.Effective, settled ipvs.Table, r
 			o.grouped++
 			services[g.Name]++
 		}
-		served = append(served, s.SNAT.Addresses()...)
+		if s.SNAT.Address.IsValid() && !pools[s.SNAT] {
+			served, pools[s.SNAT] = append(served, s.SNAT.Addresses()...), true
+		}
 		switch {
 		case len(s.Destinations) == 0:
 			o.empty.add(s)
