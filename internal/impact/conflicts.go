@@ -23,7 +23,7 @@ func (c Conflict) warning() api.Warning {
 func Conflicts(t ipvs.Table, s *ipvs.Service) []Conflict {
 	found := append(heldSources(t, s), ownConflicts(t, s)...)
 	if s != nil {
-		if c, ok := sharingPorts(t, s.Destinations)[s.Key]; ok {
+		if c, ok := sharingPorts(t.Services(), s.Destinations)[s.Key]; ok {
 			found = append(found, c)
 		}
 	}

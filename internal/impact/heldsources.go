@@ -14,10 +14,10 @@ import (
 // to the address, but passes its health checks, which come from another.
 type holding struct{ server, address netip.Addr }
 
-// holdings returns the first service of t that needs each holding.
-func holdings(t ipvs.Table) map[holding]ipvs.ServiceKey {
+// holdings returns the first of the services that needs each holding.
+func holdings(services iter.Seq[*ipvs.Service]) map[holding]ipvs.ServiceKey {
 	all := map[holding]ipvs.ServiceKey{}
-	for s := range t.Services() {
+	for s := range services {
 		for _, d := range s.Destinations {
 			if masq(d) {
 				continue
@@ -55,7 +55,7 @@ func heldSources(t ipvs.Table, s *ipvs.Service) (found []Conflict) {
 	if s.SNAT.IsZero() {
 		return nil
 	}
-	all := holdings(t)
+	all := holdings(t.Services())
 	for _, h := range sourceUses(s) {
 		if needs, held := all[h]; held {
 			found = append(found, h.conflict(needs))
@@ -66,12 +66,15 @@ func heldSources(t ipvs.Table, s *ipvs.Service) (found []Conflict) {
 
 // warnOfHeldSources warns of the heldSources that a change brings in, also through another service, and of servers that
 // have needed their new source address until now.
-func warnOfHeldSources(w *warnings, old, next ipvs.Table, formers map[ipvs.ServiceKey]*ipvs.Service) {
-	if !next.UsesSNAT() || !mayHoldSources(old, next) {
+func warnOfHeldSources(w *warnings, old, next ipvs.Table, near vicinity, formers map[ipvs.ServiceKey]*ipvs.Service) {
+	if !next.UsesSNAT() || len(near.hosts) == 0 {
 		return
 	}
-	before, after := holdings(old), holdings(next)
-	for want := range next.Services() {
+	before, after := holdings(near.services(old)), holdings(near.services(next))
+	if len(before)+len(after) == 0 {
+		return
+	}
+	for want := range near.services(next) {
 		have := old.Service(want.Key)
 		if want.SNAT.IsZero() {
 			continue
@@ -83,6 +86,7 @@ func warnOfHeldSources(w *warnings, old, next ipvs.Table, formers map[ipvs.Servi
 			needed, was := before[h]
 			needs, is := after[h]
 			switch {
+			case !near.hosts[h.server]:
 			case was && slices.Contains(sourcesOf(have), h.address) && hasServer(have, d): // nothing is worse
 			case is:
 				c := h.conflict(needs)
@@ -93,17 +97,6 @@ func warnOfHeldSources(w *warnings, old, next ipvs.Table, formers map[ipvs.Servi
 			}
 		}
 	}
-}
-
-// mayHoldSources reports whether a service gains a source or a server. Other changes are spared a visit to all services.
-func mayHoldSources(old, next ipvs.Table) bool {
-	for have, want := range ipvs.Unshared(old, next) {
-		if want != nil && (have == nil || have.SNAT != want.SNAT ||
-			slices.ContainsFunc(want.Destinations, func(d ipvs.Destination) bool { return !hasServer(have, d) })) {
-			return true
-		}
-	}
-	return false
 }
 
 // hasServer reports whether s has the address of d with the same forwarding method.

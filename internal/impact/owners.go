@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
@@ -151,14 +152,18 @@ func ownerOf(t ipvs.Table, a netip.Addr) string {
 
 // oddReplies warns of the masq servers whose replies may reach another director than the owner of the service in next,
 // but not in old.
-func oddReplies(old, next ipvs.Table) []api.Warning {
+func oddReplies(old, next ipvs.Table, near vicinity) []api.Warning {
 	if len(next.Owned()) == 0 || old.SameVIPs(next) && !addsMasq(old, next) {
 		return nil
 	}
 	var w warnings
-	known, found := detours(old), detours(next)
+	all := !old.SameVIPs(next)
+	if all {
+		near.services = ipvs.Table.Services
+	}
+	known, found := detours(old, near), detours(next, near)
 	for _, server := range slices.SortedFunc(maps.Keys(found), netip.Addr.Compare) {
-		if found[server] != known[server] {
+		if (all || near.hosts[server]) && found[server] != known[server] {
 			w.add(server, api.Warning{Code: OddGroup, Message: found[server]})
 		}
 	}
@@ -178,11 +183,12 @@ func addsMasq(old, next ipvs.Table) bool {
 }
 
 // detours says for each masq server why its replies may miss the director that knows the connection.
-func detours(t ipvs.Table) map[netip.Addr]string {
-	users, served := map[netip.Addr][]string{}, map[netip.Addr]bool{}
-	for s := range t.Services() {
+func detours(t ipvs.Table, near vicinity) map[netip.Addr]string {
+	served := sync.OnceValue(func() map[netip.Addr]bool { return serviceAddresses(t) })
+	users := map[netip.Addr][]string{}
+	for s := range near.services(t) {
 		group := ownerOf(t, s.Key.Addr)
-		if served[s.Key.Addr] = true; sourceOf(s).IsValid() { // the replies go to an address of its group
+		if sourceOf(s).IsValid() { // the replies go to an address of its group
 			continue
 		}
 		for _, d := range s.Destinations {
@@ -191,17 +197,17 @@ func detours(t ipvs.Table) map[netip.Addr]string {
 			}
 		}
 	}
-	subnets := slices.DeleteFunc(t.OwnedVIPs(), func(v ipvs.VIP) bool { return v.Prefix.IsSingleIP() })
+	subnets := slices.DeleteFunc(t.WithoutServices().OwnedVIPs(), func(v ipvs.VIP) bool { return v.Prefix.IsSingleIP() })
 	texts := map[netip.Addr]string{}
 	for server, groups := range users {
 		if slices.Sort(groups); len(groups) > 1 {
 			texts[server] = "the " + named("group", groups) + " may have different owners, but with masq all replies go to the server's one gateway; use one group, or a server address for each, or snat or droute"
 			continue
 		}
-		gateway := slices.IndexFunc(subnets, func(v ipvs.VIP) bool { return v.Prefix.Contains(server) && !served[v.Prefix.Addr()] })
-		if gateway >= 0 && !slices.ContainsFunc(subnets, func(v ipvs.VIP) bool {
-			return v.Prefix.Contains(server) && ownerOf(t, v.Prefix.Addr()) == groups[0]
-		}) {
+		if slices.ContainsFunc(subnets, func(v ipvs.VIP) bool { return v.Prefix.Contains(server) && ownerOf(t, v.Prefix.Addr()) == groups[0] }) {
+			continue
+		}
+		if gateway := slices.IndexFunc(subnets, func(v ipvs.VIP) bool { return v.Prefix.Contains(server) && !served()[v.Prefix.Addr()] }); gateway >= 0 {
 			a := subnets[gateway].Prefix.Addr()
 			texts[server] = fmt.Sprintf("with masq, replies must pass the owner of group %s; if the gateway is the VIP %s, move that there from group %s", groups[0], a, ownerOf(t, a))
 		}

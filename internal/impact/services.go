@@ -26,7 +26,10 @@ func (t TableOnly) Table() ipvs.Table { return ipvs.Table(t) }
 func (TableOnly) Effective() ipvs.Effective { return ipvs.Effective{} }
 
 // Of returns the part of a plan that needs no answer from the directors. It warns only of what the change makes worse.
-func Of(before, after State) api.Plan {
+func Of(before, after State) api.Plan { return (*Index)(nil).Of(before, after) }
+
+// Of is the function Of for a caller that judges many changes of one table.
+func (x *Index) Of(before, after State) api.Plan {
 	old, next := before.Table(), after.Table()
 	plan := api.Plan{VIPs: VIPs(old, next)}
 	var listed []ipvs.VIP
@@ -74,18 +77,20 @@ func Of(before, after State) api.Plan {
 			}
 		}
 	}
-	warnOfHeldSources(&w, old, next, formers)
-	warnOfSharedPorts(&w, old, next)
+	near := x.around(old, next)
+	warnOfHeldSources(&w, old, next, near, formers)
+	warnOfSharedPorts(&w, old, next, near)
 	warnOfLostConnections(&w, old, next, edited)
 	plan.Warnings = append(w.list("service"), oddChecks(old.Checks(), next.Checks())...)
 	plan.Warnings = append(lostRoutes(old, next), plan.Warnings...)
 	plan.Warnings = append(plan.Warnings, addedDrained(old, next, after.Effective().Drains())...)
-	plan.Warnings = append(plan.Warnings, sharedNames(localNames(before).Following(before.Table(), after.Table(), nil), localNames(after))...)
-	plan.Warnings = append(plan.Warnings, passedNames(localNames(before), localNames(after), after.Table())...)
+	if had, has := localNames(before), localNames(after); !slices.Equal(had, has) {
+		plan.Warnings = slices.Concat(plan.Warnings, sharedNames(had.Following(old, next, nil), has), passedNames(had, has, next))
+	}
 	plan.Warnings = append(plan.Warnings, sizeWithoutAgent(before, after)...)
 	plan.Warnings = append(plan.Warnings, oddSync(old, next)...)
 	plan.Warnings = append(plan.Warnings, oddAnycast(old, next)...)
-	plan.Warnings = append(plan.Warnings, oddReplies(old, next)...)
+	plan.Warnings = append(plan.Warnings, oddReplies(old, next, near)...)
 	plan.Warnings = append(plan.Warnings, hostWide(old, next)...)
 	return plan
 }

@@ -2,6 +2,7 @@ package impact
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"net/netip"
 	"slices"
@@ -15,9 +16,9 @@ var sharedPort = Conflict{
 	"give both services snat, or each its own port on the server", false,
 }
 
-// sharingPorts returns the services of t without snat that share a port with another service on the host of one of the
+// sharingPorts returns those services without snat that share a port with another service on the host of one of the
 // servers. It leaves out firewall marks, whose protocols and ports are unknown.
-func sharingPorts(t ipvs.Table, servers []ipvs.Destination) map[ipvs.ServiceKey]Conflict {
+func sharingPorts(services iter.Seq[*ipvs.Service], servers []ipvs.Destination) map[ipvs.ServiceKey]Conflict {
 	type span struct {
 		first, last int // the protocol, then the port
 		service     *ipvs.Service
@@ -28,10 +29,7 @@ func sharingPorts(t ipvs.Table, servers []ipvs.Destination) map[ipvs.ServiceKey]
 			hosts[d.Addr.Addr()] = nil
 		}
 	}
-	if len(hosts) == 0 {
-		return nil
-	}
-	for s := range t.Services() {
+	for s := range services {
 		for _, d := range s.Destinations {
 			spans, asked := hosts[d.Addr.Addr()]
 			if !asked || !masq(d) || s.Key.FWMark != 0 {
@@ -75,20 +73,23 @@ func sharingPorts(t ipvs.Table, servers []ipvs.Destination) map[ipvs.ServiceKey]
 }
 
 // warnOfSharedPorts warns of the services that begin to share a server's port, also through a change of another service.
-func warnOfSharedPorts(w *warnings, old, next ipvs.Table) {
+func warnOfSharedPorts(w *warnings, old, next ipvs.Table, near vicinity) {
 	var servers []ipvs.Destination
 	for have, want := range ipvs.Unshared(old, next) {
 		servers = append(servers, newMasq(have, want)...)
 	}
-	found := sharingPorts(next, servers)
+	if len(servers) == 0 {
+		return
+	}
+	found := sharingPorts(near.services(next), servers)
 	if len(found) == 0 {
 		return
 	}
-	known := sharingPorts(old, servers)
+	for k := range sharingPorts(near.services(old), servers) {
+		delete(found, k)
+	}
 	for _, k := range slices.SortedFunc(maps.Keys(found), ipvs.ServiceKey.Compare) {
-		if _, had := known[k]; !had {
-			w.add(k, found[k].warning())
-		}
+		w.add(k, found[k].warning())
 	}
 }
 

@@ -93,10 +93,7 @@ type Deletions struct {
 func Deleted(before, after ipvs.Table) Deletions {
 	d := Deletions{Services: before.Losses(after).Total()}
 	if c := VIPs(before, after); c != nil {
-		used := map[netip.Addr]bool{}
-		for s := range before.Services() {
-			used[s.Key.Addr] = true
-		}
+		used := serviceAddresses(before)
 		for _, v := range before.AllVIPs() {
 			if !used[v.Prefix.Addr()] {
 				d.bare++
@@ -112,6 +109,14 @@ func Deleted(before, after ipvs.Table) Deletions {
 		}
 	}
 	return d
+}
+
+func serviceAddresses(t ipvs.Table) map[netip.Addr]bool {
+	used := map[netip.Addr]bool{}
+	for s := range t.Services() {
+		used[s.Key.Addr] = true
+	}
+	return used
 }
 
 // Total returns the number that --allow-deletes must cover.

@@ -76,7 +76,7 @@ func (r *Replica) rehearse(ctx context.Context, before, after fsm.State, all boo
 
 // foresee returns what the step between two states does to traffic. With all, it examines unchanged VIPs too.
 func (r *Replica) foresee(ctx context.Context, before, after fsm.State, all bool) api.Plan {
-	plan := impact.Of(before, after)
+	plan := r.servers.Of(before, after)
 	plan.Warnings = append(plan.Warnings, impact.OfDirectors(before.Table(), after.Table(), r.DirectorTest(before.Table(), after.Table()))...)
 	if q := impact.Ask(before.Table(), after.Table(), all); !q.Empty() {
 		plan.Warnings = append(q.Judge(r.AskDirectors(ctx, q)), plan.Warnings...)

@@ -14,6 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/natsets"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/tracked"
@@ -84,6 +85,7 @@ type Replica struct {
 	api        netip.AddrPort
 	tallying   sync.Mutex
 	tally      natsets.Tally // of the table that checkRules saw last
+	servers    impact.Index
 }
 
 // New returns a Replica.
