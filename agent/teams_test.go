@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/access"
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -66,7 +67,7 @@ func TestATeamsDrainCoversItsLaterServices(t *testing.T) {
 	first := serve(shop, 65)
 	must(shop.DrainServer(ctx, ipvs.Drain{Address: server.Address, Service: first}))
 	must(shop.DrainServer(ctx, server))
-	serve(shop, 66)
+	second := serve(shop, 66)
 	serve(shop, 67)
 	foreign := serve(other, 100)
 	drained("[[65 66 67]]")
@@ -113,6 +114,21 @@ func TestATeamsDrainCoversItsLaterServices(t *testing.T) {
 	drained("[[65 66 67]]")
 	quiet(admin.UndrainServer(ctx, server.Target()))
 	drained("[]")
+
+	// Undraining each entry of the older form leaves nothing, not even where the server is away.
+	must(shop.DrainServer(ctx, server))
+	must(shop.DrainServer(ctx, ipvs.Drain{Address: server.Address, Service: second, Reason: "its own"}))
+	time.Sleep(time.Millisecond) // the unit of a revision's time
+	must(shop.Write(ctx, api.Write{Changes: []ipvs.Change{{Op: ipvs.DeleteDestination, Key: first, Address: d.Addr}}}))
+	parts, err := shop.DrainsPerService(ctx)
+	if err != nil || len(parts) != 3 || len(parts[0].Services) != 0 || parts[1].Drain.Reason != "its own" || len(parts[2].Services) != 1 {
+		t.Fatalf("per service: %+v, %v", parts, err)
+	}
+	for _, part := range parts {
+		must(shop.UndrainServer(ctx, part.Drain.Target()))
+	}
+	drained("[]")
+	must(shop.Write(ctx, api.Write{Changes: []ipvs.Change{{Op: ipvs.AddDestination, Key: first, Destination: &d}}}))
 
 	// A listed drain can be posted again, by callers whose scope covers it.
 	must(shop.DrainServer(ctx, server))

@@ -33,7 +33,15 @@ type Connections struct {
 }
 
 func (rs *resources) getDrains(w http.ResponseWriter, r *http.Request) error {
+	split, err := boolQuery(r, "per_service")
+	if err != nil {
+		return err
+	}
 	drains, err := rs.agent.Drains(r.Context())
+	if err == nil && split {
+		history, _ := rs.agent.(drainSplitter)
+		drains, err = perService(r.Context(), drains, history)
+	}
 	if err != nil {
 		return err
 	}
@@ -48,6 +56,14 @@ func (rs *resources) getDrains(w http.ResponseWriter, r *http.Request) error {
 func (c *Client) Drains(ctx context.Context) (drains []DrainedServer, err error) {
 	_, err = c.do(ctx, http.MethodGet, "/v1/drains", nil, nil, &drains)
 	return drains, err
+}
+
+// DrainsPerService is like Drains, but lists a drain for a scope once for each of its services, as release 0.4.0 does.
+func (c *Client) DrainsPerService(ctx context.Context) (drains []DrainedServer, err error) {
+	if _, err = c.do(ctx, http.MethodGet, "/v1/drains?per_service=true", nil, nil, &drains); err != nil {
+		return nil, err
+	}
+	return perService(ctx, drains, nil) // an agent of 0.5.0 ignores the parameter
 }
 
 func (rs *resources) postDrain(w http.ResponseWriter, r *http.Request) error {

@@ -425,7 +425,9 @@ paths:
     get:
       operationId: getDrains
       summary: The drained real servers
-      parameters: [{$ref: "#/components/parameters/timeout"}]
+      parameters:
+        - {name: per_service, in: query, description: "List a drain for a scope once for each of its services, with service instead of only, as release 0.4.0 does. Release 0.5.0 ignores it.", schema: {type: boolean}}
+        - {$ref: "#/components/parameters/timeout"}
       responses:
         "200":
           description: The drained servers.
@@ -1167,7 +1169,7 @@ components:
       description: A way in which a change may stop traffic.
       required: [code, message]
       properties:
-        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, drained, shared-name, passed-name, no-server, mixed-forward, odd-check, odd-keys, ftp, odd-sync, no-anycast, odd-anycast, no-group, odd-group, no-member, lost-primary, lost-check, two-primaries, no-forwarding, host-wide, new-source, new-service or silent. Later versions may add codes."}
+        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, drained, shared-name, passed-name, no-server, mixed-forward, odd-check, odd-keys, ftp, odd-sync, no-anycast, odd-anycast, no-group, odd-group, no-member, lost-primary, lost-check, two-primaries, no-forwarding, host-wide, new-source, new-service, no-downgrade or silent. Later versions may add codes."}
         message: {type: string}
         blocks: {type: boolean, description: "The change is refused without force."}
     Difference:

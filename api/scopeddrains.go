@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -26,6 +27,41 @@ type BatchDrainer interface {
 	DrainServerIn(ctx context.Context, d ipvs.Drain, services []ipvs.ServiceKey) (DrainResult, error)
 	// UndrainServers is UndrainServer for each of the targets.
 	UndrainServers(ctx context.Context, targets []ipvs.Target) (DrainResult, error)
+}
+
+// A drainSplitter is an Agent that knows in which services a drain for a scope holds, even if they have lost the server.
+type drainSplitter interface {
+	DrainedIn(ipvs.Drain) []ipvs.ServiceKey
+}
+
+// perService replaces each drain for a scope with one for each service that has none of its own. history may be nil.
+func perService(ctx context.Context, drains []DrainedServer, history drainSplitter) ([]DrainedServer, error) {
+	list, parts := []DrainedServer{}, []DrainedServer{}
+	for _, one := range drains {
+		services := one.Services
+		switch {
+		case ctx.Err() != nil:
+			return nil, ctx.Err()
+		case one.Drain.Only == "":
+			list = append(list, one)
+			continue
+		case history != nil:
+			services = history.DrainedIn(one.Drain)
+		}
+		for _, k := range services {
+			part := DrainedServer{Drain: one.Drain}
+			part.Drain.Service, part.Drain.Only = k, ""
+			if _, has := slices.BinarySearchFunc(one.Services, k, ipvs.ServiceKey.Compare); has {
+				part.Services = []ipvs.ServiceKey{k}
+			}
+			parts = append(parts, part)
+		}
+	}
+	list = append(list, parts...)
+	slices.SortStableFunc(list, func(a, b DrainedServer) int {
+		return cmp.Or(a.Drain.Address.Compare(b.Drain.Address), cmp.Compare(a.Drain.Port, b.Drain.Port), a.Drain.Service.Compare(b.Drain.Service))
+	})
+	return slices.CompactFunc(list, func(a, b DrainedServer) bool { return a.Drain.Target() == b.Drain.Target() }), nil
 }
 
 // checkServer returns the services with a destination that t covers, or an error unless the caller of r may change

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -76,6 +77,11 @@ func (s State) Split(d ipvs.Drain) (parts []ipvs.Drain) {
 	for first > 0 && !history[first].Time.Before(d.Since) {
 		first--
 	}
+	for i, r := range history { // such a Since names its revision, whatever the clocks of later writers say
+		if d.Since.Sub(r.Time) == time.Nanosecond {
+			first = i
+		}
+	}
 	older := history[first].Table
 	for _, r := range history[first:] {
 		edited := r.Table.EditedLists(older)
@@ -87,7 +93,7 @@ func (s State) Split(d ipvs.Drain) (parts []ipvs.Drain) {
 		services, older = slices.Compact(services), r.Table
 	}
 	for _, k := range services {
-		d.Service, d.Only = k, ""
+		d.Service, d.Only, d.Since = k, "", d.Since.Truncate(time.Second)
 		parts = append(parts, d)
 	}
 	return parts

@@ -102,15 +102,20 @@ func undrainServerCommand(o *options) *cobra.Command {
 
 func drainedServersCommand(o *options) *cobra.Command {
 	var f output
+	var perService bool
 	cmd := &cobra.Command{
 		Use:     "drained",
 		Short:   "List the drained real servers",
 		Example: "  ipvs-ha destination drained",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if perService {
+				return show(o, cmd, &f, (*api.Client).DrainsPerService, printDrains)
+			}
 			return show(o, cmd, &f, (*api.Client).Drains, printDrains)
 		},
 	}
+	cmd.Flags().BoolVar(&perService, "per-service", false, "list a limited token's drain once for each service, as 0.4.0 does")
 	f.add(cmd, "table", "json", "yaml")
 	f.addWatch(cmd)
 	return cmd

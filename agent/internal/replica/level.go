@@ -50,6 +50,18 @@ func (r *Replica) raiseLevel(ctx context.Context, c fsm.Command) (unchanged *fsm
 	return nil, nil
 }
 
+// wayBack is the level of 0.4.0, the newest release that lacks one. Lower levels get no warning, because every new cluster
+// passes through them.
+const wayBack = 6
+
+// NoDowngrade warns if c is the first command that 0.4.0 cannot read. A new cluster has no release to return to.
+func (r *Replica) NoDowngrade(c fsm.Command) []api.Warning {
+	if s := r.machine.State(); s.Level() > wayBack || c.Level() <= wayBack || s.Revision() == 0 || onlyInitialized(s) {
+		return nil
+	}
+	return []api.Warning{{Code: "no-downgrade", Message: "this change raises the cluster's feature level, which rules out a downgrade to 0.4.0 or older, even if you undo the change"}}
+}
+
 // Supports reports whether the cluster has the level that c needs, or is known to allow it.
 func (r *Replica) Supports(c fsm.Command) bool {
 	level, members := c.Level(), r.node.State().Members // none right after startup

@@ -52,6 +52,9 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 	}
 	plan := r.rehearse(ctx, before, after, p.Replace != nil && len(p.Only) == 0)
 	plan.Warnings = slices.Concat(ofRules, plan.Warnings, lostInitial(c, before, plan.VIPs))
+	if p.Drain == nil { // its level depends on the form in which it is stored
+		plan.Warnings = append(plan.Warnings, r.NoDowngrade(r.withTeam(c, plan))...)
+	}
 	plan.Alone = alone
 	if p.Rollback != nil { // the caller of any other change knows both tables
 		plan.Changes = impact.Lines(before.Table(), after.Table(), plan.VIPs)

@@ -48,6 +48,7 @@ func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (
 	if command, err = r.settleLimit(ctx, r.withOrigin(r.withTeam(command, plan), message)); err != nil {
 		return api.WriteResult{}, err
 	}
+	plan.Warnings = append(plan.Warnings, r.NoDowngrade(command)...)
 	result, index, err := r.Propose(ctx, command)
 	if err != nil {
 		return api.WriteResult{}, err

@@ -25,9 +25,21 @@ func (i Inspector) Drains(context.Context) ([]api.DrainedServer, error) {
 	state := i.replica.State()
 	var drains []api.DrainedServer
 	for _, d := range state.Effective().Drains().List() {
+		d.Since = d.Since.Truncate(time.Second) // see beginning
 		drains = append(drains, api.DrainedServer{Drain: d, Services: state.Table().Covered(d.Target())})
 	}
 	return drains, nil
+}
+
+// DrainedIn returns the services in which a listed drain for a scope holds.
+func (i Inspector) DrainedIn(d ipvs.Drain) (services []ipvs.ServiceKey) {
+	state := i.replica.State()
+	if stored, ok := state.Effective().Drains().Find(d.Target()); ok {
+		for _, part := range state.Split(stored) {
+			services = append(services, part.Service)
+		}
+	}
+	return services
 }
 
 // DrainServer implements api.Agent.
@@ -61,6 +73,7 @@ func (i Inspector) drain(ctx context.Context, d ipvs.Drain, services []ipvs.Serv
 	if err != nil {
 		return api.DrainResult{}, err
 	}
+	d.Since = beginning(d, i.replica.State())
 	request, scope := fsm.DrainServers{Limit: limit}, d.Only.Scope()
 	own := map[ipvs.Target]bool{serverOf(d.Target()): true}
 	for _, o := range i.replica.State().Effective().Drains().List() {
@@ -83,9 +96,20 @@ func (i Inspector) drain(ctx context.Context, d ipvs.Drain, services []ipvs.Serv
 	}
 	result, err := i.changeDrains(ctx, d.By, targets, request)
 	if err == nil {
-		result.Warnings, result.Pending = plan.Warnings, i.awaitDrainApplied(ctx, d.Target())
+		result.Warnings, result.Pending = append(plan.Warnings, result.Warnings...), i.awaitDrainApplied(ctx, d.Target())
 	}
 	return result, err
+}
+
+// beginning returns the Since to store for d. By that time, fsm.State.Split finds the table in which a drain for a scope
+// began. It must therefore follow the last revision, even one of the same second, or from a clock that is a little ahead.
+func beginning(d ipvs.Drain, s fsm.State) time.Time {
+	if history := s.History(); d.Only != "" && len(history) > 0 {
+		if last := history[len(history)-1].Time; !last.Before(d.Since) && last.Sub(d.Since) < time.Minute {
+			return last.Add(time.Nanosecond)
+		}
+	}
+	return d.Since
 }
 
 // UndrainServer implements api.Agent.
@@ -153,8 +177,9 @@ func (i Inspector) changeDrains(ctx context.Context, by string, targets []ipvs.T
 	if c := (fsm.Command{Request: request}); i.replica.State().Level() < c.Level() && (count <= ipvs.MaxDrains || !i.replica.Supports(c)) {
 		request.Limit = 0
 	}
-	_, _, err := i.replica.Propose(ctx, fsm.Command{V: fsm.Version, ID: api.NewID(), By: by, Request: request})
-	if err != nil {
+	command := fsm.Command{V: fsm.Version, ID: api.NewID(), By: by, Request: request}
+	warnings := i.replica.NoDowngrade(command)
+	if _, _, err := i.replica.Propose(ctx, command); err != nil {
 		return api.DrainResult{}, err
 	}
 	services := slices.DeleteFunc(i.replica.State().Table().Covered(serverOf(targets[0])), func(k ipvs.ServiceKey) bool {
@@ -162,7 +187,7 @@ func (i Inspector) changeDrains(ctx context.Context, by string, targets []ipvs.T
 			return t.Service == k || t.Service == ipvs.ServiceKey{} && t.Only.Scope().Has(k)
 		})
 	})
-	return api.DrainResult{Changed: count > len(before.List())-len(request.Remove), Services: services}, nil
+	return api.DrainResult{Changed: count > len(before.List())-len(request.Remove), Services: services, Warnings: warnings}, nil
 }
 
 // awaitDrainApplied waits until the directors send no new connections to t. If ctx ends first, it returns

@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -340,4 +342,56 @@ func TestUndrainInAnEditedList(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.want(t, 0, true)
+}
+
+func TestADrainSkipsAServiceThatWasJustDeleted(t *testing.T) {
+	for _, ahead := range []time.Duration{0, 300 * time.Millisecond, 5 * time.Second} { // the clock of the node that deletes
+		synctest.Test(t, func(t *testing.T) {
+			c := newTeams(t, fsm.MaxLevel)
+			deletion := fsm.Command{ID: "delete", Time: time.Now().UTC().Add(ahead), Request: fsm.Edit{{Op: ipvs.DeleteService, Key: c.services[0]}}}
+			if _, _, err := c.inspector.replica.Propose(t.Context(), deletion); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(500 * time.Millisecond)
+			if _, err := c.drainAsShop(t, 1); err != nil {
+				t.Fatal(err)
+			}
+			if list, _ := c.inspector.Drains(t.Context()); list[0].Drain.Since.Nanosecond() != 0 {
+				t.Errorf("since %v, want whole seconds", list[0].Drain.Since)
+			}
+			c.writeAs(t, shop, deleteServer(c.services[1], 1))
+			if _, err := c.inspector.UndrainServer(t.Context(), ipvs.Target{Address: teamServer(1), Service: c.services[2]}); err != nil {
+				t.Fatal(err)
+			}
+			for i, want := range []bool{false, true, false, true} {
+				if c.machine.State().Effective().Drains().Cover(c.services[i], netip.AddrPortFrom(teamServer(1), 80)) != want {
+					t.Errorf("%v ahead, service %d: want drained to be %t", ahead, i, want)
+				}
+			}
+		})
+	}
+}
+
+func TestTheChangeThatRulesOutADowngradeWarns(t *testing.T) {
+	want := func(what string, warns bool, warnings any, err error) {
+		t.Helper()
+		if n := strings.Count(fmt.Sprint(warnings), "no-downgrade"); err != nil || n > 1 || (n == 1) != warns {
+			t.Errorf("%s: %v, %v", what, warnings, err)
+		}
+	}
+	c := newTeams(t, earlierLevel)
+	result, err := c.drainAsShop(t, 1)
+	want("beside 0.4.0", false, result.Warnings, err)
+	c.level = fsm.MaxLevel
+	for _, first := range []bool{true, false} {
+		result, err = c.drainAsShop(t, 2)
+		want("a drain", first, result.Warnings, err)
+	}
+	c = newTeams(t, fsm.MaxLevel)
+	for i, name := range []string{"new", "web25"} {
+		change := addServer(c.services[0], 30+i, name)
+		plan, err := c.inspector.replica.Plan(t.Context(), api.Proposal{Only: shop.Scope(), Granted: shop.Scope(), Changes: []ipvs.Change{change}})
+		want("the plan for "+name, i == 1, plan.Warnings, err)
+		want(name, i == 1, c.writeAs(t, shop, change), nil)
+	}
 }

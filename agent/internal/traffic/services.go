@@ -109,6 +109,7 @@ func (m *Meter) describe(ctx context.Context, s *ipvs.Service, l load) (api.Serv
 			ConnectionsPerSecond: e.Connections, IncomingBytesPerSecond: e.In, OutgoingBytesPerSecond: e.Out,
 		}
 		if drain, found := l.effective.Drains().Covering(s.Key, h.Address); found {
+			drain.Since = drain.Since.Truncate(time.Second) // a stored fraction only names a revision
 			d.Reason, d.Since = drain.Reason, drain.Since
 		}
 		one.Destinations = append(one.Destinations, d)
