@@ -16,7 +16,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/turn"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/declared"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/tracked"
 )
 
 func turnCommand() *cobra.Command {
@@ -36,7 +38,8 @@ With anycast groups, COMMAND runs only while all other directors serve them. For
 other group, another director must be eligible.
 VIPs that follow a primary stay with it: nobody has them while its agent is stopped.
 The exit status is 1 if the others are not ready in time, and then COMMAND does not run.
-It is 0 if COMMAND succeeds and the host is shutting down, as with systemctl reboot.`,
+The same holds if a restart would leave an owner without the primary check of another director.
+The status is 0 if COMMAND succeeds and the host is shutting down, as with systemctl reboot.`,
 		Example: `  ipvs-ha turn -- systemctl restart ipvs-ha
   ipvs-ha turn --wait 1h -- sh -c "apt upgrade -y && systemctl restart ipvs-ha"`,
 		Args: func(_ *cobra.Command, args []string) error {
@@ -57,7 +60,10 @@ It is 0 if COMMAND succeeds and the host is shutting down, as with systemctl reb
 			client := api.NewClient("unix://" + cfg.API.Socket)
 			t := &turn.Turn{
 				Client: client, Node: cfg.Node, Address: netip.AddrPortFrom(cfg.Cluster.Address, uint16(cfg.Cluster.Port)).String(),
-				By: caller(), Timeout: moveTimeout, MaxAbsence: absence, IsLocal: host.IsLocal,
+				By: caller(), Timeout: moveTimeout, MaxAbsence: absence, IsLocal: host.IsLocal, Checks: declared.Own(&cfg).Checks,
+				Ask: func(ctx context.Context, at string) (tracked.Director, error) {
+					return declared.Ask(ctx, cfg.Cluster, at)
+				},
 				Hold: func(ctx context.Context, held func()) error { return api.HoldTurn(ctx, client, held) },
 			}
 			if err := t.Await(cmd.Context(), wait, cmd.ErrOrStderr()); err != nil {

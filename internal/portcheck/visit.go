@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"net"
 	"net/netip"
 	"strings"
 	"sync"
@@ -68,6 +69,19 @@ func (h *Host) Knock(ctx context.Context, node netip.AddrPort) Result {
 func (h *Host) Taken(ctx context.Context) bool {
 	r := h.greet(ctx, h.Address)
 	return r.Old || r.About != nil && !r.About.StandIn
+}
+
+// Hello returns the JSON in which the agent at a cluster address describes itself to other nodes, in every release.
+func (h *Host) Hello(ctx context.Context, address string) ([]byte, error) {
+	port, err := h.port()
+	if err != nil {
+		return nil, err
+	}
+	defer port.Close()
+	client := peer.Client{ClusterID: func() string { return "" }, Dial: func(ctx context.Context, id, address string) (net.Conn, error) {
+		return port.Dial(ctx, peer.StreamRequest, id, address)
+	}}
+	return client.Do(ctx, "", address, peer.Request{Method: "hello"})
 }
 
 func (h *Host) greet(ctx context.Context, node netip.AddrPort) (r Result) {

@@ -10,6 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/declared"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/internal/tracked"
@@ -55,7 +56,7 @@ func (d *Director) Objection(next configs.Config, tried []fault.Fault) error {
 
 // withOwn returns all with the checks of cfg in place of this node's.
 func withOwn(all tracked.Cluster, cfg *configs.Config) tracked.Cluster {
-	return append(tracked.Cluster{ownChecks(cfg)}, all[1:]...)
+	return append(tracked.Cluster{declared.Own(cfg)}, all[1:]...)
 }
 
 // WouldBar reports whether other serves, and would be barred by the primary checks of next, because it lacks one. all is

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/declared"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/tracked"
 )
@@ -39,8 +40,8 @@ func TestOwnerWhoseProgramRunsAgainExpectsNoFailure(t *testing.T) {
 }
 
 func TestOwnerOnlyCheckProvesNoPrimary(t *testing.T) {
-	own := ownChecks(&configs.Config{Node: "d1", Track: []configs.Tracked{{File: "/run/primary", OwnerOnly: true}}})
-	other := ownChecks(&configs.Config{Node: "d2", Track: []configs.Tracked{{File: "/run/primary", Primary: true}}})
+	own := declared.Own(&configs.Config{Node: "d1", Track: []configs.Tracked{{File: "/run/primary", OwnerOnly: true}}})
+	other := declared.Own(&configs.Config{Node: "d2", Track: []configs.Tracked{{File: "/run/primary", Primary: true}}})
 	if b := (tracked.Cluster{own, other}).Bind(own, "default"); b.Lacks == "" {
 		t.Errorf("a replica could serve: %+v", b)
 	}

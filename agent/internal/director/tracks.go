@@ -1,17 +1,13 @@
 package director
 
 import (
-	"crypto/sha256"
-	"fmt"
-	"regexp"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/declared"
 	"github.com/ipvs-ha/ipvs-ha/internal/tracked"
-	"github.com/ipvs-ha/ipvs-ha/track"
 )
 
 // Tracks derives the checks of all directors from this node's file and the others' declarations. It keeps the last result,
@@ -44,7 +40,7 @@ func (t *Tracks) derive(cfg *configs.Config, others []cluster.Declaration) *deri
 	if d := t.last.Load(); d != nil && d.cfg == cfg && slices.Equal(d.others, others) {
 		return d
 	}
-	d := &derivedTracks{cfg: cfg, others: others, all: tracked.Cluster{ownChecks(cfg)}}
+	d := &derivedTracks{cfg: cfg, others: others, all: tracked.Cluster{declared.Own(cfg)}}
 	d.declares, d.requires = d.all[0].Declare()
 	for _, o := range others {
 		d.all = append(d.all, tracked.Declared(o.Name, o.Declares, o.Requires))
@@ -53,41 +49,7 @@ func (t *Tracks) derive(cfg *configs.Config, others []cluster.Declaration) *deri
 	return d
 }
 
-// ownChecks returns the entries of track as the other directors compare them.
-func ownChecks(cfg *configs.Config) tracked.Director {
-	d := tracked.Director{Name: cfg.Node}
-	anyHost := regexp.MustCompile(`\b` + regexp.QuoteMeta(cfg.Cluster.Address.String()) + `\b`)
-	anyName := regexp.MustCompile(anyHost.String() + `|\b` + regexp.QuoteMeta(cfg.Node) + `\b`)
-	for _, t := range cfg.Track {
-		kind, name := track.Object(t).Summary(cfg.Cluster.Address)
-		if t.OwnerOnly { // it has no result on a standby, so it must not pass for another director's primary check
-			name += " (owner only)"
-		}
-		var text, fixed string // text may have this host's address
-		switch c := t.Check; {
-		case c.Exec != nil:
-			text = c.Exec.Run
-		case c.HTTP != nil:
-			_, text, _ = strings.Cut(c.HTTP.Path, "?")
-			fixed = fmt.Sprint(c.HTTP.Status)
-		case t.Match != "name":
-			fixed = t.Match
-		}
-		// Arguments and queries may contain passwords, so the others get only a short digest.
-		digest := func(text string) string { return fmt.Sprintf("%.4x", sha256.Sum256([]byte(fixed+text))) }
-		check := tracked.Check{
-			Name: kind + " " + strings.ReplaceAll(name, "\n", " "), Primary: t.Primary, Groups: t.Groups,
-			Digests: slices.Compact([]string{digest(text), digest(anyHost.ReplaceAllString(text, "\x00"))}),
-		}
-		if !t.Optional {
-			check.Nameless = digest(anyName.ReplaceAllString(text, "\x00"))
-		}
-		d.Checks = append(d.Checks, check)
-	}
-	return d
-}
-
 // PrimaryChecks returns the entries of track that have "primary: true".
 func PrimaryChecks(cfg *configs.Config) []tracked.Check {
-	return slices.DeleteFunc(ownChecks(cfg).Checks, func(c tracked.Check) bool { return !c.Primary })
+	return slices.DeleteFunc(declared.Own(cfg).Checks, func(c tracked.Check) bool { return !c.Primary })
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/tracked"
 )
 
 const (
@@ -44,6 +45,9 @@ type Turn struct {
 	IsLocal func(netip.Addr) bool
 	// Hold is api.HoldTurn for this node's agent.
 	Hold func(ctx context.Context, held func()) error
+	// Checks are those that this node's agent declares after a restart. Ask returns those of the director at an address.
+	Checks []tracked.Check
+	Ask    func(ctx context.Context, address string) (tracked.Director, error)
 
 	hold   *hold                // not nil: this process has drained the node
 	missed map[string]time.Time // since when other nodes are gone
@@ -89,14 +93,17 @@ func (t *Turn) take(ctx context.Context, progress io.Writer) error {
 	if err := cmp.Or(t.checkName(status), t.checkAbsent(ctx, status), t.othersAreHealthy(status)); err != nil {
 		return err
 	}
-	// A witness cannot be drained. A single director has nobody to take turns with.
 	own := slices.IndexFunc(status.Nodes, func(n api.NodeStatus) bool { return n.Name == t.Node })
-	switch {
-	case own < 0:
+	if own < 0 {
 		return fmt.Errorf("the cluster does not know %s", t.Node)
-	case status.Nodes[own].Role != api.RoleDirector, status.Nodes[own].Drained,
-		!slices.ContainsFunc(status.Nodes, func(n api.NodeStatus) bool { return n.Name != t.Node && n.Role == api.RoleDirector }):
+	}
+	// A witness cannot be drained. A single director has nobody to take turns with.
+	single := !slices.ContainsFunc(status.Nodes, func(n api.NodeStatus) bool { return n.Name != t.Node && n.Role == api.RoleDirector })
+	if status.Nodes[own].Role != api.RoleDirector || single {
 		return nil
+	}
+	if err := t.checkBarred(ctx, status, status.Nodes[own]); err != nil || status.Nodes[own].Drained {
+		return err
 	}
 	t.hold = startHold(ctx, t.Hold) // before the drain, whose answer may be lost
 	drained := true

@@ -1,0 +1,62 @@
+package e2e_test
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+)
+
+// TestUpgradeBarsNoOwner has an owner, d2, whose check lacks "primary: true". 0.4.0 takes it for that of d1, whatever its
+// arguments, so the second director's upgrade is the one that can bar it.
+func TestUpgradeBarsNoOwner(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	old, current := released(t, previous), os.Getenv("IPVS_HA_BIN")
+	alongside(t)
+	l := newLab(t, barePair, withVIPs, urgent, withoutServices, withChecker, withSecret, slowly, withProgram(old))
+	d1, d2 := l.nodes[0], l.nodes[1]
+	track := func(n *node, host string, primary bool) {
+		n.config = fmt.Sprintf("track: [{exec: [/bin/sh, -c, 'test -e $0', %s.primary, %s], interval: 1s, timeout: 1s, fall: 10, primary: %t}]\n", n.dir, host, primary)
+		n.configure()
+	}
+	turn := func(n *node, refused bool) {
+		t.Helper()
+		out, err := exec.Command("ip", "netns", "exec", n.ns, current, "turn", "--wait", "2m", "--config", n.dir+".yaml", "--", "true").CombinedOutput()
+		if (err != nil) != refused || refused && !strings.Contains(string(out), "cannot be interrupted: after a restart of "+n.name+", d2 could not serve") {
+			t.Fatalf("turn of %s: %v, want refused to be %t:\n%s", n.name, err, refused, out)
+		}
+		t.Logf("turn of %s: %s", n.name, out)
+	}
+	restart := func(n *node, program string) {
+		n.kill(syscall.SIGTERM)
+		n.program = program
+		n.start()
+		n.awaitAnswer(0, "d2 has been serving", "status")
+	}
+	track(d1, "10.1.0.11", true)
+	track(d2, "10.1.0.12", false)
+	d2.mark("primary", true)
+	d1.checker()
+	d2.checker()
+	l.startAll()
+	l.awaitLeader()
+	d1.awaitAnswer(0, "", "vip", "add", "10.9.0.100")
+	turn(d1, false)
+	turn(d2, false)
+
+	restart(d1, released(t, newest))
+	turn(d2, true)
+	track(d2, "10.1.0.12", true) // the remedy
+	turn(d2, false)
+	track(d2, "10.1.0.12", false)
+
+	restart(d1, old)
+	restart(d2, current)
+	turn(d1, true)
+	track(d1, "10.1.0.12", true) // the same check needs no key on d2
+	turn(d1, false)
+}
