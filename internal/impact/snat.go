@@ -109,7 +109,7 @@ func besideSNAT(t ipvs.Table) []api.Warning {
 			warn("the packets are untracked, so a firewall that opens the port only for the state new drops them; see docs/reference/firewall.md")
 			continue
 		case slices.ContainsFunc(s.Destinations, func(d ipvs.Destination) bool { return !masq(d) }):
-			warn("the packets for droute and tunnel are invalid after the SYN, and ufw and firewalld drop those; see docs/reference/firewall.md")
+			warn("the packets for droute and tunnel are invalid after the SYN, and firewalls such as ufw drop those; see docs/reference/firewall.md")
 		}
 		warn("each connection takes a conntrack entry, even when the table is 90 % full and snat is held back; check net.netfilter.nf_conntrack_max")
 	}

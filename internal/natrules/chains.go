@@ -31,6 +31,7 @@ func (s shape) has(p portSet) bool { return s[p.single] || s[p.blocks] }
 
 // chains returns the chains for a shape, each after those that it names.
 func (f *family) chains(s shape, a allowance) (all []nft.Chain) {
+	all = f.exemptChains(s)
 	if s.has(f.marks) {
 		all = append(all, f.listChains(s.has(f.snat))...)
 	}

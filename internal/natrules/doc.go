@@ -1,5 +1,5 @@
 // Package natrules gives a director what source NAT and port lists need beside IPVS: nftables rules and sysctls. A table
-// without those keys needs nothing.
+// without those keys needs nothing, except beside firewalld (firewalld.go).
 //
 // The rules are a pure function of the operator's table, apart from one limit (room.go).
 // Services only add elements to hash sets (package natsets), and the
@@ -10,6 +10,7 @@
 //
 //	prerouting  -300  services without masq are not tracked, because conntrack would call their packets invalid
 //	input       -140  packets that cannot be translated are dropped
+//	input          9  beside firewalld, invalid packets become untracked
 //	input         97  a port list sets its mark, after the host's routing and firewall have seen their own
 //	input         99  IPVS chooses a server
 //	output      -500  the mark is cleared

@@ -44,14 +44,15 @@ func elementOf(e natsets.Element) element {
 
 // follow makes t the table that the next writes are for.
 func (w *writer) follow(t ipvs.Table) {
-	if t.Same(w.table) {
-		return
-	}
 	if w.touched == nil {
 		w.touched, w.contents = map[element]bool{}, map[*nftables.Set]map[string]string{}
 	}
 	w.table = t
-	w.tally.Follow(t, func(e natsets.Element, needed bool) { w.touched[elementOf(e)] = needed })
+	touch := func(e natsets.Element, needed bool) { w.touched[elementOf(e)] = needed }
+	w.tally.Follow(t, touch)
+	if w.firewalld {
+		w.exempt.Follow(t, touch)
+	}
 
 	// These depend on pairs of services, and do not count towards the limit. They are a part of those in f.snat.
 	for _, e := range w.shared {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/natsets"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -36,7 +37,8 @@ func (k *Keeper) Faults() (refused, unfit, warnings []fault.Fault) {
 			})
 		}
 	}
-	if !needsRules(t) && k.rulesErr != nil {
+	warnings = append(warnings, k.firewalldFaults()...)
+	if !k.needsRules() && k.rulesErr != nil {
 		warn(fmt.Errorf("remove the nftables tables %s: %w", TableName, k.rulesErr), "")
 		return nil, nil, warnings
 	}
@@ -68,6 +70,19 @@ func (k *Keeper) Faults() (refused, unfit, warnings []fault.Fault) {
 		}
 	}
 	return refused, unfit, warnings
+}
+
+// firewalldFaults says why services lack their exemptions. That makes no director unfit, because droute still works.
+func (k *Keeper) firewalldFaults() []fault.Fault {
+	f := k.rulesFault()
+	if out := k.rules.exempt.LeftOut(); len(out) > 0 {
+		f.Message = fmt.Sprintf("has no room for %s among its %d set elements", shorten.SomeOf(out), maxExempt)
+		f.Remedy = "use fewer ranges of ports, or fewer servers with masq"
+	}
+	if f.Message == "" || k.rules.exempt.Demand() == 0 {
+		return nil
+	}
+	return []fault.Fault{{Code: fault.Firewall, Message: "firewalld drops packets of services as invalid, because the agent " + f.Message, Remedy: f.Remedy}}
 }
 
 var noRoom = fault.Fault{

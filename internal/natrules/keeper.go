@@ -11,6 +11,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/natsets"
 	"github.com/ipvs-ha/ipvs-ha/internal/nft"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
@@ -53,22 +54,27 @@ type Keeper struct {
 
 // New returns a Keeper. It does not touch the host.
 func New(c Config) *Keeper {
-	return &Keeper{cfg: c, notes: sysctlnote.Notes{Sysctls: hostSysctls{}, Dir: c.DataDir}, count: conntrack.Count, due: notify.NewPing()}
+	return &Keeper{
+		cfg: c, notes: sysctlnote.Notes{Sysctls: hostSysctls{}, Dir: c.DataDir}, count: conntrack.Count, due: notify.NewPing(),
+		rules: writer{exempt: natsets.Tally{Limit: maxExempt, Exemptions: true}},
+	}
 }
 
-func needsRules(t ipvs.Table) bool { return t.UsesSNAT() || t.UsesPortLists() }
+func (k *Keeper) needsRules() bool {
+	return k.rules.table.UsesSNAT() || k.rules.table.UsesPortLists() || k.rules.exempt.Demand() > 0
+}
 
 // Extend adds what the operator's table t needs, with these timeouts of IPVS. What earlier tables needed stays until Trim,
 // except for the rules of an earlier process.
 func (k *Keeper) Extend(t ipvs.Table, timeouts ipvs.Timeouts) {
-	if t.Same(k.rules.table) && timeouts == k.timeouts {
+	if found := k.rules.noticeFirewalld(t); !found && t.Same(k.rules.table) && timeouts == k.timeouts {
 		return
 	}
 	retune := t.UsesSNAT() != k.rules.table.UsesSNAT() || t.UsesSNATPool() != k.rules.table.UsesSNATPool() || timeouts != k.timeouts
 	beginsSNAT := t.UsesSNAT() && !k.rules.table.UsesSNAT()
 	k.rules.follow(t)
-	k.timeouts, k.trimmed = timeouts, k.trimmed && !k.used && !needsRules(t)
-	if !needsRules(t) {
+	k.timeouts, k.trimmed = timeouts, k.trimmed && !k.used && !k.needsRules()
+	if !k.needsRules() {
 		k.rulesErr, k.lacking = nil, tuning{}
 		return
 	}
@@ -117,16 +123,15 @@ func (k *Keeper) Trim() {
 	if k.trimmed {
 		return
 	}
-	t := k.rules.table
 	k.trimmed = true
 	k.restore()
-	if k.rulesErr == nil || !needsRules(t) {
+	if k.rulesErr == nil || !k.needsRules() {
 		k.rulesErr = k.rules.write(true)
 	}
-	if !needsRules(t) && (errors.Is(k.rulesErr, os.ErrPermission) || nft.IsUnsupported(k.rulesErr)) {
+	if !k.needsRules() && (errors.Is(k.rulesErr, os.ErrPermission) || nft.IsUnsupported(k.rulesErr)) {
 		k.rulesErr = nil // such a host has no rules
 	}
-	if needsRules(t) || k.rulesErr != nil || k.restoreErr != nil {
+	if k.needsRules() || k.rulesErr != nil || k.restoreErr != nil {
 		k.watch()
 	} else {
 		k.Close()
@@ -153,7 +158,7 @@ func (k *Keeper) Check() (repaired int, changed bool) {
 	}
 	before := k.allFaults()
 	k.timer.Reset(quiet.UntilBeat(interval))
-	if !needsRules(k.rules.table) {
+	if !k.needsRules() {
 		if k.trimmed { // in vain
 			k.trimmed = false
 			k.Trim()
@@ -162,7 +167,7 @@ func (k *Keeper) Check() (repaired int, changed bool) {
 	}
 	drift := k.rules.verify()
 	if k.rulesErr = k.rules.write(k.trimmed); drift != nil && k.rulesErr == nil {
-		k.cfg.Logger.Warn("another program changed the rules for snat and port lists; repaired", "change", drift)
+		k.cfg.Logger.Warn("another program changed the rules for snat, port lists or firewalld; repaired", "change", drift)
 		repaired++
 	}
 	if k.trimmed && k.restoreErr != nil {

@@ -40,6 +40,10 @@ type family struct {
 	servers *nftables.Set // source address and server
 	answers portSet       // source address, and the ports from which its servers answer
 
+	// Beside firewalld, these have the services without SNAT, and their servers with masq.
+	requests, replies portSet
+	requestMarks      *nftables.Set
+
 	// A rule cannot compare two values, so these have each server twice.
 	samePort *nftables.Set // with its port
 	sameHost *nftables.Set // after the address of its list
@@ -103,10 +107,13 @@ func newFamily(of nftables.TableFamily, address nftables.SetDatatype, from uint3
 	f.clashes.HasTimeout = true
 	f.ended = set("ended", protocol, address, port, address, port)
 	f.ended.HasTimeout = true
+	f.requests, f.replies, f.requestMarks = ports("requests"), ports("replies"), set("request-marks", nftables.TypeMark)
+	f.requestMarks.KeyByteOrder = binaryutil.NativeEndian
 	f.kinds = append([]portSet{
 		natsets.Marks: f.marks, natsets.Translated: f.snat, natsets.Direct: f.direct, natsets.DirectPorts: {single: f.directPorts},
 		natsets.Tracked: f.tracked, natsets.Servers: {single: f.servers}, natsets.Answers: f.answers,
 		natsets.SamePort: {single: f.samePort}, natsets.SameHost: {single: f.sameHost},
+		natsets.Requests: f.requests, natsets.RequestMarks: {single: f.requestMarks}, natsets.Replies: f.replies,
 	}, f.sources...)
 	return f
 }

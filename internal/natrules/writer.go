@@ -24,6 +24,11 @@ type writer struct {
 	shared  []element        // those beside tally
 	touched map[element]bool // whether table needs each element, where contents may not show that yet
 
+	// exempt has further elements once firewalld was found. searched is the last time that it was looked for.
+	exempt    natsets.Tally
+	firewalld bool
+	searched  time.Time
+
 	contents map[*nftables.Set]map[string]string // what the kernel should have, by key; no set is empty
 	shapes   map[*family]shape                   // what it has; nil: unknown, so the next write replaces the tables
 

@@ -25,6 +25,9 @@ const (
 	Answers
 	SamePort
 	SameHost
+	Requests
+	RequestMarks
+	Replies
 	Sources // and one further kind for each further address of a pool
 )
 

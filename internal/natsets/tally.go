@@ -18,7 +18,9 @@ const Remedy = "use fewer ranges of ports or fewer snat addresses, or ranges of 
 // A Tally has the elements of a table. If they are too many, it leaves out the services that need most, until the rest
 // fits. The result depends only on the last table. The zero value is ready to use.
 type Tally struct {
-	Limit int // for tests; 0: MaxElements
+	Limit int // 0: MaxElements
+	// Exemptions selects the elements that services need beside firewalld, in place of those for snat and port lists.
+	Exemptions bool
 
 	table  ipvs.Table
 	sizes  map[ipvs.ServiceKey]int  // of the services that need elements
@@ -36,6 +38,13 @@ func (y *Tally) LeftOut() []ipvs.ServiceKey { return slices.SortedFunc(maps.Keys
 // Demand returns how many elements all services would need if they shared none.
 func (y *Tally) Demand() int64 { return y.demand }
 
+func (y *Tally) need(t ipvs.Table, k ipvs.ServiceKey) need {
+	if y.Exemptions {
+		return exemptionsOf(t, k)
+	}
+	return needOf(t, k)
+}
+
 func (y *Tally) bySize(a, b ipvs.ServiceKey) int {
 	return cmp.Or(cmp.Compare(y.sizes[a], y.sizes[b]), a.Compare(b))
 }
@@ -43,7 +52,7 @@ func (y *Tally) bySize(a, b ipvs.ServiceKey) int {
 // Follow makes t the table. It tells changed, which may be nil, each time that an element comes or goes. While the
 // tables fit, it takes time proportional to their difference.
 func (y *Tally) Follow(t ipvs.Table, changed func(e Element, needed bool)) {
-	if !t.UsesSNAT() && !t.UsesPortLists() {
+	if !y.Exemptions && !t.UsesSNAT() && !t.UsesPortLists() {
 		t = ipvs.Table{}
 	}
 	if len(y.sizes) == 0 {
@@ -64,7 +73,7 @@ func (y *Tally) Follow(t ipvs.Table, changed func(e Element, needed bool)) {
 	}
 	same := true
 	for k := range differing(y.table, t) {
-		old, next := needOf(y.table, k), needOf(t, k)
+		old, next := y.need(y.table, k), y.need(t, k)
 		if old.size == next.size && slices.Equal(old.runs, next.runs) {
 			continue
 		}
@@ -93,7 +102,7 @@ func (y *Tally) fill(count func(need, int)) {
 			return
 		}
 		delete(y.out, k)
-		count(needOf(y.table, k), 1)
+		count(y.need(y.table, k), 1)
 		for len(y.uses) > limit {
 			if candidates == nil {
 				candidates = slices.SortedFunc(maps.Keys(y.sizes), y.bySize)
@@ -101,7 +110,7 @@ func (y *Tally) fill(count func(need, int)) {
 			largest := candidates[len(candidates)-1]
 			if candidates = candidates[:len(candidates)-1]; !y.out[largest] {
 				y.out[largest] = true
-				count(needOf(y.table, largest), -1)
+				count(y.need(y.table, largest), -1)
 			}
 		}
 	}
