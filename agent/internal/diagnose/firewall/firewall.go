@@ -186,6 +186,9 @@ func (h *filter) examinePort(name, key ipvs.ServiceKey, s *ipvs.Service, client 
 			Way: ruleset.Through, IPv6: p.IPv6, Protocol: p.Protocol, From: d.Addr.Addr(), FromPort: d.Addr.Port(), To: client,
 			Flags: ruleset.SYN | ruleset.ACK, In: link,
 		}
+		if len(links) > 0 {
+			reply.Out = links[0]
+		}
 		if name.IsList() {
 			reply.FromPort = key.Port
 		}

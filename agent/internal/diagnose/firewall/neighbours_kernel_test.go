@@ -3,7 +3,9 @@ package firewall
 import (
 	"encoding/binary"
 	"net/netip"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -52,13 +54,13 @@ func TestKernelFirewalldZones(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			w, look := beside(t)
 			faults := look(links + "nft -f testdata/firewalld-" + version + ".nft")
-			if len(faults) == 0 || !strings.Contains(faults[0].Remedy, "--permanent --zone dmz --add-port 80/tcp") {
+			if len(faults) == 0 || !strings.Contains(faults[0].Remedy, "--zone dmz --add-rich-rule 'rule family=ipv4 destination address=10.9.0.100 port port=80 protocol=tcp accept'") {
 				t.Errorf("%+v", faults)
 			}
 			look("ip route add 192.0.2.0/24 dev eth0")
 			for client, zone := range map[string]string{"10.9.0.12": "dmz", "10.9.1.12": "public", "192.0.2.1": "internal"} {
 				found := w.ExamineProgram(netip.MustParseAddr(client), ipvs.ServiceAt(ipvs.UDP, netip.MustParseAddrPort("10.9.0.11:7400")))
-				if len(found) == 0 || !strings.Contains(found[0].Remedy, "--zone "+zone+" --add-port 7400/udp") {
+				if len(found) == 0 || !strings.Contains(found[0].Remedy, "--zone "+zone+" --add-rich-rule 'rule family=ipv4 destination address=10.9.0.11 port port=7400 protocol=udp accept'") {
 					t.Errorf("from %s: %+v", client, found)
 				}
 			}
@@ -95,6 +97,30 @@ func TestKernelKubeProxyInIPTablesMode(t *testing.T) {
 	_, command, _ := strings.Cut(faults[0].Remedy, "run: iptables")
 	if left := look("iptables-nft" + command + "; " + first); len(left) > 0 { // as after a boot
 		t.Errorf("after %s: %+v", command, left)
+	}
+}
+
+func TestKernelRemediesWithoutIPTables(t *testing.T) {
+	_, look := beside(t)
+	look(links)
+	programs := t.TempDir()
+	for _, name := range []string{"sh", "nft"} {
+		if err := os.Symlink(testenv.Program(t, name), filepath.Join(programs, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Setenv("PATH", programs)
+	for _, table := range []string{
+		"kube-proxy { chain filter-forward { type filter hook forward priority 0; ct state invalid drop; }; }",
+		"filter { chain INPUT { type filter hook input priority 0; tcp flags syn drop; }; }",
+	} {
+		faults := look("nft flush ruleset; nft 'table ip " + table + "'")
+		if len(faults) != 1 {
+			t.Fatalf("%s: %+v", table, faults)
+		}
+		if left := look(commandOf(faults[0])); len(left) > 0 {
+			t.Errorf("after %s: %+v", faults[0].Remedy, left)
+		}
 	}
 }
 

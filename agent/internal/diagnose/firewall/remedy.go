@@ -3,6 +3,7 @@ package firewall
 import (
 	"fmt"
 	"net/netip"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -46,8 +47,10 @@ type selector struct {
 	address, protocol string // protocol is empty if it is unknown
 	port, last        uint16 // port 0: all; last 0: only that port
 	reply, ipv6       bool
-	afterSYN          bool
-	from              string // empty: all clients
+	afterSYN, program bool
+	// out is the interface through which a reply leaves.
+	out  string
+	from string // empty: all clients
 }
 
 func either[T any](first bool, a, b T) T {
@@ -85,14 +88,11 @@ func (s selector) ufw() string {
 	return text + either(s.port != 0, " port "+s.ports(":"), "")
 }
 
-// untrackReplies leaves out the answers to health checks, which need tracking.
-const untrackReplies = " -m addrtype ! --dst-type LOCAL -j CT --notrack"
-
 // remedy says how to let p, a packet of the service with that key, pass the place that drops it.
 func remedy(o owner, kind Kind, key ipvs.ServiceKey, p ruleset.Packet, at ruleset.Place) string {
 	s := selector{address: p.To.String(), port: p.ToPort, ipv6: p.IPv6, afterSYN: kind == Later || kind == Closing}
 	if kind == Replies {
-		s.address, s.port, s.reply = p.From.String(), p.FromPort, true
+		s.address, s.port, s.reply, s.out = p.From.String(), p.FromPort, true, p.Out.Name
 	}
 	for _, ports := range key.PortRanges() {
 		if key.IsList() && ports.First <= s.port && s.port <= ports.Last {
@@ -115,20 +115,29 @@ func (s selector) pass(o owner, at ruleset.Place) (advice, command string) {
 	const keep = "add to the saved rules, and run: "
 	switch {
 	case o == firewalld:
-		return s.firewalld(at), ""
-	case o == kube: // it puts its rules first when it starts, so no accept would last
-		return keep, command + " -t raw -I PREROUTING " + s.iptables() + untrackReplies
+		return s.firewalld(at)
+	// kube-proxy puts its rules first when it starts, so no accept would last. The answers to health checks stay tracked.
+	case o == kube && at.UsesXTables():
+		return keep, command + " -t raw -I PREROUTING " + s.iptables() + " -m addrtype ! --dst-type LOCAL -j CT --notrack"
+	case o == kube:
+		return keep, "nft 'table inet ipvs { chain replies { type filter hook prerouting priority raw; " + s.nft() + " fib daddr type != local notrack; }; }'"
 	case o == docker:
 		return keep, fmt.Sprintf("%s -I DOCKER-USER %s", command, accept)
 	case o == ufw && (s.afterSYN || s.protocol == "sctp"):
 		six := either(s.ipv6, "6", "")
-		return fmt.Sprintf("make this the first rule in /etc/ufw/before%s.rules, and run ufw reload: -A ufw%s-before-%s %s", six, six, either(s.reply, "forward", "input"), accept), ""
+		// Its commands cannot put a rule before the one that drops invalid packets, and do not know SCTP.
+		return "run: ", fmt.Sprintf(`sed -i '0,/^-A /s//-A ufw%s-before-%s %s\n&/' /etc/ufw/before%[1]s.rules; ufw reload`, six, either(s.reply, "forward", "input"), accept)
 	case o == ufw:
 		return "run: ", "ufw " + either(s.reply, "route ", "") + "prepend allow " + s.ufw()
-	case o == iptables:
+	case o == iptables && (at.UsesXTables() || installed(command)):
 		return keep, fmt.Sprintf("%s %s-I %s %s", command, either(at.Table == "filter", "", "-t "+at.Table+" "), at.Base, accept)
 	}
 	return keep, fmt.Sprintf("nft insert rule %s %s %s %s accept", at.Family, word(at.Table), word(at.Base), s.nft())
+}
+
+func installed(program string) bool {
+	_, err := exec.LookPath(program)
+	return err == nil
 }
 
 // A hole is what a place must let pass to a program.
@@ -139,7 +148,7 @@ type hole struct {
 
 // widen adds a port for a client, of which the zero value stands for all. Adjacent ports share a hole.
 func widen(holes []hole, client netip.Addr, key ipvs.ServiceKey, at ruleset.Place) []hole {
-	s := selector{address: key.Addr.String(), protocol: key.Protocol.String(), port: key.Port, ipv6: key.Addr.Is6(), from: either(client.IsValid(), client.String(), "")}
+	s := selector{address: key.Addr.String(), protocol: key.Protocol.String(), port: key.Port, ipv6: key.Addr.Is6(), program: true, from: either(client.IsValid(), client.String(), "")}
 	below := s
 	below.port--
 	if i := slices.Index(holes, hole{below, at}); i >= 0 {
@@ -149,65 +158,17 @@ func widen(holes []hole, client netip.Addr, key ipvs.ServiceKey, at ruleset.Plac
 	return append(holes, hole{s, at})
 }
 
-// admit says how to make the holes. It does not reload firewalld, which would close all ports that are not permanent.
+// admit says how to make the holes.
 func admit(holes []hole) string {
 	var steps []string
 	var given string
 	for _, h := range holes {
-		o := ownerOf(h.at, Opening)
-		advice, command := h.pass(o, h.at)
-		if o == firewalld && !denies(h.at) {
-			rich := fmt.Sprintf("--add-rich-rule 'rule family=%s source address=%s port port=%s protocol=%s accept'", either(h.ipv6, "ipv6", "ipv4"), h.from, h.ports("-"), h.protocol)
-			option := either(h.from != "", rich, "--add-port "+h.ports("-")+"/"+h.protocol)
-			advice, command = "run: ", "for p in '' --permanent; do firewall-cmd $p "+zoneOption(h.at)+option+"; done"
-		}
+		advice, command := h.pass(ownerOf(h.at, Opening), h.at)
 		if step := either(advice == given, "", advice) + command; step != "" {
 			steps, given = append(steps, step), advice
 		}
 	}
 	return strings.Join(steps, "; ")
-}
-
-// denies reports whether firewalld gets to a place before it looks at the open ports.
-func denies(at ruleset.Place) bool {
-	return strings.HasSuffix(at.Chain, "_deny") || strings.HasSuffix(at.Chain, "_pre") || strings.HasPrefix(at.Chain, "filter_IN_policy_")
-}
-
-// firewalld drops invalid packets before it looks at any setting, so only notrack gets them through.
-func (s selector) firewalld(at ruleset.Place) string {
-	family := either(s.ipv6, "ipv6", "ipv4")
-	port := either(s.port == 0, "1-65535", s.ports("-"))
-	notrack := fmt.Sprintf("--direct --add-rule %s raw PREROUTING 0 %s", family, s.iptables())
-	var steps []string
-	switch {
-	case denies(at):
-		return "remove the rich rule or the policy that does so; see: firewall-cmd --list-all-zones; firewall-cmd --list-all-policies"
-	case s.afterSYN:
-		steps = []string{notrack + " -j CT --notrack"}
-	case s.reply:
-		rule := fmt.Sprintf("rule family=%s source address=%s", family, s.address) + either(s.protocol == "", "", " source-port port="+port+" protocol="+s.protocol)
-		steps = []string{
-			notrack + untrackReplies,
-			"--new-policy ipvs",
-			"--policy ipvs --add-ingress-zone ANY",
-			"--policy ipvs --add-egress-zone ANY",
-			"--policy ipvs --add-rich-rule '" + rule + " accept'",
-		}
-	default:
-		steps = []string{zoneOption(at) + "--add-port " + port + "/" + s.protocol}
-	}
-	return "run: firewall-cmd --permanent " + strings.Join(steps, "; firewall-cmd --permanent ") + "; firewall-cmd --reload"
-}
-
-// zoneOption names the zone that rejects a packet. firewalld 1 does so in the zone's chain, and firewalld 2 after the
-// jump to it, in one chain for all zones.
-func zoneOption(at ruleset.Place) string {
-	for _, chain := range append([]string{at.Chain}, at.Earlier()...) {
-		if zone, ok := strings.CutPrefix(chain, "filter_IN_"); ok && !strings.HasPrefix(zone, "policy_") {
-			return "--zone " + word(strings.TrimSuffix(zone, "_post")) + " "
-		}
-	}
-	return ""
 }
 
 var plain = regexp.MustCompile(`^[\w./-]+$`)

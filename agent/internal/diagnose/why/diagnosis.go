@@ -57,6 +57,7 @@ type diagnosis struct {
 	idle      ipvs.Seconds // after which the kernel forgets a TCP session; 0: unknown
 	sysctls   sysctls
 	firewall  []firewall.Finding
+	dnat      []firewall.Finding
 	kubeProxy *fault.Fault // nil: it deletes no services
 }
 
@@ -101,6 +102,7 @@ func (f *findings) cause(code api.CauseCode, message, remedy string) {
 // judge explains why the client's connections fail.
 func (d diagnosis) judge() api.WhyService {
 	f := &findings{WhyService: api.WhyService{Service: d.key}, alike: map[api.CauseCode]int{}}
+	d.judgeDNAT(f)
 	if s := d.table.Service(d.key); s == nil {
 		if d.listeners != nil {
 			d.judgeAddress(f)

@@ -62,6 +62,9 @@ func TestDiagnosis(t *testing.T) {
 		}
 		return func(d *diagnosis) { d.firewall = []firewall.Finding{f} }
 	}
+	dnat := func(kind firewall.Kind) func(*diagnosis) {
+		return func(d *diagnosis) { d.dnat = []firewall.Finding{{Kind: kind, Message: "DNAT", Remedy: "remove it"}} }
+	}
 	const open = "d2 has 10.9.0.100, and its fence is open"
 	for _, tt := range []struct {
 		name    string
@@ -101,6 +104,17 @@ func TestDiagnosis(t *testing.T) {
 		{
 			name: "a doubt, but it works", table: table, flows: []flow{inState("10.1.0.21:443", "ESTABLISHED", 1)},
 			change: ruled(firewall.Opening, firewall.MayDrop), facts: []string{open, "the client has connections to 10.1.0.21:443 (1 ESTABLISHED)"},
+		},
+		{
+			name: "DNAT leads to the service", table: table, flows: []flow{inState("10.1.0.21:443", "SYN_RECV", 1)}, change: dnat(firewall.Replies),
+			facts: []string{open}, causes: []api.CauseCode{api.CauseFirewall, api.CauseNoAnswer}, message: "on d2, DNAT", remedy: "remove it",
+		},
+		{
+			name: "DNAT does not explain silence", table: table, change: dnat(firewall.Replies),
+			facts: []string{"on d2, DNAT", open}, causes: []api.CauseCode{api.CauseNoPacket},
+		},
+		{
+			name: "DNAT takes the packets", table: table, change: dnat(firewall.Opening), facts: []string{open}, causes: []api.CauseCode{api.CauseFirewall},
 		},
 		{
 			name: "a closed port", table: table, change: ruled(firewall.Opening, firewall.Drops), facts: []string{open}, causes: []api.CauseCode{api.CauseFirewall},

@@ -157,6 +157,7 @@ func serviceOf(t ipvs.Table, k ipvs.ServiceKey) ipvs.ServiceKey {
 func (e *Explainer) examine(ctx context.Context, to *diagnosis, owner bool) error {
 	if e.cfg.OnHost {
 		to.firewall, to.kubeProxy = e.cfg.Others.Examine(to.client, to.key, to.asked), e.cfg.Others.KubeProxy()
+		to.dnat = e.cfg.Others.Translations(to.client, to.asked)
 	}
 	balanced := to.table.Service(to.key) != nil
 	if !balanced && to.key.IsList() { // no program has a list

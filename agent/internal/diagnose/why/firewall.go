@@ -9,6 +9,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 )
 
+// maxDNAT is the number of DNAT rules that one answer names.
+const maxDNAT = 3
+
 // judgeFirewall lists a cause for each kind of packet that the director's firewall drops for certain.
 func (d diagnosis) judgeFirewall(f *findings, kinds ...firewall.Kind) {
 	for _, kind := range kinds {
@@ -16,6 +19,19 @@ func (d diagnosis) judgeFirewall(f *findings, kinds ...firewall.Kind) {
 		if len(list) > 0 {
 			message := shorten.AndMore("on "+d.node+", "+list[0].Message, len(list))
 			f.Causes = append(f.Causes, api.Cause{Code: api.CauseFirewall, Message: message, Remedy: "if all clients should pass, then on each director, " + list[0].Remedy})
+		}
+	}
+}
+
+// judgeDNAT names the host's DNAT rules. One is a cause if the client's connections look as that rule would leave them.
+func (d diagnosis) judgeDNAT(f *findings) {
+	halfOpen := slices.ContainsFunc(d.flows, func(one flow) bool { return one.states["SYN_RECV"] > 0 })
+	fits := map[firewall.Kind]bool{firewall.Opening: len(d.flows) == 0 && !d.partial, firewall.Replies: halfOpen}
+	for _, one := range d.dnat[:min(len(d.dnat), maxDNAT)] {
+		if fits[one.Kind] {
+			f.Causes = append(f.Causes, api.Cause{Code: api.CauseFirewall, Message: "on " + d.node + ", " + one.Message, Remedy: one.Remedy})
+		} else {
+			f.fact("on %s, %s", d.node, one.Message)
 		}
 	}
 }

@@ -79,9 +79,15 @@ func (l *loader) expression(t *table, name string, a attributes) (s step) {
 		return notrack
 	case "reject":
 		return gives(verdict{code: drop})
+	case "nat":
+		return nat(a.number(unix.NFTA_NAT_REG_ADDR_MIN), a.number(unix.NFTA_NAT_REG_PROTO_MIN))
+	case "redir":
+		return nat(0, a.number(unix.NFTA_REDIR_REG_PROTO_MIN))
 	case "match":
+		t.xtables = true
 		return xtMatch(a.text(unix.NFTA_MATCH_NAME), a.number(unix.NFTA_MATCH_REV), a.get(unix.NFTA_MATCH_INFO))
 	case "target":
+		t.xtables = true
 		return xtTarget(a.text(unix.NFTA_TARGET_NAME), a.get(unix.NFTA_TARGET_INFO))
 	case "objref":
 		s = map[uint32]step{unix.NFT_OBJECT_COUNTER: passes, unix.NFT_OBJECT_CT_HELPER: passes, unix.NFT_OBJECT_QUOTA: opaque, unix.NFT_OBJECT_LIMIT: opaque}[a.number(unix.NFTA_OBJREF_IMM_TYPE)]

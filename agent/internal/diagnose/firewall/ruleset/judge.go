@@ -40,6 +40,23 @@ func (p Place) Reaches(name string) bool {
 	return p.table != nil && p.table.chains[name] != nil
 }
 
+// IsEmpty reports whether rules of the place's table lead to a chain of that name, which has no rules.
+func (p Place) IsEmpty(name string) bool {
+	return p.Reaches(name) && len(p.table.chains[name].rules) == 0
+}
+
+// IsLast reports whether the place is the last rule of its chain.
+func (p Place) IsLast() bool {
+	if p.Handle == 0 {
+		return false
+	}
+	rules := p.table.chains[p.Chain].rules
+	return rules[len(rules)-1].handle == p.Handle
+}
+
+// UsesXTables reports whether the place's table has an extension of iptables, and so the host has the modules for those.
+func (p Place) UsesXTables() bool { return p.table != nil && p.table.xtables }
+
 // Earlier returns the chains to which the rules before the place jump, the nearest first.
 func (p Place) Earlier() (names []string) {
 	if p.table == nil {
@@ -91,23 +108,35 @@ type walk struct {
 	base               *chain
 	work               int
 	dropped, diverted  Place // the last rule that may do so
+	translations       []Translation
 
 	// Of the current rule.
 	registers bits
 	sure      bool      // the packet gets to the current step for certain
 	verdicts  []verdict // those that the rule may give
+	target    Translation
+}
+
+func newWalk(p Packet) *walk {
+	w := &walk{Packet: p}
+	w.network, w.transport = p.headers()
+	return w
 }
 
 // Judge says what r does with p.
 func (r *Ruleset) Judge(p Packet) Judgement {
-	w := &walk{Packet: p}
-	w.network, w.transport = p.headers()
+	w := newWalk(p)
 	var j Judgement
 	for _, base := range r.bases {
 		if !w.meets(base) {
 			continue
 		}
 		w.base = base
+		// The agent's own rules, which are not read, turn a service's invalid packets into untracked ones for firewalld.
+		exempt := base.table.name == "firewalld" && base.hook != unix.NF_INET_PRE_ROUTING
+		if exempt && w.State == Invalid {
+			w.State = Untracked
+		}
 		e := w.chain(base, true, 0)
 		if e&returns != 0 && base.drops {
 			e, w.dropped = e&^returns|drops, w.place(base, 0)
@@ -167,6 +196,10 @@ func (w *walk) chain(c *chain, sure bool, depth int) (all ends) {
 			case unix.NFT_JUMP:
 				inner := w.chain(v.to, certain, depth+1)
 				e, goesOn = e|inner&^returns, goesOn || inner&returns != 0
+			case translate:
+				w.target.Place = w.place(c, r.handle)
+				w.translations = append(w.translations, w.target)
+				fallthrough
 			default:
 				e, w.diverted = e|diverts, w.place(c, r.handle)
 			}

@@ -24,10 +24,11 @@ func (r *Ruleset) HasTable(name string) bool { return slices.Contains(r.tables, 
 func (r *Ruleset) Empty() bool { return len(r.bases) == 0 }
 
 type table struct {
-	family uint8
-	name   string
-	chains map[string]*chain
-	sets   map[string]*set
+	family  uint8
+	name    string
+	chains  map[string]*chain
+	sets    map[string]*set
+	xtables bool
 }
 
 var familyNames = map[uint8]string{unix.NFPROTO_INET: "inet", unix.NFPROTO_IPV4: "ip", unix.NFPROTO_IPV6: "ip6"}
@@ -64,6 +65,8 @@ const (
 	drop   = 0
 	accept = 1
 	divert = 100 // not the kernel's: the packet is rewritten, or leaves its usual way
+	// translate is divert by NAT.
+	translate = 101
 )
 
 type set struct {

@@ -110,6 +110,8 @@ func xtTarget(name string, info []byte) step {
 		return passes
 	case "MARK", "CONNMARK", "HMARK":
 		return marks
+	case "DNAT", "REDIRECT":
+		return xtInfo(info).nat
 	case "NOTRACK":
 		return notrack
 	case "CT":
