@@ -193,6 +193,21 @@ nat-test: ## the tests of source NAT and port lists
 doctor-test: ## doctor with IPVS and tunnels
 	$(MAKE) e2e $(if $(RUN),,RUN='^TestDoctorWith')
 
+firewalls := $(CURDIR)/.guest/firewalls
+firewall-roots: $(firewalls)/bookworm.tar $(firewalls)/trixie.tar
+$(firewalls)/%.tar:
+	e2e/guest/install mmdebstrap:mmdebstrap
+	mkdir -p $(@D)
+	$$([ "$$(id -u)" = 0 ] || echo sudo) e2e/guest/firewalls $* >$@.new && mv $@.new $@
+# $(call behind-firewalls,OPTIONS OF THE GUEST)
+behind-firewalls = IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_FIREWALLS=$(firewalls) $(call report,testname) \
+	e2e/guest/test $(1) --timeout 3600 -- ./e2e '-test.run=$(or $(RUN),TestFirewallRemedies)' -test.parallel=3
+firewall-native: build firewall-roots ## the remedies and the manual's recipes with the real firewalld 1 and 2 and ufw, without IPVS
+	$(call behind-firewalls,--native --tmpfs)
+
+firewall-test: build guest firewall-roots ## the same with IPVS, in the guest
+	$(call behind-firewalls,--guest $(lab-files) --file $(firewalls) --file $(CURDIR)/docs/reference/firewall.md)
+
 linearizable = IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_ROUNDS=$(ROUNDS) $(call report,testname) \
 	e2e/guest/test --native --timeout $(1) -- ./internal/linearizability -test.run=TestUnderFaults
 linearizability: build guest ## reads and writes on three agents under faults, judged by porcupine
