@@ -120,18 +120,23 @@ type playbook struct {
 
 func newPlaybook(t *testing.T, files string, names ...string) playbook {
 	l := newLab(t)
+	for i, name := range names {
+		l.addContainer(filepath.Join(files, "debian.tar"), name, fmt.Sprintf("10.9.0.%d", 11+i))
+	}
+	a := l.addControlNode()
+	l.run("cp", filepath.Join(files, "ipvs-ha_1_amd64.deb"), filepath.Join(a.example, "ipvs-ha.deb"))
+	return a
+}
+
+func (l *lab) addControlNode() playbook {
 	a := playbook{lab: l, example: filepath.Join(l.dir, "example")}
 	l.host(l.prefix+"ctl", "10.9.0.2")
 	l.run("cp", "-r", "../packaging/ansible", a.example)
-	l.run("cp", filepath.Join(files, "ipvs-ha_1_amd64.deb"), filepath.Join(a.example, "ipvs-ha.deb"))
 	a.secret = strings.TrimSpace(l.run("sh", "-c", "head -c 32 /dev/urandom | base64 | tee "+a.example+"/secret"))
 	key := filepath.Join(l.dir, "key")
 	l.run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key)
 	public := l.run("cat", key+".pub")
 
-	for i, name := range names {
-		l.addContainer(filepath.Join(files, "debian.tar"), name, fmt.Sprintf("10.9.0.%d", 11+i))
-	}
 	ssh := fmt.Sprintf("IdentityFile %s\nIdentitiesOnly yes\nUserKnownHostsFile %[1]s.known\nStrictHostKeyChecking accept-new\n", key)
 	for _, n := range l.nodes {
 		hosts := "127.0.0.1 localhost\n127.0.1.1 " + n.name + "\n" // as Debian's installer writes it
@@ -141,8 +146,8 @@ func newPlaybook(t *testing.T, files string, names ...string) playbook {
 		n.sh(fmt.Sprintf("echo '%s' >/etc/hosts && mkdir -p /root/.ssh && echo '%s' >/root/.ssh/authorized_keys && systemctl start ssh", hosts, public))
 		ssh += fmt.Sprintf("Host %s\n  HostName %s\n", n.name, n.address)
 	}
-	if err := os.WriteFile(filepath.Join(l.dir, "ssh"), []byte(ssh), 0o600); err != nil || t.Failed() {
-		t.Fatal(err)
+	if err := os.WriteFile(filepath.Join(l.dir, "ssh"), []byte(ssh), 0o600); err != nil || l.t.Failed() {
+		l.t.Fatal(err)
 	}
 	return a
 }

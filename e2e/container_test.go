@@ -3,6 +3,7 @@ package e2e_test
 import (
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,17 +11,13 @@ import (
 	"syscall"
 )
 
-// containerInit unpacks the root file system from standard input into $1, and starts systemd with the host name $2.
+// containerInit starts systemd in the root file system $1, once standard input has ended.
 // That systemd cannot change this machine's sysctls, devices, modules or clock. It has no user namespace, because
 // neither fence works there on newer kernels.
 const containerInit = `
+cat
 mount --make-rprivate /
-mount -t tmpfs -o mode=755 root "$1"
 cd "$1"
-tar -x --exclude './dev/*'
-echo "$2" >etc/hostname
-: >etc/machine-id
-ln -s /dev/null etc/systemd/system/getty.target
 mount -t proc proc proc
 mount --bind proc/sys/net proc/sys/net
 mount --rbind proc/sys proc/sys
@@ -46,8 +43,32 @@ func (l *lab) addContainer(root, name, address string) *node {
 	l.run("mkdir", n.dir, groups)
 	l.run("unshare", "--cgroup", "mount", "-t", "cgroup2", "cgroup2", groups) // this process's group, and what is below it
 	l.t.Cleanup(func() { l.run("umount", groups) })
-	group, err := os.MkdirTemp(groups, "ipvs-ha-test-")
+	l.run("mount", "-t", "tmpfs", "-o", "mode=755", "root", n.dir)
+	l.t.Cleanup(func() { l.run("umount", "-l", n.dir) })
+	l.run("tar", "-xf", root, "-C", n.dir, "--exclude", "./dev/*")
+	l.run("sh", "-ec", `cd "$0"; echo "$1" >etc/hostname; : >etc/machine-id; ln -s /dev/null etc/systemd/system/getty.target`, n.dir, name)
+	l.t.Cleanup(func() { l.run("ip", "netns", "del", n.ns) })
+	l.nodes = append(l.nodes, n)
+	n.startContainer(nil)
+	return n
+}
+
+// rebootContainer keeps only the host's files and its MAC address. It calls meanwhile when the host is off.
+func (n *node) rebootContainer(meanwhile func()) {
+	mac := n.lab.net().MAC(n.ns, "eth0")
+	_, _ = n.try("systemctl reboot") // the shutdown may kill the command
+	_ = n.cmd.Wait()
+	n.lab.net().RemoveHost(n.ns)
+	meanwhile()
+	n.startContainer(mac)
+}
+
+func (n *node) startContainer(mac net.HardwareAddr) {
+	l := n.lab
+	l.t.Helper()
+	group, err := os.MkdirTemp(n.dir+".cgroup", "ipvs-ha-test-")
 	must(l.t, err)
+	must(l.t, os.Chmod(group, 0o755)) // the agent finds a unit's sockets by its cgroup
 	l.t.Cleanup(func() {
 		if l.t.Failed() && n.cmd != nil {
 			journal, _ := n.try("journalctl --no-pager -n 40")
@@ -56,28 +77,26 @@ func (l *lab) addContainer(root, name, address string) *node {
 		n.kill(syscall.SIGKILL)
 		l.await("removal of "+group, func() error { return removeCgroup(group) })
 	})
-	open := func(path string) *os.File {
-		f, err := os.Open(path)
-		must(l.t, err)
-		l.t.Cleanup(func() { f.Close() })
-		return f
-	}
+	cgroup, err := os.Open(group)
+	must(l.t, err)
+	defer cgroup.Close()
 
-	cmd := exec.Command("sh", "-ec", containerInit, "sh", n.dir, name)
+	cmd := exec.Command("sh", "-ec", containerInit, "sh", n.dir)
 	cmd.Dir, cmd.Env = "/", []string{"container=test", "PATH=/usr/sbin:/usr/bin:/sbin:/bin"}
-	cmd.Stdin, cmd.Stderr = open(root), os.Stderr
+	cmd.Stderr = os.Stderr
+	hold, err := cmd.StdinPipe()
+	must(l.t, err)
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWUTS | syscall.CLONE_NEWIPC |
 			syscall.CLONE_NEWNET | syscall.CLONE_NEWCGROUP,
-		UseCgroupFD: true, CgroupFD: int(open(group).Fd()),
+		UseCgroupFD: true, CgroupFD: int(cgroup.Fd()),
 	}
 	must(l.t, cmd.Start())
 	n.cmd, n.socket = cmd, fmt.Sprintf("/proc/%d/root/run/ipvs-ha/api.sock", cmd.Process.Pid)
 	l.run("ip", "netns", "attach", n.ns, fmt.Sprint(cmd.Process.Pid))
-	l.t.Cleanup(func() { l.run("ip", "netns", "del", n.ns) })
-	l.link(l.bridge, n.ns, "eth0", address+"/24")
-	l.nodes = append(l.nodes, n)
-	l.await("systemd on "+name, func() error {
+	l.net().Link(l.bridge, n.ns, "eth0", mac, n.address+"/24")
+	must(l.t, hold.Close())
+	l.await("systemd on "+n.name, func() error {
 		// Before that, a command would see this machine's files.
 		if command, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", cmd.Process.Pid)); string(command) != "systemd\n" {
 			return fmt.Errorf("process 1 is %q", command)
@@ -85,7 +104,6 @@ func (l *lab) addContainer(root, name, address string) *node {
 		_, err := n.try("systemctl is-active multi-user.target")
 		return err
 	})
-	return n
 }
 
 func removeCgroup(group string) error {

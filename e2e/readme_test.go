@@ -45,8 +45,7 @@ func follow(t *testing.T, files string, steps []string) {
 	l.onEach(func(n *node) {
 		n.boot(files)
 		l.run("mkdir", "-p", n.dir+checkout)
-		n.sh(`printf 'frontend web\n bind :80\n http-request return content-type text/plain string %s\n' ` + n.name +
-			" >>/etc/haproxy/haproxy.cfg && systemctl restart haproxy")
+		n.startHaproxy()
 	})
 	first, second := l.nodes[0], l.nodes[1]
 	// typed runs a command on a terminal.
@@ -88,19 +87,7 @@ func follow(t *testing.T, files string, steps []string) {
 	})
 	client, standby := l.prefix+"c", l.others(active)[0]
 	l.host(client, "10.9.0.51")
-	awaitAnswer := func(from *node) {
-		l.await("answer of the haproxy on "+from.name, func() error {
-			conn, err := netlab.Dial(client, net.Dialer{Timeout: attemptTime}, vip+":80")
-			if err != nil {
-				return err
-			}
-			defer conn.Close()
-			_ = conn.SetDeadline(time.Now().Add(attemptTime))
-			_, _ = io.WriteString(conn, "GET / HTTP/1.0\r\n\r\n") // the read fails too
-			answer, err := io.ReadAll(conn)
-			return unless(strings.HasSuffix(string(answer), "\r\n\r\n"+from.name), "%q, %v", answer, err)
-		})
-	}
+	awaitAnswer := func(from *node) { from.awaitHaproxy(client, vip+":80") }
 	awaitAnswer(active)
 	active.sh("systemctl stop haproxy")
 	awaitAnswer(standby)
@@ -109,4 +96,25 @@ func follow(t *testing.T, files string, steps []string) {
 	l.net().Cable(standby.ns, false)
 	standby.kill(syscall.SIGKILL)
 	awaitAnswer(active)
+}
+
+// startHaproxy answers on port 80 with the name of the host.
+func (n *node) startHaproxy() {
+	n.sh(`printf 'frontend web\n bind :80\n http-request return content-type text/plain string %s\n' ` + n.name +
+		" >>/etc/haproxy/haproxy.cfg && systemctl restart haproxy")
+}
+
+// awaitHaproxy waits until this node answers a client at the address.
+func (n *node) awaitHaproxy(client, address string) {
+	n.lab.await("answer of the haproxy on "+n.name, func() error {
+		conn, err := netlab.Dial(client, net.Dialer{Timeout: attemptTime}, address)
+		if err != nil {
+			return err
+		}
+		defer conn.Close()
+		_ = conn.SetDeadline(time.Now().Add(attemptTime))
+		_, _ = io.WriteString(conn, "GET / HTTP/1.0\r\n\r\n") // the read fails too
+		answer, err := io.ReadAll(conn)
+		return unless(strings.HasSuffix(string(answer), "\r\n\r\n"+n.name), "%q, %v", answer, err)
+	})
 }

@@ -1,9 +1,12 @@
 # The packages and their tests. The Makefile includes this file.
-.PHONY: deb package check-tag package-test install-test ansible-test
+.PHONY: deb rpm package check-tag package-test install-test rpm-test ansible-test
 
-deb: ARCH = $(shell go env GOHOSTARCH)
+deb rpm: ARCH = $(shell go env GOHOSTARCH)
 deb: build ## only the deb, in bin/packages, for this machine's architecture or ARCH
 	ONLY=deb packaging/build '$(VERSION)' $(ARCH)
+
+rpm: build ## only the rpm, likewise; RPM_KEY=FILE signs it
+	ONLY=rpm packaging/build '$(VERSION)' $(ARCH)
 
 package: ARCH = amd64 arm64
 package: build ## deb, rpm, container images and SHA256SUMS, in bin/packages; ARCH=amd64 or ARCH=arm64 builds only one
@@ -21,9 +24,11 @@ suite := $(or $(DEBIAN),$(shell . /etc/os-release 2>/dev/null && [ "$$ID" = debi
 # Contains Debian roots, which stay until make clean, two versions of the package, and the result of go install.
 install := $(CURDIR)/bin/install-test/$(suite)
 ansible := $(CURDIR)/bin/ansible-test/$(suite)
+rpms    := $(CURDIR)/bin/rpm-test/$(suite)
 $(install)/debian.tar: INCLUDE = ,haproxy,dbus
 $(ansible)/debian.tar: INCLUDE = ,openssh-server,python3-apt,needrestart
-$(install)/debian.tar $(ansible)/debian.tar:
+$(rpms)/debian.tar: INCLUDE = ,haproxy,dbus,dnf,rpm,firewalld,netbase,openssh-server
+$(install)/debian.tar $(ansible)/debian.tar $(rpms)/debian.tar:
 	e2e/guest/install mmdebstrap:mmdebstrap
 	mkdir -p $(@D)
 	mmdebstrap --variant=minbase --include=systemd-sysv,libkmod2$(INCLUDE) $(suite) $(@D)/new.tar && mv $(@D)/new.tar $@
@@ -44,3 +49,16 @@ ansible-test: build $(ansible)/debian.tar ## the Ansible role, and the scripts o
 	packaging/test-role bin/ipvs-ha
 	$(call build-deb,1,$(ansible))
 	IPVS_HA_ANSIBLE=$(ansible) $(on-lab) -v -run '$(or $(RUN),TestAnsible|TestServiceFromHome|TestPackageWithRealTools)' -timeout 40m -exec '$(GUEST) --native --timeout 2400 --' ./e2e
+
+# The rpm of a release comes from its own scripts, because an upgrade runs those of the old package too.
+$(CURDIR)/bin/_release/%/ipvs-ha.rpm: $(CURDIR)/bin/_release/%/ipvs-ha
+	rm -rf $(@D)/source && install -D $< $(@D)/source/bin/ipvs-ha
+	git archive $* | tar -x -C $(@D)/source
+	$(MAKE) -C $(@D)/source package ARCH=amd64
+	mv $(@D)/source/bin/packages/*.rpm $@ && rm -rf $(@D)/source
+
+rpm-test: build $(rpms)/debian.tar $(call release,$(FROM)).rpm ## the rpm with dnf, systemd and firewalld: the README's pair, signing, an upgrade from FROM, reboots, Ansible
+	e2e/guest/install ansible-playbook:ansible-core ssh:openssh-client gpg:gpg gpg-agent:gpg-agent
+	packaging/rpm/test-files '$(VERSION)' $(rpms)/files
+	cp $(call release,$(FROM)).rpm $(rpms)/files/released.rpm
+	IPVS_HA_RPMS=$(rpms) $(on-lab) -v -run '$(or $(RUN),TestRPM)' -timeout 40m -exec '$(GUEST) --native --timeout 2400 --' ./e2e

@@ -18,6 +18,6 @@ ipvs_ha:
     # and for the directors only, such as {track: [{unit: haproxy.service, at_once: true}]}.
     ipvs_ha_director_config: {}
     # Files on the control node, next to the playbook.
-    ipvs_ha_package: ipvs-ha.deb
+    ipvs_ha_package: ipvs-ha.deb # or ipvs-ha.rpm
     ipvs_ha_secret_file: secret
     ipvs_ha_table: table.yaml

@@ -1,5 +1,5 @@
-# Installs ipvs-ha on Debian or Ubuntu hosts, forms a cluster and applies a table. Copy this directory,
-# edit inventory.yaml and table.yaml, add the package as ipvs-ha.deb, and run:
+# Installs ipvs-ha with apt or dnf, forms a cluster and applies a table. Copy this directory,
+# edit inventory.yaml and table.yaml, add the package that the inventory names, and run:
 #
 #   (umask 077; head -c 32 /dev/urandom | base64 >secret)    # once; ansible-vault may encrypt it
 #   ansible-playbook -i inventory.yaml playbook.yaml

@@ -13,9 +13,11 @@ ipvs_ha_director_config: {}
 ipvs_ha_host_config: {}
 
 # Files on the control node. An empty package or table is left to you. The table may also be a mapping.
-ipvs_ha_package: ipvs-ha.deb
+ipvs_ha_package: ipvs-ha.deb # or ipvs-ha.rpm
 ipvs_ha_secret_file: secret
 ipvs_ha_table: table.yaml
+# The file with the public key of a signed rpm. With it, or under dnf's localpkg_gpgcheck, an unsigned rpm is refused.
+ipvs_ha_rpm_key: ""
 # More flags of ipvs-ha apply, such as [--allow-deletes, 10].
 ipvs_ha_apply_flags: []
 

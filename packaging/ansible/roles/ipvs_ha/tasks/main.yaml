@@ -14,17 +14,8 @@
         fail_msg: ipvs_ha_config, ipvs_ha_director_config and ipvs_ha_host_config must be mappings with keys of the configuration, or {}.
         quiet: true
 
-    - name: Copy the package
-      ansible.builtin.copy:
-        src: "{{ ipvs_ha_package }}"
-        dest: /var/cache/ipvs-ha.deb
-        mode: "0644"
-      when: ipvs_ha_package is truthy
-
-    # In an upgrade, the package restarts the directors one after the other.
-    - name: Install the package
-      ansible.builtin.apt:
-        deb: /var/cache/ipvs-ha.deb
+    - name: Install
+      ansible.builtin.import_tasks: install.yaml
       when: ipvs_ha_package is truthy
 
     - name: Validate

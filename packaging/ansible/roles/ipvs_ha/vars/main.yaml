@@ -1,4 +1,5 @@
 # Values that the tasks derive. The settings are in defaults/main.yaml.
+_ipvs_ha_format: "{{ 'rpm' if ipvs_ha_package is search('[.]rpm$') else 'deb' }}"
 _ipvs_ha_file: /etc/ipvs-ha/config.yaml
 _ipvs_ha_usual_secret: /etc/ipvs-ha/secret
 _ipvs_ha_secret: "{{ _ipvs_ha_wanted.cluster.secret_file | default(_ipvs_ha_usual_secret, true) }}"
