@@ -23,7 +23,7 @@ func (t *Turn) checkBarred(ctx context.Context, status api.Status, own api.NodeS
 	for _, g := range status.Groups {
 		groups = append(groups, g.Name)
 	}
-	ask := sync.OnceValue(func() error { return t.askChecks(ctx, nodes, all) })
+	ask := sync.OnceValue(func() error { return t.askChecks(ctx, status, nodes, all) })
 	for _, group := range groups {
 		for i, n := range nodes {
 			borrows := all.Follows(group) && !all[i:i+1].Follows(group)
@@ -58,12 +58,14 @@ func byNames(n api.NodeStatus) tracked.Director {
 }
 
 // askChecks replaces the checks of each other node with those that it declares. This node is the first in both lists.
-func (t *Turn) askChecks(ctx context.Context, nodes []api.NodeStatus, all tracked.Cluster) error {
+func (t *Turn) askChecks(ctx context.Context, status api.Status, nodes []api.NodeStatus, all tracked.Cluster) error {
 	for i := 1; i < len(nodes); i++ {
+		// Agents of one release go on comparing as they do now. One that sets AnsweredBy compares arguments already.
+		mayTighten := status.AnsweredBy == "" && nodes[i].Version != nodes[0].Version
 		switch d, err := t.Ask(ctx, nodes[i].Address); {
 		case err == nil && !d.Older:
 			all[i] = d
-		case err != nil && nodes[i].Version != nodes[0].Version: // one of the same release goes on comparing as it does now
+		case err != nil && mayTighten:
 			return fmt.Errorf("the checks of %s cannot be compared: %w", nodes[i].Name, err)
 		}
 	}

@@ -17,6 +17,7 @@ func TestARestartBarsNoOwner(t *testing.T) {
 		own, theirs tracked.Check
 		older       bool
 		silence     error
+		answeredBy  string
 	}
 	const runs, waits, refuses = "runs", "waits", "refuses"
 	for name, c := range map[string]struct {
@@ -32,6 +33,7 @@ func TestARestartBarsNoOwner(t *testing.T) {
 		"d1 serves":           {func(w *world) { w.d1.State, w.d2.State = w.d2.State, w.d1.State }, runs},
 		"nobody is a primary": {func(w *world) { w.d2.State, w.d2.Primary = api.StateStandby, api.PrimaryNo }, runs},
 		"d2 has just started": {func(w *world) { w.d2.State = api.StateStandby }, waits},
+		"d1 runs 0.5.0":       {func(w *world) { w.answeredBy, w.silence = "10.1.0.11:7400", errors.New("silent") }, runs},
 		"its checker restarts": {func(w *world) {
 			w.d2.State, w.d2.Primary, w.d2.Track[0].State = api.StateStandby, api.PrimaryUnknown, api.TrackedUnknown
 		}, waits},
@@ -50,7 +52,7 @@ func TestARestartBarsNoOwner(t *testing.T) {
 		turn := Turn{Node: "d1", Checks: []tracked.Check{w.own}, Ask: func(context.Context, string) (tracked.Director, error) {
 			return tracked.Director{Name: "d2", Checks: []tracked.Check{w.theirs}, Older: w.older}, w.silence
 		}}
-		err := turn.checkBarred(t.Context(), api.Status{Nodes: []api.NodeStatus{w.d1, w.d2}, Groups: []api.GroupSummary{{Name: "db"}}}, w.d1)
+		err := turn.checkBarred(t.Context(), api.Status{AnsweredBy: w.answeredBy, Nodes: []api.NodeStatus{w.d1, w.d2}, Groups: []api.GroupSummary{{Name: "db"}}}, w.d1)
 		if (err == nil) != (c.want == runs) || errors.As(err, new(absentError)) != (c.want == refuses) {
 			t.Errorf("%s: %v, want a turn that %s", name, err, c.want)
 		}
