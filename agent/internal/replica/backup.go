@@ -68,13 +68,14 @@ func (a Archive) PlanRestore(ctx context.Context, restore api.Restore) (api.Rest
 	if err != nil {
 		return plan, err
 	}
-	after, err := before.Preview(fsm.Command{ID: "plan", Request: b.Restore(restore.KeepTokens)})
+	c := fsm.Command{ID: "plan", Request: b.Restore(restore.KeepTokens)}
+	after, err := before.Preview(c)
 	if err != nil {
 		return plan, reply.Problem(err)
 	}
 	traffic := a.replica.rehearse(ctx, before, after, true)
-	ofRules, err := a.replica.checkRules(ctx, fsm.Command{Request: b.Restore(restore.KeepTokens)}, before.Table(), after.Table())
-	plan.VIPs, plan.Warnings = traffic.VIPs, slices.Concat(ofRules, traffic.Warnings, plan.Warnings)
+	ofRules, err := a.replica.checkRules(ctx, c, before.Table(), after.Table())
+	plan.VIPs, plan.Warnings = traffic.VIPs, slices.Concat(ofRules, traffic.Warnings, plan.Warnings, a.replica.NoDowngrade(c))
 	return plan, err
 }
 

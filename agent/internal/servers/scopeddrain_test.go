@@ -387,7 +387,13 @@ func TestTheChangeThatRulesOutADowngradeWarns(t *testing.T) {
 		result, err = c.drainAsShop(t, 2)
 		want("a drain", first, result.Warnings, err)
 	}
+	file, err := replica.NewArchive(c.inspector.replica, "lb", [32]byte{}).Backup(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
 	c = newTeams(t, fsm.MaxLevel)
+	restore, err := replica.NewArchive(c.inspector.replica, "lb", [32]byte{}).PlanRestore(t.Context(), api.Restore{File: file})
+	want("the plan of a restore", true, restore.Warnings, err)
 	for i, name := range []string{"new", "web25"} {
 		change := addServer(c.services[0], 30+i, name)
 		plan, err := c.inspector.replica.Plan(t.Context(), api.Proposal{Only: shop.Scope(), Granted: shop.Scope(), Changes: []ipvs.Change{change}})
