@@ -17,15 +17,25 @@ import (
 // Errors reach journals and the logs of CI, and a mistake can move a password to any place in a file. An error therefore
 // does not search for secrets. It has stars for every word of the file that is not known to be harmless.
 
+// These also match addresses with the usual mistakes.
+const (
+	scheme   = `(tcp|udp|sctp|tcp\+udp|fwmark6?):/+`
+	likeIPv4 = `(\d+\.){3}(\d+:\w+|[\d.:/-]+)`
+	likeIPv6 = `([\da-f:]*::[\da-f.:/-]*|[23f][\da-f]{3}:[\da-f]*:[\w.:/-]*)(%[\w.-]+)?`
+)
+
 var (
 	// No part of these keys' values is shown. Some name a file, and get its content by mistake.
 	secretKeys = strings.Fields("args body expect headers host http key md5 not_body notify password password_file path secret_file send url url_file user")
 	// Of other lists, only the first item is shown, because the rest may be the arguments of a command.
-	listKeys = strings.Fields("allow alpn checks destinations events flags groups initial join prefer services snat status to vips")
+	listKeys = strings.Fields("allow alpn checks destinations events flags groups initial join prefer service services snat status to vips")
+	// These are shown anywhere. The names of keys are not, because a word such as backup may be a password.
+	syntaxWords = append(typed.Units(), strings.Fields("true false yes no on off null none auto - --- # // = ? | > << *a *b *defaults")...)
 
-	addressWord  = regexp.MustCompile(`(?i)^((tcp|udp|sctp|tcp\+udp|fwmark6?)://[\w.:/%-]*|(\d+\.){3}[\d.:/-]+|[\da-f:]*::[\da-f.:/-]*)$`)
-	riskyWord    = regexp.MustCompile(`[?=]|:.*[@/]|^[^\d]*:\D|^-\D|\.[a-z]+/|\\[nrt]`) // a URL, a login, an option or several lines
-	harmlessHead = regexp.MustCompile(`^((https?|smtps?)://((\d+\.){3}\d+(:\d+)?(/|$))?|--?)`)
+	addressWord  = regexp.MustCompile(`(?i)^(` + scheme + `[\w.*-]*(:[\d/-]*)?|(` + scheme + `)?(` + likeIPv4 + `|` + likeIPv6 + `))$`)
+	riskyWord    = regexp.MustCompile(`[?=]|:.*[^\d:-]|^-\D|\.[a-z]+/|\\[nrt]`) // a URL, a login, an option or several lines
+	harmlessWord = regexp.MustCompile(`^(-?\d\d?|/(etc|opt|usr|s?bin)/[\w./-]+)$`)
+	harmlessHead = regexp.MustCompile(`^((https?|smtps?)://(((\d+\.){3}\d+|localhost)(:\d+)?(/|$))?|--?)`)
 	likeKey      = regexp.MustCompile(`^([A-Za-z_.-]|[^ -~])*\d*$`)
 	oddPath      = regexp.MustCompile(`[^.]*[ :=?@/].*`)
 	namedValue   = regexp.MustCompile(`^(checks\.(commands|ca|sources)|vip\.networks)\.`)
@@ -48,7 +58,8 @@ func (f *file) hideSecrets(e *source.Error, n *yaml.Node) {
 	public := hasPublicValue(e.Path) && !inLines
 	e.Path = oddPath.ReplaceAllStringFunc(e.Path, MaskLine)
 	shown := strings.SplitN(index.ReplaceAllString(e.Path, ""), ".", 16)
-	if public && n != nil && !riskyWord.MatchString(n.Value) {
+	risky := public && n != nil && riskyWord.MatchString(n.Value)
+	if public && n != nil && !risky {
 		shown = append(shown, n.Value)
 	}
 	if f.masked == nil {
@@ -59,10 +70,12 @@ func (f *file) hideSecrets(e *source.Error, n *yaml.Node) {
 	}
 	e.Text = f.masked[e.Line]
 	e.Reason = citation.ReplaceAllStringFunc(e.Reason, func(cited string) string {
-		if len(e.Text) < longLine && strings.Contains(e.Text, strings.Trim(cited, `"'`)) {
+		inner := strings.Trim(cited, `"'`)
+		if len(e.Text) < longLine && strings.Contains(e.Text, inner) {
 			return cited
 		}
-		return mask(cited, public, shown)
+		laterPart := risky && !strings.HasPrefix(n.Value, inner) // the port of USER:PASSWORD, for example
+		return mask(cited, public && !laterPart, shown)
 	})
 }
 
@@ -73,6 +86,8 @@ func MaskLine(line string) string { return mask(line, false, nil) }
 func hasPublicValue(path string) bool {
 	name, _, isItem := strings.Cut(path[strings.LastIndexByte(path, '.')+1:], "[")
 	switch {
+	case path == "cluster.expect":
+		return true
 	case strings.Contains(path, ".headers."), slices.Contains(secretKeys, name):
 		return false
 	case namedValue.MatchString(path):
@@ -119,9 +134,11 @@ func mask(text string, public bool, shown []string) string {
 		switch {
 		case name == "":
 		case isKey && (isKnownWord(name) || name == "password"):
-			suspect = suspect || slices.Contains(secretKeys, name)
+			inString := strings.HasSuffix(word, ":") && strings.TrimRight(b.String(), `"'`) != b.String()
+			suspect = suspect || inString || slices.Contains(secretKeys, name)
 			public, inList = !suspect, slices.Contains(listKeys, name)
-		case afterAddress, isPort, isKnownWord(name), public && !riskyWord.MatchString(strings.TrimPrefix(word, ":")):
+		case afterAddress, isPort, harmlessWord.MatchString(word), slices.Contains(syntaxWords, name), !suspect && isKnownWord(name),
+			public && !riskyWord.MatchString(strings.TrimPrefix(word, ":")):
 			public = public && inList && !isKey && word[0] != '/' && word[0] != '#'
 		case slices.Contains(shown, strings.TrimSuffix(word, ":")):
 			public = false
@@ -159,7 +176,7 @@ func isKnownWord(word string) bool {
 		for path := range w.definitions {
 			known.words[path[strings.LastIndexByte(path, '.')+1:]] = true
 		}
-		for _, word := range append(typed.Units(), strings.Fields("true false yes no on off null none auto - --- # // = ? | > << *a *b *defaults")...) {
+		for _, word := range syntaxWords {
 			known.words[word] = true
 		}
 	})

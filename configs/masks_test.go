@@ -114,11 +114,37 @@ func TestMaskedMistakesStayHelpful(t *testing.T) {
 		"api: {key: zqzq}":                                       "is not an absolute path",
 		"webhook: https://h.test/zqzq":                           "webhook: https://***",
 		"role: leader # zqzq":                                    "role: leader # ****",
+		"track: [{tcp: 'user1:zqzq'}]":                           "is not ADDRESS:PORT",
+		"track: [{tcp: 'root:1zqzq'}]":                           "is not ADDRESS:PORT",
+		"track: [{exec: [/bin/a, 'tcp://u:zqzq/x'], fall: 0}]":   "fall: 0}]",
+		"track:\n- exec:\n  - /bin/a\n  - 'id: zqzq' x":          "did not find",
+		"mail: {server: 'm.test:25:me:zqzq'}":                    "want HOST",
+		"mail: {password: backup}":                               "password: ******",
+		"hooks: {master: [/usr/bin/up.sh, zqzq]}":                "master: [/usr/bin/up.sh, ****]",
+		"vip: {initial: ['2001:db8:0:0:0:0:0:1/200']}":           `"2001:db8:0:0:0:0:0:1/200" is not`,
 		"vip: {<<: *comon}":                                      "'comon'",
 	} {
 		_, err := ParseForHost([]byte(minimal+text), "c.yaml", "d1")
 		if got := fmt.Sprint(err); !strings.Contains(got, want) || strings.Contains(got, "zq") {
 			t.Errorf("%s: %v\nwant %s", text, err, want)
+		}
+	}
+}
+
+func TestMasksInCluster(t *testing.T) {
+	_, err := ParseForHost([]byte("cluster: {expect: three, join: ['root:zqzq']}"), "c.yaml", "d1")
+	if got := fmt.Sprint(err); !strings.Contains(got, `"three" is not`) || !strings.Contains(got, `port "****"`) {
+		t.Error(err)
+	}
+}
+
+func TestHarmlessLinesHaveNoStars(t *testing.T) {
+	for _, line := range []string{
+		"  expect: 3", `  secret_file: "/etc/ipvs-ha/secret"`, "- 10.9.0.21 80", "- 10.9.0.21:8o", "- 2001:db8::g", "- gateway: fe80::1%eth0",
+		"- service: tcp://10.9.0.100:80,443", "- service: tcp:/10.9.0.100:80", "- service: tcp://*:80", "- http: http://localhost:8080/",
+	} {
+		if got := MaskLine(line); got != line {
+			t.Errorf("got %s, want %s", got, line)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -109,7 +110,7 @@ func (n *notes) addYAML(kind Kind, l line, keyword, yaml, format string, args ..
 	note := &Note{
 		Error: source.Error{
 			File: source.Escape(l.File), Line: l.Number, Column: 1,
-			Path: source.Escape(keyword), Reason: source.Escape(text), Text: source.EscapeLines(source.Shorten(withoutPassword(l.Written), maxNote)),
+			Path: source.Escape(withoutPassword(keyword)), Reason: source.Escape(text), Text: source.EscapeLines(source.Shorten(withoutPassword(l.Written), maxNote)),
 		},
 		Kind:  kind,
 		YAML:  source.EscapeLines(yaml),
@@ -123,10 +124,13 @@ func (n *notes) addYAML(kind Kind, l line, keyword, yaml, format string, args ..
 	n.list = append(n.list, note)
 }
 
+// authPass also matches the usual misspellings of auth_pass.
+var authPass = regexp.MustCompile(`(?i)auth?[_ -]?pa?s+(word|wd)?`)
+
 // withoutPassword cuts a line before the password of VRRP, because people paste notes into bug reports.
 func withoutPassword(text string) string {
-	if before, _, found := strings.Cut(text, "auth_pass"); found {
-		return before + "auth_pass"
+	if at := authPass.FindStringIndex(text); at != nil {
+		return text[:at[1]]
 	}
 	return text
 }

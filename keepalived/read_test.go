@@ -189,3 +189,16 @@ func TestReadRefuses(t *testing.T) {
 	}
 	convert(t, vrrp("A", 7, `notify_master "/usr/bin/docker inspect -f {{.State}} web" # {{ comment }}`), nil)
 }
+
+func TestMisspeltAuthPassShowsNoPassword(t *testing.T) {
+	for _, keyword := range []string{"auth_pas ", "auth-pass ", "AUTH_PASS ", "auth_pass="} {
+		im := convert(t, vrrp("A", 7, "authentication {\n"+keyword+"sesame\n}"), nil)
+		var all string
+		for _, note := range im.Notes {
+			all += note.Path + note.Reason + note.Text
+		}
+		if !strings.Contains(all, strings.Trim(keyword, " =")) || strings.Contains(all, "sesame") {
+			t.Errorf("%s: %s", keyword, all)
+		}
+	}
+}
