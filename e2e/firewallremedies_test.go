@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -66,6 +67,7 @@ func TestFirewallRemedies(t *testing.T) {
 					step()
 					l.checkWalled(targets)
 				}
+				f.node.awaitCheck()
 				if source == "doctor" {
 					l.awaitConnection(l.client, "", "10.9.0.103:8080")
 					l.refuses("10.9.0.11:80")
@@ -93,7 +95,7 @@ func hideXTables(t *testing.T) {
 
 // newWalledPair returns a pair with a client, a server for droute, and one for masq behind d1.
 func newWalledPair(t *testing.T) *lab {
-	l := newLab(t, aPair, withVIPs, urgent, slowly, echoing, withKey("vip.allow", `[10.9.0.0/24, "2001:db8::/64"]`))
+	l := newLab(t, aPair, withVIPs, urgent, slowly, echoing, withoutSyncKey, withKey("vip.allow", `[10.9.0.0/24, "2001:db8::/64"]`))
 	d1, inside, server := l.nodes[0], l.bridge+"i", l.prefix+"r22"
 	for _, port := range []string{"2222", "2223"} { // not on the VIPs, where they would count as ports of the tracked program
 		netlab.Open(l.net(), d1.ns, func() (net.Listener, error) { return net.Listen("tcp", "10.9.0.11:"+port) })
@@ -137,7 +139,7 @@ func (f *hostFirewall) followDoctor() {
 	l, ran := f.node.lab, map[string]bool{}
 	follow := func(what string, args ...string) {
 		var commands []string
-		l.awaitWithin(3*patience, "a remedy for "+what, func() error { commands = f.remedies(args...); return unless(len(commands) > 0, "none") })
+		l.awaitWithin(3*patience, "remedy for "+what, func() error { commands = f.remedies(args...); return unless(len(commands) > 0, "none") })
 		for ; len(commands) > 0; commands = f.remedies(args...) {
 			for _, command := range commands {
 				if ran[command] {
@@ -147,7 +149,7 @@ func (f *hostFirewall) followDoctor() {
 				f.run(command)
 			}
 			if what == "the program" { // doctor repeats the agent's note, which lasts a moment longer
-				l.await("the end of the note", func() error { return unless(len(f.remedies()) == 0, "it stays") })
+				l.await("end of the note", func() error { return unless(!slices.Equal(f.remedies(), commands), "it stays") })
 			}
 		}
 	}
@@ -198,7 +200,7 @@ func (l *lab) checkWalled(targets []string) {
 		if native {
 			continue
 		}
-		l.await("the end of the connection from "+from, func() error { // its RST is invalid for conntrack
+		l.await("end of the connection from "+from, func() error { // its RST is invalid for conntrack
 			out := strings.Join(strings.Fields(l.runIn(d1.ns, "ipvsadm", "-Lnc")), " ")
 			return unless(strings.Contains(out, "CLOSE "+from+" "), "%s", out)
 		})
@@ -245,7 +247,7 @@ func knock(host, from, to string) (string, error) {
 
 func (l *lab) awaitConnection(host, from, to string) (local string) {
 	l.t.Helper()
-	l.await("a connection to "+to, func() (err error) { local, err = knock(host, from, to); return err })
+	l.await("connection to "+to, func() (err error) { local, err = knock(host, from, to); return err })
 	return local
 }
 
