@@ -23,7 +23,8 @@ func (n *node) startFirewall(archive, command string) *hostFirewall {
 		mount -t proc proc proc; mknod dev/null c 1 3; mknod dev/urandom c 1 9`, "sh", f.root, archive)
 	l.t.Cleanup(func() { must(l.t, syscall.Unmount(f.root, syscall.MNT_DETACH)) })
 	if command == "ufw" {
-		f.run("ufw --force enable")
+		// The usual recipe for masquerading puts another table before the one that a remedy must edit.
+		f.run(`sed -i '1i *nat\n-A POSTROUTING -s 192.0.2.0/24 -j MASQUERADE\nCOMMIT' /etc/ufw/before.rules; ufw --force enable`)
 		return f
 	}
 	l.net().Start(n.ns, f.shell("exec dbus-daemon --nofork --config-file /etc/bus.conf"), n.dir+".log")

@@ -38,7 +38,7 @@ func (w *Watcher) Translations(client netip.Addr, asked ipvs.ServiceKey) (found 
 				f.Message = fmt.Sprintf("a DNAT rule (%s) may take new connections before %s gets them", t.Place, service.Key)
 				f.Remedy = "remove the rule on each director, or keep it from matching " + at.String()
 			case hasSNAT(reached) && (sent == at || leadsToAsked):
-				f.Message = fmt.Sprintf("a DNAT rule (%s) leads connections to %s; snat leaves those alone, so the servers may answer past the director", t.Place, reached.Key)
+				f.Message = fmt.Sprintf("a DNAT rule (%s) may lead connections to %s; snat leaves those alone, so the servers may answer past the director", t.Place, reached.Key)
 				f.Remedy = "remove the rule on each director, and add a service with snat for the address and port that the clients use"
 			default:
 				continue

@@ -20,7 +20,7 @@ func TestKernelDNATInFrontOfSNAT(t *testing.T) {
 	nft := func(rule string) string {
 		return "nft 'table inet own { chain c { type nat hook prerouting priority -100; " + rule + "; }; }'"
 	}
-	const xt, leads, takes = "tables-nft -t nat -A PREROUTING -p tcp --dport 8000 -j ", "leads connections to tcp://", "may take new connections"
+	const xt, leads, takes = "tables-nft -t nat -A PREROUTING -p tcp --dport 8000 -j ", "may lead connections to tcp://", "may take new connections"
 	for _, c := range []struct {
 		script, asked string
 		kind          Kind

@@ -43,11 +43,11 @@ func (s selector) forward(at ruleset.Place) (advice, command string) {
 	options := []string{"--policy ipvs " + s.richRule()}
 	// firewalld 2 applies no policy between two interfaces without a zone. Such packets meet the last rule of this chain.
 	if zoneless := at.Chain == "filter_FORWARD_POLICIES" && at.IsLast(); zoneless && s.out != "" {
-		// With its first interface, the default zone would begin to forward all packets there.
-		if at.IsEmpty("filter_FWD_" + zoneOf(at, "filter_FWD_") + "_allow") {
-			options = append(options, "--remove-forward")
+		// A zone forwards all packets to its interfaces. That can be switched off only while nothing depends on it.
+		if !at.IsEmpty("filter_FWD_" + zoneOf(at, "filter_FWD_") + "_allow") {
+			return "firewalld applies no policy between interfaces without a zone, so first choose a zone for " + s.out + "; see docs/reference/firewall.md", ""
 		}
-		options = append(options, "--add-interface "+word(s.out))
+		options = append(options, "--remove-forward", "--add-interface "+word(s.out))
 	}
 	if at.Reaches("filter_FWD_policy_ipvs") {
 		return "run: ", nowAndAtBoot(options...)

@@ -68,6 +68,20 @@ func TestKernelFirewalldZones(t *testing.T) {
 	}
 }
 
+// An interface must not join a zone that would then forward everything to it.
+func TestKernelFirewalldWithoutZones(t *testing.T) {
+	_, look := beside(t)
+	look(links + "sed s/eth0/eth9/g testdata/firewalld-2.nft | grep -v 192.0.2.0 | nft -f -")
+	for _, c := range [][2]string{
+		{"true", "--remove-forward; firewall-cmd --permanent --add-interface eth0;"},
+		{"nft add rule inet firewalld filter_FWD_public_allow oifname eth8 accept", "first choose a zone for eth0"},
+	} {
+		if faults := look(c[0]); len(faults) != 2 || !strings.Contains(faults[1].Remedy, c[1]) {
+			t.Errorf("%+v, want %q", faults, c[1])
+		}
+	}
+}
+
 // addCounter does what "nfacct add" does.
 func addCounter(t *testing.T, name string) {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)

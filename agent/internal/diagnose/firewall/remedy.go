@@ -126,7 +126,7 @@ func (s selector) pass(o owner, at ruleset.Place) (advice, command string) {
 	case o == ufw && (s.afterSYN || s.protocol == "sctp"):
 		six := either(s.ipv6, "6", "")
 		// Its commands cannot put a rule before the one that drops invalid packets, and do not know SCTP.
-		return "run: ", fmt.Sprintf(`sed -i '0,/^-A /s//-A ufw%s-before-%s %s\n&/' /etc/ufw/before%[1]s.rules; ufw reload`, six, either(s.reply, "forward", "input"), accept)
+		return "run: ", fmt.Sprintf(`sed -i '0,/^-A ufw%s-before-/s//-A ufw%[1]s-before-%s %s\n&/' /etc/ufw/before%[1]s.rules; ufw reload`, six, either(s.reply, "forward", "input"), accept)
 	case o == ufw:
 		return "run: ", "ufw " + either(s.reply, "route ", "") + "prepend allow " + s.ufw()
 	case o == iptables && (at.UsesXTables() || installed(command)):
