@@ -205,6 +205,8 @@ behind-firewalls = IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_FIREWALLS=$(firewal
 firewall-native: build firewall-roots ## the remedies and the manual's recipes with the real firewalld 1 and 2 and ufw, without IPVS
 	$(call behind-firewalls,--native --tmpfs)
 
+# With a constant speed, because firewall-cmd gives a reload only 25 s.
+firewall-test: PACE = 0
 firewall-test: build guest firewall-roots ## the same with IPVS, in the guest
 	$(call behind-firewalls,--guest $(lab-files) --file $(firewalls) --file $(CURDIR)/docs/reference/firewall.md)
 
