@@ -32,8 +32,9 @@ func (f *forwarder) do(ctx context.Context, method string, body []byte, repeatab
 		}
 		leader := f.raft.leader()
 		answer, err := f.try(ctx, leader, method, body)
-		if leader.ID != asked { // wait just as long for the next leader
-			deadline, asked = time.Now().Add(f.leaderTimeout()), leader.ID
+		// Each new leader gets the whole time, also one that was elected during the attempt.
+		if next := f.raft.leader().ID; next != asked || leader.ID != asked {
+			deadline, asked = time.Now().Add(f.leaderTimeout()), next
 		}
 		certain := errors.Is(err, errAgain) || errors.Is(err, peer.ErrNotSent) || errors.Is(err, ErrNoLeader)
 		switch {

@@ -112,7 +112,13 @@ func onLeader[T any](ctx context.Context, b *base, f func(context.Context) (T, e
 		defer cancel()
 		defer context.AfterFunc(ctx, cancel)()
 		var r result
-		if r.err = ctx.Err(); r.err == nil {
+		switch {
+		case ctx.Err() != nil:
+			r.err = ctx.Err()
+		// The loop may have been busy handing leadership over.
+		case !b.raft.isLeader():
+			r.err = errAgain
+		default:
 			r.value, r.err = f(loop)
 		}
 		done <- r

@@ -195,6 +195,10 @@ func (l *lab) serveWalled(services string) {
 func (l *lab) checkWalled(targets []string) {
 	d1, server := l.nodes[0], l.prefix+"r22"
 	l.await("d1 as the owner", func() error { out, code := d1.ha("transfer", "d1"); return unless(code == 0, "%s", out) })
+	l.await("the VIPs on d1", func() error { // through d2, no packet would meet the firewall
+		out := l.runIn(d1.ns, "ip", "address")
+		return unless(strings.Contains(out, " 10.9.0.100/"), "%s", out)
+	})
 	for _, target := range targets {
 		from := l.awaitConnection(l.client, "", target)
 		if native {
