@@ -1,6 +1,7 @@
 package natrules
 
 import (
+	"fmt"
 	"io"
 	"net"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/natsets"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -52,6 +54,27 @@ func TestKernelExemptionsFollowFirewalld(t *testing.T) {
 	}
 }
 
+// After a start, all elements go into one transaction. Those of IPv6 are the longest.
+func TestKernelTakesFullSetsBesideFirewalld(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.Full)
+	testenv.Isolate(t)
+	shell(t, "nft add table inet firewalld")
+	var services []string
+	for i := 1; i <= 150; i++ {
+		const list = `{service: "tcp://[fd09::%d:%d]:2-510", %s destinations: [{address: "[fd08::%[1]d:%[2]d]", forward: masq}]}`
+		services = append(services, fmt.Sprintf(list, 1, i, "snat: auto,"), fmt.Sprintf(list, 2, i, "snat: auto,"), fmt.Sprintf(list, 3, i, ""))
+	}
+	k := newKeeper(t, t.TempDir(), defaultSysctls())
+	k.Extend(tableOf(services...), timeouts)
+	elements := 0
+	for _, set := range k.rules.contents {
+		elements += len(set)
+	}
+	if limit := natsets.MaxElements + maxExempt; k.rulesErr != nil || elements < limit*99/100 {
+		t.Errorf("%d of %d elements: %v", elements, limit, k.rulesErr)
+	}
+}
+
 // The rules of firewalld drop the SYN-ACK of a server with masq, and the client's FIN, as invalid.
 func TestKernelMasqBesideFirewalld(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
@@ -66,6 +89,8 @@ func TestKernelMasqBesideFirewalld(t *testing.T) {
 			l.closes("@9.100:80", "@9.21:8080")
 			l.serve(`{service: "tcp://@9.100:81", destinations: [{address: "@9.21:8081", forward: masq}]}`)
 			l.closes("@9.100:81", "@9.21:8081")
+			l.serve(`{service: "tcp://@9.100:21", persistence: {timeout: 1m}, destinations: [{address: "@9.21:21", forward: masq}]}`)
+			l.closes("@9.100:30000", "@9.21:30000")
 		})
 	}
 }

@@ -7,6 +7,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// ftpData has the further ports that IPVS gives to a persistent TCP service on port 21.
+var ftpData = portsOf([]ipvs.PortRange{{First: 20, Last: 20}, {First: 1024, Last: 65535}})
+
 // exemptionsOf returns the elements for the packets of the service k that conntrack calls invalid, because IPVS discards
 // its entries. UDP has no such packets, and a service with snat keeps its entries.
 func exemptionsOf(t ipvs.Table, k ipvs.ServiceKey) need {
@@ -20,9 +23,16 @@ func exemptionsOf(t ipvs.Table, k ipvs.ServiceKey) need {
 	} else {
 		n.addPorts(Requests, k.Addr, portsOf(k.PortRanges()), "")
 	}
+	ftp := k.Protocol == ipvs.TCP && k.Port == 21 && s.Persistence != ipvs.Persistence{}
+	if ftp {
+		n.addPorts(Requests, k.Addr, ftpData, "")
+	}
 	for _, d := range s.Destinations {
 		if d.Forward != ipvs.Masq {
 			continue
+		}
+		if ftp {
+			n.addPorts(Replies, d.Addr.Addr(), ftpData, "")
 		}
 		answering := ipvs.ServiceAt(ipvs.TCP, d.Addr)
 		switch {
