@@ -68,6 +68,8 @@ func packetVariants() []packetVariant {
 		{"default_beside_snat", "ipvs-ha, another service has `snat`", both[:1], startWith(current, "", noGroups, besideSNAT)},
 		{"default_lists", "ipvs-ha, all services have port lists", both[:1], startWith(current, "", noGroups, withLists)},
 		{"default_beside_list", "ipvs-ha, another service has a port list", both[:1], startWith(current, "", noGroups, besideList)},
+		{"default_firewall", "ipvs-ha, a firewall drops invalid packets", both[:1], startBehind(current, "filter")},
+		{"default_firewalld", "ipvs-ha, the same rule in firewalld's table", both[:1], startBehind(current, "firewalld")},
 		{"default_all", "ipvs-ha, owner of all groups", both[1:], startActive(current, "", allGroups)},
 		{"default_some", "ipvs-ha, owner of some groups", both[1:], startActive(current, "", someGroups)},
 		{"nft", "ipvs-ha, `fence: nft`", both, startActive(current, "nft", noGroups)},
@@ -222,6 +224,14 @@ func (f packetFeature) services() string {
 // startActive returns a function that makes the director active with this binary. An empty fence leaves the key out.
 func startActive(binary, fence string, share packetShare) func(*testing.B, *lab, []netip.Addr) string {
 	return startWith(binary, fence, share, plainServices)
+}
+
+// startBehind adds a firewall of one rule. The name of its table decides whether the agent exempts its services.
+func startBehind(binary, table string) func(*testing.B, *lab, []netip.Addr) string {
+	return func(b *testing.B, l *lab, vips []netip.Addr) string {
+		l.runIn(l.nodes[0].ns, "nft", "table inet "+table+" { chain c { type filter hook input priority 10; ct state invalid drop; }; }")
+		return startActive(binary, "", noGroups)(b, l, vips)
+	}
 }
 
 func startWith(binary, fence string, share packetShare, feature packetFeature) func(*testing.B, *lab, []netip.Addr) string {
