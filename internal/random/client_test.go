@@ -43,6 +43,8 @@ type hostScene struct {
 	failing    bool // its program is down, or is not the primary
 	cutOff     bool // from the client
 	foreign    bool // it is no member, or cannot record anything
+	// carrier means that the cable is in, so that only silence tells the host that it is cut off.
+	carrier bool
 }
 
 // A sample is one attempt of the client.
@@ -65,7 +67,7 @@ func (r *run) publish() {
 	s := &scene{hosts: map[string]hostScene{}, split: r.contactLost() && (len(r.cuts) > 0 || r.deaf) || r.rivals, partial: r.unowned}
 	for _, h := range r.hosts {
 		s.hosts[h.name] = hostScene{
-			off: h.ns == "", awake: h.awake(), failing: h.program == nil || !r.mayServe(h), cutOff: h.unplugged || h.frontLost,
+			off: h.ns == "", awake: h.awake(), failing: h.program == nil || !r.mayServe(h), cutOff: h.unplugged || h.frontLost, carrier: !h.unplugged,
 			foreign: h.standing == stranger || h.standing == retired || h.diskFull,
 		}
 	}

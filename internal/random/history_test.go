@@ -135,7 +135,10 @@ func (rec record) unnoticed(p period, s sample, samples []sample) bool {
 			return covers && fault.length() < limit && p.near(fault.end(), fault.end(), blur)
 		})
 	}
-	return brief(noticeFailing, func(h hostScene) bool { return h.failing }) || brief(noticeCutOff, func(h hostScene) bool { return h.cutOff })
+	// A pulled cable, like a power cut, ends the time in which an owner could notice an earlier silence.
+	silent := func(h hostScene) bool { return h.cutOff && h.carrier }
+	return brief(noticeFailing, func(h hostScene) bool { return h.failing }) || brief(noticeCutOff, func(h hostScene) bool { return h.cutOff }) ||
+		brief(noticeCutOff, silent)
 }
 
 func (rec record) exaggerates(samples []sample, excess time.Duration) *mismatch {

@@ -10,8 +10,8 @@ import (
 )
 
 // TestHistoryRules draws the client and the timeline with one letter for each 0.3 s. The client is served (s), or the
-// host is off (o), its program fails (f), it is cut off (c), or the machine stalls (~). The timeline says serving (s),
-// nobody (n), nobody as an estimate (e), moving (m), or unknown (u).
+// host is off (o), its program fails (f), it is cut off (c), its cable is pulled (p), or the machine stalls (~). The timeline
+// says serving (s), nobody (n), nobody as an estimate (e), moving (m), or unknown (u).
 func TestHistoryRules(t *testing.T) {
 	at := func(i int) time.Time { return time.Unix(1e9, 0).Add(time.Duration(i) * sampleInterval) }
 	states := map[rune]string{'s': api.PeriodServing, 'n': api.PeriodNobody, 'e': api.PeriodNobody, 'm': api.PeriodMoving, 'u': api.PeriodUnknown}
@@ -33,6 +33,10 @@ func TestHistoryRules(t *testing.T) {
 		{"ssssffffssss", "ssssssssssss", ""},
 		{"sccccccccccs", "ssssssssssss", ""},
 		{"sccccccccccs", "sssssnnnnnns", "too short"},
+		{"sccpppppppps", "sssnnnnnnnns", ""},
+		{"sccpppppppps", "sssssnnnnnns", "too short"},
+		{"sccccccpppps", "sssnnnnnnnns", "too short"},
+		{"spppppppppps", "sssnnnnnnnns", "too short"},
 		{"sffffffffffs", "ssssuuuuuuuu", ""},
 		{"sffffffffffs", "sssssssssuuu", "too short"},
 	} {
@@ -45,7 +49,7 @@ func TestHistoryRules(t *testing.T) {
 			case '~':
 				got = gotStall
 			}
-			h := hostScene{off: letter == 'o', awake: letter != 'o', failing: letter == 'f', cutOff: letter == 'c'}
+			h := hostScene{off: letter == 'o', awake: letter != 'o', failing: letter == 'f', cutOff: letter == 'c' || letter == 'p', carrier: letter != 'p'}
 			samples = append(samples, sample{scene: &scene{hosts: map[string]hostScene{"d1": h}}, at: at(i), result: got})
 		}
 		var rec record
