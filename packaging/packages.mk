@@ -36,13 +36,14 @@ $(install)/debian.tar $(ansible)/debian.tar $(rpms)/debian.tar:
 build-deb = ONLY=deb OUT=$(2)/new packaging/build v$(1) amd64 && mv $(2)/new/ipvs-ha_$(1)_amd64.deb $(2)/ && rm -r $(2)/new
 installed = IPVS_HA_PACKAGES=$(install) $(on-lab) -v -timeout 20m \
 	-exec '$(GUEST) --guest --mem 4096 --timeout 1200 $(lab-files) --file $(CURDIR)/README.md --file $(install) --' ./e2e
-# The README's hosts have the default timings, which need a guest with a constant speed.
+# With a constant speed, because systemd and the leases take a stalled emulator for a failure.
+install-test: PACE = 1
 install-test: build guest $(install)/debian.tar ## Debian hosts with systemd: the README's commands; installation, upgrade and removal of the deb under traffic
 	$(call build-deb,1,$(install))
 	$(call build-deb,2,$(install))
 	GOBIN=$(install) go install ./cmd/ipvs-ha
-	$(if $(filter TestPackage,$(RUN)),,IPVS_HA_PACE=1 $(installed) -run '$(or $(RUN),TestReadme)')
 	$(if $(filter TestReadme%,$(RUN)),,$(installed) -run 'TestPackage$$')
+	$(if $(filter TestPackage,$(RUN)),,$(installed) -run '$(or $(RUN),TestReadme)')
 
 ansible-test: build $(ansible)/debian.tar ## the Ansible role, and the scripts of the deb, on Debian containers with systemd and ssh
 	e2e/guest/install ansible-playbook:ansible-core ssh:openssh-client
