@@ -773,6 +773,15 @@ func TestLapse(t *testing.T) {
 		} else if ago := h.now() - s.FenceLapseEnd; s.FenceLapseSlots != slot.Of(slot.Default) || ago != 600*time.Millisecond {
 			t.Errorf("the lapse of %v ended %v ago", s.FenceLapseSlots, ago)
 		}
+
+		h.slow("permit", 14*time.Second)
+		end := h.now() + lease
+		k.Set(all, end)
+		time.Sleep(15 * time.Second)
+		h.slow("permit", 0)
+		if s := k.Status(); s.FenceLapses != 2 || s.FenceLapseEnd != end {
+			t.Errorf("after a stall beyond the lease: %d lapses; the last ended %v after the lease", s.FenceLapses, s.FenceLapseEnd-end)
+		}
 	})
 }
 

@@ -162,12 +162,14 @@ func (k *Keeper) renewPermits() {
 	}
 	stored := g.catchUp()
 	newest, now := k.newestRequest(), k.now()
-	var lapse time.Duration
+	var lapse, lapseEnd time.Duration
 	var lapsed slot.Set
 	for id := range k.owned.All() {
 		p, l, until := &g.permits[id], newest.leases[id], r.leases[id].end
 		if ends := before[id].end; ends != 0 && now >= ends && l.since < ends && l.end > before[id].granted {
 			lapse, lapsed = max(lapse, min(now, l.end)-ends), lapsed|slot.Of(id)
+			// A stall can outlast the lease. If the lapse were dated now, the record would count the stall as service.
+			lapseEnd = max(lapseEnd, min(now, l.end))
 		}
 		outlasts := !stored.Has(id) && p.granted > until // the kernel has refused to shorten it
 		if now >= min(p.end, l.end) || outlasts {
@@ -175,7 +177,7 @@ func (k *Keeper) renewPermits() {
 		}
 	}
 	if lapsed != 0 {
-		g.lapses, g.lapse, g.lapsed, g.lapseEnd = g.lapses+1, lapse, lapsed, now
+		g.lapses, g.lapse, g.lapsed, g.lapseEnd = g.lapses+1, lapse, lapsed, lapseEnd
 		k.log.Warn("the fence shut during a valid lease, because its renewal came too late", "late", lapse)
 	}
 	k.demote(lost)
