@@ -127,6 +127,7 @@ func servicePairs(s ipvs.Service) pairs {
 	p.optional("snat", s.SNAT.Address.IsValid(), `["`+strings.ReplaceAll(s.SNAT.String(), ",", `", "`)+`"]`)
 	p.optional("checks", s.Checks != "", checkList(s.Checks))
 	p.optional("health", s.Health != (ipvs.Health{}), inline(healthPairs(s.Health)))
+	p.optional("delete_delay", s.DeleteDelay != 0, s.DeleteDelay)
 	return p
 }
 

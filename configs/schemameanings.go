@@ -108,8 +108,9 @@ var tableMeanings = map[string]string{
 	"health.quorum":       "The total weight of healthy servers that the service needs. Default: 1.",
 	"health.hysteresis":   "The service goes down below quorum minus this number, and comes up at quorum plus this number. Default: 0.",
 	"health.fail_open":    "Checks are ignored if at most this share of the weight is healthy, and no backup is. `never` prevents that. Default: 0%.",
-	"health.slow_start":   "How long a recovered server's weight takes to grow, up to 1h, with sed, wlc or wrr. The kernel's weights are then tenfold. Default: 0.",
+	"health.slow_start":   "How long the weight of a new, recovered or undrained server takes to grow, up to 1h. It needs checks, and sed, wlc or wrr. The kernel's weights are then tenfold. Default: 0.",
 	"health.when_down":    "`drain` gives a failed server weight 0, and `remove` deletes it. `auto` removes it where clients would stick to it: with UDP, fwmark and dh. Default: auto.",
+	"delete_delay":        "How long a deleted server keeps its open connections, up to 31 days. Not with dh. Default: 0.",
 
 	"destinations":         "The real servers: mappings, or only their addresses.",
 	"destinations.address": "ADDRESS:PORT, a quoted [IPv6]:PORT, or an address alone. Only `masq` can use another port than the service.",

@@ -150,6 +150,7 @@ func serviceKeys(s *ipvs.Service) []key {
 		{name: "checks", read: checkNames(&s.Checks)},
 	}
 	keys = append(keys, healthKeys(&s.Health)...)
+	keys = append(keys, key{name: "delete_delay", read: orOff(unmarshal(&s.DeleteDelay), "5m")})
 	ofService := func(d *ipvs.Destination) []key { return destinationKeys(d, &s.Key) }
 	fresh := ipvs.DefaultDestination
 	fresh.Forward = unwritten

@@ -27,7 +27,7 @@ func TestParseTableRefuses(t *testing.T) {
           - {address: "10.9.0.22:80", weight: -1}
                                               ^`},
 		{"unknown key", "vipz: []\nservices: []\n", "t.yaml:1: vipz: unknown key; want one of sync, timeouts, vips, groups, checks, services"},
-		{"unknown key of a service", service("    schedular: rr\n"), "t.yaml:3: services[0].schedular: unknown key; want one of service, name, comment, vip, scheduler, persistence, flags, snat, checks, health, destinations"},
+		{"unknown key of a service", service("    schedular: rr\n"), "t.yaml:3: services[0].schedular: unknown key; want one of service, name, comment, vip, scheduler, persistence, flags, snat, checks, health, delete_delay, destinations"},
 		{"unknown key of a destination", destination("wieght: 1"), "t.yaml:5: services[0].destinations[1].wieght: unknown key"},
 		{"unknown key of persistence", service("    persistence: {timout: 5m}"), "t.yaml:3: services[0].persistence.timout: unknown key"},
 		{"unknown key of a tunnel", destination("forward: tunnel, tunnel: {kind: gue}"), "services[0].destinations[1].tunnel.kind: unknown key; want one of type, port, checksum"},

@@ -47,7 +47,7 @@ type Backup struct {
 	file  []byte
 }
 
-// Backup returns a file with all that operators have set. Verdicts and remembered answers mean
+// Backup returns a file with all that operators have set. Verdicts, deleted servers and remembered answers mean
 // nothing at another time, and are left out. So is a change that may yet be undone.
 func (s State) Backup(origin BackupOrigin) ([]byte, error) {
 	saved := State{
@@ -63,6 +63,9 @@ func (s State) Backup(origin BackupOrigin) ([]byte, error) {
 	}
 	// The cluster that restores the backup has slots of its own, and needs their level only if a table has such groups.
 	saved.slots = saved.newSlots(assign(nil, saved.table.Owned()), nil, 0)
+	if saved.level == levelDeadlines && !saved.hadDeadlines() {
+		saved.level = levelPools
+	}
 	if saved.level == levelPools && !saved.hadPool() {
 		saved.level = levelTeams
 	}
@@ -154,6 +157,9 @@ func (b *Backup) unpack(packed []byte) error {
 	}
 	if s.level < levelNAT && (s.hadNAT() || !s.table.ListMarks().IsZero()) {
 		return fmt.Errorf("level %d has no source NAT and no port lists", s.level)
+	}
+	if s.level < levelDeadlines && s.hadDeadlines() {
+		return fmt.Errorf("level %d has no delete_delay and no deadlines", s.level)
 	}
 	if s.level < levelPools && s.hadPool() {
 		return fmt.Errorf("level %d has only one source address for a service", s.level)

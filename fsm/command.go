@@ -34,7 +34,7 @@ type Command struct {
 	By         string     // who asked, for people to read; at most MaxBy bytes, may be empty
 	IfRevision *uint64    // refuse the command unless the table has this revision; nil: any revision
 	Limit      *LossLimit // refuse a Replace that loses more services; nil: no limit
-	Request    Request    // an Edit, a Replace, a Rollback, a Confirm, a Configure, a DrainServers, a ChangeTokens, a Report, a Placed or a Raise
+	Request    Request    // an Edit, a Replace, a Rollback, a Confirm, a Configure, a DrainServers, a ChangeTokens, a Report, a Placed, an Expire or a Raise
 
 	// The history shows these fields with the change. They need levelHistory, and may all be zero.
 	Time    time.Time    // when the change was proposed, by the clock of Node

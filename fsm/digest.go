@@ -119,7 +119,9 @@ func (d *digester) of(s State) Digest {
 		Slots     storedSlots     `json:"slots,omitzero"`
 		Lists     ipvs.ListMarks  `json:"lists,omitzero"`
 		Names     ipvs.LocalNames `json:"names,omitempty"`
-	}{d.objects.String(), s.table.Settings(), s.revision, s.level, s.term, s.directors, s.effective.Drains().List(), history, s.tokens, s.ahead, s.storedSlots(), s.table.ListMarks(), s.names})
+
+		Deleted []ipvs.DeletedServer `json:"deleted,omitempty"`
+	}{d.objects.String(), s.table.Settings(), s.revision, s.level, s.term, s.directors, s.effective.Drains().List(), history, s.tokens, s.ahead, s.storedSlots(), s.table.ListMarks(), s.names, s.effective.Drains().Deleted()})
 	progress := uint64(s.level + len(s.answers))
 	if len(s.answers) == maxAnswers {
 		progress += s.answers[0].result.Index

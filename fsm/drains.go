@@ -12,7 +12,8 @@ import (
 )
 
 // DrainServers is a Request that drains and undrains real servers. It keeps the table. A drain
-// of the same target replaces the previous one.
+// of the same target replaces the previous one, but never postpones its deadline. A new drain that covers only deleted
+// servers is not stored, because it would keep them out when they return: it can only shorten their delays.
 type DrainServers struct {
 	Add    []ipvs.Drain  `json:"add,omitempty"`    // each must cover a destination of the table, or be a part of a scope in Remove
 	Remove []ipvs.Target `json:"remove,omitempty"` // each must be drained
@@ -40,6 +41,9 @@ func (r DrainServers) check(Command) error {
 }
 
 func (r DrainServers) level() int {
+	if slices.ContainsFunc(r.Add, func(d ipvs.Drain) bool { return d.Deadline.Set }) {
+		return levelDeadlines
+	}
 	if r.Limit != 0 || slices.ContainsFunc(r.Add, drainsScope) || slices.ContainsFunc(r.Remove, func(t ipvs.Target) bool { return t.Only != "" }) {
 		return levelTeams
 	}
@@ -58,19 +62,25 @@ func (r DrainServers) apply(s State, _ Command, _ *Result) (State, error) {
 		}
 		list = slices.DeleteFunc(list, func(d ipvs.Drain) bool { return d.Target() == t })
 	}
+	effective := s.effective
 	for _, d := range r.Add {
 		includes := func(t ipvs.Target) bool {
 			return t.Only != "" && t.Covers(d.Service, netip.AddrPortFrom(d.Address, d.Port))
 		}
-		if !slices.ContainsFunc(r.Remove, includes) && len(s.table.Covered(d.Target())) == 0 {
+		inTable := slices.ContainsFunc(r.Remove, includes) || len(s.table.Covered(d.Target())) > 0
+		if !inTable && !coversDeleted(d.Target(), have) {
 			return s, reject(NotFound, fmt.Errorf("drain %s: the table has no such destination", d.Target()))
 		}
+		if former, drained := have.Find(d.Target()); inTable || drained {
+			list = append(list, d.Replacing(former))
+		}
+		effective = effective.WithShorterDelays(d)
 	}
-	drains, err := ipvs.DrainsUpTo(max(cmp.Or(r.Limit, ipvs.MaxDrains), len(have.List())), append(list, r.Add...)...)
+	drains, err := ipvs.DrainsUpTo(max(cmp.Or(r.Limit, ipvs.MaxDrains), len(have.List())), list...)
 	if err != nil {
 		return s, err
 	}
-	s.effective = s.effective.WithDrains(drains)
+	s.effective = effective.WithDrains(drains)
 	return s, nil
 }
 
@@ -80,6 +90,9 @@ func notDrained(t ipvs.Target, have ipvs.Drains) error {
 		if d.Address == t.Address {
 			return fmt.Errorf("%s is not drained as such, but %s is: undrain that", t, d.Target())
 		}
+	}
+	if coversDeleted(t, have) {
+		return fmt.Errorf("%s is not drained, but deleted: to use it again, add it to the table", t)
 	}
 	return fmt.Errorf("%s is not drained", t)
 }

@@ -17,6 +17,9 @@ func (e Edit) check(Command) error {
 }
 
 func (e Edit) level() int {
+	if slices.ContainsFunc(e, func(c ipvs.Change) bool { return c.Service != nil && delaysDeletion(*c.Service) }) {
+		return levelDeadlines
+	}
 	if slices.ContainsFunc(e, func(c ipvs.Change) bool { return hasPool(c.Service) }) {
 		return levelPools
 	}
@@ -47,5 +50,5 @@ func (e Edit) apply(s State, c Command, _ *Result) (State, error) {
 	if err := c.Only.Check(s.table, table); err != nil {
 		return s, err
 	}
-	return s.withTable(table), nil
+	return s.withTable(table, c.Time), nil
 }

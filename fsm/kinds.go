@@ -8,7 +8,7 @@ import (
 )
 
 // Request is the task of a command: an Edit, a Replace, a Rollback, a Confirm, a Configure, a
-// DrainServers, a ChangeTokens, a Report, a Placed or a Raise. Each kind of request has a file of its own and
+// DrainServers, a ChangeTokens, a Report, a Placed, an Expire or a Raise. Each kind of request has a file of its own and
 // a row in kinds.
 type Request interface {
 	// check returns an error if c is invalid in every state. c.Request is the receiver.
@@ -36,11 +36,12 @@ var kinds = []kind{
 	row[restore](kind{name: "the restore", field: func(e *envelope) *json.RawMessage { return &e.Restore }, digest: 8, remembered: true, replaces: true, staged: true}),
 	row[Report](kind{name: "the verdicts", field: func(e *envelope) *json.RawMessage { return &e.Report }}),
 	row[Placed](kind{name: "the end of a wait", field: func(e *envelope) *json.RawMessage { return &e.Placed }}),
+	row[Expire](kind{name: "the ended deadlines", field: func(e *envelope) *json.RawMessage { return &e.Expire }}),
 	row[Raise](kind{name: "the level", field: func(e *envelope) *json.RawMessage { return &e.Level }}),
 }
 
 // sections lists what a snapshot holds after the table and the answers, in this order.
-var sections = []section{levelSection, listsSection, directorsSection, stagesSection, verdictsSection, drainsSection, historySection, tokensSection, slotsSection, namesSection}
+var sections = []section{levelSection, listsSection, directorsSection, stagesSection, deletedSection, verdictsSection, drainsSection, historySection, tokensSection, slotsSection, namesSection}
 
 // kind describes one kind of request.
 type kind struct {
@@ -103,6 +104,7 @@ type envelope struct {
 	Tokens     json.RawMessage `json:"tokens,omitempty"`
 	Restore    json.RawMessage `json:"restore,omitempty"`
 	Placed     json.RawMessage `json:"placed,omitempty"`
+	Expire     json.RawMessage `json:"expire,omitempty"`
 
 	Time    time.Time    `json:"time,omitzero"`
 	Node    string       `json:"node,omitempty"`

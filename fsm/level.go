@@ -12,7 +12,7 @@ import (
 
 // MaxLevel is the highest level that this release supports. Each level allows requests and
 // fields that earlier releases refuse. The package comment explains why a cluster needs levels.
-const MaxLevel = levelPools
+const MaxLevel = levelDeadlines
 
 const (
 	// levelChecks allows health checks and related features: backups, verdicts and drained
@@ -35,6 +35,9 @@ const (
 	levelTeams = 7
 	// levelPools allows several source addresses for one service.
 	levelPools = 8
+	// levelDeadlines allows the ways in which a server's connections end after a time: the deadline of a drain,
+	// delete_delay, and the verdict that a server is dead.
+	levelDeadlines = 9
 )
 
 // Raise is a Request that raises the cluster to the given level. A cluster never returns to a lower

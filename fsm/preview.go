@@ -31,5 +31,6 @@ func (s State) Unchanged(c Command) (Result, bool) {
 	return Result{Revision: s.revision, Index: s.index + 1, Ahead: s.ahead},
 		err == nil && kindOf(c.Request).remembered && !restores && next.table.Equal(s.table) && next.Unconfirmed() == s.Unconfirmed() &&
 			slices.Equal(next.directors, s.directors) && len(next.tokens) == len(s.tokens) &&
-			slices.Equal(next.effective.Drains().List(), s.effective.Drains().List())
+			slices.Equal(next.effective.Drains().List(), s.effective.Drains().List()) &&
+			slices.Equal(next.effective.Drains().Deleted(), s.effective.Drains().Deleted())
 }

@@ -14,6 +14,9 @@ type Replace ipvs.Document
 func (r Replace) check(Command) error { return nil }
 
 func (r Replace) level() int {
+	if slices.ContainsFunc(r.Services, delaysDeletion) {
+		return levelDeadlines
+	}
 	if slices.ContainsFunc(r.Services, func(s ipvs.Service) bool { return hasPool(&s) }) {
 		return levelPools
 	}
@@ -40,7 +43,7 @@ func (r Replace) apply(s State, c Command, _ *Result) (State, error) {
 	if rejection := c.Limit.refuse(s.table, table, c.Only); rejection != nil {
 		return s, rejection
 	}
-	return s.withTable(table), nil
+	return s.withTable(table, c.Time), nil
 }
 
 // LossLimit is the number of services that a new table may take away from clients (see

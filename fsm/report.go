@@ -10,8 +10,11 @@ import (
 )
 
 // MaxReport is the largest number of services and shares, counted together, in a Report. A
-// Report of this size always fits into one log entry.
+// Report of this size fits into one log entry, unless it has dead servers.
 const MaxReport = 3000
+
+// maxReportWithDead leaves room for the longer shares of dead servers.
+const maxReportWithDead = 2500
 
 // Report is a Request with which the active director tells the others its verdicts. It replaces
 // the verdicts for the listed services. A healthy verdict deletes the one that the state has. The
@@ -28,12 +31,16 @@ type Report struct {
 func Reports(term uint64, verdicts []ipvs.ServiceVerdict) []Report {
 	verdicts = slices.SortedFunc(slices.Values(verdicts), func(a, b ipvs.ServiceVerdict) int { return a.Key.Compare(b.Key) })
 	var reports []Report
+	size := MaxReport
+	if slices.ContainsFunc(verdicts, hasDead) {
+		size = maxReportWithDead
+	}
 	room := 0
 	for _, v := range verdicts {
 		for first := true; first || len(v.Shares) > 0; first = false {
 			if room <= sizeOf(v.Key) {
 				reports = append(reports, Report{Term: term, Continues: !first})
-				room = MaxReport
+				room = size
 			}
 			n := min(len(v.Shares), room-sizeOf(v.Key))
 			piece := v
@@ -79,6 +86,9 @@ func (r Report) check(Command) error {
 }
 
 func (r Report) level() int {
+	if slices.ContainsFunc(r.Services, hasDead) {
+		return levelDeadlines
+	}
 	if slices.ContainsFunc(r.Services, func(v ipvs.ServiceVerdict) bool { return v.Key.IsList() }) {
 		return levelNAT
 	}

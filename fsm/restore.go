@@ -62,7 +62,12 @@ func (r restore) apply(s State, c Command, result *Result) (_ State, err error) 
 		return s, err
 	}
 	next = next.withListMarks(restoredMarks(s.table, saved.table, next.table))
-	next.effective, next.directors = next.effective.WithDrains(saved.effective.Drains()), saved.directors
+	drains, err := restoredDrains(next.effective.Drains(), saved.effective.Drains(), c.Time)
+	if err != nil {
+		return s, err
+	}
+	next.effective = next.effective.WithDrains(drains)
+	next.directors = saved.directors
 	next.names = saved.names
 	if !r.KeepTokens {
 		next.tokens = saved.tokens

@@ -10,6 +10,7 @@ import (
 	"hash"
 	"io"
 	"iter"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -64,6 +65,8 @@ type snapshotHead struct {
 	Slots storedSlots    `json:"slots,omitzero"`
 	Lists ipvs.ListMarks `json:"lists,omitzero"`
 	Names int            `json:"names,omitempty"` // local names
+
+	Deleted int `json:"deleted,omitempty"` // servers
 }
 
 type snapshotAnswer struct {
@@ -148,7 +151,7 @@ func readSnapshot(r io.Reader) (State, error) {
 		state.answers = append(state.answers, a)
 	}
 	table, invalid := doc.Table() // a wrong checksum is reported first, because it is the cause
-	state = state.withTable(table)
+	state = state.withTable(table, time.Time{})
 	for _, section := range sections {
 		if err := section.read(&state, head, &lines); err != nil {
 			return State{}, err

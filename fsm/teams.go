@@ -92,8 +92,12 @@ func (s State) Split(d ipvs.Drain) (parts []ipvs.Drain) {
 		slices.SortFunc(services, ipvs.ServiceKey.Compare)
 		services, older = slices.Compact(services), r.Table
 	}
+	// A deadline counts from the exact beginning.
+	if !d.Deadline.Set {
+		d.Since = d.Since.Truncate(time.Second)
+	}
 	for _, k := range services {
-		d.Service, d.Only, d.Since = k, "", d.Since.Truncate(time.Second)
+		d.Service, d.Only = k, ""
 		parts = append(parts, d)
 	}
 	return parts
@@ -109,7 +113,7 @@ func (s State) WithSplitDrains() State {
 			return s
 		}
 	}
-	if drains, err := ipvs.DrainsOf(append(parts, plain...)...); err == nil && len(s.nameChanges()) == 0 {
+	if drains, err := ipvs.DrainsOf(append(parts, plain...)...); err == nil && len(s.nameChanges()) == 0 && !drains.Timed() {
 		s.effective = s.effective.WithDrains(drains)
 	}
 	return s

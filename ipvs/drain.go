@@ -19,6 +19,11 @@ type Drain struct {
 	By      string     `json:"by,omitempty"`     // who asked, for people; at most 128 bytes
 	Since   time.Time  `json:"since,omitzero"`   // when the operator asked
 	Only    ScopeText  `json:"only,omitempty"`   // only the services in this scope, also later ones; empty = no limit
+
+	// Deadline is the time after Since at which the server's connections end.
+	Deadline Deadline `json:"deadline,omitzero"`
+	// Ended means that the deadline has passed, and the kernels lack the server. The cluster sets it.
+	Ended bool `json:"ended,omitzero"`
 }
 
 // Target identifies the object of a drain. It is comparable.
@@ -70,9 +75,10 @@ func (t Table) Covered(target Target) []ServiceKey {
 type reach struct {
 	Target
 	scope Scope
+	ended bool
 }
 
-func reachOf(t Target) reach { return reach{t, t.Only.Scope()} }
+func reachOf(t Target) reach { return reach{Target: t, scope: t.Only.Scope()} }
 
 func (r reach) covers(k ServiceKey, addr netip.AddrPort) bool {
 	r.Only = ""
@@ -100,13 +106,19 @@ func (d Drain) Validate() error {
 	}
 	f.add("reason", CheckText(d.Reason, MaxComment))
 	f.add("by", CheckText(d.By, 128))
+	f.add("deadline", d.Deadline.After.check(MaxTimeout))
+	if d.Ended && !d.Deadline.Set {
+		f.addf("ended", "needs a deadline")
+	}
 	return f.err()
 }
 
 // Drains are the drained real servers. The value is immutable. The zero value has none.
+// Those of an Effective also cover its deleted servers, which List and Find leave out.
 type Drains struct {
 	list      []Drain // sorted by target
 	byAddress map[netip.Addr][]reach
+	deleted   deletedServers
 }
 
 // DrainsOf returns the drains in list. If two have the same target, the last one wins. The error
@@ -134,7 +146,9 @@ func DrainsUpTo(limit int, list ...Drain) (Drains, error) {
 		d.byAddress = map[netip.Addr][]reach{}
 	}
 	for _, one := range d.list {
-		d.byAddress[one.Address] = append(d.byAddress[one.Address], reachOf(one.Target()))
+		r := reachOf(one.Target())
+		r.ended = one.Ended
+		d.byAddress[one.Address] = append(d.byAddress[one.Address], r)
 	}
 	return d, nil
 }
@@ -149,8 +163,14 @@ func (d Drains) following(edited map[ServiceKey]ServiceKey) Drains {
 		list[i].Service = cmp.Or(edited[one.Service], one.Service)
 		list[i].Only = one.Only.following(edited)
 	}
-	if moved, err := DrainsUpTo(len(list), list...); err == nil { // they are as valid and as many as before
-		return moved
+	return d.withList(list)
+}
+
+// withList returns d with an edited copy of its list, whose drains are as valid and as many as before.
+func (d Drains) withList(list []Drain) Drains {
+	if next, err := DrainsUpTo(len(list), list...); err == nil {
+		next.deleted = d.deleted
+		return next
 	}
 	return d
 }
@@ -169,20 +189,35 @@ func (d Drains) Find(t Target) (Drain, bool) {
 
 // Cover reports whether the destination addr of the service k is drained.
 func (d Drains) Cover(k ServiceKey, addr netip.AddrPort) bool {
+	if _, deleted := d.DeletedAt(k, addr); deleted {
+		return true
+	}
 	if d.byAddress == nil {
 		return false
 	}
 	return slices.ContainsFunc(d.byAddress[addr.Addr()], func(r reach) bool { return r.covers(k, addr) })
 }
 
-// Covering returns the first drain that covers the destination addr of the service k.
-func (d Drains) Covering(k ServiceKey, addr netip.AddrPort) (Drain, bool) {
+// ended reports whether the deadline of a drain of the destination has passed.
+func (d Drains) ended(k ServiceKey, addr netip.AddrPort) bool {
+	return slices.ContainsFunc(d.byAddress[addr.Addr()], func(r reach) bool { return r.ended && r.covers(k, addr) })
+}
+
+// Covering returns a drain that covers the destination addr of the service k: the one that ends soonest, or the first
+// if none has a deadline.
+func (d Drains) Covering(k ServiceKey, addr netip.AddrPort) (drain Drain, found bool) {
+	if server, deleted := d.DeletedAt(k, addr); deleted {
+		drain, found = server.Drain(), true
+	}
 	for _, r := range d.byAddress[addr.Addr()] {
-		if r.covers(k, addr) {
-			return d.Find(r.Target)
+		if !r.covers(k, addr) {
+			continue
+		}
+		if one, _ := d.Find(r.Target); !found || one.endsBefore(drain) {
+			drain, found = one, true
 		}
 	}
-	return Drain{}, false
+	return drain, found
 }
 
 // String counts the drains.

@@ -3,24 +3,30 @@ package ipvs
 import (
 	"net/netip"
 	"slices"
+	"time"
 )
 
 // Effective is a table as the kernels must have it: the operator's table, changed by the verdicts
 // of health checks and by drains, and with probe services (see FirstProbeMark). The value is
-// immutable and cheap to copy. Except for WithDrains, each method takes time proportional to the change. The
+// immutable and cheap to copy. Except for WithDrains and WithEnded, each method takes time proportional to the change. The
 // zero value corresponds to the empty table.
 type Effective struct {
 	written  Table // the operator's
+	merged   Table
 	verdicts Verdicts
 	drains   Drains
-	probes   *probeServices // of written; nil = none
-	table    Table          // written itself while adjusted is 0
-	adjusted int            // services that differ between written and table
+	probes   *probeServices // of merged; nil = none
+	table    Table          // merged itself while adjusted is 0
+	adjusted int            // services that differ between merged and table
 }
 
 // Table returns the table for the kernels. It has destinations with names of checks and other
 // fields that Service.Bare removes. Port lists have the operator's keys; see Table.ForKernel.
 func (e Effective) Table() Table { return e.table }
+
+// Merged returns the operator's table together with the deleted servers that may still have connections. Whatever acts
+// on a host needs this table. Those servers keep their weights in it, and Drains covers them.
+func (e Effective) Merged() Table { return e.merged }
 
 // Verdicts returns the verdicts for services and destinations that exist and have checks.
 func (e Effective) Verdicts() Verdicts { return e.verdicts }
@@ -35,19 +41,33 @@ func (e Effective) ProbeMark(service ServiceKey, destination netip.AddrPort) uin
 	return e.probes.mark(service, destination)
 }
 
-// WithTable returns e with the operator's table replaced. Verdicts for destinations that the table lacks,
-// or that have no checks in it, are dropped. A port list whose ports are edited keeps its verdict and its drains.
-func (e Effective) WithTable(t Table) Effective {
+// WithTable is WithTableAt for a change whose time is unknown.
+func (e Effective) WithTable(t Table) Effective { return e.WithTableAt(t, time.Time{}) }
+
+// WithTableAt returns e with the operator's table replaced at that time. Destinations that the table has lost stay if
+// their service has a DeleteDelay. Verdicts for other lost destinations, and for those without checks, are dropped. A
+// port list whose ports are edited keeps its verdict, its drains and its deleted servers.
+func (e Effective) WithTableAt(t Table, at time.Time) Effective {
+	edited := t.EditedLists(e.written)
+	deleted, keys := e.drains.deleted.following(e.written, t, edited, at)
+	e.drains = e.drains.following(edited)
+	e.drains.deleted = deleted
+	e.written = t
+	return e.merge(keys, edited)
+}
+
+// merge brings e up to date with its operator's table and its deleted servers. If there are such servers, stale has
+// the services in which either has changed. edited has the new keys of port lists.
+func (e Effective) merge(stale []ServiceKey, edited map[ServiceKey]ServiceKey) Effective {
+	t := e.drains.deleted.merged(e.written, e.merged, stale)
 	var keys []ServiceKey
 	var changed []ServiceVerdict
-	edited := t.EditedLists(e.written)
-	e.drains = e.drains.following(edited)
 	for old, heir := range edited {
 		changed = append(changed, ServiceVerdict{heir, e.verdicts.Of(old).within(t.Service(heir))})
 	}
-	probes := !t.checks.Equal(e.written.checks)
-	for have, want := range Unshared(e.written, t) {
-		probes = probes || changesProbeServices(have, want, e.written.checks, t.checks)
+	probes := !t.checks.Equal(e.merged.checks)
+	for have, want := range Unshared(e.merged, t) {
+		probes = probes || changesProbeServices(have, want, e.merged.checks, t.checks)
 		k := keyOf(have, want)
 		keys = append(keys, k)
 		before := e.verdicts.Of(k)
@@ -58,14 +78,14 @@ func (e Effective) WithTable(t Table) Effective {
 	e.verdicts = e.verdicts.With(changed...)
 	if probes {
 		before := e.probes
-		e.probes = t.probeServices()
+		e.probes = e.written.probeServices(t)
 		for k := range before.all() {
 			if t.Service(k) == nil { // otherwise it is in keys
 				keys = append(keys, k)
 			}
 		}
 		for k := range e.probes.all() {
-			if before.service(k) == nil && e.written.Service(k) == nil {
+			if before.service(k) == nil && e.merged.Service(k) == nil {
 				keys = append(keys, k)
 			}
 		}
@@ -79,40 +99,42 @@ func (e Effective) WithVerdicts(changed ...ServiceVerdict) Effective {
 	var keys []ServiceKey
 	var kept []ServiceVerdict
 	for _, one := range changed {
-		one.Verdict = one.within(e.written.Service(one.Key))
+		one.Verdict = one.within(e.merged.Service(one.Key))
 		if !one.Equal(e.verdicts.Of(one.Key)) {
 			keys, kept = append(keys, one.Key), append(kept, one)
 		}
 	}
 	e.verdicts = e.verdicts.With(kept...)
-	return e.update(e.written, keys)
+	return e.update(e.merged, keys)
 }
 
-// WithDrains returns e with a new set of drained servers. It visits all services.
+// WithDrains returns e with a new set of drained servers. It keeps the deleted servers of e, and visits all services.
 func (e Effective) WithDrains(d Drains) Effective {
 	before := e.drains
+	d.deleted = before.deleted
 	e.drains = d
 	var keys []ServiceKey
-	for s := range e.written.Services() {
+	for s := range e.merged.Services() {
 		if slices.ContainsFunc(s.Destinations, func(one Destination) bool {
-			return before.Cover(s.Key, one.Addr) != d.Cover(s.Key, one.Addr)
+			covered := d.Cover(s.Key, one.Addr)
+			return before.Cover(s.Key, one.Addr) != covered || covered && before.ended(s.Key, one.Addr) != d.ended(s.Key, one.Addr)
 		}) {
 			keys = append(keys, s.Key)
 		}
 	}
-	return e.update(e.written, keys)
+	return e.update(e.merged, keys)
 }
 
-// update returns e for the operator's table written, which differs from the previous one at most in
+// update returns e for a merged table, which differs from the previous one at most in
 // its settings and in the services with the given keys.
-func (e Effective) update(written Table, keys []ServiceKey) Effective {
+func (e Effective) update(merged Table, keys []ServiceKey) Effective {
 	slices.SortFunc(keys, ServiceKey.Compare)
 	keys = slices.Compact(keys) // each counts once
-	before := e.written
-	e.written = written
+	before := e.merged
+	e.merged = merged
 	changed := make([]touched, 0, len(keys))
 	for _, k := range keys {
-		have, source := e.table.Service(k), written.Service(k)
+		have, source := e.table.Service(k), merged.Service(k)
 		want := source.effective(e.verdicts.Of(k), e.drains)
 		if source == nil {
 			want = e.probes.service(k)
@@ -129,22 +151,21 @@ func (e Effective) update(written Table, keys []ServiceKey) Effective {
 		changed = append(changed, touched{have, want})
 	}
 	if e.adjusted == 0 {
-		e.table = written
+		e.table = merged
 		return e
 	}
-	edited := e.table.withServices(changed)
-	e.table = written // for its settings
-	e.table.services, e.table.last, e.table.counts = edited.services, edited.last, edited.counts
+	e.table = merged.withServicesOf(e.table.withServices(changed))
 	return e
+}
+
+// withServicesOf returns a table with the settings of t, and the services and the history of o.
+func (t Table) withServicesOf(o Table) Table {
+	t.services, t.last, t.counts = o.services, o.last, o.counts
+	return t
 }
 
 // effective returns s as the kernels must have it. The result is s itself if nothing differs. s may
 // be nil.
-//
-//   - A destination with weight 0 in the table, or drained, keeps weight 0 and is never counted.
-//   - Backups serve when the service is below its quorum, or no other destination is healthy.
-//   - When almost nothing is healthy (Health.FailOpen), the checks are ignored.
-//   - A share above 0 never becomes weight 0.
 func (s *Service) effective(v Verdict, drains Drains) *Service {
 	if s == nil || len(s.Destinations) == 0 {
 		return s
@@ -158,19 +179,13 @@ func (s *Service) effective(v Verdict, drains Drains) *Service {
 	}
 	next := *s
 	next.Destinations = make([]Destination, 0, len(s.Destinations))
-	weights := s.weights(drains)
-	backups, shares := s.serving(v, weights)
 	out := false
-	for i, d := range s.Destinations {
-		share := shares(d)
-		if d.Backup != backups {
-			share = 0
-		}
-		d.Weight = s.scaled(weights[i], share)
-		if weights[i] > 0 && share == 0 && s.removes() {
+	for d, state := range s.ServerStates(v, drains) {
+		if state.Phase == PhaseOut {
 			continue
 		}
-		out = out || d.Weight == 0 && s.Destinations[i].Weight > 0
+		out = out || state.Phase == PhaseLeaving && d.Weight > 0
+		d.Weight = state.Weight
 		next.Destinations = append(next.Destinations, d)
 	}
 	if len(next.Destinations) == 0 {
@@ -183,61 +198,4 @@ func (s *Service) effective(v Verdict, drains Drains) *Service {
 		return s
 	}
 	return &next
-}
-
-// weights returns the operator's weights of the destinations, with 0 for drained ones.
-func (s *Service) weights(drains Drains) []int32 {
-	weights := make([]int32, len(s.Destinations))
-	for i, d := range s.Destinations {
-		if !drains.Cover(s.Key, d.Addr) {
-			weights[i] = d.Weight
-		}
-	}
-	return weights
-}
-
-// serving reports whether the backups serve in place of the other destinations. shares returns the
-// percentage of its weight that a serving destination gets.
-func (s *Service) serving(v Verdict, weights []int32) (backups bool, shares func(Destination) uint8) {
-	var all, healthy, healthyBackups int64
-	for i, d := range s.Destinations {
-		fit := v.Share(d.Addr) > 0
-		switch w := int64(weights[i]); {
-		case d.Backup && fit:
-			healthyBackups += w
-		case !d.Backup:
-			all += w
-			if fit {
-				healthy += w
-			}
-		}
-	}
-	shares = func(d Destination) uint8 { return v.Share(d.Addr) }
-	switch {
-	case healthyBackups > 0 && (v.Down || healthy == 0):
-		return true, shares
-	case s.Health.FailOpen != FailOpenNever && healthy*100 <= int64(s.Health.FailOpen)*all:
-		return false, func(Destination) uint8 { return 100 }
-	}
-	return false, shares
-}
-
-// scaled returns the weight that a destination gets with a share of its weight, rounded up.
-func (s *Service) scaled(weight int32, share uint8) int32 {
-	w := int64(weight)
-	if s.Health.SlowStart != 0 {
-		w *= slowStartScale
-	}
-	return int32((w*int64(share) + 99) / 100)
-}
-
-// removes reports whether a destination without a share must not be in the kernel.
-func (s *Service) removes() bool {
-	switch s.Health.WhenDown {
-	case WhenDownRemove:
-		return true
-	case WhenDownDrain:
-		return false
-	}
-	return s.Key.FWMark != 0 || s.Key.Has(UDP) || s.Scheduler == "dh"
 }

@@ -107,6 +107,9 @@ func (h Health) validateIn(s *Service) error {
 	return f.err()
 }
 
+// Strict reports whether the service must use no server rather than a wrong one, such as the replica of a database.
+func (h Health) Strict() bool { return h.FailOpen == FailOpenNever && h.WhenDown == WhenDownRemove }
+
 // IsUp reports whether a service is up when the weights of its healthy destinations add up to
 // healthy. was is the previous result.
 func (h Health) IsUp(was bool, healthy int64) bool {

@@ -23,6 +23,7 @@ const (
 	MaxSNATAddresses       = 64        // source addresses of one service
 	MaxDrains              = 1000      // drained real servers
 	MaxStoredDrains        = 3000      // drains of all callers together, where a cluster allows more than MaxDrains
+	MaxDeletedServers      = 3000      // servers within their delete_delay
 	MaxDocument            = 64 << 20  // bytes of a table in its document form
 )
 

@@ -65,15 +65,27 @@ func (p *probeServices) all() iter.Seq[ServiceKey] {
 	}
 }
 
-// probeServices returns the probe services that t needs, or nil if it needs none. They depend on t
-// alone. It visits all services if a definition has ThroughService.
+// probeServices returns the probe services that t and the deleted servers in merged need, or nil if they need none. They
+// depend on these tables alone. It visits all services if a definition has ThroughService.
 //
 // A mark depends on its service and destination, so that most marks survive changes to the table: a
 // mark that moves to another destination could mislead a probe. Marks that t uses itself are left
 // out.
-func (t Table) probeServices() *probeServices {
-	var p *probeServices
+func (t Table) probeServices(merged Table) *probeServices {
+	p := t.addProbeServices(nil)
+	if merged.Same(t) {
+		return p
+	}
+	// Deleted servers come last, so that the limit never hits a server of the table.
+	return merged.addProbeServices(p)
+}
+
+// addProbeServices adds the probe services of t that p lacks. p may be nil.
+func (t Table) addProbeServices(p *probeServices) *probeServices {
 	for s, d := range t.throughService() {
+		if p.mark(s.Key, d.Addr) != 0 {
+			continue
+		}
 		if p == nil {
 			p = &probeServices{map[probePath]uint32{}, map[ServiceKey]*Service{}}
 		}

@@ -18,6 +18,7 @@ type Service struct {
 	SNAT         SNAT          `json:"snat,omitzero"`          // not in the kernel's IPVS table
 	Checks       CheckNames    `json:"checks,omitzero"`        // of each destination that has no list of its own; not in the kernel
 	Health       Health        `json:"health,omitzero"`        // not in the kernel
+	DeleteDelay  Seconds       `json:"delete_delay,omitzero"`  // 0 = a deleted destination leaves the kernel at once
 	Destinations []Destination `json:"destinations,omitempty"` // sorted by address, without duplicates
 }
 
@@ -85,6 +86,7 @@ func (s *Service) find(addr netip.AddrPort) (int, bool) {
 // Services with equal bare forms are the same to a kernel.
 func (s Service) Bare() Service {
 	s.Name, s.Comment, s.NoVIP, s.SNAT, s.Checks, s.Health = "", "", false, SNAT{}, "", Health{}
+	s.DeleteDelay = 0
 	s.Destinations = slices.Clone(s.Destinations)
 	for i, d := range s.Destinations {
 		s.Destinations[i] = d.bare()
@@ -106,7 +108,8 @@ func (s *Service) Equal(o *Service) bool {
 // sameSettings compares all fields except the destinations.
 func (s *Service) sameSettings(o *Service) bool {
 	return s.Key == o.Key && s.Name == o.Name && s.Comment == o.Comment && s.NoVIP == o.NoVIP && s.SNAT.Equal(o.SNAT) &&
-		s.Scheduler == o.Scheduler && s.Persistence == o.Persistence && s.Flags == o.Flags && s.Checks == o.Checks && s.Health == o.Health
+		s.Scheduler == o.Scheduler && s.Persistence == o.Persistence && s.Flags == o.Flags && s.Checks == o.Checks && s.Health == o.Health &&
+		s.DeleteDelay == o.DeleteDelay
 }
 
 // settings returns s without its destinations.

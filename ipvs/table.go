@@ -32,6 +32,7 @@ type counts struct {
 	snat         int // services with SNAT
 	pools        int // those with several addresses
 	lists        int // port lists
+	delayed      int // services with a DeleteDelay
 }
 
 // add adds s n times; n may be negative. A nil s counts as nothing.
@@ -54,6 +55,9 @@ func (c *counts) add(s *Service, n int) {
 	}
 	if s.Key.IsList() {
 		c.lists += n
+	}
+	if s.DeleteDelay != 0 {
+		c.delayed += n
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"iter"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/go-immutable-radix/v2"
 )
@@ -19,7 +20,12 @@ type Verdict struct {
 type Share struct {
 	Address netip.AddrPort `json:"address"`
 	Percent uint8          `json:"share"` // 0 to 99; 0 = the destination fails its checks
+	// Dead means that a drained or weightless destination has failed its checks for DeadAfter. See Service.RemovesDead.
+	Dead bool `json:"dead,omitzero"`
 }
+
+// DeadAfter is the time that a drained destination gets for a graceful shutdown, during which it fails its checks.
+const DeadAfter = 30 * time.Second
 
 // Healthy reports whether v is the zero value.
 func (v Verdict) Healthy() bool { return !v.Down && len(v.Shares) == 0 }
@@ -36,12 +42,18 @@ func (v Verdict) Share(addr netip.AddrPort) uint8 {
 	return v.Shares[i].Percent
 }
 
+// Dead reports whether the destination at addr is dead; see Share.Dead.
+func (v Verdict) Dead(addr netip.AddrPort) bool {
+	i, found := slices.BinarySearchFunc(v.Shares, addr, compareShare)
+	return found && v.Shares[i].Dead
+}
+
 func compareShare(s Share, addr netip.AddrPort) int { return compareAddrPort(s.Address, addr) }
 
 // Validate reports why v is not in its canonical form.
 func (v Verdict) Validate() error {
-	if len(v.Shares) > MaxServiceDestinations {
-		return invalidf("%d shares, the limit is %d", len(v.Shares), MaxServiceDestinations)
+	if limit := MaxServiceDestinations + MaxDeletedServers; len(v.Shares) > limit {
+		return invalidf("%d shares, the limit is %d", len(v.Shares), limit)
 	}
 	for i, s := range v.Shares {
 		if s.Percent > 99 {

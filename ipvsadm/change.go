@@ -30,6 +30,7 @@ func (c *Command) Change(have *ipvs.Service) (ipvs.Change, error) {
 		if c.Verb == EditService {
 			change.Op = ipvs.SetService
 			s.Name, s.Comment, s.NoVIP, s.Checks, s.Health = have.Name, have.Comment, have.NoVIP, have.Checks, have.Health
+			s.DeleteDelay = have.DeleteDelay
 			s.SNAT = have.SNAT
 		}
 	case DeleteService:
