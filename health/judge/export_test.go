@@ -23,5 +23,5 @@ func (j *Judge) Stale() (n int) {
 
 // Size returns the number of objects that j has in memory.
 func (j *Judge) Size() int {
-	return len(j.checks) + len(j.targets) + len(j.services) + len(j.ramps) + len(j.probed) + len(j.fallen)
+	return len(j.checks) + len(j.targets) + len(j.services) + len(j.due) + len(j.probed) + len(j.fallen)
 }

@@ -22,18 +22,20 @@ type Judge struct {
 	services map[ipvs.ServiceKey]*service
 	verdicts ipvs.Verdicts
 
+	findsDead bool
+
 	list  []health.Target        // the keys of targets; nil = not known
 	roles map[health.Target]bool // see Undamped; nil = not known
-	ramps map[*service]time.Time // next step of each service with a slow start
+	due   map[*service]time.Time // see service.nextStep
 	losses
 }
 
-// SetTable gives j the operator's table and the drained servers. It visits only the services and
+// SetTable gives j the merged table and the drains of an ipvs.Effective. It visits only the services and
 // definitions that have changed. If the drains have changed, it visits all services.
 func (j *Judge) SetTable(t ipvs.Table, d ipvs.Drains, now time.Time) {
 	if j.services == nil {
 		j.checks, j.targets, j.services = map[string]*check{}, map[health.Target]*target{}, map[ipvs.ServiceKey]*service{}
-		j.ramps, j.losses = map[*service]time.Time{}, losses{probed: map[netip.Addr]int{}, fallen: map[netip.Addr]time.Time{}}
+		j.due, j.losses = map[*service]time.Time{}, losses{probed: map[netip.Addr]int{}, fallen: map[netip.Addr]time.Time{}}
 	}
 	before := j.table
 	j.table = t
@@ -124,7 +126,7 @@ func (j *Judge) redefine(before, after ipvs.Checks, now time.Time) bool {
 // Adopt replaces the verdicts with those in the log. Call it when this director becomes
 // active. A destination without a share in v stays without one until it passes its checks. The
 // other destinations keep their share until they have new results, except those that are already failing
-// their checks on this director. If the log gives the failing destinations a share, this director may be
+// their checks on this director. A slow start continues at its step. If the log gives the failing destinations a share, this director may be
 // cut off: Question then has targets.
 //
 // Later calls of Update must report every target again, as soon as a probe that started after
@@ -139,7 +141,7 @@ func (j *Judge) Adopt(v ipvs.Verdicts, now time.Time) {
 		}
 	}
 	for k, s := range j.services {
-		j.wanted = s.adopt(v.Of(k)) || j.wanted
+		j.wanted = s.adopt(v.Of(k), now) || j.wanted
 	}
 	j.decide(slices.Collect(maps.Values(j.services)), now)
 }
@@ -175,10 +177,10 @@ func (j *Judge) Update(results []health.Result, now time.Time) {
 	j.wanted = j.wanted || many || lost
 }
 
-// Advance gives more weight to the destinations whose slow start has reached its next step.
+// Advance gives more weight to the destinations whose slow start has reached its next step, and finds dead ones.
 func (j *Judge) Advance(now time.Time) {
 	var due []*service
-	for s, at := range j.ramps {
+	for s, at := range j.due {
 		if !now.Before(at) {
 			due = append(due, s)
 		}
@@ -190,7 +192,7 @@ func (j *Judge) Advance(now time.Time) {
 // has anything to do before the next result or table.
 func (j *Judge) Next() time.Time {
 	next := j.losses.next()
-	for _, at := range j.ramps {
+	for _, at := range j.due {
 		if next.IsZero() || at.Before(next) {
 			next = at
 		}
@@ -205,14 +207,14 @@ func (j *Judge) decide(services []*service, now time.Time) (lost bool) {
 	for _, s := range services {
 		s.dirty = false
 		before := s.verdict
-		lost = s.decide(j.drains, now) || lost
+		lost = s.decide(j.drains, j.findsDead, now) || lost
 		if !s.verdict.Equal(before) {
 			changed = append(changed, ipvs.ServiceVerdict{Key: s.key, Verdict: s.verdict})
 		}
 		if s.nextStep.IsZero() {
-			delete(j.ramps, s)
+			delete(j.due, s)
 		} else {
-			j.ramps[s] = s.nextStep
+			j.due[s] = s.nextStep
 		}
 	}
 	j.verdicts = j.verdicts.With(changed...)

@@ -16,7 +16,7 @@ type service struct {
 	down     bool      // the quorum latch
 	failed   bool      // all destinations are failing, except backups
 	reopened time.Time // when failed ended; zero = never
-	nextStep time.Time // next step of a slow start; zero = none
+	nextStep time.Time // zero = no verdict changes with time alone
 	dirty    bool      // Update has noted that decide must visit the service
 }
 
@@ -27,11 +27,16 @@ type server struct {
 	presumed bool      // it gets connections before its first result
 	starting bool      // its first results trigger no slow start: the service is new, or this director has just become active
 	returned time.Time // start of the slow start; zero = none
+	// aside means that the operator keeps new connections away: it is drained, weightless or a backup.
+	aside bool
+	// adopted is its share in the log, at which a slow start continues after the first results; 0 = none.
+	adopted      int8
+	failingSince time.Time // zero = it does not fail
 }
 
 // strict reports whether s must use no server rather than a wrong one, such as the replica of a database.
 func (s *service) strict() bool {
-	return s.source != nil && s.source.Health.FailOpen == ipvs.FailOpenNever && s.source.Health.WhenDown == ipvs.WhenDownRemove
+	return s.source != nil && s.source.Health.Strict()
 }
 
 // outdated reports whether a destination of s uses an outdated check definition.
@@ -134,23 +139,30 @@ func (v *server) checked() int8 {
 
 // adopt replaces the state with a verdict from the log. It reports whether a destination with a share in the
 // log fails its checks here.
-func (s *service) adopt(v ipvs.Verdict) (lost bool) {
+func (s *service) adopt(v ipvs.Verdict, now time.Time) (lost bool) {
 	s.failed, s.reopened = false, time.Time{}
 	s.down = v.Down
 	for i := range s.servers {
 		one := &s.servers[i]
-		share := int8(v.Share(s.source.Destinations[i].Addr))
+		addr := s.source.Destinations[i].Addr
+		share := int8(v.Share(addr))
 		for n := range one.slots {
 			one.slots[n].kept = share
 		}
-		one.share, one.starting, one.returned = share, true, time.Time{}
+		*one = server{slots: one.slots, presumed: one.presumed, share: share, starting: share > 0}
+		if share < 100 {
+			one.adopted = share
+		}
+		if v.Dead(addr) {
+			one.failingSince = now.Add(-ipvs.DeadAfter)
+		}
 		lost = lost || share > 0 && one.checked() == 0
 	}
 	return lost
 }
 
 // decide makes a new verdict. It reports whether the service has lost its last healthy destination.
-func (s *service) decide(drains ipvs.Drains, now time.Time) (lost bool) {
+func (s *service) decide(drains ipvs.Drains, findsDead bool, now time.Time) (lost bool) {
 	s.nextStep = time.Time{}
 	if s.source == nil || !s.source.Checked() {
 		s.verdict, s.down = ipvs.Verdict{}, false
@@ -182,13 +194,23 @@ func (s *service) decide(drains ipvs.Drains, now time.Time) (lost bool) {
 	s.down = !s.source.Health.IsUp(!s.down, sum)
 	s.verdict = ipvs.Verdict{Down: s.down}
 	for i, d := range s.source.Destinations {
-		share := s.ramp(&s.servers[i], d, shares[i], healthy, now)
+		one, resting := &s.servers[i], weights[i] == 0
+		share := s.ramp(one, d, resting, shares[i], healthy, now)
+		one.noteFailure(now)
+		dead := findsDead && resting && s.dead(one, now)
 		if share < 100 {
-			s.verdict.Shares = append(s.verdict.Shares, ipvs.Share{Address: d.Addr, Percent: uint8(share)})
+			s.verdict.Shares = append(s.verdict.Shares, ipvs.Share{Address: d.Addr, Percent: uint8(share), Dead: dead})
 		}
-		s.servers[i].share = share
+		one.share = share
 	}
 	return lost
+}
+
+// decideAgain asks for another call of decide at that time.
+func (s *service) decideAgain(at time.Time) {
+	if s.nextStep.IsZero() || at.Before(s.nextStep) {
+		s.nextStep = at
+	}
 }
 
 // shares returns the share that the checks allow each destination, 0 to 100, and its weight, 0 for
