@@ -100,7 +100,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	b.attacher = attach.New(cfg, b.path, current, node.State, log.With("part", "attach"))
 	b.sweeper = staleconns.New(staleconns.Config{
 		Path: b.path, Role: current, Logger: log.With("part", "vip"),
-		Members: func() []cluster.Member { return node.State().Members }, Table: func() ipvs.Table { return r.State().Table() },
+		Members: func() []cluster.Member { return node.State().Members }, Table: r.Merged,
 	})
 	b.rivals = rivals.New(rivals.Config{Role: current, Status: b.path.Status, Ask: vip.Contested, Logger: log.With("part", "vip")})
 	b.tenure = roleevents.OfDirector(e, current, b.path)
@@ -113,16 +113,16 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Settings: cfg, Node: node, Replica: r, Role: current, Kernel: k.client, Loop: b.loop, Tracker: b.tracker, Logger: log,
 	})
 	b.others = firewall.New(firewall.Config{
-		Table: func() ipvs.Table { return r.State().Table() }, Restored: func() reconcile.Restored { return b.loop.Status().Restored },
+		Table: r.Merged, Restored: func() reconcile.Restored { return b.loop.Status().Restored },
 		VIPs: func() []vip.Address { return cmp.Or(current.Get().VIPs, &ingress.Placement{}).Addresses }, Logger: log.With("part", "firewall"),
 	})
 	b.ports = b.others.Ports(settings.Get, func() []netip.Addr { return otherMembers(node.State()) }, b.tracker.Listeners)
 	b.strays = resetguard.New(resetguard.Config{
-		Table:   func() (ipvs.Table, bool) { known := current.Get().CaughtUp; return r.State().Table(), known },
+		Table:   func() (ipvs.Table, bool) { known := current.Get().CaughtUp; return r.Merged(), known },
 		Changed: r.Changed, Logger: log.With("part", "anycast"),
 	})
 	b.watchClashes = func(ctx context.Context) error {
-		return natrules.WatchClashes(ctx, func() ipvs.Table { return r.State().Table() }, r.Changed, log.With("part", "reconcile"))
+		return natrules.WatchClashes(ctx, r.Merged, r.Changed, log.With("part", "reconcile"))
 	}
 	var announcer director.Announcer
 	if k.onHost() && !opts.Dev {

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"net/url"
 	"strconv"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -15,14 +16,23 @@ import (
 type DrainedServer struct {
 	Drain    ipvs.Drain        `json:"drain"`
 	Services []ipvs.ServiceKey `json:"services"` // in the table, with a destination that the drain covers
+	// Deleted is set if Drain only stands for the delete_delay of this destination. No undrain ends that.
+	Deleted *ipvs.Destination `json:"deleted,omitempty"`
 }
 
 // DrainResult is the result of a committed drain or undrain.
 type DrainResult struct {
-	Changed  bool              `json:"changed"`           // false: the server was already drained
+	Changed  bool              `json:"changed"`           // false: the server was already drained, with no later deadline
 	Services []ipvs.ServiceKey `json:"services"`          // in the table, with a destination that the drain covers
 	Pending  string            `json:"pending,omitempty"` // why the active director may still send new connections; empty: it sends none
 	Warnings []Warning         `json:"warnings,omitempty"`
+
+	// Deadline is when the server's connections end; zero: never. An earlier drain may have set it.
+	Deadline time.Time `json:"deadline,omitzero"`
+	// Ended means that the deadline has passed.
+	Ended bool `json:"ended,omitempty"`
+	// Deleted means that Services had the server only for their delete_delay, so that no new drain was stored.
+	Deleted bool `json:"deleted,omitempty"`
 }
 
 // Connections counts the connections of a real server.
@@ -88,6 +98,9 @@ func (rs *resources) postDrain(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	op := operation{kind: EventServerDrained, did: "drained the server " + d.Target().String(), by: d.By, reason: d.Reason}
+	if d.Deadline.Set {
+		op.did += " with a deadline of " + d.Deadline.After.String()
+	}
 	d.By, d.Reason = author(r, d.By), cmp.Or(d.Reason, r.URL.Query().Get("message"))
 	return answerDrain(rs.agent, w, r, op, func(ctx context.Context) (DrainResult, error) {
 		return rs.drain(ctx, d, callerOf(r).Grant().Only, services)
@@ -95,9 +108,12 @@ func (rs *resources) postDrain(w http.ResponseWriter, r *http.Request) error {
 }
 
 // DrainServer stops new connections to a real server. It returns when the active director sends
-// none, or when the request times out. The agent sets d.Since.
+// none, or when the request times out. The agent sets d.Since and d.Ended.
 func (c *Client) DrainServer(ctx context.Context, d ipvs.Drain) (result DrainResult, err error) {
 	_, err = c.do(ctx, http.MethodPost, "/v1/drains", nil, d, &result)
+	if err != nil {
+		err = c.explainOlder(ctx, err)
+	}
 	return result, err
 }
 

@@ -42,7 +42,7 @@ type HealthCount struct {
 const (
 	ServerUp        = "up"
 	ServerDown      = "down"     // a check is failing; the server may still get connections, see Serving
-	ServerStarting  = "starting" // recovered, and gets less than its weight for a while; see slow_start
+	ServerStarting  = "starting" // has returned, and gets less than its weight for a while; see slow_start
 	ServerNew       = "new"      // no result yet
 	ServerDrained   = "drained"  // by an operator
 	ServerUnchecked = "unchecked"
@@ -61,6 +61,18 @@ type ServerHealth struct {
 	Backup   bool            `json:"backup,omitempty"`
 	Weight   int32           `json:"weight"`  // in the table
 	Serving  int32           `json:"serving"` // weight in the kernel; 0: no new connections
+	ServerPhase
+}
+
+// ServerPhase says what becomes of a destination's connections. It is zero from an older release.
+type ServerPhase struct {
+	Phase ipvs.Phase `json:"phase,omitempty"`
+	// Failing means that a check fails, which the state of a drained server does not show.
+	Failing bool `json:"failing,omitempty"`
+	// Deleted means that the table lacks the server, which is drained until its delete_delay ends.
+	Deleted bool `json:"deleted,omitempty"`
+	// Deadline is when the connections of a drained server end; zero: never.
+	Deadline time.Time `json:"deadline,omitzero"`
 }
 
 // Cause explains why the server is not up, as text; empty if it is up, or if there is no reason.

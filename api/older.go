@@ -139,8 +139,13 @@ func (c *Client) checkUnderstood(ctx context.Context, w Write) error {
 // undecodedList matches what releases without port lists say about one.
 var undecodedList = regexp.MustCompile(`unknown scheme "tcp\+udp"|port "\d+[-,][-,\d]+" is not a number`)
 
-// explainOlder replaces the error with which an older agent refuses to decode groups, source NAT or port lists.
-func explainOlder(err error) error {
+// explainOlder replaces the error with which an older agent refuses to decode a newer feature.
+func (c *Client) explainOlder(ctx context.Context, err error) error {
+	if strings.Contains(err.Error(), `unknown field "delete_delay"`) || strings.Contains(err.Error(), `unknown field "deadline"`) {
+		// After an error, the message only lacks the name.
+		view, _ := c.Table(ctx, true)
+		return NewProblem(Refused, "nothing was changed: this change uses delete_delay or the deadline of a drain, but "+cmp.Or(view.Node, "the agent")+" runs an older release; upgrade every member")
+	}
 	if strings.Contains(err.Error(), `unknown field "snat"`) || undecodedList.MatchString(err.Error()) {
 		return NewProblem(Refused, "nothing was changed: this change uses source NAT or port lists, but the agent runs an older release; upgrade every member")
 	}

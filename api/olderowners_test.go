@@ -12,7 +12,7 @@ func TestAnAgentWithOnlyAnycastGroups(t *testing.T) {
 		"groups.web: json: cannot unmarshal object into Go struct field groupDocument.vips of type netip.Addr",
 		`groups.web: json: unknown field "prefer"`,
 	} {
-		if err := explainOlder(NewProblem(Invalid, text)); KindOf(err) != Refused || !strings.Contains(err.Error(), "one owner, but the agent runs an older release") {
+		if err := new(Client).explainOlder(t.Context(), NewProblem(Invalid, text)); KindOf(err) != Refused || !strings.Contains(err.Error(), "one owner, but the agent runs an older release") {
 			t.Errorf("%s: %v", text, err)
 		}
 	}
@@ -27,7 +27,7 @@ func TestOlderAgentsAndLists(t *testing.T) {
 		`"10.9.0.1:80,443" is not ADDRESS:PORT or [IPv6]:PORT: port "80,443" is not a number from 0 to 65535`: true,
 		`"10.9.0.1:70000" is not ADDRESS:PORT or [IPv6]:PORT: port "70000" is not a number from 0 to 65535`:   false,
 	} {
-		if err := explainOlder(NewProblem(Invalid, text)); strings.Contains(err.Error(), "older release") != older {
+		if err := new(Client).explainOlder(t.Context(), NewProblem(Invalid, text)); strings.Contains(err.Error(), "older release") != older {
 			t.Errorf("%s: %v", text, err)
 		}
 	}

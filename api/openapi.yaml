@@ -437,7 +437,7 @@ paths:
     post:
       operationId: drainServer
       summary: Stop new connections to a real server
-      description: The table stays as it is, and a new table does not end the drain. The response comes when the active director sends no new connections, or at the timeout. The drain stays in both cases. Open connections continue. Without a service, a limited token gets one drain for its scope; beside a member older than 0.5.0, one for each of its services that has the server.
+      description: The table stays as it is, and a new table does not end the drain. The response comes when the active director sends no new connections, or at the timeout. The drain stays in both cases. Open connections continue, until the deadline if there is one. Without a service, a limited token gets one drain for its scope; beside a member older than 0.5.0, one for each of its services that has the server.
       parameters: [{$ref: "#/components/parameters/reason"}, {$ref: "#/components/parameters/by"}, {$ref: "#/components/parameters/timeout"}]
       requestBody:
         required: true
@@ -854,6 +854,7 @@ components:
         flags: {type: array, items: {type: string, enum: [one-packet, sh-fallback, sh-port, mh-fallback, mh-port, flag-1, flag-2, flag-3]}}
         checks: {type: array, maxItems: 8, items: {$ref: "#/components/schemas/CheckName"}, description: "The health checks of each destination that has no list of its own."}
         health: {$ref: "#/components/schemas/Health"}
+        delete_delay: {$ref: "#/components/schemas/Seconds", description: "How long a deleted destination keeps its open connections, at most 31 days. Not with the scheduler dh."}
         destinations: {type: array, items: {$ref: "#/components/schemas/Destination"}}
     Persistence:
       type: object
@@ -1665,6 +1666,10 @@ components:
         backup: {type: boolean}
         weight: {type: integer, description: "In the table."}
         serving: {type: integer, description: "The weight in the kernel. 0: no new connections."}
+        phase: {type: string, enum: [serving, reduced, leaving, out], description: "What the kernels have: the full weight, a part of it, weight 0 with the open connections, or no such destination. Missing from releases before 0.7.0."}
+        failing: {type: boolean, description: "A check fails. The state of a drained server does not show that."}
+        deleted: {type: boolean, description: "The table lacks the server. It has the state drained until its delete_delay ends, and is in no count."}
+        deadline: {type: string, format: date-time, description: "When the connections of a drained server end."}
     ServicesReport:
       type: object
       required: [node, revision, total, trouble, services]
@@ -1711,6 +1716,10 @@ components:
         connections_per_second: {type: integer, description: "New connections."}
         incoming_bytes_per_second: {type: integer}
         outgoing_bytes_per_second: {type: integer}
+        phase: {type: string, enum: [serving, reduced, leaving, out], description: "What the kernels have: the full weight, a part of it, weight 0 with the open connections, or no such destination. Missing from releases before 0.7.0."}
+        failing: {type: boolean, description: "A check fails. The state of a drained server does not show that."}
+        deleted: {type: boolean, description: "The table lacks the server. It has the state drained until its delete_delay ends, and is in no count."}
+        deadline: {type: string, format: date-time, description: "When the connections of a drained server end."}
     Probe:
       type: object
       additionalProperties: false
@@ -1749,20 +1758,26 @@ components:
         by: {type: string, description: "The author's name. Only root may set it; for other callers it is the name of their user."}
         since: {type: string, format: date-time, description: "Set by the agent."}
         only: {type: string, description: "A scope, with commas between its parts. The drain covers only the services in it. The default is the scope of the caller, which must cover it. Not together with service."}
+        deadline: {$ref: "#/components/schemas/Seconds", description: "The time after since at which the remaining connections end, at most 31 days. 0 means now; without the field they never do. A repeated drain keeps since, and can only bring the end forward."}
+        ended: {type: boolean, description: "The deadline has passed, and the kernels lack the server until the drain ends. Set by the agent."}
     DrainedServer:
       type: object
       required: [drain, services]
       properties:
         drain: {$ref: "#/components/schemas/Drain"}
         services: {type: array, items: {$ref: "#/components/schemas/ServiceKey"}, description: "The services of the table that have the server as a destination."}
+        deleted: {$ref: "#/components/schemas/Destination", description: "Present if the entry only stands for the delete_delay of this destination. A drain with a deadline shortens that, and adding the destination cancels it."}
     DrainResult:
       type: object
       required: [changed, services]
       properties:
-        changed: {type: boolean, description: "False when the server was already drained."}
+        changed: {type: boolean, description: "False when the server was already drained, with no later deadline."}
         services: {type: array, items: {$ref: "#/components/schemas/ServiceKey"}, description: "The services of the table that have the server as a destination."}
         pending: {type: string, description: "Why the active director may still send new connections. Missing when it sends none."}
         warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}}
+        deadline: {type: string, format: date-time, description: "When the server's connections end. An earlier drain may have set it."}
+        ended: {type: boolean, description: "The deadline has passed."}
+        deleted: {type: boolean, description: "The services had the server only for their delete_delay, so no new drain was stored."}
     Connections:
       type: object
       required: [node, open, receiving]

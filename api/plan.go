@@ -108,7 +108,7 @@ func (c *Client) Plan(ctx context.Context, p Proposal) (plan Plan, err error) {
 	if KindOf(err) == Unknown { // a plan has no outcome
 		err = NewProblem(Timeout, err.Error())
 	} else if err != nil {
-		err = explainOlder(err)
+		err = c.explainOlder(ctx, err)
 	}
 	return plan, err
 }

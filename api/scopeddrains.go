@@ -61,7 +61,9 @@ func perService(ctx context.Context, drains []DrainedServer, history drainSplitt
 	slices.SortStableFunc(list, func(a, b DrainedServer) int {
 		return cmp.Or(a.Drain.Address.Compare(b.Drain.Address), cmp.Compare(a.Drain.Port, b.Drain.Port), a.Drain.Service.Compare(b.Drain.Service))
 	})
-	return slices.CompactFunc(list, func(a, b DrainedServer) bool { return a.Drain.Target() == b.Drain.Target() }), nil
+	return slices.CompactFunc(list, func(a, b DrainedServer) bool {
+		return a.Drain.Target() == b.Drain.Target() && a.Deleted == b.Deleted
+	}), nil
 }
 
 // checkServer returns the services with a destination that t covers, or an error unless the caller of r may change
@@ -76,6 +78,12 @@ func (rs *resources) checkServer(r *http.Request, t ipvs.Target) ([]ipvs.Service
 		return nil, err
 	}
 	services := view.Table.Covered(t)
+	// A deleted server gives no right to end the drain of another caller.
+	if len(services) == 0 && r.Method == http.MethodPost {
+		if services, err = rs.deletedFrom(r.Context(), t, scope); err != nil {
+			return nil, err
+		}
+	}
 	if len(services) == 0 && !scope.Has(t.Service) {
 		return nil, forbidden(r, "may not drain or undrain "+t.String())
 	}
@@ -83,6 +91,18 @@ func (rs *resources) checkServer(r *http.Request, t ipvs.Target) ([]ipvs.Service
 		return nil, forbidden(r, fmt.Sprintf("may not change %s, which also has the server %s; name one service", services[other], t.Address))
 	}
 	return services, nil
+}
+
+// deletedFrom returns the services in scope that keep a server of t for their delete_delay.
+func (rs *resources) deletedFrom(ctx context.Context, t ipvs.Target, scope ipvs.Scope) (services []ipvs.ServiceKey, err error) {
+	drains, err := rs.agent.Drains(ctx)
+	for _, one := range drains {
+		if k := one.Drain.Service; one.Deleted != nil && t.Covers(k, one.Deleted.Addr) && scope.Has(k) {
+			services = append(services, k)
+		}
+	}
+	slices.SortFunc(services, ipvs.ServiceKey.Compare)
+	return slices.Compact(services), err
 }
 
 // drain drains the server of d in the services from checkServer.
@@ -131,6 +151,7 @@ func (rs *resources) drainsMeant(r *http.Request, t ipvs.Target) (meant []ipvs.T
 	if err != nil {
 		return nil, nil, err
 	}
+	drains = slices.DeleteFunc(slices.Clone(drains), func(d DrainedServer) bool { return d.Deleted != nil })
 	exact := slices.ContainsFunc(drains, func(d DrainedServer) bool { return d.Drain.Target() == t })
 	widely := t.Service == none && (len(scope) > 0 || !exact)
 	for _, one := range drains {

@@ -92,6 +92,7 @@ type DestinationState struct {
 	ConnectionsPerSecond   uint64 `json:"connections_per_second"`
 	IncomingBytesPerSecond uint64 `json:"incoming_bytes_per_second"`
 	OutgoingBytesPerSecond uint64 `json:"outgoing_bytes_per_second"`
+	ServerPhase
 }
 
 func (rs *resources) getServices(w http.ResponseWriter, r *http.Request) error {

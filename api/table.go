@@ -270,7 +270,7 @@ func (c *Client) Write(ctx context.Context, w Write) (WriteResult, error) {
 		_, err = c.do(ctx, http.MethodPost, "/v1/changes?"+query.Encode(), nil, w, &result)
 	}
 	if err != nil {
-		return WriteResult{}, explainOlder(err)
+		return WriteResult{}, c.explainOlder(ctx, err)
 	}
 	return result.result(w), nil
 }

@@ -66,11 +66,10 @@ func (s *Sample) selected(filter api.ServiceFilter) (services []*ipvs.Service, d
 // ofServices returns the rows of services. Their labels begin with the given ones.
 func (s *Sample) ofServices(labels string, services []*ipvs.Service) []row {
 	rows := make([]row, 0, len(services))
-	verdicts := s.Director.Effective.Verdicts()
 	for _, service := range services {
 		traffic, counted := s.Director.Kernel.Traffic[s.Table.KernelKey(service.Key)]
 		rows = append(rows, row{labels: serviceLabels(labels, service), counted: counted, values: [columns]uint64{
-			uint64(len(service.Destinations)), uint64(s.Director.available(service.Key)), uint64(down(verdicts.Of(service.Key))),
+			uint64(len(service.Destinations)), uint64(s.Director.available(service.Key)), uint64(s.Director.downIn(service.Key)),
 			traffic.Connections, traffic.InPackets, traffic.OutPackets, traffic.InBytes, traffic.OutBytes,
 		}})
 	}

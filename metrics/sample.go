@@ -83,15 +83,15 @@ func (d *Director) runs(role ipvs.DaemonState) (n int) {
 // down returns the number of destinations in the table that fail their health checks.
 func (d *Director) down() (n int) {
 	for v := range d.Effective.Verdicts().All() {
-		n += down(v.Verdict)
+		n += d.downIn(v.Key)
 	}
 	return n
 }
 
-// down returns the number of destinations that fail their health checks.
-func down(v ipvs.Verdict) (n int) {
-	for _, s := range v.Shares {
-		if s.Percent == 0 {
+// downIn returns the number of destinations of a service that fail their health checks.
+func (d *Director) downIn(k ipvs.ServiceKey) (n int) {
+	for _, s := range d.Effective.Verdicts().Of(k).Shares {
+		if _, deleted := d.Effective.Drains().DeletedAt(k, s.Address); s.Percent == 0 && !deleted {
 			n++
 		}
 	}

@@ -35,11 +35,13 @@ type Kernel interface {
 // Desired is the state that the kernel of this host must have.
 type Desired struct {
 	Table     ipvs.Table
-	Written   ipvs.Table // the operator's table, before verdicts and drains; needed with groups, internal services and Rules
+	Written   ipvs.Table // ipvs.Effective.Merged, the table before verdicts and drains; needed with groups, internal services and Rules
 	Revision  uint64     // of Table
 	Role      syncd.Role
 	Interface string // for the sync daemons; an empty name is an error while sync is enabled
 	Cluster   string // name of the cluster, which determines the default sync id
+	// Deadlines means that servers leave the table after a time, and their connections must then end; see ipvs.Drains.Timed.
+	Deadlines bool
 }
 
 // usesIPVS reports whether the table has services. Without them nothing needs the sync daemons, timeouts
@@ -76,11 +78,13 @@ type Loop struct {
 	wake      notify.Ping
 
 	// The fields up to mu belong to Run.
-	ownership   *ownershipRecord
-	damaged     []fault.Fault // warning about a damaged ownership record, or none
-	syncer      *syncd.Syncer
-	schedule    schedule
-	applied     appliedState
+	ownership *ownershipRecord
+	damaged   []fault.Fault // warning about a damaged ownership record, or none
+	syncer    *syncd.Syncer
+	schedule  schedule
+	applied   appliedState
+	// deadlines is Desired.Deadlines of the current round.
+	deadlines   bool
 	anycast     grouped.TCP
 	weights     lastWeights
 	drifted     int // objects repaired in this round

@@ -84,6 +84,7 @@ func (l *Loop) repair(ctx context.Context, found *scan, o *outcome) {
 		}
 	}
 
+	l.reconcileSysctls(want.Table)
 	a, ownershipErr := l.write(ctx, want, found.plan.Changes, found.plan.NewlyOwned)
 	for _, c := range a.done {
 		l.weights.forget(c.Key)
@@ -98,7 +99,6 @@ func (l *Loop) repair(ctx context.Context, found *scan, o *outcome) {
 	l.applied.written.add(unsupported)
 	again := repeated(before.written, a.done)
 	timed, timeoutsErr := l.reconcileTimeouts(ctx, want.Table.Timeouts())
-	l.reconcileSysctls(want.Table)
 
 	l.applied.refused = append(l.applied.refused, a.refused...)
 	if ownershipErr != nil {

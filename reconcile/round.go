@@ -102,6 +102,7 @@ func (l *Loop) round(ctx context.Context, d Desired, found *scan, requested bool
 	}
 	firstBackup := !l.applied.known && !scanned && !l.applied.daemonsTried && d.Role == syncd.Standby // see applyNewestRole
 	var o outcome
+	l.deadlines = d.Deadlines
 	l.extendRules(ctx, d)
 	if daemons && !run {
 		l.reconcileDaemons(ctx, d)
@@ -187,6 +188,10 @@ func (l *Loop) applyDifference(ctx context.Context, d Desired, found *scan) (kno
 			added = append(added, c.Key)
 		}
 	}
+	// The sysctls come first: the kernel ends the connections of a server only if expire_nodest_conn is set when it leaves.
+	if l.sysctls != nil && l.needsOf(want) != l.applied.needs {
+		l.reconcileSysctls(want)
+	}
 	var a applyResult
 	var err error
 	if len(changes) > 0 { // without changes, a failed write of the ownership record waits for the next repair
@@ -199,9 +204,6 @@ func (l *Loop) applyDifference(ctx context.Context, d Desired, found *scan) (kno
 			l.applied.unapplied.add(ipvs.Change{Op: ipvs.SetTimeouts})
 			conflict = true
 		}
-	}
-	if l.sysctls != nil && l.needsOf(want) != l.applied.needs {
-		l.reconcileSysctls(want) // connections begin, and a server may fail, before the next repair
 	}
 	if a.stalled {
 		l.applied.known, l.applied.refused, l.scanPending = false, a.refused, true

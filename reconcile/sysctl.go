@@ -29,7 +29,8 @@ type sysctl struct{ name, value string }
 // needs are the properties of a table that decide which sysctls the loop sets.
 type needs struct {
 	services bool
-	checks   bool // and health checks
+	// removals means that the cluster removes servers by itself: after health checks, deadlines or delays.
+	removals bool
 	groups   bool // and anycast addresses
 	sloppy   bool // see grouped.TCP.Hashed
 }
@@ -37,7 +38,8 @@ type needs struct {
 // needsOf returns the needs of table. It takes time proportional to the changes since the last call.
 func (l *Loop) needsOf(table ipvs.Table) needs {
 	l.anycast.Follow(table)
-	return needs{usesIPVS(table), table.Checked(), usesIPVS(table) && len(table.Anycast()) > 0, l.anycast.Hashed()}
+	removals := table.Checked() || table.UsesDeleteDelay() || usesIPVS(table) && l.deadlines
+	return needs{usesIPVS(table), removals, usesIPVS(table) && len(table.Anycast()) > 0, l.anycast.Hashed()}
 }
 
 // tunings are the sysctls that the loop sets, grouped by purpose. The loop writes the sysctls
@@ -59,7 +61,7 @@ var tunings = []struct {
 	},
 	{
 		[]sysctl{{"expire_nodest_conn", "1"}},
-		"clients that are connecting to a server when it fails do not get another one", func(n needs) bool { return n.checks },
+		"clients of a server that has failed or reached its deadline do not get another one", func(n needs) bool { return n.removals },
 	},
 	{
 		[]sysctl{{"schedule_icmp", "1"}},

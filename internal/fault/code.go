@@ -208,6 +208,7 @@ const (
 	NodeError      Code = "node-error"      // an error from a release that has no codes
 
 	DrainedServers Code = "drained-servers" // an operator drained real servers
+	DeadlineWaits  Code = "deadline-waits"  // the deadline of a drain or a delete_delay has passed, but the cluster cannot commit its end
 	Unconfirmed    Code = "unconfirmed"     // a change to the table is awaiting confirmation
 	RollbackWaits  Code = "rollback-waits"  // the automatic rollback of an unconfirmed change is due, but would do harm now
 )

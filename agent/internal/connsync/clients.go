@@ -76,7 +76,7 @@ func (s *Sync) clients() (*clients, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &clients{table: s.replica.State().Table(), vips: map[netip.Addr]bool{}, addresses: addresses}
+	h := &clients{table: s.replica.Merged(), vips: map[netip.Addr]bool{}, addresses: addresses}
 	for _, v := range h.table.OwnedVIPs() {
 		h.vips[v.Prefix.Addr()] = true
 	}

@@ -24,12 +24,12 @@ func (s *Sync) openConnections() {
 	if s.cfg.Sync.Reader == configs.Proc {
 		source = conns.Proc
 	}
-	s.table = conns.NewTable(source, func() ipvs.Table { return s.replica.State().Table() })
+	s.table = conns.NewTable(source, s.replica.Merged)
 	open := func(b ipvs.Daemon) (conns.Daemon, error) { return syncd.OpenInjector(b) }
-	leased := leased{table: func() ipvs.Table { return s.replica.State().Table() }, own: s.connections(false), ask: fetch(s.node, peers.ConnectionStream)}
+	leased := leased{table: s.replica.Merged, own: s.connections(false), ask: fetch(s.node, peers.ConnectionStream)}
 	services := func() (written, effective ipvs.Table) {
 		state := s.replica.State()
-		return state.Table(), state.Effective().Table()
+		return state.Effective().Merged(), state.Effective().Table()
 	}
 	if routes, err := host.OpenReader(); err == nil { // otherwise each look-up opens a socket
 		s.routes = routes
@@ -47,7 +47,7 @@ func (s *Sync) openConnections() {
 	s.sender = livesync.NewSender(livesync.Config{
 		Kernel: livesync.Host{}, Node: s.node, Changed: s.loop.Changed, Serves: func() bool { return s.role.Get().Serves },
 		Faults: func() []fault.Fault { return s.loop.Status().Warnings }, Elsewhere: s.servedElsewhere,
-		Master: func() ipvs.Daemon { return s.daemon(ipvs.Master) }, Table: func() ipvs.Table { return s.replica.State().Table() },
+		Master: func() ipvs.Daemon { return s.daemon(ipvs.Master) }, Table: s.replica.Merged,
 	})
 }
 
@@ -59,8 +59,8 @@ func (s *Sync) Follow(active string, daemons syncd.Role) (waits bool) {
 	}
 	s.table.Observe(s.replica.State().Effective().Table())
 	state := s.replica.State()
-	s.translations.Set(state.Table(), state.Slots(), s.leases())
-	if t := state.Table(); len(t.Groups()) == 0 && (s.progress.eligible || !s.Needed(t)) {
+	s.translations.Set(state.Effective().Merged(), state.Slots(), s.leases())
+	if t := state.Effective().Merged(); len(t.Groups()) == 0 && (s.progress.eligible || !s.Needed(t)) {
 		s.mesh.whole = boottime.Now()
 	}
 	s.source = s.copies(active, daemons)
@@ -72,7 +72,7 @@ func (s *Sync) Follow(active string, daemons syncd.Role) (waits bool) {
 // may soon be active, must not copy any: its own connections are newer. While the table lists no VIPs, another load
 // balancer may have them, and its connections may reach any of the directors.
 func (s *Sync) copies(active string, daemons syncd.Role) conns.Target {
-	daemon, table := s.backup(), s.replica.State().Table()
+	daemon, table := s.backup(), s.replica.Merged()
 	if active == "" || daemons != syncd.Standby || daemon == (ipvs.Daemon{}) || !synchronises(table) || table.LeavesVIPs() {
 		return conns.Target{}
 	}
@@ -128,7 +128,7 @@ type part struct {
 
 // Each implements conns.Reader.
 func (p part) Each(ctx context.Context, each func(*conns.Connection) error) error {
-	table := p.replica.State().Table()
+	table := p.replica.Merged()
 	return p.table.Each(ctx, func(c *conns.Connection) error {
 		if !p.wanted(table, c) {
 			return nil

@@ -64,7 +64,7 @@ func (s *Sync) newSyncGuard() *syncGuard {
 	return &syncGuard{
 		fence:   &fence.SyncGuard{},
 		log:     s.log.With("part", "sync guard"),
-		table:   func() ipvs.Table { return s.replica.State().Table() },
+		table:   s.replica.Merged,
 		backup:  s.backup,
 		members: func() []cluster.Member { return s.node.State().Members },
 		ask: func(ctx context.Context, id string) ([]netip.Addr, error) {

@@ -64,13 +64,13 @@ func (h *heirs) handOver(ctx context.Context, id slot.ID, next string, give func
 // HandOverSlot gives the node with the id next, which is about to own a slot, the connections of that slot that it does
 // not know yet. It takes at most limit, and reports whether next lacks none.
 func (s *Sync) HandOverSlot(ctx context.Context, id slot.ID, next string, limit time.Duration) (complete bool) {
-	if s.table == nil || !synchronises(s.replica.State().Table()) {
+	if s.table == nil || !synchronises(s.replica.Merged()) {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	return s.heirs.handOver(ctx, id, next, func(slots slot.Set) bool {
-		moves := inSlots(s.replica.State().Table(), s.replica.State().Slots(), slots)
+		moves := inSlots(s.replica.Merged(), s.replica.State().Slots(), slots)
 		moving := part{s, func(_ ipvs.Table, c *conns.Connection) bool { return moves(c) }}
 		if !s.sender.CanFlush(next) {
 			given := s.give(ctx, next, moving, limit)
@@ -133,7 +133,7 @@ func (s *Sync) TakeOver(ctx context.Context, records []byte) error {
 	if awaited == 0 {
 		return errors.New("this director is already active")
 	}
-	return s.standby.TakeOnly(ctx, daemon, records, inSlots(state.Table(), state.Slots(), awaited))
+	return s.standby.TakeOnly(ctx, daemon, records, inSlots(state.Effective().Merged(), state.Slots(), awaited))
 }
 
 // Connections returns a Reader of this kernel's connections, or nil if the kernel is a fake.

@@ -39,7 +39,7 @@ func (s *Sync) Warm(inTouch bool) (warm bool, waits string) {
 	if s.table == nil {
 		return true, ""
 	}
-	table := s.replica.State().Table()
+	table := s.replica.Merged()
 	t := touch{leader: inTouch, anycast: len(table.Anycast()) > 0, needed: s.Needed(table), daemon: s.backup() != (ipvs.Daemon{})}
 	t.owners = !inTouch && s.hearsOwners()
 	warm, waits = s.mesh.warm(boottime.Now(), t)
@@ -101,7 +101,7 @@ func (s *Sync) mergeConnections(ctx context.Context) error {
 	var last string                // the partner of the last comparison
 	var ended, pause time.Duration // of that comparison
 	for {
-		changed, table := s.replica.Changed(), s.replica.State().Table()
+		changed, table := s.replica.Changed(), s.replica.Merged()
 		var poll <-chan time.Time
 		if len(table.Groups()) > 0 {
 			if cold := time.Duration(m.cold.Load()); cold != w.began {
@@ -182,7 +182,7 @@ func (s *Sync) partners(anycast bool) (list []partner) {
 // original implements conns.Follower.Originals: only the owner of a group chooses the servers of its connections. It
 // looks at the lease for each entry, because the group may move here during a comparison.
 func (s *Sync) original(partner string) func(*conns.Connection) bool {
-	o, use, table := s.owners(s.node.State()), s.uses(), s.replica.State().Table()
+	o, use, table := s.owners(s.node.State()), s.uses(), s.replica.Merged()
 	return func(c *conns.Connection) bool {
 		a, _ := addressOf(table, c)
 		id := o.slots.Home(a)

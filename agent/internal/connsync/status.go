@@ -47,7 +47,7 @@ func (s *Sync) Report(r role.Role) (report Report) {
 
 // carries reports whether a director in role r may get new connections. A former master only sends what it still holds.
 func (s *Sync) carries(r role.Role) bool {
-	return r.Active || len(s.replica.State().Table().Groups()) > 0
+	return r.Active || len(s.replica.Merged().Groups()) > 0
 }
 
 // Fault returns why this director's records do not reach another director, or why it can receive none, or nil.
@@ -55,7 +55,7 @@ func (s *Sync) Fault() *fault.Fault {
 	if s.sender == nil || !s.carries(s.role.Get()) {
 		return nil
 	}
-	if t := s.replica.State().Table(); len(t.Owned()) > 0 && s.Needed(t) && s.backup() == (ipvs.Daemon{}) && host.BackupOnly() {
+	if t := s.replica.Merged(); len(t.Owned()) > 0 && s.Needed(t) && s.backup() == (ipvs.Daemon{}) && host.BackupOnly() {
 		return &fault.Fault{
 			Code: fault.Sysctl, Object: "sysctl net.ipv4.vs.backup_only", Remedy: "run: sysctl -w net.ipv4.vs.backup_only=0",
 			Message: "this director receives no connections, because it would then forward no packets for its groups",
@@ -88,7 +88,7 @@ type knowledge struct {
 func (s *Sync) knowledge(r role.Role) knowledge {
 	loop := s.loop.Status()
 	f := knowledge{
-		now: boottime.Now(), since: max(s.started, r.Since), active: r.Active, table: s.replica.State().Table(),
+		now: boottime.Now(), since: max(s.started, r.Since), active: r.Active, table: s.replica.Merged(),
 		daemon: len(loop.Daemons) > 0, compared: s.standby.Status(), reception: *s.reception.Load(),
 	}
 	f.reader, f.noBPF = s.table.Used()

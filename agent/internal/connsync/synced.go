@@ -66,7 +66,7 @@ func synchronises(t ipvs.Table) bool { return t.Len() > 0 && !t.Sync().Disabled 
 // hears reports whether the kernel can receive connections: a sync daemon is running, its interface is up, and the
 // cluster has an active director, whose kernel sends them. Without services there are no connections to miss.
 func (s *Sync) hears() bool {
-	table := s.replica.State().Table()
+	table := s.replica.Merged()
 	if table.Len() == 0 {
 		return true
 	}
@@ -85,7 +85,7 @@ func (s *Sync) poll(now time.Duration, hears bool) (synced bool) {
 		c = s.standby.Status()
 	}
 	// Only the link brings the translations that follow a comparison. A new link asks for another one.
-	if c.Proven != 0 && s.replica.State().Table().UsesSNAT() && !s.receiver.LinkedSince(c.Active, c.Proven) {
+	if c.Proven != 0 && s.replica.Merged().UsesSNAT() && !s.receiver.LinkedSince(c.Active, c.Proven) {
 		c.Proven = 0
 	}
 	s.progress.failing = c.Failure != nil || s.source == conns.Target{}

@@ -47,12 +47,12 @@ func (s *Sync) compareActive(ctx context.Context, id string) (within time.Durati
 
 // compareOwner implements conns.Follower.Also for the mesh, which visits all partners before it returns to an owner.
 func (s *Sync) compareOwner(ctx context.Context, id string) (within time.Duration, err error) {
-	partners := s.partners(len(s.replica.State().Table().Anycast()) > 0)
+	partners := s.partners(len(s.replica.Merged().Anycast()) > 0)
 	return s.compareTranslations(ctx, id, peers.GroupTranslationStream, s.owners(s.node.State()).others[id], max(len(partners), 1))
 }
 
 func (s *Sync) compareTranslations(ctx context.Context, id, stream string, slots slot.Set, every int) (within time.Duration, err error) {
-	if !s.replica.State().Table().UsesSNAT() {
+	if !s.replica.Merged().UsesSNAT() {
 		return 0, nil
 	}
 	err = s.translations.Compare(ctx, id, slots, func() (io.ReadCloser, error) { return s.node.Stream(ctx, id, stream) })
@@ -67,7 +67,7 @@ func (s *Sync) Arriving() { s.translations.Arrive() }
 
 // flushTranslations reports whether the node with the id next has confirmed all translations so far before ctx ended.
 func (s *Sync) flushTranslations(ctx context.Context, next string) bool {
-	return !s.replica.State().Table().UsesSNAT() || s.translations.Drain(ctx) && s.sender.Confirm(ctx, next)
+	return !s.replica.Merged().UsesSNAT() || s.translations.Drain(ctx) && s.sender.Confirm(ctx, next)
 }
 
 // Notices returns the functions that report the faults of s. Each returns nil if there is none.

@@ -171,7 +171,8 @@ func (f *follower) noteHold() {
 // (see fsm.State.Effective), and the loop reports which revision it has applied even if the table is the same. The
 // check is cheap: no service is compared.
 func differ(d, given reconcile.Desired) bool {
-	return !d.Table.Same(given.Table) || d.Revision != given.Revision || d.Role != given.Role
+	sameTables := d.Table.Same(given.Table) && d.Written.Same(given.Written)
+	return !sameTables || d.Revision != given.Revision || d.Role != given.Role || d.Deadlines != given.Deadlines
 }
 
 // leads reports whether this node acts as the leader.
@@ -199,7 +200,8 @@ func (f *follower) leads(state cluster.State) bool {
 func (f *follower) desired(state fsm.State, role syncd.Role) reconcile.Desired {
 	return reconcile.Desired{
 		Table:     f.withInternal(f.table(state)),
-		Written:   state.Table(),
+		Written:   state.Effective().Merged(),
+		Deadlines: state.Effective().Drains().Timed(),
 		Revision:  state.Revision(),
 		Role:      role,
 		Interface: syncd.Interface(state.Table(), f.cfg.Sync.Interface),

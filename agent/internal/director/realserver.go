@@ -12,7 +12,7 @@ import (
 // A realServer tracks the VIPs for which this director is also a real server and so receives packets from the
 // active director. The follow loop owns it.
 type realServer struct {
-	table ipvs.Table   // the operator's
+	table ipvs.Table   // see ipvs.Effective.Merged
 	own   []netip.Addr // addresses of this host
 	// uses counts the services for which this host is a real server, by VIP, and their destinations
 	// on this host. The VIP of a firewall-mark service is the zero address.
@@ -30,7 +30,7 @@ func (f *follower) serveLocally(state cluster.State) {
 	if len(own) == 0 { // the path has not read them yet
 		return
 	}
-	f.real.update(f.replica.State().Table(), own)
+	f.real.update(f.replica.Merged(), own)
 	f.path.ServeLocally(f.real.vips, state.Members)
 }
 

@@ -50,16 +50,26 @@ func (r *Replica) raiseLevel(ctx context.Context, c fsm.Command) (unchanged *fsm
 	return nil, nil
 }
 
-// wayBack is the level of 0.4.0, the newest release that lacks one. Lower levels get no warning, because every new cluster
+// waysBack are the newest releases of each level, newest first. Lower levels get no warning, because every new cluster
 // passes through them.
-const wayBack = 6
+var waysBack = []struct {
+	release string
+	level   int
+}{{"0.6.0", 8}, {"0.4.0", 6}}
 
-// NoDowngrade warns if c is the first command that 0.4.0 cannot read. A new cluster has no release to return to.
+// NoDowngrade warns if c is the first command that a release cannot read. A new cluster has no release to return to.
 func (r *Replica) NoDowngrade(c fsm.Command) []api.Warning {
-	if s := r.machine.State(); s.Level() > wayBack || c.Level() <= wayBack || s.Revision() == 0 || onlyInitialized(s) {
+	s := r.machine.State()
+	if s.Revision() == 0 || onlyInitialized(s) {
 		return nil
 	}
-	return []api.Warning{{Code: "no-downgrade", Message: "this change raises the cluster's feature level, which rules out a downgrade to 0.4.0 or older, even if you undo the change"}}
+	level := c.Level()
+	for _, way := range waysBack {
+		if s.Level() <= way.level && level > way.level {
+			return []api.Warning{{Code: "no-downgrade", Message: "this change raises the cluster's feature level, which rules out a downgrade to " + way.release + " or older, even if you undo the change"}}
+		}
+	}
+	return nil
 }
 
 // Supports reports whether the cluster has the level that c needs, or is known to allow it.
@@ -83,9 +93,12 @@ func (r *Replica) checkMembers(ctx context.Context, level int, what string) erro
 	return nil
 }
 
-// admit refuses a state with local names, groups, source NAT or port lists while a member is too old for them. It comes
+// admit refuses a state with deadlines, local names, groups, source NAT or port lists while a member is too old for them. It comes
 // before the directors are asked, because an older one would ignore the question, and so seem to agree.
 func (r *Replica) admit(ctx context.Context, s fsm.State) error {
+	if s.Table().UsesDeleteDelay() || s.Effective().Drains().Timed() {
+		return r.checkMembers(ctx, fsm.Command{Request: fsm.Expire{}}.Level(), "delete_delay or the deadline of a drain, which")
+	}
 	if s.Table().UsesSNATPool() {
 		pool, _ := ipvs.SNATFrom(netip.AddrFrom4([4]byte{1}), netip.AddrFrom4([4]byte{2})) // any two
 		level := fsm.Command{Request: fsm.Replace{Services: []ipvs.Service{{SNAT: pool}}}}.Level()

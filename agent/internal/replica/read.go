@@ -8,6 +8,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // Table implements api.Agent. By default the read is linearizable, unless half of a pair serves alone: the result
@@ -29,6 +30,9 @@ func (r *Replica) Table(ctx context.Context, stale bool) (api.TableView, error) 
 	}
 	return view, nil
 }
+
+// Merged returns the table for whatever acts on this host; see ipvs.Effective.Merged. It may be stale, like State.
+func (r *Replica) Merged() ipvs.Table { return r.State().Effective().Merged() }
 
 // read returns a state with every write that was acknowledged before the call. alone is the half of a pair that
 // serves alone, or "" if a leader has confirmed the state.

@@ -79,6 +79,7 @@ type Replica struct {
 	indexes  peers.Shared[uint64] // of the leader
 	tracks   Tracks
 	delayed  atomic.Pointer[api.Fault] // UndoUnconfirmed writes it
+	overdue  atomic.Pointer[api.Fault] // EndDeadlines writes it
 	awaited  atomic.Pointer[[]silence] // EndWaits writes it
 
 	gossipPort uint16

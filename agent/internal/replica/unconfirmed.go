@@ -24,34 +24,24 @@ const (
 	undoPause   = time.Second            // between looks at a rollback that has to wait
 )
 
-// UndoUnconfirmed undoes each change that is not confirmed in time. Every node runs the timer, so that a new leader
-// can continue it.
-//
-// A node that is up to date counts from the moment it learns of the change. The nodes' clocks therefore do not
-// matter. Only a node that has started since the change uses the time of the change.
+// UndoUnconfirmed undoes each change that is not confirmed in time.
 func (r *Replica) UndoUnconfirmed(ctx context.Context, log *events.Log) error {
 	if !r.followLeader(ctx) {
 		return nil
 	}
-	state := r.machine.State()
-	var due time.Time
-	waiting := state.Unconfirmed()
-	if waiting != nil {
-		rest := time.Until(waiting.Time.Add(waiting.Confirm.Duration()))
-		due = time.Now().Add(min(rest, waiting.Confirm.Duration()))
-	}
+	var watch stopwatch[uint64]
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		changed := r.changed.Next()
-		state = r.machine.State()
+		state := r.machine.State()
 		newest, wait := state.Unconfirmed(), time.Hour
 		var delayed *api.Fault
-		if newest != nil {
-			if waiting == nil || waiting.Number != newest.Number {
-				due = time.Now().Add(newest.Confirm.Duration())
-			}
-			wait = time.Until(due)
+		if now := time.Now(); newest == nil {
+			watch.look(nil, now)
+		} else {
+			watch.look(map[uint64]time.Time{newest.Number: newest.Time}, now)
+			wait = watch.left(newest.Number, newest.Confirm.Duration(), now)
 			if wait <= 0 {
 				wait = undoRetry
 				if r.node.State().IsLeader {
@@ -66,7 +56,6 @@ func (r *Replica) UndoUnconfirmed(ctx context.Context, log *events.Log) error {
 		if r.delayed.Swap(delayed) == nil && delayed != nil {
 			r.log.Warn(delayed.Message)
 		}
-		waiting = newest
 		timer.Reset(wait)
 		select {
 		case <-ctx.Done():

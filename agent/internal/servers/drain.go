@@ -26,8 +26,14 @@ func (i Inspector) Drains(context.Context) ([]api.DrainedServer, error) {
 	var drains []api.DrainedServer
 	for _, d := range state.Effective().Drains().List() {
 		d.Since = d.Since.Truncate(time.Second) // see beginning
-		drains = append(drains, api.DrainedServer{Drain: d, Services: state.Table().Covered(d.Target())})
+		drains = append(drains, api.DrainedServer{Drain: d, Services: state.Effective().Merged().Covered(d.Target())})
 	}
+	for _, server := range state.Effective().Drains().Deleted() {
+		d := server.Drain()
+		d.Since = d.Since.Truncate(time.Second)
+		drains = append(drains, api.DrainedServer{Drain: d, Services: []ipvs.ServiceKey{d.Service}, Deleted: &server.Destination})
+	}
+	slices.SortStableFunc(drains, func(a, b api.DrainedServer) int { return a.Drain.Address.Compare(b.Drain.Address) })
 	return drains, nil
 }
 
@@ -68,7 +74,12 @@ func (i Inspector) DrainServerWithin(ctx context.Context, d ipvs.Drain, scope ip
 
 // drain adds d for each of the services, while the cluster has at most limit drains.
 func (i Inspector) drain(ctx context.Context, d ipvs.Drain, services []ipvs.ServiceKey, limit int) (api.DrainResult, error) {
-	d.Since = time.Now().UTC().Truncate(time.Second)
+	precision := time.Second
+	if d.Deadline.Set {
+		precision = time.Millisecond
+	}
+	d.Since = time.Now().UTC().Truncate(precision)
+	d.Ended = false
 	plan, err := i.replica.Plan(ctx, api.Proposal{Drain: &d})
 	if err != nil {
 		return api.DrainResult{}, err
@@ -81,7 +92,8 @@ func (i Inspector) drain(ctx context.Context, d ipvs.Drain, services []ipvs.Serv
 			continue
 		}
 		own[serverOf(o.Target())] = true
-		if d.Only != "" && serverOf(o.Target()) == serverOf(d.Target()) && o.Service != (ipvs.ServiceKey{}) && scope.Has(o.Service) && len(request.Remove) < ipvs.MaxDrains-1 {
+		included := d.Only != "" && serverOf(o.Target()) == serverOf(d.Target()) && o.Service != (ipvs.ServiceKey{}) && scope.Has(o.Service)
+		if included && !o.Deadline.Set && len(request.Remove) < ipvs.MaxDrains-1 {
 			request.Remove = append(request.Remove, o.Target()) // d takes its place
 		}
 	}
@@ -95,10 +107,29 @@ func (i Inspector) drain(ctx context.Context, d ipvs.Drain, services []ipvs.Serv
 		request.Add, targets = append(request.Add, one), append(targets, one.Target())
 	}
 	result, err := i.changeDrains(ctx, d.By, targets, request)
-	if err == nil {
-		result.Warnings, result.Pending = append(plan.Warnings, result.Warnings...), i.awaitDrainApplied(ctx, d.Target())
+	if err != nil {
+		return result, err
 	}
-	return result, err
+	result.Warnings = append(plan.Warnings, result.Warnings...)
+	drains := i.replica.State().Effective().Drains()
+	stored, _ := drains.Find(targets[0])
+	result.Deadline, result.Ended = stored.End(), stored.Ended
+	if result.Deleted {
+		result.Deadline = lastDelay(drains, d.Target())
+		result.Ended = result.Deadline.IsZero()
+	}
+	result.Pending = i.awaitDrainApplied(ctx, d.Target(), result.Ended)
+	return result, nil
+}
+
+// lastDelay returns when the last deleted server that t covers leaves the kernels, or zero if there is none.
+func lastDelay(drains ipvs.Drains, t ipvs.Target) (last time.Time) {
+	for _, server := range drains.Deleted() {
+		if end := server.Drain().End(); t.Covers(server.Service, server.Destination.Addr) && end.After(last) {
+			last = end
+		}
+	}
+	return last
 }
 
 // beginning returns the Since to store for d. By that time, fsm.State.Split finds the table in which a drain for a scope
@@ -167,7 +198,8 @@ func serverOf(t ipvs.Target) ipvs.Target { return ipvs.Target{Address: t.Address
 // changeDrains commits a request for targets, which concern one server. request.Limit needs a level, which is raised
 // only if the default is too low.
 func (i Inspector) changeDrains(ctx context.Context, by string, targets []ipvs.Target, request fsm.DrainServers) (api.DrainResult, error) {
-	before := i.replica.State().Effective().Drains()
+	former := i.replica.State().Effective()
+	before := former.Drains()
 	count := len(before.List()) - len(request.Remove)
 	for _, d := range request.Add {
 		if _, drained := before.Find(d.Target()); !drained {
@@ -182,22 +214,43 @@ func (i Inspector) changeDrains(ctx context.Context, by string, targets []ipvs.T
 	if _, _, err := i.replica.Propose(ctx, command); err != nil {
 		return api.DrainResult{}, err
 	}
-	services := slices.DeleteFunc(i.replica.State().Table().Covered(serverOf(targets[0])), func(k ipvs.ServiceKey) bool {
-		return !slices.ContainsFunc(targets, func(t ipvs.Target) bool {
-			return t.Service == k || t.Service == ipvs.ServiceKey{} && t.Only.Scope().Has(k)
+	servicesIn := func(table ipvs.Table) []ipvs.ServiceKey {
+		return slices.DeleteFunc(table.Covered(serverOf(targets[0])), func(k ipvs.ServiceKey) bool {
+			return !slices.ContainsFunc(targets, func(t ipvs.Target) bool {
+				return t.Service == k || t.Service == ipvs.ServiceKey{} && t.Only.Scope().Has(k)
+			})
 		})
-	})
-	return api.DrainResult{Changed: count > len(before.List())-len(request.Remove), Services: services, Warnings: warnings}, nil
+	}
+	state := i.replica.State()
+	result := api.DrainResult{Services: servicesIn(state.Table()), Warnings: warnings}
+	if len(result.Services) == 0 && len(request.Add) > 0 {
+		result.Services = servicesIn(former.Merged())
+		result.Deleted = len(result.Services) > 0
+	}
+	result.Changed = slices.ContainsFunc(request.Add, func(d ipvs.Drain) bool { return changes(d, before, result.Deleted) })
+	return result, nil
 }
 
-// awaitDrainApplied waits until the directors send no new connections to t. If ctx ends first, it returns
-// the reason. It asks the kernel, because a drain does not change the table's revision.
-func (i Inspector) awaitDrainApplied(ctx context.Context, t ipvs.Target) (reason string) {
+// changes reports whether the request d drains a server, or brings the end of its connections forward.
+func changes(d ipvs.Drain, before ipvs.Drains, deleted bool) bool {
+	if deleted {
+		return d.Deadline.Set && d.End().Before(lastDelay(before, d.Target()))
+	}
+	former, drained := before.Find(d.Target())
+	next := d.Replacing(former)
+	return !drained || next.Deadline != former.Deadline || next.Ended != former.Ended
+}
+
+// awaitDrainApplied waits until the directors send no new connections to t and, if its deadline has ended, have none.
+// If ctx ends first, it returns the reason. It asks the kernel, because a drain does not change the table's revision.
+func (i Inspector) awaitDrainApplied(ctx context.Context, t ipvs.Target, ended bool) (reason string) {
 	ctx, cancel := reply.InTime(ctx)
 	defer cancel()
 	for {
 		c, err := i.Connections(ctx, t)
 		switch {
+		case err == nil && ended && c.Open > 0:
+			reason = fmt.Sprintf("the kernel of %s still has %d connections to it", c.Node, c.Open)
 		case err == nil && c.Receiving == 0:
 			return ""
 		case err == nil:

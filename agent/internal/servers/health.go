@@ -26,7 +26,7 @@ func (c *Checker) Health(ctx context.Context, query api.HealthQuery) (api.Health
 // inspect adds the results of j to h.
 func (c *Checker) inspect(j *judge.Judge, query api.HealthQuery, h *api.HealthReport) {
 	state := c.replica.State()
-	table, effective := state.Table(), state.Effective()
+	table, effective := state.Effective().Merged(), state.Effective()
 	effective = effective.WithVerdicts(effective.Verdicts().Difference(j.Verdicts())...)
 	add := func(s *ipvs.Service) {
 		now := effective.Table().Service(s.Key)
@@ -38,14 +38,8 @@ func (c *Checker) inspect(j *judge.Judge, query api.HealthQuery, h *api.HealthRe
 		}
 		h.Count.Services++
 		for one := range healthOf(s, j.Service(s.Key), effective) {
-			h.Count.States.Add(one.State, one.Serving)
-			switch one.State {
-			case api.ServerUp, api.ServerStarting:
-				h.Count.Up++
-			case api.ServerDown:
-				h.Count.Down++
-			default:
-				h.Count.Other++
+			if !one.Deleted {
+				countServer(&h.Count, one)
 			}
 			if query.Service != nil || one.State != api.ServerUp && one.State != api.ServerUnchecked && len(h.Servers) < api.MaxUnhealthy {
 				h.Servers = append(h.Servers, one)
@@ -70,6 +64,18 @@ func (c *Checker) inspect(j *judge.Judge, query api.HealthQuery, h *api.HealthRe
 	}
 	if status.Stretch > 1 {
 		h.Warnings = append(h.Warnings, fmt.Sprintf("this director is overloaded: health checks run %.1f times less often than configured", status.Stretch))
+	}
+}
+
+func countServer(c *api.HealthCount, one api.ServerHealth) {
+	c.States.Add(one.State, one.Serving)
+	switch one.State {
+	case api.ServerUp, api.ServerStarting:
+		c.Up++
+	case api.ServerDown:
+		c.Down++
+	default:
+		c.Other++
 	}
 }
 
@@ -110,8 +116,8 @@ func (c *Checker) count(ctx context.Context, t ipvs.Table, effective ipvs.Effect
 // healthOf yields the state of each destination of s. results come from the judge, which may have an older table.
 func healthOf(s *ipvs.Service, results []judge.Server, effective ipvs.Effective) iter.Seq[api.ServerHealth] {
 	return func(yield func(api.ServerHealth) bool) {
-		now := effective.Table().Service(s.Key)
-		for _, d := range s.Destinations {
+		drains := effective.Drains()
+		for d, state := range s.ServerStates(effective.Verdicts().Of(s.Key), drains) {
 			var result judge.Server
 			if i, found := slices.BinarySearchFunc(results, d.Addr, func(r judge.Server, a netip.AddrPort) int { return r.Address.Compare(a) }); found {
 				result = results[i]
@@ -121,11 +127,12 @@ func healthOf(s *ipvs.Service, results []judge.Server, effective ipvs.Effective)
 			} else if result.Check == "" {
 				result = judge.Server{Check: checks[0], New: true}
 			}
-			one := serverHealth(result, d, effective.Drains().Cover(s.Key, d.Addr))
+			one := serverHealth(result, d, state.Drained)
 			one.Service = s.Key
-			if d, ok := now.Destination(d.Addr); ok {
-				one.Serving = d.Weight
-			}
+			one.Phase, one.Serving = state.Phase, state.Weight
+			_, one.Deleted = drains.DeletedAt(s.Key, d.Addr)
+			drain, _ := drains.Covering(s.Key, d.Addr)
+			one.Deadline = drain.End()
 			if !yield(one) {
 				return
 			}
@@ -139,6 +146,7 @@ func serverHealth(s judge.Server, d ipvs.Destination, drained bool) api.ServerHe
 		Address: d.Addr, Name: d.Name, Since: s.Since, Check: s.Check, Reason: s.Reason,
 		Flapping: s.Flapping, Backup: d.Backup, Weight: d.Weight, State: api.ServerUp,
 	}
+	h.Failing = s.Check != "" && !s.New && (s.Share == 0 || s.Withheld)
 	switch {
 	case drained:
 		h.State = api.ServerDrained
@@ -146,7 +154,7 @@ func serverHealth(s judge.Server, d ipvs.Destination, drained bool) api.ServerHe
 		h.State = api.ServerUnchecked
 	case s.New:
 		h.State = api.ServerNew
-	case s.Share == 0, s.Withheld:
+	case h.Failing:
 		h.State = api.ServerDown
 	case !s.SlowEnd.IsZero():
 		h.State = api.ServerStarting

@@ -248,6 +248,9 @@ func (r *Reporter) Own() api.NodeStatus {
 	if f := r.replica.DelayedRollback(); f != nil {
 		status.Faults = append(status.Faults, *f)
 	}
+	if f := r.replica.OverdueDeadlines(); f != nil {
+		status.Faults = append(status.Faults, *f)
+	}
 	own := r.outbox.List()
 	if r.file != nil {
 		own = append(own, r.file()...)

@@ -30,7 +30,7 @@ type diagnosis struct {
 	client  netip.Addr
 	key     ipvs.ServiceKey
 	asked   ipvs.ServiceKey // key, or one port of that list
-	table   ipvs.Table      // the operator's
+	table   ipvs.Table      // see ipvs.Effective.Merged
 	drains  ipvs.Drains
 	history []*fsm.Revision
 
@@ -234,10 +234,15 @@ func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
 			f.fact("persistence keeps the client on %s for %s more", one.Server, api.Age(int64(one.Expires)))
 		case i < 0:
 			d.judgeDeleted(f, one)
+		case health.State == api.ServerDrained && (health.Failing || health.Phase == ipvs.PhaseOut):
+			d.judgeDrained(f, s, health)
 		case health.State == api.ServerDown:
 			message, remedy := d.down(health)+", and the client has connections to it", "repair the server; new connections go to others"
 			if !slices.ContainsFunc(d.servers, d.works) {
 				message, remedy = "no server is healthy: "+message, d.repair()
+			}
+			if destination.Weight == 0 && health.Phase == ipvs.PhaseLeaving {
+				remedy += "; " + d.endNow(health)
 			}
 			f.cause(api.CauseDown, message, remedy)
 		case one.all("SYN_RECV") && d.dropped(destination.Addr):
@@ -253,6 +258,9 @@ func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
 				fmt.Sprintf("check whether the server works: ipvs-ha check tcp %s", one.Server))
 		default:
 			working = append(working, one.String())
+			if !health.Deadline.IsZero() {
+				f.fact("%s; the client's connections to it end in %s", drainedText(health), api.Age(int64(max(health.Deadline.Sub(d.now), 0)/time.Second)))
+			}
 		}
 	}
 	if len(working) > 0 {
@@ -320,6 +328,8 @@ func (d diagnosis) judgeServers(f *findings, s *ipvs.Service) {
 		health := d.healthOf(one.Addr)
 		change := fmt.Sprintf("ipvs-ha destination set %s %s", d.key, one.Addr)
 		switch {
+		case health.Deleted:
+			f.cause(api.CauseNoServer, drainedText(health), fmt.Sprintf("add it again, or another server: ipvs-ha destination add %s ADDRESS", d.key))
 		case d.drains.Cover(d.key, one.Addr):
 			f.cause(api.CauseDrained, fmt.Sprintf("%s is drained", one.Addr), "undrain it when the work is done; ipvs-ha destination drained says who drained it")
 		case one.Weight == 0:

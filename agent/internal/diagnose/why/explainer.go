@@ -117,7 +117,7 @@ func (e *Explainer) Own(ctx context.Context, query api.WhyQuery) (Opinion, error
 		held := slices.DeleteFunc(slices.Clone(e.cfg.Path.Status().Held), func(a netip.Addr) bool { return !owned.Has(slots.Of(a)) })
 		why.Facts = overview(e.cfg.Name, held, readListeners(ipvs.TCP))
 	}
-	known, err := e.flowsOf(ctx, state.Table(), query.Client)
+	known, err := e.flowsOf(ctx, state.Effective().Merged(), query.Client)
 	if err != nil && state.Table().Len() > 0 { // without services, the host needs no IPVS
 		why.Missing = err.Error()
 	}
@@ -131,7 +131,7 @@ func (e *Explainer) Own(ctx context.Context, query api.WhyQuery) (Opinion, error
 	for n := range why.Services {
 		d := diagnosis{
 			now: time.Now(), node: e.cfg.Name, client: query.Client, key: keys[n], asked: *cmp.Or(query.Service, &keys[n]),
-			table: state.Table(), drains: state.Effective().Drains(), history: state.History(),
+			table: state.Effective().Merged(), drains: state.Effective().Drains(), history: state.History(),
 			flows: known[keys[n]], partial: err != nil, others: others, sysctls: readSysctls(query.Client),
 		}
 		o.Flows = append(o.Flows, len(d.flows))
