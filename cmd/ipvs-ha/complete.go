@@ -139,7 +139,7 @@ func completeDestinations(ctx context.Context, client *api.Client, cmd *cobra.Co
 	case "add":
 		return nil, nil
 	case "undrain":
-		drains, err := client.Drains(ctx)
+		drains, err := undrainable(ctx, client)
 		for _, d := range drains {
 			words = append(words, serverOf(d.Drain.Target())+"\t"+d.Drain.Reason)
 		}

@@ -109,7 +109,7 @@ func printDestinations(out io.Writer, list []listedDestination) error {
 		if d.Ignored {
 			serving = d.Weight
 		}
-		fmt.Fprintf(w, "%s\t%s%s\t%s\t%d\t%s\t%s\n", d.Service, d.Address, name(d.Name), d.Forward, d.Weight, orDash(strings.Join(d.Checks.List(), ",")), stateText(d.State, serving, d.Backup))
+		fmt.Fprintf(w, "%s\t%s%s\t%s\t%d\t%s\t%s\n", d.Service, d.Address, name(d.Name), d.Forward, d.Weight, orDash(strings.Join(d.Checks.List(), ",")), stateText(d.State, api.ServerPhase{}, serving, d.Backup))
 	}
 	return w.Flush()
 }

@@ -1,22 +1,21 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
-
-// countInterval is the time between connection counts during destination drain --wait.
-var countInterval = time.Second
 
 // drainingError reports a committed drain whose end the command did not see.
 type drainingError struct{ text string }
@@ -26,37 +25,41 @@ func (e *drainingError) Error() string { return "ipvs-ha: " + e.text + "\n" }
 func drainServerCommand(o *options) *cobra.Command {
 	var service, reason string
 	var wait bool
+	var limit deadlineValue
 	cmd := &cobra.Command{
 		Use:   "drain [SERVICE] ADDRESS[:PORT]",
 		Short: "Send no new connections to a real server, for maintenance",
 		Long: `Send no new connections to a real server, for maintenance. Open connections continue.
 
 Without a port, the drain applies to every port of the server, and without a SERVICE, to
-every virtual service. The name of a destination works too. The table stays as it is, and
-a new table does not end the drain: only undrain does. The command warns if a service is
-left without a healthy server.
+every virtual service. The name of a destination works too, and covers its IPv4 and IPv6
+addresses. The table stays as it is, and a new table does not end the drain: only undrain
+does. The command warns if a service is left without a healthy server.
+
+--deadline ends the connections that are still open after that time; 0 means now. UDP flows
+then move to other servers, and TCP connections break. Repeating the command can bring the
+deadline forward, but never postpones it. It also shortens the delete_delay of a deleted server.
 
 --wait shows the number of open connections, and returns when the last one has ended. It
 waits for as long as that takes, unless --timeout is set. The drain stays when you
 interrupt the command.`,
 		Example: `  ipvs-ha destination drain 10.9.0.21 --wait -m "new disk"
-  ipvs-ha destination drain web 10.9.0.21`,
+  ipvs-ha destination drain web 10.9.0.21 --deadline 5m --wait`,
 		Args: namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := ipvs.CheckText(reason, ipvs.MaxComment); err != nil {
 				return usagef("--message %w", err)
 			}
-			target, err := o.drainTarget(cmd, args, service)
+			targets, err := o.drainTargets(cmd, args, service)
 			if err != nil {
 				return err
 			}
-			return o.drainServer(cmd, ipvs.Drain{
-				Address: target.Address, Port: target.Port, Service: target.Service, Reason: reason, By: caller(),
-			}, wait)
+			return o.drainServer(cmd, targets, ipvs.Drain{Reason: reason, By: caller(), Deadline: limit.deadline}, wait)
 		},
 	}
 	o.serviceFlag(cmd, &service)
 	cmd.Flags().StringVarP(&reason, "message", "m", "", "reason, shown to other operators, at most 256 bytes")
+	cmd.Flags().Var(&limit, "deadline", "end the remaining connections after this time, such as 5m; 0: now")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the last connection has ended")
 	o.resultFlag(cmd.Flags())
 	return cmd
@@ -81,18 +84,11 @@ func undrainServerCommand(o *options) *cobra.Command {
 		Example: "  ipvs-ha destination undrain 10.9.0.21",
 		Args:    namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			target, err := o.drainTarget(cmd, args, service)
+			targets, err := o.drainTargets(cmd, args, service)
 			if err != nil {
 				return err
 			}
-			return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
-				result, err := client.UndrainServer(ctx, target)
-				if err != nil {
-					return err
-				}
-				defer warn(cmd, result.Warnings)
-				return o.printResult(cmd, result, fmt.Sprintf("%s is not drained any more%s", target, inServices(target, result.Services)))
-			})
+			return o.undrainServer(cmd, targets)
 		},
 	}
 	o.resultFlag(cmd.Flags())
@@ -105,7 +101,7 @@ func drainedServersCommand(o *options) *cobra.Command {
 	var perService bool
 	cmd := &cobra.Command{
 		Use:     "drained",
-		Short:   "List the drained real servers",
+		Short:   "List the drained real servers, and deleted ones within their delete_delay",
 		Example: "  ipvs-ha destination drained",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -123,12 +119,23 @@ func drainedServersCommand(o *options) *cobra.Command {
 
 func printDrains(out io.Writer, drains []api.DrainedServer) error {
 	w := newColumns(out)
-	fmt.Fprintln(w, "SERVER\tSINCE\tBY\tREASON\tSERVICES")
+	deadline := optionalColumn(drains, deadlineOf)
+	fmt.Fprintf(w, "SERVER\tSINCE%s\tBY\tREASON\tSERVICES\n", deadline("DEADLINE"))
 	for _, d := range drains {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", d.Drain.Target(), zoned(d.Drain.Since),
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", d.Drain.Target(), zoned(d.Drain.Since)+deadline(deadlineOf(d)),
 			orDash(d.Drain.By), orDash(d.Drain.Reason), orDash(joinFirst(d.Services, len(d.Services))))
 	}
 	return w.Flush()
+}
+
+func deadlineOf(d api.DrainedServer) string {
+	switch {
+	case d.Drain.Ended:
+		return "passed"
+	case d.Drain.Deadline.Set:
+		return zoned(d.Drain.End())
+	}
+	return ""
 }
 
 // inServices lists the services of t after a colon, unless t names its service itself.
@@ -142,92 +149,130 @@ func inServices(t ipvs.Target, services []ipvs.ServiceKey) string {
 	return ": " + joinFirst(services, len(services))
 }
 
-// drainServer commits a drain, and prints the services that it affects.
-func (o *options) drainServer(cmd *cobra.Command, d ipvs.Drain, wait bool) error {
-	target := d.Target()
-	var result api.DrainResult
-	err := o.withClient(cmd, func(ctx context.Context, client *api.Client) (err error) {
-		result, err = client.DrainServer(ctx, d)
-		return err
-	})
-	if err == nil {
-		err = o.printResult(cmd, result, fmt.Sprintf("%s is drained%s", target, inServices(target, result.Services)))
+// drainOutcome joins the results for the addresses of one server.
+type drainOutcome struct {
+	result api.DrainResult
+	lines  []string
+}
+
+func (o *drainOutcome) add(r api.DrainResult, line string) {
+	o.lines = append(o.lines, line)
+	if len(o.lines) == 1 {
+		o.result = r
+		return
 	}
-	if err != nil {
+	all := &o.result
+	all.Changed = all.Changed || r.Changed
+	all.Ended = all.Ended && r.Ended
+	all.Deleted = all.Deleted && r.Deleted
+	all.Services = append(all.Services, r.Services...)
+	all.Warnings = append(all.Warnings, r.Warnings...)
+	all.Pending = cmp.Or(all.Pending, r.Pending)
+	all.Deadline = laterDeadline(all.Deadline, r.Deadline)
+}
+
+// laterDeadline takes the zero time for never.
+func laterDeadline(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && a.After(b) {
+		return a
+	}
+	return b
+}
+
+// printOutcome prints what was done, even if failed has stopped the command before the server's last address.
+func (o *options) printOutcome(cmd *cobra.Command, done drainOutcome, failed error) error {
+	if len(done.lines) == 0 {
+		return failed
+	}
+	defer warn(cmd, done.result.Warnings)
+	return cmp.Or(failed, o.printResult(cmd, done.result, strings.Join(done.lines, "\n")))
+}
+
+// drainServer commits d for each of the targets, and prints the services that it affects.
+func (o *options) drainServer(cmd *cobra.Command, targets []ipvs.Target, d ipvs.Drain, wait bool) error {
+	var done drainOutcome
+	for _, t := range targets {
+		d.Address, d.Port, d.Service = t.Address, t.Port, t.Service
+		// Each address has its own timeout, because the agent may spend all of it waiting for a kernel.
+		err := o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+			result, err := client.DrainServer(ctx, d)
+			if err == nil {
+				done.add(result, drainedText(t, result))
+			}
+			return err
+		})
+		if err != nil {
+			return o.printOutcome(cmd, done, err)
+		}
+	}
+	if err := o.printOutcome(cmd, done, nil); err != nil {
 		return err
 	}
-	warn(cmd, result.Warnings)
 	if wait {
-		return o.awaitNoConnections(cmd, target)
+		return o.awaitNoConnections(cmd, targets, done.result)
 	}
-	if result.Pending != "" {
-		return &drainingError{fmt.Sprintf("%s may still get new connections: %s", target, result.Pending)}
+	if pending := done.result.Pending; pending != "" {
+		return &drainingError{fmt.Sprintf("%s may still get new connections: %s", joinFirst(targets, len(targets)), pending)}
 	}
 	return nil
 }
 
-// awaitNoConnections prints the number of open connections of a drained server whenever it
-// changes, and returns when there are none. A failed count is retried, because a failover may be
-// the reason.
-func (o *options) awaitNoConnections(cmd *cobra.Command, t ipvs.Target) error {
-	client, ctx, cancel, err := o.client(cmd)
-	if err != nil {
-		return err
+func drainedText(t ipvs.Target, r api.DrainResult) string {
+	state := "is drained"
+	if r.Deleted {
+		state = "is already deleted"
 	}
-	defer cancel()
-	if !cmd.Flags().Changed("timeout") {
-		ctx = cmd.Context()
+	text := fmt.Sprintf("%s %s%s", t, state, inServices(t, r.Services))
+	switch {
+	case r.Ended:
+		return text + "; its connections are ended"
+	case !r.Deadline.IsZero():
+		return text + "; its remaining connections end at " + zoned(r.Deadline)
 	}
-	out := cmd.OutOrStdout()
-	if o.output != "text" { // the result is already there
-		out = cmd.ErrOrStderr()
-	}
-	shown := ""
-	for {
-		line, done := countConnections(ctx, client, t)
-		if ctx.Err() == nil && line != shown {
-			fmt.Fprintln(out, line)
-			shown = line
-		}
-		if done {
-			return nil
-		}
-		if !notify.Sleep(ctx, countInterval) {
-			undo := "ipvs-ha destination undrain " + serverOf(t)
-			if t.Service != (ipvs.ServiceKey{}) {
-				undo += " --service " + t.Service.String()
-			}
-			reason := "interrupted"
-			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				reason = "timed out"
-			}
-			return &drainingError{fmt.Sprintf("%s; %s stays drained; to end the drain, run: %s", reason, t, undo)}
-		}
-	}
+	return text
 }
 
-// countConnections returns a line about the open connections of t, and whether there are none and
-// no new ones can arrive.
-func countConnections(ctx context.Context, client *api.Client, t ipvs.Target) (line string, done bool) {
-	c, err := client.Connections(ctx, t)
-	switch {
-	case err != nil:
-		return "cannot count the connections: " + message(err), false
-	case c.Receiving > 0:
-		return fmt.Sprintf("open connections: %d; %s still sends new ones", c.Open, c.Node), false
-	}
-	return fmt.Sprintf("open connections: %d", c.Open), c.Open == 0
+// undrainServer ends the drains of the targets. It is enough that one of them was drained.
+func (o *options) undrainServer(cmd *cobra.Command, targets []ipvs.Target) error {
+	var done drainOutcome
+	err := o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+		var absent []error
+		for _, t := range targets {
+			switch result, err := client.UndrainServer(ctx, t); {
+			case err == nil:
+				done.add(result, fmt.Sprintf("%s is not drained any more%s", t, inServices(t, result.Services)))
+			case api.KindOf(err) == api.NotFound:
+				absent = append(absent, err)
+			default:
+				return err
+			}
+		}
+		if len(absent) == len(targets) {
+			return absent[0]
+		}
+		for _, err := range absent {
+			done.result.Warnings = append(done.result.Warnings, api.Warning{Code: impact.Drained, Message: message(err)})
+		}
+		return nil
+	})
+	return o.printOutcome(cmd, done, err)
 }
 
 // drainsComment returns a line for table files that names the drained servers, whose weights in
 // the table have no effect. It is empty if there are none, or if the agent does not list them.
 func drainsComment(ctx context.Context, client *api.Client) string {
-	drains, err := client.Drains(ctx)
+	drains, err := undrainable(ctx, client)
 	if err != nil || len(drains) == 0 {
 		return ""
 	}
 	names := shorten.Names(drains, 8, func(d api.DrainedServer) string { return d.Drain.Target().String() })
 	return fmt.Sprintf("# drained: %s; see: ipvs-ha destination drained\n", shorten.List(names, len(drains), ", "))
+}
+
+// undrainable returns the drains without the deleted servers.
+func undrainable(ctx context.Context, client *api.Client) ([]api.DrainedServer, error) {
+	drains, err := client.Drains(ctx)
+	return slices.DeleteFunc(drains, func(d api.DrainedServer) bool { return d.Deleted != nil }), err
 }
 
 // serverOf returns t without its service, as an argument.

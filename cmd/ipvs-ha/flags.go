@@ -199,6 +199,21 @@ func (c *confirmValue) Set(text string) error {
 	return nil
 }
 
+// deadlineValue is the value of --deadline.
+type deadlineValue struct{ deadline ipvs.Deadline }
+
+func (d *deadlineValue) String() string { return "" }
+func (d *deadlineValue) Type() string   { return "duration" }
+
+func (d *deadlineValue) Set(text string) error {
+	after, err := typed.Seconds(text)
+	if err != nil || after > ipvs.MaxTimeout {
+		return fmt.Errorf("must be whole seconds from 0 (now) to %s, for example 5m", ipvs.MaxTimeout)
+	}
+	d.deadline = ipvs.DeadlineAfter(after)
+	return nil
+}
+
 // hideDefaults removes the defaults from the help text of a command that leaves the
 // settings of omitted flags unchanged.
 func hideDefaults(flags *pflag.FlagSet) {

@@ -77,7 +77,7 @@ func printHealth(out io.Writer, r api.HealthReport, now time.Time) error {
 		if !s.Since.IsZero() {
 			since = max(now.Sub(s.Since), 0).Round(time.Second).String()
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\n", s.Service, s.Address.String()+name(s.Name), stateText(s.State, s.Serving, s.Backup), since, s.Weight, s.Serving, orDash(s.Cause()))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\n", s.Service, s.Address.String()+name(s.Name), stateText(s.State, s.ServerPhase, s.Serving, s.Backup), since, s.Weight, s.Serving, orDash(s.Cause()))
 	}
 	return w.Flush()
 }

@@ -163,7 +163,7 @@ func printService(out io.Writer, settings ipvs.Service, s api.ServiceState, now 
 	name := optionalColumn(s.Destinations, func(d api.DestinationState) string { return d.Name })
 	fmt.Fprintf(w, "SERVER%s\tSTATE\tSINCE\tWEIGHT\tACTIVE\tINACTIVE\tCONN/S\tIN/S\tOUT/S\tFORWARD\n", name("NAME"))
 	for _, d := range s.Destinations {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\n", d.Address.String()+name(d.Name), stateText(d.State, d.Serving, d.Backup), sinceText(d.Since, now), d.Weight, d.Active, d.Inactive,
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\n", d.Address.String()+name(d.Name), stateText(d.State, d.ServerPhase, d.Serving, d.Backup), sinceText(d.Since, now), d.Weight, d.Active, d.Inactive,
 			d.ConnectionsPerSecond, bytesText(d.IncomingBytesPerSecond), bytesText(d.OutgoingBytesPerSecond), orDash(forward[d.Address]))
 	}
 	if err := w.Flush(); err != nil {
@@ -188,8 +188,14 @@ func serverText(d api.DestinationState) string {
 }
 
 // stateText returns the state of a destination for display. serving is its weight in the kernel.
-func stateText(state string, serving int32, backup bool) string {
+func stateText(state string, phase api.ServerPhase, serving int32, backup bool) string {
 	text := api.ServerStateText(state, serving)
+	if phase.Deleted {
+		text = "deleted"
+	}
+	if state == api.ServerDrained && phase.Phase == ipvs.PhaseOut {
+		text += ", connections ended"
+	}
 	if backup {
 		return text + " (backup)"
 	}

@@ -142,7 +142,7 @@ func (t *topView) serviceRows() (rows, faults []string, selected int) {
 			continue
 		}
 		for _, d := range t.busiest() {
-			fmt.Fprintf(w, "    %s\t%s\t%s\t%d\t%d\t%s\t%s\t\n", d.Address, orDash(d.Name), stateText(d.State, d.Serving, d.Backup), d.Active,
+			fmt.Fprintf(w, "    %s\t%s\t%s\t%d\t%d\t%s\t%s\t\n", d.Address, orDash(d.Name), stateText(d.State, d.ServerPhase, d.Serving, d.Backup), d.Active,
 				d.ConnectionsPerSecond, bytesText(d.IncomingBytesPerSecond), bytesText(d.OutgoingBytesPerSecond))
 			faults = append(faults, source.Escape(d.Reason))
 		}

@@ -8,6 +8,39 @@ import { consequences } from "./warnings.js";
 // What a planned move does to connections.
 const moveEffect = ({ services }) => (services > 0 ? "Open connections to services continue. " : "") + "Connections to a program on the director, such as haproxy, end. New ones may wait for a moment.";
 
+const deadlineEffect = "At a deadline, TCP connections break and UDP flows move to other servers.";
+
+/** @typedef {{address: string, port?: number, service?: string, only?: string, reason?: string}} Drain */
+
+/**
+ * @param {string} service
+ * @param {string} address with its port
+ * @returns {Drain}
+ */
+function serverIn(service, address) {
+  const [, host, port] = address.match(/^\[?(.*?)\]?:(\d+)$/);
+  return { address: host, port: Number(port), service };
+}
+
+/**
+ * @param {Drain} server
+ * @param {Function} request
+ * @returns {Promise<Drain[]>} the drains that cover it
+ */
+async function drainsOf({ address, port, service }, request) {
+  const drains = (await request("GET", "drains")).filter((d) => !d.deleted && (!d.drain.only || d.services.includes(service))).map((d) => d.drain);
+  return drains.filter((d) => d.address === address && (!d.port || d.port === port) && (!d.service || d.service === service));
+}
+
+/**
+ * @param {{pending?: string, warnings?: object[], deadline?: string, ended?: boolean}} result
+ * @returns {string} sentences, each after a space
+ */
+function drainEffect({ pending, warnings, deadline, ended }) {
+  const end = ended ? " Its connections are ended." : deadline ? ` Its remaining connections end at ${new Date(deadline).toLocaleString()}.` : "";
+  return end + consequences({ warnings }) + (pending ? ` It may still get new connections: ${pending}` : "");
+}
+
 // The changes that the page can make. Each returns its question and the function that makes the change, which returns a sentence.
 const changes = {
   "drain-director": ({ node }, { status }, request) => {
@@ -48,25 +81,32 @@ const changes = {
     };
   },
   "drain-server": ({ service, address, active }, _, request) => {
-    const [, host, port] = address.match(/^\[?(.*?)\]?:(\d+)$/);
-    const target = (all) => ({ address: host, ...(!all && { port: Number(port), service }) });
+    const server = serverIn(service, address), host = server.address;
+    const drain = ({ all, deadline }) => ({ ...(all ? { address: host } : server), ...(deadline && { deadline }) });
     return {
-      title: `Drain ${address}?`, verb: "Drain", message: true, all: `Drain ${host} in all services, on all ports`,
-      text: `The server gets no new connections of ${service}. Its open connections (${active}) continue until they end.`,
-      proposal: (all) => ({ drain: target(all) }),
-      async run({ all, message }) {
-        const { pending, warnings } = await request("POST", "drains", { body: { ...target(all), reason: message } });
-        return `${all ? host : address} is drained.` + consequences({ warnings }) + (pending ? ` It may still get new connections: ${pending}` : "");
+      title: `Drain ${address}?`, verb: "Drain", message: true, all: `Drain ${host} in all services, on all ports`, deadline: "",
+      text: `The server gets no new connections of ${service}. Its open connections (${active}) continue until they end. ${deadlineEffect}`,
+      proposal: (answers) => ({ drain: drain(answers) }),
+      async run(answers) {
+        const result = await request("POST", "drains", { body: { ...drain(answers), reason: answers.message } });
+        return `${answers.all ? host : address} is drained.` + drainEffect(result);
       },
     };
   },
+  "limit-drain": ({ service, address }, _, request) => ({
+    title: `Set a deadline for ${address}?`, verb: "Set deadline", deadline: "5m",
+    text: `This concerns only ${service}. ${deadlineEffect} An earlier deadline stays.`,
+    proposal: ({ deadline }) => ({ drain: { ...serverIn(service, address), deadline } }),
+    async run({ deadline }) {
+      const server = serverIn(service, address), [former] = await drainsOf(server, request);
+      return `${address} has a deadline.` + drainEffect(await request("POST", "drains", { body: { ...server, deadline, reason: former?.reason } }));
+    },
+  }),
   "undrain-server": ({ service, address }, _, request) => ({
     title: `Undrain ${address}?`, text: "The server gets new connections again, according to its weight. If it was drained in other services too, that ends as well.", verb: "Undrain",
     async run() {
-      const [, host, port] = address.match(/^\[?(.*?)\]?:(\d+)$/);
-      const drains = (await request("GET", "drains")).filter((d) => !d.drain.only || d.services.includes(service)).map((d) => d.drain);
-      for (const d of drains.filter((d) => d.address === host && (!d.port || d.port === Number(port)) && (!d.service || d.service === service))) {
-        const target = new URLSearchParams({ address: host });
+      for (const d of await drainsOf(serverIn(service, address), request)) {
+        const target = new URLSearchParams({ address: d.address });
         if (d.port) target.set("port", d.port);
         if (d.service) target.set("service", d.service);
         if (d.only) target.set("only", d.only);
@@ -89,7 +129,7 @@ const changes = {
     return {
       title: undo ? `Undo revision ${newest}?` : `Restore revision ${revision}?`, verb: undo ? "Undo" : "Restore", message: true,
       text: `All directors get the table of revision ${revision} again${undo ? "" : `, which undoes ${count(later.length, "later change")}`}. ` +
-        "Connections to services and real servers that this table lacks end; all others continue.",
+        "Connections to services and real servers that this table lacks end, after any delete delay; all others continue.",
       proposal: () => ({ rollback: Number(revision) }),
       undone: { lines: later.toReversed().flatMap((r) => linesOf(r).lines.map((line) => `undoes revision ${r.revision}: ${line}`)) },
       async run({ message }) {
@@ -124,7 +164,7 @@ async function foresee(proposal, undone, request) {
 // ask asks before a change and makes it. It returns a sentence about the result, or nothing if the user cancels. After an error the
 // question stays, so that the user can try again.
 export function ask(action, data, view, request) {
-  const { title, text, verb, message, all, proposal, undone, run } = changes[action](data, view, request);
+  const { title, text, verb, message, all, deadline, proposal, undone, run } = changes[action](data, view, request);
   const dialog = $("#question"), form = dialog.querySelector("form");
   form.reset();
   $("#q-title").replaceChildren(...prose(title));
@@ -134,7 +174,12 @@ export function ask(action, data, view, request) {
   $("#q-message").hidden = !message;
   $("#q-all").hidden = !all;
   $("#q-all span").textContent = all ?? "";
-  form.all.onchange = () => foresee(proposal?.(form.all.checked), undone, request);
+  $("#q-deadline").hidden = deadline === undefined;
+  form.deadline.value = deadline ?? "";
+  // A question that suggests a deadline needs one.
+  form.deadline.options[0].disabled = Boolean(deadline);
+  const answers = () => ({ message: form.message.value.trim(), all: form.all.checked, deadline: form.deadline.value });
+  form.all.onchange = form.deadline.onchange = () => foresee(proposal?.(answers()), undone, request);
   form.all.onchange();
   dialog.showModal();
   return new Promise((resolve) => {
@@ -145,7 +190,7 @@ export function ask(action, data, view, request) {
       submit.preventDefault();
       $("#q-do").disabled = true;
       try {
-        result = await run({ message: form.message.value.trim(), all: form.all.checked });
+        result = await run(answers());
         dialog.close();
       } catch (error) {
         $("#q-error").textContent = error.status === 412 ? "The table has changed since this difference was shown, so nothing was done. Cancel, and look at the new change." : error.message;

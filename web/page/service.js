@@ -27,8 +27,41 @@ function settings(s) {
     ["Forwarding", [...new Set(servers.map((d) => methods[d.forward] ?? d.forward))].join(", ")],
     ["Source NAT", s.snat && (s.snat === "auto" ? "servers see the service's address" : prose(`servers see ${s.snat.join(", ")}`))],
     ["Checks", [s.checks?.join(", "), own && "some servers have their own"].filter(Boolean).join("; ") || el("span", { class: "warn" }, "none")],
-    ["Persistence", settingsText(s.persistence)], ["Health", settingsText(s.health)], ["Comment", prose(s.comment)],
+    ["Persistence", settingsText(s.persistence)], ["Health", settingsText(s.health)], ["Delete delay", s.delete_delay], ["Comment", prose(s.comment)],
   ]);
+}
+
+/**
+ * @param {DestinationState} d
+ * @returns {string}
+ */
+function stateText(d) {
+  if (d.state === "new") return "not checked yet";
+  if (d.state === "down" && d.serving > 0) return "failing, ignored";
+  return d.state === "drained" && d.failing ? "drained, failing" : d.state;
+}
+
+/**
+ * @param {DestinationState} d a drained server
+ * @returns {string} when its connections end; empty if they do not
+ */
+function endText(d) {
+  if (d.phase === "out") return "Its connections have ended.";
+  if (!d.deadline) return "";
+  const left = Date.parse(d.deadline) - Date.now();
+  return left > 0 ? `Its connections end in ${span(left)}.` : "Its connections are due to end.";
+}
+
+/**
+ * @param {string} service
+ * @param {DestinationState} d
+ * @returns {import("./parts.js").Child[]}
+ */
+function actions(service, d) {
+  const about = { service, address: d.address, active: d.active };
+  if (d.state !== "drained") return [button("drain-server", "Drain", d.address, about)];
+  return [d.phase === "leaving" && button("drain-server", "Deadline", `for ${d.address}`, { ...about, do: "limit-drain" }), " ",
+    !d.deleted && button("drain-server", "Undrain", d.address, { ...about, do: "undrain-server" })];
 }
 
 /**
@@ -38,16 +71,16 @@ function settings(s) {
  * @returns {Element}
  */
 function serverRow(service, d, set) {
-  const drained = d.state === "drained", number = (/** @type {string} */ text) => el("td", { class: "number wide" }, text);
+  const end = d.state === "drained" && endText(d);
+  const number = (/** @type {string} */ text) => el("td", { class: "number wide" }, text);
   const notes = [d.backup && "backup", set?.checks && `checks: ${set.checks.join(", ") || "none"}`, set?.upper && `at most ${set.upper} connections`, set?.comment].filter(Boolean).join("; ");
   return el("tr", { "data-key": d.address },
     el("th", { scope: "row" }, d.name && d.name + " ", address(d.address), notes && el("div", { class: "soft" }, prose(notes))),
-    el("td", {}, mark(looks[d.state] ?? "soft", d.state === "new" ? "not checked yet" : d.state === "down" && d.serving > 0 ? "failing, ignored" : d.state), d.reason && el("span", { class: "soft" }, prose(`: ${d.reason}`)),
-      d.since && el("span", { class: "soft wide" }, `, for ${span(Date.now() - Date.parse(d.since))}`)),
+    el("td", {}, mark(looks[d.state] ?? "soft", stateText(d)), d.reason && el("span", { class: "soft" }, prose(`: ${d.reason}`)),
+      d.since && el("span", { class: "soft wide" }, `, for ${span(Date.now() - Date.parse(d.since))}`), end && el("div", { class: "soft" }, end)),
     el("td", { class: "wide soft" }, set?.forward), number(d.serving === d.weight ? String(d.weight) : `${d.serving} of ${d.weight}`),
     number(amount(d.active)), number(amount(d.inactive)), number(amount(d.connections_per_second)), number(amount(d.incoming_bytes_per_second, "B/s")),
-    el("td", { class: "action" }, mayChange(service) &&
-      button("drain-server", drained ? "Undrain" : "Drain", d.address, { do: drained ? "undrain-server" : "drain-server", service, address: d.address, active: d.active })));
+    el("td", { class: "action" }, mayChange(service) && actions(service, d)));
 }
 
 /**

@@ -33,7 +33,8 @@
  *
  * @typedef {{
  *   address: string, name: string, state: string, reason: string, since?: string, backup?: boolean, weight: number, serving: number,
- *   active: number, inactive: number, connections_per_second: number, incoming_bytes_per_second: number
+ *   active: number, inactive: number, connections_per_second: number, incoming_bytes_per_second: number,
+ *   phase?: string, failing?: boolean, deleted?: boolean, deadline?: string
  * }} DestinationState
  * @typedef {{
  *   service: string, name: string, scheduler: string, servers: number, up: number, open: number, fault?: string, states?: Record<string, number>, destinations?: DestinationState[],
@@ -41,7 +42,7 @@
  * }} ServiceState
  * @typedef {{revision: number, total: number, trouble: number, services: ServiceState[], unknown?: string[]}} Report
  * @typedef {{address: string, forward: string, comment?: string, upper?: number, checks?: string[]}} Destination
- * @typedef {{scheduler?: string, flags?: string[], snat?: "auto" | string[], comment?: string, checks?: string[], persistence?: object, health?: object, destinations?: Destination[]}} Service
+ * @typedef {{scheduler?: string, flags?: string[], snat?: "auto" | string[], comment?: string, checks?: string[], persistence?: object, health?: object, delete_delay?: string, destinations?: Destination[]}} Service
  * @typedef {{state?: ServiceState, table?: Service, revision?: number, problem?: string}} OpenService revision: of table
  *
  * @typedef {{lines: string[], more?: number}} ChangeLines
