@@ -200,7 +200,8 @@ reconcile:
 
   # true:  the agent keeps the sysctls net.ipv4.vs.sync_refresh_period (10),
   #        sync_threshold (3 0), expire_quiescent_template (1) and, while the table
-  #        has health checks, expire_nodest_conn (1) at these values. Standbys then
+  #        has health checks or delete_delay, or a drain has a deadline,
+  #        expire_nodest_conn (1) at these values. Standbys then
   #        know slow connections too, weight 0 drains a service with persistence, and
   #        clients leave a server that fails.
   # false: it does not change them.
