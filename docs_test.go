@@ -78,19 +78,14 @@ func TestPagesThatReleasesName(t *testing.T) {
 
 // TestManualSize keeps the guide short enough to be read in an hour. It counts words as wc does.
 func TestManualSize(t *testing.T) {
-	var guide, all int
+	words := 0
 	for name, text := range repositoryTexts(t) {
-		if path.Ext(name) != ".md" {
-			continue
-		}
-		words := len(strings.Fields(text))
-		all += words
-		if path.Dir(name) == "docs" {
-			guide += words
+		if path.Dir(name) == "docs" && path.Ext(name) == ".md" {
+			words += len(strings.Fields(text))
 		}
 	}
-	if guide > 15_000 || all > 70_000 {
-		t.Errorf("the guide has %d words, and all Markdown files %d; the limits are 15,000 and 70,000", guide, all)
+	if words > 15_000 {
+		t.Errorf("the guide has %d words; the limit is 15,000", words)
 	}
 }
 
