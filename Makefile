@@ -104,7 +104,7 @@ test: ## in a few minutes: the unit tests, vet, the faults of a pair, and host l
 test-all: ## make test, and then the other stages once, as in CI; the tests of upgrades need the git history
 	@tools/test $@ $(KERNELS)
 
-test-full: ## the same with all combinations and a new SEED, before a release
+test-full: ## the same with all combinations, random-ipvs and a new SEED, before a release
 	@tools/test $@ $(KERNELS)
 
 first-native first-guest: SUITE = test
