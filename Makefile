@@ -21,7 +21,8 @@ export GOFLAGS     := $(shell go env GOFLAGS) -trimpath
 
 # $(call report,FORMAT) COMMAND... prints the results of a command like go test -json, and keeps them for
 # the summary of make test. No test is run again: a second try would hide a rare second owner or lost write.
-report = go tool -modfile=tools/gotestsum/go.mod gotestsum --format $(if $(RUN),standard-verbose,$(1)) --format-hide-empty-pkg \
+report    = $(call report-as,$(if $(RUN),standard-verbose,$(1)))
+report-as = go tool -modfile=tools/gotestsum/go.mod gotestsum --format $(1) --format-hide-empty-pkg \
 	--hide-summary skipped $(if $(RESULTS),--jsonfile $(RESULTS)) --ignore-non-json-output-lines --raw-command --
 
 # Tests say what they need with internal/testenv. Under make, a test fails if a program is missing.
@@ -151,6 +152,16 @@ unit: browser ## all tests that need no privilege, with the race detector; not t
 # The packages share one network, because go test caches no results with -exec.
 quick: ## the tests that need neither root nor much time, in about a minute; skips those whose programs are missing
 	IPVS_HA_PROGRAMS= $(call report,pkgname) $(isolate) go test -json -short -vet=off $(SELECT) ./...
+
+# In namespaces of its own, a test may also build a lab.
+repeat: COUNT = 100
+repeat: RESULTS = $(CURDIR)/bin/repeat.json
+repeat: $(if $(findstring e2e,$(PACKAGES)),build guest releases) ## the tests RUN of PACKAGES, COUNT times on four threads beside busy loops, to find races
+	$(if $(PACKAGES),,$(error name the tests, as in: make repeat PACKAGES=./cluster RUN=TestBootstrapsOneCluster))
+	$(if $(findstring e2e,$(PACKAGES)),$(with-keepalived) &&) $(if $(isolate),IPVS_HA_REAL_KERNEL=required) IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(with-releases) \
+		$(call report-as,pkgname-and-test-fails) go test -json -count=$(COUNT) -cpu 4 -p 1 -vet=off -timeout 55m \
+		-exec '$(isolate) $(CURDIR)/tools/under-load' -run '$(RUN)' $(PACKAGES)
+	@grep -q '"Action":"pass".*"Test":' $(RESULTS) || { echo "no test has run: check RUN, and repeat a test that needs the guest with make e2e SEED=N" >&2; exit 1; }
 
 readers: ## the readers of configurations, tables, and the files of ipvsadm and keepalived; bug reports; the manual's links
 	$(call report,pkgname) go test -json -count=1 -vet=off -p 1 $(isolated) $(SELECT) $(READERS)
