@@ -109,7 +109,7 @@ func TestProgramFollowsTheVIP(t *testing.T) {
 
 func TestProgramFollowsBesideARelease(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	old := released(t, newest)
+	old := released(t, beforeFollow)
 	alongside(t)
 	c := newLab(t, barePair, owning(vipsOnly), slowly)
 	d1, d2 := c.nodes[0], c.nodes[1]

@@ -50,7 +50,7 @@ func TestOptionalCheck(t *testing.T) {
 // TestOptionalCheckBesideARelease checks that a release ranks by an optional check, and takes it for no fault.
 func TestOptionalCheckBesideARelease(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	old := released(t, previous)
+	old := released(t, beforeLoans)
 	alongside(t)
 	c := newLab(t, withDirectors(2), withVIPs, urgent, withoutServices, slowly)
 	d1, d2, w1 := c.nodes[0], c.nodes[1], c.nodes[2]

@@ -20,7 +20,8 @@ import (
 // These variables name the programs of releases, which make builds from the git history.
 const (
 	newest       = "IPVS_HA_OLD_BIN"   // FROM in the Makefile
-	previous     = "IPVS_HA_040_BIN"   // it lacks optional checks and loans
+	beforeFollow = "IPVS_HA_050_BIN"   // it lacks owner_only and "hooks run"
+	beforeLoans  = "IPVS_HA_040_BIN"   // it lacks optional checks and loans
 	beforeGroups = "IPVS_HA_OLDER_BIN" // it lacks groups with one owner, source NAT, and the marks of connections
 )
 
@@ -36,7 +37,7 @@ func TestUpgrade(t *testing.T) {
 	t.Run("newest", func(t *testing.T) { upgradeFrom(t, released(t, newest)) })
 	t.Run("0.4.0", func(t *testing.T) {
 		testenv.Need(t, testenv.Full) // TestUpgradeOfNATInGroups has that release too
-		upgradeFrom(t, released(t, previous))
+		upgradeFrom(t, released(t, beforeLoans))
 	})
 }
 
@@ -128,7 +129,7 @@ func TestUpgradeUnderOverload(t *testing.T) {
 		name      string
 		formation formation
 		release   string
-	}{{"three nodes", threeNodes, newest}, {"a pair", aPair, newest}, {"a pair of 0.4.0", aPair, previous}} {
+	}{{"three nodes", threeNodes, newest}, {"a pair", aPair, newest}, {"a pair of 0.4.0", aPair, beforeLoans}} {
 		t.Run(c.name, func(t *testing.T) {
 			alongside(t)
 			o := newLab(t, asDeployed(c.formation), withProgram(released(t, c.release)))
@@ -173,7 +174,7 @@ func TestUpgradeUnderOverload(t *testing.T) {
 func TestUpgradeOfNATInGroups(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	t.Run("newest", func(t *testing.T) { upgradeNATFrom(t, released(t, newest)) })
-	t.Run("0.4.0", func(t *testing.T) { upgradeNATFrom(t, released(t, previous)) })
+	t.Run("0.4.0", func(t *testing.T) { upgradeNATFrom(t, released(t, beforeLoans)) })
 }
 
 func upgradeNATFrom(t *testing.T, old string) {

@@ -15,7 +15,7 @@ import (
 // arguments, so the second director's upgrade is the one that can bar it.
 func TestUpgradeBarsNoOwner(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	old, current := released(t, previous), os.Getenv("IPVS_HA_BIN")
+	old, current := released(t, beforeLoans), os.Getenv("IPVS_HA_BIN")
 	alongside(t)
 	l := newLab(t, barePair, withVIPs, urgent, withoutServices, withChecker, withSecret, slowly, withProgram(old))
 	d1, d2 := l.nodes[0], l.nodes[1]
