@@ -49,6 +49,9 @@ const (
 	SNATProtocol   = "snat-protocol"   // the protocol of a port needs the client's own address or port
 	SharedPort     = "shared-port"     // two services with masq use the same port of a server
 	DirectorServer = "director-server" // a server with masq is a director
+
+	// BreaksConnections names open connections that a change breaks, or says that they could not be counted.
+	BreaksConnections = "breaks-connections"
 )
 
 // ForceHint ends the refusal of a change with a warning that blocks it.

@@ -22,7 +22,8 @@ const (
 
 	// With groups, traffic passes all directors, and each answers for itself.
 	OwnTraffic     = "own-traffic"     // traffic.Question -> traffic.Share
-	OwnConnections = "own-connections" // ipvs.Target -> servers.Counts
+	OwnConnections = "own-connections" // ipvs.Target -> census.Counts
+	Census         = "census"          // []ipvs.Target, each with a service -> []census.Counts
 	OwnWhy         = "own-why"         // api.WhyQuery -> why.Opinion
 	Shortfall      = "shortfall"       // nothing -> servers.Shortfall
 

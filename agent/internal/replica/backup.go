@@ -75,7 +75,8 @@ func (a Archive) PlanRestore(ctx context.Context, restore api.Restore) (api.Rest
 	}
 	traffic := a.replica.rehearse(ctx, before, after, true)
 	ofRules, err := a.replica.checkRules(ctx, c, before.Table(), after.Table())
-	plan.VIPs, plan.Warnings = traffic.VIPs, slices.Concat(ofRules, traffic.Warnings, plan.Warnings, a.replica.NoDowngrade(c))
+	broken := a.replica.Breaks(ctx, before, after, traffic.VIPs, nil)
+	plan.VIPs, plan.Warnings = traffic.VIPs, slices.Concat(ofRules, traffic.Warnings, broken, plan.Warnings, a.replica.NoDowngrade(c))
 	return plan, err
 }
 

@@ -71,7 +71,11 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 	if err == nil && w.Rollback != nil {
 		err = reply.Problem(before.CheckRollback(*w.Rollback, w.AllowDeletes))
 	}
-	return plan, after.Regrouped(before), err
+	if err != nil {
+		return plan, nil, err
+	}
+	plan.Warnings = append(plan.Warnings, r.Breaks(ctx, before, after, plan.VIPs, w.Granted)...)
+	return plan, after.Regrouped(before), nil
 }
 
 // limitVIPs applies the limit on deletions to a write that removes VIPs. fsm counts only services, and only in a new

@@ -63,6 +63,7 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 		// Clients take Forbidden for a caller who may not plan at all, and then plan by themselves.
 		return api.Plan{}, api.NewProblem(api.Refused, "a limited token "+clash)
 	}
+	plan.Warnings = append(plan.Warnings, r.Breaks(ctx, before, after, plan.VIPs, p.Granted)...)
 	return plan, nil
 }
 

@@ -3,11 +3,12 @@ package traffic
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/census"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
@@ -25,41 +26,71 @@ func (m *Meter) Connections(ctx context.Context, t ipvs.Target) (api.Connections
 }
 
 // OwnConnections serves peers.OwnConnections.
-func (m *Meter) OwnConnections(ctx context.Context, t ipvs.Target) (counts servers.Counts, err error) {
+func (m *Meter) OwnConnections(ctx context.Context, t ipvs.Target) (census.Counts, error) {
 	if m.sampler.counter == nil {
-		return counts, errors.New("this node has no kernel that counts connections")
+		return census.Counts{}, errNoCounter
 	}
 	state := m.replica.State()
-	table := state.Table()
-	counts.Groups, counts.Owns = map[slot.ID]api.Connections{}, role.Owned(m.role, boottime.Now()).Groups()
-	for _, key := range table.Covered(t) {
-		id := state.Slots().Home(key.Addr)
-		c := &counts.Ordinary
-		if id != slot.Default {
-			c = new(counts.Groups[id])
-		} else if table.Spread(key) {
-			c = &counts.Spread
-		}
-		entries, err := m.sampler.counter.Destinations(ctx, table.KernelKey(key))
-		if errors.Is(err, os.ErrNotExist) && !errors.Is(err, kernel.ErrNoModule) { // the kernel has refused the service
-			continue
-		}
+	counts := m.noCounts()
+	for _, key := range state.Table().Covered(t) {
+		entries, err := m.destinations(ctx, state.Table().KernelKey(key))
 		if err != nil {
-			return servers.Counts{}, err
+			return census.Counts{}, err
 		}
-		for _, e := range entries {
-			if t.Covers(key, e.Addr) {
-				c.Open += openConnections(key, e.ActiveConnections, e.InactiveConnections)
-				if e.Weight > 0 {
-					c.Receiving++
-				}
-			}
-		}
-		if id != slot.Default {
-			counts.Groups[id] = *c
-		}
+		counts.Add(state, key, connectionsOf(t, key, entries))
 	}
 	return counts, nil
+}
+
+// Census serves peers.Census. It reads a service once for all its targets, if they follow each other.
+func (m *Meter) Census(ctx context.Context, targets []ipvs.Target) (list []census.Counts, err error) {
+	if m.sampler.counter == nil {
+		return nil, errNoCounter
+	}
+	if len(targets) > census.MaxBatch {
+		return nil, fmt.Errorf("%d servers to count, the limit is %d", len(targets), census.MaxBatch)
+	}
+	state := m.replica.State()
+	var entries []ipvs.DestinationEntry
+	for i, t := range targets {
+		if i == 0 || t.Service != targets[i-1].Service {
+			if entries, err = m.destinations(ctx, state.Table().KernelKey(t.Service)); err != nil {
+				return nil, err
+			}
+		}
+		counts := m.noCounts()
+		counts.Add(state, t.Service, connectionsOf(t, t.Service, entries))
+		list = append(list, counts)
+	}
+	return list, nil
+}
+
+var errNoCounter = errors.New("this node has no kernel that counts connections")
+
+func (m *Meter) noCounts() census.Counts {
+	return census.Counts{Groups: map[slot.ID]api.Connections{}, Owns: role.Owned(m.role, boottime.Now()).Groups()}
+}
+
+// destinations reads a service from the kernel. One that the kernel has refused has no destinations.
+func (m *Meter) destinations(ctx context.Context, key ipvs.ServiceKey) ([]ipvs.DestinationEntry, error) {
+	entries, err := m.sampler.counter.Destinations(ctx, key)
+	if errors.Is(err, os.ErrNotExist) && !errors.Is(err, kernel.ErrNoModule) {
+		return nil, nil
+	}
+	return entries, err
+}
+
+// connectionsOf counts those destinations of a service that t covers.
+func connectionsOf(t ipvs.Target, key ipvs.ServiceKey, entries []ipvs.DestinationEntry) (c api.Connections) {
+	for i := range entries {
+		if e := &entries[i]; t.Covers(key, e.Addr) {
+			c.Open += openConnections(key, e.ActiveConnections, e.InactiveConnections)
+			if e.Weight > 0 {
+				c.Receiving++
+			}
+		}
+	}
+	return c
 }
 
 // openConnections returns the number of connections that a client may still use. Inactive TCP and SCTP connections
