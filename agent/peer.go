@@ -65,6 +65,8 @@ func (b *balancer) handle(ctx context.Context, from, method string, body []byte)
 		return peers.Answer(ctx, method, body, b.meter.OwnConnections)
 	case peers.Census:
 		return peers.Answer(ctx, method, body, b.meter.Census)
+	case peers.Sockets:
+		return peers.Answer(ctx, method, body, b.meter.Sockets)
 	case peers.OwnTraffic:
 		return peers.Answer(ctx, method, body, b.meter.OwnTraffic)
 	case peers.OwnWhy:

@@ -85,7 +85,7 @@ func destinationCommand(o *options) *cobra.Command {
 	del := &cobra.Command{
 		Use:     "delete SERVICE DESTINATION",
 		Short:   "Delete a destination",
-		Long:    "Delete a destination.\n\n" + namingDestinations,
+		Long:    "Delete a destination. That breaks its open connections, and a warning counts them. To\nspare them, run destination drain --wait first, or give the service a delete_delay.\n\n" + namingDestinations,
 		Example: "  ipvs-ha destination delete web 10.9.0.21",
 		Args:    namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {

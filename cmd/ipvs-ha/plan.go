@@ -31,7 +31,8 @@ removed from the table, lines that start with + are added. With --exit-code, the
 status is 7 if there are changes.
 
 plan warns of changes that may stop traffic, such as a VIP that no director can take or
-that another host answers for, and a service that loses its last healthy server.
+that another host answers for, and a service that loses its last healthy server. It also
+names the open connections that the change would break.
 
 The last line shows the current revision of the table. To apply exactly this plan or
 nothing, pass that number to apply --if-revision.

@@ -37,6 +37,7 @@ func (o *options) foresee(cmd *cobra.Command, p api.Proposal, have, want ipvs.Ta
 	if !have.Equal(want) && have.Checked() || !impact.Ask(have, want, false).Empty() {
 		plan.Warnings = append(plan.Warnings, api.Warning{Code: impact.Unchecked, Message: "new VIPs and the health of servers were not checked: " + reason})
 	}
+	plan.Warnings = append(plan.Warnings, impact.Uncounted(have, want, reason)...)
 	return plan, nil
 }
 

@@ -44,7 +44,7 @@ func TestEditWarnsBeforeItAsks(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	t.Setenv("VISUAL", "sed -i '1i vips: []'")
 	screen, code := c.onTerminal([]func() string{say("n\n")}, "edit", "web")
-	if code != exitFailed || !strings.Contains(screen, "no director takes the address") {
+	if code != exitFailed || !strings.Contains(screen, "no director takes the address") || !strings.Contains(screen, "removing a VIP breaks any") {
 		t.Errorf("exit %d\n%s", code, screen)
 	}
 }

@@ -45,6 +45,7 @@ var wordings = [...]struct {
 	forwardChanged:   {effect: "changing forward may break %s at a later failover", remedy: drainServer + ", or restart no director until they have ended", perServer: true},
 	markedVIPRemoved: {effect: "removing a VIP breaks %s, if the firewall mark covers that address", remedy: drainServers, partial: true},
 	syncDisabled:     {effect: "disabling sync may break %s at a later failover", remedy: "to spare them, leave sync enabled"},
+	programsCutOff:   {effect: "removing a VIP breaks %s", remedy: "to spare them, move the clients to another address first"},
 }
 
 // traffic is what the counters of a service count.
@@ -91,8 +92,11 @@ type victim struct {
 	open   uint64
 }
 
-func (v victim) name() string {
-	if v.target.Address.IsValid() {
+func (v victim) name(h harm) string {
+	switch {
+	case h == programsCutOff:
+		return "a director's own programs at " + v.target.Service.Addr.String()
+	case wordings[h].perServer:
 		return v.target.String()
 	}
 	return v.target.Service.String()
@@ -120,10 +124,26 @@ func (r Risks) Warnings(counts []Count) (list []api.Warning) {
 	}
 	if r.beyond > 0 {
 		list = append(list, api.Warning{Code: BreaksConnections, Message: fmt.Sprintf(
-			"the change may break the connections of %d destinations, of which only %d were counted; to see all, change fewer at once", maxRisks+r.beyond, maxRisks)})
+			"the change may break the connections of %d destinations, of which only %d were examined; to see all, change fewer at once", maxRisks+r.beyond, maxRisks)})
 	}
 	return list
 }
+
+// Uncounted names the connections that a new table breaks, for a caller who cannot count them for that reason.
+func Uncounted(old, next ipvs.Table, reason string) []api.Warning {
+	before := assumed{old, ipvs.Effective{}.WithTable(old)}
+	r := AtRisk(before, assumed{next, before.effective.WithTable(next)}, VIPs(old, next), nil)
+	return r.Warnings(slices.Repeat([]Count{{Unknown: reason}}, len(r.list)))
+}
+
+// assumed is a State in which all servers are healthy, and none is drained.
+type assumed struct {
+	table     ipvs.Table
+	effective ipvs.Effective
+}
+
+func (s assumed) Table() ipvs.Table         { return s.table }
+func (s assumed) Effective() ipvs.Effective { return s.effective }
 
 // describe returns the text of a warning. It names the busiest victims.
 func (t topic) describe(victims []victim, expires bool) string {
@@ -134,9 +154,9 @@ func (t topic) describe(victims []victim, expires bool) string {
 	busiest := slices.SortedStableFunc(slices.Values(victims), func(a, b victim) int { return cmp.Compare(b.open, a.open) })
 	names := shorten.Sentence(busiest, maxNamed, func(v victim) string {
 		if len(victims) == 1 || v.open == 0 {
-			return v.name()
+			return v.name(t.harm)
 		}
-		return fmt.Sprintf("%s (%d)", v.name(), v.open)
+		return fmt.Sprintf("%s (%d)", v.name(t.harm), v.open)
 	})
 	w := wordings[t.harm]
 	text := fmt.Sprintf(w.effect, t.amount(total)+" to "+names)

@@ -30,6 +30,7 @@ const (
 	forwardChanged
 	markedVIPRemoved
 	syncDisabled
+	programsCutOff
 )
 
 // worse returns the harm to name if both apply.
@@ -64,8 +65,16 @@ func AtRisk(before, after State, vips *api.VIPChange, granted ipvs.Scope) Risks 
 			r.add(have.Key, d.Addr, worse(common, c.harmToServer(have.Key, d, want)))
 		}
 	}
+	for _, a := range c.unlisted {
+		if all := ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(a, 0)); granted.Has(all) {
+			r.add(all, netip.AddrPort{}, programsCutOff)
+		}
+	}
 	return r
 }
+
+// OwnPrograms reports whether t stands for no server, but for the directors' own programs at the address of its service.
+func OwnPrograms(t ipvs.Target) bool { return !t.Address.IsValid() }
 
 func (r *Risks) add(service ipvs.ServiceKey, server netip.AddrPort, h harm) {
 	switch {
@@ -77,7 +86,7 @@ func (r *Risks) add(service ipvs.ServiceKey, server netip.AddrPort, h harm) {
 	}
 }
 
-// Targets returns what must be counted. The targets of a service follow each other.
+// Targets returns what must be counted. The targets of a service follow each other, and OwnPrograms come last.
 func (r Risks) Targets() []ipvs.Target {
 	targets := make([]ipvs.Target, len(r.list))
 	for i, one := range r.list {
@@ -93,8 +102,8 @@ type step struct {
 	old, next ipvs.Table
 	heirs     map[ipvs.ServiceKey]ipvs.ServiceKey
 	removed   []netip.Addr
-	// marked has the families that lose a VIP which no service has brought, and for which a firewall mark may stand.
-	marked   []ipvs.Family
+	// unlisted are the removed VIPs that no service had brought. They may be for a firewall mark, or for a program.
+	unlisted []netip.Addr
 	unsynced bool
 }
 
@@ -108,12 +117,7 @@ func stepOf(before, after State, vips *api.VIPChange) step {
 		return c
 	}
 	c.removed = vips.Removed
-	for _, a := range c.removed {
-		listed := old.ListsVIPs() || old.GroupOf(a) != nil
-		if listed && !slices.Contains(c.marked, ipvs.FamilyOf(a)) {
-			c.marked = append(c.marked, ipvs.FamilyOf(a))
-		}
-	}
+	c.unlisted = slices.DeleteFunc(slices.Clone(c.removed), func(a netip.Addr) bool { return !old.ListsVIPs() && old.GroupOf(a) == nil })
 	return c
 }
 
@@ -148,7 +152,7 @@ func (c *step) harmOfSettings(k ipvs.ServiceKey) harm {
 	switch {
 	case c.removes(k.Addr):
 		return vipRemoved
-	case k.FWMark != 0 && slices.Contains(c.marked, k.Family):
+	case k.FWMark != 0 && slices.ContainsFunc(c.unlisted, func(a netip.Addr) bool { return ipvs.FamilyOf(a) == k.Family }):
 		return markedVIPRemoved
 	case c.unsynced:
 		return syncDisabled

@@ -23,10 +23,10 @@ const (
 
 var (
 	errLate  = errors.New("no answer in time")
-	errOlder = fmt.Errorf("runs an older release, which counts only %d servers", maxSingly)
+	errOlder = errors.New("runs an older release")
 )
 
-// Each returns a count for each target, which must name a service. What is not counted when ctx ends is unknown.
+// Each returns a count for each of impact.Risks.Targets. What is not counted when ctx ends is unknown.
 func Each(ctx context.Context, node peers.Node, state fsm.State, targets []ipvs.Target) []impact.Count {
 	members := node.State()
 	directors := peers.Directors(members)
@@ -42,13 +42,25 @@ func Each(ctx context.Context, node peers.Node, state fsm.State, targets []ipvs.
 	wg.Wait()
 	counts := make([]impact.Count, len(targets))
 	for i, t := range targets {
-		sum, missing := Sum(state, members.Active, []ipvs.ServiceKey{t.Service}, column(answers, i))
-		counts[i].Open = sum.Open
-		if missing != nil {
-			counts[i].Unknown = missing.String()
-		}
+		counts[i] = total(state, members.Active, t, column(answers, i))
 	}
 	return counts
+}
+
+func total(state fsm.State, active string, t ipvs.Target, replies []peers.Reply[Counts]) impact.Count {
+	sum, missing := Sum(state, active, []ipvs.ServiceKey{t.Service}, replies)
+	open := sum.Open
+	// Unlike the connections of IPVS, sockets have no copies on the other directors.
+	if impact.OwnPrograms(t) && state.Table().AnycastOf(t.Service.Addr) != nil {
+		open = 0
+		for _, r := range replies {
+			open += r.Result.Spread.Open
+		}
+	}
+	if missing != nil {
+		return impact.Count{Open: open, Unknown: missing.String()}
+	}
+	return impact.Count{Open: open}
 }
 
 // column returns what each director says of the target with that index.
@@ -66,19 +78,32 @@ func column(answers []peers.Reply[[]Counts], index int) []peers.Reply[Counts] {
 
 // ask returns a director's counts for the first targets, and an error if those are not all.
 func ask(ctx context.Context, node peers.Node, m cluster.Member, targets []ipvs.Target) peers.Reply[[]Counts] {
-	counts, err := askBatches(ctx, node, m, targets)
-	if err != nil && peers.IsUnknown(err) {
-		counts, err = askSingly(ctx, node, m, targets)
+	servers := targets
+	if i := slices.IndexFunc(targets, impact.OwnPrograms); i >= 0 {
+		servers = targets[:i]
 	}
-	if err != nil && ctx.Err() != nil {
+	counts, err := askBatches(ctx, node, m, peers.Census, servers)
+	if err != nil && peers.IsUnknown(err) {
+		counts, err = askSingly(ctx, node, m, servers)
+	}
+	if err == nil {
+		var own []Counts
+		own, err = askBatches(ctx, node, m, peers.Sockets, targets[len(servers):])
+		counts = append(counts, own...)
+	}
+	switch {
+	case err == nil:
+	case ctx.Err() != nil:
 		err = errLate
+	case peers.IsUnknown(err):
+		err = errOlder
 	}
 	return peers.Reply[[]Counts]{Node: m.Name, ID: m.ID, Result: counts, Err: err}
 }
 
-func askBatches(ctx context.Context, node peers.Node, m cluster.Member, targets []ipvs.Target) (counts []Counts, err error) {
+func askBatches(ctx context.Context, node peers.Node, m cluster.Member, method string, targets []ipvs.Target) (counts []Counts, err error) {
 	for batch := range slices.Chunk(targets, MaxBatch) {
-		r := peers.Ask[[]Counts](ctx, node, m, peers.Census, batch)
+		r := peers.Ask[[]Counts](ctx, node, m, method, batch)
 		if r.Err != nil {
 			return counts, r.Err
 		}

@@ -24,6 +24,7 @@ const (
 	OwnTraffic     = "own-traffic"     // traffic.Question -> traffic.Share
 	OwnConnections = "own-connections" // ipvs.Target -> census.Counts
 	Census         = "census"          // []ipvs.Target, each with a service -> []census.Counts
+	Sockets        = "sockets"         // the same for the director's own programs; see impact.OwnPrograms
 	OwnWhy         = "own-why"         // api.WhyQuery -> why.Opinion
 	Shortfall      = "shortfall"       // nothing -> servers.Shortfall
 

@@ -22,6 +22,7 @@ import (
 type busyCluster struct {
 	*nodetest.Node
 	open     uint64
+	sockets  uint64
 	err      error
 	requests atomic.Int32
 }
@@ -29,6 +30,9 @@ type busyCluster struct {
 func newBusyCluster(t *testing.T, table string) *busyCluster {
 	c := &busyCluster{open: 4}
 	c.Node = nodetest.New(func(_, method string, body []byte) ([]byte, error) {
+		if method == peers.Sockets {
+			return json.Marshal([]census.Counts{{Ordinary: api.Connections{Open: c.sockets}}})
+		}
 		if method != peers.Census {
 			return []byte("{}"), nil
 		}
@@ -152,6 +156,14 @@ func TestBreaksOfIdleAndUncountedServers(t *testing.T) {
 	}
 }
 
+func TestBreaksOfOwnPrograms(t *testing.T) {
+	c := newBusyCluster(t, "vips: [10.9.0.100, 10.9.0.101]\nservices: []")
+	c.sockets = 1
+	if got := c.replace(t, "vips: [10.9.0.100]\nservices: []"); !strings.Contains(got, "1 open connection to a director's own programs at 10.9.0.101;") {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestBreaksAreBounded(t *testing.T) {
 	var servers []string
 	for i := range 2100 {
@@ -159,7 +171,7 @@ func TestBreaksAreBounded(t *testing.T) {
 	}
 	c := newBusyCluster(t, oneService(busyWeb, "destinations: ["+strings.Join(servers, ", ")+"]"))
 	got := c.replace(t, oneService(busyWeb, "destinations: []"))
-	if len(got) > 1000 || !strings.Contains(got, "8000 open") || !strings.Contains(got, "2100 destinations, of which only 2000 were counted") {
+	if len(got) > 1000 || !strings.Contains(got, "8000 open") || !strings.Contains(got, "2100 destinations, of which only 2000 were examined") {
 		t.Error(got)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/netip"
 	"slices"
 	"testing"
@@ -62,6 +63,8 @@ func countingCluster(t *testing.T, silent string, older bool) (node *nodetest.No
 			return peers.Answer(t.Context(), method, body, m.Connections)
 		case method == peers.OwnConnections:
 			return peers.Answer(t.Context(), method, body, m.OwnConnections)
+		case method == peers.Sockets && !older:
+			return peers.Answer(t.Context(), method, body, m.Sockets)
 		case method == peers.Census && !older:
 			return peers.Answer(t.Context(), method, body, m.Census)
 		}
@@ -97,6 +100,33 @@ func TestCensusAsksTheCarriers(t *testing.T) {
 			if last := many[census.MaxBatch]; many[0] != tt.want[0] || (last.Unknown != "") != older {
 				t.Errorf("%s, older %t: the first of many is %+v, and the last %+v", name, older, many[0], last)
 			}
+		}
+	}
+}
+
+func TestCensusOfOwnPrograms(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.9.100:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	client, err := net.Dial("tcp", listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	server, err := listener.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	if _, err := ownSockets(t.Context()); err != nil {
+		t.Skip(err)
+	}
+	targets := []ipvs.Target{{Service: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("127.0.9.100:0"))}}
+	for older, want := range map[bool]impact.Count{false: {Open: 1}, true: {Unknown: "d1: runs an older release"}} {
+		if got := census.Each(t.Context(), countingCluster(t, "", older), fsm.State{}, targets); got[0] != want {
+			t.Errorf("%+v, want %+v", got, want)
 		}
 	}
 }
