@@ -21,6 +21,7 @@ const (
 	serviceDeleted
 	vipRemoved
 	serverDeleted
+	delayCut
 	drainEnded
 	serverDropped
 	sourceChanged
@@ -54,7 +55,8 @@ type Risks struct {
 // It visits only the changed services, unless a VIP or the sync goes.
 func AtRisk(before, after State, vips *api.VIPChange, granted ipvs.Scope) Risks {
 	c := stepOf(before, after, vips)
-	r := Risks{expires: c.next.Checked()}
+	// The sysctl expire_nodest_conn stays once it is set.
+	r := Risks{expires: expires(before) || expires(after)}
 	for have := range c.suspects() {
 		if have.Key.IsInternal() || !granted.Has(have.Key) {
 			continue
@@ -71,6 +73,11 @@ func AtRisk(before, after State, vips *api.VIPChange, granted ipvs.Scope) Risks 
 		}
 	}
 	return r
+}
+
+// expires reports whether the directors set expire_nodest_conn for s.
+func expires(s State) bool {
+	return s.Table().Checked() || s.Table().UsesDeleteDelay() || s.Effective().Drains().Timed()
 }
 
 // OwnPrograms reports whether t stands for no server, but for the directors' own programs at the address of its service.
@@ -223,9 +230,15 @@ func (c *step) harmToServer(k ipvs.ServiceKey, d ipvs.Destination, want *ipvs.Se
 // whyGone tells why the kernels lose a server of a service, whose key changes from had to has.
 func (c *step) whyGone(had, has ipvs.ServiceKey, server netip.AddrPort) harm {
 	_, was := c.before.Table().Service(had).Destination(server)
-	_, is := c.after.Table().Service(has).Destination(server)
-	if was && !is {
-		return serverDeleted
+	_, is := c.after.Effective().Merged().Service(has).Destination(server)
+	drain, _ := c.after.Effective().Drains().Covering(has, server)
+	switch {
+	case drain.Ended:
+		return drainEnded
+	case is:
+		return serverDropped
+	case !was || c.after.Table().Service(has).DeleteDelay != 0:
+		return delayCut
 	}
-	return serverDropped
+	return serverDeleted
 }

@@ -52,6 +52,8 @@ const (
 
 	// BreaksConnections names open connections that a change breaks, or says that they could not be counted.
 	BreaksConnections = "breaks-connections"
+	// Reshuffles means that the end of a drain gives the clients of other servers another one.
+	Reshuffles = "reshuffles"
 )
 
 // ForceHint ends the refusal of a change with a warning that blocks it.

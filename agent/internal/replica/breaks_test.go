@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net/netip"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -161,6 +162,46 @@ func TestBreaksOfOwnPrograms(t *testing.T) {
 	c.sockets = 1
 	if got := c.replace(t, "vips: [10.9.0.100]\nservices: []"); !strings.Contains(got, "1 open connection to a director's own programs at 10.9.0.101;") {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestBreaksWithADeleteDelay(t *testing.T) {
+	const delay = ", delete_delay: 5m"
+	for next, want := range map[string]string{
+		"services: []": "deleting a service breaks 8",
+		oneService(busyWeb, oneServer+", scheduler: dh"): "before its delete_delay has ended breaks 4",
+	} {
+		c := newBusyCluster(t, oneService(busyWeb, twoServers+delay))
+		if got := c.replace(t, oneService(busyWeb, oneServer+delay)); got != "" || c.requests.Load() > 0 {
+			t.Errorf("a delayed deletion: %q after %d requests", got, c.requests.Load())
+		}
+		if got := c.replace(t, next); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestBreaksOfADeadlineWithinAScope(t *testing.T) {
+	c := newBusyCluster(t, `services:
+- {service: "udp://10.9.0.100:53", scheduler: sh, destinations: [10.8.0.21, 10.8.0.22]}
+- {service: "udp://10.9.0.200:53", scheduler: sh, destinations: [10.8.0.21, 10.8.0.22]}`)
+	for deadline, want := range map[ipvs.Deadline][]string{
+		{}:                      nil,
+		ipvs.DeadlineAfter(300): {"sh reshuffles"},
+		ipvs.DeadlineAfter(0):   {"sh reshuffles", "deadline of a drain breaks 4 UDP flows to 10.8.0.21:53 in udp://10.9.0.100:53; a flow moves"},
+	} {
+		plan, err := c.Replica.Plan(t.Context(), api.Proposal{
+			Drain:   &ipvs.Drain{Address: netip.MustParseAddr("10.8.0.21"), Deadline: deadline},
+			Granted: ipvs.ScopeText("10.9.0.100/32").Scope(),
+		})
+		if err != nil || len(plan.Warnings) != len(want) {
+			t.Fatalf("%v: %v, %v", deadline, plan.Warnings, err)
+		}
+		for i, w := range plan.Warnings {
+			if !strings.Contains(w.Message, want[i]) || strings.Contains(w.Message, "10.9.0.200") {
+				t.Errorf("%v: %s", deadline, w.Message)
+			}
+		}
 	}
 }
 

@@ -54,6 +54,8 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 	plan.Warnings = slices.Concat(ofRules, plan.Warnings, lostInitial(c, before, plan.VIPs))
 	if p.Drain == nil { // its level depends on the form in which it is stored
 		plan.Warnings = append(plan.Warnings, r.NoDowngrade(r.withTeam(c, plan))...)
+	} else {
+		plan.Warnings = append(plan.Warnings, impact.OfDeadline(before, *p.Drain, p.Granted)...)
 	}
 	plan.Alone = alone
 	if p.Rollback != nil { // the caller of any other change knows both tables

@@ -25,7 +25,7 @@ func (i Inspector) Connections(ctx context.Context, t ipvs.Target) (c api.Connec
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
 	state := i.replica.State()
-	table := state.Table()
+	table := state.Effective().Merged()
 	if len(table.Groups()) == 0 || !slices.ContainsFunc(table.Covered(t), table.Spread) {
 		err = peers.AskActive(ctx, i.node, peers.Connections, t, &c)
 		return c, err

@@ -32,7 +32,7 @@ func (m *Meter) OwnConnections(ctx context.Context, t ipvs.Target) (census.Count
 	}
 	state := m.replica.State()
 	counts := m.noCounts()
-	for _, key := range state.Table().Covered(t) {
+	for _, key := range state.Effective().Merged().Covered(t) {
 		entries, err := m.destinations(ctx, state.Table().KernelKey(key))
 		if err != nil {
 			return census.Counts{}, err

@@ -131,6 +131,16 @@ func TestCensusOfOwnPrograms(t *testing.T) {
 	}
 }
 
+func TestCensusOfADeletedServer(t *testing.T) {
+	const table = "groups: {web: {vips: [10.9.0.101]}}\nservices: [{service: 'tcp://10.9.0.101:80', delete_delay: 5m, destinations: "
+	node := countingCluster(t, "", false)
+	node.Apply(t, table+"[10.8.0.21]}]")
+	node.Apply(t, table+"[10.8.0.22]}]")
+	if c, err := servers.NewInspector(node, node.Replica, nil).Connections(t.Context(), ipvs.Target{Address: countedServer}); err != nil || c.Open != 2 {
+		t.Errorf("%+v, %v, want the 2 of the group's owner", c, err)
+	}
+}
+
 // powerless is a cluster whose directors neither answer nor refuse.
 type powerless struct{ *nodetest.Node }
 
