@@ -37,7 +37,9 @@ func (o *options) foresee(cmd *cobra.Command, p api.Proposal, have, want ipvs.Ta
 	if !have.Equal(want) && have.Checked() || !impact.Ask(have, want, false).Empty() {
 		plan.Warnings = append(plan.Warnings, api.Warning{Code: impact.Unchecked, Message: "new VIPs and the health of servers were not checked: " + reason})
 	}
-	plan.Warnings = append(plan.Warnings, impact.Uncounted(have, want, reason)...)
+	if api.KindOf(err) == api.Forbidden {
+		plan.Warnings = append(plan.Warnings, impact.Uncounted(have, want, reason)...)
+	}
 	return plan, nil
 }
 

@@ -44,7 +44,7 @@ func TestEditWarnsBeforeItAsks(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	t.Setenv("VISUAL", "sed -i '1i vips: []'")
 	screen, code := c.onTerminal([]func() string{say("n\n")}, "edit", "web")
-	if code != exitFailed || !strings.Contains(screen, "no director takes the address") || !strings.Contains(screen, "removing a VIP breaks any") {
+	if code != exitFailed || !strings.Contains(screen, "no director takes the address") {
 		t.Errorf("exit %d\n%s", code, screen)
 	}
 }
@@ -83,6 +83,10 @@ func TestReaderCanPlan(t *testing.T) {
 		}
 		if code != exitOK || !strings.Contains(out, "not checked: that needs the role operator") {
 			t.Errorf("exit %d, %s%s", code, out, errOut)
+		}
+		c.must(smallTable, "apply", "-f", "-")
+		if out := c.must("services: []", "plan", "-f", "-", "--api", "unix://"+socket); !strings.Contains(out, "their number is unknown (that needs the role operator)") {
+			t.Errorf("a deletion: %s", out)
 		}
 		return
 	}

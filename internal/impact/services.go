@@ -25,6 +25,14 @@ func (t TableOnly) Table() ipvs.Table { return ipvs.Table(t) }
 // Effective implements State.
 func (TableOnly) Effective() ipvs.Effective { return ipvs.Effective{} }
 
+// merged returns the table of s with the deleted servers that the kernels still have.
+func merged(s State) ipvs.Table {
+	if known := s.Effective().Merged(); known.Len() > 0 {
+		return known
+	}
+	return s.Table()
+}
+
 // Of returns the part of a plan that needs no answer from the directors. It warns only of what the change makes worse.
 func Of(before, after State) api.Plan { return (*Index)(nil).Of(before, after) }
 
@@ -77,9 +85,11 @@ func (x *Index) Of(before, after State) api.Plan {
 			}
 		}
 	}
-	near := x.around(old, next)
-	warnOfHeldSources(&w, old, next, near, formers)
-	warnOfSharedPorts(&w, old, next, near)
+	// A deleted server can be part of a conflict until its delay ends.
+	oldMerged, nextMerged := merged(before), merged(after)
+	near := x.around(oldMerged, nextMerged)
+	warnOfHeldSources(&w, oldMerged, nextMerged, near, formers)
+	warnOfSharedPorts(&w, oldMerged, nextMerged, near)
 	warnOfLostConnections(&w, old, next, edited)
 	plan.Warnings = append(w.list("service"), oddChecks(old.Checks(), next.Checks())...)
 	plan.Warnings = append(lostRoutes(old, next), plan.Warnings...)
@@ -90,7 +100,7 @@ func (x *Index) Of(before, after State) api.Plan {
 	plan.Warnings = append(plan.Warnings, sizeWithoutAgent(before, after)...)
 	plan.Warnings = append(plan.Warnings, oddSync(old, next)...)
 	plan.Warnings = append(plan.Warnings, oddAnycast(old, next)...)
-	plan.Warnings = append(plan.Warnings, oddReplies(old, next, near)...)
+	plan.Warnings = append(plan.Warnings, oddReplies(oldMerged, nextMerged, near)...)
 	plan.Warnings = append(plan.Warnings, hostWide(old, next)...)
 	return plan
 }

@@ -205,6 +205,16 @@ func TestBreaksOfADeadlineWithinAScope(t *testing.T) {
 	}
 }
 
+func TestADeletedServerSharesItsPort(t *testing.T) {
+	const masq = "delete_delay: 5m, destinations: [{address: '10.8.0.21:80', forward: masq}]"
+	c := newBusyCluster(t, oneService(busyWeb, masq))
+	before := c.Replica.State()
+	after := c.Apply(t, "services: [{service: '"+busyWeb+"'}, {service: 'tcp://10.9.0.100:81', "+masq+"}]")
+	if got := fmt.Sprint(impact.Of(before, after).Warnings); !strings.Contains(got, impact.SharedPort) {
+		t.Error(got)
+	}
+}
+
 func TestBreaksAreBounded(t *testing.T) {
 	var servers []string
 	for i := range 2100 {
