@@ -145,9 +145,9 @@ func TestOpenAPISchemas(t *testing.T) {
 		}
 		always := []string{}
 		fields := map[string]bool{}
-		for i := range typ.NumField() {
-			tag, options, _ := strings.Cut(typ.Field(i).Tag.Get("json"), ",")
-			if tag == "-" {
+		for _, field := range reflect.VisibleFields(typ) {
+			tag, options, _ := strings.Cut(field.Tag.Get("json"), ",")
+			if tag == "-" || field.Anonymous {
 				continue
 			}
 			fields[tag] = true

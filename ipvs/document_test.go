@@ -170,7 +170,7 @@ func TestEqualSeesEveryField(t *testing.T) {
 			v.SetString("x")
 		case reflect.Bool:
 			v.SetBool(true)
-		case reflect.Uint8:
+		case reflect.Uint8, reflect.Uint32:
 			v.SetUint(1)
 		case reflect.Slice:
 			v.Set(reflect.MakeSlice(v.Type(), 1, 1))

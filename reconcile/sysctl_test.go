@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 )
 
@@ -132,4 +133,39 @@ func TestSysctlOfHealthChecks(t *testing.T) {
 			t.Errorf("warnings %+v", w)
 		}
 	})
+}
+
+func TestSysctlOfDeadlinesComesFirst(t *testing.T) {
+	const name = "expire_nodest_conn"
+	for _, delay := range []ipvs.Seconds{0, 300} {
+		dir := t.TempDir()
+		synctest.Test(t, func(t *testing.T) {
+			f := &fakeSysctls{values: map[string]string{name: "0"}}
+			k := memkernel.New()
+			atRemoval := ""
+			k.Refuse(func(op, _ string) error {
+				if op == kernel.OpDeleteDestination {
+					atRemoval = f.values[name]
+				}
+				return nil
+			})
+			l, stop := runLoop(t, Config{Kernel: k, Interfaces: interfaces{"eth0": 2}, Sysctls: f, DataDir: dir})
+			defer stop()
+			service := parseService(t, "udp://10.9.0.1:53,wrr,10.8.0.1")
+			d := desired(t, 1)
+			d.Table = ipvs.TableOf(service)
+			l.Set(d)
+			synctest.Wait()
+			before := f.values[name]
+			service.Destinations = nil
+			service.DeleteDelay = delay
+			d.Table = ipvs.TableOf(service)
+			d.Deadlines = delay == 0
+			l.Set(d)
+			synctest.Wait()
+			if before != "0" || atRemoval != "1" {
+				t.Errorf("delete_delay %s: %s is %q at first and %q at the removal", delay, name, before, atRemoval)
+			}
+		})
+	}
 }

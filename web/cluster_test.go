@@ -253,11 +253,18 @@ func (c *cluster) Plan(_ context.Context, p api.Proposal) (api.Plan, error) {
 
 func (c *cluster) DrainServer(_ context.Context, d ipvs.Drain) (api.DrainResult, error) {
 	c.ask("drain %s %q", d.Target(), d.Reason)
+	if d.Deadline.Set {
+		c.ask("deadline %s", d.Deadline.After)
+	}
 	c.set(0, 1, api.ServerDrained, "")
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.drains = append(c.drains, d)
-	return api.DrainResult{}, nil
+	c.drains = []ipvs.Drain{d}
+	d.Since = time.Now()
+	servers := slices.Clone(c.services[0].Destinations)
+	servers[1].ServerPhase = api.ServerPhase{Phase: ipvs.PhaseLeaving, Deadline: d.End()}
+	c.services[0].Destinations = servers
+	return api.DrainResult{Deadline: d.End()}, nil
 }
 
 func (c *cluster) UndrainServer(_ context.Context, t ipvs.Target) (api.DrainResult, error) {

@@ -151,6 +151,12 @@ func testChanges(t *testing.T, browser *chromium) {
 	p.eval("document.querySelector('#q-message input').value = 'new disk'")
 	p.click("Drain")
 	p.shows("#result", "10.1.0.22:443 is drained")
+	p.click("Deadline for 10.1.0.22:443")
+	p.eval("document.querySelector('#q-deadline select').value = '1h'")
+	p.click("Set deadline")
+	p.shows("#result", "Its remaining connections end at")
+	p.shows("#services", "Its connections end in")
+	p.picture("deadline")
 	p.click("Undrain 10.1.0.22:443")
 	p.click("Undrain")
 	p.shows("#result", "not drained any more")
@@ -182,7 +188,8 @@ func testChanges(t *testing.T, browser *chromium) {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	want := []string{`drain 10.1.0.22:443 in tcp://10.9.0.1:443 "new disk"`, "undrain 10.1.0.22:443 in tcp://10.9.0.1:443", "transfer d2", "confirm 128"}
+	const drain = `drain 10.1.0.22:443 in tcp://10.9.0.1:443 "new disk"`
+	want := []string{drain, drain, "deadline 1h", "undrain 10.1.0.22:443 in tcp://10.9.0.1:443", "transfer d2", "confirm 128"}
 	if diff := cmp.Diff(want, c.asked); diff != "" {
 		t.Errorf("the agent was asked (-want +got)\n%s", diff)
 	}

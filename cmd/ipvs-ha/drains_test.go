@@ -78,12 +78,41 @@ func TestDrainServerRefuses(t *testing.T) {
 		"drain 224.0.0.1":                     "not a unicast address",
 		"drain 10.9.0.21 --service web://1":   "must be tcp, udp",
 		"undrain 10.9.0.21:x":                 "neither an IP address",
+		"drain 10.9.0.21 --deadline soon":     "for example 5m",
+		"drain 10.9.0.21 --deadline -1s":      "from 0 (now)",
+		"drain 10.9.0.21 --deadline=":         "from 0 (now)",
+		"drain 10.9.0.21 --deadline 32d":      "to 744h",
 		"drained -o wide":                     "table, json or yaml",
 		"drain 10.9.0.21 -m " + longText(257): "the limit is 256",
 	} {
 		if _, errOut, code := c.run("", append([]string{"destination"}, strings.Fields(args)...)...); code != exitUsage || !strings.Contains(errOut, says) {
 			t.Errorf("%s: exit %d, %q; want %q", args, code, errOut, says)
 		}
+	}
+}
+
+func TestANameDrainsBothFamilies(t *testing.T) {
+	countInterval = time.Millisecond
+	t.Cleanup(func() { countInterval = time.Second })
+	c := newCLI(t)
+	c.must(`services:
+  - {service: "udp://10.9.0.100:53", destinations: [{address: 10.9.0.21, name: one}, {address: 10.9.0.22, name: two}]}
+  - {service: "udp://10.9.0.101:53", destinations: [{address: 10.9.0.23, name: two}]}
+  - {service: "udp://[fd00::100]:53", destinations: [{address: "fd00::21", name: one}]}
+`, "apply", "-f", "-")
+	c.agent.counts = []api.Connections{{Node: "d1"}, {Node: "d1", Open: 2}, {Node: "d1"}}
+	out, errOut, code := c.run("", "destination", "drain", "one", "--wait")
+	c.want("drain", "10.9.0.21:53 is drained: udp://10.9.0.100:53\n[fd00::21]:53 is drained: udp://[fd00::100]:53\nopen connections: 2\nopen connections: 0\n", out)
+	if code != 0 || !strings.Contains(errOut, "--deadline") {
+		t.Errorf("the wait for UDP flows: exit %d, %q", code, errOut)
+	}
+	c.must("", "destination", "drain", "one", "--deadline", "5 min")
+	if out := c.must("", "destination", "drained"); strings.Count(out, zoned(time.Unix(1e9+300, 0))) != 2 {
+		t.Errorf("the list lacks a deadline:\n%s", out)
+	}
+	c.must("", "destination", "undrain", "one")
+	if _, errOut, _ := c.run("", "destination", "drain", "two"); !strings.Contains(errOut, "use the address") || len(c.agent.drains.List()) > 0 {
+		t.Errorf("a name of two hosts: %q; left: %v", errOut, c.agent.drains.List())
 	}
 }
 

@@ -150,9 +150,10 @@ func TestVerdicts(t *testing.T) {
 			service 0 slow=30s 1 2 3 4
 			web 1+ 2+ 3- 4+         => 3:0
 			adopt 2:0 4:10          => 2:0 3:0 4:10
-			web 4+                  => 2:0 3:0
-			web 2+                  => 3:0
-			web 3+                  => 3:10`,
+			web 4+                  => 2:0 3:0 4:10
+			web 2+                  => 2:10 3:0 4:10
+			web 3+                  => 2:10 3:10 4:10
+			after 30s               =>`,
 		"become active again, with a command": `
 			service 0 checks=command 1 2
 			command 1- 2+           => 1:0

@@ -24,6 +24,7 @@ import (
 //	former 1+ 2-         results of web under another definition
 //	adopt [down] 1:0     become active; the log has this verdict for service 0
 //	question             ask the other directors
+//	dead on|off          allow or forbid the verdict that a server is dead, which is written 1:dead
 //	after DURATION       time passes
 //
 // After "=>" comes the expected verdict for service 0: the shares that are not 100, and "down" below
@@ -90,6 +91,8 @@ func (s *script) run(t tester, line string) {
 		}
 		s.now = s.now.Add(d)
 		s.judge.Advance(s.now)
+	case "dead":
+		s.judge.FindDead(words[1] == "on", s.now)
 	case "question":
 		s.question()
 	case "former":
@@ -199,7 +202,7 @@ func verdict(words []string) (v ipvs.Verdict) {
 			continue
 		}
 		percent, _ := strconv.Atoi(share)
-		v.Shares = append(v.Shares, ipvs.Share{Address: server(last), Percent: uint8(percent)})
+		v.Shares = append(v.Shares, ipvs.Share{Address: server(last), Percent: uint8(percent), Dead: share == "dead"})
 	}
 	return v
 }
@@ -210,7 +213,11 @@ func show(v ipvs.Verdict) string {
 		words = append(words, "down")
 	}
 	for _, s := range v.Shares {
-		words = append(words, fmt.Sprintf("%d:%d", s.Address.Addr().As4()[3], s.Percent))
+		share := fmt.Sprint(s.Percent)
+		if s.Dead {
+			share = "dead"
+		}
+		words = append(words, fmt.Sprintf("%d:%s", s.Address.Addr().As4()[3], share))
 	}
 	return strings.Join(words, " ")
 }

@@ -65,6 +65,11 @@ func TestDiagnosis(t *testing.T) {
 	dnat := func(kind firewall.Kind) func(*diagnosis) {
 		return func(d *diagnosis) { d.dnat = []firewall.Finding{{Kind: kind, Message: "DNAT", Remedy: "remove it"}} }
 	}
+	drained := func(phase api.ServerPhase) func(*diagnosis) {
+		return func(d *diagnosis) {
+			d.health = []api.ServerHealth{{Address: netip.MustParseAddrPort("10.1.0.22:443"), State: api.ServerDrained, ServerPhase: phase}}
+		}
+	}
 	const open = "d2 has 10.9.0.100, and its fence is open"
 	for _, tt := range []struct {
 		name    string
@@ -86,6 +91,21 @@ func TestDiagnosis(t *testing.T) {
 			facts:  []string{open, "persistence had assigned the client to 10.1.0.22:443; its next connection goes to another server"},
 			causes: []api.CauseCode{api.CauseDeleted}, remedy: "expire_nodest_conn=1",
 			message: "the client has connections to 10.1.0.22:443 (2 ESTABLISHED), which was deleted 3 min ago at revision 127 by anna; the kernel drops their packets for up to 4 min",
+		},
+		{
+			name: "a drained server fails", table: table, flows: []flow{inState("10.1.0.22:443", "UDP", 1)},
+			change: drained(api.ServerPhase{Phase: ipvs.PhaseLeaving, Failing: true}),
+			facts:  []string{open}, causes: []api.CauseCode{api.CauseDown}, message: "is drained and fails its checks", remedy: "10.1.0.22:443 --deadline 0",
+		},
+		{
+			name: "a deadline has passed", table: table, flows: []flow{inState("10.1.0.22:443", "ESTABLISHED", 1)},
+			change: drained(api.ServerPhase{Phase: ipvs.PhaseOut}),
+			facts:  []string{open}, causes: []api.CauseCode{api.CauseDrained}, message: "has left the kernel", remedy: "reconnect",
+		},
+		{
+			name: "within delete_delay", table: table, flows: []flow{inState("10.1.0.22:443", "ESTABLISHED", 1)},
+			change: drained(api.ServerPhase{Phase: ipvs.PhaseLeaving, Deleted: true, Deadline: now.Add(4 * time.Minute)}),
+			facts:  []string{open, "10.1.0.22:443 is deleted from the table; the client's connections to it end in 4 min", "the client has connections to 10.1.0.22:443 (1 ESTABLISHED)"},
 		},
 		{
 			name: "deleted server, with expire_nodest_conn", table: shop(without22), flows: []flow{inState("10.1.0.22:443", "ESTABLISHED", 2)},
