@@ -41,10 +41,6 @@ func (s State) hadDeadlines() bool {
 	return s.effective.Drains().Timed() || slices.ContainsFunc(s.revisions(), func(r *Revision) bool { return r.Table.UsesDeleteDelay() })
 }
 
-func coversDeleted(t ipvs.Target, drains ipvs.Drains) bool {
-	return slices.ContainsFunc(drains.Deleted(), func(s ipvs.DeletedServer) bool { return t.Covers(s.Service, s.Destination.Addr) })
-}
-
 // restoredDrains returns the drains of a backup that is restored at that time. A deadline that was running begins
 // again, because the server may have new connections. As with any repeated drain, a current deadline is not postponed.
 func restoredDrains(current, saved ipvs.Drains, at time.Time) (ipvs.Drains, error) {

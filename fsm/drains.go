@@ -68,7 +68,7 @@ func (r DrainServers) apply(s State, _ Command, _ *Result) (State, error) {
 			return t.Only != "" && t.Covers(d.Service, netip.AddrPortFrom(d.Address, d.Port))
 		}
 		inTable := slices.ContainsFunc(r.Remove, includes) || len(s.table.Covered(d.Target())) > 0
-		if !inTable && !coversDeleted(d.Target(), have) {
+		if !inTable && !have.HasDeleted(d.Target()) {
 			return s, reject(NotFound, fmt.Errorf("drain %s: the table has no such destination", d.Target()))
 		}
 		if former, drained := have.Find(d.Target()); inTable || drained {
@@ -91,7 +91,7 @@ func notDrained(t ipvs.Target, have ipvs.Drains) error {
 			return fmt.Errorf("%s is not drained as such, but %s is: undrain that", t, d.Target())
 		}
 	}
-	if coversDeleted(t, have) {
+	if have.HasDeleted(t) {
 		return fmt.Errorf("%s is not drained, but deleted: to use it again, add it to the table", t)
 	}
 	return fmt.Errorf("%s is not drained", t)

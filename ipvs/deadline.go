@@ -122,7 +122,7 @@ func (e Effective) WithEnded(countdowns ...Countdown) Effective {
 
 // WithShorterDelays returns e with the deadline of d, if it has one, applied to the deleted servers that d covers.
 func (e Effective) WithShorterDelays(d Drain) Effective {
-	if !d.Deadline.Set {
+	if !d.Deadline.Set || !e.drains.HasDeleted(d.Target()) {
 		return e
 	}
 	r := reachOf(d.Target())

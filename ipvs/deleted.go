@@ -43,6 +43,16 @@ func (d Drains) DeletedAt(k ServiceKey, addr netip.AddrPort) (DeletedServer, boo
 	return servers[i], true
 }
 
+// HasDeleted reports whether t covers a deleted server.
+func (d Drains) HasDeleted(t Target) bool {
+	for k, servers := range d.deleted {
+		if slices.ContainsFunc(servers, func(s DeletedServer) bool { return t.Covers(k, s.Destination.Addr) }) {
+			return true
+		}
+	}
+	return false
+}
+
 // WithDeleted returns e with the deleted servers that Drains.Deleted has returned for an equal table. The error
 // matches ErrInvalid.
 func (e Effective) WithDeleted(list ...DeletedServer) (Effective, error) {

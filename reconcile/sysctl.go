@@ -157,8 +157,13 @@ func (l *Loop) reconcileSysctls(table ipvs.Table) {
 }
 
 // Untuned returns a fault for each group of sysctls that a Loop would change for the table. It changes none.
-func Untuned(table ipvs.Table, kernel Sysctls) (faults []fault.Fault) {
-	n := new(Loop).needsOf(table)
+func Untuned(table ipvs.Table, kernel Sysctls) []fault.Fault {
+	return Desired{Table: table}.Untuned(kernel)
+}
+
+// Untuned is like the function Untuned, but also considers d.Deadlines.
+func (d Desired) Untuned(kernel Sysctls) (faults []fault.Fault) {
+	n := (&Loop{deadlines: d.Deadlines}).needsOf(d.Table)
 	for _, t := range tunings {
 		if t.needed(n) && slices.ContainsFunc(t.sysctls, func(s sysctl) bool {
 			have, _ := kernel.Sysctl(s.name) // one that cannot be read differs

@@ -220,7 +220,7 @@ func (o *options) drainServer(cmd *cobra.Command, targets []ipvs.Target, d ipvs.
 func drainedText(t ipvs.Target, r api.DrainResult) string {
 	state := "is drained"
 	if r.Deleted {
-		state = "is already deleted"
+		state = "is deleted, and stays out only until it is added again"
 	}
 	text := fmt.Sprintf("%s %s%s", t, state, inServices(t, r.Services))
 	switch {

@@ -74,9 +74,10 @@ func (j *Judge) SetTable(t ipvs.Table, d ipvs.Drains, now time.Time) {
 	}
 	j.started = true
 	if !same(j.drains, d) {
-		j.drains = d
 		edited = slices.AppendSeq(edited, maps.Values(j.services))
 	}
+	// Deleted servers change without the list of drains. Their services are among the edited ones.
+	j.drains = d
 	j.decide(edited, now)
 }
 
@@ -96,7 +97,7 @@ func (j *Judge) rename(old, heir ipvs.ServiceKey) {
 	j.verdicts = j.verdicts.With(ipvs.ServiceVerdict{Key: old}, ipvs.ServiceVerdict{Key: heir, Verdict: s.verdict})
 }
 
-// same reports whether a and b are the same object.
+// same reports whether the lists of a and b are the same object.
 func same(a, b ipvs.Drains) bool {
 	x, y := a.List(), b.List()
 	return len(x) == len(y) && (len(x) == 0 || &x[0] == &y[0])

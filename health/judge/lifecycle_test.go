@@ -28,9 +28,19 @@ func TestEveryWayInRamps(t *testing.T) {
 			after 20s                 => 3:10
 			drain
 			after 15s                 => 3:55`,
-		"the only healthy server does not": `
+		"except after a drain of all": `
 			drain 1 2 3
-			drain 1 2                 => 1:10 2:10`,
+			drain 1 2                 => 1:10 2:10
+			drain 1                   => 1:10
+			after 30s
+			drain                     => 1:10`,
+		"a return within delete_delay": `
+			service 0 slow=30s delay=300 1 2   => 3:10
+			after 1m
+			service 0 slow=30s delay=300 1 2 3 => 3:10
+			after 30s                          =>`,
+		"except as the successor of all": `
+			service 0 slow=30s delay=300 4     => 1:10 2:10 3:10`,
 		"a move during the ramp": `
 			adopt 3:55                => 3:55
 			web 1+ 2+                 => 3:55
@@ -79,6 +89,10 @@ func TestDeadServers(t *testing.T) {
 		"only while it is drained": `
 			drain
 			after 1h     => 2:0`,
+		"within delete_delay": `
+			drain
+			service 0 fail_open="never" when_down="remove" delay=300 1
+			after 30s    => 2:dead`,
 		"not where TCP may finish": `
 			service 0 when_down="remove" 1 2
 			after 1h     => 2:0`,

@@ -14,7 +14,7 @@ import (
 
 // script runs commands against a Judge. The commands are:
 //
-//	service N [checks=A,B] [quorum=N] [hysteresis=N] [slow=30s] DESTINATION...
+//	service N [checks=A,B] [quorum=N] [hysteresis=N] [slow=30s] [delay=SECONDS] DESTINATION...
 //	                     add or replace the service tcp://10.9.0.10N:80. A destination is the last
 //	                     byte of its address and then *WEIGHT, b for a backup, and =CHECKS
 //	delete N CHECK=PATH  delete a service, and change definitions in the same step
@@ -30,12 +30,13 @@ import (
 // After "=>" comes the expected verdict for service 0: the shares that are not 100, and "down" below
 // the quorum.
 type script struct {
-	judge    judge.Judge
-	now      time.Time
-	table    ipvs.Table
-	drains   ipvs.Drains
-	paths    map[string]string
-	services map[string]string
+	judge     judge.Judge
+	now       time.Time
+	table     ipvs.Table
+	drains    ipvs.Drains
+	effective ipvs.Effective
+	paths     map[string]string
+	services  map[string]string
 }
 
 // tester is a testing.T or a rapid.T.
@@ -81,7 +82,8 @@ func (s *script) run(t tester, line string) {
 			t.Fatal(err)
 		}
 		s.drains = drains
-		s.judge.SetTable(s.table, s.drains, s.now)
+		s.effective = s.effective.WithDrains(drains)
+		s.judge.SetTable(s.effective.Merged(), s.effective.Drains(), s.now)
 	case "adopt":
 		s.judge.Adopt(ipvs.Verdicts{}.With(ipvs.ServiceVerdict{Key: key("0"), Verdict: verdict(words[1:])}), s.now)
 	case "after":
@@ -139,11 +141,14 @@ func (s *script) results(name string, words []string) []health.Result {
 func document(n string, words []string) string {
 	checks, options := []string{"web"}, []string{}
 	var destinations []string
+	delay := "0"
 	for _, word := range words {
 		name, value, isOption := strings.Cut(word, "=")
 		switch {
 		case name == "checks":
 			checks = strings.FieldsFunc(value, func(r rune) bool { return r == ',' })
+		case name == "delay":
+			delay = value
 		case name == "slow":
 			options = append(options, fmt.Sprintf(`"slow_start":%q`, value))
 		case isOption && name[0] > '9':
@@ -152,8 +157,8 @@ func document(n string, words []string) string {
 			destinations = append(destinations, destination(word))
 		}
 	}
-	return fmt.Sprintf(`{"service":%q,"checks":%s,"health":{%s},"destinations":[%s]}`,
-		key(n), list(checks), strings.Join(options, ","), strings.Join(destinations, ","))
+	return fmt.Sprintf(`{"service":%q,"delete_delay":%s,"checks":%s,"health":{%s},"destinations":[%s]}`,
+		key(n), delay, list(checks), strings.Join(options, ","), strings.Join(destinations, ","))
 }
 
 func destination(word string) string {
@@ -190,7 +195,8 @@ func (s *script) setTable(t tester) {
 		t.Fatalf("%s: %v", text, err)
 	}
 	s.table = s.table.Replace(next)
-	s.judge.SetTable(s.table, s.drains, s.now)
+	s.effective = s.effective.WithTable(s.table)
+	s.judge.SetTable(s.effective.Merged(), s.effective.Drains(), s.now)
 }
 
 // verdict reads the form that show writes.

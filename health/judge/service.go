@@ -9,13 +9,15 @@ import (
 
 // service is the state of a service in the table.
 type service struct {
-	key      ipvs.ServiceKey
-	source   *ipvs.Service // nil = not yet, or no longer, in the table
-	servers  []server      // in the order of source.Destinations
-	verdict  ipvs.Verdict
-	down     bool      // the quorum latch
-	failed   bool      // all destinations are failing, except backups
-	reopened time.Time // when failed ended; zero = never
+	key     ipvs.ServiceKey
+	source  *ipvs.Service // nil = not yet, or no longer, in the table
+	servers []server      // in the order of source.Destinations
+	verdict ipvs.Verdict
+	down    bool // the quorum latch
+	failed  bool // all destinations are failing, except backups
+	// closed means that no destination gets connections, except backups: each is failing, drained or weightless.
+	closed   bool
+	reopened time.Time // when closed ended; zero = never
 	nextStep time.Time // zero = no verdict changes with time alone
 	dirty    bool      // Update has noted that decide must visit the service
 }
@@ -140,7 +142,7 @@ func (v *server) checked() int8 {
 // adopt replaces the state with a verdict from the log. It reports whether a destination with a share in the
 // log fails its checks here.
 func (s *service) adopt(v ipvs.Verdict, now time.Time) (lost bool) {
-	s.failed, s.reopened = false, time.Time{}
+	s.failed, s.closed, s.reopened = false, false, time.Time{}
 	s.down = v.Down
 	for i := range s.servers {
 		one := &s.servers[i]
@@ -173,10 +175,12 @@ func (s *service) decide(drains ipvs.Drains, findsDead bool, now time.Time) (los
 	}
 	shares, weights := s.shares(drains)
 	var sum int64
-	healthy, failing := 0, false
+	healthy, failing, anyResting := 0, false, false
 	for i, d := range s.source.Destinations {
 		switch {
-		case d.Backup || weights[i] == 0:
+		case d.Backup:
+		case weights[i] == 0:
+			anyResting = true
 		case shares[i] > 0:
 			sum += weights[i]
 			healthy++
@@ -187,9 +191,11 @@ func (s *service) decide(drains ipvs.Drains, findsDead bool, now time.Time) (los
 	switch {
 	case healthy == 0 && failing:
 		lost = !s.failed
-		s.failed = true
-	case healthy > 0 && s.failed:
-		s.failed, s.reopened = false, now
+		s.failed, s.closed = true, true
+	case healthy == 0 && anyResting:
+		s.closed = true
+	case healthy > 0 && s.closed:
+		s.failed, s.closed, s.reopened = false, false, now
 	}
 	s.down = !s.source.Health.IsUp(!s.down, sum)
 	s.verdict = ipvs.Verdict{Down: s.down}

@@ -33,12 +33,12 @@ func stepOf(part, share int8) int {
 //
 // A destination starts slowly whenever it begins to get connections in a running service. A slow
 // start is pointless without other destinations to take the connections. It would do harm after a
-// failure of all destinations: the first one to come back would carry the entire load for the whole
+// failure or a drain of all destinations: the first one to come back would carry the entire load for the whole
 // slow start of the others.
 func (s *service) ramp(one *server, d ipvs.Destination, resting bool, share int8, healthy int, now time.Time) int8 {
 	length := s.source.Health.SlowStart.Duration()
 	afterOutage := !s.reopened.IsZero() && now.Sub(s.reopened) < length
-	recovered := one.share == 0 && !one.starting && !one.presumed && !afterOutage
+	recovered := one.share == 0 && !one.starting && !one.presumed
 	released := one.aside
 	one.aside = resting || d.Backup
 	one.starting = one.starting && slices.ContainsFunc(one.slots, func(c slot) bool { return c.target.answer == nil })
@@ -54,7 +54,7 @@ func (s *service) ramp(one *server, d ipvs.Destination, resting bool, share int8
 		// Kernels apply an undrain before the next verdict, so the first step must be in place by then.
 		one.endRamp()
 		return atStep(share, 0)
-	case recovered || released:
+	case (recovered || released) && !afterOutage:
 		one.returned = now
 	case one.adopted > 0:
 		one.returned = now.Add(-length * time.Duration(stepOf(one.adopted, share)) / steps)

@@ -95,11 +95,13 @@ const changes = {
   },
   "limit-drain": ({ service, address }, _, request) => ({
     title: `Set a deadline for ${address}?`, verb: "Set deadline", deadline: "5m",
-    text: `This concerns only ${service}. ${deadlineEffect} An earlier deadline stays.`,
+    text: `The deadline holds in all services that this drain covers. ${deadlineEffect} An earlier deadline stays.`,
     proposal: ({ deadline }) => ({ drain: { ...serverIn(service, address), deadline } }),
     async run({ deadline }) {
       const server = serverIn(service, address), [former] = await drainsOf(server, request);
-      return `${address} has a deadline.` + drainEffect(await request("POST", "drains", { body: { ...server, deadline, reason: former?.reason } }));
+      // A second drain beside the former one would outlast its undrain.
+      const body = { ...(former ?? server), by: undefined, deadline };
+      return `${address} has a deadline.` + drainEffect(await request("POST", "drains", { body }));
     },
   }),
   "undrain-server": ({ service, address }, _, request) => ({

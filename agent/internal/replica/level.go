@@ -74,8 +74,12 @@ func (r *Replica) NoDowngrade(c fsm.Command) []api.Warning {
 
 // Supports reports whether the cluster has the level that c needs, or is known to allow it.
 func (r *Replica) Supports(c fsm.Command) bool {
-	level, members := c.Level(), r.node.State().Members // none right after startup
-	return r.machine.State().Level() >= level || len(members) > 0 && len(tooOld(members, level)) == 0
+	level := c.Level()
+	if r.machine.State().Level() >= level {
+		return true
+	}
+	members := r.node.State().Members // none right after startup
+	return len(members) > 0 && len(tooOld(members, level)) == 0
 }
 
 // checkMembers returns an error unless the cluster has the level, or can be raised to it. what needs the level.

@@ -75,6 +75,9 @@ func TestATeamsDeadlineSurvivesASplitAndAJoin(t *testing.T) {
 	if _, err := c.inspector.DrainServerWithin(t.Context(), d, shop.Scope(), c.services); err != nil {
 		t.Fatal(err)
 	}
+	if r, err := c.inspector.DrainServer(t.Context(), ipvs.Drain{Address: d.Address, Service: c.services[1]}); err != nil || r.Deadline.IsZero() {
+		t.Fatalf("a plain drain under one with a deadline: %+v, %v", r, err)
+	}
 	want := slices.Repeat(c.machine.State().Effective().Drains().Countdowns(), len(c.services)-1)
 	if _, err := c.inspector.UndrainServers(t.Context(), []ipvs.Target{{Address: d.Address, Service: c.services[0]}}); err != nil {
 		t.Fatal(err)

@@ -111,25 +111,9 @@ func (i Inspector) drain(ctx context.Context, d ipvs.Drain, services []ipvs.Serv
 		return result, err
 	}
 	result.Warnings = append(plan.Warnings, result.Warnings...)
-	drains := i.replica.State().Effective().Drains()
-	stored, _ := drains.Find(targets[0])
-	result.Deadline, result.Ended = stored.End(), stored.Ended
-	if result.Deleted {
-		result.Deadline = lastDelay(drains, d.Target())
-		result.Ended = result.Deadline.IsZero()
-	}
+	result.Deadline, result.Ended = lastEnd(i.replica.State().Effective(), result.Services, d.Target())
 	result.Pending = i.awaitDrainApplied(ctx, d.Target(), result.Ended)
 	return result, nil
-}
-
-// lastDelay returns when the last deleted server that t covers leaves the kernels, or zero if there is none.
-func lastDelay(drains ipvs.Drains, t ipvs.Target) (last time.Time) {
-	for _, server := range drains.Deleted() {
-		if end := server.Drain().End(); t.Covers(server.Service, server.Destination.Addr) && end.After(last) {
-			last = end
-		}
-	}
-	return last
 }
 
 // beginning returns the Since to store for d. By that time, fsm.State.Split finds the table in which a drain for a scope
@@ -173,7 +157,7 @@ func (i Inspector) undrain(ctx context.Context, targets []ipvs.Target, limit int
 		for _, part := range state.Split(d) {
 			if _, drained := have.Find(part.Target()); ends[part.Target()] {
 				split[part.Target()], parted = !drained, true
-			} else if !drained {
+			} else if !drained || part.Deadline.Set {
 				rest = append(rest, part)
 			}
 		}
@@ -227,18 +211,8 @@ func (i Inspector) changeDrains(ctx context.Context, by string, targets []ipvs.T
 		result.Services = servicesIn(former.Merged())
 		result.Deleted = len(result.Services) > 0
 	}
-	result.Changed = slices.ContainsFunc(request.Add, func(d ipvs.Drain) bool { return changes(d, before, result.Deleted) })
+	result.Changed = slices.ContainsFunc(request.Add, func(d ipvs.Drain) bool { return changes(d, former, result) })
 	return result, nil
-}
-
-// changes reports whether the request d drains a server, or brings the end of its connections forward.
-func changes(d ipvs.Drain, before ipvs.Drains, deleted bool) bool {
-	if deleted {
-		return d.Deadline.Set && d.End().Before(lastDelay(before, d.Target()))
-	}
-	former, drained := before.Find(d.Target())
-	next := d.Replacing(former)
-	return !drained || next.Deadline != former.Deadline || next.Ended != former.Ended
 }
 
 // awaitDrainApplied waits until the directors send no new connections to t and, if its deadline has ended, have none.

@@ -119,16 +119,20 @@ func pingedHosts(t ipvs.Table, only *ipvs.ServiceKey) map[pinged.Host]bool {
 // prunePinged forgets the hosts that have left the table since the revision seen, even if they are back: that is how an
 // operator says that a host now filters pings. It returns the hosts of the table that this director has never heard.
 func prunePinged(m *pinged.Memory, state fsm.State, seen uint64) (unheard []pinged.Host) {
-	wanted, known := pingedHosts(state.Table(), nil), m.All()
+	wanted, known := pingedHosts(state.Effective().Merged(), nil), m.All()
 	silent := map[netip.Addr]bool{} // were expected and do not answer
 	for h, s := range known {
 		if s.Expected() && s != pinged.Answers {
 			silent[h.Address] = true
 		}
 	}
+	// A deleted server that is lost within its delete_delay must go on failing its check.
+	for _, server := range state.Effective().Drains().Deleted() {
+		delete(silent, server.Destination.Addr.Addr())
+	}
 	left := map[netip.Addr]bool{}
 	for _, r := range state.History() {
-		if len(silent) == 0 || r.Number <= seen || r.Number == state.Revision() {
+		if len(silent) == 0 || r.Number < seen || r.Number == state.Revision() {
 			continue
 		}
 		had := map[netip.Addr]bool{}

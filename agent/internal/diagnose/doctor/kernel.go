@@ -179,7 +179,9 @@ func (e *exam) sysctls(context.Context) (l findings) {
 	}
 	l = append(l, e.reversePaths()...)
 	if e.cfg != nil && !e.cfg.Reconcile.Sysctls && hasIPVS() { // otherwise the agent sets them, or says why not
-		for _, untuned := range reconcile.Untuned(*e.table, reconcile.HostSysctls{}) {
+		deadlines := slices.ContainsFunc(e.drains, func(d api.DrainedServer) bool { return d.Drain.Deadline.Set })
+		wanted := reconcile.Desired{Table: *e.table, Deadlines: deadlines}
+		for _, untuned := range wanted.Untuned(reconcile.HostSysctls{}) {
 			f := l.add(untuned.Code, untuned.Object, "reconcile.sysctls is off, and so %s", untuned.Message)
 			f.Severity, f.Remedy = api.Note, untuned.Remedy
 		}

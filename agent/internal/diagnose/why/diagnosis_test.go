@@ -67,6 +67,7 @@ func TestDiagnosis(t *testing.T) {
 	}
 	drained := func(phase api.ServerPhase) func(*diagnosis) {
 		return func(d *diagnosis) {
+			d.drains, _ = ipvs.DrainsOf(ipvs.Drain{Address: netip.MustParseAddr("10.1.0.22")})
 			d.health = []api.ServerHealth{{Address: netip.MustParseAddrPort("10.1.0.22:443"), State: api.ServerDrained, ServerPhase: phase}}
 		}
 	}
@@ -95,7 +96,7 @@ func TestDiagnosis(t *testing.T) {
 		{
 			name: "a drained server fails", table: table, flows: []flow{inState("10.1.0.22:443", "UDP", 1)},
 			change: drained(api.ServerPhase{Phase: ipvs.PhaseLeaving, Failing: true}),
-			facts:  []string{open}, causes: []api.CauseCode{api.CauseDown}, message: "is drained and fails its checks", remedy: "10.1.0.22:443 --deadline 0",
+			facts:  []string{open}, causes: []api.CauseCode{api.CauseDown}, message: "is drained and fails its checks", remedy: "drain 10.1.0.22 --deadline 0",
 		},
 		{
 			name: "a deadline has passed", table: table, flows: []flow{inState("10.1.0.22:443", "ESTABLISHED", 1)},

@@ -23,9 +23,23 @@ func (d diagnosis) judgeDrained(f *findings, s *ipvs.Service, h api.ServerHealth
 	f.cause(api.CauseDown, fmt.Sprintf("%s and fails its checks (%s), and the client has connections to it", drainedText(h), h.Cause()), d.endNow(h))
 }
 
+// endNow repeats the server's drain if it can, because a second one would outlast the undrain of the first.
 func (d diagnosis) endNow(h api.ServerHealth) string {
-	server := ipvs.Target{Address: h.Address.Addr(), Port: h.Address.Port()}
-	return fmt.Sprintf("to end its connections now, which moves UDP flows to other servers: ipvs-ha destination drain %s %s --deadline 0", d.key, server)
+	const remedy = "to end its connections now, which moves UDP flows to other servers: ipvs-ha destination drain "
+	drain, drained := d.drains.Covering(d.key, h.Address)
+	if drained && drain.Only == "" {
+		return remedy + drainArguments(drain.Target()) + " --deadline 0"
+	}
+	arguments := drainArguments(ipvs.Target{Address: h.Address.Addr(), Port: h.Address.Port(), Service: d.key})
+	return remedy + arguments + " --deadline 0; before it returns: ipvs-ha destination undrain " + arguments
+}
+
+func drainArguments(t ipvs.Target) string {
+	server := ipvs.Target{Address: t.Address, Port: t.Port}.String()
+	if t.Service == (ipvs.ServiceKey{}) {
+		return server
+	}
+	return t.Service.String() + " " + server
 }
 
 func drainedText(h api.ServerHealth) string {
