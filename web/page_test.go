@@ -154,7 +154,7 @@ func testChanges(t *testing.T, browser *chromium) {
 	p.click("Deadline for 10.1.0.22:443")
 	p.eval("document.querySelector('#q-deadline select').value = '1h'")
 	p.click("Set deadline")
-	p.shows("#result", "Its remaining connections end at")
+	p.shows("#result", "Its remaining connections end in")
 	p.shows("#services", "Its connections end in")
 	p.picture("deadline")
 	p.click("Undrain 10.1.0.22:443")

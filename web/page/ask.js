@@ -1,5 +1,6 @@
 // The questions before a change. Each says what happens to connections.
 
+import { span } from "./draw.js";
 import { defaultGroup, groupsOf, groupsText, servedBy } from "./groups.js";
 import { lineItems, linesOf } from "./history.js";
 import { $, count, prose } from "./parts.js";
@@ -37,7 +38,7 @@ async function drainsOf({ address, port, service }, request) {
  * @returns {string} sentences, each after a space
  */
 function drainEffect({ pending, warnings, deadline, ended }) {
-  const end = ended ? " Its connections are ended." : deadline ? ` Its remaining connections end at ${new Date(deadline).toLocaleString()}.` : "";
+  const end = ended ? " Its connections are ended." : deadline ? ` Its remaining connections end in ${span(Date.parse(deadline) - Date.now())}.` : "";
   return end + consequences({ warnings }) + (pending ? ` It may still get new connections: ${pending}` : "");
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/pinged"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 var syslogHost = pinged.Host{Address: netip.MustParseAddr("10.8.0.1")}
@@ -27,6 +28,7 @@ type pingedCluster struct {
 	*testing.T
 	node   *nodetest.Node
 	d1, d2 *Checker
+	delay  ipvs.Seconds
 }
 
 func newPingedCluster(t *testing.T) *pingedCluster {
@@ -49,7 +51,7 @@ func (c *pingedCluster) checker(name, dir string) *Checker {
 
 func (c *pingedCluster) apply(check, server string) {
 	c.Helper()
-	text := fmt.Sprintf(`{vips: [], checks: {log: %s}, services: [{service: "udp://10.9.0.1:514", checks: [log], destinations: [{address: "%s:514"}]}]}`, check, server)
+	text := fmt.Sprintf(`{vips: [], checks: {log: %s}, services: [{service: "udp://10.9.0.1:514", checks: [log], delete_delay: %s, destinations: [{address: "%s:514"}]}]}`, check, c.delay, server)
 	doc, err := configs.ParseTable([]byte(text), "table")
 	if err == nil {
 		_, err = c.node.Replica.Write(c.Context(), api.Write{ID: fmt.Sprint("w", c.revision()), Replace: &doc, Wait: api.WaitNone, Force: true})
@@ -107,6 +109,18 @@ func TestALostHostStaysLost(t *testing.T) {
 	if all := c.d1.pinged.All(); len(all) != 1 {
 		t.Errorf("the memory exceeds the table: %v", all)
 	}
+}
+
+func TestALostHostIsRememberedWithinItsDelay(t *testing.T) {
+	c := newPingedCluster(t)
+	c.delay = 300
+	c.lose(c.d1)
+	for _, successor := range []string{"10.8.0.2", "10.8.0.3"} {
+		c.apply("{udp: {}}", successor)
+		c.expect("while it is deleted", syslogHost, true)
+	}
+	c.apply("{udp: {}}", "10.8.0.1")
+	c.expect("after it was added again", syslogHost, false)
 }
 
 // steadyRole is a role that never changes.
