@@ -20,12 +20,12 @@ func BenchmarkBreakingWrite(b *testing.B) {
 	}
 	var servers []ipvs.Destination
 	for i := range byte(4) {
-		servers = append(servers, ipvs.Destination{Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 8, 0, 21 + i}), 80), Forward: ipvs.Masq, Weight: 1})
+		servers = append(servers, ipvs.Destination{Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 8, 0, 21 + i}), 80), Forward: ipvs.DefaultDestination.Forward, Weight: 1})
 	}
 	table := func(servers []ipvs.Destination) api.Write {
 		doc := &ipvs.Document{}
-		for i := range uint16(10_000) {
-			key := ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(web.Addr, 1+i))
+		for i := range 10_000 {
+			key := ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 9, byte(i / 200), byte(1 + i%200)}), 80))
 			doc.Services = append(doc.Services, ipvs.Service{Key: key, Scheduler: "wrr", NoVIP: true, Destinations: servers})
 		}
 		return api.Write{Replace: doc}
