@@ -82,6 +82,12 @@ func hasTeams() bool {
 	return bytes.Contains(binary, []byte(`json:"local_names`))
 }
 
+// hasDeadlines reports whether the release has level 9.
+func hasDeadlines() bool {
+	out, _ := exec.Command(os.Getenv("IPVS_HA_BIN"), "destination", "drain", "--help").Output()
+	return bytes.Contains(out, []byte("--deadline"))
+}
+
 // takeVIP founds the cluster, and does what --dev cannot do: it takes a VIP and creates a token.
 func (r *recorder) takeVIP() {
 	r.listen()
@@ -176,6 +182,11 @@ func (r *recorder) fill(snapshot bool) {
 		r.ok(`POST /v1/drains {"address": "127.77.0.1", "only": "192.0.2.0/24"}`)
 		r.ok(`POST /v1/changes {"changes": [{"op": "set-groups", "groups": {"mail": {"vips": ["192.0.2.111", "192.0.2.112"]}}},
 			{"op": "add-service", "key": "tcp://192.0.2.111:26", "service": {"service": "tcp://192.0.2.111:26", "snat": ["192.0.2.111", "192.0.2.112"]}}]}`)
+	}
+	// A running deadline or delay would pass before the record is read again. The golden files of fsm have those.
+	if hasDeadlines() {
+		r.ok(`POST /v1/drains {"address": "2001:db8::21", "deadline": "0"}`)
+		r.ok(`POST /v1/changes {"changes": [{"op": "add-service", "key": "tcp://192.0.2.100:81", "service": {"service": "tcp://192.0.2.100:81", "delete_delay": "5m"}}]}`)
 	}
 	if hasSNAT() {
 		r.translate()

@@ -44,6 +44,12 @@ func drained(s fsm.State) map[string]string {
 	texts := map[string]string{}
 	for _, d := range s.Effective().Drains().List() {
 		texts[d.Target().String()] = "drained"
+		switch {
+		case d.Ended:
+			texts[d.Target().String()] += ", past its deadline"
+		case d.Deadline.Set:
+			texts[d.Target().String()] += ", with a deadline of " + d.Deadline.After.String()
+		}
 	}
 	return texts
 }

@@ -74,7 +74,7 @@ func (a Archive) PlanRestore(ctx context.Context, restore api.Restore) (api.Rest
 		return plan, reply.Problem(err)
 	}
 	traffic := a.replica.rehearse(ctx, before, after, true)
-	ofRules, err := a.replica.checkRules(ctx, c, before.Table(), after.Table())
+	ofRules, err := a.replica.checkRules(ctx, c, before.Effective().Merged(), after.Effective().Merged())
 	broken := a.replica.Breaks(ctx, before, after, traffic.VIPs, nil)
 	plan.VIPs, plan.Warnings = traffic.VIPs, slices.Concat(ofRules, traffic.Warnings, broken, plan.Warnings, a.replica.NoDowngrade(c))
 	return plan, err

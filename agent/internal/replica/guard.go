@@ -42,7 +42,7 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 	if silent := r.checkDirectors(ctx, before, after); silent != "" {
 		return api.Plan{}, nil, api.NewProblem(api.Refused, "nothing was changed: "+silent)
 	}
-	ofRules, err := r.checkRules(ctx, c, before.Table(), after.Table())
+	ofRules, err := r.checkRules(ctx, c, before.Effective().Merged(), after.Effective().Merged())
 	if err != nil {
 		return api.Plan{}, nil, err
 	}

@@ -46,7 +46,7 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 	if err := r.admit(ctx, after); err != nil {
 		return api.Plan{}, err
 	}
-	ofRules, err := r.checkRules(ctx, c, before.Table(), after.Table())
+	ofRules, err := r.checkRules(ctx, c, before.Effective().Merged(), after.Effective().Merged())
 	if err != nil {
 		return api.Plan{}, err
 	}

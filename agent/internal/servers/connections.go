@@ -16,9 +16,6 @@ import (
 // successor of one that has lost its power.
 const countTimeout = 3 * time.Second
 
-// Counts are the connections of a real server in one director's kernel.
-type Counts = census.Counts
-
 // Connections implements api.Agent. For the services of groups, it asks all directors, and counts on those that carry
 // them. It fails if one that may still use the server does not answer.
 func (i Inspector) Connections(ctx context.Context, t ipvs.Target) (c api.Connections, err error) {
@@ -31,7 +28,7 @@ func (i Inspector) Connections(ctx context.Context, t ipvs.Target) (c api.Connec
 		return c, err
 	}
 	members := i.node.State()
-	replies := peers.AskAll[Counts](ctx, i.node, peers.Directors(members), peers.OwnConnections, t)
+	replies := peers.AskAll[census.Counts](ctx, i.node, peers.Directors(members), peers.OwnConnections, t)
 	c, missing := census.Sum(state, members.Active, table.Covered(t), replies)
 	switch {
 	case missing != nil:

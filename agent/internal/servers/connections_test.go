@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/census"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/nodetest"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
@@ -15,7 +16,7 @@ import (
 )
 
 func TestConnectionsOfSeveralDirectors(t *testing.T) {
-	all := map[string]Counts{
+	all := map[string]census.Counts{
 		"d1": {Ordinary: api.Connections{Open: 100}, Spread: api.Connections{Open: 1}},
 		"d2": {Ordinary: api.Connections{Open: 900, Receiving: 1}, Spread: api.Connections{Open: 2}}, // a standby's ordinary services carry nothing
 		"d3": {Spread: api.Connections{Open: 4, Receiving: 1}},

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/census"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/nodetest"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -46,7 +47,7 @@ func TestConnectionsCountOnTheOwner(t *testing.T) {
 			if id == tt.silent {
 				return nil, io.EOF
 			}
-			return json.Marshal(Counts{Groups: map[slot.ID]api.Connections{web: all[id]}, Owns: slot.Set(0).With(web, id == tt.owner)})
+			return json.Marshal(census.Counts{Groups: map[slot.ID]api.Connections{web: all[id]}, Owns: slot.Set(0).With(web, id == tt.owner)})
 		})
 		node.Elect("d1", "d1")
 		node.Apply(t, ownedTable)
