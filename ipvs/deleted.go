@@ -171,7 +171,13 @@ func (m deletedServers) limited() (deletedServers, []ServiceKey) {
 		return m, nil
 	}
 	list := m.list()
-	slices.SortStableFunc(list, func(a, b DeletedServer) int { return a.Since.Compare(b.Since) })
+	slices.SortStableFunc(list, func(a, b DeletedServer) int {
+		// A change that is only previewed has no time yet, and is the newest.
+		if a.Since.IsZero() || b.Since.IsZero() {
+			return b.Since.Compare(a.Since)
+		}
+		return a.Since.Compare(b.Since)
+	})
 	newest := groupDeleted(list[excess:])
 	return newest, m.differences(newest)
 }

@@ -111,9 +111,11 @@ func TestTheOldestDeletedServerMakesRoom(t *testing.T) {
 		return ipvs.TableOf(services...)
 	}
 	second := with(0, ipvs.MaxDeletedServers)
-	e := ipvs.Effective{}.WithTable(with(1, ipvs.MaxDeletedServers)).WithTableAt(second, time.Unix(1, 0)).WithTableAt(second.Replace(with(0, 0)), time.Unix(2, 0))
-	if all, old := e.Table().Destinations(), e.Table().Service(benchKey(1)).Destinations; all != ipvs.MaxDeletedServers || len(old) > 0 {
-		t.Errorf("the kernels keep %d servers, among them the oldest: %v", all, old)
+	for _, at := range []time.Time{time.Unix(2, 0), {}} {
+		e := ipvs.Effective{}.WithTable(with(1, ipvs.MaxDeletedServers)).WithTableAt(second, time.Unix(1, 0)).WithTableAt(second.Replace(with(0, 0)), at)
+		if all, old := e.Table().Destinations(), e.Table().Service(benchKey(1)).Destinations; all != ipvs.MaxDeletedServers || len(old) > 0 {
+			t.Errorf("the kernels keep %d servers, among them the oldest: %v", all, old)
+		}
 	}
 }
 
@@ -125,5 +127,16 @@ func TestDeleteDelayIsValidated(t *testing.T) {
 		if err := s.Validate(); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v, want %q", err, says)
 		}
+	}
+}
+
+func TestSuccessorsComeBeforeWeightZero(t *testing.T) {
+	with := func(server string) ipvs.Table {
+		return table(t, `{"services":[{"service":"tcp://10.9.0.1:80","delete_delay":9,"destinations":[{"address":"`+server+`:80"}]}]}`)
+	}
+	before := ipvs.Effective{}.WithTable(with("10.8.0.1"))
+	changes := ipvs.Diff(before.Table(), before.WithTable(with("10.8.0.2")).Table())
+	if len(changes) != 2 || changes[0].Op != ipvs.AddDestination {
+		t.Errorf("the service has no server with a weight for a moment: %v", changes)
 	}
 }

@@ -51,9 +51,10 @@ func Diff(have, want Table) []Change {
 	return append(changes, last...)
 }
 
-// diffService returns the changes between two versions of a service.
+// diffService returns the changes between two versions of a service. Destinations leave last, also by weight 0, so that
+// their successors already take new connections.
 func diffService(have, want *Service) []Change {
-	var sets, deletes []Change
+	var sets, leaving []Change
 	if !have.sameSettings(want) {
 		settings := want.settings()
 		sets = append(sets, Change{Op: SetService, Key: want.Key, Service: &settings})
@@ -66,15 +67,20 @@ func diffService(have, want *Service) []Change {
 			sets = append(sets, Change{Op: AddDestination, Key: want.Key, Destination: &d})
 			w = w[1:]
 		case len(w) == 0 || compareAddrPort(h[0].Addr, w[0].Addr) < 0:
-			deletes = append(deletes, Change{Op: DeleteDestination, Key: want.Key, Address: h[0].Addr})
+			leaving = append(leaving, Change{Op: DeleteDestination, Key: want.Key, Address: h[0].Addr})
 			h = h[1:]
 		default:
 			if h[0] != w[0] {
 				d := w[0]
-				sets = append(sets, Change{Op: SetDestination, Key: want.Key, Destination: &d})
+				change := Change{Op: SetDestination, Key: want.Key, Destination: &d}
+				if d.Weight == 0 && h[0].Weight > 0 {
+					leaving = append(leaving, change)
+				} else {
+					sets = append(sets, change)
+				}
 			}
 			h, w = h[1:], w[1:]
 		}
 	}
-	return append(sets, deletes...)
+	return append(sets, leaving...)
 }

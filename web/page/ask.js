@@ -94,17 +94,17 @@ const changes = {
       },
     };
   },
-  "limit-drain": ({ service, address }, _, request) => ({
-    title: `Set a deadline for ${address}?`, verb: "Set deadline", deadline: "5m",
-    text: `The deadline holds in all services that this drain covers. ${deadlineEffect} An earlier deadline stays.`,
-    proposal: ({ deadline }) => ({ drain: { ...serverIn(service, address), deadline } }),
-    async run({ deadline }) {
-      const server = serverIn(service, address), [former] = await drainsOf(server, request);
-      // A second drain beside the former one would outlast its undrain.
-      const body = { ...(former ?? server), by: undefined, deadline };
-      return `${address} has a deadline.` + drainEffect(await request("POST", "drains", { body }));
-    },
-  }),
+  "limit-drain": ({ service, address }, _, request) => {
+    const server = serverIn(service, address);
+    // The server's drain is repeated, because a second one would outlast the undrain of the first.
+    const drain = async ({ deadline }) => ({ ...((await drainsOf(server, request))[0] ?? server), by: undefined, deadline });
+    return {
+      title: `Set a deadline for ${address}?`, verb: "Set deadline", deadline: "5m",
+      text: `The deadline holds in all services that this drain covers. ${deadlineEffect} An earlier deadline stays.`,
+      proposal: async (answers) => ({ drain: await drain(answers) }),
+      run: async (answers) => `${address} has a deadline.` + drainEffect(await request("POST", "drains", { body: await drain(answers) })),
+    };
+  },
   "undrain-server": ({ service, address }, _, request) => ({
     title: `Undrain ${address}?`, text: "The server gets new connections again, according to its weight. If it was drained in other services too, that ends as well.", verb: "Undrain",
     async run() {
@@ -152,7 +152,7 @@ async function foresee(proposal, undone, request) {
   $("#q-plan").textContent = proposal ? "Checking the effect on traffic..." : "";
   $("#q-difference").hidden = true;
   $("#q-do").disabled = Boolean(undone);
-  const asked = newest = proposal && request("POST", "plan", { body: proposal }).catch((error) => ({ error }));
+  const asked = newest = proposal && Promise.resolve(proposal).then((body) => request("POST", "plan", { body })).catch((error) => ({ error }));
   const plan = await asked;
   if (asked !== newest || !plan) return;
   const text = plan.error ? `The effect on traffic is not known: ${plan.error.message}` : consequences(plan.changes ? { warnings: plan.warnings } : plan);

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/nodetest"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -87,5 +89,24 @@ func TestATeamsDeadlineSurvivesASplitAndAJoin(t *testing.T) {
 	}
 	if got := c.machine.State().Effective().Drains().Countdowns(); len(got) == 0 || !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
+	}
+}
+
+func TestAnUndrainNamesTheFlowsOfABackup(t *testing.T) {
+	n := nodetest.New(func(_, method string, _ []byte) ([]byte, error) {
+		if method == peers.Census {
+			return []byte(`[{"ordinary": {"open": 3}}]`), nil
+		}
+		return []byte("{}"), nil
+	})
+	n.Elect("d1", "d1")
+	n.Apply(t, `{"services": [{"service": "udp://10.9.0.1:53", "destinations": [{"address": "10.8.0.1:53"}, {"address": "10.8.0.2:53", "backup": true}]}]}`)
+	inspector := NewInspector(n, n.Replica, nil)
+	d := ipvs.Drain{Address: teamServer(1)}
+	if _, err := inspector.DrainServer(t.Context(), d); err != nil {
+		t.Fatal(err)
+	}
+	if r, err := inspector.UndrainServer(t.Context(), d.Target()); err != nil || len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0].Message, "3 UDP flows to 10.8.0.2:53") {
+		t.Errorf("%+v, %v", r, err)
 	}
 }

@@ -166,6 +166,11 @@ func (i Inspector) undrain(ctx context.Context, targets []ipvs.Target, limit int
 		}
 	}
 	request.Remove = append(request.Remove, slices.DeleteFunc(slices.Clone(targets), func(t ipvs.Target) bool { return split[t] })...)
+	// A server that returns can push a backup out of the kernels. changeDrains reports an invalid request.
+	var broken []api.Warning
+	if after, err := state.Preview(fsm.Command{ID: "plan", Request: request}); err == nil {
+		broken = i.replica.Breaks(ctx, state, after, nil, nil)
+	}
 	result, err := i.changeDrains(ctx, "", targets, request)
 	if kind := api.KindOf(err); len(request.Add) > 0 && (kind == api.Invalid || kind == api.TooLarge) {
 		err = api.NewProblem(kind, fmt.Sprintf("no room for a drain in each of the %d other services of the scope, so undrain the server without naming a service: %v", len(request.Add), err))
@@ -173,6 +178,7 @@ func (i Inspector) undrain(ctx context.Context, targets []ipvs.Target, limit int
 	if result.Changed = err == nil; len(split) > 0 {
 		result.Warnings = []api.Warning{{Code: impact.Drained, Message: "the server stays drained in any other services of the scope; " + notLater}}
 	}
+	result.Warnings = append(result.Warnings, broken...)
 	return result, err
 }
 

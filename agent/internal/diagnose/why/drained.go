@@ -25,7 +25,7 @@ func (d diagnosis) judgeDrained(f *findings, s *ipvs.Service, h api.ServerHealth
 
 // endNow repeats the server's drain if it can, because a second one would outlast the undrain of the first.
 func (d diagnosis) endNow(h api.ServerHealth) string {
-	const remedy = "to end its connections now, which moves UDP flows to other servers: ipvs-ha destination drain "
+	const remedy = "to move its UDP flows now, and break its TCP connections, in all services that this drain covers: ipvs-ha destination drain "
 	drain, drained := d.drains.Covering(d.key, h.Address)
 	if drained && drain.Only == "" {
 		return remedy + drainArguments(drain.Target()) + " --deadline 0"
