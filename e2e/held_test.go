@@ -85,17 +85,22 @@ func (l *lab) addHeldServers() {
 	l.net().Address(l.client, "eth0", "fd09::51/64")
 }
 
-// realServer adds a host that accepts packets for the VIPs, but does not answer ARP requests for
-// them.
+// realServer adds a drouteHost with an echo server.
 func (l *lab) realServer(name, address string, vips ...string) *backend {
 	l.t.Helper()
-	ns := l.prefix + name
+	return l.serve(l.drouteHost(name, address, vips...))
+}
+
+// drouteHost adds a host that accepts packets for the VIPs, but does not answer ARP requests for them.
+func (l *lab) drouteHost(name, address string, vips ...string) (ns string) {
+	l.t.Helper()
+	ns = l.prefix + name
 	l.host(ns, address)
 	l.net().Sysctl(ns, "net.ipv4.conf.all.arp_ignore=1", "net.ipv4.conf.all.arp_announce=2")
 	for _, vip := range vips {
 		l.net().Address(ns, "lo", vip+"/32")
 	}
-	return l.serve(ns)
+	return ns
 }
 
 // TestHeldConnections moves the VIPs in every way, while a client holds 200 connections. All

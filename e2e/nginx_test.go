@@ -32,7 +32,8 @@ func TestNginx(t *testing.T) {
 		ns := l.prefix + "r" + last
 		l.host(ns, "10.9.0."+last)
 		l.defaultRoutes(ns, "10.9.0.1")
-		logs = append(logs, l.nginxServer(nginx, ns, content))
+		log, _ := l.nginxServer(nginx, ns, content)
+		logs = append(logs, log)
 	}
 	l.startAll()
 	first := l.awaitLeader()
@@ -80,7 +81,7 @@ func TestNginx(t *testing.T) {
 }
 
 // nginxServer serves content slowly as /file, and returns the name of the access log.
-func (l *lab) nginxServer(nginx, ns string, content []byte) (log string) {
+func (l *lab) nginxServer(nginx, ns string, content []byte) (log string, stop func()) {
 	l.t.Helper()
 	dir := filepath.Join(l.dir, ns)
 	config := `daemon off; master_process off; pid pid; events {}
@@ -90,6 +91,7 @@ func (l *lab) nginxServer(nginx, ns string, content []byte) (log string) {
 	err := errors.Join(os.Mkdir(dir, 0o755), os.MkdirAll("/var/lib/nginx", 0o755), os.WriteFile(dir+"/file", content, 0o644),
 		os.WriteFile(dir+"/index.html", nil, 0o644), os.WriteFile(dir+"/config", []byte(config), 0o644), netlab.Enter(ns, cmd.Start))
 	must(l.t, err)
-	l.t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
-	return dir + "/log"
+	stop = func() { _, _ = cmd.Process.Kill(), cmd.Wait() }
+	l.t.Cleanup(stop)
+	return dir + "/log", stop
 }
