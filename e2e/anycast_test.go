@@ -38,6 +38,8 @@ func TestAnycast(t *testing.T) {
 	a.checkAlive("its return", sessions)
 	a.awaitAnycast(a.directors...)
 
+	// The third server has most of the newer sessions, and must keep them from here on although it is deleted.
+	a.apply(echoes("", byLoad+", delete_delay: 1h", 0, 1))
 	drained := a.awaitLeader()
 	a.checkNoLoss("a drain", func() {
 		drained.mustHA("drain", drained.name)

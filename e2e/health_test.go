@@ -47,7 +47,11 @@ func (l *lab) awaitChecked(n *node) {
 // awaitPassed is awaitChecked for any TCP service with that many servers.
 func (l *lab) awaitPassed(n *node, address netip.AddrPort, servers int) {
 	l.t.Helper()
-	service := ipvs.ServiceAt(ipvs.TCP, address)
+	l.awaitPassedIn(n, ipvs.ServiceAt(ipvs.TCP, address), servers)
+}
+
+func (l *lab) awaitPassedIn(n *node, service ipvs.ServiceKey, servers int) {
+	l.t.Helper()
 	l.await("a passed check of each server on "+n.name, func() error {
 		report, err := n.client().Health(l.t.Context(), api.HealthQuery{Service: &service})
 		unchecked := func(s api.ServerHealth) bool { return s.Since.IsZero() || s.Reason != "" }

@@ -5,8 +5,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -55,6 +57,14 @@ func (x *natFlows) listen(ns string, ports ...uint16) {
 	for _, port := range ports {
 		must(x.lab.t, errors.Join(server.Listen("tcp", fmt.Sprint(":", port)), server.Listen("udp", fmt.Sprint(":", port))))
 	}
+}
+
+// takeSources returns the sources of the messages since its last call.
+func (x *natFlows) takeSources() []natSource {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	defer clear(x.sources)
+	return slices.Collect(maps.Keys(x.sources))
 }
 
 func (x *natFlows) stray(what string) {

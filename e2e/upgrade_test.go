@@ -188,8 +188,27 @@ func upgradeNATFrom(t *testing.T, old string) {
 		n.program = program
 		n.start()
 		l.awaitOwners(l.groups...)
+		switch other := l.others(n)[0]; old {
+		case other.program:
+			n.refusesDeadlines(other)
+		case n.program:
+			other.refusesDeadlines(n)
+		}
 	}
 	l.transfer(l.groups[0], l.nodes[0], held)
+}
+
+// refusesDeadlines tries what a member of 0.6.0 or older would not understand. That member must refuse it too, because a
+// drain without its deadline would never end.
+func (n *node) refusesDeadlines(older *node) {
+	l := n.lab
+	l.t.Helper()
+	table := withServiceKeys("delete_delay: 5m", deleteLeaver(natTable)) + l.groupKeys
+	for asked, words := range map[*node]string{n: older.name + " runs an older release", older: "older release"} {
+		asked.says(1, words, "apply", "-f", l.write("delayed.yaml", table))
+		asked.says(1, words, "destination", "drain", "10.9.0.21", "--deadline", "5m")
+	}
+	l.awaitLeaver(leaverServes, l.nodes...)
 }
 
 // upgradeWrites adds one service after the other, so that no write hides the loss of another.
