@@ -1,5 +1,5 @@
 # The benchmarks and campaigns. The Makefile includes this file.
-.PHONY: bench bench-failover bench-native bench-pair bench-overload bench-packets bench-connections bench-idle-vips bench-groups bench-vips bench-order bench-join bench-sync bench-nat bench-anycast bench-agent bench-health campaign campaign-native
+.PHONY: bench bench-failover bench-native bench-pair bench-overload bench-packets bench-connections bench-idle-vips bench-groups bench-vips bench-order bench-join bench-sync bench-nat bench-deploy bench-anycast bench-agent bench-health campaign campaign-native
 
 BENCHSTAT := go tool -modfile=tools/benchstat/go.mod benchstat
 
@@ -131,6 +131,14 @@ bench-nat: build guest ## source NAT: what a host loss breaks, compared with kee
 	IPVS_HA_BENCH_COMMAND='make bench-nat$(call given,PART KERNEL SOURCES MINUTES) RATES="$(RATES)"' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_RATES='$(RATES)' IPVS_HA_MINUTES=$(MINUTES) \
 	IPVS_HA_SOURCES=$(SOURCES) $(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkNAT/$(PART)' -benchtime 1x -timeout 2h \
 		-exec "$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 720 $(lab-files) $(keepalived-files) --" ./e2e
+
+# PART: keepalived or ipvs-ha.
+bench-deploy: override PACE = 0
+bench-deploy: build guest ## the requests that fail while edits of the file replace all servers, compared with keepalived; prints a table
+	$(with-keepalived) && \
+	IPVS_HA_BENCH_COMMAND='make bench-deploy$(call given,PART KERNEL SEED)' IPVS_HA_BENCH_HOST="$(host)" \
+	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkDeploy/$(PART)' -benchtime 1x -timeout 1h \
+		-exec "$(GUEST) --timeout 360 $(lab-files) --file $(CURDIR)/.guest/nginx $(keepalived-files) --" ./e2e
 
 # One number of directors: make bench-anycast PART=4
 bench-anycast: override PACE = 0
