@@ -46,6 +46,9 @@ type Conn struct {
 	ServerFirst bool         // after the first answer, its Server pushes each ping, and the client answers; needs Pinned
 	Stray       func(string) // is told of a message that is not its own; if nil, such a message ends it
 
+	// Roams lets a pinned flow go on at another Server or from another source. Far then follows it.
+	Roams bool
+
 	Opened time.Time // when Dial was called
 
 	id      uint32

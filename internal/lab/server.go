@@ -109,7 +109,7 @@ func (s *Server) serve(port int, end End, b []byte) {
 // arrive checks a message of a pinned connection at a server, and reports whether it is due an echo.
 func (c *Conn) arrive(at End, m message) bool {
 	c.mu.Lock()
-	if m.round() == 0 { // a first datagram that is repeated may reach another server
+	if m.round() == 0 || c.Roams { // a first datagram that is repeated may reach another server
 		c.far = at
 	}
 	far := c.far
@@ -125,7 +125,7 @@ func (c *Conn) arrive(at End, m message) bool {
 	return false
 }
 
-// Far returns where a pinned connection has first arrived.
+// Far returns where a pinned connection has first arrived, or where one that roams has last arrived.
 func (c *Conn) Far() End {
 	c.mu.Lock()
 	defer c.mu.Unlock()
