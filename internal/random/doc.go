@@ -12,6 +12,8 @@
 //	actions_test.go   faults and commands that may come in any order
 //	stories_test.go   procedures of several steps, about pairs, members, VIPs, ties and outages
 //	disks_test.go     the story of a full disk
+//	farm_test.go      the feature of real servers that leave and return, with its own actions and model beside it
+//	calls_test.go     the farm's TCP sessions and UDP flows, and the rules for what they get
 //	model_test.go     what follows from the actions so far
 //	oracle_test.go    the rules for every cluster, and when a broken rule is a finding
 //	bars_test.go      the rule that no director serves an address from which a primary check bars it

@@ -69,11 +69,18 @@ var features = []feature{
 	{name: "ties", odds: 1, fits: hasTies, prepare: addTies, director: trackTies, begin: findDrifter, look: visitTies, check: tiesHold},
 	{name: "changes-alone", odds: 0.6, fits: fitsChangesAlone, director: allowChangesAlone, check: loansReported, settle: tryChanges},
 	{name: "one-sided", odds: 0.2, fits: with("changes-alone")}, // d2 lacks that key
-	// These three change the service.
+	// These three change the services.
 	{name: "snat", odds: 0.6, fits: func(r *run) bool { return r.ipvs }},
 	{name: "pool", odds: 0.5, fits: func(r *run) bool { return r.has("snat") && knowsOptional(r) }}, // one release brought both
 	{name: "port-list", odds: 0.6, fits: func(r *run) bool { return r.ipvs }},
 	{name: "services", odds: 1, fits: func(r *run) bool { return r.ipvs }, prepare: addService, begin: holdConnections, check: connectionsLive},
+	{name: "farm", odds: 0.9, fits: with("services"), prepare: addFarm, check: farmServes, settle: renewCalls},
+	// These four change the farm.
+	{name: "farm-in-group", odds: 0.5, fits: func(r *run) bool { return r.has("farm") && r.has("owners") }},
+	{name: "deadlines", odds: 1, fits: fitsDeadlines},
+	{name: "delete-delay", odds: 0.75, fits: fitsDeleteDelay},
+	// With neither checks nor a delay, the manual lets the flows of a deleted server stall.
+	{name: "unchecked", odds: 0.2, fits: with("delete-delay")},
 }
 
 func (r *run) has(name string) bool {

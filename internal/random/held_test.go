@@ -39,20 +39,15 @@ func addService(r *run) {
 	}
 	var destinations []object
 	for number := 41; number <= 43; number++ {
-		n, forward := r.newMachine(fmt.Sprint("server", number), number), "droute"
-		if r.has("snat") {
-			service["snat"], forward, r.servers = "auto", "masq", append(r.servers, n)
-			r.askSoon(n)
-		} else {
-			r.network.Sysctl(n, "net.ipv4.conf.all.arp_ignore=1", "net.ipv4.conf.all.arp_announce=2")
-			r.network.Address(n, "lo", mainVIP+"/32")
-		}
-		server := &lab.Server{Host: n}
+		server := &lab.Server{Host: r.newServerMachine(number, mainVIP)}
 		r.t.Cleanup(server.Close)
 		for _, port := range r.ports() {
 			r.must(server.Listen("tcp4", fmt.Sprint(":", port)))
 		}
-		destinations = append(destinations, object{"address": frontAddress(number), "forward": forward})
+		destinations = append(destinations, object{"address": frontAddress(number), "forward": r.forward()})
+	}
+	if r.has("snat") {
+		service["snat"] = "auto"
 	}
 	if r.has("pool") {
 		service["snat"] = []string{mainVIP, poolVIP}
@@ -62,6 +57,26 @@ func addService(r *run) {
 	service["destinations"] = destinations
 	r.table["services"] = []object{service}
 	r.t.Cleanup(r.held.close)
+}
+
+// newServerMachine adds the machine of a real server behind a VIP, and returns its name in the lab.
+func (r *run) newServerMachine(number int, vip string) string {
+	n := r.newMachine(fmt.Sprint("server", number), number)
+	if r.has("snat") {
+		r.servers = append(r.servers, n)
+		r.askSoon(n)
+	} else {
+		r.network.Sysctl(n, "net.ipv4.conf.all.arp_ignore=1", "net.ipv4.conf.all.arp_announce=2")
+		r.network.Address(n, "lo", vip+"/32")
+	}
+	return n
+}
+
+func (r *run) forward() string {
+	if r.has("snat") {
+		return "masq"
+	}
+	return "droute"
 }
 
 // dialService connects to the ports of the service in turn.
@@ -96,35 +111,39 @@ func holdConnections(r *run) {
 		return len(r.held.conns) == 12
 	})
 	for _, h := range r.where((*host).director) {
-		r.await(h.name+" knows the held connections", time.Second, func() bool {
-			return r.held.knownTo(h) && (!r.has("snat") || r.held.translatedBy(h))
-		})
+		r.await(h.name+" knows the held connections", time.Second, func() bool { return r.synced(h, r.held.conns) })
 		h.cold = false
 	}
 	r.held.owners = len(r.history(mainVIP))
 }
 
-func (h *held) knownTo(director *host) bool {
+// synced reports whether a director could take over the connections.
+func (r *run) synced(director *host, conns []*lab.Conn) bool {
+	return knownTo(director, conns) && (!r.has("snat") || translatedBy(director, conns))
+}
+
+func knownTo(director *host, conns []*lab.Conn) bool {
 	var table []byte
 	_ = lab.Enter(director.ns, func() (err error) { // an error leaves the table empty
 		table, err = os.ReadFile("/proc/thread-self/net/ip_vs_conn")
 		return err
 	})
-	return !slices.ContainsFunc(h.conns, func(conn *lab.Conn) bool {
+	return !slices.ContainsFunc(conns, func(conn *lab.Conn) bool {
 		return !strings.Contains(string(table), fmt.Sprintf("%X %04X", conn.From.Addr().AsSlice(), conn.From.Port()))
 	})
 }
 
 // translatedBy reports whether the director's conntrack has the source NAT of all connections.
-func (h *held) translatedBy(director *host) bool {
+func translatedBy(director *host, conns []*lab.Conn) bool {
 	var flows []*netlink.ConntrackFlow
 	_ = lab.Enter(director.ns, func() (err error) { // an error leaves the list incomplete
 		flows, err = netlink.ConntrackTableList(netlink.ConntrackTable, netlink.FAMILY_V4)
 		return err
 	})
-	return !slices.ContainsFunc(h.conns, func(conn *lab.Conn) bool {
+	return !slices.ContainsFunc(conns, func(conn *lab.Conn) bool {
+		sources := []string{conn.To.Addr().String(), poolVIP}
 		return !slices.ContainsFunc(flows, func(f *netlink.ConntrackFlow) bool {
-			return f.Forward.SrcIP.Equal(conn.From.Addr().AsSlice()) && f.Forward.SrcPort == conn.From.Port() && slices.Contains([]string{mainVIP, poolVIP}, f.Reverse.DstIP.String())
+			return f.Forward.SrcIP.Equal(conn.From.Addr().AsSlice()) && f.Forward.SrcPort == conn.From.Port() && slices.Contains(sources, f.Reverse.DstIP.String())
 		})
 	})
 }

@@ -51,7 +51,7 @@ func campaign(t *testing.T, target, minutes string, ipvs bool) {
 	}
 	only := strings.Fields(os.Getenv("IPVS_HA_ACTIONS"))
 	for _, name := range only {
-		if !slices.ContainsFunc(slices.Concat(actions, stories, loanStories), func(a action) bool { return a.name == name }) {
+		if !slices.ContainsFunc(slices.Concat(actions, stories, loanStories, serverActions), func(a action) bool { return a.name == name }) {
 			t.Fatalf("ACTIONS: %s is neither an action nor a story", name)
 		}
 	}

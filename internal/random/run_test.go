@@ -60,6 +60,7 @@ type run struct {
 	bars    map[post]bar
 	writer  *writer
 	held    held
+	farm    farm
 	diary   diary
 	audit   audit
 }
@@ -92,9 +93,6 @@ func (p plan) run(t *testing.T) {
 	}
 	r.writer.use(nil)
 	t.Logf("%s: %d episodes, %d steps, %d acknowledged writes", r, episodes, r.steps, r.writer.acks)
-	if os.Getenv("IPVS_HA_TRACE") != "" {
-		t.Log(strings.Join(r.trace, "\n"))
-	}
 }
 
 func (r *run) String() string {
@@ -193,25 +191,23 @@ func (r *run) episode(number int) {
 	}
 	r.audit.from, r.audit.episode = r.audit.episode, time.Now()
 	draw := r.source(fmt.Sprint("episode ", number))
-	perform := func(a action) {
-		r.note("== %s", a.name)
-		r.rand = rand.New(rand.NewPCG(draw.Uint64(), 0))
-		a.do(r)
-	}
+	stir := r.source(fmt.Sprint("servers in episode ", number))
+	r.unsettleFarm(stir)
 	stories, actions := r.fitting(stories), r.fitting(actions)
 	switch {
 	case !r.lasting && len(stories) > 0 && (len(actions) == 0 || draw.IntN(2) == 0):
-		perform(weighted(draw, stories))
+		r.perform(draw, weighted(draw, stories))
 	case len(actions) > 0:
 		for range 2 + draw.IntN(2+r.size/5) {
 			next := weighted(draw, actions)
 			if !r.some((*host).running) { // no further fault would show anything
 				next = action{name: "start", do: on(anyHost, (*run).start)}
 			}
-			perform(next)
+			r.actOnServer(stir, serverActions)
+			r.perform(draw, next)
 			if !r.short && draw.IntN(3) == 0 { // a second fault while the cluster deals with the first
 				r.linger(2 * time.Second)
-				perform(weighted(draw, actions))
+				r.perform(draw, weighted(draw, actions))
 			}
 			r.judge()
 		}
@@ -219,9 +215,16 @@ func (r *run) episode(number int) {
 	r.heal()
 	// These come on top, so that a seed has the same episodes with and without the key.
 	if extra := r.fitting(loanStories); !r.lasting && len(extra) > 0 && (len(stories)+len(actions) == 0 || draw.IntN(3) == 0) {
-		perform(weighted(draw, extra))
+		r.perform(draw, weighted(draw, extra))
 		r.heal()
 	}
+	r.healFarm()
+}
+
+func (r *run) perform(draw *rand.Rand, a action) {
+	r.note("== %s", a.name)
+	r.rand = rand.New(rand.NewPCG(draw.Uint64(), 0))
+	a.do(r)
 }
 
 func (r *run) heal() {
@@ -263,6 +266,9 @@ func (r *run) note(format string, args ...any) {
 	r.publish()
 	r.calm = r.calm && strings.HasPrefix(format, "==")
 	r.trace = append(r.trace, time.Now().Format(clock)+" "+fmt.Sprintf(format, args...))
+	if os.Getenv("IPVS_HA_TRACE") != "" { // at once, because a cluster in the guest takes many minutes
+		r.t.Logf("%d-%d %s", r.size, r.seed, r.trace[len(r.trace)-1])
+	}
 }
 
 // must ends the test if the lab itself does not work.

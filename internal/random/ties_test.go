@@ -83,21 +83,28 @@ func knowsOptional(r *run) bool {
 	return r.knows("optional", "track: [{file: /run/replica, optional: true}]")
 }
 
-// knows reports whether the program accepts the key in the example. Only another version than this one may refuse it.
-func (r *run) knows(key, example string) bool {
+// knows reports whether the program accepts the key in the example of a configuration.
+func (r *run) knows(key, example string) bool { return r.knowsIn("config", key, example) }
+
+func (r *run) knowsIn(kind, key, example string) bool {
 	h := &host{dir: r.dir}
-	validate := h.command(context.Background(), "validate", "--kind", "config", "-f", "-")
+	validate := h.command(context.Background(), "validate", "--kind", kind, "-f", "-")
 	validate.Stdin = strings.NewReader(example)
-	out, _ := validate.CombinedOutput() // other keys are missing, so it always fails
+	out, _ := validate.CombinedOutput() // other keys may be missing, so the status says nothing
 	if !strings.Contains(string(out), key+": unknown key") {
 		return true
 	}
-	version, _ := h.ask("version")
+	r.leaveOut(key, string(out))
+	return false
+}
+
+// leaveOut notes that the program lacks a key or a flag, as its output shows. Only another version than this one may.
+func (r *run) leaveOut(name, out string) {
+	version, _ := (&host{dir: r.dir}).ask("version")
 	if strings.Contains(version, release.Version) {
 		r.t.Fatalf("%s%s", version, out)
 	}
-	r.t.Logf("%s is not drawn, because this program does not know the key: %s", key, version)
-	return false
+	r.t.Logf("%s is not drawn, because this program does not know it: %s", name, version)
 }
 
 // addTies draws who passes each check, and whom its group prefers. The two may disagree.
