@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -34,6 +35,7 @@ func TestRandomLong(t *testing.T) {
 func TestRandomWithIPVS(t *testing.T) {
 	minutes := testenv.Given(t, "IPVS_HA_MINUTES", "make random-ipvs")
 	testenv.Need(t, testenv.IPVS)
+	lab.HurryPackets(t)
 	campaign(t, "random-ipvs", minutes, true)
 }
 
