@@ -163,6 +163,7 @@ func (r *run) addCalls(at *seat) {
 // that brings a server back.
 func (r *run) exposeCalls() {
 	f := &r.farm
+	r.noteUnreachableServers()
 	history := r.history(f.vip)
 	owners := history[max(0, f.owners-1):]
 	f.owners = len(history)

@@ -105,6 +105,18 @@ func (s *seat) failureRemoves(began time.Time, leaving bool) bool {
 	return s.protocol == "udp" && passed(began, 0)
 }
 
+// noteUnreachableServers records that all servers fail their checks on a director that has lost their network, and that
+// no other can replace. Afterwards they pass one by one, and a UDP service removes those that are late.
+func (r *run) noteUnreachableServers() {
+	cutOff := r.some(func(h *host) bool { return h.director() && h.running() && (h.frontLost || h.unplugged) })
+	if !hasChecks(r) || !cutOff || r.mustServe() {
+		return
+	}
+	for _, s := range r.farm.servers {
+		s.suspected = sooner(s.suspected, time.Now())
+	}
+}
+
 // mayBeOut reports whether a seat may lose its clients now.
 func (f *farm) mayBeOut(s *seat) bool {
 	ended := passed(s.deadline.earliest, 0) || passed(s.delay.earliest, 0)
