@@ -228,6 +228,9 @@ func (i Inspector) awaitDrainApplied(ctx context.Context, t ipvs.Target, ended b
 	defer cancel()
 	for {
 		c, err := i.Connections(ctx, t)
+		// A socket notices the timeout a moment before ctx does, and its error must not replace a known reason.
+		end, limited := ctx.Deadline()
+		timeLeft := ctx.Err() == nil && (!limited || time.Now().Before(end))
 		switch {
 		case err == nil && ended && c.Open > 0:
 			reason = fmt.Sprintf("the kernel of %s still has %d connections to it", c.Node, c.Open)
@@ -235,7 +238,7 @@ func (i Inspector) awaitDrainApplied(ctx context.Context, t ipvs.Target, ended b
 			return ""
 		case err == nil:
 			reason = fmt.Sprintf("the kernel of %s still sends new connections to %d destinations", c.Node, c.Receiving)
-		case ctx.Err() == nil || reason == "":
+		case timeLeft || reason == "":
 			reason = err.Error()
 		}
 		if !notify.Sleep(ctx, drainPoll) {
