@@ -18,6 +18,8 @@ type ConnectionStatus struct {
 	// These count entries of Compared. They do not change Known: the kernel has them, but perhaps not as the original is.
 	Guessed int `json:"guessed,omitempty"` // a reader of either director does not know their service or forwarding method
 	Unlike  int `json:"unlike,omitempty"`  // the kernel cannot give them their original's service, forwarding method or server
+	// Outdated counts those of Unlike that are persistence templates, and still name a server which their client has left.
+	Outdated int `json:"outdated,omitempty"`
 
 	Reader        string `json:"reader,omitempty"`         // of the connection table: "bpf" or "proc"; empty: an older release
 	ReaderProblem string `json:"reader_problem,omitempty"` // why the director cannot use "bpf", if it would need that for a large table or for marks

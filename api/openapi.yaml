@@ -1472,6 +1472,7 @@ components:
         deaf: {type: boolean, description: "No messages of the active director's sync daemon reach this standby."}
         guessed: {type: integer, description: "Compared entries whose service or forwarding method a reader of either director does not know. It does not change known."}
         unlike: {type: integer, description: "Compared entries to which the kernel cannot give their original's service, forwarding method or server. It does not change known."}
+        outdated: {type: integer, description: "Of unlike, the persistence templates that still name a server which their client has left."}
         reader: {type: string, description: "bpf or proc: how the director reads its connection table. Missing for older releases."}
         reader_problem: {type: string, description: "Why the director cannot use bpf, if it would need that for a large table or for marks."}
         snat: {$ref: "#/components/schemas/SNATStatus"}

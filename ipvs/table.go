@@ -33,6 +33,7 @@ type counts struct {
 	pools        int // those with several addresses
 	lists        int // port lists
 	delayed      int // services with a DeleteDelay
+	persistent   int
 }
 
 // add adds s n times; n may be negative. A nil s counts as nothing.
@@ -59,7 +60,13 @@ func (c *counts) add(s *Service, n int) {
 	if s.DeleteDelay != 0 {
 		c.delayed += n
 	}
+	if s.Persistence.Timeout != 0 {
+		c.persistent += n
+	}
 }
+
+// UsesPersistence reports whether a service of t is persistent.
+func (t Table) UsesPersistence() bool { return t.counts.persistent > 0 }
 
 // TableOf returns a table of the given services in canonical form. It does not validate them: a
 // kernel may have services that this package refuses. If two services have the same key, the
