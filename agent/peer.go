@@ -98,6 +98,9 @@ func (b *balancer) handle(ctx context.Context, from, method string, body []byte)
 		return peers.Answer(ctx, method, body, b.hooks.Repeat)
 	case peers.Reconcile:
 		return nil, b.loop.Now(ctx)
+	case peers.CatchUp:
+		b.connections.CatchUp(ctx)
+		return json.Marshal(struct{}{})
 	case peers.TakeOver:
 		return nil, b.connections.TakeOver(ctx, body)
 	case peers.SyncAddresses:

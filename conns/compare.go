@@ -9,8 +9,8 @@ import (
 // standby expires it.
 const staleAfter = 3
 
-// heldAfter is the number of consecutive rounds after which a template with the wrong server counts as held: it does not
-// expire while this kernel has connections that it has scheduled.
+// heldAfter is the number of consecutive rounds after which a template with the wrong server counts as held, and no longer
+// prevents the proof. See Follower.endOutdated.
 const heldAfter = 5
 
 // matched replaces the offset of an entry that both tables contain.
@@ -44,46 +44,33 @@ type comparison struct {
 // A finding is the result of a comparison.
 type finding struct {
 	Counts
-	wrong   snapshot    // entries that this kernel lacks, or has with a different server
-	unknown map[key]int // for the next comparison
+	wrong    snapshot    // entries that this kernel lacks, or has with a different server
+	outdated snapshot    // this kernel's templates with a different server
+	unknown  map[key]int // for the next comparison
 
-	guessed, unlike int // of the entries that are not wrong; see Status
+	guessed, unlike, held int // of the entries that are not wrong; see Status
 }
 
 // run calls teach with each record that the standby's kernel must get, and stops at its first error.
 // The record is valid only during the call.
 //
 // The kernel does not change the server of an existing template, or of an existing connection that is
-// not established (ip_vs_proc_conn). If such an entry has the wrong server, it gets a timeout of one
-// second. After it has expired, the next round copies the right one.
-func (c comparison) run(teach func(record) error) (f finding, err error) {
+// not established (ip_vs_proc_conn). If such a connection has the wrong server, it gets a timeout of one
+// second, and a later comparison copies the right one. The caller ends such templates.
+func (c comparison) run(teach func(...record) error) (f finding, err error) {
 	f.unknown = map[key]int{}
 	offsets, err := c.own.index()
 	if err != nil {
 		return f, err
 	}
 	buffer := make(record, 0, maxRecord)
-	expire := func(r record, seconds uint32) error {
-		buffer = append(buffer[:0], r...)
-		binary.BigEndian.PutUint32(buffer[20:], seconds)
-		return teach(buffer)
-	}
-	end, add := func(r record) error { return expire(r, 1) }, teach
-	if c.onlyAdds { // a copy must not outlive its original, or the directors would give it to each other for ever
-		add = func(r record) error { return expire(r, r.left()-c.age) }
-	}
-	// The kernel changes the mark and the method of no entry, but replaces one for an active record with another server.
-	replace := func(r record) error {
-		for _, port := range []byte{r[15] ^ 1, r[15]} { // its lower byte
-			buffer = append(buffer[:0], r...)
-			flags := r.flags() &^ (Inactive | methods.when(port != r[15])) // see services.fatal
-			binary.BigEndian.PutUint32(buffer[4:], uint32(flags))
-			buffer[15] = port
-			if err := teach(buffer); err != nil {
-				return err
-			}
+	expire := func(r record, seconds uint32) error { return teach(r.withTimeout(buffer, seconds)) }
+	end := func(r record) error { return expire(r, 1) }
+	add := func(r record) error {
+		if !c.onlyAdds || r.template() && !c.carries(r) { // an owner's template must keep its whole timeout
+			return teach(r)
 		}
-		return teach(r)
+		return expire(r, r.left()-c.age) // a copy must not outlive its original, or the directors would give it to each other for ever
 	}
 	err = c.active.each(func(_ int, r record) error {
 		k := r.key()
@@ -124,14 +111,19 @@ func (c comparison) run(teach func(record) error) (f finding, err error) {
 				return nil
 			}
 			if r.template() {
-				if f.unknown[k] = min(c.unknown[k]+1, heldAfter); f.unknown[k] == heldAfter {
-					f.unlike++
-					return end(own)
+				f.outdated.addRecord(own)
+				f.unknown[k] = min(c.unknown[k]+1, heldAfter)
+				if f.unknown[k] == heldAfter {
+					f.held++
+					return nil
 				}
 			}
 			f.Elsewhere++
 			f.wrong.addRecord(r)
-			if r.template() || r.flags()&Inactive != 0 {
+			switch {
+			case r.template():
+				return nil
+			case r.flags()&Inactive != 0:
 				return end(own)
 			}
 			return teach(r)
@@ -139,7 +131,7 @@ func (c comparison) run(teach func(record) error) (f finding, err error) {
 		if c.judge(&f, r, own) && !carried() {
 			if f.unknown[k] = 1; c.unknown[k] == 0 {
 				f.Elsewhere++
-				return replace(r)
+				return teach(r.replacement()...) // the kernel changes the mark and the method of no entry
 			}
 		}
 		switch {

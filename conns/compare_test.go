@@ -47,7 +47,7 @@ func TestComparison(t *testing.T) {
 			name: "another server, UDP", active: []Connection{with(tcp(1, serverA), udp)}, own: []Connection{with(tcp(1, serverB), udp)},
 			want: Counts{Elsewhere: 1}, timeout: 1, wrong: 1,
 		},
-		{name: "template of another server", active: []Connection{template(1, serverA)}, own: []Connection{template(1, serverB)}, want: Counts{Elsewhere: 1}, timeout: 1, wrong: 1},
+		{name: "template of another server", active: []Connection{template(1, serverA)}, own: []Connection{template(1, serverB)}, want: Counts{Elsewhere: 1}, wrong: 1},
 		{name: "without a destination", active: []Connection{tcp(1, serverA)}, own: []Connection{with(tcp(1, serverA), unassigned)}, timeout: 800},
 		{name: "about to expire", active: []Connection{tcp(1, serverA)}, own: []Connection{with(tcp(1, serverA), left(29))}, want: Counts{Expiring: 1}, timeout: 800},
 		{name: "about to expire on both", active: []Connection{with(tcp(1, serverA), left(20))}, own: []Connection{with(tcp(1, serverA), left(12))}},
@@ -59,7 +59,7 @@ func TestComparison(t *testing.T) {
 			gone := snapshotOf(t, tcp(2, serverA)).at(0).key()
 			c := comparison{active: snapshotOf(t, tt.active...), own: snapshotOf(t, tt.own...), age: 3, interval: 10, unknown: map[key]int{gone: staleAfter - 1}}
 			var timeouts []uint32
-			found, err := c.run(func(r record) error { timeouts = append(timeouts, r.timeout()); return nil })
+			found, err := c.run(func(r ...record) error { timeouts = append(timeouts, r[0].timeout()); return nil })
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -102,7 +102,7 @@ func TestComparisonThatOnlyAdds(t *testing.T) {
 			unknown: map[key]int{snapshotOf(t, open).at(0).key(): staleAfter},
 		}
 		var timeouts []uint32
-		if _, err := c.run(func(r record) error { timeouts = append(timeouts, r.timeout()); return nil }); err != nil {
+		if _, err := c.run(func(r ...record) error { timeouts = append(timeouts, r[0].timeout()); return nil }); err != nil {
 			t.Fatal(err)
 		}
 		if diff := cmp.Diff(tt.timeouts, timeouts); diff != "" {

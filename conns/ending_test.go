@@ -120,7 +120,7 @@ func TestComparisonBeyondTheQuota(t *testing.T) {
 				t.Fatalf("the standby keeps %d entries: %v", own.count, err)
 			}
 			c := comparison{active: told, own: own, interval: 2, onlyAdds: tt.onlyAdds, unknown: map[key]int{snapshotOf(t, open...).at(0).key(): staleAfter}}
-			if found, err := c.run(func(record) error { return nil }); err != nil || found.Counts != tt.want {
+			if found, err := c.run(func(...record) error { return nil }); err != nil || found.Counts != tt.want {
 				t.Errorf("%+v, %v; want %+v", found.Counts, err, tt.want)
 			}
 		})

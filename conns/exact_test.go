@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -111,7 +112,9 @@ func TestChangedMethod(t *testing.T) {
 }
 
 // TestRounds: what a standby's kernel gets in several rounds if its entries never change, and what the last round says.
-func TestRounds(t *testing.T) {
+func TestRounds(t *testing.T) { synctest.Test(t, testRounds) }
+
+func testRounds(t *testing.T) {
 	const portless = "10.1.0.1:0"
 	marks := []ipvs.Service{service("fwmark://3", portless, ipvs.DRoute, 0), service("fwmark://7", portless, ipvs.DRoute, 0)}
 	plain := []ipvs.Service{service("tcp://192.0.2.1:80", serverA, ipvs.DRoute, 60)}

@@ -78,6 +78,8 @@ type Follower struct {
 	// Also is called at the end of each round, and compares what else the connections of the node with that id need. Its
 	// error is the round's. within limits the pause before the next round; 0 = it has had nothing to do.
 	Also func(ctx context.Context, id string) (within time.Duration, err error)
+	// Renewer learns from each round when the templates end. It may be nil.
+	Renewer *Renewer
 
 	mu      sync.Mutex
 	target  Target
@@ -193,6 +195,7 @@ func (f *Follower) round(ctx context.Context, target Target) Status {
 		c.original = f.Originals(target.Active)
 	}
 	if err == nil {
+		f.Renewer.learn(teller{f, target.Active}, toldList{told, seconds(began), seconds(boottime.Now())})
 		proven, err = f.repair(ctx, to, &s, c, began)
 	}
 	// The list in /proc skips entries while others expire, and a kernel that has just started has no other source for them.
@@ -262,7 +265,7 @@ func (f *Follower) fetch(ctx context.Context, active string, to *feed) (*snapsho
 // repair gives the daemon the entries that c finds missing, and compares again until none are. It reports
 // whether the kernel then knew all connections, and sets the pause and the counts of s.
 func (f *Follower) repair(ctx context.Context, to *feed, s *Status, c comparison, began time.Duration) (proven bool, err error) {
-	for range comparisons {
+	for i := range comparisons {
 		var entries int
 		cost, err := timed(func() error {
 			c.own, entries, err = take(ctx, f.Table, c.active, c.partial)
@@ -275,6 +278,10 @@ func (f *Follower) repair(ctx context.Context, to *feed, s *Status, c comparison
 		c.interval = uint32((s.Pause + time.Second - 1) / time.Second)
 		c.age = uint32((boottime.Now() - began + time.Second - 1) / time.Second)
 		found, err := c.run(to.add)
+		ended := false
+		if err == nil {
+			ended, err = f.endOutdated(ctx, to, c, &found.outdated)
+		}
 		if err == nil {
 			err = to.finish(ctx)
 		}
@@ -284,10 +291,19 @@ func (f *Follower) repair(ctx context.Context, to *feed, s *Status, c comparison
 		}
 		if !c.partial {
 			f.unknown, s.Told, s.Guessed, s.Unlike = found.unknown, c.active.count, 0, 0
+			s.Outdated = 0
 		}
-		s.Guessed, s.Unlike = s.Guessed+found.guessed, s.Unlike+found.unlike
+		outdated := found.held
+		if i == comparisons-1 { // before that, the others are compared again
+			outdated = found.outdated.count
+		}
+		s.Outdated += outdated
+		s.Guessed, s.Unlike = s.Guessed+found.guessed, s.Unlike+found.unlike+outdated
 		if s.Own = entries; found.wrong.count == 0 {
 			return true, nil
+		}
+		if ended && !c.partial && !notify.Sleep(ctx, expiryTime) {
+			return false, ctx.Err()
 		}
 		// A busy table changes all the time, so an entry that was right once is not compared again.
 		c.active, c.partial = &found.wrong, true

@@ -66,6 +66,7 @@ func TestFollower(t *testing.T) {
 		own := newKernel(t, tcp(2, serverB), template(3, serverB), tcp(4, serverA))
 		f := follow(t, active, own)
 		f.Set(Target{"d1", backup})
+		time.Sleep(expiryTime) // of the template
 		synctest.Wait()
 		if s := f.Status(); s.Failure != nil || s.Began == 0 || s.Told != 3 {
 			t.Errorf("after the first round: %+v", s)

@@ -27,10 +27,13 @@ func newMessages(d ipvs.Daemon, send func([]byte) error) *messages {
 	return &messages{id: uint8(d.SyncID), limit: min(int(d.MaxLen), MaxMessage), send: send}
 }
 
-// add adds a record to the current message, which it sends first if r does not fit.
-func (m *messages) add(r record) error {
-	padded := (len(m.buffer) + 3) &^ 3
-	if len(m.buffer) > 0 && (padded+len(r) > m.limit || m.buffer[4] == maxRecords) {
+// add adds records to the current message, which it sends first unless all of them fit.
+func (m *messages) add(records ...record) error {
+	size := len(m.buffer)
+	for _, r := range records {
+		size = (size+3)&^3 + len(r)
+	}
+	if len(m.buffer) > 0 && (size > m.limit || int(m.buffer[4])+len(records) > maxRecords) {
 		if err := m.flush(); err != nil {
 			return err
 		}
@@ -38,8 +41,10 @@ func (m *messages) add(r record) error {
 	if len(m.buffer) == 0 {
 		m.buffer = append(m.buffer, 0, m.id, 0, 0, 0, 1, 0, 0) // 0, id, size, records, version, 0
 	}
-	m.buffer = append(pad(m.buffer), r...)
-	m.buffer[4]++
+	for _, r := range records {
+		m.buffer = append(pad(m.buffer), r...)
+		m.buffer[4]++
+	}
 	binary.BigEndian.PutUint16(m.buffer[2:], uint16(len(m.buffer)))
 	return nil
 }

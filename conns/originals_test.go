@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"testing"
+	"testing/synctest"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -18,7 +19,9 @@ func (countingDaemon) Close() error                     { return nil }
 
 // TestOriginalsReplaceCopies visits an owner and a standby in turn, whose template has another server than this kernel's.
 // Only the owner's counts. This kernel keeps its own, which must not prevent the proof for ever.
-func TestOriginalsReplaceCopies(t *testing.T) {
+func TestOriginalsReplaceCopies(t *testing.T) { synctest.Test(t, testOriginals) }
+
+func testOriginals(t *testing.T) {
 	var records int
 	f := Follower{
 		OnlyAdds: true, Table: fixed{template(1, serverB)},

@@ -26,6 +26,9 @@ type owners struct {
 	overlap bool // a server of a firewall-mark service has another destination too
 	engines bool // a service has a persistence engine
 	plain   bool // no service has a mark, or takes several ports
+
+	// shortest is the shortest persistence timeout, or 0.
+	shortest ipvs.Seconds
 }
 
 // of returns the owners of t: o itself if they are. o may be nil.
@@ -37,6 +40,9 @@ func (o *owners) of(t ipvs.Table) *owners {
 	for s := range t.Services() {
 		o.engines = o.engines || s.Persistence.Engine != ""
 		o.plain = o.plain && s.Key.Port != 0 && s.Key.Port != ftpPort
+		if timeout := s.Persistence.Timeout; timeout != 0 {
+			o.shortest = min(cmp.Or(o.shortest, timeout), timeout)
+		}
 		if s.Key.FWMark != 0 {
 			for _, d := range s.Destinations {
 				o.marked[d.Addr.Addr()] = append(o.marked[d.Addr.Addr()], owner{s, d})

@@ -185,6 +185,24 @@ func (r record) connection() Connection {
 	return Connection{Protocol: r[1], Flags: r.flags() & transmitted, Mark: r.mark(), Local: r.flags()&local != 0, Client: at(0), Virtual: at(1), Server: at(2)}
 }
 
+// withTimeout returns a copy of r with another timeout, in the memory of buffer.
+func (r record) withTimeout(buffer record, seconds uint32) record {
+	buffer = append(buffer[:0], r...)
+	binary.BigEndian.PutUint32(buffer[20:], seconds)
+	return buffer
+}
+
+// replacement returns the records that make a kernel replace its connection with a new copy of r. The kernel replaces one
+// only for an active record with another server, so the first record names a wrong port. All must be in one message,
+// which the daemon reads whole or not at all.
+func (r record) replacement() []record {
+	decoy, active := bytes.Clone(r), bytes.Clone(r)
+	decoy[15] ^= 1
+	binary.BigEndian.PutUint32(decoy[4:], uint32(r.flags()&^(Inactive|methods))) // see services.fatal
+	binary.BigEndian.PutUint32(active[4:], uint32(r.flags()&^Inactive))
+	return []record{decoy, active, r}
+}
+
 // option returns the value of an option, or nil.
 func (r record) option(kind byte) []byte {
 	for o := r[r.fixed():]; len(o) > 0; o = o[2+int(o[1]):] {

@@ -35,6 +35,14 @@ func (s *snapshot) addRecord(r record) {
 	s.count++
 }
 
+// add appends an entry, if the sync protocol can transmit it.
+func (s *snapshot) add(c *Connection) {
+	var buffer [maxRecord]byte
+	if b := appendRecord(buffer[:0], c); len(b) > 0 {
+		s.addRecord(b)
+	}
+}
+
 func checkSize(bytes int) error {
 	if bytes > maxSnapshot {
 		return fmt.Errorf("%w: its open connections, UDP flows and persistence templates need more than %d MiB; "+

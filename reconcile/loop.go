@@ -94,6 +94,8 @@ type Loop struct {
 	unverified  unverified     // edits that the next scan verifies
 	readers     sync.WaitGroup // goroutines that scan
 
+	wantsPrivate bool // see Backup
+
 	mu             sync.Mutex
 	desired        *Desired   // newest value; nil before the first Set
 	lists          translated // of its table
@@ -101,6 +103,8 @@ type Loop struct {
 	scansRequested uint64     // scans requested by Now
 	scansDone      uint64     // requested scans that are done
 	status         Status
+	private        syncd.Private
+	backupAsked    time.Time
 	tried          uint64                   // revision of the last table that was applied as far as possible
 	refused        []fault.Fault            // errors of that table
 	shown          []fault.Fault            // errors in status.Errors, except those of the sync daemons
@@ -205,6 +209,7 @@ func (l *Loop) Run(ctx context.Context) error {
 		if desired == nil {
 			continue
 		}
+		l.planPrivate()
 		outcome := l.round(ctx, *desired, found, asked, ticket)
 		if ctx.Err() != nil {
 			return nil // the round was interrupted and its outcome is incomplete

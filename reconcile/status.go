@@ -220,8 +220,9 @@ func (s *Status) setErrors(refused, unfit []fault.Fault, daemons []ipvs.Daemon, 
 	return s.ErrorCount
 }
 
-// announce wakes the receivers of Changed. The caller holds l.mu.
+// announce wakes the receivers of Changed, and Backup. Run calls it, and holds l.mu.
 func (l *Loop) announce() {
+	l.private = l.applied.daemonStatus.Private
 	l.changed.Tell()
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
@@ -61,11 +62,12 @@ type Starts map[ipvs.DaemonState]Start
 
 // Status is the outcome of Reconcile.
 type Status struct {
-	Daemons []ipvs.Daemon // as last listed by the kernel
-	Started int           // daemons started
-	Stopped int           // daemons stopped
-	Again   time.Time     // when to call Reconcile again even if nothing changes; zero = not needed
-	Err     error         // why the daemons are not as wanted; nil if they are, or will be after the call at Again
+	Daemons []ipvs.Daemon // as last listed by the kernel, without the private one
+	Private Private
+	Started int       // daemons started
+	Stopped int       // daemons stopped
+	Again   time.Time // when to call Reconcile again even if nothing changes; zero = not needed
+	Err     error     // why the daemons are not as wanted; nil if they are, or will be after the call at Again
 }
 
 // Syncer makes a kernel run the wanted sync daemons. One goroutine at a time may use it.
@@ -78,6 +80,7 @@ type Syncer struct {
 	stopAt     map[ipvs.DaemonState]time.Time // when to stop the daemon of the previous role
 	backupAt   time.Time                      // earliest start of the backup daemon; zero: at once
 	last       []ipvs.Daemon                  // wanted in the last call
+	private    bool                           // see WantPrivate
 }
 
 // New returns a Syncer. starts holds the daemons that this or an earlier process saved last, and
@@ -103,7 +106,7 @@ func (s *Syncer) Reconcile(ctx context.Context, want []ipvs.Daemon) Status {
 	if len(want) > 1 && s.interfaces.BackupOnly() {
 		want = want[:1]
 	}
-	var errs []error
+	errs := []error{s.stopPrivate(ctx, want, &status)}
 	for _, d := range want {
 		if d.State == ipvs.Master || !s.mustWait(&status) {
 			errs = append(errs, s.ensure(ctx, d, &status))
@@ -120,6 +123,7 @@ func (s *Syncer) Reconcile(ctx context.Context, want []ipvs.Daemon) Status {
 		}
 		errs = append(errs, s.stop(ctx, state, &status))
 	}
+	status.Private.Err = s.startPrivate(ctx, want, &status)
 	s.last = want
 	if s.unsaved {
 		if err := s.save(s.starts); err != nil {
@@ -138,7 +142,10 @@ func (s *Syncer) list(ctx context.Context, status *Status) error {
 	if err != nil {
 		return fmt.Errorf("list the sync daemons: %w", err)
 	}
-	status.Daemons = daemons
+	status.Daemons, status.Private = daemons, Private{}
+	if i := slices.IndexFunc(daemons, isPrivate); i >= 0 {
+		status.Daemons, status.Private.Daemon = slices.Concat(daemons[:i], daemons[i+1:]), daemons[i]
+	}
 	return nil
 }
 

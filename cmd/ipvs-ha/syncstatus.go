@@ -35,8 +35,11 @@ differed from the active director's since the agent started:
   stale      the active director no longer had them
 
 KNOWS does not say "all" while the service or the forwarding method of some copies is
-guessed, or is unlike the original's. That is a note, which --check ignores. READER is how a
-director reads its connections: from /proc while that suffices, otherwise with BPF.
+guessed, or is unlike the original's, or while the server of a persistent client is
+outdated. That is a note, which --check ignores.
+
+READER is how a director reads its connections: from /proc while that suffices, otherwise
+with BPF.
 
 TRANSPORT is how new connections reach a standby: by multicast, or over the cluster port.
 DELAY is the longest time that this takes, as last measured. A failure of the active
@@ -234,8 +237,11 @@ func knowsText(c api.ConnectionStatus) string {
 	if c.Guessed > 0 {
 		parts = append(parts, fmt.Sprint(c.Guessed, " guessed"))
 	}
-	if c.Unlike > 0 {
-		parts = append(parts, fmt.Sprint(c.Unlike, " unlike"))
+	if c.Unlike > c.Outdated {
+		parts = append(parts, fmt.Sprint(c.Unlike-c.Outdated, " unlike"))
+	}
+	if c.Outdated > 0 {
+		parts = append(parts, fmt.Sprint(c.Outdated, " outdated"))
 	}
 	inexact, age := strings.Join(parts, ", "), api.Age(c.KnownMS/1000)
 	if c.KnownMS < 60_000 {
@@ -345,7 +351,11 @@ func syncFaults(s api.Status) (list []api.Fault) {
 		if c.Guessed > 0 {
 			note(fault.Guessed, "the service or the forwarding method of some connections is a guess, so they may end after a failover")
 		}
-		if c.Unlike > 0 {
+		if c.Outdated > 0 {
+			note(fault.OutdatedTemplates, "it would send some persistent clients back to a server that they have left, "+
+				"because its kernel keeps that choice for their older connections")
+		}
+		if c.Unlike > c.Outdated {
 			note(fault.Unlike, "its kernel cannot give some copies their original's service, forwarding method or server, so they may end after a failover")
 		}
 		if c.ReaderProblem != "" {

@@ -24,6 +24,9 @@ const (
 	Reader       Code = "reader"         // the BPF program cannot read the connection table
 	Guessed      Code = "guessed"        // the service or the forwarding method of some copied connections is a guess
 	Unlike       Code = "unlike"         // some copied connections differ from their originals, and may end in a failover
+
+	OutdatedTemplates Code = "outdated-templates" // a standby would send some persistent clients back to a server that they have left
+	Unrenewed         Code = "unrenewed"          // a director cannot renew persistence templates, which may then end while their clients are connected
 )
 
 // Virtual address faults, from package vip.

@@ -123,6 +123,9 @@ var rules = map[Code]Rule{
 	Guessed:      {Severity: Note, Remedy: "let each director use the reader bpf, which needs a current release"},
 	Unlike:       {Severity: Note, Remedy: `after a change of forward, wait for the older connections to end; otherwise see "Exact copies" in connections.md`},
 
+	OutdatedTemplates: {Severity: Note, Remedy: `before a move to this director, wait until those connections have ended; see "Persistence" in connections.md`},
+	Unrenewed:         {Severity: Note, Scope: OfServices, Remedy: "run ipvs-ha doctor on that director"},
+
 	VIP:              {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Class: ClassNoVIPs, CountsAfter: brief},
 	VIPLink:          {Severity: Attention, Scope: OfVIPs, Class: ClassLinkDown, Remedy: repairTracked},
 	VIPWithoutLink:   {Severity: Attention, Scope: OfVIPs, Group: VIPLink}, // its VIPLink fault counts

@@ -19,6 +19,7 @@ var elsewhere = []netip.Addr{netip.MustParseAddr("192.0.0.8"), netip.MustParseAd
 // In doubt an entry stays: it still has its timeout.
 type clients struct {
 	table     ipvs.Table
+	homes     markHomes
 	vips      map[netip.Addr]bool
 	addresses map[netip.Addr]bool // of this host
 	// behind reports whether a client's packets can arrive although another director has the VIPs.
@@ -28,7 +29,7 @@ type clients struct {
 // use returns what this host does with an entry of its kernel.
 func (h *clients) use(c *conns.Connection) conns.Use {
 	client := c.Client.Addr()
-	switch _, addressed := addressOf(h.table, c); {
+	switch _, addressed := h.homes.addressOf(h.table, c); {
 	case h.addresses[client]: // also with a copy, which a connection from before the service has found
 		return conns.Own
 	case !addressed && len(h.table.Groups()) > 0: // the mark may stand for an address that any director carries
@@ -57,9 +58,21 @@ func (h *clients) covers(c *conns.Connection) bool {
 
 var protocolNames = map[ipvs.Protocol]string{ipvs.TCP: "TCP", ipvs.UDP: "UDP", ipvs.SCTP: "SCTP"}
 
-// uses implements conns.Follower.Uses. Most rounds ask about no entry, and look nothing up.
-func (s *Sync) uses() (use func(*conns.Connection) conns.Use) {
-	look := sync.OnceValues(s.clients)
+// usesOfDefault implements conns.Follower.Uses. The active director has no say in the templates of another group's mark.
+func (s *Sync) usesOfDefault() func(*conns.Connection) conns.Use {
+	homes, table := s.markHomes(), s.replica.Merged()
+	use := s.uses(homes)
+	return func(c *conns.Connection) conns.Use {
+		if a, _ := homes.addressOf(table, c); table.GroupOf(a) != nil {
+			return conns.Own
+		}
+		return use(c)
+	}
+}
+
+// uses returns a function that says what this host does with an entry. Most rounds ask about no entry, and look nothing up.
+func (s *Sync) uses(homes markHomes) (use func(*conns.Connection) conns.Use) {
+	look := sync.OnceValues(func() (*clients, error) { return s.clients(homes) })
 	return func(c *conns.Connection) conns.Use {
 		h, err := look()
 		if err != nil {
@@ -71,12 +84,12 @@ func (s *Sync) uses() (use func(*conns.Connection) conns.Use) {
 }
 
 // clients looks at the host.
-func (s *Sync) clients() (*clients, error) {
+func (s *Sync) clients(homes markHomes) (*clients, error) {
 	addresses, err := s.localAddresses()
 	if err != nil {
 		return nil, err
 	}
-	h := &clients{table: s.replica.Merged(), vips: map[netip.Addr]bool{}, addresses: addresses}
+	h := &clients{table: s.replica.Merged(), homes: homes, vips: map[netip.Addr]bool{}, addresses: addresses}
 	for _, v := range h.table.OwnedVIPs() {
 		h.vips[v.Prefix.Addr()] = true
 	}

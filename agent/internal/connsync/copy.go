@@ -34,13 +34,14 @@ func (s *Sync) openConnections() {
 	if routes, err := host.OpenReader(); err == nil { // otherwise each look-up opens a socket
 		s.routes = routes
 	}
+	s.renewer = s.newRenewer(open)
 	s.standby = &conns.Follower{
-		Fetch: leased.fetch, Table: leased, Open: open, Services: services, Uses: s.uses, Also: s.compareActive,
+		Fetch: leased.fetch, Table: leased, Open: open, Services: services, Uses: s.usesOfDefault, Also: s.compareActive, Renewer: s.renewer,
 		Empty: func() bool { return s.knowledge(s.role.Get()).entries == 0 },
 	}
 	s.mesh.follower = &conns.Follower{
 		Fetch: fetch(s.node, peers.GroupStream), Table: s.connections(true), Open: open, OnlyAdds: true, Originals: s.original, Services: services,
-		Also: s.compareOwner,
+		Also: s.compareOwner, Renewer: s.renewer,
 	}
 	s.receiver = livesync.NewReceiver(livesync.Host{}, s.backup, func() { s.standby.Hurry(); s.mesh.lost.Store(true); s.translations.Missed() })
 	s.receiver.Translations = s.translations.Take
@@ -65,6 +66,7 @@ func (s *Sync) Follow(active string, daemons syncd.Role) (waits bool) {
 	}
 	s.source = s.copies(active, daemons)
 	s.standby.Set(s.source)
+	s.noteSituation()
 	return s.source == conns.Target{}
 }
 
@@ -93,11 +95,11 @@ func (s *Sync) Stream(ctx context.Context, stream string, w io.Writer) error {
 	case !ofGroups && s.role.Lease(slot.Default) <= boottime.Now():
 		return errors.New("this director is not the active one")
 	}
-	o, asked := s.owners(s.node.State()), s.connections(ofGroups)
-	return conns.Write(ctx, w, part{s, func(t ipvs.Table, c *conns.Connection) bool {
-		a, _ := addressOf(t, c)
-		return asked.wanted(t, c) && o.tells(a)
-	}})
+	o, homes := s.owners(s.node.State()), s.markHomes()
+	return conns.Write(ctx, w, s.renewer.Corrected(part{s, func(t ipvs.Table, c *conns.Connection) bool {
+		a, _ := homes.addressOf(t, c)
+		return c.Virtual != ipvs.NudgeAddress && (t.GroupOf(a) != nil) == ofGroups && o.tells(a)
+	}}))
 }
 
 // addressOf returns the address that an entry's clients use. The template of a port list has its mark in place of that.
@@ -112,11 +114,12 @@ func addressOf(t ipvs.Table, c *conns.Connection) (a netip.Addr, known bool) {
 	return netip.Addr{}, false
 }
 
-// connections returns a Reader of this kernel's connections to the addresses of groups, or of all others.
+// connections returns a Reader of this kernel's connections to the addresses of groups, or of all others. Both have the
+// templates of marks, which may come in either stream.
 func (s *Sync) connections(ofGroups bool) part {
 	return part{s, func(t ipvs.Table, c *conns.Connection) bool {
-		a, _ := addressOf(t, c)
-		return c.Virtual != ipvs.NudgeAddress && (t.GroupOf(a) != nil) == ofGroups
+		a, addressed := addressOf(t, c)
+		return !addressed || c.Virtual != ipvs.NudgeAddress && (t.GroupOf(a) != nil) == ofGroups
 	}}
 }
 

@@ -182,9 +182,10 @@ func (s *Sync) partners(anycast bool) (list []partner) {
 // original implements conns.Follower.Originals: only the owner of a group chooses the servers of its connections. It
 // looks at the lease for each entry, because the group may move here during a comparison.
 func (s *Sync) original(partner string) func(*conns.Connection) bool {
-	o, use, table := s.owners(s.node.State()), s.uses(), s.replica.Merged()
+	homes := s.markHomes()
+	o, use, table := s.owners(s.node.State()), s.uses(homes), s.replica.Merged()
 	return func(c *conns.Connection) bool {
-		a, _ := addressOf(table, c)
+		a, _ := homes.addressOf(table, c)
 		id := o.slots.Home(a)
 		return o.others[partner].Has(id) && s.role.Lease(id) <= boottime.Now() && use(c) != conns.Own
 	}

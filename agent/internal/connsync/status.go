@@ -175,6 +175,7 @@ func (f knowledge) status() *api.ConnectionStatus {
 	s.Repaired.Expiring += f.merged.Counts.Expiring
 	s.Problem, s.Remedy = f.problem()
 	s.Reader, s.Guessed, s.Unlike = f.reader, f.merged.Guessed, f.merged.Unlike
+	s.Outdated = f.merged.Outdated
 	if f.noBPF != nil && synchronises(f.table) {
 		s.ReaderProblem = "reads its connections from /proc, which has no marks and forwarding methods, and before Linux 6.14 is too slow " +
 			"for more than about 20,000: " + strings.ReplaceAll(f.noBPF.Error(), "\n", "; ")
@@ -182,6 +183,7 @@ func (f knowledge) status() *api.ConnectionStatus {
 	if !f.active && c.Began != 0 {
 		s.Entries, s.Compared = c.Own+f.merged.Own, c.Told+f.merged.Told
 		s.Guessed, s.Unlike = s.Guessed+c.Guessed, s.Unlike+c.Unlike
+		s.Outdated += c.Outdated
 		if c.Proven != 0 {
 			s.KnownMS = max((f.now - c.Proven).Milliseconds(), 1)
 		}

@@ -18,7 +18,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
@@ -56,6 +58,7 @@ type Sync struct {
 	// These are nil if this host's kernel is a fake.
 	standby  *conns.Follower // copies the active director's connections
 	table    *conns.Table    // the connections of this host's kernel
+	renewer  *conns.Renewer
 	routes   host.Reader
 	sender   *livesync.Sender
 	receiver *livesync.Receiver
@@ -67,6 +70,9 @@ type Sync struct {
 	source   conns.Target // where this director copies connections from; Follow writes it
 	progress progress     // whether the kernel knows the connections; Poll writes it
 
+	renewing    *notify.Value[situation]    // noteSituation writes it
+	unrenewed   atomic.Pointer[fault.Fault] // nil = none; renewTemplates writes it
+	marks       atomic.Pointer[markUses]    // nil = none; renewTemplates writes it
 	otherMaster atomic.Pointer[otherMaster] // the last sync master of another cluster; nil = none; findMasters writes it
 	reception   atomic.Pointer[reception]   // never nil; watchReception writes it
 }
@@ -75,7 +81,7 @@ type Sync struct {
 func New(c Config) *Sync {
 	s := &Sync{
 		cfg: c.Settings, node: c.Node, replica: c.Replica, role: c.Role, kernel: c.Kernel, loop: c.Loop, tracker: c.Tracker,
-		log: c.Logger, started: boottime.Now(),
+		log: c.Logger, started: boottime.Now(), renewing: notify.NewValue(situation{}),
 	}
 	s.reception.Store(&reception{})
 	s.translations = s.newTranslations()
@@ -95,6 +101,7 @@ func (s *Sync) Start(ctx, host context.Context, group *errgroup.Group) {
 	group.Go(func() error { return s.findMasters(ctx) })
 	group.Go(func() error { return s.standby.Run(ctx) })
 	group.Go(func() error { return s.mergeConnections(ctx) })
+	group.Go(func() error { return s.renewTemplates(ctx) })
 	group.Go(func() error { return s.guardSync(ctx) })
 	group.Go(func() error { return s.watchReception(ctx) })
 }

@@ -77,7 +77,10 @@ func (s *Sync) hears() bool {
 }
 
 // Poll checks whether the kernel knows the connections. It must be called every PollInterval.
-func (s *Sync) Poll() (synced bool) { return s.poll(boottime.Now(), s.hears()) }
+func (s *Sync) Poll() (synced bool) {
+	s.noteSituation()
+	return s.poll(boottime.Now(), s.hears())
+}
 
 func (s *Sync) poll(now time.Duration, hears bool) (synced bool) {
 	var c conns.Status

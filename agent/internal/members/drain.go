@@ -45,6 +45,9 @@ func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSetti
 	if drains {
 		contested = ms.contested(ctx, m)
 		carried, owned = ms.carried(ctx, m), ms.owned(m)
+		if ms.node.State().Active == m.ID || len(owned) > 0 {
+			ms.catchUp(ctx)
+		}
 		ms.introduce(ctx, m, len(owned) > 0)
 	}
 	request := fsm.Configure{{Node: m.Name, Drained: s.Drained, Preference: s.Preference}}

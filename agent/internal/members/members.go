@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
@@ -117,6 +118,7 @@ func (ms *Manager) movable() []string {
 // transfer calls move. If the director is ineligible for the group only because its kernel does not know the
 // connections yet, transfer waits for it.
 func (ms *Manager) transfer(ctx context.Context, group, node string, move func() error) error {
+	ms.catchUp(ctx)
 	for {
 		syncing := ms.isSyncing(ctx, group, node) // checked first: the sync may end during the transfer
 		err := move()
@@ -130,6 +132,21 @@ func (ms *Manager) transfer(ctx context.Context, group, node string, move func()
 			return reply.Problem(err)
 		}
 	}
+}
+
+// catchUp lets the directors learn the newest servers of persistent clients before a planned move. The move works without
+// it, so it takes only part of the caller's time.
+func (ms *Manager) catchUp(ctx context.Context) {
+	if !ms.replica.State().Table().UsesPersistence() {
+		return
+	}
+	limit := peers.CatchUpTimeout
+	if deadline, set := ctx.Deadline(); set {
+		limit = min(limit, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	peers.AskAll[any](ctx, ms.node, peers.Directors(ms.node.State()), peers.CatchUp, nil)
 }
 
 // aloneProblem explains err, if a request has found no leader because half of a pair serves alone. Otherwise it

@@ -1,5 +1,7 @@
 package peers
 
+import "time"
+
 // Requests between agents, over the cluster port: parameters -> result.
 const (
 	Applied     = "applied"     // replica.appliedRequest -> "", or why the kernel lacks the write
@@ -17,6 +19,7 @@ const (
 	Examine     = "examine"     // impact.Question -> impact.Answer: could the director take these VIPs?
 	NewVIPs     = "new-vips"    // newvips.Question -> newvips.Answer: have these VIPs started, or does another program have them?
 	Placed      = "placed"      // replica.PlacedRequest -> nothing, once the director has let go of the addresses that change groups
+	CatchUp     = "catch-up"    // nothing -> nothing, once the director has the newest persistence templates; before a planned move
 	TakeOver    = "take-over"   // connections -> nothing; to the node that gets the lease next
 	Receive     = "receive"     // []vip.Uplink of the owner of the VIPs -> []vip.Uplink; to the node that gets the lease next
 
@@ -34,6 +37,9 @@ const (
 
 	SyncAddresses = "sync-addresses" // nothing -> []netip.Addr: of the director's sync interface
 )
+
+// CatchUpTimeout is how long a planned move waits for the answers to CatchUp.
+const CatchUpTimeout = 4 * time.Second
 
 // ConnectionStream is the stream between agents that carries all connections of the active director. See
 // conns.Write.

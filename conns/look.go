@@ -1,0 +1,131 @@
+package conns
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// An original is a template in a toldList.
+type original struct {
+	record
+	server     uint64
+	sum        uint64 // see tally
+	began, end int64  // seconds since boot
+}
+
+// A look is one pass of a Renewer over the templates.
+type look struct {
+	*owners
+	site              func(*Connection) Site
+	last              map[choice]lifetime
+	now, pause, slack int64 // seconds
+
+	// read fills these.
+	own       *persistent
+	originals map[uint64]original // by choice.client
+
+	// decide fills these.
+	next      map[choice]lifetime
+	renewals  snapshot
+	replacing bool // an outdated template is about to expire, and no comparison will add the right one
+}
+
+// read reads this kernel's table, and the lists of the owners.
+func (l *look) read(ctx context.Context, table Reader, lists []toldList) error {
+	l.originals = map[uint64]original{}
+	for _, list := range lists {
+		if err := l.readList(list); err != nil {
+			return err
+		}
+	}
+	return table.Each(ctx, func(c *Connection) error {
+		if c.Flags&Template != 0 {
+			l.own.templates.add(c)
+		} else {
+			l.own.count(l.owners, c)
+		}
+		return checkSize(len(l.own.templates.records))
+	})
+}
+
+func (l *look) readList(list toldList) error {
+	told := newPersistent()
+	var c Connection
+	err := list.each(func(_ int, r record) error {
+		if r.template() {
+			told.templates.addRecord(r)
+		} else {
+			c = r.connection()
+			told.count(l.owners, &c)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return told.templates.each(func(_ int, r record) error {
+		c = r.connection()
+		if chosen, s := l.choiceOf(&c); s != nil && l.site(&c) != Anywhere {
+			l.originals[chosen.client] = original{r, chosen.server, told.connections[chosen].sum, list.began, list.ended + int64(r.left()) + 1}
+		}
+		return nil
+	})
+}
+
+// decide finds the lifetime of each template, and the records for the kernel.
+func (l *look) decide() error {
+	l.next = make(map[choice]lifetime, len(l.last))
+	var c Connection
+	var buffer record
+	consider := func(r record, left int64) {
+		c = r.connection()
+		chosen, service := l.choiceOf(&c)
+		if _, repeated := l.next[chosen]; service == nil || repeated {
+			return
+		}
+		s := sighting{
+			tally: l.own.connections[chosen], now: l.now, pause: l.pause, slack: l.slack, timer: l.now + left,
+			timeout: int64(service.Persistence.Timeout), onePacket: service.Flags&ipvs.OnePacket != 0, elsewhere: l.site(&c) == Elsewhere,
+		}
+		o, listed := l.originals[chosen.client]
+		delete(l.originals, chosen.client)
+		if listed && o.server == chosen.server {
+			s.original, s.unused = o.end, l.unused(s, o, int64(r.timeout()))
+		} else if listed && left <= 1 { // see endOutdated
+			l.replacing = l.replacing || !s.elsewhere
+			return
+		}
+		next, timeout := l.last[chosen].after(s)
+		if next != (lifetime{}) {
+			l.next[chosen] = next
+		}
+		if timeout != 0 {
+			buffer = r.withTimeout(buffer, uint32(timeout))
+			l.renewals.addRecord(buffer)
+		}
+	}
+	if err := l.own.templates.each(func(_ int, r record) error { consider(r, int64(r.left())); return nil }); err != nil {
+		return err
+	}
+	// A comparison leaves out a template that is about to expire, and a takeover can interrupt the replacement of one.
+	for client, o := range l.originals {
+		if l.own.connections[choice{client, o.server}].copies > 0 {
+			consider(o.record, 0)
+		}
+	}
+	return nil
+}
+
+// unused reports whether a client is sure to have opened no connection since the list with o began. timeout is that with
+// which this kernel last started the template's timer.
+func (l *look) unused(s sighting, o original, timeout int64) bool {
+	if started := s.timer - timeout; started+refresh+s.slack < o.began {
+		return true
+	}
+	// Packets of old connections restart a copy's timer too. A new connection shows for as long as its entry must stay.
+	set := l.table.Timeouts()
+	stays := min(cmp.Or(set.TCPFin, resetTimeout), cmp.Or(set.UDP, resetTimeout), resetTimeout)
+	return s.sum == o.sum && !s.onePacket && s.now-o.began < int64(stays)
+}
