@@ -141,10 +141,16 @@ var undecodedList = regexp.MustCompile(`unknown scheme "tcp\+udp"|port "\d+[-,][
 
 // explainOlder replaces the error with which an older agent refuses to decode a newer feature.
 func (c *Client) explainOlder(ctx context.Context, err error) error {
-	if strings.Contains(err.Error(), `unknown field "delete_delay"`) || strings.Contains(err.Error(), `unknown field "deadline"`) {
+	uses := func(feature string) error {
 		// After an error, the message only lacks the name.
 		view, _ := c.Table(ctx, true)
-		return NewProblem(Refused, "nothing was changed: this change uses delete_delay or the deadline of a drain, but "+cmp.Or(view.Node, "the agent")+" runs an older release; upgrade every member")
+		return NewProblem(Refused, "nothing was changed: this change uses "+feature+", but "+cmp.Or(view.Node, "the agent")+" runs an older release; upgrade every member")
+	}
+	if strings.Contains(err.Error(), `unknown field "persistent_clients"`) {
+		return uses("persistent_clients")
+	}
+	if strings.Contains(err.Error(), `unknown field "delete_delay"`) || strings.Contains(err.Error(), `unknown field "deadline"`) {
+		return uses("delete_delay or the deadline of a drain")
 	}
 	if strings.Contains(err.Error(), `unknown field "snat"`) || undecodedList.MatchString(err.Error()) {
 		return NewProblem(Refused, "nothing was changed: this change uses source NAT or port lists, but the agent runs an older release; upgrade every member")

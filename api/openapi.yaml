@@ -774,6 +774,11 @@ components:
         groups: {$ref: "#/components/schemas/Groups"}
         checks: {$ref: "#/components/schemas/Checks"}
         services: {type: array, items: {$ref: "#/components/schemas/Service"}}
+        persistent_clients: {$ref: "#/components/schemas/PersistentClients"}
+    PersistentClients:
+      type: string
+      enum: [move, stay]
+      description: "Whether the clients of a persistent service leave a server that is drained or has weight 0. The default is move."
     Sync:
       type: object
       additionalProperties: false
@@ -1070,7 +1075,7 @@ components:
       additionalProperties: false
       required: [op]
       properties:
-        op: {type: string, enum: [add-service, set-service, delete-service, add-destination, set-destination, delete-destination, set-sync, set-timeouts, set-vips, set-checks, set-groups]}
+        op: {type: string, enum: [add-service, set-service, delete-service, add-destination, set-destination, delete-destination, set-sync, set-timeouts, set-vips, set-checks, set-groups, set-persistent-clients]}
         key: {$ref: "#/components/schemas/ServiceKey"}
         service: {$ref: "#/components/schemas/Service"}
         destination: {$ref: "#/components/schemas/Destination"}
@@ -1080,6 +1085,7 @@ components:
         vips: {$ref: "#/components/schemas/VIPs"}
         groups: {$ref: "#/components/schemas/Groups"}
         checks: {$ref: "#/components/schemas/Checks"}
+        persistent_clients: {$ref: "#/components/schemas/PersistentClients"}
     WriteResult:
       type: object
       required: [revision, changed, pending]
@@ -1178,7 +1184,7 @@ components:
       description: The changes by this write. Missing when nothing has changed, and when the write was repeated.
       required: [settings, added, changed, deleted]
       properties:
-        settings: {type: boolean, description: "Whether sync, timeouts, vips, groups or checks changed."}
+        settings: {type: boolean, description: "Whether sync, timeouts, persistent_clients, vips, groups or checks changed."}
         added: {type: integer, description: "Number of new services."}
         changed: {type: integer, description: "Number of services whose settings or destinations changed."}
         deleted: {type: integer, description: "Number of deleted services."}

@@ -65,6 +65,9 @@ func formatYAML(doc ipvs.Document) []byte {
 		p.optional("udp", t.UDP != 0, t.UDP)
 		fmt.Fprintf(&b, "timeouts: %s\n", inline(p))
 	}
+	if doc.PersistentClients != "" {
+		fmt.Fprintf(&b, "persistent_clients: %s\n", doc.PersistentClients)
+	}
 	if doc.VIPs != nil {
 		writeVIPs(&b, *doc.VIPs)
 	}

@@ -19,6 +19,8 @@ var tableMeanings = map[string]string{
 	"timeouts.tcp_fin": "For TCP connections after a FIN. Default: the kernel's, 2m.",
 	"timeouts.udp":     "For UDP flows. Default: the kernel's, 5m.",
 
+	"persistent_clients": "What the clients of a persistent service do when their server is drained, has weight 0 or is within its `delete_delay`. They `move` to another server at their next connection, or `stay`, so that only new clients are turned away. Default: move.",
+
 	"vips":           "The VIPs of the group `default`: a list, or `auto` for the services' addresses, except link-local and loopback ones. Default: auto.",
 	"vips.address":   "ADDRESS, or ADDRESS/LENGTH to give the owner a route to that subnet.",
 	"vips.network":   "A name in the configuration's `vip.networks`, which gives the interface. Default: `vip.interface`.",
@@ -109,7 +111,7 @@ var tableMeanings = map[string]string{
 	"health.hysteresis":   "The service goes down below quorum minus this number, and comes up at quorum plus this number. Default: 0.",
 	"health.fail_open":    "Checks are ignored if at most this share of the weight is healthy, and no backup is. `never` prevents that. Default: 0%.",
 	"health.slow_start":   "How long the weight of a new, recovered or undrained server takes to grow, up to 1h. It needs checks, and sed, wlc or wrr. The kernel's weights are then tenfold. Default: 0.",
-	"health.when_down":    "`drain` gives a failed server weight 0, and `remove` deletes it. `auto` removes it where clients would stick to it: with UDP, fwmark and dh. Default: auto.",
+	"health.when_down":    "`drain` gives a failed server weight 0, and `remove` deletes it. `auto` removes it where clients would stick to it: with UDP, fwmark, dh, and persistence under `persistent_clients: stay`. Default: auto.",
 	"delete_delay":        "How long a deleted server keeps its open connections, up to 31 days. Not with dh. Default: 0.",
 
 	"destinations":         "The real servers: mappings, or only their addresses.",

@@ -55,6 +55,7 @@ func tableKeys(doc *ipvs.Document) []key {
 			doc.Timeouts = &ipvs.Timeouts{}
 			f.keys(n, path, timeoutKeys(doc.Timeouts))
 		}},
+		{name: "persistent_clients", read: unmarshal(&doc.PersistentClients)},
 		{name: "vips", read: func(f *file, path string, n *yaml.Node) {
 			doc.VIPs = &ipvs.VIPs{}
 			switch n.Kind {

@@ -26,7 +26,7 @@ func TestParseTableRefuses(t *testing.T) {
 		{"the whole message", destination("weight: -1"), `t.yaml:5: services[0].destinations[1].weight: -1 is not from 0 to 2147483647
           - {address: "10.9.0.22:80", weight: -1}
                                               ^`},
-		{"unknown key", "vipz: []\nservices: []\n", "t.yaml:1: vipz: unknown key; want one of sync, timeouts, vips, groups, checks, services"},
+		{"unknown key", "vipz: []\nservices: []\n", "t.yaml:1: vipz: unknown key; want one of sync, timeouts, persistent_clients, vips, groups, checks, services"},
 		{"unknown key of a service", service("    schedular: rr\n"), "t.yaml:3: services[0].schedular: unknown key; want one of service, name, comment, vip, scheduler, persistence, flags, snat, checks, health, delete_delay, destinations"},
 		{"unknown key of a destination", destination("wieght: 1"), "t.yaml:5: services[0].destinations[1].wieght: unknown key"},
 		{"unknown key of persistence", service("    persistence: {timout: 5m}"), "t.yaml:3: services[0].persistence.timout: unknown key"},

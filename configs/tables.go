@@ -17,7 +17,7 @@ type TableFile struct {
 }
 
 // ParseTables is like ParseTable for a table in several files, whose order does not matter. A service or a VIP may be in
-// only one file. A check, a group, sync and timeouts may be repeated if they are the same. No file may be empty, and at least
+// only one file. A check, a group, or another setting may be repeated if they are the same. No file may be empty, and at least
 // one must have the key "services".
 func ParseTables(files ...TableFile) (ipvs.Document, error) {
 	switch len(files) {
@@ -85,6 +85,9 @@ func (m *merger) read(f *file) {
 	}
 	if doc.Timeouts != nil && m.setting(f, "timeouts", func() bool { return *doc.Timeouts == *m.doc.Timeouts }) {
 		m.doc.Timeouts = doc.Timeouts
+	}
+	if doc.PersistentClients != "" && m.setting(f, "persistent_clients", func() bool { return doc.PersistentClients == m.doc.PersistentClients }) {
+		m.doc.PersistentClients = doc.PersistentClients
 	}
 	for _, c := range doc.Checks {
 		if m.setting(f, "checks."+c.Name, func() bool { return slices.ContainsFunc(m.doc.Checks, c.Equal) }) {

@@ -16,12 +16,14 @@ type commit struct {
 	VIPs     *ipvs.VIPs     `json:"vips,omitempty"`
 	Groups   ipvs.Groups    `json:"groups,omitempty"`
 	Checks   ipvs.Checks    `json:"checks,omitempty"`
+
+	PersistentClients ipvs.PersistentClients `json:"persistent_clients,omitempty"`
 }
 
 func (m commit) check(Command) error { return m.stageName.check() }
 
 func (m commit) level() int {
-	return Replace{Sync: m.Sync, VIPs: m.VIPs, Groups: m.Groups, Checks: m.Checks}.level()
+	return Replace{Sync: m.Sync, VIPs: m.VIPs, Groups: m.Groups, Checks: m.Checks, PersistentClients: m.PersistentClients}.level()
 }
 
 // apply removes the stage and replaces the table. With an error that matches ErrNotStaged
@@ -36,6 +38,7 @@ func (m commit) apply(s State, c Command, result *Result) (State, error) {
 		return s, err
 	}
 	doc.Sync, doc.Timeouts, doc.VIPs, doc.Groups, doc.Checks = m.Sync, m.Timeouts, m.VIPs, m.Groups, m.Checks
+	doc.PersistentClients = m.PersistentClients
 	c.Request = doc
 	return s.after(c, result)
 }

@@ -50,7 +50,10 @@ func (c Command) entries(limit int) ([][]byte, error) {
 	if len(parts) > maxParts || size > maxStaged {
 		return nil, reject(Invalid, fmt.Errorf("%w: the new table has %d bytes in %d log entries, the limits are %d and %d", ErrTooLarge, size, len(parts), maxStaged, maxParts))
 	}
-	c.Request = commit{stageName: name, Sync: table.Sync, Timeouts: table.Timeouts, VIPs: table.VIPs, Groups: table.Groups, Checks: table.Checks}
+	c.Request = commit{
+		stageName: name, Sync: table.Sync, Timeouts: table.Timeouts, VIPs: table.VIPs, Groups: table.Groups, Checks: table.Checks,
+		PersistentClients: table.PersistentClients,
+	}
 	last, err := c.marshal(limit)
 	return append(entries, last), err
 }

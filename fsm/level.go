@@ -12,7 +12,7 @@ import (
 
 // MaxLevel is the highest level that this release supports. Each level allows requests and
 // fields that earlier releases refuse. The package comment explains why a cluster needs levels.
-const MaxLevel = levelDeadlines
+const MaxLevel = levelStay
 
 const (
 	// levelChecks allows health checks and related features: backups, verdicts and drained
@@ -38,6 +38,8 @@ const (
 	// levelDeadlines allows the ways in which a server's connections end after a time: the deadline of a drain,
 	// delete_delay, and the verdict that a server is dead.
 	levelDeadlines = 9
+	// levelStay allows the key persistent_clients.
+	levelStay = 10
 )
 
 // Raise is a Request that raises the cluster to the given level. A cluster never returns to a lower
@@ -137,6 +139,11 @@ func extendsChecks(checks ipvs.Checks) bool {
 // extendsSync reports whether the document form of s, which may be nil, has a field of levelExtended.
 func extendsSync(s *ipvs.Sync) bool {
 	return s != nil && (s.Transport != ipvs.SyncAuto || s.NoPrompt)
+}
+
+// hadStay reports whether the table, or one in the history, needs levelStay.
+func (s State) hadStay() bool {
+	return slices.ContainsFunc(s.revisions(), func(r *Revision) bool { return r.Table.PersistentClients() == ipvs.ClientsStay })
 }
 
 // levelSection keeps the level in the first line of a snapshot.

@@ -67,6 +67,8 @@ type snapshotHead struct {
 	Names int            `json:"names,omitempty"` // local names
 
 	Deleted int `json:"deleted,omitempty"` // servers
+
+	PersistentClients ipvs.PersistentClients `json:"persistent_clients,omitempty"`
 }
 
 type snapshotAnswer struct {
@@ -97,7 +99,7 @@ func (s State) encode(w io.Writer) error {
 	doc := s.table.Settings()
 	head := snapshotHead{
 		V: Version, Revision: s.revision, Index: s.index, Ahead: s.ahead, Services: s.table.Len(), Answers: len(s.answers),
-		Sync: doc.Sync, Timeouts: doc.Timeouts, VIPs: doc.VIPs, Groups: doc.Groups, Checks: doc.Checks,
+		Sync: doc.Sync, Timeouts: doc.Timeouts, VIPs: doc.VIPs, Groups: doc.Groups, Checks: doc.Checks, PersistentClients: doc.PersistentClients,
 	}
 	for _, section := range sections {
 		section.head(s, &head)
@@ -134,7 +136,7 @@ func readSnapshot(r io.Reader) (State, error) {
 	if err != nil {
 		return State{}, err
 	}
-	doc := ipvs.Document{Sync: head.Sync, Timeouts: head.Timeouts, VIPs: head.VIPs, Groups: head.Groups, Checks: head.Checks}
+	doc := ipvs.Document{Sync: head.Sync, Timeouts: head.Timeouts, VIPs: head.VIPs, Groups: head.Groups, Checks: head.Checks, PersistentClients: head.PersistentClients}
 	for range head.Services {
 		var s ipvs.Service
 		if err := lines.next(&s); err != nil {

@@ -152,6 +152,12 @@ func (e *editor) apply(c Change) error {
 		}
 		e.table.timeouts = *c.Timeouts
 		return c.Timeouts.Validate()
+	case SetPersistentClients:
+		if err := c.PersistentClients.check(); err != nil {
+			return invalidf("%s: persistent_clients: %v", c, err)
+		}
+		e.table.stay = c.PersistentClients == ClientsStay
+		return nil
 	case SetVIPs:
 		if c.VIPs == nil {
 			return invalidf("%s: the addresses are missing", c)
@@ -251,7 +257,7 @@ func (e *editor) applyDestination(c Change) error {
 	return nil
 }
 
-// checkReferences reports what does not fit the checks and groups after the changes, such as a check that is used but
+// checkReferences reports what does not fit the settings after the changes, such as a check that is used but
 // not defined. before is the table before the changes.
 func (e *editor) checkReferences(before Table) error {
 	var errs []error
@@ -269,12 +275,16 @@ func (e *editor) checkReferences(before Table) error {
 		if err := e.table.groups.checkForwarding(s); err != nil {
 			errs = append(errs, named(s.Key.String(), err))
 		}
+		if err := e.table.PersistentClients().checkService(s); err != nil {
+			errs = append(errs, named(s.Key.String(), err))
+		}
 		if err := e.table.checkSource(s); err != nil {
 			errs = append(errs, named(s.Key.String(), err))
 		}
 	}
 	sources := before.UsesSNAT() && (e.table.sync != before.sync || !e.table.vips.Equal(before.vips))
-	if sources || !e.table.checks.Equal(before.checks) || !e.table.groups.Equal(before.groups) {
+	rulesChanged := e.table.stay != before.stay || !e.table.checks.Equal(before.checks) || !e.table.groups.Equal(before.groups)
+	if sources || rulesChanged {
 		for s := range e.table.Services() {
 			if e.touched[s.Key] == nil {
 				check(s)

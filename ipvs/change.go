@@ -19,6 +19,8 @@ const (
 	SetVIPs           Op = "set-vips"
 	SetChecks         Op = "set-checks" // replaces all definitions
 	SetGroups         Op = "set-groups" // replaces all groups
+
+	SetPersistentClients Op = "set-persistent-clients"
 )
 
 // Change is one edit of a table. The same type is used for edits by users, log entries, the
@@ -34,6 +36,8 @@ type Change struct {
 	VIPs        *VIPs          `json:"vips,omitempty"`        // SetVIPs
 	Checks      *Checks        `json:"checks,omitempty"`      // SetChecks
 	Groups      *Groups        `json:"groups,omitempty"`      // SetGroups
+
+	PersistentClients PersistentClients `json:"persistent_clients,omitempty"`
 }
 
 // Target returns the address of the destination that c changes, or false if c does not change
@@ -53,7 +57,7 @@ func (c Change) Target() (netip.AddrPort, bool) {
 // String names the operation and its object.
 func (c Change) String() string {
 	switch c.Op {
-	case SetSync, SetTimeouts, SetVIPs, SetChecks, SetGroups:
+	case SetSync, SetTimeouts, SetVIPs, SetChecks, SetGroups, SetPersistentClients:
 		return string(c.Op)
 	}
 	s := string(c.Op) + " " + c.Key.String()

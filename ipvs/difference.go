@@ -7,7 +7,7 @@ import (
 
 // Difference counts the differences between two tables.
 type Difference struct {
-	Settings bool `json:"settings"` // sync, timeouts, vips, groups or checks differ
+	Settings bool `json:"settings"` // something other than the services differs
 	Added    int  `json:"added"`    // services that only the second table has
 	Changed  int  `json:"changed"`  // services that both have, with different settings or destinations; and lists with different ports
 	Deleted  int  `json:"deleted"`  // services that only the first table has
@@ -15,7 +15,7 @@ type Difference struct {
 
 // Difference counts the differences between t and next. It takes as long as Unshared.
 func (t Table) Difference(next Table) Difference {
-	d := Difference{Settings: t.sync != next.sync || t.timeouts != next.timeouts || !t.vips.Equal(next.vips) || !t.groups.Equal(next.groups) || !t.checks.Equal(next.checks)}
+	d := Difference{Settings: !t.sameSettings(next)}
 	for have, want := range Unshared(t, next) {
 		switch {
 		case have == nil:

@@ -16,6 +16,8 @@ type Document struct {
 	Groups   Groups    `json:"groups,omitempty"`
 	Checks   Checks    `json:"checks,omitempty"`
 	Services []Service `json:"services"`
+
+	PersistentClients PersistentClients `json:"persistent_clients,omitempty"`
 }
 
 // Document returns t in document form. The result shares memory with t and must not be
@@ -38,6 +40,9 @@ func (t Table) Settings() Document {
 	if t.timeouts != (Timeouts{}) {
 		doc.Timeouts = &t.timeouts
 	}
+	if t.stay {
+		doc.PersistentClients = ClientsStay
+	}
 	if t.vips.Listed {
 		doc.VIPs = &t.vips
 	}
@@ -58,6 +63,9 @@ func (d Document) Table() (Table, error) {
 	}
 	if d.Timeouts != nil {
 		f.addAll("timeouts", d.Timeouts.Validate())
+	}
+	if d.PersistentClients != "" {
+		f.add("persistent_clients", d.PersistentClients.check())
 	}
 	if err := d.Groups.Validate(); err != nil {
 		f.addAll("", err)
@@ -101,6 +109,7 @@ func (d Document) Table() (Table, error) {
 	}
 	t := b.Table()
 	t.sync, t.vips, t.groups, t.checks = sync, settings.vips, groups, checks
+	t.stay = d.PersistentClients == ClientsStay
 	if d.Timeouts != nil {
 		t.timeouts = *d.Timeouts
 	}
@@ -126,6 +135,9 @@ func (d Document) checkService(f *fields, i int, s *Service, sync Sync, checks C
 	path := func() string { return fmt.Sprintf("services[%d]", i) }
 	settings := s.settings()
 	if err := settings.Validate(); err != nil {
+		f.addAll(path(), err)
+	}
+	if err := d.PersistentClients.checkService(s); err != nil {
 		f.addAll(path(), err)
 	}
 	written := d.Services[i].Destinations

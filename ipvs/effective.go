@@ -76,6 +76,13 @@ func (e Effective) merge(stale []ServiceKey, edited map[ServiceKey]ServiceKey) E
 		}
 	}
 	e.verdicts = e.verdicts.With(changed...)
+	if t.stay != e.merged.stay {
+		for s := range t.Services() {
+			if ClientsStay.StayIn(s) {
+				keys = append(keys, s.Key)
+			}
+		}
+	}
 	if probes {
 		before := e.probes
 		e.probes = e.written.probeServices(t)
@@ -135,7 +142,7 @@ func (e Effective) update(merged Table, keys []ServiceKey) Effective {
 	changed := make([]touched, 0, len(keys))
 	for _, k := range keys {
 		have, source := e.table.Service(k), merged.Service(k)
-		want := source.effective(e.verdicts.Of(k), e.drains)
+		want := source.effective(e.verdicts.Of(k), e.drains, merged.PersistentClients())
 		if source == nil {
 			want = e.probes.service(k)
 		}
@@ -166,7 +173,7 @@ func (t Table) withServicesOf(o Table) Table {
 
 // effective returns s as the kernels must have it. The result is s itself if nothing differs. s may
 // be nil.
-func (s *Service) effective(v Verdict, drains Drains) *Service {
+func (s *Service) effective(v Verdict, drains Drains, clients PersistentClients) *Service {
 	if s == nil || len(s.Destinations) == 0 {
 		return s
 	}
@@ -180,7 +187,7 @@ func (s *Service) effective(v Verdict, drains Drains) *Service {
 	next := *s
 	next.Destinations = make([]Destination, 0, len(s.Destinations))
 	out := false
-	for d, state := range s.ServerStates(v, drains) {
+	for d, state := range s.ServerStates(v, drains, clients) {
 		if state.Phase == PhaseOut {
 			continue
 		}

@@ -170,6 +170,9 @@ func (s Scope) complete(d Document, t Table) Document {
 	if d.Timeouts == nil {
 		d.Timeouts = settings.Timeouts
 	}
+	if d.PersistentClients == "" {
+		d.PersistentClients = settings.PersistentClients
+	}
 	if d.VIPs == nil {
 		d.VIPs = settings.VIPs
 	}

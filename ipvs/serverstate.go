@@ -28,14 +28,17 @@ type ServerState struct {
 //   - Backups serve when the service is below its quorum, or no other destination is healthy.
 //   - When almost nothing is healthy (Health.FailOpen), the checks are ignored.
 //   - A share above 0 never becomes weight 0.
-func (s *Service) ServerStates(v Verdict, drains Drains) iter.Seq2[Destination, ServerState] {
+//   - Where clients stay at weight 0, a destination that must lose them is out.
+func (s *Service) ServerStates(v Verdict, drains Drains, clients PersistentClients) iter.Seq2[Destination, ServerState] {
 	return func(yield func(Destination, ServerState) bool) {
 		weights := s.weights(drains)
-		backups, shares := s.serving(v, weights)
+		backups, needed, shares := s.serving(v, weights)
+		stay := clients.StayIn(s)
 		for i, d := range s.Destinations {
 			share := shares(d)
 			resting := weights[i] == 0
 			unused := share == 0 || d.Backup != backups
+			unwanted := share == 0 || d.Backup && !needed
 			dead := share == 0 && v.Dead(d.Addr)
 			state := ServerState{Drained: resting && drains.Cover(s.Key, d.Addr)}
 			switch {
@@ -43,9 +46,11 @@ func (s *Service) ServerStates(v Verdict, drains Drains) iter.Seq2[Destination, 
 				state.Phase = PhaseOut
 			case resting && dead && s.RemovesDead():
 				state.Phase = PhaseOut
+			case resting && unwanted && stay:
+				state.Phase = PhaseOut
 			case resting:
 				state.Phase = PhaseLeaving
-			case unused && s.removes():
+			case unused && (stay || s.removes()):
 				state.Phase = PhaseOut
 			case unused:
 				state.Phase = PhaseLeaving
@@ -72,9 +77,9 @@ func (s *Service) weights(drains Drains) []int32 {
 	return weights
 }
 
-// serving reports whether the backups serve in place of the other destinations. shares returns the
-// percentage of its weight that a serving destination gets.
-func (s *Service) serving(v Verdict, weights []int32) (backups bool, shares func(Destination) uint8) {
+// serving reports whether the backups serve in place of the other destinations, and whether they are needed,
+// even if none can serve. shares returns the percentage of its weight that a serving destination gets.
+func (s *Service) serving(v Verdict, weights []int32) (backups, needed bool, shares func(Destination) uint8) {
 	var all, healthy, healthyBackups int64
 	for i, d := range s.Destinations {
 		fit := v.Share(d.Addr) > 0
@@ -89,13 +94,14 @@ func (s *Service) serving(v Verdict, weights []int32) (backups bool, shares func
 		}
 	}
 	shares = func(d Destination) uint8 { return v.Share(d.Addr) }
+	needed = v.Down || healthy == 0
 	switch {
-	case healthyBackups > 0 && (v.Down || healthy == 0):
-		return true, shares
+	case healthyBackups > 0 && needed:
+		return true, needed, shares
 	case s.Health.FailOpen != FailOpenNever && healthy*100 <= int64(s.Health.FailOpen)*all:
-		return false, func(Destination) uint8 { return 100 }
+		return false, needed, func(Destination) uint8 { return 100 }
 	}
-	return false, shares
+	return false, needed, shares
 }
 
 // scaled returns the weight that a destination gets with a share of its weight, rounded up.

@@ -10,7 +10,7 @@ import (
 func releasedEffective(s Service, v Verdict, weights []int32) Service {
 	next := s
 	next.Destinations = nil
-	backups, shares := s.serving(v, weights)
+	backups, _, shares := s.serving(v, weights)
 	for i, d := range s.Destinations {
 		share := shares(d)
 		if d.Backup != backups {
@@ -92,10 +92,10 @@ func TestEveryServerState(t *testing.T) {
 		if way == "ended" || weights[0] == 0 && v.Dead(own) && checksCount && movesFlows {
 			want = releasedEffective(*s.withOnly(s.Destinations[1]), v, weights[1:])
 		}
-		if got := s.effective(v, ways[way]); !got.Equal(&want) {
+		if got := s.effective(v, ways[way], ClientsMove); !got.Equal(&want) {
 			t.Fatalf("%+v, %q, %+v:\n got %+v\nwant %+v", s, way, v, got, want)
 		}
-		for d, state := range s.ServerStates(v, ways[way]) {
+		for d, state := range s.ServerStates(v, ways[way], ClientsMove) {
 			if wanted := stateIn(want, d, d.Addr == own && way != ""); state != wanted {
 				t.Fatalf("%+v, %q, %+v: %s is %+v, want %+v", s, way, v, d.Addr, state, wanted)
 			}

@@ -12,7 +12,7 @@ type Standing struct {
 // Standing returns the standing of s. It follows the same rules as Effective.
 func (s *Service) Standing(v Verdict, drains Drains) Standing {
 	weights := s.weights(drains)
-	backups, shares := s.serving(v, weights)
+	backups, _, shares := s.serving(v, weights)
 	standing := Standing{Down: v.Down, Backups: backups}
 	for i, d := range s.Destinations {
 		switch {

@@ -13,6 +13,7 @@ import (
 type Table struct {
 	sync     Sync
 	timeouts Timeouts
+	stay     bool
 	vips     VIPs                   // normalized
 	groups   Groups                 // normalized
 	checks   Checks                 // normalized
@@ -117,7 +118,7 @@ func (t Table) Checks() Checks { return t.checks }
 
 // WithoutServices returns a table with the settings of t.
 func (t Table) WithoutServices() Table {
-	return Table{sync: t.sync, timeouts: t.timeouts, vips: t.vips, groups: t.groups, checks: t.checks}
+	return Table{sync: t.sync, timeouts: t.timeouts, stay: t.stay, vips: t.vips, groups: t.groups, checks: t.checks}
 }
 
 // Len returns the number of services.
@@ -133,6 +134,11 @@ func (t Table) Destinations() int { return t.counts.destinations }
 
 // Checked reports whether a destination of t has a health check.
 func (t Table) Checked() bool { return t.counts.checked > 0 }
+
+// RemovesServers reports whether t lets the cluster take servers out of the kernels by itself.
+func (t Table) RemovesServers() bool {
+	return t.Checked() || t.UsesDeleteDelay() || t.stay && t.UsesPersistence()
+}
 
 // Services yields the services in key order. They must not be modified.
 func (t Table) Services() iter.Seq[*Service] {
@@ -166,12 +172,17 @@ func (t Table) Bare() Table {
 // Same reports whether t and o are the same object, without comparing their contents. Apply and
 // Replace return the original table if nothing changes. Other equal tables may not be the same.
 func (t Table) Same(o Table) bool {
-	return t.services == o.services && t.lists == o.lists && t.sync == o.sync && t.timeouts == o.timeouts && t.vips.Equal(o.vips) && t.groups.Equal(o.groups) && t.checks.Equal(o.checks)
+	return t.services == o.services && t.lists == o.lists && t.sameSettings(o)
+}
+
+func (t Table) sameSettings(o Table) bool {
+	return t.sync == o.sync && t.timeouts == o.timeouts && t.stay == o.stay &&
+		t.vips.Equal(o.vips) && t.groups.Equal(o.groups) && t.checks.Equal(o.checks)
 }
 
 // Equal reports whether t and o are the same in every service and setting.
 func (t Table) Equal(o Table) bool {
-	if t.sync != o.sync || t.timeouts != o.timeouts || !t.vips.Equal(o.vips) || !t.groups.Equal(o.groups) || !t.checks.Equal(o.checks) || t.Len() != o.Len() {
+	if !t.sameSettings(o) || t.Len() != o.Len() {
 		return false
 	}
 	for a, b := range Unshared(t, o) {
@@ -206,6 +217,7 @@ func (t Table) Replace(o Table) Table {
 	}
 	next.sync, next.timeouts, next.vips, next.checks, next.counts = o.sync, o.timeouts, o.vips, o.checks, o.counts
 	next.groups = o.groups
+	next.stay = o.stay
 	if changed {
 		next.services, next.last = services.CommitOnly(), nil
 	}

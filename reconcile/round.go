@@ -39,10 +39,12 @@ type appliedState struct {
 	lastRead  time.Time                // when the scan of the last repair had read the kernel; zero before the first
 	traffic   ipvs.Traffic             // counters at lastRead
 	needs     needs                    // of the table for which the sysctls were set last
-	tuned     map[string]bool          // sysctls that have had the wanted value since the last repair
+	tuned     map[sysctl]bool          // sysctls that have had the wanted value since the last repair
 	warnings  []fault.Fault            // sysctls that could not be set
 	unfit     []fault.Fault            // see Rules.Faults
 	timeouts  ipvs.Timeouts            // as last read for Rules
+	// mayStay says that the kernel has lost the servers that persistent_clients: stay takes out.
+	mayStay bool
 
 	daemonsTried  bool // the syncer has been called; the fields below belong to its last call
 	role          syncd.Role
@@ -119,6 +121,10 @@ func (l *Loop) round(ctx context.Context, d Desired, found *scan, requested bool
 		l.applyNewestRole(ctx, d)
 		l.repair(ctx, found, &o)
 	}
+	// A loop that is stopping may have left out writes.
+	if ctx.Err() == nil {
+		l.letClientsStay()
+	}
 	if daemons && run && !firstBackup {
 		latest := d
 		newest, _ := l.newestDesired()
@@ -189,9 +195,7 @@ func (l *Loop) applyDifference(ctx context.Context, d Desired, found *scan) (kno
 		}
 	}
 	// The sysctls come first: the kernel ends the connections of a server only if expire_nodest_conn is set when it leaves.
-	if l.sysctls != nil && l.needsOf(want) != l.applied.needs {
-		l.reconcileSysctls(want)
-	}
+	l.followNeeds(want)
 	var a applyResult
 	var err error
 	if len(changes) > 0 { // without changes, a failed write of the ownership record waits for the next repair

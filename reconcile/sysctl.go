@@ -29,17 +29,67 @@ type sysctl struct{ name, value string }
 // needs are the properties of a table that decide which sysctls the loop sets.
 type needs struct {
 	services bool
-	// removals means that the cluster removes servers by itself: after health checks, deadlines or delays.
+	// removals means that the cluster removes servers by itself, because of the table or of a deadline.
 	removals bool
 	groups   bool // and anycast addresses
 	sloppy   bool // see grouped.TCP.Hashed
+	// clients is empty while expire_quiescent_template must keep whichever value it has.
+	clients ipvs.PersistentClients
 }
 
 // needsOf returns the needs of table. It takes time proportional to the changes since the last call.
 func (l *Loop) needsOf(table ipvs.Table) needs {
 	l.anycast.Follow(table)
-	removals := table.Checked() || table.UsesDeleteDelay() || usesIPVS(table) && l.deadlines
-	return needs{usesIPVS(table), removals, usesIPVS(table) && len(table.Anycast()) > 0, l.anycast.Hashed()}
+	if !usesIPVS(table) {
+		return needs{}
+	}
+	stay := table.PersistentClients() == ipvs.ClientsStay
+	n := needs{
+		services: true,
+		removals: table.RemovesServers() || l.deadlines,
+		groups:   len(table.Anycast()) > 0,
+		sloppy:   l.anycast.Hashed(),
+	}
+	if !stay || l.applied.mayStay {
+		n.clients = table.PersistentClients()
+	}
+	return n
+}
+
+// followNeeds sets the sysctls if table needs other ones than those that were set last.
+func (l *Loop) followNeeds(table ipvs.Table) {
+	if l.sysctls != nil && l.needsOf(table) != l.applied.needs {
+		l.reconcileSysctls(table)
+	}
+}
+
+// letClientsStay sets the only sysctl that must follow the writes to the table. Until those, failed servers may have
+// weight 0, and would keep their persistent clients.
+func (l *Loop) letClientsStay() {
+	b := &l.applied
+	switch {
+	case b.table.PersistentClients() != ipvs.ClientsStay:
+		b.mayStay = false
+	case !b.mayStay && b.known && !b.awaitsRemoval():
+		b.mayStay = true
+		l.followNeeds(b.table)
+	}
+}
+
+// awaitsRemoval reports whether the kernel still has a server that must leave a persistent service.
+func (b *appliedState) awaitsRemoval() bool {
+	for k, objects := range b.unapplied {
+		s := b.table.Service(k)
+		if !ipvs.ClientsStay.StayIn(s) {
+			continue
+		}
+		for server := range objects {
+			if _, wanted := s.Destination(server); server.IsValid() && !wanted {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // tunings are the sysctls that the loop sets, grouped by purpose. The loop writes the sysctls
@@ -48,7 +98,7 @@ func (l *Loop) needsOf(table ipvs.Table) needs {
 // net/netfilter/ipvs/ip_vs_sync.c).
 var tunings = []struct {
 	sysctls []sysctl
-	without string // effect of the kernel's defaults
+	without string // effect of other values
 	needed  func(needs) bool
 }{
 	{
@@ -57,7 +107,11 @@ var tunings = []struct {
 	},
 	{
 		[]sysctl{{"expire_quiescent_template", "1"}},
-		"persistent clients still open connections to destinations of weight 0", func(n needs) bool { return n.services },
+		"persistent clients still open connections to destinations of weight 0", func(n needs) bool { return n.clients == ipvs.ClientsMove },
+	},
+	{
+		[]sysctl{{"expire_quiescent_template", "0"}},
+		"persistent clients leave a drained server, although the table has persistent_clients: stay", func(n needs) bool { return n.clients == ipvs.ClientsStay },
 	},
 	{
 		[]sysctl{{"expire_nodest_conn", "1"}},
@@ -105,7 +159,7 @@ func (l *Loop) reconcileSysctls(table ipvs.Table) {
 	n, notes := l.needsOf(table), sysctlnote.Notes{Sysctls: l.sysctls, Dir: l.dataDir}
 	var faults []fault.Fault
 	var changed, restored []string
-	tuned := map[string]bool{}
+	tuned := map[sysctl]bool{}
 	if !n.sloppy {
 		if set, err := notes.Restore(sloppyTCP); err != nil {
 			faults = append(faults, fault.Fault{
@@ -138,12 +192,12 @@ func (l *Loop) reconcileSysctls(table ipvs.Table) {
 				break
 			}
 			switch {
-			case set && l.applied.tuned[s.name]:
+			case set && l.applied.tuned[s]:
 				restored = append(restored, s.name+"="+s.value)
 			case set:
 				changed = append(changed, s.name+"="+s.value)
 			}
-			tuned[s.name] = true
+			tuned[s] = true
 		}
 	}
 	if len(restored) > 0 {
@@ -163,7 +217,7 @@ func Untuned(table ipvs.Table, kernel Sysctls) []fault.Fault {
 
 // Untuned is like the function Untuned, but also considers d.Deadlines.
 func (d Desired) Untuned(kernel Sysctls) (faults []fault.Fault) {
-	n := (&Loop{deadlines: d.Deadlines}).needsOf(d.Table)
+	n := (&Loop{deadlines: d.Deadlines, applied: appliedState{mayStay: true}}).needsOf(d.Table)
 	for _, t := range tunings {
 		if t.needed(n) && slices.ContainsFunc(t.sysctls, func(s sysctl) bool {
 			have, _ := kernel.Sysctl(s.name) // one that cannot be read differs

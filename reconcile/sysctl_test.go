@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"fmt"
 	"maps"
 	"strings"
 	"syscall"
@@ -16,6 +17,7 @@ import (
 type fakeSysctls struct {
 	values   map[string]string
 	readOnly bool
+	written  []string
 }
 
 func (f *fakeSysctls) Sysctl(name string) (string, error) {
@@ -31,6 +33,7 @@ func (f *fakeSysctls) SetSysctl(name, value string) error {
 		return syscall.EROFS
 	}
 	f.values[name] = value
+	f.written = append(f.written, name)
 	return nil
 }
 
@@ -168,4 +171,69 @@ func TestSysctlOfDeadlinesComesFirst(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestNoClientStaysWithAFailedServer switches the key while an idle backup, like a failed server, has weight 0.
+func TestNoClientStaysWithAFailedServer(t *testing.T) {
+	const name = "expire_quiescent_template"
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		f := &fakeSysctls{values: map[string]string{name: "0", "expire_nodest_conn": "0"}}
+		k := memkernel.New()
+		var refusal error
+		k.Refuse(func(op, _ string) error {
+			if (op == kernel.OpAddDestination || op == kernel.OpDeleteDestination) && f.values[name] != "1" {
+				t.Errorf("%s while %s is 0", op, name)
+			}
+			if op != kernel.OpDeleteDestination {
+				return nil
+			}
+			if f.values["expire_nodest_conn"] != "1" {
+				t.Error("the server leaves without expire_nodest_conn")
+			}
+			return refusal
+		})
+		config := Config{Kernel: k, Interfaces: interfaces{"eth0": 2}, Sysctls: f, DataDir: dir}
+		l, stop := runLoop(t, config)
+		defer func() { stop() }()
+		service := parseService(t, "tcp://10.9.0.1:80,wrr,10.8.0.1,10.8.0.2")
+		service.Persistence.Timeout = 3600
+		service.Destinations[1].Backup = true
+		d := desired(t, 1)
+		set := func(clients ipvs.PersistentClients, want string) {
+			t.Helper()
+			table, err := ipvs.TableOf(service).Apply(ipvs.Change{Op: ipvs.SetPersistentClients, PersistentClients: clients})
+			if err != nil {
+				t.Fatal(err)
+			}
+			d.Table = ipvs.Effective{}.WithTable(table).Table()
+			l.Set(d)
+			synctest.Wait()
+			if s := l.Status(); f.values[name] != want || s.DriftRepaired != 0 || strings.Contains(fmt.Sprint(s.Warnings), name) {
+				t.Errorf("with %s, %s is %s: %+v", clients, name, f.values[name], s)
+			}
+		}
+		set(ipvs.ClientsMove, "1")
+		set(ipvs.ClientsStay, "0")
+		set(ipvs.ClientsMove, "1")
+
+		refusal = syscall.ENOMEM
+		set(ipvs.ClientsStay, "1")
+		if got := fmt.Sprintf("%#v", d.Untuned(f)); !strings.Contains(got, "persistent_clients: stay") {
+			t.Errorf("untuned: %s", got)
+		}
+		refusal = nil
+		if err := l.Now(t.Context()); err != nil || f.values[name] != "0" {
+			t.Errorf("after the repair, %s is %s: %v", name, f.values[name], err)
+		}
+
+		// A restarted agent must not move clients even for a moment.
+		stop()
+		f.written = nil
+		l, stop = runLoop(t, config)
+		set(ipvs.ClientsStay, "0")
+		if len(f.written) > 0 {
+			t.Errorf("a restart sets %v", f.written)
+		}
+	})
 }

@@ -107,6 +107,7 @@ func merge(t ipvs.Table, key ipvs.ServiceKey, doc ipvs.Document) ipvs.Document {
 	rest := slices.DeleteFunc(whole.Services, func(s ipvs.Service) bool { return s.Key == key })
 	whole.Services, whole.Checks = append(rest, doc.Services...), doc.Checks
 	whole.Sync, whole.Timeouts, whole.VIPs = cmp.Or(doc.Sync, whole.Sync), cmp.Or(doc.Timeouts, whole.Timeouts), cmp.Or(doc.VIPs, whole.VIPs)
+	whole.PersistentClients = cmp.Or(doc.PersistentClients, whole.PersistentClients)
 	if doc.Groups != nil {
 		whole.Groups = doc.Groups
 	}

@@ -39,6 +39,7 @@ var wordings = [...]struct {
 	delayCut:         {effect: "removing a deleted server before its delete_delay has ended breaks %s", remedy: "to spare them, wait until they have ended (ipvs-ha destination drain --wait)", perServer: true, orphans: true},
 	drainEnded:       {effect: "the deadline of a drain breaks %s", remedy: "to spare them, drain with a later deadline, or with none", perServer: true, orphans: true},
 	serverDropped:    {effect: "removing a failed server or an unneeded backup from the kernels breaks %s", remedy: "to spare them, set health.when_down to drain", perServer: true, orphans: true},
+	droppedForStay:   {effect: "with persistent_clients: stay, a failed or unneeded server leaves the kernels, which breaks %s", remedy: "to spare them, wait until they have ended, or use persistent_clients: move", perServer: true, orphans: true},
 	sourceChanged:    {effect: "changing snat may break %s", remedy: drainServers},
 	poolShrunk:       {effect: "taking an address from snat may break %s", remedy: drainServers, partial: true},
 	portsTaken:       {effect: "taking ports from a list may break %s at a later failover", remedy: drainServers, partial: true},

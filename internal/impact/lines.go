@@ -126,6 +126,9 @@ func (l *lines) settings(before, after ipvs.Table) {
 	if before.Timeouts() != after.Timeouts() {
 		l.say("timeouts: %s", ChangedFields(before.Timeouts(), after.Timeouts()))
 	}
+	if before.PersistentClients() != after.PersistentClients() {
+		l.say("persistent_clients: %s -> %s", before.PersistentClients(), after.PersistentClients())
+	}
 	l.checks(before.Checks(), after.Checks())
 }
 

@@ -24,6 +24,7 @@ const (
 	delayCut
 	drainEnded
 	serverDropped
+	droppedForStay
 	sourceChanged
 	poolShrunk
 	portsTaken
@@ -77,7 +78,7 @@ func AtRisk(before, after State, vips *api.VIPChange, granted ipvs.Scope) Risks 
 
 // expires reports whether the directors set expire_nodest_conn for s.
 func expires(s State) bool {
-	return s.Table().Checked() || s.Table().UsesDeleteDelay() || s.Effective().Drains().Timed()
+	return s.Table().RemovesServers() || s.Effective().Drains().Timed()
 }
 
 // OwnPrograms reports whether t stands for no server, but for the directors' own programs at the address of its service.
@@ -235,6 +236,8 @@ func (c *step) whyGone(had, has ipvs.ServiceKey, server netip.AddrPort) harm {
 	switch {
 	case drain.Ended:
 		return drainEnded
+	case is && c.next.PersistentClients().StayIn(c.next.Service(has)):
+		return droppedForStay
 	case is:
 		return serverDropped
 	case !was || c.after.Table().Service(has).DeleteDelay != 0:

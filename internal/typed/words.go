@@ -22,6 +22,8 @@ func Words(to encoding.TextUnmarshaler) []string {
 		return []string{"server", string(ipvs.ThroughService)}
 	case *ipvs.WhenDown:
 		return []string{"auto", string(ipvs.WhenDownDrain), string(ipvs.WhenDownRemove)}
+	case *ipvs.PersistentClients:
+		return []string{string(ipvs.ClientsMove), string(ipvs.ClientsStay)}
 	case *ipvs.SyncTransport:
 		return []string{"auto", string(ipvs.SyncCluster), string(ipvs.SyncMulticast)}
 	case *ipvs.VIPs:

@@ -110,6 +110,7 @@ func TestBreaksOfEachEdit(t *testing.T) {
 		"a UDP backup":  {checked + oneService(dns, twoServers+", checks: [up]"), "10.8.0.22", "{address: 10.8.0.22, backup: true}", "backup from the kernels breaks 4 UDP flows"},
 		"a TCP backup":  {checked + oneService(busyWeb, twoServers+", checks: [up]"), "10.8.0.22", "{address: 10.8.0.22, backup: true}", ""},
 		"when_down":     {checked + oneService(busyWeb, "checks: [up], destinations: [10.8.0.21, {address: 10.8.0.22, backup: true}]"), "[up]", "[up], health: {when_down: remove}", "kernels breaks 4 open"},
+		"clients stay":  {checked + oneService(busyWeb, "checks: [up], persistence: {timeout: 1h}, destinations: [10.8.0.21, {address: 10.8.0.22, backup: true}]"), "services", "persistent_clients: stay\nservices", "which breaks 4 open connections to 10.8.0.22:80"},
 		"probes":        {"checks: {up: {tcp: {}, through: service}}\n" + oneService(busyWeb, twoServers+", checks: [up]"), ", through: service", "", ""},
 		"forward":       {web, "10.8.0.22", "{address: 10.8.0.22, forward: masq}", "4 open connections to 10.8.0.22:80 in tcp://10.9.0.100:80 at a later failover"},
 		"a tunnel":      {oneService(busyWeb, "destinations: [{address: 10.8.0.21, forward: tunnel}]"), "tunnel", "tunnel, tunnel: {type: gre}", "changing a tunnel breaks 4"},

@@ -97,9 +97,13 @@ func (r *Replica) checkMembers(ctx context.Context, level int, what string) erro
 	return nil
 }
 
-// admit refuses a state with deadlines, local names, groups, source NAT or port lists while a member is too old for them. It comes
+// admit refuses a state while a member is too old for one of its features, and names the newest of those. It comes
 // before the directors are asked, because an older one would ignore the question, and so seem to agree.
 func (r *Replica) admit(ctx context.Context, s fsm.State) error {
+	if clients := s.Table().PersistentClients(); clients == ipvs.ClientsStay {
+		level := fsm.Command{Request: fsm.Replace{PersistentClients: clients}}.Level()
+		return r.checkMembers(ctx, level, "clients that stay (persistent_clients: stay), which")
+	}
 	if s.Table().UsesDeleteDelay() || s.Effective().Drains().Timed() {
 		return r.checkMembers(ctx, fsm.Command{Request: fsm.Expire{}}.Level(), "delete_delay or the deadline of a drain, which")
 	}
@@ -120,6 +124,16 @@ func (r *Replica) admit(ctx context.Context, s fsm.State) error {
 		what = "groups, which"
 	}
 	return r.checkMembers(ctx, fsm.Command{Request: fsm.Replace{Groups: s.Table().Groups()}}.Level(), what)
+}
+
+// replacement returns the request for a new table. It leaves out a default that is spelled out, which would need a level.
+// Only in a part of the table can that differ from an omitted key.
+func (r *Replica) replacement(doc ipvs.Document, only ipvs.Scope) fsm.Replace {
+	omittedStays := len(only) > 0 && r.machine.State().Table().PersistentClients() == ipvs.ClientsStay
+	if doc.PersistentClients == ipvs.ClientsMove && !omittedStays {
+		doc.PersistentClients = ""
+	}
+	return fsm.Replace(doc)
 }
 
 // settleLimit enforces the limit of lost services here, and leaves it out of c, while a member may run

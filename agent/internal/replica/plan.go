@@ -25,7 +25,7 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 	c := fsm.Command{ID: "plan", Only: p.Only, Team: p.Granted, Request: fsm.Edit(p.Changes)}
 	switch {
 	case p.Replace != nil:
-		c.Request = fsm.Replace(*p.Replace)
+		c.Request = r.replacement(*p.Replace, p.Only)
 	case p.Rollback != nil:
 		c.Request = fsm.Rollback{To: *p.Rollback}
 	case p.Drain != nil:

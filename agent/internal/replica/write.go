@@ -31,7 +31,7 @@ func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (
 	case w.Rollback != nil:
 		command.Request, message = fsm.Rollback{To: *w.Rollback}, rollbackMessage(*w.Rollback, message)
 	case w.Replace != nil:
-		command.Request = fsm.Replace(*w.Replace)
+		command.Request = r.replacement(*w.Replace, w.Only)
 		if restore != nil {
 			command.Request = restore
 		}

@@ -117,7 +117,7 @@ func (c *Checker) count(ctx context.Context, t ipvs.Table, effective ipvs.Effect
 func healthOf(s *ipvs.Service, results []judge.Server, effective ipvs.Effective) iter.Seq[api.ServerHealth] {
 	return func(yield func(api.ServerHealth) bool) {
 		drains := effective.Drains()
-		for d, state := range s.ServerStates(effective.Verdicts().Of(s.Key), drains) {
+		for d, state := range s.ServerStates(effective.Verdicts().Of(s.Key), drains, effective.Merged().PersistentClients()) {
 			var result judge.Server
 			if i, found := slices.BinarySearchFunc(results, d.Addr, func(r judge.Server, a netip.AddrPort) int { return r.Address.Compare(a) }); found {
 				result = results[i]

@@ -31,7 +31,7 @@ var (
 		`api\.(socket|listen|certificate|key|metrics)`,
 	)
 	tableKeys = paths(
-		`(sync|timeouts|vips|groups)(\..+)?`,
+		`(sync|timeouts|persistent_clients|vips|groups)(\..+)?`,
 		`services\.\d+\.(service|name|vip|scheduler|(persistence|flags|snat|checks|health)(\..+)?)`,
 		`services\.\d+\.destinations\.\d+\.(address|name|forward|weight|upper|lower|backup|(tunnel|checks)(\..+)?)`,
 		`checks\..+\.(`+timing+`|address|port|network|mark|through|source)|checks\.\d+\.name`,
