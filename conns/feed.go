@@ -3,6 +3,7 @@ package conns
 import (
 	"context"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -11,12 +12,13 @@ import (
 type feed struct {
 	*messages
 	services services
-	daemon   Daemon // nil before the first message
+	renewer  *Renewer // nil = none
+	daemon   Daemon   // nil before the first message
 }
 
 // newFeed returns a feed for the daemon d, which sends nothing after ctx has ended.
 func (f *Follower) newFeed(ctx context.Context, d ipvs.Daemon) *feed {
-	to := &feed{}
+	to := &feed{renewer: f.Renewer}
 	if f.Services != nil {
 		written, effective := f.Services()
 		if last := f.services.Load(); last != nil {
@@ -44,6 +46,14 @@ func (f *Follower) newFeed(ctx context.Context, d ipvs.Daemon) *feed {
 		return to.daemon.Send(message)
 	})
 	return to
+}
+
+// add adds records to one message.
+func (f *feed) add(records ...record) error {
+	if r := records[0]; r.template() {
+		f.renewer.noteCopy(f.services.written, r, seconds(boottime.Now()))
+	}
+	return f.messages.add(records...)
 }
 
 // offer adds a record of another kernel, unless it is fatal.

@@ -32,6 +32,13 @@ func (l lifetime) describes(timer, slack int64) bool {
 	return near(l.seen) || near(l.set)
 }
 
+// A tally sums up the connections of a template.
+type tally struct {
+	local, copies int32
+	left          uint32 // seconds until the last one expires
+	unlisted      bool   // the owner lacked one of them at the last comparison
+}
+
 // A sighting is what one look at the kernel shows of a template. Its times are seconds.
 type sighting struct {
 	tally
@@ -50,7 +57,7 @@ type sighting struct {
 // lifetime means that the kernel's timer is right. In doubt, a template lasts longer.
 func (l lifetime) after(s sighting) (next lifetime, timeout int64) {
 	connected := s.local+s.copies > 0
-	restarted := !l.describes(s.timer, s.slack) || s.local > l.local
+	restarted := !l.describes(s.timer, s.slack) || s.local > l.local || s.unlisted && s.original != 0
 	returned := l.cut && (connected || restarted && s.timer > l.set)
 	// Only the director that serves may leave a template to its kernel: a master daemon sends each reprieve to all others.
 	kernelHolds := s.local > 0 && s.copies == 0 && !s.elsewhere

@@ -3,6 +3,7 @@ package conns
 import (
 	"cmp"
 	"context"
+	"hash/maphash"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -11,19 +12,20 @@ import (
 type original struct {
 	record
 	server     uint64
-	sum        uint64 // see tally
-	began, end int64  // seconds since boot
+	began, end int64 // seconds since boot
 }
 
 // A look is one pass of a Renewer over the templates.
 type look struct {
 	*owners
 	site              func(*Connection) Site
-	last              map[choice]lifetime
+	last, copied      map[choice]lifetime
 	now, pause, slack int64 // seconds
 
 	// read fills these.
-	own       *persistent
+	templates snapshot
+	tallies   map[choice]tally
+	listed    map[uint64]bool     // the owners' connections, by the hash of their identity
 	originals map[uint64]original // by choice.client
 
 	// decide fills these.
@@ -34,6 +36,8 @@ type look struct {
 
 // read reads this kernel's table, and the lists of the owners.
 func (l *look) read(ctx context.Context, table Reader, lists []toldList) error {
+	l.tallies = make(map[choice]tally, len(l.last))
+	l.listed = map[uint64]bool{}
 	l.originals = map[uint64]original{}
 	for _, list := range lists {
 		if err := l.readList(list); err != nil {
@@ -42,33 +46,41 @@ func (l *look) read(ctx context.Context, table Reader, lists []toldList) error {
 	}
 	return table.Each(ctx, func(c *Connection) error {
 		if c.Flags&Template != 0 {
-			l.own.templates.add(c)
+			l.templates.add(c)
 		} else {
-			l.own.count(l.owners, c)
+			l.count(c)
 		}
-		return checkSize(len(l.own.templates.records))
+		return checkSize(len(l.templates.records))
 	})
 }
 
-func (l *look) readList(list toldList) error {
-	told := newPersistent()
-	var c Connection
-	err := list.each(func(_ int, r record) error {
-		if r.template() {
-			told.templates.addRecord(r)
-		} else {
-			c = r.connection()
-			told.count(l.owners, &c)
-		}
-		return nil
-	})
-	if err != nil {
-		return err
+// count adds a connection to the tally of its choice, if it has one.
+func (l *look) count(c *Connection) {
+	chosen, s := l.choiceOf(c)
+	if s == nil {
+		return
 	}
-	return told.templates.each(func(_ int, r record) error {
+	t := l.tallies[chosen]
+	t.left = max(t.left, c.Left)
+	t.unlisted = t.unlisted || !l.listed[maphash.Comparable(seed, c.identity())]
+	if c.Local {
+		t.local++
+	} else {
+		t.copies++
+	}
+	l.tallies[chosen] = t
+}
+
+func (l *look) readList(list toldList) error {
+	var c Connection
+	return list.each(func(_ int, r record) error {
 		c = r.connection()
-		if chosen, s := l.choiceOf(&c); s != nil && l.site(&c) != Anywhere {
-			l.originals[chosen.client] = original{r, chosen.server, told.connections[chosen].sum, list.began, list.ended + int64(r.left()) + 1}
+		switch chosen, s := l.choiceOf(&c); {
+		case s == nil:
+		case !r.template():
+			l.listed[maphash.Comparable(seed, c.identity())] = true
+		case l.site(&c) != Anywhere:
+			l.originals[chosen.client] = original{r, chosen.server, list.began, list.ended + int64(r.left()) + 1}
 		}
 		return nil
 	})
@@ -86,7 +98,7 @@ func (l *look) decide() error {
 			return
 		}
 		s := sighting{
-			tally: l.own.connections[chosen], now: l.now, pause: l.pause, slack: l.slack, timer: l.now + left,
+			tally: l.tallies[chosen], now: l.now, pause: l.pause, slack: l.slack, timer: l.now + left,
 			timeout: int64(service.Persistence.Timeout), onePacket: service.Flags&ipvs.OnePacket != 0, elsewhere: l.site(&c) == Elsewhere,
 		}
 		o, listed := l.originals[chosen.client]
@@ -97,7 +109,12 @@ func (l *look) decide() error {
 			l.replacing = l.replacing || !s.elsewhere
 			return
 		}
-		next, timeout := l.last[chosen].after(s)
+		last := l.last[chosen]
+		if copied := l.copied[chosen]; copied.describes(s.timer, s.slack) {
+			copied.held, copied.local = last.held, last.local
+			last = copied
+		}
+		next, timeout := last.after(s)
 		if next != (lifetime{}) {
 			l.next[chosen] = next
 		}
@@ -106,12 +123,12 @@ func (l *look) decide() error {
 			l.renewals.addRecord(buffer)
 		}
 	}
-	if err := l.own.templates.each(func(_ int, r record) error { consider(r, int64(r.left())); return nil }); err != nil {
+	if err := l.templates.each(func(_ int, r record) error { consider(r, int64(r.left())); return nil }); err != nil {
 		return err
 	}
 	// A comparison leaves out a template that is about to expire, and a takeover can interrupt the replacement of one.
 	for client, o := range l.originals {
-		if l.own.connections[choice{client, o.server}].copies > 0 {
+		if l.tallies[choice{client, o.server}].copies > 0 {
 			consider(o.record, 0)
 		}
 	}
@@ -127,5 +144,5 @@ func (l *look) unused(s sighting, o original, timeout int64) bool {
 	// Packets of old connections restart a copy's timer too. A new connection shows for as long as its entry must stay.
 	set := l.table.Timeouts()
 	stays := min(cmp.Or(set.TCPFin, resetTimeout), cmp.Or(set.UDP, resetTimeout), resetTimeout)
-	return s.sum == o.sum && !s.onePacket && s.now-o.began < int64(stays)
+	return !s.unlisted && !s.onePacket && s.now-o.began < int64(stays)
 }

@@ -49,6 +49,7 @@ type Renewer struct {
 
 	mu     sync.Mutex
 	lists  map[teller]toldList
+	copied map[choice]lifetime    // the templates that Followers have given to the kernel since the last look
 	ledger atomic.Pointer[ledger] // nil before the first look
 }
 
@@ -86,11 +87,25 @@ func (r *Renewer) learn(from teller, list toldList) {
 	r.lists[from] = list
 }
 
+// noteCopy notes that the kernel gets a template, whose timer then has the whole timeout. r may be nil.
+func (r *Renewer) noteCopy(o *owners, template record, now int64) {
+	chosen, s := o.choiceOf(new(template.connection()))
+	if r == nil || s == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.copied == nil {
+		r.copied = map[choice]lifetime{}
+	}
+	r.copied[chosen] = lifetime{due: now + int64(min(template.left(), template.timeout())), set: now + int64(template.timeout())}
+}
+
 // Forget frees the memory of r, when no more looks follow.
 func (r *Renewer) Forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.lists = nil
+	r.lists, r.copied = nil, nil
 	r.ledger.Store(nil)
 }
 
@@ -102,8 +117,9 @@ func (r *Renewer) Renew(ctx context.Context) (pause time.Duration, settled bool,
 
 func (r *Renewer) renew(ctx context.Context, clock func() time.Duration) (pause time.Duration, settled bool, err error) {
 	began, last := clock(), cmp.Or(r.ledger.Load(), &ledger{})
-	l := look{owners: last.owners.of(r.Services()), site: r.Sites(), last: last.lifetimes, own: newPersistent()}
-	lists := r.takeLists(seconds(began))
+	l := look{owners: last.owners.of(r.Services()), site: r.Sites(), last: last.lifetimes}
+	var lists []toldList
+	lists, l.copied = r.takeNews(seconds(began))
 	cost, err := timed(func() error { return l.read(ctx, r.Table, lists) })
 	if err != nil {
 		return usualLook * time.Second, false, fmt.Errorf("read the connections of this host: %w", err)
@@ -124,13 +140,15 @@ func (r *Renewer) renew(ctx context.Context, clock func() time.Duration) (pause 
 	return time.Duration(l.pause) * time.Second, len(l.next) == 0, nil
 }
 
-// takeLists returns the lists, oldest first. A recent one stays, because it may be the last before a takeover.
-func (r *Renewer) takeLists(now int64) []toldList {
+// takeNews returns what the Followers have reported, the oldest list first. A recent list stays, because it may be the last
+// before a takeover.
+func (r *Renewer) takeNews(now int64) (lists []toldList, copied map[choice]lifetime) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	lists := slices.SortedFunc(maps.Values(r.lists), func(a, b toldList) int { return cmp.Compare(a.began, b.began) })
+	lists = slices.SortedFunc(maps.Values(r.lists), func(a, b toldList) int { return cmp.Compare(a.began, b.began) })
 	maps.DeleteFunc(r.lists, func(_ teller, list toldList) bool { return now-list.ended > resetTimeout })
-	return lists
+	copied, r.copied = r.copied, nil
+	return lists, copied
 }
 
 func (r *Renewer) send(ctx context.Context, renewals *snapshot) error {

@@ -26,3 +26,14 @@ func TestStatusSyncNotes(t *testing.T) {
 	}
 	c.must("", "status", "sync", "--check")
 }
+
+func TestOutdatedTemplatesHaveTheirOwnCause(t *testing.T) {
+	c := newCLI(t)
+	c.agent.status = synced()
+	standby := c.agent.status.Nodes[1].Connections
+	standby.Unlike, standby.Outdated = 4, 4
+	out := c.must("", "status", "sync")
+	if !strings.Contains(out, "(4 outdated)") || !strings.Contains(out, "note: d2: it would send some persistent") || strings.Contains(out, "change of forward") {
+		t.Error(out)
+	}
+}

@@ -124,7 +124,8 @@ func (s *Sync) CatchUp(ctx context.Context) {
 	defer cancel()
 	for asked := boottime.Now(); ; {
 		c := s.standby.Status()
-		follows := s.role.Lease(slot.Default) == 0 && s.copies(s.node.State().Active, syncd.Standby) != conns.Target{}
+		active := s.node.State().Active
+		follows := active != "" && active != s.node.ID() && !s.replica.Merged().LeavesVIPs() && len(s.loop.Status().Daemons) > 0
 		ofActive := follows && c.Failure == nil && c.Proven < asked
 		if ofActive {
 			s.standby.Hurry()

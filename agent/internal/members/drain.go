@@ -46,7 +46,7 @@ func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSetti
 		contested = ms.contested(ctx, m)
 		carried, owned = ms.carried(ctx, m), ms.owned(m)
 		if ms.node.State().Active == m.ID || len(owned) > 0 {
-			ms.catchUp(ctx)
+			ms.catchUp(ctx, "")
 		}
 		ms.introduce(ctx, m, len(owned) > 0)
 	}

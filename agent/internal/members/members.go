@@ -118,7 +118,7 @@ func (ms *Manager) movable() []string {
 // transfer calls move. If the director is ineligible for the group only because its kernel does not know the
 // connections yet, transfer waits for it.
 func (ms *Manager) transfer(ctx context.Context, group, node string, move func() error) error {
-	ms.catchUp(ctx)
+	ms.catchUp(ctx, node)
 	for {
 		syncing := ms.isSyncing(ctx, group, node) // checked first: the sync may end during the transfer
 		err := move()
@@ -134,9 +134,9 @@ func (ms *Manager) transfer(ctx context.Context, group, node string, move func()
 	}
 }
 
-// catchUp lets the directors learn the newest servers of persistent clients before a planned move. The move works without
-// it, so it takes only part of the caller's time.
-func (ms *Manager) catchUp(ctx context.Context) {
+// catchUp lets a director learn the newest servers of persistent clients before a planned move. node is its name or id, or
+// "" for all. The move works without that, so it takes only part of the caller's time.
+func (ms *Manager) catchUp(ctx context.Context, node string) {
 	if !ms.replica.State().Table().UsesPersistence() {
 		return
 	}
@@ -146,7 +146,8 @@ func (ms *Manager) catchUp(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	peers.AskAll[any](ctx, ms.node, peers.Directors(ms.node.State()), peers.CatchUp, nil)
+	other := func(m cluster.Member) bool { return !m.Voter || node != "" && node != m.Name && node != m.ID }
+	peers.AskAll[any](ctx, ms.node, slices.DeleteFunc(peers.Directors(ms.node.State()), other), peers.CatchUp, nil)
 }
 
 // aloneProblem explains err, if a request has found no leader because half of a pair serves alone. Otherwise it

@@ -59,35 +59,3 @@ func (o *owners) serviceOf(c *Connection) *ipvs.Service {
 	}
 	return nil
 }
-
-// A tally sums up the connections of a choice.
-type tally struct {
-	sum           uint64 // of their hashes, which tells one set of connections from another
-	local, copies int32
-	left          uint32 // seconds until the last one expires
-}
-
-// persistent is what one connection table holds for the persistent services.
-type persistent struct {
-	templates   snapshot
-	connections map[choice]tally
-}
-
-func newPersistent() *persistent { return &persistent{connections: map[choice]tally{}} }
-
-// count adds a connection to the tally of its choice, if it has one.
-func (p *persistent) count(o *owners, c *Connection) {
-	chosen, s := o.choiceOf(c)
-	if s == nil {
-		return
-	}
-	t := p.connections[chosen]
-	t.sum += maphash.Comparable(seed, c.identity())
-	t.left = max(t.left, c.Left)
-	if c.Local {
-		t.local++
-	} else {
-		t.copies++
-	}
-	p.connections[chosen] = t
-}
