@@ -110,3 +110,22 @@ func TestAnUndrainNamesTheFlowsOfABackup(t *testing.T) {
 		t.Errorf("%+v, %v", r, err)
 	}
 }
+
+func TestADrainCoversALiveAndADeletedServer(t *testing.T) {
+	c := newTeams(t, fsm.MaxLevel)
+	if _, err := c.deleteWithDelay(t); err != nil {
+		t.Fatal(err)
+	}
+	d := ipvs.Drain{Address: teamServer(1), Deadline: ipvs.DeadlineAfter(0)}
+	if _, err := c.inspector.DrainServerIn(t.Context(), d, c.services[1:]); err != nil {
+		t.Fatal(err)
+	}
+	delayEnd := c.machine.State().Effective().Drains().Deleted()[0].Drain().End()
+	r, err := c.inspector.DrainServer(t.Context(), ipvs.Drain{Address: d.Address})
+	if err != nil || !slices.Equal(r.Services, c.services) || r.Deleted || r.Ended || !r.Deadline.Equal(delayEnd) {
+		t.Errorf("while the delay runs: %+v, %v", r, err)
+	}
+	if r, err = c.inspector.DrainServer(t.Context(), d); err != nil || !slices.Equal(r.Services, c.services) || r.Deleted || !r.Ended {
+		t.Errorf("a drain that ends the delay: %+v, %v", r, err)
+	}
+}

@@ -213,9 +213,14 @@ func (i Inspector) changeDrains(ctx context.Context, by string, targets []ipvs.T
 	}
 	state := i.replica.State()
 	result := api.DrainResult{Services: servicesIn(state.Table()), Warnings: warnings}
-	if len(result.Services) == 0 && len(request.Add) > 0 {
-		result.Services = servicesIn(former.Merged())
-		result.Deleted = len(result.Services) > 0
+	// An undrain adds drains too if it splits one, but none for its own targets.
+	drains := len(request.Add) > 0 && request.Add[0].Target() == targets[0]
+	if drains {
+		// The former table also has a deleted server that this drain has just ended.
+		all := slices.Concat(servicesIn(state.Effective().Merged()), servicesIn(former.Merged()))
+		slices.SortFunc(all, ipvs.ServiceKey.Compare)
+		result.Deleted = len(result.Services) == 0 && len(all) > 0
+		result.Services = slices.Compact(all)
 	}
 	result.Changed = slices.ContainsFunc(request.Add, func(d ipvs.Drain) bool { return changes(d, former, result) })
 	return result, nil
