@@ -193,6 +193,7 @@ func (c *converter) finish() {
 	c.finishVIPs()
 	c.finishSync()
 	c.noteChecks()
+	c.notePersistence()
 }
 
 // finishSync turns connection sync off if there are no connections, and notes that it is new otherwise.
@@ -223,6 +224,20 @@ func (c *converter) noteChecks() {
 		}
 		c.notes.add(Differs, at, "real_server", "when all servers of a service fail their checks, keepalived refuses clients. Here all servers get connections, because the checks are probably wrong; to refuse clients, set health: {fail_open: never}")
 		return
+	}
+}
+
+// notePersistence notes that the agent changes a sysctl that keepalived leaves alone.
+func (c *converter) notePersistence() {
+	for _, s := range c.doc.Services {
+		if s.Persistence.Timeout == 0 {
+			continue
+		}
+		remedy := "add persistent_clients: stay to the table"
+		if s.Health.WhenDown == ipvs.WhenDownDrain {
+			remedy += ", and remove when_down: drain from this service"
+		}
+		c.notes.add(Differs, c.places[s.Key], "persistence_timeout", "with keepalived, persistent clients normally stay with a server of weight 0. Here they get another server at their next connection, also in a drain; to keep them, %s", remedy)
 	}
 }
 
