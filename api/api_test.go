@@ -454,7 +454,7 @@ func TestClientDrains(t *testing.T) {
 	if _, err := client.UndrainServer(ctx, server.Target()); err != nil {
 		t.Error(err)
 	}
-	if have, err := client.Connections(ctx, ipvs.Target{Address: server.Address}); err != nil || have != (Connections{"d1", 7, 1}) {
+	if have, err := client.Connections(ctx, ipvs.Target{Address: server.Address}); err != nil || have != (Connections{Node: "d1", Open: 7, Receiving: 1}) {
 		t.Errorf("connections: %+v, %v", have, err)
 	}
 	asked := []string{"drains", `drain [2001:db8::1]:80 in fwmark6://7 "disk & fan"`, "undrain [2001:db8::1]:80 in fwmark6://7", "connections of 2001:db8::1"}

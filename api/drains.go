@@ -15,7 +15,7 @@ import (
 // DrainedServer is a drained real server.
 type DrainedServer struct {
 	Drain    ipvs.Drain        `json:"drain"`
-	Services []ipvs.ServiceKey `json:"services"` // in the table, with a destination that the drain covers
+	Services []ipvs.ServiceKey `json:"services"` // with a destination that the drain covers, even a deleted one
 	// Deleted is set if Drain only stands for the delete_delay of this destination. No undrain ends that.
 	Deleted *ipvs.Destination `json:"deleted,omitempty"`
 }
@@ -40,6 +40,9 @@ type Connections struct {
 	Node      string `json:"node"`      // the active director, whose kernel has them; with groups, a director that still sends new ones, if any
 	Open      uint64 `json:"open"`      // for UDP, flows that have not timed out
 	Receiving int    `json:"receiving"` // destinations that still get new connections
+
+	// PersistentClients would return to the server. They count only if the table has persistent_clients: stay.
+	PersistentClients uint64 `json:"persistent_clients,omitempty"`
 }
 
 func (rs *resources) getDrains(w http.ResponseWriter, r *http.Request) error {

@@ -1720,6 +1720,7 @@ components:
         serving: {type: integer, description: "The weight in the kernel. 0: no new connections."}
         active: {type: integer, description: "Established connections."}
         inactive: {type: integer, description: "Connections in other states, such as closing ones. For UDP, all."}
+        persistent_clients: {type: integer, minimum: 0, description: "Clients that would return to the server. Missing if there are none, or unless the table lets them stay."}
         connections_per_second: {type: integer, description: "New connections."}
         incoming_bytes_per_second: {type: integer}
         outgoing_bytes_per_second: {type: integer}
@@ -1779,7 +1780,7 @@ components:
       required: [changed, services]
       properties:
         changed: {type: boolean, description: "False when the server was already drained, with no later deadline."}
-        services: {type: array, items: {$ref: "#/components/schemas/ServiceKey"}, description: "The services of the table that have the server as a destination."}
+        services: {type: array, items: {$ref: "#/components/schemas/ServiceKey"}, description: "The services that have the server as a destination. A drain also lists those that keep it for their delete_delay."}
         pending: {type: string, description: "Why the active director may still send new connections. Missing when it sends none."}
         warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}}
         deadline: {type: string, format: date-time, description: "When the server's connections end. An earlier drain may have set it."}
@@ -1792,6 +1793,7 @@ components:
         node: {type: string, description: "The active director, whose kernel has these connections. With groups, a director that still sends new ones, if there is any."}
         open: {type: integer, minimum: 0, description: "Open connections. For UDP, flows that have not timed out."}
         receiving: {type: integer, minimum: 0, description: "Destinations that still get new connections."}
+        persistent_clients: {type: integer, minimum: 0, description: "Clients that would return to the server. Missing if there are none, or unless the table lets them stay."}
     Why:
       type: object
       required: [node, client, services]

@@ -89,6 +89,9 @@ type DestinationState struct {
 	Active   uint32         `json:"active"`          // established connections
 	Inactive uint32         `json:"inactive"`        // connections in other states, such as closing ones; for UDP, all
 
+	// PersistentClients is as in Connections.
+	PersistentClients uint32 `json:"persistent_clients,omitempty"`
+
 	ConnectionsPerSecond   uint64 `json:"connections_per_second"`
 	IncomingBytesPerSecond uint64 `json:"incoming_bytes_per_second"`
 	OutgoingBytesPerSecond uint64 `json:"outgoing_bytes_per_second"`

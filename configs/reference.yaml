@@ -204,6 +204,8 @@ reconcile:
   #        expire_nodest_conn (1) at these values. Standbys then
   #        know slow connections too, weight 0 drains a service with persistence, and
   #        clients leave a server that fails.
+  #        persistent_clients: stay in the table makes expire_quiescent_template 0,
+  #        and needs expire_nodest_conn too.
   # false: it does not change them.
   sysctls: true
 

@@ -10,6 +10,10 @@ sync: {enabled: true, id: 7}
 # Kernel connection timeouts. Omitted ones stay unchanged.
 timeouts: {tcp: 15m, tcp_fin: 2m, udp: 5m}
 
+# By default, persistent clients move away from a server that is drained or has
+# weight 0. To turn away only new clients:
+# persistent_clients: stay
+
 # Virtual addresses, which the active director holds. The default, auto, takes them
 # from the services; a list may hold others, such as the gateway of real servers
 # behind NAT. A network's name is mapped to an interface in each agent's

@@ -40,3 +40,22 @@ func TestParseTables(t *testing.T) {
 		t.Error("files without services were accepted")
 	}
 }
+
+func TestPersistentClientsInSeveralFiles(t *testing.T) {
+	first := configs.TableFile{Name: "a", Data: []byte("persistent_clients: stay")}
+	for second, want := range map[string]string{
+		"services: []":                           "",
+		"persistent_clients: Stay\nservices: []": "",
+		"persistent_clients: move":               "b:1: persistent_clients: conflicts with a:1",
+		"persistent_clients: true":               "is not move or stay",
+
+		"services: [{service: 'tcp://10.9.0.100:80', persistence: {timeout: 1h}, health: {when_down: drain}}]": "b:1: services[0].health.when_down",
+	} {
+		doc, err := configs.ParseTables(first, configs.TableFile{Name: "b", Data: []byte(second)})
+		accepted := want == "" && doc.PersistentClients == "stay"
+		refused := want != "" && err != nil && strings.Contains(err.Error(), want)
+		if !accepted && !refused {
+			t.Errorf("%s: %q, %v, want %q", second, doc.PersistentClients, err, want)
+		}
+	}
+}

@@ -263,6 +263,7 @@ func (c *cluster) DrainServer(_ context.Context, d ipvs.Drain) (api.DrainResult,
 	d.Since = time.Now()
 	servers := slices.Clone(c.services[0].Destinations)
 	servers[1].ServerPhase = api.ServerPhase{Phase: ipvs.PhaseLeaving, Deadline: d.End()}
+	servers[1].PersistentClients = 4
 	c.services[0].Destinations = servers
 	return api.DrainResult{Deadline: d.End()}, nil
 }

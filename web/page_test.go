@@ -151,6 +151,7 @@ func testChanges(t *testing.T, browser *chromium) {
 	p.eval("document.querySelector('#q-message input').value = 'new disk'")
 	p.click("Drain")
 	p.shows("#result", "10.1.0.22:443 is drained")
+	p.shows("#services", "Persistent clients that may return: 4. A deadline moves them.")
 	p.click("Deadline for 10.1.0.22:443")
 	p.eval("document.querySelector('#q-deadline select').value = '1h'")
 	p.click("Set deadline")

@@ -42,7 +42,10 @@ deadline forward, but never postpones it. It also shortens the delete_delay of a
 
 --wait shows the number of open connections, and returns when the last one has ended. It
 waits for as long as that takes, unless --timeout is set. The drain stays when you
-interrupt the command.`,
+interrupt the command.
+
+If the table has persistent_clients: stay, persistent services turn away only new clients.
+--wait then also waits until the others' persistence has expired, and --deadline moves them.`,
 		Example: `  ipvs-ha destination drain 10.9.0.21 --wait -m "new disk"
   ipvs-ha destination drain web 10.9.0.21 --deadline 5m --wait`,
 		Args: namedArgs,

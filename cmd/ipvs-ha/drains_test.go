@@ -70,6 +70,25 @@ open connections: 0
 	}
 }
 
+func TestDrainServerWaitsForPersistentClients(t *testing.T) {
+	countInterval = time.Millisecond
+	t.Cleanup(func() { countInterval = time.Second })
+	c := newCLI(t)
+	const table = "persistent_clients: stay\n" + smallTable
+	c.must(table, "apply", "-f", "-")
+	c.want("get", "# revision 1\n"+table, c.must("", "get"))
+	c.agent.counts = []api.Connections{{Node: "d1", Open: 1, PersistentClients: 2}, {Node: "d1", PersistentClients: 1}, {Node: "d1"}}
+	out, errOut, code := c.run("", "destination", "drain", "10.9.0.21", "--wait")
+	c.want("drain --wait", `10.9.0.21 is drained: tcp://10.9.0.100:80
+open connections: 1; persistent clients: 2
+open connections: 0; persistent clients: 1
+open connections: 0
+`, out)
+	if code != 0 || strings.Count(errOut, "--deadline") != 1 {
+		t.Errorf("exit %d, %q", code, errOut)
+	}
+}
+
 func TestDrainServerRefuses(t *testing.T) {
 	c := newCLI(t)
 	for args, says := range map[string]string{

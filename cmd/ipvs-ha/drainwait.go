@@ -23,8 +23,8 @@ var (
 )
 
 // awaitNoConnections prints the number of open connections of a drained server whenever it
-// changes, and returns when there are none. A failed count is retried, because a failover may be
-// the reason.
+// changes, and returns when there are none and no client can return. A failed count is retried, because
+// a failover may be the reason.
 func (o *options) awaitNoConnections(cmd *cobra.Command, targets []ipvs.Target, drain api.DrainResult) error {
 	client, ctx, cancel, err := o.client(cmd)
 	if err != nil {
@@ -39,25 +39,37 @@ func (o *options) awaitNoConnections(cmd *cobra.Command, targets []ipvs.Target, 
 	if o.output != "text" {
 		out = cmd.ErrOrStderr()
 	}
-	suggestDeadline := drain.Deadline.IsZero() && slices.ContainsFunc(drain.Services, mayCarryUDP)
+	suggestDeadline := drain.Deadline.IsZero()
 	shown := ""
 	for {
-		line, done := countConnections(ctx, client, targets)
+		left, err := countConnections(ctx, client, targets)
+		line := countLine(left, err)
 		if ctx.Err() == nil && line != shown {
 			fmt.Fprintln(out, line)
 			shown = line
 		}
-		if done {
+		if err == nil && left == (api.Connections{}) {
 			return nil
 		}
-		if suggestDeadline {
-			fmt.Fprintln(cmd.ErrOrStderr(), "note: a UDP flow stays with the server for as long as its client sends; to move such flows, repeat the command with --deadline")
+		if note := deadlineNote(left, drain.Services); suggestDeadline && note != "" {
+			fmt.Fprintln(cmd.ErrOrStderr(), "note: "+note)
 			suggestDeadline = false
 		}
 		if !notify.Sleep(ctx, countInterval) {
 			return stillDraining(ctx.Err(), targets, drain)
 		}
 	}
+}
+
+// deadlineNote says why the wait may never end without a deadline. It is empty if there is no such reason.
+func deadlineNote(left api.Connections, services []ipvs.ServiceKey) string {
+	switch {
+	case left.PersistentClients > 0:
+		return "a persistent client stays with the server for as long as it keeps returning; to move such clients, repeat the command with --deadline"
+	case slices.ContainsFunc(services, mayCarryUDP):
+		return "a UDP flow stays with the server for as long as its client sends; to move such flows, repeat the command with --deadline"
+	}
+	return ""
 }
 
 func mayCarryUDP(k ipvs.ServiceKey) bool { return k.FWMark != 0 || k.Has(ipvs.UDP) }
@@ -83,22 +95,36 @@ func stillDraining(cause error, targets []ipvs.Target, drain api.DrainResult) er
 	return &drainingError{fmt.Sprintf("%s; %s stays drained; to end the drain, run: %s", reason, server, strings.Join(undo, " && "))}
 }
 
-// countConnections returns a line about the open connections of the targets, and whether there are none and
-// no new ones can arrive.
-func countConnections(ctx context.Context, client *api.Client, targets []ipvs.Target) (line string, done bool) {
+// countConnections adds up the counts of the targets. Node is one that still sends new connections, if any does.
+func countConnections(ctx context.Context, client *api.Client, targets []ipvs.Target) (sum api.Connections, err error) {
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
-	var open uint64
-	receiving := ""
 	for _, t := range targets {
 		c, err := client.Connections(ctx, t)
 		if err != nil {
-			return "cannot count the connections: " + message(err), false
+			return api.Connections{}, err
 		}
-		open += c.Open
+		sum.Open += c.Open
+		sum.PersistentClients += c.PersistentClients
+		sum.Receiving += c.Receiving
 		if c.Receiving > 0 {
-			receiving = "; " + c.Node + " still sends new ones"
+			sum.Node = c.Node
 		}
 	}
-	return fmt.Sprintf("open connections: %d%s", open, receiving), open == 0 && receiving == ""
+	return sum, nil
+}
+
+// countLine describes the result of countConnections.
+func countLine(c api.Connections, err error) string {
+	if err != nil {
+		return "cannot count the connections: " + message(err)
+	}
+	line := fmt.Sprintf("open connections: %d", c.Open)
+	if c.PersistentClients > 0 {
+		line += fmt.Sprintf("; persistent clients: %d", c.PersistentClients)
+	}
+	if c.Receiving > 0 {
+		line += "; " + c.Node + " still sends new ones"
+	}
+	return line
 }

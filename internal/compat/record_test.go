@@ -88,6 +88,11 @@ func hasDeadlines() bool {
 	return bytes.Contains(out, []byte("--deadline"))
 }
 
+func hasStay() bool {
+	out, _ := exec.Command(os.Getenv("IPVS_HA_BIN"), "destination", "drain", "--help").Output()
+	return bytes.Contains(out, []byte("persistent_clients"))
+}
+
 // takeVIP founds the cluster, and does what --dev cannot do: it takes a VIP and creates a token.
 func (r *recorder) takeVIP() {
 	r.listen()
@@ -187,6 +192,9 @@ func (r *recorder) fill(snapshot bool) {
 	if hasDeadlines() {
 		r.ok(`POST /v1/drains {"address": "2001:db8::21", "deadline": "0"}`)
 		r.ok(`POST /v1/changes {"changes": [{"op": "add-service", "key": "tcp://192.0.2.100:81", "service": {"service": "tcp://192.0.2.100:81", "delete_delay": "5m"}}]}`)
+	}
+	if hasStay() {
+		r.ok(`POST /v1/changes {"changes": [{"op": "set-persistent-clients", "persistent_clients": "stay"}]}`)
 	}
 	if hasSNAT() {
 		r.translate()

@@ -81,12 +81,13 @@ const changes = {
       },
     };
   },
-  "drain-server": ({ service, address, active }, _, request) => {
+  "drain-server": ({ service, address, active, clients }, _, request) => {
     const server = serverIn(service, address), host = server.address;
     const drain = ({ all, deadline }) => ({ ...(all ? { address: host } : server), ...(deadline && { deadline }) });
+    const except = Number(clients) > 0 ? `, except from its persistent clients (${clients}), which stay until they stop returning or a deadline passes` : "";
     return {
       title: `Drain ${address}?`, verb: "Drain", message: true, all: `Drain ${host} in all services, on all ports`, deadline: "",
-      text: `The server gets no new connections of ${service}. Its open connections (${active}) continue until they end. ${deadlineEffect}`,
+      text: `The server gets no new connections of ${service}${except}. Its open connections (${active}) continue until they end. ${deadlineEffect}`,
       proposal: (answers) => ({ drain: drain(answers) }),
       async run(answers) {
         const result = await request("POST", "drains", { body: { ...drain(answers), reason: answers.message } });

@@ -58,7 +58,7 @@ function endText(d) {
  * @returns {import("./parts.js").Child[]}
  */
 function actions(service, d) {
-  const about = { service, address: d.address, active: d.active };
+  const about = { service, address: d.address, active: d.active, clients: d.persistent_clients ?? 0 };
   if (d.state !== "drained") return [button("drain-server", "Drain", d.address, about)];
   return [d.phase === "leaving" && button("drain-server", "Deadline", `for ${d.address}`, { ...about, do: "limit-drain" }), " ",
     !d.deleted && button("drain-server", "Undrain", d.address, { ...about, do: "undrain-server" })];
@@ -72,12 +72,15 @@ function actions(service, d) {
  */
 function serverRow(service, d, set) {
   const end = d.state === "drained" && endText(d);
+  const keepsClients = d.phase === "leaving" && d.persistent_clients;
+  const staying = keepsClients ? `Persistent clients that may return: ${d.persistent_clients}.` + (d.deadline ? "" : " A deadline moves them.") : "";
   const number = (/** @type {string} */ text) => el("td", { class: "number wide" }, text);
   const notes = [d.backup && "backup", set?.checks && `checks: ${set.checks.join(", ") || "none"}`, set?.upper && `at most ${set.upper} connections`, set?.comment].filter(Boolean).join("; ");
   return el("tr", { "data-key": d.address },
     el("th", { scope: "row" }, d.name && d.name + " ", address(d.address), notes && el("div", { class: "soft" }, prose(notes))),
     el("td", {}, mark(looks[d.state] ?? "soft", stateText(d)), d.reason && el("span", { class: "soft" }, prose(`: ${d.reason}`)),
-      d.since && el("span", { class: "soft wide" }, `, for ${span(Date.now() - Date.parse(d.since))}`), end && el("div", { class: "soft" }, end)),
+      d.since && el("span", { class: "soft wide" }, `, for ${span(Date.now() - Date.parse(d.since))}`), end && el("div", { class: "soft" }, end),
+      staying && el("div", { class: "soft" }, staying)),
     el("td", { class: "wide soft" }, set?.forward), number(d.serving === d.weight ? String(d.weight) : `${d.serving} of ${d.weight}`),
     number(amount(d.active)), number(amount(d.inactive)), number(amount(d.connections_per_second)), number(amount(d.incoming_bytes_per_second, "B/s")),
     el("td", { class: "action" }, mayChange(service) && actions(service, d)));

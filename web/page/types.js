@@ -33,7 +33,7 @@
  *
  * @typedef {{
  *   address: string, name: string, state: string, reason: string, since?: string, backup?: boolean, weight: number, serving: number,
- *   active: number, inactive: number, connections_per_second: number, incoming_bytes_per_second: number,
+ *   active: number, inactive: number, persistent_clients?: number, connections_per_second: number, incoming_bytes_per_second: number,
  *   phase?: string, failing?: boolean, deleted?: boolean, deadline?: string
  * }} DestinationState
  * @typedef {{

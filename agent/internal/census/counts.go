@@ -26,17 +26,22 @@ type Counts struct {
 
 // Add adds the connections in one service. c.Groups must not be nil.
 func (c *Counts) Add(state fsm.State, service ipvs.ServiceKey, more api.Connections) {
-	plus := func(have api.Connections) api.Connections {
-		return api.Connections{Open: have.Open + more.Open, Receiving: have.Receiving + more.Receiving}
-	}
 	switch id := state.Slots().Home(service.Addr); {
 	case id != slot.Default:
-		c.Groups[id] = plus(c.Groups[id])
+		c.Groups[id] = Plus(c.Groups[id], more)
 	case state.Table().Spread(service):
-		c.Spread = plus(c.Spread)
+		c.Spread = Plus(c.Spread, more)
 	default:
-		c.Ordinary = plus(c.Ordinary)
+		c.Ordinary = Plus(c.Ordinary, more)
 	}
+}
+
+// Plus returns c together with the counts of other services.
+func Plus(c, more api.Connections) api.Connections {
+	c.Open += more.Open
+	c.Receiving += more.Receiving
+	c.PersistentClients += more.PersistentClients
+	return c
 }
 
 // of returns the connections in the services of a slot.
@@ -67,7 +72,8 @@ func Sum(state fsm.State, active string, services []ipvs.ServiceKey, replies []p
 			unowned &^= owns(r)
 		}
 	}
-	var open [slot.Count]uint64
+	synced := !state.Table().Sync().Disabled
+	var most [slot.Count]api.Connections
 	for _, r := range replies {
 		if r.Err != nil {
 			idle := !anycast && unowned == 0 || state.Director(r.Node).Drained && r.ID != active
@@ -82,16 +88,18 @@ func Sum(state fsm.State, active string, services []ipvs.ServiceKey, replies []p
 		}
 		receiving := r.Result.Spread.Receiving
 		for id := range counted.All() {
-			open[id] = max(open[id], r.Result.of(id).Open)
+			most[id].Open = max(most[id].Open, r.Result.of(id).Open)
+			most[id].PersistentClients = max(most[id].PersistentClients, r.Result.of(id).PersistentClients)
 			receiving += r.Result.of(id).Receiving
 		}
-		c.Open = peers.AddConnections(c.Open, r.Result.Spread.Open, !state.Table().Sync().Disabled)
+		c.Open = peers.AddConnections(c.Open, r.Result.Spread.Open, synced)
+		c.PersistentClients = peers.AddConnections(c.PersistentClients, r.Result.Spread.PersistentClients, synced)
 		if c.Node == "" || receiving > c.Receiving {
 			c.Node, c.Receiving = r.Node, receiving
 		}
 	}
-	for _, n := range open {
-		c.Open += n
+	for _, ofSlot := range most {
+		c = Plus(c, ofSlot)
 	}
 	return c, missing
 }

@@ -22,7 +22,9 @@ func (m *Meter) Connections(ctx context.Context, t ipvs.Target) (api.Connections
 		return api.Connections{}, peers.ErrNotActive
 	}
 	c, err := m.OwnConnections(ctx, t)
-	return api.Connections{Node: m.name, Open: c.Ordinary.Open + c.Spread.Open, Receiving: c.Ordinary.Receiving + c.Spread.Receiving}, err
+	sum := census.Plus(c.Ordinary, c.Spread)
+	sum.Node = m.name
+	return sum, err
 }
 
 // OwnConnections serves peers.OwnConnections.
@@ -37,7 +39,7 @@ func (m *Meter) OwnConnections(ctx context.Context, t ipvs.Target) (census.Count
 		if err != nil {
 			return census.Counts{}, err
 		}
-		counts.Add(state, key, connectionsOf(t, key, entries))
+		counts.Add(state, key, connectionsOf(state.Table(), t, key, entries))
 	}
 	return counts, nil
 }
@@ -59,7 +61,7 @@ func (m *Meter) Census(ctx context.Context, targets []ipvs.Target) (list []censu
 			}
 		}
 		counts := m.noCounts()
-		counts.Add(state, t.Service, connectionsOf(t, t.Service, entries))
+		counts.Add(state, t.Service, connectionsOf(state.Table(), t, t.Service, entries))
 		list = append(list, counts)
 	}
 	return list, nil
@@ -81,16 +83,26 @@ func (m *Meter) destinations(ctx context.Context, key ipvs.ServiceKey) ([]ipvs.D
 }
 
 // connectionsOf counts those destinations of a service that t covers.
-func connectionsOf(t ipvs.Target, key ipvs.ServiceKey, entries []ipvs.DestinationEntry) (c api.Connections) {
+func connectionsOf(table ipvs.Table, t ipvs.Target, key ipvs.ServiceKey, entries []ipvs.DestinationEntry) (c api.Connections) {
 	for i := range entries {
 		if e := &entries[i]; t.Covers(key, e.Addr) {
 			c.Open += openConnections(key, e.ActiveConnections, e.InactiveConnections)
+			c.PersistentClients += uint64(stayingClients(table, key, e.PersistentConnections))
 			if e.Weight > 0 {
 				c.Receiving++
 			}
 		}
 	}
 	return c
+}
+
+// stayingClients returns the number of clients that a destination keeps at weight 0. Where clients move, the kernel
+// still counts the templates that they have abandoned.
+func stayingClients(table ipvs.Table, key ipvs.ServiceKey, templates uint32) uint32 {
+	if !table.PersistentClients().StayIn(table.Service(key)) {
+		return 0
+	}
+	return templates
 }
 
 // openConnections returns the number of connections that a client may still use. Inactive TCP and SCTP connections

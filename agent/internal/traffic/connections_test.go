@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,7 +33,7 @@ services:
 
 var countedServer = netip.MustParseAddr("10.8.0.21")
 
-// busyKernel gives each destination the same active connections, and 100 inactive ones.
+// busyKernel gives each destination the same active connections, ten times as many templates, and 100 inactive connections.
 type busyKernel struct {
 	state  fsm.State
 	active uint32
@@ -40,7 +41,7 @@ type busyKernel struct {
 
 func (k busyKernel) Destinations(_ context.Context, key ipvs.ServiceKey) (entries []ipvs.DestinationEntry, _ error) {
 	for _, d := range k.state.Effective().Table().ForKernel().Service(key).Destinations {
-		entries = append(entries, ipvs.DestinationEntry{Destination: d, ActiveConnections: k.active, InactiveConnections: 100})
+		entries = append(entries, ipvs.DestinationEntry{Destination: d, ActiveConnections: k.active, InactiveConnections: 100, PersistentConnections: 10 * k.active})
 	}
 	return entries, nil
 }
@@ -138,6 +139,20 @@ func TestCensusOfADeletedServer(t *testing.T) {
 	node.Apply(t, table+"[10.8.0.22]}]")
 	if c, err := servers.NewInspector(node, node.Replica, nil).Connections(t.Context(), ipvs.Target{Address: countedServer}); err != nil || c.Open != 2 {
 		t.Errorf("%+v, %v, want the 2 of the group's owner", c, err)
+	}
+}
+
+func TestOnlyClientsThatStayAreCounted(t *testing.T) {
+	const stay = "persistent_clients: stay\n"
+	persistent := strings.ReplaceAll(countedTable, "destinations", "persistence: {timeout: 1h}, destinations")
+	withoutGroups := persistent[strings.Index(persistent, "services"):]
+	for table, want := range map[string]uint64{persistent: 0, stay + countedTable: 0, stay + persistent: 10 + 20 + 30, stay + withoutGroups: 3 * 10} {
+		node := countingCluster(t, "", false)
+		node.Apply(t, table)
+		c, err := servers.NewInspector(node, node.Replica, nil).Connections(t.Context(), ipvs.Target{Address: countedServer})
+		if err != nil || c.PersistentClients != want {
+			t.Errorf("%s\n%+v, %v, want %d clients", table, c, err, want)
+		}
 	}
 }
 

@@ -105,7 +105,7 @@ func (m *Meter) describe(ctx context.Context, s *ipvs.Service, l load) (api.Serv
 		e := l.others.with(s.Key, ofDestination(entries[h.Address]), l.others.destinations[h.Address])
 		d := api.DestinationState{
 			Address: h.Address, Name: h.Name, State: h.State, Reason: h.Cause(), Since: h.Since, Backup: h.Backup, Weight: h.Weight, Serving: h.Serving,
-			ServerPhase: h.ServerPhase, Active: e.Active, Inactive: e.Inactive,
+			ServerPhase: h.ServerPhase, Active: e.Active, Inactive: e.Inactive, PersistentClients: stayingClients(l.effective.Merged(), s.Key, e.Templates),
 			ConnectionsPerSecond: e.Connections, IncomingBytesPerSecond: e.In, OutgoingBytesPerSecond: e.Out,
 		}
 		if drain, found := l.effective.Drains().Covering(s.Key, h.Address); found {

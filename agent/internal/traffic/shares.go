@@ -48,6 +48,7 @@ type figures struct {
 	Out         uint64 `json:"o,omitempty"`
 	Active      uint32 `json:"a,omitempty"` // connections
 	Inactive    uint32 `json:"n,omitempty"`
+	Templates   uint32 `json:"t,omitempty"`
 }
 
 func ofService(t ipvs.ServiceTraffic) figures {
@@ -59,7 +60,7 @@ func ofService(t ipvs.ServiceTraffic) figures {
 }
 
 func ofDestination(e ipvs.DestinationEntry) figures {
-	return figures{e.Stats.Rates.Connections, e.Stats.Rates.InBytes, e.Stats.Rates.OutBytes, e.ActiveConnections, e.InactiveConnections}
+	return figures{e.Stats.Rates.Connections, e.Stats.Rates.InBytes, e.Stats.Rates.OutBytes, e.ActiveConnections, e.InactiveConnections, e.PersistentConnections}
 }
 
 // plus returns the traffic of two directors together.
@@ -67,6 +68,7 @@ func (f figures) plus(o figures, synced bool) figures {
 	return figures{
 		f.Connections + o.Connections, f.In + o.In, f.Out + o.Out,
 		peers.AddConnections(f.Active, o.Active, synced), peers.AddConnections(f.Inactive, o.Inactive, synced),
+		peers.AddConnections(f.Templates, o.Templates, synced),
 	}
 }
 

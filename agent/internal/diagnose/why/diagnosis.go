@@ -214,6 +214,7 @@ func (d diagnosis) judgeAddress(f *findings) {
 // connection to a server.
 func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
 	var working []string
+	stay := d.table.PersistentClients().StayIn(s)
 	for _, one := range d.flows {
 		var destination ipvs.Destination
 		i := slices.IndexFunc(s.Destinations, one.with)
@@ -223,6 +224,9 @@ func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
 		entry, inKernel := d.entry(destination.Addr)
 		health := d.healthOf(destination.Addr)
 		switch {
+		case one.Template() && stay && inKernel && entry.Weight == 0:
+			assigned = !d.sysctls.leavesZero || assigned
+			d.judgeStaying(f, one, health)
 		case one.Template() && (!inKernel || entry.Weight == 0 && d.sysctls.leavesZero):
 			f.fact("persistence had assigned the client to %s; its next connection goes to another server", one.Server)
 		case one.Template() && entry.Weight == 0:
@@ -259,7 +263,7 @@ func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
 		default:
 			working = append(working, one.String())
 			if !health.Deadline.IsZero() {
-				f.fact("%s; the client's connections to it end in %s", drainedText(health), api.Age(int64(max(health.Deadline.Sub(d.now), 0)/time.Second)))
+				f.fact("%s; the client's connections to it end in %s", drainedText(health), d.timeUntil(health.Deadline))
 			}
 		}
 	}

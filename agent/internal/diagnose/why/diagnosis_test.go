@@ -71,6 +71,13 @@ func TestDiagnosis(t *testing.T) {
 			d.health = []api.ServerHealth{{Address: netip.MustParseAddrPort("10.1.0.22:443"), State: api.ServerDrained, ServerPhase: phase}}
 		}
 	}
+	staying, err := shop(func(s *ipvs.Service) {
+		s.Persistence.Timeout = 300
+		s.Destinations[1].Weight = 0
+	}).Apply(ipvs.Change{Op: ipvs.SetPersistentClients, PersistentClients: ipvs.ClientsStay})
+	if err != nil {
+		t.Fatal(err)
+	}
 	const open = "d2 has 10.9.0.100, and its fence is open"
 	for _, tt := range []struct {
 		name    string
@@ -153,6 +160,15 @@ func TestDiagnosis(t *testing.T) {
 			name: "weight 0, and persistence that ignores it", table: shop(idle), flows: []flow{inState("10.1.0.22:443", "NONE", 1)},
 			change: func(d *diagnosis) { d.sysctls.leavesZero = false },
 			facts:  []string{open}, causes: []api.CauseCode{api.CauseWeight}, message: "persistence sends", remedy: "expire_quiescent_template=1",
+		},
+		{
+			name: "a client that stays", table: staying, flows: []flow{inState("10.1.0.22:443", "NONE", 1)},
+			change: func(d *diagnosis) { d.sysctls.leavesZero = false },
+			facts:  []string{open, "10.1.0.22:443 takes no new clients, but persistent_clients: stay keeps this one there for 4 min more, and longer if it returns"},
+		},
+		{
+			name: "a client that should stay", table: staying, flows: []flow{inState("10.1.0.22:443", "NONE", 1)},
+			facts: []string{open}, causes: []api.CauseCode{api.CauseWeight}, message: "goes to another server", remedy: "expire_quiescent_template=0",
 		},
 		{
 			name: "drained servers", table: table,

@@ -2,6 +2,7 @@ package why
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -21,6 +22,23 @@ func (d diagnosis) judgeDrained(f *findings, s *ipvs.Service, h api.ServerHealth
 		f.fact("this service normally moves the clients of a drained server after it has failed for %s", ipvs.DeadAfter)
 	}
 	f.cause(api.CauseDown, fmt.Sprintf("%s and fails its checks (%s), and the client has connections to it", drainedText(h), h.Cause()), d.endNow(h))
+}
+
+// judgeStaying explains a template whose server has weight 0, in a table that lets persistent clients stay.
+func (d diagnosis) judgeStaying(f *findings, template flow, h api.ServerHealth) {
+	if d.sysctls.leavesZero {
+		f.cause(api.CauseWeight, fmt.Sprintf("%s has weight 0, and the client's next connection goes to another server, although the table has persistent_clients: stay", template.Server),
+			"run on each director: sysctl -w net.ipv4.vs.expire_quiescent_template=0")
+		return
+	}
+	f.fact("%s takes no new clients, but persistent_clients: stay keeps this one there for %s more, and longer if it returns", template.Server, api.Age(int64(template.Expires)))
+	if !h.Deadline.IsZero() {
+		f.fact("%s; its persistent clients move in %s", drainedText(h), d.timeUntil(h.Deadline))
+	}
+}
+
+func (d diagnosis) timeUntil(deadline time.Time) string {
+	return api.Age(int64(max(deadline.Sub(d.now), 0) / time.Second))
 }
 
 // endNow repeats the server's drain if it can, because a second one would outlast the undrain of the first.
