@@ -252,6 +252,14 @@ random-ipvs: PACE = 1
 random-ipvs: build guest ## the same in the guest, with a service and held connections
 	$(call at-random,TestRandomWithIPVS,--guest --file $(abspath $(BIN)))
 
+persistence-test: SEEDS = $(or $(SEED),$(shell seq 2 21))
+persistence-test: override PACE = 1
+persistence-test: build guest ## persistent clients amid drains, failed servers and moves, in one guest for each of SEEDS; takes BIN
+	failed=; for seed in $(strip $(SEEDS)); do \
+		IPVS_HA_SEED=$$seed IPVS_HA_BIN=$(abspath $(BIN)) $(call report,standard-verbose) \
+			e2e/guest/test --guest --file $(abspath $(BIN)) -- ./e2e '-test.run=^TestPersistentClients$$' || failed+=" $$seed"; \
+	done; [ -z "$$failed" ] || { echo "failed seeds:$$failed"; exit 1; }
+
 apidiff: ## whether the exported Go API still has all that the releases had
 	go -C tools/apidiff test .
 	go -C tools/apidiff run . $(CURDIR) $(CURDIR)/internal/compat/testdata/*/go.txt

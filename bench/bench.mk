@@ -1,5 +1,5 @@
 # The benchmarks and campaigns. The Makefile includes this file.
-.PHONY: bench bench-failover bench-native bench-pair bench-overload bench-packets bench-connections bench-idle-vips bench-groups bench-vips bench-order bench-join bench-sync bench-nat bench-deploy bench-anycast bench-agent bench-health campaign campaign-native
+.PHONY: bench bench-failover bench-native bench-pair bench-overload bench-packets bench-connections bench-idle-vips bench-groups bench-vips bench-order bench-join bench-sync bench-nat bench-deploy bench-persistence bench-anycast bench-agent bench-health campaign campaign-native
 
 BENCHSTAT := go tool -modfile=tools/benchstat/go.mod benchstat
 
@@ -28,7 +28,7 @@ bench-failover: build ## ipvs-ha compared with keepalived, which can take hours 
 	$(on-lab) -run '^$$' -bench 'BenchmarkFailover$(if $(EVENT),/$(EVENT))' -benchtime $(RUNS)x -timeout 5h \
 		-exec "$(GUEST) --timeout 1800 $(lab-files) $(keepalived-files) --" ./e2e
 
-# A release that bench-native, bench-overload and bench-packets measure in the same run: OLD=be7b6915
+# A release that bench-native, bench-overload, bench-packets and bench-persistence measure in the same run: OLD=be7b6915
 OLD ?=
 with-old = $(if $(OLD),IPVS_HA_OLD=$(OLD) IPVS_HA_OLD_BIN=$(call release,$(OLD)))
 # $(call given,NAME...) is NAME=VALUE for each of these variables that has a value, each after a space.
@@ -139,6 +139,15 @@ bench-deploy: build guest ## the requests that fail while edits of the file repl
 	IPVS_HA_BENCH_COMMAND='make bench-deploy$(call given,PART KERNEL SEED)' IPVS_HA_BENCH_HOST="$(host)" \
 	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkDeploy/$(PART)' -benchtime 1x -timeout 1h \
 		-exec "$(GUEST) --timeout 360 $(lab-files) --file $(CURDIR)/.guest/nginx $(keepalived-files) --" ./e2e
+
+# PART: keepalived, ipvs-ha or, with OLD, release.
+bench-persistence: override PACE = 0
+bench-persistence: build guest ## the persistent clients that a move sends to another server, compared with keepalived; prints a table
+	$(if $(OLD),$(MAKE) $(call release,$(OLD)))
+	$(with-keepalived) && \
+	IPVS_HA_BENCH_COMMAND='make bench-persistence$(call given,PART OLD KERNEL SEED)' IPVS_HA_BENCH_HOST="$(host)" \
+	$(with-old) $(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkPersistence$$/$(PART)' -benchtime 1x -timeout 2h \
+		-exec "$(GUEST) --timeout 360 $(lab-files) $(if $(OLD),--file $(call release,$(OLD))) $(keepalived-files) --" ./e2e
 
 # One number of directors: make bench-anycast PART=4
 bench-anycast: override PACE = 0
