@@ -130,6 +130,9 @@ func stopMaster(ctx context.Context) error {
 // stopFlushed stops the master daemon after it has sent its buffered messages.
 func stopFlushed(ctx context.Context, client *kernel.Client) error {
 	daemons, err := client.Daemons(ctx)
+	if slices.ContainsFunc(daemons, syncd.IsPrivate) { // it would keep another program from starting a backup daemon
+		err = client.StopDaemon(ctx, ipvs.Backup)
+	}
 	if err != nil || !slices.ContainsFunc(daemons, func(d ipvs.Daemon) bool { return d.State == ipvs.Master }) {
 		return err
 	}

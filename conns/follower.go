@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -78,6 +79,8 @@ type Follower struct {
 	// Also is called at the end of each round, and compares what else the connections of the node with that id need. Its
 	// error is the round's. within limits the pause before the next round; 0 = it has had nothing to do.
 	Also func(ctx context.Context, id string) (within time.Duration, err error)
+	// IsLocal reports whether this host has an address. Without it, no real server is on this host.
+	IsLocal func(netip.Addr) bool
 	// Renewer learns from each round when the templates end. It may be nil.
 	Renewer *Renewer
 
@@ -195,7 +198,7 @@ func (f *Follower) round(ctx context.Context, target Target) Status {
 		c.original = f.Originals(target.Active)
 	}
 	if err == nil {
-		f.Renewer.learn(teller{f, target.Active}, toldList{told, seconds(began), seconds(boottime.Now())})
+		f.Renewer.learn(teller{f, target.Active}, told, seconds(began), seconds(boottime.Now()))
 		proven, err = f.repair(ctx, to, &s, c, began)
 	}
 	// The list in /proc skips entries while others expire, and a kernel that has just started has no other source for them.

@@ -22,6 +22,7 @@ type lifetime struct {
 	seen, set int64
 	local     int32 // connections that this kernel had scheduled
 	cut       bool  // the template has only the rest of its time for a timeout
+	skipped   bool  // the last look did not find the template
 }
 
 func (l lifetime) end() int64 { return max(l.due, l.held) }
@@ -76,12 +77,15 @@ func (l lifetime) after(s sighting) (next lifetime, timeout int64) {
 		l.due = max(l.due, s.original)
 	}
 	if connected {
-		l.held = s.now + min(int64(s.left), s.pause) + reprieve
+		l.held = max(l.held, s.now+min(int64(s.left), s.pause)+reprieve)
+	}
+	if ownClient := s.elsewhere && s.unlisted && s.local > l.local; ownClient { // the owner's template does not know of it
+		l.held = max(l.held, s.timer)
 	}
 
 	rest := l.end() - s.now
 	short, long := s.timer < l.end()-s.slack, s.timer > l.end()+s.slack
-	if !short && !long && !connected && !l.cut {
+	if !short && !long && l.held <= s.now && !l.cut {
 		return lifetime{}, 0
 	}
 	// Without connections, nothing would keep a cut template until the next look if its client returned.
@@ -98,5 +102,6 @@ func (l lifetime) after(s sighting) (next lifetime, timeout int64) {
 		l.set = s.now + timeout
 	}
 	l.local = s.local
+	l.skipped = false
 	return l, timeout
 }

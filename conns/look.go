@@ -24,6 +24,7 @@ type look struct {
 
 	// read fills these.
 	templates snapshot
+	copies    bool // a tally has some
 	tallies   map[choice]tally
 	listed    map[uint64]bool     // the owners' connections, by the hash of their identity
 	originals map[uint64]original // by choice.client
@@ -67,6 +68,7 @@ func (l *look) count(c *Connection) {
 		t.local++
 	} else {
 		t.copies++
+		l.copies = true
 	}
 	l.tallies[chosen] = t
 }
@@ -79,7 +81,7 @@ func (l *look) readList(list toldList) error {
 		case s == nil:
 		case !r.template():
 			l.listed[maphash.Comparable(seed, c.identity())] = true
-		case l.site(&c) != Anywhere:
+		case list.site(&c) == Elsewhere: // a director that knows no owner lists its copies, even to the owner
 			l.originals[chosen.client] = original{r, chosen.server, list.began, list.ended + int64(r.left()) + 1}
 		}
 		return nil
@@ -115,7 +117,7 @@ func (l *look) decide() error {
 			last = copied
 		}
 		next, timeout := last.after(s)
-		if next != (lifetime{}) {
+		if _, had := l.last[chosen]; had || next != (lifetime{}) {
 			l.next[chosen] = next
 		}
 		if timeout != 0 {
@@ -128,11 +130,28 @@ func (l *look) decide() error {
 	}
 	// A comparison leaves out a template that is about to expire, and a takeover can interrupt the replacement of one.
 	for client, o := range l.originals {
-		if l.tallies[choice{client, o.server}].copies > 0 {
+		c = o.connection()
+		if inherited := o.end > l.now && l.site(&c) == Here; inherited || l.tallies[choice{client, o.server}].copies > 0 {
 			consider(o.record, 0)
 		}
 	}
 	return nil
+}
+
+// carryOver completes next with what the last look knew. sent means that the kernel has got the renewals.
+func (l *look) carryOver(sent bool) {
+	for chosen, last := range l.last {
+		switch next, seen := l.next[chosen]; {
+		case !seen && !last.skipped && last.set > l.now: // the list in /proc skips entries
+			last.skipped = true
+			l.next[chosen] = last
+		case next == lifetime{}:
+			delete(l.next, chosen)
+		case !sent && last.cut:
+			next.cut = true
+			l.next[chosen] = next
+		}
+	}
 }
 
 // unused reports whether a client is sure to have opened no connection since the list with o began. timeout is that with

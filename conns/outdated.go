@@ -29,13 +29,18 @@ func (f *Follower) endOutdated(ctx context.Context, to *feed, c comparison, outd
 		return false, err
 	}
 	var holders snapshot
+	onThisHost := map[netip.Addr]bool{}
 	err = f.Table.Each(ctx, func(e *Connection) error {
 		if !e.Local || e.Flags&Template != 0 {
 			return nil
 		}
 		chosen, s := c.services.written.choiceOf(e)
 		if _, holds := held[chosen]; s != nil && holds {
-			held[chosen] = held[chosen] || !c.services.replaceable(e, s)
+			server := e.Server.Addr()
+			if _, asked := onThisHost[server]; !asked {
+				onThisHost[server] = f.IsLocal != nil && f.IsLocal(server)
+			}
+			held[chosen] = held[chosen] || !c.services.replaceable(e, s, onThisHost[server])
 			holders.add(e)
 		}
 		return checkSize(len(holders.records))
@@ -66,7 +71,7 @@ func (f *Follower) endOutdated(ctx context.Context, to *feed, c comparison, outd
 
 // replaceable reports whether a copy can take the place of c, a connection of that service, even in the moment before this
 // host takes over.
-func (s services) replaceable(c *Connection, written *ipvs.Service) bool {
+func (s services) replaceable(c *Connection, written *ipvs.Service, serverIsLocal bool) bool {
 	service := s.effective.table.Service(written.Key)
 	if service == nil {
 		return false
@@ -81,7 +86,8 @@ func (s services) replaceable(c *Connection, written *ipvs.Service) bool {
 	// A copy takes the method of its destination, and /proc lacks the sequence numbers of FTP.
 	sameMethod := !c.Guessed && c.Flags&methods == Flag(d.Forward)&methods
 	mayBeShifted := !c.Exact && d.Forward == ipvs.Masq && c.Virtual.Port() == ftpPort
-	// The kernel deletes the conntrack entry together with the connection (ip_vs_conn_drop_conntrack).
-	translated := d.Forward == ipvs.Masq && !written.SNAT.IsZero()
+	// The kernel deletes the conntrack entry together with the connection (ip_vs_conn_drop_conntrack), and
+	// translates no copy to its own host (ip_vs_nat_xmit).
+	translated := d.Forward == ipvs.Masq && (!written.SNAT.IsZero() || serverIsLocal)
 	return c.Closed() || sameMethod && !mayBeShifted && !translated
 }

@@ -13,7 +13,7 @@ import (
 
 // TestOutdatedTemplates: which connections of a former owner are replaced, so that its template can end.
 func TestOutdatedTemplates(t *testing.T) {
-	const ends, replaces = 1, 3 // records
+	const ends, replaces = 1, 4 // records
 	direct := service("tcp://192.0.2.1:80", serverA, ipvs.DRoute, 60)
 	translated := service("tcp://192.0.2.1:80", serverA, ipvs.Masq, 60)
 	translated.SNAT = ipvs.SNAT{Address: netip.MustParseAddr("10.1.0.100")}
@@ -31,6 +31,8 @@ func TestOutdatedTemplates(t *testing.T) {
 		"a guessed method":          {direct, with(scheduled, func(c *Connection) { c.Guessed = true }), 0},
 		"a server that is gone":     {service("tcp://192.0.2.1:80", serverB, ipvs.DRoute, 60), scheduled, 0},
 		"an open one with snat":     {translated, masq, 0},
+		"masq to this host":         {service("tcp://192.0.2.1:80", serverA, ipvs.Masq, 60), masq, 0},
+		"masq":                      {service("tcp://192.0.2.1:80", serverA, ipvs.Masq, 60), masq, replaces + ends},
 		"a closed one with snat":    {translated, with(masq, func(c *Connection) { c.State, c.Flags = 5, Inactive }), replaces + ends},
 		"one of this host's client": {direct, with(scheduled, func(c *Connection) { c.Client = netip.AddrPortFrom(c.Client.Addr(), 1) }), 0},
 	} {
@@ -45,6 +47,7 @@ func TestOutdatedTemplates(t *testing.T) {
 				Table: fixed{template(1, serverA), tt.holder}, Empty: func() bool { return false },
 				Open:     func(ipvs.Daemon) (Daemon, error) { return countingDaemon{&records}, nil },
 				Services: func() (_, _ ipvs.Table) { return table, table },
+				IsLocal:  func(netip.Addr) bool { return name == "masq to this host" },
 				Uses:     func() func(*Connection) Use { return use },
 			}
 			if s := f.Round(t.Context(), Target{"d1", backup}); records != comparisons*tt.records || s.Outdated != 1 || s.Unlike != 1 {
@@ -79,12 +82,11 @@ func TestReplacementIsWhole(t *testing.T) {
 // TestTakeoverDuringAReplacement: the new owner lets the outdated template expire, and adds the right one itself.
 func TestTakeoverDuringAReplacement(t *testing.T) {
 	d := newTimedDirector(ipvs.TableOf(service("tcp://192.0.2.1:80", serverA, ipvs.DRoute, 300)))
-	d.standby = newTimedKernel()
 	d.receive(with(template(1, serverA), func(c *Connection) { c.Timeout = 1 }))
 	d.receive(tcp(1, serverA))
-	d.receive(with(tcp(1, serverB), func(c *Connection) { c.Client = netip.AddrPortFrom(c.Client.Addr(), 4001) }))
-	d.renewer.learn(teller{}, toldList{snapshotOf(t, template(1, serverB)), 1000, 1000})
-	clock := func() time.Duration { return 1001 * time.Second }
+	d.renewer.learn(teller{}, snapshotOf(t, template(1, serverB)), 1000, 1000)
+	d.standby = newTimedKernel()
+	clock := func() time.Duration { return 1020 * time.Second }
 	if pause, _, err := d.renewer.renew(t.Context(), clock); pause != expiryTime || err != nil {
 		t.Fatalf("a pause of %s, %v", pause, err)
 	}

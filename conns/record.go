@@ -196,11 +196,20 @@ func (r record) withTimeout(buffer record, seconds uint32) record {
 // only for an active record with another server, so the first record names a wrong port. All must be in one message,
 // which the daemon reads whole or not at all.
 func (r record) replacement() []record {
-	decoy, active := bytes.Clone(r), bytes.Clone(r)
-	decoy[15] ^= 1
-	binary.BigEndian.PutUint32(decoy[4:], uint32(r.flags()&^(Inactive|methods))) // see services.fatal
-	binary.BigEndian.PutUint32(active[4:], uint32(r.flags()&^Inactive))
-	return []record{decoy, active, r}
+	variant := func(flags Flag, port byte) record {
+		v := bytes.Clone(r)
+		binary.BigEndian.PutUint32(v[4:], uint32(flags))
+		v[15] = port
+		return v
+	}
+	// A copy gets the method of its destination. If that has just gone, a tunnel would be fatal; see services.fatal.
+	active := r.flags() &^ Inactive
+	if active&methods == Tunnel {
+		active = active&^methods | Route
+	}
+	// A master daemon may send the wrong entry as it expires. Other kernels ignore it once it is inactive.
+	right, wrong := r[15], r[15]^1
+	return []record{variant(active&^methods, wrong), variant(active&^methods|Inactive, wrong), variant(active, right), r}
 }
 
 // option returns the value of an option, or nil.

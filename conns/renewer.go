@@ -40,7 +40,8 @@ type Renewer struct {
 	Table Reader
 	// Services returns the operator's table.
 	Services func() ipvs.Table
-	// Sites is called for each look at the table. Its result gets the addresses, Protocol and Mark of a template.
+	// Sites is called for each table that is read. Its result gets the addresses, Protocol and Mark of a template, and
+	// answers for the time of that call.
 	Sites func() func(*Connection) Site
 	// Backup returns a running backup daemon of this host. It is called only if a template needs another timeout.
 	Backup func(context.Context) (ipvs.Daemon, error)
@@ -69,16 +70,18 @@ type teller struct {
 // A toldList is the table of another director, read between two times since boot.
 type toldList struct {
 	*snapshot
-	began, ended int64 // seconds
+	began, ended int64                  // seconds
+	site         func(*Connection) Site // as of then
 }
 
 func seconds(d time.Duration) int64 { return int64(d / time.Second) }
 
 // learn keeps the newest list of a teller for the next look. r may be nil.
-func (r *Renewer) learn(from teller, list toldList) {
+func (r *Renewer) learn(from teller, told *snapshot, began, ended int64) {
 	if r == nil || !r.Services().UsesPersistence() {
 		return
 	}
+	list := toldList{told, began, ended, r.Sites()}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.lists == nil {
@@ -119,7 +122,7 @@ func (r *Renewer) renew(ctx context.Context, clock func() time.Duration) (pause 
 	began, last := clock(), cmp.Or(r.ledger.Load(), &ledger{})
 	l := look{owners: last.owners.of(r.Services()), site: r.Sites(), last: last.lifetimes}
 	var lists []toldList
-	lists, l.copied = r.takeNews(seconds(began))
+	lists, l.copied = r.takeNews()
 	cost, err := timed(func() error { return l.read(ctx, r.Table, lists) })
 	if err != nil {
 		return usualLook * time.Second, false, fmt.Errorf("read the connections of this host: %w", err)
@@ -130,6 +133,10 @@ func (r *Renewer) renew(ctx context.Context, clock func() time.Duration) (pause 
 	if err = l.decide(); err == nil && l.renewals.count > 0 {
 		err = r.send(ctx, &l.renewals)
 	}
+	l.carryOver(err == nil)
+	if !l.replacing {
+		r.dropLists(seconds(began))
+	}
 	r.ledger.Store(&ledger{l.owners, l.next, clock() - began})
 	switch {
 	case err != nil:
@@ -137,18 +144,23 @@ func (r *Renewer) renew(ctx context.Context, clock func() time.Duration) (pause 
 	case l.replacing:
 		return expiryTime, false, nil
 	}
-	return time.Duration(l.pause) * time.Second, len(l.next) == 0, nil
+	return time.Duration(l.pause) * time.Second, len(l.next) == 0 && !l.copies, nil
 }
 
-// takeNews returns what the Followers have reported, the oldest list first. A recent list stays, because it may be the last
-// before a takeover.
-func (r *Renewer) takeNews(now int64) (lists []toldList, copied map[choice]lifetime) {
+// takeNews returns what the Followers have reported, the oldest list first.
+func (r *Renewer) takeNews() (lists []toldList, copied map[choice]lifetime) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	lists = slices.SortedFunc(maps.Values(r.lists), func(a, b toldList) int { return cmp.Compare(a.began, b.began) })
-	maps.DeleteFunc(r.lists, func(_ teller, list toldList) bool { return now-list.ended > resetTimeout })
 	copied, r.copied = r.copied, nil
 	return lists, copied
+}
+
+// dropLists drops the old lists. A recent one may be the last before a takeover.
+func (r *Renewer) dropLists(now int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.lists, func(_ teller, list toldList) bool { return now-list.ended > resetTimeout })
 }
 
 func (r *Renewer) send(ctx context.Context, renewals *snapshot) error {

@@ -114,14 +114,15 @@ type timedDirector struct {
 
 func newTimedDirector(table ipvs.Table) *timedDirector {
 	k := newTimedKernel()
-	site := func(*Connection) Site {
+	sites := func() func(*Connection) Site {
+		site := Elsewhere
 		if k.standby != nil {
-			return Here
+			site = Here
 		}
-		return Elsewhere
+		return func(*Connection) Site { return site }
 	}
 	return &timedDirector{timedKernel: k, renewer: &Renewer{
-		Table: k, Services: func() ipvs.Table { return table }, Sites: func() func(*Connection) Site { return site },
+		Table: k, Services: func() ipvs.Table { return table }, Sites: sites,
 		Backup: func(context.Context) (ipvs.Daemon, error) { return backup, nil },
 		Open:   func(ipvs.Daemon) (Daemon, error) { return k, nil },
 	}}
@@ -136,7 +137,7 @@ func (d *timedDirector) compare(t *testing.T, owner *timedDirector, clock func()
 	told, own := &snapshot{}, &snapshot{}
 	_ = table.Each(t.Context(), func(c *Connection) error { told.add(c); return nil })
 	_ = d.Each(t.Context(), func(c *Connection) error { own.add(c); return nil })
-	d.renewer.learn(teller{}, toldList{told, seconds(clock()), seconds(clock())})
+	d.renewer.learn(teller{}, told, seconds(clock()), seconds(clock()))
 	c := comparison{active: told, own: own, age: 1, interval: 2}
 	_, err := c.run(func(r ...record) error {
 		if r[0].template() {
@@ -258,5 +259,63 @@ func TestCopyEndsWithItsOriginal(t *testing.T) {
 	}
 	if _, _, err := d.renewer.renew(t.Context(), func() time.Duration { return taken }); err != nil || d.template.Left != 5 {
 		t.Errorf("%+v, %v", d.template, err)
+	}
+}
+
+// TestRenewerInDoubt: nothing but the end of its time takes a template from a client.
+func TestRenewerInDoubt(t *testing.T) {
+	var d *timedDirector
+	var now int64
+	begin := func(owner bool) {
+		d = newTimedDirector(ipvs.TableOf(service("tcp://192.0.2.1:80", serverA, ipvs.DRoute, 300)))
+		now = 1000
+		if owner {
+			d.standby = newTimedKernel()
+		}
+	}
+	look := func(after int) (settled bool) {
+		for range after {
+			d.tick()
+			now++
+		}
+		_, settled, _ = d.renewer.renew(t.Context(), func() time.Duration { return time.Duration(now) * time.Second })
+		return settled
+	}
+	ending := snapshotOf(t, with(template(1, serverA), func(c *Connection) { c.Left = 5 }))
+
+	begin(true)
+	d.receive(template(1, serverA))
+	d.renewer.learn(teller{}, ending, now, now)
+	if look(0); d.template.Left != 300 {
+		t.Errorf("another director's copy has cut the owner's template: %+v", d.template)
+	}
+
+	begin(false)
+	d.packet(1, resetTimeout, 300)
+	look(0)
+	look(100)
+	d.renewer.learn(teller{}, ending, now, now)
+	if look(0); d.template.Left != 200 {
+		t.Errorf("the template of a standby's own client was cut: %+v", d.template)
+	}
+
+	begin(true)
+	d.receive(tcp(1, serverA))
+	if look(0) {
+		t.Error("a list that skips the template ends the renewals")
+	}
+
+	begin(false)
+	d.receive(template(1, serverA))
+	d.renewer.learn(teller{}, ending, now, now)
+	look(0)
+	d.standby = newTimedKernel()
+	d.packet(1, 900, 300)
+	working := d.renewer.Backup
+	d.renewer.Backup = func(context.Context) (ipvs.Daemon, error) { return ipvs.Daemon{}, context.DeadlineExceeded }
+	look(1)
+	d.renewer.Backup = working
+	if look(20); d.template.Timeout != 300 {
+		t.Errorf("a client that has returned in time lacks its timeout: %+v", d.template)
 	}
 }

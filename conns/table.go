@@ -77,7 +77,17 @@ func (t *Table) Observe(effective ipvs.Table) { t.history.observe(effective, tim
 
 // Each implements Reader.
 func (t *Table) Each(ctx context.Context, each func(*Connection) error) error {
-	cost, err := timed(func() error { return t.each(ctx, yielding(each)) })
+	return t.read(ctx, true, each)
+}
+
+// Peek is like Each, for a caller that ignores Unbound. Without BPF, only the next Each after a new destination sets that.
+func (t *Table) Peek(ctx context.Context, each func(*Connection) error) error {
+	return t.read(ctx, false, each)
+}
+
+// read implements Each and Peek. binds means that the caller binds the unbound entries.
+func (t *Table) read(ctx context.Context, binds bool, each func(*Connection) error) error {
+	cost, err := timed(func() error { return t.each(ctx, binds, yielding(each)) })
 	if err == nil {
 		t.cost.Store(int64(cost))
 	}
@@ -95,15 +105,15 @@ func (t *Table) Cost() time.Duration {
 	return time.Duration(t.cost.Load())
 }
 
-func (t *Table) each(ctx context.Context, each func(*Connection) error) error {
+func (t *Table) each(ctx context.Context, binds bool, each func(*Connection) error) error {
 	doubtful := t.doubtful()
 	if t.quick && !doubtful {
 		t.used.Store(&usage{name: "proc"})
-		return t.list(ctx, math.MaxInt64, each)
+		return t.list(ctx, binds, math.MaxInt64, each)
 	}
 	if t.source == Auto && !doubtful && !t.large.Load() {
 		t.used.Store(&usage{"proc", obstacle()})
-		err := t.list(ctx, quickly, each)
+		err := t.list(ctx, binds, quickly, each)
 		if !errors.Is(err, ErrTooLarge) {
 			return err
 		}
@@ -119,9 +129,9 @@ func (t *Table) each(ctx context.Context, each func(*Connection) error) error {
 	}
 	t.used.Store(&usage{"proc", why})
 	if t.quick {
-		return t.list(ctx, math.MaxInt64, each)
+		return t.list(ctx, binds, math.MaxInt64, each)
 	}
-	err := t.list(ctx, patience, each)
+	err := t.list(ctx, binds, patience, each)
 	if errors.Is(err, ErrTooLarge) {
 		return fmt.Errorf("%w, and a BPF program cannot read it: %w", err, why)
 	}
@@ -143,7 +153,7 @@ func (t *Table) doubtful() bool {
 
 // list reads the kernel's list. If the kernel needs more CPU time than limit, list returns ErrTooLarge
 // without calling each: no kernel that needs a limit lists maxBuffered within it.
-func (t *Table) list(ctx context.Context, limit time.Duration, each func(*Connection) error) error {
+func (t *Table) list(ctx context.Context, binds bool, limit time.Duration, each func(*Connection) error) error {
 	began, net := time.Now(), os.DirFS(path.Dir(listFile))
 	l := &lister{owners: t.currentOwners(), doubts: t.history.current(), older: map[identity]bool{}}
 	read := func(name string, parse func(io.Reader) error) error {
@@ -172,7 +182,10 @@ func (t *Table) list(ctx context.Context, limit time.Duration, each func(*Connec
 		effective := t.history.effective(l.table)
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		l.known, t.known = t.known, effective
+		l.known = t.known
+		if binds {
+			t.known = effective
+		}
 	})
 	if err := read(name, func(lines io.Reader) error { remember(); return l.each(lines, each) }); err != nil {
 		return err

@@ -27,7 +27,8 @@ type Private struct {
 // WantPrivate says whether Reconcile runs the private daemon while the master would otherwise run alone.
 func (s *Syncer) WantPrivate(wanted bool) { s.private = wanted }
 
-func isPrivate(d ipvs.Daemon) bool {
+// IsPrivate reports whether d is the private daemon.
+func IsPrivate(d ipvs.Daemon) bool {
 	return d.State == ipvs.Backup && d.Interface == Loopback && d.Group == privateGroup
 }
 

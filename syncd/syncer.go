@@ -143,7 +143,7 @@ func (s *Syncer) list(ctx context.Context, status *Status) error {
 		return fmt.Errorf("list the sync daemons: %w", err)
 	}
 	status.Daemons, status.Private = daemons, Private{}
-	if i := slices.IndexFunc(daemons, isPrivate); i >= 0 {
+	if i := slices.IndexFunc(daemons, IsPrivate); i >= 0 {
 		status.Daemons, status.Private.Daemon = slices.Concat(daemons[:i], daemons[i+1:]), daemons[i]
 	}
 	return nil

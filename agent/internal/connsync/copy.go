@@ -36,12 +36,12 @@ func (s *Sync) openConnections() {
 	}
 	s.renewer = s.newRenewer(open)
 	s.standby = &conns.Follower{
-		Fetch: leased.fetch, Table: leased, Open: open, Services: services, Uses: s.usesOfDefault, Also: s.compareActive, Renewer: s.renewer,
+		Fetch: leased.fetch, Table: leased, Open: open, Services: services, Uses: s.usesOfDefault, Also: s.compareActive, Renewer: s.renewer, IsLocal: host.IsLocal,
 		Empty: func() bool { return s.knowledge(s.role.Get()).entries == 0 },
 	}
 	s.mesh.follower = &conns.Follower{
 		Fetch: fetch(s.node, peers.GroupStream), Table: s.connections(true), Open: open, OnlyAdds: true, Originals: s.original, Services: services,
-		Also: s.compareOwner, Renewer: s.renewer,
+		Also: s.compareOwner, Renewer: s.renewer, IsLocal: host.IsLocal,
 	}
 	s.receiver = livesync.NewReceiver(livesync.Host{}, s.backup, func() { s.standby.Hurry(); s.mesh.lost.Store(true); s.translations.Missed() })
 	s.receiver.Translations = s.translations.Take

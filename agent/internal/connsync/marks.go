@@ -77,7 +77,7 @@ func (r markReader) Each(ctx context.Context, each func(*conns.Connection) error
 	table, now := r.replica.Merged(), boottime.Now()
 	if len(table.Groups()) == 0 {
 		r.marks.Store(nil)
-		return r.table.Each(ctx, each)
+		return r.table.Peek(ctx, each)
 	}
 	uses := markUses{}
 	if last := r.marks.Load(); last != nil {
@@ -89,7 +89,7 @@ func (r markReader) Each(ctx context.Context, each func(*conns.Connection) error
 	for _, v := range table.OwnedVIPs() {
 		vips[v.Prefix.Addr()] = v.Prefix.Addr()
 	}
-	return r.table.Each(ctx, func(c *conns.Connection) error {
+	return r.table.Peek(ctx, func(c *conns.Connection) error {
 		if c.Mark != 0 && c.Flags&conns.Template == 0 {
 			key := ipvs.ServiceMarked(ipvs.FamilyOf(c.Client.Addr()), c.Mark)
 			if s := table.Service(key); s != nil && s.Persistence.Timeout != 0 {
