@@ -205,7 +205,7 @@ func malformed(r Request, err error) error {
 	return &OpError{Op: r.Op, Object: r.Object(), Hint: "the kernel's answer is not understood", Err: err}
 }
 
-// Destinations returns the destinations of a virtual service in no particular order, without
+// Destinations returns the destinations of a virtual service, the last added first, without
 // duplicates. The error matches ErrNoService if the service does not exist. The list is not
 // a snapshot, see Services.
 func (c *Client) Destinations(ctx context.Context, key ipvs.ServiceKey) ([]ipvs.DestinationEntry, error) {

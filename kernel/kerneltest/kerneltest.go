@@ -55,6 +55,7 @@ func Run(t *testing.T, open func(t *testing.T) Kernel) {
 		{"DestinationsReadBack", destinationsReadBack},
 		{"DestinationsEditedInPlace", destinationsEditedInPlace},
 		{"DestinationsLeaveAndReturn", destinationsLeaveAndReturn},
+		{"DestinationsNewestFirst", destinationsNewestFirst},
 		{"Refusals", refusals},
 		{"RefusedBeforeSent", refusedBeforeSent},
 		{"ApplyGoesOn", applyGoesOn},

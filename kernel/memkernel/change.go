@@ -17,7 +17,7 @@ func (k *Kernel) change(r kernel.Request) syscall.Errno {
 		if s != nil {
 			return syscall.EEXIST
 		}
-		return k.setService(&service{destinations: map[netip.AddrPort]ipvs.Destination{}}, r.Service)
+		return k.setService(&service{destinations: map[netip.AddrPort]destination{}}, r.Service)
 	case kernel.OpSetService:
 		if s == nil {
 			return syscall.ESRCH
@@ -71,7 +71,7 @@ func (k *Kernel) setDestination(s *service, r kernel.Request) syscall.Errno {
 	if d.Tunnel.Type == ipvs.GUE && d.Tunnel.Port == 0 {
 		return syscall.EINVAL
 	}
-	_, exists := s.destinations[d.Addr]
+	old, exists := s.destinations[d.Addr]
 	switch {
 	case r.Op == kernel.OpAddDestination && exists:
 		return syscall.EEXIST
@@ -84,7 +84,12 @@ func (k *Kernel) setDestination(s *service, r kernel.Request) syscall.Errno {
 	if k.noTunnels {
 		d.Tunnel = ipvs.TunnelOptions{}
 	}
-	s.destinations[d.Addr] = d
+	number := old.number
+	if !exists {
+		s.added++
+		number = s.added
+	}
+	s.destinations[d.Addr] = destination{d, number}
 	return 0
 }
 

@@ -2,7 +2,9 @@ package memkernel
 
 import (
 	"context"
+	"maps"
 	"net/netip"
+	"slices"
 	"syscall"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -12,7 +14,14 @@ import (
 // service is a virtual service as the kernel stores it.
 type service struct {
 	ipvs.Service // without destinations
-	destinations map[netip.AddrPort]ipvs.Destination
+	destinations map[netip.AddrPort]destination
+	added        int
+}
+
+// A destination has its number among all that were added to its service.
+type destination struct {
+	ipvs.Destination
+	number int
 }
 
 // Services returns all virtual services in no particular order.
@@ -44,8 +53,7 @@ func (k *Kernel) Service(ctx context.Context, key ipvs.ServiceKey) (ipvs.Service
 	return entry, err
 }
 
-// Destinations returns the destinations of a virtual service in no particular
-// order.
+// Destinations returns the destinations of a virtual service, the last added first.
 func (k *Kernel) Destinations(ctx context.Context, key ipvs.ServiceKey) ([]ipvs.DestinationEntry, error) {
 	entries := []ipvs.DestinationEntry{}
 	err := k.do(ctx, kernel.Request{Op: kernel.OpDestinations, Key: key}, func(r kernel.Request) syscall.Errno {
@@ -53,8 +61,9 @@ func (k *Kernel) Destinations(ctx context.Context, key ipvs.ServiceKey) ([]ipvs.
 		if s == nil {
 			return syscall.ESRCH
 		}
-		for _, d := range s.destinations {
-			entries = append(entries, ipvs.DestinationEntry{Destination: d})
+		newestFirst := func(a, b destination) int { return b.number - a.number }
+		for _, d := range slices.SortedFunc(maps.Values(s.destinations), newestFirst) {
+			entries = append(entries, ipvs.DestinationEntry{Destination: d.Destination})
 		}
 		return 0
 	})
@@ -72,7 +81,7 @@ func (k *Kernel) Table(ctx context.Context, opts ...kernel.TableOption) (ipvs.Ta
 		for _, s := range k.services {
 			whole := s.Service
 			for _, d := range s.destinations {
-				whole.Destinations = append(whole.Destinations, d)
+				whole.Destinations = append(whole.Destinations, d.Destination)
 			}
 			services = append(services, whole)
 		}
