@@ -26,6 +26,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/rivals"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/roleevents"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/serverorder"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/staleconns"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/traffic"
@@ -47,6 +48,7 @@ type balancer struct {
 	settings    *notify.Value[configs.Config]
 	kernel      hostKernel
 	loop        *reconcile.Loop
+	order       serverorder.Exchange
 	path        ingress.Path
 	newVIPs     *newvips.Gate      // nil: the path does not use this host's interfaces
 	announcer   *anycast.Keeper    // nil: the agent does not own this host's network
@@ -76,6 +78,10 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		return nil, err
 	}
 	b, log := &balancer{settings: settings, kernel: k}, opts.Logger
+	current := &role.Current{}
+	b.role = current
+	counter, _ := k.ipvs.(traffic.Counter)
+	b.order = serverorder.Exchange{Node: node, Role: current, Table: r.Merged, Kernel: counter}
 	b.loop, err = reconcile.New(reconcile.Config{
 		Kernel:        k.ipvs,
 		Sysctls:       k.sysctls(cfg),
@@ -83,6 +89,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		DataDir:       cfg.DataDir,
 		Exclusive:     cfg.Ownership == configs.Exclusive,
 		DriftInterval: cfg.Reconcile.Interval,
+		ServerOrder:   b.order,
 		Logger:        log.With("part", "reconcile"),
 	})
 	if err == nil {
@@ -91,8 +98,6 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	if err != nil {
 		return nil, errors.Join(err, k.close())
 	}
-	current := &role.Current{}
-	b.role = current
 	if network := ingress.NetworkOf(b.path); network != nil {
 		b.newVIPs = newvips.New(newvips.Config{Node: node, Role: current, Host: network, DataDir: cfg.DataDir, Logger: log.With("part", "vip")})
 	}
@@ -136,7 +141,6 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Role:    current, Loop: b.loop, Path: b.path, NewVIPs: b.newVIPs, Announcer: announcer, Connections: b.connections, Events: e, Record: b.tenure.Record,
 		GroupsChanged: node.GroupsChanged,
 	})
-	counter, _ := k.ipvs.(traffic.Counter)
 	b.meter = traffic.New(traffic.Config{
 		Name: cfg.Node, Node: node, Replica: r, Role: current, Kernel: k.ipvs, Counter: counter, Loop: b.loop, Checker: b.checker,
 	})

@@ -96,6 +96,8 @@ func (b *balancer) handle(ctx context.Context, from, method string, body []byte)
 		return json.Marshal(struct{}{})
 	case peers.RunHook:
 		return peers.Answer(ctx, method, body, b.hooks.Repeat)
+	case peers.ServerOrder:
+		return peers.Answer(ctx, method, body, b.order.Answer)
 	case peers.Reconcile:
 		return nil, b.loop.Now(ctx)
 	case peers.CatchUp:

@@ -62,6 +62,7 @@ type Config struct {
 	Exclusive     bool             // remove foreign services
 	DriftInterval time.Duration    // time between scans; 0 = DefaultDriftInterval; each scan is up to a quarter of it early
 	Logger        *slog.Logger     // nil = discard
+	ServerOrder   ServerOrder      // nil = by address
 }
 
 // Loop makes a kernel match the newest Desired. Run is the only writer of the kernel and of the
@@ -70,6 +71,7 @@ type Loop struct {
 	kernel    Kernel
 	sysctls   Sysctls // nil: not changed
 	rules     Rules
+	order     ServerOrder
 	dataDir   string // for the notes of sysctls
 	exclusive bool
 	interval  time.Duration
@@ -135,7 +137,7 @@ func New(c Config) (*Loop, error) {
 	l := &Loop{
 		kernel: c.Kernel, sysctls: c.Sysctls, exclusive: c.Exclusive, interval: c.DriftInterval, log: c.Logger,
 		jitter: func(d time.Duration) time.Duration { return d - rand.N(d/4+1) },
-		wake:   notify.NewPing(), ownership: record, rules: c.Rules, dataDir: c.DataDir,
+		wake:   notify.NewPing(), ownership: record, rules: c.Rules, dataDir: c.DataDir, order: c.ServerOrder,
 		applied: appliedState{written: written{}, failing: map[ipvs.ServiceKey]bool{}, unapplied: unapplied{}},
 		syncer:  syncd.New(c.Kernel, c.Interfaces, record.starts, record.saveStarts),
 	}

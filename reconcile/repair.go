@@ -71,6 +71,7 @@ func (l *Loop) repair(ctx context.Context, found *scan, o *outcome) {
 		found.replan(want.Table, l.ownership.owned, l.exclusive && want.Revision > 0)
 	}
 	unsupported := found.prune()
+	found.sortAdditions(want.Table)
 	modified := func(k ipvs.ServiceKey) bool { return found.modified[k] }
 	l.applied.foreign, l.applied.lastRead, l.applied.traffic = found.plan.Foreign, found.read, found.traffic
 	l.applied.failing, l.applied.unapplied = map[ipvs.ServiceKey]bool{}, unapplied{}

@@ -3,6 +3,7 @@ package reconcile
 import (
 	"context"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -26,6 +27,7 @@ type scan struct {
 	have    ipvs.Table // content of the kernel
 	traffic ipvs.Traffic
 	plan    Plan
+	order   map[ipvs.ServiceKey][]netip.AddrPort
 	read    time.Time     // when the kernel had been read
 	took    time.Duration // duration of reading and comparing
 	err     error
@@ -45,7 +47,6 @@ func (l *Loop) startScan(ctx context.Context, d Desired, ticket uint64, opts ...
 		defer close(s.done)
 		defer cancel()
 		began := time.Now()
-		defer func() { s.took = time.Since(began) }()
 		have, err := l.kernel.Table(ctx, append(opts, kernel.Traffic(&s.traffic))...)
 		if err != nil && !usesIPVS(d.Table) && (unusable(err) || len(owned) == 0 && !l.exclusive) {
 			have, err, owned = ipvs.Table{}, nil, nil // nothing to add, and nothing to delete
@@ -57,6 +58,8 @@ func (l *Loop) startScan(ctx context.Context, d Desired, ticket uint64, opts ...
 			s.plan = MakePlan(have, d.Table, owned, l.exclusive && d.Revision > 0)
 			s.plan.Changes = slices.DeleteFunc(s.plan.Changes, func(c ipvs.Change) bool { return d.undoesStandIn(c, have) })
 		}
+		s.took = time.Since(began)
+		s.askOrder(ctx, l.order)
 	})
 	return s
 }

@@ -36,6 +36,7 @@ const (
 	RunHook = "run-hook" // hooks.Repetition -> bool: has the group hooks? The answer comes when the hook has ended
 
 	SyncAddresses = "sync-addresses" // nothing -> []netip.Addr: of the director's sync interface
+	ServerOrder   = "server-order"   // []ipvs.ServiceKey -> []serverorder.Order
 )
 
 // CatchUpTimeout is how long a planned move waits for the answers to CatchUp.
