@@ -2,8 +2,11 @@ package impact
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
 )
 
 func TestKeysThatDoNotWorkTogether(t *testing.T) {
@@ -71,7 +74,8 @@ func TestKeysThatDoNotWorkTogether(t *testing.T) {
 		text := fmt.Sprintf("checks: {admin: {http: {}, port: 8080}, datagram: {udp: {}}}\n"+
 			"services: [{service: %s, destinations: [{address: '10.1.0.21:%d', %s}, {address: '10.1.0.22:%[2]d', %[4]s}]}]", c.service, c.port, c.first, c.second)
 		next := state{table(t, text)}
-		if got := Of(state{}, next).Warnings; len(got) != min(len(c.want), 1) || !strings.Contains(fmt.Sprint(got), c.want) {
+		got := slices.DeleteFunc(Of(state{}, next).Warnings, func(w api.Warning) bool { return w.Code == Reshuffles })
+		if len(got) != min(len(c.want), 1) || !strings.Contains(fmt.Sprint(got), c.want) {
 			t.Errorf("%+v: %v", c, got)
 		}
 		if got := Of(state{table(t, strings.ReplaceAll(text, "10.1.0.21", "10.1.0.20"))}, next).Warnings; len(got) > 0 {

@@ -23,3 +23,19 @@ func OfDeadline(before State, d ipvs.Drain, granted ipvs.Scope) []api.Warning {
 	}
 	return w.list("service")
 }
+
+const reshufflesInMove = "the choices of sh depend on the order in which a director got the servers, so after servers were added or have returned, " +
+	"a move may give most clients another server; use mh, which hardly depends on that order"
+
+// dependsOnOrder reports whether only the order of the servers keeps the clients of s with their servers in a move.
+// s is a service of t, or nil.
+func dependsOnOrder(t ipvs.Table, s *ipvs.Service) bool {
+	if s == nil || s.Scheduler != "sh" || len(s.Destinations) < 2 {
+		return false
+	}
+	group := t.AnycastOf(s.Key.Addr)
+	hasOddity := group != nil && !group.ServeOne
+	hasTemplates := s.Persistence.Timeout > 0 && !t.Sync().Disabled
+	spreadsClients := s.Flags&ipvs.SHPort != 0
+	return !hasOddity && !hasTemplates && !spreadsClients
+}

@@ -67,6 +67,9 @@ func (x *Index) Of(before, after State) api.Plan {
 		for _, c := range newConflicts(old, next, have, want) {
 			w.add(want.Key, c.warning())
 		}
+		if dependsOnOrder(next, want) && !dependsOnOrder(old, have) {
+			w.add(want.Key, api.Warning{Code: Reshuffles, Message: reshufflesInMove})
+		}
 		if unserved {
 			w.add(want.Key, api.Warning{Code: NoVIP, Message: "no director takes the address, because it is not among the table's vips; add it with ipvs-ha vip add, unless another program provides it"})
 		}

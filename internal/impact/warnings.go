@@ -52,7 +52,7 @@ const (
 
 	// BreaksConnections names open connections that a change breaks, or says that they could not be counted.
 	BreaksConnections = "breaks-connections"
-	// Reshuffles means that the end of a drain gives the clients of other servers another one.
+	// Reshuffles means that the end of a drain, or a move, may give the clients of healthy servers another one.
 	Reshuffles = "reshuffles"
 )
 
