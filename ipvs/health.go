@@ -56,7 +56,7 @@ type WhenDown string
 
 // The values of WhenDown. Auto removes destinations of UDP and fwmark services and of the scheduler dh, whose
 // clients would otherwise stay with them, and drains the others, which keeps connections alive if
-// the check was wrong.
+// the check was wrong. With ClientsStay, it also removes those of persistent services.
 const (
 	WhenDownAuto   WhenDown = ""
 	WhenDownDrain  WhenDown = "drain"  // weight 0

@@ -41,7 +41,7 @@ func TestWhoHasWeightZeroWhenClientsStay(t *testing.T) {
 		"failed":                 {persistent, down(1), 9, "1:0 2:1 3:0", "2:1"},
 		"drained":                {persistent, down(), 1, "1:0 2:1 3:0", "1:0 2:1"},
 		"drained and failed":     {persistent, down(1), 1, "1:0 2:1 3:0", "2:1"},
-		"no quorum":              {persistent, noQuorum, 9, "1:0 2:0 3:1", "3:1"},
+		"no quorum":              {persistent, noQuorum, 9, "1:0 2:0 3:1", "2:0 3:1"},
 		"the last one drained":   {persistent, down(2), 1, "1:0 2:0 3:1", "1:0 3:1"},
 		"ignored checks":         {persistent, down(1, 2, 3), 1, "1:0 2:1 3:0", "1:0 2:1"},
 		"drained, idle backup":   {persistent, down(), 3, "1:1 2:1 3:0", "1:1 2:1"},

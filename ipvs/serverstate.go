@@ -28,7 +28,7 @@ type ServerState struct {
 //   - Backups serve when the service is below its quorum, or no other destination is healthy.
 //   - When almost nothing is healthy (Health.FailOpen), the checks are ignored.
 //   - A share above 0 never becomes weight 0.
-//   - Where clients stay at weight 0, a destination that must lose them is out.
+//   - Where clients stay at weight 0, a destination that fails, or a backup that is not needed, is out.
 func (s *Service) ServerStates(v Verdict, drains Drains, clients PersistentClients) iter.Seq2[Destination, ServerState] {
 	return func(yield func(Destination, ServerState) bool) {
 		weights := s.weights(drains)
@@ -46,11 +46,11 @@ func (s *Service) ServerStates(v Verdict, drains Drains, clients PersistentClien
 				state.Phase = PhaseOut
 			case resting && dead && s.RemovesDead():
 				state.Phase = PhaseOut
-			case resting && unwanted && stay:
+			case unwanted && stay:
 				state.Phase = PhaseOut
 			case resting:
 				state.Phase = PhaseLeaving
-			case unused && (stay || s.removes()):
+			case unused && (s.removes() || stay && d.Backup):
 				state.Phase = PhaseOut
 			case unused:
 				state.Phase = PhaseLeaving

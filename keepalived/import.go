@@ -237,7 +237,7 @@ func (c *converter) notePersistence() {
 		if s.Health.WhenDown == ipvs.WhenDownDrain {
 			remedy += ", and remove when_down: drain from this service"
 		}
-		c.notes.add(Differs, c.places[s.Key], "persistence_timeout", "with keepalived, persistent clients normally stay with a server of weight 0. Here they get another server at their next connection, also in a drain; to keep them, %s", remedy)
+		c.notes.add(Differs, c.places[s.Key], "persistence_timeout", "with keepalived, persistent clients normally stay with a server of weight 0. Here they get another server at their next connection, also in a drain; to keep them, %s. A server that fails then loses its connections", remedy)
 	}
 }
 

@@ -76,7 +76,7 @@ func (x *Index) Of(before, after State) api.Plan {
 	}
 	edited := next.EditedLists(old)
 	formers := formerLists(old, edited)
-	if plan.VIPs != nil && len(plan.VIPs.Removed) > 0 || !old.Checks().Equal(next.Checks()) ||
+	if plan.VIPs != nil && len(plan.VIPs.Removed) > 0 || !old.Checks().Equal(next.Checks()) || old.Sync().Disabled != next.Sync().Disabled ||
 		!slices.Equal(before.Effective().Drains().List(), after.Effective().Drains().List()) {
 		for want := range next.Services() { // unchanged services may suffer too
 			compare(cmp.Or(old.Service(want.Key), formers[want.Key]), want)

@@ -167,6 +167,14 @@ func TestDiagnosis(t *testing.T) {
 			facts:  []string{open, "10.1.0.22:443 takes no new clients, but persistent_clients: stay keeps this one there for 4 min more, and longer if it returns"},
 		},
 		{
+			name: "a client that stays with a failing server", table: staying, flows: []flow{inState("10.1.0.22:443", "NONE", 1)},
+			change: func(d *diagnosis) {
+				d.sysctls.leavesZero = false
+				d.health = []api.ServerHealth{{Address: netip.MustParseAddrPort("10.1.0.22:443"), State: api.ServerDrained, ServerPhase: api.ServerPhase{Failing: true}}}
+			},
+			facts: []string{open}, causes: []api.CauseCode{api.CauseDown}, message: "keeps the client there", remedy: "--deadline 0",
+		},
+		{
 			name: "a client that should stay", table: staying, flows: []flow{inState("10.1.0.22:443", "NONE", 1)},
 			facts: []string{open}, causes: []api.CauseCode{api.CauseWeight}, message: "goes to another server", remedy: "expire_quiescent_template=0",
 		},

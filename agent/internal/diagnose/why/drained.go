@@ -31,6 +31,10 @@ func (d diagnosis) judgeStaying(f *findings, template flow, h api.ServerHealth) 
 			"run on each director: sysctl -w net.ipv4.vs.expire_quiescent_template=0")
 		return
 	}
+	if h.Failing { // fail_open ignores the checks
+		f.cause(api.CauseDown, fmt.Sprintf("%s has weight 0 and fails its checks (%s), but persistent_clients: stay keeps the client there", template.Server, h.Cause()), d.endNow(h))
+		return
+	}
 	f.fact("%s takes no new clients, but persistent_clients: stay keeps this one there for %s more, and longer if it returns", template.Server, api.Age(int64(template.Expires)))
 	if !h.Deadline.IsZero() {
 		f.fact("%s; its persistent clients move in %s", drainedText(h), d.timeUntil(h.Deadline))
