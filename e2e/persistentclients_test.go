@@ -19,7 +19,9 @@ const (
 func (r *stickyRun) addClients(s *stickyService) {
 	for i := range clientsPerService {
 		first := r.addClientAddress(s.family, len(r.clients), 1)
-		c := &stickyClient{service: s, network: netip.PrefixFrom(first, first.BitLen()), addresses: []netip.Addr{first}, eager: i < 2}
+		c := &stickyClient{service: s, network: netip.PrefixFrom(first, first.BitLen()), addresses: []netip.Addr{first}}
+		c.eager = i < 2
+		c.travels = i >= 4
 		if s.mask != "" {
 			c.network = netip.PrefixFrom(first, []int{24, 64}[s.family]).Masked()
 			c.addresses = append(c.addresses, r.addClientAddress(s.family, len(r.clients), 2))
@@ -111,6 +113,8 @@ func (v *stickyVisit) answers() error {
 func (c *stickyClient) openVisits() []*stickyVisit {
 	return slices.DeleteFunc(slices.Clone(c.visits), func(v *stickyVisit) bool { return !v.closed.IsZero() })
 }
+
+func everyVisit(*stickyVisit) bool { return true }
 
 // leave closes the sessions that are due. They must have worked until now, and the others must not have ended.
 func (r *stickyRun) leave(c *stickyClient, due func(*stickyVisit) bool) {
