@@ -21,6 +21,7 @@ func (r *stickyRun) addClients(s *stickyService) {
 		first := r.addClientAddress(s.family, len(r.clients), 1)
 		c := &stickyClient{service: s, network: netip.PrefixFrom(first, first.BitLen()), addresses: []netip.Addr{first}}
 		c.eager = i < 2
+		c.settles = i == 2
 		c.travels = i >= 4
 		if s.mask != "" {
 			c.network = netip.PrefixFrom(first, []int{24, 64}[s.family]).Masked()
@@ -39,8 +40,8 @@ func (r *stickyRun) live(span time.Duration) {
 	for end := time.Now().Add(span); ; time.Sleep(min(untilBeat(stickyBeat), time.Until(end))) {
 		r.checkTemplates()
 		for _, c := range r.clients {
-			r.leave(c, func(v *stickyVisit) bool { return time.Now().After(v.leave) })
-			if time.Now().After(c.next) {
+			r.leave(c, func(v *stickyVisit) bool { return !c.settles && time.Now().After(v.leave) })
+			if c.wantsToConnect() {
 				r.visit(c)
 				c.next = time.Now().Add(drawSeconds(r.habits, 6, 25, 70, 130, 200))
 			}
@@ -49,6 +50,13 @@ func (r *stickyRun) live(span time.Duration) {
 			return
 		}
 	}
+}
+
+func (c *stickyClient) wantsToConnect() bool {
+	if c.settles {
+		return len(c.openVisits()) == 0
+	}
+	return time.Now().After(c.next)
 }
 
 // visit opens a short, an idle or a busy session, and checks its server.
@@ -80,7 +88,7 @@ func (r *stickyRun) visit(c *stickyClient) {
 		r.decided++
 	}
 
-	staysLong := r.habits.IntN(2+4*len(c.openVisits())) == 0
+	staysLong := c.settles || r.habits.IntN(2+4*len(c.openVisits())) == 0
 	if !staysLong {
 		r.leave(c, func(other *stickyVisit) bool { return other == v })
 		return

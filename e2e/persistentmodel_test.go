@@ -48,6 +48,7 @@ type stickyClient struct {
 	network   netip.Prefix
 	addresses []netip.Addr
 	eager     bool      // it also connects right after each action
+	settles   bool      // it keeps one session, so that nothing else holds its template
 	travels   bool      // it once stays away for longer than any template lasts
 	next      time.Time // of its next visit
 	wronged   bool      // the test has reported a fault, and the model no longer fits
