@@ -64,6 +64,7 @@ type stickyRun struct {
 	busy    sync.Map // the keys are of type *stickyVisit
 
 	reunion          time.Time // when the clients that travel come back
+	unpluggedAt      time.Time // zero = no director is unplugged
 	lastChange       time.Time // when a client last got another server
 	decided, changes int
 }
@@ -261,7 +262,9 @@ func (r *stickyRun) outlastTemplates() {
 
 // unplugOwner brings a director back whose kernel has stale entries.
 func (r *stickyRun) unplugOwner() {
+	r.unpluggedAt = time.Now()
 	r.lose(r.holder(r.plot.IntN(2)), "its cable", unplugged)
+	r.unpluggedAt = time.Time{}
 }
 
 func (r *stickyRun) rebootOwner() { r.lose(r.holder(r.plot.IntN(2)), "power", r.reboot) }

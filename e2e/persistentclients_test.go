@@ -135,6 +135,7 @@ func (r *stickyRun) leave(c *stickyClient, due func(*stickyVisit) bool) {
 			r.blame(c, fmt.Errorf("has a broken session: %s: %w", v, err))
 		}
 		v.closed = time.Now()
+		v.missed = !v.UDP && v.Opened.Before(r.unpluggedAt)
 		v.Close()
 	}
 }

@@ -64,6 +64,8 @@ type stickyVisit struct {
 	server *stickyServer
 	leave  time.Time // when it is due to be closed
 	closed time.Time
+	// missed means that an unplugged director has missed its end, and may keep its entry for timeouts.tcp.
+	missed bool
 }
 
 // entryEnd returns when the kernel forgets the connection. An open one counts as if it were closed now.
@@ -94,7 +96,7 @@ func (c *stickyClient) mayHave(server netip.Addr) bool {
 	return slices.ContainsFunc(c.visits, func(v *stickyVisit) bool {
 		recent := time.Since(v.Opened) < c.service.timeout+syncRefresh+lateTimers
 		held := time.Since(v.entryEnd()) < templateGrace+lateTimers
-		return v.server.has(server) && (recent || held)
+		return v.server.has(server) && (recent || held || v.missed)
 	})
 }
 
