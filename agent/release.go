@@ -124,15 +124,21 @@ func stopMaster(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("release the master sync daemon: %w", err)
 	}
-	return errors.Join(stopFlushed(ctx, client), client.Close())
+	return errors.Join(stopPrivate(ctx, client), stopFlushed(ctx, client), client.Close())
+}
+
+// stopPrivate stops the private daemon, which would keep another program from starting a backup daemon.
+func stopPrivate(ctx context.Context, client *kernel.Client) error {
+	daemons, _ := client.Daemons(ctx) // stopFlushed reports the error
+	if !slices.ContainsFunc(daemons, syncd.IsPrivate) {
+		return nil
+	}
+	return client.StopDaemon(ctx, ipvs.Backup)
 }
 
 // stopFlushed stops the master daemon after it has sent its buffered messages.
 func stopFlushed(ctx context.Context, client *kernel.Client) error {
 	daemons, err := client.Daemons(ctx)
-	if slices.ContainsFunc(daemons, syncd.IsPrivate) { // it would keep another program from starting a backup daemon
-		err = client.StopDaemon(ctx, ipvs.Backup)
-	}
 	if err != nil || !slices.ContainsFunc(daemons, func(d ipvs.Daemon) bool { return d.State == ipvs.Master }) {
 		return err
 	}

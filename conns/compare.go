@@ -67,7 +67,7 @@ func (c comparison) run(teach func(...record) error) (f finding, err error) {
 	expire := func(r record, seconds uint32) error { return teach(r.withTimeout(buffer, seconds)) }
 	end := func(r record) error { return expire(r, 1) }
 	add := func(r record) error {
-		if !c.onlyAdds || r.template() && !c.carries(r) { // an owner's template must keep its whole timeout
+		if !c.onlyAdds || r.template() && c.fromOwner(r) { // the client's next connection needs the whole timeout
 			return teach(r)
 		}
 		return expire(r, r.left()-c.age) // a copy must not outlive its original, or the directors would give it to each other for ever
@@ -198,6 +198,13 @@ func (c comparison) judge(f *finding, r, own record) (replace bool) {
 // those of a client have the same key.
 func (c comparison) invalid(r record) bool {
 	return r.template() && binary.BigEndian.Uint32(r[12:]) == math.MaxUint32 && !c.services.owns(r) // both ports
+}
+
+// fromOwner reports whether a template in a list for OnlyAdds is the original. Only an owner lists those of a firewall mark,
+// whose group this host may not know yet.
+func (c comparison) fromOwner(r record) bool {
+	s := c.services.written.serviceOf(new(r.connection()))
+	return s != nil && s.Key.FWMark != 0 || !c.carries(r)
 }
 
 // carries reports whether this kernel's entry may be in use, and must stay as it is.

@@ -1,9 +1,12 @@
 package conns
 
 import (
+	"net/netip"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 func snapshotOf(t *testing.T, entries ...Connection) *snapshot {
@@ -107,6 +110,26 @@ func TestComparisonThatOnlyAdds(t *testing.T) {
 		}
 		if diff := cmp.Diff(tt.timeouts, timeouts); diff != "" {
 			t.Errorf("%s: timeouts of the records, -want +have\n%s", tt.name, diff)
+		}
+	}
+}
+
+// TestOwnersTemplatesKeepTheirTimeout: with groups, only a template without an owner gets just the rest of its time.
+func TestOwnersTemplatesKeepTheirTimeout(t *testing.T) {
+	o := new(owners).of(ipvs.TableOf(service("fwmark://7", "10.1.0.1:0", ipvs.DRoute, 300), service("tcp://192.0.2.1:80", serverA, ipvs.DRoute, 300)))
+	marked := with(template(1, "10.1.0.1:0"), func(c *Connection) { c.Protocol, c.Virtual = 0, netip.MustParseAddrPort("0.0.0.7:0") })
+	for _, tt := range []struct {
+		template Connection
+		owned    bool
+		want     uint32
+	}{{template(1, serverA), true, 300}, {template(1, serverA), false, 97}, {marked, false, 300}} {
+		c := comparison{
+			active: snapshotOf(t, tt.template), own: &snapshot{}, age: 3, onlyAdds: true, services: services{o, o},
+			original: func(*Connection) bool { return tt.owned },
+		}
+		var got uint32
+		if _, err := c.run(func(r ...record) error { got = r[0].timeout(); return nil }); err != nil || got != tt.want {
+			t.Errorf("%+v: %d s, %v", tt, got, err)
 		}
 	}
 }

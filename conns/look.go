@@ -147,10 +147,14 @@ func (l *look) carryOver(sent bool) {
 			l.next[chosen] = last
 		case next == lifetime{}:
 			delete(l.next, chosen)
-		case !sent && last.cut:
-			next.cut = true
-			l.next[chosen] = next
 		}
+	}
+	if sent {
+		return
+	}
+	for chosen, next := range l.next {
+		next.cut = l.last[chosen].cut
+		l.next[chosen] = next
 	}
 }
 

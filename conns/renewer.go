@@ -125,7 +125,7 @@ func (r *Renewer) renew(ctx context.Context, clock func() time.Duration) (pause 
 	lists, l.copied = r.takeNews()
 	cost, err := timed(func() error { return l.read(ctx, r.Table, lists) })
 	if err != nil {
-		return usualLook * time.Second, false, fmt.Errorf("read the connections of this host: %w", err)
+		return max(usualLook*time.Second, idleShare*cost), false, fmt.Errorf("read the connections of this host: %w", err)
 	}
 	l.now = seconds(clock())
 	l.slack = rounding + seconds(clock()-began+last.took)
@@ -138,13 +138,10 @@ func (r *Renewer) renew(ctx context.Context, clock func() time.Duration) (pause 
 		r.dropLists(seconds(began))
 	}
 	r.ledger.Store(&ledger{l.owners, l.next, clock() - began})
-	switch {
-	case err != nil:
-		return max(minPause, idleShare*cost/hurry), false, err
-	case l.replacing:
-		return expiryTime, false, nil
+	if l.replacing {
+		return expiryTime, false, err
 	}
-	return time.Duration(l.pause) * time.Second, len(l.next) == 0 && !l.copies, nil
+	return time.Duration(l.pause) * time.Second, len(l.next) == 0 && !l.copies && err == nil, err
 }
 
 // takeNews returns what the Followers have reported, the oldest list first.

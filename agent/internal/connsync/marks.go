@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// markMemory is how long an address counts for a mark after its last connection. A director that has started knows
+	// markMemory is how long a mark has a home after its last connection. A director that has started knows
 	// only the current connections, and all directors should agree.
 	markMemory = 2 * time.Minute
 	// markLevel is the first feature level whose agents expect the templates of marks in peers.GroupStream.
@@ -36,9 +36,10 @@ type markUses map[markUse]time.Duration
 // the mark's templates. Only the connections reveal it, because the operator's own rules set the mark.
 type markHomes map[ipvs.ServiceKey]netip.Addr
 
-func (uses markUses) homes(t ipvs.Table) markHomes {
-	homes := markHomes{}
-	for use := range uses {
+func (uses markUses) homes(t ipvs.Table, now time.Duration) markHomes {
+	homes, recent := markHomes{}, map[ipvs.ServiceKey]bool{}
+	for use, at := range uses {
+		recent[use.service] = recent[use.service] || now-at <= markMemory
 		other, seen := homes[use.service]
 		if scattered := seen && (!other.IsValid() || t.GroupOf(other) != t.GroupOf(use.vip)); scattered {
 			homes[use.service] = netip.Addr{}
@@ -46,6 +47,7 @@ func (uses markUses) homes(t ipvs.Table) markHomes {
 			homes[use.service] = use.vip
 		}
 	}
+	maps.DeleteFunc(homes, func(k ipvs.ServiceKey, _ netip.Addr) bool { return !recent[k] })
 	return homes
 }
 
@@ -66,7 +68,7 @@ func (s *Sync) markHomes() markHomes {
 	if uses == nil || len(*uses) == 0 || slices.ContainsFunc(s.node.State().Members, older) {
 		return nil
 	}
-	return uses.homes(s.replica.Merged())
+	return uses.homes(s.replica.Merged(), boottime.Now())
 }
 
 // A markReader reads this kernel's table for the Renewer, and notes the uses of the marks on the way.
@@ -82,7 +84,10 @@ func (r markReader) Each(ctx context.Context, each func(*conns.Connection) error
 	uses := markUses{}
 	if last := r.marks.Load(); last != nil {
 		uses = maps.Clone(*last)
-		maps.DeleteFunc(uses, func(_ markUse, seen time.Duration) bool { return now-seen > markMemory })
+		maps.DeleteFunc(uses, func(use markUse, seen time.Duration) bool { // once its templates have ended
+			s := table.Service(use.service)
+			return s == nil || now-seen > time.Duration(s.Persistence.Timeout)*time.Second+markMemory
+		})
 	}
 	defer r.marks.Store(&uses)
 	vips := map[netip.Addr]netip.Addr{}

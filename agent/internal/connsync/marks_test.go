@@ -28,8 +28,11 @@ func TestHomesOfMarks(t *testing.T) {
 			a, _ := netip.ParseAddr(vip)
 			uses[markUse{ipvs.ServiceMarked(ipvs.IPv4, 7), a}] = 1
 		}
+		if homes := uses.homes(table, 2*markMemory); len(homes) > 0 {
+			t.Errorf("%q: without connections: %v", tt.vips, homes)
+		}
 		for range 20 { // the order of a map must not count
-			if got := (&clients{table: table, homes: uses.homes(table)}).use(template); got != tt.want {
+			if got := (&clients{table: table, homes: uses.homes(table, markMemory)}).use(template); got != tt.want {
 				t.Fatalf("%q: %d, want %d", tt.vips, got, tt.want)
 			}
 		}

@@ -18,6 +18,7 @@ import (
 
 const (
 	backupTimeout = 5 * time.Second
+	renewalRetry  = 2 * time.Second
 	catchUpPoll   = 20 * time.Millisecond
 )
 
@@ -78,6 +79,9 @@ func (s *Sync) renewTemplates(ctx context.Context) error {
 			if err != nil && failed { // one failure is normal while the daemons change
 				problem = unrenewed(err)
 			}
+			if err != nil && !failed {
+				pause = min(pause, renewalRetry)
+			}
 			failed = err != nil
 			if now.receives || !settled {
 				next = time.After(pause)
@@ -109,12 +113,12 @@ func unrenewed(err error) *fault.Fault {
 		Message: "after a move, persistence may end while a client is still connected: " + strings.ReplaceAll(err.Error(), "\n", "; "),
 	}
 	if errors.Is(err, syncd.ErrBackupOnly) {
-		f.Remedy = "run: sysctl -w net.ipv4.vs.backup_only=0"
+		f.Remedy = "remove the setting from /etc/sysctl.d, and then run: sysctl -w net.ipv4.vs.backup_only=0"
 	}
 	return f
 }
 
-// CatchUp compares this kernel's templates with their owners' now, and returns when that is done, has failed, or ctx ends.
+// CatchUp compares this kernel's templates with their owners' now, and returns when that is done or the time is up.
 // No sync record changes the server of a template, so a planned move would undo the newest changes.
 func (s *Sync) CatchUp(ctx context.Context) {
 	if s.standby == nil || !sharesTemplates(s.replica.Merged()) {
@@ -123,19 +127,21 @@ func (s *Sync) CatchUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, peers.CatchUpTimeout)
 	defer cancel()
 	for asked := boottime.Now(); ; {
-		c := s.standby.Status()
 		active := s.node.State().Active
 		follows := active != "" && active != s.node.ID() && !s.replica.Merged().LeavesVIPs() && len(s.loop.Status().Daemons) > 0
-		ofActive := follows && c.Failure == nil && c.Proven < asked
+		ofActive := follows && s.standby.Status().Proven < asked
 		if ofActive {
 			s.standby.Hurry()
 		}
 		group, proven := s.oldestProof()
-		ofGroups := group != "" && proven < asked && s.backup() != (ipvs.Daemon{}) && s.mesh.follower.Status().Failure == nil
+		ofGroups := group != "" && proven < asked && s.backup() != (ipvs.Daemon{})
 		if ofGroups {
 			s.mesh.lost.Store(true)
 		}
-		if !ofActive && !ofGroups || !notify.Sleep(ctx, catchUpPoll) {
+		// A director that was just cut off does not know the owners yet, and a failed comparison may be from that time.
+		ownerless := active == "" || s.owners(s.node.State()).unknown != 0
+		learning := ownerless && boottime.Now()-asked < peers.CatchUpTimeout/2
+		if !ofActive && !ofGroups && !learning || !notify.Sleep(ctx, catchUpPoll) {
 			return
 		}
 	}
