@@ -155,7 +155,7 @@ func (r *stickyRun) checkTemplates() {
 			}
 			template, listed := templates[c.network.Addr()]
 			if !listed && c.bound() != nil { // one list is no proof of absence
-				template = templatesIn(owner.connectionList())[c.network.Addr()]
+				template = templatesIn(owner.connectionListIn(2048))[c.network.Addr()]
 			}
 			if err := c.judge(template); err != nil {
 				r.t.Errorf("%s", r.describe(c, fmt.Errorf("%w on %s", err, owner.name)))

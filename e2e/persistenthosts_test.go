@@ -2,7 +2,9 @@ package e2e_test
 
 import (
 	"encoding/hex"
+	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"os"
 	"strings"
@@ -60,14 +62,31 @@ func (l *lab) addClientAddress(family, network, last int) netip.Addr {
 	return a
 }
 
-// connectionList returns the node's /proc/net/ip_vs_conn. It may omit an entry if another one expires meanwhile.
-func (n *node) connectionList() string {
-	var text []byte
-	n.lab.net().Do(n.ns, func() (err error) {
-		text, err = os.ReadFile("/proc/thread-self/net/ip_vs_conn")
-		return err
+// connectionList returns the node's /proc/net/ip_vs_conn.
+func (n *node) connectionList() string { return n.connectionListIn(4096) }
+
+// connectionListIn begins with a read of that many bytes. While entries expire, the kernel skips some where two reads
+// meet, so lists that begin alike may lack the same ones.
+func (n *node) connectionListIn(first int) string {
+	var text strings.Builder
+	n.lab.net().Do(n.ns, func() error {
+		f, err := os.Open("/proc/thread-self/net/ip_vs_conn")
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		page := make([]byte, 4096)
+		for size := first; ; size = len(page) {
+			count, err := f.Read(page[:size])
+			text.Write(page[:count])
+			if errors.Is(err, io.EOF) {
+				return nil
+			} else if err != nil {
+				return err
+			}
+		}
 	})
-	return string(text)
+	return text.String()
 }
 
 // templatesIn returns the server of each client or network that has a valid template in a connectionList.
