@@ -60,7 +60,12 @@ func TestOutdatedTemplates(t *testing.T) {
 // TestReplacementIsWhole: a takeover stops the messages, and no connection may then have the wrong server.
 func TestReplacementIsWhole(t *testing.T) {
 	k := newKernel(t)
-	m := newMessages(backup, func(message []byte) error {
+	d := backup
+	d.MaxLen = messageHeader + 5*fixed4 // the second replacement does not fit
+	m := newMessages(d, func(message []byte) error {
+		if len(message) > int(d.MaxLen) {
+			t.Fatalf("a message of %d bytes", len(message))
+		}
 		err := k.Send(message)
 		for name, server := range k.servers() {
 			if server != serverA {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/ipvs-ha/ipvs-ha/api"
 	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -304,4 +305,13 @@ func (r *stickyRun) lose(n *node, what string, strike func(*lab, *node) (heal fu
 	heal()
 	r.absent = nil
 	r.awaitStandbys()
+	r.await("sync messages on every path", func() error { // a director is eligible before its link is open again
+		s, err := n.status()
+		for _, director := range s.Nodes {
+			if slices.ContainsFunc(director.SyncPaths, func(p api.SyncPath) bool { return p.Problem != "" }) {
+				return fmt.Errorf("%s: %+v", director.Name, director.SyncPaths)
+			}
+		}
+		return err
+	})
 }

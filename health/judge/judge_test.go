@@ -154,6 +154,12 @@ func TestVerdicts(t *testing.T) {
 			web 2+                  => 2:10 3:0 4:10
 			web 3+                  => 2:10 3:10 4:10
 			after 30s               =>`,
+		"become active with persistent clients": `
+			service 0 persistent 1 2 3
+			web 1- 2- 3-            => down 1:0 2:0 3:0
+			adopt 3:0               => 3:0
+			web 1+                  => 3:0
+			web 2-                  => 2:0 3:0`,
 		"become active again, with a command": `
 			service 0 checks=command 1 2
 			command 1- 2+           => 1:0

@@ -95,7 +95,7 @@ func (j *Judge) slots(s *service, was *server, d ipvs.Destination, names []strin
 		inherited = was.without(names)
 	}
 	for i, name := range names {
-		slots[i] = slot{j.use(s, name, d, now), inherited, s.strict()}
+		slots[i] = slot{target: j.use(s, name, d, now), kept: inherited, strict: s.strict()}
 		if was == nil {
 			continue
 		}
@@ -150,6 +150,7 @@ func (s *service) adopt(v ipvs.Verdict, now time.Time) (lost bool) {
 		share := int8(v.Share(addr))
 		for n := range one.slots {
 			one.slots[n].kept = share
+			one.slots[n].doubted = nil
 		}
 		*one = server{slots: one.slots, presumed: one.presumed, share: share, starting: share > 0}
 		if share < 100 {
@@ -159,6 +160,12 @@ func (s *service) adopt(v ipvs.Verdict, now time.Time) (lost bool) {
 			one.failingSince = now.Add(-ipvs.DeadAfter)
 		}
 		lost = lost || share > 0 && one.checked() == 0
+		// The failure may stem from an outage of this host's own network, and clients that it moves would not come back.
+		for n, c := range one.slots {
+			if s.source.Persistence.Timeout != 0 && !c.strict {
+				one.slots[n].doubted = c.target.answer
+			}
+		}
 	}
 	return lost
 }

@@ -62,12 +62,15 @@ type slot struct {
 	target *target
 	kept   int8 // the share while the target has no result, or its failures do not count; may be unknown
 	strict bool // failures always count; see service.strict
+	// doubted is a failure from before this director became active, which counts only when a new probe repeats it.
+	doubted *answer
 }
 
 // share returns the percentage that the check gives the destination, or unknown.
 func (c slot) share() int8 {
 	a := c.target.answer
 	switch {
+	case a == c.doubted:
 	case a != nil && a.passing:
 		return a.share
 	case a != nil && (c.target.check.proven || c.kept == unknown || c.strict):
