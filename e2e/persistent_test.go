@@ -290,11 +290,17 @@ func (r *stickyRun) reboot(_ *lab, n *node) (boot func()) {
 }
 
 // changeDelay is how long a standby may need to learn that a client has got another server.
-const changeDelay = 5 * time.Second
+// With groups, it compares with the other directors in turn.
+func (r *stickyRun) changeDelay() time.Duration {
+	if r.groupOf[0] == api.DefaultGroup {
+		return 5 * time.Second
+	}
+	return time.Second + 4*time.Second*time.Duration(len(r.nodes)-1)
+}
 
 // lose takes a director away for a while. It first waits for what the manual lets a failover lose.
 func (r *stickyRun) lose(n *node, what string, strike func(*lab, *node) (heal func())) {
-	time.Sleep(max(safeAge, time.Until(r.lastChange.Add(changeDelay))))
+	time.Sleep(max(safeAge, time.Until(r.lastChange.Add(r.changeDelay()))))
 	r.note("%s loses %s", n.name, what)
 	heal := strike(r.lab, n)
 	r.absent = n
