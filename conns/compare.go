@@ -1,6 +1,7 @@
 package conns
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 )
@@ -137,6 +138,8 @@ func (c comparison) run(teach func(...record) error) (f finding, err error) {
 		switch {
 		case own.flags()&unbound != 0 && !carried(): // the kernel forwards it, but does not count it for its destination
 			return teach(r)
+		case c.missedEnd(r, own) && !carried():
+			return teach(r)
 		case own.left() >= 3*c.interval || own.left()+c.interval >= r.left():
 		case (own.closing() || r.closing() || r.left() <= own.left()+c.age) && carried():
 		default:
@@ -198,6 +201,21 @@ func (c comparison) judge(f *finding, r, own record) (replace bool) {
 // those of a client have the same key.
 func (c comparison) invalid(r record) bool {
 	return r.template() && binary.BigEndian.Uint32(r[12:]) == math.MaxUint32 && !c.services.owns(r) // both ports
+}
+
+// missedEnd reports whether this kernel has missed the closing of a persistent client's connection r, whose open entry
+// would keep the template. An entry with a packet since the snapshot may be a new connection from the same port.
+func (c comparison) missedEnd(r, own record) bool {
+	if !r.closing() || own.closing() {
+		return false
+	}
+	const established = 1
+	entry := own.connection()
+	if _, s := c.services.written.choiceOf(&entry); s == nil || binary.BigEndian.Uint16(own[8:]) != established {
+		return false
+	}
+	timeout := cmp.Or(uint32(c.services.written.table.Timeouts().TCP), tcpStates[established].timeout)
+	return own.left()+c.age+1 < timeout
 }
 
 // fromOwner reports whether a template in a list for OnlyAdds is the original. Only an owner lists those of a firewall mark,

@@ -133,3 +133,20 @@ func TestOwnersTemplatesKeepTheirTimeout(t *testing.T) {
 		}
 	}
 }
+
+// TestMissedEnd: a copy is closed like its original, unless it may be a newer connection, or is in use here.
+func TestMissedEnd(t *testing.T) {
+	o := new(owners).of(ipvs.TableOf(service("tcp://192.0.2.1:80", serverA, ipvs.DRoute, 300)))
+	closed := with(tcp(1, serverA), func(c *Connection) { c.State, c.Flags, c.Left = 5, c.Flags|Inactive, 100 })
+	for _, tt := range []struct {
+		left          uint32
+		carried, want bool
+	}{{800, false, true}, {897, false, false}, {800, true, false}} {
+		own := with(tcp(1, serverA), func(c *Connection) { c.Left = tt.left })
+		c := comparison{active: snapshotOf(t, closed), own: snapshotOf(t, own), age: 3, onlyAdds: tt.carried, services: services{o, o}}
+		var got bool
+		if _, err := c.run(func(r ...record) error { got = r[0].closing(); return nil }); err != nil || got != tt.want {
+			t.Errorf("%+v: %t, %v", tt, got, err)
+		}
+	}
+}
