@@ -140,6 +140,11 @@ func (l *look) decide() error {
 
 // carryOver completes next with what the last look knew. sent means that the kernel has got the renewals.
 func (l *look) carryOver(sent bool) {
+	for chosen, copied := range l.copied { // the kernel may have got these just after the read
+		if _, seen := l.next[chosen]; !seen {
+			l.next[chosen] = copied
+		}
+	}
 	for chosen, last := range l.last {
 		switch next, seen := l.next[chosen]; {
 		case !seen && !last.skipped && last.set > l.now: // the list in /proc skips entries

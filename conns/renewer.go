@@ -189,7 +189,7 @@ func (c corrected) Each(ctx context.Context, each func(*Connection) error) error
 		if e.Flags&Template != 0 {
 			chosen, _ := c.owners.choiceOf(e)
 			if l := c.lifetimes[chosen]; l.describes(now+int64(e.Left), slack) {
-				e.Left = uint32(max(l.end()-now, 0))
+				e.Left = uint32(max(l.end()-now-1, 0)) // the reader rounds up, which must not add up over several moves
 			}
 		}
 		return each(e)

@@ -257,7 +257,12 @@ func TestCopyEndsWithItsOriginal(t *testing.T) {
 	for _, l := range d.renewer.copied {
 		taken = time.Duration(l.set-300) * time.Second
 	}
-	if _, _, err := d.renewer.renew(t.Context(), func() time.Duration { return taken }); err != nil || d.template.Left != 5 {
+	clock := func() time.Duration { return taken }
+	inTransit := d.template
+	d.template = nil
+	_, _, _ = d.renewer.renew(t.Context(), clock)
+	d.template = inTransit
+	if _, _, err := d.renewer.renew(t.Context(), clock); err != nil || d.template.Left != 5 {
 		t.Errorf("%+v, %v", d.template, err)
 	}
 }
