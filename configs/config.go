@@ -182,6 +182,8 @@ type Tracked struct {
 	OwnerOnly bool
 	// AtOnce means that the owner does not wait for a Unit that systemd will not start again.
 	AtOnce bool
+	// MoveOnCrash means that the owner does not wait for a Unit that has ended by itself, even if systemd restarts it.
+	MoveOnCrash bool
 	// NoFaultHook means that hooks and FIFOs see a standby, and no fault, while the object fails.
 	NoFaultHook bool
 }

@@ -178,7 +178,8 @@ track:
   - {process: backup, invert: true}   # any form: fails while its test passes
   - {file: /run/replica, optional: true}   # any form: directors that pass come first; failing is no fault
   # Any form takes owner_only: true, for a program that hooks.active starts, and fault_hook: false,
-  # with which its failure runs hooks.standby and not hooks.fault. A unit takes at_once: true.
+  # with which its failure runs hooks.standby and not hooks.fault. A unit takes at_once: true, with
+  # which the VIPs move without a wait when it is stopped, and on_crash: move for the same after a crash.
   # The command exits with status 0. "ipvs-ha checker" runs it.
   # All forms except interfaces may have these keys:
   # interval: time between two checks, 200ms to 1h. 1s; for files 250ms.

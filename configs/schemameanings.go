@@ -157,6 +157,7 @@ var configMeanings = map[string]string{
 	"track.optional":       "true: directors on which this entry passes come first. Failing it is no fault, and such a director serves if no other can.",
 	"track.owner_only":     "true: the entry counts only on the owner of its groups, after hooks.active has started the program.",
 	"track.at_once":        "true: the VIPs move without a wait when the unit is stopped, or has failed for good.",
+	"track.on_crash":       "move: the VIPs move without a wait when the unit crashes, even if systemd restarts it. Default: wait.",
 	"track.fault_hook":     "false: while this entry fails, hooks and FIFOs see a standby, and no fault. Default: true.",
 	"track.groups":         "The entry counts only for these groups, which may include default.",
 	"track.invert":         "true: the entry fails while its test passes.",

@@ -49,6 +49,7 @@ func (c *Config) tracked(i int) reader {
 			{name: "optional", read: boolean(&t.Optional)},
 			{name: "owner_only", read: boolean(&t.OwnerOnly)},
 			{name: "at_once", read: boolean(&t.AtOnce)},
+			{name: "on_crash", read: t.onCrash()},
 			{name: "fault_hook", read: negated((*ipvs.Negated)(&t.NoFaultHook))},
 			{name: "groups", read: t.groups()},
 			{name: "invert", read: boolean(&t.Invert)},
@@ -85,6 +86,16 @@ func (t *Tracked) groups() reader {
 	}
 }
 
+func (t *Tracked) onCrash() reader {
+	return taking(among("move", "wait"), scalar(func(s string) error {
+		t.MoveOnCrash = strings.EqualFold(s, "move")
+		if !t.MoveOnCrash && !strings.EqualFold(s, "wait") {
+			return fmt.Errorf("%q is not move or wait; move hands the VIPs over at once, and wait lets systemd restart the unit", s)
+		}
+		return nil
+	}))
+}
+
 // check reports keys at n that contradict each other.
 func (t *Tracked) check(f *file, path string, n *yaml.Node) {
 	has := func(name string) bool { key, _ := pair(n, name); return key != nil }
@@ -102,6 +113,7 @@ func (t *Tracked) check(f *file, path string, n *yaml.Node) {
 		{"absent", "file"},
 		{"status", "http"},
 		{"at_once", "unit"},
+		{"on_crash", "unit"},
 		{"match", "process"},
 		{"min", "process", "file"},
 		{"max", "process", "file"},
@@ -138,6 +150,8 @@ func (t *Tracked) check(f *file, path string, n *yaml.Node) {
 		f.failf(joinPath(path, "owner_only"), "cannot be combined with optional: true, which compares the owner's result with those of the standbys; remove one of them")
 	case t.AtOnce && t.Invert:
 		f.failf(joinPath(path, "at_once"), "cannot be combined with invert: true, with which a stopped unit passes; remove one of them")
+	case t.MoveOnCrash && t.Invert:
+		f.failf(joinPath(path, "on_crash"), "cannot be combined with invert: true, with which a crashed unit passes; remove one of them")
 	case t.Invert && t.Primary:
 		f.failf(joinPath(path, "invert"), "cannot be combined with primary: true, because a node whose check is broken would count as the primary")
 	}
