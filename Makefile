@@ -235,7 +235,7 @@ linearizability-long: build guest ## the same in ROUNDS longer rounds, of over a
 BIN = $(CURDIR)/bin/ipvs-ha
 # $(call at-random,TEST,OPTIONS OF THE GUEST). The last cluster may take a quarter of an hour more than MINUTES.
 at-random = IPVS_HA_BIN=$(abspath $(BIN)) IPVS_HA_LOGS=$(if $(findstring --native,$(2)),$(CURDIR)/bin/random) IPVS_HA_TRACE=$(TRACE) \
-	IPVS_HA_MINUTES=$(MINUTES) IPVS_HA_SIZES='$(SIZES)' IPVS_HA_LASTING='$(LASTING)' IPVS_HA_ACTIONS='$(ACTIONS)' \
+	IPVS_HA_MINUTES=$(MINUTES) IPVS_HA_SIZES='$(SIZES)' IPVS_HA_LASTING='$(LASTING)' IPVS_HA_ACTIONS='$(ACTIONS)' IPVS_HA_FEATURES='$(FEATURES)' \
 	$(call report,$(if $(MINUTES),standard-verbose,testname)) e2e/guest/test $(2) --timeout $$((($(or $(MINUTES),0) + 15) * 60)) -- ./internal/random -test.run=$(1)
 random-short: MINUTES =
 random-short: build guest ## a few seeded faults and commands on a pair, three and seven nodes; status must tell what clients get
@@ -243,7 +243,8 @@ random-short: build guest ## a few seeded faults and commands on a pair, three a
 
 random: MINUTES = 10
 random: SIZES = 2 3 7
-random: build guest ## the same with all actions and random features, for MINUTES; takes SEED, SIZES, LASTING and ACTIONS
+random: build guest ## the same with all actions and random features, for MINUTES; takes SEED, SIZES, LASTING, ACTIONS and FEATURES
+	e2e/guest/install systemctl:systemd dbus-daemon:dbus
 	$(call at-random,TestRandomLong,--native --tmpfs)
 
 random-ipvs: MINUTES = 5

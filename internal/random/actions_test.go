@@ -41,7 +41,13 @@ var actions = []action{
 
 	{"program-dies", 5, true, with("track"), on(hasProgram, (*run).killProgram)},
 	{"programs-die", 3, true, with("track"), programsDie},
+	{"program-crashes", 3, false, programIsService, on(hasProgram, (*run).crashProgram)},
+	{"lose-owner", 6, false, nil, loseOwner},
 	{"follower-dies", 5, false, with("owner-only"), followerDies},
+	{"start-fails", 5, false, with("owner-only"), onStandby((*run).failStart)},
+	{"remove-unit", 4, false, with("follower-unit"), onStandby((*run).removeUnit)},
+	{"stop-checker", 4, false, with("owner-only"), onStandby((*run).stopChecker)},
+	{"start-copy", 4, false, with("owner-only"), onStandby((*run).startCopy)},
 	{"switchover", 5, true, with("primary"), on((*host).director, (*run).promote)},
 	{"narrow-allow", 3, false, with("group"), on(func(h *host) bool { return h.director() && h.mortal() }, narrowAllow)},
 	{"group-fails", 4, false, with("owners"), on(func(h *host) bool { return h.director() && !h.failsGroup }, func(r *run, h *host) { r.failGroup(h, true) })},
@@ -236,7 +242,7 @@ func (r *run) mendNetwork() {
 	}
 }
 
-func hasProgram(h *host) bool { return h.program != nil }
+func hasProgram(h *host) bool { return h.programUp }
 
 func programsDie(r *run) {
 	for _, h := range r.where(hasProgram) {
@@ -260,13 +266,14 @@ func (r *run) bar(h *host, barred bool) {
 
 // repair undoes all faults, as an operator would.
 func (r *run) repair() {
+	defer r.repairFollowers()()
 	r.mendNetwork()
 	members := r.where(func(h *host) bool { return h.standing != retired })
 	for _, h := range members {
 		if h.paused {
 			r.pause(h, false)
 		}
-		if h.ns != "" && !h.witness && h.program == nil {
+		if h.ns != "" && !h.witness && !h.programUp {
 			r.reviveProgram(h)
 		}
 		if h.failsGroup {

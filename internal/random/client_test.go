@@ -64,10 +64,11 @@ type diary struct {
 
 // publish tells the client's goroutine what the model says. Every note and every wait calls it.
 func (r *run) publish() {
+	r.publishOverlaps()
 	s := &scene{hosts: map[string]hostScene{}, split: r.contactLost() && (len(r.cuts) > 0 || r.deaf) || r.rivals, partial: r.unowned}
 	for _, h := range r.hosts {
 		s.hosts[h.name] = hostScene{
-			off: h.ns == "", awake: h.awake(), failing: h.program == nil || !r.mayServe(h), cutOff: h.unplugged || h.frontLost, carrier: !h.unplugged,
+			off: h.ns == "", awake: h.awake(), failing: !h.programUp || !r.mayServe(h), cutOff: h.unplugged || h.frontLost, carrier: !h.unplugged,
 			foreign: h.standing == stranger || h.standing == retired || h.diskFull,
 		}
 	}

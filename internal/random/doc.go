@@ -7,7 +7,9 @@
 //
 //	features_test.go  what a cluster may use; each feature has its settings and its own rule
 //	owners_test.go    the feature of groups with one owner
-//	follower_test.go  the feature of a program that runs only on the owner
+//	follower_test.go  the feature of a service that runs only on the owner, with its actions beside it
+//	copies_test.go    the rules for how long two copies of that service may run
+//	units_test.go     each director's systemd, and the features of tracked units
 //	ties_test.go      the features of primary and optional checks for groups
 //	actions_test.go   faults and commands that may come in any order
 //	stories_test.go   procedures of several steps, about pairs, members, VIPs, ties and outages
@@ -17,6 +19,7 @@
 //	model_test.go     what follows from the actions so far
 //	oracle_test.go    the rules for every cluster, and when a broken rule is a finding
 //	bars_test.go      the rule that no director serves an address from which a primary check bars it
+//	takeover_test.go  the rule that a standby takes over if status --check has passed, with its stories beside it
 //	program_test.go   the program that clients come for
 //	client_test.go    a client that tries the main VIP all the time
 //	history_test.go   the rules by which a member's timeline and events must agree with that client
@@ -24,7 +27,7 @@
 //	lasting_test.go   a cluster that lasts for the whole campaign, to show leaks
 //	random_test.go    the tests and their variables
 //
-// Two owners, a barred director that serves, a panic and an unexpected exit are findings at once. The other rules
+// Two owners, two copies, a barred director that serves, a panic and an unexpected exit are findings at once. The other rules
 // describe stable states: one is broken only if it fails in every view for a long time, so a busy machine causes no finding.
 //
 // Some targets depend on who serves, so a seed repeats the features and the kinds of actions, but not every outcome.

@@ -48,7 +48,8 @@ var features = []feature{
 	{name: "initial", odds: 0.5, fits: func(r *run) bool { return !r.short }, director: func(_ *run, h *host) { h.section("vip")["initial"] = []string{mainVIP} }},
 	{name: "track", odds: 0.7, director: trackProgram},
 	{name: "process", odds: 0.3, fits: func(r *run) bool { return r.has("track") && !r.short && !r.ipvs }},
-	{name: "long-timeout", odds: 0.3, fits: func(r *run) bool { return r.has("track") && !r.short && !r.has("process") }},
+	{name: "unit", odds: 0.55, fits: func(r *run) bool { return r.has("track") && !r.short && !r.ipvs && !r.has("process") }},
+	{name: "long-timeout", odds: 0.4, fits: func(r *run) bool { return r.has("track") && !r.short && !programIsService(r) }},
 	// The other fence refuses a time namespace.
 	{name: "own-clocks", odds: 0.8, fits: func(r *run) bool { return r.has("nft") && !r.short && !r.ipvs }},
 	{
@@ -59,8 +60,17 @@ var features = []feature{
 	{name: "route", odds: 0.5, prepare: addRoute, check: routeFollows},
 	{name: "group", odds: 0.5, prepare: addGroup, look: routeGroup, check: groupAnnounced},
 	{name: "hooks", odds: 0.35, choose: needChecker, director: addHooks, check: hooksRan},
-	{name: "owner-only", odds: 0.7, fits: fitsOwnerOnly, director: followVIP, check: oneCopy},
+	{name: "owner-only", odds: 0.7, fits: fitsOwnerOnly, prepare: watchOverlaps, director: followVIP, check: oneCopy, settle: settleCopies},
 	{name: "wait-for-standby", odds: 0.7, fits: with("owner-only")},
+	{name: "readiness", odds: 1, fits: func(r *run) bool { return r.has("owner-only") && r.thisVersion() }, check: standbysReported},
+	// Without either, a command checks the follower.
+	{name: "follower-unit", odds: 0.6, fits: with("owner-only")},
+	{name: "follower-process", odds: 0.5, fits: func(r *run) bool { return r.has("owner-only") && !r.has("follower-unit") }},
+	// These four change the units, or how they are tracked.
+	{name: "at-once", odds: 0.6, fits: fitsAtOnce},
+	{name: "on-crash", odds: 0.5, fits: fitsOnCrash},
+	{name: "init-script", odds: 0.25, fits: tracksUnit},
+	{name: "auto-restart", odds: 0.5, fits: func(r *run) bool { return needsSystemd(r) && !r.has("init-script") }},
 	{name: "cloud", odds: 0.25, choose: needChecker, prepare: addCloud, director: attachToCloud, look: routeCloud},
 	{name: "owners", odds: 0.6, prepare: addOwners, director: trackForGroup, look: visitOwners, check: groupsOwned},
 	{name: "databases", odds: 0.6, fits: func(r *run) bool { return !r.has("primary") }, choose: chooseDatabases},
@@ -81,6 +91,13 @@ var features = []feature{
 	{name: "delete-delay", odds: 0.75, fits: fitsDeleteDelay},
 	// With neither checks nor a delay, the manual lets the flows of a deleted server stall.
 	{name: "unchecked", odds: 0.2, fits: with("delete-delay")},
+}
+
+// draws reports whether the cluster gets a feature.
+func (r *run) draws(f feature) bool {
+	lucky := r.rand.Float64() < f.odds
+	wanted := (lucky || slices.Contains(r.wishes, f.name)) && !slices.Contains(r.wishes, "no-"+f.name)
+	return wanted && (f.fits == nil || f.fits(r))
 }
 
 func (r *run) has(name string) bool {
@@ -115,14 +132,16 @@ func failedBack(r *run, v *view) error {
 func trackProgram(r *run, h *host) {
 	switch {
 	case r.has("process"):
-		h.track(object{"process": r.processName(h)})
+		h.track(object{"process": r.processName(h, programUnit)})
+	case r.has("unit"):
+		h.track(r.unitEntry(programUnit))
 	case r.has("long-timeout"):
 		h.track(object{"tcp": "127.0.0.1:80", "timeout": "5s"})
 	// Beside a service or the check of another program, a missing file is no outage, so it cannot stand for the program.
 	case r.ipvs || r.has("owner-only") || r.source("form of track").IntN(2) == 0:
 		h.track(object{"tcp": "127.0.0.1:80"})
 	default:
-		h.track(object{"file": h.file("program.pid")})
+		h.track(object{"file": h.file(pidFile)})
 	}
 }
 
@@ -209,7 +228,7 @@ func groupAnnounced(r *run, v *view) error {
 		return nil
 	}
 	missing := slices.ContainsFunc(fit, func(h *host) bool { return !slices.Contains(serving, h) })
-	unfit := slices.ContainsFunc(serving, func(h *host) bool { return h.drained == yes || h.program == nil })
+	unfit := slices.ContainsFunc(serving, func(h *host) bool { return h.drained == yes || !h.programUp })
 	if unfit || r.serve == "all" && missing || r.serve == "one" && len(serving) != 1 || slices.Contains(v.dark, groupVIP) {
 		return fmt.Errorf("serve: %s; serving: %v, fit: %v, dark: %v", r.serve, serving, fit, v.dark)
 	}
@@ -222,7 +241,7 @@ func addHooks(_ *run, h *host) {
 }
 
 func hooksRan(r *run, v *view) error {
-	for _, h := range r.where(func(h *host) bool { return h.director() && r.present(h) && !h.frontLost }) {
+	for _, h := range r.where(func(h *host) bool { return h.director() && r.present(h) && !h.frontLost && !h.checkerStopped }) {
 		state, _ := os.ReadFile(h.file("state"))
 		if r.connected() && string(state) == "active\n" != slices.Contains(v.owners, h) {
 			return fmt.Errorf("the last hook on %s was %q; owners: %v", h, state, v.owners)

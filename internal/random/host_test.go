@@ -16,6 +16,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/lab"
+	"github.com/ipvs-ha/ipvs-ha/internal/lab/systemd"
 )
 
 // object is a mapping in a configuration or a table.
@@ -31,10 +32,12 @@ type host struct {
 	config  object
 	boots   int
 
-	ns      string         // its name in the lab; empty: the power is off
-	agent   *lab.Process   // nil: not started
-	helpers []*lab.Process // they end with the power
-	program io.Closer
+	ns       string           // its name in the lab; empty: the power is off
+	agent    *lab.Process     // nil: not started
+	checker  *lab.Process     // nil: not needed
+	turns    []*lab.Process   // they end with the power
+	manager  *systemd.Manager // nil: not needed
+	listener io.Closer        // the program, unless it is a service
 
 	condition
 }
@@ -59,7 +62,7 @@ func (h *host) track(entry object) {
 // command returns ipvs-ha with an environment that leads only to this host's agent.
 func (h *host) command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, os.Getenv("IPVS_HA_BIN"), args...)
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + h.dir, "IPVS_HA_API=unix://" + h.socket()}
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + h.dir, "IPVS_HA_API=unix://" + h.socket(), h.systemd().BusVariable()}
 	return cmd
 }
 
@@ -157,12 +160,15 @@ func (r *run) boot(h *host) {
 	if r.has("snat") {
 		r.network.Sysctl(h.ns, "net.ipv4.ip_forward=1")
 	}
+	if needsSystemd(r) {
+		r.startSystemd(h)
+	}
 	r.startProgram(h)
 	for _, p := range r.probes {
 		p.Watch(h.name, h.ns, "eth0")
 	}
 	if r.needsChecker {
-		h.helpers = append(h.helpers, r.spawn(h, "checker"))
+		h.checker = r.spawn(h, "checker")
 	}
 }
 
@@ -171,21 +177,25 @@ func (r *run) powerOff(h *host) {
 	if h.agent != nil {
 		_ = h.agent.Process.Signal(syscall.SIGSTOP) // it must not see its links go
 	}
+	if h.manager != nil { // before another director can miss the host
+		h.manager.Kill()
+	}
 	r.network.RemoveHost(h.ns)
 	h.end()
 }
 
 func (h *host) end() {
-	if h.agent != nil {
-		h.agent.Kill()
+	for _, p := range append([]*lab.Process{h.agent, h.checker}, h.turns...) {
+		if p != nil {
+			p.Kill()
+		}
 	}
-	for _, p := range h.helpers {
-		p.Kill()
+	if h.listener != nil {
+		h.listener.Close()
 	}
-	if h.program != nil {
-		h.program.Close()
-	}
-	h.ns, h.agent, h.helpers, h.program, h.paused, h.unplugged = "", nil, nil, nil, false, false
+	h.ns = ""
+	h.agent, h.checker, h.turns, h.manager, h.listener = nil, nil, nil, nil, nil
+	h.programUp, h.paused, h.unplugged, h.checkerStopped, h.extraCopy = false, false, false, false, false
 }
 
 // start starts the agent, after the host if necessary.

@@ -49,7 +49,7 @@ func (r *run) beginTurn(h *host) (turn *lab.Process, end func()) {
 	r.note("%s asks for a turn", h)
 	flag := h.file("run/turn")
 	turn = r.spawn(h, "turn", "--", "/bin/sh", "-c", `: >"$0"; while [ -e "$0" ]; do sleep 0.2; done`, flag)
-	h.helpers = append(h.helpers, turn)
+	h.turns = append(h.turns, turn)
 	r.await(h.name+" gets its turn", 100*time.Millisecond, func() bool { return exists(flag) })
 	return turn, func() { r.must(os.Remove(flag)) }
 }
@@ -57,12 +57,17 @@ func (r *run) beginTurn(h *host) (turn *lab.Process, end func()) {
 // takeTurn restarts an agent, or reboots its host. Nobody undrains it afterwards.
 func takeTurn(r *run) {
 	h := r.target((*host).director)
+	if r.rand.IntN(2) == 0 {
+		r.beginTurn(h)
+		r.halt(h)
+	} else {
+		r.restartInTurn(h)
+	}
+}
+
+func (r *run) restartInTurn(h *host) {
 	turn, end := r.beginTurn(h)
 	r.stop(h, syscall.SIGTERM)
-	if r.rand.IntN(2) == 0 {
-		r.powerOff(h)
-		return
-	}
 	r.start(h)
 	end()
 	r.await("the turn ends", 100*time.Millisecond, turn.Ended)

@@ -42,23 +42,30 @@ type condition struct {
 	settled    bool // its agent has seen the whole network work
 	cold       bool // it has booted since the held connections were opened
 
+	programUp      bool
+	broken         bool // its follower cannot start
+	unitRemoved    bool // that of its follower
+	checkerStopped bool
+	extraCopy      bool // an operator has started its follower
+
 	lent   fact      // it has stopped so that its peer accepts changes alone, and has not caught up since
 	lentAt time.Time // it has all writes that were acknowledged before
 }
 
 // situation is what the actions have done to the cluster as a whole.
 type situation struct {
-	cuts    []cut
-	primary *host // nil: the VIPs follow no primary
-	stale   *host // a former primary that still takes itself for one
-	drift   drift
-	calm    bool   // it was intact after the last step, and nothing was done since
-	frozen  bool   // the writer rests
-	deaf    bool   // the halves of a pair reject each other's beacons
-	rivals  bool   // each half of a pair is a cluster. One leaves all groups to the other, and cannot tell whether that is their primary
-	unwell  bool   // a story has caused a fault that status may report
-	trouble string // one that status must report
-	unowned bool   // a story's own VIP has no owner, which status may call an outage
+	cuts     []cut
+	primary  *host // nil: the VIPs follow no primary
+	stale    *host // a former primary that still takes itself for one
+	drift    drift
+	calm     bool   // it was intact after the last step, and nothing was done since
+	promised bool   // status --check has promised a takeover after the last step, and nothing was done since
+	frozen   bool   // the writer rests
+	deaf     bool   // the halves of a pair reject each other's beacons
+	rivals   bool   // each half of a pair is a cluster. One leaves all groups to the other, and cannot tell whether that is their primary
+	unwell   bool   // a story has caused a fault that status may report
+	trouble  string // one that status must report
+	unowned  bool   // a story's own VIP has no owner, which status may call an outage
 }
 
 func (h *host) running() bool  { return h.agent != nil }
@@ -105,14 +112,14 @@ func (r *run) heartbeatsPass() bool {
 
 // works reports whether a director has all that any address needs.
 func (r *run) works(h *host) bool {
-	return h.director() && r.present(h) && !h.frontLost && h.program != nil && r.mayServe(h)
+	return h.director() && r.present(h) && !h.frontLost && h.programUp && r.mayServe(h)
 }
 
 // mayServe reports whether a director passes the primary check for all addresses, if there is one.
 func (r *run) mayServe(h *host) bool { return r.primary == nil || r.primary == h || r.stale == h }
 
 // able reports whether clients would be served if this director had the VIPs.
-func (r *run) able(h *host) bool { return r.works(h) && !h.denied }
+func (r *run) able(h *host) bool { return r.works(h) && !h.denied && h.canFollow() }
 
 // quorate reports whether h belongs to a set of nodes that all reach each other, and that has a majority whoever votes.
 // Half of a pair needs none.
@@ -143,7 +150,8 @@ func (r *run) mustServe() bool {
 
 // faulty reports whether anything is wrong with a host.
 func (r *run) faulty(h *host) bool {
-	return h.standing != retired && (!r.present(h) || h.frontLost || h.denied || h.barred || h.failsGroup || r.lacksCheck(h) || !h.witness && h.program == nil)
+	programFails := !h.witness && !h.programUp || !h.canFollow() || h.startFailed()
+	return h.standing != retired && (!r.present(h) || h.frontLost || h.denied || h.barred || h.failsGroup || r.lacksCheck(h) || programFails)
 }
 
 // intact reports whether the cluster has no fault. Directors may be drained.

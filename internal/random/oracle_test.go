@@ -257,6 +257,7 @@ func (r *run) settle(v *view) {
 		}
 	}
 	r.calm = r.intact()
+	r.promised = v.checkPassed() && r.checkPromises()
 	if !r.frozen {
 		r.writer.use(r.where((*host).answers))
 	}
@@ -266,6 +267,7 @@ func (r *run) settle(v *view) {
 func (r *run) checkSafety() {
 	r.publish()
 	r.checkBars()
+	r.checkOverlaps()
 	for _, p := range r.probes {
 		if proof := p.Proof(); proof != "" {
 			r.fail("two owners: %s", proof)

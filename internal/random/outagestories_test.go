@@ -56,12 +56,10 @@ func stopGracefully(r *run) {
 		return
 	}
 	r.note("the program on %s closes its port", h)
-	p := h.program.(process)
-	r.must(p.Cmd.Process.Signal(syscall.SIGTERM))
-	h.program = nil
+	r.systemctl(h, "kill", "--signal=USR1", programUnit)
+	h.programUp = false
 	r.sleep(5 * time.Second)
-	r.note("the program on %s ends", h)
-	p.Kill()
+	r.stopProgram(h)
 	r.judge()
 }
 

@@ -85,7 +85,7 @@ func groupsOwned(r *run, v *view) error {
 		}
 	}
 	for _, h := range r.where(func(h *host) bool {
-		return r.has("hooks") && r.connected() && h.director() && r.present(h) && !h.frontLost
+		return r.has("hooks") && r.connected() && h.director() && r.present(h) && !h.frontLost && !h.checkerStopped
 	}) {
 		owners := v.ownersOf[groupVIPs["a"]]
 		if state, _ := os.ReadFile(h.file("state.a")); string(state) == "active\n" != slices.Contains(owners, h) {

@@ -57,6 +57,12 @@ func campaign(t *testing.T, target, minutes string, ipvs bool) {
 			t.Fatalf("ACTIONS: %s is neither an action nor a story", name)
 		}
 	}
+	wishes := strings.Fields(os.Getenv("IPVS_HA_FEATURES"))
+	for _, wish := range wishes {
+		if !slices.ContainsFunc(features, func(f feature) bool { return f.name == strings.TrimPrefix(wish, "no-") }) {
+			t.Fatalf("FEATURES: %s names no feature", wish)
+		}
+	}
 	lasting := strings.Fields(os.Getenv("IPVS_HA_LASTING"))
 	if len(lasting) > 0 && length <= 0 {
 		t.Fatal("LASTING needs MINUTES above 0")
@@ -67,7 +73,7 @@ func campaign(t *testing.T, target, minutes string, ipvs bool) {
 	}
 	var lanes sync.WaitGroup
 	for i, size := range sizes {
-		p := plan{seed: first, episodes: 6, hold: 3 * time.Second, maxStalls: 10 * time.Minute, ipvs: ipvs, only: only}
+		p := plan{seed: first, episodes: 6, hold: 3 * time.Second, maxStalls: 10 * time.Minute, ipvs: ipvs, only: only, wishes: wishes}
 		p.size, _ = strconv.Atoi(size)
 		if length > 0 {
 			p.until = time.Now().Add(length)
@@ -81,6 +87,9 @@ func campaign(t *testing.T, target, minutes string, ipvs bool) {
 				p.repeat = fmt.Sprintf("make %s %s SEED=%d", target, again, p.seed)
 				if len(only) > 0 {
 					p.repeat += fmt.Sprintf(" ACTIONS='%s'", strings.Join(only, " "))
+				}
+				if len(wishes) > 0 {
+					p.repeat += fmt.Sprintf(" FEATURES='%s'", strings.Join(wishes, " "))
 				}
 				t.Run(fmt.Sprintf("%s-%d", name, p.seed), p.run)
 			}

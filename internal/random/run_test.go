@@ -29,6 +29,7 @@ type plan struct {
 	lasting   bool          // see forever
 	ipvs      bool
 	only      []string // names of actions and stories; empty: all
+	wishes    []string // names of features to draw if they fit, or with "no-" to leave out
 	repeat    string   // the command that repeats it
 }
 
@@ -52,17 +53,18 @@ type run struct {
 	names    int // of groups, so far
 	watch    stopwatch
 
-	network lab.Network
-	client  string
-	servers []string // that answer to a VIP, because of source NAT
-	watched []string // the VIPs that have a probe
-	probes  map[string]*lab.Probe
-	bars    map[post]bar
-	writer  *writer
-	held    held
-	farm    farm
-	diary   diary
-	audit   audit
+	network  lab.Network
+	client   string
+	servers  []string // that answer to a VIP, because of source NAT
+	watched  []string // the VIPs that have a probe
+	probes   map[string]*lab.Probe
+	bars     map[post]bar
+	writer   *writer
+	held     held
+	farm     farm
+	diary    diary
+	audit    audit
+	overlaps overlaps
 }
 
 const clock = "15:04:05.000"
@@ -115,7 +117,7 @@ func (r *run) form() {
 	r.timing = object{"lease": "900ms", "heartbeat": "2100ms", "election": "2100ms", "leader_lease": "1s", "transport": "2100ms"}
 	r.table = object{"services": []object{}, "vips": []object{{"address": mainVIP}}}
 	for _, f := range features {
-		if r.rand = r.source(f.name); r.rand.Float64() < f.odds && (f.fits == nil || f.fits(r)) {
+		if r.rand = r.source(f.name); r.draws(f) {
 			r.features = append(r.features, f)
 			if f.choose != nil {
 				f.choose(r)
@@ -264,7 +266,9 @@ func (r *run) every(pause time.Duration, do func()) {
 // note adds to the trace. Every action does, so any line but a heading ends the calm.
 func (r *run) note(format string, args ...any) {
 	r.publish()
-	r.calm = r.calm && strings.HasPrefix(format, "==")
+	if !strings.HasPrefix(format, "==") {
+		r.calm, r.promised = false, false
+	}
 	r.trace = append(r.trace, time.Now().Format(clock)+" "+fmt.Sprintf(format, args...))
 	if os.Getenv("IPVS_HA_TRACE") != "" { // at once, because a cluster in the guest takes many minutes
 		r.t.Logf("%d-%d %s", r.size, r.seed, r.trace[len(r.trace)-1])

@@ -32,8 +32,14 @@ var stories = []action{
 	{"lone-reboot", 4, false, (*run).pair, loneReboot},
 	{"miss-each-other", 4, false, (*run).pair, missEachOther},
 	{"flap-programs", 3, false, with("track"), flapPrograms},
-	{"graceful-stop", 8, false, with("process"), stopGracefully},
+	{"graceful-stop", 8, false, programIsService, stopGracefully},
 	{"drop-after-outage", 3, false, with("track"), dropAfterOutage},
+	{"weak-standbys", 14, false, freeWith("owner-only"), weakStandbys},
+	{"second-copy", 4, false, freeWith("owner-only"), secondCopy},
+	{"follower-crashes", 6, false, freeWith("owner-only"), followerCrashes},
+	{"roll-agents", 3, false, movesFreely, rollAgents},
+	{"roll-programs", 6, false, func(r *run) bool { return movesFreely(r) && programIsService(r) }, rollPrograms},
+	{"blink", 6, false, fitsBlink, blink},
 }
 
 func notPair(r *run) bool { return !r.pair() }

@@ -100,11 +100,16 @@ func (r *run) knowsIn(kind, key, example string) bool {
 
 // leaveOut notes that the program lacks a key or a flag, as its output shows. Only another version than this one may.
 func (r *run) leaveOut(name, out string) {
-	version, _ := (&host{dir: r.dir}).ask("version")
-	if strings.Contains(version, release.Version) {
-		r.t.Fatalf("%s%s", version, out)
+	if r.thisVersion() {
+		r.t.Fatalf("version %s: %s", release.Version, out)
 	}
-	r.t.Logf("%s is not drawn, because this program does not know it: %s", name, version)
+	r.t.Logf("%s is not drawn, because this program does not know it", name)
+}
+
+// thisVersion reports whether the program has the version of this test.
+func (r *run) thisVersion() bool {
+	version, _ := (&host{dir: r.dir}).ask("version")
+	return strings.Contains(version, release.Version)
 }
 
 // addTies draws who passes each check, and whom its group prefers. The two may disagree.

@@ -49,9 +49,19 @@ type verdict struct {
 // status has the fields of GET /v1/status that every release has.
 type status struct {
 	Leader string
-	Faults []struct{ Code, Severity, Message string }
+	Faults []faultStatus
 	Nodes  []nodeStatus
 	Groups []groupStatus
+}
+
+type faultStatus struct {
+	Code, Severity, Message string
+	Nodes                   []string
+}
+
+// reports reports whether h has a fault with any of the codes.
+func (s status) reports(h *host, codes ...string) bool {
+	return slices.ContainsFunc(s.Faults, func(f faultStatus) bool { return slices.Contains(codes, f.Code) && slices.Contains(f.Nodes, h.name) })
 }
 
 type groupStatus struct {
