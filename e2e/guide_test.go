@@ -21,16 +21,17 @@ func TestGuideShowsRealOutput(t *testing.T) {
 	lb1, lb2 := l.nodes[0], l.nodes[1]
 	lb1.daemon(guideProgram)
 	instructions := fileText(t, "../docs/haproxy.md")
+	noBus := "DBUS_SYSTEM_BUS_ADDRESS=unix:path=" + l.dir + "/none" // keeps setup from asking this machine's systemd
 	for _, n := range l.nodes {
 		etc := n.dir + ".etc"
 		file, command := etc+"/config.yaml", regexp.MustCompile(`setup --.*`).FindString(instructions)
-		instructions = l.runIn(n.ns, "sh", "-c", fmt.Sprintf("%s %s --node %s --config %s", n.binary(), command, n.name, file))
+		instructions = l.runIn(n.ns, "sh", "-c", fmt.Sprintf("%s %s %s --node %s --config %s", noBus, n.binary(), command, n.name, file))
 		config := fileText(t, file) + "\n"
 		if written := strings.ReplaceAll(config, etc, "/etc/ipvs-ha"); n == lb1 && written != l.blocks("../docs/haproxy.md", "yaml")[0] {
 			t.Errorf("haproxy.md does not show the file that setup writes:\n%s", written)
 		}
 		// The lab has no systemd, and a busy machine must not move the VIP.
-		config = strings.Replace(config, "unit: haproxy.service, at_once: true", "process: "+guideProgram, 1)
+		config = strings.Replace(config, "unit: haproxy.service, at_once: true, on_crash: move", "process: "+guideProgram, 1)
 		config = strings.Replace(config, "cluster:\n", "cluster:\n  "+strings.TrimPrefix(unhurried, ", ")+"\n", 1)
 		must(t, os.WriteFile(file, fmt.Appendf(nil, "%sdata_dir: %s\napi: {socket: %s}\n", config, n.dir, n.socket), 0o644))
 		n.cmd = exec.Command(n.binary(), "agent", "--config", file)

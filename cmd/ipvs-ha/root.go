@@ -144,7 +144,7 @@ another takes over. All share one table of VIPs and services, which you can chan
 of them. The packages put the manual into /usr/share/doc/ipvs-ha.`,
 		Example: `  # A VIP for haproxy on two hosts; setup prints the next steps
   ipvs-ha setup --yes --others 10.9.0.12 --pair --changes-alone \
-    --track '{unit: haproxy.service, at_once: true}' --initial-vip 10.9.0.100
+    --program haproxy --initial-vip 10.9.0.100
 
   # A load balancer
   ipvs-ha setup

@@ -40,8 +40,12 @@ is cleanly stopped, as during a reboot.
 It has no effect on a cluster that has already had VIPs or services, even with --force: use
 "ipvs-ha vip add" and "ipvs-ha vip delete" there. --vip names the interface.
 
-If a program on the directors, such as haproxy, takes the connections, name it with
---track or in the dialogue. Otherwise the VIP stays on a host where it has stopped.
+If a program on the directors takes the connections, name its systemd unit, as in
+--program haproxy. Otherwise the VIP stays on a host where it has stopped. The flag adds
+{unit: haproxy.service, at_once: true, on_crash: move} to track, so the VIPs move at once
+when the program is stopped or crashes. --track adds any other entry, such as
+process=haproxy for a host without systemd or dbus. The dialogue also asks for the program,
+but its entry waits for systemd's restart after a crash.
 
 Connections are synced over the cluster port. To take over from keepalived, the directors
 must hear its multicast: add --sync-interface. If this host's kernel runs a sync daemon,
@@ -58,7 +62,7 @@ If systemd runs this host and has no unit for ipvs-ha, as after go install, the 
 also installs the program and its units in /usr/local, and creates the user ipvs-ha.`,
 		Example: `  ipvs-ha setup
   ipvs-ha setup --interface eth0 --others 10.9.0.12 --pair
-  ipvs-ha setup --yes --others 10.9.0.12 --pair --track '{unit: haproxy.service, at_once: true}' --initial-vip 10.9.0.100
+  ipvs-ha setup --yes --others 10.9.0.12 --pair --program haproxy --initial-vip 10.9.0.100
   ipvs-ha setup --interface eth0 --others lb2,lb3 --track process=haproxy
   ipvs-ha setup --join lb1,lb2,lb3 --cluster lb --secret-file ./secret --exit-code
   ipvs-ha setup --join 10.9.0.11,10.9.0.12,10.9.0.13 --cluster lb --secret SECRET
@@ -105,6 +109,7 @@ also installs the program and its units in /usr/local, and creates the user ipvs
 	flags.StringVar(&s.Secret, "secret", "", "the cluster's `secret`")
 	flags.StringVar(&s.SecretFile, "secret-file", "", "read the cluster's secret from this `file`, or with - from standard input")
 	flags.StringVar(&s.Checksum, "secret-checksum", "", "refuse a secret that does not have this `checksum`, which members add prints")
+	flags.StringArrayVar(&s.Programs, "program", nil, "systemd `unit` that a director needs, such as haproxy, or none; the VIPs move at once when it stops or crashes; may be repeated")
 	flags.StringArrayVar(&s.Track, "track", nil, "an `entry` of track, which a director needs: process=haproxy, or YAML such as '{process: haproxy, fall: 3}', or none; may be repeated")
 	flags.BoolVar(&s.ChangesAlone, "changes-alone", false, "with --pair: accept changes while the other director is cleanly stopped")
 	flags.BoolVar(&s.Pair, "pair", false, "the cluster is two directors that fail over without a witness")

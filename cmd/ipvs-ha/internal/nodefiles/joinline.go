@@ -28,9 +28,7 @@ func (n Node) JoinLine(iface string, witness bool) string {
 	if witness {
 		return line + " --witness"
 	}
-	for _, entry := range n.Track {
-		line += " --track " + Quote(entry)
-	}
+	line += trackFlags(n.Track)
 	for _, address := range n.Initial {
 		line += " --initial-vip " + Quote(address)
 	}

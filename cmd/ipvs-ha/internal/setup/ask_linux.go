@@ -71,7 +71,8 @@ func (s *Setup) first(q *questions, hosts hostnet.Interfaces) (nodefiles.Node, e
 	s.Interface, s.doubts = own.Name, all().Doubts(own.Address)
 	n.Address, n.Join, n.Witness = own.Address, all().Hosts(), witness.Hosts()
 	n.Expect = expected(len(n.Join), 0)
-	if q.asked && n.VIP != "" && s.Track == nil { // a command line that answers the rest has never needed a person
+	isTrackGiven := s.Track != nil || s.Programs != nil
+	if q.asked && n.VIP != "" && !isTrackGiven { // a command line that answers the rest has never needed a person
 		s.askTrack(q, n)
 	}
 	return n, q.err

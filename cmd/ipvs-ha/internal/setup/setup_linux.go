@@ -42,6 +42,7 @@ type Setup struct {
 	Others    string // on the first node: the other nodes, or none
 	Witness   string // on the first node: the witness, or none
 	Track     []string
+	Programs  []string // names of units, or none
 	Initial   []string // the first VIPs
 
 	Pair, ChangesAlone bool
@@ -94,6 +95,13 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	if err := nodefiles.CheckNames(name, "lb"); err != nil {
 		return false, fmt.Errorf("%w; name this node with --node", err)
 	}
+	units, err := nodefiles.ProgramUnits(s.Programs)
+	if err != nil {
+		return false, flagf("--program: %w", err)
+	}
+	if len(units) > 0 && slices.Contains(s.Track, "none") {
+		return false, flagf("--track none contradicts --program, which tracks %s; leave out one of them", units[0])
+	}
 	text, err := s.readSecret()
 	if err != nil {
 		return false, err
@@ -113,6 +121,13 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	node.Name, node.Keep = name, s.Keep
 	if node.Sync, err = s.syncInterface(ctx); err != nil {
 		return false, err
+	}
+	if s.IsWitness && len(units) > 0 {
+		fmt.Fprintln(s.Out, "--program is left out: a witness tracks nothing")
+		units = nil
+	}
+	for _, unit := range units {
+		node.Track = append(node.Track, nodefiles.ProgramEntry(unit))
 	}
 	if slices.Equal(s.Track, []string{"none"}) {
 		s.Track = nil
@@ -134,13 +149,19 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	for _, doubt := range s.doubts {
 		fmt.Fprintf(s.Warnings, "warning: %s; the agent will keep trying\n", doubt)
 	}
-	if changed, err = s.write(ctx, files); changed {
+	if changed, err = s.write(ctx, files); err != nil {
+		return false, err
+	}
+	if changed {
 		s.printNext(s.Out, node, text)
 	}
 	if changed && existed {
 		s.warnOfOtherVIPs(old.VIP.Initial)
 	}
-	return changed, err
+	for _, unit := range units {
+		s.warnOfUnit(ctx, unit)
+	}
+	return changed, nil
 }
 
 // readSecret returns the content of the secret file: the given secret, the existing one, or a new one.

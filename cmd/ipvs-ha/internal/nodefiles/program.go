@@ -1,0 +1,113 @@
+package nodefiles
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"path"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/limits"
+)
+
+var (
+	// unitName matches what systemd accepts, except a first character that suggests a flag or a forgotten name.
+	unitName = regexp.MustCompile(`^[\w\\][\w:.@\\-]*$`)
+	// plainUnit matches the names that YAML needs no quotes for.
+	plainUnit = regexp.MustCompile(`^[\w.@-]+$`)
+)
+
+// ProgramUnits returns the systemd units of programs, each once. "none" stands for no program.
+func ProgramUnits(names []string) (units []string, err error) {
+	if slices.Equal(names, []string{"none"}) {
+		return nil, nil
+	}
+	for _, name := range names {
+		unit, err := unitOf(name)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.Contains(units, unit) {
+			units = append(units, unit)
+		}
+	}
+	return units, nil
+}
+
+// unitOf completes a name as systemctl does: without the suffix of a unit, it is a service.
+func unitOf(name string) (string, error) {
+	const remedy = "name a systemd unit, such as haproxy or haproxy.service"
+	unit := name
+	if !isUnit(name) {
+		unit += ".service"
+	}
+	switch {
+	case strings.TrimSpace(name) == "":
+		return "", errors.New("the name is empty; " + remedy)
+	case name == "none":
+		return "", errors.New("none contradicts the other programs; leave it out")
+	case strings.ContainsAny(name, "={"): // not quoted, because an entry may have a password
+		return "", errors.New("the value is an entry of track, not a name; give it to --track")
+	case strings.Contains(name, "/"):
+		return "", fmt.Errorf("%q is a path; %s", name, remedy)
+	case strings.ContainsAny(name, ", "):
+		return "", fmt.Errorf("%q is not one name; %s, and repeat the flag for each further program", name, remedy)
+	case len(unit) > limits.UnixName:
+		return "", fmt.Errorf("the unit's name has %d bytes, but systemd allows %d; %s", len(unit), limits.UnixName, remedy)
+	case !unitName.MatchString(name):
+		return "", fmt.Errorf("%q is not the name of a program; %s", name, remedy)
+	}
+	if template := strings.TrimSuffix(unit, path.Ext(unit)); strings.HasSuffix(template, "@") {
+		return "", fmt.Errorf("%q is a template, which cannot run; name its instance, as in %sNAME", name, template)
+	}
+	return unit, nil
+}
+
+// isUnit reports whether the agent accepts name as a unit.
+func isUnit(name string) bool {
+	return Node{Name: "n", Cluster: "lb", Address: netip.IPv6Loopback(), Expect: 1, VIP: "lo", Track: []string{ProgramEntry(name)}}.check() == nil
+}
+
+// ProgramEntry returns the recommended entry of "track" for a unit.
+func ProgramEntry(unit string) string {
+	if !plainUnit.MatchString(unit) {
+		unit = strconv.Quote(unit)
+	}
+	return "{unit: " + unit + ", at_once: true, on_crash: move}"
+}
+
+// programOf returns the name for which --program writes that entry, in whatever layout, or "".
+func programOf(entry string) string {
+	var has, want map[string]any
+	if yaml.Unmarshal([]byte(entry), &has) != nil {
+		return ""
+	}
+	unit, _ := has["unit"].(string)
+	if yaml.Unmarshal([]byte(ProgramEntry(unit)), &want) != nil || !reflect.DeepEqual(has, want) {
+		return ""
+	}
+	for _, name := range []string{strings.TrimSuffix(unit, ".service"), unit} {
+		if completed, _ := unitOf(name); completed == unit {
+			return name
+		}
+	}
+	return ""
+}
+
+// trackFlags returns the flags that give another node these entries. Only with --program does setup examine that node's
+// units. It writes them first, so a later one stays with --track, which keeps the order.
+func trackFlags(entries []string) (flags string) {
+	for ; len(entries) > 0 && programOf(entries[0]) != ""; entries = entries[1:] {
+		flags += " --program " + Quote(programOf(entries[0]))
+	}
+	for _, entry := range entries {
+		flags += " --track " + Quote(entry)
+	}
+	return flags
+}
