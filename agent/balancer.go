@@ -137,8 +137,9 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	b.director = director.New(director.Config{
 		Settings: settings, InMemory: k.inMemory,
 		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker, Attach: b.attacher.Faults,
-		Notices: slices.Concat(b.hooks.Notices(), []func() *fault.Fault{b.sweeper.Fault, b.strays.Fault, b.rivals.Fault}, b.connections.Notices(), b.others.Notices()),
-		Role:    current, Loop: b.loop, Path: b.path, NewVIPs: b.newVIPs, Announcer: announcer, Connections: b.connections, Events: e, Record: b.tenure.Record,
+		Programs: func() []fault.Fault { return b.hooks.Programs(b.tracker.Remarks()) },
+		Notices:  slices.Concat(b.hooks.Notices(), []func() *fault.Fault{b.sweeper.Fault, b.strays.Fault, b.rivals.Fault}, b.connections.Notices(), b.others.Notices()),
+		Role:     current, Loop: b.loop, Path: b.path, NewVIPs: b.newVIPs, Announcer: announcer, Connections: b.connections, Events: e, Record: b.tenure.Record,
 		GroupsChanged: node.GroupsChanged,
 	})
 	b.meter = traffic.New(traffic.Config{
@@ -149,6 +150,15 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Counter: counter, OnHost: k.onHost(), Faults: b.director.Faults, Groups: b.director.Groups, Timeouts: k.ipvs.Timeouts,
 	})
 	return b, nil
+}
+
+// repeatHook answers peers.RunHook. An operator who runs the hooks again has repaired the program.
+func (b *balancer) repeatHook(ctx context.Context, q hooks.Repetition) (bool, error) {
+	hooked, err := b.hooks.Repeat(ctx, q)
+	if hooked && err == nil && q.Hook == api.StateStandby {
+		b.tracker.ForgetFailedStarts(q.Group)
+	}
+	return hooked, err
 }
 
 func otherMembers(state cluster.State) (list []netip.Addr) {

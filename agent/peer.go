@@ -95,7 +95,7 @@ func (b *balancer) handle(ctx context.Context, from, method string, body []byte)
 		b.hooks.Left(from)
 		return json.Marshal(struct{}{})
 	case peers.RunHook:
-		return peers.Answer(ctx, method, body, b.hooks.Repeat)
+		return peers.Answer(ctx, method, body, b.repeatHook)
 	case peers.ServerOrder:
 		return peers.Answer(ctx, method, body, b.order.Answer)
 	case peers.Reconcile:

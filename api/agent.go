@@ -258,6 +258,11 @@ type Tracked struct {
 	OwnerOnly bool `json:"owner_only,omitempty"`
 	// Remedy is set if a command may be failing for lack of rights.
 	Remedy string `json:"remedy,omitempty"`
+
+	// SecondCopy means that the program of an entry that is TrackedIdle runs on this standby.
+	SecondCopy bool `json:"second_copy,omitempty"`
+	// Unready means that this standby could not start the program of an entry that is TrackedIdle. A fault says why.
+	Unready bool `json:"unready,omitempty"`
 }
 
 // The states of a tracked object.

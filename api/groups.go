@@ -105,6 +105,14 @@ func GroupsText(names []string) string {
 	return "groups " + shorten.Sentence(names, headlineGroups, shorten.Of)
 }
 
+// Unready returns the first fault because of which n could not start the program of the named group, or nil.
+func (n NodeStatus) Unready(group string) *Fault {
+	if i := slices.IndexFunc(n.Faults, func(f Fault) bool { return f.Unready && f.Concerns(group) }); i >= 0 {
+		return &n.Faults[i]
+	}
+	return nil
+}
+
 // OwnedGroups returns the names of the groups with one owner that n serves.
 func (n NodeStatus) OwnedGroups() (names []string) {
 	for _, g := range n.Groups {

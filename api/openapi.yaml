@@ -1351,6 +1351,7 @@ components:
         impact: {type: string, description: "What an outage means for clients, as text, such as NOBODY SERVES."}
         groups: {type: array, items: {type: string}, description: "The only groups for which a director's fault counts; default may be one. Missing if it counts for all."}
         reason: {type: string, description: "The cause of an outage as a sentence, where nodes, object and message do not say enough."}
+        unready: {type: boolean, description: "A standby with this fault could not start its program. It stays eligible, as a last resort."}
     Tracked:
       type: object
       required: [kind, name]
@@ -1363,6 +1364,8 @@ components:
         state: {type: string, description: "passing, failing, idle, or unknown: there is no current result. Missing for older releases."}
         cause: {type: string, description: "Why it does not pass."}
         remedy: {type: string, description: "Set if a command may be failing for lack of rights."}
+        second_copy: {type: boolean, description: "The entry is idle, but its program runs on this standby."}
+        unready: {type: boolean, description: "The entry is idle, and this standby could not start its program. A fault says why."}
         groups: {type: array, items: {type: string}, description: "It counts only for these groups, of which default may be one. Missing if it counts for all."}
     GroupStatus:
       type: object

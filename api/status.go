@@ -48,6 +48,9 @@ type Fault struct {
 	// Only an outage has these texts, and none from an older release.
 	Impact string `json:"impact,omitempty"` // what it means for clients, such as NOBODY SERVES
 	Reason string `json:"reason,omitempty"` // Cause as a sentence; empty: use Cause
+
+	// Unready means that a standby with this fault could not start its program. It stays eligible, as a last resort.
+	Unready bool `json:"unready,omitempty"`
 }
 
 // Concerns reports whether a director's fault counts for the named group.

@@ -91,6 +91,7 @@ func ofDirector() []metric {
 		series(gauge, "peer_heard", "1 if this director of a pair hears the heartbeats of the other on any path.", func(s *Sample) bool { return s.Cluster.Pair.HearsPeer }),
 		series(gauge, "eligible", "1 if this director can be the active one, or is a replica that can as soon as it is the primary.", func(s *Sample) bool { return s.Status.Fit() }),
 		series(gauge, "primary", "1 if this director tracks a primary, and is the primary.", func(s *Sample) bool { return s.Status.Primary == api.PrimaryYes }),
+		series(gauge, "second_copies", "Programs that follow the VIPs, and run on this director although it is their standby.", (*Sample).secondCopies),
 		series(gauge, "drained", "1 if an operator has drained this director.", func(s *Sample) bool { return s.Status.Drained }),
 		series(gauge, "connections_synced", "1 if this director's kernel knows the connections of the cluster.", func(s *Sample) bool { return s.Director.Synced }),
 		series(gauge, "connections", "Entries of the kernel's connection table: connections and persistence templates.", func(s *Sample) int { return s.connections().Entries }),

@@ -62,6 +62,16 @@ func (s *Sample) contested() (n int) {
 	return n
 }
 
+// secondCopies returns the number of programs that run although this director is their standby.
+func (s *Sample) secondCopies() (n int) {
+	for _, t := range s.Status.Track {
+		if t.SecondCopy {
+			n++
+		}
+	}
+	return n
+}
+
 // connections returns what the kernel knows about the clients' connections.
 func (s *Sample) connections() api.ConnectionStatus {
 	if c := s.Status.Connections; c != nil {

@@ -84,6 +84,9 @@ func (o Object) sockets(at place) (list []host.Socket, known bool) {
 	return slices.DeleteFunc(list, func(s host.Socket) bool { return !open[fmt.Sprintf("socket:[%d]", s.Inode)] }), err == nil
 }
 
+// cgroupMounts are the places where systemd mounts the cgroup v2 hierarchy.
+var cgroupMounts = []string{"/sys/fs/cgroup/unified", "/sys/fs/cgroup"}
+
 // ownCgroup returns the id of the program's cgroup, or 0 if it is shared: with this process, with a login session, or
 // with an older process, such as a supervisor. Younger ones are the program's helpers, such as a unit's ExecStop.
 func (at place) ownCgroup() uint64 {
@@ -101,7 +104,7 @@ func (at place) ownCgroup() uint64 {
 		_, started, alive := stat(pid)
 		return pid == os.Getpid() || alive && started < born
 	}
-	for _, mount := range []string{"/sys/fs/cgroup/unified", "/sys/fs/cgroup"} {
+	for _, mount := range cgroupMounts {
 		var directory unix.Stat_t
 		text, err := os.ReadFile(mount + path + "/cgroup.procs")
 		if err == nil && !slices.ContainsFunc(strings.Fields(string(text)), stranger) && unix.Stat(mount+path, &directory) == nil {

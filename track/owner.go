@@ -18,16 +18,27 @@ const (
 )
 
 // A Start is the time that the owner of a group took to start its programs. Ended is zero until it has tried that.
-type Start struct{ Began, Ended time.Time }
+type Start struct {
+	Began, Ended time.Time
+	// Untried means that the commands could not run, so a program that is missing has not failed.
+	Untried bool
+}
 
-// SetOwned says which groups this director owns. Objects with OwnerOnly are watched only for those.
+// SetOwned says which groups this director owns. Objects with OwnerOnly count only for those.
 func (t *Tracker) SetOwned(groups map[string]Start) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	before := t.owned
+	if maps.Equal(before, groups) {
+		return
+	}
+	for _, e := range t.entries {
+		if e.OwnerOnly && e.concerns(before) && !e.concerns(groups) {
+			t.judgeStart(e)
+		}
+	}
 	t.owned = groups // also without such objects: a reload may try one
-	watches := slices.ContainsFunc(slices.Concat(t.entries, t.trial), func(e *entry) bool { return e.OwnerOnly })
-	if !watches || maps.Equal(before, groups) {
+	if !slices.ContainsFunc(slices.Concat(t.entries, t.trial), func(e *entry) bool { return e.OwnerOnly }) {
 		return
 	}
 	for i, e := range t.entries {
@@ -35,23 +46,35 @@ func (t *Tracker) SetOwned(groups map[string]Start) {
 			continue
 		}
 		// Results from before a start say nothing about the program, and must not delay its first success.
-		outdated := t.idle(e)
+		outdated := e.concerns(before) != e.concerns(groups)
 		for group, start := range groups {
 			outdated = outdated || e.cause != "" && e.failing.CountsFor(group) && start.Ended.After(before[group].Ended)
 		}
-		if outdated || !e.concerns(before) {
-			t.entries[i] = newEntry(e.Object)
+		if outdated {
+			t.entries[i] = newEntry(e.Object, e.past)
 		}
 	}
 	t.wanted.Tell()
 	t.changed.Tell()
 }
 
+// judgeStart remembers whether the program of e has come up in the tenure that is ending.
+func (t *Tracker) judgeStart(e *entry) {
+	counting, _ := t.due(e)
+	tried := slices.ContainsFunc(counting, func(group string) bool { return !t.owned[group].Untried })
+	switch cameUp := !e.until.IsZero(); {
+	case cameUp && e.last.problem == "":
+		e.past.failedStart = false
+	case !cameUp && tried && e.cause != "" && !e.last.unloadable:
+		e.past.failedStart = true
+	}
+}
+
 func (e *entry) concerns(groups map[string]Start) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Keys(groups)), e.failing.CountsFor)
 }
 
-// idle reports whether e is not watched here. The caller holds t.mu.
+// idle reports whether e is only for groups that this director does not own. The caller holds t.mu.
 func (t *Tracker) idle(e *entry) bool { return e.OwnerOnly && !e.concerns(t.owned) }
 
 // due returns the groups for which an entry with OwnerOnly counts, and those that still wait for its program.

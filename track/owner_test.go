@@ -16,7 +16,7 @@ func TestOwnerOnly(t *testing.T) {
 		tracker := New(Config{Objects: []Object{{File: "/run/up", Check: ipvs.Check{Interval: interval}, OwnerOnly: true, Groups: ipvs.GroupNamesOf("a", "b")}}})
 		tracker.look = func(Object, notify.Ping) looker { return h }
 		expect := run(t, tracker)
-		ended := func() Start { return Start{time.Now(), time.Now()} }
+		ended := func() Start { return Start{Began: time.Now(), Ended: time.Now()} }
 
 		tracker.SetOwned(map[string]Start{"default": ended()})
 		time.Sleep(time.Minute)

@@ -35,7 +35,7 @@ func (t *Tracker) probe(ctx context.Context, e *entry) {
 		}
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.record(e, attempt{began: a.Began, problem: e.outcome(problem), remedy: a.Remedy, decisive: a.Decisive, heldBack: a.HeldBack})
+		t.record(e, attempt{sight: sight{problem: e.outcome(problem), remedy: a.Remedy}, began: a.Began, decisive: a.Decisive, heldBack: a.HeldBack})
 	}
 	prober, work := newProber(config, e.Object)
 	prober.Set(work)

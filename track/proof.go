@@ -37,13 +37,10 @@ const precision = 1500 * time.Millisecond
 
 // An attempt is one probe of an object, or one look at it.
 type attempt struct {
-	began   time.Time
-	problem string // empty: it has passed
-	remedy  string // empty: that of the fault's code
+	sight
+	began time.Time
 	// decisive says that the undamped verdict agrees with the attempt, and heldBack that the object passes only by that verdict.
 	decisive, heldBack bool
-	// final is as in fault.Fault.
-	final bool
 	// lasted is the age of the fault that the attempt may begin.
 	lasted time.Duration
 }

@@ -51,10 +51,20 @@ func (t *Tracker) entriesFor(objects []Object) (list []*entry) {
 		case i >= 0:
 			list = append(list, existing[i])
 		default:
-			list = append(list, newEntry(o))
+			list = append(list, newEntry(o, pastOf(o, existing)))
 		}
 	}
 	return list
+}
+
+// pastOf returns what is known of o, so that a reload that only changes its timing or groups forgets nothing.
+func pastOf(o Object, existing []*entry) *past {
+	for _, e := range existing {
+		if e.ID() == o.ID() && e.Invert == o.Invert {
+			return e.past
+		}
+	}
+	return &past{}
 }
 
 // equal compares checks by their content.

@@ -22,6 +22,8 @@ type State struct {
 	OwnerOnly, Idle bool
 	// Remedy is set if a command may be Failing for lack of rights.
 	Remedy string
+	// Program is the Tracked of the faults of a process or unit that must run. It is empty for other objects.
+	Program string
 }
 
 // States returns the state of each object, in the order of the configuration. own is the address of this host.
@@ -30,7 +32,12 @@ func (t *Tracker) States(own netip.Addr) []State {
 	defer t.mu.Unlock()
 	list := make([]State, len(t.entries))
 	for i, e := range t.entries {
-		s := State{Primary: e.Primary, Optional: e.Optional, Groups: e.Groups, Failing: e.cause, Unknown: e.unknown.Message, Remedy: e.last.remedy}
+		s := State{Primary: e.Primary, Optional: e.Optional, Groups: e.Groups, Failing: e.cause, Unknown: e.unknown.Message}
+		if e.probed() {
+			s.Remedy = e.last.remedy
+		} else if e.program() {
+			s.Program = e.failing.Tracked
+		}
 		s.Kind, s.Name = e.Summary(own)
 		if s.Failing == "" {
 			s.HeldBack = e.failing.Message

@@ -56,6 +56,10 @@ type entry struct {
 	evidence
 	place place
 	ports []port
+	doubt doubt
+
+	standby standbyLook
+	past    *past
 }
 
 // New returns a tracker of the objects in c. Their state is unknown until Run has checked them.
@@ -69,9 +73,10 @@ func New(c Config) *Tracker {
 	return t
 }
 
-func newEntry(o Object) *entry {
+func newEntry(o Object, p *past) *entry {
 	e := &entry{
 		Object:  o,
+		past:    p,
 		failing: fault.Fault{Code: o.code(), Subject: fault.Subject{Interface: o.Interface, Tracked: o.ID(), Groups: o.Groups}, Object: cmp.Or(o.Interface, o.String()), Lag: o.lag()},
 	}
 	e.kind, _ = o.Summary(netip.Addr{})
@@ -124,30 +129,41 @@ func (t *Tracker) Run(ctx context.Context) error {
 		all.Go(func() { watch(ctx) })
 		return cancel
 	}
-	running := map[*entry]func(){}
+	type job struct {
+		*entry
+		standby bool
+	}
+	running := map[job]func(){}
 	var interfaces []*entry // one goroutine watches all of them
 	stopInterfaces := func() {}
 	for {
 		changed := t.wanted.Next()
 		t.mu.Lock()
-		wanted := slices.DeleteFunc(slices.Concat(t.entries, t.trial), t.idle)
+		var wanted []job
+		for _, e := range slices.Concat(t.entries, t.trial) {
+			if idle := t.idle(e); !idle || e.program() {
+				wanted = append(wanted, job{e, idle})
+			}
+		}
 		t.mu.Unlock()
-		for e, stop := range running {
-			if !slices.Contains(wanted, e) {
+		for j, stop := range running {
+			if !slices.Contains(wanted, j) {
 				stop()
-				delete(running, e)
+				delete(running, j)
 			}
 		}
 		var links []*entry
-		for _, e := range wanted {
-			switch {
+		for _, j := range wanted {
+			switch e := j.entry; {
 			case e.Interface != "":
 				links = append(links, e)
-			case running[e] != nil:
+			case running[j] != nil:
+			case j.standby:
+				running[j] = start(func(ctx context.Context) { t.watchStandby(ctx, e) })
 			case e.probed():
-				running[e] = start(func(ctx context.Context) { t.probe(ctx, e) })
+				running[j] = start(func(ctx context.Context) { t.probe(ctx, e) })
 			default:
-				running[e] = start(func(ctx context.Context) { t.watch(ctx, e) })
+				running[j] = start(func(ctx context.Context) { t.watch(ctx, e) })
 			}
 		}
 		if !slices.Equal(links, interfaces) {
@@ -168,12 +184,15 @@ func (t *Tracker) Run(ctx context.Context) error {
 func (t *Tracker) set(e *entry, problem string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.record(e, attempt{began: time.Now(), problem: problem, decisive: true})
+	t.record(e, attempt{sight: sight{problem: problem}, began: time.Now(), decisive: true})
 }
 
 // record adds an attempt. The caller holds t.mu.
 func (t *Tracker) record(e *entry, a attempt) {
 	e.prove(a)
+	if e.OwnerOnly {
+		e.past.learn(a.sight, e.until.Sub(e.since))
+	}
 	if !a.decisive {
 		return
 	}

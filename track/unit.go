@@ -5,23 +5,39 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"strings"
+	"sync/atomic"
+	"time"
 
 	"github.com/godbus/dbus/v5"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
+// maxSilence is how long the last result stands while systemd does not answer. A daemon-reload waits up to 90 s for its
+// generators.
+const maxSilence = 2 * time.Minute
+
 // unit is a looker for a systemd unit. systemd signals changes to the unit.
 type unit struct {
-	name   string
-	atOnce bool // see Object.AtOnce
+	object Object
 	wake   notify.Ping
+	// daemon says that the unit is known to need a process. It outlives this looker.
+	daemon *atomic.Bool
 
-	conn   *dbus.Conn // nil = not connected
-	object dbus.BusObject
+	conn *dbus.Conn // nil = not connected
+	path dbus.ObjectPath
+	// signalled says that the unit has changed since its properties were read.
+	signalled atomic.Bool
+
+	state    unitState
+	answered time.Time // zero: never
+	last     sight
+
 	cgroup string // empty: not known
-	asked  bool
-	final  bool // by the last look, nothing will start the unit again; only with atOnce
+	// visible says that this process could see the unit's processes in cgroup.
+	visible bool
 }
 
 // Names on the bus.
@@ -35,32 +51,28 @@ const (
 )
 
 func (u *unit) look(ctx context.Context) (string, error) {
-	if u.conn == nil {
-		if err := u.connect(ctx); err != nil {
-			u.close()
-			return "", fmt.Errorf("ask systemd: %w", err)
+	state, err := u.read(ctx)
+	if err == nil {
+		u.state, u.answered = state, time.Now()
+		u.last = state.judge(u.object, u.daemon.Load())
+		if u.last.died {
+			u.daemon.Store(true)
 		}
+		return u.last.problem, nil
 	}
-	state, job, err := u.state(ctx)
-	if err != nil {
-		u.close()
+	u.close()
+	if u.answered.IsZero() || time.Since(u.answered) > maxSilence {
 		return "", fmt.Errorf("ask systemd: %w", err)
 	}
-	u.final = u.atOnce && u.staysDown(ctx, state, job)
-	switch state {
-	case "active", "reloading", "refreshing":
-		if u.final { // the job may wait for other units
-			return fmt.Sprintf("unit %s is about to stop", u.name), nil
-		}
-		if !u.asked { // only a service has this property
-			u.asked = true
-			_ = u.object.CallWithContext(ctx, dbusProperties+".Get", 0, systemd+".Service", "ControlGroup").Store(&u.cgroup)
-		}
-		return "", nil
+	u.last = u.state.judge(u.object, u.daemon.Load())
+	u.last.doubt = doubt{u.object.String() + " keeps its last result, because systemd does not answer", "wait for a daemon-reload to end, or start dbus"}
+	if u.last.problem == "" && u.visible && u.state.hasProcess() && !populated(u.cgroup) {
+		u.last.problem = u.object.String() + " has no process left"
 	}
-	u.asked = false
-	return fmt.Sprintf("unit %s is %s", u.name, state), nil
+	return u.last.problem, nil
 }
+
+func (u *unit) lastSight() sight { return u.last }
 
 // A listedUnit is an element of systemd's answer to ListUnitsByNames.
 type listedUnit struct {
@@ -72,36 +84,94 @@ type listedUnit struct {
 	JobPath dbus.ObjectPath
 }
 
-// state returns the unit's ActiveState and, with atOnce, the type of its job or "". Both come from one call: a restart
-// that ended between two calls would look like an inactive unit without a job.
-func (u *unit) state(ctx context.Context) (state, job string, err error) {
-	if !u.atOnce {
-		err = u.object.CallWithContext(ctx, dbusProperties+".Get", 0, systemdUnit, "ActiveState").Store(&state)
-		return state, "", err
+// A listedProcess is an element of systemd's answer to GetUnitProcesses.
+type listedProcess struct {
+	Cgroup  string
+	PID     uint32
+	Command string
+}
+
+// read asks systemd. The state and the job come from one call: a restart that ended between two calls would look like an
+// inactive unit without a job.
+func (u *unit) read(ctx context.Context) (s unitState, err error) {
+	reconnects := u.conn == nil
+	if reconnects {
+		if err := u.connect(ctx); err != nil {
+			return s, err
+		}
 	}
+	signalled := u.signalled.Swap(false)
+	manager := u.conn.Object(systemd, systemdPath)
 	var list []listedUnit
-	err = u.conn.Object(systemd, systemdPath).CallWithContext(ctx, systemdManager+".ListUnitsByNames", 0, []string{u.name}).Store(&list)
+	err = manager.CallWithContext(ctx, systemdManager+".ListUnitsByNames", 0, []string{u.object.Unit}).Store(&list)
 	if err != nil || len(list) == 0 {
-		return "", "", cmp.Or(err, errors.New("it does not list the unit"))
+		return s, cmp.Or(err, errors.New("it does not list the unit"))
 	}
-	return list[0].ActiveState, list[0].JobType, nil
+	s = unitState{listedUnit: list[0], details: u.state.details}
+	if s.exited() {
+		var processes []listedProcess
+		if err := manager.CallWithContext(ctx, systemdManager+".GetUnitProcesses", 0, u.object.Unit).Store(&processes); err != nil {
+			return s, err
+		}
+		s.leftover = len(processes) > 0
+	}
+	s.hadProcess = s.active() && (u.state.hadProcess || s.SubState == "running" || s.leftover)
+	if reconnects || signalled || s.listedUnit != u.state.listedUnit {
+		if s.details, err = u.readDetails(ctx, s); err != nil {
+			return s, err
+		}
+		if s.active() {
+			u.findCgroup(ctx)
+		}
+	}
+	return s, nil
 }
 
-// staysDown reports whether the unit has ended or is ending, and systemd will not start it again. A unit that waits
-// for an automatic restart is "activating".
-func (u *unit) staysDown(ctx context.Context, state, job string) bool {
-	switch {
-	case job != "":
-		return job == "stop"
-	case state == "deactivating": // it has ended by itself, and systemd decides about a restart only after the clean-up
-		var restart string
-		err := u.object.CallWithContext(ctx, dbusProperties+".Get", 0, systemd+".Service", "Restart").Store(&restart)
-		return err == nil && restart == "no"
+// readDetails returns the zero value unless the program of the unit has ended.
+func (u *unit) readDetails(ctx context.Context, s unitState) (d unitDetails, err error) {
+	if !s.exited() && !s.failed() && !s.ending() {
+		return d, nil
 	}
-	return state == "inactive" || state == "failed"
+	var all map[string]dbus.Variant
+	if err := u.conn.Object(systemd, u.path).CallWithContext(ctx, dbusProperties+".GetAll", 0, "").Store(&all); err != nil {
+		return d, err
+	}
+	if property[string](all, "SubState") != s.SubState { // a signal follows
+		return d, nil
+	}
+	at := func(event string) time.Duration {
+		return time.Duration(property[uint64](all, event+"TimestampMonotonic")) * time.Microsecond
+	}
+	return unitDetails{
+		kind: property[string](all, "Type"), restart: property[string](all, "Restart"), canReload: property[bool](all, "CanReload"),
+		mainCode: property[int32](all, "ExecMainCode"), mainStatus: property[int32](all, "ExecMainStatus"), mainEnded: at("ExecMainExit"),
+		attempted: at("Condition"), entered: at("ActiveEnter"), left: at("ActiveExit"), changed: at("StateChange"),
+	}, nil
 }
 
-func (u *unit) isFinal() bool { return u.final }
+// property returns the zero value for a property that this kind of unit lacks.
+func property[T any](all map[string]dbus.Variant, name string) T {
+	value, _ := all[name].Value().(T)
+	return value
+}
+
+// findCgroup keeps the former cgroup if systemd names none: only a service has this property, and only while it has processes.
+func (u *unit) findCgroup(ctx context.Context) {
+	var cgroup string
+	_ = u.conn.Object(systemd, u.path).CallWithContext(ctx, dbusProperties+".Get", 0, systemd+".Service", "ControlGroup").Store(&cgroup)
+	u.cgroup = cmp.Or(cgroup, u.cgroup)
+	u.visible = u.cgroup != "" && populated(u.cgroup)
+}
+
+// populated reports whether a cgroup v2, or one below it, has a process.
+func populated(cgroup string) bool {
+	for _, mount := range cgroupMounts {
+		if text, err := os.ReadFile(mount + cgroup + "/cgroup.events"); err == nil {
+			return strings.Contains(string(text), "populated 1")
+		}
+	}
+	return false
+}
 
 func (u *unit) connect(ctx context.Context) error {
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
@@ -119,20 +189,21 @@ func (u *unit) connect(ctx context.Context) error {
 	if err := manager.CallWithContext(ctx, systemdManager+".Subscribe", 0).Err; err != nil {
 		return err
 	}
-	var path dbus.ObjectPath
-	if err := manager.CallWithContext(ctx, systemdManager+".LoadUnit", 0, u.name).Store(&path); err != nil {
+	if err := manager.CallWithContext(ctx, systemdManager+".LoadUnit", 0, u.object.Unit).Store(&u.path); err != nil {
 		return err
 	}
-	u.object = conn.Object(systemd, path)
-	return conn.AddMatchSignalContext(ctx, dbus.WithMatchObjectPath(path), dbus.WithMatchInterface(dbusProperties), dbus.WithMatchMember(propertiesSignal))
+	return conn.AddMatchSignalContext(ctx, dbus.WithMatchObjectPath(u.path), dbus.WithMatchInterface(dbusProperties), dbus.WithMatchMember(propertiesSignal))
 }
 
 // DeliverSignal implements dbus.SignalHandler.
-func (u *unit) DeliverSignal(string, string, *dbus.Signal) { u.wake.Send() }
+func (u *unit) DeliverSignal(string, string, *dbus.Signal) {
+	u.signalled.Store(true)
+	u.wake.Send()
+}
 
 func (u *unit) close() {
 	if u.conn != nil {
 		_ = u.conn.Close()
-		u.conn, u.asked = nil, false
+		u.conn = nil
 	}
 }

@@ -2,6 +2,7 @@ package track
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -55,6 +56,8 @@ func bus(t *testing.T) *dbus.Conn {
 type fakeSystemd struct {
 	mu                  sync.Mutex
 	state, job, restart string
+	cgroup              string
+	silent              bool
 }
 
 func (s *fakeSystemd) serve(t *testing.T, conn *dbus.Conn) {
@@ -73,7 +76,24 @@ func (s *fakeSystemd) serve(t *testing.T, conn *dbus.Conn) {
 func (s *fakeSystemd) ListUnitsByNames([]string) ([]listedUnit, *dbus.Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return []listedUnit{{ActiveState: s.state, JobType: s.job, Path: "/unit", JobPath: "/"}}, nil
+	if s.silent {
+		return nil, dbus.MakeFailedError(errors.New("no reply"))
+	}
+	return []listedUnit{{LoadState: "loaded", ActiveState: s.state, SubState: s.subState(), JobType: s.job, Path: "/unit", JobPath: "/"}}, nil
+}
+
+func (s *fakeSystemd) subState() string {
+	if s.state == "active" {
+		return "running"
+	}
+	return s.state
+}
+
+// GetAll is a method of the unit.
+func (s *fakeSystemd) GetAll(string) (map[string]dbus.Variant, *dbus.Error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return map[string]dbus.Variant{"SubState": dbus.MakeVariant(s.subState()), "Restart": dbus.MakeVariant(s.restart)}, nil
 }
 
 // Subscribe is a method of the manager.
@@ -91,13 +111,10 @@ func (*fakeSystemd) LoadUnit(name string) (dbus.ObjectPath, *dbus.Error) {
 func (s *fakeSystemd) Get(iface, property string) (dbus.Variant, *dbus.Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if iface == systemd+".Service" && property == "Restart" {
-		return dbus.MakeVariant(s.restart), nil
-	}
-	if iface != systemdUnit || property != "ActiveState" {
+	if iface != systemd+".Service" || property != "ControlGroup" {
 		return dbus.Variant{}, dbus.MakeFailedError(fmt.Errorf("no property %s.%s", iface, property))
 	}
-	return dbus.MakeVariant(s.state), nil
+	return dbus.MakeVariant(s.cgroup), nil
 }
 
 // TestUnit checks that a stopped unit is noticed at once, and that the bus may restart.
@@ -129,37 +146,73 @@ func TestUnit(t *testing.T) {
 	}
 }
 
-// TestUnitStaysDown plays the states of a service. A step is STATE or STATE/JOB, with "!" if it is final.
+// TestUnitStaysDown plays the states of a service. A step is STATE or STATE/JOB, with "!" if it is final with at_once,
+// and "*" if it is final with on_crash: move.
 func TestUnitStaysDown(t *testing.T) {
 	s := &fakeSystemd{}
 	s.serve(t, bus(t))
 	for _, c := range []struct{ name, restart, steps string }{
-		{"stop", "always", "deactivating/stop! inactive! activating/start active"},
-		{"shutdown, after other units", "always", "active/stop! deactivating/stop! inactive!"},
-		{"kill -9", "no", "deactivating! failed!"},
-		{"kill -9 with a restart", "always", "deactivating activating activating/restart inactive/start activating/start active"},
-		{"too many restarts", "always", "deactivating activating failed! failed/start"},
-		{"clean exit", "on-failure", "deactivating inactive!"},
+		{"stop", "always", "deactivating/stop! inactive!* activating/start active"},
+		{"shutdown, after other units", "always", "active/stop! deactivating/stop! inactive!*"},
+		{"kill -9", "no", "deactivating!* failed!*"},
+		{"kill -9 with a restart", "always", "deactivating* activating* activating/restart inactive/start activating/start active"},
+		{"too many restarts", "always", "deactivating* activating* failed!* failed/start"},
+		{"clean exit", "on-failure", "deactivating* inactive!*"},
 		{"restart, try-restart or upgrade", "no", "active/restart deactivating/restart inactive/start activating/start active"},
 		{"reload", "no", "active/reload reloading/reload active"},
 	} {
-		for _, atOnce := range []bool{true, false} {
-			u := newLooker(Object{Unit: "haproxy.service", AtOnce: atOnce}, notify.NewPing())
+		for _, o := range []Object{{}, {AtOnce: true}, {MoveOnCrash: true}, {AtOnce: true, MoveOnCrash: true}} {
+			o.Unit = "haproxy.service"
+			u := newLooker(o, notify.NewPing())
 			for step := range strings.FieldsSeq(c.steps) {
-				step, final := strings.CutSuffix(step, "!")
-				state, job, _ := strings.Cut(step, "/")
+				state, job, _ := strings.Cut(strings.TrimRight(step, "!*"), "/")
 				s.mu.Lock()
 				s.state, s.job, s.restart = state, job, c.restart
 				s.mu.Unlock()
-				final = final && atOnce
+				final := o.AtOnce && strings.Contains(step, "!") || o.MoveOnCrash && strings.Contains(step, "*")
 				fails := final || state != "active" && state != "reloading"
 				problem, err := u.look(t.Context())
-				if got := u.(foreseer).isFinal(); err != nil || got != final || (problem != "") != fails {
-					t.Errorf("%s, at_once %t, %s: %q, final %t, %v", c.name, atOnce, step, problem, got, err)
+				if got := sightOf(u, problem).final; err != nil || got != final || (problem != "") != fails {
+					t.Errorf("%s, at_once %t, on_crash %t, %s: %q, final %t, %v", c.name, o.AtOnce, o.MoveOnCrash, step, problem, got, err)
 				}
 			}
 			u.close()
 		}
+	}
+}
+
+func TestUnitWhileSystemdIsSilent(t *testing.T) {
+	mounts := cgroupMounts
+	t.Cleanup(func() { cgroupMounts = mounts })
+	cgroupMounts = []string{t.TempDir()}
+	populate := func(events string) {
+		if err := os.WriteFile(cgroupMounts[0]+"/cgroup.events", []byte(events), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := &fakeSystemd{state: "active", cgroup: "/"}
+	s.serve(t, bus(t))
+	u := newLooker(Object{Unit: "haproxy.service"}, notify.NewPing()).(*unit)
+	defer u.close()
+	expect := func(what string, silent bool, want string) {
+		t.Helper()
+		s.mu.Lock()
+		s.silent = silent
+		s.mu.Unlock()
+		if got, err := u.look(t.Context()); got != want || err != nil || (u.last.doubt != doubt{}) != silent {
+			t.Errorf("%s: %q, %v, %+v, want %q", what, got, err, u.last.doubt, want)
+		}
+	}
+	populate("populated 1\n")
+	expect("at first", false, "")
+	expect("a slow daemon-reload", true, "")
+	populate("populated 0\n")
+	expect("a crash meanwhile", true, "unit haproxy.service has no process left")
+	expect("a cgroup that this process does not see", false, "")
+	expect("another daemon-reload", true, "")
+	u.answered = u.answered.Add(-maxSilence)
+	if _, err := u.look(t.Context()); err == nil {
+		t.Error("the last result stands for ever")
 	}
 }
 
@@ -168,9 +221,9 @@ type foreseeingHost struct {
 	final bool
 }
 
-func (h *foreseeingHost) isFinal() (final bool) {
-	h.change(func() { final = h.final })
-	return final
+func (h *foreseeingHost) lastSight() (s sight) {
+	h.change(func() { s.final = h.final })
+	return s
 }
 
 func TestFinalFailureCountsAtOnce(t *testing.T) {

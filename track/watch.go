@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -18,7 +19,7 @@ import (
 // minPause is the shortest time between two checks of an object that changes constantly.
 const minPause = 50 * time.Millisecond
 
-// atOncePause replaces minPause after a signal for an object with AtOnce, because clients wait for that look.
+// atOncePause replaces minPause after a signal for an object with AtOnce or MoveOnCrash, because clients wait for that look.
 const atOncePause = 5 * time.Millisecond
 
 // A looker inspects a process, unit or file. One goroutine uses it.
@@ -29,8 +30,36 @@ type looker interface {
 	close()
 }
 
-// A foreseer is a looker that can tell whether the problem of its last look is final; see fault.Fault.Final.
-type foreseer interface{ isFinal() bool }
+// A sight is all that one look has found.
+type sight struct {
+	problem string // empty: the object passes
+	remedy  string // empty: that of the fault's code
+	// final is as in fault.Fault.
+	final bool
+	doubt doubt
+
+	// died says that a unit is active, although its program has ended.
+	died bool
+	// unloadable and failedStart say that a unit cannot be loaded, and that its last start has failed.
+	unloadable, failedStart bool
+	// failed and stopped say that a unit rests in the state "failed" or "inactive".
+	failed, stopped bool
+}
+
+// A doubt says why a result may be wrong. Without a message, there is none.
+type doubt struct{ message, remedy string }
+
+// A seer is a looker that finds out more than a problem.
+type seer interface{ lastSight() sight }
+
+// sightOf returns the last look of l, which has found that problem.
+func sightOf(l looker, problem string) (s sight) {
+	if l, ok := l.(seer); ok {
+		s = l.lastSight()
+	}
+	s.problem = problem
+	return s
+}
 
 // newLooker returns the looker for o. It wakes the caller when it should look again at once.
 func newLooker(o Object, wake notify.Ping) looker {
@@ -47,20 +76,29 @@ func newLooker(o Object, wake notify.Ping) looker {
 	case o.File != "" && o.Counted:
 		return polled(o.readNumber)
 	case o.Unit != "":
-		return &unit{name: o.Unit, atOnce: o.AtOnce, wake: wake}
+		return &unit{object: o, wake: wake, daemon: new(atomic.Bool)}
 	}
 	return file{o.File, o.Absent}
+}
+
+// lookerOf returns a looker that knows the past of e.
+func (t *Tracker) lookerOf(e *entry, wake notify.Ping) looker {
+	l := t.look(e.Object, wake)
+	if u, ok := l.(*unit); ok {
+		u.daemon = &e.past.daemon
+	}
+	return l
 }
 
 // watch checks an object at its interval, and whenever it may have changed.
 func (t *Tracker) watch(ctx context.Context, e *entry) {
 	wake := notify.NewPing()
-	looker := t.look(e.Object, wake)
+	looker := t.lookerOf(e, wake)
 	defer looker.close()
 	var ports portWatch
 	defer ports.Close()
 	interval, signalPause := time.Duration(e.Check.Interval), minPause
-	if e.AtOnce {
+	if e.AtOnce || e.MoveOnCrash {
 		signalPause = atOncePause
 	}
 	for v := (verdict{object: e.Object}); ; {
@@ -74,10 +112,9 @@ func (t *Tracker) watch(ctx context.Context, e *entry) {
 			v = verdict{object: e.Object}
 			t.setUnknown(e, err.Error())
 		} else {
-			f, foresees := looker.(foreseer)
-			final := foresees && f.isFinal()
-			decisive := v.count(problem != "", final, now)
-			t.recordLook(e, attempt{began: began, problem: problem, decisive: decisive, final: final, lasted: v.outage(now)}, looker, &ports)
+			seen := sightOf(looker, problem)
+			decisive := v.count(problem != "", seen.final, now)
+			t.recordLook(e, attempt{sight: seen, began: began, decisive: decisive, lasted: v.outage(now)}, looker, &ports)
 		}
 		signals, pause := wake, max(quiet.UntilBeat(interval), minPause)
 		starting := !v.failing && now.Sub(v.since) < restartTime && slices.ContainsFunc(ports.ports, port.closed)
@@ -110,6 +147,12 @@ func (t *Tracker) recordLook(e *entry, a attempt, l looker, w *portWatch) {
 		t.changed.Tell()
 	}
 	e.place, e.ports, e.failing.Final = w.place, w.ports, a.final
+	if e.program() {
+		e.doubt = a.doubt
+	}
+	if a.problem == "" && slices.ContainsFunc(w.ports, func(p port) bool { return p.open }) {
+		e.past.daemon.Store(true)
+	}
 	t.record(e, a)
 }
 

@@ -47,6 +47,8 @@ func printOwned(w io.Writer, s api.Status, groups []api.GroupSummary) {
 				age = api.Age(n.Serving.Seconds)
 			} else if !n.Eligible && n.Fit() {
 				standbys = append(standbys, n.Name+" (replica)")
+			} else if i := slices.Index(standbys, n.Name); i >= 0 && n.Unready(g.Name) != nil {
+				standbys[i] += " (" + notReady + ")"
 			}
 		}
 		vips := shorten.AndMore(strings.Join(shorten.Names(g.VIPs, 1, shorten.Of), ""), g.VIPCount)

@@ -72,7 +72,10 @@ const onReplica, unmet = "replica", "not met (optional)"
 // notNeeded is api.TrackedIdle for people.
 const notNeeded = "idle (owner only)"
 
-var trackedStates = []string{api.TrackedFailing, api.TrackedUnknown, api.TrackedPassing, onReplica, unmet, notNeeded}
+// The states of an idle entry whose program is not as it should be on a standby.
+const notReady, secondCopy = "not ready", "second copy"
+
+var trackedStates = []string{api.TrackedFailing, api.TrackedUnknown, notReady, secondCopy, api.TrackedPassing, onReplica, unmet, notNeeded}
 
 // trackedObjects returns the objects of all nodes, first those that fail somewhere.
 func trackedObjects(nodes []api.NodeStatus) (list []trackedObject) {
@@ -87,6 +90,10 @@ func trackedObjects(nodes []api.NodeStatus) (list []trackedObject) {
 				state, remedy = onReplica, t.Remedy
 			} else if t.Optional && state == api.TrackedFailing {
 				state, remedy = unmet, t.Remedy
+			} else if t.Unready {
+				state = notReady
+			} else if t.SecondCopy {
+				state = secondCopy
 			} else if state == api.TrackedIdle {
 				state = notNeeded
 			} else if !slices.Contains(trackedStates, state) { // another release

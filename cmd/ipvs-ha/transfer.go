@@ -67,6 +67,7 @@ func transfer(ctx context.Context, cmd *cobra.Command, client *api.Client, group
 			break
 		}
 	}
+	warnOfUnready(before, group, to, cmd.ErrOrStderr())
 	if former != nil && former.VIPsWait {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning: the VIPs still wait for another program. If one director has them all, the group returns there unless you drain it")
 	}
@@ -94,6 +95,23 @@ func transfer(ctx context.Context, cmd *cobra.Command, client *api.Client, group
 		fmt.Fprintf(cmd.OutOrStdout(), "the new owner is not serving%s yet; see: ipvs-ha status\n", what)
 	}
 	return nil
+}
+
+// warnOfUnready tells the operator if a group is going to a director that could not start its program. Without the name of
+// one, the cluster prefers any that is ready.
+func warnOfUnready(s api.Status, group, to string, w io.Writer) {
+	var warning string
+	for _, n := range s.Nodes {
+		if n = n.For(group); n.State != api.StateStandby || !n.Eligible || to != "" && n.Name != to {
+			continue
+		}
+		f := n.Unready(group)
+		if f == nil {
+			return
+		}
+		warning = fmt.Sprintf("warning: %s is not ready: %s\n", n.Name, f)
+	}
+	fmt.Fprint(w, warning)
 }
 
 // warnOfFailback tells the operator that a failback is going to undo a transfer.

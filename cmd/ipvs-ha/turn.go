@@ -35,7 +35,8 @@ the agent in this way after an upgrade.
 A director is drained first, so that another one has the VIPs, and undrained afterwards.
 If this process dies, as in a reboot, the agent undrains the director when it is healthy again.
 With anycast groups, COMMAND runs only while all other directors serve them. For every
-other group, another director must be eligible.
+other group, another director must be eligible. If a program follows the VIPs, its owner waits
+until the standbys are ready to start it, and COMMAND runs only when it has come up there.
 VIPs that follow a primary stay with it: nobody has them while its agent is stopped.
 The exit status is 1 if the others are not ready in time, and then COMMAND does not run.
 The same holds if a restart would leave an owner without the primary check of another director.

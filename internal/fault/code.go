@@ -62,6 +62,16 @@ const (
 	PrimaryUnknown   Code = "primary-unknown"   // the state of such an object cannot be determined
 )
 
+// Faults of programs that leave a director eligible, from packages track and agent.
+const (
+	StartFailed    Code = "start-failed"    // a program that follows the VIPs did not come up at its last start on a standby
+	UnitUnloadable Code = "unit-unloadable" // systemd on a standby cannot load the unit of a program that follows the VIPs
+	ProgramUnknown Code = "program-unknown" // a standby cannot determine the state of a program that follows the VIPs
+	NoChecker      Code = "no-checker"      // the configuration has commands, but the checker does not run
+	SecondCopy     Code = "second-copy"     // a program that follows the VIPs runs on a standby
+	UnitInDoubt    Code = "unit-in-doubt"   // a tracked unit has no process and may need one, or systemd does not answer
+)
+
 // Director faults, from package agent.
 const (
 	CatchingUp         Code = "catching-up"          // a director has started, and may still lack changes to the table
@@ -158,7 +168,6 @@ const (
 	PortBlocked   Code = "port-blocked"   // packets to a port of a member do not arrive
 	Capability    Code = "capability"     // the agent lacks a capability
 	Memory        Code = "memory"         // a lack of memory can delay or end the agent
-	NoChecker     Code = "no-checker"     // the configuration has commands, but the checker does not run
 	Differs       Code = "differs"        // two nodes have different settings
 	Clock         Code = "clock"          // the clocks of two nodes differ
 	ServerSilent  Code = "server-silent"  // a real server does not answer at its own address

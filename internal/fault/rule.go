@@ -51,6 +51,9 @@ var moment = Grace{Active: 400 * time.Millisecond}
 // systemd waits 2 s after a crash.
 var silence = Grace{Active: 5 * time.Second}
 
+// restart is the grace period for a service that systemd starts again after 2 s.
+var restart = Grace{Standby: 3 * time.Second, Active: 3 * time.Second}
+
 // catchUp is the time that half of a pair has to fetch the changes of a peer that it hears.
 const catchUp = 10 * time.Second
 
@@ -76,6 +79,11 @@ type Rule struct {
 	Group       Code   // the code under which status lists the fault
 	Shared      bool   // the fault concerns the whole cluster, whichever node reports it
 	Remedy      string // human-readable; empty when there is nothing to do, or Message says it
+
+	// Unready means that a standby could not start its program. It stays eligible, as a last resort.
+	Unready bool
+	// Told means that the fault has events although it is a Note, and even on a drained director.
+	Told bool
 }
 
 // Tracked is the group for faults in tracked objects.
@@ -160,6 +168,13 @@ var rules = map[Code]Rule{
 	TrackedUnknown:   {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, CountsAfter: silence, Group: Tracked},
 	NotPrimary:       {Severity: Note, Bars: true, Group: Tracked},
 	PrimaryUnknown:   {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, Bars: true, Group: Tracked},
+
+	StartFailed:    {Severity: Attention, Unready: true, Hinders: true, Remedy: "repair the program there, and run: ipvs-ha hooks run"},
+	UnitUnloadable: {Severity: Attention, Unready: true, Hinders: true},
+	ProgramUnknown: {Severity: Attention, Unready: true, Hinders: true, AlertAfter: restart},
+	NoChecker:      {Severity: Attention, Unready: true, Hinders: true, AlertAfter: restart, Remedy: "run: systemctl enable --now ipvs-ha-checker"},
+	SecondCopy:     {Severity: Note, Told: true, Remedy: "to stop it: ipvs-ha hooks run; if it may run everywhere, remove owner_only"},
+	UnitInDoubt:    {Severity: Note},
 
 	CatchingUp:         {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Class: ClassNotServing, Remedy: "after a minute, look for errors in the agent's log"},
 	NotProgrammed:      {Severity: Note, Scope: OfServices, Class: ClassNotServing, Group: Kernel, Remedy: lookAgain},
@@ -268,7 +283,6 @@ var rules = map[Code]Rule{
 	PortBlocked:   {Severity: Attention, Remedy: "allow these ports between all members, in the firewalls of both hosts and of the network"},
 	Capability:    {Severity: Attention, Remedy: "start the agent with its systemd unit, or give its container these capabilities"},
 	Memory:        {Severity: Note},
-	NoChecker:     {Severity: Attention, Remedy: "run: systemctl enable --now ipvs-ha-checker"},
 	Differs:       {Severity: Attention, Remedy: "set it the same on all nodes, and restart their agents"},
 	Clock:         {Severity: Note, Remedy: "synchronize the clocks, for example with: timedatectl set-ntp true"},
 	ServerSilent:  {Severity: Attention, Remedy: "start the server, correct its address in the table, or repair the network"},

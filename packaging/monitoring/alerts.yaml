@@ -207,6 +207,13 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}: the firewall of {{ $labels.node }} has the fault {{ $labels.code }}"
           description: "Clients or members cannot connect to it, at the latest after a failover or a restart. ipvs-ha status names the ports and the remedy."
+      - alert: IpvsHaSecondCopy
+        expr: ipvs_ha_second_copies > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.cluster }}: a program that follows the VIPs also runs on the standby {{ $labels.node }}"
+          description: "ipvs-ha status names it, and ipvs-ha hooks run stops it."
       - alert: IpvsHaManyElections
         # A node exports 0 until it has joined.
         expr: max by (cluster) (max_over_time(ipvs_ha_term[30m])) - min by (cluster) (min_over_time((ipvs_ha_term > 0)[30m:1m])) > 3

@@ -465,6 +465,22 @@ tests:
               description: "Clients or members cannot connect to it, at the latest after a failover or a restart. ipvs-ha status names the ports and the remedy."
       - {eval_time: 7m, alertname: IpvsHaFirewallClosed}
 
+  - name: a second copy stays on one standby, and is stopped in time on another
+    interval: 1m
+    input_series:
+      - {series: 'ipvs_ha_second_copies{cluster="lb",node="d2"}', values: '0 1 1 1 0'}
+      - {series: 'ipvs_ha_second_copies{cluster="lb",node="d3"}', values: '0 1 0 0 0'}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: IpvsHaSecondCopy}
+      - eval_time: 3m
+        alertname: IpvsHaSecondCopy
+        exp_alerts:
+          - exp_labels: {cluster: lb, node: d2, severity: page}
+            exp_annotations:
+              summary: "lb: a program that follows the VIPs also runs on the standby d2"
+              description: "ipvs-ha status names it, and ipvs-ha hooks run stops it."
+      - {eval_time: 4m, alertname: IpvsHaSecondCopy}
+
   - name: a drained director starts once, and then stays off
     interval: 1m
     input_series:

@@ -52,7 +52,10 @@ function partIn(n, g, status, names) {
     if (state === "outage" || state === "check fails") return { text: [`${state}${what && ` in${what}`}`, why].filter(Boolean).join(": "), bad: true };
     return { text: g.vip_count === 0 ? "" : `${g.owner?.vips_wait ? "waits for" : "serves"}${vips}` };
   }
-  if (g.standby?.includes(n.name)) return { text: `can take over${what}` };
+  if (g.standby?.includes(n.name)) {
+    const unready = n.faults?.find((f) => f.unready && (f.groups?.includes(g.name) ?? true));
+    return unready ? { text: `not ready${what && ` for${what}`}: ${unready.message}`, bad: true } : { text: `can take over${what}` };
+  }
   if (!g.one_owner || obstacles.length === 0) return { text: "" };
   if (share?.primary === "no" && obstacles.length === 1) return { text: `a replica; takes over${what} when it is the primary` };
   if (n.drained && obstacles.length === 1) return { text: "serves only if no other director can" };

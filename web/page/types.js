@@ -3,12 +3,15 @@
 /**
  * @typedef {{
  *   code: string, severity: string, nodes?: string[], object?: string, message: string, remedy?: string,
- *   address?: string, service?: string, group?: string, groups?: string[], more?: number, impact?: string
+ *   address?: string, service?: string, group?: string, groups?: string[], more?: number, impact?: string, unready?: boolean
  * }} Fault
  * @typedef {{state: string, service: string, working: string, title?: string, cause?: string}} Judgement
  * @typedef {{node: string, seconds: number, cause: string, alone?: boolean, changes?: string, vips_wait?: boolean}} Serving
  * @typedef {{node: string, transport: string, delay_ms?: number, broken: boolean, problem?: string, remedy?: string}} SyncPath
- * @typedef {{kind: string, name: string, primary?: boolean, optional?: boolean, groups?: string[], state?: string, cause?: string}} Tracked
+ * @typedef {{
+ *   kind: string, name: string, primary?: boolean, optional?: boolean, groups?: string[], state?: string, cause?: string,
+ *   unready?: boolean, second_copy?: boolean
+ * }} Tracked
  * @typedef {{
  *   name: string, state: string, reason?: string, traffic?: {packets_per_second: number},
  *   one_owner?: boolean, eligible?: boolean, share?: {obstacles?: string[], primary?: string, vip_count: number}
@@ -23,7 +26,7 @@
  *   name: string, role: string, state: string, eligible: boolean, obstacles: string[], drained: boolean, preference: number, raft: string,
  *   applied_revision: number, sync_daemons: {state: string}[], vips: string[], vip_count: number, errors: {message: string}[],
  *   address?: string, version?: string, api?: string, primary?: string, fence?: string, fence_kind?: string, serving?: Serving,
- *   sync_paths?: SyncPath[], groups?: GroupStatus[], track?: Tracked[],
+ *   sync_paths?: SyncPath[], groups?: GroupStatus[], track?: Tracked[], faults?: Fault[],
  *   pair?: {peer: string, changes_alone?: boolean, paths: {name: string, problem?: string}[]}
  * }} Member
  * @typedef {{

@@ -79,6 +79,8 @@ function results(n, name) {
   if (own.length === 0) return [line("warn", "does not track it")];
   return own.map((t) => {
     if (t.state === "passing") return line("good", t.primary ? "is the primary" : "passes");
+    if (t.unready) return line("bad", "not ready");
+    if (t.second_copy) return line("warn", "second copy");
     if (t.state === "idle") return line("soft", "idle (owner only)");
     if (t.state !== "failing") return line("warn", ["unknown", t.cause].filter(Boolean).join(": "));
     if (t.optional) return line("soft", "not met (optional)");

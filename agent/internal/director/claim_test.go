@@ -13,6 +13,7 @@ func TestWhichFaultsAreHandicaps(t *testing.T) {
 	for code, want := range map[fault.Code]int{
 		fault.ServersMissed: 1, fault.Firewall: 1, fault.KubeProxy: 1, fault.Sysctl: 1, fault.SyncPath: 1,
 		fault.VIPServer: 1, fault.VIPAnswers: 1, fault.VIPRoutes: 1, fault.VIPRecord: 1, fault.AttachFailedBefore: 1, fault.AttachUnanswered: 1,
+		fault.StartFailed: 1, fault.UnitUnloadable: 1, fault.NoChecker: 1, fault.SecondCopy: 0,
 		fault.Hook: 0, fault.Foreign: 0, fault.Record: 0, fault.Stranded: 0, fault.Attaching: 0, fault.ServersDown: 0,
 	} {
 		if got := having().handicaps([]fault.Fault{{Code: code, Message: "wrong"}}, "d1"); len(got) != want || want == 1 && got[0].Spares != 0 {
@@ -38,10 +39,15 @@ func TestWhichHandicapsAreShared(t *testing.T) {
 
 func TestOnlyAStandbyIsALastResort(t *testing.T) {
 	h := eligibility{attach: []fault.Fault{{Code: fault.AttachFailedBefore}}}
-	if !h.isLastResort() {
+	if !h.isLastResort(nil) {
 		t.Error("the standby keeps its preference")
 	}
-	if h.active = true; h.isLastResort() {
+	for code, want := range map[fault.Code]bool{fault.StartFailed: true, fault.NoChecker: true, fault.SecondCopy: false} {
+		if got := new(eligibility).isLastResort([]fault.Fault{{Code: code}}); got != want {
+			t.Errorf("%s: a last resort: %t", code, got)
+		}
+	}
+	if h.active = true; h.isLastResort(nil) {
 		t.Error("a failback could end the attempt that an operator has asked for")
 	}
 }

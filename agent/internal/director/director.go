@@ -62,6 +62,8 @@ type Config struct {
 	Tracker *track.Tracker
 	Notices []func() *fault.Fault // of parts whose faults leave the director eligible; a result may be nil
 	Attach  func() []fault.Fault  // the faults of vip.attach; may be nil
+	// Programs returns the faults of tracked programs that leave the director eligible. It may be nil.
+	Programs func() []fault.Fault
 
 	// The Director drives these.
 	Role          *role.Current
@@ -87,6 +89,7 @@ type Director struct {
 	tracker       *track.Tracker
 	notices       []func() *fault.Fault
 	attach        func() []fault.Fault
+	programs      func() []fault.Fault
 	role          *role.Current // Run writes it
 	loop          *reconcile.Loop
 	path          ingress.Path
@@ -116,7 +119,10 @@ func New(c Config) *Director {
 	d := &Director{
 		cfg: *c.Settings.Get(), settings: c.Settings, inMemory: c.InMemory, node: c.Node, replica: c.Replica, servers: c.Servers, tracker: c.Tracker, notices: c.Notices, attach: c.Attach,
 		role: c.Role, loop: c.Loop, path: c.Path, newVIPs: c.NewVIPs, announcer: c.Announcer, connections: c.Connections, events: c.Events, started: boottime.Now(),
-		groupsChanged: c.GroupsChanged,
+		groupsChanged: c.GroupsChanged, programs: c.Programs,
+	}
+	if d.programs == nil {
+		d.programs = func() []fault.Fault { return nil }
 	}
 	for i := range d.owners {
 		id := slot.ID(i)

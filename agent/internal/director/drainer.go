@@ -34,7 +34,7 @@ func (d *Director) explainedFitness(h *eligibility) cluster.Fitness {
 	if i := slices.Index(f.Reasons, drainedByOperator); i >= 0 && by != nil && now-by.at < drainerTime && h.active {
 		f.Reasons[i] = by.Did("drained it")
 	}
-	if h.isLastResort() || f.Failed != nil && !h.active {
+	if h.isLastResort(d.programs()) || f.Failed != nil && !h.active {
 		f.Preference = 0
 	}
 	return f

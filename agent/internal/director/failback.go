@@ -14,7 +14,7 @@ import (
 func (d *Director) Claim() cluster.Claim {
 	r := d.role.Get()
 	h := d.eligibility(r)
-	list := slices.Concat(h.faults(), d.servers.Faults(r.Active), h.kernel.Warnings, h.vips.Warnings)
+	list := slices.Concat(h.faults(), d.servers.Faults(r.Active), h.kernel.Warnings, h.vips.Warnings, d.programs())
 	for _, notice := range d.notices {
 		if f := notice(); f != nil {
 			list = append(list, *f)
@@ -64,8 +64,9 @@ func failedToAttach(f fault.Fault) bool {
 	return f.Code == fault.AttachFailed || f.Code == fault.AttachFailedBefore
 }
 
-// isLastResort reports whether this director is a standby whose last attempt to attach a VIP of the slot has failed. The
-// cluster then sees it with the lowest preference, which members of all releases understand.
-func (h *eligibility) isLastResort() bool {
-	return !h.active && slices.ContainsFunc(h.attach, func(f fault.Fault) bool { return failedToAttach(f) && h.concerns(f) })
+// isLastResort reports whether this director is a standby that has failed to attach a VIP of the slot, or could not start
+// its program. The cluster then sees it with the lowest preference, which members of all releases understand.
+func (h *eligibility) isLastResort(programs []fault.Fault) bool {
+	hinders := func(f fault.Fault) bool { return (failedToAttach(f) || f.Code.Rule().Unready) && h.concerns(f) }
+	return !h.active && (slices.ContainsFunc(h.attach, hinders) || slices.ContainsFunc(programs, hinders))
 }

@@ -36,7 +36,8 @@ func (d *Director) Report(status *api.NodeStatus, state cluster.State) (serves b
 	status.Eligible, status.Obstacles = eligible(fitness), append(status.Obstacles, fitness.Reasons...)
 	status.Drained, status.Preference = h.set.Drained, h.set.Preference
 	status.Primary = h.primaryState()
-	status.Track, status.WaitForStandbyMS = d.tracked(), new(d.settings.Get().Hooks.WaitForStandby.Milliseconds())
+	programs := d.programs()
+	status.Track, status.WaitForStandbyMS = d.tracked(programs), new(d.settings.Get().Hooks.WaitForStandby.Milliseconds())
 	loop := d.loop.Status()
 	status.AppliedRevision = loop.AppliedRevision
 	status.SyncDaemons = append(status.SyncDaemons, loop.Daemons...)
@@ -60,7 +61,7 @@ func (d *Director) Report(status *api.NodeStatus, state cluster.State) (serves b
 	synced := d.connections.Report(role)
 	status.Connections, c.unproven, c.master = synced.Connections, synced.Unproven, synced.OtherMaster
 	status.SyncPaths = synced.Paths
-	c.notices = append(c.notices, d.reportGroups(status)...)
+	c.notices = slices.Concat(c.notices, programs, d.reportGroups(status))
 	status.Faults = c.faults()
 	for _, g := range c.groups {
 		status.Groups = append(status.Groups, g.report(d.cfg.Node, status.Faults))
@@ -106,8 +107,8 @@ func (c condition) report(node string, faults []api.Fault) api.GroupStatus {
 	return g
 }
 
-// tracked returns what this director tracks. The result is not nil.
-func (d *Director) tracked() []api.Tracked {
+// tracked returns what this director tracks, given the result of Config.Programs. The result is not nil.
+func (d *Director) tracked(programs []fault.Fault) []api.Tracked {
 	list := []api.Tracked{}
 	for _, s := range d.tracker.States(d.cfg.Cluster.Address) {
 		t := api.Tracked{Kind: s.Kind, Name: s.Name, Primary: s.Primary, Optional: s.Optional, OwnerOnly: s.OwnerOnly, Groups: s.Groups, State: api.TrackedPassing}
@@ -119,6 +120,12 @@ func (d *Director) tracked() []api.Tracked {
 			t.State, t.Cause, t.Remedy = api.TrackedFailing, s.Failing, s.Remedy
 		} else if s.Optional && s.HeldBack != "" { // no fault explains its rank
 			t.State, t.Cause = api.TrackedFailing, s.HeldBack
+		}
+		for _, f := range programs {
+			if s.Idle && s.Program != "" && f.Tracked == s.Program {
+				t.SecondCopy = t.SecondCopy || f.Code == fault.SecondCopy
+				t.Unready = t.Unready || f.Code.Rule().Unready
+			}
 		}
 		list = append(list, t)
 	}

@@ -38,6 +38,7 @@ const (
 type checker interface {
 	Tell(ctx context.Context, name string, args, env []string) error
 	Hold(ctx context.Context)
+	Reach(ctx context.Context) error
 	Deposit(ctx context.Context, w command.Will)
 }
 
@@ -53,6 +54,8 @@ type Hooks struct {
 	health  *healthRunner
 	servers Servers
 	fifos   atomic.Pointer[[]*fifo] // runFIFOs writes it
+	// noChecker is nil unless a program needs the checker, and that does not answer. watchChecker writes it.
+	noChecker atomic.Pointer[fault.Fault]
 }
 
 // host is what all hooks need. Each goroutine has its own copy.
@@ -158,6 +161,7 @@ func (h *Hooks) Run(ctx, recording context.Context, standing Standing) error {
 		h.role.last(life, call{hook: onStop, event: h.role.stop})
 	})
 	all.Go(func() { h.health.run(ctx, recording, life) })
+	all.Go(func() { h.watchChecker(ctx) })
 	all.Go(func() { h.runFIFOs(ctx, recording, standing) })
 	all.Wait()
 	return nil

@@ -36,6 +36,15 @@ type commands struct {
 
 func (c *commands) Hold(context.Context) {}
 
+func (c *commands) Reach(context.Context) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if errors.Is(c.err, health.ErrNoResult) {
+		return c.err
+	}
+	return nil
+}
+
 func (c *commands) Tell(ctx context.Context, name string, args, env []string) error {
 	var line []string
 	for _, variable := range env {

@@ -136,6 +136,7 @@ func (r *roleRunner) follow(ctx, recording, life context.Context) {
 		r.publish(c.hook == onActive, false)
 		finished, failure = r.perform(limit, c)
 		r.stuck = !finished && limit.Err() == nil
+		r.start.Untried = !finished
 		if finished { // the program gets its time to start, even if the first attempts could not run
 			r.start.Ended = time.Now()
 		}

@@ -3,7 +3,6 @@ package hooks
 import (
 	"context"
 	"reflect"
-	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/health/command"
@@ -18,9 +17,8 @@ type deposit struct {
 
 // insure keeps a deposit while something may be left to undo, if a program follows the VIPs.
 func (r *roleRunner) insure(needed bool) {
-	follows := r.cfg.Hooks.WaitForStandby > 0 || slices.ContainsFunc(r.cfg.Track, func(t configs.Tracked) bool { return t.OwnerOnly })
 	var will command.Will
-	if needed && follows {
+	if needed && follows(r.cfg) {
 		c := call{hook: onStandby, event: r.role}
 		c.event.Cause = "the agent was killed"
 		will = command.Will{Args: r.arguments(c), Env: r.environment(r.variables(c)...), Timeout: r.hooks().Timeout}

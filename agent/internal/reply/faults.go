@@ -16,7 +16,7 @@ import (
 // Fault returns a fault as status lists it, with the severity and the remedy of its code.
 func Fault(code fault.Code, message string) api.Fault {
 	rule := code.Rule()
-	return api.Fault{Code: string(rule.Group), Severity: api.Severity(rule.Severity), Nodes: []string{}, Message: message, Remedy: rule.Remedy}
+	return api.Fault{Code: string(rule.Group), Severity: api.Severity(rule.Severity), Nodes: []string{}, Message: message, Remedy: rule.Remedy, Unready: rule.Unready}
 }
 
 // ClusterPort names the members' cluster port by its number, because most configurations lack its key.

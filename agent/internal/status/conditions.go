@@ -204,10 +204,15 @@ func (r *review) standby() string {
 		if n.Role != api.RoleDirector || n.Name == active {
 			continue
 		}
-		if n.Eligible && n.State != api.StateUnreachable && r.survivesLossOf(active) {
+		eligible := n.Eligible && n.State != api.StateUnreachable && r.survivesLossOf(active)
+		switch f := n.Unready(r.group); {
+		case !eligible:
+			excused = excused || r.excuses(n)
+		case f == nil:
 			return api.ConditionMet
+		default:
+			excused = excused || f.Severity == api.Note
 		}
-		excused = excused || r.excuses(n)
 	}
 	switch {
 	case excused:

@@ -55,7 +55,7 @@ func (r *Reporter) ReportFaults(ctx context.Context, log *events.Log, tracked fu
 			if code.Rule().Shared {
 				return own.State == api.StateActive
 			}
-			return !own.Drained || servesAny(own) // otherwise it is planned work
+			return !own.Drained || servesAny(own) || code.Rule().Told // otherwise it is planned work
 		}
 		for _, e := range w.look(faults, speaks, time.Now()) {
 			log.Add(e)
@@ -111,7 +111,7 @@ func (w *faultWatch) look(faults []api.Fault, speaks func(fault.Code) bool, now 
 		if code == fault.FewHealthyServers {
 			code = weakServices
 		}
-		if f.Severity != api.Note {
+		if f.Severity != api.Note || code.Rule().Told {
 			present[code] = append(present[code], f)
 		}
 	}

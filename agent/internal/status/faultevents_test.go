@@ -12,7 +12,7 @@ import (
 )
 
 func TestFaultEvents(t *testing.T) {
-	codes := map[rune]fault.Code{'h': fault.Hook, 'd': fault.Drained, 'n': fault.NoHealthyServer, 'f': fault.FewHealthyServers}
+	codes := map[rune]fault.Code{'h': fault.Hook, 'd': fault.Drained, 'n': fault.NoHealthyServer, 'f': fault.FewHealthyServers, 'c': fault.SecondCopy}
 	// A letter is the fault of one second. At x, this node does not speak for the cluster.
 	run := func(seconds string) (got []string) {
 		var w faultWatch
@@ -30,6 +30,7 @@ func TestFaultEvents(t *testing.T) {
 	for seconds, want := range map[string]string{
 		"hhh.hhh.":      "",
 		"dddddd":        "",
+		"cccc....":      "fault@3 fault-ended@7",
 		"hhhh..hh.....": "fault@3 fault-ended@11",
 		"ffffnnnn....":  "services-down@3 services-down@7 services-up@11",
 		"nnnnx.....":    "services-down@3",

@@ -222,10 +222,20 @@ func (r *review) conclude(j *api.Judgement) {
 	default:
 		j.Title = fmt.Sprintf("%d faults need attention", urgent)
 	}
-	// This is only a note, but the operator probably expects a failover.
-	if j.State != api.JudgedOutage && r.find("", fault.TwoVoters) != nil && r.needsBothHosts() {
-		j.Title = strings.TrimPrefix(j.Title+"; without cluster.pair, "+fault.EitherHost, "; ")
+	if j.State != api.JudgedOutage {
+		j.Title = strings.TrimPrefix(strings.Join(append([]string{j.Title}, r.surprises()...), "; "), "; ")
 	}
+}
+
+// surprises returns the notes that belong in the title, because the operator probably expects the opposite.
+func (r *review) surprises() (list []string) {
+	if r.find("", fault.TwoVoters) != nil && r.needsBothHosts() {
+		list = append(list, "without cluster.pair, "+fault.EitherHost)
+	}
+	if f := r.find("", fault.SecondCopy); f != nil {
+		list = append(list, "a second copy of "+f.Object+" runs on "+shorten.SomeOf(f.Nodes))
+	}
+	return list
 }
 
 // service returns what clients get, and a title if some get nothing.

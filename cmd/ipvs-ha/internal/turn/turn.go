@@ -116,7 +116,7 @@ func (t *Turn) take(ctx context.Context, progress io.Writer) error {
 		return errors.New("no other director can take over: " + configured.StillActive)
 	}
 	before := status.Nodes[own]
-	if status, err = t.Client.Status(ctx); err != nil {
+	if status, err = t.statusAfterStarts(ctx); err != nil {
 		return err
 	}
 	if configured.Unserved != "" && !onlyPrimaryStays(before, status) {
@@ -145,7 +145,7 @@ func onlyPrimaryStays(own api.NodeStatus, status api.Status) (some bool) {
 	return some
 }
 
-// othersAreHealthy returns an error that names a node that cannot be reached or is not eligible.
+// othersAreHealthy returns an error that names a node that cannot be reached, or is not eligible or not ready.
 // Being a replica is no obstacle.
 func (t *Turn) othersAreHealthy(status api.Status) error {
 	if s := status.Serving; s != nil && s.Alone {
@@ -168,7 +168,7 @@ func (t *Turn) othersAreHealthy(status api.Status) error {
 			return fmt.Errorf("%s is not eligible: %s", n.Name, strings.Join(n.Obstacles, "; "))
 		}
 	}
-	return t.othersServe(status)
+	return cmp.Or(t.othersServe(status), t.othersCanStart(status), t.othersHaveStarted(status))
 }
 
 // othersServe returns an error that names a director that should serve an anycast group, but does not, or that is not

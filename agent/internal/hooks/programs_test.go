@@ -1,0 +1,104 @@
+package hooks
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/health"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+func (h *hookHost) reports(code fault.Code, remarks ...fault.Fault) bool {
+	synctest.Wait()
+	for _, f := range h.hooks.Programs(remarks) {
+		if f.Code == code {
+			return true
+		}
+	}
+	return false
+}
+
+func TestSecondCopyCountsAfterStandby(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHookHost(t, t.TempDir())
+		h.commands.takes = 5 * time.Second
+		h.start()
+		defer h.stop()
+		running := fault.Fault{Code: fault.SecondCopy}
+		if time.Sleep(4 * time.Second); h.reports(fault.SecondCopy, running) {
+			t.Error("a second copy while standby still runs")
+		}
+		if time.Sleep(2 * time.Second); !h.reports(fault.SecondCopy, running) {
+			t.Error("no second copy after standby")
+		}
+		running.Groups = ipvs.GroupNamesOf("web")
+		if h.reports(fault.SecondCopy, running) {
+			t.Error("a second copy in a group whose program nothing stops")
+		}
+	})
+}
+
+func TestUnitThatTheHookMakes(t *testing.T) {
+	for command, want := range map[string]bool{"systemctl start a": true, "systemd-run -u a /bin/a": false, "systemctl unmask a; systemctl start a": false} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHookHost(t, t.TempDir())
+			h.cfg.Hooks.Active = []string{"/bin/sh", "-c", command}
+			h.start()
+			defer h.stop()
+			if got := h.reports(fault.UnitUnloadable, fault.Fault{Code: fault.UnitUnloadable}); got != want {
+				t.Errorf("%s: a fault: %t", command, got)
+			}
+		})
+	}
+}
+
+func TestNeededChecker(t *testing.T) {
+	unit := configs.Tracked{Unit: "a.service", OwnerOnly: true}
+	command := configs.Tracked{Check: ipvs.Check{Exec: &ipvs.ExecCheck{}}, OwnerOnly: true}
+	for name, c := range map[string]struct {
+		change func(*configs.Config)
+		needed bool
+	}{
+		"hooks that only notify":        {func(*configs.Config) {}, false},
+		"owner_only":                    {func(c *configs.Config) { c.Track = []configs.Tracked{unit} }, true},
+		"wait_for_standby":              {func(c *configs.Config) { c.Hooks.WaitForStandby = time.Second }, true},
+		"a unit that no hook starts":    {func(c *configs.Config) { c.Track, c.Hooks.Active = []configs.Tracked{unit}, nil }, false},
+		"a command that checks a start": {func(c *configs.Config) { c.Track, c.Hooks.Active = []configs.Tracked{command}, nil }, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHookHost(t, t.TempDir())
+			c.change(&h.cfg)
+			h.start()
+			defer h.stop()
+			for _, err := range []error{nil, health.ErrNoResult, nil} {
+				h.commands.fail(err)
+				time.Sleep(3 * time.Second)
+				if got := h.reports(fault.NoChecker); got != (c.needed && err != nil) {
+					t.Errorf("%s, with the error %v: a fault: %t", name, err, got)
+				}
+			}
+		})
+	}
+}
+
+func TestStartWithoutCheckerIsUntried(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHookHost(t, t.TempDir())
+		h.start()
+		defer h.stop()
+		h.commands.fail(health.ErrNoResult)
+		h.add(events.Active, "e1")
+		for _, untried := range []bool{true, false} {
+			time.Sleep(10 * time.Second)
+			synctest.Wait()
+			if start := h.hooks.stateOf("default").start; start.Untried != untried || start.Ended.IsZero() {
+				t.Errorf("%+v, want untried: %t", start, untried)
+			}
+			h.commands.fail(nil)
+		}
+	})
+}

@@ -1,0 +1,140 @@
+package track
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// A unitState is what systemd says about a unit.
+type unitState struct {
+	listedUnit
+	details unitDetails
+	// leftover says that a unit that has exited still has a process.
+	leftover bool
+	// hadProcess says that a process was seen since the unit became active.
+	hadProcess bool
+}
+
+// unitDetails tell how the program of a unit has ended. The times are those of systemd's monotonic clock.
+type unitDetails struct {
+	kind, restart string
+	canReload     bool
+
+	// mainCode is the si_code of the main process, or 0 if systemd knows none.
+	mainCode, mainStatus int32
+	mainEnded            time.Duration
+
+	// attempted is when the last start began, and entered and left are when the unit was last active.
+	attempted, entered, left time.Duration
+	changed                  time.Duration
+}
+
+// The values of si_code; see waitid(2).
+const mainExited, mainKilled = 1, 2
+
+func (s unitState) active() bool {
+	return s.ActiveState == "active" || s.ActiveState == "reloading" || s.ActiveState == "refreshing"
+}
+
+// exited reports whether the unit is active only because of RemainAfterExit, as units made from init scripts may be.
+func (s unitState) exited() bool { return s.ActiveState == "active" && s.SubState == "exited" }
+
+func (s unitState) hasProcess() bool { return s.SubState == "running" || s.leftover }
+
+// failed reports whether the unit has failed, or waits for its automatic restart.
+func (s unitState) failed() bool { return s.ActiveState == "failed" || s.SubState == "auto-restart" }
+
+// ending reports whether the program has ended by itself, and systemd cleans up.
+func (s unitState) ending() bool { return s.ActiveState == "deactivating" && s.JobType == "" }
+
+// judge returns what the state means for o. daemon says that the unit is known to need a process.
+func (s unitState) judge(o Object, daemon bool) (v sight) {
+	empty := s.exited() && !s.leftover
+	switch {
+	case o.AtOnce && s.JobType == "stop" && s.active(): // the job may wait for other units
+		v.problem = o.String() + " is about to stop"
+	case empty && (daemon || s.lostDaemon()):
+		v.problem, v.remedy = "the program of "+o.String()+" has died, although systemd calls the unit active", "run: systemctl restart "+o.Unit
+		v.died = true
+	case empty && s.mayNeedProcess():
+		v.doubt = doubt{
+			o.String() + " is active without a process, and passes although its program may have died",
+			"if it needs a process, restart it, and track that process too, as in {process: NAME}",
+		}
+	case s.active():
+	case s.LoadState != "loaded":
+		v.problem, v.remedy = s.loadProblem(o)
+		v.unloadable = !madeAtRunTime(o.Unit)
+	default:
+		v.problem = o.String() + " is " + s.ActiveState
+	}
+	v.failed, v.stopped = s.ActiveState == "failed", s.ActiveState == "inactive" && s.JobType == ""
+	v.failedStart = s.failed() && s.details.failedStart()
+	crashed := v.problem != "" && s.JobType == ""
+	v.final = o.MoveOnCrash && crashed || o.AtOnce && v.problem != "" && s.staysDown()
+	return v
+}
+
+// staysDown reports whether systemd will not start a unit again that has a problem. One that waits for an automatic
+// restart is "activating".
+func (s unitState) staysDown() bool {
+	switch {
+	case s.JobType != "":
+		return s.JobType == "stop"
+	case s.ending(): // systemd decides about a restart only after the clean-up
+		return s.details.restart == "no"
+	}
+	return s.ActiveState != "activating"
+}
+
+// lostDaemon reports whether a unit without a process proves that it needs one. A program that exits with 0 may be done.
+func (s unitState) lostDaemon() bool {
+	d := s.details
+	if d.mainCode != 0 {
+		return d.mainCode == mainKilled && d.kind != "oneshot"
+	}
+	// An init script has no main process, so only the time that its daemon ran tells. A reload changes that time too.
+	return d.kind == "forking" && d.changed-d.entered > earlyTime && (s.hadProcess || !d.canReload)
+}
+
+// mayNeedProcess reports whether nothing shows that a unit without a process is meant to have none.
+func (s unitState) mayNeedProcess() bool {
+	d := s.details
+	switch {
+	case d.kind == "":
+		return false
+	case d.kind == "oneshot":
+		return s.hadProcess
+	}
+	return d.mainCode == 0 || d.mainEnded-d.entered > earlyTime
+}
+
+// failedStart tells a start that has failed from a crash and from an unclean stop.
+func (d unitDetails) failedStart() bool {
+	if d.attempted > d.entered {
+		return true
+	}
+	// Other kinds of services are active before their program has read its configuration.
+	reportsStart := strings.HasPrefix(d.kind, "notify") || d.kind == "dbus" || d.kind == "oneshot"
+	// Shells and master processes pass on the signal that killed their child as 128 plus its number.
+	signalled := d.mainStatus > 128 && d.mainStatus <= 128+64
+	gaveUp := d.mainCode == mainExited && d.mainStatus != 0 && !signalled && d.mainEnded <= d.left
+	return !reportsStart && gaveUp && d.left-d.entered < startTime
+}
+
+func (s unitState) loadProblem(o Object) (problem, remedy string) {
+	switch s.LoadState {
+	case "not-found":
+		return "systemd has no " + o.String(), "install the program, or correct track in the configuration"
+	case "masked":
+		return o.String() + " is masked", "run: systemctl unmask " + o.Unit
+	}
+	return fmt.Sprintf("systemd cannot load %s (%s)", o, s.LoadState), "correct the unit's file, and run: systemctl daemon-reload"
+}
+
+// madeAtRunTime reports whether a unit of this kind may exist only while it is active.
+func madeAtRunTime(unit string) bool {
+	kind := unit[strings.LastIndexByte(unit, '.')+1:]
+	return kind == "scope" || kind == "mount" || kind == "swap" || kind == "device"
+}
