@@ -19,12 +19,17 @@ func (f Fitness) Expected() Fitness {
 }
 
 // Helps reports whether a move from a leader with fitness o to a director with fitness f is likely to help. If something has
-// gone wrong since the leader took over, any fitter director is worth a try.
+// gone wrong since the leader took over, any fitter director is worth a try. A director on which a program has run beats
+// a leader on which it has not come up.
 func (f Fitness) Helps(o Fitness) bool {
 	if o.Content && f.Failed != nil && o.Fitter(f.Failed.Fitness) {
 		return false
 	}
-	return f.Fitter(o) && (o.Fresh || f.Expected().Fitter(o))
+	outlook := o
+	if o.Unstarted && o.Failed != nil {
+		outlook = o.Failed.Fitness
+	}
+	return f.Fitter(o) && (o.Fresh || f.Expected().Fitter(outlook))
 }
 
 // CompareTried is like Compare, but a Failure counts too, before the preference.

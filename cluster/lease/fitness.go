@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"strings"
 	"time"
-
-	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 )
 
 // Limits of a Fitness.
@@ -42,6 +40,15 @@ type Fitness struct {
 	Fresh bool `json:"-"`
 	// Content means that the director serves well, although others may rank higher. No move from it is worth a risk.
 	Content bool `json:"-"`
+	// Dead means that a program which the clients need does not work, even if that does not count yet. An owner then
+	// pleads with the others to report their repairs at once.
+	Dead bool `json:"-"`
+	// Unstarted means that the director is active, and that a program which follows the VIPs has not come up. Failed then
+	// ranks lower than that of a director on which the program has run.
+	Unstarted bool `json:"-"`
+	// Passing has the Class and Weights without the checks that pass again but are held back; nil: there are none. It must
+	// not be modified.
+	Passing *Fitness `json:"-"`
 
 	// Settle is how much longer than usual the next improvement must last before the others hear
 	// of it. It gives the active director time to notice the end of a fault that affected all directors.
@@ -68,6 +75,27 @@ func (f Fitness) compareFaults(o Fitness) int {
 		}
 	}
 	return cmp.Compare(f.Class, o.Class)
+}
+
+// Undamped returns f without the checks that are held back.
+func (f Fitness) Undamped() Fitness {
+	if f.Passing == nil || f.Class == WitnessClass {
+		return f
+	}
+	f.Class = f.Passing.Class
+	if f.Weights != (Weights{}) { // otherwise an older release cannot read them
+		f.Weights = f.Passing.Weights
+	}
+	return f
+}
+
+// Pardoned returns the fitness by which a director judges itself, given what it has told the others. One that has offered
+// itself to an owner whose program is dead must not hand back because its own checks are held back.
+func (f Fitness) Pardoned(told Fitness) Fitness {
+	if told.Fitter(f) {
+		return f.Undamped()
+	}
+	return f
 }
 
 // Bounded returns f clamped to its limits.
@@ -102,22 +130,4 @@ func bounded(reason string) string {
 // comesFirst is the order of succession.
 func comesFirst(f Fitness, id string, other Fitness, otherID string) bool {
 	return cmp.Or(f.Compare(other), cmp.Compare(id, otherID)) < 0
-}
-
-// A damper has a node's fitness, and the one that it reports to the others.
-type damper struct {
-	seen      bool
-	now, told Fitness
-	rule      leasing.Damper[Fitness]
-}
-
-// set sets the current fitness, and reports whether its rank has changed.
-func (d *damper) set(now time.Duration, f Fitness) (changed bool) {
-	changed = d.seen && f.compareFaults(d.now) != 0
-	if !d.seen {
-		d.rule = leasing.NewDamper(now, Fitness{Class: MaxClass})
-	}
-	d.seen, d.now, d.told = true, f, d.rule.Set(now, leasing.Rating[Fitness]{Fitness: f, Barred: f.Barred, Settle: f.Settle})
-	d.told.Preference = f.Preference
-	return changed
 }

@@ -102,6 +102,7 @@ func (m *Machine) Prepared(term uint64) {
 func (m *Machine) askForLease(now time.Duration) {
 	m.renewal.Begin(&m.probes.patience, now)
 	r := Request{Term: m.term, Sent: now, Length: m.chooseLength(now), Fitness: m.voters.fitness(m.recently(now))}
+	m.plead(r.Fitness)
 	if r.Length > m.cfg.Timing.Lease {
 		r.Usual = m.cfg.Timing.Lease
 	}
@@ -178,7 +179,9 @@ func (m *Machine) Granted(id string, r Request, report Report, err error) {
 	}
 	m.count(v, r)
 	if r.Sent >= v.granted { // answers may arrive out of order
-		if m.fitness.now.Barred && report.Fitter(m.fitness.now) { // nobody serves until the transfer
+		own := &m.fitness.now
+		urgent := own.Barred || own.Dead && report.Fitter(v.report.Fitness) // nobody serves until the transfer
+		if urgent && report.Fitter(*own) {
 			m.cfg.Node.Reconsider()
 		}
 		v.granted, v.report = r.Sent, report

@@ -270,6 +270,10 @@ func (m *Machine) SetFitness(f Fitness) {
 		m.hold(0)
 		m.wake(0)
 	}
+	if f.Dead && !m.fitness.now.Dead {
+		m.round = 0
+		m.wake(0)
+	}
 	if m.fitness.set(now, f) {
 		m.cfg.Node.Reconsider()
 	}

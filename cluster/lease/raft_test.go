@@ -402,7 +402,7 @@ func (r *raft) transfer(target string) {
 
 // giveAway gives leadership to the fittest voter, if that voter is fitter than this one.
 func (r *raft) giveAway() {
-	best, found := r.h.fitness.Bounded(), ""
+	best, found := r.h.machine.fitness.now.Bounded(), ""
 	for _, v := range r.Voters() {
 		if report, ok := r.h.machine.Report(v.ID); ok && report.Fitter(best) {
 			best, found = report.Fitness, v.ID

@@ -205,8 +205,8 @@ func (s scenario) strike(w *world) {
 		h.do(func() { h.raft.transfer(other.id) })
 	case 6: // a director is not eligible for a while
 		w.log("%s is not eligible for %v", h.id, length)
-		h.fitness.Class = 1 + w.rng.IntN(3)
-		w.after(length, func() { h.fitness.Class = 0 })
+		h.feel([]Fitness{drained, dead, dead, heldBack}[w.rng.IntN(4)])
+		w.after(length, func() { h.feel(Fitness{}) })
 	case 7: // a node stands for election out of turn
 		h.do(func() { h.raft.stand(w.rng.IntN(2) == 0) })
 	case 8: // the connection that carries the lease requests to one voter is stuck

@@ -110,6 +110,8 @@ func (g *grantor) report(now time.Duration, w *waiting) Report {
 		g.tenures.chosen(g.cfg.Node.Name(w.from), bounded(w.Why))
 	}
 	g.others = w.Fitness
+	_, pleads := w.Fitness[w.from]
+	g.fitness.hear(now, w.Term, pleads)
 	r := Report{Fitness: g.Told(), LastIndex: g.cfg.Raft.LastIndex(), HandedOver: w.handedOver, Why: w.why}
 	if by := g.releasedBy; by.id != "" && by.term < w.Request.Term {
 		if by.id == w.from { // that node leads again

@@ -269,6 +269,7 @@ func (h *host) start() {
 		Elected: func() uint64 { return h.elected },
 	})
 	h.machine.promise.without, h.machine.renewal.Without = h.w.without, h.w.without
+	h.machine.fitness.without = h.w.without
 	if h.binding.Leader != "" && h.w.seeded != forgetPromises {
 		h.binding = h.machine.Recall(h.binding, h.term)
 	}
@@ -319,6 +320,9 @@ func (h *host) Request(voter string, r Request) {
 	if r.Length > max(h.profile.Lease, h.askedUntil+2*leasing.Step-r.Sent) && !h.machine.Strained() {
 		h.w.bad = append(h.w.bad, h.id+" stretches its lease without strain")
 	}
+	if _, pleads := r.Fitness[h.id]; pleads && !h.machine.fitness.now.Dead {
+		h.w.bad = append(h.w.bad, h.id+" pleads although its program works")
+	}
 	h.askedUntil = max(h.askedUntil, r.Sent+r.Length)
 	h.after(h.profile.Patience(r.Length), func() { answer(Report{}, ErrRefused) })
 	if h.w.lost[[2]string{h.id, voter}] > h.w.now {
@@ -330,6 +334,9 @@ func (h *host) Request(voter string, r Request) {
 			peer.machine.promise.until = 0
 		}
 		peer.machine.HandleRequest(h.id, r, peer.clock()+r.Length, func(report Report, err error) {
+			if err == nil && r.Length != 0 && report.Fitter(peer.machine.fitness.now.Undamped()) {
+				peer.w.bad = append(peer.w.bad, peer.id+" hides a fault")
+			}
 			reply(func(*host) { answer(report, err) })
 		})
 	})

@@ -141,13 +141,13 @@ func (m *Machine) compose() (a Ask, newWords bool) {
 		default:
 			a.Words, newWords = append(slices.Clone(a.Words), g.word), true
 		}
-		if g.move.Heir == "" {
+		if g.move.Heir == "" && g.pleads == 0 {
 			continue
 		}
 		if i := slices.IndexFunc(a.Moves, func(o Move) bool { return o.Heir == g.move.Heir && o.Why == g.move.Why }); i >= 0 {
 			a.Moves[i].Slots |= bit
 		} else {
-			a.Moves = append(a.Moves, g.move)
+			a.Moves = append(a.Moves, Move{Slots: bit, Heir: g.move.Heir, Why: g.move.Why})
 		}
 	}
 	if m.now < m.cfg.DisplacedUntil && m.applies(OwnFence) {

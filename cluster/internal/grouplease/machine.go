@@ -71,8 +71,9 @@ func (m *Machine) Set(groups []Group) {
 		if !m.known.Has(g.Slot) {
 			g.damped = lease.Fitness{Class: lease.MaxClass}
 			g.damper = leasing.NewDamper(m.started, g.damped)
+			g.damper.Without = m.cfg.Without
 		}
-		if g.Usable != to.Usable || g.Rank != to.Rank || !sameFitness(&g.Fitness, &to.Fitness) {
+		if g.Usable != to.Usable || g.Rank != to.Rank || g.Fitness.Dead != to.Fitness.Dead || !sameFitness(&g.Fitness, &to.Fitness) {
 			m.next = 0
 		}
 		g.Group = to

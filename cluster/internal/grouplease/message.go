@@ -40,7 +40,8 @@ type Word struct {
 	Unanswered bool
 }
 
-// A Move names the director that shall take over some of the sender's groups.
+// A Move names the director that shall take over some of the sender's groups. One without an heir is a plea (see
+// lease.Fitness.Dead), which releases up to 0.6.0 read as no move.
 type Move struct {
 	Slots slot.Set
 	Heir  string // id

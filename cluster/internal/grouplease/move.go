@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
@@ -56,6 +57,9 @@ func (m *Machine) name(g *group, heir, why string) {
 // handOver is the owner's part of a planned move, until the heir is ready.
 func (m *Machine) handOver(g *group) {
 	heir, own := m.director(g.move.Heir), g.Fitness
+	if m.applies(leasing.KeepPardon) {
+		own = own.Pardoned(g.damped)
+	}
 	helps := func(d *director) bool {
 		w := d.word(g.Slot)
 		risky := own.Content && m.apart(d) && m.applies(StayContent) // its table may be frozen
@@ -67,7 +71,7 @@ func (m *Machine) handOver(g *group) {
 	switch {
 	case g.move.Heir == "" && own.Class == lease.WitnessClass:
 		m.name(g, m.best(g), own.Bounded().Why())
-	case g.move.Heir == "" && own.Class != 0 && m.now >= g.retry:
+	case g.move.Heir == "" && own.Class != 0 && m.now >= g.retry && !m.awaitsAnswers(g):
 		if id := m.bestOf(g, helps); id != "" {
 			m.name(g, id, own.Bounded().Why())
 			g.helps = true

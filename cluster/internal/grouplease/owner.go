@@ -18,6 +18,9 @@ type group struct {
 	word   Word
 	permit bool // see Node.Permits
 
+	pleads    time.Duration // since when this node, the owner, has been pleading; 0: it does not
+	heardPlea time.Duration // since when it has heard another owner plead; 0: it does not
+
 	phase    lease.Phase
 	limit    time.Duration // when Preparing or Leaving ends at the latest; in Idle, the end of a pause
 	since    time.Duration // the last ask before this node began to want the lease, or the voters changed

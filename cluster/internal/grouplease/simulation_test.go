@@ -140,7 +140,7 @@ func (s scenario) strike(w *world, frail *host) {
 	case 10, 11:
 		h.give(id, other)
 	case 12:
-		h.setFitness(id, oneOf(w, lease.Fitness{Class: 1}, lease.Fitness{Class: lease.WitnessClass}, lease.Fitness{Barred: true}))
+		h.setFitness(id, oneOf(w, drained, dead, dead, heldBack, lease.Fitness{Class: lease.WitnessClass}, lease.Fitness{Barred: true}))
 		w.after(d, func() { h.setFitness(id, lease.Fitness{}) })
 	case 13:
 		w.log("%s applies nothing for %v", h.id, d)

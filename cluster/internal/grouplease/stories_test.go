@@ -455,7 +455,7 @@ var traps = []story{
 // TestSimulationOfStories also switches off the rule that each story needs.
 func TestSimulationOfStories(t *testing.T) {
 	testenv.Need(t, testenv.Slow)
-	for i, s := range slices.Concat(stories, strains, detours, traps) {
+	for i, s := range slices.Concat(stories, pleas, strains, detours, traps) {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			caught := ""
@@ -466,7 +466,7 @@ func TestSimulationOfStories(t *testing.T) {
 					t.Fatalf("seed %d: %s\n%s", seed, bad, &trace)
 				}
 				if s.needs != "" && caught == "" {
-					if bad := s.tell(seed, s.needs, nil); i < len(stories)+len(strains)+len(detours) || strings.HasPrefix(bad, "two owners") {
+					if bad := s.tell(seed, s.needs, nil); i < len(stories)+len(pleas)+len(strains)+len(detours) || strings.HasPrefix(bad, "two owners") {
 						caught = bad
 					}
 				}

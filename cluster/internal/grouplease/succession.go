@@ -29,8 +29,10 @@ func (m *Machine) judge(g *group, inTouch bool) {
 		m.renewal.Probed(&g.patience, m.now, m.now-m.answered(), m.longest())
 	}
 	if f.Class != 0 || f.Settle != 0 || g.damped.Class != 0 { // otherwise nothing can improve
-		g.damped = g.damper.Set(m.now, leasing.Rating[lease.Fitness]{Fitness: *f, Barred: f.Barred, Settle: f.Settle})
+		g.damped = g.damper.Set(m.now, leasing.Rating[lease.Fitness]{Fitness: *f, Passing: f.Undamped(), Barred: f.Barred, Settle: f.Settle})
 	}
+	m.hearPlea(g)
+	m.plead(g)
 	w, told := &g.word, &g.damped
 	if w.Untried = o.id == "" && m.now < m.started+leasing.SteadyTime; w.Untried {
 		told = f

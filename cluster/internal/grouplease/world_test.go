@@ -330,6 +330,13 @@ func (h *host) longest() time.Duration {
 
 func (h *host) Ask(to string, a Ask) {
 	peer := h.w.host(to)
+	for _, move := range a.Moves {
+		for id := range move.Slots.All() {
+			if move.Heir == "" && !h.machine.groups[id].Fitness.Dead {
+				h.w.fail("%s pleads for slot %d although its program works", h.id, id)
+			}
+		}
+	}
 	h.send(peer, func() {
 		if a.Wants != 0 {
 			peer.promised = max(peer.promised, a.Length)

@@ -23,6 +23,13 @@ const (
 	ExcuseCable    Rule = "a silence without a carrier is no stall"
 	CoverSilence   Rule = "a lost carrier excuses only the silence that it covers"
 	InheritBriefly Rule = "an heir without trouble of its own soon shrinks the lease"
+
+	HeedPlea     Rule = "an owner whose program is dead hears of a repair at once"
+	AwaitShared  Rule = "a repair that the owner may share waits until it could notice that"
+	Pardon       Rule = "a check that is held back passes for such an owner"
+	KeepPardon   Rule = "its heir does not hand back because of that check"
+	PreferSteady Rule = "an owner does not plead while a director has been fit for long enough"
+	AwaitAnswers Rule = "an owner that pleads takes an unfit heir only when the others could answer"
 )
 
 // Keeps reports whether r applies while off is switched off.
