@@ -46,3 +46,16 @@ func TestOwnerOnlyCheckProvesNoPrimary(t *testing.T) {
 		t.Errorf("a replica could serve: %+v", b)
 	}
 }
+
+func TestProgramReturnsToWhereItHasRun(t *testing.T) {
+	for _, drained := range []bool{false, true} {
+		r := newRota(2)
+		ran, broken := r.all[1], r.all[0]
+		r.active = 1
+		ran.asOwner, ran.ownerOnly, ran.worked, ran.drained = fault.TrackedProcess, true, true, drained
+		broken.asOwner, broken.ownerOnly = fault.TrackedProcess, true
+		if moves := r.run(55 * time.Second); moves == 0 || moves > 2*(1+earlyCrashes) || r.active != 1 {
+			t.Errorf("drained: %t; after %d moves, director %d has the VIPs", drained, moves, r.active)
+		}
+	}
+}

@@ -21,7 +21,7 @@ const (
 	// ownerOnset is how long a new owner takes to try all that only an owner does, such as renewing its addresses.
 	ownerOnset = 10 * time.Second
 	// roleSlack is how closely any other fault must follow a change of role to be its effect. It is less than the 3 s for
-	// which a former owner stays unfit, so that programs that fail in turn are not taken for that.
+	// which a former owner normally stays unfit, so that checks that fail in turn are not taken for that.
 	roleSlack = 1500 * time.Millisecond
 	// earlyCrashes is how often in a row a program that follows the VIPs may crash soon after its start before moves pause.
 	earlyCrashes = 2
@@ -39,6 +39,8 @@ type trial struct {
 	seen    time.Time     // when they last counted
 	count   int           // tenures in a row that have ended with such faults
 	until   time.Time     // the end of the pause after the last of them
+
+	deaths deaths
 }
 
 type faultKey struct {
@@ -149,19 +151,22 @@ func (t *trial) failure(h eligibility, faults []fault.Fault, present map[faultKe
 	}
 	all := slices.DeleteFunc(slices.Clone(t.failed), func(f fault.Fault) bool { return present[keyOf(f)] })
 	h.lacking = t.lacking
-	return &lease.Failure{Fitness: h.fitnessWith(append(all, faults...)), Count: t.count, Recent: recent}
+	all = append(all, faults...)
+	if i := slices.IndexFunc(all, unstarted); i >= 0 { // it counts twice, so that a program that has crashed ranks higher
+		all = append(all, all[i])
+	}
+	return &lease.Failure{Fitness: h.fitnessWith(all), Count: t.count, Recent: recent}
 }
 
 func (t *trial) forget() { t.failed, t.count, t.until = nil, 0, time.Time{} }
 
 // A sharedTrial is a trial for the cluster, which asks from several goroutines.
 type sharedTrial struct {
-	mu     sync.Mutex
-	trial  trial
-	at     time.Time          // of the newest state
-	vips   *ingress.Placement // in that state
-	failed *lease.Failure     // its result
-	fresh  bool
+	mu      sync.Mutex
+	trial   trial
+	at      time.Time          // of the newest state
+	vips    *ingress.Placement // in that state
+	fitness cluster.Fitness    // its result
 }
 
 // Fitness returns the fitness of this director as the active one.
@@ -172,18 +177,20 @@ func (d *Director) Fitness() cluster.Fitness { return d.triedFitness(new(d.eligi
 func (d *Director) triedFitness(h *eligibility) cluster.Fitness {
 	s := &d.tried[h.slot]
 	faults := h.activeFaults()
-	f := h.fitnessWith(faults)
-	f.Content = f.Class != 0 && !slices.ContainsFunc(faults, func(o fault.Fault) bool { return !o.OnlyRanks() && o.Class(h.now, h.active) != 0 })
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !h.now.Before(s.at) { // otherwise another caller has overtaken this one
-		if h.placed != s.vips && len(s.trial.failed) > 0 && dropsVIP(s.vips, h.placed, h.slot) { // that one may have been the cause
-			s.trial.forget()
-		}
-		s.at, s.vips = h.now, h.placed
-		s.failed, s.fresh = s.trial.judge(h, faults)
+	if h.now.Before(s.at) { // another caller has overtaken this one
+		f := s.fitness
+		f.Reasons = slices.Clone(f.Reasons)
+		return f
 	}
-	f.Failed, f.Fresh = s.failed, s.fresh
+	if h.placed != s.vips && len(s.trial.failed) > 0 && dropsVIP(s.vips, h.placed, h.slot) { // that one may have been the cause
+		s.trial.forget()
+	}
+	s.at, s.vips = h.now, h.placed
+	f := s.trial.rank(h, faults)
+	s.fitness = f
+	s.fitness.Reasons = slices.Clone(f.Reasons) // callers modify theirs
 	return f
 }
 

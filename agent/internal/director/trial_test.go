@@ -20,6 +20,7 @@ type candidate struct {
 	lacking int
 	linger  time.Duration // for how long asOwner outlasts the role
 	always  fault.Code    // one that it has in any role
+	final   bool          // of always
 	drained bool
 	// These describe asOwner.
 	ownerOnly, worked bool
@@ -54,7 +55,7 @@ func (r *rota) run(d time.Duration) (moves int) {
 		}
 		best := -1
 		for i, c := range r.all {
-			steady := c.fitness.Class != 0 || r.now.Sub(c.unfit) >= 3*time.Second
+			steady := c.fitness.Class != 0 || r.all[r.active].fitness.Dead || r.now.Sub(c.unfit) >= 3*time.Second
 			if steady && c.fitness.Helps(r.all[r.active].fitness) && (best < 0 || c.fitness.CompareTried(r.all[best].fitness) < 0) {
 				best = i
 			}
@@ -69,7 +70,7 @@ func (r *rota) run(d time.Duration) (moves int) {
 func (c *candidate) look(now time.Time, active bool) {
 	h := eligibility{now: now, active: active, caughtUp: true, synced: true, kernel: reconcile.Status{LastFull: now}}
 	if h.set.Drained = c.drained; c.always != "" {
-		h.tracked = append(h.tracked, fault.Fault{Code: c.always})
+		h.tracked = append(h.tracked, fault.Fault{Code: c.always, Final: c.final})
 	}
 	if active {
 		c.owned = now
@@ -78,8 +79,8 @@ func (c *candidate) look(now time.Time, active bool) {
 		h.tracked, h.lacking = append(h.tracked, fault.Fault{Code: c.asOwner, Linger: c.linger, OwnerOnly: c.ownerOnly, Worked: c.worked}), c.lacking
 	}
 	fault.Date(h.tracked, c.faults, now)
-	c.faults, c.fitness = slices.Clone(h.tracked), h.fitness()
-	c.fitness.Failed, c.fitness.Fresh = c.trial.judge(&h, h.activeFaults())
+	c.faults = slices.Clone(h.tracked)
+	c.fitness = c.trial.rank(&h, h.activeFaults())
 	if c.fitness.Class != 0 {
 		c.unfit = now
 	}
