@@ -15,7 +15,7 @@ ipvs_ha:
     ipvs_ha_flags: []
     # Any keys of the configuration: for all nodes, such as {cluster: {profile: fast}},
     ipvs_ha_config: {}
-    # and for the directors only, such as {track: [{unit: haproxy.service, at_once: true}]}.
+    # and for the directors only, such as {track: [{unit: haproxy.service, at_once: true, on_crash: move}]}.
     ipvs_ha_director_config: {}
     # Files on the control node, next to the playbook.
     ipvs_ha_package: ipvs-ha.deb # or ipvs-ha.rpm
