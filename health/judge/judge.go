@@ -126,9 +126,9 @@ func (j *Judge) redefine(before, after ipvs.Checks, now time.Time) bool {
 
 // Adopt replaces the verdicts with those in the log. Call it when this director becomes
 // active. A destination without a share in v stays without one until it passes its checks. The
-// other destinations keep their share until they have new results, except those that are already failing
-// their checks on this director; in a persistent service, these too wait for a new result. A slow start continues at its
-// step. If the log gives the failing destinations a share, this director may be cut off: Question then has targets.
+// other destinations keep their share until they have new results; only in a strict service do this
+// director's earlier failures count at once. A slow start continues at its step. If the log gives
+// the failing destinations a share, this director may be cut off: Question then has targets.
 //
 // Later calls of Update must report every target again, as soon as a probe that started after
 // Adopt confirms its state: an older success says nothing about a server that has died since.

@@ -149,15 +149,16 @@ func TestVerdicts(t *testing.T) {
 		"become active": `
 			service 0 slow=30s 1 2 3 4
 			web 1+ 2+ 3- 4+         => 3:0
-			adopt 2:0 4:10          => 2:0 3:0 4:10
-			web 4+                  => 2:0 3:0 4:10
+			adopt 2:0 4:10          => 2:0 4:10
+			web 3- 4+                => 2:0 3:0 4:10
 			web 2+                  => 2:10 3:0 4:10
 			web 3+                  => 2:10 3:10 4:10
 			after 30s               =>`,
-		"become active with persistent clients": `
-			service 0 persistent 1 2 3
+		"become active with stale failures": `
+			service 0 1 2 3
 			web 1- 2- 3-            => down 1:0 2:0 3:0
 			adopt 3:0               => 3:0
+			service 0 1*2 2 3       => 3:0
 			web 1+                  => 3:0
 			web 2-                  => 2:0 3:0`,
 		"become active again, with a command": `
@@ -264,7 +265,8 @@ func TestDefinitions(t *testing.T) {
 		"the definitions of the first table": {`
 			service 0 1 2
 			web 1- 2-               => down 1:0 2:0
-			adopt                   => down 1:0 2:0`, ""},
+			adopt                   =>
+			web 1- 2-               => down 1:0 2:0`, ""},
 		"become active with a definition that has failed here": {`
 			service 0 1 2
 			web 1+ 2+

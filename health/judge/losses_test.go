@@ -48,7 +48,6 @@ func TestQuestion(t *testing.T) {
 		"once a second":                    {"service 0 1 \n service 1 2 \n web 1+ 2+ \n web 1- \n question \n after 999ms \n web 2-", ""},
 		"again after a second":             {"service 0 1 \n service 1 2 \n web 1+ 2+ \n web 1- \n question \n web 2- \n after 1s", "1 2"},
 		"become active cut off":            {"service 0 1 2 3 \n web 1+ 2+ 3- \n question \n after 1h \n adopt", "3"},
-		"the same with persistence":        {"service 0 persistent 1 2 3 \n web 1+ 2+ 3- \n question \n after 1h \n adopt", "3"},
 		"become active with a dead server": {"service 0 1 2 3 \n web 1+ 2+ 3- \n question \n after 1h \n adopt 3:0", ""},
 		"another check of the host passes": {"service 0 checks=disk,web 1 2 \n disk 1+ 2+ \n web 1- 2-", "1 2"},
 		"another check of the host fails":  {"service 0 1 2 \n service 1 checks=disk 1 3 \n disk 1+ 3+ \n web 1- 2-", "1 2 3"},

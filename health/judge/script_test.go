@@ -14,7 +14,7 @@ import (
 
 // script runs commands against a Judge. The commands are:
 //
-//	service N [checks=A,B] [quorum=N] [hysteresis=N] [slow=30s] [delay=SECONDS] [persistent] DESTINATION...
+//	service N [checks=A,B] [quorum=N] [hysteresis=N] [slow=30s] [delay=SECONDS] DESTINATION...
 //	                     add or replace the service tcp://10.9.0.10N:80. A destination is the last
 //	                     byte of its address and then *WEIGHT, b for a backup, and =CHECKS
 //	delete N CHECK=PATH  delete a service, and change definitions in the same step
@@ -141,7 +141,7 @@ func (s *script) results(name string, words []string) []health.Result {
 func document(n string, words []string) string {
 	checks, options := []string{"web"}, []string{}
 	var destinations []string
-	delay, persistence := "0", ""
+	delay := "0"
 	for _, word := range words {
 		name, value, isOption := strings.Cut(word, "=")
 		switch {
@@ -149,8 +149,6 @@ func document(n string, words []string) string {
 			checks = strings.FieldsFunc(value, func(r rune) bool { return r == ',' })
 		case name == "delay":
 			delay = value
-		case name == "persistent":
-			persistence = `"persistence":{"timeout":60},`
 		case name == "slow":
 			options = append(options, fmt.Sprintf(`"slow_start":%q`, value))
 		case isOption && name[0] > '9':
@@ -159,8 +157,8 @@ func document(n string, words []string) string {
 			destinations = append(destinations, destination(word))
 		}
 	}
-	return fmt.Sprintf(`{"service":%q,%s"delete_delay":%s,"checks":%s,"health":{%s},"destinations":[%s]}`,
-		key(n), persistence, delay, list(checks), strings.Join(options, ","), strings.Join(destinations, ","))
+	return fmt.Sprintf(`{"service":%q,"delete_delay":%s,"checks":%s,"health":{%s},"destinations":[%s]}`,
+		key(n), delay, list(checks), strings.Join(options, ","), strings.Join(destinations, ","))
 }
 
 func destination(word string) string {

@@ -100,7 +100,10 @@ func (j *Judge) slots(s *service, was *server, d ipvs.Destination, names []strin
 			continue
 		}
 		if before, found := was.slot(name); found && before.target == slots[i].target {
-			slots[i].kept = before.kept
+			slots[i].kept, slots[i].doubted = before.kept, before.doubted
+			if slots[i].strict {
+				slots[i].doubted = nil
+			}
 		} else if found {
 			slots[i].kept = before.share()
 		}
@@ -160,9 +163,9 @@ func (s *service) adopt(v ipvs.Verdict, now time.Time) (lost bool) {
 			one.failingSince = now.Add(-ipvs.DeadAfter)
 		}
 		lost = lost || share > 0 && one.checked() == 0
-		// The failure may stem from an outage of this host's own network, and clients that it moves would not come back.
+		// The failure may stem from an outage of this host's own network, and flows or clients that it moves would not come back.
 		for n, c := range one.slots {
-			if s.source.Persistence.Timeout != 0 && !c.strict {
+			if !c.strict {
 				one.slots[n].doubted = c.target.answer
 			}
 		}
