@@ -65,12 +65,13 @@ func (r *rollout) awaitChecks() {
 func (r *rollout) gapOf(fault func()) time.Duration {
 	struck := time.Now()
 	fault()
+	done := time.Now()
 	r.awaitWithin(2*time.Minute, "service", func() error {
 		r.come.mu.Lock()
 		defer r.come.mu.Unlock()
 		all := r.come.served[r.come.to[0]]
 		served := all[len(all)-1]
-		return unless(served.Sub(struck) > 300*time.Millisecond, "none since %v", served)
+		return unless(served.Sub(done) > 100*time.Millisecond, "none since %v", served)
 	})
 	_, gap := r.come.gap(struck, time.Now())
 	return gap
