@@ -36,7 +36,7 @@ var actions = []action{
 		r.sever(r.sides(), true, oneOf(r, "ether type ip", "ip protocol tcp", "ip protocol udp"))
 	}},
 	{"block-new", 3, false, nil, func(r *run) { r.sever(r.sides(), r.rand.IntN(3) == 0, newConnections) }},
-	{"lose-front", 5, false, nil, on(func(h *host) bool { return h.director() && h.awake() && h.settled }, loseFront)},
+	{"lose-front", 5, false, hasGateway, on(func(h *host) bool { return h.director() && h.awake() && h.settled }, loseFront)},
 	{"mend", 2, false, nil, (*run).mendNetwork},
 
 	{"program-dies", 5, true, with("track"), on(hasProgram, (*run).killProgram)},

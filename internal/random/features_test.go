@@ -43,6 +43,8 @@ var features = []feature{
 	// The others have longer timings, which a busy machine can keep.
 	{name: "lan", odds: 0.25, fits: func(r *run) bool { return !r.short && !r.ipvs }, choose: func(r *run) { r.timing = object{} }},
 	{name: "cluster-network", odds: 0.5, choose: func(r *run) { r.clusterNetwork = true }},
+	{name: "gatewayless", odds: 0.35, fits: func(r *run) bool { return r.pair() && !r.short && !r.ipvs }},
+	{name: "ask-neighbors", odds: 0.7, fits: fitsNeighbors, director: func(_ *run, h *host) { h.section("cluster")["ask_neighbors"] = true }},
 	{name: "nft", odds: 0.35, director: func(_ *run, h *host) { h.section("vip")["fence"] = "nft" }},
 	{name: "failback", odds: 0.4, director: func(_ *run, h *host) { h.section("cluster")["failback"] = "3s" }, check: failedBack},
 	{name: "initial", odds: 0.5, fits: func(r *run) bool { return !r.short }, director: func(_ *run, h *host) { h.section("vip")["initial"] = []string{mainVIP} }},
@@ -106,6 +108,13 @@ func (r *run) has(name string) bool {
 
 // with returns a test for a feature.
 func with(name string) func(*run) bool { return func(r *run) bool { return r.has(name) } }
+
+func fitsNeighbors(r *run) bool {
+	return r.has("gatewayless") && r.knows("ask_neighbors", "cluster: {ask_neighbors: true}")
+}
+
+// hasGateway reports whether the directors have a default route. Without one, a pair cannot tell which half has lost the clients.
+func hasGateway(r *run) bool { return !r.has("gatewayless") }
 
 func needChecker(r *run) { r.needsChecker = true }
 

@@ -2,6 +2,7 @@ package random
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -35,6 +36,11 @@ func runFollower(dir string) error {
 	if err := unix.FcntlFlock(file.Fd(), unix.F_SETLKW, &unix.Flock_t{Type: unix.F_WRLCK}); err != nil {
 		return err
 	}
+	listener, err := net.Listen("tcp4", "127.0.0.1:81") // that shows an agent that the unit needs its process
+	if err != nil {
+		return err
+	}
+	defer listener.Close()
 	if err := notifyReady(); err != nil {
 		return err
 	}
@@ -98,6 +104,9 @@ func (h *host) unready() (codes []string) {
 	}
 	return codes
 }
+
+// systemdKeepsFailure reports whether the follower's unit shows a failed start. Otherwise only the agent remembers it.
+func systemdKeepsFailure(r *run) bool { return r.has("follower-unit") && !r.has("auto-restart") }
 
 func watchesFollower(r *run) bool { return r.has("follower-unit") || r.has("follower-process") }
 

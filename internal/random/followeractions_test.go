@@ -80,15 +80,19 @@ func (r *run) mendFollower(h *host) {
 	h.broken, h.unitRemoved, h.checkerStopped = false, false, false
 }
 
-// forgetFailedStarts applies the manual's remedy for a standby.
+func (r *run) resetFailed(h *host) {
+	r.note("systemctl reset-failed on %s", h)
+	r.must(os.RemoveAll(h.file(failedFile)))
+	r.systemctl(h, "reset-failed")
+}
+
+// forgetFailedStarts applies only the remedy that the manual gives for a standby.
 func (r *run) forgetFailedStarts() {
 	failed := r.where((*host).startFailed)
 	for _, h := range failed {
-		r.note("systemctl reset-failed on %s", h)
-		r.must(os.RemoveAll(h.file(failedFile)))
-		r.systemctl(h, "reset-failed")
+		r.resetFailed(h)
 	}
-	if len(failed) > 0 && !r.has("follower-unit") {
+	if len(failed) > 0 && !systemdKeepsFailure(r) {
 		r.insist("hooks", "run")
 	}
 }
@@ -100,12 +104,14 @@ func (r *run) repairFollowers() (finish func()) {
 		r.systemctl(h, "stop", followerUnit)
 		h.extraCopy = false
 	}
-	troubled := r.where(func(h *host) bool { return !h.canFollow() })
+	troubled := r.where(func(h *host) bool { return h.director() && (!h.canFollow() || h.startFailed()) })
 	for _, h := range troubled {
 		r.mendFollower(h)
 	}
 	return func() {
-		r.forgetFailedStarts()
+		for _, h := range troubled {
+			r.resetFailed(h)
+		}
 		if len(troubled) > 0 { // a hook that has failed is not repeated
 			r.insist("hooks", "run")
 		}

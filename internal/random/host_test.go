@@ -150,7 +150,9 @@ func (r *run) boot(h *host) {
 	if r.clusterNetwork {
 		r.network.Link("eth1", h.ns, "eth1", nil, r.clusterAddress(h)+"/24")
 	}
-	r.route(h.ns, netlink.RouteAdd, &netlink.Route{Gw: net.ParseIP(frontAddress(gatewayNumber))})
+	if hasGateway(r) {
+		r.route(h.ns, netlink.RouteAdd, &netlink.Route{Gw: net.ParseIP(frontAddress(gatewayNumber))})
+	}
 	r.must(os.RemoveAll(h.file("run")))
 	r.must(os.Mkdir(h.file("run"), 0o700))
 	r.writeJSON(h.file("config.yaml"), h.config)
@@ -209,6 +211,9 @@ func (r *run) start(h *host) {
 		r.boot(h)
 	}
 	r.note("start %s", h)
+	if !systemdKeepsFailure(r) {
+		r.must(os.RemoveAll(h.file(failedFile)))
+	}
 	r.writeJSON(h.file("config.yaml"), h.config)
 	h.agent, h.settled = r.spawn(h, "agent"), false
 	r.doubtLoans()

@@ -116,6 +116,11 @@ func (r *run) stopProgram(h *host) {
 
 // crashProgram kills the service. With the feature auto-restart, it returns when systemd has started it again.
 func (r *run) crashProgram(h *host) {
+	if r.has("init-script") { // a new agent could not tell an earlier end from a script that has done its work
+		file, err := os.Stat(h.file(pidFile))
+		r.must(err)
+		r.sleep(earlyTime - time.Since(file.ModTime()))
+	}
 	r.note("the program on %s crashes", h)
 	r.must(os.Remove(h.file(pidFile)))
 	r.systemctl(h, "kill", "--signal=KILL", programUnit)

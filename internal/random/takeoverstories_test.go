@@ -8,7 +8,7 @@ import (
 // These stories try the standbys, and most end with the loss of the owner.
 
 const (
-	// earlyTime is how long after its start the crash of a follower may pause the moves.
+	// earlyTime is how long after its start the end of a program may count as part of that start.
 	earlyTime = 12 * time.Second
 	// startLimit is how long systemd refuses to start a unit that has failed several times.
 	startLimit = 10 * time.Second
