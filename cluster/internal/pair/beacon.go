@@ -38,6 +38,7 @@ type Beacon struct {
 	HearsPeer    bool
 	HearsGateway bool
 	WasCutOff    bool          // in the last 10 L
+	Returning    bool          // it serves, but yields to an owner that it hears (rule 18)
 	Lease        time.Duration // the sender's own
 
 	// Meet sets these from the Sender: the ID of its run, and its Index.

@@ -19,8 +19,9 @@
 //     the gateway.
 //  7. In doubt (you are cut off, or such a peer is), wait 7 L.
 //  8. If both hear each other, serving beats claiming. Then prefer the one that was not cut off,
-//     the fitter, the lower id. A beaten owner shuts its fence at once. The winner begins or
-//     extends no permit while the loser still claims.
+//     the fitter, the lower id. A beaten owner shuts its fence at once, and so does one that yields
+//     by rule 5 to an owner that would beat it. The winner begins or extends no permit while the loser
+//     still claims.
 //  9. Without a majority lease, yield to a fitter standby that hears you. Unless you serve, also yield
 //     to an equally fit one that the group prefers.
 //  10. Grant no lease while the fence may have your permit, but go on voting. A grant ends your claim.
@@ -39,11 +40,18 @@
 //  16. If you have lent your vote, grant the leader's lease to no peer that is less fit. It yields by rule 9.
 //  17. If your log is shorter too, be not ready for 3 s + 2 L after you first hear the peer, unless you serve,
 //     or it has served or falls silent.
+//  18. After a start or a loss of the carrier you are returning, until you hear the peer, or the gateway for L/2, but at
+//     most for a minute. If you serve then and hear that the peer does too, shut your fence at once, unless it is
+//     returning too and loses by rule 8.
+//  19. Announce nothing while the peer serves and is likely to win. While you are cut off and for L/2 after that, announce
+//     sparingly if you are returning or have a gateway: once, and again after a minute, or after 10 s without a
+//     gateway. When either restraint ends, announce again. Otherwise answer the peer's announcements.
+//  20. Without a gateway, a neighbour may stand in for it, but only while the peer is silent.
 //
 // If the owner's beacons arrive, the standby does not claim. If the standby's arrive, the owner
 // stops extending, and its fence shuts before the wait is over. So the two never both serve if,
 // throughout the last 4 L, beacons could pass within L/6 both ways, or one way from a director
-// whose gateway answers. Otherwise both may serve, until at most 4 L after the repair.
+// whose gateway answers; a stand-in is not enough. Otherwise both may serve, until at most 4 L after the repair.
 //
 // Each slot has a Machine of its own, and the guarantee holds for each. See Slots.
 //

@@ -18,7 +18,7 @@ type gateway struct {
 // The caller calls it after each Tick.
 func (m *Machine) Ask(now time.Duration) bool {
 	g, l := &m.gateway, m.Longest()
-	if now-m.mutual < l/3 || g.asked > m.mutual && now-g.asked < l {
+	if m.ignoresStandIn(now-m.heard < l/3) || now-m.mutual < l/3 || g.asked > m.mutual && now-g.asked < l {
 		return false
 	}
 	if now-g.asked < askGap {
@@ -41,7 +41,15 @@ func (m *Machine) Gateway(now time.Duration) {
 	}
 }
 
+// ignoresStandIn is rule 20. A peer that is heard may just lack a stand-in, and must not be replaced as if it were deaf.
+func (m *Machine) ignoresStandIn(hearsPeer bool) bool {
+	return m.link.NoGateway && hearsPeer && m.applies(standInForSilence)
+}
+
 func (m *Machine) hearsGateway(now time.Duration) bool {
+	if m.ignoresStandIn(m.hearsPeer(now)) {
+		return false
+	}
 	g, l := &m.gateway, m.Longest()
 	return g.counted > m.mutual && now-g.counted < 3*max(l, askGap) || now < g.trusted && now-m.mutual >= l/3
 }

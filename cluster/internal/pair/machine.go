@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/voice"
 )
 
 // Times before and after all others. Zero would be recent on a host that has just booted.
@@ -18,9 +19,12 @@ type Machine struct {
 	outranked bool // the peer has a higher Share.Rank
 	ofGroup   bool
 	loan      Loan
-	without   rule // set by tests only
+	link      Link
 	leases    leases
 	gateway   gateway
+
+	// Tests switch off one rule, and all from lacksFrom on to get an older release.
+	without, lacksFrom rule
 
 	own, peer Beacon
 	until     time.Duration // the end of the permit
@@ -33,6 +37,10 @@ type Machine struct {
 	mutual    time.Duration // the last one in which it heard this director
 	connected time.Duration // when this director was last not cut off
 	cut       time.Duration // when it had last been cut off for L/2
+
+	unheard  time.Duration // the last tick at which it did not hear the peer
+	lonely   time.Duration // the last one at which it was cut off
+	returned time.Duration // its start, or the last tick without a carrier; never once its port is known to forward
 
 	// contact is when this run first heard the peer.
 	contact time.Duration
@@ -60,6 +68,8 @@ type Machine struct {
 
 	rival    bool // another director served at the last tick
 	announce bool
+	voice    voice.Voice
+	spoke    time.Duration // since then it has served sparingly without a new announcement
 }
 
 // New returns a standby. first says that it has the lower id. Its beacons' numbers continue after
@@ -75,7 +85,7 @@ func New(lease time.Duration, first bool, now time.Duration, number uint64) *Mac
 		own:     Beacon{Number: number, Class: NotReady, Lease: lease},
 		until:   never, unsent: never, released: never, heard: never, mutual: never, cut: never, quiet: never, promised: never,
 		aside: never, contested: never, vacated: never, contact: forever,
-		ticked: now, connected: now, granted: now,
+		ticked: now, connected: now, granted: now, unheard: now, lonely: now, returned: now, spoke: now,
 	}
 }
 
@@ -135,13 +145,10 @@ func (m *Machine) Tick(now time.Duration, class uint8, backed bool) Beacon {
 	if stalled && m.applies(restartOnStall) || changed && m.applies(restartOnChange) { // rule 2
 		m.startWait(now)
 	}
-	m.decide(now, backed)
-
-	rival := m.PeerServes(now) || m.otherServes(now)
-	if m.own.State == Serving && (m.rival && !rival || m.own.HearsPeer && !heardPeer) { // rule 12
-		m.announce = true
-	}
-	m.rival = rival
+	yields := m.own.Class == NotReady || m.yields(backed)
+	m.decide(now, yields, backed)
+	m.followReturn(now)
+	m.planAnnouncements(now, m.chooseVoice(now, yields, backed), m.own.HearsPeer && !heardPeer)
 	return m.own
 }
 
@@ -164,6 +171,12 @@ func (m *Machine) Sent(now time.Duration) {
 func (m *Machine) observe(now time.Duration, stalled bool) {
 	own, l := &m.own, m.Longest()
 	own.HearsPeer, own.HearsGateway = m.hearsPeer(now), m.hearsGateway(now)
+	if !own.HearsPeer {
+		m.unheard = now
+	}
+	if own.cutOff() {
+		m.lonely = now
+	}
 	// Neither a pause nor the wait for the gateway's first answer is a fault of the link.
 	if !own.cutOff() || stalled {
 		m.connected = now
@@ -177,16 +190,13 @@ func (m *Machine) observe(now time.Duration, stalled bool) {
 	}
 }
 
-func (m *Machine) decide(now time.Duration, backed bool) {
+func (m *Machine) decide(now time.Duration, yields, backed bool) {
 	own := &m.own
-	yields := own.Class == NotReady || m.yields(backed)
 	m.challenged = yields && m.peer.State != Standby && (own.HearsPeer || m.challenged)
 	switch {
-	case yields && own.State == Serving:
-		// The permit runs out, unless the peer serves already (rule 8).
-		if m.PeerServes(now) && m.peer.HearsPeer && !backed && m.applies(shutAtOnce) {
-			own.State = Standby // m.until stays for rule 10: a pause may delay the fence
-		}
+	case own.State == Serving && !backed && m.beaten(now, yields):
+		own.State = Standby // m.until stays for rule 10: a pause may delay the fence
+	case yields && own.State == Serving: // the permit runs out
 	case yields:
 		own.State = Standby
 	case own.State == Serving || now >= m.endOfWait() || m.inherits(now): // rules 3, 1 and 15
@@ -276,14 +286,3 @@ func (m *Machine) PeerServes(now time.Duration) bool {
 
 // PeerServed returns when the peer was last heard serving, or 0.
 func (m *Machine) PeerServed() time.Duration { return m.served }
-
-// PeerIsDeaf reports whether the peer is heard but hears nothing. It may then announce the VIPs,
-// and the owner answers each announcement with its own (rule 12).
-func (m *Machine) PeerIsDeaf() bool { return m.own.HearsPeer && m.peer.cutOff() }
-
-// Announce reports whether to announce the VIPs again (rule 12), once for each occasion.
-func (m *Machine) Announce() bool {
-	due := m.announce && m.own.State == Serving
-	m.announce = false
-	return due
-}

@@ -1,5 +1,7 @@
 package pair
 
+import "time"
+
 // A rule is a part of the protocol that tests switch off, to show that they notice.
 type rule uint8
 
@@ -40,9 +42,22 @@ const (
 	freshAnswer                      // see Machine.Gateway
 	dateAfterHearing                 // see leases.date
 	awaitHearing                     // see Machine.expireLease
+
+	// The releases up to 0.6.0 lack the rest.
+	shutUnheard       // rule 8
+	returnerYields    // rule 18
+	tellReturn        // rule 18
+	loserIsSilent     // rule 19
+	spareWhileCutOff  // rule 19
+	repeatSparingly   // rule 19
+	announceWhenFreed // rule 19
+	answerFirmly      // rule 19
+	standInForSilence // rule 20
 )
 
-func (m *Machine) applies(r rule) bool { return m.without != r }
+func (m *Machine) applies(r rule) bool {
+	return m.without != r && (m.lacksFrom == 0 || r < m.lacksFrom)
+}
 
 // yields reports whether the peer's last beacon makes this director yield.
 func (m *Machine) yields(backed bool) bool {
@@ -62,10 +77,31 @@ func (m *Machine) yields(backed bool) bool {
 	case peer.State != own.State:
 		// An owner wins, but waits for the claim to end: the peer may hear only late beacons.
 		return peer.State > own.State || own.State == Serving && m.applies(awaitLoser)
+	}
+	return m.ranksBehind()
+}
+
+// ranksBehind is the order of rule 8 for two directors in the same state.
+func (m *Machine) ranksBehind() bool {
+	switch own, peer := &m.own, &m.peer; {
 	case peer.WasCutOff != own.WasCutOff && m.applies(preferConnected):
 		return own.WasCutOff
 	case peer.Class != own.Class:
 		return peer.Class < own.Class
 	}
 	return !m.first && m.applies(preferLowerID)
+}
+
+// beaten reports whether this owner shuts its fence at once, because the peer serves and will go on.
+func (m *Machine) beaten(now time.Duration, yields bool) bool {
+	switch {
+	case !m.PeerServes(now):
+		return false
+	case m.returning(now) && (!m.peer.Returning || m.ranksBehind()) && m.applies(returnerYields): // rule 18
+		return true
+	case m.peer.HearsPeer: // rule 8
+		return yields && m.applies(shutAtOnce)
+	}
+	// Each may hear the other before it is heard, and both then yield by rule 5. Only one of them may stop.
+	return yields && m.ranksBehind() && !m.peer.Returning && m.applies(shutUnheard)
 }

@@ -1,6 +1,7 @@
 package pair
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -52,6 +53,9 @@ func play(seed uint64, seeded fault, trace *strings.Builder) error {
 		w.hosts[0].older, w.hosts[1].older = w.rng.IntN(8) == 0, w.rng.IntN(8) == 0
 		w.exact, w.eager = w.rng.IntN(4) != 0, w.rng.IntN(4) == 0
 	}
+	if seeded == (fault{}) && seed%13 < 3 {
+		w.removeGateways()
+	}
 	strike := w.strike
 	if !seeded.released && seed%5 == 0 {
 		strike = w.strikeAroundACrash
@@ -69,6 +73,9 @@ func play(seed uint64, seeded fault, trace *strings.Builder) error {
 	if w.err != nil {
 		return w.err
 	}
+	for _, h := range w.hosts { // the rest expects gateways
+		h.link = Link{}
+	}
 	if w.listens {
 		if err := w.stallAtStart(); err != nil {
 			return err
@@ -82,6 +89,14 @@ func play(seed uint64, seeded fault, trace *strings.Builder) error {
 	}
 	lender.loan = Loan{}
 	return w.calm()
+}
+
+// removeGateways leaves at least one host with a neighbour that stands in.
+func (w *world) removeGateways() {
+	for i, h := range w.hosts {
+		h.link.NoGateway, h.standIn = true, !h.older && (i == 0 || w.rng.IntN(2) == 0)
+	}
+	w.rewire()
 }
 
 // strike does one thing to a host or to its side of the network.
@@ -112,6 +127,7 @@ func (w *world) strike(h *host, leases []time.Duration) {
 		}
 	case 11:
 		h.class = oneOf[uint8](w, 0, 0, 1, 2, NotReady)
+		h.link.Unplugged = h.class == NotReady && w.now%2 == 0
 	case 12:
 		h.out[port] = oneOf(w, works, late)
 	case 13:
@@ -172,7 +188,7 @@ func TestSimulation(t *testing.T) {
 	}
 	failed := 0
 	for seed := first; seed < first+schedules && failed < 10; seed++ {
-		if err := play(seed, fault{}, trace); err != nil {
+		if err := cmp.Or(play(seed, fault{}, trace), playClients(seed, 0, trace)); err != nil {
 			failed++
 			t.Errorf("PAIR_SEED=%d PAIR_SCHEDULES=1: %v", seed, err)
 		}

@@ -75,6 +75,9 @@ func (s *Slots) Introduce(self Self) {
 // SetLoan is Machine.SetLoan.
 func (s *Slots) SetLoan(l Loan) { s.each(func(m *Machine) { m.SetLoan(l) }) }
 
+// SetLink is Machine.SetLink.
+func (s *Slots) SetLink(l Link) { s.each(func(m *Machine) { m.SetLink(l) }) }
+
 // Gateway is Machine.Gateway.
 func (s *Slots) Gateway(now time.Duration) { s.each(func(m *Machine) { m.Gateway(now) }) }
 

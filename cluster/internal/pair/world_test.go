@@ -32,6 +32,7 @@ const (
 	broken
 	lossy
 	late
+	toClientsOnly // the clients hear the host, but its peer does not
 )
 
 // The paths of beacons. Lease requests and grants take the port.
@@ -88,6 +89,11 @@ type host struct {
 	recalls      bool   // its next run knows when its promises to the peer end
 	notice       Notice // for its next tick
 	loan         Loan
+	link         Link
+	standIn      bool // without a gateway, a neighbour answers while gatewayWorks
+	wary         bool // it has the rules that came after 0.6.0, unless it is older
+	keeper       keeper
+	breaks       int // how often it has stopped serving
 
 	run    uint64
 	dead   bool
@@ -131,13 +137,15 @@ type world struct {
 	twice    time.Duration // the last time that both served
 	unserved time.Duration // the last time that neither did
 	err      error
+
+	clients *clients // nil: nobody follows the announcements
 }
 
 func newWorld(seed uint64, seeded fault, leases ...time.Duration) *world {
 	w := &world{rng: rand.New(rand.NewPCG(seed, 1)), seeded: seeded, lazy: seed%7 == 3, longest: slices.Max(leases), delay: ms, twice: never}
 	w.pathsOK, w.routerOK, w.promised = [2]time.Duration{never, never}, [2]time.Duration{never, never}, never
 	for i := range w.hosts {
-		h := &host{id: i, lease: leases[i%len(leases)], peerLease: w.longest, gatewayWorks: true, dead: true}
+		h := &host{id: i, lease: leases[i%len(leases)], peerLease: w.longest, gatewayWorks: true, dead: true, wary: !seeded.released}
 		h.rate = 1 + (w.rng.Float64()-0.5)/timing.Drift
 		if w.rng.IntN(2) == 0 { // otherwise it has just booted
 			h.offset = w.upTo(time.Hour)
@@ -168,7 +176,10 @@ func (w *world) start(h *host) {
 	}
 	h.run++
 	h.Machine = New(h.lease, h.id == 0, now, h.run<<32)
-	h.without = w.seeded.without
+	h.without, h.keeper = w.seeded.without, keeper{}
+	if h.older || !h.wary {
+		h.lacksFrom = shutUnheard
+	}
 	w.recall(h, stored)
 	if w.listens && !h.older {
 		h.Listen(now)
@@ -201,7 +212,14 @@ func (w *world) run(d time.Duration) {
 		if h.peer.next < h.next {
 			h = h.peer
 		}
+		first := min(h.next, end)
+		if len(w.messages) > 0 {
+			first = min(first, w.messages[0].at)
+		}
 		switch {
+		case w.clients != nil && w.clients.next() < first:
+			w.advance(max(w.now, w.clients.next()))
+			w.clients.step()
 		case len(w.messages) > 0 && w.messages[0].at < min(h.next, end):
 			m := w.messages[0]
 			w.messages = slices.Delete(w.messages, 0, 1)
@@ -241,7 +259,7 @@ func (w *world) rewire() {
 	}
 	for i, h := range w.hosts {
 		since(&w.pathsOK[i], h.out[port] == works || h.out[link] == works)
-		since(&w.routerOK[i], h.gatewayWorks)
+		since(&w.routerOK[i], h.gatewayWorks && !h.link.NoGateway)
 	}
 	var slower time.Duration
 	if w.longest < askGap {
@@ -261,7 +279,7 @@ func (w *world) heal() {
 // travel returns when a message arrives, if at all.
 func (w *world) travel(c condition) time.Duration {
 	switch {
-	case c == broken || c == lossy && w.rng.IntN(2) == 0:
+	case c == broken || c == toClientsOnly || c == lossy && w.rng.IntN(2) == 0:
 		return forever
 	case c == late:
 		return w.now + w.upTo(4*w.longest)
@@ -291,6 +309,7 @@ func (w *world) tick(h *host) {
 			}
 			h.Majority(h.read, h.majority)
 			h.SetLoan(h.loan)
+			h.SetLink(h.link)
 			h.beacon = h.Tick(h.read, h.class, h.read < h.backed)
 			h.beacon.run, h.beacon.index = h.run, h.loan.Index
 			if w.seeded.drainsLate {
@@ -304,6 +323,9 @@ func (w *world) tick(h *host) {
 				h.waiting = waiting
 			}
 			w.hold(h)
+			if w.clients != nil {
+				w.clients.follow(h)
+			}
 		}
 	}
 	if w.trace != nil {
@@ -357,7 +379,7 @@ func (w *world) send(h *host) {
 	// Of the copies that arrive in time, only the first matters.
 	first := forever
 	for path, c := range h.out {
-		if path == viaGateway && (h.read < h.backed || !h.gatewayWorks || !h.peer.gatewayWorks) {
+		if path == viaGateway && (h.read < h.backed || !h.routes() || !h.peer.routes()) {
 			continue
 		}
 		if at := w.travel(c); c == late {
@@ -367,10 +389,12 @@ func (w *world) send(h *host) {
 		}
 	}
 	h.peer.receive(first, h.beacon)
-	if h.Ask(h.read) && h.gatewayWorks {
+	if h.Ask(h.read) && h.gatewayWorks && (!h.link.NoGateway || h.standIn) {
 		h.receive(w.travel(works), Beacon{})
 	}
 }
+
+func (h *host) routes() bool { return h.gatewayWorks && !h.link.NoGateway }
 
 func (h *host) receive(at time.Duration, b Beacon) {
 	if at != forever && !(h.dead && at < h.next) {
