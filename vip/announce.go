@@ -12,6 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/voice"
 )
 
 // An announcement says where and for which slot an owner announces a VIP.
@@ -102,16 +103,21 @@ func (k *Keeper) defend() {
 	k.mu.Unlock()
 	now := k.now()
 	for a, r := range foreign {
-		if _, ok := k.held[a]; ok && k.owns(a) {
-			k.foreignCount += r.count
-			if k.prompter.answerAll.Load() {
-				k.schedule.restart(a, now)
-			} else {
-				k.schedule.start(a, now, k.timing)
-			}
-			k.lastForeign = Foreign{a, r.mac.String()}
-			k.log.Warn("another host is announcing a VIP of this host; announcing it again", "address", a, "mac", r.mac.String())
+		if _, held := k.held[a]; !held || !k.owns(a) {
+			continue
 		}
+		k.foreignCount += r.count
+		k.lastForeign = Foreign{a, r.mac.String()}
+		switch v := k.prompter.voice(k.slotOf(a)); {
+		case v.Restrained():
+			k.log.Warn("another host is announcing a VIP of this host, which may have to yield", "address", a, "mac", r.mac.String())
+			continue
+		case k.prompter.answerAll.Load():
+			k.schedule.restart(a, now)
+		default:
+			k.schedule.answer(a, now, k.timing, v.Answers())
+		}
+		k.log.Warn("another host is announcing a VIP of this host; announcing it again", "address", a, "mac", r.mac.String())
 	}
 }
 
@@ -138,7 +144,8 @@ func (k *Keeper) announce(done <-chan struct{}) {
 			continue
 		}
 		k.nextBurst = max(k.nextBurst, now) + burstPause/maxBurst
-		if l := k.host.Links[k.held[t.a].Interface]; l.Carrier {
+		allowed := k.prompter.voice(k.slotOf(t.a)).Allows(t.announcements)
+		if l := k.host.Links[k.held[t.a].Interface]; l.Carrier && allowed {
 			// In a full queue each frame waits, and the renewal of the permit must not.
 			if at := k.now(); at >= k.guard.permits[k.slotOf(t.a)].end || at >= now+burstPause {
 				return
@@ -155,6 +162,7 @@ func (k *Keeper) announce(done <-chan struct{}) {
 // serves one Keeper; see Config. The zero value is ready. Its methods are safe for concurrent use, and do not block.
 type Prompter struct {
 	again, answerAll atomic.Bool
+	voices           [slot.Count]atomic.Uint32
 	wake             atomic.Pointer[notify.Ping] // nil: there is no Keeper yet
 }
 
@@ -169,3 +177,13 @@ func (p *Prompter) Announce() {
 // AnswerAll sets whether an owner answers every announcement of its VIPs by another host, and not only the first of a
 // series. That host must be deaf, or the two answer each other without end.
 func (p *Prompter) AnswerAll(on bool) { p.answerAll.Store(on) }
+
+// SetVoice sets how freely an owner announces the VIPs of a slot, from the next frame on. What it leaves out is not made
+// up for without a call of Announce.
+func (p *Prompter) SetVoice(id slot.ID, v voice.Voice) {
+	if id < slot.Count {
+		p.voices[id].Store(uint32(v))
+	}
+}
+
+func (p *Prompter) voice(id slot.ID) voice.Voice { return voice.Voice(p.voices[id].Load()) }

@@ -9,6 +9,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/voice"
 )
 
 func TestAnnouncements(t *testing.T) {
@@ -232,6 +235,41 @@ func TestPrompter(t *testing.T) {
 		k.Set(addresses(vip4), 0)
 		expect("a standby is prompted", 0, k.prompter.Announce)
 	})
+}
+
+// TestVoices counts the frames for one IPv4 VIP, two for each announcement.
+func TestVoices(t *testing.T) {
+	for v, want := range map[voice.Voice]struct{ scheduled, prompted, answers int }{
+		voice.Usual:   {22, 10, 2},
+		voice.Firm:    {22, 10, 10},
+		voice.Sparing: {2, 2, 0},
+		voice.Silent:  {0, 0, 0},
+	} {
+		bubble(t, nil, func(h *fakeHost, k *Keeper) {
+			expect := func(what string, frames int, within time.Duration) {
+				t.Helper()
+				time.Sleep(within)
+				if got := h.take("build", "cover", "add", "renew", "permit"); len(got) != frames {
+					t.Errorf("voice %d, %s: %v, want %d frames", v, what, got, frames)
+				}
+			}
+			k.prompter.SetVoice(slot.Default+1, voice.Silent) // that of another slot does not count
+			k.prompter.SetVoice(slot.Default, v)
+			own(h, k, time.Hour, addresses(vip4)...)
+			expect("scheduled", want.scheduled, 20*time.Second)
+			k.prompter.Announce()
+			expect("prompted", want.prompted, time.Second)
+			for range 20 {
+				h.heard(2, netip.MustParseAddr("10.9.0.100"), net.HardwareAddr{2, 0, 0, 0, 0, 99})
+				time.Sleep(2 * time.Millisecond)
+			}
+			expect("answers", want.answers, 0)
+			k.prompter.SetVoice(slot.Default, voice.Silent)
+			k.prompter.AnswerAll(true)
+			h.heard(2, netip.MustParseAddr("10.9.0.100"), net.HardwareAddr{2, 0, 0, 0, 0, 99})
+			expect("the rest of a series", 0, 20*time.Second)
+		})
+	}
 }
 
 // TestReceiveErrorIsReported checks that the status of a standby has the error, and that the keeper

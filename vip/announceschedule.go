@@ -54,19 +54,24 @@ type schedule struct {
 
 type nextFrame struct {
 	a             netip.Addr
-	announcements int           // completed since start
+	announcements int           // completed since restart
+	answers       int           // how often answer has begun the first series anew
 	framesSent    int           // frames sent of the current announcement; IPv4 has two
 	at            time.Duration // when the next frame is due, as time since boot
 	index         int           // in its queue
 }
 
-// start begins to announce a at once. If a is already in its first series of announcements, start
-// does nothing, so that two hosts with the same address do not cause a storm.
-func (s *schedule) start(a netip.Addr, now time.Duration, timing Announce) {
-	if t, ok := s.frames[a]; ok && t.announcements < timing.Count {
-		return
+// answer begins to announce a at once. Until a first series is complete, it does so only limit times, so that two
+// hosts with the same address do not cause a storm.
+func (s *schedule) answer(a netip.Addr, now time.Duration, timing Announce, limit int) {
+	switch t, ok := s.frames[a]; {
+	case !ok || t.announcements >= timing.Count:
+		s.restart(a, now)
+	case t.announcements == 0 && t.framesSent == 0: // its first frame is due anyway
+	case t.answers < limit:
+		s.restart(a, now)
+		s.frames[a].answers = t.answers + 1
 	}
-	s.restart(a, now)
 }
 
 // restart begins to announce a at once, because earlier announcements no longer hold.
