@@ -77,7 +77,7 @@ func clusterConfig(cfg configs.Config, log *slog.Logger, machine *fsm.Machine) c
 		Expect:     cfg.Cluster.Expect,
 		Profile:    cfg.Cluster.Timings(),
 		Hold:       cfg.Cluster.OnQuorumLoss == configs.Hold,
-		Pair:       cluster.PairConfig{Wanted: cfg.Cluster.Pair, Interfaces: vipInterfaces(cfg.VIP)},
+		Pair:       cluster.PairConfig{Wanted: cfg.Cluster.Pair, Interfaces: vipInterfaces(cfg.VIP), AskNeighbors: cfg.Cluster.AskNeighbors},
 		FSM:        machine,
 		Replica:    replica.Compared{Machine: machine},
 		MaxCommand: fsm.MaxCommandSize,

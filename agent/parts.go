@@ -138,6 +138,7 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 		settings.Claim = func() cluster.Claim { return a.balancer.claim() }
 		settings.MACs = func() string { return ingress.MACs(a.balancer.path) }
 		settings.Pair.Announce, settings.Pair.PeerDeaf = a.prompter.Announce, a.prompter.AnswerAll
+		settings.Pair.SetVoice = a.prompter.SetVoice
 	}
 	if a.node, err = cluster.New(settings); err != nil {
 		return err

@@ -29,6 +29,9 @@ type PairState struct {
 	NoGateway        bool       // no working VIP interface has one, so Paths lists none
 	Isolated         []string   // the interfaces of State.Isolated
 
+	// AsksNeighbors is PairConfig.AskNeighbors. HasStandIn means that a neighbour answers in place of the missing gateway.
+	AsksNeighbors, HasStandIn bool
+
 	// ChangesAlone means that this node commits changes without its stopped peer. For Outdated, see Node.Outdated.
 	ChangesAlone, Outdated bool
 	// PeerOutdated means that the peer had lent its vote when it last answered. It cannot be elected then.
@@ -62,6 +65,7 @@ func pairStateOf(b serving.PairState) PairState {
 		Peer: b.Peer, PeerName: b.PeerName, Rival: b.Rival, Starting: b.Starting, RejectsBeacons: b.RejectsBeacons,
 		LacksAddress: b.LacksAddress, PeerLacksAddress: b.PeerLacksAddress, Alone: b.Alone, PeerAlone: b.PeerAlone,
 		PeerServes: b.PeerServes, HearsPeer: b.HearsPeer, HeardByPeer: b.HeardByPeer, HearsGateway: b.HearsGateway, NoGateway: b.NoGateway,
+		AsksNeighbors: b.AsksNeighbors, HasStandIn: b.HasStandIn,
 	}
 	for _, o := range b.Others {
 		s.Others = append(s.Others, OtherDirector(o))

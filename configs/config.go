@@ -121,6 +121,8 @@ type Cluster struct {
 	Pair bool
 	// ChangesAlone lets half of a pair accept changes while the other is cleanly stopped.
 	ChangesAlone bool
+	// AskNeighbors lets half of a pair without a gateway ask another host whether its own link works.
+	AskNeighbors bool
 }
 
 // Timings returns the timings of the profile with the overrides in Timing. They are valid if Load

@@ -30,6 +30,7 @@ func (c *Config) keys() []key {
 		{"cluster.expect", number(&c.Cluster.Expect, 0, limits.Expect), "0", "The number of nodes that create a new cluster together. With 0, this node only joins an existing one."},
 		{"cluster.pair", boolean(&c.Cluster.Pair), "false", "`true` on both directors makes them [a pair](failover.md#the-guarantee), which fails over without a witness. Implies `expect: 2`, needs `vip.interface`, and excludes `hold`."},
 		{"cluster.changes_alone", twoWords(&c.Cluster.ChangesAlone, "never", "after-stop"), "never", "With `after-stop` on both directors of a pair, one [accepts changes](../pairs.md#changes-while-the-peer-is-stopped) while its peer is cleanly stopped."},
+		{"cluster.ask_neighbors", boolean(&c.Cluster.AskNeighbors), "false", "With `true`, a director of a pair without a gateway [asks a neighbour](failover.md#without-a-gateway), and takes over sooner. Both also serve sooner if they lose contact."},
 		{"cluster.profile", word(&c.Cluster.Profile, Rack, Fast, LAN, WAN), "lan", "[The timings of a failover](failover.md#duration): `rack`, `fast`, `lan` or `wan`. All nodes need the same timings."},
 		{"cluster.on_quorum_loss", word(&c.Cluster.OnQuorumLoss, Release, Hold), "release", "With `hold`, the active one of [exactly two directors](failover.md#two-directors-without-failover) keeps the VIPs when the other is lost. Nobody takes over from it."},
 		{"cluster.allow_two_voters", boolean(&c.Cluster.AllowTwoVoters), "false", "Allows `expect: 2` without `pair`. Such a cluster does not survive the loss of either node."},

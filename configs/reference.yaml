@@ -49,6 +49,11 @@ cluster:
   # accepts changes. never: every change needs both.
   changes_alone: never
 
+  # true on both directors of a pair without a default gateway: another host on the
+  # link stands in for it, so a lost director is replaced as fast as with one. If the
+  # two only lose contact with each other, both also serve sooner.
+  ask_neighbors: false
+
   # Election timings, the same on all nodes: rack or fast (one rack), lan or
   # wan.
   profile: lan

@@ -108,8 +108,11 @@ func (a Address) request(kind netlink.HeaderType, flags netlink.HeaderFlags) net
 }
 
 // Neighbours returns the hardware addresses that the kernel knows on a link, or as many as it can read.
-func Neighbours(index int) map[netip.Addr]net.HardwareAddr {
-	list, _ := vlink.NeighList(index, vlink.FAMILY_ALL)
+func Neighbours(index int) map[netip.Addr]net.HardwareAddr { return Reader{}.Neighbours(index) }
+
+// Neighbours is like the function.
+func (r Reader) Neighbours(index int) map[netip.Addr]net.HardwareAddr {
+	list, _ := r.library().NeighList(index, vlink.FAMILY_ALL)
 	known := map[netip.Addr]net.HardwareAddr{}
 	for _, n := range list {
 		if len(n.HardwareAddr) > 0 && n.State&(unix.NUD_FAILED|unix.NUD_INCOMPLETE) == 0 {

@@ -3,6 +3,7 @@ package host
 import (
 	"errors"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/mdlayher/netlink"
@@ -25,6 +26,7 @@ type Link struct {
 	LowerUp    bool // the driver has a carrier (IFF_LOWER_UP), which Carrier may follow a second later
 	Ethernet   bool
 	NoARP      bool // neighbours do not resolve addresses here: loopback, point-to-point or IFF_NOARP
+	Switches   bool // it passes frames to guests of this host without any cable: a bridge, macvlan or the like
 	ActivePort int  // index of a bond's active port
 	Parent     int  // index of the interface below a VLAN or the like
 	Master     int  // index of its bond or bridge; 0 for the bridge ports of guests, which come and go
@@ -44,7 +46,10 @@ func LinkNamed(name string) (Link, error) { return Reader{}.LinkNamed(name) }
 func (r Reader) LinkNamed(name string) (Link, error) { return linkOf(r.library().LinkByName(name)) }
 
 // LinkAt returns the interface with that index.
-func LinkAt(index int) (Link, error) { return linkOf(vlink.LinkByIndex(index)) }
+func LinkAt(index int) (Link, error) { return Reader{}.LinkAt(index) }
+
+// LinkAt is like the function.
+func (r Reader) LinkAt(index int) (Link, error) { return linkOf(r.library().LinkByIndex(index)) }
 
 func linkOf(device vlink.Link, err error) (Link, error) {
 	if err != nil {
@@ -58,6 +63,7 @@ func linkOf(device vlink.Link, err error) (Link, error) {
 		LowerUp:  a.RawFlags&unix.IFF_LOWER_UP != 0,
 		Ethernet: a.EncapType == "ether" && len(a.HardwareAddr) == 6,
 		NoARP:    a.RawFlags&(unix.IFF_LOOPBACK|unix.IFF_NOARP|unix.IFF_POINTOPOINT) != 0 || len(a.HardwareAddr) != 6,
+		Switches: slices.Contains([]string{"bridge", "openvswitch", "macvlan", "macvtap", "ipvlan", "ipvtap"}, device.Type()),
 	}
 	if a.NetNsID < 0 { // otherwise the index is from another namespace
 		l.Parent = a.ParentIndex

@@ -36,7 +36,7 @@ func reportPair(status *api.NodeStatus, state cluster.State, cloud bool, worked 
 	}
 	markAlone(status.Serving, state)
 	if p.NoGateway && !reply.HasFault(status.Faults, fault.VIPLink) {
-		status.Faults = append(status.Faults, reply.Fault(fault.NoGateway, "no VIP interface has a default gateway: a takeover is slower, and the heartbeats lack a path"))
+		status.Faults = append(status.Faults, noGateway(p))
 	}
 	if p.Starting && slices.ContainsFunc(p.Paths, func(path cluster.PairPath) bool { return path.Problem != "" }) {
 		f := reply.Fault(fault.BeaconPath, "the heartbeats have just begun, and not all paths have been heard yet")
@@ -139,4 +139,21 @@ func (v view) aloneFaults() []api.Fault {
 		f.Severity, f.Remedy = api.Note, "" // the note about the drain has it
 	}
 	return []api.Fault{f}
+}
+
+// noGateway returns the note of a director without a gateway. Its remedy names the key only while that is not set.
+func noGateway(p cluster.PairState) api.Fault {
+	const lacks, addRoute = "no VIP interface has a default gateway", "add a default route, if the network has a router"
+	const slower = ": a takeover is slower, and the heartbeats lack a path"
+	f := reply.Fault(fault.NoGateway, lacks+slower)
+	switch {
+	case p.HasStandIn:
+		f.Message, f.Remedy = lacks+": a neighbour answers in its place, but the heartbeats lack a path", addRoute
+	case p.AsksNeighbors:
+		f.Message = lacks + ", and no neighbour answers in its place" + slower
+		f.Remedy = addRoute + "; otherwise ping a host there that is always on, except through a bridge, macvlan or ipvlan of this host"
+	default:
+		f.Remedy = addRoute + "; otherwise cluster.ask_neighbors: true makes a takeover faster, but lets both serve sooner if they lose contact"
+	}
+	return f
 }

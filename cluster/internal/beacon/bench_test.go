@@ -28,11 +28,12 @@ const (
 // A bench has the directors a and b and the router r, whose eth0 are ports of a bridge in sw. Its clock
 // advances only with ticks, so a busy machine loses no beacon.
 type bench struct {
-	t          *testing.T
-	prefix     string
-	now        time.Duration
-	viaGateway bool
-	a, b       *director
+	t             *testing.T
+	prefix        string
+	now           time.Duration
+	viaGateway    bool
+	asksNeighbors bool
+	a, b          *director
 }
 
 type director struct {
@@ -116,7 +117,7 @@ func (b *bench) open(ns string, address netip.AddrPort, interfaces []string) *di
 	port, d, dir := &peer.Port{Address: address, Datagrams: datagrams, Logger: slog.Default()}, &director{}, b.t.TempDir()
 	b.inside(ns, port.Listen)
 	b.inside(ns, func() (err error) {
-		d.Paths, err = Open(Config{Cluster: "lb", Keys: keys(1), Self: ns, Address: address, DataDir: dir, Interfaces: interfaces, Port: datagrams})
+		d.Paths, err = Open(Config{Cluster: "lb", Keys: keys(1), Self: ns, Address: address, DataDir: dir, Interfaces: interfaces, AskNeighbors: b.asksNeighbors, Port: datagrams})
 		return err
 	})
 	var running sync.WaitGroup

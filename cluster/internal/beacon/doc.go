@@ -5,6 +5,8 @@
 //   - the datagram again, sent to the hardware address of each VIP interface's gateway. A router
 //     delivers it even if the switch separates the directors.
 //
+// Without any gateway, a neighbour can answer the questions in its place. It carries no beacons.
+//
 // Each beacon tells on which paths its sender hears the receiver, so both know both directions.
 //
 // A Watch uses the same interfaces and gateways for package isolation, in a cluster of any size. Its frames are

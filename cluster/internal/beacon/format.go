@@ -66,8 +66,8 @@ type packet struct {
 	lacksAddress bool // the sender's host no longer has that address
 }
 
-func (p *packet) flags(alone *bool) [5]*bool {
-	return [...]*bool{&p.HearsPeer, &p.HearsGateway, &p.WasCutOff, alone, &p.lacksAddress}
+func (p *packet) flags(alone *bool) [6]*bool {
+	return [...]*bool{&p.HearsPeer, &p.HearsGateway, &p.WasCutOff, alone, &p.lacksAddress, &p.Returning}
 }
 
 func (p *packet) texts() [5]*string {

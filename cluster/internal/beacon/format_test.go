@@ -35,6 +35,14 @@ func TestFormatIsStable(t *testing.T) {
 	}
 }
 
+func TestReturningIsCarried(t *testing.T) {
+	sent, c := sample, newCodec("lb", nil)
+	sent.Returning = true
+	if got, err := c.decode(c.encode(nil, &sent)); err != nil || got != sent {
+		t.Errorf("%+v, %v", got, err)
+	}
+}
+
 func TestAuthentication(t *testing.T) {
 	b := newCodec("lb", keys(1, 2)).encode(nil, &sample)
 	for name, c := range map[string]struct {

@@ -8,6 +8,7 @@ import (
 	"math"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/bpf"
@@ -22,6 +23,7 @@ const (
 	minScanInterval = 100 * time.Millisecond
 	maxScanInterval = 30 * time.Second // not every change is notified
 	scanRetry       = time.Second
+	searchInterval  = 2 * time.Second
 
 	notRead = "the interface has not been read yet"
 )
@@ -43,6 +45,12 @@ type device struct {
 	gateway   netip.Addr // may be zero
 	source    netip.Addr // the sender of questions to the gateway
 	noGateway string     // why the gateway cannot be asked
+
+	neighbours []neighbour // that may stand in for the gateway; sorted, and never modified
+}
+
+func (d device) asksGateway() bool {
+	return d.problem == "" && !d.skipped && d.gateway.IsValid() && d.noGateway == ""
 }
 
 // A scanner reads interfaces and routes, which may wait for the kernel's RTNL lock.
@@ -52,6 +60,11 @@ type scanner struct {
 	kernel  host.Reader
 	changes host.Subscription
 	await   func(ctx context.Context, limit time.Duration)
+
+	// withNeighbours makes it list the neighbours, if there is no gateway. The kernel does not notify it of new ones,
+	// so it scans more often while searching is set.
+	withNeighbours bool
+	searching      atomic.Bool
 
 	// These are from the last complete list.
 	lacksOwn bool
@@ -98,6 +111,9 @@ func (h *scanner) follow(ctx context.Context, log *slog.Logger, scan func() erro
 		limit := maxScanInterval
 		if err := scan(); err == nil {
 			failures = 0
+			if h.searching.Load() {
+				limit = searchInterval
+			}
 		} else {
 			limit = scanRetry
 			if failures++; failures == 3 { // a list is often interrupted once
@@ -154,6 +170,9 @@ func (h *scanner) scan() ([]device, error) {
 			d.mac = mac(l.MAC)
 			h.findGateway(d, addresses)
 		}
+	}
+	if h.withNeighbours && !slices.ContainsFunc(devices, device.asksGateway) {
+		h.findNeighbours(devices)
 	}
 	return devices, incomplete
 }

@@ -71,7 +71,7 @@ func TestKernelInterfacesComeAndGo(t *testing.T) {
 	b, none := newBench(t), "gateway: "+problemNoGateway
 	b.start("10.9.0.", name)
 	b.awaitStatus(b.a, "cluster port", link+": the interface does not exist", none)
-	if b.a.Carrier() {
+	if !b.a.Link().Unplugged {
 		t.Error("a carrier without an interface")
 	}
 	b.in("sw", "ip link add br1 up type bridge")
@@ -90,12 +90,12 @@ func TestKernelInterfacesComeAndGo(t *testing.T) {
 	b.in("sw", "ip link set a-eth1 nomaster")
 	b.awaitStatus(b.a, "cluster port", link+": "+problemBoth, "gateway 10.8.0.1: "+problemNoAnswer, "unheard "+name)
 	b.awaitStatus(b.b, "cluster port", link+": "+problemBoth, "gateway 10.8.0.1: "+problemIn, "unheard "+name)
-	if !b.a.Carrier() {
+	if b.a.Link().Unplugged {
 		t.Error("no carrier")
 	}
 	b.in("sw", "ip link set a-eth1 down")
 	b.awaitStatus(b.a, "cluster port", link+": the interface has no carrier", none)
-	if b.a.Carrier() {
+	if !b.a.Link().Unplugged {
 		t.Error("a carrier")
 	}
 	if neighbours := b.in("r", "ip neigh"); strings.Contains(neighbours, "10.8.0.100") {

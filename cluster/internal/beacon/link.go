@@ -31,8 +31,9 @@ type link struct {
 	router   router
 }
 
-// A router is what a gateway has answered.
+// A router is what a gateway, or its stand-in, has answered.
 type router struct {
+	standIn   neighbour // zero: the gateway is asked
 	mac       mac
 	isPeer    bool // the last answer came from the peer, so the address is a VIP
 	wanted    bool // the caller waits for an answer
@@ -49,7 +50,10 @@ func (l *link) update(d device) {
 	if d.index != l.index || d.problem != l.problem {
 		l.since, l.frameErr = never, nil
 	}
-	if d.index != l.index || d.gateway != l.gateway || d.noGateway != l.noGateway {
+	otherGateway := d.gateway != l.gateway || d.noGateway != l.noGateway
+	// A stand-in outlasts a loss of the carrier, which empties the kernel's table.
+	lostStandIn := l.router.standIn.address.IsValid() && d.neighbours == nil && d.problem == ""
+	if d.index != l.index || otherGateway || lostStandIn {
 		l.router = newRouter()
 	}
 	l.device = d
@@ -57,15 +61,26 @@ func (l *link) update(d device) {
 
 func (l *link) usable() bool { return l.problem == "" && !l.skipped && l.out.err == nil }
 
-func (l *link) hasGateway() bool { return l.usable() && l.gateway.IsValid() && l.noGateway == "" }
+func (l *link) hasGateway() bool { return l.asksGateway() && l.out.err == nil }
+
+// asked returns whom this link asks: its gateway, a stand-in, or the zero value.
+func (l *link) asked() neighbour {
+	switch {
+	case l.hasGateway():
+		return neighbour{address: l.gateway, source: l.source}
+	case l.usable():
+		return l.router.standIn
+	}
+	return neighbour{}
+}
 
 func (l *link) ask(now time.Duration) {
-	r := &l.router
+	r, whom := &l.router, l.asked()
 	if r.misses == 0 {
 		r.firstMiss = now
 	}
 	r.asked, r.misses = now, min(r.misses+1, maxMisses)
-	to, protocol, body := rawip.Question(l.source, l.gateway, l.mac[:])
+	to, protocol, body := rawip.Question(whom.source, whom.address, l.mac[:])
 	r.err = l.out.send(l.index, frame{to, protocol, body})
 }
 
@@ -86,7 +101,7 @@ func (l *link) keepAsking(now time.Duration, hearsFrames bool) {
 // answer records that who is at that address, and reports whether the caller has waited for that.
 func (l *link) answer(who netip.Addr, at mac) (wanted bool) {
 	r := &l.router
-	if !l.hasGateway() || who != l.gateway || at == (mac{}) || at == rawip.Broadcast {
+	if who != l.asked().address || at == (mac{}) || at == rawip.Broadcast {
 		return false
 	}
 	if r.isPeer = at == l.peerMAC; r.isPeer {

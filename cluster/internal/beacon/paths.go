@@ -52,14 +52,16 @@ type Config struct {
 	Address    netip.AddrPort // of Port
 	DataDir    string
 	Interfaces []string // of the VIPs
-	Port       Port
-	Logger     *slog.Logger
-	Now        func() time.Duration                           // for Message.Arrived; may be nil
-	Await      func(ctx context.Context, limit time.Duration) // lets tests with a fake clock replace the wait for a changed interface
+	// AskNeighbors lets a neighbour stand in for the gateway, if none of the interfaces has one.
+	AskNeighbors bool
+	Port         Port
+	Logger       *slog.Logger
+	Now          func() time.Duration                           // for Message.Arrived; may be nil
+	Await        func(ctx context.Context, limit time.Duration) // lets tests with a fake clock replace the wait for a changed interface
 }
 
 // Paths sends and receives beacons. One goroutine calls Drain, Send, AskGateway and SetPeer, none of which
-// waits. Any may call Carrier and Status. Times are durations since boot.
+// waits. Any may call Link and Status. Times are durations since boot.
 type Paths struct {
 	cfg     Config
 	address string // cfg.Address
@@ -98,6 +100,7 @@ func Open(cfg Config) (*Paths, error) {
 	if err != nil {
 		return nil, fmt.Errorf("follow the interfaces for heartbeats: %w", err)
 	}
+	h.withNeighbours = cfg.AskNeighbors
 	p := &Paths{
 		cfg: cfg, address: cfg.Address.String(), host: h, file: &numberFile{path: filepath.Join(cfg.DataDir, fileName), log: cfg.Logger},
 		codec: newCodec(cfg.Cluster, cfg.Keys), buffer: make([]byte, maxBeacon), senders: senders{byID: map[string]*sender{}},
@@ -149,6 +152,7 @@ func (p *Paths) scan() error {
 	for i, d := range devices {
 		p.links[i].update(d)
 	}
+	p.host.searching.Store(slices.ContainsFunc(p.links, (*link).lacksStandIn))
 	return err
 }
 
@@ -194,9 +198,12 @@ func (p *Paths) SetPeer(address netip.AddrPort) {
 	}
 }
 
-// Carrier reports whether some VIP interface is up and has a carrier.
-func (p *Paths) Carrier() bool {
+// Link reports whether some VIP interface is up and has a carrier, and whether one has a gateway.
+func (p *Paths) Link() pair.Link {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.ContainsFunc(p.links, func(l *link) bool { return l.carrier })
+	return pair.Link{
+		Unplugged: !slices.ContainsFunc(p.links, func(l *link) bool { return l.carrier }),
+		NoGateway: !slices.ContainsFunc(p.links, (*link).hasGateway),
+	}
 }

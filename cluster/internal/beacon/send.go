@@ -36,12 +36,14 @@ func (p *Paths) Send(now time.Duration, m Message, viaGateway bool) {
 		p.portErr = p.cfg.Port.SendBeacon(p.peerAddress, encode(byPort, 0))
 	}
 	for slot, l := range p.links {
-		if !l.hasGateway() {
+		l.chooseStandIn(now, p.peerAddress.Addr())
+		if !l.asked().address.IsValid() {
 			continue
 		}
 		l.keepAsking(now, p.peer != nil && now-p.peer.last(byLink, slot) <= p.peer.memory(byLink))
 		r := &l.router
-		if r.mac != (mac{}) && p.routable() && (viaGateway || now-r.probed >= probeInterval || r.probed < contact) {
+		routes := l.hasGateway() && r.mac != (mac{}) && p.routable()
+		if routes && (viaGateway || now-r.probed >= probeInterval || r.probed < contact) {
 			r.probed, r.err = now, l.out.send(l.index, routed(r.mac, p.cfg.Address, p.peerAddress, encode(byGateway, l.slot)))
 		}
 	}
@@ -53,14 +55,14 @@ func (p *Paths) routable() bool {
 	return other.IsValid() && own.BitLen() == other.BitLen() && !own.IsUnspecified()
 }
 
-// AskGateway sends an ARP request or a neighbour solicitation to each gateway. Drain reports the answer.
+// AskGateway sends an ARP request or a neighbour solicitation to each gateway or stand-in. Drain reports the answer.
 func (p *Paths) AskGateway(now time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.readAnswers(now) // an earlier answer must not count for this question
 	p.answered = false
 	for _, l := range p.links {
-		if l.hasGateway() {
+		if l.asked().address.IsValid() {
 			l.router.wanted = true
 			l.ask(now)
 		}

@@ -13,6 +13,8 @@ type Status struct {
 	OtherSecret bool
 	// LacksAddress means that this host has lost the address of its cluster port. The peer says the same of its host.
 	LacksAddress, PeerLacksAddress bool
+	// AsksNeighbors is Config.AskNeighbors. HasStandIn means that a neighbour answers in place of a gateway.
+	AsksNeighbors, HasStandIn bool
 }
 
 // NoGateway is the name of the Path that stands for the gateways if there is none.
@@ -49,6 +51,7 @@ func (p *Paths) Status(now, within time.Duration) Status {
 		port = problemNoAddress
 	}
 	status := Status{Paths: []Path{{Name: "cluster port", Problem: port}}, OtherSecret: v.otherSecret(), LacksAddress: p.lacksAddress, PeerLacksAddress: v.hearsPeer() && p.peer.lacksAddress}
+	status.AsksNeighbors, status.HasStandIn = p.cfg.AskNeighbors, slices.ContainsFunc(p.links, (*link).hasStandIn)
 	var gateways []Path
 	for slot, l := range p.links {
 		if l.skipped {

@@ -3,12 +3,14 @@ package serving
 import (
 	"flag"
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/voice"
 )
 
 var seeds = flag.Uint64("seeds", 3, "how many runs of each formation")
@@ -64,16 +66,17 @@ var mishaps = []mishap{
 	}, false},
 	{"a fault", func(h *host) func() { return h.setFitness(Fitness{Class: 8}) }, false},
 	{"a bar", func(h *host) func() { return h.setFitness(Fitness{Barred: true}.Bounded()) }, false},
-	{"a planned move", func(h *host) func() {
-		a, to := h.current(), h.w.other(h)
-		for id := slot.ID(1); int(id) <= h.w.groups; id++ {
-			a.Groups().Give(id, to.id, "a test")
-		}
-		if a.leads() {
-			fakeRaft{a}.transfer(to)
-		}
-		return func() {}
-	}, false},
+	{"a planned move", func(h *host) func() { h.handOver(); return func() {} }, false},
+}
+
+func (h *host) handOver() {
+	a, to := h.current(), h.w.other(h)
+	for id := slot.ID(1); int(id) <= h.w.groups; id++ {
+		a.Groups().Give(id, to.id, "a test")
+	}
+	if a.leads() {
+		fakeRaft{a}.transfer(to)
+	}
 }
 
 func (h *host) set(flag *bool) (undo func()) {
@@ -91,12 +94,13 @@ func TestOneOwner(t *testing.T) {
 	inEachWorld(t, anyFormation, func(w *world) {
 		strike := func(h *host) (repair func()) {
 			m := mishaps[w.pick(len(mishaps))]
-			w.change(func() { w.tell("%s: %s", h.name, m.name) })
+			jammed := w.pick(3) == 0
+			w.change(func() { h.jammed = jammed; w.tell("%s: %s; a jammed fence: %t", h.name, m.name, jammed) })
 			undo := m.strike(h)
 			time.Sleep(w.between(0, 50*time.Millisecond<<w.pick(8)))
 			return func() {
 				undo()
-				w.change(func() { w.tell("%s: the end of %s", h.name, m.name) })
+				w.change(func() { h.jammed = false; w.tell("%s: the end of %s", h.name, m.name) })
 			}
 		}
 		for range 40 {
@@ -112,6 +116,17 @@ func TestOneOwner(t *testing.T) {
 			time.Sleep(w.between(0, 100*time.Millisecond<<w.pick(8)))
 		}
 		w.await("owners after the last repair", 10*time.Second, func() bool { return w.ownedWithout(nil) })
+	})
+}
+
+// TestJammedFence moves the slots away from a host whose fence does not shut. Its successor must wait for the deadline.
+func TestJammedFence(t *testing.T) {
+	inEachWorld(t, anyFormation, func(w *world) {
+		time.Sleep(5 * time.Second)
+		h := w.owner(slot.Default)
+		h.set(&h.jammed)
+		h.handOver()
+		w.await("a successor", 10*time.Second, func() bool { return !slices.Contains([]*host{nil, h}, w.owner(slot.Default)) })
 	})
 }
 
@@ -163,6 +178,41 @@ func TestReturningHostLeavesTheOwnerAlone(t *testing.T) {
 			if news := locked(w, func() []Tenure { return owner.tenures[before:] }); len(news) > 0 {
 				w.t.Fatalf("%s has stopped serving: %+v", owner.name, news[0])
 			}
+		}
+	})
+}
+
+// TestReturnBehindABlockedPort plugs half of a pair into a port that forwards only when both serve.
+func TestReturnBehindABlockedPort(t *testing.T) {
+	inEachWorld(t, isPair, func(w *world) {
+		w.change(func() { w.split = true })
+		for _, away := range w.hosts {
+			owner, plug := w.other(away), away.unplug()
+			w.await("a lone owner", 10*time.Second, func() bool { return w.ownedWithout(away) })
+			time.Sleep(time.Second)
+			tenures := locked(w, func() int { return len(owner.tenures) })
+			forward := away.set(&away.blocked)
+			plug()
+			time.Sleep(w.between(3*time.Second, 8*time.Second))
+			var announced, answered int
+			w.change(func() {
+				for id := range w.groups + 1 {
+					if v := away.agent.voices[id]; away.fence[id] <= now() || v != voice.Sparing {
+						w.t.Errorf("behind the port, slot %d is open until %v, with voice %d", id, away.fence[id], v)
+					}
+				}
+				announced, answered = away.agent.announced, owner.agent.announced
+			})
+			forward()
+			time.Sleep(8 * time.Second)
+			w.change(func() {
+				if away.agent.announced != announced || owner.agent.announced == answered {
+					w.t.Errorf("%s has announced %d times, and the owner %d", away.name, away.agent.announced-announced, owner.agent.announced-answered)
+				}
+				if news := owner.tenures[tenures:]; len(news) > 0 {
+					w.t.Errorf("%s has stopped serving: %+v", owner.name, news[0])
+				}
+			})
 		}
 	})
 }

@@ -20,7 +20,7 @@ func (w *world) latency() time.Duration { return w.between(50*time.Microsecond, 
 // reach returns the agent that a packet to the cluster port of h would reach, or nil.
 func (a *agent) reach(h *host) *agent {
 	return locked(a.w, func() *agent {
-		cut := a.noCarrier || a.portClosed || h.noCarrier || h.portClosed || h.deaf
+		cut := a.noCarrier || a.portClosed || h.noCarrier || h.portClosed || h.deaf || a.blocked || h.blocked
 		if cut || a.host.agent != a {
 			return nil
 		}
@@ -159,7 +159,7 @@ func (p *fakePaths) Send(_ time.Duration, m beacon.Message, viaGateway bool) {
 	other := w.other(a.host)
 	to := locked(w, func() *agent {
 		p.claimed = p.claimed || m.State == pair.Claiming
-		if a.noCarrier || other.noCarrier || other.deaf || a.host.agent != a {
+		if a.noCarrier || other.noCarrier || other.deaf || a.blocked || other.blocked || a.host.agent != a {
 			return nil
 		}
 		return other.agent
@@ -182,7 +182,7 @@ func (p *fakePaths) Send(_ time.Duration, m beacon.Message, viaGateway bool) {
 func (p *fakePaths) AskGateway(time.Duration) {
 	w := p.agent.w
 	time.AfterFunc(w.latency(), func() {
-		w.change(func() { p.gateway = !w.noGateway && !p.agent.noCarrier && !p.agent.deaf })
+		w.change(func() { p.gateway = !w.noGateway && !p.agent.noCarrier && !p.agent.deaf && !p.agent.blocked })
 	})
 }
 
@@ -193,6 +193,10 @@ func (p *fakePaths) Drain(time.Duration) (heard []beacon.Message, gateway bool) 
 
 func (p *fakePaths) Carrier() bool {
 	return locked(p.agent.w, func() bool { return !p.agent.noCarrier })
+}
+
+func (p *fakePaths) Link() pair.Link {
+	return pair.Link{Unplugged: !p.Carrier(), NoGateway: p.agent.w.noGateway}
 }
 
 func (*fakePaths) Run(ctx context.Context) error           { <-ctx.Done(); return nil }

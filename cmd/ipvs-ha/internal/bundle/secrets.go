@@ -21,7 +21,7 @@ const (
 var (
 	configKeys = paths(
 		`node|role|data_dir|ownership|reconcile\.(interval|sysctls)|sync\.(interface|reader)`,
-		`cluster\.(name|address|port|gossip_port|join\.\d+|expect|pair|changes_alone|profile|on_quorum_loss|allow_two_voters|succession|failback|secret_file|timing\.\w+)`,
+		`cluster\.(name|address|port|gossip_port|join\.\d+|expect|pair|changes_alone|ask_neighbors|profile|on_quorum_loss|allow_two_voters|succession|failback|secret_file|timing\.\w+)`,
 		`vip\.(interface|networks\..+|(allow|initial)\.\d+(\.address)?|fence|attach\.(timeout|(run|verify)\.0))`,
 		`track\.\d+\.(interface|gateway|process|unit|file|absent|tcp|status(\.\d+)?|match|min|max|primary|optional|owner_only|at_once|on_crash|fault_hook|invert|`+timing+`|exec\.0)`,
 		`checks\.(socket|ca\..+|certificates\..+\.(certificate|key)|sources\..+|commands\.[^.]+\.0)`,

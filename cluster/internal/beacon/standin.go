@@ -1,0 +1,100 @@
+package beacon
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
+)
+
+// A gateway's answer proves only that the link works both ways, and so does that of any other host.
+
+const (
+	maxNeighbours = 64 // of one interface
+	maxStacked    = 8  // interfaces on top of each other
+)
+
+// A neighbour is a host on a VIP interface.
+type neighbour struct {
+	address netip.Addr
+	source  netip.Addr // the sender of questions to it
+	mac     mac        // in the kernel's table
+}
+
+func (n neighbour) compare(address netip.Addr) int { return n.address.Compare(address) }
+
+// findNeighbours lists those that the kernel knows. The list of an interface that may have a stand-in is not nil.
+func (h *scanner) findNeighbours(devices []device) {
+	for i := range devices {
+		d := &devices[i]
+		if d.problem != "" || d.skipped || h.reachesGuests(d.index) {
+			continue
+		}
+		list := []neighbour{}
+		for address, at := range h.kernel.Neighbours(d.index) {
+			if source := h.source(d.index, address, h.sources); source.IsValid() && isHost(address, at) {
+				list = append(list, neighbour{address, source, mac(at)})
+			}
+		}
+		slices.SortFunc(list, func(a, b neighbour) int { return a.compare(b.address) })
+		d.neighbours = list[:min(len(list), maxNeighbours)]
+	}
+}
+
+// isHost reports whether an entry of the kernel's table is that of one host. A virtual MAC may be that of the peer's VIP.
+func isHost(address netip.Addr, at net.HardwareAddr) bool {
+	unicast := address.IsGlobalUnicast() || address.IsLinkLocalUnicast()
+	return unicast && len(at) == len(mac{}) && at[0]&1 == 0 && !rawip.IsVirtualMAC(at)
+}
+
+// reachesGuests reports whether a guest of this host may answer on an interface although its cable is dead.
+func (h *scanner) reachesGuests(index int) bool {
+	for range maxStacked {
+		l, err := h.kernel.LinkAt(index)
+		if err != nil || l.Switches {
+			return true
+		}
+		if l.Parent == 0 {
+			return false
+		}
+		index = l.Parent
+	}
+	return true
+}
+
+func (l *link) hasStandIn() bool {
+	r := &l.router
+	return l.usable() && r.standIn.address.IsValid() && r.mac != (mac{}) && r.misses < maxMisses
+}
+
+func (l *link) lacksStandIn() bool { return l.neighbours != nil && !l.hasStandIn() }
+
+// chooseStandIn keeps a neighbour for as long as it answers, and otherwise goes on to the next. The peer is of no use,
+// because the answer matters when it is lost.
+func (l *link) chooseStandIn(now time.Duration, peer netip.Addr) {
+	r := &l.router
+	failed := !r.standIn.address.IsValid() || r.silent(now, doubtfulQuestions)
+	if len(l.neighbours) == 0 || !failed {
+		return
+	}
+	var peerMAC mac // known even if its frames do not pass
+	if i, found := slices.BinarySearchFunc(l.neighbours, peer.WithZone(""), neighbour.compare); found {
+		peerMAC = l.neighbours[i].mac
+	}
+	next, found := slices.BinarySearchFunc(l.neighbours, r.standIn.address, neighbour.compare)
+	if found {
+		next++
+	}
+	for i := range l.neighbours {
+		n := l.neighbours[(next+i)%len(l.neighbours)]
+		if n.mac != l.peerMAC && n.mac != peerMAC {
+			if n.address != r.standIn.address {
+				l.router = newRouter()
+			}
+			r.standIn = n
+			return
+		}
+	}
+}
