@@ -69,6 +69,13 @@ func BenchmarkPair(b *testing.B) {
 	b.Run("haproxy", func(b *testing.B) { duel(b, proxied(b, "no"), stoppedProxy, deadProxy) })
 	b.Run("haproxy_restarted", func(b *testing.B) { duel(b, proxied(b, "always"), revivedProxy) })
 	b.Run("no_gateway", func(b *testing.B) { duel(b, duellists(b, barePair, (*duellist).echo), hostLoss) })
+	b.Run("ask_neighbors", func(b *testing.B) {
+		all := duellists(b, allOf{barePair, asksNeighbors}, (*duellist).echo)
+		duel(b, all, hostLoss)
+		if gap, _ := gapsOf(all[2].rounds[hostLoss]); gap > 550*time.Millisecond {
+			missed(b, "%s: the median gap is %v, more than 550 ms", hostLoss, gap)
+		}
+	})
 }
 
 // duel gives all systems these faults in turn, as often as runs says.
@@ -110,7 +117,7 @@ func duel(b *testing.B, all []*duellist, events ...event) {
 }
 
 // duellists starts the two keepalived pairs, and then ours. serve makes their directors answer on port 80.
-func duellists(b *testing.B, ours formation, serve func(*duellist)) (all []*duellist) {
+func duellists(b *testing.B, ours option, serve func(*duellist)) (all []*duellist) {
 	add := func(title string, l *lab) {
 		d := &duellist{lab: l, title: title, client: l.prefix + "c2", rounds: map[event][]outcome{}, managers: map[*node]manager{}}
 		l.host(d.client, "10.9.0.51")
@@ -184,6 +191,9 @@ func (d *duellist) killProxy(n *node) {
 func (d *duellist) prepare() {
 	p := d.lab
 	p.runIn(d.client, "ip", "neighbour", "flush", "all") // no run pays for the one before
+	if p.nodes[0].keys["cluster.ask_neighbors"] != "" {  // a host that has returned knows none
+		p.meet("10.9.0.51")
+	}
 	p.probe = p.newProbe(pairVIP)
 	d.come = p.newcomers(d.client, newcomerInterval, netip.MustParseAddrPort(pairVIP+":80"))
 	p.awaitServing(d.owner())
