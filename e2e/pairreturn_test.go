@@ -21,20 +21,26 @@ import (
 // An absence takes a director away, and returns what brings it back.
 type absence func(*lab, *node) (back func())
 
-// TestPairStandbyReturns lets the standby's port forward only when the standby serves too.
+// TestPairStandbyReturns lets the standby's port forward only when the standby serves too. It hears the owner first.
 func TestPairStandbyReturns(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
 	p := newLab(t, aPair, echoedVIPs)
 	p.start()
-	b := p.others(p.awaitLeader())[0]
+	a := p.awaitLeader()
+	b := p.others(a)[0]
+	awaitVIPs := func(want bool) {
+		p.await(fmt.Sprintf("%s with the VIPs: %t", b.name, want), func() error {
+			return unless(slices.Contains(netlab.Addresses(b.ns, "eth0", unix.AF_INET), pairVIP) == want, "not yet")
+		})
+	}
 	var announcements func() int
 	p.returnLate(b, unplugged, func() {
-		p.await("the VIPs on "+b.name, func() error {
-			return unless(slices.Contains(netlab.Addresses(b.ns, "eth0", unix.AF_INET), pairVIP), "it does not serve yet")
-		})
+		awaitVIPs(true)
 		time.Sleep(defaultLease) // its first announcement is lost, and the second would be due soon
 		announcements = p.countAnnouncements(b)
+		p.drop(p.oneWay(b, a, bySwitch, byGateway)...)
+		awaitVIPs(false)
 	})
 	if n := announcements(); n > 0 {
 		p.logs()
