@@ -15,7 +15,7 @@ func (c *clinic) feel(n *running, f Fitness, d time.Duration) {
 	time.Sleep(d)
 }
 
-// TestADeadLeaderHandsOverAtOnce: the only steady director is drained, and must not get the lease on the way.
+// TestADeadLeaderHandsOverAtOnce: the only steady director is drained, and must not be elected on the way.
 func TestADeadLeaderHandsOverAtOnce(t *testing.T) {
 	t.Parallel()
 	dead, drained := Fitness{Class: 16, Dead: true, Settle: time.Second}, Fitness{Class: 2}
@@ -31,9 +31,13 @@ func TestADeadLeaderHandsOverAtOnce(t *testing.T) {
 				clinic.feel(nodes[1], dead, 5*time.Second)
 				clinic.feel(nodes[1], c.heir, 10*time.Millisecond)
 				want := []string{nodes[0].cfg.Node, nodes[1].cfg.Node}
-				for _, d := range []time.Duration{100 * time.Millisecond, 10 * time.Second} {
+				term := nodes[0].State().Term
+				for _, d := range []time.Duration{100 * time.Millisecond, time.Second} {
 					if clinic.feel(nodes[0], dead, d); !slices.Equal(w.holders(), want) {
 						t.Fatalf("after %v, the lease has gone to %v, want %v", d, w.holders(), want)
+					}
+					if elections := nodes[0].State().Term - term; elections != 1 {
+						t.Fatalf("after %v, there have been %d elections", d, elections)
 					}
 				}
 			})
