@@ -259,6 +259,8 @@ type Tracked struct {
 	// Remedy is set if a command may be failing for lack of rights.
 	Remedy string `json:"remedy,omitempty"`
 
+	// Hooked says whether a hook active starts the program of an entry with OwnerOnly. It is nil for an older release.
+	Hooked *bool `json:"hooked,omitempty"`
 	// SecondCopy means that the program of an entry that is TrackedIdle runs on this standby.
 	SecondCopy bool `json:"second_copy,omitempty"`
 	// Unready means that this standby could not start the program of an entry that is TrackedIdle. A fault says why.

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
@@ -107,7 +108,9 @@ func GroupsText(names []string) string {
 
 // Unready returns the first fault because of which n could not start the program of the named group, or nil.
 func (n NodeStatus) Unready(group string) *Fault {
-	if i := slices.IndexFunc(n.Faults, func(f Fault) bool { return f.Unready && f.Concerns(group) }); i >= 0 {
+	// An older agent passes on only the code of another member's fault.
+	unready := func(f Fault) bool { return (f.Unready || fault.Code(f.Code).Rule().Unready) && f.Concerns(group) }
+	if i := slices.IndexFunc(n.Faults, unready); i >= 0 {
 		return &n.Faults[i]
 	}
 	return nil

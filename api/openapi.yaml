@@ -1364,6 +1364,7 @@ components:
         state: {type: string, description: "passing, failing, idle, or unknown: there is no current result. Missing for older releases."}
         cause: {type: string, description: "Why it does not pass."}
         remedy: {type: string, description: "Set if a command may be failing for lack of rights."}
+        hooked: {type: boolean, description: "Whether a hook active starts the program of an entry with owner_only. Missing for other entries and older releases."}
         second_copy: {type: boolean, description: "The entry is idle, but its program runs on this standby."}
         unready: {type: boolean, description: "The entry is idle, and this standby could not start its program. A fault says why."}
         groups: {type: array, items: {type: string}, description: "It counts only for these groups, of which default may be one. Missing if it counts for all."}

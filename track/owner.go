@@ -58,15 +58,21 @@ func (t *Tracker) SetOwned(groups map[string]Start) {
 	t.changed.Tell()
 }
 
-// judgeStart remembers whether the program of e has come up in the tenure that is ending.
+// judgeStart remembers whether the program of e has come up in the tenure that is ending. One that ends just after its
+// start may have crashed by chance, so that counts only the second time in a row.
 func (t *Tracker) judgeStart(e *entry) {
 	counting, _ := t.due(e)
 	tried := slices.ContainsFunc(counting, func(group string) bool { return !t.owned[group].Untried })
-	switch cameUp := !e.until.IsZero(); {
+	young := slices.ContainsFunc(counting, func(group string) bool { return e.until.Sub(t.owned[group].Ended) < startTime })
+	switch p, cameUp := e.past, !e.until.IsZero(); {
 	case cameUp && e.last.problem == "":
-		e.past.failedStart = false
-	case !cameUp && tried && e.cause != "" && !e.last.unloadable:
-		e.past.failedStart = true
+		p.failedStart, p.diedYoung = false, false
+	case !tried || e.cause == "" || e.last.unloadable != "":
+	case cameUp:
+		p.failedStart = p.failedStart || young && p.diedYoung
+		p.diedYoung = young
+	default:
+		p.failedStart = true
 	}
 }
 

@@ -2,7 +2,6 @@ package track
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
@@ -13,18 +12,22 @@ import (
 const (
 	// standbyInterval is the shortest interval on a standby, where each look for a process reads all of /proc.
 	standbyInterval = 2 * time.Second
+	// stoppedInterval replaces it for a stopped unit. systemd signals its changes, and loads it anew for each question,
+	// which repeats any warning about its file in the journal.
+	stoppedInterval = 30 * time.Second
 	// stopTime is how long a program may linger on a standby before it counts as left there.
 	stopTime = 3 * time.Second
 )
 
 // A past is what is known of an object across changes of role and reloads, which replace its entry.
 type past struct {
-	// daemon says that a unit is known to need a process.
-	daemon atomic.Bool
+	unit unitPast
 	// failedStart says that the program has not come up at its last start.
 	failedStart bool
 	// unitFailed says that systemd keeps the unit as failed, until an operator resets it.
 	unitFailed bool
+	// diedYoung says that the program has ended just after its last start.
+	diedYoung bool
 }
 
 // learn adds a look at a program with OwnerOnly. One that fails just after its start may pass for a moment, so a success
@@ -64,12 +67,16 @@ func (t *Tracker) watchStandby(ctx context.Context, e *entry) {
 			next = standbyLook{err: err.Error()}
 		}
 		t.recordStandby(e, next)
+		pause := standbyInterval
+		if next.stopped && next.unloadable == "" && next.doubt.message == "" {
+			pause = stoppedInterval
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-wake:
 			notify.Sleep(ctx, minPause)
-		case <-time.After(quiet.UntilBeat(max(time.Duration(e.Check.Interval), standbyInterval))):
+		case <-time.After(quiet.UntilBeat(max(time.Duration(e.Check.Interval), pause))):
 		}
 	}
 }
@@ -96,7 +103,7 @@ func (t *Tracker) ForgetFailedStarts(group string) {
 	defer t.mu.Unlock()
 	for _, e := range t.entries {
 		if e.failing.CountsFor(group) && !e.standby.failedStart {
-			e.past.failedStart = false
+			e.past.failedStart, e.past.diedYoung = false, false
 		}
 	}
 }
@@ -107,7 +114,7 @@ func (t *Tracker) Remarks() (list []fault.Fault) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, e := range t.entries {
-		f := fault.Fault{Code: fault.UnitInDoubt, Message: e.doubt.message, Remedy: e.doubt.remedy}
+		f := e.doubt.fault()
 		if t.idle(e) {
 			f = e.onStandby()
 		}
@@ -130,8 +137,8 @@ func (e *entry) onStandby() (f fault.Fault) {
 	case runs && lasts:
 		f = fault.Fault{Code: fault.SecondCopy, Object: e.String(), Message: "a second copy runs on this standby"}
 	case runs:
-	case s.unloadable:
-		f = fault.Fault{Code: fault.UnitUnloadable, Message: s.problem, Remedy: s.remedy}
+	case s.unloadable != "":
+		f = fault.Fault{Code: s.unloadable, Message: s.problem, Remedy: s.remedy}
 	case s.died && lasts:
 		f = fault.Fault{Code: fault.StartFailed, Message: s.problem + ", so a start would do nothing", Remedy: "run there: systemctl stop " + e.Unit}
 	case e.past.failedStart && e.past.unitFailed:
@@ -141,6 +148,8 @@ func (e *entry) onStandby() (f fault.Fault) {
 		}
 	case e.past.failedStart:
 		f = fault.Fault{Code: fault.StartFailed, Message: e.String() + " did not come up at its last start"}
+	default:
+		f = s.doubt.fault()
 	}
 	f.Since = s.since
 	return f

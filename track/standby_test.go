@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -30,7 +31,8 @@ func TestStandbyReadiness(t *testing.T) {
 		"crashed":    {problem: "failed", failed: true},
 		"fails":      {problem: "failed", failed: true, failedStart: true},
 		"retries":    {problem: "activating", failedStart: true},
-		"unloadable": {problem: "not found", unloadable: true},
+		"unloadable": {problem: "not found", unloadable: fault.UnitUnloadable},
+		"silent":     {problem: "inactive", stopped: true, doubt: doubt{message: "no answer"}},
 		"died":       {problem: "died", died: true},
 	}
 	for name, steps := range map[string]string{
@@ -41,6 +43,9 @@ func TestStandbyReadiness(t *testing.T) {
 		"a failed start on the standby":       "fails =start-failed stopped =",
 		"a stop ends the automatic restarts":  "own retries yield stopped =start-failed reload =start-failed hooks-run =",
 		"a program that never comes up":       "own stopped yield =start-failed other-group =start-failed hooks-run =",
+		"a program that ends at once, twice":  "brief = brief =start-failed hooks-run = brief =",
+		"a long run in between":               "brief own runs crashed yield stopped brief =",
+		"systemd is silent":                   "silent =unit-in-doubt stopped =",
 		"a later start works":                 "own stopped yield own runs crashed yield =",
 		"a start by hand works":               "own stopped yield runs =second-copy stopped =",
 		"the hook could not run":              "own-untried stopped yield =",
@@ -52,7 +57,7 @@ func TestStandbyReadiness(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			h := &seeingHost{}
-			show := func(s sight) { h.change(func() { h.sight, h.problem, h.err = s, s.problem, nil }) }
+			show := func(s sight) { h.change(func() { h.sight, h.problem, h.err = s, s.problem, nil; h.wake.Send() }) }
 			show(sights["stopped"])
 			object := Object{Unit: "a.service", OwnerOnly: true, Groups: ipvs.GroupNamesOf("a")}
 			tracker := New(Config{Objects: []Object{object}})
@@ -76,10 +81,16 @@ func TestStandbyReadiness(t *testing.T) {
 					object.AtOnce = true
 					tracker.Set([]Object{object})
 				case "error":
-					h.change(func() { h.err = errors.New("no bus") })
+					h.change(func() { h.err = errors.New("no bus"); h.wake.Send() })
+				case "brief":
+					tracker.SetOwned(map[string]Start{"a": {Began: time.Now(), Ended: time.Now()}})
+					show(sights["runs"])
+					time.Sleep(700 * time.Millisecond)
+					show(sights["stopped"])
+					time.Sleep(time.Second)
+					tracker.SetOwned(nil)
 				case "blink":
 					show(sights["runs"])
-					h.change(func() { h.wake.Send() })
 					time.Sleep(100 * time.Millisecond)
 					show(sight{problem: "activating"})
 				default:

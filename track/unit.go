@@ -23,8 +23,7 @@ const maxSilence = 2 * time.Minute
 type unit struct {
 	object Object
 	wake   notify.Ping
-	// daemon says that the unit is known to need a process. It outlives this looker.
-	daemon *atomic.Bool
+	past   *unitPast
 
 	conn *dbus.Conn // nil = not connected
 	path dbus.ObjectPath
@@ -40,6 +39,17 @@ type unit struct {
 	visible bool
 }
 
+// A unitPast says whether a unit is known to need a process. It outlives the lookers.
+type unitPast struct {
+	listened atomic.Bool
+	// lostDaemon is unitDetails.entered of the last activation whose daemon was seen to end.
+	lostDaemon atomic.Int64
+}
+
+func (p *unitPast) needsProcess(s unitState) bool {
+	return p.listened.Load() || s.details.entered != 0 && p.lostDaemon.Load() == int64(s.details.entered)
+}
+
 // Names on the bus.
 const (
 	systemd          = "org.freedesktop.systemd1"
@@ -53,18 +63,18 @@ const (
 func (u *unit) look(ctx context.Context) (string, error) {
 	state, err := u.read(ctx)
 	if err == nil {
-		u.state, u.answered = state, time.Now()
-		u.last = state.judge(u.object, u.daemon.Load())
-		if u.last.died {
-			u.daemon.Store(true)
+		if u.state.SubState == "running" && state.exited() && state.details.ranAsDaemon() {
+			u.past.lostDaemon.Store(int64(state.details.entered))
 		}
+		u.state, u.answered = state, time.Now()
+		u.last = state.judge(u.object, u.past.needsProcess(state))
 		return u.last.problem, nil
 	}
 	u.close()
 	if u.answered.IsZero() || time.Since(u.answered) > maxSilence {
 		return "", fmt.Errorf("ask systemd: %w", err)
 	}
-	u.last = u.state.judge(u.object, u.daemon.Load())
+	u.last = u.state.judge(u.object, u.past.needsProcess(u.state))
 	u.last.doubt = doubt{u.object.String() + " keeps its last result, because systemd does not answer", "wait for a daemon-reload to end, or start dbus"}
 	if u.last.problem == "" && u.visible && u.state.hasProcess() && !populated(u.cgroup) {
 		u.last.problem = u.object.String() + " has no process left"
@@ -143,7 +153,8 @@ func (u *unit) readDetails(ctx context.Context, s unitState) (d unitDetails, err
 		return time.Duration(property[uint64](all, event+"TimestampMonotonic")) * time.Microsecond
 	}
 	return unitDetails{
-		kind: property[string](all, "Type"), restart: property[string](all, "Restart"), canReload: property[bool](all, "CanReload"),
+		kind: property[string](all, "Type"), restart: property[string](all, "Restart"),
+		result: property[string](all, "Result"), canReload: property[bool](all, "CanReload"),
 		mainCode: property[int32](all, "ExecMainCode"), mainStatus: property[int32](all, "ExecMainStatus"), mainEnded: at("ExecMainExit"),
 		attempted: at("Condition"), entered: at("ActiveEnter"), left: at("ActiveExit"), changed: at("StateChange"),
 	}, nil
@@ -190,6 +201,10 @@ func (u *unit) connect(ctx context.Context) error {
 		return err
 	}
 	if err := manager.CallWithContext(ctx, systemdManager+".LoadUnit", 0, u.object.Unit).Store(&u.path); err != nil {
+		return err
+	}
+	// Nothing else tells that the file of a stopped unit has changed.
+	if err := conn.AddMatchSignalContext(ctx, dbus.WithMatchInterface(systemdManager), dbus.WithMatchMember("Reloading")); err != nil {
 		return err
 	}
 	return conn.AddMatchSignalContext(ctx, dbus.WithMatchObjectPath(u.path), dbus.WithMatchInterface(dbusProperties), dbus.WithMatchMember(propertiesSignal))

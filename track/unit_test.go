@@ -57,7 +57,10 @@ type fakeSystemd struct {
 	mu                  sync.Mutex
 	state, job, restart string
 	cgroup              string
-	silent              bool
+	// exited makes an active unit that of an init script without a process, with these times in seconds.
+	exited           bool
+	entered, changed uint64
+	silent           bool
 }
 
 func (s *fakeSystemd) serve(t *testing.T, conn *dbus.Conn) {
@@ -83,7 +86,9 @@ func (s *fakeSystemd) ListUnitsByNames([]string) ([]listedUnit, *dbus.Error) {
 }
 
 func (s *fakeSystemd) subState() string {
-	if s.state == "active" {
+	if s.exited {
+		return "exited"
+	} else if s.state == "active" {
 		return "running"
 	}
 	return s.state
@@ -93,8 +98,14 @@ func (s *fakeSystemd) subState() string {
 func (s *fakeSystemd) GetAll(string) (map[string]dbus.Variant, *dbus.Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return map[string]dbus.Variant{"SubState": dbus.MakeVariant(s.subState()), "Restart": dbus.MakeVariant(s.restart)}, nil
+	return map[string]dbus.Variant{
+		"SubState": dbus.MakeVariant(s.subState()), "Restart": dbus.MakeVariant(s.restart), "Type": dbus.MakeVariant("forking"), "CanReload": dbus.MakeVariant(true),
+		"ActiveEnterTimestampMonotonic": dbus.MakeVariant(s.entered * 1e6), "StateChangeTimestampMonotonic": dbus.MakeVariant(s.changed * 1e6),
+	}, nil
 }
+
+// GetUnitProcesses is a method of the manager.
+func (*fakeSystemd) GetUnitProcesses(string) ([]listedProcess, *dbus.Error) { return nil, nil }
 
 // Subscribe is a method of the manager.
 func (*fakeSystemd) Subscribe() *dbus.Error { return nil }
@@ -177,6 +188,35 @@ func TestUnitStaysDown(t *testing.T) {
 				}
 			}
 			u.close()
+		}
+	}
+}
+
+func TestInitScriptWithAReload(t *testing.T) {
+	s := &fakeSystemd{state: "active"}
+	s.serve(t, bus(t))
+	u := newLooker(Object{Unit: "haproxy.service"}, notify.NewPing()).(*unit)
+	defer u.close()
+	for _, step := range []struct {
+		what             string
+		exited           bool
+		entered, changed uint64
+		fails            bool
+	}{
+		{"a helper runs", false, 100, 100, false},
+		{"it has ended", true, 100, 103, false},
+		{"a later reload", true, 100, 200, false},
+		{"a daemon runs", false, 300, 300, false},
+		{"it has died", true, 300, 400, true},
+		{"a reload after that", true, 300, 500, true},
+		{"a restart without a daemon", true, 600, 600, false},
+	} {
+		s.mu.Lock()
+		s.exited, s.entered, s.changed = step.exited, step.entered, step.changed
+		s.mu.Unlock()
+		u.DeliverSignal("", "", nil)
+		if problem, err := u.look(t.Context()); (problem != "") != step.fails || err != nil {
+			t.Errorf("%s: %q, %v", step.what, problem, err)
 		}
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 )
 
 // A unitState is what systemd says about a unit.
@@ -18,8 +20,8 @@ type unitState struct {
 
 // unitDetails tell how the program of a unit has ended. The times are those of systemd's monotonic clock.
 type unitDetails struct {
-	kind, restart string
-	canReload     bool
+	kind, restart, result string
+	canReload             bool
 
 	// mainCode is the si_code of the main process, or 0 if systemd knows none.
 	mainCode, mainStatus int32
@@ -30,8 +32,8 @@ type unitDetails struct {
 	changed                  time.Duration
 }
 
-// The values of si_code; see waitid(2).
-const mainExited, mainKilled = 1, 2
+// mainExited is the si_code of a process that no signal has ended; see waitid(2).
+const mainExited = 1
 
 func (s unitState) active() bool {
 	return s.ActiveState == "active" || s.ActiveState == "reloading" || s.ActiveState == "refreshing"
@@ -54,7 +56,7 @@ func (s unitState) judge(o Object, daemon bool) (v sight) {
 	switch {
 	case o.AtOnce && s.JobType == "stop" && s.active(): // the job may wait for other units
 		v.problem = o.String() + " is about to stop"
-	case empty && (daemon || s.lostDaemon()):
+	case empty && (daemon || s.details.lostDaemon()):
 		v.problem, v.remedy = "the program of "+o.String()+" has died, although systemd calls the unit active", "run: systemctl restart "+o.Unit
 		v.died = true
 	case empty && s.mayNeedProcess():
@@ -64,8 +66,7 @@ func (s unitState) judge(o Object, daemon bool) (v sight) {
 		}
 	case s.active():
 	case s.LoadState != "loaded":
-		v.problem, v.remedy = s.loadProblem(o)
-		v.unloadable = !madeAtRunTime(o.Unit)
+		v = s.loadProblem(o)
 	default:
 		v.problem = o.String() + " is " + s.ActiveState
 	}
@@ -88,14 +89,16 @@ func (s unitState) staysDown() bool {
 	return s.ActiveState != "activating"
 }
 
-// lostDaemon reports whether a unit without a process proves that it needs one. A program that exits with 0 may be done.
-func (s unitState) lostDaemon() bool {
-	d := s.details
-	if d.mainCode != 0 {
-		return d.mainCode == mainKilled && d.kind != "oneshot"
-	}
-	// An init script has no main process, so only the time that its daemon ran tells. A reload changes that time too.
-	return d.kind == "forking" && d.changed-d.entered > earlyTime && (s.hadProcess || !d.canReload)
+// lostDaemon reports whether a unit without a process proves that it needs one. A program that exits may be done.
+func (d unitDetails) lostDaemon() bool {
+	killed := d.mainCode != 0 && d.mainCode != mainExited && d.kind != "oneshot"
+	return killed || d.ranAsDaemon() && !d.canReload
+}
+
+// ranAsDaemon reports whether an init script, which has no main process, has run for long before its last change of
+// state. That change is the end of its processes, unless it was a reload.
+func (d unitDetails) ranAsDaemon() bool {
+	return d.kind == "forking" && d.mainCode == 0 && d.changed-d.entered > earlyTime
 }
 
 // mayNeedProcess reports whether nothing shows that a unit without a process is meant to have none.
@@ -107,30 +110,37 @@ func (s unitState) mayNeedProcess() bool {
 	case d.kind == "oneshot":
 		return s.hadProcess
 	}
-	return d.mainCode == 0 || d.mainEnded-d.entered > earlyTime
+	return d.mainCode == 0 || d.mainStatus != 0 || d.mainEnded-d.entered > earlyTime
 }
 
 // failedStart tells a start that has failed from a crash and from an unclean stop.
 func (d unitDetails) failedStart() bool {
-	if d.attempted > d.entered {
-		return true
+	// Shells and master processes pass on the signal that killed their child as 128 plus its number.
+	signalled := d.result == "signal" || d.mainStatus > 128 && d.mainStatus <= 128+64
+	if d.attempted > d.entered { // a stop cancels a start with a signal, as when the VIPs leave during an automatic restart
+		return !signalled
 	}
 	// Other kinds of services are active before their program has read its configuration.
 	reportsStart := strings.HasPrefix(d.kind, "notify") || d.kind == "dbus" || d.kind == "oneshot"
-	// Shells and master processes pass on the signal that killed their child as 128 plus its number.
-	signalled := d.mainStatus > 128 && d.mainStatus <= 128+64
 	gaveUp := d.mainCode == mainExited && d.mainStatus != 0 && !signalled && d.mainEnded <= d.left
 	return !reportsStart && gaveUp && d.left-d.entered < startTime
 }
 
-func (s unitState) loadProblem(o Object) (problem, remedy string) {
+func (s unitState) loadProblem(o Object) sight {
 	switch s.LoadState {
 	case "not-found":
-		return "systemd has no " + o.String(), "install the program, or correct track in the configuration"
+		v := sight{problem: "systemd has no " + o.String(), remedy: "install the program, or correct track in the configuration"}
+		if !madeAtRunTime(o.Unit) {
+			v.unloadable = fault.UnitUnloadable
+		}
+		return v
 	case "masked":
-		return o.String() + " is masked", "run: systemctl unmask " + o.Unit
+		return sight{problem: o.String() + " is masked", remedy: "run: systemctl unmask " + o.Unit, unloadable: fault.UnitMasked}
 	}
-	return fmt.Sprintf("systemd cannot load %s (%s)", o, s.LoadState), "correct the unit's file, and run: systemctl daemon-reload"
+	return sight{
+		problem: fmt.Sprintf("systemd cannot load %s (%s)", o, s.LoadState),
+		remedy:  "correct the unit's file, and run: systemctl daemon-reload", unloadable: fault.UnitUnloadable,
+	}
 }
 
 // madeAtRunTime reports whether a unit of this kind may exist only while it is active.

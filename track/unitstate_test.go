@@ -6,6 +6,8 @@ import (
 	"time"
 )
 
+const mainKilled = 2
+
 // stateOf reads ACTIVE/SUB, as systemctl list-units shows them.
 func stateOf(text string, d unitDetails) unitState {
 	active, sub, _ := strings.Cut(text, "/")
@@ -27,9 +29,9 @@ func TestActiveUnitWithoutProcess(t *testing.T) {
 		"replaced by a new master":                   {details: unitDetails{kind: "forking", mainCode: mainKilled}, leftover: true, daemon: true, want: passes},
 		"an init script that leaves no process":      {details: unitDetails{kind: "forking"}, want: doubtful},
 		"an init script with a brief helper":         {details: unitDetails{kind: "forking", changed: 2 * time.Second}, hadProcess: true, want: doubtful},
-		"an init script's daemon":                    {details: unitDetails{kind: "forking", changed: time.Hour, canReload: true}, hadProcess: true, want: dead},
-		"the same, before the agent started":         {details: unitDetails{kind: "forking", changed: time.Hour}, want: dead},
-		"an init script that may have been reloaded": {details: unitDetails{kind: "forking", changed: time.Hour, canReload: true}, want: doubtful},
+		"an exit with 1 that systemd ignores":        {details: unitDetails{kind: "simple", mainCode: mainExited, mainStatus: 1}, want: doubtful},
+		"an init script's daemon":                    {details: unitDetails{kind: "forking", changed: time.Hour}, want: dead},
+		"an init script that may have been reloaded": {details: unitDetails{kind: "forking", changed: time.Hour, canReload: true}, hadProcess: true, want: doubtful},
 		"a one-shot unit's daemon runs":              {details: unitDetails{kind: "oneshot", mainCode: mainExited}, hadProcess: true, leftover: true, daemon: true, want: passes},
 		"a one-shot unit's daemon has ended":         {details: unitDetails{kind: "oneshot", mainCode: mainExited}, hadProcess: true, daemon: true, want: dead},
 		"a one-shot unit's helper has ended":         {details: unitDetails{kind: "oneshot", mainCode: mainExited}, hadProcess: true, want: doubtful},
@@ -61,6 +63,7 @@ func TestFailedStartOfAUnit(t *testing.T) {
 		want    bool
 	}{
 		"never active":                       {unitDetails{kind: "forking", attempted: start}, true},
+		"a start that a stop has cancelled":  {unitDetails{kind: "forking", attempted: start, result: "signal"}, false},
 		"a restart with a bad file":          {unitDetails{kind: "notify", entered: start, left: 2 * start, attempted: 2*start + ms}, true},
 		"a simple service with a bad file":   {ran("simple", mainExited, 1, 20*ms), true},
 		"a simple service without a program": {ran("simple", mainExited, 203, ms), true},
@@ -91,7 +94,7 @@ func TestUnitThatCannotBeLoaded(t *testing.T) {
 	} {
 		s := stateOf(c.state, unitDetails{})
 		s.LoadState = c.load
-		if v := s.judge(Object{Unit: c.unit}, false); v.problem != c.want || v.unloadable != c.unloadable || (v.remedy == "") != (c.want == "") {
+		if v := s.judge(Object{Unit: c.unit}, false); v.problem != c.want || (v.unloadable != "") != c.unloadable || (v.remedy == "") != (c.want == "") {
 			t.Errorf("%+v: %+v", c, v)
 		}
 	}

@@ -7,11 +7,11 @@ import (
 	"io/fs"
 	"os"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
@@ -40,14 +40,20 @@ type sight struct {
 
 	// died says that a unit is active, although its program has ended.
 	died bool
-	// unloadable and failedStart say that a unit cannot be loaded, and that its last start has failed.
-	unloadable, failedStart bool
+	// unloadable is the fault of a standby whose systemd cannot load a unit, or is empty.
+	unloadable fault.Code
+	// failedStart says that the last start of a unit has failed.
+	failedStart bool
 	// failed and stopped say that a unit rests in the state "failed" or "inactive".
 	failed, stopped bool
 }
 
 // A doubt says why a result may be wrong. Without a message, there is none.
 type doubt struct{ message, remedy string }
+
+func (d doubt) fault() fault.Fault {
+	return fault.Fault{Code: fault.UnitInDoubt, Message: d.message, Remedy: d.remedy}
+}
 
 // A seer is a looker that finds out more than a problem.
 type seer interface{ lastSight() sight }
@@ -76,7 +82,7 @@ func newLooker(o Object, wake notify.Ping) looker {
 	case o.File != "" && o.Counted:
 		return polled(o.readNumber)
 	case o.Unit != "":
-		return &unit{object: o, wake: wake, daemon: new(atomic.Bool)}
+		return &unit{object: o, wake: wake, past: &unitPast{}}
 	}
 	return file{o.File, o.Absent}
 }
@@ -85,7 +91,7 @@ func newLooker(o Object, wake notify.Ping) looker {
 func (t *Tracker) lookerOf(e *entry, wake notify.Ping) looker {
 	l := t.look(e.Object, wake)
 	if u, ok := l.(*unit); ok {
-		u.daemon = &e.past.daemon
+		u.past = &e.past.unit
 	}
 	return l
 }
@@ -151,7 +157,7 @@ func (t *Tracker) recordLook(e *entry, a attempt, l looker, w *portWatch) {
 		e.doubt = a.doubt
 	}
 	if a.problem == "" && slices.ContainsFunc(w.ports, func(p port) bool { return p.open }) {
-		e.past.daemon.Store(true)
+		e.past.unit.listened.Store(true)
 	}
 	t.record(e, a)
 }

@@ -93,6 +93,7 @@ func (c *Checker) Run(ctx context.Context, path string) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /run", c.serve)
 	mux.HandleFunc("POST /hold", c.hold)
+	mux.HandleFunc("POST /unrunnable", c.unrunnable)
 	if c.Load != nil {
 		mux.HandleFunc("POST /reload", c.reload)
 		mux.HandleFunc("POST /confirm", c.confirm)

@@ -51,12 +51,3 @@ func (c *Checker) linger() {
 		}
 	}
 }
-
-// Reach returns an error unless a checker answers. Those of all releases do, if only to say that they lack the route.
-func (c *Client) Reach(ctx context.Context) error {
-	response, err := c.post(ctx, "reach", nil)
-	if err == nil {
-		response.Body.Close()
-	}
-	return err
-}

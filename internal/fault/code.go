@@ -66,10 +66,12 @@ const (
 const (
 	StartFailed    Code = "start-failed"    // a program that follows the VIPs did not come up at its last start on a standby
 	UnitUnloadable Code = "unit-unloadable" // systemd on a standby cannot load the unit of a program that follows the VIPs
+	UnitMasked     Code = "unit-masked"     // that unit is masked
+	HookUnrunnable Code = "hook-unrunnable" // the checker cannot run the hook that starts a program that follows the VIPs
 	ProgramUnknown Code = "program-unknown" // a standby cannot determine the state of a program that follows the VIPs
 	NoChecker      Code = "no-checker"      // the configuration has commands, but the checker does not run
 	SecondCopy     Code = "second-copy"     // a program that follows the VIPs runs on a standby
-	UnitInDoubt    Code = "unit-in-doubt"   // a tracked unit has no process and may need one, or systemd does not answer
+	UnitInDoubt    Code = "unit-in-doubt"   // a tracked unit may lack its process, may be masked by mistake, or keeps its last result while systemd does not answer
 )
 
 // Director faults, from package agent.
@@ -89,7 +91,7 @@ const (
 	Foreign            Code = "foreign-services"     // the kernel has services that are not in the table
 	Stranded           Code = "stranded-connections" // connections of VIPs that have left this host could not be ended
 	Hook               Code = "hook"                 // a hook has failed, lags or matches nothing
-	HooksDiffer        Code = "hooks-differ"         // a director lacks hooks.wait_for_standby, or runs a release without it and "owner_only"
+	HooksDiffer        Code = "hooks-differ"         // a director lacks the hook that starts a program, or hooks.wait_for_standby, or runs a release without that and "owner_only"
 	HookWaits          Code = "hook-waits"           // the owner's hook active waits for the former owner's hook standby
 	Starting           Code = "program-starting"     // a check with "owner_only" does not pass yet on the new owner
 	Notify             Code = "notify"               // a mail server or a webhook does not take this node's events

@@ -171,6 +171,8 @@ var rules = map[Code]Rule{
 
 	StartFailed:    {Severity: Attention, Unready: true, Hinders: true, Remedy: "repair the program there, and run: ipvs-ha hooks run"},
 	UnitUnloadable: {Severity: Attention, Unready: true, Hinders: true},
+	UnitMasked:     {Severity: Attention, Unready: true, Hinders: true, Group: UnitUnloadable},
+	HookUnrunnable: {Severity: Attention, Unready: true, Hinders: true, AlertAfter: restart, Remedy: "run ipvs-ha doctor there"},
 	ProgramUnknown: {Severity: Attention, Unready: true, Hinders: true, AlertAfter: restart},
 	NoChecker:      {Severity: Attention, Unready: true, Hinders: true, AlertAfter: restart, Remedy: "run: systemctl enable --now ipvs-ha-checker"},
 	SecondCopy:     {Severity: Note, Told: true, Remedy: "to stop it: ipvs-ha hooks run; if it may run everywhere, remove owner_only"},

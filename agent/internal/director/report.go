@@ -2,6 +2,7 @@ package director
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
@@ -121,6 +123,9 @@ func (d *Director) tracked(programs []fault.Fault) []api.Tracked {
 		} else if s.Optional && s.HeldBack != "" { // no fault explains its rank
 			t.State, t.Cause = api.TrackedFailing, s.HeldBack
 		}
+		if s.OwnerOnly {
+			t.Hooked = new(startsProgram(d.settings.Get().Hooks, t))
+		}
 		for _, f := range programs {
 			if s.Idle && s.Program != "" && f.Tracked == s.Program {
 				t.SecondCopy = t.SecondCopy || f.Code == fault.SecondCopy
@@ -130,6 +135,12 @@ func (d *Director) tracked(programs []fault.Fault) []api.Tracked {
 		list = append(list, t)
 	}
 	return list
+}
+
+// startsProgram reports whether one of the groups of t has a hook active.
+func startsProgram(hooks configs.Hooks, t api.Tracked) bool {
+	groups := append(slices.Collect(maps.Keys(hooks.Groups)), api.DefaultGroup)
+	return slices.ContainsFunc(groups, func(group string) bool { return t.Concerns(group) && len(hooks.For(group).Active) > 0 })
 }
 
 // primaryState returns the value of api.NodeStatus.Primary.

@@ -38,7 +38,7 @@ const (
 type checker interface {
 	Tell(ctx context.Context, name string, args, env []string) error
 	Hold(ctx context.Context)
-	Reach(ctx context.Context) error
+	Unrunnable(ctx context.Context, names []string) (map[string]string, error)
 	Deposit(ctx context.Context, w command.Will)
 }
 
@@ -54,8 +54,8 @@ type Hooks struct {
 	health  *healthRunner
 	servers Servers
 	fifos   atomic.Pointer[[]*fifo] // runFIFOs writes it
-	// noChecker is nil unless a program needs the checker, and that does not answer. watchChecker writes it.
-	noChecker atomic.Pointer[fault.Fault]
+	// obstacle is nil unless the checker could not start a program that needs it. watchChecker writes it.
+	obstacle atomic.Pointer[fault.Fault]
 }
 
 // host is what all hooks need. Each goroutine has its own copy.

@@ -36,13 +36,13 @@ type commands struct {
 
 func (c *commands) Hold(context.Context) {}
 
-func (c *commands) Reach(context.Context) error {
+func (c *commands) Unrunnable(context.Context, []string) (map[string]string, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if errors.Is(c.err, health.ErrNoResult) {
-		return c.err
+		return nil, c.err
 	}
-	return nil
+	return map[string]string{configs.CommandName([]string{"/bin/missing"}): "no such program"}, nil
 }
 
 func (c *commands) Tell(ctx context.Context, name string, args, env []string) error {

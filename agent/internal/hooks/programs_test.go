@@ -1,6 +1,7 @@
 package hooks
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -43,14 +44,39 @@ func TestSecondCopyCountsAfterStandby(t *testing.T) {
 }
 
 func TestUnitThatTheHookMakes(t *testing.T) {
-	for command, want := range map[string]bool{"systemctl start a": true, "systemd-run -u a /bin/a": false, "systemctl unmask a; systemctl start a": false} {
+	const missing, masked = fault.UnitUnloadable, fault.UnitMasked
+	for command, want := range map[string][]fault.Code{
+		"systemctl start a":                     {missing, masked},
+		"systemd-run -u a /bin/a":               {fault.UnitInDoubt},
+		"systemctl unmask a; systemctl start a": {missing},
+		"/usr/local/bin/script":                 {missing, fault.UnitInDoubt},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			h := newHookHost(t, t.TempDir())
 			h.cfg.Hooks.Active = []string{"/bin/sh", "-c", command}
 			h.start()
 			defer h.stop()
-			if got := h.reports(fault.UnitUnloadable, fault.Fault{Code: fault.UnitUnloadable}); got != want {
-				t.Errorf("%s: a fault: %t", command, got)
+			var got []fault.Code
+			for _, f := range h.hooks.Programs([]fault.Fault{{Code: missing}, {Code: masked}}) {
+				got = append(got, f.Code)
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("%s: %v, want %v", command, got, want)
+			}
+		})
+	}
+}
+
+func TestHookThatCannotRun(t *testing.T) {
+	for second, want := range map[string]bool{"/bin/missing": true, "/bin/active": false} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHookHost(t, t.TempDir())
+			h.cfg.Hooks.Active, h.cfg.Hooks.Then = []string{"/bin/missing"}, map[string][][]string{onActive: {{second}}}
+			h.cfg.Hooks.WaitForStandby = time.Second
+			h.start()
+			defer h.stop()
+			if got := h.reports(fault.HookUnrunnable); got != want {
+				t.Errorf("/bin/missing, then %s: a fault: %t", second, got)
 			}
 		})
 	}

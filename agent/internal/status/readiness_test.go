@@ -34,3 +34,16 @@ func TestStandbyOfAFollowingProgram(t *testing.T) {
 		}
 	}
 }
+
+func TestDirectorWithoutTheHookOfItsProgram(t *testing.T) {
+	v := cast("d1", "d2", "d3")
+	for i, hooked := range []*bool{new(true), new(false), nil} {
+		v.nodes[i].Track, v.nodes[i].WaitForStandbyMS = []api.Tracked{{Kind: "unit", Name: "a.service", OwnerOnly: true, Hooked: hooked}}, new(int64(0))
+	}
+	compareTracks(v.nodes)
+	for _, n := range v.nodes {
+		if reply.HasFault(n.Faults, fault.HooksDiffer) != (n.Name == "d2") {
+			t.Errorf("%s: %v", n.Name, n.Faults)
+		}
+	}
+}

@@ -30,10 +30,26 @@ func hookFaults(n api.NodeStatus, nodes []api.NodeStatus) []api.Fault {
 		return nil
 	case n.WaitForStandbyMS == nil && slices.ContainsFunc(nodes, follows):
 		f.Message, f.Remedy = "runs a release without owner_only and wait_for_standby, and so may start a second copy of the program, or miss its failure", "upgrade it"
+	case unhooked(n, nodes) != nil:
+		t := unhooked(n, nodes)
+		f.Message = fmt.Sprintf("lacks the hook active with which another director starts %s %s, and so may be unable to take over", t.Kind, t.Name)
 	case waits(n) || !slices.ContainsFunc(nodes, waits):
 		return nil
 	}
 	return []api.Fault{f}
+}
+
+// unhooked returns an entry of n whose program only another director has a hook for, or nil.
+func unhooked(n api.NodeStatus, nodes []api.NodeStatus) *api.Tracked {
+	for i, t := range n.Track {
+		hooked := func(o api.Tracked) bool {
+			return o.Kind == t.Kind && o.Name == t.Name && o.Groups == t.Groups && o.Hooked != nil && *o.Hooked
+		}
+		if t.Hooked != nil && !*t.Hooked && slices.ContainsFunc(nodes, func(o api.NodeStatus) bool { return slices.ContainsFunc(o.Track, hooked) }) {
+			return &n.Track[i]
+		}
+	}
+	return nil
 }
 
 // trackFaults compares what n tracks with the other directors. If it has fewer objects of a kind, it may

@@ -11,8 +11,12 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
-// startPause is the time between two looks at a program that is starting on another director.
-const startPause = 200 * time.Millisecond
+const (
+	// startPause is the time between two looks at a program that is starting on another director.
+	startPause = 200 * time.Millisecond
+	// provenAfter is how long that program must run. Many pass their check before they have read their configuration.
+	provenAfter = 4 * time.Second
+)
 
 // othersCanStart returns an error that names a director that could not start the program of a group which this node owns.
 // A standby does not wait, so that two broken ones can be restarted. Nor does an owner whose own program is down.
@@ -50,11 +54,18 @@ func (t *Turn) othersHaveStarted(status api.Status) error {
 	return nil
 }
 
-// statusAfterStarts returns the status once the programs that have followed this node's groups have come up or failed.
-func (t *Turn) statusAfterStarts(ctx context.Context) (api.Status, error) {
-	for {
+// statusAfterStarts returns the status once the programs that ran on this node, whose report was own, have come up
+// elsewhere or failed.
+func (t *Turn) statusAfterStarts(ctx context.Context, own api.NodeStatus) (api.Status, error) {
+	moved := slices.ContainsFunc(own.Track, func(t api.Tracked) bool { return t.OwnerOnly && t.State == api.TrackedPassing })
+	for started := time.Now(); ; {
 		status, err := t.Client.Status(ctx)
-		if err != nil || t.othersHaveStarted(status) == nil || !notify.Sleep(ctx, startPause) {
+		starting := t.othersHaveStarted(status) != nil
+		if starting {
+			started = time.Now()
+		}
+		proven := !starting && (!moved || time.Since(started) >= provenAfter)
+		if err != nil || proven || !notify.Sleep(ctx, startPause) {
 			return status, err
 		}
 	}

@@ -1,7 +1,10 @@
 package turn
 
 import (
+	"io"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
@@ -10,7 +13,7 @@ import (
 
 func TestTurnWithAFollowingProgram(t *testing.T) {
 	unready := func(group string) api.Fault {
-		return api.Fault{Code: string(fault.StartFailed), Unready: true, Groups: ipvs.GroupNamesOf(group)}
+		return api.Fault{Code: string(fault.StartFailed), Groups: ipvs.GroupNamesOf(group)}
 	}
 	for name, c := range map[string]struct {
 		active, web string
@@ -35,5 +38,34 @@ func TestTurnWithAFollowingProgram(t *testing.T) {
 		if err := (&Turn{Node: "d1"}).othersAreHealthy(s); (err != nil) != c.waits {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestTurnWaitsUntilTheProgramHasRunElsewhere(t *testing.T) {
+	for name, c := range map[string]struct {
+		own   string
+		dies  bool
+		works bool
+	}{
+		"it stays up":         {api.TrackedPassing, false, true},
+		"it ends after 3 s":   {api.TrackedPassing, true, false},
+		"it did not run here": {api.TrackedIdle, true, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := newDirectors("d1", "d2")
+			d.nodes[0].Track = []api.Tracked{{OwnerOnly: true, State: c.own}}
+			defer time.AfterFunc(3*time.Second, func() {
+				d.mu.Lock()
+				defer d.mu.Unlock()
+				d.nodes[1].Eligible = !c.dies
+			}).Stop()
+			turn := Turn{Client: d, Node: "d1", Timeout: 30 * time.Second, Hold: olderAgent}
+			if err := turn.Await(t.Context(), time.Minute, io.Discard); (err == nil) != c.works {
+				t.Errorf("%s: %v", name, err)
+			}
+			if err := turn.End(t.Context()); err != nil {
+				t.Error(err)
+			}
+		})
 	}
 }

@@ -116,7 +116,7 @@ func (t *Turn) take(ctx context.Context, progress io.Writer) error {
 		return errors.New("no other director can take over: " + configured.StillActive)
 	}
 	before := status.Nodes[own]
-	if status, err = t.statusAfterStarts(ctx); err != nil {
+	if status, err = t.statusAfterStarts(ctx, before); err != nil {
 		return err
 	}
 	if configured.Unserved != "" && !onlyPrimaryStays(before, status) {
