@@ -196,7 +196,9 @@ func (d *duellist) prepare() {
 	}
 	p.probe = p.newProbe(pairVIP)
 	d.come = p.newcomers(d.client, newcomerInterval, netip.MustParseAddrPort(pairVIP+":80"))
-	p.awaitServing(d.owner())
+	var owner *node
+	p.await("an owner", func() error { owner = d.owner(); return unless(owner != nil, "there is none") }) // a stall may have ended it
+	p.awaitServing(owner)
 	d.come.awaitServed(p, time.Now())
 }
 
