@@ -86,7 +86,9 @@ func (m *Machine) newest() Entry { return Entry{m.cfg.Raft.LastTerm(), m.cfg.Raf
 // If the voters must be asked first, Next returns 0 afterwards.
 func (m *Machine) Settled(committed time.Duration) bool {
 	now, c := m.cfg.Now(), &m.change
-	if len(m.voters) == 1 && m.renewal.BoundsLong(now) { // after a restart, this voter would not honour a sole lease
+	// After a restart, this voter would not honour a sole lease, which an earlier run may have had too.
+	soleLease := m.renewal.BoundsLong(now) || now < m.started+lease.SoleLease
+	if len(m.voters) == 1 && soleLease {
 		return false
 	}
 	if c.committed != committed {
