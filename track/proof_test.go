@@ -59,6 +59,9 @@ func TestProofIgnoresTimeoutAndDamping(t *testing.T) {
 				}
 			}
 			expect("flapping", "command /bin/check passes again, but is held back because it has failed often")
+			if !tracker.Faults()[0].HeldBack {
+				t.Error("the fault does not say that the check passes")
+			}
 		}
 	})
 }

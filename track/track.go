@@ -200,6 +200,7 @@ func (t *Tracker) record(e *entry, a attempt) {
 	if e.Primary || e.Optional { // it may never pass here, and be right
 		e.failing.Remedy = ""
 	}
+	e.failing.HeldBack = a.heldBack
 	if a.heldBack {
 		a.problem = e.String() + " passes again, but is held back because it has failed often"
 		e.failing.Remedy = "wait for up to a minute"

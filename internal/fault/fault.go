@@ -38,6 +38,8 @@ type Fault struct {
 	Delay, Linger time.Duration
 	// Final says that the fault will not end by itself, so the active director counts it as early as a standby.
 	Final bool
+	// HeldBack says that the check passes again, and keeps its fault only because it has failed often.
+	HeldBack bool
 
 	Optional bool // the entry of "track" has "optional: true"
 	// OwnerOnly and NoFaultHook are as in that entry.

@@ -37,7 +37,6 @@ type eligibility struct {
 	unmapped []fault.Fault // VIPs without an interface on this node
 	lacking  int           // VIPs of the slot that its owner does not have
 	tracked  []fault.Fault // of all slots
-	heldBack []fault.Fault // those of tracked whose checks pass again
 	optional int           // entries of track with "optional: true"
 	attach   []fault.Fault // of vip.attach
 	anycast  []fault.Fault // of anycast addresses
@@ -118,7 +117,6 @@ func (d *Director) hostState(r role.Role) eligibility {
 		replica:  d.replica.RankedFault(),
 		optional: d.tracker.Optional(),
 	}
-	h.heldBack = d.heldBack(h.tracked)
 	h.layout = d.layout.Load().For(state.Table())
 	d.layout.Store(h.layout)
 	if d.announcer != nil {

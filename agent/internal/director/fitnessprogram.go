@@ -6,7 +6,6 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
-	"github.com/ipvs-ha/ipvs-ha/track"
 )
 
 const (
@@ -25,21 +24,6 @@ func ofProgram(f fault.Fault) bool {
 
 // unstarted reports whether f is about a program that follows the VIPs, and has not come up.
 func unstarted(f fault.Fault) bool { return f.OwnerOnly && !f.Worked && ofProgram(f) }
-
-// heldBack returns those of faults whose checks pass again, but are held back.
-func (d *Director) heldBack(faults []fault.Fault) (list []fault.Fault) {
-	damped := func(f fault.Fault) bool { return f.Code == fault.TrackedCheck || f.Code == fault.TrackedGateway }
-	if !slices.ContainsFunc(faults, damped) {
-		return nil
-	}
-	states := d.tracker.States(d.cfg.Cluster.Address)
-	for _, f := range faults {
-		if damped(f) && slices.ContainsFunc(states, func(s track.State) bool { return s.HeldBack == f.Message }) {
-			list = append(list, f)
-		}
-	}
-	return list
-}
 
 // deaths counts how often the owner's program has died without having worked for long. If it dies wherever the VIPs go, hasty
 // moves would only make them circle. It does no I/O and reads no clock.
@@ -74,21 +58,16 @@ func (d *deaths) note(now time.Time, active, dead bool) (hurry bool) {
 
 // rank returns the fitness of a director with its activeFaults, of which it may modify the elements.
 func (t *trial) rank(h *eligibility, faults []fault.Fault) cluster.Fitness {
-	passes := func(f fault.Fault) bool {
-		return slices.ContainsFunc(h.heldBack, func(o fault.Fault) bool { return keyOf(o) == keyOf(f) })
-	}
-	dead := slices.IndexFunc(faults, func(f fault.Fault) bool { return ofProgram(f) && !passes(f) })
-	hurry := t.deaths.note(h.now, h.active, dead >= 0)
+	passes := func(f fault.Fault) bool { return f.HeldBack }
+	dead := slices.ContainsFunc(faults, func(f fault.Fault) bool { return ofProgram(f) && !f.HeldBack })
+	hurry := t.deaths.note(h.now, h.active, dead)
 	for i := range faults {
 		faults[i].Final = faults[i].Final && hurry
 	}
 	counts := func(f fault.Fault) bool { return f.Class(h.now, h.active) != 0 }
 	f := h.fitnessWith(faults)
 	f.Content = f.Class != 0 && !slices.ContainsFunc(faults, func(o fault.Fault) bool { return !o.OnlyRanks() && counts(o) })
-	f.Dead = dead >= 0 && hurry
-	if f.Dead && !counts(faults[dead]) { // a group whose reasons are the same counts as unchanged
-		f.Reasons = append(f.Reasons, sentence(faults[dead]))
-	}
+	f.Dead = dead && hurry
 	f.Unstarted = h.active && slices.ContainsFunc(faults, func(o fault.Fault) bool { return unstarted(o) && counts(o) })
 	if slices.ContainsFunc(faults, passes) {
 		f.Passing = new(h.fitnessWith(slices.DeleteFunc(slices.Clone(faults), passes)))

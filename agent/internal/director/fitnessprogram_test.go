@@ -76,21 +76,9 @@ func TestOnlyAFailingProgramIsDead(t *testing.T) {
 	} {
 		h := having(c.fault)
 		h.active = true
-		if c.heldBack {
-			h.heldBack = h.tracked
-		}
+		h.tracked[0].HeldBack = c.heldBack
 		if f := rankOf(h); f.Dead != c.dead || f.Class == 0 || (f.Undamped().Class == 0) != c.heldBack {
 			t.Errorf("%s: %+v", name, f)
 		}
-	}
-}
-
-// The cluster notices a change of a group's fitness by its reasons.
-func TestADeathHasAReasonBeforeItCounts(t *testing.T) {
-	h := having()
-	h.active = true
-	h.tracked = []fault.Fault{{Code: fault.TrackedProcess, Message: "it has ended", Since: h.now}}
-	if f := rankOf(h); !f.Dead || f.Class != 0 || f.Why() != "it has ended" {
-		t.Errorf("%+v", f)
 	}
 }
