@@ -68,6 +68,7 @@ func BenchmarkPair(b *testing.B) {
 	})
 	b.Run("haproxy", func(b *testing.B) { duel(b, proxied(b, "no"), stoppedProxy, deadProxy) })
 	b.Run("haproxy_restarted", func(b *testing.B) { duel(b, proxied(b, "always"), revivedProxy) })
+	b.Run("on_crash", func(b *testing.B) { duel(b, proxied(b, "always", "on_crash: move"), revivedProxy) })
 	b.Run("no_gateway", func(b *testing.B) { duel(b, duellists(b, barePair, (*duellist).echo), hostLoss) })
 	b.Run("ask_neighbors", func(b *testing.B) {
 		all := duellists(b, allOf{barePair, asksNeighbors}, (*duellist).echo)
@@ -135,11 +136,11 @@ func duellists(b *testing.B, ours option, serve func(*duellist)) (all []*duellis
 }
 
 // proxied returns duellists that track haproxy; see proxy.
-func proxied(b *testing.B, restart string) []*duellist {
+func proxied(b *testing.B, restart string, keys ...string) []*duellist {
 	var mounted sync.Once
 	return duellists(b, aPair, func(d *duellist) {
 		mounted.Do(d.mountCgroups)
-		d.proxy(restart)
+		d.proxy(restart, keys...)
 	})
 }
 
@@ -150,10 +151,11 @@ func (d *duellist) echo() {
 }
 
 // proxy puts haproxy, as a service of systemd with that value of Restart, in front of the echo server of each director.
+// keys are further ones of its entry in track.
 //
 // The unit tells keepalived through a file, even before it stops haproxy. A script would run only once a second, and
 // the kernel gives track_process its events only in the machine's own namespaces.
-func (d *duellist) proxy(restart string) {
+func (d *duellist) proxy(restart string, keys ...string) {
 	haproxy, err := exec.LookPath("haproxy")
 	must(d.t, err)
 	for _, n := range d.nodes {
@@ -166,7 +168,7 @@ func (d *duellist) proxy(restart string) {
 				unit += fmt.Sprintf("%s=/bin/sh -c 'echo %d 1<>%s'\n", key, down, d.keepalived.tracked(n))
 			}
 		}
-		n.config += "track: [{unit: haproxy.service, at_once: true}]\n"
+		n.config += "track: [{" + strings.Join(append([]string{"unit: haproxy.service", "at_once: true"}, keys...), ", ") + "}]\n"
 		d.managers[n] = n.startManager()
 		d.managers[n].write("haproxy.service", unit)
 		d.managers[n].systemctl("start haproxy")
