@@ -117,11 +117,15 @@ func tryChanges(r *run) {
 		}
 		own, listed := h.verdict().node(h)
 		want := accepts == yes || accepts == perhaps && own.Pair.ChangesAlone
+		var flags []string
+		if h.unplugged { // a VIP that no director can take is refused for that reason
+			flags = []string{"--force"}
+		}
 		r.await(h.name+" accepts a change alone", 2*time.Second, func() bool {
 			if !listed || r.writer.used == allAddresses {
 				return true
 			}
-			out, status := r.writer.writeThrough(h)
+			out, status := r.writer.writeThrough(h, flags...)
 			r.note("a change on %s, which must accept it: %t (certain: %t): status %d: %.200s", h, want, accepts != perhaps, status, strings.TrimSpace(out))
 			if status != 0 && status != 4 {
 				return !want

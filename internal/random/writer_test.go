@@ -47,7 +47,7 @@ func (w *writer) write() {
 }
 
 // writeThrough returns the output and the exit status of one write. For other callers than write, the writer must be at rest.
-func (w *writer) writeThrough(h *host) (out string, status int) {
+func (w *writer) writeThrough(h *host, addFlags ...string) (out string, status int) {
 	present := slices.DeleteFunc(slices.Sorted(maps.Keys(w.known)), func(a string) bool { return !w.known[a] || a == mainVIP })
 	verb, address := "add", fmt.Sprintf("10.77.1.%d", w.used+1)
 	if w.used >= ordinaryAddresses {
@@ -59,7 +59,11 @@ func (w *writer) writeThrough(h *host) (out string, status int) {
 		w.used++
 		w.known[address] = false
 	}
-	switch out, status = h.ask("vip", verb, address, "--wait", "none", "--timeout", "2s"); status {
+	args := []string{"vip", verb, address, "--wait", "none", "--timeout", "2s"}
+	if verb == "add" {
+		args = append(args, addFlags...)
+	}
+	switch out, status = h.ask(args...); status {
 	case 0, 4:
 		w.known[address], w.acked[address] = verb == "add", time.Now()
 		w.acks++
