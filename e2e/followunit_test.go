@@ -75,7 +75,9 @@ func TestUnitFollowsTheVIP(t *testing.T) {
 	}
 	configure(d1, good)
 	managers[d1].systemctl("reset-failed program")
-	c.await("the end of turn", func() error { return unless(waiting.Ended() && turn.ProcessState.Success(), "it still waits, or has failed") })
+	c.await("the end of turn", func() error {
+		return unless(waiting.Ended() && turn.ProcessState.Success(), "it still waits, or has failed")
+	})
 	d1.awaitCheck()
 
 	managers[d2].systemctl("restart program")
