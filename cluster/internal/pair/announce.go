@@ -9,8 +9,10 @@ import (
 const (
 	// portDelay outlasts the 50 s for which spanning tree can block a port that has a carrier.
 	portDelay = time.Minute
-	// blindGap is the time between sparing announcements if no gateway can tell when the port begins to forward.
-	blindGap = 10 * time.Second
+	// usualPortDelay outlasts the 30 s that it takes for a port that has just got its carrier.
+	usualPortDelay = 35 * time.Second
+	// sparingGap is the time between sparing announcements.
+	sparingGap = 10 * time.Second
 )
 
 // A Link is what the rules need to know of the VIP interfaces.
@@ -19,6 +21,8 @@ type Link struct {
 	Unplugged bool
 	// NoGateway means that none has a gateway. Any answers are then those of a neighbour that stands in.
 	NoGateway bool
+	// StandIn means that such a neighbour has been answering.
+	StandIn bool
 }
 
 // SetLink is called before each tick.
@@ -41,7 +45,25 @@ func (m *Machine) followReturn(now time.Duration) {
 	case m.heard > m.returned || !m.own.HearsPeer && !m.unproven(now):
 		m.returned = never
 	}
+	if m.unproven(now) {
+		m.isolated = min(m.isolated, now)
+	} else {
+		m.isolated, m.hadStandIn = forever, m.link.StandIn
+	}
 	m.own.Returning = m.own.State == Serving && m.returning(now) && m.applies(tellReturn)
+}
+
+// mayBeBlocked reports whether this director hears nobody although it should, and its port may yet begin to forward.
+func (m *Machine) mayBeBlocked(now time.Duration) bool {
+	expectsAnswers := !m.link.NoGateway || m.hadStandIn && m.applies(missStandIn)
+	recent := now-m.isolated < portDelay || !m.applies(spareBriefly)
+	return m.unproven(now) && (m.returning(now) || m.own.WasCutOff && expectsAnswers && recent)
+}
+
+// awaitsPort reports whether the port is probably still blocked, and the gateway will tell when it forwards. An
+// announcement just after that would break the owner's connections.
+func (m *Machine) awaitsPort(now time.Duration) bool {
+	return now-m.returned < usualPortDelay && !m.link.NoGateway && m.applies(awaitPort)
 }
 
 // losing reports whether the peer serves too, and is likely to be the one that goes on.
@@ -62,11 +84,10 @@ func (m *Machine) losing(now time.Duration, yields bool) bool {
 
 // chooseVoice is rule 19.
 func (m *Machine) chooseVoice(now time.Duration, yields, backed bool) voice.Voice {
-	suspect := m.returning(now) || m.own.WasCutOff && !m.link.NoGateway
 	switch {
-	case m.own.State == Serving && m.losing(now, yields) && m.applies(loserIsSilent):
+	case m.own.State == Serving && !backed && m.losing(now, yields) && m.applies(loserIsSilent):
 		return voice.Silent
-	case suspect && m.unproven(now) && !backed && m.applies(spareWhileCutOff):
+	case !backed && m.mayBeBlocked(now) && m.applies(spareWhileCutOff):
 		return voice.Sparing
 	case m.applies(answerFirmly):
 		return voice.Firm
@@ -76,13 +97,9 @@ func (m *Machine) chooseVoice(now time.Duration, yields, backed bool) voice.Voic
 
 // planAnnouncements applies the rules 12 and 19. met says that this tick is the first to hear the peer again.
 func (m *Machine) planAnnouncements(now time.Duration, v voice.Voice, met bool) {
-	gap := portDelay
-	if m.link.NoGateway {
-		gap = blindGap
-	}
 	rival := m.PeerServes(now) || m.otherServes(now)
 	freed := m.voice.Restrained() && !v.Restrained() && m.applies(announceWhenFreed)
-	overdue := v == voice.Sparing && now-m.spoke >= gap && m.applies(repeatSparingly)
+	overdue := v == voice.Sparing && now-m.spoke >= sparingGap && !m.awaitsPort(now) && m.applies(repeatSparingly)
 	if m.own.State == Serving && v != voice.Silent && (m.rival && !rival || met || freed || overdue) {
 		m.announce = true
 	}

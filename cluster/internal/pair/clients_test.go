@@ -14,7 +14,10 @@ type keeper struct {
 	owns          bool
 	at            time.Duration // of the next announcement
 	sent, answers int
+	heard         time.Duration // the other host's last announcement
 }
+
+func (k *keeper) restart(now time.Duration) { k.at, k.sent = now, 0 }
 
 // A frame is an announcement on its way to the other host.
 type frame struct {
@@ -46,7 +49,10 @@ func (c *clients) fail(format string, args ...any) {
 // follow passes on what a tick has decided.
 func (c *clients) follow(h *host) {
 	owns := h.Until() != 0
-	if h.Announce() || owns && !h.keeper.owns {
+	if h.Announce() {
+		h.keeper.restart(c.now)
+	}
+	if owns && !h.keeper.owns {
 		h.keeper = keeper{at: c.now}
 	}
 	if h.keeper.owns && !owns {
@@ -134,11 +140,23 @@ func (c *clients) learn(h *host, patience time.Duration) {
 
 // answer lets h hear the announcement of its peer.
 func (c *clients) answer(h *host) {
-	switch k := &h.keeper; {
-	case !k.owns || h.dead || h.Voice().Restrained():
-	case h.PeerIsDeaf() || k.sent >= series:
-		*k = keeper{owns: true, at: c.now}
+	k := &h.keeper
+	if !k.owns || h.dead || h.Voice().Restrained() {
+		return
+	}
+	if h.PeerIsDeaf() {
+		k.restart(c.now)
+		return
+	}
+	if c.now-k.heard > 33*c.longest {
+		k.answers = 0
+	}
+	k.heard = c.now
+	switch {
+	case k.sent >= series:
+		k.restart(c.now)
 	case k.answers < h.Voice().Answers():
-		*k = keeper{owns: true, at: c.now, answers: k.answers + 1}
+		k.restart(c.now)
+		k.answers++
 	}
 }

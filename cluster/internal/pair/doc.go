@@ -44,8 +44,9 @@
 //     most for a minute. If you serve then and hear that the peer does too, shut your fence at once, unless it is
 //     returning too and loses by rule 8.
 //  19. Announce nothing while the peer serves and is likely to win. While you are cut off and for L/2 after that, announce
-//     sparingly if you are returning or have a gateway: once, and again after a minute, or after 10 s without a
-//     gateway. When either restraint ends, announce again. Otherwise answer the peer's announcements.
+//     only every 10 s if you are returning, or for the first minute if you have a gateway or had a stand-in. With a gateway,
+//     repeat nothing in the first 35 s of a return. When a restraint ends, announce again. Otherwise answer the peer's
+//     announcements. A majority lease lifts both restraints.
 //  20. Without a gateway, a neighbour may stand in for it, but only while the peer is silent.
 //
 // If the owner's beacons arrive, the standby does not claim. If the standby's arrive, the owner

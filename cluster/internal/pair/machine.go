@@ -42,6 +42,10 @@ type Machine struct {
 	lonely   time.Duration // the last one at which it was cut off
 	returned time.Duration // its start, or the last tick without a carrier; never once its port is known to forward
 
+	// isolated is since when it has been unproven without a break, or forever. hadStandIn is Link.StandIn before that.
+	isolated   time.Duration
+	hadStandIn bool
+
 	// contact is when this run first heard the peer.
 	contact time.Duration
 
@@ -84,7 +88,7 @@ func New(lease time.Duration, first bool, now time.Duration, number uint64) *Mac
 		gateway: gateway{asked: never, answered: never, counted: never, trusted: never},
 		own:     Beacon{Number: number, Class: NotReady, Lease: lease},
 		until:   never, unsent: never, released: never, heard: never, mutual: never, cut: never, quiet: never, promised: never,
-		aside: never, contested: never, vacated: never, contact: forever,
+		aside: never, contested: never, vacated: never, contact: forever, isolated: forever,
 		ticked: now, connected: now, granted: now, unheard: now, lonely: now, returned: now, spoke: now,
 	}
 }

@@ -31,22 +31,25 @@ func playReturn(seed uint64, without rule, trace *strings.Builder) error {
 	if w.rng.IntN(3) == 0 {
 		for _, h := range w.hosts {
 			h.link.NoGateway, h.standIn = true, w.rng.IntN(2) == 0
+			h.link.StandIn = h.standIn
 		}
 	}
 	c := &clients{world: w, chat: forever, due: forever}
 	w.clients = c
 	away := oneOf(w, w.hosts[0], w.hosts[1]) // it may be the first owner
 	owner, routed := away.peer, !away.link.NoGateway
-	// Without a gateway, only the new rules and a lost carrier or a start tell which of two owners was away.
+	// Without a gateway or stand-ins, only the new rules and a lost carrier or a start tell which of two owners was away.
 	why := oneOf(w, pulledCable, boot)
 	if routed {
 		why, away.wary = oneOf(w, pulledCable, boot, pause, blockedPort), w.rng.IntN(4) != 0
+	} else if away.standIn && owner.standIn && seed%3 == 0 {
+		why = blockedPort
 	}
 	w.warmUp()
 
 	away.out, owner.out, away.gatewayWorks = cutPaths, cutPaths, false
 	w.rewire()
-	owner.out[link] = toClientsOnly
+	owner.out[link], away.link.StandIn = toClientsOnly, away.standIn && why != boot
 	switch why {
 	case pulledCable:
 		away.class, away.link.Unplugged = NotReady, true
@@ -104,7 +107,7 @@ func (c *clients) loseOwner(owner *host) error {
 		return c.err
 	}
 	if owner.peer.link.NoGateway {
-		limit = blindGap + 8*l
+		limit = sparingGap + 8*l
 	}
 	c.kill(owner, forever)
 	c.heal()
@@ -115,6 +118,55 @@ func (c *clients) loseOwner(owner *host) error {
 		c.fail("the clients have not found the director that has returned")
 	}
 	return c.err
+}
+
+// playSurvivor loses the owner and the gateway for good. The survivor's port forwards late, or loses its first
+// announcement. The clients must find it soon, and it must not spare its announcements for ever.
+func playSurvivor(seed uint64, without rule, trace *strings.Builder) error {
+	const gap, afterReturn = 10 * time.Second, 35 * time.Second // as the manual says
+	w := newWorld(seed, fault{without: without}, lan)
+	c := &clients{world: w, chat: forever, due: forever}
+	w.trace, w.clients = trace, c
+	routed := w.rng.IntN(4) != 0
+	for _, h := range w.hosts {
+		h.link.NoGateway, h.link.StandIn, h.standIn = !routed, !routed, !routed
+	}
+	w.warmUp()
+	owner := c.cache
+	h, why := owner.peer, oneOf(w, pulledCable, boot, blockedPort)
+	w.kill(owner, forever)
+	h.out, h.gatewayWorks, h.link.StandIn = cutPaths, false, false
+	w.rewire()
+	switch why {
+	case pulledCable:
+		h.class, h.link.Unplugged = NotReady, true
+	case boot:
+		w.kill(h, lan)
+	}
+	w.run(lan)
+	h.class, h.link.Unplugged = 0, false
+	back := w.now
+	w.run(w.upTo(oneOf(w, 5*time.Second, 30*time.Second, 80*time.Second)))
+	h.out = [paths]condition{}
+	w.rewire()
+	limit, patient := w.now+gap, routed && why != blockedPort
+	if patient {
+		limit = max(limit, back+afterReturn)
+	}
+	early := h.Until() == 0 || h.keeper.sent == 0
+	for c.cache == owner && w.now < limit+lan {
+		w.run(lan / 6)
+	}
+	switch {
+	case c.cache == owner:
+		c.fail("the clients have not found the survivor")
+	case patient && !early && w.now < back+30*time.Second:
+		c.fail("it announces again while its port may open at any moment")
+	}
+	if w.run(max(back+time.Minute+2*lan-w.now, 0)); h.Voice().Restrained() {
+		c.fail("the survivor is still sparing")
+	}
+	return w.err
 }
 
 // playOneWay loses the beacons of a standby with a stand-in. The owner has none, so it seems deaf, but must stay.
@@ -147,7 +199,10 @@ func TestSimulationNeedsTheRulesOfAReturn(t *testing.T) {
 		shutUnheard:       "still serves",
 		returnerYields:    "still serves",
 		spareWhileCutOff:  "has announced",
-		repeatSparingly:   "have not found the director",
+		missStandIn:       "has announced",
+		spareBriefly:      "still sparing",
+		repeatSparingly:   "have not found the survivor",
+		awaitPort:         "announces again",
 		announceWhenFreed: "have not found the director",
 		answerFirmly:      "has not won the clients back",
 		tellReturn:        "has not won the clients back",
@@ -167,10 +222,12 @@ func TestSimulationNeedsTheRulesOfAReturn(t *testing.T) {
 
 // playClients runs one of the short schedules.
 func playClients(seed uint64, without rule, trace *strings.Builder) error {
-	switch seed % 10 {
-	case 0:
+	switch {
+	case seed%50 == 2:
+		return playSurvivor(seed/50, without, trace)
+	case seed%10 == 0:
 		return playOneWay(seed/10, without)
-	case 1:
+	case seed%10 == 1:
 		return playSplit(seed/10, without, trace)
 	}
 	return playReturn(seed, without, trace)
@@ -210,4 +267,15 @@ func playSplit(seed uint64, without rule, trace *strings.Builder) error {
 func (w *world) warmUp() {
 	w.rewire()
 	w.run(2*w.longest + max(w.longest, askGap))
+}
+
+// After a planned move, the former owner's last beacon may still say that it serves.
+func TestAMajorityLeaseIsNotSilenced(t *testing.T) {
+	b := newBench(lan, 0)
+	b.hears(Beacon{State: Serving, HearsPeer: true}, 2*lan)
+	b.backed = true
+	b.Majority(b.now, b.now+lan)
+	if state := b.run(b.Interval()); state != Serving || b.Voice().Restrained() {
+		t.Errorf("it is %v, with voice %d", state, b.Voice())
+	}
 }

@@ -49,7 +49,10 @@ const (
 	tellReturn        // rule 18
 	loserIsSilent     // rule 19
 	spareWhileCutOff  // rule 19
+	missStandIn       // rule 19
+	spareBriefly      // rule 19
 	repeatSparingly   // rule 19
+	awaitPort         // rule 19
 	announceWhenFreed // rule 19
 	answerFirmly      // rule 19
 	standInForSilence // rule 20

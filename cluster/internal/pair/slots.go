@@ -140,7 +140,10 @@ func (s *Slots) Tick(now time.Duration, judge func(slot.ID) (class, rank uint8, 
 		}
 		theirs := s.peer.Of[id].Rank
 		s.machines[id].first, s.machines[id].outranked = rank > theirs || rank == theirs && first.first, rank < theirs
-		if own := s.machines[id].Tick(now, class, backed); own.State != Standby || own.Class != NotReady {
+		own := s.machines[id].Tick(now, class, backed)
+		// All slots of the peer read this one flag.
+		b.Returning = b.Returning || own.Returning
+		if own.State != Standby || own.Class != NotReady {
 			shares.Slots, shares.Of[id] = shares.Slots.With(id, true), Share{own.State, own.Class, rank}
 		}
 	}

@@ -119,3 +119,41 @@ func TestAllSlotsLearnOfAnotherPeerOrPartner(t *testing.T) {
 		t.Error("the former peer is still heard")
 	}
 }
+
+// Both return at once and serve only a group. Their first beacons cross.
+func TestOneOfTwoReturningDirectorsKeepsAGroup(t *testing.T) {
+	both := [...]*slotted{newSlotted("a", "c", "b", "b", map[slot.ID]uint8{1: 0}), newSlotted("b", "c", "a", "a", map[slot.ID]uint8{1: 0})}
+	var (
+		now     time.Duration
+		beacons [2]Beacon
+		shares  [2]Shares
+	)
+	tick := func(i int) {
+		beacons[i], shares[i] = both[i].Tick(now, func(id slot.ID) (uint8, uint8, bool) {
+			if id == slot.Default {
+				return NotReady, 0, false
+			}
+			return 0, 0, false
+		})
+		both[i].each(func(m *Machine) { m.Sent(now) })
+	}
+	for i, d := range both {
+		d.Introduce(d.self)
+		d.Of(1)
+		d.SetLink(Link{NoGateway: true})
+		for now = time.Hour; now < time.Hour+10*slotsLease; now += slotsLease / 6 {
+			tick(i)
+		}
+		if d.serves(now) != slot.Of(1) {
+			t.Fatalf("alone, it serves %b", d.serves(now))
+		}
+	}
+	for i, d := range both {
+		d.Meet(now, both[1-i].Of(slot.Default).Sender(), beacons[1-i], &shares[1-i])
+	}
+	tick(0)
+	tick(1)
+	if a, b := both[0].serves(now), both[1].serves(now); a != slot.Of(1) || b != 0 {
+		t.Errorf("they serve %b and %b", a, b)
+	}
+}
