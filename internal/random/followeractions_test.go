@@ -106,7 +106,12 @@ func (r *run) repairFollowers() (finish func()) {
 	}
 	troubled := r.where(func(h *host) bool { return h.director() && (!h.canFollow() || h.startFailed()) })
 	for _, h := range troubled {
+		// Without its checker, it may have failed to attach the VIPs, which its agent remembers.
+		mayRememberAttach := h.checkerStopped && r.has("cloud") && h.mortal()
 		r.mendFollower(h)
+		if mayRememberAttach {
+			r.stop(h, syscall.SIGTERM)
+		}
 	}
 	return func() {
 		for _, h := range troubled {
