@@ -64,3 +64,19 @@ func TestOwnershipWakesNobodyWithoutOwnerOnly(t *testing.T) {
 	default:
 	}
 }
+
+func TestUnwantedObjects(t *testing.T) {
+	for i, c := range []struct {
+		object   Object
+		unwanted bool
+	}{
+		{Object{Process: "a"}, false},
+		{Object{Process: "a", Counted: true, Min: 2, Max: 8}, false},
+		{Object{Process: "a", Counted: true}, true},
+		{Object{Check: ipvs.Check{TCP: &ipvs.TCPCheck{}}, Invert: true}, true},
+	} {
+		if got := newEntry(c.object, &past{}).failing.Unwanted; got != c.unwanted {
+			t.Errorf("object %d: unwanted: %t", i, got)
+		}
+	}
+}

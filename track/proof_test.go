@@ -62,6 +62,10 @@ func TestProofIgnoresTimeoutAndDamping(t *testing.T) {
 			if !tracker.Faults()[0].HeldBack {
 				t.Error("the fault does not say that the check passes")
 			}
+			broken, _ := after(true, 4*time.Second)
+			if f := tracker.Faults()[0]; f.HeldBack || f.Since.Before(broken) {
+				t.Errorf("a new failure gets no period of grace: %+v", f)
+			}
 		}
 	})
 }

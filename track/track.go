@@ -80,6 +80,7 @@ func newEntry(o Object, p *past) *entry {
 		failing: fault.Fault{Code: o.code(), Subject: fault.Subject{Interface: o.Interface, Tracked: o.ID(), Groups: o.Groups}, Object: cmp.Or(o.Interface, o.String()), Lag: o.lag()},
 	}
 	e.kind, _ = o.Summary(netip.Addr{})
+	e.failing.Unwanted = o.Invert || o.Process != "" && !o.program()
 	e.failing.Delay = o.lag() + time.Duration(max(o.Check.Fall-1, 0))*time.Duration(cmp.Or(o.Check.Retry, o.Check.Interval))
 	e.failing.Linger = time.Duration(o.Check.Rise+1) * o.lag() // a failing probe may be under way
 	e.unknown = fault.Fault{
@@ -199,6 +200,11 @@ func (t *Tracker) record(e *entry, a attempt) {
 	e.unknown.Message, e.failing.Remedy = "", a.remedy
 	if e.Primary || e.Optional { // it may never pass here, and be right
 		e.failing.Remedy = ""
+	}
+	// The other directors may be held back too, and need the usual time to notice the same failure.
+	relapses := e.failing.Code == fault.TrackedCheck && e.failing.HeldBack && a.problem != ""
+	if relapses {
+		e.failing.Since = time.Now()
 	}
 	e.failing.HeldBack = a.heldBack
 	if a.heldBack {

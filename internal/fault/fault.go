@@ -40,6 +40,8 @@ type Fault struct {
 	Final bool
 	// HeldBack says that the check passes again, and keeps its fault only because it has failed often.
 	HeldBack bool
+	// Unwanted says that something runs or answers which must not, so no program is missing.
+	Unwanted bool
 
 	Optional bool // the entry of "track" has "optional: true"
 	// OwnerOnly and NoFaultHook are as in that entry.

@@ -19,7 +19,7 @@ const (
 // unless it stands for a program that follows the VIPs.
 func ofProgram(f fault.Fault) bool {
 	follows := f.OwnerOnly && f.Code == fault.TrackedFile
-	return !f.Optional && (f.Code == fault.TrackedProcess || f.Code == fault.TrackedCheck || follows)
+	return !f.Optional && !f.Unwanted && (f.Code == fault.TrackedProcess || f.Code == fault.TrackedCheck || follows)
 }
 
 // unstarted reports whether f is about a program that follows the VIPs, and has not come up.

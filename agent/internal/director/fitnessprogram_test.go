@@ -71,6 +71,7 @@ func TestOnlyAFailingProgramIsDead(t *testing.T) {
 		"a check that passes":      {fault.Fault{Code: fault.TrackedCheck}, true, false},
 		"an optional check":        {fault.Fault{Code: fault.TrackedCheck, Optional: true}, false, false},
 		"a check without a result": {fault.Fault{Code: fault.TrackedUnknown}, false, false},
+		"an inverted check":        {fault.Fault{Code: fault.TrackedCheck, Unwanted: true}, false, false},
 		"a file":                   {fault.Fault{Code: fault.TrackedFile}, false, false},
 		"a drain":                  {fault.Fault{Code: fault.Drained}, false, false},
 	} {
