@@ -63,6 +63,17 @@ func stopGracefully(r *run) {
 	r.judge()
 }
 
+// wakeWithoutProgram lets the program fail everywhere while the owner's agent hangs.
+func wakeWithoutProgram(r *run) {
+	if h := r.owner; h != nil {
+		r.pause(h, true)
+		programsDie(r)
+		r.sleep(5 * time.Second)
+		r.pause(h, false)
+		r.sleep(2 * time.Second)
+	}
+}
+
 // dropAfterOutage takes a member out of a cluster that has had an outage.
 func dropAfterOutage(r *run) {
 	programsDie(r)

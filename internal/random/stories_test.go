@@ -33,6 +33,7 @@ var stories = []action{
 	{"miss-each-other", 4, false, (*run).pair, missEachOther},
 	{"flap-programs", 3, false, with("track"), flapPrograms},
 	{"graceful-stop", 8, false, programIsService, stopGracefully},
+	{"wake-without-program", 3, false, with("track"), wakeWithoutProgram},
 	{"drop-after-outage", 3, false, with("track"), dropAfterOutage},
 	{"weak-standbys", 14, false, freeWith("owner-only"), weakStandbys},
 	{"second-copy", 4, false, freeWith("owner-only"), secondCopy},

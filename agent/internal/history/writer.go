@@ -70,6 +70,8 @@ type writer struct {
 // A tenure is the lease of one group.
 type tenure struct {
 	span *entry
+	// served is the last span of service before span, or nil.
+	served *entry
 	// well is for how long the span, which is Unable, had lasted when the proof returned; nil: it has not.
 	well *time.Duration
 }
@@ -149,6 +151,10 @@ func (w *writer) follow(b *book, e spans.Event, look Look) {
 				t.span.Add(spans.Doubt{Estimate: unchecked > spans.Accuracy/2})
 			}
 			b.end(t.span, t.span.End, t.span.Ending)
+			// After a stall, looks may come before the event, which is dated back to the end of the lease.
+			if t.served != nil && t.served.End.After(e.Time) {
+				b.end(t.served, e.Time, spans.Failed)
+			}
 			delete(w.tenures, group)
 		}
 		if next != nil {
@@ -201,6 +207,9 @@ func (t *tenure) judge(b *book, idle bool, p Proof, now time.Time, settle time.D
 // turn ends the tenure's span, and begins one of another kind.
 func (t *tenure) turn(b *book, kind spans.Kind, at time.Time, causes ...string) {
 	b.end(t.span, at, spans.Closed)
+	if t.span.Kind == spans.Serving {
+		t.served = t.span
+	}
 	t.span, t.well = b.add(spans.Span{Kind: kind, Group: t.span.Group, Start: t.span.End, Causes: causes}), nil
 }
 
