@@ -201,6 +201,67 @@ func TestPeriodicAnnouncementsShareTheirTimes(t *testing.T) {
 	}
 }
 
+// quarrel lets two owners of a hear each other's frames after delay. It returns how many each sends in the last minute.
+func quarrel(a netip.Addr, answers int, delay time.Duration) (frames int) {
+	var (
+		owners   [2]schedule
+		arrivals [2][]time.Duration
+	)
+	timing := Announce{}.withDefaults()
+	owners[0].restart(a, 0)
+	owners[1].restart(a, 70*time.Millisecond)
+	for now := time.Duration(0); now < 65*time.Second; now += time.Millisecond {
+		for i := range owners {
+			s := &owners[i]
+			for ; len(arrivals[i]) > 0 && arrivals[i][0] <= now; arrivals[i] = arrivals[i][1:] {
+				s.answer(a, now, timing, answers)
+			}
+			for f := s.due(now); f != nil; f = s.due(now) {
+				s.frameSent(f, now, timing)
+				arrivals[1-i] = append(arrivals[1-i], now+delay)
+				if now >= 5*time.Second {
+					frames++
+				}
+			}
+		}
+	}
+	return frames / 2
+}
+
+// Switches may shut a port that sends 15 ARP frames a second. The usual voice is that of 0.6.0.
+func TestTwoFirmOwnersCalmDown(t *testing.T) {
+	a := netip.MustParseAddr("10.9.0.100")
+	for _, delay := range []time.Duration{time.Millisecond, 5 * time.Millisecond, 30 * time.Millisecond} {
+		usual, firm := quarrel(a, voice.Usual.Answers(), delay), quarrel(a, voice.Firm.Answers(), delay)
+		if oneAnnouncement := 2; firm > usual+oneAnnouncement || firm > 13*60 { // the minute cuts the series anywhere
+			t.Errorf("with a delay of %v, each sends %d frames a minute, and %d with the usual voice", delay, firm, usual)
+		}
+	}
+}
+
+func TestAnswersReturnAfterAQuietSpell(t *testing.T) {
+	var s schedule
+	a, timing := netip.MustParseAddr("2001:db8::100"), Announce{}.withDefaults()
+	now := time.Hour
+	for _, c := range []struct {
+		quiet time.Duration
+		want  int
+	}{{0, 5}, {timing.Every / 2, 0}, {2 * timing.Every, 4}} {
+		now += c.quiet
+		answered := 0
+		for range 10 {
+			s.answer(a, now, timing, voice.Firm.Answers())
+			if f := s.due(now); f != nil && f.announcements == 0 {
+				s.frameSent(f, now, timing)
+				answered++
+			}
+		}
+		if answered != c.want {
+			t.Errorf("after %v of quiet, it answers %d times, want %d", c.quiet, answered, c.want)
+		}
+	}
+}
+
 func TestScheduleOfOne(t *testing.T) {
 	timing := Announce{Count: 1, Interval: time.Second, Again: 2 * time.Second, Every: 3 * time.Second}
 	for n, want := range map[int]time.Duration{1: 2 * time.Second, 2: 3 * time.Second, 3: 3 * time.Second} {

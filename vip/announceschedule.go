@@ -55,32 +55,43 @@ type schedule struct {
 type nextFrame struct {
 	a             netip.Addr
 	announcements int           // completed since restart
-	answers       int           // how often answer has begun the first series anew
+	answers       int           // how often answer has interrupted a first series since the last quiet spell
+	disputed      time.Duration // the last call of answer
 	framesSent    int           // frames sent of the current announcement; IPv4 has two
 	at            time.Duration // when the next frame is due, as time since boot
 	index         int           // in its queue
 }
 
-// answer begins to announce a at once. Until a first series is complete, it does so only limit times, so that two
-// hosts with the same address do not cause a storm.
+// answer begins to announce a at once. It interrupts a first series only limit times until the other host has been
+// quiet for timing.Every, so that two hosts with the same address do not cause a storm.
 func (s *schedule) answer(a netip.Addr, now time.Duration, timing Announce, limit int) {
-	switch t, ok := s.frames[a]; {
-	case !ok || t.announcements >= timing.Count:
+	if s.frames[a] == nil {
+		s.restart(a, now)
+	}
+	t := s.frames[a]
+	if now-t.disputed > timing.Every {
+		t.answers = 0
+	}
+	t.disputed = now
+	switch {
+	case t.announcements >= timing.Count:
 		s.restart(a, now)
 	case t.announcements == 0 && t.framesSent == 0: // its first frame is due anyway
 	case t.answers < limit:
 		s.restart(a, now)
-		s.frames[a].answers = t.answers + 1
+		t.answers++
 	}
 }
 
 // restart begins to announce a at once, because earlier announcements no longer hold.
 func (s *schedule) restart(a netip.Addr, now time.Duration) {
+	t := cmp.Or(s.frames[a], &nextFrame{a: a})
 	if s.stop(a); s.frames == nil {
 		s.frames = map[netip.Addr]*nextFrame{}
 	}
-	s.frames[a] = &nextFrame{a: a, at: now}
-	heap.Push(&s.queues[0], s.frames[a])
+	t.announcements, t.framesSent, t.at = 0, 0, now
+	s.frames[a] = t
+	heap.Push(&s.queues[0], t)
 }
 
 // stop ends the announcements of a.

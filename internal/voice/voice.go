@@ -15,7 +15,8 @@ const (
 	Silent
 )
 
-// Answers returns how many announcements of another host interrupt a series. Two firm owners must fall quiet.
+// Answers returns how many announcements of another host interrupt a series, until that host has been quiet for a
+// while. More would let two firm owners flood the link.
 func (v Voice) Answers() int {
 	if v == Firm {
 		return 4
