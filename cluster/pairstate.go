@@ -29,8 +29,10 @@ type PairState struct {
 	NoGateway        bool       // no working VIP interface has one, so Paths lists none
 	Isolated         []string   // the interfaces of State.Isolated
 
-	// AsksNeighbors is PairConfig.AskNeighbors. HasStandIn means that a neighbour answers in place of the missing gateway.
-	AsksNeighbors, HasStandIn bool
+	// AsksNeighbors is PairConfig.AskNeighbors.
+	AsksNeighbors bool
+	// StandIn is the address of a neighbour that answers in place of the missing gateway, or "".
+	StandIn string
 
 	// ChangesAlone means that this node commits changes without its stopped peer. For Outdated, see Node.Outdated.
 	ChangesAlone, Outdated bool
@@ -65,7 +67,7 @@ func pairStateOf(b serving.PairState) PairState {
 		Peer: b.Peer, PeerName: b.PeerName, Rival: b.Rival, Starting: b.Starting, RejectsBeacons: b.RejectsBeacons,
 		LacksAddress: b.LacksAddress, PeerLacksAddress: b.PeerLacksAddress, Alone: b.Alone, PeerAlone: b.PeerAlone,
 		PeerServes: b.PeerServes, HearsPeer: b.HearsPeer, HeardByPeer: b.HeardByPeer, HearsGateway: b.HearsGateway, NoGateway: b.NoGateway,
-		AsksNeighbors: b.AsksNeighbors, HasStandIn: b.HasStandIn,
+		AsksNeighbors: b.AsksNeighbors, StandIn: b.StandIn,
 	}
 	for _, o := range b.Others {
 		s.Others = append(s.Others, OtherDirector(o))

@@ -2,6 +2,7 @@ package e2e_test
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 
 	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
@@ -16,7 +17,11 @@ func (l *lab) meet(neighbour string) {
 	for _, n := range l.nodes {
 		_ = netlab.Enter(n.ns, func() error { return request(netip.AddrPortFrom(netip.MustParseAddr(neighbour), 9), attemptTime) }) // refused
 	}
-	l.nodes[0].awaitWords("status", "d1, d2: no VIP interface has a default gateway: a neighbour answers in its place")
+	l.await("a stand-in on each director", func() error {
+		out, _ := l.nodes[0].ha("status")
+		text := strings.Join(strings.Fields(out), " ")
+		return unless(strings.Contains(text, "default gateway: the neighbour ") && !strings.Contains(text, "no neighbour answers"), "%s", out)
+	})
 }
 
 // TestPairAsksNeighbors loses the owner's messages. Only a standby whose stand-in answers makes that owner yield.

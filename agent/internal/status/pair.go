@@ -147,11 +147,11 @@ func noGateway(p cluster.PairState) api.Fault {
 	const slower = ": a takeover is slower, and the heartbeats lack a path"
 	f := reply.Fault(fault.NoGateway, lacks+slower)
 	switch {
-	case p.HasStandIn:
-		f.Message, f.Remedy = lacks+": a neighbour answers in its place, but the heartbeats lack a path", addRoute
+	case p.StandIn != "":
+		f.Message, f.Remedy = lacks+": the neighbour "+p.StandIn+" answers in its place, but the heartbeats lack a path", addRoute
 	case p.AsksNeighbors:
 		f.Message = lacks + ", and no neighbour answers in its place" + slower
-		f.Remedy = addRoute + "; otherwise ping a host there that is always on, except through a bridge, macvlan or ipvlan of this host"
+		f.Remedy = addRoute + "; otherwise, after each boot, ping a host on that network that is always on. That helps only if the VIP interface has an address of its own, and is not a bridge, macvlan or ipvlan"
 	default:
 		f.Remedy = addRoute + "; otherwise cluster.ask_neighbors: true makes a takeover faster, but lets both serve sooner if they lose contact"
 	}

@@ -39,9 +39,9 @@ func TestPair(t *testing.T) {
 		"no gateway": {cast("d1", "d2").paired(cluster.PairState{HearsPeer: true, NoGateway: true}), healthy + `
 note: d1: no VIP interface has a default gateway: a takeover is slower, and the heartbeats lack a path; add a default route, if the network has a router; otherwise cluster.ask_neighbors: true makes a takeover faster, but lets both serve sooner if they lose contact`},
 		"no neighbour": {cast("d1", "d2").paired(cluster.PairState{HearsPeer: true, NoGateway: true, AsksNeighbors: true}), healthy + `
-note: d1: no VIP interface has a default gateway, and no neighbour answers in its place: a takeover is slower, and the heartbeats lack a path; add a default route, if the network has a router; otherwise ping a host there that is always on, except through a bridge, macvlan or ipvlan of this host`},
-		"a stand-in": {cast("d1", "d2").paired(cluster.PairState{HearsPeer: true, NoGateway: true, AsksNeighbors: true, HasStandIn: true}), healthy + `
-note: d1: no VIP interface has a default gateway: a neighbour answers in its place, but the heartbeats lack a path; add a default route, if the network has a router`},
+note: d1: no VIP interface has a default gateway, and no neighbour answers in its place: a takeover is slower, and the heartbeats lack a path; add a default route, if the network has a router; otherwise, after each boot, ping a host on that network that is always on. That helps only if the VIP interface has an address of its own, and is not a bridge, macvlan or ipvlan`},
+		"a stand-in": {cast("d1", "d2").paired(cluster.PairState{HearsPeer: true, NoGateway: true, AsksNeighbors: true, StandIn: "192.0.2.50"}), healthy + `
+note: d1: no VIP interface has a default gateway: the neighbour 192.0.2.50 answers in its place, but the heartbeats lack a path; add a default route, if the network has a router`},
 		"one path": {cast("d1", "d2").paired(cluster.PairState{HearsPeer: true, Paths: broken}), healthy + `
 note: d1: heartbeat path link eth0: silent; it has not worked since the agent started; if you can, let frames of EtherType 0x88B5 pass; port security drops them`},
 		"no way through a router": {cast("d1", "d2").paired(cluster.PairState{HearsPeer: true, Paths: []cluster.PairPath{{Name: "router", Problem: "silent", Gateway: true}}}), healthy + `

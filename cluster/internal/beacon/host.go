@@ -23,7 +23,7 @@ const (
 	minScanInterval = 100 * time.Millisecond
 	maxScanInterval = 30 * time.Second // not every change is notified
 	scanRetry       = time.Second
-	searchInterval  = 2 * time.Second
+	firstSearch     = 2 * time.Second
 
 	notRead = "the interface has not been read yet"
 )
@@ -62,7 +62,7 @@ type scanner struct {
 	await   func(ctx context.Context, limit time.Duration)
 
 	// withNeighbours makes it list the neighbours, if there is no gateway. The kernel does not notify it of new ones,
-	// so it scans more often while searching is set.
+	// so it scans more often when searching has just been set.
 	withNeighbours bool
 	searching      atomic.Bool
 
@@ -107,12 +107,15 @@ func (h *scanner) close() {
 
 // follow calls scan at once and after each change, until ctx ends.
 func (h *scanner) follow(ctx context.Context, log *slog.Logger, scan func() error) {
+	search := firstSearch
 	for failures := 0; ctx.Err() == nil; {
 		limit := maxScanInterval
 		if err := scan(); err == nil {
 			failures = 0
 			if h.searching.Load() {
-				limit = searchInterval
+				limit, search = search, min(2*search, maxScanInterval)
+			} else {
+				search = firstSearch
 			}
 		} else {
 			limit = scanRetry

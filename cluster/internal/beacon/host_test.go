@@ -1,8 +1,12 @@
 package beacon
 
 import (
+	"context"
+	"fmt"
 	"net/netip"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // A local route makes an address as usable as an interface does.
@@ -26,4 +30,24 @@ func TestKernelLacksOwnAddress(t *testing.T) {
 		}
 		h.close()
 	}
+}
+
+func TestTheSearchForNeighboursSlowsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		var waits []time.Duration
+		h := &scanner{await: func(_ context.Context, limit time.Duration) {
+			if waits = append(waits, limit); len(waits) == 8 {
+				cancel()
+			}
+		}}
+		h.follow(ctx, nil, func() error {
+			h.searching.Store(len(waits) != 6)
+			return nil
+		})
+		if got, want := fmt.Sprint(waits), "[2s 4s 8s 16s 30s 30s 30s 2s]"; got != want {
+			t.Errorf("it waits %s, want %s", got, want)
+		}
+	})
 }

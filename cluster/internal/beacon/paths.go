@@ -198,12 +198,13 @@ func (p *Paths) SetPeer(address netip.AddrPort) {
 	}
 }
 
-// Link reports whether some VIP interface is up and has a carrier, and whether one has a gateway.
+// Link reports whether some VIP interface is up and has a carrier, and whether one has a gateway or a stand-in.
 func (p *Paths) Link() pair.Link {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return pair.Link{
 		Unplugged: !slices.ContainsFunc(p.links, func(l *link) bool { return l.carrier }),
 		NoGateway: !slices.ContainsFunc(p.links, (*link).hasGateway),
+		StandIn:   slices.ContainsFunc(p.links, (*link).hasStandIn),
 	}
 }

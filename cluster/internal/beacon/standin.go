@@ -34,7 +34,9 @@ func (h *scanner) findNeighbours(devices []device) {
 		}
 		list := []neighbour{}
 		for address, at := range h.kernel.Neighbours(d.index) {
-			if source := h.source(d.index, address, h.sources); source.IsValid() && isHost(address, at) {
+			// A question from 0.0.0.0 is a probe (RFC 5227), which makes a booting host decline its address.
+			source := h.source(d.index, address, h.sources)
+			if source.IsValid() && !source.IsUnspecified() && isHost(address, at) {
 				list = append(list, neighbour{address, source, mac(at)})
 			}
 		}

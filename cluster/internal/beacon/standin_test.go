@@ -13,9 +13,12 @@ func (b *bench) know(address, host, device string) {
 	b.in("a", fmt.Sprintf("ip neigh replace %s lladdr %s nud stale dev %s", address, at, device))
 }
 
-func (b *bench) awaitStandIn(want bool) {
+func (b *bench) awaitStandIn(want string) {
 	b.t.Helper()
-	b.await(fmt.Sprint(want), func() string { return fmt.Sprint(b.a.Status(b.now, lease).HasStandIn) })
+	b.await(want, func() string { return b.a.Status(b.now, lease).StandIn })
+	if has := b.a.Link().StandIn; has != (want != "") {
+		b.t.Errorf("the rules know of a stand-in: %t", has)
+	}
 }
 
 func TestKernelStandIn(t *testing.T) {
@@ -28,7 +31,7 @@ func TestKernelStandIn(t *testing.T) {
 			b.know(network+"50", "r", "eth0")
 			b.asksNeighbors = true
 			b.start(network, "eth0")
-			b.awaitStandIn(true)
+			b.awaitStandIn(network + "50")
 			b.awaitStatus(b.a, "cluster port", "link eth0", "gateway: "+problemNoGateway)
 			b.in("sw", "ip link set b-eth0 down")
 			b.awaitAnswer(b.a)
@@ -36,7 +39,7 @@ func TestKernelStandIn(t *testing.T) {
 				t.Error("the stand-in counts as a gateway")
 			}
 			b.in("sw", "ip link set b-eth0 up; ip link set r-eth0 down")
-			b.awaitStandIn(false)
+			b.awaitStandIn("")
 		})
 	}
 }
@@ -47,10 +50,11 @@ func TestKernelNoStandIn(t *testing.T) {
 		off                 bool
 		setUp, device, host string
 	}{
-		"without the key": {off: true, setUp: "true", device: "eth0", host: "r"},
-		"only the peer":   {setUp: "true", device: "eth0", host: "b"},
-		"on a bridge":     {setUp: "ip link add top up type bridge; ip link set eth0 master top" + move, device: "top", host: "r"},
-		"with a gateway":  {setUp: "ip route add default via 10.9.0.2", device: "eth0", host: "r"},
+		"without the key":  {off: true, setUp: "true", device: "eth0", host: "r"},
+		"only the peer":    {setUp: "true", device: "eth0", host: "b"},
+		"on a bridge":      {setUp: "ip link add top up type bridge; ip link set eth0 master top" + move, device: "top", host: "r"},
+		"without a source": {setUp: "ip address flush dev eth0; ip address add 10.9.0.11/32 dev lo; ip route add 10.9.0.0/24 dev eth0", device: "eth0", host: "r"},
+		"with a gateway":   {setUp: "ip route add default via 10.9.0.2", device: "eth0", host: "r"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
@@ -69,7 +73,7 @@ func TestKernelNoStandIn(t *testing.T) {
 				b.a.AskGateway(b.now)
 				b.tick()
 			}
-			if status := b.a.Status(b.now, lease); b.a.answers != 0 || status.HasStandIn {
+			if status := b.a.Status(b.now, lease); b.a.answers != 0 || status.StandIn != "" {
 				t.Errorf("%d answers; %+v", b.a.answers, status)
 			}
 		})

@@ -13,8 +13,10 @@ type Status struct {
 	OtherSecret bool
 	// LacksAddress means that this host has lost the address of its cluster port. The peer says the same of its host.
 	LacksAddress, PeerLacksAddress bool
-	// AsksNeighbors is Config.AskNeighbors. HasStandIn means that a neighbour answers in place of a gateway.
-	AsksNeighbors, HasStandIn bool
+	// AsksNeighbors is Config.AskNeighbors.
+	AsksNeighbors bool
+	// StandIn is the address of a neighbour that answers in place of a gateway, or "".
+	StandIn string
 }
 
 // NoGateway is the name of the Path that stands for the gateways if there is none.
@@ -51,7 +53,10 @@ func (p *Paths) Status(now, within time.Duration) Status {
 		port = problemNoAddress
 	}
 	status := Status{Paths: []Path{{Name: "cluster port", Problem: port}}, OtherSecret: v.otherSecret(), LacksAddress: p.lacksAddress, PeerLacksAddress: v.hearsPeer() && p.peer.lacksAddress}
-	status.AsksNeighbors, status.HasStandIn = p.cfg.AskNeighbors, slices.ContainsFunc(p.links, (*link).hasStandIn)
+	status.AsksNeighbors = p.cfg.AskNeighbors
+	if i := slices.IndexFunc(p.links, (*link).hasStandIn); i >= 0 {
+		status.StandIn = p.links[i].router.standIn.address.String()
+	}
 	var gateways []Path
 	for slot, l := range p.links {
 		if l.skipped {
