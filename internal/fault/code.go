@@ -142,7 +142,7 @@ const (
 	ServesAlone Code = "serves-alone" // a director of a pair serves without its peer
 	OldTable    Code = "old-table"    // a director may lack changes that its peer accepted while it was stopped
 	BeaconPath  Code = "beacon-path"  // a path of the heartbeats does not work, although both directors run
-	NoGateway   Code = "no-gateway"   // no VIP interface has a default gateway; the note says whether a neighbour answers in its place
+	NoGateway   Code = "no-gateway"   // no VIP interface has a default gateway; the note names the neighbour that answers in its place, if any
 	VIPIsolated Code = "vip-isolated" // a VIP interface has a carrier, but has lost its network
 	PairKey     Code = "pair-key"     // cluster.pair or cluster.changes_alone has no effect, or only one director still sets it
 )
