@@ -30,14 +30,14 @@ type Group struct {
 	Holder   Holder
 }
 
-// Equal reports whether g and o say the same. It compares Fitness.Failed by its address, and ignores Holder.
+// Equal reports whether g and o say the same. It compares Fitness.Failed and Passing by their addresses, and ignores Holder.
 func (g *Group) Equal(o *Group) bool {
 	a, b := &g.Fitness, &o.Fitness
 	return g.Slot == o.Slot && g.Name == o.Name && g.Usable == o.Usable && g.Rank == o.Rank && g.Failback == o.Failback &&
 		g.Pinned == o.Pinned &&
 		a.Class == b.Class && a.Preference == b.Preference && slices.Equal(a.Reasons, b.Reasons) && a.Weights == b.Weights &&
 		a.Barred == b.Barred && a.Failed == b.Failed && a.Fresh == b.Fresh && a.Content == b.Content && a.Settle == b.Settle &&
-		a.Dead == b.Dead && a.Unstarted == b.Unstarted && !a.Undamped().Fitter(b.Undamped()) && !b.Undamped().Fitter(a.Undamped())
+		a.Dead == b.Dead && a.Unstarted == b.Unstarted && a.Passing == b.Passing
 }
 
 // Nobody is a Holder that owns nothing.
