@@ -180,6 +180,8 @@ type Status struct {
 	Warnings []string     `json:"warnings"` // the faults of the cluster as a whole, as text
 	// Groups lists the groups of both kinds, but not the default group. Serving and VIPCount do not cover them.
 	Groups []GroupSummary `json:"groups,omitempty"`
+	// Default is the group that Groups lacks. An older release sends none.
+	Default *GroupSummary `json:"default_group,omitempty"`
 	// VIPs lists the first MaxStatusVIPs addresses, including those of groups. An older release sends none.
 	VIPs []VIPState `json:"vips,omitempty"`
 	// Judgement is nil for an older release.
@@ -240,6 +242,8 @@ type NodeStatus struct {
 	AbsentSeconds int64 `json:"absent_seconds,omitempty"`
 	// WaitForStandbyMS is hooks.wait_for_standby of a director. It is nil if its release has neither that key nor owner_only.
 	WaitForStandbyMS *int64 `json:"wait_for_standby_ms,omitempty"`
+	// Unserved has only services whose traffic this director carries. Those with All come first.
+	Unserved []Unserved `json:"unserved,omitempty"`
 }
 
 // Tracked is an entry of "track" in a director's configuration.

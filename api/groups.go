@@ -143,6 +143,11 @@ type GroupSummary struct {
 	Withdrawn []string     `json:"withdrawn"`
 	Unknown   []string     `json:"unknown"` // they cannot be reached, or do not know the group yet
 
+	// Clients says what they get, such as ClientsServed. It is empty for a group without VIPs, and from an older release.
+	Clients string `json:"clients,omitempty"`
+	// Why says for people why Clients is not ClientsServed.
+	Why string `json:"why,omitempty"`
+
 	// Only a group with one owner has these.
 	Owner   *Serving     `json:"owner,omitempty"`   // nil: no director is serving it
 	Standby []string     `json:"standby,omitempty"` // the other directors that are eligible for it

@@ -1208,6 +1208,7 @@ components:
         nodes: {type: array, items: {$ref: "#/components/schemas/NodeStatus"}}
         warnings: {type: array, items: {type: string}, description: "The faults of the cluster as a whole, as text."}
         groups: {type: array, items: {$ref: "#/components/schemas/GroupSummary"}, description: "The groups of anycast addresses. Missing if the table has none."}
+        default_group: {$ref: "#/components/schemas/GroupSummary"}
         vips: {type: array, maxItems: 100, items: {$ref: "#/components/schemas/VIPState"}, description: "The first addresses, including those of groups. /v1/vips has all."}
         judgement: {$ref: "#/components/schemas/Judgement"}
         answered_by: {type: string, description: "The address in nodes of the agent that was asked. Missing from an older release, and before the node is a member."}
@@ -1285,7 +1286,7 @@ components:
         ended_by: {type: string, description: "The director that served afterwards, if that is known."}
     GroupSummary:
       type: object
-      description: The names of the directors, by what they do for a group. The default group has no entry.
+      description: The names of the directors, by what they do for a group, and what its clients get. The group default is not in groups, but in default_group, which older releases lack.
       required: [name, vips, vip_count, serving, reserve, withdrawn, unknown]
       properties:
         name: {type: string}
@@ -1296,6 +1297,8 @@ components:
         reserve: {type: array, items: {type: string}}
         withdrawn: {type: array, items: {type: string}}
         unknown: {type: array, items: {type: string}, description: "They cannot be reached, or do not know the group yet."}
+        clients: {type: string, enum: [served, partly served, not served, unknown], description: "What the group's clients get. Missing for a group without VIPs, and for older releases."}
+        why: {type: string, description: "Why clients is not served, for people."}
         one_owner: {type: boolean, description: "It is no anycast group, and serving should have one name. Only such a group has the next four fields."}
         owner: {$ref: "#/components/schemas/Serving"}
         standby: {type: array, items: {type: string}, description: "The other directors that are eligible for the group."}
@@ -1407,6 +1410,18 @@ components:
         name: {type: string}
         address: {type: string, description: "HOST:PORT in the cluster. Missing for older releases."}
         stage: {type: string, description: "How long its agent has run: starting, under 10 s; warming, under a minute; or running. Missing for older releases."}
+        unserved:
+          type: array
+          maxItems: 100
+          description: The services whose traffic this director carries, and of which some new clients get nothing although the servers pass their checks.
+          items:
+            type: object
+            required: [service, cause, age_ms]
+            properties:
+              service: {type: string}
+              all: {type: boolean, description: "No new client of the service gets an answer."}
+              cause: {type: string}
+              age_ms: {type: integer, description: "The time since the director last had no sign of this."}
         gateway_lost: {type: boolean, description: "The director hears nothing on a VIP interface, not even a gateway that used to answer."}
         initial_vips: {type: array, items: {type: string}, description: "vip.initial of the node's configuration, sorted, as ADDRESS/LENGTH."}
         occupied_vips: {type: array, items: {type: string}, description: "The first virtual addresses that the active director has not added, because another program has them on its host."}
