@@ -3,15 +3,16 @@ package doctor
 import (
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/netip"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/firewall"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/serverprobe"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/portcheck"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -173,52 +174,28 @@ func TestDifferences(t *testing.T) {
 	}
 }
 
-func TestAnswersOfAServer(t *testing.T) {
-	virtual, server := netip.MustParseAddrPort("10.9.0.100:80"), netip.MustParseAddrPort("10.9.0.21:80")
-	direct := way{index: 2, direct: true, mac: net.HardwareAddr{1}}
-	accepts, resets := &echo{index: 2, mac: direct.mac}, &echo{reset: true}
-	tcp := func(forward ipvs.Forward) use {
-		return use{&ipvs.Service{Key: ipvs.ServiceAt(ipvs.TCP, virtual)}, ipvs.Destination{Addr: server, Forward: forward, Weight: 1}}
-	}
-	droute, udp, idle := tcp(ipvs.DRoute), tcp(ipvs.DRoute), tcp(ipvs.DRoute)
-	udp.service.Key.Protocol, idle.Weight = ipvs.UDP, 0
-	snat := tcp(ipvs.Masq)
-	snat.service.SNAT.Address = netip.MustParseAddr("10.9.0.101")
-	list := func(ports string) use {
-		u := tcp(ipvs.DRoute)
-		if err := u.service.Key.UnmarshalText([]byte("tcp://10.9.0.100:" + ports)); err != nil {
-			t.Fatal(err)
-		}
-		return u
-	}
+func TestSeverityOfAProbe(t *testing.T) {
+	server := netip.MustParseAddrPort("10.9.0.21:80")
+	silent, unprepared := serverprobe.Finding{Code: fault.ServerSilent}, serverprobe.Finding{Code: fault.ServerSetup, Remedy: "prepare it"}
 	for name, c := range map[string]struct {
-		use        use
-		got        *echo
-		own        portcheck.State
+		found      serverprobe.Finding
+		weight     int32
 		drained    bool
 		want, part string
 	}{
-		"it works":               {droute, accepts, portcheck.Open, false, "", ""},
-		"masq works":             {tcp(ipvs.Masq), accepts, portcheck.Open, false, "", ""},
-		"snat by another way":    {snat, &echo{index: 3}, portcheck.Open, false, "", ""},
-		"snat, no way back":      {snat, nil, portcheck.Open, false, "server-setup attention", "but not 10.9.0.101"},
-		"a list, no program":     {list("80,443"), resets, portcheck.Refused, false, "server-silent attention", "no program listens on port 80"},
-		"a range, a closed port": {list("80-89"), resets, portcheck.Refused, false, "", ""},
-		"no VIP on lo":           {droute, nil, portcheck.Open, false, "server-setup attention", "arp_ignore=1 and arp_announce=2, then add 10.9.0.100 to lo"},
-		"no tunnel":              {tcp(ipvs.Tunnel), nil, portcheck.Refused, false, "server-setup attention", "tunnel interface"},
-		"only its own address":   {droute, resets, portcheck.Open, false, "server-setup attention", "listens only"},
-		"no program":             {droute, resets, portcheck.Refused, false, "server-silent attention", "no program listens on port 80"},
-		"down":                   {droute, nil, portcheck.Dropped, false, "server-silent attention", "neither"},
-		"down and drained":       {droute, nil, portcheck.Dropped, true, "server-silent note", ""},
-		"down with weight 0":     {idle, nil, portcheck.Dropped, false, "server-silent note", ""},
-		"UDP, and a reset":       {udp, resets, portcheck.Refused, false, "", ""},
-		"UDP, and no TCP":        {udp, nil, portcheck.Dropped, false, "unchecked note", "it drops TCP"},
+		"it works":               {serverprobe.Finding{}, 1, false, "", ""},
+		"down":                   {silent, 1, false, "server-silent attention", "start the server"},
+		"down and drained":       {silent, 1, true, "server-silent note", ""},
+		"down with weight 0":     {silent, 0, false, "server-silent note", ""},
+		"unprepared and drained": {unprepared, 1, true, "server-setup attention", "prepare it"},
+		"no probe can tell":      {serverprobe.Finding{Code: fault.Unchecked, Impossible: true}, 1, false, "unchecked note", ""},
+		"the probe has failed":   {serverprobe.Finding{Code: fault.Unchecked}, 1, false, "unchecked attention", ""},
 	} {
 		e := director()
 		if c.drained {
 			e.drains = []api.DrainedServer{{Drain: ipvs.Drain{Address: server.Addr()}}}
 		}
-		want(t, name, e.judgeEcho(c.use, direct, virtual, c.got, c.own), c.want, c.part)
+		want(t, name, e.probed(use{&ipvs.Service{}, ipvs.Destination{Addr: server, Weight: c.weight}}, c.found), c.want, c.part)
 	}
 }
 
@@ -246,8 +223,8 @@ func TestChecksLeftOutForOneReasonAreJoined(t *testing.T) {
 		l.beyond(server, "one reason", "")
 	}
 	l.beyond("f", "another", "")
-	director().silent(&l, use{}, "down")
-	director().silent(&l, use{}, "down")
+	l = append(l, director().probed(use{}, serverprobe.Finding{Code: fault.ServerSilent, Message: "down"})...)
+	l = append(l, director().probed(use{}, serverprobe.Finding{Code: fault.ServerSilent, Message: "down"})...)
 	want(t, "alike", alike(l), "unchecked note, unchecked note, server-silent note, server-silent note", "a, b, c and 2 more: one reason")
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net"
 	"net/netip"
 	"slices"
 	"time"
@@ -13,11 +12,10 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/serverprobe"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
-	"github.com/ipvs-ha/ipvs-ha/internal/impact"
-	"github.com/ipvs-ha/ipvs-ha/internal/portcheck"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -27,29 +25,12 @@ const (
 	maxProbed  = 1000 // destinations
 	maxProbing = 32   // servers at the same time
 	serverTime = 30 * time.Second
-	dialTime   = 2500 * time.Millisecond // enough for a second SYN
 )
 
 // A use is a destination of a service.
 type use struct {
 	service *ipvs.Service
 	ipvs.Destination
-}
-
-// ports returns the addresses of the service and of the server with which doctor tries u. A list has its first port.
-func (u use) ports() (virtual, server netip.AddrPort) {
-	k := u.service.Key
-	if !k.IsList() {
-		return netip.AddrPortFrom(k.Addr, k.Port), u.Addr
-	}
-	port := k.PortRanges()[0].First
-	return netip.AddrPortFrom(k.Addr, port), netip.AddrPortFrom(u.Addr.Addr(), port)
-}
-
-// listens reports whether the server must accept TCP at that port. A range may have ports that are open only at times.
-func (u use) listens() bool {
-	k := u.service.Key
-	return k.Has(ipvs.TCP) && (!k.IsList() || k.PortRanges()[0].First == k.PortRanges()[0].Last)
 }
 
 // servers sends each real server a first packet as a client's would arrive, and looks at the answer.
@@ -110,8 +91,6 @@ func alike(all findings) (l findings) {
 	return l
 }
 
-const tryClient = "connect from a client, then run: ipvs-ha why CLIENT"
-
 // runOnOwner is the remedy for a check that only the director with the address can make.
 func (e *exam) runOnOwner(a netip.Addr) string {
 	if g := e.table.GroupOf(a); g != nil && !g.Everywhere {
@@ -139,13 +118,16 @@ func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadl
 			l.unchecked(u.Addr.String(), fmt.Sprint("the other servers have used up the ", serverTime), "repair those, or name a smaller table with -f FILE")
 			continue
 		}
-		l = append(l, e.destination(ctx, u, deadline)...)
+		probe := serverprobe.Probe{
+			Service: u.service, Destination: u.Destination, UsesSNAT: e.table.UsesSNAT(), OnOwner: e.runOnOwner(u.service.Key.Addr), Deadline: deadline,
+		}
+		l = append(l, e.probed(u, probe.Run(ctx))...)
 		if a := u.service.Key.Addr; u.Forward != ipvs.Masq && a.IsValid() && a.Is4() == address.Is4() && a != address && !slices.Contains(hidden, a) {
 			hidden = append(hidden, a)
 		}
 	}
-	if way, err := wayTo(address); err == nil && way.direct && way.mac != nil {
-		answered, err := vip.AnsweredBy(ctx, way.device, way.mac, hidden)
+	if device, mac := serverprobe.Neighbour(address); mac != nil {
+		answered, err := vip.AnsweredBy(ctx, device, mac, hidden)
 		if err != nil {
 			l.unchecked(address.String(), err.Error(), "")
 		}
@@ -160,99 +142,16 @@ func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadl
 	return l
 }
 
-// destination checks a server for one service. It uses TCP for every service: a reset shows as well as a SYN-ACK that
-// the server has an address.
-func (e *exam) destination(ctx context.Context, u use, deadline time.Time) (l findings) {
-	who, address, virtual, tcp := u.Addr.String(), u.Addr.Addr(), u.service.Key.Addr, u.listens()
-	front, back := u.ports()
-	switch {
-	case u.service.Key.FWMark != 0 || back.Port() == 0:
-		l.beyond(who, "a service for a firewall mark or for all ports has no address and port to try", tryClient)
-		return l
-	case virtual.Is4() != address.Is4() || u.Tunnel.Type != ipvs.IPIP:
-		l.beyond(who, "doctor tries only ipip tunnels within one address family", tryClient)
-		return l
+// probed returns the result of a probe as a finding. A silent server is only a note if it is to get no new connections.
+func (e *exam) probed(u use, found serverprobe.Finding) (l findings) {
+	if found.Code == "" {
+		return nil
 	}
-	conn, err := (&net.Dialer{Timeout: dialTime}).DialContext(ctx, "tcp", back.String())
-	if err == nil {
-		conn.Close()
-	}
-	own := portcheck.StateOf(err)
-	way, unrouted := wayTo(address)
-	switch {
-	case unrouted != nil:
-		e.silent(&l, u, "%v", unrouted)
-		return l
-	case u.Forward == ipvs.DRoute && !way.direct:
-		l.add(fault.ServerSetup, who, "droute needs it in a network of this director, but it is behind a router").Remedy = "use forward: tunnel or masq, or connect the directors to its network"
-		return l
-	case way.direct && way.mac == nil && !way.noARP:
-		e.silent(&l, u, "no host on %s answers for this address", way.device)
-		return l
-	}
-
-	// A masq server gets packets from the client's address. The VIP stands for that, if it is this host's.
-	p := syn{from: way.source, to: front, hops: 1}
-	if u.Forward == ipvs.Masq {
-		source, translated := u.service.SourceAddress()
-		switch p = (syn{from: cmp.Or(source, virtual), to: back, hops: 64, lowPort: translated}); {
-		case tcp && own != portcheck.Open:
-			e.silent(&l, u, "it does not accept connections: %v", err)
-			return l
-		case u.service.SNAT.IsPool() && (own == portcheck.Open || own == portcheck.Refused) && slices.ContainsFunc(u.service.SourceAddresses(), host.IsLocal):
-			return e.pool(ctx, u, way, p, deadline)
-		case !host.IsLocal(p.from):
-			l.beyond(who, "only the director that has the VIP sees the route back", e.runOnOwner(virtual))
-			return l
-		case !translated && way.sameNetwork(virtual):
-			l.beyond(who, "the route back, because the server is in the VIP's network", tryClient)
-			return l
-		}
-	}
-	if u.Forward == ipvs.Tunnel {
-		p.tunnel = address
-	}
-	got, failed := p.send(ctx, way)
-	if failed != nil {
-		l.unchecked(who, failed.Error(), "")
-		return l
-	}
-	return e.judgeEcho(u, way, p.to, got, own)
-}
-
-// judgeEcho judges a server by its answer to a SYN for to, or nil, and by the state of the port at its own address.
-func (e *exam) judgeEcho(u use, way way, to netip.AddrPort, got *echo, own portcheck.State) (l findings) {
-	who, virtual, tcp := u.Addr.String(), u.service.Key.Addr, u.listens()
-	remedy := impact.WayBack(u.service, u.Destination, "clients")
-	source, translated := u.service.SourceAddress()
-	tracks, _ := host.Sysctl("net/ipv4/vs/conntrack")
-	switch {
-	case got == nil && own != portcheck.Open && own != portcheck.Refused && tcp:
-		e.silent(&l, u, "it answers neither at its own address nor at %s", to)
-	case got == nil && own != portcheck.Open && own != portcheck.Refused:
-		l.beyond(who, "it drops TCP, with which doctor tries a server", tryClient)
-	case translated && got == nil:
-		l.add(fault.ServerSetup, who, "it answers this director's own address, but not %s, from which the clients of %s come", source, u.service.Key).Remedy = remedy
-	case translated: // any way back leads to the owner of the address
-	case u.Forward == ipvs.Masq && got != nil && got.index == way.index && (!way.direct || way.noARP || slices.Equal(got.mac, way.mac)):
-	case u.Forward == ipvs.Masq && tracks == "1" && !e.table.UsesSNAT(): // with snat, the agent sets it
-		l.beyond(who, "it has no route back, which it does not need if this director rewrites source addresses", tryClient)
-	case u.Forward == ipvs.Masq:
-		l.add(fault.ServerSetup, who, "its replies for %s do not come back through this director", u.service.Key).Remedy = remedy
-	case got == nil:
-		l.add(fault.ServerSetup, who, "it answers at its own address, but not at %s by %s", to, u.Forward).Remedy = remedy
-	case got.reset && tcp && own == portcheck.Open:
-		l.add(fault.ServerSetup, who, "its program listens only on the server's own address, and refuses %s", to).Remedy = "make it listen on all addresses, or also on " + virtual.String()
-	case got.reset && tcp:
-		e.silent(&l, u, "it has %s, but no program listens on port %d", virtual, to.Port())
-	}
-	return l
-}
-
-// silent adds that a server does not answer. That is only a note if it is to get no new connections.
-func (e *exam) silent(l *findings, u use, format string, args ...any) {
-	f := l.add(fault.ServerSilent, u.Addr.String(), format, args...)
-	if u.Weight == 0 || slices.ContainsFunc(e.drains, func(d api.DrainedServer) bool { return d.Drain.Target().Covers(u.service.Key, u.Addr) }) {
+	f := l.add(found.Code, u.Addr.String(), "%s", found.Message)
+	f.Remedy = cmp.Or(found.Remedy, f.Remedy)
+	drained := slices.ContainsFunc(e.drains, func(d api.DrainedServer) bool { return d.Drain.Target().Covers(u.service.Key, u.Addr) })
+	if found.Impossible || found.Code == fault.ServerSilent && (u.Weight == 0 || drained) {
 		f.Severity = api.Note
 	}
+	return l
 }

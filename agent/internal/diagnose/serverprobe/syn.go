@@ -1,4 +1,4 @@
-package doctor
+package serverprobe
 
 import (
 	"cmp"
@@ -51,6 +51,15 @@ func wayTo(server netip.Addr) (way, error) {
 		index: link.Index, device: link.Name, source: r.Source, direct: !r.Gateway.IsValid(), noARP: link.Flags&net.FlagBroadcast == 0,
 		mac: host.Neighbours(link.Index)[cmp.Or(r.Gateway, server)],
 	}, nil
+}
+
+// Neighbour returns the interface and the hardware address of a server in one of this host's networks. The address is
+// nil for any other server, and until a packet has gone there.
+func Neighbour(server netip.Addr) (device string, mac net.HardwareAddr) {
+	if w, err := wayTo(server); err == nil && w.direct {
+		return w.device, w.mac
+	}
+	return "", nil
 }
 
 // sameNetwork reports whether the server reaches a without a router.
