@@ -71,6 +71,9 @@ type reading struct {
 	// newest has the last span of each group of the node that is being read, and run its last Run.
 	newest map[string]*Span
 	run    *Span
+	// expired means that the events lack the start of that run. undated has the tenures whose start they lack.
+	expired bool
+	undated []*Span
 }
 
 func fromEvents(record Record) []*Span {
@@ -83,10 +86,14 @@ func fromEvents(record Record) []*Span {
 		slices.SortStableFunc(byNode[node], func(a, b Event) int { return cmp.Compare(a.Number, b.Number) })
 		r.readNode(node, byNode[node])
 	}
+	r.recallFormer(byNode)
 	for _, e := range r.began {
 		if e.Former != "" && byNode[e.Former] == nil {
 			r.add(Span{Kind: forgotten, End: e.Time})
 		}
+	}
+	for _, s := range r.undated {
+		r.backdate(s)
 	}
 	slices.SortStableFunc(r.list, byStart)
 	last := r.link()
@@ -138,14 +145,18 @@ func align(events []Event, runs map[int64]time.Time) {
 func (r *reading) readNode(node string, events []Event) {
 	runs, heard, recorded := r.recordedRuns(node), time.Time{}, false
 	align(events, runs)
-	if numbers := slices.Sorted(maps.Keys(runs)); len(numbers) > 0 && numbers[0] < events[0].Number {
-		recorded = true
-		r.add(Span{Kind: forgotten, End: runs[numbers[0]]})
+	for number := range runs {
+		recorded = recorded || number < events[0].Number
 	}
-	r.newest, r.run = map[string]*Span{}, nil
-	m, _ := r.member(node)
+	until := r.expiredUntil(node, events[0])
+	r.newest, r.run, r.expired = map[string]*Span{}, nil, !until.IsZero()
+	if r.expired {
+		r.add(Span{Kind: forgotten, End: until})
+		r.recall(node, events[0].Time, !recorded)
+	}
 	for _, e := range events {
 		if e.Kind == "started" {
+			r.expired = false
 			r.endAll(cmp.Or(e.Since, e.Time), lost, node+": the agent recorded no end: it was killed, or its host went down", e.Since.IsZero())
 			_, recorded = runs[e.Number]
 		}
@@ -157,15 +168,18 @@ func (r *reading) readNode(node string, events []Event) {
 		if recorded {
 			continue
 		}
-		// These releases dropped the events of a member that had left.
-		dropped := e.Kind == "member-removed" || e.Kind == "member-replaced" || e.Kind == "recovered"
 		if r.run == nil && e.Kind != "outage" {
-			r.run, dropped = r.add(Span{Kind: Run, Node: node, Start: e.Time}), dropped || e.Kind != "started" && !m.Witness
+			r.run = r.add(Span{Kind: Run, Node: node, Start: e.Time})
 		}
-		if dropped {
+		// These releases dropped the events of a member that had left.
+		if e.Kind == "member-removed" || e.Kind == "member-replaced" || e.Kind == "recovered" {
 			r.add(Span{Kind: forgotten, End: e.Time})
 		}
 		for _, group := range e.Owned() {
+			if r.expired && r.newest[group] == nil && e.Ends() {
+				r.newest[group] = r.add(Span{Kind: Serving, Node: node, Group: group, Start: Earlier(events[0].Time, e.Time)})
+				r.undated = append(r.undated, r.newest[group])
+			}
 			r.read(e, group, Serving)
 		}
 	}

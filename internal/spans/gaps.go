@@ -114,13 +114,24 @@ func (g gap) cutOff(node string) bool {
 	return slices.ContainsFunc(g.owners, func(s *Span) bool { return s.Node == node && s.CutOff })
 }
 
+// lacksGiver reports whether g ends with a handover by an agent that has left no record, as after a downgrade.
+func (h history) lacksGiver(g gap) bool {
+	if g.next == nil || !g.next.Handed {
+		return false
+	}
+	covers := func(run *Span) bool { return !run.Start.After(g.next.Heard) && g.next.Heard.Sub(run.End) < copyAge }
+	runs := h.runs[g.next.Other]
+	return len(runs) > 0 && !slices.ContainsFunc(runs, covers)
+}
+
 // missing says which director may have served in those parts of g, or returns "".
 func (h history) missing(g gap, parts intervals) string {
 	if len(parts) == 0 {
 		return ""
 	}
 	endless := g.last.Ending == Open && g.last.AtLeast
-	if g.last.inferred && (endless || slices.ContainsFunc(h.others[forgotten], func(s *Span) bool { return s.End.After(g.from) })) {
+	expired := slices.ContainsFunc(h.others[forgotten], func(s *Span) bool { return s.End.After(g.from) })
+	if expired || g.last.inferred && endless || h.lacksGiver(g) {
 		return "the events of a director that may have served are missing"
 	}
 	for _, node := range h.directors {

@@ -36,6 +36,8 @@ const (
 	// ToldStart and ToldEnd mean that Node has recorded that event for an outage of Group in this time.
 	ToldStart Kind = "told-start"
 	ToldEnd   Kind = "told-end"
+	// Reported means that Other, whose release keeps no record, has told Node that it was the owner of Group.
+	Reported Kind = "reported"
 
 	// lastHeard stands for an owner's span of which only the end is known, from its successor.
 	lastHeard Kind = "last-heard"
@@ -91,6 +93,8 @@ type Span struct {
 
 	// Event is the number of the event with which a Run has started.
 	Event int64 `json:"event,omitempty"`
+	// First means that no run of any release came before this Run.
+	First bool `json:"first,omitempty"`
 	// CutOff means that an owner is unable because it has lost its network, so that it would not notice another owner.
 	CutOff bool `json:"cut_off,omitempty"`
 	Doubt

@@ -128,7 +128,7 @@ func (k *Keeper) fetch(ctx context.Context, m cluster.Member, news bool) error {
 		a, err := peers.Call[Answer](ctx, k.Node, m.ID, peers.Spans, next)
 		switch {
 		case err != nil && peers.IsUnknown(err):
-			return k.Collector.Copy(ctx, m, 0)
+			return k.fetchOlder(ctx, m)
 		case err != nil:
 			return err
 		}

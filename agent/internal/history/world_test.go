@@ -31,6 +31,8 @@ type world struct {
 	hosts []*host
 	// served has the hosts that served clients in each tick.
 	served [][]string
+	// startOlder gives the hosts that join a release without a record.
+	startOlder bool
 }
 
 type host struct {
@@ -52,6 +54,11 @@ type host struct {
 	former          string
 	leased          time.Time
 
+	// Only a host that began with an older release keeps the events of its roles. rose is when it last became the owner.
+	older, logsRoles bool
+	roles            *events.Log
+	rose             time.Time
+
 	disk    []byte
 	stored  int
 	touched time.Time
@@ -70,6 +77,7 @@ func newWorld(t *testing.T, skews ...time.Duration) *world {
 
 func (w *world) join(name string, skew time.Duration) *host {
 	h := &host{world: w, name: name, skew: skew, log: events.NewLog(name, nil, silently)}
+	h.older, h.logsRoles, h.roles = w.startOlder, w.startOlder, events.NewLog(name, nil, silently)
 	w.hosts = append(w.hosts, h)
 	h.start()
 	return h
@@ -88,8 +96,7 @@ func (h *host) start() {
 		}
 	}
 	s.restore(lines, h.touched)
-	// The events are left out of the record, which must do without them.
-	collector := events.NewCollector(h, events.NewLog(h.name, nil, silently))
+	collector := events.NewCollector(h, h.roles)
 	h.keeper = &Keeper{Config: Config{Name: h.name, Node: h, Events: h.log, Collector: collector}, store: s}
 	h.keeper.inUse.Store(&map[string]bool{})
 	h.writer, h.heard, h.stored, h.changed, h.former, h.leased = newWriter(), map[*host]time.Time{}, 0, s.Added(), "", time.Now()
@@ -104,13 +111,25 @@ func (h *host) shutDown() {
 	if h.handOver(); h.owner {
 		h.resign("", "shut down")
 	}
-	h.observe(true)
-	h.save()
+	if !h.older {
+		h.observe(true)
+		h.save()
+	}
 	h.powerOff()
 }
 
 func (h *host) event(e spans.Event) {
 	e.Time, e.Node = h.wall(), h.name
+	if e.Kind == events.Active {
+		h.rose = time.Now()
+	}
+	if h.logsRoles {
+		h.roles.Add(api.Event{Kind: e.Kind, Time: e.Time, Since: e.Since, Former: e.Former, To: e.To, Cause: e.Cause})
+		e.Number = h.roles.Number()
+		if e.Kind == events.Started && !h.older {
+			e.Since = e.Time
+		}
+	}
 	h.fresh = append(h.fresh, e)
 }
 
@@ -156,7 +175,10 @@ func (h *host) Call(ctx context.Context, id, method string, body []byte) ([]byte
 		return nil, errors.New("no answer")
 	}
 	if method == peers.Events {
-		return []byte("[]"), nil
+		return h.hosts[i].answerEvents(ctx, body)
+	}
+	if h.hosts[i].older {
+		return h.hosts[i].answerAsOlder(method)
 	}
 	return peers.Answer(ctx, method, body, func(ctx context.Context, q Request) (Answer, error) {
 		return h.hosts[i].keeper.Answer(ctx, h.name, q), nil
@@ -216,6 +238,10 @@ func (w *world) up() []*host {
 	return slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return h.keeper == nil })
 }
 
+func (w *world) recording() []*host {
+	return slices.DeleteFunc(w.up(), func(h *host) bool { return h.older })
+}
+
 func (w *world) run(d time.Duration) {
 	for range d / tick {
 		var serving []string
@@ -223,13 +249,13 @@ func (w *world) run(d time.Duration) {
 		for _, h := range w.up() {
 			h.elect()
 		}
-		for _, h := range w.up() {
+		for _, h := range w.recording() {
 			written[h] = h.keeper.store.written.Next()
 			if h.observe(false); h.owner && h.unplugged.IsZero() && h.broken.IsZero() {
 				serving = append(serving, h.name)
 			}
 		}
-		for _, h := range w.up() {
+		for _, h := range w.recording() {
 			if beat || closed(h.changed) || h.waits && len(w.served)%4 == 0 {
 				h.waits = h.keeper.tell(h.keeper.record(h.keeper.exchange(w.t.Context(), closed(written[h]))))
 			}

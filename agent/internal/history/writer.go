@@ -130,7 +130,7 @@ func (l Look) idle(group string) bool {
 // follow begins and ends what an event says.
 func (w *writer) follow(b *book, e spans.Event, look Look) {
 	if e.Kind == events.Started {
-		run := spans.Span{Kind: spans.Run, Start: e.Time, Heard: b.alive, Event: e.Number}
+		run := spans.Span{Kind: spans.Run, Start: e.Time, Heard: b.alive, Event: e.Number, First: e.Since.IsZero()}
 		if b.ended != "" {
 			run.Causes = []string{b.ended}
 		}
