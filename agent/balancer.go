@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -119,7 +120,8 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	})
 	b.others = firewall.New(firewall.Config{
 		Table: r.Merged, Restored: func() reconcile.Restored { return b.loop.Status().Restored },
-		VIPs: func() []vip.Address { return cmp.Or(current.Get().VIPs, &ingress.Placement{}).Addresses }, Logger: log.With("part", "firewall"),
+		Members: func() firewall.Members { return knownMembers(node.State()) },
+		VIPs:    func() []vip.Address { return cmp.Or(current.Get().VIPs, &ingress.Placement{}).Addresses }, Logger: log.With("part", "firewall"),
 	})
 	b.ports = b.others.Ports(settings.Get, func() []netip.Addr { return otherMembers(node.State()) }, b.tracker.Listeners)
 	b.strays = resetguard.New(resetguard.Config{
@@ -170,12 +172,25 @@ func otherMembers(state cluster.State) (list []netip.Addr) {
 	return list
 }
 
+// knownMembers returns what identifies the hosts of the cluster, including those that wait to join it.
+func knownMembers(state cluster.State) (known firewall.Members) {
+	for _, m := range state.Members {
+		if at, err := netip.ParseAddrPort(m.Address); err == nil {
+			known.Addresses = append(known.Addresses, at.Addr())
+		}
+		known.MACs = append(known.MACs, strings.Fields(m.MACs)...)
+	}
+	return known
+}
+
 // closedPorts returns the notes about this host's firewall. They are not among the director's faults, which an idle
 // agent reads too.
 func (b *balancer) closedPorts() (list []api.Fault) {
 	if b.kernel.onHost() {
 		for _, f := range b.ports.Notes() {
-			list = append(list, reply.Lasting(f, time.Now(), false))
+			note := reply.Lasting(f, time.Now(), false)
+			note.Groups = f.Groups
+			list = append(list, note)
 		}
 	}
 	return list

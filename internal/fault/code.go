@@ -97,7 +97,7 @@ const (
 	Notify             Code = "notify"               // a mail server or a webhook does not take this node's events
 	Firewall           Code = "firewall"             // this host's firewall drops packets that a service needs
 	ClusterPortsClosed Code = "cluster-ports-closed" // a director's firewall drops a member's new connections
-	VIPPortsClosed     Code = "vip-ports-closed"     // a director's firewall keeps a VIP's clients from the tracked program
+	VIPPortsClosed     Code = "vip-ports-closed"     // a director's firewall keeps a VIP's clients from a service or the tracked program
 	KubeProxy          Code = "kube-proxy"           // kube-proxy deletes the table's services from the kernel
 	ServicesDeleted    Code = "services-deleted"     // another program has deleted services lately, and the agent has restored them
 )

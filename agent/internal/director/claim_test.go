@@ -31,7 +31,11 @@ func TestWhichHandicapsAreShared(t *testing.T) {
 		{Code: fault.Firewall, Message: "drops FIN"},
 		{Code: fault.AttachFailedBefore, Subject: vip},
 		{Code: fault.AttachUnanswered, Subject: vip},
+		{Code: fault.Firewall, Subject: vip, Message: "drops SYN"},
 	}, "d1")
+	if got[6].Key != got[2].Key {
+		t.Errorf("%+v differs from the handicap of a release that names no subject", got[6])
+	}
 	if got[0].Key != got[1].Key || got[2].Key == got[3].Key || got[4].Key != "" || !strings.HasSuffix(got[4].Remedy, "ipvs-ha transfer d1") || got[4].Pins || !got[5].Pins {
 		t.Errorf("%+v", got)
 	}

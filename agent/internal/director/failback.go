@@ -30,6 +30,9 @@ func (h eligibility) handicaps(faults []fault.Fault, node string) (list []cluste
 		if !rule.Hinders && !f.OnlyRanks() { // status then says why an eligible director gets no failback
 			continue
 		}
+		if f.Code == fault.Firewall { // directors compare their handicaps, and older releases give this one no subject
+			f.Subject = fault.Subject{}
+		}
 		var concerned slot.Set
 		for h.slot = range h.slots.InUse().All() {
 			// The active director judges the real servers for all, wherever their addresses are.

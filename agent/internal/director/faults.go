@@ -115,7 +115,8 @@ func (c condition) ofEach(find func(condition) []api.Fault) (list []api.Fault) {
 
 // groupsOf returns the only groups for which f counts. It is empty if f counts for all, or if no group has one owner.
 func (c condition) groupsOf(f fault.Fault) ipvs.GroupNames {
-	if len(c.groups) == 0 {
+	namesItsGroups := f.Service != ipvs.ServiceKey{} && !f.Groups.IsZero() // of all services for which it stands
+	if len(c.groups) == 0 || namesItsGroups {
 		return f.Groups
 	}
 	if f.Code == fault.NoLease { // the other groups have leases of their own

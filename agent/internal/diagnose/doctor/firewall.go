@@ -34,20 +34,21 @@ func (e *exam) firewall(open bool) (l findings) {
 	if e.table != nil && !e.witness() {
 		table = *e.table
 	}
-	rules := firewall.New(firewall.Config{
-		Who:   "doctor",
-		Table: func() ipvs.Table { return table },
-		VIPs:  func() []vip.Address { return ingress.NewLayer2(e.cfg.VIP, nil, nil, nil).Place(table, nil).Addresses },
-	})
-	defer rules.Close()
 	var members []netip.Addr
 	for _, m := range e.peers {
 		members = append(members, m.address.Addr())
 	}
+	rules := firewall.New(firewall.Config{
+		Members: func() firewall.Members { return firewall.Members{Addresses: members} },
+		Who:     "doctor",
+		Table:   func() ipvs.Table { return table },
+		VIPs:    func() []vip.Address { return ingress.NewLayer2(e.cfg.VIP, nil, nil, nil).Place(table, nil).Addresses },
+	})
+	defer rules.Close()
 	l.addRules(rules.ExamineCluster(e.cfg.Cluster, members), open)
 	for _, f := range cmp.Or(e.status, &api.Status{}).Faults {
 		// Only the agent knows the tracked programs.
-		if f.Code == string(fault.VIPPortsClosed) && slices.Contains(f.Nodes, e.cfg.Node) {
+		if f.Code == string(fault.VIPPortsClosed) && f.Address.IsValid() && slices.Contains(f.Nodes, e.cfg.Node) {
 			l = append(l, f)
 		}
 	}

@@ -44,6 +44,11 @@ type Finding struct {
 	place   ruleset.Place
 }
 
+func (f Finding) inDoubt() bool { return f.Cause == MayDrop }
+
+// keepsClientsOut reports whether connections fail for certain.
+func (f Finding) keepsClientsOut() bool { return f.Cause == Drops && f.Kind != Closing }
+
 // A filter is what decides about packets on this director. Its methods do no I/O, except through route.
 type filter struct {
 	who     string // see Config.Who
@@ -54,6 +59,7 @@ type filter struct {
 	snat    bool                                             // the table uses snat, and so the agent's own rules leave some services untracked
 	route   func(netip.Addr) (link ruleset.Link, local bool) // the zero Link: unknown
 	work    int                                              // so far
+	clients *clients                                         // nil: a packet without a client may be that of any host
 }
 
 func (h *filter) legacyOf(ipv6 bool) []string {
@@ -64,7 +70,16 @@ func (h *filter) legacyOf(ipv6 bool) []string {
 }
 
 // judge says what becomes of p, if the client is behind one of links. It is dropped only if it is for all of them.
-func (h *filter) judge(p ruleset.Packet, links []ruleset.Link) (all ruleset.Judgement) {
+func (h *filter) judge(p ruleset.Packet, links []ruleset.Link) ruleset.Judgement {
+	repliesToVIP := p.Way == ruleset.Through && h.snat // until conntrack has put the client's address back
+	if h.clients == nil || repliesToVIP {
+		return h.judgeOn(p, links)
+	}
+	return h.judgeForClients(p, links)
+}
+
+// judgeOn is judge for whichever host p may come from.
+func (h *filter) judgeOn(p ruleset.Packet, links []ruleset.Link) (all ruleset.Judgement) {
 	legacy := h.legacyOf(p.IPv6)
 	if p.Marked = slices.Contains(legacy, "mangle"); slices.Contains(legacy, "raw") {
 		p.State = 0

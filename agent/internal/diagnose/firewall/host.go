@@ -35,16 +35,19 @@ func legacyTables(family string) (tables []string) {
 type network struct {
 	links  map[int]ruleset.Link
 	routes map[netip.Addr]host.Route
+	// tunnels has the indexes of the links without ARP, such as that of a VPN.
+	tunnels map[int]bool
 }
 
 func newNetwork() *network {
-	return &network{links: map[int]ruleset.Link{}, routes: map[netip.Addr]host.Route{}}
+	return &network{links: map[int]ruleset.Link{}, routes: map[netip.Addr]host.Route{}, tunnels: map[int]bool{}}
 }
 
 func (n *network) link(index int) ruleset.Link {
 	if _, known := n.links[index]; !known && index != 0 {
 		l, _ := host.LinkAt(index)
 		n.links[index] = ruleset.Link{Name: l.Name, Index: l.Index}
+		n.tunnels[index] = l.NoARP
 	}
 	return n.links[index]
 }

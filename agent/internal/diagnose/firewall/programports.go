@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/firewall/ruleset"
-	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
@@ -80,17 +79,18 @@ func (p programs) ports(vip netip.Addr, group string, n *network) (tracked, poss
 // One closed port is no fault, because nothing tells it from a port that is not meant for clients.
 func (w *Watcher) closedVIPs(h *filter, p programs) []fault.Fault {
 	table, n := w.cfg.Table(), h.complete()
-	outer, own := n.outer(), w.vipLinks()
+	outer, own, audience := n.outer(), w.vipLinks(), w.audience(n)
 	balanced := map[netip.Addr]bool{}
 	for s := range table.Services() {
 		balanced[s.Key.Addr] = true
 	}
-	var notes []fault.Fault
+	var closed tally
 	for _, v := range table.AllVIPs() {
 		vip := v.Prefix.Addr()
 		if balanced[vip] || balanced[netip.Addr{}] || h.work > maxWork { // a service for a mark may have any address
 			continue
 		}
+		h.clients = audience.of(vip, own(vip), nil)
 		judge := func(key ipvs.ServiceKey) ruleset.Judgement {
 			return h.judge(ruleset.Packet{
 				Way: ruleset.ToProgram, IPv6: vip.Is6(), Protocol: uint8(key.Protocol), To: vip, ToPort: key.Port, Flags: ruleset.SYN, State: ruleset.New,
@@ -99,7 +99,7 @@ func (w *Watcher) closedVIPs(h *filter, p programs) []fault.Fault {
 		open := func(key ipvs.ServiceKey) bool { // or a rule may redirect another port to it
 			return judge(key).Fate != ruleset.Dropped || judge(ipvs.ServiceKey{Protocol: key.Protocol}).Fate == ruleset.Diverted
 		}
-		tracked, possible := p.ports(vip, cmp.Or(table.GroupOf(vip), &ipvs.Group{Name: api.DefaultGroup}).Name, n)
+		tracked, possible := p.ports(vip, groupOf(table, vip), n)
 		if len(tracked) == 0 || slices.ContainsFunc(slices.Concat(tracked, possible), open) {
 			continue
 		}
@@ -110,14 +110,16 @@ func (w *Watcher) closedVIPs(h *filter, p programs) []fault.Fault {
 			}
 		}
 		at, ports := holes[0].at, portsText(shorten.Names(tracked, len(tracked), portName))
-		notes = append(notes, fault.Fault{
+		h.clients = nil
+		admitsSome := slices.ContainsFunc(tracked, open)
+		closed.add(table, fault.Fault{
 			Code: fault.VIPPortsClosed, Subject: fault.Subject{Address: vip}, Object: "vip " + vip.String(),
-			Message: fmt.Sprintf("%s drops new connections to the tracked program's %s (%s)", ownerOf(at, Opening), ports, at),
+			Message: fmt.Sprintf("%s drops new connections to the tracked program's %s (%s)", ownerOf(at, Opening), ports, at) + either(admitsSome, noClients, ""),
 			Remedy:  fmt.Sprintf("open each port that clients need; for port %d, %s", tracked[0].Port, admit(holes)),
 		})
 	}
-	if len(notes) > 1 {
-		notes[0].More = len(notes) - 1
+	if closed.count == 0 {
+		return nil
 	}
-	return notes[:min(len(notes), 1)]
+	return []fault.Fault{closed.fault()}
 }

@@ -26,12 +26,15 @@ const (
 	restShare = 200             // the pause after a look, as a multiple of its duration
 	maxPause  = 5 * time.Minute
 	maxWork   = 5_000_000 // rules in one look; further services are not judged
+	// maxNoteWork is like maxWork for the notes about services.
+	maxNoteWork = 1_000_000
 )
 
 // Config holds what a Watcher needs.
 type Config struct {
 	Table    func() ipvs.Table    // the operator's
 	VIPs     func() []vip.Address // with their interfaces on this host
+	Members  func() Members       // nil: none are known
 	Restored func() reconcile.Restored
 	Who      string // the program that looks, for messages; empty: the agent
 	Logger   *slog.Logger
@@ -52,8 +55,13 @@ type Watcher struct {
 	rested time.Time // when the rules may be read again
 }
 
-// faults holds the first fault of each Kind, or the zero value.
-type faults [Replies + 1]fault.Fault
+// faults holds the first fault of each Kind and then the notes, or the zero value.
+type faults [closedNote + 1]fault.Fault
+
+// The places of the notes in faults.
+const (
+	closedNote = Replies + 1 + iota // the rules admit some hosts, but no client
+)
 
 // New returns a Watcher.
 func New(c Config) *Watcher {
@@ -153,10 +161,10 @@ func (w *Watcher) Run(ctx context.Context) error {
 // Undecided reports whether the firewall may have a fault that Notices does not return yet.
 func (w *Watcher) Undecided() bool { return w.undecided.Load() && w.cfg.Table().Len() > 0 }
 
-// unconfirmed reports whether now has a fault of a kind that the look before did not find.
+// unconfirmed reports whether now has a fault of a kind that the look before did not find. No failback waits for a note.
 func (now faults) unconfirmed(before faults) bool {
 	for kind, f := range now {
-		if f.Code != "" && before[kind].Code == "" {
+		if f.Code == fault.Firewall && before[kind].Code == "" {
 			return true
 		}
 	}
@@ -189,23 +197,41 @@ func (w *Watcher) look(last survey) (survey, error) {
 	if o := last.filter; o != nil && o.rules == h.rules && o.tracked == h.tracked && o.strict == h.strict && s.table.Same(last.table) && s.at.Sub(last.at) < refresh {
 		return last, nil
 	}
-	outer, own := h.complete().outer(), w.vipLinks()
-	var more [len(faults{})]int
+	n := h.complete()
+	outer, own, audience := n.outer(), w.vipLinks(), w.audience(n)
+	narrow := *h // it has work of its own, so that notes never crowd out a fault
+	var found [len(faults{})]tally
 	for service := range s.table.Services() {
 		if h.work > maxWork {
 			break
 		}
-		for _, f := range h.examine(service.Key, service.Key, service, netip.Addr{}, entrances(own(service.Key.Addr), outer)) {
-			if f.Cause == Drops && s.faults[f.Kind].Code == "" {
-				s.faults[f.Kind] = fault.Fault{Code: fault.Firewall, Message: f.Message, Remedy: f.Remedy}
-			} else if f.Cause == Drops {
-				more[f.Kind]++
+		key := service.Key
+		add := func(at Kind, code fault.Code, f Finding) {
+			found[at].add(s.table, fault.Fault{Code: code, Subject: fault.Subject{Service: key}, Message: f.Message, Remedy: f.Remedy})
+		}
+		links := entrances(own(key.Addr), outer)
+		all := h.examine(key, key, service, netip.Addr{}, links)
+		for _, f := range all {
+			if f.Cause == Drops {
+				add(f.Kind, fault.Firewall, f)
+			}
+		}
+		if narrow.work > maxNoteWork {
+			continue
+		}
+		narrow.clients = audience.of(key.Addr, own(key.Addr), service.Destinations)
+		if slices.ContainsFunc(all, Finding.inDoubt) && !slices.ContainsFunc(all, Finding.keepsClientsOut) {
+			all = narrow.examine(key, key, service, netip.Addr{}, links)
+			if i := slices.IndexFunc(all, Finding.keepsClientsOut); i >= 0 {
+				all[i].Message += noClients
+				add(closedNote, fault.VIPPortsClosed, all[i])
 			}
 		}
 	}
-	for kind, n := range more {
-		s.faults[kind].Message += either(n > 0, fmt.Sprintf(", and %d more like it", n), "")
+	for at := range found {
+		s.faults[at] = found[at].fault()
 	}
+	s.faults[Closing].Subject = fault.Subject{} // a subject says that its clients are kept out, and these are served
 	s.filter = h
 	return s, nil
 }

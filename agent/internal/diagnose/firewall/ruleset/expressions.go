@@ -200,7 +200,15 @@ func conntrack(a attributes) step {
 			return maybe
 		case key == unix.NFT_CT_STATUS && state == New: // a translated packet counts as diverted
 			const translated = 0x30
-			binary.NativeEndian.PutUint32(w.registers.known[at:], translated)
+			const answered = 0x06 // seen-reply and assured
+			unset := uint32(translated)
+			if w.fromClient() {
+				unset |= answered
+			}
+			binary.NativeEndian.PutUint32(w.registers.known[at:], unset)
+		case key == unix.NFT_CT_DIRECTION && state == New && w.fromClient():
+			const original = 0
+			return w.load(at, original)
 		}
 		return yes
 	}
@@ -208,11 +216,12 @@ func conntrack(a attributes) step {
 
 func fib(a attributes) step {
 	at := register(a.number(unix.NFTA_FIB_DREG), 4)
-	if at < 0 || a.number(unix.NFTA_FIB_RESULT) != unix.NFT_FIB_RESULT_ADDRTYPE || a.number(unix.NFTA_FIB_FLAGS) != unix.NFTA_FIB_F_DADDR {
+	typeOf := map[uint32]func(*walk) uint32{unix.NFTA_FIB_F_DADDR: (*walk).addressType, unix.NFTA_FIB_F_SADDR: (*walk).sourceType}[a.number(unix.NFTA_FIB_FLAGS)]
+	if at < 0 || a.number(unix.NFTA_FIB_RESULT) != unix.NFT_FIB_RESULT_ADDRTYPE || typeOf == nil {
 		return opaque
 	}
 	return func(w *walk) truth {
-		if kind := w.addressType(); kind != 0 {
+		if kind := typeOf(w); kind != 0 {
 			return w.loadNumber(at, kind)
 		}
 		return w.forget(at)
@@ -241,17 +250,20 @@ func compare(a attributes) step {
 	if at < 0 {
 		return nil
 	}
+	holds := func(have []byte) bool {
+		order := bytes.Compare(have, value)
+		return op == unix.NFT_CMP_LT && order < 0 || op == unix.NFT_CMP_LTE && order <= 0 ||
+			op == unix.NFT_CMP_GT && order > 0 || op == unix.NFT_CMP_GTE && order >= 0
+	}
 	return func(w *walk) truth {
 		if op == unix.NFT_CMP_EQ || op == unix.NFT_CMP_NEQ {
 			return w.registers.equals(at, value).invertedIf(op == unix.NFT_CMP_NEQ)
 		}
-		have := w.registers.get(at, len(value))
-		if have == nil {
+		least, greatest := w.registers.bounds(at, len(value))
+		if holds(least) != holds(greatest) {
 			return maybe
 		}
-		order := bytes.Compare(have, value)
-		return is(op == unix.NFT_CMP_LT && order < 0 || op == unix.NFT_CMP_LTE && order <= 0 ||
-			op == unix.NFT_CMP_GT && order > 0 || op == unix.NFT_CMP_GTE && order >= 0)
+		return is(holds(least))
 	}
 }
 
@@ -261,13 +273,7 @@ func within(a attributes) step {
 	if at < 0 {
 		return nil
 	}
-	return func(w *walk) truth {
-		have := w.registers.get(at, len(low))
-		if have == nil {
-			return maybe
-		}
-		return is(bytes.Compare(low, have) <= 0 && bytes.Compare(have, high) <= 0).invertedIf(inverted)
-	}
+	return func(w *walk) truth { return w.registers.between(at, low, high).invertedIf(inverted) }
 }
 
 func lookup(a attributes, s *set) step {
@@ -300,17 +306,21 @@ func lookup(a attributes, s *set) step {
 
 // find calls hit for each element that may match the n bytes in a register.
 func (s *set) find(w *walk, at, n int, hit func(element, truth)) {
-	if key := w.registers.get(at, n); key != nil {
-		i := sort.Search(len(s.elements), func(i int) bool { return bytes.Compare(s.elements[i].key, key) > 0 }) - 1
-		if i >= 0 && !s.elements[i].end && (s.interval || bytes.Equal(s.elements[i].key, key)) {
-			hit(s.elements[i], yes)
-		}
-		return
+	lastUpTo := func(key []byte) int {
+		return sort.Search(len(s.elements), func(i int) bool { return bytes.Compare(s.elements[i].key, key) > 0 }) - 1
 	}
-	w.work += len(s.elements)
-	for _, e := range s.elements {
-		if !e.end && (s.interval || w.registers.equals(at, e.key) != no) {
-			hit(e, maybe)
+	least, greatest := w.registers.bounds(at, n)
+	first, last := lastUpTo(least), lastUpTo(greatest)
+	w.work += last - first
+	for _, e := range s.elements[max(first, 0) : last+1] {
+		t := maybe
+		if !s.interval {
+			t = w.registers.equals(at, e.key)
+		} else if first == last { // one interval has all possible values
+			t = yes
+		}
+		if !e.end && t != no {
+			hit(e, t)
 		}
 	}
 }

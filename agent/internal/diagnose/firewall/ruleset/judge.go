@@ -258,3 +258,11 @@ func (w *walk) addressType() uint32 {
 	}
 	return unix.RTN_UNICAST
 }
+
+// sourceType is addressType for the packet's source.
+func (w *walk) sourceType() uint32 {
+	if w.fromClient() {
+		return unix.RTN_UNICAST
+	}
+	return 0
+}

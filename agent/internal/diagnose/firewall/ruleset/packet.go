@@ -1,7 +1,9 @@
 package ruleset
 
 import (
+	"bytes"
 	"encoding/binary"
+	"net"
 	"net/netip"
 
 	"golang.org/x/sys/unix"
@@ -52,7 +54,13 @@ type Packet struct {
 	State            State // unless a rule exempts the packet from tracking
 	Marked           bool  // it may have a mark already
 	In, Out          Link
+
+	// Clients has the addresses of other hosts, one of which is From, or To on the way Through. It replaces that field.
+	Clients netip.Prefix
 }
+
+// fromClient reports whether p is known to come from another host that has opened the connection.
+func (p Packet) fromClient() bool { return p.Clients.IsValid() && p.Way != Through }
 
 func (p Packet) family() uint8 {
 	if p.IPv6 {
@@ -68,6 +76,35 @@ func (b *bits) put(at int, value ...byte) {
 	for i, v := range value {
 		b.value[at+i], b.known[at+i] = v, 0xff
 	}
+}
+
+// putPrefix makes the leading bits of an address known.
+func (b *bits) putPrefix(at int, p netip.Prefix) {
+	b.put(at, p.Masked().Addr().AsSlice()...)
+	copy(b.known[at:], net.CIDRMask(p.Bits(), p.Addr().BitLen()))
+}
+
+// bounds returns the least and the greatest value that n bytes may have.
+func (b *bits) bounds(at, n int) (least, greatest []byte) {
+	if value := b.get(at, n); value != nil {
+		return value, value
+	}
+	greatest = make([]byte, n)
+	for i := range greatest {
+		greatest[i] = b.value[at+i] | ^b.known[at+i]
+	}
+	return b.value[at : at+n], greatest
+}
+
+// between says whether the bytes from at lie in a range, which includes its ends.
+func (b *bits) between(at int, low, high []byte) truth {
+	switch least, greatest := b.bounds(at, len(low)); {
+	case bytes.Compare(greatest, low) < 0 || bytes.Compare(least, high) > 0:
+		return no
+	case bytes.Compare(least, low) >= 0 && bytes.Compare(greatest, high) <= 0:
+		return yes
+	}
+	return maybe
 }
 
 // equals compares the bytes from at with value.
@@ -92,11 +129,19 @@ func (b *bits) get(at, n int) []byte {
 	return nil
 }
 
+// sourceOffset returns where the network header has the source address.
+func (p Packet) sourceOffset() int {
+	if p.IPv6 {
+		return 8
+	}
+	return 12
+}
+
 // headers returns what is known of the network header and the transport header.
 func (p Packet) headers() (network, transport bits) {
-	protocol, from, to := 9, 12, 16
+	protocol, from, to := 9, p.sourceOffset(), p.sourceOffset()+p.addressLen()
 	if p.IPv6 {
-		protocol, from, to = 6, 8, 24
+		protocol = 6
 	} else {
 		network.put(6, 0, 0) // no fragment
 		network.known[6] = 0x3f
@@ -106,6 +151,11 @@ func (p Packet) headers() (network, transport bits) {
 	}
 	network.put(from, p.From.AsSlice()...)
 	network.put(to, p.To.AsSlice()...)
+	if p.fromClient() {
+		network.putPrefix(from, p.Clients)
+	} else if p.Clients.IsValid() {
+		network.putPrefix(to, p.Clients)
+	}
 	for i, port := range []uint16{p.FromPort, p.ToPort} {
 		if port != 0 {
 			transport.put(2*i, binary.BigEndian.AppendUint16(nil, port)...)

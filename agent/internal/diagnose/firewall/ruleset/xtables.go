@@ -37,11 +37,13 @@ func xtMatch(name string, revision uint32, info []byte) step {
 			return is(x.long(0)&uint32(w.state()) != 0)
 		}
 	case name == "addrtype" && revision == 1 && len(x) >= 8 && x.short(0) == 0 && x.long(4)&^2 == 0: // only --dst-type
+		return func(w *walk) truth { return typeIn(w.addressType(), x.short(2)).invertedIf(x.long(4) != 0) }
+	case name == "addrtype" && revision == 1 && len(x) >= 8 && x.short(2) == 0 && x.long(4)&^1 == 0: // only --src-type
+		return func(w *walk) truth { return typeIn(w.sourceType(), x.short(0)).invertedIf(x.long(4) != 0) }
+	case name == "iprange" && revision == 1 && len(x) >= 65 && x[64]&^0x10 == 1: // only --src-range
 		return func(w *walk) truth {
-			if w.addressType() == 0 {
-				return maybe
-			}
-			return is(x.short(2)&(1<<w.addressType()) != 0).invertedIf(x.long(4) != 0)
+			n := w.addressLen()
+			return w.network.between(w.sourceOffset(), x[:n], x[16:][:n]).invertedIf(x[64]&0x10 != 0)
 		}
 	case name == "mark" && revision == 1 && len(x) >= 9:
 		return func(w *walk) truth {
@@ -52,6 +54,14 @@ func xtMatch(name string, revision uint32, info []byte) step {
 		}
 	}
 	return opaque
+}
+
+// typeIn says whether a mask has a type of address, RTN_*. 0 is an unknown type.
+func typeIn(kind uint32, mask uint16) truth {
+	if kind == 0 {
+		return maybe
+	}
+	return is(mask&(1<<kind) != 0)
 }
 
 func portIn(port, low, high uint16) truth {
