@@ -89,14 +89,15 @@ func (b *addressBook) lastAnswers() map[string]hello {
 	return nil
 }
 
-// setAnswers stores the answers to a round of hellos, by id.
-func (b *addressBook) setAnswers(answers map[string]hello) {
+// setAnswers stores the answers to a round of hellos, by id. They date from its start, because a silent member holds up
+// its end for seconds, in which the others may be lost too.
+func (b *addressBook) setAnswers(answers map[string]hello, asked time.Time) {
 	b.answers.Store(&answers)
 	b.edition.Add(1)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id := range answers {
-		b.heard[id] = time.Now()
+		b.heard[id] = asked
 	}
 }
 

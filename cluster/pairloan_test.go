@@ -82,9 +82,9 @@ func TestLenderWithoutALeaderAsksOnlyItsPeer(t *testing.T) {
 		answers := d2.book.lastAnswers()
 		lose(t, d1, d2)
 		d2.stop()
-		d2.book.setAnswers(nil)
+		d2.book.setAnswers(nil, time.Now())
 		alone := d2.peers.targets()
-		d2.book.setAnswers(answers)
+		d2.book.setAnswers(answers, time.Now())
 		if met := d2.peers.targets(); len(met) != 1 || len(alone) < 2 {
 			t.Errorf("it asks %v beside its peer, and %v alone", met, alone)
 		}

@@ -24,12 +24,12 @@ func TestTheNewestDeclarationOfEachMemberCounts(t *testing.T) {
 		}
 	}
 	b, c := entry{ID: "b", Declares: "1", Declared: 1}, entry{ID: "c", Declares: "2", Declared: 2}
-	n.book.setAnswers(map[string]hello{"b": {entry: b, Members: []entry{c}}})
+	n.book.setAnswers(map[string]hello{"b": {entry: b, Members: []entry{c}}}, time.Now())
 	want("just joined", "b1 c2 ")
 	n.book.learnIndirect([]entry{b, c, {ID: "a", Declares: "own"}})
 	n.book.learnIndirect([]entry{{ID: "c", Declares: "3", Declared: 3}, {ID: "c", Declared: 1}})
 	want("c has changed while this node was away", "b1 c3 ")
-	n.book.setAnswers(map[string]hello{"c": {entry: entry{ID: "c"}}})
+	n.book.setAnswers(map[string]hello{"c": {entry: entry{ID: "c"}}}, time.Now())
 	want("c says otherwise", "b1 ")
 }
 
