@@ -63,19 +63,12 @@ func stopGracefully(r *run) {
 	r.judge()
 }
 
-// wakeWithoutProgram lets the program fail everywhere while the owner's agent hangs. On the owner, that happens after its
-// lease has ended, because nothing records when a program fails beside a hung agent.
+// wakeWithoutProgram lets the program fail everywhere while the owner's agent hangs.
 func wakeWithoutProgram(r *run) {
 	if h := r.owner; h != nil {
 		r.pause(h, true)
-		for _, other := range r.where(hasProgram) {
-			if other != h {
-				r.killProgram(other)
-			}
-		}
-		r.sleep(3 * time.Second)
 		programsDie(r)
-		r.sleep(2 * time.Second)
+		r.sleep(5 * time.Second)
 		r.pause(h, false)
 		r.sleep(2 * time.Second)
 	}

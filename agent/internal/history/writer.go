@@ -13,6 +13,8 @@ import (
 const (
 	// proofInterval is the time between an owner's looks.
 	proofInterval = time.Second
+	// maxLookGap is the longest time between an owner's looks, unless its agent has stalled.
+	maxLookGap = proofInterval * 3 / 2
 	// settleTime is the service after which an outage has ended, so that a program in a crash loop has only one.
 	settleTime = time.Second
 	// stopLead is how much sooner than the agent a tracked program may stop unnoticed, when their host shuts down.
@@ -74,6 +76,8 @@ type tenure struct {
 	served *entry
 	// well is for how long the span, which is Unable, had lasted when the proof returned; nil: it has not.
 	well *time.Duration
+	// looked is the last look. stalled and woke are the looks around the last stall. All have a monotonic reading.
+	looked, stalled, woke time.Time
 }
 
 func newWriter() *writer { return &writer{tenures: map[string]*tenure{}, unfit: map[string]*entry{}} }
@@ -92,6 +96,9 @@ func (w *writer) owned(fresh []spans.Event) []string {
 
 // write takes an observation, and returns the interval at which it wants the next ones.
 func (w *writer) write(b *book, o observation) time.Duration {
+	for _, t := range w.tenures {
+		t.noteLook()
+	}
 	for _, e := range o.events {
 		w.follow(b, e, o.Look)
 	}
@@ -150,6 +157,9 @@ func (w *writer) follow(b *book, e spans.Event, look Look) {
 				t.span.End = spans.Earlier(t.span.End, w.stopping.Add(-stopLead))
 				t.span.Add(spans.Doubt{Estimate: unchecked > spans.Accuracy/2})
 			}
+			if t.span.Ending == spans.Failed {
+				t.span.End = t.lastProof(b, t.span.End)
+			}
 			b.end(t.span, t.span.End, t.span.Ending)
 			// After a stall, looks may come before the event, which is dated back to the end of the lease.
 			if t.served != nil && t.served.End.After(e.Time) {
@@ -166,9 +176,29 @@ func (w *writer) follow(b *book, e spans.Event, look Look) {
 			if queued && !next.Handed {
 				next.Heard = time.Time{}
 			}
-			w.tenures[group] = &tenure{span: b.add(*next)}
+			w.tenures[group] = &tenure{span: b.add(*next), looked: time.Now()}
 		}
 	}
+}
+
+func (t *tenure) noteLook() {
+	now := time.Now()
+	if now.Sub(t.looked) > maxLookGap {
+		t.stalled, t.woke = t.looked, now
+	}
+	t.looked = now
+}
+
+// lastProof returns the end of a service that seems to have failed at that time. A stalled agent sees neither its
+// program nor its network, so a failure during the stall, or found right after it, dates from the last look before it.
+func (t *tenure) lastProof(b *book, failed time.Time) time.Time {
+	stalled := b.at(t.stalled)
+	unseen := failed.After(stalled) && failed.Before(b.at(t.woke).Add(proofInterval))
+	if !unseen || t.span.Kind != spans.Serving {
+		return failed
+	}
+	t.span.Add(spans.Doubt{Estimate: failed.Sub(stalled) > spans.Accuracy/2})
+	return spans.Later(t.span.Start, stalled)
 }
 
 // judge carries the tenure forward to now. A proof that has returned must last for settle.
@@ -180,13 +210,13 @@ func (t *tenure) judge(b *book, idle bool, p Proof, now time.Time, settle time.D
 	if t.span.Kind == spans.Serving && b.at(p.Lapsed).After(t.span.Start) && !b.at(p.Renewed).After(now) {
 		// This is no Unable span, because another director may have served meanwhile.
 		t.span.EndCause = p.LapseCause
-		b.end(t.span, b.at(p.Lapsed), spans.Failed)
+		b.end(t.span, t.lastProof(b, b.at(p.Lapsed)), spans.Failed)
 		t.span = b.add(spans.Span{Kind: spans.Serving, Group: t.span.Group, Start: b.at(p.Renewed), Causes: []string{"served again"}})
 	}
 	switch {
 	case lacks:
 		if t.span.Kind != spans.Unable {
-			t.turn(b, spans.Unable, b.at(p.Until))
+			t.turn(b, spans.Unable, t.lastProof(b, b.at(p.Until)))
 		}
 		t.well, t.span.CutOff = nil, t.span.CutOff || p.CutOff
 		t.span.Add(p.Doubt)
