@@ -3,6 +3,7 @@ package random
 import (
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -36,15 +37,18 @@ type scene struct {
 	hosts   map[string]hostScene
 	split   bool // each half of a pair may take the other for dead, and has no way to find out
 	partial bool // a fault that leaves the client served may count as an outage
+	// shaky means that service may pause too briefly for the client to see, and slowStart that it may do so in a planned move.
+	shaky, slowStart bool
 }
 
 type hostScene struct {
 	off, awake bool
 	failing    bool // its program is down, or is not the primary
-	cutOff     bool // from the client
 	foreign    bool // it is no member, or cannot record anything
-	// carrier means that the cable is in, so that only silence tells the host that it is cut off.
-	carrier bool
+	faulty     bool // in any way
+	unplugged  bool
+	// silenced means that the cable is in, so that only silence tells the host that it is cut off from the client.
+	silenced bool
 }
 
 // A sample is one attempt of the client.
@@ -53,6 +57,8 @@ type sample struct {
 	at     time.Time
 	result result
 	by     string // the host that answered
+	// upset means that service may have paused since the previous attempt.
+	upset bool
 }
 
 // A diary has the client's samples, oldest first.
@@ -60,21 +66,35 @@ type diary struct {
 	mu      sync.Mutex
 	scene   *scene
 	samples []sample
+	// upset means that a fault has begun or ended since the last sample.
+	upset bool
 }
 
 // publish tells the client's goroutine what the model says. Every note and every wait calls it.
 func (r *run) publish() {
 	r.publishOverlaps()
 	s := &scene{hosts: map[string]hostScene{}, split: r.contactLost() && (len(r.cuts) > 0 || r.deaf) || r.rivals, partial: r.unowned}
+	// In a cloud, each address that joins the group is an outage until it is attached.
+	s.shaky = !r.connected() || r.unwell || r.has("cloud")
+	s.slowStart = r.has("owner-only")
 	for _, h := range r.hosts {
 		s.hosts[h.name] = hostScene{
-			off: h.ns == "", awake: h.awake(), failing: !h.programUp || !r.mayServe(h), cutOff: h.unplugged || h.frontLost, carrier: !h.unplugged,
+			off: h.ns == "", awake: h.awake(), failing: !h.programUp || !r.mayServe(h), faulty: r.faulty(h),
+			unplugged: h.unplugged, silenced: h.frontLost && !h.unplugged,
 			foreign: h.standing == stranger || h.standing == retired || h.diskFull,
 		}
 	}
 	r.diary.mu.Lock()
 	defer r.diary.mu.Unlock()
+	r.diary.upset = r.diary.upset || r.diary.scene != nil && !maps.Equal(r.diary.scene.hosts, s.hosts)
 	r.diary.scene = s
+}
+
+// disturb notes a fault that the model lacks.
+func (d *diary) disturb() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.upset = true
 }
 
 // startClient tries the main VIP until the test ends.
@@ -110,6 +130,9 @@ func (d *diary) add(by string, owners []string, stalled, attaching bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s := sample{scene: d.scene, at: time.Now(), by: by, result: gotDoubt}
+	moved := len(d.samples) > 0 && d.samples[len(d.samples)-1].by != by
+	s.upset = d.upset || s.shaky || s.hosts[by].faulty || moved && s.slowStart
+	d.upset = false
 	late := len(d.samples) > 0 && s.at.Sub(d.samples[len(d.samples)-1].at) > sampleInterval+stallLength
 	switch {
 	case stalled || late:

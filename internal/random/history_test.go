@@ -18,19 +18,21 @@ const (
 	minService = time.Second
 
 	// An owner may miss a fault that is over sooner, or that its agent does not outlive by that long.
-	noticeFailing = 2 * time.Second
-	noticeCutOff  = 15 * time.Second
+	noticeFailing = 2 * time.Second // also for a lost carrier
+	// noticeSilence covers the wait for the members, then for the gateway, and the owner's next look.
+	noticeSilence = 5 * time.Second
 )
 
-// period has the fields of api.Period that the rules need. Estimate is false before 0.6.0.
+// period has the fields of api.Period that the rules need. Estimate and AtLeast are false before 0.6.0.
 type period struct {
 	State, Node, Cause string
 	Start, End         time.Time
 	Estimate           bool
+	AtLeast            bool `json:"at_least"`
 }
 
 func (p period) String() string {
-	return fmt.Sprintf("%s to %s %s %s (estimate: %t): %s", stamp(p.Start), stamp(p.End), p.State, p.Node, p.Estimate, p.Cause)
+	return fmt.Sprintf("%s to %s %s %s (estimate: %t, at least: %t): %s", stamp(p.Start), stamp(p.End), p.State, p.Node, p.Estimate, p.AtLeast, p.Cause)
 }
 
 // near reports whether p comes within margin of a span.
@@ -38,10 +40,10 @@ func (p period) near(from, to time.Time, margin time.Duration) bool {
 	return p.Start.Sub(to) <= margin && (p.End.IsZero() || from.Sub(p.End) <= margin)
 }
 
-func (p period) outage() bool    { return p.State == api.PeriodNobody }
-func (p period) serving() bool   { return p.State == api.PeriodServing }
-func (p period) unknown() bool   { return p.State == api.PeriodUnknown }
-func (p period) estimated() bool { return p.outage() && p.Estimate }
+func (p period) outage() bool     { return p.State == api.PeriodNobody }
+func (p period) serving() bool    { return p.State == api.PeriodServing }
+func (p period) unknown() bool    { return p.State == api.PeriodUnknown }
+func (p period) mayBeShort() bool { return p.outage() && p.AtLeast }
 
 // A record is what one member says about the past of the default group.
 type record struct {
@@ -65,7 +67,8 @@ func mismatchf(from, to time.Time, format string, args ...any) *mismatch {
 
 // compare returns the first difference between the record and the samples, or nil.
 func (rec record) compare(samples []sample, excess time.Duration) *mismatch {
-	return cmp.Or(rec.servesWithoutPower(samples), rec.missesOutage(samples), rec.exaggerates(samples, excess))
+	return cmp.Or(rec.servesWithoutPower(samples), rec.missesOutage(samples), rec.exaggerates(samples, excess),
+		rec.invents(samples, blur+excess-maxExcess))
 }
 
 func (rec record) servesWithoutPower(samples []sample) *mismatch {
@@ -86,7 +89,7 @@ func outages(samples []sample) []stretch {
 
 func (rec record) missesOutage(samples []sample) *mismatch {
 	for _, dark := range outages(samples) {
-		if slices.ContainsFunc(rec.near(dark.start(), dark.end(), 0), period.estimated) {
+		if slices.ContainsFunc(rec.near(dark.start(), dark.end(), 0), period.mayBeShort) {
 			continue
 		}
 		for _, denied := range stretches(dark, func(s sample) bool { return !rec.explains(s, samples) }) {
@@ -135,10 +138,9 @@ func (rec record) unnoticed(p period, s sample, samples []sample) bool {
 			return covers && fault.length() < limit && p.near(fault.end(), fault.end(), blur)
 		})
 	}
-	// A pulled cable, like a power cut, ends the time in which an owner could notice an earlier silence.
-	silent := func(h hostScene) bool { return h.cutOff && h.carrier }
-	return brief(noticeFailing, func(h hostScene) bool { return h.failing }) || brief(noticeCutOff, func(h hostScene) bool { return h.cutOff }) ||
-		brief(noticeCutOff, silent)
+	return brief(noticeFailing, func(h hostScene) bool { return h.failing }) ||
+		brief(noticeFailing, func(h hostScene) bool { return h.unplugged }) ||
+		brief(noticeSilence, func(h hostScene) bool { return h.silenced })
 }
 
 func (rec record) exaggerates(samples []sample, excess time.Duration) *mismatch {
@@ -156,6 +158,18 @@ func (rec record) exaggerates(samples []sample, excess time.Duration) *mismatch 
 		}
 		if served > excess {
 			return mismatchf(p.Start, p.End, "an outage is too long: the client was served for %s within %s", served.Round(time.Millisecond), p)
+		}
+	}
+	return nil
+}
+
+// invents returns an outage longer than least around which the client was always served, and nothing went wrong.
+func (rec record) invents(samples []sample, least time.Duration) *mismatch {
+	for _, calm := range stretches(samples, func(s sample) bool { return s.result == gotAnswer && !s.split && !s.upset }) {
+		for _, p := range rec.ended(calm.start().Add(blur), calm.end().Add(-blur)) {
+			if p.End.Sub(p.Start) > least {
+				return mismatchf(p.Start, p.End, "an outage is invented: the client was served from %s, but the timeline has %s", calm, p)
+			}
 		}
 	}
 	return nil

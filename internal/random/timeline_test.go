@@ -119,8 +119,8 @@ func (r *run) accept(h *host, rec record, samples []sample, healed bool) {
 		switch {
 		case len(periods) == 0 || slices.ContainsFunc(periods, period.unknown):
 			verdict = "unknown"
-		case slices.ContainsFunc(periods, period.estimated):
-			verdict = "estimate"
+		case slices.ContainsFunc(periods, period.mayBeShort):
+			verdict = "at least"
 		}
 		if dark.start().After(r.audit.episode) {
 			r.audit.verdicts[sighting{h, dark.start(), healed}] = verdict
@@ -137,8 +137,8 @@ func (r *run) logAudit() {
 				count[verdict]++
 			}
 		}
-		r.t.Logf("outages in the members' records %s: %d compared, %d excused as unknown, %d excused as estimates",
-			when, count["compared"], count["unknown"], count["estimate"])
+		r.t.Logf("outages in the members' records %s: %d compared, %d excused as unknown, %d excused as \"at least\"",
+			when, count["compared"], count["unknown"], count["at least"])
 	}
 	r.t.Logf("left out for stalls: %s", (time.Since(r.began) - r.watch.read()).Round(time.Second))
 }
