@@ -146,11 +146,8 @@ func trackProgram(r *run, h *host) {
 		h.track(r.unitEntry(programUnit))
 	case r.has("long-timeout"):
 		h.track(object{"tcp": "127.0.0.1:80", "timeout": "5s"})
-	// Beside a service or the check of another program, a missing file is no outage, so it cannot stand for the program.
-	case r.ipvs || r.has("owner-only") || r.source("form of track").IntN(2) == 0:
-		h.track(object{"tcp": "127.0.0.1:80"})
 	default:
-		h.track(object{"file": h.file(pidFile)})
+		h.track(object{"tcp": "127.0.0.1:80"})
 	}
 }
 
