@@ -102,7 +102,8 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	if network := ingress.NetworkOf(b.path); network != nil {
 		b.newVIPs = newvips.New(newvips.Config{Node: node, Role: current, Host: network, DataDir: cfg.DataDir, Logger: log.With("part", "vip")})
 	}
-	b.tracker = track.New(track.Config{Objects: trackedObjects(cfg), Probes: proberConfig(cfg, node.ID(), r), Logger: log.With("part", "track")})
+	names := func() []string { return hooks.PublicNames(settings.Get(), node.State()) }
+	b.tracker = track.New(track.Config{Objects: trackedObjects(cfg), Probes: proberConfig(cfg, node.ID(), r, names), Logger: log.With("part", "track")})
 	b.attacher = attach.New(cfg, b.path, current, node.State, log.With("part", "attach"))
 	b.sweeper = staleconns.New(staleconns.Config{
 		Path: b.path, Role: current, Logger: log.With("part", "vip"),
@@ -112,7 +113,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	b.tenure = roleevents.OfDirector(e, current, b.path)
 	b.checker = servers.NewChecker(servers.Config{
 		Name: cfg.Node, DataDir: cfg.DataDir, Node: node, Replica: r, Role: current, Events: e,
-		Probes: proberConfig(cfg, node.ID(), r), Logger: log.With("part", "health"),
+		Probes: proberConfig(cfg, node.ID(), r, nil), Logger: log.With("part", "health"),
 	})
 	b.hooks = hooks.New(settings, node, e, current, b.checker, log.With("part", "hooks"))
 	b.connections = connsync.New(connsync.Config{

@@ -109,13 +109,15 @@ func namedForChecks(cfg configs.Config) health.Named {
 	return health.Named{CAs: cfg.Checks.CA, Certificates: certificates, Sources: cfg.Checks.Sources}
 }
 
-// proberConfig returns the health check settings in cfg, for the node with that id.
-func proberConfig(cfg configs.Config, id string, r *replica.Replica) health.Config {
+// proberConfig returns the health check settings in cfg, for the node with that id. names may be nil.
+func proberConfig(cfg configs.Config, id string, r *replica.Replica, names func() []string) health.Config {
 	named := namedForChecks(cfg)
+	commands := command.NewClient(cfg.Checks.Socket, health.ErrNoResult)
+	commands.Names = names
 	return health.Config{
 		Seed: id, Networks: cfg.VIP.Networks, CAs: named.CAs, Certificates: named.Certificates,
 		Sources: named.Sources, IsVirtual: isVirtual(func() ipvs.Table { return r.State().Table() }),
-		Commands: command.NewClient(cfg.Checks.Socket, health.ErrNoResult),
+		Commands: commands, Names: names,
 		ServiceMark: func(service ipvs.ServiceKey, server netip.AddrPort) uint32 {
 			return r.State().Effective().ProbeMark(service, server)
 		},

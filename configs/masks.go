@@ -1,6 +1,7 @@
 package configs
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -36,10 +37,11 @@ var (
 	riskyWord    = regexp.MustCompile(`[?=]|:.*[^\d:-]|^-\D|\.[a-z]+/|\\[nrt]`) // a URL, a login, an option or several lines
 	harmlessWord = regexp.MustCompile(`^(-?\d\d?|/(etc|opt|usr|s?bin)/[\w./-]+)$`)
 	harmlessHead = regexp.MustCompile(`^((https?|smtps?)://(((\d+\.){3}\d+|localhost)(:\d+)?(/|$))?|--?)`)
+	unitWord     = regexp.MustCompile(`^\w[\w.-]*$`)
 	likeKey      = regexp.MustCompile(`^([A-Za-z_.-]|[^ -~])*\d*$`)
 	oddPath      = regexp.MustCompile(`[^.]*[ :=?@/].*`)
 	namedValue   = regexp.MustCompile(`^(checks\.(commands|ca|sources)|vip\.networks)\.`)
-	secretName   = regexp.MustCompile(`(?i)pass|pw|secret|token|key|auth`)
+	secretName   = regexp.MustCompile(`(?i)pass|pw|secret|token|key|auth|^(code|pins?)$`)
 
 	// citation matches where a reason repeats the file: a value, a regular expression, an anchor or a tag.
 	citation = regexp.MustCompile(`(?s)"(?:[^"\\]|\\.)*"|` + "`.*`" + `|\B'\S{2,}'|\B[!*]\S+`)
@@ -66,7 +68,7 @@ func (f *file) hideSecrets(e *source.Error, n *yaml.Node) {
 		f.masked = map[int]string{}
 	}
 	if len(e.Text) < longLine || f.masked[e.Line] == "" {
-		f.masked[e.Line] = mask(e.Text, false, shown)
+		f.masked[e.Line] = mask(e.Text, false, shown, f.meant)
 	}
 	e.Text = f.masked[e.Line]
 	e.Reason = citation.ReplaceAllStringFunc(e.Reason, func(cited string) string {
@@ -75,12 +77,12 @@ func (f *file) hideSecrets(e *source.Error, n *yaml.Node) {
 			return cited
 		}
 		laterPart := risky && !strings.HasPrefix(n.Value, inner) // the port of USER:PASSWORD, for example
-		return mask(cited, public && !laterPart, shown)
+		return mask(cited, public && !laterPart, shown, nil)
 	})
 }
 
 // MaskLine returns a line of a configuration or a table as errors show it, with stars for what may be a secret.
-func MaskLine(line string) string { return mask(line, false, nil) }
+func MaskLine(line string) string { return mask(line, false, nil, nil) }
 
 // hasPublicValue reports whether an error may show the first word of the value at path.
 func hasPublicValue(path string) bool {
@@ -98,6 +100,19 @@ func hasPublicValue(path string) bool {
 	return isKnownWord(name)
 }
 
+// noteTypo remembers which of the keys an unknown one stands for, so that its value gets no more stars than with that key.
+// The name must be close to exactly one, and must not suggest a secret.
+func (f *file) noteTypo(name string, keys []string) {
+	near := slices.DeleteFunc(keys, func(key string) bool { return typed.Edits(name, key) > min(len(name)/4, 2) })
+	if len(near) != 1 || secretName.MatchString(name) {
+		return
+	}
+	if f.meant == nil {
+		f.meant = map[string]string{}
+	}
+	f.meant[name] = near[0]
+}
+
 // shownKey returns a key for the path of an error. YAML takes the part of a value after a comma for a key without a value.
 func (f *file) shownKey(key, value *yaml.Node) string {
 	name := resolve(key).Value
@@ -110,15 +125,17 @@ func (f *file) shownKey(key, value *yaml.Node) string {
 }
 
 // mask returns text with stars for all but punctuation, known words, addresses, the words in shown, and the first word of a
-// public value. public says that text begins with such a value. Each character keeps its column.
-func mask(text string, public bool, shown []string) string {
+// public value. public says that text begins with such a value. Each character keeps its column. meant is as in file.
+func mask(text string, public bool, shown []string, meant map[string]string) string {
 	var b strings.Builder
-	var inList, afterAddress bool
+	var previous string
+	var inList, afterAddress, inSystemctl bool
 	var suspect bool // a secret may have begun, and what looks like a key may be a part of it
 	for text != "" {
 		size := strings.IndexAny(text, " \t,[]{}\"'`")
 		if size == 0 {
 			public = public && !strings.ContainsAny(text[:1], "]{}")
+			inSystemctl = inSystemctl && !strings.ContainsAny(text[:1], "]{}")
 			suspect = suspect || strings.HasPrefix(text, "'{") || strings.HasPrefix(text, `"{`)
 			b.WriteByte(text[0])
 			text = text[1:]
@@ -129,10 +146,13 @@ func mask(text string, public bool, shown []string) string {
 		word, rest := text[:size], text[size:]
 		name := strings.ToLower(strings.Trim(word, ":"))
 		isKey := strings.HasSuffix(word, ":") || strings.HasPrefix(rest, `":`)
+		if isKey {
+			name = cmp.Or(meant[name], name)
+		}
 		isPort := afterAddress && word[0] == ':' && strings.Trim(name, "0123456789") == ""
 		afterAddress = strings.ContainsAny(name, ".:") && addressWord.MatchString(word)
 		switch {
-		case name == "":
+		case name == "", inSystemctl && (typed.IsVerb(word) || typed.IsVerb(previous) && unitWord.MatchString(word)):
 		case isKey && (isKnownWord(name) || name == "password"):
 			inString := strings.HasSuffix(word, ":") && strings.TrimRight(b.String(), `"'`) != b.String()
 			suspect = suspect || inString || slices.Contains(secretKeys, name)
@@ -146,7 +166,8 @@ func mask(text string, public bool, shown []string) string {
 			word, public, suspect = stars(word), false, true
 		}
 		b.WriteString(word)
-		text = rest
+		inSystemctl = inSystemctl || strings.HasSuffix(word, "/systemctl")
+		previous, text = word, rest
 	}
 	return b.String()
 }

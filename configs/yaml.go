@@ -25,6 +25,8 @@ type file struct {
 	errs  []*source.Error
 
 	masked map[int]string // the lines that errors have quoted
+	// meant has the key that each mistyped one stands for.
+	meant map[string]string
 
 	isTable bool   // not a configuration
 	probe   *probe // set while a schema is written
@@ -238,6 +240,7 @@ func (f *file) keys(n *yaml.Node, path string, keys []key) {
 		if !likeKey.MatchString(name) {
 			full = joinPath(path, MaskLine(name))
 		}
+		f.noteTypo(name, names(keys))
 		unknown := "unknown key; want one of " + strings.Join(names(keys), ", ")
 		switch {
 		case path == "" && strings.HasPrefix(name, "x-"): // a place for anchors

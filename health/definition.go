@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -31,9 +32,20 @@ func (p *Prober) define(given ipvs.Check) *definition {
 	return &definition{
 		given: given, check: check, version: new(int), ask: p.questionOf(check),
 		halfOpen: check.TCP != nil && *check.TCP == ipvs.TCPCheck{},
-		secrets:  withheld.OfCheck(check),
+		secrets:  p.secretsOf(check),
 		silent:   timeoutReason(time.Duration(check.Timeout)),
 	}
+}
+
+func (p *Prober) secretsOf(c ipvs.Check) []string {
+	if c.Exec == nil {
+		return withheld.OfCheck(c)
+	}
+	var names []string
+	if p.config.Names != nil {
+		names = p.config.Names()
+	}
+	return slices.Concat(withheld.Arguments(withheld.WithoutNames(withheld.Command(c.Exec.Run), names)), c.Exec.Args)
 }
 
 func (p *Prober) questionOf(c ipvs.Check) question {

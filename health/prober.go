@@ -35,6 +35,8 @@ type Config struct {
 	Pinged *pinged.Memory
 	// Attempted is told of each probe that has an outcome. It must not block.
 	Attempted func(Attempt)
+	// Names returns the names that a failure may show, even if they are arguments of its command. It may be nil.
+	Names func() []string
 }
 
 // Certificate names the PEM files of a client certificate. Probes use a renewed file within a

@@ -177,12 +177,12 @@ func (c *Checker) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	if q.Progress {
 		p.output.grown = func(text string) {
-			_ = json.NewEncoder(w).Encode(outcome{Running: true, Output: text}.without(withheld.Parameters(command)))
+			_ = json.NewEncoder(w).Encode(outcome{Running: true, Output: text}.without(q.secrets(command)))
 			_ = http.NewResponseController(w).Flush()
 		}
 	}
-	_ = http.NewResponseController(w).Flush()                          // the command has started
-	end := p.wait(ctx, c.detach).without(withheld.Parameters(command)) // the client does not know those of checks.commands
+	_ = http.NewResponseController(w).Flush()                // the command has started
+	end := p.wait(ctx, c.detach).without(q.secrets(command)) // the client does not know those of checks.commands
 	if ctx.Err() == nil {
 		_ = json.NewEncoder(w).Encode(end) // fails when the client has gone
 	}

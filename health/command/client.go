@@ -21,6 +21,9 @@ import (
 // Client runs commands in the checker of this host. It opens a connection for each command. Its
 // methods are safe for concurrent use.
 type Client struct {
+	// Names returns the names that are no secret, even as a command's arguments. It may be nil. Set it before the first use.
+	Names func() []string
+
 	noResult error
 	http     http.Client
 	// passed has the name and hook of each command that has passed in a limited checker.
@@ -76,6 +79,9 @@ func (c *Client) mark(err error) error {
 // run returns how the command ended. Unless it has passed, the error quotes at most that many bytes of its output.
 func (c *Client) run(ctx context.Context, q request, most int) (outcome, error) {
 	q.Progress = true
+	if c.Names != nil {
+		q.Names = c.Names()
+	}
 	response, err := c.post(ctx, "run", q)
 	if err != nil {
 		return outcome{}, c.mark(notStarted(ctx, err))
@@ -113,7 +119,7 @@ func readOutcome(ctx context.Context, q request, response *http.Response) (end o
 			end = next
 		}
 	}
-	switch end = end.without(withheld.Parameters(command)); {
+	switch end = end.without(q.secrets(command)); {
 	case err == nil:
 		return end, nil
 	case ctx.Err() != nil:

@@ -20,6 +20,13 @@ type request struct {
 	Env    []string       `json:"env,omitempty"` // each IPVS_HA_NAME=VALUE
 	// Progress asks for outcomes that are Running before the last one, so that a timeout finds the output at the client.
 	Progress bool `json:"progress,omitzero"`
+	// Names has the result of Client.Names.
+	Names []string `json:"names,omitempty"`
+}
+
+// secrets returns the arguments that the output of command must not repeat.
+func (q request) secrets(command []string) []string {
+	return withheld.Parameters(withheld.WithoutNames(command, q.Names))
 }
 
 // isHook reports whether the command is for a change of the director's state.

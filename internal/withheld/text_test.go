@@ -44,6 +44,24 @@ func TestMaskLeavesOrdinaryMessages(t *testing.T) {
 	}
 }
 
+func TestNamesAreNotMasked(t *testing.T) {
+	names := []string{"haproxy.service", "lb1"}
+	for command, want := range map[string]string{
+		"/usr/bin/systemctl --no-block start dnsmasq":  "start dnsmasq haproxy lb1 hunter2",
+		"/usr/bin/sudo -n systemctl start dnsmasq":     "start dnsmasq haproxy lb1 hunter2",
+		"/usr/bin/systemctl start a@hunter2":           "start dnsmasq haproxy lb1 ***",
+		"/usr/bin/systemctl set-environment hunter2":   "start dnsmasq haproxy lb1 ***",
+		"/opt/up start haproxy lb1 hunter2":            "start dnsmasq haproxy lb1 ***",
+		"/opt/up AUTH haproxy":                         "start dnsmasq *** lb1 hunter2",
+		"/opt/up start dnsmasq":                        "start *** haproxy lb1 hunter2",
+		"/opt/up -p haproxy --password start --as=lb1": "*** dnsmasq *** *** hunter2",
+	} {
+		if got := Mask("start dnsmasq haproxy lb1 hunter2", Parameters(WithoutNames(strings.Fields(command), names))); got != want {
+			t.Errorf("%s: %s, want %s", command, got, want)
+		}
+	}
+}
+
 func TestArgumentsInTheFirstItem(t *testing.T) {
 	for _, first := range []string{"/bin/x --key=hunter", "/bin/x,--key=hunter"} {
 		if name, rest := Program(first), Arguments([]string{first}); name != "/bin/x ..." || len(rest) != 1 || rest[0] != "--key=hunter" {

@@ -91,7 +91,9 @@ func (h *host) adopt() (former configs.Hooks, changed bool) {
 // New returns the Hooks that the newest settings describe. They ask the checker process to run the commands.
 func New(settings *notify.Value[configs.Config], node peers.Node, e *events.Log, current role.Reader, servers Servers, log *slog.Logger) *Hooks {
 	cfg := settings.Get()
-	return newHooks(host{settings, cfg, e, log, command.NewClient(cfg.Checks.Socket, health.ErrNoResult), current, &others{node: node}, &notify.Change{}}, servers)
+	client := command.NewClient(cfg.Checks.Socket, health.ErrNoResult)
+	client.Names = func() []string { return PublicNames(settings.Get(), node.State()) }
+	return newHooks(host{settings, cfg, e, log, client, current, &others{node: node}, &notify.Change{}}, servers)
 }
 
 func newHooks(on host, servers Servers) *Hooks {
