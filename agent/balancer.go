@@ -31,10 +31,12 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/staleconns"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/traffic"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/unserved"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -64,6 +66,7 @@ type balancer struct {
 	tenure      *roleevents.Watcher
 	checker     *servers.Checker
 	connections *connsync.Sync
+	unserved    *unserved.Watcher
 	director    *director.Director
 	meter       *traffic.Meter
 	explainer   *why.Explainer
@@ -137,13 +140,19 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		b.announcer = anycast.New(cfg.VIP.Allow, log.With("part", "anycast"))
 		announcer = b.announcer
 	}
+	b.unserved = unserved.New(unserved.Config{
+		Scans: b.loop, Table: func() ipvs.Effective { return b.checker.Effective(r.State()) }, Connections: b.connections.Peek,
+		Carries:    func(t ipvs.Table, service ipvs.ServiceKey) bool { return b.director.Carries(t, service) },
+		IsDirector: func(a netip.Addr) bool { return host.IsLocal(a) || slices.Contains(otherMembers(node.State()), a) },
+		Logger:     log.With("part", "health"),
+	})
 	b.director = director.New(director.Config{
 		Settings: settings, InMemory: k.inMemory,
 		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker, Attach: b.attacher.Faults,
 		Programs: func() []fault.Fault { return b.hooks.Programs(b.tracker.Remarks()) },
 		Notices:  slices.Concat(b.hooks.Notices(), []func() *fault.Fault{b.sweeper.Fault, b.strays.Fault, b.rivals.Fault}, b.connections.Notices(), b.others.Notices()),
 		Role:     current, Loop: b.loop, Path: b.path, NewVIPs: b.newVIPs, Announcer: announcer, Connections: b.connections, Events: e, Record: b.tenure.Record,
-		GroupsChanged: node.GroupsChanged,
+		GroupsChanged: node.GroupsChanged, Unserved: b.unserved.Report,
 	})
 	b.meter = traffic.New(traffic.Config{
 		Name: cfg.Node, Node: node, Replica: r, Role: current, Kernel: k.ipvs, Counter: counter, Loop: b.loop, Checker: b.checker,
@@ -223,6 +232,7 @@ func (b *balancer) start(ctx, host, recording context.Context, group *errgroup.G
 	}
 	if b.kernel.onHost() {
 		group.Go(func() error { return b.others.Run(ctx) })
+		group.Go(func() error { return b.unserved.Run(ctx) })
 		group.Go(func() error { return b.watchClashes(ctx) })
 	}
 	group.Go(func() error { return b.hooks.Run(ctx, recording, b.director.Standing) })

@@ -120,7 +120,7 @@ var tableMeanings = map[string]string{
 	"destinations.checks":  "The checks for this server, instead of its service's; [] means none.",
 	"forward":              "The forwarding method: masq (NAT), droute (direct routing) or tunnel. Default: droute, or masq with snat.",
 	"weight":               "The share of new connections; with 0 the server gets none. Default: 1.",
-	"upper":                "The number of connections at which the server gets no new ones. Default: no limit.",
+	"upper":                "The number of connections at which the server gets no new ones. A closed TCP connection counts for two more minutes, and a UDP flow for five. Default: no limit.",
 	"lower":                "The number of connections below which it gets new ones again. Default: three quarters of upper.",
 	"tunnel":               "The encapsulation for forward: tunnel.",
 	"tunnel.type":          "`ipip`, `gue` or `gre`. Default: ipip.",

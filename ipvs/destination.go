@@ -111,8 +111,8 @@ type Destination struct {
 	Comment string         `json:"comment,omitempty"` // not in the kernel
 	Forward Forward        `json:"forward"`
 	Weight  int32          `json:"weight"`          // 0..2147483647; 0 = no new connections
-	Upper   int32          `json:"upper,omitzero"`  // no new connections at this many open ones; 0 = no limit
-	Lower   int32          `json:"lower,omitzero"`  // new connections again below this many open ones; 0 = 3/4 of Upper
+	Upper   int32          `json:"upper,omitzero"`  // no new connections at this many, recently closed ones included; 0 = no limit
+	Lower   int32          `json:"lower,omitzero"`  // new connections again below this many; 0 = 3/4 of Upper
 	Tunnel  TunnelOptions  `json:"tunnel,omitzero"` // only with Forward Tunnel
 	Checks  CheckNames     `json:"checks,omitzero"` // instead of the service's; not in the kernel
 	Backup  bool           `json:"backup,omitzero"` // serves only while the other destinations are not healthy; not in the kernel

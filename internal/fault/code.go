@@ -172,8 +172,6 @@ const (
 	Memory        Code = "memory"         // a lack of memory can delay or end the agent
 	Differs       Code = "differs"        // two nodes have different settings
 	Clock         Code = "clock"          // the clocks of two nodes differ
-	ServerSilent  Code = "server-silent"  // a real server does not answer at its own address
-	ServerSetup   Code = "server-setup"   // a real server is not prepared for its forwarding method
 	ServerAnswers Code = "server-answers" // a real server answers ARP for a VIP
 )
 
@@ -186,6 +184,9 @@ const (
 	NoCheckResult     Code = "no-check-result"     // checks have no result, because of this host
 	ChecksLate        Code = "checks-late"         // checks run less often than configured, because this host is overloaded
 	ServersMissed     Code = "servers-missed"      // a standby cannot reach servers that the active director can
+	ServerSilent      Code = "server-silent"       // a real server does not answer at its own address, or its port is closed
+	ServerSetup       Code = "server-setup"        // a real server is not prepared for its forwarding method
+	ServersFull       Code = "servers-full"        // a service refuses new clients, because its servers are at their upper limit
 )
 
 // Cluster faults, based on what package cluster reports.

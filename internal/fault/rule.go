@@ -221,6 +221,9 @@ var rules = map[Code]Rule{
 	NoCheckResult:     {Severity: Attention, Scope: OfServices, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: seeHealth}, // until then, the last results are good enough
 	ChecksLate:        {Severity: Note, Scope: OfServices, Remedy: "give this host more processor time, or the checks longer intervals"},
 	ServersMissed:     {Severity: Attention, Hinders: true, Scope: OfServices, Group: ServersUnreachable, Remedy: repairServers},
+	ServerSilent:      {Severity: Attention, Scope: OfServices, Remedy: "start the server and its program, correct its address in the table, or repair the network"},
+	ServerSetup:       {Severity: Attention, Scope: OfServices},
+	ServersFull:       {Severity: Attention, Scope: OfServices},
 
 	CutOff:         {Severity: Attention, Remedy: seeRecover},
 	NoMajority:     {Severity: Attention, Remedy: seeRecover},
@@ -287,8 +290,6 @@ var rules = map[Code]Rule{
 	Memory:        {Severity: Note},
 	Differs:       {Severity: Attention, Remedy: "set it the same on all nodes, and restart their agents"},
 	Clock:         {Severity: Note, Remedy: "synchronize the clocks, for example with: timedatectl set-ntp true"},
-	ServerSilent:  {Severity: Attention, Remedy: "start the server, correct its address in the table, or repair the network"},
-	ServerSetup:   {Severity: Attention},
 	ServerAnswers: {Severity: Attention},
 
 	DeadlineWaits:  {Severity: Note, Scope: OfServices, Remedy: "bring back the missing members; the connections then end by themselves"},

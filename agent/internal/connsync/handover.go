@@ -136,6 +136,11 @@ func (s *Sync) TakeOver(ctx context.Context, records []byte) error {
 	return s.standby.TakeOnly(ctx, daemon, records, inSlots(state.Effective().Merged(), state.Slots(), awaited))
 }
 
+// Peek reads this kernel's connections; see conns.Table.Peek. The kernel must not be a fake.
+func (s *Sync) Peek(ctx context.Context, each func(*conns.Connection) error) error {
+	return s.table.Peek(ctx, each)
+}
+
 // Connections returns a Reader of this kernel's connections, or nil if the kernel is a fake.
 func (s *Sync) Connections() conns.Reader {
 	if s.table == nil {

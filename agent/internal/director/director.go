@@ -13,6 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
@@ -64,6 +65,8 @@ type Config struct {
 	Attach  func() []fault.Fault  // the faults of vip.attach; may be nil
 	// Programs returns the faults of tracked programs that leave the director eligible. It may be nil.
 	Programs func() []fault.Fault
+	// Unserved is unserved.Watcher.Report. It may be nil.
+	Unserved func() ([]fault.Fault, []api.Unserved)
 
 	// The Director drives these.
 	Role          *role.Current
@@ -90,6 +93,7 @@ type Director struct {
 	notices       []func() *fault.Fault
 	attach        func() []fault.Fault
 	programs      func() []fault.Fault
+	unserved      func() ([]fault.Fault, []api.Unserved)
 	role          *role.Current // Run writes it
 	loop          *reconcile.Loop
 	path          ingress.Path
@@ -119,10 +123,13 @@ func New(c Config) *Director {
 	d := &Director{
 		cfg: *c.Settings.Get(), settings: c.Settings, inMemory: c.InMemory, node: c.Node, replica: c.Replica, servers: c.Servers, tracker: c.Tracker, notices: c.Notices, attach: c.Attach,
 		role: c.Role, loop: c.Loop, path: c.Path, newVIPs: c.NewVIPs, announcer: c.Announcer, connections: c.Connections, events: c.Events, started: boottime.Now(),
-		groupsChanged: c.GroupsChanged, programs: c.Programs,
+		groupsChanged: c.GroupsChanged, programs: c.Programs, unserved: c.Unserved,
 	}
 	if d.programs == nil {
 		d.programs = func() []fault.Fault { return nil }
+	}
+	if d.unserved == nil {
+		d.unserved = func() ([]fault.Fault, []api.Unserved) { return nil, nil }
 	}
 	for i := range d.owners {
 		id := slot.ID(i)

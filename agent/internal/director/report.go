@@ -63,7 +63,9 @@ func (d *Director) Report(status *api.NodeStatus, state cluster.State) (serves b
 	synced := d.connections.Report(role)
 	status.Connections, c.unproven, c.master = synced.Connections, synced.Unproven, synced.OtherMaster
 	status.SyncPaths = synced.Paths
-	c.notices = slices.Concat(c.notices, programs, d.reportGroups(status))
+	unanswered, services := d.unserved()
+	status.Unserved = services
+	c.notices = slices.Concat(c.notices, programs, d.reportGroups(status), unanswered)
 	status.Faults = c.faults()
 	for _, g := range c.groups {
 		status.Groups = append(status.Groups, g.report(d.cfg.Node, status.Faults))

@@ -265,7 +265,8 @@ func (e *exam) lastingFaults(ctx context.Context, client *api.Client, asked time
 // better remedy. An older agent names no interface.
 func repeats(f, finding api.Fault) bool {
 	if f.Interface == "" || f.Code != string(fault.Tracked) && f.Code != string(fault.VIPLink) {
-		return f.Message == finding.Message || f.Code == string(fault.NoChecker) && finding.Code == f.Code
+		sameCheck := []fault.Code{fault.NoChecker, fault.ServerSetup, fault.ServerSilent}
+		return f.Message == finding.Message || finding.Code == f.Code && slices.Contains(sameCheck, fault.Code(f.Code))
 	}
 	_, missing := host.LinkNamed(f.Interface)
 	return f.Interface == finding.Interface && (f.Code == string(fault.Tracked) || missing != nil)

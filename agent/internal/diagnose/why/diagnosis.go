@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/firewall"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/unserved"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
@@ -352,7 +353,7 @@ func (d diagnosis) judgeServers(f *findings, s *ipvs.Service) {
 		case health.State == api.ServerDown, health.State == api.ServerNew:
 			f.cause(api.CauseDown, d.down(health), d.repair())
 		case d.full(e):
-			f.cause(api.CauseFull, fmt.Sprintf("%s is full until it has fewer than %d connections; it has %d, the limit is %d", one.Addr, relief(e), total(e), e.Upper),
+			f.cause(api.CauseFull, fmt.Sprintf("%s is full until it has fewer than %d connections; it has %d, the limit is %d", one.Addr, unserved.Relief(e.Destination), total(e), e.Upper),
 				"add servers, or raise the limit: "+change+" --upper NUMBER")
 		default:
 			f.cause(api.CauseNoServer, fmt.Sprintf("%s does not serve now", one.Addr), "run ipvs-ha health "+d.key.String()+" to learn why")
@@ -373,20 +374,12 @@ func (d diagnosis) repair() string {
 // that was full stays so for a while, which the kernel does not show. The client's connections can show that it is
 // no longer full.
 func (d diagnosis) full(e ipvs.DestinationEntry) bool {
-	return e.Upper > 0 && (total(e) >= int64(e.Upper) || len(d.flows) == 0 && total(e) >= relief(e))
+	return unserved.Full(e.Destination, total(e), len(d.flows) == 0)
 }
 
 // total returns the connections that count toward a destination's limits.
 func total(e ipvs.DestinationEntry) int64 {
 	return int64(e.ActiveConnections) + int64(e.InactiveConnections)
-}
-
-// relief returns the number of connections below which a full destination gets new ones.
-func relief(e ipvs.DestinationEntry) int64 {
-	if e.Lower > 0 {
-		return int64(e.Lower)
-	}
-	return (3*int64(e.Upper) + 3) / 4
 }
 
 // judgeSilence explains that the kernel has no connection from the client, unless there is another cause.

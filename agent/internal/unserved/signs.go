@@ -1,0 +1,122 @@
+package unserved
+
+import (
+	"hash/maphash"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/serverprobe"
+	"github.com/ipvs-ha/ipvs-ha/conns"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// enough is the number of connections that must have failed before a server is reported.
+const enough = 3
+
+// A change has the counters of a server at two successive scans.
+type change struct {
+	before, now ipvs.DestinationTraffic
+	began       time.Time // of the earlier scan
+}
+
+func entries(t ipvs.DestinationTraffic) int64 {
+	return int64(t.ActiveConnections) + int64(t.InactiveConnections)
+}
+
+// opened returns the number of new connections, or 0 if the counters were reset.
+func (c change) opened() int64 { return max(int64(c.now.Connections-c.before.Connections), 0) }
+
+// replied reports whether a packet of the server has passed the director, as those of masq must.
+func (c change) replied() bool { return c.now.OutPackets != c.before.OutPackets }
+
+// onlySYNs reports whether most new connections consist of their first packet. UDP often does.
+func (c change) onlySYNs(service ipvs.ServiceKey) bool {
+	return !service.Has(ipvs.UDP) && 2*int64(c.now.InPackets-c.before.InPackets) < 3*c.opened()
+}
+
+// suspicious reports whether the counters look as if the new connections failed. A half-open connection counts as
+// active for a minute, and a finished one as inactive for two. When a server breaks, the first kind therefore grows
+// while the second runs out. Under steady load, both stay level.
+func (c change) suspicious(service ipvs.ServiceKey, forward ipvs.Forward) bool {
+	active, inactive := int64(c.now.ActiveConnections), int64(c.now.InactiveConnections)
+	shift := active - int64(c.before.ActiveConnections) - (inactive - int64(c.before.InactiveConnections))
+	switch {
+	case c.opened() == 0:
+		return false
+	case c.onlySYNs(service):
+		return true
+	case forward == ipvs.Masq:
+		return !c.replied()
+	}
+	return active > 0 && (2*shift >= c.opened() || 2*inactive < c.opened())
+}
+
+// A sample sums up the TCP connections that this kernel has sent to a server.
+type sample struct {
+	halfOpen int
+	reset    int // by either side, before or after the handshake
+	// answered has a bit for the hash of each connection that got through its handshake, which bounds its size.
+	answered [1024]uint64
+}
+
+var seed = maphash.MakeSeed()
+
+func (s *sample) add(c *conns.Connection) {
+	const synReceived, closed = 3, 6 // IP_VS_TCP_S_ in include/net/ip_vs.h
+	switch c.State {
+	case synReceived:
+		s.halfOpen++
+	case closed:
+		s.reset++
+	default:
+		hash := maphash.Comparable(seed, c.Client)
+		s.answered[hash/64%uint64(len(s.answered))] |= 1 << (hash % 64)
+	}
+}
+
+// answeredSince reports whether a connection has got through its handshake since the earlier sample. Those from before
+// a server broke stay in the kernel for minutes, so they prove nothing.
+func (s *sample) answeredSince(earlier *sample) bool {
+	for i, bits := range s.answered {
+		if bits&^earlier.answered[i] != 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// A suspect is a server whose counters have been suspicious.
+type suspect struct {
+	probe    serverprobe.Probe
+	change   change    // at the newest scan
+	examined time.Time // zero: never
+
+	// These describe the examinations that it has failed in a row.
+	failures int
+	lost     int64 // connections
+	since    time.Time
+	finding  serverprobe.Finding
+	sample   *sample
+}
+
+// reported reports whether all signs agree. The probe alone would blame a working server whose firewall admits only
+// clients, and the connections alone any server under a SYN flood.
+func (s *suspect) reported() bool { return s.failures >= 2 && s.lost >= enough }
+
+// acquit records that nothing speaks against the server.
+func (s *suspect) acquit() { *s = suspect{probe: s.probe, change: s.change, examined: s.examined} }
+
+// judge records a probe that has failed, and the server's connections after it.
+func (s *suspect) judge(found serverprobe.Finding, now *sample) {
+	failing := now.halfOpen > now.reset || s.change.onlySYNs(s.probe.Service.Key)
+	if !failing || s.failures > 0 && now.answeredSince(s.sample) {
+		s.acquit()
+		return
+	}
+	if s.failures == 0 {
+		s.since = s.change.began
+	}
+	s.failures++
+	s.lost += s.change.opened()
+	s.finding = found
+	s.sample = now
+}

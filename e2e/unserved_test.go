@@ -1,0 +1,104 @@
+package e2e_test
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+)
+
+// unservedTable has four mistakes, and then two services that work under a SYN flood.
+const unservedTable = `
+groups: {b: {vips: [10.9.0.103]}}
+services:
+  - {service: "tcp://10.9.0.100:80", scheduler: rr, checks: [tcp], destinations: [10.9.0.21, 10.9.0.22]}
+  - {service: "tcp://10.9.0.101:80", checks: [tcp], destinations: [{address: 10.9.0.23, forward: masq}]}
+  - {service: "tcp://10.9.0.100:81", destinations: [10.9.0.21]}
+  - {service: "tcp://10.9.0.103:80", destinations: [{address: 10.9.0.21, upper: 2}]}
+  - {service: "tcp://10.9.0.104:80", destinations: [10.9.0.21]}
+  - {service: "tcp://10.9.0.105:80", destinations: [10.9.0.24]}
+`
+
+// TestStatusNamesUnservedClients makes mistakes that no health check sees, and repairs them.
+func TestStatusNamesUnservedClients(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
+	t.Parallel()
+	p := newLab(t, aPair, owning(unservedTable), slowly, withKey("reconcile.interval", "1s"))
+	good := p.realServer("r1", "10.9.0.21", "10.9.0.100", "10.9.0.103", "10.9.0.104")
+	withoutVIP := p.realServer("r2", "10.9.0.22")
+	behindNAT := p.realServer("r3", "10.9.0.23")
+	p.defaultRoutes(behindNAT.ns, "10.9.0.1")
+	p.net().Sysctl(behindNAT.ns, "net.ipv4.conf.all.accept_redirects=0", "net.ipv4.conf.eth0.accept_redirects=0")
+	guarded := p.realServer("r4", "10.9.0.24", "10.9.0.105")
+	p.runIn(guarded.ns, "nft", "table ip wall { chain input { type filter hook input priority 0; ip daddr 10.9.0.105 ip saddr != 10.9.0.60 drop; }; }")
+	for _, n := range p.nodes {
+		p.net().Sysctl(n.ns, "net.ipv4.ip_forward=1")
+	}
+	p.start()
+
+	// Only the server behind NAT has a route to the far client. For the others, its packets are like forged ones.
+	clients := map[string][]string{
+		p.near: {"10.9.0.100:80", "10.9.0.100:81", "10.9.0.103:80", "10.9.0.105:80"},
+		p.far:  {"10.9.0.101:80", "10.9.0.104:80", "10.9.0.104:80", "10.9.0.105:80", "10.9.0.105:80"},
+	}
+	var status api.Status
+	reports := func(want ...string) error {
+		for host, services := range clients {
+			for _, service := range services {
+				conn := &netlab.Conn{To: netip.MustParseAddrPort(service), Graceful: true}
+				must(t, conn.Open(host))
+				_ = conn.Ping(20 * time.Millisecond) // most fail
+				conn.Close()
+			}
+		}
+		var err error
+		if status, err = p.nodes[0].status(); err != nil {
+			return err
+		}
+		var got []string
+		for _, f := range status.NeedsAttention() {
+			if strings.Contains(f.Cause(), "10.9.0.104") || strings.Contains(f.Cause(), "10.9.0.105") {
+				t.Fatalf("a false alarm: %s", f)
+			}
+			got = append(got, fmt.Sprint(f.Code, " ", f.Service, " ", f.Groups.List()))
+		}
+		for _, n := range status.Nodes {
+			for _, u := range n.Unserved {
+				got = append(got, fmt.Sprint(u.Service, " all: ", u.All))
+			}
+		}
+		slices.Sort(got)
+		return unless(slices.Equal(got, want), "%q", got)
+	}
+	p.await("the four mistakes", func() error {
+		return reports(
+			"server-setup tcp://10.9.0.100:80 [default]", "server-setup tcp://10.9.0.101:80 [default]",
+			"server-silent tcp://10.9.0.100:81 [default]", "servers-full tcp://10.9.0.103:80 [b]",
+			"tcp://10.9.0.100:80 all: false", "tcp://10.9.0.100:81 all: true", "tcp://10.9.0.101:80 all: true", "tcp://10.9.0.103:80 all: true",
+		)
+	})
+	out, code := p.nodes[1].ha("status", "--check")
+	t.Log(out)
+	for _, words := range []string{"10.9.0.22:80", "add 10.9.0.100 to lo", "default gateway", "no program listens on port 81", "--upper NUMBER"} {
+		if code != 1 || !strings.Contains(out, words) {
+			t.Errorf("status --check has exit status %d, want 1 and %q", code, words)
+		}
+	}
+	for _, n := range status.Nodes {
+		if !n.Eligible {
+			t.Errorf("%s is not eligible: %v", n.Name, n.Obstacles)
+		}
+	}
+
+	p.net().Address(withoutVIP.ns, "lo", "10.9.0.100/32")
+	p.runIn(behindNAT.ns, "ip", "route", "replace", "default", "via", "10.9.0.101")
+	p.serveOn(good.ns, "81")
+	p.nodes[0].mustHA("destination", "set", "tcp://10.9.0.103:80", "10.9.0.21:80", "--upper", "0")
+	p.await("the end of the faults", func() error { return reports() })
+}
