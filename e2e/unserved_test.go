@@ -29,7 +29,7 @@ services:
 func TestStatusNamesUnservedClients(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	t.Parallel()
-	p := newLab(t, aPair, owning(unservedTable), slowly, withKey("reconcile.interval", "1s"))
+	p := newLab(t, aPair, withVIPs, urgent, slowly, withKey("reconcile.interval", "1s"))
 	good := p.realServer("r1", "10.9.0.21", "10.9.0.100", "10.9.0.103", "10.9.0.104")
 	withoutVIP := p.realServer("r2", "10.9.0.22")
 	behindNAT := p.realServer("r3", "10.9.0.23")
@@ -40,7 +40,8 @@ func TestStatusNamesUnservedClients(t *testing.T) {
 	for _, n := range p.nodes {
 		p.net().Sysctl(n.ns, "net.ipv4.ip_forward=1")
 	}
-	p.start()
+	p.startAll()
+	p.applyOn(nil, unservedTable)
 
 	// Only the server behind NAT has a route to the far client. For the others, its packets are like forged ones.
 	clients := map[string][]string{
