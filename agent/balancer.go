@@ -156,7 +156,6 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	})
 	b.meter = traffic.New(traffic.Config{
 		Name: cfg.Node, Node: node, Replica: r, Role: current, Kernel: k.ipvs, Counter: counter, Loop: b.loop, Checker: b.checker,
-		Unserved: b.unserved.Services,
 	})
 	b.explainer = why.New(why.Config{
 		Name: cfg.Node, Replica: r, Role: current, Path: b.path, Checker: b.checker, Others: b.others,

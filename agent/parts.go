@@ -52,6 +52,7 @@ type Agent struct {
 	unsent    *outbox.Faults
 	tenure    *roleevents.Watcher
 	reporter  *status.Reporter
+	prover    *status.Prover // nil on a witness
 	turns     *turns.Keeper
 	initial   *initialvips.Writer
 	tracks    director.Tracks
@@ -99,8 +100,10 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 		Logger: opts.Logger.With("part", "events"),
 	}
 	if b := a.balancer; b != nil {
-		prover := &status.Prover{Reporter: a.reporter, Tracker: b.tracker, Role: b.role, Doubts: a.node.Doubts, VIPs: b.path.Status}
-		kept.Look, kept.Tracked, kept.VIPs, kept.Hooks = prover.Look, b.tracker.Changed, b.path.Changed, b.hooks.Progressed
+		a.prover = &status.Prover{
+			Reporter: a.reporter, Tracker: b.tracker, Role: b.role, Doubts: a.node.Doubts, VIPs: b.path.Status, ClosedPorts: b.closedPorts,
+		}
+		kept.Look, kept.Tracked, kept.VIPs, kept.Hooks = a.prover.Look, b.tracker.Changed, b.path.Changed, b.hooks.Progressed
 	}
 	a.history = history.Open(kept)
 	return a, nil

@@ -39,8 +39,7 @@ func (a *Agent) handle(ctx context.Context, from, method string, body []byte) ([
 		own := a.reporter.Own()
 		if a.balancer != nil {
 			a.balancer.meter.AddRates(ctx, own.Groups)
-			own.Faults = append(own.Faults, a.reporter.Listening(own)...)
-			own.Faults = append(own.Faults, a.balancer.closedPorts()...)
+			a.prover.Report(&own)
 		}
 		return json.Marshal(status.ForPeers(own))
 	case peers.Events:

@@ -244,6 +244,8 @@ type NodeStatus struct {
 	WaitForStandbyMS *int64 `json:"wait_for_standby_ms,omitempty"`
 	// Unserved has only services whose traffic this director carries. Those with All come first.
 	Unserved []Unserved `json:"unserved,omitempty"`
+	// Signs has an entry for each group that this director serves, unless that would be empty.
+	Signs []Signs `json:"signs,omitempty"`
 }
 
 // Tracked is an entry of "track" in a director's configuration.

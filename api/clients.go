@@ -24,3 +24,16 @@ type Unserved struct {
 	// AgeMS is the time since the director last had no sign of this.
 	AgeMS int64 `json:"age_ms"`
 }
+
+// Signs are what only a director that serves a group can see of its clients' way.
+type Signs struct {
+	Group string `json:"group"`
+	// Listens means that a tracked program listens for the group's VIPs.
+	Listens bool `json:"listens,omitempty"`
+	// ClosedPort says for people that a tracked program, which passes its check, no longer listens for them.
+	ClosedPort string `json:"closed_port,omitempty"`
+	// Reconfigured means that it seems to run without that port on purpose.
+	Reconfigured bool `json:"reconfigured,omitempty"`
+	// Silent names a VIP interface on which nothing is heard, although a gateway used to answer.
+	Silent string `json:"silent,omitempty"`
+}

@@ -1351,6 +1351,7 @@ components:
         service: {type: string, description: "The service that it concerns, such as tcp://10.9.0.100:80."}
         group: {type: string, description: "The group that it concerns."}
         more: {type: integer, description: "The number of further addresses or services with the same fault."}
+        everywhere: {type: string, description: "Set if an outage comes from a check that fails wherever it runs, and so may be broken itself. It says where, such as every director."}
         impact: {type: string, description: "What an outage means for clients, as text, such as NOBODY SERVES."}
         groups: {type: array, items: {type: string}, description: "The only groups for which a director's fault counts; default may be one. Missing if it counts for all."}
         reason: {type: string, description: "The cause of an outage as a sentence, where nodes, object and message do not say enough."}
@@ -1422,6 +1423,18 @@ components:
               all: {type: boolean, description: "No new client of the service gets an answer."}
               cause: {type: string}
               age_ms: {type: integer, description: "The time since the director last had no sign of this."}
+        signs:
+          type: array
+          description: What the director sees of the clients' way, for the groups that it serves. The field clients of a group has the result.
+          items:
+            type: object
+            required: [group]
+            properties:
+              group: {type: string}
+              listens: {type: boolean, description: "A tracked program listens for the group's VIPs."}
+              closed_port: {type: string, description: "Says that a tracked program, which passes its check, no longer listens for them."}
+              reconfigured: {type: boolean, description: "It seems to run without that port on purpose."}
+              silent: {type: string, description: "A VIP interface on which nothing is heard, although a gateway used to answer."}
         gateway_lost: {type: boolean, description: "The director hears nothing on a VIP interface, not even a gateway that used to answer."}
         initial_vips: {type: array, items: {type: string}, description: "vip.initial of the node's configuration, sorted, as ADDRESS/LENGTH."}
         occupied_vips: {type: array, items: {type: string}, description: "The first virtual addresses that the active director has not added, because another program has them on its host."}

@@ -48,6 +48,9 @@ type Fault struct {
 	// Only an outage has these texts, and none from an older release.
 	Impact string `json:"impact,omitempty"` // what it means for clients, such as NOBODY SERVES
 	Reason string `json:"reason,omitempty"` // Cause as a sentence; empty: use Cause
+	// Everywhere is set if an outage comes from a check that fails wherever it runs, and so may be broken itself. It
+	// says where, such as "every director".
+	Everywhere string `json:"everywhere,omitempty"`
 
 	// Unready means that a standby with this fault could not start its program. It stays eligible, as a last resort.
 	Unready bool `json:"unready,omitempty"`

@@ -55,8 +55,13 @@ func (s *streams) statusSource() func(context.Context) []message {
 		for i, g := range status.Groups {
 			status.Groups[i].Owner = g.Owner.withoutAge()
 		}
+		if status.Default != nil {
+			status.Default = new(*status.Default)
+			status.Default.Owner = status.Serving
+		}
 		for i := range status.Nodes {
 			n := &status.Nodes[i]
+			n.Unserved = nil
 			n.Serving, n.SyncPaths = n.Serving.withoutAge(), coarse(n.SyncPaths)
 			n.Groups = coarseGroups(n.Groups)
 			if n.Connections != nil {

@@ -91,7 +91,6 @@ func TestStatusNamesUnservedClients(t *testing.T) {
 			t.Errorf("status --check has exit status %d, want 1 and %q", code, words)
 		}
 	}
-	p.nodes[1].says(0, "all servers are at their connection limit", "service", "show", "tcp://10.9.0.103:80")
 	for _, n := range status.Nodes {
 		if !n.Eligible {
 			t.Errorf("%s is not eligible: %v", n.Name, n.Obstacles)

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -32,6 +33,14 @@ func writeJudgement(out *bufio.Writer, labels, node string, s *api.Status) {
 	family("condition", "1 if this condition of a healthy cluster is met or excused, as this node sees it.")
 	for _, c := range [][2]string{{"one_owner", j.OneOwner}, {"working", j.Working}, {"current_table", j.CurrentTable}, {"standby", j.Standby}} {
 		series("condition", "condition", c[0], c[1] == api.ConditionMet || c[1] == api.ConditionExcused)
+	}
+	family("group_clients", "1 for what the clients of this group get, as this node's ipvs-ha status says. Missing for a group without VIPs.")
+	for _, g := range append([]api.GroupSummary{*cmp.Or(s.Default, &api.GroupSummary{})}, s.Groups...) {
+		for _, state := range []string{api.ClientsServed, api.ClientsPartly, api.ClientsNotServed, api.ClientsUnknown} {
+			if g.Clients != "" {
+				fmt.Fprintf(out, "ipvs_ha_group_clients{%s,group=\"%s\",state=\"%s\"} %g\n", labels, escape(g.Name), state, number(g.Clients == state))
+			}
+		}
 	}
 	family("firewall_closed", "1 if ipvs-ha status has the note with this code about this node's firewall.")
 	for _, code := range []string{string(fault.ClusterPortsClosed), string(fault.VIPPortsClosed)} {

@@ -28,6 +28,10 @@ type Proof struct {
 	Coarse bool
 	// PortUnknown marks a process or unit that was never seen to listen for the VIPs. It may have refused clients while it ran.
 	PortUnknown bool
+	// Listens marks a process or unit that listens for the VIPs, and PortClosed one whose only Failure is that it no longer does.
+	Listens, PortClosed bool
+	// Reconfigured says that such a program seems to run without that port on purpose, instead of stopping or starting.
+	Reconfigured bool
 	// Pending marks an object with OwnerOnly that has had no result since this director's last change of role. That is its Failure.
 	Pending bool
 }
@@ -103,6 +107,7 @@ func (t *Tracker) Proofs(vips []netip.Addr) (list []Proof) {
 		p.Pending = e.OwnerOnly && !e.checked
 		if p.Pending || p.Failure != "" && t.excused(e) {
 			p.Failure = e.notUp()
+			p.PortClosed, p.Reconfigured = false, false
 		}
 		list = append(list, p)
 	}
@@ -119,10 +124,15 @@ func (e *entry) proof(vips []netip.Addr) Proof {
 	case best == nil:
 		p.PortUnknown = e.program() && !(e.OwnerOnly && e.until.IsZero())
 	case best.closed():
+		p.PortClosed = p.Failure == ""
+		p.Reconfigured = p.PortClosed && best.left
 		p.Failure = cmp.Or(p.Failure, fmt.Sprintf("%s no longer listens on port %d, which alone moves no VIP", cmp.Or(e.Process, e.Unit), best.socket.Local.Port()))
 		p.Until = slices.MinFunc([]time.Time{p.Until, best.until}, time.Time.Compare)
-	case best.since.After(p.Since):
-		p.Since = best.since
+	default:
+		p.Listens = true
+		if best.since.After(p.Since) {
+			p.Since = best.since
+		}
 	}
 	if p.Failure != "" {
 		p.Since = time.Time{}

@@ -142,8 +142,36 @@ func TestPortsOfReconfiguredProgramAreForgotten(t *testing.T) {
 		t.Errorf("it stops slowly: %+v", w)
 	}
 	w.look(o, place{}, false, time.Now())
-	if !lacksPort(0) || !lacksPort(forgetPorts) || lacksPort(maxStart) {
+	if !lacksPort(0) || !lacksPort(forgetPorts) || w.ports[0].left || !lacksPort(maxStart) || !w.ports[0].left {
 		t.Errorf("it has started without a port: %+v", w)
+	}
+}
+
+// Clients stay refused until some program listens on their port, however little is known of the tracked one.
+func TestClosedPortCountsUntilItIsTaken(t *testing.T) {
+	serve(t)
+	o := Object{Process: serverName}
+	for name, at := range map[string]place{"it listens elsewhere": {pid: must(must(newProcess(o, nil)).oldest())}, "its sockets are unknown": {}} {
+		former := must(net.Listen("tcp4", ":0"))
+		sockets := must(host.Listening())
+		socket := sockets[slices.IndexFunc(sockets, func(s host.Socket) bool { return s.Local.String() == former.Addr().String() })]
+		former.Close()
+		w := portWatch{ports: []port{{address: socket.Local.Addr(), socket: socket, open: true}}}
+		defer w.Close()
+		refuses := func(later time.Duration) bool {
+			w.changed, w.due = w.changed.Add(-later), time.Time{}
+			w.look(o, at, true, time.Now())
+			best := bestPort(w.ports, []netip.Addr{netip.MustParseAddr("10.9.0.100")})
+			return best != nil && best.closed()
+		}
+		if !refuses(0) || !refuses(forgetPorts) || !refuses(time.Hour) {
+			t.Errorf("%s, and the outage has ended: %+v", name, w)
+		}
+		successor := must(net.Listen("tcp4", former.Addr().String()))
+		defer successor.Close()
+		if refuses(0); refuses(forgetPorts) {
+			t.Errorf("%s, and another program has the port: %+v", name, w)
+		}
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/clients/stream"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/web"
 )
@@ -303,7 +304,7 @@ func (c *cluster) link(t *testing.T) (link string) {
 	server, ended := api.NewServer(c, nil), make(chan error, 1)
 	go func() { ended <- server.Run(ctx, path) }()
 	<-server.Listening()
-	local := web.NewLocal(passport{c, api.NewClient("unix://" + path)}, nil)
+	local := web.NewLocal(passport{c, stream.Completer{Agent: api.NewClient("unix://" + path)}}, nil)
 	page := httptest.NewServer(local)
 	t.Cleanup(func() {
 		page.CloseClientConnections()

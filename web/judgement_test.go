@@ -36,7 +36,7 @@ func testJudgement(t *testing.T, browser *chromium) {
 		}
 	})
 	p.shows("#serving.outage", "A check fails on every director")
-	p.shows("#vips .bad", "check fails")
+	p.shows("#vips .bad", "not served")
 
 	judge(api.Judgement{State: api.JudgedOutage, Service: api.ServicePartial, Title: "Two owners", Cause: "d1 and d2 accept packets"},
 		api.Fault{Code: "two-owners", Severity: api.Outage, Nodes: []string{"d1", "d2"}, Impact: "TWO OWNERS"})
@@ -52,13 +52,17 @@ func testJudgement(t *testing.T, browser *chromium) {
 	c.change(func() {
 		ready, none := &api.Serving{Node: "d1", VIPsWait: true}, []string{}
 		c.status.VIPCount, c.status.Serving = 1, ready
+		for i := range c.status.Nodes {
+			c.status.Nodes[i].Track = nil
+		}
 		c.status.Groups = []api.GroupSummary{{
 			Name: "a", VIPs: []netip.Addr{netip.MustParseAddr("10.9.0.101")}, VIPCount: 1, OneOwner: true, Owner: ready,
 			Serving: []string{"d1"}, Reserve: none, Withdrawn: none, Unknown: none,
 		}}
 	})
-	judge(api.Judgement{State: api.JudgedAttention, Service: api.ServiceFull, Title: "another program has 10.9.0.100"}, api.Fault{Code: "vip-waits", Severity: api.Attention})
+	judge(api.Judgement{State: api.JudgedAttention, Service: api.ServiceFull, Title: "another program has 10.9.0.100"},
+		api.Fault{Code: "vip-waits", Severity: api.Attention, Address: netip.MustParseAddr("10.9.0.100"), More: 1})
 	p.shows("#reason", "d1 is ready to take over groups default, a")
-	p.shows("#vips [data-key=a] .warn", "waiting")
+	p.shows("#vips [data-key=a]", "unknown – another program has")
 	finish(t, p, link)
 }

@@ -31,7 +31,35 @@ func printGroups(out io.Writer, s api.Status) error {
 	if len(anycast) > 0 {
 		printAnycast(w, s, anycast)
 	}
-	return w.Flush()
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	printUnserved(out, s)
+	return nil
+}
+
+// printUnserved says why the clients of groups are not served, unless their rows and the lines above do.
+func printUnserved(out io.Writer, s api.Status) {
+	told := strings.Join(headlines(s), "\n")
+	var lines []string
+	groups := map[string][]string{}
+	for _, g := range groupsOf(s) {
+		nobody := len(g.Serving)+len(g.Reserve) == 0
+		if g.Why == "" || nobody || g.OneOwner && strings.Contains(told, g.Why) {
+			continue
+		}
+		line := g.Clients + ": " + g.Why
+		if groups[line] == nil {
+			lines = append(lines, line)
+		}
+		groups[line] = append(groups[line], g.Name)
+	}
+	for i, line := range lines {
+		if i == 0 {
+			fmt.Fprintln(out)
+		}
+		fmt.Fprintf(out, "%s: %s\n", api.GroupsText(groups[line]), line)
+	}
 }
 
 // printOwned prints for each group with one owner who serves it and for how long, and who could take over.
@@ -55,7 +83,7 @@ func printOwned(w io.Writer, s api.Status, groups []api.GroupSummary) {
 		if len(g.VIPs) == 0 || len(vips) > vipsWidth {
 			vips = fmt.Sprint(g.VIPCount)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", g.Name, vips, cmp.Or(owner, "nobody"), groupState(s, g), age, orDash(shorten.SomeOf(standbys)))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", g.Name, vips, cmp.Or(owner, "nobody"), g.Clients, age, orDash(shorten.SomeOf(standbys)))
 	}
 }
 

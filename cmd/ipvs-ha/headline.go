@@ -7,14 +7,13 @@ import (
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 )
 
 // headlines returns a short line that says whether all is well, and then who serves, or a line for each outage.
 func headlines(s api.Status) []string {
 	s.Faults = slices.Clone(s.Faults)
 	for i, f := range s.Faults {
-		s.Faults[i] = asKnown(s, f)
+		s.Faults[i] = asKnown(f)
 	}
 	news := worstNews(s)
 	first, notes := cmp.Or(news, "all is well"), len(s.Faults)-len(s.NeedsAttention())
@@ -56,7 +55,7 @@ func worstNews(s api.Status) string {
 		return "1 fault needs attention"
 	case urgent > 1:
 		return fmt.Sprintf("%d faults need attention", urgent)
-	case slices.ContainsFunc(groupsOf(s), func(g api.GroupSummary) bool { return groupState(s, g) == inDoubt }):
+	case slices.ContainsFunc(groupsOf(s), func(g api.GroupSummary) bool { return g.Clients != api.ClientsServed }):
 		return "some clients may get nothing"
 	}
 	return ""
@@ -70,48 +69,9 @@ func counted(n int, noun string) string {
 }
 
 // asKnown returns f with an impact that claims no more than is known.
-func asKnown(s api.Status, f api.Fault) api.Fault {
-	if where := failsEverywhere(s, f); where != "" {
-		f.Impact = "a check fails on " + where + ", so clients may get nothing"
+func asKnown(f api.Fault) api.Fault {
+	if f.Everywhere != "" {
+		f.Impact = "a check fails on " + f.Everywhere + ", so clients may get nothing"
 	}
 	return f
-}
-
-// kindOfCheck returns the kind of the tracked check that causes f, or "".
-func kindOfCheck(s api.Status, f api.Fault) string {
-	for _, n := range s.Nodes {
-		if i := slices.IndexFunc(n.Track, func(t api.Tracked) bool { return t.Cause == f.Message }); i >= 0 {
-			return n.Track[i].Kind
-		}
-	}
-	return ""
-}
-
-// failsEverywhere says where a check fails if f is an outage only for that reason, and one of its kind fails on each director.
-// The check itself may be broken then. Otherwise it returns "". The page has the same rule.
-func failsEverywhere(s api.Status, f api.Fault) string {
-	group, where := cmp.Or(f.Group, api.DefaultGroup), "every director"
-	if f.Severity != api.Outage || f.Code != string(fault.Tracked) || s.Owner(group) == nil {
-		return ""
-	}
-	kind, heard := kindOfCheck(s, f), 0
-	fails := func(t api.Tracked) bool {
-		return t.Kind == kind && t.State == api.TrackedFailing && !t.Optional && !t.Primary && t.Concerns(group)
-	}
-	for _, n := range s.Nodes {
-		switch {
-		case n.Role != api.RoleDirector:
-		case n.State == api.StateUnreachable:
-			where = "every reachable director"
-		case !slices.ContainsFunc(n.Track, fails):
-			return ""
-		default:
-			heard++
-		}
-	}
-	// Nothing suggests that the name of the last director's program is wrong.
-	if heard == 1 && (kind == "process" || kind == "unit") {
-		return ""
-	}
-	return where
 }

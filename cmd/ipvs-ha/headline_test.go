@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/clients"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -38,18 +39,18 @@ func TestStatusBeginsWithTheAnswer(t *testing.T) {
 	}{
 		{func(*api.Status) {}, "all is well\nd1 serves group default; d2 serves group b\n", "default 10.9.0.100 d1 served"},
 		{note("d1"), "OK apart from 1 note\n", "d1 owner"},
-		{note("d2"), "some clients may get nothing; 1 note\n", "b 10.9.0.101 d2 in doubt"},
-		{starts("hook-waits"), "", "d1 served 0 s - b 10.9.0.101 d2 waiting"},
-		{starts("program-starting"), "", "d1 served 0 s - b 10.9.0.101 d2 waiting"},
+		{note("d2"), "some clients may get nothing; 1 note\n", "b 10.9.0.101 d2 unknown"},
+		{starts("hook-waits"), "", "d1 served 0 s - b 10.9.0.101 d2 not served"},
+		{starts("program-starting"), "", "d1 served 0 s - b 10.9.0.101 d2 not served"},
 		{func(s *api.Status) { s.Judgement = &api.Judgement{Title: "bad news"} }, "bad news\n", "d2 served"},
-		{fails("exec", 2, api.StateStandby), "a check fails on every director, so clients may get nothing\nx fails; mend it\n", "d1 check fails"},
-		{fails("exec", 1, api.StateUnreachable), "a check fails on every reachable director,", "d1 check fails"},
-		{fails("exec", 1, api.StateStandby), "NOBODY SERVES\nx fails; mend it\n", "d1 outage"},
+		{fails("exec", 2, api.StateStandby), "a check fails on every director, so clients may get nothing\nx fails; mend it\n", "d1 not served"},
+		{fails("exec", 1, api.StateUnreachable), "a check fails on every reachable director,", "d1 not served"},
+		{fails("exec", 1, api.StateStandby), "NOBODY SERVES\nx fails; mend it\n", "d1 not served"},
 		{func(s *api.Status) {
 			fails("process", 1, api.StateStandby)(s)
 			s.Nodes[1].Track = []api.Tracked{{Kind: "interface", State: api.TrackedFailing, Cause: "eth0 is down"}}
-		}, "NOBODY SERVES\n", "d1 outage"},
-		{fails("process", 1, api.StateUnreachable), "NOBODY SERVES\n", "d1 outage"},
+		}, "NOBODY SERVES\n", "d1 not served"},
+		{fails("process", 1, api.StateUnreachable), "NOBODY SERVES\n", "d1 not served"},
 	} {
 		s := api.Status{
 			Cluster: "lb", Serving: d1, VIPCount: 1, VIPs: []api.VIPState{{Address: a, Holders: []string{"d1"}}},
@@ -57,6 +58,7 @@ func TestStatusBeginsWithTheAnswer(t *testing.T) {
 			Nodes:  []api.NodeStatus{{Name: "d1", Role: api.RoleDirector, State: api.StateActive, Serving: d1}, {Name: "d2", Role: api.RoleDirector}},
 		}
 		tt.change(&s)
+		s = clients.Complete(s, nil)
 		var out strings.Builder
 		err := printStatus(&out, s, false)
 		words := strings.Join(strings.Fields(out.String()), " ")

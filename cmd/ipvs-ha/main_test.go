@@ -22,6 +22,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/access"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/clients"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -714,8 +715,8 @@ func TestStatus(t *testing.T) {
 		{"all well", "status", allWell, `lb: all is well
 d1 has been serving for 4 min: succeeded d2, whose lease ended
 
-GROUP    VIPS  OWNER  STATE   FOR  STANDBY
-default  2     d1     served  0 s  director2.example
+GROUP    VIPS                   OWNER  STATE   FOR  STANDBY
+default  10.9.0.1 (and 1 more)  d1     served  0 s  director2.example
 
 NODE               STATE    ELIGIBLE  REVISION  SYNC           VIPS
 d1                 active   yes       12        master         1
@@ -727,8 +728,8 @@ table: revision 12, services: 3, virtual addresses: 2
 		{"more columns", "status -o wide", allWell, `lb: all is well
 d1 has been serving for 4 min: succeeded d2, whose lease ended
 
-GROUP    VIPS  OWNER  STATE   FOR  STANDBY
-default  2     d1     served  0 s  director2.example
+GROUP    VIPS                   OWNER  STATE   FOR  STANDBY
+default  10.9.0.1 (and 1 more)  d1     served  0 s  director2.example
 
 NODE               ROLE      STATE    ELIGIBLE  PREFERENCE  RAFT      VOTER  REVISION  SYNC DAEMONS                              VIPS           FOREIGN  REPAIRED
 d1                 director  active   yes       70          leader    yes    12        master on eth0 id 7                       1, fence open  1        3
@@ -761,8 +762,8 @@ table: revision 12, services: 3, virtual addresses: 2
 		{"nobody serves", "status", outage, `lb: OUTAGE; 1 note
 NOBODY SERVES: d1, d2: the kernel has no IPVS; run modprobe ip_vs
 
-GROUP    VIPS  OWNER   STATE   FOR  STANDBY
-default  2     nobody  outage  -    -
+GROUP    VIPS  OWNER   STATE       FOR  STANDBY
+default  2     nobody  not served  -    -
 
 note: d2: drained by the operator
 
@@ -773,7 +774,7 @@ d2    standby      no        0         -     -
 table: revision 0, services: 3, virtual addresses: 2
 `},
 	} {
-		c.agent.status = tt.status
+		c.agent.status = clients.Complete(tt.status, nil)
 		got := c.must("", strings.Fields(tt.args)...)
 		c.want(tt.name, tt.want, got)
 		_, table, _ := strings.Cut(got, "\nNODE")
@@ -802,6 +803,15 @@ table: revision 0, services: 3, virtual addresses: 2
 		if value := got.Nodes[1][key]; value == nil || string(value) == "null" {
 			t.Errorf("%s of a node is %q", key, value)
 		}
+	}
+}
+
+func TestStatusOfAnOlderAgentJudgesItsServices(t *testing.T) {
+	c := newCLI(t)
+	c.agent.status = allWell
+	out := c.must("", "status")
+	if !strings.HasPrefix(out, "lb: some clients may get nothing\n") || !strings.Contains(out, "group default: partly served: no healthy server in shop") {
+		t.Errorf("a service without a server goes unnoticed:\n%s", out)
 	}
 }
 

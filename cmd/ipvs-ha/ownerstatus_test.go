@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/clients"
 )
 
 func TestStatusShowsOwners(t *testing.T) {
@@ -29,12 +30,12 @@ func TestStatusShowsOwners(t *testing.T) {
 		},
 	}
 	var out strings.Builder
-	if printGroups(&out, s) != nil || printHeld(&out, s, false) != nil {
+	if printGroups(&out, clients.Complete(s, nil)) != nil || printHeld(&out, s, false) != nil {
 		t.Fatal("cannot print")
 	}
-	const want = `GROUP  VIPS        OWNER   STATE   FOR    STANDBY
-db     10.9.0.102  nobody  outage  -      d1 (replica)
-web    10.9.0.101  d2      served  1 min  d1
+	const want = `GROUP  VIPS        OWNER   STATE       FOR    STANDBY
+db     10.9.0.102  nobody  not served  -      d1 (replica)
+web    10.9.0.101  d2      served      1 min  d1
 
 VIP         GROUP  SERVED BY
 10.9.0.102  db     nobody

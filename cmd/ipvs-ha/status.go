@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/clients"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -35,10 +36,10 @@ func statusCommand(o *options) *cobra.Command {
 		Long: `Show whether all is well, who serves what, and every fault.
 
 The first line says whether all is well, and counts the notes. The next says who serves, or
-gives the cause and the remedy of an outage. Each group then has a row with its owner and
-its standbys; an anycast group lists who serves and who is in reserve, with their packet
-rates. The other faults follow, each with its remedy, and then the nodes, further VIPs, and
-the tracked checks.
+gives the cause and the remedy of an outage. Each group then has a row with its owner, its
+standbys, and what its clients get: served, partly served, not served or unknown. An anycast
+group lists who serves and who is in reserve, with their packet rates. The other faults
+follow, each with its remedy, and then the nodes, further VIPs, and the tracked checks.
 
 --check is for monitoring: it prints only the faults that need attention, one per line,
 and exits with status 1 if there are any. Status 0 means that every VIP has one owner,
@@ -59,7 +60,7 @@ cluster.pair, although they do not fail over.`,
 					return o.checkStatus(ctx, cmd, client, f.format, api.Status.NeedsAttention)
 				})
 			}
-			return show(o, cmd, &f, (*api.Client).Status, func(out io.Writer, s api.Status) error {
+			return show(o, cmd, &f, askStatus, func(out io.Writer, s api.Status) error {
 				if f.format == "name" {
 					return printLines(out, s.Nodes, func(n api.NodeStatus) string { return n.Name })
 				}
@@ -105,11 +106,11 @@ func (o *options) checkStatus(ctx context.Context, cmd *cobra.Command, client *a
 	if err != nil {
 		return err
 	}
-	faults := faultsOf(status)
+	faults := faultsOf(clients.Complete(status, nil))
 	err = o.print(cmd, cmd.OutOrStdout(), format, faults, func(out io.Writer) error {
 		return printLines(out, faults, func(f api.Fault) string {
 			if f.Severity == api.Outage {
-				return status.OutageLine(asKnown(status, f))
+				return status.OutageLine(asKnown(f))
 			}
 			return fmt.Sprintf("%s: %s", status.Cluster, f)
 		})

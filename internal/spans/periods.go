@@ -68,6 +68,9 @@ func Periods(r Record) (list []Period) {
 }
 
 func served(s *Span) Period {
+	if s.Unsure {
+		return Period{State: Unknown, Group: s.Group, Start: s.Start, End: s.End, Causes: s.Causes}
+	}
 	return Period{
 		State: Served, Group: s.Group, Anycast: s.Kind == announced, Start: s.Start, End: s.End, Causes: s.Causes,
 		Node: s.Node, EndCause: s.EndCause, Lost: s.Ending == lost,
@@ -89,7 +92,7 @@ func (h history) periods(group string) (list []Period) {
 		}
 		switch n := len(list) - 1; {
 		case s.Kind == lastHeard:
-		case n >= 0 && list[n].Node == s.Node && list[n].End.Equal(s.Start) && s.Kind != last.Kind:
+		case n >= 0 && list[n].Node == s.Node && list[n].End.Equal(s.Start) && s.Kind != last.Kind && !s.Unsure:
 			list[n].End, list[n].EndCause, list[n].Lost = s.End, s.EndCause, s.Ending == lost
 		default:
 			list = append(list, served(s))

@@ -97,6 +97,8 @@ type Span struct {
 	First bool `json:"first,omitempty"`
 	// CutOff means that an owner is unable because it has lost its network, so that it would not notice another owner.
 	CutOff bool `json:"cut_off,omitempty"`
+	// Unsure means that the clients of a Serving owner, or those of one VIP, may have got nothing. Causes says why.
+	Unsure bool `json:"unsure,omitempty"`
 	Doubt
 
 	// inferred means that the span comes from events. With follows, these show that no unknown owner came before it.

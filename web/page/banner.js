@@ -1,7 +1,7 @@
 // The banner: the agent's judgement of the cluster, and its totals.
 import { amount, el, fill, say, span } from "./draw.js";
 import { aloneInBanner } from "./faults.js";
-import { failsEverywhere, groupsHeadline, groupsIn, groupsText } from "./groups.js";
+import { groupsHeadline, groupsIn, groupsText } from "./groups.js";
 import { judgeOlder } from "./older.js";
 import { $, prose, tenure } from "./parts.js";
 import { agentIsLate, servicesAreFresh, view } from "./view.js";
@@ -29,7 +29,7 @@ const looks = { full: "good", idle: "unknown", degraded: "weak", partial: "faili
  * @returns {string} the headline, if the first outage is a check that fails everywhere
  */
 function failingCheck(s) {
-  const where = s.faults[0] && failsEverywhere(s, s.faults[0]);
+  const where = s.faults[0]?.everywhere;
   return where ? `A check fails on ${where}, so clients may get nothing` : "";
 }
 
@@ -42,10 +42,11 @@ function failingCheck(s) {
 function present(s, j) {
   const { who, why, sentence } = whoServes(s), title = j.title && j.title[0].toUpperCase() + j.title.slice(1);
   // The title may tell of only one of several groups.
-  const down = groupsIn(s, "outage"), several = down.length > 1 && !s.faults.some((f) => f.code === "two-owners" || f.code === "cut-off");
-  const all = several ? `${j.service === "none" ? "Nobody serves" : "Outage in"} ${groupsText(down)}` : failingCheck(s) || title;
+  const down = groupsIn(s, "not served"), several = down.length > 1 && `${j.service === "none" ? "Nobody serves" : "Outage in"} ${groupsText(down)}`;
+  const all = failingCheck(s) || several || title;
   if (j.state === "outage") return { state: "outage", headline: all ?? who, reason: [j.cause, s.faults[0]?.remedy].filter(Boolean).join("; ") };
-  const look = looks[j.service] ?? "unknown", state = (j.state !== "ok" || title || groupsIn(s, "in doubt").length > 0) && look !== "failing" ? "weak" : look;
+  const unwell = j.state !== "ok" || title || groupsIn(s, "not served", "partly served", "unknown").length > 0;
+  const look = looks[j.service] ?? "unknown", state = unwell && look !== "failing" ? "weak" : look;
   if (title) return { state, headline: title, reason: sentence };
   if (j.service === "idle") return { state, headline: "Nothing to serve", reason: `The table is empty. ${s.serving?.node} is ready.` };
   const alone = aloneInBanner(s);

@@ -48,8 +48,8 @@ function partIn(n, g, status, names) {
   const what = status.groups ? ` ${names}` : "", share = g.name === defaultGroup ? n : n.groups?.find((o) => o.name === g.name)?.share;
   const obstacles = share ? share.obstacles ?? [] : ["does not know the group yet"];
   if (g.serving.includes(n.name)) {
-    const { state, why } = conditionOf(g, status), vips = what || (g.vip_count === 1 ? " the VIP" : ` ${g.vip_count} VIPs`);
-    if (state === "outage" || state === "check fails") return { text: [`${state}${what && ` in${what}`}`, why].filter(Boolean).join(": "), bad: true };
+    const { state, why } = conditionOf(g), vips = what || (g.vip_count === 1 ? " the VIP" : ` ${g.vip_count} VIPs`);
+    if (state === "not served") return { text: [`${state}${what && ` in${what}`}`, why].filter(Boolean).join(": "), bad: true };
     return { text: g.vip_count === 0 ? "" : `${g.owner?.vips_wait ? "waits for" : "serves"}${vips}` };
   }
   if (g.standby?.includes(n.name)) {

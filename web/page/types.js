@@ -3,7 +3,7 @@
 /**
  * @typedef {{
  *   code: string, severity: string, nodes?: string[], object?: string, message: string, remedy?: string,
- *   address?: string, service?: string, group?: string, groups?: string[], more?: number, impact?: string, unready?: boolean
+ *   address?: string, service?: string, group?: string, groups?: string[], more?: number, impact?: string, everywhere?: string, unready?: boolean
  * }} Fault
  * @typedef {{state: string, service: string, working: string, title?: string, cause?: string}} Judgement
  * @typedef {{node: string, seconds: number, cause: string, alone?: boolean, changes?: string, vips_wait?: boolean}} Serving
@@ -18,7 +18,7 @@
  * }} GroupStatus
  * @typedef {{
  *   name: string, vips: string[], vip_count: number, serving: string[], reserve: string[], withdrawn: string[], unknown: string[],
- *   one_owner?: boolean, serve_one?: boolean, owner?: Serving, standby?: string[], waiting?: string[]
+ *   one_owner?: boolean, serve_one?: boolean, owner?: Serving, standby?: string[], waiting?: string[], clients?: string, why?: string
  * }} Group
  * @typedef {{address: string, network?: string, label?: string, group?: string, services?: number, holders: string[], reserve?: string[], unknown?: string[]}} VIP
  *
@@ -31,7 +31,7 @@
  * }} Member
  * @typedef {{
  *   cluster: string, leader: string, revision: number, services: number, vip_count: number, faults: Fault[], nodes: Member[],
- *   serving?: Serving, groups?: Group[], vips?: VIP[], judgement?: Judgement
+ *   serving?: Serving, groups?: Group[], vips?: VIP[], judgement?: Judgement, default_group?: Group
  * }} Status
  *
  * @typedef {{

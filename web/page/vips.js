@@ -48,7 +48,7 @@ const anycastLines = (g, { nodes }) => [g.serving, g.reserve, g.withdrawn, g.unk
 /** @param {Status} status */
 export function drawVIPs(status) {
   // Even without VIPs, the owner of default checks the real servers and serves the groups with serve_one.
-  const groups = groupsOf(status, status.services > 0 || status.groups?.some((g) => g.serve_one)).map((g) => ({ g, ...conditionOf(g, status) }));
+  const groups = groupsOf(status, status.services > 0 || status.groups?.some((g) => g.serve_one)).map((g) => ({ g, ...conditionOf(g) }));
   const [shown, more] = folded(groups.sort((a, b) => Number(b.look === "bad") - Number(a.look === "bad")), "groups", 8);
   $("#vips th").hidden = !status.groups;
   fill($("#vips tbody"), withFoot(shown.map(({ g, look, state, why }) => {

@@ -38,6 +38,9 @@ type Proof struct {
 	// Lacks says why they are not. Until is then the last time at which all conditions held, or zero if they never have.
 	Lacks []string
 	Until time.Time
+	// Doubts says why the clients of a whole VIP may get nothing, although that is no outage of the group. Until is then
+	// the last time without such a doubt.
+	Doubts []string
 	// Since is otherwise the time from which they have held, as far as that is known.
 	Since time.Time
 	// Lapsed and Renewed are set once, after the lease or the fence was renewed too late.
@@ -231,10 +234,28 @@ func (t *tenure) judge(b *book, idle bool, p Proof, now time.Time, settle time.D
 			t.turn(b, spans.Serving, since, "served again")
 		}
 	}
+	if t.span.Kind == spans.Serving {
+		t.doubt(b, p, now)
+	}
 	b.prove(t.span, now)
 }
 
-// turn ends the tenure's span, and begins one of another kind.
+// doubt marks the service that p does not vouch for.
+func (t *tenure) doubt(b *book, p Proof, now time.Time) {
+	switch unsure := len(p.Doubts) > 0; {
+	case unsure && !t.span.Unsure:
+		if since := b.at(p.Until); since.After(t.span.Start) {
+			t.turn(b, spans.Serving, spans.Earlier(since, now))
+		}
+		t.span.Unsure = true
+		t.span.Causes = nil
+	case !unsure && t.span.Unsure:
+		t.turn(b, spans.Serving, now, "served again")
+	}
+	b.explain(t.span, p.Doubts)
+}
+
+// turn ends the tenure's span, and begins the next.
 func (t *tenure) turn(b *book, kind spans.Kind, at time.Time, causes ...string) {
 	b.end(t.span, at, spans.Closed)
 	if t.span.Kind == spans.Serving {

@@ -10,6 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/clients"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -30,6 +31,8 @@ type view struct {
 	vacant bool        // the groups with one owner have all addresses and services; holdings sets it
 	vips   int         // of table.addresses
 	table  outline
+	// services has those of each group, by its name.
+	services map[string]clients.Services
 
 	noSecret      bool // this node has none, and so has no member
 	syncInterface bool // this node has sync.interface

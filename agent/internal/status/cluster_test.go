@@ -9,13 +9,14 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/clients"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 )
 
 // told is what status says first: which director is serving, and each cause with its remedy.
 func told(v view, services int) string {
 	s := api.Status{Cluster: "lb", Services: services}
-	v.table.services = services
+	v.services = map[string]clients.Services{api.DefaultGroup: {Total: services}}
 	v.judge(&s)
 	if s.Judgement.State == api.JudgedAttention { // TestJudgement has the titles
 		s.Judgement.Title = ""

@@ -22,29 +22,8 @@ func (r *review) working() string {
 		for _, t := range r.owner.Track {
 			results = append(results, r.passes(*r.owner, t))
 		}
-		r.judgeProgram()
 	}
 	return worst(results...)
-}
-
-// hasVIPs begins the reason for an outage that has an owner.
-func (r *review) hasVIPs() string {
-	if r.vips == 1 {
-		return r.owner.Name + " has the VIP, but "
-	}
-	return r.owner.Name + " has the VIPs, but "
-}
-
-// loseOwner makes a fault of the owner an outage. all says that it hits the clients of all its addresses.
-func (r *review) loseOwner(f *api.Fault, all bool, why string) {
-	if r.vips == 0 || f.Severity == api.Note {
-		return
-	}
-	impact := someOutage + r.label(" in")
-	if all {
-		impact, r.lostVIPs = r.allVIPs(), true
-	}
-	r.blameFor(f, impact, r.hasVIPs()+why)
 }
 
 // connected judges the owner's path to the clients.
@@ -52,12 +31,6 @@ func (r *review) connected() string {
 	f := r.find(r.owner.Name, fault.VIPLink, fault.VIPIsolated)
 	if f == nil {
 		return api.ConditionMet
-	}
-	// If a link with VIPs is down, those are missing. But a link may have none.
-	// An owner that is still eligible cannot tell whether it or another member is cut off.
-	// Without its gateway, it has lost the clients behind that in either case.
-	if f.Code == string(fault.VIPIsolated) && (!r.owner.Eligible || r.owner.GatewayLost) {
-		r.loseOwner(f, !r.owner.Eligible && r.table.networks <= 1, f.Message)
 	}
 	return explainedBy(f)
 }
@@ -105,48 +78,6 @@ func (r *review) trackedFault(n api.NodeStatus, t api.Tracked) *api.Fault {
 		return r.find(n.Name, fault.Tracked, fault.VIPLink)
 	}
 	return r.find(n.Name, fault.Tracked)
-}
-
-func isProgram(t api.Tracked) bool {
-	return t.Kind != "interface" && t.Kind != "gateway" && t.Kind != "file"
-}
-
-// deadProgram returns the tracked object whose failure leaves the clients of n without an answer, or nil. Clients
-// may not need an interface or a gateway. A file stands for the program only if nothing else tells of it: neither
-// another object, nor one of the services at the addresses in question.
-func deadProgram(n api.NodeStatus, services int) *api.Tracked {
-	onlyFiles := services == 0 && !slices.ContainsFunc(n.Track, isProgram)
-	for i, t := range n.Track {
-		if t.State == api.TrackedFailing && (isProgram(t) || onlyFiles && t.Kind == "file") {
-			return &n.Track[i]
-		}
-	}
-	return nil
-}
-
-// judgeProgram finds the outage of an owner whose program is dead. IPVS may go on without the program.
-func (r *review) judgeProgram() {
-	if t := deadProgram(*r.owner, r.table.services); t != nil {
-		r.loseOwner(r.trackedFault(*r.owner, *t), r.table.services == 0, t.Cause)
-	}
-}
-
-// judgeServices finds the outage in which no service has a healthy server. Where the checks are ignored, they may
-// be wrong, and clients served.
-func (r *review) judgeServices() {
-	t, f := r.table, r.find("", fault.NoHealthyServer, fault.FewHealthyServers)
-	if f == nil || f.Severity != api.Attention || t.closed.count+t.ignored == 0 || t.closed.count+t.ignored+t.empty.count < t.services {
-		return
-	}
-	reason := fmt.Sprintf("no service has enough healthy servers (%s)", f.Cause())
-	if t.services == 1 {
-		reason = fmt.Sprintf("in %s, %s", f.Object, f.Message)
-	}
-	if r.lostServices = len(t.bare)+t.ignored == 0; r.lostServices {
-		raise(f, nobodyServes, reason)
-	} else {
-		raise(f, someOutage, reason)
-	}
 }
 
 // tableFaults are the faults that say why a member lacks the table, or may lack it.

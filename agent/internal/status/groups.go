@@ -6,6 +6,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/clients"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -113,26 +114,21 @@ func (r *review) loseGroup(f *api.Fault, s api.GroupSummary, reason string) {
 		impact += uncertain
 	}
 	raise(f, impact, reason)
-	r.lostGroups++
 }
 
 // uselessReserves says why no reserve of a group can serve its clients, or returns "".
-func (v view) uselessReserves(s api.GroupSummary) string {
-	services := v.table.anycast[s.Name]
-	if services > 0 { // IPVS may go on without the program
+func (r *review) uselessReserves(s api.GroupSummary) string {
+	verdict := r.verdict(s)
+	if verdict.State != api.ClientsNotServed || verdict.Causes[0].Kind != clients.Program {
 		return ""
 	}
-	why := "the program is dead on every director that announces it"
-	for _, n := range v.nodes {
-		switch own := n.For(s.Name); {
-		case !slices.Contains(s.Reserve, n.Name):
-		case slices.ContainsFunc(own.Track, func(t api.Tracked) bool { return t.Primary && t.State == api.TrackedFailing }):
-			why = "no director that announces it is a working primary"
-		case deadProgram(own, services) == nil:
-			return ""
+	for _, n := range r.nodes {
+		replica := func(t api.Tracked) bool { return t.Primary && t.State == api.TrackedFailing && t.Concerns(s.Name) }
+		if slices.Contains(s.Reserve, n.Name) && slices.ContainsFunc(n.Track, replica) {
+			return "no director that announces it is a working primary"
 		}
 	}
-	return why
+	return "the program is dead on every director that announces it"
 }
 
 // unannounced returns an address of a group that every director says it cannot announce, if there is one.

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/clients"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -83,10 +84,12 @@ func TestServicesCountOnlyForTheirGroup(t *testing.T) {
 		"fwmark://7":          nil,
 		"fwmark6://7":         {edge},
 	} {
-		table := parse(t, fmt.Sprintf(`{vips: [10.9.0.100, 10.9.0.101], groups: {edge: {everywhere: true, vips: [10.9.2.1]}}, services: [{service: %q}]}`, service))
-		for _, kind := range []string{"process", "file"} {
+		server := map[bool]string{false: "10.9.0.21:80", true: "[fd00::21]:80"}[service == "fwmark6://7"]
+		table := parse(t, fmt.Sprintf(`{vips: [10.9.0.100, 10.9.0.101], groups: {edge: {everywhere: true, vips: [10.9.2.1]}}, services: [{service: %q, destinations: [%q]}]}`, service, server))
+		for _, kind := range []string{"process", "http"} {
 			v := serve("d1", "d2").inGroup(api.GroupReserve, api.GroupReserve).with(failing(kind, "dead", api.Attention), "d1", "d2")
-			v.groups, v.table = table.Anycast(), outlineOf(table, ipvs.Effective{}.WithTable(table), table, 9, nil)
+			v.groups, v.table = table.Anycast(), outlineOf(table, table, 9, nil)
+			v.services = clients.Survey(table, ipvs.Effective{}.WithTable(table))
 			var s api.Status
 			var got []string
 			v.judge(&s)
@@ -109,7 +112,7 @@ func TestVIPsWithoutAService(t *testing.T) {
 		`{service: "fwmark://7"}`:                              "[fd00::1]",
 	} {
 		table := parse(t, `{vips: [10.9.0.100, 10.9.0.101, "fd00::1"], services: [`+service+`]}`)
-		if got := fmt.Sprint(outlineOf(table, ipvs.Effective{}, table, 1, nil).bare); got != want {
+		if got := fmt.Sprint(clients.Survey(table, ipvs.Effective{})[api.DefaultGroup].Bare); got != want {
 			t.Errorf("%s: %s, want %s", service, got, want)
 		}
 	}

@@ -37,10 +37,8 @@ func LeaseOf(state cluster.State, group string) cluster.State {
 // holdings returns a view for the default group, and one for each group with one owner. In each, the addresses, the
 // lease and the members' roles are those of that group, so that the same rules judge all.
 func (v view) holdings() []view {
-	ungrouped := v.table
-	ungrouped.services -= ungrouped.grouped
-	v.vacant = len(v.owned) > 0 && len(v.groups)+v.vips+ungrouped.services == 0
-	list := []view{v.of(api.DefaultGroup, ungrouped, v.vips)}
+	v.vacant = len(v.owned) > 0 && len(v.groups)+v.vips+v.services[api.DefaultGroup].Total == 0
+	list := []view{v.of(api.DefaultGroup, v.table, v.vips)}
 	for _, g := range v.owned {
 		table := v.table.owned[g.Name]
 		list = append(list, v.of(g.Name, table, len(table.addresses)))
@@ -121,9 +119,10 @@ func (r *review) withdraw(cause api.Fault) {
 	}
 	if code := fault.Code(cause.Code); code == fault.CutOff || code != fault.NoMajority && code != fault.VIPRegrouping && slices.ContainsFunc(r.nodes, unheard) {
 		impact += uncertain
+		r.unheard = true
 	}
 	raise(f, impact, reason)
-	r.lostVIPs, r.moving = true, r.moving || cause.Code == string(fault.Takeover)
+	r.moving = r.moving || cause.Code == string(fault.Takeover)
 }
 
 // waitsFor returns the fault of addresses whose change of groups these directors have not confirmed.
@@ -162,13 +161,9 @@ func (r *review) waitingVIPs(parts []*review) string {
 	}
 	f, overdue := r.regrouping()
 	for _, p := range parts {
-		switch {
-		case !overdue || p.vips > 0:
-		case p.named():
+		if overdue && p.vips == 0 && p.named() {
 			p.withdraw(f)
 			waiting = without(waiting, p.table.waiting)
-		default: // its clients, if it has any, get nothing
-			p.lostVIPs = true
 		}
 	}
 	if len(waiting) > 0 {

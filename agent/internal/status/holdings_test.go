@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/clients"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -74,7 +75,7 @@ func TestJudgementOfGroupsWithOneOwner(t *testing.T) {
 	three := func() view { return serve("d1", "d2", "d3") }
 	split := func() view { return three().owning("a", "d1").owning("b", "d2") }
 	bare := func() view {
-		return three().with(holdingOnly(), "d1").also(func(v *view) { v.vips, v.table.addresses, v.table.bare = 0, nil, nil })
+		return three().with(holdingOnly(), "d1").also(func(v *view) { v.vips, v.table.addresses, v.services = 0, nil, map[string]clients.Services{} })
 	}
 	replica := inShare("b", func(g *api.GroupStatus) {
 		g.Eligible, g.Share.Primary, g.Share.Obstacles = false, api.PrimaryNo, []string{"not the primary"}
@@ -201,10 +202,11 @@ func parse(t *testing.T, text string) ipvs.Table {
 func TestOutlineOfGroups(t *testing.T) {
 	before := parse(t, `{vips: [10.0.0.1, 10.0.0.3], groups: {a: {vips: [10.0.0.2]}}, services: []}`)
 	after := parse(t, `{vips: [10.0.0.1], groups: {a: {vips: [10.0.0.2, 10.0.0.3, 10.0.0.4]}}, services: [{service: "tcp://10.0.0.2:80", scheduler: rr}]}`)
-	v := view{owned: after.Owned(), table: outlineOf(after, ipvs.Effective{}, before, 1, []netip.Addr{netip.MustParseAddr("10.0.0.4")})}
+	v := view{owned: after.Owned(), table: outlineOf(after, before, 1, []netip.Addr{netip.MustParseAddr("10.0.0.4")})}
+	v.services = clients.Survey(after, ipvs.Effective{})
 	var got []string
 	for _, h := range v.holdings() {
-		got = append(got, fmt.Sprint(h.group, " ", h.table.addresses, h.table.fresh, h.table.waiting, " ", h.table.services))
+		got = append(got, fmt.Sprint(h.group, " ", h.table.addresses, h.table.fresh, h.table.waiting, " ", h.services[h.group].Total))
 	}
 	if want := []string{"default [10.0.0.1] [] [10.0.0.4] 0", "a [10.0.0.2 10.0.0.3] [10.0.0.3] [10.0.0.4] 1"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
@@ -237,15 +239,16 @@ func TestTracksWithGroups(t *testing.T) {
 		t.Errorf("unknown groups: %v", got)
 	}
 	v := serve("d1").owning("a", "d1").owning("b", "d1").with(func(n *api.NodeStatus) { n.Track = track("a default") }, "d1")
-	v.table.bare = []netip.Addr{vipA, groupVIP(0), groupVIP(1)}
-	if got := v.unwatched(); !slices.Equal(got, v.table.bare[2:]) {
+	bare := []netip.Addr{vipA, groupVIP(0), groupVIP(1)}
+	v.services = map[string]clients.Services{api.DefaultGroup: {Bare: bare[:1]}, "a": {Bare: bare[1:2]}, "b": {Bare: bare[2:]}}
+	if got := v.unwatched(); !slices.Equal(got, bare[2:]) {
 		t.Errorf("unwatched: %v", got)
 	}
 }
 
 func TestDefaultGroupWithNothingToServe(t *testing.T) {
 	bare := func() view {
-		v := serve("d1", "d2", "d3").with(holdingOnly(), "d1").also(func(v *view) { v.vips, v.table.addresses, v.table.bare = 0, nil, nil })
+		v := serve("d1", "d2", "d3").with(holdingOnly(), "d1").also(func(v *view) { v.vips, v.table.addresses, v.services = 0, nil, map[string]clients.Services{} })
 		return v.owning("a", "d1").owning("b", "d2")
 	}
 	for _, tt := range []struct {
@@ -254,7 +257,7 @@ func TestDefaultGroupWithNothingToServe(t *testing.T) {
 		want []string // the groups of each fault that needs attention
 	}{
 		{"a dead program", bare().with(deadFor(), "d1", "d2", "d3"), []string{"a", "b"}},
-		{"a dead program, and a service outside groups", bare().also(func(v *view) { v.table.services = 1 }).with(deadFor(), "d1", "d2", "d3"), []string{"a", "b", "default"}},
+		{"a dead program, and a service outside groups", bare().also(services(1, 0)).with(deadFor(), "d1", "d2", "d3"), []string{"a", "b", "default"}},
 		{"no standby", bare().with(func(n *api.NodeStatus) { n.Eligible = false }, "d2", "d3"), nil},
 	} {
 		var s api.Status

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/clients"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -25,25 +26,28 @@ const (
 type review struct {
 	view
 	*findings
-	serving  *api.Serving
-	owner    *api.NodeStatus // of serving; nil: nobody serves, or it sent no report
-	lostVIPs bool            // no client of the holding's addresses gets an answer
+	serving *api.Serving
+	owner   *api.NodeStatus // of serving; nil: nobody serves, or it sent no report
+	// unheard means that a director may serve the holding's addresses without this node's knowledge.
+	unheard bool
 }
 
 // findings are what the reviews of one judgement share.
 type findings struct {
-	faults       []api.Fault
-	lostGroups   int  // groups whose clients get nothing
-	lostServices bool // no client of any service gets an answer
-	moving       bool // a group has no owner, and nothing says why
+	faults []api.Fault
+	// reports has the members' own, which a holding's view narrows to its group.
+	reports []api.NodeStatus
+	moving  bool // a group has no owner, and nothing says why
+	// verdicts has those of the groups that have clients.
+	verdicts []clients.Verdict
 }
 
-// judge is the only place that decides how the cluster is doing. It sets Serving, Groups, Judgement and Faults, most
-// serious first. Each condition needs proof, or else a fault that needs attention, so that a program that reads only
+// judge is the only place that decides how the cluster is doing. It sets Serving, Default, Groups, Judgement and Faults,
+// most serious first. Each condition needs proof, or else a fault that needs attention, so that a program that reads only
 // the faults comes to the same result. It reports whether the members may have answered at different moments of a move.
 func (v view) judge(s *api.Status) (mayBeAMove bool) {
 	v.nodes = withoutOptional(v.nodes)
-	r := review{view: v, findings: &findings{}}
+	r := review{view: v, findings: &findings{reports: v.nodes}}
 	var parts []*review
 	for _, holding := range v.holdings() {
 		parts = append(parts, r.begin(holding))
@@ -61,18 +65,25 @@ func (v view) judge(s *api.Status) (mayBeAMove bool) {
 		CurrentTable: r.currentTable(),
 		Standby:      each((*review).standby),
 	}
-	r.serving, r.lostVIPs, s.Groups = parts[0].whoServes(), parts[0].lostVIPs, v.summaries()
+	r.serving, s.Groups = parts[0].whoServes(), v.summaries()
+	s.Default = new(parts[0].describeDefault())
+	parts[0].judgeClients(s.Default)
+	for i := range s.Groups {
+		r.ofAnycast(s.Groups[i]).judgeClients(&s.Groups[i])
+	}
 	for i, p := range parts[1:] {
-		if s.Groups = append(s.Groups, p.describe(v.owned[i])); p.lostVIPs {
-			r.lostGroups++
-		}
+		g := p.describe(v.owned[i])
+		p.judgeClients(&g)
+		s.Groups = append(s.Groups, g)
 	}
 	slices.SortStableFunc(s.Groups, func(a, b api.GroupSummary) int { return cmp.Compare(a.Name, b.Name) })
-	r.judgeServices()
 	r.faults = append(r.faults, v.advice()...)
 	r.arrange()
 	r.conclude(&j)
 	s.Serving, s.Faults, s.Judgement = r.serving, r.faults, &j
+	for i, f := range s.Faults {
+		s.Faults[i].Everywhere = clients.FailsEverywhere(*s, f)
+	}
 	return r.moving || r.find("", fault.TwoOwners, fault.VIPUnowned) != nil
 }
 
@@ -236,42 +247,6 @@ func (r *review) surprises() (list []string) {
 		list = append(list, "a second copy of "+f.Object+" runs on "+shorten.SomeOf(f.Nodes))
 	}
 	return list
-}
-
-// service returns what clients get, and a title if some get nothing.
-func (r *review) service() (service, title string) {
-	t, unserved := r.table, api.ServicePartial
-	if t.closed.count+t.empty.count == t.services && len(t.bare) == 0 {
-		unserved = api.ServiceNone
-	}
-	switch sick, waits := r.find("", fault.NoHealthyServer), r.find("", fault.VIPWaits); {
-	case r.lostServices, (r.lostVIPs || r.vips == 0) && r.lostGroups == len(r.groups)+len(r.owned) && (r.lostVIPs || r.lostGroups > 0):
-		return api.ServiceNone, ""
-	case r.vips+len(r.groups)+len(r.owned)+len(t.waiting)+t.services == 0:
-		return api.ServiceIdle, ""
-	case sick != nil:
-		return api.ServicePartial, "no healthy server in " + sick.Object
-	case t.closed.count > 0:
-		return unserved, "no server takes new connections in " + t.closed.String()
-	case t.empty.count > 0:
-		return unserved, "no server in " + t.empty.String()
-	case waits != nil:
-		return api.ServicePartial, "another program has " + shorten.AndMore(waits.Address.String(), r.heldByOthers())
-	case r.weakened(), r.find("", fault.FewHealthyServers, fault.ServersDown, fault.GroupPartial) != nil:
-		return api.ServiceDegraded, ""
-	}
-	return api.ServiceFull, ""
-}
-
-// heldByOthers returns the number of VIPs that wait for another program. Directors may differ about a group for a moment.
-func (r *review) heldByOthers() (count int) {
-	seen := map[ipvs.GroupNames]bool{}
-	for _, f := range r.faults {
-		if f.Code == string(fault.VIPWaits) && !seen[f.Groups] {
-			seen[f.Groups], count = true, count+f.More+1
-		}
-	}
-	return count
 }
 
 // weakened reports whether the words for who serves are bad news themselves.

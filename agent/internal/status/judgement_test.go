@@ -10,6 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/clients"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 )
 
@@ -19,7 +20,8 @@ var vipA, vipB = netip.MustParseAddr("10.9.0.100"), netip.MustParseAddr("10.9.0.
 func serve(names ...string) view {
 	v := cast(names...)
 	both := []netip.Addr{vipA, vipB}
-	v.vips, v.table = 2, outline{revision: 9, addresses: both, bare: both, networks: 1}
+	v.vips, v.table = 2, outline{revision: 9, addresses: both, networks: 1}
+	v.services = map[string]clients.Services{api.DefaultGroup: {Bare: both}}
 	for i := range v.nodes {
 		v.nodes[i].AppliedRevision, v.nodes[i].SettledRevision, v.nodes[i].Stage = 9, 9, api.StageRunning
 	}
@@ -77,7 +79,16 @@ func holdingOnly(list ...netip.Addr) func(*api.NodeStatus) {
 // services gives both VIPs services, of which some are closed.
 func services(count, closed int) func(*view) {
 	return func(v *view) {
-		v.table.services, v.table.closed, v.table.bare = count, someServices{"tcp://10.9.0.100:80", closed}, nil
+		v.services = map[string]clients.Services{api.DefaultGroup: {Total: count, Closed: clients.Some{Name: "tcp://10.9.0.100:80", Count: closed}}}
+	}
+}
+
+// inDefault changes the services of the group default.
+func inDefault(change func(*clients.Services)) func(*view) {
+	return func(v *view) {
+		s := v.services[api.DefaultGroup]
+		change(&s)
+		v.services[api.DefaultGroup] = s
 	}
 }
 
@@ -90,8 +101,11 @@ func TestJudgement(t *testing.T) {
 		return cast("d1", "d2", "d3").inGroup(states...).also(func(v *view) { v.groups[0].VIPs = []netip.Addr{vipA, vipB} })
 	}
 	rejected := func(v *view) { v.state.Members[len(v.nodes)-1].Rejection = "different cluster secret" }
-	emptied := func(v *view) { v.table.empty = someServices{"tcp://10.9.0.100:81", 1} }
-	onlyB := func(v *view) { v.vips, v.table.addresses, v.table.bare = 1, []netip.Addr{vipB}, []netip.Addr{vipB} }
+	emptied := inDefault(func(s *clients.Services) { s.Empty = clients.Some{Name: "tcp://10.9.0.100:81", Count: 1} })
+	byChecks := inDefault(func(s *clients.Services) { s.Dead, s.Closed = s.Closed, clients.Some{} })
+	onBackups := inDefault(func(s *clients.Services) { s.OnBackups.Count = 1 })
+	ignored := inDefault(func(s *clients.Services) { s.Ignored.Count = 1 })
+	onlyB := func(v *view) { v.vips, v.table.addresses = 1, []netip.Addr{vipB} }
 	occupied := func(n *api.NodeStatus) { n.OccupiedVIPs = []netip.Addr{vipB} }
 	dead := failing("process", "no process haproxy runs", api.Attention)
 	passing := func(n *api.NodeStatus) {
@@ -151,7 +165,7 @@ func TestJudgement(t *testing.T) {
 		{"a new owner", three().with(holdingOnly(vipA), "d1").with(func(n *api.NodeStatus) { n.Serving.Seconds = 0 }, "d1"), "ok full; excused yes yes yes", "lb: d1 serves"},
 		{"a young fault of a VIP", three().with(holdingOnly(vipA), "d1").with(having(fault.VIP, api.Note, "x"), "d1"), "ok full; excused yes yes yes", healthy},
 		{"a gateway misses a ping", three().with(failing("gateway", "x", api.Note), "d1"), "ok full; yes excused yes yes", healthy},
-		{"isolated for a moment", pair().with(having(fault.VIPIsolated, api.Note, "x"), "d1"), "ok full; yes excused yes yes", healthy},
+		{"isolated for a moment", pair().with(having(fault.VIPIsolated, api.Note, "x"), "d1"), "ok none; yes excused yes yes", "lb: on d1, x; d1 has been"},
 		{"addresses behind a shut fence", three().with(holdingOnly(vipA, vipB), "d2"), "ok full; yes yes yes yes", healthy},
 
 		// Clients get nothing.
@@ -159,7 +173,7 @@ func TestJudgement(t *testing.T) {
 		{"the program is dead on all", pair().with(dead, "d1", "d2"), "outage none; yes no yes no", "lb: NOBODY SERVES: d1 has the VIPs, but no process haproxy runs; start it"},
 		{"the program is dead on a drained owner", serve("d1").with(dead, "d1").with(drained, "d1"), "outage none; yes no yes excused", "lb: NOBODY SERVES: d1 has the VIPs, but no process"},
 		{"a check fails on all", pair().with(failing("http", "http x fails", api.Attention), "d1", "d2"), "outage none; yes no yes no", "lb: NOBODY SERVES: d1 has the VIPs, but http x fails"},
-		{"a file stands for the program", pair().with(failing("file", "no file", api.Attention), "d1", "d2"), "outage none; yes no yes no", "lb: NOBODY SERVES: d1 has the VIPs, but no file"},
+		{"a file is no program", pair().with(failing("file", "no file", api.Attention), "d1", "d2"), "attention full; yes no yes no", healthy + "; 1 fault"},
 		{"a dead program beside services", pair().also(services(1, 0)).with(dead, "d1", "d2"), "outage partial; yes no yes no", "lb: OUTAGE: d1 has the VIPs, but no process"},
 		{"a failure without a fault", three().with(dead, "d1").with(func(n *api.NodeStatus) { n.Faults = nil }, "d1"), "outage none; yes no yes yes", "lb: NOBODY SERVES: d1 has the VIPs, but no process"},
 		{"the owner is isolated", three().with(having(fault.VIPIsolated, api.Attention, "nobody is heard on eth0"), "d1"), "outage none; yes no yes yes", "lb: NOBODY SERVES: d1 has the VIPs, but nobody is heard on eth0"},
@@ -168,9 +182,9 @@ func TestJudgement(t *testing.T) {
 		{"a VIP that no director may take", three().with(holdingOnly(vipA), "d1").with(having(fault.VIP, api.Attention, "not allowed"), "d1", "d2", "d3"), "outage partial; no yes yes no", "lb: NOBODY SERVES 10.9.0.101: d1 cannot take the address (not allowed)"},
 		{"a VIP is missing without a fault", three().with(holdingOnly(vipA), "d1"), "outage partial; no yes yes yes", "lb: NOBODY SERVES 10.9.0.101: d1 is the active director, but lacks"},
 		{"a VIP of very many is missing", three().with(holdingOnly(vipA), "d1").also(func(v *view) { v.vips, v.nodes[0].VIPCount = 2000, 1999 }), "outage partial; no yes yes yes", "lb: NOBODY SERVES 1 of the VIPs: "},
-		{"the only service has no healthy server", three().also(services(1, 1)).with(sick, "d1"), "outage none; yes yes yes yes", "lb: NOBODY SERVES: in tcp://10.9.0.100:80, all 2 servers fail their checks"},
-		{"the checks are ignored", three().also(services(1, 0)).also(func(v *view) { v.table.ignored = 1 }).with(sick, "d1"), "outage partial; yes yes yes yes", "lb: OUTAGE: in tcp://10.9.0.100:80, all 2 servers fail"},
-		{"no service has one", three().also(services(3, 3)).with(sick, "d1"), "outage none; yes yes yes yes", "lb: NOBODY SERVES: no service has enough healthy servers"},
+		{"the only service has no healthy server", three().also(services(1, 1)).also(byChecks).with(sick, "d1"), "outage none; yes yes yes yes", "lb: NOBODY SERVES: in tcp://10.9.0.100:80, all 2 servers fail their checks"},
+		{"the checks are ignored", three().also(services(1, 0)).also(ignored).with(sick, "d1"), "outage partial; yes yes yes yes", "lb: OUTAGE: in tcp://10.9.0.100:80, all 2 servers fail"},
+		{"no service has one", three().also(services(3, 3)).also(byChecks).with(sick, "d1"), "outage none; yes yes yes yes", "lb: NOBODY SERVES: no service has enough healthy servers"},
 
 		// Two owners.
 		{"two members serve", three().with(func(n *api.NodeStatus) { n.Serving = &api.Serving{Node: "d2"} }, "d2"), "outage partial; no yes yes yes", "lb: TWO OWNERS: d1 and d2 accept packets"},
@@ -214,8 +228,8 @@ func TestJudgement(t *testing.T) {
 		{"another program has the only VIP", three().also(onlyB).with(holdingOnly(), "d1").with(having(fault.VIPWaits, api.Attention, "x"), "d1"), "attention partial; no yes yes yes", "lb: another program has 10.9.0.101; d1 is ready to take over"},
 		{"and half of a pair is alone", alone(cluster.PairState{}).also(onlyB).with(holdingOnly(), "d1").with(having(fault.VIPWaits, api.Attention, "x"), "d1"), "attention partial; no yes no no", "lb: another program has 10.9.0.101; d1 is ready to take over"},
 		{"another program has a new VIP", three().with(holdingOnly(vipA), "d1").with(having(fault.VIPWaits, api.Attention, "x"), "d1"), "attention partial; no yes yes yes", "lb: another program has 10.9.0.101; d1 has been"},
-		{"one service of two has no healthy server", three().also(services(2, 1)).with(sick, "d1"), "attention partial; yes yes yes yes", "lb: no healthy server in tcp://10.9.0.100:80; d1 has been"},
-		{"the backups serve", three().also(services(1, 0)).with(sick, "d1"), "attention partial; yes yes yes yes", "lb: no healthy server in "},
+		{"one service of two has no healthy server", three().also(services(2, 1)).also(byChecks).with(sick, "d1"), "attention partial; yes yes yes yes", "lb: no healthy server in tcp://10.9.0.100:80; d1 has been"},
+		{"the backups serve", three().also(services(1, 0)).also(onBackups).with(sick, "d1"), "attention partial; yes yes yes yes", "lb: no healthy server in "},
 
 		// Groups.
 		{"one announces", anycast(serving, reserve, reserve), "ok full; yes yes yes yes", "lb: d1 serves group edge"},
@@ -232,11 +246,11 @@ func TestJudgement(t *testing.T) {
 			paired(other(cluster.OtherDirector{ID: "old", Name: "d0", Serves: true, Conflict: true, Yields: true})), "attention full; no no yes yes", "lb: d0 serves: d1 leaves the VIPs to it"},
 		{"nobody announces", anycast(api.GroupWithdrawn, api.GroupWithdrawn, api.GroupWithdrawn), "outage none; no no yes yes", "lb: NOBODY SERVES group edge: no director announces it"},
 		{"one serves a part", anycast(serving, serving, serving).with(partly, "d1"), "ok full; yes yes yes yes", "lb: 3 of 3 directors"},
-		{"each serves a part", anycast(serving, serving, serving).with(partly, "d1", "d2", "d3"), "attention degraded; no yes yes yes", "lb: 3 of 3 directors serve group edge; 1 fault"},
+		{"each serves a part", anycast(serving, serving, serving).with(partly, "d1", "d2", "d3"), "attention partial; no yes yes yes", "lb: 1 fault needs attention; 3 of 3 directors serve group edge"},
 		{"an address that nobody can announce", anycast(serving, serving, serving).with(partly, "d1", "d2", "d3").with(having(fault.Anycast, api.Attention, "x"), "d1", "d2", "d3"), "outage partial; no yes yes no", "lb: NOBODY SERVES 10.9.0.101: no director can announce it"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			s := api.Status{Cluster: "lb", VIPCount: tt.view.vips, Services: tt.view.table.services, Nodes: tt.view.nodes}
+			s := api.Status{Cluster: "lb", VIPCount: tt.view.vips, Services: tt.view.services[api.DefaultGroup].Total, Nodes: tt.view.nodes}
 			tt.view.judge(&s)
 			j := s.Judgement
 			conditions := []string{j.OneOwner, j.Working, j.CurrentTable, j.Standby}

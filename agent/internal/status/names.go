@@ -42,7 +42,7 @@ func (v view) judgeByID(s *api.Status) (mayBeAMove bool) {
 		}
 	}
 	restore(s.Serving)
-	for _, g := range s.Groups {
+	for _, g := range append([]api.GroupSummary{*s.Default}, s.Groups...) {
 		restore(g.Owner, g.Serving, g.Reserve, g.Withdrawn, g.Unknown, g.Standby)
 	}
 	for _, f := range s.Faults {

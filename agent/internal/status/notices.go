@@ -95,17 +95,14 @@ func (v view) absentPreferred() (list []string) {
 }
 
 // unwatched returns the VIPs that have neither a service nor a tracked object.
-func (v view) unwatched() []netip.Addr {
-	var grouped, bare []netip.Addr
-	for _, g := range slices.Concat(v.groups, v.owned) {
-		if grouped = append(grouped, g.VIPs...); v.tracksNothing(g.Name) {
-			bare = append(bare, g.VIPs...)
+func (v view) unwatched() (bare []netip.Addr) {
+	for name, services := range v.services {
+		if v.tracksNothing(name) {
+			bare = append(bare, services.Bare...)
 		}
 	}
-	if v.tracksNothing(api.DefaultGroup) {
-		bare = append(bare, without(v.table.bare, grouped)...)
-	}
-	return without(v.table.bare, without(v.table.bare, bare))
+	slices.SortFunc(bare, netip.Addr.Compare)
+	return bare
 }
 
 // tracksNothing reports whether the directors that answer have no entry under track that counts for a group.

@@ -35,7 +35,6 @@ func (r *review) oneOwner() string {
 	case r.onlyGroups():
 		return api.ConditionMet
 	case r.serving == nil:
-		r.lostVIPs = true
 		return api.ConditionUnmet
 	case r.owner == nil:
 		return r.unknownOwner()
@@ -144,7 +143,6 @@ func (r *review) ownsAll() string {
 			f.Address, f.More = missing[0], count-1
 		}
 	}
-	r.lostVIPs = count == r.vips
 	r.blameFor(f, nobodyServes+" "+what, r.owner.Name+" "+r.lacksBecause(*f))
 	return api.ConditionUnmet
 }

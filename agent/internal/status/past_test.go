@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/clients"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -67,12 +68,13 @@ func TestOutline(t *testing.T) {
 		return table
 	}
 	effective := ipvs.Effective{}.WithTable
-	for want, o := range map[string]outline{
-		"bare [10.9.0.101], fresh [], 0 closed, 1 empty":                      outlineOf(table(1), effective(table(1)), table(1), 1, nil),
-		"bare [10.9.0.101], fresh [10.9.0.100 10.9.0.101], 1 closed, 1 empty": outlineOf(table(1), effective(table(0)), ipvs.Table{}, 1, nil),
-		"bare [], fresh [], 0 closed, 2 empty":                                outlineOf(table(1, 7), effective(table(1, 7)), table(1), 1, nil),
+	for want, tt := range map[string]struct{ table, inKernel, settled ipvs.Table }{
+		"bare [10.9.0.101], fresh [], 0 closed, 1 empty":                      {table(1), table(1), table(1)},
+		"bare [10.9.0.101], fresh [10.9.0.100 10.9.0.101], 1 closed, 1 empty": {table(1), table(0), ipvs.Table{}},
+		"bare [], fresh [], 0 closed, 2 empty":                                {table(1, 7), table(1, 7), table(1)},
 	} {
-		if got := fmt.Sprintf("bare %v, fresh %v, %d closed, %d empty", o.bare, o.fresh, o.closed.count, o.empty.count); got != want {
+		o, s := outlineOf(tt.table, tt.settled, 1, nil), clients.Survey(tt.table, effective(tt.inKernel))["default"]
+		if got := fmt.Sprintf("bare %v, fresh %v, %d closed, %d empty", s.Bare, o.fresh, s.Closed.Count+s.Dead.Count, s.Empty.Count); got != want {
 			t.Errorf("%s, want %s", got, want)
 		}
 	}

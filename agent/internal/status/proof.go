@@ -4,14 +4,15 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/history"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/clients"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/spans"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -24,26 +25,31 @@ const (
 	isolationDelay = 15 * time.Second // the longest that a director takes to notice that it has lost its network
 )
 
-// A Prover tells the record of service whether this director's clients are served. Only one goroutine may use it.
+// A Prover tells the record of service whether this director's clients are served. Package clients decides that, and the
+// Prover adds since when. Only one goroutine may call Look.
 type Prover struct {
 	Reporter *Reporter
 	Tracker  *track.Tracker
 	Role     *role.Current
 	Doubts   func() []cluster.Contact
 	VIPs     func() vip.Status
+	// ClosedPorts returns the notes about this host's firewall. It may be nil.
+	ClosedPorts func() []api.Fault
 
-	looked  time.Time
-	servers serverWatch
-	held    map[string]held
-	// hasVIPs is kept for table, because with auto it takes a visit to all services.
-	table   ipvs.Table
-	hasVIPs bool
+	looked time.Time
+	held   map[string]held
+	notes  hostNotes
+	// counts has the number of each group's VIPs in table, because with auto that takes a visit to all services.
+	table  ipvs.Table
+	counts map[string]int
 }
 
 // held dates those conditions of a group's service that have no time of their own.
 type held struct {
 	// These are the last looks with no fault that blocks the group, and with a passed attempt of each check.
 	unblocked, checked time.Time
+	// enough is the last look before services lacked servers, or zero if they do not.
+	enough time.Time
 	// failed means that the last look found more amiss than a tracked check. mended is the look after the last such one.
 	failed bool
 	mended time.Time
@@ -60,11 +66,9 @@ func (p *Prover) Look(owned []string, now time.Time) history.Look {
 	if woke := r.pace.woke.Load(); woke != nil {
 		look.Woke = *woke
 	}
+	p.countVIPs(state.Table())
 	if p.Role.Get().CaughtUp {
-		if !state.Table().SameVIPs(p.table) {
-			p.hasVIPs = len(state.Table().VIPs()) > 0
-		}
-		p.table, look.InUse = state.Table(), map[string]bool{api.DefaultGroup: p.hasVIPs}
+		look.InUse = map[string]bool{api.DefaultGroup: p.counts[api.DefaultGroup] > 0}
 		for _, g := range state.Table().Owned() {
 			look.InUse[g.Name] = true
 		}
@@ -72,30 +76,40 @@ func (p *Prover) Look(owned []string, now time.Time) history.Look {
 	before := p.held
 	p.held = map[string]held{}
 	if len(owned) == 0 {
-		// A lack of servers that a new owner inherits counts at once.
-		p.servers.enough = now.Add(-verdictDelay)
 		return look
 	}
-	var own api.NodeStatus
-	nodes := r.node.State()
-	r.director.Report(&own, nodes)
-	bereft := p.servers.look(state.Table(), r.director.Sample(state, false).Effective, p.looked)
-	// The view takes long for a large table, and is needed only after a failure.
-	table := sync.OnceValue(func() outline { return r.view(nodes, state, nil).table })
+	own, nodes := api.NodeStatus{Name: r.cfg.Node, Role: api.RoleDirector}, r.node.State()
+	if r.director.Report(&own, nodes) {
+		own.Serving = &api.Serving{Node: own.Name}
+	}
+	own.GatewayLost = gatewayLost(nodes.Isolated, own.Faults)
+	notes := p.standingNotes(own, state, now)
+	// The tracker's proofs tell of a program that starts, and have its times.
+	own.Faults = slices.DeleteFunc(own.Faults, func(f api.Fault) bool { return f.Code == string(fault.Starting) })
+	own.Faults = append(own.Faults, notes.list...)
+	services := r.services(state)
 	for _, name := range owned {
-		g := groupProof{Prover: p, name: name, now: now, last: before[name], table: table}
-		g.faults(own.For(name), nodes)
-		if !bereft.IsZero() && g.services() > 0 {
-			g.lose(bereft, "no service has enough healthy real servers", spans.Doubt{Estimate: true})
+		last, had := before[name]
+		if !had {
+			// A lack of servers that a new owner inherits counts at once.
+			last.enough = p.looked.Add(-verdictDelay)
 		}
-		if g.last.failed {
-			g.last.mended = now
-		}
-		g.last.failed, g.Since = len(g.Lacks) > 0, g.last.mended
-		g.programs()
+		g := groupProof{Prover: p, name: name, now: now, state: state, last: last, noted: notes.since}
+		g.prove(own, services[name])
 		look.Proofs[name], p.held[name] = g.Proof, g.last
 	}
 	return look
+}
+
+func (p *Prover) countVIPs(table ipvs.Table) {
+	if p.counts != nil && table.SameVIPs(p.table) {
+		return
+	}
+	p.table = table
+	p.counts = map[string]int{api.DefaultGroup: len(table.VIPs())}
+	for _, g := range table.Owned() {
+		p.counts[g.Name] = len(g.VIPs)
+	}
 }
 
 // obstacles returns the value of history.Look.Obstacles.
@@ -124,9 +138,77 @@ type groupProof struct {
 	*Prover
 	history.Proof
 	name  string
-	now   time.Time
+	state fsm.State
 	last  held
-	table func() outline
+	// noted is since when this host's notes may have been true.
+	now, noted time.Time
+	// checks has the proof of each of clients.Director.Checks.
+	checks []track.Proof
+}
+
+// prove judges the group by this director's report.
+func (g *groupProof) prove(own api.NodeStatus, services clients.Services) {
+	facts := g.facts(own, services)
+	d := facts.Directors[0]
+	causes := slices.DeleteFunc(clients.Judge(facts).Causes, func(c clients.Cause) bool { return c.Reach == clients.SomeClients })
+	g.watchServers(causes)
+	var doubted time.Time
+	amiss := false
+	for _, c := range causes {
+		until, doubt := g.date(c, d)
+		text := c.Text
+		if c.Node != "" {
+			text = "on " + c.Node + ", " + text
+		}
+		switch {
+		case c.Kind == clients.Servers && g.looked.Sub(g.last.enough) < verdictDelay:
+			// New servers may still be having their first check.
+		case c.Outage:
+			g.lose(until, text, doubt)
+			amiss = amiss || c.Kind != clients.Program
+			g.CutOff = g.CutOff || c.Kind == clients.CutOff || c.Fault.Code == string(fault.VIPLink)
+		default:
+			doubted = spans.Earlier(cmp.Or(doubted, until), until)
+			g.Proof.Doubts = append(g.Proof.Doubts, text)
+		}
+	}
+	if len(g.Lacks) == 0 {
+		g.Until = doubted
+	}
+	blocks := func(f api.Fault) bool {
+		return f.Blocks && f.Code != string(fault.NoLease) || f.Code == string(fault.HookWaits)
+	}
+	if !slices.ContainsFunc(d.Faults, blocks) {
+		g.last.unblocked = g.now
+	}
+	if g.last.failed {
+		g.last.mended = g.now
+	}
+	g.last.failed, g.Since = amiss, g.last.mended
+	g.dateChecks()
+	g.lapses()
+}
+
+// facts returns what this director knows of the group.
+func (g *groupProof) facts(own api.NodeStatus, services clients.Services) clients.Facts {
+	groupOf := func(a netip.Addr) string { return clients.GroupOf(g.state.Table(), a) }
+	d := clients.DirectorOf(own, g.name, groupOf)
+	d.Silent = g.silentLink(g.name)
+	id, exists := g.Role.Get().Slots.Named(g.name)
+	for _, p := range g.proofs(g.name, g.placed(g.name)) {
+		// A check that has ended with the tenure proves nothing new.
+		if p.Pending && (!exists || g.Role.Lease(id) == 0) {
+			p.Failure, p.Since = "", g.now
+		}
+		g.checks = append(g.checks, p)
+		d.Checks = append(d.Checks, clients.Check{Kind: p.Kind, Primary: p.Primary, Failure: p.Failure, Listens: p.Listens, Reconfigured: p.Reconfigured})
+	}
+	group := api.GroupSummary{Name: g.name, OneOwner: true, VIPCount: g.counts[g.name]}
+	// A change of groups is a planned move, unless it takes long.
+	if settled, _ := g.Reporter.past.settled(boottime.Now()); settled.SameVIPs(g.state.Table()) {
+		group.Waiting = slices.DeleteFunc(slices.Clone(g.state.Slots().Waiting()), func(a netip.Addr) bool { return groupOf(a) != g.name })
+	}
+	return clients.Facts{Group: group, Services: services, Directors: []clients.Director{d}, Faults: clients.FaultsOf(d.Faults, g.name, groupOf)}
 }
 
 // lose notes that a condition of service last held at that time.
@@ -134,105 +216,51 @@ func (g *groupProof) lose(until time.Time, cause string, doubt spans.Doubt) {
 	if len(g.Lacks) == 0 || until.Before(g.Until) {
 		g.Until = until
 	}
-	g.Lacks = append(g.Lacks, "on "+g.Reporter.cfg.Node+", "+cause)
+	g.Lacks = append(g.Lacks, cause)
 	g.Add(doubt)
 }
 
-func (g *groupProof) services() int {
-	if table := g.table(); g.name == api.DefaultGroup {
-		return table.services - table.grouped
-	}
-	return g.table().owned[g.name].services
-}
-
-// faults judges the lease, the kernel, the VIPs and their network.
-func (g *groupProof) faults(n api.NodeStatus, nodes cluster.State) {
-	role, blocked := g.Role.Get(), false
-	id, _ := role.Slots.Named(g.name)
-	at := func(sinceBoot time.Duration) time.Time { return time.Now().Add(sinceBoot - boottime.Now()) }
-	if lapse := g.Role.Lapse(id); lapse != nil && lapse != g.last.lapse {
-		g.Lapsed, g.Renewed, g.last.lapse = at(lapse.From), at(lapse.To), lapse
-		g.LapseCause = "lease renewed too late: the process was stopped, or the host too busy"
-	} else if s := g.VIPs(); s.FenceLapseSlots.Has(id) && s.FenceLapses != g.last.fenceLapses {
-		g.Lapsed, g.Renewed, g.last.fenceLapses = at(s.FenceLapseEnd-s.FenceLapse), at(s.FenceLapseEnd), s.FenceLapses
-		g.LapseCause = "fence renewed too late: nftables or the host was too busy"
-	}
-	contacts := map[string]time.Time{}
-	for _, c := range g.Doubts() {
-		contacts[c.Link] = at(c.Last)
-		if c.Lost && !role.VIPs.Unused(c.Link) && !role.VIPs.Spares(id, c.Link) {
-			// If the peer and the gateway have failed instead, clients on the same subnet are still served.
-			g.lose(contacts[c.Link], "neither another member nor the gateway is heard on "+c.Link, spans.Doubt{Estimate: true})
-			g.CutOff = true
-		}
-	}
-	for _, f := range n.Faults {
-		code := fault.Code(f.Code)
-		blocks := f.Blocks && code != fault.NoLease
-		blocked = blocked || blocks || code == fault.HookWaits
-		isolated := code == fault.VIPIsolated && (!n.Eligible || gatewayLost(nodes.Isolated, n.Faults))
-		switch {
-		// The other notes are steps of a move, or of a new VIP.
-		case blocks && f.Severity != api.Note, code == fault.Attaching:
-			g.lose(g.last.unblocked, f.Cause(), spans.Doubt{})
-			g.CutOff = g.CutOff || code == fault.VIPLink
-		case code == fault.HookWaits:
-			g.lose(g.last.unblocked, f.Message, spans.Doubt{})
-		case isolated && !g.CutOff:
-			g.lose(spans.Later(contacts[f.Interface], g.looked.Add(-isolationDelay)), f.Cause(), spans.Doubt{Estimate: true})
-			g.CutOff = true
-		}
-	}
-	if !blocked {
-		g.last.unblocked = g.now
-	}
-}
-
-// programs judges the tracked checks that clients need.
-func (g *groupProof) programs() {
-	var vips []netip.Addr
-	role := g.Role.Get()
-	id, exists := role.Slots.Named(g.name)
-	if role.VIPs != nil {
-		for i := range role.VIPs.Addresses {
-			if a := &role.VIPs.Addresses[i]; a.Slot == id {
-				vips = append(vips, a.Addr())
+// date returns the last time at which a cause is known not to have held.
+func (g *groupProof) date(c clients.Cause, d clients.Director) (time.Time, spans.Doubt) {
+	switch c.Kind {
+	case clients.Blocked, clients.Starting:
+		return g.last.unblocked, spans.Doubt{}
+	case clients.CutOff:
+		until := g.looked.Add(-isolationDelay)
+		for _, contact := range g.Prover.Doubts() {
+			if contact.Link == c.Fault.Interface && (contact.Lost || wallTime(contact.Last).After(until)) {
+				until = wallTime(contact.Last)
 			}
 		}
+		return until, spans.Doubt{Estimate: true}
+	case clients.Program:
+		p := g.checks[c.Check]
+		return cmp.Or(p.Until, g.last.checked), spans.Doubt{Estimate: p.Coarse, AtLeast: p.PortUnknown}
+	case clients.Servers:
+		return g.serversWorked(c, d)
+	case clients.Suspicion:
+		return cmp.Or(g.noted, g.looked), spans.Doubt{}
 	}
-	proofs := slices.DeleteFunc(g.Tracker.Proofs(vips), func(p track.Proof) bool { return !api.Tracked{Groups: p.Groups}.Concerns(g.name) })
-	program := func(p track.Proof) bool { return isProgram(api.Tracked{Kind: p.Kind}) }
-	checked := true
-	for _, p := range proofs {
-		checked = checked && !p.Until.IsZero()
-		switch {
-		case p.Pending && (!exists || g.Role.Lease(id) == 0): // the check has ended with the tenure, and proves nothing new
-			g.Since = g.now
-		case p.Failure == "":
-			g.Since = spans.Later(g.Since, p.Since)
-		// A file stands for the program only if nothing else tells of it.
-		case program(p), p.Kind == "file" && !slices.ContainsFunc(proofs, program) && g.services() == 0:
-			g.lose(cmp.Or(p.Until, g.last.checked), p.Failure, spans.Doubt{Estimate: p.Coarse, AtLeast: p.PortUnknown})
-		}
-	}
-	if checked {
-		g.last.checked = g.now
+	return g.looked, spans.Doubt{}
+}
+
+// watchServers updates held.enough.
+func (g *groupProof) watchServers(causes []clients.Cause) {
+	if slices.ContainsFunc(causes, func(c clients.Cause) bool { return c.Kind == clients.Servers }) {
+		g.last.enough = cmp.Or(g.last.enough, g.looked)
+	} else {
+		g.last.enough = time.Time{}
 	}
 }
 
-// A serverWatch follows whether the health checks have left no service with enough real servers. It reads the verdicts,
-// because only the active director has a fault for that.
-type serverWatch struct{ enough time.Time } // the last look before the lack; zero: there is none
-
-// look returns the earliest time at which the servers may have failed, or zero. looked is the time of the previous call.
-// A lack must outlast verdictDelay, so that new servers have had their first check.
-func (w *serverWatch) look(table ipvs.Table, effective ipvs.Effective, looked time.Time) time.Time {
-	if !lacksServers(table, effective) {
-		w.enough = time.Time{}
-		return time.Time{}
+// serversWorked is date for a lack of servers.
+func (g *groupProof) serversWorked(c clients.Cause, d clients.Director) (time.Time, spans.Doubt) {
+	if i := slices.IndexFunc(d.Unserved, func(u api.Unserved) bool { return c.Node != "" && u.Service == c.Fault.Service }); i >= 0 {
+		return g.now.Add(-time.Duration(d.Unserved[i].AgeMS) * time.Millisecond), spans.Doubt{Estimate: true}
 	}
-	if w.enough = cmp.Or(w.enough, looked); looked.Sub(w.enough) < verdictDelay {
-		return time.Time{}
+	// Without a fault, an operator has taken the servers out, which takes effect at once.
+	if len(c.Codes) == 0 {
+		return g.last.enough, spans.Doubt{}
 	}
 	// The first failed attempt begins within an interval, and the retries follow it.
 	detection := func(c ipvs.Check) time.Duration {
@@ -240,19 +268,34 @@ func (w *serverWatch) look(table ipvs.Table, effective ipvs.Effective, looked ti
 		return time.Duration(max(c.Interval, c.Timeout)) + time.Duration(c.Fall)*time.Duration(max(c.Retry, c.Timeout))
 	}
 	longest := detection(ipvs.Check{}) // of the built-in checks
-	for _, c := range table.Checks() {
+	for _, c := range g.state.Table().Checks() {
 		longest = max(longest, detection(c))
 	}
-	return w.enough.Add(-longest - verdictDelay)
+	return g.last.enough.Add(-longest - verdictDelay), spans.Doubt{Estimate: true}
 }
 
-// lacksServers reports whether no service works, and health checks are a reason for that.
-func lacksServers(table ipvs.Table, effective ipvs.Effective) (lacks bool) {
-	for s := range table.Services() {
-		if !isClosed(s, effective) && !ignoresChecks(s, effective) {
-			return false
-		}
-		lacks = lacks || s.Standing(effective.Verdicts().Of(s.Key), effective.Drains()).Servers > 0
+// dateChecks moves Since to the time from which all tracked checks have passed.
+func (g *groupProof) dateChecks() {
+	checked := true
+	for _, p := range g.checks {
+		checked = checked && !p.Until.IsZero()
+		g.Since = spans.Later(g.Since, p.Since)
 	}
-	return lacks
+	if checked {
+		g.last.checked = g.now
+	}
 }
+
+// lapses adds the time in which the lease or the fence was not renewed, if there is a new one.
+func (g *groupProof) lapses() {
+	id, _ := g.Role.Get().Slots.Named(g.name)
+	if lapse := g.Role.Lapse(id); lapse != nil && lapse != g.last.lapse {
+		g.Lapsed, g.Renewed, g.last.lapse = wallTime(lapse.From), wallTime(lapse.To), lapse
+		g.LapseCause = "lease renewed too late: the process was stopped, or the host too busy"
+	} else if s := g.VIPs(); s.FenceLapseSlots.Has(id) && s.FenceLapses != g.last.fenceLapses {
+		g.Lapsed, g.Renewed, g.last.fenceLapses = wallTime(s.FenceLapseEnd-s.FenceLapse), wallTime(s.FenceLapseEnd), s.FenceLapses
+		g.LapseCause = "fence renewed too late: nftables or the host was too busy"
+	}
+}
+
+func wallTime(sinceBoot time.Duration) time.Time { return time.Now().Add(sinceBoot - boottime.Now()) }

@@ -42,30 +42,69 @@ func (bereft) Sample(state fsm.State, _ bool) *metrics.Director {
 	return &metrics.Director{Effective: effective}
 }
 
+// healthy is a director whose kernel has the cluster's verdicts.
+type healthy struct{ bereft }
+
+func (healthy) Sample(state fsm.State, _ bool) *metrics.Director {
+	return &metrics.Director{Effective: state.Effective()}
+}
+
+// proving returns the Prover of a director that has this table.
+func proving(t *testing.T, director Director, table string) (*Prover, *nodetest.Node) {
+	node := nodetest.New(func(string, string, []byte) ([]byte, error) { return []byte("{}"), nil })
+	node.Elect("d1", "d1")
+	node.Apply(t, table)
+	var current role.Current
+	current.Set(role.Role{CaughtUp: true})
+	return &Prover{
+		Reporter: New(Config{Node: node, Director: director, Replica: node.Replica, Pace: &Pace{}}), Tracker: track.New(track.Config{}), Role: &current,
+		Doubts: func() []cluster.Contact { return nil }, VIPs: func() vip.Status { return vip.Status{} },
+	}, node
+}
+
 func TestNoRealServerLeftIsAnOutage(t *testing.T) {
+	owned := []string{api.DefaultGroup}
 	for hasVIP, want := range map[string]bool{"true": true, "false": false} {
-		node, looked := nodetest.New(func(string, string, []byte) ([]byte, error) { return []byte("{}"), nil }), time.Now()
-		node.Elect("d1", "d1")
+		p, node := proving(t, bereft{}, `{services: [{service: "tcp://10.9.0.100:80", vip: `+hasVIP+`, destinations: ["10.9.0.21:80"]}]}`)
+		looked := time.Now()
+		if proof := p.Look(owned, looked).Proofs[api.DefaultGroup]; len(proof.Lacks) > 0 {
+			t.Errorf("an outage with a server in use: %+v", proof)
+		}
 		node.Apply(t, `{services: [{service: "tcp://10.9.0.100:80", vip: `+hasVIP+`, checks: [tcp], destinations: ["10.9.0.21:80"]}]}`)
-		r := New(Config{Node: node, Director: bereft{}, Replica: node.Replica, Pace: &Pace{}})
-		state, servers := node.Replica.State(), serverWatch{}
-		dead := bereft{}.Sample(state, false).Effective
-		if since := servers.look(state.Table(), dead, looked); !since.IsZero() {
-			t.Errorf("an outage since %v, while the first checks may be running", since)
+		if proof := p.Look(owned, looked.Add(verdictDelay)).Proofs[api.DefaultGroup]; len(proof.Lacks) > 0 {
+			t.Errorf("an outage while the first checks may be running: %+v", proof)
 		}
-		since := servers.look(state.Table(), dead, looked.Add(verdictDelay))
-		if since := servers.look(state.Table(), state.Effective(), looked.Add(2*verdictDelay)); !since.IsZero() {
-			t.Errorf("an outage since %v, with a healthy server", since)
-		}
-		var current role.Current
-		current.Set(role.Role{CaughtUp: true})
-		p := Prover{Reporter: r, Tracker: track.New(track.Config{}), Role: &current, Doubts: func() []cluster.Contact { return nil }, looked: looked}
-		p.VIPs = func() vip.Status { return vip.Status{} }
-		p.Look([]string{api.DefaultGroup}, looked.Add(verdictDelay))
-		look := p.Look([]string{api.DefaultGroup}, looked.Add(2*verdictDelay))
+		look := p.Look(owned, looked.Add(2*verdictDelay))
 		proof := look.Proofs[api.DefaultGroup]
-		if look.InUse[api.DefaultGroup] != want || len(proof.Lacks) != 1 || !proof.Estimate || !proof.Until.Equal(since) || looked.Sub(since) != 5*time.Second+verdictDelay {
+		if look.InUse[api.DefaultGroup] != want || len(proof.Lacks) != 1 || !proof.Estimate || looked.Sub(proof.Until) != 5*time.Second+verdictDelay {
 			t.Errorf("vip: %s: %+v, want an outage: %t", hasVIP, look, want)
+		}
+	}
+}
+
+func TestProofJudgesEachGroupByItsOwnServices(t *testing.T) {
+	const (
+		works  = `destinations: ["10.9.0.21:80"]`
+		closed = `destinations: [{address: "10.9.0.22:80", weight: 0}]`
+		fails  = `checks: [tcp], destinations: ["10.9.0.22:80"]`
+	)
+	for _, tt := range []struct {
+		director      Director
+		first, second string // the services of group b, on a VIP each
+		lacks, doubts string
+	}{
+		{bereft{}, works, works, "", ""},
+		{bereft{}, fails, fails, "no healthy server in tcp://10.9.1.1:80 (and 1 more)", ""},
+		{healthy{}, closed, closed, "no server takes new connections in tcp://10.9.1.1:80 (and 1 more)", ""},
+		{bereft{}, works, fails, "", "no healthy server in tcp://10.9.1.2:80"},
+		{healthy{}, works, closed, "", ""},
+	} {
+		p, _ := proving(t, tt.director, `{groups: {b: {vips: [10.9.1.1, 10.9.1.2]}}, services: [{service: "tcp://10.9.0.100:80", `+works+`},
+			{service: "tcp://10.9.1.1:80", `+tt.first+`}, {service: "tcp://10.9.1.2:80", `+tt.second+`}]}`)
+		proofs := p.Look([]string{"b", api.DefaultGroup}, time.Now()).Proofs
+		b, other := proofs["b"], proofs[api.DefaultGroup]
+		if strings.Join(b.Lacks, "; ") != tt.lacks || strings.Join(b.Doubts, "; ") != tt.doubts || len(other.Lacks)+len(other.Doubts) > 0 {
+			t.Errorf("%s and %s: %+v", tt.first, tt.second, proofs)
 		}
 	}
 }

@@ -70,6 +70,7 @@ type Reporter struct {
 	initial  *initialvips.Writer
 	past     past
 	worked   sync.Map
+	survey   survey
 	sockets  why.Sockets
 	started  time.Duration // since boot
 }
@@ -139,16 +140,12 @@ func (r *Reporter) Status(parent context.Context) (api.Status, error) {
 // view returns the input of the judgement.
 func (r *Reporter) view(state cluster.State, replicated fsm.State, nodes []api.NodeStatus) view {
 	compareTracks(nodes)
-	effective := replicated.Effective()
-	if r.director != nil { // without a majority, its own verdicts are not in the log
-		effective = r.director.Sample(replicated, false).Effective
-	}
 	settled, _ := r.past.settled(boottime.Now())
-	table := outlineOf(replicated.Table(), effective, settled, replicated.Revision(), replicated.Slots().Waiting())
+	table := outlineOf(replicated.Table(), settled, replicated.Revision(), replicated.Slots().Waiting())
 	return view{
 		node: r.cfg.Node, hold: r.cfg.Cluster.OnQuorumLoss == configs.Hold, state: state, level: replicated.Level(), nodes: nodes,
 		groups: replicated.Table().Anycast(), owned: replicated.Table().Owned(), vips: len(table.addresses), table: table, gossipPort: int(r.cfg.Cluster.GossipPort),
-		noSecret: r.cfg.Cluster.SecretFile == "", syncInterface: r.cfg.Sync.Interface != "",
+		noSecret: r.cfg.Cluster.SecretFile == "", syncInterface: r.cfg.Sync.Interface != "", services: r.services(replicated),
 	}
 }
 

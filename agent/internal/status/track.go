@@ -8,7 +8,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
-	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 )
 
 // compareTracks adds to each director's faults how its track differs.
@@ -123,34 +122,4 @@ func countLike(list []api.Tracked, like api.Tracked) (count int) {
 		}
 	}
 	return count
-}
-
-// Listening returns a note if this director has a VIP without a service, on which its tracked program does not listen.
-// It is not part of Own, which an idle agent calls too.
-func (r *Reporter) Listening(own api.NodeStatus) []api.Fault {
-	if len(own.VIPs) == 0 || !slices.ContainsFunc(own.Track, isProgram) {
-		return nil
-	}
-	replicated, c := r.replica.State(), r.cfg.Cluster
-	f, slots, count := reply.Fault(fault.VIPNoListener, ""), replicated.Slots(), 0
-	bare := outlineOf(replicated.Table(), replicated.Effective(), replicated.Table(), 0, nil).bare
-	for _, a := range without(own.VIPs, without(own.VIPs, bare)) {
-		group := slots.Name(slots.Home(a))
-		runs := func(t api.Tracked) bool {
-			return isProgram(t) && t.State == api.TrackedPassing && t.Concerns(group)
-		}
-		if !slices.ContainsFunc(own.Track, runs) {
-			continue
-		}
-		if at := r.sockets.Elsewhere(a, group, uint16(c.Port), uint16(c.GossipPort), r.cfg.API.Listen.Port(), r.cfg.API.Metrics.Port()); at.IsValid() {
-			if count++; count == 1 {
-				f.Address, f.Message = a, fmt.Sprintf("a program listens on %s, but not on the VIP %s", at, a)
-			}
-		}
-	}
-	if count == 0 {
-		return nil
-	}
-	f.Message, f.More = shorten.AndMore(f.Message, count), count-1
-	return []api.Fault{f}
 }

@@ -18,7 +18,6 @@ type load struct {
 	traffic   ipvs.Traffic                    // in this kernel
 	others    others                          // the groups' traffic on the other directors
 	refused   map[ipvs.ServiceKey]fault.Fault // why the kernel refuses a service or one of its destinations
-	unserved  []api.Unserved                  // according to this director
 }
 
 // refuse records the faults of the converge loop.
@@ -90,11 +89,6 @@ func (l load) state(s *ipvs.Service) api.ServiceState {
 	}
 	if one.Up == 0 || !verdict.Healthy() || one.States.Ignored > 0 {
 		one.Fault = servers.Trouble(s, s.Standing(verdict, l.effective.Drains()), one.Up, one.States)
-	}
-	for _, list := range [][]api.Unserved{l.unserved, l.others.unserved} {
-		if i := slices.IndexFunc(list, func(u api.Unserved) bool { return u.Service == s.Key }); i >= 0 {
-			one.Fault = list[i].Cause
-		}
 	}
 	if f, refused := l.refused[s.Key]; refused {
 		one.Fault = "the kernel refuses it: " + f.Message

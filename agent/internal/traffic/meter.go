@@ -12,7 +12,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
-	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 )
@@ -32,20 +31,17 @@ type Config struct {
 	Counter Counter // the same kernel; nil = it cannot count
 	Loop    *reconcile.Loop
 	Checker *servers.Checker
-	// Unserved is unserved.Watcher.Services.
-	Unserved func() []api.Unserved
 }
 
 // A Meter reports the traffic through this director's kernel.
 type Meter struct {
-	name     string
-	node     peers.Node
-	replica  *replica.Replica
-	role     role.Reader
-	loop     *reconcile.Loop
-	checker  *servers.Checker
-	unserved func() []api.Unserved
-	sampler  *sampler
+	name    string
+	node    peers.Node
+	replica *replica.Replica
+	role    role.Reader
+	loop    *reconcile.Loop
+	checker *servers.Checker
+	sampler *sampler
 }
 
 // all returns the counters of all services in this kernel, and the time at which they were read.
@@ -57,7 +53,7 @@ func (m *Meter) all(ctx context.Context, t ipvs.Table) (ipvs.Traffic, time.Time)
 // New returns a Meter.
 func New(c Config) *Meter {
 	return &Meter{
-		name: c.Name, node: c.Node, replica: c.Replica, role: c.Role, loop: c.Loop, checker: c.Checker, unserved: c.Unserved,
+		name: c.Name, node: c.Node, replica: c.Replica, role: c.Role, loop: c.Loop, checker: c.Checker,
 		sampler: &sampler{kernel: c.Kernel, counter: c.Counter, turn: make(chan struct{}, 1)},
 	}
 }

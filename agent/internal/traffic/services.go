@@ -60,7 +60,7 @@ func findService(t ipvs.Table, text string) (ipvs.ServiceKey, error) {
 // Services serves peers.Services.
 func (m *Meter) Services(ctx context.Context, query api.ServicesQuery) (api.ServicesReport, error) {
 	state := m.replica.State()
-	l := load{effective: m.checker.Effective(state), unserved: m.unserved()}
+	l := load{effective: m.checker.Effective(state)}
 	l.refuse(m.loop.Status().Errors)
 	report := api.ServicesReport{Node: m.name, Revision: state.Revision()}
 	if query.Service == "" {

@@ -34,7 +34,6 @@ type Share struct {
 	Services     []part[ipvs.ServiceKey] `json:"services,omitempty"`
 	Destinations []part[netip.AddrPort]  `json:"destinations,omitempty"`
 	Owns         slot.Set                `json:"owns,omitempty"` // the groups with one owner that are there
-	Unserved     []api.Unserved          `json:"unserved,omitempty"`
 }
 
 // A part is the traffic of one service or destination. The names are short, because a table may be large.
@@ -77,7 +76,6 @@ func (f figures) plus(o figures, synced bool) figures {
 func (m *Meter) OwnTraffic(ctx context.Context, q Question) (share Share, err error) {
 	var read time.Time
 	share.Owns = m.owns()
-	share.Unserved = m.unserved()
 	table := m.replica.State().Table()
 	if q.Service != nil {
 		var entries map[netip.AddrPort]ipvs.DestinationEntry
@@ -112,7 +110,6 @@ type others struct {
 	owned        slot.Set // by one of them
 	services     map[ipvs.ServiceKey]figures
 	destinations map[netip.AddrPort]figures
-	unserved     []api.Unserved
 	age          time.Duration // of the oldest counters
 	unknown      []string      // directors that did not answer
 }
@@ -150,7 +147,6 @@ func askOthers(ctx context.Context, node peers.Node, t ipvs.Table, slots *slot.M
 			return id == slot.Default || owns.Has(id)
 		}
 		o.age, o.owned = max(o.age, r.Result.Age), o.owned|owns
-		o.unserved = append(o.unserved, r.Result.Unserved...)
 		for _, p := range r.Result.Services {
 			if carries(p.Key) {
 				o.services[p.Key] = o.services[p.Key].plus(p.figures, o.synced)

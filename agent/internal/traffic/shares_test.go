@@ -8,30 +8,9 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/nodetest"
-	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
-
-func TestUnservedServiceHasAFault(t *testing.T) {
-	key := ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("192.0.2.6:80"))
-	unserved := []api.Unserved{{Service: key, Cause: "full"}}
-	node := nodetest.New(func(string, string, []byte) ([]byte, error) { return json.Marshal(Share{Unserved: unserved}) })
-	doc, err := configs.ParseTable([]byte("groups: {edge: {vips: [192.0.2.6], everywhere: true}}\nservices: [{service: 'tcp://192.0.2.6:80', destinations: [10.0.0.1]}]"), "table")
-	if err != nil {
-		t.Fatal(err)
-	}
-	table, err := doc.Table()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for where, l := range map[string]load{"here": {unserved: unserved}, "on another director": {others: askOthers(t.Context(), node, table, nil, 0, Question{})}} {
-		l.effective = ipvs.Effective{}.WithTable(table)
-		if got := l.state(table.Service(key)).Fault; got != "full" {
-			t.Errorf("%s: the fault is %q", where, got)
-		}
-	}
-}
 
 // TestSharesAddUp: rates always do. Connections do only without sync, which gives each kernel all of them.
 func TestSharesAddUp(t *testing.T) {

@@ -75,12 +75,6 @@ func (w *Watcher) Report() (faults []fault.Fault, services []api.Unserved) {
 	return faults, services
 }
 
-// Services returns the services of Report.
-func (w *Watcher) Services() []api.Unserved {
-	_, services := w.Report()
-	return services
-}
-
 // report returns the faults of the service, which may be none, and what they mean for its clients.
 func (t troubled) report(effective ipvs.Effective, now time.Time) (faults []fault.Fault, u api.Unserved) {
 	s := effective.Table().Service(t.key)

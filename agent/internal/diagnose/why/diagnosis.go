@@ -132,7 +132,6 @@ func (d diagnosis) judge() api.WhyService {
 			d.judgeServers(f, s)
 		}
 		d.judgeSilence(f, s)
-		d.judgeReported(f, assigned)
 		d.judgeFirewall(f, firewall.Closing) // after that, because it does not explain silence
 		d.judgeUnseen(f, s)
 		for _, c := range impact.Conflicts(d.table, s) {
@@ -381,21 +380,6 @@ func (d diagnosis) full(e ipvs.DestinationEntry) bool {
 // total returns the connections that count toward a destination's limits.
 func total(e ipvs.DestinationEntry) int64 {
 	return int64(e.ActiveConnections) + int64(e.InactiveConnections)
-}
-
-// judgeReported falls back on what status says about the service's servers, because the client's older connections can
-// hide it. A client that persistence has assigned to a server is concerned only if it has a half-open connection.
-func (d diagnosis) judgeReported(f *findings, assigned bool) {
-	halfOpen := slices.ContainsFunc(d.flows, func(one flow) bool { return one.states["SYN_RECV"] > 0 })
-	if len(f.Causes) > 0 || assigned && !halfOpen {
-		return
-	}
-	causes := map[fault.Code]api.CauseCode{fault.ServerSetup: api.CauseNoAnswer, fault.ServerSilent: api.CauseNoAnswer, fault.ServersFull: api.CauseFull}
-	for _, one := range d.faults {
-		if code, known := causes[fault.Code(one.Code)]; known && one.Service == d.key {
-			f.cause(code, one.Cause(), one.Remedy)
-		}
-	}
 }
 
 // judgeSilence explains that the kernel has no connection from the client, unless there is another cause.

@@ -95,13 +95,6 @@ func TestDiagnosis(t *testing.T) {
 			facts: []string{open, "persistence keeps the client on 10.1.0.21:443 for 4 min more", "the client has connections to 10.1.0.21:443 (3 ESTABLISHED)"},
 		},
 		{
-			name: "older connections hide an unprepared server", table: table, flows: []flow{inState("10.1.0.21:443", "FIN_WAIT", 3)},
-			change: func(d *diagnosis) {
-				d.faults = []api.Fault{{Code: "servers-full"}, {Code: "server-setup", Service: key, Message: "no VIP", Remedy: "add it"}}
-			},
-			facts: []string{open, "the client has connections to 10.1.0.21:443 (3 FIN_WAIT)"}, causes: []api.CauseCode{api.CauseNoAnswer}, message: "no VIP", remedy: "add it",
-		},
-		{
 			name: "deleted server", table: shop(without22), flows: []flow{inState("10.1.0.22:443", "NONE", 1), inState("10.1.0.22:443", "ESTABLISHED", 2)},
 			facts:  []string{open, "persistence had assigned the client to 10.1.0.22:443; its next connection goes to another server"},
 			causes: []api.CauseCode{api.CauseDeleted}, remedy: "expire_nodest_conn=1",

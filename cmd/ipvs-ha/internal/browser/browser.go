@@ -16,6 +16,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/net/netutil"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/clients/stream"
 	"github.com/ipvs-ha/ipvs-ha/web"
 )
 
@@ -28,7 +29,7 @@ func Serve(ctx context.Context, out io.Writer, client http.RoundTripper, address
 	if err != nil {
 		return err
 	}
-	page := web.NewLocal(client, nil)
+	page := web.NewLocal(stream.Completer{Agent: client}, nil)
 	server := &http.Server{Handler: page, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10}
 	defer context.AfterFunc(ctx, func() { server.Close() })()
 	link := page.URL(listener.Addr())

@@ -1,0 +1,160 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/clients"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// describeDefault returns the summary of the group default, which r has reviewed.
+func (r *review) describeDefault() api.GroupSummary {
+	waiting := slices.DeleteFunc(slices.Clone(r.table.waiting), func(a netip.Addr) bool { return r.groupOf(a) != api.DefaultGroup })
+	all := slices.Concat(r.table.addresses, waiting)
+	slices.SortFunc(all, netip.Addr.Compare)
+	g := clients.Default(api.Status{Nodes: r.nodes, Serving: r.whoServes(), VIPCount: r.vips + len(waiting)})
+	g.VIPs = append(g.VIPs, all[:min(len(all), api.MaxGroupVIPs)]...)
+	g.Waiting = waiting[:min(len(waiting), api.MaxGroupVIPs)]
+	return g
+}
+
+// groupOf returns the name of the group that has an address.
+func (v view) groupOf(a netip.Addr) string {
+	for _, groups := range []ipvs.Groups{v.owned, v.groups} {
+		if i := slices.IndexFunc(groups, func(g ipvs.Group) bool { return slices.Contains(g.VIPs, a) }); i >= 0 {
+			return groups[i].Name
+		}
+	}
+	return api.DefaultGroup
+}
+
+// ofAnycast returns a review of one anycast group, which has no owner.
+func (r *review) ofAnycast(g api.GroupSummary) *review {
+	own := review{view: r.view, findings: r.findings, unheard: len(g.Unknown) > 0}
+	own.group, own.vips = g.Name, g.VIPCount
+	return &own
+}
+
+// verdict returns what the clients of g get, by the faults so far.
+func (r *review) verdict(g api.GroupSummary) clients.Verdict {
+	f := clients.FactsOf(api.Status{Nodes: r.reports, Faults: r.faults}, g, r.groupOf)
+	f.Services, f.Networks, f.Unheard = r.services[g.Name], r.table.networks, r.unheard
+	return clients.Judge(f)
+}
+
+// judgeClients adds to g what its clients get, and makes outages of the faults behind that.
+func (r *review) judgeClients(g *api.GroupSummary) {
+	verdict := r.verdict(*g)
+	if verdict.State == "" {
+		return
+	}
+	g.Clients, g.Why = verdict.State, verdict.Why()
+	r.verdicts = append(r.verdicts, verdict)
+	raised := map[clients.Kind]bool{}
+	for _, c := range verdict.Causes {
+		if !c.Outage || raised[c.Kind] {
+			continue
+		}
+		impact := someOutage + r.label(" in")
+		if c.Reach == clients.Everyone && verdict.State == api.ClientsNotServed && !c.Presumed {
+			impact = r.allVIPs()
+		}
+		if f := r.ownersFault(c); f != nil && f.Severity != api.Note && r.vips > 0 {
+			r.blameFor(f, impact, r.hasVIPs()+c.Text)
+			raised[c.Kind] = true
+		} else if c.Kind == clients.Servers {
+			raised[c.Kind] = r.blameServers(c, impact)
+		}
+	}
+}
+
+// ownersFault returns the fault of the owner that shows a cause, or nil. A closed port is no fault, and the start of a
+// program is no outage.
+func (r *review) ownersFault(c clients.Cause) *api.Fault {
+	if r.owner == nil || r.owner.Name != c.Node {
+		return nil
+	}
+	switch i := slices.IndexFunc(r.owner.Track, func(t api.Tracked) bool { return t.Cause == c.Text }); {
+	case c.Kind == clients.CutOff && c.Fault.Code != "":
+		return r.find(c.Node, fault.VIPIsolated)
+	case c.Kind == clients.Program && i >= 0:
+		return r.trackedFault(*r.owner, r.owner.Track[i])
+	}
+	return nil
+}
+
+// hasVIPs begins the reason for an outage that has an owner.
+func (r *review) hasVIPs() string {
+	if r.vips == 1 {
+		return r.owner.Name + " has the VIP, but "
+	}
+	return r.owner.Name + " has the VIPs, but "
+}
+
+// blameServers makes an outage of the fault of services that c stands for, and reports whether there is one. Servers
+// that are drained, or have had no check yet, have none.
+func (r *review) blameServers(c clients.Cause, impact string) bool {
+	shows := func(f api.Fault) bool { return f.Severity != api.Note && slices.Contains(c.Codes, fault.Code(f.Code)) }
+	i := slices.IndexFunc(r.faults, func(f api.Fault) bool { return shows(f) && r.isOnlyOwn(f) })
+	if i >= 0 {
+		f := &r.faults[i]
+		reason := fmt.Sprintf("in %s, %s", f.Object, f.Message)
+		if r.services[r.group].Total > 1 && c.Node == "" {
+			reason = fmt.Sprintf("no service has enough healthy servers (%s)", f.Cause())
+		}
+		r.own(f)
+		raise(f, impact, reason)
+		return true
+	}
+	// A fault that stands for services of several groups stays as it is.
+	if i = slices.IndexFunc(r.faults, shows); i >= 0 {
+		f := r.add(fault.Code(r.faults[i].Code), c.Text)
+		f.Service = c.Fault.Service
+		raise(f, impact, c.Text)
+	}
+	return i >= 0
+}
+
+// isOnlyOwn reports whether all services for which f stands are in the group of v.
+func (v view) isOnlyOwn(f api.Fault) bool {
+	return len(v.groups)+len(v.owned) == 0 || f.More == 0 && f.Service.FWMark == 0 && v.groupOf(f.Service.Addr) == v.group
+}
+
+// service sums up what the clients of all groups get. The title is that of the worst cause.
+func (r *review) service() (service, title string) {
+	var worst []clients.Cause
+	lost := 0
+	for _, v := range r.verdicts {
+		if len(v.Causes) == 0 {
+			continue
+		}
+		c := v.Causes[0]
+		if v.State == api.ClientsNotServed && !c.Presumed || c.Kind == clients.NoReport && c.Outage {
+			lost++
+		}
+		// A fault tells of a director that sends no report.
+		if c.Kind != clients.NoReport || c.Outage {
+			worst = append(worst, c)
+		}
+	}
+	slices.SortStableFunc(worst, clients.WorstFirst)
+	for _, c := range worst {
+		title = cmp.Or(title, c.Title)
+	}
+	switch {
+	case len(r.verdicts) == 0 && r.serving != nil:
+		return api.ServiceIdle, ""
+	case lost == len(r.verdicts):
+		return api.ServiceNone, title
+	case len(worst) > 0:
+		return api.ServicePartial, title
+	case r.weakened(), r.find("", fault.FewHealthyServers, fault.ServersDown) != nil:
+		return api.ServiceDegraded, ""
+	}
+	return api.ServiceFull, ""
+}

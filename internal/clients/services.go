@@ -1,0 +1,213 @@
+package clients
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// Services describes the services of one group. A service for a firewall mark may stand for any address of its family,
+// so it counts for each group that has one.
+type Services struct {
+	Total int
+	// Bare has the VIPs without a service.
+	Bare []netip.Addr
+
+	// In these, no server takes new connections. Too few pass their checks in Dead, all are drained or have weight 0 in
+	// Closed, and Empty has none.
+	Dead, Closed, Empty Some
+	// In these, no server passes its checks, but all of them or the backups get the connections.
+	Ignored, OnBackups Some
+
+	// open counts the services that work, by address. Those for marks have the zero address.
+	open map[netip.Addr]int
+	// dead has the addresses of Dead and Ignored.
+	dead []netip.Addr
+}
+
+// Some stands for some services.
+type Some struct {
+	Key   ipvs.ServiceKey
+	Name  string
+	Count int
+}
+
+func (s *Some) add(key ipvs.ServiceKey, name string) {
+	if s.Count == 0 {
+		s.Key, s.Name = key, name
+	}
+	s.Count++
+}
+
+func (s Some) String() string { return shorten.AndMore(cmp.Or(s.Name, s.Key.String()), s.Count) }
+
+// A condition says whether a service takes connections; see the fields of Services.
+type condition int
+
+const (
+	works condition = iota
+	dead
+	closed
+	empty
+	ignored
+	onBackups
+)
+
+func (s *Services) add(key ipvs.ServiceKey, name string, c condition) {
+	s.Total++
+	if c != works {
+		[]*Some{dead: &s.Dead, closed: &s.Closed, empty: &s.Empty, ignored: &s.Ignored, onBackups: &s.OnBackups}[c].add(key, name)
+	}
+	switch c {
+	case dead, ignored:
+		s.dead = append(s.dead, key.Addr)
+	case closed, empty:
+	default:
+		if s.open == nil {
+			s.open = map[netip.Addr]int{}
+		}
+		s.open[key.Addr]++
+	}
+}
+
+// down returns the number of services in which no healthy server takes new connections.
+func (s *Services) down() int { return s.Dead.Count + s.Ignored.Count + s.Closed.Count + s.Empty.Count }
+
+// Survey returns the services of each group, by its name. effective is what the kernels get of the operator's table.
+func Survey(table ipvs.Table, effective ipvs.Effective) map[string]Services {
+	vips := map[string][]netip.Addr{}
+	for _, v := range table.AllVIPs() {
+		name := GroupOf(table, v.Prefix.Addr())
+		vips[name] = append(vips[name], v.Prefix.Addr())
+	}
+	groups, used := map[string]Services{}, map[netip.Addr]bool{}
+	marked, pools := map[ipvs.Family]bool{}, map[ipvs.SNAT]bool{}
+	for s := range table.Services() {
+		names := []string{GroupOf(table, s.Key.Addr)}
+		if s.Key.FWMark != 0 {
+			marked[s.Key.Family] = true
+			names = markedGroups(vips, s.Key.Family)
+		}
+		for _, name := range names {
+			own := groups[name]
+			own.add(s.Key, s.Name, conditionOf(s, effective))
+			groups[name] = own
+		}
+		used[s.Key.Addr] = true
+		if s.SNAT.Address.IsValid() && !pools[s.SNAT] {
+			pools[s.SNAT] = true
+			for _, a := range s.SNAT.Addresses() {
+				used[a] = true
+			}
+		}
+	}
+	for name, addresses := range vips {
+		own := groups[name]
+		own.Bare = slices.DeleteFunc(addresses, func(a netip.Addr) bool { return used[a] || marked[ipvs.FamilyOf(a)] })
+		groups[name] = own
+	}
+	return groups
+}
+
+// GroupOf returns the name of the group that has an address.
+func GroupOf(table ipvs.Table, a netip.Addr) string {
+	if g := table.GroupOf(a); g != nil {
+		return g.Name
+	}
+	return api.DefaultGroup
+}
+
+// markedGroups returns the groups for which a service for a firewall mark counts.
+func markedGroups(vips map[string][]netip.Addr, family ipvs.Family) (names []string) {
+	for name, addresses := range vips {
+		if slices.ContainsFunc(addresses, func(a netip.Addr) bool { return ipvs.FamilyOf(a) == family }) {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 {
+		return []string{api.DefaultGroup}
+	}
+	return names
+}
+
+func conditionOf(s *ipvs.Service, effective ipvs.Effective) condition {
+	if len(s.Destinations) == 0 {
+		return empty
+	}
+	inKernel, verdict := effective.Table().Service(s.Key), effective.Verdicts().Of(s.Key)
+	open := inKernel != nil && slices.ContainsFunc(inKernel.Destinations, func(d ipvs.Destination) bool { return d.Weight > 0 })
+	if open && len(verdict.Shares) == 0 {
+		return works
+	}
+	switch standing := s.Standing(verdict, effective.Drains()); {
+	case !open && (standing.Healthy < standing.Servers || standing.Down && standing.Servers > 0):
+		return dead
+	case !open:
+		return closed
+	case standing.Healthy > 0 || standing.Servers == 0:
+		return works
+	case standing.Ignored:
+		return ignored
+	}
+	return onBackups
+}
+
+// servers returns why clients of the group's services get nothing from d, and whether any service may still work.
+func (f Facts) servers(d Director) (list []Cause, working bool) {
+	s := f.Services
+	refusing := map[netip.Addr]int{}
+	down := s.down()
+	for _, u := range d.Unserved {
+		if u.All {
+			refusing[u.Service.Addr]++
+			down++
+		}
+	}
+	working = down < s.Total
+	lost := func(a netip.Addr) bool { return s.open[a]+s.open[netip.Addr{}] <= refusing[a] && !d.listens() }
+	add := func(c Cause, wholeVIP bool) {
+		c.Kind, c.Presumed = Servers, s.Ignored.Count > 0
+		switch {
+		case !working && !f.hasOtherClients(d):
+			c.Reach, c.Outage = Everyone, true
+		case !working && len(c.Codes) > 0:
+			c.Reach, c.Outage = WholeVIP, true
+		case wholeVIP, !working && !d.listens():
+			c.Reach = WholeVIP
+		}
+		c.Title = cmp.Or(c.Title, c.Text)
+		list = append(list, c)
+	}
+	for _, u := range d.Unserved {
+		c := Cause{Node: d.Name, Text: "in " + u.Service.String() + ", " + u.Cause, Title: "some clients of " + u.Service.String() + " get nothing"}
+		c.Fault.Service = u.Service
+		c.Codes = []fault.Code{fault.ServerSetup, fault.ServerSilent, fault.ServersFull}
+		if u.All {
+			c.Title = "new clients of " + u.Service.String() + " get nothing"
+		}
+		add(c, u.All && lost(u.Service.Addr))
+	}
+	checks := []fault.Code{fault.NoHealthyServer, fault.FewHealthyServers}
+	for _, kind := range []struct {
+		services Some
+		text     string
+		codes    []fault.Code
+	}{
+		{s.Dead, "no healthy server in ", checks},
+		{s.Ignored, "no healthy server in ", checks},
+		{s.OnBackups, "no healthy server in ", checks},
+		{s.Closed, "no server takes new connections in ", nil},
+		{s.Empty, "no server in ", nil},
+	} {
+		if kind.services.Count > 0 {
+			c := Cause{Text: kind.text + kind.services.String(), Codes: kind.codes, Fault: api.Fault{Service: kind.services.Key}}
+			add(c, len(kind.codes) > 0 && slices.ContainsFunc(s.dead, lost))
+		}
+	}
+	return list, working
+}

@@ -1,0 +1,126 @@
+package clients
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+)
+
+// Default returns the summary of the group default, without its addresses.
+func Default(s api.Status) api.GroupSummary {
+	g := api.GroupSummary{
+		Name: api.DefaultGroup, OneOwner: true, Owner: s.Serving, VIPCount: s.VIPCount,
+		VIPs: []netip.Addr{}, Serving: []string{}, Reserve: []string{}, Withdrawn: []string{}, Unknown: []string{},
+	}
+	// In a pair, the heartbeats prove that a director serves, even without its report.
+	heard := s.Serving != nil && slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Pair != nil })
+	for _, n := range s.Nodes {
+		switch {
+		case n.Serving != nil, heard && s.Serving.Node == n.Name:
+			g.Serving = append(g.Serving, n.Name)
+		case n.State == api.StateUnreachable && n.Role == api.RoleDirector:
+			g.Unknown = append(g.Unknown, n.Name)
+		case n.State == api.StateStandby && n.Eligible:
+			g.Standby = append(g.Standby, n.Name)
+		}
+	}
+	return g
+}
+
+// FactsOf returns what the nodes and the faults of s say about g. groupOf returns the name of an address's group.
+func FactsOf(s api.Status, g api.GroupSummary, groupOf func(netip.Addr) string) Facts {
+	f := Facts{Group: g, Faults: FaultsOf(s.Faults, g.Name, groupOf)}
+	carriers := g.Serving
+	if len(carriers) == 0 {
+		carriers = g.Reserve
+	}
+	for _, n := range s.Nodes {
+		if !slices.Contains(carriers, n.Name) || n.State == api.StateUnreachable {
+			continue
+		}
+		d := DirectorOf(n, g.Name, groupOf)
+		for _, t := range d.Track {
+			if t.State == api.TrackedFailing && !t.Optional {
+				d.Checks = append(d.Checks, Check{Kind: t.Kind, Primary: t.Primary, Failure: cmp.Or(t.Cause, t.Kind+" "+t.Name+" does not pass")})
+			}
+		}
+		if i := slices.IndexFunc(n.Signs, func(o api.Signs) bool { return o.Group == g.Name }); i >= 0 {
+			signs := n.Signs[i]
+			d.Silent = signs.Silent
+			d.Checks = append(d.Checks, Check{Listens: signs.Listens}, Check{Failure: signs.ClosedPort, Reconfigured: signs.Reconfigured})
+		}
+		f.Directors = append(f.Directors, d)
+	}
+	return f
+}
+
+// DirectorOf returns the part of a director's report that concerns the named group.
+func DirectorOf(n api.NodeStatus, group string, groupOf func(netip.Addr) string) Director {
+	d := Director{NodeStatus: n.For(group)}
+	d.Unserved = slices.DeleteFunc(slices.Clone(d.Unserved), func(u api.Unserved) bool {
+		return u.Service.FWMark == 0 && groupOf(u.Service.Addr) != group
+	})
+	d.OccupiedVIPs = slices.DeleteFunc(slices.Clone(d.OccupiedVIPs), func(a netip.Addr) bool { return groupOf(a) != group })
+	return d
+}
+
+// FaultsOf returns the faults that count for the named group.
+func FaultsOf(faults []api.Fault, group string, groupOf func(netip.Addr) string) []api.Fault {
+	return slices.DeleteFunc(slices.Clone(faults), func(f api.Fault) bool {
+		subject := cmp.Or(f.Address, f.Service.Addr)
+		switch {
+		case f.Group != "":
+			return f.Group != group
+		case !f.Groups.IsZero():
+			return !f.Concerns(group)
+		case subject.IsValid():
+			// A fault names only the first of its subjects.
+			return groupOf(subject) != group && f.More == 0
+		case f.Severity == api.Outage:
+			// The agent gives each other group an outage of its own.
+			return group != api.DefaultGroup
+		}
+		return false
+	})
+}
+
+// FailsEverywhere returns api.Fault.Everywhere for a fault of s.
+func FailsEverywhere(s api.Status, f api.Fault) string {
+	group, where := cmp.Or(f.Group, api.DefaultGroup), "every director"
+	if f.Severity != api.Outage || f.Code != string(fault.Tracked) || s.Owner(group) == nil {
+		return ""
+	}
+	kind, heard := kindOfCheck(s, f), 0
+	fails := func(t api.Tracked) bool {
+		return t.Kind == kind && t.State == api.TrackedFailing && !t.Optional && !t.Primary && t.Concerns(group)
+	}
+	for _, n := range s.Nodes {
+		switch {
+		case n.Role != api.RoleDirector:
+		case n.State == api.StateUnreachable:
+			where = "every reachable director"
+		case !slices.ContainsFunc(n.Track, fails):
+			return ""
+		default:
+			heard++
+		}
+	}
+	// Nothing suggests that the name of the last director's program is wrong.
+	if heard == 1 && (kind == "process" || kind == "unit") {
+		return ""
+	}
+	return where
+}
+
+// kindOfCheck returns the kind of the tracked check that causes f, or "".
+func kindOfCheck(s api.Status, f api.Fault) string {
+	for _, n := range s.Nodes {
+		if i := slices.IndexFunc(n.Track, func(t api.Tracked) bool { return t.Cause == f.Message }); i >= 0 {
+			return n.Track[i].Kind
+		}
+	}
+	return ""
+}
