@@ -98,6 +98,7 @@ const (
 	Firewall           Code = "firewall"             // this host's firewall drops packets that a service needs
 	ClusterPortsClosed Code = "cluster-ports-closed" // a director's firewall drops a member's new connections
 	VIPPortsClosed     Code = "vip-ports-closed"     // a director's firewall keeps a VIP's clients from a service or the tracked program
+	ServiceDNAT        Code = "service-dnat"         // a director's own DNAT or REDIRECT rule may take a service's packets before IPVS sees them
 	KubeProxy          Code = "kube-proxy"           // kube-proxy deletes the table's services from the kernel
 	ServicesDeleted    Code = "services-deleted"     // another program has deleted services lately, and the agent has restored them
 )

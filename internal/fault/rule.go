@@ -200,6 +200,7 @@ var rules = map[Code]Rule{
 	Firewall:           {Severity: Attention, Hinders: true},
 	ClusterPortsClosed: {Severity: Note},
 	VIPPortsClosed:     {Severity: Note},
+	ServiceDNAT:        {Severity: Note},
 	KubeProxy:          {Severity: Attention, Hinders: true, Scope: OfServices},
 	ServicesDeleted:    {Severity: Note, Scope: OfServices},
 

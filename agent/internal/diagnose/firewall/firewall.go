@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/firewall/ruleset"
-	"github.com/ipvs-ha/ipvs-ha/internal/natsets"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -161,17 +160,12 @@ func (h *filter) examinePort(name, key ipvs.ServiceKey, s *ipvs.Service, client 
 			found = append(found, h.describe(kind, name, server, p, j))
 		}
 	}
-	p := ruleset.Packet{
-		IPv6: key.Family == ipvs.IPv6, Protocol: uint8(key.Protocol), From: client, To: key.Addr, ToPort: key.Port,
-		Flags: ruleset.SYN, State: ruleset.New,
-	}
+	p := h.opening(s, key.Protocol, netip.AddrPortFrom(key.Addr, key.Port))
+	p.IPv6, p.From = key.Family == ipvs.IPv6, client
 	if s == nil {
 		p.Way = ruleset.ToProgram
 	}
-	exempt := s != nil && h.snat && natsets.Untracked(s)
-	if exempt {
-		p.State = ruleset.Untracked
-	}
+	exempt := p.State == ruleset.Untracked
 	var first ruleset.Judgement
 	if key.FWMark == 0 { // otherwise the addresses and ports are unknown
 		first = h.judge(p, links)

@@ -56,11 +56,12 @@ type Watcher struct {
 }
 
 // faults holds the first fault of each Kind and then the notes, or the zero value.
-type faults [closedNote + 1]fault.Fault
+type faults [dnatNote + 1]fault.Fault
 
 // The places of the notes in faults.
 const (
-	closedNote = Replies + 1 + iota // the rules admit some hosts, but no client
+	closedNote = Replies + 1 + iota // the rules keep clients out, although they admit some hosts
+	dnatNote
 )
 
 // New returns a Watcher.
@@ -200,6 +201,7 @@ func (w *Watcher) look(last survey) (survey, error) {
 	n := h.complete()
 	outer, own, audience := n.outer(), w.vipLinks(), w.audience(n)
 	narrow := *h // it has work of its own, so that notes never crowd out a fault
+	listening := sync.OnceValues(host.Listening)
 	var found [len(faults{})]tally
 	for service := range s.table.Services() {
 		if h.work > maxWork {
@@ -220,12 +222,10 @@ func (w *Watcher) look(last survey) (survey, error) {
 			continue
 		}
 		narrow.clients = audience.of(key.Addr, own(key.Addr), service.Destinations)
-		if slices.ContainsFunc(all, Finding.inDoubt) && !slices.ContainsFunc(all, Finding.keepsClientsOut) {
-			all = narrow.examine(key, key, service, netip.Addr{}, links)
-			if i := slices.IndexFunc(all, Finding.keepsClientsOut); i >= 0 {
-				all[i].Message += noClients
-				add(closedNote, fault.VIPPortsClosed, all[i])
-			}
+		if taken := narrow.taken(service, links); len(taken) > 0 {
+			add(dnatNote, fault.ServiceDNAT, taken[0])
+		} else if closed := narrow.closed(service, all, links, listening); len(closed) > 0 {
+			add(closedNote, fault.VIPPortsClosed, closed[0])
 		}
 	}
 	for at := range found {
@@ -234,6 +234,22 @@ func (w *Watcher) look(last survey) (survey, error) {
 	s.faults[Closing].Subject = fault.Subject{} // a subject says that its clients are kept out, and these are served
 	s.filter = h
 	return s, nil
+}
+
+// closed returns what keeps h.clients from a service, given the findings for all hosts. It repeats none of those.
+func (h *filter) closed(s *ipvs.Service, forAll []Finding, links []ruleset.Link, listening func() ([]host.Socket, error)) []Finding {
+	if slices.ContainsFunc(forAll, Finding.keepsClientsOut) {
+		return nil
+	}
+	if slices.ContainsFunc(forAll, Finding.inDoubt) {
+		for _, f := range h.examine(s.Key, s.Key, s, netip.Addr{}, links) {
+			if f.keepsClientsOut() {
+				f.Message += noClients
+				return []Finding{f}
+			}
+		}
+	}
+	return h.missed(s, links, listening)
 }
 
 // entrances returns the interfaces through which a VIP's clients may come. Its own is first, and so gets the remedy.

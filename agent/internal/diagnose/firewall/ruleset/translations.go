@@ -14,15 +14,16 @@ type Translation struct {
 	Port  uint16     // 0: unchanged, or unknown
 }
 
-// Translations returns the rules that may give the first packet of a connection another destination.
-func (r *Ruleset) Translations(p Packet) []Translation {
+// Translations returns the rules that may give the first packet of a connection another destination. work is as in a
+// Judgement.
+func (r *Ruleset) Translations(p Packet) (found []Translation, work int) {
 	w := newWalk(p)
 	for _, w.base = range r.bases {
-		if w.base.nat && w.base.hook == unix.NF_INET_PRE_ROUTING && w.meets(w.base) {
+		if w.base.hook == unix.NF_INET_PRE_ROUTING && w.meets(w.base) { // another type of chain may exempt it from NAT
 			w.chain(w.base, true, 0)
 		}
 	}
-	return w.translations
+	return w.translations, w.work
 }
 
 var translation = gives(verdict{code: translate})
