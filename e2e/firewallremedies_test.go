@@ -83,6 +83,54 @@ func TestFirewallRemedies(t *testing.T) {
 	}
 }
 
+// TestFirewallRemediesBesideATrustedPeer admits the other director to all ports, which must not hide that a program
+// and a service are closed to clients.
+func TestFirewallRemediesBesideATrustedPeer(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	archives := testenv.Given(t, "IPVS_HA_FIREWALLS", "make firewall-test")
+	const trustedZone = "firewall-cmd --zone trusted --add-source 10.9.0.12"
+	for _, c := range []struct{ name, suite, command, trust string }{
+		{"firewalld1", "bookworm", "firewall-cmd", trustedZone},
+		{"firewalld2", "trixie", "firewall-cmd", trustedZone},
+		{"ufw", "bookworm", "ufw", "ufw allow from 10.9.0.12"},
+		{"nftables", "", "nft", `nft 'table inet filter { chain input {
+			type filter hook input priority 0; policy drop; ct state established accept; iif lo accept; ip saddr 10.9.0.12 accept; }; }'`},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			l := newWalledPair(t)
+			d1 := l.nodes[0]
+			f, run := &hostFirewall{node: d1}, func(script string) { l.runIn(d1.ns, "sh", "-ec", script) }
+			if c.suite != "" {
+				f = d1.startFirewall(filepath.Join(archives, c.suite+".tar"), c.command)
+				run = f.run
+			}
+			run(c.trust)
+			for _, n := range l.nodes {
+				n.config += `track: [{tcp: "127.0.0.1:8080"}]` + "\n"
+				l.serveOn(n.ns, "8080")
+			}
+			l.startAll()
+			follow := func(table, target string) {
+				l.mustTake(table)
+				l.await("d1 as the owner", func() error { out, code := d1.ha("transfer", "d1"); return unless(code == 0, "%s", out) })
+				noted := func() bool { out, _ := d1.ha("status"); return strings.Contains(out, "let no client in") }
+				l.awaitWithin(3*patience, "the note", func() error { return unless(noted(), "none") })
+				l.refuses(target)
+				d1.awaitCheck()
+				for _, command := range f.remedies() {
+					run(command)
+				}
+				l.awaitConnection(l.client, "", target)
+				l.awaitWithin(3*patience, "end of the note", func() error { return unless(!noted(), "it stays") })
+			}
+			follow("vips: [10.9.0.101]\nservices: []", "10.9.0.101:8080")
+			if !native {
+				follow(`{vips: [10.9.0.101], services: [{service: "tcp://10.9.0.101:80", destinations: [{address: 10.9.0.21}]}]}`, "10.9.0.101:80")
+			}
+		})
+	}
+}
+
 // hideXTables takes the extensions of iptables from the guest, like a cloud image of RHEL 10.
 func hideXTables(t *testing.T) {
 	if _, err := os.Stat("/sys/module/nft_compat"); err == nil {
