@@ -35,6 +35,13 @@ type joiner struct {
 	reason atomic.Pointer[string] // see waiting
 	asking atomic.Pointer[string] // id of the cluster that this node is asking to join; nil: none
 	forced atomic.Bool            // ask the leader in the next round, even if this node is settled
+	// found says that a peer had a cluster in the last round.
+	found atomic.Bool
+}
+
+// founding returns State.Founding for this node's record.
+func (j *joiner) founding(rec record) bool {
+	return rec.ClusterID == "" && j.cfg.Expect > 0 && (rec.BootstrapVote != nil || !j.found.Load())
 }
 
 // startOthers is appended to a reason for waiting when starting more nodes would help.
@@ -69,6 +76,7 @@ func (j *joiner) step(ctx context.Context, before *bootstrapVote, peers []hello,
 			clusters[h.ClusterID] = true
 		}
 	}
+	j.found.Store(len(clusters) > 0)
 	switch {
 	case rec.ClusterID == "" && len(clusters) == 0:
 		return j.bootstrap.step(ctx, before, peers)

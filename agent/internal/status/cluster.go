@@ -36,6 +36,9 @@ type view struct {
 
 	noSecret      bool // this node has none, and so has no member
 	syncInterface bool // this node has sync.interface
+
+	// forming is the result of formation.note.
+	forming bool
 }
 
 // reported returns the serving director, or nil, and the faults that the members report or that their silence shows.
@@ -62,6 +65,7 @@ func (v view) reported() (*api.Serving, []api.Fault) {
 		}
 	}
 	list = v.blameAddress(list)
+	v.calm(list)
 	if v.onlyGroups() { // they need no active director
 		for i := range list {
 			if list[i].Severity == api.Outage {
@@ -153,6 +157,9 @@ func (v view) leaderless() []api.Fault {
 		f = reply.Fault(fault.Election, "the nodes are choosing a director")
 	}
 	f.Severity, f.Blocks = api.Outage, true
+	if v.forming {
+		v.awaitFirstDirector(&f)
+	}
 	return append([]api.Fault{f}, details...)
 }
 
@@ -184,6 +191,9 @@ func (v view) blame(list []api.Fault) []api.Fault {
 		list = append(list, reply.Fault(fault.Takeover, message))
 		best = len(list) - 1
 		list[best].Blocks = true
+	}
+	if f := &list[best]; v.forming && f.Code != string(fault.Drained) && (f.Severity == api.Note || isFormingStep(*f)) {
+		v.awaitFirstDirector(f)
 	}
 	list[best].Severity = api.Outage
 	return list

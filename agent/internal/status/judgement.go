@@ -227,6 +227,8 @@ func (r *review) conclude(j *api.Judgement) {
 		if j.Service != api.ServiceNone {
 			j.Service = api.ServicePartial
 		}
+	case r.onlyForms():
+		j.Title = forming
 	case j.Title != "" || urgent == 0 || r.weakened():
 	case urgent == 1:
 		j.Title = "1 fault needs attention"

@@ -39,6 +39,7 @@ func (r *Reporter) Run(ctx context.Context) error {
 		changed := r.replica.Changed()
 		state := r.replica.State()
 		r.past.note(state.Table(), state.Revision(), state.Directors(), boottime.Now())
+		r.formation.note(r.node.State(), boottime.Now())
 		select {
 		case <-ctx.Done():
 			return nil

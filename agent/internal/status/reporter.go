@@ -73,6 +73,8 @@ type Reporter struct {
 	survey   survey
 	sockets  why.Sockets
 	started  time.Duration // since boot
+
+	formation formation
 }
 
 // New returns a Reporter.
@@ -117,6 +119,7 @@ func (r *Reporter) Status(parent context.Context) (api.Status, error) {
 		status.Nodes = []api.NodeStatus{r.Own()}
 	}
 	v := r.view(state, replicated, status.Nodes)
+	v.forming = r.formation.note(r.node.State(), boottime.Now())
 	if v.judgeByID(&status) && notify.Sleep(parent, secondLook) {
 		r.askAgain(parent, state, v.nodes)
 		now := r.node.State()
