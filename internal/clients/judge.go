@@ -127,13 +127,16 @@ type Cause struct {
 	Check int
 }
 
+// certain reports whether c leaves no client served.
+func (c Cause) certain() bool { return c.Reach == Everyone && !c.Unsure }
+
 func (c Cause) rank() int {
 	switch {
-	case c.Reach == Everyone && !c.Unsure:
+	case c.certain():
 		return 0
-	case c.Outage:
-		return 1
 	case c.Reach == Everyone:
+		return 1
+	case c.Outage:
 		return 2
 	case !c.Unsure:
 		return 3
@@ -165,6 +168,9 @@ func Judge(f Facts) Verdict {
 func WorstFirst(a, b Cause) int { return cmp.Compare(a.rank(), b.rank()) }
 
 func verdictOf(causes []Cause) Verdict {
+	for i, c := range causes {
+		causes[i].Outage = c.Outage || c.certain()
+	}
 	slices.SortStableFunc(causes, WorstFirst)
 	switch {
 	case len(causes) == 0:
@@ -240,7 +246,7 @@ func (f Facts) ownership(d Director) (list []Cause) {
 	}
 	held := d.VIPCount + len(d.OccupiedVIPs)
 	for _, o := range f.faultsOn(d, fault.VIP, fault.VIPLink, fault.VIPUnowned) {
-		if missing := f.Group.VIPCount - waiting - held; missing > 0 && o.Severity != api.Note {
+		if missing := f.Group.VIPCount - waiting - held; missing > 0 && o.Severity != api.Note && d.Serving != nil {
 			text := fmt.Sprintf("%d of the VIPs cannot be served: %s", missing, o.Message)
 			list = append(list, Cause{Kind: Ownership, Reach: f.reachOf(missing), Node: d.Name, Fault: o, Text: cmp.Or(o.Reason, text)})
 			break
@@ -250,7 +256,7 @@ func (f Facts) ownership(d Director) (list []Cause) {
 		// The other notes are steps of a move, or of a new VIP. Without its lease, a director is no owner.
 		blocks := o.Blocks && o.Severity != api.Note && o.Code != string(fault.NoLease) || o.Code == string(fault.Attaching)
 		if blocks && d.Serving == nil {
-			list = append(list, Cause{Kind: Blocked, Reach: Everyone, Outage: true, Node: d.Name, Fault: o, Text: o.Cause()})
+			list = append(list, Cause{Kind: Blocked, Reach: Everyone, Node: d.Name, Fault: o, Text: o.Cause()})
 		}
 	}
 	return list
@@ -258,16 +264,16 @@ func (f Facts) ownership(d Director) (list []Cause) {
 
 // network returns why the clients' packets do not reach d.
 func (f Facts) network(d Director) []Cause {
-	c := Cause{Kind: CutOff, Reach: WholeVIP, Outage: true, Node: d.Name}
+	c := Cause{Kind: CutOff, Reach: Everyone, Unsure: true, Outage: true, Node: d.Name}
+	if f.Networks > 1 {
+		c.Reach = WholeVIP
+	}
 	// A director that is still eligible cannot tell whether it or another member is cut off. Without its gateway, it has
 	// lost the clients behind that in either case, but perhaps not those on its own subnet.
 	switch isolated := f.faultsOn(d, fault.VIPIsolated); {
 	case len(isolated) > 0 && (!d.Eligible || d.GatewayLost):
 		c.Fault = isolated[0]
-		c.Text = c.Fault.Message
-		if !d.Eligible && f.Networks <= 1 {
-			c.Reach = Everyone
-		}
+		c.Text, c.Unsure = c.Fault.Message, d.Eligible
 	case d.Silent != "":
 		c.Fault.Interface = d.Silent
 		c.Text = "neither another member nor the gateway is heard on " + d.Silent

@@ -163,7 +163,8 @@ func (f Facts) servers(d Director) (list []Cause, working bool) {
 	refusing := map[netip.Addr]int{}
 	down := s.down()
 	for _, u := range d.Unserved {
-		if u.All {
+		// A service whose checks are ignored has been counted already.
+		if u.All && refusing[u.Service.Addr] < s.open[u.Service.Addr] {
 			refusing[u.Service.Addr]++
 			down++
 		}
@@ -174,7 +175,7 @@ func (f Facts) servers(d Director) (list []Cause, working bool) {
 		c.Kind, c.Presumed = Servers, s.Ignored.Count > 0
 		switch {
 		case !working && !f.hasOtherClients(d):
-			c.Reach, c.Outage = Everyone, true
+			c.Reach = Everyone
 		case !working && len(c.Codes) > 0:
 			c.Reach, c.Outage = WholeVIP, true
 		case wholeVIP, !working && !d.listens():

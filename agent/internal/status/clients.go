@@ -61,7 +61,7 @@ func (r *review) judgeClients(g *api.GroupSummary) {
 			continue
 		}
 		impact := someOutage + r.label(" in")
-		if c.Reach == clients.Everyone && verdict.State == api.ClientsNotServed && !c.Presumed {
+		if c.Reach == clients.Everyone && !c.Unsure && verdict.State == api.ClientsNotServed && !c.Presumed {
 			impact = r.allVIPs()
 		}
 		if f := r.ownersFault(c); f != nil && f.Severity != api.Note && r.vips > 0 {
@@ -100,11 +100,14 @@ func (r *review) hasVIPs() string {
 // that are drained, or have had no check yet, have none.
 func (r *review) blameServers(c clients.Cause, impact string) bool {
 	shows := func(f api.Fault) bool { return f.Severity != api.Note && slices.Contains(c.Codes, fault.Code(f.Code)) }
-	i := slices.IndexFunc(r.faults, func(f api.Fault) bool { return shows(f) && r.isOnlyOwn(f) })
+	i := slices.IndexFunc(r.faults, func(f api.Fault) bool { return shows(f) && r.standsFor(f, c) })
 	if i >= 0 {
 		f := &r.faults[i]
 		reason := fmt.Sprintf("in %s, %s", f.Object, f.Message)
-		if r.services[r.group].Total > 1 && c.Node == "" {
+		switch {
+		case c.Node != "":
+			reason = f.Object + ": " + f.Message
+		case r.services[r.group].Total > 1:
 			reason = fmt.Sprintf("no service has enough healthy servers (%s)", f.Cause())
 		}
 		r.own(f)
@@ -120,9 +123,13 @@ func (r *review) blameServers(c clients.Cause, impact string) bool {
 	return i >= 0
 }
 
-// isOnlyOwn reports whether all services for which f stands are in the group of v.
-func (v view) isOnlyOwn(f api.Fault) bool {
-	return len(v.groups)+len(v.owned) == 0 || f.More == 0 && f.Service.FWMark == 0 && v.groupOf(f.Service.Addr) == v.group
+// standsFor reports whether f tells of c, and of no service outside the group of v.
+func (v view) standsFor(f api.Fault, c clients.Cause) bool {
+	if len(v.groups)+len(v.owned) == 0 {
+		return true
+	}
+	// A director has a fault for each service, whereas one of the health checks may stand for several.
+	return f.Service == c.Fault.Service && f.Service.FWMark == 0 && (f.More == 0 || c.Node != "")
 }
 
 // service sums up what the clients of all groups get. The title is that of the worst cause.

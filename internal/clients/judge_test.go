@@ -1,0 +1,144 @@
+package clients
+
+import (
+	"fmt"
+	"net/netip"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+var vipA, vipB = netip.MustParseAddr("10.9.0.100"), netip.MustParseAddr("10.9.0.101")
+
+func serviceAt(a netip.Addr, port uint16) ipvs.ServiceKey {
+	return ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(a, port))
+}
+
+type change func(*Facts)
+
+// services gives an address one service for each condition.
+func services(a netip.Addr, conditions ...condition) change {
+	return func(f *Facts) {
+		for i, c := range conditions {
+			f.Services.add(serviceAt(a, uint16(80+i)), "", c)
+		}
+	}
+}
+
+func bare(f *Facts)    { f.Services.Bare = append(f.Services.Bare, vipA) }
+func twoVIPs(f *Facts) { f.Group.VIPCount, f.Directors[0].VIPCount = 2, 2 }
+func nobody(f *Facts)  { f.Group.Owner, f.Directors = nil, nil }
+
+func check(c Check) change {
+	return func(f *Facts) { f.Directors[0].Checks = append(f.Directors[0].Checks, c) }
+}
+
+func having(code fault.Code, severity api.Severity, nodes ...string) change {
+	return func(f *Facts) {
+		f.Faults = append(f.Faults, api.Fault{Code: string(code), Severity: severity, Nodes: nodes, Message: string(code)})
+	}
+}
+
+func unserved(a netip.Addr, all bool) change {
+	return func(f *Facts) {
+		f.Directors[0].Unserved = append(f.Directors[0].Unserved, api.Unserved{Service: serviceAt(a, 80), All: all, Cause: "x"})
+	}
+}
+
+func TestJudge(t *testing.T) {
+	dead1, listens := check(Check{Kind: "process", Failure: "dead"}), check(Check{Kind: "process", Listens: true})
+	moved := check(Check{Kind: "unit", Failure: "moved", Reconfigured: true})
+	closedFor := func(f *Facts) {
+		f.Faults = append(f.Faults, api.Fault{Code: string(fault.Firewall), Nodes: []string{"d1"}, Service: serviceAt(vipA, 80), Message: "drops"})
+	}
+	unfit := func(f *Facts) { f.Directors[0].Eligible = false }
+	second := func(f *Facts) { f.Group.OneOwner, f.Directors = false, append(f.Directors, Director{}) }
+	// The record counts an outage, or else marks a doubt about a whole VIP, or else counts service.
+	const outage, doubt, service = "outage", "doubt", "service"
+	for name, tt := range map[string]struct {
+		changes            []change
+		state, record, why string
+	}{
+		"no VIP":                      {[]change{func(f *Facts) { f.Group.VIPCount = 0 }}, "", service, ""},
+		"a VIP alone":                 {[]change{bare}, api.ClientsServed, service, ""},
+		"a working service":           {[]change{services(vipA, works)}, api.ClientsServed, service, ""},
+		"dead servers":                {[]change{services(vipA, dead)}, api.ClientsNotServed, outage, "no healthy server in tcp://10.9.0.100:80"},
+		"dead servers that stay in":   {[]change{services(vipA, ignored)}, api.ClientsNotServed, outage, "no healthy server in tcp://10.9.0.100:80"},
+		"drained servers":             {[]change{services(vipA, closed)}, api.ClientsNotServed, outage, "no server takes new connections in tcp://10.9.0.100:80"},
+		"no servers":                  {[]change{services(vipA, empty)}, api.ClientsNotServed, outage, "no server in tcp://10.9.0.100:80"},
+		"backups":                     {[]change{services(vipA, onBackups)}, api.ClientsPartly, service, "no healthy server in tcp://10.9.0.100:80"},
+		"one service of two":          {[]change{services(vipA, works, dead)}, api.ClientsPartly, service, "no healthy server in tcp://10.9.0.100:81"},
+		"one VIP of two":              {[]change{twoVIPs, services(vipA, works), services(vipB, dead)}, api.ClientsPartly, doubt, "no healthy server in tcp://10.9.0.101:80"},
+		"one VIP of two is drained":   {[]change{twoVIPs, services(vipA, works), services(vipB, closed)}, api.ClientsPartly, service, "no server takes new connections in tcp://10.9.0.101:80"},
+		"dead beside a bare VIP":      {[]change{twoVIPs, bare, services(vipB, dead)}, api.ClientsPartly, outage, "no healthy server in tcp://10.9.0.101:80"},
+		"drained beside a bare VIP":   {[]change{twoVIPs, bare, services(vipB, closed)}, api.ClientsPartly, doubt, "no server takes new connections in tcp://10.9.0.101:80"},
+		"empty beside a program":      {[]change{listens, services(vipA, empty)}, api.ClientsPartly, service, "no server in tcp://10.9.0.100:80"},
+		"a server without the VIP":    {[]change{services(vipA, works), unserved(vipA, false)}, api.ClientsPartly, service, "in tcp://10.9.0.100:80, x"},
+		"all servers full":            {[]change{services(vipA, works), unserved(vipA, true)}, api.ClientsNotServed, outage, "in tcp://10.9.0.100:80, x"},
+		"full and failing count once": {[]change{twoVIPs, services(vipA, ignored), services(vipB, works), unserved(vipA, true)}, api.ClientsPartly, doubt, "in tcp://10.9.0.100:80, x"},
+		"a dead program":              {[]change{bare, dead1}, api.ClientsNotServed, outage, "dead"},
+		"dead beside a service":       {[]change{dead1, services(vipA, works)}, api.ClientsPartly, outage, "dead"},
+		"dead beside dead servers":    {[]change{dead1, bare, twoVIPs, services(vipB, dead)}, api.ClientsNotServed, outage, "dead"},
+		"a maintenance file":          {[]change{bare, check(Check{Kind: "file", Failure: "exists"})}, api.ClientsServed, service, ""},
+		"a file for the primary":      {[]change{bare, check(Check{Kind: "file", Primary: true, Failure: "replica"})}, api.ClientsNotServed, outage, "replica"},
+		"a program that has moved":    {[]change{bare, moved}, api.ClientsNotServed, outage, "moved"},
+		"a service has replaced it":   {[]change{moved, services(vipA, works)}, api.ClientsServed, service, ""},
+		"a program that starts":       {[]change{bare, having(fault.Starting, api.Note, "d1")}, api.ClientsNotServed, outage, "program-starting"},
+		"closed ports":                {[]change{bare, having(fault.VIPPortsClosed, api.Note, "d1")}, api.ClientsUnknown, doubt, "vip-ports-closed"},
+		"closed for one VIP of two":   {[]change{twoVIPs, having(fault.VIPPortsClosed, api.Note, "d1")}, api.ClientsPartly, service, "vip-ports-closed"},
+		"closed on the standby":       {[]change{bare, having(fault.VIPPortsClosed, api.Note, "d2")}, api.ClientsServed, service, ""},
+		"closed for the service":      {[]change{services(vipA, works), closedFor}, api.ClientsUnknown, doubt, "drops"},
+		"rules that delay a close":    {[]change{services(vipA, works), having(fault.Firewall, api.Attention, "d1")}, api.ClientsServed, service, ""},
+		"cut off":                     {[]change{bare, unfit, having(fault.VIPIsolated, api.Attention, "d1")}, api.ClientsNotServed, outage, "vip-isolated"},
+		"it or its peer is cut off":   {[]change{bare, having(fault.VIPIsolated, api.Attention, "d1")}, api.ClientsServed, service, ""},
+		"a silent gateway":            {[]change{bare, func(f *Facts) { f.Directors[0].Silent = "eth0" }}, api.ClientsUnknown, outage, "neither another member nor the gateway is heard on eth0"},
+		"a missing VIP":               {[]change{func(f *Facts) { f.Group.VIPCount = 2 }, having(fault.VIP, api.Attention, "d1")}, api.ClientsPartly, doubt, "1 of the VIPs cannot be served: vips"},
+		"no owner":                    {[]change{nobody, having(fault.NoMajority, api.Outage)}, api.ClientsNotServed, outage, "no-majority"},
+		"this node is cut off":        {[]change{nobody, having(fault.CutOff, api.Outage)}, api.ClientsUnknown, outage, "cut-off"},
+		"an owner without a report":   {[]change{func(f *Facts) { f.Directors = nil }}, api.ClientsUnknown, doubt, "d1 may serve the group, but sends no report"},
+		"one anycast director fails":  {[]change{bare, dead1, second}, api.ClientsPartly, outage, "dead"},
+	} {
+		owner := &api.Serving{Node: "d1"}
+		f := Facts{
+			Group:     api.GroupSummary{Name: "a", OneOwner: true, VIPCount: 1, Owner: owner},
+			Directors: []Director{{NodeStatus: api.NodeStatus{Name: "d1", Serving: owner, Eligible: true, VIPCount: 1}}},
+		}
+		for _, apply := range tt.changes {
+			apply(&f)
+		}
+		v, record := Judge(f), service
+		for _, c := range v.Causes {
+			if c.Outage {
+				record = outage
+			} else if c.Reach != SomeClients && record == service {
+				record = doubt
+			}
+		}
+		if v.State != tt.state || record != tt.record || v.Why() != tt.why {
+			t.Errorf("%s: got %q, %s, %q; want %q, %s, %q", name, v.State, record, v.Why(), tt.state, tt.record, tt.why)
+		}
+	}
+}
+
+func TestCompleteJudgesEachGroupOfAnOlderAgent(t *testing.T) {
+	d1, d2 := &api.Serving{Node: "d1"}, &api.Serving{Node: "d2"}
+	s := api.Status{
+		Serving: d1, VIPCount: 1, Services: 2,
+		VIPs:   []api.VIPState{{Address: netip.PrefixFrom(vipA, 32), Services: 1}, {Address: netip.PrefixFrom(vipB, 32), Group: "b", Services: 1}},
+		Groups: []api.GroupSummary{{Name: "b", OneOwner: true, VIPs: []netip.Addr{vipB}, VIPCount: 1, Owner: d2, Serving: []string{"d2"}}},
+		Nodes:  []api.NodeStatus{{Name: "d1", Role: api.RoleDirector, Serving: d1}, {Name: "d2", Role: api.RoleDirector}},
+	}
+	drained := api.ServiceState{Service: serviceAt(vipB, 80), Name: "web", Servers: 1, States: api.ServerCounts{Drained: 1}}
+	got := Complete(s, []api.ServiceState{drained})
+	if text := fmt.Sprint(got.Default.Clients, "; ", got.Groups[0].Clients, ": ", got.Groups[0].Why); text != "served; not served: no server takes new connections in web" {
+		t.Error(text)
+	}
+	if s.Groups[0].Clients != "" {
+		t.Error("the original status was modified")
+	}
+	if again := Complete(got, nil); again.Groups[0].Clients != api.ClientsNotServed {
+		t.Errorf("a complete status was judged again: %+v", again.Groups[0])
+	}
+}
