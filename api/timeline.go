@@ -15,7 +15,7 @@ const (
 	PeriodServing = "serving"
 	PeriodMoving  = "moving"  // between two directors in a planned move; the former one relays packets if it can
 	PeriodNobody  = "nobody"  // an outage: the group had no owner, or one that could not serve its clients
-	PeriodUnknown = "unknown" // the record of a director that may have served is missing
+	PeriodUnknown = "unknown" // the record of a director that may have served is missing, or its owner had signs that clients got nothing
 )
 
 // MaxPeriods is the maximum length of each list of a Timeline. The newest periods are kept.

@@ -17,6 +17,8 @@ var outage = api.Status{
 		{Code: "vip-ports-closed", Severity: api.Note, Nodes: []string{"other", identity.Node}},
 		{Code: "cluster-ports-closed", Severity: api.Note, Nodes: []string{"other"}},
 	},
+	Default: &api.GroupSummary{Name: api.DefaultGroup, Clients: api.ClientsNotServed},
+	Groups:  []api.GroupSummary{{Name: "vacant"}},
 	Judgement: &api.Judgement{
 		State: api.JudgedOutage, OneOwner: api.ConditionMet, Working: api.ConditionUnmet, CurrentTable: api.ConditionExcused, Standby: api.ConditionUnmet,
 	},
@@ -42,6 +44,8 @@ func TestJudgement(t *testing.T) {
 		"ipvs_ha_status ok": 0, "ipvs_ha_status attention": 0, "ipvs_ha_status outage": 1, "ipvs_ha_outage tracked": 1,
 		"ipvs_ha_condition one_owner": 1, "ipvs_ha_condition working": 0, "ipvs_ha_condition current_table": 1, "ipvs_ha_condition standby": 0,
 		"ipvs_ha_firewall_closed vip-ports-closed": 1, "ipvs_ha_firewall_closed cluster-ports-closed": 0,
+		"ipvs_ha_group_clients default served": 0, "ipvs_ha_group_clients default partly served": 0,
+		"ipvs_ha_group_clients default not served": 1, "ipvs_ha_group_clients default unknown": 0,
 	}
 	if diff := cmp.Diff(want, judged(t, outage)); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)

@@ -67,6 +67,7 @@ func registeredMetrics(t *testing.T, e *Exporter) map[string]description {
 func scrapedMetrics(t *testing.T, e *Exporter) map[string]description {
 	t.Helper()
 	outage := &api.Status{Judgement: &api.Judgement{State: api.JudgedOutage}, Faults: []api.Fault{{Severity: api.Outage}}}
+	outage.Default = &api.GroupSummary{Name: api.DefaultGroup, Clients: api.ClientsNotServed}
 	var text bytes.Buffer
 	if err := e.Write(&text, api.MetricsQuery{Status: outage}); err != nil {
 		t.Fatal(err)

@@ -44,6 +44,8 @@ type host struct {
 	// has no connections.
 	unplugged, broken, mended     time.Time
 	apart, walled, removed, owner bool
+	// doubted is since when its clients may get nothing.
+	doubted time.Time
 
 	keeper          *Keeper // nil: down
 	writer          *writer
@@ -212,6 +214,9 @@ func (h *host) elect() {
 
 func (h *host) observe(last bool) {
 	proof, look := Proof{Since: h.mended}, Look{InUse: map[string]bool{api.DefaultGroup: true}}
+	if !h.doubted.IsZero() {
+		proof.Doubts, proof.Until = []string{"a closed port on " + h.name}, h.doubted
+	}
 	if !h.unplugged.IsZero() && time.Since(h.unplugged) > time.Second {
 		proof = Proof{Lacks: []string{h.name + " is cut off"}, Until: h.unplugged, CutOff: true}
 	}

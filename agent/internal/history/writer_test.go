@@ -45,6 +45,24 @@ func TestCheckThatNeverPassedIsNoOutage(t *testing.T) {
 	})
 }
 
+func TestDoubtIsNeitherServiceNorOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 0, 0)
+		h := w.hosts[0]
+		h.doubted = time.Now()
+		w.run(10 * time.Second)
+		h.doubted = time.Time{}
+		w.run(5 * time.Second)
+		list := spans.Outages(w.hosts[1].periods())
+		if got, want := w.hosts[1].timeline(), "d1 0.75, unknown 20, d1 30"; got != want || w.told() != "" {
+			t.Errorf("%s, want %s; events %q", got, want, w.told())
+		}
+		if len(list) != 1 || strings.Join(list[0].Causes, "; ") != "a closed port on d1" {
+			t.Errorf("outages: %+v", list)
+		}
+	})
+}
+
 func TestCutOffOwnerClaimsNoOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 0, 0)
