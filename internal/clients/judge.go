@@ -242,7 +242,7 @@ func (f Facts) ownership(d Director) (list []Cause) {
 	for _, o := range f.faultsOn(d, fault.VIPWaits) {
 		waiting += o.More + 1
 		text := "another program has " + shorten.AndMore(o.Address.String(), o.More+1)
-		list = append(list, Cause{Kind: Ownership, Reach: f.reachOf(o.More + 1), Unsure: true, Fault: o, Text: text, Title: text})
+		list = append(list, Cause{Kind: Ownership, Reach: f.reachOf(o.More + 1), Unsure: true, Fault: o, Text: text})
 	}
 	held := d.VIPCount + len(d.OccupiedVIPs)
 	for _, o := range f.faultsOn(d, fault.VIP, fault.VIPLink, fault.VIPUnowned) {

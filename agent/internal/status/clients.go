@@ -9,6 +9,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/clients"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -151,6 +152,9 @@ func (r *review) service() (service, title string) {
 	}
 	slices.SortStableFunc(worst, clients.WorstFirst)
 	for _, c := range worst {
+		if c.Fault.Code == string(fault.VIPWaits) {
+			c.Title = r.heldByOthers()
+		}
 		title = cmp.Or(title, c.Title)
 	}
 	switch {
@@ -164,4 +168,16 @@ func (r *review) service() (service, title string) {
 		return api.ServiceDegraded, ""
 	}
 	return api.ServiceFull, ""
+}
+
+// heldByOthers names the VIPs of all groups that wait for another program. Directors may differ about a group for a moment.
+func (r *review) heldByOthers() string {
+	seen, count := map[ipvs.GroupNames]bool{}, 0
+	for _, f := range r.faults {
+		if f.Code == string(fault.VIPWaits) && !seen[f.Groups] {
+			seen[f.Groups] = true
+			count += f.More + 1
+		}
+	}
+	return "another program has " + shorten.AndMore(r.find("", fault.VIPWaits).Address.String(), count)
 }
