@@ -60,6 +60,8 @@ type Verdict struct {
 	State string
 	// Causes says why they are not all served, the worst first.
 	Causes []Cause
+	// Lost means that no director which this node hears serves any client. One that it does not hear may do so.
+	Lost bool
 }
 
 // Why returns the worst cause for people, or "".
@@ -158,10 +160,22 @@ func Judge(f Facts) Verdict {
 		if i > 0 && own.State != all.State {
 			own.State = api.ClientsPartly
 		}
-		all = Verdict{own.State, append(all.Causes, own.Causes...)}
+		all = Verdict{State: own.State, Causes: append(all.Causes, own.Causes...)}
 	}
 	slices.SortStableFunc(all.Causes, WorstFirst)
+	all.Lost = all.State == api.ClientsNotServed
+	if all.Lost && f.mayBeServedElsewhere(all.Causes) {
+		all.State = api.ClientsUnknown
+	}
 	return all
+}
+
+// mayBeServedElsewhere reports whether a director that this node does not hear is likely to escape the causes. An owner
+// that hears its network, but not its peer, takes that peer to be down.
+func (f Facts) mayBeServedElsewhere(causes []Cause) bool {
+	cutOff := func(c Cause) bool { return c.Kind == CutOff || c.Fault.Code == string(fault.VIPLink) }
+	local := causes[0].Node != ""
+	return f.Unheard && local && (!f.Group.OneOwner || slices.ContainsFunc(causes, cutOff))
 }
 
 // WorstFirst orders causes.
@@ -174,13 +188,13 @@ func verdictOf(causes []Cause) Verdict {
 	slices.SortStableFunc(causes, WorstFirst)
 	switch {
 	case len(causes) == 0:
-		return Verdict{api.ClientsServed, nil}
+		return Verdict{State: api.ClientsServed}
 	case causes[0].Reach != Everyone:
-		return Verdict{api.ClientsPartly, causes}
+		return Verdict{State: api.ClientsPartly, Causes: causes}
 	case causes[0].Unsure:
-		return Verdict{api.ClientsUnknown, causes}
+		return Verdict{State: api.ClientsUnknown, Causes: causes}
 	}
-	return Verdict{api.ClientsNotServed, causes}
+	return Verdict{State: api.ClientsNotServed, Causes: causes, Lost: true}
 }
 
 // hasClients reports whether the group has a VIP, or a service whose address another program manages.

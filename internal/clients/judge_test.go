@@ -54,6 +54,8 @@ func TestJudge(t *testing.T) {
 		f.Faults = append(f.Faults, api.Fault{Code: string(fault.Firewall), Nodes: []string{"d1"}, Service: serviceAt(vipA, 80), Message: "drops"})
 	}
 	unfit := func(f *Facts) { f.Directors[0].Eligible = false }
+	unheard := func(f *Facts) { f.Unheard = true }
+	anycast := func(f *Facts) { f.Group.OneOwner = false }
 	second := func(f *Facts) { f.Group.OneOwner, f.Directors = false, append(f.Directors, Director{}) }
 	// The record counts an outage, or else marks a doubt about a whole VIP, or else counts service.
 	const outage, doubt, service = "outage", "doubt", "service"
@@ -92,6 +94,10 @@ func TestJudge(t *testing.T) {
 		"closed for the service":      {[]change{services(vipA, works), closedFor}, api.ClientsUnknown, doubt, "drops"},
 		"rules that delay a close":    {[]change{services(vipA, works), having(fault.Firewall, api.Attention, "d1")}, api.ClientsServed, service, ""},
 		"cut off":                     {[]change{bare, unfit, having(fault.VIPIsolated, api.Attention, "d1")}, api.ClientsNotServed, outage, "vip-isolated"},
+		"cut off from its peer too":   {[]change{bare, unfit, unheard, having(fault.VIPIsolated, api.Attention, "d1")}, api.ClientsUnknown, outage, "vip-isolated"},
+		"dead, and its peer is down":  {[]change{bare, dead1, unheard}, api.ClientsNotServed, outage, "dead"},
+		"anycast, one is unheard":     {[]change{bare, dead1, anycast, unheard}, api.ClientsUnknown, outage, "dead"},
+		"anycast without servers":     {[]change{services(vipA, closed), anycast, unheard}, api.ClientsNotServed, outage, "no server takes new connections in tcp://10.9.0.100:80"},
 		"it or its peer is cut off":   {[]change{bare, having(fault.VIPIsolated, api.Attention, "d1")}, api.ClientsServed, service, ""},
 		"a silent gateway":            {[]change{bare, func(f *Facts) { f.Directors[0].Silent = "eth0" }}, api.ClientsUnknown, outage, "neither another member nor the gateway is heard on eth0"},
 		"a missing VIP":               {[]change{func(f *Facts) { f.Group.VIPCount = 2 }, having(fault.VIP, api.Attention, "d1")}, api.ClientsPartly, doubt, "1 of the VIPs cannot be served: vips"},

@@ -44,7 +44,10 @@ func (r *review) ofAnycast(g api.GroupSummary) *review {
 // verdict returns what the clients of g get, by the faults so far.
 func (r *review) verdict(g api.GroupSummary) clients.Verdict {
 	f := clients.FactsOf(api.Status{Nodes: r.reports, Faults: r.faults}, g, r.groupOf)
-	f.Services, f.Networks, f.Unheard = r.services[g.Name], r.table.networks, r.unheard
+	f.Services, f.Networks = r.services[g.Name], r.table.networks
+	// Half of a pair needs nobody's consent to serve.
+	silentPeer := r.state.Pair.Peer != "" && !r.state.Pair.HearsPeer && len(g.Unknown) > 0
+	f.Unheard = r.unheard || silentPeer
 	return clients.Judge(f)
 }
 
@@ -62,7 +65,7 @@ func (r *review) judgeClients(g *api.GroupSummary) {
 			continue
 		}
 		impact := someOutage + r.label(" in")
-		if c.Reach == clients.Everyone && !c.Unsure && verdict.State == api.ClientsNotServed && !c.Presumed {
+		if c.Reach == clients.Everyone && !c.Unsure && verdict.Lost && !c.Presumed {
 			impact = r.allVIPs()
 		}
 		if f := r.ownersFault(c); f != nil && f.Severity != api.Note && r.vips > 0 {
@@ -142,7 +145,7 @@ func (r *review) service() (service, title string) {
 			continue
 		}
 		c := v.Causes[0]
-		if v.State == api.ClientsNotServed && !c.Presumed || c.Kind == clients.NoReport && c.Outage {
+		if v.Lost && !c.Presumed || c.Kind == clients.NoReport && c.Outage {
 			lost++
 		}
 		// A fault tells of a director that sends no report.

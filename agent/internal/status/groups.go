@@ -119,7 +119,7 @@ func (r *review) loseGroup(f *api.Fault, s api.GroupSummary, reason string) {
 // uselessReserves says why no reserve of a group can serve its clients, or returns "".
 func (r *review) uselessReserves(s api.GroupSummary) string {
 	verdict := r.verdict(s)
-	if verdict.State != api.ClientsNotServed || verdict.Causes[0].Kind != clients.Program {
+	if !verdict.Lost || verdict.Causes[0].Kind != clients.Program {
 		return ""
 	}
 	for _, n := range r.nodes {
