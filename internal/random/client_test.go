@@ -21,7 +21,7 @@ const (
 	beforeStall = 2 * time.Second
 )
 
-// A result is what the client got from the main VIP. The history may say anything about those that are neither
+// A result is what the client got from a VIP. The history may say anything about those that are neither
 // gotAnswer nor gotNothing.
 type result string
 
@@ -43,9 +43,9 @@ type scene struct {
 
 type hostScene struct {
 	off, awake bool
-	failing    bool // its program is down, or is not the primary
+	failing    bool // its program is down, it is not the primary, or the group has no real server
 	foreign    bool // it is no member, or cannot record anything
-	faulty     bool // in any way
+	impaired   bool
 	unplugged  bool
 	// silenced means that the cable is in, so that only silence tells the host that it is cut off from the client.
 	silenced bool
@@ -61,8 +61,10 @@ type sample struct {
 	upset bool
 }
 
-// A diary has the client's samples, oldest first.
+// A diary has the samples of one group's client, oldest first.
 type diary struct {
+	group, vip string
+
 	mu      sync.Mutex
 	scene   *scene
 	samples []sample
@@ -70,24 +72,49 @@ type diary struct {
 	upset bool
 }
 
-// publish tells the client's goroutine what the model says. Every note and every wait calls it.
+// addDiaries chooses the groups whose history is compared. The default group is the first.
+func (r *run) addDiaries() {
+	r.diaries = []*diary{{group: defaultGroup, vip: mainVIP}}
+	if !r.has("owners") {
+		return
+	}
+	r.diaries = append(r.diaries, &diary{group: "b", vip: groupVIPs["b"]})
+	// The wait for the hooks of a is an outage, although they start nothing that the client needs.
+	if !r.has("wait-for-standby") {
+		r.diaries = append(r.diaries, &diary{group: "a", vip: groupVIPs["a"]})
+	}
+}
+
+// publish tells the clients' goroutines what the model says. Every note and every wait calls it.
 func (r *run) publish() {
 	r.publishOverlaps()
-	s := &scene{hosts: map[string]hostScene{}, split: r.contactLost() && (len(r.cuts) > 0 || r.deaf) || r.rivals, partial: r.unowned}
+	for _, d := range r.diaries {
+		d.show(r.sceneOf(d.group))
+	}
+}
+
+func (r *run) sceneOf(group string) *scene {
+	s := &scene{hosts: map[string]hostScene{}, split: r.contactLost() && (len(r.cuts) > 0 || r.deaf) || r.rivals}
+	s.partial = r.unowned || r.serverless[group] == perhaps
 	// In a cloud, each address that joins the group is an outage until it is attached.
 	s.shaky = !r.connected() || r.unwell || r.has("cloud")
-	s.slowStart = r.has("owner-only")
+	s.slowStart = r.has("owner-only") && group == defaultGroup
 	for _, h := range r.hosts {
 		s.hosts[h.name] = hostScene{
-			off: h.ns == "", awake: h.awake(), failing: !h.programUp || !r.mayServe(h), faulty: r.faulty(h),
+			off: h.ns == "", awake: h.awake(), impaired: r.impaired(h),
+			failing:   !h.programUp || !r.mayServe(h) || r.serverless[group] == yes,
 			unplugged: h.unplugged, silenced: h.frontLost && !h.unplugged,
 			foreign: h.standing == stranger || h.standing == retired || h.diskFull,
 		}
 	}
-	r.diary.mu.Lock()
-	defer r.diary.mu.Unlock()
-	r.diary.upset = r.diary.upset || r.diary.scene != nil && !maps.Equal(r.diary.scene.hosts, s.hosts)
-	r.diary.scene = s
+	return s
+}
+
+func (d *diary) show(s *scene) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.upset = d.upset || d.scene != nil && !maps.Equal(d.scene.hosts, s.hosts)
+	d.scene = s
 }
 
 // disturb notes a fault that the model lacks.
@@ -97,12 +124,12 @@ func (d *diary) disturb() {
 	d.upset = true
 }
 
-// startClient tries the main VIP until the test ends.
-func (r *run) startClient() {
-	probe := r.probes[mainVIP]
+// startClient tries the VIP of a diary until the test ends.
+func (r *run) startClient(d *diary) {
+	probe := r.probes[d.vip]
 	r.every(sampleInterval/2, func() {
 		var name []byte
-		if conn, err := lab.Dial(r.client, net.Dialer{Timeout: sampleInterval / 2, KeepAlive: -1}, mainVIP+":80"); err == nil {
+		if conn, err := lab.Dial(r.client, net.Dialer{Timeout: sampleInterval / 2, KeepAlive: -1}, d.vip+":80"); err == nil {
 			_ = conn.SetDeadline(time.Now().Add(stallLength))
 			name, _ = io.ReadAll(conn)
 			conn.Close()
@@ -111,7 +138,7 @@ func (r *run) startClient() {
 		if len(name) == 0 {
 			owners = probe.Owners()
 		}
-		r.diary.add(string(name), owners, r.watch.stopped(), r.attaching())
+		d.add(string(name), owners, r.watch.stopped(), r.attaching())
 		if len(name) > 0 {
 			time.Sleep(sampleInterval / 2)
 		}
@@ -131,7 +158,7 @@ func (d *diary) add(by string, owners []string, stalled, attaching bool) {
 	defer d.mu.Unlock()
 	s := sample{scene: d.scene, at: time.Now(), by: by, result: gotDoubt}
 	moved := len(d.samples) > 0 && d.samples[len(d.samples)-1].by != by
-	s.upset = d.upset || s.shaky || s.hosts[by].faulty || moved && s.slowStart
+	s.upset = d.upset || s.shaky || s.hosts[by].impaired || moved && s.slowStart
 	d.upset = false
 	late := len(d.samples) > 0 && s.at.Sub(d.samples[len(d.samples)-1].at) > sampleInterval+stallLength
 	switch {

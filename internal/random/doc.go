@@ -16,13 +16,15 @@
 //	disks_test.go     the story of a full disk
 //	farm_test.go      the feature of real servers that leave and return, with its own actions and model beside it
 //	calls_test.go     the farm's TCP sessions and UDP flows, and the rules for what they get
+//	backends_test.go  the feature of a service for each group with an owner, and the story in which one loses its server
 //	model_test.go     what follows from the actions so far
 //	oracle_test.go    the rules for every cluster, and when a broken rule is a finding
+//	states_test.go    the rules for what status says that each group's clients get
 //	bars_test.go      the rule that no director serves an address from which a primary check bars it
 //	takeover_test.go  the rule that a standby takes over if status --check has passed, with its stories beside it
 //	program_test.go   the program that clients come for
-//	client_test.go    a client that tries the main VIP all the time
-//	history_test.go   the rules by which a member's timeline and events must agree with that client
+//	client_test.go    clients that try the VIPs of up to three groups all the time
+//	history_test.go   the rules by which a member's timeline and events must agree with those clients
 //	timeline_test.go  when those rules apply, and what a finding prints
 //	lasting_test.go   a cluster that lasts for the whole campaign, to show leaks
 //	random_test.go    the tests and their variables

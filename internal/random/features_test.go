@@ -81,11 +81,13 @@ var features = []feature{
 	{name: "ties", odds: 1, fits: hasTies, prepare: addTies, director: trackTies, begin: findDrifter, look: visitTies, check: tiesHold},
 	{name: "changes-alone", odds: 0.6, fits: fitsChangesAlone, director: allowChangesAlone, check: loansReported, settle: tryChanges},
 	{name: "one-sided", odds: 0.2, fits: with("changes-alone")}, // d2 lacks that key
+	{name: "group-states", odds: 1, fits: (*run).thisVersion},   // see statesAreTrue
 	// These three change the services.
 	{name: "snat", odds: 0.6, fits: func(r *run) bool { return r.ipvs }},
 	{name: "pool", odds: 0.5, fits: func(r *run) bool { return r.has("snat") && knowsOptional(r) }}, // one release brought both
 	{name: "port-list", odds: 0.6, fits: func(r *run) bool { return r.ipvs }},
-	{name: "services", odds: 1, fits: func(r *run) bool { return r.ipvs }, prepare: addService, begin: holdConnections, check: connectionsLive},
+	{name: "services", odds: 1, fits: func(r *run) bool { return r.ipvs }, prepare: addService, begin: holdConnections, look: visitService, check: connectionsLive},
+	{name: "group-services", odds: 1, fits: fitsBackends, prepare: addBackends, look: visitBackends, check: backendsServe},
 	{name: "farm", odds: 0.9, fits: with("services"), prepare: addFarm, check: farmServes, settle: renewCalls},
 	// These four change the farm.
 	{name: "farm-in-group", odds: 0.5, fits: func(r *run) bool { return r.has("farm") && r.has("owners") }},

@@ -36,7 +36,7 @@ func runFollower(dir string) error {
 	if err := unix.FcntlFlock(file.Fd(), unix.F_SETLKW, &unix.Flock_t{Type: unix.F_WRLCK}); err != nil {
 		return err
 	}
-	listener, err := net.Listen("tcp4", "127.0.0.1:81") // that shows an agent that the unit needs its process
+	listener, err := net.Listen("tcp4", ":81") // that shows an agent that the unit needs its process
 	if err != nil {
 		return err
 	}

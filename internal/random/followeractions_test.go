@@ -14,7 +14,7 @@ func onStandby(do func(*run, *host)) func(*run) {
 func (r *run) killFollower(h *host) {
 	if pid := followerIn(h.dir); pid != 0 {
 		r.note("the follower on %s crashes", h)
-		r.diary.disturb()
+		r.diaries[0].disturb()
 		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have been stopping
 	}
 }

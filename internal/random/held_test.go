@@ -23,9 +23,9 @@ type held struct {
 // ports returns those of the service that the client uses.
 func (r *run) ports() []int {
 	if r.has("port-list") {
-		return []int{81, 7000, 7009}
+		return []int{servicePort, 7000, 7009}
 	}
-	return []int{81}
+	return []int{servicePort}
 }
 
 // poolVIP is the second source address of the service.
@@ -147,6 +147,8 @@ func translatedBy(director *host, conns []*lab.Conn) bool {
 		})
 	})
 }
+
+func visitService(r *run, v *view) { v.services[mainVIP] = r.echoes(mainVIP) }
 
 func connectionsLive(r *run, v *view) error {
 	// A director that has booted may be the last resort before it can learn the connections.

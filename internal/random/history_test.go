@@ -25,10 +25,10 @@ const (
 
 // period has the fields of api.Period that the rules need. Estimate and AtLeast are false before 0.6.0.
 type period struct {
-	State, Node, Cause string
-	Start, End         time.Time
-	Estimate           bool
-	AtLeast            bool `json:"at_least"`
+	State, Node, Group, Cause string
+	Start, End                time.Time
+	Estimate                  bool
+	AtLeast                   bool `json:"at_least"`
 }
 
 func (p period) String() string {
@@ -45,10 +45,20 @@ func (p period) serving() bool    { return p.State == api.PeriodServing }
 func (p period) unknown() bool    { return p.State == api.PeriodUnknown }
 func (p period) mayBeShort() bool { return p.outage() && p.AtLeast }
 
-// A record is what one member says about the past of the default group.
+// A record is what one member says about the past. Periods are those of the default group, unless it comes from of.
 type record struct {
-	Periods []period
-	Events  []api.Event
+	Periods, Groups []period
+	Events          []api.Event
+	group           string
+}
+
+// of returns the record of one group.
+func (rec record) of(group string) record {
+	rec.group = group
+	if group != defaultGroup {
+		rec.Periods = slices.DeleteFunc(slices.Clone(rec.Groups), func(p period) bool { return p.Group != group })
+	}
+	return rec
 }
 
 func (rec record) near(from, to time.Time, margin time.Duration) []period {
@@ -178,7 +188,7 @@ func (rec record) invents(samples []sample, least time.Duration) *mismatch {
 // hasEvents reports whether both events of an outage overlap p. Their times may differ from it, because only the
 // timeline is corrected later.
 func (rec record) hasEvents(p period) bool {
-	is := func(e api.Event, kind string) bool { return e.Kind == kind && slices.Contains(e.Groups, defaultGroup) }
+	is := func(e api.Event, kind string) bool { return e.Kind == kind && slices.Contains(e.Groups, rec.group) }
 	return slices.ContainsFunc(rec.Events, func(end api.Event) bool {
 		start := cmp.Or(end.Since, end.Time)
 		return is(end, api.EventOutageEnded) && p.near(start, end.Time, blur) && slices.ContainsFunc(rec.Events, func(e api.Event) bool {

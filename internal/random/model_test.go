@@ -66,6 +66,9 @@ type situation struct {
 	unwell   bool   // a story has caused a fault that status may report
 	trouble  string // one that status must report
 	unowned  bool   // a story's own VIP has no owner, which status may call an outage
+
+	// serverless says for each group whether a story has taken its real servers away.
+	serverless map[string]fact
 }
 
 func (h *host) running() bool  { return h.agent != nil }
@@ -149,16 +152,19 @@ func (r *run) mustServe() bool {
 }
 
 // faulty reports whether anything is wrong with a host.
-func (r *run) faulty(h *host) bool {
+func (r *run) faulty(h *host) bool { return h.standing != retired && h.failsGroup || r.impaired(h) }
+
+// impaired is faulty without the file that only asks the group a to move, like a file for maintenance.
+func (r *run) impaired(h *host) bool {
 	programFails := !h.witness && !h.programUp || !h.canFollow() || h.startFailed()
-	return h.standing != retired && (!r.present(h) || h.frontLost || h.denied || h.barred || h.failsGroup || r.lacksCheck(h) || programFails)
+	return h.standing != retired && (!r.present(h) || h.frontLost || h.denied || h.barred || r.lacksCheck(h) || programFails)
 }
 
 // intact reports whether the cluster has no fault. Directors may be drained.
 func (r *run) intact() bool { return r.onlyFaulty(nil) }
 
 func (r *run) onlyFaulty(except *host) bool {
-	return r.connected() && !r.unwell && r.trouble == "" &&
+	return r.connected() && !r.unwell && r.trouble == "" && r.serverless == nil &&
 		!r.some(func(h *host) bool { return h != except && r.faulty(h) || h.standing == retired && h.running() })
 }
 

@@ -36,7 +36,9 @@ var rules = []rule{
 	{"nothing is left on the wrong host", patience, nothingLeft},
 	{"status --check passes only if all is well", grace, checkIsStrict},
 	{"the first line says whether clients get nothing", grace, firstLineIsTrue},
+	{"each group's state is what its client gets", grace, statesAreTrue},
 	{"status --check passes on a healthy cluster", patience, checkPasses},
+	{"each group of a healthy cluster is served", patience, allServed},
 	{"an intact cluster has all its members", patience, allMembers},
 }
 

@@ -63,6 +63,22 @@ func stopGracefully(r *run) {
 	r.judge()
 }
 
+// movePort lets the program run on everywhere, but without a port for the VIPs, as after a reload with a wrong address.
+func movePort(r *run) {
+	toggle := func(listens bool) {
+		for _, h := range r.where((*host).director) {
+			r.note("the program on %s listens for the VIPs: %t", h, listens)
+			r.systemctl(h, "kill", "--signal=USR2", programUnit)
+			h.programUp = listens
+		}
+	}
+	toggle(false)
+	r.sleep(2 * r.hold)
+	// A closed port is no fault, so the rules for status --check do not apply.
+	r.await("no member calls a group served", time.Second, func() bool { return statesAreTrue(r, r.look((*host).verdict)) == nil })
+	toggle(true)
+}
+
 // wakeWithoutProgram lets the program fail everywhere while the owner's agent hangs.
 func wakeWithoutProgram(r *run) {
 	if h := r.owner; h != nil {

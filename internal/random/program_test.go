@@ -35,25 +35,29 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// runProgram serves until it is killed. SIGUSR1 makes it close its port.
+// runProgram serves until it is killed. SIGUSR1 makes it close its port, and SIGUSR2 move it to the loopback address or back.
 func runProgram(dir string) error {
-	closing := make(chan os.Signal, 1)
-	signal.Notify(closing, syscall.SIGUSR1)
-	listener, err := listenIn(dir)
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGUSR1, syscall.SIGUSR2)
+	address, other := ":80", "127.0.0.1:80"
+	listener, err := listenIn(dir, address)
 	if err != nil {
 		return err
 	}
 	err = notifyReady()
 	for err == nil {
-		<-closing
-		err = listener.Close()
+		got := <-signals
+		if err = listener.Close(); err == nil && got == syscall.SIGUSR2 {
+			address, other = other, address
+			listener, err = listenIn(dir, address)
+		}
 	}
 	return err
 }
 
 // listenIn serves for the host with that directory. If the host has a follower, the main VIP needs that too.
-func listenIn(dir string) (net.Listener, error) {
-	listener, err := net.Listen("tcp4", ":80")
+func listenIn(dir, address string) (net.Listener, error) {
+	listener, err := net.Listen("tcp4", address)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +79,7 @@ func (r *run) startProgram(h *host) {
 		r.awaitProgram(h)
 	} else {
 		r.network.Do(h.ns, func() (err error) {
-			h.listener, err = listenIn(h.dir)
+			h.listener, err = listenIn(h.dir, ":80")
 			return err
 		})
 	}

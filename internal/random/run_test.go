@@ -61,8 +61,9 @@ type run struct {
 	bars     map[post]bar
 	writer   *writer
 	held     held
+	backends map[string]*backend // by group
 	farm     farm
-	diary    diary
+	diaries  []*diary
 	audit    audit
 	overlaps overlaps
 }
@@ -124,6 +125,7 @@ func (r *run) form() {
 			}
 		}
 	}
+	r.addDiaries()
 	r.secret = r.newSecret()
 	r.buildNetwork()
 	r.probe(mainVIP)
@@ -153,7 +155,9 @@ func (r *run) form() {
 	table := filepath.Join(r.dir, "table.yaml")
 	r.writeJSON(table, r.table)
 	r.insist("apply", "-f", table, "--wait", "none")
-	r.startClient()
+	for _, d := range r.diaries {
+		r.startClient(d)
+	}
 	r.judge()
 }
 

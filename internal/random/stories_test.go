@@ -33,6 +33,8 @@ var stories = []action{
 	{"miss-each-other", 4, false, (*run).pair, missEachOther},
 	{"flap-programs", 3, false, with("track"), flapPrograms},
 	{"graceful-stop", 8, false, programIsService, stopGracefully},
+	{"move-port", 4, false, programIsService, movePort},
+	{"lose-servers", 24, false, with("group-services"), loseServers},
 	{"wake-without-program", 3, false, with("track"), wakeWithoutProgram},
 	{"drop-after-outage", 3, false, with("track"), dropAfterOutage},
 	{"weak-standbys", 14, false, freeWith("owner-only"), weakStandbys},

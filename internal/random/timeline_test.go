@@ -25,6 +25,7 @@ type audit struct {
 // A sighting stands for one of the client's outages in one member's record.
 type sighting struct {
 	member *host
+	group  string
 	start  time.Time
 	healed bool
 }
@@ -61,19 +62,25 @@ func (r *run) checkHistory(healed bool) {
 		}
 		asking.Wait()
 		r.checkSafety()
-		samples := between(r.diary.since(r.audit.from), r.audit.from, until)
+		samples := map[string][]sample{}
+		for _, d := range r.diaries {
+			samples[d.group] = between(d.since(r.audit.from), r.audit.from, until)
+		}
 		var wrong []*host
 		for i, h := range pending {
-			m := r.judgeRecord(h, records[i], samples, healed)
-			if errs[i] != nil {
-				m = mismatchf(until, until, "no answer: %v", errs[i])
+			err := errs[i]
+			if err == nil {
+				err = r.judgeGroups(h, records[i], samples, healed)
 			}
 			switch {
 			case !h.answers(): // a full disk has ended it
-			case m == nil:
-				r.accept(h, records[i], samples, healed)
+			case err == nil:
+				r.audit.shown[h] = records[i]
+				for group := range samples {
+					r.noteExcuses(h, records[i].of(group), samples[group], healed)
+				}
 			case tries >= minViews && r.watch.read()-began > grace:
-				r.fail("the history on %s: %s\n%s", h, m.text, m.evidence(records[i], samples))
+				r.fail("the history on %s: %v", h, err)
 			default:
 				wrong = append(wrong, h)
 			}
@@ -85,6 +92,17 @@ func (r *run) checkHistory(healed bool) {
 	}
 }
 
+// judgeGroups compares the record of h with the samples of each group.
+func (r *run) judgeGroups(h *host, all record, samples map[string][]sample, healed bool) error {
+	for _, d := range r.diaries {
+		rec := all.of(d.group)
+		if m := r.judgeRecord(h, rec, samples[d.group], healed); m != nil {
+			return fmt.Errorf("group %s: %s\n%s", d.group, m.text, m.evidence(rec, samples[d.group]))
+		}
+	}
+	return nil
+}
+
 func (r *run) judgeRecord(h *host, rec record, samples []sample, healed bool) *mismatch {
 	if len(samples) == 0 {
 		return nil
@@ -93,7 +111,7 @@ func (r *run) judgeRecord(h *host, rec record, samples []sample, healed bool) *m
 	if r.short { // its outcome must not depend on timing
 		excess += 2 * blur
 	}
-	lost := rec.loses(r.audit.pinned[h], samples)
+	lost := rec.loses(r.audit.pinned[h].of(rec.group), samples)
 	intact := between(samples, r.audit.diskLost, time.Time{})
 	if !healed || len(intact) < len(samples) { // the member may have no copy of the first service
 		if len(rec.Periods) == 0 {
@@ -111,9 +129,8 @@ func (r *run) judgeRecord(h *host, rec record, samples []sample, healed bool) *m
 	return m
 }
 
-// accept keeps a record that agrees with the client, and notes which outages it has left open.
-func (r *run) accept(h *host, rec record, samples []sample, healed bool) {
-	r.audit.shown[h] = rec
+// noteExcuses notes which outages a record has left open, although it agrees with the client.
+func (r *run) noteExcuses(h *host, rec record, samples []sample, healed bool) {
 	for _, dark := range outages(samples) {
 		verdict, periods := "compared", rec.near(dark.start(), dark.end(), -sampleInterval)
 		switch {
@@ -123,7 +140,7 @@ func (r *run) accept(h *host, rec record, samples []sample, healed bool) {
 			verdict = "at least"
 		}
 		if dark.start().After(r.audit.episode) {
-			r.audit.verdicts[sighting{h, dark.start(), healed}] = verdict
+			r.audit.verdicts[sighting{h, rec.group, dark.start(), healed}] = verdict
 		}
 	}
 }

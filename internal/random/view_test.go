@@ -26,6 +26,7 @@ type view struct {
 	partial  bool               // something that status may call an outage leaves the client served
 	ownersOf map[string][]*host // by address, for groups with one owner
 	answers  map[string]string  // like answer, for the same addresses
+	services map[string]bool    // whether the real servers behind an address have answered; only on real IPVS
 	verdicts map[*host]verdict
 }
 
@@ -46,12 +47,13 @@ type verdict struct {
 	text   string
 }
 
-// status has the fields of GET /v1/status that every release has.
+// status has the fields of GET /v1/status that the rules need.
 type status struct {
-	Leader string
-	Faults []faultStatus
-	Nodes  []nodeStatus
-	Groups []groupStatus
+	Leader  string
+	Faults  []faultStatus
+	Nodes   []nodeStatus
+	Groups  []groupStatus
+	Default groupStatus `json:"default_group"` // empty before 0.7.0
 }
 
 type faultStatus struct {
@@ -65,8 +67,9 @@ func (s status) reports(h *host, codes ...string) bool {
 }
 
 type groupStatus struct {
-	Name    string
-	Serving []string
+	Name          string
+	Serving, VIPs []string
+	Clients, Why  string // empty before 0.7.0
 }
 
 type nodeStatus struct {
@@ -146,7 +149,7 @@ func (h *host) printedVerdict() verdict {
 
 // look returns a view, with the verdicts that ask returns.
 func (r *run) look(ask func(*host) verdict) *view {
-	v := &view{verdicts: map[*host]verdict{}, ownersOf: map[string][]*host{}, answers: map[string]string{}}
+	v := &view{verdicts: map[*host]verdict{}, ownersOf: map[string][]*host{}, answers: map[string]string{}, services: map[string]bool{}}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for _, h := range r.where((*host).answers) {
