@@ -107,6 +107,16 @@ func (t *Tracker) excused(e *entry) bool {
 	return len(counting) == 0
 }
 
+// startHasFailed reports whether systemd says so after the hook that has started the unit of e.
+func (t *Tracker) startHasFailed(e *entry) bool {
+	for group, start := range t.owned {
+		if e.failing.CountsFor(group) && !start.Ended.IsZero() && !e.last.began.Before(start.Ended) {
+			return e.last.failedStart
+		}
+	}
+	return false
+}
+
 // asOwner returns what a fault of an entry with OwnerOnly means for the groups of this director.
 func (t *Tracker) asOwner(e *entry, f fault.Fault) (list []fault.Fault) {
 	counting, starting := t.due(e)
@@ -132,5 +142,8 @@ func (t *Tracker) asOwner(e *entry, f fault.Fault) (list []fault.Fault) {
 }
 
 func (o Object) notUp() string {
+	if o.program() {
+		return cmp.Or(o.Unit, o.String()) + " is still starting"
+	}
 	return "the program is starting: " + o.String() + " does not pass yet"
 }

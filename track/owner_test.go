@@ -80,3 +80,29 @@ func TestUnwantedObjects(t *testing.T) {
 		}
 	}
 }
+
+// failedUnit is a looker for a unit whose start has failed.
+type failedUnit struct{ polled }
+
+func (failedUnit) lastSight() sight { return sight{failedStart: true} }
+
+func TestFailedStartIsNoLongerStarting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tracker := New(Config{Objects: []Object{{Unit: "a.service", OwnerOnly: true}}})
+		tracker.look = func(Object, notify.Ping) looker {
+			return failedUnit{func() (string, error) { return "it failed to start", nil }}
+		}
+		run(t, tracker)
+		for _, c := range []struct {
+			start Start
+			want  string
+		}{{Start{}, "a.service is still starting"}, {Start{Ended: time.Now().Add(time.Second)}, "it failed to start"}} {
+			tracker.SetOwned(map[string]Start{"default": c.start})
+			time.Sleep(time.Second)
+			synctest.Wait()
+			if p := tracker.Proofs(nil)[0]; p.Failure != c.want || p.Starting != c.start.Ended.IsZero() {
+				t.Errorf("%+v, want %s", p, c.want)
+			}
+		}
+	})
+}

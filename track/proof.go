@@ -34,6 +34,10 @@ type Proof struct {
 	Reconfigured bool
 	// Pending marks an object with OwnerOnly that has had no result since this director's last change of role. That is its Failure.
 	Pending bool
+	// Starting means that the Failure is only that such an object has not had its time to start yet.
+	Starting bool
+	// Program is as in State.
+	Program string
 }
 
 // precision is the largest error of a Proof that is not coarse.
@@ -105,8 +109,8 @@ func (t *Tracker) Proofs(vips []netip.Addr) (list []Proof) {
 		}
 		p := e.proof(vips)
 		p.Pending = e.OwnerOnly && !e.checked
-		if p.Pending || p.Failure != "" && t.excused(e) {
-			p.Failure = e.notUp()
+		if p.Pending || p.Failure != "" && t.excused(e) && !t.startHasFailed(e) {
+			p.Failure, p.Starting = e.notUp(), true
 			p.PortClosed, p.Reconfigured = false, false
 		}
 		list = append(list, p)
@@ -119,6 +123,9 @@ func (e *entry) proof(vips []netip.Addr) Proof {
 	p.Coarse = e.Interface == "" && (e.slow || time.Duration(e.Check.Interval) > precision)
 	if e.signalled() {
 		p.Until = time.Now()
+	}
+	if e.program() {
+		p.Program = e.failing.Tracked
 	}
 	switch best := bestPort(e.ports, vips); {
 	case best == nil:

@@ -75,7 +75,7 @@ func TestProofOfSignalledEnd(t *testing.T) {
 		h := &fakeHost{}
 		tracker := New(Config{Objects: []Object{{Process: "haproxy", Check: ipvs.Check{Interval: ipvs.Duration(time.Minute)}}}})
 		tracker.look = func(_ Object, wake notify.Ping) looker { h.wake = wake; return h }
-		want := Proof{Kind: "process", Coarse: true, PortUnknown: true}
+		want := Proof{Kind: "process", Program: "process haproxy", Coarse: true, PortUnknown: true}
 		expect := func(what string) {
 			synctest.Wait()
 			if got := tracker.Proofs(nil)[0]; got != want {

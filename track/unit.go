@@ -66,6 +66,7 @@ func (u *unit) look(ctx context.Context) (string, error) {
 		if u.state.SubState == "running" && state.exited() && state.details.ranAsDaemon() {
 			u.past.lostDaemon.Store(int64(state.details.entered))
 		}
+		state.story = u.state.story.with(state)
 		u.state, u.answered = state, time.Now()
 		u.last = state.judge(u.object, u.past.needsProcess(state))
 		return u.last.problem, nil
@@ -155,6 +156,7 @@ func (u *unit) readDetails(ctx context.Context, s unitState) (d unitDetails, err
 	return unitDetails{
 		kind: property[string](all, "Type"), restart: property[string](all, "Restart"),
 		result: property[string](all, "Result"), canReload: property[bool](all, "CanReload"),
+		restartDelay: time.Duration(property[uint64](all, "RestartUSec")) * time.Microsecond, restarts: property[uint32](all, "NRestarts"),
 		mainCode: property[int32](all, "ExecMainCode"), mainStatus: property[int32](all, "ExecMainStatus"), mainEnded: at("ExecMainExit"),
 		attempted: at("Condition"), entered: at("ActiveEnter"), left: at("ActiveExit"), changed: at("StateChange"),
 	}, nil

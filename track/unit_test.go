@@ -140,7 +140,7 @@ func TestUnit(t *testing.T) {
 	conn := bus(t)
 	s := &fakeSystemd{state: "active"}
 	s.serve(t, conn)
-	for _, step := range []struct{ state, want string }{{"active", ""}, {"reloading", ""}, {"failed", "unit haproxy.service is failed"}, {"active", ""}} {
+	for _, step := range []struct{ state, want string }{{"active", ""}, {"reloading", ""}, {"failed", "haproxy.service has failed"}, {"active", ""}} {
 		s.mu.Lock()
 		changed := s.state != step.state
 		s.state = step.state

@@ -16,12 +16,15 @@ type unitState struct {
 	leftover bool
 	// hadProcess says that a process was seen since the unit became active.
 	hadProcess bool
+	story      unitStory
 }
 
 // unitDetails tell how the program of a unit has ended. The times are those of systemd's monotonic clock.
 type unitDetails struct {
 	kind, restart, result string
 	canReload             bool
+	restartDelay          time.Duration
+	restarts              uint32
 
 	// mainCode is the si_code of the main process, or 0 if systemd knows none.
 	mainCode, mainStatus int32
@@ -55,7 +58,7 @@ func (s unitState) judge(o Object, daemon bool) (v sight) {
 	empty := s.exited() && !s.leftover
 	switch {
 	case o.AtOnce && s.JobType == "stop" && s.active(): // the job may wait for other units
-		v.problem = o.String() + " is about to stop"
+		v.problem = o.Unit + " was told to stop"
 	case empty && (daemon || s.details.lostDaemon()):
 		v.problem, v.remedy = "the program of "+o.String()+" has died, although systemd calls the unit active", "run: systemctl restart "+o.Unit
 		v.died = true
@@ -68,7 +71,7 @@ func (s unitState) judge(o Object, daemon bool) (v sight) {
 	case s.LoadState != "loaded":
 		v = s.loadProblem(o)
 	default:
-		v.problem = o.String() + " is " + s.ActiveState
+		v.problem = o.Unit + " " + s.story.tell(s)
 	}
 	v.failed, v.stopped = s.ActiveState == "failed", s.ActiveState == "inactive" && s.JobType == ""
 	v.failedStart = s.failed() && s.details.failedStart()
@@ -115,8 +118,7 @@ func (s unitState) mayNeedProcess() bool {
 
 // failedStart tells a start that has failed from a crash and from an unclean stop.
 func (d unitDetails) failedStart() bool {
-	// Shells and master processes pass on the signal that killed their child as 128 plus its number.
-	signalled := d.result == "signal" || d.mainStatus > 128 && d.mainStatus <= 128+64
+	signalled := d.result == "signal" || d.passedOnSignal()
 	if d.attempted > d.entered { // a stop cancels a start with a signal, as when the VIPs leave during an automatic restart
 		return !signalled
 	}

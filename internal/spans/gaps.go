@@ -69,7 +69,7 @@ func (h history) gap(last, next *Span) []Period {
 	certain := intervals{g.interval}
 	for _, i := range g.unvouched(Accuracy) {
 		certain = certain.without(i.from, i.to)
-		list = append(list, g.period(Unknown, i, append(g.causes(i), missing)...))
+		list = append(list, g.period(Unknown, i, append(g.causes(i).list(), missing)...))
 	}
 	for _, i := range certain {
 		p := h.outage(g, i)
@@ -181,7 +181,7 @@ func (g gap) trusts(silence *Span) bool {
 
 // outage returns a part of g in which clients got nothing.
 func (h history) outage(g gap, i interval) Period {
-	p := g.period(Nobody, i, g.causes(i)...)
+	p, causes := g.period(Nobody, i), g.causes(i)
 	p.FromProof = g.last.Ending != lost || !g.last.AtLeast
 	for _, s := range append([]*Span{g.last}, g.owners...) {
 		if i.shared(s) >= 0 {
@@ -190,47 +190,49 @@ func (h history) outage(g gap, i interval) Period {
 		}
 	}
 	p.Estimate = p.AtLeast || p.Estimate && i.to.Sub(i.from) > Accuracy
-	p.Causes = addCauses(p.Causes, h.obstacles(p, interval{i.from, Earlier(i.to, h.Now)})...)
+	h.addObstacles(causes, p, interval{i.from, Earlier(i.to, h.Now)})
+	p.Causes = causes.list()
 	return p
 }
 
 // causes returns what the owners say about a part of g.
-func (g gap) causes(i interval) (list []string) {
+func (g gap) causes(i interval) *account {
+	var a account
 	for _, s := range append([]*Span{g.last}, g.owners...) {
 		if i.shared(s) < 0 {
 			continue
 		}
-		if s.Kind == Unable {
-			causes := slices.Clone(s.Causes)
-			if tookOver := s.Node != g.last.Node && s.Start.After(g.from) && !s.CutOff; tookOver && len(causes) > 0 {
-				causes[0] = s.Node + " took over, but " + causes[0]
-			}
-			list = addCauses(list, causes...)
+		if tookOver := s.Node != g.last.Node && !s.Start.Before(g.from) && !s.CutOff; s.Kind == Unable && tookOver {
+			a.addCauses(s, s.Node+" took over, but ")
+		} else if s.Kind == Unable {
+			a.addCauses(s, "")
 		}
 		// That an unable owner has given way is the remedy, and no cause.
 		gaveWay := s.Kind == Unable && (s.CutOff || s.Ending == HandedOver || i.to.Sub(s.End) < MaxMove)
 		switch {
 		case s.EndCause == "" || !s.End.Before(i.to):
 		case s.Ending == lost || s.Ending == Open:
-			list = addCauses(list, s.EndCause)
+			a.note(s.Node, s.EndCause)
 		case !gaveWay:
-			list = addCauses(list, s.Node+": "+s.EndCause)
+			// A planned move alone does not say why clients had to wait.
+			a.explained = a.explained || s.Ending != HandedOver
+			a.add(s.Node, s.Node+": ", part{text: s.EndCause})
 		}
 	}
-	return list
+	return &a
 }
 
-// obstacles returns why the other members did not end an outage sooner.
-func (h history) obstacles(p Period, i interval) (list []string) {
+// addObstacles adds why the other members did not end an outage sooner.
+func (h history) addObstacles(a *account, p Period, i interval) {
 	if i.to.Sub(i.from) <= MaxMove {
-		return nil
+		return
 	}
 	owned := func(node string) bool {
 		return slices.ContainsFunc(p.Owners, func(s *Span) bool { return s.Node == node })
 	}
 	for _, s := range slices.Concat(h.byGroup[""].near(i), h.byGroup[p.Group].near(i)) {
 		if s.Kind == Unfit && i.shared(s) > MaxMove && !owned(s.Node) {
-			list = append(list, s.Node+" could not take over: "+strings.Join(s.Causes, ", "))
+			a.addCauses(s, s.Node+" could not take over: ")
 		}
 	}
 	for _, node := range slices.Sorted(maps.Keys(h.runs)) {
@@ -244,20 +246,9 @@ func (h history) obstacles(p Period, i interval) (list []string) {
 		switch {
 		case owned(node):
 		case down:
-			list = append(list, "the agent of "+node+" was not running")
+			a.note(node, "the agent of "+node+" was not running")
 		case silent:
-			list = append(list, node+" was down or unreachable")
+			a.note(node, node+" was down or unreachable")
 		}
 	}
-	return list
-}
-
-// addCauses returns list with those of more that it lacks, up to a limit. It does not modify list.
-func addCauses(list []string, more ...string) []string {
-	for _, cause := range more {
-		if len(list) < maxCauses && !slices.Contains(list, cause) {
-			list = append(slices.Clip(list), cause)
-		}
-	}
-	return list
 }

@@ -83,6 +83,8 @@ type Span struct {
 	Heir     string    `json:"heir,omitempty"`
 	Causes   []string  `json:"causes,omitempty"`
 	EndCause string    `json:"end_cause,omitempty"`
+	// Topics has an entry for each of Causes, or none.
+	Topics []Topic `json:"topics,omitempty"`
 
 	// An owner's first span names its predecessor in Other. Heard is when that last had the lease, and Handed says that
 	// it gave the lease away. For a Silence, Heard is the last answer in the same run. For a Run, it is the last sign of

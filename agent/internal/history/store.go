@@ -116,19 +116,6 @@ func (b *book) add(s spans.Span) *entry {
 	return e
 }
 
-// explain adds causes to a span of this node. A call of prove must follow.
-func (b *book) explain(e *entry, causes []string) {
-	for _, cause := range causes {
-		if cause = shortened(cause); len(e.Causes) < maxCauses && !slices.Contains(e.Causes, cause) {
-			e.Causes, b.ownNews = append(slices.Clip(e.Causes), cause), true
-		}
-	}
-}
-
-func shortened(cause string) string {
-	return strings.ToValidUTF8(cause[:min(len(cause), maxCause)], "")
-}
-
 // prove moves the end of a span of this node.
 func (b *book) prove(e *entry, until time.Time) {
 	// Others may have versions that never reached this node's disk, so a mere count could fall behind.
@@ -157,7 +144,7 @@ func (b *book) merge(list []spans.Span, c conversion) {
 		case e == nil && c.of(s.End).After(b.horizon):
 			e, b.news = &entry{Span: spans.Span{Start: c.of(s.Start), Heard: c.of(s.Heard)}, oldStart: s.Start.Before(c.ownSeam)}, true
 		case e != nil && s.Version > e.Version:
-			b.news = b.news || s.Ending != e.Ending || len(s.Causes) != len(e.Causes)
+			b.news = b.news || s.Ending != e.Ending || !slices.Equal(s.Causes, e.Causes)
 		default:
 			continue
 		}

@@ -51,7 +51,7 @@ func untold(periods []spans.Period, node string, now time.Time) (starts, ends []
 		if p.State != spans.Nobody || p.Harmless || outdated || told(spans.ToldEnd, "") {
 			continue
 		}
-		failed := slices.IndexFunc(p.Owners, func(s *spans.Span) bool { return own(s) && s.Kind == spans.Unable })
+		failed := slices.IndexFunc(p.Owners, func(s *spans.Span) bool { return own(s) && s.Kind == spans.Unable && len(s.Faults()) > 0 })
 		responsible, due := own(p.Next), p.End.Add(copyDelay)
 		if p.End.IsZero() && len(p.Owners) > 0 {
 			responsible, due = own(p.Owners[len(p.Owners)-1]), p.Start.Add(spans.MaxMove)
@@ -64,7 +64,7 @@ func untold(periods []spans.Period, node string, now time.Time) (starts, ends []
 		case !told(spans.ToldStart, node) && failed >= 0:
 			// The outage goes on under this owner, for causes of its own.
 			part := p
-			part.Start, part.Causes = spans.Later(p.Start, p.Owners[failed].Start), p.Owners[failed].Causes
+			part.Start, part.Causes = spans.Later(p.Start, p.Owners[failed].Start), p.Owners[failed].Faults()
 			starts = append(starts, part)
 		}
 		if ripe && !p.End.IsZero() {

@@ -29,6 +29,8 @@ type Look struct {
 	Proofs map[string]Proof
 	// Obstacles says why it could not take a group over. The key "" stands for all groups.
 	Obstacles map[string][]string
+	// Topics has those of the Obstacles that have one, by their text.
+	Topics map[string]spans.Topic
 	// Woke is the end of the agent's last stall, or zero.
 	Woke time.Time
 }
@@ -43,6 +45,8 @@ type Proof struct {
 	Doubts []string
 	// Since is otherwise the time from which they have held, as far as that is known.
 	Since time.Time
+	// Topics has those of the Lacks that have one, by their text.
+	Topics map[string]spans.Topic
 	// Lapsed and Renewed are set once, after the lease or the fence was renewed too late.
 	Lapsed, Renewed time.Time
 	LapseCause      string
@@ -68,6 +72,8 @@ type writer struct {
 	unfit    map[string]*entry
 	inUse    map[string]bool
 	absences absences
+	// untold has the last span of each former tenure while its causes may still change.
+	untold map[string]*entry
 	// stopping is when the agent began to stop, and with it the tracked checks.
 	stopping time.Time
 }
@@ -79,11 +85,15 @@ type tenure struct {
 	served *entry
 	// well is for how long the span, which is Unable, had lasted when the proof returned; nil: it has not.
 	well *time.Duration
+	// steps says since when each step of a move has been among the causes.
+	steps map[string]time.Time
 	// looked is the last look. stalled and woke are the looks around the last stall. All have a monotonic reading.
 	looked, stalled, woke time.Time
 }
 
-func newWriter() *writer { return &writer{tenures: map[string]*tenure{}, unfit: map[string]*entry{}} }
+func newWriter() *writer {
+	return &writer{tenures: map[string]*tenure{}, unfit: map[string]*entry{}, untold: map[string]*entry{}}
+}
 
 // owned returns the groups that need a Proof with these events. One that has left needs it for the fault that moved it.
 func (w *writer) owned(fresh []spans.Event) []string {
@@ -116,7 +126,8 @@ func (w *writer) write(b *book, o observation) time.Duration {
 			pace = lookPause
 		}
 	}
-	w.writeObstacles(b, o.Obstacles)
+	w.writeObstacles(b, o.Obstacles, o.Topics)
+	w.complete(b, o.Look)
 	if o.InUse != nil {
 		for group, used := range w.inUse {
 			if used && !o.InUse[group] && w.tenures[group] == nil {
@@ -168,6 +179,7 @@ func (w *writer) follow(b *book, e spans.Event, look Look) {
 			if t.served != nil && t.served.End.After(e.Time) {
 				b.end(t.served, e.Time, spans.Failed)
 			}
+			w.untold[group] = t.span
 			delete(w.tenures, group)
 		}
 		if next != nil {
@@ -223,7 +235,7 @@ func (t *tenure) judge(b *book, idle bool, p Proof, now time.Time, settle time.D
 		}
 		t.well, t.span.CutOff = nil, t.span.CutOff || p.CutOff
 		t.span.Add(p.Doubt)
-		b.explain(t.span, p.Lacks)
+		t.explain(b, p)
 	case t.span.Kind == spans.Unable:
 		if since := b.at(p.Since); t.well == nil && since.After(t.span.Start) {
 			t.well = new(since.Sub(t.span.Start))
@@ -264,7 +276,7 @@ func (t *tenure) turn(b *book, kind spans.Kind, at time.Time, causes ...string) 
 	t.span, t.well = b.add(spans.Span{Kind: kind, Group: t.span.Group, Start: t.span.End, Causes: causes}), nil
 }
 
-func (w *writer) writeObstacles(b *book, obstacles map[string][]string) {
+func (w *writer) writeObstacles(b *book, obstacles map[string][]string, topics map[string]spans.Topic) {
 	for group, e := range w.unfit {
 		switch {
 		case e.Ending == spans.Open && len(obstacles[group]) == 0:
@@ -280,7 +292,9 @@ func (w *writer) writeObstacles(b *book, obstacles map[string][]string) {
 		if w.unfit[group] == nil {
 			w.unfit[group] = b.add(spans.Span{Kind: spans.Unfit, Group: group, Start: b.present})
 		}
-		b.explain(w.unfit[group], causes)
+		for _, cause := range causes {
+			b.revise(w.unfit[group], cause, topics[cause], true)
+		}
 		b.prove(w.unfit[group], b.present)
 	}
 }

@@ -62,7 +62,8 @@ type held struct {
 func (p *Prover) Look(owned []string, now time.Time) history.Look {
 	defer func() { p.looked = now }()
 	r, state := p.Reporter, p.Reporter.replica.State()
-	look := history.Look{Proofs: map[string]history.Proof{}, Obstacles: p.obstacles()}
+	look := history.Look{Proofs: map[string]history.Proof{}}
+	look.Obstacles, look.Topics = p.obstacles()
 	if woke := r.pace.woke.Load(); woke != nil {
 		look.Woke = *woke
 	}
@@ -112,9 +113,9 @@ func (p *Prover) countVIPs(table ipvs.Table) {
 	}
 }
 
-// obstacles returns the value of history.Look.Obstacles.
-func (p *Prover) obstacles() map[string][]string {
-	r, found := p.Reporter, map[string][]string{}
+// obstacles returns the Obstacles and the Topics of a history.Look.
+func (p *Prover) obstacles() (map[string][]string, map[string]spans.Topic) {
+	r, found, topics := p.Reporter, map[string][]string{}, map[string]spans.Topic{}
 	if r.replica.State().Director(r.cfg.Node).Drained {
 		found[""] = []string{"it was drained"}
 	}
@@ -122,6 +123,7 @@ func (p *Prover) obstacles() map[string][]string {
 		if s.Failing == "" || s.Optional || s.OwnerOnly {
 			continue
 		}
+		topics[s.Failing] = spans.Topic{Subject: s.Program}
 		groups := s.Groups.List()
 		if len(groups) == 0 {
 			groups = []string{""}
@@ -130,7 +132,7 @@ func (p *Prover) obstacles() map[string][]string {
 			found[g] = append(found[g], s.Failing)
 		}
 	}
-	return found
+	return found, topics
 }
 
 // A groupProof gathers the Proof for one group.
@@ -156,10 +158,7 @@ func (g *groupProof) prove(own api.NodeStatus, services clients.Services) {
 	amiss := false
 	for _, c := range causes {
 		until, doubt := g.date(c, d)
-		text := c.Text
-		if c.Node != "" {
-			text = "on " + c.Node + ", " + text
-		}
+		text := textOf(c)
 		switch {
 		case c.Kind == clients.Servers && g.looked.Sub(g.last.enough) < verdictDelay:
 			// New servers may still be having their first check.
@@ -174,6 +173,8 @@ func (g *groupProof) prove(own api.NodeStatus, services clients.Services) {
 	}
 	if len(g.Lacks) == 0 {
 		g.Until = doubted
+	} else {
+		g.sortOut(causes)
 	}
 	blocks := func(f api.Fault) bool {
 		return f.Blocks && f.Code != string(fault.NoLease) || f.Code == string(fault.HookWaits)
