@@ -145,11 +145,13 @@ func TestDiagnosis(t *testing.T) {
 			name: "DNAT takes the packets", table: table, change: dnat(firewall.Opening), facts: []string{open}, causes: []api.CauseCode{api.CauseFirewall},
 		},
 		{
-			name: "DNAT misses the packets of the director's own server", table: table, flows: []flow{inState("10.1.0.21:443", "SYN_RECV", 1)},
+			name: "DNAT misses the packets of the director's own server", table: table,
+			flows: []flow{inState("10.1.0.21:443", "SYN_RECV", 1), inState("10.1.0.22:443", "SYN_RECV", 1)},
 			change: func(d *diagnosis) {
 				d.dnat = []firewall.Finding{{Cause: firewall.Drops, Server: netip.MustParseAddrPort("10.1.0.21:443"), Message: "DNAT", Remedy: "use snat"}}
 			},
-			facts: []string{open, "the client's connections to 10.1.0.21:443 stay half open (1 SYN_RECV)"}, causes: []api.CauseCode{api.CauseFirewall},
+			facts:  []string{open, "the client's connections to 10.1.0.21:443 stay half open (1 SYN_RECV)", "the client's connections to 10.1.0.22:443 stay half open (1 SYN_RECV)"},
+			causes: []api.CauseCode{api.CauseFirewall},
 		},
 		{
 			name: "a closed port", table: table, change: ruled(firewall.Opening, firewall.Drops), facts: []string{open}, causes: []api.CauseCode{api.CauseFirewall},

@@ -7,7 +7,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/firewall"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
-	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // maxDNAT is the number of DNAT rules that one answer names.
@@ -29,8 +28,8 @@ func (d diagnosis) judgeDNAT(f *findings) {
 	halfOpen := slices.ContainsFunc(d.flows, func(one flow) bool { return one.states["SYN_RECV"] > 0 })
 	fits := map[firewall.Kind]bool{firewall.Opening: len(d.flows) == 0 && !d.partial, firewall.Replies: halfOpen}
 	for _, one := range d.dnat[:min(len(d.dnat), maxDNAT)] {
-		sentThere := slices.ContainsFunc(d.flows, func(to flow) bool { return to.with(ipvs.Destination{Addr: one.Server}) })
-		if fits[one.Kind] || sentThere {
+		refuses := one.Server.IsValid() // for certain, so it needs no sign
+		if fits[one.Kind] || refuses {
 			f.Causes = append(f.Causes, api.Cause{Code: api.CauseFirewall, Message: "on " + d.node + ", " + one.Message, Remedy: one.Remedy})
 		} else {
 			f.fact("on %s, %s", d.node, one.Message)
@@ -50,7 +49,8 @@ func (d diagnosis) doubt(f *findings, kind firewall.Kind, server netip.AddrPort)
 
 // dropped reports whether the firewall keeps connections to a real server from being established.
 func (d diagnosis) dropped(server netip.AddrPort) bool {
-	refuses := slices.ContainsFunc(d.dnat, func(one firewall.Finding) bool { return one.Server == server })
+	// Only this director's rules are known, but the other servers probably publish their ports in the same way.
+	refuses := slices.ContainsFunc(d.dnat, func(one firewall.Finding) bool { return one.Server.IsValid() })
 	return refuses || slices.ContainsFunc(d.firewall, func(one firewall.Finding) bool {
 		return one.Cause == firewall.Drops && (one.Kind == firewall.Later || one.Kind == firewall.Replies && one.Server == server)
 	})
