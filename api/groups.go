@@ -143,7 +143,7 @@ type GroupSummary struct {
 	Withdrawn []string     `json:"withdrawn"`
 	Unknown   []string     `json:"unknown"` // they cannot be reached, or do not know the group yet
 
-	// Clients says what they get, such as ClientsServed. It is empty for a group without VIPs, and from an older release.
+	// Clients says what they get, such as ClientsServed. It is empty for a group without VIPs or services, and from an older release.
 	Clients string `json:"clients,omitempty"`
 	// Why says for people why Clients is not ClientsServed.
 	Why string `json:"why,omitempty"`

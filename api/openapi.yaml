@@ -1297,7 +1297,7 @@ components:
         reserve: {type: array, items: {type: string}}
         withdrawn: {type: array, items: {type: string}}
         unknown: {type: array, items: {type: string}, description: "They cannot be reached, or do not know the group yet."}
-        clients: {type: string, enum: [served, partly served, not served, unknown], description: "What the group's clients get. Missing for a group without VIPs, and for older releases."}
+        clients: {type: string, enum: [served, partly served, not served, unknown], description: "What the group's clients get. Missing for a group without VIPs or services, and for older releases."}
         why: {type: string, description: "Why clients is not served, for people."}
         one_owner: {type: boolean, description: "It is no anycast group, and serving should have one name. Only such a group has the next four fields."}
         owner: {$ref: "#/components/schemas/Serving"}

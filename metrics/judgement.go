@@ -34,7 +34,7 @@ func writeJudgement(out *bufio.Writer, labels, node string, s *api.Status) {
 	for _, c := range [][2]string{{"one_owner", j.OneOwner}, {"working", j.Working}, {"current_table", j.CurrentTable}, {"standby", j.Standby}} {
 		series("condition", "condition", c[0], c[1] == api.ConditionMet || c[1] == api.ConditionExcused)
 	}
-	family("group_clients", "1 for what the clients of this group get, as this node's ipvs-ha status says. Missing for a group without VIPs.")
+	family("group_clients", "1 for what the clients of this group get, as this node's ipvs-ha status says. Missing for a group without VIPs or services.")
 	for _, g := range append([]api.GroupSummary{*cmp.Or(s.Default, &api.GroupSummary{})}, s.Groups...) {
 		for _, state := range []string{api.ClientsServed, api.ClientsPartly, api.ClientsNotServed, api.ClientsUnknown} {
 			if g.Clients != "" {

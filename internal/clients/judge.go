@@ -2,6 +2,14 @@
 //
 // Judge is the only rule for that. The first lines of status, its rows, the page, the metrics and the record of service
 // show its result. The package does no I/O and reads no clock, and nothing here moves a VIP.
+//
+// The worst Cause gives the state, and all causes decide what the record of service says:
+//
+//	cause                    state          record
+//	Everyone                 not served     an outage
+//	Everyone, but Unsure     unknown        an outage with Cause.Outage, otherwise unknown
+//	WholeVIP                 partly served  an outage with Cause.Outage, otherwise unknown
+//	SomeClients              partly served  service
 package clients
 
 import (
@@ -34,6 +42,8 @@ type Director struct {
 	api.NodeStatus
 	// Checks has the tracked checks that count for the group, apart from optional ones.
 	Checks []Check
+	// Listens means that a tracked program passes, and is known to listen for the group's VIPs.
+	Listens bool
 	// Silent names a VIP interface on which nothing is heard, although a gateway used to answer.
 	Silent string
 }
@@ -44,10 +54,9 @@ type Check struct {
 	Primary bool
 	// Failure is empty if the check passes.
 	Failure string
-	// Listens means that its program is known to listen for the group's VIPs.
-	Listens bool
-	// Reconfigured means that the Failure is a port without which the program seems to run on purpose.
-	Reconfigured bool
+	// PortClosed means that the Failure is only a port on which the program no longer listens. Reconfigured means that it
+	// seems to run without that port on purpose.
+	PortClosed, Reconfigured bool
 }
 
 // IsProgram reports whether a tracked check of that kind tells of the program that clients come for. They may not
@@ -157,8 +166,8 @@ func Judge(f Facts) Verdict {
 	var all Verdict
 	for i, d := range f.Directors {
 		own := verdictOf(f.causesOn(d))
-		if i > 0 && own.State != all.State {
-			own.State = api.ClientsPartly
+		if i > 0 {
+			own.State = together(all.State, own.State)
 		}
 		all = Verdict{State: own.State, Causes: append(all.Causes, own.Causes...)}
 	}
@@ -168,6 +177,18 @@ func Judge(f Facts) Verdict {
 		all.State = api.ClientsUnknown
 	}
 	return all
+}
+
+// together returns the state of a group whose clients reach directors with these states.
+func together(a, b string) string {
+	serves := func(state string) bool { return state == api.ClientsServed || state == api.ClientsPartly }
+	switch {
+	case a == b:
+		return a
+	case serves(a) || serves(b):
+		return api.ClientsPartly
+	}
+	return api.ClientsUnknown
 }
 
 // mayBeServedElsewhere reports whether a director that this node does not hear is likely to escape the causes. An owner
@@ -305,13 +326,21 @@ func (f Facts) programs(d Director, serviceWorks bool) (list []Cause) {
 		c.Reach = WholeVIP
 	}
 	for i, check := range d.Checks {
-		// Services may have replaced a program that has given up its port.
-		replaced := check.Reconfigured && len(f.Services.Bare) == 0
-		if check.Failure != "" && (IsProgram(check.Kind) || check.Primary) && !replaced {
-			c.Check = i
-			c.Text, c.Title = check.Failure, "on "+d.Name+", "+check.Failure
-			list = append(list, c)
+		// Services or another program may have replaced one that has given up its port.
+		replaced := check.Reconfigured && (len(f.Services.Bare) == 0 || d.Listens)
+		if check.Failure == "" || !IsProgram(check.Kind) && !check.Primary || replaced {
+			continue
 		}
+		own := c
+		own.Check, own.Text = i, check.Failure
+		own.Title = "on " + d.Name + ", " + check.Failure
+		if check.PortClosed && d.Listens {
+			own.Reach = WholeVIP
+		}
+		if check.Reconfigured {
+			own.Title += "; if that is on purpose, restart the agent there"
+		}
+		list = append(list, own)
 	}
 	for _, o := range f.faultsOn(d, fault.HookWaits, fault.Starting) {
 		c.Kind, c.Fault = Starting, o
@@ -325,29 +354,29 @@ func (f Facts) programs(d Director, serviceWorks bool) (list []Cause) {
 func (f Facts) suspicions(d Director) (list []Cause) {
 	for _, o := range f.faultsOn(d, fault.VIPNoListener, fault.VIPPortsClosed, fault.Firewall, fault.VIPContested) {
 		c := Cause{Kind: Suspicion, Unsure: true, Node: d.Name, Fault: o, Text: o.Message, Title: "some clients may get nothing"}
-		ofService, all := o.Service != ipvs.ServiceKey{}, false
-		switch {
-		case ofService:
-			all = o.More+1 >= f.Services.Total && !f.hasOtherClients(d)
-		case o.Code == string(fault.Firewall):
+		// Each other group for which the fault stands has at least one of its subjects.
+		subjects := max(1, o.More+1-max(len(o.Groups.List())-1, 0))
+		switch code := fault.Code(o.Code); {
+		case o.Service != ipvs.ServiceKey{}:
+			if subjects >= f.Services.Total && !f.hasOtherClients(d) {
+				c.Reach = Everyone
+			}
+		case code == fault.Firewall:
 			// Such rules only delay the end of connections.
 			continue
-		case o.Code != string(fault.VIPContested):
-			all = f.reachOf(o.More+1) == Everyone
+		case code == fault.VIPNoListener && d.Listens:
+			c.Reach = WholeVIP
+		case code != fault.VIPContested:
+			c.Reach = f.reachOf(subjects)
 		}
-		if all {
-			c.Reach, c.Title = Everyone, "clients may get nothing"
+		if c.Reach == Everyone {
+			c.Title = "clients may get nothing"
 		}
 		list = append(list, c)
 	}
 	return list
 }
 
-// listens reports whether a tracked program works, and is known to listen for the group's VIPs.
-func (d Director) listens() bool {
-	return slices.ContainsFunc(d.Checks, func(c Check) bool { return c.Listens && c.Failure == "" })
-}
-
 // hasOtherClients reports whether d may have clients that need no service. A VIP without a service may be that of a
 // program which nobody tracks.
-func (f Facts) hasOtherClients(d Director) bool { return d.listens() || len(f.Services.Bare) > 0 }
+func (f Facts) hasOtherClients(d Director) bool { return d.Listens || len(f.Services.Bare) > 0 }

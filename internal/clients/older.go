@@ -82,7 +82,7 @@ func olderFacts(s api.Status, g api.GroupSummary, services []api.ServiceState, g
 		}
 		// That agent takes the failed check for the program, whatever its kind.
 		for i := range f.Directors {
-			f.Directors[i].Checks = append(f.Directors[i].Checks, Check{Failure: o.Message})
+			f.Directors[i].Checks = append(f.Directors[i].Checks, Check{Kind: "process", Failure: o.Message})
 		}
 	}
 	return f

@@ -170,15 +170,19 @@ func (f Facts) servers(d Director) (list []Cause, working bool) {
 		}
 	}
 	working = down < s.Total
-	lost := func(a netip.Addr) bool { return s.open[a]+s.open[netip.Addr{}] <= refusing[a] && !d.listens() }
+	lost := func(a netip.Addr) bool { return s.open[a]+s.open[netip.Addr{}] <= refusing[a] && !d.Listens }
+	runs := slices.ContainsFunc(d.Checks, func(c Check) bool { return IsProgram(c.Kind) && c.Failure == "" })
 	add := func(c Cause, wholeVIP bool) {
 		c.Kind, c.Presumed = Servers, s.Ignored.Count > 0
+		planned := len(c.Codes) == 0
 		switch {
 		case !working && !f.hasOtherClients(d):
-			c.Reach = Everyone
-		case !working && len(c.Codes) > 0:
+			// An operator may keep a service unused beside a program whose ports are not known.
+			c.Reach, c.Unsure = Everyone, planned && runs
+		case !working && !planned:
+			// That all services have failed is an outage, whatever else the group has.
 			c.Reach, c.Outage = WholeVIP, true
-		case wholeVIP, !working && !d.listens():
+		case wholeVIP, !working && !d.Listens:
 			c.Reach = WholeVIP
 		}
 		c.Title = cmp.Or(c.Title, c.Text)
@@ -198,16 +202,17 @@ func (f Facts) servers(d Director) (list []Cause, working bool) {
 		services Some
 		text     string
 		codes    []fault.Code
+		failed   bool
 	}{
-		{s.Dead, "no healthy server in ", checks},
-		{s.Ignored, "no healthy server in ", checks},
-		{s.OnBackups, "no healthy server in ", checks},
-		{s.Closed, "no server takes new connections in ", nil},
-		{s.Empty, "no server in ", nil},
+		{s.Dead, "no healthy server in ", checks, true},
+		{s.Ignored, "no healthy server in ", checks, true},
+		{s.OnBackups, "no healthy server in ", checks, false},
+		{s.Closed, "no server takes new connections in ", nil, false},
+		{s.Empty, "no server in ", nil, false},
 	} {
 		if kind.services.Count > 0 {
 			c := Cause{Text: kind.text + kind.services.String(), Codes: kind.codes, Fault: api.Fault{Service: kind.services.Key}}
-			add(c, len(kind.codes) > 0 && slices.ContainsFunc(s.dead, lost))
+			add(c, kind.failed && slices.ContainsFunc(s.dead, lost))
 		}
 	}
 	return list, working

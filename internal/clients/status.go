@@ -43,14 +43,23 @@ func FactsOf(s api.Status, g api.GroupSummary, groupOf func(netip.Addr) string) 
 		}
 		d := DirectorOf(n, g.Name, groupOf)
 		for _, t := range d.Track {
-			if t.State == api.TrackedFailing && !t.Optional {
-				d.Checks = append(d.Checks, Check{Kind: t.Kind, Primary: t.Primary, Failure: cmp.Or(t.Cause, t.Kind+" "+t.Name+" does not pass")})
+			switch check := (Check{Kind: t.Kind, Primary: t.Primary}); {
+			case t.Optional:
+			case t.State == api.TrackedFailing:
+				check.Failure = cmp.Or(t.Cause, t.Kind+" "+t.Name+" does not pass")
+				d.Checks = append(d.Checks, check)
+			case t.State == api.TrackedPassing:
+				d.Checks = append(d.Checks, check)
 			}
 		}
-		if i := slices.IndexFunc(n.Signs, func(o api.Signs) bool { return o.Group == g.Name }); i >= 0 {
-			signs := n.Signs[i]
-			d.Silent = signs.Silent
-			d.Checks = append(d.Checks, Check{Listens: signs.Listens}, Check{Failure: signs.ClosedPort, Reconfigured: signs.Reconfigured})
+		for _, signs := range n.Signs {
+			if signs.Group != g.Name {
+				continue
+			}
+			d.Listens, d.Silent = signs.Listens, signs.Silent
+			if signs.ClosedPort != "" {
+				d.Checks = append(d.Checks, Check{Kind: "process", Failure: signs.ClosedPort, PortClosed: true, Reconfigured: signs.Reconfigured})
+			}
 		}
 		f.Directors = append(f.Directors, d)
 	}

@@ -43,6 +43,8 @@ func Lasting(f fault.Fault, now time.Time, active bool) api.Fault {
 	one.Address, one.Interface, one.Service = f.Address, f.Interface, f.Service
 	if f.Object != "" {
 		one.Object, one.More = shorten.AndMore(f.Object, f.More+1), f.More
+	} else if f.Code == fault.Firewall || f.Code == fault.VIPPortsClosed {
+		one.More = f.More
 	}
 	return one
 }

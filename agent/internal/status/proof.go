@@ -23,6 +23,7 @@ import (
 const (
 	verdictDelay   = time.Second      // until a verdict has reached all directors
 	isolationDelay = 15 * time.Second // the longest that a director takes to notice that it has lost its network
+	unservedDelay  = 30 * time.Second // about the longest until it finds busy servers that do not answer
 )
 
 // A Prover tells the record of service whether this director's clients are served. Package clients decides that, and the
@@ -48,8 +49,11 @@ type Prover struct {
 type held struct {
 	// These are the last looks with no fault that blocks the group, and with a passed attempt of each check.
 	unblocked, checked time.Time
-	// enough is the last look before services lacked servers, or zero if they do not.
-	enough time.Time
+	// enough has the last look before services lacked servers, or zero if they do not: one for the lack that is an outage,
+	// and one for any lack.
+	enough struct{ outage, doubt time.Time }
+	// unused means that the group has had VIPs without services, and that none of its new services has worked yet.
+	unused bool
 	// failed means that the last look found more amiss than a tracked check. mended is the look after the last such one.
 	failed bool
 	mended time.Time
@@ -93,7 +97,8 @@ func (p *Prover) Look(owned []string, now time.Time) history.Look {
 		last, had := before[name]
 		if !had {
 			// A lack of servers that a new owner inherits counts at once.
-			last.enough = p.looked.Add(-verdictDelay)
+			last.enough.outage = p.looked.Add(-verdictDelay)
+			last.enough.doubt = last.enough.outage
 		}
 		g := groupProof{Prover: p, name: name, now: now, state: state, last: last, noted: notes.since}
 		g.prove(own, services[name])
@@ -153,14 +158,14 @@ func (g *groupProof) prove(own api.NodeStatus, services clients.Services) {
 	facts := g.facts(own, services)
 	d := facts.Directors[0]
 	causes := slices.DeleteFunc(clients.Judge(facts).Causes, func(c clients.Cause) bool { return c.Reach == clients.SomeClients })
-	g.watchServers(causes)
+	g.watchServers(causes, facts)
 	var doubted time.Time
 	amiss := false
 	for _, c := range causes {
 		until, doubt := g.date(c, d)
 		text := textOf(c)
 		switch {
-		case c.Kind == clients.Servers && g.looked.Sub(g.last.enough) < verdictDelay:
+		case c.Kind == clients.Servers && g.looked.Sub(g.enough(c)) < verdictDelay:
 			// New servers may still be having their first check.
 		case c.Outage:
 			g.lose(until, text, doubt)
@@ -202,7 +207,8 @@ func (g *groupProof) facts(own api.NodeStatus, services clients.Services) client
 			p.Failure, p.Since = "", g.now
 		}
 		g.checks = append(g.checks, p)
-		d.Checks = append(d.Checks, clients.Check{Kind: p.Kind, Primary: p.Primary, Failure: p.Failure, Listens: p.Listens, Reconfigured: p.Reconfigured})
+		d.Checks = append(d.Checks, clients.Check{Kind: p.Kind, Primary: p.Primary, Failure: p.Failure, PortClosed: p.PortClosed, Reconfigured: p.Reconfigured})
+		d.Listens = d.Listens || p.Listens && p.Failure == ""
 	}
 	group := api.GroupSummary{Name: g.name, OneOwner: true, VIPCount: g.counts[g.name]}
 	// A change of groups is a planned move, unless it takes long.
@@ -245,23 +251,45 @@ func (g *groupProof) date(c clients.Cause, d clients.Director) (time.Time, spans
 	return g.looked, spans.Doubt{}
 }
 
-// watchServers updates held.enough.
-func (g *groupProof) watchServers(causes []clients.Cause) {
-	if slices.ContainsFunc(causes, func(c clients.Cause) bool { return c.Kind == clients.Servers }) {
-		g.last.enough = cmp.Or(g.last.enough, g.looked)
-	} else {
-		g.last.enough = time.Time{}
+// watchServers updates held.enough and held.unused. A new service that has no servers yet is no outage.
+func (g *groupProof) watchServers(causes []clients.Cause, facts clients.Facts) {
+	lacks, outage := false, false
+	for i, c := range causes {
+		if c.Kind == clients.Servers {
+			causes[i].Outage = c.Outage && (!g.last.unused || len(c.Codes) > 0)
+			lacks, outage = true, outage || causes[i].Outage
+		}
 	}
+	g.last.unused = facts.Services.Total == 0 && facts.Group.VIPCount > 0 || g.last.unused && lacks
+	since := func(holds bool, known time.Time) time.Time {
+		if !holds {
+			return time.Time{}
+		}
+		return cmp.Or(known, g.looked)
+	}
+	g.last.enough.outage = since(outage, g.last.enough.outage)
+	g.last.enough.doubt = since(lacks, g.last.enough.doubt)
+}
+
+// enough returns the last look before a lack of servers like c.
+func (g *groupProof) enough(c clients.Cause) time.Time {
+	if c.Outage {
+		return g.last.enough.outage
+	}
+	return g.last.enough.doubt
 }
 
 // serversWorked is date for a lack of servers.
 func (g *groupProof) serversWorked(c clients.Cause, d clients.Director) (time.Time, spans.Doubt) {
+	enough := g.enough(c)
 	if i := slices.IndexFunc(d.Unserved, func(u api.Unserved) bool { return c.Node != "" && u.Service == c.Fault.Service }); i >= 0 {
-		return g.now.Add(-time.Duration(d.Unserved[i].AgeMS) * time.Millisecond), spans.Doubt{Estimate: true}
+		// An older failure has left the group's other services working.
+		failed := g.now.Add(-time.Duration(d.Unserved[i].AgeMS) * time.Millisecond)
+		return spans.Later(failed, enough.Add(-unservedDelay)), spans.Doubt{Estimate: true}
 	}
 	// Without a fault, an operator has taken the servers out, which takes effect at once.
 	if len(c.Codes) == 0 {
-		return g.last.enough, spans.Doubt{}
+		return enough, spans.Doubt{}
 	}
 	// The first failed attempt begins within an interval, and the retries follow it.
 	detection := func(c ipvs.Check) time.Duration {
@@ -272,7 +300,7 @@ func (g *groupProof) serversWorked(c clients.Cause, d clients.Director) (time.Ti
 	for _, c := range g.state.Table().Checks() {
 		longest = max(longest, detection(c))
 	}
-	return g.last.enough.Add(-longest - verdictDelay), spans.Doubt{Estimate: true}
+	return enough.Add(-longest - verdictDelay), spans.Doubt{Estimate: true}
 }
 
 // dateChecks moves Since to the time from which all tracked checks have passed.

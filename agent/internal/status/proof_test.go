@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/history"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/nodetest"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -106,6 +107,47 @@ func TestProofJudgesEachGroupByItsOwnServices(t *testing.T) {
 		if strings.Join(b.Lacks, "; ") != tt.lacks || strings.Join(b.Doubts, "; ") != tt.doubts || len(other.Lacks)+len(other.Doubts) > 0 {
 			t.Errorf("%s and %s: %+v", tt.first, tt.second, proofs)
 		}
+	}
+}
+
+func TestOutageBeginsWithTheLastWorkingService(t *testing.T) {
+	table := func(second string) string {
+		return `{services: [{service: "tcp://10.9.0.100:80", checks: [tcp], destinations: ["10.9.0.21:80"]}, {service: "tcp://10.9.0.101:80", ` + second + `}]}`
+	}
+	p, node := proving(t, bereft{}, table(`destinations: ["10.9.0.22:80"]`))
+	owned, began := []string{api.DefaultGroup}, time.Now()
+	p.Look(nil, began)
+	for _, later := range []time.Duration{time.Second, time.Hour} {
+		if proof := p.Look(owned, began.Add(later)).Proofs[api.DefaultGroup]; len(proof.Doubts) != 1 || len(proof.Lacks) > 0 {
+			t.Fatalf("with one VIP left: %+v", proof)
+		}
+	}
+	node.Apply(t, table(`checks: [tcp], destinations: ["10.9.0.22:80"]`))
+	p.Look(owned, began.Add(time.Hour+verdictDelay))
+	if proof := p.Look(owned, began.Add(time.Hour+2*verdictDelay)).Proofs[api.DefaultGroup]; len(proof.Lacks) != 1 || proof.Until.Sub(began) < 59*time.Minute {
+		t.Errorf("the outage begins after %v: %+v", proof.Until.Sub(began), proof)
+	}
+}
+
+func TestFirstServiceOfAVIPIsNoOutageUntilItHasWorked(t *testing.T) {
+	const vips, service = `{vips: [10.9.0.100], services: [`, `{service: "tcp://10.9.0.100:80"`
+	p, node := proving(t, healthy{}, vips+`]}`)
+	now := time.Now()
+	after := func(table string) (proof history.Proof) {
+		node.Apply(t, table)
+		for range 3 {
+			now = now.Add(time.Second)
+			proof = p.Look([]string{api.DefaultGroup}, now).Proofs[api.DefaultGroup]
+		}
+		return proof
+	}
+	after(vips + `]}`)
+	if proof := after(vips + service + `}]}`); len(proof.Lacks) > 0 || len(proof.Doubts) != 1 {
+		t.Errorf("before its first server: %+v", proof)
+	}
+	after(vips + service + `, destinations: ["10.9.0.21:80"]}]}`)
+	if proof := after(vips + service + `, destinations: [{address: "10.9.0.21:80", weight: 0}]}]}`); len(proof.Lacks) != 1 {
+		t.Errorf("after it has worked: %+v", proof)
 	}
 }
 

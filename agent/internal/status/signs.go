@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// notesDelay follows a change before the record looks for notes. It outlasts a move and the kept list of sockets.
-	notesDelay = 6 * time.Second
+	// notesDelay follows a change before the record looks for notes. It outlasts a move or a restart.
+	notesDelay = 3 * time.Second
 	// notesRenewal is how often the record looks whether a note is still true.
 	notesRenewal = 3 * time.Second
 	// notesAge is how long a note counts without such a look.
@@ -99,6 +99,8 @@ type hostNotes struct {
 	mu      sync.Mutex
 	last    notes
 	looking bool
+	// answered has the VIPs of this host on which their program has been seen to listen.
+	answered map[netip.Addr]bool
 
 	// Only Prover.Look uses the rest. changed is the time of a change since which it has not looked for notes, or zero.
 	changed  time.Time
@@ -109,13 +111,24 @@ type hostNotes struct {
 
 // findNotes reads this host's sockets and firewall. New notes may have been true since the given time.
 func (p *Prover) findNotes(own api.NodeStatus, since time.Time) []api.Fault {
-	list := p.Reporter.listening(own)
+	list, answered := p.Reporter.listening(own)
 	if p.ClosedPorts != nil {
 		list = append(list, p.ClosedPorts()...)
 	}
-	p.notes.mu.Lock()
-	defer p.notes.mu.Unlock()
-	p.notes.last = notes{slices.Clone(list), time.Now(), since}
+	n := &p.notes
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, a := range own.VIPs {
+		answered[a] = answered[a] || n.answered[a]
+	}
+	n.answered = answered
+	// A note that has always been there may be about a port for administrators, or about another program. The record
+	// would then never show service, so it takes the note only if the tracked program is known to have no port for that VIP.
+	weak := func(f api.Fault) bool {
+		group := clients.GroupOf(p.Reporter.replica.State().Table(), f.Address)
+		return f.Code == string(fault.VIPNoListener) && !answered[f.Address] && !p.Reporter.sockets.Misses(f.Address, group)
+	}
+	n.last = notes{slices.DeleteFunc(slices.Clone(list), weak), time.Now(), since}
 	return list
 }
 
@@ -127,6 +140,7 @@ func (p *Prover) standingNotes(own api.NodeStatus, state fsm.State, now time.Tim
 	select {
 	case <-n.tracked:
 		changed = true
+		p.Reporter.sockets.Forget()
 	default:
 	}
 	n.tracked, n.revision, n.vips = p.Tracker.Changed(), state.Revision(), own.VIPCount
@@ -136,9 +150,13 @@ func (p *Prover) standingNotes(own api.NodeStatus, state fsm.State, now time.Tim
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	age := now.Sub(n.last.found)
-	stands := age < notesAge && slices.ContainsFunc(n.last.list, func(f api.Fault) bool { return slices.Contains(own.VIPs, f.Address) })
+	// A note names only the first of its VIPs.
+	concerns := func(f api.Fault) bool {
+		return f.Address.IsValid() && (f.More > 0 || slices.Contains(own.VIPs, f.Address))
+	}
+	stands := age < notesAge && slices.ContainsFunc(n.last.list, concerns)
 	settled := !n.changed.IsZero() && now.Sub(n.changed) >= notesDelay
-	if !n.looking && (settled || stands && age >= notesRenewal) {
+	if !n.looking && (settled || stands && (changed || age >= notesRenewal)) {
 		since := now
 		if settled {
 			since, n.changed = n.changed, time.Time{}
@@ -158,9 +176,11 @@ func (p *Prover) standingNotes(own api.NodeStatus, state fsm.State, now time.Tim
 }
 
 // listening returns a note for each group with a VIP that has no service, and on which its tracked program does not listen.
-func (r *Reporter) listening(own api.NodeStatus) (list []api.Fault) {
+// answered has those on which it does.
+func (r *Reporter) listening(own api.NodeStatus) (list []api.Fault, answered map[netip.Addr]bool) {
+	answered = map[netip.Addr]bool{}
 	if len(own.VIPs) == 0 || len(own.Track) == 0 {
-		return nil
+		return nil, answered
 	}
 	c, groups := r.cfg.Cluster, r.services(r.replica.State())
 	for _, group := range slices.Sorted(maps.Keys(groups)) {
@@ -174,6 +194,7 @@ func (r *Reporter) listening(own api.NodeStatus) (list []api.Fault) {
 		for _, a := range without(own.VIPs, without(own.VIPs, groups[group].Bare)) {
 			at := r.sockets.Elsewhere(a, group, uint16(c.Port), uint16(c.GossipPort), r.cfg.API.Listen.Port(), r.cfg.API.Metrics.Port())
 			if !at.IsValid() {
+				answered[a] = true
 				continue
 			}
 			if count == 0 {
@@ -189,5 +210,5 @@ func (r *Reporter) listening(own api.NodeStatus) (list []api.Fault) {
 			list = append(list, f)
 		}
 	}
-	return list
+	return list, answered
 }

@@ -41,9 +41,8 @@ func (t *tally) add(table ipvs.Table, f fault.Fault) {
 func (t *tally) fault() fault.Fault {
 	f := t.first
 	f.Groups = ipvs.GroupNamesOf(slices.Collect(maps.Keys(t.groups))...)
-	if f.Object != "" {
-		f.More = t.count - 1
-	} else if t.count > 1 {
+	f.More = max(t.count-1, 0)
+	if f.Object == "" && t.count > 1 {
 		f.Message += fmt.Sprintf(", and %d more like it", t.count-1)
 	}
 	return f
