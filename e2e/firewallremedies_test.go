@@ -116,12 +116,15 @@ func TestFirewallRemediesBesideATrustedPeer(t *testing.T) {
 				noted := func() bool { out, _ := d1.ha("status"); return strings.Contains(out, "let no client in") }
 				l.awaitWithin(3*patience, "the note", func() error { return unless(noted(), "none") })
 				l.refuses(target)
-				d1.awaitCheck()
+				if c.name != "ufw" { // it also drops the packets that close a service's connections, which is a fault
+					d1.awaitCheck()
+				}
 				for _, command := range f.remedies() {
 					run(command)
 				}
 				l.awaitConnection(l.client, "", target)
 				l.awaitWithin(3*patience, "end of the note", func() error { return unless(!noted(), "it stays") })
+				d1.awaitCheck()
 			}
 			follow("vips: [10.9.0.101]\nservices: []", "10.9.0.101:8080")
 			if !native {
