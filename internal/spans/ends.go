@@ -110,7 +110,9 @@ func (h history) testify(next *Span, before []*Span) {
 		}
 	}
 	recent := s.inferred || next.Heard.Sub(s.End) < copyAge && s.End.Sub(next.Heard) < maxUnaware
-	unended := (s.Ending == Open || s.Ending == lost) && recent && !s.End.After(next.Start) && !h.restarted(s, next.Heard)
+	// While the successor was down, the owner may have been down too.
+	missed := s.Ending == Open && !s.inferred && h.started(next.Node, s.End, next.Heard)
+	unended := (s.Ending == Open || s.Ending == lost) && recent && !missed && !s.End.After(next.Start) && !h.started(s.Node, s.Start, next.Heard)
 	// An owner whose agent hangs serves until its lease ends, which may be just before the takeover.
 	estimate := next.Start.Sub(next.Heard) > Accuracy
 	if unended && s.Kind != Unable {
@@ -151,9 +153,9 @@ func (h history) couldNotTell(s, next *Span) bool {
 	})
 }
 
-// restarted reports whether the author of s has started again by that time.
-func (h history) restarted(s *Span, by time.Time) bool {
-	return slices.ContainsFunc(h.runs[s.Node], func(run *Span) bool { return run.Start.After(s.Start) && run.Start.Before(by) })
+// started reports whether the agent of a node has started between two times.
+func (h history) started(node string, from, to time.Time) bool {
+	return slices.ContainsFunc(h.runs[node], func(run *Span) bool { return run.Start.After(from) && run.Start.Before(to) })
 }
 
 // unrecorded returns the parts of list for which spans of that node may be missing.

@@ -18,6 +18,8 @@ type absences struct {
 	silences map[string]*entry
 	// heard has the members that this run has heard. If only by their beacons, it says when that was last.
 	heard map[string]time.Time
+	// answered has those of them that have answered a request.
+	answered map[string]bool
 	// names has the members of the last look for removals.
 	names []string
 	// unconnected is since when the peer is heard only by its beacons, or zero. noted means that this needs no more span.
@@ -33,6 +35,7 @@ func (a *absences) write(b *book, o observation) time.Duration {
 	}
 	if a.heard == nil {
 		a.heard = map[string]time.Time{}
+		a.answered = map[string]bool{}
 	}
 	silent, names := map[string]cluster.Member{}, []string{}
 	var unconnected *cluster.Member
@@ -43,6 +46,7 @@ func (a *absences) write(b *book, o observation) time.Duration {
 		switch names = append(names, m.Name); {
 		case m.Reachable:
 			a.heard[m.Name] = time.Time{}
+			a.answered[m.Name] = true
 		case m.ID == o.cluster.Pair.Peer && o.cluster.Pair.HearsPeer:
 			a.heard[m.Name], pace, unconnected = time.Now(), proofInterval, &m
 		default:
@@ -69,7 +73,11 @@ func (a *absences) write(b *book, o observation) time.Duration {
 		if a.silences[name] == nil {
 			s := spans.Span{Kind: spans.Silence, Other: name, Start: b.running.Start}
 			if beacon, heard := a.heard[name]; heard {
-				s.Heard, s.Start = b.at(m.AbsentSince), b.at(spans.Later(m.AbsentSince, beacon))
+				s.Start = b.at(spans.Later(m.AbsentSince, beacon))
+			}
+			// Otherwise AbsentSince is only the start of this node, and no sign of life.
+			if a.answered[name] {
+				s.Heard = b.at(m.AbsentSince)
 			}
 			a.silences[name] = b.add(s)
 		}
@@ -78,6 +86,7 @@ func (a *absences) write(b *book, o observation) time.Duration {
 	if !slices.Equal(names, a.names) {
 		writeRemovals(b, names, slices.Concat(a.names, o.others))
 		maps.DeleteFunc(a.heard, func(name string, _ time.Time) bool { return !slices.Contains(names, name) })
+		maps.DeleteFunc(a.answered, func(name string, _ bool) bool { return !slices.Contains(names, name) })
 		a.names = names
 	}
 	return pace

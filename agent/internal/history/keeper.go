@@ -53,7 +53,7 @@ type Keeper struct {
 	Config
 	store *store
 	file  *events.File
-	// inUse is Look.InUse.
+	// inUse is the last Look.InUse. It is nil until the table is known, and on a witness.
 	inUse atomic.Pointer[map[string]bool]
 	// next has the next Request for the id of each other member.
 	next    sync.Map
@@ -76,7 +76,6 @@ func Open(c Config) *Keeper {
 	k := &Keeper{Config: c, store: openStore(path, c.Name, *c.Clock, c.Logger)}
 	k.file = events.NewFile(path, k.store, c.Logger)
 	k.file.Touch = true
-	k.inUse.Store(&map[string]bool{})
 	return k
 }
 
@@ -188,8 +187,22 @@ func (k *Keeper) Record(ctx context.Context) spans.Record {
 func (k *Keeper) record(now time.Time, members []spans.Member) spans.Record {
 	r := spans.Record{Now: now, Members: members, Events: eventsOf(k.Collector.Known())}
 	r.Spans, r.Horizon = k.store.all()
-	r.Groups = slices.Sorted(maps.Keys(*k.inUse.Load()))
+	r.Groups = k.groups(r.Spans)
 	return r
+}
+
+// groups returns those with one owner. Without the table, it takes all that have spans, among which are their removals.
+func (k *Keeper) groups(list []spans.Span) []string {
+	if inUse := k.inUse.Load(); inUse != nil {
+		return slices.Sorted(maps.Keys(*inUse))
+	}
+	served := map[string]bool{}
+	for _, s := range list {
+		if s.Kind == spans.Serving {
+			served[s.Group] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(served))
 }
 
 func eventsOf(list []api.Event) []spans.Event {

@@ -100,7 +100,6 @@ func (h *host) start() {
 	s.restore(lines, h.touched)
 	collector := events.NewCollector(h, h.roles)
 	h.keeper = &Keeper{Config: Config{Name: h.name, Node: h, Events: h.log, Collector: collector}, store: s}
-	h.keeper.inUse.Store(&map[string]bool{})
 	h.writer, h.heard, h.stored, h.changed, h.former, h.leased = newWriter(), map[*host]time.Time{}, 0, s.Added(), "", time.Now()
 	h.event(spans.Event{Kind: events.Started})
 }
@@ -162,7 +161,7 @@ func (h *host) State() cluster.State {
 	for _, o := range h.hosts {
 		if !o.removed {
 			reachable := o == h || time.Since(h.heard[o]) < 2*time.Second
-			state.Members = append(state.Members, cluster.Member{ID: o.name, Name: o.name, Local: o == h, Reachable: reachable, AbsentSince: h.heard[o]})
+			state.Members = append(state.Members, cluster.Member{ID: o.name, Name: o.name, Local: o == h, Reachable: reachable, AbsentSince: cmp.Or(h.heard[o], h.started)})
 		}
 		if len(h.hosts) == 2 && o != h {
 			state.Pair = cluster.PairState{Peer: o.name, HearsPeer: h.hears(o)}

@@ -186,3 +186,41 @@ func TestRecordOutlivesItsAgent(t *testing.T) {
 		}
 	})
 }
+
+// After a power cut, a pair hears only each other's beacons, so d2 does not learn that d1 has rebooted.
+func TestBeaconsExtendNoServiceOverAPowerCut(t *testing.T) {
+	for _, together := range []time.Duration{5 * time.Second, 20 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 0, 0)
+			d1, d2 := w.hosts[0], w.hosts[1]
+			w.run(tick)
+			d1.powerOff()
+			d2.powerOff()
+			w.run(3 * time.Second)
+			d1.walled = true
+			d1.start()
+			d2.start()
+			w.run(together)
+			d1.powerOff()
+			w.run(10 * time.Second)
+			if err := d2.compare(false, map[string]int{}); err != nil {
+				t.Errorf("after %v: %v: %s", together, err, d2.timeline())
+			}
+		})
+	}
+}
+
+// A witness never knows the table, and a director does not until it has caught up.
+func TestGroupHasAnOutageWithoutTheTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newWorld(t, 0).hosts[0]
+		h.event(spans.Event{Kind: events.Serving, Groups: []string{"kept", "deleted"}, OneOwner: true})
+		h.run(5 * time.Second)
+		h.event(spans.Event{Kind: events.Withdrawn, Groups: []string{"kept"}, OneOwner: true, From: "lease ended"})
+		h.event(spans.Event{Kind: events.Withdrawn, Groups: []string{"deleted"}, OneOwner: true})
+		h.run(5 * time.Second)
+		if list := spans.Outages(h.periods()); len(list) != 1 || !reflect.DeepEqual(list[0].Groups, []string{"kept"}) {
+			t.Errorf("outages: %+v", list)
+		}
+	})
+}
