@@ -103,8 +103,10 @@ func hasPublicValue(path string) bool {
 // noteTypo remembers which of the keys an unknown one stands for, so that its value gets no more stars than with that key.
 // The name must be close to exactly one, and must not suggest a secret.
 func (f *file) noteTypo(name string, keys []string) {
-	near := slices.DeleteFunc(keys, func(key string) bool { return typed.Edits(name, key) > min(len(name)/4, 2) })
-	if len(near) != 1 || secretName.MatchString(name) {
+	isNear := func(key string) bool { return typed.Edits(name, key) <= min(len(name)/4, 2) }
+	near := slices.DeleteFunc(keys, func(key string) bool { return !isNear(key) })
+	// A secret key may also have been put in the wrong place.
+	if len(near) != 1 || secretName.MatchString(name) || slices.ContainsFunc(secretKeys, isNear) {
 		return
 	}
 	if f.meant == nil {
@@ -166,7 +168,8 @@ func mask(text string, public bool, shown []string, meant map[string]string) str
 			word, public, suspect = stars(word), false, true
 		}
 		b.WriteString(word)
-		inSystemctl = inSystemctl || strings.HasSuffix(word, "/systemctl")
+		// The call ends with its unit, because another command may follow.
+		inSystemctl = strings.HasSuffix(word, "/systemctl") || inSystemctl && (typed.IsVerb(word) || word[0] == '-')
 		previous, text = word, rest
 	}
 	return b.String()

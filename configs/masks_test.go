@@ -97,38 +97,40 @@ func TestNoMistakeShowsAPassword(t *testing.T) {
 
 func TestMaskedMistakesStayHelpful(t *testing.T) {
 	for text, want := range map[string]string{
-		"track: [{exec: [/bin/check, -p, zqzq], optinal: true}]":        "[{exec: [/bin/check, -*, ****], optinal: true}]",
-		"track: [{exec: [/bin/check, zqzq], fall: few}]":                `fall: "few" is not a whole number`,
-		`track: [{exec: [/bin/a, '{"name": "zqzq"}'], fall: 0}]`:        "fall: 0}]",
-		"track: [{exec: /bin/check zqzq}]":                              `want a list, not "/bin/check ****"`,
-		"track: [{tcp: 'redis://:zqzq@10.9.0.1:6379'}]":                 "is not ADDRESS:PORT",
-		"track: [{tcp: 'root:zqzq@10.9.0.1'}]":                          "is not ADDRESS:PORT",
-		"track: [{tcp: 'root:zqzq'}]":                                   "is not ADDRESS:PORT",
-		"track: [{process: 'a -p (zqzq', match: pattern}]":              "missing closing )",
-		"track:\n- exec:\n  - /bin/a\n  - zqzq: zqzq":                   "exec[1]: want a single value",
-		"track:\n- fall: 2\n    zqzq":                                   "is not a whole number",
-		"mail: {pasword: zqzq}":                                         "mail.pasword: unknown key",
-		"mail: {pasword_file zqzq}":                                     "unknown key",
-		"mail: smtp://u:zqzq@m.test":                                    "want a mapping",
-		"track:\n- exec:\n  # - /bin/a\n  - zqzq":                       "is not an absolute path",
-		"api: {key: zqzq}":                                              "is not an absolute path",
-		"webhook: https://h.test/zqzq":                                  "webhook: https://***",
-		"role: leader # zqzq":                                           "role: leader # ****",
-		"track: [{tcp: 'user1:zqzq'}]":                                  "is not ADDRESS:PORT",
-		"track: [{tcp: 'root:1zqzq'}]":                                  "is not ADDRESS:PORT",
-		"track: [{exec: [/bin/a, 'tcp://u:zqzq/x'], fall: 0}]":          "fall: 0}]",
-		"track:\n- exec:\n  - /bin/a\n  - 'id: zqzq' x":                 "did not find",
-		"mail: {server: 'm.test:25:me:zqzq'}":                           "want HOST",
-		"mail: {password: backup}":                                      "password: ******",
-		"hooks: {master: [/usr/bin/up.sh, zqzq]}":                       "master: [/usr/bin/up.sh, ****]",
-		"vip: {initial: ['2001:db8:0:0:0:0:0:1/200']}":                  `"2001:db8:0:0:0:0:0:1/200" is not`,
-		"track: [{unti: haproxy.service, fall: 2}]":                     "{unti: haproxy.service, fall: 2}",
-		"mail: {usser: zqzq}":                                           "usser: ****",
-		"code: zqzq":                                                    "code: ****",
-		"track: [{htp: zqzq}, {htttp: zqzq}, {execc: [/bin/a, zqzq]}]":  "execc: [/bin/a, ****]",
-		"hooks: {actve: [/usr/bin/systemctl, start, dnsmasq, zqzq]}":    "[/usr/bin/systemctl, start, dnsmasq, ****]",
-		"hooks: {actve: [[/usr/bin/systemctl], [/bin/a, start, zqzq]]}": "[/bin/a, *****, ****]",
-		"vip: {<<: *comon}":                                             "'comon'",
+		"track: [{exec: [/bin/check, -p, zqzq], optinal: true}]":           "[{exec: [/bin/check, -*, ****], optinal: true}]",
+		"track: [{exec: [/bin/check, zqzq], fall: few}]":                   `fall: "few" is not a whole number`,
+		`track: [{exec: [/bin/a, '{"name": "zqzq"}'], fall: 0}]`:           "fall: 0}]",
+		"track: [{exec: /bin/check zqzq}]":                                 `want a list, not "/bin/check ****"`,
+		"track: [{tcp: 'redis://:zqzq@10.9.0.1:6379'}]":                    "is not ADDRESS:PORT",
+		"track: [{tcp: 'root:zqzq@10.9.0.1'}]":                             "is not ADDRESS:PORT",
+		"track: [{tcp: 'root:zqzq'}]":                                      "is not ADDRESS:PORT",
+		"track: [{process: 'a -p (zqzq', match: pattern}]":                 "missing closing )",
+		"track:\n- exec:\n  - /bin/a\n  - zqzq: zqzq":                      "exec[1]: want a single value",
+		"track:\n- fall: 2\n    zqzq":                                      "is not a whole number",
+		"mail: {pasword: zqzq}":                                            "mail.pasword: unknown key",
+		"mail: {pasword_file zqzq}":                                        "unknown key",
+		"mail: smtp://u:zqzq@m.test":                                       "want a mapping",
+		"track:\n- exec:\n  # - /bin/a\n  - zqzq":                          "is not an absolute path",
+		"api: {key: zqzq}":                                                 "is not an absolute path",
+		"webhook: https://h.test/zqzq":                                     "webhook: https://***",
+		"role: leader # zqzq":                                              "role: leader # ****",
+		"track: [{tcp: 'user1:zqzq'}]":                                     "is not ADDRESS:PORT",
+		"track: [{tcp: 'root:1zqzq'}]":                                     "is not ADDRESS:PORT",
+		"track: [{exec: [/bin/a, 'tcp://u:zqzq/x'], fall: 0}]":             "fall: 0}]",
+		"track:\n- exec:\n  - /bin/a\n  - 'id: zqzq' x":                    "did not find",
+		"mail: {server: 'm.test:25:me:zqzq'}":                              "want HOST",
+		"mail: {password: backup}":                                         "password: ******",
+		"hooks: {master: [/usr/bin/up.sh, zqzq]}":                          "master: [/usr/bin/up.sh, ****]",
+		"vip: {initial: ['2001:db8:0:0:0:0:0:1/200']}":                     `"2001:db8:0:0:0:0:0:1/200" is not`,
+		"track: [{unti: haproxy.service, fall: 2}]":                        "{unti: haproxy.service, fall: 2}",
+		"mail: {usser: zqzq}":                                              "usser: ****",
+		"code: zqzq":                                                       "code: ****",
+		"track: [{htp: zqzq}, {htttp: zqzq}, {execc: [/bin/a, zqzq]}]":     "execc: [/bin/a, ****]",
+		"hooks: {actve: [/usr/bin/systemctl, start, dnsmasq, zqzq]}":       "[/usr/bin/systemctl, start, dnsmasq, ****]",
+		"hooks: {actve: [[/usr/bin/systemctl], [/bin/a, start, zqzq]]}":    "[/bin/a, *****, ****]",
+		"hooks: {actve: '/usr/bin/systemctl start a; /bin/b status zqzq'}": "/bin/b ****** ****",
+		"hooks: {actve: [/usr/bin/systemctl, --now, enable, dnsmasq]}":     "enable, dnsmasq]",
+		"vip: {<<: *comon}":                                                "'comon'",
 	} {
 		_, err := ParseForHost([]byte(minimal+text), "c.yaml", "d1")
 		if got := fmt.Sprint(err); !strings.Contains(got, want) || strings.Contains(got, "zq") {
@@ -140,6 +142,13 @@ func TestMaskedMistakesStayHelpful(t *testing.T) {
 func TestMistypedKeyShowsItsValue(t *testing.T) {
 	table, _ := languages(t)
 	if err := table.parse("services:\n- service: tcp://10.9.0.100:80\n  sheduler: wrr\n"); !strings.Contains(fmt.Sprint(err), "sheduler: wrr") {
+		t.Error(err)
+	}
+}
+
+func TestKeyNearASecretOneHidesItsValue(t *testing.T) {
+	table, _ := languages(t)
+	if err := table.parse("checks:\n  web: {post: zqzq}\n"); !strings.Contains(fmt.Sprint(err), "post: ****") {
 		t.Error(err)
 	}
 }

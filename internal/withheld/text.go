@@ -152,13 +152,16 @@ func Arguments(command []string) []string {
 // and the paths of files.
 func Parameters(command []string) []string {
 	arguments := slices.Clone(Arguments(command))
-	if len(command) > 2 && strings.HasSuffix(command[0], "sh") && command[1] == "-c" {
+	if len(command) > 2 && shell.MatchString(command[0]) && command[1] == "-c" {
 		arguments = arguments[2:]
 	}
 	return slices.DeleteFunc(arguments, filePath.MatchString)
 }
 
-var filePath = regexp.MustCompile(`^(/[\w.-]+){2,}$`)
+var (
+	shell    = regexp.MustCompile(`(^|/)(a|ba|da|k|z)?sh$`)
+	filePath = regexp.MustCompile(`^(/[\w.-]+){2,}$`)
+)
 
 // OfURL returns the parts of a webhook's URL that may be secret.
 func OfURL(u *url.URL) []string {

@@ -47,14 +47,20 @@ func TestMaskLeavesOrdinaryMessages(t *testing.T) {
 func TestNamesAreNotMasked(t *testing.T) {
 	names := []string{"haproxy.service", "lb1"}
 	for command, want := range map[string]string{
-		"/usr/bin/systemctl --no-block start dnsmasq":  "start dnsmasq haproxy lb1 hunter2",
-		"/usr/bin/sudo -n systemctl start dnsmasq":     "start dnsmasq haproxy lb1 hunter2",
-		"/usr/bin/systemctl start a@hunter2":           "start dnsmasq haproxy lb1 ***",
-		"/usr/bin/systemctl set-environment hunter2":   "start dnsmasq haproxy lb1 ***",
-		"/opt/up start haproxy lb1 hunter2":            "start dnsmasq haproxy lb1 ***",
-		"/opt/up AUTH haproxy":                         "start dnsmasq *** lb1 hunter2",
-		"/opt/up start dnsmasq":                        "start *** haproxy lb1 hunter2",
-		"/opt/up -p haproxy --password start --as=lb1": "*** dnsmasq *** *** hunter2",
+		"/usr/bin/systemctl --no-block start dnsmasq":               "start dnsmasq haproxy lb1 hunter2",
+		"/usr/bin/sudo -n systemctl start dnsmasq":                  "start dnsmasq haproxy lb1 hunter2",
+		"/usr/bin/systemctl start a@hunter2":                        "start dnsmasq haproxy lb1 ***",
+		"/usr/bin/systemctl set-environment hunter2":                "start dnsmasq haproxy lb1 ***",
+		"/opt/up start haproxy lb1 hunter2":                         "start dnsmasq haproxy lb1 ***",
+		"/opt/up AUTH haproxy":                                      "start dnsmasq *** lb1 hunter2",
+		"/opt/up.sh status -c hunter2":                              "start dnsmasq haproxy lb1 ***",
+		"/bin/bash -c hunter2":                                      "start dnsmasq haproxy lb1 hunter2",
+		"/usr/bin/sudo /opt/up https://u:hunter2@h.test/service":    "start dnsmasq haproxy lb1 ***",
+		"/usr/bin/sudo -n up /etc/service -p haproxy":               "start dnsmasq *** lb1 hunter2",
+		"/usr/bin/sudo -u root /bin/systemctl start dnsmasq":        "start dnsmasq haproxy lb1 hunter2",
+		"/usr/bin/systemctl start dnsmasq && up hunter2 -p haproxy": "start dnsmasq *** lb1 ***",
+		"/opt/up start dnsmasq":                                     "start *** haproxy lb1 hunter2",
+		"/opt/up -p haproxy --password start --as=lb1":              "*** dnsmasq *** *** hunter2",
 	} {
 		if got := Mask("start dnsmasq haproxy lb1 hunter2", Parameters(WithoutNames(strings.Fields(command), names))); got != want {
 			t.Errorf("%s: %s, want %s", command, got, want)
