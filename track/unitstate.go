@@ -71,7 +71,7 @@ func (s unitState) judge(o Object, daemon bool) (v sight) {
 	case s.LoadState != "loaded":
 		v = s.loadProblem(o)
 	default:
-		v.problem = o.Unit + " " + s.story.tell(s)
+		v.problem = o.Unit + " " + s.story.tell(s, o.OwnerOnly)
 	}
 	v.failed, v.stopped = s.ActiveState == "failed", s.ActiveState == "inactive" && s.JobType == ""
 	v.failedStart = s.failed() && s.details.failedStart()

@@ -12,6 +12,12 @@ import (
 // promptRestart is the longest RestartSec that is over before anyone reads about it.
 const promptRestart = time.Second
 
+// Sequels that may turn out to be wrong.
+const (
+	restarted   = "systemd restarted it"
+	keepsTrying = "systemd keeps trying"
+)
+
 // A unitStory tells what has happened to a unit since it was last active. systemd forgets why a program has ended as
 // soon as it starts it again, and its states, such as "activating", tell an operator nothing.
 type unitStory struct {
@@ -43,24 +49,28 @@ func (t unitStory) with(s unitState) unitStory {
 		t.end = d.end()
 	}
 	waits := s.SubState == "auto-restart"
+	rests := s.ActiveState == "inactive" && s.JobType == ""
 	switch {
+	case s.JobType == "stop", rests:
+		if t.waits || t.sequel == keepsTrying {
+			t.sequel = ""
+		}
 	case waits && t.start != "":
-		t.sequel = "systemd keeps trying"
+		t.sequel = keepsTrying
 	case waits && d.restartDelay > promptRestart:
 		t.sequel = "systemd will restart it"
 	case waits, t.waits && t.start == "" && s.ActiveState == "activating":
-		t.sequel = "systemd restarted it"
-	case s.ActiveState == "failed" && d.atStartLimit():
+		t.sequel = restarted
+	case s.ActiveState == "failed" && d.atStartLimit(t.sequel != ""):
 		t.sequel = "systemd gave up restarting it"
-	case t.waits && s.ActiveState == "inactive" && s.JobType == "":
-		t.sequel = ""
 	}
 	t.waits = waits
 	return t
 }
 
-// tell returns the story of a unit in that state, to follow the unit's name.
-func (t unitStory) tell(s unitState) string {
+// tell returns the story of a unit in that state, to follow the unit's name. With ownerOnly, the hook standby may stop the
+// unit before its restart.
+func (t unitStory) tell(s unitState, ownerOnly bool) string {
 	text := cmp.Or(t.end, t.start)
 	switch {
 	case t.end != "" && t.start != "":
@@ -75,7 +85,7 @@ func (t unitStory) tell(s unitState) string {
 	default:
 		text = "is not running"
 	}
-	if t.sequel != "" {
+	if premature := ownerOnly && t.waits && t.sequel == restarted; t.sequel != "" && !premature {
 		text += ", and " + t.sequel
 	}
 	return text
@@ -130,7 +140,7 @@ func (d unitDetails) startProblem() string {
 }
 
 // atStartLimit reports whether a failed unit would be restarted, had that not happened too often. Some versions of
-// systemd then keep the program's own result.
-func (d unitDetails) atStartLimit() bool {
-	return d.result == "start-limit-hit" || d.restarts > 0 && (d.restart == "always" || d.restart == "on-failure")
+// systemd then keep the program's own result, which an unclean stop has too. retried says that a restart was seen.
+func (d unitDetails) atStartLimit(retried bool) bool {
+	return d.result == "start-limit-hit" || retried && d.restarts > 0 && (d.restart == "always" || d.restart == "on-failure")
 }

@@ -22,6 +22,8 @@ func TestUnitStory(t *testing.T) {
 	checkFails.mainEnded, checkFails.restarts = time.Minute, 0
 	limited := refused
 	limited.attempted += time.Second
+	uncleanStop := ended("exit-code", mainExited, 143)
+	uncleanStop.restarts = 1
 	var none unitDetails
 	runs, starts, rests := look("active/running", "", none), look("activating/start", "start", none), look("inactive/dead", "", none)
 	waits := func(d unitDetails) unitState { return look("activating/auto-restart", "", d) }
@@ -47,6 +49,10 @@ func TestUnitStory(t *testing.T) {
 			"was stopped for a restart, then failed to start (exit status 1), and systemd gave up restarting it",
 			[]unitState{runs, stops("restart"), starts, waits(refused), fails(limited), starts},
 		},
+		{"was killed", []unitState{runs, waits(slow), stops("stop"), rests}},
+		{"was stopped", []unitState{runs, stops("stop"), fails(uncleanStop)}},
+		{"failed to start (exit status 1)", []unitState{starts, waits(refused), starts, rests}},
+		{"failed to start (exit status 1)", []unitState{starts, waits(refused), starts, stops("stop"), fails(uncleanStop)}},
 		{"failed to start in time", []unitState{starts, fails(hangs)}},
 		{"failed to start", []unitState{starts, fails(checkFails)}},
 		{"has stopped", []unitState{runs, rests}},
@@ -61,5 +67,13 @@ func TestUnitStory(t *testing.T) {
 		if got := s.judge(Object{Unit: "a.service"}, false).problem; got != "a.service "+c.want {
 			t.Errorf("%s, want %s", got, c.want)
 		}
+	}
+}
+
+func TestNoRestartIsClaimedThatAHookMayCancel(t *testing.T) {
+	s := stateOf("activating/auto-restart", unitDetails{restart: "always", result: "signal", mainCode: mainKilled, mainStatus: 9})
+	s.story = unitStory{ran: true}.with(s)
+	if got := s.judge(Object{Unit: "a.service", OwnerOnly: true}, false).problem; got != "a.service was killed" {
+		t.Error(got)
 	}
 }
