@@ -18,6 +18,11 @@ func TestJoinsLater(t *testing.T) {
 		formed(t, append(nodes, fourth)...)
 		eventually(t, "the log", func() bool { return fourth.fsm.has("before") })
 		propose(t, fourth, "after")
+		for i, r := range append(nodes, fourth) {
+			if got := r.State().Founder; got != (r != fourth) {
+				t.Errorf("node %d: Founder is %t", i+1, got)
+			}
+		}
 	})
 }
 

@@ -14,6 +14,9 @@ import (
 const (
 	// forming replaces the impact and the title of a new cluster that has not got to serving yet.
 	forming = "the cluster is forming"
+	// maxFounding is how long a node may wait for the others before that is bad news. It may have lost its data, and
+	// they may be down.
+	maxFounding = 5 * time.Minute
 	// maxFirstElection is how long a new cluster may be without an active director before that is bad news.
 	maxFirstElection = 10 * time.Second
 )
@@ -23,8 +26,9 @@ const (
 type formation struct {
 	mu          sync.Mutex
 	began, over bool
-	// founded is when this node got its cluster, and elected when that first had an active director; 0: not yet.
-	founded, elected time.Duration
+	// waited is when this node began to wait for a cluster, founded when it got one, and elected when that first had an
+	// active director; 0: not yet.
+	waited, founded, elected time.Duration
 }
 
 // note takes the newest state, and reports whether the cluster is still forming.
@@ -33,9 +37,10 @@ func (f *formation) note(state cluster.State, now time.Duration) bool {
 	defer f.mu.Unlock()
 	if state.ClusterID == "" {
 		f.began = state.Founding
-		return f.began
+		f.waited = cmp.Or(f.waited, now)
+		return f.began && now-f.waited <= maxFounding
 	}
-	if !f.began || f.over {
+	if !f.began || !state.Founder || f.over {
 		return false
 	}
 	f.founded = cmp.Or(f.founded, now)

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,16 +13,18 @@ import (
 
 func TestOnlyANewClusterIsForming(t *testing.T) {
 	founding, joining := cluster.State{Founding: true}, cluster.State{}
-	headless, led := cluster.State{ClusterID: "1"}, cluster.State{ClusterID: "1", Active: "d1"}
+	headless, led := cluster.State{ClusterID: "1", Founder: true}, cluster.State{ClusterID: "1", Founder: true, Active: "d1"}
 	for name, c := range map[string]struct {
 		states []cluster.State // one every 2 s
 		want   string          // F: forming
 	}{
-		"a new cluster":           {[]cluster.State{founding, founding, headless, led, led, led, headless}, "FFFFF--"},
-		"it loses its director":   {[]cluster.State{founding, led, headless, led}, "FF--"},
-		"it never gets one":       {[]cluster.State{founding, headless, headless, headless, headless, headless, headless, headless}, "FFFFFFF-"},
-		"a restart":               {[]cluster.State{headless, led}, "--"},
-		"a replacement finds one": {[]cluster.State{founding, joining, headless}, "F--"},
+		"a new cluster":               {[]cluster.State{founding, founding, headless, led, led, led, headless}, "FFFFF--"},
+		"it loses its director":       {[]cluster.State{founding, led, headless, led}, "FF--"},
+		"it never gets one":           {[]cluster.State{founding, headless, headless, headless, headless, headless, headless, headless}, "FFFFFFF-"},
+		"a replacement joins at once": {[]cluster.State{founding, {ClusterID: "1"}}, "F-"},
+		"the others stay away":        {slices.Repeat([]cluster.State{founding}, 152), strings.Repeat("F", 151) + "-"},
+		"a restart":                   {[]cluster.State{headless, led}, "--"},
+		"a replacement finds one":     {[]cluster.State{founding, joining, headless}, "F--"},
 	} {
 		var f formation
 		got := ""
