@@ -193,7 +193,11 @@ func TestBeaconsExtendNoServiceOverAPowerCut(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, 0, 0)
 			d1, d2 := w.hosts[0], w.hosts[1]
-			w.run(tick)
+			// The copy on the disk of d2 is as old as the last move.
+			for _, h := range w.hosts {
+				h.handOver()
+				w.run(time.Second)
+			}
 			d1.powerOff()
 			d2.powerOff()
 			w.run(3 * time.Second)
