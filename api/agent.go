@@ -242,7 +242,7 @@ type NodeStatus struct {
 	AbsentSeconds int64 `json:"absent_seconds,omitempty"`
 	// WaitForStandbyMS is hooks.wait_for_standby of a director. It is nil if its release has neither that key nor owner_only.
 	WaitForStandbyMS *int64 `json:"wait_for_standby_ms,omitempty"`
-	// Unserved has only services whose traffic this director carries. Those with All come first.
+	// Unserved has only services whose traffic this director carries.
 	Unserved []Unserved `json:"unserved,omitempty"`
 	// Signs has an entry for each group that this director serves, unless that would be empty.
 	Signs []Signs `json:"signs,omitempty"`

@@ -29,16 +29,21 @@ type level int
 const (
 	hasRoom    level = iota
 	nearlyFull       // it may have reached the limit between two scans
-	refilling        // it was full at the last scan, and has taken connections since
+	// It was full at the last scan. Since then it has taken too few connections to reach the limit again, or enough.
+	refilling
+	refilled
 	full
 )
 
 // next returns the level after a further scan. Under steady demand, a server takes a batch of connections each time
 // that it falls to Relief. One scan of refilling keeps that from ending the fault.
 func (l level) next(d ipvs.Destination, c change) level {
+	mayHaveReached := l != hasRoom && l != refilling
 	switch {
-	case Full(d, entries(c.now), l != hasRoom && c.opened() == 0):
+	case Full(d, entries(c.now), mayHaveReached && c.opened() == 0):
 		return full
+	case l == full && c.opened() > int64(d.Upper)-Relief(d):
+		return refilled
 	case l == full && c.opened() > 0:
 		return refilling
 	case c.opened() >= busy && Full(d, entries(c.before)+c.opened(), false):

@@ -54,6 +54,8 @@ func TestFullServers(t *testing.T) {
 		"a batch gets in, and it fills":      {0, []scan{{100, 100, true}, {74, 20, true}, {100, 30, true}}},
 		"the demand has fallen":              {0, []scan{{100, 100, true}, {90, 20, true}, {90, 20, false}, {90, 20, false}}},
 		"it was full only between two scans": {0, []scan{{80, 80, false}, {97, 25, false}, {88, 0, true}}},
+		"a few lasting connections get in":   {0, []scan{{100, 100, true}, {80, 10, true}, {80, 0, false}}},
+		"a batch fills it between two scans": {0, []scan{{100, 100, true}, {97, 26, true}, {88, 0, true}}},
 		"a quiet moment near the limit":      {0, []scan{{97, 97, false}, {98, 3, false}, {98, 0, false}}},
 	} {
 		d := ipvs.Destination{Upper: 100, Lower: c.lower}

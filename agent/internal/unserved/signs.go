@@ -54,6 +54,8 @@ func (c change) suspicious(service ipvs.ServiceKey, forward ipvs.Forward) bool {
 type sample struct {
 	halfOpen int
 	reset    int // by either side, before or after the handshake
+	// established also counts the copies of other directors' connections, which are all that a new owner has.
+	established int
 	// answered has a bit for the hash of each connection that got through its handshake, which bounds its size.
 	answered [1024]uint64
 }
@@ -61,7 +63,13 @@ type sample struct {
 var seed = maphash.MakeSeed()
 
 func (s *sample) add(c *conns.Connection) {
-	const synReceived, closed = 3, 6 // IP_VS_TCP_S_ in include/net/ip_vs.h
+	const established, synReceived, closed = 1, 3, 6 // IP_VS_TCP_S_ in include/net/ip_vs.h
+	if c.State == established {
+		s.established++
+	}
+	if !c.Local {
+		return
+	}
 	switch c.State {
 	case synReceived:
 		s.halfOpen++
@@ -108,7 +116,9 @@ func (s *suspect) acquit() { *s = suspect{probe: s.probe, change: s.change, exam
 // judge records a probe that has failed, and the server's connections after it.
 func (s *suspect) judge(found serverprobe.Finding, now *sample) {
 	failing := now.halfOpen > now.reset || s.change.onlySYNs(s.probe.Service.Key)
-	if !failing || s.failures > 0 && now.answeredSince(s.sample) {
+	// A server with lasting connections may see no new client for hours, but a few hosts that its firewall turns away.
+	inUse := !s.reported() && now.established > now.halfOpen+now.reset
+	if !failing || inUse || s.failures > 0 && now.answeredSince(s.sample) {
 		s.acquit()
 		return
 	}

@@ -30,6 +30,9 @@ const (
 	rest   = 30 * time.Second // of a server that has passed an examination
 	memory = 5 * time.Minute  // for failed examinations that were not enough for a report
 
+	// The kernel sums up its totals every 2 s, so a scan that follows another sooner may show no new connections.
+	minScanGap = 2500 * time.Millisecond
+
 	readTime = 5 * time.Second // for the connection table
 	readRest = 10              // after a read, as a multiple of its duration
 )
@@ -100,6 +103,9 @@ func (w *Watcher) Run(ctx context.Context) error {
 
 // look judges the counters of a scan.
 func (w *Watcher) look(ctx context.Context, traffic ipvs.Traffic, at time.Time) {
+	if at.Sub(w.scanned) < minScanGap {
+		return
+	}
 	due := w.compare(traffic, at)
 	w.publish() // the probes take seconds
 	if len(due) > 0 && time.Now().After(w.nextRead) {
@@ -155,7 +161,7 @@ func (w *Watcher) follow(s *suspect, probe serverprobe.Probe, c change) *suspect
 		return s
 	case !c.suspicious(probe.Service.Key, probe.Forward) || probe.Obstacle().Code != "":
 		return nil
-	case probe.Service.SNAT.IsZero() && w.cfg.IsDirector(probe.Addr.Addr()):
+	case w.cfg.IsDirector(probe.Addr.Addr()):
 		return nil
 	case s != nil: // the servers that have waited longest go first
 		return &suspect{probe: probe, change: c, examined: s.examined}
@@ -257,7 +263,7 @@ func probe(ctx context.Context, s *suspect) serverprobe.Finding {
 	return found
 }
 
-// read fills the samples. It leaves out the copies of other directors' connections.
+// read fills the samples.
 func (w *Watcher) read(ctx context.Context, samples map[place]*sample) error {
 	ctx, cancel := context.WithTimeout(ctx, readTime)
 	defer cancel()
@@ -268,7 +274,7 @@ func (w *Watcher) read(ctx context.Context, samples map[place]*sample) error {
 		byServer[p.server.Addr()] = append(byServer[p.server.Addr()], p)
 	}
 	return w.cfg.Connections(ctx, func(c *conns.Connection) error {
-		if !c.Local || c.Flags&conns.Template != 0 || ipvs.Protocol(c.Protocol) != ipvs.TCP {
+		if c.Flags&conns.Template != 0 || ipvs.Protocol(c.Protocol) != ipvs.TCP {
 			return nil
 		}
 		for _, p := range byServer[c.Server.Addr()] {

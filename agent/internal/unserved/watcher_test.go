@@ -20,7 +20,7 @@ import (
 )
 
 // States of TCP connections in the kernel.
-const established, halfOpen = 1, 3
+const established, halfOpen, finished = 1, 3, 4
 
 // A world is a director with one service, and a Watcher of it.
 type world struct {
@@ -92,8 +92,10 @@ func (w *world) open(server, count int, state uint16) {
 	}
 }
 
-func (w *world) scan() {
-	time.Sleep(10 * time.Second)
+func (w *world) scan() { w.scanAfter(10 * time.Second) }
+
+func (w *world) scanAfter(pause time.Duration) {
+	time.Sleep(pause)
 	service := ipvs.ServiceTraffic{Destinations: slices.Clone(w.counters), Entries: uint64(len(w.connections))}
 	w.look(w.t.Context(), ipvs.Traffic{web: service}, time.Now())
 }
@@ -137,7 +139,7 @@ func (w *world) hasCost(probes, reads int32) {
 
 func TestBrokenServers(t *testing.T) {
 	inWorld(t, "beside old connections, until the repair", 2, func(w *world) {
-		w.open(0, 50, established)
+		w.open(0, 50, finished)
 		for range 4 {
 			w.scan()
 		}
@@ -226,6 +228,53 @@ func TestNoFalseAlarm(t *testing.T) {
 			w.hasCost(c.probes, c.reads)
 		})
 	}
+}
+
+func TestOpenConnectionsSpeakForAServer(t *testing.T) {
+	for name, local := range map[string]bool{"a scan, and a firewall": true, "the same after a move": false} {
+		inWorld(t, name, 1, func(w *world) {
+			w.open(0, 20, established)
+			for i := range w.connections {
+				w.connections[i].Local = local
+			}
+			for range 4 {
+				w.breakServers(0)
+				w.reports("")
+			}
+			w.open(0, 20, halfOpen)
+			for range 3 {
+				w.breakServers(0)
+			}
+			w.reports("server-setup*1 all")
+
+			w.connections = w.connections[:20] // the half-open ones expire
+			w.breakServers(0)
+			w.reports("server-setup*1 all")
+		})
+	}
+}
+
+func TestDirectorsGetNoProbe(t *testing.T) {
+	inWorld(t, "with snat", 1, func(w *world) {
+		w.cfg.IsDirector = func(netip.Addr) bool { return true }
+		w.service.SNAT = ipvs.SNAT{Address: web.Addr}
+		w.service.Destinations[0].Forward = ipvs.Masq
+		w.breakServers(0)
+		w.hasCost(0, 0)
+	})
+}
+
+func TestScanWithOldTotals(t *testing.T) {
+	inWorld(t, "near the limit", 1, func(w *world) {
+		w.service.Destinations[0].Upper = 100
+		w.open(0, 90, finished)
+		w.scan()
+		w.counters[0].Connections += 20 // as many have expired
+		w.counters[0].InPackets += 100
+		w.scan()
+		w.scanAfter(time.Second)
+		w.reports("")
+	})
 }
 
 func TestFullService(t *testing.T) {
