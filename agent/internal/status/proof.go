@@ -52,6 +52,8 @@ type held struct {
 	// enough has the last look before services lacked servers, or zero if they do not: one for the lack that is an outage,
 	// and one for any lack.
 	enough struct{ outage, doubt time.Time }
+	// began is the first look of the tenure.
+	began time.Time
 	// unused means that the group has had VIPs without services, and that none of its new services has worked yet.
 	unused bool
 	// failed means that the last look found more amiss than a tracked check. mended is the look after the last such one.
@@ -99,6 +101,7 @@ func (p *Prover) Look(owned []string, now time.Time) history.Look {
 			// A lack of servers that a new owner inherits counts at once.
 			last.enough.outage = p.looked.Add(-verdictDelay)
 			last.enough.doubt = last.enough.outage
+			last.began = now
 		}
 		g := groupProof{Prover: p, name: name, now: now, state: state, last: last, noted: notes.since}
 		g.prove(own, services[name])
@@ -283,6 +286,10 @@ func (g *groupProof) enough(c clients.Cause) time.Time {
 func (g *groupProof) serversWorked(c clients.Cause, d clients.Director) (time.Time, spans.Doubt) {
 	enough := g.enough(c)
 	if i := slices.IndexFunc(d.Unserved, func(u api.Unserved) bool { return c.Node != "" && u.Service == c.Fault.Service }); i >= 0 {
+		// A new owner has to find again what its predecessor knew, and has no proof of service until then.
+		if enough.Sub(g.last.began) < 2*unservedDelay {
+			return g.last.began.Add(-verdictDelay), spans.Doubt{Estimate: true}
+		}
 		// An older failure has left the group's other services working.
 		failed := g.now.Add(-time.Duration(d.Unserved[i].AgeMS) * time.Millisecond)
 		return spans.Later(failed, enough.Add(-unservedDelay)), spans.Doubt{Estimate: true}

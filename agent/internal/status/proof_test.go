@@ -1,6 +1,7 @@
 package status
 
 import (
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
@@ -58,7 +60,7 @@ func proving(t *testing.T, director Director, table string) (*Prover, *nodetest.
 	var current role.Current
 	current.Set(role.Role{CaughtUp: true})
 	return &Prover{
-		Reporter: New(Config{Node: node, Director: director, Replica: node.Replica, Pace: &Pace{}}), Tracker: track.New(track.Config{}), Role: &current,
+		Reporter: New(Config{Settings: configs.Config{Node: "d1"}, Node: node, Director: director, Replica: node.Replica, Pace: &Pace{}}), Tracker: track.New(track.Config{}), Role: &current,
 		Doubts: func() []cluster.Contact { return nil }, VIPs: func() vip.Status { return vip.Status{} },
 	}, node
 }
@@ -148,6 +150,32 @@ func TestFirstServiceOfAVIPIsNoOutageUntilItHasWorked(t *testing.T) {
 	after(vips + service + `, destinations: ["10.9.0.21:80"]}]}`)
 	if proof := after(vips + service + `, destinations: [{address: "10.9.0.21:80", weight: 0}]}]}`); len(proof.Lacks) != 1 {
 		t.Errorf("after it has worked: %+v", proof)
+	}
+}
+
+// refusing is a director that reports services whose clients get nothing.
+type refusing struct {
+	healthy
+	list *[]api.Unserved
+}
+
+func (r refusing) Report(own *api.NodeStatus, _ cluster.State) bool {
+	own.Unserved = *r.list
+	return true
+}
+
+func TestNewOwnerProvesNoServiceBeforeItFindsBrokenServers(t *testing.T) {
+	for found, want := range map[time.Duration]time.Duration{30 * time.Second: -verdictDelay, time.Hour: time.Hour - 10*time.Second} {
+		var list []api.Unserved
+		p, _ := proving(t, refusing{list: &list}, `{services: [{service: "tcp://10.9.0.100:80", destinations: ["10.9.0.21:80"]}]}`)
+		owned, began := []string{api.DefaultGroup}, time.Now()
+		p.Look(owned, began)
+		p.Look(owned, began.Add(found-2*verdictDelay))
+		list = []api.Unserved{{Service: ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(vipA, 80)), All: true, AgeMS: 10_000}}
+		p.Look(owned, began.Add(found-verdictDelay))
+		if proof := p.Look(owned, began.Add(found)).Proofs[api.DefaultGroup]; len(proof.Lacks) != 1 || proof.Until.Sub(began) != want {
+			t.Errorf("found after %v: the outage begins after %v, want %v: %+v", found, proof.Until.Sub(began), want, proof)
+		}
 	}
 }
 
