@@ -16,7 +16,7 @@ func TestSilentMemberPostponesNoLastAnswer(t *testing.T) {
 			return members[slices.IndexFunc(members, func(m Member) bool { return m.ID == r.id })]
 		}
 		observer.silent.Store(&silent.id)
-		observer.closeDialed()
+		silent.cut()
 		eventually(t, "a silent member", func() bool { return !member(silent).Reachable }, nodes...)
 		// The next round begins within an interval, and then waits for the silent member.
 		time.Sleep(settledInterval + observer.requests.timeout/10)
