@@ -303,12 +303,19 @@ func (f Facts) network(d Director) []Cause {
 	if f.Networks > 1 {
 		c.Reach = WholeVIP
 	}
+	lostLink := slices.IndexFunc(d.Faults, func(o api.Fault) bool {
+		return o.Code == string(fault.VIPLink) || o.Code == string(fault.VIPIsolated)
+	})
 	// A director that is still eligible cannot tell whether it or another member is cut off. Without its gateway, it has
 	// lost the clients behind that in either case, but perhaps not those on its own subnet.
 	switch isolated := f.faultsOn(d, fault.VIPIsolated); {
 	case len(isolated) > 0 && (!d.Eligible || d.GatewayLost):
 		c.Fault = isolated[0]
 		c.Text, c.Unsure = c.Fault.Message, d.Eligible
+	case lostLink >= 0 && !f.Group.OneOwner && !d.Eligible:
+		// The reserve of an anycast group stays, and routers may reach it through another interface.
+		c.Fault = d.Faults[lostLink]
+		c.Text, c.Outage = c.Fault.Message, false
 	case d.Silent != "":
 		c.Fault.Interface = d.Silent
 		c.Text = "neither another member nor the gateway is heard on " + d.Silent

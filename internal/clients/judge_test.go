@@ -56,6 +56,7 @@ func TestJudge(t *testing.T) {
 	unfit := func(f *Facts) { f.Directors[0].Eligible = false }
 	unheard := func(f *Facts) { f.Unheard = true }
 	anycast := func(f *Facts) { f.Group.OneOwner = false }
+	unplugged := func(f *Facts) { f.Directors[0].Faults = []api.Fault{{Code: string(fault.VIPLink), Message: "down"}} }
 	second := func(f *Facts) { f.Group.OneOwner, f.Directors = false, append(f.Directors, Director{}) }
 	// The record counts an outage, or else marks a doubt about a whole VIP, or else counts service.
 	const outage, doubt, service = "outage", "doubt", "service"
@@ -102,6 +103,7 @@ func TestJudge(t *testing.T) {
 		"cut off from its peer too":             {[]change{bare, unfit, unheard, having(fault.VIPIsolated, api.Attention, "d1")}, api.ClientsUnknown, outage, "vip-isolated"},
 		"dead, and its peer is down":            {[]change{bare, dead1, unheard}, api.ClientsNotServed, outage, "dead"},
 		"anycast, one is unheard":               {[]change{bare, dead1, anycast, unheard}, api.ClientsUnknown, outage, "dead"},
+		"an unplugged reserve":                  {[]change{bare, anycast, unfit, unplugged}, api.ClientsUnknown, doubt, "down"},
 		"anycast without servers":               {[]change{services(vipA, closed), anycast, unheard}, api.ClientsNotServed, outage, "no server takes new connections in tcp://10.9.0.100:80"},
 		"it or its peer is cut off":             {[]change{bare, having(fault.VIPIsolated, api.Attention, "d1")}, api.ClientsServed, service, ""},
 		"a silent gateway":                      {[]change{bare, func(f *Facts) { f.Directors[0].Silent = "eth0" }}, api.ClientsUnknown, outage, "neither another member nor the gateway is heard on eth0"},
