@@ -124,7 +124,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	})
 	b.others = firewall.New(firewall.Config{
 		Table: r.Merged, Restored: func() reconcile.Restored { return b.loop.Status().Restored },
-		Members: func() firewall.Members { return knownMembers(node.State()) },
+		Members: func() firewall.Members { return knownMembers(node) },
 		VIPs:    func() []vip.Address { return cmp.Or(current.Get().VIPs, &ingress.Placement{}).Addresses }, Logger: log.With("part", "firewall"),
 	})
 	b.ports = b.others.Ports(settings.Get, func() []netip.Addr { return otherMembers(node.State()) }, b.tracker.Listeners)
@@ -183,11 +183,12 @@ func otherMembers(state cluster.State) (list []netip.Addr) {
 }
 
 // knownMembers returns what identifies the hosts of the cluster, including those that wait to join it.
-func knownMembers(state cluster.State) (known firewall.Members) {
-	for _, m := range state.Members {
+func knownMembers(node *cluster.Node) (known firewall.Members) {
+	for _, m := range node.State().Members {
 		if at, err := netip.ParseAddrPort(m.Address); err == nil {
 			known.Addresses = append(known.Addresses, at.Addr())
 		}
+		known.Addresses = append(known.Addresses, node.FurtherAddresses(m.ID)...)
 		known.MACs = append(known.MACs, strings.Fields(m.MACs)...)
 	}
 	return known

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -140,6 +141,7 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 		settings.Warm = func() bool { return a.balancer.director.KnowsConnections() }
 		settings.Claim = func() cluster.Claim { return a.balancer.claim() }
 		settings.MACs = func() string { return ingress.MACs(a.balancer.path) }
+		settings.Addresses = func() []netip.Addr { return a.balancer.path.Status().Addresses }
 		settings.Pair.Announce, settings.Pair.PeerDeaf = a.prompter.Announce, a.prompter.AnswerAll
 		settings.Pair.SetVoice = a.prompter.SetVoice
 	}

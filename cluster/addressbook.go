@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -39,13 +40,16 @@ type addressBook struct {
 	// saved: that would cost one write per second.
 	committed map[string]uint64
 	heard     map[string]time.Time // the last answer of each member, by id
-	opened    time.Time
+	// further has the hello.Further of those answers.
+	further map[string][]netip.Addr
+	opened  time.Time
 }
 
 func openAddressBook(disk *datadir.Disk, log *slog.Logger) *addressBook {
 	b := &addressBook{
 		path: filepath.Join(disk.Dir, datadir.BookName), disk: disk, log: log,
 		entries: map[string]entry{}, committed: map[string]uint64{}, heard: map[string]time.Time{}, opened: time.Now(),
+		further: map[string][]netip.Addr{},
 	}
 	var list []entry
 	data, err := os.ReadFile(b.path)
@@ -96,8 +100,9 @@ func (b *addressBook) setAnswers(answers map[string]hello, asked time.Time) {
 	b.edition.Add(1)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for id := range answers {
+	for id, h := range answers {
 		b.heard[id] = asked
+		b.further[id] = h.Further[:min(len(h.Further), maxFurther)]
 	}
 }
 
@@ -169,6 +174,7 @@ func (b *addressBook) retain(members map[string]bool) {
 		}
 	}
 	maps.DeleteFunc(b.committed, func(id string, _ uint64) bool { return !members[id] })
+	maps.DeleteFunc(b.further, func(id string, _ []netip.Addr) bool { return !members[id] })
 	maps.DeleteFunc(b.heard, func(id string, _ time.Time) bool { return !members[id] })
 	changed := b.changed
 	b.changed = false

@@ -109,6 +109,8 @@ type Config struct {
 	// MACs returns the hardware addresses of this host, separated by spaces. The other members see
 	// them as Member.MACs. Nil: none.
 	MACs func() string
+	// Addresses returns this host's own IP addresses, which the other members read with Node.FurtherAddresses. It may be nil.
+	Addresses func() []netip.Addr
 	// Handler serves the requests that members send with Call. from is the id of the calling
 	// member. Handler is called concurrently and must return when ctx ends. Nil: all requests
 	// fail.

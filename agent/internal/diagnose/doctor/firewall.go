@@ -46,13 +46,14 @@ func (e *exam) firewall(open bool) (l findings) {
 	})
 	defer rules.Close()
 	l.addRules(rules.ExamineCluster(e.cfg.Cluster, members), open)
+	faults, err := rules.Look()
+	closed := slices.ContainsFunc(faults, func(f fault.Fault) bool { return f.Code == fault.VIPPortsClosed })
 	for _, f := range cmp.Or(e.status, &api.Status{}).Faults {
-		// Only the agent knows the tracked programs.
-		if f.Code == string(fault.VIPPortsClosed) && f.Address.IsValid() && slices.Contains(f.Nodes, e.cfg.Node) {
+		// Only the agent knows the tracked programs, and the members' further addresses.
+		if f.Code == string(fault.VIPPortsClosed) && (f.Address.IsValid() || !closed) && slices.Contains(f.Nodes, e.cfg.Node) {
 			l = append(l, f)
 		}
 	}
-	faults, err := rules.Look()
 	if err != nil {
 		l.unchecked("services", err.Error(), "")
 	}
