@@ -66,7 +66,11 @@ func recordOfEvents(events Events, status Status, now time.Time) spans.Record {
 
 // withStatus returns record with the present groups and their owners.
 func withStatus(record spans.Record, status Status) spans.Record {
-	record.Groups, record.Owners = nil, nil
+	// An agent that has restarted has an old table or none until it hears a leader, so a group may only seem to be deleted.
+	if status.Leader != "" {
+		record.Groups = nil
+	}
+	record.Groups, record.Owners = slices.Clone(record.Groups), nil
 	for _, g := range append([]GroupSummary{{Name: DefaultGroup, OneOwner: true, Owner: status.Serving}}, status.Groups...) {
 		if !g.OneOwner {
 			continue
