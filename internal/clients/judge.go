@@ -363,11 +363,17 @@ func (f Facts) suspicions(d Director) (list []Cause) {
 		c := Cause{Kind: Suspicion, Unsure: true, Node: d.Name, Fault: o, Text: o.Message, Title: "some clients may get nothing"}
 		// Each other group for which the fault stands has at least one of its subjects.
 		subjects := max(1, o.More+1-max(len(o.Groups.List())-1, 0))
+		ofService := o.Service != ipvs.ServiceKey{}
+		if ofService && o.More > 0 {
+			// Its message may name a service of another group.
+			c.Text = "the host's firewall keeps clients from the services"
+		}
 		switch code := fault.Code(o.Code); {
-		case o.Service != ipvs.ServiceKey{}:
-			if subjects >= f.Services.Total && !f.hasOtherClients(d) {
-				c.Reach = Everyone
-			}
+		case ofService && subjects < f.Services.Total:
+		case ofService && d.Listens:
+			c.Reach = WholeVIP
+		case ofService:
+			c.Reach = Everyone
 		case code == fault.Firewall:
 			// Such rules only delay the end of connections.
 			continue
@@ -385,5 +391,7 @@ func (f Facts) suspicions(d Director) (list []Cause) {
 }
 
 // hasOtherClients reports whether d may have clients that need no service. A VIP without a service may be that of a
-// program which nobody tracks.
-func (f Facts) hasOtherClients(d Director) bool { return d.Listens || len(f.Services.Bare) > 0 }
+// program which nobody tracks, unless it is the servers' gateway.
+func (f Facts) hasOtherClients(d Director) bool {
+	return d.Listens || len(f.Services.Bare) > f.Services.Gateways
+}

@@ -2,6 +2,7 @@ package clients
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -15,8 +16,9 @@ import (
 // so it counts for each group that has one.
 type Services struct {
 	Total int
-	// Bare has the VIPs without a service.
-	Bare []netip.Addr
+	// Bare has the VIPs without a service. Gateways is the number of those that seem to be the gateway of masq servers.
+	Bare     []netip.Addr
+	Gateways int
 
 	// In these, no server takes new connections. Too few pass their checks in Dead, all are drained or have weight 0 in
 	// Closed, and Empty has none.
@@ -80,13 +82,15 @@ func (s *Services) down() int { return s.Dead.Count + s.Ignored.Count + s.Closed
 
 // Survey returns the services of each group, by its name. effective is what the kernels get of the operator's table.
 func Survey(table ipvs.Table, effective ipvs.Effective) map[string]Services {
-	vips := map[string][]netip.Addr{}
-	for _, v := range table.AllVIPs() {
+	vips, all := map[string][]netip.Addr{}, table.AllVIPs()
+	for _, v := range all {
 		name := GroupOf(table, v.Prefix.Addr())
 		vips[name] = append(vips[name], v.Prefix.Addr())
 	}
 	groups, used := map[string]Services{}, map[netip.Addr]bool{}
 	marked, pools := map[ipvs.Family]bool{}, map[ipvs.SNAT]bool{}
+	// The first server of each service that needs a gateway stands for the others.
+	behindNAT := map[netip.Addr]bool{}
 	for s := range table.Services() {
 		names := []string{GroupOf(table, s.Key.Addr)}
 		if s.Key.FWMark != 0 {
@@ -99,6 +103,9 @@ func Survey(table ipvs.Table, effective ipvs.Effective) map[string]Services {
 			groups[name] = own
 		}
 		used[s.Key.Addr] = true
+		if len(s.Destinations) > 0 && s.Destinations[0].Forward == ipvs.Masq && s.SNAT.IsZero() {
+			behindNAT[s.Destinations[0].Addr.Addr()] = true
+		}
 		if s.SNAT.Address.IsValid() && !pools[s.SNAT] {
 			pools[s.SNAT] = true
 			for _, a := range s.SNAT.Addresses() {
@@ -106,9 +113,18 @@ func Survey(table ipvs.Table, effective ipvs.Effective) map[string]Services {
 			}
 		}
 	}
-	for name, addresses := range vips {
+	servers := slices.SortedFunc(maps.Keys(behindNAT), netip.Addr.Compare)
+	for _, v := range all {
+		a := v.Prefix.Addr()
+		name := GroupOf(table, a)
 		own := groups[name]
-		own.Bare = slices.DeleteFunc(addresses, func(a netip.Addr) bool { return used[a] || marked[ipvs.FamilyOf(a)] })
+		if !used[a] && !marked[ipvs.FamilyOf(a)] {
+			own.Bare = append(own.Bare, a)
+			i, _ := slices.BinarySearchFunc(servers, v.Prefix.Masked().Addr(), netip.Addr.Compare)
+			if i < len(servers) && v.Prefix.Contains(servers[i]) {
+				own.Gateways++
+			}
+		}
 		groups[name] = own
 	}
 	return groups
