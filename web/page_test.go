@@ -103,7 +103,7 @@ func testCluster(t *testing.T, browser *chromium) {
 	p.shows("#services .warn", "1 of 2 servers down")
 	c.set(0, 1, api.ServerDown, "connection refused")
 	p.shows("#services .mark.bad", "0 of 2")
-	p.shows("#serving.failing", "No healthy server in web")
+	p.shows("#serving.failing", "No healthy server in service web")
 
 	c.mu.Lock()
 	c.status.Faults = []api.Fault{{Code: "no-healthy-server", Severity: api.Attention, Object: "tcp://10.9.0.5:443", Remedy: "see: ipvs-ha health"}}

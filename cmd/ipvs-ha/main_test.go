@@ -810,7 +810,7 @@ func TestStatusOfAnOlderAgentJudgesItsServices(t *testing.T) {
 	c := newCLI(t)
 	c.agent.status = allWell
 	out := c.must("", "status")
-	if !strings.HasPrefix(out, "lb: some clients may get nothing\n") || !strings.Contains(out, "group default: partly served: no healthy server in shop") {
+	if !strings.HasPrefix(out, "lb: some clients may get nothing\n") || !strings.Contains(out, "group default: partly served: no healthy server in service shop") {
 		t.Errorf("a service without a server goes unnoticed:\n%s", out)
 	}
 }

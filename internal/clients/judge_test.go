@@ -148,7 +148,7 @@ func TestCompleteJudgesEachGroupOfAnOlderAgent(t *testing.T) {
 	}
 	drained := api.ServiceState{Service: serviceAt(vipB, 80), Name: "web", Servers: 1, States: api.ServerCounts{Drained: 1}}
 	got := Complete(s, []api.ServiceState{drained})
-	if text := fmt.Sprint(got.Default.Clients, "; ", got.Groups[0].Clients, ": ", got.Groups[0].Why); text != "served; not served: no server takes new connections in web" {
+	if text := fmt.Sprint(got.Default.Clients, "; ", got.Groups[0].Clients, ": ", got.Groups[0].Why); text != "served; not served: no server takes new connections in service web" {
 		t.Error(text)
 	}
 	if s.Groups[0].Clients != "" {

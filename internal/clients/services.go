@@ -34,6 +34,7 @@ type Services struct {
 
 // Some stands for some services.
 type Some struct {
+	// Key is that of the first, and Name what to call that instead, if it is not empty.
 	Key   ipvs.ServiceKey
 	Name  string
 	Count int
@@ -62,6 +63,9 @@ const (
 
 func (s *Services) add(key ipvs.ServiceKey, name string, c condition) {
 	s.Total++
+	if name != "" {
+		name = "service " + name
+	}
 	if c != works {
 		[]*Some{dead: &s.Dead, closed: &s.Closed, empty: &s.Empty, ignored: &s.Ignored, onBackups: &s.OnBackups}[c].add(key, name)
 	}

@@ -61,8 +61,21 @@ func (s *survey) look(servers func([]ipvs.ServiceKey) [][]judge.Server) {
 	}
 	flush()
 	if s.active {
-		s.faults = append(weak.faults(), s.downFaults()...)
+		s.faults = append(s.withExample(weak.faults()), s.downFaults()...)
 	}
+}
+
+// withExample adds to the remedy of each fault of a single service one of its servers, and why that fails.
+func (s *survey) withExample(faults []fault.Fault) []fault.Fault {
+	for i, f := range faults {
+		for _, d := range s.table.Service(f.Service).Destinations {
+			if down := s.down[d.Addr]; f.More == 0 && down.service == f.Service && !down.server.New {
+				faults[i].Remedy = fmt.Sprintf("repair the servers, such as %s, which is down: %s; %s", s.named(d.Addr), down.server.Reason, f.Remedy)
+				break
+			}
+		}
+	}
+	return faults
 }
 
 // add adds the servers of a service that are down. listed means that a fault includes them.

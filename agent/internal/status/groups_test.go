@@ -120,10 +120,10 @@ func TestVIPsWithoutAService(t *testing.T) {
 
 func TestGatewayOfServersHasNoClients(t *testing.T) {
 	for service, want := range map[string]int{
-		`forward: masq, destinations: ["10.1.0.21:80"]`:             1,
-		`forward: masq, destinations: ["10.2.0.21:80"]`:             0,
-		`forward: masq, snat: auto, destinations: ["10.1.0.21:80"]`: 0,
-		`forward: droute, destinations: ["10.1.0.21:80"]`:           0,
+		`destinations: [{address: "10.1.0.21:80", forward: masq}]`:             1,
+		`destinations: [{address: "10.2.0.21:80", forward: masq}]`:             0,
+		`snat: auto, destinations: [{address: "10.1.0.21:80", forward: masq}]`: 0,
+		`destinations: ["10.1.0.21:80"]`:                                       0,
 	} {
 		table := parse(t, `{vips: [10.9.0.100, 10.9.0.101, 10.1.0.1/24], services: [{service: "tcp://10.9.0.100:80", `+service+`}]}`)
 		if got := clients.Survey(table, ipvs.Effective{})[api.DefaultGroup]; got.Gateways != want || len(got.Bare) != 2 {

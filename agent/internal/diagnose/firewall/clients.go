@@ -13,7 +13,7 @@ import (
 
 const (
 	// noClients ends the message about rules that look open.
-	noClients = "; rules that admit only members, real servers or another interface let no client in"
+	noClients = "; its rules admit some hosts, such as the other nodes, but let no client in"
 	// clientPort is a source port that all common systems may choose for TCP.
 	clientPort = 50000
 	// maxPrefixes limits one search among the clients. Each IPv6 address that a rule singles out takes 256.

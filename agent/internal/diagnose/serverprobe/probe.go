@@ -192,7 +192,9 @@ func (t Probe) judgeEcho(way way, to netip.AddrPort, got *echo, own portcheck.St
 	case got.reset && tcp && own == portcheck.Open:
 		return unprepared("make it listen on all addresses, or also on "+virtual.String(), "its program listens only on the server's own address, and refuses %s", to)
 	case got.reset && tcp:
-		return silent("it has %s, but no program listens on port %d", virtual, to.Port())
+		closed := silent("it has %s, but no program listens on port %d", virtual, to.Port())
+		closed.Remedy = fmt.Sprintf("on %s, start the program, or make it listen on that port", t.Addr.Addr())
+		return closed
 	}
 	return Finding{}
 }
