@@ -174,7 +174,7 @@ func TestTeam(t *testing.T) {
 
 	// Undo shows the difference first, and is refused if the table has changed since.
 	second := m.apply(0, "second")
-	p.shows("#serving.failing", "No server takes new connections in shop")
+	p.shows("#serving.failing", "No server takes new connections in service shop")
 	p.shows("#history tbody tr", "weight 1 -> 0")
 	p.click(fmt.Sprint("Undo revision ", second))
 	p.shows("#q-difference", "weight 0 -> 1")
