@@ -47,8 +47,14 @@ func (r *review) verdict(g api.GroupSummary) clients.Verdict {
 	f.Services, f.Networks = r.services[g.Name], r.table.networks
 	// Half of a pair needs nobody's consent to serve.
 	silentPeer := r.state.Pair.Peer != "" && !r.state.Pair.HearsPeer && len(g.Unknown) > 0
-	f.Unheard = r.unheard || silentPeer
+	f.Unheard = r.unheard || silentPeer || g.Name == api.DefaultGroup && r.mayMissTheLeader()
 	return clients.Judge(f)
+}
+
+// mayMissTheLeader reports whether a director that this node cannot reach may lead without its knowledge.
+func (r *review) mayMissTheLeader() bool {
+	unheard := func(n api.NodeStatus) bool { return n.Role == api.RoleDirector && n.State == api.StateUnreachable }
+	return r.find("", fault.Election) != nil && slices.ContainsFunc(r.nodes, unheard)
 }
 
 // judgeClients adds to g what its clients get, and makes outages of the faults behind that.

@@ -191,7 +191,7 @@ func (r *review) arrange() {
 			f.Remedy = strings.ReplaceAll(f.Remedy, "NODE", f.Nodes[0])
 		}
 		if f.Severity == api.Outage && f.Impact == "" { // the reason why no director serves
-			if f.Impact = r.allVIPs(); f.Code == api.FaultCutOff {
+			if f.Impact = r.allVIPs(); f.Code == api.FaultCutOff || f.Code == string(fault.Election) && r.mayMissTheLeader() {
 				f.Impact += uncertain
 			}
 			f.Reason = cmp.Or(f.Reason, sentence(*f))

@@ -297,3 +297,16 @@ func TestAdvice(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeThatMissesADirectorCannotTellThatNobodyLeads(t *testing.T) {
+	for want, v := range map[string]view{
+		api.ClientsNotServed: serve("d1", "d2", "d3").headless(),
+		api.ClientsUnknown:   serve("d1", "d2", "d3").lose("d3").headless(),
+	} {
+		var s api.Status
+		v.with(holdingOnly(), "d1").judge(&s)
+		if s.Default.Clients != want || strings.HasSuffix(s.Faults[0].Impact, uncertain) != (want == api.ClientsUnknown) {
+			t.Errorf("%s, want %s: %+v", s.Default.Clients, want, s.Faults)
+		}
+	}
+}
