@@ -203,6 +203,14 @@ func (t Table) Groups() Groups { return t.groups }
 // GroupOf returns the group that has the address, or nil. It must not be modified.
 func (t Table) GroupOf(a netip.Addr) *Group { return t.groups.of(a) }
 
+// GroupName returns the name of the group that has the address, or "default".
+func (t Table) GroupName(a netip.Addr) string {
+	if g := t.GroupOf(a); g != nil {
+		return g.Name
+	}
+	return "default"
+}
+
 // AllVIPs returns the result of VIPs and the addresses of all groups, sorted, IPv4 first. The caller may modify the result.
 func (t Table) AllVIPs() []VIP {
 	vips := t.VIPs()

@@ -3,7 +3,6 @@ package impact
 import (
 	"cmp"
 	"fmt"
-	"net/netip"
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -24,9 +23,9 @@ func OfTracking(before, after ipvs.Table, directors tracked.Cluster) []api.Warni
 	had, causes := before.AllVIPs(), map[move][]api.Warning{}
 	for _, v := range after.AllVIPs() {
 		a := v.Prefix.Addr()
-		m := move{to: groupOf(after, a)}
+		m := move{to: after.GroupName(a)}
 		if _, found := find(had, a); found {
-			m.from = groupOf(before, a)
+			m.from = before.GroupName(a)
 		}
 		if _, known := causes[m]; !known && m.from == "" {
 			causes[m] = unclaimed(m.to, after, directors)
@@ -89,13 +88,6 @@ func unclaimed(to string, t ipvs.Table, directors tracked.Cluster) []api.Warning
 		}
 	}
 	return nil
-}
-
-func groupOf(t ipvs.Table, a netip.Addr) string {
-	if g := t.GroupOf(a); g != nil {
-		return g.Name
-	}
-	return slot.DefaultName
 }
 
 func hasGroup(t ipvs.Table, name string) bool {

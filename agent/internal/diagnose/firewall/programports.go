@@ -99,7 +99,7 @@ func (w *Watcher) closedVIPs(h *filter, p programs) []fault.Fault {
 		open := func(key ipvs.ServiceKey) bool { // or a rule may redirect another port to it
 			return judge(key).Fate != ruleset.Dropped || judge(ipvs.ServiceKey{Protocol: key.Protocol}).Fate == ruleset.Diverted
 		}
-		tracked, possible := p.ports(vip, groupOf(table, vip), n)
+		tracked, possible := p.ports(vip, table.GroupName(vip), n)
 		if len(tracked) == 0 || slices.ContainsFunc(slices.Concat(tracked, possible), open) {
 			continue
 		}

@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -26,7 +25,7 @@ func (t *tally) add(table ipvs.Table, f fault.Fault) {
 	if len(table.Groups()) == 0 {
 		return
 	}
-	t.groups[groupOf(table, cmp.Or(f.Address, f.Service.Addr))] = true
+	t.groups[table.GroupName(cmp.Or(f.Address, f.Service.Addr))] = true
 	if f.Service.FWMark == 0 {
 		return
 	}
@@ -46,8 +45,4 @@ func (t *tally) fault() fault.Fault {
 		f.Message += fmt.Sprintf(", and %d more like it", t.count-1)
 	}
 	return f
-}
-
-func groupOf(table ipvs.Table, a netip.Addr) string {
-	return cmp.Or(table.GroupOf(a), &ipvs.Group{Name: api.DefaultGroup}).Name
 }
