@@ -36,4 +36,6 @@ type Signs struct {
 	Reconfigured bool `json:"reconfigured,omitempty"`
 	// Silent names a VIP interface on which nothing is heard, although a gateway used to answer.
 	Silent string `json:"silent,omitempty"`
+	// Unanswered means that the group's last owner has found all servers broken or full, and that no client has got through since.
+	Unanswered bool `json:"unanswered,omitempty"`
 }

@@ -1435,6 +1435,7 @@ components:
               closed_port: {type: string, description: "Says that a tracked program, which passes its check, no longer listens for them."}
               reconfigured: {type: boolean, description: "It seems to run without that port on purpose."}
               silent: {type: string, description: "A VIP interface on which nothing is heard, although a gateway used to answer."}
+              unanswered: {type: boolean, description: "The group's last owner has found all servers broken or full, and no client has got through since."}
         gateway_lost: {type: boolean, description: "The director hears nothing on a VIP interface, not even a gateway that used to answer."}
         initial_vips: {type: array, items: {type: string}, description: "vip.initial of the node's configuration, sorted, as ADDRESS/LENGTH."}
         occupied_vips: {type: array, items: {type: string}, description: "The first virtual addresses that the active director has not added, because another program has them on its host."}

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -102,4 +103,62 @@ func TestStatusNamesUnservedClients(t *testing.T) {
 	p.serveOn(good.ns, "81")
 	p.nodes[0].mustHA("destination", "set", "tcp://10.9.0.103:80", "10.9.0.21:80", "--upper", "0")
 	p.await("the end of the faults", func() error { return reports() })
+}
+
+// TestOutageOfBrokenServersOutlastsItsOwner ends one tenure after the other while the only server lacks the VIP.
+func TestOutageOfBrokenServersOutlastsItsOwner(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Full)
+	t.Parallel()
+	p := newLab(t, aPair, withVIPs, urgent, slowly, withKey("reconcile.interval", "1s"))
+	server := p.realServer("r1", "10.9.0.21", "10.9.0.100")
+	p.startAll()
+	p.applyOn(nil, `services: [{service: "tcp://10.9.0.100:80", checks: [tcp], destinations: [10.9.0.21]}]`)
+	owner := p.nodes[0]
+	awaitState := func(state string, withClient bool) {
+		t.Helper()
+		p.await(state, func() error {
+			if withClient {
+				conn := &netlab.Conn{To: netip.MustParseAddrPort("10.9.0.100:80"), Graceful: true}
+				must(t, conn.Open(p.near))
+				_ = conn.Ping(20 * time.Millisecond) // most fail
+				conn.Close()
+			}
+			s, err := owner.status()
+			if err != nil || s.Default.Owner == nil {
+				return unless(false, "no owner: %v", err)
+			}
+			owner = p.node(s.Default.Owner.Node)
+			return unless(s.Default.Clients == state, "%+v", s.Default)
+		})
+	}
+	awaitState(api.ClientsServed, true)
+	time.Sleep(3 * time.Second) // the record has no outage before its first service
+	p.runIn(server.ns, "ip", "address", "del", "10.9.0.100/32", "dev", "lo")
+
+	for _, end := range []func(){
+		func() { owner.mustHA("transfer", p.others(owner)[0].name) },
+		func() { owner.kill(syscall.SIGTERM); owner.start() },
+		func() { owner.kill(syscall.SIGKILL); owner.start() },
+	} {
+		awaitState(api.ClientsNotServed, true)
+		owner.awaitAnswer(0, "not prepared for droute", "outages")
+		time.Sleep(2 * time.Second) // for the other director's copy
+		end()
+		time.Sleep(5 * time.Second) // in which a false end would be recorded
+		awaitState(api.ClientsUnknown, false)
+	}
+	t.Log(owner.mustHA("status"))
+
+	p.net().Address(server.ns, "lo", "10.9.0.100/32")
+	repaired := time.Now()
+	awaitState(api.ClientsServed, true)
+	owner.awaitOutageAround(repaired)
+	t.Log(owner.mustHA("outages"))
+	events, err := owner.events()
+	must(t, err)
+	for _, e := range events.Events {
+		if e.Kind == api.EventOutageEnded && e.Time.Before(repaired) {
+			t.Errorf("an end before the repair: %+v", e)
+		}
+	}
 }

@@ -46,6 +46,8 @@ type Director struct {
 	Listens bool
 	// Silent names a VIP interface on which nothing is heard, although a gateway used to answer.
 	Silent string
+	// Unanswered is api.Signs.Unanswered.
+	Unanswered bool
 }
 
 // A Check is the state of a tracked check.
@@ -102,6 +104,8 @@ const (
 	Servers
 	// Suspicion means that a note suggests that clients do not reach the director or its program.
 	Suspicion
+	// Inherited means that only an earlier owner has seen why clients get nothing.
+	Inherited
 )
 
 // A Reach says how many of a group's clients a Cause hits.
@@ -238,7 +242,7 @@ func (f Facts) withoutDirector() Cause {
 // causesOn returns why the clients that reach d get nothing.
 func (f Facts) causesOn(d Director) []Cause {
 	servers, working := f.servers(d)
-	return slices.Concat(f.ownership(d), f.network(d), f.programs(d, working), servers, f.suspicions(d))
+	return slices.Concat(f.ownership(d), f.network(d), f.programs(d, working), servers, f.inherited(d, working), f.suspicions(d))
 }
 
 // faultsOn returns the faults with these codes that d or the whole cluster has.
@@ -357,6 +361,20 @@ func (f Facts) programs(d Director, serviceWorks bool) (list []Cause) {
 	return list
 }
 
+// inherited continues an outage that d can only find again by the traffic of its own clients.
+func (f Facts) inherited(d Director, serviceWorks bool) []Cause {
+	if !d.Unanswered || !serviceWorks {
+		return nil
+	}
+	c := Cause{Kind: Inherited, Reach: Everyone, Unsure: true, Outage: true}
+	c.Text = "no client has got through since the real servers were found broken or full"
+	c.Title = c.Text
+	if f.hasOtherClients(d) {
+		c.Reach = WholeVIP
+	}
+	return []Cause{c}
+}
+
 // suspicions returns the notes because of which the clients that should reach d may get nothing.
 func (f Facts) suspicions(d Director) (list []Cause) {
 	for _, o := range f.faultsOn(d, fault.VIPNoListener, fault.VIPPortsClosed, fault.Firewall, fault.VIPContested) {
@@ -393,5 +411,5 @@ func (f Facts) suspicions(d Director) (list []Cause) {
 // hasOtherClients reports whether d may have clients that need no service. A VIP without a service may be that of a
 // program which nobody tracks, unless it is the servers' gateway.
 func (f Facts) hasOtherClients(d Director) bool {
-	return d.Listens || len(f.Services.Bare) > f.Services.Gateways
+	return d.Listens || len(f.Services.Bare) > len(f.Services.Gateways)
 }

@@ -55,6 +55,7 @@ func TestJudge(t *testing.T) {
 	}
 	unfit := func(f *Facts) { f.Directors[0].Eligible = false }
 	unheard := func(f *Facts) { f.Unheard = true }
+	inherited := func(f *Facts) { f.Directors[0].Unanswered = true }
 	anycast := func(f *Facts) { f.Group.OneOwner = false }
 	unplugged := func(f *Facts) { f.Directors[0].Faults = []api.Fault{{Code: string(fault.VIPLink), Message: "down"}} }
 	second := func(f *Facts) { f.Group.OneOwner, f.Directors = false, append(f.Directors, Director{}) }
@@ -70,13 +71,15 @@ func TestJudge(t *testing.T) {
 		"dead servers":                          {[]change{services(vipA, dead)}, api.ClientsNotServed, outage, "no healthy server in tcp://10.9.0.100:80"},
 		"dead servers that stay in":             {[]change{services(vipA, ignored)}, api.ClientsNotServed, outage, "no healthy server in tcp://10.9.0.100:80"},
 		"drained servers":                       {[]change{services(vipA, closed)}, api.ClientsNotServed, outage, "no server takes new connections in tcp://10.9.0.100:80"},
+		"broken for the last owner":             {[]change{services(vipA, works), inherited}, api.ClientsUnknown, outage, "no client has got through since the real servers were found broken or full"},
+		"broken for it, and now dead":           {[]change{services(vipA, dead), inherited}, api.ClientsNotServed, outage, "no healthy server in tcp://10.9.0.100:80"},
 		"no servers":                            {[]change{services(vipA, empty)}, api.ClientsNotServed, outage, "no server in tcp://10.9.0.100:80"},
 		"backups":                               {[]change{services(vipA, onBackups)}, api.ClientsPartly, service, "no healthy server in tcp://10.9.0.100:80"},
 		"one service of two":                    {[]change{services(vipA, works, dead)}, api.ClientsPartly, service, "no healthy server in tcp://10.9.0.100:81"},
 		"one VIP of two":                        {[]change{twoVIPs, services(vipA, works), services(vipB, dead)}, api.ClientsPartly, doubt, "no healthy server in tcp://10.9.0.101:80"},
 		"one VIP of two is drained":             {[]change{twoVIPs, services(vipA, works), services(vipB, closed)}, api.ClientsPartly, service, "no server takes new connections in tcp://10.9.0.101:80"},
 		"dead beside a bare VIP":                {[]change{twoVIPs, bare, services(vipB, dead)}, api.ClientsPartly, outage, "no healthy server in tcp://10.9.0.101:80"},
-		"dead beside their gateway":             {[]change{twoVIPs, bare, func(f *Facts) { f.Services.Gateways = 1 }, services(vipB, dead)}, api.ClientsNotServed, outage, "no healthy server in tcp://10.9.0.101:80"},
+		"dead beside their gateway":             {[]change{twoVIPs, bare, func(f *Facts) { f.Services.Gateways = f.Services.Bare }, services(vipB, dead)}, api.ClientsNotServed, outage, "no healthy server in tcp://10.9.0.101:80"},
 		"closed beside a bare VIP":              {[]change{twoVIPs, bare, services(vipA, works), closedFor}, api.ClientsUnknown, doubt, "drops"},
 		"closed for one service of two":         {[]change{services(vipA, works, works), closedFor}, api.ClientsPartly, service, "drops"},
 		"drained beside a bare VIP":             {[]change{twoVIPs, bare, services(vipB, closed)}, api.ClientsPartly, doubt, "no server takes new connections in tcp://10.9.0.101:80"},

@@ -16,9 +16,9 @@ import (
 // so it counts for each group that has one.
 type Services struct {
 	Total int
-	// Bare has the VIPs without a service. Gateways is the number of those that seem to be the gateway of masq servers.
-	Bare     []netip.Addr
-	Gateways int
+	// Bare has the VIPs without a service, and Gateways those of them that are in the network of masq servers. Inner has
+	// each gateway that is the only VIP there, so that the servers can have no other.
+	Bare, Gateways, Inner []netip.Addr
 
 	// In these, no server takes new connections. Too few pass their checks in Dead, all are drained or have weight 0 in
 	// Closed, and Empty has none.
@@ -88,7 +88,7 @@ func (s *Services) down() int { return s.Dead.Count + s.Ignored.Count + s.Closed
 func Survey(table ipvs.Table, effective ipvs.Effective) map[string]Services {
 	vips, all := map[string][]netip.Addr{}, table.AllVIPs()
 	for _, v := range all {
-		name := GroupOf(table, v.Prefix.Addr())
+		name := table.GroupName(v.Prefix.Addr())
 		vips[name] = append(vips[name], v.Prefix.Addr())
 	}
 	groups, used := map[string]Services{}, map[netip.Addr]bool{}
@@ -96,7 +96,7 @@ func Survey(table ipvs.Table, effective ipvs.Effective) map[string]Services {
 	// The first server of each service that needs a gateway stands for the others.
 	behindNAT := map[netip.Addr]bool{}
 	for s := range table.Services() {
-		names := []string{GroupOf(table, s.Key.Addr)}
+		names := []string{table.GroupName(s.Key.Addr)}
 		if s.Key.FWMark != 0 {
 			marked[s.Key.Family] = true
 			names = markedGroups(vips, s.Key.Family)
@@ -118,15 +118,18 @@ func Survey(table ipvs.Table, effective ipvs.Effective) map[string]Services {
 		}
 	}
 	servers := slices.SortedFunc(maps.Keys(behindNAT), netip.Addr.Compare)
-	for _, v := range all {
+	for at, v := range all {
 		a := v.Prefix.Addr()
-		name := GroupOf(table, a)
+		name := table.GroupName(a)
 		own := groups[name]
 		if !used[a] && !marked[ipvs.FamilyOf(a)] {
 			own.Bare = append(own.Bare, a)
 			i, _ := slices.BinarySearchFunc(servers, v.Prefix.Masked().Addr(), netip.Addr.Compare)
 			if i < len(servers) && v.Prefix.Contains(servers[i]) {
-				own.Gateways++
+				own.Gateways = append(own.Gateways, a)
+				if isAlone(all, at) {
+					own.Inner = append(own.Inner, a)
+				}
 			}
 		}
 		groups[name] = own
@@ -134,12 +137,10 @@ func Survey(table ipvs.Table, effective ipvs.Effective) map[string]Services {
 	return groups
 }
 
-// GroupOf returns the name of the group that has an address.
-func GroupOf(table ipvs.Table, a netip.Addr) string {
-	if g := table.GroupOf(a); g != nil {
-		return g.Name
-	}
-	return api.DefaultGroup
+// isAlone reports whether one of the sorted VIPs is the only one in its network.
+func isAlone(vips []ipvs.VIP, i int) bool {
+	shares := func(j int) bool { return j >= 0 && j < len(vips) && vips[i].Prefix.Contains(vips[j].Prefix.Addr()) }
+	return !shares(i-1) && !shares(i+1)
 }
 
 // markedGroups returns the groups for which a service for a firewall mark counts.

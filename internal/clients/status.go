@@ -56,7 +56,7 @@ func FactsOf(s api.Status, g api.GroupSummary, groupOf func(netip.Addr) string) 
 			if signs.Group != g.Name {
 				continue
 			}
-			d.Listens, d.Silent = signs.Listens, signs.Silent
+			d.Listens, d.Silent, d.Unanswered = signs.Listens, signs.Silent, signs.Unanswered
 			if signs.ClosedPort != "" {
 				d.Checks = append(d.Checks, Check{Kind: "process", Failure: signs.ClosedPort, PortClosed: true, Reconfigured: signs.Reconfigured})
 			}

@@ -11,6 +11,8 @@ type Topic struct {
 	Subject string `json:"subject,omitempty"`
 	// Step marks a normal step of a move that has not taken long. It explains an outage only if nothing else does.
 	Step bool `json:"step,omitempty"`
+	// Traffic marks a cause that only the clients' connections show, so that the next owner does not know it.
+	Traffic bool `json:"traffic,omitempty"`
 }
 
 // Topic returns that of Causes[i]. It is zero in the spans that an older release has written or passed on.

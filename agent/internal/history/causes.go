@@ -9,6 +9,21 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/spans"
 )
 
+// EndedUnanswered reports whether the last owner of a group had an outage that only the clients' connections show.
+func (k *Keeper) EndedUnanswered(group string) (unanswered bool) {
+	k.store.edit(func(b *book) {
+		var last spans.Span
+		for _, e := range b.entries {
+			served := (e.Kind == spans.Serving || e.Kind == spans.Idle) && e.End.After(e.Start)
+			if e.Group == group && (served || e.Kind == spans.Unable) && e.Start.After(last.Start) {
+				last = e.Span
+			}
+		}
+		unanswered = last.Kind == spans.Unable && slices.ContainsFunc(last.Topics, func(t spans.Topic) bool { return t.Traffic })
+	})
+	return unanswered
+}
+
 // explain adds causes to a span of this node. A call of prove must follow.
 func (b *book) explain(e *entry, causes []string) {
 	for _, cause := range causes {

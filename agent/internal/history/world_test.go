@@ -46,6 +46,8 @@ type host struct {
 	apart, walled, removed, owner bool
 	// doubted is since when its clients may get nothing.
 	doubted time.Time
+	// unanswered is since when its traffic shows that no server answers.
+	unanswered time.Time
 
 	keeper          *Keeper // nil: down
 	writer          *writer
@@ -222,6 +224,9 @@ func (h *host) observe(last bool) {
 	if !h.broken.IsZero() {
 		proof.Lacks, proof.Until = append(proof.Lacks, "no program on "+h.name), spans.Earlier(h.broken, cmp.Or(proof.Until, h.broken))
 		look.Obstacles = map[string][]string{"": {"no program"}}
+	}
+	if !h.unanswered.IsZero() {
+		proof = Proof{Lacks: []string{"no answer"}, Until: h.unanswered, Topics: map[string]spans.Topic{"no answer": {Traffic: true}}}
 	}
 	look.Proofs = map[string]Proof{api.DefaultGroup: proof}
 	h.keeper.store.edit(func(b *book) {

@@ -63,6 +63,31 @@ func TestDoubtIsNeitherServiceNorOutage(t *testing.T) {
 	})
 }
 
+func TestNextOwnerLearnsOfAnOutageThatOnlyTrafficShows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 0, time.Hour)
+		owner := w.hosts[0]
+		knows := func(when string, want bool) {
+			t.Helper()
+			w.run(5 * time.Second)
+			for _, h := range w.hosts {
+				if got := h.keeper.EndedUnanswered(api.DefaultGroup); got != want || h.keeper.EndedUnanswered("b") {
+					t.Errorf("%s, %s would inherit an outage: %t", when, h.name, got)
+				}
+			}
+		}
+		knows("in service", false)
+		owner.unanswered = time.Now()
+		knows("without answers", true)
+		owner.unanswered = time.Time{}
+		knows("after the repair", false)
+		for _, h := range w.hosts {
+			h.broken = time.Now()
+		}
+		knows("without the program", false)
+	})
+}
+
 func TestCutOffOwnerClaimsNoOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 0, 0)

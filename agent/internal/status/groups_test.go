@@ -118,6 +118,20 @@ func TestVIPsWithoutAService(t *testing.T) {
 	}
 }
 
+func TestOnlyCertainGatewayNeedsNoTrackedCheck(t *testing.T) {
+	for vips, want := range map[string]string{
+		"10.1.0.1/24":              "[]",
+		"10.1.0.1/24, 10.1.0.2/24": "[10.1.0.1 10.1.0.2]",
+		"10.1.0.1/24, 10.9.0.101":  "[10.9.0.101]",
+	} {
+		table := parse(t, `{vips: [10.9.0.100, `+vips+`], services: [{service: "tcp://10.9.0.100:80", destinations: [{address: "10.1.0.21:80", forward: masq}]}]}`)
+		v := view{nodes: []api.NodeStatus{{Role: api.RoleDirector, Track: []api.Tracked{}}}, services: clients.Survey(table, ipvs.Effective{})}
+		if got := fmt.Sprint(v.unwatched()); got != want {
+			t.Errorf("with %s, %s are unwatched, want %s", vips, got, want)
+		}
+	}
+}
+
 func TestGatewayOfServersHasNoClients(t *testing.T) {
 	for service, want := range map[string]int{
 		`destinations: [{address: "10.1.0.21:80", forward: masq}]`:             1,
@@ -126,7 +140,7 @@ func TestGatewayOfServersHasNoClients(t *testing.T) {
 		`destinations: ["10.1.0.21:80"]`:                                       0,
 	} {
 		table := parse(t, `{vips: [10.9.0.100, 10.9.0.101, 10.1.0.1/24], services: [{service: "tcp://10.9.0.100:80", `+service+`}]}`)
-		if got := clients.Survey(table, ipvs.Effective{})[api.DefaultGroup]; got.Gateways != want || len(got.Bare) != 2 {
+		if got := clients.Survey(table, ipvs.Effective{})[api.DefaultGroup]; len(got.Gateways) != want || len(got.Inner) != want || len(got.Bare) != 2 {
 			t.Errorf("%s: %+v", service, got)
 		}
 	}

@@ -98,7 +98,7 @@ func (v view) absentPreferred() (list []string) {
 func (v view) unwatched() (bare []netip.Addr) {
 	for name, services := range v.services {
 		if v.tracksNothing(name) {
-			bare = append(bare, services.Bare...)
+			bare = append(bare, without(services.Bare, services.Inner)...)
 		}
 	}
 	slices.SortFunc(bare, netip.Addr.Compare)

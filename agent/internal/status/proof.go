@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/history"
@@ -36,10 +37,15 @@ type Prover struct {
 	VIPs     func() vip.Status
 	// ClosedPorts returns the notes about this host's firewall. It may be nil.
 	ClosedPorts func() []api.Fault
+	// EndedUnanswered is history.Keeper.EndedUnanswered, and Working is unserved.Watcher.Working.
+	EndedUnanswered func(group string) bool
+	Working         func() []ipvs.ServiceKey
 
 	looked time.Time
 	held   map[string]held
 	notes  hostNotes
+	// unanswered has the names of the groups with api.Signs.Unanswered as its keys.
+	unanswered sync.Map
 	// counts has the number of each group's VIPs in table, because with auto that takes a visit to all services.
 	table  ipvs.Table
 	counts map[string]int
@@ -52,8 +58,6 @@ type held struct {
 	// enough has the last look before services lacked servers, or zero if they do not: one for the lack that is an outage,
 	// and one for any lack.
 	enough struct{ outage, doubt time.Time }
-	// began is the first look of the tenure.
-	began time.Time
 	// unused means that the group has had VIPs without services, and that none of its new services has worked yet.
 	unused bool
 	// failed means that the last look found more amiss than a tracked check. mended is the look after the last such one.
@@ -82,6 +86,11 @@ func (p *Prover) Look(owned []string, now time.Time) history.Look {
 	}
 	before := p.held
 	p.held = map[string]held{}
+	for name := range before {
+		if !slices.Contains(owned, name) {
+			p.unanswered.Delete(name)
+		}
+	}
 	if len(owned) == 0 {
 		return look
 	}
@@ -95,15 +104,22 @@ func (p *Prover) Look(owned []string, now time.Time) history.Look {
 	own.Faults = slices.DeleteFunc(own.Faults, func(f api.Fault) bool { return f.Code == string(fault.Starting) })
 	own.Faults = append(own.Faults, notes.list...)
 	services := r.services(state)
+	// A change of groups is a planned move, unless it takes long.
+	var waiting []netip.Addr
+	if settled, _ := r.past.settled(boottime.Now()); settled.SameVIPs(state.Table()) {
+		waiting = state.Slots().Waiting()
+	}
 	for _, name := range owned {
 		last, had := before[name]
 		if !had {
 			// A lack of servers that a new owner inherits counts at once.
 			last.enough.outage = p.looked.Add(-verdictDelay)
 			last.enough.doubt = last.enough.outage
-			last.began = now
+			if p.EndedUnanswered(name) {
+				p.unanswered.Store(name, true)
+			}
 		}
-		g := groupProof{Prover: p, name: name, now: now, state: state, last: last, noted: notes.since}
+		g := groupProof{Prover: p, name: name, now: now, state: state, waiting: waiting, last: last, noted: notes.since}
 		g.prove(own, services[name])
 		look.Proofs[name], p.held[name] = g.Proof, g.last
 	}
@@ -150,6 +166,8 @@ type groupProof struct {
 	name  string
 	state fsm.State
 	last  held
+	// waiting has the addresses of all groups whose change of groups takes long.
+	waiting []netip.Addr
 	// noted is since when this host's notes may have been true.
 	now, noted time.Time
 	// checks has the proof of each of clients.Director.Checks.
@@ -168,7 +186,7 @@ func (g *groupProof) prove(own api.NodeStatus, services clients.Services) {
 		until, doubt := g.date(c, d)
 		text := textOf(c)
 		switch {
-		case c.Kind == clients.Servers && g.looked.Sub(g.enough(c)) < verdictDelay:
+		case c.Kind == clients.Servers && c.Node == "" && g.looked.Sub(g.enough(c)) < verdictDelay:
 			// New servers may still be having their first check.
 		case c.Outage:
 			g.lose(until, text, doubt)
@@ -200,9 +218,9 @@ func (g *groupProof) prove(own api.NodeStatus, services clients.Services) {
 
 // facts returns what this director knows of the group.
 func (g *groupProof) facts(own api.NodeStatus, services clients.Services) clients.Facts {
-	groupOf := func(a netip.Addr) string { return clients.GroupOf(g.state.Table(), a) }
+	groupOf := g.state.Table().GroupName
 	d := clients.DirectorOf(own, g.name, groupOf)
-	d.Silent = g.silentLink(g.name)
+	d.Silent, d.Unanswered = g.silentLink(g.name), g.staysUnanswered(d, services)
 	id, exists := g.Role.Get().Slots.Named(g.name)
 	for _, p := range g.proofs(g.name, g.placed(g.name)) {
 		// A check that has ended with the tenure proves nothing new.
@@ -214,11 +232,29 @@ func (g *groupProof) facts(own api.NodeStatus, services clients.Services) client
 		d.Listens = d.Listens || p.Listens && p.Failure == ""
 	}
 	group := api.GroupSummary{Name: g.name, OneOwner: true, VIPCount: g.counts[g.name]}
-	// A change of groups is a planned move, unless it takes long.
-	if settled, _ := g.Reporter.past.settled(boottime.Now()); settled.SameVIPs(g.state.Table()) {
-		group.Waiting = slices.DeleteFunc(slices.Clone(g.state.Slots().Waiting()), func(a netip.Addr) bool { return groupOf(a) != g.name })
-	}
+	group.Waiting = slices.DeleteFunc(slices.Clone(g.waiting), func(a netip.Addr) bool { return groupOf(a) != g.name })
 	return clients.Facts{Group: group, Services: services, Directors: []clients.Director{d}, Faults: clients.FaultsOf(d.Faults, g.name, groupOf)}
+}
+
+// staysUnanswered returns api.Signs.Unanswered, and ends it once this director knows better than its predecessor.
+func (g *groupProof) staysUnanswered(d clients.Director, services clients.Services) bool {
+	if !g.isUnanswered(g.name) {
+		return false
+	}
+	ofGroup := func(s ipvs.ServiceKey) bool {
+		return s.FWMark != 0 || g.state.Table().GroupName(s.Addr) == g.name
+	}
+	deleted := services.Total == 0 && g.Role.Get().CaughtUp
+	if deleted || len(d.Unserved) > 0 || slices.ContainsFunc(g.Working(), ofGroup) {
+		g.unanswered.Delete(g.name)
+		return false
+	}
+	return true
+}
+
+func (p *Prover) isUnanswered(group string) bool {
+	_, found := p.unanswered.Load(group)
+	return found
 }
 
 // lose notes that a condition of service last held at that time.
@@ -250,6 +286,8 @@ func (g *groupProof) date(c clients.Cause, d clients.Director) (time.Time, spans
 		return g.serversWorked(c, d)
 	case clients.Suspicion:
 		return cmp.Or(g.noted, g.looked), spans.Doubt{}
+	case clients.Inherited:
+		return g.looked.Add(-verdictDelay), spans.Doubt{Estimate: true}
 	}
 	return g.looked, spans.Doubt{}
 }
@@ -286,10 +324,6 @@ func (g *groupProof) enough(c clients.Cause) time.Time {
 func (g *groupProof) serversWorked(c clients.Cause, d clients.Director) (time.Time, spans.Doubt) {
 	enough := g.enough(c)
 	if i := slices.IndexFunc(d.Unserved, func(u api.Unserved) bool { return c.Node != "" && u.Service == c.Fault.Service }); i >= 0 {
-		// A new owner has to find again what its predecessor knew, and has no proof of service until then.
-		if enough.Sub(g.last.began) < 2*unservedDelay {
-			return g.last.began.Add(-verdictDelay), spans.Doubt{Estimate: true}
-		}
 		// An older failure has left the group's other services working.
 		failed := g.now.Add(-time.Duration(d.Unserved[i].AgeMS) * time.Millisecond)
 		return spans.Later(failed, enough.Add(-unservedDelay)), spans.Doubt{Estimate: true}

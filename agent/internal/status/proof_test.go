@@ -2,6 +2,7 @@ package status
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -62,6 +63,7 @@ func proving(t *testing.T, director Director, table string) (*Prover, *nodetest.
 	return &Prover{
 		Reporter: New(Config{Settings: configs.Config{Node: "d1"}, Node: node, Director: director, Replica: node.Replica, Pace: &Pace{}}), Tracker: track.New(track.Config{}), Role: &current,
 		Doubts: func() []cluster.Contact { return nil }, VIPs: func() vip.Status { return vip.Status{} },
+		EndedUnanswered: func(string) bool { return false },
 	}, node
 }
 
@@ -164,8 +166,8 @@ func (r refusing) Report(own *api.NodeStatus, _ cluster.State) bool {
 	return true
 }
 
-func TestNewOwnerProvesNoServiceBeforeItFindsBrokenServers(t *testing.T) {
-	for found, want := range map[time.Duration]time.Duration{30 * time.Second: -verdictDelay, time.Hour: time.Hour - 10*time.Second} {
+func TestOutageBeginsWithTheFirstSignOfBrokenServers(t *testing.T) {
+	for found, want := range map[time.Duration]time.Duration{30 * time.Second: 20 * time.Second, time.Hour: time.Hour - 10*time.Second} {
 		var list []api.Unserved
 		p, _ := proving(t, refusing{list: &list}, `{services: [{service: "tcp://10.9.0.100:80", destinations: ["10.9.0.21:80"]}]}`)
 		owned, began := []string{api.DefaultGroup}, time.Now()
@@ -179,6 +181,46 @@ func TestNewOwnerProvesNoServiceBeforeItFindsBrokenServers(t *testing.T) {
 	}
 }
 
+func TestInheritedOutageLastsUntilTheOwnerKnowsBetter(t *testing.T) {
+	const table = `{groups: {b: {vips: [10.9.1.1]}}, services: [{service: "tcp://10.9.1.1:80", destinations: ["10.9.0.21:80"]}`
+	own, other := ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(vipA, 80)), ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.1.1:80"))
+	for _, end := range []string{"a client", "a repair", "a deletion"} {
+		var list []api.Unserved
+		working := []ipvs.ServiceKey{other}
+		p, node := proving(t, refusing{list: &list}, table+`, {service: "tcp://10.9.0.100:80", destinations: ["10.9.0.21:80"]}]}`)
+		p.EndedUnanswered = func(group string) bool { return group == api.DefaultGroup }
+		p.Working = func() []ipvs.ServiceKey { return working }
+		now := time.Now()
+		lasts := func(want bool) {
+			t.Helper()
+			now = now.Add(time.Hour)
+			proofs := p.Look([]string{"b", api.DefaultGroup}, now).Proofs
+			proof := proofs[api.DefaultGroup]
+			if got := len(proof.Lacks) == 1 && proof.Topics[proof.Lacks[0]].Traffic && proof.Estimate; got != want || len(proofs["b"].Lacks) > 0 {
+				t.Errorf("with %s: %+v, want an outage: %t", end, proofs, want)
+			}
+		}
+		p.Look(nil, now)
+		lasts(true)
+		lasts(true)
+		status := api.NodeStatus{Serving: &api.Serving{}}
+		if p.Report(&status); !slices.Equal(status.Signs, []api.Signs{{Group: api.DefaultGroup, Unanswered: true}}) {
+			t.Errorf("the report has %+v", status.Signs)
+		}
+		switch end {
+		case "a client":
+			working = append(working, own)
+		case "a repair":
+			list = []api.Unserved{{Service: own, All: true}}
+			lasts(true)
+			list = nil
+		case "a deletion":
+			node.Apply(t, table+`]}`)
+		}
+		lasts(false)
+	}
+}
+
 func TestShutFenceEndsTheProof(t *testing.T) {
 	for lapsed, want := range map[slot.ID]bool{slot.Default: true, 1: false} {
 		node := nodetest.New(func(string, string, []byte) ([]byte, error) { return []byte("{}"), nil })
@@ -187,6 +229,7 @@ func TestShutFenceEndsTheProof(t *testing.T) {
 		p := Prover{Reporter: r, Tracker: track.New(track.Config{}), Role: &role.Current{}, Doubts: func() []cluster.Contact { return nil }}
 		vips := vip.Status{FenceLapses: 1, FenceLapse: time.Hour, FenceLapseEnd: boottime.Now(), FenceLapseSlots: slot.Of(lapsed)}
 		p.VIPs = func() vip.Status { return vips }
+		p.EndedUnanswered = func(string) bool { return false }
 		for range 2 {
 			proof := p.Look([]string{api.DefaultGroup}, time.Now()).Proofs[api.DefaultGroup]
 			shut := proof.Renewed.Sub(proof.Lapsed).Round(time.Hour) == time.Hour && strings.HasPrefix(proof.LapseCause, "fence")

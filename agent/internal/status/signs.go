@@ -43,7 +43,7 @@ func (p *Prover) Report(own *api.NodeStatus) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
-		signs := api.Signs{Group: name, Silent: p.silentLink(name)}
+		signs := api.Signs{Group: name, Silent: p.silentLink(name), Unanswered: p.isUnanswered(name)}
 		for _, proof := range p.proofs(name, groups[name]) {
 			signs.Listens = signs.Listens || proof.Listens && proof.Failure == ""
 			if proof.PortClosed && (signs.ClosedPort == "" || signs.Reconfigured) {
@@ -125,7 +125,7 @@ func (p *Prover) findNotes(own api.NodeStatus, since time.Time) []api.Fault {
 	// A note that has always been there may be about a port for administrators, or about another program. The record
 	// would then never show service, so it takes the note only if the tracked program is known to have no port for that VIP.
 	weak := func(f api.Fault) bool {
-		group := clients.GroupOf(p.Reporter.replica.State().Table(), f.Address)
+		group := p.Reporter.replica.State().Table().GroupName(f.Address)
 		return f.Code == string(fault.VIPNoListener) && !answered[f.Address] && !p.Reporter.sockets.Misses(f.Address, group)
 	}
 	n.last = notes{slices.DeleteFunc(slices.Clone(list), weak), time.Now(), since}

@@ -68,6 +68,8 @@ type Watcher struct {
 	cfg   Config
 	probe func(context.Context, *suspect) serverprobe.Finding
 	found atomic.Pointer[[]troubled]
+	// working has the result of Working.
+	working atomic.Pointer[[]ipvs.ServiceKey]
 
 	// The rest belongs to Run.
 	knowledge
@@ -85,6 +87,15 @@ type knowledge struct {
 
 // New returns a Watcher.
 func New(c Config) *Watcher { return &Watcher{cfg: c, probe: probe} }
+
+// Working returns the services in which, between the last two scans, a server has taken new connections from this
+// director without a sign of trouble. The caller must not modify the result.
+func (w *Watcher) Working() []ipvs.ServiceKey {
+	if list := w.working.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
 
 // Run watches until ctx ends, and returns nil.
 func (w *Watcher) Run(ctx context.Context) error {
@@ -120,6 +131,7 @@ func (w *Watcher) compare(traffic ipvs.Traffic, at time.Time) []*suspect {
 	last := w.knowledge
 	w.knowledge = knowledge{scanned: at, traffic: traffic, suspects: map[place]*suspect{}, fills: map[place]fill{}}
 	effective := sync.OnceValue(w.cfg.Table)
+	var working []ipvs.ServiceKey
 	for key, now := range traffic {
 		earlier, known := last.traffic[key]
 		idle := now.Entries == 0 && now.Connections == earlier.Connections
@@ -131,7 +143,7 @@ func (w *Watcher) compare(traffic ipvs.Traffic, at time.Time) []*suspect {
 		if s == nil || !w.cfg.Carries(table, s.Key) {
 			continue
 		}
-		verdict := effective().Verdicts().Of(s.Key)
+		verdict, works := effective().Verdicts().Of(s.Key), false
 		for _, d := range s.Destinations {
 			p, c := place{s.Key, d.Addr}, change{began: last.scanned}
 			c.before, _ = earlier.Destination(d.Addr)
@@ -145,9 +157,20 @@ func (w *Watcher) compare(traffic ipvs.Traffic, at time.Time) []*suspect {
 					w.suspects[p] = one
 				}
 			}
+			works = works || c.opened() > 0 && passes(d, verdict) && w.trusts(p, d)
+		}
+		if works {
+			working = append(working, s.Key)
 		}
 	}
+	w.working.Store(&working)
 	return w.due()
+}
+
+// trusts reports whether nothing suggests that the server d is broken or full.
+func (k knowledge) trusts(p place, d ipvs.Destination) bool {
+	s := k.suspects[p]
+	return (s == nil || s.resting()) && !k.fills[p].counts(d)
 }
 
 // passes reports whether a server gets new connections, and no check fails. Otherwise the checks have a fault for it.

@@ -200,6 +200,35 @@ func TestBrokenServers(t *testing.T) {
 	}
 }
 
+func TestWorkingServices(t *testing.T) {
+	inWorld(t, "one server", 1, func(w *world) {
+		works := func(when string, want bool) {
+			t.Helper()
+			if got := slices.Contains(w.Working(), web); got != want {
+				w.t.Errorf("%s, the service works: %t", when, got)
+			}
+		}
+		w.scan()
+		works("without traffic", false)
+		w.deaf[w.counters[0].Addr] = true
+		w.open(0, 2, halfOpen)
+		w.scan()
+		works("before the server is reported", false)
+		w.breakServers(0)
+		works("with a broken server", false)
+		clear(w.deaf)
+		for range 2 {
+			w.open(0, 2, established)
+			w.scan()
+		}
+		works("after the repair", true)
+		w.moved = true
+		w.open(0, 2, established)
+		w.scan()
+		works("after a move", false)
+	})
+}
+
 func TestNoFalseAlarm(t *testing.T) {
 	inWorld(t, "without traffic", 2, func(w *world) {
 		w.deaf[w.counters[0].Addr] = true
