@@ -51,20 +51,23 @@ func (t *Tracker) entriesFor(objects []Object) (list []*entry) {
 		case i >= 0:
 			list = append(list, existing[i])
 		default:
-			list = append(list, newEntry(o, pastOf(o, existing)))
+			list = append(list, successorOf(o, existing))
 		}
 	}
 	return list
 }
 
-// pastOf returns what is known of o, so that a reload that only changes its timing or groups forgets nothing.
-func pastOf(o Object, existing []*entry) *past {
+// successorOf returns a new entry with what is known of o, so that a reload that only changes its timing or groups
+// forgets nothing.
+func successorOf(o Object, existing []*entry) *entry {
 	for _, e := range existing {
 		if e.ID() == o.ID() && e.Invert == o.Invert {
-			return e.past
+			next := newEntry(o, e.past)
+			next.ports = e.ports
+			return next
 		}
 	}
-	return &past{}
+	return newEntry(o, &past{})
 }
 
 // equal compares checks by their content.

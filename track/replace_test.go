@@ -2,6 +2,8 @@ package track
 
 import (
 	"context"
+	"fmt"
+	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -48,4 +50,24 @@ func TestTryAndSet(t *testing.T) {
 			t.Error("removed objects are still watched")
 		}
 	})
+}
+
+// Otherwise the reload would end an outage whose clients are still refused.
+func TestChangedObjectKeepsItsClosedPort(t *testing.T) {
+	address, input := serve(t)
+	o := Object{Process: serverName, Check: ipvs.Check{Interval: ipvs.Duration(minPause)}}
+	tracker := New(Config{Objects: []Object{o}})
+	run(t, tracker)
+	proof := func() Proof { return tracker.Proofs([]netip.Addr{address.Addr()})[0] }
+	eventually(t, "it listens", func() bool { return proof().Listens })
+	fmt.Fprintln(input)
+	eventually(t, "it closes its port", func() bool { return proof().PortClosed })
+	before := proof()
+
+	o.Check.Interval *= 2
+	tracker.Try(t.Context(), []Object{o})
+	tracker.Set([]Object{o})
+	if after := proof(); after.Failure != before.Failure || !after.Until.Equal(before.Until) {
+		t.Errorf("the reload has changed the proof from %+v to %+v", before, after)
+	}
 }

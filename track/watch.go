@@ -101,7 +101,9 @@ func (t *Tracker) watch(ctx context.Context, e *entry) {
 	wake := notify.NewPing()
 	looker := t.lookerOf(e, wake)
 	defer looker.close()
-	var ports portWatch
+	t.mu.Lock()
+	ports := portWatch{ports: e.ports}
+	t.mu.Unlock()
 	defer ports.Close()
 	interval, signalPause := time.Duration(e.Check.Interval), minPause
 	if e.AtOnce || e.MoveOnCrash {
