@@ -83,13 +83,15 @@ type knowledge struct {
 	traffic  ipvs.Traffic
 	suspects map[place]*suspect
 	fills    map[place]fill
+	// doubted has the suspects that have failed their last probe, while no new client was seen to get through.
+	doubted map[place]bool
 }
 
 // New returns a Watcher.
 func New(c Config) *Watcher { return &Watcher{cfg: c, probe: probe} }
 
-// Working returns the services in which, between the last two scans, a server has taken new connections from this
-// director without a sign of trouble. The caller must not modify the result.
+// Working returns the services in which a server has lately taken new connections from this director, either without a
+// sign of trouble, or before it passed an examination. The caller must not modify the result.
 func (w *Watcher) Working() []ipvs.ServiceKey {
 	if list := w.working.Load(); list != nil {
 		return *list
@@ -122,14 +124,27 @@ func (w *Watcher) look(ctx context.Context, traffic ipvs.Traffic, at time.Time) 
 	if len(due) > 0 && time.Now().After(w.nextRead) {
 		w.examine(ctx, due)
 		w.publish()
+		w.addWorking(due)
 	}
+}
+
+// addWorking adds the services of the suspects that have passed to Working. Clients with lasting connections look
+// suspicious, and may open no more.
+func (w *Watcher) addWorking(examined []*suspect) {
+	working := slices.Clone(w.Working())
+	for _, s := range examined {
+		if p := s.place(); w.works(p, s.probe.Destination, s.change) && !slices.Contains(working, p.service) {
+			working = append(working, p.service)
+		}
+	}
+	w.working.Store(&working)
 }
 
 // compare brings the fills and suspects up to date, and returns the suspects to examine. It forgets the servers that get
 // no new connections from this director.
 func (w *Watcher) compare(traffic ipvs.Traffic, at time.Time) []*suspect {
 	last := w.knowledge
-	w.knowledge = knowledge{scanned: at, traffic: traffic, suspects: map[place]*suspect{}, fills: map[place]fill{}}
+	w.knowledge = knowledge{scanned: at, traffic: traffic, suspects: map[place]*suspect{}, fills: map[place]fill{}, doubted: map[place]bool{}}
 	effective := sync.OnceValue(w.cfg.Table)
 	var working []ipvs.ServiceKey
 	for key, now := range traffic {
@@ -155,9 +170,10 @@ func (w *Watcher) compare(traffic ipvs.Traffic, at time.Time) []*suspect {
 				probe := serverprobe.Probe{Service: s, Destination: d, UsesSNAT: table.UsesSNAT()}
 				if one := w.follow(last.suspects[p], probe, c); one != nil {
 					w.suspects[p] = one
+					w.doubted[p] = last.doubted[p]
 				}
 			}
-			works = works || c.opened() > 0 && passes(d, verdict) && w.trusts(p, d)
+			works = works || passes(d, verdict) && w.works(p, d, c)
 		}
 		if works {
 			working = append(working, s.Key)
@@ -167,10 +183,15 @@ func (w *Watcher) compare(traffic ipvs.Traffic, at time.Time) []*suspect {
 	return w.due()
 }
 
-// trusts reports whether nothing suggests that the server d is broken or full.
-func (k knowledge) trusts(p place, d ipvs.Destination) bool {
-	s := k.suspects[p]
-	return (s == nil || s.resting()) && !k.fills[p].counts(d)
+// works reports whether the server d has had new clients, and nothing suggests that it is broken or full.
+func (k knowledge) works(p place, d ipvs.Destination, c change) bool {
+	if k.fills[p].counts(d) {
+		return false
+	}
+	if s := k.suspects[p]; s != nil {
+		return s.resting() && !k.doubted[p]
+	}
+	return c.opened() > 0
 }
 
 // passes reports whether a server gets new connections, and no check fails. Otherwise the checks have a fault for it.
@@ -243,6 +264,7 @@ func (w *Watcher) examine(ctx context.Context, due []*suspect) {
 	samples := map[place]*sample{}
 	for i, s := range due {
 		s.examined = time.Now()
+		w.doubted[s.place()] = false
 		switch f := found[i]; {
 		case f.Code == "" || f.Impossible:
 			s.acquit()
@@ -252,6 +274,7 @@ func (w *Watcher) examine(ctx context.Context, due []*suspect) {
 			s.finding = f
 		default:
 			samples[s.place()] = &sample{}
+			w.doubted[s.place()] = true
 		}
 	}
 	if len(samples) == 0 {
@@ -263,6 +286,9 @@ func (w *Watcher) examine(ctx context.Context, due []*suspect) {
 	}
 	for i, s := range due {
 		if now := samples[s.place()]; now != nil {
+			// Older connections spare a server the report, but do not show that it still works.
+			answered := s.sample != nil && now.answeredSince(s.sample)
+			w.doubted[s.place()] = now.halfOpen > now.reset && !answered
 			s.judge(found[i], now)
 		}
 	}

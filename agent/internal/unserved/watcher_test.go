@@ -229,6 +229,58 @@ func TestWorkingServices(t *testing.T) {
 	})
 }
 
+func TestLastingConnectionsShowThatAServiceWorks(t *testing.T) {
+	for name, firewall := range map[string]bool{"a pool of connections": false, "the same, and a firewall": true} {
+		inWorld(t, name, 1, func(w *world) {
+			w.deaf[w.counters[0].Addr] = firewall
+			w.open(0, 20, established)
+			for scan := range 2 { // the second may follow the examination at once
+				if w.scan(); !slices.Contains(w.Working(), web) {
+					w.t.Errorf("the service does not work at scan %d", scan)
+				}
+			}
+		})
+	}
+	inWorld(t, "a flood, and a firewall", 1, func(w *world) {
+		w.deaf[w.counters[0].Addr] = true
+		for range 2 {
+			w.open(0, 100, halfOpen)
+			w.open(0, 3, established)
+			w.scan()
+		}
+		if !slices.Contains(w.Working(), web) {
+			w.t.Error("the service does not work")
+		}
+	})
+}
+
+func TestFailedProbeIsNoSignOfAWorkingService(t *testing.T) {
+	for name, prepare := range map[string]func(*world){
+		"beside the last owner's connections": func(w *world) {
+			w.connections = slices.Repeat([]conns.Connection{{
+				Protocol: uint8(ipvs.TCP), State: established, Virtual: netip.AddrPortFrom(web.Addr, web.Port), Server: w.counters[0].Addr,
+			}}, 20)
+		},
+		"connections cannot be read": func(w *world) { w.unreadable = errors.New("too many") },
+	} {
+		inWorld(t, name, 1, func(w *world) {
+			prepare(w)
+			w.deaf[w.counters[0].Addr] = true
+			for scan := range 6 {
+				w.open(0, 2, halfOpen)
+				if w.scan(); len(w.Working()) > 0 {
+					w.t.Errorf("the service works at scan %d", scan)
+				}
+			}
+			clear(w.deaf)
+			w.open(0, 2, established)
+			if w.scan(); len(w.Working()) == 0 {
+				w.t.Error("the service does not work after the repair")
+			}
+		})
+	}
+}
+
 func TestNoFalseAlarm(t *testing.T) {
 	inWorld(t, "without traffic", 2, func(w *world) {
 		w.deaf[w.counters[0].Addr] = true
