@@ -179,6 +179,11 @@ func (g *groupProof) prove(own api.NodeStatus, services clients.Services) {
 	facts := g.facts(own, services)
 	d := facts.Directors[0]
 	causes := slices.DeleteFunc(clients.Judge(facts).Causes, func(c clients.Cause) bool { return c.Reach == clients.SomeClients })
+	// This director's own finding replaces the inherited one only once it leaves no service working.
+	inherited := slices.ContainsFunc(causes, func(c clients.Cause) bool { return c.Kind == clients.Inherited })
+	if len(d.Unserved) > 0 && !inherited {
+		g.unanswered.Delete(g.name)
+	}
 	g.watchServers(causes, facts)
 	var doubted time.Time
 	amiss := false
@@ -220,7 +225,7 @@ func (g *groupProof) prove(own api.NodeStatus, services clients.Services) {
 func (g *groupProof) facts(own api.NodeStatus, services clients.Services) clients.Facts {
 	groupOf := g.state.Table().GroupName
 	d := clients.DirectorOf(own, g.name, groupOf)
-	d.Silent, d.Unanswered = g.silentLink(g.name), g.staysUnanswered(d, services)
+	d.Silent, d.Unanswered = g.silentLink(g.name), g.staysUnanswered(services)
 	id, exists := g.Role.Get().Slots.Named(g.name)
 	for _, p := range g.proofs(g.name, g.placed(g.name)) {
 		// A check that has ended with the tenure proves nothing new.
@@ -236,8 +241,8 @@ func (g *groupProof) facts(own api.NodeStatus, services clients.Services) client
 	return clients.Facts{Group: group, Services: services, Directors: []clients.Director{d}, Faults: clients.FaultsOf(d.Faults, g.name, groupOf)}
 }
 
-// staysUnanswered returns api.Signs.Unanswered, and ends it once this director knows better than its predecessor.
-func (g *groupProof) staysUnanswered(d clients.Director, services clients.Services) bool {
+// staysUnanswered returns api.Signs.Unanswered, and ends it once a client has got through or no service is left.
+func (g *groupProof) staysUnanswered(services clients.Services) bool {
 	if !g.isUnanswered(g.name) {
 		return false
 	}
@@ -245,7 +250,7 @@ func (g *groupProof) staysUnanswered(d clients.Director, services clients.Servic
 		return s.FWMark != 0 || g.state.Table().GroupName(s.Addr) == g.name
 	}
 	deleted := services.Total == 0 && g.Role.Get().CaughtUp
-	if deleted || len(d.Unserved) > 0 || slices.ContainsFunc(g.Working(), ofGroup) {
+	if deleted || slices.ContainsFunc(g.Working(), ofGroup) {
 		g.unanswered.Delete(g.name)
 		return false
 	}

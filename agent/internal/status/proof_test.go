@@ -211,6 +211,8 @@ func TestInheritedOutageLastsUntilTheOwnerKnowsBetter(t *testing.T) {
 		case "a client":
 			working = append(working, own)
 		case "a repair":
+			list = []api.Unserved{{Service: own}} // the first of its broken servers
+			lasts(true)
 			list = []api.Unserved{{Service: own, All: true}}
 			lasts(true)
 			list = nil
