@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -14,8 +15,10 @@ func (k *Keeper) EndedUnanswered(group string) (unanswered bool) {
 	k.store.edit(func(b *book) {
 		var last spans.Span
 		for _, e := range b.entries {
-			served := (e.Kind == spans.Serving || e.Kind == spans.Idle) && e.End.After(e.Start)
-			if e.Group == group && (served || e.Kind == spans.Unable) && e.Start.After(last.Start) {
+			served := (e.Kind == spans.Serving || e.Kind == spans.Idle || e.Kind == spans.Reported) && e.End.After(e.Start)
+			counts := e.Group == group && (served || e.Kind == spans.Unable || e.Kind == spans.Removal)
+			// Of the two owners of a split pair, the one that has stayed is the last.
+			if counts && cmp.Or(e.End.Compare(last.End), e.Start.Compare(last.Start)) > 0 {
 				last = e.Span
 			}
 		}

@@ -145,8 +145,14 @@ func (b *book) merge(list []spans.Span, c conversion) {
 			e, b.news = &entry{Span: spans.Span{Start: c.of(s.Start), Heard: c.of(s.Heard)}, oldStart: s.Start.Before(c.ownSeam)}, true
 		case e != nil && s.Version > e.Version:
 			b.news = b.news || s.Ending != e.Ending || !slices.Equal(s.Causes, e.Causes)
+		case e != nil && s.Version == e.Version && len(s.Topics) > len(e.Topics):
+			b.news = true
 		default:
 			continue
+		}
+		// An older release passes spans on without their topics.
+		if len(s.Topics) == 0 && slices.Equal(s.Causes, e.Causes) {
+			s.Topics = e.Topics
 		}
 		end, oldEnd := e.Start, s.End.Before(c.ownSeam)
 		if s.End.After(s.Start) {

@@ -88,6 +88,53 @@ func TestNextOwnerLearnsOfAnOutageThatOnlyTrafficShows(t *testing.T) {
 	})
 }
 
+func TestOnlyTheNewestOutageIsInherited(t *testing.T) {
+	began := time.Now().Add(-time.Hour)
+	span := func(kind spans.Kind, from, to time.Duration) spans.Span {
+		return spans.Span{Kind: kind, Group: "b", Start: began.Add(from * time.Minute), End: began.Add(to * time.Minute)}
+	}
+	outage := span(spans.Unable, 10, 20)
+	outage.Topics = []spans.Topic{{Traffic: true}}
+	for name, c := range map[string]struct {
+		other spans.Span
+		want  bool
+	}{
+		"the service before it":            {span(spans.Serving, 0, 10), true},
+		"a second owner that has left":     {span(spans.Serving, 12, 15), true},
+		"a second owner that has stayed":   {span(spans.Serving, 0, 30), false},
+		"the deletion of the group":        {span(spans.Removal, 20, 20), false},
+		"a later owner without any record": {span(spans.Reported, 20, 30), false},
+	} {
+		k := Keeper{store: newStore("d1", *hostClock())}
+		k.store.edit(func(b *book) {
+			b.add(outage)
+			b.add(c.other)
+		})
+		if got := k.EndedUnanswered("b"); got != c.want {
+			t.Errorf("with %s, the outage is inherited: %t", name, got)
+		}
+	}
+}
+
+func TestTopicsOutlastACopyFromAnOlderRelease(t *testing.T) {
+	now := time.Now()
+	direct := spans.Span{
+		ID: "x-1", Version: 1, Kind: spans.Unable, Node: "d2", Group: "b", Start: now.Add(-time.Minute), End: now,
+		Causes: []string{"no answer"}, Topics: []spans.Topic{{Traffic: true}},
+	}
+	passedOn := direct
+	passedOn.Topics = nil
+	newer := passedOn
+	newer.Version++
+	for name, copies := range map[string][]spans.Span{"first": {passedOn, direct}, "last": {direct, newer}} {
+		k := Keeper{store: newStore("d1", *hostClock())}
+		k.store.edit(func(b *book) { b.merge(copies, b.conversion("d2", Answer{Now: time.Now()}, time.Now(), true)) })
+		if !k.EndedUnanswered("b") {
+			t.Errorf("the topic is lost if the older release's copy comes %s", name)
+		}
+	}
+}
+
 func TestCutOffOwnerClaimsNoOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 0, 0)
