@@ -1,6 +1,7 @@
 package history
 
 import (
+	"bytes"
 	"context"
 	"os"
 	"path/filepath"
@@ -133,6 +134,25 @@ func TestTopicsOutlastACopyFromAnOlderRelease(t *testing.T) {
 			t.Errorf("the topic is lost if the older release's copy comes %s", name)
 		}
 	}
+}
+
+// A member of 0.6.0 keeps a span's version, but not the fields that it does not know.
+func TestUpgradeRestoresWhatAnOlderCopyLacks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 0, 0)
+		owner, upgraded := w.hosts[0], w.hosts[1]
+		owner.doubted = time.Now()
+		w.run(10 * time.Second)
+		owner.doubted = time.Time{}
+		w.run(15 * time.Second)
+		upgraded.shutDown()
+		upgraded.disk = bytes.ReplaceAll(upgraded.disk, []byte(`,"unsure":true`), nil)
+		upgraded.start()
+		w.run(15 * time.Second)
+		if got := upgraded.timeline(); !strings.Contains(got, "unknown") {
+			t.Errorf("%s, but the owner has %s", got, owner.timeline())
+		}
+	})
 }
 
 func TestCutOffOwnerClaimsNoOutage(t *testing.T) {
