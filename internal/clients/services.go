@@ -15,7 +15,8 @@ import (
 // Services describes the services of one group. A service for a firewall mark may stand for any address of its family,
 // so it counts for each group that has one.
 type Services struct {
-	Total int
+	// Marks is the part of Total that is for firewall marks.
+	Total, Marks int
 	// Bare has the VIPs without a service, and Gateways those of them that are in the network of masq servers. Inner has
 	// each gateway that is the only VIP there, so that the servers can have no other.
 	Bare, Gateways, Inner []netip.Addr
@@ -63,6 +64,9 @@ const (
 
 func (s *Services) add(key ipvs.ServiceKey, name string, c condition) {
 	s.Total++
+	if key.FWMark != 0 {
+		s.Marks++
+	}
 	if name != "" {
 		name = "service " + name
 	}

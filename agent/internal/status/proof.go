@@ -249,8 +249,10 @@ func (g *groupProof) staysUnanswered(services clients.Services) bool {
 	ofGroup := func(s ipvs.ServiceKey) bool {
 		return s.FWMark != 0 || g.state.Table().GroupName(s.Addr) == g.name
 	}
-	deleted := services.Total == 0 && g.Role.Get().CaughtUp
-	if deleted || slices.ContainsFunc(g.Working(), ofGroup) {
+	// A mark counts for several groups, so its clients may never come to the owner of this one.
+	onlyMarks := services.Total == services.Marks && len(g.state.Table().Groups()) > 0
+	noneToAwait := (services.Total == 0 || onlyMarks) && g.Role.Get().CaughtUp
+	if noneToAwait || slices.ContainsFunc(g.Working(), ofGroup) {
 		g.unanswered.Delete(g.name)
 		return false
 	}

@@ -184,7 +184,7 @@ func TestOutageBeginsWithTheFirstSignOfBrokenServers(t *testing.T) {
 func TestInheritedOutageLastsUntilTheOwnerKnowsBetter(t *testing.T) {
 	const table = `{groups: {b: {vips: [10.9.1.1]}}, services: [{service: "tcp://10.9.1.1:80", destinations: ["10.9.0.21:80"]}`
 	own, other := ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(vipA, 80)), ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.1.1:80"))
-	for _, end := range []string{"a client", "a repair", "a deletion"} {
+	for _, end := range []string{"a client", "a repair", "a deletion", "only a mark"} {
 		var list []api.Unserved
 		working := []ipvs.ServiceKey{other}
 		p, node := proving(t, refusing{list: &list}, table+`, {service: "tcp://10.9.0.100:80", destinations: ["10.9.0.21:80"]}]}`)
@@ -218,6 +218,8 @@ func TestInheritedOutageLastsUntilTheOwnerKnowsBetter(t *testing.T) {
 			list = nil
 		case "a deletion":
 			node.Apply(t, table+`]}`)
+		case "only a mark":
+			node.Apply(t, `{vips: [10.9.0.100], `+table[1:]+`, {service: "fwmark://7", destinations: ["10.9.0.21"]}]}`)
 		}
 		lasts(false)
 	}
