@@ -93,6 +93,9 @@ func TestProofOfSignalledEnd(t *testing.T) {
 		want.Failure, want.Until, want.Since = "gone", time.Now().Add(-minPause), time.Time{}
 		time.Sleep(time.Hour)
 		expect("ended")
+		if s := tracker.States(netip.Addr{})[0]; s.Failing == "" || s.NeverPassed {
+			t.Errorf("after it has run: %+v", s)
+		}
 	})
 }
 

@@ -20,6 +20,9 @@ type State struct {
 	HeldBack string
 	// Idle means that an object with OwnerOnly neither counts nor passes here. It then has none of the reasons.
 	OwnerOnly, Idle bool
+	// NeverPassed means that an object that should pass on every director has been Failing since the start, or since a
+	// reload has changed it.
+	NeverPassed bool
 	// Remedy is set if a command may be Failing for lack of rights.
 	Remedy string
 	// Program is the Tracked of the faults of a process or unit that must run. It is empty for other objects.
@@ -39,6 +42,7 @@ func (t *Tracker) States(own netip.Addr) []State {
 			s.Program = e.failing.Tracked
 		}
 		s.Kind, s.Name = e.Summary(own)
+		s.NeverPassed = s.Failing != "" && e.until.IsZero() && !e.OwnerOnly && !e.Primary
 		if s.Failing == "" {
 			s.HeldBack = e.failing.Message
 		}

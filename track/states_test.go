@@ -15,7 +15,7 @@ func TestStatesHideArguments(t *testing.T) {
 		want State
 	}{
 		{func() {}, State{Unknown: "the state of command /bin/check is unknown: it has no result yet"}},
-		{func() { tracker.set(e, e.failure("exit status 1")) }, State{Failing: "command /bin/check fails: exit status 1"}},
+		{func() { tracker.set(e, e.failure("exit status 1")) }, State{Failing: "command /bin/check fails: exit status 1", NeverPassed: true}},
 		{func() { tracker.set(e, "") }, State{}},
 	} {
 		step.do()

@@ -56,6 +56,8 @@ type Check struct {
 	Primary bool
 	// Failure is empty if the check passes.
 	Failure string
+	// NeverPassed is as in api.Tracked.
+	NeverPassed bool
 	// PortClosed means that the Failure is only a port on which the program no longer listens. Reconfigured means that it
 	// seems to run without that port on purpose.
 	PortClosed, Reconfigured bool
@@ -71,7 +73,7 @@ type Verdict struct {
 	State string
 	// Causes says why they are not all served, the worst first.
 	Causes []Cause
-	// Lost means that no director which this node hears serves any client. One that it does not hear may do so.
+	// Lost means that, by their reports, the directors which this node hears serve no client. One that it does not hear may do so.
 	Lost bool
 }
 
@@ -140,6 +142,8 @@ type Cause struct {
 	Codes []fault.Code
 	// Check is an index of Director.Checks.
 	Check int
+
+	neverPassed bool
 }
 
 // certain reports whether c leaves no client served.
@@ -177,7 +181,7 @@ func Judge(f Facts) Verdict {
 	}
 	slices.SortStableFunc(all.Causes, WorstFirst)
 	all.Lost = all.State == api.ClientsNotServed
-	if all.Lost && f.mayBeServedElsewhere(all.Causes) {
+	if all.Lost && (f.mayBeServedElsewhere(all.Causes) || mayBeMistyped(all.Causes)) {
 		all.State = api.ClientsUnknown
 	}
 	return all
@@ -201,6 +205,11 @@ func (f Facts) mayBeServedElsewhere(causes []Cause) bool {
 	cutOff := func(c Cause) bool { return c.Kind == CutOff || c.Fault.Code == string(fault.VIPLink) }
 	local := causes[0].Node != ""
 	return f.Unheard && local && (!f.Group.OneOwner || slices.ContainsFunc(causes, cutOff))
+}
+
+// mayBeMistyped reports whether only checks that have never passed say that no client is served.
+func mayBeMistyped(causes []Cause) bool {
+	return !slices.ContainsFunc(causes, func(c Cause) bool { return c.certain() && !c.neverPassed })
 }
 
 // WorstFirst orders causes.
@@ -343,7 +352,7 @@ func (f Facts) programs(d Director, serviceWorks bool) (list []Cause) {
 			continue
 		}
 		own := c
-		own.Check, own.Text = i, check.Failure
+		own.Check, own.Text, own.neverPassed = i, check.Failure, check.NeverPassed
 		own.Title = "on " + d.Name + ", " + check.Failure
 		if check.PortClosed && d.Listens {
 			own.Reach = WholeVIP

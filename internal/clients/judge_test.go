@@ -55,6 +55,7 @@ func TestJudge(t *testing.T) {
 	}
 	unfit := func(f *Facts) { f.Directors[0].Eligible = false }
 	unheard := func(f *Facts) { f.Unheard = true }
+	mistyped := check(Check{Kind: "process", Failure: "typo", NeverPassed: true})
 	inherited := func(f *Facts) { f.Directors[0].Unanswered = true }
 	anycast := func(f *Facts) { f.Group.OneOwner = false }
 	unplugged := func(f *Facts) { f.Directors[0].Faults = []api.Fault{{Code: string(fault.VIPLink), Message: "down"}} }
@@ -73,6 +74,8 @@ func TestJudge(t *testing.T) {
 		"drained servers":                       {[]change{services(vipA, closed)}, api.ClientsNotServed, outage, "no server takes new connections in tcp://10.9.0.100:80"},
 		"broken for the last owner":             {[]change{services(vipA, works), inherited}, api.ClientsUnknown, outage, "no client has got through since the real servers were found broken or full"},
 		"broken for it, and now dead":           {[]change{services(vipA, dead), inherited}, api.ClientsNotServed, outage, "no healthy server in tcp://10.9.0.100:80"},
+		"a check that has never passed":         {[]change{bare, mistyped}, api.ClientsUnknown, outage, "typo"},
+		"that beside a dead program":            {[]change{bare, dead1, mistyped}, api.ClientsNotServed, outage, "dead"},
 		"no servers":                            {[]change{services(vipA, empty)}, api.ClientsNotServed, outage, "no server in tcp://10.9.0.100:80"},
 		"backups":                               {[]change{services(vipA, onBackups)}, api.ClientsPartly, service, "no healthy server in tcp://10.9.0.100:80"},
 		"one service of two":                    {[]change{services(vipA, works, dead)}, api.ClientsPartly, service, "no healthy server in tcp://10.9.0.100:81"},

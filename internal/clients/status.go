@@ -43,7 +43,7 @@ func FactsOf(s api.Status, g api.GroupSummary, groupOf func(netip.Addr) string) 
 		}
 		d := DirectorOf(n, g.Name, groupOf)
 		for _, t := range d.Track {
-			switch check := (Check{Kind: t.Kind, Primary: t.Primary}); {
+			switch check := (Check{Kind: t.Kind, Primary: t.Primary, NeverPassed: t.NeverPassed}); {
 			case t.Optional:
 			case t.State == api.TrackedFailing:
 				check.Failure = cmp.Or(t.Cause, t.Kind+" "+t.Name+" does not pass")

@@ -122,6 +122,7 @@ func (d *Director) tracked(programs []fault.Fault) []api.Tracked {
 			t.State, t.Cause = api.TrackedUnknown, s.Unknown
 		} else if s.Failing != "" {
 			t.State, t.Cause, t.Remedy = api.TrackedFailing, s.Failing, s.Remedy
+			t.NeverPassed = s.NeverPassed
 		} else if s.Optional && s.HeldBack != "" { // no fault explains its rank
 			t.State, t.Cause = api.TrackedFailing, s.HeldBack
 		}
