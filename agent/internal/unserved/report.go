@@ -105,7 +105,12 @@ func (t troubled) report(effective ipvs.Effective, now time.Time) (faults []faul
 			u.Cause += ", because it is not prepared for " + first.forward.String()
 		}
 		// A probe of one port says nothing about the other ports of a list.
-		u.All = u.All && (!t.key.IsList() || first.Code == fault.ServerSetup)
+		mayServeOtherPorts := func(d ipvs.Destination) bool {
+			return t.broken[d.Addr].Code != fault.ServerSetup || t.broken[d.Addr].OnePort
+		}
+		if t.key.IsList() && slices.ContainsFunc(broken, mayServeOtherPorts) {
+			u.All = false
+		}
 		if len(filled) > 0 && others == 0 {
 			faults = append(faults, fullFault(s, filled, "its other servers are"))
 		}

@@ -72,3 +72,16 @@ func TestFullServers(t *testing.T) {
 		}
 	}
 }
+
+func TestReadThatMissesAnOldConnection(t *testing.T) {
+	inWorld(t, "of a reported server", 1, func(w *world) {
+		w.open(0, 1, finished)
+		w.breakServers(0)
+		old := w.connections[0]
+		w.connections = w.connections[1:]
+		w.breakServers(0)
+		w.connections = append(w.connections, old)
+		w.breakServers(0)
+		w.reports("server-setup*1 all")
+	})
+}

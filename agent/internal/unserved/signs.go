@@ -54,6 +54,8 @@ func (c change) suspicious(service ipvs.ServiceKey, forward ipvs.Forward) bool {
 type sample struct {
 	halfOpen int
 	reset    int // by either side, before or after the handshake
+	// failedPort is the lowest virtual port of the half-open and reset connections.
+	failedPort uint16
 	// established also counts the copies of other directors' connections, which are all that a new owner has.
 	established int
 	// answered has a bit for the hash of each connection that got through its handshake, which bounds its size.
@@ -78,6 +80,10 @@ func (s *sample) add(c *conns.Connection) {
 	default:
 		hash := maphash.Comparable(seed, c.Client)
 		s.answered[hash/64%uint64(len(s.answered))] |= 1 << (hash % 64)
+		return
+	}
+	if s.failedPort == 0 || c.Virtual.Port() < s.failedPort {
+		s.failedPort = c.Virtual.Port()
 	}
 }
 
@@ -90,6 +96,14 @@ func (s *sample) answeredSince(earlier *sample) bool {
 		}
 	}
 	return false
+}
+
+// remember adds the answered connections of an earlier sample. A read of /proc can miss an entry while others expire,
+// and that entry must not look new to the next read.
+func (s *sample) remember(earlier *sample) {
+	for i, bits := range earlier.answered {
+		s.answered[i] |= bits
+	}
 }
 
 // A suspect is a server whose counters have been suspicious.
@@ -110,6 +124,16 @@ type suspect struct {
 // clients, and the connections alone any server under a SYN flood.
 func (s *suspect) reported() bool { return s.failures >= 2 && s.lost >= enough }
 
+// nextProbe returns the probe for the next examination. In a list, a closed port explains only its own connections, so
+// the probe follows those that have failed.
+func (s *suspect) nextProbe() serverprobe.Probe {
+	p := s.probe
+	if s.sample != nil {
+		p.Port = s.sample.failedPort
+	}
+	return p
+}
+
 // acquit records that nothing speaks against the server.
 func (s *suspect) acquit() { *s = suspect{probe: s.probe, change: s.change, examined: s.examined} }
 
@@ -124,9 +148,14 @@ func (s *suspect) judge(found serverprobe.Finding, now *sample) {
 	}
 	if s.failures == 0 {
 		s.since = s.change.began
+	} else {
+		now.remember(s.sample)
 	}
 	s.failures++
 	s.lost += s.change.opened()
+	if s.probe.Service.Key.Has(ipvs.UDP) { // the counters include flows, which may all be answered
+		s.lost = min(s.lost, int64(now.halfOpen+now.reset))
+	}
 	s.finding = found
 	s.sample = now
 }

@@ -298,7 +298,7 @@ func (s *suspect) place() place { return place{s.probe.Service.Key, s.probe.Addr
 
 // probe tries a suspect. Where no probe can see the way back from a masq server, the count of its replies stands in.
 func probe(ctx context.Context, s *suspect) serverprobe.Finding {
-	p, run := s.probe, serverprobe.Probe.RunGently
+	p, run := s.nextProbe(), serverprobe.Probe.RunGently
 	p.Deadline = time.Now().Add(poolTime)
 	masq := p.Forward == ipvs.Masq
 	if masq && (s.failures > 0 || s.change.onlySYNs(p.Service.Key)) { // its port may be closed

@@ -27,6 +27,8 @@ const (
 type Probe struct {
 	Service *ipvs.Service
 	ipvs.Destination
+	// Port is the port of a list to try. Zero means its first.
+	Port uint16
 	// UsesSNAT says that some service of the table has source NAT.
 	UsesSNAT bool
 	// OnOwner is the remedy for a probe that only the director with the VIP can make.
@@ -43,6 +45,8 @@ type Finding struct {
 	Remedy  string // empty: that of the code
 	// Impossible goes with fault.Unchecked, and means that no probe from this host can tell.
 	Impossible bool
+	// OnePort goes with fault.ServerSetup, and means that the server's other ports may work.
+	OnePort bool
 }
 
 func unprepared(remedy, format string, args ...any) Finding {
@@ -59,20 +63,21 @@ func impossible(why, remedy string) Finding {
 
 func failed(err error) Finding { return Finding{Code: fault.Unchecked, Message: err.Error()} }
 
-// ports returns the addresses of the service and of the server that the probe uses. A list has its first port.
+// ports returns the addresses of the service and of the server that the probe uses.
 func (t Probe) ports() (virtual, server netip.AddrPort) {
 	k := t.Service.Key
 	if !k.IsList() {
 		return netip.AddrPortFrom(k.Addr, k.Port), t.Addr
 	}
-	port := k.PortRanges()[0].First
+	port := cmp.Or(t.Port, k.PortRanges()[0].First)
 	return netip.AddrPortFrom(k.Addr, port), netip.AddrPortFrom(t.Addr.Addr(), port)
 }
 
 // listens reports whether the server must accept TCP at that port. A range may have ports that are open only at times.
 func (t Probe) listens() bool {
 	k := t.Service.Key
-	return k.Has(ipvs.TCP) && (!k.IsList() || k.PortRanges()[0].First == k.PortRanges()[0].Last)
+	virtual, _ := t.ports()
+	return k.Has(ipvs.TCP) && (!k.IsList() || slices.Contains(k.PortRanges(), ipvs.PortRange{First: virtual.Port(), Last: virtual.Port()}))
 }
 
 // Obstacle returns why no host can make this probe, or the zero value.
@@ -185,12 +190,17 @@ func (t Probe) judgeEcho(way way, to netip.AddrPort, got *echo, own portcheck.St
 		return impossible("it has no route back, which it does not need if this director rewrites source addresses", tryClient)
 	case t.Forward == ipvs.Masq:
 		return t.NoWayBack()
+	case got == nil && t.Forward == ipvs.Tunnel && virtual.Is4(): // the kernel uses the higher rp_filter of all and the interface
+		return unprepared(remedy+"; also set net.ipv4.conf.all.rp_filter=0",
+			"it answers at its own address, but not at %s by tunnel, so it probably lacks the tunnel or that address, or its rp_filter drops the packets", to)
 	case got == nil && t.Forward == ipvs.Tunnel:
 		return unprepared(remedy, "it answers at its own address, but not at %s by tunnel, so it probably lacks the tunnel or that address", to)
 	case got == nil:
 		return unprepared(remedy, "it answers at its own address, but not at %s by %s, so it probably lacks that address", to, t.Forward)
 	case got.reset && tcp && own == portcheck.Open:
-		return unprepared("make it listen on all addresses, or also on "+virtual.String(), "its program listens only on the server's own address, and refuses %s", to)
+		refuses := unprepared("make it listen on all addresses, or also on "+virtual.String(), "its program listens only on the server's own address, and refuses %s", to)
+		refuses.OnePort = true
+		return refuses
 	case got.reset && tcp:
 		closed := silent("it has %s, but no program listens on port %d", virtual, to.Port())
 		closed.Remedy = fmt.Sprintf("on %s, start the program, or make it listen on that port", t.Addr.Addr())

@@ -43,6 +43,8 @@ func TestAnswersOfAServer(t *testing.T) {
 		"no VIP on lo":           {droute, nil, portcheck.Open, "server-setup", "arp_ignore=1 and arp_announce=2, then add 10.9.0.100 to lo"},
 		"another gateway":        {tcp(ipvs.Masq), nil, portcheck.Open, "server-setup", "default gateway"},
 		"no tunnel":              {tcp(ipvs.Tunnel), nil, portcheck.Refused, "server-setup", "tunnel interface"},
+		"rp_filter, the cause":   {tcp(ipvs.Tunnel), nil, portcheck.Open, "server-setup", "its rp_filter drops"},
+		"rp_filter, the remedy":  {tcp(ipvs.Tunnel), nil, portcheck.Open, "server-setup", "net.ipv4.conf.all.rp_filter=0"},
 		"only its own address":   {droute, resets, portcheck.Open, "server-setup", "listens only"},
 		"no program":             {droute, resets, portcheck.Refused, "server-silent", "no program listens on port 80"},
 		"down":                   {droute, nil, portcheck.Dropped, "server-silent", "neither"},
@@ -51,6 +53,25 @@ func TestAnswersOfAServer(t *testing.T) {
 	} {
 		if f := c.probe.judgeEcho(direct, virtual, c.got, c.own); string(f.Code) != c.want || !strings.Contains(f.Message+f.Remedy, c.part) {
 			t.Errorf("%s: %+v, want %q with %q", name, f, c.want, c.part)
+		}
+	}
+	if f := list("80,443").judgeEcho(direct, virtual, resets, portcheck.Open); !f.OnePort {
+		t.Errorf("a program that listens only on its own address speaks for all ports: %+v", f)
+	}
+}
+
+func TestPortOfAList(t *testing.T) {
+	p := Probe{Service: &ipvs.Service{}, Destination: ipvs.Destination{Addr: netip.MustParseAddrPort("10.9.0.21:0")}}
+	if err := p.Service.Key.UnmarshalText([]byte("tcp://10.9.0.100:21,443,3000-3999")); err != nil {
+		t.Fatal(err)
+	}
+	for port, want := range map[uint16]struct {
+		tried   uint16
+		listens bool
+	}{0: {21, true}, 443: {443, true}, 3000: {3000, false}} {
+		p.Port = port
+		if virtual, server := p.ports(); virtual.Port() != want.tried || server.Port() != want.tried || p.listens() != want.listens {
+			t.Errorf("with port %d, it tries %s and %s, and listens is %v", port, virtual, server, p.listens())
 		}
 	}
 }
