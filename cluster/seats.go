@@ -101,8 +101,15 @@ func (all seats) surplus() bool {
 		return false
 	}
 	leader := all[slices.IndexFunc(all, func(s seat) bool { return s.leads })]
-	return len(voters.where(func(s seat) bool { return s.answers })) > len(voters)/2 &&
-		!slices.ContainsFunc(all, func(s seat) bool { return s.answers && (s.expect >= len(voters) || s.Level < leader.Level) })
+	return !all.undecided() && !slices.ContainsFunc(all, func(s seat) bool { return s.answers && (s.expect >= len(voters) || s.Level < leader.Level) })
+}
+
+// undecided reports whether there may be one voter too many, but too few answer to tell. No swap must begin then: if it
+// stopped halfway too, it would leave an odd number of voters, which stays.
+func (all seats) undecided() bool {
+	voters := all.voters()
+	even := len(voters) > WantedVoters && len(voters)%2 == 0
+	return even && len(voters.where(func(s seat) bool { return s.answers })) <= len(voters)/2
 }
 
 func trueFirst(a, b bool) int {
@@ -120,6 +127,9 @@ func (all seats) next(patience time.Duration) reseating {
 	voters := all.voters()
 	if all.surplus() {
 		return reseating{demote: all.yields("").entry, why: "an even number of votes survives no more faults than one vote fewer", wait: swapDelay}
+	}
+	if all.undecided() {
+		return reseating{}
 	}
 	spare := all.where(func(s seat) bool { return !s.voter && !s.behind && s.silent < patience })
 	if len(voters) < WantedVoters && len(spare) > 0 { // a node that has just joined has not been asked yet

@@ -82,6 +82,7 @@ func TestNextSeat(t *testing.T) {
 		{"six were asked for", "A B6 C D E F!", ""},
 		{"seven were asked for, and one is removed", "A7 B C D E F", ""},
 		{"too few have said what they expect", "A B C D? E? F?", ""},
+		{"and no second swap begins meanwhile", "A B C D? E? F! g", ""},
 		{"an older release would promote again", "A^ B^ C^ D^ E^ F", ""},
 		{"two and four stay", "A B C D", ""},
 
