@@ -51,6 +51,15 @@ func untold(periods []spans.Period, node string, now time.Time) (starts, ends []
 		if p.State != spans.Nobody || p.Harmless || outdated || told(spans.ToldEnd, "") {
 			continue
 		}
+		// An owner that comes after a long gap may have been cut off, so that only the copies show when the gap began.
+		if n := len(p.Owners); n > 0 && !told(spans.ToldStart, "") {
+			newest := p.Owners[n-1]
+			cameLate := own(newest) && newest.Start.Sub(p.Start) > spans.MaxMove
+			if cameLate && now.Sub(newest.Start) < copyDelay {
+				waits = true
+				continue
+			}
+		}
 		failed := slices.IndexFunc(p.Owners, func(s *spans.Span) bool { return own(s) && s.Kind == spans.Unable && len(s.Faults()) > 0 })
 		responsible, due := own(p.Next), p.End.Add(copyDelay)
 		if p.End.IsZero() && len(p.Owners) > 0 {

@@ -155,6 +155,21 @@ func TestUpgradeRestoresWhatAnOlderCopyLacks(t *testing.T) {
 	})
 }
 
+func TestOwnerAfterALongGapAwaitsTheCopies(t *testing.T) {
+	took := time.Now()
+	owner := &spans.Span{ID: "1", Kind: spans.Unable, Node: "d1", Start: took, Causes: []string{"no program"}}
+	for _, tt := range []struct {
+		gap, since time.Duration
+		tells      bool
+	}{{time.Second, 0, true}, {time.Minute, 0, false}, {time.Minute, copyDelay, true}} {
+		gap := spans.Period{State: spans.Nobody, Start: took.Add(-tt.gap), Owners: []*spans.Span{owner}}
+		starts, _, waits := untold([]spans.Period{gap}, "d1", took.Add(tt.since))
+		if (len(starts) == 1) != tt.tells || !tt.tells && !waits {
+			t.Errorf("%+v: %d events, waits: %t", tt, len(starts), waits)
+		}
+	}
+}
+
 func TestCutOffOwnerClaimsNoOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 0, 0)
