@@ -32,7 +32,11 @@ func WayBack(s *ipvs.Service, server ipvs.Destination, client string) string {
 		}
 		return remedy
 	case ipvs.Tunnel:
-		return fmt.Sprintf("on %s, %sset up the tunnel interface with rp_filter=0, add %s to it or to lo, and check the route to %s", host, hide, virtual, client)
+		filter := "" // the kernel uses the higher of the two values
+		if s.Key.Family == ipvs.IPv4 {
+			filter = " with rp_filter=0, also set net.ipv4.conf.all.rp_filter=0"
+		}
+		return fmt.Sprintf("on %s, %sset up the tunnel interface%s, add %s to it or to lo, and check the route to %s", host, hide, filter, virtual, client)
 	}
 	return fmt.Sprintf("on %s, %sadd %s to lo, and check the route to %s", host, hide, virtual, client)
 }

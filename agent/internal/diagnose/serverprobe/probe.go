@@ -190,9 +190,8 @@ func (t Probe) judgeEcho(way way, to netip.AddrPort, got *echo, own portcheck.St
 		return impossible("it has no route back, which it does not need if this director rewrites source addresses", tryClient)
 	case t.Forward == ipvs.Masq:
 		return t.NoWayBack()
-	case got == nil && t.Forward == ipvs.Tunnel && virtual.Is4(): // the kernel uses the higher rp_filter of all and the interface
-		return unprepared(remedy+"; also set net.ipv4.conf.all.rp_filter=0",
-			"it answers at its own address, but not at %s by tunnel, so it probably lacks the tunnel or that address, or its rp_filter drops the packets", to)
+	case got == nil && t.Forward == ipvs.Tunnel && virtual.Is4():
+		return unprepared(remedy, "it answers at its own address, but not at %s by tunnel, so it probably lacks the tunnel or that address, or its rp_filter drops the packets", to)
 	case got == nil && t.Forward == ipvs.Tunnel:
 		return unprepared(remedy, "it answers at its own address, but not at %s by tunnel, so it probably lacks the tunnel or that address", to)
 	case got == nil:
