@@ -63,7 +63,9 @@ func successorOf(o Object, existing []*entry) *entry {
 	for _, e := range existing {
 		if e.ID() == o.ID() && e.Invert == o.Invert {
 			next := newEntry(o, e.past)
-			next.ports = e.ports
+			if o.program() {
+				next.ports = e.ports
+			}
 			return next
 		}
 	}

@@ -71,3 +71,14 @@ func TestChangedObjectKeepsItsClosedPort(t *testing.T) {
 		t.Errorf("the reload has changed the proof from %+v to %+v", before, after)
 	}
 }
+
+// Otherwise the port of a program that has been retired would stay an outage.
+func TestObjectThatNeedNotRunForgetsItsPorts(t *testing.T) {
+	vips := []netip.Addr{netip.MustParseAddr("192.0.2.100")}
+	tracker := New(Config{Objects: []Object{{Process: "retired"}}})
+	tracker.entries[0].ports = []port{{address: vips[0], until: time.Now()}}
+	tracker.Set([]Object{{Process: "retired", Counted: true}})
+	if p := tracker.Proofs(vips)[0]; p.Failure != "" {
+		t.Errorf("%+v", p)
+	}
+}
