@@ -75,3 +75,16 @@ func TestProbeFollowsTheFailedConnections(t *testing.T) {
 		t.Errorf("the second probe tries port %d", port)
 	}
 }
+
+func TestFewerClientsDoNotEndTheReportOfAListWithUDP(t *testing.T) {
+	s := suspect{
+		probe:  serverprobe.Probe{Service: serviceOf(t, "tcp+udp://192.0.2.100:53")},
+		change: change{now: counters(enough, 20, 20, 20, 0)},
+	}
+	for _, halfOpen := range []int{enough, enough, 1} {
+		s.judge(noVIP, &sample{halfOpen: halfOpen})
+	}
+	if !s.reported() {
+		t.Error("the report has ended without a repair")
+	}
+}

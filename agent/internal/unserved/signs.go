@@ -151,9 +151,11 @@ func (s *suspect) judge(found serverprobe.Finding, now *sample) {
 	} else {
 		now.remember(s.sample)
 	}
+	// The counters include UDP flows, which may all be answered. Fewer clients must not end a report, though.
+	mayCountFlows := s.probe.Service.Key.Has(ipvs.UDP) && !s.reported()
 	s.failures++
 	s.lost += s.change.opened()
-	if s.probe.Service.Key.Has(ipvs.UDP) { // the counters include flows, which may all be answered
+	if mayCountFlows {
 		s.lost = min(s.lost, int64(now.halfOpen+now.reset))
 	}
 	s.finding = found
