@@ -83,7 +83,7 @@ type knowledge struct {
 	traffic  ipvs.Traffic
 	suspects map[place]*suspect
 	fills    map[place]fill
-	// doubted has the suspects that have failed their last probe, while no new client was seen to get through.
+	// doubted has the suspects that have not passed their last probe, while no new client was seen to get through.
 	doubted map[place]bool
 }
 
@@ -270,6 +270,9 @@ func (w *Watcher) examine(ctx context.Context, due []*suspect) {
 			s.acquit()
 		case f.Code == fault.Unchecked:
 			w.warn("cannot try the real server "+s.probe.Addr.String(), f.Message)
+			// Only its connections can then tell whether it works.
+			samples[s.place()] = &sample{}
+			w.doubted[s.place()] = true
 		case s.change.opened() == 0:
 			s.finding = f
 		default:
@@ -289,7 +292,9 @@ func (w *Watcher) examine(ctx context.Context, due []*suspect) {
 			// Older connections spare a server the report, but do not show that it still works.
 			answered := s.sample != nil && now.answeredSince(s.sample)
 			w.doubted[s.place()] = now.halfOpen > now.reset && !answered
-			s.judge(found[i], now)
+			if found[i].Code != fault.Unchecked {
+				s.judge(found[i], now)
+			}
 		}
 	}
 }

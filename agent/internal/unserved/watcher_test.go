@@ -262,6 +262,14 @@ func TestFailedProbeIsNoSignOfAWorkingService(t *testing.T) {
 			}}, 20)
 		},
 		"connections cannot be read": func(w *world) { w.unreadable = errors.New("too many") },
+		"the probe cannot be sent": func(w *world) {
+			w.probe = func(_ context.Context, s *suspect) serverprobe.Finding {
+				if w.deaf[s.probe.Addr] {
+					return serverprobe.Finding{Code: fault.Unchecked, Message: "too many open files"}
+				}
+				return serverprobe.Finding{}
+			}
+		},
 	} {
 		inWorld(t, name, 1, func(w *world) {
 			prepare(w)
