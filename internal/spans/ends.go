@@ -102,17 +102,20 @@ func (h history) extend(s *Span) {
 
 // testify corrects the end of an owner's span by what its successor has heard. before has the spans that precede next.
 func (h history) testify(next *Span, before []*Span) {
-	s := &Span{Ending: Closed}
+	s, succeeded := &Span{Ending: Closed}, false
 	for _, candidate := range slices.Backward(before) {
 		if candidate.Node == next.Other && !candidate.Start.After(next.Heard) {
 			s = candidate
 			break
 		}
+		succeeded = succeeded || candidate.Other == next.Other && candidate.Start.Before(next.Heard)
 	}
+	// If an earlier takeover has ended that span, this one follows a tenure of which there is no copy.
+	open := s.Ending == Open || s.Ending == lost && !succeeded
 	recent := s.inferred || next.Heard.Sub(s.End) < copyAge && s.End.Sub(next.Heard) < maxUnaware
 	// While the successor was down, the owner may have been down too.
 	missed := s.Ending == Open && !s.inferred && h.started(next.Node, s.End, next.Heard)
-	unended := (s.Ending == Open || s.Ending == lost) && recent && !missed && !s.End.After(next.Start) && !h.started(s.Node, s.Start, next.Heard)
+	unended := open && recent && !missed && !s.End.After(next.Start) && !h.started(s.Node, s.Start, next.Heard)
 	// An owner whose agent hangs serves until its lease ends, which may be just before the takeover.
 	estimate := next.Start.Sub(next.Heard) > Accuracy
 	if unended && s.Kind != Unable {

@@ -68,6 +68,27 @@ func TestEventsOfOlderReleases(t *testing.T) {
 	}
 }
 
+// d1 is heard only by its beacons, so d2 has no copy of its second tenure.
+func TestSecondTakeoverDoesNotExtendTheFirstOwner(t *testing.T) {
+	r := Record{Now: second(100), Members: []Member{{Name: "d1", Silent: "blocked"}, {Name: "d2"}}, Groups: []string{"a"}, Spans: []Span{
+		{ID: "1", Kind: Run, Node: "d1", Start: second(1), End: second(35)},
+		{ID: "2", Kind: Run, Node: "d2", Start: second(1), End: second(100)},
+		{ID: "3", Kind: Serving, Node: "d1", Group: "a", Start: second(5), End: second(35)},
+		{ID: "4", Kind: Unconnected, Node: "d2", Other: "d1", Start: second(35), End: second(38), Ending: Closed},
+		{ID: "5", Kind: Serving, Node: "d2", Group: "a", Start: second(40), End: second(46), Ending: Failed, Other: "d1", Heard: second(39)},
+		{ID: "6", Kind: Serving, Node: "d2", Group: "a", Start: second(51), End: second(100), Other: "d1", Heard: second(50)},
+	}}
+	list := Periods(r)
+	if !list[0].End.Equal(second(39)) || list[1].State != Nobody || !list[1].AtLeast {
+		t.Errorf("the first tenure ends at %v, and is followed by %+v", list[0].End.Unix()-1e9, list[1])
+	}
+	for _, p := range list[1:] {
+		if p.State == Served && p.Node == "d1" {
+			t.Errorf("service without a record: %+v", p)
+		}
+	}
+}
+
 func TestGroupsShareAnOutage(t *testing.T) {
 	gap := func(group string, from, to int64, cause string) Period {
 		return Period{State: Nobody, Group: group, Start: second(from), End: second(to), Causes: []string{cause}, Next: &Span{Node: "d2"}}
