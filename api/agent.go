@@ -271,8 +271,8 @@ type Tracked struct {
 	SecondCopy bool `json:"second_copy,omitempty"`
 	// Unready means that this standby could not start the program of an entry that is TrackedIdle. A fault says why.
 	Unready bool `json:"unready,omitempty"`
-	// NeverPassed means that an entry without Primary or OwnerOnly has been TrackedFailing since the agent started or
-	// reloaded it, as a mistyped one would be.
+	// NeverPassed means that an entry without Primary or OwnerOnly has been TrackedFailing since the agent began to
+	// track it, as a mistyped one would be.
 	NeverPassed bool `json:"never_passed,omitempty"`
 }
 

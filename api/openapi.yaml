@@ -1370,7 +1370,7 @@ components:
         remedy: {type: string, description: "Set if a command may be failing for lack of rights."}
         hooked: {type: boolean, description: "Whether a hook active starts the program of an entry with owner_only. Missing for other entries and older releases."}
         second_copy: {type: boolean, description: "The entry is idle, but its program runs on this standby."}
-        never_passed: {type: boolean, description: "An entry without primary or owner_only has been failing since the agent started or reloaded it, as a mistyped one would be."}
+        never_passed: {type: boolean, description: "An entry without primary or owner_only has been failing since the agent began to track it, as a mistyped one would be."}
         unready: {type: boolean, description: "The entry is idle, and this standby could not start its program. A fault says why."}
         groups: {type: array, items: {type: string}, description: "It counts only for these groups, of which default may be one. Missing if it counts for all."}
     GroupStatus:

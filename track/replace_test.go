@@ -72,6 +72,18 @@ func TestChangedObjectKeepsItsClosedPort(t *testing.T) {
 	}
 }
 
+func TestChangedObjectRemembersThatItHasPassed(t *testing.T) {
+	o := Object{Process: "haproxy"}
+	tracker := New(Config{Objects: []Object{o}})
+	tracker.set(tracker.entries[0], "")
+	o.AtOnce = true
+	tracker.entries[0] = successorOf(o, tracker.entries)
+	tracker.set(tracker.entries[0], "gone")
+	if s := tracker.States(netip.Addr{})[0]; s.Failing == "" || s.NeverPassed {
+		t.Errorf("after the reload: %+v", s)
+	}
+}
+
 // Otherwise the port of a program that has been retired would stay an outage.
 func TestObjectThatNeedNotRunForgetsItsPorts(t *testing.T) {
 	vips := []netip.Addr{netip.MustParseAddr("192.0.2.100")}

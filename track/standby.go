@@ -28,6 +28,8 @@ type past struct {
 	unitFailed bool
 	// diedYoung says that the program has ended just after its last start.
 	diedYoung bool
+	// passed says that any attempt has passed. Unlike the others, it is also kept for objects without OwnerOnly.
+	passed bool
 }
 
 // learn adds a look at a program with OwnerOnly. One that fails just after its start may pass for a moment, so a success

@@ -20,8 +20,7 @@ type State struct {
 	HeldBack string
 	// Idle means that an object with OwnerOnly neither counts nor passes here. It then has none of the reasons.
 	OwnerOnly, Idle bool
-	// NeverPassed means that an object that should pass on every director has been Failing since the start, or since a
-	// reload has changed it.
+	// NeverPassed means that an object that should pass on every director has been Failing since it was first tracked.
 	NeverPassed bool
 	// Remedy is set if a command may be Failing for lack of rights.
 	Remedy string
@@ -42,7 +41,7 @@ func (t *Tracker) States(own netip.Addr) []State {
 			s.Program = e.failing.Tracked
 		}
 		s.Kind, s.Name = e.Summary(own)
-		s.NeverPassed = s.Failing != "" && e.until.IsZero() && !e.OwnerOnly && !e.Primary
+		s.NeverPassed = s.Failing != "" && !e.past.passed && !e.OwnerOnly && !e.Primary
 		if s.Failing == "" {
 			s.HeldBack = e.failing.Message
 		}

@@ -17,6 +17,7 @@ func TestStatesHideArguments(t *testing.T) {
 		{func() {}, State{Unknown: "the state of command /bin/check is unknown: it has no result yet"}},
 		{func() { tracker.set(e, e.failure("exit status 1")) }, State{Failing: "command /bin/check fails: exit status 1", NeverPassed: true}},
 		{func() { tracker.set(e, "") }, State{}},
+		{func() { tracker.set(e, "again") }, State{Failing: "again"}},
 	} {
 		step.do()
 		step.want.Kind, step.want.Name = "exec", "/bin/check"

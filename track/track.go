@@ -191,6 +191,7 @@ func (t *Tracker) set(e *entry, problem string) {
 // record adds an attempt. The caller holds t.mu.
 func (t *Tracker) record(e *entry, a attempt) {
 	e.prove(a)
+	e.past.passed = e.past.passed || a.problem == ""
 	if e.OwnerOnly {
 		e.past.learn(a.sight, e.until.Sub(e.since))
 	}

@@ -164,3 +164,15 @@ func TestCompleteJudgesEachGroupOfAnOlderAgent(t *testing.T) {
 		t.Errorf("a complete status was judged again: %+v", again.Groups[0])
 	}
 }
+
+func TestLastDirectorsCheckIsDoubtedOnlyIfItHasNeverPassed(t *testing.T) {
+	for neverPassed, want := range map[bool]string{false: "", true: "every director"} {
+		owner := &api.Serving{Node: "d1"}
+		track := []api.Tracked{{Kind: "process", State: api.TrackedFailing, Cause: "gone", NeverPassed: neverPassed}}
+		s := api.Status{Serving: owner, Nodes: []api.NodeStatus{{Name: "d1", Role: api.RoleDirector, Serving: owner, Track: track}}}
+		f := api.Fault{Code: string(fault.Tracked), Severity: api.Outage, Message: "gone", Nodes: []string{"d1"}}
+		if got := FailsEverywhere(s, f); got != want {
+			t.Errorf("never passed %t: %q, want %q", neverPassed, got, want)
+		}
+	}
+}

@@ -103,6 +103,7 @@ func FailsEverywhere(s api.Status, f api.Fault) string {
 		return ""
 	}
 	kind, heard := kindOfCheck(s, f), 0
+	mayBeWrong := kind != "process" && kind != "unit"
 	fails := func(t api.Tracked) bool {
 		return t.Kind == kind && t.State == api.TrackedFailing && !t.Optional && !t.Primary && t.Concerns(group)
 	}
@@ -115,10 +116,11 @@ func FailsEverywhere(s api.Status, f api.Fault) string {
 			return ""
 		default:
 			heard++
+			mayBeWrong = mayBeWrong || slices.ContainsFunc(n.Track, func(t api.Tracked) bool { return fails(t) && t.NeverPassed })
 		}
 	}
-	// Nothing suggests that the name of the last director's program is wrong.
-	if heard == 1 && (kind == "process" || kind == "unit") {
+	// The name of the last director's program is hardly wrong if its check has passed before.
+	if heard == 1 && !mayBeWrong {
 		return ""
 	}
 	return where
