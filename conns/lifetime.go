@@ -52,6 +52,7 @@ type sighting struct {
 	elsewhere bool  // another director serves the client
 	original  int64 // when the owner's template was to end, at the last comparison; 0 = not known
 	unused    bool  // the client is known to have opened no connection since that comparison
+	watched   bool  // the looks are so frequent that no connection can come and go between two
 }
 
 // after returns the lifetime of a template after a sighting, and the timeout to give to the kernel, or 0. The zero
@@ -62,6 +63,8 @@ func (l lifetime) after(s sighting) (next lifetime, timeout int64) {
 	returned := l.cut && (connected || restarted && s.timer > l.set)
 	// Only the director that serves may leave a template to its kernel: a master daemon sends each reprieve to all others.
 	kernelHolds := s.local > 0 && s.copies == 0 && !s.elsewhere
+	// A connection would have left a lifetime, however old the last comparison has become.
+	idle := l == lifetime{} && !connected && s.watched
 	switch {
 	case returned:
 		l.due = s.now + s.timeout
@@ -69,6 +72,8 @@ func (l lifetime) after(s sighting) (next lifetime, timeout int64) {
 		l.due = s.original
 	case restarted && kernelHolds:
 		return lifetime{}, 0
+	case idle:
+		l.due = max(s.timer, s.original)
 	case restarted && s.original != 0:
 		l.due = max(s.timer+refresh, s.original)
 	case restarted:

@@ -103,6 +103,7 @@ func (l *look) decide() error {
 			tally: l.tallies[chosen], now: l.now, pause: l.pause, slack: l.slack, timer: l.now + left,
 			timeout: int64(service.Persistence.Timeout), onePacket: service.Flags&ipvs.OnePacket != 0, elsewhere: l.site(&c) == Elsewhere,
 		}
+		s.watched = !s.onePacket && l.pause <= l.shortestStay()
 		o, listed := l.originals[chosen.client]
 		delete(l.originals, chosen.client)
 		if listed && o.server == chosen.server {
@@ -170,7 +171,11 @@ func (l *look) unused(s sighting, o original, timeout int64) bool {
 		return true
 	}
 	// Packets of old connections restart a copy's timer too. A new connection shows for as long as its entry must stay.
+	return !s.unlisted && !s.onePacket && s.now-o.began < l.shortestStay()
+}
+
+// shortestStay returns the seconds for which the kernel keeps any connection.
+func (l *look) shortestStay() int64 {
 	set := l.table.Timeouts()
-	stays := min(cmp.Or(set.TCPFin, resetTimeout), cmp.Or(set.UDP, resetTimeout), resetTimeout)
-	return !s.unlisted && !s.onePacket && s.now-o.began < int64(stays)
+	return int64(min(cmp.Or(set.TCPFin, resetTimeout), cmp.Or(set.UDP, resetTimeout), resetTimeout))
 }

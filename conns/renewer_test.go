@@ -151,6 +151,32 @@ func (d *timedDirector) compare(t *testing.T, owner *timedDirector, clock func()
 	}
 }
 
+// After a takeover, the former owner's last list grows too old to show that the client has stayed away.
+func TestOldListProlongsNoIdleTemplate(t *testing.T) {
+	const start = 1000
+	table := ipvs.TableOf(service("tcp://192.0.2.1:80", serverA, ipvs.DRoute, 15))
+	former, heir := newTimedDirector(table), newTimedDirector(table)
+	former.template = new(template(1, serverA))
+	former.template.Timeout, former.template.Left = reprieve, reprieve
+	now := int64(start)
+	clock := func() time.Duration { return time.Duration(now) * time.Second }
+	heir.compare(t, former, clock)
+	heir.standby = former.timedKernel
+	for ; heir.template != nil; now++ {
+		if now >= heir.next {
+			pause, _, err := heir.renewer.renew(t.Context(), clock)
+			if err != nil {
+				t.Fatal(err)
+			}
+			heir.next = now + seconds(pause)
+		}
+		heir.tick()
+	}
+	if lasted := now - start; lasted < reprieve || lasted > reprieve+rounding {
+		t.Errorf("the template has lasted %d s, want %d", lasted, reprieve)
+	}
+}
+
 // TestTemplatesLastAsOnOneDirector gives a client's sessions to a pair with moves and reboots, and to a single kernel.
 func TestTemplatesLastAsOnOneDirector(t *testing.T) {
 	seeds := []uint64{215} // a connection ends between the last comparison and a move
