@@ -50,7 +50,7 @@ func historyOf(r Record) history {
 			h.owned[s.Group] = append(h.owned[s.Group], s)
 		case s.Kind == Run:
 			h.runs[s.Node] = append(h.runs[s.Node], s)
-		case s.Kind == Silence, s.Kind == Unconnected, s.Kind == Removal && s.Other != "":
+		case s.Kind == Silence, s.Kind == Unconnected, s.Kind == Arrival, s.Kind == Removal && s.Other != "":
 			h.absences[s.Other] = append(h.absences[s.Other], s)
 		default:
 			h.others[s.Kind] = append(h.others[s.Kind], s)
@@ -166,6 +166,11 @@ func (h history) unrecorded(node string, list intervals) intervals {
 	runs, known := h.runs[node], time.Time{}
 	if len(runs) == 0 && h.answers(node) {
 		return nil
+	}
+	// A new member that has not passed on any span yet has not served before it came.
+	changes := func(s *Span) bool { return s.Kind == Arrival || s.Kind == Removal }
+	if i := slices.IndexFunc(h.absences[node], changes); len(runs) == 0 && i >= 0 && h.absences[node][i].Kind == Arrival {
+		list = list.without(known, h.absences[node][i].Start)
 	}
 	for i, run := range runs {
 		// A host that replaces another of the same name cannot say what that one has done last.

@@ -33,6 +33,8 @@ const (
 	Unconnected Kind = "unconnected"
 	// Removal is the moment at which Node saw Group leave the table, or Other the cluster.
 	Removal Kind = "removal"
+	// Arrival is the moment at which Node saw Other join the cluster.
+	Arrival Kind = "arrival"
 	// ToldStart and ToldEnd mean that Node has recorded that event for an outage of Group in this time.
 	ToldStart Kind = "told-start"
 	ToldEnd   Kind = "told-end"

@@ -12,7 +12,7 @@ import (
 // listenTime is how long a new run takes to hear the members that are there.
 const listenTime = 3 * time.Second
 
-// absences records which members this node does not hear, and which have left.
+// absences records which members this node does not hear, and which have come or left.
 type absences struct {
 	// silences has the open Silence about each node; nil: the run has not listened long enough.
 	silences map[string]*entry
@@ -85,6 +85,11 @@ func (a *absences) write(b *book, o observation) time.Duration {
 	}
 	if !slices.Equal(names, a.names) {
 		writeRemovals(b, names, slices.Concat(a.names, o.others))
+		for _, name := range names {
+			if len(a.names) > 0 && !slices.Contains(a.names, name) {
+				b.add(spans.Span{Kind: spans.Arrival, Other: name, Start: b.present, Ending: spans.Closed})
+			}
+		}
 		maps.DeleteFunc(a.heard, func(name string, _ time.Time) bool { return !slices.Contains(names, name) })
 		maps.DeleteFunc(a.answered, func(name string, _ bool) bool { return !slices.Contains(names, name) })
 		a.names = names

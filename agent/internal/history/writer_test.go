@@ -170,6 +170,24 @@ func TestOwnerAfterALongGapAwaitsTheCopies(t *testing.T) {
 	}
 }
 
+func TestNewMemberWithoutARecordCastsNoDoubtOnThePast(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 0, 0)
+		w.hosts[0].shutDown()
+		w.hosts[1].shutDown()
+		w.run(20 * time.Second)
+		w.hosts[0].start()
+		w.hosts[1].start()
+		w.run(20 * time.Second)
+		before := w.hosts[0].timeline()
+		w.join("d3", 0).kill()
+		w.run(20 * time.Second)
+		if after := w.hosts[0].timeline(); after != before || !strings.Contains(before, "nobody") {
+			t.Errorf("%s has become %s", before, after)
+		}
+	})
+}
+
 func TestCutOffOwnerClaimsNoOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 0, 0)
