@@ -102,16 +102,18 @@ func (h history) extend(s *Span) {
 
 // testify corrects the end of an owner's span by what its successor has heard. before has the spans that precede next.
 func (h history) testify(next *Span, before []*Span) {
-	s, succeeded := &Span{Ending: Closed}, false
+	s, taken := &Span{Ending: Closed}, time.Time{}
 	for _, candidate := range slices.Backward(before) {
 		if candidate.Node == next.Other && !candidate.Start.After(next.Heard) {
 			s = candidate
 			break
 		}
-		succeeded = succeeded || candidate.Other == next.Other && candidate.Start.Before(next.Heard)
+		if candidate.Other == next.Other && candidate.Start.Before(next.Heard) {
+			taken = Later(taken, candidate.Start)
+		}
 	}
 	// If an earlier takeover has ended that span, this one follows a tenure of which there is no copy.
-	open := s.Ending == Open || s.Ending == lost && !succeeded
+	open := s.Ending == Open || s.Ending == lost && s.End.After(taken)
 	recent := s.inferred || next.Heard.Sub(s.End) < copyAge && s.End.Sub(next.Heard) < maxUnaware
 	// While the successor was down, the owner may have been down too.
 	missed := s.Ending == Open && !s.inferred && h.started(next.Node, s.End, next.Heard)

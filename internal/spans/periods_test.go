@@ -89,6 +89,23 @@ func TestSecondTakeoverDoesNotExtendTheFirstOwner(t *testing.T) {
 	}
 }
 
+func TestTakeoverInASplitLeavesTheLaterOneItsSay(t *testing.T) {
+	for _, lastProof := range []int64{92, 103} {
+		r := Record{Now: second(200), Members: []Member{{Name: "d1"}, {Name: "d2"}}, Groups: []string{"a"}, Spans: []Span{
+			{ID: "1", Kind: Run, Node: "d1", Start: second(1), End: second(lastProof)},
+			{ID: "2", Kind: Run, Node: "d1", Start: second(150), End: second(200), Heard: second(lastProof)},
+			{ID: "3", Kind: Run, Node: "d2", Start: second(1), End: second(200)},
+			{ID: "4", Kind: Serving, Node: "d1", Group: "a", Start: second(5), End: second(lastProof)},
+			{ID: "5", Kind: Serving, Node: "d2", Group: "a", Start: second(40), End: second(46), Ending: Failed, Other: "d1", Heard: second(39)},
+			{ID: "6", Kind: Serving, Node: "d2", Group: "a", Start: second(104), End: second(200), Other: "d1", Heard: second(100)},
+		}}
+		list := Outages(Periods(r))
+		if last := list[len(list)-1]; !last.Start.Equal(second(100)) || !last.End.Equal(second(104)) {
+			t.Errorf("with a last proof at %d: %+v", lastProof, last)
+		}
+	}
+}
+
 func TestGroupsShareAnOutage(t *testing.T) {
 	gap := func(group string, from, to int64, cause string) Period {
 		return Period{State: Nobody, Group: group, Start: second(from), End: second(to), Causes: []string{cause}, Next: &Span{Node: "d2"}}
