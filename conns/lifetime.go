@@ -52,7 +52,7 @@ type sighting struct {
 	elsewhere bool  // another director serves the client
 	original  int64 // when the owner's template was to end, at the last comparison; 0 = not known
 	unused    bool  // the client is known to have opened no connection since that comparison
-	watched   bool  // the looks are so frequent that no connection can come and go between two
+	watched   bool  // no connection can have come and gone since the last look
 }
 
 // after returns the lifetime of a template after a sighting, and the timeout to give to the kernel, or 0. The zero

@@ -21,6 +21,8 @@ type look struct {
 	site              func(*Connection) Site
 	last, copied      map[choice]lifetime
 	now, pause, slack int64 // seconds
+	// previous is the now of the last look that has read the table, or 0.
+	previous int64
 
 	// read fills these.
 	templates snapshot
@@ -103,7 +105,7 @@ func (l *look) decide() error {
 			tally: l.tallies[chosen], now: l.now, pause: l.pause, slack: l.slack, timer: l.now + left,
 			timeout: int64(service.Persistence.Timeout), onePacket: service.Flags&ipvs.OnePacket != 0, elsewhere: l.site(&c) == Elsewhere,
 		}
-		s.watched = !s.onePacket && l.pause <= l.shortestStay()
+		s.watched = !s.onePacket && l.now-l.previous <= l.shortestStay()+rounding
 		o, listed := l.originals[chosen.client]
 		delete(l.originals, chosen.client)
 		if listed && o.server == chosen.server {
@@ -177,5 +179,5 @@ func (l *look) unused(s sighting, o original, timeout int64) bool {
 // shortestStay returns the seconds for which the kernel keeps any connection.
 func (l *look) shortestStay() int64 {
 	set := l.table.Timeouts()
-	return int64(min(cmp.Or(set.TCPFin, resetTimeout), cmp.Or(set.UDP, resetTimeout), resetTimeout))
+	return int64(min(cmp.Or(set.TCP, resetTimeout), cmp.Or(set.TCPFin, resetTimeout), cmp.Or(set.UDP, resetTimeout), resetTimeout))
 }

@@ -59,6 +59,7 @@ type ledger struct {
 	owners    *owners
 	lifetimes map[choice]lifetime
 	took      time.Duration
+	at        int64 // seconds since boot
 }
 
 // A teller is a director, and one of its streams.
@@ -120,7 +121,7 @@ func (r *Renewer) Renew(ctx context.Context) (pause time.Duration, settled bool,
 
 func (r *Renewer) renew(ctx context.Context, clock func() time.Duration) (pause time.Duration, settled bool, err error) {
 	began, last := clock(), cmp.Or(r.ledger.Load(), &ledger{})
-	l := look{owners: last.owners.of(r.Services()), site: r.Sites(), last: last.lifetimes}
+	l := look{owners: last.owners.of(r.Services()), site: r.Sites(), last: last.lifetimes, previous: last.at}
 	var lists []toldList
 	lists, l.copied = r.takeNews()
 	cost, err := timed(func() error { return l.read(ctx, r.Table, lists) })
@@ -137,7 +138,7 @@ func (r *Renewer) renew(ctx context.Context, clock func() time.Duration) (pause 
 	if !l.replacing {
 		r.dropLists(seconds(began))
 	}
-	r.ledger.Store(&ledger{l.owners, l.next, clock() - began})
+	r.ledger.Store(&ledger{l.owners, l.next, clock() - began, l.now})
 	if l.replacing {
 		return expiryTime, false, err
 	}
