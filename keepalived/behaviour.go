@@ -37,8 +37,8 @@ func (c *converter) weighTracked() {
 // noteHosts notes what follows from the number of nodes.
 func (c *converter) noteHosts(at line, nodes int) {
 	r := &c.router
-	if r.source == "" && len(r.peers) > 1 && len(c.ids) < 2 {
-		c.notes.add(Todo, at, "", "the import takes every address in unicast_peer for another host. If one belongs to this host, the cluster would wait for a director that does not exist: add unicast_src_ip with that address, and import again")
+	if r.source == "" && len(r.peers) > 1 && len(c.ids) < 2 && !c.hosts.onOwnHost() {
+		c.notes.add(Todo, at, "", "the import takes every address in unicast_peer for another host. If one belongs to this host, the cluster would wait for a director that does not exist: import the installed file on that host, or add unicast_src_ip with its address")
 	}
 	if nodes > 2 && len(r.instances) > 0 { // all nodes of cluster.expect vote
 		c.notes.add(Differs, at, "", "keepalived serves as long as one host runs. Here nobody serves without a majority, which is %d of %d voting nodes, even if the others were shut down cleanly. When the majority is lost or returns, any director may serve for a moment, so the hooks standby and fault must undo active. If the last host must serve alone, use only two, with pair: true. After a lasting loss, ipvs-ha recover lets one go on; see \"A lost majority\" in docs/troubleshooting.md", nodes/2+1, nodes)

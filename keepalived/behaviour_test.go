@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -88,6 +89,85 @@ func TestNotesAboutWhatScriptsDo(t *testing.T) {
 			if noted(im, kind, c.advice) != (kind == c.want) {
 				t.Errorf("%+v:\n%s", c, render(t, im))
 			}
+		}
+	}
+}
+
+func TestScriptsThatDoTheAgentsJobs(t *testing.T) {
+	const stops, ipvsadm, vip = "the script stops keepalived (", "the script runs ipvsadm", "deletes the VIP 10.9.0.100"
+	file := filepath.Join(t.TempDir(), "script")
+	try := func(conf, script, want string) {
+		t.Helper()
+		if err := os.WriteFile(file, []byte(script), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		conf = strings.ReplaceAll(conf, "FILE", file)
+		im := convert(t, conf, keepalived.Disk{})
+		for _, text := range []string{stops, ipvsadm, vip, "could not read"} {
+			if noted(im, keepalived.Todo, text) != (text == want) {
+				t.Errorf("%q in %s: want %q:\n%s", script, conf, want, render(t, im))
+			}
+		}
+		if !slices.Equal(im.Nodes, convert(t, conf, nil).Nodes) {
+			t.Errorf("%q changes the configurations", script)
+		}
+	}
+	service := func(inService, inServer string) string {
+		return vrrp("A", 100, "") + "virtual_server 10.9.0.100 80 {\nprotocol TCP\n" + inService + "\nreal_server 10.1.0.1 80 {\n" + inServer + "\n}\nreal_server 10.1.0.2 80 {\n}\n}\n"
+	}
+	for want, scripts := range map[string][]string{
+		stops: {
+			"pkill keepalived", "/usr/bin/killall -9 keepalived", "pkill -f '/usr/sbin/keepalived'", "sudo systemctl stop keepalived.service",
+			"systemctl stop haproxy keepalived", "systemctl disable --now keepalived", "service keepalived stop", "/etc/init.d/keepalived  stop",
+			"kill -TERM `cat /var/run/keepalived.pid`", `kill "$(cat /run/keepalived/keepalived.pid)"`, "kill -9 $(pidof keepalived)",
+			"ps ax | grep [k]eepalived | awk '{print $1}' | xargs kill -9", "PID=$(pgrep keepalived)\nkill $PID", "S=keepalived\nsystemctl stop ${S}",
+			`echo "down #1"; pkill keepalived # why`, `subprocess.call(["systemctl", "stop", "keepalived"])`, "mysqladmin ping || pkill keepalived >/dev/null",
+			"\ufeffpkill keepalived\r\n", "#!/bin/sh\r\nsystemctl stop \\\r\n keepalived\r\n", "#!/bin/sh\rpkill keepalived\r",
+		},
+		ipvsadm: {"/sbin/ipvsadm -d -t 10.9.0.100:80 -r 10.1.0.1", "I=/sbin/ipvsadm\n$I --start-daemon master", "ipvsadm-restore < /etc/rules"},
+		vip:     {"ip addr del 10.9.0.100/24 dev eth0", "VIP=\"10.9.0.100\"\nip -4 a add $VIP/32 dev lo", "ifconfig eth0:1 10.9.0.100 up"},
+		"": {
+			"# pkill keepalived\r\n", "true;# pkill keepalived", `echo "now run: pkill keepalived; ipvsadm -C"`, "logger will stop keepalived",
+			"killall -0 keepalived", "kill -HUP $(cat /run/keepalived.pid)", "pkill -s 0 keepalived", "systemctl reload keepalived", "kill $(cat /etc/keepalived/my.pid)",
+			"systemctl stop nginx; systemctl start keepalived", "pkill keepalived_exporter", "stop) systemctl start keepalived;;",
+			"ipvsadm -Ln", "ip addr show | grep 10.9.0.100", "ip addr add 10.9.0.1/24 dev eth0",
+		},
+	} {
+		for _, script := range scripts {
+			try(service("", "notify_down FILE"), script, want)
+		}
+	}
+	for _, conf := range []string{
+		service("", `notify_up "/bin/bash -x FILE up"`), service(`quorum_down "sudo -u root FILE"`, ""), service(`quorum_up "/usr/bin/env A=1 timeout 5 sh FILE"`, ""),
+		service("", `notify_down "/bin/sh -c 'sleep 1; FILE'"`), service("", "MISC_CHECK {\nmisc_path FILE\n}"), vrrp("A", 100, `notify_fault "flock /run/lock FILE"`),
+		vrrp("A", 100, "notify FILE"), "vrrp_script s {\nscript FILE\n}\n" + vrrp("A", 100, "track_script {\ns\n}"),
+	} {
+		try(conf, "pkill keepalived", stops)
+	}
+	try(vrrp("A", 100, `notify_master "FILE add 10.9.0.100"`), "ip addr $1 $2/32 dev lo", vip)
+	try(vrrp("A", 100, `notify_master "/bin/cat FILE"`), "pkill keepalived", "")
+	try(vrrp("A", 100, "notify_master FILE.missing"), "", "could not read")
+	try(vrrp("A", 100, "notify_master FILE"), strings.Repeat("true\n", 20000), "could not read")
+}
+
+func TestTheLimitOfScriptsCountsFiles(t *testing.T) {
+	dir := t.TempDir()
+	for files, limited := range map[int]bool{1: false, 199: false, 200: true} {
+		var conf strings.Builder
+		for i := range 202 {
+			name, text := filepath.Join(dir, strconv.Itoa(i%files)), "true"
+			if i == 201 {
+				name, text = filepath.Join(dir, "last"), "pkill keepalived"
+			}
+			if err := os.WriteFile(name, []byte(text), 0o755); err != nil {
+				t.Fatal(err)
+			}
+			conf.WriteString(vrrp("i"+strconv.Itoa(i), i+1, "notify_stop "+name))
+		}
+		conf.WriteString("virtual_server 10.9.0.1 80 {\nreal_server 10.1.0.1 80 {\nnotify_down " + filepath.Join(dir, "last") + "\n}\n}\n")
+		im := convert(t, conf.String(), keepalived.Disk{})
+		if noted(im, keepalived.Todo, "at most 200 scripts") != limited || noted(im, keepalived.Todo, "stops keepalived (") == limited {
+			t.Errorf("%d files:\n%s", files, render(t, im))
 		}
 	}
 }

@@ -83,13 +83,3 @@ func (c *converter) noteHidden(at line, keyword, text string) {
 func (c *converter) noteChecker(at line) {
 	c.notes.add(Todo, at, "", "the configuration of each director has commands, which ipvs-ha-checker runs: enable that service. Commands run without privileges, cannot write files, and see no processes of other users. If they need root's rights, run ipvs-ha checker privileges root; see \"Privileged commands\" in docs/reference/hooks.md")
 }
-
-// stopsKeepalived reports whether a command stops keepalived, which gives up the VIP.
-func stopsKeepalived(text string) bool {
-	for _, command := range []string{"stop keepalived", "keepalived stop", "killall keepalived", "pkill keepalived", "killall -9 keepalived", "pkill -9 keepalived", "restart keepalived", "keepalived restart"} {
-		if strings.Contains(text, command) {
-			return true
-		}
-	}
-	return false
-}

@@ -29,6 +29,7 @@ func (c *converter) miscCheck(check *statement, p probe) []probe {
 		return nil
 	}
 	c.noteCommand(p.at, "misc_path", p.command)
+	c.noteTakenJobs(p.at, "misc_path", p.command, byFailing+", which takes only the server out")
 	for _, s := range check.All("misc_timeout") {
 		if n, ok := c.number(s, 0, 4294, false); ok && n > 0 {
 			p.timings.timeout = new(time.Duration(n) * time.Second)

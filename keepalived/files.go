@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/source"
 	"github.com/ipvs-ha/ipvs-ha/keepalived/internal/syntax"
 )
 
@@ -40,16 +41,21 @@ func (Disk) Read(name string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, syntax.MaxBytes+1))
 }
 
-// script returns the text of a script, or "" if the file is anything else, or cannot be read.
-func (Disk) script(name string) string {
+// script returns the text of a script, or "" if the file is anything else. ok is false if it cannot be read, or only its start.
+func (Disk) script(name string) (text string, ok bool) {
 	const maxBytes = 64 << 10
-	// Files in /proc have no size, and reading one may block.
-	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() || info.Size() == 0 || info.Size() > maxBytes {
-		return ""
+	info, err := os.Stat(name)
+	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 { // files in /proc have no size, and reading one may block
+		return "", err == nil
 	}
-	data, err := os.ReadFile(name)
-	if err != nil || slices.Contains(data, 0) {
-		return ""
+	f, err := os.Open(name)
+	if err != nil {
+		return "", false
 	}
-	return string(data)
+	defer f.Close()
+	data, err := io.ReadAll(io.LimitReader(f, maxBytes))
+	if data = source.Decode(data); err != nil || slices.Contains(data, 0) {
+		return "", err == nil
+	}
+	return string(data), info.Size() <= maxBytes
 }

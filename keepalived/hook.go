@@ -134,12 +134,12 @@ func (c *converter) notifyScript(owner *statement, keyword string) (*statement, 
 		return nil, nil
 	}
 	args, user := s.Command()
-	switch text := strings.Join(args, " "); {
+	switch {
 	case len(args) == 0:
 		c.notes.add(Ignored, s.Line, keyword, "keepalived ignores this line, because it has no command")
 	case needsShell(args):
 		c.notes.add(Ignored, s.Line, keyword, "keepalived uses no shell, finds no program %s, and never runs this command", args[0])
-	case stopsKeepalived(text):
+	case effectsIn(strings.Join(args, " ")).stopsKeepalived != "":
 		c.notes.add(Todo, s.Line, keyword, "the command stops keepalived to give up the VIPs. That has no effect on ipvs-ha, so it is left out. To give them up when a program on this host fails, track it; see docs/reference/tracking.md")
 	default:
 		if len(user) > 0 {
@@ -159,6 +159,9 @@ func (c *converter) hookCommand(s *statement, args []string) string {
 	}
 	c.noteChecker(s.Line)
 	c.noteCommand(s.Line, s.Keyword(), args)
+	if e := c.noteTakenJobs(s.Line, s.Keyword(), args, byTracking); len(e.unread) > 0 {
+		c.notes.add(Todo, s.Line, "notify", "the import could not read all of the script. If it stops keepalived, runs ipvsadm or moves a VIP, remove that when you switch; to give up the VIPs when a program fails, track it")
+	}
 	if !strings.HasSuffix(s.Keyword(), "fifo_script") {
 		c.notes.add(Differs, s.Line, "notify", "keepalived starts its scripts without waiting for any. Here they run one after another, and a state that has ended before its turn is skipped. At a start, BACKUP may come before FAULT. Each script must therefore cope with any state before its own. A script is killed after 30 s (hooks.timeout), and jobs that it starts with & end with it; see docs/reference/hooks.md")
 	}

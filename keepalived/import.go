@@ -20,6 +20,7 @@ import (
 type Options struct {
 	ID    string // of keepalived --config-id: selects the lines that begin with @ID; empty: none of them
 	Files Files  // included files
+	Host  *Host  // the machine that runs the import; nil: only the file says which addresses the directors have
 }
 
 // Import is a converted configuration.
@@ -49,6 +50,8 @@ func read(data []byte, name string, o Options) (*Import, error) {
 		notes:        &notes{},
 		id:           o.ID,
 		files:        o.Files,
+		hosts:        newHosts(o, data),
+		scripts:      scripts{known: map[string]*script{}},
 		trackedWords: map[string]bool{},
 		groups:       map[string]*statement{},
 		groupEntries: map[*statement][]ipvs.ServiceKey{},
@@ -78,6 +81,7 @@ func read(data []byte, name string, o Options) (*Import, error) {
 	c.convertHooks(routers)
 	c.weighTracked()
 	c.finish()
+	c.noteDirectors(c.noteSelfServices())
 	c.mail(routers, services)
 	c.leftovers(routers)
 	c.leftovers(services)
@@ -134,8 +138,11 @@ type converter struct {
 
 	serviceCommands string // of quorum_up, notify_down and the like, as text
 	files           Files
-	scriptsRead     int
+	scripts         scripts
 	trackedWords    map[string]bool
+
+	hosts           hosts
+	directorServers []directorServer
 
 	router  router // this host
 	hooks   hooks

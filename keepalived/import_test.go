@@ -68,6 +68,9 @@ func render(t *testing.T, im *keepalived.Import) string {
 			fmt.Fprintf(&b, ",%d", p.Line)
 		}
 		fmt.Fprintf(&b, " %s: %s\n", n.Path, n.Reason)
+		if n.Table != "" {
+			fmt.Fprintf(&b, "    %s\n", n.Table)
+		}
 		if n.YAML != "" {
 			fmt.Fprintf(&b, "    %s\n", n.YAML)
 		}

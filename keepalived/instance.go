@@ -77,6 +77,10 @@ func (c *converter) instances(root *statement) {
 	for _, s := range root.All("vrrp_instance") {
 		r.instances = append(r.instances, c.instance(s, standard))
 	}
+	c.forgetVIPs()
+	for _, i := range r.instances {
+		c.peers(i)
+	}
 	c.chooseInterface()
 	c.readUnits(root)
 	for _, list := range [][]address{r.vips, r.repeats} {
@@ -116,7 +120,6 @@ func (c *converter) instance(s *statement, interfaceName string) *instance {
 			c.virtualAddress(entry, i)
 		}
 	}
-	c.peers(i)
 	return i
 }
 
@@ -159,6 +162,13 @@ func (c *converter) peers(i *instance) {
 				peers = append(peers, peer)
 			}
 		}
+	}
+	if own := c.ownPeer(peers); source == "" && own != "" {
+		source, peers = own, slices.DeleteFunc(peers, func(peer string) bool { return peer == own })
+		c.notes.add(Differs, i.Last("unicast_peer").Line, "unicast_peer", "the machine that runs the import has the address %s, so the import takes that for the host of this file, and counts it once. If this is another host's file, add unicast_src_ip with that host's address, and import again", own)
+		c.hosts.add(source, onThisMachine, peers)
+	} else {
+		c.hosts.add(source, "the file has it as unicast_src_ip or mcast_src_ip", peers)
 	}
 	switch {
 	case len(r.peers) == 0 && len(peers) > 0, r.source == "" && len(r.peers) == 0:

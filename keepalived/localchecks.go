@@ -47,7 +47,8 @@ func (c *converter) source(p probe) string {
 }
 
 func (c *converter) isVIP(a netip.Addr) bool {
-	return slices.ContainsFunc(c.router.vips, func(vip address) bool { return vip.prefix.Addr() == a })
+	_, is := c.router.vipIndex[a]
+	return is
 }
 
 // clientCertificate returns the name of the certificate in the SSL block, or "".

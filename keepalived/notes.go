@@ -35,6 +35,8 @@ type Note struct {
 	More []Place // other places to which the note applies
 	YAML string  // for the agent's configuration; empty: none
 
+	Table string // YAML for the table; empty: none
+
 	order int
 }
 
@@ -107,7 +109,28 @@ func (n *notes) addYAML(kind Kind, l line, keyword, yaml, format string, args ..
 		note.addPlace(Place{source.Escape(l.File), l.Number})
 		return
 	}
-	note := &Note{
+	note := newNote(kind, l, keyword, text, yaml)
+	if n.known == nil {
+		n.known, n.count = map[string]*Note{}, map[Kind]int{}
+	}
+	n.known[key] = note
+	n.count[kind]++
+	n.list = append(n.list, note)
+}
+
+// addFirst adds a note that comes before all others, however many there are.
+func (n *notes) addFirst(places []line, keyword, text, table, yaml string) {
+	note := newNote(Todo, places[0], keyword, source.Shorten(text, maxNote), yaml)
+	note.Table = table
+	note.order = -1
+	for _, l := range places {
+		note.addPlace(Place{source.Escape(l.File), l.Number})
+	}
+	n.list = append(n.list, note)
+}
+
+func newNote(kind Kind, l line, keyword, text, yaml string) *Note {
+	return &Note{
 		Error: source.Error{
 			File: source.Escape(l.File), Line: l.Number, Column: 1,
 			Path: source.Escape(withoutPassword(keyword)), Reason: source.Escape(text), Text: source.EscapeLines(source.Shorten(withoutPassword(l.Written), maxNote)),
@@ -116,12 +139,6 @@ func (n *notes) addYAML(kind Kind, l line, keyword, yaml, format string, args ..
 		YAML:  source.EscapeLines(yaml),
 		order: l.Order,
 	}
-	if n.known == nil {
-		n.known, n.count = map[string]*Note{}, map[Kind]int{}
-	}
-	n.known[key] = note
-	n.count[kind]++
-	n.list = append(n.list, note)
 }
 
 // authPass also matches the usual misspellings of auth_pass.

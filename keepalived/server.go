@@ -199,16 +199,21 @@ func (c *converter) destination(v *virtual, r *server, s *ipvs.Service) (ipvs.De
 	if k.Port == 0 || k.Protocol == ipvs.SCTP || s.Flags&ipvs.OnePacket != 0 { // snat is refused; a fwmark has no port
 		remedy = "masquerade the clients with your own rule on each director"
 	}
-	switch text := d.Addr.Addr().String(); {
-	case text != c.router.source && !slices.Contains(c.router.peers, text):
+	director, byMachine := c.hosts.isDirector(d.Addr.Addr())
+	fact := "this real server is a director too"
+	if byMachine {
+		fact += " (" + onThisMachine + ")"
+	}
+	switch {
+	case !director || byMachine && d.Addr.Addr() == k.Addr: // any host may have a service's address
 		unnamed := len(c.router.instances) > 0 && len(c.router.peers) == 0 // only unicast names the directors
 		if unnamed && f.method == ipvs.Masq && sameSubnet(k.Addr, d.Addr.Addr()) {
 			c.notes.add(Differs, v.Line, "virtual_server", "the service uses NAT, and its real servers seem to be in its own subnet. If they are the directors, or a firewall rule masquerades the clients, %s", remedy)
 		}
 	case f.method == ipvs.Masq:
-		c.notes.add(Todo, r.Line, r.Keyword(), "this real server is a director too. With NAT, a standby's replies bypass the active director, so its clients time out, unless your own rules rewrite the source; %s, or use forward: droute", remedy)
+		c.directorServers = append(c.directorServers, directorServer{r.statement, k, fact + ". With NAT, a standby's replies bypass the active director, so its clients time out, unless your own rules rewrite the source; " + remedy + ", or use forward: droute"})
 	default:
-		c.notes.add(Todo, r.Line, r.Keyword(), "this real server is a director too. The agents add the virtual address to lo there; when you switch, remove the address that you have added yourself")
+		c.directorServers = append(c.directorServers, directorServer{r.statement, k, fact + ". The agents add the virtual address to lo there; when you switch, remove the address that you have added yourself"})
 	}
 	if d.Lower > d.Upper {
 		c.notes.add(Ignored, r.Line, "lthreshold", "%d is above uthreshold, %d, and has no effect", d.Lower, d.Upper)

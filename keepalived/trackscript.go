@@ -57,7 +57,7 @@ func (t *tracking) script(s *statement) *trackable {
 	if t.followsService(s, b.file) {
 		return nil
 	}
-	t.mention(t.scriptText(args))
+	t.mentionScripts(script.Line, args)
 	when, user, initFail := t.schedule(s), s.Last("user"), s.Last("init_fail")
 	if user != nil {
 		user.Args()
@@ -87,9 +87,7 @@ func (t *tracking) script(s *statement) *trackable {
 func (t *tracking) noteScript(at line, args []string, user *statement) {
 	t.noteChecker(at)
 	t.noteCommand(at, "script", args)
-	if stopsKeepalived(strings.Join(args, " ")) {
-		t.notes.add(Todo, at, "script", "the command stops keepalived to give up the VIP, which has no effect on ipvs-ha; let it exit with status 1 instead")
-	} else {
+	if e := t.noteTakenJobs(at, "script", args, byFailing); e.stopsKeepalived == "" {
 		t.notes.add(Todo, at, "script", "if the script stops keepalived to give up the VIP, let it exit with status 1 instead")
 	}
 	t.notes.add(Todo, at, "script", "if the script starts a program that has died, let it use systemctl start, because the program's unit does not know a copy that the script starts directly. Both need ipvs-ha checker privileges root")

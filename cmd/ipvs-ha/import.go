@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"net"
+	"net/netip"
+	"os"
 	"slices"
 	"strings"
 
@@ -37,7 +40,8 @@ func importKeepalivedCommand() *cobra.Command {
 
 The command prints the table, in the form that apply reads. With --config, it prints the
 configuration of each agent instead: a pair, if FILE names two hosts. It needs neither an
-agent nor root, and changes nothing. It also reads the files that FILE includes.
+agent nor root, and changes nothing. It also reads the files that FILE includes, and the
+scripts that it names. Run it on the host of FILE, so that it knows that host's addresses.
 
 Notes go to standard error: what you must do by hand, what has no equivalent, which lines
 keepalived itself ignores, and what works differently. The table reflects what keepalived
@@ -57,7 +61,7 @@ what the kernel has while all servers are healthy, to compare it with ipvsadm -S
 			if err != nil {
 				return err
 			}
-			im, err := keepalived.Read(data, name, keepalived.Options{ID: id, Files: keepalived.Disk{}})
+			im, err := keepalived.Read(data, name, keepalived.Options{ID: id, Files: keepalived.Disk{}, Host: keepalivedHost()})
 			if err != nil {
 				return err
 			}
@@ -77,6 +81,20 @@ what the kernel has while all servers are healthy, to compare it with ipvsadm -S
 	cmd.Flags().StringVar(&id, "config-id", "", "use the lines for this host, which begin with @`ID`, as keepalived --config-id does")
 	formatFlag(cmd.Flags(), &format, "yaml", "json", "ipvsadm")
 	return cmd
+}
+
+// keepalivedHost describes this machine. If a part is unknown, the import words its notes as it does on a laptop.
+func keepalivedHost() *keepalived.Host {
+	host := &keepalived.Host{}
+	host.Name, _ = os.Hostname()
+	host.Config, _ = keepalived.Disk{}.Read("/etc/keepalived/keepalived.conf")
+	addresses, _ := net.InterfaceAddrs()
+	for _, a := range addresses {
+		if prefix, err := netip.ParsePrefix(a.String()); err == nil {
+			host.Addresses = append(host.Addresses, prefix.Addr())
+		}
+	}
+	return host
 }
 
 func writeTable(out io.Writer, doc ipvs.Document, format string) error {
@@ -131,6 +149,7 @@ type noteJSON struct {
 	Keyword string             `json:"keyword,omitempty"`
 	Note    string             `json:"note"`
 	YAML    string             `json:"yaml,omitempty"`
+	Table   string             `json:"table,omitempty"`
 }
 
 var noteTitles = map[keepalived.Kind]string{
@@ -146,7 +165,7 @@ func writeNotes(out io.Writer, im *keepalived.Import, name, format string) error
 	if format == "json" {
 		list := make([]noteJSON, 0, len(im.Notes))
 		for _, n := range im.Notes {
-			list = append(list, noteJSON{n.Kind, n.File, n.Line, n.More, n.Text, n.Path, n.Reason, n.YAML})
+			list = append(list, noteJSON{n.Kind, n.File, n.Line, n.More, n.Text, n.Path, n.Reason, n.YAML, n.Table})
 		}
 		return printJSON(out, list)
 	}
@@ -162,7 +181,13 @@ func writeNotes(out io.Writer, im *keepalived.Import, name, format string) error
 			text = notePlace(n, name) + ": " + text
 		}
 		fmt.Fprintln(out, indented(text))
-		if n.YAML != "" {
+		switch {
+		case n.Table != "":
+			fmt.Fprintf(out, "\n# for the table\n%s\n", n.Table)
+			fallthrough
+		case strings.Contains(n.YAML, "\n") || strings.HasPrefix(n.YAML, " "): // indented as in the file, to be pasted
+			fmt.Fprintf(out, "\n# for each director's configuration\n%s\n\n", n.YAML)
+		case n.YAML != "":
 			fmt.Fprintln(out, "      "+n.YAML)
 		}
 	}

@@ -1,0 +1,223 @@
+package keepalived
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// A loneService has one real server, besides a sorry server.
+type loneService struct {
+	*ipvs.Service
+	virtual *virtual
+	server  *server
+
+	why  string // the server is the host itself, or seems to be
+	sure bool
+}
+
+func (s loneService) destination() ipvs.Destination { return s.Destinations[0] }
+func (s loneService) host() netip.Addr              { return s.destination().Addr.Addr() }
+
+// loneServices returns the services of the table that have one real server.
+func (c *converter) loneServices() (list []loneService) {
+	blocks := map[ipvs.ServiceKey]*virtual{}
+	for _, n := range slices.Backward(c.hooks.virtuals) { // the first definition counts
+		for _, k := range n.services {
+			blocks[k] = n.virtual
+		}
+	}
+	for i := range c.doc.Services {
+		s := &c.doc.Services[i]
+		count := 0
+		for _, d := range s.Destinations {
+			count += points(1, !d.Backup)
+		}
+		if v := blocks[s.Key]; count == 1 && v != nil && len(v.servers) == 1 && v.servers[0].addr.Addr() == s.Destinations[0].Addr.Addr() {
+			list = append(list, loneService{Service: s, virtual: v, server: v.servers[0]})
+		}
+	}
+	return list
+}
+
+// selfServices returns the services whose only real server is the host of the file, or seems to be.
+func (c *converter) selfServices() (list []loneService) {
+	lone := c.loneServices()
+	sole := len(lone) == len(c.doc.Services) && !slices.ContainsFunc(lone, func(s loneService) bool { return s.host() != lone[0].host() })
+	found := map[netip.Addr]loneService{} // a sign in one service counts for all with that server
+	for _, s := range lone {
+		if _, known := found[s.host()]; !known {
+			if s.why, s.sure = c.whySelf(s, sole); s.why != "" {
+				found[s.host()] = s
+			}
+		}
+	}
+	for _, s := range lone {
+		if first, is := found[s.host()]; is {
+			s.why, s.sure = first.why, first.sure
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+// whySelf says why the server of s is the host of the file, or returns "". sole means that the file has no other real server.
+func (c *converter) whySelf(s loneService, sole bool) (why string, sure bool) {
+	h, a := &c.hosts, s.host()
+	here := slices.Contains(h.here, a)
+	near := func(other netip.Addr) bool { return sameSubnet(other, a) }
+	switch {
+	case a.IsLoopback():
+		return "it is a loopback address", true
+	case h.sources[a] != "":
+		return h.sources[a], true
+	case a == s.Key.Addr || c.isVIP(a): // every host's file can have that
+		return "", false
+	case here && h.maybeOnOwnHost():
+		return onThisMachine, true
+	case h.peers[a] && (len(c.router.peers) == 1 || len(h.sources) > 0), h.onOwnHost():
+		return "", false
+	}
+	for source := range h.sources {
+		if near(source) { // the host has another address there
+			return "", false
+		}
+	}
+	down := c.downEffects(s)
+	switch {
+	case down.stopsKeepalived != "":
+		return "its failure stops keepalived", false
+	case strings.HasPrefix(s.server.Written, "@"):
+		return "its line is for only some hosts", false
+	case h.peers[a] && !here:
+		return "it is in unicast_peer, which may list all hosts", false
+	case here && !h.peers[a] && len(h.sources) == 0:
+		return onThisMachine, false
+	case !sole || !near(s.Key.Addr) || s.destination().Forward == ipvs.Masq || s.virtual.sorry != nil || len(h.sources) > 0 || slices.ContainsFunc(h.here, near):
+		return "", false
+	case len(down.unread) > 0 && !holds(s.server.statement, "notify_up"):
+		return "it is the file's only server, and has a notify_down that no notify_up undoes", false
+	case slices.ContainsFunc(c.router.instances, func(i *instance) bool { return holds(i.statement, "nopreempt") }):
+		return "it is the file's only server, in the VIP's subnet, and the file has nopreempt, as for a pair of databases", false
+	}
+	return "", false
+}
+
+const onThisMachine = "the machine that runs the import has this address"
+
+// downEffects returns what the commands do that check the server of s, or run when it fails.
+func (c *converter) downEffects(s loneService) (all effects) {
+	for _, inner := range slices.Concat(s.server.Body, s.virtual.Body) {
+		if inner.Keyword() == "notify_down" || inner.Keyword() == "quorum_down" {
+			args, _ := inner.Command()
+			all.add(c.effectsOf(inner.Line, args))
+		}
+	}
+	for _, p := range s.server.probes {
+		check := c.effectsOf(p.at, p.command)
+		check.unread = nil // that is a sign only for notify_down
+		all.add(check)
+	}
+	return all
+}
+
+// noteSelfServices adds the first note, which replaces the services whose only server is the host itself with their VIPs and
+// tracked checks. The table keeps them, because the other hosts' files are unknown. It returns those services.
+func (c *converter) noteSelfServices() []loneService {
+	var list []loneService
+	for _, s := range c.selfServices() {
+		last := s.Destinations[len(s.Destinations)-1]
+		standsIn, _ := c.hosts.isDirector(last.Addr.Addr())
+		switch {
+		case last.Backup && standsIn && last.Addr.Addr() != s.host() && c.downEffects(s).stopsKeepalived == "":
+			c.notes.add(Differs, s.virtual.sorry.Line, "sorry_server", "the real server is this host, and the sorry server is another director. All directors share one table, so clients go to %s whenever it is healthy, whichever director is active. If the other host's file has them the other way round, choose the table of the host that should serve", s.host())
+		case c.followsOwner(s.Key):
+			list = append(list, s)
+		case s.sure && !s.host().IsLoopback():
+			c.notes.add(Todo, s.server.Line, "real_server", "the service's only real server is this host (%s). All directors share one table, so they would all send clients to %s. If other hosts have the service with their own address, add those to its destinations", s.why, s.host())
+		}
+	}
+	if len(list) == 0 {
+		return nil
+	}
+	track, advice := c.trackInstead(list)
+	table, edit := c.tableWithout(list)
+	text := slices.Concat([]string{selfProblem(list), "serve the clients without IPVS, and let the VIP follow the program. " + edit}, advice)
+	places := make([]line, len(list))
+	for i, s := range list {
+		places[i] = s.server.Line
+	}
+	c.notes.addFirst(places, "real_server", strings.Join(text, " "), table, track)
+	return list
+}
+
+// followsOwner reports whether the directors assign the address of a service. A mark may stand for any VIP.
+func (c *converter) followsOwner(k ipvs.ServiceKey) bool {
+	return c.isVIP(k.Addr) || c.inGroup(k.Addr) || k.FWMark != 0 && len(c.router.vips) > 0
+}
+
+// selfProblem says why the services cannot stay, and begins the sentence with the remedy.
+func selfProblem(list []loneService) string {
+	var hosts []loneService
+	services := map[netip.Addr][]string{}
+	for _, s := range list {
+		if services[s.host()] == nil {
+			hosts = append(hosts, s)
+		}
+		services[s.host()] = append(services[s.host()], s.Key.String())
+	}
+	var facts []string
+	remedy := "Instead,"
+	for _, s := range hosts {
+		verb := "is"
+		if !s.sure {
+			verb, remedy = "seems to be", "If the server is another machine, change nothing. If it is the host itself,"
+		}
+		facts = append(facts, fmt.Sprintf("%s, the only real server of %s, %s the host itself (%s)", s.host(), some(services[s.host()]), verb, s.why))
+	}
+	effect := "Such a service differs between the hosts' files, and cannot be shared: with this table, every director sends clients to this one server, even when it is dead."
+	if !slices.ContainsFunc(hosts, func(s loneService) bool { return !s.host().IsLoopback() }) {
+		effect = "Such a service cannot be shared: each director has another server, and with this table the VIP stays on a director whose server is dead."
+	}
+	return some(facts) + ". " + effect + " " + remedy
+}
+
+// tableWithout returns the lines that the table needs once the services are deleted, and the sentence about them.
+func (c *converter) tableWithout(list []loneService) (yaml, edit string) {
+	var keys, vips, lines []string
+	for _, s := range list {
+		keys = append(keys, s.Key.String())
+		if a := s.Key.Addr; a.IsValid() && len(vips) < 5 && !slices.Contains(vips, a.String()) {
+			vips = append(vips, a.String())
+		}
+	}
+	if c.doc.VIPs == nil { // the VIPs are the addresses of the services, and would go with them
+		var all []string
+		for _, v := range c.router.tableVIPs() {
+			all = append(all, v.prefix.Addr().String())
+		}
+		lines = append(lines, "vips: "+yamlList(all))
+	}
+	stays := "the VIPs stay"
+	if len(vips) == 1 {
+		stays = "the VIP " + vips[0] + " stays"
+	}
+	switch {
+	case len(list) < len(c.doc.Services):
+		edit = "In the table, delete " + some(keys)
+		if len(lines) > 0 {
+			edit += ", and add the line below"
+		}
+	case c.doc.VIPs == nil && len(c.doc.Groups) == 0:
+		edit = "Delete " + some(keys) + " by replacing the whole table with the lines below"
+	default:
+		edit = "Delete " + some(keys) + " by replacing services, checks and any sync in the table with the lines below"
+	}
+	if len(list) == len(c.doc.Services) {
+		lines = append(lines, "sync: {enabled: false}", "services: []")
+	}
+	return strings.Join(lines, "\n"), edit + "; " + stays + "."
+}
