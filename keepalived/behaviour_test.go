@@ -122,7 +122,7 @@ func TestScriptsThatDoTheAgentsJobs(t *testing.T) {
 			"kill -TERM `cat /var/run/keepalived.pid`", `kill "$(cat /run/keepalived/keepalived.pid)"`, "kill -9 $(pidof keepalived)",
 			"ps ax | grep [k]eepalived | awk '{print $1}' | xargs kill -9", "PID=$(pgrep keepalived)\nkill $PID", "S=keepalived\nsystemctl stop ${S}",
 			`echo "down #1"; pkill keepalived # why`, `subprocess.call(["systemctl", "stop", "keepalived"])`, "mysqladmin ping || pkill keepalived >/dev/null",
-			"\ufeffpkill keepalived\r\n", "#!/bin/sh\r\nsystemctl stop \\\r\n keepalived\r\n", "#!/bin/sh\rpkill keepalived\r",
+			"\ufeffpkill keepalived\r\n", "#!/bin/sh\r\nsystemctl stop \\\r\n keepalived\r\n", "#!/bin/sh\rpkill keepalived\r", "#!/bin/sh\npkill keepalived\n\x00",
 		},
 		ipvsadm: {"/sbin/ipvsadm -d -t 10.9.0.100:80 -r 10.1.0.1", "I=/sbin/ipvsadm\n$I --start-daemon master", "ipvsadm-restore < /etc/rules"},
 		vip:     {"ip addr del 10.9.0.100/24 dev eth0", "VIP=\"10.9.0.100\"\nip -4 a add $VIP/32 dev lo", "ifconfig eth0:1 10.9.0.100 up"},

@@ -1,6 +1,7 @@
 package keepalived
 
 import (
+	"bytes"
 	"io"
 	"os"
 	"path/filepath"
@@ -54,7 +55,8 @@ func (Disk) script(name string) (text string, ok bool) {
 	}
 	defer f.Close()
 	data, err := io.ReadAll(io.LimitReader(f, maxBytes))
-	if data = source.Decode(data); err != nil || slices.Contains(data, 0) {
+	data = source.Decode(data)
+	if binary := slices.Contains(data, 0) && !bytes.HasPrefix(data, []byte("#!")); binary || err != nil {
 		return "", err == nil
 	}
 	return string(data), info.Size() <= maxBytes

@@ -127,7 +127,7 @@ func (c *converter) downEffects(s loneService) (all effects) {
 // noteSelfServices adds the first note, which replaces the services whose only server is the host itself with their VIPs and
 // tracked checks. The table keeps them, because the other hosts' files are unknown. It returns those services.
 func (c *converter) noteSelfServices() []loneService {
-	var list []loneService
+	var list, withoutVIP []loneService
 	for _, s := range c.selfServices() {
 		last := s.Destinations[len(s.Destinations)-1]
 		standsIn, _ := c.hosts.isDirector(last.Addr.Addr())
@@ -137,21 +137,27 @@ func (c *converter) noteSelfServices() []loneService {
 		case c.followsOwner(s.Key):
 			list = append(list, s)
 		case s.sure && !s.host().IsLoopback():
-			c.notes.add(Todo, s.server.Line, "real_server", "the service's only real server is this host (%s). All directors share one table, so they would all send clients to %s. If other hosts have the service with their own address, add those to its destinations", s.why, s.host())
+			withoutVIP = append(withoutVIP, s)
 		}
 	}
-	if len(list) == 0 {
-		return nil
+	if len(list) > 0 {
+		track, advice := c.trackInstead(list)
+		table, edit := c.tableWithout(list)
+		text := slices.Concat([]string{selfProblem(list), "serve the clients without IPVS, and let the VIP follow the program.", edit}, advice)
+		c.notes.addFirst(placesOf(list), "real_server", strings.Join(text, " "), table, track)
 	}
-	track, advice := c.trackInstead(list)
-	table, edit := c.tableWithout(list)
-	text := slices.Concat([]string{selfProblem(list), "serve the clients without IPVS, and let the VIP follow the program. " + edit}, advice)
-	places := make([]line, len(list))
-	for i, s := range list {
-		places[i] = s.server.Line
+	if len(withoutVIP) > 0 {
+		const remedy = " give it the servers of all hosts as destinations. Its address is no VIP of this file, so no tracked check can replace it"
+		c.notes.addFirst(placesOf(withoutVIP), "real_server", selfProblem(withoutVIP)+remedy, "", "")
 	}
-	c.notes.addFirst(places, "real_server", strings.Join(text, " "), table, track)
 	return list
+}
+
+func placesOf(list []loneService) (places []line) {
+	for _, s := range list {
+		places = append(places, s.server.Line)
+	}
+	return places
 }
 
 // followsOwner reports whether the directors assign the address of a service. A mark may stand for any VIP.
@@ -190,7 +196,7 @@ func (c *converter) tableWithout(list []loneService) (yaml, edit string) {
 	var keys, vips, lines []string
 	for _, s := range list {
 		keys = append(keys, s.Key.String())
-		if a := s.Key.Addr; a.IsValid() && len(vips) < 5 && !slices.Contains(vips, a.String()) {
+		if a := s.Key.Addr; a.IsValid() && len(vips) < 2 && !slices.Contains(vips, a.String()) {
 			vips = append(vips, a.String())
 		}
 	}
@@ -201,20 +207,24 @@ func (c *converter) tableWithout(list []loneService) (yaml, edit string) {
 		}
 		lines = append(lines, "vips: "+yamlList(all))
 	}
+	deleted := joinWords(keys)
+	if len(keys) > 10 {
+		deleted = fmt.Sprintf("the %d services that have no other real server", len(keys))
+	}
 	stays := "the VIPs stay"
 	if len(vips) == 1 {
 		stays = "the VIP " + vips[0] + " stays"
 	}
 	switch {
 	case len(list) < len(c.doc.Services):
-		edit = "In the table, delete " + some(keys)
+		edit = "In the table, delete " + deleted
 		if len(lines) > 0 {
 			edit += ", and add the line below"
 		}
 	case c.doc.VIPs == nil && len(c.doc.Groups) == 0:
-		edit = "Delete " + some(keys) + " by replacing the whole table with the lines below"
+		edit = "Delete " + deleted + " by replacing the whole table with the lines below"
 	default:
-		edit = "Delete " + some(keys) + " by replacing services, checks and any sync in the table with the lines below"
+		edit = "Delete " + deleted + " by replacing services, checks and any sync in the table with the lines below"
 	}
 	if len(list) == len(c.doc.Services) {
 		lines = append(lines, "sync: {enabled: false}", "services: []")

@@ -53,6 +53,7 @@ func TestWhenALoneServerIsTheHostItself(t *testing.T) {
 		"by its source":             {laptop, "", db(source, "10.9.0.11", ""), is},
 		"in a list of all hosts":    {lb1, "", db("unicast_peer {;10.9.0.11;10.9.0.12;}", "10.9.0.11", ""), is},
 		"loopback":                  {nil, "", db("", "127.0.0.1", ""), is},
+		"without VRRP":              {lb1, "", lone("10.9.0.100 80", "", "10.9.0.11 80", ""), "no VIP of this file"},
 		"by its script":             {laptop, "", db("", "10.9.0.11", stop), seems},
 		"by its command":            {nil, "", db("", "10.9.0.11", `notify_down "killall keepalived"`), seems},
 		"by a script that is away":  {laptop, "", db("", "10.9.0.11", stop+".missing"), seems},

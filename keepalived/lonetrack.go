@@ -37,7 +37,7 @@ func (c *converter) trackInstead(list []loneService) (yaml string, advice senten
 		advice.add("Add track to each director's configuration.")
 	}
 	if slices.ContainsFunc(list, c.hasHealthHook) {
-		advice.add("There, also delete what hooks has for a deleted service.")
+		advice.add("There, also delete the entries of a deleted service under hooks, and the keys that this leaves empty.")
 	}
 	advice.add("The program must listen on all addresses, not only on the host's own, because clients connect to the VIP, and the check to the loopback address.")
 	var entries []string

@@ -159,3 +159,17 @@ func TestImportIpvsadmWithoutProbeServices(t *testing.T) {
 		t.Errorf("notes %q, want %q", notes.String(), want)
 	}
 }
+
+func TestImportPrintsWhatReplacesAServiceOfTheHostItself(t *testing.T) {
+	conf := strings.NewReplacer("10.9.0.21", "10.9.0.11", "sorry_server 10.9.0.29 80", "").Replace(oldConfiguration)
+	for format, want := range map[string]string{
+		"yaml": "\nservices: []\n\n# for each director's configuration\ntrack:\n  - {tcp: \"127.0.0.1:80\"",
+		"json": `"table": "vips: [10.9.0.100]`,
+	} {
+		var out, notes strings.Builder
+		code := run(t.Context(), []string{"import", "keepalived", "-o", format, "-"}, strings.NewReader(conf), &out, &notes)
+		if code != 0 || !strings.Contains(notes.String(), want) || !strings.Contains(out.String(), "10.9.0.11:80") {
+			t.Errorf("%s: exit status %d\n%s\n%s", format, code, &out, &notes)
+		}
+	}
+}
