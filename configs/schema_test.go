@@ -161,7 +161,7 @@ func TestSchemasAgreeWithTheParsers(t *testing.T) {
 		{table, false, []string{
 			"service: []", "services: {}", "services:", "services: [{name: web}]", "services: [10.9.0.100]", `services: [{service: "10.9.0.100:80"}]`,
 			"vips: none\nservices: []", "vips: [{network: inside}]\nservices: []", "checks: {web: {htp: {}}}\nservices: []",
-			"checks: {web: {http: {}, interval: 2}}\nservices: []", "checks: {web: {http: {}, interval: 2 weeks}}\nservices: []",
+			"checks: {web: {http: {}, interval: 2}}\nservices: []", "checks: {web: {http: {}, interval: 2 fortnights}}\nservices: []",
 			service("sheduler: rr"), service("scheduler: round-robin"), service("flags: [one]"), service("vip: maybe"), service("checks: tcp"),
 			service("health: {fail_open: 50}"), service("destinations: [{address: 10.9.0.21, weight: -1}]"),
 			service("destinations: [{address: 10.9.0.21, weight: 1.5}]"), service("destinations: [{address: 10.9.0.21, forward: direct}]"),

@@ -64,7 +64,7 @@ func booleans() []schema {
 
 // durations is what typed.Duration reads. Without a unit, that is only 0.
 func durations() []schema {
-	return append(matching(`[+-]?(0|([0-9.]+ ?`+either(typed.Units()...)+` ?)+)`, "a duration such as 10s or 5m")(), schema{"const": 0})
+	return append(matching(`[+-]?(0|([0-9.]+ *`+either(typed.Units()...)+` *)+)`, "a duration such as 10s or 5m")(), schema{"const": 0})
 }
 
 // sources is what typed.SNAT reads.

@@ -17,6 +17,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/limits"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -39,7 +40,7 @@ func (c *Config) tracked(i int) reader {
 			{name: "interface", read: text(&t.Interface, checkInterface)},
 			{name: "gateway", read: t.gateway()},
 			{name: "process", read: text(&t.Process, func(string) error { return nil })}, // see checkProcess
-			{name: "unit", read: text(&t.Unit, checkUnit)},
+			{name: "unit", read: t.unit()},
 			{name: "tcp", read: t.tcp()},
 			{name: "http", read: text(new(string), t.http)},
 			{name: "exec", read: t.exec()},
@@ -84,6 +85,14 @@ func (t *Tracked) groups() reader {
 			f.failAt(n, path, fmt.Sprintf("want 1 to %d names; without the key, the entry counts for all groups", ipvs.MaxOwnedGroups+1))
 		}
 	}
+}
+
+// unit stores the full name, so that both spellings are the same check.
+func (t *Tracked) unit() reader {
+	return scalar(func(s string) (err error) {
+		t.Unit, err = typed.Unit(s)
+		return err
+	})
 }
 
 func (t *Tracked) onCrash() reader {
@@ -211,9 +220,9 @@ func (t *Tracked) http(text string) error {
 	if u.Scheme == "https" {
 		t.Check.HTTP.TLS = &ipvs.TLSCheck{}
 	}
-	host := u.Hostname()
-	if host == "localhost" {
-		host, t.Check.HTTP.Host = "127.0.0.1", u.Host
+	host := typed.Loopback(u.Hostname())
+	if host != u.Hostname() {
+		t.Check.HTTP.Host = u.Host
 	}
 	a, err := netip.ParseAddr(host)
 	if err != nil {
@@ -306,14 +315,6 @@ func checkProcess(s, match string) error {
 	}
 	if s == "" || len(s) > limits.UnixName || strings.Contains(s, "/") {
 		return fmt.Errorf("%q is not the name of a process; want one like haproxy, without its directory", s)
-	}
-	return nil
-}
-
-func checkUnit(s string) error {
-	kinds := []string{".service", ".socket", ".target", ".mount", ".timer", ".path", ".scope", ".slice", ".swap", ".automount", ".device"}
-	if len(s) > limits.UnixName || strings.ContainsAny(s, "/ ") || !slices.ContainsFunc(kinds, func(kind string) bool { return len(s) > len(kind) && strings.HasSuffix(s, kind) }) {
-		return fmt.Errorf("%q is not the name of a systemd unit like haproxy.service", s)
 	}
 	return nil
 }

@@ -91,10 +91,10 @@ func prefix(to *netip.Prefix, check func(netip.Prefix) error) reader {
 	})
 }
 
-// addressPort reads ADDRESS:PORT.
+// addressPort reads ADDRESS:PORT or localhost:PORT.
 func addressPort(to *netip.AddrPort) reader {
 	return taking(matching(`.+:[0-9]+`, "ADDRESS:PORT"), scalar(func(s string) (err error) {
-		*to, err = typed.AddrPort(s)
+		*to, err = typed.LocalAddrPort(s)
 		return err
 	}))
 }

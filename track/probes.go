@@ -28,10 +28,14 @@ func newProber(c health.Config, o Object) (*health.Prober, health.Work) {
 // probe watches an object with a prober of its own.
 func (t *Tracker) probe(ctx context.Context, e *entry) {
 	config := t.probes
+	var hint loopbackHint
 	config.Attempted = func(a health.Attempt) {
 		var problem string
 		if !a.Passed {
 			problem = e.failure(a.Reason)
+		}
+		if !a.Passed && !e.Invert && a.Remedy == "" {
+			a.Remedy = hint.remedy(e.Address)
 		}
 		t.mu.Lock()
 		defer t.mu.Unlock()

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -40,7 +39,7 @@ the agent restarts, and misses no events. With -o json it prints one event per l
   ipvs-ha events --node d1 --limit 20`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			from, ids, err := parseSince(since, time.Now())
+			from, ids, err := readSince(cmd, since)
 			if err != nil {
 				return err
 			}
@@ -73,7 +72,7 @@ the agent restarts, and misses no events. With -o json it prints one event per l
 	}
 	f.add(cmd, "table", "wide", "json", "yaml")
 	cmd.Flags().StringVar(&query.Node, "node", "", "show only the events of this `node` (default all nodes)")
-	cmd.Flags().StringVar(&since, "since", "", "show all events from this `time` on, such as 03:00, 2h or 2026-12-24, or after this id; -o json shows ids")
+	cmd.Flags().StringVar(&since, "since", "", "show all events from this `time` on, such as 03:00, 2h, yesterday or 2026-12-24, or after this id; -o json shows ids")
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "keep printing new events")
 	numberFlag(cmd.Flags(), &query.Limit, "limit", "", api.DefaultEvents, 1, api.MaxEvents, "maximum number of events, 1 to 2000; the newest are shown")
 	return cmd

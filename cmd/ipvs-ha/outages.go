@@ -33,7 +33,7 @@ means that the record cannot tell whether they were served, as when a director i
   ipvs-ha outages --since 7d -o json`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			from, ids, err := parseSince(since, time.Now())
+			from, ids, err := readSince(cmd, since)
 			if err != nil {
 				return err
 			}
@@ -51,7 +51,7 @@ means that the record cannot tell whether they were served, as when a director i
 		},
 	}
 	f.add(cmd, "table", "json", "yaml")
-	cmd.Flags().StringVar(&since, "since", "", "leave out what had ended by this `time`: 03:00, 2h, 2026-12-24 or an event's id")
+	cmd.Flags().StringVar(&since, "since", "", "leave out what had ended by this `time`: 03:00, 2h, yesterday, 2026-12-24 or an event's id")
 	return cmd
 }
 

@@ -234,6 +234,7 @@ func TestSetupAsks(t *testing.T) {
 		{"three directors", []string{"\n", "lo\n", "\n", "10.9.0.12 10.9.0.13\n", "\n"}, 5, exitOK, "expect: 3\n"},
 		{"mistakes", []string{"my lb\n", "\n", "eht0\n", "lo\n", "eht0\n", "\n", "10.9.0.300\n", "127.0.0.1\n", "10.9.0.12\n", "10.9.0.12\n", "\n", "\n"}, 12, exitOK, "  pair: true\n"},
 		{"programs", []string{"\n", "lo\n", "\n", "\n", "haproxy, named\n"}, 5, exitOK, "  - {process: \"haproxy\"}\n  - {process: \"named\"}\n"},
+		{"an instance", []string{"\n", "lo\n", "\n", "\n", "postgresql@15-main\n"}, 5, exitOK, "  - {unit: \"postgresql@15-main.service\", at_once: true}\n"},
 		{"a service", []string{"\n", "lo\n", "\n", "\n", "haproxy.service\n"}, 5, exitOK, "  - {unit: \"haproxy.service\", at_once: true}\n"},
 		{"no program", []string{"\n", "lo\n", "\n", "\n", "No\n"}, 5, exitOK, "expect: 1\n"},
 		{"a wrong entry", []string{"\n", "lo\n", "\n", "\n", "proces=haproxy\n", "tcp=127.0.0.1:80\n"}, 6, exitOK, "{tcp: \"127.0.0.1:80\"}"},

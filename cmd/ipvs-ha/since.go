@@ -1,66 +1,59 @@
 package main
 
 import (
+	"fmt"
 	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 )
 
-const sinceForms = `a time such as 03:00 or "03:00 UTC", an age such as 2h or 7d, a date such as 2026-12-24 or "2026-12-24 03:00", or an event id`
+const sinceForms = `a time such as 03:00 or "03:00 UTC", an age such as 2h or "1 hour ago", a date such as yesterday, 2026-12-24 or "2026-12-24 03:00", or an event id`
 
-var (
-	// dateForm matches a date with an optional time, whether or not they exist. A month or another order is no id either.
-	dateForm = regexp.MustCompile(`^(\d{4}-\d\d?(-\d\d?)?|\d\d?-\d\d?-\d{4})([T ]\d\d?:.*)?$`)
-	ageForm  = regexp.MustCompile(`^(?:(\d{1,4})d)?(\d.*[a-z])?$`)
-)
+// dateForm matches a date with an optional time, whether or not they exist. A month or another order is no id either.
+var dateForm = regexp.MustCompile(`^(\d{4}-\d\d?(-\d\d?)?|\d\d?-\d\d?-\d{4})([T ]\d\d?:.*)?$`)
+
+// readSince is parseSince for the flag of cmd. It warns of a value that is probably a mistake.
+func readSince(cmd *cobra.Command, text string) (time.Time, api.Position, error) {
+	now := time.Now()
+	at, ids, err := parseSince(text, now)
+	if doubt := doubtOfSince(text, ids, now); doubt != "" && cmd.Flags().Changed("since") {
+		fmt.Fprintf(cmd.ErrOrStderr(), "ipvs-ha: warning: --since %q %s; want %s\n", text, doubt, sinceForms)
+	}
+	return at, ids, err
+}
 
 // parseSince reads the flag --since. It returns either a time, in the zone in which it was meant, or the ids of events.
 func parseSince(text string, now time.Time) (time.Time, api.Position, error) {
+	at, ok := typed.Time(text, now)
+	if ok && !at.After(now) {
+		return at, nil, nil
+	}
 	if ids, err := api.ParsePosition(text); err == nil && !dateForm.MatchString(text) && !strings.Contains(text, ":") {
 		return time.Time{}, ids, nil
 	}
-	at, ok := parseTime(strings.TrimSpace(text), now)
-	switch {
-	case !ok:
-		return at, nil, usagef("--since %q: want %s", text, sinceForms)
-	case at.After(now):
+	if ok {
 		return at, nil, usagef("--since %q is in the future: it is %s now", text, now.In(at.Location()).Format(zonedTime))
 	}
-	return at, nil, nil
+	return at, nil, usagef("--since %q: want %s", text, sinceForms)
 }
 
-// parseTime takes a time of day for the last one that has passed.
-func parseTime(text string, now time.Time) (time.Time, bool) {
-	if m := ageForm.FindStringSubmatch(text); m != nil && text != "" {
-		days, _ := strconv.Atoi(m[1])
-		if age, err := time.ParseDuration("0s" + m[2]); err == nil {
-			return now.AddDate(0, 0, -days).Add(-age), true
-		}
+// doubtOfSince says why text, which has these ids, may not be what was meant. Any text that ends with a dash and a number
+// is an id, but the number of a real one is its time in microseconds.
+func doubtOfSince(text string, ids api.Position, now time.Time) string {
+	if text == "" {
+		return "is empty, and leaves nothing out"
 	}
-	for _, date := range []string{"2006-1-2", "2006-1-2 ", "2006-1-2T", ""} {
-		for _, clock := range []string{"", "15:04", "15:04:05"} {
-			for _, zone := range []string{"", "Z07:00", " Z07:00", " Z0700", " Z07", " MST"} {
-				layout, value := date+clock+zone, text
-				if date == "" {
-					layout, value = time.DateOnly+" "+layout, now.Format(time.DateOnly)+" "+text
-				}
-				at, err := time.ParseInLocation(layout, value, now.Location())
-				// Go takes an abbreviation that it does not know for UTC.
-				foreign := zone == " MST" && at.Location() != now.Location() && at.Location() != time.UTC
-				if err != nil || foreign || date+clock == "" {
-					continue
-				}
-				if date == "" {
-					for at = at.AddDate(0, 0, 1); at.After(now); {
-						at = at.AddDate(0, 0, -1)
-					}
-				}
-				return at, true
-			}
-		}
+	switch at := time.UnixMicro(ids.Of("")); {
+	case len(ids) == 0:
+	case at.Year() < 2000:
+		return "counts as an event id, but its number is so small that it leaves nothing out"
+	case at.After(now.AddDate(0, 0, 1)):
+		return "counts as an event id, but its number is in the future"
 	}
-	return time.Time{}, false
+	return ""
 }

@@ -31,7 +31,12 @@ func TestParseSince(t *testing.T) {
 		"24-12-2026":                "want a time",
 		"03:00 PST":                 "want a time",
 		"25:00":                     "want a time",
-		"-2h":                       "want a time",
+		"-2h":                       "2026-12-30 22:30:00 CET",
+		"yesterday":                 "2026-12-30 00:00:00 CET",
+		"Thu 2026-12-24":            "2026-12-24 00:00:00 CET",
+		"tomorrow":                  "in the future",
+		"24-Dec-2026":               "24-Dec-2026",
+		"12-24":                     "12-24",
 		"2":                         "want a time",
 		" ":                         "want a time",
 	} {
@@ -45,6 +50,24 @@ func TestParseSince(t *testing.T) {
 		if got != want && (want[0] == '2' || want == text || !strings.Contains(got, want)) {
 			t.Errorf("%q: %s, want %s", text, got, want)
 		}
+	}
+}
+
+func TestDoubtfulValuesWarn(t *testing.T) {
+	c := newCLI(t)
+	all := c.must("", "events")
+	for _, since := range []string{"24-Dec-2026", "12-24", "Dec-24", "26-12-24", "Fri 2026-12-24", "2026-12-24-03", "d1-1766511353", ""} {
+		if out, errOut, code := c.run("", "events", "--since", since); code != exitOK || out != all || !strings.Contains(errOut, "warning: --since") {
+			t.Errorf("%q: status %d, output %q and %q", since, code, out, errOut)
+		}
+	}
+	for _, args := range [][]string{{"events"}, {"events", "--since", "d1-1766511353000000"}, {"events", "--since", "-1h"}} {
+		if _, errOut, code := c.run("", args...); code != exitOK || strings.Contains(errOut, "warning") {
+			t.Errorf("%q: status %d, %q", args, code, errOut)
+		}
+	}
+	if _, errOut, code := c.run("", "token", "create", "a", "--role", "read", "--expires", "6M"); code != exitOK || !strings.Contains(errOut, `"6M" means 6m`) {
+		t.Errorf("--expires 6M: status %d, %q", code, errOut)
 	}
 }
 

@@ -53,8 +53,11 @@ the directors.`,
 				return usagef("token create: --role read, operator or admin is required")
 			}
 			t := api.NewToken{Name: args[0], Role: access.Role(strings.ToLower(role)), Only: only, By: caller(), Addresses: addresses}
-			if expires != 0 {
-				t.Expires = time.Now().Add(time.Duration(expires)).UTC().Truncate(time.Second)
+			if typed.MayMeanMonths(expires.text) {
+				fmt.Fprintf(cmd.ErrOrStderr(), "ipvs-ha: warning: --expires %q means %s; for months, write it like 6months\n", expires.text, ipvs.Duration(expires.length))
+			}
+			if expires.length != 0 {
+				t.Expires = time.Now().Add(expires.length).UTC().Truncate(time.Second)
 			}
 			if err := (access.Token{Name: t.Name, Role: t.Role, Only: t.Only}).Validate(); err != nil {
 				return &usageError{err}
@@ -151,7 +154,10 @@ func (s *scopeValue) Set(text string) error {
 }
 
 // lifetimeValue is the value of --expires.
-type lifetimeValue time.Duration
+type lifetimeValue struct {
+	length time.Duration
+	text   string
+}
 
 func (l *lifetimeValue) String() string { return "" }
 func (l *lifetimeValue) Type() string   { return "duration" }
@@ -161,6 +167,6 @@ func (l *lifetimeValue) Set(text string) error {
 	if err != nil || d <= 0 {
 		return errors.New("must be a time such as 12h or 90d")
 	}
-	*l = lifetimeValue(d)
+	*l = lifetimeValue{d, text}
 	return nil
 }

@@ -1,11 +1,10 @@
 package main
 
 import (
-	"net/netip"
-
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/browser"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 )
 
 func uiCommand(o *options) *cobra.Command {
@@ -27,7 +26,7 @@ and open https://ADDRESS:PORT of that listener.`,
   ipvs-ha ui --listen 127.0.0.1:8080 --no-browser`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			address, err := netip.ParseAddrPort(listen)
+			address, err := typed.LocalAddrPort(listen)
 			if err != nil || !address.Addr().IsLoopback() {
 				return usagef("--listen %q: must be a loopback address and a port, such as 127.0.0.1:8080", listen)
 			}
@@ -39,7 +38,7 @@ and open https://ADDRESS:PORT of that listener.`,
 			if _, err := client.Status(ctx); err != nil {
 				return err
 			}
-			return browser.Serve(cmd.Context(), cmd.OutOrStdout(), client, listen, !noBrowser)
+			return browser.Serve(cmd.Context(), cmd.OutOrStdout(), client, address.String(), !noBrowser)
 		},
 	}
 	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:0", "loopback `address` and port; port 0 picks a free one")

@@ -2,6 +2,7 @@ package typed
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
 	"regexp"
 	"strings"
@@ -91,6 +92,30 @@ func AddrPort(s string) (netip.AddrPort, error) {
 		return netip.AddrPort{}, err
 	}
 	return ipvs.ParseAddrPort(s)
+}
+
+// Loopback returns the address for a name that every host has for itself, and any other host unchanged. It asks no resolver.
+func Loopback(host string) string {
+	switch strings.TrimSuffix(strings.ToLower(host), ".") {
+	case "localhost", "localhost.localdomain", "localhost4":
+		return "127.0.0.1"
+	case "ip6-localhost", "localhost6":
+		return "::1"
+	}
+	return host
+}
+
+// LocalAddrPort is AddrPort with the names of Loopback, for an address that only this host uses.
+func LocalAddrPort(s string) (netip.AddrPort, error) {
+	host, port, _ := strings.Cut(s, ":")
+	switch address := Loopback(host); {
+	case address == host:
+		return AddrPort(s)
+	case port == "":
+		return netip.AddrPort{}, fmt.Errorf("%q has no port; write it like %s:80", s, host)
+	default:
+		return AddrPort(net.JoinHostPort(address, port))
+	}
 }
 
 // Prefix is ipvs.ParsePrefix, also in brackets.

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"encoding"
 	"fmt"
+	"math"
 	"net/netip"
 	"regexp"
 	"strconv"
@@ -32,7 +33,8 @@ func Off(s string) bool {
 	return ok && !on || strings.EqualFold(s, "none")
 }
 
-// Duration is time.ParseDuration with days, any letter case, and units such as "5 min".
+// Duration is time.ParseDuration with any letter case, and the units of systemd.time(7), as in "1 week 5min".
+// M is minutes; see MayMeanMonths.
 func Duration(s string) (time.Duration, error) { return time.ParseDuration(duration(s)) }
 
 // WithUnit returns s with the unit of seconds if it is a bare whole number, and otherwise unchanged.
@@ -47,12 +49,29 @@ func WithUnit(s string) string {
 func Seconds(s string) (ipvs.Seconds, error) { return ipvs.ParseSeconds(duration(s)) }
 
 var (
-	quantity = regexp.MustCompile(`([0-9.]+) ?([a-z]+) ?`)
+	quantity = regexp.MustCompile(`([0-9.]+) *([a-zµμ]+) *`)
 	units    = map[string]string{
-		"msec": "ms", "sec": "s", "secs": "s", "second": "s", "seconds": "s", "min": "m", "mins": "m", "minute": "m", "minutes": "m",
-		"hr": "h", "hour": "h", "hours": "h", "day": "d", "days": "d",
+		"nsec": "ns", "usec": "us", "msec": "ms", "sec": "s", "secs": "s", "second": "s", "seconds": "s",
+		"min": "m", "mins": "m", "minute": "m", "minutes": "m", "hr": "h", "hrs": "h", "hour": "h", "hours": "h",
 	}
+	// longUnits are those that time.ParseDuration lacks, with systemd's lengths.
+	longUnits = map[string]time.Duration{
+		"d": day, "day": day, "days": day, "w": 7 * day, "week": 7 * day, "weeks": 7 * day,
+		"month": year / 12, "months": year / 12, "y": year, "year": year, "years": year,
+	}
+	capitalM = regexp.MustCompile(`(\d *)M([^a-zA-Z]|$)`)
 )
+
+const (
+	day  = 24 * time.Hour
+	year = 365*day + day/4
+)
+
+// MayMeanMonths reports whether a duration has the unit M and no other capital, so that systemd would read months.
+func MayMeanMonths(s string) bool {
+	rest := capitalM.ReplaceAllString(s, "$2")
+	return rest != s && rest == strings.ToLower(rest)
+}
 
 // duration returns s in the units of time.ParseDuration, or unchanged if it is no duration.
 func duration(s string) string {
@@ -62,8 +81,10 @@ func duration(s string) string {
 	text := quantity.ReplaceAllStringFunc(strings.ToLower(s), func(part string) string {
 		match := quantity.FindStringSubmatch(part)
 		number, unit := match[1], cmp.Or(units[match[2]], match[2])
-		if day, err := time.ParseDuration(number + "h"); unit == "d" && err == nil && day < 100_000*time.Hour {
-			return (24 * day).String()
+		// A count of seconds keeps the fraction exact.
+		count, err := time.ParseDuration(number + "s")
+		if seconds := longUnits[unit] / time.Second; seconds > 0 && err == nil && count < math.MaxInt64/seconds {
+			return (count * seconds).String()
 		}
 		return number + unit
 	})

@@ -34,7 +34,11 @@ func TestUnmarshal(t *testing.T) {
 		{new(ipvs.Seconds), "-1d", `duration "-24h0m0s" is negative`},
 		{new(ipvs.Seconds), "213504d", `duration "213504d": must be`}, // 25 minutes, if it overflowed
 		{new(ipvs.Seconds), "1 5m", `duration "1 5m": must be`},
-		{new(ipvs.Seconds), "1 Month", `duration "1 Month": must be`},
+		{new(ipvs.Seconds), "1 Fortnight", `duration "1 Fortnight": must be`},
+		{new(ipvs.Seconds), "1week  2days", "216h"},
+		{new(ipvs.Seconds), "1y 12month", "17532h"},
+		{new(ipvs.Seconds), "5M", "5m"},
+		{new(ipvs.Duration), "2000 usec", "2ms"},
 		{new(ipvs.Duration), "500MS", "500ms"},
 	} {
 		err := Unmarshal(tt.to, tt.in)

@@ -43,5 +43,5 @@ func Flags() []string {
 
 // Units returns the units that Duration reads.
 func Units() []string {
-	return append([]string{"ns", "us", "µs", "μs", "ms", "s", "m", "h", "d"}, slices.Sorted(maps.Keys(units))...)
+	return slices.Concat([]string{"ns", "us", "µs", "μs", "ms", "s", "m", "h"}, slices.Sorted(maps.Keys(units)), slices.Sorted(maps.Keys(longUnits)))
 }

@@ -1,10 +1,9 @@
 package nodefiles
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"net/netip"
-	"path"
 	"reflect"
 	"regexp"
 	"slices"
@@ -13,15 +12,11 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/limits"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 )
 
-var (
-	// unitName matches what systemd accepts, except a first character that suggests a flag or a forgotten name.
-	unitName = regexp.MustCompile(`^[\w\\][\w:.@\\-]*$`)
-	// plainUnit matches the names that YAML needs no quotes for.
-	plainUnit = regexp.MustCompile(`^[\w.@-]+$`)
-)
+// plainUnit matches the names that YAML needs no quotes for.
+var plainUnit = regexp.MustCompile(`^[\w.@-]+$`)
 
 // ProgramUnits returns the systemd units of programs, each once. "none" stands for no program.
 func ProgramUnits(names []string) (units []string, err error) {
@@ -43,10 +38,6 @@ func ProgramUnits(names []string) (units []string, err error) {
 // unitOf completes a name as systemctl does: without the suffix of a unit, it is a service.
 func unitOf(name string) (string, error) {
 	const remedy = "name a systemd unit, such as haproxy or haproxy.service"
-	unit := name
-	if !isUnit(name) {
-		unit += ".service"
-	}
 	switch {
 	case strings.TrimSpace(name) == "":
 		return "", errors.New("the name is empty; " + remedy)
@@ -54,24 +45,14 @@ func unitOf(name string) (string, error) {
 		return "", errors.New("none contradicts the other programs; leave it out")
 	case strings.ContainsAny(name, "={"): // not quoted, because an entry may have a password
 		return "", errors.New("the value is an entry of track, not a name; give it to --track")
-	case strings.Contains(name, "/"):
-		return "", fmt.Errorf("%q is a path; %s", name, remedy)
-	case strings.ContainsAny(name, ", "):
+	case strings.ContainsAny(name, ", ") && !strings.Contains(name, "/"):
 		return "", fmt.Errorf("%q is not one name; %s, and repeat the flag for each further program", name, remedy)
-	case len(unit) > limits.UnixName:
-		return "", fmt.Errorf("the unit's name has %d bytes, but systemd allows %d; %s", len(unit), limits.UnixName, remedy)
-	case !unitName.MatchString(name):
-		return "", fmt.Errorf("%q is not the name of a program; %s", name, remedy)
 	}
-	if template := strings.TrimSuffix(unit, path.Ext(unit)); strings.HasSuffix(template, "@") {
-		return "", fmt.Errorf("%q is a template, which cannot run; name its instance, as in %sNAME", name, template)
+	unit, err := typed.Unit(name)
+	if err = cmp.Or(err, typed.CheckUnit(name)); err != nil {
+		return "", err
 	}
 	return unit, nil
-}
-
-// isUnit reports whether the agent accepts name as a unit.
-func isUnit(name string) bool {
-	return Node{Name: "n", Cluster: "lb", Address: netip.IPv6Loopback(), Expect: 1, VIP: "lo", Track: []string{ProgramEntry(name)}}.check() == nil
 }
 
 // ProgramEntry returns the recommended entry of "track" for a unit.

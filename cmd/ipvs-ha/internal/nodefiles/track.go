@@ -8,6 +8,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/nodeaddr"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 )
 
 var shortEntry = regexp.MustCompile(`^([a-z]+)[=:](\S+)$`)
@@ -40,6 +41,7 @@ func (n *Node) SetTrack(texts []string) error {
 				return wrong
 			}
 			n.localize(entry)
+			completeUnit(entry)
 			entry.Style = yaml.FlowStyle
 			line, err := yaml.Marshal(entry)
 			if err != nil {
@@ -49,6 +51,19 @@ func (n *Node) SetTrack(texts []string) error {
 		}
 	}
 	return nil
+}
+
+// completeUnit writes the full name of a unit, which older releases need. The reader of the configuration reports a wrong one.
+func completeUnit(entry *yaml.Node) {
+	for i := 0; i < len(entry.Content); i += 2 {
+		key, value := entry.Content[i].Value, entry.Content[i+1]
+		if key != "unit" || value.Tag != "!!str" {
+			continue
+		}
+		if unit, err := typed.Unit(value.Value); err == nil {
+			value.Value = unit
+		}
+	}
 }
 
 func (n *Node) localize(entry *yaml.Node) {

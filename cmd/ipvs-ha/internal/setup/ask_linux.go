@@ -13,6 +13,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/hostnet"
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/nodefiles"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 )
 
 // first returns the configuration of the first node.
@@ -92,7 +93,7 @@ func (s *Setup) askTrack(q *questions, n nodefiles.Node) {
 			entries = nil
 			for name := range strings.FieldsFuncSeq(answer, func(r rune) bool { return r == ',' || r == ' ' }) {
 				entry := "process=" + name
-				if strings.HasSuffix(name, ".service") {
+				if typed.HasUnitType(name) || strings.Contains(name, "@") {
 					entry = fmt.Sprintf("{unit: %q, at_once: true}", name)
 				}
 				entries = append(entries, entry)
