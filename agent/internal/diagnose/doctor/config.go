@@ -88,6 +88,7 @@ func programsOf(cfg configs.Config) []string {
 }
 
 // Programs returns the programs of cfg that cannot start, which for a hook would first show during a failover.
+// It adds a note for each hook that looks like a list of commands.
 func Programs(cfg configs.Config) []api.Fault {
 	var l findings
 	for _, path := range programsOf(cfg) {
@@ -100,7 +101,20 @@ func Programs(cfg configs.Config) []api.Fault {
 			l.add(fault.Hook, path, "a command's program is not executable").Remedy = "correct the path, or run chmod +x"
 		}
 	}
+	for _, list := range cfg.Hooks.Lists(isProgram) {
+		f := l.add(fault.Hook, list.Key, "%s", list.Message)
+		f.Severity, f.Remedy = api.Note, list.Remedy
+	}
 	return l
+}
+
+// isProgram also judges by the name, because a script may be installed later, or only lack chmod +x.
+func isProgram(path string) bool {
+	info, err := os.Stat(path)
+	if err != nil {
+		return configs.NamedLikeProgram(path)
+	}
+	return info.Mode().IsRegular() && (info.Mode()&0o111 != 0 || configs.NamedLikeProgram(path))
 }
 
 func (e *exam) hooks(ctx context.Context) findings {

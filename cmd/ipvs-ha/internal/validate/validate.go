@@ -60,8 +60,7 @@ func Files(kind string, files []configs.TableFile) Report {
 	var tables []configs.TableFile
 	for _, f := range files {
 		if kind == Config || kind == Auto && configs.IsConfig(f.Data) {
-			_, err := configs.ParseForHost(f.Data, f.Name, "any-host")
-			r.Results = append(r.Results, result(Config, err, f))
+			r.Results = append(r.Results, config(f))
 		} else {
 			tables = append(tables, f)
 		}
@@ -70,6 +69,21 @@ func Files(kind string, files []configs.TableFile) Report {
 		r.Results = append(r.Results, table(tables))
 	}
 	r.Valid = !slices.ContainsFunc(r.Results, func(one Result) bool { return !one.Valid })
+	return r
+}
+
+// hookList is the code of the warning about a hook that looks like a list of commands.
+const hookList = "hook-list"
+
+func config(f configs.TableFile) Result {
+	cfg, err := configs.ParseForHost(f.Data, f.Name, "any-host")
+	r := result(Config, err, f)
+	if !r.Valid {
+		return r
+	}
+	for _, l := range cfg.Hooks.Lists(configs.NamedLikeProgram) {
+		r.Warnings = append(r.Warnings, api.Warning{Code: hookList, Message: f.Name + ": " + l.Key + ": " + l.Message + "; " + l.Remedy})
+	}
 	return r
 }
 
