@@ -72,6 +72,8 @@ func ask(ctx context.Context, cmd *cobra.Command, question string) bool {
 // applies exactly these changes. If another writer changes the table first, it asks again,
 // unless the plan stays the same.
 func (o *options) applyAsking(cmd *cobra.Command, w api.Write) error {
+	defer o.progress.Erase()
+	o.progress.Show("checking " + servicesText(len(w.Replace.Services)))
 	if _, err := w.Replace.Table(); err != nil {
 		return err
 	}
@@ -81,6 +83,7 @@ func (o *options) applyAsking(cmd *cobra.Command, w api.Write) error {
 		if err != nil {
 			return err
 		}
+		o.progress.Show(comparing)
 		want, err := w.Only.Replace(view.Table, *w.Replace)
 		if err != nil {
 			return fmt.Errorf("a change of only %s %w", w.Only, err)
@@ -96,6 +99,7 @@ func (o *options) applyAsking(cmd *cobra.Command, w api.Write) error {
 		if needsForce(foreseen) && !o.force {
 			return errors.New(warningLines("", foreseen.Warnings) + "nothing was changed; to make the change anyway, add --force")
 		}
+		o.progress.Show(comparing)
 		deleted := impact.Deleted(view.Table, want)
 		lost := deleted.Total()
 		if w.AllowDeletes == nil {
@@ -104,6 +108,7 @@ func (o *options) applyAsking(cmd *cobra.Command, w api.Write) error {
 		// Do not ask about a table that the agent will refuse.
 		if *shown.IfRevision == view.Revision && *shown.AllowDeletes >= lost {
 			plan, question := planQuestion(view, want, deleted, foreseen)
+			o.progress.Erase()
 			if o.target != "" {
 				question = "cluster " + o.target + ", " + question
 			}

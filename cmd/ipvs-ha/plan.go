@@ -45,6 +45,7 @@ and says so on standard error.`,
 		Example: `  ipvs-ha plan -f table.yaml
   ipvs-ha get | sed s/wlc/mh/ | ipvs-ha plan -f -`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			o.showProgress(cmd)
 			doc, err := o.readTable(cmd, files)
 			if err != nil {
 				return err

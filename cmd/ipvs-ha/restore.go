@@ -59,6 +59,7 @@ ipvs-ha rollback brings back the former table, but not the rest.`,
 			if cmd.Flags().Changed("allow-deletes") {
 				w.AllowDeletes = &deletes
 			}
+			o.showProgress(cmd)
 			switch {
 			case dryRun:
 				return o.showRestore(cmd, restore, b.State.Table())
@@ -107,7 +108,9 @@ func openBackup(cmd *cobra.Command, path string) ([]byte, *fsm.Backup, error) {
 // restore commits a restore, and lists its changes unless they were shown before.
 func (o *options) restore(cmd *cobra.Command, w api.Write, restore api.Restore, shown bool) error {
 	return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+		ctx, end := o.trackWrite(ctx, client, "the backup")
 		result, err := client.Restore(ctx, w, restore)
+		end()
 		if err != nil {
 			return err
 		}
@@ -154,6 +157,8 @@ func (o *options) planRestore(cmd *cobra.Command, restore api.Restore, want ipvs
 	}
 	p = restorePlan{Revision: view.Revision, Difference: view.Table.Difference(want), TableChange: api.ChangeBetween(view.Table, want), have: view.Table, want: want}
 	err = o.withClient(cmd, func(ctx context.Context, client *api.Client) (err error) {
+		ctx, progress := o.trackRequests(ctx, "sending the backup for a preview", previewing)
+		defer progress.end()
 		p.RestorePlan, err = client.PlanRestore(ctx, restore)
 		return err
 	})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/localagent"
+	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/screen"
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/ipvsadm"
@@ -129,6 +130,8 @@ type options struct {
 	message string
 	force   bool
 	confirm ipvs.Seconds // 0: no confirmation
+
+	progress *screen.Progress // nil: none is shown
 }
 
 func newRoot() *cobra.Command {
@@ -254,6 +257,7 @@ func (o *options) client(cmd *cobra.Command) (*api.Client, context.Context, cont
 		return nil, nil, nil, err
 	}
 	if o.dev != known {
+		o.progress.Erase()
 		fmt.Fprintf(cmd.ErrOrStderr(), "note: using the --dev agent at unix://%s\n", o.dev)
 	}
 	ctx, cancel := context.WithTimeout(api.WithReason(cmd.Context(), caller(), o.message), o.timeout)

@@ -47,7 +47,8 @@ one service.
 
 A new VIP that no director can take is refused, unless you add --force.
 
-The default timeout is 5 s longer for each MiB of the file.`,
+The default timeout is 5 s longer for each MiB of the file. If standard error is a terminal, it
+shows the progress after a second.`,
 		Example: `  ipvs-ha apply -f table.yaml
   ipvs-ha apply -f shop.yaml -f mail.yaml
   ipvs-ha get | sed s/wlc/mh/ | ipvs-ha apply -f -
@@ -55,6 +56,7 @@ The default timeout is 5 s longer for each MiB of the file.`,
   ipvs-ha apply -f table.yaml --yes --allow-deletes 12
   ipvs-ha apply -f shop.yaml --only 10.9.0.64/26`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			o.showProgress(cmd)
 			doc, err := o.readTable(cmd, files)
 			if err != nil {
 				return err
@@ -149,6 +151,9 @@ func (o *options) readTable(cmd *cobra.Command, files fileList) (ipvs.Document, 
 	if !cmd.Flags().Changed("timeout") {
 		o.timeout += time.Duration(size>>20) * timeoutPerMiB
 	}
+	// Until here, a person or the program before a pipe may have needed the terminal.
+	o.progress.Show(fmt.Sprintf("reading the table (%.1f MiB)", float64(size)/(1<<20)))
+	defer o.progress.Erase()
 	return unlessInterrupted(cmd.Context(), func() (ipvs.Document, error) { return configs.ParseTables(parts...) })
 }
 
@@ -288,6 +293,9 @@ func documentOf(ctx context.Context, client *api.Client, t ipvs.Table, names []s
 // table returns the table with every committed change.
 func (o *options) table(cmd *cobra.Command) (view api.TableView, err error) {
 	err = o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+		const fetching = "fetching the cluster's table"
+		ctx, progress := o.trackRequests(ctx, fetching, fetching)
+		defer progress.end()
 		view, err = client.Table(ctx, false)
 		return err
 	})

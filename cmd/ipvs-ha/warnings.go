@@ -19,6 +19,8 @@ import (
 func (o *options) foresee(cmd *cobra.Command, p api.Proposal, have, want ipvs.Table) (plan api.Plan, err error) {
 	reason := "that needs the role operator"
 	err = o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+		ctx, progress := o.trackRequests(ctx, "sending the table for a preview", previewing)
+		defer progress.end()
 		// An empty proposal comes first: an agent that refuses a large one hangs up before the client has sent it.
 		if _, err = client.Plan(ctx, api.Proposal{}); api.KindOf(err) == api.Malformed {
 			plan, err = client.Plan(ctx, p)

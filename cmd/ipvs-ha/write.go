@@ -62,6 +62,11 @@ func (o *options) writeWith(ctx context.Context, cmd *cobra.Command, client *api
 // commit commits w with the settings of the flags.
 func (o *options) commit(ctx context.Context, client *api.Client, w api.Write) (api.WriteResult, error) {
 	w.Wait, w.By, w.Message, w.Confirm, w.Force = api.Wait(o.wait), caller(), o.message, o.confirm, o.force
+	if w.Replace != nil {
+		var end func()
+		ctx, end = o.trackWrite(ctx, client, servicesText(len(w.Replace.Services)))
+		defer end()
+	}
 	return client.Write(ctx, w)
 }
 

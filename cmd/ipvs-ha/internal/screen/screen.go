@@ -1,4 +1,4 @@
-// Package screen shows a scrolling table on a whole terminal, and reads single keys.
+// Package screen shows a scrolling table on a whole terminal and reads single keys, or shows a line of progress.
 package screen
 
 import (
@@ -69,8 +69,10 @@ func (s *Screen) read() {
 }
 
 // Size returns the columns and rows of the terminal.
-func (s *Screen) Size() (width, height int) {
-	if size, err := unix.IoctlGetWinsize(int(s.out.Fd()), unix.TIOCGWINSZ); err == nil && size.Col > 0 && size.Row > 0 {
+func (s *Screen) Size() (width, height int) { return size(s.out) }
+
+func size(terminal *os.File) (width, height int) {
+	if size, err := unix.IoctlGetWinsize(int(terminal.Fd()), unix.TIOCGWINSZ); err == nil && size.Col > 0 && size.Row > 0 {
 		return int(size.Col), int(size.Row)
 	}
 	return 80, 24
