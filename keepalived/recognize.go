@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/limits"
+	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/keepalived/internal/syntax"
 )
@@ -225,7 +226,7 @@ func unitNamed(name string) builtin {
 	if !unitName.MatchString(name) || strings.Trim(name, "0123456789") == "" { // a number is a process id
 		return builtin{}
 	}
-	if !slices.Contains([]string{".service", ".socket", ".target", ".mount", ".timer", ".path", ".scope", ".slice", ".swap", ".automount", ".device"}, path.Ext(name)) {
+	if !typed.HasUnitType(name) {
 		name += ".service"
 	}
 	return builtin{keys: "unit: " + yamlText(name)}

@@ -1,6 +1,7 @@
 package track
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"sync"
@@ -42,7 +43,7 @@ func (h *loopbackHint) remedy(probed netip.AddrPort) string {
 		})
 	}
 	if accepts(netip.IPv6Loopback()) && !accepts(probed.Addr()) {
-		h.text = "that port is open only for IPv6; if that is the tracked program, write " + netip.AddrPortFrom(netip.IPv6Loopback(), probed.Port()).String() + " in track"
+		h.text = fmt.Sprintf(`that port is open only for IPv6; if that is the tracked program, track "[::1]:%d" instead`, probed.Port())
 	}
 	return h.text
 }
