@@ -44,9 +44,10 @@ ipvs-ha rollback brings back the former table, but not the rest.`,
   ipvs-ha restore lb.backup --yes --keep-tokens --allow-deletes 12`,
 		Args: namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			o.showProgress(cmd)
 			var b *fsm.Backup
 			var err error
-			if restore.File, b, err = openBackup(cmd, args[0]); err != nil {
+			if restore.File, b, err = o.openBackup(cmd, args[0]); err != nil {
 				return err
 			}
 			if !cmd.Flags().Changed("timeout") {
@@ -59,7 +60,6 @@ ipvs-ha rollback brings back the former table, but not the rest.`,
 			if cmd.Flags().Changed("allow-deletes") {
 				w.AllowDeletes = &deletes
 			}
-			o.showProgress(cmd)
 			switch {
 			case dryRun:
 				return o.showRestore(cmd, restore, b.State.Table())
@@ -81,11 +81,13 @@ ipvs-ha rollback brings back the former table, but not the rest.`,
 }
 
 // openBackup reads and checks a backup file.
-func openBackup(cmd *cobra.Command, path string) ([]byte, *fsm.Backup, error) {
+func (o *options) openBackup(cmd *cobra.Command, path string) ([]byte, *fsm.Backup, error) {
 	file, err := readInput(cmd, path, fsm.MaxBackup+1)
 	if err != nil {
 		return nil, nil, err
 	}
+	o.progress.Show("reading the backup")
+	defer o.progress.Erase()
 	b, err := unlessInterrupted(cmd.Context(), func() (*fsm.Backup, error) { return fsm.ReadBackup(file) })
 	if err == nil || errors.Is(err, errInterrupted) {
 		return file, b, err
