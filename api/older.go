@@ -146,6 +146,9 @@ func (c *Client) explainOlder(ctx context.Context, err error) error {
 		view, _ := c.Table(ctx, true)
 		return NewProblem(Refused, "nothing was changed: this change uses "+feature+", but "+cmp.Or(view.Node, "the agent")+" runs an older release; upgrade every member")
 	}
+	if strings.Contains(err.Error(), `unknown field "require_answer"`) || strings.Contains(err.Error(), `unknown field "expect"`) {
+		return uses("require_answer or expect in a dns check")
+	}
 	if strings.Contains(err.Error(), `unknown field "persistent_clients"`) {
 		return uses("persistent_clients")
 	}

@@ -116,6 +116,8 @@ func dnsKeys(c *ipvs.DNSCheck) []key {
 		{name: "name", read: text(&c.Name, nil)},
 		{name: "type", read: cased(&c.Type, strings.ToUpper)},
 		{name: "over", read: taking(among("udp", "tcp"), cased(&c.Over, strings.ToLower))},
+		{name: "require_answer", read: boolean(&c.RequireAnswer)},
+		{name: "expect", read: text(&c.Expect, nil)},
 	}
 }
 

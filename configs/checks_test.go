@@ -59,6 +59,7 @@ func drawChecks(t *rapid.T, words *rapid.Generator[string]) ipvs.Checks {
 		{HTTP: &ipvs.HTTPCheck{TLS: &ipvs.TLSCheck{}}},
 		{GRPC: &ipvs.GRPCCheck{Service: "{a,b}", Host: "api.example.org", TLS: tls}},
 		{DNS: &ipvs.DNSCheck{Name: "example.org.", Type: "AAAA", Over: "tcp"}},
+		{DNS: &ipvs.DNSCheck{Type: "TXT", RequireAnswer: true, Expect: pattern}},
 		{UDP: &ipvs.UDPCheck{Send: payload, Expect: pattern}},
 		{Ping: &ipvs.PingCheck{}},
 		{SMTP: &ipvs.SMTPCheck{Helo: "director"}},

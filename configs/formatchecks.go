@@ -59,6 +59,8 @@ func kindPairs(c ipvs.Check) (kind, settings string) {
 		p.text("name", c.DNS.Name)
 		p.text("type", c.DNS.Type)
 		p.text("over", c.DNS.Over)
+		p.optional("require_answer", c.DNS.RequireAnswer, true)
+		p.text("expect", c.DNS.Expect)
 	case c.UDP != nil:
 		p.text("send", string(c.UDP.Send))
 		p.text("expect", c.UDP.Expect)

@@ -63,6 +63,9 @@ func (s State) Backup(origin BackupOrigin) ([]byte, error) {
 	}
 	// The cluster that restores the backup has slots of its own, and needs their level only if a table has such groups.
 	saved.slots = saved.newSlots(assign(nil, saved.table.Owned()), nil, 0)
+	if saved.level == levelRecords && !saved.hadRecordChecks() {
+		saved.level = levelStay
+	}
 	if saved.level == levelStay && !saved.hadStay() {
 		saved.level = levelDeadlines
 	}
@@ -160,6 +163,9 @@ func (b *Backup) unpack(packed []byte) error {
 	}
 	if s.level < levelNAT && (s.hadNAT() || !s.table.ListMarks().IsZero()) {
 		return fmt.Errorf("level %d has no source NAT and no port lists", s.level)
+	}
+	if s.level < levelRecords && s.hadRecordChecks() {
+		return fmt.Errorf("level %d has no require_answer and no expect in dns checks", s.level)
 	}
 	if s.level < levelStay && s.hadStay() {
 		return fmt.Errorf("level %d has no persistent_clients", s.level)

@@ -17,6 +17,9 @@ func (e Edit) check(Command) error {
 }
 
 func (e Edit) level() int {
+	if slices.ContainsFunc(e, func(c ipvs.Change) bool { return c.Checks != nil && c.Checks.NeedRecords() }) {
+		return levelRecords
+	}
 	if slices.ContainsFunc(e, func(c ipvs.Change) bool { return c.Op == ipvs.SetPersistentClients || c.PersistentClients != "" }) {
 		return levelStay
 	}

@@ -12,7 +12,7 @@ import (
 
 // MaxLevel is the highest level that this release supports. Each level allows requests and
 // fields that earlier releases refuse. The package comment explains why a cluster needs levels.
-const MaxLevel = levelStay
+const MaxLevel = levelRecords
 
 const (
 	// levelChecks allows health checks and related features: backups, verdicts and drained
@@ -40,6 +40,8 @@ const (
 	levelDeadlines = 9
 	// levelStay allows the key persistent_clients.
 	levelStay = 10
+	// levelRecords allows the keys require_answer and expect of a dns check.
+	levelRecords = 11
 )
 
 // Raise is a Request that raises the cluster to the given level. A cluster never returns to a lower
@@ -144,6 +146,11 @@ func extendsSync(s *ipvs.Sync) bool {
 // hadStay reports whether the table, or one in the history, needs levelStay.
 func (s State) hadStay() bool {
 	return slices.ContainsFunc(s.revisions(), func(r *Revision) bool { return r.Table.PersistentClients() == ipvs.ClientsStay })
+}
+
+// hadRecordChecks reports whether the table, or one in the history, needs levelRecords.
+func (s State) hadRecordChecks() bool {
+	return slices.ContainsFunc(s.revisions(), func(r *Revision) bool { return r.Table.Checks().NeedRecords() })
 }
 
 // levelSection keeps the level in the first line of a snapshot.

@@ -14,6 +14,9 @@ type Replace ipvs.Document
 func (r Replace) check(Command) error { return nil }
 
 func (r Replace) level() int {
+	if r.Checks.NeedRecords() {
+		return levelRecords
+	}
 	if r.PersistentClients != "" {
 		return levelStay
 	}

@@ -16,7 +16,12 @@ import (
 // servePackets answers each packet to a UDP address of its own; "" = no answer.
 func servePackets(t *testing.T, answer func(string) string) netip.AddrPort {
 	t.Helper()
-	conn, err := net.ListenPacket("udp", "127.0.0.77:0")
+	return servePacketsAt(t, "127.0.0.77:0", answer)
+}
+
+func servePacketsAt(t *testing.T, address string, answer func(string) string) netip.AddrPort {
+	t.Helper()
+	conn, err := net.ListenPacket("udp", address)
 	if err != nil {
 		t.Fatal(err)
 	}

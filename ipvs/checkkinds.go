@@ -48,11 +48,16 @@ type GRPCCheck struct {
 	Host    string    `json:"host,omitzero"` // the authority; empty = TLS.ServerName, or else the probed address
 }
 
-// DNSCheck passes when a DNS server answers without an error code.
+// DNSCheck passes when a DNS server answers without an error code, and with the record that the check may require.
 type DNSCheck struct {
 	Name string `json:"name,omitzero"` // empty = "."
 	Type string `json:"type,omitzero"` // record type such as "A"; empty = "SOA"
 	Over string `json:"over,omitzero"` // "udp" or "tcp"; empty = "udp"
+
+	// RequireAnswer requires a record of Type, for Name or at the end of its CNAME records.
+	RequireAnswer bool `json:"require_answer,omitzero"`
+	// Expect requires such a record with this value: an address, a name or a text. It is no pattern.
+	Expect string `json:"expect,omitzero"`
 }
 
 // UDPCheck passes when a response matches Expect. Without Expect, it passes unless an ICMP error
@@ -208,18 +213,6 @@ func (c *GRPCCheck) validate() error {
 	f.add("host", checkPlain(c.Host, 253))
 	if c.TLS != nil {
 		f.addAll("tls", c.TLS.validate())
-	}
-	return f.err()
-}
-
-func (c *DNSCheck) validate() error {
-	var f fields
-	f.add("name", checkPlain(c.Name, 253))
-	if strings.Trim(c.Type, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789") != "" || len(c.Type) > 10 {
-		f.addf("type", "%q is not a record type like A or SOA", c.Type)
-	}
-	if c.Over != "" && c.Over != "udp" && c.Over != "tcp" {
-		f.addf("over", "%q is neither udp nor tcp", c.Over)
 	}
 	return f.err()
 }

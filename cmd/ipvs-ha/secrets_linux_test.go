@@ -80,7 +80,7 @@ var harmlessKeys = regexp.MustCompile(`^(` + strings.Join([]string{
 	`checks\.(ca|socket|sources|certificates\.NAME\.(certificate|key))|vip\.(allow|initial(\.address)?|interface|networks)`,
 	`hooks\.((groups\.NAME\.)?keepalived_arguments|servers\.server|fifos\.(path|instances\.(follows|group|name)))|mail\.(ca|from|helo|server|to|user)`,
 	`track\.(file|gateway|groups|interface|process|status|tcp|unit)`,
-	`checks\.NAME\.(address|network|source|dns\.(name|type)|exec\.run|grpc\.(host|service)|http\.(md5|method|status)|smtp\.helo)`,
+	`checks\.NAME\.(address|network|source|dns\.(expect|name|type)|exec\.run|grpc\.(host|service)|http\.(md5|method|status)|smtp\.helo)`,
 	`checks\.NAME\.(grpc\.|http\.)?tls\.(alpn|ca|cert|server_name)|groups\.NAME\.prefer`,
 	`services\.(destinations\.)?(checks|comment|name)|services\.(destinations(\.address)?|persistence\.(engine|netmask)|snat(\.address)?)`,
 	`(groups\.NAME\.)?vips(\.(address|label|network|routes\.(source|to|via)|rules\.(from|to)))?`,

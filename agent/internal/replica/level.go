@@ -100,6 +100,10 @@ func (r *Replica) checkMembers(ctx context.Context, level int, what string) erro
 // admit refuses a state while a member is too old for one of its features, and names the newest of those. It comes
 // before the directors are asked, because an older one would ignore the question, and so seem to agree.
 func (r *Replica) admit(ctx context.Context, s fsm.State) error {
+	if checks := s.Table().Checks(); checks.NeedRecords() {
+		level := fsm.Command{Request: fsm.Replace{Checks: checks}}.Level()
+		return r.checkMembers(ctx, level, "dns checks with require_answer or expect, which")
+	}
 	if clients := s.Table().PersistentClients(); clients == ipvs.ClientsStay {
 		level := fsm.Command{Request: fsm.Replace{PersistentClients: clients}}.Level()
 		return r.checkMembers(ctx, level, "clients that stay (persistent_clients: stay), which")

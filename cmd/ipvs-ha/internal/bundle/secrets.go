@@ -35,7 +35,7 @@ var (
 		`services\.\d+\.(service|name|vip|scheduler|(persistence|flags|snat|checks|health)(\..+)?)`,
 		`services\.\d+\.destinations\.\d+\.(address|name|forward|weight|upper|lower|backup|(tunnel|checks)(\..+)?)`,
 		`checks\..+\.(`+timing+`|address|port|network|mark|through|source)|checks\.\d+\.name`,
-		`checks\..+\.(http\.(method|status\.\d+)|tls\.(verify|ca|cert|alpn\.\d+)|dns\.(type|over)|exec\.run)`,
+		`checks\..+\.(http\.(method|status\.\d+)|tls\.(verify|ca|cert|alpn\.\d+)|dns\.(type|over|expect)|exec\.run)`,
 	)
 	historyKeys = paths(`\d+\.(revision|time|by|node|confirm|(difference|vips)\..+)`)
 
