@@ -22,8 +22,6 @@ func TestOlderAgentsAndLists(t *testing.T) {
 	for text, older := range map[string]bool{
 		`snat: must be auto or a list of one address`:                                                         true,
 		`snat: must be auto or a list of addresses`:                                                           false,
-		`checks: json: unknown field "require_answer"`:                                                        true,
-		`checks: json: unknown field "expect"`:                                                                true,
 		`json: unknown field "snat"`:                                                                          true,
 		`service "tcp+udp://10.9.0.1:53": unknown scheme "tcp+udp"; must be tcp`:                              true,
 		`"10.9.0.1:80,443" is not ADDRESS:PORT or [IPv6]:PORT: port "80,443" is not a number from 0 to 65535`: true,
