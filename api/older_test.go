@@ -86,6 +86,16 @@ func TestGroupsOnOlderAgent(t *testing.T) {
 	}
 }
 
+func TestRecordChecksOnOlderAgent(t *testing.T) {
+	client := firstRelease(t, map[string]string{"/v1/table": `{"node":"d1","table":{"services":[]}}`})
+	for _, key := range []string{"require_answer", "expect"} {
+		err := client.explainOlder(t.Context(), NewProblem(Malformed, `request body: checks: json: unknown field "`+key+`"`))
+		if KindOf(err) != Refused || !strings.Contains(err.Error(), "in a dns check, but") {
+			t.Errorf("%s: %v, want a refusal that names the cause", key, err)
+		}
+	}
+}
+
 func TestFirstReleaseSeenThroughTheSecond(t *testing.T) {
 	for node, serves := range map[string]bool{`"fence":"open"`: true, `"fence":"shut"`: false, `"fence":"open","pace":{}`: false} {
 		s, err := firstRelease(t, map[string]string{
