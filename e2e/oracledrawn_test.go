@@ -22,7 +22,8 @@ import (
 func TestOracleDrawn(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	// A pair whose weighted script moves the VIP, a sync group with faults everywhere, and three hosts that lose their majority.
+	// A pair whose weighted script moves the VIP, a sync group with faults everywhere, and three hosts that find themselves
+	// in unicast_peer and lose their majority.
 	compareDrawn(t, 4, 72, 60, 73)
 }
 
@@ -59,7 +60,6 @@ func compareDrawn(t *testing.T, events int, seeds ...uint64) {
 type knownDifference struct{ kind, note string }
 
 var (
-	ownAddressListed = knownDifference{"the host is its own peer", `unicast_peer.* this host.* add unicast_src_ip`}
 	firstOwner       = knownDifference{"the first owner", `first owner.* ipvs-ha transfer`}
 	noMajority       = knownDifference{"no majority", `majority.* ipvs-ha recover`}
 	briefOwner       = knownDifference{"a brief owner as the majority goes or returns", `serve for a moment.* undo active`}
@@ -130,13 +130,9 @@ func (o *drawnOracle) differs(d knownDifference) {
 func (o *drawnOracle) start() {
 	first := o.agents.hosts[0]
 	const readNotes = `"$IPVS_HA_BIN" import keepalived -o json /run/keepalived.conf >/dev/null`
-	if o.listing == allPeers {
-		o.notes = first.sh(readNotes)
-		o.differs(ownAddressListed)
-		o.listing = sourceAndAll
-	}
-	for i, h := range o.agents.hosts {
-		h.write("/run/keepalived.conf", o.text(i))
+	for _, h := range o.agents.hosts {
+		// If this machine has a file of its own, the import would take the drawn one for another host's.
+		h.sh("[ ! -e /etc/keepalived/keepalived.conf ] || mount --bind /run/keepalived.conf /etc/keepalived/keepalived.conf")
 		h.startAgent()
 	}
 	for _, h := range o.keepalived.hosts {

@@ -55,7 +55,7 @@ func drawn[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choi
 func drawFile(r *rand.Rand) *drawnFile {
 	f := &drawnFile{
 		hosts:      drawn(r, 2, 2, 2, 3, 3, 4),
-		listing:    drawn(r, multicast, otherPeers, sourceAndOthers, sourceAndAll, allPeers),
+		listing:    drawn(r, multicast, otherPeers, sourceAndOthers, allPeers, sourceAndAll),
 		preemption: drawn(r, "", "", "nopreempt", "preempt_delay 1"),
 	}
 	f.master = f.preemption == "" && drawn(r, false, true)

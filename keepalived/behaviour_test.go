@@ -122,6 +122,8 @@ func TestScriptsThatDoTheAgentsJobs(t *testing.T) {
 			"kill -TERM `cat /var/run/keepalived.pid`", `kill "$(cat /run/keepalived/keepalived.pid)"`, "kill -9 $(pidof keepalived)",
 			"ps ax | grep [k]eepalived | awk '{print $1}' | xargs kill -9", "PID=$(pgrep keepalived)\nkill $PID", "S=keepalived\nsystemctl stop ${S}",
 			`echo "down #1"; pkill keepalived # why`, `subprocess.call(["systemctl", "stop", "keepalived"])`, "mysqladmin ping || pkill keepalived >/dev/null",
+			"echo 'systemctl restart keepalived' | at now", "ssh mail systemctl stop keepalived", "killall -HUP rsyslogd & pkill keepalived",
+			strings.Repeat("true; ", 1000) + "pkill keepalived", "A=$A$A$A$A.\n" + strings.Repeat("A=$A$A$A$A\n", 1000) + "pkill keepalived",
 			"\ufeffpkill keepalived\r\n", "#!/bin/sh\r\nsystemctl stop \\\r\n keepalived\r\n", "#!/bin/sh\rpkill keepalived\r", "#!/bin/sh\npkill keepalived\n\x00",
 		},
 		ipvsadm: {"/sbin/ipvsadm -d -t 10.9.0.100:80 -r 10.1.0.1", "I=/sbin/ipvsadm\n$I --start-daemon master", "ipvsadm-restore < /etc/rules"},
@@ -130,6 +132,7 @@ func TestScriptsThatDoTheAgentsJobs(t *testing.T) {
 			"# pkill keepalived\r\n", "true;# pkill keepalived", `echo "now run: pkill keepalived; ipvsadm -C"`, "logger will stop keepalived",
 			"killall -0 keepalived", "kill -HUP $(cat /run/keepalived.pid)", "pkill -s 0 keepalived", "systemctl reload keepalived", "kill $(cat /etc/keepalived/my.pid)",
 			"systemctl stop nginx; systemctl start keepalived", "pkill keepalived_exporter", "stop) systemctl start keepalived;;",
+			"/opt/report stop /var/log/keepalived", "if true; then /bin/echo stop keepalived; fi", "true && logger stop keepalived", "down) log_it stop keepalived;;",
 			"ipvsadm -Ln", "ip addr show | grep 10.9.0.100", "ip addr add 10.9.0.1/24 dev eth0",
 		},
 	} {
@@ -147,7 +150,45 @@ func TestScriptsThatDoTheAgentsJobs(t *testing.T) {
 	try(vrrp("A", 100, `notify_master "FILE add 10.9.0.100"`), "ip addr $1 $2/32 dev lo", vip)
 	try(vrrp("A", 100, `notify_master "/bin/cat FILE"`), "pkill keepalived", "")
 	try(vrrp("A", 100, "notify_master FILE.missing"), "", "could not read")
+	try(vrrp("A", 100, "notify_master "+t.TempDir()), "", "could not read")
 	try(vrrp("A", 100, "notify_master FILE"), strings.Repeat("true\n", 20000), "could not read")
+}
+
+func TestWhichNotifyCommandsAreLeftOut(t *testing.T) {
+	const leftOut, noted, kept = "left out", "stays with a note", "stays"
+	for command, want := range map[string]string{
+		"systemctl restart keepalived":                          leftOut,
+		"/etc/init.d/keepalived stop":                           leftOut,
+		"/bin/sh -c 'logger down; pkill keepalived'":            leftOut,
+		"/bin/sh -c 'echo service keepalived restart | at now'": leftOut,
+		"systemctl stop haproxy keepalived":                     noted,
+		"/bin/sh -c 'umount /data; kill $(pidof keepalived)'":   noted,
+		"/opt/notify stop eth0 keepalived":                      noted,
+		"systemctl restart keepalived-exporter":                 kept,
+		"logger 'stop keepalived'":                              kept,
+	} {
+		im, got := convert(t, vrrp("A", 100, `notify_fault "`+command+`"`), nil), kept
+		if !strings.Contains(im.Nodes[0].YAML, "fault: ") {
+			got = leftOut
+		} else if strings.Contains(render(t, im), "stops keepalived (") {
+			got = noted
+		}
+		if got != want {
+			t.Errorf("%s: %s, want: %s", command, got, want)
+		}
+	}
+}
+
+func TestVariablesDoNotMultiplyAScript(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "script")
+	text := "A=" + strings.Repeat("ab cd ", 30) + "\n" + strings.Repeat("pkill "+strings.Repeat("$A", 20)+"\n", 1000)
+	if err := os.WriteFile(name, []byte(text), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	conf := vrrp("A", 100, "notify "+name)
+	if n := testing.AllocsPerRun(1, func() { convert(t, conf, keepalived.Disk{}) }); n > 10*float64(len(text)) {
+		t.Errorf("%.0f allocations for %d bytes", n, len(text))
+	}
 }
 
 func TestTheLimitOfScriptsCountsFiles(t *testing.T) {

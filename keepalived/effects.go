@@ -18,29 +18,43 @@ type effects struct {
 	addresses  []netip.Addr // that it adds or deletes
 	anyAddress bool         // it adds or deletes one that it gets as an argument
 	stopped    []string     // names of programs
-	unread     []string     // scripts of which nothing is known
+	unread     bool         // a script could not be read in full
 }
 
 func (e *effects) add(other effects) {
 	e.stopsKeepalived = cmp.Or(e.stopsKeepalived, other.stopsKeepalived)
 	e.runsIpvsadm = cmp.Or(e.runsIpvsadm, other.runsIpvsadm)
 	e.movesInCloud = cmp.Or(e.movesInCloud, other.movesInCloud)
-	e.addresses = append(e.addresses, other.addresses...)
+	e.addresses = union(e.addresses, other.addresses)
 	e.anyAddress = e.anyAddress || other.anyAddress
-	e.stopped = append(e.stopped, other.stopped...)
-	e.unread = append(e.unread, other.unread...)
+	e.stopped = union(e.stopped, other.stopped)
+	e.unread = e.unread || other.unread
+}
+
+// union adds what list lacks, up to a limit.
+func union[T comparable](list, more []T) []T {
+	const most = 64
+	for _, item := range more {
+		if len(list) < most && !slices.Contains(list, item) {
+			list = append(list, item)
+		}
+	}
+	return list
 }
 
 var (
 	// message matches a command that only prints or sends its arguments.
-	message    = regexp.MustCompile(`(?:^|[\s;&|()]|bin/)(?:echo|printf?|logger|log\w*|mailx?|wall)[\s(](?:"[^"]*"|'[^']*'|[^;&|"'#])*`)
-	assignment = regexp.MustCompile(`^\s*(?:(?:export|local|readonly)\s+)?(\w+)=(.*)`)
-	joinLines  = strings.NewReplacer("\\\r\n", " ", "\\\n", " ")
+	message = regexp.MustCompile(`(^|[;&|(){:]|(?:^|\s)(?:then|else|do|sudo|-c)\s)\s*(?:[\w/]*/)?(?:echo|printf?|log\w*|mailx?|wall)[\s(](?:"[^"]*"|'[^']*'|[^;&|"'#])*`)
+	// pipeToShell matches a pipe into a program that runs the printed text.
+	pipeToShell = regexp.MustCompile(`\|\s*(?:[\w/]*/)?(?:at|batch|(?:ba)?sh)\b`)
+	assignment  = regexp.MustCompile(`^\s*(?:(?:export|local|readonly)\s+)?(\w+)=(.*)`)
+	joinLines   = strings.NewReplacer("\\\r\n", " ", "\\\n", " ")
 	// plain also turns a list of arguments, as in Python, into a command, and [k]eepalived into its name.
-	plain = strings.NewReplacer("&&", ";", "||", ";", `"`, "", `'`, "", "[", "", "]", "", ",", " ", "\t", " ")
+	plain = strings.NewReplacer("&&", ";", " & ", ";", "||", ";", `"`, "", `'`, "", "[", "", "]", "", ",", " ", "\t", " ")
 
 	stopKeepalived = regexp.MustCompile(strings.ReplaceAll(strings.Join([]string{
-		`\b(?:stop|restart|(?:disable|mask) +--now|--now +(?:disable|mask)|pkill|killall|killproc) (?:[\w@./=^ -]*[ /^])?NAME`,
+		`\b(?:stop|restart|(?:disable|mask) --now|--now (?:disable|mask)) (?:[\w@.=-]+ )*NAME`,
+		`\b(?:pkill|killall|killproc) (?:[\w@./=^ -]*[ /^])?NAME`,
 		`\bkill .*\bNAME`,
 		`\bNAME.*\| *xargs .*\bkill\b.*`,
 		`\bkeepalived(?:\.service)? +(?:stop|restart)\b`,
@@ -59,24 +73,29 @@ var (
 
 // effectsIn searches a script, or a command, line by line. It knows the variables that lines before have set.
 func effectsIn(text string) (e effects) {
-	const maxValue, maxLine = 200, 4096
 	variables := map[string]string{}
-	expand := func(name string) string { return cmp.Or(variables[name], "$"+name) }
+	room := 2*len(text) + 1024 // for the values of variables, which may contain each other
+	expand := func(name string) string {
+		value := variables[name]
+		if value == "" || len(value) > room {
+			return "$" + name
+		}
+		room -= len(value)
+		return value
+	}
 	for line := range strings.Lines(joinLines.Replace(text)) {
 		line = strings.TrimSpace(line)
-		if containsAny(line, "echo", "print", "log", "mail", "wall") {
-			line = message.ReplaceAllString(line, " ")
+		if containsAny(line, "echo", "print", "log", "mail", "wall") && !pipeToShell.MatchString(line) {
+			line = message.ReplaceAllString(line, "$1 ")
 		}
 		line = os.Expand(withoutComment(line), expand)
-		line = line[:min(len(line), maxLine)]
-		if found := assignment.FindStringSubmatch(line); found != nil && len(found[2]) <= maxValue {
+		if found := assignment.FindStringSubmatch(line); found != nil {
 			variables[found[1]] = strings.TrimSpace(found[2])
 		}
 		for _, command := range commandsIn(line) {
 			e.search(strings.Join(strings.Fields(command), " "))
 		}
 	}
-	e.stopped = slices.Compact(e.stopped)
 	return e
 }
 
@@ -110,13 +129,13 @@ func (e *effects) search(command string) {
 	}
 	if containsAny(command, "ip a", "ip -", "ifconfig") {
 		if found := changeAddress.FindStringSubmatch(command); found != nil {
-			e.addresses = append(e.addresses, addressesIn(command)...)
+			e.addresses = union(e.addresses, addressesIn(command))
 			e.anyAddress = e.anyAddress || strings.HasPrefix(found[1], "$")
 		}
 	}
 	if containsAny(command, "stop", "kill") {
 		for _, found := range stopping.FindAllStringSubmatch(command, -1) {
-			e.stopped = append(e.stopped, wordsOf(cmp.Or(found[1], found[2]))...)
+			e.stopped = union(e.stopped, wordsOf(cmp.Or(found[1], found[2])))
 		}
 	}
 }

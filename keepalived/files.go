@@ -42,12 +42,15 @@ func (Disk) Read(name string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, syntax.MaxBytes+1))
 }
 
-// script returns the text of a script, or "" if the file is anything else. ok is false if it cannot be read, or only its start.
+// script returns the text of a script, or "" for a compiled program. ok is false if it cannot be read, or only its start.
 func (Disk) script(name string) (text string, ok bool) {
 	const maxBytes = 64 << 10
 	info, err := os.Stat(name)
-	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 { // files in /proc have no size, and reading one may block
-		return "", err == nil
+	if err != nil || !info.Mode().IsRegular() {
+		return "", false
+	}
+	if info.Size() == 0 { // files in /proc have no size, and reading one may block
+		return "", true
 	}
 	f, err := os.Open(name)
 	if err != nil {

@@ -139,8 +139,8 @@ func (c *converter) notifyScript(owner *statement, keyword string) (*statement, 
 		c.notes.add(Ignored, s.Line, keyword, "keepalived ignores this line, because it has no command")
 	case needsShell(args):
 		c.notes.add(Ignored, s.Line, keyword, "keepalived uses no shell, finds no program %s, and never runs this command", args[0])
-	case effectsIn(strings.Join(args, " ")).stopsKeepalived != "":
-		c.notes.add(Todo, s.Line, keyword, "the command stops keepalived to give up the VIPs. That has no effect on ipvs-ha, so it is left out. To give them up when a program on this host fails, track it; see docs/reference/tracking.md")
+	case plainlyStopsKeepalived(strings.Join(args, " ")):
+		c.notes.add(Todo, s.Line, keyword, "the command stops keepalived to give up the VIPs. That has no effect on ipvs-ha, so it is left out, with all else that it does. To give them up when a program on this host fails, track it; see docs/reference/tracking.md")
 	default:
 		if len(user) > 0 {
 			c.notes.add(Differs, s.Line, keyword, "keepalived takes %q for the user and group of the command, not for arguments, and ignores the line if they do not exist. Here all commands run as the checker's user", strings.Join(user, " "))
@@ -148,6 +148,14 @@ func (c *converter) notifyScript(owner *statement, keyword string) (*statement, 
 		return s, args
 	}
 	return nil, nil
+}
+
+// plainlyStopsKeepalived reports whether a command is to be left out. It knows only the usual wordings, because a command
+// such as "systemctl stop haproxy keepalived" has more to do. The others stay, with a note.
+func plainlyStopsKeepalived(command string) bool {
+	usual := containsAny(command, "stop keepalived", "keepalived stop", "restart keepalived", "keepalived restart",
+		"killall keepalived", "pkill keepalived", "killall -9 keepalived", "pkill -9 keepalived")
+	return usual && effectsIn(command).stopsKeepalived != ""
 }
 
 // hookCommand returns the command of s in YAML, and notes what it needs. It returns "" if it is too long.
@@ -159,7 +167,7 @@ func (c *converter) hookCommand(s *statement, args []string) string {
 	}
 	c.noteChecker(s.Line)
 	c.noteCommand(s.Line, s.Keyword(), args)
-	if e := c.noteTakenJobs(s.Line, s.Keyword(), args, byTracking); len(e.unread) > 0 {
+	if e := c.noteTakenJobs(s.Line, s.Keyword(), args, byTracking); e.unread {
 		c.notes.add(Todo, s.Line, "notify", "the import could not read all of the script. If it stops keepalived, runs ipvsadm or moves a VIP, remove that when you switch; to give up the VIPs when a program fails, track it")
 	}
 	if !strings.HasSuffix(s.Keyword(), "fifo_script") {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -39,15 +40,24 @@ func newHosts(o Options, data []byte) hosts {
 	}
 	shortName, _, _ := strings.Cut(o.Host.Name, ".")
 	otherID := o.ID != "" && o.ID != shortName && o.ID != o.Host.Name
-	h.installed = !otherID && bytes.Equal(o.Host.Config, data)
+	h.installed = !otherID && sameText(o.Host.Config, data)
 	h.otherFile = otherID || o.Host.Config != nil && !h.installed
 	return h
 }
 
-// add records the addresses that an instance knows. source may be empty.
-func (h *hosts) add(source, why string, peers []string) {
-	if source != "" {
-		h.sources[netip.MustParseAddr(source)] = why
+// sameText reports whether two files differ at most in what an editor changes: the encoding, line ends and indentation.
+func sameText(a, b []byte) bool {
+	const space = " \t\r\n"
+	bare := func(file []byte) []byte {
+		return slices.DeleteFunc(slices.Clone(source.Decode(file)), func(c byte) bool { return strings.IndexByte(space, c) >= 0 })
+	}
+	return bytes.Equal(bare(a), bare(b))
+}
+
+// add records the addresses that an instance knows. own may be empty.
+func (h *hosts) add(own, why string, peers []string) {
+	if own != "" {
+		h.sources[netip.MustParseAddr(own)] = why
 	}
 	for _, peer := range peers {
 		h.peers[netip.MustParseAddr(peer)] = true

@@ -98,7 +98,7 @@ func (c *converter) whySelf(s loneService, sole bool) (why string, sure bool) {
 		return onThisMachine, false
 	case !sole || !near(s.Key.Addr) || s.destination().Forward == ipvs.Masq || s.virtual.sorry != nil || len(h.sources) > 0 || slices.ContainsFunc(h.here, near):
 		return "", false
-	case len(down.unread) > 0 && !holds(s.server.statement, "notify_up"):
+	case down.unread && !holds(s.server.statement, "notify_up"):
 		return "it is the file's only server, and has a notify_down that no notify_up undoes", false
 	case slices.ContainsFunc(c.router.instances, func(i *instance) bool { return holds(i.statement, "nopreempt") }):
 		return "it is the file's only server, in the VIP's subnet, and the file has nopreempt, as for a pair of databases", false
@@ -118,7 +118,7 @@ func (c *converter) downEffects(s loneService) (all effects) {
 	}
 	for _, p := range s.server.probes {
 		check := c.effectsOf(p.at, p.command)
-		check.unread = nil // that is a sign only for notify_down
+		check.unread = false // that is a sign only for notify_down
 		all.add(check)
 	}
 	return all
@@ -143,7 +143,7 @@ func (c *converter) noteSelfServices() []loneService {
 	if len(list) > 0 {
 		track, advice := c.trackInstead(list)
 		table, edit := c.tableWithout(list)
-		text := slices.Concat([]string{selfProblem(list), "serve the clients without IPVS, and let the VIP follow the program.", edit}, advice)
+		text := slices.Concat([]string{selfProblem(list), "let the VIP follow the program, without IPVS.", edit}, advice)
 		c.notes.addFirst(placesOf(list), "real_server", strings.Join(text, " "), table, track)
 	}
 	if len(withoutVIP) > 0 {
@@ -184,50 +184,39 @@ func selfProblem(list []loneService) string {
 		}
 		facts = append(facts, fmt.Sprintf("%s, the only real server of %s, %s the host itself (%s)", s.host(), some(services[s.host()]), verb, s.why))
 	}
-	effect := "Such a service differs between the hosts' files, and cannot be shared: with this table, every director sends clients to this one server, even when it is dead."
+	effect := "Such a service cannot be shared: with this table, every director sends clients to this one host, even when it is dead."
 	if !slices.ContainsFunc(hosts, func(s loneService) bool { return !s.host().IsLoopback() }) {
-		effect = "Such a service cannot be shared: each director has another server, and with this table the VIP stays on a director whose server is dead."
+		effect = "Such a service cannot be shared: that address is another server on each director, but all use the checks of the active one."
 	}
 	return some(facts) + ". " + effect + " " + remedy
 }
 
 // tableWithout returns the lines that the table needs once the services are deleted, and the sentence about them.
 func (c *converter) tableWithout(list []loneService) (yaml, edit string) {
-	var keys, vips, lines []string
+	var keys []string
 	for _, s := range list {
 		keys = append(keys, s.Key.String())
-		if a := s.Key.Addr; a.IsValid() && len(vips) < 2 && !slices.Contains(vips, a.String()) {
-			vips = append(vips, a.String())
-		}
 	}
+	listed := ""
 	if c.doc.VIPs == nil { // the VIPs are the addresses of the services, and would go with them
 		var all []string
 		for _, v := range c.router.tableVIPs() {
 			all = append(all, v.prefix.Addr().String())
 		}
-		lines = append(lines, "vips: "+yamlList(all))
+		listed = "vips: " + yamlList(all)
 	}
 	deleted := joinWords(keys)
 	if len(keys) > 10 {
 		deleted = fmt.Sprintf("the %d services that have no other real server", len(keys))
 	}
-	stays := "the VIPs stay"
-	if len(vips) == 1 {
-		stays = "the VIP " + vips[0] + " stays"
+	const noServices = "sync: {enabled: false}\nservices: []"
+	switch othersStay := len(list) < len(c.doc.Services); {
+	case othersStay && listed == "":
+		return "", "In the table, delete " + deleted + "."
+	case othersStay:
+		return listed, "In the table, delete " + deleted + ", and add the line below."
+	case listed != "":
+		return listed + "\n" + noServices, "Replace the whole table with the lines below."
 	}
-	switch {
-	case len(list) < len(c.doc.Services):
-		edit = "In the table, delete " + deleted
-		if len(lines) > 0 {
-			edit += ", and add the line below"
-		}
-	case c.doc.VIPs == nil && len(c.doc.Groups) == 0:
-		edit = "Delete " + deleted + " by replacing the whole table with the lines below"
-	default:
-		edit = "Delete " + deleted + " by replacing services, checks and any sync in the table with the lines below"
-	}
-	if len(list) == len(c.doc.Services) {
-		lines = append(lines, "sync: {enabled: false}", "services: []")
-	}
-	return strings.Join(lines, "\n"), edit + "; " + stays + "."
+	return noServices, "In the table, replace services, checks and any sync with the lines below; its VIPs stay."
 }

@@ -93,13 +93,14 @@ func TestWhatReplacesAServiceOfTheHostItself(t *testing.T) {
 	one := vrrp("A", 100, "")
 	db := lone("10.9.0.100 3306", "", "10.9.0.11 3306", tcp)
 	for name, c := range map[string]struct{ conf, table, track, advice string }{
-		"MySQL": {one + db, whole, `{tcp: "127.0.0.1:3306"` + timing + "}", "max_connect_errors"},
+		"MySQL": {one + db, whole, `{tcp: "127.0.0.1:3306"` + timing + "}", "Replace the whole table"},
 		"another port": {
 			one + lone("10.9.0.100 80", "lb_kind NAT", "10.9.0.11 8080", tcp), whole, `{tcp: "127.0.0.1:8080"` + timing + "}",
 			"iptables -t nat -A PREROUTING -d 10.9.0.100 -p tcp --dport 80 -j REDIRECT --to-ports 8080",
 		},
-		"no check": {one + lone("10.9.0.100 80", "", "10.9.0.11 80", ""), whole, `{tcp: "127.0.0.1:80"}`, "listen on all addresses"},
-		"UDP":      {one + lone("10.9.0.100 514", "protocol UDP", "10.9.0.11 514", ""), whole, "{process: PROGRAM}", "replace PROGRAM"},
+		"keepalived is stopped": {one + lone("10.9.0.100 80", "", "10.9.0.11 80", `notify_down "pkill keepalived"`), whole, "80", "can get the VIP again"},
+		"no check":              {one + lone("10.9.0.100 80", "", "10.9.0.11 80", ""), whole, `{tcp: "127.0.0.1:80"}`, "listen on all addresses"},
+		"UDP":                   {one + lone("10.9.0.100 514", "protocol UDP", "10.9.0.11 514", ""), whole, "{process: PROGRAM}", "replace PROGRAM"},
 		"HTTPS": {
 			one + lone("10.9.0.100 443", "", "10.9.0.11 443", "SSL_GET {;connect_port 8443;url {;path /up;status_code 200 301-302;};}"), whole,
 			`{http: "https://127.0.0.1:8443/up", status: [200, 301-302], interval: 2s`, "",
@@ -110,7 +111,7 @@ func TestWhatReplacesAServiceOfTheHostItself(t *testing.T) {
 		},
 		"a command": {
 			one + lone("10.9.0.100 80", "", "10.9.0.11 80", `MISC_CHECK {;misc_path "/opt/check -h10.9.0.11 10.9.0.110";}`), whole,
-			`{exec: [/opt/check, "-h127.0.0.1", 10.9.0.110]`, "",
+			`{exec: [/opt/check, "-h127.0.0.1", 10.9.0.110]`, "add primary: true",
 		},
 		"IPv6": {
 			strings.Replace(one, "10.9.0.100", "fd09::100", 1) + lone("fd09::100 3306", "", "fd09::11 3306", tcp),
@@ -121,7 +122,7 @@ func TestWhatReplacesAServiceOfTheHostItself(t *testing.T) {
 			`3306"` + timing + "}\n  - {tcp: \"127.0.0.1:6379\"", "tcp://10.9.0.100:3306 and tcp://10.9.0.100:6379",
 		},
 		"another service stays": {one + db + lone("10.9.0.100 80", "", "10.9.0.21 80", ""), "vips: [10.9.0.100]", "3306", "In the table, delete tcp://10.9.0.100:3306, and"},
-		"groups":                {vrrp("B", 101, "state MASTER") + one + db, "sync: {enabled: false}\nservices: []", timing + ", groups: [a]}", "the VIP 10.9.0.100 stays"},
+		"groups":                {vrrp("B", 101, "state MASTER") + one + db, "sync: {enabled: false}\nservices: []", timing + ", groups: [a]}", "its VIPs stay"},
 		"more is tracked":       {vrrp("A", 100, "track_interface {;eth1;}") + db, whole, "3306", "add the entries below to track"},
 	} {
 		im := importOn(t, machine("10.9.0.11", "fd09::11"), "", c.conf)
@@ -143,6 +144,8 @@ func TestTheHostFindsItselfAmongThePeers(t *testing.T) {
 	const both = "unicast_peer {;10.9.0.11;10.9.0.12;}"
 	lb1, withAnotherFile := machine("10.9.0.11", "10.9.0.100"), machine("10.9.0.11")
 	withAnotherFile.Config = []byte("vrrp_instance")
+	fromWindows := machine("10.9.0.11")
+	fromWindows.Config = []byte("\ufeff" + strings.NewReplacer(";", " \r\n", "\n", "\r\n").Replace(vrrp("A", 100, both)))
 	for name, c := range map[string]struct {
 		host            *keepalived.Host
 		id, lines, join string
@@ -150,6 +153,7 @@ func TestTheHostFindsItselfAmongThePeers(t *testing.T) {
 	}{
 		"a list of all":         {lb1, "", both, "10.9.0.11, 10.9.0.12], pair", true},
 		"on the second host":    {machine("10.9.0.12"), "", both, "10.9.0.12, 10.9.0.11], pair", true},
+		"as Windows saves it":   {fromWindows, "", both, "10.9.0.11, 10.9.0.12], pair", true},
 		"its own id":            {lb1, "lb1", both, "10.9.0.11, 10.9.0.12], pair", true},
 		"on a laptop":           {machine("192.168.1.5"), "", both, "ADDRESS-OF-THIS-HOST, 10.9.0.11, 10.9.0.12]", false},
 		"another id":            {lb1, "lb3", both, "ADDRESS-OF-THIS-HOST, 10.9.0.11, 10.9.0.12]", false},

@@ -15,8 +15,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-const mysqlPort = 3306
-
 // sentences are a list without repetitions.
 type sentences []string
 
@@ -37,9 +35,12 @@ func (c *converter) trackInstead(list []loneService) (yaml string, advice senten
 		advice.add("Add track to each director's configuration.")
 	}
 	if slices.ContainsFunc(list, c.hasHealthHook) {
-		advice.add("There, also delete the entries of a deleted service under hooks, and the keys that this leaves empty.")
+		advice.add("Under hooks, remove the entries that name a deleted service, and any key that is then empty.")
 	}
-	advice.add("The program must listen on all addresses, not only on the host's own, because clients connect to the VIP, and the check to the loopback address.")
+	advice.add("The program must listen on all addresses.")
+	if slices.ContainsFunc(list, func(s loneService) bool { return c.downEffects(s).stopsKeepalived != "" }) {
+		advice.add("keepalived stayed stopped after a failure, but here a host can get the VIP again once its check passes.")
+	}
 	var entries []string
 	groups := map[string][]string{}
 	for _, s := range list {
@@ -119,7 +120,7 @@ func (c *converter) selfEntries(s loneService, advice *sentences) (entries []str
 	case len(entries) > 0:
 		return entries
 	case s.Key.Protocol == ipvs.TCP && port != 0:
-		return []string{trackEntry(portTest(netip.AddrPortFrom(loopback(s.host()), port), advice), false)}
+		return []string{trackEntry(portTest(netip.AddrPortFrom(loopback(s.host()), port)), false)}
 	}
 	advice.add("No tracked check tests %s, so replace PROGRAM with the name of its process.", s.Key)
 	return []string{"{process: PROGRAM}"}
@@ -134,10 +135,10 @@ func (c *converter) selfTest(s loneService, check ipvs.Check, advice *sentences)
 	target := netip.AddrPortFrom(a, cmp.Or(check.Port, s.destination().Addr.Port()))
 	switch h := check.HTTP; {
 	case check.TCP != nil:
-		return portTest(target, advice)
+		return portTest(target)
 	case check.SMTP != nil, h != nil && h.Host != "":
 		advice.add("The entry tests only the port %d; for an SMTP greeting or a virtualhost, track a script with exec.", target.Port())
-		return portTest(target, advice)
+		return portTest(target)
 	case h != nil:
 		if h.MD5 != "" || h.Body != "" || h.NotBody != "" {
 			advice.add("The entry for HTTP does not test the body; for that, track a script with exec.")
@@ -179,19 +180,14 @@ func (c *converter) selfCommand(s loneService, check *ipvs.ExecCheck, advice *se
 			})
 		}
 		if command, ok := commandOf(args); ok {
-			advice.add("The command of exec must test the host on which it runs.")
+			advice.add("The command of exec must test the host on which it runs; if only a primary passes it, add primary: true.")
 			return "exec: " + command
 		}
 	}
 	return ""
 }
 
-func portTest(target netip.AddrPort, advice *sentences) string {
-	if target.Port() == mysqlPort && target.Addr().IsLoopback() {
-		advice.add("Keep %s in the check: MySQL blocks other addresses after max_connect_errors probes.", target.Addr())
-	}
-	return "tcp: " + yamlText(target.String())
-}
+func portTest(target netip.AddrPort) string { return "tcp: " + yamlText(target.String()) }
 
 // loopback returns a if it is a loopback address, and otherwise the one of its family.
 func loopback(a netip.Addr) netip.Addr {

@@ -68,9 +68,7 @@ func (c *converter) script(at line, name string) *script {
 		c.notes.add(Todo, at, "", "the import reads at most %d scripts, so it has not read this one. Check yourself whether it stops keepalived, runs ipvsadm or moves a VIP", maxScripts)
 	}
 	s.effects = effectsIn(s.text)
-	if !ok && !systemProgram.MatchString(name) {
-		s.unread = []string{name}
-	}
+	s.unread = !ok && !systemProgram.MatchString(name)
 	c.scripts.known[name] = s
 	return s
 }
@@ -85,7 +83,7 @@ func (c *converter) effectsOf(at line, args []string) effects {
 		}
 	}
 	if e.anyAddress {
-		e.addresses = append(e.addresses, addressesIn(text)...)
+		e.addresses = union(e.addresses, addressesIn(text))
 	}
 	return e
 }

@@ -181,10 +181,10 @@ func writeNotes(out io.Writer, im *keepalived.Import, name, format string) error
 			text = notePlace(n, name) + ": " + text
 		}
 		fmt.Fprintln(out, indented(text))
-		switch {
-		case n.Table != "":
+		if n.Table != "" {
 			fmt.Fprintf(out, "\n# for the table\n%s\n", n.Table)
-			fallthrough
+		}
+		switch {
 		case strings.Contains(n.YAML, "\n") || strings.HasPrefix(n.YAML, " "): // indented as in the file, to be pasted
 			fmt.Fprintf(out, "\n# for each director's configuration\n%s\n\n", n.YAML)
 		case n.YAML != "":
