@@ -33,7 +33,7 @@ func (rs *resources) deleteMember(w http.ResponseWriter, r *http.Request) error 
 
 // RemoveMember removes a member, by name or id, permanently.
 func (c *Client) RemoveMember(ctx context.Context, node string) error {
-	return c.act(ctx, http.MethodDelete, "/v1/members/"+url.PathEscape(node))
+	return c.actOn(ctx, http.MethodDelete, "member", node, "")
 }
 
 func (rs *resources) replaceMember(w http.ResponseWriter, r *http.Request) error {
@@ -43,7 +43,7 @@ func (rs *resources) replaceMember(w http.ResponseWriter, r *http.Request) error
 
 // ReplaceMember replaces a dead member, by name or id, with the waiting node of the same name.
 func (c *Client) ReplaceMember(ctx context.Context, node string) error {
-	return c.act(ctx, http.MethodPost, "/v1/members/"+url.PathEscape(node)+"/replace")
+	return c.actOn(ctx, http.MethodPost, "member", node, "/replace")
 }
 
 func (rs *resources) repairMember(w http.ResponseWriter, r *http.Request) error {
@@ -61,7 +61,7 @@ func (rs *resources) repairMember(w http.ResponseWriter, r *http.Request) error 
 
 // RepairMember implements Repairer.
 func (c *Client) RepairMember(ctx context.Context, node, from string) error {
-	return c.act(ctx, http.MethodPost, "/v1/members/"+url.PathEscape(node)+"/repair?from="+url.QueryEscape(from))
+	return c.actOn(ctx, http.MethodPost, "member", node, "/repair?from="+url.QueryEscape(from))
 }
 
 // postRecover returns the handler of a recovery, or of its plan.
@@ -138,8 +138,12 @@ func (s MemberSettings) operation(node string) operation {
 // Configure changes the settings of a director, by name or id. After a drain, it returns when the
 // director is no longer active, or when the request times out.
 func (c *Client) Configure(ctx context.Context, node string, s MemberSettings) (configured MemberConfigured, err error) {
+	path, err := pathOf("member", node)
+	if err != nil {
+		return MemberConfigured{}, err
+	}
 	configured.Changed = true // if an older agent does not tell
-	if _, err = c.do(ctx, http.MethodPatch, "/v1/members/"+url.PathEscape(node), nil, s, &configured); err != nil {
+	if _, err = c.do(ctx, http.MethodPatch, path, nil, s, &configured); err != nil {
 		return MemberConfigured{}, err
 	}
 	return configured, nil
@@ -230,6 +234,27 @@ func (c *Client) Status(ctx context.Context) (status Status, err error) {
 func (c *Client) act(ctx context.Context, method, path string) error {
 	_, err := c.do(ctx, method, path, nil, nil, nil)
 	return err
+}
+
+// actOn is act for the path of a member or token, followed by rest.
+func (c *Client) actOn(ctx context.Context, method, kind, name, rest string) error {
+	path, err := pathOf(kind, name)
+	if err != nil {
+		return err
+	}
+	return c.act(ctx, method, path+rest)
+}
+
+// pathOf returns the path of a member or token. It refuses the names that would lead to no route.
+func pathOf(kind, name string) (string, error) {
+	switch name {
+	case "":
+		return "", NewProblem(NotFound, "the name of the "+kind+" is empty; if it comes from a variable, check that the variable is set")
+	case "/":
+		return "", NewProblem(NotFound, fmt.Sprintf("no %s has the name %q", kind, name))
+	}
+	// Unescaped, the names "." and ".." would lead to another path.
+	return "/v1/" + kind + "s/" + strings.ReplaceAll(url.PathEscape(name), ".", "%2E"), nil
 }
 
 // done answers a request whose response has no body. It returns err.

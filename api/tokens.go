@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/url"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/access"
@@ -79,5 +78,5 @@ func (rs *resources) deleteToken(w http.ResponseWriter, r *http.Request) error {
 
 // RevokeToken invalidates the named token.
 func (c *Client) RevokeToken(ctx context.Context, name string) error {
-	return c.act(ctx, http.MethodDelete, "/v1/tokens/"+url.PathEscape(name))
+	return c.actOn(ctx, http.MethodDelete, "token", name, "")
 }

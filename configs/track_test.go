@@ -34,6 +34,7 @@ func TestTrack(t *testing.T) {
 		`{unit: a\x2db}`:                                        {Unit: `a\x2db.service`},
 		`{unit: -.mount}`:                                       {Unit: "-.mount"},
 		`{tcp: "LocalHost:80"}`:                                 {Check: ipvs.Check{TCP: &ipvs.TCPCheck{}}, Address: local("127.0.0.1:80")},
+		`{tcp: "[localhost.]:80"}`:                              {Check: ipvs.Check{TCP: &ipvs.TCPCheck{}}, Address: local("127.0.0.1:80")},
 		`{tcp: "ip6-localhost:80"}`:                             {Check: ipvs.Check{TCP: &ipvs.TCPCheck{}}, Address: local("[::1]:80")},
 		`{unit: a.service, on_crash: Move}`:                     {Unit: "a.service", MoveOnCrash: true},
 		`{unit: a.service, on_crash: wait}`:                     {Unit: "a.service"},

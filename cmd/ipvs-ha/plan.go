@@ -45,7 +45,8 @@ and says so on standard error.`,
 		Example: `  ipvs-ha plan -f table.yaml
   ipvs-ha get | sed s/wlc/mh/ | ipvs-ha plan -f -`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			o.showProgress(cmd)
+			o.showProgress(cmd, f.format)
+			defer o.progress.Erase()
 			doc, err := o.readTable(cmd, files)
 			if err != nil {
 				return err
@@ -66,6 +67,7 @@ and says so on standard error.`,
 			}
 			doc.Checks = withheld.AsSeen(doc.Checks, view.Table.Checks())
 			noteWithheld(cmd.ErrOrStderr(), "ipvs-ha: ", view.Table.Checks(), "plan cannot compare them")
+			o.progress.Show(comparing)
 			want, err := only.Replace(view.Table, doc)
 			if err != nil {
 				return fmt.Errorf("a change of only %s %w", only, err)

@@ -32,7 +32,11 @@ const (
 )
 
 // showProgress makes the slow steps of cmd appear on its standard error, if that is a terminal.
-func (o *options) showProgress(cmd *cobra.Command) {
+// JSON and YAML are for programs, which get both streams in one with ssh -t.
+func (o *options) showProgress(cmd *cobra.Command, format string) {
+	if format != "text" {
+		return
+	}
 	if out, ok := cmd.ErrOrStderr().(*os.File); ok && isTerminal(out) && os.Getenv("TERM") != "dumb" {
 		o.progress = screen.NewProgress(out, progressDelay)
 	}

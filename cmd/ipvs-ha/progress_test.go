@@ -34,6 +34,16 @@ func TestProgressIsErasedBeforeAnyOutput(t *testing.T) {
 	if _, errOut, _ := c.run("", "apply", "-f", file); strings.Contains(errOut, "\r") {
 		t.Errorf("a script gets %q", errOut)
 	}
+	for _, command := range []string{"apply", "plan"} {
+		if shown, _ := c.onTerminal(nil, command, "-f", file, "-o", "json"); strings.Contains(shown, "\r") {
+			t.Errorf("%s -o json shows %q", command, shown)
+		}
+	}
+	t.Setenv("TERM", "dumb")
+	if shown, _ := c.onTerminal(nil, "apply", "-f", file); strings.Contains(shown, "\r") {
+		t.Errorf("a dumb terminal gets %q", shown)
+	}
+	t.Setenv("TERM", "xterm")
 	progressDelay = time.Hour
 	if shown, _ := c.onTerminal(nil, "apply", "-f", file); strings.Contains(shown, "\r") {
 		t.Errorf("a quick command shows %q", shown)

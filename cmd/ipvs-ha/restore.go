@@ -44,7 +44,7 @@ ipvs-ha rollback brings back the former table, but not the rest.`,
   ipvs-ha restore lb.backup --yes --keep-tokens --allow-deletes 12`,
 		Args: namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o.showProgress(cmd)
+			o.showProgress(cmd, o.output)
 			var b *fsm.Backup
 			var err error
 			if restore.File, b, err = o.openBackup(cmd, args[0]); err != nil {

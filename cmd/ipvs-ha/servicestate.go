@@ -123,11 +123,19 @@ SERVICE is a key, such as tcp://10.9.0.100:80, or the name of a service.`,
 		Example: `  ipvs-ha service show web`,
 		Args:    namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if args[0] == "" {
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning: SERVICE is empty, which stands for the first service of: ipvs-ha service list")
+			}
 			var settings ipvs.Service
-			get := func(client *api.Client, ctx context.Context) (report api.ServicesReport, err error) {
-				if report, err = client.Services(ctx, api.ServicesQuery{Service: args[0]}); err == nil {
-					settings, _, err = client.Service(ctx, report.Services[0].Service)
+			get := func(client *api.Client, ctx context.Context) (api.ServicesReport, error) {
+				report, err := client.Services(ctx, api.ServicesQuery{Service: args[0]})
+				if err != nil {
+					return report, err
 				}
+				if len(report.Services) == 0 {
+					return report, usagef("the table has no services")
+				}
+				settings, _, err = client.Service(ctx, report.Services[0].Service)
 				return report, err
 			}
 			return show(o, cmd, &f, get, func(out io.Writer, r api.ServicesReport) error {

@@ -56,7 +56,7 @@ shows the progress after a second.`,
   ipvs-ha apply -f table.yaml --yes --allow-deletes 12
   ipvs-ha apply -f shop.yaml --only 10.9.0.64/26`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			o.showProgress(cmd)
+			o.showProgress(cmd, o.output)
 			doc, err := o.readTable(cmd, files)
 			if err != nil {
 				return err

@@ -42,6 +42,9 @@ you set it.`,
 			if len(args) > 0 {
 				to = args[0]
 			}
+			if len(args) > 0 && to == "" {
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning: NODE is empty, so the cluster chooses the director")
+			}
 			return o.withClient(cmd, func(ctx context.Context, client *api.Client) error { return transfer(ctx, cmd, client, group, to) })
 		},
 	}

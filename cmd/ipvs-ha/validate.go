@@ -24,7 +24,7 @@ command needs no agent and looks at nothing on this machine but the files, so it
 
 The keys of a file tell its kind. Several tables are merged, as by apply. Each configuration
 is checked alone. A table gets the warnings that need no cluster, and a configuration one for
-each hook that looks like a list of scripts.
+each hook that looks like a list of scripts, and for each doubtful name of a unit.
 
 It cannot tell whether the directors can take the VIPs, or what a table would change: plan
 does. Nor does it know a node's interfaces, secret and commands: doctor does, on the node.

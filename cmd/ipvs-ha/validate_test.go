@@ -121,9 +121,9 @@ func TestSchemaCommand(t *testing.T) {
 }
 
 func TestAListOfScriptsFailsNothing(t *testing.T) {
-	const config = "cluster: {name: lb, address: 10.9.0.11, expect: 1}\nvip: {interface: eth0}\nhooks:\n  active:\n    - /opt/a.sh\n    - /opt/b.sh\n"
+	const config = "cluster: {name: lb, address: 10.9.0.11, expect: 1}\nvip: {interface: eth0}\nhooks:\n  active:\n    - /opt/a.sh\n    - /opt/b.sh\ntrack: [{unit: getty@.service}]\n"
 	_, errOut, code := newCLI(t).run(config, "validate", "--pedantic", "-f", "-")
-	if code != exitOK || !strings.Contains(errOut, "hooks.active: this looks like a list") || !strings.Contains(errOut, "[[/path/a], [") {
+	if code != exitOK || !strings.Contains(errOut, "hooks.active: this looks like a list") || !strings.Contains(errOut, "[[/path/a], [") || !strings.Contains(errOut, "is a template") {
 		t.Errorf("status %d, %q", code, errOut)
 	}
 }

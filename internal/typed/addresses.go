@@ -108,6 +108,7 @@ func Loopback(host string) string {
 // LocalAddrPort is AddrPort with the names of Loopback, for an address that only this host uses.
 func LocalAddrPort(s string) (netip.AddrPort, error) {
 	host, port, _ := strings.Cut(s, ":")
+	host = unbracketed(host)
 	switch address := Loopback(host); {
 	case address == host:
 		return AddrPort(s)

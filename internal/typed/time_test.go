@@ -29,13 +29,18 @@ func TestTime(t *testing.T) {
 		"2026-12-24 03:00:00 CET": {
 			"Thu 2026-12-24 03:00:00 CET", "thursday 2026-12-24 03:00", "Thu 2026-12-24 03:00:00 CET; 1 week 1 day ago", "2026-12-24T03:00:00+0100",
 			"2026-12-24T03:00:00.123456+01:00", "Dec 24 03:00:00", "Dec 24 03:00:00.123456", "24 Dec, 03:00 CET", "@1798077600", "1798077600.000000",
-			"2026-12-24 03:00 Europe/Berlin",
+			"2026-12-24 03:00 Europe/Berlin", "1798077600", "2026-12-24t03:00+01:00", "2026-12-24 03:00 cet", "Thu Dec 24 03:00:00 CET 2026",
+			"Thu Dec 24 03:00:00 AM CET 2026", "Thu 24 Dec 03:00:00 CET 2026", "Thu, 24 Dec 2026 03:00:00 +0100", "Dec 24, 2026, 3:00 am",
 		},
+		"2026-12-24 15:00:00 EST":      {"Thu 24 Dec 2026 03:00:00 PM EST", "Thu 2026-12-24 15:00:00 EST"},
+		"2026-10-25 02:30:00 CEST":     {"Sun 2026-10-25 02:30:00 CEST"},
+		"2026-10-25 02:30:00 CET":      {"Sun Oct 25 02:30:00 CET 2026"},
 		"2026-12-24 03:00:00 GMT-5:30": {"Dec 24, 03:00 GMT-5:30"},
 		"2026-12-24 03:00:00 JST":      {"2026-12-24 03:00 Asia/Tokyo"},
 		"refused": {
 			"", "0", "-0", "30", "Thu", "UTC", "ago", "--1h", "-1h ago", "1h-5m", "Fri 2026-12-24", "Fri Dec 24 03:00", "Feb 30 03:00", "12-24", "26-12-24",
 			"01/02/2026", "01.02.2026", "24-Dec-2026", "2026-12-24-03", "03:00 IST", "03:00 Europe/Nowhere", "@", "@99999999999", "1000years",
+			"1h; 2h", "Fri Dec 24 03:00:00 CET 2026", "13:00 PM",
 		},
 	} {
 		for _, text := range texts {
@@ -47,5 +52,16 @@ func TestTime(t *testing.T) {
 				t.Errorf("%q: %s, want %s", text, got, want)
 			}
 		}
+	}
+}
+
+func TestTimeKeepsTheLocalZoneForItsOwnAbbreviation(t *testing.T) {
+	london, err := time.LoadLocation("Europe/London")
+	if err != nil {
+		t.Fatal(err)
+	}
+	summer := time.Date(2027, 7, 1, 12, 0, 0, 0, london)
+	if at, ok := Time("2026-12-24 03:00 GMT", summer); !ok || at.Location() != london {
+		t.Errorf("got %v in %v, so that later times would not be printed in summer time", at, at.Location())
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/limits"
 )
 
+const unitRemedy = "name a systemd unit, such as haproxy or haproxy.service"
+
 var (
 	unitTypes = []string{".service", ".socket", ".target", ".mount", ".timer", ".path", ".scope", ".slice", ".swap", ".automount", ".device"}
 	// shortUnit matches what systemd accepts, except a first character that suggests a flag or a forgotten name.
@@ -24,17 +26,17 @@ func HasUnitType(name string) bool {
 // Unit returns the full name of a systemd unit. As in systemctl, a name without the type of a unit is a service.
 // Unlike systemctl, it refuses a path, because that of a program would become a mount that is never active.
 func Unit(name string) (string, error) {
-	const remedy = "name a systemd unit, such as haproxy or haproxy.service"
 	unit := name
 	if !HasUnitType(name) {
 		unit += ".service"
 	}
 	switch {
 	case strings.Contains(name, "/"):
-		return "", fmt.Errorf("%q is a path; %s, or for a mount what systemd-escape --mangle prints", name, remedy)
+		return "", fmt.Errorf("%q is a path; %s, or for a mount what systemd-escape --mangle prints", name, unitRemedy)
 	case len(unit) > limits.UnixName:
-		return "", fmt.Errorf("the unit's name has %d bytes, but systemd allows %d; %s", len(unit), limits.UnixName, remedy)
-	case unit == name && !strings.Contains(name, " "): // configurations of older releases may have any such name
+		return "", fmt.Errorf("the unit's name has %d bytes, but systemd allows %d; %s", len(unit), limits.UnixName, unitRemedy)
+	case unit == name && !strings.Contains(name, " "):
+		// Older releases accept any such name.
 		return unit, nil
 	}
 	return unit, CheckUnit(name)
@@ -48,7 +50,7 @@ func CheckUnit(name string) error {
 	}
 	switch {
 	case !shortUnit.MatchString(name):
-		return fmt.Errorf("%q is not the name of a program; name a systemd unit, such as haproxy or haproxy.service", name)
+		return fmt.Errorf("%q is not the name of a program; %s", name, unitRemedy)
 	case strings.HasSuffix(template, "@"):
 		return fmt.Errorf("%q is a template, which cannot run; name its instance, as in %sNAME", name, template)
 	}

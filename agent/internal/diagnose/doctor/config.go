@@ -16,6 +16,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/doubts"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
@@ -88,7 +89,7 @@ func programsOf(cfg configs.Config) []string {
 }
 
 // Programs returns the programs of cfg that cannot start, which for a hook would first show during a failover.
-// It adds a note for each hook that looks like a list of commands.
+// It adds a note for each hook that looks like a list of commands, and for each doubtful name of a unit.
 func Programs(cfg configs.Config) []api.Fault {
 	var l findings
 	for _, path := range programsOf(cfg) {
@@ -101,10 +102,15 @@ func Programs(cfg configs.Config) []api.Fault {
 			l.add(fault.Hook, path, "a command's program is not executable").Remedy = "correct the path, or run chmod +x"
 		}
 	}
-	for _, list := range cfg.Hooks.Lists(isProgram) {
-		f := l.add(fault.Hook, list.Key, "%s", list.Message)
-		f.Severity, f.Remedy = api.Note, list.Remedy
+	note := func(code fault.Code, found []doubts.Doubt) {
+		for _, d := range found {
+			f := l.add(code, d.Key, "%s", d.Message)
+			f.Severity = api.Note
+			f.Remedy = d.Remedy
+		}
 	}
+	note(fault.Hook, doubts.HookLists(cfg.Hooks, isProgram))
+	note(fault.UnitUnloadable, doubts.Units(cfg.Track))
 	return l
 }
 
@@ -112,9 +118,9 @@ func Programs(cfg configs.Config) []api.Fault {
 func isProgram(path string) bool {
 	info, err := os.Stat(path)
 	if err != nil {
-		return configs.NamedLikeProgram(path)
+		return doubts.NamedLikeProgram(path)
 	}
-	return info.Mode().IsRegular() && (info.Mode()&0o111 != 0 || configs.NamedLikeProgram(path))
+	return info.Mode().IsRegular() && (info.Mode()&0o111 != 0 || doubts.NamedLikeProgram(path))
 }
 
 func (e *exam) hooks(ctx context.Context) findings {

@@ -26,3 +26,10 @@ func TestProgramsNotesAListOfExecutableFiles(t *testing.T) {
 		t.Errorf("got %+v, want only a note about hooks.active", found)
 	}
 }
+
+func TestProgramsNotesATemplate(t *testing.T) {
+	found := Programs(configs.Config{Track: []configs.Tracked{{Unit: "getty@.service"}}})
+	if len(found) != 1 || found[0].Object != "track[0].unit" || found[0].Severity != api.Note {
+		t.Errorf("got %+v, want only a note about the unit", found)
+	}
+}

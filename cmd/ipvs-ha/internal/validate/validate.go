@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/doubts"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
 	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
@@ -72,18 +73,19 @@ func Files(kind string, files []configs.TableFile) Report {
 	return r
 }
 
-// hookList is the code of the warning about a hook that looks like a list of commands.
-const hookList = "hook-list"
-
 func config(f configs.TableFile) Result {
 	cfg, err := configs.ParseForHost(f.Data, f.Name, "any-host")
 	r := result(Config, err, f)
 	if !r.Valid {
 		return r
 	}
-	for _, l := range cfg.Hooks.Lists(configs.NamedLikeProgram) {
-		r.Warnings = append(r.Warnings, api.Warning{Code: hookList, Message: f.Name + ": " + l.Key + ": " + l.Message + "; " + l.Remedy})
+	warn := func(code string, found []doubts.Doubt) {
+		for _, d := range found {
+			r.Warnings = append(r.Warnings, api.Warning{Code: code, Message: f.Name + ": " + d.Key + ": " + d.Message + "; " + d.Remedy})
+		}
 	}
+	warn("hook-list", doubts.HookLists(cfg.Hooks, doubts.NamedLikeProgram))
+	warn("odd-unit", doubts.Units(cfg.Track))
 	return r
 }
 

@@ -1,4 +1,4 @@
-package configs
+package doubts
 
 import (
 	"maps"
@@ -7,46 +7,41 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
 )
-
-// A HookList is a hook that looks like a list of commands, although it is one command with arguments.
-type HookList struct {
-	Key     string // such as hooks.active
-	Message string // without the arguments, which may be secret
-	Remedy  string
-}
 
 var (
 	// takesPrograms matches the names of programs whose arguments are often other programs.
 	takesPrograms = regexp.MustCompile(`^((ba|da|a|k|mk|z|c|tc|fi)?sh|(python|perl|ruby|php|lua|tclsh)[\d.]*|node|nodejs|expect|pwsh|busybox|` +
 		`sudo|doas|su|runuser|pkexec|setpriv|runcon|chroot|nsenter|unshare|env|nice|ionice|chrt|taskset|prlimit|flock|setlock|timeout|time|` +
 		`nohup|setsid|stdbuf|chronic|cronic|daemon|daemonize|run-one|run-parts|systemd-run|systemd-cat|systemd-inhibit|strace|xargs|` +
-		`cp|mv|ln|rm|install|touch|test|cat|echo|logger|killall|pidof|fuser)$`)
+		`cp|mv|ln|rm|install|touch|test|cat|echo|logger|rsync|stat|ls|pkill|pgrep|killall|pidof|fuser)$`)
 	programPath = regexp.MustCompile(`^/(.*/)?(s?bin/[^/]+|libexec/.+|init\.d/[^/]+|scripts/[^/.]+|[^/]+\.(sh|bash|py|pl|rb))$`)
 	// bareCommand matches a command line with a usual program that lacks its directory.
-	bareCommand = regexp.MustCompile(`^(sudo|systemctl|service|ip|logger|docker|sh|bash) \S`)
+	bareCommand = regexp.MustCompile(`^((sudo|systemctl|logger|sh|bash) \S|ip (-|(a|addr|address|route|link|rule) )|(service \S+|docker) (start|stop|restart|reload)\b)`)
 )
 
 // NamedLikeProgram reports whether an absolute path is probably that of a program. It looks at no file.
 func NamedLikeProgram(path string) bool { return programPath.MatchString(path) }
 
-// Lists returns the hooks whose arguments are all programs or command lines. isProgram judges an absolute path.
-func (h Hooks) Lists(isProgram func(path string) bool) (found []HookList) {
-	seen := map[HookList]bool{}
+// HookLists returns the hooks that look like a list of commands, because all their arguments are programs or command lines.
+// isProgram judges an absolute path.
+func HookLists(h configs.Hooks, isProgram func(path string) bool) (found []Doubt) {
+	seen := map[Doubt]bool{}
 	examine := func(key, remedy string, commands ...[]string) {
 		for _, command := range commands {
 			if !looksLikeList(command, isProgram) {
 				continue
 			}
 			message := "this looks like a list of commands, but is one: the other items are arguments of " + withheld.Program(command[0])
-			if l := (HookList{key, message, remedy}); !seen[l] {
+			if l := (Doubt{key, message, remedy}); !seen[l] {
 				seen[l] = true
 				found = append(found, l)
 			}
 		}
 	}
-	roles := func(prefix string, of Hooks) {
+	roles := func(prefix string, of configs.Hooks) {
 		for _, hook := range []string{"active", "standby", "fault", "stop"} {
 			examine(prefix+hook, "to run them all, give each its own list, as in [[/path/a], [/path/b, argument]]", of.Of(hook)...)
 		}
@@ -78,7 +73,8 @@ func looksLikeList(command []string, isProgram func(string) bool) bool {
 	}
 	noCommand := func(item string) bool {
 		program, _, _ := strings.Cut(item, " ")
-		return !bareCommand.MatchString(item) && (!path.IsAbs(item) || !isProgram(item) && !isProgram(program))
+		withPath := path.IsAbs(item) && (isProgram(item) || isProgram(program))
+		return !withPath && !bareCommand.MatchString(item)
 	}
 	return !slices.ContainsFunc(command[1:], noCommand)
 }

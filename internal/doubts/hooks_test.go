@@ -1,4 +1,4 @@
-package configs
+package doubts
 
 import (
 	"strings"
@@ -13,6 +13,7 @@ func TestHooksThatLookLikeLists(t *testing.T) {
 		`{fault: [/usr/bin/systemctl stop a, /usr/bin/systemctl stop b]}`:           "hooks.fault",
 		`{active: [/bin/sh /opt/a.sh, /bin/sh /opt/b.sh]}`:                          "hooks.active",
 		`{active: [/opt/a.sh, systemctl start b, /opt/c.sh hunter2]}`:               "hooks.active",
+		`{active: [/opt/a.sh hunter2, service b start, ip route flush cache]}`:      "hooks.active",
 		`{groups: {web: {standby: [/opt/a.sh, /opt/b.sh]}}}`:                        "hooks.groups.web.standby",
 		`{servers: [{up: [/opt/a.sh, /opt/b.sh]}, {down: [/opt/a.sh, /opt/c.sh]}]}`: "hooks.servers",
 		`{services: [{down: [/opt/a.sh, /opt/b.sh]}]}`:                              "hooks.services",
@@ -24,13 +25,11 @@ func TestHooksThatLookLikeLists(t *testing.T) {
 		`{active: [/usr/bin/timeout, 5, /o/a.sh], stop: [/bin/nice, /o/a.sh]}`:       "",
 		`{active: [/opt/a.sh, /etc/a.conf], standby: [/opt/a.sh, --then, /o/b.sh]}`:  "",
 		`{active: [/opt/a.sh, now active], standby: [/bin/cp, /o/a.sh, /o/next.sh]}`: "",
+		`{active: [/opt/tell.sh, service is up], stop: [/opt/tell.sh, ip released]}`: "",
+		`{active: [/usr/bin/systemctl, start, a], stop: [/bin/pkill, /usr/sbin/a]}`:  "",
 	} {
-		cfg, err := Parse([]byte("node: a\ncluster: {name: lb, address: 10.9.0.11, expect: 1}\nvip: {interface: eth0}\nhooks: "+hooks), "f")
-		if err != nil {
-			t.Fatal(err)
-		}
 		var keys []string
-		for _, l := range cfg.Hooks.Lists(NamedLikeProgram) {
+		for _, l := range HookLists(parse(t, "hooks: "+hooks).Hooks, NamedLikeProgram) {
 			keys = append(keys, l.Key)
 			if strings.Contains(l.Message+l.Remedy, "hunter2") {
 				t.Errorf("%s: %+v shows an argument", hooks, l)
