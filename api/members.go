@@ -252,9 +252,11 @@ func pathOf(kind, name string) (string, error) {
 		return "", NewProblem(NotFound, "the name of the "+kind+" is empty; if it comes from a variable, check that the variable is set")
 	case "/":
 		return "", NewProblem(NotFound, fmt.Sprintf("no %s has the name %q", kind, name))
+	case ".", "..":
+		// Unescaped, they would lead to another path.
+		return "/v1/" + kind + "s/" + strings.Repeat("%2E", len(name)), nil
 	}
-	// Unescaped, the names "." and ".." would lead to another path.
-	return "/v1/" + kind + "s/" + strings.ReplaceAll(url.PathEscape(name), ".", "%2E"), nil
+	return "/v1/" + kind + "s/" + url.PathEscape(name), nil
 }
 
 // done answers a request whose response has no body. It returns err.

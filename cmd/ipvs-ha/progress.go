@@ -26,9 +26,10 @@ var progressDelay = time.Second
 // kernelsInterval is the time between two looks at the directors' kernels.
 const kernelsInterval = 500 * time.Millisecond
 
+// A narrow terminal shows only the first words of a stage.
 const (
 	comparing  = "comparing the tables"
-	previewing = "waiting for the cluster's preview of the change"
+	previewing = "previewing the change in the cluster"
 )
 
 // showProgress makes the slow steps of cmd appear on its standard error, if that is a terminal.
@@ -98,9 +99,9 @@ func (r *requestProgress) end() {
 
 // trackWrite shows the progress of a call that replaces the table with what, until the caller calls end.
 func (o *options) trackWrite(ctx context.Context, client *api.Client, what string) (_ context.Context, end func()) {
-	waiting := "waiting for the cluster to commit " + what
+	waiting := "committing " + what
 	if api.Wait(o.wait) != api.WaitNone {
-		waiting = "waiting for the cluster to commit and load " + what
+		waiting = "committing and loading " + what
 	}
 	ctx, r := o.trackRequests(ctx, "sending "+what, waiting)
 	if r.line == nil || api.Wait(o.wait) != api.WaitAll {
@@ -147,7 +148,7 @@ func kernelsStage(s api.Status) string {
 	if len(lagging) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("revision %d is in %d of %d kernels; waiting for %s", s.Revision, directors-len(lagging), directors, shorten.SomeOf(lagging))
+	return fmt.Sprintf("waiting for %s; revision %d is in %d of %d kernels", shorten.SomeOf(lagging), s.Revision, directors-len(lagging), directors)
 }
 
 func servicesText(count int) string {

@@ -57,7 +57,7 @@ func TestKernelsStage(t *testing.T) {
 		{Name: "d3", Role: api.RoleDirector, State: api.StateUnreachable},
 		{Name: "w", Role: api.RoleWitness},
 	}}
-	if got, want := kernelsStage(s), "revision 7 is in 1 of 2 kernels; waiting for d2"; got != want {
+	if got, want := kernelsStage(s), "waiting for d2; revision 7 is in 1 of 2 kernels"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	s.Nodes[1].AppliedRevision = 7
