@@ -103,7 +103,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		return nil, errors.Join(err, k.close())
 	}
 	if network := ingress.NetworkOf(b.path); network != nil {
-		b.newVIPs = newvips.New(newvips.Config{Node: node, Role: current, Host: network, DataDir: cfg.DataDir, Logger: log.With("part", "vip")})
+		b.newVIPs = newvips.New(newvips.Config{Node: node, Role: current, Host: network, Kernel: counter, DataDir: cfg.DataDir, Logger: log.With("part", "vip")})
 	}
 	names := func() []string { return hooks.PublicNames(settings.Get(), node.State()) }
 	b.tracker = track.New(track.Config{Objects: trackedObjects(cfg), Probes: proberConfig(cfg, node.ID(), r, names), Logger: log.With("part", "track")})
@@ -120,7 +120,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	})
 	b.hooks = hooks.New(settings, node, e, current, b.checker, log.With("part", "hooks"))
 	b.connections = connsync.New(connsync.Config{
-		Settings: cfg, Node: node, Replica: r, Role: current, Kernel: k.client, Loop: b.loop, Tracker: b.tracker, Logger: log,
+		Settings: cfg, Node: node, Replica: r, Role: current, Kernel: k.client, Loop: b.loop, Tracker: b.tracker, NewVIPs: b.newVIPs, Logger: log,
 	})
 	b.others = firewall.New(firewall.Config{
 		Table: r.Merged, Restored: func() reconcile.Restored { return b.loop.Status().Restored },

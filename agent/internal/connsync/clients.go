@@ -21,6 +21,7 @@ type clients struct {
 	table     ipvs.Table
 	homes     markHomes
 	vips      map[netip.Addr]bool
+	pending   map[netip.Addr]bool // those of vips that have not started
 	addresses map[netip.Addr]bool // of this host
 	// behind reports whether a client's packets can arrive although another director has the VIPs.
 	behind func(client netip.Addr) bool
@@ -29,7 +30,9 @@ type clients struct {
 // use returns what this host does with an entry of its kernel.
 func (h *clients) use(c *conns.Connection) conns.Use {
 	client := c.Client.Addr()
-	switch _, addressed := h.homes.addressOf(h.table, c); {
+	switch a, addressed := h.homes.addressOf(h.table, c); {
+	case h.pending[a]: // another program may still serve the address here, and the owner knows nothing of that
+		return conns.Own
 	case h.addresses[client]: // also with a copy, which a connection from before the service has found
 		return conns.Own
 	case !addressed && len(h.table.Groups()) > 0: // the mark may stand for an address that any director carries
@@ -89,7 +92,7 @@ func (s *Sync) clients(homes markHomes) (*clients, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &clients{table: s.replica.Merged(), homes: homes, vips: map[netip.Addr]bool{}, addresses: addresses}
+	h := &clients{table: s.replica.Merged(), homes: homes, vips: map[netip.Addr]bool{}, pending: s.newVIPs.Pending(), addresses: addresses}
 	for _, v := range h.table.OwnedVIPs() {
 		h.vips[v.Prefix.Addr()] = true
 	}

@@ -18,7 +18,8 @@ func TestUse(t *testing.T) {
 			ipvs.Service{Key: ipvs.ServiceAt(ipvs.TCP, at(vip)), Persistence: subnet},
 			ipvs.Service{Key: ipvs.ServiceMarked(ipvs.IPv4, 7), Persistence: subnet},
 		),
-		vips:      map[netip.Addr]bool{at(vip).Addr(): true},
+		vips:      map[netip.Addr]bool{at(vip).Addr(): true, addr("10.9.0.101"): true},
+		pending:   map[netip.Addr]bool{addr("10.9.0.101"): true},
 		addresses: map[netip.Addr]bool{addr("10.9.0.12"): true, addr("fd09::12"): true},
 		behind:    netip.MustParsePrefix("172.17.0.0/16").Contains,
 	}
@@ -37,6 +38,8 @@ func TestUse(t *testing.T) {
 		{"a service at another address", "10.9.0.51:4000", "10.96.0.1:443", true, conns.Own},
 		{"a copy for another address", "10.9.0.51:4000", "10.96.0.1:443", false, conns.Copy},
 		{"a client from the time as owner", "10.9.0.51:4000", vip, true, conns.Copy},
+		{"a client of a VIP that waits", "10.9.0.51:4000", "10.9.0.101:80", true, conns.Own},
+		{"a copy for that VIP", "10.9.0.51:4000", "10.9.0.101:80", false, conns.Own},
 		{"a template from that time", "10.8.0.0:0", mark, true, conns.Shared},
 		{"a copy for this host's network", "10.9.0.0:0", vip, false, conns.Shared},
 		{"the same with a mark", "10.9.0.0:0", mark, false, conns.Shared},

@@ -69,6 +69,7 @@ func (s *Sync) Fault() *fault.Fault {
 type knowledge struct {
 	now       time.Duration
 	since     time.Duration // start of the role or of the agent
+	tookOver  time.Duration // see newvips.Gate.TookOver; an earlier proof may have missed the other program's connections
 	active    bool
 	table     ipvs.Table
 	daemon    bool // a sync daemon runs
@@ -91,6 +92,7 @@ func (s *Sync) knowledge(r role.Role) knowledge {
 		now: boottime.Now(), since: max(s.started, r.Since), active: r.Active, table: s.replica.Merged(),
 		daemon: len(loop.Daemons) > 0, compared: s.standby.Status(), reception: *s.reception.Load(),
 	}
+	f.tookOver = s.newVIPs.TookOver()
 	f.reader, f.noBPF = s.table.Used()
 	f.refusal = s.translations.Refusal(s.replica.State().Slots().InUse())
 	if len(f.table.Groups()) > 0 {
@@ -126,7 +128,7 @@ func (f knowledge) knowsGroups() bool {
 
 // valid reports whether a proof still counts, if each of that many comparisons like last renews it.
 func (f knowledge) valid(proven time.Duration, last conns.Status, every int) bool {
-	return proven != 0 && f.now-proven <= proofGrace+3*time.Duration(every)*(last.Took+last.Pause)
+	return proven > f.tookOver && f.now-proven <= proofGrace+3*time.Duration(every)*(last.Took+last.Pause)
 }
 
 // problem returns why this kernel is not proven to know the connections, and what an operator can do.
@@ -144,7 +146,7 @@ func (f knowledge) problem() (message, remedy string) {
 		return strings.ReplaceAll(cmp.Or(f.refusal, c.Failure, f.merged.Failure).Error(), "\n", "; "), "" // the error includes the remedy
 	case !f.knowsGroups():
 		return "the connections of group " + f.group + " have not been compared with those of its owner lately", "check again in a moment"
-	case c.Began == 0:
+	case c.Began <= f.tookOver:
 		return "the connections have not been compared with those of the active director yet", "check again in a moment"
 	}
 	return "its kernel has not accepted all connections that it was given", "check again in a moment, then at the kernel's log of that host"

@@ -35,6 +35,8 @@ func TestKnowledge(t *testing.T) {
 		{"no proof for a while, with long pauses", func(f *knowledge) { f.compared.Proven, f.compared.Pause = hour-3*time.Minute, time.Minute }, true, "", false},
 		{"no proof for long", func(f *knowledge) { f.compared.Proven = hour - unprovenAfter }, false, "its kernel has not accepted all", true},
 		{"no proof for a minute", func(f *knowledge) { f.compared.Proven = hour - time.Minute }, false, "its kernel has not accepted all", false},
+		{"a takeover before the proof", func(f *knowledge) { f.tookOver = hour - time.Minute }, true, "", false},
+		{"a takeover since", func(f *knowledge) { f.tookOver = hour }, false, "the connections have not been compared", false},
 		{"no sync", func(f *knowledge) { f.table, f.compared = table(ipvs.Sync{Disabled: true}, service), conns.Status{} }, false, "the table switches connection sync off", false},
 		{"no daemon", func(f *knowledge) { f.daemon, f.compared.Proven = false, 0 }, false, "the sync daemon is not running", false},
 		{"no active director", func(f *knowledge) { f.compared = conns.Status{} }, false, "the connections have not been compared", false},

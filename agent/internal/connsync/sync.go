@@ -12,6 +12,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync/livesync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync/natsync"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/newvips"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
@@ -39,6 +40,7 @@ type Config struct {
 	Kernel   *kernel.Client  // nil = the kernel is a fake, and has no connections
 	Loop     *reconcile.Loop // runs the sync daemons
 	Tracker  *track.Tracker  // tracks the sync interface
+	NewVIPs  *newvips.Gate   // nil = no VIP waits
 	Logger   *slog.Logger
 }
 
@@ -52,6 +54,7 @@ type Sync struct {
 	kernel  *kernel.Client
 	loop    *reconcile.Loop
 	tracker *track.Tracker
+	newVIPs *newvips.Gate
 	log     *slog.Logger
 	started time.Duration // when the agent started, as time since boot
 
@@ -81,7 +84,7 @@ type Sync struct {
 func New(c Config) *Sync {
 	s := &Sync{
 		cfg: c.Settings, node: c.Node, replica: c.Replica, role: c.Role, kernel: c.Kernel, loop: c.Loop, tracker: c.Tracker,
-		log: c.Logger, started: boottime.Now(), renewing: notify.NewValue(situation{}),
+		newVIPs: c.NewVIPs, log: c.Logger, started: boottime.Now(), renewing: notify.NewValue(situation{}),
 	}
 	s.reception.Store(&reception{})
 	s.translations = s.newTranslations()

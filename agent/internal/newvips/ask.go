@@ -58,15 +58,18 @@ func (g *Gate) round(ctx context.Context) (more bool) {
 	pending, before, state := g.pending, g.holders, g.state
 	if len(pending) == 0 {
 		g.holders, g.courses = nil, [slot.Count]course{}
-	}
-	g.mu.Unlock()
-	if len(pending) == 0 {
+		g.search = search{}
+		g.mu.Unlock()
 		return false
 	}
+	started := maps.Clone(g.started)
+	g.mu.Unlock()
 	q := Question{VIPs: make([]netip.Addr, len(pending))}
 	for i, a := range pending {
 		q.VIPs[i] = a.Addr()
 	}
+	g.search.plan(state, q.VIPs, started)
+	q.Services = g.search.services
 	owner := g.owned() != 0
 	findings := g.ask(ctx, q, pending)
 	for i, f := range findings { // a director may lag behind
@@ -75,9 +78,14 @@ func (g *Gate) round(ctx context.Context) (more bool) {
 		findings[i].Started = listOf(started)
 	}
 	start, after := judge(q.VIPs, findings, before, owner && g.owned() != 0, time.Now())
-	g.steer(ctx, state, findings, before, after)
+	waited := before.with(g.search.found)
+	start = g.awaitCarriers(state, findings, start, time.Now())
+	g.steer(ctx, state, findings, waited, after.with(g.search.found))
 	if ctx.Err() != nil { // that is why nobody has answered
 		return false
+	}
+	if slices.ContainsFunc(start, func(a netip.Addr) bool { return waited[a] != nil }) {
+		g.tookOver.Store(int64(boottime.Now()))
 	}
 	g.publish(start, before, after)
 	return len(start) < len(pending)

@@ -3,6 +3,8 @@
 // A VIP has started once a director has passed it to its ingress.Path. It stays started as long as the table has it,
 // whatever other programs do. Until then no director adds it, fences it or counts it in its fitness.
 //
+// A group that is not in service yet starts on the director that had its addresses, or else its connections.
+//
 // Nothing is replicated. A director asks the others about each VIP that is new to it, and starts the VIP if one of them
 // has, or if no other program has the address on any of them. For a director that is silent or of an older release, it
 // asks the network whether that host answers for the address. After a restart, the ownership record of package vip
@@ -18,6 +20,8 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
@@ -51,6 +55,7 @@ type Config struct {
 	Node    Node
 	Role    role.Reader
 	Host    Host
+	Kernel  Kernel // nil = it has no connections
 	DataDir string
 	Logger  *slog.Logger
 }
@@ -61,6 +66,9 @@ type Gate struct {
 	wake    notify.Ping
 	changed notify.Change
 	courses [slot.Count]course
+	search  search
+
+	tookOver atomic.Int64 // see TookOver; Run writes it
 
 	mu       sync.Mutex // never held during I/O
 	started  map[netip.Addr]bool
@@ -140,11 +148,34 @@ func (g *Gate) Changed() <-chan struct{} {
 	return g.changed.Next()
 }
 
+// Pending returns the VIPs that have not started. Any director may have their connections, from another program.
+func (g *Gate) Pending() map[netip.Addr]bool {
+	if g == nil {
+		return nil
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	set := make(map[netip.Addr]bool, len(g.pending))
+	for _, a := range g.pending {
+		set[a.Addr()] = true
+	}
+	return set
+}
+
+// TookOver returns when a VIP that had waited last started, as time since boot, or 0.
+func (g *Gate) TookOver() time.Duration {
+	if g == nil {
+		return 0
+	}
+	return time.Duration(g.tookOver.Load())
+}
+
 // Answer serves the request peers.NewVIPs.
-func (g *Gate) Answer(_ context.Context, q Question) (a Answer, err error) {
+func (g *Gate) Answer(ctx context.Context, q Question) (a Answer, err error) {
 	if g == nil {
 		return a, nil
 	}
+	a.Loads = g.loads(ctx, q.Services)
 	occupied, err := g.c.Host.Occupied()
 	g.mu.Lock()
 	defer g.mu.Unlock()

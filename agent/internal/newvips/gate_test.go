@@ -43,6 +43,8 @@ type world struct {
 	d2       any              // its Answer, its error, or the api.NodeStatus of an older release
 	answers  net.HardwareAddr // for fresh, on the network
 
+	kernel []ipvs.DestinationEntry // of each service on d1
+
 	unfit, hangs bool // the target of a transfer
 }
 
@@ -113,7 +115,7 @@ func inSite(t *testing.T, test func(*site)) {
 }
 
 func (s *site) start() {
-	s.gate = New(Config{Node: s, Role: &s.role, Host: s, DataDir: s.dir, Logger: slog.New(slog.DiscardHandler)})
+	s.gate = New(Config{Node: s, Role: &s.role, Host: s, Kernel: s, DataDir: s.dir, Logger: slog.New(slog.DiscardHandler)})
 	ctx, cancel := context.WithCancel(s.t.Context())
 	s.stop = func() { cancel(); synctest.Wait() }
 	go s.gate.Run(ctx)

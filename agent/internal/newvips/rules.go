@@ -9,6 +9,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // A director that no longer answers still counts as a holder for a while.
@@ -19,7 +20,8 @@ const (
 
 // A Question asks a director about VIPs that are new to the caller.
 type Question struct {
-	VIPs []netip.Addr `json:"vips"`
+	VIPs     []netip.Addr      `json:"vips"`
+	Services []ipvs.ServiceKey `json:"services,omitempty"` // whose connections the director counts
 }
 
 // An Answer tells what a director knows about the VIPs of a Question.
@@ -28,6 +30,7 @@ type Answer struct {
 	Revision uint64       `json:"revision,omitempty"` // of the table in which they had started
 	Occupied []netip.Addr `json:"occupied,omitempty"` // another program has them on a VIP interface
 	Steers   bool         `json:"steers,omitempty"`   // false: its release lacks Gate.steer
+	Loads    []Load       `json:"loads,omitempty"`    // for each of Services; an older release gives none
 }
 
 // A finding is what one round has learned about one director.
@@ -40,6 +43,14 @@ type finding struct {
 // holders says, for each VIP that waits, which directors have it from another program, and until when that counts if they
 // stay silent. Nobody writes to a published value.
 type holders map[netip.Addr]map[string]time.Time
+
+// with returns the holders of h and o. For a VIP that both have, o counts.
+func (h holders) with(o holders) holders {
+	all := holders{}
+	maps.Copy(all, h)
+	maps.Copy(all, o)
+	return all
+}
 
 // judge returns which of the pending VIPs start, and why others wait. Only an owner starts a VIP without the word of
 // every director: a standby that is cut off must not conclude that a holder is dead, and later tell the others.

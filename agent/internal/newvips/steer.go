@@ -43,19 +43,23 @@ func (h holders) sole(state fsm.State) map[slot.ID]string {
 	return nodes
 }
 
-// steer transfers each group that waits to its sole holder, where the programs behind the VIPs are in their active role.
-// The transfer refuses a director that is less fit. The owner asks for it, and starts no VIP meanwhile, so the group
-// cannot begin to serve. Only for an owner of an older release does the holder ask.
-func (g *Gate) steer(ctx context.Context, state fsm.State, findings []finding, before, after holders) {
-	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
-	defer cancel()
-	view, last, waiting := g.c.Node.State(), holders{}, after.sole(state)
-	maps.Copy(last, before)
-	maps.Copy(last, after)
+// owners returns the id of each group's owner.
+func (g *Gate) owners() map[slot.ID]string {
+	view := g.c.Node.State()
 	owners := map[slot.ID]string{slot.Default: view.Active}
 	for _, group := range view.Groups {
 		owners[group.Slot] = group.Owner
 	}
+	return owners
+}
+
+// steer transfers each group that waits to its sole holder, where the programs behind the VIPs are in their active role,
+// and the kernel has their connections. The transfer refuses a director that is less fit. The owner asks for it, and starts
+// no VIP meanwhile, so the group cannot begin to serve. Only for an owner of an older release does the holder ask.
+func (g *Gate) steer(ctx context.Context, state fsm.State, findings []finding, before, after holders) {
+	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
+	defer cancel()
+	owners, last, waiting := g.owners(), before.with(after), after.sole(state)
 	var courses [slot.Count]course
 	var wg sync.WaitGroup
 	for id, node := range last.sole(state) {

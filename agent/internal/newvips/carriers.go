@@ -1,0 +1,167 @@
+package newvips
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+const (
+	// maxCounted limits the services of a Question, because each costs a request to every director's kernel.
+	maxCounted = 128
+	// carrierTimeout is how long a carrier can delay a new VIP. One whose agent has just started needs a few seconds
+	// to become eligible.
+	carrierTimeout = 10 * time.Second
+)
+
+// Kernel is the part of *kernel.Client that a Gate uses.
+type Kernel interface {
+	Destinations(ctx context.Context, key ipvs.ServiceKey) ([]ipvs.DestinationEntry, error)
+}
+
+// A Load is what a kernel has of the connections of a service.
+type Load struct {
+	Entries  uint64 `json:"entries,omitempty"`  // with persistence templates
+	Forwards bool   `json:"forwards,omitempty"` // it has forwarded packets itself, so the entries need not be copies
+}
+
+// loads returns the Load of each service. A service that cannot be read has none, because most are not in the kernel yet.
+func (g *Gate) loads(ctx context.Context, services []ipvs.ServiceKey) (list []Load) {
+	if g.c.Kernel == nil {
+		return nil
+	}
+	for _, key := range services[:min(len(services), maxCounted)] {
+		var l Load
+		destinations, _ := g.c.Kernel.Destinations(ctx, key)
+		for _, d := range destinations {
+			l.Entries += uint64(d.ActiveConnections) + uint64(d.InactiveConnections) + uint64(d.PersistentConnections)
+			l.Forwards = l.Forwards || d.Stats.InPackets > 0
+		}
+		l.Forwards = l.Forwards && l.Entries > 0
+		list = append(list, l)
+	}
+	return list
+}
+
+// A search looks for carriers. The carrier of a group is the director whose kernel had the group's connections before
+// its first VIP started, as after ipvsadm. Only Run uses a search.
+type search struct {
+	groups   slot.Set          // none of their VIPs has started
+	marked   slot.Set          // a firewall mark may stand for their VIPs
+	services []ipvs.ServiceKey // that may be theirs
+
+	since [slot.Count]time.Time // when a group began to wait for its carrier; zero = it does not
+	found holders               // the VIPs that wait for a carrier
+}
+
+// plan chooses the groups and services for a round.
+func (s *search) plan(state fsm.State, pending []netip.Addr, started map[netip.Addr]bool) {
+	isPending, slots := setOf(pending), state.Slots()
+	var fresh, serving, waiting slot.Set
+	for _, a := range pending {
+		fresh |= slot.Of(slots.Home(a))
+	}
+	for a := range started {
+		serving |= slot.Of(slots.Home(a))
+	}
+	for a := range s.found {
+		waiting |= slot.Of(slots.Home(a))
+	}
+	s.groups, s.services = fresh&^serving, nil
+	if s.groups == 0 {
+		return
+	}
+	if serving == 0 {
+		s.marked = s.groups
+	} else { // a mark's connections may be those of a group in service
+		s.marked &= waiting
+	}
+	for service := range state.Table().Services() {
+		key := service.Key
+		atNewVIP := isPending[key.Addr] && s.groups.Has(slots.Home(key.Addr))
+		if atNewVIP && !key.IsList() || key.FWMark != 0 && s.marked != 0 {
+			s.services = append(s.services, key)
+		}
+		if len(s.services) == maxCounted {
+			return
+		}
+	}
+}
+
+// load returns what a director has of the connections of a group.
+func (s *search) load(f finding, slots *slot.Map, id slot.ID) (sum Load) {
+	for i, l := range f.Loads[:min(len(f.Loads), len(s.services))] {
+		key := s.services[i]
+		if key.FWMark != 0 && s.marked.Has(id) || key.FWMark == 0 && slots.Home(key.Addr) == id {
+			sum.Entries += l.Entries
+			sum.Forwards = sum.Forwards || l.Forwards
+		}
+	}
+	return sum
+}
+
+// carrier returns the carrier of a group, or "" if the owner is about as good. Kernels that receive the same sync
+// messages differ a little, which is no reason to wait.
+func (s *search) carrier(state fsm.State, findings []finding, id slot.ID, owner string) (node string) {
+	var best, owners Load
+	for _, f := range findings {
+		l := s.load(f, state.Slots(), id)
+		if f.id == owner {
+			owners = l
+		}
+		drained := state.Director(f.node).Drained
+		better := l.Forwards && !best.Forwards || l.Forwards == best.Forwards && l.Entries > best.Entries
+		if better && (!drained || f.id == owner) {
+			best, node = l, f.node
+		}
+	}
+	if best.Forwards && !owners.Forwards || best.Entries > 2*owners.Entries {
+		return node
+	}
+	return ""
+}
+
+// awaitCarriers returns start without the VIPs whose group must first go to its carrier, and notes those in g.search.
+// Every director does so, because one that starts a VIP makes all others start it.
+func (g *Gate) awaitCarriers(state fsm.State, findings []finding, start []netip.Addr, now time.Time) []netip.Addr {
+	s, slots, owners := &g.search, state.Slots(), g.owners()
+	groups, before, since := s.groups, s.found, s.since
+	s.found, s.since = holders{}, [slot.Count]time.Time{}
+	for _, f := range findings {
+		for _, a := range f.Started {
+			groups = groups.With(slots.Home(a), false)
+		}
+	}
+	for id := range groups.All() {
+		free := slices.DeleteFunc(slices.Clone(start), func(a netip.Addr) bool { return slots.Home(a) != id })
+		if len(free) == 0 {
+			continue
+		}
+		node := s.carrier(state, findings, id, owners[id])
+		for _, f := range findings { // one late answer must not cost the connections
+			if _, carried := before[free[0]][f.node]; carried && f.silent {
+				node = f.node
+			}
+		}
+		switch {
+		case node == "":
+			continue
+		case since[id].IsZero():
+			since[id] = now
+			g.c.Logger.Info("new VIPs wait for the director that has their connections", "group", slots.Name(id), "director", node)
+		case now.Sub(since[id]) >= carrierTimeout:
+			g.c.Logger.Warn("new VIPs start without the director that has their connections, which has not taken the group", "group", slots.Name(id), "director", node)
+			continue
+		}
+		s.since[id] = since[id]
+		for _, a := range free {
+			s.found[a] = map[string]time.Time{node: now}
+		}
+	}
+	return slices.DeleteFunc(start, func(a netip.Addr) bool { return s.found[a] != nil })
+}
