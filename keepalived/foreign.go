@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/source"
 )
 
 // otherFormats are files that people give to the import by mistake.
@@ -17,7 +19,7 @@ var otherFormats = []struct {
 	{regexp.MustCompile(`(?m)^cluster:`), "it looks like the configuration of an agent, which needs no import"},
 	{regexp.MustCompile(`(?m)^-A -[tuf] |ipvsadm +-`), "it looks like rules of ipvsadm; use ipvs-ha import ipvsadm"},
 	{regexp.MustCompile(`(?m)^IP Virtual Server version`), "it looks like the output of ipvsadm -L; use ipvsadm -Sn | ipvs-ha import ipvsadm -"},
-	{regexp.MustCompile(`(?m)^virtual6? *=`), "it looks like a configuration of ldirectord; use ipvsadm -Sn | ipvs-ha import ipvsadm -"},
+	{source.Ldirectord, source.LdirectordAdvice},
 	{regexp.MustCompile(`(?m)^(frontend|backend|listen) `), "it looks like a configuration of HAProxy"},
 	{regexp.MustCompile(`(?m)^\s*real_server\s`), "it looks like a part that another file includes; import that file"},
 }

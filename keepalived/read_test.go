@@ -176,6 +176,7 @@ func TestReadRefuses(t *testing.T) {
 		"-A -t 10.9.0.100:80 -s rr\n":                   "import ipvsadm",
 		"\x1f\x8b\x08\x00\x00":                          "compressed",
 		checkedServer:                                   "a part that another file includes",
+		"virtual=10.9.0.100:80\n":                       "add the health checks",
 		"VRRP_INSTANCE A {\n}\n":                        "did you mean vrrp_instance?",
 		"include conf.d/*.conf\n":                       "no file matches conf.d/*.conf",
 		"@lb1 vrrp_instance A {\n}\n":                   "--config-id",

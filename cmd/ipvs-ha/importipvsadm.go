@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -9,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
+	"github.com/ipvs-ha/ipvs-ha/internal/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/ipvsadm"
 )
@@ -32,7 +35,10 @@ table depends on something outside the script, such as another file or a program
 
 The command prints the table in the form that apply reads. It needs no agent, and changes
 nothing. Standard error lists the lines left out of the table, with the reasons. The exit
-status is 1 if a service or a real server is left out, or if FILE sets up nothing.`,
+status is 1 if a service or a real server is left out, or if FILE sets up nothing.
+
+ipvsadm knows no health checks, so the table has none. A note says so, and another names
+the servers of weight 0, which may only have been down.`,
 		Example: `  ipvs-ha import ipvsadm > table.yaml
   ipvs-ha import ipvsadm /etc/ipvsadm.rules | ipvs-ha apply -f -`,
 		Args: namedArgs,
@@ -49,6 +55,9 @@ status is 1 if a service or a real server is left out, or if FILE sets up nothin
 				return err
 			}
 			im, err := ipvsadm.ReadImport(data, name, ipvsadm.SystemNames(cmd.Context()))
+			if im.Taken == 0 && isLdirectord(source.Decode(data)) {
+				return fmt.Errorf("%s: %s", name, source.LdirectordAdvice)
+			}
 			if err != nil {
 				return err
 			}
@@ -67,6 +76,9 @@ status is 1 if a service or a real server is left out, or if FILE sets up nothin
 			if slices.ContainsFunc(doc.Services, func(s ipvs.Service) bool { return hasListMark(s.Key) }) {
 				fmt.Fprintf(cmd.ErrOrStderr(), "%s: the marks from %d to %d stand for port lists, whose ports only ipvs-ha get shows\n", name, ipvs.FirstListMark, ipvs.LastListMark)
 			}
+			for _, note := range healthNotes(doc.Services) {
+				fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s\n", name, note)
+			}
 			text, err := configs.FormatTable(doc, format)
 			if err == nil {
 				_, err = cmd.OutOrStdout().Write(text)
@@ -79,6 +91,35 @@ status is 1 if a service or a real server is left out, or if FILE sets up nothin
 	}
 	formatFlag(cmd.Flags(), &format, "yaml", "json")
 	return cmd
+}
+
+// isLdirectord reports whether text is an ldirectord.cf, and not a script with a variable named virtual.
+func isLdirectord(text []byte) bool {
+	return source.Ldirectord.Match(text) && !bytes.Contains(text, []byte("ipvsadm"))
+}
+
+// healthNotes says what a table from ipvsadm lacks if another program has been checking its servers.
+func healthNotes(services []ipvs.Service) (notes []string) {
+	const maxNamed = 10
+	var weightless []string
+	servers := 0
+	for _, s := range services {
+		servers += len(s.Destinations)
+		for _, d := range s.Destinations {
+			if d.Weight == 0 {
+				weightless = append(weightless, fmt.Sprintf("%s in %s", d.Addr, s.Key))
+			}
+		}
+	}
+	if servers > 0 {
+		notes = append(notes, "the table has no health checks, so a server that fails still gets clients; "+
+			`add a line such as "checks: {port: {tcp: {}}}" at the top, and "checks: [port]" to each TCP service (see reference/health.md)`)
+	}
+	if len(weightless) > 0 {
+		notes = append(notes, "these servers have weight 0, and get no new clients: "+shorten.Sentence(weightless, maxNamed, shorten.Of)+
+			"; if a program such as ldirectord has set that because they were down, give them their usual weight")
+	}
+	return notes
 }
 
 // kernelRules returns the services, changed timeouts and sync daemons of this host's kernel as ipvsadm

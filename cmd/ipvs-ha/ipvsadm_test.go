@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -185,6 +186,33 @@ services:
 		if out, errOut, code := c.run(input, "import", "ipvsadm", "-"); code != 1 || out != "" || errOut == "" || strings.Contains(errOut, "\x1b") {
 			t.Errorf("%q: exit %d, %q, %q", input, code, out, errOut)
 		}
+	}
+}
+
+// TestImportIpvsadmNotesOnHealth also follows the advice, and checks that ipvsadm's own commands give none.
+func TestImportIpvsadmNotesOnHealth(t *testing.T) {
+	const healthy = "-A -t 10.9.0.100:80 -s rr\n-a -t 10.9.0.100:80 -r 10.9.0.20:80 -w 1\n"
+	c := newCLI(t)
+	table, notes, code := c.run(healthy, "import", "ipvsadm", "-")
+	advice := strings.Split(notes, `"`)
+	if code != exitOK || !strings.Contains(notes, "no health checks") || strings.Count(notes, "\n") != 1 || len(advice) != 5 {
+		t.Fatalf("exit %d, %q", code, notes)
+	}
+	c.must(advice[1]+"\n"+table+"    "+advice[3]+"\n", "validate", "-f", "-")
+
+	rules := healthy
+	for i := range 12 {
+		rules += fmt.Sprintf("-a -t 10.9.0.100:80 -r 10.9.0.%d:80 -w 0\n", 21+i)
+	}
+	_, notes, code = c.run(rules, "import", "ipvsadm", "-")
+	if code != exitOK || !strings.Contains(notes, "clients: 10.9.0.21:80 in tcp://10.9.0.100:80, ") || !strings.Contains(notes, "10.9.0.30:80 in tcp://10.9.0.100:80 and 2 more;") {
+		t.Errorf("exit %d, %q", code, notes)
+	}
+	if _, notes, code = c.run(rules, "ipvsadm", "-R"); code != exitOK || strings.Contains(notes, "health checks") || strings.Contains(notes, "ldirectord") {
+		t.Errorf("ipvsadm -R: exit %d, %q", code, notes)
+	}
+	if _, notes, code = c.run("virtual=10.9.0.100:80\n\treal=10.9.0.21:80 gate\n", "import", "ipvsadm", "-"); code != 1 || !strings.Contains(notes, "add the health checks") {
+		t.Errorf("ldirectord.cf: exit %d, %q", code, notes)
 	}
 }
 
