@@ -2,6 +2,7 @@ package e2e_test
 
 import (
 	"errors"
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -105,15 +106,19 @@ func (l *lab) drouteHost(name, address string, vips ...string) (ns string) {
 
 // TestHeldConnections moves the VIPs in every way, while a client holds 200 connections. All
 // connections that are old enough to be known to the standbys must survive. A connection is dead
-// when it is reset, or has had no echo for 10 s.
+// when it is reset, or has had no echo for 10 s. The cluster begins by taking over a host with ipvsadm, whose idle
+// connections must survive too.
 //
 // The leases are long, because the traffic keeps an emulated kernel busy, and this test does not
 // measure time.
 func TestHeldConnections(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	c := newLab(t, threeNodes, owning(heldTable), heldServers, withProfile("wan"))
-	c.start()
-	client := c.prefix + "c2"
+	client, old := c.prefix+"c2", newOldHost(c.nodes[0])
+	old.serve()
+	inherited := c.openSilent(client, old.flows)
+	old.takeOver(c.nodes[1])
+	c.awaitWhole()
 	h := c.hold(client, 200, heldServices...)
 	come := c.newcomers(client, 20*time.Millisecond, heldServices...)
 	for _, what := range []event{sigterm, hostLoss, transfer, kill9, sigstop, rollingRestart} {
@@ -137,6 +142,7 @@ func TestHeldConnections(t *testing.T) {
 		if len(s.deaths) > 0 {
 			t.Errorf("%s: %d old connections died:\n%s", what, len(s.deaths), strings.Join(s.deaths, "\n"))
 		}
+		c.survive(fmt.Sprint("the takeover from ipvsadm, and ", what), inherited)
 		if what != rollingRestart {
 			c.heal(what, former)
 		}

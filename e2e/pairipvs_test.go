@@ -2,10 +2,10 @@ package e2e_test
 
 import (
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -19,20 +19,13 @@ func TestTakeoverByAPair(t *testing.T) {
 	p := l.part(d1, d2)
 	p.formation = aPair
 	k := l.takeover(k1, k2)
-	k2.kill(syscall.SIGTERM)
+	idle := k.openSilent()
 
 	d1.nice, d2.nice = -15, -15
-	k.install(d2, secondDirector, "expect: 1")
-	d2.start()
-	d2.awaitWords("status", "d2 is ready")
-	d2.kill(syscall.SIGTERM)
-	k.install(d2, secondDirector, "pair: true")
-	d2.start()
-	k.learn(d2)
-	k.switchOver(d2)
-
 	k.install(d1, firstDirector, "pair: true")
-	d1.start()
+	k.install(d2, secondDirector, "pair: true")
+	p.startAll()
+	k.onTheSameHosts(p, d2, owners{api.DefaultGroup: d1})
 	for range 2 * min(runs(t), 5) {
 		p.awaitWhole()
 		k.held.pause <- false
@@ -46,6 +39,7 @@ func TestTakeoverByAPair(t *testing.T) {
 		if s.old < 200 || len(s.deaths) > 0 {
 			t.Fatalf("loss of %s: %d of %d old connections died:\n%s", former.name, len(s.deaths), s.old, strings.Join(s.deaths, "\n"))
 		}
+		p.survive("loss of "+former.name, idle)
 		boot()
 		p.awaitWhole()
 		if p.owner() == former {

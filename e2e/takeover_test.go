@@ -1,8 +1,8 @@
 package e2e_test
 
 import (
-	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"os/exec"
 	"strings"
@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -36,14 +38,19 @@ func (l *lab) takeover(k1, k2 *node) takeover {
 	k.held = k.hold(client, 200, benchService)
 	k.held.rests.Store(true)
 
+	k.convert()
+	return k
+}
+
+// convert imports the file of the first keepalived.
+func (k *takeover) convert() {
+	k.t.Helper()
 	imported := func(flags ...string) string {
-		out, err := exec.Command(os.Getenv("IPVS_HA_BIN"), append([]string{"import", "keepalived", k1.dir + "/keepalived.conf"}, flags...)...).Output()
-		must(l.t, err)
+		out, err := exec.Command(os.Getenv("IPVS_HA_BIN"), append([]string{"import", "keepalived", k.nodes[0].dir + "/keepalived.conf"}, flags...)...).Output()
+		must(k.t, err)
 		return string(out)
 	}
 	k.table, k.parts = imported(), strings.Split(imported("--config"), "---\n")
-	l.net().Sysctl(k1.ns, "net.ipv4.vs.sync_refresh_period=10", "net.ipv4.vs.sync_threshold=3 0")
-	return k
 }
 
 // The parts of import --config.
@@ -65,6 +72,7 @@ func (k takeover) install(n *node, part int, size string) {
 // learn applies the table without VIPs, and waits until the directors know the connections.
 func (k takeover) learn(directors ...*node) {
 	k.t.Helper()
+	k.net().Sysctl(k.nodes[0].ns, "net.ipv4.vs.sync_refresh_period=10", "net.ipv4.vs.sync_threshold=3 0")
 	k.applyOn(directors[0], k.table, "--yes", "--no-vips")
 	for _, n := range directors {
 		k.await("backup daemon on "+n.name, func() error {
@@ -145,34 +153,143 @@ func TestTakeoverByNewHosts(t *testing.T) {
 	c.awaitWhole()
 }
 
-// TestTakeoverOnTheSameHosts also checks that the last keepalived host becomes a director.
-func TestTakeoverOnTheSameHosts(t *testing.T) {
-	// In make test-all, TestTakeoverByAPair and TestTakeoverByNewHosts cover this.
-	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
-	t.Parallel()
-	l := newLab(t, named("k1", "k2", "w3"))
-	k1, k2, w3 := l.nodes[0], l.nodes[1], l.nodes[2]
-	k := l.takeover(k1, k2)
-	d1, d2 := l.newNode("d1", k1.address, k1.ns), l.newNode("d2", k2.address, k2.ns)
-	k.install(d1, theWitness, "expect: 3")
-	k.install(d2, secondDirector, "expect: 3")
-	k.install(w3, theWitness, "expect: 3")
-
-	k2.kill(syscall.SIGTERM)
-	l.part(d1, d2, w3).startAll()
-	k.learn(d2)
-	k.switchOver(d2)
-
-	d1.kill(syscall.SIGTERM)
-	k.install(d1, firstDirector, "expect: 3")
-	d1.start()
-	d1.awaitDaemons("backup")
-	d2.awaitDaemons("master")
-	l.await("second director", func() error {
-		s, err := d2.sees(d1)
-		if err == nil && (s.Role != "director" || !s.Eligible) {
-			err = errors.New(strings.Join(s.Obstacles, "; "))
-		}
-		return err
+// stopKeepingServices stops keepalived on n as docs/migration.md does, so that it gives up its VIPs but deletes no service.
+func (k takeover) stopKeepingServices(n *node) {
+	k.t.Helper()
+	pids := n.pidFiles()
+	k.run("sh", "-c", fmt.Sprintf("main=$(cat %s); kill -STOP $main && kill -KILL $(cat %s) $main", pids[0], pids[2]))
+	n.kill(syscall.SIGKILL)
+	k.await("end of keepalived on "+n.name, func() error {
+		_, err := os.Stat(pids[1])
+		return unless(err != nil, "its VRRP process runs")
 	})
+}
+
+// onTheSameHosts follows that recipe of docs/migration.md with the started cluster c, whose first node runs on the host of
+// keepalived's master. Each group must go to its node in owners.
+func (k takeover) onTheSameHosts(c *lab, active *node, owners owners) {
+	k.t.Helper()
+	holder := c.nodes[0]
+	c.makeActive(active)
+	k.held.pause <- true
+	struck := time.Now()
+	holder.mustApply(k.table, "apply", "--yes", "-f", "-")
+	for group, n := range owners {
+		n.awaitGroups(true, group)
+	}
+	holder.awaitSuccess("status", "sync", "--check")
+	k.stopKeepingServices(k.nodes[1])
+	k.stopKeepingServices(k.nodes[0])
+	holder.mustHA("reconcile")
+	holder.awaitSuccess("status", "--check")
+	holder.awaitSuccess("status", "sync", "--check")
+	served := k.come.awaitServed(k.lab, time.Now())
+	s := k.held.survey(struck, served)
+	gap, _ := k.come.gap(struck, served)
+	k.t.Logf("takeover: %v; nobody new was served for %v", s, gap)
+	if s.old < 200 || len(s.deaths) > 0 {
+		k.t.Errorf("%d of %d old connections died:\n%s", len(s.deaths), s.old, strings.Join(s.deaths, "\n"))
+	}
+}
+
+// openSilent opens connections that stay silent, so that no sync daemon sends them again.
+func (k takeover) openSilent() []session {
+	return k.lab.openSilent(k.held.ns, []netlab.Conn{{To: benchService}, {To: benchService}})
+}
+
+// TestTakeoverOnTheSameHosts has the cases that TestTakeoverByAPair lacks. The last one keeps idle connections in a move
+// to new hosts.
+func TestTakeoverOnTheSameHosts(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
+	for _, tt := range []struct {
+		name                      string
+		swapped, holder, newHosts bool // the second keepalived is the master; its host is active; only it gets an agent
+	}{
+		{name: "master active", holder: true},
+		{name: "second master", swapped: true},
+		{name: "second master active", swapped: true, holder: true},
+		{name: "new hosts", newHosts: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			l := newLab(t, named("k1", "k2", "w3"))
+			k := l.takeover(l.nodes[0], l.nodes[1])
+			if tt.swapped {
+				k.swap()
+			}
+			woken, idle := k.openSilent(), k.openSilent()
+			master, backup := k.nodes[0], k.nodes[1]
+			holder, other, third := l.newNode("d1", master.address, master.ns), l.newNode("d2", backup.address, backup.ns), l.nodes[2]
+			parts := map[string]int{"k1": firstDirector, "k2": secondDirector}
+			k.install(holder, parts[master.name], "expect: 3")
+			k.install(other, parts[backup.name], "expect: 3")
+			k.install(third, theWitness, "expect: 3")
+			c := l.part(holder, other, third)
+			if tt.newHosts {
+				c.nodes = []*node{holder, l.addNode("d4", "10.9.0.14"), l.addNode("d5", "10.9.0.15"), l.addNode("d6", "10.9.0.16")}
+				holder.imported, other = "", c.nodes[1]
+				for _, n := range c.nodes {
+					n.join, n.cluster, n.keys["vip.interface"] = "10.9.0.14, 10.9.0.15, 10.9.0.16", unhurried, "eth0"
+				}
+			}
+			for _, n := range c.nodes {
+				n.nice = -15
+			}
+			c.startAll()
+			active := other
+			if tt.holder {
+				active = holder
+			}
+			k.onTheSameHosts(c, active, owners{api.DefaultGroup: holder})
+			c.survive("the takeover", woken)
+			holder.mustHA("drain", holder.name)
+			if tt.newHosts {
+				other.mustHA("members", "remove", holder.name)
+			}
+			c.survive("the first move", append(idle, woken...))
+		})
+	}
+}
+
+// TestTakeoverOfTwoMasters takes over a pair in which each keepalived has a VIP with a service.
+func TestTakeoverOfTwoMasters(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
+	const instance = "vrrp_instance VI_2 {\n\tstate BACKUP\n\tinterface eth0\n\tvirtual_router_id 52\n\tpriority %d\n\tvirtual_ipaddress {\n\t\t10.9.0.101/32\n\t}\n}\n"
+	l := newLab(t, named("k1", "k2"), routed)
+	k1, k2 := l.nodes[0], l.nodes[1]
+	k := l.takeover(k1, k2)
+	services := k.services + virtualServer("10.9.0.101", "rr", 6, "connect_timeout 3", "10.9.0.21", "10.9.0.22")
+	for _, server := range []string{"r1", "r2"} {
+		l.net().Address(l.prefix+server, "lo", "10.9.0.101/32")
+	}
+	for _, n := range []*node{k2, k1} {
+		k.services = fmt.Sprintf(instance, 250-k.priority(n)) + services
+		k.reprioritise(n, k.priority(n))
+		l.await("second service on "+n.name, func() error {
+			ready := strings.Count(n.ipvsadm("-Sn"), "10.9.0.101:80") == 3 && strings.Contains(l.runIn(k2.ns, "ip", "addr"), "10.9.0.101/32")
+			return unless(ready, "it or its VIP is missing")
+		})
+	}
+	k.convert()
+	kinds := []netlab.Conn{{To: benchService}, {To: netip.MustParseAddrPort("10.9.0.101:80")}}
+	woken, idle := l.openSilent(k.held.ns, kinds), l.openSilent(k.held.ns, kinds)
+
+	d1, d2 := l.newNode("d1", k1.address, k1.ns), l.newNode("d2", k2.address, k2.ns)
+	d1.nice, d2.nice = -15, -15
+	k.install(d1, firstDirector, "pair: true")
+	k.install(d2, secondDirector, "pair: true")
+	c := l.part(d1, d2)
+	c.startAll()
+	k.onTheSameHosts(c, d2, owners{"vi_1": d1, "vi_2": d2})
+	c.survive("the takeover", woken)
+	d1.mustHA("drain", d1.name)
+	c.survive("the first move", append(idle, woken...))
+}
+
+// swap makes the second keepalived the master, and the first of k.nodes.
+func (k takeover) swap() {
+	k.t.Helper()
+	k.held.awaitMature()
+	k.reprioritise(k.nodes[0], 50)
+	k.nodes[0], k.nodes[1] = k.nodes[1], k.nodes[0]
+	k.awaitWhole()
 }
