@@ -990,7 +990,7 @@ components:
         type: {type: string, maxLength: 10, default: SOA}
         over: {type: string, enum: [udp, tcp], default: udp}
         require_answer: {type: boolean, description: "The answer must have a record of that type, for the name or at the end of its CNAME records."}
-        expect: {type: string, maxLength: 1024, description: "The address (A, AAAA), name (CNAME, MX, NS, PTR, SRV) or text (TXT) that one such record must have. It implies require_answer."}
+        expect: {type: string, maxLength: 1024, description: "The address (A, AAAA), name (CNAME, MX, NS, PTR, SRV) or text (TXT) that one such record must have. It implies require_answer, which must then be true or omitted."}
     UDPCheck:
       type: object
       description: Passes when an answer matches; without expect, if the host is there and no ICMP error comes before the timeout.

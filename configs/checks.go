@@ -16,7 +16,11 @@ func checks(to *ipvs.Checks) reader {
 		entries(func(name string) reader {
 			return func(f *file, path string, n *yaml.Node) {
 				c := ipvs.Check{Name: name}
+				before := len(f.errs)
 				f.keys(n, path, checkKeys(&c))
+				if c.DNS != nil && len(f.errs) == before {
+					f.refuseIdleDNSKeys(path+".dns", c.DNS)
+				}
 				*to = append(*to, c)
 			}
 		})(f, path, n)
@@ -118,6 +122,16 @@ func dnsKeys(c *ipvs.DNSCheck) []key {
 		{name: "over", read: taking(among("udp", "tcp"), cased(&c.Over, strings.ToLower))},
 		{name: "require_answer", read: boolean(&c.RequireAnswer)},
 		{name: "expect", read: text(&c.Expect, nil)},
+	}
+}
+
+// refuseIdleDNSKeys refuses values that would have no effect. Validation cannot tell them from omitted keys.
+func (f *file) refuseIdleDNSKeys(path string, c *ipvs.DNSCheck) {
+	switch {
+	case c.Expect == "" && f.has(path+".expect"):
+		f.failf(path+".expect", "is empty: write the record's value, or remove the key")
+	case c.Expect != "" && !c.RequireAnswer && f.has(path+".require_answer"):
+		f.failf(path+".require_answer", "is false, but expect needs a record: remove one of the two keys")
 	}
 }
 

@@ -108,3 +108,21 @@ func TestUnknownCheckNameOfAnEdit(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 }
+
+func TestDNSKeysWithoutEffect(t *testing.T) {
+	const contradiction = "checks.a.b.dns.require_answer: is false, but expect needs a record"
+	for keys, want := range map[string]string{
+		"require_answer: false":                   "",
+		"expect: ok":                              "",
+		"expect: ok, require_answer: true":        "",
+		"expect: ok, require_answer: false":       "t.yaml:2: " + contradiction,
+		"Require_Answer: no, expect: ok":          contradiction,
+		"<<: {require_answer: false}, expect: ok": contradiction,
+		"expect: ''":                              "t.yaml:2: checks.a.b.dns.expect: is empty",
+	} {
+		_, err := ParseTable([]byte("checks:\n  a.b: {dns: {type: TXT, "+keys+"}}\nservices: []\n"), "t.yaml")
+		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", keys, err, want)
+		}
+	}
+}

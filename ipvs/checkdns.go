@@ -2,6 +2,7 @@ package ipvs
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -13,7 +14,7 @@ import (
 // NeedsRecord reports whether an answer without records fails the check. It is false for a nil c.
 func (c *DNSCheck) NeedsRecord() bool { return c != nil && (c.RequireAnswer || c.Expect != "") }
 
-// recordlessTypes can be asked for, but are not the type of any record in a zone. ANY stands for all records.
+// recordlessTypes can be asked for, but are not the type of any record in a zone.
 var recordlessTypes = []string{"AXFR", "IXFR", "MAILA", "MAILB", "OPT", "TKEY", "TSIG"}
 
 func (c *DNSCheck) validate() error {
@@ -71,4 +72,25 @@ var domainName = regexp.MustCompile(`^(\.|[\w/-]{1,63}(\.[\w/-]{1,63})*\.?)$`)
 // NeedRecords reports whether a definition is a dns check that requires a record.
 func (c Checks) NeedRecords() bool {
 	return slices.ContainsFunc(c, func(c Check) bool { return c.DNS.NeedsRecord() })
+}
+
+// refuseOptionalAnswer refuses "require_answer": false beside "expect" in the JSON form of Checks. Validation cannot
+// tell false from an omitted key.
+func refuseOptionalAnswer(checks []byte) error {
+	var byName map[string]struct {
+		DNS struct {
+			RequireAnswer *bool `json:"require_answer"`
+			Expect        string
+		}
+	}
+	if err := json.Unmarshal(checks, &byName); err != nil {
+		return err
+	}
+	for _, name := range sortedKeys(byName) {
+		c := byName[name].DNS
+		if optional := c.RequireAnswer != nil && !*c.RequireAnswer; optional && c.Expect != "" {
+			return fmt.Errorf("checks.%s.dns.require_answer: is false, but expect needs a record: remove one of the two keys", name)
+		}
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package ipvs_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -34,6 +35,20 @@ func TestDNSCheckRefusesWhatCannotMatch(t *testing.T) {
 		err := ipvs.Check{Name: "c", DNS: &ipvs.DNSCheck{Type: c.kind, RequireAnswer: true, Expect: c.expect}}.Validate()
 		if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s %q: %v, want %q", c.kind, c.expect, err, c.want)
+		}
+	}
+}
+
+func TestDNSCheckRefusesContradictionInJSON(t *testing.T) {
+	for keys, refused := range map[string]bool{
+		`"expect": "ok"`:                          false,
+		`"expect": "ok", "require_answer": true`:  false,
+		`"require_answer": false`:                 false,
+		`"expect": "ok", "require_answer": false`: true,
+	} {
+		err := json.Unmarshal([]byte(`{"a": {"dns": {"require_answer": true}}, "b": {"tcp": {}}, "c": {"dns": {`+keys+`}}}`), new(ipvs.Checks))
+		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "checks.c.dns.require_answer: is false") {
+			t.Errorf("%s: %v", keys, err)
 		}
 	}
 }

@@ -82,6 +82,11 @@ func (c *Checks) UnmarshalJSON(b []byte) error {
 		check.Name = name
 		list = append(list, check)
 	}
+	if list.NeedRecords() {
+		if err := refuseOptionalAnswer(b); err != nil {
+			return err
+		}
+	}
 	*c = list
 	return nil
 }
