@@ -29,7 +29,9 @@ func askDNS(c *ipvs.DNSCheck) question {
 		if err != nil || !c.NeedsRecord() {
 			return err
 		}
-		if err := wanted.findIn(answer); err == nil || !answer.Truncated || overTCP {
+		err = wanted.findIn(answer)
+		hasMore := answer.Truncated && !overTCP
+		if err == nil || !hasMore {
 			return err
 		}
 		a.note("the answer is truncated, so ask again over TCP")

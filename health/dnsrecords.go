@@ -38,15 +38,20 @@ func asReceived(name string) string {
 func (w wantedRecord) findIn(answer *dns.Msg) error {
 	owner := w.name
 	records := recordsOf(answer, owner, w.kind)
-	for range maxAliases {
+	for followed := 0; len(records) == 0; followed++ {
 		aliases := recordsOf(answer, owner, dns.TypeCNAME)
-		if len(records) > 0 || len(aliases) == 0 {
+		if len(aliases) == 0 {
 			break
+		}
+		if followed == maxAliases {
+			return fmt.Errorf("the answer has a loop of CNAME records, or a chain of more than %d", maxAliases)
 		}
 		owner = valueOf(aliases[0])
 		records = recordsOf(answer, owner, w.kind)
 	}
 	switch {
+	case isReferral(answer):
+		return fmt.Errorf("the answer has no %s record, only a referral to other servers", dns.Type(w.kind))
 	case len(answer.Answer) == 0:
 		return fmt.Errorf("the answer has no %s record", dns.Type(w.kind))
 	case len(records) == 0 && owner != w.name:
@@ -58,6 +63,14 @@ func (w wantedRecord) findIn(answer *dns.Msg) error {
 		return nil
 	}
 	return fmt.Errorf("the answer does not match: %s", listValues(records))
+}
+
+// isReferral tells a referral from the answer that a name has no such record, as in RFC 2308, 2.2.
+func isReferral(answer *dns.Msg) bool {
+	hasAuthority := func(kind uint16) bool {
+		return slices.ContainsFunc(answer.Ns, func(r dns.RR) bool { return r.Header().Rrtype == kind })
+	}
+	return len(answer.Answer) == 0 && hasAuthority(dns.TypeNS) && !hasAuthority(dns.TypeSOA)
 }
 
 // recordsOf returns the records of the answer section that a client would use.

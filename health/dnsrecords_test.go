@@ -49,7 +49,7 @@ func TestDNSRecords(t *testing.T) {
 		{"A", "", "W.ORG. CNAME b.org.|c.org. A 192.0.2.1|B.org. CNAME c.org.", ""},
 		{"A", "", "w.org. CNAME b.org.", `the answer has no A record, only a CNAME to "b.org."`},
 		{"A", "", "w.org. CNAME b.org.|c.org. A 192.0.2.1", `the answer has no A record, only a CNAME to "b.org."`},
-		{"A", "", "w.org. CNAME b.org.|b.org. CNAME w.org.", "the answer has no A record..."},
+		{"A", "", "w.org. CNAME b.org.|b.org. CNAME w.org.", "the answer has a loop of CNAME records..."},
 		{"A", "", "b.org. A 192.0.2.1", `the answer has no A record for the name, but A for "b.org."`},
 		{"A", "", "w.org. AAAA ::1", `the answer has no A record for the name, but AAAA for "w.org."`},
 		{"A", "", "w.org. CH A 192.0.2.1", "the answer has no A record..."},
@@ -84,6 +84,18 @@ func TestDNSRecords(t *testing.T) {
 	}
 	escaped := ipvs.Check{DNS: &ipvs.DNSCheck{Name: "a@w.org", Type: "A", RequireAnswer: true}}
 	probeCase{"escaped name", escaped, servePackets(t, answerWith(t, dns.MinMsgSize, `a\@w.org. A 192.0.2.1`)), ""}.run(t, New(Config{}))
+}
+
+func TestDNSReferral(t *testing.T) {
+	ns, soa := &dns.NS{Hdr: dns.RR_Header{Rrtype: dns.TypeNS}}, &dns.SOA{Hdr: dns.RR_Header{Rrtype: dns.TypeSOA}}
+	for want, authority := range map[string][]dns.RR{
+		"the answer has no A record, only a referral to other servers": {ns},
+		"the answer has no A record":                                   {ns, soa},
+	} {
+		if err := (wantedRecord{name: "w.org.", kind: dns.TypeA}).findIn(&dns.Msg{Ns: authority}); fmt.Sprint(err) != want {
+			t.Errorf("%v, want %s", err, want)
+		}
+	}
 }
 
 // serveBoth serves UDP and TCP on one port. It has an address of its own, where that UDP port is free.
