@@ -139,6 +139,11 @@ func (c *Client) checkUnderstood(ctx context.Context, w Write) error {
 // undecodedList matches what releases without port lists say about one.
 var undecodedList = regexp.MustCompile(`unknown scheme "tcp\+udp"|port "\d+[-,][-,\d]+" is not a number`)
 
+// lacksRecordChecks reports whether err is from an agent that does not know require_answer and expect in a dns check.
+func lacksRecordChecks(err error) bool {
+	return strings.Contains(err.Error(), `unknown field "require_answer"`) || strings.Contains(err.Error(), `unknown field "expect"`)
+}
+
 // explainOlder replaces the error with which an older agent refuses to decode a newer feature.
 func (c *Client) explainOlder(ctx context.Context, err error) error {
 	uses := func(feature string) error {
@@ -146,7 +151,7 @@ func (c *Client) explainOlder(ctx context.Context, err error) error {
 		view, _ := c.Table(ctx, true)
 		return NewProblem(Refused, "nothing was changed: this change uses "+feature+", but "+cmp.Or(view.Node, "the agent")+" runs an older release; upgrade every member")
 	}
-	if strings.Contains(err.Error(), `unknown field "require_answer"`) || strings.Contains(err.Error(), `unknown field "expect"`) {
+	if lacksRecordChecks(err) {
 		return uses("require_answer or expect in a dns check")
 	}
 	if strings.Contains(err.Error(), `unknown field "persistent_clients"`) {

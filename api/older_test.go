@@ -96,6 +96,20 @@ func TestRecordChecksOnOlderAgent(t *testing.T) {
 	}
 }
 
+func TestRecordProbeOnOlderAgent(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusBadRequest)
+		_, _ = io.WriteString(w, `{"type":"malformed","status":400,"detail":"request body: json: unknown field \"expect\""}`)
+	}))
+	defer server.Close()
+	client := newClient("test", false, func(ctx context.Context) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", server.Listener.Addr().String())
+	})
+	if _, err := client.Probe(t.Context(), Probe{}); KindOf(err) != Refused || !strings.Contains(err.Error(), "older release") {
+		t.Errorf("%v, want a refusal that names the cause", err)
+	}
+}
+
 func TestFirstReleaseSeenThroughTheSecond(t *testing.T) {
 	for node, serves := range map[string]bool{`"fence":"open"`: true, `"fence":"shut"`: false, `"fence":"open","pace":{}`: false} {
 		s, err := firstRelease(t, map[string]string{
