@@ -93,6 +93,14 @@ func hasStay() bool {
 	return bytes.Contains(out, []byte("persistent_clients"))
 }
 
+// recordCheck returns a further entry for a mapping of checks, if the release has level 11.
+func recordCheck() string {
+	if binary, _ := os.ReadFile(os.Getenv("IPVS_HA_BIN")); !bytes.Contains(binary, []byte(`json:"require_answer`)) {
+		return ""
+	}
+	return `, "names": {"dns": {"name": "example.org", "type": "A", "require_answer": true, "expect": "192.0.2.80"}}`
+}
+
 // takeVIP founds the cluster, and does what --dev cannot do: it takes a VIP and creates a token.
 func (r *recorder) takeVIP() {
 	r.listen()
@@ -149,7 +157,7 @@ func (r *recorder) translate() {
 	// A verdict, a drain and a token can name a list too.
 	r.ok(`POST /v1/changes {"changes": [
 		{"op": "set-checks", "checks": {"web": {"http": {"path": "/healthz"}, "interval": "200ms", "fall": 1},
-			"rpc": {"grpc": {"host": "example.org"}, "source": "inside"}, "port": {"tcp": {}, "port": 9, "interval": "200ms", "fall": 1}}},
+			"rpc": {"grpc": {"host": "example.org"}, "source": "inside"}, "port": {"tcp": {}, "port": 9, "interval": "200ms", "fall": 1}` + recordCheck() + `}},
 		{"op": "add-destination", "key": "tcp+udp://192.0.2.101:53,7000-7009", "destination": {"address": "127.77.0.3:0", "forward": "masq", "checks": ["port"]}}]}`)
 	r.await("GET /v1/events", "127.77.0.3")
 	r.ok(`POST /v1/drains {"address": "192.0.2.23", "service": "tcp+udp://192.0.2.101:53,7000-7009"}`)
@@ -195,6 +203,9 @@ func (r *recorder) fill(snapshot bool) {
 	}
 	if hasStay() {
 		r.ok(`POST /v1/changes {"changes": [{"op": "set-persistent-clients", "persistent_clients": "stay"}]}`)
+	}
+	if check := recordCheck(); check != "" {
+		r.ok(`POST /v1/changes {"changes": [{"op": "set-checks", "checks": {"web": {"http": {"path": "/healthz"}, "interval": "200ms", "fall": 1}` + check + `}}]}`)
 	}
 	if hasSNAT() {
 		r.translate()
