@@ -89,7 +89,7 @@ func refuseOptionalAnswer(checks []byte) error {
 	for _, name := range sortedKeys(byName) {
 		c := byName[name].DNS
 		if optional := c.RequireAnswer != nil && !*c.RequireAnswer; optional && c.Expect != "" {
-			return fmt.Errorf("checks.%s.dns.require_answer: is false, but expect needs a record: remove one of the two keys", name)
+			return fmt.Errorf("checks: %s.dns.require_answer: is false, but expect needs a record: remove one of the two keys", name)
 		}
 	}
 	return nil

@@ -47,7 +47,7 @@ func TestDNSCheckRefusesContradictionInJSON(t *testing.T) {
 		`"expect": "ok", "require_answer": false`: true,
 	} {
 		err := json.Unmarshal([]byte(`{"a": {"dns": {"require_answer": true}}, "b": {"tcp": {}}, "c": {"dns": {`+keys+`}}}`), new(ipvs.Checks))
-		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "checks.c.dns.require_answer: is false") {
+		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "checks: c.dns.require_answer: is false") {
 			t.Errorf("%s: %v", keys, err)
 		}
 	}
