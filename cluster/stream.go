@@ -26,15 +26,13 @@ const (
 // abandons the stream if the caller reads nothing for 10 seconds.
 func (n *Node) Stream(ctx context.Context, id, method string) (io.ReadCloser, error) {
 	e := n.entryOf(id)
-	conn, err := n.dial(ctx, peer.StreamBytes, id, e.Address)
+	r, err := n.requests.Receive(ctx, id, e.Address, method)
 	switch {
 	case refusedAsUnknown(err):
 		return nil, fmt.Errorf("%s is an older release, which cannot answer %q; update it", e.Name, method)
-	case err != nil:
+	case errors.Is(err, peer.ErrNotSent):
 		return nil, unreachable(err)
-	}
-	r, err := peer.Receive(ctx, conn, method)
-	if err != nil {
+	case err != nil:
 		return nil, unanswered(method, e, err)
 	}
 	return r, nil

@@ -12,6 +12,7 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
@@ -35,6 +36,12 @@ const (
 	resizePause = 10 * time.Millisecond
 )
 
+// Comparisons reuse their buffers. New ones would make an idle agent collect garbage several times as often.
+var (
+	listReaders = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, readSize) }}
+	readBuffers = sync.Pool{New: func() any { return new([readSize]byte) }}
+)
+
 // readList returns the kernel's list of connections with that name from net, a directory such as /proc/net. It reads the list again
 // if a resize may have cut it short. If the kernel needs more CPU time than limit for one list, the error is
 // ErrTooLarge.
@@ -53,7 +60,9 @@ func readList(ctx context.Context, net fs.FS, name string, limit time.Duration, 
 		}
 		defer f.Close()
 		lines.Reset()
-		from := bufio.NewReaderSize(&patient{ctx, f, limit}, readSize)
+		from := listReaders.Get().(*bufio.Reader)
+		defer listReaders.Put(from)
+		from.Reset(&patient{ctx, f, limit})
 		for {
 			room := int64(maxBuffered - bytes.MinRead - lines.Len()) // ReadFrom doubles a buffer that is fuller
 			if n, err := lines.ReadFrom(io.LimitReader(from, room)); err != nil || n < room {

@@ -102,7 +102,7 @@ func (s *snapshot) at(offset int) record {
 // TCP connections whose handshake is not complete, as the kernel's sync daemon does. A SYN flood
 // therefore stays on one host. Of closed and half-closed connections, it sends a limited number.
 func Write(ctx context.Context, w io.Writer, reader Reader) error {
-	out := bufio.NewWriterSize(w, 64<<10)
+	out := bufio.NewWriter(w)
 	buffer := make([]byte, 0, maxRecord)
 	var q quota
 	err := reader.Each(ctx, func(c *Connection) error {
@@ -154,7 +154,9 @@ func (c *Connection) opening() bool {
 func receive(from io.Reader, arrived func(record) error) (*snapshot, error) {
 	s := &snapshot{}
 	q := quota{spare: maxTrickled} // releases up to 0.4.0 have none
-	buffer := make([]byte, 64<<10)
+	pooled := readBuffers.Get().(*[readSize]byte)
+	defer readBuffers.Put(pooled)
+	buffer := pooled[:]
 	var rest []byte
 	for ended := false; !ended; {
 		kept := copy(buffer, rest)

@@ -97,6 +97,75 @@ func TestBytesEndWithAnError(t *testing.T) {
 	}
 }
 
+// TestBytesShareAConnection: only a complete stream leaves its connection to the next one, and a connection that no
+// longer works is replaced without an error.
+func TestBytesShareAConnection(t *testing.T) {
+	t.Parallel()
+	answer := func(_ context.Context, method string, w io.Writer) error {
+		_, err := io.WriteString(w, method)
+		if method == "fail" {
+			return errors.New("as asked")
+		}
+		return err
+	}
+	// once answers one request, and then reads so many bytes.
+	once := func(after int64) func(context.Context, net.Conn) {
+		return func(_ context.Context, conn net.Conn) {
+			var header requestHeader
+			_, _ = readMessage(conn, &header, 0)
+			_, _ = (&chunkWriter{conn: conn}).Write([]byte(header.Method))
+			_, _ = io.WriteString(conn, "\x00\x00\x00\x00\x00\x00\x00\x02{}")
+			_, _ = io.CopyN(io.Discard, conn, after)
+		}
+	}
+	current := func(ctx context.Context, conn net.Conn) { ServeBytes(ctx, conn, answer) }
+	for name, c := range map[string]struct {
+		serve   func(context.Context, net.Conn)
+		methods []string
+		dials   int
+	}{
+		"complete":      {current, []string{"a", "b", "c"}, 1},
+		"error":         {current, []string{"a", "fail", "b", "c"}, 2},
+		"closed early":  {current, []string{"a", "unread", "b", "c"}, 2},
+		"older release": {once(1), []string{"a", "b", "c"}, 3},
+		"silent":        {once(1 << 20), []string{"a", "b"}, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				dials := 0
+				client := Client{ClusterID: func() string { return "" }, DialBytes: func(context.Context, string, string) (net.Conn, error) {
+					dials++
+					near, far := net.Pipe()
+					go func() {
+						c.serve(t.Context(), far)
+						far.Close()
+					}()
+					return near, nil
+				}}
+				defer client.CloseIdle()
+				for _, method := range c.methods {
+					r, err := client.Receive(t.Context(), "id", "address", method)
+					if (err != nil) != (method == "fail") {
+						t.Fatalf("%s: %v", method, err)
+					} else if err != nil {
+						continue
+					}
+					if method != "unread" {
+						if got, err := io.ReadAll(r); err != nil || string(got) != method {
+							t.Errorf("%s: read %q, error %v", method, got, err)
+						}
+					}
+					r.Close()
+					r.Close() // must not offer the connection twice
+				}
+				if dials != c.dials {
+					t.Errorf("%d connections, want %d", dials, c.dials)
+				}
+			})
+		})
+	}
+}
+
 // record returns what a node sends as its answer.
 func record(t *testing.T, answer func(context.Context, string, io.Writer) error) []byte {
 	t.Helper()
@@ -109,11 +178,13 @@ func record(t *testing.T, answer func(context.Context, string, io.Writer) error)
 	if err := writeMessage(near, requestHeader{Method: "x"}, nil, 0); err != nil {
 		t.Fatal(err)
 	}
-	sent, err := io.ReadAll(near)
-	if err != nil {
-		t.Fatal(err)
+	var sent bytes.Buffer
+	for !bytes.HasSuffix(sent.Bytes(), []byte("}")) { // the end of the answerHeader
+		if _, err := io.CopyN(&sent, near, 1); err != nil {
+			t.Fatal(err)
+		}
 	}
-	return sent
+	return sent.Bytes()
 }
 
 // TestBytesBreakOff cuts a stream after each of its bytes. Only the whole stream may look complete.

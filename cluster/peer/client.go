@@ -22,6 +22,8 @@ const (
 type Client struct {
 	// Dial opens a stream of type [StreamRequest].
 	Dial DialFunc
+	// DialBytes opens a stream of type [StreamBytes]. Only [Client.Receive] needs it.
+	DialBytes DialFunc
 	// ClusterID returns the cluster id that this node states in its prefaces. When the id
 	// changes, older connections are no longer used.
 	ClusterID func() string
@@ -34,6 +36,7 @@ type Client struct {
 type connKey struct {
 	clusterID string
 	to        Target
+	bytes     bool // its type is StreamBytes
 }
 
 type idleConn struct {
@@ -41,7 +44,9 @@ type idleConn struct {
 	since time.Time
 }
 
-func (c *Client) key(id, address string) connKey { return connKey{c.ClusterID(), Target{id, address}} }
+func (c *Client) key(id, address string) connKey {
+	return connKey{clusterID: c.ClusterID(), to: Target{id, address}}
+}
 
 // Do sends a request to the node with that id at address, "ip:port", and returns the body of
 // the answer. If id is "", any node there may answer. Without a deadline in ctx, it waits
@@ -147,7 +152,8 @@ func (c *Client) takeIdle(key connKey) net.Conn {
 		} else {
 			c.idle[key] = slices.Delete(conns, 0, 1)
 		}
-		if time.Since(first.since) < idleTimeout && isOpen(first.Conn) {
+		// For a stream of bytes, resume asks the peer instead.
+		if time.Since(first.since) < idleTimeout && (key.bytes || isOpen(first.Conn)) {
 			return first.Conn
 		}
 		first.Close()

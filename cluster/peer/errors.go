@@ -8,8 +8,8 @@ var (
 	ErrRefused = NewError("refused", "refused")
 	// ErrTooLarge is returned for a message that exceeds its limit.
 	ErrTooLarge = NewError("too-large", "too large")
-	// ErrNotSent is returned by [Client.Do] when the peer has definitely not received the
-	// request.
+	// ErrNotSent is returned by [Client.Do] and [Client.Receive] when the peer has definitely not
+	// received the request.
 	ErrNotSent = errors.New("not sent")
 	// ErrStale is returned by a connection from [Streams] when the peer has closed it since
 	// the last message. The new message was not sent.

@@ -17,7 +17,7 @@ const maxPreface = 1 << 10 // bytes of JSON
 const (
 	StreamRaft    = "raft"    // hashicorp/raft messages; see [Streams]
 	StreamRequest = "request" // requests and answers, see [Client] and [ServeRequests]
-	StreamBytes   = "bytes"   // one answer of any length, see [Receive] and [ServeBytes]
+	StreamBytes   = "bytes"   // answers of any length, see [Receive] and [ServeBytes]
 	StreamSync    = "sync"    // the agents' connection sync, in both directions
 )
 
