@@ -5,14 +5,14 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"os"
 	"strconv"
 
 	"golang.org/x/net/ipv4"
+	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -40,9 +40,11 @@ type Nudger struct {
 	batch   []ipv4.Message // fills each buffer of the daemon once
 	buffers int
 
-	counters *os.File // nil = they cannot be read
-	text     []byte   // of counters
-	expected uint64   // packets that IPVS has counted if there were none but nudges
+	counters int    // a file descriptor; -1 = they cannot be read
+	text     []byte // of counters
+	parsed   []byte // the text that counted is from
+	counted  uint64
+	expected uint64 // packets that IPVS has counted if there were none but nudges
 }
 
 // OpenNudger returns a Nudger for a running master daemon, as the kernel lists it. It needs CAP_NET_RAW.
@@ -52,7 +54,7 @@ func OpenNudger(master ipvs.Daemon) (*Nudger, error) {
 		return nil, fmt.Errorf("open a raw socket: %w", err)
 	}
 	n := &Nudger{conn: ipv4.NewPacketConn(conn.(*net.IPConn)), buffers: syncPorts(), text: make([]byte, 4<<10)}
-	n.counters, _ = os.Open("/proc/thread-self/net/ip_vs_stats_percpu")
+	n.counters, _ = unix.Open("/proc/thread-self/net/ip_vs_stats_percpu", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	records := (int(master.MaxLen)/record4 + 1) * min(n.buffers, maxBuffers)
 	for range (records + 1) / 2 {
 		for i := range cycle {
@@ -64,8 +66,9 @@ func OpenNudger(master ipvs.Daemon) (*Nudger, error) {
 
 // Close closes the socket.
 func (n *Nudger) Close() error {
-	if n.counters != nil {
-		_ = n.counters.Close() // only read
+	if n.counters >= 0 {
+		_ = unix.Close(n.counters) // only read
+		n.counters = -1
 	}
 	return n.conn.Close()
 }
@@ -110,16 +113,28 @@ func (n *Nudger) Needed() bool {
 // them up every 2 s.
 func (n *Nudger) count() (uint64, error) {
 	const maxText = 1 << 20
-	for n.counters != nil && len(n.text) <= maxText {
-		size, err := n.counters.ReadAt(n.text, 0)
-		if errors.Is(err, io.EOF) {
-			return sumPackets(n.text[:size])
-		} else if err != nil {
+	for n.counters >= 0 && len(n.text) <= maxText {
+		size, err := quiet.ReadStart(n.counters, n.text) // the file is one record, which the kernel gives whole
+		if err != nil {
 			return 0, err
+		} else if size < len(n.text) {
+			return n.parse(n.text[:size])
 		}
 		n.text = make([]byte, 2*len(n.text))
 	}
 	return 0, errors.ErrUnsupported
+}
+
+// parse is sumPackets, but does no work for the same text as before, which is what an idle director reads.
+func (n *Nudger) parse(text []byte) (uint64, error) {
+	if n.parsed == nil || !bytes.Equal(text, n.parsed) {
+		sum, err := sumPackets(text)
+		if err != nil {
+			return 0, err
+		}
+		n.parsed, n.counted = append(n.parsed[:0], text...), sum
+	}
+	return n.counted, nil
 }
 
 // sumPackets adds up the third column of the lines that begin with the number of a CPU. All are hexadecimal.

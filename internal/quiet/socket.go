@@ -29,6 +29,11 @@ func ReceiveFrame(fd int, b []byte, from *unix.RawSockaddrLinklayer) (int, error
 		uintptr(unsafe.Pointer(from)), uintptr(unsafe.Pointer(&size))))
 }
 
+// ReadStart reads from the start of a file that the kernel makes up without waiting, such as its counters in /proc.
+func ReadStart(fd int, b []byte) (int, error) {
+	return result(unix.RawSyscall6(unix.SYS_PREAD64, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), 0, 0, 0))
+}
+
 // Empty reports whether a socket is open and has nothing to read. It clears an error that the socket holds.
 func Empty(fd int) bool {
 	var b byte

@@ -2,12 +2,14 @@ package livesync
 
 import (
 	"github.com/ipvs-ha/ipvs-ha/conns"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
 
 // A Kernel opens the sockets that reach the sync daemons. Package syncd describes them.
 type Kernel interface {
+	Alarm() (quiet.Alarm, error)
 	Index(name string) (int, error)
 	Nudger(master ipvs.Daemon) (Nudger, error)
 	Capture(master ipvs.Daemon) (Capture, error)
@@ -38,6 +40,9 @@ type Listener interface {
 
 // Host is the Kernel of this host.
 type Host struct{ syncd.Host }
+
+// Alarm implements Kernel.
+func (Host) Alarm() (quiet.Alarm, error) { return quiet.NewAlarm() }
 
 // Nudger implements Kernel.
 func (Host) Nudger(master ipvs.Daemon) (Nudger, error) { return syncd.OpenNudger(master) }

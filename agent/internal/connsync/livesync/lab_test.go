@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
@@ -164,6 +165,15 @@ func (l *lab) DialSync(_ context.Context, id string) (net.Conn, error) {
 	go func() { h.receiver.Serve(l.t.Context(), "d1", there); _ = there.Close() }()
 	return here, nil
 }
+
+// An alarm is a quiet.Alarm on the fake clock.
+type alarm struct{ timer *time.Timer }
+
+func (a alarm) Wait() bool            { <-a.timer.C; return true }
+func (a alarm) Reset(d time.Duration) { a.timer.Reset(d) }
+func (a alarm) Stop()                 { a.timer.Stop() }
+
+func (l *lab) Alarm() (quiet.Alarm, error) { return alarm{time.NewTimer(0)}, nil }
 
 func (l *lab) Nudger(ipvs.Daemon) (Nudger, error) { return l, nil }
 func (l *lab) Ordered() bool                      { return true }

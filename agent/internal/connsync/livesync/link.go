@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -88,7 +89,10 @@ func (s *session) connect(ctx context.Context, l *link) error {
 	group, ctx := errgroup.WithContext(ctx)
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	w := newWire(conn)
-	s.update(func() { l.path.linked, l.path.refusal = true, "" })
+	s.update(func() {
+		l.path.linked, l.path.refusal = true, ""
+		l.path.newest = 0 // another Receiver may answer now
+	})
 	group.Go(func() error { return s.send(ctx, l, w) })
 	group.Go(func() error { return s.hear(l, w) })
 	return group.Wait()
@@ -98,7 +102,7 @@ func (s *session) connect(ctx context.Context, l *link) error {
 func (s *session) send(ctx context.Context, l *link, w *wire) error {
 	w.write(kindHello, binary.BigEndian.AppendUint16(nil, s.sender)...)
 	w.write(kindBeat, s.flags(l))
-	tick := time.NewTicker(beat)
+	tick := time.NewTimer(quiet.UntilBeat(beat))
 	defer tick.Stop()
 	for {
 		if len(l.queue) == 0 && s.takeGap(l) { // after the messages, so that the comparison finds few
@@ -111,6 +115,7 @@ func (s *session) send(ctx context.Context, l *link, w *wire) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-tick.C:
+			tick.Reset(quiet.UntilBeat(beat))
 			if w.write(kindBeat, s.flags(l)); s.takeGap(l) {
 				w.write(kindGap)
 			}
@@ -154,7 +159,7 @@ func (s *session) hear(l *link, w *wire) error {
 			switch now := time.Now(); {
 			case k == kindBeat:
 				if l.path.refusal = string(content); len(content) == 0 {
-					l.path.beaten = now
+					l.path.beat(now, s.proven(l))
 				}
 			case k == kindMark && len(content) == 1:
 				l.marked = l.marks - uint64(byte(l.marks)-content[0])

@@ -69,6 +69,71 @@ func TestPaths(t *testing.T) {
 	}
 }
 
+// TestIdleDirectorRests: it sends few probes unless multicast needs them, its paths count as working all the time, and
+// the next connection travels as fast as any.
+func TestIdleDirectorRests(t *testing.T) {
+	const idle = 4 * maxRest
+	for iface, every := range map[string]time.Duration{"lo": maxRest, "eth0": beat} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLab(t, iface, ipvs.Sync{})
+			l.start()
+			synctest.Wait()
+			l.do(func() { l.nudges = 0 })
+			for range idle / nudgeEvery {
+				time.Sleep(nudgeEvery)
+				synctest.Wait()
+				receiver := l.hosts["d2"].receiver
+				if !l.CanFlush("d2") || l.path("d2").DelayMS == 0 || !receiver.Senders()["d1"].Works || !receiver.Heard(every) {
+					t.Fatalf("%s: the idle path seems not to work: %+v", iface, l.path("d2"))
+				}
+			}
+			l.do(func() {
+				if want := int(idle / every); l.nudges != want {
+					t.Errorf("%s: %d nudges in %v, want %d", iface, l.nudges, idle, want)
+				}
+			})
+			for phase := time.Duration(0); phase < maxRest; phase += 230 * time.Millisecond {
+				time.Sleep(maxRest + phase)
+				l.open(1)
+				time.Sleep(nudgeEvery)
+				synctest.Wait()
+				if l.lacks("d2") > 0 {
+					t.Fatalf("%s: a connection after a silence of %v is late", iface, maxRest+phase)
+				}
+				var nudges int
+				l.do(func() { nudges = l.nudges })
+				time.Sleep(beat)
+				synctest.Wait()
+				l.do(func() {
+					if l.nudges == nudges {
+						t.Errorf("%s: no probe follows the traffic after a silence of %v", iface, maxRest+phase)
+					}
+				})
+			}
+		})
+	}
+}
+
+// TestRestHidesNoFault: the beats of a standby whose daemon gets nothing do not make its path look healthy.
+func TestRestHidesNoFault(t *testing.T) {
+	for traffic, within := range map[int]time.Duration{0: maxRest + deafAfter, 1: beat + deafAfter} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLab(t, "lo", ipvs.Sync{})
+			l.start()
+			l.do(func() { l.hosts["d2"].firewalled = true })
+			l.open(traffic)
+			time.Sleep(within + time.Millisecond)
+			if l.Works("d2") || !l.Works("d3") {
+				t.Errorf("%d connections: d2 works: %t, d3: %t", traffic, l.Works("d2"), l.Works("d3"))
+			}
+			time.Sleep(brokenAfter)
+			if p := l.path("d2"); !p.Broken || !strings.Contains(p.Problem, "its firewall") {
+				t.Errorf("%d connections: %+v", traffic, p)
+			}
+		})
+	}
+}
+
 // TestMulticastFailsAndReturns: the stream replaces it within 2 s, and the standby is told to compare.
 func TestMulticastFailsAndReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -72,6 +72,14 @@ func (p *path) confirm(probe uint64, sent, now time.Time, multicast bool) {
 	}
 }
 
+// beat records that the Receiver can use messages. For a proven path, that stands in for a confirmation.
+func (p *path) beat(now time.Time, proven bool) {
+	p.beaten = now
+	if proven {
+		p.confirmed = now
+	}
+}
+
 // works reports whether records reach the director now, as far as that can be known without probes.
 func (p *path) works(o origin, now time.Time) bool {
 	if o.probes() {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
@@ -189,7 +190,7 @@ func (c *caller) note(err error) (failed bool) {
 
 // answer sends confirmations and beats. It does not wait for the daemon, so a busy Receiver does not look dead.
 func (c *caller) answer(ctx context.Context, w *wire) error {
-	tick := time.NewTicker(beat)
+	tick := time.NewTimer(quiet.UntilBeat(beat))
 	defer tick.Stop()
 	for {
 		select {
@@ -198,6 +199,7 @@ func (c *caller) answer(ctx context.Context, w *wire) error {
 		case h := <-c.heard:
 			w.write(h.kind, h.number)
 		case <-tick.C:
+			tick.Reset(quiet.UntilBeat(beat))
 			var refusal string
 			if r := c.refusal.Load(); r != nil {
 				refusal = *r

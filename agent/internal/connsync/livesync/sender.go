@@ -3,6 +3,7 @@ package livesync
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -45,8 +46,13 @@ type Sender struct {
 // NewSender returns a Sender.
 func NewSender(c Config) *Sender { return &Sender{cfg: c} }
 
-// Run works while a master daemon runs and the table has services, until ctx ends. It returns nil.
+// Run works while a master daemon runs and the table has services, until ctx ends. It fails only if it gets no timer.
 func (s *Sender) Run(ctx context.Context) error {
+	alarm, err := s.cfg.Kernel.Alarm()
+	if err != nil {
+		return fmt.Errorf("connection sync: %w", err)
+	}
+	defer alarm.Stop()
 	for ctx.Err() == nil {
 		changed, o := s.cfg.Changed(), s.origin()
 		if o == (origin{}) {
@@ -56,7 +62,7 @@ func (s *Sender) Run(ctx context.Context) error {
 			}
 			continue
 		}
-		current := newSession(s.cfg, o)
+		current := newSession(s.cfg, o, alarm)
 		s.session.Store(current)
 		current.run(ctx, s.cfg.Changed, func() bool { return s.origin() == o })
 		s.session.Store(nil)
@@ -109,7 +115,8 @@ func (s *Sender) Flush(ctx context.Context, id string) bool {
 	current.mu.Lock()
 	l, before := current.links[id], current.count
 	current.mu.Unlock()
-	current.urgent.Send() // if one is pending, a probe is about to be sent
+	current.urgent.Store(true)
+	current.alarm.Reset(0)
 	return current.await(ctx, l, func() bool { return l.path.newest > before })
 }
 

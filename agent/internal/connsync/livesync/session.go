@@ -6,15 +6,21 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
 
-// nudgeEvery is the time between two nudges while IPVS has traffic.
-const nudgeEvery = 50 * time.Millisecond
+const (
+	// nudgeEvery is the time between two nudges while IPVS has traffic.
+	nudgeEvery = 50 * time.Millisecond
+	// maxRest is the time between two probes of an idle director. A standby must hear one every 10 s.
+	maxRest = 5 * time.Second
+)
 
 // A session is the work of a Sender for one master daemon.
 type session struct {
@@ -24,12 +30,14 @@ type session struct {
 	elsewhere func(netip.Addr) bool
 	table     func() ipvs.Table
 	sender    uint16      // in the tokens
-	urgent    notify.Ping // asks for a probe at once
+	alarm     quiet.Alarm // wakes run
+	urgent    atomic.Bool // asks for a probe at once
 	work      sync.WaitGroup
 
 	// These belong to the goroutine that calls run.
 	nudger  Nudger // nil = not open
 	capture *capture
+	busy    bool // IPVS has had traffic, so the next beat needs a probe
 
 	mu      sync.Mutex
 	origin  origin
@@ -52,10 +60,10 @@ type capture struct {
 	ended chan error
 }
 
-func newSession(c Config, o origin) *session {
+func newSession(c Config, o origin, alarm quiet.Alarm) *session {
 	return &session{
 		kernel: c.Kernel, node: c.Node, serves: c.Serves, elsewhere: c.Elsewhere, table: c.Table, origin: o,
-		sender: uint16(rand.Uint32()), urgent: notify.NewPing(), links: map[string]*link{},
+		sender: uint16(rand.Uint32()), alarm: alarm, links: map[string]*link{},
 	}
 }
 
@@ -82,34 +90,76 @@ func (s *session) run(ctx context.Context, changed func() <-chan struct{}, curre
 	defer cancel()
 	defer s.closeCapture()
 	defer s.closeNudger()
+	s.work.Go(func() {
+		defer s.alarm.Reset(0)
+		defer cancel()
+		for wake := changed(); ctx.Err() == nil && current(); wake = changed() {
+			select {
+			case <-ctx.Done():
+			case <-wake:
+			}
+		}
+	})
 	every := beat
 	if s.origin.nudged {
 		every = nudgeEvery
 	}
-	tick := time.NewTicker(every)
-	defer tick.Stop()
-	var next time.Time // of the next probe
-	for wake, ticked := changed(), true; current(); {
-		if now := time.Now(); ticked && !now.Before(next) {
-			next = now.Add(beat - every/2)
-			s.followMembers(ctx)
-			s.followLinks()
-			s.nudge(true, false)
-		} else if ticked && s.nudger != nil && s.nudger.Needed() {
+	var last time.Time // the beat of the previous tick
+	for s.alarm.Reset(0); s.alarm.Wait(); {
+		s.alarm.Reset(quiet.UntilBeat(every)) // first, because it undoes the wake-up for what is checked below
+		if ctx.Err() != nil {
+			return
+		}
+		if s.urgent.Swap(false) {
+			s.nudge(true, true)
+			continue
+		}
+		this := time.Now().Truncate(beat)
+		s.tick(ctx, !this.Equal(last))
+		last = this
+	}
+}
+
+// tick nudges the daemon if it may hold records. The first tick of a beat also does the chores, and sends a probe.
+func (s *session) tick(ctx context.Context, first bool) {
+	needed := s.nudger != nil && s.nudger.Needed()
+	s.busy = s.busy || needed
+	if !first {
+		if needed {
 			s.nudge(false, false)
 		}
-		ticked = false
-		select {
-		case <-ctx.Done():
-			return
-		case <-wake:
-			wake = changed()
-		case <-s.urgent:
-			s.nudge(true, true)
-		case <-tick.C:
-			ticked = true
+		return
+	}
+	s.followMembers(ctx)
+	s.followLinks()
+	if s.busy || !s.mayRest() {
+		s.busy = needed // a packet is counted before its record is made, so this nudge may overtake that
+		s.nudge(true, false)
+	}
+}
+
+// mayRest reports whether an idle director can do without a probe in this beat. One costs as much as 60 packets.
+func (s *session) mayRest() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, l := range s.links {
+		if !s.proven(l) {
+			return false
 		}
 	}
+	return s.origin.probes() && s.probeAge() < maxRest-beat/2
+}
+
+// proven reports whether the newest probe still stands for l, so that beats suffice to show that it works. That is never
+// so beside multicast, where only a lost probe starts the stream in time for the next connection. The caller holds s.mu.
+func (s *session) proven(l *link) bool {
+	streamed := s.origin.transport == ipvs.SyncCluster && l.path.linked
+	return streamed && l.path.newest == s.count && s.probeAge() < maxRest
+}
+
+// probeAge returns the time since the newest probe. The caller holds s.mu.
+func (s *session) probeAge() time.Duration {
+	return time.Since(s.probes[s.count%syncd.TokenNumbers].sent)
 }
 
 // followMembers keeps a link to each other director.
