@@ -119,14 +119,16 @@ bench-join: build guest ## how long a standby needs to learn CONNECTIONS, and th
 	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkJoin/$(PART)' -benchtime 1x -timeout 1h \
 		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=$(BITS) --mem 4096 --timeout 1200 $(lab-files) --' ./e2e
 
-# PART: loss, delay, cpu or burst. One case: make bench-sync PART=loss/keepalived
+# PART: loss, delay, cpu, burst, idle or first; the last two take OLD. One case: make bench-sync PART=loss/keepalived
 bench-sync: override PACE = 0
 bench-sync: RUNS = 3
+bench-sync: BITS = 18
 bench-sync: build guest ## which young connections survive, compared with keepalived; the delay and cost of sync; prints a table
+	$(if $(OLD),$(MAKE) $(call release,$(OLD)))
 	$(with-keepalived) && \
-	IPVS_HA_BENCH_COMMAND='make bench-sync$(call given,RUNS PART)' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_RUNS=$(RUNS) \
-	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkSync/$(PART)' -benchtime 1x -timeout 1h \
-		-exec "$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 360 $(lab-files) $(keepalived-files) --" ./e2e
+	IPVS_HA_BENCH_COMMAND='make bench-sync$(call given,RUNS PART BITS OLD)' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_RUNS=$(RUNS) \
+	$(with-old) $(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkSync/$(PART)' -benchtime 1x -timeout 2h \
+		-exec "$(GUEST) --boot ip_vs.conn_tab_bits=$(BITS) --timeout 720 $(lab-files) $(if $(OLD),--file $(call release,$(OLD))) $(keepalived-files) --" ./e2e
 
 # PART: loss or rate. RATES are the new connections a second that one real server is offered, each for MINUTES.
 # Through a pool of two source addresses: make bench-nat PART=rate SOURCES=2 RATES=1500

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +18,9 @@ import (
 
 	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
+
+// maxDelay is the longest time in which a standby should learn a connection.
+const maxDelay = 150 * time.Millisecond
 
 // A syncCase is a way to run connection sync.
 type syncCase struct {
@@ -57,6 +61,88 @@ func BenchmarkSync(b *testing.B) {
 	})
 	b.Run("cpu", func(b *testing.B) { benchSyncCPU(b, &f) })
 	b.Run("burst", func(b *testing.B) { benchBurst(b, &f) })
+	b.Run("idle", func(b *testing.B) {
+		eachBuild(b, false, func(b *testing.B, name string, programs option) {
+			b.Run("no settings", func(b *testing.B) { benchIdle(b, &f, name+", no settings", allOf{programs, withoutSyncKey}) })
+			b.Run("multicast", func(b *testing.B) { benchIdle(b, &f, name+", multicast", programs) })
+		})
+	})
+	b.Run("first", func(b *testing.B) {
+		eachBuild(b, true, func(b *testing.B, name string, programs option) { benchFirst(b, &f, name, programs) })
+	})
+}
+
+// eachBuild runs a benchmark for this checkout and, if there is one, for the release. mixed adds a pair of both.
+func eachBuild(b *testing.B, mixed bool, run func(b *testing.B, name string, programs option)) {
+	each := func(name string, programs option) { b.Run(name, func(b *testing.B) { run(b, name, programs) }) }
+	each("new", allOf{})
+	old := os.Getenv("IPVS_HA_OLD_BIN")
+	if old == "" {
+		return
+	}
+	each("old", withProgram(old))
+	if mixed {
+		each("mixed", eachNode(func(n *node) {
+			if n.name == "d1" {
+				n.program = old
+			}
+		}))
+	}
+}
+
+// benchIdle measures an idle pair with a VIP, and then with a service too.
+func benchIdle(b *testing.B, f *figureTable, name string, options option) {
+	const (
+		settle = 15 * time.Second
+		rest   = 2 * time.Minute // an idle Go program collects garbage once in that time
+	)
+	s := newLab(b, aPair, withVIPs, urgent, withSecret, options)
+	s.startAll()
+	s.mustTake(tableOfVIPs(pairVIP))
+	s.await("an owner", func() error { return unless(s.owner() != nil, "there is none") })
+	active, since := s.owner(), time.Now()
+	nodes := []*node{active, s.others(active)[0]}
+	measure := func() (millions [2]float64) {
+		s.awaitShortLease()
+		time.Sleep(settle)
+		began, before := time.Now(), [2]time.Duration{nodes[0].processorTime(), nodes[1].processorTime()}
+		time.Sleep(rest)
+		for i, n := range nodes {
+			millions[i] = 1000 * float64(n.processorTime()-before[i]) / float64(time.Since(began))
+		}
+		return millions
+	}
+	bare := measure()
+	active.mustHA("service", "add", "tcp://"+pairVIP+":80", "--server", "10.9.0.21,10.9.0.22")
+	s.awaitWarm(nodes[1])
+	serving := measure()
+	s.checkStayedActive(active, since)
+	for i, role := range []string{"active", "standby"} {
+		f.add(b, "million instructions a second, idle "+role, name, "%.1f with a VIP, %.1f with a service: %.2f times", bare[i], serving[i], serving[i]/bare[i])
+	}
+}
+
+// benchFirst measures the delay of connections that each follow a silence, before and after a move.
+func benchFirst(b *testing.B, f *figureTable, name string, programs option) {
+	const count, silence = 10, 6 * time.Second
+	slacken(b)
+	s := newLab(b, aPair, owning(youngTable), youngServers, withSecret, withoutSyncKey, programs)
+	s.start()
+	for range 2 {
+		active := s.awaitSynced()
+		standby := s.others(active)[0]
+		s.awaitSame()
+		var all []time.Duration
+		for i := range count {
+			time.Sleep(silence + time.Duration(i)*500*time.Millisecond)
+			all = append(all, s.delays(10, 1, standby)...)
+		}
+		f.add(b, "delay after a silence, from "+active.name, name, "median %s, worst %s", milliseconds(percentile(all, 0.5)), milliseconds(slices.Max(all)))
+		if slices.Max(all) > maxDelay {
+			missed(b, "the worst delay after a silence is over %v", maxDelay)
+		}
+		active.mustHA("transfer", standby.name, "--timeout", "1m")
+	}
 }
 
 func benchLoss(b *testing.B, f *figureTable) {
@@ -95,7 +181,6 @@ func benchLoss(b *testing.B, f *figureTable) {
 }
 
 func benchDelay(b *testing.B, f *figureTable, c syncCase) {
-	const limit = 150 * time.Millisecond
 	s, active := c.start(b, threeNodes)
 	for _, load := range []struct{ rate, count int }{{2, 30}, {50, 300}} {
 		s.awaitSame()
@@ -108,8 +193,8 @@ func benchDelay(b *testing.B, f *figureTable, c syncCase) {
 		}
 		f.add(b, fmt.Sprintf("delay at %d connections/s", load.rate), c.name, "median %s, worst %s; the agent reports %v ms",
 			milliseconds(percentile(all, 0.5)), milliseconds(slices.Max(all)), own)
-		if c.transport != "" && slices.Max(all) > limit {
-			missed(b, "the worst delay at %d connections/s is over %v", load.rate, limit)
+		if c.transport != "" && slices.Max(all) > maxDelay {
+			missed(b, "the worst delay at %d connections/s is over %v", load.rate, maxDelay)
 		}
 	}
 	if c.transport == "multicast" {
