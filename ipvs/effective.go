@@ -186,19 +186,22 @@ func (s *Service) effective(v Verdict, drains Drains, clients PersistentClients)
 	}
 	next := *s
 	next.Destinations = make([]Destination, 0, len(s.Destinations))
-	out := false
+	var leaving, byCluster bool
 	for d, state := range s.ServerStates(v, drains, clients) {
 		if state.Phase == PhaseOut {
 			continue
 		}
-		out = out || state.Phase == PhaseLeaving && d.Weight > 0
+		// Weight 0 in the table refuses its clients as ipvsadm's does, unless the server also fails or a backup replaces it.
+		leaves := state.Phase == PhaseLeaving
+		leaving = leaving || leaves
+		byCluster = byCluster || leaves && (d.Weight > 0 || v.Share(d.Addr) == 0) || d.Backup && state.Weight > 0
 		d.Weight = state.Weight
 		next.Destinations = append(next.Destinations, d)
 	}
 	if len(next.Destinations) == 0 {
 		next.Destinations = nil
 	}
-	if own, ok := schedulerBits[s.Scheduler]; ok && out {
+	if own, ok := schedulerBits[s.Scheduler]; ok && leaving && byCluster {
 		next.Flags |= own[0] // otherwise clients whose hash leads to a destination that is down or drained are refused
 	}
 	if next.Equal(s) {
