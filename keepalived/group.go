@@ -66,6 +66,16 @@ func (c *converter) noteSharedPersistence(v *virtual) {
 	}
 }
 
+// noteGroupGranularity notes a netmask that keepalived reads, but does not give to the kernel.
+func (c *converter) noteGroupGranularity(v *virtual) {
+	p := v.service.Persistence
+	ignored := p.Netmask.IsValid() && !c.marksGroups || p.Prefix != 0
+	if v.Arg(1) == "group" && ignored {
+		c.notes.add(Differs, v.Line, "persistence_granularity", "keepalived ignores it for a virtual_server_group, so each address counts as one client. "+
+			"The table has it; for keepalived's behaviour, delete netmask or prefix from persistence")
+	}
+}
+
 // entryKeys returns the keys of one entry: "fwmark N [FAMILY]", or "ADDRESSES [PORT]", or the reason
 // why the entry is not valid.
 func entryKeys(entry *statement) ([]ipvs.ServiceKey, string) {

@@ -199,8 +199,7 @@ func (c *converter) finish() {
 	c.doc.Services = services
 	c.finishVIPs()
 	c.finishSync()
-	c.noteChecks()
-	c.notePersistence()
+	c.noteDifferences()
 }
 
 // finishSync turns connection sync off if there are no connections, and notes that it is new otherwise.
@@ -216,35 +215,6 @@ func (c *converter) finishSync() {
 		c.doc.Sync = &ipvs.Sync{Disabled: true}
 	case c.router.sync == "" && c.doc.Sync == nil && len(c.router.instances) > 0:
 		c.notes.add(Differs, c.places[c.doc.Services[0].Key], "lvs_sync_daemon", "the file has none, so keepalived does not synchronise connections. The directors do; to turn connection sync off, add sync: {enabled: false} to the table")
-	}
-}
-
-// noteChecks notes how the result of checks differs from keepalived.
-func (c *converter) noteChecks() {
-	for _, s := range c.doc.Services {
-		if !s.Checked() {
-			continue
-		}
-		at := c.places[s.Key]
-		if s.Health.WhenDown == ipvs.WhenDownAuto {
-			c.notes.add(Differs, at, "real_server", "keepalived removes a server that fails its checks from the kernel, which ends its connections. Here the server keeps its connections and gets no new ones, except in UDP and fwmark services (health: {when_down: auto})")
-		}
-		c.notes.add(Differs, at, "real_server", "when all servers of a service fail their checks, keepalived refuses clients. Here all servers get connections, because the checks are probably wrong; to refuse clients, set health: {fail_open: never}")
-		return
-	}
-}
-
-// notePersistence notes that the agent changes a sysctl that keepalived leaves alone.
-func (c *converter) notePersistence() {
-	for _, s := range c.doc.Services {
-		if s.Persistence.Timeout == 0 {
-			continue
-		}
-		remedy := "add persistent_clients: stay to the table"
-		if s.Health.WhenDown == ipvs.WhenDownDrain {
-			remedy += ", and remove when_down: drain from this service"
-		}
-		c.notes.add(Differs, c.places[s.Key], "persistence_timeout", "with keepalived, persistent clients normally stay with a server of weight 0. Here they get another server at their next connection, also in a drain; to keep them, %s. A server that fails then loses its connections", remedy)
 	}
 }
 
