@@ -171,9 +171,9 @@ native: build guest releases ## the VIPs and clusters without services, in names
 	$(with-keepalived) && IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(with-releases) $(call report,testname) e2e/guest/test --native --tmpfs --timeout 3000 -- \
 		$(call needing,Netns) ./e2e -test.parallel=6 $(select-in-test)
 
-oracle-test: ## every kind of track script, check and server script, instances that move apart, and FILES generated files from SEED on, with keepalived and with its import side by side
+oracle-test: ## every kind of track script, check and server script, instances that move apart, and FILES generated files of instances and of services from SEED on, with keepalived and with its import side by side
 	IPVS_HA_FILES=$(FILES) $(MAKE) native $(if $(RUN),,RUN='^TestOracle(Track|Groups|Drawn)')
-	$(MAKE) e2e $(if $(RUN),,RUN='^TestOracle(Checks|ServerScripts)')
+	IPVS_HA_FILES=$(FILES) $(MAKE) e2e $(if $(RUN),,RUN='^TestOracle(Checks|ServerScripts|Clients)')
 
 # A guest with a constant speed misses no deadline when this machine is busy, and skips the time in which it
 # only waits. For two processors and the real clock: make e2e PACE=

@@ -1,14 +1,11 @@
 package e2e_test
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -31,15 +28,7 @@ func TestOracleDrawn(t *testing.T) {
 func TestOracleDrawnMany(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.Full)
 	alongside(t)
-	first, err := strconv.ParseUint(cmp.Or(os.Getenv("IPVS_HA_SEED"), "1"), 10, 64)
-	must(t, err)
-	files, err := strconv.ParseUint(cmp.Or(os.Getenv("IPVS_HA_FILES"), "30"), 10, 64)
-	must(t, err)
-	var seeds []uint64
-	for n := range files {
-		seeds = append(seeds, first+n)
-	}
-	compareDrawn(t, 8, seeds...)
+	compareDrawn(t, 8, oracleSeeds(t, 30)...)
 }
 
 func compareDrawn(t *testing.T, events int, seeds ...uint64) {

@@ -1,0 +1,189 @@
+package e2e_test
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// The keys with which the notes of the import offer keepalived's behaviour.
+const (
+	keyRemove    = "when_down: remove"
+	keyRefuse    = "fail_open: never"
+	keyStay      = "persistent_clients: stay"
+	keyNoNetmask = "delete netmask"
+	keySysctls   = "reconcile: {sysctls: false}"
+)
+
+// The subjects of a sighting.
+const (
+	newClients       = "new clients"
+	hashedClient     = "a new client's hash"
+	openSession      = "a session"
+	persistentClient = "a persistent client"
+	returnTime       = "the time of a return"
+)
+
+// A sighting is a difference between keepalived (theirs) and the agent (ours).
+type sighting struct {
+	*comparedService
+	site         *drawnSite
+	action       string // of the last step
+	subject      string
+	server       int // that the client had
+	theirs, ours answer
+	answers      [2][]answer // of newClients
+	percent      int         // of hashedClient: how many differ
+}
+
+func (d sighting) theyStay() bool   { return d.theirs == answer(d.server) }
+func (d sighting) weStay() bool     { return d.ours == answer(d.server) }
+func (d sighting) failing() bool    { return d.site.fails(d.drawnService, d.server) }
+func (d sighting) weightless() bool { return d.site.servers[d.server].weightless }
+func (d sighting) deleted() bool    { return d.site.servers[d.server].deleted }
+func (d sighting) hasServer() bool  { return d.subject == openSession || d.subject == persistentClient }
+
+// theyKeep reports whether keepalived has left the client with its server, which may be silent.
+func (d sighting) theyKeep() bool {
+	return d.theyStay() || d.theirs == answerMissing && d.site.servers[d.server].silent
+}
+
+func (d sighting) weKeep() bool {
+	return d.weStay() || d.ours == answerMissing && d.site.servers[d.server].silent
+}
+
+// replaced reports whether the server is a sorry server, or may have given way to one.
+func (d sighting) replaced() bool {
+	return d.server == d.sorry || d.sorry != noServer && d.site.healthyWeight(d.drawnService) < d.quorum+d.hysteresis
+}
+
+// A clientDifference has the pattern of the note that names it, and the keys that must end it.
+type clientDifference struct {
+	kind, note string
+	keys       []string
+	explains   func(sighting) bool
+}
+
+var clientDifferences = []clientDifference{
+	{"the servers get clients although all fail", `all servers .*fail.* \{fail_open: never`, []string{keyRefuse}, func(d sighting) bool {
+		return d.checked && d.subject != returnTime && d.site.healthyWeight(d.drawnService) == 0 && d.sorry != sorryServer
+	}},
+	{"the failures of an edited check do not count", `edited check`, []string{keyRefuse, keyRemove}, func(d sighting) bool {
+		return d.checked && d.site.mistyped
+	}},
+	{"a server that flaps returns later", `twice within ten minutes`, []string{keyRefuse, keyRemove}, func(d sighting) bool {
+		return d.subject == returnTime
+	}},
+	{"a failed or replaced server keeps its sessions", `keeps its connections .* \{when_down: remove`, []string{keyRemove}, func(d sighting) bool {
+		removedAnyway := d.udp() || d.address == "fwmark"
+		return d.subject == openSession && d.weKeep() && d.inhibit == "" && !removedAnyway && !d.deleted() && (d.failing() || d.replaced()) && !d.weightless()
+	}},
+	{"a server of weight 0 keeps its sessions when it fails or is replaced", `weight 0 .*keeps its connections.* sorry server`, nil, func(d sighting) bool {
+		keeps := d.subject == openSession || d.subject == persistentClient && d.keys[keyStay] && !d.failing()
+		return keeps && d.weKeep() && !d.inhibits(d.server) && !d.deleted() && (d.failing() || d.replaced()) && d.weightless()
+	}},
+	{"inhibit_on_failure applies to all servers", `applies to all of them`, nil, func(d sighting) bool {
+		return d.inhibit == "first" && (d.subject == openSession && d.weKeep() && d.server != 0 || d.subject == hashedClient)
+	}},
+	{"inhibit_on_failure applies to the sorry server", `holds for the sorry server too`, nil, func(d sighting) bool {
+		return d.inhibit != "" && (d.subject == openSession && d.weKeep() && d.server == sorryServer || d.subject == hashedClient && d.sorry == sorryServer)
+	}},
+	{"the sessions of a removed server end instead of hanging", `expire_nodest_conn.* reconcile: \{sysctls: false\}`, []string{keySysctls}, func(d sighting) bool {
+		ended := d.subject == openSession && d.theirs == answerMissing && !d.weStay()
+		return ended || d.hasServer() && d.action == stepBlip && d.theyStay()
+	}},
+	{"persistent clients leave a server of weight 0", `weight 0.* persistent_clients: stay`, []string{keyStay}, func(d sighting) bool {
+		return d.subject == persistentClient && d.theyKeep() && d.weightless()
+	}},
+	{"persistent clients leave an inhibited server", `persistent clients .*failed server`, nil, func(d sighting) bool {
+		return d.subject == persistentClient && d.theyKeep() && d.inhibits(d.server) && (d.failing() || d.replaced())
+	}},
+	{"with stay, an inhibited server loses its sessions", `stay.* loses its connections`, nil, func(d sighting) bool {
+		return d.hasServer() && d.keys[keyStay] && d.persistent && d.theyKeep() && d.inhibits(d.server) && (d.failing() || d.replaced() || d.action == stepBlip)
+	}},
+	{"a hash that leads to weight 0 gets another server", `hash.* weight 0.* refuses`, nil, func(d sighting) bool {
+		if d.subject == newClients {
+			return d.hashes() && slices.Equal(d.answers[0], append([]answer{answerMissing}, d.answers[1]...))
+		}
+		return d.hashes() && d.subject != openSession && d.theirs == answerMissing && d.ours >= 0
+	}},
+	{"mh remembers the former weight of a server", `former weight`, nil, func(d sighting) bool {
+		refusedHere := d.subject == persistentClient && d.ours == answerMissing && !d.theyStay() ||
+			d.subject == newClients && slices.Equal(d.answers[1], append([]answer{answerMissing}, d.answers[0]...))
+		mayRefuse := !slices.Contains(d.flags, "mh-fallback") && !d.site.anyServer(func(w serverWorld) bool { return w.weightless && d.checked && (w.sick || w.silent) && !w.deleted })
+		weightless := d.site.anyServer(func(w serverWorld) bool { return w.weightless && !w.deleted })
+		return d.scheduler == "mh" && weightless && (d.subject == hashedClient || refusedHere && mayRefuse)
+	}},
+	{"sh chooses other servers", `order .*another server`, nil, func(d sighting) bool {
+		// A new service gets its servers in the order of the file, or of their addresses, unless it waits for their checks.
+		sameOrder := d.action == "" && !d.reversed && !slices.Contains(d.flags, "alpha") && !(d.keys[keyRefuse] && d.keys[keyRemove])
+		lost := d.subject == persistentClient && !d.theyStay() && !d.weStay()
+		return d.scheduler == "sh" && (d.subject == hashedClient || lost) && !sameOrder
+	}},
+	{"mh chooses other servers for a few clients", `a few clients .*another server`, nil, func(d sighting) bool {
+		return d.scheduler == "mh" && d.subject == hashedClient && d.percent <= 15
+	}},
+	{"a failed or idle server keeps its place in the hash", `hash.* \{when_down: remove`, []string{keyRemove}, func(d sighting) bool {
+		return d.subject == hashedClient && (d.checked || d.sorry == sorryServer) && d.inhibit == "" && !d.udp() && d.address != "fwmark"
+	}},
+	{"a group's persistence has a netmask", `ignores .*virtual_server_group.* delete netmask`, []string{keyNoNetmask}, func(d sighting) bool {
+		return d.subject == persistentClient && d.granular && d.address == "group"
+	}},
+	{"a real server is no sorry server", `cannot be a backup too`, nil, func(d sighting) bool {
+		return d.sorry == 0 && d.subject != returnTime && d.site.healthyWeight(d.drawnService) < d.quorum+d.hysteresis
+	}},
+}
+
+// explain requires a known cause that no key has ended, and its note.
+func (o *clientsOracle) explain(d sighting) {
+	d.site, d.action = o.drawnSite, o.step.action
+	var causes []clientDifference
+	for _, c := range clientDifferences {
+		ended := len(c.keys) > 0 && !slices.ContainsFunc(c.keys, func(key string) bool { return !d.keys[key] })
+		if !ended && c.explains(d) {
+			causes = append(causes, c)
+		}
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(causes) == 0 {
+		o.t.Errorf("unknown difference: %s\nkeepalived:\n%s\nipvs-ha:\n%s", d, kernelOf(o.keepalived, d.port), kernelOf(o.agents, d.port))
+		return
+	}
+	at := slices.IndexFunc(causes, func(c clientDifference) bool { return regexp.MustCompile(c.note).MatchString(d.notes) })
+	report, text := o.t.Errorf, "difference without a note: "+causes[0].kind
+	if at >= 0 {
+		report, text = o.t.Logf, "noted difference: "+causes[at].kind
+	}
+	if !o.seen[text] {
+		report("%s; %s", text, d)
+	}
+	o.seen[text] = true
+}
+
+// kernelOf returns the service with that port or mark, as ipvsadm saves it.
+func kernelOf(side *oracleSide, port int) (lines string) {
+	all, _ := side.hosts[0].try("ipvsadm -Sn")
+	for line := range strings.Lines(all) {
+		if strings.Contains(line, fmt.Sprint(port)) {
+			lines += line
+		}
+	}
+	return lines
+}
+
+func (d sighting) String() string {
+	text := fmt.Sprintf("%s of %s gets %s with keepalived, and %s here", d.subject, answer(d.server), d.theirs, d.ours)
+	switch d.subject {
+	case newClients:
+		text = fmt.Sprintf("new clients get %v with keepalived, and %v here", d.answers[0], d.answers[1])
+	case hashedClient:
+		text = fmt.Sprintf("%d%% of new clients differ; one gets %s with keepalived, and %s here", d.percent, d.theirs, d.ours)
+	case returnTime:
+		text = fmt.Sprint(answer(d.server), " is still out")
+	}
+	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(d.keys)), func(key string) bool { return !d.keys[key] })
+	return fmt.Sprintf("%s, in %+v with the keys %q", text, *d.drawnService, keys)
+}
