@@ -84,7 +84,7 @@ func (g *Gate) round(ctx context.Context) (more bool) {
 	if ctx.Err() != nil { // that is why nobody has answered
 		return false
 	}
-	if slices.ContainsFunc(start, func(a netip.Addr) bool { return waited[a] != nil }) {
+	if slices.ContainsFunc(start, func(a netip.Addr) bool { return len(waited[a]) > 0 }) {
 		g.tookOver.Store(int64(boottime.Now()))
 	}
 	g.publish(start, before, after)

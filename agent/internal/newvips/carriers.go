@@ -30,11 +30,34 @@ type Load struct {
 	Forwards bool   `json:"forwards,omitempty"` // it has forwarded packets itself, so the entries need not be copies
 }
 
-// loads returns the Load of each service. A service that cannot be read has none, because most are not in the kernel yet.
-func (g *Gate) loads(ctx context.Context, services []ipvs.ServiceKey) (list []Load) {
-	if g.c.Kernel == nil {
-		return nil
+// loads returns the Load of each service, or busy. The kernel answers nothing for about a second while it stops a sync
+// daemon, and no context interrupts that.
+func (g *Gate) loads(ctx context.Context, services []ipvs.ServiceKey) (list []Load, busy bool) {
+	if g.c.Kernel == nil || len(services) == 0 {
+		return nil, false
 	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout/2)
+	defer cancel()
+	select {
+	case g.counting <- struct{}{}:
+	case <-ctx.Done():
+		return nil, true
+	}
+	counted := make(chan []Load, 1)
+	go func() {
+		counted <- g.count(ctx, services)
+		<-g.counting
+	}()
+	select {
+	case list = <-counted:
+		return list, ctx.Err() != nil
+	case <-ctx.Done():
+		return nil, true
+	}
+}
+
+// count reads the kernel. A service that cannot be read has no Load, because most are not in the kernel yet.
+func (g *Gate) count(ctx context.Context, services []ipvs.ServiceKey) (list []Load) {
 	for _, key := range services[:min(len(services), maxCounted)] {
 		var l Load
 		destinations, _ := g.c.Kernel.Destinations(ctx, key)
@@ -56,7 +79,7 @@ type search struct {
 	services []ipvs.ServiceKey // that may be theirs
 
 	since [slot.Count]time.Time // when a group began to wait for its carrier; zero = it does not
-	found holders               // the VIPs that wait for a carrier
+	found holders               // the VIPs that wait for a carrier, or for a busy kernel
 }
 
 // plan chooses the groups and services for a round.
@@ -137,6 +160,7 @@ func (g *Gate) awaitCarriers(state fsm.State, findings []finding, start []netip.
 			groups = groups.With(slots.Home(a), false)
 		}
 	}
+	busy := slices.ContainsFunc(findings, func(f finding) bool { return f.Busy })
 	for id := range groups.All() {
 		free := slices.DeleteFunc(slices.Clone(start), func(a netip.Addr) bool { return slots.Home(a) != id })
 		if len(free) == 0 {
@@ -148,19 +172,26 @@ func (g *Gate) awaitCarriers(state fsm.State, findings []finding, start []netip.
 				node = f.node
 			}
 		}
-		switch {
-		case node == "":
+		if node == "" && !busy {
 			continue
-		case since[id].IsZero():
+		}
+		if since[id].IsZero() {
 			since[id] = now
-			g.c.Logger.Info("new VIPs wait for the director that has their connections", "group", slots.Name(id), "director", node)
-		case now.Sub(since[id]) >= carrierTimeout:
-			g.c.Logger.Warn("new VIPs start without the director that has their connections, which has not taken the group", "group", slots.Name(id), "director", node)
+		}
+		if now.Sub(since[id]) >= carrierTimeout {
+			g.c.Logger.Warn("new VIPs start, although another director may have their connections", "group", slots.Name(id), "director", node)
 			continue
+		}
+		carriers := map[string]time.Time{}
+		if !busy { // otherwise the choice may be wrong
+			carriers[node] = now
+			if len(before[free[0]]) == 0 {
+				g.c.Logger.Info("new VIPs wait for the director that has their connections", "group", slots.Name(id), "director", node)
+			}
 		}
 		s.since[id] = since[id]
 		for _, a := range free {
-			s.found[a] = map[string]time.Time{node: now}
+			s.found[a] = carriers
 		}
 	}
 	return slices.DeleteFunc(start, func(a netip.Addr) bool { return s.found[a] != nil })

@@ -13,6 +13,9 @@ import (
 
 // Destinations implements Kernel.
 func (s *site) Destinations(context.Context, ipvs.ServiceKey) ([]ipvs.DestinationEntry, error) {
+	if stalls := s.world().stalls; stalls != nil {
+		<-stalls
+	}
 	return s.world().kernel, nil
 }
 
@@ -86,6 +89,23 @@ func TestMarkOfAGroupInServiceHoldsUpNoOther(t *testing.T) {
 			Services: []ipvs.Service{{Key: ipvs.ServiceMarked(ipvs.IPv4, 7), Scheduler: "rr"}},
 		})
 		s.after(0, both)
+	})
+}
+
+func TestBusyKernelMayHaveTheConnections(t *testing.T) {
+	inSite(t, func(s *site) {
+		stalls := make(chan struct{})
+		s.set(world{d2: copies(0), stalls: stalls})
+		s.balance(web, fresh)
+		s.after(2*time.Second, undecided)
+		s.set(world{d2: Answer{Steers: true, Busy: true}})
+		s.after(2*lastPause, undecided) // the round with the former answer ends
+		close(stalls)
+		s.after(2*time.Second, undecided)
+		s.moved()
+		s.set(world{d2: carries(10)})
+		s.after(lastPause, undecided)
+		s.moved(toD2)
 	})
 }
 

@@ -68,7 +68,8 @@ type Gate struct {
 	courses [slot.Count]course
 	search  search
 
-	tookOver atomic.Int64 // see TookOver; Run writes it
+	counting chan struct{} // has room for the one call that reads the kernel
+	tookOver atomic.Int64  // see TookOver; Run writes it
 
 	mu       sync.Mutex // never held during I/O
 	started  map[netip.Addr]bool
@@ -84,7 +85,7 @@ type Gate struct {
 // New returns a Gate. Call it before the Host has got any VIPs.
 func New(c Config) *Gate {
 	mark, known := readMark(c.DataDir)
-	g := &Gate{c: c, wake: notify.NewPing(), started: setOf(c.Host.Recorded()), revision: mark}
+	g := &Gate{c: c, wake: notify.NewPing(), counting: make(chan struct{}, 1), started: setOf(c.Host.Recorded()), revision: mark}
 	if !known { // an older release has written the record
 		g.revision = math.MaxUint64
 	}
@@ -175,7 +176,7 @@ func (g *Gate) Answer(ctx context.Context, q Question) (a Answer, err error) {
 	if g == nil {
 		return a, nil
 	}
-	a.Loads = g.loads(ctx, q.Services)
+	a.Loads, a.Busy = g.loads(ctx, q.Services)
 	occupied, err := g.c.Host.Occupied()
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -44,6 +44,7 @@ type world struct {
 	answers  net.HardwareAddr // for fresh, on the network
 
 	kernel []ipvs.DestinationEntry // of each service on d1
+	stalls chan struct{}           // the kernel answers when this is closed; nil = at once
 
 	unfit, hangs bool // the target of a transfer
 }
