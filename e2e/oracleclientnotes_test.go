@@ -30,7 +30,7 @@ const (
 type sighting struct {
 	*comparedService
 	site         *drawnSite
-	action       string // of the last step
+	step         siteStep // the last
 	subject      string
 	server       int // that the client had
 	theirs, ours answer
@@ -54,9 +54,42 @@ func (d sighting) weKeep() bool {
 	return d.weStay() || d.ours == answerMissing && d.site.servers[d.server].silent
 }
 
+// belowQuorum reports whether the service may be down, which within the hysteresis depends on its history.
+func (d sighting) belowQuorum() bool {
+	return d.site.healthyWeight(d.drawnService) < d.quorum+d.hysteresis
+}
+
 // replaced reports whether the server is a sorry server, or may have given way to one.
 func (d sighting) replaced() bool {
-	return d.server == d.sorry || d.sorry != noServer && d.site.healthyWeight(d.drawnService) < d.quorum+d.hysteresis
+	return d.server == d.sorry || d.sorry != noServer && d.belowQuorum()
+}
+
+// removed reports whether keepalived has had a reason to take the server out of the kernel.
+func (d sighting) removed() bool {
+	blipped := d.step.action == stepBlip && (d.step.server == d.server || d.sorry != noServer)
+	return d.deleted() || d.failing() || d.replaced() || blipped
+}
+
+// anyFails reports whether a server in the file fails, which has a weight unless weightless counts too.
+func (d sighting) anyFails(weightless bool) bool {
+	return slices.ContainsFunc([]int{0, 1, 2}, func(n int) bool {
+		w := d.site.servers[n]
+		return d.site.fails(d.drawnService, n) && !w.deleted && (weightless || !w.weightless)
+	})
+}
+
+// weServe reports whether the agent's side has answered, or may have tried a silent server.
+func (d sighting) weServe() bool {
+	answered := d.ours >= 0
+	if d.subject == newClients {
+		answered = slices.Max(d.answers[1]) >= 0
+	}
+	return d.subject != returnTime && (answered || d.site.anyServer(func(w serverWorld) bool { return w.silent }))
+}
+
+// hashesAroundUnused reports whether a hash has met a server that keepalived has removed.
+func (d sighting) hashesAroundUnused() bool {
+	return d.subject == hashedClient && (d.anyFails(true) || d.sorry == sorryServer)
 }
 
 // A clientDifference has the pattern of the note that names it, and the keys that must end it.
@@ -68,31 +101,35 @@ type clientDifference struct {
 
 var clientDifferences = []clientDifference{
 	{"the servers get clients although all fail", `all servers .*fail.* \{fail_open: never`, []string{keyRefuse}, func(d sighting) bool {
-		return d.checked && d.subject != returnTime && d.site.healthyWeight(d.drawnService) == 0 && d.sorry != sorryServer
+		return d.anyFails(false) && d.site.healthyWeight(d.drawnService) == 0 && d.sorry == noServer && d.weServe()
 	}},
 	{"the failures of an edited check do not count", `edited check`, []string{keyRefuse, keyRemove}, func(d sighting) bool {
-		return d.checked && d.site.mistyped
+		return d.checked && d.site.mistyped && d.weServe()
 	}},
 	{"a server that flaps returns later", `twice within ten minutes`, []string{keyRefuse, keyRemove}, func(d sighting) bool {
 		return d.subject == returnTime
 	}},
 	{"a failed or replaced server keeps its sessions", `keeps its connections .* \{when_down: remove`, []string{keyRemove}, func(d sighting) bool {
-		removedAnyway := d.udp() || d.address == "fwmark"
-		return d.subject == openSession && d.weKeep() && d.inhibit == "" && !removedAnyway && !d.deleted() && (d.failing() || d.replaced()) && !d.weightless()
+		return d.subject == openSession && d.weKeep() && d.keepsUnused() && !d.deleted() && (d.failing() || d.replaced()) && !d.weightless()
 	}},
-	{"a server of weight 0 keeps its sessions when it fails or is replaced", `weight 0 .*keeps its connections.* sorry server`, nil, func(d sighting) bool {
+	{"a failed server of weight 0 keeps its sessions", `weight 0 keeps its connections when it fails`, nil, func(d sighting) bool {
+		return d.subject == openSession && d.weKeep() && !d.inhibits(d.server) && !d.deleted() && d.failing() && d.weightless()
+	}},
+	{"a server of weight 0 keeps its clients beside the sorry server", `weight 0. Here they keep their connections`, nil, func(d sighting) bool {
 		keeps := d.subject == openSession || d.subject == persistentClient && d.keys[keyStay] && !d.failing()
-		return keeps && d.weKeep() && !d.inhibits(d.server) && !d.deleted() && (d.failing() || d.replaced()) && d.weightless()
+		return keeps && d.weKeep() && !d.inhibits(d.server) && !d.deleted() && d.replaced() && d.weightless()
 	}},
 	{"inhibit_on_failure applies to all servers", `applies to all of them`, nil, func(d sighting) bool {
-		return d.inhibit == "first" && (d.subject == openSession && d.weKeep() && d.server != 0 || d.subject == hashedClient)
+		keeps := d.hasServer() && d.weKeep() && d.server != 0 && !d.deleted() && (d.failing() || d.replaced())
+		return d.inhibit == "first" && (keeps || d.hashesAroundUnused())
 	}},
 	{"inhibit_on_failure applies to the sorry server", `holds for the sorry server too`, nil, func(d sighting) bool {
-		return d.inhibit != "" && (d.subject == openSession && d.weKeep() && d.server == sorryServer || d.subject == hashedClient && d.sorry == sorryServer)
+		keeps := d.subject == openSession && d.weKeep() && d.server == sorryServer
+		return d.inhibit != "" && d.sorry == sorryServer && (keeps || d.subject == hashedClient)
 	}},
 	{"the sessions of a removed server end instead of hanging", `expire_nodest_conn.* reconcile: \{sysctls: false\}`, []string{keySysctls}, func(d sighting) bool {
 		ended := d.subject == openSession && d.theirs == answerMissing && !d.weStay()
-		return ended || d.hasServer() && d.action == stepBlip && d.theyStay()
+		return (ended || d.hasServer() && d.step.action == stepBlip && d.theyStay()) && d.removed()
 	}},
 	{"persistent clients leave a server of weight 0", `weight 0.* persistent_clients: stay`, []string{keyStay}, func(d sighting) bool {
 		return d.subject == persistentClient && d.theyKeep() && d.weightless()
@@ -101,7 +138,7 @@ var clientDifferences = []clientDifference{
 		return d.subject == persistentClient && d.theyKeep() && d.inhibits(d.server) && (d.failing() || d.replaced())
 	}},
 	{"with stay, an inhibited server loses its sessions", `stay.* loses its connections`, nil, func(d sighting) bool {
-		return d.hasServer() && d.keys[keyStay] && d.persistent && d.theyKeep() && d.inhibits(d.server) && (d.failing() || d.replaced() || d.action == stepBlip)
+		return d.keys[keyStay] && d.persistent && d.inhibit != "" && (d.hashesAroundUnused() || d.hasServer() && d.theyKeep() && d.inhibits(d.server) && d.removed())
 	}},
 	{"a hash that leads to weight 0 gets another server", `hash.* weight 0.* refuses`, nil, func(d sighting) bool {
 		if d.subject == newClients {
@@ -112,33 +149,40 @@ var clientDifferences = []clientDifference{
 	{"mh remembers the former weight of a server", `former weight`, nil, func(d sighting) bool {
 		refusedHere := d.subject == persistentClient && d.ours == answerMissing && !d.theyStay() ||
 			d.subject == newClients && slices.Equal(d.answers[1], append([]answer{answerMissing}, d.answers[0]...))
-		mayRefuse := !slices.Contains(d.flags, "mh-fallback") && !d.site.anyServer(func(w serverWorld) bool { return w.weightless && d.checked && (w.sick || w.silent) && !w.deleted })
-		weightless := d.site.anyServer(func(w serverWorld) bool { return w.weightless && !w.deleted })
-		return d.scheduler == "mh" && weightless && (d.subject == hashedClient || refusedHere && mayRefuse)
+		weightless := func(w serverWorld) bool { return w.weightless && !w.deleted }
+		fallsBack := slices.Contains(d.flags, "mh-fallback") || d.checked && d.site.anyServer(func(w serverWorld) bool { return weightless(w) && (w.sick || w.silent) })
+		return d.scheduler == "mh" && d.site.anyServer(weightless) && (d.subject == hashedClient || refusedHere && !fallsBack)
+	}},
+	{"a failed or idle server keeps its place in the hash", `hash.* \{when_down: remove`, []string{keyRemove}, func(d sighting) bool {
+		return d.hashesAroundUnused() && d.keepsUnused()
 	}},
 	{"sh chooses other servers", `order .*another server`, nil, func(d sighting) bool {
 		// A new service gets its servers in the order of the file, or of their addresses, unless it waits for their checks.
-		sameOrder := d.action == "" && !d.reversed && !slices.Contains(d.flags, "alpha") && !(d.keys[keyRefuse] && d.keys[keyRemove])
+		sameOrder := d.step.action == "" && !d.reversed && !slices.Contains(d.flags, "alpha") && !(d.keys[keyRefuse] && d.keys[keyRemove])
 		lost := d.subject == persistentClient && !d.theyStay() && !d.weStay()
 		return d.scheduler == "sh" && (d.subject == hashedClient || lost) && !sameOrder
 	}},
 	{"mh chooses other servers for a few clients", `a few clients .*another server`, nil, func(d sighting) bool {
 		return d.scheduler == "mh" && d.subject == hashedClient && d.percent <= 15
 	}},
-	{"a failed or idle server keeps its place in the hash", `hash.* \{when_down: remove`, []string{keyRemove}, func(d sighting) bool {
-		return d.subject == hashedClient && (d.checked || d.sorry == sorryServer) && d.inhibit == "" && !d.udp() && d.address != "fwmark"
-	}},
 	{"a group's persistence has a netmask", `ignores .*virtual_server_group.* delete netmask`, []string{keyNoNetmask}, func(d sighting) bool {
 		return d.subject == persistentClient && d.granular && d.address == "group"
 	}},
 	{"a real server is no sorry server", `cannot be a backup too`, nil, func(d sighting) bool {
-		return d.sorry == 0 && d.subject != returnTime && d.site.healthyWeight(d.drawnService) < d.quorum+d.hysteresis
+		return d.sorry == 0 && d.belowQuorum() && (d.weServe() || d.site.healthyWeight(d.drawnService) == 0 && !d.anyFails(false))
+	}},
+	{"a quorum needs checks", `no effect without checks`, nil, func(d sighting) bool {
+		return d.sorry == sorryServer && !d.checked && d.quorum > 1 && d.belowQuorum()
+	}},
+	{"a reload forgets the state within the hysteresis", `reload.* quorum plus hysteresis`, nil, func(d sighting) bool {
+		return d.sorry == sorryServer && d.hysteresis > 0 && d.belowQuorum() && d.site.healthyWeight(d.drawnService) >= d.quorum-d.hysteresis
 	}},
 }
 
 // explain requires a known cause that no key has ended, and its note.
 func (o *clientsOracle) explain(d sighting) {
-	d.site, d.action = o.drawnSite, o.step.action
+	d.site = o.drawnSite
+	d.step = o.step
 	var causes []clientDifference
 	for _, c := range clientDifferences {
 		ended := len(c.keys) > 0 && !slices.ContainsFunc(c.keys, func(key string) bool { return !d.keys[key] })

@@ -255,6 +255,7 @@ func (o *clientsOracle) rest() {
 	if o.anyServer(func(w serverWorld) bool { return w.silent }) {
 		time.Sleep(2 * time.Second) // two timeouts
 	}
+	defer time.Sleep(200 * time.Millisecond) // for the kernel, if one has just returned
 	o.agents.awaitWithin(2*patience, "return of the servers that flap", func() error {
 		report, err := api.NewClient("unix://"+o.agents.hosts[0].socket).Health(context.Background(), api.HealthQuery{})
 		for _, health := range report.Servers {
@@ -262,7 +263,6 @@ func (o *clientsOracle) rest() {
 			server := int(health.Address.Addr().As4()[3])%10 - 1
 			if health.Flapping && !o.fails(s.drawnService, server) {
 				o.explain(sighting{comparedService: s, subject: returnTime, server: server})
-				time.Sleep(time.Second) // for the kernel, if it is just returning
 				err = fmt.Errorf("%+v", health)
 			}
 		}
@@ -391,8 +391,8 @@ func (o *clientsOracle) compareNewcomers(s *comparedService) {
 		o.explain(sighting{comparedService: s, subject: hashedClient, server: noServer, theirs: apart[0][0], ours: apart[0][1], percent: 100 * len(apart) / count})
 	}
 	s.keep(got)
-	if o.step.action == "" && len(got[0]) < 2 {
-		o.t.Errorf("at the start, keepalived gives the clients of %+v only %v", *s.drawnService, kinds(0))
+	if o.step.action == "" && len(got[0][answerMissing]) > 0 {
+		o.t.Errorf("at the start, keepalived gives the clients of %+v %v", *s.drawnService, kinds(0))
 	}
 }
 

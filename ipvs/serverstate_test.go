@@ -20,7 +20,7 @@ func releasedEffective(s Service, v Verdict, weights []int32) Service {
 		if weights[i] > 0 && share == 0 && s.removes() {
 			continue
 		}
-		if own, ok := schedulerBits[s.Scheduler]; ok && d.Weight == 0 && s.Destinations[i].Weight > 0 {
+		if own, ok := schedulerBits[s.Scheduler]; ok && d.Weight == 0 && (s.Destinations[i].Weight > 0 || v.Share(d.Addr) == 0 || backups) {
 			next.Flags |= own[0]
 		}
 		next.Destinations = append(next.Destinations, d)
@@ -36,6 +36,7 @@ func choose[T any](combination *int, values ...T) T {
 }
 
 // TestEveryServerState compares all combinations with 0.6.0. They differ only in a server that has ended or is dead.
+// 0.6.0 also set the fallback flag only for a server that has a weight in the table.
 func TestEveryServerState(t *testing.T) {
 	type kind struct {
 		key     ServiceKey

@@ -6,19 +6,24 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// noteDifferences notes for each service where its clients fare differently than with keepalived. TestOracleClients in e2e
-// looks for further cases, and tries the keys that the notes give.
-func (c *converter) noteDifferences() {
+const seeClients = `; see "What clients notice" in docs/reference/keepalived.md`
+
+// noteDifferences notes for each wanted service where its clients fare differently than with keepalived. TestOracleClients in
+// e2e looks for further cases, and tries the keys that the notes give.
+func (c *converter) noteDifferences(unwanted map[ipvs.ServiceKey]bool) {
 	checked := slices.ContainsFunc(c.doc.Services, func(s ipvs.Service) bool { return s.Checked() })
 	for i := range c.doc.Services {
 		s := notedService{&c.doc.Services[i], c}
-		s.noteSafeguards()
-		s.noteUnusedServers()
-		if checked { // the sysctl holds for all services
-			s.note("real_server", "when a server leaves the kernel, keepalived normally lets its connections and UDP flows hang, and they go on if it returns soon. "+
-				"Here TCP connections are reset and UDP flows move, because the agent sets expire_nodest_conn. To prevent that, add reconcile: {sysctls: false} "+
-				"to each configuration, and set the other sysctls yourself; see docs/reference/connections.md")
+		if unwanted[s.Key] {
+			continue
 		}
+		s.noteFailures()
+		s.noteRareFailures()
+		if checked { // the sysctl holds for all services
+			s.note("real_server", "the connections and UDP flows of a removed server normally hang with keepalived, and go on if it returns soon. Here they end at once (expire_nodest_conn). "+
+				"Changing that takes reconcile: {sysctls: false} and further steps"+seeClients)
+		}
+		s.noteBackup()
 		s.notePersistence()
 		s.noteHashes()
 	}
@@ -46,36 +51,54 @@ func (s notedService) keepsUnused() bool {
 	return (s.Checked() || s.hasBackup()) && !s.inhibits() && !removes
 }
 
-// noteSafeguards notes where the agent doubts the result of a check.
-func (s notedService) noteSafeguards() {
-	const doubts = "a server that fails twice within ten minutes returns later than with keepalived, and the failures of an edited check count only once a server has passed it"
-	if !s.Checked() {
-		return
-	}
-	if !s.hasBackup() {
-		s.note("real_server", "when all servers of a service fail their checks, keepalived refuses clients. Here all servers get connections, because the checks are probably wrong; "+
-			"to refuse clients, set health: {fail_open: never}")
-	}
-	if s.inhibits() {
-		s.note("inhibit_on_failure", doubts+". A service with when_down: drain cannot turn that off")
-		return
-	}
-	s.note("real_server", doubts+". To turn both off, set health: {fail_open: never, when_down: remove}")
-}
+// mayRefuse reports whether fail_open: never would do what keepalived does, which uses a sorry server instead.
+func (s notedService) mayRefuse() bool { return !s.c.sorryIsReal[s.Key] }
 
-// noteUnusedServers notes which servers keep connections that keepalived would stop.
-func (s notedService) noteUnusedServers() {
+// noteFailures notes what happens in the usual failures of servers.
+func (s notedService) noteFailures() {
 	if s.keepsUnused() {
 		s.note("real_server", "keepalived removes a failed server, or an unused sorry server, from the kernel, which stops its connections. Here the server keeps its connections and gets no new ones; "+
 			"to remove it, set health: {when_down: remove}")
 	}
+	if s.Checked() && !s.hasBackup() && s.mayRefuse() {
+		s.note("real_server", "when all servers of a service fail their checks, keepalived refuses clients. Here all servers get connections, because the checks are probably wrong; "+
+			"to refuse clients, set health: {fail_open: never}")
+	}
+}
+
+// noteRareFailures has one note for several cases, because every file with checks gets it.
+func (s notedService) noteRareFailures() {
+	if !s.Checked() {
+		return
+	}
+	text := "unlike with keepalived, an added server waits for its first pass, one that fails twice within ten minutes may return later, and an edited check counts only once a server has passed it"
+	if !s.inhibits() {
+		text += ". A server of weight 0 keeps its connections when it fails"
+	}
+	if !s.inhibits() && s.mayRefuse() {
+		text += ". health: {fail_open: never, when_down: remove} comes closest to keepalived"
+	}
+	s.note("real_server", text+seeClients)
+}
+
+// noteBackup notes when a sorry server begins and ends its work.
+func (s notedService) noteBackup() {
 	switch {
-	case s.inhibits() && s.hasBackup():
+	case !s.hasBackup():
+		return
+	case s.inhibits():
 		s.note("sorry_server", "when_down: drain holds for the sorry server too, so it keeps its connections and its place in a hash when it is no longer needed. "+
 			"keepalived removes it, unless the file has sorry_server_inhibit")
-	case !s.inhibits() && (s.Checked() || s.hasBackup()):
-		s.note("real_server", "a server of weight 0 normally keeps its connections, and the clients that stay, when it fails its checks or a sorry server takes over, so that it can shut down gracefully. "+
-			"keepalived removes it then; to end them, use ipvs-ha destination drain --deadline")
+	default:
+		s.note("sorry_server", "when it takes over, keepalived removes the real servers of weight 0. Here they keep their connections, and the clients that stay; "+
+			"to end those, use ipvs-ha destination drain --deadline")
+	}
+	switch {
+	case s.Health.Quorum > 1 && !s.Checked():
+		s.note("quorum", "it has no effect without checks, so the sorry server serves only if all weights are 0; add a check")
+	case s.Health.Hysteresis > 0:
+		s.note("hysteresis", "after a start or a reload, keepalived uses the sorry server unless the weights reach quorum plus hysteresis. "+
+			"Here a new service is up from quorum minus hysteresis on, and an edit keeps its state")
 	}
 }
 
@@ -87,7 +110,7 @@ func (s notedService) notePersistence() {
 	remedy := "add persistent_clients: stay to the table"
 	if s.inhibits() {
 		remedy += ", and remove when_down: drain from this service"
-		s.note("inhibit_on_failure", "keepalived normally keeps sending persistent clients to a failed server that has weight 0. Here they always get another server")
+		s.note("inhibit_on_failure", "keepalived normally keeps sending persistent clients to a failed server that has weight 0. Here they get another server, if one is healthy")
 	}
 	s.note("persistence_timeout", "with keepalived, persistent clients normally stay with a server of weight 0. Here they get another server at their next connection, also in a drain; "+
 		"to keep them, "+remedy+". A server that fails then loses its connections")
@@ -99,8 +122,11 @@ func (s notedService) noteHashes() {
 		return
 	}
 	history, clients := "", "most"
-	if s.Scheduler == "mh" {
+	switch s.Scheduler {
+	case "mh":
 		history, clients = ", and on the former weight of one that has weight 0", "a few"
+	case "dh":
+		clients = "all"
 	}
 	s.note("lb_algo", "the choices of "+s.Scheduler+" depend on the order in which the kernel got the servers"+history+". keepalived adds them in the order of the file and of their returns, "+
 		"and ipvs-ha in that of their addresses, so "+clients+" clients may get another server at the takeover. No key prevents that, but open connections and persistent clients keep theirs")

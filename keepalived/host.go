@@ -110,13 +110,9 @@ func (h *hosts) isDirector(a netip.Addr) (is, byMachine bool) {
 }
 
 // noteDirectors notes the real servers that are directors, except in the services that are to be deleted.
-func (c *converter) noteDirectors(deleted []loneService) {
-	skip := map[ipvs.ServiceKey]bool{}
-	for _, s := range deleted {
-		skip[s.Key] = s.sure
-	}
+func (c *converter) noteDirectors(unwanted map[ipvs.ServiceKey]bool) {
 	for _, d := range c.directorServers {
-		if !skip[d.service] {
+		if !unwanted[d.service] {
 			c.notes.add(Todo, d.Line, d.Keyword(), "%s", d.advice)
 		}
 	}

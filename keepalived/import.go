@@ -59,6 +59,7 @@ func read(data []byte, name string, o Options) (*Import, error) {
 		places:       map[ipvs.ServiceKey]line{},
 		merged:       map[ipvs.ServiceKey]map[netip.AddrPort]bool{},
 		networks:     map[string]string{},
+		sorryIsReal:  map[ipvs.ServiceKey]bool{},
 	}
 	config, err := syntax.Read(data, name, o.ID, o.Files, c.notes)
 	if err != nil {
@@ -81,7 +82,12 @@ func read(data []byte, name string, o Options) (*Import, error) {
 	c.convertHooks(routers)
 	c.weighTracked()
 	c.finish()
-	c.noteDirectors(c.noteSelfServices())
+	unwanted := map[ipvs.ServiceKey]bool{} // the first note says to delete them
+	for _, s := range c.noteSelfServices() {
+		unwanted[s.Key] = s.sure
+	}
+	c.noteDirectors(unwanted)
+	c.noteDifferences(unwanted)
 	c.mail(routers, services)
 	c.leftovers(routers)
 	c.leftovers(services)
@@ -129,12 +135,13 @@ type converter struct {
 	added        int  // destinations, with duplicates
 	marksGroups  bool // nftables_ipvs
 
-	index    map[ipvs.ServiceKey]int                     // in doc.Services
-	places   map[ipvs.ServiceKey]line                    // of the services
-	merged   map[ipvs.ServiceKey]map[netip.AddrPort]bool // destinations of services with several definitions
-	defined  definedChecks
-	local    localChecks
-	networks map[string]string // interfaces by network
+	index       map[ipvs.ServiceKey]int                     // in doc.Services
+	places      map[ipvs.ServiceKey]line                    // of the services
+	merged      map[ipvs.ServiceKey]map[netip.AddrPort]bool // destinations of services with several definitions
+	sorryIsReal map[ipvs.ServiceKey]bool                    // the sorry server is one of the real servers, and so no backup
+	defined     definedChecks
+	local       localChecks
+	networks    map[string]string // interfaces by network
 
 	serviceCommands string // of quorum_up, notify_down and the like, as text
 	files           Files
@@ -199,7 +206,6 @@ func (c *converter) finish() {
 	c.doc.Services = services
 	c.finishVIPs()
 	c.finishSync()
-	c.noteDifferences()
 }
 
 // finishSync turns connection sync off if there are no connections, and notes that it is new otherwise.

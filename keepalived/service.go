@@ -351,6 +351,9 @@ func (c *converter) addService(v *virtual, k ipvs.ServiceKey) {
 	}
 	first := &c.doc.Services[at]
 	c.notes.add(Ignored, v.Line, "virtual_server", "%s is already defined in line %d; keepalived adds these real servers to that definition, and ignores the settings here", k, c.places[k].Number)
+	if v.sorry != nil {
+		c.notes.add(Differs, v.sorry.Line, "sorry_server", "keepalived uses it when the servers of this block fail, and ipvs-ha when those of all blocks for %s do", k)
+	}
 	known := c.merged[k]
 	if known == nil {
 		known = map[netip.AddrPort]bool{}

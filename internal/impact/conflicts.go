@@ -212,7 +212,11 @@ func (c *conflicts) hashing() {
 
 func (c *conflicts) health() {
 	if !c.Checked() {
-		c.add(c.Health != ipvs.Health{}, "health has no effect without checks", "add checks")
+		idle := c.Health
+		if slices.ContainsFunc(c.Destinations, func(d ipvs.Destination) bool { return d.Backup }) {
+			idle.WhenDown = ipvs.WhenDownAuto // it also decides for an unused backup
+		}
+		c.add(idle != ipvs.Health{}, "health has no effect without checks", "add checks")
 	} else {
 		up := int64(c.Health.Quorum) + int64(c.Health.Hysteresis)
 		c.fails(c.servers > 0 && up > c.weight, "the weights add up to less than health.quorum and hysteresis, so the service cannot come up", "lower these, or raise the weights")
