@@ -60,6 +60,7 @@ func TestKeysThatDoNotWorkTogether(t *testing.T) {
 		{ftp + sticky + ", scheduler: mh", 21, "", "", ""},
 		{ftp, 21, nat, nat, "ip_vs_ftp"},
 		{tcp, 80, "", "backup: true", "never counts as down"},
+		{tcp + ", health: {when_down: remove}", 80, "", "backup: true", "never counts as down"},
 		{tcp + ", checks: [tcp]", 80, "", "backup: true", ""},
 		{tcp + ", health: {slow_start: 30s}", 80, "", "", "without checks"},
 		{tcp + ", checks: [tcp], health: {quorum: 2}", 80, "", "", ""},
