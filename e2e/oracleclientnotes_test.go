@@ -129,7 +129,8 @@ var clientDifferences = []clientDifference{
 	}},
 	{"the sessions of a removed server end instead of hanging", `expire_nodest_conn.* reconcile: \{sysctls: false\}`, []string{keySysctls}, func(d sighting) bool {
 		ended := d.subject == openSession && d.theirs == answerMissing && !d.weStay()
-		return (ended || d.hasServer() && d.step.action == stepBlip && d.theyStay()) && d.removed()
+		backSoon := d.step.action == stepBlip || d.server == d.sorry && d.failing()
+		return (ended || d.hasServer() && backSoon && d.theyStay()) && d.removed()
 	}},
 	{"persistent clients leave a server of weight 0", `weight 0.* persistent_clients: stay`, []string{keyStay}, func(d sighting) bool {
 		return d.subject == persistentClient && d.theyKeep() && d.weightless()

@@ -285,17 +285,22 @@ func (o *clientsOracle) compare() {
 	all.Wait()
 }
 
-// keepalivedErrs reports whether a reload has left a sorry server beside the others, which then stays for good.
+// keepalivedErrs reports whether a reload may have spoiled keepalived's kernel for good. It can leave a sorry server beside the others.
+// Once a group has lost a server, it can also keep that server, or ignore later weights.
 func (o *clientsOracle) keepalivedErrs(s *comparedService) bool {
-	if s.sorry != sorryServer || s.spoiled {
-		return s.spoiled
-	}
-	serving := slices.DeleteFunc(strings.Split(kernelOf(o.keepalived, s.port), "\n"), func(line string) bool {
-		return !strings.HasPrefix(line, "-a") || strings.Contains(line, " -w 0")
-	})
-	s.spoiled = len(serving) > 1 && strings.Contains(strings.Join(serving, ""), serverAddress(sorryServer, s.forward))
 	if s.spoiled {
-		o.t.Logf("port %d is compared no further, because keepalived has kept its sorry server: %q", s.port, serving)
+		return true
+	}
+	var serving []string
+	if s.sorry == sorryServer {
+		serving = slices.DeleteFunc(strings.Split(kernelOf(o.keepalived, s.port), "\n"), func(line string) bool {
+			return !strings.HasPrefix(line, "-a") || strings.Contains(line, " -w 0")
+		})
+	}
+	keepsSorry := len(serving) > 1 && strings.Contains(strings.Join(serving, ""), serverAddress(sorryServer, s.forward))
+	s.spoiled = keepsSorry || s.address == "group" && o.step.action == stepDelete
+	if s.spoiled {
+		o.t.Logf("port %d is compared no further, because keepalived mishandles this reload", s.port)
 	}
 	return s.spoiled
 }
