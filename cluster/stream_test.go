@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"net"
 	"net/netip"
 	"strings"
 	"testing"
@@ -77,6 +78,46 @@ func TestStreamsBetweenMembers(t *testing.T) {
 		to.stop()
 		if _, err := from.Stream(t.Context(), to.ID(), "table"); err == nil || err.Error() != "it cannot be reached (connection refused)" {
 			t.Errorf("%v, want a short error", err)
+		}
+	})
+}
+
+// TestKeptStreamOfRemovedMember: a connection that was opened by a member gets no answer once that member is removed.
+func TestKeptStreamOfRemovedMember(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		b := newBed(t, 3)
+		var nodes []*running
+		for i := range 3 {
+			cfg := b.config(i+1, 3)
+			cfg.Stream = func(context.Context, string, string, io.Writer) error { return nil }
+			nodes = append(nodes, b.run(cfg))
+		}
+		formed(t, nodes...)
+		to, followers := leaderOf(nodes...)
+		gone := followers[0]
+		// A port of its own keeps the connection open when the member stops.
+		preface, dials := gone.preface(), 0
+		port := &peer.Port{
+			Address: netip.MustParseAddrPort("127.0.0.9:0"), Logger: slog.New(slog.DiscardHandler), Self: func() peer.Preface { return preface },
+		}
+		b.network.attach(port)
+		defer port.Close()
+		client := peer.Client{ClusterID: func() string { return preface.ClusterID }}
+		client.DialBytes = func(ctx context.Context, id, address string) (net.Conn, error) {
+			dials++
+			return port.Dial(ctx, peer.StreamBytes, id, address)
+		}
+		r, err := client.Receive(t.Context(), to.ID(), to.cfg.advertised(), "table")
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Close()
+		gone.stop()
+		if err := to.RemoveMember(t.Context(), gone.cfg.Node); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := client.Receive(t.Context(), to.ID(), to.cfg.advertised(), "table"); !errors.Is(err, ErrRefused) || dials != 1 {
+			t.Errorf("error %v after %d connections, want ErrRefused on the first", err, dials)
 		}
 	})
 }

@@ -127,6 +127,7 @@ func TestBytesShareAConnection(t *testing.T) {
 		"complete":      {current, []string{"a", "b", "c"}, 1},
 		"error":         {current, []string{"a", "fail", "b", "c"}, 2},
 		"closed early":  {current, []string{"a", "unread", "b", "c"}, 2},
+		"cancelled":     {current, []string{"a", "cancel", "b", "c"}, 2},
 		"older release": {once(1), []string{"a", "b", "c"}, 3},
 		"silent":        {once(1 << 20), []string{"a", "b"}, 2},
 	} {
@@ -144,10 +145,12 @@ func TestBytesShareAConnection(t *testing.T) {
 				}}
 				defer client.CloseIdle()
 				for _, method := range c.methods {
-					r, err := client.Receive(t.Context(), "id", "address", method)
+					ctx, cancel := context.WithCancel(t.Context())
+					r, err := client.Receive(ctx, "id", "address", method)
 					if (err != nil) != (method == "fail") {
 						t.Fatalf("%s: %v", method, err)
 					} else if err != nil {
+						cancel()
 						continue
 					}
 					if method != "unread" {
@@ -155,8 +158,13 @@ func TestBytesShareAConnection(t *testing.T) {
 							t.Errorf("%s: read %q, error %v", method, got, err)
 						}
 					}
+					if method == "cancel" {
+						cancel()
+					}
 					r.Close()
 					r.Close() // must not offer the connection twice
+					cancel()  // must not close a connection that was kept
+					synctest.Wait()
 				}
 				if dials != c.dials {
 					t.Errorf("%d connections, want %d", dials, c.dials)

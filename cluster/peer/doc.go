@@ -14,7 +14,7 @@
 //
 // A stream of type [StreamRaft] belongs to hashicorp/raft from then on. A stream of type
 // [StreamRequest] carries requests and their answers, one at a time. A stream of type
-// [StreamBytes] carries one answer of any length. One of type [StreamSync] belongs to the agents.
+// [StreamBytes] does the same for answers of any length. One of type [StreamSync] belongs to the agents.
 //
 // [Datagrams] exchanges short messages over UDP, on the same port number. datagramformat.go describes
 // their format, and the comment on session explains how they are protected against replays. In a pair,

@@ -48,6 +48,7 @@ type host struct {
 
 	deaf, firewalled, older, down bool
 	frozen                        bool // it accepts links, and reads nothing
+	unplugged                     bool // its backup daemon's interface is gone
 }
 
 // A pipe is a Capture or a Listener.
@@ -219,7 +220,15 @@ func (h *host) arrive(m []byte) {
 	}
 }
 
-func (h *host) Index(string) (int, error)                  { return 1, nil }
+func (h *host) Index(string) (_ int, err error) {
+	h.lab.do(func() {
+		if h.unplugged {
+			err = errors.New("no such interface")
+		}
+	})
+	return 1, err
+}
+
 func (h *host) Injector(ipvs.Daemon) (conns.Daemon, error) { return h, nil }
 func (h *host) Close() error                               { return nil }
 func (h *host) Send(m []byte) error                        { h.lab.do(func() { h.arrive(m) }); return nil }

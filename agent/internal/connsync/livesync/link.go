@@ -158,9 +158,7 @@ func (s *session) hear(l *link, w *wire) error {
 		s.update(func() {
 			switch now := time.Now(); {
 			case k == kindBeat:
-				if l.path.refusal = string(content); len(content) == 0 {
-					l.path.beat(now, s.proven(l))
-				}
+				l.path.beat(string(content), now, s.proven(l))
 			case k == kindMark && len(content) == 1:
 				l.marked = l.marks - uint64(byte(l.marks)-content[0])
 			case (k == kindHeardMulticast || k == kindHeardStream) && len(content) == 1:

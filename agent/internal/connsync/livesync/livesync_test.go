@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -132,6 +133,52 @@ func TestRestHidesNoFault(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestRestEndsWithARefusal: a standby that could not use messages works again only when it has confirmed a new probe.
+func TestRestEndsWithARefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, "lo", ipvs.Sync{})
+		l.start()
+		h := l.hosts["d2"]
+		l.do(func() { h.unplugged = true })
+		time.Sleep(2*beat + nudgeEvery)
+		l.do(func() { h.unplugged, h.firewalled = false, true })
+		time.Sleep(deafAfter)
+		if l.Works("d2") {
+			t.Error("a probe from before the refusal stands for the path")
+		}
+		l.do(func() { h.firewalled = false })
+		time.Sleep(beat)
+		if !l.Works("d2") {
+			t.Errorf("the path has not returned: %+v", l.path("d2"))
+		}
+	})
+}
+
+// TestRestDelaysNothing: neither a planned move nor new settings wait for the next tick.
+func TestRestDelaysNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, "lo", ipvs.Sync{})
+		var changed notify.Change
+		l.cfg.Changed = changed.Next
+		l.cfg.Master = func() (master ipvs.Daemon) {
+			l.do(func() { master = l.master })
+			return master
+		}
+		l.start()
+		time.Sleep(time.Millisecond)
+		began := time.Now()
+		if flushed := l.Flush(t.Context(), "d2"); !flushed || time.Since(began) > 0 {
+			t.Errorf("flushed: %t, after %v", flushed, time.Since(began))
+		}
+		l.do(func() { l.master = ipvs.Daemon{} })
+		changed.Tell()
+		synctest.Wait()
+		if paths := l.Paths(); paths != nil {
+			t.Errorf("paths without a master daemon: %+v", paths)
+		}
+	})
 }
 
 // TestMulticastFailsAndReturns: the stream replaces it within 2 s, and the standby is told to compare.

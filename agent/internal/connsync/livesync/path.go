@@ -47,7 +47,7 @@ type path struct {
 
 	multicast time.Time     // when it last confirmed a probe that came by multicast
 	confirmed time.Time     // the same, for either way
-	newest    uint64        // the newest probe that it has confirmed
+	newest    uint64        // the newest probe that it has confirmed; 0 = none since it was linked or refused
 	delay     time.Duration // of that probe
 
 	dropped uint64
@@ -72,8 +72,13 @@ func (p *path) confirm(probe uint64, sent, now time.Time, multicast bool) {
 	}
 }
 
-// beat records that the Receiver can use messages. For a proven path, that stands in for a confirmation.
-func (p *path) beat(now time.Time, proven bool) {
+// beat records a beat of the Receiver. For a proven path, one without a refusal stands in for a confirmation.
+func (p *path) beat(refusal string, now time.Time, proven bool) {
+	p.refusal = refusal
+	if refusal != "" {
+		p.newest = 0 // the daemon that runs next has confirmed nothing
+		return
+	}
 	p.beaten = now
 	if proven {
 		p.confirmed = now

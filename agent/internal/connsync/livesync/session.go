@@ -18,7 +18,7 @@ import (
 const (
 	// nudgeEvery is the time between two nudges while IPVS has traffic.
 	nudgeEvery = 50 * time.Millisecond
-	// maxRest is the time between two probes of an idle director. A standby must hear one every 10 s.
+	// maxRest is the time between two probes of an idle director. Standbys of all releases expect one every 10 s.
 	maxRest = 5 * time.Second
 )
 
@@ -106,7 +106,8 @@ func (s *session) run(ctx context.Context, changed func() <-chan struct{}, curre
 	}
 	var last time.Time // the beat of the previous tick
 	for s.alarm.Reset(0); s.alarm.Wait(); {
-		s.alarm.Reset(quiet.UntilBeat(every)) // first, because it undoes the wake-up for what is checked below
+		// This comes before the checks, because it would undo a wake-up by Flush or by the end of ctx.
+		s.alarm.Reset(quiet.UntilBeat(every))
 		if ctx.Err() != nil {
 			return
 		}
@@ -133,12 +134,13 @@ func (s *session) tick(ctx context.Context, first bool) {
 	s.followMembers(ctx)
 	s.followLinks()
 	if s.busy || !s.mayRest() {
-		s.busy = needed // a packet is counted before its record is made, so this nudge may overtake that
+		// The kernel counts a packet before it makes its record. This probe may come between them, so another one follows.
+		s.busy = needed
 		s.nudge(true, false)
 	}
 }
 
-// mayRest reports whether an idle director can do without a probe in this beat. One costs as much as 60 packets.
+// mayRest reports whether an idle director can do without a probe in this beat. Each takes about 60 packets.
 func (s *session) mayRest() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
