@@ -206,8 +206,8 @@ func TestOracleGroupsForEachService(t *testing.T) {
 	}
 }
 
-// TestOracleGroupsTakeover replaces an active/active pair on its own hosts, in the order of docs/migration.md,
-// and then frees the VIPs for the way back.
+// TestOracleGroupsTakeover replaces an active/active pair on its own hosts, after lb2's keepalived has left all VIPs to
+// lb1's. Neither apply may move a VIP while that runs. The test then frees the VIPs for the way back.
 func TestOracleGroupsTakeover(t *testing.T) {
 	alongside(t)
 	o := newGroupsOracle(t, hereFirst, thereFirst)

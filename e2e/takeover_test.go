@@ -157,7 +157,7 @@ func TestTakeoverByNewHosts(t *testing.T) {
 func (k takeover) stopKeepingServices(n *node) {
 	k.t.Helper()
 	pids := n.pidFiles()
-	k.run("sh", "-c", fmt.Sprintf("main=$(cat %s); kill -STOP $main && kill -KILL $(cat %s) $main", pids[0], pids[2]))
+	k.run("sh", "-c", fmt.Sprintf("pids=$(cat %s %s) && kill -STOP $pids && kill -KILL $pids", pids[2], pids[0]))
 	n.kill(syscall.SIGKILL)
 	k.await("end of keepalived on "+n.name, func() error {
 		_, err := os.Stat(pids[1])

@@ -79,7 +79,7 @@ func (g *Gate) round(ctx context.Context) (more bool) {
 	}
 	start, after := judge(q.VIPs, findings, before, owner && g.owned() != 0, time.Now())
 	waited := before.with(g.search.found)
-	start = g.awaitCarriers(state, findings, start, time.Now())
+	start = g.awaitCarriers(state, findings, before, start, time.Now())
 	g.steer(ctx, state, findings, waited, after.with(g.search.found))
 	if ctx.Err() != nil { // that is why nobody has answered
 		return false

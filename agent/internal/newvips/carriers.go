@@ -2,6 +2,7 @@ package newvips
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"slices"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/kernel"
 )
 
 const (
@@ -59,8 +61,11 @@ func (g *Gate) loads(ctx context.Context, services []ipvs.ServiceKey) (list []Lo
 // count reads the kernel. A service that cannot be read has no Load, because most are not in the kernel yet.
 func (g *Gate) count(ctx context.Context, services []ipvs.ServiceKey) (list []Load) {
 	for _, key := range services[:min(len(services), maxCounted)] {
+		destinations, err := g.c.Kernel.Destinations(ctx, key)
+		if errors.Is(err, kernel.ErrNoModule) { // each further request would run modprobe, and make this kernel look busy
+			return nil
+		}
 		var l Load
-		destinations, _ := g.c.Kernel.Destinations(ctx, key)
 		for _, d := range destinations {
 			l.Entries += uint64(d.ActiveConnections) + uint64(d.InactiveConnections) + uint64(d.PersistentConnections)
 			l.Forwards = l.Forwards || d.Stats.InPackets > 0
@@ -99,7 +104,7 @@ func (s *search) plan(state fsm.State, pending []netip.Addr, started map[netip.A
 	if s.groups == 0 {
 		return
 	}
-	if serving == 0 {
+	if serving == 0 && len(state.Table().Anycast()) == 0 {
 		s.marked = s.groups
 	} else { // a mark's connections may be those of a group in service
 		s.marked &= waiting
@@ -150,14 +155,21 @@ func (s *search) carrier(state fsm.State, findings []finding, id slot.ID, owner 
 }
 
 // awaitCarriers returns start without the VIPs whose group must first go to its carrier, and notes those in g.search.
-// Every director does so, because one that starts a VIP makes all others start it.
-func (g *Gate) awaitCarriers(state fsm.State, findings []finding, start []netip.Addr, now time.Time) []netip.Addr {
+// Every director does so, because one that starts a VIP makes all others start it. The holders are those of the
+// previous round.
+func (g *Gate) awaitCarriers(state fsm.State, findings []finding, held holders, start []netip.Addr, now time.Time) []netip.Addr {
 	s, slots, owners := &g.search, state.Slots(), g.owners()
 	groups, before, since := s.groups, s.found, s.since
 	s.found, s.since = holders{}, [slot.Count]time.Time{}
+	sole := held.sole(state)
 	for _, f := range findings {
 		for _, a := range f.Started {
 			groups = groups.With(slots.Home(a), false)
+		}
+		for id, node := range sole {
+			if node == f.node && f.id == owners[id] { // the owner has served the addresses until now
+				groups = groups.With(id, false)
+			}
 		}
 	}
 	busy := slices.ContainsFunc(findings, func(f finding) bool { return f.Busy })
@@ -166,11 +178,14 @@ func (g *Gate) awaitCarriers(state fsm.State, findings []finding, start []netip.
 		if len(free) == 0 {
 			continue
 		}
-		node := s.carrier(state, findings, id, owners[id])
-		for _, f := range findings { // one late answer must not cost the connections
-			if _, carried := before[free[0]][f.node]; carried && f.silent {
-				node = f.node
-			}
+		var node, known string
+		for name := range before[free[0]] {
+			known = name
+		}
+		if busy || slices.ContainsFunc(findings, func(f finding) bool { return f.node == known && f.silent }) {
+			node = known // the counts are incomplete, and one late answer must not cost the connections
+		} else {
+			node = s.carrier(state, findings, id, owners[id])
 		}
 		if node == "" && !busy {
 			continue
@@ -183,11 +198,11 @@ func (g *Gate) awaitCarriers(state fsm.State, findings []finding, start []netip.
 			continue
 		}
 		carriers := map[string]time.Time{}
-		if !busy { // otherwise the choice may be wrong
+		if node != "" {
 			carriers[node] = now
-			if len(before[free[0]]) == 0 {
-				g.c.Logger.Info("new VIPs wait for the director that has their connections", "group", slots.Name(id), "director", node)
-			}
+		}
+		if node != known {
+			g.c.Logger.Info("new VIPs wait for the director that has their connections", "group", slots.Name(id), "director", node)
 		}
 		s.since[id] = since[id]
 		for _, a := range free {

@@ -5,10 +5,12 @@ import (
 	"io"
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/kernel"
 )
 
 // Destinations implements Kernel.
@@ -127,6 +129,12 @@ func TestWaitForACarrier(t *testing.T) {
 			s.after(carrierTimeout/2, undecided)
 			s.after(carrierTimeout/2, fresh.String())
 		},
+		"outlasts a busy kernel that then falls silent": func(s *site) {
+			s.set(world{d2: Answer{Steers: true, Busy: true}, unfit: true})
+			s.after(time.Second, undecided)
+			s.set(world{d2: io.EOF})
+			s.after(time.Second, undecided)
+		},
 		"ends with a move if an older release starts the VIP": func(s *site) {
 			s.set(world{d2: Answer{Started: []netip.Addr{fresh}, Revision: 2}})
 			s.after(lastPause, fresh.String())
@@ -156,5 +164,53 @@ func TestStandbyWaitsForTheCarrier(t *testing.T) {
 		s.after(time.Second, undecided)
 		s.Elect("d1", "d1")
 		s.after(lastPause, fresh.String())
+	})
+}
+
+// TestOwnerThatHadTheAddressWaitsForNobody is the moment when keepalived stops on the owner, and with it a sync daemon.
+func TestOwnerThatHadTheAddressWaitsForNobody(t *testing.T) {
+	for name, d2 := range map[string]Answer{"stale copies": carries(10), "a busy kernel": {Steers: true, Busy: true}} {
+		t.Run(name, func(t *testing.T) {
+			inSite(t, func(s *site) {
+				s.set(world{d2: d2, here: true})
+				s.balance(web, fresh)
+				s.after(time.Second, "waits for d1")
+				s.set(world{d2: d2})
+				s.after(lastPause, fresh.String())
+				s.moved()
+			})
+		})
+	}
+}
+
+func TestMarkOfAnAnycastGroupHoldsUpNoOther(t *testing.T) {
+	inSite(t, func(s *site) {
+		s.set(world{d2: carries(10)})
+		s.write(ipvs.Document{
+			VIPs:     &ipvs.VIPs{Listed: true, List: []ipvs.VIP{{Prefix: netip.PrefixFrom(fresh, 128)}}},
+			Groups:   ipvs.Groups{{Name: "edge", Everywhere: true, VIPs: []netip.Addr{old.Next()}}},
+			Services: []ipvs.Service{{Key: ipvs.ServiceMarked(ipvs.IPv4, 7), Scheduler: "mh"}},
+		})
+		s.after(0, fresh.String())
+		s.moved()
+	})
+}
+
+// noModule is a kernel without ip_vs, which runs modprobe for each request.
+type noModule struct{}
+
+func (noModule) Destinations(context.Context, ipvs.ServiceKey) ([]ipvs.DestinationEntry, error) {
+	time.Sleep(10 * time.Millisecond)
+	return nil, kernel.ErrNoModule
+}
+
+func TestKernelWithoutIPVSIsNotBusy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := New(Config{Host: &site{}, Kernel: noModule{}, DataDir: t.TempDir()})
+		a, err := g.Answer(t.Context(), Question{Services: make([]ipvs.ServiceKey, maxCounted)})
+		if a.Busy || len(a.Loads) > 0 || err != nil {
+			t.Errorf("answer %+v, error %v", a, err)
+		}
+		time.Sleep(time.Minute) // a count that is still running ends
 	})
 }
