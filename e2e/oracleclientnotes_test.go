@@ -38,20 +38,30 @@ type sighting struct {
 	percent      int         // of hashedClient: how many differ
 }
 
-func (d sighting) theyStay() bool   { return d.theirs == answer(d.server) }
-func (d sighting) weStay() bool     { return d.ours == answer(d.server) }
-func (d sighting) failing() bool    { return d.site.fails(d.drawnService, d.server) }
-func (d sighting) weightless() bool { return d.site.servers[d.server].weightless }
-func (d sighting) deleted() bool    { return d.site.servers[d.server].deleted }
+func (d sighting) theyStay() bool { return d.theirs == answer(d.server) }
+func (d sighting) weStay() bool   { return d.ours == answer(d.server) }
+func (d sighting) failing() bool {
+	return d.server != noServer && d.site.fails(d.drawnService, d.server)
+}
+func (d sighting) weightless() bool { return d.world().weightless }
+func (d sighting) deleted() bool    { return d.world().deleted }
 func (d sighting) hasServer() bool  { return d.subject == openSession || d.subject == persistentClient }
+
+// world returns the state of the client's server. New clients have none.
+func (d sighting) world() (w serverWorld) {
+	if d.server != noServer {
+		w = d.site.servers[d.server]
+	}
+	return w
+}
 
 // theyKeep reports whether keepalived has left the client with its server, which may be silent.
 func (d sighting) theyKeep() bool {
-	return d.theyStay() || d.theirs == answerMissing && d.site.servers[d.server].silent
+	return d.theyStay() || d.theirs == answerMissing && d.world().silent
 }
 
 func (d sighting) weKeep() bool {
-	return d.weStay() || d.ours == answerMissing && d.site.servers[d.server].silent
+	return d.weStay() || d.ours == answerMissing && d.world().silent
 }
 
 // belowQuorum reports whether the service may be down, which within the hysteresis depends on its history.
