@@ -8,7 +8,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
@@ -113,7 +112,7 @@ func (f *follower) update() roleState {
 	s := roleState{owner: f.path.Status().MayServe()}
 	f.serveLocally(state)
 	f.noteIsolation(state.Isolated)
-	s.leads = f.leads(state)
+	s.leads = leads(state, f.localState())
 	s.stands = state.Stands && eligible(f.eligibility(f.role.Get()).fitness()) && !syncd.Host{}.BackupOnly() // its backup daemon must receive the connections of the winner
 	replicated := f.replica.State()
 	if d := f.desired(replicated, s.role()); !f.next.CaughtUp || differ(d, f.given) {
@@ -175,25 +174,17 @@ func differ(d, given reconcile.Desired) bool {
 	return !sameTables || d.Revision != given.Revision || d.Role != given.Role || d.Deadlines != given.Deadlines
 }
 
-// leads reports whether this node acts as the leader.
-//
-// An unfit leader may hand leadership over at once instead of requesting the lease, so it
-// stays in its role until it has the lease. A former leader stays active while it keeps the
-// lease without a quorum or stands again, since no other node can commit anything then, and during a
-// planned transfer until its successor is ready. A barred director is a standby in all these cases.
-// So is half of a pair that is elected while the other half serves alone: it will hand leadership over.
-// So is one that has yielded to an outdated peer, although that cannot be elected.
-func (f *follower) leads(state cluster.State) bool {
-	fitness := f.eligibility(f.role.Get()).fitness() // optional checks only rank
-	if fitness.Barred {
-		return false
+// localState returns what leads must know about this director.
+func (f *follower) localState() localState {
+	fitness := f.eligibility(f.role.Get()).fitness()
+	return localState{
+		barred:       fitness.Barred,
+		eligible:     eligible(fitness),
+		caughtUp:     f.next.CaughtUp,
+		hasLease:     f.role.Lease(slot.Default) != 0,
+		kernelActive: f.given.Role == syncd.Active,
+		ownsVIPs:     f.next.Active,
 	}
-	if state.IsLeader {
-		stays := f.given.Role == syncd.Active && !(state.Pair.PeerAlone && state.Pair.PeerOutdated)
-		return stays || f.role.Lease(slot.Default) != 0 || !state.Pair.PeerAlone && (!f.next.CaughtUp || eligible(fitness))
-	}
-	keeps := state.Holds || state.Outlives
-	return (keeps || state.Passes) && f.next.Active || keeps && f.role.Lease(slot.Default) != 0
 }
 
 // desired returns the state that this director's kernel must have in role.
