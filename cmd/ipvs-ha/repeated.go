@@ -9,7 +9,7 @@ import (
 )
 
 // selectors are the flags whose repetition can only mean "both".
-var selectors = []string{"service", "join", "others"}
+var selectors = []string{"service", "join", "others", "peer"}
 
 // checkRepeated reports the flags in args whose value a later one replaces. For most flags that is only a warning,
 // because scripts override their own defaults in this way.

@@ -28,13 +28,15 @@ func setupCommand() *cobra.Command {
 		Short: "Write the configuration of this node, and the cluster's secret",
 		Long: `Write the configuration of this node, and the cluster's secret.
 
-On the first node, the command asks at most six questions. It then prints the command
-line for the other nodes, which asks nothing. Each flag answers a question. With --yes, or
-without a terminal, --others is required, and the other questions get their default answers.
+For two hosts, run it on one of them with --peer and the address of the other. It asks
+nothing, and prints the command line to run on the other host. --peer ADDRESS is short for
+--yes --others ADDRESS --pair --changes-alone. A pair fails over without a third machine.
+With --changes-alone, either host accepts changes while the other is cleanly stopped, as
+during a reboot.
 
-Two machines fail over without a third one if they are a pair. The dialogue offers that;
-otherwise, add --pair. With --changes-alone, either of them accepts changes while the other
-is cleanly stopped, as during a reboot.
+Without --peer, the command asks at most six questions on the first node, and then prints
+the line for the other nodes. Each flag answers a question. With --yes, or without a
+terminal, --others is required, and the other questions get their default answers.
 
 --initial-vip gives a new cluster its first VIP, so that you need not run "ipvs-ha vip add".
 It has no effect on a cluster that has already had VIPs or services, even with --force: use
@@ -60,9 +62,9 @@ setup has no flag, such as api.metrics, are no difference, and --force keeps the
 
 If systemd runs this host and has no unit for ipvs-ha, as after go install, the command
 also installs the program and its units in /usr/local, and creates the user ipvs-ha.`,
-		Example: `  ipvs-ha setup
-  ipvs-ha setup --interface eth0 --others 10.9.0.12 --pair
-  ipvs-ha setup --yes --others 10.9.0.12 --pair --program haproxy --initial-vip 10.9.0.100
+		Example: `  ipvs-ha setup --peer 10.9.0.12
+  ipvs-ha setup --peer 10.9.0.12 --program haproxy --initial-vip 10.9.0.100
+  ipvs-ha setup
   ipvs-ha setup --interface eth0 --others lb2,lb3 --track process=haproxy
   ipvs-ha setup --join lb1,lb2,lb3 --cluster lb --secret-file ./secret --exit-code
   ipvs-ha setup --join 10.9.0.11,10.9.0.12,10.9.0.13 --cluster lb --secret SECRET
@@ -103,6 +105,7 @@ also installs the program and its units in /usr/local, and creates the user ipvs
 	flags.StringVar(&s.VIP, "vip", "", "`interface` for virtual addresses, or none (default: the same interface)")
 	flags.StringArrayVar(&s.Initial, "initial-vip", nil, "an `address` that a new cluster takes as a VIP, or none; may be repeated")
 	flags.StringVar(&s.Sync, "sync-interface", "", "`interface` for connection sync by multicast, or none (default: that of a running sync daemon, else none)")
+	flags.StringVar(&s.Peer, "peer", "", "on the first of two hosts: `address` or host name of the other; sets up a pair, and asks nothing")
 	flags.StringVar(&s.Others, "others", "", "on the first node: `addresses` or host names of the other nodes, separated by commas, or none")
 	flags.StringVar(&s.Witness, "witness-address", "", "on the first node of two directors: `address` or host name of the witness, or none (default none)")
 	flags.StringVar(&s.Join, "join", "", "on the other nodes: `addresses` or host names of all nodes, separated by commas")
@@ -128,6 +131,9 @@ func checkServiceFlags(cmd *cobra.Command) (err error) {
 
 // checkSetupFlags returns an error if the flags contradict each other.
 func checkSetupFlags(cmd *cobra.Command, s *setup.Setup) error {
+	if err := checkPeerFlags(cmd, s); err != nil {
+		return err
+	}
 	switch {
 	case s.Join != "" && (s.Others != "" || s.Witness != ""):
 		return usagef("setup: --others and --witness-address are for the first node, --join is for the others")
@@ -141,12 +147,35 @@ func checkSetupFlags(cmd *cobra.Command, s *setup.Setup) error {
 		return usagef("setup: --witness needs --join; set up a director first")
 	case s.IsWitness && s.VIP != "":
 		return usagef("setup: --vip is for directors: a witness takes no virtual addresses")
-	case s.ChangesAlone && !s.Pair:
+	case s.ChangesAlone && !s.Pair && s.Peer == "":
 		return usagef("setup: --changes-alone needs --pair; a larger cluster accepts changes while one node is down anyway")
 	case s.Pair && (s.IsWitness || s.Witness != "" && s.Witness != "none"):
 		return usagef("setup: a pair has no witness: leave out --pair, or the witness; to add one to a running pair, see docs/pairs.md#from-a-pair-to-three-nodes")
 	case s.SecretFile == "-" && isTerminal(cmd.InOrStdin()):
 		return usagef("setup: --secret-file - reads the secret from a pipe, but standard input is a terminal")
+	}
+	return nil
+}
+
+// checkPeerFlags returns an error if --peer is empty, or another flag contradicts it.
+func checkPeerFlags(cmd *cobra.Command, s *setup.Setup) error {
+	given := cmd.Flags().Changed
+	switch {
+	case !given("peer"):
+		return nil
+	case s.Peer == "":
+		return usagef("setup: --peer is empty; give the address or name of the other host")
+	case given("others"):
+		return usagef("setup: --peer and --others both name the other nodes; use --peer for two hosts, or --others for more")
+	case given("join"):
+		return usagef("setup: --peer is for the first host, --join is for the second; there, run the printed line as it is")
+	case s.IsWitness, s.Witness != "" && s.Witness != "none":
+		return usagef("setup: --peer sets up a pair, which has no witness; for two directors and a witness, use --others with --witness-address")
+	}
+	for _, name := range []string{"yes", "pair", "changes-alone"} {
+		if given(name) && cmd.Flag(name).Value.String() == "false" {
+			return usagef("setup: --peer includes --%s; to do without that, use --others in place of --peer", name)
+		}
 	}
 	return nil
 }

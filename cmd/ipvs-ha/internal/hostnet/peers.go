@@ -111,15 +111,17 @@ func (list Interfaces) own(p Peer) []netip.Addr {
 	})
 }
 
+// IsLocal reports whether p is this host.
+func (list Interfaces) IsLocal(p Peer) bool { return p.namesThisHost() || len(list.own(p)) > 0 }
+
 // CheckDifferent returns an error if two of the peers are the same node.
 func (list Interfaces) CheckDifferent(peers Peers) error {
-	local := func(p Peer) bool { return p.namesThisHost() || len(list.own(p)) > 0 }
 	for i, p := range peers {
 		for _, o := range peers[:i] {
 			switch {
 			case p.Host == o.Host:
 				return fmt.Errorf("%s is in the list of nodes twice", p.Host)
-			case (p.isName || o.isName) && local(p) && local(o):
+			case (p.isName || o.isName) && list.IsLocal(p) && list.IsLocal(o):
 				return fmt.Errorf("%s and %s are both this host", o.Host, p.Host)
 			case slices.ContainsFunc(p.addresses, func(a netip.Addr) bool { return slices.Contains(o.addresses, a) }):
 				return fmt.Errorf("%s and %s have the same address", o.Host, p.Host)

@@ -47,6 +47,9 @@ type Setup struct {
 
 	Pair, ChangesAlone bool
 
+	// Peer is the other node of a pair. It stands for Others, Pair and ChangesAlone, and nothing is asked.
+	Peer string
+
 	Join       string // on the other nodes: all nodes
 	Secret     string
 	SecretFile string // from which the caller has read Secret
@@ -191,6 +194,14 @@ func (s *Setup) node(ctx context.Context) (nodefiles.Node, error) {
 	if s.Join != "" {
 		return s.next(ctx, hosts)
 	}
+	if s.Peer != "" {
+		if err := checkPeer(ctx, hosts, s.Peer); err != nil {
+			return nodefiles.Node{}, flagf("--peer: %w", err)
+		}
+		s.Others = s.Peer
+		s.Pair, s.ChangesAlone = true, true
+		s.CanAsk = false
+	}
 	q := questions{ctx: ctx, out: s.Out}
 	if s.CanAsk {
 		if err := nodefiles.CheckWritable(s.File); err != nil {
@@ -201,7 +212,7 @@ func (s *Setup) node(ctx context.Context) (nodefiles.Node, error) {
 		}
 		q.in = bufio.NewReader(s.In)
 	} else if s.Others == "" {
-		return nodefiles.Node{}, flagf("with --yes or without a terminal, --others is required: the addresses of the other nodes, or none")
+		return nodefiles.Node{}, flagf("with --yes or without a terminal, --others is required: the addresses of the other nodes, or none; for two hosts, use --peer ADDRESS")
 	}
 	return s.first(&q, hosts)
 }
@@ -221,6 +232,19 @@ func expected(nodes, index int) int {
 }
 
 var errPairWithoutVIP = errors.New("a pair needs an interface for virtual addresses: name one, or use a witness instead")
+
+// checkPeer returns an error unless text names exactly one host, and not this one.
+func checkPeer(ctx context.Context, hosts hostnet.Interfaces, text string) error {
+	switch peers, err := hostnet.ParsePeers(ctx, text); {
+	case err != nil:
+		return err
+	case len(peers) != 1:
+		return fmt.Errorf("a pair has one other host, not %d; for another number of nodes, use --others in place of --peer", len(peers))
+	case hosts.IsLocal(peers[0]):
+		return fmt.Errorf("%s is this host; give the address of the other one", peers[0].Host)
+	}
+	return nil
+}
 
 // checkPair returns an error if n cannot be half of a pair. A node that replaces one of the two need not
 // be in the list.
