@@ -45,7 +45,7 @@ func New(id Identity, recorder *Recorder, sample func() Sample) *Exporter {
 		node.metrics, recorded = append(node.metrics, ofDirector()...), append(recorded, recorder.ofDirector()...)
 	}
 	info := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "ipvs_ha_info", Help: "Role and version of this node. The value is 1.",
+		Name: "ipvs_ha_info", Help: "Always 1. The labels give this node's role and its version of ipvs-ha.",
 		ConstLabels: prometheus.Labels{"role": id.Role, "version": id.Version},
 	})
 	info.Set(1)

@@ -8,18 +8,18 @@ import (
 
 // A director has these series for each group of either kind, but not for the default group.
 var (
-	groupServing     = ofGroup("serving", "1 if this director serves the group: it is the owner, or routers prefer it for an anycast group.")
-	groupAnnounced   = ofGroup("announced", "1 if this director serves the group, or is in reserve for it.")
-	groupPackets     = ofGroup("packet_rate", "Packets per second to the group's services on this director, when the agent last read the kernel. Missing without services.")
-	groupConnections = ofGroup("connection_rate", "New connections per second to the group's services on this director, when the agent last read the kernel. Missing without services.")
+	groupServing     = ofGroup("serving", "1 if this director owns the group. For an anycast group, 1 if the director announces it normally, and not as a reserve.")
+	groupAnnounced   = ofGroup("announced", "1 if this director serves the group, or announces an anycast group as a reserve.")
+	groupPackets     = ofGroup("packet_rate", "Packets per second to the group's services on this director, as of the agent's last reading of the kernel. Missing if the group has no services.")
+	groupConnections = ofGroup("connection_rate", "New connections per second to the group's services on this director, as of the agent's last reading of the kernel. Missing if the group has no services.")
 )
 
 // Only a group with one owner has these.
 var (
-	groupOneOwner = ofGroup("one_owner", "1 for an ordinary group. Missing for an anycast group.")
-	groupEligible = ofGroup("eligible", "1 if this director can own the group, or is a replica that can as soon as it is the primary. Missing for an anycast group.")
-	groupPrimary  = ofGroup("primary", "1 if this director tracks a primary for the group, and is the primary. Missing for an anycast group.")
-	groupVIPs     = ofGroup("vips", "VIPs of the group on this host. Missing for an anycast group.")
+	groupOneOwner = ofGroup("one_owner", "Always 1 for a group that has one owner at a time, and missing for an anycast group. Use it to tell the two kinds apart.")
+	groupEligible = ofGroup("eligible", "1 if this director is eligible to own the group. Also 1 on a database replica that would be eligible once promoted to primary. Missing for an anycast group.")
+	groupPrimary  = ofGroup("primary", "1 if the group follows a database's primary, and a tracked check says that this director is the primary. Missing for an anycast group.")
+	groupVIPs     = ofGroup("vips", "Number of the group's VIPs that this host has now. Missing for an anycast group.")
 )
 
 func ofGroup(name, help string) *prometheus.Desc {

@@ -26,15 +26,15 @@ func writeJudgement(out *bufio.Writer, labels, node string, s *api.Status) {
 		fmt.Fprintf(out, "ipvs_ha_%s{%s,%s=\"%s\"} %d\n", name, labels, label, escape(value), number)
 	}
 	j := s.Judgement
-	family("status", "1 for the state of the cluster in this node's ipvs-ha status. With ok, status --check exits with 0.")
+	family("status", "1 for the state of the cluster (ok, attention or outage) that this node's ipvs-ha status shows, and 0 for the other two. In the state ok, status --check exits with 0.")
 	for _, state := range []string{api.JudgedOK, api.JudgedAttention, api.JudgedOutage} {
 		series("status", "state", state, j.State == state)
 	}
-	family("condition", "1 if this condition of a healthy cluster is met or excused, as this node sees it.")
+	family("condition", "1 if this condition of a healthy cluster (one_owner, working, current_table or standby) is met, or is unmet for an expected reason such as a drain. Each node reports its own view.")
 	for _, c := range [][2]string{{"one_owner", j.OneOwner}, {"working", j.Working}, {"current_table", j.CurrentTable}, {"standby", j.Standby}} {
 		series("condition", "condition", c[0], c[1] == api.ConditionMet || c[1] == api.ConditionExcused)
 	}
-	family("group_clients", "1 for what the clients of this group get, as this node's ipvs-ha status says. Missing for a group without VIPs or services.")
+	family("group_clients", "1 for the state that this node's ipvs-ha status shows for the group, such as served, and 0 for the other states. Missing for a group with neither VIPs nor services.")
 	for _, g := range append([]api.GroupSummary{*cmp.Or(s.Default, &api.GroupSummary{})}, s.Groups...) {
 		for _, state := range []string{api.ClientsServed, api.ClientsPartly, api.ClientsNotServed, api.ClientsUnknown} {
 			if g.Clients != "" {
@@ -42,12 +42,12 @@ func writeJudgement(out *bufio.Writer, labels, node string, s *api.Status) {
 			}
 		}
 	}
-	family("firewall_closed", "1 if ipvs-ha status has the note with this code about this node's firewall.")
+	family("firewall_closed", "1 if ipvs-ha status notes that this node's firewall blocks ports. The code is cluster-ports-closed or vip-ports-closed.")
 	for _, code := range []string{string(fault.ClusterPortsClosed), string(fault.VIPPortsClosed)} {
 		series("firewall_closed", "code", code, slices.ContainsFunc(s.Faults, func(f api.Fault) bool { return f.Code == code && slices.Contains(f.Nodes, node) }))
 	}
 	if outage := s.Outage(); outage != nil {
-		family("outage", "1 during an outage, with the code of the fault that causes it. Missing otherwise.")
+		family("outage", "1 during an outage, and missing at other times. The label gives the code of the fault that causes the outage.")
 		series("outage", "code", outage.Code, true)
 	}
 }

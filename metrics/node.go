@@ -54,26 +54,26 @@ const (
 // ofNode returns the series of every node.
 func ofNode() []metric {
 	return []metric{
-		series(gauge, "has_leader", "1 if this node knows a leader.", func(s *Sample) bool { return s.Cluster.Leader != "" }),
+		series(gauge, "has_leader", "1 if this node knows which node is the cluster's leader.", func(s *Sample) bool { return s.Cluster.Leader != "" }),
 		series(gauge, "term", "Raft's term, which increases with each election.", func(s *Sample) uint64 { return s.Cluster.Term }),
-		series(gauge, "voters", "Voters of the cluster.", func(s *Sample) int { n, _, _ := s.quorum(); return n }),
-		series(gauge, "voters_reachable", "Voters that this node can reach, including itself.", func(s *Sample) int { _, n, _ := s.quorum(); return n }),
-		series(gauge, "failures_tolerated", "Voters that can still be lost without ending failover and changes.", func(s *Sample) int { _, _, n := s.quorum(); return n }),
-		series(gauge, "faults", "Faults of this node in ipvs-ha status.", func(s *Sample) int { return s.faults(api.Attention) }, "severity", string(api.Attention)),
-		series(gauge, "faults", "Faults of this node in ipvs-ha status.", func(s *Sample) int { return s.faults(api.Note) }, "severity", string(api.Note)),
+		series(gauge, "voters", "Number of voting nodes in the cluster.", func(s *Sample) int { n, _, _ := s.quorum(); return n }),
+		series(gauge, "voters_reachable", "Number of voting nodes that this node can reach, including itself.", func(s *Sample) int { _, n, _ := s.quorum(); return n }),
+		series(gauge, "failures_tolerated", "How many more voting nodes can fail before the cluster loses the majority that it needs for failovers and changes.", func(s *Sample) int { _, _, n := s.quorum(); return n }),
+		series(gauge, "faults", "Number of faults of this severity that ipvs-ha status reports for this node.", func(s *Sample) int { return s.faults(api.Attention) }, "severity", string(api.Attention)),
+		series(gauge, "faults", "Number of faults of this severity that ipvs-ha status reports for this node.", func(s *Sample) int { return s.faults(api.Note) }, "severity", string(api.Note)),
 		stretched(lease.SlowVoters), stretched(lease.SlowLeader), stretched(lease.NoLeader), stretched(lease.Failover), stretched(lease.Inherited),
-		series(gauge, "directors_drained", "Directors of the cluster that are drained, including those that are down.", func(s *Sample) int { return s.Drained }),
+		series(gauge, "directors_drained", "Number of drained directors in the cluster, whether they are running or not.", func(s *Sample) int { return s.Drained }),
 		series(gauge, "table_revision", "Revision of the table on this node.", func(s *Sample) uint64 { return s.Revision }),
-		series(gauge, "table_services", "Services in the table.", func(s *Sample) int { return s.Table.Len() }),
-		series(gauge, "table_destinations", "Real servers in the table.", func(s *Sample) int { return s.Table.Destinations() }),
-		series(gauge, "table_vips", "VIPs in the table that are in the group default. The active director has all of them; see ipvs_ha_vips.", func(s *Sample) int { return len(s.Table.VIPs()) }),
-		series(gauge, "table_groups", "Groups of anycast addresses in the table.", func(s *Sample) int { return len(s.Table.Anycast()) }),
+		series(gauge, "table_services", "Number of services in the table.", func(s *Sample) int { return s.Table.Len() }),
+		series(gauge, "table_destinations", "Number of real servers in the table.", func(s *Sample) int { return s.Table.Destinations() }),
+		series(gauge, "table_vips", "Number of VIPs that the table has in the group default. On the active director, ipvs_ha_vips should have the same value.", func(s *Sample) int { return len(s.Table.VIPs()) }),
+		series(gauge, "table_groups", "Number of anycast groups in the table. Other groups are not counted.", func(s *Sample) int { return len(s.Table.Anycast()) }),
 	}
 }
 
 // stretched returns the series of one cause of a stretched lease.
 func stretched(cause lease.Cause) metric {
-	return series(gauge, "lease_stretched_seconds", "Length of this node's lease while it is extended for this cause, and otherwise 0.", func(s *Sample) float64 {
+	return series(gauge, "lease_stretched_seconds", "Length of this node's lease while it is extended for the cause in the label, such as a recent failover. Otherwise 0.", func(s *Sample) float64 {
 		if s.Cluster.Stretch.Cause != cause {
 			return 0
 		}
@@ -87,51 +87,51 @@ func ofDirector() []metric {
 		series(gauge, "active", "1 if this director is active: it has the lease, and may own the VIPs.", func(s *Sample) bool { return s.Director.Active }),
 		series(gauge, "serving", "1 if this director serves: it is active, and has no fault that keeps it from balancing traffic.", func(s *Sample) bool { return s.Status.Serving != nil }),
 		series(gauge, "paired", "1 if this director is one of a pair.", func(s *Sample) bool { return s.Cluster.Pair.Peer != "" }),
-		series(gauge, "serving_alone", "1 if this director of a pair serves without a majority.", func(s *Sample) bool { return s.Cluster.Pair.Alone }),
-		series(gauge, "peer_heard", "1 if this director of a pair hears the heartbeats of the other on any path.", func(s *Sample) bool { return s.Cluster.Pair.HearsPeer }),
-		series(gauge, "eligible", "1 if this director can be the active one, or is a replica that can as soon as it is the primary.", func(s *Sample) bool { return s.Status.Fit() }),
-		series(gauge, "primary", "1 if this director tracks a primary, and is the primary.", func(s *Sample) bool { return s.Status.Primary == api.PrimaryYes }),
-		series(gauge, "second_copies", "Programs that follow the VIPs, and run on this director although it is their standby.", (*Sample).secondCopies),
+		series(gauge, "serving_alone", "1 if this director of a pair serves alone, without the majority that it normally forms with its peer.", func(s *Sample) bool { return s.Cluster.Pair.Alone }),
+		series(gauge, "peer_heard", "1 if this director of a pair hears its peer's heartbeats on at least one network path.", func(s *Sample) bool { return s.Cluster.Pair.HearsPeer }),
+		series(gauge, "eligible", "1 if this director is eligible to be the active one. Also 1 on a database replica that would be eligible once promoted to primary.", func(s *Sample) bool { return s.Status.Fit() }),
+		series(gauge, "primary", "1 if the VIPs follow a database's primary, and a tracked check says that this director is the primary.", func(s *Sample) bool { return s.Status.Primary == api.PrimaryYes }),
+		series(gauge, "second_copies", "Number of programs that should run only on the owner of their VIPs, but are running on this standby.", (*Sample).secondCopies),
 		series(gauge, "drained", "1 if an operator has drained this director.", func(s *Sample) bool { return s.Status.Drained }),
-		series(gauge, "connections_synced", "1 if this director's kernel knows the connections of the cluster.", func(s *Sample) bool { return s.Director.Synced }),
-		series(gauge, "connections", "Entries of the kernel's connection table: connections and persistence templates.", func(s *Sample) int { return s.connections().Entries }),
-		series(gauge, "connections_proven", "1 if this director is active, or was recently proven to know all connections of the active director.", func(s *Sample) bool { return s.connections().Known }),
+		series(gauge, "connections_synced", "1 if this director's kernel has learned the cluster's IPVS connections.", func(s *Sample) bool { return s.Director.Synced }),
+		series(gauge, "connections", "Number of entries in the kernel's IPVS connection table, including the entries that remember a persistent client's server.", func(s *Sample) int { return s.connections().Entries }),
+		series(gauge, "connections_proven", "1 if this director is active, or if the agents have recently verified that it has copies of all connections of the active director.", func(s *Sample) bool { return s.connections().Known }),
 		repaired("missing", func(r api.Repaired) uint64 { return r.Missing }),
 		repaired("elsewhere", func(r api.Repaired) uint64 { return r.Elsewhere }),
 		repaired("expiring", func(r api.Repaired) uint64 { return r.Expiring }),
 		repaired("stale", func(r api.Repaired) uint64 { return r.Stale }),
-		series(gauge, "sync_daemon", "1 if the kernel runs this sync daemon.", func(s *Sample) int { return s.Director.runs(ipvs.Master) }, "state", ipvs.Master.String()),
-		series(gauge, "sync_daemon", "1 if the kernel runs this sync daemon.", func(s *Sample) int { return s.Director.runs(ipvs.Backup) }, "state", ipvs.Backup.String()),
+		series(gauge, "sync_daemon", "1 if the kernel runs the sync daemon that the label names: master, which sends connections, or backup, which receives them.", func(s *Sample) int { return s.Director.runs(ipvs.Master) }, "state", ipvs.Master.String()),
+		series(gauge, "sync_daemon", "1 if the kernel runs the sync daemon that the label names: master, which sends connections, or backup, which receives them.", func(s *Sample) int { return s.Director.runs(ipvs.Backup) }, "state", ipvs.Backup.String()),
 
-		series(gauge, "kernel_revision", "Newest revision of the table that was completely in the kernel.", func(s *Sample) uint64 { return s.Director.Kernel.AppliedRevision }),
-		series(gauge, "kernel_converged", "1 if the kernel matches the table and the role of this director.", func(s *Sample) bool { return s.Director.Kernel.Converged }),
-		series(gauge, "kernel_errors", "Objects that the kernel refuses.", func(s *Sample) int { return s.Director.Kernel.ErrorCount }),
-		series(counter, "kernel_repairs_total", "Objects in the kernel that another program changed and the agent restored.", func(s *Sample) uint64 { return s.Director.Kernel.DriftRepaired }),
-		series(gauge, "kernel_foreign_services", "Services in the kernel that are not in the table.", func(s *Sample) int { return s.Director.Kernel.ForeignCount }),
-		series(gauge, "kernel_read_timestamp_seconds", "Time at which the agent last read the whole kernel table, including traffic counters; 0 before the first time.", func(s *Sample) float64 {
+		series(gauge, "kernel_revision", "Newest revision of the table that the agent has applied to the kernel in full.", func(s *Sample) uint64 { return s.Director.Kernel.AppliedRevision }),
+		series(gauge, "kernel_converged", "1 if IPVS in the kernel is set up as the table and this director's role (active or standby) require.", func(s *Sample) bool { return s.Director.Kernel.Converged }),
+		series(gauge, "kernel_errors", "Number of objects, such as services and real servers, that the kernel refuses to accept.", func(s *Sample) int { return s.Director.Kernel.ErrorCount }),
+		series(counter, "kernel_repairs_total", "Objects in the kernel, such as services and real servers, that another program changed and the agent restored.", func(s *Sample) uint64 { return s.Director.Kernel.DriftRepaired }),
+		series(gauge, "kernel_foreign_services", "Number of IPVS services in the kernel that are not in the table.", func(s *Sample) int { return s.Director.Kernel.ForeignCount }),
+		series(gauge, "kernel_read_timestamp_seconds", "Unix time at which the agent last read all IPVS services and their traffic counters from the kernel; 0 before the first reading.", func(s *Sample) float64 {
 			if s.Director.Kernel.LastFull.IsZero() {
 				return 0
 			}
 			return float64(s.Director.Kernel.LastFull.UnixMilli()) / 1000
 		}),
 
-		series(gauge, "vips", "VIPs on this host that are in the group default.", func(s *Sample) int { return s.Director.VIPs.Slot(slot.Default).HeldCount }),
+		series(gauge, "vips", "Number of VIPs of the group default that this host has now.", func(s *Sample) int { return s.Director.VIPs.Slot(slot.Default).HeldCount }),
 		series(counter, "vip_repairs_total", "VIPs that another program removed and the agent restored.", func(s *Sample) uint64 { return s.Director.VIPs.AddressesRepaired }),
-		series(counter, "vip_conflicts_total", "Announcements of this director's VIPs by other hosts.", func(s *Sample) uint64 { return s.Director.VIPs.ForeignAnnouncements }),
-		series(gauge, "vips_contested", "VIPs of this director for which another host has been answering for over a minute.", (*Sample).contested),
+		series(counter, "vip_conflicts_total", "Times that another host announced one of this director's VIPs as its own.", func(s *Sample) uint64 { return s.Director.VIPs.ForeignAnnouncements }),
+		series(gauge, "vips_contested", "Number of this director's VIPs for which another host has been answering ARP or neighbour discovery for over a minute.", (*Sample).contested),
 		series(counter, "fence_repairs_total", "Times that another program removed a part of the fence and the agent restored it.", func(s *Sample) uint64 { return s.Director.VIPs.FenceRebuilt }),
-		series(counter, "fence_lapses_total", "Times that the fence blocked the VIPs during a valid lease, because its renewal came too late.", func(s *Sample) uint64 { return s.Director.VIPs.FenceLapses }),
+		series(counter, "fence_lapses_total", "Times that the fence blocked the VIPs although this director had a valid lease, because the agent told the fence of a renewal too late.", func(s *Sample) uint64 { return s.Director.VIPs.FenceLapses }),
 
-		series(gauge, "services_unavailable", "Services with real servers that all fail their health checks or get no new connections.", (*Sample).unavailable),
-		series(gauge, "destinations_down", "Real servers that fail their health checks.", func(s *Sample) int { return s.Director.down() }),
-		series(gauge, "metrics_omitted", "Objects that have no series unless a request asks for them with ?scope=, because there are too many.", func(s *Sample) int { return omitted(s.Table.Len(), maxServices) }, "scope", string(api.ScopeService)),
-		series(gauge, "metrics_omitted", "Objects that have no series unless a request asks for them with ?scope=, because there are too many.", func(s *Sample) int { return omitted(s.Table.Destinations(), maxDestinations) }, "scope", string(api.ScopeDestination)),
+		series(gauge, "services_unavailable", "Number of services that have real servers, but none that both passes its health checks and gets new connections.", (*Sample).unavailable),
+		series(gauge, "destinations_down", "Number of real servers that fail their health checks, over all services.", func(s *Sample) int { return s.Director.down() }),
+		series(gauge, "metrics_omitted", "Number of services or real servers whose series a normal scrape leaves out, because there are too many. Request them with ?scope=.", func(s *Sample) int { return omitted(s.Table.Len(), maxServices) }, "scope", string(api.ScopeService)),
+		series(gauge, "metrics_omitted", "Number of services or real servers whose series a normal scrape leaves out, because there are too many. Request them with ?scope=.", func(s *Sample) int { return omitted(s.Table.Destinations(), maxDestinations) }, "scope", string(api.ScopeDestination)),
 	}
 }
 
 // repaired returns the series of the entries that were repaired for a reason.
 func repaired(reason string, count func(api.Repaired) uint64) metric {
-	return series(counter, "connections_repaired_total", "Entries of a standby's connection table that differed from the active director's and were repaired by the agent.",
+	return series(counter, "connections_repaired_total", "Entries in this standby's connection table that the agent repaired, because they differed from the active director's.",
 		func(s *Sample) uint64 { return count(s.connections().Repaired) }, "reason", reason)
 }
 
@@ -144,7 +144,7 @@ func omitted(count, limit int) int {
 }
 
 // beaconPath has one series for each path of a pair.
-var beaconPath = prometheus.NewDesc("ipvs_ha_beacon_path_up", "1 if the heartbeats of a pair pass this path in both directions.", []string{"path"}, nil)
+var beaconPath = prometheus.NewDesc("ipvs_ha_beacon_path_up", "1 if the directors of a pair hear each other's heartbeats on this network path, in both directions.", []string{"path"}, nil)
 
 // A collector reads the series of a node from one sample for each request.
 type collector struct {

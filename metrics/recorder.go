@@ -33,12 +33,12 @@ func NewRecorder() *Recorder {
 	}
 	return &Recorder{
 		roles:    counts("role_changes_total", "Number of times this director has become active or returned to standby.", "to", "active", "standby"),
-		writes:   counts("writes_total", "Table changes requested from this node. A refused one changes nothing.", "result", "committed", "refused", "unknown"),
-		posts:    counts("notifications_total", "Events posted to the URLs in notify. Failed posts are retried; refused ones are dropped.", "result", string(Delivered), string(Refused), string(Failed)),
-		takeover: times("takeover_seconds", "Time from the end of the former lease, or from the beginning of the election, until this director became active."),
-		grant:    times("lease_grant_seconds", "Time that a majority of the voters took to grant or renew this node's lease."),
-		disk:     times("disk_write_seconds", "Time that a write to the data directory took."),
-		change:   times("write_seconds", "Time that a table change took to reach the kernels."),
+		writes:   counts("writes_total", "Changes to the table that were requested on this node, by result: committed, refused (nothing was changed) or unknown (the change may have been made).", "result", "committed", "refused", "unknown"),
+		posts:    counts("notifications_total", "Attempts to post an event to a webhook, by result: delivered, failed (the agent will try again) or refused (the agent drops the event).", "result", string(Delivered), string(Refused), string(Failed)),
+		takeover: times("takeover_seconds", "Histogram of the time that this director took to become active, from the end of the former owner's lease or from the start of the election."),
+		grant:    times("lease_grant_seconds", "Histogram of the time that a majority of the voting nodes took to grant or renew this node's lease."),
+		disk:     times("disk_write_seconds", "Histogram of the time that a write to the data directory took."),
+		change:   times("write_seconds", "Histogram of the time that a change to the table took to reach the directors' kernels."),
 	}
 }
 

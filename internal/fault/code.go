@@ -7,31 +7,31 @@ type Code string
 // Faults in the kernel's IPVS, from package reconcile.
 const (
 	NoIPVS      Code = "no-ipvs"      // the kernel has no IPVS
-	Kernel      Code = "kernel"       // the kernel's table cannot be read or written
-	NoScheduler Code = "no-scheduler" // the kernel lacks a scheduler or a persistence engine
-	Refused     Code = "refused"      // the kernel refuses part of the table
-	Sync        Code = "sync"         // a sync daemon is not running as it should
-	Sysctl      Code = "sysctl"       // a sysctl cannot be set
+	Kernel      Code = "kernel"       // the agent cannot read or change the kernel's IPVS services
+	NoScheduler Code = "no-scheduler" // the kernel lacks a scheduler or a persistence engine that a service uses
+	Refused     Code = "refused"      // the kernel refuses a part of the table, such as a service or a real server
+	Sync        Code = "sync"         // one of the kernel's connection sync daemons is not running as it should
+	Sysctl      Code = "sysctl"       // the agent cannot set a sysctl that it needs
 	Disk        Code = "disk"         // the data directory cannot be written, or its disk stalls
 	Record      Code = "record"       // a file in the data directory was damaged, and was replaced
 
-	NATRules     Code = "nat-rules"     // a service lacks the rules or sysctls for snat or for its port list
-	NATUpkeep    Code = "nat-upkeep"    // rules, sysctls or conntrack entries of snat or port lists cannot be removed
-	NATTuning    Code = "nat-tuning"    // a sysctl that snat can do without is not set, or not restored yet
-	NoForwarding Code = "no-forwarding" // a service has snat, but IP forwarding is off
+	NATRules     Code = "nat-rules"     // the agent cannot set up the nftables rules or sysctls that a service needs for `snat` or for a list of ports
+	NATUpkeep    Code = "nat-upkeep"    // the agent cannot clean up rules, sysctls or conntrack entries that `snat` or a list of ports no longer needs
+	NATTuning    Code = "nat-tuning"    // an optional sysctl that improves source NAT is not set, or has not yet been restored to its original value
+	NoForwarding Code = "no-forwarding" // a service has `snat`, but IP forwarding is off on a director
 
-	NoPromptSync Code = "no-prompt-sync" // the kernel refuses the internal service that speeds up connection sync
-	Reader       Code = "reader"         // the BPF program cannot read the connection table
-	Guessed      Code = "guessed"        // the service or the forwarding method of some copied connections is a guess
-	Unlike       Code = "unlike"         // some copied connections differ from their originals, and may end in a failover
+	NoPromptSync Code = "no-prompt-sync" // the kernel refuses the internal IPVS service with which the agent speeds up connection sync
+	Reader       Code = "reader"         // the agent cannot use its BPF program to read the kernel's IPVS connections
+	Guessed      Code = "guessed"        // a standby had to guess the service or the forwarding method of some connections that it copied
+	Unlike       Code = "unlike"         // a standby's copies of some connections differ from the originals, so a failover may break those connections
 
-	OutdatedTemplates Code = "outdated-templates" // a standby would send some persistent clients back to a server that they have left
-	Unrenewed         Code = "unrenewed"          // a director cannot renew persistence templates, which may then end while their clients are connected
+	OutdatedTemplates Code = "outdated-templates" // if a standby took over, it would send some persistent clients back to a real server that they no longer use
+	Unrenewed         Code = "unrenewed"          // a director cannot renew the kernel's persistence entries, so a client that is still connected may get another server next time
 )
 
 // Virtual address faults, from package vip.
 const (
-	VIP              Code = "vips"              // a director cannot take, fence or announce a VIP
+	VIP              Code = "vips"              // a director cannot add a VIP to its interface, block the VIP with the fence, or announce it
 	VIPLink          Code = "vip-link"          // a VIP interface is missing, down or without carrier
 	VIPWithoutLink   Code = "vip-without-link"  // this host cannot serve a VIP; its interface has a VIPLink fault
 	VIPFence         Code = "vip-fence"         // the fence cannot be read or written
@@ -39,14 +39,14 @@ const (
 	VIPAnnouncements Code = "vip-announcements" // VIPs cannot be announced
 	VIPRecord        Code = "vip-record"        // the VIP ownership record cannot be written
 	VIPRoutes        Code = "vip-routes"        // this host's routes cannot be read or changed
-	VIPRouting       Code = "vip-routing"       // this host cannot have a route or rule of a VIP
+	VIPRouting       Code = "vip-routing"       // a director cannot install a route or a policy rule that belongs to a VIP
 	VIPServer        Code = "vip-server"        // the real server on this host is not receiving its packets
-	VIPWaits         Code = "vip-waits"         // a new VIP has not started, because another program has the address on a director
-	InitialWaits     Code = "initial-waits"     // the table of a new cluster does not have the addresses of vip.initial yet
-	VIPRelay         Code = "vip-relay"         // the kernel cannot relay packets in a planned move
+	VIPWaits         Code = "vip-waits"         // the cluster does not serve a new VIP yet, because another program, such as keepalived, has that address on a director
+	InitialWaits     Code = "initial-waits"     // a new cluster has not yet been able to add the addresses in `vip.initial` to its table
+	VIPRelay         Code = "vip-relay"         // a director cannot pass packets on to the new owner during a planned move, so packets are lost for a few milliseconds
 	VIPCopied        Code = "vip-copied"        // another program also has a VIP on its interface, behind the fence
 	VIPReclaimed     Code = "vip-reclaimed"     // another program has lately made the owner's VIP permanent
-	VIPContested     Code = "vip-contested"     // another host keeps answering for a VIP of this owner
+	VIPContested     Code = "vip-contested"     // a host other than the owner keeps answering ARP or neighbour discovery for a VIP
 	VIPAnswers       Code = "vip-answers"       // an interface answers ARP for another interface's VIP
 )
 
@@ -64,40 +64,40 @@ const (
 
 // Faults of programs that leave a director eligible, from packages track and agent.
 const (
-	StartFailed    Code = "start-failed"    // a program that follows the VIPs did not come up at its last start on a standby
+	StartFailed    Code = "start-failed"    // a program that follows the VIPs failed to start when it was last tried on a director that is now a standby
 	UnitUnloadable Code = "unit-unloadable" // systemd on a standby cannot load the unit of a program that follows the VIPs
 	UnitMasked     Code = "unit-masked"     // that unit is masked
 	HookUnrunnable Code = "hook-unrunnable" // the checker cannot run the hook that starts a program that follows the VIPs
-	ProgramUnknown Code = "program-unknown" // a standby cannot determine the state of a program that follows the VIPs
-	NoChecker      Code = "no-checker"      // the configuration has commands, but the checker does not run
-	SecondCopy     Code = "second-copy"     // a program that follows the VIPs runs on a standby
-	UnitInDoubt    Code = "unit-in-doubt"   // a tracked unit may lack its process, may be masked by mistake, or keeps its last result while systemd does not answer
+	ProgramUnknown Code = "program-unknown" // a standby cannot determine the state of a program that follows the VIPs, for example because systemd does not answer
+	NoChecker      Code = "no-checker"      // the configuration has commands, such as hooks, but the checker that must run them is not running
+	SecondCopy     Code = "second-copy"     // a program that should run only on the owner of the VIPs is running on a standby
+	UnitInDoubt    Code = "unit-in-doubt"   // the check of a tracked unit may mislead: the unit is active without a process, or is masked, or systemd is not answering
 )
 
 // Director faults, from package agent.
 const (
-	CatchingUp         Code = "catching-up"          // a director has started, and may still lack changes to the table
+	CatchingUp         Code = "catching-up"          // a director has just started, and may not have received the latest changes to the table yet
 	NotProgrammed      Code = "not-programmed"       // the kernel has not been programmed since startup
 	NoVIPInterface     Code = "no-vip-interface"     // the configuration names no interface for VIPs
-	NoLease            Code = "no-lease"             // most nodes do not grant the active director its lease, so it cannot serve
-	Takeover           Code = "takeover"             // a director is about to serve
+	NoLease            Code = "no-lease"             // the active director cannot serve, because it does not get its lease from a majority of the nodes
+	Takeover           Code = "takeover"             // a director is taking over, and is about to serve the VIPs
 	Drained            Code = "drained"              // an operator drained the director
 	NotSynced          Code = "cold"                 // a director does not have a copy of the IPVS connections yet
-	Unproven           Code = "unproven"             // for several minutes, nothing has proven that a standby knows the connections
+	Unproven           Code = "unproven"             // for several minutes, the agents could not verify that a standby has copies of the IPVS connections
 	ServersUnreachable Code = "servers-unreachable"  // other directors reach real servers that this one cannot
 	Anycast            Code = "anycast"              // this director cannot announce an address of an anycast group
-	SyncPath           Code = "sync-path"            // this director's sync records do not reach another director
-	SyncID             Code = "sync-id"              // another cluster's master sync daemon has the same sync id
+	SyncPath           Code = "sync-path"            // this director's connection sync messages do not reach another director
+	SyncID             Code = "sync-id"              // another cluster on the network sends connection sync messages with the same `sync.id`
 	Foreign            Code = "foreign-services"     // the kernel has services that are not in the table
-	Stranded           Code = "stranded-connections" // connections of VIPs that have left this host could not be ended
-	Hook               Code = "hook"                 // a hook has failed, lags or matches nothing
-	HooksDiffer        Code = "hooks-differ"         // a director lacks the hook that starts a program, or hooks.wait_for_standby, or runs a release without that and "owner_only"
-	HookWaits          Code = "hook-waits"           // the owner's hook active waits for the former owner's hook standby
-	Starting           Code = "program-starting"     // a check with "owner_only" does not pass yet on the new owner
-	Notify             Code = "notify"               // a mail server or a webhook does not take this node's events
+	Stranded           Code = "stranded-connections" // after a VIP moved away, its former owner could not close the connections that local programs had on that address
+	Hook               Code = "hook"                 // a hook has failed, is running late, or names a server or service that is not in the table
+	HooksDiffer        Code = "hooks-differ"         // unlike another director, this one lacks the hook that starts a program, lacks `hooks.wait_for_standby`, or runs a release too old for that key and `owner_only`
+	HookWaits          Code = "hook-waits"           // the new owner delays its `active` hook until the former owner's `standby` hook has finished
+	Starting           Code = "program-starting"     // the program that follows the VIPs is still starting on the new owner: its check with `owner_only` does not pass yet
+	Notify             Code = "notify"               // this node cannot deliver its events to a mail server or a webhook
 	Firewall           Code = "firewall"             // this host's firewall drops packets that a service needs
-	ClusterPortsClosed Code = "cluster-ports-closed" // a director's firewall drops a member's new connections
-	VIPPortsClosed     Code = "vip-ports-closed"     // a director's firewall keeps a VIP's clients from a service or the tracked program
+	ClusterPortsClosed Code = "cluster-ports-closed" // a director's firewall drops new connections from another member of the cluster
+	VIPPortsClosed     Code = "vip-ports-closed"     // a director's firewall prevents clients from reaching a service or the tracked program on a VIP
 	ServiceDNAT        Code = "service-dnat"         // a director's own DNAT or REDIRECT rule may take a service's packets before IPVS sees them
 	KubeProxy          Code = "kube-proxy"           // kube-proxy deletes the table's services from the kernel
 	ServicesDeleted    Code = "services-deleted"     // another program has deleted services lately, and the agent has restored them
@@ -105,23 +105,23 @@ const (
 
 // Faults in the translations of source NAT, from package agent.
 const (
-	SNATSync      Code = "snat-sync"      // the translations of source NAT do not reach a standby
-	SNATPorts     Code = "snat-ports"     // a source address has few ports left for a server
+	SNATSync      Code = "snat-sync"      // the conntrack entries of connections with source NAT are not being copied to a standby
+	SNATPorts     Code = "snat-ports"     // source NAT is running out of ports for connections from one source address to one real server
 	ConntrackFull Code = "conntrack-full" // the conntrack table has little room left
 )
 
 // Faults of the configuration file, from package agent.
 const (
-	ConfigInvalid   Code = "config-invalid"   // the configuration has a mistake, or a reload has refused it
-	CheckerCommands Code = "checker-commands" // the checker lacks commands that are in effect, or would after its restart
-	ConfigChanged   Code = "config-changed"   // the configuration has changes that a reload would apply
-	RestartNeeded   Code = "restart-needed"   // the configuration has changes that only a restart applies
+	ConfigInvalid   Code = "config-invalid"   // the configuration file has a mistake, or `ipvs-ha reload` has refused the file
+	CheckerCommands Code = "checker-commands" // the checker does not know some commands of the agent's running configuration, or would not know them after a restart
+	ConfigChanged   Code = "config-changed"   // the configuration file has edits that are not in effect yet, and `ipvs-ha reload` would apply them
+	RestartNeeded   Code = "restart-needed"   // the configuration file has edits that take effect only when the agent restarts
 )
 
 // Faults of vip.attach, from package agent.
 const (
-	Attaching     Code = "attaching"      // the provider has not confirmed that a VIP is attached to its owner
-	Attach        Code = "attach"         // vip.attach has not moved a VIP in time, or cannot ask the cloud's provider
+	Attaching     Code = "attaching"      // the cloud provider has not yet confirmed that it has moved a VIP to the VIP's owner
+	Attach        Code = "attach"         // the commands of `vip.attach` have not moved a VIP to this host in time, or get no answer from the cloud provider
 	AttachFailed  Code = "attach-failed"  // a VIP did not arrive in time, so another director should try
 	AttachUnknown Code = "attach-unknown" // a standby keeps getting no answer from the provider
 
@@ -131,47 +131,47 @@ const (
 
 // Faults of a group, based on what all directors report.
 const (
-	GroupWithdrawn Code = "group-withdrawn" // the group has no owner, or no director announces it
-	GroupInReserve Code = "group-reserve"   // no director serves an anycast group, so routers use the longer paths
-	NoPackets      Code = "no-packets"      // a serving director gets no packets, although others do
-	VIPRegrouping  Code = "vip-regrouping"  // nobody serves an address until all directors know that it has changed groups
-	TrackGroup     Code = "track-group"     // an entry of track names a group that the table does not have
+	GroupWithdrawn Code = "group-withdrawn" // a group has no owner or, in the case of an anycast group, no director announces it to the routers
+	GroupInReserve Code = "group-reserve"   // no director is fit to serve an anycast group, so the routers send its traffic to the directors in reserve
+	NoPackets      Code = "no-packets"      // a director that serves an anycast group gets no packets for it, although other directors do
+	VIPRegrouping  Code = "vip-regrouping"  // a VIP is changing from one group to another, and nobody serves it until all directors have confirmed the change
+	TrackGroup     Code = "track-group"     // a tracked check names a group that is not in the table
 )
 
 // Faults of a pair, based on its heartbeats.
 const (
 	ServesAlone Code = "serves-alone" // a director of a pair serves without its peer
-	OldTable    Code = "old-table"    // a director may lack changes that its peer accepted while it was stopped
-	BeaconPath  Code = "beacon-path"  // a path of the heartbeats does not work, although both directors run
-	NoGateway   Code = "no-gateway"   // no VIP interface has a default gateway; the note names the neighbour that answers in its place, if any
-	VIPIsolated Code = "vip-isolated" // a VIP interface has a carrier, but has lost its network
-	PairKey     Code = "pair-key"     // cluster.pair or cluster.changes_alone has no effect, or only one director still sets it
+	OldTable    Code = "old-table"    // a director of a pair was stopped, and may lack changes to the table that its peer accepted meanwhile
+	BeaconPath  Code = "beacon-path"  // both directors of a pair are running, but one of the network paths that carry their heartbeats does not work
+	NoGateway   Code = "no-gateway"   // a director of a pair has no default gateway on a VIP interface; if it tests its link against another host instead, the note names that host
+	VIPIsolated Code = "vip-isolated" // a VIP interface has a carrier, but no longer reaches its network, as when its switch port is in the wrong VLAN
+	PairKey     Code = "pair-key"     // `cluster.pair` or `cluster.changes_alone` is set but cannot take effect, or is set on only one of the directors
 )
 
 // Faults that status finds when it compares the reports of all members with the table.
 const (
 	TwoOwners     Code = "two-owners"      // more than one director accepts packets for the VIPs
-	VIPUnowned    Code = "vip-unowned"     // the serving director lacks a VIP
-	GroupPartial  Code = "group-partial"   // no director serves all addresses of a group
+	VIPUnowned    Code = "vip-unowned"     // one of the VIPs is missing on the director that should be serving it
+	GroupPartial  Code = "group-partial"   // some addresses of a group may be served, but no director serves all of them
 	Behind        Code = "behind"          // a member lacks the current table
-	NoStandby     Code = "no-standby"      // no other director can take over, and no fault says why
-	NoSecret      Code = "no-secret"       // the cluster has no secret
-	PreferAbsent  Code = "prefer-absent"   // a group prefers a host that is no director
-	VIPNoListener Code = "vip-no-listener" // the owner's program listens on another address, but not on a VIP
+	NoStandby     Code = "no-standby"      // no other director can take over, and no other fault explains why
+	NoSecret      Code = "no-secret"       // the cluster has no secret, so the messages between its nodes are neither authenticated nor encrypted
+	PreferAbsent  Code = "prefer-absent"   // a group's `prefer` list names a host that is not a director of the cluster
+	VIPNoListener Code = "vip-no-listener" // the tracked program on the owner listens on some other address, but not on a VIP
 	DrainedLong   Code = "drained-long"    // a director has been drained for more than an hour
-	VIPUnwatched  Code = "vip-unwatched"   // a VIP has neither a service nor a tracked check
+	VIPUnwatched  Code = "vip-unwatched"   // a VIP has neither a service nor a tracked check, so it would not move if the program behind it failed
 )
 
 // Faults that only doctor finds.
 const (
-	Unchecked     Code = "unchecked"      // doctor could not make a check
+	Unchecked     Code = "unchecked"      // `doctor` could not carry out one of its checks
 	NoAgent       Code = "no-agent"       // no agent answers on this host
 	NoAddress     Code = "no-address"     // the configuration names an address that this host does not have
-	PortTaken     Code = "port-taken"     // another program has a port of the agent
-	PortBlocked   Code = "port-blocked"   // packets to a port of a member do not arrive
-	Capability    Code = "capability"     // the agent lacks a capability
-	Memory        Code = "memory"         // a lack of memory can delay or end the agent
-	Differs       Code = "differs"        // two nodes have different settings
+	PortTaken     Code = "port-taken"     // another program is using a port that the agent needs
+	PortBlocked   Code = "port-blocked"   // packets do not get through to one of the ports that a member uses for the cluster
+	Capability    Code = "capability"     // the agent lacks a Linux capability that it needs
+	Memory        Code = "memory"         // the agent is not protected from paging or from the OOM killer, so a shortage of memory could delay or kill it
+	Differs       Code = "differs"        // two nodes disagree on a setting that must be the same on both
 	Clock         Code = "clock"          // the clocks of two nodes differ
 	ServerAnswers Code = "server-answers" // a real server answers ARP for a VIP
 )
@@ -180,51 +180,51 @@ const (
 const (
 	NoHealthyServer   Code = "no-healthy-server"   // none of a service's servers passes its checks
 	FewHealthyServers Code = "few-healthy-servers" // too few of a service's servers pass their checks
-	ServersDown       Code = "servers-down"        // servers are failing their checks, but their services have others
-	CheckIgnored      Code = "check-ignored"       // a check has failed on all servers since it was changed, so it does not count
-	NoCheckResult     Code = "no-check-result"     // checks have no result, because of this host
-	ChecksLate        Code = "checks-late"         // checks run less often than configured, because this host is overloaded
+	ServersDown       Code = "servers-down"        // some real servers fail their health checks, but their services still have other servers
+	CheckIgnored      Code = "check-ignored"       // no server has passed a health check since you changed that check, so its failures are ignored
+	NoCheckResult     Code = "no-check-result"     // a problem on this director keeps some health checks from giving a result
+	ChecksLate        Code = "checks-late"         // health checks run less often than configured, because this host is overloaded
 	ServersMissed     Code = "servers-missed"      // a standby cannot reach servers that the active director can
 	ServerSilent      Code = "server-silent"       // a real server does not answer at its own address, or its port is closed
 	ServerSetup       Code = "server-setup"        // a real server is not prepared for its forwarding method
-	ServersFull       Code = "servers-full"        // a service refuses new clients, because its servers are at their upper limit
+	ServersFull       Code = "servers-full"        // a service refuses new clients, because its real servers have reached their connection limit, `upper`
 )
 
 // Cluster faults, based on what package cluster reports.
 const (
-	CutOff         Code = "cut-off"         // this node reaches no majority, and the others may be working
+	CutOff         Code = "cut-off"         // this node cannot reach a majority of the nodes, which may still be working without it
 	NoMajority     Code = "no-majority"     // most voting nodes cannot be reached
 	Election       Code = "election"        // the nodes are choosing the active director
 	Unreachable    Code = "unreachable"     // a node is not responding
-	NotJoined      Code = "not-joined"      // a node is waiting to join
-	NoPrimary      Code = "no-primary"      // the VIPs follow a primary, and there is none
-	TwoPrimaries   Code = "two-primaries"   // more than one director says that it is the primary
+	NotJoined      Code = "not-joined"      // a node is waiting to join the cluster
+	NoPrimary      Code = "no-primary"      // the VIPs follow a database's primary, but no director passes the tracked check with `primary: true`
+	TwoPrimaries   Code = "two-primaries"   // the VIPs follow a database's primary, but more than one director passes the tracked check with `primary: true`
 	NotEligible    Code = "not-eligible"    // a director is not eligible, for a reason other than a fault
 	Failback       Code = "failback"        // a preferred director is going to take the VIPs back
-	MovePaused     Code = "move-paused"     // the VIPs stay, because the fitter directors did no better when they were active
+	MovePaused     Code = "move-paused"     // the VIPs stay on their owner although other directors look healthier, because earlier moves to those directors did not help
 	Stretched      Code = "stretched"       // the lease is extended after an overload, a fault or a restart, so a failover takes longer
-	StretchLimited Code = "stretch-limited" // a node's release or timings limit how far the lease is extended under overload
-	Timings        Code = "timings"         // two nodes have different timings
+	StretchLimited Code = "stretch-limited" // a node's older release or its timing settings limit how far the lease can be extended under overload
+	Timings        Code = "timings"         // two nodes have different timers in `cluster.profile` or `cluster.timing`
 	TrackDiffers   Code = "track-differs"   // two directors have different tracked checks
-	InitialDiffers Code = "initial-differs" // two directors have different lists in vip.initial, which no longer applies
-	Unpunctual     Code = "unpunctual"      // a node is too slow for the leases of its profile
-	OldRelease     Code = "old-release"     // a member's release does not understand all changes
-	Holding        Code = "holding"         // a director keeps the VIPs without a majority, by on_quorum_loss: hold
-	OneDirector    Code = "one-director"    // there is no standby
-	TwoVoters      Code = "two-voters"      // losing one voting node means losing the majority
-	HoldIgnored    Code = "hold-ignored"    // cluster.on_quorum_loss: hold has no effect
-	RejectedPeer   Code = "rejected-peer"   // a peer failed authentication, or has a different cluster name
+	InitialDiffers Code = "initial-differs" // two directors have different lists in `vip.initial`; the cluster already has a table, so neither list is used
+	Unpunctual     Code = "unpunctual"      // a node responds too slowly for the short leases of its `cluster.profile`
+	OldRelease     Code = "old-release"     // a member runs an older release, which does not understand all changes that the cluster has stored
+	Holding        Code = "holding"         // a director has lost the majority, and keeps the VIPs because it has `cluster.on_quorum_loss: hold`
+	OneDirector    Code = "one-director"    // the cluster has only one director, so there is no standby
+	TwoVoters      Code = "two-voters"      // the cluster has only two voting nodes, so it loses its majority if either one fails
+	HoldIgnored    Code = "hold-ignored"    // `cluster.on_quorum_loss: hold` is set but has no effect; it works only in a cluster of exactly two directors
+	RejectedPeer   Code = "rejected-peer"   // this node has rejected another node, which failed authentication or has a different cluster name
 	OtherCluster   Code = "other-cluster"   // another cluster of the same name is running
 	Copied         Code = "copied"          // another node runs with a copy of this node's data directory
-	SameName       Code = "same-name"       // several members have one name
-	NoDatagrams    Code = "no-datagrams"    // UDP to the cluster port is lost between two nodes, so they use the slower TCP
+	SameName       Code = "same-name"       // several members have the same node name
+	NoDatagrams    Code = "no-datagrams"    // UDP packets to the cluster port are lost between two nodes, so the nodes fall back to TCP, which is slower
 	Diverged       Code = "diverged"        // a node's copy of the cluster's data, such as the table, is wrong
 	Disputed       Code = "disputed"        // the nodes' copies of the cluster's data differ, and no majority shows which is right
 	Versions       Code = "versions"        // nodes run different versions
-	NodeError      Code = "node-error"      // an error from a release that has no codes
+	NodeError      Code = "node-error"      // a node reports an error, but runs an older release that gives its errors no codes
 
 	DrainedServers Code = "drained-servers" // an operator drained real servers
-	DeadlineWaits  Code = "deadline-waits"  // the deadline of a drain or a delete_delay has passed, but the cluster cannot commit its end
-	Unconfirmed    Code = "unconfirmed"     // a change to the table is awaiting confirmation
-	RollbackWaits  Code = "rollback-waits"  // the automatic rollback of an unconfirmed change is due, but would do harm now
+	DeadlineWaits  Code = "deadline-waits"  // a real server's drain deadline or `delete_delay` has expired, but the server keeps its connections until the cluster accepts changes again
+	Unconfirmed    Code = "unconfirmed"     // a change that was made with `--confirm` is waiting for `ipvs-ha confirm`
+	RollbackWaits  Code = "rollback-waits"  // a change was not confirmed in time, but its automatic rollback is postponed, because it would do harm now
 )
