@@ -51,6 +51,9 @@ func (x *Index) Of(before, after State) api.Plan {
 			if text := oddForward(have, want); text != "" {
 				w.add(want.Key, api.Warning{Code: MixedForward, Message: text})
 			}
+			if text := oddPort(have, want); text != "" {
+				w.add(want.Key, api.Warning{Code: MixedPort, Message: text})
+			}
 			if text := otherSource(have, want); text != "" {
 				w.add(want.Key, api.Warning{Code: NewSource, Message: text})
 			}
@@ -71,7 +74,7 @@ func (x *Index) Of(before, after State) api.Plan {
 			w.add(want.Key, api.Warning{Code: Reshuffles, Message: reshufflesInMove})
 		}
 		if unserved {
-			w.add(want.Key, api.Warning{Code: NoVIP, Message: "no director takes the address, because it is not among the table's vips; add it with ipvs-ha vip add, unless another program provides it"})
+			w.add(want.Key, api.Warning{Code: NoVIP, Message: "no director takes the address, because it is not among the table's vips; add it with ipvs-ha vip add or with --add-vip of ipvs-ha service set, unless another program provides it"})
 		}
 	}
 	edited := next.EditedLists(old)
@@ -154,4 +157,26 @@ func oddForward(have, want *ipvs.Service) string {
 	}
 	d := want.Destinations[i]
 	return fmt.Sprintf("%s uses %s, but the other servers use %s; if that is a mistake, set its forward to %s", d.Addr, d.Forward, usual, usual)
+}
+
+// oddPort describes a new destination whose port no destination of have uses, or returns "". Servers that each have
+// their own port, or that all move to another, are no mistake, unless they get the default: the port of the service.
+func oddPort(have, want *ipvs.Service) string {
+	if have == want || len(have.Destinations) == 0 {
+		return ""
+	}
+	used := map[uint16]bool{}
+	for _, d := range have.Destinations {
+		used[d.Addr.Port()] = true
+	}
+	hasUsualPort := len(used) == 1 && slices.ContainsFunc(want.Destinations, func(d ipvs.Destination) bool { return used[d.Addr.Port()] })
+	for _, d := range want.Destinations {
+		port := d.Addr.Port()
+		mayBeForgotten := port == want.Key.Port && masq(d)
+		if !used[port] && (hasUsualPort || mayBeForgotten) {
+			likely := netip.AddrPortFrom(d.Addr.Addr(), have.Destinations[0].Addr.Port())
+			return fmt.Sprintf("%s has another port than all servers so far; if that is a mistake, delete it, and add it with its port, such as %s", d.Addr, likely)
+		}
+	}
+	return ""
 }
