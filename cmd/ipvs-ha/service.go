@@ -52,28 +52,6 @@ const serviceForms = `SERVICE has one of these forms. Write IPv6 addresses in br
   fwmark://MARK (IPv4 packets)              fwmark6://MARK (IPv6 packets)
   tcp://ADDRESS:80,443   udp://ADDRESS:7000-7009   tcp+udp://ADDRESS:53   (port lists)`
 
-func setServiceCommand(o *options) *cobra.Command {
-	var f serviceFlags
-	cmd := &cobra.Command{
-		Use:   "set SERVICE",
-		Short: "Change the given settings of a virtual service",
-		Long:  "Change the given settings of a virtual service.\n\n" + serviceForms + "\nThe name of a service works too.",
-		Example: `  ipvs-ha service set tcp://10.9.0.100:80 --scheduler wrr
-  ipvs-ha service set web --checks tcp --persistence-timeout 0`,
-		Args: serviceArgs,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return o.edit(cmd, args[0], func(s ipvs.Service) (ipvs.Change, error) {
-				s.Destinations = nil
-				err := f.change(cmd, &s)
-				return ipvs.Change{Op: ipvs.SetService, Key: s.Key, Service: &s}, err
-			})
-		},
-	}
-	f.add(cmd)
-	hideDefaults(cmd.Flags())
-	return cmd
-}
-
 // changeChecks sets checks if --checks is on the command line.
 func changeChecks(cmd *cobra.Command, names []string, checks *ipvs.CheckNames) error {
 	if !cmd.Flags().Changed("checks") {
@@ -90,13 +68,15 @@ func changeChecks(cmd *cobra.Command, names []string, checks *ipvs.CheckNames) e
 	return nil
 }
 
-// serviceFlags are the flags for the settings of a virtual service.
+// serviceFlags are the flags of service add and service set.
 type serviceFlags struct {
 	scheduler, timeout, netmask, engine, name, comment string
 	prefix                                             uint8
 	snat                                               snatValue
-	vip                                                bool
+	vip, addVIP                                        bool
 	flags, checks                                      []string
+	servers                                            serverFlags
+	check                                              checkFlags
 }
 
 func (f *serviceFlags) add(cmd *cobra.Command) {
@@ -109,12 +89,15 @@ func (f *serviceFlags) add(cmd *cobra.Command) {
 	flags.StringSliceVar(&f.flags, "flags", nil, "service and scheduler flags, separated by commas: one-packet, sh-fallback, sh-port, mh-fallback, mh-port, flag-1, flag-2, flag-3")
 	flags.StringSliceVar(&f.checks, "checks", nil, "health `checks` of the servers, separated by commas: tcp, ping, or names from the table's checks; empty: none")
 	flags.BoolVar(&f.vip, "vip", true, "let the active director own the service's address, if the table's vips are auto")
+	flags.BoolVar(&f.addVIP, "add-vip", false, "make the service's address, and those of --snat, VIPs in the same change, unless they are already")
 	flags.VarPF(&f.snat, "snat", "", "source NAT: the servers get masq, see the service's address instead of the client's, and need no preparation; also --snat=auto, --snat=off, or up to 64 VIPs as --snat=A,B").NoOptDefVal = "true"
 	flags.StringVar(&f.name, "name", "", "display name, at most 64 bytes")
 	flags.StringVar(&f.comment, "comment", "", "comment, at most 256 bytes")
+	f.servers.add(cmd)
+	f.check.add(cmd)
 }
 
-// change sets the fields of s whose flags are on the command line.
+// change sets the fields of s whose flags are on the command line, except for those of f.servers and f.check.
 func (f *serviceFlags) change(cmd *cobra.Command, s *ipvs.Service) error {
 	given := cmd.Flags().Changed
 	f.scheduler, f.engine = strings.ToLower(f.scheduler), strings.ToLower(f.engine)
@@ -184,5 +167,14 @@ func (f *serviceFlags) change(cmd *cobra.Command, s *ipvs.Service) error {
 			s.Flags |= flag
 		}
 	}
-	return nil
+	if f.addVIP {
+		if !f.vip {
+			return usagef("--add-vip contradicts --vip=false; leave out one of them")
+		}
+		if err := checkCanBeVIP(s.Key); err != nil {
+			return err
+		}
+		s.NoVIP = false
+	}
+	return f.check.validate(cmd)
 }

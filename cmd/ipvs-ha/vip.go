@@ -105,7 +105,7 @@ is an unused address in the directors' subnet. An address that no director can t
 refused, unless you add --force.
 
 By default, the addresses of the services are the VIPs. Another VIP turns them into a list,
-which keeps them all. From then on, the address of a new service needs vip add too.
+which keeps them all. From then on, a service on a new address needs service add --add-vip.
 
 --group puts the address into a group, whose owner need not be the active director. If the
 address is outside the directors' subnets, or with --force, a new group is an anycast group,
@@ -274,7 +274,7 @@ func (o *options) editVIPs(cmd *cobra.Command, edit func(context.Context, *api.C
 		}
 		err = o.report(cmd, result, describeVIPs(before, after))
 		if !before.ListsVIPs() && after.ListsVIPs() && len(before.VIPs()) > 0 {
-			fmt.Fprintln(cmd.ErrOrStderr(), "note: the table now lists its VIPs, so the address of a new service needs vip add too")
+			fmt.Fprintln(cmd.ErrOrStderr(), "note: the table now lists its VIPs, so a service on a new address needs service add --add-vip")
 		}
 		return err
 	})

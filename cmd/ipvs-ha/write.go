@@ -164,11 +164,7 @@ func (o *options) rereading(cmd *cobra.Command, edit func(context.Context, *api.
 // keeps settings that were read, edit commits it only if the table has not changed since.
 func (o *options) edit(cmd *cobra.Command, text string, change func(ipvs.Service) (ipvs.Change, error)) error {
 	return o.rereading(cmd, func(ctx context.Context, client *api.Client) error {
-		key, err := o.serviceKey(ctx, client, text)
-		if err != nil {
-			return err
-		}
-		service, revision, err := client.Service(ctx, key)
+		service, revision, err := o.readService(ctx, client, text)
 		if err != nil {
 			return err
 		}
@@ -177,29 +173,20 @@ func (o *options) edit(cmd *cobra.Command, text string, change func(ipvs.Service
 			return err
 		}
 		w := api.Write{Changes: []ipvs.Change{c}}
-		if c.Op == ipvs.SetService || c.Op == ipvs.SetDestination {
+		if c.Op == ipvs.SetDestination {
 			w.IfRevision = &revision
 		}
-		detail := describe(c, service)
-		if more := masquerade(c, service); len(more) > 0 {
-			w.Changes, detail = append(w.Changes, more...), fmt.Sprintf("%s; forward is now masq for %d of %d destinations", detail, len(more), len(service.Destinations))
-		}
-		return o.writeWith(ctx, cmd, client, w, detail)
+		return o.writeWith(ctx, cmd, client, w, describe(c, service))
 	})
 }
 
-// masquerade returns the changes that the destinations of before need if c turns on source NAT.
-func masquerade(c ipvs.Change, before ipvs.Service) (changes []ipvs.Change) {
-	if c.Op != ipvs.SetService || c.Service.SNAT.IsZero() {
-		return nil
+// readService returns the service that text names, and the table's revision.
+func (o *options) readService(ctx context.Context, client *api.Client, text string) (ipvs.Service, uint64, error) {
+	key, err := o.serviceKey(ctx, client, text)
+	if err != nil {
+		return ipvs.Service{}, 0, err
 	}
-	for _, d := range before.Destinations {
-		if d.Forward != ipvs.Masq {
-			d.Forward, d.Tunnel = ipvs.Masq, ipvs.TunnelOptions{}
-			changes = append(changes, ipvs.Change{Op: ipvs.SetDestination, Key: c.Key, Destination: &d})
-		}
-	}
-	return changes
+	return client.Service(ctx, key)
 }
 
 // describe returns the object of c and its changed settings. before is the service as it was
@@ -208,9 +195,6 @@ func describe(c ipvs.Change, before ipvs.Service) string {
 	switch c.Op {
 	case ipvs.DeleteService:
 		return deleted(before) + undoHint
-	case ipvs.SetService:
-		before.Destinations = nil
-		return fmt.Sprintf("%s: %s", c.Key, impact.ChangedFields(before, c.Service.Normalize()))
 	case ipvs.AddDestination:
 		return fmt.Sprintf("%s %s added", c.Key, c.Destination.Addr)
 	case ipvs.DeleteDestination:

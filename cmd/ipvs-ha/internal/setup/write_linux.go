@@ -109,7 +109,7 @@ func (s *Setup) printNext(out io.Writer, n nodefiles.Node, text string) {
 	if len(n.Initial) > 0 {
 		fmt.Fprintf(out, "A new cluster takes %s by itself. An existing one keeps its VIPs: see ipvs-ha vip --help.\n", strings.Join(n.Initial, ", "))
 	} else if s.Join == "" && n.VIP != "" {
-		fmt.Fprintln(out, "Then give it a virtual address:\n  ipvs-ha vip add ADDRESS")
+		fmt.Fprintln(out, "Then add a service (see ipvs-ha service add --help), or only a virtual address:\n  ipvs-ha vip add ADDRESS")
 	}
 	if n.Expect == 2 && !n.Pair {
 		warnOfTwoVoters(out, n.VIP != "" && len(n.Witness) == 0)

@@ -56,6 +56,31 @@ func AddInferring(t ipvs.Table, requests []Request, refused func([]ipvs.Change) 
 	return changes, false, nil
 }
 
+// ForService returns the addresses of s and of its source NAT that are not VIPs of t, and the changes that add them
+// when s is written too. With vips: auto, s itself does that, and the table stays auto.
+func ForService(t ipvs.Table, s *ipvs.Service) (changes []ipvs.Change, added []netip.Addr, err error) {
+	added = append(s.SNAT.Addresses(), s.Key.Addr)
+	slices.SortFunc(added, netip.Addr.Compare)
+	vips := t.AllVIPs()
+	added = slices.DeleteFunc(slices.Compact(added), func(a netip.Addr) bool {
+		return slices.ContainsFunc(vips, func(v ipvs.VIP) bool { return v.Prefix.Addr() == a })
+	})
+	// The addresses of source NAT must move with that of the service.
+	group := ""
+	if g := t.GroupOf(s.Key.Addr); g != nil {
+		group = g.Name
+	}
+	if len(added) == 0 || group == "" && !t.ListsVIPs() {
+		return nil, added, nil
+	}
+	var requests []Request
+	for _, a := range added {
+		requests = append(requests, Request{Address: a, Group: &group})
+	}
+	changes, err = Add(t, requests...)
+	return changes, added, err
+}
+
 func set[T any](to, value *T) {
 	if value != nil {
 		*to = *value
