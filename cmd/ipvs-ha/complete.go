@@ -79,6 +79,9 @@ func (o *options) complete(c *cobra.Command) {
 
 // completeArgument completes an argument by its placeholder in the usage line.
 func (o *options) completeArgument(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+	if !cmd.HasParent() && len(args) == 0 {
+		return completeAliases(cmd, typed), cobra.ShellCompDirectiveNoFileComp
+	}
 	placeholders := strings.Fields(cmd.Use)[1:]
 	at := len(args)
 	if last := len(placeholders) - 1; at > last && last >= 0 && strings.Contains(placeholders[last], "...") {
@@ -88,6 +91,18 @@ func (o *options) completeArgument(cmd *cobra.Command, args []string, typed stri
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	return o.completeWith(strings.NewReplacer("[", "", "]", "", "...", "").Replace(placeholders[at]), cmd, args, typed)
+}
+
+// completeAliases returns the other names of the subcommands, which cobra does not offer.
+func completeAliases(cmd *cobra.Command, typed string) (words []string) {
+	for _, sub := range cmd.Commands() {
+		for _, alias := range sub.Aliases {
+			if strings.HasPrefix(alias, typed) {
+				words = append(words, alias+"\tAnother name for "+sub.Name())
+			}
+		}
+	}
+	return words
 }
 
 // completeWith completes typed with the completer of a placeholder. If there is no answer in time, it is

@@ -20,6 +20,8 @@ func TestCompletion(t *testing.T) {
 	for args, want := range map[string]string{
 		"service delete ":               "web\ttcp://10.9.0.100:80\nshop\ttcp://10.9.0.101:80\nshop\tudp://10.9.0.101:53\n" + none,
 		"service set t":                 "tcp://10.9.0.100:80\tweb\ntcp://10.9.0.101:80\tshop\n" + none,
+		"serve":                         "server\tAnother name for destination\n" + none,
+		"server set web ":               "10.9.0.21:80\ta\n10.9.0.22:80\tb\n" + none,
 		"service add ":                  none,
 		"service delete web ":           none,
 		"get web w":                     "web\ttcp://10.9.0.100:80\n" + none,

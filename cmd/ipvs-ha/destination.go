@@ -17,16 +17,17 @@ destination of the service has it, an address or a name.`
 
 func destinationCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "destination",
-		Short: "List, add, change, delete or drain the real servers of virtual services",
-		Args:  cobra.NoArgs,
-		RunE:  requireSubcommand,
+		Use:     "destination",
+		Aliases: []string{"server"},
+		Short:   "List, add, change, delete or drain real servers (also: ipvs-ha server)",
+		Args:    cobra.NoArgs,
+		RunE:    requireSubcommand,
 	}
 	var addFlags, setFlags destinationFlags
 	add := &cobra.Command{
 		Use:   "add SERVICE ADDRESS[:PORT]",
 		Short: "Add a destination to a virtual service",
-		Long:  "Add a destination to a virtual service. An address without a port gets the service's port.\nIn a service with snat, the default of --forward is masq.",
+		Long:  "Add a destination to a virtual service. An address without a port gets the service's port;\na warning tells you if the other servers use another.\nIn a service with snat, the default of --forward is masq.",
 		Example: `  ipvs-ha destination add tcp://10.9.0.100:80 10.9.0.21:80 --weight 2
   ipvs-ha destination add tcp://10.9.0.100:80 10.9.0.22:8080 --forward masq
   ipvs-ha destination add web 10.9.0.29 --name sorry --backup`,

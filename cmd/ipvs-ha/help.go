@@ -16,10 +16,11 @@ type helpGroup struct {
 
 // helpGroups lists every command that is not hidden.
 var helpGroups = []helpGroup{
-	{"Getting started", []string{"setup", "status", "apply"}},
-	{"Change the table", []string{"vip", "service", "destination", "get", "edit", "validate", "plan", "confirm", "history", "rollback", "ipvsadm", "import"}},
-	{"Monitor and troubleshoot", []string{"top", "health", "outages", "events", "ui", "doctor", "why", "check"}},
-	{"Manage the nodes", []string{"members", "transfer", "drain", "undrain", "prefer", "hooks", "timing", "reconcile", "backup", "restore", "recover"}},
+	{"Everyday commands", []string{"status", "service", "destination", "vip", "health", "apply", "history", "rollback", "transfer", "drain", "undrain", "doctor"}},
+	{"Getting started", []string{"setup", "import"}},
+	{"Work with the table", []string{"get", "edit", "validate", "plan", "confirm", "ipvsadm"}},
+	{"Monitor and troubleshoot", []string{"top", "outages", "events", "ui", "why", "check"}},
+	{"Manage the nodes", []string{"members", "prefer", "hooks", "timing", "reconcile", "backup", "restore", "recover"}},
 	{"Remote access", []string{"login", "logout", "cluster", "token"}},
 	{"Run on a node", []string{"agent", "reload", "checker", "turn", "release"}},
 	{"Other commands", []string{"version", "schema", "man", "completion", "help"}},
@@ -45,7 +46,9 @@ func groupCommands(root *cobra.Command) {
 	last := helpGroups[len(helpGroups)-1].title
 	root.SetCompletionCommandGroupID(last)
 	root.SetHelpCommandGroupID(last)
-	root.SetUsageTemplate(root.UsageTemplate() + "{{if not .HasParent}}\n" + exitStatuses + "\n{{end}}")
+	// The first help has its examples last, so that the everyday commands fit on the first screen.
+	usage := strings.Replace(root.UsageTemplate(), "{{if .HasExample}}", "{{if and .HasExample .HasParent}}", 1)
+	root.SetUsageTemplate(usage + "{{if not .HasParent}}\nExamples:\n{{.Example}}\n\n" + exitStatuses + "\n{{end}}")
 }
 
 // inheritExamples gives each subcommand of c that has no examples the first example of each of its own subcommands.

@@ -15,8 +15,20 @@ func TestEveryCommandHasAGroup(t *testing.T) {
 		}
 	}
 	help := newCLI(t).must("", "--help")
-	if !regexp.MustCompile(`(?s)Getting started:\n  setup [^\n]*\n  status [^\n]*\n  apply .*Exit status:`).MatchString(help) {
-		t.Errorf("want setup, status and apply first, and the exit statuses last:\n%s", help)
+	if !regexp.MustCompile(`^(.*\n){1,10}Everyday commands:\n  status .*\n(  .*\n){11}\nGetting started:\n  setup (?s:.*)Exit status:`).MatchString(help) {
+		t.Errorf("want a dozen commands on the first screen, then setup, and the exit statuses last:\n%s", help)
+	}
+}
+
+func TestLikelyWords(t *testing.T) {
+	c := newCLI(t)
+	c.must(smallTable, "apply", "-f", "-")
+	c.want("server list", c.must("", "destination", "list"), c.must("", "server", "list"))
+	for line, meant := range map[string]string{
+		"failover": "transfer", "failover --to d2": "transfer", "logs": "events", "servers list": "destination",
+		"server rm web 10.9.0.21": "delete", "server disable 10.9.0.21": "drain", "service update web": "set",
+	} {
+		c.step(line, exitUsage, "did you mean "+meant+"?")
 	}
 }
 

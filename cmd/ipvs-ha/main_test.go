@@ -1085,7 +1085,7 @@ func TestManPagesAndCompletion(t *testing.T) {
 	c := newCLI(t)
 	dir := t.TempDir()
 	c.must("", "man", dir)
-	for _, page := range []string{"ipvs-ha.8", "ipvs-ha-agent.8", "ipvs-ha-destination-set.8"} {
+	for _, page := range []string{"ipvs-ha.8", "ipvs-ha-agent.8", "ipvs-ha-destination-set.8", "ipvs-ha-server.8"} {
 		if info, err := os.Stat(filepath.Join(dir, page)); err != nil || info.Size() == 0 {
 			t.Errorf("%s: %v", page, err)
 		}

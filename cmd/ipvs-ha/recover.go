@@ -21,17 +21,18 @@ func recoverCommand(o *options) *cobra.Command {
 	var yes, force bool
 	cmd := &cobra.Command{
 		Use:   "recover [--config FILE] --dead NODE[,NODE...] [--yes]",
-		Short: "Start a new cluster from this node after a permanent loss of the majority",
-		Long: `Make this node the only member of a new cluster, which keeps the table. Use it
-only if a majority of the members is lost for good. If the lost nodes can still be
-started, start them instead.
+		Short: "Accept changes again without a pair's dead peer, or after a lost majority",
+		Long: `Declare other members dead, so that this node accepts changes again. It keeps the table.
+If you can start those members, do that instead.
 
-In a pair, run it without --config while the survivor's agent runs. The survivor keeps
-serving, and accepts changes again. The dead peer may return, or be replaced: it joins by
-itself. With cluster.changes_alone, that peer may have accepted changes while this director
-was stopped. The command then warns, and needs --force.
+A pair refuses changes after one director has crashed. If a change cannot wait, run recover
+on the survivor, without --config and while its agent runs. The survivor keeps serving. The
+dead peer may return, or be replaced: it joins by itself. With cluster.changes_alone, that
+peer may have accepted changes while this director was stopped. The command then warns, and
+needs --force.
 
-In any other cluster, stop the agent first, and run recover on its host.
+In any other cluster, use recover only if a majority of the members is lost for good. Stop
+the agent first, and run recover on its host. It becomes the only member of a new cluster.
 
 --dead lists all lost members by name or id. You confirm that they are down and will
 never restart with their old data directories. Otherwise both they and this node serve the

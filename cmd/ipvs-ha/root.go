@@ -139,21 +139,18 @@ func newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "ipvs-ha",
 		Short: "Keep virtual addresses and IPVS load balancers highly available",
-		Long: `ipvs-ha replaces keepalived. It keeps a virtual address (VIP) in front of a program such as
-haproxy or a database, or balances connections across real servers with Linux IPVS.
-
-The hosts that can serve a VIP are called directors. When one fails, or the program on it,
-another takes over. All share one table of VIPs and services, which you can change on any
-of them. The packages put the manual into /usr/share/doc/ipvs-ha.`,
-		Example: `  # A VIP for haproxy on two hosts; setup prints the next steps
-  ipvs-ha setup --yes --others 10.9.0.12 --pair --changes-alone \
-    --program haproxy --initial-vip 10.9.0.100
-
-  # A load balancer
-  ipvs-ha setup
+		Long: `ipvs-ha runs highly available Linux IPVS load balancers, or keeps a virtual address (VIP) in
+front of a program such as haproxy. Its hosts, the directors, share one table of VIPs and
+services, which you can change on any of them. When one fails, another takes over.
+Begin with ipvs-ha setup. The packages put the manual into /usr/share/doc/ipvs-ha.`,
+		Example: `  # A load balancer on two hosts; setup prints the next steps
+  ipvs-ha setup --peer 10.9.0.12
   sysctl -w net.ipv4.ip_forward=1   # on each director, for --snat
-  ipvs-ha service add tcp://10.9.0.100:80 --server 10.9.0.21,10.9.0.22 --checks tcp --snat
-  ipvs-ha status`,
+  ipvs-ha service add tcp://10.9.0.100:80 --add-vip --snat --server 10.9.0.21,10.9.0.22 --checks tcp
+  ipvs-ha status
+
+  # A VIP for haproxy on two hosts
+  ipvs-ha setup --peer 10.9.0.12 --program haproxy --initial-vip 10.9.0.100`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Version:       versionText(),
@@ -213,18 +210,6 @@ func namedArgs(cmd *cobra.Command, args []string) error {
 		return fmt.Errorf("%s is missing; usage: %s", strings.TrimSuffix(required[len(args)], "..."), usage)
 	}
 	return nil
-}
-
-// suggestion returns the subcommands whose names resemble the first argument.
-func suggestion(cmd *cobra.Command, args []string) string {
-	if len(args) == 0 {
-		return ""
-	}
-	cmd.SuggestionsMinimumDistance = 2 // edit distance
-	if names := cmd.SuggestionsFor(args[0]); len(names) > 0 {
-		return "; did you mean " + strings.Join(names, " or ") + "?"
-	}
-	return ""
 }
 
 // requireSubcommand is the RunE of a command that only groups subcommands.

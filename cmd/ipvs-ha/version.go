@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"runtime"
 
@@ -54,8 +55,24 @@ func manCommand(root *cobra.Command) *cobra.Command {
 			if err := os.MkdirAll(args[0], 0o755); err != nil {
 				return err
 			}
+			if err := writeAliasPages(root, args[0]); err != nil {
+				return err
+			}
 			root.DisableAutoGenTag, root.Long = true, root.Long+"\n\n"+exitStatuses
 			return doc.GenManTree(root, &doc.GenManHeader{Section: "8", Source: "ipvs-ha " + currentVersion()}, args[0])
 		},
 	}
+}
+
+// writeAliasPages lets man find the page of a command under its other names.
+func writeAliasPages(root *cobra.Command, dir string) error {
+	for _, c := range root.Commands() {
+		for _, alias := range c.Aliases {
+			link := fmt.Appendf(nil, ".so man8/ipvs-ha-%s.8\n", c.Name())
+			if err := os.WriteFile(filepath.Join(dir, "ipvs-ha-"+alias+".8"), link, 0o644); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

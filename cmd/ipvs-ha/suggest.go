@@ -1,0 +1,48 @@
+package main
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// likelyWords has, by the name of a command or subcommand, the words that other programs use for its job.
+var likelyWords = map[string][]string{
+	"transfer":    {"failover", "switchover", "takeover", "switch", "move", "promote"},
+	"prefer":      {"failback", "priority", "preempt"},
+	"drain":       {"maintenance", "disable", "cordon", "standby"},
+	"undrain":     {"enable", "uncordon", "resume"},
+	"destination": {"servers", "backend", "backends", "real-server", "realserver", "rs"},
+	"members":     {"node", "nodes", "peer", "peers", "directors"},
+	"setup":       {"init", "install", "join", "bootstrap"},
+	"status":      {"show", "info", "sync"},
+	"events":      {"log", "logs"},
+	"rollback":    {"undo", "revert"},
+	"plan":        {"diff", "dry-run"},
+	"get":         {"list", "dump", "export"},
+	"ui":          {"web", "dashboard"},
+	"list":        {"ls"},
+	"add":         {"create", "new"},
+	"set":         {"edit", "update", "change", "modify"},
+	"delete":      {"remove", "rm"},
+	"remove":      {"delete", "rm"},
+}
+
+// suggestion returns the subcommands that the first argument probably means, or else those whose names resemble it.
+func suggestion(cmd *cobra.Command, args []string) string {
+	if len(args) == 0 {
+		return ""
+	}
+	cmd.SuggestionsMinimumDistance = 2 // edit distance
+	names := cmd.SuggestionsFor(args[0])
+	for _, sub := range cmd.Commands() {
+		if slices.Contains(likelyWords[sub.Name()], strings.ToLower(args[0])) {
+			names = []string{sub.Name()}
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "; did you mean " + strings.Join(names, " or ") + "?"
+}
