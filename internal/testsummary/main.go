@@ -6,6 +6,7 @@
 //
 //	stages        in each line, a stage's name, its exit status, its seconds, and its arguments for make
 //	left-out      in each line, what this machine could not run, and why; with -whole, that is a failure
+//	notes         lines for the summary, which fail nothing
 //	STAGE.json    the output of go test -json
 //	STAGE.replay  how to replay the guests that have failed
 //
@@ -71,6 +72,11 @@ func summarize(w io.Writer, results fs.FS, took time.Duration, suite string, who
 	if err != nil {
 		return err
 	}
+	notes, err := optional(results, "notes")
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(w, "%s", notes)
 	tests.printCosts(w, suite == "test-all")
 	failed := tests.print(w, suite != "test")
 	fmt.Fprint(w, &repeats)

@@ -82,6 +82,27 @@ func TestOnlyTheLongerSuitesRequireEveryTest(t *testing.T) {
 	}
 }
 
+func TestSaysWhereSkippedTestsRun(t *testing.T) {
+	ran := event("TestNAT", "skip", "", "") + event("TestNAT", "pass", "", "")
+	skipped := ran + event("TestFTP", "skip", "", "") + event("TestRPM", "attr", "excuse", "only in make rpm-test")
+	const want = "\nThe 2 skipped tests run in make test-all, except"
+	if out, err := summaryOf("test", true, map[string]string{"e2e.json": skipped}); err != nil || !strings.Contains(out, want) {
+		t.Errorf("error %v, want %q in%s", err, want, out)
+	}
+	for suite, events := range map[string]string{"test": ran, "test-all": skipped} {
+		if out, _ := summaryOf(suite, true, map[string]string{"e2e.json": events}); strings.Contains(out, "skipped tests run") {
+			t.Errorf("%s leaves nothing to make test-all:%s", suite, out)
+		}
+	}
+}
+
+func TestNotesFailNothing(t *testing.T) {
+	const note = "The newest kernel was not tested: no mirror\n"
+	if out, err := summaryOf("test-full", true, map[string]string{"notes": note}); err != nil || !strings.Contains(out, note) {
+		t.Errorf("error %v:%s", err, out)
+	}
+}
+
 func TestPartial(t *testing.T) {
 	const reason = "the faults of a pair: they need root\n"
 	files := map[string]string{"left-out": reason}

@@ -94,7 +94,7 @@ func (all outcomes) read(results fs.FS, stage string) error {
 }
 
 // print names the tests that did not run or failed, counts the others, and returns the number of failures. Unless
-// every test must run, it only counts those that did not.
+// every test must run, it only counts those that did not, and says where they run.
 func (all outcomes) print(w io.Writer, every bool) (failed int) {
 	passed, skipped, left := 0, 0, map[string][]string{}
 	var failures strings.Builder // they come last, because a CI service may keep only the end
@@ -122,6 +122,10 @@ func (all outcomes) print(w io.Writer, every bool) (failed int) {
 	}
 	for _, excuse := range slices.Sorted(maps.Keys(left)) {
 		fmt.Fprintf(w, "skipped %d, %s: %s\n", len(left[excuse]), excuse, list(left[excuse]))
+	}
+	// The exceptions cannot be counted yet, because a test ends at its first unmet need, before it gives an excuse.
+	if !every && skipped > 0 {
+		fmt.Fprintf(w, "The %d skipped tests run in make test-all, except those that it lists with a reason, such as %q\n", skipped, testenv.OnlyInFull)
 	}
 	fmt.Fprintf(w, "%s%d passed, %d failed, %d skipped\n", &failures, passed, failed, skipped)
 	return failed
