@@ -12,7 +12,7 @@ import (
 
 // sharedPort arises because IPVS finds the connection of an answer by its client and its server alone.
 var sharedPort = Conflict{
-	SharedPort, "another service with masq uses the same port of a server, so if a client reaches both from one port, its newer connection breaks the older",
+	SharedPort, "another service with masq uses the same port of a server, so if a client reaches both from one port, one of its two connections breaks",
 	"give both services snat, or each its own port on the server", false,
 }
 
