@@ -119,7 +119,7 @@ type Destination struct {
 }
 
 // DefaultDestination has the defaults for fields that a document leaves out: direct routing
-// with weight 1, as in ipvsadm.
+// with weight 1, as in ipvsadm. A Go literal that leaves them out has Masq and weight 0.
 var DefaultDestination = Destination{Forward: DRoute, Weight: 1}
 
 // UnmarshalJSON reads a destination, with DefaultDestination for missing fields. Unknown fields

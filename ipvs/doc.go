@@ -6,4 +6,12 @@
 //
 // A Table is immutable, and shares its unchanged services with the table that it was made from. A
 // history of tables therefore costs little memory.
+//
+// # Defaults
+//
+// A Table gives [DefaultScheduler] to a service that names none, by [Service.Normalize]. Package
+// kernel does not, and refuses that service.
+//
+// Only decoding applies [DefaultDestination]. In Go, a [Destination] with nothing but an address
+// has [Masq] and weight 0, and so gets no connections. Set Forward and Weight.
 package ipvs

@@ -12,7 +12,7 @@ type Service struct {
 	Name         string        `json:"name,omitempty"`      // display name, not in the kernel
 	Comment      string        `json:"comment,omitempty"`   // not in the kernel
 	NoVIP        Negated       `json:"vip,omitzero"`        // this service does not make its address a VIP, see VIPs; not in the kernel
-	Scheduler    string        `json:"scheduler,omitempty"` // one of Schedulers; empty: DefaultScheduler
+	Scheduler    string        `json:"scheduler,omitempty"` // one of Schedulers; empty: DefaultScheduler in a Table, an error in package kernel
 	Persistence  Persistence   `json:"persistence,omitzero"`
 	Flags        Flags         `json:"flags,omitzero"`
 	SNAT         SNAT          `json:"snat,omitzero"`          // not in the kernel's IPVS table
@@ -31,11 +31,11 @@ type Persistence struct {
 	Engine  string     `json:"engine,omitempty"` // persistence engine, "sip", or empty
 }
 
-// DefaultScheduler is the scheduler of services that name none, as in ipvsadm.
+// DefaultScheduler is what Normalize, and so a Table, gives a service that names no scheduler, as ipvsadm does.
 const DefaultScheduler = "wlc"
 
 // Schedulers returns the sorted scheduler names of Linux up to 6.12 (net/netfilter/ipvs).
-// Other names are never sent to a kernel: for an unknown name, the kernel tries to load a
+// A valid Table has no other names: for an unknown name, the kernel tries to load a
 // module while it holds the lock for all IPVS configuration.
 func Schedulers() []string {
 	return []string{"dh", "fo", "lblc", "lblcr", "lc", "mh", "nq", "ovf", "rr", "sed", "sh", "twos", "wlc", "wrr"}

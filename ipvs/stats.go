@@ -85,5 +85,5 @@ func (s Stats) Totals() Totals {
 // Info describes a kernel's IPVS.
 type Info struct {
 	Version       uint32 // 0x010201 is 1.2.1
-	ConnTableSize uint32 // buckets of the connection table
+	ConnTableSize uint32 // buckets of the connection table; from Linux 7.1 on it varies, and 0 = no table yet
 }

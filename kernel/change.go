@@ -61,7 +61,7 @@ func (c *Client) Apply(ctx context.Context, changes []ipvs.Change) []error {
 
 // AddService adds s without its destinations. The error matches os.ErrExist if a service
 // with the same key exists, and ErrNoScheduler if the kernel lacks the scheduler or the
-// persistence engine.
+// persistence engine. An empty scheduler is ipvs.ErrInvalid; s.Normalize fills in the default.
 func (c *Client) AddService(ctx context.Context, s ipvs.Service) error {
 	return c.do(ctx, Request{Op: OpAddService, Key: s.Key, Service: &s})
 }

@@ -14,4 +14,18 @@
 //
 // Out of scope: deciding what a table should contain, copying connections, sysctls, and
 // the old setsockopt interface.
+//
+// # Defaults
+//
+// A Client does not apply the defaults of ipvsadm and of table files:
+//
+//   - A service must name its scheduler, or the error matches [ipvs.ErrInvalid].
+//     [ipvs.Service.Normalize] fills in [ipvs.DefaultScheduler].
+//   - A destination without Forward and Weight has [ipvs.Masq] and weight 0, and so gets no
+//     connections. [ipvs.DefaultDestination] has ipvsadm's values.
+//   - A sync daemon must name its State and Interface.
+//
+// Other zero values mean what package ipvs says. Persistence without a netmask or prefix is for
+// single addresses, the kernel chooses a daemon's MaxLen, Group, Port and TTL, and
+// [Client.SetTimeouts] leaves a timeout as it is.
 package kernel

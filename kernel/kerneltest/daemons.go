@@ -204,9 +204,17 @@ func timeouts(t *testing.T, k Kernel) {
 }
 
 func info(t *testing.T, k Kernel) {
+	want := ipvs.Info{Version: 0x010201, ConnTableSize: 4096}
 	have, err := k.Info(t.Context())
 	must(t, err)
-	if want := (ipvs.Info{Version: 0x010201, ConnTableSize: 4096}); have != want {
+	// From Linux 7.1 on, the first service creates the table, with its smallest size.
+	if have.ConnTableSize == 0 {
+		want.ConnTableSize = 256
+		must(t, k.AddService(t.Context(), service(keyV4)))
+		have, err = k.Info(t.Context())
+		must(t, err)
+	}
+	if have != want {
 		t.Errorf("info %+v, want %+v", have, want)
 	}
 }

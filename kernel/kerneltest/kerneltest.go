@@ -50,6 +50,7 @@ func Run(t *testing.T, open func(t *testing.T) Kernel) {
 		run  func(*testing.T, Kernel)
 	}{
 		{"ServicesReadBack", servicesReadBack},
+		{"Defaults", defaults},
 		{"Schedulers", schedulers},
 		{"ServicesEditedInPlace", servicesEditedInPlace},
 		{"DestinationsReadBack", destinationsReadBack},

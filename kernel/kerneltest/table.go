@@ -78,6 +78,26 @@ func servicesReadBack(t *testing.T, k Kernel) {
 	wantTable(t, k)
 }
 
+// defaults checks what the documentation of package kernel says about fields that a caller leaves out.
+func defaults(t *testing.T, k Kernel) {
+	ctx := t.Context()
+	s := ipvs.Service{Key: keyV4}
+	if err := k.AddService(ctx, s); !errors.Is(err, ipvs.ErrInvalid) {
+		t.Errorf("add without a scheduler: %v", err)
+	}
+	must(t, k.AddService(ctx, s.Normalize()))
+	if err := k.SetService(ctx, s); !errors.Is(err, ipvs.ErrInvalid) {
+		t.Errorf("set without a scheduler: %v", err)
+	}
+	must(t, k.AddDestination(ctx, s.Key, ipvs.Destination{Addr: addr1}))
+	wantTable(t, k, ipvs.Service{Key: keyV4, Scheduler: "wlc", Destinations: []ipvs.Destination{{Addr: addr1, Forward: ipvs.Masq, Weight: 0}}})
+	for _, d := range []ipvs.Daemon{{State: ipvs.Master}, {Interface: InterfaceUp}} {
+		if err := k.StartDaemon(ctx, d); !errors.Is(err, ipvs.ErrInvalid) {
+			t.Errorf("start %+v: %v", d, err)
+		}
+	}
+}
+
 func schedulers(t *testing.T, k Kernel) {
 	for _, name := range append(ipvs.Schedulers(), "none") {
 		s := service(keyV4)
