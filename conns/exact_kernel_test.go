@@ -27,6 +27,9 @@ func TestKernelMarks(t *testing.T) {
 	}
 	services := []ipvs.Service{marked(3, ipvs.DRoute), marked(7, ipvs.Tunnel)}
 	d := enter(t, services...)
+	if resizable() {
+		t.Skip("the BPF program cannot read this kernel's resizable table")
+	}
 	if err := unix.Mount("/dev/null", "/proc/kallsyms", "", unix.MS_BIND, ""); err != nil {
 		t.Fatal(err)
 	}

@@ -294,8 +294,8 @@ func drop(t *testing.T, f func(), capabilities ...int) {
 		}
 	}
 	set(&some[0])
+	defer set(&all[0])
 	f()
-	set(&all[0])
 }
 
 // BenchmarkReadTable reads the whole table. The x-proc metric says how many times longer the kernel takes to
