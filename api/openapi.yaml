@@ -1764,6 +1764,31 @@ components:
         failing: {type: boolean, description: "A check fails. The state of a drained server does not show that."}
         deleted: {type: boolean, description: "The table lacks the server. It has the state drained until its delete_delay ends, and is in no count."}
         deadline: {type: string, format: date-time, description: "When the connections of a drained server end."}
+        totals: {$ref: "#/components/schemas/ServerTotals"}
+        last_check: {$ref: "#/components/schemas/LastCheck"}
+    ServerTotals:
+      type: object
+      description: >-
+        The counters of a destination since it was added to the kernel of the director that serves it now. For an anycast group, the sums of all directors.
+        Missing if the kernel lacks the destination, or if a director that may carry its traffic does not answer or runs a release before 0.7.0.
+      required: [connections, incoming_bytes, outgoing_bytes]
+      properties:
+        connections: {type: integer}
+        incoming_bytes: {type: integer}
+        outgoing_bytes: {type: integer, description: "0 with droute and tunnel, because replies bypass the director."}
+    LastCheck:
+      type: object
+      description: >-
+        The newest probe of the check that decides a destination's state. It may contradict that state, which changes only after several probes.
+        Missing without checks, if the newest probe had no result, and from releases before 0.7.0.
+      required: [check, passed, age_ms, took_ms]
+      properties:
+        check: {type: string}
+        passed: {type: boolean}
+        reason: {type: string, description: "Why it failed."}
+        age_ms: {type: integer, description: "The time since it ended."}
+        took_ms: {type: number}
+        at_most: {type: boolean, description: "took_ms is an upper bound, because the answers to plain TCP checks are collected in batches."}
     Probe:
       type: object
       additionalProperties: false

@@ -97,6 +97,8 @@ func TestOpenAPISchemas(t *testing.T) {
 		"ServicesReport":   reflect.TypeFor[ServicesReport](),
 		"ServiceState":     reflect.TypeFor[ServiceState](),
 		"DestinationState": reflect.TypeFor[DestinationState](),
+		"ServerTotals":     reflect.TypeFor[ServerTotals](),
+		"LastCheck":        reflect.TypeFor[LastCheck](),
 
 		"BackupInfo":   reflect.TypeFor[BackupInfo](),
 		"Restored":     reflect.TypeFor[Restored](),
@@ -136,7 +138,7 @@ func TestOpenAPISchemas(t *testing.T) {
 		"FieldError":       reflect.TypeFor[FieldError](),
 	}
 	// Responses; requests may omit defaults.
-	answers := []string{"VIPState", "Timeline", "Outages", "RecordedOutage", "Period", "ChangeLines", "Tracked", "BackupInfo", "Restored", "RestoredItem", "RestorePlan", "WriteResult", "Revision", "TableChange", "Difference", "PendingNode", "Status", "NodeStatus", "ConnectionStatus", "Repaired", "ObjectError", "Events", "Event", "Step", "SilentNode", "HealthReport", "HealthCount", "ServerHealth", "ServicesReport", "ServiceState", "DestinationState", "ProbeResult", "ProbeStep", "Member", "DrainedServer", "DrainResult", "Connections", "Why", "WhyService", "Cause", "Whoami", "Token", "CreatedToken", "Problem", "FieldError", "Daemon"}
+	answers := []string{"VIPState", "Timeline", "Outages", "RecordedOutage", "Period", "ChangeLines", "Tracked", "BackupInfo", "Restored", "RestoredItem", "RestorePlan", "WriteResult", "Revision", "TableChange", "Difference", "PendingNode", "Status", "NodeStatus", "ConnectionStatus", "Repaired", "ObjectError", "Events", "Event", "Step", "SilentNode", "HealthReport", "HealthCount", "ServerHealth", "ServicesReport", "ServiceState", "DestinationState", "ServerTotals", "LastCheck", "ProbeResult", "ProbeStep", "Member", "DrainedServer", "DrainResult", "Connections", "Why", "WhyService", "Cause", "Whoami", "Token", "CreatedToken", "Problem", "FieldError", "Daemon"}
 	for name, typ := range types {
 		schema := doc.Components.Schemas[name]
 		if schema == nil {

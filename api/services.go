@@ -96,6 +96,33 @@ type DestinationState struct {
 	IncomingBytesPerSecond uint64 `json:"incoming_bytes_per_second"`
 	OutgoingBytesPerSecond uint64 `json:"outgoing_bytes_per_second"`
 	ServerPhase
+
+	// Totals is nil if the kernel lacks the destination, or if a director that may carry its traffic reports none.
+	Totals *ServerTotals `json:"totals,omitempty"`
+	// LastCheck is zero without checks, if the newest probe had no result, and from a release before 0.7.0.
+	LastCheck LastCheck `json:"last_check,omitzero"`
+}
+
+// ServerTotals are the counters of a destination since it was added to the kernel of the director that serves it now.
+// For an anycast group, they are the sums of all directors.
+type ServerTotals struct {
+	Connections   uint64 `json:"connections"`
+	IncomingBytes uint64 `json:"incoming_bytes"`
+	OutgoingBytes uint64 `json:"outgoing_bytes"`
+}
+
+// LastCheck is the newest probe of the check that decides a destination's state. It may contradict that state, which
+// changes only after several probes.
+type LastCheck struct {
+	Check  string `json:"check"`
+	Passed bool   `json:"passed"`
+	// Reason says why it failed.
+	Reason string `json:"reason,omitempty"`
+	// AgeMS is the time since it ended.
+	AgeMS  int64   `json:"age_ms"`
+	TookMS float64 `json:"took_ms"`
+	// AtMost means that TookMS is an upper bound, because the answers to plain TCP checks are collected in batches.
+	AtMost bool `json:"at_most,omitempty"`
 }
 
 func (rs *resources) getServices(w http.ResponseWriter, r *http.Request) error {

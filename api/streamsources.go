@@ -64,8 +64,8 @@ func (s *streams) statusSource() func(context.Context) []message {
 			n.Unserved = nil
 			n.Serving, n.SyncPaths = n.Serving.withoutAge(), coarse(n.SyncPaths)
 			n.Groups = coarseGroups(n.Groups)
-			if n.Connections != nil {
-				n.Connections = &ConnectionStatus{Known: n.Connections.Known}
+			if c := n.Connections; c != nil {
+				n.Connections = &ConnectionStatus{Known: c.Known, Problem: c.Problem, Deaf: c.Deaf, Guessed: min(c.Guessed, 1), Unlike: min(c.Unlike, 1)}
 			}
 		}
 		now := newMessage("status", status).data

@@ -34,6 +34,7 @@ type probe struct {
 	result  *Result // published; nil = none
 	repeats bool    // publish the next result even if it is the same; see Work.Again
 	missing string  // why the newest attempt had no result, and the remedy
+	latest  Outcome // zero: none
 
 	fd       int32 // while the connector has it
 	sockaddr unix.Sockaddr
@@ -134,6 +135,8 @@ func (l *loop) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-l.prober.wake:
+		case query := <-l.prober.queries:
+			query(l)
 		case <-timer.C:
 			l.lag = max(l.now()-next, l.lag*9/10)
 		}
@@ -268,6 +271,7 @@ func (l *loop) finish(p *probe, share uint8, err error) {
 	case errors.Is(err, errSourceElsewhere):
 		l.forget(p)
 	case err != nil && isLocal(err):
+		p.latest = Outcome{}
 		l.setMissing(p, reasonOf(err, 0), command.Remedy(err))
 	default:
 		l.setMissing(p, "", "")
@@ -298,6 +302,10 @@ func (l *loop) setMissing(p *probe, reason, remedy string) {
 
 // count publishes the outcome of an attempt if it changes the result of its target.
 func (l *loop) count(p *probe, share uint8, err error, now time.Duration) {
+	p.latest = Outcome{Passed: err == nil, AtMost: p.def.halfOpen, Ended: l.epoch.Add(now), Took: now - p.began}
+	if err != nil {
+		p.latest.Reason = p.def.reason(err)
+	}
 	rules := l.thresholds(p)
 	changed := p.counter.next(err == nil, rules, now)
 	if tell := l.prober.config.Attempted; tell != nil {
@@ -318,7 +326,7 @@ func (l *loop) count(p *probe, share uint8, err error, now time.Duration) {
 		result.Since = time.Now()
 	}
 	if err != nil {
-		result.Reason = p.def.reason(err)
+		result.Reason = p.latest.Reason
 	}
 	if !result.Passing {
 		result.Share = 0
@@ -338,7 +346,7 @@ func (l *loop) count(p *probe, share uint8, err error, now time.Duration) {
 func (l *loop) attempted(p *probe, err error, now time.Duration) Attempt {
 	a := Attempt{Target: p.target, Began: l.epoch.Add(p.began), Passed: err == nil}
 	if err != nil {
-		a.Reason, a.Remedy = p.def.reason(err), command.Remedy(err)
+		a.Reason, a.Remedy = p.latest.Reason, command.Remedy(err)
 	}
 	p.undamped.next(a.Passed, thresholds{p.def.check.Rise, p.def.check.Fall, maxDamping}, now)
 	a.Decisive = p.undamped.decided && p.undamped.passing == a.Passed

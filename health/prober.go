@@ -64,6 +64,7 @@ type Prober struct {
 	given   Work                 // the newest argument of Set
 	work    atomic.Pointer[Work] // not yet seen by Run
 	wake    notify.Ping
+	queries chan func(*loop)
 	results *results
 	status  atomic.Pointer[Status]
 }
@@ -77,6 +78,7 @@ func New(c Config) *Prober {
 		c.Pinged = &pinged.Memory{}
 	}
 	p := &Prober{hangUps: make(chan struct{}, hangUpLimit()), config: c, log: c.Logger, wake: notify.NewPing(), results: newResults()}
+	p.queries = make(chan func(*loop))
 	p.backlog = newBacklog(p.wake)
 	p.SetNamed(Named{CAs: c.CAs, Certificates: c.Certificates, Sources: c.Sources})
 	return p

@@ -53,6 +53,7 @@ func (l *loop) change(p *probe, def *definition, now time.Duration) {
 	if p.def.version != def.version {
 		p.counter = counter{decided: p.counter.decided, passing: p.counter.passing}
 		p.undamped = p.counter
+		p.latest = Outcome{}
 	} else if p.def != def && p.result != nil && p.result.Check == p.def.given {
 		result := *p.result
 		result.Check = def.given
@@ -84,6 +85,7 @@ func (l *loop) remove(p *probe) {
 // forget withdraws the result of p.
 func (l *loop) forget(p *probe) {
 	p.counter, p.undamped, p.result, p.missing = counter{}, counter{}, nil, ""
+	p.latest = Outcome{}
 	l.prober.results.drop(p.target)
 }
 

@@ -101,12 +101,14 @@ func (m *Meter) describe(ctx context.Context, s *ipvs.Service, l load) (api.Serv
 	entries, read := m.sampler.one(ctx, l.effective.Table().KernelKey(s.Key))
 	l.counts = map[ipvs.ServiceKey]api.ServerCounts{s.Key: health.Count.States}
 	one := l.state(s)
+	lastChecks := m.checker.LastChecks(ctx, health.Servers)
 	for _, h := range health.Servers {
 		e := l.others.with(s.Key, ofDestination(entries[h.Address]), l.others.destinations[h.Address])
 		d := api.DestinationState{
 			Address: h.Address, Name: h.Name, State: h.State, Reason: h.Cause(), Since: h.Since, Backup: h.Backup, Weight: h.Weight, Serving: h.Serving,
 			ServerPhase: h.ServerPhase, Active: e.Active, Inactive: e.Inactive, PersistentClients: stayingClients(l.effective.Merged(), s.Key, e.Templates),
 			ConnectionsPerSecond: e.Connections, IncomingBytesPerSecond: e.In, OutgoingBytesPerSecond: e.Out,
+			Totals: e.Totals, LastCheck: lastChecks[h.Address],
 		}
 		if drain, found := l.effective.Drains().Covering(s.Key, h.Address); found {
 			drain.Since = drain.Since.Truncate(time.Second) // a stored fraction only names a revision

@@ -1,6 +1,7 @@
 package traffic
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -49,6 +50,9 @@ type figures struct {
 	Active      uint32 `json:"a,omitempty"` // connections
 	Inactive    uint32 `json:"n,omitempty"`
 	Templates   uint32 `json:"t,omitempty"`
+
+	// Only a destination that is in the kernel has Totals, and none from a release before 0.7.0.
+	Totals *api.ServerTotals `json:"s,omitempty"`
 }
 
 func ofService(t ipvs.ServiceTraffic) figures {
@@ -60,7 +64,11 @@ func ofService(t ipvs.ServiceTraffic) figures {
 }
 
 func ofDestination(e ipvs.DestinationEntry) figures {
-	return figures{e.Stats.Rates.Connections, e.Stats.Rates.InBytes, e.Stats.Rates.OutBytes, e.ActiveConnections, e.InactiveConnections, e.PersistentConnections}
+	if !e.Addr.IsValid() {
+		return figures{}
+	}
+	totals := &api.ServerTotals{Connections: e.Stats.Connections, IncomingBytes: e.Stats.InBytes, OutgoingBytes: e.Stats.OutBytes}
+	return figures{e.Stats.Rates.Connections, e.Stats.Rates.InBytes, e.Stats.Rates.OutBytes, e.ActiveConnections, e.InactiveConnections, e.PersistentConnections, totals}
 }
 
 // plus returns the traffic of two directors together.
@@ -68,7 +76,16 @@ func (f figures) plus(o figures, synced bool) figures {
 	return figures{
 		f.Connections + o.Connections, f.In + o.In, f.Out + o.Out,
 		peers.AddConnections(f.Active, o.Active, synced), peers.AddConnections(f.Inactive, o.Inactive, synced),
-		peers.AddConnections(f.Templates, o.Templates, synced),
+		peers.AddConnections(f.Templates, o.Templates, synced), addTotals(f.Totals, o.Totals),
+	}
+}
+
+func addTotals(a, b *api.ServerTotals) *api.ServerTotals {
+	if a == nil || b == nil {
+		return cmp.Or(a, b)
+	}
+	return &api.ServerTotals{
+		Connections: a.Connections + b.Connections, IncomingBytes: a.IncomingBytes + b.IncomingBytes, OutgoingBytes: a.OutgoingBytes + b.OutgoingBytes,
 	}
 }
 
@@ -112,6 +129,8 @@ type others struct {
 	destinations map[netip.AddrPort]figures
 	age          time.Duration // of the oldest counters
 	unknown      []string      // directors that did not answer
+	// lacksTotals means that one of them has reported a destination without its totals.
+	lacksTotals bool
 }
 
 // with returns the traffic of a service or of one of its destinations, given that of this kernel and that of the others. The
@@ -120,7 +139,12 @@ func (o others) with(key ipvs.ServiceKey, own, theirs figures) figures {
 	if o.owned.Has(o.slots.Home(key.Addr)) {
 		return theirs
 	}
-	return own.plus(theirs, o.synced)
+	sum := own.plus(theirs, o.synced)
+	// A part must not pass for the total.
+	if own.Totals == nil || o.lacksTotals || len(o.unknown) > 0 {
+		sum.Totals = nil
+	}
+	return sum
 }
 
 // askOthers collects the shares of the other directors. here are the groups on this host. Without groups it asks nobody.
@@ -154,6 +178,7 @@ func askOthers(ctx context.Context, node peers.Node, t ipvs.Table, slots *slot.M
 		}
 		for _, p := range r.Result.Destinations {
 			if q.Service != nil && carries(*q.Service) {
+				o.lacksTotals = o.lacksTotals || p.Totals == nil
 				o.destinations[p.Key] = o.destinations[p.Key].plus(p.figures, o.synced)
 			}
 		}

@@ -4,10 +4,12 @@ import (
 	"encoding/json"
 	"io"
 	"net/netip"
+	"reflect"
 	"slices"
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/nodetest"
+	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -37,6 +39,35 @@ func TestSharesAddUp(t *testing.T) {
 		got := l.state(table.Service(key))
 		if got.ConnectionsPerSecond != 7 || got.IncomingBytesPerSecond != 700 || got.Open != open || !slices.Equal(l.others.unknown, []string{"d3"}) {
 			t.Errorf("%q: %+v without %v, want 7 and 700 a second and %d open, without d3", settings, got, l.others.unknown, open)
+		}
+	}
+}
+
+func TestTotalsAreWholeOrMissing(t *testing.T) {
+	key, server := ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("192.0.2.6:80")), netip.MustParseAddrPort("10.8.0.21:80")
+	counted := ofDestination(ipvs.DestinationEntry{Destination: ipvs.Destination{Addr: server}, Stats: ipvs.Stats{Connections: 1, InBytes: 20, OutBytes: 300}})
+	for name, tt := range map[string]struct {
+		own, third figures
+		err        error
+		want       *api.ServerTotals
+	}{
+		"all count":          {own: counted, third: counted, want: &api.ServerTotals{Connections: 3, IncomingBytes: 60, OutgoingBytes: 900}},
+		"an older director":  {own: counted, third: figures{Active: 1}},
+		"a silent director":  {own: counted, err: io.EOF},
+		"not in this kernel": {own: ofDestination(ipvs.DestinationEntry{}), third: counted},
+	} {
+		node := nodetest.New(func(id, _ string, _ []byte) ([]byte, error) {
+			if id == "d3" && tt.err != nil {
+				return nil, tt.err
+			}
+			theirs := map[string]figures{"d2": counted, "d3": tt.third}[id]
+			return json.Marshal(Share{Destinations: []part[netip.AddrPort]{{server, theirs}}})
+		})
+		node.Elect("d1", "d1")
+		state := node.Apply(t, "groups: {edge: {vips: [192.0.2.6], everywhere: true}}\nservices: [{service: 'tcp://192.0.2.6:80'}]")
+		o := askOthers(t.Context(), node, state.Table(), state.Slots(), 0, Question{Service: &key})
+		if got := o.with(key, tt.own, o.destinations[server]).Totals; !reflect.DeepEqual(got, tt.want) {
+			t.Errorf("%s: %+v, want %+v", name, got, tt.want)
 		}
 	}
 }
