@@ -63,7 +63,7 @@ func testOwners(t *testing.T, browser *chromium) {
 	p.shows("#headline", "d1 serves group default; d2 serves groups reader, writer")
 	p.await(texts("#vips tbody :is(th, .owner, button)"), "default,d1,Move to d2,Move to d3,reader,d2,Move to d1,writer,d2,Move to d1")
 	p.shows("#vips [data-key=writer]", "10.9.0.102")
-	p.await(texts("#nodes .mark"), "owner,owner,standby")
+	p.await(texts("#nodes .state .mark"), "owner,owner,standby")
 	p.shows("#nodes [data-key=d1]", "serves group default; can take over groups reader, writer")
 	p.shows("#nodes [data-key=d3]", "cannot take over groups reader, writer: <b>unfit")
 	labels := `[...document.querySelectorAll("#lanes svg[aria-label='periods of group %s'] .director text")].map((e) => e.textContent).sort().join()`

@@ -28,6 +28,8 @@ func TestPage(t *testing.T) {
 	t.Run("alone", func(t *testing.T) { testAlone(t, browser) })
 	t.Run("phone", func(t *testing.T) { testPhone(t, browser) })
 	t.Run("faulty services", func(t *testing.T) { testFaultyServices(t, browser) })
+	t.Run("sync", func(t *testing.T) { testSync(t, browser) })
+	t.Run("servers", func(t *testing.T) { testServers(t, browser) })
 	t.Run("VIPs", func(t *testing.T) { testVIPs(t, browser) })
 	t.Run("read only", func(t *testing.T) { testReadOnly(t, browser) })
 	t.Run("port list", func(t *testing.T) { testPortList(t, browser) })

@@ -3,7 +3,7 @@ import { amount, el, fill, say, span } from "./draw.js";
 import { aloneInBanner } from "./faults.js";
 import { groupsHeadline, groupsIn, groupsText } from "./groups.js";
 import { judgeOlder } from "./older.js";
-import { $, prose, tenure } from "./parts.js";
+import { $, prose, tenure, withNames } from "./parts.js";
 import { agentIsLate, servicesAreFresh, view } from "./view.js";
 
 /** @import {Judgement, Status} from "./types.js" */
@@ -40,11 +40,11 @@ function failingCheck(s) {
  * @returns {Verdict}
  */
 function present(s, j) {
-  const { who, why, sentence } = whoServes(s), title = j.title && j.title[0].toUpperCase() + j.title.slice(1);
+  const { who, why, sentence } = whoServes(s), title = j.title && withNames(j.title[0].toUpperCase() + j.title.slice(1));
   // The title may tell of only one of several groups.
   const down = groupsIn(s, "not served"), several = down.length > 1 && `${j.service === "none" ? "Nobody serves" : "Outage in"} ${groupsText(down)}`;
   const all = failingCheck(s) || several || title;
-  if (j.state === "outage") return { state: "outage", headline: all ?? who, reason: [j.cause, s.faults[0]?.remedy].filter(Boolean).join("; ") };
+  if (j.state === "outage") return { state: "outage", headline: all ?? who, reason: [withNames(j.cause), s.faults[0]?.remedy].filter(Boolean).join("; ") };
   const unwell = j.state !== "ok" || title || groupsIn(s, "not served", "partly served", "unknown").length > 0;
   const look = looks[j.service] ?? "unknown", state = unwell && look !== "failing" ? "weak" : look;
   if (title) return { state, headline: title, reason: sentence };

@@ -74,6 +74,7 @@ export const loadOpen = loader(async () => {
       /** @type {Report} */
       const report = await request("GET", "services?" + new URLSearchParams({ service: key }));
       [open.state] = report.services;
+      open.received = Date.now();
       if (open.state.service !== key && view.open.delete(key)) { // the URL has its name
         view.open.set(open.state.service, open);
         if (view.linked === key) view.linked = open.state.service;

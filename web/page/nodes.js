@@ -3,38 +3,13 @@ import { el, fill } from "./draw.js";
 import { lostPeer } from "./faults.js";
 import { conditionOf, defaultGroup, groupsOf, sayOfEach, servedBy } from "./groups.js";
 import { $, address, button, facts, mark, prose } from "./parts.js";
+import { syncFacts, syncSummary } from "./sync.js";
 import { view } from "./view.js";
 
-/** @import {Group, Member, Status, SyncPath} from "./types.js" */
+/** @import {Group, Member, Status} from "./types.js" */
 /** @import {Child} from "./parts.js" */
 
 const hostOf = (/** @type {Member} */ n) => (n.address ?? view.addresses.get(n.name) ?? "").replace(/^\[?(.*?)\]?:\d+$/, "$1");
-
-/**
- * Returns the way in which new connections reach a director. With groups all directors send, and it returns the worst.
- * @param {Status} status
- * @param {string} name
- * @returns {SyncPath | undefined}
- */
-function pathTo({ nodes, groups }, name) {
-  const badness = (/** @type {SyncPath} */ p) => (p.broken ? Number.MAX_SAFE_INTEGER : p.delay_ms || Number.MAX_SAFE_INTEGER - 1);
-  return nodes.filter((from) => groups || from.state === "active").flatMap((from) => from.sync_paths ?? [])
-    .filter((p) => p.node === name).sort((a, b) => badness(b) - badness(a))[0];
-}
-
-/**
- * Says how new connections reach a standby. The status is sent again only when a delay moves to another step of 0.2 s.
- * @param {SyncPath | undefined} path
- * @returns {Child}
- */
-function pathText(path) {
-  if (!path) return "";
-  const way = path.transport === "cluster" ? "over the cluster port" : "by multicast";
-  const problem = [path.problem, path.remedy].filter(Boolean).join("; ");
-  if (path.broken) return el("span", { class: "bad" }, prose(`do not arrive ${way}: ${problem}`));
-  if (!path.delay_ms) return `${way}, delay unknown${problem && ": " + problem}`;
-  return `${way}, within ${Math.ceil(path.delay_ms / 200) / 5} s`;
-}
 
 /**
  * Says what a director does for a group, or could do.
@@ -91,13 +66,15 @@ function details(n, status) {
   return facts([
     ["Address", hostOf(n) && address(hostOf(n))], ["Version", n.version], ["Raft", n.raft], ["API", n.api && address(n.api)], ["Preference", director && String(n.preference)], ["Primary", n.primary],
     ["Table", n.state !== "unreachable" && `revision ${n.applied_revision}`], ["Fence", n.fence && n.fence + (n.fence_kind ? ` (${n.fence_kind})` : "")],
-    ["Connection sync", director && (n.sync_daemons.map((d) => d.state).join(" and ") || "off")], ["New connections", pathText(pathTo(status, n.name))],
+    ...(director ? syncFacts(n, status) : []),
     ["Peer", n.pair?.peer], ["Heartbeats", (n.pair?.paths ?? []).map((p) => el("div", {}, mark(p.problem ? "bad" : "good", p.name + (p.problem ? `: ${p.problem}` : ""))))],
   ]);
 }
 
 /** @param {Status} status */
 export function drawNodes(status) {
+  const balances = status.services > 0;
+  $("#sync").hidden = !balances;
   fill($("#nodes tbody"), status.nodes.flatMap((n) => {
     const served = servedBy(status, n.name), key = "node " + n.name, open = view.unfolded.has(key);
     const role = served.some((g) => g.one_owner) ? "owner" : served.length > 0 ? "serves" : "standby";
@@ -107,11 +84,12 @@ export function drawNodes(status) {
     const drain = n.role === "director" && button("drain-director", n.drained ? "Undrain" : "Drain", n.name, { do: n.drained ? "undrain-director" : "drain-director", node: n.name });
     const row = el("tr", { "data-key": n.name, class: state.replace(" ", "-") },
       el("th", { scope: "row" }, el("button", { class: "text fold", "data-unfold": key, "aria-expanded": String(open) }, n.name)),
-      el("td", { class: "nowrap" }, mark(look, state + (n.drained ? ", drained" : ""))),
+      el("td", { class: "state" }, mark(look, state + (n.drained ? ", drained" : ""))),
+      balances && el("td", { class: "sync" }, syncSummary(n, status)),
       el("td", { class: "wide" }, address(hostOf(n))),
       el("td", { class: "version soft wide", title: n.version }, n.version ?? "unknown"),
       el("td", { class: "wide rest" }, summary(n, status)), el("td", { class: "action" }, drain));
-    return !open ? [row] : [row, el("tr", { "data-key": n.name + " details", class: "more" }, el("td", { colspan: 6 },
+    return !open ? [row] : [row, el("tr", { "data-key": n.name + " details", class: "more" }, el("td", { colspan: balances ? 7 : 6 },
       el("p", { class: "narrow" }, summary(n, status)), details(n, status)))];
   }));
 }

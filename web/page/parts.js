@@ -68,6 +68,16 @@ export const prose = (text) => (text ?? "").split(addresses).map((part, i) => {
 });
 
 /**
+ * Puts each service's name before its address. That would spoil a command, so it is not for remedies.
+ * @param {string | undefined} text
+ * @returns {string}
+ */
+export const withNames = (text) => (text ?? "").split(addresses).map((part) => {
+  const name = view.worst?.services.find((s) => s.service === part)?.name;
+  return name ? `${name} at ${part}` : part;
+}).join("");
+
+/**
  * @param {string} text
  * @returns {Element}
  */

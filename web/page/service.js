@@ -65,24 +65,47 @@ function actions(service, d) {
 }
 
 /**
+ * @param {DestinationState} d
+ * @param {number} received when d came
+ * @returns {import("./parts.js").Child[]}
+ */
+function lastCheck({ last_check: c, state, reason }, received) {
+  if (!c) return [el("span", { class: "soft" }, state === "unchecked" ? "none" : "unknown")];
+  const took = `${c.at_most ? "within" : "in"} ${c.took_ms < 10 && !c.at_most ? c.took_ms.toFixed(1) : Math.ceil(c.took_ms)}\u00a0ms`;
+  const saidByState = state === "down" && reason;
+  return [el("span", { class: !c.passed && "bad" }, `${c.check} ${c.passed ? "passed" : "failed"} ${took}`),
+    el("span", { class: "soft" }, ", ", el("span", { class: "nowrap" }, `${span(c.age_ms + Date.now() - received)} ago`), c.reason && !saidByState && prose(`: ${c.reason}`))];
+}
+
+/**
+ * @param {DestinationState} d
+ * @returns {string[] | undefined} connections, bytes in and bytes out
+ */
+const totalsOf = ({ totals: t }) => t && [amount(t.connections), amount(t.incoming_bytes, "B"), amount(t.outgoing_bytes, "B")];
+
+/**
  * @param {string} service
  * @param {DestinationState} d
  * @param {Destination | undefined} set as the table has it
+ * @param {{received: number, mixed: boolean}} all when the servers came, and whether their forwarding methods differ
  * @returns {Element}
  */
-function serverRow(service, d, set) {
+function serverRow(service, d, set, { received, mixed }) {
+  const totals = totalsOf(d);
   const end = d.state === "drained" && endText(d);
   const keepsClients = d.phase === "leaving" && d.persistent_clients;
   const staying = keepsClients ? `Persistent clients that may return: ${d.persistent_clients}.` + (d.deadline ? "" : " A deadline moves them.") : "";
   const number = (/** @type {string} */ text) => el("td", { class: "number wide" }, text);
-  const notes = [d.backup && "backup", set?.checks && `checks: ${set.checks.join(", ") || "none"}`, set?.upper && `at most ${set.upper} connections`, set?.comment].filter(Boolean).join("; ");
+  const notes = [d.backup && "backup", mixed && set?.forward, set?.checks && `checks: ${set.checks.join(", ") || "none"}`, set?.upper && `at most ${set.upper} connections`, set?.comment].filter(Boolean).join("; ");
   return el("tr", { "data-key": d.address },
     el("th", { scope: "row" }, d.name && d.name + " ", address(d.address), notes && el("div", { class: "soft" }, prose(notes))),
     el("td", {}, mark(looks[d.state] ?? "soft", stateText(d)), d.reason && el("span", { class: "soft" }, prose(`: ${d.reason}`)),
-      d.since && el("span", { class: "soft wide" }, `, for ${span(Date.now() - Date.parse(d.since))}`), end && el("div", { class: "soft" }, end),
+      d.since && el("span", { class: "soft" }, ", ", el("span", { class: "nowrap" }, `for ${span(Date.now() - Date.parse(d.since))}`)), end && el("div", { class: "soft" }, end),
       staying && el("div", { class: "soft" }, staying)),
-    el("td", { class: "wide soft" }, set?.forward), number(d.serving === d.weight ? String(d.weight) : `${d.serving} of ${d.weight}`),
+    el("td", { class: "check" }, lastCheck(d, received)),
+    number(d.serving === d.weight ? String(d.weight) : `${d.serving} of ${d.weight}`),
     number(amount(d.active)), number(amount(d.inactive)), number(amount(d.connections_per_second)), number(amount(d.incoming_bytes_per_second, "B/s")),
+    (totals ?? ["–", "–", "–"]).map(number), el("td", { class: "totals narrow soft" }, totals && `Connections: ${totals[0]} in total, ${totals[1]} in, ${totals[2]} out`),
     el("td", { class: "action" }, mayChange(service) && actions(service, d)));
 }
 
@@ -91,10 +114,12 @@ function serverRow(service, d, set) {
  * @param {OpenService} open
  * @returns {import("./parts.js").Child[]}
  */
-export function serviceDetails(service, { state, table, problem }) {
+export function serviceDetails(service, { state, table, problem, received = 0 }) {
   const set = new Map(table?.destinations?.map((d) => [d.address, d])), [servers, more] = folded(state?.destinations ?? [], "servers " + service, 50);
+  const mixed = new Set(table?.destinations?.map((d) => d.forward)).size > 1;
   const head = (/** @type {string} */ text, look = "") => el("th", { scope: "col", class: look }, text);
   return [problem && el("p", { class: "bad" }, `Not up to date: ${problem}`), table && settings(table), servers.length > 0 && el("table", { "aria-label": `Real servers of ${state?.name || service}` },
-    el("thead", {}, el("tr", {}, head("Real server"), head("State"), head("Method", "wide"), ["Weight", "Active", "Inactive", "New/s", "In"].map((text) => head(text, "number wide")), el("td", {}))),
-    el("tbody", {}, withFoot(servers.map((d) => serverRow(service, d, set.get(d.address))), more, 9)))];
+    el("thead", {}, el("tr", {}, head("Real server"), head("State"), head("Last check"),
+      ["Weight", "Active", "Inactive", "New/s", "In", "Total conns", "Total in", "Total out"].map((text) => head(text, "number wide")), el("td", {}))),
+    el("tbody", {}, withFoot(servers.map((d) => serverRow(service, d, set.get(d.address), { received, mixed })), more, 12)))];
 }

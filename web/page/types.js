@@ -8,6 +8,7 @@
  * @typedef {{state: string, service: string, working: string, title?: string, cause?: string}} Judgement
  * @typedef {{node: string, seconds: number, cause: string, alone?: boolean, changes?: string, vips_wait?: boolean}} Serving
  * @typedef {{node: string, transport: string, delay_ms?: number, broken: boolean, problem?: string, remedy?: string}} SyncPath
+ * @typedef {{known: boolean, deaf: boolean, problem?: string, remedy?: string, guessed?: number, unlike?: number}} ConnectionStatus
  * @typedef {{
  *   kind: string, name: string, primary?: boolean, optional?: boolean, groups?: string[], state?: string, cause?: string,
  *   unready?: boolean, second_copy?: boolean
@@ -24,9 +25,9 @@
  *
  * @typedef {{
  *   name: string, role: string, state: string, eligible: boolean, obstacles: string[], drained: boolean, preference: number, raft: string,
- *   applied_revision: number, sync_daemons: {state: string}[], vips: string[], vip_count: number, errors: {message: string}[],
+ *   applied_revision: number, sync_daemons: {state: string, interface: string, id: number}[], vips: string[], vip_count: number, errors: {message: string}[],
  *   address?: string, version?: string, api?: string, primary?: string, fence?: string, fence_kind?: string, serving?: Serving,
- *   sync_paths?: SyncPath[], groups?: GroupStatus[], track?: Tracked[], faults?: Fault[],
+ *   connections?: ConnectionStatus, sync_paths?: SyncPath[], groups?: GroupStatus[], track?: Tracked[], faults?: Fault[],
  *   pair?: {peer: string, changes_alone?: boolean, paths: {name: string, problem?: string}[]}
  * }} Member
  * @typedef {{
@@ -37,8 +38,10 @@
  * @typedef {{
  *   address: string, name: string, state: string, reason: string, since?: string, backup?: boolean, weight: number, serving: number,
  *   active: number, inactive: number, persistent_clients?: number, connections_per_second: number, incoming_bytes_per_second: number,
- *   phase?: string, failing?: boolean, deleted?: boolean, deadline?: string
+ *   phase?: string, failing?: boolean, deleted?: boolean, deadline?: string,
+ *   totals?: {connections: number, incoming_bytes: number, outgoing_bytes: number}, last_check?: LastCheck
  * }} DestinationState
+ * @typedef {{check: string, passed: boolean, reason?: string, age_ms: number, took_ms: number, at_most?: boolean}} LastCheck
  * @typedef {{
  *   service: string, name: string, scheduler: string, servers: number, up: number, open: number, fault?: string, states?: Record<string, number>, destinations?: DestinationState[],
  *   connections_per_second: number, incoming_bytes_per_second: number, outgoing_bytes_per_second: number
@@ -46,7 +49,7 @@
  * @typedef {{revision: number, total: number, trouble: number, services: ServiceState[], unknown?: string[]}} Report
  * @typedef {{address: string, forward: string, comment?: string, upper?: number, checks?: string[]}} Destination
  * @typedef {{scheduler?: string, flags?: string[], snat?: "auto" | string[], comment?: string, checks?: string[], persistence?: object, health?: object, delete_delay?: string, destinations?: Destination[]}} Service
- * @typedef {{state?: ServiceState, table?: Service, revision?: number, problem?: string}} OpenService revision: of table
+ * @typedef {{state?: ServiceState, table?: Service, revision?: number, received?: number, problem?: string}} OpenService revision: of table; received: when state came
  *
  * @typedef {{lines: string[], more?: number}} ChangeLines
  * @typedef {{
