@@ -21,7 +21,7 @@ func testSync(t *testing.T, browser *chromium) {
 		want string
 	}{
 		{api.NodeStatus{Name: "d2", SyncDaemons: backup, Connections: known}, works, "good: backup has the connections"},
-		{api.NodeStatus{Name: "unmeasured", SyncDaemons: backup, Connections: known}, api.SyncPath{}, "soft: backup has the connections, delay unknown"},
+		{api.NodeStatus{Name: "unmeasured", SyncDaemons: backup, Connections: known}, api.SyncPath{}, "soft: backup delay unknown"},
 		{api.NodeStatus{Name: "broken", SyncDaemons: backup, Connections: known}, api.SyncPath{Broken: true}, "bad: backup gets no new connections"},
 		{api.NodeStatus{Name: "guess", SyncDaemons: backup, Connections: &api.ConnectionStatus{Known: true, Guessed: 1}}, works, "warn: backup some copies are inexact"},
 		{api.NodeStatus{Name: "off", Connections: &api.ConnectionStatus{Problem: "<b>sync is off"}}, api.SyncPath{}, "warn: no daemon may lack connections"},
@@ -45,7 +45,7 @@ func testSync(t *testing.T, browser *chromium) {
 	cell := func(node string) string {
 		return fmt.Sprintf("((c) => [c.querySelector('.mark')?.classList[1], c.textContent].join(': '))(document.querySelector('[data-key=%s] .sync'))", node)
 	}
-	p.await(cell("d1"), "soft: master sends its connections")
+	p.await(cell("d1"), "soft: master sends connections")
 	for _, tt := range cases {
 		p.await(cell(tt.node.Name), tt.want)
 	}
@@ -70,7 +70,7 @@ func testSync(t *testing.T, browser *chromium) {
 		n[0].SyncDaemons = slices.Concat(backup, n[0].SyncDaemons)
 		n[0].Connections = &api.ConnectionStatus{}
 	})
-	p.await(cell("d1"), "warn: master and backup may lack connections")
+	p.await(cell("d1"), "warn: master, backup may lack connections")
 
 	c.change(func() { c.status.Services = 0 })
 	p.await("document.querySelectorAll('.sync, #sync:not([hidden])').length", "0")

@@ -42,13 +42,13 @@ function finding(n, status) {
   const c = n.connections, path = pathTo(status, n.name);
   const runs = (/** @type {string} */ state) => n.sync_daemons.some((d) => d.state === state);
   // With groups, the active director needs the others' connections too.
-  if (n.state === "active" && !status.groups) return { look: "soft", text: runs("master") ? "sends its connections" : "sends no connections" };
+  if (n.state === "active" && !status.groups) return { look: "soft", text: runs("master") ? "sends connections" : "sends no connections" };
   if (!c) return { look: "soft", text: "connections unknown", why: "its agent does not report them" };
   if (path?.broken || c.deaf) return { look: "bad", text: "gets no new connections", why: "see: ipvs-ha status sync" };
   if (!c.known) return { look: "warn", text: "may lack connections", why: [c.problem, c.remedy].filter(Boolean).join("; ") };
   if (!runs("backup")) return { look: "soft", text: "receives no connections" };
   if (c.guessed || c.unlike) return { look: "warn", text: "some copies are inexact", why: "see: ipvs-ha status sync" };
-  if (!path?.delay_ms) return { look: "soft", text: "has the connections, delay unknown" };
+  if (!path?.delay_ms) return { look: "soft", text: "delay unknown", why: "it had the connections at the last comparison" };
   return { look: "good", text: "has the connections" };
 }
 
@@ -62,7 +62,7 @@ export function syncSummary(n, status) {
   if (n.role !== "director") return [];
   if (n.state === "unreachable") return [mark("soft", "unknown")];
   const { look, text } = finding(n, status), daemons = n.sync_daemons.map((d) => d.state).sort().reverse();
-  return [el("b", {}, daemons.join(" and ") || "no daemon"), " ", mark(look, text)];
+  return [el("b", {}, daemons.join(", ") || "no daemon"), " ", mark(look, text)];
 }
 
 /**
