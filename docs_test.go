@@ -27,8 +27,6 @@ func TestDocumentLinks(t *testing.T) {
 	check := func(from, target, anchor string) {
 		if _, err := os.Stat(target); err != nil {
 			t.Errorf("%s refers to %s, which does not exist", from, target)
-		} else if isPointer(files[target]) && !strings.Contains(from, "/compat/testdata/") {
-			t.Errorf("%s refers to %s, which has moved", from, target)
 		} else if anchor != "" && !hasAnchor(files[target], anchor) {
 			t.Errorf("%s refers to %s, which has no heading for #%s", from, target, anchor)
 		}
@@ -53,7 +51,7 @@ func TestDocumentLinks(t *testing.T) {
 				t.Errorf("%s sends an operator into the source, to %s", name, target)
 			}
 		}
-		if inManual(name) && !isPointer(text) && !strings.Contains(files["README.md"], "]("+name+")") {
+		if inManual(name) && !strings.Contains(files["README.md"], "]("+name+")") {
 			t.Errorf("the tables of pages in README.md lack %s", name)
 		}
 	}
@@ -61,14 +59,9 @@ func TestDocumentLinks(t *testing.T) {
 
 func inManual(name string) bool { return strings.HasPrefix(name, "docs/") }
 
-// isPointer reports whether a page only says where its text has gone.
-func isPointer(page string) bool { return strings.Contains(page, "\nThis page is now ") }
-
-// TestPagesThatReleasesName keeps the pages to which messages and generated configurations of 0.4.0 refer.
+// TestPagesThatReleasesName keeps the pages of the guide to which messages and generated configurations of releases refer.
 func TestPagesThatReleasesName(t *testing.T) {
-	for name := range strings.FieldsSeq(`ansible anycast configuration containers ftp groups health hooks kubernetes mail other-software
-		pairs#from-a-pair-to-three-nodes port-lists real-servers routes#a-second-uplink security#giving-a-secret-to-a-cluster-that-has-none
-		snat tracking`) {
+	for name := range strings.FieldsSeq("follow groups pairs#from-a-pair-to-three-nodes real-servers troubleshooting") {
 		page, anchor, _ := strings.Cut(name, "#")
 		if text, err := os.ReadFile("docs/" + page + ".md"); err != nil || anchor != "" && !hasAnchor(string(text), anchor) {
 			t.Errorf("the manual lacks %s: %v", name, err)
