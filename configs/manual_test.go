@@ -115,7 +115,7 @@ func TestManualHasLimits(t *testing.T) {
 		{"definitions of health checks", ipvs.MaxChecks, ""},
 		{"total size of all definitions of health checks, written as JSON", ipvs.MaxCheckBytes >> 10, " KiB"},
 		{"health checks of one real server", ipvs.MaxServiceChecks, ""},
-		{"length of a name", ipvs.MaxName, " bytes"},
+		{"length of the name of a service, real server, group or health check", ipvs.MaxName, " bytes"},
 		{"length of a comment", ipvs.MaxComment, " bytes"},
 		{"length of the name in a `network` key", ipvs.MaxNetwork, " characters"},
 		{"size of a whole table, as a file or as an API request", ipvs.MaxDocument >> 20, " MiB"},
@@ -123,7 +123,7 @@ func TestManualHasLimits(t *testing.T) {
 		{"keys and values in a configuration file, or outside `services` in a table file", maxSettingValues, ""},
 		{"entries of one list or mapping in a file", maxElements, ""},
 		{"size of a configuration file", maxFile >> 20, " MiB"},
-		{"size of a batch of changes that does not replace the whole table, as stored in raft's log", fsm.MaxCommandSize >> 10, " KiB"},
+		{"encoded size of the changes that one request makes, unless it replaces the whole table", fsm.MaxCommandSize >> 10, " KiB"},
 		{"size of any other API request", api.MaxRequest >> 20, " MiB"},
 	} {
 		number := strconv.Itoa(l.limit)

@@ -9,7 +9,7 @@ import (
 // A director has these series for each group of either kind, but not for the default group.
 var (
 	groupServing     = ofGroup("serving", "1 if this director owns the group. For an anycast group, 1 if the director announces it normally, and not as a reserve.")
-	groupAnnounced   = ofGroup("announced", "1 if this director serves the group, or announces an anycast group as a reserve.")
+	groupAnnounced   = ofGroup("announced", "1 if this director owns the group. For an anycast group, 1 if the director announces it to the routers, even as a reserve.")
 	groupPackets     = ofGroup("packet_rate", "Packets per second to the group's services on this director, as of the agent's last reading of the kernel. Missing if the group has no services.")
 	groupConnections = ofGroup("connection_rate", "New connections per second to the group's services on this director, as of the agent's last reading of the kernel. Missing if the group has no services.")
 )

@@ -59,8 +59,8 @@ func ofNode() []metric {
 		series(gauge, "voters", "Number of voting nodes in the cluster.", func(s *Sample) int { n, _, _ := s.quorum(); return n }),
 		series(gauge, "voters_reachable", "Number of voting nodes that this node can reach, including itself.", func(s *Sample) int { _, n, _ := s.quorum(); return n }),
 		series(gauge, "failures_tolerated", "How many more voting nodes can fail before the cluster loses the majority that it needs for failovers and changes.", func(s *Sample) int { _, _, n := s.quorum(); return n }),
-		series(gauge, "faults", "Number of faults of this severity that ipvs-ha status reports for this node.", func(s *Sample) int { return s.faults(api.Attention) }, "severity", string(api.Attention)),
-		series(gauge, "faults", "Number of faults of this severity that ipvs-ha status reports for this node.", func(s *Sample) int { return s.faults(api.Note) }, "severity", string(api.Note)),
+		series(gauge, "faults", "Number of this node's own faults in ipvs-ha status, by severity: attention or note.", func(s *Sample) int { return s.faults(api.Attention) }, "severity", string(api.Attention)),
+		series(gauge, "faults", "Number of this node's own faults in ipvs-ha status, by severity: attention or note.", func(s *Sample) int { return s.faults(api.Note) }, "severity", string(api.Note)),
 		stretched(lease.SlowVoters), stretched(lease.SlowLeader), stretched(lease.NoLeader), stretched(lease.Failover), stretched(lease.Inherited),
 		series(gauge, "directors_drained", "Number of drained directors in the cluster, whether they are running or not.", func(s *Sample) int { return s.Drained }),
 		series(gauge, "table_revision", "Revision of the table on this node.", func(s *Sample) uint64 { return s.Revision }),
@@ -73,7 +73,7 @@ func ofNode() []metric {
 
 // stretched returns the series of one cause of a stretched lease.
 func stretched(cause lease.Cause) metric {
-	return series(gauge, "lease_stretched_seconds", "Length of this node's lease while it is extended for the cause in the label, such as a recent failover. Otherwise 0.", func(s *Sample) float64 {
+	return series(gauge, "lease_stretched_seconds", "Length of this node's lease while it is extended. Only the series for the current cause, such as failover, has that value; the others are 0.", func(s *Sample) float64 {
 		if s.Cluster.Stretch.Cause != cause {
 			return 0
 		}
@@ -84,7 +84,7 @@ func stretched(cause lease.Cause) metric {
 // ofDirector returns the series that only directors have.
 func ofDirector() []metric {
 	return []metric{
-		series(gauge, "active", "1 if this director is active: it has the lease, and may own the VIPs.", func(s *Sample) bool { return s.Director.Active }),
+		series(gauge, "active", "1 if this director is active: it has the lease, which permits it to serve the VIPs of the group default.", func(s *Sample) bool { return s.Director.Active }),
 		series(gauge, "serving", "1 if this director serves: it is active, and has no fault that keeps it from balancing traffic.", func(s *Sample) bool { return s.Status.Serving != nil }),
 		series(gauge, "paired", "1 if this director is one of a pair.", func(s *Sample) bool { return s.Cluster.Pair.Peer != "" }),
 		series(gauge, "serving_alone", "1 if this director of a pair serves alone, without the majority that it normally forms with its peer.", func(s *Sample) bool { return s.Cluster.Pair.Alone }),
@@ -93,7 +93,7 @@ func ofDirector() []metric {
 		series(gauge, "primary", "1 if the VIPs follow a database's primary, and a tracked check says that this director is the primary.", func(s *Sample) bool { return s.Status.Primary == api.PrimaryYes }),
 		series(gauge, "second_copies", "Number of programs that should run only on the owner of their VIPs, but are running on this standby.", (*Sample).secondCopies),
 		series(gauge, "drained", "1 if an operator has drained this director.", func(s *Sample) bool { return s.Status.Drained }),
-		series(gauge, "connections_synced", "1 if this director's kernel has learned the cluster's IPVS connections.", func(s *Sample) bool { return s.Director.Synced }),
+		series(gauge, "connections_synced", "1 if this director's kernel has received copies of the active director's IPVS connections. ipvs_ha_connections_proven says whether the copies were verified.", func(s *Sample) bool { return s.Director.Synced }),
 		series(gauge, "connections", "Number of entries in the kernel's IPVS connection table, including the entries that remember a persistent client's server.", func(s *Sample) int { return s.connections().Entries }),
 		series(gauge, "connections_proven", "1 if this director is active, or if the agents have recently verified that it has copies of all connections of the active director.", func(s *Sample) bool { return s.connections().Known }),
 		repaired("missing", func(r api.Repaired) uint64 { return r.Missing }),
@@ -131,7 +131,7 @@ func ofDirector() []metric {
 
 // repaired returns the series of the entries that were repaired for a reason.
 func repaired(reason string, count func(api.Repaired) uint64) metric {
-	return series(counter, "connections_repaired_total", "Entries in this standby's connection table that the agent repaired, because they differed from the active director's.",
+	return series(counter, "connections_repaired_total", "Entries in this standby's connection table that the agent repaired, because they differed from the active director's. The reason is missing, elsewhere (wrong real server), expiring (too early) or stale (gone on the active director).",
 		func(s *Sample) uint64 { return count(s.connections().Repaired) }, "reason", reason)
 }
 

@@ -13,7 +13,7 @@ const (
 	Sync        Code = "sync"         // one of the kernel's connection sync daemons is not running as it should
 	Sysctl      Code = "sysctl"       // the agent cannot set a sysctl that it needs
 	Disk        Code = "disk"         // the data directory cannot be written, or its disk stalls
-	Record      Code = "record"       // a file in the data directory was damaged, and was replaced
+	Record      Code = "record"       // the agent has replaced a damaged file in the data directory, in which it records the IPVS services or VIPs that it has added to this host
 
 	NATRules     Code = "nat-rules"     // the agent cannot set up the nftables rules or sysctls that a service needs for `snat` or for a list of ports
 	NATUpkeep    Code = "nat-upkeep"    // the agent cannot clean up rules, sysctls or conntrack entries that `snat` or a list of ports no longer needs
@@ -21,12 +21,12 @@ const (
 	NoForwarding Code = "no-forwarding" // a service has `snat`, but IP forwarding is off on a director
 
 	NoPromptSync Code = "no-prompt-sync" // the kernel refuses the internal IPVS service with which the agent speeds up connection sync
-	Reader       Code = "reader"         // the agent cannot use its BPF program to read the kernel's IPVS connections
-	Guessed      Code = "guessed"        // a standby had to guess the service or the forwarding method of some connections that it copied
+	Reader       Code = "reader"         // the agent cannot use [its BPF program](connections.md#readers) to read the kernel's IPVS connections
+	Guessed      Code = "guessed"        // a standby had to guess the service or the forwarding method of some IPVS connections that it copied from the owner, so a failover may break them
 	Unlike       Code = "unlike"         // a standby's copies of some connections differ from the originals, so a failover may break those connections
 
 	OutdatedTemplates Code = "outdated-templates" // if a standby took over, it would send some persistent clients back to a real server that they no longer use
-	Unrenewed         Code = "unrenewed"          // a director cannot renew the kernel's persistence entries, so a client that is still connected may get another server next time
+	Unrenewed         Code = "unrenewed"          // a director cannot renew the kernel's records of which server each persistent client uses; after a move, a client that is still connected may get another server for its next connection
 )
 
 // Virtual address faults, from package vip.
@@ -91,7 +91,7 @@ const (
 	Foreign            Code = "foreign-services"     // the kernel has services that are not in the table
 	Stranded           Code = "stranded-connections" // after a VIP moved away, its former owner could not close the connections that local programs had on that address
 	Hook               Code = "hook"                 // a hook has failed, is running late, or names a server or service that is not in the table
-	HooksDiffer        Code = "hooks-differ"         // unlike another director, this one lacks the hook that starts a program, lacks `hooks.wait_for_standby`, or runs a release too old for that key and `owner_only`
+	HooksDiffer        Code = "hooks-differ"         // a program follows the VIPs, but one director is not set up for that: it lacks the hook that starts the program, lacks `hooks.wait_for_standby`, or runs a release too old for that key and for `owner_only`
 	HookWaits          Code = "hook-waits"           // the new owner delays its `active` hook until the former owner's `standby` hook has finished
 	Starting           Code = "program-starting"     // the program that follows the VIPs is still starting on the new owner: its check with `owner_only` does not pass yet
 	Notify             Code = "notify"               // this node cannot deliver its events to a mail server or a webhook
@@ -113,7 +113,7 @@ const (
 // Faults of the configuration file, from package agent.
 const (
 	ConfigInvalid   Code = "config-invalid"   // the configuration file has a mistake, or `ipvs-ha reload` has refused the file
-	CheckerCommands Code = "checker-commands" // the checker does not know some commands of the agent's running configuration, or would not know them after a restart
+	CheckerCommands Code = "checker-commands" // after an edit of the configuration file that the agent has not applied, the checker cannot run some commands that the agent still uses, such as hooks, or could not after its next restart
 	ConfigChanged   Code = "config-changed"   // the configuration file has edits that are not in effect yet, and `ipvs-ha reload` would apply them
 	RestartNeeded   Code = "restart-needed"   // the configuration file has edits that take effect only when the agent restarts
 )
@@ -143,9 +143,9 @@ const (
 	ServesAlone Code = "serves-alone" // a director of a pair serves without its peer
 	OldTable    Code = "old-table"    // a director of a pair was stopped, and may lack changes to the table that its peer accepted meanwhile
 	BeaconPath  Code = "beacon-path"  // both directors of a pair are running, but one of the network paths that carry their heartbeats does not work
-	NoGateway   Code = "no-gateway"   // a director of a pair has no default gateway on a VIP interface; if it tests its link against another host instead, the note names that host
+	NoGateway   Code = "no-gateway"   // a director of a pair has no default gateway on a VIP interface with which to test its own link; if another host stands in for the gateway (`cluster.ask_neighbors`), the note names that host
 	VIPIsolated Code = "vip-isolated" // a VIP interface has a carrier, but no longer reaches its network, as when its switch port is in the wrong VLAN
-	PairKey     Code = "pair-key"     // `cluster.pair` or `cluster.changes_alone` is set but cannot take effect, or is set on only one of the directors
+	PairKey     Code = "pair-key"     // `cluster.pair` or `cluster.changes_alone` is set on only one director, or cannot take effect, as in a cluster of three nodes
 )
 
 // Faults that status finds when it compares the reports of all members with the table.
@@ -171,7 +171,7 @@ const (
 	PortBlocked   Code = "port-blocked"   // packets do not get through to one of the ports that a member uses for the cluster
 	Capability    Code = "capability"     // the agent lacks a Linux capability that it needs
 	Memory        Code = "memory"         // the agent is not protected from paging or from the OOM killer, so a shortage of memory could delay or kill it
-	Differs       Code = "differs"        // two nodes disagree on a setting that must be the same on both
+	Differs       Code = "differs"        // two nodes disagree on a setting that must be the same on both, such as `cluster.gossip_port`
 	Clock         Code = "clock"          // the clocks of two nodes differ
 	ServerAnswers Code = "server-answers" // a real server answers ARP for a VIP
 )
@@ -179,7 +179,7 @@ const (
 // Real server and health check faults, from package agent.
 const (
 	NoHealthyServer   Code = "no-healthy-server"   // none of a service's servers passes its checks
-	FewHealthyServers Code = "few-healthy-servers" // too few of a service's servers pass their checks
+	FewHealthyServers Code = "few-healthy-servers" // so few of a service's real servers pass their checks that the service is below its quorum, or that `health.fail_open` applies
 	ServersDown       Code = "servers-down"        // some real servers fail their health checks, but their services still have other servers
 	CheckIgnored      Code = "check-ignored"       // no server has passed a health check since you changed that check, so its failures are ignored
 	NoCheckResult     Code = "no-check-result"     // a problem on this director keeps some health checks from giving a result
@@ -199,9 +199,9 @@ const (
 	NotJoined      Code = "not-joined"      // a node is waiting to join the cluster
 	NoPrimary      Code = "no-primary"      // the VIPs follow a database's primary, but no director passes the tracked check with `primary: true`
 	TwoPrimaries   Code = "two-primaries"   // the VIPs follow a database's primary, but more than one director passes the tracked check with `primary: true`
-	NotEligible    Code = "not-eligible"    // a director is not eligible, for a reason other than a fault
+	NotEligible    Code = "not-eligible"    // a director has no fault, but is not ready to take over; the message gives the reason
 	Failback       Code = "failback"        // a preferred director is going to take the VIPs back
-	MovePaused     Code = "move-paused"     // the VIPs stay on their owner although other directors look healthier, because earlier moves to those directors did not help
+	MovePaused     Code = "move-paused"     // the VIPs stay on their owner although other directors look healthier, because [earlier moves to those directors did not help](failover.md#moves-that-do-not-help)
 	Stretched      Code = "stretched"       // the lease is extended after an overload, a fault or a restart, so a failover takes longer
 	StretchLimited Code = "stretch-limited" // a node's older release or its timing settings limit how far the lease can be extended under overload
 	Timings        Code = "timings"         // two nodes have different timers in `cluster.profile` or `cluster.timing`
@@ -219,12 +219,12 @@ const (
 	SameName       Code = "same-name"       // several members have the same node name
 	NoDatagrams    Code = "no-datagrams"    // UDP packets to the cluster port are lost between two nodes, so the nodes fall back to TCP, which is slower
 	Diverged       Code = "diverged"        // a node's copy of the cluster's data, such as the table, is wrong
-	Disputed       Code = "disputed"        // the nodes' copies of the cluster's data differ, and no majority shows which is right
+	Disputed       Code = "disputed"        // the nodes' copies of the cluster's data, such as the table, differ, and no majority of the nodes agrees on one copy
 	Versions       Code = "versions"        // nodes run different versions
 	NodeError      Code = "node-error"      // a node reports an error, but runs an older release that gives its errors no codes
 
 	DrainedServers Code = "drained-servers" // an operator drained real servers
 	DeadlineWaits  Code = "deadline-waits"  // a real server's drain deadline or `delete_delay` has expired, but the server keeps its connections until the cluster accepts changes again
 	Unconfirmed    Code = "unconfirmed"     // a change that was made with `--confirm` is waiting for `ipvs-ha confirm`
-	RollbackWaits  Code = "rollback-waits"  // a change was not confirmed in time, but its automatic rollback is postponed, because it would do harm now
+	RollbackWaits  Code = "rollback-waits"  // a change was not confirmed in time, but its automatic rollback is postponed, because it could interrupt a VIP or send a database's clients to a replica
 )
