@@ -95,7 +95,12 @@ func (f *checkFlags) attach(cmd *cobra.Command, s *ipvs.Service, defined ipvs.Ch
 	}
 	wanted := checkFlags{path: cmp.Or(f.path, replaced.path), port: cmp.Or(f.port, replaced.port)}
 	check := wanted.definition()
-	others := slices.DeleteFunc(s.Checks.List(), func(name string) bool { return name == replaced.definition().Name })
+	others := s.Checks.List()
+	// A check from a file may have the same name, and settings that the flags would lose.
+	old := replaced.definition()
+	if have, _ := defined.Find(old.Name); have.Equal(old) || cmd.Flags().Changed("checks") {
+		others = slices.DeleteFunc(others, func(name string) bool { return name == old.Name })
+	}
 	s.Checks = ipvs.CheckNamesOf(append(others, check.Name)...)
 
 	have, found := defined.Find(check.Name)

@@ -49,7 +49,8 @@ func (f *serverFlags) destinations(cmd *cobra.Command, s ipvs.Service) ([]ipvs.D
 	var list []ipvs.Destination
 	named := map[netip.AddrPort]bool{}
 	for i, text := range slices.Concat(f.regular, f.backups) {
-		d, err := listedServer(&s, text, method)
+		backup := i >= len(f.regular)
+		d, err := listedServer(&s, text, backup, method)
 		if err != nil {
 			return nil, err
 		}
@@ -57,7 +58,7 @@ func (f *serverFlags) destinations(cmd *cobra.Command, s ipvs.Service) ([]ipvs.D
 			return nil, fmt.Errorf("%s: the server %s is named twice; remove one", s.Key, d.Addr)
 		}
 		named[d.Addr] = true
-		d.Backup = i >= len(f.regular)
+		d.Backup = backup
 		list = append(list, d)
 	}
 	for _, flag := range []string{"server", "backup", "forward"} {
@@ -79,7 +80,7 @@ func (f *serverFlags) destinations(cmd *cobra.Command, s ipvs.Service) ([]ipvs.D
 }
 
 // listedServer returns the existing or new destination of s that [NAME=]ADDRESS[:PORT] stands for.
-func listedServer(s *ipvs.Service, text string, method ipvs.Forward) (d ipvs.Destination, err error) {
+func listedServer(s *ipvs.Service, text string, backup bool, method ipvs.Forward) (d ipvs.Destination, err error) {
 	name, address, hasName := strings.Cut(text, "=")
 	if !hasName {
 		name, address = "", text
@@ -92,12 +93,21 @@ func listedServer(s *ipvs.Service, text string, method ipvs.Forward) (d ipvs.Des
 	if err != nil {
 		return d, err
 	}
-	isMeant := func(o ipvs.Destination) bool { return o.Addr.Addr() == addr.Addr() && names(address, o) }
-	switch existing, found := s.Destination(addr); {
+	meant := ipvs.Service{Key: s.Key}
+	for _, o := range s.Destinations {
+		if o.Addr == addr || o.Addr.Addr() == addr.Addr() && names(address, o) {
+			meant.Destinations = append(meant.Destinations, o)
+		}
+	}
+	// A host may have a regular server on one port, and a backup on another.
+	if slices.ContainsFunc(meant.Destinations, func(o ipvs.Destination) bool { return o.Backup == backup }) {
+		meant.Destinations = slices.DeleteFunc(meant.Destinations, func(o ipvs.Destination) bool { return o.Backup != backup })
+	}
+	switch existing, found := meant.Destination(addr); {
 	case found:
 		d = existing
-	case slices.ContainsFunc(s.Destinations, isMeant):
-		d, err = findDestination(*s, address)
+	case len(meant.Destinations) > 0:
+		d, err = findDestination(meant, address)
 	default:
 		d, err = newServer(s, addr, method)
 	}

@@ -95,3 +95,19 @@ func TestAddVIPExtendsTheList(t *testing.T) {
 	c.agent.refusal = api.NewProblem(api.Forbidden, "may not change the settings of the table")
 	c.step("service add tcp://10.9.0.101:80 --add-vip", exitFailed, "operator without limits")
 }
+
+func TestServiceSetKeepsAHandWrittenCheck(t *testing.T) {
+	c := newCLI(t)
+	c.must("checks: {http: {http: {path: /up}}}\nservices: []\n", "apply", "--yes", "-f", "-")
+	c.step("service add tcp://10.9.0.100:80 --name web --checks http", exitOK, "added")
+	c.step("service set web --check-http / --check-port 81", exitOK, "-> [http,http-port-81]")
+	c.step("service set web --checks tcp", exitOK, "-> [tcp]")
+	c.step("service set web --check-port 81", exitOK, "-> [tcp-port-81]")
+}
+
+func TestServiceSetTellsAServerFromTheBackupOnItsHost(t *testing.T) {
+	c := newCLI(t)
+	c.step("service add tcp://10.9.0.100:80 --name web --snat --server 10.9.0.21:8080,10.9.0.22 --backup 10.9.0.21,10.9.0.22:8081", exitOK, "added")
+	c.step("service set web --server 10.9.0.21,10.9.0.22", exitOK, "no change")
+	c.step("service set web --backup 10.9.0.21,10.9.0.22", exitOK, "no change")
+}
