@@ -3,6 +3,7 @@ package impact
 import (
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -38,6 +39,32 @@ func TestMixedPort(t *testing.T) {
 		got := Of(withPorts(c.before), withPorts(c.after)).Warnings
 		if slices.ContainsFunc(got, func(w api.Warning) bool { return w.Code == MixedPort && !w.Blocks }) != c.warns {
 			t.Errorf("%s: warnings %v, want one: %t", name, got, c.warns)
+		}
+	}
+}
+
+func TestMixedPortBesideABackup(t *testing.T) {
+	server := func(addr string, backup bool) ipvs.Destination {
+		return ipvs.Destination{Addr: netip.MustParseAddrPort(addr), Forward: ipvs.Masq, Weight: 1, Backup: backup}
+	}
+	for _, c := range []struct {
+		backup string
+		added  ipvs.Destination
+		advice string
+	}{
+		{"10.9.0.9:80", server("10.9.0.22:80", false), "10.9.0.22:8080"},
+		{"10.9.0.9:81", server("10.9.0.22:80", false), "10.9.0.22:8080"},
+		{"10.9.0.9:80", server("10.9.0.22:8080", false), ""},
+		{"10.9.0.9:80", server("10.9.0.22:80", true), ""},
+	} {
+		have := ipvs.Service{
+			Key:          ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:80")),
+			Destinations: []ipvs.Destination{server(c.backup, true), server("10.9.0.21:8080", false)},
+		}
+		want := have
+		want.Destinations = append(slices.Clone(have.Destinations), c.added)
+		if got := oddPort(&have, &want); !strings.HasSuffix(got, c.advice) || c.advice == "" && got != "" {
+			t.Errorf("%s beside the backup %s: got %q, want the advice %q", c.added.Addr, c.backup, got, c.advice)
 		}
 	}
 }

@@ -159,23 +159,36 @@ func oddForward(have, want *ipvs.Service) string {
 	return fmt.Sprintf("%s uses %s, but the other servers use %s; if that is a mistake, set its forward to %s", d.Addr, d.Forward, usual, usual)
 }
 
-// oddPort describes a new destination whose port no destination of have uses, or returns "". Servers that each have
+// oddPort describes a new destination whose port no regular server of have uses, or returns "". Servers that each have
 // their own port, or that all move to another, are no mistake, unless they get the default: the port of the service.
 func oddPort(have, want *ipvs.Service) string {
-	if have == want || len(have.Destinations) == 0 {
+	if have == want {
 		return ""
 	}
-	used := map[uint16]bool{}
+	first := slices.IndexFunc(have.Destinations, func(d ipvs.Destination) bool { return !d.Backup })
+	if first < 0 {
+		return ""
+	}
+	// A backup is often another program, so its port says nothing about a regular server's.
+	used, ofBackups := map[uint16]bool{}, map[uint16]bool{}
 	for _, d := range have.Destinations {
-		used[d.Addr.Port()] = true
+		if d.Backup {
+			ofBackups[d.Addr.Port()] = true
+		} else {
+			used[d.Addr.Port()] = true
+		}
 	}
 	hasUsualPort := len(used) == 1 && slices.ContainsFunc(want.Destinations, func(d ipvs.Destination) bool { return used[d.Addr.Port()] })
 	for _, d := range want.Destinations {
 		port := d.Addr.Port()
+		if used[port] || d.Backup && ofBackups[port] {
+			continue
+		}
+		_, existed := have.Destination(d.Addr)
 		mayBeForgotten := port == want.Key.Port && masq(d)
-		if !used[port] && (hasUsualPort || mayBeForgotten) {
-			likely := netip.AddrPortFrom(d.Addr.Addr(), have.Destinations[0].Addr.Port())
-			return fmt.Sprintf("%s has another port than all servers so far; if that is a mistake, delete it, and add it with its port, such as %s", d.Addr, likely)
+		if !existed && (hasUsualPort || mayBeForgotten) {
+			likely := netip.AddrPortFrom(d.Addr.Addr(), have.Destinations[first].Addr.Port())
+			return fmt.Sprintf("%s uses a port that no regular server of the service had before; if that is a mistake, delete it, and add it with its port, such as %s", d.Addr, likely)
 		}
 	}
 	return ""

@@ -17,7 +17,7 @@ const (
 	PassedName   = "passed-name"   // a shared name loses its first bearer, and so means another team's
 	NoVIP        = "no-vip"        // the address of a service is no VIP
 	MixedForward = "mixed-forward" // a service gets a second forwarding method
-	MixedPort    = "mixed-port"    // a new server has a port that no other of its service has
+	MixedPort    = "mixed-port"    // a new server has a port that no regular server of its service has
 	NoDirector   = "no-director"   // no director can take a VIP
 	FewDirectors = "few-directors" // some directors cannot
 	NodeAddress  = "node-address"  // a VIP is the own address of a member
