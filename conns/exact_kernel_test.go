@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/conns"
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
@@ -28,7 +29,7 @@ func TestKernelMarks(t *testing.T) {
 	services := []ipvs.Service{marked(3, ipvs.DRoute), marked(7, ipvs.Tunnel)}
 	d := enter(t, services...)
 	if resizable() {
-		t.Skip("the BPF program cannot read this kernel's resizable table")
+		testenv.Skip(t, "the BPF program cannot read this kernel's resizable table")
 	}
 	if err := unix.Mount("/dev/null", "/proc/kallsyms", "", unix.MS_BIND, ""); err != nil {
 		t.Fatal(err)
