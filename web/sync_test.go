@@ -72,6 +72,16 @@ func testSync(t *testing.T, browser *chromium) {
 	})
 	p.await(cell("d1"), "warn: master, backup may lack connections")
 
+	// A working path from a third director does not make up for d2, which serves and sends nothing.
+	toFirst := []api.SyncPath{{Node: "d1", DelayMS: 50}}
+	change(func(n []api.NodeStatus) {
+		n[0].Connections = known
+		n[2].SyncPaths = toFirst
+	})
+	p.await(cell("d1"), "soft: master, backup delay unknown")
+	change(func(n []api.NodeStatus) { n[1].SyncPaths = toFirst })
+	p.await(cell("d1"), "good: master, backup has the connections")
+
 	c.change(func() { c.status.Services = 0 })
 	p.await("document.querySelectorAll('.sync, #sync:not([hidden])').length", "0")
 	finish(t, p, link)

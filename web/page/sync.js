@@ -1,5 +1,6 @@
 // Connection sync: the daemons of each director, and the agents' findings in words.
 import { el } from "./draw.js";
+import { servedBy } from "./groups.js";
 import { mark, prose } from "./parts.js";
 
 /** @import {Member, Status, SyncPath} from "./types.js" */
@@ -48,6 +49,9 @@ function finding(n, status) {
   if (!c.known) return { look: "warn", text: "may lack connections", why: [c.problem, c.remedy].filter(Boolean).join("; ") };
   if (!runs("backup")) return { look: "soft", text: "receives no connections" };
   if (c.guessed || c.unlike) return { look: "warn", text: "some copies are inexact", why: "see: ipvs-ha status sync" };
+  // Comparisons still succeed while a group's owner sends nothing, and path may be that of a third director.
+  const silent = status.nodes.find((from) => from !== n && servedBy(status, from.name).length > 0 && !from.sync_paths?.some((p) => p.node === n.name));
+  if (silent) return { look: "soft", text: "delay unknown", why: `${silent.name} does not report that it sends new connections here` };
   if (!path?.delay_ms) return { look: "soft", text: "delay unknown", why: "it had the connections at the last comparison" };
   return { look: "good", text: "has the connections" };
 }
