@@ -1178,7 +1178,7 @@ components:
       description: A way in which a change may stop traffic.
       required: [code, message]
       properties:
-        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, drained, shared-name, passed-name, no-server, mixed-forward, odd-check, odd-keys, ftp, odd-sync, no-anycast, odd-anycast, no-group, odd-group, no-member, lost-primary, lost-check, two-primaries, no-forwarding, host-wide, new-source, new-service, no-downgrade or silent. Later versions may add codes."}
+        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, drained, shared-name, passed-name, no-server, mixed-forward, mixed-port, odd-check, odd-keys, ftp, odd-sync, no-anycast, odd-anycast, no-group, odd-group, no-member, lost-primary, lost-check, two-primaries, no-forwarding, host-wide, new-source, new-service, no-downgrade or silent. Later versions may add codes."}
         message: {type: string}
         blocks: {type: boolean, description: "The change is refused without force."}
     Difference:
@@ -1771,8 +1771,9 @@ components:
       description: >-
         The counters of a destination since it was added to the kernel of the director that serves it now. For an anycast group, the sums of all directors.
         Missing if the kernel lacks the destination, or if a director that may carry its traffic does not answer or runs a release before 0.7.0.
-      required: [connections, incoming_bytes, outgoing_bytes]
+      required: [known, connections, incoming_bytes, outgoing_bytes]
       properties:
+        known: {type: boolean, description: "Always true, because unknown totals are left out."}
         connections: {type: integer}
         incoming_bytes: {type: integer}
         outgoing_bytes: {type: integer, description: "0 with droute and tunnel, because replies bypass the director."}

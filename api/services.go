@@ -97,8 +97,8 @@ type DestinationState struct {
 	OutgoingBytesPerSecond uint64 `json:"outgoing_bytes_per_second"`
 	ServerPhase
 
-	// Totals is nil if the kernel lacks the destination, or if a director that may carry its traffic reports none.
-	Totals *ServerTotals `json:"totals,omitempty"`
+	// Totals is zero if the kernel lacks the destination, or if a director that may carry its traffic reports none.
+	Totals ServerTotals `json:"totals,omitzero"`
 	// LastCheck is zero without checks, if the newest probe had no result, and from a release before 0.7.0.
 	LastCheck LastCheck `json:"last_check,omitzero"`
 }
@@ -106,6 +106,8 @@ type DestinationState struct {
 // ServerTotals are the counters of a destination since it was added to the kernel of the director that serves it now.
 // For an anycast group, they are the sums of all directors.
 type ServerTotals struct {
+	// Known tells a destination without traffic from one without counters.
+	Known         bool   `json:"known"`
 	Connections   uint64 `json:"connections"`
 	IncomingBytes uint64 `json:"incoming_bytes"`
 	OutgoingBytes uint64 `json:"outgoing_bytes"`

@@ -12,7 +12,7 @@ func testServers(t *testing.T, browser *chromium) {
 	c.caller = `{"caller":"anna","role":"operator","may":["drain-server"]}`
 	c.status.Judgement = &api.Judgement{State: api.JudgedAttention, Service: api.ServicePartial, Title: "some clients of udp://10.9.0.3:53 get nothing"}
 	d := c.services[2].Destinations
-	d[0].Totals = &api.ServerTotals{Connections: 1200, IncomingBytes: 3_400_000}
+	d[0].Totals = api.ServerTotals{Known: true, Connections: 1200, IncomingBytes: 3_400_000}
 	d[0].LastCheck = api.LastCheck{Check: "tcp", Passed: true, AgeMS: 7_200_000, TookMS: 20.2, AtMost: true}
 	d[1].LastCheck = api.LastCheck{Check: "page", Reason: "<b>status 503", AgeMS: 3_600_000, TookMS: 1.52}
 	d[3].State = api.ServerUnchecked

@@ -1,7 +1,6 @@
 package traffic
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -52,7 +51,7 @@ type figures struct {
 	Templates   uint32 `json:"t,omitempty"`
 
 	// Only a destination that is in the kernel has Totals, and none from a release before 0.7.0.
-	Totals *api.ServerTotals `json:"s,omitempty"`
+	Totals api.ServerTotals `json:"s,omitzero"`
 }
 
 func ofService(t ipvs.ServiceTraffic) figures {
@@ -67,7 +66,7 @@ func ofDestination(e ipvs.DestinationEntry) figures {
 	if !e.Addr.IsValid() {
 		return figures{}
 	}
-	totals := &api.ServerTotals{Connections: e.Stats.Connections, IncomingBytes: e.Stats.InBytes, OutgoingBytes: e.Stats.OutBytes}
+	totals := api.ServerTotals{Known: true, Connections: e.Stats.Connections, IncomingBytes: e.Stats.InBytes, OutgoingBytes: e.Stats.OutBytes}
 	return figures{e.Stats.Rates.Connections, e.Stats.Rates.InBytes, e.Stats.Rates.OutBytes, e.ActiveConnections, e.InactiveConnections, e.PersistentConnections, totals}
 }
 
@@ -80,11 +79,9 @@ func (f figures) plus(o figures, synced bool) figures {
 	}
 }
 
-func addTotals(a, b *api.ServerTotals) *api.ServerTotals {
-	if a == nil || b == nil {
-		return cmp.Or(a, b)
-	}
-	return &api.ServerTotals{
+func addTotals(a, b api.ServerTotals) api.ServerTotals {
+	return api.ServerTotals{
+		Known:       a.Known || b.Known,
 		Connections: a.Connections + b.Connections, IncomingBytes: a.IncomingBytes + b.IncomingBytes, OutgoingBytes: a.OutgoingBytes + b.OutgoingBytes,
 	}
 }
@@ -124,6 +121,7 @@ func (m *Meter) owns() slot.Set { return role.Owned(m.role, boottime.Now()).Grou
 type others struct {
 	synced       bool // all directors have entries for all connections
 	slots        *slot.Map
+	here         slot.Set
 	owned        slot.Set // by one of them
 	services     map[ipvs.ServiceKey]figures
 	destinations map[netip.AddrPort]figures
@@ -136,13 +134,16 @@ type others struct {
 // with returns the traffic of a service or of one of its destinations, given that of this kernel and that of the others. The
 // kernel of a standby has only copies, and what it gets as a real server.
 func (o others) with(key ipvs.ServiceKey, own, theirs figures) figures {
-	if o.owned.Has(o.slots.Home(key.Addr)) {
+	switch home := o.slots.Home(key.Addr); {
+	case o.here.Has(home):
+		return own
+	case o.owned.Has(home):
 		return theirs
 	}
 	sum := own.plus(theirs, o.synced)
 	// A part must not pass for the total.
-	if own.Totals == nil || o.lacksTotals || len(o.unknown) > 0 {
-		sum.Totals = nil
+	if !own.Totals.Known || o.lacksTotals || len(o.unknown) > 0 {
+		sum.Totals = api.ServerTotals{}
 	}
 	return sum
 }
@@ -152,7 +153,7 @@ func askOthers(ctx context.Context, node peers.Node, t ipvs.Table, slots *slot.M
 	if len(t.Groups()) == 0 || q.Service != nil && !t.Spread(*q.Service) {
 		return o
 	}
-	o = others{synced: !t.Sync().Disabled, slots: slots, services: map[ipvs.ServiceKey]figures{}, destinations: map[netip.AddrPort]figures{}}
+	o = others{synced: !t.Sync().Disabled, slots: slots, here: here, services: map[ipvs.ServiceKey]figures{}, destinations: map[netip.AddrPort]figures{}}
 	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
 	defer cancel()
 	directors := slices.DeleteFunc(peers.Directors(node.State()), func(m cluster.Member) bool { return m.Local })
@@ -178,7 +179,7 @@ func askOthers(ctx context.Context, node peers.Node, t ipvs.Table, slots *slot.M
 		}
 		for _, p := range r.Result.Destinations {
 			if q.Service != nil && carries(*q.Service) {
-				o.lacksTotals = o.lacksTotals || p.Totals == nil
+				o.lacksTotals = o.lacksTotals || !p.Totals.Known
 				o.destinations[p.Key] = o.destinations[p.Key].plus(p.figures, o.synced)
 			}
 		}

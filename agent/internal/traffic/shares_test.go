@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"io"
 	"net/netip"
-	"reflect"
 	"slices"
 	"testing"
 
@@ -49,9 +48,9 @@ func TestTotalsAreWholeOrMissing(t *testing.T) {
 	for name, tt := range map[string]struct {
 		own, third figures
 		err        error
-		want       *api.ServerTotals
+		want       api.ServerTotals
 	}{
-		"all count":          {own: counted, third: counted, want: &api.ServerTotals{Connections: 3, IncomingBytes: 60, OutgoingBytes: 900}},
+		"all count":          {own: counted, third: counted, want: api.ServerTotals{Known: true, Connections: 3, IncomingBytes: 60, OutgoingBytes: 900}},
 		"an older director":  {own: counted, third: figures{Active: 1}},
 		"a silent director":  {own: counted, err: io.EOF},
 		"not in this kernel": {own: ofDestination(ipvs.DestinationEntry{}), third: counted},
@@ -66,8 +65,20 @@ func TestTotalsAreWholeOrMissing(t *testing.T) {
 		node.Elect("d1", "d1")
 		state := node.Apply(t, "groups: {edge: {vips: [192.0.2.6], everywhere: true}}\nservices: [{service: 'tcp://192.0.2.6:80'}]")
 		o := askOthers(t.Context(), node, state.Table(), state.Slots(), 0, Question{Service: &key})
-		if got := o.with(key, tt.own, o.destinations[server]).Totals; !reflect.DeepEqual(got, tt.want) {
+		if got := o.with(key, tt.own, o.destinations[server]).Totals; got != tt.want {
 			t.Errorf("%s: %+v, want %+v", name, got, tt.want)
 		}
+	}
+}
+
+func TestTotalsOfAnOwnedGroupNeedNoOtherDirector(t *testing.T) {
+	key := ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("192.0.2.7:80"))
+	node := nodetest.New(func(string, string, []byte) ([]byte, error) { return nil, io.EOF })
+	node.Elect("d1", "d1")
+	state := node.Apply(t, "groups: {edge: {vips: [192.0.2.6], everywhere: true}, web: {vips: [192.0.2.7]}}\nservices: [{service: 'tcp://192.0.2.7:80'}]")
+	o := askOthers(t.Context(), node, state.Table(), state.Slots(), state.Slots().InUse().Groups(), Question{Service: &key})
+	own := figures{Totals: api.ServerTotals{Known: true, Connections: 1}}
+	if got := o.with(key, own, figures{}); got != own {
+		t.Errorf("%+v, want %+v", got, own)
 	}
 }
