@@ -68,7 +68,7 @@ SHARE :=
 SUITE :=
 export IPVS_HA_SHARE = $(SHARE)
 export IPVS_HA_SUITE = $(SUITE)
-# The guest's version of Linux, if not the distribution's default: make e2e KERNEL=6.12
+# The guest's version of Linux, if not the distribution's default: make e2e KERNEL=6.12, or KERNEL=newest
 export IPVS_HA_KERNEL = $(KERNEL)
 # The directors' routing daemon, if not BIRD: make anycast-test ROUTING=frr RUN='TestAnycast$$'
 export IPVS_HA_ROUTING = $(ROUTING)
@@ -78,8 +78,16 @@ export IPVS_HA_DEBIAN = $(DEBIAN)
 .NOTPARALLEL:
 .PHONY: $(shell sed -n 's/^\([a-z][a-z0-9 -]*\):.*/\1/p' Makefile)
 
+EVERYDAY := build demo quick test lint deb
 help: ## this list
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' -v everyday='$(EVERYDAY)' ' \
+		/^[a-z0-9-]+:.*## / { all[++count] = $$1; line[$$1] = sprintf("  %-21s %s\n", $$1, $$2) } \
+		END { \
+			print "Everyday targets:"; \
+			for (i = 1; i <= split(everyday, first, " "); i++) { printf "%s", line[first[i]]; delete line[first[i]] } \
+			print "\nLonger tests, single stages, benchmarks and packages:"; \
+			for (i = 1; i <= count; i++) printf "%s", line[all[i]] \
+		}' $(MAKEFILE_LIST)
 
 build: ## bin/ipvs-ha, static
 	go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$(VERSION)" -o bin/ipvs-ha ./cmd/ipvs-ha
@@ -93,9 +101,10 @@ $(CURDIR)/bin/_release/%/ipvs-ha:
 
 # With a constant speed, because leases and BFD take a stalled emulator for a lost host.
 demo demo-anycast: PACE = 0
-demo: build ## a pair with IPVS on a real kernel: a change, a host loss, and a download that survives it
+demo: stays = $(filter-out 0 no false,$(STAY))
+demo: build ## a pair with IPVS on a real kernel loses a host during a download; STAY=1 then opens a shell in the pair
 	@e2e/guest/install --guest-only
-	@$(GUEST) --timeout 0 --file bin/ipvs-ha -- e2e/demo
+	@$(GUEST) --timeout 0 --file bin/ipvs-ha $(if $(stays),--terminal) -- e2e/demo $(if $(stays),--stay)
 
 demo-anycast: build guest ## three active directors behind a router with BIRD; one is lost, and no connection breaks
 	$(GUEST) --file bin/ipvs-ha $(routing-files) -- e2e/demo-anycast
@@ -106,7 +115,7 @@ test: ## in a few minutes: the unit tests, vet, the faults of a pair, and host l
 test-all: ## make test, and then the other stages once, as in CI; the tests of upgrades need the git history
 	@tools/test $@ $(KERNELS)
 
-test-full: ## the same with all combinations, random-ipvs and a new SEED, before a release
+test-full: ## the same with all combinations, random-ipvs, Debian's newest kernel and a new SEED, before a release
 	@tools/test $@ $(KERNELS)
 
 first-native first-guest: SUITE = test
