@@ -103,3 +103,22 @@ func TestArchitectureNamesRealFiles(t *testing.T) {
 		}
 	}
 }
+
+// TestArchitectureNamesRealFunctions checks the tables that follow a write and a change of role.
+func TestArchitectureNamesRealFunctions(t *testing.T) {
+	files := repositoryTexts(t)
+	rows := regexp.MustCompile("(?m)^\\| `(?:(\\w+)\\.)?(\\w+)` \\| `(\\S+\\.go)` \\|").FindAllStringSubmatch(files["ARCHITECTURE.md"], -1)
+	if len(rows) == 0 {
+		t.Error("ARCHITECTURE.md names no functions")
+	}
+	for _, row := range rows {
+		receiver, function, file := row[1], row[2], row[3]
+		declaration := "func " + function + "("
+		if receiver != "" {
+			declaration = receiver + ") " + function + "("
+		}
+		if !strings.Contains(files[file]+files["agent/internal/"+file], declaration) {
+			t.Errorf("ARCHITECTURE.md names a function that its file lacks: %s", row[0])
+		}
+	}
+}
