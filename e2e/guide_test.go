@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path"
 	"regexp"
 	"strings"
 	"syscall"
@@ -52,7 +53,7 @@ const guideProgram = "guide-haproxy"
 // awaitGuide repeats the commands until status prints the page's first block of text.
 func (n *node) awaitGuide(page string, commands ...string) {
 	n.lab.t.Helper()
-	shown := n.lab.blocks("../docs/"+page, "text")[0]
+	shown := n.lab.blocks(path.Join("../docs", page), "text")[0]
 	n.lab.await("status as in "+page, func() error {
 		for _, command := range commands {
 			n.ha(strings.Fields(command)...)

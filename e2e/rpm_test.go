@@ -19,7 +19,7 @@ const (
 	releasedSetup = "ipvs-ha setup --yes --others 10.9.0.12 --pair --changes-alone --track process=haproxy --initial-vip 10.9.0.100"
 )
 
-// TestRPMReadme follows the README with a signed rpm, behind firewalld. Run it with: make rpm-test
+// TestRPMReadme follows the README's recipe for haproxy with a signed rpm, behind firewalld. Run it with: make rpm-test
 func TestRPMReadme(t *testing.T) {
 	p := newRPMPair(t)
 	install := p.fromReadme(`dnf install \S+`) + " -y"
@@ -29,7 +29,7 @@ func TestRPMReadme(t *testing.T) {
 		n.mustRefuse("Public key", install)
 		n.sh("rpm --import public.asc && " + install + " && rpm --verify ipvs-ha")
 	})
-	p.start(p.fromReadme(`ipvs-ha setup [^#]*`), "ipvs-ha doctor")
+	p.start(p.fromReadme(`ipvs-ha setup .*--program [^#]*`), "ipvs-ha doctor")
 	p.failOver()
 	p.replace("dnf reinstall -y ./ipvs-ha-*.rpm")
 	p.reboot()

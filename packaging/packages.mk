@@ -2,10 +2,10 @@
 .PHONY: deb rpm package check-tag package-test install-test rpm-test ansible-test
 
 deb rpm: ARCH = $(shell go env GOHOSTARCH)
-deb: build ## only the deb, in bin/packages, for this machine's architecture or ARCH
+deb: build ## the Debian package, in bin/packages, for this machine's architecture or ARCH
 	ONLY=deb packaging/build '$(VERSION)' $(ARCH)
 
-rpm: build ## only the rpm, likewise; RPM_KEY=FILE signs it
+rpm: build ## the rpm, in bin/packages; RPM_KEY=FILE signs it
 	ONLY=rpm packaging/build '$(VERSION)' $(ARCH)
 
 package: ARCH = amd64 arm64
@@ -25,7 +25,7 @@ suite := $(or $(DEBIAN),$(shell . /etc/os-release 2>/dev/null && [ "$$ID" = debi
 install := $(CURDIR)/bin/install-test/$(suite)
 ansible := $(CURDIR)/bin/ansible-test/$(suite)
 rpms    := $(CURDIR)/bin/rpm-test/$(suite)
-$(install)/debian.tar: INCLUDE = ,haproxy,dbus
+$(install)/debian.tar: INCLUDE = ,haproxy,dbus,procps
 $(ansible)/debian.tar: INCLUDE = ,openssh-server,python3-apt,needrestart
 $(rpms)/debian.tar: INCLUDE = ,haproxy,dbus,dnf,rpm,firewalld,netbase,openssh-server
 $(install)/debian.tar $(ansible)/debian.tar $(rpms)/debian.tar:
@@ -58,7 +58,7 @@ $(CURDIR)/bin/_release/%/ipvs-ha.rpm: $(CURDIR)/bin/_release/%/ipvs-ha
 	$(MAKE) -C $(@D)/source package ARCH=amd64
 	mv $(@D)/source/bin/packages/*.rpm $@ && rm -rf $(@D)/source
 
-rpm-test: build $(rpms)/debian.tar $(call release,$(FROM)).rpm ## the rpm with dnf, systemd and firewalld: the README's pair, signing, an upgrade from FROM, reboots, Ansible
+rpm-test: build $(rpms)/debian.tar $(call release,$(FROM)).rpm ## the rpm with dnf, systemd and firewalld: the README's haproxy pair, signing, an upgrade from FROM, reboots, Ansible
 	e2e/guest/install ansible-playbook:ansible-core ssh:openssh-client gpg:gpg gpg-agent:gpg-agent
 	packaging/rpm/test-files '$(VERSION)' $(rpms)/files
 	cp $(call release,$(FROM)).rpm $(rpms)/files/released.rpm
