@@ -22,6 +22,8 @@ type keepalived struct {
 	services string // see virtualServer
 
 	tracked func(*node) string // the path of a file that holds 0 while the director may serve, if not nil
+	// script is the command of a track_script that runs every 2 s, if not empty.
+	script string
 }
 
 // keepalivedPath is the path of the program, from the environment. The comparison is skipped
@@ -92,6 +94,10 @@ func (k keepalived) configure(n *node, priority int) {
 	if k.tracked != nil {
 		script = fmt.Sprintf("track_file alive {\n\tfile %s\n\tweight 0\n}\n", k.tracked(n))
 		track = "\ttrack_file {\n\t\talive\n\t}\n"
+	}
+	if k.script != "" {
+		script += fmt.Sprintf("vrrp_script runs {\n\tscript %q\n\tinterval 2\n\tuser root\n}\n", k.script)
+		track += "\ttrack_script {\n\t\truns\n\t}\n"
 	}
 	config := fmt.Sprintf(`global_defs {
 	router_id %s

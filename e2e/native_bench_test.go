@@ -330,7 +330,21 @@ func (n *node) processorTime() (sum time.Duration) {
 		if err := unix.ClockGettime(int32(^pid<<3|2), &used); err != nil { // CPUCLOCK_SCHED, see clock_getcpuclockid(3)
 			n.lab.t.Fatalf("processor time of %s, process %d: %v", n.name, pid, err)
 		}
-		sum += time.Duration(used.Nano())
+		sum += time.Duration(used.Nano()) + childrenTime(n.lab.t, pid)
+	}
+	return sum
+}
+
+// childrenTime returns the processor time of a process's children that have ended, such as keepalived's scripts.
+func childrenTime(t testing.TB, pid int) (sum time.Duration) {
+	t.Helper()
+	const tick = 10 * time.Millisecond
+	_, afterName, _ := strings.Cut(fileText(t, fmt.Sprintf("/proc/%d/stat", pid)), ") ")
+	// These fields are cutime and cstime; see proc_pid_stat(5).
+	for _, field := range strings.Fields(afterName)[13:15] {
+		ticks, err := strconv.Atoi(field)
+		must(t, err)
+		sum += time.Duration(ticks) * tick
 	}
 	return sum
 }

@@ -20,6 +20,7 @@ const (
 	firewalled   event = "firewall on the cluster port and VRRP"
 	oneWayLoss   event = "owner to standby lost"
 	secondLoss   event = "second host loss" // soon after the repair of a first one
+	killedUnit   event = "kill -9, then the unit's release"
 	deadProxy    event = "haproxy killed"
 	stoppedProxy event = "haproxy stopped"
 	revivedProxy event = "haproxy killed, with Restart=always"
@@ -52,11 +53,7 @@ func BenchmarkPair(b *testing.B) {
 	netlab.Hurry(b, -20) // a delayed probe would look like a gap
 	b.Run("host", func(b *testing.B) {
 		all := duellists(b, aPair, (*duellist).echo)
-		fmt.Print("\n| idle | active | standby |\n|---|---|---|\n")
-		for _, d := range all {
-			shares := idleShares(d.lab)
-			fmt.Printf("| %s | %.2f %% | %.2f %% |\n", d.title, shares[0], shares[1])
-		}
+		printIdle("idle", all)
 		duel(b, all, sigterm, hostLoss, secondLoss)
 		gap, _ := gapsOf(all[2].rounds[hostLoss])
 		if limit, _ := gapsOf(all[0].rounds[hostLoss]); gap > limit/4 {
@@ -64,7 +61,17 @@ func BenchmarkPair(b *testing.B) {
 		}
 	})
 	b.Run("daemon", func(b *testing.B) {
-		duel(b, duellists(b, aPair, (*duellist).echo), kill9, sigstop, firewalled, oneWayLoss)
+		duel(b, duellists(b, aPair, (*duellist).echo), kill9, killedUnit, sigstop, firewalled, oneWayLoss)
+	})
+	b.Run("track_script", func(b *testing.B) {
+		var mounted sync.Once
+		printIdle("idle, watching haproxy", duellists(b, aPair, func(d *duellist) {
+			mounted.Do(d.mountCgroups)
+			d.proxy("always", "on_crash: move")
+			if d.keepalived != nil {
+				d.keepalived.script = "/usr/bin/pgrep haproxy"
+			}
+		}))
 	})
 	b.Run("haproxy", func(b *testing.B) { duel(b, proxied(b, "no"), stoppedProxy, deadProxy) })
 	b.Run("haproxy_restarted", func(b *testing.B) { duel(b, proxied(b, "always"), revivedProxy) })
@@ -210,6 +217,13 @@ func (d *duellist) begin(what event) {
 	switch what {
 	case firewalled:
 		d.mend = p.firewall()
+	case killedUnit:
+		d.strike(kill9, a)
+		// The unit of ipvs-ha has this command as ExecStopPost, and that of keepalived has none.
+		if d.keepalived == nil {
+			p.runIn(a.ns, a.binary(), "release", "--config", a.dir+".yaml")
+		}
+		d.mend = func() { d.heal(kill9, a) }
 	case oneWayLoss:
 		d.mend = ownerUnheard(p, a, p.others(a)[0])
 	case hostLoss, secondLoss:
@@ -258,6 +272,14 @@ func (d *duellist) twoOwners(what event) (runs int) {
 		}
 	}
 	return runs
+}
+
+func printIdle(title string, all []*duellist) {
+	fmt.Printf("\n| %s | active | standby |\n|---|---|---|\n", title)
+	for _, d := range all {
+		shares := idleShares(d.lab)
+		fmt.Printf("| %s | %.2f %% | %.2f %% |\n", d.title, shares[0], shares[1])
+	}
 }
 
 func printDuel(b *testing.B, events []event, all ...*duellist) {
