@@ -47,7 +47,7 @@ bench-native: build ## failovers and idle directors in namespaces of this host, 
 	IPVS_HA_FENCE=$(FENCE) $(with-old) $(on-lab) -run '^$$' -bench 'BenchmarkNative/^($(or $(PROFILE),.*))$$/^($(or $(EVENT),.*))$$' -benchtime $(RUNS)x -timeout 2h \
 		-exec "$(GUEST) --native --timeout 7200 --" ./e2e
 
-# PART: host, daemon, track_script, haproxy, on_crash, no_gateway or ask_neighbors.
+# PART: host, daemon, track_script, haproxy, haproxy_restarted, on_crash, no_gateway or ask_neighbors.
 bench-pair: build ## a pair beside keepalived, both with default and short timers, RUNS times each fault, in namespaces of this host; needs no ip_vs; prints tables
 	e2e/guest/install haproxy:haproxy systemctl:systemd dbus-daemon:dbus-daemon
 	$(with-keepalived) && \

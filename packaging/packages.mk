@@ -21,14 +21,14 @@ package-test: build guest ## the files in the packages, the container image, and
 
 # The hosts' release of Debian, if not this machine's: make install-test DEBIAN=trixie
 suite := $(or $(DEBIAN),$(shell . /etc/os-release 2>/dev/null && [ "$$ID" = debian ] && echo "$$VERSION_CODENAME"),bookworm)
-# Contains Debian roots, which stay until make clean, two versions of the package, and the result of go install.
+# Contains Debian roots, which stay until this file changes, two versions of the package, and the result of go install.
 install := $(CURDIR)/bin/install-test/$(suite)
 ansible := $(CURDIR)/bin/ansible-test/$(suite)
 rpms    := $(CURDIR)/bin/rpm-test/$(suite)
 $(install)/debian.tar: INCLUDE = ,haproxy,dbus,procps
 $(ansible)/debian.tar: INCLUDE = ,openssh-server,python3-apt,needrestart
 $(rpms)/debian.tar: INCLUDE = ,haproxy,dbus,dnf,rpm,firewalld,netbase,openssh-server
-$(install)/debian.tar $(ansible)/debian.tar $(rpms)/debian.tar:
+$(install)/debian.tar $(ansible)/debian.tar $(rpms)/debian.tar: packaging/packages.mk
 	e2e/guest/install mmdebstrap:mmdebstrap
 	mkdir -p $(@D)
 	mmdebstrap --variant=minbase --include=systemd-sysv,libkmod2$(INCLUDE) $(suite) $(@D)/new.tar && mv $(@D)/new.tar $@
