@@ -58,7 +58,9 @@ func readmeBalancer(t *testing.T, files string, steps []string) {
 
 	active, standby := l.nodes[0], l.nodes[1]
 	standby.awaitGuide("../README.md", "transfer lb1")
-	active.mustSay("active yes master standby yes backup", `echo $(ipvs-ha status | awk '/^lb[12]  / { print $2, $3, $5 }')`)
+	// After a move, both directors keep their former daemon for a few seconds.
+	active.awaitCommand("ipvs-ha status | grep '^lb1 *active .* master '")
+	active.awaitCommand("ipvs-ha status | grep '^lb2 *standby .* backup '")
 	service := netip.MustParseAddrPort(readmeVIP + ":80")
 	held := l.hold(l.far, 10, service)
 	held.pause <- true
