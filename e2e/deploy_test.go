@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"errors"
-	"regexp"
 	"slices"
 	"testing"
 
@@ -22,8 +21,8 @@ func TestDeployWithoutAFailedRequest(t *testing.T) {
 
 func (d *deployment) mustReplaceAll(how string, replace replacement) {
 	pages, downloads := d.replaceAll(replace, func(leaving *webServer) {
-		open := regexp.MustCompile(`ESTABLISHED .* ` + regexp.QuoteMeta(leaving.address) + `:80`)
-		if !open.MatchString(d.transferVIP().ipvsadm("-Lnc")) {
+		isDownload := func(f []string) bool { return f[2] == "ESTABLISHED" && f[5] == leaving.address+":80" }
+		if !slices.ContainsFunc(d.transferVIP().listed(), isDownload) {
 			d.t.Errorf("by %s: the new owner has no download from %s", how, leaving.address)
 		}
 	})

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -43,18 +42,18 @@ func TestSourceHashAfterAReboot(t *testing.T) {
 			})
 		}
 		chosen := map[string]string{}
-		for line := range strings.Lines(n.ipvsadm("-Lnc")) {
-			f := strings.Fields(line)
-			if len(f) < 6 || f[0] != "TCP" {
-				continue
+		// The kernel's list skips entries while others expire, so it may take several readings to see all.
+		l.await("all connections on "+n.name, func() error {
+			for _, f := range n.listed() {
+				if f[0] != "TCP" {
+					continue
+				}
+				if from := netip.MustParseAddrPort(f[3]); int(from.Port())/2 == port/2 {
+					chosen[from.Addr().String()+" to "+f[4]] = f[5]
+				}
 			}
-			if from := netip.MustParseAddrPort(f[3]); int(from.Port())/2 == port/2 {
-				chosen[from.Addr().String()+" to "+f[4]] = f[5]
-			}
-		}
-		if len(chosen) != 2*clients {
-			t.Fatalf("%s lists %d connections, want %d", n.name, len(chosen), 2*clients)
-		}
+			return unless(len(chosen) == 2*clients, "it lists %d, want %d", len(chosen), 2*clients)
+		})
 		return chosen
 	}
 
