@@ -29,7 +29,7 @@ func TestRPMReadme(t *testing.T) {
 		n.mustRefuse("Public key", install)
 		n.sh("rpm --import public.asc && " + install + " && rpm --verify ipvs-ha")
 	})
-	p.start(p.fromReadme(`ipvs-ha setup .*--program [^#]*`), "ipvs-ha doctor")
+	p.start(p.fromReadme(`ipvs-ha setup .*--program [^#]*`))
 	p.failOver()
 	p.replace("dnf reinstall -y ./ipvs-ha-*.rpm")
 	p.reboot()
@@ -43,7 +43,7 @@ func TestRPMReadme(t *testing.T) {
 func TestRPMUpgrade(t *testing.T) {
 	p := newRPMPair(t)
 	p.onEach(func(n *node) { n.sh("dnf install -y ./released.rpm") })
-	p.start(releasedSetup, "ipvs-ha doctor; ipvs-ha why 10.9.0.51 10.9.0.100:80")
+	p.start(releasedSetup)
 	p.failOver()
 	p.replace("dnf install -y ./unsigned.rpm")
 	p.reboot()
@@ -109,15 +109,15 @@ func (p rpmPair) fromReadme(pattern string) string {
 	return string(command)
 }
 
-// start forms the pair. It opens ports only with the remedies that the command examine prints.
-func (p rpmPair) start(setup, examine string) {
+// start forms the pair. It opens ports only with the remedies that doctor prints.
+func (p rpmPair) start(setup string) {
 	p.nodes[1].sh(regexp.MustCompile(`ipvs-ha setup .*--secret \S+`).FindString(p.nodes[0].sh(setup)))
 	p.onEach(func(n *node) { n.sh("systemctl enable --now ipvs-ha") })
 	remedies := regexp.MustCompile(`(on each director, )?run: (.*firewall-cmd.*)`)
 	p.awaitWithin(3*patience, "remedies that open the ports", func() error {
 		var closed error
 		for _, n := range p.nodes {
-			out, _ := n.try(examine) // it fails if it finds something
+			out, _ := n.try("ipvs-ha doctor") // it fails if it finds something
 			found := remedies.FindAllStringSubmatch(out, -1)
 			for _, remedy := range found {
 				hosts, command := p.part(n), remedy[2]
