@@ -197,7 +197,7 @@ func (n CheckNames) needPort(defined Checks, s *Service, d Destination) error {
 		switch {
 		case !found || c.Port != 0 || c.Ping != nil || c.Exec != nil:
 		case s.Key.IsList():
-			return fmt.Errorf("check %q needs a port, because a port list has several: define it with port, or use service add --check-port", name)
+			return fmt.Errorf("check %q needs a port, because a port list has several: define it with port, or use the flag --check-port", name)
 		default:
 			return fmt.Errorf("check %q needs a port, because the destination %s has none", name, d.Addr.Addr())
 		}
