@@ -2,6 +2,7 @@ package e2e_test
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -45,6 +46,8 @@ func TestPairInEachProfile(t *testing.T) {
 	n := runs(t)
 	// In this order, SIGSTOP meets the longest lease, whose permit would outlast a wait that is too short.
 	inTurn := []string{"fast", "wan", "rack"}
+	// Six pairs with the shortest lease can saturate two processors, and then none of them settles.
+	rackLabs := make(chan struct{}, max(3, runtime.NumCPU()))
 	for _, profile := range []string{"rack", "fast", "lan", "wan"} {
 		t.Run(profile, func(t *testing.T) {
 			timings, err := timing.ByName(profile)
@@ -53,6 +56,10 @@ func TestPairInEachProfile(t *testing.T) {
 				t.Run(f.name, func(t *testing.T) {
 					fullUnless(t, profile == inTurn[i%len(inTurn)])
 					alongside(t)
+					if profile == "rack" {
+						rackLabs <- struct{}{}
+						t.Cleanup(func() { <-rackLabs })
+					}
 					p := newLab(t, aPair, echoedVIPs, withProfile(profile))
 					must(t, p.nodes[0].accepts())
 					p.startWatched()
