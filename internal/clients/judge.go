@@ -202,9 +202,11 @@ func together(a, b string) string {
 // mayBeServedElsewhere reports whether a director that this node does not hear is likely to escape the causes. An owner
 // that hears its network, but not its peer, takes that peer to be down.
 func (f Facts) mayBeServedElsewhere(causes []Cause) bool {
-	cutOff := func(c Cause) bool { return c.Kind == CutOff || c.Fault.Code == string(fault.VIPLink) }
-	local := causes[0].Node != ""
-	return f.Unheard && local && (!f.Group.OneOwner || slices.ContainsFunc(causes, cutOff))
+	cutOff := slices.ContainsFunc(causes, func(c Cause) bool { return c.Kind == CutOff || c.Fault.Code == string(fault.VIPLink) })
+	// The health checks of a director that is cut off fail even if the servers work.
+	failedChecks := slices.Contains(causes[0].Codes, fault.NoHealthyServer)
+	local := causes[0].Node != "" || cutOff && failedChecks
+	return f.Unheard && local && (!f.Group.OneOwner || cutOff)
 }
 
 // mayBeMistyped reports whether only checks that have never passed say that no client is served.

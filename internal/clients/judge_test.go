@@ -55,6 +55,7 @@ func TestJudge(t *testing.T) {
 	}
 	unfit := func(f *Facts) { f.Directors[0].Eligible = false }
 	unheard := func(f *Facts) { f.Unheard = true }
+	silent := func(f *Facts) { f.Directors[0].Silent = "eth0" }
 	mistyped := check(Check{Kind: "process", Failure: "typo", NeverPassed: true})
 	inherited := func(f *Facts) { f.Directors[0].Unanswered = true }
 	anycast := func(f *Facts) { f.Group.OneOwner = false }
@@ -110,12 +111,17 @@ func TestJudge(t *testing.T) {
 		"rules that delay a close":              {[]change{services(vipA, works), having(fault.Firewall, api.Attention, "d1")}, api.ClientsServed, service, ""},
 		"cut off":                               {[]change{bare, unfit, having(fault.VIPIsolated, api.Attention, "d1")}, api.ClientsNotServed, outage, "vip-isolated"},
 		"cut off from its peer too":             {[]change{bare, unfit, unheard, having(fault.VIPIsolated, api.Attention, "d1")}, api.ClientsUnknown, outage, "vip-isolated"},
+		"cut off from its peer and servers":     {[]change{services(vipA, dead), unheard, silent}, api.ClientsUnknown, outage, "no healthy server in tcp://10.9.0.100:80"},
+		"cut off, and the checks are ignored":   {[]change{services(vipA, ignored), unheard, silent}, api.ClientsUnknown, outage, "no healthy server in tcp://10.9.0.100:80"},
+		"cut off, with drained servers":         {[]change{services(vipA, closed), unheard, silent}, api.ClientsNotServed, outage, "no server takes new connections in tcp://10.9.0.100:80"},
+		"dead servers, and its peer is down":    {[]change{services(vipA, dead), unheard}, api.ClientsNotServed, outage, "no healthy server in tcp://10.9.0.100:80"},
+		"anycast with dead servers":             {[]change{services(vipA, dead), anycast, unheard}, api.ClientsNotServed, outage, "no healthy server in tcp://10.9.0.100:80"},
 		"dead, and its peer is down":            {[]change{bare, dead1, unheard}, api.ClientsNotServed, outage, "dead"},
 		"anycast, one is unheard":               {[]change{bare, dead1, anycast, unheard}, api.ClientsUnknown, outage, "dead"},
 		"an unplugged reserve":                  {[]change{bare, anycast, unfit, unplugged}, api.ClientsUnknown, doubt, "down"},
 		"anycast without servers":               {[]change{services(vipA, closed), anycast, unheard}, api.ClientsNotServed, outage, "no server takes new connections in tcp://10.9.0.100:80"},
 		"it or its peer is cut off":             {[]change{bare, having(fault.VIPIsolated, api.Attention, "d1")}, api.ClientsServed, service, ""},
-		"a silent gateway":                      {[]change{bare, func(f *Facts) { f.Directors[0].Silent = "eth0" }}, api.ClientsUnknown, outage, "neither another member nor the gateway is heard on eth0"},
+		"a silent gateway":                      {[]change{bare, silent}, api.ClientsUnknown, outage, "neither another member nor the gateway is heard on eth0"},
 		"a missing VIP":                         {[]change{func(f *Facts) { f.Group.VIPCount = 2 }, having(fault.VIP, api.Attention, "d1")}, api.ClientsPartly, doubt, "1 of the VIPs cannot be served: vips"},
 		"no owner":                              {[]change{nobody, having(fault.NoMajority, api.Outage)}, api.ClientsNotServed, outage, "no-majority"},
 		"this node is cut off":                  {[]change{nobody, having(fault.CutOff, api.Outage)}, api.ClientsUnknown, outage, "cut-off"},
