@@ -34,6 +34,8 @@ type Signs struct {
 	ClosedPort string `json:"closed_port,omitempty"`
 	// Reconfigured means that it seems to run without that port on purpose.
 	Reconfigured bool `json:"reconfigured,omitempty"`
+	// Unstarted says for people why a check with owner_only has had no result, if the hook active could not run either.
+	Unstarted string `json:"unstarted,omitempty"`
 	// Silent names a VIP interface on which nothing is heard, although a gateway used to answer.
 	Silent string `json:"silent,omitempty"`
 	// Unanswered means that the group's last owner has found all servers broken or full, and that no client has got through since.

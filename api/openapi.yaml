@@ -1437,6 +1437,7 @@ components:
               listens: {type: boolean, description: "A tracked program listens for the group's VIPs."}
               closed_port: {type: string, description: "Says that a tracked program, which passes its check, no longer listens for them."}
               reconfigured: {type: boolean, description: "It seems to run without that port on purpose."}
+              unstarted: {type: string, description: "Says why a check with owner_only has had no result, if the hook active could not run either."}
               silent: {type: string, description: "A VIP interface on which nothing is heard, although a gateway used to answer."}
               unanswered: {type: boolean, description: "The group's last owner has found all servers broken or full, and no client has got through since."}
         gateway_lost: {type: boolean, description: "The director hears nothing on a VIP interface, not even a gateway that used to answer."}

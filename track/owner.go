@@ -107,6 +107,18 @@ func (t *Tracker) excused(e *entry) bool {
 	return len(counting) == 0
 }
 
+// unstarted reports whether e has OwnerOnly, and in this tenure neither a result nor a hook that could run.
+func (t *Tracker) unstarted(e *entry) bool {
+	if !e.OwnerOnly || !e.last.began.IsZero() {
+		return false
+	}
+	untried := false
+	for group, start := range t.owned {
+		untried = untried || start.Untried && e.failing.CountsFor(group)
+	}
+	return untried
+}
+
 // startHasFailed reports whether systemd says so after the hook that has started the unit of e.
 func (t *Tracker) startHasFailed(e *entry) bool {
 	for group, start := range t.owned {

@@ -1,6 +1,7 @@
 package track
 
 import (
+	"errors"
 	"net/netip"
 	"testing"
 	"testing/synctest"
@@ -105,4 +106,27 @@ func TestFailedStartIsNoLongerStarting(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestProgramThatIsNeitherStartedNorCheckedHasNoProof(t *testing.T) {
+	for _, c := range []struct{ untried, passesOnce, want bool }{{true, false, true}, {true, true, false}, {false, false, false}} {
+		synctest.Test(t, func(t *testing.T) {
+			tracker := New(Config{Objects: []Object{{File: "/run/up", Check: ipvs.Check{Interval: interval}, OwnerOnly: true}}})
+			began := time.Now()
+			tracker.look = func(Object, notify.Ping) looker {
+				return polled(func() (string, error) {
+					if c.passesOnce && time.Since(began) < time.Second {
+						return "", nil
+					}
+					return "", errors.New("no answer")
+				})
+			}
+			run(t, tracker)
+			tracker.SetOwned(map[string]Start{"default": {Began: began, Ended: began, Untried: c.untried}})
+			time.Sleep(time.Minute)
+			if p := tracker.Proofs(nil)[0]; p.Unstarted != c.want || (p.Failure != "") != c.want {
+				t.Errorf("%+v: %+v", c, p)
+			}
+		})
+	}
 }

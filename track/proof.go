@@ -36,6 +36,8 @@ type Proof struct {
 	Pending bool
 	// Starting means that the Failure is only that such an object has not had its time to start yet.
 	Starting bool
+	// Unstarted means that the Failure is only that neither the hook that starts such an object nor its check could run.
+	Unstarted bool
 	// Program is as in State.
 	Program string
 }
@@ -109,9 +111,12 @@ func (t *Tracker) Proofs(vips []netip.Addr) (list []Proof) {
 		}
 		p := e.proof(vips)
 		p.Pending = e.OwnerOnly && !e.checked
+		if t.unstarted(e) {
+			p.Failure, p.Unstarted = e.unknown.Message, true
+		}
 		if p.Pending || p.Failure != "" && t.excused(e) && !t.startHasFailed(e) {
 			p.Failure, p.Starting = e.notUp(), true
-			p.PortClosed, p.Reconfigured = false, false
+			p.PortClosed, p.Reconfigured, p.Unstarted = false, false, false
 		}
 		list = append(list, p)
 	}

@@ -61,6 +61,8 @@ type Check struct {
 	// PortClosed means that the Failure is only a port on which the program no longer listens. Reconfigured means that it
 	// seems to run without that port on purpose.
 	PortClosed, Reconfigured bool
+	// Unstarted means that the program could be neither started nor checked. It may run nevertheless.
+	Unstarted bool
 }
 
 // IsProgram reports whether a tracked check of that kind tells of the program that clients come for. They may not
@@ -75,6 +77,8 @@ type Verdict struct {
 	Causes []Cause
 	// Lost means that, by their reports, the directors which this node hears serve no client. One that it does not hear may do so.
 	Lost bool
+	// Elsewhere means that the group is Lost, but that such a director is likely to escape the Causes.
+	Elsewhere bool
 }
 
 // Why returns the worst cause for people, or "".
@@ -181,7 +185,8 @@ func Judge(f Facts) Verdict {
 	}
 	slices.SortStableFunc(all.Causes, WorstFirst)
 	all.Lost = all.State == api.ClientsNotServed
-	if all.Lost && (f.mayBeServedElsewhere(all.Causes) || mayBeMistyped(all.Causes)) {
+	all.Elsewhere = all.Lost && f.mayBeServedElsewhere(all.Causes)
+	if all.Elsewhere || all.Lost && mayBeMistyped(all.Causes) {
 		all.State = api.ClientsUnknown
 	}
 	return all
@@ -203,9 +208,9 @@ func together(a, b string) string {
 // that hears its network, but not its peer, takes that peer to be down.
 func (f Facts) mayBeServedElsewhere(causes []Cause) bool {
 	cutOff := slices.ContainsFunc(causes, func(c Cause) bool { return c.Kind == CutOff || c.Fault.Code == string(fault.VIPLink) })
-	// The health checks of a director that is cut off fail even if the servers work.
-	failedChecks := slices.Contains(causes[0].Codes, fault.NoHealthyServer)
-	local := causes[0].Node != "" || cutOff && failedChecks
+	// The health checks of a lone director that is cut off fail even if the servers work.
+	ownChecks := len(f.Directors) == 1 && slices.Contains(causes[0].Codes, fault.NoHealthyServer)
+	local := causes[0].Node != "" || cutOff && ownChecks
 	return f.Unheard && local && (!f.Group.OneOwner || cutOff)
 }
 
@@ -356,6 +361,7 @@ func (f Facts) programs(d Director, serviceWorks bool) (list []Cause) {
 		own := c
 		own.Check, own.Text, own.neverPassed = i, check.Failure, check.NeverPassed
 		own.Title = "on " + d.Name + ", " + check.Failure
+		own.Unsure = check.Unstarted
 		if check.PortClosed && d.Listens {
 			own.Reach = WholeVIP
 		}

@@ -115,6 +115,8 @@ func TestJudge(t *testing.T) {
 		"cut off, and the checks are ignored":   {[]change{services(vipA, ignored), unheard, silent}, api.ClientsUnknown, outage, "no healthy server in tcp://10.9.0.100:80"},
 		"cut off, with drained servers":         {[]change{services(vipA, closed), unheard, silent}, api.ClientsNotServed, outage, "no server takes new connections in tcp://10.9.0.100:80"},
 		"dead servers, and its peer is down":    {[]change{services(vipA, dead), unheard}, api.ClientsNotServed, outage, "no healthy server in tcp://10.9.0.100:80"},
+		"dead servers, one of two is cut off":   {[]change{services(vipA, dead), silent, second, unheard}, api.ClientsNotServed, outage, "no healthy server in tcp://10.9.0.100:80"},
+		"neither started nor checked":           {[]change{bare, check(Check{Kind: "exec", Failure: "no checker", Unstarted: true})}, api.ClientsUnknown, outage, "no checker"},
 		"anycast with dead servers":             {[]change{services(vipA, dead), anycast, unheard}, api.ClientsNotServed, outage, "no healthy server in tcp://10.9.0.100:80"},
 		"dead, and its peer is down":            {[]change{bare, dead1, unheard}, api.ClientsNotServed, outage, "dead"},
 		"anycast, one is unheard":               {[]change{bare, dead1, anycast, unheard}, api.ClientsUnknown, outage, "dead"},

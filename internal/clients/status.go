@@ -57,6 +57,9 @@ func FactsOf(s api.Status, g api.GroupSummary, groupOf func(netip.Addr) string) 
 				continue
 			}
 			d.Listens, d.Silent, d.Unanswered = signs.Listens, signs.Silent, signs.Unanswered
+			if signs.Unstarted != "" {
+				d.Checks = append(d.Checks, Check{Kind: "exec", Failure: signs.Unstarted, Unstarted: true})
+			}
 			if signs.ClosedPort != "" {
 				d.Checks = append(d.Checks, Check{Kind: "process", Failure: signs.ClosedPort, PortClosed: true, Reconfigured: signs.Reconfigured})
 			}

@@ -73,6 +73,9 @@ func (r *review) judgeClients(g *api.GroupSummary) {
 		impact := someOutage + r.label(" in")
 		if c.Reach == clients.Everyone && !c.Unsure && verdict.Lost && !c.Presumed {
 			impact = r.allVIPs()
+			if verdict.Elsewhere {
+				impact += uncertain
+			}
 		}
 		if f := r.ownersFault(c); f != nil && f.Severity != api.Note && r.vips > 0 {
 			r.blameFor(f, impact, r.hasVIPs()+c.Text)

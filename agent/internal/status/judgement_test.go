@@ -121,6 +121,12 @@ func TestJudgement(t *testing.T) {
 		f.Object = "tcp://10.9.0.100:80"
 		n.Faults = append(n.Faults, f)
 	}
+	deaf := func(n *api.NodeStatus) { n.Signs = []api.Signs{{Group: api.DefaultGroup, Silent: "eth0"}} }
+	unstarted := func(n *api.NodeStatus) {
+		n.Track = []api.Tracked{{Kind: "exec", OwnerOnly: true, State: api.TrackedUnknown, Cause: "no checker"}}
+		n.Signs = []api.Signs{{Group: api.DefaultGroup, Unstarted: "no checker"}}
+		having(fault.TrackedUnknown, api.Attention, "no checker")(n)
+	}
 	other := func(o cluster.OtherDirector) cluster.PairState {
 		return cluster.PairState{HearsPeer: true, Others: []cluster.OtherDirector{o}}
 	}
@@ -184,6 +190,8 @@ func TestJudgement(t *testing.T) {
 		{"a VIP of very many is missing", three().with(holdingOnly(vipA), "d1").also(func(v *view) { v.vips, v.nodes[0].VIPCount = 2000, 1999 }), "outage partial; no yes yes yes", "lb: NOBODY SERVES 1 of the VIPs: "},
 		{"the only service has no healthy server", three().also(services(1, 1)).also(byChecks).with(sick, "d1"), "outage none; yes yes yes yes", "lb: NOBODY SERVES: in tcp://10.9.0.100:80, all 2 servers fail their checks"},
 		{"the checks are ignored", three().also(services(1, 0)).also(ignored).with(sick, "d1"), "outage partial; yes yes yes yes", "lb: OUTAGE: in tcp://10.9.0.100:80, all 2 servers fail"},
+		{"half of a pair is cut off from the servers", alone(cluster.PairState{}).also(services(1, 1)).also(byChecks).with(sick, "d1").with(deaf, "d1"), "outage none; no yes no no", "lb: NOBODY SERVES as far as this node can see: in tcp://10.9.0.100:80"},
+		{"a takeover without the checker", alone(cluster.PairState{}).with(unstarted, "d1"), "outage partial; no no no no", "lb: OUTAGE: d1 has the VIPs, but no checker"},
 		{"no service has one", three().also(services(3, 3)).also(byChecks).with(sick, "d1"), "outage none; yes yes yes yes", "lb: NOBODY SERVES: no service has enough healthy servers"},
 
 		// Two owners.

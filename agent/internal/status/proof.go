@@ -233,7 +233,10 @@ func (g *groupProof) facts(own api.NodeStatus, services clients.Services) client
 			p.Failure, p.Since = "", g.now
 		}
 		g.checks = append(g.checks, p)
-		d.Checks = append(d.Checks, clients.Check{Kind: p.Kind, Primary: p.Primary, Failure: p.Failure, PortClosed: p.PortClosed, Reconfigured: p.Reconfigured})
+		d.Checks = append(d.Checks, clients.Check{
+			Kind: p.Kind, Primary: p.Primary, Failure: p.Failure,
+			PortClosed: p.PortClosed, Reconfigured: p.Reconfigured, Unstarted: p.Unstarted,
+		})
 		d.Listens = d.Listens || p.Listens && p.Failure == ""
 	}
 	group := api.GroupSummary{Name: g.name, OneOwner: true, VIPCount: g.counts[g.name]}

@@ -46,6 +46,9 @@ func (p *Prover) Report(own *api.NodeStatus) {
 		signs := api.Signs{Group: name, Silent: p.silentLink(name), Unanswered: p.isUnanswered(name)}
 		for _, proof := range p.proofs(name, groups[name]) {
 			signs.Listens = signs.Listens || proof.Listens && proof.Failure == ""
+			if proof.Unstarted && clients.IsProgram(proof.Kind) {
+				signs.Unstarted = proof.Failure
+			}
 			if proof.PortClosed && (signs.ClosedPort == "" || signs.Reconfigured) {
 				signs.ClosedPort, signs.Reconfigured = proof.Failure, proof.Reconfigured
 			}
