@@ -48,7 +48,8 @@ func (t *Tracker) SetOwned(groups map[string]Start) {
 		// Results from before a start say nothing about the program, and must not delay its first success.
 		outdated := e.concerns(before) != e.concerns(groups)
 		for group, start := range groups {
-			outdated = outdated || e.cause != "" && e.failing.CountsFor(group) && start.Ended.After(before[group].Ended)
+			down := e.cause != "" || before[group].Untried && e.until.IsZero()
+			outdated = outdated || down && e.failing.CountsFor(group) && start.Ended.After(before[group].Ended)
 		}
 		if outdated {
 			t.entries[i] = newEntry(e.Object, e.past)
@@ -107,9 +108,9 @@ func (t *Tracker) excused(e *entry) bool {
 	return len(counting) == 0
 }
 
-// unstarted reports whether e has OwnerOnly, and in this tenure neither a result nor a hook that could run.
+// unstarted reports whether e has OwnerOnly, and in this tenure neither a verdict nor a hook that could run.
 func (t *Tracker) unstarted(e *entry) bool {
-	if !e.OwnerOnly || !e.last.began.IsZero() {
+	if !e.OwnerOnly || !e.until.IsZero() || e.cause != "" {
 		return false
 	}
 	untried := false

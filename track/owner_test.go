@@ -130,3 +130,23 @@ func TestProgramThatIsNeitherStartedNorCheckedHasNoProof(t *testing.T) {
 		})
 	}
 }
+
+func TestUnstartedProgramHasNoProofUntilItPasses(t *testing.T) {
+	tracker := New(Config{Objects: []Object{{File: "/run/up", OwnerOnly: true}}})
+	began := time.Now().Add(-time.Minute)
+	tracker.SetOwned(map[string]Start{"default": {Began: began, Ended: began, Untried: true}})
+	tracker.setUnknown(tracker.entries[0], "no checker")
+
+	tracker.record(tracker.entries[0], attempt{sight: sight{problem: "gone"}, began: time.Now()})
+	if p := tracker.Proofs(nil)[0]; !p.Unstarted || p.Failure == "" {
+		t.Errorf("after a failed attempt that will be retried: %+v", p)
+	}
+	tracker.SetOwned(map[string]Start{"default": {Began: began, Ended: time.Now()}})
+	if p := tracker.Proofs(nil)[0]; !p.Starting {
+		t.Errorf("after the hook has run: %+v", p)
+	}
+	tracker.record(tracker.entries[0], attempt{began: time.Now(), decisive: true})
+	if p := tracker.Proofs(nil)[0]; p.Failure != "" {
+		t.Errorf("after a passed attempt: %+v", p)
+	}
+}

@@ -36,7 +36,7 @@ type Proof struct {
 	Pending bool
 	// Starting means that the Failure is only that such an object has not had its time to start yet.
 	Starting bool
-	// Unstarted means that the Failure is only that neither the hook that starts such an object nor its check could run.
+	// Unstarted means that the Failure is only that such an object has no verdict, and that its hook could not run.
 	Unstarted bool
 	// Program is as in State.
 	Program string
