@@ -30,7 +30,7 @@ func writeJudgement(out *bufio.Writer, labels, node string, s *api.Status) {
 	for _, state := range []string{api.JudgedOK, api.JudgedAttention, api.JudgedOutage} {
 		series("status", "state", state, j.State == state)
 	}
-	family("condition", "1 if this condition of a healthy cluster (one_owner, working, current_table or standby) is met, or is unmet for an expected reason such as a drain. Each node reports its own view.")
+	family("condition", "1 if, in this node's view, the condition is met: one_owner (each VIP has exactly one), working (the owner is connected and passes its tracked checks), current_table (all members have it) or standby (another director is eligible). Also 1 if status excuses the condition, as for a drained or starting standby.")
 	for _, c := range [][2]string{{"one_owner", j.OneOwner}, {"working", j.Working}, {"current_table", j.CurrentTable}, {"standby", j.Standby}} {
 		series("condition", "condition", c[0], c[1] == api.ConditionMet || c[1] == api.ConditionExcused)
 	}

@@ -73,7 +73,7 @@ func ofNode() []metric {
 
 // stretched returns the series of one cause of a stretched lease.
 func stretched(cause lease.Cause) metric {
-	return series(gauge, "lease_stretched_seconds", "Length of this node's lease while it is extended. Only the series for the current cause, such as failover, has that value; the others are 0.", func(s *Sample) float64 {
+	return series(gauge, "lease_stretched_seconds", "Length of this node's lease while it is extended. The cause is slow-voters or slow-leader (a late renewal), no-leader (lost leadership), failover, or inherited (from the former owner). Only the current cause has that value; the others are 0.", func(s *Sample) float64 {
 		if s.Cluster.Stretch.Cause != cause {
 			return 0
 		}
@@ -87,7 +87,7 @@ func ofDirector() []metric {
 		series(gauge, "active", "1 if this director is active: it has the lease, which permits it to serve the VIPs of the group default.", func(s *Sample) bool { return s.Director.Active }),
 		series(gauge, "serving", "1 if this director serves: it is active, and has no fault that keeps it from balancing traffic.", func(s *Sample) bool { return s.Status.Serving != nil }),
 		series(gauge, "paired", "1 if this director is one of a pair.", func(s *Sample) bool { return s.Cluster.Pair.Peer != "" }),
-		series(gauge, "serving_alone", "1 if this director of a pair serves alone, without the majority that it normally forms with its peer.", func(s *Sample) bool { return s.Cluster.Pair.Alone }),
+		series(gauge, "serving_alone", "1 if this director of a pair serves alone, without its peer, for example because the peer is down.", func(s *Sample) bool { return s.Cluster.Pair.Alone }),
 		series(gauge, "peer_heard", "1 if this director of a pair hears its peer's heartbeats on at least one network path.", func(s *Sample) bool { return s.Cluster.Pair.HearsPeer }),
 		series(gauge, "eligible", "1 if this director is eligible to be the active one. Also 1 on a database replica that would be eligible once promoted to primary.", func(s *Sample) bool { return s.Status.Fit() }),
 		series(gauge, "primary", "1 if the VIPs follow a database's primary, and a tracked check says that this director is the primary.", func(s *Sample) bool { return s.Status.Primary == api.PrimaryYes }),
@@ -124,8 +124,8 @@ func ofDirector() []metric {
 
 		series(gauge, "services_unavailable", "Number of services that have real servers, but none that both passes its health checks and gets new connections.", (*Sample).unavailable),
 		series(gauge, "destinations_down", "Number of real servers that fail their health checks, over all services.", func(s *Sample) int { return s.Director.down() }),
-		series(gauge, "metrics_omitted", "Number of services or real servers whose series a normal scrape leaves out, because there are too many. Request them with ?scope=.", func(s *Sample) int { return omitted(s.Table.Len(), maxServices) }, "scope", string(api.ScopeService)),
-		series(gauge, "metrics_omitted", "Number of services or real servers whose series a normal scrape leaves out, because there are too many. Request them with ?scope=.", func(s *Sample) int { return omitted(s.Table.Destinations(), maxDestinations) }, "scope", string(api.ScopeDestination)),
+		series(gauge, "metrics_omitted", "Number of services or real servers whose series a normal scrape leaves out, because there are too many. Request them with /metrics?scope=service or /metrics?scope=destination.", func(s *Sample) int { return omitted(s.Table.Len(), maxServices) }, "scope", string(api.ScopeService)),
+		series(gauge, "metrics_omitted", "Number of services or real servers whose series a normal scrape leaves out, because there are too many. Request them with /metrics?scope=service or /metrics?scope=destination.", func(s *Sample) int { return omitted(s.Table.Destinations(), maxDestinations) }, "scope", string(api.ScopeDestination)),
 	}
 }
 

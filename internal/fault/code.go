@@ -43,7 +43,7 @@ const (
 	VIPServer        Code = "vip-server"        // the real server on this host is not receiving its packets
 	VIPWaits         Code = "vip-waits"         // the cluster does not serve a new VIP yet, because another program, such as keepalived, has that address on a director
 	InitialWaits     Code = "initial-waits"     // a new cluster has not yet been able to add the addresses in `vip.initial` to its table
-	VIPRelay         Code = "vip-relay"         // a director cannot pass packets on to the new owner during a planned move, so packets are lost for a few milliseconds
+	VIPRelay         Code = "vip-relay"         // during a planned move, the former owner cannot pass the packets that still reach it on to the new owner, so packets are lost for a few milliseconds
 	VIPCopied        Code = "vip-copied"        // another program also has a VIP on its interface, behind the fence
 	VIPReclaimed     Code = "vip-reclaimed"     // another program has lately made the owner's VIP permanent
 	VIPContested     Code = "vip-contested"     // a host other than the owner keeps answering ARP or neighbour discovery for a VIP
@@ -71,7 +71,7 @@ const (
 	ProgramUnknown Code = "program-unknown" // a standby cannot determine the state of a program that follows the VIPs, for example because systemd does not answer
 	NoChecker      Code = "no-checker"      // the configuration has commands, such as hooks, but the checker that must run them is not running
 	SecondCopy     Code = "second-copy"     // a program that should run only on the owner of the VIPs is running on a standby
-	UnitInDoubt    Code = "unit-in-doubt"   // the check of a tracked unit may mislead: the unit is active without a process, or is masked, or systemd is not answering
+	UnitInDoubt    Code = "unit-in-doubt"   // the check of a tracked systemd unit may not show whether its program runs: the unit is active without a process, or is masked, or systemd is not answering
 )
 
 // Director faults, from package agent.
@@ -91,7 +91,7 @@ const (
 	Foreign            Code = "foreign-services"     // the kernel has services that are not in the table
 	Stranded           Code = "stranded-connections" // after a VIP moved away, its former owner could not close the connections that local programs had on that address
 	Hook               Code = "hook"                 // a hook has failed, is running late, or names a server or service that is not in the table
-	HooksDiffer        Code = "hooks-differ"         // a program follows the VIPs, but one director is not set up for that: it lacks the hook that starts the program, lacks `hooks.wait_for_standby`, or runs a release too old for that key and for `owner_only`
+	HooksDiffer        Code = "hooks-differ"         // a program follows the VIPs, but one director is not set up for that: it lacks the hook that starts the program, lacks `hooks.wait_for_standby`, or runs a release that knows neither `wait_for_standby` nor `owner_only`
 	HookWaits          Code = "hook-waits"           // the new owner delays its `active` hook until the former owner's `standby` hook has finished
 	Starting           Code = "program-starting"     // the program that follows the VIPs is still starting on the new owner: its check with `owner_only` does not pass yet
 	Notify             Code = "notify"               // this node cannot deliver its events to a mail server or a webhook
@@ -113,7 +113,7 @@ const (
 // Faults of the configuration file, from package agent.
 const (
 	ConfigInvalid   Code = "config-invalid"   // the configuration file has a mistake, or `ipvs-ha reload` has refused the file
-	CheckerCommands Code = "checker-commands" // after an edit of the configuration file that the agent has not applied, the checker cannot run some commands that the agent still uses, such as hooks, or could not after its next restart
+	CheckerCommands Code = "checker-commands" // you have edited the configuration file, but the agent still uses the old commands, such as hooks; the checker has restarted with the new file and cannot run them, or will be unable to once it restarts
 	ConfigChanged   Code = "config-changed"   // the configuration file has edits that are not in effect yet, and `ipvs-ha reload` would apply them
 	RestartNeeded   Code = "restart-needed"   // the configuration file has edits that take effect only when the agent restarts
 )
@@ -143,7 +143,7 @@ const (
 	ServesAlone Code = "serves-alone" // a director of a pair serves without its peer
 	OldTable    Code = "old-table"    // a director of a pair was stopped, and may lack changes to the table that its peer accepted meanwhile
 	BeaconPath  Code = "beacon-path"  // both directors of a pair are running, but one of the network paths that carry their heartbeats does not work
-	NoGateway   Code = "no-gateway"   // a director of a pair has no default gateway on a VIP interface with which to test its own link; if another host stands in for the gateway (`cluster.ask_neighbors`), the note names that host
+	NoGateway   Code = "no-gateway"   // a director of a pair has no default gateway on a VIP interface, and so cannot ask one to learn whether it is itself still connected; if it asks another host instead (`cluster.ask_neighbors`), the note names that host
 	VIPIsolated Code = "vip-isolated" // a VIP interface has a carrier, but no longer reaches its network, as when its switch port is in the wrong VLAN
 	PairKey     Code = "pair-key"     // `cluster.pair` or `cluster.changes_alone` is set on only one director, or cannot take effect, as in a cluster of three nodes
 )
@@ -152,7 +152,7 @@ const (
 const (
 	TwoOwners     Code = "two-owners"      // more than one director accepts packets for the VIPs
 	VIPUnowned    Code = "vip-unowned"     // one of the VIPs is missing on the director that should be serving it
-	GroupPartial  Code = "group-partial"   // some addresses of a group may be served, but no director serves all of them
+	GroupPartial  Code = "group-partial"   // no single director serves all addresses of a group, although some of the addresses may be served
 	Behind        Code = "behind"          // a member lacks the current table
 	NoStandby     Code = "no-standby"      // no other director can take over, and no other fault explains why
 	NoSecret      Code = "no-secret"       // the cluster has no secret, so the messages between its nodes are neither authenticated nor encrypted
@@ -179,14 +179,14 @@ const (
 // Real server and health check faults, from package agent.
 const (
 	NoHealthyServer   Code = "no-healthy-server"   // none of a service's servers passes its checks
-	FewHealthyServers Code = "few-healthy-servers" // so few of a service's real servers pass their checks that the service is below its quorum, or that `health.fail_open` applies
+	FewHealthyServers Code = "few-healthy-servers" // so few of a service's real servers pass their checks that the service is below its quorum, or that `health.fail_open` sends connections to the failed servers too
 	ServersDown       Code = "servers-down"        // some real servers fail their health checks, but their services still have other servers
 	CheckIgnored      Code = "check-ignored"       // no server has passed a health check since you changed that check, so its failures are ignored
-	NoCheckResult     Code = "no-check-result"     // a problem on this director keeps some health checks from giving a result
+	NoCheckResult     Code = "no-check-result"     // some health checks give no result because of a problem on this director, such as a stopped checker or too many open files
 	ChecksLate        Code = "checks-late"         // health checks run less often than configured, because this host is overloaded
 	ServersMissed     Code = "servers-missed"      // a standby cannot reach servers that the active director can
 	ServerSilent      Code = "server-silent"       // a real server does not answer at its own address, or its port is closed
-	ServerSetup       Code = "server-setup"        // a real server is not prepared for its forwarding method
+	ServerSetup       Code = "server-setup"        // a real server is not prepared for its forwarding method, as when a server with `droute` lacks the VIP
 	ServersFull       Code = "servers-full"        // a service refuses new clients, because its real servers have reached their connection limit, `upper`
 )
 
@@ -207,7 +207,7 @@ const (
 	Timings        Code = "timings"         // two nodes have different timers in `cluster.profile` or `cluster.timing`
 	TrackDiffers   Code = "track-differs"   // two directors have different tracked checks
 	InitialDiffers Code = "initial-differs" // two directors have different lists in `vip.initial`; the cluster already has a table, so neither list is used
-	Unpunctual     Code = "unpunctual"      // a node responds too slowly for the short leases of its `cluster.profile`
+	Unpunctual     Code = "unpunctual"      // a node's timers, disk writes or lease renewals are too slow for the lease of its `cluster.profile`
 	OldRelease     Code = "old-release"     // a member runs an older release, which does not understand all changes that the cluster has stored
 	Holding        Code = "holding"         // a director has lost the majority, and keeps the VIPs because it has `cluster.on_quorum_loss: hold`
 	OneDirector    Code = "one-director"    // the cluster has only one director, so there is no standby
@@ -218,7 +218,7 @@ const (
 	Copied         Code = "copied"          // another node runs with a copy of this node's data directory
 	SameName       Code = "same-name"       // several members have the same node name
 	NoDatagrams    Code = "no-datagrams"    // UDP packets to the cluster port are lost between two nodes, so the nodes fall back to TCP, which is slower
-	Diverged       Code = "diverged"        // a node's copy of the cluster's data, such as the table, is wrong
+	Diverged       Code = "diverged"        // a node's copy of the cluster's data, such as the table, differs from that of the other nodes
 	Disputed       Code = "disputed"        // the nodes' copies of the cluster's data, such as the table, differ, and no majority of the nodes agrees on one copy
 	Versions       Code = "versions"        // nodes run different versions
 	NodeError      Code = "node-error"      // a node reports an error, but runs an older release that gives its errors no codes
