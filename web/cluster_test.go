@@ -37,6 +37,9 @@ type cluster struct {
 	asked    []string
 	timeline string // the response from /v1/timeline; empty: derived from the events
 	caller   string // the response from /v1/whoami; empty: there is no such endpoint
+
+	// tableServers are the only real servers that the table lists.
+	tableServers map[ipvs.ServiceKey][]ipvs.Destination
 }
 
 func newCluster(services int) *cluster {
@@ -206,7 +209,9 @@ func (c *cluster) Table(context.Context, bool) (api.TableView, error) {
 	defer c.mu.Unlock()
 	var d ipvs.Document
 	for _, s := range c.services {
-		d.Services = append(d.Services, ipvs.Service{Key: s.Service, Name: s.Name, Scheduler: s.Scheduler, SNAT: ipvs.SNAT{Auto: s.Service.IsList()}})
+		d.Services = append(d.Services, ipvs.Service{
+			Key: s.Service, Name: s.Name, Scheduler: s.Scheduler, SNAT: ipvs.SNAT{Auto: s.Service.IsList()}, Destinations: c.tableServers[s.Service],
+		})
 	}
 	table, err := d.Table()
 	return api.TableView{Table: table, Revision: c.status.Revision}, err

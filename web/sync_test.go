@@ -82,6 +82,20 @@ func testSync(t *testing.T, browser *chromium) {
 	change(func(n []api.NodeStatus) { n[1].SyncPaths = toFirst })
 	p.await(cell("d1"), "good: master, backup has the connections")
 
+	// Source NAT concerns d1 if it fails there or on an owner, but neither it nor a broken path of an idle director does.
+	loseTranslations := func(node string) {
+		change(func(n []api.NodeStatus) {
+			n[2].SyncPaths = []api.SyncPath{{Node: "d1", Broken: true}}
+			c.status.Faults = []api.Fault{{Code: "snat-sync", Severity: api.Attention, Nodes: []string{node}, Message: "no events"}}
+		})
+	}
+	for _, node := range []string{"d1", "d2"} {
+		loseTranslations(node)
+		p.await(cell("d1"), "warn: master, backup may lack connections")
+		loseTranslations("unmeasured")
+		p.await(cell("d1"), "good: master, backup has the connections")
+	}
+
 	c.change(func() { c.status.Services = 0 })
 	p.await("document.querySelectorAll('.sync, #sync:not([hidden])').length", "0")
 	finish(t, p, link)

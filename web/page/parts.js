@@ -72,9 +72,10 @@ export const prose = (text) => (text ?? "").split(addresses).map((part, i) => {
  * @param {string | undefined} text
  * @returns {string}
  */
-export const withNames = (text) => (text ?? "").split(addresses).map((part) => {
+export const withNames = (text) => (text ?? "").split(addresses).map((part, i, parts) => {
   const name = view.worst?.services.find((s) => s.service === part)?.name;
-  return name ? `${name} at ${part}` : part;
+  const namedByAgent = parts[i - 1]?.endsWith(`${name} (`);
+  return name && !namedByAgent ? `${name} at ${part}` : part;
 }).join("");
 
 /**

@@ -67,10 +67,11 @@ function actions(service, d) {
 /**
  * @param {DestinationState} d
  * @param {number} received when d came
+ * @param {boolean} unchecked whether the table gives d no checks, which the state of a drained server does not say
  * @returns {import("./parts.js").Child[]}
  */
-function lastCheck({ last_check: c, state, reason }, received) {
-  if (!c) return [el("span", { class: "soft" }, state === "unchecked" ? "none" : "unknown")];
+function lastCheck({ last_check: c, state, reason }, received, unchecked) {
+  if (!c) return [el("span", { class: "soft" }, unchecked || state === "unchecked" ? "none" : "unknown")];
   const took = `${c.at_most ? "within" : "in"} ${c.took_ms < 10 && !c.at_most ? c.took_ms.toFixed(1) : Math.ceil(c.took_ms)}\u00a0ms`;
   const saidByState = state === "down" && reason;
   return [el("span", { class: !c.passed && "bad" }, `${c.check} ${c.passed ? "passed" : "failed"} ${took}`),
@@ -87,11 +88,12 @@ const totalsOf = ({ totals: t }) => t && [amount(t.connections), amount(t.incomi
  * @param {string} service
  * @param {DestinationState} d
  * @param {Destination | undefined} set as the table has it
- * @param {{received: number, mixed: boolean}} all when the servers came, and whether their forwarding methods differ
+ * @param {{received: number, mixed: boolean, checks?: string[]}} all when the servers came, whether their forwarding methods differ, and the service's checks
  * @returns {Element}
  */
-function serverRow(service, d, set, { received, mixed }) {
+function serverRow(service, d, set, { received, mixed, checks = [] }) {
   const totals = totalsOf(d);
+  const unchecked = set !== undefined && (set.checks ?? checks).length === 0;
   const end = d.state === "drained" && endText(d);
   const keepsClients = d.phase === "leaving" && d.persistent_clients;
   const staying = keepsClients ? `Persistent clients that may return: ${d.persistent_clients}.` + (d.deadline ? "" : " A deadline moves them.") : "";
@@ -102,7 +104,7 @@ function serverRow(service, d, set, { received, mixed }) {
     el("td", {}, mark(looks[d.state] ?? "soft", stateText(d)), d.reason && el("span", { class: "soft" }, prose(`: ${d.reason}`)),
       d.since && el("span", { class: "soft" }, ", ", el("span", { class: "nowrap" }, `for ${span(Date.now() - Date.parse(d.since))}`)), end && el("div", { class: "soft" }, end),
       staying && el("div", { class: "soft" }, staying)),
-    el("td", { class: "check" }, lastCheck(d, received)),
+    el("td", { class: "check" }, lastCheck(d, received, unchecked)),
     number(d.serving === d.weight ? String(d.weight) : `${d.serving} of ${d.weight}`),
     number(amount(d.active)), number(amount(d.inactive)), number(amount(d.connections_per_second)), number(amount(d.incoming_bytes_per_second, "B/s")),
     (totals ?? ["–", "–", "–"]).map(number), el("td", { class: "totals narrow soft" }, totals && `Connections: ${totals[0]} in total, ${totals[1]} in, ${totals[2]} out`),
@@ -121,5 +123,5 @@ export function serviceDetails(service, { state, table, problem, received = 0 })
   return [problem && el("p", { class: "bad" }, `Not up to date: ${problem}`), table && settings(table), servers.length > 0 && el("table", { "aria-label": `Real servers of ${state?.name || service}` },
     el("thead", {}, el("tr", {}, head("Real server"), head("State"), head("Last check"),
       ["Weight", "Active", "Inactive", "New/s", "In", "Total conns", "Total in", "Total out"].map((text) => head(text, "number wide")), el("td", {}))),
-    el("tbody", {}, withFoot(servers.map((d) => serverRow(service, d, set.get(d.address), { received, mixed })), more, 12)))];
+    el("tbody", {}, withFoot(servers.map((d) => serverRow(service, d, set.get(d.address), { received, mixed, checks: table?.checks })), more, 12)))];
 }

@@ -7,15 +7,25 @@ import { mark, prose } from "./parts.js";
 /** @import {Child} from "./parts.js" */
 
 /**
- * Returns the way in which new connections reach a director. With groups all directors send, and it returns the worst.
+ * Returns the other directors that serve a group, and so have connections to send.
+ * @param {Status} status
+ * @param {string} name
+ * @returns {Member[]}
+ */
+const sendersTo = (status, name) => status.nodes.filter((from) => from.name !== name && servedBy(status, from.name).length > 0);
+
+/**
+ * Returns the worst way in which new connections reach a director. If no other director serves a group, all count,
+ * because any may serve next.
  * @param {Status} status
  * @param {string} name
  * @returns {SyncPath | undefined}
  */
-function pathTo({ nodes, groups }, name) {
+function pathTo(status, name) {
+  const senders = sendersTo(status, name);
+  const sources = senders.length > 0 ? senders : status.nodes.filter((from) => status.groups || from.state === "active");
   const badness = (/** @type {SyncPath} */ p) => (p.broken ? Number.MAX_SAFE_INTEGER : p.delay_ms || Number.MAX_SAFE_INTEGER - 1);
-  return nodes.filter((from) => groups || from.state === "active").flatMap((from) => from.sync_paths ?? [])
-    .filter((p) => p.node === name).sort((a, b) => badness(b) - badness(a))[0];
+  return sources.flatMap((from) => from.sync_paths ?? []).filter((p) => p.node === name).sort((a, b) => badness(b) - badness(a))[0];
 }
 
 /**
@@ -49,8 +59,12 @@ function finding(n, status) {
   if (!c.known) return { look: "warn", text: "may lack connections", why: [c.problem, c.remedy].filter(Boolean).join("; ") };
   if (!runs("backup")) return { look: "soft", text: "receives no connections" };
   if (c.guessed || c.unlike) return { look: "warn", text: "some copies are inexact", why: "see: ipvs-ha status sync" };
-  // Comparisons still succeed while a group's owner sends nothing, and path may be that of a third director.
-  const silent = status.nodes.find((from) => from !== n && servedBy(status, from.name).length > 0 && !from.sync_paths?.some((p) => p.node === n.name));
+  const senders = sendersTo(status, n.name);
+  // The translations of source NAT travel beside the connections, and can be lost at either end.
+  const untranslated = status.faults.find((f) => f.code === "snat-sync" && [n, ...senders].some(({ name }) => f.nodes?.includes(name)));
+  if (untranslated) return { look: "warn", text: "may lack connections", why: untranslated.message };
+  // Comparisons still succeed while a group's owner sends nothing, and path may be that of another owner.
+  const silent = senders.find((from) => !from.sync_paths?.some((p) => p.node === n.name));
   if (silent) return { look: "soft", text: "delay unknown", why: `${silent.name} does not report that it sends new connections here` };
   if (!path?.delay_ms) return { look: "soft", text: "delay unknown", why: "it had the connections at the last comparison" };
   return { look: "good", text: "has the connections" };
