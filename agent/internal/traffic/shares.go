@@ -134,15 +134,18 @@ type others struct {
 // with returns the traffic of a service or of one of its destinations, given that of this kernel and that of the others. The
 // kernel of a standby has only copies, and what it gets as a real server.
 func (o others) with(key ipvs.ServiceKey, own, theirs figures) figures {
-	switch home := o.slots.Home(key.Addr); {
+	home := o.slots.Home(key.Addr)
+	switch {
 	case o.here.Has(home):
 		return own
 	case o.owned.Has(home):
 		return theirs
 	}
 	sum := own.plus(theirs, o.synced)
-	// A part must not pass for the total.
-	if !own.Totals.Known || o.lacksTotals || len(o.unknown) > 0 {
+	// Neither a part nor the counters of a standby must pass for the total.
+	partial := !own.Totals.Known || o.lacksTotals || len(o.unknown) > 0
+	ownerless := home != slot.Default
+	if partial || ownerless {
 		sum.Totals = api.ServerTotals{}
 	}
 	return sum

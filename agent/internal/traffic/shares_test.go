@@ -82,3 +82,15 @@ func TestTotalsOfAnOwnedGroupNeedNoOtherDirector(t *testing.T) {
 		t.Errorf("%+v, want %+v", got, own)
 	}
 }
+
+func TestGroupWithoutAnOwnerHasNoTotals(t *testing.T) {
+	key := ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("192.0.2.7:80"))
+	node := nodetest.New(func(string, string, []byte) ([]byte, error) { return json.Marshal(Share{}) })
+	node.Elect("d1", "d1")
+	state := node.Apply(t, "groups: {web: {vips: [192.0.2.7]}}\nservices: [{service: 'tcp://192.0.2.7:80'}]")
+	o := askOthers(t.Context(), node, state.Table(), state.Slots(), 0, Question{Service: &key})
+	standby := figures{Totals: api.ServerTotals{Known: true, Connections: 1}}
+	if got := o.with(key, standby, figures{}).Totals; got.Known {
+		t.Errorf("a standby's counters count as the totals: %+v", got)
+	}
+}
