@@ -30,9 +30,9 @@ func setupCommand() *cobra.Command {
 
 For two hosts, run it on one of them with --peer and the address of the other. It asks
 nothing, and prints the command line to run on the other host. --peer ADDRESS is short for
---yes --others ADDRESS --pair --changes-alone. A pair fails over without a third machine.
-With --changes-alone, either host accepts changes while the other is cleanly stopped, as
-during a reboot.
+--yes --others ADDRESS --pair --changes-alone, with the interface that leads to ADDRESS. A
+pair fails over without a third machine. With --changes-alone, either host accepts changes
+while the other is cleanly stopped, as during a reboot.
 
 Without --peer, the command asks at most six questions on the first node, and then prints
 the line for the other nodes. Each flag answers a question. With --yes, or without a
@@ -101,7 +101,7 @@ also installs the program and its units in /usr/local, and creates the user ipvs
 	flags.BoolVar(&serviceOnly, "service-only", false, "without a package: install or update only the program, its units and its user")
 	flags.StringVar(&s.Name, "node", "", "`name` of this node (default the host name)")
 	flags.StringVar(&s.Cluster, "cluster", "", "`name` of the cluster (default lb)")
-	flags.StringVar(&s.Interface, "interface", "", "`interface` to the other nodes (default: that of the default route, or of an address in --join)")
+	flags.StringVar(&s.Interface, "interface", "", "`interface` to the other nodes (default: the one towards --peer, or with an address in --join, or else that of the default route)")
 	flags.StringVar(&s.VIP, "vip", "", "`interface` for virtual addresses, or none (default: the same interface)")
 	flags.StringArrayVar(&s.Initial, "initial-vip", nil, "an `address` that a new cluster takes as a VIP, or none; may be repeated")
 	flags.StringVar(&s.Sync, "sync-interface", "", "`interface` for connection sync by multicast, or none (default: that of a running sync daemon, else none)")

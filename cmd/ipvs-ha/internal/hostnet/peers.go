@@ -155,17 +155,22 @@ func (list Interfaces) Find(peers Peers, iface string, former netip.Addr) (int, 
 		// A wrong guess gives the wrong cluster.expect, and the cluster would never form.
 		return 0, Interface{}, fmt.Errorf("--join: %w, and no other entry is this host, so it is unknown whether this node creates the cluster or joins it; add the name to DNS or /etc/hosts, or use its address", peers[i].err)
 	}
+	own, err := list.Named(cmp.Or(iface, list.Facing(peers)))
+	if err != nil {
+		return 0, own, err
+	}
+	return index, own.For(peers, former), nil
+}
+
+// Facing returns the name of the interface through which this host reaches the peers, or else Standard.
+func (list Interfaces) Facing(peers Peers) string {
 	var others []netip.Addr
 	for _, p := range peers {
 		if !p.namesThisHost() {
 			others = append(others, p.addresses...)
 		}
 	}
-	own, err := list.Named(cmp.Or(iface, list.towards(others), list.Standard()))
-	if err != nil {
-		return 0, own, err
-	}
-	return index, own.For(peers, former), nil
+	return cmp.Or(list.towards(others), list.Standard())
 }
 
 // For returns i with the address that suits the peers best. See Find for former.

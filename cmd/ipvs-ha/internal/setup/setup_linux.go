@@ -195,9 +195,12 @@ func (s *Setup) node(ctx context.Context) (nodefiles.Node, error) {
 		return s.next(ctx, hosts)
 	}
 	if s.Peer != "" {
-		if err := checkPeer(ctx, hosts, s.Peer); err != nil {
+		peer, err := parsePeer(ctx, hosts, s.Peer)
+		if err != nil {
 			return nodefiles.Node{}, flagf("--peer: %w", err)
 		}
+		// The peer will use the interface that has its address, so this host must choose the same network.
+		s.Interface = cmp.Or(s.Interface, hosts.Facing(peer))
 		s.Others = s.Peer
 		s.Pair, s.ChangesAlone = true, true
 		s.CanAsk = false
@@ -233,17 +236,18 @@ func expected(nodes, index int) int {
 
 var errPairWithoutVIP = errors.New("a pair needs an interface for virtual addresses: name one, or use a witness instead")
 
-// checkPeer returns an error unless text names exactly one host, and not this one.
-func checkPeer(ctx context.Context, hosts hostnet.Interfaces, text string) error {
-	switch peers, err := hostnet.ParsePeers(ctx, text); {
+// parsePeer returns an error unless text names exactly one host, and not this one.
+func parsePeer(ctx context.Context, hosts hostnet.Interfaces, text string) (hostnet.Peers, error) {
+	peers, err := hostnet.ParsePeers(ctx, text)
+	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case len(peers) != 1:
-		return fmt.Errorf("a pair has one other host, not %d; for another number of nodes, use --others in place of --peer", len(peers))
+		return nil, fmt.Errorf("a pair has one other host, not %d; for another number of nodes, use --others in place of --peer", len(peers))
 	case hosts.IsLocal(peers[0]):
-		return fmt.Errorf("%s is this host; give the address of the other one", peers[0].Host)
+		return nil, fmt.Errorf("%s is this host; give the address of the other one", peers[0].Host)
 	}
-	return nil
+	return peers, nil
 }
 
 // checkPair returns an error if n cannot be half of a pair. A node that replaces one of the two need not
