@@ -66,15 +66,19 @@ func (f *serverFlags) destinations(cmd *cobra.Command, s ipvs.Service) ([]ipvs.D
 			return nil, usagef("--%s has no effect without a server, such as: --server 10.9.0.21", flag)
 		}
 	}
-	// An empty variable in a script must not take a service down.
-	if given("server") && len(f.regular) == 0 && len(s.Destinations) > 0 {
-		return nil, usagef("--server is empty; to delete the last servers of %s, use ipvs-ha destination delete", s.Key)
-	}
 	for _, d := range s.Destinations {
 		isReplaced := d.Backup && given("backup") || !d.Backup && given("server")
 		if !isReplaced && !named[d.Addr] {
 			list = append(list, d)
 		}
+	}
+	// An empty variable in a script must not take a service down.
+	const isEmpty = "--%s is empty; to delete the last servers of %s, use ipvs-ha destination delete"
+	switch {
+	case len(s.Destinations) > 0 && given("server") && len(f.regular) == 0:
+		return nil, usagef(isEmpty, "server", s.Key)
+	case len(s.Destinations) > 0 && len(list) == 0:
+		return nil, usagef(isEmpty, "backup", s.Key)
 	}
 	return list, nil
 }
@@ -106,6 +110,9 @@ func listedServer(s *ipvs.Service, text string, backup bool, method ipvs.Forward
 	switch existing, found := meant.Destination(addr); {
 	case found:
 		d = existing
+	case len(meant.Destinations) > 0 && meant.Destinations[0].Backup != backup:
+		// That port may belong to another program, such as a sorry page.
+		err = fmt.Errorf("%s: %s is unclear without a port; write %s to change that server's role, or %s to add one", s.Key, address, meant.Destinations[0].Addr, addr)
 	case len(meant.Destinations) > 0:
 		d, err = findDestination(meant, address)
 	default:

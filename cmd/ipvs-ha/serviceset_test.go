@@ -1,6 +1,7 @@
 package main
 
 import (
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -61,11 +62,17 @@ func TestServiceSetChangesTheCheckOfItsFlags(t *testing.T) {
 func TestAddVIPKeepsAuto(t *testing.T) {
 	c := newCLI(t)
 	c.step("service add tcp://10.9.0.100:80 --add-vip --snat", exitOK, "added; VIP 10.9.0.100 added\n")
+	if w := c.agent.writes; len(w) != 1 || w[0].IfRevision != nil {
+		t.Errorf("want a write that another writer cannot make fail, got %+v", w)
+	}
 	c.step("service add tcp://10.9.0.101:80 --name web --vip=false", exitOK, "added\n")
 	c.step("service set web --add-vip", exitOK, "vip false -> true; VIP 10.9.0.101 added\n")
 	c.step("vip add 10.9.0.101 --group b --one-owner", exitOK, "")
 	c.step("service set web --snat=10.9.0.102", exitFailed, "with --add-vip")
-	c.step("service set web --snat=10.9.0.102 --add-vip", exitOK, "VIP 10.9.0.102 added")
+	c.agent.vips = &api.VIPChange{Added: []netip.Addr{netip.MustParseAddr("10.9.0.102")}, Groups: []api.GroupChange{{Name: "b"}}}
+	if out := c.must("", "service", "set", "web", "--snat=10.9.0.102", "--add-vip"); strings.Count(out, "VIP 10.9.0.102 added") != 1 {
+		t.Errorf("want the new VIP once: %s", out)
+	}
 	c.wantAutoVIPs()
 
 	c.step("service add fwmark://7 --add-vip", exitUsage, "has no address")
@@ -77,8 +84,10 @@ func TestAddVIPExtendsTheList(t *testing.T) {
 	c := newCLI(t)
 	c.step("vip add 10.9.0.99/24", exitOK, "revision 1")
 	c.step("service add tcp://10.9.0.100:80 --snat", exitFailed, "with --add-vip")
-	if _, errOut, code := c.run("", "service", "add", "sctp://10.9.0.100:80", "--snat"); code != exitFailed || strings.Contains(errOut, "--add-vip") {
-		t.Errorf("a refusal that the flag does not cure: exit status %d, %s", code, errOut)
+	for _, incurable := range []string{"sctp://10.9.0.100:80", "tcp://10.9.0.100:80 --vip=false"} {
+		if _, errOut, code := c.run("", strings.Fields("service add --snat "+incurable)...); code != exitFailed || strings.Contains(errOut, "--add-vip") {
+			t.Errorf("%s: a refusal that the flag does not cure: exit status %d, %s", incurable, code, errOut)
+		}
 	}
 	c.step("service add tcp://10.9.0.100:80,443 --snat --add-vip --check-port 80", exitOK,
 		"revision 2: tcp://10.9.0.100:80,443 added; check tcp-port-80 added; VIP 10.9.0.100 added\n")
@@ -110,4 +119,11 @@ func TestServiceSetTellsAServerFromTheBackupOnItsHost(t *testing.T) {
 	c.step("service add tcp://10.9.0.100:80 --name web --snat --server 10.9.0.21:8080,10.9.0.22 --backup 10.9.0.21,10.9.0.22:8081", exitOK, "added")
 	c.step("service set web --server 10.9.0.21,10.9.0.22", exitOK, "no change")
 	c.step("service set web --backup 10.9.0.21,10.9.0.22", exitOK, "no change")
+
+	c.step("service set web --server 10.9.0.21", exitOK, ": 10.9.0.22:80 deleted")
+	c.step("service set web --server 10.9.0.21,10.9.0.22", exitFailed, "write 10.9.0.22:8081 to change that server's role, or 10.9.0.22:80 to add one")
+	c.step("service set web --backup 10.9.0.22", exitOK, ": 10.9.0.21:80 deleted")
+	c.step("service set web --backup 10.9.0.21,10.9.0.22", exitFailed, "write 10.9.0.21:8080 to change")
+	c.step("service set web --backup 10.9.0.21:8080,10.9.0.22", exitOK, ": 10.9.0.21:8080 changed\n")
+	c.step("service set web --backup=", exitUsage, "--backup is empty")
 }

@@ -25,43 +25,46 @@ type serviceEdit struct {
 
 // writeService commits e in one write with the check and the VIPs that f asks for.
 func (o *options) writeService(ctx context.Context, cmd *cobra.Command, client *api.Client, f *serviceFlags, e serviceEdit) error {
-	var table ipvs.Table
+	var view api.TableView
 	if f.check.isGiven() || f.addVIP {
-		view, err := client.Table(ctx, false)
-		if err != nil {
+		var err error
+		if view, err = client.Table(ctx, false); err != nil {
 			return err
 		}
-		table = view.Table
-		// The earlier of two reads guards both.
-		e.revision = cmp.Or(e.revision, &view.Revision)
 	}
 	var settings []ipvs.Change
 	var additions []string
 	if f.check.isGiven() {
-		missing, err := f.check.attach(cmd, &e.after, table.Checks())
+		missing, err := f.check.attach(cmd, &e.after, view.Table.Checks())
 		if err != nil {
 			return err
 		}
 		if missing != nil {
-			checks := append(ipvs.Checks{*missing}, table.Checks()...)
+			checks := append(ipvs.Checks{*missing}, view.Table.Checks()...)
 			settings = append(settings, ipvs.Change{Op: ipvs.SetChecks, Checks: &checks})
 			additions = append(additions, "check "+missing.Name+" added")
 		}
 	}
 	if f.addVIP {
-		changes, added, err := vipedit.ForService(table, &e.after)
+		changes, added, err := vipedit.ForService(view.Table, &e.after)
 		if err != nil {
 			return err
 		}
 		settings = append(settings, changes...)
-		if len(added) > 0 {
+		// The report of a changed group names its new VIPs.
+		if len(added) > 0 && view.Table.GroupOf(e.after.Key.Addr) == nil {
 			additions = append(additions, impact.Describe(&api.VIPChange{Added: added}))
 		}
+	}
+	// A write that keeps nothing of that read need not fail beside other writers. The earlier of two reads guards both.
+	if f.check.isGiven() || len(settings) > 0 {
+		e.revision = cmp.Or(e.revision, &view.Revision)
 	}
 	changes, detail := e.changes(additions)
 	changes = append(settings, changes...)
 	err := o.writeWith(ctx, cmd, client, api.Write{Changes: changes, IfRevision: e.revision}, detail)
-	if api.KindOf(err) == api.Invalid && !f.addVIP && lacksOnlyVIPs(ctx, client, &e.after, changes) {
+	mayAddVIP := f.vip && !f.addVIP
+	if api.KindOf(err) == api.Invalid && mayAddVIP && lacksOnlyVIPs(ctx, client, &e.after, changes) {
 		return api.NewProblem(api.Invalid, message(err)+"\nto add the VIP in the same change, repeat the command with --add-vip")
 	}
 	if api.KindOf(err) == api.Forbidden && len(settings) > 0 {
