@@ -26,11 +26,24 @@ func Ask(ctx context.Context, node peers.Node, t ipvs.Table, query api.ServicesQ
 	if len(t.Groups()) > 0 && api.KindOf(err) == api.NoLeader {
 		for _, m := range peers.Directors(node.State()) {
 			if r := peers.Ask[api.ServicesReport](ctx, node, m, peers.Services, query); r.Err == nil {
+				dropStandbyTotals(t, r.Result.Services)
 				return r.Result, nil
 			}
 		}
 	}
 	return report, err
+}
+
+// dropStandbyTotals removes the totals that only an active director can report: those of the group default.
+func dropStandbyTotals(t ipvs.Table, services []api.ServiceState) {
+	for _, s := range services {
+		if t.Spread(s.Service) {
+			continue
+		}
+		for i := range s.Destinations {
+			s.Destinations[i].Totals = api.ServerTotals{}
+		}
+	}
 }
 
 // findService returns the key of the service that text identifies by key or name.

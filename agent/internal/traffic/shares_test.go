@@ -94,3 +94,25 @@ func TestGroupWithoutAnOwnerHasNoTotals(t *testing.T) {
 		t.Errorf("a standby's counters count as the totals: %+v", got)
 	}
 }
+
+func TestDefaultHasNoTotalsWithoutAnActiveDirector(t *testing.T) {
+	for service, want := range map[string]bool{"tcp://192.0.2.7:80": true, "tcp://192.0.2.8:80": false} {
+		key := ipvs.ServiceKey{}
+		if err := key.UnmarshalText([]byte(service)); err != nil {
+			t.Fatal(err)
+		}
+		node := nodetest.New(func(string, string, []byte) ([]byte, error) {
+			counted := api.DestinationState{Totals: api.ServerTotals{Known: true, Connections: 1}}
+			return json.Marshal(api.ServicesReport{Services: []api.ServiceState{{Service: key, Destinations: []api.DestinationState{counted}}}})
+		})
+		node.Elect("d1", "")
+		state := node.Apply(t, "groups: {web: {vips: [192.0.2.7]}}\nservices: [{service: '"+service+"'}]")
+		report, err := Ask(t.Context(), node, state.Table(), api.ServicesQuery{Service: service})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := report.Services[0].Destinations[0].Totals; got.Known != want {
+			t.Errorf("%s has the totals %+v, want some: %t", service, got, want)
+		}
+	}
+}
