@@ -1,6 +1,6 @@
 // Connection sync: the daemons of each director, and the agents' findings in words.
 import { el } from "./draw.js";
-import { servedBy } from "./groups.js";
+import { groupsOf, servedBy } from "./groups.js";
 import { mark, prose } from "./parts.js";
 
 /** @import {Member, Status, SyncPath} from "./types.js" */
@@ -23,7 +23,9 @@ const sendersTo = (status, name) => status.nodes.filter((from) => from.name !== 
  */
 function pathTo(status, name) {
   const senders = sendersTo(status, name);
-  const sources = senders.length > 0 ? senders : status.nodes.filter((from) => status.groups || from.state === "active");
+  // Routers may turn to the reserve of an anycast group at any time.
+  const reserves = status.nodes.filter((from) => groupsOf(status).some((g) => g.reserve.includes(from.name)));
+  const sources = senders.length > 0 ? [...senders, ...reserves] : status.nodes.filter((from) => status.groups || from.state === "active");
   const badness = (/** @type {SyncPath} */ p) => (p.broken ? Number.MAX_SAFE_INTEGER : p.delay_ms || Number.MAX_SAFE_INTEGER - 1);
   return sources.flatMap((from) => from.sync_paths ?? []).filter((p) => p.node === name).sort((a, b) => badness(b) - badness(a))[0];
 }
