@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// askTimeout is how long a director that hangs can delay a new VIP.
+	// askTimeout is how long a director that hangs can delay a new VIP without services.
 	askTimeout = 500 * time.Millisecond
 	// The pause between two rounds grows from the first value to the second, since a wait may last for days.
 	firstPause, lastPause = 20 * time.Millisecond, 500 * time.Millisecond
@@ -154,7 +154,8 @@ func (g *Gate) ask(ctx context.Context, q Question, pending []vip.Address) []fin
 }
 
 func (g *Gate) askDirector(ctx context.Context, m cluster.Member, q Question) finding {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	deadline := time.Now().Add(askTimeout)
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	var r peers.Reply[Answer]
 	if m.Local {
@@ -166,6 +167,10 @@ func (g *Gate) askDirector(ctx context.Context, m cluster.Member, q Question) fi
 		return finding{id: m.ID, node: m.Name, Answer: r.Result}
 	}
 	f := finding{id: m.ID, node: m.Name, silent: true}
+	// A kernel that starts or stops a sync daemon can delay the whole answer. Once a director is known to be
+	// unreachable, the request fails at once.
+	isLate := !time.Now().Before(deadline)
+	f.Busy = isLate && len(q.Services) > 0
 	if peers.IsUnknown(r.Err) { // an older release starts every VIP, and the status of the owner shows them
 		f.Started, f.Revision = peers.Ask[api.NodeStatus](ctx, g.c.Node, m, peers.Status, nil).Result.VIPs, math.MaxUint64
 	}

@@ -214,3 +214,36 @@ func TestKernelWithoutIPVSIsNotBusy(t *testing.T) {
 		time.Sleep(time.Minute) // a count that is still running ends
 	})
 }
+
+func TestLateDirectorMayHaveTheConnections(t *testing.T) {
+	for name, then := range map[string]func(*site){
+		"it answers again": func(s *site) {
+			s.set(world{d2: carries(10)})
+			s.after(askTimeout+lastPause, undecided)
+			s.moved(toD2)
+		},
+		"it is dead": func(s *site) {
+			s.set(world{d2: io.EOF})
+			s.after(askTimeout+lastPause, fresh.String())
+		},
+		"it stays late": func(s *site) { s.after(carrierTimeout, fresh.String()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inSite(t, func(s *site) {
+				s.set(world{d2: context.DeadlineExceeded})
+				s.balance(web, fresh)
+				s.after(2*time.Second, undecided)
+				then(s)
+				time.Sleep(askTimeout) // the last question ends
+			})
+		})
+	}
+}
+
+func TestLateDirectorHoldsUpNoVIPWithoutServices(t *testing.T) {
+	inSite(t, func(s *site) {
+		s.set(world{d2: context.DeadlineExceeded})
+		s.list(fresh)
+		s.after(askTimeout, fresh.String())
+	})
+}

@@ -3,6 +3,7 @@ package newvips
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -89,6 +90,9 @@ func (s *site) State() cluster.State {
 func (s *site) handle(id, method string, _ []byte) ([]byte, error) {
 	d2 := s.world().d2
 	if err, failed := d2.(error); failed && id == "d2" {
+		if errors.Is(err, context.DeadlineExceeded) {
+			time.Sleep(askTimeout)
+		}
 		return nil, err
 	} else if id == "d3" || d2 == nil {
 		return json.Marshal(Answer{})
