@@ -205,6 +205,11 @@ func (c *core) wake(at time.Duration) { c.next = min(c.next, at) }
 // interval is the time between two rounds of requests.
 func (c *core) interval() time.Duration { return c.cfg.Timing.Interval() }
 
+// servesAlone reports whether Config.Gate lets this node grant no lease now.
+func (c *core) servesAlone() bool {
+	return c.cfg.Gate != nil && !c.cfg.Gate(0, func() bool { return false })
+}
+
 // recently returns the time since which a voter must have granted a request to count as responsive.
 func (c *core) recently(now time.Duration) time.Duration { return now - 2*c.cfg.Timing.Lease }
 

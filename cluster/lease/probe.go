@@ -72,7 +72,7 @@ func (g *grantor) answerProbe(now time.Duration, from string, r Request) error {
 	if term, _ := g.cfg.Raft.Leads(); g.promise.isOver(from, r.Term, term) {
 		return fmt.Errorf("%w: term %d is over", ErrRefused, r.Term)
 	}
-	if g.cfg.Gate != nil && !g.cfg.Gate(0, func() bool { return false }) {
+	if g.servesAlone() {
 		return fmt.Errorf("%w: this node serves alone", ErrRefused)
 	}
 	return nil

@@ -239,7 +239,8 @@ func (s *successor) Stands() bool { return s.cfg.Now() < s.stands }
 
 // HandlePoll answers a poll sent by the node from. Two candidates would split the votes, which costs an
 // election timeout. So this node refuses if it may stand for election itself, precedes the other
-// node and has the same log. If it agrees, it leaves the election to the other node for a while.
+// node and has the same log. It also refuses while it serves alone, since the winner would get no lease.
+// If it agrees, it leaves the election to the other node for a while.
 func (s *successor) HandlePoll(from string, r PollRequest) PollAnswer {
 	now := s.cfg.Now()
 	term, _ := s.cfg.Raft.Leads()
@@ -249,7 +250,8 @@ func (s *successor) HandlePoll(from string, r PollRequest) PollAnswer {
 	older := r.LastTerm < lastTerm || r.LastTerm == lastTerm && r.LastIndex < lastIndex
 	same := r.LastTerm == lastTerm && r.LastIndex == lastIndex
 	mine := same && now >= leaseEnd(s.promise.until) && s.maySucceed(s.promise.leader) && comesFirst(s.Told(), s.cfg.ID, r.Fitness.Bounded(), from)
-	free := wait == 0 && !mine && s.cfg.Raft.Follows() && s.promise.pending == 0 && term <= r.Term && !older && s.promise.yield(now, from)
+	mayVote := s.cfg.Raft.Follows() && s.promise.pending == 0 && term <= r.Term && !older
+	free := wait == 0 && !mine && mayVote && !s.servesAlone() && s.promise.yield(now, from)
 	if free {
 		s.yielded = now + s.cfg.Timing.Heartbeat/2
 	}

@@ -96,6 +96,22 @@ func TestAPollThatFails(t *testing.T) {
 	}
 }
 
+// TestAVoterThatServesAloneRefuses: the candidate would prepare a takeover, and then get no lease.
+func TestAVoterThatServesAloneRefuses(t *testing.T) {
+	f := newFollower("d3")
+	f.now = f.granted(t)
+	alone := true
+	f.machine.cfg.Gate = func(time.Duration, func() bool) bool { return !alone }
+	poll := PollRequest{Term: 3, LastTerm: 3, LastIndex: 9}
+	if f.machine.HandlePoll("d2", poll).Free {
+		t.Error("the voter agrees while it serves alone")
+	}
+	alone = false
+	if !f.machine.HandlePoll("d2", poll).Free {
+		t.Error("the voter refuses although it no longer serves")
+	}
+}
+
 // TestAVoterAgreesWhenTheLeaseHasEnded: until then, the voter reports when the lease ends. Once
 // it agrees, it keeps its promise to the end, but the promise is not renewed.
 func TestAVoterAgreesWhenTheLeaseHasEnded(t *testing.T) {
