@@ -83,7 +83,12 @@ func loseServers(r *run) {
 	}
 	r.await("the service of "+group+" refuses clients", 100*time.Millisecond, func() bool { return !r.echoes(groupVIPs[group]) })
 	r.serverless[group] = yes
-	r.judgeFor(2*r.hold, rule{"only the group without a server is not served", grace, func(r *run, v *view) error { return r.onlyUnserved(group, v) }})
+	state := api.ClientsNotServed
+	if drains && r.has("track") {
+		// The service may be unused on purpose, and a tcp check does not tell on which addresses its program has clients.
+		state = api.ClientsUnknown
+	}
+	r.judgeFor(2*r.hold, rule{"only the group without a server is not served", grace, func(r *run, v *view) error { return r.onlyUnserved(group, state, v) }})
 	r.serverless[group] = perhaps
 	r.note("the server of %s returns", group)
 	if drains {
@@ -95,7 +100,7 @@ func loseServers(r *run) {
 	r.serverless = nil
 }
 
-func (r *run) onlyUnserved(group string, v *view) error {
+func (r *run) onlyUnserved(group, state string, v *view) error {
 	if v.services[groupVIPs[group]] {
 		return fmt.Errorf("the service of %s answers", group)
 	}
@@ -103,7 +108,7 @@ func (r *run) onlyUnserved(group string, v *view) error {
 		for _, vip := range r.visited() {
 			want := api.ClientsServed
 			if vip == groupVIPs[group] {
-				want = api.ClientsNotServed
+				want = state
 			}
 			if g := verdict.groupOf(vip); r.has("group-states") && g.Clients != want {
 				return fmt.Errorf("%s says that %s is %q, and not %q: %s", h, g.Name, g.Clients, want, g.Why)
