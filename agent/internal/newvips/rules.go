@@ -31,7 +31,7 @@ type Answer struct {
 	Occupied []netip.Addr `json:"occupied,omitempty"` // another program has them on a VIP interface
 	Steers   bool         `json:"steers,omitempty"`   // false: its release lacks Gate.steer
 	Loads    []Load       `json:"loads,omitempty"`    // for each of Services; an older release gives none
-	Busy     bool         `json:"busy,omitempty"`     // the kernel has not given Loads in time
+	Busy     bool         `json:"busy,omitempty"`     // Loads, or the whole answer, did not come in time
 }
 
 // A finding is what one round has learned about one director.
