@@ -1,6 +1,7 @@
 package newvips
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -172,29 +173,37 @@ func (g *Gate) awaitCarriers(state fsm.State, findings []finding, held holders, 
 			}
 		}
 	}
-	busy := slices.ContainsFunc(findings, func(f finding) bool { return f.Busy })
+	var busy string // one of the directors whose counts are missing
+	for _, f := range findings {
+		if f.Busy {
+			busy = f.node
+		}
+	}
 	for id := range groups.All() {
 		free := slices.DeleteFunc(slices.Clone(start), func(a netip.Addr) bool { return slots.Home(a) != id })
 		if len(free) == 0 {
 			continue
 		}
-		var node, known string
+		var known string
 		for name := range before[free[0]] {
 			known = name
 		}
-		if busy || slices.ContainsFunc(findings, func(f finding) bool { return f.node == known && f.silent }) {
-			node = known // the counts are incomplete, and one late answer must not cost the connections
-		} else {
+		// Incomplete counts change no choice, and make the first one only for a director that has forwarded packets.
+		complete := busy == "" && !slices.ContainsFunc(findings, func(f finding) bool { return f.node == known && f.silent })
+		forwarded := slices.ContainsFunc(findings, func(f finding) bool { return s.load(f, slots, id).Forwards })
+		node := known
+		if complete || known == "" && forwarded {
 			node = s.carrier(state, findings, id, owners[id])
 		}
-		if node == "" && !busy {
+		if node == "" && busy == "" {
 			continue
 		}
-		if since[id].IsZero() {
+		begins := since[id].IsZero()
+		if begins {
 			since[id] = now
 		}
 		if now.Sub(since[id]) >= carrierTimeout {
-			g.c.Logger.Warn("new VIPs start, although another director may have their connections", "group", slots.Name(id), "director", node)
+			g.c.Logger.Warn("new VIPs start, although another director may have their connections", "group", slots.Name(id), "director", cmp.Or(node, busy))
 			continue
 		}
 		carriers := map[string]time.Time{}
@@ -203,6 +212,8 @@ func (g *Gate) awaitCarriers(state fsm.State, findings []finding, held holders, 
 		}
 		if node != known {
 			g.c.Logger.Info("new VIPs wait for the director that has their connections", "group", slots.Name(id), "director", node)
+		} else if begins {
+			g.c.Logger.Info("new VIPs wait for a director that may have their connections", "group", slots.Name(id), "director", busy)
 		}
 		s.since[id] = since[id]
 		for _, a := range free {

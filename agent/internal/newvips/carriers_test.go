@@ -247,3 +247,27 @@ func TestLateDirectorHoldsUpNoVIPWithoutServices(t *testing.T) {
 		s.after(askTimeout, fresh.String())
 	})
 }
+
+func TestLateDirectorHidesNoCarrier(t *testing.T) {
+	inSite(t, func(s *site) {
+		s.set(world{d2: carries(10), d3Late: true})
+		s.balance(web, fresh)
+		s.after(2*askTimeout+lastPause, undecided)
+		if s.logged("director=d2") != 1 {
+			t.Error("the VIP does not wait for d2")
+		}
+		s.moved(toD2)
+		time.Sleep(carrierTimeout + time.Second) // the questions end
+	})
+}
+
+func TestLogNamesTheLateDirector(t *testing.T) {
+	inSite(t, func(s *site) {
+		s.set(world{d3Late: true})
+		s.balance(web, fresh)
+		s.after(carrierTimeout+2*time.Second, fresh.String())
+		if n := s.logged("director=d3"); n != 2 {
+			t.Errorf("%d lines name d3, want one for each end of the wait", n)
+		}
+	})
+}

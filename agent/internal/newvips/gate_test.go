@@ -36,13 +36,14 @@ var (
 	macOfD2, away = net.HardwareAddr{2, 0, 0, 0, 0, 2}, net.HardwareAddr{2, 0, 0, 0, 0, 9}
 )
 
-// world is what the director d1 can find out. d3 always answers that it knows nothing.
+// world is what the director d1 can find out. d3 knows nothing.
 type world struct {
 	starting bool // d2 leads, and has not answered a hello yet
 	recorded []netip.Addr
 	here     bool             // another program has fresh on d1
 	d2       any              // its Answer, its error, or the api.NodeStatus of an older release
 	answers  net.HardwareAddr // for fresh, on the network
+	d3Late   bool
 
 	kernel []ipvs.DestinationEntry // of each service on d1
 	stalls chan struct{}           // the kernel answers when this is closed; nil = at once
@@ -61,10 +62,24 @@ type site struct {
 	mu    sync.Mutex
 	w     world
 	moves []string
+	log   strings.Builder
 }
 
 func (s *site) world() world { s.mu.Lock(); defer s.mu.Unlock(); return s.w }
 func (s *site) set(w world)  { s.mu.Lock(); defer s.mu.Unlock(); s.w = w }
+
+// Write takes the log.
+func (s *site) Write(line []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.log.Write(line)
+}
+
+func (s *site) logged(text string) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return strings.Count(s.log.String(), text)
+}
 
 func (s *site) Recorded() []netip.Addr { return s.world().recorded }
 
@@ -89,6 +104,10 @@ func (s *site) State() cluster.State {
 
 func (s *site) handle(id, method string, _ []byte) ([]byte, error) {
 	d2 := s.world().d2
+	if id == "d3" && s.world().d3Late {
+		time.Sleep(askTimeout)
+		return nil, context.DeadlineExceeded
+	}
 	if err, failed := d2.(error); failed && id == "d2" {
 		if errors.Is(err, context.DeadlineExceeded) {
 			time.Sleep(askTimeout)
@@ -120,7 +139,7 @@ func inSite(t *testing.T, test func(*site)) {
 }
 
 func (s *site) start() {
-	s.gate = New(Config{Node: s, Role: &s.role, Host: s, Kernel: s, DataDir: s.dir, Logger: slog.New(slog.DiscardHandler)})
+	s.gate = New(Config{Node: s, Role: &s.role, Host: s, Kernel: s, DataDir: s.dir, Logger: slog.New(slog.NewTextHandler(s, nil))})
 	ctx, cancel := context.WithCancel(s.t.Context())
 	s.stop = func() { cancel(); synctest.Wait() }
 	go s.gate.Run(ctx)
