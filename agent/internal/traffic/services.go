@@ -24,9 +24,12 @@ func Ask(ctx context.Context, node peers.Node, t ipvs.Table, query api.ServicesQ
 	}
 	err = peers.AskActive(ctx, node, peers.Services, query, &report)
 	if len(t.Groups()) > 0 && api.KindOf(err) == api.NoLeader {
-		for _, m := range peers.Directors(node.State()) {
+		state := node.State()
+		for _, m := range peers.Directors(state) {
 			if r := peers.Ask[api.ServicesReport](ctx, node, m, peers.Services, query); r.Err == nil {
-				dropStandbyTotals(t, r.Result.Services)
+				if m.ID != state.Active { // a director may stay active without a quorum
+					dropStandbyTotals(t, r.Result.Services)
+				}
 				return r.Result, nil
 			}
 		}
@@ -34,10 +37,11 @@ func Ask(ctx context.Context, node peers.Node, t ipvs.Table, query api.ServicesQ
 	return report, err
 }
 
-// dropStandbyTotals removes the totals that only an active director can report: those of the group default.
+// dropStandbyTotals removes the totals that only an active director can report: those of the group default, and
+// of firewall marks, which may stand for its addresses too.
 func dropStandbyTotals(t ipvs.Table, services []api.ServiceState) {
 	for _, s := range services {
-		if t.Spread(s.Service) {
+		if t.GroupOf(s.Service.Addr) != nil {
 			continue
 		}
 		for i := range s.Destinations {

@@ -8,7 +8,9 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/nodetest"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -95,8 +97,17 @@ func TestGroupWithoutAnOwnerHasNoTotals(t *testing.T) {
 	}
 }
 
+// withoutQuorum is a node that stays active although no leader exists.
+type withoutQuorum struct{ *nodetest.Node }
+
+func (n withoutQuorum) State() cluster.State {
+	state := n.Node.State()
+	state.Holds, state.Active, state.Leader = true, "d1", ""
+	return state
+}
+
 func TestDefaultHasNoTotalsWithoutAnActiveDirector(t *testing.T) {
-	for service, want := range map[string]bool{"tcp://192.0.2.7:80": true, "tcp://192.0.2.8:80": false} {
+	for service, want := range map[string]bool{"tcp://192.0.2.7:80": true, "tcp://192.0.2.8:80": false, "fwmark://7": false} {
 		key := ipvs.ServiceKey{}
 		if err := key.UnmarshalText([]byte(service)); err != nil {
 			t.Fatal(err)
@@ -107,12 +118,14 @@ func TestDefaultHasNoTotalsWithoutAnActiveDirector(t *testing.T) {
 		})
 		node.Elect("d1", "")
 		state := node.Apply(t, "groups: {web: {vips: [192.0.2.7]}}\nservices: [{service: '"+service+"'}]")
-		report, err := Ask(t.Context(), node, state.Table(), api.ServicesQuery{Service: service})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := report.Services[0].Destinations[0].Totals; got.Known != want {
-			t.Errorf("%s has the totals %+v, want some: %t", service, got, want)
+		for asked, want := range map[peers.Node]bool{node: want, withoutQuorum{node}: true} {
+			report, err := Ask(t.Context(), asked, state.Table(), api.ServicesQuery{Service: service})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := report.Services[0].Destinations[0].Totals; got.Known != want {
+				t.Errorf("%T: %s has the totals %+v, want some: %t", asked, service, got, want)
+			}
 		}
 	}
 }
