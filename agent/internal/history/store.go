@@ -26,6 +26,7 @@ const (
 type store struct {
 	// changed signals news, and written this node's own. That an open span has grown longer is no news.
 	changed, written notify.Change
+	opened           time.Time
 
 	mu sync.Mutex
 	book
@@ -60,7 +61,7 @@ type entry struct {
 }
 
 func newStore(node string, clock Clock) *store {
-	return &store{book: book{frame: frame{Clock: clock, offsets: map[string]time.Duration{}}, node: node, run: rand.Text()[:10], edition: 1, entries: map[string]*entry{}}}
+	return &store{opened: time.Now(), book: book{frame: frame{Clock: clock, offsets: map[string]time.Duration{}}, node: node, run: rand.Text()[:10], edition: 1, entries: map[string]*entry{}}}
 }
 
 // edit calls change with the lock, after all times have followed any step of the clock.

@@ -13,7 +13,7 @@ import (
 // tell records the events of outages that are this node's to record, and marks them in the record. It reports whether
 // more may fall due without any news.
 func (k *Keeper) tell(record spans.Record) (waits bool) {
-	starts, ends, waits := untold(spans.Periods(record), k.Name, record.Now)
+	starts, ends, waits := untold(spans.Periods(record), k.Name, record.Now, time.Since(k.store.opened))
 	for _, o := range spans.Outages(starts) {
 		cause := api.GroupsText(o.Groups) + ": " + strings.Join(o.Causes, "; ")
 		k.Events.Add(api.Event{Kind: api.EventOutage, Time: o.Start, Groups: o.Groups, OneOwner: true, Cause: cause})
@@ -33,8 +33,8 @@ func (k *Keeper) tell(record spans.Record) (waits bool) {
 }
 
 // untold returns the outages whose start or end node must record. An owner records its own failure at once. Whoever ends
-// an outage records what is missing then, once the copies are new enough to show that.
-func untold(periods []spans.Period, node string, now time.Time) (starts, ends []spans.Period, waits bool) {
+// an outage records what is missing then, once the copies are new enough to show that. age is how long the agent has run.
+func untold(periods []spans.Period, node string, now time.Time, age time.Duration) (starts, ends []spans.Period, waits bool) {
 	// Spans without an id come from the events of an older release, which has recorded its outages itself.
 	own := func(s *spans.Span) bool { return s != nil && s.Node == node && s.ID != "" }
 	for _, p := range periods {
@@ -63,7 +63,9 @@ func untold(periods []spans.Period, node string, now time.Time) (starts, ends []
 		failed := slices.IndexFunc(p.Owners, func(s *spans.Span) bool { return own(s) && s.Kind == spans.Unable && len(s.Faults()) > 0 })
 		responsible, due := own(p.Next), p.End.Add(copyDelay)
 		if p.End.IsZero() && len(p.Owners) > 0 {
-			responsible, due = own(p.Owners[len(p.Owners)-1]), p.Start.Add(spans.MaxMove)
+			responsible = own(p.Owners[len(p.Owners)-1])
+			// After a crash, the disk lacks the last seconds of service, and only the copies show when the gap began.
+			due = spans.Later(p.Start.Add(spans.MaxMove), now.Add(copyDelay-age))
 		}
 		ripe := responsible && !due.After(now)
 		waits = waits || responsible && !ripe

@@ -163,9 +163,21 @@ func TestOwnerAfterALongGapAwaitsTheCopies(t *testing.T) {
 		tells      bool
 	}{{time.Second, 0, true}, {time.Minute, 0, false}, {time.Minute, copyDelay, true}} {
 		gap := spans.Period{State: spans.Nobody, Start: took.Add(-tt.gap), Owners: []*spans.Span{owner}}
-		starts, _, waits := untold([]spans.Period{gap}, "d1", took.Add(tt.since))
+		starts, _, waits := untold([]spans.Period{gap}, "d1", took.Add(tt.since), time.Hour)
 		if (len(starts) == 1) != tt.tells || !tt.tells && !waits {
 			t.Errorf("%+v: %d events, waits: %t", tt, len(starts), waits)
+		}
+	}
+}
+
+func TestRestartedOwnerAwaitsTheCopies(t *testing.T) {
+	now := time.Now()
+	owner := &spans.Span{ID: "1", Kind: spans.Serving, Node: "d1", Start: now.Add(-time.Hour), End: now.Add(-time.Minute)}
+	gap := spans.Period{State: spans.Nobody, Start: owner.End, Owners: []*spans.Span{owner}}
+	for age, tells := range map[time.Duration]bool{copyDelay / 10: false, copyDelay: true} {
+		starts, _, waits := untold([]spans.Period{gap}, "d1", now, age)
+		if (len(starts) == 1) != tells || waits == tells {
+			t.Errorf("%v after its start: %d events, waits: %t", age, len(starts), waits)
 		}
 	}
 }
