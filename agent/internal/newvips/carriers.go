@@ -188,11 +188,13 @@ func (g *Gate) awaitCarriers(state fsm.State, findings []finding, held holders, 
 		for name := range before[free[0]] {
 			known = name
 		}
-		// Incomplete counts change no choice, and make the first one only for a director that has forwarded packets.
+		// Incomplete counts change no choice. For the first one, they must include the owner's, and show forwarded packets.
 		complete := busy == "" && !slices.ContainsFunc(findings, func(f finding) bool { return f.node == known && f.silent })
 		forwarded := slices.ContainsFunc(findings, func(f finding) bool { return s.load(f, slots, id).Forwards })
+		ownerIsBusy := slices.ContainsFunc(findings, func(f finding) bool { return f.Busy && f.id == owners[id] })
+		sufficeAtFirst := known == "" && forwarded && !ownerIsBusy
 		node := known
-		if complete || known == "" && forwarded {
+		if complete || sufficeAtFirst {
 			node = s.carrier(state, findings, id, owners[id])
 		}
 		if node == "" && busy == "" {
@@ -203,7 +205,7 @@ func (g *Gate) awaitCarriers(state fsm.State, findings []finding, held holders, 
 			since[id] = now
 		}
 		if now.Sub(since[id]) >= carrierTimeout {
-			g.c.Logger.Warn("new VIPs start, although another director may have their connections", "group", slots.Name(id), "director", cmp.Or(node, busy))
+			g.c.Logger.Warn("new VIPs start, although another director may have their connections", "group", slots.Name(id), "director", cmp.Or(busy, node))
 			continue
 		}
 		carriers := map[string]time.Time{}

@@ -271,3 +271,16 @@ func TestLogNamesTheLateDirector(t *testing.T) {
 		}
 	})
 }
+
+func TestBusyOwnerKeepsItsGroupBesideLeftovers(t *testing.T) {
+	inSite(t, func(s *site) {
+		forwarded := []ipvs.DestinationEntry{{ActiveConnections: 10, Stats: ipvs.Stats{InPackets: 1}}}
+		stalls := make(chan struct{})
+		s.set(world{d2: carries(1), kernel: forwarded, stalls: stalls})
+		s.balance(web, fresh)
+		s.after(time.Second, undecided)
+		close(stalls)
+		s.after(askTimeout+lastPause, fresh.String())
+		s.moved()
+	})
+}
