@@ -47,8 +47,9 @@ routing-files = --file $(CURDIR)/docs/reference/anycast.md --file $(CURDIR)/.gue
 server-files = --file $(CURDIR)/.guest/nginx --file $(CURDIR)/.guest/vsftpd --file $(CURDIR)/agent/internal/diagnose/firewall/testdata \
 	--file $(CURDIR)/.guest/postgresql/usr --file /usr/bin/nice --file /usr/bin/setpriv
 
-# Upgrades begin with FROM, the newest release. 0.5.0, 0.4.0 and OLDER lack features that must be safe beside them.
-FROM  ?= 33ca5b21
+# Upgrades begin with FROM, the newest release. The others lack features that must be safe beside them.
+FROM  ?= b591a593
+0.6.0 := 33ca5b21
 0.5.0 := 070d2fbf
 0.4.0 := 0af5f87b
 OLDER := be7b6915
@@ -56,8 +57,9 @@ commit  = $(shell git rev-parse --quiet --verify --short=12 '$(1)^{commit}' 2>/d
 release = $(CURDIR)/bin/_release/$(or $(call commit,$(1)),$(1))/ipvs-ha
 # Without the git history, the tests of upgrades are skipped, and the summary names them.
 built = $(if $(call commit,$($(1))),$(call release,$($(1))))
-releases := $(sort $(foreach r,FROM 0.5.0 0.4.0 OLDER,$(call built,$(r))))
-with-releases = IPVS_HA_OLD_BIN=$(call built,FROM) IPVS_HA_050_BIN=$(call built,0.5.0) IPVS_HA_040_BIN=$(call built,0.4.0) IPVS_HA_OLDER_BIN=$(call built,OLDER)
+releases := $(sort $(foreach r,FROM 0.6.0 0.5.0 0.4.0 OLDER,$(call built,$(r))))
+with-releases = IPVS_HA_OLD_BIN=$(call built,FROM) IPVS_HA_060_BIN=$(call built,0.6.0) IPVS_HA_050_BIN=$(call built,0.5.0) \
+	IPVS_HA_040_BIN=$(call built,0.4.0) IPVS_HA_OLDER_BIN=$(call built,OLDER)
 
 # A guest with a constant speed of 2^PACE ns per instruction: make bench-failover PACE=1
 export IPVS_HA_PACE = $(PACE)

@@ -84,10 +84,10 @@ func TestReturnsBehindSpanningTree(t *testing.T) {
 	run("without a gateway", allOf{barePair, vips}, 2.5, 5)
 	run("groups", allOf{aPair, ownedGroups, withoutServices}, 2.5, 5, 8)
 	run("three", allOf{threeNodes, routed, vips}, 2.5, 5, 8)
-	t.Run("an owner of the last release", func(t *testing.T) {
+	t.Run("an owner of 0.6.0", func(t *testing.T) {
 		alongside(t)
 		l := newLab(t, aPair, vips)
-		l.nodes[0].program = released(t, newest)
+		l.nodes[0].program = released(t, beforeDeadlines)
 		l.startProxies(haproxy)
 		l.start()
 		for _, leave := range []absence{unplugged, powerCut, stopped} {

@@ -224,7 +224,7 @@ groups:
 		daemons   bool // the second host has the same rules, and receives the connections
 		early     bool // see oldHost
 		late      bool
-		older     bool // the second host runs the last release
+		older     bool // the second host runs 0.6.0
 		group     bool // that fails back to the second host
 		then      event
 	}{
@@ -235,7 +235,7 @@ groups:
 		{name: "addresses removed first", formation: aPair, active: 1, early: true, then: hostLoss},
 		{name: "addresses removed first with daemons", formation: threeNodes, active: 1, early: true, daemons: true, then: transfer},
 		{name: "cluster in service", formation: aPair, active: 1, late: true, then: transfer},
-		{name: "last release active", formation: aPair, active: 1, older: true, then: transfer},
+		{name: "0.6.0 active", formation: aPair, active: 1, older: true, then: transfer},
 		{name: "group", formation: aPair, active: 1, group: true},
 		{name: "group with addresses removed first", formation: aPair, active: 1, group: true, early: true},
 	} {
@@ -253,7 +253,7 @@ groups:
 				n.noSync = !tt.daemons
 			}
 			if tt.older {
-				second.program = released(t, newest)
+				second.program = released(t, beforeDeadlines)
 			}
 			if tt.group {
 				old.vips, old.group = inGroup, "web"

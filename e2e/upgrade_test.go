@@ -19,10 +19,11 @@ import (
 
 // These variables name the programs of releases, which make builds from the git history.
 const (
-	newest       = "IPVS_HA_OLD_BIN"   // FROM in the Makefile
-	beforeFollow = "IPVS_HA_050_BIN"   // it lacks owner_only and "hooks run"
-	beforeLoans  = "IPVS_HA_040_BIN"   // it lacks optional checks and loans
-	beforeGroups = "IPVS_HA_OLDER_BIN" // it lacks groups with one owner, source NAT, and the marks of connections
+	newest          = "IPVS_HA_OLD_BIN"   // FROM in the Makefile
+	beforeDeadlines = "IPVS_HA_060_BIN"   // it lacks deadlines, the search for a new VIP's carrier, and the rules for a late return
+	beforeFollow    = "IPVS_HA_050_BIN"   // it lacks owner_only and "hooks run"
+	beforeLoans     = "IPVS_HA_040_BIN"   // it lacks optional checks and loans
+	beforeGroups    = "IPVS_HA_OLDER_BIN" // it lacks groups with one owner, source NAT, and the marks of connections
 )
 
 func released(t *testing.T, variable string) string {
@@ -173,11 +174,12 @@ func TestUpgradeUnderOverload(t *testing.T) {
 // TestUpgradeOfNATInGroups upgrades a pair, and takes that back on one half. Its translated flows survive each step.
 func TestUpgradeOfNATInGroups(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced)
-	t.Run("newest", func(t *testing.T) { upgradeNATFrom(t, released(t, newest)) })
-	t.Run("0.4.0", func(t *testing.T) { upgradeNATFrom(t, released(t, beforeLoans)) })
+	t.Run("newest", func(t *testing.T) { upgradeNATFrom(t, newest) })
+	t.Run("0.4.0", func(t *testing.T) { upgradeNATFrom(t, beforeLoans) })
 }
 
-func upgradeNATFrom(t *testing.T, old string) {
+func upgradeNATFrom(t *testing.T, release string) {
+	old := released(t, release)
 	l := newLab(t, aPair, sourceNAT, ownedGroups, slowly, withProgram(old))
 	l.startWith(natTable)
 	held := l.openFlows(48)
@@ -188,6 +190,9 @@ func upgradeNATFrom(t *testing.T, old string) {
 		n.program = program
 		n.start()
 		l.awaitOwners(l.groups...)
+		if release == newest { // it knows deadlines
+			continue
+		}
 		switch other := l.others(n)[0]; old {
 		case other.program:
 			n.refusesDeadlines(other)

@@ -1,7 +1,7 @@
 # A director. Write /etc/ipvs-ha with "setup" first: see docs/reference/containers.md.
 services:
   ipvs-ha:
-    image: ipvs-ha:0.7.0
+    image: ipvs-ha:0.8.0
     container_name: ipvs-ha
     restart: always
     stop_grace_period: 30s
