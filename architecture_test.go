@@ -24,7 +24,7 @@ var importRules = []struct{ packages, forbidden, except, why string }{
 	{`^/cluster/internal/transport$`, `^/cluster(/lease)?$|^/cluster/internal/`, ``, "it sees the node only through its configuration"},
 	{`^/cluster/(lease|peer|internal/)`, `^/cluster/internal/serving$`, ``, "only package cluster connects the leases to a node"},
 	{`^/cluster(/|$)`, `^/(ipvs|fsm|api|configs)$`, ``, "the cluster does not know what it replicates"},
-	{`^/fsm$`, `^/`, `^/(ipvs|access|internal/slot)$`, "every member must apply an entry in the same way, whatever its host"},
+	{`^/fsm$`, `^/`, `^/(ipvs|access|internal/(feature|slot))$`, "every member must apply an entry in the same way, whatever its host"},
 	{`^/agent/internal/`, `^/agent$`, ``, "a part is tested without an agent"},
 }
 

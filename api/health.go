@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/feature"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -164,8 +165,8 @@ func (rs *resources) postProbe(w http.ResponseWriter, r *http.Request) error {
 // Probe probes a real server once, from the node that receives the request. The result changes nothing.
 func (c *Client) Probe(ctx context.Context, probe Probe) (result ProbeResult, err error) {
 	_, err = c.do(ctx, http.MethodPost, "/v1/probe", nil, probe, &result)
-	if err != nil && lacksRecordChecks(err) {
-		err = NewProblem(Refused, "this dns check uses require_answer or expect, but the agent runs an older release; upgrade it")
+	if f, refused := feature.Refused(err); refused {
+		err = NewProblem(Refused, "this probe uses "+f.Name+", but the agent runs an older release; upgrade it")
 	}
 	return result, err
 }

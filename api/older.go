@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/feature"
 	"github.com/ipvs-ha/ipvs-ha/internal/release"
 )
 
@@ -139,32 +140,15 @@ func (c *Client) checkUnderstood(ctx context.Context, w Write) error {
 // undecodedList matches what releases without port lists say about one.
 var undecodedList = regexp.MustCompile(`unknown scheme "tcp\+udp"|port "\d+[-,][-,\d]+" is not a number`)
 
-// lacksRecordChecks reports whether err is from an agent that does not know require_answer and expect in a dns check.
-func lacksRecordChecks(err error) bool {
-	return strings.Contains(err.Error(), `unknown field "require_answer"`) || strings.Contains(err.Error(), `unknown field "expect"`)
-}
-
 // explainOlder replaces the error with which an older agent refuses to decode a newer feature.
 func (c *Client) explainOlder(ctx context.Context, err error) error {
-	uses := func(feature string) error {
+	if f, refused := feature.Refused(err); refused {
 		// After an error, the message only lacks the name.
 		view, _ := c.Table(ctx, true)
-		return NewProblem(Refused, "nothing was changed: this change uses "+feature+", but "+cmp.Or(view.Node, "the agent")+" runs an older release; upgrade every member")
-	}
-	if lacksRecordChecks(err) {
-		return uses("require_answer or expect in a dns check")
-	}
-	if strings.Contains(err.Error(), `unknown field "persistent_clients"`) {
-		return uses("persistent_clients")
-	}
-	if strings.Contains(err.Error(), `unknown field "delete_delay"`) || strings.Contains(err.Error(), `unknown field "deadline"`) {
-		return uses("delete_delay or the deadline of a drain")
+		return NewProblem(Refused, "nothing was changed: this change uses "+f.Name+", but "+cmp.Or(view.Node, "the agent")+" runs an older release; upgrade every member")
 	}
 	if strings.Contains(err.Error(), `unknown field "snat"`) || undecodedList.MatchString(err.Error()) {
 		return NewProblem(Refused, "nothing was changed: this change uses source NAT or port lists, but the agent runs an older release; upgrade every member")
-	}
-	if strings.Contains(err.Error(), "snat: must be auto or a list of one address") {
-		return NewProblem(Refused, "nothing was changed: this change uses several addresses in snat, but the agent runs an older release; upgrade every member")
 	}
 	if strings.Contains(err.Error(), `unknown field "groups"`) {
 		return NewProblem(Refused, "nothing was changed: this change uses groups, but the agent runs an older release; upgrade every member")

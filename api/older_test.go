@@ -90,7 +90,7 @@ func TestRecordChecksOnOlderAgent(t *testing.T) {
 	client := firstRelease(t, map[string]string{"/v1/table": `{"node":"d1","table":{"services":[]}}`})
 	for _, key := range []string{"require_answer", "expect"} {
 		err := client.explainOlder(t.Context(), NewProblem(Malformed, `request body: checks: json: unknown field "`+key+`"`))
-		if KindOf(err) != Refused || !strings.Contains(err.Error(), "in a dns check, but") {
+		if KindOf(err) != Refused || !strings.Contains(err.Error(), "require_answer or expect, but") {
 			t.Errorf("%s: %v, want a refusal that names the cause", key, err)
 		}
 	}

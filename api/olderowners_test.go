@@ -19,6 +19,7 @@ func TestAnAgentWithOnlyAnycastGroups(t *testing.T) {
 }
 
 func TestOlderAgentsAndLists(t *testing.T) {
+	client := firstRelease(t, map[string]string{"/v1/table": `{"node":"d1","table":{"services":[]}}`})
 	for text, older := range map[string]bool{
 		`snat: must be auto or a list of one address`:                                                         true,
 		`snat: must be auto or a list of addresses`:                                                           false,
@@ -27,7 +28,7 @@ func TestOlderAgentsAndLists(t *testing.T) {
 		`"10.9.0.1:80,443" is not ADDRESS:PORT or [IPv6]:PORT: port "80,443" is not a number from 0 to 65535`: true,
 		`"10.9.0.1:70000" is not ADDRESS:PORT or [IPv6]:PORT: port "70000" is not a number from 0 to 65535`:   false,
 	} {
-		if err := new(Client).explainOlder(t.Context(), NewProblem(Invalid, text)); strings.Contains(err.Error(), "older release") != older {
+		if err := client.explainOlder(t.Context(), NewProblem(Invalid, text)); strings.Contains(err.Error(), "older release") != older {
 			t.Errorf("%s: %v", text, err)
 		}
 	}

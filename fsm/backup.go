@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/feature"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -63,17 +64,10 @@ func (s State) Backup(origin BackupOrigin) ([]byte, error) {
 	}
 	// The cluster that restores the backup has slots of its own, and needs their level only if a table has such groups.
 	saved.slots = saved.newSlots(assign(nil, saved.table.Owned()), nil, 0)
-	if saved.level == levelRecords && !saved.hadRecordChecks() {
-		saved.level = levelStay
-	}
-	if saved.level == levelStay && !saved.hadStay() {
-		saved.level = levelDeadlines
-	}
-	if saved.level == levelDeadlines && !saved.hadDeadlines() {
-		saved.level = levelPools
-	}
-	if saved.level == levelPools && !saved.hadPool() {
-		saved.level = levelTeams
+	for f := range feature.All() {
+		if saved.level == f.Level && !saved.had(f) {
+			saved.level--
+		}
 	}
 	if saved.level == levelTeams && !saved.hasTeams() {
 		saved.level = levelNAT
@@ -164,17 +158,10 @@ func (b *Backup) unpack(packed []byte) error {
 	if s.level < levelNAT && (s.hadNAT() || !s.table.ListMarks().IsZero()) {
 		return fmt.Errorf("level %d has no source NAT and no port lists", s.level)
 	}
-	if s.level < levelRecords && s.hadRecordChecks() {
-		return fmt.Errorf("level %d has no require_answer and no expect in dns checks", s.level)
-	}
-	if s.level < levelStay && s.hadStay() {
-		return fmt.Errorf("level %d has no persistent_clients", s.level)
-	}
-	if s.level < levelDeadlines && s.hadDeadlines() {
-		return fmt.Errorf("level %d has no delete_delay and no deadlines", s.level)
-	}
-	if s.level < levelPools && s.hadPool() {
-		return fmt.Errorf("level %d has only one source address for a service", s.level)
+	for f := range feature.All() {
+		if s.level < f.Level && s.had(f) {
+			return fmt.Errorf("level %d does not allow %s", s.level, f.Name)
+		}
 	}
 	if s.level < levelTeams && s.hasTeams() {
 		return fmt.Errorf("level %d has no drains for a scope, no local names and at most %d drains", s.level, ipvs.MaxDrains)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/feature"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -23,22 +24,15 @@ func (r Expire) check(Command) error {
 	return nil
 }
 
-func (r Expire) level() int { return levelDeadlines }
+func (r Expire) level() int { return feature.Deadlines }
 
 func (r Expire) apply(s State, _ Command, _ *Result) (State, error) {
 	s.effective = s.effective.WithEnded(r...)
 	return s, nil
 }
 
-func delaysDeletion(s ipvs.Service) bool { return s.DeleteDelay != 0 }
-
 func hasDead(v ipvs.ServiceVerdict) bool {
 	return slices.ContainsFunc(v.Shares, func(s ipvs.Share) bool { return s.Dead })
-}
-
-// hadDeadlines reports whether a part of s that a backup has needs levelDeadlines.
-func (s State) hadDeadlines() bool {
-	return s.effective.Drains().Timed() || slices.ContainsFunc(s.revisions(), func(r *Revision) bool { return r.Table.UsesDeleteDelay() })
 }
 
 // restoredDrains returns the drains of a backup that is restored at that time. A deadline that was running begins

@@ -17,6 +17,8 @@
 //   - The level is raised by a command, Raise, when the first write needs it and all members are
 //     known to support it. For a member that is down, the release that it last ran counts. A write
 //     that is refused or changes nothing raises no level.
+//   - Above level 9, only an operator's change raises the level, because that ends the way back to
+//     an older release. What an agent writes by itself may use a later level only once the cluster has it.
 //   - The leader does not admit a new node whose release does not support the level: this node
 //     would refuse old log entries.
 //   - A snapshot names its level, and an older release refuses it. After a raise, package cluster

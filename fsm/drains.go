@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/feature"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -42,7 +43,7 @@ func (r DrainServers) check(Command) error {
 
 func (r DrainServers) level() int {
 	if slices.ContainsFunc(r.Add, func(d ipvs.Drain) bool { return d.Deadline.Set }) {
-		return levelDeadlines
+		return feature.Deadlines
 	}
 	if r.Limit != 0 || slices.ContainsFunc(r.Add, drainsScope) || slices.ContainsFunc(r.Remove, func(t ipvs.Target) bool { return t.Only != "" }) {
 		return levelTeams

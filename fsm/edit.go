@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/feature"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -17,17 +18,8 @@ func (e Edit) check(Command) error {
 }
 
 func (e Edit) level() int {
-	if slices.ContainsFunc(e, func(c ipvs.Change) bool { return c.Checks != nil && c.Checks.NeedRecords() }) {
-		return levelRecords
-	}
-	if slices.ContainsFunc(e, func(c ipvs.Change) bool { return c.Op == ipvs.SetPersistentClients || c.PersistentClients != "" }) {
-		return levelStay
-	}
-	if slices.ContainsFunc(e, func(c ipvs.Change) bool { return c.Service != nil && delaysDeletion(*c.Service) }) {
-		return levelDeadlines
-	}
-	if slices.ContainsFunc(e, func(c ipvs.Change) bool { return hasPool(c.Service) }) {
-		return levelPools
+	if level := feature.OfChanges(e); level > 0 {
+		return level
 	}
 	if slices.ContainsFunc(e, func(c ipvs.Change) bool { return c.Key.IsList() || translates(c.Service) }) {
 		return levelNAT

@@ -7,13 +7,15 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/feature"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // MaxLevel is the highest level that this release supports. Each level allows requests and
 // fields that earlier releases refuse. The package comment explains why a cluster needs levels.
-const MaxLevel = levelRecords
+const MaxLevel = feature.MaxLevel
 
+// The later levels are rows in package feature.
 const (
 	// levelChecks allows health checks and related features: backups, verdicts and drained
 	// servers.
@@ -33,15 +35,6 @@ const (
 	levelNAT = 6
 	// levelTeams allows drains for a scope, more than ipvs.MaxDrains drains, and local names.
 	levelTeams = 7
-	// levelPools allows several source addresses for one service.
-	levelPools = 8
-	// levelDeadlines allows the ways in which a server's connections end after a time: the deadline of a drain,
-	// delete_delay, and the verdict that a server is dead.
-	levelDeadlines = 9
-	// levelStay allows the key persistent_clients.
-	levelStay = 10
-	// levelRecords allows the keys require_answer and expect of a dns check.
-	levelRecords = 11
 )
 
 // Raise is a Request that raises the cluster to the given level. A cluster never returns to a lower
@@ -143,14 +136,9 @@ func extendsSync(s *ipvs.Sync) bool {
 	return s != nil && (s.Transport != ipvs.SyncAuto || s.NoPrompt)
 }
 
-// hadStay reports whether the table, or one in the history, needs levelStay.
-func (s State) hadStay() bool {
-	return slices.ContainsFunc(s.revisions(), func(r *Revision) bool { return r.Table.PersistentClients() == ipvs.ClientsStay })
-}
-
-// hadRecordChecks reports whether the table, or one in the history, needs levelRecords.
-func (s State) hadRecordChecks() bool {
-	return slices.ContainsFunc(s.revisions(), func(r *Revision) bool { return r.Table.Checks().NeedRecords() })
+// had reports whether the drains, the table or one in the history use f.
+func (s State) had(f feature.Feature) bool {
+	return slices.ContainsFunc(s.revisions(), func(r *Revision) bool { return f.In(r.Table, s.effective.Drains()) })
 }
 
 // levelSection keeps the level in the first line of a snapshot.

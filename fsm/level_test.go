@@ -10,6 +10,14 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// Releases have stored these numbers, so the tests do not take them from package feature.
+const (
+	levelPools     = 8
+	levelDeadlines = 9
+	levelStay      = 10
+	levelRecords   = 11
+)
+
 // checks returns changes that need levelChecks, for the table that everyKind makes.
 func checks() []ipvs.Change {
 	d := destination(1, 0)

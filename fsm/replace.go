@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/feature"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -14,17 +15,8 @@ type Replace ipvs.Document
 func (r Replace) check(Command) error { return nil }
 
 func (r Replace) level() int {
-	if r.Checks.NeedRecords() {
-		return levelRecords
-	}
-	if r.PersistentClients != "" {
-		return levelStay
-	}
-	if slices.ContainsFunc(r.Services, delaysDeletion) {
-		return levelDeadlines
-	}
-	if slices.ContainsFunc(r.Services, func(s ipvs.Service) bool { return hasPool(&s) }) {
-		return levelPools
+	if level := feature.OfDocument(ipvs.Document(r)); level > 0 {
+		return level
 	}
 	if slices.ContainsFunc(r.Services, func(s ipvs.Service) bool { return translates(&s) }) {
 		return levelNAT

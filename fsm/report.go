@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/feature"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -87,7 +88,7 @@ func (r Report) check(Command) error {
 
 func (r Report) level() int {
 	if slices.ContainsFunc(r.Services, hasDead) {
-		return levelDeadlines
+		return feature.Deadlines
 	}
 	if slices.ContainsFunc(r.Services, func(v ipvs.ServiceVerdict) bool { return v.Key.IsList() }) {
 		return levelNAT

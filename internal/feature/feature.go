@@ -1,0 +1,113 @@
+// Package feature says which feature level a table or a change needs, and which releases can read that level.
+// Package fsm explains levels. It also has the rules of those below 8, for which a change and a document differ.
+//
+// A new field of the table needs one row in levels.go.
+package feature
+
+import (
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// A Feature is what one level adds.
+type Feature struct {
+	Level int
+	// Name follows the words "this change uses".
+	Name string
+
+	// An older agent refuses a request with the feature because it does not know one of the JSON fields, or with
+	// the words in refusal.
+	fields  []string
+	refusal string
+
+	// op is a kind of change that needs the level whatever it carries.
+	op ipvs.Op
+	// inDocument must also find a default that is spelled out, because older releases cannot decode its field.
+	inDocument func(ipvs.Document) bool
+	// inTable runs for each write while the cluster lacks the level.
+	inTable func(ipvs.Table) bool
+	// inDrains is nil if drains have no part in the feature.
+	inDrains func(ipvs.Drains) bool
+}
+
+// All yields the features, the newest first.
+func All() iter.Seq[Feature] { return slices.Values(levels) }
+
+// In reports whether a table or its drains use f.
+func (f Feature) In(table ipvs.Table, drains ipvs.Drains) bool {
+	return f.inTable(table) || f.inDrains != nil && f.inDrains(drains)
+}
+
+// OfDocument returns the level of the newest feature that doc has, or 0.
+func OfDocument(doc ipvs.Document) int {
+	for _, f := range levels {
+		if f.inDocument(doc) {
+			return f.Level
+		}
+	}
+	return 0
+}
+
+// OfChanges returns the level of the newest feature that one of the changes has, or 0.
+func OfChanges(changes []ipvs.Change) (level int) {
+	for _, c := range changes {
+		doc := carriedBy(c)
+		for _, f := range levels {
+			isOwnOp := f.op != "" && c.Op == f.op
+			if isOwnOp || f.inDocument(doc) {
+				level = max(level, f.Level)
+			}
+		}
+	}
+	return level
+}
+
+// carriedBy returns the values of c as a document. It ignores c.Op, as the decoder of an older release does.
+func carriedBy(c ipvs.Change) ipvs.Document {
+	doc := ipvs.Document{Sync: c.Sync, Timeouts: c.Timeouts, VIPs: c.VIPs, PersistentClients: c.PersistentClients}
+	if c.Checks != nil {
+		doc.Checks = *c.Checks
+	}
+	if c.Groups != nil {
+		doc.Groups = *c.Groups
+	}
+
+	if c.Service != nil {
+		doc.Services = append(doc.Services, *c.Service)
+	}
+	if c.Destination != nil {
+		doc.Services = append(doc.Services, ipvs.Service{Key: c.Key, Destinations: []ipvs.Destination{*c.Destination}})
+	}
+	return doc
+}
+
+// Refused returns the feature that an older agent could not decode when it answered with err. Those releases give no
+// code for that, and their texts no longer change.
+func Refused(err error) (Feature, bool) {
+	if err == nil {
+		return Feature{}, false
+	}
+
+	text := err.Error()
+	isUnknown := func(field string) bool { return strings.Contains(text, `unknown field "`+field+`"`) }
+	for _, f := range levels {
+		hasRefusal := f.refusal != "" && strings.Contains(text, f.refusal)
+		if hasRefusal || slices.ContainsFunc(f.fields, isUnknown) {
+			return f, true
+		}
+	}
+	return Feature{}, false
+}
+
+// RuledOut returns the newest release that can read the level from, but not the level to, or "" if there is none.
+func RuledOut(from, to int) string {
+	for _, way := range waysBack {
+		if from <= way.level && way.level < to {
+			return way.release
+		}
+	}
+	return ""
+}

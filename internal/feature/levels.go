@@ -1,0 +1,60 @@
+package feature
+
+import (
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// Deadlines is the level of the requests that end a server's connections after a time, and of the verdict that a server
+// is dead. It is the highest level to which a cluster may rise by itself: any later one needs an operator's change.
+const Deadlines = 9
+
+// MaxLevel is the level of the first row of levels.
+const MaxLevel = 11
+
+// levels has one row for each level from 8 on, the newest first. Replicas must agree with the releases, so the rules of
+// a released row never change.
+var levels = []Feature{
+	{
+		Level:      11,
+		Name:       "dns checks with require_answer or expect",
+		fields:     []string{"require_answer", "expect"},
+		inDocument: func(d ipvs.Document) bool { return d.Checks.NeedRecords() },
+		inTable:    func(t ipvs.Table) bool { return t.Checks().NeedRecords() },
+	},
+	{
+		Level:      10,
+		Name:       "the values of persistent_clients (move or stay)",
+		fields:     []string{"persistent_clients"},
+		op:         ipvs.SetPersistentClients,
+		inDocument: func(d ipvs.Document) bool { return d.PersistentClients != "" },
+		inTable:    func(t ipvs.Table) bool { return t.PersistentClients() == ipvs.ClientsStay },
+	},
+	{
+		Level:      Deadlines,
+		Name:       "delete_delay or the deadline of a drain",
+		fields:     []string{"delete_delay", "deadline"},
+		inDocument: inAService(func(s ipvs.Service) bool { return s.DeleteDelay != 0 }),
+		inTable:    ipvs.Table.UsesDeleteDelay,
+		inDrains:   ipvs.Drains.Timed,
+	},
+	{
+		Level:      8,
+		Name:       "several addresses in snat",
+		refusal:    "snat: must be auto or a list of one address",
+		inDocument: inAService(func(s ipvs.Service) bool { return s.SNAT.IsPool() }),
+		inTable:    ipvs.Table.UsesSNATPool,
+	},
+}
+
+// waysBack has the newest release of each level, the newest first. Lower levels get no warning, because every new
+// cluster passes through them.
+var waysBack = []struct {
+	release string
+	level   int
+}{{"0.7.0", 11}, {"0.6.0", 8}, {"0.4.0", 6}}
+
+func inAService(uses func(ipvs.Service) bool) func(ipvs.Document) bool {
+	return func(d ipvs.Document) bool { return slices.ContainsFunc(d.Services, uses) }
+}
