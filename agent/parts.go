@@ -65,6 +65,7 @@ type Agent struct {
 func open(ctx context.Context, settings *notify.Value[configs.Config], opts Options, shared *secret.Secret) (*Agent, error) {
 	cfg := *settings.Get()
 	a := &Agent{settings: settings, recorder: metrics.NewRecorder(), pace: &status.Pace{}, unsent: &outbox.Faults{}}
+	a.events = events.NewLog(cfg.Node, a.recorder, opts.Logger.With("part", "events"))
 	// The node and its owner need each other. The node comes first, because it locks the data directory, and it
 	// calls nobody before it runs.
 	var owner struct{ cluster.Owner }
@@ -72,7 +73,6 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 		return nil, err
 	}
 	a.asked = peers.Sharing(a.node)
-	a.events = events.NewLog(cfg.Node, a.recorder, opts.Logger.With("part", "events"))
 	a.file = a.events.OpenFile(cfg.DataDir)
 	a.collector = events.NewCollector(a.asked, a.events)
 	a.copies = a.collector.OpenCopies(cfg.DataDir)
@@ -151,7 +151,7 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 	}
 	a.replica = replica.New(replica.Config{
 		Name: cfg.Node, Node: a.node, Machine: machine, Changed: changed, Recorder: a.recorder, Tracks: agentTracks{a}, Logger: opts.Logger,
-		GossipPort: uint16(cfg.Cluster.GossipPort), API: cfg.API.Listen,
+		GossipPort: uint16(cfg.Cluster.GossipPort), API: cfg.API.Listen, Events: a.events,
 	})
 	return nil
 }

@@ -227,4 +227,6 @@ const (
 	DeadlineWaits  Code = "deadline-waits"  // a real server's drain deadline or `delete_delay` has expired, but the server keeps its connections until the cluster accepts changes again
 	Unconfirmed    Code = "unconfirmed"     // a change that was made with `--confirm` is waiting for `ipvs-ha confirm`
 	RollbackWaits  Code = "rollback-waits"  // a change was not confirmed in time, but its automatic rollback is postponed, because it could interrupt a VIP or send a database's clients to a replica
+
+	DowngradeAtRisk Code = "downgrade-at-risk" // a real server is drained or has weight 0, and if it keeps failing its checks, the cluster rules out [a downgrade](../upgrades.md#downgrades) to 0.6.0 by itself
 )

@@ -65,6 +65,9 @@ const (
 
 	VoteMoved = "vote-moved" // from a voter to a non-voter; only on the leader
 
+	// LevelRaised is recorded by the node that raises the feature level, if that rules out a downgrade.
+	LevelRaised = "level-raised"
+
 	Recovered  = "recovered"  // this half of a pair has left its dead peer behind
 	Superseded = "superseded" // this node is that peer
 )

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
@@ -28,6 +29,7 @@ type Handler func(id, method string, body []byte) ([]byte, error)
 // A Node is the member d1 of a cluster of the directors d1, d2 and d3. It commits each proposal at once.
 type Node struct {
 	Replica *replica.Replica
+	Events  *events.Log             // of Replica
 	Tracks  tracked.Cluster         // for Replica; set it before the first request
 	Status  func() []api.NodeStatus // for Replica; nil: no director answers
 
@@ -51,9 +53,10 @@ func New(handler Handler) *Node {
 		})
 	}
 	n.machine = fsm.New(n.changed.Tell)
+	n.Events = events.NewLog(n.ID(), nil, slog.New(slog.DiscardHandler))
 	n.Replica = replica.New(replica.Config{
 		Name: n.ID(), Node: n, Machine: n.machine, Changed: &n.changed, Logger: slog.New(slog.DiscardHandler),
-		Tracks: n, GossipPort: 7401, API: netip.MustParseAddrPort("0.0.0.0:7402"),
+		Tracks: n, Events: n.Events, GossipPort: 7401, API: netip.MustParseAddrPort("0.0.0.0:7402"),
 	})
 	return n
 }

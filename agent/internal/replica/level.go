@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/feature"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -44,32 +44,18 @@ func (r *Replica) raiseLevel(ctx context.Context, c fsm.Command) (unchanged *fsm
 	if _, _, err := r.commit(ctx, fsm.Command{ID: api.NewID(), By: c.By, Request: fsm.Raise(level)}); err != nil {
 		return nil, reply.Problem(err)
 	}
-	if s := r.machine.State(); s.Revision() > 0 && !onlyInitialized(s) { // a new cluster has no release to return to
-		r.log.Info("the cluster begins to use the features of a higher level; this matters only for a downgrade", "level", level)
-	}
+	r.recordRise(s, c)
 	return nil, nil
 }
 
-// waysBack are the newest releases of each level, newest first. Lower levels get no warning, because every new cluster
-// passes through them.
-var waysBack = []struct {
-	release string
-	level   int
-}{{"0.6.0", 8}, {"0.4.0", 6}}
+// raiseUnasked is raiseLevel for a command that no operator has asked for.
+func (r *Replica) raiseUnasked(ctx context.Context, c fsm.Command) error {
+	if level := c.Level(); level > max(r.machine.State().Level(), feature.Deadlines) {
+		return fmt.Errorf("only an operator's change may raise the cluster to level %d: %w", level, fsm.ErrLevel)
+	}
 
-// NoDowngrade warns if c is the first command that a release cannot read. A new cluster has no release to return to.
-func (r *Replica) NoDowngrade(c fsm.Command) []api.Warning {
-	s := r.machine.State()
-	if s.Revision() == 0 || onlyInitialized(s) {
-		return nil
-	}
-	level := c.Level()
-	for _, way := range waysBack {
-		if s.Level() <= way.level && level > way.level {
-			return []api.Warning{{Code: "no-downgrade", Message: "this change raises the cluster's feature level, which rules out a downgrade to " + way.release + " or older, even if you undo the change"}}
-		}
-	}
-	return nil
+	_, err := r.raiseLevel(ctx, c)
+	return err
 }
 
 // Supports reports whether the cluster has the level that c needs, or is known to allow it.
@@ -100,21 +86,10 @@ func (r *Replica) checkMembers(ctx context.Context, level int, what string) erro
 // admit refuses a state while a member is too old for one of its features, and names the newest of those. It comes
 // before the directors are asked, because an older one would ignore the question, and so seem to agree.
 func (r *Replica) admit(ctx context.Context, s fsm.State) error {
-	if checks := s.Table().Checks(); checks.NeedRecords() {
-		level := fsm.Command{Request: fsm.Replace{Checks: checks}}.Level()
-		return r.checkMembers(ctx, level, "dns checks with require_answer or expect, which")
-	}
-	if clients := s.Table().PersistentClients(); clients == ipvs.ClientsStay {
-		level := fsm.Command{Request: fsm.Replace{PersistentClients: clients}}.Level()
-		return r.checkMembers(ctx, level, "clients that stay (persistent_clients: stay), which")
-	}
-	if s.Table().UsesDeleteDelay() || s.Effective().Drains().Timed() {
-		return r.checkMembers(ctx, fsm.Command{Request: fsm.Expire{}}.Level(), "delete_delay or the deadline of a drain, which")
-	}
-	if s.Table().UsesSNATPool() {
-		pool, _ := ipvs.SNATFrom(netip.AddrFrom4([4]byte{1}), netip.AddrFrom4([4]byte{2})) // any two
-		level := fsm.Command{Request: fsm.Replace{Services: []ipvs.Service{{SNAT: pool}}}}.Level()
-		return r.checkMembers(ctx, level, "several addresses in snat, which")
+	for f := range feature.All() {
+		if f.In(s.Table(), s.Effective().Drains()) {
+			return r.checkMembers(ctx, f.Level, f.Name+", which")
+		}
 	}
 	if names := s.LocalNames(); len(names) > 0 {
 		return r.checkMembers(ctx, fsm.Command{Team: names[0].Only.Scope(), Request: fsm.Edit{}}.Level(), fmt.Sprintf("names of another team, such as %q, which", names[0].Name))

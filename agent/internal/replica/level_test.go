@@ -3,6 +3,7 @@ package replica
 import (
 	"bytes"
 	"context"
+	"errors"
 	"net/netip"
 	"testing"
 
@@ -46,5 +47,21 @@ func TestLimitWithFirstRelease(t *testing.T) {
 	}
 	if _, err := r.Write(t.Context(), api.Write{ID: "b", Wait: api.WaitNone, Replace: &ipvs.Document{}}); api.KindOf(err) != api.Refused {
 		t.Errorf("an empty table: %v, want a refusal", err)
+	}
+}
+
+func TestOnlyAnOperatorRaisesALaterLevel(t *testing.T) {
+	machine := fsm.New(nil)
+	r := New(Config{Node: firstRelease{t: t, machine: machine}, Machine: machine})
+	command := fsm.Command{ID: "a", Request: fsm.Replace{PersistentClients: ipvs.ClientsStay}}
+	if err := r.raiseUnasked(t.Context(), command); !errors.Is(err, fsm.ErrLevel) {
+		t.Errorf("below the level: %v, want a refusal", err)
+	}
+
+	if _, _, err := r.commit(t.Context(), fsm.Command{ID: "b", Request: fsm.Raise(command.Level())}); err != nil {
+		t.Fatal(err)
+	}
+	if err := r.raiseUnasked(t.Context(), command); err != nil {
+		t.Errorf("at the level: %v", err)
 	}
 }

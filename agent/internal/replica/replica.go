@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
@@ -55,6 +56,7 @@ type Config struct {
 	Changed  *notify.Change    // Machine and Node tell it about their changes
 	Recorder *metrics.Recorder // nil records nothing
 	Tracks   Tracks            // nil: no director tracks anything
+	Events   *events.Log       // nil records nothing
 	Logger   *slog.Logger
 
 	GossipPort uint16         // of all members
@@ -67,6 +69,7 @@ type Replica struct {
 	name     string // of this node
 	log      *slog.Logger
 	recorder *metrics.Recorder // of Write
+	events   *events.Log
 	machine  *fsm.Machine
 	node     Node
 	changed  *notify.Change  // the replicated state, or what this node knows of the cluster
@@ -95,7 +98,7 @@ func New(c Config) *Replica {
 	return &Replica{
 		name: c.Name, log: c.Logger, recorder: c.Recorder, machine: c.Machine, node: c.Node, changed: c.Changed, tracks: c.Tracks,
 		staging: make(chan struct{}, 1), started: time.Now().Truncate(time.Millisecond), whole: whole, setWhole: setWhole,
-		gossipPort: c.GossipPort, api: c.API,
+		gossipPort: c.GossipPort, api: c.API, events: c.Events,
 	}
 }
 

@@ -115,7 +115,7 @@ func (r *Replica) refuseAlone() error { return reply.Problem(r.node.Alone()) }
 // Report commits health check verdicts, and waits until this node has applied them.
 func (r *Replica) Report(ctx context.Context, report fsm.Report) error {
 	command := fsm.Command{ID: "verdicts", Request: report}
-	if _, err := r.raiseLevel(ctx, command); err != nil {
+	if err := r.raiseUnasked(ctx, command); err != nil {
 		return err
 	}
 	entry, err := command.Encode()

@@ -72,12 +72,8 @@ func (c *Checker) propose(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	for _, report := range nextReports(r.Term, c.replica.State().Effective().Verdicts(), *own) {
-		warnings := c.replica.NoDowngrade(fsm.Command{Request: report})
 		if err := c.replica.Report(ctx, report); err != nil {
 			return err
-		}
-		for _, w := range warnings {
-			c.log.Warn("a drained or weightless real server is dead, see ipvs-ha health; " + w.Message)
 		}
 	}
 	return nil

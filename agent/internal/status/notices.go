@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -44,6 +45,15 @@ func drainedServers(drains ipvs.Drains) []api.Fault {
 		list = append(list, reply.Fault(fault.DrainedServers, message))
 	}
 	return list
+}
+
+// downgradeAtRisk returns a note while the cluster can raise its feature level by itself.
+func downgradeAtRisk(s fsm.State) []api.Fault {
+	rise := impact.PendingRise(s)
+	if rise == "" {
+		return nil
+	}
+	return []api.Fault{reply.Fault(fault.DowngradeAtRisk, rise)}
 }
 
 // unconfirmed returns a fault if the newest change is awaiting confirmation.

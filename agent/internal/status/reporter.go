@@ -128,6 +128,7 @@ func (r *Reporter) Status(parent context.Context) (api.Status, error) {
 	}
 	status.VIPs = api.VIPStates(replicated.Table(), status, api.MaxStatusVIPs)
 	status.Faults = append(status.Faults, drainedServers(replicated.Effective().Drains())...)
+	status.Faults = append(status.Faults, downgradeAtRisk(replicated)...)
 	status.Faults = append(status.Faults, r.past.longDrains(status.Nodes, boottime.Now())...)
 	status.Faults = append(status.Faults, unconfirmed(replicated)...)
 	status.Faults = append(status.Faults, initialDiffers(status)...)
