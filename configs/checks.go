@@ -30,26 +30,26 @@ func checks(to *ipvs.Checks) reader {
 
 func checkKeys(c *ipvs.Check) []key {
 	return []key{
-		{name: "tcp", read: kindOfCheck(&c.TCP, tcpKeys)},
-		{name: "tls", read: kindOfCheck(&c.TLS, tlsKeys)},
-		{name: "http", read: kindOfCheck(&c.HTTP, httpKeys)},
-		{name: "grpc", read: kindOfCheck(&c.GRPC, grpcKeys)},
-		{name: "dns", read: kindOfCheck(&c.DNS, dnsKeys)},
-		{name: "udp", read: kindOfCheck(&c.UDP, udpKeys)},
-		{name: "ping", read: kindOfCheck(&c.Ping, func(*ipvs.PingCheck) []key { return nil })},
-		{name: "smtp", read: kindOfCheck(&c.SMTP, smtpKeys)},
-		{name: "exec", read: kindOfCheck(&c.Exec, execKeys)},
-		{name: "interval", read: unmarshal(&c.Interval)},
-		{name: "timeout", read: unmarshal(&c.Timeout)},
-		{name: "retry_interval", read: unmarshal(&c.Retry)},
-		{name: "rise", read: number(&c.Rise, 1, 100)},
-		{name: "fall", read: number(&c.Fall, 1, 100)},
-		{name: "address", read: address(&c.Address, nil)},
-		{name: "port", read: number(&c.Port, 1, 65535)},
-		{name: "network", read: text(&c.Network, ipvs.CheckNetwork)},
-		{name: "source", read: text(&c.Source, nil)},
-		{name: "mark", read: number(&c.Mark, 1, math.MaxUint32)},
-		{name: "through", read: unmarshal(&c.Through)},
+		{name: "tcp", read: kindOfCheck(&c.TCP, tcpKeys), secrecy: Public, meaning: "A check that passes when the server accepts a TCP connection."},
+		{name: "tls", read: kindOfCheck(&c.TLS, tlsKeys), secrecy: Public, meaning: "A check that passes when the TLS handshake succeeds."},
+		{name: "http", read: kindOfCheck(&c.HTTP, httpKeys), secrecy: Public, meaning: "A check that sends an HTTP request, and passes when the response has the expected status and body. It does not follow redirects."},
+		{name: "grpc", read: kindOfCheck(&c.GRPC, grpcKeys), secrecy: Public, meaning: "A check that passes when the server's standard gRPC health service, grpc.health.v1, reports SERVING."},
+		{name: "dns", read: kindOfCheck(&c.DNS, dnsKeys), secrecy: Public, meaning: "A check that passes when a DNS server answers a query without an error code. By default, even an answer without records passes."},
+		{name: "udp", read: kindOfCheck(&c.UDP, udpKeys), secrecy: Public, meaning: "A check that sends a datagram, and passes when the reply matches `expect`. Without `expect`, no reply is needed, but an ICMP error such as port unreachable fails the check."},
+		{name: "ping", read: kindOfCheck(&c.Ping, func(*ipvs.PingCheck) []key { return nil }), secrecy: Public, meaning: "A check that passes when the server answers an ICMP echo request."},
+		{name: "smtp", read: kindOfCheck(&c.SMTP, smtpKeys), secrecy: Public, meaning: "A check that passes when a mail server sends its greeting and accepts EHLO."},
+		{name: "exec", read: kindOfCheck(&c.Exec, execKeys), secrecy: Public, meaning: "A check that runs a command on the director, and passes when the command exits with status 0."},
+		{name: "interval", read: unmarshal(&c.Interval), secrecy: Public, meaning: "The time from the start of one probe to the start of the next, from 200ms to 1h. Default: 2s."},
+		{name: "timeout", read: unmarshal(&c.Timeout), secrecy: Public, meaning: "How long a probe waits for the server's answer, from 10ms to 1m. Default: 1s."},
+		{name: "retry_interval", read: unmarshal(&c.Retry), secrecy: Public, meaning: "The interval that replaces `interval` after a failed probe, until the server passes again or has failed `fall` times. It must be at least 100ms. Default: a quarter of `interval`."},
+		{name: "rise", read: number(&c.Rise, 1, 100), secrecy: Public, meaning: "How many probes in a row a failed server must pass before it is used again, up to 100. Default: 2."},
+		{name: "fall", read: number(&c.Fall, 1, 100), secrecy: Public, meaning: "How many probes in a row must fail before a server is taken out of use, up to 100. Default: 3."},
+		{name: "address", read: address(&c.Address, nil), secrecy: Public, meaning: "The address to which probes are sent. Default: the real server's address."},
+		{name: "port", read: number(&c.Port, 1, 65535), secrecy: Public, meaning: "The port to which probes are sent. Default: the real server's port."},
+		{name: "network", read: text(&c.Network, ipvs.CheckNetwork), secrecy: Public, meaning: "Selects the interface through which probes are sent, by a name that each director defines under `vip.networks` in its configuration."},
+		{name: "source", read: text(&c.Source, nil), secrecy: Public, meaning: "Selects the source address of probes, by a name that each director defines under `checks.sources` in its configuration."},
+		{name: "mark", read: number(&c.Mark, 1, math.MaxUint32), secrecy: Public, meaning: "The firewall mark that is set on the probe's packets."},
+		{name: "through", read: unmarshal(&c.Through), secrecy: Public, meaning: "With `server`, a probe goes straight to the real server. With `service`, it is addressed to the VIP, and IPVS forwards it to the server like a client's packet. You cannot combine `through: service` with `ping`, `exec`, `address`, `port`, `source` or `mark`. Default: server."},
 	}
 }
 
@@ -63,65 +63,73 @@ func kindOfCheck[T any](to **T, keys func(*T) []key) reader {
 
 func tcpKeys(c *ipvs.TCPCheck) []key {
 	return []key{
-		{name: "send", read: verbatim((*string)(&c.Send))},
-		{name: "expect", read: verbatim(&c.Expect)},
+		{name: "send", read: verbatim((*string)(&c.Send)), secrecy: Secret, meaning: "The data that the probe sends, up to 4 KiB. Write it as text, or as `hex:` followed by hexadecimal digits."},
+		{name: "expect", read: verbatim(&c.Expect), secrecy: Secret, meaning: "A pattern that must occur in the first 4 KiB of the server's response."},
 	}
 }
 
 func tlsKeys(c *ipvs.TLSCheck) []key {
 	return []key{
-		{name: "server_name", read: text(&c.ServerName, nil)},
-		{name: "verify", read: boolean(&c.Verify)},
-		{name: "ca", read: text(&c.CA, nil)},
-		{name: "cert", read: text(&c.Cert, nil)},
-		{name: "alpn", read: texts(&c.ALPN)},
+		{name: "server_name", read: text(&c.ServerName, nil), secrecy: Private, meaning: "The host name that the probe sends by SNI. With `verify`, the server's certificate must be valid for this name."},
+		{name: "verify", read: boolean(&c.Verify), secrecy: Public, meaning: "Whether the server's certificate must be valid. Default: false."},
+		{name: "ca", read: text(&c.CA, nil), secrecy: Public, meaning: "Selects the CAs against which the server's certificate is verified, by a name that each director defines under `checks.ca` in its configuration. Default: the host's CAs."},
+		{name: "cert", read: text(&c.Cert, nil), secrecy: Public, meaning: "Selects the probe's client certificate, by a name that each director defines under `checks.certificates` in its configuration."},
+		{name: "alpn", read: texts(&c.ALPN), secrecy: Public, meaning: "Up to 8 application protocols that the probe offers by ALPN, such as `[h2]`."},
 	}
 }
 
 func httpKeys(c *ipvs.HTTPCheck) []key {
 	return []key{
-		{name: "path", read: text(&c.Path, nil)},
-		{name: "method", read: cased(&c.Method, strings.ToUpper)},
-		{name: "host", read: text(&c.Host, nil)},
-		{name: "headers", read: entries(func(name string) reader {
-			return scalar(func(value string) error {
-				if c.Headers == nil {
-					c.Headers = map[string]string{}
-				}
-				c.Headers[name] = value
-				return nil
-			})
-		})},
-		{name: "status", read: list(func(int) reader {
-			return scalar(func(s string) error {
-				var r ipvs.StatusRange
-				err := r.UnmarshalText([]byte(s))
-				c.Status = append(c.Status, r)
-				return err
-			})
-		})},
-		{name: "body", read: verbatim(&c.Body)},
-		{name: "not_body", read: verbatim(&c.NotBody)},
-		{name: "md5", read: text(&c.MD5, nil)},
-		{name: "tls", read: kindOfCheck(&c.TLS, tlsKeys)},
+		{name: "path", read: text(&c.Path, nil), secrecy: Secret, meaning: "The path of the request. Default: /."},
+		{name: "method", read: cased(&c.Method, strings.ToUpper), secrecy: Public, meaning: "The method of the request. Default: GET."},
+		{name: "host", read: text(&c.Host, nil), secrecy: Secret, meaning: "The Host header of the request. Default: the address that is probed."},
+		{
+			name: "headers", secrecy: Secret,
+			meaning: "Up to 16 additional request headers, as a mapping from name to value.",
+			read: entries(func(name string) reader {
+				return scalar(func(value string) error {
+					if c.Headers == nil {
+						c.Headers = map[string]string{}
+					}
+					c.Headers[name] = value
+					return nil
+				})
+			}),
+		},
+		{
+			name: "status", secrecy: Public,
+			meaning: "The status codes, or ranges of codes, with which the check passes. Default: [200-299].",
+			read: list(func(int) reader {
+				return scalar(func(s string) error {
+					var r ipvs.StatusRange
+					err := r.UnmarshalText([]byte(s))
+					c.Status = append(c.Status, r)
+					return err
+				})
+			}),
+		},
+		{name: "body", read: verbatim(&c.Body), secrecy: Secret, meaning: "A pattern that must occur in the first 64 KiB of the response body."},
+		{name: "not_body", read: verbatim(&c.NotBody), secrecy: Secret, meaning: "A pattern that must not occur in the first 64 KiB of the response body."},
+		{name: "md5", read: text(&c.MD5, nil), secrecy: Private, meaning: "The MD5 sum that the whole response body must have, in hexadecimal digits."},
+		{name: "tls", read: kindOfCheck(&c.TLS, tlsKeys), secrecy: Public, meaning: "Makes this check use TLS. It takes the same keys as a `tls` check, such as `{verify: true}`."},
 	}
 }
 
 func grpcKeys(c *ipvs.GRPCCheck) []key {
 	return []key{
-		{name: "service", read: text(&c.Service, nil)},
-		{name: "host", read: text(&c.Host, nil)},
-		{name: "tls", read: kindOfCheck(&c.TLS, tlsKeys)},
+		{name: "service", read: text(&c.Service, nil), secrecy: Private, meaning: "The gRPC service whose health the probe asks for. Default: the server as a whole."},
+		{name: "host", read: text(&c.Host, nil), secrecy: Private, meaning: "The host name in the request, which is gRPC's equivalent of the Host header. Default: `grpc.tls.server_name` if that is set, otherwise the address that is probed."},
+		{name: "tls", read: kindOfCheck(&c.TLS, tlsKeys), secrecy: Public, meaning: "Makes this check use TLS. It takes the same keys as a `tls` check, such as `{verify: true}`."},
 	}
 }
 
 func dnsKeys(c *ipvs.DNSCheck) []key {
 	return []key{
-		{name: "name", read: text(&c.Name, nil)},
-		{name: "type", read: cased(&c.Type, strings.ToUpper)},
-		{name: "over", read: taking(among("udp", "tcp"), cased(&c.Over, strings.ToLower))},
-		{name: "require_answer", read: boolean(&c.RequireAnswer)},
-		{name: "expect", read: text(&c.Expect, nil)},
+		{name: "name", read: text(&c.Name, nil), secrecy: Private, meaning: "The domain name to query. Default: the DNS root."},
+		{name: "type", read: cased(&c.Type, strings.ToUpper), secrecy: Public, meaning: "The record type to query. Default: SOA."},
+		{name: "over", read: taking(among("udp", "tcp"), cased(&c.Over, strings.ToLower)), secrecy: Public, meaning: "The protocol over which the query is sent: `udp` or `tcp`. Default: udp."},
+		{name: "require_answer", read: boolean(&c.RequireAnswer), secrecy: Public, meaning: "Whether the answer must contain a record of the type in `dns.type`. Default: true if `dns.expect` is set, otherwise false."},
+		{name: "expect", read: text(&c.Expect, nil), secrecy: Public, meaning: "An address, name or text. At least one record of the queried type must have this value, which is not a regular expression."},
 	}
 }
 
@@ -137,19 +145,19 @@ func (f *file) refuseIdleDNSKeys(path string, c *ipvs.DNSCheck) {
 
 func udpKeys(c *ipvs.UDPCheck) []key {
 	return []key{
-		{name: "send", read: verbatim((*string)(&c.Send))},
-		{name: "expect", read: verbatim(&c.Expect)},
+		{name: "send", read: verbatim((*string)(&c.Send)), secrecy: Secret, meaning: "The data that the probe sends, up to 4 KiB. Write it as text, or as `hex:` followed by hexadecimal digits."},
+		{name: "expect", read: verbatim(&c.Expect), secrecy: Secret, meaning: "A pattern that must occur in the first 4 KiB of the server's response."},
 	}
 }
 
 func smtpKeys(c *ipvs.SMTPCheck) []key {
-	return []key{{name: "helo", read: text(&c.Helo, nil)}}
+	return []key{{name: "helo", read: text(&c.Helo, nil), secrecy: Private, meaning: "The name that the probe sends with EHLO. Default: ipvs-ha."}}
 }
 
 func execKeys(c *ipvs.ExecCheck) []key {
 	return []key{
-		{name: "run", read: text(&c.Run, nil)},
-		{name: "args", read: texts(&c.Args)},
+		{name: "run", read: text(&c.Run, nil), secrecy: Public, meaning: "Selects the command, by a name that each director defines under `checks.commands` in its configuration. This key is required."},
+		{name: "args", read: texts(&c.Args), secrecy: Secret, meaning: "Up to 16 arguments that are appended to the command. Each can have up to 256 bytes."},
 	}
 }
 
@@ -170,10 +178,11 @@ func checkNames(to *ipvs.CheckNames) reader {
 // healthKeys returns the keys of a service's health.
 func healthKeys(h *ipvs.Health) []key {
 	return []key{
-		{name: "health.quorum", read: number(&h.Quorum, 1, math.MaxInt32)},
-		{name: "health.hysteresis", read: number(&h.Hysteresis, 0, math.MaxInt32)},
-		{name: "health.fail_open", read: switched(unmarshal(&h.FailOpen), "never", "")},
-		{name: "health.slow_start", read: orOff(unmarshal(&h.SlowStart), "30s")},
-		{name: "health.when_down", read: unmarshal(&h.WhenDown)},
+		{name: "health", meaning: "What the results of the checks mean for the service."},
+		{name: "health.quorum", read: number(&h.Quorum, 1, math.MaxInt32), secrecy: Public, meaning: "The service is considered up while the weights of its healthy real servers add up to at least this number. Default: 1."},
+		{name: "health.hysteresis", read: number(&h.Hysteresis, 0, math.MaxInt32), secrecy: Public, meaning: "A margin, in units of weight, that keeps the service from flapping. The service goes down when the total weight of its healthy servers falls below `quorum` minus the margin. It comes up again when that weight reaches `quorum` plus the margin. Default: 0."},
+		{name: "health.fail_open", read: switched(unmarshal(&h.FailOpen), "never", ""), secrecy: Public, meaning: "A safeguard against a wrong check. If the healthy servers have at most this percentage of the service's total weight, and no backup server is healthy, the failed servers get connections too. With `never`, failed servers never get connections. Default: 0%, so failed servers get connections only when all have failed."},
+		{name: "health.slow_start", read: orOff(unmarshal(&h.SlowStart), "30s"), secrecy: Public, meaning: "How long a new, recovered or undrained server takes to grow to its full weight, up to 1h. The service needs health checks, and the scheduler sed, wlc or wrr. With this key, the weights in the kernel are ten times those in the table. Default: 0."},
+		{name: "health.when_down", read: unmarshal(&h.WhenDown), secrecy: Public, meaning: "What happens to a server that fails its checks. `drain` gives it weight 0 in the kernel, so its open connections continue. `remove` deletes the server from the kernel until it recovers. `auto` normally drains, but removes the server where clients would keep using it at weight 0: in UDP and fwmark services, with the scheduler dh, and in persistent services under `persistent_clients: stay`. Default: auto."},
 	}
 }

@@ -32,8 +32,8 @@ func (c *Config) certificate(name string) reader {
 		var to Certificate
 		before := len(f.errs)
 		f.keys(n, path, []key{
-			{name: "certificate", read: text(&to.Certificate, checkPath)},
-			{name: "key", read: text(&to.Key, checkPath)},
+			{name: "certificate", read: text(&to.Certificate, checkPath), secrecy: Public, meaning: "The PEM file with the client certificate."},
+			{name: "key", read: text(&to.Key, checkPath), secrecy: Public, meaning: "The PEM file with its key."},
 		})
 		var err error
 		if len(f.errs) == before && (to.Certificate == "" || to.Key == "") {

@@ -294,7 +294,7 @@ func TestReferenceHasEveryKey(t *testing.T) {
 	}
 	var c Config
 	f.keys(f.root, "", c.keys())
-	for _, k := range c.keys() {
+	for _, k := range withoutSections(c.keys()) {
 		if !f.has(k.name) {
 			t.Errorf("reference.yaml lacks %s", k.name)
 		}
@@ -343,7 +343,7 @@ func TestStretchByDefault(t *testing.T) {
 // TestKeysSetEveryField fails when a field of Config has no key.
 func TestKeysSetEveryField(t *testing.T) {
 	var c Config
-	if fields, keys := countFields(reflect.TypeOf(c)), len(c.keys()); fields != keys+3 { // notify and stretch set two each, and the hooks share Then
+	if fields, keys := countFields(reflect.TypeOf(c)), len(withoutSections(c.keys())); fields != keys+3 { // notify and stretch set two each, and the hooks share Then
 		t.Errorf("Config has %d fields, and there are %d keys", fields, keys)
 	}
 }
@@ -365,7 +365,7 @@ func TestDocumentedDefaults(t *testing.T) {
 	b.WriteString(minimal)
 	c := Default()
 	last := "cluster"
-	for _, k := range c.keys() {
+	for _, k := range withoutSections(c.keys()) {
 		section, name, nested := strings.Cut(k.name, ".")
 		if section == "cluster" || section == "mail" || k.standard == "none" || k.standard == "the host name" {
 			continue

@@ -49,17 +49,21 @@ func sortGroups(g ipvs.Groups) {
 
 func groupKeys(g *ipvs.Group, vips *[]ipvs.VIP, serve, fallback *string) []key {
 	return []key{
-		{name: "vips", read: mappings(vips, ipvs.VIP{}, "address", vipKeys)},
-		{name: "everywhere", read: boolean(&g.Everywhere)},
-		{name: "serve", read: word(serve, "all", "one")},
-		{name: "fallback", read: switched(word(fallback, "best", "none"), "none", "best")},
-		{name: "prefer", read: list(func(int) reader {
-			return scalar(func(director string) error {
-				g.Prefer = append(g.Prefer, strings.ToLower(director))
-				return nil
-			})
-		})},
-		{name: "failback", read: failback((*time.Duration)(&g.Failback))},
+		{name: "vips", read: mappings(vips, ipvs.VIP{}, "address", vipKeys), secrecy: Public, meaning: "The list of the group's VIPs. An entry takes the same keys as an entry of the top-level `vips`. In an anycast group, an entry is only an address."},
+		{name: "everywhere", read: boolean(&g.Everywhere), secrecy: Public, meaning: "With `true`, the group is an anycast group: all directors announce its addresses to the routers. Default: false."},
+		{name: "serve", read: word(serve, "all", "one"), secrecy: Public, meaning: "Which directors get the traffic of an anycast group. With `all`, the routers spread it over the directors. With `one`, the routers prefer the active director. Default: all."},
+		{name: "fallback", read: switched(word(fallback, "best", "none"), "none", "best"), secrecy: Public, meaning: "What a director does when it should not get an anycast group's traffic, for example because it has a fault. With `best`, it still announces the addresses, but only as the routers' last resort. With `none`, it stops announcing them. With `none`, all directors also stop announcing an address while a service on that address is below its quorum. Default: best."},
+		{
+			name: "prefer", secrecy: Public,
+			meaning: "The directors that should own the group, with the most preferred first. Give each by its node name or its `cluster.address`.",
+			read: list(func(int) reader {
+				return scalar(func(director string) error {
+					g.Prefer = append(g.Prefer, strings.ToLower(director))
+					return nil
+				})
+			}),
+		},
+		{name: "failback", read: failback((*time.Duration)(&g.Failback)), secrecy: Public, meaning: "How long, from 1s to 24h, a director must have been eligible before it takes the group back from an owner that `prefer` ranks lower. Default: off."},
 	}
 }
 

@@ -84,10 +84,10 @@ func (h *Hooks) group(name string) reader {
 		var g Hooks
 		before := len(f.errs)
 		f.keys(n, path, []key{
-			{name: "active", read: g.commands("active", &g.Active)},
-			{name: "standby", read: g.commands("standby", &g.Standby)},
-			{name: "fault", read: g.commands("fault", &g.Fault)},
-			{name: "keepalived_arguments", read: keepalivedArguments(&g.KeepalivedArguments)},
+			{name: "active", read: g.commands("active", &g.Active), secrecy: command, meaning: "The command that runs when this director has got the group's addresses, or a list of commands."},
+			{name: "standby", read: g.commands("standby", &g.Standby), secrecy: command, meaning: "The command that runs when this director has lost the group, and at startup, or a list of commands."},
+			{name: "fault", read: g.commands("fault", &g.Fault), secrecy: command, meaning: "The command that runs when this director does not own the group and lacks something that it needs for it, or a list of commands."},
+			{name: "keepalived_arguments", read: keepalivedArguments(&g.KeepalivedArguments), secrecy: Public, meaning: "For keepalived notify scripts: the type and the name of the group's instance, such as [INSTANCE, VI_1]."},
 		})
 		switch err := ipvs.CheckGroupName(name); {
 		case err != nil:
@@ -144,8 +144,8 @@ func keepalivedArguments(to *[]string) reader {
 // edges returns the keys for the start and the stop.
 func (h *HealthHook) edges() []key {
 	return []key{
-		{name: "assume", read: word(&h.Assume, AssumeUp, AssumeDown, AssumeNothing)},
-		{name: "down_at_stop", read: boolean(&h.DownAtStop)},
+		{name: "assume", read: word(&h.Assume, AssumeUp, AssumeDown, AssumeNothing), secrecy: Public, meaning: "The state before the agent started. Only a first state that differs counts as a change. Default: up."},
+		{name: "down_at_stop", read: boolean(&h.DownAtStop), secrecy: Public, meaning: "true: what is up counts as down when the agent stops, or when it leaves the table. Default: false."},
 	}
 }
 
@@ -153,11 +153,14 @@ func (h *HealthHook) edges() []key {
 func healthHooks(to *[]HealthHook, servers bool) reader {
 	return limited(MaxHealthHooks, func(f *file, path string, n *yaml.Node) {
 		h := HealthHook{Assume: AssumeUp}
-		keys := []key{{name: "service", read: unmarshal(&h.Service)}}
+		keys := []key{{name: "service", read: unmarshal(&h.Service), secrecy: Public, meaning: "Only this service, such as tcp://10.9.0.100:80. Default: all."}}
 		if servers {
-			keys = append(keys, key{name: "server", read: scalar(h.setServer)})
+			keys = append(keys, key{name: "server", read: scalar(h.setServer), secrecy: Public, meaning: "Only this real server: ADDRESS or ADDRESS:PORT. Default: all."})
 		}
-		keys = append(keys, key{name: "up", read: hook(&h.Up)}, key{name: "down", read: hook(&h.Down)})
+		keys = append(keys,
+			key{name: "up", read: hook(&h.Up), secrecy: command, meaning: "The command that runs when it goes up: an absolute path and arguments."},
+			key{name: "down", read: hook(&h.Down), secrecy: command, meaning: "The command that runs when it goes down: an absolute path and arguments."},
+		)
 		before := len(f.errs)
 		f.keys(n, path, append(keys, h.edges()...))
 		switch {
@@ -185,16 +188,20 @@ func fifos(to *[]FIFO) reader {
 		var p FIFO
 		before := len(f.errs)
 		f.keys(n, path, []key{
-			{name: "path", read: text(&p.Path, func(s string) error {
-				if err := checkArgument(s); err != nil {
-					return err
-				}
-				return checkPath(s)
-			})},
-			{name: "reader", read: hook(&p.Reader)},
-			{name: "instances", read: instances(&p.Instances)},
-			{name: "servers", read: fifoLines(&p.Servers)},
-			{name: "services", read: fifoLines(&p.Services)},
+			{
+				name: "path", secrecy: Public,
+				meaning: "The absolute path of the named pipe.",
+				read: text(&p.Path, func(s string) error {
+					if err := checkArgument(s); err != nil {
+						return err
+					}
+					return checkPath(s)
+				}),
+			},
+			{name: "reader", read: hook(&p.Reader), secrecy: command, meaning: "A command that runs as long as the agent, and gets the path as one more argument."},
+			{name: "instances", read: instances(&p.Instances), secrecy: Public, meaning: "The names under which the pipe gets the state of this director."},
+			{name: "servers", read: fifoLines(&p.Servers), secrecy: Public, meaning: "Whether the pipe gets lines for real servers: true, false, or a mapping with options."},
+			{name: "services", read: fifoLines(&p.Services), secrecy: Public, meaning: "Whether the pipe gets lines for services: true, false, or a mapping with options."},
 		})
 		switch {
 		case len(f.errs) > before:
@@ -229,10 +236,10 @@ func instances(to *[]Instance) reader {
 		var name, group, follows string
 		priority, before := 0, len(f.errs)
 		f.keys(n, path, []key{
-			{name: "name", read: text(&name, CheckInstanceName)},
-			{name: "group", read: text(&group, CheckInstanceName)},
-			{name: "priority", read: number(&priority, 1, 255)},
-			{name: "follows", read: text(&follows, ipvs.CheckGroupName)},
+			{name: "name", read: text(&name, CheckInstanceName), secrecy: Public, meaning: "The name of a keepalived instance, such as VI_1."},
+			{name: "group", read: text(&group, CheckInstanceName), secrecy: Public, meaning: "The name of a keepalived sync group, instead of name."},
+			{name: "priority", read: number(&priority, 1, 255), secrecy: Public, meaning: "The priority in the instance's lines. Default: 100."},
+			{name: "follows", read: text(&follows, ipvs.CheckGroupName), secrecy: Public, meaning: "The group whose state the lines show. Default: the group default."},
 		})
 		switch {
 		case len(f.errs) > before:

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"go.yaml.in/yaml/v4"
-
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/testmanual"
@@ -18,15 +16,15 @@ import (
 
 const referencePages = "../docs/reference/"
 
+func withoutSections(keys []key) []key {
+	return slices.DeleteFunc(keys, func(k key) bool { return k.read == nil })
+}
+
 func TestManualHasConfigurationKeys(t *testing.T) {
 	var rows [][]string
-	for _, k := range new(Config).keys() {
-		standard := "required"
-		switch k.standard {
-		case "":
-		case "none", "the host name", "the profile's":
-			standard = k.standard
-		default:
+	for _, k := range withoutSections(new(Config).keys()) {
+		standard := k.standard
+		if !slices.Contains([]string{mandatory, "none", "the host name", "the profile's"}, standard) {
 			standard = "`" + k.standard + "`"
 		}
 		rows = append(rows, []string{"`" + k.name + "`", standard, k.meaning})
@@ -44,12 +42,10 @@ func TestManualNamesInnerKeys(t *testing.T) {
 		}
 		text = append(text, data...)
 	}
-	for _, k := range new(Config).keys() {
-		for _, path := range pathsInside(k.name, k.read) {
-			name := path[strings.LastIndex(path, ".")+1:]
-			if !regexp.MustCompile("[`{ ]" + name + "[`:]").Match(text) {
-				t.Errorf("no page names the key %s", path)
-			}
+	for _, k := range topPlace(false).allKeys() {
+		isInner := strings.Contains(k.path, "[]") || strings.Contains(k.path, ".NAME")
+		if isInner && !regexp.MustCompile("[`{ ]"+k.name+"[`:]").Match(text) {
+			t.Errorf("no page names the key %s", k.path)
 		}
 	}
 }
@@ -59,11 +55,14 @@ func TestManualHasTableKeys(t *testing.T) {
 	sections := []struct{ name, prefix string }{
 		{"servers", "services[].destinations[]."}, {"services", "services[]."}, {"checks", "checks.NAME."}, {"settings", ""},
 	}
-	w, tables := schemaWriter{meanings: tableMeanings}, map[string][][]string{}
-	for _, path := range slices.DeleteFunc(keyPaths("", tableKeys(new(ipvs.Document))), repeated.MatchString) {
+	tables := map[string][][]string{}
+	for _, k := range topPlace(true).allKeys() {
+		if k.read == nil || repeated.MatchString(k.path) {
+			continue
+		}
 		for _, s := range sections {
-			if name, ok := strings.CutPrefix(path, s.prefix); ok {
-				tables[s.name] = append(tables[s.name], []string{"`" + name + "`", w.describe(strings.ReplaceAll(path, "[]", ""), key{})})
+			if name, ok := strings.CutPrefix(k.path, s.prefix); ok {
+				tables[s.name] = append(tables[s.name], []string{"`" + name + "`", k.describe()})
 				break
 			}
 		}
@@ -71,28 +70,6 @@ func TestManualHasTableKeys(t *testing.T) {
 	for _, s := range sections {
 		testmanual.Table(t, referencePages+"table-keys.md", s.name, []string{"key", "meaning"}, tables[s.name])
 	}
-}
-
-// keyPaths returns the paths of keys and of all keys inside them, in the order of the code, which the schemas lose.
-func keyPaths(parent string, keys []key) (paths []string) {
-	for _, k := range keys {
-		path := joinPath(parent, k.name)
-		paths = append(append(paths, path), pathsInside(path, k.read)...)
-	}
-	return paths
-}
-
-func pathsInside(path string, read reader) []string {
-	p := &probe{node: &yaml.Node{Kind: yaml.MappingNode}}
-	read(&file{probe: p}, path, p.node)
-	if p.entry != nil {
-		return pathsInside(path+".NAME", p.entry("name"))
-	}
-	if !p.isMapping {
-		path += "[]"
-		read(&file{probe: p}, path, &yaml.Node{Kind: yaml.SequenceNode, Content: []*yaml.Node{p.node}})
-	}
-	return keyPaths(path, p.keys)
 }
 
 func TestManualHasLimits(t *testing.T) {

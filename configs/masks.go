@@ -12,7 +12,6 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
 	"github.com/ipvs-ha/ipvs-ha/internal/typed"
-	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // Errors reach journals and the logs of CI, and a mistake can move a password to any place in a file. An error therefore
@@ -26,8 +25,8 @@ const (
 )
 
 var (
-	// No part of these keys' values is shown. Some name a file, and get its content by mistake.
-	secretKeys = strings.Fields("args body expect headers host http key md5 not_body notify password password_file path secret_file send url url_file user")
+	// These names get a secret by mistake, although no row with such a name is secret.
+	riskyKeys = strings.Fields("key md5 password user")
 	// Of other lists, only the first item is shown, because the rest may be the arguments of a command.
 	listKeys = strings.Fields("allow alpn checks destinations events flags groups initial join prefer service services snat status to vips")
 	// These are shown anywhere. The names of keys are not, because a word such as backup may be a password.
@@ -90,7 +89,7 @@ func hasPublicValue(path string) bool {
 	switch {
 	case path == "cluster.expect":
 		return true
-	case strings.Contains(path, ".headers."), slices.Contains(secretKeys, name):
+	case strings.Contains(path, ".headers."), slices.Contains(secretKeys(), name):
 		return false
 	case namedValue.MatchString(path):
 		return !isItem && !secretName.MatchString(name)
@@ -106,7 +105,7 @@ func (f *file) noteTypo(name string, keys []string) {
 	isNear := func(key string) bool { return typed.Edits(name, key) <= min(len(name)/4, 2) }
 	near := slices.DeleteFunc(keys, func(key string) bool { return !isNear(key) })
 	// A secret key may also have been put in the wrong place.
-	if len(near) != 1 || secretName.MatchString(name) || slices.ContainsFunc(secretKeys, isNear) {
+	if len(near) != 1 || secretName.MatchString(name) || slices.ContainsFunc(secretKeys(), isNear) {
 		return
 	}
 	if f.meant == nil {
@@ -157,7 +156,7 @@ func mask(text string, public bool, shown []string, meant map[string]string) str
 		case name == "", inSystemctl && (typed.IsVerb(word) || typed.IsVerb(previous) && unitWord.MatchString(word)):
 		case isKey && (isKnownWord(name) || name == "password"):
 			inString := strings.HasSuffix(word, ":") && strings.TrimRight(b.String(), `"'`) != b.String()
-			suspect = suspect || inString || slices.Contains(secretKeys, name)
+			suspect = suspect || inString || slices.Contains(secretKeys(), name)
 			public, inList = !suspect, slices.Contains(listKeys, name)
 		case afterAddress, isPort, harmlessWord.MatchString(word), slices.Contains(syntaxWords, name), !suspect && isKnownWord(name),
 			public && !riskyWord.MatchString(strings.TrimPrefix(word, ":")):
@@ -187,22 +186,34 @@ func stars(word string) string {
 
 var known struct {
 	sync.Once
-	words map[string]bool
+	words      map[string]bool
+	secretKeys []string
+}
+
+func learnKeys() {
+	known.words = map[string]bool{}
+	for _, word := range syntaxWords {
+		known.words[word] = true
+	}
+
+	known.secretKeys = slices.Clone(riskyKeys)
+	for _, k := range keysOfBothFiles() {
+		known.words[k.name] = true
+		// The key of a file may get the file's content by mistake.
+		if isSection := k.read == nil; !isSection && (k.secrecy == Secret || k.secrecy == SecretFile) {
+			known.secretKeys = append(known.secretKeys, k.name)
+		}
+	}
 }
 
 // isKnownWord reports whether word is a key of either file, a unit, or a word or sign of YAML.
 func isKnownWord(word string) bool {
-	known.Do(func() {
-		w := schemaWriter{definitions: schema{}}
-		w.mapping("", new(Config).keys(), "")
-		w.mapping("", tableKeys(new(ipvs.Document)), "")
-		known.words = map[string]bool{}
-		for path := range w.definitions {
-			known.words[path[strings.LastIndexByte(path, '.')+1:]] = true
-		}
-		for _, word := range syntaxWords {
-			known.words[word] = true
-		}
-	})
+	known.Do(learnKeys)
 	return known.words[word]
+}
+
+// secretKeys returns the names of the keys of whose values an error shows no part, wherever they stand.
+func secretKeys() []string {
+	known.Do(learnKeys)
+	return known.secretKeys
 }

@@ -91,12 +91,16 @@ func (c *Config) notified(i int) reader {
 		}
 		before := len(f.errs)
 		f.keys(n, path, []key{
-			{name: "url", read: target},
-			{name: "url_file", read: text(&r.URLFile, checkPath)},
-			{name: "format", read: taking(among(eventFormats...), scalar(func(s string) error {
-				r.Format = EventFormat(strings.ToLower(s))
-				return checkEventFormat(string(r.Format))
-			}))},
+			{name: "url", read: target, secrecy: Secret, meaning: "The URL to which events are posted."},
+			{name: "url_file", read: text(&r.URLFile, checkPath), secrecy: SecretFile, meaning: "The absolute path of a file that holds the URL, instead of url."},
+			{
+				name: "format", secrecy: Public,
+				meaning: "The form of the events. Default: alertmanager if the URL ends with /api/v2/alerts, otherwise json.",
+				read: taking(among(eventFormats...), scalar(func(s string) error {
+					r.Format = EventFormat(strings.ToLower(s))
+					return checkEventFormat(string(r.Format))
+				})),
+			},
 		})
 		if len(f.errs) == before && (r.URL == "") == (r.URLFile == "") {
 			f.failAt(n, path, "want either url or url_file")

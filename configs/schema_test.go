@@ -265,25 +265,16 @@ func (l language) explore(t *testing.T, path, file string) (places int) {
 }
 
 func TestSchemasDescribeEveryKey(t *testing.T) {
-	for _, c := range []struct {
-		text     []byte
-		meanings map[string]string
-	}{{TableSchema(), tableMeanings}, {ConfigSchema(), configMeanings}} {
+	for _, text := range [][]byte{TableSchema(), ConfigSchema()} {
 		var s struct {
 			Definitions map[string]struct{ Description string }
 		}
-		if err := json.Unmarshal(c.text, &s); err != nil {
+		if err := json.Unmarshal(text, &s); err != nil {
 			t.Fatal(err)
 		}
-		used := map[string]bool{}
 		for path, d := range s.Definitions {
-			if used[d.Description] = true; d.Description == "" {
-				t.Errorf("the key %s has no description; add one to schemameanings.go", path)
-			}
-		}
-		for path, meaning := range c.meanings {
-			if !used[meaning] {
-				t.Errorf("schemameanings.go: no key has the description of %s", path)
+			if d.Description == "" {
+				t.Errorf("the key %s has no description; give its row a meaning", path)
 			}
 		}
 	}

@@ -45,32 +45,44 @@ func ParseTable(data []byte, name string) (ipvs.Document, error) {
 
 func tableKeys(doc *ipvs.Document) []key {
 	return []key{
-		{name: "sync", read: switched(func(f *file, path string, n *yaml.Node) {
-			doc.Sync = &ipvs.Sync{}
-			enabled := true
-			f.keys(n, path, syncKeys(doc.Sync, &enabled))
-			doc.Sync.Disabled = !enabled
-		}, "{enabled: false}", "{}")},
-		{name: "timeouts", read: func(f *file, path string, n *yaml.Node) {
-			doc.Timeouts = &ipvs.Timeouts{}
-			f.keys(n, path, timeoutKeys(doc.Timeouts))
-		}},
-		{name: "persistent_clients", read: unmarshal(&doc.PersistentClients)},
-		{name: "vips", read: func(f *file, path string, n *yaml.Node) {
-			doc.VIPs = &ipvs.VIPs{}
-			switch n.Kind {
-			case yaml.ScalarNode:
-				unmarshal(doc.VIPs)(f, path, n)
-			case yaml.SequenceNode:
-				doc.VIPs.Listed = true
-				mappings(&doc.VIPs.List, ipvs.VIP{}, "address", vipKeys)(f, path, n)
-			default:
-				f.failAt(n, path, "want auto or a list, not "+kind(n))
-			}
-		}},
-		{name: "groups", read: groups(&doc.Groups)},
-		{name: "checks", read: checks(&doc.Checks)},
-		{name: "services", read: services(&doc.Services)},
+		{
+			name: "sync", secrecy: Public,
+			meaning: "The settings of connection sync, which copies IPVS connections to the standbys.",
+			read: switched(func(f *file, path string, n *yaml.Node) {
+				doc.Sync = &ipvs.Sync{}
+				enabled := true
+				f.keys(n, path, syncKeys(doc.Sync, &enabled))
+				doc.Sync.Disabled = !enabled
+			}, "{enabled: false}", "{}"),
+		},
+		{
+			name: "timeouts", secrecy: Public,
+			meaning: "How long IPVS remembers an idle connection. Each timeout can be up to 24 days.",
+			read: func(f *file, path string, n *yaml.Node) {
+				doc.Timeouts = &ipvs.Timeouts{}
+				f.keys(n, path, timeoutKeys(doc.Timeouts))
+			},
+		},
+		{name: "persistent_clients", read: unmarshal(&doc.PersistentClients), secrecy: Public, meaning: "What happens to a client of a persistent service when its real server is drained, has weight 0, or was deleted with a `delete_delay` that is still running. With `move`, the client's next connection goes to another server. With `stay`, the client keeps its server, and only new clients go elsewhere. Default: move."},
+		{
+			name: "vips", secrecy: Public,
+			meaning: "The list of VIPs in the group `default`. With `auto` instead of a list, the address of each service becomes a VIP of this group. `auto` skips link-local and loopback addresses, and addresses that are listed under `groups`. Default: auto.",
+			read: func(f *file, path string, n *yaml.Node) {
+				doc.VIPs = &ipvs.VIPs{}
+				switch n.Kind {
+				case yaml.ScalarNode:
+					unmarshal(doc.VIPs)(f, path, n)
+				case yaml.SequenceNode:
+					doc.VIPs.Listed = true
+					mappings(&doc.VIPs.List, ipvs.VIP{}, "address", vipKeys)(f, path, n)
+				default:
+					f.failAt(n, path, "want auto or a list, not "+kind(n))
+				}
+			},
+		},
+		{name: "groups", read: groups(&doc.Groups), secrecy: Public, meaning: "The groups of VIPs other than `default`, by name. The names of groups and of health checks consist of a-z, 0-9, `.`, `_` and `-`."},
+		{name: "checks", read: checks(&doc.Checks), secrecy: Public, meaning: "The definitions of health checks, by name. Each definition has exactly one key that gives the kind of check, such as `http: {}`."},
+		{name: "services", read: services(&doc.Services), secrecy: Public, meaning: "The list of services. This key is required, so that applying an empty file by mistake cannot delete your services. For a table without services, write `[]`."},
 	}
 }
 
@@ -93,69 +105,86 @@ func services(to *[]ipvs.Service) reader {
 
 func syncKeys(s *ipvs.Sync, enabled *bool) []key {
 	return []key{
-		{name: "enabled", read: boolean(enabled)},
-		{name: "id", read: number(&s.ID, 1, 255)},
-		{name: "group", read: address(&s.Group, nil)},
-		{name: "group6", read: address(&s.Group6, nil)},
-		{name: "port", read: number(&s.Port, 1, 65535)},
-		{name: "ttl", read: number(&s.TTL, 1, 255)},
-		{name: "maxlen", read: number(&s.MaxLen, 0, math.MaxInt32)},
-		{name: "transport", read: unmarshal(&s.Transport)},
-		{name: "prompt", read: negated((*ipvs.Negated)(&s.NoPrompt))},
+		{name: "enabled", read: boolean(enabled), secrecy: Public, meaning: "Whether connections are synced. You must set `false` if an IPv4 service has an IPv6 real server, or the reverse. Default: true."},
+		{name: "id", read: number(&s.ID, 1, 255), secrecy: Public, meaning: "The id that marks this cluster's sync messages, from 1 to 255. Clusters on the same network need different ids. Default: derived from the cluster's name."},
+		{name: "group", read: address(&s.Group, nil), secrecy: Public, meaning: "The IPv4 multicast address to which sync messages are sent. Default: 224.0.0.81."},
+		{name: "group6", read: address(&s.Group6, nil), secrecy: Public, meaning: "An IPv6 multicast address to which sync messages are sent, instead of the IPv4 address in `sync.group`."},
+		{name: "port", read: number(&s.Port, 1, 65535), secrecy: Public, meaning: "The UDP port of multicast sync messages. Default: 8848."},
+		{name: "ttl", read: number(&s.TTL, 1, 255), secrecy: Public, meaning: "The TTL or hop limit of multicast sync messages. Default: 1."},
+		{name: "maxlen", read: number(&s.MaxLen, 0, math.MaxInt32), secrecy: Public, meaning: "The maximum size of a sync message, from 1024 to 9188 bytes. Higher values are refused, because the kernel would lose some of the connections in such a message. Default: the kernel's."},
+		{name: "transport", read: unmarshal(&s.Transport), secrecy: Public, meaning: "How sync messages reach the standbys: over the cluster port (`cluster`) or by `multicast`. With `auto`, directors use multicast if their configuration has `sync.interface`. They use the cluster port if that key is missing, or if the multicast does not arrive. Default: auto."},
+		{name: "prompt", read: negated((*ipvs.Negated)(&s.NoPrompt)), secrecy: Public, meaning: "With `true`, the agent makes the kernel sync new connections at once. With `false`, the kernel may take up to 3 s to send a new connection to the standbys. Default: true."},
 	}
 }
 
 func timeoutKeys(t *ipvs.Timeouts) []key {
 	return []key{
-		{name: "tcp", read: unmarshal(&t.TCP)},
-		{name: "tcp_fin", read: unmarshal(&t.TCPFin)},
-		{name: "udp", read: unmarshal(&t.UDP)},
+		{name: "tcp", read: unmarshal(&t.TCP), secrecy: Public, meaning: "The idle timeout of established TCP connections. A session that is idle for longer breaks; to prevent that, raise the timeout or use TCP keepalives. Default: the kernel's, 15m."},
+		{name: "tcp_fin", read: unmarshal(&t.TCPFin), secrecy: Public, meaning: "The idle timeout of TCP connections after a FIN. Default: the kernel's, 2m."},
+		{name: "udp", read: unmarshal(&t.UDP), secrecy: Public, meaning: "The idle timeout of UDP flows. Default: the kernel's, 5m."},
 	}
 }
 
 func serviceKeys(s *ipvs.Service) []key {
 	keys := []key{
-		{name: "service", read: unmarshal(&s.Key)},
-		{name: "name", read: prose(&s.Name)},
-		{name: "comment", read: prose(&s.Comment)},
-		{name: "vip", read: negated(&s.NoVIP)},
-		{name: "scheduler", read: taking(schedulers, scalar(func(name string) error {
-			if s.Scheduler = strings.ToLower(name); name == "" {
-				return errors.New("is empty; omit the key to use " + ipvs.DefaultScheduler)
-			}
-			return nil
-		}))},
-		{name: "persistence.timeout", read: taking(formsOf(&s.Persistence.Timeout), scalar(func(text string) error {
-			if err := typed.Unmarshal(&s.Persistence.Timeout, text); err != nil {
+		{name: "service", read: unmarshal(&s.Key), secrecy: Public, meaning: "The traffic that the service balances. Write `tcp://ADDRESS:PORT`, or the same with `udp` or `sctp`. Port 0 stands for all ports, and requires persistence. For several ports, write a port list such as `tcp+udp://ADDRESS:53,7000-7009`. For packets with a firewall mark, write `fwmark://MARK` (IPv4) or `fwmark6://MARK` (IPv6)."},
+		{name: "name", read: prose(&s.Name), secrecy: Public, meaning: "A name that commands accept instead of the service's address."},
+		{name: "comment", read: prose(&s.Comment), secrecy: Private, meaning: "Any text, for your own notes."},
+		{name: "vip", read: negated(&s.NoVIP), secrecy: Public, meaning: "With `false`, this service does not make its address a VIP when the table has `vips: auto`. Default: true."},
+		{
+			name: "scheduler", secrecy: Public,
+			meaning: "The IPVS scheduler that chooses a real server for each new connection: dh, fo, lblc, lblcr, lc, mh, nq, ovf, rr, sed, sh, twos, wlc or wrr. Default: wlc.",
+			read: taking(schedulers, scalar(func(name string) error {
+				if s.Scheduler = strings.ToLower(name); name == "" {
+					return errors.New("is empty; omit the key to use " + ipvs.DefaultScheduler)
+				}
+				return nil
+			})),
+		},
+		{name: "persistence", meaning: "Keeps a client with its server. Needs timeout."},
+		{
+			name: "persistence.timeout", secrecy: Public,
+			meaning: "Turns on persistence, which sends a client's new connections to the server that it used before. The value says how long IPVS remembers that server, from 1s to 31 days.",
+			read: taking(formsOf(&s.Persistence.Timeout), scalar(func(text string) error {
+				if err := typed.Unmarshal(&s.Persistence.Timeout, text); err != nil {
+					return err
+				}
+				if s.Persistence.Timeout == 0 { // 0 would disable persistence
+					return fmt.Errorf("%s is not from 1s to %s; omit persistence to disable it", text, ipvs.MaxTimeout)
+				}
+				return nil
+			})),
+		},
+		{
+			name: "persistence.netmask", secrecy: Public,
+			meaning: "IPv4 clients that are in the same network under this netmask are treated as one client, and so get the same server. Default: 255.255.255.255.",
+			read: scalar(func(text string) (err error) {
+				s.Persistence.Netmask, err = typed.Netmask(text)
 				return err
-			}
-			if s.Persistence.Timeout == 0 { // 0 would disable persistence
-				return fmt.Errorf("%s is not from 1s to %s; omit persistence to disable it", text, ipvs.MaxTimeout)
-			}
-			return nil
-		}))},
-		{name: "persistence.netmask", read: scalar(func(text string) (err error) {
-			s.Persistence.Netmask, err = typed.Netmask(text)
-			return err
-		})},
-		{name: "persistence.prefix", read: number(&s.Persistence.Prefix, 1, 128)},
-		{name: "persistence.engine", read: cased(&s.Persistence.Engine, strings.ToLower)},
-		{name: "flags", read: list(func(int) reader {
-			return taking(flagNames, scalar(func(name string) error {
-				flag, err := typed.Flag(name)
-				s.Flags |= flag
-				return err
-			}))
-		})},
-		{name: "snat", read: snat(&s.SNAT)},
-		{name: "checks", read: checkNames(&s.Checks)},
+			}),
+		},
+		{name: "persistence.prefix", read: number(&s.Persistence.Prefix, 1, 128), secrecy: Public, meaning: "IPv6 clients that share a prefix of this length are treated as one client, and so get the same server. Default: 128."},
+		{name: "persistence.engine", read: cased(&s.Persistence.Engine, strings.ToLower), secrecy: Public, meaning: "The IPVS persistence engine. The only one is `sip`, which keeps each SIP call on one server, and requires a UDP service."},
+		{
+			name: "flags", secrecy: Public,
+			meaning: "A list of IPVS flags. `one-packet` schedules each UDP datagram separately. The others are scheduler flags, as in `ipvsadm --sched-flags`: `sh-fallback`, `sh-port`, `mh-fallback`, `mh-port`, and `flag-1` to `flag-3`.",
+			read: list(func(int) reader {
+				return taking(flagNames, scalar(func(name string) error {
+					flag, err := typed.Flag(name)
+					s.Flags |= flag
+					return err
+				}))
+			}),
+		},
+		{name: "snat", read: snat(&s.SNAT), secrecy: Public, meaning: "Turns on source NAT, and gives the address that the real servers see instead of the client's. Write `auto` for the service's own address, or list up to 64 VIPs to use as source addresses. Default: off."},
+		{name: "checks", read: checkNames(&s.Checks), secrecy: Public, meaning: "The names of the health checks that each real server must pass. You can use `tcp` and `ping` without defining them."},
 	}
 	keys = append(keys, healthKeys(&s.Health)...)
-	keys = append(keys, key{name: "delete_delay", read: orOff(unmarshal(&s.DeleteDelay), "5m")})
+	keys = append(keys, key{name: "delete_delay", read: orOff(unmarshal(&s.DeleteDelay), "5m"), secrecy: Public, meaning: "How long a real server keeps its open connections after you have deleted it, up to 31 days. You cannot use this key with the scheduler dh. Default: 0."})
 	ofService := func(d *ipvs.Destination) []key { return destinationKeys(d, &s.Key) }
 	fresh := ipvs.DefaultDestination
 	fresh.Forward = unwritten
-	return append(keys, key{name: "destinations", read: mappings(&s.Destinations, fresh, "address", ofService)})
+	return append(keys, key{name: "destinations", read: mappings(&s.Destinations, fresh, "address", ofService), secrecy: Public, meaning: "The list of real servers. Each entry is either just an address, or a mapping such as `{address: 10.9.0.22, weight: 2}`."})
 }
 
 // snat reads a list of addresses, or a single value of typed.SNAT.
@@ -189,20 +218,25 @@ func snat(to *ipvs.SNAT) reader {
 
 func destinationKeys(d *ipvs.Destination, service *ipvs.ServiceKey) []key {
 	return []key{
-		{name: "address", read: scalar(func(s string) (err error) {
-			d.Addr, err = typed.Server(s, service.Port)
-			return err
-		})},
-		{name: "name", read: prose(&d.Name)},
-		{name: "comment", read: prose(&d.Comment)},
-		{name: "forward", read: unmarshal(&d.Forward)},
-		{name: "weight", read: number(&d.Weight, 0, math.MaxInt32)},
-		{name: "upper", read: number(&d.Upper, 0, math.MaxInt32)},
-		{name: "lower", read: number(&d.Lower, 0, math.MaxInt32)},
-		{name: "tunnel.type", read: unmarshal(&d.Tunnel.Type)},
-		{name: "tunnel.port", read: number(&d.Tunnel.Port, 1, 65535)},
-		{name: "tunnel.checksum", read: unmarshal(&d.Tunnel.Checksum)},
-		{name: "checks", read: checkNames(&d.Checks)},
-		{name: "backup", read: boolean(&d.Backup)},
+		{
+			name: "address", secrecy: Public,
+			meaning: "The server's address, as ADDRESS, ADDRESS:PORT, or [IPv6]:PORT in quotes. The port may differ from the service's port only with `forward: masq`.",
+			read: scalar(func(s string) (err error) {
+				d.Addr, err = typed.Server(s, service.Port)
+				return err
+			}),
+		},
+		{name: "name", read: prose(&d.Name), secrecy: Public, meaning: "A name that commands accept instead of the server's address."},
+		{name: "comment", read: prose(&d.Comment), secrecy: Private, meaning: "Any text, for your own notes."},
+		{name: "forward", read: unmarshal(&d.Forward), secrecy: Public, meaning: "The forwarding method: `masq` (NAT), `droute` (direct routing) or `tunnel`. Default: masq if the service has `snat`, otherwise droute."},
+		{name: "weight", read: number(&d.Weight, 0, math.MaxInt32), secrecy: Public, meaning: "The server's share of new connections, relative to the weights of the other servers. With 0, the server gets no new connections. Default: 1."},
+		{name: "upper", read: number(&d.Upper, 0, math.MaxInt32), secrecy: Public, meaning: "Once the server has this many connections, it gets no new ones. The kernel's count includes a TCP connection for two minutes after it has closed, and a UDP flow for five minutes after its last packet. Default: no limit."},
+		{name: "lower", read: number(&d.Lower, 0, math.MaxInt32), secrecy: Public, meaning: "A server that has reached `upper` gets new connections again when it has fewer connections than this. Default: three quarters of `upper`."},
+		{name: "tunnel", meaning: "The encapsulation for forward: tunnel."},
+		{name: "tunnel.type", read: unmarshal(&d.Tunnel.Type), secrecy: Public, meaning: "The encapsulation that `forward: tunnel` uses: `ipip`, `gue` or `gre`. Default: ipip."},
+		{name: "tunnel.port", read: number(&d.Tunnel.Port, 1, 65535), secrecy: Public, meaning: "The UDP port on which the server receives the packets of a `gue` tunnel."},
+		{name: "tunnel.checksum", read: unmarshal(&d.Tunnel.Checksum), secrecy: Public, meaning: "The checksum of tunnel packets. `nocsum` adds none, `csum` adds one to `gue` or `gre` packets, and `remcsum` uses remote checksum offload with `gue`. Default: nocsum."},
+		{name: "checks", read: checkNames(&d.Checks), secrecy: Public, meaning: "The health checks for this server, which replace the checks of its service. With `[]`, the server is not checked."},
+		{name: "backup", read: boolean(&d.Backup), secrecy: Public, meaning: "With `true`, this is a backup server. It gets connections only while the service is below its quorum, or while no other server is healthy. Default: false."},
 	}
 }

@@ -103,7 +103,7 @@ func addressPort(to *netip.AddrPort) reader {
 func likeVIP(read reader) reader {
 	return func(f *file, path string, n *yaml.Node) {
 		if n.Kind == yaml.MappingNode && (len(n.Content) > 0 || f.probes(n)) {
-			f.keys(n, path, []key{{name: "address", read: read, meaning: "The VIP."}})
+			f.keys(n, path, []key{{name: "address", read: read, standard: mandatory, secrecy: Public, meaning: "The VIP."}})
 		} else {
 			read(f, path, n)
 		}

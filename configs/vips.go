@@ -16,31 +16,31 @@ import (
 
 func vipKeys(v *ipvs.VIP) []key {
 	return []key{
-		{name: "address", read: prefix(&v.Prefix, nil)},
-		{name: "network", read: text(&v.Network, ipvs.CheckNetwork)},
-		{name: "label", read: text(&v.Label, nil)},
-		{name: "routes", read: listOf(&v.Routes, "to", routeKeys)},
-		{name: "rules", read: listOf(&v.Rules, "table", ruleKeys)},
+		{name: "address", read: prefix(&v.Prefix, nil), secrecy: Public, meaning: "The VIP. If you add a prefix length, as in `192.0.2.5/29`, the VIP's owner also gets a route to that subnet."},
+		{name: "network", read: text(&v.Network, ipvs.CheckNetwork), secrecy: Public, meaning: "Selects the VIP's interface, by a name that each director defines under `vip.networks` in its configuration. Default: the interface in `vip.interface`."},
+		{name: "label", read: text(&v.Label, nil), secrecy: Public, meaning: "An address label for an IPv4 VIP, such as `eth0:web`, of up to 15 characters."},
+		{name: "routes", read: listOf(&v.Routes, "to", routeKeys), secrecy: Public, meaning: "The routes that a director adds and removes together with this VIP."},
+		{name: "rules", read: listOf(&v.Rules, "table", ruleKeys), secrecy: Public, meaning: "The policy routing rules (as in `ip rule`) that a director adds and removes together with this VIP. Each rule needs `table`, and at least one of `from`, `to` and `fwmark`."},
 	}
 }
 
 func routeKeys(r *ipvs.Route) []key {
 	return []key{
-		{name: "to", read: subnet(&r.To)},
-		{name: "via", read: address(&r.Via, nil)},
-		{name: "metric", read: number(&r.Metric, 0, math.MaxUint32)},
-		{name: "table", read: routingTable(&r.Table)},
-		{name: "source", read: address(&r.Source, nil)},
+		{name: "to", read: subnet(&r.To), secrecy: Public, meaning: "The destination of the route: `default`, a subnet or an address. This key is required."},
+		{name: "via", read: address(&r.Via, nil), secrecy: Public, meaning: "The next hop of the route. Omit it if the destination is directly reachable on the VIP's interface."},
+		{name: "metric", read: number(&r.Metric, 0, math.MaxUint32), secrecy: Public, meaning: "The metric of the route. Among routes to the same destination, the kernel uses the one with the lowest metric. Default: 0, or 1024 for IPv6."},
+		{name: "table", read: routingTable(&r.Table), secrecy: Public, meaning: "The routing table to which the route is added: `main` or a number. Default: main."},
+		{name: "source", read: address(&r.Source, nil), secrecy: Public, meaning: "The source address of connections that the director itself opens over this route. It must be a VIP of the same group."},
 	}
 }
 
 func ruleKeys(r *ipvs.Rule) []key {
 	return []key{
-		{name: "from", read: subnet(&r.From)},
-		{name: "to", read: subnet(&r.To)},
-		{name: "fwmark", read: firewallMark(&r.FWMark)},
-		{name: "table", read: routingTable(&r.Table)},
-		{name: "priority", read: number(&r.Priority, 1, math.MaxUint32)},
+		{name: "from", read: subnet(&r.From), secrecy: Public, meaning: "The rule matches packets from this subnet. Default: any source."},
+		{name: "to", read: subnet(&r.To), secrecy: Public, meaning: "The rule matches packets to this subnet. Default: any destination."},
+		{name: "fwmark", read: firewallMark(&r.FWMark), secrecy: Public, meaning: "The rule matches packets with this firewall mark."},
+		{name: "table", read: routingTable(&r.Table), secrecy: Public, meaning: "The routing table that the kernel uses for packets that match the rule."},
+		{name: "priority", read: number(&r.Priority, 1, math.MaxUint32), secrecy: Public, meaning: "The priority of the rule. The kernel tries rules with lower numbers first. Default: 32000."},
 	}
 }
 

@@ -29,19 +29,26 @@ type file struct {
 	meant map[string]string
 
 	isTable bool   // not a configuration
-	probe   *probe // set while a schema is written
+	probe   *probe // set while the places are explored
 }
 
 // reader reads the value at path into a variable, or reports a mistake.
 type reader func(f *file, path string, n *yaml.Node)
 
-// key is one key of a mapping. The name may be a path, "cluster.port".
+// key is the row that declares one key of a mapping. The name may be a path, "cluster.port". A row without a reader gives
+// the meaning of such a section, "cluster".
 type key struct {
-	name     string
-	read     reader
-	standard string // the default, as written in a file; only for documentation
-	meaning  string // only for documentation
+	name string
+	read reader
+	// standard is the default as written in a file, or mandatory. If it is empty, the meaning gives the default.
+	standard string
+	secrecy  Secrecy
+	// meaning is what editors and the manual show.
+	meaning string
 }
+
+// mandatory is the default of a key that has none.
+const mandatory = "required"
 
 // line returns a line of the file, or "" if there is none with that number.
 func (f *file) line(number int) string {
@@ -223,7 +230,7 @@ func (f *file) keys(n *yaml.Node, path string, keys []key) {
 		if f.isTable && isNone(name, value) && takesNone(full) && slices.Contains(names(keys), name) {
 			continue
 		}
-		if i := slices.IndexFunc(keys, func(k key) bool { return k.name == name }); i >= 0 {
+		if i := slices.IndexFunc(keys, func(k key) bool { return k.name == name && k.read != nil }); i >= 0 {
 			f.value(at, value, full, keys[i].read)
 			continue
 		}
@@ -242,6 +249,10 @@ func (f *file) keys(n *yaml.Node, path string, keys []key) {
 		}
 		f.noteTypo(name, names(keys))
 		unknown := "unknown key; want one of " + strings.Join(names(keys), ", ")
+		// YAML takes the part of a value after a comma for a key without a value.
+		if right := f.rightPlace(path, name); right != "" && value.Tag != nullTag {
+			unknown = "unknown key; " + right + "; here, want one of " + strings.Join(names(keys), ", ")
+		}
 		switch {
 		case path == "" && strings.HasPrefix(name, "x-"): // a place for anchors
 		case splitPorts(n, i):
@@ -283,7 +294,13 @@ func entries(item func(name string) reader) reader {
 				continue
 			}
 			seen[name] = true
+
+			// A key that has slipped among the names would be refused as a mere wrong value.
+			before := len(f.errs)
 			f.value(at, value, full, item(name))
+			if len(f.errs) > before && !f.stopped() && value.Tag != nullTag && value.Kind != yaml.MappingNode {
+				f.errs[before].Reason += f.hintForEntry(path, name)
+			}
 		}
 	}
 }

@@ -74,36 +74,41 @@ services:
 `
 )
 
-// harmlessKeys take free text, but no secret: names, addresses, and paths of files whose content is never shown.
-var harmlessKeys = regexp.MustCompile(`^(` + strings.Join([]string{
-	`node|data_dir|sync\.(interface|group6?)|api\.(certificate|key|listen|metrics|socket)|cluster\.(address|join|name)`,
-	`checks\.(ca|socket|sources|certificates\.NAME\.(certificate|key))|vip\.(allow|initial(\.address)?|interface|networks)`,
-	`hooks\.((groups\.NAME\.)?keepalived_arguments|servers\.server|fifos\.(path|instances\.(follows|group|name)))|mail\.(ca|from|helo|server|to|user)`,
-	`track\.(file|gateway|groups|interface|process|status|tcp|unit)`,
-	`checks\.NAME\.(address|network|source|dns\.(expect|name|type)|exec\.run|grpc\.(host|service)|http\.(md5|method|status)|smtp\.helo)`,
-	`checks\.NAME\.(grpc\.|http\.)?tls\.(alpn|ca|cert|server_name)|groups\.NAME\.prefer`,
-	`services\.(destinations\.)?(checks|comment|name)|services\.(destinations(\.address)?|persistence\.(engine|netmask)|snat(\.address)?)`,
-	`(groups\.NAME\.)?vips(\.(address|label|network|routes\.(source|to|via)|rules\.(from|to)))?`,
-}, "|") + `)$`)
-
-// TestEveryKeyIsClassified makes whoever adds a key decide whether TestNoSecretInAnyOutput must plant a secret in it.
-func TestEveryKeyIsClassified(t *testing.T) {
-	var takesText func(schema any) bool
-	takesText = func(schema any) bool {
-		s, _ := schema.(map[string]any)
-		return s != nil && (strings.Contains(fmt.Sprint(s["type"]), "string number") && s["if"] == nil || takesText(s["items"]) || takesText(s["additionalProperties"]))
-	}
-	for _, text := range [][]byte{configs.ConfigSchema(), configs.TableSchema()} {
-		var schema struct{ Definitions map[string]any }
-		if err := json.Unmarshal(text, &schema); err != nil {
+// TestEverySecretIsPlanted makes TestNoSecretInAnyOutput cover each key whose row says that it may hold a secret.
+func TestEverySecretIsPlanted(t *testing.T) {
+	type schema = map[string]any
+	for text, secrecy := range map[string]func(...any) configs.Secrecy{
+		string(configs.ConfigSchema()): configs.ConfigSecrecy, string(configs.TableSchema()): configs.TableSecrecy,
+	} {
+		var top schema
+		if err := json.Unmarshal([]byte(text), &top); err != nil {
 			t.Fatal(err)
 		}
-		for key, s := range schema.Definitions {
-			planted := regexp.MustCompile(`<(file:)?` + regexp.QuoteMeta(key) + `>`).MatchString(secretConfig + secretAttach + secretTable)
-			if planted && !takesText(s) || takesText(s) && planted == harmlessKeys.MatchString(key) {
-				t.Errorf("%s must either get a secret in the files of this test, or be among harmlessKeys", key)
+
+		var visit func(key string, value any, path ...any)
+		visit = func(key string, value any, path ...any) {
+			s, ok := value.(schema)
+			if !ok {
+				return
+			}
+
+			if takesText := strings.Contains(fmt.Sprint(s["type"]), "string number") && s["if"] == nil; takesText {
+				planted := regexp.MustCompile(`<(file:)?` + regexp.QuoteMeta(key) + `>`).MatchString(secretConfig + secretAttach + secretTable)
+				if isSecret := secrecy(path...) == configs.Secret || secrecy(path...) == configs.SecretFile; isSecret != planted {
+					t.Errorf("%s: its row says secret: %t, but the files of this test plant a secret there: %t", key, isSecret, planted)
+				}
+			}
+
+			visit(key, s["else"], path...)
+			visit(key, s["items"], append(path, 1)...) // in a command, that is an argument
+			visit(key, s["additionalProperties"], append(path, "name")...)
+			properties, _ := s["properties"].(schema)
+			for name, reference := range properties {
+				inner := strings.TrimPrefix(reference.(schema)["$ref"].(string), "#/definitions/")
+				visit(inner, top["definitions"].(schema)[inner], append(path, name)...)
 			}
 		}
+		visit("", top)
 	}
 }
 

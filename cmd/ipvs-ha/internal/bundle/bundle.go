@@ -19,7 +19,6 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/configs"
 )
 
 const (
@@ -75,7 +74,7 @@ func collect(ctx context.Context, s Sources) []file {
 	// These come first: what they withhold is removed from all other files.
 	config, unread := r.configuration(s.Config)
 	view, noTable := within(ctx, func(ctx context.Context) (api.TableView, error) { return s.Agent.Table(ctx, true) })
-	table := r.allow(tree(view.Table), "", tableKeys)
+	table := r.allow(storedTable, tree(view.Table))
 	history, noHistory := within(ctx, s.Agent.History)
 	for _, revision := range history {
 		r.addWhole(revision.Message)
@@ -98,7 +97,7 @@ func collect(ctx context.Context, s Sources) []file {
 	members, err := within(ctx, s.Agent.Members)
 	r.value("members.json", tree(members), err)
 	r.value("events.json", r.scrubTree(tree(events), ""), noEvents)
-	r.value("history.json", new(secrets).allow(tree(history), "", historyKeys), noHistory)
+	r.value("history.json", tree(withoutTexts(history)), noHistory)
 
 	r.text("kernel.txt", kernel(), nil)
 	r.commands(ctx, "addresses.txt", "ip -details -statistics address", "ip neighbour")
@@ -114,6 +113,18 @@ func collect(ctx context.Context, s Sources) []file {
 		r.text("missing.txt", r.missing.String(), nil)
 	}
 	return r.files
+}
+
+// withoutTexts returns only those fields of the history that have neither an operator's words nor values of the table.
+func withoutTexts(history []api.Revision) (plain []api.Revision) {
+	for _, r := range history {
+		shown := api.Revision{Revision: r.Revision, Time: r.Time, By: r.By, Node: r.Node, Difference: r.Difference, Confirm: r.Confirm, VIPs: r.VIPs}
+		if r.Message != "" {
+			shown.Message = withheld
+		}
+		plain = append(plain, shown)
+	}
+	return plain
 }
 
 func within[T any](ctx context.Context, ask func(context.Context) (T, error)) (T, error) {
@@ -141,19 +152,7 @@ func (r *report) configuration(path string) (any, error) {
 	if yaml.Unmarshal([]byte(text), &parsed) != nil {
 		return nil, errors.New("it is not valid YAML") // the error may quote it
 	}
-	if cfg, err := configs.Parse([]byte(text), path); err == nil {
-		files := []string{cfg.Cluster.SecretFile, cfg.Mail.PasswordFile}
-		for _, receiver := range cfg.Receivers {
-			files = append(files, receiver.URLFile)
-		}
-		for _, name := range files {
-			content, _ := read(name) // most are not set
-			for line := range strings.Lines(content) {
-				r.add(strings.TrimSpace(line))
-			}
-		}
-	}
-	return r.allow(parsed, "", configKeys), nil
+	return r.allow(configFile, parsed), nil
 }
 
 // read returns the start of a regular file.

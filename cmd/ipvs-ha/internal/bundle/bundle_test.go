@@ -48,7 +48,7 @@ const table = `checks:
   radius: {udp: {send: PwDatagram}}
   sql: {exec: {run: sql, args: [PwCheckArg]}}
 services:
-  - {service: "tcp://10.9.0.100:80", name: shop, comment: PwServiceComment, checks: [web], destinations: [{address: "10.9.0.21:80", comment: PwServerComment}]}
+  - {service: "tcp://10.9.0.100:80", name: shop, delete_delay: 7m30s, comment: PwServiceComment, checks: [web], destinations: [{address: "10.9.0.21:80", comment: PwServerComment}]}
 `
 
 // A talkative agent quotes a text wherever it has free text.
@@ -160,7 +160,7 @@ func TestNoSecretGetsOut(t *testing.T) {
 	files := unpacked(t, Sources{Version: "v9", Findings: []api.Fault{{Message: agent.text}}, Config: path, Agent: agent})
 	for name, wanted := range map[string][]string{
 		"version.txt": {"v9"}, "findings.json": {"the hook failed"}, "config.json": {"10.9.0.11", "/bin/hook", "eth0"},
-		"table.json": {"shop", "10.9.0.21:80", "Authorization"}, "status.json": {`"state": "active"`}, "events.json": {"the hook failed"},
+		"table.json": {"shop", `"delete_delay": "450s"`, "10.9.0.21:80", "Authorization"}, "status.json": {`"state": "active"`}, "events.json": {"the hook failed"},
 		"history.json": {"ann"}, "kernel.txt": {"/proc/version"}, "log.txt": {"https://hooks.example.com: refused"},
 	} {
 		for _, want := range wanted {
@@ -176,8 +176,10 @@ func TestNoSecretGetsOut(t *testing.T) {
 
 func TestBrokenNode(t *testing.T) {
 	for name, c := range map[string]struct{ config, missing string }{
-		"unknown key": {config + "password: PwMisplaced\n", "status.json: no agent"},
-		"no YAML":     {"notify: [PwBroken\n", "log.txt: left out"},
+		"unknown key":                          {config + "password: PwMisplaced\n", "status.json: no agent"},
+		"secret in place of its file":          {"cluster: {secret_file: PwActive}\nmail: {password_file: PwMisplaced}\n", "status.json: no agent"},
+		"secret in place of a mapping or list": {"mail: PwActive\ntrack: [{exec: [/bin/x, [PwMisplaced]]}]\nnode: [PwNode]\n", "status.json: no agent"},
+		"no YAML":                              {"notify: [PwBroken\n", "log.txt: left out"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := host(t, c.config, "echo PwActive PwMisplaced; yes "+strings.Repeat("endless", 500))
@@ -186,5 +188,14 @@ func TestBrokenNode(t *testing.T) {
 				t.Errorf("missing.txt lacks %q:\n%s", c.missing, files["missing.txt"])
 			}
 		})
+	}
+}
+
+func TestSecretFilesOfARefusedConfiguration(t *testing.T) {
+	respelled := strings.NewReplacer(", secret_file: DIR/secret}", "}\ncluster.secret_file: DIR/secret", "password_file", "Password_File").Replace(config)
+	path := host(t, respelled+"unknown: true\n", "echo login with PwClusterSecret PwMailPassword /PwURLFile")
+	files := unpacked(t, Sources{Config: path, Agent: talkative{}})
+	if !strings.Contains(files["log.txt"], "login with") || !strings.Contains(files["config.json"], filepath.Dir(path)+"/secret") {
+		t.Errorf("the report lacks the log, or the path of the secret:\n%s\n%s", files["log.txt"], files["config.json"])
 	}
 }
