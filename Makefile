@@ -80,7 +80,7 @@ export IPVS_HA_DEBIAN = $(DEBIAN)
 .NOTPARALLEL:
 .PHONY: $(shell sed -n 's/^\([a-z][a-z0-9 -]*\):.*/\1/p' Makefile)
 
-EVERYDAY := build demo quick test lint deb
+EVERYDAY := build demo quick changed test lint deb
 help: ## this list
 	@awk -F ':.*## ' -v everyday='$(EVERYDAY)' ' \
 		/^[a-z0-9-]+:.*## / { all[++count] = $$1; line[$$1] = sprintf("  %-21s %s\n", $$1, $$2) } \
@@ -147,6 +147,9 @@ lint: vet ## the linters for Go, shell, JavaScript and workflows, and whether TH
 	@files=$$($(GOFUMPT) -l .); [ -z "$$files" ] || { echo "not formatted (make fmt):" $$files; exit 1; }
 	@tools/licenses | cmp -s - THIRD_PARTY_LICENSES || { echo "THIRD_PARTY_LICENSES does not fit the linked modules: make licenses"; exit 1; }
 
+unit-programs: browser
+	@PATH=$$PATH:/usr/sbin; hash haproxy dbus-daemon jq busybox ip nft iptables-nft 2>/dev/null || e2e/guest/install haproxy:haproxy dbus-daemon:dbus-daemon jq:jq
+
 browser:
 	@command -v gcc >/dev/null && command -v chromium-headless-shell google-chrome >/dev/null || e2e/guest/install chromium-headless-shell:chromium-headless-shell
 
@@ -157,13 +160,21 @@ isolated = $(if $(isolate),-exec '$(isolate)')
 # These packages start no goroutines. The race detector would slow them down, and distort their tests of memory.
 READERS := . ./configs ./ipvsadm ./keepalived ./cmd/ipvs-ha/internal/bundle
 raced    = $(filter-out $(shell go list $(READERS)),$(shell go list ./...))
-unit: browser ## all tests that need no privilege, with the race detector; not the readers and the simulation, which have no goroutines
+unit: unit-programs ## all tests that need no privilege, with the race detector; not the readers and the simulation, which have no goroutines
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(call report,pkgname) \
 		go test -json -count=1 -race -vet=off -p 2 -parallel 3 $(isolated) $(or $(SELECT),$(if $(TESTS),-run '$(TESTS)'),-skip '^TestSimulation') $(or $(PACKAGES),$(raced))
 
 # The packages share one network, because go test caches no results with -exec.
-quick: ## the tests that need neither root nor much time, in about a minute; skips those whose programs are missing
-	IPVS_HA_PROGRAMS= $(call report,pkgname) $(isolate) go test -json -short -vet=off $(SELECT) ./...
+cached-tests = $(call report,pkgname) $(isolate) go test -json -vet=off $(SELECT) $(1) ./...
+quick: modules ## the tests that need neither root nor much time, in about a minute; skips those whose programs are missing
+	IPVS_HA_PROGRAMS= $(call cached-tests,-short)
+
+changed: modules unit-programs ## before each commit: all tests without a guest or a lab that your change can affect, even the slow ones
+	$(call cached-tests,-timeout 30m)
+
+# That network cannot reach the modules.
+modules:
+	@go list -deps -test ./... >/dev/null
 
 # In namespaces of its own, a test may also build a lab.
 repeat: COUNT = 100

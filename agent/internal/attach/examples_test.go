@@ -16,9 +16,21 @@ echo "$HCLOUD_TOKEN $*" >>"$CALLS"
 [ "$ANSWER" != fail ] && printf '%s\n' "$ANSWER"
 `
 
+// packaged returns the path of a script. It looks at the file, or else go test would keep its result after an edit.
+func packaged(t *testing.T, script string) string {
+	path, err := filepath.Abs("../../../packaging/attach/" + script)
+	if err == nil {
+		_, err = os.Stat(path)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
 func TestExamplesWithoutTools(t *testing.T) {
 	for script, want := range map[string]string{"aws": "a snap cannot run", "hetzner": "there is no hcloud"} {
-		cmd := exec.Command("../../../packaging/attach/"+script, "verify", "42", "x")
+		cmd := exec.Command(packaged(t, script), "verify", "42", "x")
 		cmd.Env = []string{"PATH=" + t.TempDir(), "IPVS_HA_VIP=192.0.2.1"}
 		if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != 2 || !strings.Contains(string(out), want) {
 			t.Errorf("%s: %v: %s", script, err, out)
@@ -64,11 +76,7 @@ func TestExamples(t *testing.T) {
 		{"hetzner verify lb1 token", floating, 2, ""},
 	} {
 		args, calls := strings.Fields(tt.command), filepath.Join(t.TempDir(), "calls")
-		script, err := filepath.Abs("../../../packaging/attach/" + args[0])
-		if err != nil {
-			t.Fatal(err)
-		}
-		cmd := exec.Command(script, args[1:]...)
+		cmd := exec.Command(packaged(t, args[0]), args[1:]...)
 		cmd.Dir, cmd.Env = dir, []string{"PATH=" + dir, "IPVS_HA_VIP=192.0.2.1", "CALLS=" + calls, "ANSWER=" + tt.answer}
 		out, err := cmd.CombinedOutput()
 		called, _ := os.ReadFile(calls) // missing if the script has refused its arguments
