@@ -104,6 +104,33 @@ func TestArchitectureNamesRealFiles(t *testing.T) {
 	}
 }
 
+// TestArchitectureNamesInternalPackages requires one row for each package in internal, and no other.
+func TestArchitectureNamesInternalPackages(t *testing.T) {
+	files := repositoryTexts(t)
+	rows := map[string]int{}
+	for _, row := range regexp.MustCompile("(?m)^\\| `(internal/[\\w/]+)` \\| \\S").FindAllStringSubmatch(files["ARCHITECTURE.md"], -1) {
+		rows[row[1]]++
+	}
+
+	packages := map[string]bool{}
+	for name := range files {
+		if strings.HasPrefix(name, "internal/") && strings.HasSuffix(name, ".go") && !strings.Contains(name, "/testdata/") {
+			packages[filepath.Dir(name)] = true
+		}
+	}
+
+	for name := range packages {
+		if rows[name] != 1 {
+			t.Errorf("ARCHITECTURE.md has %d rows for %s, want 1", rows[name], name)
+		}
+	}
+	for name := range rows {
+		if !packages[name] {
+			t.Errorf("ARCHITECTURE.md names %s, which is no package", name)
+		}
+	}
+}
+
 // TestArchitectureNamesRealFunctions checks the tables that follow a write and a change of role.
 func TestArchitectureNamesRealFunctions(t *testing.T) {
 	files := repositoryTexts(t)
