@@ -87,7 +87,7 @@ func (h *Hooks) group(name string) reader {
 			{name: "active", read: g.commands("active", &g.Active), secrecy: command, meaning: "The command that runs when this director has got the group's addresses, or a list of commands."},
 			{name: "standby", read: g.commands("standby", &g.Standby), secrecy: command, meaning: "The command that runs when this director has lost the group, and at startup, or a list of commands."},
 			{name: "fault", read: g.commands("fault", &g.Fault), secrecy: command, meaning: "The command that runs when this director does not own the group and lacks something that it needs for it, or a list of commands."},
-			{name: "keepalived_arguments", read: keepalivedArguments(&g.KeepalivedArguments), secrecy: Public, meaning: "For keepalived notify scripts: the type and the name of the group's instance, such as [INSTANCE, VI_1]."},
+			{name: "keepalived_arguments", read: keepalivedArguments(&g.KeepalivedArguments), secrecy: Private, meaning: "For keepalived notify scripts: the type and the name of the group's instance, such as [INSTANCE, VI_1]."},
 		})
 		switch err := ipvs.CheckGroupName(name); {
 		case err != nil:

@@ -83,7 +83,7 @@ func (c *Config) keys() []key {
 		{"hooks.services", healthHooks(&c.Hooks.Services, false), "[]", Public, "Up to 10,000 hooks that run when a service reaches its quorum or falls below it."},
 		{"hooks.fifos", fifos(&c.Hooks.FIFOs), "[]", Public, "Up to 4 [named pipes](hooks.md#the-notify-fifo) to which the agent writes changes of state, in the format of keepalived's notify FIFO."},
 		{"hooks.timeout", duration(&c.Hooks.Timeout, time.Second, 10*time.Minute), "30s", Public, "How long a hook's command may run before it is killed, from 1s to 10m."},
-		{"hooks.keepalived_arguments", keepalivedArguments(&c.Hooks.KeepalivedArguments), "none", Public, "Set this key if your hooks are [keepalived notify scripts](hooks.md#keepalived-notify-scripts). It gives the type and name that the scripts expect as arguments, such as `[INSTANCE, VI_1]`."},
+		{"hooks.keepalived_arguments", keepalivedArguments(&c.Hooks.KeepalivedArguments), "none", Private, "Set this key if your hooks are [keepalived notify scripts](hooks.md#keepalived-notify-scripts). It gives the type and name that the scripts expect as arguments, such as `[INSTANCE, VI_1]`."},
 		{"notify", list(c.notified), "[]", Secret, "Up to 4 [webhooks](notifications.md#webhooks) to which this node posts its events."},
 		{name: "mail", meaning: "Mail about this node's events."},
 		{"mail.to", oneOrMore(&c.Mail.To, limits.Recipients, CheckMailbox), "none", Private, "Up to 32 recipients of [mail](notifications.md#mail) about this node's events. This key requires `mail.server`."},

@@ -8,8 +8,8 @@ import (
 // maxRightPlaces limits the places that an error offers. A key such as port has many.
 const maxRightPlaces = 3
 
-// rightPlace says where the key with that name belongs, which the mapping at path does not take. It returns "" if neither
-// file has such a key. The name may be dotted, as the manual writes it.
+// rightPlace returns the end of the error for a key that the mapping at path does not take: where either file has a key
+// with that name, or "". It does not advise a move, because a word such as port may have been meant for something else.
 func (f *file) rightPlace(path, name string) string {
 	name = strings.ToLower(name)
 	ofFile := ""
@@ -23,7 +23,7 @@ func (f *file) rightPlace(path, name string) string {
 	}
 
 	// Most such mistakes are a wrong indentation, so the nearest places come first.
-	here := strings.Split(f.placeName(path), ".")
+	here := strings.Split(f.placeAt(path).path, ".")
 	slices.SortStableFunc(found, func(a, b *place) int { return distance(here, a) - distance(here, b) })
 
 	var parents []string
@@ -34,27 +34,32 @@ func (f *file) rightPlace(path, name string) string {
 			parents = append(parents, "at the top level")
 		}
 	}
-	return found[0].name + " belongs " + strings.Join(parents, " or ") + ofFile
+	return "; " + found[0].name + " is a key " + strings.Join(parents, " and ") + ofFile
 }
 
-// hintForEntry returns the end of an error in the entry with that name, if the name is rather a key.
-func (f *file) hintForEntry(path, name string) string {
-	right := f.rightPlace(joinPath(path, "NAME"), name)
-	if right == "" {
+// slippedKey is rightPlace for a wrong entry of the mapping at path, if its name is rather a key with a wrong indentation.
+func (f *file) slippedKey(path, name string) string {
+	entry := f.placeAt(path).entry
+	if entry == nil || !entry.isMapping {
 		return ""
 	}
-	return "; if you mean the key, " + right
+
+	isOfEntry := len(entry.keysNamed(strings.ToLower(name))) > 0
+	if !isOfEntry && topPlace(f.isTable).at(name) == nil {
+		return ""
+	}
+	return f.rightPlace(joinPath(path, "NAME"), name)
 }
 
-// keysNamed returns the keys inside p whose paths end with name.
+// keysNamed returns the keys inside p whose paths end with name, which may be dotted.
 func (p *place) keysNamed(name string) []*place {
 	return slices.DeleteFunc(p.allKeys(), func(k *place) bool {
 		return !strings.HasSuffix("."+strings.ReplaceAll(k.path, "[]", ""), "."+name)
 	})
 }
 
-// placeName returns the path of the place at path, or of the last one on the way there. A dot in a name can end the way.
-func (f *file) placeName(path string) string {
+// placeAt returns the place at path, or the last one on the way there. A dot in a name can end the way.
+func (f *file) placeAt(path string) *place {
 	p := topPlace(f.isTable)
 	for step := range strings.SplitSeq(path, ".") {
 		name, _, isItem := strings.Cut(step, "[")
@@ -67,7 +72,7 @@ func (f *file) placeName(path string) string {
 		}
 		p = next
 	}
-	return p.path
+	return p
 }
 
 // distance is the number of steps out of the mapping here, and then into the one that has the key at to.

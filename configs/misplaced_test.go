@@ -16,22 +16,25 @@ func TestMisplacedKeys(t *testing.T) {
 		err  error
 		want string
 	}{
-		{table(service("persistent_clients: stay")), "services[0].persistent_clients: unknown key; persistent_clients belongs at the top level; here, want one of service, name,"},
-		{table(service("health: {delete_delay: 5m}")), "unknown key; delete_delay belongs under services[];"},
-		{table("Delete_Delay: 5m\nservices: []"), "unknown key; delete_delay belongs under services[];"},
-		{table(service("when_down: remove")), "when_down belongs under services[].health;"},
-		{table("health.quorum: 2\nservices: []"), "quorum belongs under services[].health;"},
-		{table(service("weight: 2")), "weight belongs under services[].destinations[];"},
-		{table(service("timeout: 5m")), "timeout belongs under services[].persistence or under checks.NAME;"},
-		{table("checks: {web: {http: {timeout: 5s}}}\nservices: []"), "timeout belongs under checks.NAME or under services[].persistence;"},
-		{table("checks: {web: {http: {}}, interval: 5s}\nservices: []"), `not "5s"; if you mean the key, interval belongs under checks.NAME`},
-		{table("ask_neighbors: true\nservices: []"), "ask_neighbors belongs under cluster of the agent's configuration;"},
-		{config("ask_neighbors: true"), "ask_neighbors: unknown key; ask_neighbors belongs under cluster; here, want one of node,"},
-		{config("hooks: {on_crash: move}"), "on_crash belongs under track[];"},
-		{config("persistent_clients: stay"), "persistent_clients belongs at the top level of the table;"},
-		// These are no keys anywhere, or parts of a value.
-		{config("neighbors: true"), "unknown key; want one of node,"},
-		{config("mail: {user: ann,backup}"), "unknown key; want one of to,"},
+		{table(service("persistent_clients: stay")), "services[0].persistent_clients: unknown key; want one of service, name, comment, vip, scheduler, persistence, flags, snat, checks, health, delete_delay, destinations; persistent_clients is a key at the top level\n"},
+		{table(service("health: {delete_delay: 5m}")), "; delete_delay is a key under services[]\n"},
+		{table("Delete_Delay: 5m\nservices: []"), "; delete_delay is a key under services[]\n"},
+		{table(service("when_down: remove")), "when_down is a key under services[].health\n"},
+		{table("health.quorum: 2\nservices: []"), "quorum is a key under services[].health\n"},
+		{table(service("weight: 2")), "weight is a key under services[].destinations[]\n"},
+		{table(service("timeout: 5m")), "timeout is a key under services[].persistence and under checks.NAME\n"},
+		{table("checks: {web: {http: {timeout: 5s}}}\nservices: []"), "timeout is a key under checks.NAME and under services[].persistence\n"},
+		{table("checks: {web: {http: {}}, interval: 5s}\nservices: []"), `not "5s"; interval is a key under checks.NAME`},
+		{table("checks:\n  web: {tcp: {}}\n  services: []"), "; services is a key at the top level\n"},
+		{table("ask_neighbors: true\nservices: []"), "ask_neighbors is a key under cluster of the agent's configuration\n"},
+		{config("ask_neighbors: true"), "; ask_neighbors is a key under cluster\n"},
+		{config("hooks: {on_crash: move}"), "on_crash is a key under track[]\n"},
+		{config("persistent_clients: stay"), "persistent_clients is a key at the top level of the table\n"},
+		// These are no keys anywhere, parts of a value, or names with a wrong value.
+		{config("neighbors: true"), "notify, mail, api\n"},
+		{config("mail: {user: ann,backup}"), "helo, timeout\n"},
+		{table("groups: {dns: [10.9.0.1]}\nservices: []"), "not a list (" + quotesHint + ")\n"},
+		{config("checks: {commands: {ping: [ping]}}"), "is not an absolute path\n"},
 	} {
 		if !strings.Contains(fmt.Sprint(c.err), c.want) {
 			t.Errorf("%v\nwant %s", c.err, c.want)

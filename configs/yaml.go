@@ -250,8 +250,8 @@ func (f *file) keys(n *yaml.Node, path string, keys []key) {
 		f.noteTypo(name, names(keys))
 		unknown := "unknown key; want one of " + strings.Join(names(keys), ", ")
 		// YAML takes the part of a value after a comma for a key without a value.
-		if right := f.rightPlace(path, name); right != "" && value.Tag != nullTag {
-			unknown = "unknown key; " + right + "; here, want one of " + strings.Join(names(keys), ", ")
+		if value.Tag != nullTag {
+			unknown += f.rightPlace(path, name)
 		}
 		switch {
 		case path == "" && strings.HasPrefix(name, "x-"): // a place for anchors
@@ -299,7 +299,7 @@ func entries(item func(name string) reader) reader {
 			before := len(f.errs)
 			f.value(at, value, full, item(name))
 			if len(f.errs) > before && !f.stopped() && value.Tag != nullTag && value.Kind != yaml.MappingNode {
-				f.errs[before].Reason += f.hintForEntry(path, name)
+				f.errs[before].Reason += f.slippedKey(path, name)
 			}
 		}
 	}
