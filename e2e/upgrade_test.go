@@ -175,6 +175,10 @@ func TestUpgradeUnderOverload(t *testing.T) {
 func TestUpgradeOfNATInGroups(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	t.Run("newest", func(t *testing.T) { upgradeNATFrom(t, newest) })
+	t.Run("0.6.0", func(t *testing.T) {
+		testenv.Need(t, testenv.Full) // 0.4.0 lacks deadlines too
+		upgradeNATFrom(t, beforeDeadlines)
+	})
 	t.Run("0.4.0", func(t *testing.T) { upgradeNATFrom(t, beforeLoans) })
 }
 

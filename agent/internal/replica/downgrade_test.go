@@ -113,6 +113,15 @@ func TestWeightZeroAnnouncesALaterRise(t *testing.T) {
 	}
 }
 
+// A cluster is rebuilt by giving a new one the old table.
+func TestAFirstTableAnnouncesALaterRise(t *testing.T) {
+	n := nodetest.New(func(string, string, []byte) ([]byte, error) { return []byte("{}"), nil })
+	n.Elect("d1", "d1")
+	if got := downgradeWarnings(t, n, withServer("udp", "checks: [tcp]", "weight: 0")); len(got) != 1 {
+		t.Errorf("warnings %q, want one", got)
+	}
+}
+
 func TestADeadServerRaisesTheLevelWithAnEvent(t *testing.T) {
 	n := clusterWith(t, withServer("udp", "checks: [tcp]", "weight: 0"))
 	report := func(dead bool) {

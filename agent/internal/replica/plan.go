@@ -84,9 +84,7 @@ func (r *Replica) rehearse(ctx context.Context, before, after fsm.State, all boo
 func (r *Replica) foresee(ctx context.Context, before, after fsm.State, all bool) api.Plan {
 	plan := r.servers.Of(before, after)
 	plan.Warnings = append(plan.Warnings, impact.OfDirectors(before.Table(), after.Table(), r.DirectorTest(before.Table(), after.Table()))...)
-	if !isNew(before) {
-		plan.Warnings = append(plan.Warnings, impact.OfLaterRise(before, after)...)
-	}
+	plan.Warnings = append(plan.Warnings, impact.OfLaterRise(before, after)...)
 	if q := impact.Ask(before.Table(), after.Table(), all); !q.Empty() {
 		plan.Warnings = append(q.Judge(r.AskDirectors(ctx, q)), plan.Warnings...)
 	}
