@@ -218,6 +218,11 @@ e2e: build guest releases ## whole clusters with IPVS, in the guest
 		e2e/guest/test --guest --timeout $(if $(PACE),2730,10830) $(lab-files) $(routing-files) $(server-files) $(keepalived-files) $(addprefix --file ,$(releases)) -- \
 		./e2e -test.timeout=3h $(select-in-test)
 
+measured = $(CURDIR)/bin/$(if $(RUN),costs,results)
+costs: ## stores what the tests RUN of make e2e cost in CI; without RUN, what all guests of the last make test-all have cost
+	$(if $(RUN),mkdir -p $(measured) && $(MAKE) e2e SUITE=test-all RESULTS=$(measured)/e2e.json)
+	go run ./internal/testsummary -costs $(measured) >bin/costs.txt && mv bin/costs.txt internal/testenv/costs.txt
+
 anycast-test: ## the tests of anycast, in the guest
 	$(MAKE) e2e $(if $(RUN),,RUN='^TestAnycast')
 

@@ -31,12 +31,13 @@ func TestDemo(t *testing.T) {
 
 // TestLifecycle takes three directors from their start through two failovers to a dead real server.
 func TestLifecycle(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
+	// In make test-all, TestDemo, TestHeldConnections, TestWarmStandby and TestHealthChecks have its steps.
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
 	selfChecking(t, "testdata/lifecycle")
 }
 
 func TestLifecycleWithAWitness(t *testing.T) {
-	// In make test-all, TestLifecycle and TestTwoDirectorsAndAWitness cover this.
+	// In make test-all, TestTwoDirectorsAndAWitness covers what TestLifecycle lacks.
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
 	selfChecking(t, "testdata/lifecycle", "witness")
 }

@@ -22,7 +22,8 @@ func TestDeletedServerLeaves(t *testing.T) {
 }
 
 func TestDeletedServerLeavesAfterAFailover(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Paced)
+	// In make test-all, TestDeletedServerLeaves has the delay, and TestDrainedServerLeaves a countdown through a failover.
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Full)
 	l := newLab(t, threeNodes, sourceNAT, slowly)
 	table := withServiceKeys("delete_delay: 30s", natTable)
 	leader := l.startWith(table)

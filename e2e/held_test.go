@@ -121,7 +121,8 @@ func TestHeldConnections(t *testing.T) {
 	c.awaitWhole()
 	h := c.hold(client, 200, heldServices...)
 	come := c.newcomers(client, 20*time.Millisecond, heldServices...)
-	for _, what := range []event{sigterm, hostLoss, transfer, kill9, sigstop, rollingRestart} {
+	// In make test-all, TestUpgrade, TestWarmPlannedMoves and TestUnnoticedMovesOfServices have the planned moves.
+	for _, what := range inFull(3, hostLoss, kill9, sigstop, sigterm, transfer, rollingRestart) {
 		former := c.owner()
 		h.pause <- true
 		struck := time.Now()

@@ -49,7 +49,7 @@ func TestManyVIPs(t *testing.T) {
 func (l *lab) move(probes []*probe) map[string][]time.Duration {
 	l.t.Helper()
 	gaps := map[string][]time.Duration{}
-	for _, event := range []string{"transfer", "SIGTERM", "kill -9"} {
+	for _, event := range inFull(1, "kill -9", "transfer", "SIGTERM") { // TestTraceOfAMove has all three, with two VIPs
 		former := l.node(probes[0].awaitOwner(l, "nobody"))
 		for _, p := range probes {
 			p.awaitOwner(l, "nobody")
@@ -96,7 +96,7 @@ func (p *probe) gaps() []time.Duration {
 
 // TestRollingRestart restarts all directors, one after the other.
 func TestRollingRestart(t *testing.T) {
-	// In make test-all, TestUpgrade and TestHeldConnections cover this.
+	// In make test-all, TestUpgrade covers this.
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
 	l, p := startVIP(t)
 	for _, n := range l.nodes {
@@ -123,9 +123,9 @@ func TestOrderOfARole(t *testing.T) {
 		watching.Go(func() { w.run(ctx) })
 		defer func() { cancel(); watching.Wait(); w.close() }()
 	}
-	for i := range 4 {
+	for _, what := range inFull(2, transfer, kill9, transfer, kill9) {
 		former := p.awaitOwner(l, "nobody")
-		if i%2 == 0 {
+		if what == transfer {
 			l.node(former).mustHA("transfer")
 		} else {
 			l.node(former).kill(syscall.SIGKILL)

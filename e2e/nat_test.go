@@ -62,7 +62,8 @@ func TestNATMoves(t *testing.T) {
 			held := s.openFlows(natHeld)
 			time.Sleep(silence)
 			s.mustWork("silence", held)
-			for group, owner := range s.awaitOwners(s.groups...) {
+			for _, group := range inFull(1, s.groups...) {
+				owner := s.awaitOwners(s.groups...)[group]
 				s.transfer(group, s.others(owner)[0], held)
 				s.transfer(group, owner, held)
 			}
@@ -83,7 +84,7 @@ func TestNATReturn(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	s := newLab(t, aPair, sourceNAT, slowly)
 	former := s.startWith(natTable)
-	for i := range 6 {
+	for _, i := range inFull(2, 0, 3, 1, 4, 2, 5) {
 		boot := s.cutPower(former, nil)
 		time.Sleep(time.Duration(i) * 170 * time.Millisecond)
 		boot()
@@ -398,6 +399,7 @@ func TestNATPortLists(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	for _, forward := range []string{"droute", "masq"} {
 		t.Run(forward, func(t *testing.T) {
+			fullUnless(t, forward == "droute") // TestNAT has port lists with masq
 			s := newLab(t, threeNodes, sourceNAT, slowly)
 			s.ports = []uint16{82, 7000, 7005, 7009}
 			snat := map[int]string{0: ", snat: [10.9.0.101]", 1: ", snat: ['2001:db8::101']"}
@@ -495,7 +497,8 @@ func TestNATPortLists(t *testing.T) {
 // TestNATUpgrade: one member of a release without source NAT and port lists makes the cluster refuse each of them,
 // whoever leads. They work once it is upgraded.
 func TestNATUpgrade(t *testing.T) {
-	testenv.Need(t, testenv.IPVS)
+	// In make test-all, TestUpgradeOfNATInGroups has such a refusal beside a release, and the tests of replica and api have these.
+	testenv.Need(t, testenv.IPVS, testenv.Full)
 	old := released(t, beforeGroups)
 	s := newLab(t, threeNodes, sourceNAT, slowly)
 	current, last := s.nodes[0], s.nodes[2]

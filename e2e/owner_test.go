@@ -25,6 +25,14 @@ func runs(t testing.TB) int {
 	return n
 }
 
+// inFull returns the steps of a test. make test-all gets only the first ones, because the others repeat or combine them.
+func inFull[T any](first int, steps ...T) []T {
+	if testenv.Offered(testenv.Full) {
+		return steps
+	}
+	return steps[:first]
+}
+
 // fullUnless leaves a case to make test-full, unless make test-all needs it.
 func fullUnless(t *testing.T, needed bool) {
 	t.Helper()

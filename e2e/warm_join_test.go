@@ -19,7 +19,10 @@ import (
 // just joined. A campaign tries that three times.
 func TestWarmJoin(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	const others = 100_000
+	others := 100_000
+	if !testenv.Offered(testenv.Full) {
+		others = 20_000 // the tests of conns read and copy larger tables
+	}
 	n := runs(t)
 	for round := range min(n, 3) {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {

@@ -4,8 +4,6 @@
 package testenv
 
 import (
-	"fmt"
-	"hash/crc32"
 	"os"
 	"os/exec"
 	"slices"
@@ -114,22 +112,6 @@ func Need(t testing.TB, needs ...Requirement) {
 	if slices.Contains(needs, Full) && !Offered(Full) {
 		Skip(t, OnlyInFull)
 	}
-}
-
-// inShare reports whether the test belongs to the part that IPVS_HA_SHARE names, such as 3/8. That depends only on its
-// name, so a guest gets the same tests on any machine.
-func inShare(t testing.TB) bool {
-	t.Helper()
-	text := os.Getenv("IPVS_HA_SHARE")
-	if text == "" {
-		return true
-	}
-	var share, shares uint32
-	if _, err := fmt.Sscanf(text+"\n", "%d/%d\n", &share, &shares); err != nil || share < 1 || share > shares {
-		t.Fatalf("SHARE=%s: name one part and the number of parts, such as 3/8", text)
-	}
-	test, _, _ := strings.Cut(t.Name(), "/")
-	return crc32.ChecksumIEEE([]byte(test))%shares == share-1
 }
 
 // Program returns the path of the first of these programs that is installed. Without any, the test fails under make, and

@@ -1,6 +1,9 @@
 // Command testsummary prints the last lines of a suite of tests, and decides its exit status.
 //
 //	testsummary [-whole] test|test-all|test-full DIRECTORY SECONDS
+//	testsummary -costs DIRECTORY
+//
+// With -costs, it prints the file costs.txt of package testenv instead, with the costs that the results have.
 //
 // The directory has these files, of which only the first must exist:
 //
@@ -24,12 +27,26 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 func main() {
 	log.SetFlags(0)
 	whole := flag.Bool("whole", false, "fail if this machine has left out anything")
+	costs := flag.String("costs", "", "print costs.txt with the results in this directory")
 	flag.Parse()
+	if *costs != "" {
+		stored, err := testenv.StoredCosts()
+		if err == nil {
+			err = writeCosts(os.Stdout, stored, os.DirFS(*costs))
+		}
+		if err != nil {
+			log.Fatal(err)
+		}
+		return
+	}
+
 	took, err := time.ParseDuration(flag.Arg(2) + "s")
 	if err != nil || flag.NArg() != 3 {
 		log.Fatal("usage: testsummary [-whole] test|test-all|test-full DIRECTORY SECONDS")
