@@ -42,7 +42,7 @@ func (l *lab) openPinned(groupKeys string) []session {
 func (l *lab) checkRollingRestart() {
 	sessions := l.openPinned("")
 	l.checkNoLoss("a rolling restart", func() {
-		for _, n := range l.directors {
+		for _, n := range inFull(2, l.directors...) {
 			n.kill(syscall.SIGTERM)
 			l.awaitRoute(l.but(n)...)
 			n.start()

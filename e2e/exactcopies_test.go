@@ -174,6 +174,7 @@ func TestCopiedMethods(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)
 	for reader, knows := range map[string]string{"auto": "(1 unlike)", "proc": "(1 guessed)"} {
 		t.Run(reader, func(t *testing.T) {
+			fullUnless(t, reader == "auto") // TestCopiedMarks has the guesses of proc
 			w := startWarm(t, withKey("sync.reader", reader))
 			older := w.open(w.client, heldServices[0].String())
 			w.d1.mustApply(strings.ReplaceAll(warmTable, `:80", forward: droute`, `:80", forward: tunnel`), "apply", "-f", "-")

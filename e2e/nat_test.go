@@ -47,9 +47,9 @@ func TestNATMoves(t *testing.T) {
 			fullUnless(t, i == len(cases)-1) // it differs from TestNAT in every respect
 			s := newLab(t, options)
 			// Unless the agent prevents it, conntrack forgets a silent UDP flow. The first and the last case, which differ
-			// in every respect, have the default of 30 s.
+			// in every respect, have the default of 30 s, except in make test-all.
 			silence := 35 * time.Second
-			if i > 0 && i < len(cases)-1 {
+			if isInner := i > 0 && i < len(cases)-1; isInner || !testenv.Offered(testenv.Full) {
 				silence = 5 * time.Second
 				for _, n := range s.nodes {
 					s.net().Sysctl(n.ns, "net.netfilter.nf_conntrack_udp_timeout=1", "net.netfilter.nf_conntrack_udp_timeout_stream=1")

@@ -18,11 +18,9 @@ import (
 // TestWarmJoin: 140 idle sessions among 100,000 connections survive a failover to a director that has
 // just joined. A campaign tries that three times.
 func TestWarmJoin(t *testing.T) {
-	testenv.Need(t, testenv.IPVS, testenv.Campaign)
-	others := 100_000
-	if !testenv.Offered(testenv.Full) {
-		others = 20_000 // the tests of conns read and copy larger tables
-	}
+	// In make test-all, TestWarmStandby and TestNATJoin have such a join, and the tests of conns have tables of this size.
+	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
+	const others = 100_000
 	n := runs(t)
 	for round := range min(n, 3) {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {

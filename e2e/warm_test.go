@@ -89,6 +89,7 @@ func TestWarmStandby(t *testing.T) {
 	w.openIdle(5)
 	flows := w.sendUDP()
 	w.join(t, 1_000)
+	w.checkFilled(1_000)
 	w.d2.keepUDP(t, flows)
 	if t.Failed() {
 		return

@@ -8,9 +8,9 @@ import (
 	"slices"
 )
 
-// budget is how many instructions the tests of make test-all may execute in guests. It keeps the whole run within
-// 40 minutes on two processors, if the packages are built. Exceeding it fails nothing, because the count differs
-// with the kernel's version.
+// budget is how many instructions the tests of make test-all may execute in guests. They then keep two processors
+// busy for about 40 minutes. Only the stored costs must stay within it, because the count of a run differs with the
+// kernel's version.
 const budget int64 = 350e9
 
 // printCosts prints what the guests have executed, and the ten tests that cost most.
