@@ -26,6 +26,9 @@ func TestCompatRecordedOwnership(t *testing.T) {
 		if !regexp.MustCompile(`/(9b261cd|0d464c9|be7b6915|0af5f87b)/`).MatchString(t.Name()) { // and then a pool
 			want = append(want, "tcp://192.0.2.111:26")
 		}
+		if !regexp.MustCompile(`/(9b261cd|0d464c9|be7b6915|0af5f87b|070d2fbf|33ca5b21)/`).MatchString(t.Name()) { // and then delete_delay
+			want = append(want, "tcp://192.0.2.100:81")
+		}
 		slices.Sort(want)
 		if !slices.Equal(owned, want) {
 			t.Errorf("owns %v, want %v", owned, want)
