@@ -219,9 +219,11 @@ e2e: build guest releases ## whole clusters with IPVS, in the guest
 		./e2e -test.timeout=3h $(select-in-test)
 
 measured = $(CURDIR)/bin/$(if $(RUN),costs,results)
-costs: ## stores what the tests RUN of make e2e cost in CI; without RUN, what all guests of the last make test-all have cost
-	$(if $(RUN),mkdir -p $(measured) && $(MAKE) e2e SUITE=test-all RESULTS=$(measured)/e2e.json)
-	go run ./internal/testsummary -costs $(measured) >bin/costs.txt && mv bin/costs.txt internal/testenv/costs.txt
+costs: ## stores what the tests RUN of the stage e2e cost in CI; without RUN, what all guests of the last make test-all have cost
+	$(if $(findstring /,$(RUN)),$(error RUN must name whole tests, without a slash))
+	$(if $(RUN),mkdir -p $(measured) && $(MAKE) e2e SUITE=test-all RUN= TESTS='$(subst $$,$$$$,$(RUN))' RESULTS=$(measured)/e2e.json, \
+		@grep -qs 'SUITE=test-all' $(measured)/stages || { echo "the last suite was not make test-all: run that, or name tests with RUN" >&2; exit 1; })
+	go run ./internal/testsummary -costs $(measured) >bin/costs.txt && mv bin/costs.txt e2e/testdata/costs.txt
 
 anycast-test: ## the tests of anycast, in the guest
 	$(MAKE) e2e $(if $(RUN),,RUN='^TestAnycast')

@@ -44,7 +44,7 @@ func TestManyVIPs(t *testing.T) {
 	}
 }
 
-// move moves the active role in three ways, and returns how long no director accepted packets for
+// move moves the active role in up to three ways, and returns how long no director accepted packets for
 // each probed VIP.
 func (l *lab) move(probes []*probe) map[string][]time.Duration {
 	l.t.Helper()

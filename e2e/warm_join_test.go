@@ -18,7 +18,7 @@ import (
 // TestWarmJoin: 140 idle sessions among 100,000 connections survive a failover to a director that has
 // just joined. A campaign tries that three times.
 func TestWarmJoin(t *testing.T) {
-	// In make test-all, TestWarmStandby and TestNATJoin have such a join, and the tests of conns have tables of this size.
+	// In make test-all, TestWarmStandby and TestNATJoin have such a join, among 1,000 and 10,000 connections.
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
 	const others = 100_000
 	n := runs(t)

@@ -2,9 +2,10 @@ package testenv
 
 import (
 	"cmp"
-	_ "embed"
+	"errors"
 	"fmt"
 	"hash/crc32"
+	"io/fs"
 	"os"
 	"slices"
 	"strings"
@@ -21,11 +22,21 @@ type Cost struct {
 	Billions    float64 // of instructions
 }
 
-//go:embed costs.txt
-var costsFile string
+// CostsFile is the path of the stored costs from the directory e2e. make costs writes it. It is not embedded, because
+// each new cost would then make go test run all packages again.
+const CostsFile = "testdata/costs.txt"
 
-// StoredCosts returns the costs in costs.txt, which make costs writes. The caller must not modify them.
-var StoredCosts = sync.OnceValues(func() ([]Cost, error) { return parseCosts(costsFile) })
+// ReadCosts reads a file such as CostsFile.
+func ReadCosts(path string) ([]Cost, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	return parseCosts(string(text))
+}
+
+// ownCosts are those of the package under test. Only e2e has any.
+var ownCosts = sync.OnceValues(func() ([]Cost, error) { return ReadCosts(CostsFile) })
 
 func parseCosts(text string) (costs []Cost, err error) {
 	for line := range strings.Lines(text) {
@@ -55,8 +66,8 @@ func inShare(t testing.TB) bool {
 	if _, err := fmt.Sscanf(text+"\n", "%d/%d\n", &share, &shares); err != nil || share < 1 || share > shares {
 		t.Fatalf("SHARE=%s: name one part and the number of parts, such as 3/8", text)
 	}
-	costs, err := StoredCosts()
-	if err != nil {
+	costs, err := ownCosts()
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		t.Fatalf("%v", err)
 	}
 

@@ -9,7 +9,7 @@ import (
 )
 
 func storedCosts(t *testing.T) []Cost {
-	costs, err := StoredCosts()
+	costs, err := ReadCosts("../../e2e/" + CostsFile)
 	if err != nil || len(costs) == 0 {
 		t.Fatalf("%d stored costs: %v", len(costs), err)
 	}

@@ -39,7 +39,7 @@ func TestWriteCosts(t *testing.T) {
 }
 
 func TestStoredCostsAreWithinTheBudget(t *testing.T) {
-	costs, err := testenv.StoredCosts()
+	costs, err := testenv.ReadCosts("../../e2e/" + testenv.CostsFile)
 	if err != nil {
 		t.Fatal(err)
 	}

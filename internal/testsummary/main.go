@@ -3,7 +3,7 @@
 //	testsummary [-whole] test|test-all|test-full DIRECTORY SECONDS
 //	testsummary -costs DIRECTORY
 //
-// With -costs, it prints the file costs.txt of package testenv instead, with the costs that the results have.
+// With -costs, it prints e2e/testdata/costs.txt instead, with the costs that the results have.
 //
 // The directory has these files, of which only the first must exist:
 //
@@ -37,7 +37,7 @@ func main() {
 	costs := flag.String("costs", "", "print costs.txt with the results in this directory")
 	flag.Parse()
 	if *costs != "" {
-		stored, err := testenv.StoredCosts()
+		stored, err := testenv.ReadCosts("e2e/" + testenv.CostsFile)
 		if err == nil {
 			err = writeCosts(os.Stdout, stored, os.DirFS(*costs))
 		}
