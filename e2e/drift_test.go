@@ -219,26 +219,27 @@ func (l *lab) withoutModule(name string) {
 	l.t.Cleanup(func() { l.run("mv", file+".away", file) })
 }
 
-// TestMissingScheduler runs on a kernel without the mh scheduler.
+// TestMissingScheduler runs on a kernel without the scheduler ovf. No other test may use that one: the host of an
+// earlier lab can outlive its test, and its services then keep their module loaded.
 func TestMissingScheduler(t *testing.T) {
 	testenv.Need(t, testenv.Guest)
 	l := newLab(t, threeNodes)
-	l.withoutModule("ip_vs_mh")
+	l.withoutModule("ip_vs_ovf")
 	l.startAll()
 	leader := l.awaitLeader()
 	leader.mustApply("vips: []\n"+smallTable, "apply", "-f", "-")
 	const service = "tcp://10.9.0.200:80"
-	out, code := l.others(leader)[0].ha("service", "add", service, "--scheduler", "mh")
+	out, code := l.others(leader)[0].ha("service", "add", service, "--scheduler", "ovf")
 	if code != 4 {
 		t.Errorf("a service that no kernel takes: exit %d, want 4: %s", code, out)
 	}
 	s, err := leader.status()
 	must(t, err)
 	for _, n := range s.Nodes {
-		if !strings.Contains(out, n.Name+": "+service) || !strings.Contains(out, "modprobe ip_vs_mh") {
+		if !strings.Contains(out, n.Name+": "+service) || !strings.Contains(out, "modprobe ip_vs_ovf") {
 			t.Errorf("the answer does not name %s, the service and what to do: %s", n.Name, out)
 		}
-		if len(n.Errors) != 1 || n.Errors[0].Object != service || !strings.Contains(n.Errors[0].Message, "modprobe ip_vs_mh") {
+		if len(n.Errors) != 1 || n.Errors[0].Object != service || !strings.Contains(n.Errors[0].Message, "modprobe ip_vs_ovf") {
 			t.Errorf("the status of %s does not name the service and what to do: %+v", n.Name, n.Errors)
 		}
 	}
