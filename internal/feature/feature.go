@@ -27,7 +27,7 @@ type Feature struct {
 	op ipvs.Op
 	// inDocument must also find a default that is spelled out, because older releases cannot decode its field.
 	inDocument func(ipvs.Document) bool
-	// inTable runs for each write while the cluster lacks the level.
+	// inTable runs for each write, so it must not visit all services.
 	inTable func(ipvs.Table) bool
 	// inDrains is nil if drains have no part in the feature.
 	inDrains func(ipvs.Drains) bool
