@@ -19,6 +19,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/why"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/director"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/handshakes"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/hooks"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/newvips"
@@ -35,10 +36,12 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/secret"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/track"
@@ -67,6 +70,7 @@ type balancer struct {
 	checker     *servers.Checker
 	connections *connsync.Sync
 	unserved    *unserved.Watcher
+	clients     *handshakes.Watcher
 	director    *director.Director
 	meter       *traffic.Meter
 	explainer   *why.Explainer
@@ -75,8 +79,12 @@ type balancer struct {
 }
 
 // openBalancer opens this host's kernel, reads what a previous run recorded, and builds each part from earlier ones.
-func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], opts Options, node *cluster.Node, r *replica.Replica, e *events.Log, prompter *vip.Prompter) (*balancer, error) {
+func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], opts Options, shared *secret.Secret, node *cluster.Node, r *replica.Replica, e *events.Log, prompter *vip.Prompter) (*balancer, error) {
 	cfg := *settings.Get()
+	seed, err := clientSeed(cfg, shared)
+	if err != nil {
+		return nil, err
+	}
 	k, err := openKernel(ctx, opts)
 	if err != nil {
 		return nil, err
@@ -127,7 +135,12 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Members: func() firewall.Members { return knownMembers(node) },
 		VIPs:    func() []vip.Address { return cmp.Or(current.Get().VIPs, &ingress.Placement{}).Addresses }, Logger: log.With("part", "firewall"),
 	})
-	b.ports = b.others.Ports(settings.Get, func() []netip.Addr { return otherMembers(node.State()) }, b.tracker.Listeners)
+	b.clients = handshakes.New(handshakes.Config{
+		Settings: settings, Seed: seed, OffHost: !k.onHost(), Node: node, Changed: r.Changed, Events: e.Added, Logger: log.With("part", "clients"),
+		State: func() (fsm.State, bool) { caughtUp := current.Get().CaughtUp; return r.State(), caughtUp },
+		Draws: func(t ipvs.Table, a netip.Addr) bool { return b.director.Draws(t, a) },
+	})
+	b.ports = b.others.Ports(settings.Get, func() []netip.Addr { return otherMembers(node.State()) }, b.tracker.Listeners, b.clients.ProgramPorts)
 	b.strays = resetguard.New(resetguard.Config{
 		Table:   func() (ipvs.Table, bool) { known := current.Get().CaughtUp; return r.Merged(), known },
 		Changed: r.Changed, Logger: log.With("part", "anycast"),
@@ -144,6 +157,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Scans: b.loop, Table: func() ipvs.Effective { return b.checker.Effective(r.State()) }, Connections: b.connections.Peek,
 		Carries:    func(t ipvs.Table, service ipvs.ServiceKey) bool { return b.director.Carries(t, service) },
 		IsDirector: func(a netip.Addr) bool { return host.IsLocal(a) || slices.Contains(otherMembers(node.State()), a) },
+		Measured:   b.clients.Services,
 		Logger:     log.With("part", "health"),
 	})
 	b.director = director.New(director.Config{
@@ -152,7 +166,8 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Programs: func() []fault.Fault { return b.hooks.Programs(b.tracker.Remarks()) },
 		Notices:  slices.Concat(b.hooks.Notices(), []func() *fault.Fault{b.sweeper.Fault, b.strays.Fault, b.rivals.Fault}, b.connections.Notices(), b.others.Notices()),
 		Role:     current, Loop: b.loop, Path: b.path, NewVIPs: b.newVIPs, Announcer: announcer, Connections: b.connections, Events: e, Record: b.tenure.Record,
-		GroupsChanged: node.GroupsChanged, Unserved: b.unserved.Report,
+		GroupsChanged: node.GroupsChanged, Unserved: b.unservedClients,
+		OtherClients: func(group string) bool { return b.hasOtherClients(r.State(), group) },
 	})
 	b.meter = traffic.New(traffic.Config{
 		Name: cfg.Node, Node: node, Replica: r, Role: current, Kernel: k.ipvs, Counter: counter, Loop: b.loop, Checker: b.checker,
@@ -227,6 +242,7 @@ func (b *balancer) start(ctx, host, recording context.Context, group *errgroup.G
 		group.Go(func() error { return b.strays.Run(host) })
 	}
 	group.Go(func() error { return b.attacher.Run(host) })
+	group.Go(func() error { return b.clients.Run(ctx) })
 	if b.kernel.onHost() && b.path.TakesVIPs() {
 		group.Go(func() error { return b.sweeper.Run(host) })
 		group.Go(func() error { return b.sweeper.EndOrphans(ctx, b.connections) })

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/why"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/handshakes"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/history"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/hooks"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/members"
@@ -18,6 +19,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/traffic"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/clients"
 	"github.com/ipvs-ha/ipvs-ha/internal/spans"
 )
 
@@ -74,7 +76,12 @@ func (e endpoints) ServiceRecord(ctx context.Context) spans.Record { return e.hi
 
 // Services implements api.Agent.
 func (e endpoints) Services(ctx context.Context, query api.ServicesQuery) (api.ServicesReport, error) {
-	report, err := traffic.Ask(ctx, e.node, e.State().Table(), query)
+	table, asked := e.State().Table(), traffic.Query{ServicesQuery: query}
+	if table.Len() > 0 {
+		asked.Reported = e.reported(ctx).Services(table)
+	}
+
+	report, err := traffic.Ask(ctx, e.node, table, asked)
 	report.Alone = e.Alone(ctx)
 	return report, err
 }
@@ -84,9 +91,44 @@ func (e endpoints) RunHooks(ctx context.Context, q api.HookRequest) ([]api.HookR
 	return hooks.RunAll(ctx, e.node, q)
 }
 
+// Forget implements api.Forgetter.
+func (e endpoints) Forget(ctx context.Context, q api.ForgetRequest) (api.Forgotten, error) {
+	return handshakes.ForgetEverywhere(ctx, e.node, q)
+}
+
 // Why implements api.Agent.
 func (e endpoints) Why(ctx context.Context, query api.WhyQuery) (api.Why, error) {
-	return why.Ask(ctx, e.node, e.State().Table(), query)
+	answer, err := why.Ask(ctx, e.node, e.State().Table(), query)
+	if err == nil {
+		why.StartFrom(e.reported(ctx), query, &answer)
+	}
+	return answer, err
+}
+
+// Health implements api.Agent.
+func (e endpoints) Health(ctx context.Context, query api.HealthQuery) (api.HealthReport, error) {
+	health, err := e.Inspector.Health(ctx, query)
+	if err != nil {
+		return health, err
+	}
+
+	report := e.reported(ctx)
+	faults := report.Faults
+	if query.Service != nil {
+		faults = report.About(*query.Service)
+	}
+	for _, f := range faults {
+		if !clients.IsOwn(f) {
+			health.Warnings = append(health.Warnings, clients.Line(f))
+		}
+	}
+	return health, nil
+}
+
+// reported returns what status says about single services, so that no other answer contradicts it.
+func (e endpoints) reported(ctx context.Context) clients.Report {
+	status, _ := e.Status(ctx) // it has a fault for whatever it cannot find out
+	return clients.ReportOf(status)
 }
 
 // serve starts the listeners of the API in group.

@@ -79,7 +79,7 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 	var reported status.Director
 	var listeners func() []track.Listener
 	if cfg.Role == configs.Director {
-		b, err := openBalancer(ctx, settings, opts, a.node, a.replica, a.events, &a.prompter)
+		b, err := openBalancer(ctx, settings, opts, shared, a.node, a.replica, a.events, &a.prompter)
 		if err != nil {
 			return nil, errors.Join(err, a.node.Close())
 		}
@@ -103,7 +103,7 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 	if b := a.balancer; b != nil {
 		a.prover = &status.Prover{
 			Reporter: a.reporter, Tracker: b.tracker, Role: b.role, Doubts: a.node.Doubts, VIPs: b.path.Status, ClosedPorts: b.closedPorts,
-			Working: b.unserved.Working, EndedUnanswered: func(group string) bool { return a.history.EndedUnanswered(group) },
+			Clients: b.clients, Working: b.unserved.Working, EndedUnanswered: func(group string) bool { return a.history.EndedUnanswered(group) },
 		}
 		kept.Look, kept.Tracked, kept.VIPs, kept.Hooks = a.prover.Look, b.tracker.Changed, b.path.Changed, b.hooks.Progressed
 	}

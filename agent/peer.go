@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/handshakes"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/history"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
@@ -90,6 +91,13 @@ func (b *balancer) handle(ctx context.Context, from, method string, body []byte)
 		return peers.Answer(ctx, method, body, b.director.ExpectDrain)
 	case peers.Undone:
 		return peers.Answer(ctx, method, body, func(_ context.Context, group string) (bool, error) { return b.hooks.Undone(from, group), nil })
+	case peers.Ports:
+		return peers.Answer(ctx, method, body, func(_ context.Context, c handshakes.Copy) (struct{}, error) {
+			b.clients.Receive(from, c)
+			return struct{}{}, nil
+		})
+	case peers.Forget:
+		return peers.Answer(ctx, method, body, b.clients.Forget)
 	case peers.Left:
 		b.hooks.Left(from)
 		return json.Marshal(struct{}{})

@@ -246,6 +246,8 @@ type NodeStatus struct {
 	Unserved []Unserved `json:"unserved,omitempty"`
 	// Signs has an entry for each group that this director serves, unless that would be empty.
 	Signs []Signs `json:"signs,omitempty"`
+	// Measurement is nil for a witness, an unreachable node or an older release, none of which measures.
+	Measurement *Measurement `json:"measurement,omitempty"`
 }
 
 // Tracked is an entry of "track" in a director's configuration.

@@ -546,6 +546,21 @@ paths:
           content:
             application/json: {schema: {type: array, items: {$ref: "#/components/schemas/HookRun"}}}
         default: {$ref: "#/components/responses/problem"}
+  /v1/forget:
+    post:
+      operationId: forget
+      summary: Make all directors forget the clients of a TCP port, and their verdict on it
+      parameters: [{$ref: "#/components/parameters/timeout"}]
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/ForgetRequest"}}
+      responses:
+        "200":
+          description: The directors that have answered know nothing of the port.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Forgotten"}}
+        default: {$ref: "#/components/responses/problem"}
   /v1/reload:
     post:
       operationId: reload
@@ -1356,6 +1371,7 @@ components:
         everywhere: {type: string, description: "Set if an outage comes from a check that fails wherever it runs, and so may be broken itself. It says where, such as every director."}
         impact: {type: string, description: "What an outage means for clients, as text, such as NOBODY SERVES."}
         groups: {type: array, items: {type: string}, description: "The only groups for which a director's fault counts; default may be one. Missing if it counts for all."}
+        counts: {type: object, additionalProperties: {type: integer}, description: "The number of services or addresses in each of groups, if the fault stands for those of several."}
         reason: {type: string, description: "The cause of an outage as a sentence, where nodes, object and message do not say enough."}
         unready: {type: boolean, description: "A standby with this fault could not start its program. It stays eligible, as a last resort."}
     Tracked:
@@ -1440,6 +1456,32 @@ components:
               unstarted: {type: string, description: "Says why a check with owner_only has had no result, if the hook active could not run either."}
               silent: {type: string, description: "A VIP interface on which nothing is heard, although a gateway used to answer."}
               unanswered: {type: boolean, description: "The group's last owner has found all servers broken or full, and no client has got through since."}
+              stays_closed: {type: boolean, description: "closed_port has lasted for longer than a restart takes."}
+              serves_port: {type: boolean, description: "A port of the group has served a client since those of another began to fail."}
+              replies: {type: boolean, description: "A new connection has got a reply since the director found its last reason to doubt that."}
+              program_replies: {type: boolean, description: "That reply came from a program on the director, which may be the tracked one."}
+        measurement:
+          type: object
+          description: What the director has seen of its clients' TCP connections. Missing from a witness or a release before 0.8.0.
+          properties:
+            obstacle: {type: string, description: "Why the director measures nothing, as text."}
+            udp_services: {type: integer, description: "The number of services whose UDP clients are not measured."}
+            omitted_addresses: {type: integer, description: "The number of addresses that are not measured, because there are too many."}
+            ports:
+              type: array
+              maxItems: 100
+              description: The ports with recent clients on the addresses that the director serves, the worst first.
+              items:
+                type: object
+                required: [address, group, state, failed, sampled]
+                properties:
+                  address: {type: string, example: "10.9.0.100:80"}
+                  group: {type: string}
+                  service: {type: string, description: "Missing for the port of a program, or of a service for a firewall mark."}
+                  state: {type: string, description: "served, partly served, not served, no replies or unknown. Later versions may add states."}
+                  failed: {type: integer}
+                  sampled: {type: integer, description: "The number of connections on which the state rests."}
+                  cause: {type: string, description: "What was seen, as text. Missing for a port that is served."}
         gateway_lost: {type: boolean, description: "The director hears nothing on a VIP interface, not even a gateway that used to answer."}
         initial_vips: {type: array, items: {type: string}, description: "vip.initial of the node's configuration, sorted, as ADDRESS/LENGTH."}
         occupied_vips: {type: array, items: {type: string}, description: "The first virtual addresses that the active director has not added, because another program has them on its host."}
@@ -1583,6 +1625,18 @@ components:
         message: {type: string}
     Role: {type: string, enum: [read, operator, admin]}
     Scope: {type: array, items: {type: string}, description: "Prefixes of addresses, such as 10.9.0.64/26, and services."}
+    ForgetRequest:
+      type: object
+      required: [address]
+      properties:
+        address: {type: string, example: "10.9.0.100:8080"}
+    Forgotten:
+      type: object
+      required: [address, known]
+      properties:
+        address: {type: string}
+        known: {type: boolean, description: "A director knew something about the port."}
+        missed: {type: array, items: {type: string}, description: "The directors that have not answered."}
     HookRequest:
       type: object
       properties:

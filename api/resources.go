@@ -57,6 +57,7 @@ func (rs *resources) routes() map[string]route {
 		"POST /v1/groups/{group}/transfer":     {operate, rs.postTransfer},
 		"POST /v1/reconcile":                   {operate, rs.postReconcile},
 		"POST /v1/hooks/run":                   {operate, postHooks(rs.agent)},
+		"POST /v1/forget":                      {operate, postForget(rs.agent)},
 		"POST /v1/reload":                      {operate, postReload(rs.agent)},
 		postTurn:                               {operate, holdTurn(rs.agent)},
 		"GET /v1/whoami":                       {read, rs.getWhoami},

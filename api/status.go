@@ -44,6 +44,8 @@ type Fault struct {
 
 	// Groups names the only groups for which a director's fault counts; DefaultGroup may be one. Empty: it counts for all.
 	Groups ipvs.GroupNames `json:"groups,omitzero"`
+	// Counts has the number of subjects in each of Groups, if the fault stands for those of several.
+	Counts map[string]int `json:"counts,omitempty"`
 
 	// Only an outage has these texts, and none from an older release.
 	Impact string `json:"impact,omitempty"` // what it means for clients, such as NOBODY SERVES

@@ -62,6 +62,7 @@ func (s *streams) statusSource() func(context.Context) []message {
 		for i := range status.Nodes {
 			n := &status.Nodes[i]
 			n.Unserved = nil
+			n.Measurement = nil
 			n.Serving, n.SyncPaths = n.Serving.withoutAge(), coarse(n.SyncPaths)
 			n.Groups = coarseGroups(n.Groups)
 			if c := n.Connections; c != nil {

@@ -69,6 +69,8 @@ const (
 	CauseDirector   CauseCode = "director-fault" // the director has a fault that keeps clients out, such as a lost network or a dead program
 	CauseKubeProxy  CauseCode = "kube-proxy"     // kube-proxy deletes services from the director's kernel
 	CauseKeys       CauseCode = "odd-keys"       // the service has keys that do not work together
+	CauseMeasured   CauseCode = "clients-fail"   // the owner has measured that the clients of the port fail
+	CauseOwnAddress CauseCode = "own-address"    // the client is a real server that has the VIP itself
 )
 
 func (rs *resources) getWhy(w http.ResponseWriter, r *http.Request) error {

@@ -93,6 +93,9 @@ type Config struct {
 
 	Receivers []Receiver // the entries of notify that are mappings; see AllReceivers
 	Mail      Mail
+
+	// MeasureClients lets a director sample its clients' TCP connections.
+	MeasureClients bool
 }
 
 // Cluster holds the cluster settings, including how a node finds the cluster.
@@ -263,6 +266,8 @@ func Default() Config {
 		Hooks:     Hooks{Timeout: 30 * time.Second},
 		Mail:      Mail{TLS: AutoTLS, Timeout: 30 * time.Second},
 		API:       API{Socket: "/run/ipvs-ha/api.sock"},
+
+		MeasureClients: true,
 	}
 }
 

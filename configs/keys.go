@@ -62,6 +62,7 @@ func (c *Config) keys() []key {
 		{"vip.attach.timeout", duration(&c.VIP.Attach.Timeout, time.Second, 10*time.Minute), "90s", Public, "How long this director waits for the cloud provider to move a VIP here, from 1s to 10m. If the VIP has not arrived by then, it hands the VIPs over to another director."},
 		{"track", list(c.tracked), "[]", Public, trackMeaning},
 		{"ownership", word(&c.Ownership, Shared, Exclusive), "shared", Public, "What the agent does with IPVS services that are in the kernel but not in the table. With `shared`, it only reports them. With `exclusive`, it deletes them."},
+		{"measure_clients", boolean(&c.MeasureClients), "true", Public, "Whether this director [measures if its TCP clients get through](clients.md). The result only appears in reports, and moves no VIP."},
 		{name: "reconcile", meaning: "How the agent keeps the kernel equal to the table."},
 		{"reconcile.interval", duration(&c.Reconcile.Interval, time.Second, time.Hour), "10s", Public, "How often the agent compares the kernel's IPVS services with the table and repairs any difference, from 1s to 1h. The agent compares less often if this work would take more than a tenth of its time."},
 		{"reconcile.sysctls", boolean(&c.Reconcile.Sysctls), "true", Public, "Whether the agent sets [the sysctls that IPVS needs](connections.md#sysctls)."},

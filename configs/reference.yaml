@@ -199,6 +199,11 @@ track:
 # exclusive: it deletes them.
 ownership: shared
 
+# true:  while this director serves, it follows a sample of its clients' TCP connections,
+#        and status reports the ports on which they keep failing.
+# false: status relies on checks and diagnoses alone.
+measure_clients: true
+
 reconcile:
   # How often the agent compares the whole kernel table with the cluster's table,
   # and repairs it. 1s to 1h.

@@ -42,6 +42,16 @@ func writeJudgement(out *bufio.Writer, labels, node string, s *api.Status) {
 			}
 		}
 	}
+	if i := slices.IndexFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Name == node && n.Measurement != nil }); i >= 0 {
+		m := s.Nodes[i].Measurement
+		family("clients_measured", "1 if this director can measure whether its TCP clients get through.")
+		fmt.Fprintf(out, "ipvs_ha_clients_measured{%s} %g\n", labels, number(m.Obstacle == ""))
+
+		family("port_clients", "1 for the state of a TCP port with recent clients on this director: served, partly served, not served, no replies or unknown. It has the worst 100 ports.")
+		for _, p := range m.Ports {
+			fmt.Fprintf(out, "ipvs_ha_port_clients{%s,port=\"%s\",state=\"%s\"} 1\n", labels, p.Address, escape(p.State))
+		}
+	}
 	family("firewall_closed", "1 if ipvs-ha status notes that this node's firewall blocks ports. The code is cluster-ports-closed or vip-ports-closed.")
 	for _, code := range []string{string(fault.ClusterPortsClosed), string(fault.VIPPortsClosed)} {
 		series("firewall_closed", "code", code, slices.ContainsFunc(s.Faults, func(f api.Fault) bool { return f.Code == code && slices.Contains(f.Nodes, node) }))

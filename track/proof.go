@@ -138,7 +138,7 @@ func (e *entry) proof(vips []netip.Addr) Proof {
 	case best.closed():
 		p.PortClosed = p.Failure == ""
 		p.Reconfigured = p.PortClosed && best.left
-		p.Failure = cmp.Or(p.Failure, fmt.Sprintf("%s no longer listens on port %d, which alone moves no VIP", cmp.Or(e.Process, e.Unit), best.socket.Local.Port()))
+		p.Failure = cmp.Or(p.Failure, fmt.Sprintf("%s no longer listens on port %d", cmp.Or(e.Process, e.Unit), best.socket.Local.Port()))
 		p.Until = slices.MinFunc([]time.Time{p.Until, best.until}, time.Time.Compare)
 	default:
 		p.Listens = true

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 )
@@ -28,6 +29,8 @@ type past struct {
 	unitFailed bool
 	// diedYoung says that the program has ended just after its last start.
 	diedYoung bool
+	// sockets has the first at which the program has last listened.
+	sockets []host.Socket
 	// passed says that any attempt has passed. Unlike the others, it is also kept for objects without OwnerOnly.
 	passed bool
 }

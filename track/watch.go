@@ -40,6 +40,8 @@ type sight struct {
 
 	// died says that a unit is active, although its program has ended.
 	died bool
+	// outside says that its program seems to run elsewhere instead.
+	outside bool
 	// unloadable is the fault of a standby whose systemd cannot load a unit, or is empty.
 	unloadable fault.Code
 	// failedStart says that the last start of a unit has failed.
@@ -120,8 +122,8 @@ func (t *Tracker) watch(ctx context.Context, e *entry) {
 			v = verdict{object: e.Object}
 			t.setUnknown(e, err.Error())
 		} else {
-			seen := sightOf(looker, problem)
-			decisive := v.count(problem != "", seen.final, now)
+			seen := t.excuseOutsider(e, sightOf(looker, problem), &ports.Ports)
+			decisive := v.count(seen.problem != "", seen.final, now)
 			t.recordLook(e, attempt{sight: seen, began: began, decisive: decisive, lasted: v.outage(now)}, looker, &ports)
 		}
 		signals, pause := wake, max(quiet.UntilBeat(interval), minPause)
@@ -147,7 +149,11 @@ func (t *Tracker) recordLook(e *entry, a attempt, l looker, w *portWatch) {
 		t.mu.Lock()
 		lastOpen := e.workedUntil(a)
 		t.mu.Unlock()
-		w.look(e.Object, program.place(), a.problem == "", lastOpen)
+		at := program.place()
+		if a.outside {
+			at = place{}
+		}
+		w.look(e.Object, at, a.problem == "", lastOpen)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -158,8 +164,9 @@ func (t *Tracker) recordLook(e *entry, a attempt, l looker, w *portWatch) {
 	if e.program() {
 		e.doubt = a.doubt
 	}
-	if a.problem == "" && slices.ContainsFunc(w.ports, func(p port) bool { return p.open }) {
+	if open := openSockets(w.ports); a.problem == "" && len(open) > 0 {
 		e.past.unit.listened.Store(true)
+		e.past.sockets = open
 	}
 	t.record(e, a)
 }

@@ -19,7 +19,7 @@ var helpGroups = []helpGroup{
 	{"Everyday commands", []string{"status", "service", "destination", "vip", "health", "apply", "history", "rollback", "transfer", "drain", "undrain", "doctor"}},
 	{"Getting started", []string{"setup", "import"}},
 	{"Work with the table", []string{"get", "edit", "validate", "plan", "confirm", "ipvsadm"}},
-	{"Monitor and troubleshoot", []string{"top", "outages", "events", "ui", "why", "check"}},
+	{"Monitor and troubleshoot", []string{"top", "outages", "events", "ui", "why", "check", "forget"}},
 	{"Manage the nodes", []string{"members", "prefer", "hooks", "timing", "reconcile", "backup", "restore", "recover"}},
 	{"Remote access", []string{"login", "logout", "cluster", "token"}},
 	{"Run on a node", []string{"agent", "reload", "checker", "turn", "release"}},

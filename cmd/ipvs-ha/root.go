@@ -164,7 +164,7 @@ Begin with ipvs-ha setup. The packages put the manual into /usr/share/doc/ipvs-h
 		applyCommand(&o), planCommand(&o), getCommand(&o), editCommand(&o), vipCommand(&o), serviceCommand(&o), destinationCommand(&o),
 		historyCommand(&o), rollbackCommand(&o), confirmCommand(&o), backupCommand(&o), restoreCommand(&o),
 		statusCommand(&o), topCommand(&o), healthCommand(&o), checkCommand(&o), whyCommand(&o), eventsCommand(&o), outagesCommand(&o), membersCommand(&o), recoverCommand(&o), transferCommand(&o), reconcileCommand(&o), timingCommand(&o),
-		drainCommand(&o), undrainCommand(&o), preferCommand(&o), hooksCommand(&o), tokenCommand(&o), uiCommand(&o),
+		drainCommand(&o), undrainCommand(&o), preferCommand(&o), hooksCommand(&o), forgetCommand(&o), tokenCommand(&o), uiCommand(&o),
 	} {
 		c.PersistentFlags().StringVar(&o.api, "api", "", "`address` of the agent's API: unix:///PATH, ssh://[USER@]HOST or https://HOST:PORT (default $IPVS_HA_API, the current cluster or "+defaultAPI+")")
 		c.PersistentFlags().StringVar(&o.cluster, "cluster", "", "`name` of a cluster from ipvs-ha login (default $IPVS_HA_CLUSTER or the current one)")

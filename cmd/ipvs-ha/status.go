@@ -43,10 +43,10 @@ follow, each with its remedy, and then the nodes, further VIPs, and the tracked 
 
 --check is for monitoring: it prints only the faults that need attention, one per line,
 and exits with status 1 if there are any. Status 0 means that every VIP has one owner,
-what it tracks works there, every member has the current table, and another director could
-take over. It ignores faults that clear within 2 s, such as a failover, and planned states,
-such as a drained director or a single one. It also passes two directors without
-cluster.pair, although they do not fail over.`,
+what it tracks works there, no port's TCP clients keep failing, every member has the current
+table, and another director could take over. It ignores faults that clear within 2 s, such as
+a failover, and planned states, such as a drained director or a single one. It also passes
+two directors without cluster.pair, although they do not fail over.`,
 		Example: `  ipvs-ha status
   ipvs-ha status -o wide
   ipvs-ha status --check`,
@@ -149,6 +149,11 @@ func printStatus(out io.Writer, s api.Status, wide bool) error {
 	}
 	if err := errors.Join(printHeld(out, s, wide), printTracked(out, s.Nodes, wide)); err != nil {
 		return err
+	}
+	if wide {
+		if err := printMeasurement(out, s); err != nil {
+			return err
+		}
 	}
 	newSyncReport(s).printDemand(out, 2)
 	fmt.Fprintf(out, "\ntable: revision %d, services: %d, virtual addresses: %d\n", s.Revision, s.Services, addresses)

@@ -48,6 +48,9 @@ type Director struct {
 	Silent string
 	// Unanswered is api.Signs.Unanswered.
 	Unanswered bool
+	// Ports has the measured ports of the group. The other three are as in api.Signs.
+	Ports                               []api.Port
+	ServesPort, Replies, ProgramReplies bool
 }
 
 // A Check is the state of a tracked check.
@@ -61,6 +64,8 @@ type Check struct {
 	// PortClosed means that the Failure is only a port on which the program no longer listens. Reconfigured means that it
 	// seems to run without that port on purpose.
 	PortClosed, Reconfigured bool
+	// StaysClosed is as in api.Signs.
+	StaysClosed bool
 	// Unstarted means that the program could be neither started nor checked. It may run nevertheless.
 	Unstarted bool
 }
@@ -112,6 +117,8 @@ const (
 	Suspicion
 	// Inherited means that only an earlier owner has seen why clients get nothing.
 	Inherited
+	// Measured means that the connections to Cause.Port fail.
+	Measured
 )
 
 // A Reach says how many of a group's clients a Cause hits.
@@ -146,8 +153,14 @@ type Cause struct {
 	Codes []fault.Code
 	// Check is an index of Director.Checks.
 	Check int
+	// StaysClosed and Reconfigured are those of that check.
+	StaysClosed, Reconfigured bool
+	// Port is the one that was Measured.
+	Port api.Port
 
 	neverPassed bool
+	// untried means that the check has only looked for a process.
+	untried bool
 }
 
 // certain reports whether c leaves no client served.
@@ -258,7 +271,26 @@ func (f Facts) withoutDirector() Cause {
 // causesOn returns why the clients that reach d get nothing.
 func (f Facts) causesOn(d Director) []Cause {
 	servers, working := f.servers(d)
-	return slices.Concat(f.ownership(d), f.network(d), f.programs(d, working), servers, f.inherited(d, working), f.suspicions(d))
+	inferred := slices.Concat(f.ownership(d), f.network(d), f.programs(d, working), servers, f.inherited(d, working), f.suspicions(d))
+	measured := f.measured(d, working)
+
+	// The clients have confirmed what the health checks suggested.
+	if slices.ContainsFunc(measured, Cause.certain) {
+		for i := range inferred {
+			inferred[i].Presumed = false
+		}
+	}
+	return slices.Concat(d.overrule(inferred), f.kernel(d), measured)
+}
+
+// kernel returns why d balances no traffic for some services, although it serves the other clients of its VIPs.
+func (f Facts) kernel(d Director) []Cause {
+	for _, o := range f.faultsOn(d, fault.NoIPVS, fault.NoScheduler) {
+		if !o.Blocks && o.Severity != api.Note && f.Services.Total > 0 {
+			return []Cause{{Kind: Blocked, Node: d.Name, Fault: o, Text: Explanation(o), Title: "on " + d.Name + ", " + Explanation(o)}}
+		}
+	}
+	return nil
 }
 
 // faultsOn returns the faults with these codes that d or the whole cluster has.
@@ -266,6 +298,14 @@ func (f Facts) faultsOn(d Director, codes ...fault.Code) []api.Fault {
 	return slices.DeleteFunc(slices.Clone(f.Faults), func(o api.Fault) bool {
 		return !slices.Contains(codes, fault.Code(o.Code)) || len(o.Nodes) > 0 && !slices.Contains(o.Nodes, d.Name)
 	})
+}
+
+// subjects returns how many of the group's services or VIPs have a fault.
+func (f Facts) subjects(o api.Fault) int {
+	if count, counted := o.Counts[f.Group.Name]; counted {
+		return count
+	}
+	return uncountedSubjects(o)
 }
 
 // reachOf returns the reach of a cause that hits that many VIPs.
@@ -295,9 +335,10 @@ func (f Facts) ownership(d Director) (list []Cause) {
 		list = append(list, Cause{Kind: Ownership, Reach: f.reachOf(waiting), Text: text, Title: text})
 	}
 	for _, o := range f.faultsOn(d, fault.VIPWaits) {
-		waiting += o.More + 1
-		text := "another program has " + shorten.AndMore(o.Address.String(), o.More+1)
-		list = append(list, Cause{Kind: Ownership, Reach: f.reachOf(o.More + 1), Unsure: true, Fault: o, Text: text})
+		count := f.subjects(o)
+		waiting += count
+		text := "another program has " + shorten.AndMore(o.Address.String(), count)
+		list = append(list, Cause{Kind: Ownership, Reach: f.reachOf(count), Unsure: true, Fault: o, Text: text})
 	}
 	held := d.VIPCount + len(d.OccupiedVIPs)
 	for _, o := range f.faultsOn(d, fault.VIP, fault.VIPLink, fault.VIPUnowned) {
@@ -362,6 +403,9 @@ func (f Facts) programs(d Director, serviceWorks bool) (list []Cause) {
 		own.Check, own.Text, own.neverPassed = i, check.Failure, check.NeverPassed
 		own.Title = "on " + d.Name + ", " + check.Failure
 		own.Unsure = check.Unstarted
+		own.StaysClosed = check.StaysClosed
+		own.Reconfigured = check.Reconfigured
+		own.untried = (check.Kind == "process" || check.Kind == "unit") && !check.Primary
 		if check.PortClosed && d.Listens {
 			own.Reach = WholeVIP
 		}
@@ -396,10 +440,9 @@ func (f Facts) inherited(d Director, serviceWorks bool) []Cause {
 func (f Facts) suspicions(d Director) (list []Cause) {
 	for _, o := range f.faultsOn(d, fault.VIPNoListener, fault.VIPPortsClosed, fault.Firewall, fault.VIPContested) {
 		c := Cause{Kind: Suspicion, Unsure: true, Node: d.Name, Fault: o, Text: o.Message, Title: "some clients may get nothing"}
-		// Each other group for which the fault stands has at least one of its subjects.
-		subjects := max(1, o.More+1-max(len(o.Groups.List())-1, 0))
+		subjects := f.subjects(o)
 		ofService := o.Service != ipvs.ServiceKey{}
-		if ofService && o.More > 0 {
+		if ofService && (subjects > 1 || len(o.Groups.List()) > 1) {
 			// Its message may name a service of another group.
 			c.Text = "the host's firewall keeps clients from the services"
 		}
@@ -428,5 +471,5 @@ func (f Facts) suspicions(d Director) (list []Cause) {
 // hasOtherClients reports whether d may have clients that need no service. A VIP without a service may be that of a
 // program which nobody tracks, unless it is the servers' gateway.
 func (f Facts) hasOtherClients(d Director) bool {
-	return d.Listens || len(f.Services.Bare) > len(f.Services.Gateways)
+	return d.Listens || d.ProgramReplies || len(f.Services.Bare) > len(f.Services.Gateways)
 }

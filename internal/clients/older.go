@@ -135,3 +135,7 @@ func reportedCondition(s api.ServiceState) condition {
 	}
 	return dead
 }
+
+// uncountedSubjects returns the number of a fault's subjects in one of its groups. That is exact for a fault of one group.
+// An older agent also sends faults of several without their counts, and each of the others then has at least one subject.
+func uncountedSubjects(f api.Fault) int { return max(1, f.More+1-max(len(f.Groups.List())-1, 0)) }

@@ -90,22 +90,16 @@ func (s *Services) down() int { return s.Dead.Count + s.Ignored.Count + s.Closed
 
 // Survey returns the services of each group, by its name. effective is what the kernels get of the operator's table.
 func Survey(table ipvs.Table, effective ipvs.Effective) map[string]Services {
-	vips, all := map[string][]netip.Addr{}, table.AllVIPs()
-	for _, v := range all {
-		name := table.GroupName(v.Prefix.Addr())
-		vips[name] = append(vips[name], v.Prefix.Addr())
-	}
+	all, groupsOf := table.AllVIPs(), GroupsOf(table)
 	groups, used := map[string]Services{}, map[netip.Addr]bool{}
 	marked, pools := map[ipvs.Family]bool{}, map[ipvs.SNAT]bool{}
 	// The first server of each service that needs a gateway stands for the others.
 	behindNAT := map[netip.Addr]bool{}
 	for s := range table.Services() {
-		names := []string{table.GroupName(s.Key.Addr)}
 		if s.Key.FWMark != 0 {
 			marked[s.Key.Family] = true
-			names = markedGroups(vips, s.Key.Family)
 		}
-		for _, name := range names {
+		for _, name := range groupsOf(s.Key) {
 			own := groups[name]
 			own.add(s.Key, s.Name, conditionOf(s, effective))
 			groups[name] = own
@@ -147,17 +141,10 @@ func isAlone(vips []ipvs.VIP, i int) bool {
 	return !shares(i-1) && !shares(i+1)
 }
 
-// markedGroups returns the groups for which a service for a firewall mark counts.
-func markedGroups(vips map[string][]netip.Addr, family ipvs.Family) (names []string) {
-	for name, addresses := range vips {
-		if slices.ContainsFunc(addresses, func(a netip.Addr) bool { return ipvs.FamilyOf(a) == family }) {
-			names = append(names, name)
-		}
-	}
-	if len(names) == 0 {
-		return []string{api.DefaultGroup}
-	}
-	return names
+// IsClosed reports whether a service takes no connections because an operator has left it no server.
+func IsClosed(s *ipvs.Service, effective ipvs.Effective) bool {
+	c := conditionOf(s, effective)
+	return c == closed || c == empty
 }
 
 func conditionOf(s *ipvs.Service, effective ipvs.Effective) condition {

@@ -57,11 +57,14 @@ func FactsOf(s api.Status, g api.GroupSummary, groupOf func(netip.Addr) string) 
 				continue
 			}
 			d.Listens, d.Silent, d.Unanswered = signs.Listens, signs.Silent, signs.Unanswered
+			d.ServesPort = signs.ServesPort
+			d.Replies = signs.Replies
+			d.ProgramReplies = signs.ProgramReplies
 			if signs.Unstarted != "" {
 				d.Checks = append(d.Checks, Check{Kind: "exec", Failure: signs.Unstarted, Unstarted: true})
 			}
 			if signs.ClosedPort != "" {
-				d.Checks = append(d.Checks, Check{Kind: "process", Failure: signs.ClosedPort, PortClosed: true, Reconfigured: signs.Reconfigured})
+				d.Checks = append(d.Checks, Check{Kind: "process", Failure: signs.ClosedPort, PortClosed: true, Reconfigured: signs.Reconfigured, StaysClosed: signs.StaysClosed})
 			}
 		}
 		f.Directors = append(f.Directors, d)
@@ -76,6 +79,9 @@ func DirectorOf(n api.NodeStatus, group string, groupOf func(netip.Addr) string)
 		return u.Service.FWMark == 0 && groupOf(u.Service.Addr) != group
 	})
 	d.OccupiedVIPs = slices.DeleteFunc(slices.Clone(d.OccupiedVIPs), func(a netip.Addr) bool { return groupOf(a) != group })
+	if n.Measurement != nil {
+		d.Ports = slices.DeleteFunc(slices.Clone(n.Measurement.Ports), func(p api.Port) bool { return p.Group != group })
+	}
 	return d
 }
 

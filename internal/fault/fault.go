@@ -32,6 +32,9 @@ type Fault struct {
 	Remedy  string    // human-readable; empty: the code's default remedy
 	Since   time.Time // start of the fault; zero: long ago
 
+	// Counts has the number of objects in each of Groups, if there are several. It is a pointer to keep faults comparable.
+	Counts *map[string]int
+
 	// Lag is how much later other directors may notice the same fault or its end. See HeadStart.
 	Lag time.Duration
 	// Delay is how long after its cause the fault may begin, and Linger how long it may outlast its cause.

@@ -272,6 +272,13 @@ var rules = map[Code]Rule{
 	PreferAbsent: {Severity: Note, Remedy: "unless that host will join, correct the group's prefer: ipvs-ha edit"},
 	VIPUnwatched: {Severity: Note, Remedy: "name the program under track in each director's configuration, as in track: [{process: haproxy}], and run there: " + reload},
 
+	// None of these has a class or hinders: packets from outside must not move a VIP, and neither does a closed port.
+	PortUnserved:     {Severity: Attention},
+	NoReplies:        {Severity: Note, Remedy: "unless these are long polls, check whether the program or the real servers hang"},
+	PortInDoubt:      {Severity: Note, Remedy: "none is needed for a flood, or for outsiders at a firewall; otherwise try the port from a client"},
+	NotListening:     {Severity: Attention, Remedy: "restart the program there, or move the VIPs with ipvs-ha transfer; they move by themselves if track has a tcp check for that port"},
+	ServedPortClosed: {Severity: Attention, Group: VIPPortsClosed},
+
 	VIPNoListener: {Severity: Note, Remedy: "if clients need that port, make the program listen on all addresses, or on the VIP with net.ipv4.ip_nonlocal_bind=1"},
 	DrainedLong:   {Severity: Note, Remedy: "finish the work and undrain it, or replace the host"},
 

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"crypto/hkdf"
 	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -124,6 +125,15 @@ func (s *Secret) GossipKeys() ([][]byte, error) {
 // key is for sending.
 func (s *Secret) DatagramKeys() ([][]byte, error) {
 	return s.derive("ipvs-ha 1 datagrams", 32)
+}
+
+// ClientSeed returns the key for the hashes that stand for the addresses of clients.
+func (s *Secret) ClientSeed() (uint64, error) {
+	keys, err := s.derive("ipvs-ha 1 clients", 8)
+	if err != nil {
+		return 0, err
+	}
+	return binary.BigEndian.Uint64(keys[0]), nil
 }
 
 // derive derives a key from each secret for the given purpose.

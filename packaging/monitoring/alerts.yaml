@@ -14,6 +14,22 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}: outage, caused by the fault {{ $labels.code }}"
           description: "Clients get nothing, or a VIP has two owners. The first lines of ipvs-ha status name the cause and the remedy."
+      - alert: IpvsHaClientsFail
+        # The director has already watched the port for about 15 s.
+        expr: max by (cluster, port) (ipvs_ha_port_clients{state=~"not served|partly served"})
+        for: 15s
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.cluster }}: the connections to {{ $labels.port }} keep failing"
+          description: "ipvs-ha status has the counts, and the cause if it is known."
+      - alert: IpvsHaNoReplies
+        # Exclude the ports whose clients use long polls.
+        expr: max by (cluster, port) (ipvs_ha_port_clients{state="no replies"})
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.cluster }}: requests to {{ $labels.port }} get no reply"
+          description: "Handshakes complete, so the program or the real servers probably hang. Long polls look the same."
       - alert: IpvsHaCheckFails
         expr: min by (cluster) (ipvs_ha_status{state="ok"}) == 0
         for: 15m

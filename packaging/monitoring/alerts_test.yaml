@@ -18,6 +18,29 @@ tests:
       - {eval_time: 14m, alertname: IpvsHaNoStandby}
       - {eval_time: 14m, alertname: IpvsHaManyElections}
 
+  - name: the clients of one port fail, and those of another get no replies
+    interval: 15s
+    input_series:
+      - {series: 'ipvs_ha_port_clients{cluster="lb",node="d1",port="10.9.0.100:80",state="partly served"}', values: '1x20'}
+      - {series: 'ipvs_ha_port_clients{cluster="lb",node="d1",port="10.9.0.100:81",state="no replies"}', values: '1x20'}
+      - {series: 'ipvs_ha_port_clients{cluster="lb",node="d1",port="10.9.0.100:82",state="served"}', values: '1x20'}
+      - {series: 'ipvs_ha_port_clients{cluster="lb",node="d1",port="10.9.0.100:83",state="unknown"}', values: '1x20'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: IpvsHaClientsFail
+        exp_alerts:
+          - exp_labels: {cluster: lb, port: "10.9.0.100:80", severity: page}
+            exp_annotations:
+              summary: "lb: the connections to 10.9.0.100:80 keep failing"
+              description: "ipvs-ha status has the counts, and the cause if it is known."
+      - eval_time: 2m
+        alertname: IpvsHaNoReplies
+        exp_alerts:
+          - exp_labels: {cluster: lb, port: "10.9.0.100:81", severity: page}
+            exp_annotations:
+              summary: "lb: requests to 10.9.0.100:81 get no reply"
+              description: "Handshakes complete, so the program or the real servers probably hang. Long polls look the same."
+
   - name: no director serves
     interval: 15s
     input_series:

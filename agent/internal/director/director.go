@@ -65,8 +65,10 @@ type Config struct {
 	Attach  func() []fault.Fault  // the faults of vip.attach; may be nil
 	// Programs returns the faults of tracked programs that leave the director eligible. It may be nil.
 	Programs func() []fault.Fault
-	// Unserved is unserved.Watcher.Report. It may be nil.
+	// Unserved returns the faults that the clients' connections show, and the services with such servers. It may be nil.
 	Unserved func() ([]fault.Fault, []api.Unserved)
+	// OtherClients reports whether a group may have clients that need no IPVS. It may be nil.
+	OtherClients func(group string) bool
 
 	// The Director drives these.
 	Role          *role.Current
@@ -94,6 +96,7 @@ type Director struct {
 	attach        func() []fault.Fault
 	programs      func() []fault.Fault
 	unserved      func() ([]fault.Fault, []api.Unserved)
+	otherClients  func(group string) bool
 	role          *role.Current // Run writes it
 	loop          *reconcile.Loop
 	path          ingress.Path
@@ -123,7 +126,7 @@ func New(c Config) *Director {
 	d := &Director{
 		cfg: *c.Settings.Get(), settings: c.Settings, inMemory: c.InMemory, node: c.Node, replica: c.Replica, servers: c.Servers, tracker: c.Tracker, notices: c.Notices, attach: c.Attach,
 		role: c.Role, loop: c.Loop, path: c.Path, newVIPs: c.NewVIPs, announcer: c.Announcer, connections: c.Connections, events: c.Events, started: boottime.Now(),
-		groupsChanged: c.GroupsChanged, programs: c.Programs, unserved: c.Unserved,
+		groupsChanged: c.GroupsChanged, programs: c.Programs, unserved: c.Unserved, otherClients: c.OtherClients,
 	}
 	if d.programs == nil {
 		d.programs = func() []fault.Fault { return nil }

@@ -28,6 +28,9 @@ type condition struct {
 	notices   []fault.Fault // see Config.Notices
 	unproven  *fault.Fault  // of a standby that may lack connections; nil: none
 	groups    []condition   // with one owner
+
+	// otherClients is Config.OtherClients.
+	otherClients func(group string) bool
 }
 
 // faults lists the faults of a director for status. If the director is not serving, the first blocking
@@ -176,6 +179,28 @@ func grouped(list []fault.Fault, cause func(fault.Fault) string) (groups []fault
 	return groups
 }
 
+// stopsServices lists a fault with which no service works. It blocks only the groups that have no other clients.
+func (c condition) stopsServices(f fault.Fault) []api.Fault {
+	var blocked, spared []string
+	for _, g := range append([]condition{c}, c.groups...) {
+		switch name := g.group(); {
+		case !c.listed(f, true).Concerns(name):
+		case c.otherClients != nil && c.otherClients(name):
+			spared = append(spared, name)
+		default:
+			blocked = append(blocked, name)
+		}
+	}
+	if len(spared) == 0 || len(blocked) == 0 {
+		return []api.Fault{c.listed(f, len(spared) == 0)}
+	}
+
+	blocks, spares := c.listed(f, true), c.listed(f, false)
+	blocks.Groups = ipvs.GroupNamesOf(blocked...)
+	spares.Groups = ipvs.GroupNamesOf(spared...)
+	return []api.Fault{blocks, spares}
+}
+
 // kernelFaults lists the faults of the kernel's IPVS, most serious first.
 func (c condition) kernelFaults(all []fault.Fault) (list []api.Fault) {
 	if c.inMemory {
@@ -186,7 +211,7 @@ func (c condition) kernelFaults(all []fault.Fault) (list []api.Fault) {
 	if list := only(all, fault.NoIPVS); len(list) > 0 { // the cause of all other faults
 		f := list[0]
 		f.Object, f.Message = "", "the kernel has no IPVS, and balances no traffic"
-		return []api.Fault{c.listed(f, true)}
+		return c.stopsServices(f)
 	}
 	groups := grouped(c.kernel.Errors, func(f fault.Fault) string {
 		switch of := strings.Join(c.groupsOf(f).List(), " "); f.Code {
@@ -211,7 +236,11 @@ func (c condition) kernelFaults(all []fault.Fault) (list []api.Fault) {
 		default:
 			f.Object, f.Message, blocks = "", sentence(f), f.Code == fault.Kernel && (len(unread) > 0 || absent)
 		}
-		list = append(list, c.listed(f, blocks))
+		if blocks && f.Code == fault.NoScheduler {
+			list = append(list, c.stopsServices(f)...)
+		} else {
+			list = append(list, c.listed(f, blocks))
+		}
 	}
 	if len(unread) > 0 && len(list) == 0 {
 		list = append(list, c.listed(unread[0], true))

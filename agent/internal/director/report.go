@@ -178,6 +178,7 @@ func (d *Director) condition(shares []eligibility, role role.Role, state cluster
 	table := d.replica.State().Table()
 	c := d.slotCondition(shares[0], role.Active, table.VIPs())
 	c.follows, c.services = state.Leader != "", table.Len()
+	c.otherClients = d.otherClients
 	for _, h := range shares[1:] {
 		var vips []ipvs.VIP
 		if i := slices.IndexFunc(table.Groups(), func(g ipvs.Group) bool { return g.Name == h.group() }); i >= 0 {

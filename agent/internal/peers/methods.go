@@ -35,6 +35,9 @@ const (
 	Left    = "left"     // nothing -> nothing; from a director that has run all its hooks standby, and stops
 	RunHook = "run-hook" // hooks.Repetition -> bool: has the group hooks? The answer comes when the hook has ended
 
+	Ports  = "ports"  // handshakes.Copy -> nothing
+	Forget = "forget" // api.ForgetRequest -> bool: did the director know the port?
+
 	SyncAddresses = "sync-addresses" // nothing -> []netip.Addr: of the director's sync interface
 	ServerOrder   = "server-order"   // []ipvs.ServiceKey -> []serverorder.Order
 )

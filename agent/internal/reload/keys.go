@@ -18,6 +18,7 @@ func merge(running, file configs.Config) configs.Config {
 	running.Notify, running.Receivers, running.Mail = file.Notify, file.Receivers, file.Mail
 	running.Checks.Socket = socket
 	running.VIP.Initial, running.Cluster.ChangesAlone = file.VIP.Initial, file.Cluster.ChangesAlone
+	running.MeasureClients = file.MeasureClients
 	return running
 }
 

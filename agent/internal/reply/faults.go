@@ -46,5 +46,8 @@ func Lasting(f fault.Fault, now time.Time, active bool) api.Fault {
 	} else if f.Code == fault.Firewall || f.Code == fault.VIPPortsClosed {
 		one.More = f.More
 	}
+	if f.Counts != nil {
+		one.Counts = *f.Counts
+	}
 	return one
 }

@@ -66,28 +66,43 @@ func (r *review) judgeClients(g *api.GroupSummary) {
 	g.Clients, g.Why = verdict.State, verdict.Why()
 	r.verdicts = append(r.verdicts, verdict)
 	raised := map[clients.Kind]bool{}
-	for _, c := range verdict.Causes {
-		if !c.Outage || raised[c.Kind] {
-			continue
+	// The diagnoses come first, so that a port's outage can join theirs.
+	isMeasured := func(c clients.Cause) bool { return c.Kind == clients.Measured }
+	diagnoses := slices.DeleteFunc(slices.Clone(verdict.Causes), isMeasured)
+	ports := slices.DeleteFunc(slices.Clone(verdict.Causes), func(c clients.Cause) bool { return !isMeasured(c) })
+	for _, c := range slices.Concat(diagnoses, ports) {
+		impact := ""
+		if c.Outage && !raised[c.Kind] {
+			impact = r.impactOf(c, verdict)
 		}
-		impact := someOutage + r.label(" in")
-		if c.Reach == clients.Everyone && !c.Unsure && verdict.Lost && !c.Presumed {
-			impact = r.allVIPs()
-			if verdict.Elsewhere {
-				impact += uncertain
-			}
-		}
-		if f := r.ownersFault(c); f != nil && f.Severity != api.Note && r.vips > 0 {
+
+		switch f := r.ownersFault(c); {
+		case c.Kind == clients.Measured:
+			raised[c.Kind] = r.blamePort(c, impact) || raised[c.Kind]
+		case impact == "":
+		case f != nil && f.Severity != api.Note && r.vips > 0:
 			r.blameFor(f, impact, r.hasVIPs()+c.Text)
 			raised[c.Kind] = true
-		} else if c.Kind == clients.Servers {
+		case c.Kind == clients.Program:
+			raised[c.Kind] = r.blameListener(c, impact)
+		case c.Kind == clients.Servers:
 			raised[c.Kind] = r.blameServers(c, impact)
 		}
 	}
 }
 
-// ownersFault returns the fault of the owner that shows a cause, or nil. A closed port is no fault, and the start of a
-// program is no outage.
+// impactOf returns api.Fault.Impact for the outage that a cause of the verdict makes.
+func (r *review) impactOf(c clients.Cause, verdict clients.Verdict) string {
+	switch {
+	case c.Reach != clients.Everyone || c.Unsure || !verdict.Lost || c.Presumed:
+		return someOutage + r.label(" in")
+	case verdict.Elsewhere:
+		return r.allVIPs() + uncertain
+	}
+	return r.allVIPs()
+}
+
+// ownersFault returns the fault of the owner that shows a cause, or nil. The start of a program is no outage.
 func (r *review) ownersFault(c clients.Cause) *api.Fault {
 	if r.owner == nil || r.owner.Name != c.Node {
 		return nil

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/handshakes"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/handshakes/rule"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/history"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
@@ -40,12 +42,16 @@ type Prover struct {
 	// EndedUnanswered is history.Keeper.EndedUnanswered, and Working is unserved.Watcher.Working.
 	EndedUnanswered func(group string) bool
 	Working         func() []ipvs.ServiceKey
+	// Clients may be nil.
+	Clients Measurer
 
 	looked time.Time
 	held   map[string]held
 	notes  hostNotes
 	// unanswered has the names of the groups with api.Signs.Unanswered as its keys.
 	unanswered sync.Map
+	// guessed has held.guesses for other goroutines.
+	guessed sync.Map
 	// counts has the number of each group's VIPs in table, because with auto that takes a visit to all services.
 	table  ipvs.Table
 	counts map[string]int
@@ -63,6 +69,12 @@ type held struct {
 	// failed means that the last look found more amiss than a tracked check. mended is the look after the last such one.
 	failed bool
 	mended time.Time
+	// vouched is the last reply that has spoken against one of guesses.
+	guesses guesses
+	vouched time.Time
+	// measured means that the last look found a port with an outage, and ending is the end of the last such one.
+	measured bool
+	ending   rule.Ending
 	// These are the last lapses that a Proof has had.
 	lapse       *role.Lapse
 	fenceLapses uint64
@@ -89,7 +101,13 @@ func (p *Prover) Look(owned []string, now time.Time) history.Look {
 	for name := range before {
 		if !slices.Contains(owned, name) {
 			p.unanswered.Delete(name)
+			p.guessed.Delete(name)
 		}
+	}
+
+	explained := map[string]bool{}
+	if p.Clients != nil {
+		defer p.Clients.Explained(explained)
 	}
 	if len(owned) == 0 {
 		return look
@@ -99,7 +117,11 @@ func (p *Prover) Look(owned []string, now time.Time) history.Look {
 		own.Serving = &api.Serving{Node: own.Name}
 	}
 	own.GatewayLost = gatewayLost(nodes.Isolated, own.Faults)
-	notes := p.standingNotes(own, state, now)
+	troubled := 0
+	for _, name := range owned {
+		troubled += len(p.measured(name).Troubled)
+	}
+	notes := p.standingNotes(own, state, troubled, now)
 	// The tracker's proofs tell of a program that starts, and have its times.
 	own.Faults = slices.DeleteFunc(own.Faults, func(f api.Fault) bool { return f.Code == string(fault.Starting) })
 	own.Faults = append(own.Faults, notes.list...)
@@ -119,8 +141,10 @@ func (p *Prover) Look(owned []string, now time.Time) history.Look {
 				p.unanswered.Store(name, true)
 			}
 		}
-		g := groupProof{Prover: p, name: name, now: now, state: state, waiting: waiting, last: last, noted: notes.since}
-		g.prove(own, services[name])
+		g := groupProof{Prover: p, name: name, now: now, state: state, waiting: waiting, last: last, noted: notes.since, clients: p.measured(name)}
+		if g.prove(own, services[name]) {
+			explained[name] = true
+		}
 		look.Proofs[name], p.held[name] = g.Proof, g.last
 	}
 	return look
@@ -171,14 +195,15 @@ type groupProof struct {
 	// noted is since when this host's notes may have been true.
 	now, noted time.Time
 	// checks has the proof of each of clients.Director.Checks.
-	checks []track.Proof
+	checks  []track.Proof
+	clients handshakes.Group
 }
 
-// prove judges the group by this director's report.
-func (g *groupProof) prove(own api.NodeStatus, services clients.Services) {
+// prove judges the group by this director's report, and reports whether it has an outage with a known cause.
+func (g *groupProof) prove(own api.NodeStatus, services clients.Services) bool {
 	facts := g.facts(own, services)
 	d := facts.Directors[0]
-	causes := slices.DeleteFunc(clients.Judge(facts).Causes, func(c clients.Cause) bool { return c.Reach == clients.SomeClients })
+	causes := slices.DeleteFunc(g.causes(facts), func(c clients.Cause) bool { return c.Reach == clients.SomeClients })
 	// This director's own finding replaces the inherited one only once it leaves no service working.
 	inherited := slices.ContainsFunc(causes, func(c clients.Cause) bool { return c.Kind == clients.Inherited })
 	if len(d.Unserved) > 0 && !inherited {
@@ -189,13 +214,17 @@ func (g *groupProof) prove(own api.NodeStatus, services clients.Services) {
 	amiss := false
 	for _, c := range causes {
 		until, doubt := g.date(c, d)
+		if c.IsGuess() {
+			until = spans.Later(until, g.last.vouched)
+		}
 		text := textOf(c)
 		switch {
 		case c.Kind == clients.Servers && c.Node == "" && g.looked.Sub(g.enough(c)) < verdictDelay:
 			// New servers may still be having their first check.
 		case c.Outage:
 			g.lose(until, text, doubt)
-			amiss = amiss || c.Kind != clients.Program
+			datesItsEnd := c.Kind == clients.Program || c.Kind == clients.Measured || isFoundByTraffic(c) && g.last.measured
+			amiss = amiss || !datesItsEnd
 			g.CutOff = g.CutOff || c.Kind == clients.CutOff || c.Fault.Code == string(fault.VIPLink)
 		default:
 			doubted = spans.Earlier(cmp.Or(doubted, until), until)
@@ -206,6 +235,7 @@ func (g *groupProof) prove(own api.NodeStatus, services clients.Services) {
 		g.Until = doubted
 	} else {
 		g.sortOut(causes)
+		g.explainPorts(causes, d)
 	}
 	blocks := func(f api.Fault) bool {
 		return f.Blocks && f.Code != string(fault.NoLease) || f.Code == string(fault.HookWaits)
@@ -218,7 +248,9 @@ func (g *groupProof) prove(own api.NodeStatus, services clients.Services) {
 	}
 	g.last.failed, g.Since = amiss, g.last.mended
 	g.dateChecks()
+	g.endMeasured(causes)
 	g.lapses()
+	return hasKnownCause(causes)
 }
 
 // facts returns what this director knows of the group.
@@ -255,7 +287,8 @@ func (g *groupProof) staysUnanswered(services clients.Services) bool {
 	// A mark counts for several groups, so its clients may never come to the owner of this one.
 	onlyMarks := services.Total == services.Marks && len(g.state.Table().Groups()) > 0
 	noneToAwait := (services.Total == 0 || onlyMarks) && g.Role.Get().CaughtUp
-	if noneToAwait || slices.ContainsFunc(g.Working(), ofGroup) {
+	replied := g.now.Sub(g.clients.ServiceReplied) < recent
+	if noneToAwait || replied || slices.ContainsFunc(g.Working(), ofGroup) {
 		g.unanswered.Delete(g.name)
 		return false
 	}
@@ -296,6 +329,8 @@ func (g *groupProof) date(c clients.Cause, d clients.Director) (time.Time, spans
 		return g.serversWorked(c, d)
 	case clients.Suspicion:
 		return cmp.Or(g.noted, g.looked), spans.Doubt{}
+	case clients.Measured:
+		return g.failingSince(c)
 	case clients.Inherited:
 		return g.looked.Add(-verdictDelay), spans.Doubt{Estimate: true}
 	}

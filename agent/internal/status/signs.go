@@ -25,11 +25,17 @@ const (
 	notesRenewal = 3 * time.Second
 	// notesAge is how long a note counts without such a look.
 	notesAge = 3 * notesRenewal
+	// restartTime is how long a tracked program may run without its port before that is a fault.
+	restartTime = 5 * time.Second
 )
 
 // Report adds to this director's report what costs too much for each look of an idle agent. It is safe for concurrent use.
 func (p *Prover) Report(own *api.NodeStatus) {
 	own.Faults = append(own.Faults, p.findNotes(*own, time.Now())...)
+	if p.Clients != nil {
+		own.Measurement = p.Clients.Measurement()
+	}
+
 	groups := map[string][]netip.Addr{}
 	if own.Serving != nil {
 		groups[api.DefaultGroup] = p.placed(api.DefaultGroup)
@@ -44,13 +50,16 @@ func (p *Prover) Report(own *api.NodeStatus) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		signs := api.Signs{Group: name, Silent: p.silentLink(name), Unanswered: p.isUnanswered(name)}
-		for _, proof := range p.proofs(name, groups[name]) {
+		proofs := p.proofs(name, groups[name])
+		signs = p.vouch(signs, proofs, time.Now())
+		for _, proof := range proofs {
 			signs.Listens = signs.Listens || proof.Listens && proof.Failure == ""
 			if proof.Unstarted && clients.IsProgram(proof.Kind) {
 				signs.Unstarted = proof.Failure
 			}
 			if proof.PortClosed && (signs.ClosedPort == "" || signs.Reconfigured) {
 				signs.ClosedPort, signs.Reconfigured = proof.Failure, proof.Reconfigured
+				signs.StaysClosed = time.Since(proof.Until) > restartTime
 			}
 		}
 		if signs != (api.Signs{Group: name}) {
@@ -110,6 +119,7 @@ type hostNotes struct {
 	tracked  <-chan struct{}
 	revision uint64
 	vips     int
+	troubled int
 }
 
 // findNotes reads this host's sockets and firewall. New notes may have been true since the given time.
@@ -136,10 +146,11 @@ func (p *Prover) findNotes(own api.NodeStatus, since time.Time) []api.Fault {
 }
 
 // standingNotes returns the newest notes without waiting. It has them renewed only after a change, or while one tells of
-// the clients, so that an idle owner pays nothing.
-func (p *Prover) standingNotes(own api.NodeStatus, state fsm.State, now time.Time) notes {
+// the clients, so that an idle owner pays nothing. troubled counts the ports whose clients fail.
+func (p *Prover) standingNotes(own api.NodeStatus, state fsm.State, troubled int, now time.Time) notes {
 	n := &p.notes
-	changed := n.revision != state.Revision() || n.vips != own.VIPCount
+	changed := n.revision != state.Revision() || n.vips != own.VIPCount || n.troubled < troubled
+	n.troubled = troubled
 	select {
 	case <-n.tracked:
 		changed = true

@@ -19,9 +19,7 @@ func textOf(c clients.Cause) string {
 // topicOf returns what a cause is about. A program's port is closed for a moment in each start and stop.
 func (g *groupProof) topicOf(c clients.Cause) spans.Topic {
 	if c.Kind != clients.Program {
-		// Of the causes that concern servers, only those that traffic shows belong to a director.
-		traffic := c.Kind == clients.Inherited || c.Kind == clients.Servers && c.Node != ""
-		return spans.Topic{Step: c.Kind == clients.Starting, Traffic: traffic}
+		return spans.Topic{Step: c.Kind == clients.Starting, Traffic: isFoundByTraffic(c)}
 	}
 	p := g.checks[c.Check]
 	if p.PortClosed {

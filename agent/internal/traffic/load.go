@@ -17,6 +17,7 @@ type load struct {
 	counts    map[ipvs.ServiceKey]api.ServerCounts
 	traffic   ipvs.Traffic                    // in this kernel
 	others    others                          // the groups' traffic on the other directors
+	reported  map[ipvs.ServiceKey]string      // see Query
 	refused   map[ipvs.ServiceKey]fault.Fault // why the kernel refuses a service or one of its destinations
 }
 
@@ -90,11 +91,16 @@ func (l load) state(s *ipvs.Service) api.ServiceState {
 	if one.Up == 0 || !verdict.Healthy() || one.States.Ignored > 0 {
 		one.Fault = servers.Trouble(s, s.Standing(verdict, l.effective.Drains()), one.Up, one.States)
 	}
-	if f, refused := l.refused[s.Key]; refused {
+	f, refused := l.refused[s.Key]
+	if refused {
 		one.Fault = "the kernel refuses it: " + f.Message
 		if c := one.States; !f.Server.IsValid() {
 			one.Up, one.States = 0, api.ServerCounts{New: c.New, Idle: c.Idle + c.Up + c.Unchecked, Drained: c.Drained, Down: c.Down + c.Ignored}
 		}
+	}
+
+	if text := l.reported[s.Key]; text != "" && !refused {
+		one.Fault = strings.TrimPrefix(one.Fault+"; "+text, "; ")
 	}
 	return one
 }

@@ -12,9 +12,16 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// A Query is the request of peers.Services.
+type Query struct {
+	api.ServicesQuery
+	// Reported has what status says about some services. An older release ignores it.
+	Reported map[ipvs.ServiceKey]string `json:"reported,omitempty"`
+}
+
 // Ask asks the active director for the services of t that query selects. Groups have traffic without an active
 // director, so any director answers then.
-func Ask(ctx context.Context, node peers.Node, t ipvs.Table, query api.ServicesQuery) (report api.ServicesReport, err error) {
+func Ask(ctx context.Context, node peers.Node, t ipvs.Table, query Query) (report api.ServicesReport, err error) {
 	if query.Service != "" {
 		key, err := findService(t, query.Service)
 		if err != nil {
@@ -75,9 +82,9 @@ func findService(t ipvs.Table, text string) (ipvs.ServiceKey, error) {
 }
 
 // Services serves peers.Services.
-func (m *Meter) Services(ctx context.Context, query api.ServicesQuery) (api.ServicesReport, error) {
+func (m *Meter) Services(ctx context.Context, query Query) (api.ServicesReport, error) {
 	state := m.replica.State()
-	l := load{effective: m.checker.Effective(state)}
+	l := load{effective: m.checker.Effective(state), reported: query.Reported}
 	l.refuse(m.loop.Status().Errors)
 	report := api.ServicesReport{Node: m.name, Revision: state.Revision()}
 	if query.Service == "" {
@@ -88,7 +95,7 @@ func (m *Meter) Services(ctx context.Context, query api.ServicesQuery) (api.Serv
 		l.traffic, report.Time = m.all(ctx, state.Table())
 		l.others = askOthers(ctx, m.node, state.Table(), state.Slots(), m.owns(), Question{})
 		l.others.qualify(&report)
-		l.list(state.Table(), query, &report)
+		l.list(state.Table(), query.ServicesQuery, &report)
 		return report, nil
 	}
 	key, err := findService(state.Table(), query.Service)

@@ -119,7 +119,7 @@ func TestDefaultHasNoTotalsWithoutAnActiveDirector(t *testing.T) {
 		node.Elect("d1", "")
 		state := node.Apply(t, "groups: {web: {vips: [192.0.2.7]}}\nservices: [{service: '"+service+"'}]")
 		for asked, want := range map[peers.Node]bool{node: want, withoutQuorum{node}: true} {
-			report, err := Ask(t.Context(), asked, state.Table(), api.ServicesQuery{Service: service})
+			report, err := Ask(t.Context(), asked, state.Table(), Query{ServicesQuery: api.ServicesQuery{Service: service}})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -27,7 +27,8 @@ type troubled struct {
 type breakage struct {
 	serverprobe.Finding
 	forward ipvs.Forward
-	since   time.Time
+	// since is its start, and examined when it was last confirmed.
+	since, examined time.Time
 }
 
 // publish gives Report the services that have something to report now, at most api.MaxUnserved.
@@ -41,7 +42,7 @@ func (w *Watcher) publish() {
 	}
 	for p, s := range w.suspects {
 		if s.reported() {
-			of(p.service).broken[p.server] = breakage{s.finding, s.probe.Forward, s.since}
+			of(p.service).broken[p.server] = breakage{s.finding, s.probe.Forward, s.since, s.examined}
 		}
 	}
 	for p, f := range w.fills {
@@ -66,13 +67,25 @@ func (w *Watcher) Report() (faults []fault.Fault, services []api.Unserved) {
 	if found == nil || len(*found) == 0 {
 		return nil, nil
 	}
-	effective, now := w.cfg.Table(), time.Now()
+	effective, measured, now := w.cfg.Table(), w.measured(), time.Now()
 	for _, t := range *found {
-		if own, service := t.report(effective, now); len(own) > 0 && w.cfg.Carries(effective.Table(), t.key) {
+		own, service := t.report(effective, now)
+		disproved := service.All && t.olderThan(measured[t.key].Completed)
+		if len(own) > 0 && !disproved && w.cfg.Carries(effective.Table(), t.key) {
 			faults, services = append(faults, own...), append(services, service)
 		}
 	}
 	return faults, services
+}
+
+// olderThan reports whether t consists of broken servers that were last examined before that time.
+func (t troubled) olderThan(at time.Time) bool {
+	for _, b := range t.broken {
+		if !b.examined.Before(at) {
+			return false
+		}
+	}
+	return len(t.fills) == 0
 }
 
 // report returns the faults of the service, which may be none, and what they mean for its clients.

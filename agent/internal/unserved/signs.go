@@ -2,9 +2,12 @@ package unserved
 
 import (
 	"hash/maphash"
+	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/serverprobe"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/handshakes"
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -16,21 +19,33 @@ const enough = 3
 type change struct {
 	before, now ipvs.DestinationTraffic
 	began       time.Time // of the earlier scan
+	// clients is that of the server's service.
+	clients handshakes.Service
 }
 
 func entries(t ipvs.DestinationTraffic) int64 {
 	return int64(t.ActiveConnections) + int64(t.InactiveConnections)
 }
 
-// opened returns the number of new connections, or 0 if the counters were reset.
-func (c change) opened() int64 { return max(int64(c.now.Connections-c.before.Connections), 0) }
+// opened returns the number of new connections, or 0 if the counters were reset. The totals stand still with the sysctl
+// run_estimation=0, so the clients that a failing service has lost stand in for them.
+func (c change) opened() int64 {
+	if c.frozen() {
+		return int64(len(c.clients.Lost))
+	}
+	return max(int64(c.now.Connections-c.before.Connections), 0)
+}
+
+func (c change) frozen() bool {
+	return c.clients.Fails && c.now.Connections == c.before.Connections && entries(c.now) > 0
+}
 
 // replied reports whether a packet of the server has passed the director, as those of masq must.
-func (c change) replied() bool { return c.now.OutPackets != c.before.OutPackets }
+func (c change) replied() bool { return c.frozen() || c.now.OutPackets != c.before.OutPackets }
 
 // onlySYNs reports whether most new connections consist of their first packet. UDP often does.
 func (c change) onlySYNs(service ipvs.ServiceKey) bool {
-	return !service.Has(ipvs.UDP) && 2*int64(c.now.InPackets-c.before.InPackets) < 3*c.opened()
+	return !service.Has(ipvs.UDP) && !c.frozen() && 2*int64(c.now.InPackets-c.before.InPackets) < 3*c.opened()
 }
 
 // suspicious reports whether the counters look as if the new connections failed. A half-open connection counts as
@@ -42,7 +57,7 @@ func (c change) suspicious(service ipvs.ServiceKey, forward ipvs.Forward) bool {
 	switch {
 	case c.opened() == 0:
 		return false
-	case c.onlySYNs(service):
+	case c.onlySYNs(service), c.clients.Fails && len(c.clients.Lost) > 0:
 		return true
 	case forward == ipvs.Masq:
 		return !c.replied()
@@ -54,6 +69,9 @@ func (c change) suspicious(service ipvs.ServiceKey, forward ipvs.Forward) bool {
 type sample struct {
 	halfOpen int
 	reset    int // by either side, before or after the handshake
+	// lost counts the half-open connections that are in lostClients.
+	lostClients []netip.AddrPort
+	lost        int
 	// failedPort is the lowest virtual port of the half-open and reset connections.
 	failedPort uint16
 	// established also counts the copies of other directors' connections, which are all that a new owner has.
@@ -75,6 +93,9 @@ func (s *sample) add(c *conns.Connection) {
 	switch c.State {
 	case synReceived:
 		s.halfOpen++
+		if slices.Contains(s.lostClients, c.Client) {
+			s.lost++
+		}
 	case closed:
 		s.reset++
 	default:

@@ -1,6 +1,6 @@
 // Package unserved finds the services whose clients get nothing although no health check fails: a server is not
 // prepared for its forwarding method or does not answer, or all servers are full. It follows the scans of the converge
-// loop, and sends and reads nothing until their counters are suspicious. The result changes no weight and moves no VIP.
+// loop, and sends and reads nothing until their counters are suspicious, or the clients of a port fail. The result changes no weight and moves no VIP.
 package unserved
 
 import (
@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/serverprobe"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/handshakes"
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
@@ -54,7 +55,9 @@ type Config struct {
 	IsDirector func(netip.Addr) bool
 	// Connections is conns.Table.Peek.
 	Connections func(context.Context, func(*conns.Connection) error) error
-	Logger      *slog.Logger
+	// Measured is handshakes.Watcher.Services. It may be nil.
+	Measured func() map[ipvs.ServiceKey]handshakes.Service
+	Logger   *slog.Logger
 }
 
 // A place is a server in a service.
@@ -89,6 +92,13 @@ type knowledge struct {
 
 // New returns a Watcher.
 func New(c Config) *Watcher { return &Watcher{cfg: c, probe: probe} }
+
+func (w *Watcher) measured() map[ipvs.ServiceKey]handshakes.Service {
+	if w.cfg.Measured == nil {
+		return nil
+	}
+	return w.cfg.Measured()
+}
 
 // Working returns the services in which a server has lately taken new connections from this director, either without a
 // sign of trouble, or before it passed an examination. The caller must not modify the result.
@@ -145,7 +155,7 @@ func (w *Watcher) addWorking(examined []*suspect) {
 func (w *Watcher) compare(traffic ipvs.Traffic, at time.Time) []*suspect {
 	last := w.knowledge
 	w.knowledge = knowledge{scanned: at, traffic: traffic, suspects: map[place]*suspect{}, fills: map[place]fill{}, doubted: map[place]bool{}}
-	effective := sync.OnceValue(w.cfg.Table)
+	effective, measured := sync.OnceValue(w.cfg.Table), sync.OnceValue(w.measured)
 	var working []ipvs.ServiceKey
 	for key, now := range traffic {
 		earlier, known := last.traffic[key]
@@ -160,7 +170,7 @@ func (w *Watcher) compare(traffic ipvs.Traffic, at time.Time) []*suspect {
 		}
 		verdict, works := effective().Verdicts().Of(s.Key), false
 		for _, d := range s.Destinations {
-			p, c := place{s.Key, d.Addr}, change{began: last.scanned}
+			p, c := place{s.Key, d.Addr}, change{began: last.scanned, clients: measured()[s.Key]}
 			c.before, _ = earlier.Destination(d.Addr)
 			c.now, _ = now.Destination(d.Addr)
 			if d.Weight > 0 && d.Upper > 0 {
@@ -246,7 +256,7 @@ func (w *Watcher) due() []*suspect {
 	return all[:min(len(all), maxProbes)]
 }
 
-// examine probes the suspects, and reads the connections of those that fail.
+// examine probes the suspects, and reads the connections of those that fail, or whose service loses known clients.
 func (w *Watcher) examine(ctx context.Context, due []*suspect) {
 	found := make([]serverprobe.Finding, len(due))
 	var wg sync.WaitGroup
@@ -266,8 +276,12 @@ func (w *Watcher) examine(ctx context.Context, due []*suspect) {
 		s.examined = time.Now()
 		w.doubted[s.place()] = false
 		switch f := found[i]; {
-		case f.Code == "" || f.Impossible:
+		case passed(f) && (len(s.change.clients.Lost) == 0 || s.change.opened() == 0):
 			s.acquit()
+		case passed(f):
+			// A probe takes another way than the clients do.
+			samples[s.place()] = &sample{lostClients: s.change.clients.Lost}
+			w.doubted[s.place()] = true
 		case f.Code == fault.Unchecked:
 			w.warn("cannot try the real server "+s.probe.Addr.String(), f.Message)
 			// Only its connections can then tell whether it works.
@@ -292,12 +306,20 @@ func (w *Watcher) examine(ctx context.Context, due []*suspect) {
 			// Older connections spare a server the report, but do not show that it still works.
 			answered := s.sample != nil && now.answeredSince(s.sample)
 			w.doubted[s.place()] = now.halfOpen > now.reset && !answered
-			if found[i].Code != fault.Unchecked {
-				s.judge(found[i], now)
+			switch f := found[i]; {
+			case passed(f) && now.lost == 0:
+				s.acquit()
+			case passed(f):
+				s.judge(s.probe.HalfOpen(), now)
+			case f.Code != fault.Unchecked:
+				s.judge(f, now)
 			}
 		}
 	}
 }
+
+// passed reports whether a probe has found nothing against a server.
+func passed(f serverprobe.Finding) bool { return f.Code == "" || f.Impossible }
 
 func (s *suspect) place() place { return place{s.probe.Service.Key, s.probe.Addr} }
 

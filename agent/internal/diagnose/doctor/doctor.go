@@ -52,6 +52,7 @@ type exam struct {
 	Options
 	cfg       *configs.Config // nil: unknown
 	status    *api.Status     // nil: no agent answers
+	client    *api.Client     // of that agent
 	members   []api.Member
 	peers     []member // the other members
 	drains    []api.DrainedServer
@@ -223,6 +224,7 @@ func (e *exam) askAgent(ctx context.Context, client *api.Client) (l findings) {
 		return l
 	}
 	e.status = &status
+	e.client = client
 	if e.members, err = client.Members(ctx); err != nil {
 		l.unchecked("members", err.Error(), "run doctor again")
 	}

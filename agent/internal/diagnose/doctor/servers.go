@@ -25,6 +25,9 @@ const (
 	maxProbed  = 1000 // destinations
 	maxProbing = 32   // servers at the same time
 	serverTime = 30 * time.Second
+
+	// samplesPerServer makes it unlikely that the sample has missed a server.
+	samplesPerServer = 4
 )
 
 // A use is a destination of a service.
@@ -121,7 +124,13 @@ func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadl
 		probe := serverprobe.Probe{
 			Service: u.service, Destination: u.Destination, UsesSNAT: e.table.UsesSNAT(), OnOwner: e.runOnOwner(u.service.Key.Addr), Deadline: deadline,
 		}
-		l = append(l, e.probed(u, probe.Run(ctx))...)
+		found := e.probed(u, probe.Run(ctx))
+		if len(found) > 0 && found[0].Severity != api.Note && e.servesClients(ctx, u) {
+			found[0].Severity = api.Note
+			found[0].Message = "its clients are served, but it fails doctor's probe: " + found[0].Message
+			found[0].Remedy = "none is needed if it admits only the clients"
+		}
+		l = append(l, found...)
 		if a := u.service.Key.Addr; u.Forward != ipvs.Masq && a.IsValid() && a.Is4() == address.Is4() && a != address && !slices.Contains(hidden, a) {
 			hidden = append(hidden, a)
 		}
@@ -140,6 +149,34 @@ func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadl
 		}
 	}
 	return l
+}
+
+// servesClients reports whether a server gets new connections, while none of those sampled for its service fails.
+func (e *exam) servesClients(ctx context.Context, u use) bool {
+	if e.status == nil || u.Weight == 0 {
+		return false
+	}
+
+	sampled := 0
+	for _, n := range e.status.Nodes {
+		for _, p := range cmp.Or(n.Measurement, &api.Measurement{}).Ports {
+			if p.Service != u.service.Key {
+				continue
+			}
+			if p.State != api.ClientsServed || p.Failed > 0 {
+				return false
+			}
+			sampled += p.Sampled
+		}
+	}
+	if sampled < samplesPerServer*len(u.service.Destinations) {
+		return false
+	}
+
+	report, err := e.client.Services(ctx, api.ServicesQuery{Service: u.service.Key.String()})
+	return err == nil && slices.ContainsFunc(report.Services[0].Destinations, func(d api.DestinationState) bool {
+		return d.Address == u.Addr && d.Serving > 0 && d.Active+d.Inactive > 0
+	})
 }
 
 // probed returns the result of a probe as a finding. A silent server is only a note if it is to get no new connections.

@@ -34,8 +34,8 @@ type Ports struct {
 	looked  chan struct{} // nil: no look runs
 }
 
-// Ports returns the judge of this director's ports.
-func (w *Watcher) Ports(settings func() *configs.Config, members func() []netip.Addr, listeners func() []track.Listener) *Ports {
+// Ports returns the judge of this director's ports. served returns those on which a program has had clients.
+func (w *Watcher) Ports(settings func() *configs.Config, members func() []netip.Addr, listeners func() []track.Listener, served func() []netip.AddrPort) *Ports {
 	return &Ports{look: func(before []fault.Fault) (notes []fault.Fault, err error) {
 		h, err := w.read()
 		switch {
@@ -44,10 +44,10 @@ func (w *Watcher) Ports(settings func() *configs.Config, members func() []netip.
 		case h.rules.HasTable(reloadTable):
 			return before, nil
 		}
-		cfg := settings()
-		if len(cfg.Track) > 0 {
+		cfg, used := settings(), served()
+		if len(cfg.Track)+len(used) > 0 {
 			sockets, _ := host.Listening() // without them, no port is known
-			notes = w.closedVIPs(h, programs{cfg, listeners(), sockets})
+			notes = w.closedVIPs(h, programs{cfg, listeners(), sockets, used})
 		}
 		for _, f := range w.ExamineCluster(cfg.Cluster, members()) {
 			if f.Cause == Drops {
@@ -82,7 +82,10 @@ func (p *Ports) renew(before []fault.Fault) {
 	start := time.Now()
 	notes, err := p.look(before)
 	age := min(max(notesAge, notesShare*time.Since(start)), refresh)
-	if slices.ContainsFunc(notes, func(f fault.Fault) bool { return !slices.Contains(before, f) }) {
+	isNew := func(f fault.Fault) bool {
+		return !slices.ContainsFunc(before, func(o fault.Fault) bool { return o.Code == f.Code && o.Subject == f.Subject && o.Compare(f) == 0 })
+	}
+	if slices.ContainsFunc(notes, isNew) {
 		time.Sleep(secondLook)
 		notes, err = p.look(before)
 	}

@@ -110,7 +110,7 @@ func TestKernelClusterPorts(t *testing.T) {
 	w, run := beside(t)
 	run(links)
 	cfg, members := settings(t, ""), []netip.Addr{netip.MustParseAddr("10.9.0.13"), netip.MustParseAddr("10.9.0.12")}
-	ports := w.Ports(func() *configs.Config { return cfg }, func() []netip.Addr { return members }, nil)
+	ports := w.Ports(func() *configs.Config { return cfg }, func() []netip.Addr { return members }, nil, func() []netip.AddrPort { return nil })
 	after := func(script string) []fault.Fault {
 		run(script)
 		notes, err := ports.look(nil)

@@ -24,6 +24,8 @@ type programs struct {
 	cfg       *configs.Config
 	listeners []track.Listener
 	sockets   []host.Socket
+	// served has the ports on which a program has had clients.
+	served []netip.AddrPort
 }
 
 // reaches reports whether s gets the packets to a local address.
@@ -76,7 +78,7 @@ func (p programs) ports(vip netip.Addr, group string, n *network) (tracked, poss
 }
 
 // closedVIPs returns a note about the VIPs without a service on which no client reaches any port of a tracked program.
-// One closed port is no fault, because nothing tells it from a port that is not meant for clients.
+// One closed port is a fault only if it has had clients, because nothing else tells it from a port for administrators.
 func (w *Watcher) closedVIPs(h *filter, p programs) []fault.Fault {
 	table, n := w.cfg.Table(), h.complete()
 	outer, own, audience := n.outer(), w.vipLinks(), w.audience(n)
@@ -84,20 +86,18 @@ func (w *Watcher) closedVIPs(h *filter, p programs) []fault.Fault {
 	for s := range table.Services() {
 		balanced[s.Key.Addr] = true
 	}
+	lost, lostVIPs := w.closedToClients(h, p, outer)
 	var closed tally
 	for _, v := range table.AllVIPs() {
 		vip := v.Prefix.Addr()
-		if balanced[vip] || balanced[netip.Addr{}] || h.work > maxWork { // a service for a mark may have any address
+		if lostVIPs[vip] || balanced[vip] || balanced[netip.Addr{}] || h.work > maxWork { // a service for a mark may have any address
 			continue
 		}
 		h.clients = audience.of(vip, own(vip), nil)
-		judge := func(key ipvs.ServiceKey) ruleset.Judgement {
-			return h.judge(ruleset.Packet{
-				Way: ruleset.ToProgram, IPv6: vip.Is6(), Protocol: uint8(key.Protocol), To: vip, ToPort: key.Port, Flags: ruleset.SYN, State: ruleset.New,
-			}, entrances(own(vip), outer))
-		}
+		links := entrances(own(vip), outer)
+		judge := func(key ipvs.ServiceKey) ruleset.Judgement { return h.judgeProgram(key, links) }
 		open := func(key ipvs.ServiceKey) bool { // or a rule may redirect another port to it
-			return judge(key).Fate != ruleset.Dropped || judge(ipvs.ServiceKey{Protocol: key.Protocol}).Fate == ruleset.Diverted
+			return judge(key).Fate != ruleset.Dropped || judge(ipvs.ServiceKey{Protocol: key.Protocol, Addr: vip}).Fate == ruleset.Diverted
 		}
 		tracked, possible := p.ports(vip, table.GroupName(vip), n)
 		if len(tracked) == 0 || slices.ContainsFunc(slices.Concat(tracked, possible), open) {
@@ -119,7 +119,48 @@ func (w *Watcher) closedVIPs(h *filter, p programs) []fault.Fault {
 		})
 	}
 	if closed.count == 0 {
-		return nil
+		return lost
 	}
-	return []fault.Fault{closed.fault()}
+	return append(lost, closed.fault())
+}
+
+// closedToClients returns a fault about the ports that have had clients, and that now admit nobody, with their VIPs. A port
+// on which no program listens any more may have been retired.
+func (w *Watcher) closedToClients(h *filter, p programs, outer []ruleset.Link) ([]fault.Fault, map[netip.Addr]bool) {
+	table, own := w.cfg.Table(), w.vipLinks()
+	var closed tally
+	vips := map[netip.Addr]bool{}
+	for _, at := range p.served {
+		vip, key := at.Addr(), ipvs.ServiceAt(ipvs.TCP, at)
+		listens := func(s host.Socket) bool {
+			return s.Protocol == unix.IPPROTO_TCP && s.Local.Port() == at.Port() && reaches(vip, s)
+		}
+		if vips[vip] || h.work > maxWork || !slices.ContainsFunc(p.sockets, listens) {
+			continue
+		}
+		j := h.judgeProgram(key, entrances(own(vip), outer))
+		if j.Fate != ruleset.Dropped {
+			continue
+		}
+
+		vips[vip] = true
+		holes := widen(nil, netip.Addr{}, key, j.Place)
+		closed.add(table, fault.Fault{
+			Code: fault.ServedPortClosed, Subject: fault.Subject{Address: vip}, Object: "vip " + vip.String(),
+			Message: fmt.Sprintf("%s drops new connections to port %d, which has had clients (%s)", ownerOf(j.Place, Opening), at.Port(), j.Place),
+			Remedy:  fmt.Sprintf("%s; if the port is retired, run: ipvs-ha forget %s", admit(holes), at),
+		})
+	}
+
+	if closed.count == 0 {
+		return nil, nil
+	}
+	return []fault.Fault{closed.fault()}, vips
+}
+
+// judgeProgram judges the first packet of a connection to a program's port.
+func (h *filter) judgeProgram(key ipvs.ServiceKey, links []ruleset.Link) ruleset.Judgement {
+	return h.judge(ruleset.Packet{
+		Way: ruleset.ToProgram, IPv6: key.Addr.Is6(), Protocol: uint8(key.Protocol), To: key.Addr, ToPort: key.Port, Flags: ruleset.SYN, State: ruleset.New,
+	}, links)
 }

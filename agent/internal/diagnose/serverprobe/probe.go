@@ -159,6 +159,9 @@ func (t Probe) asClient(ctx context.Context, dialErr error) Finding {
 		p.tunnel = address
 	}
 	got, err := p.send(ctx, way)
+	if got == nil && err == nil && t.Forward != ipvs.Masq && (own == portcheck.Open || own == portcheck.Refused) {
+		got, err = p.sendFurther(ctx, way)
+	}
 	if err != nil {
 		return failed(err)
 	}
@@ -169,6 +172,24 @@ func (t Probe) asClient(ctx context.Context, dialErr error) Finding {
 func (t Probe) NoWayBack() Finding {
 	return unprepared(impact.WayBack(t.Service, t.Destination, "clients"),
 		"its replies for %s do not come back through this director, so its default gateway is probably wrong", t.Service.Key)
+}
+
+// HalfOpen is the finding for a server that passes its probe, or cannot have one, while its clients get no answer.
+func (t Probe) HalfOpen() Finding {
+	f := silent("their connections to it stay half open")
+	f.Remedy = "check the firewalls and routes between the director, that server and the clients"
+	if t.Forward != ipvs.Masq {
+		f.Remedy += "; " + GatewayTrap(t.Service.Key.Family)
+	}
+	return f
+}
+
+// GatewayTrap is the remedy for a droute or tunnel server whose replies pass the director that has their source address.
+func GatewayTrap(family ipvs.Family) string {
+	if family == ipvs.IPv6 {
+		return "if a director is the server's gateway, it must forward IPv6"
+	}
+	return "if a director is the server's gateway, it drops the replies, so use another gateway, or run on each director: sysctl -w net.ipv4.conf.all.accept_local=1"
 }
 
 // judgeEcho judges a server by its answer to a SYN for to, or nil, and by the state of the port at its own address.

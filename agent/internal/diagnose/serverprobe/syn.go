@@ -134,6 +134,23 @@ func (p syn) send(ctx context.Context, w way) (*echo, error) {
 	return nil, ctx.Err()
 }
 
+// sendFurther is send for a server that passes its clients on, as to a container. One that lacks the address may pass the
+// packet back to a director, so only its own answer counts.
+func (p syn) sendFurther(ctx context.Context, w way) (*echo, error) {
+	// Behind a router, an answer does not show who has sent it, but a second hop ends at the server's gateway.
+	neighbour := w.direct && w.mac != nil
+	p.hops = 2
+	if neighbour {
+		p.hops = 8
+	}
+
+	got, err := p.send(ctx, w)
+	if got != nil && neighbour && !slices.Equal(got.mac, w.mac) {
+		return nil, err
+	}
+	return got, err
+}
+
 // listenForSegments opens a socket that gets the TCP segments with one acknowledgement number from all interfaces,
 // before a firewall or the routing sees them.
 func listenForSegments(protocol uint16, header int, ack uint32) (int, error) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/firewall"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/serverprobe"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/unserved"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
@@ -54,6 +55,7 @@ type diagnosis struct {
 	directors []netip.Addr // the servers with masq that are directors
 	ownServer netip.Addr   // the one of them that is this host
 	ownClient bool         // the client is this host
+	director  bool         // the client is a director
 
 	idle      ipvs.Seconds // after which the kernel forgets a TCP session; 0: unknown
 	sysctls   sysctls
@@ -104,6 +106,7 @@ func (f *findings) cause(code api.CauseCode, message, remedy string) {
 func (d diagnosis) judge() api.WhyService {
 	f := &findings{WhyService: api.WhyService{Service: d.key}, alike: map[api.CauseCode]int{}}
 	d.judgeDNAT(f)
+	d.judgeOwnAddress(f)
 	if s := d.table.Service(d.key); s == nil {
 		if d.listeners != nil {
 			d.judgeAddress(f)
@@ -299,6 +302,9 @@ func (d diagnosis) wayBack(s *ipvs.Service, server ipvs.Destination, health api.
 	if a := server.Addr.Addr(); s.SNAT.IsZero() && a != d.ownServer && slices.Contains(d.directors, a) {
 		c, _ := impact.OnDirector(s)
 		remedy = c.Remedy
+	}
+	if server.Forward != ipvs.Masq {
+		remedy += "; " + serverprobe.GatewayTrap(ipvs.FamilyOf(d.client))
 	}
 	if health.State != api.ServerUp && d.key.Protocol == ipvs.TCP && !d.key.IsList() {
 		remedy = fmt.Sprintf("check whether the server works: ipvs-ha check tcp %s; if so, %s", server.Addr, remedy)

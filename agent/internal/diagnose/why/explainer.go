@@ -159,6 +159,7 @@ func (e *Explainer) examine(ctx context.Context, to *diagnosis, owner bool) erro
 		to.firewall, to.kubeProxy = e.cfg.Others.Examine(to.client, to.key, to.asked), e.cfg.Others.KubeProxy()
 		to.dnat = e.cfg.Others.Translations(to.client, to.asked)
 	}
+	to.director = host.IsLocal(to.client) || e.cfg.Replica.DirectorTest(to.table)(to.client)
 	balanced := to.table.Service(to.key) != nil
 	if !balanced && to.key.IsList() { // no program has a list
 		return nil

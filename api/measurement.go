@@ -1,0 +1,96 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"net/netip"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// MaxPorts is the greatest length of Measurement.Ports.
+const MaxPorts = 100
+
+// A Measurement says what a director has seen of the TCP connections of its clients.
+type Measurement struct {
+	// Obstacle says for people why the director measures nothing. It is empty if it does.
+	Obstacle string `json:"obstacle,omitempty"`
+	// UDPServices and OmittedAddresses count what is not measured even so.
+	UDPServices      int `json:"udp_services,omitempty"`
+	OmittedAddresses int `json:"omitted_addresses,omitempty"`
+	// Ports has those with recent clients on the addresses that the director serves, the worst first.
+	Ports []Port `json:"ports,omitempty"`
+}
+
+// PortNoReplies is the state of a port on which handshakes complete, but requests get no reply.
+const PortNoReplies = "no replies"
+
+// A Port says what the clients of one address and TCP port get.
+type Port struct {
+	Address netip.AddrPort `json:"address"`
+	Group   string         `json:"group"`
+	// Service is zero for the port of a program, or of a service for a firewall mark.
+	Service ipvs.ServiceKey `json:"service,omitzero"`
+	// State is PortNoReplies, or one of the values of GroupSummary.Clients.
+	State string `json:"state"`
+	// Failed is a part of Sampled, which counts the connections behind State.
+	Failed  int `json:"failed"`
+	Sampled int `json:"sampled"`
+	// Cause says for people what was seen, unless the port is served. It does not name the port.
+	Cause string `json:"cause,omitempty"`
+}
+
+// Key returns the key that a service for p alone would have.
+func (p Port) Key() ipvs.ServiceKey { return ipvs.ServiceAt(ipvs.TCP, p.Address) }
+
+// Forgetter is an Agent that can make the directors forget the clients of a port.
+type Forgetter interface {
+	// Forget drops all that the directors have learnt about an address and TCP port, including their verdict.
+	Forget(ctx context.Context, q ForgetRequest) (Forgotten, error)
+}
+
+// ForgetRequest names a port.
+type ForgetRequest struct {
+	Address netip.AddrPort `json:"address"`
+}
+
+// Forgotten is the result of a ForgetRequest.
+type Forgotten struct {
+	Address netip.AddrPort `json:"address"`
+	// Known means that a director knew something about the port.
+	Known bool `json:"known"`
+	// Missed names the directors that have not answered. They forget the port when they next hear from its owner.
+	Missed []string `json:"missed,omitempty"`
+}
+
+func postForget(agent Agent) func(http.ResponseWriter, *http.Request) error {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		forgetter, ok := agent.(Forgetter)
+		if !ok {
+			return NewProblem(Refused, "this agent does not measure its clients")
+		}
+
+		var q ForgetRequest
+		if err := readJSON(r, &q); err != nil {
+			return err
+		}
+		if q.Address.Port() == 0 {
+			return NewProblem(Malformed, "address: name a VIP and a port, such as 10.9.0.100:80")
+		}
+
+		result, err := forgetter.Forget(r.Context(), q)
+		if err != nil {
+			return err
+		}
+		return writeJSON(w, result)
+	}
+}
+
+// Forget makes the cluster of c do what Forgetter describes.
+func Forget(ctx context.Context, c *Client, q ForgetRequest) (result Forgotten, err error) {
+	_, err = c.do(ctx, http.MethodPost, "/v1/forget", nil, q, &result)
+	if err != nil && KindOf(err) == NotFound {
+		err = NewProblem(Refused, "nothing was forgotten: the agent runs an older release; run the command on a director that is upgraded")
+	}
+	return result, err
+}
