@@ -36,7 +36,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
-	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
@@ -137,7 +136,12 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	})
 	b.clients = handshakes.New(handshakes.Config{
 		Settings: settings, Seed: seed, OffHost: !k.onHost(), Node: node, Changed: r.Changed, Events: e.Added, Logger: log.With("part", "clients"),
-		State: func() (fsm.State, bool) { caughtUp := current.Get().CaughtUp; return r.State(), caughtUp },
+		Table: func() (ipvs.Table, ipvs.Effective, bool) {
+			// The state is read last, so that it is not older than the catching up.
+			caughtUp := current.Get().CaughtUp
+			state := r.State()
+			return state.Table(), state.Effective(), caughtUp
+		},
 		Draws: func(t ipvs.Table, a netip.Addr) bool { return b.director.Draws(t, a) },
 	})
 	b.ports = b.others.Ports(settings.Get, func() []netip.Addr { return otherMembers(node.State()) }, b.tracker.Listeners, b.clients.ProgramPorts)

@@ -61,6 +61,16 @@ func TestJudge(t *testing.T) {
 	anycast := func(f *Facts) { f.Group.OneOwner = false }
 	unplugged := func(f *Facts) { f.Directors[0].Faults = []api.Fault{{Code: string(fault.VIPLink), Message: "down"}} }
 	second := func(f *Facts) { f.Group.OneOwner, f.Directors = false, append(f.Directors, Director{}) }
+	port := func(state string, service ipvs.ServiceKey) change {
+		return func(f *Facts) {
+			f.Directors[0].Ports = append(f.Directors[0].Ports, api.Port{Address: netip.AddrPortFrom(vipA, 80), Service: service, State: state})
+		}
+	}
+	programFails, serviceFails := port(api.ClientsNotServed, ipvs.ServiceKey{}), port(api.ClientsNotServed, serviceAt(vipA, 80))
+	otherPort := func(f *Facts) { f.Directors[0].ServesPort = true }
+	replies := func(f *Facts) { f.Directors[0].Replies = true }
+	programReplies := func(f *Facts) { f.Directors[0].Replies, f.Directors[0].ProgramReplies = true, true }
+	const failing = "new connections to tcp://10.9.0.100:80 fail"
 	// The record counts an outage, or else marks a doubt about a whole VIP, or else counts service.
 	const outage, doubt, service = "outage", "doubt", "service"
 	for name, tt := range map[string]struct {
@@ -128,6 +138,21 @@ func TestJudge(t *testing.T) {
 		"no owner":                              {[]change{nobody, having(fault.NoMajority, api.Outage)}, api.ClientsNotServed, outage, "no-majority"},
 		"this node is cut off":                  {[]change{nobody, having(fault.CutOff, api.Outage)}, api.ClientsUnknown, outage, "cut-off"},
 		"an owner without a report":             {[]change{func(f *Facts) { f.Directors = nil }}, api.ClientsUnknown, doubt, "d1 may serve the group, but sends no report"},
+		"a program's port fails":                {[]change{bare, listens, programFails}, api.ClientsNotServed, outage, failing},
+		"beside a port that serves":             {[]change{bare, programFails, otherPort}, api.ClientsPartly, outage, failing},
+		"the only service fails":                {[]change{services(vipA, works), serviceFails}, api.ClientsNotServed, outage, failing},
+		"beside a service without clients":      {[]change{services(vipA, works, works), serviceFails}, api.ClientsPartly, outage, failing},
+		"its cause is known":                    {[]change{bare, dead1, programFails}, api.ClientsNotServed, outage, "dead"},
+		"some connections fail":                 {[]change{bare, port(api.ClientsPartly, ipvs.ServiceKey{})}, api.ClientsPartly, service, "some " + failing},
+		"no replies":                            {[]change{bare, port(api.PortNoReplies, ipvs.ServiceKey{})}, api.ClientsUnknown, doubt, "requests to tcp://10.9.0.100:80 get no reply"},
+		"only strangers fail":                   {[]change{bare, port(api.ClientsUnknown, ipvs.ServiceKey{})}, api.ClientsServed, service, ""},
+		"replies overrule a dead process":       {[]change{bare, dead1, programReplies}, api.ClientsServed, service, ""},
+		"but not those of a service":            {[]change{bare, dead1, replies}, api.ClientsPartly, outage, "dead"},
+		"nor a failed check":                    {[]change{bare, check(Check{Kind: "http", Failure: "503"}), programReplies}, api.ClientsNotServed, outage, "503"},
+		"nor failed health checks":              {[]change{services(vipA, ignored), replies}, api.ClientsNotServed, outage, "no healthy server in tcp://10.9.0.100:80"},
+		"replies overrule a firewall's note":    {[]change{services(vipA, works), closedFor, replies}, api.ClientsServed, service, ""},
+		"and weaken a silent gateway":           {[]change{bare, silent, replies}, api.ClientsPartly, service, "neither another member nor the gateway is heard on eth0"},
+		"no IPVS beside a program":              {[]change{bare, services(vipB, works), having(fault.NoIPVS, api.Attention, "d1")}, api.ClientsPartly, service, "no-ipvs"},
 		"one anycast director fails":            {[]change{bare, dead1, second}, api.ClientsPartly, outage, "dead"},
 	} {
 		owner := &api.Serving{Node: "d1"}
@@ -181,6 +206,25 @@ func TestLastDirectorsCheckIsDoubtedOnlyIfItHasNeverPassed(t *testing.T) {
 		f := api.Fault{Code: string(fault.Tracked), Severity: api.Outage, Message: "gone", Nodes: []string{"d1"}}
 		if got := FailsEverywhere(s, f); got != want {
 			t.Errorf("never passed %t: %q, want %q", neverPassed, got, want)
+		}
+	}
+}
+
+func TestOtherGroupsDoNotChangeAVerdict(t *testing.T) {
+	for own := 1; own <= 3; own++ {
+		want := map[bool]string{false: api.ClientsPartly, true: api.ClientsUnknown}[own == 3]
+		for others := range 5 {
+			closed := api.Fault{Code: string(fault.Firewall), Service: serviceAt(vipA, 80), More: own + others - 1, Groups: ipvs.GroupNamesOf("b")}
+			if others > 0 {
+				closed.Groups = ipvs.GroupNamesOf("a", "b")
+				closed.Counts = map[string]int{"a": others, "b": own}
+			}
+
+			f := Facts{Group: api.GroupSummary{Name: "b", VIPCount: 1}, Directors: []Director{{}}, Faults: []api.Fault{closed}}
+			services(vipB, works, works, works)(&f)
+			if got := Judge(f).State; got != want {
+				t.Errorf("with %d of its three services closed, and %d of another group, it is %s", own, others, got)
+			}
 		}
 	}
 }

@@ -82,6 +82,7 @@ var features = []feature{
 	{name: "changes-alone", odds: 0.6, fits: fitsChangesAlone, director: allowChangesAlone, check: loansReported, settle: tryChanges},
 	{name: "one-sided", odds: 0.2, fits: with("changes-alone")}, // d2 lacks that key
 	{name: "group-states", odds: 1, fits: (*run).thisVersion},   // see statesAreTrue
+	{name: "measured", odds: 1, fits: (*run).thisVersion},       // see unknownFault
 	// These three change the services.
 	{name: "snat", odds: 0.6, fits: func(r *run) bool { return r.ipvs }},
 	{name: "pool", odds: 0.5, fits: func(r *run) bool { return r.has("snat") && knowsOptional(r) }}, // one release brought both

@@ -1,6 +1,8 @@
 package random
 
 import (
+	"errors"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -74,9 +76,72 @@ func movePort(r *run) {
 	}
 	toggle(false)
 	r.sleep(2 * r.hold)
-	// A closed port is no fault, so the rules for status --check do not apply.
-	r.await("no member calls a group served", time.Second, func() bool { return statesAreTrue(r, r.look((*host).verdict)) == nil })
+	r.awaitRules(time.Second, statesAreTrue, r.ifMeasured(checkIsStrict), r.ifMeasured(firstLineIsTrue))
 	toggle(true)
+}
+
+type check = func(*run, *view) error
+
+// ifMeasured returns a rule that releases before 0.8.0 need not keep.
+func (r *run) ifMeasured(rule check) check {
+	if r.has("measured") {
+		return rule
+	}
+	return func(*run, *view) error { return nil }
+}
+
+// awaitRules waits until one view keeps some rules, while a story breaks others.
+func (r *run) awaitRules(pause time.Duration, checks ...check) {
+	for began, views := r.watch.read(), 0; ; views++ {
+		v := r.look((*host).verdict)
+		var errs []error
+		for _, check := range checks {
+			errs = append(errs, check(r, v))
+		}
+
+		err := errors.Join(errs...)
+		if err == nil {
+			return
+		}
+		if views >= minViews && r.watch.read()-began > grace {
+			r.fail("broken for %s: %v", grace, err)
+		}
+		r.sleep(pause)
+	}
+}
+
+// unknownFaults keep the clients from port 80 in ways that no diagnosis knows. Each has a command, and one that undoes it.
+var unknownFaults = [][2]string{
+	{"ip rule add pref 7 ipproto tcp sport 80 blackhole", "ip rule del pref 7"},
+	{"nft table ip odd { chain out { type filter hook postrouting priority 0; oif != lo tcp sport 80 drop; }; }", "nft delete table ip odd"},
+	{"nft table ip odd { chain in { type filter hook prerouting priority -300; iif != lo tcp dport 80 tcp dport set 79; }; }", "nft delete table ip odd"},
+	{"nft table ip odd { chain out { type filter hook output priority 0; oif != lo tcp sport 80 tcp ackseq set 1; }; }", "nft delete table ip odd"},
+}
+
+// unknownFault breaks all directors alike, and may move the VIPs meanwhile. The client's diary judges the history.
+func unknownFault(r *run) {
+	commands := unknownFaults[r.rand.IntN(len(unknownFaults))]
+	run := func(command string, up bool) {
+		r.note("on all directors: %s", command)
+		words := strings.Fields(command)
+		for _, h := range r.where((*host).director) {
+			r.network.Run(h.ns, words[0], words[1:]...)
+			h.programUp = up
+			r.publish()
+		}
+	}
+
+	// A port needs a client before it can lose one.
+	r.sleep(2 * time.Second)
+	run(commands[0], false)
+	r.awaitRules(time.Second, statesAreTrue, checkIsStrict, firstLineIsTrue)
+	if h := r.owner; h != nil && r.rand.IntN(2) == 0 {
+		r.sleep(2 * time.Second) // for the copies of the verdict
+		restart(r, h)
+		r.sleep(5 * time.Second)
+		r.awaitRules(time.Second, statesAreTrue, checkIsStrict, firstLineIsTrue)
+	}
+	run(commands[1], true)
 }
 
 // wakeWithoutProgram lets the program fail everywhere while the owner's agent hangs.

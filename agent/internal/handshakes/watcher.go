@@ -18,7 +18,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/handshakes/tap"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/configs"
-	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -43,8 +42,8 @@ type Config struct {
 	// OffHost means that the agent does not manage this host's network, and so must not look at its packets.
 	OffHost bool
 	Node    peers.Node
-	// State returns the replicated state, and whether this node has caught up.
-	State func() (fsm.State, bool)
+	// Table returns the operator's table, what the kernels get of it, and whether this node has caught up.
+	Table func() (ipvs.Table, ipvs.Effective, bool)
 	// Draws reports whether the packets for an address come to this director.
 	Draws func(ipvs.Table, netip.Addr) bool
 	// These signal the next change of the cluster or its table, and the next event, such as the start of a tenure.
@@ -138,15 +137,15 @@ func (w *Watcher) Run(ctx context.Context) error {
 
 // look brings everything up to date. It returns the time until the next look, or 0 if that can wait for news.
 func (w *Watcher) look(now time.Time) time.Duration {
-	state, caughtUp := w.cfg.State()
+	table, effective, caughtUp := w.cfg.Table()
 	if !caughtUp {
 		return quiet.UntilBeat(interval)
 	}
 
 	// What may take long runs without the lock: the verifier, and the closing of a socket.
 	w.mu.Lock()
-	w.follow(state.Table(), now)
-	moved := w.carry(func(a netip.Addr) bool { return w.cfg.Draws(state.Table(), a) })
+	w.follow(table, now)
+	moved := w.carry(func(a netip.Addr) bool { return w.cfg.Draws(table, a) })
 	hasAddresses, carries := len(w.layout.groups) > 0, len(w.carried) > 0
 	w.mu.Unlock()
 
@@ -164,7 +163,7 @@ func (w *Watcher) look(now time.Time) time.Duration {
 	}
 
 	w.expect(now)
-	pending := w.tap != nil && w.measure(state.Effective(), now)
+	pending := w.tap != nil && w.measure(effective, now)
 	w.dropUnconfirmed(w.cfg.Node.State(), w.cfg.Node.ID(), now)
 	troubled := w.publish("")
 	if pending {

@@ -124,7 +124,10 @@ func (g *groupProof) causes(facts clients.Facts) []clients.Cause {
 func (g *groupProof) failingSince(c clients.Cause) (time.Time, spans.Doubt) {
 	i := slices.IndexFunc(g.clients.Troubled, func(p handshakes.Port) bool { return p.Address == c.Port.Address })
 	p := g.clients.Troubled[i]
-	return p.Since, spans.Doubt{Estimate: p.Estimate}
+
+	// With few clients, the first to get through may come long after the repair.
+	sparse := g.now.Sub(p.Last) > rule.Patience+3*time.Second
+	return p.Since, spans.Doubt{Estimate: p.Estimate || sparse}
 }
 
 // explainPorts adds the diagnosis of the first failing port to the Lacks, unless they have one.

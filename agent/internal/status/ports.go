@@ -22,13 +22,12 @@ func (r *review) blamePort(c clients.Cause, impact string) bool {
 	f := &r.faults[i]
 	if at := clients.Explain(c.Port, c.Node, r.faults); at >= 0 && f.Severity != api.Note {
 		known := &r.faults[at]
-		f.Message = c.Port.Cause + ": " + clients.Explanation(*known)
 		f.Remedy = cmp.Or(known.Remedy, f.Remedy)
-
 		if known.Severity == api.Outage && impact != "" {
 			known.Reason = cmp.Or(known.Reason, known.Cause()) + "; " + c.Title
 			return true
 		}
+		f.Message = c.Port.Cause + ": " + clients.Explanation(*known)
 	}
 	if impact == "" {
 		return false

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/serverprobe"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/handshakes"
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -384,5 +385,59 @@ func TestFullService(t *testing.T) {
 		w.open(1, 2, established)
 		w.breakServers(0)
 		w.reports("server-setup*1 servers-full*1 all")
+	})
+}
+
+// loseClients opens connections to a server that the director has seen fail.
+func (w *world) loseClients(server int, measured *handshakes.Service) {
+	w.open(server, 3, halfOpen)
+	measured.Lost = append(measured.Lost, w.connections[len(w.connections)-1].Client)
+}
+
+func TestClientsOverruleTheProbe(t *testing.T) {
+	measure := func(w *world) *handshakes.Service {
+		measured := &handshakes.Service{Fails: true}
+		w.cfg.Measured = func() map[ipvs.ServiceKey]handshakes.Service {
+			return map[ipvs.ServiceKey]handshakes.Service{web: *measured}
+		}
+		return measured
+	}
+
+	inWorld(t, "replies that a director drops", 2, func(w *world) {
+		measured := measure(w)
+		for range 2 {
+			w.loseClients(0, measured)
+			w.loseClients(1, measured)
+			w.scan()
+		}
+		w.reports("server-silent*2 all")
+		if faults, _ := w.Report(); !strings.Contains(faults[0].Remedy, "accept_local=1") {
+			t.Errorf("the remedy is %q", faults[0].Remedy)
+		}
+
+		measured.Completed = time.Now().Add(time.Second)
+		w.reports("")
+	})
+
+	inWorld(t, "one server, while the totals stand still", 2, func(w *world) {
+		measured := measure(w)
+		for range 2 {
+			w.loseClients(0, measured)
+			w.open(1, 3, finished)
+			for i := range w.counters {
+				w.counters[i].Connections, w.counters[i].InPackets = 0, 0
+			}
+			w.scan()
+		}
+		w.reports("server-silent*1 some")
+	})
+
+	inWorld(t, "a flood, beside a client that fails elsewhere", 1, func(w *world) {
+		measure(w).Lost = []netip.AddrPort{netip.MustParseAddrPort("203.0.113.1:1")}
+		for range 5 {
+			w.open(0, 100, halfOpen)
+			w.scan()
+		}
+		w.reports("")
 	})
 }
