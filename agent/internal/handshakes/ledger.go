@@ -38,6 +38,8 @@ type port struct {
 
 	// used is its last client, and answered that of the last sampled connection with a reply.
 	used, answered time.Time
+	// missed is the first connection without an answer since the last handshake. It is void if it is older than that.
+	missed time.Time
 	// confirmed is when the verdict was last known to be the owner's.
 	confirmed time.Time
 	// told is what the other directors were last given.
@@ -52,8 +54,16 @@ type lostClient struct {
 	at      time.Time
 }
 
-// note keeps what the rule does not need of a sample that has its outcome.
+// note keeps what the rule does not need of a sample.
 func (p *port) note(s tap.Sample) {
+	isMissed := s.Outcome == rule.Lost && p.Counts(s.Sample) && s.At.After(p.Completed())
+	if isMissed && (!p.missed.After(p.Completed()) || s.At.Before(p.missed)) {
+		p.missed = s.At
+	}
+	if s.Pending {
+		return
+	}
+
 	if s.Outcome == rule.Replied && s.At.After(p.answered) {
 		p.answered = s.At
 	}

@@ -22,9 +22,9 @@ func (w *Watcher) measure(effective ipvs.Effective, now time.Time) (sampled bool
 			sampled = true
 			if p := w.portOf(s, now); p != nil {
 				w.rest.count(s, p, now)
+				p.note(s)
 				if !s.Pending {
 					samples[s.To] = append(samples[s.To], s.Sample)
-					p.note(s)
 				}
 			}
 		})

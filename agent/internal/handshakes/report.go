@@ -54,6 +54,8 @@ type Group struct {
 	Ending rule.Ending
 	// Served is the last handshake on a port without trouble.
 	Served time.Time
+	// Missed is the first connection without an answer on a port that has served nobody since. It needs no verdict.
+	Missed time.Time
 	// These are the starts of the last connections that have got a reply, from a service and from a program on this host.
 	ServiceReplied, ProgramReplied time.Time
 	// HasProgram means that a program on the directors has had clients.
@@ -111,6 +113,9 @@ func (g Group) with(one Port, p *port, balanced bool) Group {
 
 	if !one.State.IsOutage() {
 		later(&g.Served, one.completed)
+	}
+	if p.missed.After(one.completed) && (g.Missed.IsZero() || p.missed.Before(g.Missed)) {
+		g.Missed = p.missed
 	}
 	if balanced {
 		later(&g.ServiceReplied, p.answered)

@@ -137,6 +137,22 @@ func failing(t *testing.T, dir, services string) *director {
 	return d
 }
 
+func TestFirstMissedClientIsKnownBeforeAnyVerdict(t *testing.T) {
+	d := newDirector(t, t.TempDir(), "self", "")
+	for range 2 {
+		d.pass(3, rule.Replied, web)
+		if missed := d.Of(api.DefaultGroup).Missed; !missed.IsZero() {
+			t.Errorf("a port that serves has missed a client at %v", missed)
+		}
+
+		first := d.now.Add(time.Second)
+		d.pass(3, rule.Lost, web)
+		if missed := d.Of(api.DefaultGroup).Missed; !missed.Equal(first) {
+			t.Errorf("the first missed client came at %v, want %v", missed, first)
+		}
+	}
+}
+
 func TestOnlyAnOperatorsChangeMakesStrangersCount(t *testing.T) {
 	d := newDirector(t, t.TempDir(), "self", service(80, 1))
 	d.pass(40, rule.Lost, web)

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -19,6 +20,8 @@ const (
 	guessDelay = time.Second
 	// recent is the age up to which a reply speaks for this moment, and not only against a cause that is older.
 	recent = 10 * time.Second
+	// verdictTime is how long a port whose clients keep failing may stay without a verdict.
+	verdictTime = 30 * time.Second
 )
 
 // A Measurer is the part of *handshakes.Watcher that a Prover uses.
@@ -128,6 +131,16 @@ func (g *groupProof) failingSince(c clients.Cause) (time.Time, spans.Doubt) {
 	// With few clients, the first to get through may come long after the repair.
 	sparse := g.now.Sub(p.Last) > rule.Patience+3*time.Second
 	return p.Since, spans.Doubt{Estimate: p.Estimate || sparse}
+}
+
+// suspectedSince is date for a suspicion. A reading of the firewall may come seconds after its first victim, and the
+// record cannot take those seconds back when the port gets its verdict.
+func (g *groupProof) suspectedSince() time.Time {
+	since, missed := cmp.Or(g.noted, g.looked), g.clients.Missed
+	if since.Sub(missed) > verdictTime {
+		return since
+	}
+	return spans.Earlier(since, missed.Add(-guessDelay))
 }
 
 // explainPorts adds the diagnosis of the first failing port to the Lacks, unless they have one.

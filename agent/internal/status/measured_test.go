@@ -56,6 +56,21 @@ func TestMeasuredOutageHasTheTimesOfItsClients(t *testing.T) {
 	}
 }
 
+func TestSuspicionDatesFromItsFirstVictim(t *testing.T) {
+	noted := time.Now()
+	for missed, want := range map[time.Time]time.Time{
+		{}:                          noted,
+		noted.Add(-time.Hour):       noted,
+		noted.Add(-8 * time.Second): noted.Add(-9 * time.Second),
+		noted.Add(5 * time.Second):  noted,
+	} {
+		g := groupProof{Prover: &Prover{}, noted: noted, clients: handshakes.Group{Missed: missed}}
+		if got, _ := g.date(clients.Cause{Kind: clients.Suspicion}, clients.Director{}); !got.Equal(want) {
+			t.Errorf("with a victim at %v, it dates from %v, want %v", missed, got, want)
+		}
+	}
+}
+
 func TestOnlyNewerRepliesOverruleAGuess(t *testing.T) {
 	now := time.Now()
 	ago := func(seconds int) time.Time { return now.Add(-time.Duration(seconds) * time.Second) }

@@ -328,7 +328,7 @@ func (g *groupProof) date(c clients.Cause, d clients.Director) (time.Time, spans
 	case clients.Servers:
 		return g.serversWorked(c, d)
 	case clients.Suspicion:
-		return cmp.Or(g.noted, g.looked), spans.Doubt{}
+		return g.suspectedSince(), spans.Doubt{}
 	case clients.Measured:
 		return g.failingSince(c)
 	case clients.Inherited:
