@@ -1,5 +1,5 @@
 # The benchmarks and campaigns. The Makefile includes this file.
-.PHONY: bench bench-failover bench-native bench-pair bench-overload bench-packets bench-connections bench-templates bench-idle-vips bench-groups bench-vips bench-order bench-join bench-sync bench-nat bench-deploy bench-persistence bench-anycast bench-agent bench-health campaign campaign-native
+.PHONY: bench bench-failover bench-native bench-pair bench-overload bench-packets bench-connections bench-templates bench-measuring bench-idle-vips bench-groups bench-vips bench-order bench-join bench-sync bench-nat bench-deploy bench-persistence bench-anycast bench-agent bench-health campaign campaign-native
 
 BENCHSTAT := go tool -modfile=tools/benchstat/go.mod benchstat
 
@@ -92,6 +92,13 @@ bench-templates: build guest ## the agents' instructions with many persistent cl
 	IPVS_HA_BENCH_COMMAND='make bench-templates$(call given,PART OLD KERNEL)' IPVS_HA_BENCH_HOST="$(host)" $(with-old) \
 	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkTemplates/$(PART)' -benchtime 1x -timeout 2h \
 		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 3600 $(lab-files) $(if $(OLD),--file $(call release,$(OLD))) --' ./e2e
+
+bench-measuring: override PACE = 0
+bench-measuring: build guest ## what the measurement of clients costs an idle pair and a busy owner; takes OLD; prints a table
+	$(if $(OLD),$(MAKE) $(call release,$(OLD)))
+	IPVS_HA_BENCH_COMMAND='make bench-measuring$(call given,OLD KERNEL)' IPVS_HA_BENCH_HOST="$(host)" $(with-old) \
+	$(on-lab) -vet=off -v -run '^$$' -bench BenchmarkMeasuring -benchtime 1x -timeout 1h \
+		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 1800 $(lab-files) $(if $(OLD),--file $(call release,$(OLD))) --' ./e2e
 
 bench-idle-vips: build ## idle directors with one VIP and with 1,000; prints a table
 	$(on-lab) -run '^$$' -bench BenchmarkIdleVIPs -benchtime 1x -exec "$(GUEST) --native --tmpfs --timeout 600 --" ./e2e

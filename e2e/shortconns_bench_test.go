@@ -52,8 +52,11 @@ type player struct {
 	spent     time.Duration // processor time of sending them, in which the director's kernel forwards them too
 }
 
-// A played connection has the source that its server sees.
-type played struct{ client, server, source netip.AddrPort }
+// A played connection has the source that its server sees. portOffset is added to the port of floodService.
+type played struct {
+	client, server, source netip.AddrPort
+	portOffset             uint16
+}
 
 // A playedSegment has sequence numbers that begin at 0.
 type playedSegment struct {
@@ -78,7 +81,7 @@ func (p *player) open(count int) []played {
 	all := make([]played, count)
 	for i := range all {
 		client := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 10, 0, byte(100 + p.opened/ports)}), uint16(10_000+p.opened%ports))
-		all[i] = played{client, playedServer(0), client}
+		all[i] = played{client: client, server: playedServer(0), source: client}
 		p.opened++
 	}
 	p.play(all, playedSegment{flags: tcpSYN})
@@ -134,7 +137,7 @@ func (p *player) play(all []played, segments ...playedSegment) {
 
 func (p *player) encode(c played, s playedSegment) []byte {
 	const first = 1_000_000 // conntrack treats a sequence number of 0 specially
-	from, to := c.client, floodService
+	from, to := c.client, netip.AddrPortFrom(floodService.Addr(), floodService.Port()+c.portOffset)
 	if s.answer {
 		from, to = c.server, c.source
 	}

@@ -206,6 +206,18 @@ func TestHalfOfTheConnectionsAtRandom(t *testing.T) {
 	}
 }
 
+func TestOutageBeginsBeforeTheBacklogIsFull(t *testing.T) {
+	w := newWorld(1)
+	w.run(20, from(1, Replied), nil)
+	stopped := w.now
+	w.run(6, from(1, Waiting), nil)
+
+	v, _ := w.run(30, from(1, Lost), State.IsOutage)
+	if v.State != NoAnswer || v.Since.Sub(stopped).Abs() > time.Second {
+		t.Errorf("the program has stopped at %v, and the verdict is %+v", stopped, v)
+	}
+}
+
 func TestVerdictLapsesWithoutClients(t *testing.T) {
 	w := newWorld(1)
 	w.run(5, from(1, Replied), nil)

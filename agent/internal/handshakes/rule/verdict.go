@@ -48,7 +48,7 @@ type Ending struct{ At, Lapsed time.Time }
 func (p *Port) Verdict(now time.Time) Verdict {
 	switch {
 	case p.lost.proven:
-		return p.lost.verdict(NoAnswer)
+		return p.lost.verdict(NoAnswer).after(p.waiting)
 	case p.broken.proven:
 		return p.broken.verdict(BreaksOff)
 	case p.mix.failed > 0:
@@ -66,6 +66,14 @@ func (p *Port) Verdict(now time.Time) Verdict {
 
 func (k *streak) verdict(state State) Verdict {
 	return Verdict{State: state, Failed: k.count, Sampled: k.count, Since: k.since, Last: k.last, Estimate: k.estimate}
+}
+
+// after adds the short hang that has led to v: a stopped program completes handshakes until its backlog is full.
+func (v Verdict) after(hang streak) Verdict {
+	if lead := v.Since.Sub(hang.since); lead > 0 && lead < span+Patience {
+		v.Since = hang.since
+	}
+	return v
 }
 
 // Ending returns the end of the port's last outage, or the zero value.
