@@ -42,7 +42,7 @@ type Signs struct {
 	Unanswered bool `json:"unanswered,omitempty"`
 	// StaysClosed means that ClosedPort has lasted for longer than a restart takes.
 	StaysClosed bool `json:"stays_closed,omitempty"`
-	// ServesPort means that a port of the group has served a client since those of another began to fail.
+	// ServesPort means that a port of the group still has clients, while those of another fail.
 	ServesPort bool `json:"serves_port,omitempty"`
 	// Replies means that a new connection has got a reply since the director found its last reason to doubt that.
 	// ProgramReplies means that the reply came from a program on the director, which may be the tracked one.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
 )
 
 // BenchmarkMeasuring compares what a pair costs with and without the measurement of clients. It prints a table for
@@ -93,6 +95,9 @@ func benchMeasuring(b *testing.B, program string) []string {
 	l.mustTake(wide)
 	load(fillTime, 3*step, ports, connect)
 	cells = append(cells, memory())
+	if program != os.Getenv("IPVS_HA_OLD_BIN") {
+		owner.awaitPorts(api.ClientsServed, floodService) // an agent that measures nothing would be cheap
+	}
 	load(fillTime, step, ports, func(batch []played) { p.play(batch, playedSegment{flags: tcpSYN}) })
 	return append(cells, memory())
 }

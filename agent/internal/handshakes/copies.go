@@ -174,7 +174,6 @@ func (l *ledger) adopt(c PortCopy, then, now time.Time) {
 
 	// Its owner has seen more of the port since the operator's change.
 	delete(l.fresh, c.Address)
-	l.forgot = l.forgot || len(c.Clients) == 0 && len(p.Clients()) > 0
 	p.Port = rule.Inherit(c.Past, then)
 	p.verdict = p.Verdict(now)
 	p.confirmed = now

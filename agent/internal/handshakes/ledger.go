@@ -27,6 +27,8 @@ const (
 	repeatClients = time.Minute
 	// mendTime is how long clients may still fail after the known cause of an outage has ended.
 	mendTime = 2 * time.Second
+	// retireTime is how long the kernel may still serve a port after its service has left the table.
+	retireTime = 5 * time.Second
 )
 
 // A port is the rule's, with what the Watcher adds.
@@ -84,9 +86,8 @@ type ledger struct {
 	// fresh says when an operator has added or changed the service of a port.
 	fresh map[netip.AddrPort]time.Time
 
-	// unprogrammed has what the tap has yet to learn, and forgot means that it knows clients that it should not.
+	// unprogrammed has what the tap has yet to learn.
 	unprogrammed map[netip.AddrPort]bool
-	forgot       bool
 	// unshared has the news for the other directors, and greeted the ids of those that have had everything.
 	unshared map[netip.AddrPort]bool
 	greeted  map[string]bool
@@ -137,8 +138,7 @@ func (l *ledger) forget(at netip.AddrPort, now time.Time) bool {
 		return false
 	}
 
-	l.forgot = l.forgot || len(p.Clients()) > 0
-	*p = port{Port: &rule.Port{}, group: p.group, service: p.service, used: p.used}
+	*p = port{Port: rule.Retired(now.Add(retireTime)), group: p.group, service: p.service, used: p.used}
 	l.unprogrammed[at] = true
 	l.tell(at, p, now)
 	return true
@@ -193,7 +193,6 @@ func (l *ledger) rearrange(before layout, lostMarks map[ipvs.Family]bool, now ti
 	for at, p := range l.ports {
 		group, watched := l.layout.addresses[at.Addr()]
 		if !watched {
-			l.forgot = l.forgot || len(p.Clients()) > 0
 			l.remove(at)
 			continue
 		}

@@ -104,14 +104,6 @@ func (w *Watcher) isClosed(at netip.AddrPort, effective ipvs.Effective) bool {
 
 // program tells the tap of the addresses, ports and clients that have changed.
 func (w *Watcher) program() {
-	if w.forgot {
-		w.forgot = false
-		w.tap.ForgetClients()
-		for _, p := range w.ports {
-			w.tap.Know(p.Clients())
-		}
-	}
-
 	// Removals come first, because they make room.
 	for at := range w.unprogrammed {
 		_, isAddress := w.layout.addresses[at.Addr()]

@@ -52,8 +52,10 @@ type Group struct {
 	Troubled []Port
 	// Ending is the last end of an outage.
 	Ending rule.Ending
-	// Served is the last handshake on a port without trouble.
+	// Served is the last handshake on a port that is served, at least partly.
 	Served time.Time
+	// Untouched is the last client of such a port on which none has failed since.
+	Untouched time.Time
 	// Missed is the first connection without an answer on a port that has served nobody since. It needs no verdict.
 	Missed time.Time
 	// These are the starts of the last connections that have got a reply, from a service and from a program on this host.
@@ -111,10 +113,15 @@ func (g Group) with(one Port, p *port, balanced bool) Group {
 		}
 	}
 
-	if !one.State.IsOutage() {
+	serves := !one.State.IsOutage() && one.State != rule.NoReplies
+	hasMissed := p.missed.After(one.completed)
+	if serves {
 		later(&g.Served, one.completed)
 	}
-	if p.missed.After(one.completed) && (g.Missed.IsZero() || p.missed.Before(g.Missed)) {
+	if serves && !hasMissed && len(p.Clients()) > 0 {
+		later(&g.Untouched, p.used)
+	}
+	if hasMissed && (g.Missed.IsZero() || p.missed.Before(g.Missed)) {
 		g.Missed = p.missed
 	}
 	if balanced {

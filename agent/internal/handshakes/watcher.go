@@ -62,7 +62,6 @@ type source interface {
 	Watch(netip.AddrPort) error
 	Unwatch(netip.AddrPort)
 	Know([]rule.Client)
-	ForgetClients()
 	Collect(time.Time, func(tap.Sample))
 	Served(netip.AddrPort) (completed, replied time.Time)
 }
@@ -151,6 +150,7 @@ func (w *Watcher) look(now time.Time) time.Duration {
 
 	if moved {
 		w.rest = rest{}
+		w.rest.open(now)
 	}
 	w.prepare(hasAddresses, carries, now)
 

@@ -41,7 +41,6 @@ func (f *fakeTap) Close()              {}
 func (f *fakeTap) Sleep() bool         { return true }
 func (f *fakeTap) Packets() int        { return f.packets }
 func (f *fakeTap) Know([]rule.Client)  {}
-func (f *fakeTap) ForgetClients()      {}
 
 func (f *fakeTap) Watch(at netip.AddrPort) error { f.watched[at] = true; return nil }
 func (f *fakeTap) Unwatch(at netip.AddrPort)     { delete(f.watched, at) }
@@ -64,6 +63,8 @@ type director struct {
 	owner string
 	now   time.Time
 	flows uint32
+	// standing is what the kernel knows of the client.
+	standing rule.Standing
 }
 
 func (d *director) ID() string           { return "self" }
@@ -86,8 +87,12 @@ func newDirector(t *testing.T, dir, owner, services string) *director {
 }
 
 func (d *director) setServices(services string) {
+	d.setTable(`{"vips": [{"address": "10.9.0.100/32"}], "services": [` + services + `]}`)
+}
+
+func (d *director) setTable(text string) {
 	var doc ipvs.Document
-	err := json.Unmarshal([]byte(`{"vips": [{"address": "10.9.0.100/32"}], "services": [`+services+`]}`), &doc)
+	err := json.Unmarshal([]byte(text), &doc)
 	if err == nil {
 		d.table, err = doc.Table()
 	}
@@ -107,7 +112,10 @@ func (d *director) pass(seconds int, outcome rule.Outcome, ports ...netip.AddrPo
 		d.fake.samples = nil
 		for _, to := range ports {
 			d.flows++
-			s := rule.Sample{Client: 1, Flow: d.flows, Outcome: outcome, At: d.now, Repeated: outcome == rule.Lost}
+			s := rule.Sample{Client: 1, Standing: d.standing, Flow: d.flows, Outcome: outcome, At: d.now, Repeated: outcome == rule.Lost}
+			if outcome == rule.Replied {
+				d.standing = rule.HadReplies
+			}
 			d.fake.samples = append(d.fake.samples, tap.Sample{Sample: s, From: client, To: to})
 		}
 		pause = d.look(d.now)
@@ -165,7 +173,10 @@ func TestOnlyAnOperatorsChangeMakesStrangersCount(t *testing.T) {
 
 func TestRetiredPortsAreForgotten(t *testing.T) {
 	for name, retire := range map[string]func(*director){
-		"deleted": func(d *director) { d.setServices("") },
+		"deleted": func(d *director) {
+			d.setServices("")
+			d.pass(2, rule.Replied, web) // the kernel lags behind
+		},
 		"drained": func(d *director) { d.setServices(service(80, 0)) },
 		"forget": func(d *director) {
 			if known, _ := d.Forget(t.Context(), api.ForgetRequest{Address: web}); !known {
@@ -178,10 +189,50 @@ func TestRetiredPortsAreForgotten(t *testing.T) {
 		d.pass(9, rule.Lost, web)
 		d.expectFaults(name, "")
 
-		if d.pass(60, rule.Lost, web); len(d.Of(api.DefaultGroup).Troubled) > 0 && d.Faults()[0].Code != "port-in-doubt" {
-			t.Errorf("%s: a minute later, it has %v", name, d.Faults())
-		}
+		d.pass(60, rule.Lost, web)
+		d.expectFaults(name+", a minute later", "")
 	}
+}
+
+func TestRareFailuresDoNotAddUp(t *testing.T) {
+	d := newDirector(t, t.TempDir(), "self", "")
+	d.pass(1, rule.Replied, web)
+	for range 10 {
+		d.now = d.now.Add(24 * time.Hour)
+		d.pass(1, rule.Lost, web)
+	}
+	d.expectFaults("after ten days", "")
+}
+
+func TestIdlePortCountsUntilItMissesAClient(t *testing.T) {
+	side := netip.AddrPortFrom(web.Addr(), 9100)
+	d := newDirector(t, t.TempDir(), "self", "")
+	d.pass(3, rule.Replied, web, side)
+	used := d.now
+
+	d.pass(15, rule.Lost, side)
+	if got := d.Of(api.DefaultGroup).Untouched; !got.Equal(used) {
+		t.Errorf("beside a dead port, the other was last used at %v, want %v", got, used)
+	}
+
+	d.pass(1, rule.Lost, web)
+	if got := d.Of(api.DefaultGroup).Untouched; !got.IsZero() {
+		t.Errorf("after its own failure, it still counts: %v", got)
+	}
+}
+
+func TestMeasuringGoesOnWhileAnotherGroupMoves(t *testing.T) {
+	d := newDirector(t, t.TempDir(), "self", "")
+	d.setTable(`{"vips": [{"address": "10.9.0.100/32"}], "groups": {"b": {"vips": ["10.9.0.101"]}}}`)
+	hasOther := false
+	d.cfg.Draws = func(_ ipvs.Table, a netip.Addr) bool { return a == web.Addr() || hasOther }
+	d.pass(3, rule.Replied, web)
+
+	for range 15 {
+		hasOther = !hasOther
+		d.pass(1, rule.Lost, web)
+	}
+	d.expectFaults("after the moves", unserved)
 }
 
 func TestTheHostsOwnPortsAreNotLearnt(t *testing.T) {

@@ -20,6 +20,8 @@ const (
 	guessDelay = time.Second
 	// recent is the age up to which a reply speaks for this moment, and not only against a cause that is older.
 	recent = 10 * time.Second
+	// sessionTime is how long a port without new connections may still have clients, as that of a database does.
+	sessionTime = 24 * time.Hour
 	// verdictTime is how long a port whose clients keep failing may stay without a verdict.
 	verdictTime = 30 * time.Second
 )
@@ -88,12 +90,10 @@ func (p *Prover) vouch(signs api.Signs, proofs []track.Proof, now time.Time) api
 	signs.Replies = spans.Later(m.ServiceReplied, m.ProgramReplied).After(oldest)
 	signs.ProgramReplies = mayBeTracked && m.ProgramReplied.After(oldest)
 
-	// Other ports count only if they have served since the trouble began.
-	began := now.Add(-rule.Lapse)
 	if len(m.Troubled) > 0 {
-		began = m.Troubled[0].Since.Add(guessDelay)
+		servesSince := m.Served.After(m.Troubled[0].Since.Add(guessDelay))
+		signs.ServesPort = servesSince || now.Sub(m.Untouched) < sessionTime
 	}
-	signs.ServesPort = len(m.Troubled) > 0 && m.Served.After(began)
 	return signs
 }
 

@@ -99,6 +99,17 @@ func TestOnlyNewerRepliesOverruleAGuess(t *testing.T) {
 	}
 }
 
+func TestPortWithLongSessionsStillHasClients(t *testing.T) {
+	now := time.Now()
+	failing := []handshakes.Port{{Verdict: rule.Verdict{State: rule.NoAnswer, Since: now.Add(-time.Minute)}}}
+	for age, want := range map[time.Duration]bool{time.Hour: true, 48 * time.Hour: false} {
+		p := &Prover{Clients: &fakeMeasurer{handshakes.Group{Troubled: failing, Served: now.Add(-age), Untouched: now.Add(-age)}}}
+		if s := p.vouch(api.Signs{Group: "a"}, nil, now); s.ServesPort != want {
+			t.Errorf("%v after its last handshake: %+v", age, s)
+		}
+	}
+}
+
 func TestStatusTellsOfMeasuredPorts(t *testing.T) {
 	measured := func(state string, more ...api.Fault) view {
 		v := cast("d1", "d2", "d3")

@@ -178,7 +178,7 @@ func (e *exam) sysctls(context.Context) (l findings) {
 		}
 	}
 	if value, _ := host.Sysctl("net/ipv4/vs/run_estimation"); value == "0" {
-		f := l.add(fault.Sysctl, "net.ipv4.vs.run_estimation", "it is off, so the traffic counters stand still, and status finds a broken server only once 30 %% of a port's connections fail")
+		f := l.add(fault.Sysctl, "net.ipv4.vs.run_estimation", "it is off, so the traffic counters stand still, and status finds a broken server only once 30 %% of the connections of a port's known clients fail")
 		f.Severity = api.Note
 		f.Remedy = "run sysctl -w net.ipv4.vs.run_estimation=1 on each director"
 	}

@@ -64,7 +64,15 @@ func (n *network) route(to netip.Addr) (link ruleset.Link, local bool) {
 
 // outer returns the interfaces through which clients may come: those with an address, except those of containers.
 // It returns nil if they are unknown.
-func (n *network) outer() (links []ruleset.Link) {
+func (n *network) outer() []ruleset.Link { return n.addressed(isOfContainers) }
+
+func isOfContainers(link ruleset.Link) bool {
+	return link.Name == kubeLink || link.Name == "docker0" || link.Name == "docker_gwbridge" ||
+		strings.HasPrefix(link.Name, "br-") && len(link.Name) == len("br-0123456789ab")
+}
+
+// addressed returns the interfaces with an address, except lo and those to omit. It returns nil if they are unknown.
+func (n *network) addressed(omit func(ruleset.Link) bool) (links []ruleset.Link) {
 	addresses, err := host.Reader{}.Addresses()
 	if err != nil {
 		return nil
@@ -74,9 +82,7 @@ func (n *network) outer() (links []ruleset.Link) {
 			continue
 		}
 		link := n.link(a.Index)
-		inner := link.Name == "lo" || link.Name == kubeLink || link.Name == "docker0" || link.Name == "docker_gwbridge" ||
-			strings.HasPrefix(link.Name, "br-") && len(link.Name) == len("br-0123456789ab")
-		if !inner && !slices.Contains(links, link) {
+		if link.Name != "lo" && !omit(link) && !slices.Contains(links, link) {
 			if links = append(links, link); len(links) > maxLinks {
 				return nil
 			}

@@ -105,6 +105,38 @@ func TestKernelProgramPorts(t *testing.T) {
 	}
 }
 
+func TestKernelPortThatHadClients(t *testing.T) {
+	w, run := beside(t)
+	run(links)
+	var table ipvs.Table
+	if err := table.UnmarshalJSON([]byte(`{"vips":[{"address":"10.9.0.100"}]}`)); err != nil {
+		t.Fatal(err)
+	}
+	w.cfg.Table = func() ipvs.Table { return table }
+	p := programs{
+		cfg:     settings(t, ""),
+		sockets: []host.Socket{{Protocol: unix.IPPROTO_TCP, Local: netip.MustParseAddrPort("0.0.0.0:80")}},
+		served:  []netip.AddrPort{netip.MustParseAddrPort("10.9.0.100:80")},
+	}
+
+	for rules, closed := range map[string]bool{
+		"":                                       true,
+		"ip saddr 192.0.2.7 tcp dport 80 accept": false,
+		"iifname docker0 tcp dport 80 accept":    false,
+	} {
+		run(admitting(rules))
+		h, err := w.read()
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		found := w.closedVIPs(h, p)
+		if got := len(found) == 1 && found[0].Code == fault.ServedPortClosed; got != closed {
+			t.Errorf("with %q: %+v", rules, found)
+		}
+	}
+}
+
 func TestKernelClusterPorts(t *testing.T) {
 	testenv.Program(t, "iptables-nft")
 	w, run := beside(t)

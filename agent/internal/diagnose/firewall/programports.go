@@ -86,7 +86,7 @@ func (w *Watcher) closedVIPs(h *filter, p programs) []fault.Fault {
 	for s := range table.Services() {
 		balanced[s.Key.Addr] = true
 	}
-	lost, lostVIPs := w.closedToClients(h, p, outer)
+	lost, lostVIPs := w.closedToClients(h, p, n)
 	var closed tally
 	for _, v := range table.AllVIPs() {
 		vip := v.Prefix.Addr()
@@ -126,8 +126,10 @@ func (w *Watcher) closedVIPs(h *filter, p programs) []fault.Fault {
 
 // closedToClients returns a fault about the ports that have had clients, and that now admit nobody, with their VIPs. A port
 // on which no program listens any more may have been retired.
-func (w *Watcher) closedToClients(h *filter, p programs, outer []ruleset.Link) ([]fault.Fault, map[netip.Addr]bool) {
+func (w *Watcher) closedToClients(h *filter, p programs, n *network) ([]fault.Fault, map[netip.Addr]bool) {
 	table, own := w.cfg.Table(), w.vipLinks()
+	// The clients of a port may have been this host's containers.
+	links := n.addressed(func(ruleset.Link) bool { return false })
 	var closed tally
 	vips := map[netip.Addr]bool{}
 	for _, at := range p.served {
@@ -138,7 +140,7 @@ func (w *Watcher) closedToClients(h *filter, p programs, outer []ruleset.Link) (
 		if vips[vip] || h.work > maxWork || !slices.ContainsFunc(p.sockets, listens) {
 			continue
 		}
-		j := h.judgeProgram(key, entrances(own(vip), outer))
+		j := h.judgeProgram(key, entrances(own(vip), links))
 		if j.Fate != ruleset.Dropped {
 			continue
 		}

@@ -97,6 +97,8 @@ type Port struct {
 	completed, replied time.Time
 	// excused is the time before which failures have a cause that has ended.
 	excused time.Time
+	// retired is the time before which no connection counts.
+	retired time.Time
 
 	// A handshake ends the first two of these streaks, and a reply the others.
 	lost, strangers, broken, waiting streak
@@ -112,6 +114,9 @@ type Client struct {
 	ID       ClientID `json:"id"`
 	Standing Standing `json:"standing"`
 }
+
+// Retired returns a port that knows nothing, and learns nothing from the connections until that time.
+func Retired(until time.Time) *Port { return &Port{retired: until} }
 
 // Expect notes that an operator has added or changed the port's service, so that its first clients can count on an answer.
 func (p *Port) Expect() { p.expected = len(p.clients) == 0 }
@@ -140,6 +145,10 @@ func (p *Port) dropVerdict() {
 
 // Step takes the next observation.
 func (p *Port) Step(o Observation) {
+	// A port without trouble gets no steps between its samples, so its failures may be days old.
+	p.expire(o.Now)
+
+	o.Samples = slices.DeleteFunc(o.Samples, func(s Sample) bool { return s.At.Before(p.retired) })
 	slices.SortStableFunc(o.Samples, func(a, b Sample) int { return a.At.Compare(b.At) })
 
 	// Successes come first, and the oldest of them dates the end of an outage.
@@ -157,7 +166,6 @@ func (p *Port) Step(o Observation) {
 		}
 	}
 
-	p.expire(o.Now)
 	p.mix.judge(o.Now)
 }
 
@@ -195,7 +203,11 @@ func (p *Port) remember(c Client) {
 }
 
 // standing also asks the port's own list, because the clients of a busier port can displace those in the kernel's.
+// The kernel's still has those of a port that was retired.
 func (p *Port) standing(s Sample) Standing {
+	if len(p.clients) == 0 {
+		return Stranger
+	}
 	if i := slices.IndexFunc(p.clients, func(c Client) bool { return c.ID == s.Client }); i >= 0 {
 		return max(s.Standing, p.clients[i].Standing)
 	}
@@ -203,7 +215,7 @@ func (p *Port) standing(s Sample) Standing {
 }
 
 func (p *Port) complete(at time.Time) {
-	if !at.After(p.completed) {
+	if !at.After(p.completed) || at.Before(p.retired) {
 		return
 	}
 	if p.knocked.After(p.completed) {

@@ -114,14 +114,14 @@ func TestFaultsAreFound(t *testing.T) {
 		before, during traffic
 		want           State
 	}{
-		"a dropped port":             {regular, from(1, Lost), NoAnswer},
-		"an impatient client":        {regular, func(w *world) { w.connect(1, Lost, false) }, NoAnswer},
-		"new addresses only":         {newcomers(Replied, true), newcomers(Lost, true), NoAnswer},
-		"during a flood":             {together(regular, flood), together(from(1, Lost), flood), NoAnswer},
-		"a service that is new":      {func(w *world) { w.Expect() }, from(1, Lost), NoAnswer},
-		"a server that hangs up":     {regular, from(1, Broken), BreaksOff},
-		"a stopped program":          {regular, from(1, Waiting), NoReplies},
-		"strangers after an upgrade": {silence, from(1, Lost), OnlyStrangers},
+		"a dropped port":         {regular, from(1, Lost), NoAnswer},
+		"an impatient client":    {regular, func(w *world) { w.connect(1, Lost, false) }, NoAnswer},
+		"new addresses only":     {newcomers(Replied, true), newcomers(Lost, true), NoAnswer},
+		"during a flood":         {together(regular, flood), together(from(1, Lost), flood), NoAnswer},
+		"a service that is new":  {func(w *world) { w.Expect() }, from(1, Lost), NoAnswer},
+		"a server that hangs up": {regular, from(1, Broken), BreaksOff},
+		"a stopped program":      {regular, from(1, Waiting), NoReplies},
+		"only strangers":         {regular, from(99, Lost), OnlyStrangers},
 		"one of two servers": {regular, func(w *world) {
 			w.connect(1, []Outcome{Replied, Lost}[w.flows%2], true)
 		}, Partly},

@@ -46,6 +46,7 @@ type Ending struct{ At, Lapsed time.Time }
 
 // Verdict returns the result of the last Step.
 func (p *Port) Verdict(now time.Time) Verdict {
+	isInUse := len(p.clients) > 0 || p.expected
 	switch {
 	case p.lost.proven:
 		return p.lost.verdict(NoAnswer).after(p.waiting)
@@ -55,7 +56,7 @@ func (p *Port) Verdict(now time.Time) Verdict {
 		return Verdict{State: Partly, Failed: p.mix.failed, Sampled: p.mix.sampled, Since: p.mix.first, Last: p.mix.last}
 	case p.waiting.proven:
 		return p.waiting.verdict(NoReplies)
-	case p.strangers.proven && p.strangers.last.Sub(p.completed) > window:
+	case p.strangers.proven && isInUse && p.strangers.last.Sub(p.completed) > window:
 		return p.strangers.verdict(OnlyStrangers)
 	case p.completed.IsZero() || now.Sub(p.completed) > Lapse:
 		return Verdict{}
@@ -157,7 +158,7 @@ func Inherit(past Past, then time.Time) *Port {
 // Meet adds clients that another director has served.
 func (p *Port) Meet(clients []Client) {
 	for _, c := range clients {
-		c.Standing = min(max(p.standing(Sample{Client: c.ID, Standing: c.Standing}), Known), HadReplies)
+		c.Standing = min(max(p.standing(Sample{Client: c.ID}), c.Standing, Known), HadReplies)
 		p.remember(c)
 		p.expected = false
 	}

@@ -1,6 +1,7 @@
 package tap
 
 import (
+	"math/bits"
 	"slices"
 	"unsafe"
 
@@ -191,6 +192,11 @@ func (a assembler) hash(addresses int16) code {
 	mix(clientHash, tcpPort, asm.Half)
 	c = append(c, asm.Mov.Reg(flowHash, clientHash))
 	mix(flowHash, tcp, asm.Half)
+
+	// A client's hash is stored. Without this round, one known address would give away the seed, and so the others.
+	fold := code{asm.Mov.Reg(r0, clientHash), asm.RSh.Imm(r0, 32), asm.Xor.Reg(clientHash, r0), asm.Mul.Reg(clientHash, r2)}
+	rekey := code{asm.LoadImm(r0, int64(bits.Reverse64(a.seed)), asm.DWord), asm.Add.Reg(clientHash, r0)}
+	c = slices.Concat(c, fold, rekey, fold)
 
 	return slices.Concat(
 		c,

@@ -243,6 +243,3 @@ func (t *Tap) Know(clients []rule.Client) {
 		t.memory.clients[index].tag = tag
 	}
 }
-
-// ForgetClients makes strangers of all.
-func (t *Tap) ForgetClients() { clear(t.memory.clients[:]) }

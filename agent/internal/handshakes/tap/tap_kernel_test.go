@@ -213,12 +213,12 @@ func TestKernelOnlyClientsCount(t *testing.T) {
 	known := b.expect(rule.Replied)
 
 	// Another director has only the id.
-	b.tap.ForgetClients()
+	clear(b.tap.memory.clients[:])
 	b.ask(b.client, watched)
 	if s := b.expect(rule.Replied); s.Standing != rule.Stranger {
 		t.Errorf("a forgotten client is %+v", s)
 	}
-	b.tap.ForgetClients()
+	clear(b.tap.memory.clients[:])
 	b.tap.Know([]rule.Client{{ID: known.Client, Standing: rule.Known}})
 	b.ask(b.client, watched)
 	if s := b.expect(rule.Replied); s.Standing != rule.Known {
