@@ -91,6 +91,13 @@ func together(all ...traffic) traffic {
 
 func silence(*world) {}
 
+// once serves a single client, at the start.
+func once(w *world) {
+	if w.flows == 0 {
+		w.connect(1, Replied, true)
+	}
+}
+
 // run stops at the first verdict that passes the test, and returns it with the seconds until then.
 func (w *world) run(seconds int, t traffic, stop func(State) bool) (Verdict, int) {
 	for i := range seconds {
@@ -121,7 +128,7 @@ func TestFaultsAreFound(t *testing.T) {
 		"a service that is new":  {func(w *world) { w.Expect() }, from(1, Lost), NoAnswer},
 		"a server that hangs up": {regular, from(1, Broken), BreaksOff},
 		"a stopped program":      {regular, from(1, Waiting), NoReplies},
-		"only strangers":         {regular, from(99, Lost), OnlyStrangers},
+		"only strangers":         {once, from(99, Lost), OnlyStrangers},
 		"one of two servers": {regular, func(w *world) {
 			w.connect(1, []Outcome{Replied, Lost}[w.flows%2], true)
 		}, Partly},
