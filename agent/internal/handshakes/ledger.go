@@ -42,6 +42,8 @@ type port struct {
 	used, answered time.Time
 	// missed is the first connection without an answer since the last handshake. It is void if it is older than that.
 	missed time.Time
+	// predates means that the verdict is older than the known cause of its group's outage, and so has another.
+	predates bool
 	// confirmed is when the verdict was last known to be the owner's.
 	confirmed time.Time
 	// told is what the other directors were last given.
@@ -251,13 +253,16 @@ func (l *ledger) explain(groups map[string]bool, now time.Time) {
 	before := l.explained
 	l.explained = groups
 	for at, p := range l.ports {
-		if before[p.group] && !groups[p.group] {
+		switch {
+		case before[p.group] == groups[p.group]:
+			continue
+		case groups[p.group]:
+			p.predates = p.verdict.State.IsTrouble()
+		case !p.predates:
 			p.Excuse(now.Add(mendTime))
 			p.verdict = p.Verdict(now)
 		}
-		if before[p.group] != groups[p.group] {
-			l.noteNews(at, p, now)
-		}
+		l.noteNews(at, p, now)
 	}
 }
 
@@ -308,7 +313,8 @@ type summary struct {
 // has clients of its own.
 func (l *ledger) pastOf(p *port, now time.Time) rule.Past {
 	past := p.Past(now)
-	if past.Trouble.State != rule.Idle && (l.explained[p.group] || l.isAnycast(p.group) || past.Trouble.State == rule.OnlyStrangers) {
+	isExplained := l.explained[p.group] && !p.predates
+	if past.Trouble.State != rule.Idle && (isExplained || l.isAnycast(p.group) || past.Trouble.State == rule.OnlyStrangers) {
 		past.Trouble = rule.Trouble{}
 	}
 	return past

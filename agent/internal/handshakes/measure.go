@@ -85,6 +85,7 @@ func (w *Watcher) step(at netip.AddrPort, p *port, o rule.Observation, effective
 	p.Step(o)
 
 	p.verdict = p.Verdict(o.Now)
+	p.predates = p.predates && p.verdict.State.IsTrouble()
 	if w.carried[p.group] {
 		w.noteNews(at, p, o.Now)
 	}

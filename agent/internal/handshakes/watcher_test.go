@@ -194,6 +194,24 @@ func TestRetiredPortsAreForgotten(t *testing.T) {
 	}
 }
 
+func TestKnownCauseExplainsOnlyLaterFailures(t *testing.T) {
+	explain := func(d *director, known bool) {
+		d.explain(map[string]bool{api.DefaultGroup: known}, d.now)
+		d.republish()
+	}
+
+	d := failing(t, t.TempDir(), "")
+	explain(d, true)
+	explain(d, false)
+	d.expectFaults("after a later cause", unserved)
+
+	d.pass(3, rule.Replied, web)
+	explain(d, true)
+	d.pass(15, rule.Lost, web)
+	explain(d, false)
+	d.expectFaults("after an earlier cause", "")
+}
+
 func TestRareFailuresDoNotAddUp(t *testing.T) {
 	d := newDirector(t, t.TempDir(), "self", "")
 	d.pass(1, rule.Replied, web)
