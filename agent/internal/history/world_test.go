@@ -46,6 +46,8 @@ type host struct {
 	apart, walled, removed, owner bool
 	// doubted is since when its clients may get nothing.
 	doubted time.Time
+	// failing is Proof.Failing.
+	failing time.Time
 	// unanswered is since when its traffic shows that no server answers.
 	unanswered time.Time
 
@@ -214,7 +216,7 @@ func (h *host) elect() {
 }
 
 func (h *host) observe(last bool) {
-	proof, look := Proof{Since: h.mended}, Look{InUse: map[string]bool{api.DefaultGroup: true}}
+	proof, look := Proof{Since: h.mended, Failing: h.failing}, Look{InUse: map[string]bool{api.DefaultGroup: true}}
 	if !h.doubted.IsZero() {
 		proof.Doubts, proof.Until = []string{"a closed port on " + h.name}, h.doubted
 	}

@@ -43,6 +43,8 @@ type Proof struct {
 	// Doubts says why the clients of a whole VIP may get nothing, although that is no outage of the group. Until is then
 	// the last time without such a doubt.
 	Doubts []string
+	// Failing is since when no client has got through, if that is still too short to judge. It may be zero.
+	Failing time.Time
 	// Since is otherwise the time from which they have held, as far as that is known.
 	Since time.Time
 	// Topics has those of the Lacks that have one, by their text.
@@ -53,6 +55,16 @@ type Proof struct {
 	// CutOff and Doubt are those of the span.
 	CutOff bool
 	spans.Doubt
+}
+
+// final returns p for the end of a tenure, after which this director will never learn what became of failing clients.
+func (p Proof) final(b *book, end time.Time) Proof {
+	isFailing := !p.Failing.IsZero() && end.Sub(b.at(p.Failing)) > spans.Accuracy
+	if isFailing && len(p.Lacks)+len(p.Doubts) == 0 {
+		p.Until = p.Failing
+		p.Doubts = []string{"the last clients before the move got no answer"}
+	}
+	return p
 }
 
 // An observation is the input for one step of a writer.
@@ -163,7 +175,7 @@ func (w *writer) follow(b *book, e spans.Event, look Look) {
 	for _, group := range e.Owned() {
 		next := e.Begins(group)
 		if t := w.tenures[group]; t != nil && (e.Ends() || next != nil) {
-			t.judge(b, t.span.Kind == spans.Idle, look.Proofs[group], e.Time, 0)
+			t.judge(b, t.span.Kind == spans.Idle, look.Proofs[group].final(b, e.Time), e.Time, 0)
 			if removal := e.End(&t.span.Span); removal != nil {
 				b.add(*removal)
 			}

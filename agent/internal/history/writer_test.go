@@ -64,6 +64,24 @@ func TestDoubtIsNeitherServiceNorOutage(t *testing.T) {
 	})
 }
 
+func TestFailuresJustBeforeAMoveAreNoService(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 0, 0)
+		h := w.hosts[0]
+		h.failing = time.Now()
+		w.run(8 * time.Second)
+		if got := w.hosts[0].timeline(); strings.Contains(got, "unknown") {
+			t.Errorf("before the move: %s", got)
+		}
+
+		h.handOver()
+		w.run(15 * time.Second)
+		if got, want := w.hosts[1].timeline(), "d1 0.75, unknown 20, d2 28"; got != want {
+			t.Errorf("after the move: %s, want %s", got, want)
+		}
+	})
+}
+
 func TestNextOwnerLearnsOfAnOutageThatOnlyTrafficShows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 0, time.Hour)

@@ -143,6 +143,15 @@ func (g *groupProof) suspectedSince() time.Time {
 	return spans.Earlier(since, missed.Add(-guessDelay))
 }
 
+// failing returns history.Proof.Failing.
+func (g *groupProof) failing() time.Time {
+	missed := g.clients.Missed
+	if g.now.Sub(missed) > verdictTime || g.clients.Served.After(missed.Add(guessDelay)) {
+		return time.Time{}
+	}
+	return missed.Add(-guessDelay)
+}
+
 // explainPorts adds the diagnosis of the first failing port to the Lacks, unless they have one.
 func (g *groupProof) explainPorts(causes []clients.Cause, d clients.Director) {
 	diagnosed := func(c clients.Cause) bool { return c.Outage && c.Kind != clients.Measured }

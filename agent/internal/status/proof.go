@@ -249,6 +249,7 @@ func (g *groupProof) prove(own api.NodeStatus, services clients.Services) bool {
 	g.last.failed, g.Since = amiss, g.last.mended
 	g.dateChecks()
 	g.endMeasured(causes)
+	g.Failing = g.failing()
 	g.lapses()
 	return hasKnownCause(causes)
 }

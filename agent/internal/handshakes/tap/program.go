@@ -60,6 +60,8 @@ const (
 	golden = -0x61c8864680b583eb
 	// near is how far a sequence number can get ahead while a connection is watched.
 	near = 1 << 30
+	// firstWindow is how far that of a client's first segment can be ahead, if earlier ones were lost.
+	firstWindow = 1 << 16
 	// tagShift leaves the bits of a hash that make a tag, or a rule.ClientID.
 	tagShift = 16
 	// clientClock turns nanoseconds into the unit of client.due, and a client's next sample is less than clientGap away.
@@ -228,9 +230,10 @@ func (a assembler) followSample() code {
 		ahead(r1),
 		code{asm.JGT.Imm(r1, near, "flow"), asm.FnKtimeGetNs.Call(), local(flags, tcpFlags, asm.Byte)},
 		number(ack, tcpAck),
+		code{load64(r1, slotAt, answered), asm.JNE.Imm(r1, 0, "later")},
+		ahead(r1),
 		code{
-			load64(r1, slotAt, answered),
-			asm.JNE.Imm(r1, 0, "later"),
+			asm.JGT.Imm(r1, firstWindow, "flow"),
 			store32(slotAt, unsafe.Offsetof(inSlot.firstFlags), flags),
 			store32(slotAt, unsafe.Offsetof(inSlot.firstAck), ack),
 			store32(slotAt, lastAck, ack),
@@ -285,7 +288,7 @@ func (a assembler) followFlow() code {
 			asm.JNE.Imm(r1, 0, "open"),
 		},
 		number(r1, tcpSequence),
-		code{asm.Sub.Reg32(r1, r2), asm.JGT.Imm(r1, 1<<16, "done")},
+		code{asm.Sub.Reg32(r1, r2), asm.JGT.Imm(r1, firstWindow, "done")},
 		stamp(unsafe.Offsetof(inEntry.completed)),
 		// A scan does not make its address a client.
 		code{local(r1, tcpFlags, asm.Byte), asm.JSet.Imm(r1, flagRST, "forget")},

@@ -187,6 +187,21 @@ func TestKernelOutcomes(t *testing.T) {
 	}
 }
 
+// A client resets an answer that does not fit its SYN, as one that a middlebox has damaged.
+func TestKernelStrayResetIsNoHandshake(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	b := newBench(t)
+	at := netip.MustParseAddrPort("10.9.0.100:80")
+	b.serve(at, answer)
+	b.Run(b.client, "nft", `table ip odd { chain out { type filter hook output priority 0
+		tcp flags syn tcp sequence set 1000; tcp flags rst tcp sequence set 1000000; }; }`)
+
+	if _, err := lab.Dial(b.client, net.Dialer{Timeout: 200 * time.Millisecond}, at.String()); err == nil {
+		t.Fatal("the client is served")
+	}
+	b.expect(rule.Lost)
+}
+
 func TestKernelOnlyClientsCount(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.EachKernel)
 	b := newBench(t)
