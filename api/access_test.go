@@ -114,6 +114,7 @@ func TestEveryRouteNeedsItsRole(t *testing.T) {
 		"POST /v1/transfer":                    "anna",
 		"POST /v1/groups/{group}/transfer":     "anna",
 		"POST /v1/turn":                        "anna",
+		"POST /v1/forget":                      "anna",
 		"POST /v1/reload":                      "anna",
 		"POST /v1/hooks/run":                   "anna",
 		"POST /v1/reconcile":                   "anna",

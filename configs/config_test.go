@@ -52,6 +52,8 @@ func TestConfigDefaults(t *testing.T) {
 		Hooks:     Hooks{Timeout: 30 * time.Second},
 		Mail:      Mail{TLS: AutoTLS, Timeout: 30 * time.Second},
 		API:       API{Socket: "/run/ipvs-ha/api.sock"},
+
+		MeasureClients: true,
 	}
 	if diff := cmp.Diff(want, got, compareAddr); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
@@ -68,6 +70,7 @@ sync: {interface: bond0.100, reader: proc}
 vip: {interface: eth0, networks: {inside: eth1, 7: vlan.7}, allow: [10.9.0.0/24, 10.9.1.1, "2001:db8::/64"], fence: off, attach: {run: [/vip, attach], verify: [/vip, verify], timeout: 2m}}
 track: [{interface: eth1}, {gateway: 10.9.0.1}, {gateway: "2001:db8::1", interval: 5s}]
 ownership: exclusive
+measure_clients: false
 reconcile: {interval: 1m}
 checks: {commands: {disk: [/bin/df, -h], web.v1: [/bin/true]}, ca: {a: /ca}, certificates: {b: {certificate: /crt, key: /key}}, sources: {a: 10.9.0.11, b: [10.9.0.11, "fd00::11"]}, socket: /tmp/c.sock}
 hooks: {active: [/bin/up, a b], standby: [/bin/down], timeout: 1m, keepalived_arguments: [GROUP, VG 1]}
@@ -119,7 +122,7 @@ func TestConfigRefuses(t *testing.T) {
 		fmt.Fprintf(&manyNetworks, "    n%d: eth1\n", i)
 	}
 	tests := []struct{ name, text, says string }{
-		{"unknown key", minimal + "nodes: d1\n", "c.yaml:2: nodes: unknown key; want one of node, role, data_dir, cluster, sync, vip, track, ownership, reconcile, checks, hooks, notify, mail, api\n    nodes: d1\n    ^"},
+		{"unknown key", minimal + "nodes: d1\n", "c.yaml:2: nodes: unknown key; want one of node, role, data_dir, cluster, sync, vip, track, ownership, measure_clients, reconcile, checks, hooks, notify, mail, api\n    nodes: d1\n    ^"},
 		{"unknown inner key", "cluster:\n  name: lb\n  adress: 10.9.0.11\n", "c.yaml:3: cluster.adress: unknown key; want one of name, address,"},
 		{"key twice", minimal + "node: a\nnode: b\n", "c.yaml:3: "},
 		{"syntax", "cluster: {name: lb\nnode: [\n", "c.yaml:"},

@@ -3,6 +3,7 @@ package metrics
 import (
 	"bytes"
 	"maps"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -17,6 +18,9 @@ var outage = api.Status{
 		{Code: "vip-ports-closed", Severity: api.Note, Nodes: []string{"other", identity.Node}},
 		{Code: "cluster-ports-closed", Severity: api.Note, Nodes: []string{"other"}},
 	},
+	Nodes: []api.NodeStatus{{Name: identity.Node, Measurement: &api.Measurement{
+		Ports: []api.Port{{Address: netip.MustParseAddrPort("10.9.0.100:80"), State: api.ClientsNotServed}},
+	}}},
 	Default: &api.GroupSummary{Name: api.DefaultGroup, Clients: api.ClientsNotServed},
 	Groups:  []api.GroupSummary{{Name: "vacant"}},
 	Judgement: &api.Judgement{
@@ -45,6 +49,7 @@ func TestJudgement(t *testing.T) {
 		"ipvs_ha_condition one_owner": 1, "ipvs_ha_condition working": 0, "ipvs_ha_condition current_table": 1, "ipvs_ha_condition standby": 0,
 		"ipvs_ha_firewall_closed vip-ports-closed": 1, "ipvs_ha_firewall_closed cluster-ports-closed": 0,
 		"ipvs_ha_group_clients default served": 0, "ipvs_ha_group_clients default partly served": 0,
+		"ipvs_ha_clients_measured": 1, "ipvs_ha_port_clients 10.9.0.100:80 not served": 1,
 		"ipvs_ha_group_clients default not served": 1, "ipvs_ha_group_clients default unknown": 0,
 	}
 	if diff := cmp.Diff(want, judged(t, outage)); diff != "" {

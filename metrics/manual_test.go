@@ -68,6 +68,7 @@ func scrapedMetrics(t *testing.T, e *Exporter) map[string]description {
 	t.Helper()
 	outage := &api.Status{Judgement: &api.Judgement{State: api.JudgedOutage}, Faults: []api.Fault{{Severity: api.Outage}}}
 	outage.Default = &api.GroupSummary{Name: api.DefaultGroup, Clients: api.ClientsNotServed}
+	outage.Nodes = []api.NodeStatus{{Name: identity.Node, Measurement: &api.Measurement{Ports: []api.Port{{}}}}}
 	var text bytes.Buffer
 	if err := e.Write(&text, api.MetricsQuery{Status: outage}); err != nil {
 		t.Fatal(err)

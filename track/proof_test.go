@@ -109,7 +109,7 @@ func TestProofEndsWithThePort(t *testing.T) {
 	fmt.Fprintln(input)
 	<-changed
 	closed := proof()
-	if closed.Failure != fmt.Sprintf("%s no longer listens on port %d, which alone moves no VIP", serverName, address.Port()) || messages(tracker) != "" {
+	if closed.Failure != fmt.Sprintf("%s no longer listens on port %d", serverName, address.Port()) || messages(tracker) != "" {
 		t.Errorf("%+v, with the faults %q", closed, messages(tracker))
 	}
 	if p := tracker.Proofs([]netip.Addr{address.Addr().Next()})[0]; p.Failure != "" || !p.PortUnknown {

@@ -736,14 +736,19 @@ d1                 director  active   yes       70          leader    yes    12 
 director2.example  director  standby  yes       50          follower  yes    12        master on eth0 id 7, backup on eth0 id 7  0, fence shut  0        0
 w                  witness   witness  -         -           follower  yes    12        -                                         -              0        0
 
+clients of d1: not measured, because it runs an older release
+clients of director2.example: not measured, because it runs an older release
+
 table: revision 12, services: 3, virtual addresses: 2
 d1: services not in the table: fwmark://7
 `},
 		{"a pair that has lost one", "status", degraded, `lb: 2 faults need attention; 1 note
 d1 has been serving for 2 h: took over from d2: an operator asked for it
 
-GROUP    VIPS  OWNER  STATE   FOR  STANDBY
-default  2     d1     served  0 s  -
+GROUP    VIPS  OWNER  STATE          FOR  STANDBY
+default  2     d1     partly served  0 s  -
+
+group default: partly served: tcp://10.9.0.1:80: no scheduler
 
 attention: d2: cannot be reached
   remedy: start the agent there
