@@ -88,3 +88,31 @@ func TestUnitFollowsTheVIP(t *testing.T) {
 	managers[d2].systemctl("daemon-reload")
 	d2.awaitFault("unit-unloadable")
 }
+
+// TestProgramOutsideItsUnit restarts a program as a vendor's init script does if it is called without systemctl.
+func TestProgramOutsideItsUnit(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	haproxy := testenv.Program(t, "haproxy")
+	alongside(t)
+	c := newLab(t, barePair, owning(vipsOnly), slowly)
+	c.mountCgroups()
+	managers := map[*node]manager{}
+	for _, n := range c.nodes {
+		m := n.startManager()
+		managers[n] = m
+		must(t, os.WriteFile(n.dir+".cfg", []byte("global\n maxconn 10\nfrontend f\n bind :80\n"), 0o600))
+		m.write("program.service", fmt.Sprintf("[Service]\nType=forking\nGuessMainPID=no\nRemainAfterExit=yes\nExecStart=%s -D -f %s.cfg\n", haproxy, n.dir))
+		m.systemctl("start program")
+		n.config += "track: [{unit: program.service}, {tcp: '127.0.0.1:80'}]\n"
+	}
+	c.start()
+	c.nodes[0].awaitCheck()
+
+	for _, n := range c.nodes {
+		managers[n].systemctl("kill --signal=KILL program")
+		c.net().Start(n.ns, exec.Command(haproxy, "-f", n.dir+".cfg"), n.dir+".outside")
+		n.awaitFault("unit-in-doubt")
+		n.awaitAnswer(0, "probably runs outside the unit", "status")
+		n.awaitCheck()
+	}
+}
