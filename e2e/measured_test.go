@@ -97,12 +97,11 @@ func TestClientsOfEachServiceAreMeasured(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Full)
 	t.Parallel()
 	const table = `
-  - {service: "tcp://10.9.0.103:80", snat: auto, destinations: [{address: 10.9.0.21, forward: masq}]}
+  - {service: "tcp://10.9.0.101:81", snat: auto, destinations: [{address: 10.9.0.21, forward: masq}]}
   - {service: "tcp://10.9.0.100:81,90-99", destinations: [10.9.0.21]}
   - {service: "fwmark://7", destinations: [10.9.0.21]}
-groups: {b: {vips: [10.9.0.103]}}
 `
-	ports := append(slices.Clone(heldServices), netip.MustParseAddrPort("10.9.0.103:80"),
+	ports := append(slices.Clone(heldServices), netip.MustParseAddrPort("10.9.0.101:81"),
 		netip.MustParseAddrPort("10.9.0.100:81"), netip.MustParseAddrPort("10.9.0.102:81"))
 	c := newLab(t, threeNodes, owning(heldTable+table[1:]), heldServers, urgent, slowly)
 	c.serveOn(c.prefix+"r21", "81")

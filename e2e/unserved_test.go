@@ -80,6 +80,7 @@ func TestStatusNamesUnservedClients(t *testing.T) {
 	}
 	p.await("the four mistakes", func() error {
 		return reports(
+			"port-unserved tcp://10.9.0.100:80 [default]", "port-unserved tcp://10.9.0.103:80 [b]",
 			"server-setup tcp://10.9.0.100:80 [default]", "server-setup tcp://10.9.0.101:80 [default]",
 			"server-silent tcp://10.9.0.100:81 [default]", "servers-full tcp://10.9.0.103:80 [b]",
 			"tcp://10.9.0.100:80 all: false", "tcp://10.9.0.100:81 all: true", "tcp://10.9.0.101:80 all: true", "tcp://10.9.0.103:80 all: true",
@@ -106,10 +107,11 @@ func TestStatusNamesUnservedClients(t *testing.T) {
 }
 
 // TestOutageOfBrokenServersOutlastsItsOwner ends one tenure after the other while the only server lacks the VIP.
+// TestClientsDecide has directors that measure their clients.
 func TestOutageOfBrokenServersOutlastsItsOwner(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Full)
 	t.Parallel()
-	p := newLab(t, aPair, withVIPs, urgent, slowly, withKey("reconcile.interval", "1s"))
+	p := newLab(t, aPair, withVIPs, urgent, slowly, withKey("reconcile.interval", "1s"), withConfig("measure_clients: false\n"))
 	server := p.realServer("r1", "10.9.0.21", "10.9.0.100")
 	p.startAll()
 	p.applyOn(nil, `services: [{service: "tcp://10.9.0.100:80", checks: [tcp], destinations: [10.9.0.21]}]`)

@@ -94,7 +94,7 @@ func PortFault(p api.Port) fault.Fault {
 		if p.Service != (ipvs.ServiceKey{}) {
 			suspects = "the firewall, the real servers and their way back to the clients"
 		}
-		f.Remedy = fmt.Sprintf("no cause is known, so check %s; ipvs-ha doctor on that director and ipvs-ha why CLIENT %s may find it. If the port is retired, run: ipvs-ha forget %s",
+		f.Remedy = fmt.Sprintf("if no other fault names the cause, check %s; ipvs-ha doctor on that director and ipvs-ha why CLIENT %s may find it. If the port is retired, run: ipvs-ha forget %s",
 			suspects, p.Key(), p.Address)
 	}
 	return f

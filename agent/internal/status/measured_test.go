@@ -130,12 +130,12 @@ func TestStatusTellsOfMeasuredPorts(t *testing.T) {
 	}
 
 	for want, v := range map[string]view{
-		"NOBODY SERVES: on d1, tcp://10.9.0.100:80: 12 failed; no cause is known":       measured(api.ClientsNotServed),
-		"NOBODY SERVES: on d1, tcp://10.9.0.100:80: 12 failed: rule 7 drops; remove it": measured(api.ClientsNotServed, firewall),
-		"attention: d1: tcp://10.9.0.100:80: 12 failed; no cause is known":              measured(api.ClientsPartly),
-		"note: d1: tcp://10.9.0.100:80: 12 failed; unless these are long polls":         measured(api.PortNoReplies),
-		"NOBODY SERVES: on d1, p no longer listens; restart the program":                closed(true),
-		"lb: on d1, p no longer listens":                                                closed(false),
+		"NOBODY SERVES: on d1, tcp://10.9.0.100:80: 12 failed; if no other fault names the cause": measured(api.ClientsNotServed),
+		"NOBODY SERVES: on d1, tcp://10.9.0.100:80: 12 failed: rule 7 drops; remove it":           measured(api.ClientsNotServed, firewall),
+		"attention: d1: tcp://10.9.0.100:80: 12 failed; if no other fault names the cause":        measured(api.ClientsPartly),
+		"note: d1: tcp://10.9.0.100:80: 12 failed; unless these are long polls":                   measured(api.PortNoReplies),
+		"NOBODY SERVES: on d1, p no longer listens; restart the program":                          closed(true),
+		"lb: on d1, p no longer listens":                                                          closed(false),
 	} {
 		if got := told(v, 0); !strings.Contains(got, want) {
 			t.Errorf("got %s\nwant %s", got, want)

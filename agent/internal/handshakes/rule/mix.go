@@ -115,7 +115,7 @@ func telling(list []result) []result {
 	}
 
 	unharmed := slices.DeleteFunc(slices.Clone(list), func(r result) bool { return failing[r.client] })
-	if len(unharmed) >= enough {
+	if len(unharmed) >= enough && 2*len(failing) <= len(all) {
 		return nil
 	}
 	return slices.DeleteFunc(failures, func(r result) bool { return !recovered[r.client] })

@@ -213,6 +213,20 @@ func TestHalfOfTheConnectionsAtRandom(t *testing.T) {
 	}
 }
 
+// One client always gets the broken server, one never does, and the busiest gets both.
+func TestFewClientsInStepWithRoundRobin(t *testing.T) {
+	w := newWorld(1)
+	w.run(20, together(from(1, Replied), from(2, Replied), from(3, Replied)), nil)
+
+	inStep := func(w *world) {
+		turn := w.now.Second() % 6
+		w.connect([]ClientID{1, 1, 2, 1, 1, 3}[turn], []Outcome{Lost, Replied}[turn%2], true)
+	}
+	if v, _ := w.run(35, inStep, failsCheck); v.State != Partly {
+		t.Errorf("after 35 s: %+v", v)
+	}
+}
+
 func TestOutageBeginsBeforeTheBacklogIsFull(t *testing.T) {
 	w := newWorld(1)
 	w.run(20, from(1, Replied), nil)
