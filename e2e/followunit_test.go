@@ -89,11 +89,11 @@ func TestUnitFollowsTheVIP(t *testing.T) {
 	d2.awaitFault("unit-unloadable")
 }
 
-// TestProgramOutsideItsUnit restarts a program as a vendor's init script does if it is called without systemctl.
+// TestProgramOutsideItsUnit restarts a program as a vendor's init script does if it is called without systemctl. It
+// runs alone, because only one test at a time can mount the cgroups.
 func TestProgramOutsideItsUnit(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	haproxy := testenv.Program(t, "haproxy")
-	alongside(t)
 	c := newLab(t, barePair, owning(vipsOnly), slowly)
 	c.mountCgroups()
 	managers := map[*node]manager{}

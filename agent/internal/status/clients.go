@@ -54,7 +54,10 @@ func (r *review) verdict(g api.GroupSummary) clients.Verdict {
 // mayMissTheLeader reports whether a director that this node cannot reach may lead without its knowledge.
 func (r *review) mayMissTheLeader() bool {
 	unheard := func(n api.NodeStatus) bool { return n.Role == api.RoleDirector && n.State == api.StateUnreachable }
-	return r.find("", fault.Election) != nil && slices.ContainsFunc(r.nodes, unheard)
+	// The lease's messages may pass a firewall that stops the reports.
+	hasLease := func(n api.NodeStatus) bool { return unheard(n) && n.Name == r.state.ActiveName }
+	mayBePrimary := r.find("", fault.NoPrimary) != nil && slices.ContainsFunc(r.nodes, hasLease)
+	return mayBePrimary || r.find("", fault.Election) != nil && slices.ContainsFunc(r.nodes, unheard)
 }
 
 // judgeClients adds to g what its clients get, and makes outages of the faults behind that.

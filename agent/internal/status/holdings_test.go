@@ -186,6 +186,25 @@ func TestJudgementOfGroupsWithOneOwner(t *testing.T) {
 	}
 }
 
+func TestReplicaCannotSpeakForALeaderWithoutAReport(t *testing.T) {
+	replica := func(n *api.NodeStatus) {
+		n.Serving = nil
+		n.Eligible = false
+		n.Primary = api.PrimaryNo
+		n.Obstacles = []string{"not the primary"}
+	}
+	for want, v := range map[string]view{
+		api.ClientsUnknown:   cast("d2", "d1", "d3").with(replica, "d1").lose("d2", "d3"),
+		api.ClientsNotServed: cast("d1", "d2", "d3").with(replica, "d1", "d3").lose("d2"),
+	} {
+		v.vips = 1
+		s := api.Status{VIPCount: 1}
+		if v.judge(&s); s.Default.Clients != want {
+			t.Errorf("%+v, want %s; faults: %v", s.Default, want, s.Faults)
+		}
+	}
+}
+
 func parse(t *testing.T, text string) ipvs.Table {
 	t.Helper()
 	doc, err := configs.ParseTable([]byte(text), "table")
