@@ -298,7 +298,8 @@ func TestOtherClusterIsRefused(t *testing.T) {
 		if got := first.State().Rejected; len(got) != 1 || got[0] != `127.0.0.2: cluster.name is "another" there and "lb" here` {
 			t.Errorf("the member has rejected %q", got)
 		}
-		if n := strings.Count(refusals.String(), "connection refused"); n != 1 {
+		// The member may also dial the stranger, and logs that refusal with another reason.
+		if n := strings.Count(refusals.String(), `reason="this is cluster`); n != 1 {
 			t.Errorf("%d log lines about one peer:\n%s", n, refusals.String())
 		}
 		// Another cluster has the same name. Neither accepts raft connections from the other.

@@ -87,7 +87,11 @@ func (l *lab) watchArrivals(ns, address string) *arrivals {
 		unix.SetsockoptTimeval(a.fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &unix.Timeval{Usec: 50_000})); err != nil {
 		l.t.Fatal(err)
 	}
-	a.done.Go(func() { a.receive(netip.MustParseAddr(address)) })
+	directors := map[netip.Addr]bool{}
+	for _, n := range l.nodes {
+		directors[netip.MustParseAddr(n.address)] = true
+	}
+	a.done.Go(func() { a.receive(netip.MustParseAddr(address), directors) })
 	l.t.Cleanup(func() {
 		a.stop.Store(true)
 		a.done.Wait()
@@ -96,7 +100,7 @@ func (l *lab) watchArrivals(ns, address string) *arrivals {
 	return a
 }
 
-func (a *arrivals) receive(own netip.Addr) {
+func (a *arrivals) receive(own netip.Addr, directors map[netip.Addr]bool) {
 	type connection struct {
 		from [6]byte // address and port
 		seq  uint32
@@ -115,7 +119,9 @@ func (a *arrivals) receive(own netip.Addr) {
 		}
 		to := netip.AddrFrom4([4]byte(packet[16:20]))
 		c := connection{[6]byte(append(packet[12:16:16], tcp[:2]...)), binary.BigEndian.Uint32(tcp[4:])}
-		if to == own || seen[c] { // a check, or a retransmission
+		// A director that suspects a server tries it at the VIP, and may end that test after the server is out.
+		isProbe := directors[netip.AddrFrom4([4]byte(packet[12:16]))]
+		if to == own || isProbe || seen[c] { // a check, or a retransmission
 			continue
 		}
 		seen[c] = true
