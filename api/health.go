@@ -101,6 +101,7 @@ type ProbeResult struct {
 	Node    string      `json:"node"` // that sent the probe
 	Passing bool        `json:"passing"`
 	Share   int         `json:"share,omitempty"`   // percentage of its weight that the server gets, 1 to 100
+	Weight  int32       `json:"weight,omitempty"`  // that a command has reported instead of the table's
 	Reason  string      `json:"reason,omitempty"`  // for a failure
 	Missing bool        `json:"missing,omitempty"` // Reason is a cause on the node, and says nothing about the server
 	TookMS  float64     `json:"took_ms"`

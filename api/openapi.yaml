@@ -1027,6 +1027,7 @@ components:
       properties:
         run: {$ref: "#/components/schemas/CheckName", description: "The name of a command that the administrator of each director defines."}
         args: {type: array, maxItems: 16, items: {type: string, maxLength: 256}}
+        absolute_weight: {type: boolean, description: "Also allows the line weight=N, up to 65535, which replaces the destination's weight."}
     Health:
       type: object
       description: How the results of health checks change a service.
@@ -1037,6 +1038,7 @@ components:
         fail_open: {type: string, default: "0%", description: "A percentage, or never. If at most this share of the weight is healthy and there is no healthy backup, all destinations get their weight."}
         slow_start: {$ref: "#/components/schemas/Seconds", description: "How long a destination that comes back gets less than its weight, at most 1h."}
         when_down: {type: string, enum: [auto, drain, remove], default: auto, description: "How the kernel stops using a destination that fails its checks."}
+        remove_after: {$ref: "#/components/schemas/Seconds", description: "How long a destination that fails its checks may keep its connections at weight 0, at most 24h. The default is no limit."}
     Tunnel:
       type: object
       additionalProperties: false
@@ -1861,6 +1863,7 @@ components:
         node: {type: string, description: "The node from which the probe went."}
         passing: {type: boolean}
         share: {type: integer, description: "The percentage of its weight that the server gets."}
+        weight: {type: integer, description: "What a command has reported instead of the server's weight in the table."}
         reason: {type: string, description: "Of a failure."}
         missing: {type: boolean, description: "The reason is a cause on the node, and says nothing about the server."}
         took_ms: {type: number}

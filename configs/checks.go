@@ -158,6 +158,7 @@ func execKeys(c *ipvs.ExecCheck) []key {
 	return []key{
 		{name: "run", read: text(&c.Run, nil), secrecy: Public, meaning: "Selects the command, by a name that each director defines under `checks.commands` in its configuration. This key is required."},
 		{name: "args", read: texts(&c.Args), secrecy: Secret, meaning: "Up to 16 arguments that are appended to the command. Each can have up to 256 bytes."},
+		{name: "absolute_weight", read: boolean(&c.AbsoluteWeight), secrecy: Public, meaning: "With `true`, the command can print `weight=N`, up to 65535, which replaces the server's weight in the table. Default: false, so it can only print a percentage, as in `weight=50%`."},
 	}
 }
 
@@ -184,5 +185,6 @@ func healthKeys(h *ipvs.Health) []key {
 		{name: "health.fail_open", read: switched(unmarshal(&h.FailOpen), "never", ""), secrecy: Public, meaning: "A safeguard against a wrong check. If the healthy servers have at most this percentage of the service's total weight, and no backup server is healthy, the failed servers get connections too. With `never`, failed servers never get connections. Default: 0%, so failed servers get connections only when all have failed."},
 		{name: "health.slow_start", read: orOff(unmarshal(&h.SlowStart), "30s"), secrecy: Public, meaning: "How long a new, recovered or undrained server takes to grow to its full weight, up to 1h. The service needs health checks, and the scheduler sed, wlc or wrr. With this key, the weights in the kernel are ten times those in the table. Default: 0."},
 		{name: "health.when_down", read: unmarshal(&h.WhenDown), secrecy: Public, meaning: "What happens to a server that fails its checks. `drain` gives it weight 0 in the kernel, so its open connections continue. `remove` deletes the server from the kernel until it recovers. `auto` normally drains, but removes the server where clients would keep using it at weight 0: in UDP and fwmark services, with the scheduler dh, and in persistent services under `persistent_clients: stay`. Default: auto."},
+		{name: "health.remove_after", read: orOff(unmarshal(&h.RemoveAfter), "30s"), secrecy: Public, meaning: "How long a server that fails its checks keeps its open connections at weight 0, up to 24h. It is then removed from the kernel until it recovers, so that its clients get a reset instead of hanging. The key delays no removal. Default: 0, which sets no limit."},
 	}
 }

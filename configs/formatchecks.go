@@ -69,6 +69,7 @@ func kindPairs(c ipvs.Check) (kind, settings string) {
 	case c.Exec != nil:
 		p.add("run", plainOrQuoted(c.Exec.Run))
 		p.optional("args", len(c.Exec.Args) > 0, quotedList(c.Exec.Args))
+		p.optional("absolute_weight", c.Exec.AbsoluteWeight, true)
 	}
 	return c.Kind(), inline(p)
 }
@@ -112,6 +113,7 @@ func healthPairs(h ipvs.Health) pairs {
 	p.optional("fail_open", h.FailOpen != 0, h.FailOpen)
 	p.optional("slow_start", h.SlowStart != 0, h.SlowStart)
 	p.optional("when_down", h.WhenDown != ipvs.WhenDownAuto, string(h.WhenDown))
+	p.optional("remove_after", h.RemoveAfter != 0, h.RemoveAfter)
 	return p
 }
 

@@ -16,6 +16,7 @@ const (
 	levelDeadlines = 9
 	levelStay      = 10
 	levelRecords   = 11
+	levelWeights   = 12
 )
 
 // checks returns changes that need levelChecks, for the table that everyKind makes.

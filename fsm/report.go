@@ -11,11 +11,11 @@ import (
 )
 
 // MaxReport is the largest number of services and shares, counted together, in a Report. A
-// Report of this size fits into one log entry, unless it has dead servers.
+// Report of this size fits into one log entry, unless it has dead servers or weights.
 const MaxReport = 3000
 
-// maxReportWithDead leaves room for the longer shares of dead servers.
-const maxReportWithDead = 2500
+// maxLongReport leaves room for the longer shares of dead servers, and of those with a weight.
+const maxLongReport = 2500
 
 // Report is a Request with which the active director tells the others its verdicts. It replaces
 // the verdicts for the listed services. A healthy verdict deletes the one that the state has. The
@@ -33,11 +33,16 @@ func Reports(term uint64, verdicts []ipvs.ServiceVerdict) []Report {
 	verdicts = slices.SortedFunc(slices.Values(verdicts), func(a, b ipvs.ServiceVerdict) int { return a.Key.Compare(b.Key) })
 	var reports []Report
 	size := MaxReport
-	if slices.ContainsFunc(verdicts, hasDead) {
-		size = maxReportWithDead
+	if slices.ContainsFunc(verdicts, hasDead) || slices.ContainsFunc(verdicts, hasWeight) {
+		size = maxLongReport
 	}
 	room := 0
 	for _, v := range verdicts {
+		// Half of the verdict of a common failure would remove servers that the whole one leaves in use.
+		if sizeOf(v.Key)+len(v.Shares) > room {
+			room = 0
+		}
+
 		for first := true; first || len(v.Shares) > 0; first = false {
 			if room <= sizeOf(v.Key) {
 				reports = append(reports, Report{Term: term, Continues: !first})
@@ -53,6 +58,10 @@ func Reports(term uint64, verdicts []ipvs.ServiceVerdict) []Report {
 		}
 	}
 	return reports
+}
+
+func hasWeight(v ipvs.ServiceVerdict) bool {
+	return slices.ContainsFunc(v.Shares, func(s ipvs.Share) bool { return s.Weight != 0 })
 }
 
 // sizeOf returns what a service counts towards MaxReport. The key of a port list may be as long as many shares.
@@ -87,6 +96,9 @@ func (r Report) check(Command) error {
 }
 
 func (r Report) level() int {
+	if slices.ContainsFunc(r.Services, hasWeight) {
+		return feature.Weights
+	}
 	if slices.ContainsFunc(r.Services, hasDead) {
 		return feature.Deadlines
 	}

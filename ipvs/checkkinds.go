@@ -81,7 +81,12 @@ type SMTPCheck struct {
 type ExecCheck struct {
 	Run  string   `json:"run"`
 	Args []string `json:"args,omitempty"` // at most 16 of 256 printable bytes
+	// AbsoluteWeight also allows "weight=N", which replaces the destination's weight unless that is 0.
+	AbsoluteWeight bool `json:"absolute_weight,omitzero"`
 }
+
+// SetsWeight reports whether the command of c may replace the weight of a destination.
+func (c Check) SetsWeight() bool { return c.Exec != nil && c.Exec.AbsoluteWeight }
 
 // Payload holds bytes to send. Its text form is the text itself, or "hex:" and hexadecimal digits.
 type Payload string

@@ -16,6 +16,8 @@ type Health struct {
 	FailOpen   FailOpen `json:"fail_open,omitzero"`
 	SlowStart  Seconds  `json:"slow_start,omitzero"` // how long a destination that comes back gets less than its weight; at most 1 h
 	WhenDown   WhenDown `json:"when_down,omitzero"`
+	// RemoveAfter is how long a failing destination may stay in the kernel with weight 0, at most 24 h; 0 = for ever.
+	RemoveAfter Seconds `json:"remove_after,omitzero"`
 }
 
 // FailOpen is the percentage of a service's weight, 0 to 100, up to which the checks count as
@@ -104,8 +106,12 @@ func (h Health) validateIn(s *Service) error {
 		f.addf("slow_start", "works with the schedulers %s, not %s", strings.Join(slowStartSchedulers, ", "), s.Scheduler)
 	}
 	f.add("slow_start", h.SlowStart.check(3600))
+	f.add("remove_after", h.RemoveAfter.check(24*3600))
 	return f.err()
 }
+
+// UsesRemoveAfter reports whether a service of t has a Health.RemoveAfter.
+func (t Table) UsesRemoveAfter() bool { return t.counts.removing > 0 }
 
 // Strict reports whether the service must use no server rather than a wrong one, such as the replica of a database.
 func (h Health) Strict() bool { return h.FailOpen == FailOpenNever && h.WhenDown == WhenDownRemove }

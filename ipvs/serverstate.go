@@ -1,6 +1,9 @@
 package ipvs
 
-import "iter"
+import (
+	"cmp"
+	"iter"
+)
 
 // Phase says what the kernels do with a destination.
 type Phase string
@@ -32,10 +35,14 @@ type ServerState struct {
 func (s *Service) ServerStates(v Verdict, drains Drains, clients PersistentClients) iter.Seq2[Destination, ServerState] {
 	return func(yield func(Destination, ServerState) bool) {
 		weights := s.weights(drains)
-		backups, needed, shares := s.serving(v, weights)
+		backups, needed, open := s.serving(v, weights)
+		if open {
+			v = Verdict{}
+		}
+
 		stay := clients.StayIn(s)
 		for i, d := range s.Destinations {
-			share := shares(d)
+			share, weight := v.Share(d.Addr), cmp.Or(v.Weight(d.Addr), weights[i])
 			resting := weights[i] == 0
 			unused := share == 0 || d.Backup != backups
 			unwanted := share == 0 || d.Backup && !needed
@@ -44,20 +51,20 @@ func (s *Service) ServerStates(v Verdict, drains Drains, clients PersistentClien
 			switch {
 			case state.Drained && drains.ended(s.Key, d.Addr):
 				state.Phase = PhaseOut
-			case resting && dead && s.RemovesDead():
+			case dead && (s.Health.RemoveAfter != 0 || resting && s.RemovesDead()):
 				state.Phase = PhaseOut
 			case unwanted && stay:
 				state.Phase = PhaseOut
 			case resting:
 				state.Phase = PhaseLeaving
-			case unused && (s.removes() || stay && d.Backup):
+			case unused && (s.RemovesFailed() || stay && d.Backup):
 				state.Phase = PhaseOut
 			case unused:
 				state.Phase = PhaseLeaving
 			case share < 100:
-				state.Phase, state.Weight = PhaseReduced, s.scaled(weights[i], share)
+				state.Phase, state.Weight = PhaseReduced, s.scaled(weight, share)
 			default:
-				state.Phase, state.Weight = PhaseServing, s.scaled(weights[i], share)
+				state.Phase, state.Weight = PhaseServing, s.scaled(weight, share)
 			}
 			if !yield(d, state) {
 				return
@@ -78,8 +85,8 @@ func (s *Service) weights(drains Drains) []int32 {
 }
 
 // serving reports whether the backups serve in place of the other destinations, and whether they are needed,
-// even if none can serve. shares returns the percentage of its weight that a serving destination gets.
-func (s *Service) serving(v Verdict, weights []int32) (backups, needed bool, shares func(Destination) uint8) {
+// even if none can serve. open means that the verdict is ignored; see Health.FailOpen.
+func (s *Service) serving(v Verdict, weights []int32) (backups, needed, open bool) {
 	var all, healthy, healthyBackups int64
 	for i, d := range s.Destinations {
 		fit := v.Share(d.Addr) > 0
@@ -93,15 +100,11 @@ func (s *Service) serving(v Verdict, weights []int32) (backups, needed bool, sha
 			}
 		}
 	}
-	shares = func(d Destination) uint8 { return v.Share(d.Addr) }
+
 	needed = v.Down || healthy == 0
-	switch {
-	case healthyBackups > 0 && needed:
-		return true, needed, shares
-	case s.Health.FailOpen != FailOpenNever && healthy*100 <= int64(s.Health.FailOpen)*all:
-		return false, needed, func(Destination) uint8 { return 100 }
-	}
-	return false, needed, shares
+	backups = healthyBackups > 0 && needed
+	open = !backups && s.Health.FailOpen != FailOpenNever && healthy*100 <= int64(s.Health.FailOpen)*all
+	return backups, needed, open
 }
 
 // scaled returns the weight that a destination gets with a share of its weight, rounded up.
@@ -113,8 +116,8 @@ func (s *Service) scaled(weight int32, share uint8) int32 {
 	return int32((w*int64(share) + 99) / 100)
 }
 
-// removes reports whether a destination without a share must not be in the kernel.
-func (s *Service) removes() bool {
+// RemovesFailed reports whether a destination without a share leaves the kernel at once, unless it is drained or weightless.
+func (s *Service) RemovesFailed() bool {
 	switch s.Health.WhenDown {
 	case WhenDownRemove:
 		return true
@@ -129,5 +132,5 @@ func (s *Service) removes() bool {
 // checks while it finishes its requests.
 func (s *Service) RemovesDead() bool {
 	onlyUDP := s.Key.FWMark == 0 && s.Key.Has(UDP) && !s.Key.Has(TCP)
-	return s.removes() && (onlyUDP || s.Health.Strict())
+	return s.RemovesFailed() && (onlyUDP || s.Health.Strict())
 }

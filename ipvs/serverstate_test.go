@@ -10,14 +10,17 @@ import (
 func releasedEffective(s Service, v Verdict, weights []int32) Service {
 	next := s
 	next.Destinations = nil
-	backups, _, shares := s.serving(v, weights)
+	backups, _, open := s.serving(v, weights)
 	for i, d := range s.Destinations {
-		share := shares(d)
+		share := v.Share(d.Addr)
+		if open {
+			share = 100
+		}
 		if d.Backup != backups {
 			share = 0
 		}
 		d.Weight = s.scaled(weights[i], share)
-		if weights[i] > 0 && share == 0 && s.removes() {
+		if weights[i] > 0 && share == 0 && s.RemovesFailed() {
 			continue
 		}
 		if own, ok := schedulerBits[s.Scheduler]; ok && d.Weight == 0 && (s.Destinations[i].Weight > 0 || v.Share(d.Addr) == 0 || backups) {

@@ -12,7 +12,7 @@ type Standing struct {
 // Standing returns the standing of s. It follows the same rules as Effective.
 func (s *Service) Standing(v Verdict, drains Drains) Standing {
 	weights := s.weights(drains)
-	backups, _, shares := s.serving(v, weights)
+	backups, _, open := s.serving(v, weights)
 	standing := Standing{Down: v.Down, Backups: backups}
 	for i, d := range s.Destinations {
 		switch {
@@ -22,7 +22,7 @@ func (s *Service) Standing(v Verdict, drains Drains) Standing {
 			standing.Healthy++
 		default:
 			standing.Servers++
-			standing.Ignored = standing.Ignored || !backups && shares(d) > 0
+			standing.Ignored = open
 		}
 	}
 	return standing

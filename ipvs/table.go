@@ -34,6 +34,7 @@ type counts struct {
 	pools        int // those with several addresses
 	lists        int // port lists
 	delayed      int // services with a DeleteDelay
+	removing     int // services with a Health.RemoveAfter
 	persistent   int
 }
 
@@ -57,6 +58,9 @@ func (c *counts) add(s *Service, n int) {
 	}
 	if s.Key.IsList() {
 		c.lists += n
+	}
+	if s.Health.RemoveAfter != 0 {
+		c.removing += n
 	}
 	if s.DeleteDelay != 0 {
 		c.delayed += n

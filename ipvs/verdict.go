@@ -13,16 +13,22 @@ import (
 // destination is healthy.
 type Verdict struct {
 	Down   bool    `json:"down,omitzero"`    // the healthy destinations are below the quorum; see Health.IsUp
-	Shares []Share `json:"shares,omitempty"` // of the destinations that get less than their weight, sorted by address
+	Shares []Share `json:"shares,omitempty"` // of the destinations that get less than their weight, or another one, sorted by address
 }
 
 // Share is the part of its weight that a destination gets.
 type Share struct {
 	Address netip.AddrPort `json:"address"`
-	Percent uint8          `json:"share"` // 0 to 99; 0 = the destination fails its checks
-	// Dead means that a drained or weightless destination has failed its checks for DeadAfter. See Service.RemovesDead.
+	Percent uint8          `json:"share"` // 0 to 99, or to 100 with a Weight; 0 = the destination fails its checks
+	// Dead means that the destination has failed its checks for Health.RemoveAfter, or that a drained or weightless one
+	// has failed them for DeadAfter. See Service.RemovesDead.
 	Dead bool `json:"dead,omitzero"`
+	// Weight is what a command has reported instead of the weight in the table; 0 = nothing. Percent applies to it.
+	Weight int32 `json:"weight,omitzero"`
 }
+
+// MaxReportedWeight limits Share.Weight.
+const MaxReportedWeight = 65535
 
 // DeadAfter is the time that a drained destination gets for a graceful shutdown, during which it fails its checks.
 const DeadAfter = 30 * time.Second
@@ -48,6 +54,15 @@ func (v Verdict) Dead(addr netip.AddrPort) bool {
 	return found && v.Shares[i].Dead
 }
 
+// Weight returns the weight that a command has reported for the destination at addr, or 0.
+func (v Verdict) Weight(addr netip.AddrPort) int32 {
+	i, found := slices.BinarySearchFunc(v.Shares, addr, compareShare)
+	if !found {
+		return 0
+	}
+	return v.Shares[i].Weight
+}
+
 func compareShare(s Share, addr netip.AddrPort) int { return compareAddrPort(s.Address, addr) }
 
 // Validate reports why v is not in its canonical form.
@@ -56,7 +71,10 @@ func (v Verdict) Validate() error {
 		return invalidf("%d shares, the limit is %d", len(v.Shares), limit)
 	}
 	for i, s := range v.Shares {
-		if s.Percent > 99 {
+		if s.Weight < 0 || s.Weight > MaxReportedWeight {
+			return invalidf("the weight of %s is %d, not from 0 to %d", s.Address, s.Weight, MaxReportedWeight)
+		}
+		if s.Percent > 100 || s.Percent == 100 && s.Weight == 0 {
 			return invalidf("the share of %s is %d, not from 0 to 99", s.Address, s.Percent)
 		}
 		if i > 0 && compareAddrPort(v.Shares[i-1].Address, s.Address) >= 0 {

@@ -53,6 +53,17 @@ func (c *Client) Run(ctx context.Context, name string, args []string, server net
 	return share, c.mark(err)
 }
 
+// Weigh is like Run for a command that may also report an absolute weight. That is 0 if it has reported none.
+func (c *Client) Weigh(ctx context.Context, name string, args []string, server netip.AddrPort) (share uint8, weight int32, err error) {
+	end, err := c.run(ctx, request{Run: name, Args: args, Server: server}, maxQuote)
+	if err != nil {
+		return 0, 0, err
+	}
+
+	share, weight, err = end.weight()
+	return share, weight, c.mark(err)
+}
+
 // Tell runs the command with that name like Run, with the variables in env, each IPVS_HA_NAME=VALUE.
 // The output only matters in the error of a command that fails.
 func (c *Client) Tell(ctx context.Context, name string, args, env []string) error {

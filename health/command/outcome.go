@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/withheld"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // request is the body of a request to the checker.
@@ -111,12 +112,33 @@ func (o outcome) share() (uint8, error) {
 	number, isPercent := strings.CutSuffix(weight, "%")
 	share, err := strconv.ParseUint(number, 10, 8)
 	switch {
-	case err != nil || !isPercent || share > 100:
+	case !isPercent:
+		return 0, hostErrorf("the command wrote %s, want a percentage, or absolute_weight in the check", quote(line, maxQuote))
+	case err != nil || share > 100:
 		return 0, hostErrorf("the command wrote %s, want weight=0%% to weight=100%%", quote(line, maxQuote))
 	case share == 0:
 		return 0, errors.New("the command set weight=0%")
 	}
 	return uint8(share), nil
+}
+
+// weight is like share for a command that may also report an absolute weight. That is 0 if it has reported none.
+func (o outcome) weight() (share uint8, weight int32, err error) {
+	line := firstLine(o.Output)
+	number, isWeight := strings.CutPrefix(line, "weight=")
+	if !isWeight || strings.HasSuffix(number, "%") {
+		share, err = o.share()
+		return share, 0, err
+	}
+
+	n, err := strconv.ParseUint(number, 10, 31)
+	switch {
+	case err != nil || n > ipvs.MaxReportedWeight:
+		return 0, 0, hostErrorf("the command wrote %s, want weight=0 to weight=%d", quote(line, maxQuote), ipvs.MaxReportedWeight)
+	case n == 0:
+		return 0, 0, errors.New("the command set weight=0")
+	}
+	return 100, int32(n), nil
 }
 
 // failure returns why a command failed, with at most that many bytes of its output.

@@ -10,12 +10,27 @@ import (
 // is dead. It is the highest level to which a cluster may rise by itself: any later one needs an operator's change.
 const Deadlines = 9
 
+// Weights is the level of remove_after, of absolute_weight, and of verdicts with a weight.
+const Weights = 12
+
 // MaxLevel is the level of the first row of levels.
-const MaxLevel = 11
+const MaxLevel = 12
 
 // levels has one row for each level from 8 on, the newest first. Replicas must agree with the releases, so the rules of
 // a released row never change.
 var levels = []Feature{
+	{
+		Level:  Weights,
+		Name:   "health.remove_after or exec checks with absolute_weight",
+		fields: []string{"remove_after", "absolute_weight"},
+		inDocument: func(d ipvs.Document) bool {
+			removes := inAService(func(s ipvs.Service) bool { return s.Health.RemoveAfter != 0 })
+			return removes(d) || slices.ContainsFunc(d.Checks, ipvs.Check.SetsWeight)
+		},
+		inTable: func(t ipvs.Table) bool {
+			return t.UsesRemoveAfter() || slices.ContainsFunc(t.Checks(), ipvs.Check.SetsWeight)
+		},
+	},
 	{
 		Level:      11,
 		Name:       "dns checks with require_answer or expect",

@@ -102,7 +102,7 @@ func markOnce(c ipvs.Check) ipvs.Check {
 	case c.HTTP != nil:
 		c.HTTP = &ipvs.HTTPCheck{Host: Mark}
 	case c.Exec != nil:
-		c.Exec = &ipvs.ExecCheck{Run: c.Exec.Run, Args: []string{Mark}}
+		c.Exec = &ipvs.ExecCheck{Run: c.Exec.Run, Args: []string{Mark}, AbsoluteWeight: c.Exec.AbsoluteWeight}
 	}
 	return c
 }
