@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/inherited"
+
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/anycast"
@@ -54,6 +56,7 @@ type balancer struct {
 	kernel      hostKernel
 	loop        *reconcile.Loop
 	order       serverorder.Exchange
+	inherited   inherited.Reader
 	path        ingress.Path
 	newVIPs     *newvips.Gate      // nil: the path does not use this host's interfaces
 	announcer   *anycast.Keeper    // nil: the agent does not own this host's network
@@ -93,6 +96,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	b.role = current
 	counter, _ := k.ipvs.(traffic.Counter)
 	b.order = serverorder.Exchange{Node: node, Role: current, Table: r.Merged, Kernel: counter}
+	b.inherited = inherited.Reader{Kernel: counter}
 	b.loop, err = reconcile.New(reconcile.Config{
 		Kernel:        k.ipvs,
 		Sysctls:       k.sysctls(cfg),

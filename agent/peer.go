@@ -83,6 +83,10 @@ func (b *balancer) handle(ctx context.Context, from, method string, body []byte)
 		return peers.Answer(ctx, method, body, b.newVIPs.Answer)
 	case peers.Reach:
 		return peers.Answer(ctx, method, body, b.checker.Reach)
+	case peers.InUse:
+		return peers.Answer(ctx, method, body, b.inherited.InUse)
+	case peers.Inherit:
+		return peers.Answer(ctx, method, body, b.checker.Inherit)
 	case peers.Pinged:
 		return peers.Answer(ctx, method, body, b.checker.Pinged)
 	case peers.Shortfall:

@@ -26,6 +26,8 @@ type oldHost struct {
 	group string // of the VIPs
 	early bool   // the addresses are removed before the apply
 	late  bool   // the cluster already serves another VIP
+	// lenient leaves out the keys with which a new server waits for its first result.
+	lenient bool
 }
 
 func newOldHost(n *node) *oldHost {
@@ -190,7 +192,7 @@ func (o *oldHost) takeOver(active *node) {
 	if o.early {
 		o.removeAddresses()
 	}
-	o.mustApply(table, "apply", "--yes", "-f", "-")
+	o.mustApply(o.withStrictService(table), "apply", "--yes", "-f", "-")
 	if o.late {
 		time.Sleep(15 * time.Second) // the standby compares its connections many times
 		o.mustHA("transfer", o.name)
@@ -201,8 +203,22 @@ func (o *oldHost) takeOver(active *node) {
 		o.awaitSuccess("status", "sync", "--check")
 		o.removeAddresses()
 	}
+	o.mustApply(table, "apply", "--yes", "-f", "-")
 	o.awaitSuccess("status", "--check")
 	o.awaitSuccess("status", "sync", "--check")
+}
+
+// withStrictService makes the first service remove each server that is not known to be healthy.
+func (o *oldHost) withStrictService(table string) string {
+	if o.lenient {
+		return table
+	}
+
+	first := "  - service: tcp://" + heldServices[0].String() + "\n"
+	if !strings.Contains(table, first) {
+		o.lab.t.Fatalf("the table lacks %q:\n%s", first, table)
+	}
+	return strings.Replace(table, first, first+"    checks: [tcp]\n    health: {fail_open: never, when_down: remove}\n", 1)
 }
 
 // TestTakeoverFromIpvsadm takes over a host with busy and idle connections, and then moves the VIPs. In make test-all,
@@ -258,7 +274,7 @@ groups:
 			if tt.group {
 				old.vips, old.group = inGroup, "web"
 			}
-			old.early, old.late = tt.early, tt.late
+			old.early, old.late, old.lenient = tt.early, tt.late, tt.older
 
 			woken, idle := l.openSilent(l.client, old.flows), l.openSilent(l.client, old.flows)
 			busy := slices.DeleteFunc(l.openSilent(l.client, old.flows), func(c session) bool { return c.UDP })

@@ -102,7 +102,7 @@ func (r *route) control(_, _ string, c syscall.RawConn) error {
 type attempt struct {
 	route
 	target  Target
-	share   uint8 // result of a probe that has passed
+	grant   // of a probe that has passed
 	pings   *pings
 	backlog *backlog
 	memory  *pinged.Memory

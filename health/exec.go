@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 	"errors"
+	"net/netip"
 
 	"github.com/ipvs-ha/ipvs-ha/health/command"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -14,7 +15,7 @@ func askExec(c *ipvs.ExecCheck, commands Runner) question {
 			return noResult{errors.New("this director runs no commands for health checks")}
 		}
 		a.note("run %s", c.Run)
-		share, err := commands.Run(ctx, c.Run, c.Args, a.target.Address)
+		share, weight, err := runCommand(ctx, commands, c, a.target.Address)
 		if remedy := command.Remedy(err); remedy != "" {
 			a.note("%s", remedy)
 		}
@@ -24,7 +25,20 @@ func askExec(c *ipvs.ExecCheck, commands Runner) question {
 		case share == 0:
 			return errors.New("the command sets the weight to 0%")
 		}
-		a.share = min(share, 100)
+		a.grant = grant{min(share, 100), min(max(weight, 0), ipvs.MaxReportedWeight)}
 		return nil
 	}
+}
+
+func runCommand(ctx context.Context, commands Runner, c *ipvs.ExecCheck, server netip.AddrPort) (share uint8, weight int32, err error) {
+	if !c.AbsoluteWeight {
+		share, err = commands.Run(ctx, c.Run, c.Args, server)
+		return share, 0, err
+	}
+
+	weigher, can := commands.(Weigher)
+	if !can {
+		return 0, 0, noResult{errors.New("this director runs no commands with absolute_weight")}
+	}
+	return weigher.Weigh(ctx, c.Run, c.Args, server)
 }

@@ -22,19 +22,24 @@ type probe struct {
 	// undamped counts only for Config.Attempted.
 	undamped counter
 
-	index   int           // in a queue; -1 = in none
-	at      time.Duration // in loop.idle: the next start; in loop.connecting: the timeout
-	regular time.Duration // the last start that was not a retry
-	began   time.Duration // start of the newest attempt
-	busy    bool          // an attempt is running or waiting at its gate
-	gone    bool          // removed while busy
-	round   uint64        // of the last apply that had the target
-	asked   *definition   // of the newest attempt
+	index      int           // in a queue; -1 = in none
+	at         time.Duration // in loop.idle: the next start; in loop.connecting: the timeout
+	regular    time.Duration // the last or next start that is neither a retry nor hurried
+	began      time.Duration // start of the newest attempt
+	unrationed time.Duration // a start before this time is early; see ration
+	refundable bool          // the newest attempt was hurried and early
+	busy       bool          // an attempt is running or waiting at its gate
+	gone       bool          // removed while busy
+	round      uint64        // of the last apply that had the target
+	asked      *definition   // of the newest attempt
 
 	result  *Result // published; nil = none
 	repeats bool    // publish the next result even if it is the same; see Work.Again
 	missing string  // why the newest attempt had no result, and the remedy
 	latest  Outcome // zero: none
+
+	evidence Evidence // may be newer than that of result
+	request  Request  // not answered yet; zero = none
 
 	fd       int32 // while the connector has it
 	sockaddr unix.Sockaddr
@@ -56,6 +61,7 @@ type loop struct {
 	connecting  queue // probes that the connector has, by their timeouts
 	connector   *connector
 	load        load
+	ration      ration
 	behind      bool          // more probes are due than a turn starts
 	lag         time.Duration // how late the timers of this process, or the starts behind a backlog, are at the moment
 	ended       uint64
@@ -73,7 +79,7 @@ type loop struct {
 // answer is the outcome of a question.
 type answer struct {
 	probe *probe
-	share uint8
+	grant grant
 	err   error
 }
 
@@ -161,26 +167,32 @@ func (l *loop) nextTurn() time.Duration {
 }
 
 func (l *loop) turn(ctx context.Context) {
+	// Requests are taken first, so that the work is at least as new as they are.
+	requests := l.prober.requests.take()
 	if work := l.prober.work.Swap(nil); work != nil {
 		l.apply(*work)
 	}
+	for _, r := range requests {
+		l.request(r)
+	}
+
 	// A server that has answered has not timed out, however late this turn is. So the clock is
 	// read first, and answers come before timeouts.
 	now := l.now()
 	l.connector.poll(func(p *probe, err error) {
 		l.connecting.remove(p)
-		l.finish(p, 100, err)
+		l.finish(p, full, err)
 	})
 	l.answers.Lock()
 	answers := l.answers.new
 	l.answers.new = nil
 	l.answers.Unlock()
 	for _, a := range answers {
-		l.finish(a.probe, a.share, a.err)
+		l.finish(a.probe, a.grant, a.err)
 	}
 	for p := l.connecting.due(now); p != nil; p = l.connecting.due(now) {
 		l.connector.abort(p)
-		l.finish(p, 0, context.DeadlineExceeded)
+		l.finish(p, grant{}, context.DeadlineExceeded)
 	}
 	l.behind = true
 	for range maxStarts {
@@ -195,7 +207,9 @@ func (l *loop) turn(ctx context.Context) {
 			l.behind = false
 			break
 		}
-		l.start(ctx, p)
+		if !l.postpones(p, l.now()) {
+			l.start(ctx, p)
+		}
 	}
 	l.prober.status.Store(&Status{
 		Targets: len(l.probes), Probes: l.ended, Stretch: l.load.stretch,
@@ -223,6 +237,7 @@ func (l *loop) start(ctx context.Context, p *probe) {
 	g.running++
 	p.asked, p.began = p.def, l.now()
 	l.load.started(p.at, p.began, l.period(p))
+	l.announce(p)
 	timeout := time.Duration(p.def.check.Timeout)
 	if def, began, lag := p.def, p.began, l.lag; !def.halfOpen {
 		l.prober.backlog.add()
@@ -234,7 +249,7 @@ func (l *loop) start(ctx context.Context, p *probe) {
 			defer l.prober.hangUp(ctx, a, &def.check)
 			err := l.prober.ask(ctx, def, a, timeout+patience)
 			l.answers.Lock()
-			l.answers.new = append(l.answers.new, answer{p, a.share, err})
+			l.answers.new = append(l.answers.new, answer{p, a.grant, err})
 			l.answers.Unlock()
 			l.prober.wake.Send()
 		})
@@ -245,14 +260,14 @@ func (l *loop) start(ctx context.Context, p *probe) {
 		err = l.connector.connect(p, &r)
 	}
 	if err != nil {
-		l.finish(p, 0, err)
+		l.finish(p, grant{}, err)
 		return
 	}
 	l.connecting.add(p, p.began+timeout)
 }
 
 // finish counts the outcome of an attempt and schedules the next one.
-func (l *loop) finish(p *probe, share uint8, err error) {
+func (l *loop) finish(p *probe, granted grant, err error) {
 	l.ended++
 	g := l.gateOf(p.asked)
 	g.running--
@@ -260,6 +275,8 @@ func (l *loop) finish(p *probe, share uint8, err error) {
 	for started := false; !started && len(g.waiting) > 0; {
 		next := g.waiting[0]
 		g.waiting = g.waiting[1:]
+		// It has passed the ration already.
+		next.unrationed = 0
 		l.release(next, now)
 		started = next.index >= 0 // otherwise it was removed, and the one behind it must not wait forever
 	}
@@ -275,9 +292,9 @@ func (l *loop) finish(p *probe, share uint8, err error) {
 		l.setMissing(p, reasonOf(err, 0), command.Remedy(err))
 	default:
 		l.setMissing(p, "", "")
-		l.count(p, share, err, now)
+		l.count(p, granted, err, now)
 	}
-	l.release(p, l.next(p, now))
+	l.release(p, l.hurried(p, l.next(p, now), now))
 }
 
 // release makes a busy probe idle until its next start.
@@ -301,11 +318,18 @@ func (l *loop) setMissing(p *probe, reason, remedy string) {
 }
 
 // count publishes the outcome of an attempt if it changes the result of its target.
-func (l *loop) count(p *probe, share uint8, err error, now time.Duration) {
+func (l *loop) count(p *probe, granted grant, err error, now time.Duration) {
 	p.latest = Outcome{Passed: err == nil, AtMost: p.def.halfOpen, Ended: l.epoch.Add(now), Took: now - p.began}
 	if err != nil {
 		p.latest.Reason = p.def.reason(err)
 	}
+	p.evidence = p.evidence.after(p.latest, p.counter.decided && !p.counter.passing)
+
+	// A hurried probe that passes shows that this is no common failure, which alone needs the ration.
+	if p.refundable && err == nil {
+		l.ration.refund()
+	}
+
 	rules := l.thresholds(p)
 	changed := p.counter.next(err == nil, rules, now)
 	if tell := l.prober.config.Attempted; tell != nil {
@@ -329,10 +353,21 @@ func (l *loop) count(p *probe, share uint8, err error, now time.Duration) {
 		result.Reason = p.latest.Reason
 	}
 	if !result.Passing {
-		result.Share = 0
+		result.Share, result.Weight = 0, 0
 	} else if err == nil {
-		result.Share = share
+		result.Share, result.Weight = granted.share, granted.weight
 	}
+
+	// New evidence for each probe would wake the judge all the time.
+	turned := p.evidence.Failed != result.Evidence.Failed
+	isNews := changed || turned || p.repeats || p.counter.suspicious() || p.answersRequest()
+	if isNews && l.work.Evidence {
+		result.Evidence = p.evidence
+	}
+	if p.answersRequest() {
+		p.request = Request{}
+	}
+
 	// The result belongs to the old check until an outcome of the new one agrees with it.
 	if result.Passing == (err == nil) {
 		result.Check = p.def.given

@@ -51,22 +51,29 @@ type Runner interface {
 	Run(ctx context.Context, name string, args []string, server netip.AddrPort) (share uint8, err error)
 }
 
+// A Weigher is a Runner that can also run the checks with ipvs.ExecCheck.AbsoluteWeight.
+type Weigher interface {
+	// Weigh is like Run, and also returns the weight that the command has reported, or 0.
+	Weigh(ctx context.Context, name string, args []string, server netip.AddrPort) (share uint8, weight int32, err error)
+}
+
 // Prober probes real servers while Run is running. Its methods are safe for concurrent use.
 type Prober struct {
 	hangUps  chan struct{} // an element for each connection that has outlived its probe
 	refusals refusals
 	backlog  *backlog
 
-	config  Config
-	named   atomic.Pointer[Named] // replaces those fields of config
-	log     *slog.Logger
-	setting sync.Mutex
-	given   Work                 // the newest argument of Set
-	work    atomic.Pointer[Work] // not yet seen by Run
-	wake    notify.Ping
-	queries chan func(*loop)
-	results *results
-	status  atomic.Pointer[Status]
+	config   Config
+	named    atomic.Pointer[Named] // replaces those fields of config
+	log      *slog.Logger
+	setting  sync.Mutex
+	given    Work                 // the newest argument of Set
+	work     atomic.Pointer[Work] // not yet seen by Run
+	requests requests
+	wake     notify.Ping
+	queries  chan func(*loop)
+	results  *results
+	status   atomic.Pointer[Status]
 }
 
 // New returns a prober without targets.
@@ -107,11 +114,14 @@ type Work struct {
 	Again int
 	// Undamped targets need only Rise successes, however often they have failed. That suits checks of a role.
 	Undamped map[Target]bool
+	// Evidence makes results carry Evidence, and so change more often. Without it, Request.Since has no effect.
+	Evidence bool
 }
 
 // is reports whether w and o are the same object, without comparing their targets.
 func (w Work) is(o Work) bool {
-	return w.Pace == o.Pace && w.Again == o.Again && w.Checks.Equal(o.Checks) && maps.Equal(w.Undamped, o.Undamped) &&
+	return w.Pace == o.Pace && w.Again == o.Again && w.Evidence == o.Evidence &&
+		w.Checks.Equal(o.Checks) && maps.Equal(w.Undamped, o.Undamped) &&
 		len(w.Targets) == len(o.Targets) && (len(w.Targets) == 0 || &w.Targets[0] == &o.Targets[0])
 }
 

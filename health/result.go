@@ -43,7 +43,18 @@ type Result struct {
 	Since    time.Time // start of this state
 	Reason   string    // of the newest failure, or of the last one if Passing; printable, at most 100 bytes
 	Flapping bool      // the target needs more successes than the check's Rise, because it has failed often
+	Weight   int32     // if Passing: what a command has reported instead of the destination's weight; 0 = nothing
+	Evidence Evidence
 }
+
+// A grant is what a probe that has passed allows its server; see Result.Share and Result.Weight.
+type grant struct {
+	share  uint8
+	weight int32
+}
+
+// full is the grant of all checks except commands.
+var full = grant{share: 100}
 
 // An Attempt is one probe of a target.
 type Attempt struct {

@@ -16,6 +16,7 @@ func (l *loop) apply(work Work) {
 	l.definitions = map[string]*definition{}
 	now := l.now()
 	l.round++
+	var rate float64 // regular probes a second
 	for _, target := range work.Targets {
 		def := l.definitions[target.Check]
 		if def == nil {
@@ -33,7 +34,9 @@ func (l *loop) apply(work Work) {
 			l.change(p, def, now)
 		}
 		p.repeats, p.round = p.repeats || again, l.round
+		rate += 1 / time.Duration(def.check.Interval).Seconds()
 	}
+	l.ration.setRegular(rate / float64(work.Pace))
 	for _, p := range l.probes {
 		if p.round != l.round && !p.gone {
 			l.remove(p)
@@ -86,6 +89,7 @@ func (l *loop) remove(p *probe) {
 func (l *loop) forget(p *probe) {
 	p.counter, p.undamped, p.result, p.missing = counter{}, counter{}, nil, ""
 	p.latest = Outcome{}
+	p.evidence, p.request = Evidence{}, Request{}
 	l.prober.results.drop(p.target)
 }
 
@@ -118,16 +122,27 @@ func (l *loop) thresholds(p *probe) thresholds {
 // soon returns the first start of a probe that is new or changed.
 func (l *loop) soon(p *probe, now time.Duration) time.Duration {
 	p.regular = firstStart(p.phase, min(l.period(p), firstWithin), now)
+	p.unrationed = p.regular
 	return p.regular
 }
 
-// next returns the start after an attempt that has ended. Retries do not move the regular starts. A
+// next returns the start after an attempt that has ended. Retries and hurried probes do not move the regular starts. A
 // changed period moves them gradually, so that the probes of all targets stay spread.
 func (l *loop) next(p *probe, now time.Duration) time.Duration {
+	period := l.period(p)
 	if p.counter.suspicious() && p.missing == "" {
+		p.unrationed = p.began + period
 		return max(now, p.began+l.stretched(p.def.check.Retry))
 	}
-	period := l.period(p)
-	p.regular = firstStart(p.phase, period, max(p.regular+period*3/4, p.began+1))
+
+	// After a first failure that has taken long, a request must not have to wait for a second one.
+	earliest := p.began + 1
+	if p.evidence.Failed && p.evidence.FailingSince.Equal(l.epoch.Add(now)) {
+		earliest = now + period/2
+	}
+	if p.regular <= p.began {
+		p.regular = firstStart(p.phase, period, max(p.regular+period*3/4, earliest))
+	}
+	p.unrationed = max(p.regular, p.began+period*3/4)
 	return max(now, p.regular)
 }

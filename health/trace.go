@@ -20,7 +20,8 @@ type Trace struct {
 	Took    time.Duration
 	Steps   []Step
 
-	Presumed bool // Passing, although neither the UDP server nor its host has shown a sign of life
+	Presumed bool  // Passing, although neither the UDP server nor its host has shown a sign of life
+	Weight   int32 // see Result.Weight
 
 	start time.Time
 }
@@ -50,7 +51,7 @@ func (p *Prober) Once(ctx context.Context, check ipvs.Check, target Target) Trac
 		t.Reason, t.Missing = reasonOf(err, time.Duration(d.check.Timeout)), isLocal(err)
 		return t
 	}
-	t.Passing, t.Share = true, a.share
+	t.Passing, t.Share, t.Weight = true, a.share, a.weight
 	return t
 }
 
@@ -94,7 +95,7 @@ func (p *Prober) ask(ctx context.Context, d *definition, a *attempt, timeout tim
 func (a *attempt) run(ctx context.Context, d *definition, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	a.share = 100
+	a.grant = full
 	err := d.ask(ctx, a)
 	if a.conn != nil {
 		a.conn.expired = !a.conn.stop()

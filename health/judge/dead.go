@@ -18,23 +18,65 @@ func (j *Judge) FindDead(allowed bool, now time.Time) {
 	j.decide(slices.Collect(maps.Values(j.services)), now)
 }
 
-// noteFailure keeps failingSince up to date. The lack of a first result is no failure.
-func (v *server) noteFailure(now time.Time) {
-	switch {
-	case v.checked() != 0:
-		v.failingSince = time.Time{}
-	case v.failingSince.IsZero():
-		v.failingSince = now
-	}
+// A failure is the time for which a destination has been failing its checks.
+type failure struct {
+	since   time.Time     // zero = it does not fail
+	excused time.Duration // the part of that time in which it was kept in use
+	dead    bool          // in the newest verdict
 }
 
-// dead reports whether a drained or weightless destination has failed for long enough to be removed. It is false where
-// that has no effect, because the first such verdict raises the cluster's feature level.
-func (s *service) dead(one *server, now time.Time) bool {
-	if one.failingSince.IsZero() || !s.source.RemovesDead() {
+// noteFailures brings the failures up to date before a new verdict. The lack of a first result is no failure.
+func (s *service) noteFailures(now time.Time) {
+	for i := range s.servers {
+		one := &s.servers[i]
+		switch {
+		case one.checked() != 0:
+			one.failure = failure{}
+		case one.failure.since.IsZero():
+			one.failure.since = now
+		case s.open || one.allowed > 0:
+			one.failure.excused += now.Sub(s.decided)
+		}
+	}
+	s.decided = now
+}
+
+// dead reports whether a destination has failed for long enough to be removed. resting means that it is drained or
+// weightless. It is false where that has no effect, because the first such verdict raises the cluster's feature level.
+func (s *service) dead(one *server, resting bool, now time.Time) bool {
+	f, limit := one.failure, s.source.Health.RemoveAfter.Duration()
+	if f.since.IsZero() || one.allowed > 0 {
 		return false
 	}
-	if due := one.failingSince.Add(ipvs.DeadAfter); now.Before(due) {
+
+	if resting && s.source.RemovesDead() && s.reached(f.since.Add(ipvs.DeadAfter), now) {
+		return true
+	}
+
+	switch {
+	case limit == 0:
+		return false
+	case f.dead:
+		return true
+	case s.open, one.recovering():
+		return false
+	}
+	return s.reached(f.since.Add(f.excused+limit), now)
+}
+
+// recovering reports whether each failing check has passed its newest probe. Such a server may only be waiting because
+// it is unstable, and its connections work.
+func (v *server) recovering() bool {
+	return !slices.ContainsFunc(v.slots, func(c slot) bool {
+		a := c.current()
+		passed := a != nil && !a.evidence.Failed && !a.evidence.Ended.IsZero()
+		return c.share() == 0 && !passed
+	})
+}
+
+// reached reports whether the time due has come. If not, it asks for another verdict then.
+func (s *service) reached(due, now time.Time) bool {
+	if now.Before(due) {
 		s.decideAgain(due)
 		return false
 	}

@@ -4,6 +4,21 @@
 // The share of a destination is the smallest of the shares that its checks give it. A new destination
 // gets no connections before its first result, unless no other one is known to be serving.
 //
+// # Common failures
+//
+// Servers are probed at different times, so a failure of all of them would seem to begin and end with a single one.
+// The first would leave before fail_open applies, and the last after it has ended. With Judge.Compare, a destination in
+// use that fails is therefore only a suspect, until three things have happened in this order:
+//
+//  1. It fails a probe.
+//  2. Witnesses pass a probe: enough healthy destinations that fail_open cannot apply. They are probed at once.
+//  3. It fails again.
+//
+// A single failure takes these steps during its retries, and is not delayed. In a common failure the witnesses fail
+// too, and all fall in one verdict. If the witnesses have just recovered, the third step waits for one interval and
+// retry after their first success, and fail_open lasts until then. A suspect that passes a probe stays in use while it
+// collects its other successes. A strict service compares nothing, because it must leave a demoted database at once.
+//
 // # Proven definitions
 //
 // A mistake in the definition of a check makes all servers fail. So the failures of a definition

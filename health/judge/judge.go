@@ -23,6 +23,9 @@ type Judge struct {
 	verdicts ipvs.Verdicts
 
 	findsDead bool
+	compares  bool
+	requests  requests
+	inherited map[ipvs.ServiceKey]inheritance
 
 	list  []health.Target        // the keys of targets; nil = not known
 	roles map[health.Target]bool // see Undamped; nil = not known
@@ -142,7 +145,7 @@ func (j *Judge) Adopt(v ipvs.Verdicts, now time.Time) {
 		}
 	}
 	for k, s := range j.services {
-		j.wanted = s.adopt(v.Of(k), now) || j.wanted
+		j.wanted = s.adopt(v.Of(k), j.drains, now) || j.wanted
 	}
 	j.decide(slices.Collect(maps.Values(j.services)), now)
 }
@@ -170,7 +173,10 @@ func (j *Judge) Update(results []health.Result, now time.Time) {
 			mark(other)
 		}
 		fell = j.note(t, r.Passing, now) || fell
-		t.answer = &answer{passing: r.Passing, share: int8(min(max(r.Share, 1), 100)), flapping: r.Flapping, since: r.Since, reason: r.Reason}
+		t.answer = &answer{
+			passing: r.Passing, share: int8(min(max(r.Share, 1), 100)), weight: r.Weight, evidence: r.Evidence,
+			flapping: r.Flapping, since: r.Since, reason: r.Reason,
+		}
 		mark(t)
 	}
 	many := fell && j.manyFell(now)
@@ -178,7 +184,8 @@ func (j *Judge) Update(results []health.Result, now time.Time) {
 	j.wanted = j.wanted || many || lost
 }
 
-// Advance gives more weight to the destinations whose slow start has reached its next step, and finds dead ones.
+// Advance gives more weight to the destinations whose slow start has reached its next step, finds dead ones, and
+// ends the waits that have had their time.
 func (j *Judge) Advance(now time.Time) {
 	var due []*service
 	for s, at := range j.due {
@@ -208,7 +215,7 @@ func (j *Judge) decide(services []*service, now time.Time) (lost bool) {
 	for _, s := range services {
 		s.dirty = false
 		before := s.verdict
-		lost = s.decide(j.drains, j.findsDead, now) || lost
+		lost = j.decideOn(s, now) || lost
 		if !s.verdict.Equal(before) {
 			changed = append(changed, ipvs.ServiceVerdict{Key: s.key, Verdict: s.verdict})
 		}

@@ -16,7 +16,10 @@ type service struct {
 	down    bool // the quorum latch
 	failed  bool // all destinations are failing, except backups
 	// closed means that no destination gets connections, except backups: each is failing, drained or weightless.
-	closed   bool
+	closed bool
+	// open means that the verdict has too few healthy destinations, so that kernels ignore it; see ipvs.FailOpen.
+	open     bool
+	decided  time.Time // of the newest verdict
 	reopened time.Time // when closed ended; zero = never
 	nextStep time.Time // zero = no verdict changes with time alone
 	dirty    bool      // Update has noted that decide must visit the service
@@ -24,16 +27,20 @@ type service struct {
 
 // server is the state of a destination.
 type server struct {
-	slots    []slot    // its checks, sorted by name
-	share    int8      // the newest verdict, 0 to 100
-	presumed bool      // it gets connections before its first result
-	starting bool      // its first results trigger no slow start: the service is new, or this director has just become active
-	returned time.Time // start of the slow start; zero = none
+	slots     []slot    // its checks, sorted by name
+	share     int8      // the newest verdict, 0 to 100
+	allowed   int8      // share without the slow start
+	weight    int32     // that a command has last reported; 0 = the table's
+	inherited time.Time // until when it stays without a result; zero = it was in no kernel before the table
+	presumed  bool      // it gets connections before its first result
+	starting  bool      // its first results trigger no slow start: the service is new, or this director has just become active
+	returned  time.Time // start of the slow start; zero = none
 	// aside means that the operator keeps new connections away: it is drained, weightless or a backup.
 	aside bool
 	// adopted is its share in the log, at which a slow start continues after the first results; 0 = none.
-	adopted      int8
-	failingSince time.Time // zero = it does not fail
+	adopted int8
+	doubt   doubt
+	failure failure
 }
 
 // strict reports whether s must use no server rather than a wrong one, such as the replica of a database.
@@ -80,6 +87,10 @@ func (j *Judge) rebuild(s *service, source *ipvs.Service, now time.Time) (former
 		}
 		s.servers[n].slots = j.slots(s, was, d, own, now)
 	}
+
+	if before == nil {
+		j.handDown(s, now)
+	}
 	return former
 }
 
@@ -106,6 +117,11 @@ func (j *Judge) slots(s *service, was *server, d ipvs.Destination, names []strin
 			}
 		} else if found {
 			slots[i].kept = before.share()
+		}
+
+		// A failure that has not been compared yet ends with its definition.
+		if slots[i].target.answer == nil && slots[i].kept == 0 {
+			slots[i].kept = was.allowed
 		}
 	}
 	return slots
@@ -142,11 +158,29 @@ func (v *server) checked() int8 {
 	return share
 }
 
+// noteWeight keeps the smallest weight that the commands report. While one has no success, the former weight stays.
+func (v *server) noteWeight() {
+	var smallest int32
+	for _, c := range v.slots {
+		a := c.current()
+		switch {
+		case !c.target.check.definition.SetsWeight():
+		case a == nil || !a.passing:
+			return
+		case smallest == 0 || a.weight != 0 && a.weight < smallest:
+			smallest = a.weight
+		}
+	}
+	v.weight = smallest
+}
+
 // adopt replaces the state with a verdict from the log. It reports whether a destination with a share in the
 // log fails its checks here.
-func (s *service) adopt(v ipvs.Verdict, now time.Time) (lost bool) {
+func (s *service) adopt(v ipvs.Verdict, drains ipvs.Drains, now time.Time) (lost bool) {
 	s.failed, s.closed, s.reopened = false, false, time.Time{}
 	s.down = v.Down
+	s.open = s.source.Standing(v, drains).Ignored
+	s.decided = now
 	for i := range s.servers {
 		one := &s.servers[i]
 		addr := s.source.Destinations[i].Addr
@@ -155,12 +189,12 @@ func (s *service) adopt(v ipvs.Verdict, now time.Time) (lost bool) {
 			one.slots[n].kept = share
 			one.slots[n].doubted = nil
 		}
-		*one = server{slots: one.slots, presumed: one.presumed, share: share, starting: share > 0}
+		*one = server{slots: one.slots, presumed: one.presumed, share: share, allowed: share, weight: v.Weight(addr), starting: share > 0}
 		if share < 100 {
 			one.adopted = share
 		}
 		if v.Dead(addr) {
-			one.failingSince = now.Add(-ipvs.DeadAfter)
+			one.failure = failure{since: now.Add(-ipvs.DeadAfter), dead: true}
 		}
 		lost = lost || share > 0 && one.checked() == 0
 		// The failure may stem from an outage of this host's own network, and flows or clients that it moves would not come back.
@@ -173,31 +207,59 @@ func (s *service) adopt(v ipvs.Verdict, now time.Time) (lost bool) {
 	return lost
 }
 
-// decide makes a new verdict. It reports whether the service has lost its last healthy destination.
-func (s *service) decide(drains ipvs.Drains, findsDead bool, now time.Time) (lost bool) {
+// decideOn makes a new verdict for s. It reports whether the service has lost its last healthy destination.
+func (j *Judge) decideOn(s *service, now time.Time) (lost bool) {
 	s.nextStep = time.Time{}
 	if s.source == nil || !s.source.Checked() {
-		s.verdict, s.down = ipvs.Verdict{}, false
+		s.verdict, s.down, s.open = ipvs.Verdict{}, false, false
 		for i := range s.servers {
-			s.servers[i] = server{share: 100}
+			s.servers[i] = server{share: 100, allowed: 100}
 		}
 		return false
 	}
-	shares, weights := s.shares(drains)
-	var sum int64
-	healthy, failing, anyResting := 0, false, false
+
+	s.noteFailures(now)
+	shares, weights := s.shares(j.drains, now)
+	if j.compares && !s.strict() {
+		comparison{s, shares, weights, j.drains, &j.requests, now}.hold()
+	}
+
+	healthy, lost := s.count(shares, weights, now)
+	s.down = s.isDown(shares, weights)
+	s.open = s.failsOpen(shares, weights, j.drains)
+	s.verdict = ipvs.Verdict{Down: s.down}
+	for i, d := range s.source.Destinations {
+		one, resting := &s.servers[i], weights[i] == 0
+		one.share, one.allowed = s.ramp(one, d, resting, shares[i], healthy, now), shares[i]
+		one.noteWeight()
+		one.failure.dead = j.findsDead && s.dead(one, resting, now)
+
+		share := ipvs.Share{Address: d.Addr, Percent: uint8(one.share), Dead: one.failure.dead}
+		if one.share > 0 {
+			share.Weight = one.weight
+		}
+		if share.Percent < 100 || share.Weight != 0 {
+			s.verdict.Shares = append(s.verdict.Shares, share)
+		}
+	}
+	return lost
+}
+
+// count returns the number of healthy destinations, excluding backups, and whether the last one has just been lost.
+func (s *service) count(shares []int8, weights []int64, now time.Time) (healthy int, lost bool) {
+	var failing, anyResting bool
 	for i, d := range s.source.Destinations {
 		switch {
 		case d.Backup:
 		case weights[i] == 0:
 			anyResting = true
 		case shares[i] > 0:
-			sum += weights[i]
 			healthy++
 		default:
 			failing = true
 		}
 	}
+
 	switch {
 	case healthy == 0 && failing:
 		lost = !s.failed
@@ -207,19 +269,35 @@ func (s *service) decide(drains ipvs.Drains, findsDead bool, now time.Time) (los
 	case healthy > 0 && s.closed:
 		s.failed, s.closed, s.reopened = false, false, now
 	}
-	s.down = !s.source.Health.IsUp(!s.down, sum)
-	s.verdict = ipvs.Verdict{Down: s.down}
+	return healthy, lost
+}
+
+// isDown reports whether these shares leave the service below its quorum.
+func (s *service) isDown(shares []int8, weights []int64) bool {
+	var sum int64
 	for i, d := range s.source.Destinations {
-		one, resting := &s.servers[i], weights[i] == 0
-		share := s.ramp(one, d, resting, shares[i], healthy, now)
-		one.noteFailure(now)
-		dead := findsDead && resting && s.dead(one, now)
-		if share < 100 {
-			s.verdict.Shares = append(s.verdict.Shares, ipvs.Share{Address: d.Addr, Percent: uint8(share), Dead: dead})
+		if !d.Backup && shares[i] > 0 {
+			sum += weights[i]
 		}
-		one.share = share
 	}
-	return lost
+	return !s.source.Health.IsUp(!s.down, sum)
+}
+
+// failsOpen reports whether kernels would ignore a verdict with these shares.
+func (s *service) failsOpen(shares []int8, weights []int64, drains ipvs.Drains) bool {
+	var v ipvs.Verdict
+	for i, d := range s.source.Destinations {
+		serves := shares[i] > 0 && weights[i] > 0 && !d.Backup
+		if serves && s.source.Health.FailOpen <= 0 { // spares large services the rest
+			return false
+		}
+		if shares[i] == 0 {
+			v.Shares = append(v.Shares, ipvs.Share{Address: d.Addr})
+		}
+	}
+
+	v.Down = s.isDown(shares, weights)
+	return s.source.Standing(v, drains).Ignored
 }
 
 // decideAgain asks for another call of decide at that time.
@@ -234,8 +312,9 @@ func (s *service) decideAgain(at time.Time) {
 //
 // A new destination must not take connections from those that are known to be serving. If there are none, it
 // gets connections at once, and keeps them until its first result: a new service must not depend on
-// the order in which its destinations answer. The exception is a strict service.
-func (s *service) shares(drains ipvs.Drains) (shares []int8, weights []int64) {
+// the order in which its destinations answer. The exception is a strict service. A destination that a kernel was
+// using before the table had the service waits in no service; see Judge.Inherit.
+func (s *service) shares(drains ipvs.Drains, now time.Time) (shares []int8, weights []int64) {
 	shares, weights = make([]int8, len(s.servers)), make([]int64, len(s.servers))
 	var healthy, failing, spare bool // known destinations with a weight; spare is a healthy backup
 	for i, d := range s.source.Destinations {
@@ -254,7 +333,12 @@ func (s *service) shares(drains ipvs.Drains) (shares []int8, weights []int64) {
 	served := healthy || spare && failing
 	for i := range s.servers {
 		one := &s.servers[i]
-		one.presumed = shares[i] == unknown && !s.strict() && (one.presumed || !served)
+		inherited := shares[i] == unknown && now.Before(one.inherited)
+		if inherited {
+			s.decideAgain(one.inherited)
+		}
+
+		one.presumed = inherited || shares[i] == unknown && !s.strict() && (one.presumed || !served)
 		if one.presumed {
 			shares[i] = 100
 		}

@@ -43,12 +43,16 @@ type target struct {
 	check  *check
 	answer *answer    // nil = no result yet
 	users  []*service // once for each of their destinations
+	// requested and hurried are the newest Since of a health.Request, and of one with Hurry.
+	requested, hurried time.Time
 }
 
 // answer is the newest result of a target.
 type answer struct {
 	passing  bool
-	share    int8 // if passing, 1 to 100
+	share    int8  // if passing, 1 to 100
+	weight   int32 // if passing; 0 = the table's
+	evidence health.Evidence
 	flapping bool
 	since    time.Time
 	reason   string
@@ -77,6 +81,14 @@ func (c slot) share() int8 {
 		return 0
 	}
 	return c.kept
+}
+
+// current returns the target's answer, or nil if it has none that counts.
+func (c slot) current() *answer {
+	if a := c.target.answer; a != c.doubted {
+		return a
+	}
+	return nil
 }
 
 // withheld reports whether the target is failing and its failures do not count.

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
+
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
@@ -29,7 +31,7 @@ import (
 
 // Servers is what a Director needs to know about the real servers. *servers.Checker implements it.
 type Servers interface {
-	Verdicts() *ipvs.Verdicts
+	Ruling() *servers.Ruling
 	Effective(state fsm.State) ipvs.Effective
 	CutOff() *fault.Fault
 	SetAble(able bool)

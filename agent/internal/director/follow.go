@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
+
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
@@ -92,11 +94,10 @@ type follower struct {
 
 	waits bool // this director copies no connections, perhaps for lack of a backup daemon
 
-	judged struct { // the last result of table with this director's own verdicts
-		index uint64
-		from  ipvs.Table // a repair replaces it at the same index
-		own   *ipvs.Verdicts
-		table ipvs.Table
+	judged struct { // the last result of table
+		state  fsm.State
+		ruling *servers.Ruling // nil = the log's verdicts
+		table  ipvs.Table
 	}
 
 	nudged struct{ given, result ipvs.Table } // the last call of withInternal
@@ -188,9 +189,10 @@ func (f *follower) localState() localState {
 }
 
 // desired returns the state that this director's kernel must have in role.
-func (f *follower) desired(state fsm.State, role syncd.Role) reconcile.Desired {
+func (f *follower) desired(newest fsm.State, role syncd.Role) reconcile.Desired {
+	table, state := f.table(newest)
 	return reconcile.Desired{
-		Table:     f.withInternal(f.table(state)),
+		Table:     f.withInternal(table),
 		Written:   state.Effective().Merged(),
 		Deadlines: state.Effective().Drains().Timed(),
 		Revision:  state.Revision(),
@@ -210,16 +212,17 @@ func (f *follower) withInternal(t ipvs.Table) ipvs.Table {
 	return f.nudged.result
 }
 
-// table returns the table for the kernel: the operator's, changed by drains and by health check verdicts. The
-// active director uses its own verdicts, and the others use those in the log.
-func (f *follower) table(state fsm.State) ipvs.Table {
-	e, own := state.Effective(), f.servers.Verdicts()
-	if own == nil {
-		return e.Table()
+// table returns the table for the kernel, and the state from which it comes: the operator's table, changed by drains and
+// by health check verdicts. Standbys use the verdicts in the log. The active director uses its own, and takes a new
+// state only together with them, so that no server gets clients, or ends fail_open, merely because it has no verdict yet.
+func (f *follower) table(newest fsm.State) (ipvs.Table, fsm.State) {
+	j := &f.judged
+	switch r := f.servers.Ruling(); {
+	case r == nil:
+		j.state, j.ruling, j.table = newest, nil, newest.Effective().Table()
+	case r != j.ruling && r.State.Index() >= j.state.Index(): // the table only moves forward
+		e := r.State.Effective()
+		j.state, j.ruling, j.table = r.State, r, e.WithVerdicts(e.Verdicts().Difference(*r.Verdicts)...).Table()
 	}
-	if f.judged.index != state.Index() || !f.judged.from.Same(state.Table()) || f.judged.own != own { // equal tables must be the same object
-		f.judged.index, f.judged.from, f.judged.own = state.Index(), state.Table(), own
-		f.judged.table = e.WithVerdicts(e.Verdicts().Difference(*own)...).Table()
-	}
-	return f.judged.table
+	return j.table, j.state
 }

@@ -38,6 +38,9 @@ const (
 	Ports  = "ports"  // handshakes.Copy -> nothing
 	Forget = "forget" // api.ForgetRequest -> bool: did the director know the port?
 
+	InUse   = "in-use"  // []ipvs.ServiceKey -> []inherited.Service; before the table takes these services
+	Inherit = "inherit" // []inherited.Service -> nothing: what all directors have answered
+
 	SyncAddresses = "sync-addresses" // nothing -> []netip.Addr: of the director's sync interface
 	ServerOrder   = "server-order"   // []ipvs.ServiceKey -> []serverorder.Order
 )

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/inherited"
+
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
@@ -75,6 +77,7 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 		return plan, nil, err
 	}
 	plan.Warnings = append(plan.Warnings, r.Breaks(ctx, before, after, plan.VIPs, w.Granted)...)
+	plan.Warnings = append(plan.Warnings, inherited.Announce(ctx, r.node, before.Table(), after.Table())...)
 	return plan, after.Regrouped(before), nil
 }
 

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/inherited"
+
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
@@ -55,15 +57,15 @@ type Checker struct {
 	prober  *health.Prober
 	events  *events.Log
 
-	verdicts  atomic.Pointer[ipvs.Verdicts] // nil = this node follows the log; run writes it
-	changed   notify.Change                 // of verdicts, blind, cutOff and short.reason
-	compared  notify.Change                 // secondOpinion has a new answer
-	questions chan []health.Target          // size 1: for other directors; see secondOpinion
-	queries   chan func(*judge.Judge)       // run calls them
-	adopted   *ipvs.Verdicts                // at the start of the latest active role; nil = none; only run and its queries use it
-	newest    atomic.Pointer[survey]        // for status; nil = none yet; observe writes it
-	blind     atomic.Bool                   // other directors reach servers that this one cannot; secondOpinion writes it
-	cutOff    atomic.Pointer[fault.Fault]   // only this director cannot reach some servers; nil = unknown; secondOpinion writes it
+	ruling    atomic.Pointer[Ruling]      // nil = this node follows the log; run writes it
+	changed   notify.Change               // of ruling, blind, cutOff and short.reason
+	compared  notify.Change               // secondOpinion has a new answer
+	questions chan []health.Target        // size 1: for other directors; see secondOpinion
+	queries   chan func(*judge.Judge)     // run calls them
+	adopted   *ipvs.Verdicts              // at the start of the latest active role; nil = none; only run and its queries use it
+	newest    atomic.Pointer[survey]      // for status; nil = none yet; observe writes it
+	blind     atomic.Bool                 // other directors reach servers that this one cannot; secondOpinion writes it
+	cutOff    atomic.Pointer[fault.Fault] // only this director cannot reach some servers; nil = unknown; secondOpinion writes it
 	short     shortfall
 	deputy    deputy
 
@@ -113,12 +115,27 @@ func (c *Checker) Start(ctx, host context.Context, group *errgroup.Group) {
 func (c *Checker) SetNamed(n health.Named) { c.prober.SetNamed(n) }
 
 // Verdicts returns this director's own verdicts, or nil if it follows those in the log. The pointer changes only with them.
-func (c *Checker) Verdicts() *ipvs.Verdicts { return c.verdicts.Load() }
+func (c *Checker) Verdicts() *ipvs.Verdicts {
+	if r := c.ruling.Load(); r != nil {
+		return r.Verdicts
+	}
+	return nil
+}
+
+// A Ruling is a director's own verdicts, with the state for which it has made them. A newer table may have servers
+// that they lack, which would count as healthy.
+type Ruling struct {
+	State    fsm.State
+	Verdicts *ipvs.Verdicts
+}
+
+// Ruling returns nil if this director follows the verdicts in the log.
+func (c *Checker) Ruling() *Ruling { return c.ruling.Load() }
 
 // CutOff returns a fault if only this director cannot reach some servers, otherwise nil.
 func (c *Checker) CutOff() *fault.Fault { return c.cutOff.Load() }
 
-// Changed returns a channel that is closed when Verdicts, CutOff or StandsAside may have changed.
+// Changed returns a channel that is closed when Ruling, CutOff or StandsAside may have changed.
 func (c *Checker) Changed() <-chan struct{} { return c.changed.Next() }
 
 // Faults returns the faults of the real servers and their checks, unless they were found in the other role.
@@ -133,7 +150,7 @@ func (c *Checker) Faults(active bool) []fault.Fault {
 // those in the log.
 func (c *Checker) Effective(state fsm.State) ipvs.Effective {
 	e := state.Effective()
-	if own := c.verdicts.Load(); own != nil {
+	if own := c.Verdicts(); own != nil {
 		return e.WithVerdicts(e.Verdicts().Difference(*own)...)
 	}
 	return e
@@ -170,11 +187,14 @@ func (c *Checker) run(ctx context.Context) error {
 				work.Again++
 			}
 			judged, asked = judges, asks
+			j.Compare(judges, now)
 			work.Checks, work.Targets, work.Pace = state.Table().Checks(), j.Targets(), paceOf(judges, state.Table())
 			work.Undamped = j.Undamped()
+			work.Evidence = judges
 			c.prober.Set(work)
 			j.Advance(now)
-			c.publish(judges, j.Verdicts())
+			c.prober.Request(j.Requests())
+			c.publish(judges, state, j.Verdicts())
 			if question := j.Question(now); asks && question != nil {
 				select {
 				case c.questions <- question:
@@ -199,19 +219,38 @@ func (c *Checker) run(ctx context.Context) error {
 	}
 }
 
-// publish sets the verdicts that this director's own kernel follows. A director that is not active
-// follows the log instead.
-func (c *Checker) publish(active bool, v ipvs.Verdicts) {
-	before := c.verdicts.Load()
-	switch {
-	case !active && before == nil, active && before != nil && before.Same(v):
+// publish sets the verdicts that this director's own kernel follows, which are for state. A director that is not
+// active follows the log instead.
+func (c *Checker) publish(active bool, state fsm.State, v ipvs.Verdicts) {
+	before := c.ruling.Load()
+	if !active {
+		if before != nil {
+			c.ruling.Store(nil)
+			c.changed.Tell()
+		}
 		return
-	case active:
-		c.verdicts.Store(&v)
-	default:
-		c.verdicts.Store(nil)
 	}
+
+	next := Ruling{State: state, Verdicts: &v}
+	if before != nil && before.Verdicts.Same(v) {
+		next.Verdicts = before.Verdicts
+		// A repair replaces the table at the same index.
+		if before.State.Index() == state.Index() && before.State.Table().Same(state.Table()) {
+			return
+		}
+	}
+	c.ruling.Store(&next)
 	c.changed.Tell()
+}
+
+// Inherit tells the judge which servers the kernels use in services that the table is about to take over.
+func (c *Checker) Inherit(ctx context.Context, services []inherited.Service) (struct{}, error) {
+	return struct{}{}, c.ask(ctx, func(j *judge.Judge) {
+		now := time.Now()
+		for _, s := range services {
+			j.Inherit(s.Key, s.Servers, now)
+		}
+	})
 }
 
 // ask calls query with the judge, in the goroutine that owns it.

@@ -12,7 +12,7 @@ import (
 func (c *Checker) Followed() (table ipvs.Table, verdicts ipvs.Verdicts, active, ok bool) {
 	ok = c.role.Get().CaughtUp
 	state := c.replica.State()
-	if own := c.verdicts.Load(); own != nil {
+	if own := c.Verdicts(); own != nil {
 		return state.Table(), *own, true, ok
 	}
 	return state.Table(), state.Effective().Verdicts(), false, ok

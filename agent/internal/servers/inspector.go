@@ -49,7 +49,7 @@ func (i Inspector) Probe(ctx context.Context, probe api.Probe) (api.ProbeResult,
 	}
 	trace := i.checker.prober.Once(ctx, check, health.TargetOf(check, probe.Service, probe.Address))
 	result := api.ProbeResult{
-		Node: i.checker.name, Passing: trace.Passing, Share: int(trace.Share), Reason: trace.Reason,
+		Node: i.checker.name, Passing: trace.Passing, Share: int(trace.Share), Weight: trace.Weight, Reason: trace.Reason,
 		Missing: trace.Missing, TookMS: milliseconds(trace.Took),
 	}
 	for _, step := range trace.Steps {

@@ -26,7 +26,7 @@ var reportOfDead = fsm.Command{Request: fsm.Report{Services: []ipvs.ServiceVerdi
 // for successors. Verdicts from a director that is cut off would deprive them of healthy servers, and they know
 // from their own probes which servers are dead.
 func (c *Checker) reported() *ipvs.Verdicts {
-	own := c.verdicts.Load()
+	own := c.Verdicts()
 	if c.deputy.judges.Load() {
 		return nil
 	}

@@ -85,7 +85,7 @@ func (c *Checker) survey(ctx context.Context) *survey {
 	_ = c.ask(ctx, func(j *judge.Judge) {
 		state := c.replica.State()
 		s = survey{
-			active: c.verdicts.Load() != nil, deputy: c.deputy.judges.Load(), adopted: c.adopted,
+			active: c.Verdicts() != nil, deputy: c.deputy.judges.Load(), adopted: c.adopted,
 			table: state.Table(), drains: state.Effective().Drains(), verdicts: j.Verdicts(),
 		}
 		withheld = j.Withheld()
