@@ -158,6 +158,8 @@ func printProbe(out io.Writer, probe api.Probe, r api.ProbeResult) error {
 		verdict = "has no result; the cause is on " + r.Node + ": " + r.Reason
 	case !r.Passing:
 		verdict = "fails: " + r.Reason
+	case r.Weight > 0:
+		verdict = fmt.Sprintf("passes, with the weight %d", r.Weight)
 	case r.Share < 100:
 		verdict = fmt.Sprintf("passes, with %d%% of its weight", r.Share)
 	}

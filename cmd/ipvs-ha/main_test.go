@@ -926,6 +926,8 @@ func TestExitStatus(t *testing.T) {
 		{name: "limit 0", args: "events --limit 0", want: exitUsage, says: "--limit \"0\": must be a whole number from 1 to 2000\n"},
 		{name: "empty scheduler", args: "service add fwmark://1 --scheduler=", want: exitUsage, says: "--scheduler: unknown scheduler \"\"; must be one of dh, fo,"},
 		{name: "unknown scheduler", args: "service add fwmark://1 --scheduler quick", want: exitUsage, says: "--scheduler: unknown scheduler \"quick\"; must be one of dh, fo,"},
+		{name: "when-down", args: "service add fwmark://1 --when-down stop", want: exitUsage, says: "--when-down: \"stop\" is not auto, drain or remove"},
+		{name: "remove-after", args: "service add fwmark://1 --remove-after soon", want: exitUsage, says: "--remove-after: "},
 		{name: "netmask in words", args: "service add fwmark://1 --persistence-timeout 5m --netmask c", want: exitUsage, says: "--netmask \"c\": must be an IPv4 netmask such as 255.255.255.0"},
 		{name: "netmask with a gap", args: "service add fwmark://1 --persistence-timeout 5m --netmask 255.0.255.0", want: exitUsage, says: "--netmask: 255.0.255.0 has a gap"},
 		{name: "engine", args: "service add udp://10.9.0.1:53 --persistence-timeout 5m --engine http", want: exitUsage, says: "--engine \"http\": must be sip"},

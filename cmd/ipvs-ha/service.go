@@ -74,6 +74,7 @@ type serviceFlags struct {
 	prefix                                             uint8
 	snat                                               snatValue
 	vip, addVIP                                        bool
+	whenDown, removeAfter                              string
 	flags, checks                                      []string
 	servers                                            serverFlags
 	check                                              checkFlags
@@ -88,6 +89,8 @@ func (f *serviceFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.engine, "engine", "", "persistence engine: sip, or empty for none")
 	flags.StringSliceVar(&f.flags, "flags", nil, "service and scheduler flags, separated by commas: one-packet, sh-fallback, sh-port, mh-fallback, mh-port, flag-1, flag-2, flag-3")
 	flags.StringSliceVar(&f.checks, "checks", nil, "health `checks` of the servers, separated by commas: tcp, ping, or names from the table's checks; empty: none")
+	flags.StringVar(&f.whenDown, "when-down", "auto", "what happens to a server that fails its checks: drain gives it weight 0, remove also ends its connections, auto chooses")
+	flags.StringVar(&f.removeAfter, "remove-after", "", "end the connections of a server that has failed its checks for this `duration`, 1s to 24h; 0 sets no limit")
 	flags.BoolVar(&f.vip, "vip", true, "let the active director own the service's address, if the table's vips are auto")
 	flags.BoolVar(&f.addVIP, "add-vip", false, "make the service's address, and those of --snat, VIPs in the same change, unless they are already")
 	flags.VarPF(&f.snat, "snat", "", "source NAT: the servers get masq, see the service's address instead of the client's, and need no preparation; also --snat=auto, --snat=off, or up to 64 VIPs as --snat=A,B").NoOptDefVal = "true"
@@ -95,6 +98,27 @@ func (f *serviceFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.comment, "comment", "", "comment, at most 256 bytes")
 	f.servers.add(cmd)
 	f.check.add(cmd)
+}
+
+// changeHealth sets the fields of h whose flags are on the command line.
+func (f *serviceFlags) changeHealth(cmd *cobra.Command, h *ipvs.Health) (err error) {
+	if cmd.Flags().Changed("when-down") {
+		if err := h.WhenDown.UnmarshalText([]byte(strings.ToLower(f.whenDown))); err != nil {
+			return usagef("--when-down: %w", err)
+		}
+	}
+
+	switch {
+	case !cmd.Flags().Changed("remove-after"):
+	case typed.Off(f.removeAfter):
+		h.RemoveAfter = 0
+	default:
+		h.RemoveAfter, err = typed.Seconds(f.removeAfter)
+	}
+	if err != nil {
+		return usagef("--remove-after: %w", err)
+	}
+	return nil
 }
 
 // change sets the fields of s whose flags are on the command line, except for those of f.servers and f.check.
@@ -111,6 +135,9 @@ func (f *serviceFlags) change(cmd *cobra.Command, s *ipvs.Service) error {
 		return err
 	}
 	if err := changeChecks(cmd, f.checks, &s.Checks); err != nil {
+		return err
+	}
+	if err := f.changeHealth(cmd, &s.Health); err != nil {
 		return err
 	}
 	if given("vip") {

@@ -220,8 +220,9 @@ func (c *conflicts) health() {
 	} else {
 		up := int64(c.Health.Quorum) + int64(c.Health.Hysteresis)
 		c.fails(c.servers > 0 && up > c.weight, "the weights add up to less than health.quorum and hysteresis, so the service cannot come up", "lower these, or raise the weights")
-		c.fails(c.Key.Has(ipvs.UDP) && !c.onePacket && c.Health.WhenDown == ipvs.WhenDownDrain,
+		c.fails(c.Key.Has(ipvs.UDP) && !c.onePacket && c.Health.WhenDown == ipvs.WhenDownDrain && c.Health.RemoveAfter == 0,
 			"with when_down: drain, UDP clients that keep sending stay with a server that is down", "remove when_down")
+		c.removeAfter()
 	}
 	c.add(c.any(func(d ipvs.Destination) bool { return d.Backup }) && c.any(func(d ipvs.Destination) bool {
 		return !d.Backup && d.Weight > 0 && len(c.ChecksOf(d).List()) == 0
@@ -229,6 +230,17 @@ func (c *conflicts) health() {
 	if name := c.foreignCheck(); name != "" {
 		c.add(true, fmt.Sprintf("the check %s does not use %s, so it tests another port than the service's, and fails unless the server listens there too", name, c.Key.Protocol),
 			"use a check of the service's protocol, or name the port in the check")
+	}
+}
+
+// removeAfter warns where the key looks like a delay, but a failed server is removed at once.
+func (c *conflicts) removeAfter() {
+	switch {
+	case c.Health.RemoveAfter == 0:
+	case c.table.PersistentClients().StayIn(c.Service):
+		c.add(true, "health.remove_after has no effect, because persistent_clients: stay removes a failed server at once", "remove one of the two keys")
+	case c.RemovesFailed():
+		c.add(true, "health.remove_after concerns only drained servers here, because this service removes other failed servers at once", "to delay that too, set when_down: drain")
 	}
 }
 

@@ -252,7 +252,7 @@ func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
 			if destination.Weight == 0 && health.Phase == ipvs.PhaseLeaving {
 				remedy += "; " + d.endNow(health)
 			}
-			f.cause(api.CauseDown, message, remedy)
+			f.cause(api.CauseDown, message, remedy+d.endLater(f, s, health))
 		case one.all("SYN_RECV") && d.dropped(destination.Addr):
 			f.fact("the client's connections to %s stay half open (%d SYN_RECV)", one.Server, one.states["SYN_RECV"])
 		case one.all("SYN_RECV"):

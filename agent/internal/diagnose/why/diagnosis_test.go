@@ -255,6 +255,22 @@ func TestDiagnosis(t *testing.T) {
 			facts: []string{open}, causes: []api.CauseCode{api.CauseDown}, message: "(tcp: timeout), and the client has connections to it", remedy: "repair the server",
 		},
 		{
+			name: "a client hangs on a dead server", table: table, flows: []flow{inState("10.1.0.21:443", "ESTABLISHED", 2)},
+			change: func(d *diagnosis) {
+				d.health = []api.ServerHealth{{Address: d.servers[0].Addr, State: api.ServerDown, Phase: ipvs.PhaseLeaving, Check: "tcp", Reason: "timeout"}}
+			},
+			facts: []string{open}, causes: []api.CauseCode{api.CauseDown}, message: "the client has connections to it", remedy: ":443 --remove-after 30s",
+		},
+		{
+			name: "a client hangs until remove_after", table: shop(func(s *ipvs.Service) { s.Health.RemoveAfter = 60 }),
+			flows: []flow{inState("10.1.0.21:443", "ESTABLISHED", 2)},
+			change: func(d *diagnosis) {
+				d.health = []api.ServerHealth{{Address: d.servers[0].Addr, State: api.ServerDown, Phase: ipvs.PhaseLeaving, Check: "tcp", Reason: "timeout"}}
+			},
+			facts:  []string{open, "the connections to 10.1.0.21:443 end when it has failed for 1m (health.remove_after)"},
+			causes: []api.CauseCode{api.CauseDown}, message: "the client has connections to it", remedy: "repair the server",
+		},
+		{
 			name: "no healthy server, and a client that has not tried", table: table,
 			change: func(d *diagnosis) {
 				d.servers[1].Weight = 0

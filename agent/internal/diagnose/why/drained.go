@@ -21,7 +21,19 @@ func (d diagnosis) judgeDrained(f *findings, s *ipvs.Service, h api.ServerHealth
 	if s.RemovesDead() {
 		f.fact("this service normally moves the clients of a drained server after it has failed for %s", ipvs.DeadAfter)
 	}
-	f.cause(api.CauseDown, fmt.Sprintf("%s and fails its checks (%s), and the client has connections to it", drainedText(h), h.Cause()), d.endNow(h))
+	f.cause(api.CauseDown, fmt.Sprintf("%s and fails its checks (%s), and the client has connections to it", drainedText(h), h.Cause()), d.endNow(h)+d.endLater(f, s, h))
+}
+
+// endLater says when the clients of a failed server with weight 0 will be told, or returns a remedy for that.
+func (d diagnosis) endLater(f *findings, s *ipvs.Service, h api.ServerHealth) (remedy string) {
+	switch {
+	case h.Phase != ipvs.PhaseLeaving:
+	case s.Health.RemoveAfter != 0:
+		f.fact("the connections to %s end when it has failed for %s (health.remove_after)", h.Address, s.Health.RemoveAfter)
+	case h.State != api.ServerDrained || !s.RemovesDead():
+		return fmt.Sprintf("; so that the clients of a failed server do not hang, set health.remove_after: ipvs-ha service set %s --remove-after 30s", s.Key)
+	}
+	return ""
 }
 
 // judgeStaying explains a template whose server has weight 0, in a table that lets persistent clients stay.
