@@ -45,7 +45,7 @@ var oracleChecks = []struct {
 	{name: "UDP reply", conf: "UDP_CHECK {\nconnect_port 85\npayload ff01\nrequire_reply ffXX 75\nmin_reply_length 3\n}"},
 	{name: "PING", conf: "PING_CHECK {\n}"},
 	{name: "MISC", conf: "MISC_CHECK {\nmisc_path \"/run/check 10.9.0.21 'two words'\"\nmisc_timeout 10\n}"},
-	{name: "MISC dynamic", conf: "MISC_CHECK {\nmisc_path /run/weigh\nmisc_timeout 10\nmisc_dynamic\n}", weights: [2]string{"10", "3"}},
+	{name: "MISC dynamic", conf: "MISC_CHECK {\nmisc_path /run/weigh\nmisc_timeout 10\nmisc_dynamic\n}", weights: [2]string{"10", "47"}},
 }
 
 // TestOracleChecks compares which servers are in service with keepalived and with its imported
@@ -66,7 +66,7 @@ func TestOracleChecks(t *testing.T) {
 			side.net().Address(h.ns, "eth0", h.address+"0/24")
 			h.write("/run/client.pem", s.certificate)
 			h.write("/run/check", "#!/bin/sh\n[ \"$1,$2\" = '10.9.0.21,two words' ] && [ ! -e /run/off ]\n")
-			h.write("/run/weigh", "#!/bin/sh\n[ ! -e /run/off ] || exit 5\n")
+			h.write("/run/weigh", "#!/bin/sh\n[ ! -e /run/off ] || exit 49\n")
 		}
 	}
 	o.start()

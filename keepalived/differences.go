@@ -76,7 +76,7 @@ func (s notedService) noteRareFailures() {
 		text += ". A server of weight 0 keeps its connections when it fails"
 	}
 	if !s.inhibits() && s.mayRefuse() {
-		text += ". health: {fail_open: never, when_down: remove} comes closest to keepalived. Set both only after the takeover, or it breaks all connections"
+		text += ". health: {fail_open: never, when_down: remove} comes closest to keepalived"
 	}
 	s.note("real_server", text+seeClients)
 }

@@ -12,7 +12,7 @@ func TestNotesAboutClients(t *testing.T) {
 	const (
 		refuse   = "to refuse clients, set health: {fail_open: never}"
 		remove   = "to remove it, set health: {when_down: remove}"
-		strict   = "both only after the takeover"
+		strict   = "comes closest to keepalived"
 		reset    = "expire_nodest_conn"
 		stay     = "persistent_clients: stay"
 		inhibits = "persistent clients to a failed server"

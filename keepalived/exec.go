@@ -37,7 +37,7 @@ func (c *converter) miscCheck(check *statement, p probe) []probe {
 	}
 	for _, s := range check.All("misc_dynamic") {
 		p.dynamic = true
-		c.notes.add(Lost, s.Line, "misc_dynamic", "the exit status still sets the weight, in steps of 1%% of the weight in the table, but never above it; give the server the highest weight that the script reports")
+		c.notes.add(Differs, s.Line, "misc_dynamic", "the exit status still sets the weight, but status 2 fails the check. A quorum counts the weights in the table, and a server of weight 0 there stays unused")
 	}
 	for _, s := range check.All("user") {
 		c.notes.add(Differs, s.Line, "user", "the command runs as the checker's user, not as %s", s.Rest())
@@ -52,7 +52,7 @@ const ownCommands = limits.Items * 3 / 4
 // exec returns the check that runs the command of p for d, and defines the command. It returns nil if
 // there can be none.
 func (c *converter) exec(p probe, d ipvs.Destination) *ipvs.ExecCheck {
-	l, check := &c.local, &ipvs.ExecCheck{}
+	l, check := &c.local, &ipvs.ExecCheck{AbsoluteWeight: p.dynamic && !opensFile(p.command)}
 	yaml, ok := commandOf(commandFor(p, d))
 	if l.commands[yaml] == "" && len(l.commands) >= ownCommands && !p.dynamic && !opensFile(p.command) {
 		yaml, ok = commandOf(p.command[:1])
@@ -83,9 +83,7 @@ func commandFor(p probe, d ipvs.Destination) []string {
 	switch {
 	case opensFile(p.command):
 	case p.dynamic: // a status from 2 is the weight plus 2
-		return []string{"/bin/sh", "-c", fmt.Sprintf(
-			`(exec %s) >/dev/null 2>&1; s=$?; [ $s -lt 2 ] && exit $s; p=$(((s - 2) * 100 / %d)); echo weight=$((p > 100 ? 100 : s > 2 && p < 1 ? 1 : p))%%`,
-			script, max(d.Weight, 1))}
+		return []string{"/bin/sh", "-c", fmt.Sprintf(`(exec %s) >/dev/null 2>&1; s=$?; [ $s -lt 2 ] && exit $s; echo weight=$((s - 2))`, script)}
 	case shared:
 		return []string{"/bin/sh", "-c", "exec " + script}
 	}
