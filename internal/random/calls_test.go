@@ -163,7 +163,6 @@ func (r *run) addCalls(at *seat) {
 // that brings a server back.
 func (r *run) exposeCalls() {
 	f := &r.farm
-	r.noteUnreachableServers()
 	history := r.history(f.vip)
 	owners := history[max(0, f.owners-1):]
 	f.owners = len(history)

@@ -9,13 +9,14 @@ import (
 )
 
 // The farm is a TCP and a UDP service whose real servers leave and return. Its first server always serves, so that
-// every client has somewhere to go, and fail_open does not apply.
+// every client has somewhere to go. It fails its check only together with all others.
 type farm struct {
-	vip     string
-	ports   []int
-	delay   time.Duration // 0: no delete_delay
-	servers []*server
-	seats   []*seat
+	vip         string
+	ports       []int
+	delay       time.Duration // 0: no delete_delay
+	removeAfter time.Duration // 0: no health.remove_after
+	servers     []*server
+	seats       []*seat
 
 	// latest is the target of the last action.
 	latest *server
@@ -52,6 +53,10 @@ func fitsDeleteDelay(r *run) bool {
 	return r.has("farm") && r.knowsIn("table", "delete_delay", `services: [{service: "tcp://192.0.2.1:80", delete_delay: 20s}]`)
 }
 
+func fitsRemoveAfter(r *run) bool {
+	return hasChecks(r) && r.knowsIn("table", "remove_after", `services: [{service: "tcp://192.0.2.1:80", health: {remove_after: 20s}}]`)
+}
+
 func hasChecks(r *run) bool { return r.has("farm") && !r.has("unchecked") }
 
 func addFarm(r *run) {
@@ -66,6 +71,9 @@ func addFarm(r *run) {
 	if r.has("delete-delay") {
 		f.delay = oneOf(r, 10*time.Second, 20*time.Second, 20*time.Second, time.Hour)
 	}
+	if r.has("remove-after") {
+		f.removeAfter = oneOf(r, 5*time.Second, 15*time.Second, time.Hour)
+	}
 	if hasChecks(r) {
 		r.table["checks"] = object{"ready": object{"tcp": object{}, "port": checkPort}}
 	}
@@ -74,7 +82,7 @@ func addFarm(r *run) {
 	}
 	r.addFarmService("tcp")
 	r.addFarmService("udp")
-	r.note("the farm is at %s; delete_delay: %s", f.vip, f.delay)
+	r.note("the farm is at %s; delete_delay: %s; remove_after: %s", f.vip, f.delay, f.removeAfter)
 	r.t.Cleanup(func() {
 		f.hangUp(anyCall)
 		r.t.Logf("the farm: %v", f.tally)
@@ -126,7 +134,7 @@ func (r *run) addFarmService(protocol string) {
 	f := &r.farm
 	var destinations []object
 	for _, s := range f.servers {
-		at := &seat{server: s, protocol: protocol}
+		at := &seat{server: s, protocol: protocol, removeAfter: f.removeAfter}
 		s.seats = append(s.seats, at)
 		f.seats = append(f.seats, at)
 		destinations = append(destinations, r.destination(s, listed))
@@ -137,6 +145,9 @@ func (r *run) addFarmService(protocol string) {
 	}
 	if r.has("snat") {
 		service["snat"] = "auto"
+	}
+	if f.removeAfter > 0 {
+		service["health"] = object{"remove_after": f.removeAfter.String()}
 	}
 	if f.delay > 0 {
 		service["delete_delay"] = f.delay.String()

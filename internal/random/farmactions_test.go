@@ -28,6 +28,7 @@ var serverActions = slices.Concat(departures, serverFailures, []action{
 	relist("server-weight-1", 3, weightless, listed),
 	relist("server-retire", 2, weightless, deleted),
 	relist("server-add", 5, deleted, listed),
+	{"servers-fail-together", 4, false, func(r *run) bool { return hasChecks(r) && r.thisVersion() }, failTogether},
 	{"server-rollback", 4, false, func(r *run) bool { return r.farm.undo != nil }, rollBackFarm},
 })
 
@@ -81,6 +82,23 @@ func failCheck(r *run, s *server) {
 	s.failed = time.Now()
 	s.suspected = sooner(s.suspected, s.failed)
 	s.check.Close()
+}
+
+// failTogether makes all servers fail their check for a while, as a restart of their database does. The model does not
+// hear of it, because no client may notice.
+func failTogether(r *run) {
+	length := oneOf(r, time.Second, 1500*time.Millisecond, 2*time.Second, 4*time.Second, 8*time.Second, 30*time.Second)
+	r.note("all servers fail their check for %s", length)
+	r.farm.tally["common-failure"]++
+
+	passing := slices.DeleteFunc(slices.Clone(r.farm.servers), (*server).failing)
+	for _, s := range passing {
+		s.check.Close()
+	}
+	r.sleep(length)
+	for _, s := range passing {
+		r.listen(s)
+	}
 }
 
 func killServer(r *run, s *server) {

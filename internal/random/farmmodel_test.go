@@ -34,6 +34,8 @@ type seat struct {
 	protocol string
 	listing  listing
 	delay    timer
+	// removeAfter is that of its service; 0 = none.
+	removeAfter time.Duration
 }
 
 // A listing is what the table says about a seat.
@@ -99,22 +101,13 @@ func (s *seat) serving() bool { return !s.unsure && !s.leaving() && !s.failing()
 
 // failureRemoves reports whether a failure that began at this time takes the seat's clients away by now.
 func (s *seat) failureRemoves(began time.Time, leaving bool) bool {
+	if s.removeAfter > 0 && passed(began, s.removeAfter) {
+		return true
+	}
 	if leaving {
 		return s.protocol == "udp" && passed(began, shutdownTime)
 	}
 	return s.protocol == "udp" && passed(began, 0)
-}
-
-// noteUnreachableServers records that all servers fail their checks on a director that has lost their network, and that
-// no other can replace. Afterwards they pass one by one, and a UDP service removes those that are late.
-func (r *run) noteUnreachableServers() {
-	cutOff := r.some(func(h *host) bool { return h.director() && h.running() && (h.frontLost || h.unplugged) })
-	if !hasChecks(r) || !cutOff || r.mustServe() {
-		return
-	}
-	for _, s := range r.farm.servers {
-		s.suspected = sooner(s.suspected, time.Now())
-	}
 }
 
 // mayBeOut reports whether a seat may lose its clients now.
@@ -132,7 +125,8 @@ func (s *seat) mustBeOut() bool {
 // endsSoon reports whether time alone will take a seat out, and an episode can wait for that.
 func (s *seat) endsSoon() bool {
 	const most = time.Minute
-	due := passed(s.deadline.latest, -most) || passed(s.delay.latest, -most) || s.failureRemoves(s.failed, false)
+	due := passed(s.deadline.latest, -most) || passed(s.delay.latest, -most) || s.failureRemoves(s.failed, false) ||
+		s.failing() && s.removeAfter > 0 && s.removeAfter < most
 	return due && !s.unsure && !s.mustBeOut()
 }
 

@@ -90,12 +90,13 @@ var features = []feature{
 	{name: "services", odds: 1, fits: func(r *run) bool { return r.ipvs }, prepare: addService, begin: holdConnections, look: visitService, check: connectionsLive},
 	{name: "group-services", odds: 1, fits: fitsBackends, prepare: addBackends, look: visitBackends, check: backendsServe},
 	{name: "farm", odds: 0.9, fits: with("services"), prepare: addFarm, check: farmServes, settle: renewCalls},
-	// These four change the farm.
+	// These five change the farm.
 	{name: "farm-in-group", odds: 0.5, fits: func(r *run) bool { return r.has("farm") && r.has("owners") }},
 	{name: "deadlines", odds: 1, fits: fitsDeadlines},
 	{name: "delete-delay", odds: 0.75, fits: fitsDeleteDelay},
 	// With neither checks nor a delay, the manual lets the flows of a deleted server stall.
 	{name: "unchecked", odds: 0.2, fits: with("delete-delay")},
+	{name: "remove-after", odds: 0.6, fits: fitsRemoveAfter},
 }
 
 // draws reports whether the cluster gets a feature.
