@@ -16,9 +16,11 @@ import (
 
 func TestFaultsOfALimitedChecker(t *testing.T) {
 	for want, answer := range map[string]http.HandlerFunc{
-		"unknown: hidden": func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "hidden", http.StatusInternalServerError) },
+		"unknown: permission denied": func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, "permission denied", http.StatusInternalServerError)
+		},
 		`timeout after 200ms: "with ***"`: func(w http.ResponseWriter, r *http.Request) {
-			fmt.Fprintln(w, `{"running": true, "output": "with hunter2secret"}`)
+			fmt.Fprintln(w, `{"running": true, "output": "with hunter2secret\nPermission denied"}`)
 			w.(http.Flusher).Flush()
 			<-r.Context().Done()
 		},

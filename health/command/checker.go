@@ -184,6 +184,7 @@ func (c *Checker) serve(w http.ResponseWriter, r *http.Request) {
 	_ = http.NewResponseController(w).Flush()                // the command has started
 	end := p.wait(ctx, c.detach).without(q.secrets(command)) // the client does not know those of checks.commands
 	if ctx.Err() == nil {
+		end.Hindered = c.limited && end.Status != 0 && hindered(slices.Concat(command, q.Args), end.Output)
 		_ = json.NewEncoder(w).Encode(end) // fails when the client has gone
 	}
 }

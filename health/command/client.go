@@ -106,7 +106,7 @@ func (c *Client) run(ctx context.Context, q request, most int) (outcome, error) 
 	case response.Header.Get(limitedHeader) == "", interrupted:
 	case err == nil:
 		c.passed.Store(key, true)
-	case !passed || denied.MatchString(end.Output):
+	case lackedRights(q, end, err, passed):
 		err = limitedError{err}
 	}
 	return end, err

@@ -69,6 +69,8 @@ type outcome struct {
 	Signal  int    `json:"signal,omitzero"` // that terminated the command
 	Output  string `json:"output,omitzero"` // at most maxOutput bytes
 	Running bool   `json:"running,omitzero"`
+	// Hindered is set if the command has failed, and uses something that the checker's limits withhold.
+	Hindered bool `json:"hindered,omitzero"`
 }
 
 // without returns o without the secrets that a failed command repeats, as in a complaint about its arguments.

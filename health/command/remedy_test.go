@@ -10,10 +10,13 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/iotest"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 func TestRemedy(t *testing.T) {
@@ -24,7 +27,7 @@ func TestRemedy(t *testing.T) {
 			advised            bool
 		}{
 			{"undefined", "standby", "", false},
-			{"gone", "standby", "", true},
+			{"gone", "standby", "", false},
 			{"sh", "standby", "exit 1", true},
 			{"sh", "standby", "exit 0", false},
 			{"sh", "standby", "exit 1", false},
@@ -40,6 +43,117 @@ func TestRemedy(t *testing.T) {
 	}
 }
 
+// advises runs a check once in a limited checker, and reports whether its failure gets the advice.
+func advises(t *testing.T, command ...string) bool {
+	t.Helper()
+	c, stop := newClient(t, func(c *Checker) { c.limited, c.commands["check"] = true, command })
+	defer stop()
+
+	_, err := c.Run(t.Context(), "check", nil, server)
+	if err == nil {
+		t.Fatalf("%q has passed", command)
+	}
+	return Remedy(err) != ""
+}
+
+func TestRemedyFollowsTheComplaint(t *testing.T) {
+	for output, want := range map[string]bool{
+		"": false,
+		"ERROR 2026 (HY000): TLS/SSL error: SSL is required, but the server does not support it": false,
+		"ERROR 1045 (28000): Access denied for user 'root'@'10.9.0.11' (using password: YES)":    false,
+		"curl: (7) Failed to connect to 10.9.0.21 port 80: Connection refused":                   false,
+		"404 for http://10.9.0.21/home/index.html":                                               false,
+		"check: 2: mariadb: not found":                                                           false,
+		"monitor@10.9.0.21: Permission denied (publickey,password).":                             false,
+		"ERROR:  permission denied for table health":                                             false,
+
+		"cat: /etc/shadow: Permission denied":                                                   true,
+		"open /etc/key: permission denied":                                                      true,
+		"Load key \"/etc/key\": Permission denied\nx@10.9.0.21: Permission denied (publickey).": true,
+		"ping: socket: Operation not permitted":                                                 true,
+		"Failed to start haproxy.service: Access denied":                                        true,
+		"Failed to start haproxy.service: Interactive authentication required.":                 true,
+		`sudo: The "no new privileges" flag is set, which prevents sudo from running as root.`:  true,
+		"This script must be run as root":                                                       true,
+		"Can't connect to local server through socket '/tmp/mysql.sock' (2)":                    true,
+	} {
+		// In a file, the text is neither part of the command nor masked as its argument.
+		path := t.TempDir() + "/output"
+		if err := os.WriteFile(path, []byte(output), 0o600); err != nil {
+			t.Fatal(err)
+		}
+
+		if got := advises(t, "/bin/sh", "-c", `cat "/.`+path+`"; exit 1`); got != want {
+			t.Errorf("%q: advice: %t", output, got)
+		}
+	}
+}
+
+func TestRemedyFollowsWhatACheckUses(t *testing.T) {
+	for line, want := range map[string]bool{
+		"curl -sf http://10.9.0.21/tmp/ps":       false,
+		"redis-cli ping":                         false,
+		"systemctl is-active --quiet haproxy":    false,
+		"# pidof haproxy; ps ax; cat /root/x":    false,
+		"pidof haproxy":                          true,
+		"if ! /usr/bin/pgrep -x nginx; then :;":  true,
+		`[ "$(ps -C nginx --no-header)" ]`:       true,
+		"kill -0 $(cat /run/x.pid) 2>/dev/null":  true,
+		"test -e /tmp/ready":                     true,
+		"systemctl -q restart nginx 2>/dev/null": true,
+		"ping -c 1 10.9.0.1 >/dev/null 2>&1":     !mayPing(),
+	} {
+		// The line is only read, so that the result does not depend on this host's programs.
+		script := "exit 1\n" + line + "\n"
+		if got := advises(t, "/bin/sh", "-c", script); got != want {
+			t.Errorf("%q as an argument: advice: %t", line, got)
+		}
+
+		// Without "/.", the script itself would be in a hidden place.
+		path := "/." + t.TempDir() + "/check"
+		if err := os.WriteFile(path, []byte(script), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got := advises(t, "/bin/sh", path); got != want {
+			t.Errorf("%q in a script: advice: %t", line, got)
+		}
+	}
+
+	if advises(t, "/bin/sh", "-c", "echo the server is down; exit 1; curl -o /tmp/page") {
+		t.Error("a file in /tmp counts for more than the output")
+	}
+	if !advises(t, "/bin/sh", "-c", "echo haproxy is down; exit 1; pidof haproxy") {
+		t.Error("no advice for a script that reports a hidden process as missing")
+	}
+	if !advises(t, "/root/no/such/check") {
+		t.Error("no advice for a program in a hidden place")
+	}
+}
+
+func TestUnreadableFileHinders(t *testing.T) {
+	path := "/." + t.TempDir() + "/mysql.cnf"
+	if err := os.WriteFile(path, nil, 0); err != nil {
+		t.Fatal(err)
+	}
+
+	// Root reads everything, so this thread becomes nobody. It ends with the test, because it stays locked.
+	runtime.LockOSThread()
+	const nobody, keep = 65534, ^uintptr(0)
+	if _, _, errno := unix.RawSyscall(unix.SYS_SETRESUID, nobody, keep, keep); errno != 0 && os.Getuid() == 0 {
+		t.Skipf("cannot leave root: %v", errno)
+	}
+
+	if !hindered([]string{"/nowhere"}, "Could not open required defaults file: "+path) {
+		t.Error("a file in the output does not count")
+	}
+	if !hindered([]string{"/nowhere", "-qs", "ready", path}, "") {
+		t.Error("the file of a silent command does not count")
+	}
+	if hindered([]string{"/nowhere"}, "cannot open /nowhere/mysql.cnf") {
+		t.Error("a missing file counts")
+	}
+}
+
 func TestOutputAfterTimeout(t *testing.T) {
 	c, _ := newClient(t, func(c *Checker) {
 		c.limited, c.commands["slow"] = true, []string{"/bin/sh", "-c", `echo; echo "asking with $0"; sleep 1000`, "hunter2secret"}
@@ -52,8 +166,8 @@ func TestOutputAfterTimeout(t *testing.T) {
 		if got = WithOutput("late", err); got == "late" {
 			continue
 		}
-		if !errors.Is(err, context.DeadlineExceeded) || Remedy(err) == "" {
-			t.Errorf("%v is no timeout with a remedy", err)
+		if !errors.Is(err, context.DeadlineExceeded) || Remedy(err) != "" {
+			t.Errorf("%v is no timeout, or is blamed on missing rights", err)
 		}
 		break
 	}
