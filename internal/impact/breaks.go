@@ -172,11 +172,16 @@ func (t topic) describe(victims []victim, expires bool) string {
 	switch {
 	case t.traffic == connections || !w.orphans:
 	case expires:
-		text += "; a flow moves to another server, if one is left, and may lose a packet"
+		text += "; a flow moves to another server, if one is left, and may lose the packets that are on their way"
 	default:
 		text += "; a flow may lose all its packets for timeouts.udp, and then moves to another server"
 	}
-	return text + "; " + w.remedy
+
+	text += "; " + w.remedy
+	if t.harm == drainEnded && t.traffic != connections {
+		text += ", but a flow that keeps sending outlasts any deadline"
+	}
+	return text
 }
 
 // amount returns a text such as "4 open connections".

@@ -189,7 +189,8 @@ func TestBreaksOfADeadlineWithinAScope(t *testing.T) {
 	for deadline, want := range map[ipvs.Deadline][]string{
 		{}:                      nil,
 		ipvs.DeadlineAfter(300): {"sh reshuffles"},
-		ipvs.DeadlineAfter(0):   {"sh reshuffles", "deadline of a drain breaks 4 UDP flows to 10.8.0.21:53 in udp://10.9.0.100:53; a flow moves"},
+		ipvs.DeadlineAfter(0): {"sh reshuffles", "deadline of a drain breaks 4 UDP flows to 10.8.0.21:53 in udp://10.9.0.100:53; a flow moves to another server, if one is left, " +
+			"and may lose the packets that are on their way; to spare them, drain with a later deadline, or with none, but a flow that keeps sending outlasts any deadline"},
 	} {
 		plan, err := c.Replica.Plan(t.Context(), api.Proposal{
 			Drain:   &ipvs.Drain{Address: netip.MustParseAddr("10.8.0.21"), Deadline: deadline},
