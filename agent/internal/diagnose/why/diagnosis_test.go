@@ -257,7 +257,8 @@ func TestDiagnosis(t *testing.T) {
 		{
 			name: "a client hangs on a dead server", table: table, flows: []flow{inState("10.1.0.21:443", "ESTABLISHED", 2)},
 			change: func(d *diagnosis) {
-				d.health = []api.ServerHealth{{Address: d.servers[0].Addr, State: api.ServerDown, Phase: ipvs.PhaseLeaving, Check: "tcp", Reason: "timeout"}}
+				d.health = []api.ServerHealth{{Address: d.servers[0].Addr, State: api.ServerDown, Check: "tcp", Reason: "timeout"}}
+				d.health[0].Phase = ipvs.PhaseLeaving
 			},
 			facts: []string{open}, causes: []api.CauseCode{api.CauseDown}, message: "the client has connections to it", remedy: ":443 --remove-after 30s",
 		},
@@ -265,7 +266,8 @@ func TestDiagnosis(t *testing.T) {
 			name: "a client hangs until remove_after", table: shop(func(s *ipvs.Service) { s.Health.RemoveAfter = 60 }),
 			flows: []flow{inState("10.1.0.21:443", "ESTABLISHED", 2)},
 			change: func(d *diagnosis) {
-				d.health = []api.ServerHealth{{Address: d.servers[0].Addr, State: api.ServerDown, Phase: ipvs.PhaseLeaving, Check: "tcp", Reason: "timeout"}}
+				d.health = []api.ServerHealth{{Address: d.servers[0].Addr, State: api.ServerDown, Check: "tcp", Reason: "timeout"}}
+				d.health[0].Phase = ipvs.PhaseLeaving
 			},
 			facts:  []string{open, "the connections to 10.1.0.21:443 end when it has failed for 1m (health.remove_after)"},
 			causes: []api.CauseCode{api.CauseDown}, message: "the client has connections to it", remedy: "repair the server",
