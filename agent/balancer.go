@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/inherited"
-
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/anycast"
@@ -24,6 +22,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/handshakes"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/hooks"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/inherited"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/newvips"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"

@@ -38,7 +38,8 @@ func Reports(term uint64, verdicts []ipvs.ServiceVerdict) []Report {
 	}
 	room := 0
 	for _, v := range verdicts {
-		// Half of the verdict of a common failure would remove servers that the whole one leaves in use.
+		// Half of the verdict of a common failure would remove servers that the whole one leaves in use, so only
+		// one that exceeds a report is split.
 		if sizeOf(v.Key)+len(v.Shares) > room {
 			room = 0
 		}

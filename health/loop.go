@@ -27,6 +27,7 @@ type probe struct {
 	regular    time.Duration // the last or next start that is neither a retry nor hurried
 	began      time.Duration // start of the newest attempt
 	unrationed time.Duration // a start before this time is early; see ration
+	postponed  bool          // the ration has refused the newest attempt at first
 	refundable bool          // the newest attempt was hurried and early
 	busy       bool          // an attempt is running or waiting at its gate
 	gone       bool          // removed while busy

@@ -11,7 +11,7 @@ const (
 	// for second opinions within twice the regular rate.
 	earlyShare = 0.5
 	// A small table gets at least these rates, which it hardly reaches.
-	minEarlyRate  = 50.0 // a second
+	minEarlyRate  = 100.0 // a second
 	minEarlyBurst = 25.0
 )
 
@@ -45,13 +45,16 @@ func (r *ration) allows(hurried bool, now time.Duration) bool {
 	return true
 }
 
-// refund takes back an early probe.
-func (r *ration) refund() { r.owed = max(r.owed-1, 0) }
+// refund takes back a hurried probe that has passed, and the retry of the failing server for which it was hurried.
+func (r *ration) refund() { r.owed = max(r.owed-2, 0) }
 
 // postpones reports whether the due probe p must wait, and if so puts it back into the queue.
 func (l *loop) postpones(p *probe, now time.Duration) bool {
-	early, hurried := now < p.unrationed, l.owesHurry(p)
+	// A database's switchover makes its applications fail together, and must not wait for them.
+	early := now < p.unrationed && !l.work.Undamped[p.target]
+	hurried := l.owesHurry(p)
 	if early && !l.ration.allows(hurried, now) {
+		p.postponed = true
 		l.idle.add(p, min(now+minGap, p.unrationed))
 		return true
 	}

@@ -129,7 +129,9 @@ func (l *loop) soon(p *probe, now time.Duration) time.Duration {
 // next returns the start after an attempt that has ended. Retries and hurried probes do not move the regular starts. A
 // changed period moves them gradually, so that the probes of all targets stay spread.
 func (l *loop) next(p *probe, now time.Duration) time.Duration {
-	period := l.period(p)
+	period, postponed := l.period(p), p.postponed
+	p.postponed = false
+
 	if p.counter.suspicious() && p.missing == "" {
 		p.unrationed = p.began + period
 		return max(now, p.began+l.stretched(p.def.check.Retry))
@@ -140,9 +142,17 @@ func (l *loop) next(p *probe, now time.Duration) time.Duration {
 	if p.evidence.Failed && p.evidence.FailingSince.Equal(l.epoch.Add(now)) {
 		earliest = now + period/2
 	}
-	if p.regular <= p.began {
+	switch {
+	case p.regular <= p.began:
 		p.regular = firstStart(p.phase, period, max(p.regular+period*3/4, earliest))
+	case p.regular > now+2*period: // the period has shrunk during a hurried probe
+		p.regular = firstStart(p.phase, period, now)
 	}
-	p.unrationed = max(p.regular, p.began+period*3/4)
+
+	// A probe that the ration has postponed may have taken the place of this one.
+	p.unrationed = p.regular
+	if postponed {
+		p.unrationed = max(p.regular, p.began+period*3/4)
+	}
 	return max(now, p.regular)
 }

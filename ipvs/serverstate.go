@@ -36,13 +36,13 @@ func (s *Service) ServerStates(v Verdict, drains Drains, clients PersistentClien
 	return func(yield func(Destination, ServerState) bool) {
 		weights := s.weights(drains)
 		backups, needed, open := s.serving(v, weights)
-		if open {
-			v = Verdict{}
-		}
-
 		stay := clients.StayIn(s)
 		for i, d := range s.Destinations {
 			share, weight := v.Share(d.Addr), cmp.Or(v.Weight(d.Addr), weights[i])
+			if open {
+				share = 100
+			}
+
 			resting := weights[i] == 0
 			unused := share == 0 || d.Backup != backups
 			unwanted := share == 0 || d.Backup && !needed

@@ -36,8 +36,8 @@ type suspect struct {
 	*server
 	index  int
 	fallen bool // its checks allow it no share
-	// target is the one that has been failing for the longest time, and evidence its evidence. target is nil if the
-	// newest probes have passed, or if the destination has no result.
+	// target belongs to the quickest of the failing checks, and evidence to target. It is nil if the newest probes have
+	// passed, or if the destination has no result.
 	target   *target
 	evidence health.Evidence
 }
@@ -59,28 +59,12 @@ func (c comparison) hold() {
 		return
 	}
 
-	suspects := c.suspects()
-	if len(suspects) == 0 {
-		return
-	}
-
-	witnesses := c.witnesses(suspects)
-	witnesses.ask(suspects, c.requests)
-	testimony := witnesses.testimony(suspects)
+	// The operator may have just turned fail_open off.
+	c.open = c.open && c.source.Health.FailOpen != ipvs.FailOpenNever
 
 	undecided := false
-	for _, one := range suspects {
-		one.doubt.note(one, testimony, c.now)
-		switch {
-		case !one.fallen:
-		case one.recovering():
-			c.requests.pardon(one.server)
-			c.shares[one.index] = cmp.Or(one.allowed, 100)
-		case witnesses.needless, c.reached(one.doubt.held.Add(c.longestHold(one)), c.now), c.failsAlone(one, testimony):
-		default:
-			c.shares[one.index] = one.allowed
-			undecided = true
-		}
+	for check, suspects := range c.suspects() {
+		undecided = c.try(check, suspects) || undecided
 	}
 
 	// After a common failure the suspects have no share, and stay only as long as kernels ignore the whole verdict.
@@ -89,6 +73,30 @@ func (c comparison) hold() {
 			c.shares[i] = c.servers[i].allowed
 		}
 	}
+}
+
+// try compares the suspects of one check with the witnesses. It reports whether one that has fallen must wait for more.
+func (c comparison) try(failing *check, suspects []suspect) (undecided bool) {
+	witnesses := c.witnesses(failing)
+	testimony := witnesses.testimony(suspects)
+	for _, one := range suspects {
+		one.doubt.note(one, testimony, c.now)
+	}
+	witnesses.ask(suspects, c.requests)
+
+	for _, one := range suspects {
+		switch {
+		case !one.fallen:
+		case one.recovering():
+			c.requests.pardon(one.server)
+			c.shares[one.index] = cmp.Or(one.allowed, 100)
+		case witnesses.needless, c.reached(one.doubt.held.Add(one.longestHold()), c.now), c.failsAlone(one, testimony):
+		default:
+			c.shares[one.index] = one.allowed
+			undecided = true
+		}
+	}
+	return undecided
 }
 
 // acquitAll follows a common failure, which says nothing about the stability of a single destination.
@@ -101,31 +109,43 @@ func (c comparison) acquitAll() {
 	}
 }
 
-// suspects returns the suspects, and ends the doubts about all other destinations.
-func (c comparison) suspects() []suspect {
-	if c.source.Health.FailOpen == ipvs.FailOpenNever {
-		c.open = false
-	}
-
-	var list []suspect
+// suspects returns the suspects by the check that they fail, and ends the doubts about all other destinations. The key
+// is nil if no other server has that check.
+func (c comparison) suspects() map[*check][]suspect {
+	var byCheck map[*check][]suspect
 	for i, d := range c.source.Destinations {
-		one := suspect{server: &c.servers[i], index: i, fallen: c.shares[i] == 0}
-		for _, check := range one.slots {
-			a := check.current()
-			counts := a != nil && a.evidence.Failed && !check.withheld() && (check.share() == 0 || !one.fallen)
-			if counts && (one.target == nil || a.evidence.FailingSince.Before(one.evidence.FailingSince)) {
-				one.target, one.evidence = check.target, a.evidence
-			}
+		one := c.suspect(i)
+		inUse := one.allowed > 0 || c.open && !d.Backup
+		if !inUse || !one.fallen && one.target == nil {
+			one.doubt = doubt{}
+			continue
 		}
 
-		inUse := one.allowed > 0 || c.open && !d.Backup
-		if inUse && (one.fallen || one.target != nil) {
-			list = append(list, one)
-		} else {
-			one.doubt = doubt{}
+		var failing *check
+		if one.target != nil && one.target.check.targets > 1 {
+			failing = one.target.check
+		}
+		if byCheck == nil {
+			byCheck = map[*check][]suspect{}
+		}
+		byCheck[failing] = append(byCheck[failing], one)
+	}
+	return byCheck
+}
+
+// suspect describes a destination as a suspect, whether it is one or not.
+func (c comparison) suspect(i int) suspect {
+	one := suspect{server: &c.servers[i], index: i, fallen: c.shares[i] == 0}
+	for _, own := range one.slots {
+		if !own.failed() || one.fallen && own.share() != 0 {
+			continue
+		}
+
+		if one.target == nil || own.target.check.interval() < one.target.check.interval() {
+			one.target, one.evidence = own.target, own.current().evidence
 		}
 	}
-	return list
+	return one
 }
 
 // note brings d up to date. The first testimony stays while it holds, because later ones would always be newer than
@@ -156,8 +176,9 @@ func (c comparison) failsAlone(one suspect, t testimony) bool {
 
 	// Servers recover from a common failure at slightly different times.
 	check := one.target.check.definition.WithDefaults()
-	if lastChance := t.recovered.Add(time.Duration(check.Interval + check.Retry)); lastChance.After(due) {
-		due = lastChance
+	failedTogether := c.open || one.evidence.FailingSince.Before(t.recovered.Add(time.Duration(check.Timeout)))
+	if failedTogether {
+		due = later(due, t.recovered.Add(time.Duration(check.Interval+check.Retry)))
 	}
 
 	switch e := one.evidence; {
@@ -173,8 +194,12 @@ func (c comparison) failsAlone(one suspect, t testimony) bool {
 }
 
 // longestHold limits the wait for a comparison, which unreliable servers could otherwise prolong for ever.
-func (c comparison) longestHold(one suspect) (longest time.Duration) {
-	for _, own := range one.slots {
+func (s suspect) longestHold() (longest time.Duration) {
+	for _, own := range s.slots {
+		if s.target != nil && own.target != s.target {
+			continue
+		}
+
 		check := own.target.check.definition.WithDefaults()
 		longest = max(longest, time.Duration(check.Fall+check.Rise+1)*time.Duration(check.Interval+check.Timeout))
 	}

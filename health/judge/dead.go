@@ -21,7 +21,8 @@ func (j *Judge) FindDead(allowed bool, now time.Time) {
 // A failure is the time for which a destination has been failing its checks.
 type failure struct {
 	since   time.Time     // zero = it does not fail
-	excused time.Duration // the part of that time in which it was kept in use
+	excused time.Duration // the part of that time in which it was paused
+	paused  bool          // since the newest verdict, it has been in use or passing
 	dead    bool          // in the newest verdict
 }
 
@@ -34,7 +35,7 @@ func (s *service) noteFailures(now time.Time) {
 			one.failure = failure{}
 		case one.failure.since.IsZero():
 			one.failure.since = now
-		case s.open || one.allowed > 0:
+		case one.failure.paused:
 			one.failure.excused += now.Sub(s.decided)
 		}
 	}
@@ -58,7 +59,7 @@ func (s *service) dead(one *server, resting bool, now time.Time) bool {
 		return false
 	case f.dead:
 		return true
-	case s.open, one.recovering():
+	case f.paused:
 		return false
 	}
 	return s.reached(f.since.Add(f.excused+limit), now)

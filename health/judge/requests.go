@@ -16,14 +16,18 @@ func (j *Judge) Requests() []health.Request {
 	return list
 }
 
-// news asks for a probe of t that begins at since or later, unless it has one or has asked already.
+// news asks for a probe of t that begins at since or later, unless it has one. It also waits for the answer to an
+// earlier request, or a slow probe would never be new enough.
 func (r *requests) news(t *target, since time.Time, hurry bool) {
-	known := t.answer != nil && t.answer.passing && !t.answer.evidence.Began.Before(since)
+	var newest time.Time
+	if t.answer != nil {
+		newest = t.answer.evidence.Began
+	}
 	asked := t.requested
 	if hurry {
 		asked = t.hurried
 	}
-	if known || !asked.Before(since) {
+	if !newest.Before(since) || newest.Before(asked) {
 		return
 	}
 

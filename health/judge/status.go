@@ -18,6 +18,7 @@ type Server struct {
 	Since    time.Time // start of the state; zero if New
 	Reason   string    // why Check last failed, even if that was before Since
 	Withheld bool      // Check is failing, but its failures do not count; see Judge.Withheld
+	Held     bool      // Check is failing, but the destination stays in use until it has been compared; see Judge.Compare
 	Flapping bool      // Check needs more successes than usual, because it has failed often
 	SlowEnd  time.Time // end of the slow start; zero = none
 }
@@ -35,6 +36,7 @@ func (j *Judge) Service(k ipvs.ServiceKey) []Server {
 		if !one.returned.IsZero() {
 			v.SlowEnd = one.returned.Add(s.source.Health.SlowStart.Duration())
 		}
+		v.Held = one.allowed > 0 && one.checked() == 0 && !one.recovering()
 		if len(one.slots) > 0 {
 			slices.MinFunc(one.slots, slot.compare).describe(&v)
 		}

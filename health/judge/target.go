@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -20,6 +21,8 @@ type check struct {
 
 // is reports whether d is the definition of c.
 func (c *check) is(d *ipvs.Check) bool { return c.definition == *d || c.definition.Equal(*d) }
+
+func (c *check) interval() ipvs.Duration { return cmp.Or(c.definition.Interval, ipvs.DefaultInterval) }
 
 // prove processes a result of t. It returns the other targets whose failures count from now on.
 func (c *check) prove(t *target, passing bool) (counted map[*target]bool) {

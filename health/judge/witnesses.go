@@ -8,8 +8,8 @@ import (
 const (
 	// spareWitnesses are hurried beyond the need, so that one that is silent too delays nothing.
 	spareWitnesses = 2
-	// maxHurried limits the hurried witnesses of a service. If more are needed, their regular probes serve.
-	maxHurried = 16
+	// maxEarlyWitnesses limits what one lost probe costs. If more are needed, they are asked when the suspect falls.
+	maxEarlyWitnesses = 16
 )
 
 // A witness is a healthy destination whose newest probes have not failed. By passing another one, it shows that a
@@ -27,17 +27,8 @@ type witnesses struct {
 	needless bool
 }
 
-// witnesses returns the destinations that would get the clients of the suspects.
-func (c comparison) witnesses(suspects []suspect) witnesses {
-	var failing []*check
-	suspected := make([]bool, len(c.servers))
-	for _, one := range suspects {
-		suspected[one.index] = true
-		if one.target != nil && !slices.Contains(failing, one.target.check) {
-			failing = append(failing, one.target.check)
-		}
-	}
-
+// witnesses returns the destinations that would get the clients of those that fail a check; nil stands for any check.
+func (c comparison) witnesses(failing *check) witnesses {
 	var all int64
 	for i, d := range c.source.Destinations {
 		if !d.Backup {
@@ -52,18 +43,20 @@ func (c comparison) witnesses(suspects []suspect) witnesses {
 		}
 
 		var offered int64
-		mayPass := false // a destination has begun to fail, or to recover
+		mayPass := false // a destination has begun to fail
 		for i, d := range c.source.Destinations {
 			one := &c.servers[i]
-			switch {
-			case d.Backup != backups || c.weights[i] == 0:
-			case suspected[i]:
-				mayPass = mayPass || c.shares[i] > 0
-			case c.shares[i] == 0:
-			case !slices.ContainsFunc(one.slots, slot.counts):
+			if d.Backup != backups || c.weights[i] == 0 || c.shares[i] == 0 || one.checked() == 0 {
+				continue
+			}
+
+			switch slots := one.slotsFor(failing); {
+			case len(slots) == 0:
 				w.need -= c.weights[i]
+			case slices.ContainsFunc(slots, slot.failed):
+				mayPass = true
 			default:
-				w.list = append(w.list, witness{one.slotsFor(failing), c.weights[i]})
+				w.list = append(w.list, witness{slots, c.weights[i]})
 				offered += c.weights[i]
 			}
 		}
@@ -78,48 +71,57 @@ func (c comparison) witnesses(suspects []suspect) witnesses {
 	return witnesses{needless: true}
 }
 
-// counts reports whether the results of the check can take its destination out.
-func (c slot) counts() bool { return !c.withheld() }
+// failed reports whether the newest probe has failed, and can help to take the destination out.
+func (c slot) failed() bool {
+	a := c.current()
+	return a != nil && a.evidence.Failed && !c.withheld()
+}
 
-// slotsFor returns the checks that v shares with the suspects, so that a slow one that passes everywhere delays nothing.
-// If there are none, it returns all that count.
-func (v *server) slotsFor(failing []*check) []slot {
-	if len(v.slots) == 1 {
+// slotsFor returns the failing check if v has it too, so that its other checks delay nothing. Otherwise it returns all
+// whose failures count.
+func (v *server) slotsFor(failing *check) []slot {
+	for i, c := range v.slots {
+		if c.target.check == failing && !c.withheld() {
+			return v.slots[i : i+1]
+		}
+	}
+
+	if !slices.ContainsFunc(v.slots, slot.withheld) {
 		return v.slots
 	}
-
-	counting := slices.DeleteFunc(slices.Clone(v.slots), slot.withheld)
-	shared := slices.DeleteFunc(slices.Clone(counting), func(c slot) bool { return !slices.Contains(failing, c.target.check) })
-	if len(shared) == 0 {
-		return counting
-	}
-	return shared
+	return slices.DeleteFunc(slices.Clone(v.slots), slot.withheld)
 }
 
 // ask requests probes that are newer than the suspects' failures. It repeats that at each failure before a fall,
 // because a common failure may reach the witnesses a little later.
 func (w witnesses) ask(suspects []suspect, r *requests) {
 	var since time.Time
+	overdue := false // a suspect would have left by now
 	for _, one := range suspects {
 		failed := one.evidence.Ended
 		if one.fallen {
 			failed = one.evidence.FailingSince
 		}
 		since = later(since, failed)
+		overdue = overdue || one.fallen && one.target != nil && one.doubt.witnessed.IsZero()
 	}
 
-	hurried, missing := 0, w.need
-	for ; hurried < len(w.list) && missing > 0; hurried++ {
-		missing -= w.list[hurried].weight
-	}
-	asked := min(hurried+spareWitnesses, len(w.list))
-	if hurried > maxHurried {
-		asked = len(w.list)
+	hurried, missing := spareWitnesses, w.need
+	for _, one := range w.list {
+		if missing > 0 {
+			hurried++
+			missing -= one.weight
+		}
 	}
 
-	for i, one := range w.list[:asked] {
+	// The first witnesses may have no results, so the regular probes of all are wanted when it matters.
+	asked := w.list
+	if !overdue {
+		asked = asked[:min(len(asked), hurried, maxEarlyWitnesses)]
+	}
+	for i, one := range asked {
 		for _, c := range one.slots {
-			r.news(c.target, since, i < maxHurried)
+			r.news(c.target, since, i < hurried)
 		}
 	}
 }

@@ -4,11 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
-
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/servers"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
@@ -94,11 +93,7 @@ type follower struct {
 
 	waits bool // this director copies no connections, perhaps for lack of a backup daemon
 
-	judged struct { // the last result of table
-		state  fsm.State
-		ruling *servers.Ruling // nil = the log's verdicts
-		table  ipvs.Table
-	}
+	ruling *servers.Ruling // see newestRuling
 
 	nudged struct{ given, result ipvs.Table } // the last call of withInternal
 
@@ -190,9 +185,10 @@ func (f *follower) localState() localState {
 
 // desired returns the state that this director's kernel must have in role.
 func (f *follower) desired(newest fsm.State, role syncd.Role) reconcile.Desired {
-	table, state := f.table(newest)
+	r := f.newestRuling(newest)
+	state := r.State
 	return reconcile.Desired{
-		Table:     f.withInternal(table),
+		Table:     f.withInternal(r.Table),
 		Written:   state.Effective().Merged(),
 		Deadlines: state.Effective().Drains().Timed(),
 		Revision:  state.Revision(),
@@ -212,17 +208,14 @@ func (f *follower) withInternal(t ipvs.Table) ipvs.Table {
 	return f.nudged.result
 }
 
-// table returns the table for the kernel, and the state from which it comes: the operator's table, changed by drains and
-// by health check verdicts. Standbys use the verdicts in the log. The active director uses its own, and takes a new
-// state only together with them, so that no server gets clients, or ends fail_open, merely because it has no verdict yet.
-func (f *follower) table(newest fsm.State) (ipvs.Table, fsm.State) {
-	j := &f.judged
+// newestRuling returns the table for the kernel, and the state from which it comes. The checker makes it, but starts only
+// after the first one, and may then begin with an older state.
+func (f *follower) newestRuling(newest fsm.State) *servers.Ruling {
 	switch r := f.servers.Ruling(); {
-	case r == nil:
-		j.state, j.ruling, j.table = newest, nil, newest.Effective().Table()
-	case r != j.ruling && r.State.Index() >= j.state.Index(): // the table only moves forward
-		e := r.State.Effective()
-		j.state, j.ruling, j.table = r.State, r, e.WithVerdicts(e.Verdicts().Difference(*r.Verdicts)...).Table()
+	case r == nil, f.ruling == nil:
+		f.ruling = &servers.Ruling{State: newest, Table: newest.Effective().Table()}
+	case r.State.Index() >= f.ruling.State.Index():
+		f.ruling = r
 	}
-	return j.table, j.state
+	return f.ruling
 }

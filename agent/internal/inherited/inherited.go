@@ -34,7 +34,7 @@ type Service struct {
 // Announce tells the directors which servers their kernels use in the services that after adds. It warns if the active
 // director has not heard of them.
 func Announce(ctx context.Context, node peers.Node, before, after ipvs.Table) []api.Warning {
-	keys := waiting(before, after)
+	keys := added(before, after)
 	if len(keys) == 0 {
 		return nil
 	}
@@ -52,25 +52,20 @@ func Announce(ctx context.Context, node peers.Node, before, after ipvs.Table) []
 	defer cancel()
 	for _, reply := range peers.AskAll[struct{}](telling, node, directors, peers.Inherit, found) {
 		if reply.ID == state.Active && reply.Err != nil {
-			return []api.Warning{unheard(reply.Node, found)}
+			return unheard(reply.Node, found, after)
 		}
 	}
 	return nil
 }
 
-// waiting returns the new services in which a server may get no connections before its first result.
-func waiting(before, after ipvs.Table) (keys []ipvs.ServiceKey) {
+// added returns the new services with checks. Port lists are left out, because no other program has their keys.
+func added(before, after ipvs.Table) (keys []ipvs.ServiceKey) {
 	if !after.Checked() {
 		return nil
 	}
 
 	for have, s := range ipvs.Unshared(before, after) {
-		if have != nil || s == nil || !s.Checked() || s.Key.IsList() {
-			continue
-		}
-
-		unchecked := func(d ipvs.Destination) bool { return !d.Backup && len(s.ChecksOf(d).List()) == 0 }
-		if s.Health.Strict() || slices.ContainsFunc(s.Destinations, unchecked) {
+		if have == nil && s != nil && s.Checked() && !s.Key.IsList() {
 			keys = append(keys, s.Key)
 		}
 	}
@@ -103,15 +98,21 @@ func merge(keys []ipvs.ServiceKey, replies []peers.Reply[[]Service]) (list []Ser
 	return list
 }
 
-func unheard(active string, found []Service) api.Warning {
+// unheard warns of the strict services, which certainly lose their servers.
+func unheard(active string, found []Service, t ipvs.Table) []api.Warning {
 	var names []string
 	for _, s := range found {
-		names = append(names, s.Key.String())
+		if t.Service(s.Key).Health.Strict() {
+			names = append(names, s.Key.String())
+		}
+	}
+	if len(names) == 0 {
+		return nil
 	}
 
-	return api.Warning{Code: impact.BreaksConnections, Message: fmt.Sprintf(
+	return []api.Warning{{Code: impact.BreaksConnections, Message: fmt.Sprintf(
 		"%s runs an older release or did not answer, so it keeps the servers of %s out of use until they pass their checks, which may break their connections",
-		active, shorten.SomeOf(names))}
+		active, shorten.SomeOf(names))}}
 }
 
 // Kernel is the part of *kernel.Client that a Reader uses.

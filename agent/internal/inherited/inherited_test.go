@@ -41,23 +41,23 @@ func (k kernel) Destinations(context.Context, ipvs.ServiceKey) (list []ipvs.Dest
 
 func TestAnnounce(t *testing.T) {
 	const (
-		service = `services: [{service: "tcp://10.9.0.100:80", checks: [tcp], destinations: [10.8.0.21, 10.8.0.22, %s], health: {%s}}]`
+		service = `services: [{service: "tcp://10.9.0.100:80", checks: [tcp], destinations: [10.8.0.21, 10.8.0.22, 10.8.0.23], health: {%s}}]`
 		strict  = "fail_open: never, when_down: remove"
 	)
 	for name, c := range map[string]struct {
-		third, health string
+		health        string
 		kernels       map[string]kernel
 		older         string
 		want, warning string
 	}{
-		"on a standby":        {"10.8.0.23", strict, map[string]kernel{"d2": "101"}, "", "[10.8.0.21:80 10.8.0.23:80]", ""},
-		"on two idle kernels": {"10.8.0.23", strict, map[string]kernel{"d1": "100", "d2": "110"}, "", "[10.8.0.21:80 10.8.0.22:80]", ""},
-		"one has the clients": {"10.8.0.23", strict, map[string]kernel{"d1": "100", "d2": "0c0", "d3": "001"}, "", "[10.8.0.22:80]", ""},
-		"in no kernel":        {"10.8.0.23", strict, nil, "", "", ""},
-		"nobody would wait":   {"10.8.0.23", "", map[string]kernel{"d1": "111"}, "", "", ""},
-		"one is unchecked":    {"{address: 10.8.0.23, checks: []}", "", map[string]kernel{"d1": "100"}, "", "[10.8.0.21:80]", ""},
-		"an older standby":    {"10.8.0.23", strict, map[string]kernel{"d1": "100"}, "d2", "[10.8.0.21:80]", ""},
-		"an older judge":      {"10.8.0.23", strict, map[string]kernel{"d2": "100"}, "d1", "", "d1 runs an older release"},
+		"on a standby":                     {strict, map[string]kernel{"d2": "101"}, "", "[10.8.0.21:80 10.8.0.23:80]", ""},
+		"on two idle kernels":              {strict, map[string]kernel{"d1": "100", "d2": "110"}, "", "[10.8.0.21:80 10.8.0.22:80]", ""},
+		"one has the clients":              {strict, map[string]kernel{"d1": "100", "d2": "0c0", "d3": "001"}, "", "[10.8.0.22:80]", ""},
+		"in no kernel":                     {strict, nil, "", "", ""},
+		"default keys":                     {"", map[string]kernel{"d1": "100"}, "", "[10.8.0.21:80]", ""},
+		"default keys, and an older judge": {"", map[string]kernel{"d2": "100"}, "d1", "", ""},
+		"an older standby":                 {strict, map[string]kernel{"d1": "100"}, "d2", "[10.8.0.21:80]", ""},
+		"an older judge":                   {strict, map[string]kernel{"d2": "100"}, "d1", "", "d1 runs an older release"},
 	} {
 		var told sync.Map
 		node := nodetest.New(func(id, method string, body []byte) ([]byte, error) {
@@ -74,7 +74,7 @@ func TestAnnounce(t *testing.T) {
 			return []byte("{}"), err
 		})
 		node.Elect("d1", "d1")
-		after := node.Apply(t, fmt.Sprintf(service, c.third, c.health)).Table()
+		after := node.Apply(t, fmt.Sprintf(service, c.health)).Table()
 
 		if again := inherited.Announce(t.Context(), node, after, after); again != nil {
 			t.Errorf("%s: an unchanged table warns: %v", name, again)

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/inherited"
-
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/reply"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"

@@ -7,11 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/inherited"
-
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/inherited"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
@@ -57,7 +56,7 @@ type Checker struct {
 	prober  *health.Prober
 	events  *events.Log
 
-	ruling    atomic.Pointer[Ruling]      // nil = this node follows the log; run writes it
+	ruling    atomic.Pointer[Ruling]      // nil = not caught up; run writes it
 	changed   notify.Change               // of ruling, blind, cutOff and short.reason
 	compared  notify.Change               // secondOpinion has a new answer
 	questions chan []health.Target        // size 1: for other directors; see secondOpinion
@@ -117,19 +116,12 @@ func (c *Checker) SetNamed(n health.Named) { c.prober.SetNamed(n) }
 // Verdicts returns this director's own verdicts, or nil if it follows those in the log. The pointer changes only with them.
 func (c *Checker) Verdicts() *ipvs.Verdicts {
 	if r := c.ruling.Load(); r != nil {
-		return r.Verdicts
+		return r.own
 	}
 	return nil
 }
 
-// A Ruling is a director's own verdicts, with the state for which it has made them. A newer table may have servers
-// that they lack, which would count as healthy.
-type Ruling struct {
-	State    fsm.State
-	Verdicts *ipvs.Verdicts
-}
-
-// Ruling returns nil if this director follows the verdicts in the log.
+// Ruling returns nil until this director has caught up.
 func (c *Checker) Ruling() *Ruling { return c.ruling.Load() }
 
 // CutOff returns a fault if only this director cannot reach some servers, otherwise nil.
@@ -162,6 +154,7 @@ func (c *Checker) run(ctx context.Context) error {
 	var last uint64 // number of the newest result that j has
 	var judged, asked bool
 	var work health.Work
+	var fresh newcomers
 	due := time.NewTimer(0)
 	defer due.Stop()
 	for {
@@ -194,14 +187,19 @@ func (c *Checker) run(ctx context.Context) error {
 			c.prober.Set(work)
 			j.Advance(now)
 			c.prober.Request(j.Requests())
-			c.publish(judges, state, j.Verdicts())
+			if judges {
+				fresh = newcomers{}
+				c.publish(state, new(j.Verdicts()), nil)
+			} else {
+				c.publish(state, nil, fresh.update(state, &j, now))
+			}
 			if question := j.Question(now); asks && question != nil {
 				select {
 				case c.questions <- question:
 				default: // the last one has not been answered yet
 				}
 			}
-			if next := j.Next(); !next.IsZero() {
+			if next := fresh.before(j.Next()); !next.IsZero() {
 				due.Reset(time.Until(next))
 			}
 		}
@@ -217,30 +215,6 @@ func (c *Checker) run(ctx context.Context) error {
 		case <-again:
 		}
 	}
-}
-
-// publish sets the verdicts that this director's own kernel follows, which are for state. A director that is not
-// active follows the log instead.
-func (c *Checker) publish(active bool, state fsm.State, v ipvs.Verdicts) {
-	before := c.ruling.Load()
-	if !active {
-		if before != nil {
-			c.ruling.Store(nil)
-			c.changed.Tell()
-		}
-		return
-	}
-
-	next := Ruling{State: state, Verdicts: &v}
-	if before != nil && before.Verdicts.Same(v) {
-		next.Verdicts = before.Verdicts
-		// A repair replaces the table at the same index.
-		if before.State.Index() == state.Index() && before.State.Table().Same(state.Table()) {
-			return
-		}
-	}
-	c.ruling.Store(&next)
-	c.changed.Tell()
 }
 
 // Inherit tells the judge which servers the kernels use in services that the table is about to take over.

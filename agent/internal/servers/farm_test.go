@@ -38,6 +38,8 @@ type farm struct {
 	probed  []int // the server of each probe
 	// patterns say which of a server's next probes fail, round and round.
 	patterns map[int][]bool
+	// special runs for each probe, with mu held. Its error is the outcome.
+	special func(check string, server int) error
 	// out has when each server lost its weight in the effective table, since the last call of watch.
 	out map[int]time.Time
 	// table is the newest effective form of the service.
@@ -92,8 +94,7 @@ func (f *farm) follow(ctx context.Context) {
 	for {
 		changed := f.checker.Changed()
 		if r := f.checker.Ruling(); r != nil {
-			e := r.State.Effective()
-			f.note(e.WithVerdicts(e.Verdicts().Difference(*r.Verdicts)...).Table().Service(farmKey))
+			f.note(r.Table.Service(farmKey))
 		}
 
 		select {
@@ -126,7 +127,7 @@ func (f *farm) Run(ctx context.Context, name string, args []string, server netip
 }
 
 // Weigh implements health.Weigher.
-func (f *farm) Weigh(ctx context.Context, _ string, _ []string, server netip.AddrPort) (uint8, int32, error) {
+func (f *farm) Weigh(ctx context.Context, check string, _ []string, server netip.AddrPort) (uint8, int32, error) {
 	f.mu.Lock()
 	n := numberOf(server)
 	fails, weight := f.failing[n], f.weights[n]
@@ -135,9 +136,13 @@ func (f *farm) Weigh(ctx context.Context, _ string, _ []string, server netip.Add
 		f.patterns[n] = append(p[1:], p[0])
 	}
 	f.probes, f.probed = append(f.probes, time.Now()), append(f.probed, n)
+	var special error
+	if f.special != nil {
+		special = f.special(check, n)
+	}
+	answer := time.After(f.latency)
 	f.mu.Unlock()
 
-	answer := time.After(f.latency)
 	if fails && f.silent {
 		answer = nil
 	}
@@ -150,7 +155,7 @@ func (f *farm) Weigh(ctx context.Context, _ string, _ []string, server netip.Add
 	if fails {
 		return 0, 0, errors.New("503")
 	}
-	return 100, weight, nil
+	return 100, weight, special
 }
 
 func (f *farm) set(failing bool, servers ...int) {
@@ -160,6 +165,20 @@ func (f *farm) set(failing bool, servers ...int) {
 	for _, n := range servers {
 		f.failing[n] = failing
 	}
+}
+
+func (f *farm) answer(special func(check string, server int) error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	f.special = special
+}
+
+func (f *farm) setLatency(latency time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	f.latency = latency
 }
 
 func (f *farm) pattern(server int, failing ...bool) {

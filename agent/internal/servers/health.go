@@ -146,7 +146,7 @@ func serverHealth(s judge.Server, d ipvs.Destination, drained bool) api.ServerHe
 		Address: d.Addr, Name: d.Name, Since: s.Since, Check: s.Check, Reason: s.Reason,
 		Flapping: s.Flapping, Backup: d.Backup, Weight: d.Weight, State: api.ServerUp,
 	}
-	h.Failing = s.Check != "" && !s.New && (s.Share == 0 || s.Withheld)
+	h.Failing = s.Check != "" && !s.New && (s.Share == 0 || s.Withheld || s.Held)
 	switch {
 	case drained:
 		h.State = api.ServerDrained
@@ -159,7 +159,7 @@ func serverHealth(s judge.Server, d ipvs.Destination, drained bool) api.ServerHe
 	case !s.SlowEnd.IsZero():
 		h.State = api.ServerStarting
 	}
-	if h.State != api.ServerUp && s.Share > 0 && !s.Withheld {
+	if h.State != api.ServerUp && s.Share > 0 && !s.Withheld && !s.Held {
 		h.Reason = "" // the server passes: an old failure would look like the cause of its state
 	}
 	return h

@@ -26,14 +26,18 @@ func scene(t *testing.T, name, table string, story func(*farm)) {
 	})
 }
 
-// move lets d1 lose its role and get it back, so that it starts from the verdicts in the log.
-func (f *farm) move() {
+// report writes the verdicts to the log.
+func (f *farm) report() {
 	for _, report := range fsm.Reports(1, slices.Collect(f.checker.Verdicts().All())) {
 		if err := f.node.Replica.Report(f.t.Context(), report); err != nil {
 			f.t.Fatal(err)
 		}
 	}
+}
 
+// move lets d1 lose its role and get it back, so that it starts from the verdicts in the log.
+func (f *farm) move() {
+	f.report()
 	f.role.Set(role.Role{CaughtUp: true})
 	time.Sleep(time.Second)
 	f.role.Set(role.Role{CaughtUp: true, Active: true, Term: 2})
@@ -107,7 +111,7 @@ func TestAbsoluteWeights(t *testing.T) {
 		f.set(true, 1)
 		f.after(4*time.Second, "15 0 1 0")
 		f.set(true, 0, 2)
-		f.after(4*time.Second, "1 1 1 0")
+		f.after(4*time.Second, "15 47 1 0")
 		f.set(false, 0, 1, 2)
 		f.after(7*time.Second, "15 47 1 0")
 		f.node.Apply(f.t, table("", ""))

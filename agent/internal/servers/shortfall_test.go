@@ -126,7 +126,10 @@ func TestMissedInGroups(t *testing.T) {
 			return slices.Repeat([][]judge.Server{{{Address: server, Check: "tcp"}}}, len(keys))
 		})
 		checker.newest.Store(s)
-		checker.publish(c.active == "d1", node.Replica.State(), s.verdicts)
+		checker.publish(node.Replica.State(), nil, nil)
+		if c.active == "d1" {
+			checker.publish(node.Replica.State(), &s.verdicts, nil)
+		}
 		checker.blind.Store(c.blind)
 		for _, checker.node = range []peers.Node{node, namesakes{node}} {
 			if missed := checker.missedInGroups(t.Context(), c.before); slices.Contains(missed, server) != c.want {

@@ -263,7 +263,7 @@ func TestDiagnosis(t *testing.T) {
 			facts: []string{open}, causes: []api.CauseCode{api.CauseDown}, message: "the client has connections to it", remedy: ":443 --remove-after 30s",
 		},
 		{
-			name: "a client hangs until remove_after", table: shop(func(s *ipvs.Service) { s.Health.RemoveAfter = 60 }),
+			name: "a client hangs until remove_after", table: shop(func(s *ipvs.Service) { s.Checks, s.Health.RemoveAfter = "tcp", 60 }),
 			flows: []flow{inState("10.1.0.21:443", "ESTABLISHED", 2)},
 			change: func(d *diagnosis) {
 				d.health = []api.ServerHealth{{Address: d.servers[0].Addr, State: api.ServerDown, Check: "tcp", Reason: "timeout"}}
