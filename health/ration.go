@@ -9,7 +9,7 @@ const (
 
 	// earlyShare is the rate of early probes, as a part of the regular rate. It leaves room for the standbys' probes and
 	// for second opinions within twice the regular rate.
-	earlyShare = 0.5
+	earlyShare = 0.3
 	// A small table gets at least these rates, which it hardly reaches.
 	minEarlyRate  = 100.0 // a second
 	minEarlyBurst = 25.0
@@ -24,8 +24,10 @@ type ration struct {
 	counted time.Duration
 }
 
-// setRegular gives r the number of regular probes a second.
-func (r *ration) setRegular(rate float64) { r.rate = max(rate*earlyShare, minEarlyRate) }
+// setRegular gives r the number of regular probes a second at the full pace, and Work.Pace.
+func (r *ration) setRegular(rate float64, pace int) {
+	r.rate = max(rate*earlyShare, minEarlyRate) / float64(pace)
+}
 
 // allows reports whether an early probe may start now, and counts it if so. Retries leave a reserve for the hurried
 // probes, because one of those decides on many servers.

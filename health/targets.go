@@ -36,7 +36,7 @@ func (l *loop) apply(work Work) {
 		p.repeats, p.round = p.repeats || again, l.round
 		rate += 1 / time.Duration(def.check.Interval).Seconds()
 	}
-	l.ration.setRegular(rate / float64(work.Pace))
+	l.ration.setRegular(rate, work.Pace)
 	for _, p := range l.probes {
 		if p.round != l.round && !p.gone {
 			l.remove(p)

@@ -28,7 +28,7 @@ func (j *Judge) Compare(on bool, now time.Time) {
 type doubt struct {
 	held      time.Time // when it would have left if it were judged alone; zero = not yet
 	failing   time.Time // the FailingSince to which witnessed belongs
-	witnessed time.Time // the start of the last probe that enough witnesses needed; zero = too few have passed
+	witnessed time.Time // the end of the last probe that enough witnesses needed; zero = too few have passed
 }
 
 // A suspect is a destination in use that fails a check, or has begun to.
@@ -185,8 +185,11 @@ func (c comparison) failsAlone(one suspect, t testimony) bool {
 	case !e.Began.Before(due):
 		return true
 	case !e.Awaited.Before(due):
-		// Waiting for the timeout would delay the leaving of a dead host.
-		return c.reached(e.Awaited.Add(2*t.took+minPatience), c.now)
+		// Waiting for one more timeout would delay the leaving of a dead host. With two retries, that happens only after a
+		// common failure. A server that has not timed out since the others recovered may merely be slow.
+		isSilent := e.Ended.Sub(e.Began) >= time.Duration(check.Timeout) && e.Began.After(t.recovered)
+		isUrgent := check.Fall < 3 || failedTogether
+		return isSilent && isUrgent && c.reached(e.Awaited.Add(2*t.took+minPatience), c.now)
 	case c.reached(due, c.now):
 		c.requests.news(one.target, due, true)
 	}

@@ -128,7 +128,7 @@ func (w witnesses) ask(suspects []suspect, r *requests) {
 
 // A testimony is what enough witnesses show together. It is zero if too few have passed since a suspect began to fail.
 type testimony struct {
-	first, last time.Time     // the starts of their probes
+	first, last time.Time     // their probes ran between these times
 	recovered   time.Time     // they have been passing since then; zero = always
 	took        time.Duration // the longest of their probes
 }
@@ -196,7 +196,7 @@ func (w witness) statement() statement {
 		if i == 0 || e.Began.Before(s.first) {
 			s.first = e.Began
 		}
-		s.last = later(s.last, e.Began)
+		s.last = later(s.last, e.Ended)
 		s.recovered = later(s.recovered, e.Recovered)
 		s.took = max(s.took, e.Ended.Sub(e.Began))
 	}

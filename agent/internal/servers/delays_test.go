@@ -69,6 +69,14 @@ func TestWhatDelaysNoSingleFailure(t *testing.T) {
 		time.Sleep(time.Second)
 		f.leavesWithin(0, 2100*time.Millisecond)
 	})
+	scene(t, "the witnesses are slower than the retries", farmTable(3, "retry_interval: 400ms, fall: 6", ""), func(f *farm) {
+		f.answer(func(_ string, server int) error {
+			// The failing server answers at once.
+			f.latency = map[bool]time.Duration{true: time.Millisecond, false: 900 * time.Millisecond}[server == 0]
+			return nil
+		})
+		f.leavesWithin(0, 2100*time.Millisecond)
+	})
 	scene(t, "many witnesses are needed", farmTable(100, slowly, "health: {fail_open: 50%}"), func(f *farm) {
 		f.leavesWithin(7, 2400*time.Millisecond)
 	})

@@ -30,6 +30,8 @@ type farm struct {
 	// silent servers let a probe time out, instead of refusing it.
 	silent  bool
 	latency time.Duration
+	// detours are the times that probes take in turn to reach their server, so that they overtake each other.
+	detours []time.Duration
 
 	mu      sync.Mutex
 	failing map[int]bool
@@ -128,6 +130,8 @@ func (f *farm) Run(ctx context.Context, name string, args []string, server netip
 
 // Weigh implements health.Weigher.
 func (f *farm) Weigh(ctx context.Context, check string, _ []string, server netip.AddrPort) (uint8, int32, error) {
+	time.Sleep(f.nextDetour())
+
 	f.mu.Lock()
 	n := numberOf(server)
 	fails, weight := f.failing[n], f.weights[n]
@@ -156,6 +160,17 @@ func (f *farm) Weigh(ctx context.Context, check string, _ []string, server netip
 		return 0, 0, errors.New("503")
 	}
 	return 100, weight, special
+}
+
+func (f *farm) nextDetour() time.Duration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	if len(f.detours) == 0 {
+		return 0
+	}
+	f.detours = append(f.detours[1:], f.detours[0])
+	return f.detours[0]
 }
 
 func (f *farm) set(failing bool, servers ...int) {

@@ -102,6 +102,30 @@ func TestCommonFailuresTakeNoServerOut(t *testing.T) {
 	})
 }
 
+// Busy servers answer at very different speeds, and some are not probed at all during a short failure.
+func TestShortCommonFailuresOfBusyServers(t *testing.T) {
+	eachSeed(t, 10, func(t *testing.T, draw *rand.Rand) {
+		const size = 60
+		f := drawFarm(draw)
+		for range 17 {
+			f.detours = append(f.detours, pick(draw, 0, 0, between(draw, 0, 600*time.Millisecond)))
+		}
+		f.start(t, fmt.Sprint(draw.Int()), farmTable(size, "", "health: {when_down: remove}"))
+
+		for range 3 {
+			time.Sleep(10 * time.Second)
+			f.set(true, upTo(size)...)
+			time.Sleep(between(draw, time.Second, 3*time.Second))
+			f.set(false, upTo(size)...)
+		}
+
+		time.Sleep(10 * time.Second)
+		if out := f.watch(); len(out) > 0 {
+			t.Errorf("silent: %t, servers have left: %v", f.silent, out)
+		}
+	})
+}
+
 // Servers fail and recover one after the other, as their pools of database connections do.
 func TestCommonFailuresNeedNotBeSimultaneous(t *testing.T) {
 	eachSeed(t, 100, func(t *testing.T, draw *rand.Rand) {
