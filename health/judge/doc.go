@@ -11,13 +11,14 @@
 // use that fails is therefore only a suspect, until three things have happened in this order:
 //
 //  1. It fails a probe.
-//  2. Witnesses pass a probe: enough healthy destinations that fail_open cannot apply. They are probed at once.
+//  2. Witnesses pass that check: enough healthy destinations that fail_open cannot apply. They are probed at once.
 //  3. It fails again.
 //
 // A single failure takes these steps during its retries, unless the witnesses are slower than those. In a common
-// failure the witnesses fail too, and all fall in one verdict. If the witnesses have just recovered, the third step waits for one interval and
-// retry after their first success, and fail_open lasts until then. A suspect that passes a probe stays in use while it
-// collects its other successes. A strict service compares nothing, because it must leave a demoted database at once.
+// failure the witnesses fail too, and all fall in one verdict. If the witnesses have just recovered, the third step
+// waits for one interval and retry after their first success, and fail_open lasts until then. A suspect that passes a
+// probe stays in use while it collects its other successes. A strict service compares nothing, because it must leave a
+// demoted database at once.
 //
 // # Proven definitions
 //

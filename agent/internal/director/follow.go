@@ -93,7 +93,7 @@ type follower struct {
 
 	waits bool // this director copies no connections, perhaps for lack of a backup daemon
 
-	ruling *servers.Ruling // see newestRuling
+	first *servers.Ruling // see newestRuling
 
 	nudged struct{ given, result ipvs.Table } // the last call of withInternal
 
@@ -209,13 +209,15 @@ func (f *follower) withInternal(t ipvs.Table) ipvs.Table {
 }
 
 // newestRuling returns the table for the kernel, and the state from which it comes. The checker makes it, but starts only
-// after the first one, and may then begin with an older state.
+// when this loop has given the first one.
 func (f *follower) newestRuling(newest fsm.State) *servers.Ruling {
-	switch r := f.servers.Ruling(); {
-	case r == nil, f.ruling == nil:
-		f.ruling = &servers.Ruling{State: newest, Table: newest.Effective().Table()}
-	case r.State.Index() >= f.ruling.State.Index():
-		f.ruling = r
+	if r := f.servers.Ruling(); r != nil {
+		f.first = nil
+		return r
 	}
-	return f.ruling
+
+	if f.first == nil {
+		f.first = &servers.Ruling{State: newest, Table: newest.Effective().Table()}
+	}
+	return f.first
 }
