@@ -84,7 +84,10 @@ func loseServers(r *run) {
 	r.await("the service of "+group+" refuses clients", 100*time.Millisecond, func() bool { return !r.echoes(groupVIPs[group]) })
 	r.serverless[group] = yes
 	state := api.ClientsNotServed
-	if drains && r.has("track") {
+	if r.has("measured") {
+		// The client also visits the director's own program at that address, and the owner sees its replies.
+		state = api.ClientsPartly
+	} else if drains && r.has("track") {
 		// The service may be unused on purpose, and a tcp check does not tell on which addresses its program has clients.
 		state = api.ClientsUnknown
 	}
