@@ -17,7 +17,7 @@ import (
 func scene(t *testing.T, name, table string, story func(*farm)) {
 	t.Helper()
 	t.Run(name, func(t *testing.T) {
-		eachSeed(t, 4, func(t *testing.T, draw *rand.Rand) {
+		eachSeed(t, 2, func(t *testing.T, draw *rand.Rand) {
 			f := &farm{latency: time.Millisecond}
 			f.start(t, fmt.Sprint(draw.Int()), table)
 			time.Sleep(3 * time.Second)

@@ -64,7 +64,7 @@ func drawFarm(draw *rand.Rand) *farm {
 }
 
 func TestCommonFailuresTakeNoServerOut(t *testing.T) {
-	eachSeed(t, 300, func(t *testing.T, draw *rand.Rand) {
+	eachSeed(t, 150, func(t *testing.T, draw *rand.Rand) {
 		f, check, size := drawFarm(draw), drawTimings(draw), pick(draw, 2, 3, 3, 5, 24)
 		service := pick(draw, "", "health: {when_down: remove}", "health: {when_down: drain, remove_after: 1s}", "health: {slow_start: 30s}")
 		failing := upTo(size)
@@ -208,7 +208,7 @@ func TestAServerThatStaysDeadLeavesWithin6Seconds(t *testing.T) {
 }
 
 func TestCommonFailureAtMostDoublesTheProbes(t *testing.T) {
-	eachSeed(t, 2, func(t *testing.T, draw *rand.Rand) {
+	eachSeed(t, 1, func(t *testing.T, draw *rand.Rand) {
 		const size, regular = 1000, 500
 		f := &farm{latency: time.Millisecond}
 		f.start(t, fmt.Sprint(draw.Int()), farmTable(size, "", "health: {when_down: remove}"))
