@@ -103,7 +103,7 @@ func startStandby(t *testing.T, k reconcile.Kernel, path ingress.Path, connectio
 	}
 	c := Config{
 		Settings: notify.NewValue(configs.Dev(dir)), Node: node, Replica: node.Replica,
-		Servers: &servers.Checker{}, Tracker: track.New(track.Config{}),
+		Servers: logFollower{&servers.Checker{}, node}, Tracker: track.New(track.Config{}),
 		Role: &role.Current{}, Loop: loop, Path: path, Connections: connections, GroupsChanged: func() {},
 	}
 	for _, set := range options {
@@ -119,6 +119,17 @@ func startStandby(t *testing.T, k reconcile.Kernel, path ingress.Path, connectio
 		}
 	})
 	return d, node
+}
+
+// logFollower stands in for a checker that runs: it rules by the newest state.
+type logFollower struct {
+	*servers.Checker
+	node *nodetest.Node
+}
+
+func (f logFollower) Ruling() *servers.Ruling {
+	state := f.node.Replica.State()
+	return &servers.Ruling{State: state, Table: state.Effective().Table()}
 }
 
 // TestFailoverOnAnotherPath takes a whole director through both roles. It attracts traffic only with the role and the
