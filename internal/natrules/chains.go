@@ -130,8 +130,9 @@ func (f *family) guardChains(admit, localAnswer nft.Chain) []nft.Chain {
 		one(nft.GoTo(stray.Chain)),
 	)
 	refuse := f.chain("refuse", one(tcpFlags(syn, 0), reset), one(transport.is(unix.IPPROTO_UDP), nft.Drop))
+	forgotten := f.forgottenChain()
 	return []nft.Chain{
-		stray, early, refuse,
+		stray, early, refuse, forgotten,
 		f.hook("guard", nftables.ChainHookInput, beforeFirewall, known,
 			one(in(f.ended, transport, e.from.address, e.from.port, e.to.address, e.to.port), nft.GoTo(refuse.Chain)),
 			f.snat.rules(state.hasAny(expr.CtStateBitINVALID), e.to, nft.Drop), // it would leave with the client's address
@@ -139,12 +140,28 @@ func (f *family) guardChains(admit, localAnswer nft.Chain) []nft.Chain {
 			one(fromServer, nft.GoTo(early.Chain)),
 		),
 		f.hook("late-guard", nftables.ChainHookInput, afterIPVS,
-			one(isReply, notLoopback(expr.MetaKeyIIFTYPE), nft.GoTo(localAnswer.Chain)), // own-server has had the others
+			one(isReply, notLoopback(expr.MetaKeyIIFTYPE), nft.GoTo(localAnswer.Chain)),              // own-server has had the others
+			f.snat.rules(join(status.hasAny(sourceNAT), isRequest), e.to, nft.GoTo(forgotten.Chain)), // IPVS has not taken it
 			known,
 			one(fromServer, nft.GoTo(stray.Chain)),
 			forEachProtocol(f.snat.rules(nil, e.service, nft.GoTo(admit.Chain))), // for the server on this host
 		),
 	}
+}
+
+// forgottenChain ends a TCP connection that has a translation, but no entry in IPVS. The host's own reset would go to the
+// translated source, so the client would wait until TCP gives up. The first packets are only dropped, because the
+// former owner's sync record may be late.
+func (f *family) forgottenChain() nft.Chain {
+	e, midway := f.ends(), tcpFlags(syn, 0)
+	flow := []field{e.client.address, e.client.port, e.service.address, e.service.port}
+	return f.chain("forgotten",
+		f.namesThisPort(), f.namesThisHost(), // for a server on this host
+		one(midway, in(f.awaited, flow...), nft.Drop),
+		one(midway, in(f.missed, flow...), reset),
+		one(midway, add(f.missed, flow...), add(f.awaited, flow...), nft.Drop),
+		one(midway, reset), // a set is full
+	)
 }
 
 // checkChains stop packets about which IPVS and conntrack disagree, because one of them has lost a connection. The
@@ -158,15 +175,14 @@ func (f *family) checkChains(admit nft.Chain) []nft.Chain {
 		one(begins, tcpFlags(syn, 0), reset),
 		one(begins, nft.GoTo(admit.Chain)),
 		// A flow would keep its entry alive for ever.
-		forEachProtocol(one(load(transport, e.client.address, e.client.port, e.service.address, e.service.port),
-			rule{&expr.Dynset{SrcRegKey: nft.Register, SetName: f.stale.Name, Operation: unix.NFT_DYNSET_OP_ADD}})),
+		forEachProtocol(one(add(f.stale, transport, e.client.address, e.client.port, e.service.address, e.service.port))),
 		one(nft.Drop),
 	)
 	ofService := forEachProtocol(f.snat.rules(isRequest, e.service, nft.GoTo(unmatched.Chain)))
 	compare := f.chain("compare",
-		forEachProtocol(one(in(f.samePort, e.to.address, e.to.port, e.server.address, e.server.port), accept)),
+		f.namesThisPort(),
 		forEachProtocol(one(in(f.samePort, e.to.address, e.to.port, e.to.address, e.to.port), isRequest, nft.GoTo(unmatched.Chain))), // its server may be in a list too
-		one(in(f.sameHost, e.service.address, e.to.address, e.server.address), accept),
+		f.namesThisHost(),
 		ofService,
 	)
 	return []nft.Chain{
@@ -178,4 +194,16 @@ func (f *family) checkChains(admit nft.Chain) []nft.Chain {
 			ofService,
 		),
 	}
+}
+
+// namesThisPort accepts a packet that goes to the server in its conntrack entry.
+func (f *family) namesThisPort() []rule {
+	e := f.ends()
+	return forEachProtocol(one(in(f.samePort, e.to.address, e.to.port, e.server.address, e.server.port), accept))
+}
+
+// namesThisHost does the same for a port list.
+func (f *family) namesThisHost() []rule {
+	e := f.ends()
+	return one(in(f.sameHost, e.service.address, e.to.address, e.server.address), accept)
 }

@@ -71,6 +71,11 @@ func native(n uint32) []byte { return binary.NativeEndian.AppendUint32(nil, n) }
 
 func in(s *nftables.Set, key ...field) rule { return join(load(key...), nft.InSet(s)) }
 
+// add ends the rule if the set is full.
+func add(s *nftables.Set, key ...field) rule {
+	return join(load(key...), rule{&expr.Dynset{SrcRegKey: nft.Register, SetName: s.Name, Operation: unix.NFT_DYNSET_OP_ADD}})
+}
+
 // An end is the address and the port of a sender or a receiver.
 type end struct{ address, port field }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
+	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
 
 // A lab is a client, a router, a director and a host with two servers, in a row. The director is the test's thread. The
@@ -210,6 +211,7 @@ func TestKernelPackets(t *testing.T) {
 			if _, err := older.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNREFUSED) {
 				t.Fatalf("before the service: %v", err)
 			}
+			l.testLostConnection()
 			l.serve(
 				translated("tcp://@9.100:80", "@9.21:8080"), translated("udp://@9.100:53", "@9.21:5353"), translated("tcp+udp://@9.100:82,7000-7999", "@9.21"),
 				translated("tcp://@9.100:81", "@9.11:8081"), translated("udp://@9.100:54", "@9.22:5353"), translated("udp://@9.100:55", "@2.11:5355"),
@@ -338,6 +340,47 @@ func (l *lab) testLostEntry() {
 	near, _ = l.connect("client", "@9.100:7100", "server", "@9.21:7100")
 	l.forget(unix.IPPROTO_TCP, near)
 	l.awaitDrop("guard", func() { _ = near.Close() }) // a FIN is invalid
+}
+
+// A new owner may have a translation whose connection IPVS has never got, or has ended together with its server.
+func (l *lab) testLostConnection() {
+	table := must(conntrack.Open(0))
+	defer table.Close()
+
+	var clients []net.Conn
+	for _, port := range []string{"85", "8100"} {
+		near, _ := l.connect("client", "@9.100:"+port, director, "@9.100:"+port) // so IPVS has not seen it
+		clients = append(clients, near)
+	}
+	l.serve(translated("tcp://@9.100:85", "@9.21:85"), translated("tcp://@9.100:86,8100", "@9.21"),
+		translated("tcp://@9.102:87", "@9.21:87"), translated("tcp://@9.100:87", "@9.102:87"))
+
+	for i, near := range clients {
+		lost := conntrack.Translation{
+			Protocol: unix.IPPROTO_TCP, Client: local(near), Service: peer(near), Timeout: 100,
+			Server: l.at(fmt.Sprint("@9.21:", peer(near).Port())), Source: l.at(fmt.Sprint("@9.100:", 4010+i)),
+		}
+		l.forget(unix.IPPROTO_TCP, near)
+		if err := table.Put(lost, true); err != nil {
+			l.Fatal(err)
+		}
+	}
+
+	sent := time.Now()
+	for _, near := range clients {
+		must(near.Write([]byte("x")))
+	}
+	for _, near := range clients {
+		_, err := near.Read(make([]byte, 1))
+		if waited := time.Since(sent); !errors.Is(err, syscall.ECONNRESET) || waited.Round(time.Second) < syncd.FlushTime {
+			l.Errorf("the client of %s gets %v after %s, want a reset when no sync record can come any more", peer(near), err, waited)
+		}
+	}
+
+	// The source is also changed for a server on this host, if another connection has the same ends.
+	l.sh("nft 'table IP host { chain clash { type nat hook input priority 100; tcp dport 87 snat to :4005; }; }'")
+	near, far := l.connect("client", "@9.100:87", director, "@9.102:87")
+	l.download(far, near)
 }
 
 func (l *lab) download(to, from net.Conn) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/natsets"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
 
 // TableName is the name of the nftables tables, of the families ip and ip6.
@@ -48,16 +49,23 @@ type family struct {
 	samePort *nftables.Set // with its port
 	sameHost *nftables.Set // after the address of its list
 
-	// The kernel fills stale and flooded, and all these expire.
+	// The kernel fills stale, flooded, awaited and missed, and all these expire.
 	stale   *nftables.Set // conntrack entries that the Keeper must delete: protocol, client and service
 	full    *nftables.Set // protocols that get no new entries
 	flooded *nftables.Set // protocols that have exceeded the allowance
 	clashes *nftables.Set // see WatchClashes: client and server
 	ended   *nftables.Set // see Refuse: protocol, client and service
+
+	// These have the client and the service of each translation whose packets IPVS has not taken.
+	awaited *nftables.Set // while the sync record may still come
+	missed  *nftables.Set // for longer than TCP pauses between two attempts
 }
 
 // maxStale bounds the entries that are deleted at a time.
 const maxStale = 1024
+
+// maxMissed bounds the connections that wait for their sync record. Further ones get their reset at once.
+const maxMissed = 1 << 14
 
 var (
 	family4  = newFamily(nftables.TableFamilyIPv4, nftables.TypeIPAddr, 12)
@@ -98,11 +106,12 @@ func newFamily(of nftables.TableFamily, address nftables.SetDatatype, from uint3
 	f.snat, f.direct, f.tracked, f.answers = ports("translated"), ports("direct"), ports("tracked"), ports("answers")
 	f.servers, f.samePort, f.sameHost = set("servers", address, address), set("same-port", address, port, address, port), set("same-host", address, address, address)
 	f.directPorts = set("direct-ports", port)
-	f.stale, f.full = set("stale", protocol, address, port, address, port), set("full", protocol)
-	f.stale.Dynamic, f.stale.HasTimeout, f.stale.Timeout, f.stale.Size = true, true, 5*time.Second, maxStale
+	f.stale = filledByKernel(set("stale", protocol, address, port, address, port), maxStale, 5*time.Second)
+	f.full = set("full", protocol)
 	f.full.HasTimeout = true
-	f.flooded = set("flooded", protocol)
-	f.flooded.Dynamic, f.flooded.HasTimeout, f.flooded.Timeout, f.flooded.Size = true, true, 10*time.Second, 256
+	f.flooded = filledByKernel(set("flooded", protocol), 256, 10*time.Second)
+	f.awaited = filledByKernel(set("awaited", address, port, address, port), maxMissed, syncd.FlushTime)
+	f.missed = filledByKernel(set("missed", address, port, address, port), maxMissed, 3*time.Minute)
 	f.shared, f.clashes = ports("shared"), set("clashes", address, port, address, port)
 	f.clashes.HasTimeout = true
 	f.ended = set("ended", protocol, address, port, address, port)
@@ -116,4 +125,10 @@ func newFamily(of nftables.TableFamily, address nftables.SetDatatype, from uint3
 		natsets.Requests: f.requests, natsets.RequestMarks: {single: f.requestMarks}, natsets.Replies: f.replies,
 	}, f.sources...)
 	return f
+}
+
+func filledByKernel(s *nftables.Set, size uint32, lasting time.Duration) *nftables.Set {
+	s.Dynamic, s.HasTimeout = true, true
+	s.Size, s.Timeout = size, lasting
+	return s
 }

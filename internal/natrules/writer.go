@@ -80,7 +80,9 @@ func (w *writer) shape(f *family) shape {
 		}
 	}
 	if s.has(f.snat) {
-		s[f.stale], s[f.full], s[f.flooded], s[f.clashes], s[f.ended] = true, true, true, true, true
+		for _, set := range []*nftables.Set{f.stale, f.full, f.flooded, f.clashes, f.ended, f.awaited, f.missed} {
+			s[set] = true
+		}
 	}
 	return s
 }
