@@ -84,6 +84,7 @@ type Keeper struct {
 	quiet       [slot.Count]quietSpell
 	rest        rest
 	status      Status
+	opened      opened        // as of status
 	changed     notify.Change // of status
 	resigned    notify.Change // MayServe of a slot became false
 }

@@ -785,6 +785,39 @@ func TestLapse(t *testing.T) {
 	})
 }
 
+// A lease can end and return while a slow fence holds up the Keeper. The fence is shut until it has a new permit.
+func TestNoOwnerBehindAnOutdatedPermit(t *testing.T) {
+	const lease = 300 * time.Millisecond
+	for _, slowCall := range []string{"permit", "shut"} {
+		bubble(t, nil, func(h *fakeHost, k *Keeper) {
+			all := addresses(vip4)
+			own(h, k, lease, all...)
+			h.slow(slowCall, 2*time.Second)
+			time.Sleep(lease / 3)
+			k.Set(all, h.now()+lease)
+			time.Sleep(2 * lease)
+			h.slow(slowCall, 0)
+
+			k.Set(all, h.now()+time.Minute)
+			synctest.Wait()
+			changed := k.Changed()
+			if s := k.Status(); s.Owner || !s.MayServe() || h.open("10.9.0.100") {
+				t.Errorf("during a slow %s: %+v", slowCall, s)
+			}
+
+			time.Sleep(3 * time.Second)
+			select {
+			case <-changed:
+			default:
+				t.Errorf("after a slow %s, nobody is told", slowCall)
+			}
+			if s := k.Status(); !s.Owner || s.Opening || !h.open("10.9.0.100") {
+				t.Errorf("after a slow %s: %+v", slowCall, s)
+			}
+		})
+	}
+}
+
 // TestLongLeaseIsRenewedRarely renews the lease of a single director as often as the cluster does.
 func TestLongLeaseIsRenewedRarely(t *testing.T) {
 	bubble(t, nil, func(h *fakeHost, k *Keeper) {

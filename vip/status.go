@@ -137,7 +137,29 @@ var objects = map[fault.Code]string{
 func (k *Keeper) Status() Status {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.status
+
+	// A slow fence can hold up Run until a lease has ended and returned. The old permit is no proof for the new lease.
+	var outdated slot.Set
+	for id := range k.opened.slots.All() {
+		outdated = outdated.With(id, k.opened.since[id] != k.request.leases[id].since)
+	}
+	return k.status.opening(outdated)
+}
+
+// opened has the slots that Run owns, and the beginning of the lease for which each has its permit.
+type opened struct {
+	slots slot.Set
+	since [slot.Count]time.Duration // 0 = the permit is older than the lease
+}
+
+func (k *Keeper) openedFor(r *request) opened {
+	o := opened{slots: k.owned}
+	for id := range k.owned.All() {
+		if since := r.leases[id].since; since < k.guard.permits[id].end {
+			o.since[id] = since
+		}
+	}
+	return o
 }
 
 // Changed returns a channel that is closed when the status changes. To miss no change, call
@@ -154,19 +176,27 @@ func (k *Keeper) Resigned() <-chan struct{} {
 
 // publishOpening adds to the status that these slots are about to be opened.
 func (k *Keeper) publishOpening(ids slot.Set) {
-	s := k.status // only Run writes it
-	s.Opening = s.Opening || ids.Has(slot.Default)
+	s := k.status.opening(ids) // only Run writes it
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.status = s
+}
+
+// opening returns a copy of s in which these slots are not open yet, but may be at any time.
+func (s Status) opening(ids slot.Set) Status {
+	if ids.Has(slot.Default) {
+		s.Owner, s.Opening = false, true
+	}
+
 	if ids.Groups() != 0 {
 		s.Groups = maps.Collect(maps.All(s.Groups))
 	}
 	for id := range ids.Groups().All() {
 		g := s.Slot(id)
-		g.Opening = true
+		g.Owner, g.Opening = false, true
 		s.Groups[id] = g
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.status = s
+	return s
 }
 
 // describeSlots fills in what s says about each slot.
@@ -240,7 +270,8 @@ func (k *Keeper) publish() {
 	if len(w.all) > 0 && len(k.relay.refused) > 0 {
 		s.Warnings = slices.Concat(k.warnings, k.relay.refused)
 	}
-	same := s.equal(before)
+	opened := k.openedFor(&w)
+	same := s.equal(before) && opened == k.opened
 	resigned := !same && before.serving()&^s.serving() != 0
 	var quiet [slot.Count]quietSpell
 	for id := range (k.owned &^ k.relay.running).All() {
@@ -253,7 +284,7 @@ func (k *Keeper) publish() {
 	if same {
 		return
 	}
-	k.status = s
+	k.status, k.opened = s, opened
 	k.changed.Tell()
 	if resigned {
 		k.resigned.Tell()
