@@ -126,8 +126,7 @@ func (l *loop) soon(p *probe, now time.Duration) time.Duration {
 	return p.regular
 }
 
-// next returns the start after an attempt that has ended. Retries and hurried probes do not move the regular starts. A
-// changed period moves them gradually, so that the probes of all targets stay spread.
+// next returns the start after an attempt that has ended. Retries and hurried probes do not move the regular starts.
 func (l *loop) next(p *probe, now time.Duration) time.Duration {
 	period, postponed := l.period(p), p.postponed
 	p.postponed = false
@@ -137,17 +136,7 @@ func (l *loop) next(p *probe, now time.Duration) time.Duration {
 		return max(now, p.began+l.stretched(p.def.check.Retry))
 	}
 
-	// After a first failure that has taken long, a request must not have to wait for a second one.
-	earliest := p.began + 1
-	if p.evidence.Failed && p.evidence.FailingSince.Equal(l.epoch.Add(now)) {
-		earliest = now + period/2
-	}
-	switch {
-	case p.regular <= p.began:
-		p.regular = firstStart(p.phase, period, max(p.regular+period*3/4, earliest))
-	case p.regular > now+2*period: // the period has shrunk during a hurried probe
-		p.regular = firstStart(p.phase, period, now)
-	}
+	p.regular = l.nextRegular(p, period, now)
 
 	// A probe that the ration has postponed may have taken the place of this one.
 	p.unrationed = p.regular
@@ -155,4 +144,22 @@ func (l *loop) next(p *probe, now time.Duration) time.Duration {
 		p.unrationed = max(p.regular, p.began+period*3/4)
 	}
 	return max(now, p.regular)
+}
+
+// nextRegular returns the regular start that follows an attempt. A changed period moves the starts gradually, so that the
+// probes of all targets stay spread.
+func (l *loop) nextRegular(p *probe, period, now time.Duration) time.Duration {
+	// After a first failure that has taken long, a request must not have to wait for a second one.
+	earliest := p.began + 1
+	if p.evidence.Failed && p.evidence.FailingSince.Equal(l.epoch.Add(now)) {
+		earliest = now + period/2
+	}
+
+	switch {
+	case p.regular <= p.began:
+		return firstStart(p.phase, period, max(p.regular+period*3/4, earliest))
+	case p.regular > now+2*period: // the period has shrunk during a hurried probe
+		return firstStart(p.phase, period, now)
+	}
+	return p.regular
 }

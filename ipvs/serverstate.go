@@ -38,7 +38,8 @@ func (s *Service) ServerStates(v Verdict, drains Drains, clients PersistentClien
 		backups, needed, open := s.serving(v, weights)
 		stay := clients.StayIn(s)
 		for i, d := range s.Destinations {
-			share, weight := v.Share(d.Addr), cmp.Or(v.Weight(d.Addr), weights[i])
+			judged := v.of(d.Addr)
+			share, weight := judged.Percent, cmp.Or(judged.Weight, weights[i])
 			if open {
 				share = 100
 			}
@@ -46,7 +47,7 @@ func (s *Service) ServerStates(v Verdict, drains Drains, clients PersistentClien
 			resting := weights[i] == 0
 			unused := share == 0 || d.Backup != backups
 			unwanted := share == 0 || d.Backup && !needed
-			dead := share == 0 && v.Dead(d.Addr)
+			dead := share == 0 && judged.Dead
 			state := ServerState{Drained: resting && drains.Cover(s.Key, d.Addr)}
 			switch {
 			case state.Drained && drains.ended(s.Key, d.Addr):

@@ -40,27 +40,21 @@ func (v Verdict) Healthy() bool { return !v.Down && len(v.Shares) == 0 }
 func (v Verdict) Equal(o Verdict) bool { return v.Down == o.Down && slices.Equal(v.Shares, o.Shares) }
 
 // Share returns the percentage of its weight that the destination at addr gets, 0 to 100.
-func (v Verdict) Share(addr netip.AddrPort) uint8 {
-	i, found := slices.BinarySearchFunc(v.Shares, addr, compareShare)
-	if !found {
-		return 100
-	}
-	return v.Shares[i].Percent
-}
+func (v Verdict) Share(addr netip.AddrPort) uint8 { return v.of(addr).Percent }
 
 // Dead reports whether the destination at addr is dead; see Share.Dead.
-func (v Verdict) Dead(addr netip.AddrPort) bool {
-	i, found := slices.BinarySearchFunc(v.Shares, addr, compareShare)
-	return found && v.Shares[i].Dead
-}
+func (v Verdict) Dead(addr netip.AddrPort) bool { return v.of(addr).Dead }
 
 // Weight returns the weight that a command has reported for the destination at addr, or 0.
-func (v Verdict) Weight(addr netip.AddrPort) int32 {
+func (v Verdict) Weight(addr netip.AddrPort) int32 { return v.of(addr).Weight }
+
+// of returns the share of the destination at addr. One that v does not mention is healthy.
+func (v Verdict) of(addr netip.AddrPort) Share {
 	i, found := slices.BinarySearchFunc(v.Shares, addr, compareShare)
 	if !found {
-		return 0
+		return Share{Address: addr, Percent: 100}
 	}
-	return v.Shares[i].Weight
+	return v.Shares[i]
 }
 
 func compareShare(s Share, addr netip.AddrPort) int { return compareAddrPort(s.Address, addr) }

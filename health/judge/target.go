@@ -75,12 +75,11 @@ type slot struct {
 
 // share returns the percentage that the check gives the destination, or unknown.
 func (c slot) share() int8 {
-	a := c.target.answer
-	switch {
-	case a == c.doubted:
-	case a != nil && a.passing:
+	switch a := c.current(); {
+	case a == nil:
+	case a.passing:
 		return a.share
-	case a != nil && (c.target.check.proven || c.kept == unknown || c.strict):
+	case c.target.check.proven || c.kept == unknown || c.strict:
 		return 0
 	}
 	return c.kept
