@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/lab"
@@ -231,7 +232,7 @@ func (r *run) judgeFlow(c *call, current bool) error {
 func (r *run) judgeSession(c *call, current bool) error {
 	switch err := c.Ping(answerTime); {
 	case errors.Is(err, lab.ErrNoAnswer):
-		return fmt.Errorf("%s hangs; its server: %s", c, c.home)
+		return fmt.Errorf("%s hangs; its server: %s\n%s", c, c.home, r.entriesOf(c))
 	case err != nil:
 		r.mustBeExposed(c, fmt.Sprintf("has broken (%v)", err))
 		r.farm.tally["broken-sessions"]++
@@ -240,6 +241,26 @@ func (r *run) judgeSession(c *call, current bool) error {
 		return fmt.Errorf("%s stays with %s", c, c.home)
 	}
 	return nil
+}
+
+// entriesOf returns what IPVS and conntrack know of a call on each running host.
+func (r *run) entriesOf(c *call) string {
+	marks := map[string]string{
+		"ip_vs_conn":   fmt.Sprintf("%X %04X", c.From.Addr().AsSlice(), c.From.Port()),
+		"nf_conntrack": fmt.Sprintf(" sport=%d ", c.From.Port()),
+	}
+
+	var text strings.Builder
+	for _, h := range r.where((*host).running) {
+		for file, mark := range marks {
+			for line := range strings.Lines(kernelTable(h, file)) {
+				if strings.Contains(line, mark) {
+					fmt.Fprintf(&text, "%s, %s: %s", h.name, file, line)
+				}
+			}
+		}
+	}
+	return text.String()
 }
 
 // mustBeExposed fails at once if a call that has lost its server had to be spared.

@@ -122,14 +122,20 @@ func (r *run) synced(director *host, conns []*lab.Conn) bool {
 	return knownTo(director, conns) && (!r.has("snat") || translatedBy(director, conns))
 }
 
-func knownTo(director *host, conns []*lab.Conn) bool {
+// kernelTable returns a file in /proc/net of a host, or "" after an error.
+func kernelTable(h *host, file string) string {
 	var table []byte
-	_ = lab.Enter(director.ns, func() (err error) { // an error leaves the table empty
-		table, err = os.ReadFile("/proc/thread-self/net/ip_vs_conn")
+	_ = lab.Enter(h.ns, func() (err error) {
+		table, err = os.ReadFile("/proc/thread-self/net/" + file)
 		return err
 	})
+	return string(table)
+}
+
+func knownTo(director *host, conns []*lab.Conn) bool {
+	table := kernelTable(director, "ip_vs_conn")
 	return !slices.ContainsFunc(conns, func(conn *lab.Conn) bool {
-		return !strings.Contains(string(table), fmt.Sprintf("%X %04X", conn.From.Addr().AsSlice(), conn.From.Port()))
+		return !strings.Contains(table, fmt.Sprintf("%X %04X", conn.From.Addr().AsSlice(), conn.From.Port()))
 	})
 }
 
