@@ -788,12 +788,15 @@ func TestLapse(t *testing.T) {
 // A lease can end and return while a slow fence holds up the Keeper. The fence is shut until it has a new permit.
 func TestNoOwnerBehindAnOutdatedPermit(t *testing.T) {
 	const lease = 300 * time.Millisecond
-	for _, slowCall := range []string{"permit", "shut"} {
+	for _, slowCall := range []string{"check", "permit", "shut"} {
 		bubble(t, nil, func(h *fakeHost, k *Keeper) {
 			all := addresses(vip4)
 			own(h, k, lease, all...)
-			h.slow(slowCall, 2*time.Second)
+			h.slow("scan", 10*time.Second) // so that no round ends
+			k.SetRealServer(RealServer{})
 			time.Sleep(lease / 3)
+
+			h.slow(slowCall, 2*time.Second)
 			k.Set(all, h.now()+lease)
 			time.Sleep(2 * lease)
 			h.slow(slowCall, 0)

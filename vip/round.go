@@ -85,7 +85,11 @@ func (k *Keeper) round() {
 func (k *Keeper) advance(ready slot.Set) {
 	k.place()
 	tried := k.promote(ready)
-	if k.confirmWithoutScan(); tried || k.newestMark() != k.status.Mark {
+	k.confirmWithoutScan()
+
+	r := k.newestRequest()
+	reopened := k.openedFor(&r) != k.opened
+	if tried || reopened || k.newestMark() != k.status.Mark {
 		k.publish()
 	}
 }

@@ -163,7 +163,7 @@ func (k *Keeper) openedFor(r *request) opened {
 }
 
 // Changed returns a channel that is closed when the status changes. To miss no change, call
-// Changed before Status.
+// Changed before Status. A slot whose lease has ended and returned turns to Opening without notice.
 func (k *Keeper) Changed() <-chan struct{} {
 	return k.changed.Next()
 }
