@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
+
 	"github.com/ipvs-ha/ipvs-ha/api"
 	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
@@ -90,6 +92,35 @@ func TestNATReturn(t *testing.T) {
 		boot()
 		s.transfer(api.DefaultGroup, former, nil)
 	}
+}
+
+// TestNATLostConnections: a standby's IPVS ends its copies just before a failover, as when a server is removed, but the
+// translations stay. Even the clients that only wait get a reset.
+func TestNATLostConnections(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Full)
+	s := newLab(t, aPair, sourceNAT, slowly)
+	former := s.startWith(natTable)
+	heir := s.others(former)[0]
+	s.net().Sysctl(heir.ns, "net.ipv4.vs.expire_nodest_conn=1")
+	waiting := slices.DeleteFunc(s.openFlows(48), func(f session) bool { return f.UDP })
+	time.Sleep(mature)
+
+	s.changePort(former.ns, "eth0", netlink.LinkSetDown)
+	former.kill(syscall.SIGKILL)
+	heir.ipvsadm("--clear")
+	s.awaitTranslated()
+	if kept := heir.translated(); len(waiting) == 0 || kept < len(waiting) {
+		t.Fatalf("%s has %d translations for %d sessions", heir.name, kept, len(waiting))
+	}
+
+	s.await("a reset for each session", func() error {
+		for _, f := range waiting {
+			if err := f.Stats().Err; !errors.Is(err, syscall.ECONNRESET) {
+				return fmt.Errorf("%s: %v", f, err)
+			}
+		}
+		return nil
+	})
 }
 
 // TestNATJoin: a new director is not eligible before it has the translations of many flows, and then keeps them all.

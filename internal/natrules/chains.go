@@ -156,10 +156,10 @@ func (f *family) forgottenChain() nft.Chain {
 	e, midway := f.ends(), tcpFlags(syn, 0)
 	flow := []field{e.client.address, e.client.port, e.service.address, e.service.port}
 	return f.chain("forgotten",
-		f.namesThisPort(), f.namesThisHost(), // for a server on this host
+		forEachProtocol(f.snat.rules(nil, e.server, accept)), // the entry leads to this host, so its source is not ours
 		one(midway, in(f.awaited, flow...), nft.Drop),
 		one(midway, in(f.missed, flow...), reset),
-		one(midway, add(f.missed, flow...), add(f.awaited, flow...), nft.Drop),
+		one(midway, add(f.awaited, flow...), add(f.missed, flow...), nft.Drop),
 		one(midway, reset), // a set is full
 	)
 }
@@ -180,9 +180,9 @@ func (f *family) checkChains(admit nft.Chain) []nft.Chain {
 	)
 	ofService := forEachProtocol(f.snat.rules(isRequest, e.service, nft.GoTo(unmatched.Chain)))
 	compare := f.chain("compare",
-		f.namesThisPort(),
+		forEachProtocol(one(in(f.samePort, e.to.address, e.to.port, e.server.address, e.server.port), accept)),
 		forEachProtocol(one(in(f.samePort, e.to.address, e.to.port, e.to.address, e.to.port), isRequest, nft.GoTo(unmatched.Chain))), // its server may be in a list too
-		f.namesThisHost(),
+		one(in(f.sameHost, e.service.address, e.to.address, e.server.address), accept),
 		ofService,
 	)
 	return []nft.Chain{
@@ -194,16 +194,4 @@ func (f *family) checkChains(admit nft.Chain) []nft.Chain {
 			ofService,
 		),
 	}
-}
-
-// namesThisPort accepts a packet that goes to the server in its conntrack entry.
-func (f *family) namesThisPort() []rule {
-	e := f.ends()
-	return forEachProtocol(one(in(f.samePort, e.to.address, e.to.port, e.server.address, e.server.port), accept))
-}
-
-// namesThisHost does the same for a port list.
-func (f *family) namesThisHost() []rule {
-	e := f.ends()
-	return one(in(f.sameHost, e.service.address, e.to.address, e.server.address), accept)
 }

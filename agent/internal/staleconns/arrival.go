@@ -98,10 +98,13 @@ func (s *Sweeper) take(ctx context.Context, step step, k Kernel, slots slot.Set,
 	}
 	o.suspect(s.cfg.Members(), step.all)
 	if step.all { // the earlier steps have few suspects, and no time for this list
-		err = eachTranslation(ctx, func(request tuple) { o.translated[o.hash(request)] = true })
+		err = eachTranslation(ctx, o.noteTranslation)
 	}
 	if step.looks && err == nil {
 		err = k.Connections().Each(ctx, o.note)
+	}
+	if err != nil { // a part of a list does not show what IPVS lacks
+		clear(o.translated)
 	}
 	if rest := s.here() & slots; rest != slots { // some have moved on
 		return s.take(ctx, step, k, rest, probes)

@@ -19,6 +19,7 @@ import (
 // An orphan is a connection with source NAT that a new owner cannot continue:
 //   - Its server is on this host. IPVS drops a tracked packet whose entry is a copy and leads to its own host (ip_vs_nat_xmit).
 //   - It has no translation, because its server or its client is on the former owner, or the record was lost.
+//   - It has only a translation: the record of IPVS was lost, or its server was removed during the move.
 //
 // An end that only waits would never find out, so each gets a probe, which does no harm to a working connection.
 
@@ -47,7 +48,7 @@ type orphans struct {
 	own, vips  addresses // of this host, and of the slots that have come
 	suspects   addresses // the servers whose connections may lack a translation
 	seed       maphash.Seed
-	translated map[uint64]bool // hashes of requests, because there may be millions
+	translated map[uint64]bool // hashes of requests, because there may be millions; true = IPVS has listed it too
 
 	stuck  []conns.Connection // IPVS would drop their packets
 	probes map[tuple]probe    // by the socket or the translation that would show the connection to be whole
@@ -79,9 +80,21 @@ func (o *orphans) suspect(members []cluster.Member, all bool) {
 	}
 }
 
+// noteTranslation must precede note.
+func (o *orphans) noteTranslation(request tuple) {
+	if o.vips[request.to.Addr()] && translates(o.table, request) {
+		o.translated[o.hash(request)] = false
+	}
+}
+
 // note judges an entry of IPVS.
 func (o *orphans) note(c *conns.Connection) error {
 	request, answer := tuple{c.Protocol, c.Client, c.Virtual}, tuple{c.Protocol, c.Server, c.Client}
+	_, translated := o.translated[o.hash(request)]
+	if translated {
+		o.translated[o.hash(request)] = true
+	}
+
 	if c.Flags&conns.Template != 0 || c.Closed() || !o.vips[c.Virtual.Addr()] || !translates(o.table, request) {
 		return nil
 	}
@@ -102,7 +115,7 @@ func (o *orphans) note(c *conns.Connection) error {
 	case ownClient:
 	case ownServer:
 		o.probes[answer] = probe{request.reversed(), asServer}
-	case o.suspects[c.Server.Addr()] && !o.translated[o.hash(request)] && len(o.probes) < maxOrphans: // most suspects are whole
+	case o.suspects[c.Server.Addr()] && !translated && len(o.probes) < maxOrphans: // most suspects are whole
 		o.probes[request] = probe{request.reversed(), asServer}
 	}
 	return nil
@@ -128,10 +141,21 @@ func (o *orphans) noteSockets(list []socket) {
 	}
 }
 
-// confirm adds the probes of the connections that have neither a translation nor their socket now.
+// confirmTranslation spares a connection that has got its translation meanwhile, and adds one that IPVS has not listed.
+// That list may skip an entry, but the rules refuse only a connection that IPVS really lacks.
+func (o *orphans) confirmTranslation(request tuple) {
+	delete(o.probes, request)
+
+	listed, older := o.translated[o.hash(request)]
+	if older && !listed && len(o.probes) < maxOrphans {
+		o.probes[request] = probe{request.reversed(), asServer}
+	}
+}
+
+// confirm adds the probes of the connections that still lack a translation, an entry in IPVS or their socket.
 func (o *orphans) confirm(ctx context.Context, probes map[probe]bool) error {
-	if len(o.probes) > 0 {
-		if err := eachTranslation(ctx, func(request tuple) { delete(o.probes, request) }); err != nil {
+	if len(o.probes) > 0 || o.hasUnlisted() {
+		if err := eachTranslation(ctx, o.confirmTranslation); err != nil {
 			return err
 		}
 	}
@@ -143,4 +167,13 @@ func (o *orphans) confirm(ctx context.Context, probes map[probe]bool) error {
 		}
 	}
 	return err
+}
+
+func (o *orphans) hasUnlisted() bool {
+	for _, listed := range o.translated {
+		if !listed {
+			return true
+		}
+	}
+	return false
 }

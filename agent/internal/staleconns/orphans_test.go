@@ -22,6 +22,7 @@ func TestOrphans(t *testing.T) {
 	for name, c := range map[string]struct {
 		client, server                        netip.AddrPort
 		local, late, translated, plain, stuck bool
+		unlisted                              bool
 		socket                                tuple
 		want                                  []probe
 	}{
@@ -32,6 +33,7 @@ func TestOrphans(t *testing.T) {
 		"a translation that may yet come":  {client: remote, server: third},
 		"a lost translation":               {client: remote, server: third, late: true, want: toClient},
 		"a whole connection":               {client: remote, server: third, late: true, translated: true},
+		"a translation alone":              {client: remote, server: third, late: true, translated: true, unlisted: true, want: toClient},
 		"the former owner's client":        {client: onOwner, server: third, want: []probe{{tcp(onOwner, service), asClient}}},
 		"this host's client":               {client: onOwner, server: third, local: true, socket: tcp(onOwner, service)},
 		"this host's client and server":    {client: onOwner, server: own, local: true, socket: tcp(own, onOwner)},
@@ -41,10 +43,21 @@ func TestOrphans(t *testing.T) {
 			Key: ipvs.ServiceAt(ipvs.TCP, service), SNAT: ipvs.SNAT{Auto: !c.plain}, Destinations: []ipvs.Destination{{Addr: c.server, Forward: ipvs.Masq}},
 		}))
 		o.own[own.Addr()], o.own[service.Addr()], o.vips[service.Addr()] = true, true, true
-		o.translated[o.hash(tcp(c.client, service))] = c.translated
+		if c.translated {
+			o.noteTranslation(tcp(c.client, service))
+		}
 		o.suspect([]cluster.Member{{Address: "10.9.0.12:7400"}}, c.late)
 		const established = 1
-		err := o.note(&conns.Connection{Protocol: unix.IPPROTO_TCP, State: established, Client: c.client, Virtual: service, Server: c.server, Local: c.local})
+		var err error
+		if !c.unlisted {
+			err = o.note(&conns.Connection{Protocol: unix.IPPROTO_TCP, State: established, Client: c.client, Virtual: service, Server: c.server, Local: c.local})
+		}
+		if o.hasUnlisted() != c.unlisted {
+			t.Errorf("%s: a translation lacks its entry: %t", name, o.hasUnlisted())
+		}
+		if c.translated {
+			o.confirmTranslation(tcp(c.client, service))
+		}
 		o.noteSockets([]socket{{tuple: c.socket}})
 		if got := slices.Collect(maps.Values(o.probes)); err != nil || !slices.Equal(got, c.want) || (len(o.stuck) > 0) != c.stuck {
 			t.Errorf("%s: probes %v, want %v; %d stuck; %v", name, got, c.want, len(o.stuck), err)
