@@ -93,7 +93,7 @@ func renewCalls(r *run) {
 	f.lagging = false
 	for _, at := range f.seats {
 		if at.serving() {
-			at.suspected = time.Time{}
+			at.suspected, at.unbroken = time.Time{}, time.Time{}
 		}
 	}
 	f.sortCalls()
@@ -161,11 +161,11 @@ func (r *run) addCalls(at *seat) {
 }
 
 // exposeCalls stops sparing the calls that may have lost their server by now. It must precede each change of the model
-// that brings a server back.
-func (r *run) exposeCalls() {
+// that brings a server back. seen are owners that the history may not have yet.
+func (r *run) exposeCalls(seen ...*host) {
 	f := &r.farm
 	history := r.history(f.vip)
-	owners := history[max(0, f.owners-1):]
+	owners := slices.Concat(history[max(0, f.owners-1):], seen)
 	f.owners = len(history)
 	if r.contactLost() { // the history has only single owners
 		owners = append(owners, r.where((*host).running)...)
@@ -197,6 +197,7 @@ func farmServes(r *run, v *view) error {
 	if owner == nil || !owner.answers() {
 		return nil
 	}
+	r.exposeCalls(owner)
 	current := r.commits(owner)
 	var errs []error
 	for _, c := range slices.Clone(f.calls) {

@@ -81,11 +81,14 @@ func failCheck(r *run, s *server) {
 	r.farm.tally["failure"]++
 	s.failed = time.Now()
 	s.suspected = sooner(s.suspected, s.failed)
+	if time.Since(s.common.ended) < riseTime {
+		s.unbroken = s.common.began
+	}
 	s.check.Close()
 }
 
-// failTogether makes all servers fail their check for a while, as a restart of their database does. The model does not
-// hear of it, because no client may notice.
+// failTogether makes all servers fail their check for a while, as a restart of their database does. The servers do not
+// count as failing, because no client may notice.
 func failTogether(r *run) {
 	length := oneOf(r, time.Second, 1500*time.Millisecond, 2*time.Second, 4*time.Second, 8*time.Second, 30*time.Second)
 	r.note("all servers fail their check for %s", length)
@@ -93,11 +96,15 @@ func failTogether(r *run) {
 
 	passing := slices.DeleteFunc(slices.Clone(r.farm.servers), (*server).failing)
 	for _, s := range passing {
+		if time.Since(s.common.ended) >= riseTime {
+			s.common.began = time.Now()
+		}
 		s.check.Close()
 	}
 	r.sleep(length)
 	for _, s := range passing {
 		r.listen(s)
+		s.common.ended = time.Now()
 	}
 }
 

@@ -11,6 +11,9 @@ import (
 // shutdownTime is how long a server that is leaving may fail its check, and still keep its flows.
 const shutdownTime = 30 * time.Second
 
+// riseTime is how long the default checks may need to notice a recovery.
+const riseTime = 3 * time.Second
+
 // A server is a real server of the farm.
 type server struct {
 	address        string
@@ -24,6 +27,10 @@ type server struct {
 	failed time.Time
 	// suspected is like failed, but lasts until clients show that the directors have seen the recovery.
 	suspected time.Time
+	// common is the last failure of all servers. unbroken is its beginning, if the server has failed again too soon for the
+	// checks to notice that it had recovered.
+	common   struct{ began, ended time.Time }
+	unbroken time.Time
 	// unsure means that a command had an unknown outcome.
 	unsure bool
 }
@@ -113,7 +120,8 @@ func (s *seat) failureRemoves(began time.Time, leaving bool) bool {
 // mayBeOut reports whether a seat may lose its clients now.
 func (f *farm) mayBeOut(s *seat) bool {
 	ended := passed(s.deadline.earliest, 0) || passed(s.delay.earliest, 0)
-	return s.unsure || ended || s.failureRemoves(s.suspected, s.leaving() && !f.lagging)
+	shutDown := s.protocol == "udp" && s.leaving() && passed(s.unbroken, shutdownTime)
+	return s.unsure || ended || shutDown || s.failureRemoves(s.suspected, s.leaving() && !f.lagging)
 }
 
 // mustBeOut reports whether a seat must lose its clients, if the cluster accepts changes.
