@@ -58,8 +58,13 @@ func (s *Sync) Follow(active string, daemons syncd.Role) (waits bool) {
 	if s.standby == nil {
 		return false
 	}
-	s.table.Observe(s.replica.State().Effective().Table())
 	state := s.replica.State()
+	effective := state.Effective().Table()
+	s.table.Observe(effective)
+	if !effective.Same(*s.effective.Get()) {
+		s.effective.Set(effective)
+	}
+
 	s.translations.Set(state.Effective().Merged(), state.Slots(), s.leases())
 	if t := state.Effective().Merged(); len(t.Groups()) == 0 && (s.progress.eligible || !s.Needed(t)) {
 		s.mesh.whole = boottime.Now()

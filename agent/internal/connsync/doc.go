@@ -8,6 +8,7 @@
 //   - owners.go tells who has the originals of the groups with one owner;
 //   - translations.go lets package natsync use the stream and the comparisons for source NAT;
 //   - handover.go gives the newest ones to the next director in a planned move;
+//   - latecopies.go ends the copies that have come after the removal of their server;
 //   - synced.go decides when a standby knows enough to be eligible, and when any director stops waiting for a proof;
 //   - guard.go is the only writer of the nftables table that says which hosts may send sync messages;
 //   - reception.go notices that no messages arrive, and othermaster.go that another cluster uses the same sync id;

@@ -73,6 +73,7 @@ type Sync struct {
 	source   conns.Target // where this director copies connections from; Follow writes it
 	progress progress     // whether the kernel knows the connections; Poll writes it
 
+	effective   *notify.Value[ipvs.Table]   // as in the log; Follow writes it
 	renewing    *notify.Value[situation]    // noteSituation writes it
 	unrenewed   atomic.Pointer[fault.Fault] // nil = none; renewTemplates writes it
 	marks       atomic.Pointer[markUses]    // nil = none; renewTemplates writes it
@@ -85,6 +86,7 @@ func New(c Config) *Sync {
 	s := &Sync{
 		cfg: c.Settings, node: c.Node, replica: c.Replica, role: c.Role, kernel: c.Kernel, loop: c.Loop, tracker: c.Tracker,
 		newVIPs: c.NewVIPs, log: c.Logger, started: boottime.Now(), renewing: notify.NewValue(situation{}),
+		effective: notify.NewValue(ipvs.Table{}),
 	}
 	s.reception.Store(&reception{})
 	s.translations = s.newTranslations()
@@ -105,6 +107,7 @@ func (s *Sync) Start(ctx, host context.Context, group *errgroup.Group) {
 	group.Go(func() error { return s.standby.Run(ctx) })
 	group.Go(func() error { return s.mergeConnections(ctx) })
 	group.Go(func() error { return s.renewTemplates(ctx) })
+	group.Go(func() error { return s.endLateCopies(ctx) })
 	group.Go(func() error { return s.guardSync(ctx) })
 	group.Go(func() error { return s.watchReception(ctx) })
 }

@@ -1,0 +1,80 @@
+package connsync
+
+import (
+	"context"
+	"net/netip"
+	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/conns"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/kernel"
+)
+
+// kernelServers lists the servers of a table as a kernel would.
+type kernelServers struct{ ipvs.Table }
+
+func (k kernelServers) Destinations(_ context.Context, key ipvs.ServiceKey) (list []ipvs.DestinationEntry, err error) {
+	s := k.Service(key)
+	if s == nil {
+		return nil, kernel.ErrNoService
+	}
+	for _, d := range s.Destinations {
+		list = append(list, ipvs.DestinationEntry{Destination: d})
+	}
+	return list, nil
+}
+
+func TestLateCopies(t *testing.T) {
+	at := netip.MustParseAddrPort
+	virtual, client := at("10.9.0.100:53"), at("10.8.0.1:5000")
+	gone, drained, serving := at("10.9.0.21:53"), at("10.9.0.22:53"), at("10.9.0.23:53")
+	tableOf := func(servers ...netip.AddrPort) ipvs.Table {
+		byAddress := ipvs.Service{Key: ipvs.ServiceAt(ipvs.UDP, virtual)}
+		byMark := ipvs.Service{Key: ipvs.ServiceMarked(ipvs.IPv4, 7)}
+		for _, a := range servers {
+			d := ipvs.Destination{Addr: a, Weight: 1}
+			if a == drained {
+				d.Weight = 0
+			}
+			byAddress.Destinations = append(byAddress.Destinations, d)
+			d.Addr = netip.AddrPortFrom(a.Addr(), 0)
+			byMark.Destinations = append(byMark.Destinations, d)
+		}
+		return ipvs.TableOf(byAddress, byMark)
+	}
+	before, after := tableOf(gone, drained, serving), tableOf(drained, serving)
+	removed := removals{}
+	removed.note(before, after)
+
+	for name, c := range map[string]struct {
+		entry  conns.Connection
+		kernel ipvs.Table
+		want   netip.AddrPort // zero = it is left alone
+	}{
+		"a late copy":                   {conns.Connection{Server: gone}, after, serving},
+		"the same by the BPF reader":    {conns.Connection{Server: gone, Exact: true, Unbound: true}, after, serving},
+		"of a firewall mark":            {conns.Connection{Server: gone, Mark: 7, Exact: true, Unbound: true}, after, serving},
+		"no server has a weight":        {conns.Connection{Server: gone}, tableOf(drained), gone},
+		"the server is back":            {entry: conns.Connection{Server: gone}, kernel: before},
+		"the service is gone":           {entry: conns.Connection{Server: gone}},
+		"a remaining server":            {entry: conns.Connection{Server: drained}, kernel: after},
+		"another balancer's server":     {entry: conns.Connection{Server: at("10.9.0.24:53")}, kernel: after},
+		"another port of the same host": {entry: conns.Connection{Server: at("10.9.0.21:54")}, kernel: after},
+		"another program's mark":        {entry: conns.Connection{Server: gone, Mark: 8}, kernel: after},
+		"an entry with a destination":   {entry: conns.Connection{Server: gone, Exact: true}, kernel: after},
+		"an entry in doubt":             {entry: conns.Connection{Server: gone, Guessed: true}, kernel: after},
+		"a template":                    {entry: conns.Connection{Server: gone, Flags: conns.Template}, kernel: after},
+	} {
+		c.entry.Protocol, c.entry.Client, c.entry.Virtual = uint8(ipvs.UDP), client, virtual
+		read := func(_ context.Context, each func(*conns.Connection) error) error { return each(&c.entry) }
+		list, err := lateCopies(t.Context(), kernelServers{c.kernel}, read, after, removed)
+
+		var got netip.AddrPort
+		if len(list) == 1 && list[0].Client == client && list[0].Mark == c.entry.Mark {
+			got = list[0].Server
+		}
+		if err != nil || got != c.want || len(list) > 0 != c.want.IsValid() {
+			t.Errorf("%s: got %+v, %v; want the server %s", name, list, err, c.want)
+		}
+	}
+}

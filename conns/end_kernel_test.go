@@ -1,0 +1,53 @@
+package conns_test
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/conns"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/syncd"
+)
+
+// An entry without a destination gets another server, with that server's forwarding method, and a second to live.
+func TestKernelRedirect(t *testing.T) {
+	const established = 1
+	at := netip.MustParseAddrPort
+	virtual, gone, serving := at("10.9.0.100:53"), at("10.9.0.21:53"), at("10.9.0.22:53")
+	late := entries{
+		{Protocol: uint8(ipvs.TCP), State: established, Client: at("10.8.0.1:5000"), Virtual: virtual, Server: gone, Left: 900},
+		{Protocol: uint8(ipvs.UDP), Flags: conns.Inactive, Client: at("10.8.0.1:5001"), Virtual: virtual, Server: gone, Left: 300},
+	}
+	var services []ipvs.Service
+	for _, p := range []ipvs.Protocol{ipvs.TCP, ipvs.UDP} {
+		services = append(services, ipvs.Service{
+			Key: ipvs.ServiceAt(p, virtual), Scheduler: "rr", Destinations: []ipvs.Destination{{Addr: serving, Weight: 1, Forward: ipvs.DRoute}},
+		})
+	}
+	daemon := enter(t, services...)
+	table := newTable(t, services...)
+	teach(t, daemon, late)
+
+	for i := range late {
+		late[i].Server = serving
+	}
+	f := conns.Follower{Open: func(d ipvs.Daemon) (conns.Daemon, error) { return syncd.OpenInjector(d) }}
+	if err := f.Redirect(t.Context(), daemon, late); err != nil {
+		t.Fatal(err)
+	}
+
+	got := read(t, table)
+	redirected := slices.DeleteFunc(slices.Clone(got), func(c conns.Connection) bool {
+		return c.Server != serving || c.Unbound || c.Flags&conns.Route != conns.Route
+	})
+	if len(redirected) != len(late) {
+		t.Errorf("after the redirection: %+v", got)
+	}
+
+	time.Sleep(2 * time.Second)
+	if rest := read(t, table); len(rest) > 0 {
+		t.Errorf("two seconds later: %+v", rest)
+	}
+}
