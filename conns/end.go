@@ -24,7 +24,7 @@ func (f *Follower) End(ctx context.Context, d ipvs.Daemon, list []Connection) er
 }
 
 // Redirect is like End, but first replaces each entry by one with the Server and the Mark in list. A client that never
-// pauses would keep its entry alive, and then at least reaches that server.
+// pauses keeps its entry alive, and then reaches that server, which the kernel must have.
 func (f *Follower) Redirect(ctx context.Context, d ipvs.Daemon, list []Connection) (err error) {
 	to := f.newFeed(ctx, d)
 	defer func() { err = errors.Join(err, to.close()) }()

@@ -84,8 +84,9 @@ func (s *Sync) redirectLateCopies(ctx context.Context, table ipvs.Table, removed
 		return nil
 	}
 
-	list, err := lateCopies(ctx, s.kernel, s.table.Peek, table, removed)
-	if len(list) == 0 {
+	search := lateSearch{kernel: s.kernel, table: table, removed: removed}
+	found, err := search.find(ctx, s.table.Peek)
+	if len(found) == 0 {
 		return err
 	}
 
@@ -96,77 +97,123 @@ func (s *Sync) redirectLateCopies(ctx context.Context, table ipvs.Table, removed
 		return errors.Join(err, noDaemon)
 	}
 
-	s.log.Info("ending the connections that were copied after the removal of their server", "count", len(list))
-	return errors.Join(err, s.standby.Redirect(ctx, daemon, list))
+	list, unread := search.reassign(ctx, found)
+	if len(list) > 0 {
+		s.log.Info("ending the connections that were copied after the removal of their server", "count", len(list))
+	}
+	return errors.Join(err, unread, s.standby.Redirect(ctx, daemon, list))
 }
 
-// A serverLister is a *kernel.Client.
-type serverLister interface {
-	Destinations(context.Context, ipvs.ServiceKey) ([]ipvs.DestinationEntry, error)
+// A lateSearch looks for the late copies of some removals.
+type lateSearch struct {
+	kernel interface {
+		Destinations(context.Context, ipvs.ServiceKey) ([]ipvs.DestinationEntry, error)
+	}
+	table   ipvs.Table
+	removed removals
+	present map[ipvs.ServiceKey][]ipvs.DestinationEntry // what the kernel has in the services of removed
 }
 
-// lateCopies returns the entries of the removed servers, each with a server that gets new clients, if there is one. The
-// kernel says which servers are still out, because a director that serves alone does not follow the log's verdicts.
-func lateCopies(
-	ctx context.Context, k serverLister, read func(context.Context, func(*conns.Connection) error) error, table ipvs.Table, removed removals,
-) (list []conns.Connection, err error) {
-	present := map[ipvs.ServiceKey][]ipvs.DestinationEntry{}
-	for key := range removed {
-		present[key], err = k.Destinations(ctx, table.KernelKey(key))
-		if errors.Is(err, kernel.ErrNoService) {
-			delete(present, key)
-		} else if err != nil {
-			return nil, fmt.Errorf("read the servers of %s: %w", key, err)
+// A lateCopy is an entry, and its service.
+type lateCopy struct {
+	conns.Connection
+	service ipvs.ServiceKey
+}
+
+// refresh forgets the servers that are back. It asks the kernel, because a director that serves alone does not follow the
+// verdicts in the log.
+func (l *lateSearch) refresh(ctx context.Context) error {
+	l.present = map[ipvs.ServiceKey][]ipvs.DestinationEntry{}
+	for key, servers := range l.removed {
+		present, err := l.kernel.Destinations(ctx, l.table.KernelKey(key))
+		if err != nil && !errors.Is(err, kernel.ErrNoService) {
+			return fmt.Errorf("read the servers of %s: %w", key, err)
 		}
+
+		out := slices.DeleteFunc(servers, func(server netip.AddrPort) bool {
+			return slices.ContainsFunc(present, func(d ipvs.DestinationEntry) bool { return overlap(d.Addr, server) })
+		})
+		if len(out) == 0 || len(present) == 0 {
+			delete(l.removed, key)
+		} else {
+			l.removed[key], l.present[key] = out, present
+		}
+	}
+	return nil
+}
+
+// overlap reports whether a and b may be the same server. Port 0 stands for all ports.
+func overlap(a, b netip.AddrPort) bool {
+	return a.Addr() == b.Addr() && (a.Port() == b.Port() || a.Port() == 0 || b.Port() == 0)
+}
+
+func (l *lateSearch) isOut(service ipvs.ServiceKey, server netip.AddrPort) bool {
+	return slices.ContainsFunc(l.removed[service], func(out netip.AddrPort) bool { return overlap(out, server) })
+}
+
+// find returns the entries of the servers that are still out.
+func (l *lateSearch) find(ctx context.Context, read func(context.Context, func(*conns.Connection) error) error) (found []lateCopy, err error) {
+	if err := l.refresh(ctx); err != nil || len(l.removed) == 0 {
+		return nil, err
 	}
 
 	err = read(ctx, func(c *conns.Connection) error {
-		service := serviceOfCopy(table, c)
-		if service == nil {
+		service := serviceOfCopy(l.table, c)
+		if service == nil || !l.isOut(service.Key, c.Server) {
 			return nil
 		}
-
-		servers, exists := present[service.Key]
-		leadsTo := func(server netip.AddrPort) bool {
-			return server.Addr() == c.Server.Addr() && (server.Port() == 0 || server.Port() == c.Server.Port())
-		}
-		isBack := func(d ipvs.DestinationEntry) bool { return leadsTo(d.Addr) }
-		if !exists || !slices.ContainsFunc(removed[service.Key], leadsTo) || slices.ContainsFunc(servers, isBack) {
-			return nil
-		}
-
-		if len(list) == maxLateCopies {
+		if len(found) == maxLateCopies {
 			return fmt.Errorf("there are more than %d", maxLateCopies)
 		}
-		list = append(list, conns.Connection{
-			Protocol: c.Protocol, Client: c.Client, Virtual: c.Virtual,
-			Mark: table.KernelKey(service.Key).FWMark, Server: substitute(c, servers, len(list)),
-		})
+
+		found = append(found, lateCopy{conns.Connection{Protocol: c.Protocol, Client: c.Client, Virtual: c.Virtual, Server: c.Server}, service.Key})
 		return nil
 	})
-	return list, err
+	return found, err
 }
 
-// serviceOfCopy returns the service of an open connection that may lack a destination, or nil.
+// reassign gives each entry a server that gets new clients, and leaves it out if there is none. It asks the kernel again,
+// because the entries of a server that has returned during a long search are those of working connections.
+func (l *lateSearch) reassign(ctx context.Context, found []lateCopy) (list []conns.Connection, err error) {
+	if err := l.refresh(ctx); err != nil {
+		return nil, err
+	}
+
+	for i, c := range found {
+		server := substitute(c.Virtual, l.present[c.service], i)
+		if server.IsValid() && l.isOut(c.service, c.Server) {
+			c.Server, c.Mark = server, l.table.KernelKey(c.service).FWMark
+			list = append(list, c.Connection)
+		}
+	}
+	return list, nil
+}
+
+// serviceOfCopy returns the service of an open connection that may be a copy without a destination, or nil.
 func serviceOfCopy(table ipvs.Table, c *conns.Connection) *ipvs.Service {
-	bound := c.Exact && !c.Unbound
+	bound := c.Local || c.Exact && !c.Unbound
 	if bound || c.Guessed || c.Closed() || c.Flags&(conns.Template|conns.NoClientPort) != 0 {
 		return nil
 	}
-
-	if c.Mark != 0 {
-		return table.Service(table.WrittenKey(ipvs.ServiceMarked(ipvs.FamilyOf(c.Client.Addr()), c.Mark)))
+	if c.Mark == 0 {
+		return table.ServiceFor(ipvs.Protocol(c.Protocol), c.Virtual)
 	}
-	return table.ServiceFor(ipvs.Protocol(c.Protocol), c.Virtual)
+
+	// A mark that only follows from the server may be that of another program's service.
+	key := table.WrittenKey(ipvs.ServiceMarked(ipvs.FamilyOf(c.Client.Addr()), c.Mark))
+	if !c.Exact && !key.IsList() {
+		return nil
+	}
+	return table.Service(key)
 }
 
-// substitute returns the first server from the nth on that could get c, or else the one that c has.
-func substitute(c *conns.Connection, servers []ipvs.DestinationEntry, n int) netip.AddrPort {
+// substitute returns the first server from the nth on that could get a new client of virtual, or the zero value.
+func substitute(virtual netip.AddrPort, servers []ipvs.DestinationEntry, n int) netip.AddrPort {
 	for i := range servers {
 		d := servers[(n+i)%len(servers)]
-		if d.Weight > 0 && d.Addr.Addr().Is4() == c.Client.Addr().Is4() {
-			return netip.AddrPortFrom(d.Addr.Addr(), cmp.Or(d.Addr.Port(), c.Virtual.Port()))
+		if d.Weight > 0 && d.Addr.Addr().Is4() == virtual.Addr().Is4() {
+			return netip.AddrPortFrom(d.Addr.Addr(), cmp.Or(d.Addr.Port(), virtual.Port()))
 		}
 	}
-	return c.Server
+	return netip.AddrPort{}
 }

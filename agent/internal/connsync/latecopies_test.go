@@ -2,6 +2,7 @@ package connsync
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"testing"
 
@@ -43,8 +44,6 @@ func TestLateCopies(t *testing.T) {
 		return ipvs.TableOf(byAddress, byMark)
 	}
 	before, after := tableOf(gone, drained, serving), tableOf(drained, serving)
-	removed := removals{}
-	removed.note(before, after)
 
 	for name, c := range map[string]struct {
 		entry  conns.Connection
@@ -54,20 +53,25 @@ func TestLateCopies(t *testing.T) {
 		"a late copy":                   {conns.Connection{Server: gone}, after, serving},
 		"the same by the BPF reader":    {conns.Connection{Server: gone, Exact: true, Unbound: true}, after, serving},
 		"of a firewall mark":            {conns.Connection{Server: gone, Mark: 7, Exact: true, Unbound: true}, after, serving},
-		"no server has a weight":        {conns.Connection{Server: gone}, tableOf(drained), gone},
+		"no server has a weight":        {entry: conns.Connection{Server: gone}, kernel: tableOf(drained)},
+		"a mark that /proc suggests":    {entry: conns.Connection{Server: gone, Mark: 7}, kernel: after},
+		"this kernel's own entry":       {entry: conns.Connection{Server: gone, Local: true}, kernel: after},
 		"the server is back":            {entry: conns.Connection{Server: gone}, kernel: before},
 		"the service is gone":           {entry: conns.Connection{Server: gone}},
 		"a remaining server":            {entry: conns.Connection{Server: drained}, kernel: after},
 		"another balancer's server":     {entry: conns.Connection{Server: at("10.9.0.24:53")}, kernel: after},
 		"another port of the same host": {entry: conns.Connection{Server: at("10.9.0.21:54")}, kernel: after},
-		"another program's mark":        {entry: conns.Connection{Server: gone, Mark: 8}, kernel: after},
+		"another program's mark":        {entry: conns.Connection{Server: gone, Mark: 8, Exact: true, Unbound: true}, kernel: after},
 		"an entry with a destination":   {entry: conns.Connection{Server: gone, Exact: true}, kernel: after},
 		"an entry in doubt":             {entry: conns.Connection{Server: gone, Guessed: true}, kernel: after},
 		"a template":                    {entry: conns.Connection{Server: gone, Flags: conns.Template}, kernel: after},
 	} {
 		c.entry.Protocol, c.entry.Client, c.entry.Virtual = uint8(ipvs.UDP), client, virtual
-		read := func(_ context.Context, each func(*conns.Connection) error) error { return each(&c.entry) }
-		list, err := lateCopies(t.Context(), kernelServers{c.kernel}, read, after, removed)
+		search := lateSearch{kernel: kernelServers{c.kernel}, table: after, removed: removals{}}
+		search.removed.note(before, after)
+		found, unread := search.find(t.Context(), func(_ context.Context, each func(*conns.Connection) error) error { return each(&c.entry) })
+		list, err := search.reassign(t.Context(), found)
+		err = errors.Join(unread, err)
 
 		var got netip.AddrPort
 		if len(list) == 1 && list[0].Client == client && list[0].Mark == c.entry.Mark {
@@ -75,6 +79,14 @@ func TestLateCopies(t *testing.T) {
 		}
 		if err != nil || got != c.want || len(list) > 0 != c.want.IsValid() {
 			t.Errorf("%s: got %+v, %v; want the server %s", name, list, err, c.want)
+		}
+
+		search.kernel = kernelServers{before}
+		if list, err := search.reassign(t.Context(), found); len(list) > 0 || err != nil {
+			t.Errorf("%s, and the server returns during the search: got %+v, %v", name, list, err)
+		}
+		if _, err := search.find(t.Context(), func(context.Context, func(*conns.Connection) error) error { return errors.ErrUnsupported }); err != nil && len(found) > 0 {
+			t.Errorf("%s: the table is read although no server is out", name)
 		}
 	}
 }
