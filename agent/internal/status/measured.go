@@ -171,10 +171,17 @@ func (g *groupProof) explainPorts(causes []clients.Cause, d clients.Director) {
 // endMeasured dates the end of an outage that the clients have shown. If they have stopped coming, nothing is known of
 // the time after their last failure.
 func (g *groupProof) endMeasured(causes []clients.Cause) {
-	was := g.last.measured
+	was, wasExplained := g.last.measured, g.last.explained
+	g.last.explained = hasKnownCause(causes)
 	g.last.measured = slices.ContainsFunc(causes, func(c clients.Cause) bool { return c.Outage && c.Kind == clients.Measured })
+
+	// A known cause dates its own end, and the first client of a quiet port may come much later.
 	ending := g.clients.Ending
-	if was && !g.last.measured && g.now.Sub(spans.Later(ending.At, ending.Lapsed)) < recent {
+	justEnded := was && !g.last.measured && g.now.Sub(spans.Later(ending.At, ending.Lapsed)) < recent
+	if wasExplained {
+		ending.At = spans.Earlier(ending.At, ending.Failed)
+	}
+	if justEnded {
 		g.last.ending = ending
 	}
 

@@ -56,6 +56,19 @@ func TestMeasuredOutageHasTheTimesOfItsClients(t *testing.T) {
 	}
 }
 
+func TestFirstClientDoesNotProlongAnOutageWithAKnownCause(t *testing.T) {
+	now := time.Now()
+	ending := rule.Ending{Failed: now.Add(-2 * time.Second), At: now.Add(-time.Second / 10)}
+	for other, want := range map[clients.Kind]time.Time{clients.Measured: ending.At, clients.Program: ending.Failed} {
+		g := groupProof{now: now}
+		g.endMeasured([]clients.Cause{{Kind: clients.Measured, Outage: true}, {Kind: other, Outage: true}})
+		g.clients.Ending = ending
+		if g.endMeasured(nil); !g.Since.Equal(want) {
+			t.Errorf("with the cause %v, service has returned %s ago, want %s", other, now.Sub(g.Since), now.Sub(want))
+		}
+	}
+}
+
 func TestSuspicionDatesFromItsFirstVictim(t *testing.T) {
 	noted := time.Now()
 	for missed, want := range map[time.Time]time.Time{

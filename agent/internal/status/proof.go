@@ -75,6 +75,8 @@ type held struct {
 	// measured means that the last look found a port with an outage, and ending is the end of the last such one.
 	measured bool
 	ending   rule.Ending
+	// explained means that the last look found an outage with a known cause.
+	explained bool
 	// These are the last lapses that a Proof has had.
 	lapse       *role.Lapse
 	fenceLapses uint64

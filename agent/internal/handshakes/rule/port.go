@@ -246,7 +246,7 @@ func (p *Port) end(s *streak, at time.Time) {
 		return
 	}
 	if s.proven {
-		p.ending = Ending{At: at}
+		p.ending = Ending{At: at, Failed: s.last}
 		p.mix = mix{}
 	}
 
@@ -335,7 +335,7 @@ func (p *Port) failStranger(s Sample, blind time.Duration) {
 func (p *Port) expire(now time.Time) {
 	for _, s := range []*streak{&p.lost, &p.broken} {
 		if s.proven && now.Sub(s.last) > Lapse {
-			p.ending = Ending{At: s.last, Lapsed: now}
+			p.ending = Ending{At: s.last, Lapsed: now, Failed: s.last}
 		}
 	}
 	for _, s := range []*streak{&p.lost, &p.broken, &p.waiting} {

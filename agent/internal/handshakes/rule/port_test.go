@@ -149,7 +149,7 @@ func TestFaultsAreFound(t *testing.T) {
 		if v, _ = w.run(30, regular, func(s State) bool { return s == Served }); v.State != Served {
 			t.Errorf("%s: after the repair, it is %+v", name, v)
 		}
-		if end := w.Ending(); c.want.IsOutage() && (end.At.Sub(repaired).Abs() > time.Second || !end.Lapsed.IsZero()) {
+		if end := w.Ending(); c.want.IsOutage() && (end.At.Sub(repaired).Abs() > time.Second || end.Failed.IsZero() || end.Failed.After(repaired) || !end.Lapsed.IsZero()) {
 			t.Errorf("%s: it has ended at %s, not at %+v", name, repaired, end)
 		}
 		if v, took := w.run(60, regular, failsCheck); failsCheck(v.State) {

@@ -42,7 +42,11 @@ type Verdict struct {
 
 // An Ending says when an outage has ended. Lapsed is zero if a client has got through. Otherwise At is the last failure,
 // and nothing is known from then until Lapsed.
-type Ending struct{ At, Lapsed time.Time }
+type Ending struct {
+	At, Lapsed time.Time
+	// Failed is the last failure.
+	Failed time.Time
+}
 
 // Verdict returns the result of the last Step.
 func (p *Port) Verdict(now time.Time) Verdict {
