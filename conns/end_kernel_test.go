@@ -2,16 +2,16 @@ package conns_test
 
 import (
 	"net/netip"
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
 
-// An entry without a destination gets another server, with that server's forwarding method, and a second to live.
+// An entry without a destination is replaced by one that another server counts, and that soon expires.
 func TestKernelRedirect(t *testing.T) {
 	const established = 1
 	at := netip.MustParseAddrPort
@@ -27,8 +27,12 @@ func TestKernelRedirect(t *testing.T) {
 		})
 	}
 	daemon := enter(t, services...)
-	table := newTable(t, services...)
 	teach(t, daemon, late)
+	client, err := kernel.Dial()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
 
 	for i := range late {
 		late[i].Server = serving
@@ -38,15 +42,15 @@ func TestKernelRedirect(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	got := read(t, table)
-	redirected := slices.DeleteFunc(slices.Clone(got), func(c conns.Connection) bool {
-		return c.Server != serving || c.Unbound || c.Flags&conns.Route != conns.Route
-	})
-	if len(redirected) != len(late) {
-		t.Errorf("after the redirection: %+v", got)
+	for _, s := range services {
+		got, err := client.Destinations(t.Context(), s.Key)
+		if err != nil || len(got) != 1 || got[0].InactiveConnections != 1 || got[0].ActiveConnections != 0 {
+			t.Errorf("%s after the redirection: %+v, %v", s.Key, got, err)
+		}
 	}
 
 	time.Sleep(2 * time.Second)
+	table := conns.NewTable(conns.Proc, func() ipvs.Table { return ipvs.TableOf(services...) })
 	if rest := read(t, table); len(rest) > 0 {
 		t.Errorf("two seconds later: %+v", rest)
 	}
