@@ -71,6 +71,8 @@ const (
 	ProgramUnknown Code = "program-unknown" // a standby cannot determine the state of a program that follows the VIPs, for example because systemd does not answer
 	NoChecker      Code = "no-checker"      // the configuration has commands, such as hooks, but the checker that must run them is not running
 	SecondCopy     Code = "second-copy"     // a program that should run only on the owner of the VIPs is running on a standby
+	IdleUnit       Code = "idle-unit"       // on a standby, the unit of a program that follows the VIPs has failed, is masked or is missing, but the director still counts as ready
+	UnitGroups     Code = "unit-groups"     // a tracked systemd unit only groups other units, so its state does not show whether the program runs
 	UnitInDoubt    Code = "unit-in-doubt"   // the check of a tracked systemd unit may not show whether its program runs: the unit is active without a process, or is masked, or systemd is not answering
 )
 
@@ -150,18 +152,19 @@ const (
 
 // Faults that status finds when it compares the reports of all members with the table.
 const (
-	TwoOwners        Code = "two-owners"         // more than one director accepts packets for the VIPs
-	VIPUnowned       Code = "vip-unowned"        // one of the VIPs is missing on the director that should be serving it
-	GroupPartial     Code = "group-partial"      // no single director serves all addresses of a group, although some of the addresses may be served
-	Behind           Code = "behind"             // a member lacks the current table
-	NoStandby        Code = "no-standby"         // no other director can take over, and no other fault explains why
-	NoSecret         Code = "no-secret"          // the cluster has no secret, so the messages between its nodes are neither authenticated nor encrypted
-	PreferAbsent     Code = "prefer-absent"      // a group's `prefer` list names a host that is not a director of the cluster
-	PortUnserved     Code = "port-unserved"      // the connections of a port's clients keep failing, as [measured](clients.md) by the owner
-	NoReplies        Code = "no-replies"         // handshakes on a port complete, but [requests get no reply](clients.md#notes)
-	PortInDoubt      Code = "port-in-doubt"      // only [unknown addresses](clients.md#notes) connect to a port, and none gets through
-	NotListening     Code = "not-listening"      // the tracked program on the owner runs, but no longer listens for the VIPs
-	ServedPortClosed Code = "served-port-closed" // the owner's firewall drops all new connections to a program's port that has had clients
+	TwoOwners         Code = "two-owners"          // more than one director accepts packets for the VIPs
+	VIPUnowned        Code = "vip-unowned"         // one of the VIPs is missing on the director that should be serving it
+	GroupPartial      Code = "group-partial"       // no single director serves all addresses of a group, although some of the addresses may be served
+	Behind            Code = "behind"              // a member lacks the current table
+	NoStandby         Code = "no-standby"          // no other director can take over, and no other fault explains why
+	NoSecret          Code = "no-secret"           // the cluster has no secret, so the messages between its nodes are neither authenticated nor encrypted
+	PreferAbsent      Code = "prefer-absent"       // a group's `prefer` list names a host that is not a director of the cluster
+	PortUnserved      Code = "port-unserved"       // the connections of a port's clients keep failing, as [measured](clients.md) by the owner
+	NoReplies         Code = "no-replies"          // handshakes on a port complete, but [requests get no reply](clients.md#notes)
+	PortInDoubt       Code = "port-in-doubt"       // only [unknown addresses](clients.md#notes) connect to a port, and none gets through
+	NotListening      Code = "not-listening"       // the tracked program on the owner runs, but no longer listens for the VIPs
+	ServedPortClosed  Code = "served-port-closed"  // the owner's firewall drops all new connections to a program's port that has had clients
+	StandbyPortClosed Code = "standby-port-closed" // a standby's firewall closes a port that is open on the owner, and has clients there
 
 	VIPNoListener Code = "vip-no-listener" // the tracked program on the owner listens on some other address, but not on a VIP
 	DrainedLong   Code = "drained-long"    // a director has been drained for more than an hour

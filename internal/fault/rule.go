@@ -176,6 +176,8 @@ var rules = map[Code]Rule{
 	ProgramUnknown: {Severity: Attention, Unready: true, Hinders: true, AlertAfter: restart},
 	NoChecker:      {Severity: Attention, Unready: true, Hinders: true, AlertAfter: restart, Remedy: "run: systemctl enable --now ipvs-ha-checker"},
 	SecondCopy:     {Severity: Note, Told: true, Remedy: "to stop it: ipvs-ha hooks run; if it may run everywhere, remove owner_only"},
+	IdleUnit:       {Severity: Note},
+	UnitGroups:     {Severity: Note},
 	UnitInDoubt:    {Severity: Note},
 
 	CatchingUp:         {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Class: ClassNotServing, Remedy: "after a minute, look for errors in the agent's log"},
@@ -273,11 +275,12 @@ var rules = map[Code]Rule{
 	VIPUnwatched: {Severity: Note, Remedy: "name the program under track in each director's configuration, as in track: [{process: haproxy}], and run there: " + reload},
 
 	// None of these has a class or hinders: packets from outside must not move a VIP, and neither does a closed port.
-	PortUnserved:     {Severity: Attention},
-	NoReplies:        {Severity: Note, Remedy: "unless these are long polls, check whether the program or the real servers hang"},
-	PortInDoubt:      {Severity: Note, Remedy: "none is needed for a flood, or for outsiders at a firewall; otherwise try the port from a client"},
-	NotListening:     {Severity: Attention, Remedy: "restart the program there, or move the VIPs with ipvs-ha transfer; they move by themselves if track has a tcp check for that port"},
-	ServedPortClosed: {Severity: Attention, Group: VIPPortsClosed},
+	PortUnserved:      {Severity: Attention},
+	NoReplies:         {Severity: Note, Remedy: "unless these are long polls, check whether the program or the real servers hang"},
+	PortInDoubt:       {Severity: Note, Remedy: "none is needed for a flood, or for outsiders at a firewall; otherwise try the port from a client"},
+	NotListening:      {Severity: Attention, Remedy: "restart the program there, or move the VIPs with ipvs-ha transfer; they move by themselves if track has a tcp check for that port"},
+	ServedPortClosed:  {Severity: Attention, Group: VIPPortsClosed},
+	StandbyPortClosed: {Severity: Attention},
 
 	VIPNoListener: {Severity: Note, Remedy: "if clients need that port, make the program listen on all addresses, or on the VIP with net.ipv4.ip_nonlocal_bind=1"},
 	DrainedLong:   {Severity: Note, Remedy: "finish the work and undrain it, or replace the host"},
