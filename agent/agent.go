@@ -87,7 +87,14 @@ func runNode(ctx context.Context, settings *notify.Value[configs.Config], opts O
 		return err
 	}
 	defer a.close()
-	group, ctx := errgroup.WithContext(ctx)
+
+	// All parts keep working while a stop waits for the next owner. A part that fails ends that wait.
+	running, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	group, running := errgroup.WithContext(running)
+	defer context.AfterFunc(ctx, func() { a.node.AwaitHeirs(running); stop() })()
+	ctx = running
+
 	stalled := a.start(ctx, group, log)
 	server := api.NewServer(a.endpoints(cfg.Cluster.Name, opts.Version, authority), log.With("part", "api"))
 	serve(ctx, cfg.API, server, remote, group)

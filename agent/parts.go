@@ -31,6 +31,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/metrics"
 	"github.com/ipvs-ha/ipvs-ha/track"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -140,6 +141,9 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 		settings.Groups = func() []cluster.Group { return a.balancer.director.LeasedGroups() }
 		settings.Networks = func() map[string]cluster.Network { return a.balancer.director.Networks() }
 		settings.Warm = func() bool { return a.balancer.director.KnowsConnections() }
+		settings.Proof = func(ctx context.Context, heir string, slots slot.Set) error {
+			return a.balancer.connections.AskProof(ctx, heir, slots)
+		}
 		settings.Claim = func() cluster.Claim { return a.balancer.claim() }
 		settings.MACs = func() string { return ingress.MACs(a.balancer.path) }
 		settings.Addresses = func() []netip.Addr { return a.balancer.path.Status().Addresses }

@@ -16,6 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 )
@@ -111,6 +112,10 @@ func (b *balancer) handle(ctx context.Context, from, method string, body []byte)
 		return peers.Answer(ctx, method, body, b.order.Answer)
 	case peers.Reconcile:
 		return nil, b.loop.Now(ctx)
+	case peers.Prove:
+		return peers.Answer(ctx, method, body, func(ctx context.Context, slots slot.Set) (connsync.Proof, error) {
+			return b.connections.Prove(ctx, from, slots)
+		})
 	case peers.CatchUp:
 		b.connections.CatchUp(ctx)
 		return json.Marshal(struct{}{})

@@ -20,6 +20,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/nodeaddr"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/internal/timing"
 )
 
@@ -67,6 +68,10 @@ type Config struct {
 	Failback time.Duration
 	// Warm reports whether this node could take over without a loss. It must not block. Nil: always.
 	Warm func() bool
+	// Proof returns nil when the director with the id heir could take the slots over from this node without a loss, and
+	// otherwise why not. A planned move from an owner that is Fitness.Patient waits for that. Proof is called
+	// concurrently, again after each error, and must return when ctx ends. Nil: no move waits.
+	Proof func(ctx context.Context, heir string, slots slot.Set) error
 	// Claim returns what else a failback depends on. It must not block. Nil: the Owner's preference, and no handicap.
 	Claim func() Claim
 	// Drained reports whether an operator has drained the director with that name, which may therefore stop soon. Its

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // planFailback returns the failback that is pending for this leader, whose fitness is own.
@@ -20,6 +21,10 @@ func (l *leadership) failBackIfDue(ctx context.Context, next Failback) {
 	l.pending.Store(&next)
 	now := time.Now()
 	if next.Due.IsZero() || now.Before(next.Due) {
+		return
+	}
+	if _, err := l.gate.choose(slot.Default, []string{next.ID}); err != nil {
+		l.pending.Store(new(next.postponed(err)))
 		return
 	}
 	l.failbacks.attempt(now, next.ID)

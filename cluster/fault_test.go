@@ -201,7 +201,7 @@ func TestUncommittedRemovalIsNoVerdict(t *testing.T) {
 				<-stalled
 				ctx, cancel := context.WithTimeout(ctx, time.Second)
 				defer cancel()
-				return nil, leader.members.remove(ctx, followers[1].ID())
+				return nil, leader.members.remove(ctx, followers[1].ID(), "")
 			})
 			removed <- err
 		}()

@@ -15,12 +15,15 @@ import (
 // director could lead. Any member may call it. Errors match ErrNotFound, ErrRefused,
 // ErrNoLeader or ErrUnknown.
 func (n *Node) Transfer(ctx context.Context, nameOrID string) error {
-	ctx, cancel := context.WithTimeout(ctx, n.forwarder.leaderTimeout()+changeTimeout+n.cfg.Profile.Stretch) // see taskTimeout
+	ctx, cancel := context.WithTimeout(ctx, n.forwarder.leaderTimeout()+maxGateWait+changeTimeout+n.cfg.Profile.Stretch) // see taskTimeout
 	defer cancel()
 	target, err := n.forwarder.do(ctx, methodTransfer, []byte(nameOrID), false)
 	if err != nil {
 		return fmt.Errorf("transfer the active role: %w", err)
 	}
+
+	ctx, cancel = context.WithTimeout(ctx, n.forwarder.leaderTimeout()+changeTimeout)
+	defer cancel()
 	for n.raft.leader().ID != string(target) {
 		if !notify.Sleep(ctx, pollInterval) {
 			return fmt.Errorf("transfer the active role: %w: %s has not taken over yet", ErrUnknown, n.book.get(string(target)).Name)

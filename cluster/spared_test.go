@@ -21,11 +21,11 @@ func TestNoMoveToADirectorThatDidNoBetter(t *testing.T) {
 		}
 		learned(t, leader, nodes[1:]...)
 		eventually(t, "the leader knows of both failures", func() bool {
-			_, ok, spared := leader.leadership.fitter(broken)
-			return !ok && len(spared) == 2
+			heirs, spared := leader.leadership.fitter(broken)
+			return len(heirs) == 0 && len(spared) == 2
 		})
 		for name, own := range map[string]Fitness{"a new fault": {Class: 8, Fresh: true}, "a worse fault": {Class: 16}} {
-			eventually(t, name+" finds a successor", func() bool { _, ok, _ := leader.leadership.fitter(own); return ok })
+			eventually(t, name+" finds a successor", func() bool { heirs, _ := leader.leadership.fitter(own); return len(heirs) > 0 })
 		}
 		set(leader, Fitness{Class: broken.Class, Failed: &lease.Failure{Fitness: broken}})
 		eventually(t, "the leader says why it stays", func() bool { return len(leader.State().Spared) == 2 })

@@ -89,6 +89,7 @@ type Follower struct {
 	stop    context.CancelFunc // ends the current round; nil = there is none
 	changed notify.Change      // target has changed
 	hurried notify.Change      // records were lost
+	urged   notify.Change      // a round must begin now
 
 	status   atomic.Pointer[Status]
 	services atomic.Pointer[services] // of the last feed
@@ -115,6 +116,9 @@ func (f *Follower) Set(t Target) {
 // Hurry tells the Follower that sync messages were lost. The next round then begins early. Hurry does not block.
 func (f *Follower) Hurry() { f.hurried.Tell() }
 
+// Urge makes a round begin at once, or as soon as the current one has ended. It does not block.
+func (f *Follower) Urge() { f.urged.Tell() }
+
 // Status returns the result of the latest round.
 func (f *Follower) Status() Status {
 	if s := f.status.Load(); s != nil {
@@ -126,7 +130,7 @@ func (f *Follower) Status() Status {
 // Run copies connections until ctx ends. It returns nil.
 func (f *Follower) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
-		changed, hurried := f.changed.Next(), f.hurried.Next()
+		changed, hurried, urged := f.changed.Next(), f.hurried.Next(), f.urged.Next()
 		target, round, stop := f.begin(ctx)
 		var pause, least <-chan time.Time
 		if target.Active != "" {
@@ -147,6 +151,7 @@ func (f *Follower) Run(ctx context.Context) error {
 			case <-changed:
 			case <-pause:
 			case <-early:
+			case <-urged:
 			case <-hurried:
 				waits, hurried, early = true, nil, least
 			}

@@ -27,9 +27,9 @@ for example by a failback (cluster.failback).
 That moves the group default, which has all VIPs that are in no other group. With --group,
 only that group moves. An anycast group cannot be moved.
 
-A director that has just started learns the connections first, which takes a few seconds. The
-command waits for that, and in a cloud until the VIPs are attached, so --timeout is 30 s unless
-you set it.`,
+The VIPs move when that director has proved that it has the connections, which takes a few
+seconds after its start. The command waits for that, and in a cloud until the VIPs are attached,
+so --timeout is 30 s unless you set it. If the proof does not come in time, nothing moves.`,
 		Example: `  ipvs-ha transfer d2
   ipvs-ha transfer d2 --group web`,
 		Args: namedArgs,
@@ -91,7 +91,9 @@ func transfer(ctx context.Context, cmd *cobra.Command, client *api.Client, group
 	switch {
 	case node != "":
 		fmt.Fprintf(cmd.OutOrStdout(), "%s serves%s, after %s\n", node, what, took)
-		warnOfFailback(ctx, client, group, cmd.ErrOrStderr())
+		after, _ := client.Status(ctx) // the transfer has succeeded either way
+		warnOfOutdated(node, cmd.ErrOrStderr(), before, after)
+		warnOfFailback(after, group, cmd.ErrOrStderr())
 	case group == api.DefaultGroup:
 		fmt.Fprintln(cmd.OutOrStdout(), "the new owner is not serving yet; see: ipvs-ha status")
 	default:
@@ -117,9 +119,24 @@ func warnOfUnready(s api.Status, group, to string, w io.Writer) {
 	fmt.Fprint(w, warning)
 }
 
+// warnOfOutdated tells the operator if the new owner had outdated templates. An older release reports them only before the move.
+func warnOfOutdated(owner string, w io.Writer, reports ...api.Status) {
+	outdated := 0
+	for _, s := range reports {
+		for _, n := range s.Nodes {
+			if n.Name == owner && n.Connections != nil {
+				outdated = max(outdated, n.Connections.Outdated)
+			}
+		}
+	}
+
+	if outdated > 0 {
+		fmt.Fprintf(w, "warning: %s has outdated templates (%d), and sends their persistent clients back to a server that they have left\n", owner, outdated)
+	}
+}
+
 // warnOfFailback tells the operator that a failback is going to undo a transfer.
-func warnOfFailback(ctx context.Context, client *api.Client, group string, w io.Writer) {
-	status, _ := client.Status(ctx) // the transfer has succeeded either way
+func warnOfFailback(status api.Status, group string, w io.Writer) {
 	for _, f := range status.Faults {
 		if f.Code == string(fault.Failback) && cmp.Or(f.Group, api.DefaultGroup) == group {
 			fmt.Fprintln(w, "warning:", f)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -30,6 +31,10 @@ type mesh struct {
 	warmth atomic.Pointer[warmth]   // without its map; mergeConnections writes it
 	proven [slot.Count]atomic.Int64 // when this kernel last had all connections of a slot; mergeConnections writes it
 	lost   atomic.Bool              // sync messages, since the last comparison began
+
+	compared [slot.Count]atomic.Int64 // like proven, but this host's own lease does not count
+	urged    atomic.Uint64            // the slot.Set that a planned move waits for
+	wake     notify.Ping              // follows a change of urged
 }
 
 // Warm reports whether this kernel knows the connections of the groups, and otherwise what it waits for. A director that
@@ -124,6 +129,11 @@ func (s *Sync) mergeConnections(ctx context.Context) error {
 			if was && due {
 				next = after(partners, last)
 			}
+			if was { // a director that is not warm yet compares anyway
+				if owner := m.takeUrged(partners); owner != "" {
+					next, due = owner, true
+				}
+			}
 			if daemon := s.backup(); next != "" && daemon != (ipvs.Daemon{}) && (due || !w.failing) {
 				m.lost.Store(false)
 				owned := s.owners(s.node.State()).others[next]
@@ -133,6 +143,9 @@ func (s *Sync) mergeConnections(ctx context.Context) error {
 				proven := status.Failure == nil && status.Proven >= now
 				if proven {
 					m.prove(owned, now)
+					for id := range owned.All() {
+						m.compared[id].Store(int64(now))
+					}
 					w.covered |= owned
 				}
 				if !w.eligible {
@@ -151,9 +164,21 @@ func (s *Sync) mergeConnections(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-changed:
+		case <-m.wake:
 		case <-poll:
 		}
 	}
+}
+
+// takeUrged returns the id of an owner whose planned move waits for a comparison, or "".
+func (m *mesh) takeUrged(partners []partner) string {
+	for _, p := range partners {
+		if slot.Set(m.urged.And(^uint64(p.owns)))&p.owns != 0 {
+			m.wake.Send() // another owner may wait too
+			return p.id
+		}
+	}
+	return ""
 }
 
 func (m *mesh) prove(slots slot.Set, at time.Duration) {

@@ -34,6 +34,10 @@ func (s *Sync) Report(r role.Role) (report Report) {
 	if s.standby != nil {
 		f := s.knowledge(r)
 		report.Connections, report.Unproven = f.status(), f.fault()
+		if inherited := s.inheritedOutdated(); inherited > 0 { // so that a transfer can warn of them
+			report.Connections.Outdated += inherited
+			report.Connections.Unlike += inherited
+		}
 		report.Connections.SNAT = s.translations.Status()
 		if s.carries(r) {
 			report.Paths = s.sender.Paths()

@@ -77,6 +77,7 @@ type Sync struct {
 	renewing    *notify.Value[situation]    // noteSituation writes it
 	unrenewed   atomic.Pointer[fault.Fault] // nil = none; renewTemplates writes it
 	marks       atomic.Pointer[markUses]    // nil = none; renewTemplates writes it
+	tookOver    atomic.Pointer[takeover]    // nil = none; Prove writes it
 	otherMaster atomic.Pointer[otherMaster] // the last sync master of another cluster; nil = none; findMasters writes it
 	reception   atomic.Pointer[reception]   // never nil; watchReception writes it
 }
@@ -88,6 +89,7 @@ func New(c Config) *Sync {
 		newVIPs: c.NewVIPs, log: c.Logger, started: boottime.Now(), renewing: notify.NewValue(situation{}),
 		effective: notify.NewValue(ipvs.Table{}),
 	}
+	s.mesh.wake = notify.NewPing()
 	s.reception.Store(&reception{})
 	s.translations = s.newTranslations()
 	if s.kernel != nil {

@@ -87,8 +87,10 @@ func (s *Sync) poll(now time.Duration, hears bool) (synced bool) {
 	if s.standby != nil {
 		c = s.standby.Status()
 	}
-	// Only the link brings the translations that follow a comparison. A new link asks for another one.
-	if c.Proven != 0 && s.replica.Merged().UsesSNAT() && !s.receiver.LinkedSince(c.Active, c.Proven) {
+	// Only the link brings what follows a comparison, and a new link asks for another one. An owner of an old release has
+	// none, but neither has it source NAT.
+	awaitsLink := now-s.progress.since < linkTime || s.progress.last == 0 || s.replica.Merged().UsesSNAT()
+	if c.Proven != 0 && awaitsLink && !s.receiver.LinkedSince(c.Active, c.Proven) {
 		c.Proven = 0
 	}
 	s.progress.failing = c.Failure != nil || s.source == conns.Target{}

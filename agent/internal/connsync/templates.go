@@ -6,11 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/conns"
-	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
-	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
@@ -19,7 +16,6 @@ import (
 const (
 	backupTimeout = 5 * time.Second
 	renewalRetry  = 2 * time.Second
-	catchUpPoll   = 20 * time.Millisecond
 )
 
 // sharesTemplates reports whether the directors' kernels exchange persistence templates for a table.
@@ -116,33 +112,4 @@ func unrenewed(err error) *fault.Fault {
 		f.Remedy = "remove the setting from /etc/sysctl.d, and then run: sysctl -w net.ipv4.vs.backup_only=0"
 	}
 	return f
-}
-
-// CatchUp compares this kernel's templates with their owners' now, and returns when that is done or the time is up.
-// No sync record changes the server of a template, so a planned move would undo the newest changes.
-func (s *Sync) CatchUp(ctx context.Context) {
-	if s.standby == nil || !sharesTemplates(s.replica.Merged()) {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, peers.CatchUpTimeout)
-	defer cancel()
-	for asked := boottime.Now(); ; {
-		active := s.node.State().Active
-		follows := active != "" && active != s.node.ID() && !s.replica.Merged().LeavesVIPs() && len(s.loop.Status().Daemons) > 0
-		ofActive := follows && s.standby.Status().Proven < asked
-		if ofActive {
-			s.standby.Hurry()
-		}
-		group, proven := s.oldestProof()
-		ofGroups := group != "" && proven < asked && s.backup() != (ipvs.Daemon{})
-		if ofGroups {
-			s.mesh.lost.Store(true)
-		}
-		// A director that was just cut off does not know the owners yet, and a failed comparison may be from that time.
-		ownerless := active == "" || s.owners(s.node.State()).unknown != 0
-		learning := ownerless && boottime.Now()-asked < peers.CatchUpTimeout/2
-		if !ofActive && !ofGroups && !learning || !notify.Sleep(ctx, catchUpPoll) {
-			return
-		}
-	}
 }

@@ -44,6 +44,7 @@ type Connections interface {
 	Follow(active string, daemons syncd.Role) (waits bool)
 	Poll() (synced bool)
 	Needed(t ipvs.Table) bool
+	Compares(t ipvs.Table) bool
 	Warm(inTouch bool) (warm bool, waits string)
 	Leaving(ctx context.Context)
 	Arriving()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/origin"
 )
 
@@ -37,5 +38,11 @@ func (d *Director) explainedFitness(h *eligibility) cluster.Fitness {
 	if h.isLastResort(d.programs()) || f.Failed != nil && !h.active {
 		f.Preference = 0
 	}
+	f.Patient = h.active && servesWell(f) && d.connections.Compares(d.replica.State().Table())
 	return f
+}
+
+// servesWell reports whether an owner with fitness f has no fault that costs clients. A drain and an optional check do not.
+func servesWell(f cluster.Fitness) bool {
+	return !f.Barred && !f.Dead && fault.Class(f.Class)&^(fault.ClassDrained|fault.ClassNotSynced) == 0
 }

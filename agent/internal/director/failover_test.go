@@ -73,6 +73,7 @@ func (c *fakeConnections) Follow(active string, _ syncd.Role) bool {
 
 func (*fakeConnections) Warm(bool) (bool, string)           { return true, "" }
 func (*fakeConnections) Poll() bool                         { return true }
+func (*fakeConnections) Compares(ipvs.Table) bool           { return true }
 func (*fakeConnections) Needed(ipvs.Table) bool             { return true }
 func (*fakeConnections) Leaving(context.Context)            {}
 func (*fakeConnections) Arriving()                          {}

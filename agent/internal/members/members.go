@@ -18,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/feature"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -134,10 +135,12 @@ func (ms *Manager) transfer(ctx context.Context, group, node string, move func()
 	}
 }
 
-// catchUp lets a director learn the newest servers of persistent clients before a planned move. node is its name or id, or
-// "" for all. The move works without that, so it takes only part of the caller's time.
+// catchUp lets a director learn the newest servers of persistent clients before a planned move from a release up to 0.7.0,
+// which does not ask for that itself. node is its name or id, or "" for all. The move works without that, so it takes
+// only part of the caller's time.
 func (ms *Manager) catchUp(ctx context.Context, node string) {
-	if !ms.replica.State().Table().UsesPersistence() {
+	older := func(m cluster.Member) bool { return m.Level < feature.Weights }
+	if !ms.replica.State().Table().UsesPersistence() || !slices.ContainsFunc(peers.Directors(ms.node.State()), older) {
 		return
 	}
 	limit := peers.CatchUpTimeout

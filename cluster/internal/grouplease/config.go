@@ -57,6 +57,9 @@ type Config struct {
 	Timing    timing.Profile
 	Witness   bool
 	NotBefore time.Duration
+	// Choose returns the one of heirs to which this node may hand a slot now, or "" to keep it. The best heir is first. The
+	// machine asks again in each step. Choose must not block, and must not call the machine. Nil: always the best.
+	Choose func(id slot.ID, heirs []string) string
 	// DisplacedUntil: the data directory may be a copy. Until then this process says nothing about the fences of earlier
 	// ones, which may be on another host.
 	DisplacedUntil time.Duration

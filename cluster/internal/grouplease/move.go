@@ -2,6 +2,7 @@ package grouplease
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
@@ -25,17 +26,37 @@ func (m *Machine) Give(id slot.ID, heir, why string) bool {
 	return ok
 }
 
-// Best returns the id of the other director that should get a slot in a planned move, or "" if none is able.
-func (m *Machine) Best(id slot.ID) string {
+// Heirs returns the ids of the other directors that are able to get a slot in a planned move, the best first.
+func (m *Machine) Heirs(id slot.ID) []string {
 	m.now = m.cfg.Now()
-	return m.best(&m.groups[id])
+	return m.heirs(&m.groups[id], anyone)
 }
 
-func (m *Machine) best(g *group) string {
-	return m.bestOf(g, func(*director) bool { return true })
+func anyone(*director) bool { return true }
+
+// heirs is like Heirs, but considers only the directors that pass.
+func (m *Machine) heirs(g *group, pass func(*director) bool) (ids []string) {
+	for {
+		id := m.bestOf(g, func(d *director) bool { return pass(d) && !slices.Contains(ids, d.id) })
+		if id == "" {
+			return ids
+		}
+		ids = append(ids, id)
+	}
 }
 
-// bestOf is like best, but considers only the directors that pass.
+// Choose returns the one of heirs to which a slot may move now, or "". See Config.Choose.
+func (m *Machine) Choose(id slot.ID, heirs []string) string {
+	switch {
+	case len(heirs) == 0:
+		return ""
+	case m.cfg.Choose == nil:
+		return heirs[0]
+	}
+	return m.cfg.Choose(id, heirs)
+}
+
+// bestOf returns the first of heirs, or "".
 func (m *Machine) bestOf(g *group, pass func(*director) bool) (id string) {
 	var best lease.Fitness
 	for d := range m.others {
@@ -70,9 +91,9 @@ func (m *Machine) handOver(g *group) {
 	}
 	switch {
 	case g.move.Heir == "" && own.Class == lease.WitnessClass:
-		m.name(g, m.best(g), own.Bounded().Why())
+		m.name(g, m.Choose(g.Slot, m.heirs(g, anyone)), own.Bounded().Why())
 	case g.move.Heir == "" && own.Class != 0 && m.now >= g.retry && !m.awaitsAnswers(g):
-		if id := m.bestOf(g, helps); id != "" {
+		if id := m.Choose(g.Slot, m.heirs(g, helps)); id != "" {
 			m.name(g, id, own.Bounded().Why())
 			g.helps = true
 		}

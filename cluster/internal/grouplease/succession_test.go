@@ -30,8 +30,8 @@ func TestOrderOfSuccession(t *testing.T) {
 				d2.rank[1], d3.rank[1] = c.rank2, c.rank3
 				d2.setFitness(1, c.d2)
 				d3.setFitness(1, c.d3)
-				if w.loses(leasing.SteadyTime, 0); d1.machine.Best(1) != c.heir {
-					w.fail("the heir is %q, want %s", d1.machine.Best(1), c.heir)
+				if w.loses(leasing.SteadyTime, 0); d1.machine.Heirs(1)[0] != c.heir {
+					w.fail("the heir is %q, want %s", d1.machine.Heirs(1)[0], c.heir)
 				}
 				d1.powerOff()
 				w.run(second)

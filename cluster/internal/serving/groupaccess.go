@@ -44,9 +44,9 @@ func (g *Groups) Vacant(id slot.ID) bool {
 	return readLease(g.Runner, func(*lease.Machine) bool { return g.leases.Vacant(id) })
 }
 
-// Best returns the id of the best other director that could take the group now, or "".
-func (g *Groups) Best(id slot.ID) string {
-	return readLease(g.Runner, func(*lease.Machine) string { return g.leases.Best(id) })
+// Heirs returns the ids of the other directors that could take the group now, the best first.
+func (g *Groups) Heirs(id slot.ID) []string {
+	return readLease(g.Runner, func(*lease.Machine) []string { return g.leases.Heirs(id) })
 }
 
 // Word returns what a director has last said about a slot.
@@ -87,11 +87,11 @@ func (g *Groups) Yield(why string) (kept []string, moving bool) {
 				continue
 			}
 			kept = append(kept, o.Name)
-			heir := g.leases.Best(o.Slot)
+			heirs := g.leases.Heirs(o.Slot)
 			underWay := s.Heir != "" || s.Phase != lease.Held
-			moving = moving || underWay || heir != ""
-			if heir != "" && why != "" {
-				g.leases.Give(o.Slot, heir, why)
+			moving = moving || underWay || len(heirs) > 0
+			if !underWay && why != "" {
+				g.leases.Give(o.Slot, g.leases.Choose(o.Slot, heirs), why)
 			}
 		}
 	})

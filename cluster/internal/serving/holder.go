@@ -37,7 +37,7 @@ func (g *Group) Equal(o *Group) bool {
 		g.Pinned == o.Pinned &&
 		a.Class == b.Class && a.Preference == b.Preference && slices.Equal(a.Reasons, b.Reasons) && a.Weights == b.Weights &&
 		a.Barred == b.Barred && a.Failed == b.Failed && a.Fresh == b.Fresh && a.Content == b.Content && a.Settle == b.Settle &&
-		a.Dead == b.Dead && a.Unstarted == b.Unstarted && a.Passing == b.Passing
+		a.Dead == b.Dead && a.Unstarted == b.Unstarted && a.Passing == b.Passing && a.Patient == b.Patient
 }
 
 // Nobody is a Holder that owns nothing.

@@ -95,12 +95,20 @@ func (r *Receiver) Senders() map[string]Peer {
 	return peers
 }
 
-// LinkedSince reports whether the link from the member with that id has been open since that boot time.
-func (r *Receiver) LinkedSince(id string, since time.Duration) bool {
+// Linked returns the boot time at which the link from the member with that id has opened, or 0 if it is not open.
+func (r *Receiver) Linked(id string) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	c := r.callers[id]
-	return c != nil && c.opened <= since
+	if c := r.callers[id]; c != nil {
+		return c.opened
+	}
+	return 0
+}
+
+// LinkedSince reports whether the link from the member with that id has been open since that boot time.
+func (r *Receiver) LinkedSince(id string, since time.Duration) bool {
+	opened := r.Linked(id)
+	return opened != 0 && opened <= since
 }
 
 // Serve serves the link from the member with the id from, until it fails or ctx ends.

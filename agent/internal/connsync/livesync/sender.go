@@ -112,12 +112,63 @@ func (s *Sender) Flush(ctx context.Context, id string) bool {
 	if current == nil || !s.CanFlush(id) {
 		return false
 	}
-	current.mu.Lock()
-	l, before := current.links[id], current.count
-	current.mu.Unlock()
-	current.urgent.Store(true)
-	current.alarm.Reset(0)
+	l, before := current.link(id)
+	current.probeNow()
 	return current.await(ctx, l, func() bool { return l.path.newest > before })
+}
+
+// Reach reports whether records reach the director with that id before ctx ends. Unlike Works, it sends probes to find
+// out, if the table allows that.
+func (s *Sender) Reach(ctx context.Context, id string) (reached bool) {
+	var current *session
+	var before uint64
+	for !reached && ctx.Err() == nil {
+		if newest := s.session.Load(); newest != current {
+			current = newest
+			_, before = current.link(id)
+		}
+
+		attempt, cancel := context.WithTimeout(ctx, reachEvery)
+		if reached = current.reach(attempt, id, before); !reached {
+			<-attempt.Done()
+		}
+		cancel()
+	}
+	return reached
+}
+
+// reach is one attempt of Reach. Any probe after the one with the count before will do. s may be nil.
+func (s *session) reach(ctx context.Context, id string, before uint64) bool {
+	l, _ := s.link(id)
+	if l == nil {
+		return false
+	}
+
+	s.mu.Lock()
+	linked, probes, works := l.path.linked, s.origin.probes(), l.path.works(s.origin, time.Now())
+	s.mu.Unlock()
+	if !linked || !probes {
+		return works
+	}
+
+	s.probeNow()
+	return s.await(ctx, l, func() bool { return l.path.newest > before })
+}
+
+// link returns the link to the director with that id, or nil, and the count of the probes so far. s may be nil.
+func (s *session) link(id string) (l *link, probes uint64) {
+	if s == nil {
+		return nil, 0
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.links[id], s.count
+}
+
+// probeNow makes run send a probe at once.
+func (s *session) probeNow() {
+	s.urgent.Store(true)
+	s.alarm.Reset(0)
 }
 
 // await reports whether done, which runs under the lock, is true before l fails or ctx ends. l may be nil.

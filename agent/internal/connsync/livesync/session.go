@@ -18,6 +18,8 @@ import (
 const (
 	// nudgeEvery is the time between two nudges while IPVS has traffic.
 	nudgeEvery = 50 * time.Millisecond
+	// reachEvery is the time between two probes while a planned move waits for one.
+	reachEvery = 100 * time.Millisecond
 	// maxRest is the time between two probes of an idle director. Standbys of all releases expect one every 10 s.
 	maxRest = 5 * time.Second
 )
@@ -28,7 +30,6 @@ type session struct {
 	node      Node
 	serves    func() bool
 	elsewhere func(netip.Addr) bool
-	table     func() ipvs.Table
 	sender    uint16      // in the tokens
 	alarm     quiet.Alarm // wakes run
 	urgent    atomic.Bool // asks for a probe at once
@@ -62,7 +63,7 @@ type capture struct {
 
 func newSession(c Config, o origin, alarm quiet.Alarm) *session {
 	return &session{
-		kernel: c.Kernel, node: c.Node, serves: c.Serves, elsewhere: c.Elsewhere, table: c.Table, origin: o,
+		kernel: c.Kernel, node: c.Node, serves: c.Serves, elsewhere: c.Elsewhere, origin: o,
 		sender: uint16(rand.Uint32()), alarm: alarm, links: map[string]*link{},
 	}
 }
@@ -178,7 +179,7 @@ func (s *session) followMembers(ctx context.Context) {
 			if delete(before, m.ID); l == nil {
 				ctx, stop := context.WithCancel(ctx)
 				l = &link{id: m.ID, queue: make(chan frame, maxQueued), stop: stop, path: path{began: time.Now()}}
-				l.gap = s.table().UsesSNAT() // nothing repeats the translations from before the link
+				l.gap = true // nothing repeats the records from before the link
 				s.work.Go(func() { s.keep(ctx, l) })
 			}
 			l.name, l.reachable, s.links[m.ID] = m.Name, m.Reachable, l

@@ -1,0 +1,270 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/serving"
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+)
+
+const (
+	// inquiryTimeout limits one call of Config.Proof.
+	inquiryTimeout = 8 * time.Second
+	// answerAge is how long the result of an inquiry counts. For a failure, that is the pause before the next one.
+	answerAge = 500 * time.Millisecond
+	// maxGateWait is the longest wait of an operator's request. Its own deadline is normally shorter.
+	maxGateWait = 45 * time.Second
+	// startTime is how long an agent may need to open its cluster port after it has been started.
+	startTime = time.Second
+)
+
+// errInquiring means that the first inquiry of a move has not ended yet.
+var errInquiring = errors.New("has not yet proved that it has the connections")
+
+// A moveGate stands before every planned move: an owner that is Fitness.Patient hands a slot only to a director that has just
+// passed Config.Proof. The loops that move slots ask it in each round and never wait, so a fault of the owner still
+// moves them at once.
+type moveGate struct {
+	*base
+	groups  func() []serving.Group // see serving.Groups.Known
+	advance func()                 // wakes the machine of the groups
+
+	mu        sync.Mutex
+	inquiries map[inquiryKey]*inquiry
+	proven    [slot.Count]string // the heir that has last passed, by id
+	changed   notify.Change      // an inquiry has ended
+}
+
+// An inquiryKey lets all groups share one inquiry.
+type inquiryKey struct {
+	heir   string
+	groups bool
+}
+
+// An inquiry asks one director for its proof.
+type inquiry struct {
+	slots  slot.Set  // that it covers, and that have not used it yet
+	ended  time.Time // zero: it is running
+	lacks  error     // why there is no proof; while it runs, that of the one before
+	absent bool      // the director does not answer or does not want the slots, so it is no reason to wait
+}
+
+// patient returns the slots whose moves must pass the gate: the groups, or slot.Default.
+func (g *moveGate) patient(groups bool) (slots slot.Set) {
+	if g.cfg.Proof == nil || g.cfg.Witness {
+		return 0
+	}
+	if !groups {
+		return slots.With(slot.Default, g.cfg.Owner.Fitness().Patient)
+	}
+
+	for _, group := range g.groups() {
+		slots = slots.With(group.Slot, group.Fitness.Patient)
+	}
+	return slots
+}
+
+// choose returns the director to which a slot may move now, or why it must stay. heirs are the ids of the candidates, the
+// best first, and there is at least one. A later one is asked only when those before it have failed. Each proof is
+// good for one move. choose does not block, and does not call the machines.
+func (g *moveGate) choose(id slot.ID, heirs []string) (string, error) {
+	patient := g.patient(id != slot.Default)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
+	awaited := g.stopping.Load() && patient.Has(id) && slices.Contains(heirs, g.proven[id]) // see Node.AwaitHeirs
+	if g.leaving.Load() && awaited {
+		return g.proven[id], nil
+	}
+	if g.leaving.Load() || !patient.Has(id) {
+		return heirs[0], nil
+	}
+
+	g.proven[id] = ""
+	var lacks error
+	for _, heir := range heirs {
+		switch q := g.inquire(id, heir, patient); {
+		case q.lacks != nil:
+			lacks = cmp.Or(lacks, q.lacks)
+		case q.ended.IsZero():
+			return "", cmp.Or(lacks, fmt.Errorf("%s %w", g.book.get(heir).Name, errInquiring))
+		case !q.absent:
+			g.use(id, heir)
+			return heir, nil
+		}
+	}
+	if lacks != nil {
+		return "", lacks
+	}
+	g.use(id, "")
+	return heirs[0], nil
+}
+
+// use notes that a slot moves. If it returns, no earlier inquiry counts for it. The caller holds g.mu.
+func (g *moveGate) use(id slot.ID, proven string) {
+	g.proven[id] = proven
+	for _, q := range g.inquiries {
+		q.slots = q.slots.With(id, false)
+	}
+}
+
+// hasProven reports whether heir was last chosen for its proof, and not for lack of a director that answers.
+func (g *moveGate) hasProven(id slot.ID, heir string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.proven[id] == heir
+}
+
+// inquire returns the inquiry that decides on heir, and begins one if there is none. The caller holds g.mu.
+func (g *moveGate) inquire(id slot.ID, heir string, patient slot.Set) *inquiry {
+	key := inquiryKey{heir, id != slot.Default}
+	last := g.inquiries[key]
+	if last != nil && (last.ended.IsZero() || last.slots.Has(id) && time.Since(last.ended) < answerAge) {
+		return last
+	}
+
+	q := &inquiry{slots: patient}
+	if last != nil && time.Since(last.ended) < answerAge+idleInterval { // the same move is still waiting
+		q.lacks = last.lacks
+	}
+	if g.inquiries == nil {
+		g.inquiries = map[inquiryKey]*inquiry{}
+	}
+	g.inquiries[key] = q
+
+	go g.run(q, g.entryOf(heir), patient)
+	return q
+}
+
+// run carries q out, and wakes all that may wait for it.
+func (g *moveGate) run(q *inquiry, heir entry, slots slot.Set) {
+	ctx, cancel := context.WithTimeout(g.work, inquiryTimeout)
+	defer cancel()
+	absent, lacks := g.prove(ctx, heir, slots)
+
+	g.mu.Lock()
+	first := q.lacks == nil
+	q.ended, q.absent, q.lacks = time.Now(), absent, lacks
+	g.mu.Unlock()
+
+	if lacks != nil && first {
+		g.log.Warn("a planned move waits", "reason", lacks)
+	}
+	g.changed.Tell()
+	g.wakeLeader.Send()
+	g.advance()
+}
+
+// prove asks heir for its proof.
+func (g *moveGate) prove(ctx context.Context, heir entry, slots slot.Set) (absent bool, lacks error) {
+	h, err := g.greetStarting(ctx, heir)
+	_, answered := g.book.lastAnswers()[heir.ID]
+	unwilling := h.Fitness.Class == lease.WitnessClass && (!h.Fitness.Barred || slots.Has(slot.Default))
+
+	switch {
+	case err != nil && answered: // a busy director is worth a wait, and a lost one misses the next round
+		g.wakePeers.Send()
+		return false, fmt.Errorf("%s does not answer", heir.Name)
+	case err != nil, unwilling, h.Stops && g.stopping.Load():
+		return true, nil
+	case h.Stops:
+		return false, fmt.Errorf("the agent on %s is shutting down", heir.Name)
+	}
+
+	if err := g.cfg.Proof(ctx, heir.ID, slots); err != nil {
+		return false, fmt.Errorf("%s may lack connections: %w", heir.Name, err)
+	}
+	return false, nil
+}
+
+// greetStarting returns the hello of e. A stop cannot be taken back, so it gives a host that is up the time to open its port.
+func (g *moveGate) greetStarting(ctx context.Context, e entry) (hello, error) {
+	for end := time.Now().Add(startTime); ; {
+		asked, cancel := context.WithTimeout(ctx, askTimeout)
+		h, err := g.requests.hello(asked, e.ID, e.Address)
+		cancel()
+
+		mayStart := g.stopping.Load() && errors.Is(err, syscall.ECONNREFUSED) && time.Now().Before(end)
+		if !mayStart || !notify.Sleep(ctx, pollInterval) {
+			return h, err
+		}
+	}
+}
+
+// await is like choose, but waits. It gives up shortly before ctx ends, so that the caller learns why. An error matches
+// ErrRefused.
+func (g *moveGate) await(ctx context.Context, id slot.ID, heirs []string) (string, error) {
+	limit := maxGateWait
+	if deadline, set := ctx.Deadline(); set {
+		left := time.Until(deadline)
+		limit = min(limit, left-min(left/4, time.Second))
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+
+	for {
+		changed := g.changed.Next()
+		heir, err := g.choose(id, heirs)
+		if err == nil {
+			return heir, nil
+		}
+
+		select {
+		case <-changed:
+		case <-time.After(pollInterval): // the owner may get a fault
+		case <-ctx.Done():
+			return "", fmt.Errorf("%w: nothing was moved, because %w; see: ipvs-ha status sync", ErrRefused, err)
+		}
+	}
+}
+
+// A shutGate is the error of a task on the leader loop that must not wait there.
+type shutGate struct {
+	error
+	heirs []string
+}
+
+// check is choose for a task of throughGate. passed is the heir for which that has waited, or "".
+func (g *moveGate) check(heirs []string, passed string) (string, error) {
+	if passed != "" {
+		return passed, nil
+	}
+	heir, err := g.choose(slot.Default, heirs)
+	if err != nil {
+		return "", shutGate{err, heirs}
+	}
+	return heir, nil
+}
+
+// throughGate runs a task that may move slot.Default on the leader loop. If the gate is shut, it waits outside that loop,
+// and runs the task again.
+func (g *moveGate) throughGate(ctx context.Context, run func(ctx context.Context, passed string) ([]byte, error)) ([]byte, error) {
+	answer, err := onLeader(ctx, g.base, func(ctx context.Context) ([]byte, error) { return run(ctx, "") })
+	shut, waits := errors.AsType[shutGate](err)
+	if !waits {
+		return answer, err
+	}
+
+	heir, err := g.await(ctx, slot.Default, shut.heirs)
+	if err != nil {
+		return nil, err
+	}
+	return onLeader(ctx, g.base, func(ctx context.Context) ([]byte, error) { return run(ctx, heir) })
+}
+
+// postponed returns f as it stands while the gate is shut for the reason err.
+func (f Failback) postponed(err error) Failback {
+	if !errors.Is(err, errInquiring) {
+		f.Due, f.Obstacle, f.Remedy = time.Time{}, err.Error(), "see: ipvs-ha status sync"
+	}
+	return f
+}

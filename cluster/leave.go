@@ -1,0 +1,150 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+)
+
+// stopPatience is how long a stop waits at the gate. It leaves two thirds of the unit's time to the rest of the stop.
+const stopPatience = 10 * time.Second
+
+// AwaitHeirs precedes a planned stop. It returns when each of this node's leases has an heir that has passed Config.Proof,
+// or needs none, and at the latest after 10 s. Until then the node serves as before, so a peer that has just started can
+// join and catch up. Directors that stop together do not wait for each other.
+func (n *Node) AwaitHeirs(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, stopPatience)
+	defer cancel()
+	n.stopping.Store(true)
+	if n.raft.Load() == nil {
+		return
+	}
+
+	var waits sync.WaitGroup
+	for id := range (n.gate.patient(false) | n.gate.patient(true)).All() {
+		waits.Go(func() {
+			if err := n.awaitHeir(ctx, id); err != nil {
+				n.log.Warn("this node stops anyway, so connections may break", "reason", err)
+			}
+		})
+	}
+	waits.Wait()
+}
+
+// awaitHeir is AwaitHeirs for one slot. It returns why the gate is still shut when ctx ends.
+func (n *Node) awaitHeir(ctx context.Context, id slot.ID) error {
+	for {
+		changed, heirs := n.gate.changed.Next(), n.lastHeirs(id)
+		if len(heirs) == 0 {
+			return nil
+		}
+
+		heir, err := n.gate.choose(id, heirs)
+		if err == nil {
+			n.awaitMajority(ctx, id, heir)
+			return nil
+		}
+
+		select {
+		case <-changed:
+		case <-time.After(pollInterval):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// awaitMajority lets half of a pair, whose peer has only just returned, get the lease that it needs for a handover.
+func (n *Node) awaitMajority(ctx context.Context, id slot.ID, heir string) {
+	ctx, cancel := context.WithTimeout(ctx, n.forwarder.leaderTimeout())
+	defer cancel()
+
+	for n.gate.hasProven(id, heir) && n.gate.patient(id != slot.Default).Has(id) {
+		held := n.raft.isLeader()
+		if id != slot.Default {
+			held = n.mover.runner.Status(id).Phase == lease.Held && n.mover.runner.Word(heir, id).Able
+		}
+		if held || !notify.Sleep(ctx, pollInterval) {
+			return
+		}
+	}
+}
+
+// lastHeirs returns the ids of the other voting directors in the order in which they should get a slot, by their last
+// hellos. Those that have not answered come last, because they may have started since.
+func (n *Node) lastHeirs(id slot.ID) (heirs []string) {
+	answers, claims := n.book.lastAnswers(), map[string]helloGroup{}
+	others, _ := n.raft.otherVoters()
+	for _, s := range others {
+		h, answered := answers[string(s.ID)]
+		claim := helloGroup{Fitness: h.Fitness}
+		if i := slices.IndexFunc(h.Groups, func(g helloGroup) bool { return g.Slot == id }); i >= 0 {
+			claim = h.Groups[i]
+		} else if !answered || id != slot.Default {
+			claim = helloGroup{Fitness: Fitness{Class: lease.MaxClass}}
+		}
+
+		if e := n.raft.member(s); !e.Witness && !claim.Fitness.Barred {
+			claim.Told = nil // a stop takes the fitness of this moment
+			heirs, claims[e.ID] = append(heirs, e.ID), claim
+		}
+	}
+
+	slices.SortFunc(heirs, func(a, b string) int { return cmp.Or(claims[a].before(claims[b]), cmp.Compare(a, b)) })
+	return heirs
+}
+
+// Leave does the first step of a stop in advance: this node hands over its leadership and its groups, and from now on is
+// the last choice for them. The node keeps running. Leave may be called once the node has heard from a leader.
+func (n *Node) Leave() {
+	if n.raft.Load() == nil { // it has not started, and serves nothing
+		n.leaving.Store(true)
+		return
+	}
+	if !n.leaving.Load() {
+		n.lending.awaitEnd()
+	}
+	n.leaving.Store(true)
+	var groups sync.WaitGroup
+	defer groups.Wait()
+	groups.Go(func() {
+		if err := n.mover.yield(n.work, ""); err != nil {
+			n.log.Info("this node is stopping while it still owns groups", "reason", err)
+		}
+	})
+	n.leadership.leave()
+}
+
+// leave transfers leadership before this node stops, so that no election timeout has to
+// expire. It waits for a transfer that is already under way.
+func (l *leadership) leave() {
+	ctx, cancel := context.WithTimeout(l.work, l.transferTimeout()+2*askTimeout)
+	defer cancel()
+	_, err := onLeader(ctx, l.base, func(ctx context.Context) (struct{}, error) {
+		if l.loan().StandsIn {
+			return struct{}{}, nil
+		}
+		voters := l.bestVoters(ctx, true)
+		if len(voters) == 0 || !l.raft.isLeader() {
+			return struct{}{}, nil
+		}
+
+		if voters[0].Fitness.Class != lease.WitnessClass { // the heir that has passed the gate may be stopping by now
+			voters = slices.DeleteFunc(voters, func(h hello) bool { return h.Fitness.Class == lease.WitnessClass })
+		}
+		heir, _ := l.gate.choose(slot.Default, idsOf(voters)) // it is open for a node that leaves
+		return struct{}{}, l.transferTo(l.entryOf(heir), "the agent on "+l.cfg.Node+" was shutting down")
+	})
+	if err != nil && l.raft.isLeader() {
+		l.log.Warn("the handover failed; this node stops anyway", "error", err)
+	}
+	if t := l.lease.Transfer(); t != nil && !l.raft.isLeader() {
+		l.lease.AwaitTransfer(ctx, t)
+	}
+}
