@@ -52,10 +52,27 @@ type inquiryKey struct {
 
 // An inquiry asks one director for its proof.
 type inquiry struct {
-	slots  slot.Set  // that it covers, and that have not used it yet
-	ended  time.Time // zero: it is running
-	lacks  error     // why there is no proof; while it runs, that of the one before
-	absent bool      // the director does not answer or does not want the slots, so it is no reason to wait
+	slots slot.Set  // that it covers, and that have not used it yet
+	ended time.Time // zero: it is running
+
+	// While it runs, these are the results of the one before.
+	lacks  error // why there is no proof
+	absent bool  // the director does not answer or does not want the slots, so it is no reason to wait
+}
+
+// awaited reports whether a move may still be waiting for q. Each of them asks again within idleInterval.
+func (q *inquiry) awaited() bool { return q.ended.IsZero() || time.Since(q.ended) < answerAge+idleInterval }
+
+// reason returns the value of State.MoveWaits.
+func (g *moveGate) reason() (why string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, q := range g.inquiries {
+		if q.lacks != nil && q.slots != 0 && q.awaited() {
+			why = max(why, q.lacks.Error()) // any one will do, but it must not change with the order of the map
+		}
+	}
+	return why
 }
 
 // patient returns the slots whose moves must pass the gate: the groups, or slot.Default.
@@ -95,9 +112,10 @@ func (g *moveGate) choose(id slot.ID, heirs []string) (string, error) {
 		switch q := g.inquire(id, heir, patient); {
 		case q.lacks != nil:
 			lacks = cmp.Or(lacks, q.lacks)
+		case q.absent:
 		case q.ended.IsZero():
 			return "", cmp.Or(lacks, fmt.Errorf("%s %w", g.book.get(heir).Name, errInquiring))
-		case !q.absent:
+		default:
 			g.use(id, heir)
 			return heir, nil
 		}
@@ -133,8 +151,8 @@ func (g *moveGate) inquire(id slot.ID, heir string, patient slot.Set) *inquiry {
 	}
 
 	q := &inquiry{slots: patient}
-	if last != nil && time.Since(last.ended) < answerAge+idleInterval { // the same move is still waiting
-		q.lacks = last.lacks
+	if last != nil && last.slots.Has(id) && last.awaited() {
+		q.lacks, q.absent = last.lacks, last.absent
 	}
 	if g.inquiries == nil {
 		g.inquiries = map[inquiryKey]*inquiry{}

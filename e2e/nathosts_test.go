@@ -222,6 +222,14 @@ func (l *lab) transfer(group string, heir *node, held []session) {
 
 // keepDrawing opens a flow at every interval, whether or not the last one has had its answer.
 func (l *lab) keepDrawing(every time.Duration) (stop func() ([]session, error)) {
+	return l.keepDrawingFrom(every, func() (session, func() error) {
+		f := l.draw()
+		return f, func() error { return l.programs.open(f, deadAfter) }
+	})
+}
+
+// keepDrawingFrom is keepDrawing for the flows that next returns.
+func (l *lab) keepDrawingFrom(every time.Duration, next func() (f session, open func() error)) (stop func() ([]session, error)) {
 	var (
 		mu      sync.Mutex
 		flows   []session
@@ -232,10 +240,10 @@ func (l *lab) keepDrawing(every time.Duration) (stop func() ([]session, error)) 
 	l.t.Cleanup(opening.Wait)
 	opening.Go(func() {
 		for ; ctx.Err() == nil; time.Sleep(every) {
-			f := l.draw()
+			f, open := next()
 			flows = append(flows, f)
 			opening.Go(func() {
-				err := l.programs.open(f, deadAfter)
+				err := open()
 				mu.Lock()
 				defer mu.Unlock()
 				errs = append(errs, err)

@@ -43,6 +43,9 @@ var stories = []action{
 	{"follower-crashes", 6, false, freeWith("owner-only"), followerCrashes},
 	{"roll-agents", 3, false, movesFreely, rollAgents},
 	{"roll-programs", 6, false, func(r *run) bool { return movesFreely(r) && programIsService(r) }, rollPrograms},
+	{"transfer-without-pause", 8, false, movesFreely, transferWithoutPause},
+	{"stop-after-boot", 8, false, movesFreely, stopAfterBoot},
+	{"stop-together", 3, false, nil, stopTogether},
 	{"blink", 6, false, fitsBlink, blink},
 }
 

@@ -12,7 +12,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 )
 
-// TestEligibleGivesUpAndProvenDoesNot polls a standby whose records begin to arrive after its only comparison.
+// TestEligibleGivesUpAndProvenDoesNot polls a standby whose records begin to arrive after its only comparison. The
+// active director opens no link to it, like an old release.
 func TestEligibleGivesUpAndProvenDoesNot(t *testing.T) {
 	const never = time.Minute
 	for name, tt := range map[string]struct {
@@ -22,8 +23,8 @@ func TestEligibleGivesUpAndProvenDoesNot(t *testing.T) {
 		eligible   time.Duration // after the first record
 		proven     bool          // at the first record
 	}{
-		"proven":                    {"proven", 0, false, 0, true},
-		"proven before a short gap": {"proven", maxGap - 1, false, 0, true},
+		"proven":                    {"proven", 0, false, linkTime, true},
+		"proven before a short gap": {"proven", maxGap - 1, false, linkTime, true},
 		"proven before a long gap":  {"proven", maxGap, false, proofTime, true},
 		"proven long ago":           {"proven", time.Hour, false, proofTime, false},
 		"pending":                   {"pending", 0, false, proofTime, false},

@@ -204,8 +204,6 @@ func whyNotReplaced(group string, others []api.NodeStatus) string {
 		reason := "has not taken over yet"
 		if n = n.For(group); !n.Eligible {
 			reason = strings.Join(n.Obstacles, "; ")
-		} else if c := n.Connections; c != nil && !c.Known && c.Problem != "" {
-			reason = "may lack connections: " + c.Problem
 		}
 		lines = append(lines, n.Name+": "+reason)
 	}

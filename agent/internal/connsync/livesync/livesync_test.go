@@ -186,6 +186,12 @@ func TestMulticastFailsAndReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "eth0", ipvs.Sync{})
 		l.start()
+		l.do(func() {
+			if l.hosts["d2"].gaps == 0 || l.hosts["d3"].gaps == 0 {
+				t.Error("a new link has asked for no comparison")
+			}
+			l.hosts["d2"].gaps, l.hosts["d3"].gaps = 0, 0
+		})
 		for _, deaf := range []bool{true, false} {
 			l.do(func() { l.hosts["d2"].deaf = deaf })
 			time.Sleep(2*time.Second - nudgeEvery)
@@ -288,5 +294,32 @@ func TestTranslations(t *testing.T) {
 				t.Errorf("%d comparisons after lost events", l.hosts["d2"].gaps)
 			}
 		})
+	})
+}
+
+// TestReach: Works would still be true for a moment after the standby has become deaf.
+func TestReach(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, "eth0", ipvs.Sync{Transport: ipvs.SyncMulticast})
+		l.start()
+		reach := func(id string) (reached bool, took time.Duration) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			began := time.Now()
+			return l.Reach(ctx, id), time.Since(began)
+		}
+
+		l.do(func() { l.hosts["d2"].deaf = true })
+		if reached, _ := reach("d2"); reached {
+			t.Error("a deaf standby is reached")
+		}
+		if reached, took := reach("d3"); !reached || took >= reachEvery {
+			t.Errorf("the other one: %t after %v", reached, took)
+		}
+
+		time.AfterFunc(reachEvery*3/2, func() { l.do(func() { l.hosts["d2"].deaf = false }) })
+		if reached, took := reach("d2"); !reached || took >= 3*reachEvery {
+			t.Errorf("after its repair: %t after %v", reached, took)
+		}
 	})
 }

@@ -1,0 +1,270 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+)
+
+// A prover stands for the agents, which ask each other for proofs.
+type prover struct {
+	mu      sync.Mutex
+	lacking map[string]bool // by id
+	asked   int
+}
+
+func (p *prover) proof(_ context.Context, heir string, _ slot.Set) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.asked++
+	if p.lacking[heir] {
+		return errors.New("it is deaf")
+	}
+	return nil
+}
+
+// deafen makes the proofs of these nodes fail, and those of all others pass.
+func (p *prover) deafen(nodes ...*running) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.lacking = map[string]bool{}
+	for _, r := range nodes {
+		p.lacking[r.ID()] = true
+	}
+}
+
+func (p *prover) count() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.asked
+}
+
+func (c *clinic) give(f Fitness, nodes ...*running) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, r := range nodes {
+		c.fitness[r.cfg.Node] = f
+	}
+}
+
+var (
+	patient        = Fitness{Patient: true}
+	patientDrained = Fitness{Patient: true, Class: 2, Reasons: []string{"drained"}}
+	impatient      = Fitness{Class: 16, Reasons: []string{"its program is dead"}}
+)
+
+// gated is examined with a gate. The leader is patient, and both followers are deaf.
+func gated(t *testing.T) (*prover, *clinic, *watch, []*running) {
+	p := &prover{}
+	c, w, nodes := examined(t, func(cfg *Config) { cfg.Proof, cfg.Failback = p.proof, leaderInterval })
+	p.deafen(nodes[1:]...)
+	c.give(patient, nodes[0])
+	learned(t, nodes[0], nodes[1:]...)
+	time.Sleep(2 * settledInterval)
+	return p, c, w, nodes
+}
+
+func (w *watch) mustHaveHad(t *testing.T, nodes ...*running) {
+	t.Helper()
+	var want []string
+	for _, r := range nodes {
+		want = append(want, r.cfg.Node)
+	}
+	if got := w.holders(); !slices.Equal(got, want) {
+		t.Fatalf("the lease went to %v, want %v", got, want)
+	}
+}
+
+func TestRequestsWaitAtTheGate(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		p, c, w, nodes := gated(t)
+		leader, heir, other := nodes[0], nodes[1], nodes[2]
+		for name, request := range map[string]func(context.Context) error{
+			"transfer":        func(ctx context.Context) error { return other.Transfer(ctx, heir.cfg.Node) },
+			"transfer to any": func(ctx context.Context) error { return leader.Transfer(ctx, "") },
+			"removal":         func(ctx context.Context) error { return other.RemoveMember(ctx, leader.cfg.Node) },
+		} {
+			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+			began, err := time.Now(), request(ctx)
+			cancel()
+			if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "may lack connections: it is deaf") || time.Since(began) < 18*time.Second {
+				t.Fatalf("%s: %v after %v", name, err, time.Since(began))
+			}
+		}
+		w.mustHaveHad(t, leader)
+
+		time.AfterFunc(15*time.Second, func() { p.deafen() })
+		if err := other.Transfer(t.Context(), heir.cfg.Node); err != nil {
+			t.Fatal(err)
+		}
+
+		// Each move needs a proof of its own, however soon it follows.
+		c.give(patient, nodes...)
+		for _, to := range []*running{leader, heir, leader} {
+			before := p.count()
+			if err := other.Transfer(t.Context(), to.cfg.Node); err != nil || p.count() != before+1 {
+				t.Fatalf("the transfer to %s: %v, with %d proofs", to.cfg.Node, err, p.count()-before)
+			}
+		}
+	})
+}
+
+func TestADrainGoesToTheBestThatPasses(t *testing.T) {
+	for name, passes := range map[string]int{"the best": 1, "the other": 2} {
+		t.Run(name, func(t *testing.T) {
+			onFakeClock(t, func(t *testing.T) {
+				p, c, w, nodes := gated(t)
+				c.give(Fitness{Patient: true, Preference: 90}, nodes[0])
+				c.prefer(nodes[1], 70)
+				learned(t, nodes[0], nodes[1:]...)
+				if passes == 1 {
+					p.deafen()
+				}
+				c.give(patientDrained, nodes[0])
+
+				if passes == 2 {
+					time.Sleep(time.Minute)
+					w.mustHaveHad(t, nodes[0])
+					if why := nodes[0].State().MoveWaits; !strings.Contains(why, "it is deaf") {
+						t.Errorf("the owner says that it waits because %q", why)
+					}
+					p.deafen(nodes[1])
+				}
+				awaitHolder(t, w, nodes[0].cfg.Node, nodes)
+				if got := w.holders()[1]; got != nodes[passes].cfg.Node {
+					t.Errorf("the lease went to %s, want %s", got, nodes[passes].cfg.Node)
+				}
+			})
+		})
+	}
+}
+
+// TestAFaultDoesNotWaitAtTheGate also has a transfer and a stop waiting there.
+func TestAFaultDoesNotWaitAtTheGate(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		_, c, w, nodes := gated(t)
+		var waits sync.WaitGroup
+		defer waits.Wait()
+		waits.Go(func() { _ = nodes[1].Transfer(t.Context(), "") })
+		waits.Go(func() { nodes[0].AwaitHeirs(t.Context()) })
+		time.Sleep(2 * time.Second)
+
+		began := time.Now()
+		c.give(impatient, nodes[0])
+		awaitHolder(t, w, nodes[0].cfg.Node, nodes)
+		if waits.Wait(); time.Since(began) > 2*time.Second {
+			t.Errorf("the move, the transfer and the stop took %v", time.Since(began))
+		}
+	})
+}
+
+func TestAFailbackIsPostponedAtTheGate(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		p, c, w, nodes := gated(t)
+		c.prefer(nodes[2], 70)
+		time.Sleep(time.Minute)
+		w.mustHaveHad(t, nodes[0])
+		eventually(t, "the reason", func() bool { return strings.Contains(nodes[0].State().Failback.Obstacle, "it is deaf") }, nodes...)
+		if f := nodes[0].State().Failback; f.Failures != 0 {
+			t.Errorf("the wait counts as a failure: %+v", f)
+		}
+
+		p.deafen()
+		awaitHolder(t, w, nodes[0].cfg.Node, nodes)
+		w.mustHaveHad(t, nodes[0], nodes[2])
+	})
+}
+
+func TestAStopAtTheGate(t *testing.T) {
+	const s = time.Second
+	for name, c := range map[string]struct {
+		prepare     func(p *prover, followers []*running)
+		least, most time.Duration
+	}{
+		"ready":    {func(p *prover, _ []*running) { p.deafen() }, 0, s / 10},
+		"late":     {func(p *prover, _ []*running) { time.AfterFunc(5*s, func() { p.deafen() }) }, 5 * s, 6 * s},
+		"never":    {func(*prover, []*running) {}, stopPatience, stopPatience + s/10},
+		"together": {func(_ *prover, f []*running) { f[0].AwaitHeirs(f[0].work); f[1].AwaitHeirs(f[1].work) }, 0, s / 10},
+		"alone":    {func(_ *prover, f []*running) { f[0].kill(); f[1].kill(); time.Sleep(3 * s) }, 0, startTime * 5 / 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onFakeClock(t, func(t *testing.T) {
+				p, _, _, nodes := gated(t)
+				c.prepare(p, nodes[1:])
+
+				began := time.Now()
+				nodes[0].AwaitHeirs(t.Context())
+				if took := time.Since(began); took < c.least || took > c.most {
+					t.Errorf("it waited for %v, want %v to %v", took, c.least, c.most)
+				}
+			})
+		})
+	}
+}
+
+func TestAStopGoesToTheHeirThatHasPassed(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		p, c, w, nodes := gated(t)
+		c.give(Fitness{Patient: true, Preference: 90}, nodes[0])
+		c.prefer(nodes[1], 70)
+		time.Sleep(2 * settledInterval)
+		p.deafen(nodes[1])
+
+		nodes[0].AwaitHeirs(t.Context())
+		nodes[0].Leave()
+		awaitHolder(t, w, nodes[0].cfg.Node, nodes)
+		if got := w.holders()[1]; got != nodes[2].cfg.Node {
+			t.Errorf("the lease went to %s, which is deaf", got)
+		}
+	})
+}
+
+func TestGroupsWaitAtTheGate(t *testing.T) {
+	for name, begin := range map[string]func(e *estate, d1, d2 *running){
+		"transfer": func(e *estate, _, d2 *running) { _ = d2.TransferGroup(e.t.Context(), "a", "d2") },
+		"drain":    func(e *estate, d1, _ *running) { e.change("a", func(g *Group) { g.Fitness = patientDrained }, d1) },
+		"stop":     func(e *estate, d1, _ *running) { d1.AwaitHeirs(e.t.Context()); d1.Leave() },
+		"failback": func(e *estate, d1, d2 *running) {
+			e.change("a", func(g *Group) { g.Rank = 2 }, d2)
+			e.change("a", func(g *Group) { g.Failback = 100 * time.Millisecond }, d1, d2)
+		},
+	} {
+		for _, faults := range []bool{false, true} {
+			t.Run(name+map[bool]string{true: ", then a fault"}[faults], func(t *testing.T) {
+				onFakeClock(t, func(t *testing.T) {
+					e, p := newEstate(t), &prover{}
+					_, nodes := three(t, func(c *Config) { c.Witness, c.Proof = c.Node == "d3", p.proof; e.give(c) })
+					d1, d2 := nodes[0], nodes[1]
+					e.move("a", d2, d1)
+					e.change("a", func(g *Group) { g.Fitness = patient }, d1)
+					p.deafen(d2)
+					time.Sleep(settledInterval)
+
+					var moving sync.WaitGroup
+					defer moving.Wait()
+					moving.Go(func() { begin(e, d1, d2) })
+					time.Sleep(7 * time.Second)
+					if owner, _ := e.watches["a"].held(); owner != "d1" || p.count() == 0 {
+						t.Fatalf("%q owns the group after %d inquiries", owner, p.count())
+					}
+
+					if faults {
+						e.change("a", func(g *Group) { g.Fitness = impatient }, d1)
+					} else {
+						p.deafen()
+					}
+					time.Sleep(2 * time.Second)
+					if owner, _ := e.watches["a"].held(); owner != "d2" {
+						t.Errorf("%q still owns the group", owner)
+					}
+				})
+			})
+		}
+	}
+}
