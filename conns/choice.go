@@ -13,10 +13,11 @@ import (
 type choice struct{ client, server uint64 }
 
 // choiceOf returns the choice of an entry, and its service (ip_vs_sched_persist). The service is nil if it is not
-// persistent, or if a persistence engine keeps the addresses from showing which entries belong together. o may be nil.
+// persistent, or if a persistence engine keeps the addresses from showing which entries belong together, and for an
+// abandoned template. o may be nil.
 func (o *owners) choiceOf(c *Connection) (choice, *ipvs.Service) {
 	s := o.serviceOf(c)
-	if s == nil || s.Persistence.Timeout == 0 || s.Persistence.Engine != "" {
+	if s == nil || s.Persistence.Timeout == 0 || s.Persistence.Engine != "" || c.abandoned(o.table) {
 		return choice{}, nil
 	}
 	client, server := c.Client.Addr(), c.Server
@@ -25,7 +26,7 @@ func (o *owners) choiceOf(c *Connection) (choice, *ipvs.Service) {
 		if severalPorts := s.Key.IsList() || s.Key.Port == 0 || s.Key.Port == ftpPort; severalPorts {
 			server = netip.AddrPortFrom(server.Addr(), 0)
 		}
-	} else if givenUp := c.Virtual.Port() != 0 && c.Virtual.Port() != s.Key.Port; givenUp {
+	} else if ofFormerService := c.Virtual.Port() != 0 && c.Virtual.Port() != s.Key.Port; ofFormerService {
 		return choice{}, nil
 	}
 	type visitor struct {

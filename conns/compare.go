@@ -3,7 +3,6 @@ package conns
 import (
 	"cmp"
 	"encoding/binary"
-	"math"
 )
 
 // staleAfter is the number of consecutive rounds in which the active director must lack an entry before a
@@ -60,7 +59,7 @@ type finding struct {
 // second, and a later comparison copies the right one. The caller ends such templates.
 func (c comparison) run(teach func(...record) error) (f finding, err error) {
 	f.unknown = map[key]int{}
-	offsets, err := c.own.index()
+	offsets, err := c.own.index(c.services.abandoned)
 	if err != nil {
 		return f, err
 	}
@@ -74,13 +73,12 @@ func (c comparison) run(teach func(...record) error) (f finding, err error) {
 		return expire(r, r.left()-c.age) // a copy must not outlive its original, or the directors would give it to each other for ever
 	}
 	err = c.active.each(func(_ int, r record) error {
+		if c.services.abandoned(r) { // releases up to 0.7.0 list them
+			return nil
+		}
 		k := r.key()
 		offset, found := offsets[k]
 		if offset == matched { // the list in /proc repeats entries while others are added
-			return nil
-		}
-		if c.invalid(r) {
-			delete(offsets, k)
 			return nil
 		}
 		if c.services.fatal(r) {
@@ -195,12 +193,6 @@ func (c comparison) judge(f *finding, r, own record) (replace bool) {
 		f.unlike++
 	}
 	return false
-}
-
-// invalid reports whether r is a template that the kernel has given up, and only keeps until its connections end. All
-// those of a client have the same key.
-func (c comparison) invalid(r record) bool {
-	return r.template() && binary.BigEndian.Uint32(r[12:]) == math.MaxUint32 && !c.services.owns(r) // both ports
 }
 
 // missedEnd reports whether this kernel has missed the closing of a persistent client's connection r, whose open entry

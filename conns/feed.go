@@ -56,9 +56,9 @@ func (f *feed) add(records ...record) error {
 	return f.messages.add(records...)
 }
 
-// offer adds a record of another kernel, unless it is fatal.
+// offer adds a record of another kernel, unless it is fatal or abandoned.
 func (f *feed) offer(r record) error {
-	if f.services.fatal(r) {
+	if f.services.fatal(r) || f.services.abandoned(r) {
 		return nil
 	}
 	return f.add(r)

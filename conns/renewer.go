@@ -166,7 +166,8 @@ func (r *Renewer) send(ctx context.Context, renewals *snapshot) error {
 	if err != nil {
 		return err
 	}
-	return (&Follower{Open: r.Open}).Take(ctx, daemon, renewals.records)
+	services := func() (written, effective ipvs.Table) { return r.Services(), ipvs.Table{} } // a template needs no destination
+	return (&Follower{Open: r.Open, Services: services}).Take(ctx, daemon, renewals.records)
 }
 
 // Corrected returns a Reader like table, whose templates have the time left that r will give them.

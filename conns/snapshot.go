@@ -56,7 +56,7 @@ func checkSize(bytes int) error {
 // If other is partial, that holds for all entries.
 func take(ctx context.Context, reader Reader, other *snapshot, partial bool) (s *snapshot, entries int, err error) {
 	s = &snapshot{}
-	index := sync.OnceValues(other.index)
+	index := sync.OnceValues(func() (map[key]int, error) { return other.index(func(record) bool { return false }) })
 	buffer := make([]byte, 0, maxRecord)
 	err = reader.Each(ctx, func(c *Connection) error {
 		b := appendRecord(buffer, c)
@@ -197,8 +197,13 @@ func (r record) key() key {
 	return key(maphash.Bytes(seed, r.appendKey(b[:0])))
 }
 
-// index returns the offsets of all records, by key.
-func (s *snapshot) index() (map[key]int, error) {
+// index returns the offsets of the records that are not ignored, by key.
+func (s *snapshot) index(ignored func(record) bool) (map[key]int, error) {
 	offsets := make(map[key]int, s.count)
-	return offsets, s.each(func(offset int, r record) error { offsets[r.key()] = offset; return nil })
+	return offsets, s.each(func(offset int, r record) error {
+		if !ignored(r) {
+			offsets[r.key()] = offset
+		}
+		return nil
+	})
 }

@@ -75,7 +75,7 @@ func NewTable(source Source, services func() ipvs.Table) *Table {
 // Without a call for each change, t misses that connections have an earlier forwarding method. It does not block.
 func (t *Table) Observe(effective ipvs.Table) { t.history.observe(effective, time.Now()) }
 
-// Each implements Reader.
+// Each implements Reader. It leaves out the templates that are [Abandoned].
 func (t *Table) Each(ctx context.Context, each func(*Connection) error) error {
 	return t.read(ctx, true, each)
 }
@@ -87,7 +87,7 @@ func (t *Table) Peek(ctx context.Context, each func(*Connection) error) error {
 
 // read implements Each and Peek. binds means that the caller binds the unbound entries.
 func (t *Table) read(ctx context.Context, binds bool, each func(*Connection) error) error {
-	cost, err := timed(func() error { return t.each(ctx, binds, yielding(each)) })
+	cost, err := timed(func() error { return t.each(ctx, binds, yielding(withoutAbandoned(t.services(), each))) })
 	if err == nil {
 		t.cost.Store(int64(cost))
 	}

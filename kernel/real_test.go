@@ -72,6 +72,10 @@ func TestRealConformance(t *testing.T) {
 	kerneltest.Run(t, func(t *testing.T) kerneltest.Kernel { return dial(t) })
 }
 
+func TestRealAbandonedTemplates(t *testing.T) {
+	kerneltest.AbandonedTemplates(t, func(t *testing.T) kerneltest.Kernel { return dial(t) })
+}
+
 func TestRealEqualsFake(t *testing.T) {
 	for seed := range uint64(5) {
 		t.Run("", func(t *testing.T) { kerneltest.Compare(t, dial(t), openFake(), seed) })

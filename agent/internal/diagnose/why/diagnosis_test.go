@@ -407,6 +407,8 @@ func TestFlows(t *testing.T) {
 	}
 	template.Client = netip.MustParseAddrPort("198.51.100.0:0")
 	f.add(template)
+	template.Server = netip.MustParseAddrPort("10.1.0.22:65535") // abandoned
+	f.add(template)
 	other := inState("10.1.0.23:80", "SYN_RECV", 1).Connection
 	other.Virtual = netip.MustParseAddrPort("10.9.0.100:80")
 	f.add(other)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -52,6 +53,9 @@ type flowKey struct {
 func (f *flows) add(c ipvs.Connection) {
 	if s := c.Service(f.table); c.Template() && (s == nil || s.Persistence.Client(f.client) != c.Client.Addr()) {
 		return // the kernel keeps invalid templates until they expire
+	}
+	if c.Template() && conns.Abandoned(f.table, c.Transport(), c.Virtual, c.Server) {
+		return
 	}
 	key := flowKey{c.Protocol, c.Virtual, c.Server, c.Template()}
 	one, known := f.found[key]
