@@ -78,8 +78,26 @@ func WithoutNudges(message []byte) (rest []byte, last Token, nudged bool) {
 // WithoutEchoes is like WithoutNudges. It also removes the entries that this host has made as a real server, if elsewhere
 // reports that another director balances their virtual address. They would replace that director's originals.
 func WithoutEchoes(message []byte, elsewhere func(netip.Addr) bool) (rest []byte, last Token, nudged bool) {
+	rest = without(message, func(record []byte) bool {
+		if t, ok := tokenOf(record); ok {
+			last, nudged = t, true
+			return true
+		}
+		return binary.BigEndian.Uint32(record[atMark:]) == ipvs.ForwardedMark && elsewhere(virtualOf(record))
+	})
+	return rest, last, nudged
+}
+
+// WithoutAbandoned removes the records of the templates that are [conns.Abandoned] from a master daemon's message, in
+// place. It returns what is left, or nil for no record.
+func WithoutAbandoned(message []byte, t ipvs.Table) []byte {
+	return without(message, func(record []byte) bool { return conns.AbandonedRecord(t, record) })
+}
+
+// without removes the unwanted records from a message of version 1, in place. It returns nil if none is left.
+func without(message []byte, unwanted func(record []byte) bool) []byte {
 	if len(message) < messageHeader || message[0] != 0 || message[5] != 1 {
-		return message, last, false
+		return message
 	}
 	end, count := messageHeader, byte(0)
 	for at := messageHeader; at+4 <= len(message); {
@@ -89,11 +107,7 @@ func WithoutEchoes(message []byte, elsewhere func(netip.Addr) bool) (rest []byte
 		}
 		record := message[at : at+size]
 		at += (size + 3) &^ 3
-		if t, ok := tokenOf(record); ok {
-			last, nudged = t, true
-			continue
-		}
-		if binary.BigEndian.Uint32(record[atMark:]) == ipvs.ForwardedMark && elsewhere(virtualOf(record)) {
+		if unwanted(record) {
 			continue
 		}
 		for ; end%4 != 0; end++ {
@@ -103,9 +117,9 @@ func WithoutEchoes(message []byte, elsewhere func(netip.Addr) bool) (rest []byte
 		count++
 	}
 	if count == 0 {
-		return nil, last, nudged
+		return nil
 	}
 	message[4] = count
 	binary.BigEndian.PutUint16(message[2:], uint16(end))
-	return message[:end], last, nudged
+	return message[:end]
 }

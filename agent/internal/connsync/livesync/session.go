@@ -279,6 +279,7 @@ func (s *session) forward(c Capture) error {
 			return err
 		}
 		clients, token, nudged := syncd.WithoutEchoes(message, s.elsewhere)
+		clients = syncd.WithoutAbandoned(clients, s.table())
 		renewed := nudged && token != last
 		if clients == nil && !renewed {
 			continue
