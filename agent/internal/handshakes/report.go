@@ -22,6 +22,8 @@ const (
 	lostTime = 30 * time.Second
 	// idleTime is how long a port must have had no client before a reading of the firewall may call it closed.
 	idleTime = 3 * time.Second
+	// usedTime is how long a port without new connections may still have clients, as that of a database does.
+	usedTime = 24 * time.Hour
 )
 
 // A sight is an immutable copy of the ledger for the reports.
@@ -258,4 +260,18 @@ func (w *Watcher) ProgramPorts() (list []netip.AddrPort) {
 		}
 	}
 	return list
+}
+
+// UsedPorts returns the ports that have had clients on any director lately, in order, and whether this one measures them.
+func (w *Watcher) UsedPorts() (list []netip.AddrPort, measures bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	for at, p := range w.ports {
+		if p.group != "" && len(p.Clients()) > 0 && time.Since(p.used) < usedTime {
+			list = append(list, at)
+		}
+	}
+	slices.SortFunc(list, netip.AddrPort.Compare)
+	return list, w.sight.Load().obstacle == ""
 }

@@ -39,6 +39,9 @@ const (
 	Ports  = "ports"  // handshakes.Copy -> nothing
 	Forget = "forget" // api.ForgetRequest -> bool: did the director know the port?
 
+	Closures = "closures" // nothing -> []firewall.Closure
+	Uses     = "uses"     // []ipvs.ServiceKey, the ports of other directors' closures -> []firewall.Use
+
 	InUse   = "in-use"  // []ipvs.ServiceKey -> []inherited.Service; before the table takes these services
 	Inherit = "inherit" // []inherited.Service -> nothing: what all directors have answered
 

@@ -100,13 +100,16 @@ func (r *Reporter) Status(parent context.Context) (api.Status, error) {
 	ctx, cancel := context.WithTimeout(parent, Timeout)
 	defer cancel()
 	var wg sync.WaitGroup
+	walls := make([]wall, len(state.Members))
 	for i, m := range state.Members {
 		if m.Local {
 			status.AnsweredBy = m.Address
 		}
 		wg.Go(func() { status.Nodes[i] = r.Member(ctx, m) })
+		wg.Go(func() { walls[i].closed = r.closures(ctx, m) })
 	}
 	wg.Wait()
+	r.askOwners(parent, state.Members, status.Nodes, walls)
 	if state.Pair.Peer != "" { // one half may have begun to serve alone while the other did not answer
 		if now := r.node.State(); slices.EqualFunc(now.Members, state.Members, func(a, b cluster.Member) bool { return a.ID == b.ID }) {
 			state, status.Leader = now, now.LeaderName
@@ -118,6 +121,7 @@ func (r *Reporter) Status(parent context.Context) (api.Status, error) {
 	if len(state.Members) == 0 { // not a member of any cluster yet
 		status.Nodes = []api.NodeStatus{r.Own()}
 	}
+	compareFirewalls(status.Nodes, walls, replicated.Table())
 	v := r.view(state, replicated, status.Nodes)
 	v.forming = r.formation.note(r.node.State(), boottime.Now())
 	if v.judgeByID(&status) && notify.Sleep(parent, secondLook) {

@@ -36,14 +36,7 @@ type Ports struct {
 
 // Ports returns the judge of this director's ports. served returns those on which a program has had clients.
 func (w *Watcher) Ports(settings func() *configs.Config, members func() []netip.Addr, listeners func() []track.Listener, served func() []netip.AddrPort) *Ports {
-	return &Ports{look: func(before []fault.Fault) (notes []fault.Fault, err error) {
-		h, err := w.read()
-		switch {
-		case err != nil || h.rules.Empty():
-			return nil, err
-		case h.rules.HasTable(reloadTable):
-			return before, nil
-		}
+	return w.onDemand(func(h *filter) (notes []fault.Fault) {
 		cfg, used := settings(), served()
 		if len(cfg.Track)+len(used) > 0 {
 			sockets, _ := host.Listening() // without them, no port is known
@@ -54,7 +47,21 @@ func (w *Watcher) Ports(settings func() *configs.Config, members func() []netip.
 				notes = append(notes, fault.Fault{Code: fault.ClusterPortsClosed, Message: f.Message, Remedy: f.Remedy})
 			}
 		}
-		return notes, nil
+		return notes
+	})
+}
+
+// onDemand returns Ports whose notes are those that find gives for this host's rules.
+func (w *Watcher) onDemand(find func(*filter) []fault.Fault) *Ports {
+	return &Ports{look: func(before []fault.Fault) ([]fault.Fault, error) {
+		h, err := w.read()
+		switch {
+		case err != nil || h.rules.Empty():
+			return nil, err
+		case h.rules.HasTable(reloadTable):
+			return before, nil
+		}
+		return find(h), nil
 	}}
 }
 
@@ -82,12 +89,15 @@ func (p *Ports) renew(before []fault.Fault) {
 	start := time.Now()
 	notes, err := p.look(before)
 	age := min(max(notesAge, notesShare*time.Since(start)), refresh)
+	known := before
 	isNew := func(f fault.Fault) bool {
-		return !slices.ContainsFunc(before, func(o fault.Fault) bool { return o.Code == f.Code && o.Subject == f.Subject && o.Compare(f) == 0 })
+		return !slices.ContainsFunc(known, func(o fault.Fault) bool { return o.Code == f.Code && o.Subject == f.Subject && o.Compare(f) == 0 })
 	}
 	if slices.ContainsFunc(notes, isNew) {
+		known = slices.Concat(before, notes)
 		time.Sleep(secondLook)
 		notes, err = p.look(before)
+		notes = slices.DeleteFunc(slices.Clone(notes), isNew)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -34,6 +34,13 @@ func reaches(a netip.Addr, s host.Socket) bool {
 	return bound == a || bound.IsUnspecified() && (bound.Is4() == a.Is4() || s.DualStack)
 }
 
+// listens reports whether any program takes the TCP connections to a local address.
+func (p programs) listens(at netip.AddrPort) bool {
+	return slices.ContainsFunc(p.sockets, func(s host.Socket) bool {
+		return s.Protocol == unix.IPPROTO_TCP && s.Local.Port() == at.Port() && reaches(at.Addr(), s)
+	})
+}
+
 // ports returns the ports of a VIP on which the tracked programs listen, and others that may be meant for its clients.
 func (p programs) ports(vip netip.Addr, group string, n *network) (tracked, possible []ipvs.ServiceKey) {
 	counts := func(groups ipvs.GroupNames) bool { return groups.IsZero() || groups.Has(group) }
@@ -134,10 +141,7 @@ func (w *Watcher) closedToClients(h *filter, p programs, n *network) ([]fault.Fa
 	vips := map[netip.Addr]bool{}
 	for _, at := range p.served {
 		vip, key := at.Addr(), ipvs.ServiceAt(ipvs.TCP, at)
-		listens := func(s host.Socket) bool {
-			return s.Protocol == unix.IPPROTO_TCP && s.Local.Port() == at.Port() && reaches(vip, s)
-		}
-		if vips[vip] || h.work > maxWork || !slices.ContainsFunc(p.sockets, listens) {
+		if vips[vip] || h.work > maxWork || !p.listens(at) {
 			continue
 		}
 		j := h.judgeProgram(key, entrances(own(vip), links))
