@@ -67,6 +67,7 @@ type balancer struct {
 	sweeper     *staleconns.Sweeper
 	others      *firewall.Watcher
 	ports       *firewall.Ports
+	comparer    *firewall.Comparer
 	tenure      *roleevents.Watcher
 	checker     *servers.Checker
 	connections *connsync.Sync
@@ -148,6 +149,10 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Draws: func(t ipvs.Table, a netip.Addr) bool { return b.director.Draws(t, a) },
 	})
 	b.ports = b.others.Ports(settings.Get, func() []netip.Addr { return otherMembers(node.State()) }, b.tracker.Listeners, b.clients.ProgramPorts)
+	b.comparer = b.others.Comparer(firewall.ComparerConfig{
+		Settings: settings.Get, Listeners: b.tracker.Listeners, Measured: b.clients.UsedPorts, Service: k.client.Service,
+		Draws: func(t ipvs.Table, a netip.Addr) bool { return b.director.Draws(t, a) },
+	})
 	b.strays = resetguard.New(resetguard.Config{
 		Table:   func() (ipvs.Table, bool) { known := current.Get().CaughtUp; return r.Merged(), known },
 		Changed: r.Changed, Logger: log.With("part", "anycast"),

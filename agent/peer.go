@@ -103,6 +103,14 @@ func (b *balancer) handle(ctx context.Context, from, method string, body []byte)
 		})
 	case peers.Forget:
 		return peers.Answer(ctx, method, body, b.clients.Forget)
+	case peers.Closures:
+		if b.kernel.onHost() {
+			return json.Marshal(b.comparer.Closures())
+		}
+	case peers.Uses:
+		if b.kernel.onHost() {
+			return peers.Answer(ctx, method, body, b.comparer.Uses)
+		}
 	case peers.Left:
 		b.hooks.Left(from)
 		return json.Marshal(struct{}{})
