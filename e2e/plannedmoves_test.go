@@ -133,7 +133,9 @@ func TestTransfersWithoutAPause(t *testing.T) {
 			t.Logf("%d transfers took %v", transfers, time.Since(began))
 
 			opened, err := stop()
-			must(t, err)
+			if err != nil {
+				l.fail("new connections have failed: %v", err)
+			}
 			time.Sleep(3 * time.Second) // until the relay has ended
 			l.mustKeep("after the transfers", opened)
 		})
