@@ -18,6 +18,7 @@ const GroupLink = "ipvs-serve"
 type Link struct {
 	Name       string
 	AltNames   []string
+	Kind       string // as in "ip link add type"; "device" for hardware and loopback
 	Index      int
 	MAC        net.HardwareAddr // empty on interfaces without one, such as loopback
 	Flags      net.Flags
@@ -57,7 +58,7 @@ func linkOf(device vlink.Link, err error) (Link, error) {
 	}
 	a := device.Attrs()
 	l := Link{
-		Name: a.Name, AltNames: a.AltNames, Index: a.Index, MAC: a.HardwareAddr, Flags: a.Flags,
+		Name: a.Name, AltNames: a.AltNames, Kind: device.Type(), Index: a.Index, MAC: a.HardwareAddr, Flags: a.Flags,
 		Up:       a.RawFlags&unix.IFF_UP != 0,
 		Carrier:  a.RawFlags&unix.IFF_RUNNING != 0,
 		LowerUp:  a.RawFlags&unix.IFF_LOWER_UP != 0,
