@@ -3,6 +3,7 @@ package keepalived
 import (
 	"errors"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -45,6 +46,7 @@ func (c *converter) virtualAddress(entry *statement, i *instance) {
 		leave(Ignored, "keepalived ignores %s, because %s", a, reason)
 		return
 	}
+	c.leaveTunnel(&v)
 	switch at, twice := r.vipIndex[a]; {
 	case !twice:
 		r.vipIndex[a] = len(r.vips)
@@ -54,6 +56,25 @@ func (c *converter) virtualAddress(entry *statement, i *instance) {
 	default:
 		r.repeats = append(r.repeats, v)
 		entry.MarkAll()
+	}
+}
+
+// The usual names of interfaces without ARP.
+var (
+	tunnelName = regexp.MustCompile(`^(tunl|ip6tnl|sit|gre|ip6gre)\d+$`)
+	routedName = regexp.MustCompile(`^(lo|dummy\d*)$`)
+)
+
+// leaveTunnel deals with a VIP on an interface that cannot announce it. Directors that are real servers too have it on
+// their tunnel, which the agent does not need. On the others, a routing daemon may announce it.
+func (c *converter) leaveTunnel(v *address) {
+	switch own := v.in.interfaceName; {
+	case v.interfaceName == own:
+	case tunnelName.MatchString(v.interfaceName):
+		c.notes.add(Differs, v.at, "dev", "%s cannot announce a move to the neighbours, so %s is on %s, the interface of the instance", v.interfaceName, v.prefix.Addr(), own)
+		v.interfaceName = own
+	case routedName.MatchString(v.interfaceName):
+		c.notes.add(Todo, v.at, "dev", "%s cannot announce a move to the neighbours; unless all clients reach %s by a route, remove \"dev %[1]s\" and import again", v.interfaceName, v.prefix.Addr())
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 // defaultPersistence is the time of persistence_timeout without a number, in seconds.
 const defaultPersistence = 360
 
-const needsMark = "each director needs the firewall rule that sets the mark"
+const needsMark = "each director needs the firewall rule that sets the mark, and all need this same mark, even if their own keepalived.conf has another"
 
 // virtual is a virtual_server being parsed.
 type virtual struct {
