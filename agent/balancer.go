@@ -21,6 +21,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/events"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/handshakes"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/hooks"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/hostneeds"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/inherited"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/newvips"
@@ -76,6 +77,10 @@ type balancer struct {
 	director    *director.Director
 	meter       *traffic.Meter
 	explainer   *why.Explainer
+
+	linux    hostneeds.Linux
+	examiner func() hostneeds.Examiner
+	needs    *hostneeds.Watcher
 
 	watchClashes func(context.Context) error
 }
@@ -172,6 +177,14 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Measured:   b.clients.Services,
 		Logger:     log.With("part", "health"),
 	})
+	b.watchNeeds(node, hostneeds.Config{
+		Table: func() (ipvs.Table, bool) {
+			// The first round may end before the role says that this director has caught up.
+			known := current.Get().CaughtUp || !b.loop.Status().LastFull.IsZero()
+			return r.Merged(), known
+		},
+		Rounds: b.loop.Changed, AskOthers: r.OthersSupply, Logger: log.With("part", "needs"),
+	})
 	b.director = director.New(director.Config{
 		Settings: settings, InMemory: k.inMemory,
 		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker, Attach: b.attacher.Faults,
@@ -179,6 +192,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Notices:  slices.Concat(b.hooks.Notices(), []func() *fault.Fault{b.sweeper.Fault, b.strays.Fault, b.rivals.Fault}, b.connections.Notices(), b.others.Notices()),
 		Role:     current, Loop: b.loop, Path: b.path, NewVIPs: b.newVIPs, Announcer: announcer, Connections: b.connections, Events: e, Record: b.tenure.Record,
 		GroupsChanged: node.GroupsChanged, Unserved: b.unservedClients,
+		Lacks:        b.needs.Lacks,
 		OtherClients: func(group string) bool { return b.hasOtherClients(r.State(), group) },
 	})
 	b.meter = traffic.New(traffic.Config{
@@ -263,7 +277,8 @@ func (b *balancer) start(ctx, host, recording context.Context, group *errgroup.G
 		group.Go(func() error { return b.others.Run(ctx) })
 		group.Go(func() error { return b.unserved.Run(ctx) })
 		group.Go(func() error { return b.watchClashes(ctx) })
+		group.Go(func() error { defer b.linux.Close(); return b.needs.Run(ctx) })
 	}
 	group.Go(func() error { return b.hooks.Run(ctx, recording, b.director.Standing) })
-	group.Go(func() error { return b.hooks.ReportStarts(recording, b.tracker.SetOwned) })
+	group.Go(func() error { return b.hooks.ReportStarts(recording, b.setOwned) })
 }

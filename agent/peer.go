@@ -13,9 +13,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/replica"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/status"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/forwarding"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/impact"
-	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
@@ -80,6 +80,8 @@ func (b *balancer) handle(ctx context.Context, from, method string, body []byte)
 		return peers.Answer(ctx, method, body, b.checker.Health)
 	case peers.Examine:
 		return peers.Answer(ctx, method, body, b.examine)
+	case peers.Needs:
+		return peers.Answer(ctx, method, body, b.supply)
 	case peers.NewVIPs:
 		return peers.Answer(ctx, method, body, b.newVIPs.Answer)
 	case peers.Reach:
@@ -146,8 +148,12 @@ func (b *balancer) examine(ctx context.Context, q impact.Question) (impact.Answe
 	if cfg := b.settings.Get(); err == nil && !q.Owned.IsZero() {
 		q.Owned.Examine(impact.Settings{BackupOnly: b.kernel.onHost() && host.BackupOnly(), Holds: cfg.Cluster.OnQuorumLoss == configs.Hold, Sources: cfg.Checks.Sources}, answer)
 	}
-	if err == nil && b.kernel.onHost() {
-		q.Forwarding.Examine(func(f ipvs.Family) bool { _, on := natrules.Forwarding(f); return on }, answer)
+	for _, a := range q.Forwarding {
+		value, _ := host.Sysctl(forwarding.Path(ipvs.FamilyOf(a)))
+		if f := answer[a]; err == nil && b.kernel.onHost() && value == "0" {
+			f.NoForwarding = true
+			answer[a] = f
+		}
 	}
 	return answer, err
 }

@@ -104,11 +104,11 @@ func PortFault(p api.Port) fault.Fault {
 var (
 	ofServicePorts = []fault.Code{
 		fault.NoIPVS, fault.NoScheduler, fault.Refused, fault.Kernel, fault.KubeProxy, fault.Firewall, fault.VIPPortsClosed, fault.ServiceDNAT,
-		fault.NoForwarding, fault.NATRules, fault.ConntrackFull, fault.SNATPorts,
+		fault.NoForwarding, fault.NoMark, fault.NATRules, fault.ConntrackFull, fault.SNATPorts,
 		fault.NoHealthyServer, fault.FewHealthyServers, fault.ServerSetup, fault.ServerSilent, fault.ServersFull,
 	}
 	ofProgramPorts = []fault.Code{fault.Tracked, fault.NotListening, fault.VIPPortsClosed, fault.VIPNoListener, fault.ConntrackFull}
-	ofAnyPort      = []fault.Code{fault.VIPLink, fault.VIPIsolated, fault.VIPRouting}
+	ofAnyPort      = []fault.Code{fault.VIPLink, fault.VIPIsolated, fault.VIPRouting, fault.VIPUnannounced}
 )
 
 // Explain returns the index of the fault that says why the clients of a port on that node fail, or -1.

@@ -15,10 +15,9 @@ const (
 	Disk        Code = "disk"         // the data directory cannot be written, or its disk stalls
 	Record      Code = "record"       // the agent has replaced a damaged file in the data directory, in which it records the IPVS services or VIPs that it has added to this host
 
-	NATRules     Code = "nat-rules"     // the agent cannot set up the nftables rules or sysctls that a service needs for `snat` or for a list of ports
-	NATUpkeep    Code = "nat-upkeep"    // the agent cannot clean up rules, sysctls or conntrack entries that `snat` or a list of ports no longer needs
-	NATTuning    Code = "nat-tuning"    // an optional sysctl that improves source NAT is not set, or has not yet been restored to its original value
-	NoForwarding Code = "no-forwarding" // a service has `snat`, but IP forwarding is off on a director
+	NATRules  Code = "nat-rules"  // the agent cannot set up the nftables rules or sysctls that a service needs for `snat` or for a list of ports
+	NATUpkeep Code = "nat-upkeep" // the agent cannot clean up rules, sysctls or conntrack entries that `snat` or a list of ports no longer needs
+	NATTuning Code = "nat-tuning" // an optional sysctl that improves source NAT is not set, or has not yet been restored to its original value
 
 	NoPromptSync Code = "no-prompt-sync" // the kernel refuses the internal IPVS service with which the agent speeds up connection sync
 	Reader       Code = "reader"         // the agent cannot use [its BPF program](connections.md#readers) to read the kernel's IPVS connections
@@ -27,6 +26,16 @@ const (
 
 	OutdatedTemplates Code = "outdated-templates" // if a standby took over, it would send some persistent clients back to a real server that they no longer use
 	Unrenewed         Code = "unrenewed"          // a director cannot renew the kernel's records of which server each persistent client uses; after a move, a client that is still connected may get another server for its next connection
+)
+
+// What a director lacks of the table's needs; see package needs.
+const (
+	NoForwarding     Code = "no-forwarding"     // a service has `masq` or `snat`, but a director does not [forward the servers' replies](forwarding.md#what-a-director-needs)
+	NoMark           Code = "no-mark"           // no firewall rule on a director [sets the mark](forwarding.md#what-a-director-needs) of a `fwmark://` service
+	NoHelper         Code = "no-helper"         // a director lacks the module `ip_vs_ftp` for FTP with `masq`, or is a real server with `tunnel` and has no tunnel interface
+	VIPUnannounced   Code = "vip-unannounced"   // a VIP is on an interface without ARP, such as `tunl0`, so [its neighbours do not learn of a move](forwarding.md#what-a-director-needs)
+	ConntrackFull    Code = "conntrack-full"    // the conntrack table has little room left
+	ConntrackRefuses Code = "conntrack-refuses" // it has so little room that new connections fail
 )
 
 // Virtual address faults, from package vip.
@@ -107,9 +116,8 @@ const (
 
 // Faults in the translations of source NAT, from package agent.
 const (
-	SNATSync      Code = "snat-sync"      // the conntrack entries of connections with source NAT are not being copied to a standby
-	SNATPorts     Code = "snat-ports"     // source NAT is running out of ports for connections from one source address to one real server
-	ConntrackFull Code = "conntrack-full" // the conntrack table has little room left
+	SNATSync  Code = "snat-sync"  // the conntrack entries of connections with source NAT are not being copied to a standby
+	SNATPorts Code = "snat-ports" // source NAT is running out of ports for connections from one source address to one real server
 )
 
 // Faults of the configuration file, from package agent.

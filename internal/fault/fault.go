@@ -83,7 +83,7 @@ func (f Fault) HeadStart() time.Duration {
 func (f Fault) Class(now time.Time, active bool) Class {
 	rule := f.Code.Rule()
 	rule.CountsAfter.Active += f.Lag
-	if !rule.CountsAfter.over(now.Sub(f.Since), active && !f.Final) {
+	if rule.OfLoad && active || !rule.CountsAfter.over(now.Sub(f.Since), active && !f.Final) {
 		return 0
 	}
 	if f.OnlyRanks() { // the lowest class, because all releases and the beacons of a pair rank by it

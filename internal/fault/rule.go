@@ -54,6 +54,9 @@ var silence = Grace{Active: 5 * time.Second}
 // restart is the grace period for a service that systemd starts again after 2 s.
 var restart = Grace{Standby: 3 * time.Second, Active: 3 * time.Second}
 
+// firewallReload is the grace period for a firewall rule, which is missing while the rules are loaded again.
+var firewallReload = Grace{Standby: 3 * time.Second, Active: 5 * time.Second}
+
 // catchUp is the time that half of a pair has to fetch the changes of a peer that it hears.
 const catchUp = 10 * time.Second
 
@@ -82,9 +85,13 @@ type Rule struct {
 
 	// Unready means that a standby could not start its program. It stays eligible, as a last resort.
 	Unready bool
+	// OfLoad means that the fault follows the clients, so that a move would not help. Its Class counts only on a standby.
+	OfLoad bool
 	// Told means that the fault has events although it is a Note, and even on a drained director.
 	Told bool
 }
+
+const raiseConntrack = "raise the sysctl net.netfilter.nf_conntrack_max on all directors"
 
 // Tracked is the group for faults in tracked objects.
 const Tracked Code = "tracked"
@@ -121,10 +128,16 @@ var rules = map[Code]Rule{
 	Sysctl:      {Severity: Attention, Hinders: true, Scope: OfServices, AlertAfter: brief},
 	Record:      {Severity: Note},
 
-	NATRules:     {Severity: Attention, Scope: OfServices, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief},
-	NATUpkeep:    {Severity: Attention, Scope: OfServices, AlertAfter: brief},
-	NATTuning:    {Severity: Note, Scope: OfServices},
-	NoForwarding: {Severity: Attention, Scope: OfServices, Class: ClassIncomplete, CountsAfter: brief},
+	NATRules:  {Severity: Attention, Scope: OfServices, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief},
+	NATUpkeep: {Severity: Attention, Scope: OfServices, AlertAfter: brief},
+	NATTuning: {Severity: Note, Scope: OfServices},
+
+	NoForwarding:     {Severity: Attention, Scope: OfServices, Class: ClassIncomplete, CountsAfter: Grace{Active: brief.Active}},
+	NoMark:           {Severity: Attention, Scope: OfServices, AlertAfter: restart, Class: ClassIncomplete, CountsAfter: firewallReload},
+	NoHelper:         {Severity: Note, Scope: OfServices},
+	VIPUnannounced:   {Severity: Attention, Scope: OfVIPs, Class: ClassNoVIPs, CountsAfter: Grace{Active: brief.Active}},
+	ConntrackFull:    {Severity: Attention, Scope: OfServices, Remedy: raiseConntrack},
+	ConntrackRefuses: {Severity: Attention, Scope: OfServices, Class: ClassIncomplete, OfLoad: true, Group: ConntrackFull, Remedy: raiseConntrack},
 
 	NoPromptSync: {Severity: Note, Scope: OfServices, Remedy: "set sync: {prompt: false} in the table"},
 	Reader:       {Severity: Note, Remedy: "give the BPF reader what it lacks, if there are many connections or services with marks"},
@@ -206,9 +219,8 @@ var rules = map[Code]Rule{
 	KubeProxy:          {Severity: Attention, Hinders: true, Scope: OfServices},
 	ServicesDeleted:    {Severity: Note, Scope: OfServices},
 
-	SNATSync:      {Severity: Attention, Hinders: true, Scope: OfServices, Remedy: "repair that; the agent tries again"},
-	SNATPorts:     {Severity: Attention, Scope: OfServices, Remedy: "give the service a pool with that many addresses, as in snat: [A, B], or add servers"},
-	ConntrackFull: {Severity: Attention, Scope: OfServices, Remedy: "raise the sysctl net.netfilter.nf_conntrack_max on all directors"},
+	SNATSync:  {Severity: Attention, Hinders: true, Scope: OfServices, Remedy: "repair that; the agent tries again"},
+	SNATPorts: {Severity: Attention, Scope: OfServices, Remedy: "give the service a pool with that many addresses, as in snat: [A, B], or add servers"},
 
 	ConfigInvalid:   {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: "correct the file, and run there: " + reload},
 	CheckerCommands: {Severity: Attention},

@@ -23,7 +23,8 @@ type Question struct {
 	Anycast AnycastQuestion `json:"anycast,omitzero"`
 	Owned   OwnedQuestion   `json:"owned,omitzero"`
 
-	Forwarding ForwardingQuestion `json:"forwarding,omitempty"`
+	// Forwarding comes only from releases up to 0.7.0. It has an address of each family that the director must forward.
+	Forwarding []netip.Addr `json:"forwarding,omitempty"`
 
 	listed    bool         // the table lists its VIPs
 	omitted   []ipvs.VIP   // added or changed, but beyond maxExamined
@@ -34,7 +35,6 @@ type Question struct {
 // Ask returns the question about the VIPs that a change adds or alters and, if all is set, about the others too.
 func Ask(before, after ipvs.Table, all bool) Question {
 	q := Question{listed: after.ListsVIPs(), Anycast: askAnycast(before, after, all), Owned: askOwned(before, after, all)}
-	q.Forwarding = askForwarding(before, after, all)
 	if !all && before.SameVIPs(after) {
 		return q
 	}
@@ -65,7 +65,7 @@ func Ask(before, after ipvs.Table, all bool) Question {
 
 // Empty reports whether there is nothing to ask.
 func (q Question) Empty() bool {
-	return len(q.VIPs())+len(q.Anycast.VIPs())+len(q.Anycast.Servers)+len(q.Owned.VIPs)+len(q.Forwarding) == 0
+	return len(q.VIPs())+len(q.Anycast.VIPs())+len(q.Anycast.Servers)+len(q.Owned.VIPs) == 0
 }
 
 // VIPs returns the VIPs of q that have one owner, the kept ones last.
@@ -96,7 +96,7 @@ type Finding struct {
 	Holds      bool   `json:"holds,omitempty"`
 	Source     string `json:"source,omitempty"` // the name under which health checks use the address
 
-	NoForwarding bool `json:"no_forwarding,omitempty"` // see ForwardingQuestion
+	NoForwarding bool `json:"no_forwarding,omitempty"` // see Question.Forwarding
 }
 
 // A Member is a node of the cluster with its answer. A witness has neither Answer nor Silent.
@@ -168,7 +168,7 @@ func (q Question) Judge(members []Member) []api.Warning {
 		w.add(v.Prefix.Addr(), api.Warning{Code: Unchecked, Message: fmt.Sprintf("not checked, because the limit is %d for one change; see ipvs-ha status", maxExamined)})
 	}
 	q.Anycast.judge(&w, members)
-	return slices.Concat(w.list("VIP"), q.Anycast.judgeServers(members), q.Owned.judge(members), q.Forwarding.judge(members))
+	return slices.Concat(w.list("VIP"), q.Anycast.judgeServers(members), q.Owned.judge(members))
 }
 
 const ownAddress = "this is the own address of %s, which would be cut off; choose a free address"

@@ -6,32 +6,10 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/internal/forwarding"
 	"github.com/ipvs-ha/ipvs-ha/internal/natsets"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
-
-// A ForwardingQuestion asks a director whether it routes packets. It has one address of source NAT for each family.
-type ForwardingQuestion []netip.Addr
-
-// askForwarding asks about the services to which the change gives an address for source NAT and, if all is set, about
-// the others too.
-func askForwarding(before, after ipvs.Table, all bool) (q ForwardingQuestion) {
-	if !after.UsesSNAT() {
-		return nil
-	}
-	if all {
-		before = ipvs.Table{}
-	}
-	for have, want := range ipvs.Unshared(before, after) {
-		a := sourceOf(want)
-		if a.IsValid() && a != sourceOf(have) && !slices.ContainsFunc(q, func(o netip.Addr) bool { return o.Is4() == a.Is4() }) {
-			q = append(q, a)
-		}
-	}
-	return q
-}
 
 // sourcesOf returns the addresses that the servers of s see instead of the clients'. s may be nil.
 func sourcesOf(s *ipvs.Service) []netip.Addr {
@@ -48,33 +26,6 @@ func sourceOf(s *ipvs.Service) netip.Addr {
 	}
 	a, _ := s.SourceAddress()
 	return a
-}
-
-// Examine adds the findings of a director to answer. forwards says whether it routes the packets of a family.
-func (q ForwardingQuestion) Examine(forwards func(ipvs.Family) bool, answer Answer) {
-	for _, a := range q {
-		if f := answer[a]; !forwards(ipvs.FamilyOf(a)) {
-			f.NoForwarding = true
-			answer[a] = f
-		}
-	}
-}
-
-func (q ForwardingQuestion) judge(members []Member) (list []api.Warning) {
-	for _, a := range q {
-		if nodes := having(members, a, func(f Finding) bool { return f.NoForwarding }); nodes != "" {
-			list = append(list, api.Warning{Code: NoForwarding, Message: fmt.Sprintf(
-				"snat needs IP forwarding, which is off on %s; run there: sysctl -w %s=1, and add that to a file in /etc/sysctl.d", nodes, forwarding.Sysctl(ipvs.FamilyOf(a)))})
-		}
-		var silent reasons
-		for _, m := range members {
-			silent.add(m.Name, m.Silent)
-		}
-		if len(silent) > 0 {
-			list = append(list, api.Warning{Code: Unchecked, Message: fmt.Sprintf("snat needs the sysctl %s, which was not checked on every director (%s)", forwarding.Sysctl(ipvs.FamilyOf(a)), silent)})
-		}
-	}
-	return list
 }
 
 // hostWide names what the first service with snat, the first pool and the first port list, change for all traffic of the directors.

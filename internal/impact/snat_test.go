@@ -115,25 +115,3 @@ func TestAnEditedListIsOneLine(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
-
-func TestDirectorsAboutForwarding(t *testing.T) {
-	const vips = "vips: [10.9.0.100, 'fd09::100']\nservices:\n"
-	plain, snat := natService("tcp://10.9.0.100:80", ""), natService("tcp://10.9.0.100:80", "snat: auto")
-	for name, tt := range map[string]struct {
-		before, after string
-		all           bool
-		off           ipvs.Family
-		want          string
-	}{
-		"off":            {plain, snat, false, ipvs.IPv4, "no-forwarding snat needs IP forwarding, which is off on d1; run there: sysctl -w net.ipv4.ip_forward=1"},
-		"another family": {plain, snat, false, ipvs.IPv6, ""},
-		"unchanged":      {snat, snat, false, ipvs.IPv4, ""},
-		"a whole table":  {snat, snat, true, ipvs.IPv4, "off on d1"},
-		"without snat":   {plain, plain, true, ipvs.IPv4, ""},
-	} {
-		before := table(t, vips+tt.before)
-		q, answer := Ask(before, before.Replace(table(t, vips+tt.after)), tt.all), Answer{}
-		q.Forwarding.Examine(func(f ipvs.Family) bool { return f != tt.off }, answer)
-		expect(t, name, q.Judge([]Member{{Name: "d1", Answer: answer}, {Name: "d2", Answer: Answer{}}}), tt.want)
-	}
-}

@@ -37,7 +37,8 @@ const (
 	NoGroup      = "no-group"      // a director's settings rule out a group with one owner
 	OddGroup     = "odd-group"     // a group with one owner works badly with a setting, or with another group
 	NoMember     = "no-member"     // a name is not that of a director
-	NoForwarding = "no-forwarding" // a director lacks the IP forwarding that snat needs
+	NoForwarding = "no-forwarding" // a director lacks the IP forwarding that masq or snat needs
+	Lacks        = "lacks"         // a director lacks something else that the table needs
 	HostWide     = "host-wide"     // the first use of a feature changes all traffic of the directors
 	NewSource    = "new-source"    // the servers of a service see another source address
 	NewService   = "new-service"   // ports pass between a port list and another service

@@ -9,12 +9,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/natsets"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
-	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// Faults returns why services lack their rules or sysctls, why this host cannot serve others all the same, and what else
-// is wrong. The faults have no time.
-func (k *Keeper) Faults() (refused, unfit, warnings []fault.Fault) {
+// Faults returns why services lack their rules or sysctls, and what else is wrong. The faults have no time.
+func (k *Keeper) Faults() (refused, warnings []fault.Fault) {
 	t := k.rules.table
 	warn := func(err error, remedy string) {
 		if err != nil {
@@ -40,13 +38,10 @@ func (k *Keeper) Faults() (refused, unfit, warnings []fault.Fault) {
 	warnings = append(warnings, k.firewalldFaults()...)
 	if !k.needsRules() && k.rulesErr != nil {
 		warn(fmt.Errorf("remove the nftables tables %s: %w", TableName, k.rulesErr), "")
-		return nil, nil, warnings
+		return nil, warnings
 	}
-	off := func(f ipvs.Family) bool {
-		return k.noForwarding[f] != "" && k.rules.shape(familyOf(f))[familyOf(f).stale]
-	}
-	if k.rulesErr == nil && k.lacking.required.cause == nil && !off(ipvs.IPv4) && !off(ipvs.IPv6) && len(k.rules.tally.LeftOut()) == 0 {
-		return nil, nil, warnings
+	if k.rulesErr == nil && k.lacking.required.cause == nil && len(k.rules.tally.LeftOut()) == 0 {
+		return nil, warnings
 	}
 	rules, sysctls := k.rulesFault(), k.lacking.required.fault(fault.NATRules, "snat needs")
 	for s := range t.Services() {
@@ -62,14 +57,8 @@ func (k *Keeper) Faults() (refused, unfit, warnings []fault.Fault) {
 		} else if k.lacking.required.cause != nil && snat {
 			refused = append(refused, of(sysctls))
 		}
-		if name := k.noForwarding[s.Key.Family]; name != "" && snat {
-			unfit = append(unfit, of(fault.Fault{
-				Code: fault.NoForwarding, Message: "snat needs " + name + ", which is off: this director drops the servers' answers",
-				Remedy: "run sysctl -w " + name + "=1 on each director, and add it to a file in /etc/sysctl.d",
-			}))
-		}
 	}
-	return refused, unfit, warnings
+	return refused, warnings
 }
 
 // firewalldFaults says why services lack their exemptions. That makes no director unfit, because droute still works.

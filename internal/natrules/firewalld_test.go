@@ -46,8 +46,8 @@ func TestKernelExemptionsFollowFirewalld(t *testing.T) {
 
 	k.rules.exempt.Limit = 2
 	k.Extend(tableOf(examples[4], examples[5]), timeouts)
-	if refused, unfit, warnings := k.Faults(); len(refused)+len(unfit) > 0 || len(warnings) != 1 || warnings[0].Code != fault.Firewall {
-		t.Errorf("without room: %v, %v, %v", refused, unfit, warnings)
+	if refused, warnings := k.Faults(); len(refused) > 0 || len(warnings) != 1 || warnings[0].Code != fault.Firewall {
+		t.Errorf("without room: %v, %v", refused, warnings)
 	}
 	if k.apply(t, tableOf()); ruleset(t) != "" || k.used {
 		t.Errorf("without services: checks (%t) or rules: %s", k.used, ruleset(t))

@@ -49,7 +49,6 @@ type Keeper struct {
 
 	rulesErr, entriesErr, restoreErr error
 	lacking                          tuning
-	noForwarding                     map[ipvs.Family]string // the sysctls that are off
 }
 
 // New returns a Keeper. It does not touch the host.
@@ -92,15 +91,9 @@ func (k *Keeper) Extend(t ipvs.Table, timeouts ipvs.Timeouts) {
 
 // tune sets the sysctls that the table needs, and returns those that it has changed.
 func (k *Keeper) tune() (changed []string) {
-	k.noForwarding = map[ipvs.Family]string{}
 	if !k.rules.table.UsesSNAT() {
 		k.lacking = tuning{}
 		return nil
-	}
-	for _, f := range []ipvs.Family{ipvs.IPv4, ipvs.IPv6} {
-		if name, on := forwards(k.notes, f); !on {
-			k.noForwarding[f] = name
-		}
 	}
 	needed, _ := settings(k.rules.table, k.timeouts)
 	return k.lacking.tune(k.notes, needed, k.cfg.Sysctls)

@@ -82,7 +82,7 @@ func defaultSysctls() *fakeSysctls {
 		"tcp_be_liberal": "0", "events": "2", "udp_timeout": "30", "udp_timeout_stream": "120", "tcp_timeout_established": "432000",
 		"tcp_timeout_unacknowledged": "900", "tcp_timeout_max_retrans": "900", "tcp_timeout_time_wait": "120", "max": "1000", "buckets": "1000",
 		"tcp_timeout_close_wait": "120", "tcp_timeout_fin_wait": "120",
-		"net.ipv4.vs.conntrack": "0", "net.ipv4.ip_forward": "1", "net.ipv6.conf.all.forwarding": "1",
+		"net.ipv4.vs.conntrack": "0",
 	}}
 }
 
@@ -269,11 +269,6 @@ func TestKernelSysctls(t *testing.T) {
 		t.Errorf("%d repairs", repaired)
 	}
 	expect("the operator's changes", tuned("90", "120"))
-	host.values["net.ipv6.conf.all.forwarding"], want["net.ipv6.conf.all.forwarding"] = "0", "0"
-	if _, changed := k.Check(); !changed {
-		t.Error("the check does not notice forwarding")
-	}
-	expect("no forwarding", tuned("90", "120"), fault.NoForwarding)
 
 	k.Close() // as in a crash
 	k, host.readOnly = newKeeper(t, dir, host), true
@@ -290,7 +285,7 @@ func TestKernelSysctls(t *testing.T) {
 	k.cfg.Sysctls = false
 	k.Extend(tableOf(examples[0]), timeouts)
 	expect("reconcile.sysctls: false", nil, fault.NATRules)
-	refused, _, _ := k.Faults()
+	refused, _ := k.Faults()
 	_, command, _ := strings.Cut(refused[0].Remedy, "sysctl -w ")
 	for assignment := range strings.FieldsSeq(command) {
 		name, value, _ := strings.Cut(assignment, "=")
@@ -316,7 +311,7 @@ func TestKernelRefusesHugeRules(t *testing.T) {
 		k.rules.tally.Limit = 100
 		k.Extend(huge, timeouts)
 		k.Trim()
-		if refused, _, _ := k.Faults(); len(refused) != 1 || refused[0].Object != "tcp://10.9.1.1:2-200" || ruleset(t) != before {
+		if refused, _ := k.Faults(); len(refused) != 1 || refused[0].Object != "tcp://10.9.1.1:2-200" || ruleset(t) != before {
 			t.Errorf("%s: faults %v, rules %s", when, refused, ruleset(t))
 		}
 	}

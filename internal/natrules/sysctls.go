@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/forwarding"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/sysctlnote"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -187,13 +186,4 @@ func outgrown(notes sysctlnote.Notes) bool {
 	entries, _ := strconv.Atoi(count)
 	limit, _ := strconv.Atoi(original)
 	return now != original && reaches(entries, limit, crowded)
-}
-
-// Forwarding reports whether this host forwards the packets of a family, and names the sysctl for that.
-func Forwarding(f ipvs.Family) (sysctl string, on bool) { return forwards(hostSysctls{}, f) }
-
-func forwards(kernel sysctlnote.Sysctls, f ipvs.Family) (sysctl string, on bool) {
-	sysctl = forwarding.Sysctl(f)
-	value, err := kernel.Sysctl(sysctl)
-	return sysctl, err == nil && value != "0"
 }

@@ -69,6 +69,8 @@ type Config struct {
 	Programs func() []fault.Fault
 	// Unserved returns the faults that the clients' connections show, and the services with such servers. It may be nil.
 	Unserved func() ([]fault.Fault, []api.Unserved)
+	// Lacks returns what this host lacks of the table's needs: what costs clients, and the rest. It may be nil.
+	Lacks func() (faults, notes []fault.Fault)
 	// OtherClients reports whether a group may have clients that need no IPVS. It may be nil.
 	OtherClients func(group string) bool
 
@@ -98,6 +100,7 @@ type Director struct {
 	attach        func() []fault.Fault
 	programs      func() []fault.Fault
 	unserved      func() ([]fault.Fault, []api.Unserved)
+	lacks         func() (faults, notes []fault.Fault)
 	otherClients  func(group string) bool
 	role          *role.Current // Run writes it
 	loop          *reconcile.Loop
@@ -128,7 +131,7 @@ func New(c Config) *Director {
 	d := &Director{
 		cfg: *c.Settings.Get(), settings: c.Settings, inMemory: c.InMemory, node: c.Node, replica: c.Replica, servers: c.Servers, tracker: c.Tracker, notices: c.Notices, attach: c.Attach,
 		role: c.Role, loop: c.Loop, path: c.Path, newVIPs: c.NewVIPs, announcer: c.Announcer, connections: c.Connections, events: c.Events, started: boottime.Now(),
-		groupsChanged: c.GroupsChanged, programs: c.Programs, unserved: c.Unserved, otherClients: c.OtherClients,
+		groupsChanged: c.GroupsChanged, programs: c.Programs, unserved: c.Unserved, otherClients: c.OtherClients, lacks: c.Lacks,
 	}
 	if d.programs == nil {
 		d.programs = func() []fault.Fault { return nil }

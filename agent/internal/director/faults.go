@@ -46,6 +46,7 @@ func (c condition) faults() []api.Fault {
 		add(only(all, fault.CatchingUp)[0], true)
 	}
 	list = append(list, c.ofEach(condition.vipFaults)...)
+	list = append(list, c.lacks()...)
 	for _, f := range c.attach {
 		add(f, f.Code == fault.Attaching)
 	}
@@ -77,6 +78,19 @@ func (c condition) faults() []api.Fault {
 	}
 	for _, f := range slices.Concat(c.waiting(), c.notices, c.servers, c.kernel.Warnings, c.vips.Warnings) {
 		add(f, false)
+	}
+	return list
+}
+
+// lacks lists the needs of the table that this host does not meet.
+func (c condition) lacks() (list []api.Fault) {
+	for _, f := range c.unmet {
+		list = append(list, c.listed(f, false))
+	}
+	for _, f := range c.noted {
+		note := c.listed(f, false)
+		note.Severity = api.Note
+		list = append(list, note)
 	}
 	return list
 }

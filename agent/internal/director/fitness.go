@@ -40,6 +40,8 @@ type eligibility struct {
 	optional int           // entries of track with "optional: true"
 	attach   []fault.Fault // of vip.attach
 	anycast  []fault.Fault // of anycast addresses
+	unmet    []fault.Fault // needs of the table whose lack costs clients
+	noted    []fault.Fault // the other unmet ones
 	layout   *fault.Layout
 	primary  bool // the slot's VIPs follow a primary
 	tracks   tracked.Cluster
@@ -133,6 +135,9 @@ func (d *Director) hostState(r role.Role) eligibility {
 	if d.attach != nil {
 		h.attach = d.attach()
 	}
+	if d.lacks != nil {
+		h.unmet, h.noted = d.lacks()
+	}
 	needless := !d.connections.Needed(state.Table())
 	if needless || r.Warm {
 		h.knows = r.Slots.InUse()
@@ -160,6 +165,7 @@ func (h *eligibility) faults() []fault.Fault {
 	list = append(list, h.tracked...)
 	slices.SortStableFunc(list[len(list)-len(h.tracked):], func(a, b fault.Fault) int { return b.Since.Compare(a.Since) })
 	list = append(list, h.kernel.Errors...)
+	list = append(list, h.unmet...)
 	if h.kernel.LastFull.IsZero() {
 		list = append(list, fault.Fault{Code: fault.NotProgrammed, Message: "the kernel is being programmed"})
 	}

@@ -64,6 +64,9 @@ func (h eligibility) groupObstacles() map[netip.Addr]obstacle {
 		add(f, fault.ClassNotServing)
 	}
 	for _, f := range slices.DeleteFunc(h.faults(), fault.Fault.OnlyRanks) { // all directors serve, so none comes first
+		if f.Code.Rule().OfLoad { // the load would move on, and withdraw one director after the other
+			continue
+		}
 		if class := f.Class(h.now, h.active); class != 0 && f.Code != fault.Anycast { // the announcer must keep trying
 			add(f, class)
 		}

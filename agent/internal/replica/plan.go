@@ -82,13 +82,16 @@ func (r *Replica) rehearse(ctx context.Context, before, after fsm.State, all boo
 
 // foresee returns what the step between two states does to traffic. With all, it examines unchanged VIPs too.
 func (r *Replica) foresee(ctx context.Context, before, after fsm.State, all bool) api.Plan {
+	lacks := make(chan []api.Warning, 1)
+	go func() { lacks <- r.lacks(ctx, before.Table(), after.Table(), all) }()
+
 	plan := r.servers.Of(before, after)
 	plan.Warnings = append(plan.Warnings, impact.OfDirectors(before.Table(), after.Table(), r.DirectorTest(before.Table(), after.Table()))...)
 	plan.Warnings = append(plan.Warnings, impact.OfLaterRise(before, after)...)
 	if q := impact.Ask(before.Table(), after.Table(), all); !q.Empty() {
 		plan.Warnings = append(q.Judge(r.AskDirectors(ctx, q)), plan.Warnings...)
 	}
-	plan.Warnings = append(r.untracked(ctx, before, after), plan.Warnings...)
+	plan.Warnings = slices.Concat(r.untracked(ctx, before, after), <-lacks, plan.Warnings)
 	return plan
 }
 
@@ -142,25 +145,26 @@ func (r *Replica) AskDirectors(ctx context.Context, q impact.Question) []impact.
 		address, _ := netip.ParseAddrPort(m.Address) // an unknown address equals no VIP
 		answers[i] = impact.Member{Name: m.Name, Address: address.Addr(), Port: address.Port(), Witness: m.Witness}
 		if !m.Witness && m.Waiting == "" {
-			wg.Go(func() { answers[i].Answer, answers[i].Silent = r.askDirector(ctx, m, q) })
+			wg.Go(func() { answers[i].Answer, answers[i].Silent = askDirector[impact.Answer](ctx, r, m, peers.Examine, q) })
 		}
 	}
 	wg.Wait()
 	return answers
 }
 
-func (r *Replica) askDirector(ctx context.Context, m cluster.Member, q impact.Question) (answer impact.Answer, silent string) {
+func askDirector[A any](ctx context.Context, r *Replica, m cluster.Member, method string, q any) (answer A, silent string) {
+	var none A
 	if !m.Reachable || !m.Local && r.node.Alone() != nil { // a lost peer counts as reachable for a moment
-		return nil, "cannot be reached"
+		return none, "cannot be reached"
 	}
-	answer, err := peers.Call[impact.Answer](ctx, r.node, m.ID, peers.Examine, q)
+	answer, err := peers.Call[A](ctx, r.node, m.ID, method, q)
 	switch {
 	case err == nil:
 		return answer, ""
 	case ctx.Err() != nil:
-		return nil, "no answer in time"
+		return none, "no answer in time"
 	case peers.IsUnknown(err):
-		return nil, "runs an older release"
+		return none, "runs an older release"
 	}
-	return nil, err.Error()
+	return none, err.Error()
 }

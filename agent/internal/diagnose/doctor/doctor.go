@@ -125,12 +125,13 @@ func Run(ctx context.Context, o Options, checkFiles func(configs.Config) error) 
 			wg.Go(func() { found[i] = c.check(ctx) })
 		}
 	}
+	lacks := e.lacks()
 	wg.Wait()
 	open := !slices.ContainsFunc(ports, func(f api.Fault) bool { return f.Severity != api.Note })
 	visited := map[string]findings{"firewall": e.firewall(open), "ports": ports, "differences": differences}
 	for i, c := range checks {
 		if !(c.director && e.witness()) {
-			areas = append(areas, Area{Name: c.name, Findings: slices.Concat(found[i], visited[c.name])})
+			areas = append(areas, Area{Name: c.name, Findings: slices.Concat(found[i], lacks[c.name], visited[c.name])})
 		}
 	}
 	if e.status != nil {

@@ -12,12 +12,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/hostneeds"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
-	"github.com/ipvs-ha/ipvs-ha/internal/forwarding"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
-	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
@@ -81,34 +80,13 @@ func (e *exam) capabilities(ctx context.Context) (l findings) {
 	return l
 }
 
-// A module is what is known about a part of the kernel without loading it.
-type module int
+// moduleState and these states are those of package hostneeds.
+var moduleState = hostneeds.Module
 
 const (
-	unlisted module = iota // the kernel's lists of modules cannot be read
-	absent
-	installed
-	loaded
+	absent    = hostneeds.Absent
+	installed = hostneeds.Installed
 )
-
-func moduleState(name string) module {
-	if _, err := os.Stat("/sys/module/" + name); err == nil {
-		return loaded
-	}
-	release, _ := host.Sysctl("kernel/osrelease")
-	dir := "/lib/modules/" + release
-	builtin, _ := os.ReadFile(dir + "/modules.builtin")
-	loadable, err := os.ReadFile(dir + "/modules.dep")
-	switch file := "/" + name + ".ko"; {
-	case strings.Contains(string(builtin), file):
-		return loaded
-	case strings.Contains(string(loadable), file):
-		return installed
-	case err != nil:
-		return unlisted
-	}
-	return absent
-}
 
 func hasIPVS() bool {
 	_, err := os.Stat("/proc/net/ip_vs")
@@ -138,21 +116,6 @@ func (e *exam) modules(context.Context) (l findings) {
 		if !services {
 			f.Severity, f.Message = api.Note, f.Message+"; services need it, VIPs alone do not"
 		}
-		return l
-	case e.table == nil, e.Table == nil: // the agent reports the schedulers of its own table
-		return nil
-	}
-	seen := map[string]bool{}
-	for s := range e.table.Services() {
-		if name := "ip_vs_" + s.Scheduler; !seen[name] {
-			seen[name] = true
-			switch moduleState(name) {
-			case absent:
-				l.add(fault.NoScheduler, s.Key.String(), "this kernel has no %s", name).Remedy = "choose another scheduler, or install the kernel's extra modules"
-			case unlisted:
-				l.beyond(name, "it is not loaded, and /lib/modules does not list this kernel's modules", "run: modprobe "+name)
-			}
-		}
 	}
 	return l
 }
@@ -162,27 +125,6 @@ func (e *exam) sysctls(context.Context) (l findings) {
 		l.beyond("", "the table decides which ones are needed", withTable)
 		return l
 	}
-	seen := map[string]bool{}
-	for s := range e.table.Services() {
-		for _, d := range s.Destinations {
-			family := ipvs.FamilyOf(d.Addr.Addr())
-			name := forwarding.Sysctl(family)
-			if d.Forward != ipvs.Masq || seen[name] || host.IsLocal(d.Addr.Addr()) {
-				continue
-			}
-			seen[name] = true
-			if value, _ := host.Sysctl(forwarding.Path(family)); value != "1" {
-				l.add(fault.Sysctl, name, "it is off, so this director drops the replies of masq servers such as %s", d.Addr).
-					Remedy = "run sysctl -w " + name + "=1 on each director, and add it to a file in /etc/sysctl.d"
-			}
-		}
-	}
-	if value, _ := host.Sysctl("net/ipv4/vs/run_estimation"); value == "0" {
-		f := l.add(fault.Sysctl, "net.ipv4.vs.run_estimation", "it is off, so the traffic counters stand still, and status finds a broken server only once 30 %% of the connections of a port's known clients fail")
-		f.Severity = api.Note
-		f.Remedy = "run sysctl -w net.ipv4.vs.run_estimation=1 on each director"
-	}
-	l = append(l, e.reversePaths()...)
 	if e.cfg != nil && !e.cfg.Reconcile.Sysctls && hasIPVS() { // otherwise the agent sets them, or says why not
 		deadlines := slices.ContainsFunc(e.drains, func(d api.DrainedServer) bool { return d.Drain.Deadline.Set })
 		wanted := reconcile.Desired{Table: *e.table, Deadlines: deadlines}

@@ -1,0 +1,126 @@
+package hostneeds
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
+	"github.com/ipvs-ha/ipvs-ha/internal/needs"
+)
+
+func (l *look) module(n needs.Need) needs.Result {
+	switch l.Host.Module(n.Name) {
+	case Absent:
+		r := ofServices(n, needs.Lacking, fault.NoScheduler, "this kernel has no %s", n.Name)
+		r.Remedy = "choose another scheduler, or install the kernel's extra modules"
+		return r
+	case Unlisted:
+		return needs.Result{
+			State: needs.Unknown, Object: n.Name, Remedy: "run: modprobe " + n.Name,
+			Message: "it is not loaded, and /lib/modules does not list this kernel's modules",
+		}
+	}
+	return met
+}
+
+// ftpHelper gives only a note, because the clients may reach the servers' data ports in another way.
+func (l *look) ftpHelper(n needs.Need) needs.Result {
+	if l.Host.Module("ip_vs_ftp") == Loaded {
+		return met
+	}
+
+	r := ofServices(n, needs.Noted, fault.NoHelper, "ip_vs_ftp is not loaded, so this director does not translate the data connections of FTP")
+	r.Remedy = "run modprobe ip_vs_ftp on each director, and add ip_vs_ftp to a file in /etc/modules-load.d"
+	return r
+}
+
+// tunnelKinds are those of the interfaces that unwrap what IPVS sends.
+var tunnelKinds = []string{"ipip", "sit", "ip6tnl", "gre", "ip6gre"}
+
+// tunnel gives only a note, because a BPF program may unwrap the packets. An owner does not wrap those for itself.
+func (l *look) tunnel(n needs.Need) needs.Result {
+	own := slices.IndexFunc(n.Servers, func(s needs.Server) bool { return l.route(s.Addr).Local })
+	if own < 0 || len(l.Others) == 0 {
+		return met
+	}
+
+	server := n.Servers[own]
+	s, err := l.snapshot()
+	if err != nil {
+		return needs.Result{State: needs.Unknown, Object: "tunnel interfaces", Message: err.Error()}
+	}
+	for _, link := range s.Links {
+		if link.Up && slices.Contains(tunnelKinds, link.Kind) {
+			return met
+		}
+	}
+
+	remedy := "modprobe ipip && ip link set tunl0 up"
+	if server.Addr.Is6() {
+		remedy = "modprobe ip6_tunnel && ip link set ip6tnl0 up"
+	}
+	return needs.Result{
+		State: needs.Noted, Code: fault.NoHelper, Service: server.Service, Object: server.Service.String(),
+		Message: "this director is a server with tunnel, but has no tunnel interface that is up, so it drops the clients that another owner sends to it",
+		Remedy:  "run there: " + remedy + "; see docs/reference/forwarding.md#tunnels",
+	}
+}
+
+// Shares of the conntrack table, in percent.
+const (
+	crowded = 80
+	full    = 99 // entries come and go, so the count of a full table is a little below its size
+)
+
+func (l *look) conntrack(n needs.Need) needs.Result {
+	// Without the module there is no table, and both are 0.
+	entries, _ := strconv.Atoi(l.sysctl("net/netfilter/nf_conntrack_count"))
+	limit, _ := strconv.Atoi(l.sysctl("net/netfilter/nf_conntrack_max"))
+	reaches := func(percent int64) bool { return limit > 0 && int64(entries)*100 >= int64(limit)*percent }
+	if !reaches(crowded) {
+		return met
+	}
+
+	r := needs.Result{State: needs.Lacking, Code: fault.ConntrackFull}
+	if reaches(full) || n.SNAT && natrules.Refuses(entries, limit) {
+		r.Code = fault.ConntrackRefuses
+	} else if !n.SNAT {
+		r.State = needs.Noted
+	}
+
+	effect := "this director drops new connections at the limit"
+	if n.SNAT {
+		effect = "services with snat refuse new connections near the limit"
+	}
+	r.Message = fmt.Sprintf("the conntrack table has %d %% or more of its %d entries, and %s", crowded, limit, effect)
+	r.Remedy = fmt.Sprintf("run sysctl -w net.netfilter.nf_conntrack_max=%d on each director, and add it to a file in /etc/sysctl.d", 2*int64(max(limit, entries)))
+	return r
+}
+
+func (l *look) estimation(needs.Need) needs.Result {
+	if l.sysctl("net/ipv4/vs/run_estimation") != "0" {
+		return met
+	}
+	return needs.Result{
+		State: needs.Noted, Code: fault.Sysctl, Object: "net.ipv4.vs.run_estimation",
+		Message: "it is off, so the traffic counters stand still, and status finds a broken server only once 30 % of the connections of a port's known clients fail",
+		Remedy:  "run sysctl -w net.ipv4.vs.run_estimation=1 on each director",
+	}
+}
+
+// mark gives only a note, because tc can set a mark too, and a service may be unused. See Watcher.confirmMarks.
+func (l *look) mark(n needs.Need) needs.Result {
+	sets, err := l.Host.SetsMark(n.Mark, n.Family)
+	if err != nil {
+		return ofServices(n, needs.Unknown, "", "whether a rule sets the mark %d: %v", n.Mark, err)
+	}
+	if sets {
+		return met
+	}
+
+	r := ofServices(n, needs.Noted, fault.NoMark, "no rule of nftables or iptables on this director sets the mark %d", n.Mark)
+	r.Remedy = fmt.Sprintf("give each director a rule that sets this same mark on the clients' packets, such as one with: meta mark set %d", n.Mark)
+	return r
+}
