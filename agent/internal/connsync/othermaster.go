@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
@@ -31,15 +32,16 @@ func (s *Sync) findMasters(ctx context.Context) error {
 	tick := time.NewTicker(mastersEvery)
 	defer tick.Stop()
 	var before ipvs.Daemon
+	var tenure time.Duration // when it began
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
 		}
-		master := s.onlyMaster()
-		settled := master == before // before that, the former active director may still send
-		before = master
+		master, since := s.onlyMaster(), s.role.Get().Since
+		settled := master == before && since == tenure // before that, the former active director may still send
+		before, tenure = master, since
 		if !settled || master == (ipvs.Daemon{}) || master.Interface == syncd.Loopback {
 			continue
 		}
@@ -47,7 +49,8 @@ func (s *Sync) findMasters(ctx context.Context) error {
 		if err != nil {
 			s.log.Debug("search for other sync masters", "error", err)
 		}
-		if !from.IsValid() || s.onlyMaster() != master {
+		// An heir starts its daemon a moment before this director gives up the role.
+		if !from.IsValid() || !notify.Sleep(ctx, time.Second) || s.onlyMaster() != master || s.role.Get().Since != since {
 			continue
 		}
 		known := s.knownMaster() != nil

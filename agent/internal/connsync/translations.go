@@ -72,5 +72,5 @@ func (s *Sync) flushTranslations(ctx context.Context, next string) bool {
 
 // Notices returns the functions that report the faults of s. Each returns nil if there is none.
 func (s *Sync) Notices() []func() *fault.Fault {
-	return []func() *fault.Fault{s.Fault, s.unrenewed.Load, s.translations.SyncFault, s.translations.PortsFault, s.translations.TableFault}
+	return []func() *fault.Fault{s.Fault, s.unrenewed.Load, s.translations.SyncFault, s.translations.PortsFault}
 }

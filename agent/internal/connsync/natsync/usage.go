@@ -165,16 +165,6 @@ func (k *Keeper) PortsFault() *fault.Fault {
 	return f
 }
 
-// TableFault returns the fault of a conntrack table that is running out of room, or nil.
-func (k *Keeper) TableFault() *fault.Fault {
-	s := k.Status()
-	if s == nil || !crowded(s.Entries, s.EntryLimit) {
-		return nil
-	}
-	return &fault.Fault{Code: fault.ConntrackFull, Message: fmt.Sprintf(
-		"the conntrack table has %d %% or more of its %d entries, and services with snat refuse new connections near the limit", warnAt, s.EntryLimit)}
-}
-
 // SyncFault returns why translations would be lost in a move to or from this director, or nil.
 func (k *Keeper) SyncFault() *fault.Fault {
 	err := k.Refusal(k.view.Load().slots.InUse())
