@@ -74,7 +74,7 @@ export IPVS_HA_SUITE = $(SUITE)
 export IPVS_HA_KERNEL = $(KERNEL)
 # The directors' routing daemon, if not BIRD: make anycast-test ROUTING=frr RUN='TestAnycast$$'
 export IPVS_HA_ROUTING = $(ROUTING)
-# The release of Debian whose BIRD and FRR run, if not this machine's: make anycast-test DEBIAN=trixie
+# The release of Debian whose BIRD, FRR and systemd run, if not this machine's: make anycast-test DEBIAN=trixie
 export IPVS_HA_DEBIAN = $(DEBIAN)
 
 .NOTPARALLEL:
@@ -251,6 +251,20 @@ firewall-test: PACE = 0
 firewall-test: build guest firewall-roots ## the same with IPVS, in the guest
 	$(call behind-firewalls,--guest $(lab-files) --file $(firewalls) --file $(CURDIR)/docs/reference/firewall.md)
 
+# The hosts of the lab run the systemd in this directory instead of this machine's.
+other-systemd := $(if $(DEBIAN),$(CURDIR)/.guest/systemd-$(DEBIAN))
+$(CURDIR)/.guest/systemd-%:
+	IPVS_HA_DEBIAN= e2e/guest/install mmdebstrap:mmdebstrap
+	rm -rf $@.new && mkdir -p $@.new
+	$$([ "$$(id -u)" = 0 ] || echo sudo) mmdebstrap --quiet --variant=extract --include=systemd $* - | tar --extract --directory $@.new --exclude ./dev
+	mv $@.new $@
+systemd-programs: $(other-systemd)
+	IPVS_HA_DEBIAN= e2e/guest/install systemctl:systemd dbus-daemon:dbus haproxy:haproxy
+systemd-test random: export IPVS_HA_SYSTEMD = $(other-systemd)
+systemd-test: build releases systemd-programs ## tracked units under a real systemd; with DEBIAN=trixie, under that release's
+	IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha $(with-releases) $(call report,testname) \
+		e2e/guest/test --native --tmpfs --timeout 1800 -- ./e2e '-test.run=$(or $(RUN),^TestUnit|^TestProgramOutsideItsUnit)'
+
 linearizable = IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_ROUNDS=$(ROUNDS) $(call report,testname) \
 	e2e/guest/test --native --timeout $(1) -- ./internal/linearizability -test.run=TestUnderFaults
 linearizability: build guest ## reads and writes on three agents under faults, judged by porcupine
@@ -272,8 +286,7 @@ random-short: build guest ## a few seeded faults and commands on a pair, three a
 
 random: MINUTES = 10
 random: SIZES = 2 3 7
-random: build guest ## the same with all actions and random features, for MINUTES; takes SEED, SIZES, LASTING, ACTIONS and FEATURES
-	e2e/guest/install systemctl:systemd dbus-daemon:dbus
+random: build systemd-programs ## the same with all actions and random features, for MINUTES; takes SEED, SIZES, LASTING, ACTIONS and FEATURES
 	$(call at-random,TestRandomLong,--native --tmpfs)
 
 random-ipvs: MINUTES = 5

@@ -54,6 +54,9 @@ type Manager struct {
 
 // Start returns when a manager and its bus run on a host. It appends their output to the file log. The end of the test
 // kills it.
+//
+// If IPVS_HA_SYSTEMD names an unpacked system, the manager sees that system's /usr on top of this machine's. It then runs
+// that system's systemd, with the libraries and the helpers of the same release.
 func Start(n lab.Network, host string, d Dir, log string) *Manager {
 	n.T.Helper()
 	m := &Manager{network: n}
@@ -72,7 +75,8 @@ func Start(n lab.Network, host string, d Dir, log string) *Manager {
 	n.T.Cleanup(m.Kill)
 	cmd := exec.Command("unshare", "--mount", "sh", "-ec", fmt.Sprintf(`echo $$ >%s/cgroup.procs
 mount -t tmpfs run /run; mkdir -p /run/systemd/system
-exec /lib/systemd/systemd --user --unit=basic.target --log-target=console`, cgroup))
+[ -z "$1" ] || mount -t overlay -o "lowerdir=$1/usr:/usr" usr /usr
+exec /lib/systemd/systemd --user --unit=basic.target --log-target=console`, cgroup), "sh", os.Getenv("IPVS_HA_SYSTEMD"))
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + string(d), "XDG_RUNTIME_DIR=" + string(d), "SYSTEMD_UNIT_PATH=" + d.UnitFile("")}
 	n.Start(host, cmd, log)
 	m.await(func() error { return d.Command("is-active", "dbus").Run() })
