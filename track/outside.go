@@ -10,7 +10,7 @@ import (
 // excuseOutsider turns the death of a unit's program into a doubt if the program seems to run outside the unit. A
 // vendor's init script starts it there, if it is called without systemctl.
 func (t *Tracker) excuseOutsider(e *entry, s sight, ports *host.Ports) sight {
-	if !s.died {
+	if s.idle != restDead {
 		return s
 	}
 
@@ -35,8 +35,8 @@ func (t *Tracker) excuseOutsider(e *entry, s sight, ports *host.Ports) sight {
 	}
 
 	return sight{outside: true, doubt: doubt{
-		fmt.Sprintf("%s has no process, but %s, so its program probably runs outside the unit", e, sign),
-		"stop that program, and run: systemctl restart " + e.Unit,
+		message: fmt.Sprintf("%s has no process, but %s, so its program probably runs outside the unit", e, sign),
+		remedy:  "stop that program, and run: systemctl restart " + e.Unit,
 	}}
 }
 

@@ -28,7 +28,7 @@ func TestProgramOutsideItsUnit(t *testing.T) {
 	tracker := &Tracker{entries: []*entry{unit, check}}
 	expect := func(when, doubt string) {
 		t.Helper()
-		s := tracker.excuseOutsider(unit, sight{problem: "died", died: true}, &ports)
+		s := tracker.excuseOutsider(unit, sight{problem: "died", idle: restDead}, &ports)
 		if (s.problem == "") != (doubt != "") || !strings.Contains(s.doubt.message, doubt) {
 			t.Errorf("%s: %+v", when, s)
 		}

@@ -59,22 +59,14 @@ func (t *Tracker) SetOwned(groups map[string]Start) {
 	t.changed.Tell()
 }
 
-// judgeStart remembers whether the program of e has come up in the tenure that is ending. One that ends just after its
-// start may have crashed by chance, so that counts only the second time in a row.
-func (t *Tracker) judgeStart(e *entry) {
-	counting, _ := t.due(e)
-	tried := slices.ContainsFunc(counting, func(group string) bool { return !t.owned[group].Untried })
-	young := slices.ContainsFunc(counting, func(group string) bool { return e.until.Sub(t.owned[group].Ended) < startTime })
-	switch p, cameUp := e.past, !e.until.IsZero(); {
-	case cameUp && e.last.problem == "":
-		p.failedStart, p.diedYoung = false, false
-	case !tried || e.cause == "" || e.last.unloadable != "":
-	case cameUp:
-		p.failedStart = p.failedStart || young && p.diedYoung
-		p.diedYoung = young
-	default:
-		p.failedStart = true
+// tried reports whether a hook that starts the program of e has run in this tenure.
+func (t *Tracker) tried(e *entry) bool {
+	for group, start := range t.owned {
+		if e.failing.CountsFor(group) && !start.Ended.IsZero() && !start.Untried {
+			return true
+		}
 	}
+	return false
 }
 
 func (e *entry) concerns(groups map[string]Start) bool {

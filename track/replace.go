@@ -15,6 +15,7 @@ func (t *Tracker) Set(objects []Object) {
 	defer t.mu.Unlock()
 	t.entries, t.trial = t.entriesFor(objects), nil
 	t.wanted.Tell()
+	t.learned.Send()
 }
 
 // Try watches those objects that are not tracked yet, without any effect on Faults, until the next Set or Try. It returns

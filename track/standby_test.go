@@ -1,6 +1,7 @@
 package track
 
 import (
+	"context"
 	"errors"
 	"net/netip"
 	"strings"
@@ -8,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -23,24 +23,27 @@ func (h *seeingHost) lastSight() (s sight) {
 	return s
 }
 
-// TestStandbyReadiness plays steps that each last 5 s. "=CODE" expects that remark, and "=" none.
+// TestStandbyReadiness plays steps that each last 5 s. "=CODE" expects that remark, and "=" none. In "start", the hook
+// brings the program up. "restart" replaces the agent, and "upgrade" does so without a record.
 func TestStandbyReadiness(t *testing.T) {
 	sights := map[string]sight{
-		"runs":       {},
-		"stopped":    {problem: "inactive", stopped: true},
-		"crashed":    {problem: "failed", failed: true},
-		"fails":      {problem: "failed", failed: true, failedStart: true},
-		"retries":    {problem: "activating", failedStart: true},
-		"unloadable": {problem: "not found", unloadable: fault.UnitUnloadable},
-		"silent":     {problem: "inactive", stopped: true, doubt: doubt{message: "no answer"}},
-		"died":       {problem: "died", died: true},
+		"runs":    {},
+		"stopped": {problem: "inactive", stopped: true},
+		"crashed": {problem: "failed", failed: true},
+		"fails":   {problem: "failed", failed: true, failedStart: true},
+		"retries": {problem: "activating", failedStart: true},
+		"missing": {problem: "not found", stopped: true, idle: restMissing},
+		"masked":  {problem: "masked", stopped: true, idle: restMasked},
+		"invalid": {problem: "bad setting", stopped: true, idle: restInvalid},
+		"silent":  {problem: "inactive", stopped: true, doubt: doubt{message: "no answer"}},
+		"died":    {problem: "died", idle: restDead},
 	}
 	for name, steps := range map[string]string{
 		"a healthy standby":                   "= own runs yield stopped =",
 		"one crash":                           "own runs crashed yield =",
 		"an unclean stop":                     "own runs yield crashed =",
-		"a failed restart on the owner":       "own runs fails = yield =start-failed hooks-run =start-failed stopped =",
-		"a failed start on the standby":       "fails =start-failed stopped =",
+		"a failed restart on the owner":       "own runs fails = yield =start-failed stopped =",
+		"a failed start on the standby":       "fails =idle-unit restart =idle-unit stopped =",
 		"a stop ends the automatic restarts":  "own retries yield stopped =start-failed reload =start-failed hooks-run =",
 		"a program that never comes up":       "own stopped yield =start-failed other-group =start-failed hooks-run =",
 		"a program that ends at once, twice":  "brief = brief =start-failed hooks-run = brief =",
@@ -49,20 +52,55 @@ func TestStandbyReadiness(t *testing.T) {
 		"a later start works":                 "own stopped yield own runs crashed yield =",
 		"a start by hand works":               "own stopped yield runs =second-copy stopped =",
 		"the hook could not run":              "own-untried stopped yield =",
-		"a removed unit":                      "unloadable =unit-unloadable own yield =unit-unloadable stopped =",
+		"a removed unit":                      "missing =unit-unloadable own yield =unit-unloadable,start-failed stopped =",
 		"a dead copy that systemd keeps":      "runs died =start-failed stopped =",
 		"systemd cannot be asked":             "error =program-unknown stopped =",
 		"a second copy that gets the VIPs":    "runs =second-copy own =",
 		"a moment of success in a crash loop": "own retries blink yield stopped =start-failed",
+
+		"a failure at each boot":                            "fails start yield stopped = fails restart =idle-unit",
+		"a failure at the boot, and a hook that cannot run": "fails own-untried yield =idle-unit",
+		"a failure at the boot, and again as the owner":     "fails own yield =start-failed",
+		"a failed start outlasts a boot":                    "own fails yield stopped-by-boot =start-failed hooks-run = restart =",
+		"the same if the unit is enabled":                   "own fails yield restart =start-failed hooks-run =idle-unit",
+		"the owner loses its power":                         "own stopped restart =start-failed",
+		"a hook that resets the unit":                       "own fails yield-and-reset =start-failed",
+		"two early ends around a restart":                   "brief restart = brief =start-failed",
+		"a hook that makes the unit":                        "missing =unit-unloadable start yield missing = restart = masked =unit-masked",
+		"a hook that unmasks it":                            "masked start yield masked = restart = invalid =unit-unloadable",
+		"a hook that corrects it":                           "invalid start yield invalid =",
+		"a hook that restarts it":                           "died =start-failed start yield died =",
+		"such a hook fails later":                           "missing start yield missing own yield =start-failed restart =start-failed hooks-run =",
+		"a unit that is removed after a start":              "start yield missing =unit-unloadable",
+		"an operator installs it on the owner":              "missing own stopped runs yield stopped = missing =unit-unloadable",
+		"an operator restarts it on the owner":              "died own runs yield died =start-failed",
+		"an owner whose program already ran":                "runs restart own yield missing =idle-unit restart =idle-unit start yield missing =",
+		"that owner loses its power":                        "runs restart own missing-by-boot =idle-unit",
+		"that owner's unit is removed later":                "runs restart own yield stopped missing =unit-unloadable",
+		"that owner's program dies":                         "runs restart own yield died =start-failed",
+		"an upgraded standby":                               "missing upgrade =idle-unit restart =idle-unit masked =unit-masked",
+		"its start fails":                                   "missing upgrade own yield =unit-unloadable,start-failed",
+		"its unit is removed later":                         "upgrade = missing =unit-unloadable",
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			h := &seeingHost{}
 			show := func(s sight) { h.change(func() { h.sight, h.problem, h.err = s, s.problem, nil; h.wake.Send() }) }
 			show(sights["stopped"])
 			object := Object{Unit: "a.service", OwnerOnly: true, Groups: ipvs.GroupNamesOf("a")}
-			tracker := New(Config{Objects: []Object{object}})
-			tracker.look = func(_ Object, wake notify.Ping) looker { h.change(func() { h.wake = wake }); return h }
-			run(t, tracker)
+			var tracker *Tracker
+			stop, dir := func() {}, t.TempDir()
+			restart := func(mayHaveWorked bool) {
+				stop()
+				synctest.Wait()
+				tracker = New(Config{Objects: []Object{object}, DataDir: dir, MayHaveWorked: func(Object) bool { return mayHaveWorked }})
+				tracker.look = func(_ Object, wake notify.Ping) looker { h.change(func() { h.wake = wake }); return h }
+				ctx, cancel := context.WithCancel(t.Context())
+				stop = cancel
+				go func(tracker *Tracker) { _ = tracker.Run(ctx) }(tracker)
+			}
+			restart(false)
+			defer func() { stop(); synctest.Wait() }()
+			synctest.Wait()
 			owns := false
 			for i, step := range strings.Fields(steps) {
 				want, expects := strings.CutPrefix(step, "=")
@@ -70,6 +108,30 @@ func TestStandbyReadiness(t *testing.T) {
 				case "own", "own-untried":
 					owns = true
 					tracker.SetOwned(map[string]Start{"a": {Began: time.Now(), Ended: time.Now(), Untried: step != "own"}})
+				case "start":
+					owns = true
+					began := time.Now()
+					tracker.SetOwned(map[string]Start{"a": {Began: began}})
+					show(sights["stopped"])
+					time.Sleep(time.Second)
+					show(sights["runs"])
+					tracker.SetOwned(map[string]Start{"a": {Began: began, Ended: time.Now()}})
+				case "restart", "stopped-by-boot", "missing-by-boot":
+					owns = false
+					if state, boots := strings.CutSuffix(step, "-by-boot"); boots {
+						stop()
+						synctest.Wait()
+						show(sights[state])
+					}
+					restart(true)
+				case "upgrade":
+					dir = t.TempDir()
+					restart(true)
+				case "yield-and-reset":
+					owns = false
+					tracker.SetOwned(nil)
+					time.Sleep(100 * time.Millisecond)
+					show(sights["stopped"])
 				case "yield":
 					owns = false
 					tracker.SetOwned(nil)
@@ -102,11 +164,11 @@ func TestStandbyReadiness(t *testing.T) {
 				}
 				time.Sleep(5 * time.Second)
 				synctest.Wait()
-				got := ""
+				var codes []string
 				for _, f := range tracker.Remarks() {
-					got += string(f.Code)
+					codes = append(codes, string(f.Code))
 				}
-				if expects && got != want {
+				if got := strings.Join(codes, ","); expects && got != want {
 					t.Errorf("%s, step %d: %q, want %q", name, i+1, got, want)
 				}
 				if !owns && (len(tracker.Faults()) > 0 || !tracker.States(netip.Addr{})[0].Idle) {

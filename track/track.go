@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -25,6 +26,12 @@ type Config struct {
 	Objects []Object
 	Probes  health.Config // for objects with a check
 	Logger  *slog.Logger  // nil discards messages
+
+	// DataDir is where the outcomes of the starts of programs with OwnerOnly outlast the process. Empty: they do not.
+	DataDir string
+	// MayHaveWorked reports whether a hook may have started the unit of an object before DataDir had such a record. The
+	// state in which that unit rests is then no fault. nil: never.
+	MayHaveWorked func(Object) bool
 }
 
 // Tracker watches objects while Run is running. Its methods are safe for concurrent use, and Faults never blocks.
@@ -38,6 +45,10 @@ type Tracker struct {
 	wanted  notify.Change // entries or trial has changed
 	checked notify.Change // an entry was checked for the first time
 	changed notify.Change // a fault has begun, changed or ended
+
+	startsPath string            // empty: nothing is stored
+	stored     map[string]memory // what that file has; only store uses it
+	learned    notify.Ping       // it may be outdated
 
 	mu      sync.Mutex // guards the fields below, and the state of the entries
 	entries []*entry
@@ -68,8 +79,12 @@ func New(c Config) *Tracker {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	c.Probes.Logger = c.Logger
-	t := &Tracker{probes: c.Probes, log: c.Logger, flags: interfaceFlags, subscribe: subscribeInterfaces, look: newLooker}
+	t := &Tracker{probes: c.Probes, log: c.Logger, flags: interfaceFlags, subscribe: subscribeInterfaces, look: newLooker, learned: notify.NewPing()}
 	t.Set(c.Objects)
+	if c.DataDir != "" {
+		t.startsPath = filepath.Join(c.DataDir, startsFile)
+		t.stored = t.recall(c.MayHaveWorked)
+	}
 	return t
 }
 
@@ -129,6 +144,9 @@ func (t *Tracker) Run(ctx context.Context) error {
 		ctx, cancel := context.WithCancel(ctx)
 		all.Go(func() { watch(ctx) })
 		return cancel
+	}
+	if t.startsPath != "" {
+		all.Go(func() { t.store(ctx) })
 	}
 	type job struct {
 		*entry
@@ -190,10 +208,11 @@ func (t *Tracker) set(e *entry, problem string) {
 
 // record adds an attempt. The caller holds t.mu.
 func (t *Tracker) record(e *entry, a attempt) {
+	starting := t.excused(e)
 	e.prove(a)
 	e.past.passed = e.past.passed || a.problem == ""
-	if e.OwnerOnly {
-		e.past.learn(a.sight, e.until.Sub(e.since))
+	if e.OwnerOnly && !t.idle(e) { // a look may end after the hook standby has begun
+		t.learnAsOwner(e, starting)
 	}
 	if !a.decisive {
 		return

@@ -13,6 +13,7 @@ import (
 	"github.com/godbus/dbus/v5"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/unitgroup"
 )
 
 // maxSilence is how long the last result stands while systemd does not answer. A daemon-reload waits up to 90 s for its
@@ -29,6 +30,9 @@ type unit struct {
 	path dbus.ObjectPath
 	// signalled says that the unit has changed since its properties were read.
 	signalled atomic.Bool
+	// gaveUp says that the last main process has exited with an error just after its start, according to the signals.
+	// Nothing else tells that about a unit of "systemd-run --collect", which vanishes when it fails.
+	gaveUp atomic.Bool
 
 	state    unitState
 	answered time.Time // zero: never
@@ -69,6 +73,7 @@ func (u *unit) look(ctx context.Context) (string, error) {
 		state.story = u.state.story.with(state)
 		u.state, u.answered = state, time.Now()
 		u.last = state.judge(u.object, u.past.needsProcess(state))
+		u.last.failedStart = u.last.failedStart || u.last.idle == restMissing && u.gaveUp.Load()
 		return u.last.problem, nil
 	}
 	u.close()
@@ -76,7 +81,7 @@ func (u *unit) look(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("ask systemd: %w", err)
 	}
 	u.last = u.state.judge(u.object, u.past.needsProcess(u.state))
-	u.last.doubt = doubt{u.object.String() + " keeps its last result, because systemd does not answer", "wait for a daemon-reload to end, or start dbus"}
+	u.last.doubt = doubt{message: u.object.String() + " keeps its last result, because systemd does not answer", remedy: "wait for a daemon-reload to end, or start dbus"}
 	if u.last.problem == "" && u.visible && u.state.hasProcess() && !populated(u.cgroup) {
 		u.last.problem = u.object.String() + " has no process left"
 	}
@@ -118,7 +123,7 @@ func (u *unit) read(ctx context.Context) (s unitState, err error) {
 	if err != nil || len(list) == 0 {
 		return s, cmp.Or(err, errors.New("it does not list the unit"))
 	}
-	s = unitState{listedUnit: list[0], details: u.state.details}
+	s = unitState{listedUnit: list[0], details: u.state.details, group: u.state.group}
 	if s.exited() {
 		var processes []listedProcess
 		if err := manager.CallWithContext(ctx, systemdManager+".GetUnitProcesses", 0, u.object.Unit).Store(&processes); err != nil {
@@ -134,8 +139,26 @@ func (u *unit) read(ctx context.Context) (s unitState, err error) {
 		if s.active() {
 			u.findCgroup(ctx)
 		}
+		s.group = u.findGroup(ctx, s)
 	}
 	return s, nil
+}
+
+// findGroup asks only about a unit that rests without a process, so that it never delays the news of a failure. An
+// error costs only a note, and keeps the former answer.
+func (u *unit) findGroup(ctx context.Context, s unitState) *unitgroup.Group {
+	if s.ActiveState != "active" || s.hasProcess() {
+		return nil
+	}
+	if s.JobType != "" || s.hadProcess && u.past.needsProcess(s) || s.details.lostDaemon() {
+		return s.group
+	}
+
+	group, err := unitgroup.Find(ctx, u.conn, u.object.Unit)
+	if err != nil {
+		return s.group
+	}
+	return group
 }
 
 // readDetails returns the zero value unless the program of the unit has ended.
@@ -150,16 +173,37 @@ func (u *unit) readDetails(ctx context.Context, s unitState) (d unitDetails, err
 	if property[string](all, "SubState") != s.SubState { // a signal follows
 		return d, nil
 	}
-	at := func(event string) time.Duration {
-		return time.Duration(property[uint64](all, event+"TimestampMonotonic")) * time.Microsecond
-	}
+	return detailsOf(all), nil
+}
+
+func timeOf(all map[string]dbus.Variant, event string) time.Duration {
+	return time.Duration(property[uint64](all, event+"TimestampMonotonic")) * time.Microsecond
+}
+
+func detailsOf(all map[string]dbus.Variant) unitDetails {
+	at := func(event string) time.Duration { return timeOf(all, event) }
 	return unitDetails{
 		kind: property[string](all, "Type"), restart: property[string](all, "Restart"),
 		result: property[string](all, "Result"), canReload: property[bool](all, "CanReload"),
 		restartDelay: time.Duration(property[uint64](all, "RestartUSec")) * time.Microsecond, restarts: property[uint32](all, "NRestarts"),
 		mainCode: property[int32](all, "ExecMainCode"), mainStatus: property[int32](all, "ExecMainStatus"), mainEnded: at("ExecMainExit"),
-		attempted: at("Condition"), entered: at("ActiveEnter"), left: at("ActiveExit"), changed: at("StateChange"),
-	}, nil
+		attempted: max(at("Condition"), lastStartCommand(all)), entered: at("ActiveEnter"), left: at("ActiveExit"), changed: at("StateChange"),
+	}
+}
+
+// lastStartCommand returns when a service last began a command of its start, or 0. From systemd 254 on, only that shows an
+// automatic restart, because the unit's conditions are not tested again.
+func lastStartCommand(all map[string]dbus.Variant) (began time.Duration) {
+	const monotonicStart = 4 // follows the path, the arguments, a flag and the wall clock's time
+	for _, step := range []string{"ExecCondition", "ExecStartPre", "ExecStart"} {
+		for _, command := range property[[][]any](all, step) {
+			if len(command) > monotonicStart {
+				at, _ := command[monotonicStart].(uint64)
+				began = max(began, time.Duration(at)*time.Microsecond)
+			}
+		}
+	}
+	return began
 }
 
 // property returns the zero value for a property that this kind of unit lacks.
@@ -213,7 +257,13 @@ func (u *unit) connect(ctx context.Context) error {
 }
 
 // DeliverSignal implements dbus.SignalHandler.
-func (u *unit) DeliverSignal(string, string, *dbus.Signal) {
+func (u *unit) DeliverSignal(_, _ string, signal *dbus.Signal) {
+	if signal != nil && len(signal.Body) > 1 && signal.Body[0] == systemd+".Service" {
+		changed, _ := signal.Body[1].(map[string]dbus.Variant)
+		d := detailsOf(changed)
+		u.gaveUp.Store(d.exitedWithError() && d.mainEnded-timeOf(changed, "ExecMainStart") < startTime)
+	}
+
 	u.signalled.Store(true)
 	u.wake.Send()
 }

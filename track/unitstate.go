@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/unitgroup"
 )
 
 // A unitState is what systemd says about a unit.
@@ -17,6 +18,8 @@ type unitState struct {
 	// hadProcess says that a process was seen since the unit became active.
 	hadProcess bool
 	story      unitStory
+	// group is nil unless the unit is active, and only groups others.
+	group *unitgroup.Group
 }
 
 // unitDetails tell how the program of a unit has ended. The times are those of systemd's monotonic clock.
@@ -54,6 +57,9 @@ func (s unitState) failed() bool { return s.ActiveState == "failed" || s.SubStat
 func (s unitState) ending() bool { return s.ActiveState == "deactivating" && s.JobType == "" }
 
 // judge returns what the state means for o. daemon says that the unit is known to need a process.
+//
+// An active unit without a process may be a daemon that has died, or a job that is done. It is a daemon if it has ever
+// listened on a port, or if lostDaemon says so. mayNeedProcess leaves the cases that are in doubt.
 func (s unitState) judge(o Object, daemon bool) (v sight) {
 	empty := s.exited() && !s.leftover
 	switch {
@@ -61,11 +67,13 @@ func (s unitState) judge(o Object, daemon bool) (v sight) {
 		v.problem = o.Unit + " was told to stop"
 	case empty && (daemon || s.details.lostDaemon()):
 		v.problem, v.remedy = "the program of "+o.String()+" has died, although systemd calls the unit active", "run: systemctl restart "+o.Unit
-		v.died = true
+		v.idle = restDead
+	case s.group != nil:
+		v.doubt = doubt{code: fault.UnitGroups, message: s.group.Message(), remedy: s.group.Remedy()}
 	case empty && s.mayNeedProcess():
 		v.doubt = doubt{
-			o.String() + " is active without a process, and passes although its program may have died",
-			"if it needs a process, restart it, and track that process too, as in {process: NAME}",
+			message: o.String() + " is active without a process, and passes although its program may have died",
+			remedy:  "if it needs a process, restart it, and track that process too, as in {process: NAME}",
 		}
 	case s.active():
 	case s.LoadState != "loaded":
@@ -119,13 +127,20 @@ func (s unitState) mayNeedProcess() bool {
 // failedStart tells a start that has failed from a crash and from an unclean stop.
 func (d unitDetails) failedStart() bool {
 	signalled := d.result == "signal" || d.passedOnSignal()
+	if d.result == "resources" { // systemd could not run any command, so no time shows the attempt
+		return true
+	}
 	if d.attempted > d.entered { // a stop cancels a start with a signal, as when the VIPs leave during an automatic restart
 		return !signalled
 	}
 	// Other kinds of services are active before their program has read its configuration.
 	reportsStart := strings.HasPrefix(d.kind, "notify") || d.kind == "dbus" || d.kind == "oneshot"
-	gaveUp := d.mainCode == mainExited && d.mainStatus != 0 && !signalled && d.mainEnded <= d.left
+	gaveUp := d.exitedWithError() && !signalled && d.mainEnded <= d.left
 	return !reportsStart && gaveUp && d.left-d.entered < startTime
+}
+
+func (d unitDetails) exitedWithError() bool {
+	return d.mainCode == mainExited && d.mainStatus != 0 && !d.passedOnSignal()
 }
 
 func (s unitState) loadProblem(o Object) sight {
@@ -133,15 +148,15 @@ func (s unitState) loadProblem(o Object) sight {
 	case "not-found":
 		v := sight{problem: "systemd has no " + o.String(), remedy: "install the program, or correct track in the configuration"}
 		if !madeAtRunTime(o.Unit) {
-			v.unloadable = fault.UnitUnloadable
+			v.idle = restMissing
 		}
 		return v
 	case "masked":
-		return sight{problem: o.String() + " is masked", remedy: "run: systemctl unmask " + o.Unit, unloadable: fault.UnitMasked}
+		return sight{problem: o.String() + " is masked", remedy: "run: systemctl unmask " + o.Unit, idle: restMasked}
 	}
 	return sight{
 		problem: fmt.Sprintf("systemd cannot load %s (%s)", o, s.LoadState),
-		remedy:  "correct the unit's file, and run: systemctl daemon-reload", unloadable: fault.UnitUnloadable,
+		remedy:  "correct the unit's file, and run: systemctl daemon-reload", idle: restInvalid,
 	}
 }
 

@@ -44,7 +44,7 @@ func TestActiveUnitWithoutProcess(t *testing.T) {
 		} else if v.doubt.message != "" {
 			got = doubtful
 		}
-		if got != c.want || v.final != (got == dead) || v.died != (got == dead) {
+		if got != c.want || v.final != (got == dead) || (v.idle == restDead) != (got == dead) {
 			t.Errorf("%s: %+v, want %s", name, v, c.want)
 		}
 	}
@@ -64,6 +64,7 @@ func TestFailedStartOfAUnit(t *testing.T) {
 	}{
 		"never active":                       {unitDetails{kind: "forking", attempted: start}, true},
 		"a start that a stop has cancelled":  {unitDetails{kind: "forking", attempted: start, result: "signal"}, false},
+		"a missing EnvironmentFile":          {unitDetails{kind: "notify", entered: start, left: 2 * start, result: "resources"}, true},
 		"a restart with a bad file":          {unitDetails{kind: "notify", entered: start, left: 2 * start, attempted: 2*start + ms}, true},
 		"a simple service with a bad file":   {ran("simple", mainExited, 1, 20*ms), true},
 		"a simple service without a program": {ran("simple", mainExited, 203, ms), true},
@@ -94,7 +95,7 @@ func TestUnitThatCannotBeLoaded(t *testing.T) {
 	} {
 		s := stateOf(c.state, unitDetails{})
 		s.LoadState = c.load
-		if v := s.judge(Object{Unit: c.unit}, false); v.problem != c.want || (v.unloadable != "") != c.unloadable || (v.remedy == "") != (c.want == "") {
+		if v := s.judge(Object{Unit: c.unit}, false); v.problem != c.want || v.idle.unloadable() != c.unloadable || (v.remedy == "") != (c.want == "") {
 			t.Errorf("%+v: %+v", c, v)
 		}
 	}

@@ -1,6 +1,7 @@
 package track
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,23 +39,32 @@ type sight struct {
 	final bool
 	doubt doubt
 
-	// died says that a unit is active, although its program has ended.
-	died bool
-	// outside says that its program seems to run elsewhere instead.
+	// idle is the state of a unit that a plain start would not bring up, or is empty.
+	idle rest
+	// outside says that the program of a dead unit seems to run elsewhere instead.
 	outside bool
-	// unloadable is the fault of a standby whose systemd cannot load a unit, or is empty.
-	unloadable fault.Code
 	// failedStart says that the last start of a unit has failed.
 	failedStart bool
 	// failed and stopped say that a unit rests in the state "failed" or "inactive".
 	failed, stopped bool
 }
 
+// rest returns the state of a program that does not run, or "".
+func (s sight) rest() rest {
+	if s.problem == "" {
+		return ""
+	}
+	return cmp.Or(s.idle, restStopped)
+}
+
 // A doubt says why a result may be wrong. Without a message, there is none.
-type doubt struct{ message, remedy string }
+type doubt struct {
+	message, remedy string
+	code            fault.Code // empty: UnitInDoubt
+}
 
 func (d doubt) fault() fault.Fault {
-	return fault.Fault{Code: fault.UnitInDoubt, Message: d.message, Remedy: d.remedy}
+	return fault.Fault{Code: cmp.Or(d.code, fault.UnitInDoubt), Message: d.message, Remedy: d.remedy}
 }
 
 // A seer is a looker that finds out more than a problem.

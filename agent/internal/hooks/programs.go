@@ -2,15 +2,19 @@ package hooks
 
 import (
 	"maps"
+	"os"
 	"slices"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/track"
 )
 
 // Programs takes the tracker's remarks, drops those that the hooks explain, and adds what the checker lacks.
+//
+// The words of a command line matter only until the hook has first started the unit. The tracker then knows better.
 func (h *Hooks) Programs(remarks []fault.Fault) (list []fault.Fault) {
 	hooks := h.settings.Get().Hooks
 	for _, f := range remarks {
@@ -34,6 +38,18 @@ func (h *Hooks) Programs(remarks []fault.Fault) (list []fault.Fault) {
 		list = append(list, *f)
 	}
 	return list
+}
+
+// MayHaveWorked returns track.Config.MayHaveWorked. It holds if an earlier agent has run the hooks of the object, unless
+// they call systemctl themselves, which cannot start a missing unit. Use it before Run, which writes the records.
+func MayHaveWorked(cfg configs.Config) func(track.Object) bool {
+	return func(o track.Object) bool {
+		return slices.ContainsFunc(groupsWithHooks(cfg.Hooks), func(group string) bool {
+			_, err := os.Stat(recordPath(cfg.DataDir, group))
+			own, concerned := cfg.Hooks.For(group), fault.Fault{Subject: fault.Subject{Groups: o.Groups}}.CountsFor(group)
+			return err == nil && concerned && starts(own) && !activeMentions("systemctl")(own)
+		})
+	}
 }
 
 // follows reports whether a program follows the VIPs.

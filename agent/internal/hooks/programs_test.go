@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/health"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/track"
 )
 
 func (h *hookHost) reports(code fault.Code, remarks ...fault.Fault) bool {
@@ -62,6 +63,29 @@ func TestUnitThatTheHookMakes(t *testing.T) {
 			}
 			if !slices.Equal(got, want) {
 				t.Errorf("%s: %v, want %v", command, got, want)
+			}
+		})
+	}
+}
+
+func TestOnlyAScriptThatHasRunMayHaveMadeAUnit(t *testing.T) {
+	for command, want := range map[string]bool{"/usr/local/bin/script": true, "/usr/bin/systemctl": false} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHookHost(t, t.TempDir())
+			h.cfg.Hooks.Active = []string{command}
+			unit := track.Object{Unit: "a.service"}
+			if MayHaveWorked(h.cfg)(unit) {
+				t.Errorf("%s may have worked on a new host", command)
+			}
+
+			h.start()
+			time.Sleep(10 * time.Second)
+			h.stop()
+			if got := MayHaveWorked(h.cfg)(unit); got != want {
+				t.Errorf("%s may have worked: %t", command, got)
+			}
+			if unit.Groups = ipvs.GroupNamesOf("web"); MayHaveWorked(h.cfg)(unit) {
+				t.Errorf("%s may have worked for another group", command)
 			}
 		})
 	}
