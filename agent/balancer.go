@@ -122,7 +122,10 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		b.newVIPs = newvips.New(newvips.Config{Node: node, Role: current, Host: network, Kernel: counter, DataDir: cfg.DataDir, Logger: log.With("part", "vip")})
 	}
 	names := func() []string { return hooks.PublicNames(settings.Get(), node.State()) }
-	b.tracker = track.New(track.Config{Objects: trackedObjects(cfg), Probes: proberConfig(cfg, node.ID(), r, names), Logger: log.With("part", "track")})
+	b.tracker = track.New(track.Config{
+		Objects: trackedObjects(cfg), Probes: proberConfig(cfg, node.ID(), r, names), Logger: log.With("part", "track"),
+		DataDir: cfg.DataDir, MayHaveWorked: hooks.MayHaveWorked(cfg),
+	})
 	b.attacher = attach.New(cfg, b.path, current, node.State, log.With("part", "attach"))
 	b.sweeper = staleconns.New(staleconns.Config{
 		Path: b.path, Role: current, Logger: log.With("part", "vip"),
