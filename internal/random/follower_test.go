@@ -105,7 +105,7 @@ func (h *host) unready() (codes []string) {
 	return codes
 }
 
-// systemdKeepsFailure reports whether the follower's unit shows a failed start. Otherwise only the agent remembers it.
+// systemdKeepsFailure reports whether the follower's unit shows a failed start, so that its reset is a remedy.
 func systemdKeepsFailure(r *run) bool { return r.has("follower-unit") && !r.has("auto-restart") }
 
 func watchesFollower(r *run) bool { return r.has("follower-unit") || r.has("follower-process") }

@@ -87,6 +87,12 @@ func (r *run) resetFailed(h *host) {
 	r.systemctl(h, "reset-failed")
 }
 
+// doubtFailedStart is for a new agent, whose predecessor may have ended before it saw or stored the failure.
+func (r *run) doubtFailedStart(h *host) {
+	h.mayRecallStart = h.mayRecallStart || exists(h.file(failedFile))
+	r.must(os.RemoveAll(h.file(failedFile)))
+}
+
 // forgetFailedStarts applies only the remedy that the manual gives for a standby.
 func (r *run) forgetFailedStarts() {
 	failed := r.where((*host).startFailed)
@@ -105,7 +111,7 @@ func (r *run) repairFollowers() (finish func()) {
 		r.systemctl(h, "stop", followerUnit)
 		h.extraCopy = false
 	}
-	troubled := r.where(func(h *host) bool { return h.director() && (!h.canFollow() || h.startFailed()) })
+	troubled := r.where(func(h *host) bool { return h.director() && (!h.canFollow() || h.startFailed() || h.mayRecallStart) })
 	for _, h := range troubled {
 		// Without its checker, it may have failed to attach the VIPs, which its agent remembers.
 		mayRememberAttach := h.checkerStopped && r.has("cloud") && h.mortal()
@@ -117,6 +123,7 @@ func (r *run) repairFollowers() (finish func()) {
 	return func() {
 		for _, h := range troubled {
 			r.resetFailed(h)
+			h.mayRecallStart = false
 		}
 		if len(troubled) > 0 { // a hook that has failed is not repeated
 			r.insist("hooks", "run")

@@ -153,6 +153,7 @@ func (r *run) boot(h *host) {
 	if hasGateway(r) {
 		r.route(h.ns, netlink.RouteAdd, &netlink.Route{Gw: net.ParseIP(frontAddress(gatewayNumber))})
 	}
+	r.doubtFailedStart(h)
 	r.must(os.RemoveAll(h.file("run")))
 	r.must(os.Mkdir(h.file("run"), 0o700))
 	r.writeJSON(h.file("config.yaml"), h.config)
@@ -211,9 +212,7 @@ func (r *run) start(h *host) {
 		r.boot(h)
 	}
 	r.note("start %s", h)
-	if !systemdKeepsFailure(r) {
-		r.must(os.RemoveAll(h.file(failedFile)))
-	}
+	r.doubtFailedStart(h)
 	r.writeJSON(h.file("config.yaml"), h.config)
 	h.agent, h.settled = r.spawn(h, "agent"), false
 	r.doubtLoans()

@@ -46,6 +46,7 @@ type condition struct {
 	broken         bool // its follower cannot start
 	unitRemoved    bool // that of its follower
 	checkerStopped bool
+	mayRecallStart bool // a start of its follower has failed under an earlier agent, which may have stored that
 	extraCopy      bool // an operator has started its follower
 
 	lent   fact      // it has stopped so that its peer accepts changes alone, and has not caught up since
@@ -156,7 +157,7 @@ func (r *run) faulty(h *host) bool { return h.standing != retired && h.failsGrou
 
 // impaired is faulty without the file that only asks the group a to move, like a file for maintenance.
 func (r *run) impaired(h *host) bool {
-	programFails := !h.witness && !h.programUp || !h.canFollow() || h.startFailed()
+	programFails := !h.witness && !h.programUp || !h.canFollow() || h.startFailed() || h.mayRecallStart
 	return h.standing != retired && (!r.present(h) || h.frontLost || h.denied || h.barred || r.lacksCheck(h) || programFails)
 }
 
