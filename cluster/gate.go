@@ -61,7 +61,9 @@ type inquiry struct {
 }
 
 // awaited reports whether a move may still be waiting for q. Each of them asks again within idleInterval.
-func (q *inquiry) awaited() bool { return q.ended.IsZero() || time.Since(q.ended) < answerAge+idleInterval }
+func (q *inquiry) awaited() bool {
+	return q.ended.IsZero() || time.Since(q.ended) < answerAge+idleInterval
+}
 
 // reason returns the value of State.MoveWaits.
 func (g *moveGate) reason() (why string) {

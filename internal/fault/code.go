@@ -218,6 +218,7 @@ const (
 	TwoPrimaries   Code = "two-primaries"   // the VIPs follow a database's primary, but more than one director passes the tracked check with `primary: true`
 	NotEligible    Code = "not-eligible"    // a director has no fault, but is not ready to take over; the message gives the reason
 	Failback       Code = "failback"        // a preferred director is going to take the VIPs back
+	MoveWaits      Code = "move-waits"      // [a planned move](connections.md#planned-moves) waits, because the next director has not proved that it has the connections
 	MovePaused     Code = "move-paused"     // the VIPs stay on their owner although other directors look healthier, because [earlier moves to those directors did not help](failover.md#moves-that-do-not-help)
 	Stretched      Code = "stretched"       // the lease is extended after an overload, a fault or a restart, so a failover takes longer
 	StretchLimited Code = "stretch-limited" // a node's older release or its timing settings limit how far the lease can be extended under overload

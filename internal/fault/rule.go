@@ -251,6 +251,7 @@ var rules = map[Code]Rule{
 	TrackDiffers:   {Severity: Attention, Remedy: "give all directors the same track, and reload their agents"},
 	InitialDiffers: {Severity: Note, Remedy: "give the directors the same list or none, and run there: " + reload},
 	Failback:       {Severity: Note, Shared: true},
+	MoveWaits:      {Severity: Note, Remedy: "see: ipvs-ha status sync"},
 	MovePaused:     {Severity: Note, Shared: true, Remedy: "repair the cause; to try one of them at once: ipvs-ha transfer NODE"},
 	Stretched:      {Severity: Note},
 	StretchLimited: {Severity: Note, Remedy: "run the same release with the same cluster.timing.stretch on all voters"},

@@ -16,6 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/origin"
 )
@@ -161,6 +162,9 @@ func (ms *Manager) awaitDrained(ctx context.Context, m cluster.Member, owned []s
 		for _, group := range left {
 			if kept[group] = whyNotReplaced(group, reports()); waits && group != api.DefaultGroup {
 				kept[group] = whyUnmoved(m, report) + kept[group]
+			}
+			if i := slices.IndexFunc(report.Faults, func(f api.Fault) bool { return f.Code == string(fault.MoveWaits) }); i >= 0 {
+				kept[group] += "\n" + m.Name + ": " + report.Faults[i].Message
 			}
 		}
 		return kept

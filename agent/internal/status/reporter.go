@@ -274,6 +274,9 @@ func (r *Reporter) Own() api.NodeStatus {
 	}
 	status.Faults = append(status.Faults, pendingFailback(state.Failback, r.replica.State(), time.Now())...)
 	status.Faults = append(status.Faults, pausedMove(state.Spared)...)
+	if state.MoveWaits != "" {
+		status.Faults = append(status.Faults, reply.Fault(fault.MoveWaits, "a planned move waits, because "+state.MoveWaits))
+	}
 	status.GatewayLost = gatewayLost(state.Isolated, status.Faults)
 	reportPair(&status, state, r.cfg.VIP.Attach.On(), &r.worked)
 	reportAddress(&status, state, r.cfg.Cluster.Address)
