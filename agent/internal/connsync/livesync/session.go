@@ -30,6 +30,7 @@ type session struct {
 	node      Node
 	serves    func() bool
 	elsewhere func(netip.Addr) bool
+	table     func() ipvs.Table
 	sender    uint16      // in the tokens
 	alarm     quiet.Alarm // wakes run
 	urgent    atomic.Bool // asks for a probe at once
@@ -63,7 +64,7 @@ type capture struct {
 
 func newSession(c Config, o origin, alarm quiet.Alarm) *session {
 	return &session{
-		kernel: c.Kernel, node: c.Node, serves: c.Serves, elsewhere: c.Elsewhere, origin: o,
+		kernel: c.Kernel, node: c.Node, serves: c.Serves, elsewhere: c.Elsewhere, table: c.Table, origin: o,
 		sender: uint16(rand.Uint32()), alarm: alarm, links: map[string]*link{},
 	}
 }
