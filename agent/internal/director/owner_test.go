@@ -12,6 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -176,5 +177,33 @@ func TestOwnerAnnouncesItsArrival(t *testing.T) {
 	o.role.Set(role.Role{Prepared: true})
 	if _, err := o.receive(t.Context(), nil); !told {
 		t.Errorf("the sync was not told: %v", err)
+	}
+}
+
+// A receivingPath records for how long it admits relayed packets, and for how long it has the addresses.
+type receivingPath struct {
+	fakePath
+	admits, keeps time.Duration
+}
+
+func (p *receivingPath) Prepare(_ slot.ID, until time.Duration) { p.keeps = until }
+
+func (p *receivingPath) Receive(context.Context, slot.ID, []vip.Uplink) ([]vip.Uplink, error) {
+	p.admits = p.keeps
+	return nil, nil
+}
+
+func TestAddressesOutlastTheRelay(t *testing.T) {
+	const lease = 300 * time.Millisecond
+	p := &receivingPath{}
+	o := &owner{path: p, role: &role.Current{}, length: lease, fitness: func() (f cluster.Fitness) { return f }, arriving: func() {}}
+	o.role.Set(role.Role{Prepared: true})
+
+	_, err := o.receive(t.Context(), nil)
+	if err != nil || p.admits > boottime.Now()+lease || p.keeps < p.admits+relayTime {
+		t.Errorf("it admits packets until %v, and has the addresses until %v: %v", p.admits, p.keeps, err)
+	}
+	if o.Hold(0); p.keeps != 0 {
+		t.Error("it keeps them although the move has failed")
 	}
 }
