@@ -152,6 +152,7 @@ type VIP struct {
 	Fence     Fence
 	Attach    Attach
 	Initial   []netip.Prefix // the VIPs of a cluster that has never had a table; unmasked, at most 64
+	ARPLimit  int            // frames a second on each interface; 0: only an interface with few VIPs has a limit
 }
 
 // Tracked is an object that a director needs to be eligible. Either one of the first four fields is set,

@@ -156,6 +156,10 @@ vip:
   #       failover.
   fence: auto
 
+  # The most ARP frames a second on each interface, from 10 to 10000, for switches that
+  # inspect ARP. Even with off, an interface with up to four IPv4 VIPs gets at most 14.
+  arp_limit: off
+
   # In a cloud: the commands that move the address in IPVS_HA_VIP to this host. The
   # default is none. "ipvs-ha checker" runs them.
   attach:

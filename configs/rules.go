@@ -91,6 +91,9 @@ func (c *Config) check(f *file) {
 	if c.VIP.Interface == "" && len(c.VIP.Networks) > 0 {
 		f.failf("vip.networks", alone)
 	}
+	if c.VIP.Interface == "" && c.VIP.ARPLimit != 0 {
+		f.failf("vip.arp_limit", alone)
+	}
 	if c.Role == Witness && len(c.VIP.Allow) > 0 {
 		f.failf("vip.allow", "is for directors: a witness takes no virtual addresses")
 	}

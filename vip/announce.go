@@ -144,11 +144,15 @@ func (k *Keeper) announce(done <-chan struct{}) {
 			continue
 		}
 		k.nextBurst = max(k.nextBurst, now) + burstPause/maxBurst
-		allowed := k.prompter.voice(k.slotOf(t.a)).Allows(t.announcements)
-		if l := k.host.Links[k.held[t.a].Interface]; l.Carrier && allowed {
+		v := k.prompter.voice(k.slotOf(t.a))
+		if l := k.host.Links[k.held[t.a].Interface]; l.Carrier && v.Allows(t.announcements) {
 			// In a full queue each frame waits, and the renewal of the permit must not.
 			if at := k.now(); at >= k.guard.permits[k.slotOf(t.a)].end || at >= now+burstPause {
 				return
+			}
+			if wait := k.roomFor(t, v); wait > 0 {
+				k.schedule.postpone(t, now, wait)
+				continue
 			}
 			if err := k.announcer.Announce(l, t.a, t.framesSent > 0); err != nil {
 				k.log.Debug("announce", "address", t.a, "interface", l.Name, "error", err)

@@ -4,7 +4,11 @@ import (
 	"cmp"
 	"container/heap"
 	"net/netip"
+	"slices"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
+	"github.com/ipvs-ha/ipvs-ha/internal/voice"
 )
 
 const (
@@ -47,19 +51,71 @@ func (a Announce) after(n int) time.Duration {
 
 // schedule holds the next announcement of each address. The zero value is empty.
 type schedule struct {
-	frames map[netip.Addr]*nextFrame
-	queues [2]frameQueue // by framesSent
-	shared time.Duration // the newest time of an announcement at Announce.Every
+	frames  map[netip.Addr]*nextFrame
+	lanes   []*lane
+	shared  time.Duration        // the newest time of an announcement at Announce.Every
+	refused time.Duration        // the last call of postpone
+	portOf  func(netip.Addr) int // the interface whose budget an address uses; nil = none
 }
+
+// A lane has the frames that wait for the same room in a budget, so that they hold up no others.
+type lane struct {
+	port    int
+	kind    frameKind
+	queue   frameQueue
+	blocked time.Duration // until then
+}
+
+// The kinds of frames, in the order in which they are sent. The first frames of all addresses come before the second
+// ones, so that neighbours learn hundreds of addresses as fast as with one frame each.
+type frameKind uint8
+
+const (
+	takeoverFirst frameKind = iota
+	restartFirst
+	takeoverSecond
+	repeatFirst
+	repeatSecond
+)
 
 type nextFrame struct {
 	a             netip.Addr
+	takeover      bool          // the first announcement since this host has taken a is not complete
 	announcements int           // completed since restart
 	answers       int           // how often answer has interrupted a first series since the last quiet spell
 	disputed      time.Duration // the last call of answer
 	framesSent    int           // frames sent of the current announcement; IPv4 has two
+	planned       time.Duration // when its first frame was due
 	at            time.Duration // when the next frame is due, as time since boot
-	index         int           // in its queue
+	lane          *lane
+	index         int // in its queue
+}
+
+func (t *nextFrame) kind() frameKind {
+	switch {
+	case t.takeover && t.framesSent == 0:
+		return takeoverFirst
+	case t.takeover:
+		return takeoverSecond
+	case t.framesSent > 0:
+		return repeatSecond
+	case t.announcements == 0:
+		return restartFirst
+	}
+	return repeatFirst
+}
+
+// class returns how urgent the frame is for an owner with that voice.
+func (t *nextFrame) class(v voice.Voice) arplimit.Class {
+	switch kind := t.kind(); {
+	case kind == takeoverFirst:
+		return arplimit.First
+	case kind == restartFirst:
+		return arplimit.Urgent
+	case kind == takeoverSecond, v.Restrained(): // a late frame would be one more chance to draw the owner's clients away
+		return arplimit.Second
+	}
+	return arplimit.Repeat
 }
 
 // answer begins to announce a at once. It interrupts a first series only limit times until the other host has been
@@ -85,62 +141,108 @@ func (s *schedule) answer(a netip.Addr, now time.Duration, timing Announce, limi
 
 // restart begins to announce a at once, because earlier announcements no longer hold.
 func (s *schedule) restart(a netip.Addr, now time.Duration) {
-	t := cmp.Or(s.frames[a], &nextFrame{a: a})
+	t := cmp.Or(s.frames[a], &nextFrame{a: a, takeover: true})
 	if s.stop(a); s.frames == nil {
 		s.frames = map[netip.Addr]*nextFrame{}
 	}
-	t.announcements, t.framesSent, t.at = 0, 0, now
+	t.takeover = t.kind() == takeoverFirst
+	t.announcements, t.framesSent = 0, 0
+	t.planned, t.at = now, now
 	s.frames[a] = t
-	heap.Push(&s.queues[0], t)
+	s.enqueue(t)
+}
+
+// enqueue puts t into its lane.
+func (s *schedule) enqueue(t *nextFrame) {
+	port := 0
+	if s.portOf != nil {
+		port = s.portOf(t.a)
+	}
+
+	i := slices.IndexFunc(s.lanes, func(l *lane) bool { return l.port == port && l.kind == t.kind() })
+	if i < 0 {
+		i = len(s.lanes)
+		s.lanes = append(s.lanes, &lane{port: port, kind: t.kind()})
+	}
+	t.lane = s.lanes[i]
+	heap.Push(&t.lane.queue, t)
+}
+
+// dequeue takes t out of its lane.
+func (s *schedule) dequeue(t *nextFrame) {
+	if heap.Remove(&t.lane.queue, t.index); len(t.lane.queue) == 0 {
+		s.lanes = slices.DeleteFunc(s.lanes, func(l *lane) bool { return l == t.lane })
+	}
 }
 
 // stop ends the announcements of a.
 func (s *schedule) stop(a netip.Addr) {
 	if t, ok := s.frames[a]; ok {
-		heap.Remove(&s.queues[t.framesSent], t.index)
+		s.dequeue(t)
 		delete(s.frames, a)
 	}
 }
 
-// frameSent records that t was sent at now.
-func (s *schedule) frameSent(t *nextFrame, now time.Duration, timing Announce) {
-	heap.Remove(&s.queues[t.framesSent], t.index)
-	t.framesSent++
-	if t.a.Is4() && t.framesSent < 2 {
-		t.at = now
-	} else {
-		t.announcements, t.framesSent = t.announcements+1, 0
-		t.at = now + timing.after(t.announcements)
-		if t.announcements >= 2*timing.Count { // addresses that began at different times come to share a wake-up
-			if s.shared < now+timing.Every/2 {
-				s.shared = t.at
-			}
-			t.at = s.shared
-		}
-	}
-	heap.Push(&s.queues[t.framesSent], t)
+// postpone makes t and the frames behind it wait for room in their budget.
+func (s *schedule) postpone(t *nextFrame, now, wait time.Duration) {
+	t.lane.blocked = now + wait
+	s.refused = now
 }
 
-// due returns the frame to send at now, or nil. The first frames of all addresses come before the
-// second ones, so that neighbours learn hundreds of addresses as fast as with one frame each. Among
-// equals the longest overdue comes first.
-func (s *schedule) due(now time.Duration) *nextFrame {
-	for _, q := range s.queues {
-		if len(q) > 0 && q[0].at <= now {
-			return q[0]
+// frameSent records that t was sent at now.
+func (s *schedule) frameSent(t *nextFrame, now time.Duration, timing Announce) {
+	s.dequeue(t)
+	defer s.enqueue(t)
+	if t.framesSent++; t.a.Is4() && t.framesSent < 2 {
+		t.at = now
+		return
+	}
+
+	// A repeat that has waited for room stands for those that were due meanwhile, so that a series does not drag on.
+	if t.announcements > 0 && t.announcements < 2*timing.Count && s.refused >= t.planned {
+		left := timing.Count - 1 - t.announcements%timing.Count
+		t.announcements += min(int((now-t.planned)/timing.Interval), left)
+	}
+	t.announcements, t.framesSent = t.announcements+1, 0
+	t.takeover = false
+
+	t.at = now + timing.after(t.announcements)
+	if t.announcements >= 2*timing.Count { // addresses that began at different times come to share a wake-up
+		if s.shared < now+timing.Every/2 {
+			s.shared = t.at
+		}
+		t.at = s.shared
+	}
+	t.planned = t.at
+}
+
+// due returns the frame to send at now, or nil. Within a kind, the longest overdue comes first.
+func (s *schedule) due(now time.Duration) (first *nextFrame) {
+	for _, l := range s.lanes {
+		if l.next() > now {
+			continue
+		}
+		if t := l.queue[0]; first == nil || l.kind < first.lane.kind || l.kind == first.lane.kind && t.before(first) {
+			first = t
 		}
 	}
-	return nil
+	return first
 }
 
 // next returns when the next frame is due.
 func (s *schedule) next() (at time.Duration, ok bool) {
-	for _, q := range s.queues {
-		if len(q) > 0 && (!ok || q[0].at < at) {
-			at, ok = q[0].at, true
+	for _, l := range s.lanes {
+		if !ok || l.next() < at {
+			at, ok = l.next(), true
 		}
 	}
 	return at, ok
+}
+
+func (l *lane) next() time.Duration { return max(l.queue[0].at, l.blocked) }
+
+func (t *nextFrame) before(other *nextFrame) bool {
+	return t.at < other.at || t.at == other.at && t.a.Less(other.a)
 }
 
 // frameQueue implements heap.Interface. The earliest frame is on top.
@@ -148,9 +250,7 @@ type frameQueue []*nextFrame
 
 func (q frameQueue) Len() int { return len(q) }
 
-func (q frameQueue) Less(i, j int) bool {
-	return q[i].at < q[j].at || q[i].at == q[j].at && q[i].a.Less(q[j].a)
-}
+func (q frameQueue) Less(i, j int) bool { return q[i].before(q[j]) }
 
 func (q frameQueue) Swap(i, j int) {
 	q[i], q[j] = q[j], q[i]

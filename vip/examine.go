@@ -9,7 +9,9 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
@@ -58,17 +60,21 @@ func (k *Keeper) Examine(ctx context.Context, all []Address, q Inquiry) ([]Prosp
 	for i, a := range all {
 		list[i].Routing, list[i].Diverts, list[i].Subnet = refused[a.subject()], diverting[a.subject()], cmp.Or(lacksIPv6(h.Links[a.Interface], a), oddSubnet(h, a))
 	}
-	askNeighbours(ctx, h, all, q.Probe, list)
+	askNeighbours(ctx, k.arp, h, all, q.Probe, list)
 	return list, nil
 }
 
+// examinePatience is how long Examine waits for room in the budget. A write waits 2 s for the answer.
+const examinePatience = 1300 * time.Millisecond
+
 // askNeighbours adds to list what the neighbours answer for the addresses in probe.
-func askNeighbours(ctx context.Context, h host.Snapshot, all []Address, probe map[netip.Addr]bool, list []Prospect) {
+func askNeighbours(ctx context.Context, budget *arplimit.Budget, h host.Snapshot, all []Address, probe map[netip.Addr]bool, list []Prospect) {
 	type segment struct {
 		name string
 		ipv4 bool
 	}
 	asked := map[segment]map[netip.Addr][]int{} // indexes of the VIPs that an answer concerns
+	vips := map[segment]int{}
 	for i, a := range all {
 		if list[i].Obstacle != "" || h.Links[a.Interface].NoARP {
 			continue
@@ -80,6 +86,7 @@ func askNeighbours(ctx context.Context, h host.Snapshot, all []Address, probe ma
 			}
 		}
 		s := segment{a.Interface, a.Addr().Is4()}
+		vips[s]++
 		for _, target := range targets {
 			if probe[target] {
 				if asked[s] == nil {
@@ -93,7 +100,9 @@ func askNeighbours(ctx context.Context, h host.Snapshot, all []Address, probe ma
 	for s, concerned := range asked { // each VIP is in one segment
 		wg.Go(func() {
 			targets := slices.SortedFunc(maps.Keys(concerned), netip.Addr.Compare)
-			found, err := neighbor.WhoHas(ctx, h, h.Links[s.name], targets, nil)
+			pace := paceOf(budget.For(vips[s]), h, h.Links[s.name])
+			pace.Deadline = time.Now().Add(examinePatience)
+			found, err := neighbor.WhoHas(ctx, h, h.Links[s.name], pace, targets, nil)
 			for _, target := range targets {
 				for _, i := range concerned[target] {
 					if list[i].Unasked = err; target == all[i].Addr() {

@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/goleak"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
@@ -32,6 +33,8 @@ var errRefused = errors.New("refused")
 // fakeHost is a host with interfaces, addresses, a fence and neighbours. It logs the operations of
 // a keeper. It uses the clock of the test.
 type fakeHost struct {
+	arp *arplimit.Budget // of its keepers
+
 	born time.Time
 
 	mu        sync.Mutex
@@ -452,7 +455,7 @@ func (h *fakeHost) expect(t *testing.T, ops ...string) {
 // keeper starts a keeper as a new process would. stop ends it.
 func (h *fakeHost) keeper(t *testing.T, dir string) (k *Keeper, stop func()) {
 	t.Helper()
-	k, err := New(Config{Fence: !h.fenceless, DataDir: dir, Now: h.now})
+	k, err := New(Config{Fence: !h.fenceless, DataDir: dir, Now: h.now, ARP: h.arp})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
@@ -29,7 +30,8 @@ type Config struct {
 	Now      func() time.Duration // clock of the deadlines; nil = boottime.Now
 	Logger   *slog.Logger         // nil = discard
 	Announce Announce
-	Prompter *Prompter // nil = none
+	Prompter *Prompter        // nil = none
+	ARP      *arplimit.Budget // for announcements and probes; nil = no limit
 }
 
 // Keeper makes this host answer for the VIPs of each slot until that slot's deadline.
@@ -42,6 +44,7 @@ type Keeper struct {
 	log       *slog.Logger
 	timing    Announce
 	prompter  *Prompter
+	arp       *arplimit.Budget
 	wake      notify.Ping
 	orders    chan order // calls that Run makes
 	recorder  *recorder
@@ -61,6 +64,7 @@ type Keeper struct {
 	inheritedEnd   time.Duration             // the permits and addresses of the previous process have ended by then
 	plan           plan                      // result of the last scan
 	host           host.Snapshot             // as of the last scan
+	ports          map[string]int            // by the name of an interface with IPv4 VIPs, the index of its budget
 	routed         map[int]bool              // routedLinks of host
 	hostCurrent    bool                      // the Keeper has not added or removed an address since that scan
 	failures       failures                  // faults of the host, not of single addresses
@@ -110,7 +114,7 @@ func New(c Config) (*Keeper, error) {
 	}
 	save := func(recorded map[Address]bool) error { return writeRecord(c.DataDir, recorded) }
 	k := &Keeper{
-		allow: c.Allow, now: c.Now, log: c.Logger, timing: c.Announce.withDefaults(),
+		allow: c.Allow, now: c.Now, log: c.Logger, timing: c.Announce.withDefaults(), arp: c.ARP,
 		wake: notify.NewPing(), orders: make(chan order), recorder: newRecorder(recorded, save, c.Logger), gateways: newGateways(c.Logger),
 		failures: failures{},
 		foreign:  map[netip.Addr]rivalry{}, status: Status{Fence: FenceUnknown},
@@ -122,6 +126,7 @@ func New(c Config) (*Keeper, error) {
 		unknown: allSlots, covered: fence.Slots{},
 	}
 	k.heldFor, k.inheritedEnd = map[netip.Addr]slot.ID{}, c.Now()+leftoverTime
+	k.schedule.portOf = k.portOf
 	k.prompter = cmp.Or(c.Prompter, &Prompter{})
 	k.prompter.wake.Store(&k.wake)
 	k.relay = relay{now: c.Now, log: c.Logger}

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
@@ -62,9 +63,18 @@ func ours(a Address, found host.Address, recorded map[Address]bool) bool {
 // Answering returns the other hosts that answer ARP or neighbour discovery for the addresses. It takes about 100 ms for
 // each interface and family, and needs CAP_NET_RAW. With an error, the result lacks some interfaces.
 func Answering(ctx context.Context, all []Address) (map[netip.Addr]net.HardwareAddr, error) {
+	return answering(ctx, nil, all)
+}
+
+// Answering is like the function, but waits for room in Config.ARP.
+func (k *Keeper) Answering(ctx context.Context, all []Address) (map[netip.Addr]net.HardwareAddr, error) {
+	return answering(ctx, k.arp, all)
+}
+
+func answering(ctx context.Context, budget *arplimit.Budget, all []Address) (map[netip.Addr]net.HardwareAddr, error) {
 	found := map[netip.Addr]net.HardwareAddr{}
 	return found, eachSegment(all, func(h host.Snapshot, l host.Link, targets []netip.Addr) error {
-		some, err := neighbor.WhoHas(ctx, h, l, targets, nil)
+		some, err := neighbor.WhoHas(ctx, h, l, paceOf(budget.For(len(targets)), h, l), targets, nil)
 		maps.Copy(found, some)
 		return err
 	})

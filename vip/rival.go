@@ -2,14 +2,17 @@ package vip
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
 	"net/netip"
 	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
@@ -17,6 +20,9 @@ import (
 
 // FindRival asks several times, because a frame can get lost.
 const questions = 5
+
+// questionTime is how long those questions take.
+const questionTime = 500 * time.Millisecond
 
 // Rival is a host that answers ARP or neighbour discovery for an address of this host.
 type Rival struct {
@@ -28,14 +34,21 @@ type Rival struct {
 // other host answers within half a second. The request changes no ARP cache (RFC 5227, section
 // 2.1.1). FindRival needs CAP_NET_RAW.
 func FindRival(ctx context.Context, device string, a netip.Addr) (*Rival, error) {
-	found, err := findRival(ctx, device, a)
-	if err != nil {
-		return nil, fmt.Errorf("ask on %s who has %s: %w", device, a, err)
-	}
-	return found, nil
+	return findRival(ctx, nil, device, a)
 }
 
-func findRival(ctx context.Context, device string, a netip.Addr) (*Rival, error) {
+// FindRival is like the function, but keeps to Config.ARP, and so may wait for a second.
+func (k *Keeper) FindRival(ctx context.Context, device string, a netip.Addr) (*Rival, error) {
+	return findRival(ctx, k.arp, device, a)
+}
+
+func findRival(ctx context.Context, budget *arplimit.Budget, device string, a netip.Addr) (_ *Rival, err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("ask on %s who has %s: %w", device, a, err)
+		}
+	}()
+
 	h, err := takeSnapshot()
 	if err != nil {
 		return nil, err
@@ -47,16 +60,28 @@ func findRival(ctx context.Context, device string, a netip.Addr) (*Rival, error)
 	if l.NoARP {
 		return nil, nil
 	}
+
+	// A former owner ends its connections when it has found the next one, and its agent may be about to stop.
+	pace, deadline := paceOf(budget, h, l), time.Now().Add(questionTime)
+	pace.Urgent = true
 	for range questions {
-		found, err := neighbor.WhoHas(ctx, h, l, []netip.Addr{a}, nil)
+		found, err := neighbor.WhoHas(ctx, h, l, pace, []netip.Addr{a}, nil)
 		if mac := found[a]; mac != nil {
 			return &Rival{MAC: mac.String(), Addresses: addressesOf(l.Index, mac)}, nil
 		}
-		if err != nil {
+		if errors.Is(err, arplimit.ErrNoRoom) {
+			break
+		} else if err != nil {
 			return nil, err
 		}
+		pace.Urgent, pace.Deadline = false, deadline
 	}
 	return nil, nil
+}
+
+// paceOf returns the pace of questions on l.
+func paceOf(budget *arplimit.Budget, h host.Snapshot, l host.Link) neighbor.Pace {
+	return neighbor.Pace{Budget: budget, Port: belowVirtualMAC(h, l).Index}
 }
 
 // AnsweredBy returns those of the addresses, all of one family, for which one neighbour answers ARP or neighbour
@@ -70,17 +95,39 @@ func AnsweredBy(ctx context.Context, device string, neighbour net.HardwareAddr, 
 	if l.Index == 0 {
 		return nil, unix.ENODEV
 	}
-	found, err := neighbor.WhoHas(ctx, h, l, addresses, neighbour)
+	found, err := neighbor.WhoHas(ctx, h, l, neighbor.Pace{}, addresses, neighbour)
 	return slices.SortedFunc(maps.Keys(found), netip.Addr.Compare), err
 }
 
 // Contested is like Answering, but leaves out proxies, such as a router with proxy ARP or a cloud's network. A proxy
 // also answers for most of a few nearby addresses that are no VIPs.
 func Contested(ctx context.Context, all []Address, isVIP func(netip.Addr) bool) (map[netip.Addr]net.HardwareAddr, error) {
+	return contested(ctx, nil, all, isVIP)
+}
+
+// Contested is like the function, but waits for room in Config.ARP. It ends with context.Canceled when this host gives up
+// a slot, because the next owner would have to answer the remaining questions.
+func (k *Keeper) Contested(ctx context.Context, all []Address, isVIP func(netip.Addr) bool) (map[netip.Addr]net.HardwareAddr, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	resigned := k.Resigned()
+	go func() {
+		select {
+		case <-resigned:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+
+	return contested(ctx, k.arp, all, isVIP)
+}
+
+func contested(ctx context.Context, budget *arplimit.Budget, all []Address, isVIP func(netip.Addr) bool) (map[netip.Addr]net.HardwareAddr, error) {
 	found := map[netip.Addr]net.HardwareAddr{}
 	return found, eachSegment(all, func(h host.Snapshot, l host.Link, targets []netip.Addr) error {
 		l = belowVirtualMAC(h, l)
-		claimants, err := neighbor.Claimants(ctx, h, l, targets)
+		pace := paceOf(budget, h, l)
+		claimants, err := neighbor.Claimants(ctx, h, l, pace, targets)
 		if err != nil {
 			return err
 		}
@@ -88,7 +135,7 @@ func Contested(ctx context.Context, all []Address, isVIP func(netip.Addr) bool) 
 		for _, a := range targets {
 			for _, mac := range claimants[a] {
 				if _, known := proxy[mac]; !known {
-					answered, err := neighbor.WhoHas(ctx, h, l, nearby(a, subnetBits(h, l, a), isVIP), mac[:])
+					answered, err := neighbor.WhoHas(ctx, h, l, pace, nearby(a, subnetBits(h, l, a), isVIP), mac[:])
 					if err != nil {
 						return err
 					}

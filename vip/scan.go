@@ -47,6 +47,7 @@ func (k *Keeper) reconcile(r request, active slot.Set) {
 		k.plan = makePlan(k.host, all, active, policy{allow: k.allow, recorded: recorded, admitted: k.guard.admitted.VIPs, hops: hops, covered: k.guard.covered, held: k.held})
 		k.noteReclaimed()
 		k.plan.all, k.plan.uplinks, k.planned = all, linksFor(k.host, all), k.lastScan
+		k.countVIPs(all)
 		k.routing.accepted, refused = planRouting(k.host, all, k.allow)
 	}
 	r.all = k.plan.all

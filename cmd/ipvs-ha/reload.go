@@ -23,8 +23,8 @@ func reloadCommand() *cobra.Command {
 		Use:   "reload",
 		Short: "Apply the changed configuration file of this host's agent",
 		Long: `Make this host's agent and its checker apply track, hooks, notify, mail, checks,
-vip.initial and cluster.changes_alone of the configuration file, and wait for the outcome.
-No VIP moves. Other keys need a restart, and the output names them.
+vip.initial, vip.arp_limit and cluster.changes_alone of the configuration file, and wait
+for the outcome. No VIP moves. Other keys need a restart, and the output names them.
 "systemctl reload ipvs-ha" runs this command.
 
 A file with a mistake changes nothing, and the exit status is 1. So does a new entry of

@@ -16,6 +16,12 @@ const (
 	Recipients    = 32   // of mail
 )
 
+// The range of vip.arp_limit, in frames a second. A lower limit would leave too little beside the questions to the gateway.
+const (
+	MinARP = 10
+	MaxARP = 10000
+)
+
 // The ranges of times.
 const (
 	MinFailback    = time.Second

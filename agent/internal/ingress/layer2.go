@@ -111,5 +111,8 @@ func (l *Layer2) Resigned() <-chan struct{} { return l.keeper.Resigned() }
 
 // Rival implements Path.
 func (l *Layer2) Rival(ctx context.Context, a vip.Address) (*vip.Rival, error) {
+	if network := NetworkOf(l); network != nil {
+		return network.keeper.FindRival(ctx, a.Interface, a.Prefix.Addr())
+	}
 	return vip.FindRival(ctx, a.Interface, a.Prefix.Addr())
 }

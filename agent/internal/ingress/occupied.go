@@ -32,7 +32,15 @@ func (n *Network) Recorded() []netip.Addr { return n.keeper.Recorded() }
 // Occupied returns the addresses that other programs have on the VIP interfaces.
 func (n *Network) Occupied() (map[netip.Addr]bool, error) { return n.keeper.Occupied(n.interfaces) }
 
-// Answering is vip.Answering.
-func (*Network) Answering(ctx context.Context, all []vip.Address) (map[netip.Addr]net.HardwareAddr, error) {
-	return vip.Answering(ctx, all)
+// Answering is vip.Keeper.Answering.
+func (n *Network) Answering(ctx context.Context, all []vip.Address) (map[netip.Addr]net.HardwareAddr, error) {
+	return n.keeper.Answering(ctx, all)
+}
+
+// Contested is vip.Keeper.Contested, or vip.Contested if n is nil.
+func (n *Network) Contested(ctx context.Context, all []vip.Address, isVIP func(netip.Addr) bool) (map[netip.Addr]net.HardwareAddr, error) {
+	if n == nil {
+		return vip.Contested(ctx, all, isVIP)
+	}
+	return n.keeper.Contested(ctx, all, isVIP)
 }

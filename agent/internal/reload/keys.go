@@ -18,6 +18,7 @@ func merge(running, file configs.Config) configs.Config {
 	running.Notify, running.Receivers, running.Mail = file.Notify, file.Receivers, file.Mail
 	running.Checks.Socket = socket
 	running.VIP.Initial, running.Cluster.ChangesAlone = file.VIP.Initial, file.Cluster.ChangesAlone
+	running.VIP.ARPLimit = file.VIP.ARPLimit
 	running.MeasureClients = file.MeasureClients
 	return running
 }
@@ -42,7 +43,7 @@ func changedKeys(a, b configs.Config) (keys []string) {
 }
 
 // renamed has the keys that are not named after their fields.
-var renamed = map[string]string{"receivers": "notify", "hooks.skip_standby": "hooks.standby_first", "cluster.no_stretch": "cluster.timing.stretch"}
+var renamed = map[string]string{"vip.arplimit": "vip.arp_limit", "receivers": "notify", "hooks.skip_standby": "hooks.standby_first", "cluster.no_stretch": "cluster.timing.stretch"}
 
 var wordStart = regexp.MustCompile(`([a-z])([A-Z])`)
 

@@ -181,3 +181,13 @@ func TestKeysAreThoseOfTheFile(t *testing.T) {
 		}
 	})
 }
+
+func TestReloadAppliesTheARPLimit(t *testing.T) {
+	inSite(t, "vip: {interface: eth0}\n", func(t *testing.T, s *site) {
+		s.write("vip: {interface: eth0, arp_limit: 50}\n")
+		result, err := s.Reload(t.Context(), "ann")
+		if err != nil || fmt.Sprint(result.Changed, result.Restart) != "[vip.arp_limit] []" || s.c.Settings.Get().VIP.ARPLimit != 50 {
+			t.Errorf("%+v, %v", result, err)
+		}
+	})
+}

@@ -5,6 +5,7 @@ package rivals
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -32,7 +33,7 @@ const (
 type Config struct {
 	Role   role.Reader
 	Status func() vip.Status
-	// Ask is vip.Contested.
+	// Ask is vip.Keeper.Contested.
 	Ask    func(ctx context.Context, all []vip.Address, isVIP func(netip.Addr) bool) (map[netip.Addr]net.HardwareAddr, error)
 	Logger *slog.Logger
 }
@@ -90,7 +91,7 @@ func (w *Watcher) look(ctx context.Context) {
 		found, err = w.cfg.Ask(ctx, asked, func(a netip.Addr) bool {
 			return slices.ContainsFunc(placed, func(v vip.Address) bool { return v.Addr() == a })
 		})
-		if err != nil && !w.failing && ctx.Err() == nil {
+		if err != nil && !w.failing && ctx.Err() == nil && !errors.Is(err, context.Canceled) {
 			w.cfg.Logger.Warn("cannot ask whether other hosts answer for the VIPs", "error", err)
 		}
 		w.failing = err != nil

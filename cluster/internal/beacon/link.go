@@ -1,9 +1,11 @@
 package beacon
 
 import (
+	"cmp"
 	"net/netip"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
@@ -25,6 +27,8 @@ type link struct {
 	slot uint8
 	out  socket // its own, so that a stuck queue holds up no other interface
 
+	budget *arplimit.Budget
+
 	since    time.Duration // when frames could first pass; never: not noticed yet
 	peerMAC  mac
 	frameErr error // of the last beacon
@@ -41,10 +45,12 @@ type router struct {
 	firstMiss time.Duration
 	asked     time.Duration
 	probed    time.Duration
-	err       error // of the last frame to it
+	searched  time.Duration // the last broadcast for the stand-in
+	searching bool          // an answer may be to that broadcast
+	err       error         // of the last frame to it
 }
 
-func newRouter() router { return router{asked: never, probed: never} }
+func newRouter() router { return router{asked: never, probed: never, searched: never} }
 
 func (l *link) update(d device) {
 	if d.index != l.index || d.problem != l.problem {
@@ -74,14 +80,31 @@ func (l *link) asked() neighbour {
 	return neighbour{}
 }
 
-func (l *link) ask(now time.Duration) {
+// ask sends a question, unless the budget has no room for it. A stand-in is asked by unicast, because a switch with ARP
+// suppression answers a broadcast itself, also for a host that it cannot reach.
+func (l *link) ask(now time.Duration, class arplimit.Class) {
 	r, whom := &l.router, l.asked()
+	if !l.admits(whom, class) {
+		return
+	}
+
 	if r.misses == 0 {
 		r.firstMiss = now
 	}
 	r.asked, r.misses = now, min(r.misses+1, maxMisses)
-	to, protocol, body := rawip.Question(whom.source, whom.address, l.mac[:])
-	r.err = l.out.send(l.index, frame{to, protocol, body})
+	r.searching = r.searching && now-r.searched < repeatedQuestions
+	l.sendQuestion(whom)
+}
+
+// admits counts a question in the budget, if there is room.
+func (l *link) admits(whom neighbour, class arplimit.Class) bool {
+	return whom.address.Is6() || l.budget.Take(l.index, class) == 0
+}
+
+// sendQuestion sends it to whom.mac, or to all if that is zero.
+func (l *link) sendQuestion(whom neighbour) {
+	all, protocol, body := rawip.Question(whom.source, whom.address, l.mac[:])
+	l.router.err = l.out.send(l.index, frame{cmp.Or(whom.mac, all), protocol, body})
 }
 
 // keepAsking keeps the gateway's hardware address and its silence known.
@@ -94,7 +117,7 @@ func (l *link) keepAsking(now time.Duration, hearsFrames bool) {
 		pause = repeatedQuestions
 	}
 	if now-l.router.asked >= pause {
-		l.ask(now)
+		l.ask(now, arplimit.Question)
 	}
 }
 
@@ -106,6 +129,9 @@ func (l *link) answer(who netip.Addr, at mac) (wanted bool) {
 	}
 	if r.isPeer = at == l.peerMAC; r.isPeer {
 		r.mac = mac{}
+		return false
+	}
+	if !l.hasGateway() && !r.hearStandIn(at) {
 		return false
 	}
 	wanted = r.wanted

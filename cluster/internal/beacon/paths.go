@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
+	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
@@ -54,6 +55,7 @@ type Config struct {
 	Interfaces []string // of the VIPs
 	// AskNeighbors lets a neighbour stand in for the gateway, if none of the interfaces has one.
 	AskNeighbors bool
+	ARP          *arplimit.Budget // for the questions; nil: no limit
 	Port         Port
 	Logger       *slog.Logger
 	Now          func() time.Duration                           // for Message.Arrived; may be nil
@@ -117,7 +119,7 @@ func Open(cfg Config) (*Paths, error) {
 	for i, name := range cfg.Interfaces {
 		p.links = append(p.links, &link{
 			device: device{problem: notRead},
-			name:   name, slot: uint8(i), out: openSender(), since: never, router: newRouter(),
+			name:   name, slot: uint8(i), out: openSender(), budget: cfg.ARP, since: never, router: newRouter(),
 		})
 	}
 	_ = p.scan() // Run tries again

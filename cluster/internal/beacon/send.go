@@ -3,6 +3,7 @@ package beacon
 import (
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
@@ -41,6 +42,7 @@ func (p *Paths) Send(now time.Duration, m Message, viaGateway bool) {
 			continue
 		}
 		l.keepAsking(now, p.peer != nil && now-p.peer.last(byLink, slot) <= p.peer.memory(byLink))
+		l.searchStandIn(now)
 		r := &l.router
 		routes := l.hasGateway() && r.mac != (mac{}) && p.routable()
 		if routes && (viaGateway || now-r.probed >= probeInterval || r.probed < contact) {
@@ -64,7 +66,7 @@ func (p *Paths) AskGateway(now time.Duration) {
 	for _, l := range p.links {
 		if l.asked().address.IsValid() {
 			l.router.wanted = true
-			l.ask(now)
+			l.ask(now, arplimit.PairQuestion)
 		}
 	}
 }

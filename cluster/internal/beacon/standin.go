@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
@@ -14,13 +15,16 @@ import (
 const (
 	maxNeighbours = 64 // of one interface
 	maxStacked    = 8  // interfaces on top of each other
+
+	// answerTime is how long a stand-in has for the last question before it is searched for.
+	answerTime = 50 * time.Millisecond
 )
 
 // A neighbour is a host on a VIP interface.
 type neighbour struct {
 	address netip.Addr
 	source  netip.Addr // the sender of questions to it
-	mac     mac        // in the kernel's table
+	mac     mac        // in the kernel's table, or in the last answer of a stand-in
 }
 
 func (n neighbour) compare(address netip.Addr) int { return n.address.Compare(address) }
@@ -72,6 +76,32 @@ func (l *link) hasStandIn() bool {
 }
 
 func (l *link) lacksStandIn() bool { return l.neighbours != nil && !l.hasStandIn() }
+
+// searchStandIn asks all hosts for a stand-in that no longer answers, because its hardware address may have changed.
+func (l *link) searchStandIn(now time.Duration) {
+	r := &l.router
+	lost := !l.hasGateway() && r.misses >= maxMisses && now-r.asked >= answerTime
+	if !lost || now-r.searched < calmQuestions || !l.admits(r.standIn, arplimit.Question) {
+		return
+	}
+
+	r.searched, r.searching = now, true
+	l.sendQuestion(neighbour{address: r.standIn.address, source: r.standIn.source})
+}
+
+// hearStandIn notes where the stand-in is, and reports whether the answer proves that it is reached. The answer to a
+// search may be a switch's, so a new address is tried by unicast first.
+func (r *router) hearStandIn(at mac) (proves bool) {
+	if !isHost(r.standIn.address, at[:]) {
+		return false
+	}
+	if r.searching && at != r.standIn.mac {
+		r.mac = mac{}
+		r.misses, r.asked = 0, never
+	}
+	r.standIn.mac = at
+	return !r.searching
+}
 
 // chooseStandIn keeps a neighbour for as long as it answers, and otherwise goes on to the next. The peer is of no use,
 // because the answer matters when it is lost.

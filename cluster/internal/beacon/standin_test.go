@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
 // know puts an address of a host into the table of a's kernel, as an old entry.
@@ -76,6 +78,39 @@ func TestKernelNoStandIn(t *testing.T) {
 			if status := b.a.Status(b.now, lease); b.a.answers != 0 || status.StandIn != "" {
 				t.Errorf("%d answers; %+v", b.a.answers, status)
 			}
+		})
+	}
+}
+
+// A switch with ARP suppression answers the questions to all hosts, but not those to one that it cannot reach.
+func TestKernelStandInIsAskedByUnicast(t *testing.T) {
+	testenv.Program(t, "nft")
+	for _, network := range []string{"10.9.0.", "2001:db8::"} {
+		t.Run(network, func(t *testing.T) {
+			b := newBench(t)
+			b.in("r", "ip address flush dev eth0; ip address add "+network+"50/24 dev eth0")
+			b.know(network+"50", "r", "eth0")
+			b.asksNeighbors = true
+			b.start(network, "eth0")
+			b.awaitStandIn(network + "50")
+
+			b.in("r", "ip link set eth0 address 02:00:00:00:00:50")
+			b.awaitAnswer(b.a)
+
+			b.in("r", `nft 'add table netdev t; add chain netdev t c { type filter hook ingress device eth0 priority 0; }; add rule netdev t c ether daddr 02:00:00:00:00:50 drop'`)
+			b.awaitStandIn("")
+			b.a.answers = 0
+			for i := range 300 {
+				if b.tick(); i%5 == 0 {
+					b.a.AskGateway(b.now)
+				}
+			}
+			if b.a.answers != 0 || b.a.Link().StandIn {
+				t.Errorf("%d answers of a neighbour that is out of reach", b.a.answers)
+			}
+
+			b.in("r", "nft flush ruleset")
+			b.awaitStandIn(network + "50")
 		})
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/isolation"
+	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
@@ -30,6 +31,7 @@ const (
 type Watch struct {
 	self    string
 	log     *slog.Logger
+	budget  *arplimit.Budget
 	host    *scanner // nil on a witness
 	devices atomic.Pointer[[]device]
 	sources atomic.Pointer[[]host.Address] // stored before devices
@@ -54,7 +56,7 @@ type watched struct {
 // Without cfg.Interfaces, the Watch is that of a witness.
 func OpenWatch(cfg Config) (*Watch, error) {
 	w := &Watch{
-		self: cfg.Self, log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)), codec: newWatchCodec(cfg.Cluster, cfg.Keys), buffer: make([]byte, maxBeacon),
+		self: cfg.Self, budget: cfg.ARP, log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)), codec: newWatchCodec(cfg.Cluster, cfg.Keys), buffer: make([]byte, maxBeacon),
 		arp: socket{err: errors.ErrUnsupported}, advertisements: socket{err: errors.ErrUnsupported},
 	}
 	if w.frames = openFrames(w.codec.prefix); w.frames.err != nil {
@@ -147,6 +149,7 @@ func (w *Watch) Observe() []isolation.Observation {
 	})
 	for i, l := range w.links {
 		list[i].Link, list[i].Up = l.name, l.problem == "" && !l.skipped
+		list[i].Busy = !w.budget.HasRoom(l.index, arplimit.Question)
 		answers := w.arp
 		if l.gateway.Is6() {
 			answers = w.advertisements
@@ -202,6 +205,9 @@ func (w *Watch) ask(l *watched, route netip.Addr) {
 		l.routes = slices.Insert(l.routes[:min(len(l.routes), maxAsked-1)], 0, route)
 	}
 	if source.IsValid() {
+		if gateway.Is4() {
+			w.budget.Count(l.index, arplimit.Question) // Observe has found room
+		}
 		to, protocol, body := rawip.Question(source, gateway, l.mac[:])
 		_ = l.out.send(l.index, frame{to, protocol, body})
 	}

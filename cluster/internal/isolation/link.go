@@ -156,7 +156,7 @@ func (l *link) getsAnswers(now time.Duration) bool {
 }
 
 // askGateway returns the gateway to which a question is due, or zero, and records the question.
-func (l *link) askGateway(now time.Duration, quick bool) netip.Addr {
+func (l *link) askGateway(now time.Duration, quick, busy bool) netip.Addr {
 	pause := calmQuestions
 	switch {
 	case quick, l.waiting != never && l.proven.IsValid():
@@ -165,6 +165,9 @@ func (l *link) askGateway(now time.Duration, quick bool) netip.Addr {
 		pause = lonelyQuestions
 	}
 	if !l.gateway.IsValid() || now-l.asked < pause-answerTime { // rounds are not exactly on time
+		return netip.Addr{}
+	}
+	if busy && l.gateway.Is4() {
 		return netip.Addr{}
 	}
 	if l.asked = now; l.waiting == never {

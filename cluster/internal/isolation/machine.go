@@ -56,7 +56,7 @@ func (m *Machine) Step(r Round) (p Plan) {
 		p.Ask = append(p.Ask, l.witnesses(m.now, r.Members)...)
 		p.Hurry = p.Hurry || l.pending()
 		p.Quick = p.Quick || p.Hurry || l.justLost(m.now)
-		gateway := l.askGateway(m.now, p.Quick)
+		gateway := l.askGateway(m.now, p.Quick, o.Busy)
 		s := Send{Link: l.name, Hears: l.hears(), AskGateway: gateway.IsValid()}
 		if gateway != o.Gateway {
 			s.Route = gateway

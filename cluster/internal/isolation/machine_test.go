@@ -276,3 +276,23 @@ func TestSilentGateway(t *testing.T) {
 		}
 	}
 }
+
+func TestAQuestionWithoutRoomIsNotUnanswered(t *testing.T) {
+	m, now := New(nil), time.Hour
+	step := func(o Observation) (asks bool) {
+		now += Interval
+		o.Link, o.Up, o.Gateway = "eth0", true, router
+		return m.Step(Round{Now: now, Hurried: true, Links: []Observation{o}}).Sends[0].AskGateway
+	}
+
+	step(Observation{})
+	if step(Observation{Answered: true, Busy: true}) || step(Observation{Busy: true}) {
+		t.Error("it asks without room")
+	}
+	if !m.Report().Links[0].Answers {
+		t.Error("the gateway counts as silent")
+	}
+	if !step(Observation{}) {
+		t.Error("it does not ask when there is room again")
+	}
+}

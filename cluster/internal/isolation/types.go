@@ -57,6 +57,8 @@ type Observation struct {
 	Frames   []Frame
 	// NoBeacons means that this node is half of a pair, and hears the beacons of the other half, but not on this link.
 	NoBeacons bool
+	// Busy means that the limit on ARP frames has no room for a question. One that is not sent must not count as unanswered.
+	Busy bool
 }
 
 // A Round is the input of Machine.Step.

@@ -2,8 +2,8 @@ package pair
 
 import "time"
 
-// askGap is the shortest time between requests to the gateway. Switches may shut a port that sends
-// more than 15 ARP frames a second.
+// askGap is the shortest time between requests to the gateway. The budget of ARP frames keeps room for that
+// many: see arplimit.PairGap.
 const askGap = 250 * time.Millisecond
 
 // gateway is what a director knows of its gateway.

@@ -1,6 +1,7 @@
 package neighbor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
@@ -28,17 +30,40 @@ const (
 
 const maxClaimants = 4
 
+// A Pace fits ARP questions into a budget. The first question for each address waits for room, and the second is left
+// out if there is none. The zero value has no limit.
+type Pace struct {
+	Budget   *arplimit.Budget
+	Port     int       // the index of the interface in Budget
+	Urgent   bool      // the first questions are
+	Deadline time.Time // for room; zero: none
+}
+
+// admit reports whether to send a question of that round, which is counted from 0.
+func (p Pace) admit(ctx context.Context, round int) (bool, error) {
+	if round > 0 {
+		return p.Budget.Take(p.Port, arplimit.Probe) == 0, nil
+	}
+
+	class := arplimit.Probe
+	if p.Urgent {
+		class = arplimit.Urgent
+	}
+	err := p.Budget.Await(ctx, p.Port, class, p.Deadline)
+	return err == nil, err
+}
+
 // WhoHas asks the neighbours on l for addresses of one family, and returns the other hosts that answer. If only is
 // not nil, it asks no other host than that.
-func WhoHas(ctx context.Context, h host.Snapshot, l host.Link, addresses []netip.Addr, only net.HardwareAddr) (map[netip.Addr]net.HardwareAddr, error) {
+func WhoHas(ctx context.Context, h host.Snapshot, l host.Link, pace Pace, addresses []netip.Addr, only net.HardwareAddr) (map[netip.Addr]net.HardwareAddr, error) {
 	found := map[netip.Addr]net.HardwareAddr{}
-	return found, ask(ctx, h, l, addresses, only, func(a netip.Addr, mac net.HardwareAddr, _ []byte) { found[a] = slices.Clone(mac) })
+	return found, ask(ctx, h, l, pace, addresses, only, func(a netip.Addr, mac net.HardwareAddr, _ []byte) { found[a] = slices.Clone(mac) })
 }
 
 // Claimants is like WhoHas, but returns up to maxClaimants hosts for each address, and none that says that it is a proxy.
-func Claimants(ctx context.Context, h host.Snapshot, l host.Link, addresses []netip.Addr) (map[netip.Addr][][6]byte, error) {
+func Claimants(ctx context.Context, h host.Snapshot, l host.Link, pace Pace, addresses []netip.Addr) (map[netip.Addr][][6]byte, error) {
 	found := map[netip.Addr][][6]byte{}
-	return found, ask(ctx, h, l, addresses, nil, func(a netip.Addr, mac net.HardwareAddr, frame []byte) {
+	return found, ask(ctx, h, l, pace, addresses, nil, func(a netip.Addr, mac net.HardwareAddr, frame []byte) {
 		if !rawip.IsProxied(frame) && len(found[a]) < maxClaimants && !slices.Contains(found[a], [6]byte(mac)) {
 			found[a] = append(found[a], [6]byte(mac))
 		}
@@ -46,7 +71,7 @@ func Claimants(ctx context.Context, h host.Snapshot, l host.Link, addresses []ne
 }
 
 // ask calls answered for each answer. The memory of its arguments is used again.
-func ask(ctx context.Context, h host.Snapshot, l host.Link, addresses []netip.Addr, only net.HardwareAddr, answered func(a netip.Addr, mac net.HardwareAddr, frame []byte)) (err error) {
+func ask(ctx context.Context, h host.Snapshot, l host.Link, pace Pace, addresses []netip.Addr, only net.HardwareAddr, answered func(a netip.Addr, mac net.HardwareAddr, frame []byte)) (err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("ask the neighbours on %s: %w", l.Name, err)
@@ -79,9 +104,17 @@ func ask(ctx context.Context, h host.Snapshot, l host.Link, addresses []netip.Ad
 	source := netip.IPv4Unspecified()
 	if addresses[0].Is6() {
 		source = source6(h, l)
+		pace = Pace{}
 	}
-	for range whoHasRounds {
+	for round := range whoHasRounds {
 		for i, a := range addresses {
+			admitted, err := pace.admit(ctx, round)
+			if err != nil {
+				return cmp.Or(collect(whoHasWait), err) // the earlier questions have answers
+			} else if !admitted {
+				break
+			}
+
 			frame := beginQuestion(source, a, l.MAC)
 			copy(frame, only)
 			if err = conn.SetWriteDeadline(time.Now().Add(time.Second)); err == nil {

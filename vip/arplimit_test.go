@@ -1,0 +1,146 @@
+package vip
+
+import (
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
+)
+
+// limited runs test with a Keeper that has that limit, and that many IPv4 VIPs.
+func limited(t *testing.T, limit, count int, test func(h *fakeHost, k *Keeper, all []Address)) {
+	var all []Address
+	for i := range count {
+		all = append(all, address(fmt.Sprintf("10.9.0.%d/32@eth0", 100+i)))
+	}
+	prepare := func(h *fakeHost, _ string) { h.arp = arplimit.New(func() int { return limit }) }
+	bubble(t, prepare, func(h *fakeHost, k *Keeper) { test(h, k, all) })
+}
+
+// takeFrames returns the address and the time of each announcement frame since the last call.
+func takeFrames(t *testing.T, h *fakeHost) (vips []string, times []time.Duration) {
+	for _, op := range h.take() {
+		if word := strings.Fields(op); word[0] == "announce" {
+			at, err := time.ParseDuration(word[3])
+			if err != nil {
+				t.Fatal(err)
+			}
+			vips, times = append(vips, word[1]), append(times, at)
+		}
+	}
+	return vips, times
+}
+
+func distinct(vips []string) int { return len(slices.Compact(slices.Sorted(slices.Values(vips)))) }
+
+func mostInASecond(times []time.Duration) (most int) {
+	for i, at := range times {
+		end, _ := slices.BinarySearch(times, at+time.Second)
+		most = max(most, end-i)
+	}
+	return most
+}
+
+func TestFewVIPsLeaveRoomForQuestions(t *testing.T) {
+	for count := 1; count <= arplimit.FewVIPs; count++ {
+		limited(t, 0, count, func(h *fakeHost, k *Keeper, all []Address) {
+			own(h, k, time.Hour, all...)
+			time.Sleep(burstPause)
+			vips, times := takeFrames(t, h)
+			if len(vips) != 2*count || distinct(vips[:count]) != count {
+				t.Errorf("%d VIPs: the takeover announces %v", count, vips)
+			}
+
+			time.Sleep(30 * time.Second)
+			for range 50 { // another owner
+				k.prompter.AnswerAll(true)
+				for _, a := range all {
+					h.heard(2, a.Addr(), net.HardwareAddr{2, 0, 0, 0, 0, 99})
+				}
+				time.Sleep(70 * time.Millisecond)
+			}
+			_, later := takeFrames(t, h)
+			if most := mostInASecond(append(times, later...)); most > arplimit.Default-arplimit.Questions {
+				t.Errorf("%d VIPs: %d frames in a second", count, most)
+			}
+		})
+	}
+}
+
+// The VIPs leave and return at each phase of their announcements, and another host announces them.
+func TestFirstFramesDoNotWait(t *testing.T) {
+	for after := 50 * time.Millisecond; after < 20*time.Second; after += 450 * time.Millisecond {
+		limited(t, 0, arplimit.FewVIPs, func(h *fakeHost, k *Keeper, all []Address) {
+			own(h, k, time.Hour, all...)
+			time.Sleep(after)
+			k.Set(all, 0)
+			time.Sleep(20 * time.Millisecond)
+			h.take()
+
+			own(h, k, time.Hour, all...)
+			time.Sleep(burstPause)
+			if vips, _ := takeFrames(t, h); distinct(vips) != len(all) {
+				t.Errorf("a return after %v announces only %v", after, vips)
+			}
+		})
+	}
+}
+
+func TestAnOwnerHasRoomToWinItsClientsBack(t *testing.T) {
+	for after := 1100 * time.Millisecond; after < 20*time.Second; after += 450 * time.Millisecond {
+		limited(t, 0, arplimit.FewVIPs, func(h *fakeHost, k *Keeper, all []Address) {
+			own(h, k, time.Hour, all...)
+			time.Sleep(after)
+			h.take()
+
+			k.prompter.Announce()
+			time.Sleep(burstPause)
+			if vips, _ := takeFrames(t, h); distinct(vips) != len(all) {
+				t.Errorf("after %v, it announces only %v", after, vips)
+			}
+		})
+	}
+}
+
+func TestManyVIPs(t *testing.T) {
+	const count = 50
+	limited(t, 0, count, func(h *fakeHost, k *Keeper, all []Address) {
+		own(h, k, time.Hour, all...)
+		time.Sleep(time.Second)
+		if vips, _ := takeFrames(t, h); len(vips) != 10*count {
+			t.Errorf("without a limit, the first series has %d frames", len(vips))
+		}
+	})
+
+	const limit = 20
+	limited(t, limit, count, func(h *fakeHost, k *Keeper, all []Address) {
+		own(h, k, time.Hour, append(all, address(vip6))...)
+		time.Sleep(time.Minute)
+		synctest.Wait()
+
+		var ipv4 []string
+		var times4, times6 []time.Duration
+		vips, times := takeFrames(t, h)
+		for i, a := range vips {
+			if strings.Contains(a, ":") {
+				times6 = append(times6, times[i])
+			} else {
+				ipv4, times4 = append(ipv4, a), append(times4, times[i])
+			}
+		}
+		if distinct(ipv4[:count]) != count || times4[count-1]-times[0] > 3*time.Second {
+			t.Errorf("the first frames are for %v, at %v", ipv4[:count], times4[:count])
+		}
+		if most := mostInASecond(times4); most > limit || len(ipv4) < 4*count {
+			t.Errorf("%d frames, and %d in a second", len(ipv4), most)
+		}
+		if times6[4]-times[0] > time.Second {
+			t.Errorf("IPv6 waits too: %v", times6)
+		}
+	})
+}
