@@ -38,6 +38,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
@@ -86,7 +87,7 @@ type balancer struct {
 }
 
 // openBalancer opens this host's kernel, reads what a previous run recorded, and builds each part from earlier ones.
-func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], opts Options, shared *secret.Secret, node *cluster.Node, r *replica.Replica, e *events.Log, prompter *vip.Prompter) (*balancer, error) {
+func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], opts Options, shared *secret.Secret, node *cluster.Node, r *replica.Replica, e *events.Log, prompter *vip.Prompter, arp *arplimit.Budget) (*balancer, error) {
 	cfg := *settings.Get()
 	seed, err := clientSeed(cfg, shared)
 	if err != nil {
@@ -113,7 +114,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Logger:        log.With("part", "reconcile"),
 	})
 	if err == nil {
-		b.path, err = openPath(cfg, opts, k, node, prompter)
+		b.path, err = openPath(cfg, opts, k, node, prompter, arp)
 	}
 	if err != nil {
 		return nil, errors.Join(err, k.close())
@@ -131,7 +132,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Path: b.path, Role: current, Logger: log.With("part", "vip"),
 		Members: func() []cluster.Member { return node.State().Members }, Table: r.Merged,
 	})
-	b.rivals = rivals.New(rivals.Config{Role: current, Status: b.path.Status, Ask: vip.Contested, Logger: log.With("part", "vip")})
+	b.rivals = rivals.New(rivals.Config{Role: current, Status: b.path.Status, Ask: ingress.NetworkOf(b.path).Contested, Logger: log.With("part", "vip")})
 	b.tenure = roleevents.OfDirector(e, current, b.path)
 	b.checker = servers.NewChecker(servers.Config{
 		Name: cfg.Node, DataDir: cfg.DataDir, Node: node, Replica: r, Role: current, Events: e,

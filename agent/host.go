@@ -10,6 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
 	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
@@ -74,7 +75,7 @@ func (k hostKernel) onHost() bool { return k.client != nil }
 
 // openPath chooses how traffic finds this host. The node takes no VIPs if the configuration has no
 // interface for VIPs, or if the agent does not use this host's kernel.
-func openPath(cfg configs.Config, opts Options, k hostKernel, node peers.Node, prompter *vip.Prompter) (ingress.Path, error) {
+func openPath(cfg configs.Config, opts Options, k hostKernel, node peers.Node, prompter *vip.Prompter, arp *arplimit.Budget) (ingress.Path, error) {
 	if opts.VIPs != nil {
 		return ingress.NewLayer2(cfg.VIP, withSlots(opts.VIPs), node, opts.Logger), nil
 	}
@@ -89,6 +90,7 @@ func openPath(cfg configs.Config, opts Options, k hostKernel, node peers.Node, p
 		Logger:  opts.Logger.With("part", "vip"),
 
 		Prompter: prompter,
+		ARP:      arp,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("own VIPs: %w", err)

@@ -29,6 +29,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
@@ -58,8 +59,9 @@ type Agent struct {
 	turns     *turns.Keeper
 	initial   *initialvips.Writer
 	tracks    director.Tracks
-	prompter  vip.Prompter // from the rules of a pair to the keeper
-	balancer  *balancer    // nil on a witness
+	prompter  vip.Prompter     // from the rules of a pair to the keeper
+	arp       *arplimit.Budget // shared by the node and the keeper
+	balancer  *balancer        // nil on a witness
 }
 
 // open builds the parts of the agent that settings describes. It starts nothing.
@@ -67,6 +69,7 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 	cfg := *settings.Get()
 	a := &Agent{settings: settings, recorder: metrics.NewRecorder(), pace: &status.Pace{}, unsent: &outbox.Faults{}}
 	a.events = events.NewLog(cfg.Node, a.recorder, opts.Logger.With("part", "events"))
+	a.arp = arplimit.New(func() int { return settings.Get().VIP.ARPLimit })
 	// The node and its owner need each other. The node comes first, because it locks the data directory, and it
 	// calls nobody before it runs.
 	var owner struct{ cluster.Owner }
@@ -80,7 +83,7 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 	var reported status.Director
 	var listeners func() []track.Listener
 	if cfg.Role == configs.Director {
-		b, err := openBalancer(ctx, settings, opts, shared, a.node, a.replica, a.events, &a.prompter)
+		b, err := openBalancer(ctx, settings, opts, shared, a.node, a.replica, a.events, &a.prompter, a.arp)
 		if err != nil {
 			return nil, errors.Join(err, a.node.Close())
 		}
@@ -131,6 +134,7 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 		a.events.Add(api.Event{Kind: events.Recovered, Cause: dead + " was declared dead; this node is the only member, and accepts changes"})
 	}
 	settings.Pair.ChangesAlone = func() bool { return a.settings.Get().Cluster.ChangesAlone }
+	settings.Pair.ARP = a.arp
 	settings.Pair.VIPs = vipNames(func() fsm.State { return a.replica.State() })
 	settings.Handler, settings.Stream, settings.OnChange = a.handle, a.stream, changed.Tell
 	settings.Pair.ReadAhead = func(last uint64, read func(uint64, *raft.Log) error) error { return a.replica.ReadAhead(last, read) }
