@@ -34,6 +34,9 @@ func (c *converter) vipYAML(at line) string {
 	if len(allowed) > 0 {
 		parts = append(parts, "allow: "+yamlList(allowed))
 	}
+	if c.arpLimit > 0 {
+		parts = append(parts, fmt.Sprint("arp_limit: ", c.arpLimit))
+	}
 	if len(parts) == 0 {
 		return ""
 	}

@@ -77,6 +77,7 @@ func read(data []byte, name string, o Options) (*Import, error) {
 	c.serviceCommands = commandsOf(services)
 	c.instances(routers)
 	c.global(routers)
+	c.limitARP(routers)
 	c.virtualServers(services)
 	c.owners(routers)
 	c.convertHooks(routers)
@@ -157,6 +158,7 @@ type converter struct {
 	id      string   // the one of them that is this host
 	dropped dropped
 
+	arpLimit int    // vip.arp_limit; 0: none
 	mailYAML string // the key mail of the directors; empty: none
 }
 
