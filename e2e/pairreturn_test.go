@@ -81,6 +81,7 @@ func TestReturnsBehindSpanningTree(t *testing.T) {
 		}
 		run(fmt.Sprint("a pair ", i+1), allOf{aPair, vips}, seconds...)
 	}
+	run("four IPv4 VIPs", allOf{aPair, onlyVIPs("10.9.0.97", "10.9.0.98", "10.9.0.99", pairVIP, pairVIP6)}, 2.5, 5, 8, 11, 14) // they use up the limit on ARP
 	run("without a gateway", allOf{barePair, vips}, 2.5, 5)
 	run("groups", allOf{aPair, ownedGroups, withoutServices}, 2.5, 5, 8)
 	run("three", allOf{threeNodes, routed, vips}, 2.5, 5, 8)
