@@ -8,7 +8,7 @@
 //
 // A pair's question is never refused, because the guarantee of one owner depends on it. The others leave room for the
 // next such questions once the first has been sent. If the peer falls silent just after two takeovers of four VIPs, that
-// second can therefore have two frames too many.
+// second can therefore have a few frames too many.
 //
 // The kernel's own frames are not counted, and neither is neighbour discovery.
 package arplimit
