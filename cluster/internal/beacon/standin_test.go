@@ -101,7 +101,7 @@ func TestKernelStandInIsAskedByUnicast(t *testing.T) {
 			b.awaitStandIn("")
 			b.a.answers = 0
 			for i := range 300 {
-				if b.tick(); i%5 == 0 {
+				if b.tick(); i%7 == 6 { // out of step with the searches, whose answers AskGateway would discard
 					b.a.AskGateway(b.now)
 				}
 			}
