@@ -39,6 +39,8 @@ var (
 	// ErrRefused means that a node refused the request. The message gives the reason.
 	ErrRefused = peer.ErrRefused
 
+	// errUnproven means that a voter keeps its groups for now, because their heirs have not passed the gate.
+	errUnproven = peer.NewError("unproven", "a group cannot move yet")
 	// errAgain means that the node is not the leader, or cannot carry out the request now. Nothing
 	// was done, and the request may be sent to the leader again.
 	errAgain = peer.NewError("again", "not the leader")

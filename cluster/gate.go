@@ -23,6 +23,8 @@ const (
 	answerAge = 500 * time.Millisecond
 	// maxGateWait is the longest wait of an operator's request. Its own deadline is normally shorter.
 	maxGateWait = 45 * time.Second
+	// yieldPatience is how long the leader's loop waits at the gate of a voter that is to give up its groups.
+	yieldPatience = time.Second
 	// startTime is how long an agent may need to open its cluster port after it has been started.
 	startTime = time.Second
 )
@@ -220,17 +222,8 @@ func (g *moveGate) greetStarting(ctx context.Context, e entry) (hello, error) {
 	}
 }
 
-// await is like choose, but waits. It gives up shortly before ctx ends, so that the caller learns why. An error matches
-// ErrRefused.
+// await is like choose, but waits until ctx ends.
 func (g *moveGate) await(ctx context.Context, id slot.ID, heirs []string) (string, error) {
-	limit := maxGateWait
-	if deadline, set := ctx.Deadline(); set {
-		left := time.Until(deadline)
-		limit = min(limit, left-min(left/4, time.Second))
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-
 	for {
 		changed := g.changed.Next()
 		heir, err := g.choose(id, heirs)
@@ -242,7 +235,7 @@ func (g *moveGate) await(ctx context.Context, id slot.ID, heirs []string) (strin
 		case <-changed:
 		case <-time.After(pollInterval): // the owner may get a fault
 		case <-ctx.Done():
-			return "", fmt.Errorf("%w: nothing was moved, because %w; see: ipvs-ha status sync", ErrRefused, err)
+			return "", err
 		}
 	}
 }
@@ -265,20 +258,46 @@ func (g *moveGate) check(heirs []string, passed string) (string, error) {
 	return heir, nil
 }
 
-// throughGate runs a task that may move slot.Default on the leader loop. If the gate is shut, it waits outside that loop,
-// and runs the task again.
+// throughGate runs a task that may move slots on the leader loop. While a gate is shut, it waits outside that loop, and then
+// runs the task again.
 func (g *moveGate) throughGate(ctx context.Context, run func(ctx context.Context, passed string) ([]byte, error)) ([]byte, error) {
-	answer, err := onLeader(ctx, g.base, func(ctx context.Context) ([]byte, error) { return run(ctx, "") })
-	shut, waits := errors.AsType[shutGate](err)
-	if !waits {
-		return answer, err
-	}
+	waiting, cancel := untilAnswerIsDue(ctx)
+	defer cancel()
 
-	heir, err := g.await(ctx, slot.Default, shut.heirs)
-	if err != nil {
-		return nil, err
+	for passed := ""; ; {
+		answer, err := onLeader(ctx, g.base, func(ctx context.Context) ([]byte, error) { return run(ctx, passed) })
+		shut, ofDefault := errors.AsType[shutGate](err)
+
+		switch {
+		case ofDefault:
+			if passed, err = g.await(waiting, slot.Default, shut.heirs); err != nil {
+				return nil, refuseUnproven(err)
+			}
+		case !errors.Is(err, errUnproven):
+			return answer, err
+		default:
+			end, _ := waiting.Deadline()
+			if time.Until(end) < yieldPatience || !notify.Sleep(waiting, leaderInterval) {
+				return nil, fmt.Errorf("%w: %v", ErrRefused, err)
+			}
+			passed = ""
+		}
 	}
-	return onLeader(ctx, g.base, func(ctx context.Context) ([]byte, error) { return run(ctx, heir) })
+}
+
+// untilAnswerIsDue returns a context that ends shortly before a request's, so that its caller learns why it has failed.
+func untilAnswerIsDue(ctx context.Context) (context.Context, context.CancelFunc) {
+	limit := maxGateWait
+	if deadline, set := ctx.Deadline(); set {
+		left := time.Until(deadline)
+		limit = min(limit, left-min(left/4, time.Second))
+	}
+	return context.WithTimeout(ctx, limit)
+}
+
+// refuseUnproven returns the answer to an operator whose move has waited in vain.
+func refuseUnproven(why error) error {
+	return fmt.Errorf("%w: nothing was moved, because %w; see: ipvs-ha status sync", ErrRefused, why)
 }
 
 // postponed returns f as it stands while the gate is shut for the reason err.

@@ -228,6 +228,7 @@ func TestAStopGoesToTheHeirThatHasPassed(t *testing.T) {
 func TestGroupsWaitAtTheGate(t *testing.T) {
 	for name, begin := range map[string]func(e *estate, d1, d2 *running){
 		"transfer": func(e *estate, _, d2 *running) { _ = d2.TransferGroup(e.t.Context(), "a", "d2") },
+		"removal":  func(e *estate, _, d2 *running) { _ = d2.RemoveMember(e.t.Context(), "d1") },
 		"drain":    func(e *estate, d1, _ *running) { e.change("a", func(g *Group) { g.Fitness = patientDrained }, d1) },
 		"stop":     func(e *estate, d1, _ *running) { d1.AwaitHeirs(e.t.Context()); d1.Leave() },
 		"failback": func(e *estate, d1, d2 *running) {
@@ -263,8 +264,28 @@ func TestGroupsWaitAtTheGate(t *testing.T) {
 					if owner, _ := e.watches["a"].held(); owner != "d2" {
 						t.Errorf("%q still owns the group", owner)
 					}
+					if name == "removal" {
+						if <-d1.done; errors.Is(d1.err, ErrRemoved) {
+							d1.err = nil
+						}
+					}
 				})
 			})
 		}
 	}
+}
+
+func TestAStopPassesOverNoFitterHeir(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		p, c, w, nodes := gated(t)
+		c.give(impatient, nodes[2])
+		time.Sleep(2 * settledInterval)
+		p.deafen(nodes[1])
+		time.AfterFunc(3*time.Second, func() { p.deafen() })
+
+		nodes[0].AwaitHeirs(t.Context())
+		nodes[0].Leave()
+		awaitHolder(t, w, nodes[0].cfg.Node, nodes)
+		w.mustHaveHad(t, nodes[0], nodes[1])
+	})
 }

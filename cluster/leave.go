@@ -39,16 +39,21 @@ func (n *Node) AwaitHeirs(ctx context.Context) {
 
 // awaitHeir is AwaitHeirs for one slot. It returns why the gate is still shut when ctx ends.
 func (n *Node) awaitHeir(ctx context.Context, id slot.ID) error {
+	var absent []string
 	for {
-		changed, heirs := n.gate.changed.Next(), n.lastHeirs(id)
-		if len(heirs) == 0 {
+		changed, heirs := n.gate.changed.Next(), n.lastHeirs(id, absent)
+		if len(heirs) == 0 || !n.gate.patient(id != slot.Default).Has(id) {
 			return nil
 		}
 
 		heir, err := n.gate.choose(id, heirs)
-		if err == nil {
+		if err == nil && n.gate.hasProven(id, heir) {
 			n.awaitMajority(ctx, id, heir)
 			return nil
+		}
+		if err == nil {
+			absent = append(absent, heirs...)
+			continue
 		}
 
 		select {
@@ -65,7 +70,7 @@ func (n *Node) awaitMajority(ctx context.Context, id slot.ID, heir string) {
 	ctx, cancel := context.WithTimeout(ctx, n.forwarder.leaderTimeout())
 	defer cancel()
 
-	for n.gate.hasProven(id, heir) && n.gate.patient(id != slot.Default).Has(id) {
+	for n.gate.patient(id != slot.Default).Has(id) {
 		held := n.raft.isLeader()
 		if id != slot.Default {
 			held = n.mover.runner.Status(id).Phase == lease.Held && n.mover.runner.Word(heir, id).Able
@@ -77,8 +82,9 @@ func (n *Node) awaitMajority(ctx context.Context, id slot.ID, heir string) {
 }
 
 // lastHeirs returns the ids of the other voting directors in the order in which they should get a slot, by their last
-// hellos. Those that have not answered come last, because they may have started since.
-func (n *Node) lastHeirs(id slot.ID) (heirs []string) {
+// hellos. It leaves out the absent ones, and those that are less fit than the first: a proof would not make up for their
+// faults. One that has not answered may have started since, and counts as the least fit.
+func (n *Node) lastHeirs(id slot.ID, absent []string) (heirs []string) {
 	answers, claims := n.book.lastAnswers(), map[string]helloGroup{}
 	others, _ := n.raft.otherVoters()
 	for _, s := range others {
@@ -90,13 +96,16 @@ func (n *Node) lastHeirs(id slot.ID) (heirs []string) {
 			claim = helloGroup{Fitness: Fitness{Class: lease.MaxClass}}
 		}
 
-		if e := n.raft.member(s); !e.Witness && !claim.Fitness.Barred {
+		if e := n.raft.member(s); !e.Witness && !claim.Fitness.Barred && !slices.Contains(absent, e.ID) {
 			claim.Told = nil // a stop takes the fitness of this moment
 			heirs, claims[e.ID] = append(heirs, e.ID), claim
 		}
 	}
 
 	slices.SortFunc(heirs, func(a, b string) int { return cmp.Or(claims[a].before(claims[b]), cmp.Compare(a, b)) })
+	if lessFit := slices.IndexFunc(heirs, func(id string) bool { return claims[heirs[0]].Fitness.Fitter(claims[id].Fitness) }); lessFit >= 0 {
+		heirs = heirs[:lessFit]
+	}
 	return heirs
 }
 

@@ -38,11 +38,16 @@ func (d *Director) explainedFitness(h *eligibility) cluster.Fitness {
 	if h.isLastResort(d.programs()) || f.Failed != nil && !h.active {
 		f.Preference = 0
 	}
-	f.Patient = h.active && servesWell(f) && d.connections.Compares(d.replica.State().Table())
+	f.Patient = h.active && servesWell(f) && !h.awaitsVIPs() && d.connections.Compares(d.replica.State().Table())
 	return f
 }
 
 // servesWell reports whether an owner with fitness f has no fault that costs clients. A drain and an optional check do not.
 func servesWell(f cluster.Fitness) bool {
 	return !f.Barred && !f.Dead && fault.Class(f.Class)&^(fault.ClassDrained|fault.ClassNotSynced) == 0
+}
+
+// awaitsVIPs reports whether none of the slot's VIPs has started, and new ones wait. Their connections are then elsewhere.
+func (h *eligibility) awaitsVIPs() bool {
+	return h.placed != nil && h.placed.Count(h.slot) == 0 && len(h.placed.Waiting)+h.placed.Undecided > 0
 }

@@ -26,7 +26,8 @@ func (m *Machine) Give(id slot.ID, heir, why string) bool {
 	return ok
 }
 
-// Heirs returns the ids of the other directors that are able to get a slot in a planned move, the best first.
+// Heirs returns the ids of the other directors that are able to get a slot in a planned move, the best first. None
+// is less fit than that one.
 func (m *Machine) Heirs(id slot.ID) []string {
 	m.now = m.cfg.Now()
 	return m.heirs(&m.groups[id], anyone)
@@ -38,15 +39,15 @@ func anyone(*director) bool { return true }
 func (m *Machine) heirs(g *group, pass func(*director) bool) (ids []string) {
 	for {
 		id := m.bestOf(g, func(d *director) bool { return pass(d) && !slices.Contains(ids, d.id) })
-		if id == "" {
+		if id == "" || len(ids) > 0 && m.director(ids[0]).word(g.Slot).Fitness.Fitter(m.director(id).word(g.Slot).Fitness) {
 			return ids
 		}
 		ids = append(ids, id)
 	}
 }
 
-// Choose returns the one of heirs to which a slot may move now, or "". See Config.Choose.
-func (m *Machine) Choose(id slot.ID, heirs []string) string {
+// choose returns the one of heirs to which a slot may move now, or "". See Config.Choose.
+func (m *Machine) choose(id slot.ID, heirs []string) string {
 	switch {
 	case len(heirs) == 0:
 		return ""
@@ -91,9 +92,9 @@ func (m *Machine) handOver(g *group) {
 	}
 	switch {
 	case g.move.Heir == "" && own.Class == lease.WitnessClass:
-		m.name(g, m.Choose(g.Slot, m.heirs(g, anyone)), own.Bounded().Why())
+		m.name(g, m.choose(g.Slot, m.heirs(g, anyone)), own.Bounded().Why())
 	case g.move.Heir == "" && own.Class != 0 && m.now >= g.retry && !m.awaitsAnswers(g):
-		if id := m.Choose(g.Slot, m.heirs(g, helps)); id != "" {
+		if id := m.choose(g.Slot, m.heirs(g, helps)); id != "" {
 			m.name(g, id, own.Bounded().Why())
 			g.helps = true
 		}

@@ -44,7 +44,7 @@ func (g *Groups) Vacant(id slot.ID) bool {
 	return readLease(g.Runner, func(*lease.Machine) bool { return g.leases.Vacant(id) })
 }
 
-// Heirs returns the ids of the other directors that could take the group now, the best first.
+// Heirs returns the ids of the other directors that could take the group now; see grouplease.Machine.Heirs.
 func (g *Groups) Heirs(id slot.ID) []string {
 	return readLease(g.Runner, func(*lease.Machine) []string { return g.leases.Heirs(id) })
 }
@@ -90,8 +90,8 @@ func (g *Groups) Yield(why string) (kept []string, moving bool) {
 			heirs := g.leases.Heirs(o.Slot)
 			underWay := s.Heir != "" || s.Phase != lease.Held
 			moving = moving || underWay || len(heirs) > 0
-			if !underWay && why != "" {
-				g.leases.Give(o.Slot, g.leases.Choose(o.Slot, heirs), why)
+			if len(heirs) > 0 && why != "" {
+				g.leases.Give(o.Slot, heirs[0], why)
 			}
 		}
 	})
