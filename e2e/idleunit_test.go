@@ -155,6 +155,10 @@ func TestUnitThatAScriptMakesInAnUpgrade(t *testing.T) {
 	}
 	p.d1.program = released(t, beforeDeadlines)
 	p.d2.program = p.d1.program
+	for _, n := range p.nodes { // with this hook, a clean stop leaves no record of the hooks
+		n.config = strings.Replace(n.config, "wait_for_standby:", "stop: [/bin/true], wait_for_standby:", 1)
+		n.configure()
+	}
 	p.begin()
 	p.d1.awaitCheck()
 

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,7 +26,8 @@ func (h *seeingHost) lastSight() (s sight) {
 }
 
 // TestStandbyReadiness plays steps that each last 5 s. "=CODE" expects that remark, and "=" none. In "start", the hook
-// brings the program up. "restart" replaces the agent, and "upgrade" does so without a record.
+// brings the program up. "restart" replaces the agent, and "upgrade" does so without a record. The hook is a script
+// until "plain-hook".
 func TestStandbyReadiness(t *testing.T) {
 	sights := map[string]sight{
 		"runs":    {},
@@ -80,6 +83,11 @@ func TestStandbyReadiness(t *testing.T) {
 		"that owner's program dies":                         "runs restart own yield died =start-failed",
 		"an upgraded standby":                               "missing upgrade =idle-unit restart =idle-unit masked =unit-masked",
 		"its start fails":                                   "missing upgrade own yield =unit-unloadable,start-failed",
+		"an upgrade with a plain start":                     "plain-hook missing upgrade =unit-unloadable",
+		"a plain start of a running unit":                   "plain-hook runs restart own masked-by-boot =unit-masked",
+		"the script gives way to a plain start":             "runs restart own plain-hook yield missing =unit-unloadable",
+		"a new host":                                        "missing new-host =unit-unloadable",
+		"a check that is added to a used host":              "untracked upgrade missing tracked restart =unit-unloadable",
 		"its unit is removed later":                         "upgrade = missing =unit-unloadable",
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -89,10 +97,16 @@ func TestStandbyReadiness(t *testing.T) {
 			object := Object{Unit: "a.service", OwnerOnly: true, Groups: ipvs.GroupNamesOf("a")}
 			var tracker *Tracker
 			stop, dir := func() {}, t.TempDir()
-			restart := func(mayHaveWorked bool) {
+			var plain atomic.Bool
+			tracked := true
+			restart := func(usedBefore bool) {
 				stop()
 				synctest.Wait()
-				tracker = New(Config{Objects: []Object{object}, DataDir: dir, MayHaveWorked: func(Object) bool { return mayHaveWorked }})
+				c := Config{DataDir: dir, UsedBefore: usedBefore, MayPrepare: func(Object) bool { return !plain.Load() }}
+				if tracked {
+					c.Objects = []Object{object}
+				}
+				tracker = New(c)
 				tracker.look = func(_ Object, wake notify.Ping) looker { h.change(func() { h.wake = wake }); return h }
 				ctx, cancel := context.WithCancel(t.Context())
 				stop = cancel
@@ -116,7 +130,7 @@ func TestStandbyReadiness(t *testing.T) {
 					time.Sleep(time.Second)
 					show(sights["runs"])
 					tracker.SetOwned(map[string]Start{"a": {Began: began, Ended: time.Now()}})
-				case "restart", "stopped-by-boot", "missing-by-boot":
+				case "restart", "stopped-by-boot", "missing-by-boot", "masked-by-boot":
 					owns = false
 					if state, boots := strings.CutSuffix(step, "-by-boot"); boots {
 						stop()
@@ -124,9 +138,13 @@ func TestStandbyReadiness(t *testing.T) {
 						show(sights[state])
 					}
 					restart(true)
-				case "upgrade":
+				case "upgrade", "new-host":
 					dir = t.TempDir()
-					restart(true)
+					restart(step == "upgrade")
+				case "plain-hook":
+					plain.Store(true)
+				case "tracked", "untracked":
+					tracked = step == "tracked"
 				case "yield-and-reset":
 					owns = false
 					tracker.SetOwned(nil)
@@ -171,7 +189,7 @@ func TestStandbyReadiness(t *testing.T) {
 				if got := strings.Join(codes, ","); expects && got != want {
 					t.Errorf("%s, step %d: %q, want %q", name, i+1, got, want)
 				}
-				if !owns && (len(tracker.Faults()) > 0 || !tracker.States(netip.Addr{})[0].Idle) {
+				if !owns && (len(tracker.Faults()) > 0 || slices.ContainsFunc(tracker.States(netip.Addr{}), func(s State) bool { return !s.Idle })) {
 					t.Errorf("%s, step %d: the standby has %v, %+v", name, i+1, tracker.Faults(), tracker.States(netip.Addr{}))
 				}
 			}

@@ -34,7 +34,7 @@ type memory struct {
 	// StartsFrom has the states from which the hook has started the unit.
 	StartsFrom []rest `json:"starts_from,omitempty"`
 	// Presumed is the state in which the unit rests, if the agent has missed all its starts. That happens if it was
-	// already running when it was first tracked, or if an older release has started it.
+	// already running when it was first tracked, or if an older release has started it. See Config.MayPrepare.
 	Presumed rest `json:"presumed,omitempty"`
 }
 
@@ -53,12 +53,13 @@ func (m memory) presumes(r rest) bool {
 func (m *memory) fail(in rest) { m.FailedIn, m.Presumed = in, "" }
 
 // cameUp records that a unit runs on the owner. from is empty if the agent has not seen the hook start it.
-func (m *memory) cameUp(from rest) {
-	switch {
-	case from != "" && !m.proves(from):
+func (m *memory) cameUp(from rest, mayPrepare bool) {
+	if from != "" && !m.proves(from) {
 		m.StartsFrom = append(slices.Clip(m.StartsFrom), from)
-		m.Presumed = ""
-	case len(m.StartsFrom) == 0:
+	}
+
+	m.Presumed = ""
+	if len(m.StartsFrom) == 0 && mayPrepare {
 		m.Presumed = restUnseen
 	}
 }
@@ -96,7 +97,7 @@ func (t *Tracker) learnAsOwner(e *entry, starting bool) {
 		}
 
 		if s.problem == "" && e.Unit != "" {
-			p.cameUp(p.rest)
+			p.cameUp(p.rest, t.mayPrepare(e.Object))
 		}
 	})
 }

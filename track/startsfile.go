@@ -46,7 +46,7 @@ func readStarts(path string) (stored map[string]memory, err error) {
 }
 
 // recall gives the first entries what an earlier run has stored, and returns that.
-func (t *Tracker) recall(mayHaveWorked func(Object) bool) map[string]memory {
+func (t *Tracker) recall(usedBefore bool) map[string]memory {
 	stored, err := readStarts(t.startsPath)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		t.log.Warn("cannot read how the last starts of programs have ended; a failed one is forgotten", "file", t.startsPath, "error", err)
@@ -57,15 +57,14 @@ func (t *Tracker) recall(mayHaveWorked func(Object) bool) map[string]memory {
 			continue
 		}
 		e.past.memory = stored[e.ID()]
-		if err != nil && e.Unit != "" && mayHaveWorked != nil && mayHaveWorked(e.Object) {
+		if err != nil && usedBefore && e.Unit != "" && t.mayPrepare(e.Object) {
 			e.past.Presumed = restUnseen
 		}
 	}
 	return stored
 }
 
-// memories returns what belongs into the file. An empty memory has its entry too, because a missing file means that
-// the past is unknown.
+// memories returns what belongs into the file.
 func (t *Tracker) memories() map[string]memory {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -78,12 +77,13 @@ func (t *Tracker) memories() map[string]memory {
 	return all
 }
 
-// store keeps the file current until ctx is done. Nothing else waits for the disk.
+// store keeps the file current until ctx is done. Nothing else waits for the disk. It writes the file even without
+// a memory, because a missing one means that the past is unknown.
 func (t *Tracker) store(ctx context.Context) {
 	for failed := false; ; {
 		stopping := ctx.Err() != nil
 		var retry <-chan time.Time
-		if all := t.memories(); !maps.EqualFunc(all, t.stored, memory.equal) {
+		if all := t.memories(); t.stored == nil || !maps.EqualFunc(all, t.stored, memory.equal) {
 			err := t.writeStarts(ctx, all)
 			if err == nil {
 				t.stored = all

@@ -29,9 +29,11 @@ type Config struct {
 
 	// DataDir is where the outcomes of the starts of programs with OwnerOnly outlast the process. Empty: they do not.
 	DataDir string
-	// MayHaveWorked reports whether a hook may have started the unit of an object before DataDir had such a record. The
-	// state in which that unit rests is then no fault. nil: never.
-	MayHaveWorked func(Object) bool
+	// UsedBefore says that an earlier agent has run with DataDir. It may have started programs without leaving such a record.
+	UsedBefore bool
+	// MayPrepare reports whether what starts the unit of an object may first create, unmask or correct it. If the tracker
+	// has missed all its starts, the state in which that unit rests is then no fault. It must not block. nil: never.
+	MayPrepare func(Object) bool
 }
 
 // Tracker watches objects while Run is running. Its methods are safe for concurrent use, and Faults never blocks.
@@ -41,6 +43,8 @@ type Tracker struct {
 	flags     func(name string) (flags net.Flags, exists bool, err error)
 	subscribe func(ctx context.Context, changed notify.Ping) error
 	look      func(o Object, wake notify.Ping) looker
+
+	mayPrepare func(Object) bool
 
 	wanted  notify.Change // entries or trial has changed
 	checked notify.Change // an entry was checked for the first time
@@ -78,12 +82,16 @@ func New(c Config) *Tracker {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
+	if c.MayPrepare == nil {
+		c.MayPrepare = func(Object) bool { return false }
+	}
 	c.Probes.Logger = c.Logger
 	t := &Tracker{probes: c.Probes, log: c.Logger, flags: interfaceFlags, subscribe: subscribeInterfaces, look: newLooker, learned: notify.NewPing()}
+	t.mayPrepare = c.MayPrepare
 	t.Set(c.Objects)
 	if c.DataDir != "" {
 		t.startsPath = filepath.Join(c.DataDir, startsFile)
-		t.stored = t.recall(c.MayHaveWorked)
+		t.stored = t.recall(c.UsedBefore)
 	}
 	return t
 }

@@ -2,7 +2,7 @@ package hooks
 
 import (
 	"maps"
-	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -40,16 +40,44 @@ func (h *Hooks) Programs(remarks []fault.Fault) (list []fault.Fault) {
 	return list
 }
 
-// MayHaveWorked returns track.Config.MayHaveWorked. It holds if an earlier agent has run the hooks of the object, unless
-// they call systemctl themselves, which cannot start a missing unit. Use it before Run, which writes the records.
-func MayHaveWorked(cfg configs.Config) func(track.Object) bool {
+// MayPrepare returns track.Config.MayPrepare for the newest settings.
+func MayPrepare(settings func() *configs.Config) func(track.Object) bool {
 	return func(o track.Object) bool {
-		return slices.ContainsFunc(groupsWithHooks(cfg.Hooks), func(group string) bool {
-			_, err := os.Stat(recordPath(cfg.DataDir, group))
-			own, concerned := cfg.Hooks.For(group), fault.Fault{Subject: fault.Subject{Groups: o.Groups}}.CountsFor(group)
-			return err == nil && concerned && starts(own) && !activeMentions("systemctl")(own)
-		})
+		hooks := settings().Hooks
+		var commands [][]string
+		for _, group := range groupsWithHooks(hooks) {
+			if (fault.Fault{Subject: fault.Subject{Groups: o.Groups}}).CountsFor(group) {
+				commands = append(commands, hooks.For(group).Of(onActive)...)
+			}
+		}
+
+		if len(commands) == 0 { // the reader of a FIFO may start the program instead
+			return len(hooks.FIFOs) > 0
+		}
+		return slices.ContainsFunc(commands, func(command []string) bool { return !onlyStarts(command) })
 	}
+}
+
+var (
+	// launcher matches the words that may precede a program without doing anything else, as in "env A=1" and "sh -c".
+	launcher = regexp.MustCompile(`^((.*/)?(env|sudo|exec|sh|bash)|-[\w-]+|\w+=[\w/.:=-]*)$`)
+	// plainStart matches a call that cannot bring up a unit that is missing, masked or invalid.
+	plainStart = regexp.MustCompile(`^([\w/]*/)?systemctl( -[\w=-]+)* (start|restart|reload)( [\w@:.=\\-]+)+$`)
+)
+
+// onlyStarts reports whether a command is certain to be a plain systemctl start, restart or reload.
+func onlyStarts(command []string) bool {
+	line := strings.NewReplacer("&&", ";", "\n", ";").Replace(strings.Join(command, " "))
+	for call := range strings.SplitSeq(strings.Trim(line, "; "), ";") {
+		words := strings.Fields(call)
+		for len(words) > 0 && launcher.MatchString(words[0]) {
+			words = words[1:]
+		}
+		if !plainStart.MatchString(strings.Join(words, " ")) {
+			return false
+		}
+	}
+	return true
 }
 
 // follows reports whether a program follows the VIPs.

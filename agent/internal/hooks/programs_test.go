@@ -68,26 +68,44 @@ func TestUnitThatTheHookMakes(t *testing.T) {
 	}
 }
 
-func TestOnlyAScriptThatHasRunMayHaveMadeAUnit(t *testing.T) {
-	for command, want := range map[string]bool{"/usr/local/bin/script": true, "/usr/bin/systemctl": false} {
-		synctest.Test(t, func(t *testing.T) {
-			h := newHookHost(t, t.TempDir())
-			h.cfg.Hooks.Active = []string{command}
-			unit := track.Object{Unit: "a.service"}
-			if MayHaveWorked(h.cfg)(unit) {
-				t.Errorf("%s may have worked on a new host", command)
-			}
+func TestOnlyAPlainStartCannotPrepareAUnit(t *testing.T) {
+	shell := func(line string) [][]string { return [][]string{{"/bin/sh", "-c", line}} }
+	for _, c := range []struct {
+		commands [][]string
+		want     bool
+	}{
+		{[][]string{{"/usr/bin/systemctl", "start", "a"}}, false},
+		{[][]string{{"/bin/systemctl", "--no-block", "restart", "a@1.service", "b"}, {"/bin/systemctl", "reload", "nginx"}}, false},
+		{[][]string{{"/usr/bin/env", "XDG_RUNTIME_DIR=/run/user/0", "systemctl", "--user", "start", "a"}}, false},
+		{[][]string{{"/usr/bin/sudo", "-n", "systemctl", "start", "a"}}, false},
+		{shell("systemctl start a && systemctl reload b\n"), false},
 
-			h.start()
-			time.Sleep(10 * time.Second)
-			h.stop()
-			if got := MayHaveWorked(h.cfg)(unit); got != want {
-				t.Errorf("%s may have worked: %t", command, got)
-			}
-			if unit.Groups = ipvs.GroupNamesOf("web"); MayHaveWorked(h.cfg)(unit) {
-				t.Errorf("%s may have worked for another group", command)
-			}
-		})
+		{[][]string{{"/usr/local/bin/app-up"}}, true},
+		{[][]string{{"/usr/local/bin/app-up"}, {"/bin/systemctl", "reload", "nginx"}}, true},
+		{[][]string{{"/bin/systemctl", "reload", "nginx"}, {"/usr/local/bin/app-up"}}, true},
+		{[][]string{{"/usr/local/bin/my-systemctl", "start", "a"}}, true},
+		{[][]string{{"/usr/local/bin/prepare", "systemctl", "start", "a"}}, true},
+		{[][]string{{"/bin/systemctl", "enable", "--now", "/srv/a.service"}}, true},
+		{[][]string{{"/bin/sh", "/srv/app-up"}}, true},
+		{shell("systemctl link /srv/a.service && systemctl start a"), true},
+		{shell("systemctl start a || app-up"), true},
+		{shell("systemctl start a\napp-up"), true},
+		{shell("systemctl start $(make-unit)"), true},
+	} {
+		var cfg configs.Config
+		mayPrepare := MayPrepare(func() *configs.Config { return &cfg })
+		cfg.Hooks.Active, cfg.Hooks.Then = c.commands[0], map[string][][]string{onActive: c.commands[1:]}
+		if got := mayPrepare(track.Object{Unit: "a.service"}); got != c.want {
+			t.Errorf("%q may prepare the unit: %t", c.commands, got)
+		}
+
+		other := track.Object{Unit: "a.service", Groups: ipvs.GroupNamesOf("web")}
+		if mayPrepare(other) {
+			t.Errorf("%q may prepare the unit of another group", c.commands)
+		}
+		if cfg.Hooks.FIFOs = []configs.FIFO{{}}; !mayPrepare(other) {
+			t.Error("the reader of a FIFO cannot prepare a unit")
+		}
 	}
 }
 

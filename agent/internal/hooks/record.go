@@ -33,16 +33,12 @@ type record struct {
 	log    *slog.Logger
 }
 
-func recordPath(dir, group string) string {
-	if group == slot.DefaultName {
-		return filepath.Join(dir, recordFile)
-	}
-	return filepath.Join(dir, recordFile+"-"+group)
-}
-
 // openRecord reads what a previous run of the agent left in the data directory for a group.
 func openRecord(dir, group string, log *slog.Logger) record {
-	r := record{path: recordPath(dir, group), stored: true, log: log}
+	r := record{path: filepath.Join(dir, recordFile), stored: true, log: log}
+	if group != slot.DefaultName {
+		r.path += "-" + group
+	}
 	if id, err := os.ReadFile("/proc/sys/kernel/random/boot_id"); err == nil {
 		r.boot = strings.TrimSpace(string(id))
 	}
