@@ -125,7 +125,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	names := func() []string { return hooks.PublicNames(settings.Get(), node.State()) }
 	b.tracker = track.New(track.Config{
 		Objects: trackedObjects(cfg), Probes: proberConfig(cfg, node.ID(), r, names), Logger: log.With("part", "track"),
-		DataDir: cfg.DataDir, MayHaveWorked: hooks.MayHaveWorked(cfg),
+		DataDir: cfg.DataDir, UsedBefore: e.Former() > 0, MayPrepare: hooks.MayPrepare(settings.Get),
 	})
 	b.attacher = attach.New(cfg, b.path, current, node.State, log.With("part", "attach"))
 	b.sweeper = staleconns.New(staleconns.Config{
