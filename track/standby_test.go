@@ -69,6 +69,7 @@ func TestStandbyReadiness(t *testing.T) {
 		"the owner loses its power":                         "own stopped restart =start-failed",
 		"a hook that resets the unit":                       "own fails yield-and-reset =start-failed",
 		"two early ends around a restart":                   "brief restart = brief =start-failed",
+		"a long run that ends in a power loss":              "brief start stopped-by-boot brief =",
 		"a hook that makes the unit":                        "missing =unit-unloadable start yield missing = restart = masked =unit-masked",
 		"a hook that unmasks it":                            "masked start yield masked = restart = invalid =unit-unloadable",
 		"a hook that corrects it":                           "invalid start yield invalid =",

@@ -96,17 +96,26 @@ func (t *Tracker) learnAsOwner(e *entry, starting bool) {
 			p.FailedIn = ""
 		}
 
+		if s.problem == "" && !t.excused(e) && !t.young(e) {
+			p.DiedYoung = false
+		}
 		if s.problem == "" && e.Unit != "" {
 			p.cameUp(p.rest, t.mayPrepare(e.Object))
 		}
 	})
 }
 
+// young reports whether the program of e has not worked for startTime after its hook.
+func (t *Tracker) young(e *entry) bool {
+	counting, _ := t.due(e)
+	return slices.ContainsFunc(counting, func(group string) bool { return e.until.Sub(t.owned[group].Ended) < startTime })
+}
+
 // judgeStart remembers whether the program of e has come up in the tenure that is ending. One that ends just after its
 // start may have crashed by chance, so that counts only the second time in a row.
 func (t *Tracker) judgeStart(e *entry) {
 	counting, _ := t.due(e)
-	young := slices.ContainsFunc(counting, func(group string) bool { return e.until.Sub(t.owned[group].Ended) < startTime })
+	young := t.young(e)
 	t.learn(e, func(p *past) {
 		switch cameUp := !e.until.IsZero(); {
 		case cameUp && e.last.problem == "":
