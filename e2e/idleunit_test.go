@@ -199,6 +199,23 @@ func TestUnitWhoseRestartFails(t *testing.T) {
 	}
 }
 
+// TestUnitWhoseRestartFailsAfterTheMove has a hook standby that is too slow to cancel the restart.
+func TestUnitWhoseRestartFailsAfterTheMove(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.Full)
+	p := newUnitPair(t, appUnit+"Restart=always\nRestartSec=1\n", startApp, "sleep 4\n"+stopApp)
+	for _, n := range p.nodes {
+		n.config = strings.Replace(n.config, "owner_only: true", "owner_only: true, on_crash: move", 1)
+	}
+	p.begin()
+	p.d1.awaitCheck()
+	time.Sleep(3 * time.Second) // an earlier end could count as a failed start by itself
+
+	must(t, os.WriteFile(p.d1.dir+".broken", nil, 0o600))
+	p.managers[p.d1].systemctl("kill --signal=KILL app")
+	p.awaitProgram(p.d2)
+	p.d1.awaitFault("start-failed")
+}
+
 // TestUnitThatOnlyGroupsOthers has units like those of Debian 12's postfix and openvpn.
 func TestUnitThatOnlyGroupsOthers(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.Full)

@@ -31,6 +31,8 @@ type past struct {
 	rest rest
 	// lastFailed is the failedStart of the last look in either role.
 	lastFailed bool
+	// restarting says that the program has gone down on the owner, and that its unit has not come to rest since.
+	restarting bool
 	// sockets has the first at which the program has last listened.
 	sockets []host.Socket
 	// passed says that any attempt has passed. Unlike the others, it is also kept for objects without OwnerOnly.

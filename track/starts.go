@@ -84,6 +84,7 @@ func (t *Tracker) learnAsOwner(e *entry, starting bool) {
 		refused := s.failedStart && (!p.lastFailed || tried && t.startHasFailed(e))
 		neverUp := tried && !t.excused(e) && e.cause != "" && e.until.IsZero()
 		p.lastFailed = s.failedStart
+		p.restarting = !e.until.IsZero() && s.inTransit()
 		if !starting { // the hook takes the unit through other states
 			p.rest = s.rest()
 		}
@@ -129,8 +130,8 @@ func (t *Tracker) judgeStart(e *entry) {
 	})
 }
 
-// learnAsStandby adds a look that follows another. It never counts a failure: a program that needs the VIPs cannot start
-// on a standby, as when its unit is enabled and the host boots.
+// learnAsStandby adds a look that follows another. The only failure that it counts is that of a restart which dates from
+// the tenure. A program that needs the VIPs cannot start on a standby, as when its unit is enabled and the host boots.
 func (p *past) learnAsStandby(before, now standbyLook) {
 	state := now.rest()
 	p.rest, p.lastFailed = state, now.failedStart
@@ -140,6 +141,14 @@ func (p *past) learnAsStandby(before, now standbyLook) {
 	installed := p.FailedIn.unloadable() && !p.proves(p.FailedIn) && state == restStopped && now.stopped
 	if runs || reset || installed {
 		p.FailedIn = ""
+	}
+
+	switch {
+	case p.restarting && now.failedStart:
+		p.fail(state)
+		p.restarting = false
+	case runs, now.stopped, now.failed:
+		p.restarting = false
 	}
 
 	if p.Presumed == restUnseen && state != "" && now.lasts() { // the hook standby may take several steps

@@ -57,6 +57,9 @@ func (s sight) rest() rest {
 	return cmp.Or(s.idle, restStopped)
 }
 
+// inTransit reports whether a unit is on its way down or up.
+func (s sight) inTransit() bool { return s.rest() == restStopped && !s.failed && !s.stopped }
+
 // A doubt says why a result may be wrong. Without a message, there is none.
 type doubt struct {
 	message, remedy string
