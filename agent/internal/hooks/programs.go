@@ -29,7 +29,8 @@ func (h *Hooks) Programs(remarks []fault.Fault) (list []fault.Fault) {
 			continue
 		case f.Code == fault.UnitMasked && some(starts) && !some(activeMentions("systemctl")):
 			f.Code, f.Remedy = fault.UnitInDoubt, "unless the script of the hook active unmasks it, "+f.Remedy
-		case f.Code == fault.StartFailed && f.Remedy == "" && !some(starts):
+		case f.Code == fault.StartFailed && f.Remedy == "" && (!some(starts) || h.haveFailed(groups)):
+			// The usual remedy, "hooks run", clears the fault only after a hook standby that succeeds.
 			f.Remedy = "repair the program there, and try it: ipvs-ha transfer NODE"
 		}
 		list = append(list, f)
@@ -99,6 +100,11 @@ func activeMentions(text string) func(configs.Hooks) bool {
 	return func(h configs.Hooks) bool {
 		return slices.ContainsFunc(slices.Concat(h.Of(onActive)...), func(word string) bool { return strings.Contains(word, text) })
 	}
+}
+
+// haveFailed reports whether the last hook of one of these groups has failed.
+func (h *Hooks) haveFailed(groups []string) bool {
+	return slices.ContainsFunc(h.runners(), func(r *roleRunner) bool { return slices.Contains(groups, r.group) && r.fault.Load() != nil })
 }
 
 // haveStopped reports whether the hooks standby of these groups have done all that they can.

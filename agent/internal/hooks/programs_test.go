@@ -1,7 +1,9 @@
 package hooks
 
 import (
+	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -106,6 +108,24 @@ func TestOnlyAPlainStartCannotPrepareAUnit(t *testing.T) {
 		if cfg.Hooks.FIFOs = []configs.FIFO{{}}; !mayPrepare(other) {
 			t.Error("the reader of a FIFO cannot prepare a unit")
 		}
+	}
+}
+
+func TestFailedStartHasARemedyIfStandbyFails(t *testing.T) {
+	for _, err := range []error{nil, errors.New("exit status 5")} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHookHost(t, t.TempDir())
+			h.commands.errs = map[string]error{configs.CommandName(h.cfg.Hooks.Standby): err}
+			h.start()
+			defer h.stop()
+			time.Sleep(10 * time.Second)
+			synctest.Wait()
+
+			remedy := h.hooks.Programs([]fault.Fault{{Code: fault.StartFailed}})[0].Remedy
+			if strings.Contains(remedy, "ipvs-ha transfer") != (err != nil) {
+				t.Errorf("after a hook standby with the error %v, the remedy is %q", err, remedy)
+			}
+		})
 	}
 }
 
