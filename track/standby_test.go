@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -221,4 +222,21 @@ func TestProgramMayLingerAfterItsStop(t *testing.T) {
 			t.Errorf("before 3 s: %v; afterwards: %v", early, late)
 		}
 	})
+}
+
+func TestInvertedUnitGetsNoNote(t *testing.T) {
+	for _, invert := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			tracker := New(Config{Objects: []Object{{Unit: "a.target", Invert: invert}}})
+			tracker.look = func(Object, notify.Ping) looker {
+				return &seeingHost{sight: sight{doubt: doubt{message: "it only groups others", code: fault.UnitGroups}}}
+			}
+			run(t, tracker)
+			time.Sleep(time.Minute)
+			synctest.Wait()
+			if remarks := tracker.Remarks(); (len(remarks) == 0) != invert {
+				t.Errorf("invert: %t: %v", invert, remarks)
+			}
+		})
+	}
 }
