@@ -3,7 +3,6 @@ package ruleset
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"math"
 	"strings"
 
@@ -41,31 +40,10 @@ func (m *Marks) Sets(mark uint32, ipv6 bool) (named, possible bool) {
 }
 
 // A MarkReader is like a Reader for Marks.
-type MarkReader struct {
-	socket     socket
-	generation uint32
-	last       *Marks
-}
-
-// Close releases the MarkReader's socket.
-func (r *MarkReader) Close() { r.socket.close() }
+type MarkReader struct{ cached[Marks] }
 
 // Read returns the marks: the same as before, unless there was a transaction since.
-func (r *MarkReader) Read() (*Marks, error) {
-	var generation uint32
-	err := r.socket.ask(unix.NFT_MSG_GETGEN, 0, unix.NFPROTO_UNSPEC, nil, func(_ uint8, a attributes) bool {
-		generation = a.number(unix.NFTA_GEN_ID)
-		return true
-	})
-	if err == nil && (r.last == nil || generation != r.generation) {
-		r.generation = generation
-		r.last, err = r.load()
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read the nftables ruleset: %w", err)
-	}
-	return r.last, nil
-}
+func (r *MarkReader) Read() (*Marks, error) { return r.read(r.load) }
 
 func (r *MarkReader) load() (*Marks, error) {
 	m, rules := &Marks{}, 0

@@ -24,18 +24,25 @@ const ownTables = "ipvs-ha"
 
 // A Reader reads the ruleset of the network namespace, which needs CAP_NET_ADMIN. The zero value is ready for one
 // goroutine at a time.
-type Reader struct {
-	socket     socket
-	generation uint32
-	last       *Ruleset
-}
-
-// Close releases the Reader's socket.
-func (r *Reader) Close() { r.socket.close() }
+type Reader struct{ cached[Ruleset] }
 
 // Read returns the ruleset: the same one as before, unless there was a transaction since. It does not start again
 // after a transaction, which could go on for ever, so the result may mix old rules and new ones until the next call.
 func (r *Reader) Read() (*Ruleset, error) {
+	return r.read(func() (*Ruleset, error) { return (&loader{socket: &r.socket}).load() })
+}
+
+// cached is something that was read from the ruleset, and holds until the next transaction.
+type cached[T any] struct {
+	socket     socket
+	generation uint32
+	last       *T
+}
+
+// Close releases the socket.
+func (r *cached[T]) Close() { r.socket.close() }
+
+func (r *cached[T]) read(load func() (*T, error)) (*T, error) {
 	var generation uint32
 	err := r.socket.ask(unix.NFT_MSG_GETGEN, 0, unix.NFPROTO_UNSPEC, nil, func(_ uint8, a attributes) bool {
 		generation = a.number(unix.NFTA_GEN_ID)
@@ -43,7 +50,7 @@ func (r *Reader) Read() (*Ruleset, error) {
 	})
 	if err == nil && (r.last == nil || generation != r.generation) {
 		r.generation = generation
-		r.last, err = (&loader{socket: &r.socket}).load()
+		r.last, err = load()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the nftables ruleset: %w", err)
