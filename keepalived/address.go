@@ -61,18 +61,22 @@ func (c *converter) virtualAddress(entry *statement, i *instance) {
 
 // The usual names of interfaces without ARP.
 var (
-	tunnelName = regexp.MustCompile(`^(tunl|ip6tnl|sit|gre|ip6gre)\d+$`)
-	routedName = regexp.MustCompile(`^(lo|dummy\d*)$`)
+	fallbackName = regexp.MustCompile(`^(tunl|ip6tnl|sit|gre|ip6gre)0$`) // the kernel makes these, and they have no peer
+	tunnelName   = regexp.MustCompile(`^(tunl|ip6tnl|sit|gre|ip6gre)\d+$`)
+	routedName   = regexp.MustCompile(`^(lo|dummy\d*)$`)
 )
 
 // leaveTunnel deals with a VIP on an interface that cannot announce it. Directors that are real servers too have it on
-// their tunnel, which the agent does not need. On the others, a routing daemon may announce it.
+// a fallback tunnel, which the agent does not need. On the others, it may be the end of a tunnel, or a routing daemon may
+// announce it.
 func (c *converter) leaveTunnel(v *address) {
 	switch own := v.in.interfaceName; {
 	case v.interfaceName == own:
-	case tunnelName.MatchString(v.interfaceName):
+	case fallbackName.MatchString(v.interfaceName):
 		c.notes.add(Differs, v.at, "dev", "%s cannot announce a move to the neighbours, so %s is on %s, the interface of the instance", v.interfaceName, v.prefix.Addr(), own)
 		v.interfaceName = own
+	case tunnelName.MatchString(v.interfaceName):
+		c.notes.add(Todo, v.at, "dev", "%s stays on the tunnel %s, which cannot announce a move; if neighbours on %s must reach it, remove \"dev %[2]s\" and import again", v.prefix.Addr(), v.interfaceName, own)
 	case routedName.MatchString(v.interfaceName):
 		c.notes.add(Todo, v.at, "dev", "%s cannot announce a move to the neighbours; unless all clients reach %s by a route, remove \"dev %[1]s\" and import again", v.interfaceName, v.prefix.Addr())
 	}
