@@ -182,10 +182,11 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Logger:     log.With("part", "health"),
 	})
 	b.watchNeeds(node, hostneeds.Config{
-		Table: func() (ipvs.Table, bool) {
+		Table: func() (ipvs.Table, ipvs.Drains, bool) {
 			// The first round may end before the role says that this director has caught up.
 			known := current.Get().CaughtUp || !b.loop.Status().LastFull.IsZero()
-			return r.Merged(), known
+			effective := r.State().Effective()
+			return effective.Merged(), effective.Drains(), known
 		},
 		Rounds: b.loop.Changed, AskOthers: r.OthersSupply, Logger: log.With("part", "needs"),
 	})

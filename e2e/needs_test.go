@@ -270,3 +270,39 @@ services:
 	owner.awaitSeverity("vip-unannounced", api.Attention)
 	l.keepsVIPs(owner)
 }
+
+// TestNeedsInDoubt has lacks that cost no client: a mark for each director, and masq for a mark or to drained servers.
+func TestNeedsInDoubt(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Full)
+	l := newLab(t, aPair, sourceNAT, slowly)
+	l.ports = nil
+	for i, n := range l.nodes {
+		l.net().Sysctl(n.ns, "net.ipv4.ip_forward=0")
+		l.runIn(n.ns, "nft", fmt.Sprintf(markRule, 1+i))
+	}
+
+	owner := l.startWith(`
+vips: [10.9.0.100, 10.9.0.101]
+services:
+  - {service: "fwmark://1", destinations: [{address: "10.9.0.21:514", forward: masq}]}
+  - {service: "fwmark://2", destinations: [{address: "10.9.0.21:514", forward: masq}]}
+  - {service: "tcp://10.9.0.100:80", destinations: [{address: 10.9.0.11, forward: masq}]}
+`)
+	for _, n := range l.nodes {
+		n.awaitSeverity("no-mark", api.Note)
+		n.awaitSeverity("no-forwarding", api.Note)
+	}
+	l.keepsVIPs(owner)
+	owner.says(0, "", "status", "--check")
+
+	owner.says(0, "masq needs net.ipv4.ip_forward", "server", "add", "tcp://10.9.0.100:80", "10.9.0.22", "--forward", "masq")
+	owner.awaitSeverity("no-forwarding", api.Attention)
+	owner.mustHA("server", "drain", "10.9.0.22")
+	for _, n := range l.nodes {
+		n.awaitSeverity("no-forwarding", api.Note)
+	}
+
+	standby := l.others(l.awaitLeader())[0]
+	l.net().Sysctl(l.others(standby)[0].ns, "net.ipv4.ip_forward=1")
+	standby.awaitSeverity("no-forwarding", api.Attention)
+}

@@ -15,8 +15,12 @@ const (
 )
 
 // Of returns the needs of t.
-func Of(t ipvs.Table) []Need {
+func Of(t ipvs.Table) []Need { return OfDrained(t, ipvs.Drains{}) }
+
+// OfDrained is like Of, but counts drained servers like those of weight 0.
+func OfDrained(t ipvs.Table, drains ipvs.Drains) []Need {
 	l := newList(t)
+	l.drains = drains
 	for s := range t.Services() {
 		l.addService(s)
 	}
@@ -24,7 +28,8 @@ func Of(t ipvs.Table) []Need {
 	return l.needs
 }
 
-// Added returns the needs that a change gives to a service or a VIP. Most changes have none, and so ask no director.
+// Added returns the needs that a change gives to a service, a server or a VIP. Most changes have none, and so ask no
+// director.
 func Added(before, after ipvs.Table) []Need {
 	l, old := newList(after), newList(before)
 	for have, want := range ipvs.Unshared(before, after) {
@@ -32,12 +37,14 @@ func Added(before, after ipvs.Table) []Need {
 			continue
 		}
 
-		var had []Key
+		had := map[serverNeed]bool{}
 		if have != nil {
-			old.visit(have, func(k Key, _ netip.Addr) { had = appendNew(had, k) })
+			old.visit(have, func(k Key, server netip.Addr) { had[serverNeed{k, server}] = true })
 		}
 		l.visit(want, func(k Key, server netip.Addr) {
-			if !slices.Contains(had, k) {
+			certain := k
+			certain.Doubtful = false
+			if !had[serverNeed{k, server}] && !had[serverNeed{certain, server}] {
 				l.add(k, want.Key, server)
 			}
 		})
@@ -51,6 +58,12 @@ func Added(before, after ipvs.Table) []Need {
 		l.addVIPs(slices.DeleteFunc(slices.Clone(after.OwnedVIPs()), func(v ipvs.VIP) bool { return had[v] }))
 	}
 	return slices.DeleteFunc(l.needs, func(n Need) bool { return hadForHost(before, n.Key) })
+}
+
+// A serverNeed is what visit finds. Each server counts, because a host may meet a need for only some.
+type serverNeed struct {
+	key    Key
+	server netip.Addr
 }
 
 // hadForHost reports whether k is the same for all services, and t has it already.
@@ -71,6 +84,7 @@ func hadForHost(t ipvs.Table, k Key) bool {
 // A list gathers the needs of one table.
 type list struct {
 	table    ipvs.Table
+	drains   ipvs.Drains
 	groupsOf func(ipvs.ServiceKey) []string
 
 	needs   []Need
@@ -97,6 +111,7 @@ func (l *list) addService(s *ipvs.Service) {
 func (l *list) visit(s *ipvs.Service, found func(k Key, server netip.Addr)) {
 	var none netip.Addr
 	snat := !s.SNAT.IsZero()
+	inUse := func(d ipvs.Destination) bool { return d.Weight > 0 && !l.drains.Cover(s.Key, d.Addr) }
 
 	found(Key{Kind: Estimation}, none)
 	for _, name := range modulesOf(s) {
@@ -119,7 +134,7 @@ func (l *list) visit(s *ipvs.Service, found func(k Key, server netip.Addr)) {
 		if own.Marked {
 			k := of(Mark)
 			k.Mark = s.Key.FWMark
-			k.Doubtful = len(s.Destinations) == 0
+			k.Doubtful = !slices.ContainsFunc(s.Destinations, inUse)
 			found(k, none)
 		}
 		if l.needsFTPHelper(s) {
@@ -135,7 +150,7 @@ func (l *list) visit(s *ipvs.Service, found func(k Key, server netip.Addr)) {
 			default:
 				k := of(Forwarding)
 				k.SNAT = snat
-				k.Doubtful = d.Weight == 0 || d.Backup || !snat && mayBeOneWay(s)
+				k.Doubtful = !inUse(d) || d.Backup || !snat && mayBeOneWay(s)
 				found(k, server)
 			}
 		}

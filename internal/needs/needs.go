@@ -3,6 +3,9 @@
 //
 // What the agent sets up by itself, such as its nftables rules and the sysctls of IPVS, is no need. Its writer reports
 // a failure.
+//
+// The sysctl backup_only is the one exception to the list. No need blocks a change, but that sysctl does, and directors
+// of older releases report it only in the findings of package impact. Packages impact, anycast and connsync judge it.
 package needs
 
 import (
@@ -45,6 +48,10 @@ type Key struct {
 	Routed   bool `json:"routed,omitempty"`   // the VIPs have routes or rules
 	Doubtful bool `json:"doubtful,omitempty"` // the clients may do without it
 }
+
+// MayBeUnused reports whether the table cannot tell if any client depends on the need. A mark may have no clients, or be
+// set by tc, and its protocol may have no replies. Only other directors or a hook can show that the lack is a fault.
+func (k Key) MayBeUnused() bool { return k.Kind == Mark || k.Kind == Forwarding && k.Marked }
 
 // A Need is what some services or VIPs of one group require in the same way.
 type Need struct {

@@ -19,29 +19,19 @@ type Examiner struct {
 	Others []netip.Addr // of the other directors
 }
 
-// Examine returns one result for each need. It does not know what this director owns, so it leaves to a hook active what
-// that could supply.
+// Examine returns one result for each need. It knows neither what this director owns nor what the others have, so a lack
+// whose cost depends on that is a note.
 func (e Examiner) Examine(list []needs.Need) []needs.Result {
 	results := e.examine(list)
 	for i, n := range list {
-		if e.awaitsHook(n) {
+		if n.Kind.HookMaySupply() && len(e.hooksFor(n)) > 0 {
 			results[i] = leftToHook(results[i])
+		}
+		if n.MayBeUnused() && results[i].State == needs.Lacking {
+			results[i].State = needs.Noted
 		}
 	}
 	return results
-}
-
-// hooked reports whether a hook runs when this director takes the clients of n.
-func (e Examiner) hooked(n needs.Need) bool { return len(e.Config.Hooks.For(n.Group).Active) > 0 }
-
-func (e Examiner) awaitsHook(n needs.Need) bool { return n.Kind.HookMaySupply() && e.hooked(n) }
-
-func leftToHook(r needs.Result) needs.Result {
-	if r.State == needs.Lacking {
-		r.State = needs.Noted
-		r.Message += ", unless the hook active changes that"
-	}
-	return r
 }
 
 // A look is one examination, which asks the host each question once.
@@ -51,26 +41,37 @@ type look struct {
 	sysctls  map[string]string
 	routes   map[netip.Addr]host.Route
 	links    map[int]host.Link
+	named    map[string]host.Link
+}
+
+func (e Examiner) newLook() *look {
+	return &look{
+		Examiner: e, snapshot: sync.OnceValues(e.Host.Snapshot),
+		sysctls: map[string]string{}, routes: map[netip.Addr]host.Route{}, links: map[int]host.Link{}, named: map[string]host.Link{},
+	}
 }
 
 // examine returns the results as the host is now.
 func (e Examiner) examine(list []needs.Need) []needs.Result {
-	l := &look{
-		Examiner: e, snapshot: sync.OnceValues(e.Host.Snapshot),
-		sysctls: map[string]string{}, routes: map[netip.Addr]host.Route{}, links: map[int]host.Link{},
-	}
-
+	l := e.newLook()
 	results := make([]needs.Result, len(list))
 	for i, n := range list {
-		results[i] = needs.Result{State: needs.Unknown, Message: "this release does not know the need " + string(n.Kind)}
-		if check := checks[n.Kind]; check != nil {
-			results[i] = check(l, n)
-		}
-		if n.Doubtful && results[i].State == needs.Lacking {
-			results[i].State = needs.Noted
-		}
+		results[i] = l.at(n)
 	}
 	return results
+}
+
+func (l *look) at(n needs.Need) needs.Result {
+	check := checks[n.Kind]
+	if check == nil {
+		return needs.Result{State: needs.Unknown, Message: "this release does not know the need " + string(n.Kind)}
+	}
+
+	r := check(l, n)
+	if n.Doubtful && r.State == needs.Lacking {
+		r.State = needs.Noted
+	}
+	return r
 }
 
 var checks = map[needs.Kind]func(*look, needs.Need) needs.Result{
@@ -122,12 +123,11 @@ func (l *look) vipLink(network string) host.Link {
 	if network != "" {
 		name = l.Config.VIP.Networks[network]
 	}
-	if name == "" {
-		return host.Link{}
-	}
 
-	link, _ := l.Host.LinkNamed(name)
-	return link
+	if _, known := l.named[name]; !known && name != "" {
+		l.named[name], _ = l.Host.LinkNamed(name)
+	}
+	return l.named[name]
 }
 
 // neighbourLinks returns the interfaces on which this host has a subnet with a in it.

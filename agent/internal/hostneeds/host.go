@@ -73,7 +73,8 @@ const failedRest = 5 * time.Minute
 
 // Linux is this host. The zero value is ready for any goroutine.
 type Linux struct {
-	host.Reader
+	asking  sync.Mutex
+	netlink host.Reader
 
 	listing  sync.Mutex
 	listed   map[string]ModuleState
@@ -86,12 +87,36 @@ type Linux struct {
 	rested time.Time // when the rules may be read again
 }
 
-// Close releases a socket.
+// Close releases the sockets.
 func (l *Linux) Close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.reader.Close()
+
+	l.asking.Lock()
+	defer l.asking.Unlock()
+	l.netlink.Close()
+	l.netlink = host.Reader{}
 }
+
+// ask puts a question to the kernel on one lasting socket, because a look has one for each server.
+func ask[Q, A any](l *Linux, method func(host.Reader, Q) (A, error), question Q) (A, error) {
+	l.asking.Lock()
+	defer l.asking.Unlock()
+	if l.netlink == (host.Reader{}) {
+		l.netlink, _ = host.OpenReader() // the zero Reader tries a socket of its own, and reports the error
+	}
+	return method(l.netlink, question)
+}
+
+// RouteOf implements Host.
+func (l *Linux) RouteOf(p host.Packet) (host.Route, error) { return ask(l, host.Reader.RouteOf, p) }
+
+// LinkAt implements Host.
+func (l *Linux) LinkAt(index int) (host.Link, error) { return ask(l, host.Reader.LinkAt, index) }
+
+// LinkNamed implements Host.
+func (l *Linux) LinkNamed(name string) (host.Link, error) { return ask(l, host.Reader.LinkNamed, name) }
 
 // Sysctl implements Host.
 func (*Linux) Sysctl(path string) (string, error) { return host.Sysctl(path) }

@@ -22,8 +22,10 @@ import (
 
 // A fakeHost is 10.9.0.11 on eth0, which has the default route, and 10.1.0.11 on eth1.5.
 type fakeHost struct {
-	sysctls map[string]string
-	mark    uint32
+	sysctls    map[string]string
+	marks      []uint32
+	unreadable bool // the marks
+	lookUps    int  // of routes and of links by name
 }
 
 var (
@@ -57,7 +59,8 @@ func (*fakeHost) Module(name string) ModuleState {
 	return map[string]ModuleState{"ip_vs_wlc": Loaded, "ip_vs_rr": Installed, "ip_vs_mh": Absent, "ip_vs_ftp": Installed}[name]
 }
 
-func (*fakeHost) RouteOf(p host.Packet) (host.Route, error) {
+func (h *fakeHost) RouteOf(p host.Packet) (host.Route, error) {
+	h.lookUps++
 	for _, a := range fakeAddresses {
 		if a.Prefix.Contains(p.To) {
 			return host.Route{Index: a.Index, Local: a.Prefix.Addr() == p.To}, nil
@@ -70,6 +73,7 @@ func (*fakeHost) RefusesSource(_, _ netip.Addr, _ int) (bool, error) { return tr
 func (*fakeHost) LinkAt(index int) (host.Link, error)                { return fakeLinks[index], nil }
 
 func (h *fakeHost) LinkNamed(name string) (host.Link, error) {
+	h.lookUps++
 	s, _ := h.Snapshot()
 	return s.Links[name], nil
 }
@@ -83,10 +87,10 @@ func (*fakeHost) Snapshot() (host.Snapshot, error) {
 }
 
 func (h *fakeHost) SetsMark(mark uint32, _ ipvs.Family) (bool, error) {
-	if mark == 9 {
+	if mark == 9 || h.unreadable {
 		return false, errors.New("a rule computes marks")
 	}
-	return mark == h.mark, nil
+	return slices.Contains(h.marks, mark), nil
 }
 
 const ipForward = "net/ipv4/ip_forward"
@@ -212,6 +216,9 @@ type bench struct {
 	examiner *Examiner
 	host     *fakeHost
 	others   []needs.State // one for each director that answers
+	peer     *Examiner     // another one, or nil
+	asked    int
+	drains   ipvs.Drains
 	now      time.Time
 }
 
@@ -221,9 +228,13 @@ func newBench(t *testing.T, text string) *bench {
 	parsed := table(t, text)
 	b.Watcher = New(Config{
 		Examiner: func() Examiner { return *b.examiner },
-		Table:    func() (ipvs.Table, bool) { return parsed, true },
+		Table:    func() (ipvs.Table, ipvs.Drains, bool) { return parsed, b.drains, true },
 		Logger:   slog.New(slog.DiscardHandler),
 		AskOthers: func(_ context.Context, list []needs.Need) (all [][]needs.Result) {
+			b.asked++
+			if b.peer != nil {
+				all = append(all, b.peer.Examine(list))
+			}
 			for _, state := range b.others {
 				all = append(all, slices.Repeat([]needs.Result{{State: state}}, len(list)))
 			}
@@ -236,7 +247,7 @@ func newBench(t *testing.T, text string) *bench {
 func (b *bench) expect(when string, faults, notes int) {
 	b.t.Helper()
 	b.now = b.now.Add(askAgain)
-	b.update(b.t.Context(), b.now)
+	b.update(b.t.Context(), b.now, true)
 	if f, n := b.Lacks(); len(f) != faults || len(n) != notes {
 		b.t.Fatalf("%s: faults %+v and notes %+v, want %d and %d", when, f, n, faults, notes)
 	}
@@ -289,7 +300,7 @@ func TestAMarkCountsIfAnotherDirectorSetsIt(t *testing.T) {
 	}
 	b.others = nil
 	b.expect("that one is silent", 1, 0)
-	b.host.mark = 7
+	b.host.marks = []uint32{7}
 	b.expect("repaired", 0, 0)
 }
 
@@ -300,9 +311,9 @@ func TestAHookMaySetAMark(t *testing.T) {
 	b.expect("a standby", 0, 1)
 
 	b.others = []needs.State{needs.Noted}
-	b.host.mark = 7
+	b.host.marks = []uint32{7}
 	b.own(track.Start{Began: b.now, Ended: b.now})
 	b.expect("the owner", 0, 0)
-	b.host.mark = 0
+	b.host.marks = nil
 	b.expect("its rule is lost", 1, 0)
 }

@@ -110,7 +110,6 @@ func (l *look) estimation(needs.Need) needs.Result {
 	}
 }
 
-// mark gives only a note, because tc can set a mark too, and a service may be unused. See Watcher.confirmMarks.
 func (l *look) mark(n needs.Need) needs.Result {
 	sets, err := l.Host.SetsMark(n.Mark, n.Family)
 	if err != nil {
@@ -120,7 +119,7 @@ func (l *look) mark(n needs.Need) needs.Result {
 		return met
 	}
 
-	r := ofServices(n, needs.Noted, fault.NoMark, "no rule of nftables or iptables on this director sets the mark %d", n.Mark)
+	r := ofServices(n, needs.Lacking, fault.NoMark, "no rule of nftables or iptables on this director sets the mark %d", n.Mark)
 	r.Remedy = fmt.Sprintf("give each director a rule that sets this same mark on the clients' packets, such as one with: meta mark set %d", n.Mark)
 	return r
 }

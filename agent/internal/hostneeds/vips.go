@@ -35,7 +35,7 @@ func (l *look) announcement(n needs.Need) needs.Result {
 	r.More = len(found) - 1
 
 	// A hook may send the announcements, which leaves no trace here. A single director has no move to announce.
-	if l.hooked(n) {
+	if len(l.hooksFor(n)) > 0 {
 		r = leftToHook(r)
 	} else if len(l.Others) == 0 {
 		r.State = needs.Noted

@@ -26,15 +26,13 @@ const (
 	// The pause after a look is a multiple of its duration, within these limits.
 	restShare        = 20
 	minRest, maxRest = 50 * time.Millisecond, time.Second
-	// askAgain is how long the answer lasts that no other director sets a mark.
-	askAgain = 10 * time.Second
 )
 
 // Config holds what a Watcher needs.
 type Config struct {
 	Examiner func() Examiner
-	// Table returns the operator's table, and false until this director has caught up.
-	Table func() (ipvs.Table, bool)
+	// Table returns the operator's table and the drains, and false until this director has caught up.
+	Table func() (ipvs.Table, ipvs.Drains, bool)
 	// Rounds returns a channel that is closed after the next round of the converge loop, which follows each new table, and
 	// each scan of the kernel. An idle Watcher so needs no timer.
 	Rounds func() <-chan struct{}
@@ -47,29 +45,27 @@ type Config struct {
 type Watcher struct {
 	cfg     Config
 	wake    notify.Ping
-	started atomic.Pointer[map[string]bool] // the groups that this director owns, and whose hook active has ended
+	started atomic.Pointer[map[string]track.Start] // the groups that this director owns, and whose hook active has ended
 	found   atomic.Pointer[findings]
 
 	// The rest belongs to Run.
+	rounds    <-chan struct{} // kept between the waits, because a scan may coincide with each poll
 	table     ipvs.Table
+	drains    ipvs.Drains
 	list      []needs.Need
+	seen      []needs.Result          // what the host has shown of each need
+	seenAfter *map[string]track.Start // the value of started at the last look at the whole list
+	examined  time.Time               // the time of that look
 	hooks     map[needs.Key]hookRecord
-	elsewhere map[needs.Key]bool // of the marks that this director lacks: another one sets it
-	asked     time.Time
+	others    inquiry
 }
 
 type findings struct{ faults, notes []fault.Fault }
 
-// A hookRecord is what the tenures of this director have shown about a need that its hook active may supply.
-type hookRecord struct {
-	supplied bool // it has been met in this tenure
-	failed   bool // it was not, although the hook had ended, and has not been met since
-}
-
 // New returns a Watcher.
 func New(c Config) *Watcher {
 	w := &Watcher{cfg: c, wake: notify.NewPing()}
-	w.started.Store(&map[string]bool{})
+	w.started.Store(&map[string]track.Start{})
 	w.found.Store(&findings{})
 	return w
 }
@@ -82,13 +78,14 @@ func (w *Watcher) Lacks() (faults, notes []fault.Fault) {
 
 // SetOwned is like that of track.Tracker.
 func (w *Watcher) SetOwned(groups map[string]track.Start) {
-	started := map[string]bool{}
+	started := map[string]track.Start{}
 	for name, s := range groups {
 		if !s.Ended.IsZero() {
-			started[name] = true
+			started[name] = s
 		}
 	}
-	if before := w.started.Swap(&started); !maps.Equal(*before, started) {
+	if !maps.Equal(*w.started.Load(), started) {
+		w.started.Store(&started)
 		w.wake.Send()
 	}
 }
@@ -104,12 +101,13 @@ func (w *Watcher) Run(ctx context.Context) error {
 		listening.Go(func() { changes.Run(ctx, w.wake.Send) })
 	}
 
-	for ctx.Err() == nil {
+	w.rounds = w.cfg.Rounds()
+	for whole := true; ctx.Err() == nil; {
 		began := time.Now()
-		w.update(ctx, began)
+		w.update(ctx, began, whole || deaf != nil)
 		rested := time.Now().Add(min(max(restShare*time.Since(began), minRest), maxRest))
 
-		w.await(ctx, began, deaf != nil || slices.ContainsFunc(w.list, isPolled))
+		whole = w.await(ctx, deaf != nil || slices.ContainsFunc(w.list, isPolled))
 		if rest := time.Until(rested); rest > 0 {
 			notify.Sleep(ctx, rest)
 		}
@@ -117,117 +115,78 @@ func (w *Watcher) Run(ctx context.Context) error {
 	return nil
 }
 
-// await returns when the next look is due after the one at the time last, or when ctx ends.
-func (w *Watcher) await(ctx context.Context, last time.Time, polls bool) {
+// await returns when the next look is due, or when ctx ends. It reports whether that look must cover the whole list.
+func (w *Watcher) await(ctx context.Context, polls bool) (whole bool) {
 	var poll <-chan time.Time
 	if polls {
 		poll = time.After(quiet.UntilBeat(pollInterval))
 	}
 
 	for {
-		rounds := w.cfg.Rounds()
-		if table, known := w.cfg.Table(); known && !table.Same(w.table) {
-			return
+		if table, drains, known := w.cfg.Table(); known && !w.hasListed(table, drains) {
+			return true
 		}
 
 		select {
 		case <-ctx.Done():
 		case <-w.wake:
 		case <-poll:
-		case <-rounds:
-			if time.Since(last) < pollInterval { // a scan has several rounds
+			return false
+		case <-w.rounds:
+			w.rounds = w.cfg.Rounds()
+			if time.Since(w.examined) < pollInterval { // a scan has several rounds
 				continue
 			}
 		}
-		return
+		return true
 	}
+}
+
+func (w *Watcher) hasListed(table ipvs.Table, drains ipvs.Drains) bool {
+	return table.Same(w.table) && slices.Equal(drains.List(), w.drains.List())
 }
 
 // isPolled reports whether the lack of n can be a fault that must not wait for a scan, and that nothing reports.
 func isPolled(n needs.Need) bool { return n.Kind == needs.Mark || n.Kind == needs.Conntrack && n.SNAT }
 
-// update looks at the host once.
-func (w *Watcher) update(ctx context.Context, now time.Time) {
-	table, known := w.cfg.Table()
+// update looks at the host once: at the whole list, or only at the polled needs.
+func (w *Watcher) update(ctx context.Context, now time.Time, whole bool) {
+	table, drains, known := w.cfg.Table()
 	if !known {
 		return
 	}
-	if !table.Same(w.table) {
-		w.table = table
+	if !w.hasListed(table, drains) {
+		w.table, w.drains = table, drains
+		whole = true
 
 		// The converge loop makes the kernel load these modules, and reports its refusal.
-		w.list = slices.DeleteFunc(needs.Of(table), func(n needs.Need) bool { return n.Kind == needs.Module })
+		w.list = slices.DeleteFunc(needs.OfDrained(table, drains), func(n needs.Need) bool { return n.Kind == needs.Module })
 	}
 
 	// The hooks are read first, so that the host is seen as they have left it.
-	started, e := *w.started.Load(), w.cfg.Examiner()
-	results := e.examine(w.list)
-	w.confirmMarks(ctx, results, now)
-	w.considerHooks(e, started, results)
+	started, e := w.started.Load(), w.cfg.Examiner()
+	if whole || started != w.seenAfter {
+		w.seen = e.examine(w.list)
+		w.seenAfter = started
+		w.examined = now
+	} else {
+		w.poll(e)
+	}
+
+	results := slices.Clone(w.seen)
+	w.considerHooks(e, *started, results)
+	w.confirm(ctx, results, now)
 	w.publish(results, now)
 }
 
-// confirmMarks makes a fault of each missing mark that another director sets. That shows that the service has clients,
-// and that its rule is of a kind that can be read.
-func (w *Watcher) confirmMarks(ctx context.Context, results []needs.Result, now time.Time) {
-	var missing []needs.Need
-	due := now.Sub(w.asked) >= askAgain
+// poll renews what is seen of the polled needs.
+func (w *Watcher) poll(e Examiner) {
+	l := e.newLook()
 	for i, n := range w.list {
-		if n.Kind == needs.Mark && !n.Doubtful && results[i].Missing() {
-			missing = append(missing, n)
-			set, asked := w.elsewhere[n.Key]
-			due = due || set || !asked
+		if isPolled(n) {
+			w.seen[i] = l.at(n)
 		}
 	}
-
-	elsewhere := map[needs.Key]bool{}
-	for _, n := range missing {
-		elsewhere[n.Key] = w.elsewhere[n.Key]
-	}
-	if due && len(missing) > 0 {
-		w.asked = now
-
-		// If nobody answers, the last answer stands.
-		answers := w.cfg.AskOthers(ctx, missing)
-		for i, n := range missing {
-			sets := func(theirs []needs.Result) bool { return theirs[i].State == needs.Met }
-			if len(answers) > 0 {
-				elsewhere[n.Key] = slices.ContainsFunc(answers, sets)
-			}
-		}
-	}
-	w.elsewhere = elsewhere
-
-	for i, n := range w.list {
-		if elsewhere[n.Key] {
-			results[i].State = needs.Lacking
-			results[i].Message += ", although another director has one"
-		}
-	}
-}
-
-// considerHooks leaves to the hook active what it may still supply. A hook that has failed to do so excuses nothing on a
-// standby either, or the VIPs would circle among directors that all lack the need.
-func (w *Watcher) considerHooks(e Examiner, started map[string]bool, results []needs.Result) {
-	records := map[needs.Key]hookRecord{}
-	for i, n := range w.list {
-		if !e.awaitsHook(n) {
-			continue
-		}
-
-		r, record, owns := &results[i], w.hooks[n.Key], started[n.Group]
-		record.supplied = owns && (record.supplied || r.State == needs.Met)
-		record.failed = r.Missing() && (record.failed || owns && !record.supplied)
-		records[n.Key] = record
-
-		switch {
-		case !owns && !record.failed:
-			*r = leftToHook(*r)
-		case n.Kind == needs.Mark && !n.Doubtful && record.supplied && r.Missing(): // only an owner may ever have the rule
-			r.State = needs.Lacking
-		}
-	}
-	w.hooks = records
 }
 
 // publish makes faults of the results.
@@ -255,7 +214,8 @@ func (w *Watcher) faultOf(n needs.Need, r needs.Result) fault.Fault {
 		Subject: fault.Subject{Service: r.Service, Address: r.Address, Interface: r.Interface},
 		Code:    r.Code, Object: r.Object, More: r.More, Message: r.Message, Remedy: r.Remedy,
 	}
-	if n.Kind == needs.Mark {
+	f.Delay = w.hooks[n.Key].delay
+	if n.MayBeUnused() {
 		f.Lag = pollInterval
 	}
 
