@@ -11,8 +11,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/track"
 )
 
-// earlyTime is how long after a hook a lack still counts as an effect of the takeover.
-const earlyTime = 10 * time.Second
+// earlyTime is how long after a hook a lack still counts as an effect of the takeover. It is short, because the
+// pause that follows keeps the VIPs from a director whose hook may well supply the need again.
+const earlyTime = 3 * time.Second
 
 // A hookRecord is what the tenures of this director have shown about a need that its hooks active may supply.
 type hookRecord struct {

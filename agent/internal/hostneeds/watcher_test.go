@@ -98,9 +98,9 @@ func TestALackSoonAfterTheHookFollowsTheRole(t *testing.T) {
 	b.update(t.Context(), b.now, true)
 
 	b.host.sysctls[eth0Forwards] = "0"
-	b.expect("what the hook has started undoes its work", 1, 0)
-	if faults, _ := b.Lacks(); faults[0].Since.After(began.Add(faults[0].Delay)) {
-		t.Errorf("the rank takes this fault for a coincidence: %+v", faults[0])
+	b.update(t.Context(), b.now.Add(pollInterval), true)
+	if faults, _ := b.Lacks(); len(faults) != 1 || faults[0].Since.After(began.Add(faults[0].Delay)) {
+		t.Errorf("what the hook has started undoes its work, and the rank sees no effect of the takeover in %+v", faults)
 	}
 }
 
