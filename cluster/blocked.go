@@ -42,6 +42,13 @@ func (w *blockWatch) called(address string, now time.Time) {
 	}
 }
 
+// calls reports whether the node at address has lately sent a request, although it did not answer the last round.
+func (w *blockWatch) calls(address string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return time.Since(w.silent[address].called) < callLife
+}
+
 // begin is called before a round of hellos. The result takes the addresses that have not answered.
 func (w *blockWatch) begin(now time.Time) (end func(silent []string)) {
 	w.mu.Lock()

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/serving"
@@ -25,8 +24,8 @@ const (
 	maxGateWait = 45 * time.Second
 	// yieldPatience is how long the leader's loop waits at the gate of a voter that is to give up its groups.
 	yieldPatience = time.Second
-	// startTime is how long an agent may need to open its cluster port after it has been started.
-	startTime = time.Second
+	// startTime is how long an agent may need to answer after it has been started.
+	startTime = 2 * time.Second
 )
 
 // errInquiring means that the first inquiry of a move has not ended yet.
@@ -37,8 +36,9 @@ var errInquiring = errors.New("has not yet proved that it has the connections")
 // moves them at once.
 type moveGate struct {
 	*base
-	groups  func() []serving.Group // see serving.Groups.Known
-	advance func()                 // wakes the machine of the groups
+	groups  func() []serving.Group    // see serving.Groups.Known
+	calls   func(address string) bool // see blockWatch.calls
+	advance func()                    // wakes the machine of the groups
 
 	mu        sync.Mutex
 	inquiries map[inquiryKey]*inquiry
@@ -190,10 +190,11 @@ func (g *moveGate) run(q *inquiry, heir entry, slots slot.Set) {
 func (g *moveGate) prove(ctx context.Context, heir entry, slots slot.Set) (absent bool, lacks error) {
 	h, err := g.greetStarting(ctx, heir)
 	_, answered := g.book.lastAnswers()[heir.ID]
+	starts := g.stopping.Load() && g.calls(heir.Address)
 	unwilling := h.Fitness.Class == lease.WitnessClass && (!h.Fitness.Barred || slots.Has(slot.Default))
 
 	switch {
-	case err != nil && answered: // a busy director is worth a wait, and a lost one misses the next round
+	case err != nil && (answered || starts): // a busy director is worth a wait, and a lost one misses the next round
 		g.wakePeers.Send()
 		return false, fmt.Errorf("%s does not answer", heir.Name)
 	case err != nil, unwilling, h.Stops && g.stopping.Load():
@@ -208,15 +209,20 @@ func (g *moveGate) prove(ctx context.Context, heir entry, slots slot.Set) (absen
 	return false, nil
 }
 
-// greetStarting returns the hello of e. A stop cannot be taken back, so it gives a host that is up the time to open its port.
+// greetStarting returns the hello of e. A stop cannot be taken back, so it gives an agent that is just starting time to answer.
 func (g *moveGate) greetStarting(ctx context.Context, e entry) (hello, error) {
-	for end := time.Now().Add(startTime); ; {
-		asked, cancel := context.WithTimeout(ctx, askTimeout)
+	if !g.stopping.Load() {
+		return g.greet(ctx, e)
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, startTime)
+	defer cancel()
+	for {
+		// A connection from before the host's boot may hang, so each attempt gets only half of the time.
+		asked, cancel := context.WithTimeout(ctx, startTime/2)
 		h, err := g.requests.hello(asked, e.ID, e.Address)
 		cancel()
-
-		mayStart := g.stopping.Load() && errors.Is(err, syscall.ECONNREFUSED) && time.Now().Before(end)
-		if !mayStart || !notify.Sleep(ctx, pollInterval) {
+		if err == nil || !notify.Sleep(ctx, pollInterval) {
 			return h, err
 		}
 	}

@@ -191,7 +191,7 @@ func TestAStopAtTheGate(t *testing.T) {
 		"late":     {func(p *prover, _ []*running) { time.AfterFunc(5*s, func() { p.deafen() }) }, 5 * s, 6 * s},
 		"never":    {func(*prover, []*running) {}, stopPatience, stopPatience + s/10},
 		"together": {func(_ *prover, f []*running) { f[0].AwaitHeirs(f[0].work); f[1].AwaitHeirs(f[1].work) }, 0, s / 10},
-		"alone":    {func(_ *prover, f []*running) { f[0].kill(); f[1].kill(); time.Sleep(3 * s) }, 0, startTime * 5 / 2},
+		"alone":    {func(_ *prover, f []*running) { f[0].kill(); f[1].kill(); time.Sleep(3 * s) }, 0, 2*startTime + s/2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onFakeClock(t, func(t *testing.T) {
@@ -287,5 +287,24 @@ func TestAStopPassesOverNoFitterHeir(t *testing.T) {
 		nodes[0].Leave()
 		awaitHolder(t, w, nodes[0].cfg.Node, nodes)
 		w.mustHaveHad(t, nodes[0], nodes[1])
+	})
+}
+
+func TestAStopWaitsForAPeerThatStarts(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		p, c := &prover{}, &clinic{fitness: map[string]Fitness{}}
+		b, w, nodes := leased(t, func(cfg *Config) { cfg.Proof, ownerOf(cfg).fitness = p.proof, c.of(cfg.Node) })
+		c.give(patient, nodes[0])
+		c.give(Fitness{Barred: true}, nodes[2])
+		nodes[1].kill()
+		time.Sleep(time.Minute)
+
+		var stop sync.WaitGroup
+		stop.Go(func() { nodes[0].AwaitHeirs(t.Context()) })
+		time.Sleep(startTime * 3 / 4)
+		b.run(nodes[1].cfg)
+		if stop.Wait(); p.count() == 0 {
+			t.Errorf("the stop has gone ahead without a proof; the lease went to %v", w.holders())
+		}
 	})
 }
