@@ -149,6 +149,12 @@ func (w *Watcher) hasListed(table ipvs.Table, drains ipvs.Drains) bool {
 // isPolled reports whether the lack of n can be a fault that must not wait for a scan, and that nothing reports.
 func isPolled(n needs.Need) bool { return n.Kind == needs.Mark || n.Kind == needs.Conntrack && n.SNAT }
 
+// isUnwatched reports whether only doctor and the warnings examine n. The converge loop makes the kernel load the modules,
+// and reports its refusal. The routes of a VIP follow it after a moment, so a look could note a lack that is none.
+func isUnwatched(n needs.Need) bool {
+	return n.Kind == needs.Module || n.Kind == needs.ReversePath && n.Routed
+}
+
 // update looks at the host once: at the whole list, or only at the polled needs.
 func (w *Watcher) update(ctx context.Context, now time.Time, whole bool) {
 	table, drains, known := w.cfg.Table()
@@ -158,9 +164,7 @@ func (w *Watcher) update(ctx context.Context, now time.Time, whole bool) {
 	if !w.hasListed(table, drains) {
 		w.table, w.drains = table, drains
 		whole = true
-
-		// The converge loop makes the kernel load these modules, and reports its refusal.
-		w.list = slices.DeleteFunc(needs.OfDrained(table, drains), func(n needs.Need) bool { return n.Kind == needs.Module })
+		w.list = slices.DeleteFunc(needs.OfDrained(table, drains), isUnwatched)
 	}
 
 	// The hooks are read first, so that the host is seen as they have left it.
