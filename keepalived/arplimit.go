@@ -2,6 +2,7 @@ package keepalived
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -45,12 +46,27 @@ func (c *converter) limitARP(root *statement) {
 	}
 
 	rates := []arpRate{global, single}
-	for _, group := range root.All("garp_group") {
-		rates = append(rates, c.groupRate(group))
+	unlimited := maps.Clone(vips)
+	if global.from != nil || single.from != nil {
+		clear(unlimited)
 	}
+	for _, group := range root.All("garp_group") {
+		rate, names := c.groupRate(group, vips)
+		if rate.from != nil {
+			rates = append(rates, rate)
+			maps.DeleteFunc(unlimited, func(name string, _ int) bool { return names[name] })
+		}
+	}
+
 	rates = slices.DeleteFunc(rates, func(r arpRate) bool { return r.from == nil })
-	if len(rates) > 0 {
-		c.setARPLimit(slices.MinFunc(rates, func(a, b arpRate) int { return a.frames - b.frames }), len(rates) > 1)
+	if len(rates) == 0 {
+		return
+	}
+
+	lowest := slices.MinFunc(rates, func(a, b arpRate) int { return a.frames - b.frames })
+	c.setARPLimit(lowest, len(rates) > 1)
+	if len(unlimited) > 0 {
+		c.notes.add(Differs, lowest.from.Line, lowest.from.Keyword(), "vip.arp_limit also applies to %s, where keepalived has no limit, so a failover can take longer there. Remove the key if no switch needs it", joinWords(slices.Sorted(maps.Keys(unlimited))))
 	}
 }
 
@@ -73,9 +89,10 @@ func (c *converter) setARPLimit(r arpRate, ofSeveral bool) {
 	}
 }
 
-// groupRate returns the rate of each interface of a garp_group. They share its interval.
-func (c *converter) groupRate(group *statement) (rate arpRate) {
-	names := map[string]bool{}
+// groupRate returns the rate of each interface of a garp_group, and their names. They share its interval. A group
+// without any of the IPv4 VIPs has no rate.
+func (c *converter) groupRate(group *statement, vips map[string]int) (rate arpRate, names map[string]bool) {
+	names = map[string]bool{}
 	for _, s := range group.All("interface") {
 		names[s.Arg(1)] = true
 	}
@@ -93,12 +110,18 @@ func (c *converter) groupRate(group *statement) (rate arpRate) {
 
 	if len(names) == 0 {
 		c.ignore(group, "it names no interface")
-		return arpRate{}
+		return arpRate{}, nil
 	}
+
+	hasVIPs := slices.ContainsFunc(slices.Collect(maps.Keys(names)), func(name string) bool { return vips[name] > 0 })
 	for _, s := range group.All("garp_interval") {
-		rate = c.rateOf(s, len(names))
+		if hasVIPs {
+			rate = c.rateOf(s, len(names))
+		} else {
+			c.drop(s)
+		}
 	}
-	return rate
+	return rate, names
 }
 
 // rateOf returns the rate of each of that many interfaces that share an interval, or zero if there is no limit.

@@ -12,6 +12,7 @@ func TestARPLimit(t *testing.T) {
 	global := func(lines string) string { return "global_defs {\n" + lines + "\n}\n" }
 	group := func(lines string) string { return "garp_group {\n" + lines + "\n}\n" }
 	many := "vrrp_instance B {\ninterface eth0\nvirtual_router_id 9\nvirtual_ipaddress {\n" + repeated(19, "ADDRESS\n") + "}\n}\n"
+	onEth1 := "vrrp_instance D {\ninterface eth1\nvirtual_router_id 7\nvirtual_ipaddress {\n192.0.2.77\n}\n}\n"
 	ipv6 := "vrrp_instance C {\ninterface eth0\nvirtual_router_id 8\nvirtual_ipaddress {\n2001:db8::8\n}\n}\n"
 
 	for _, c := range []struct {
@@ -28,6 +29,9 @@ func TestARPLimit(t *testing.T) {
 		{conf: group("garp_interval 0.02\ninterfaces {\neth0\neth1\n}"), limit: "25"},
 		{global("vrrp_garp_interval 2"), "10", keepalived.Differs, "lowest vip.arp_limit"},
 		{global("vrrp_garp_interval 0.01") + group("garp_interval 0.05\ninterface eth0"), "20", keepalived.Differs, "lowest rate"},
+		{group("garp_interval 0.05\ninterface eth1"), "", keepalived.Dropped, "garp_interval"},
+		{group("garp_interval 0.05\ninterface eth1") + onEth1, "20", keepalived.Differs, "also applies to eth0,"},
+		{global("vrrp_garp_interval 0.01") + group("garp_interval 0.05\ninterface eth1"), "100", keepalived.Dropped, "garp_interval"},
 		{global("vrrp_min_garp"), "14", keepalived.Differs, "still repeats"},
 		{global("vrrp_min_garp true") + many, "26", keepalived.Differs, "at most 26"},
 		{global("vrrp_min_garp false"), "", keepalived.Dropped, "vrrp_min_garp"},
@@ -47,7 +51,10 @@ func TestARPLimit(t *testing.T) {
 		if c.note != "" && !noted(im, c.kind, c.note) {
 			t.Errorf("%sno note has %q", c.conf, c.note)
 		}
-		if c.limit != "" && (noted(im, keepalived.Dropped, "garp") || noted(im, keepalived.Lost, "")) {
+		if !strings.Contains(c.note, "also applies") && noted(im, keepalived.Differs, "also applies") {
+			t.Errorf("%san interface with a rate is noted", c.conf)
+		}
+		if c.limit != "" && c.kind != keepalived.Dropped && (noted(im, keepalived.Dropped, "garp") || noted(im, keepalived.Lost, "")) {
 			t.Errorf("%sa keyword is not converted", c.conf)
 		}
 	}
