@@ -52,11 +52,25 @@ func Question(from, target netip.Addr, mac []byte) (to [6]byte, protocol uint16,
 	}
 	t := target.As16()
 	group := netip.AddrFrom16([16]byte{0xff, 2, 11: 1, 0xff, t[13], t[14], t[15]})
-	message := append([]byte{NeighbourSolicitation, 7: 0}, t[:]...)
+	return [6]byte{0x33, 0x33, 0xff, t[13], t[14], t[15]}, unix.ETH_P_IPV6, solicitation(from, group, target, mac)
+}
+
+// DirectQuestion is like Question, for a frame to the target's own Ethernet address. The packet of a solicitation is
+// addressed to the target too (RFC 4861, section 7.3.3), so from must not be unspecified.
+func DirectQuestion(from, target netip.Addr, mac []byte) (protocol uint16, body []byte) {
+	if target.Is6() {
+		return unix.ETH_P_IPV6, solicitation(from, target, target, mac)
+	}
+	_, protocol, body = Question(from, target, mac)
+	return protocol, body
+}
+
+func solicitation(from, to, target netip.Addr, mac []byte) []byte {
+	message := append([]byte{NeighbourSolicitation, 7: 0}, target.AsSlice()...)
 	if !from.IsUnspecified() { // RFC 4861, section 7.1.1
 		message = append(append(message, sourceLinkLayer, 1), mac...)
 	}
-	return [6]byte{0x33, 0x33, 0xff, t[13], t[14], t[15]}, unix.ETH_P_IPV6, Packet(from, group, unix.IPPROTO_ICMPV6, NeighbourHops, message)
+	return Packet(from, to, unix.IPPROTO_ICMPV6, NeighbourHops, message)
 }
 
 // Announcement returns a frame that tells neighbours that a is at mac, and the frame's destination.
@@ -131,7 +145,7 @@ func ParseARPReply(b []byte, own [6]byte) (who netip.Addr, at [6]byte, ok bool) 
 }
 
 // ParseSolicited returns who is where, according to the ICMPv6 answer to a solicitation. An unsolicited advertisement
-// does not prove that its sender hears this host.
+// does not prove that its sender hears this host. The answer to a DirectQuestion may lack the Ethernet address; at is then zero.
 func ParseSolicited(b []byte) (who netip.Addr, at [6]byte, ok bool) {
 	if len(b) < advertisementSize || b[0] != NeighbourAdvertisement || b[1] != 0 || b[4]&solicited == 0 {
 		return who, at, false
@@ -141,5 +155,5 @@ func ParseSolicited(b []byte) (who netip.Addr, at [6]byte, ok bool) {
 			return netip.AddrFrom16([16]byte(b[8:])), [6]byte(o[2:]), true
 		}
 	}
-	return who, at, false
+	return netip.AddrFrom16([16]byte(b[8:])), at, true
 }

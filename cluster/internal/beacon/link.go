@@ -1,7 +1,6 @@
 package beacon
 
 import (
-	"cmp"
 	"net/netip"
 	"time"
 
@@ -103,8 +102,13 @@ func (l *link) admits(whom neighbour, class arplimit.Class) bool {
 
 // sendQuestion sends it to whom.mac, or to all if that is zero.
 func (l *link) sendQuestion(whom neighbour) {
-	all, protocol, body := rawip.Question(whom.source, whom.address, l.mac[:])
-	l.router.err = l.out.send(l.index, frame{cmp.Or(whom.mac, all), protocol, body})
+	f := frame{to: whom.mac}
+	if whom.mac == (mac{}) {
+		f.to, f.protocol, f.body = rawip.Question(whom.source, whom.address, l.mac[:])
+	} else {
+		f.protocol, f.body = rawip.DirectQuestion(whom.source, whom.address, l.mac[:])
+	}
+	l.router.err = l.out.send(l.index, f)
 }
 
 // keepAsking keeps the gateway's hardware address and its silence known.
@@ -124,6 +128,9 @@ func (l *link) keepAsking(now time.Duration, hearsFrames bool) {
 // answer records that who is at that address, and reports whether the caller has waited for that.
 func (l *link) answer(who netip.Addr, at mac) (wanted bool) {
 	r := &l.router
+	if who.Is6() && at == (mac{}) { // the answer to a unicast question, which only a stand-in gets
+		at = l.asked().mac
+	}
 	if who != l.asked().address || at == (mac{}) || at == rawip.Broadcast {
 		return false
 	}

@@ -97,6 +97,14 @@ func TestKernelStandInIsAskedByUnicast(t *testing.T) {
 			b.in("r", "ip link set eth0 address 02:00:00:00:00:50")
 			b.awaitAnswer(b.a)
 
+			// A switch may also recognise a question to all hosts by its IPv6 destination.
+			b.in("r", `nft 'add table ip6 t; add chain ip6 t c { type filter hook input priority 0; }; add rule ip6 t c ip6 daddr ff00::/8 drop'`)
+			for range 20 {
+				b.tick()
+			}
+			b.awaitAnswer(b.a)
+			b.in("r", "nft flush ruleset")
+
 			b.in("r", `nft 'add table netdev t; add chain netdev t c { type filter hook ingress device eth0 priority 0; }; add rule netdev t c ether daddr 02:00:00:00:00:50 drop'`)
 			b.awaitStandIn("")
 			b.a.answers = 0
