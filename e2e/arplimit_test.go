@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -93,6 +94,53 @@ func (l *lab) countARPInMoves() {
 		l.net().Cable(l.gateway, false)
 		unplugged(l, owner)
 	})
+}
+
+// TestProbesStayWithinTheLimit takes four VIPs over from another program while the agent of one director is down.
+func TestProbesStayWithinTheLimit(t *testing.T) {
+	for i, name := range []string{"held there", "held elsewhere"} {
+		t.Run(name, func(t *testing.T) {
+			testenv.Need(t, testenv.Netns, testenv.Full)
+			alongside(t)
+			l := newLab(t, named("d1", "d2", "d3"), withoutServices, slowly, withVIPs)
+			l.startAll()
+			owner := l.awaitLeader()
+			owner.mustApply(vipsOnly, "apply", "-f", "-")
+			silent, holder := l.others(owner)[0], l.others(owner)[i]
+			owner.mustHA("drain", holder.name) // or the group would move there
+			silent.kill(syscall.SIGTERM)
+
+			vips := []string{"10.9.0.101", "10.9.0.102", "10.9.0.103", "10.9.0.104"}
+			for _, a := range vips {
+				l.net().Address(holder.ns, "eth0", a+"/32")
+			}
+			tap := l.tapARP(owner)
+			var frames []arpFrame
+			announced := func() (count int) {
+				frames = append(frames, slices.DeleteFunc(tap(), l.isKernels)...)
+				for _, a := range vips {
+					if slices.ContainsFunc(frames, func(f arpFrame) bool { return f.sender.String() == a }) {
+						count++
+					}
+				}
+				return count
+			}
+
+			owner.mustApply("vips: [{address: "+strings.Join(vips, "}, {address: ")+"}]\nservices: []\n", "apply", "--yes", "-f", "-")
+			time.Sleep(5 * time.Second)
+			if n := announced(); n > 0 {
+				t.Fatalf("%d VIPs have started beside the other program", n)
+			}
+
+			l.run("ip", "-n", holder.ns, "addr", "flush", "dev", "eth0", "to", "10.9.0.96/28")
+			released := time.Now()
+			l.await("the start of the VIPs", func() error { return unless(announced() == len(vips), "only %d", announced()) })
+			t.Logf("the last VIP has started after %v, with at most %d frames in a second", time.Since(released), busiestSecond(frames))
+			if busiestSecond(frames) > arplimit.Default {
+				t.Errorf("too many frames: %v", frames)
+			}
+		})
+	}
 }
 
 // An arpFrame is one that a director has sent.

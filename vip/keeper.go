@@ -45,6 +45,7 @@ type Keeper struct {
 	timing    Announce
 	prompter  *Prompter
 	arp       *arplimit.Budget
+	census    census
 	wake      notify.Ping
 	orders    chan order // calls that Run makes
 	recorder  *recorder

@@ -3,10 +3,10 @@ package vip
 import (
 	"context"
 	"errors"
-	"maps"
 	"net"
 	"net/netip"
 	"slices"
+	"sync"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
@@ -63,24 +63,68 @@ func ours(a Address, found host.Address, recorded map[Address]bool) bool {
 // Answering returns the other hosts that answer ARP or neighbour discovery for the addresses. It takes about 100 ms for
 // each interface and family, and needs CAP_NET_RAW. With an error, the result lacks some interfaces.
 func Answering(ctx context.Context, all []Address) (map[netip.Addr]net.HardwareAddr, error) {
-	return answering(ctx, nil, all)
+	return new(census).take(ctx, nil, all)
 }
 
-// Answering is like the function, but waits for room in Config.ARP.
+// Answering is like the function, but asks only about as many addresses as Config.ARP has room for now, in the given order.
+// The others are in the result with a nil value.
 func (k *Keeper) Answering(ctx context.Context, all []Address) (map[netip.Addr]net.HardwareAddr, error) {
-	return answering(ctx, k.arp, all)
+	return k.census.take(ctx, k.arp, all)
 }
 
-func answering(ctx context.Context, budget *arplimit.Budget, all []Address) (map[netip.Addr]net.HardwareAddr, error) {
-	found := map[netip.Addr]net.HardwareAddr{}
-	return found, eachSegment(all, func(h host.Snapshot, l host.Link, targets []netip.Addr) error {
-		some, err := neighbor.WhoHas(ctx, h, l, paceOf(budget.For(len(targets)), h, l), targets, nil)
-		maps.Copy(found, some)
+// A census asks again and again which addresses other hosts have.
+type census struct {
+	mu       sync.Mutex
+	answered map[netip.Addr]bool // when they were last asked for
+}
+
+func (c *census) take(ctx context.Context, budget *arplimit.Budget, all []Address) (map[netip.Addr]net.HardwareAddr, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	found, answered := map[netip.Addr]net.HardwareAddr{}, map[netip.Addr]bool{}
+	err := eachSegment(all, func(h host.Snapshot, l host.Link, targets []netip.Addr) error {
+		n := c.reserve(paceOf(budget.For(len(targets)), h, l), targets)
+		for _, a := range targets[n:] {
+			found[a] = nil
+			answered[a] = c.answered[a]
+		}
+		if n == 0 {
+			return nil
+		}
+
+		some, err := neighbor.WhoHas(ctx, h, l, neighbor.Pace{}, targets[:n], nil)
+		for a, mac := range some {
+			found[a] = mac
+			answered[a] = true
+		}
+
+		// A program that has released one address has probably released those that had no room too.
+		if slices.ContainsFunc(targets[:n], func(a netip.Addr) bool { return c.answered[a] && !answered[a] }) {
+			for _, a := range targets[n:] {
+				delete(answered, a)
+			}
+		}
 		return err
 	})
+
+	c.answered = answered
+	return found, err
 }
 
-// eachSegment calls ask with the sorted addresses of each interface and family, if the interface has neighbours.
+// reserve returns how many of the targets have room. Those that keep answering leave some for a VIP that may be about to
+// start. The first does not, because repeated announcements could otherwise keep all of them out for ever.
+func (c *census) reserve(pace neighbor.Pace, targets []netip.Addr) int {
+	for i, a := range targets {
+		pace.Urgent = i == 0 || !c.answered[a]
+		if a.Is4() && !pace.Reserve() {
+			return i
+		}
+	}
+	return len(targets)
+}
+
+// eachSegment calls ask with the addresses of each interface and family, if the interface has neighbours.
 func eachSegment(all []Address, ask func(host.Snapshot, host.Link, []netip.Addr) error) error {
 	h, err := takeSnapshot()
 	if err != nil {
@@ -98,7 +142,6 @@ func eachSegment(all []Address, ask func(host.Snapshot, host.Link, []netip.Addr)
 		}
 	}
 	for s, targets := range asked {
-		slices.SortFunc(targets, netip.Addr.Compare)
 		err = errors.Join(err, ask(h, h.Links[s.name], targets))
 	}
 	return err

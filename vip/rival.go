@@ -125,6 +125,7 @@ func (k *Keeper) Contested(ctx context.Context, all []Address, isVIP func(netip.
 func contested(ctx context.Context, budget *arplimit.Budget, all []Address, isVIP func(netip.Addr) bool) (map[netip.Addr]net.HardwareAddr, error) {
 	found := map[netip.Addr]net.HardwareAddr{}
 	return found, eachSegment(all, func(h host.Snapshot, l host.Link, targets []netip.Addr) error {
+		slices.SortFunc(targets, netip.Addr.Compare)
 		l = belowVirtualMAC(h, l)
 		pace := paceOf(budget, h, l)
 		claimants, err := neighbor.Claimants(ctx, h, l, pace, targets)

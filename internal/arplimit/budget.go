@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -69,6 +70,26 @@ func (b *Budget) Take(index int, c Class) time.Duration {
 			w.add(now, c)
 		}
 	})
+}
+
+// TakeTwo counts a frame that is sent now and one that follows within gap. It counts neither unless both have room. If they
+// are Urgent, repeats then pause for a second, within which the caller is expected to try again.
+func (b *Budget) TakeTwo(index int, c Class, gap time.Duration) (ok bool) {
+	ok = true
+	b.ask(index, c, func(w *window, now, _ time.Duration) {
+		trial := *w
+		trial.frames = slices.Clone(w.frames)
+		trial.add(now+gap, c)
+
+		vips := b.vips[index]
+		if ok = trial.wait(now, c, b.limit(vips), vips) == 0; ok {
+			trial.add(now, c)
+			*w = trial
+		} else if c == Urgent {
+			w.probeWaits = now + time.Second
+		}
+	})
+	return ok
 }
 
 // HasRoom reports whether Take would return 0.

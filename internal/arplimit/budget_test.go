@@ -108,3 +108,21 @@ func TestAProbeGoesBeforeRepeats(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyUrgentPairsHoldUpRepeats(t *testing.T) {
+	for c, want := range map[Class]bool{Probe: true, Urgent: false} {
+		synctest.Test(t, func(t *testing.T) {
+			b := New(func() int { return 0 })
+			granted(b, eth0, Urgent, Default)
+			time.Sleep(time.Second / 2)
+			if b.TakeTwo(eth0, c, slack) {
+				t.Errorf("class %d: a full second has room", c)
+			}
+
+			time.Sleep(time.Second/2 + slack)
+			if got := b.HasRoom(eth0, Repeat); got != want {
+				t.Errorf("class %d: a repeat has room: %t", c, got)
+			}
+		})
+	}
+}

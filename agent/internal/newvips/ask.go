@@ -71,15 +71,17 @@ func (g *Gate) round(ctx context.Context) (more bool) {
 	g.search.plan(state, q.VIPs, started)
 	q.Services = g.search.services
 	owner := g.owned() != 0
-	findings := g.ask(ctx, q, pending)
+	findings := g.ask(ctx, q)
 	for i, f := range findings { // a director may lag behind
 		started := setOf(f.Started)
 		forgetRemoved(started, f.Revision, state)
 		findings[i].Started = listOf(started)
 	}
-	start, after := judge(q.VIPs, findings, before, owner && g.owned() != 0, time.Now())
+	unasked := g.probe(ctx, findings, pending, before)
+	start, after := judge(q.VIPs, findings, unasked, before, owner && g.owned() != 0, time.Now())
 	waited := before.with(g.search.found)
 	start = g.awaitCarriers(state, findings, before, start, time.Now())
+	start = postpone(start, unasked, before, after)
 	g.steer(ctx, state, findings, waited, after.with(g.search.found))
 	if ctx.Err() != nil { // that is why nobody has answered
 		return false
@@ -96,8 +98,8 @@ func (g *Gate) owned() slot.Set { return role.Owned(g.c.Role, boottime.Now()) }
 
 // publish records the result of a round.
 func (g *Gate) publish(start []netip.Addr, before, after holders) {
-	sameNodes := func(a, b map[string]time.Time) bool {
-		return maps.EqualFunc(a, b, func(time.Time, time.Time) bool { return true })
+	sameNodes := func(a, b map[string]hold) bool {
+		return maps.EqualFunc(a, b, func(hold, hold) bool { return true })
 	}
 	changed := len(start) > 0 || !maps.EqualFunc(before, after, sameNodes)
 	g.mu.Lock()
@@ -125,7 +127,7 @@ func (g *Gate) publish(start []netip.Addr, before, after holders) {
 }
 
 // ask returns a finding for each director.
-func (g *Gate) ask(ctx context.Context, q Question, pending []vip.Address) []finding {
+func (g *Gate) ask(ctx context.Context, q Question) []finding {
 	state := g.c.Node.State()
 	directors := peers.Directors(state)
 	findings := make([]finding, len(directors))
@@ -135,22 +137,31 @@ func (g *Gate) ask(ctx context.Context, q Question, pending []vip.Address) []fin
 		wg.Go(func() { findings[i] = g.askDirector(ctx, m, q) })
 	}
 	wg.Wait()
+	return findings
+}
+
+// probe adds to the findings of silent directors what their hosts answer for. It returns the VIPs that must wait for a later
+// round, because the limit on ARP frames had no room for them.
+func (g *Gate) probe(ctx context.Context, findings []finding, pending []vip.Address, before holders) (unasked map[netip.Addr]bool) {
 	if !slices.ContainsFunc(findings, func(f finding) bool { return f.silent }) {
-		return findings
+		return nil
 	}
-	answering, err := g.c.Host.Answering(ctx, pending)
+
+	answering, err := g.c.Host.Answering(ctx, toProbe(pending, findings, before, time.Now()))
 	if err != nil {
 		g.c.Logger.Debug("cannot ask the network about new VIPs", "error", err)
 	}
-	for i, m := range directors {
-		macs := strings.Fields(m.MACs)
-		for a, mac := range answering {
-			if findings[i].silent && slices.Contains(macs, mac.String()) {
+
+	unasked = map[netip.Addr]bool{}
+	for a, mac := range answering {
+		unasked[a] = mac == nil
+		for i, f := range findings {
+			if f.silent && slices.Contains(f.macs, mac.String()) {
 				findings[i].Occupied = append(findings[i].Occupied, a)
 			}
 		}
 	}
-	return findings
+	return unasked
 }
 
 func (g *Gate) askDirector(ctx context.Context, m cluster.Member, q Question) finding {
@@ -166,7 +177,7 @@ func (g *Gate) askDirector(ctx context.Context, m cluster.Member, q Question) fi
 	if r.Err == nil {
 		return finding{id: m.ID, node: m.Name, Answer: r.Result}
 	}
-	f := finding{id: m.ID, node: m.Name, silent: true}
+	f := finding{id: m.ID, node: m.Name, silent: true, macs: strings.Fields(m.MACs)}
 	// A kernel that starts or stops a sync daemon can delay the whole answer. Once a director is known to be
 	// unreachable, the request fails at once.
 	isLate := !time.Now().Before(deadline)

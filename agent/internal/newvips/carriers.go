@@ -204,20 +204,20 @@ func (g *Gate) awaitCarriers(state fsm.State, findings []finding, held holders, 
 		if begins {
 			since[id] = now
 		}
+		s.since[id] = since[id] // also after the timeout, because the VIPs may still wait for their probes
 		if now.Sub(since[id]) >= carrierTimeout {
 			g.c.Logger.Warn("new VIPs start, although another director may have their connections", "group", slots.Name(id), "director", cmp.Or(busy, node))
 			continue
 		}
-		carriers := map[string]time.Time{}
+		carriers := map[string]hold{}
 		if node != "" {
-			carriers[node] = now
+			carriers[node] = hold{}
 		}
 		if node != known {
 			g.c.Logger.Info("new VIPs wait for the director that has their connections", "group", slots.Name(id), "director", node)
 		} else if begins {
 			g.c.Logger.Info("new VIPs wait for a director that may have their connections", "group", slots.Name(id), "director", busy)
 		}
-		s.since[id] = since[id]
 		for _, a := range free {
 			s.found[a] = carriers
 		}

@@ -39,7 +39,8 @@ type Host interface {
 	Recorded() []netip.Addr
 	// Occupied returns the addresses that other programs have on the VIP interfaces.
 	Occupied() (map[netip.Addr]bool, error)
-	// Answering returns the other hosts that answer for the addresses.
+	// Answering returns the other hosts that answer for the addresses. It does not wait for the limit on ARP frames: it
+	// asks in the given order, and returns a nil value for each address that it had no room to ask about.
 	Answering(ctx context.Context, all []vip.Address) (map[netip.Addr]net.HardwareAddr, error)
 }
 

@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -36,7 +37,7 @@ var (
 	macOfD2, away = net.HardwareAddr{2, 0, 0, 0, 0, 2}, net.HardwareAddr{2, 0, 0, 0, 0, 9}
 )
 
-// world is what the director d1 can find out. d3 knows nothing.
+// world is what the director d1 can find out.
 type world struct {
 	starting bool // d2 leads, and has not answered a hello yet
 	recorded []netip.Addr
@@ -44,6 +45,8 @@ type world struct {
 	d2       any              // its Answer, its error, or the api.NodeStatus of an older release
 	answers  net.HardwareAddr // for fresh, on the network
 	d3Late   bool
+	noRoom   bool // for probes
+	d3       Answer
 
 	kernel []ipvs.DestinationEntry // of each service on d1
 	stalls chan struct{}           // the kernel answers when this is closed; nil = at once
@@ -58,6 +61,8 @@ type site struct {
 	dir  string
 	role role.Current
 	stop func()
+
+	spareProbes atomic.Int32 // sent despite world.noRoom
 
 	mu    sync.Mutex
 	w     world
@@ -87,7 +92,15 @@ func (s *site) Occupied() (map[netip.Addr]bool, error) {
 	return map[netip.Addr]bool{fresh: s.world().here}, nil
 }
 
-func (s *site) Answering(context.Context, []vip.Address) (map[netip.Addr]net.HardwareAddr, error) {
+func (s *site) Answering(_ context.Context, all []vip.Address) (map[netip.Addr]net.HardwareAddr, error) {
+	if s.world().noRoom && s.spareProbes.Add(-1) < 0 {
+		unasked := map[netip.Addr]net.HardwareAddr{}
+		for _, a := range all {
+			unasked[a.Addr()] = nil
+		}
+		return unasked, nil
+	}
+
 	found := map[netip.Addr]net.HardwareAddr{fresh: s.world().answers}
 	maps.DeleteFunc(found, func(_ netip.Addr, mac net.HardwareAddr) bool { return mac == nil })
 	return found, nil
@@ -108,12 +121,15 @@ func (s *site) handle(id, method string, _ []byte) ([]byte, error) {
 		time.Sleep(askTimeout)
 		return nil, context.DeadlineExceeded
 	}
-	if err, failed := d2.(error); failed && id == "d2" {
+	if id == "d3" {
+		return json.Marshal(s.world().d3)
+	}
+	if err, failed := d2.(error); failed {
 		if errors.Is(err, context.DeadlineExceeded) {
 			time.Sleep(askTimeout)
 		}
 		return nil, err
-	} else if id == "d3" || d2 == nil {
+	} else if d2 == nil {
 		return json.Marshal(Answer{})
 	}
 	if _, older := d2.(api.NodeStatus); older && method != peers.Status {

@@ -1,6 +1,7 @@
 package newvips
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -10,12 +11,17 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
 // A director that no longer answers still counts as a holder for a while.
 const (
 	afterAnswer = 10 * time.Second // outlasts a restart of its agent, where the network cannot be asked
 	afterProbe  = 2 * time.Second  // outlasts a few lost frames
+
+	// minMisses is how many probes, of two questions each, must also stay unanswered. The limit on ARP frames can spread
+	// them over more than those times.
+	minMisses = 4
 )
 
 // A Question asks a director about VIPs that are new to the caller.
@@ -38,12 +44,23 @@ type Answer struct {
 type finding struct {
 	id, node string
 	Answer
-	silent bool // Occupied is only what its host answers for on the network
+	silent bool     // Occupied is only what its host answers for on the network
+	macs   []string // of that host
 }
 
-// holders says, for each VIP that waits, which directors have it from another program, and until when that counts if they
-// stay silent. Nobody writes to a published value.
-type holders map[netip.Addr]map[string]time.Time
+// holders says, for each VIP that waits, which directors have it from another program. Nobody writes to a published value.
+type holders map[netip.Addr]map[string]hold
+
+// A hold says how long a director that stays silent counts as a holder.
+type hold struct {
+	until  time.Time
+	misses int // probes without an answer since it was last seen to have the VIP
+}
+
+// missed returns h after one more probe without an answer.
+func (h hold) missed() hold { return hold{h.until, min(h.misses+1, minMisses)} }
+
+func (h hold) ended(now time.Time) bool { return h.misses >= minMisses && !now.Before(h.until) }
 
 // with returns the holders of h and o. For a VIP that both have, o counts.
 func (h holders) with(o holders) holders {
@@ -53,28 +70,76 @@ func (h holders) with(o holders) holders {
 	return all
 }
 
+// toProbe returns the VIPs about which the network must speak for the silent directors, the most urgent first. It leaves out
+// those that the other directors' answers settle.
+func toProbe(pending []vip.Address, findings []finding, before holders, now time.Time) []vip.Address {
+	started, occupied := map[netip.Addr]bool{}, map[netip.Addr]bool{}
+	for _, f := range findings {
+		maps.Copy(started, setOf(f.Started))
+		maps.Copy(occupied, setOf(f.Occupied))
+	}
+
+	const mayStart, isHeld, awaitsTime = 0, 1, 2
+	type urgency struct {
+		stage int
+		until time.Time // the oldest comes first, so that all get their turn
+	}
+	var list []vip.Address
+	urgencies := map[netip.Addr]urgency{}
+	for _, v := range pending {
+		a, u := v.Addr(), urgency{stage: mayStart}
+		for _, f := range findings {
+			switch h, held := before[a][f.node]; {
+			case !held || !f.silent:
+			case h.missed().ended(now):
+				u.until = h.until
+			case h.misses < minMisses:
+				u = urgency{isHeld, h.until}
+			default:
+				u = urgency{awaitsTime, h.until}
+			}
+		}
+
+		hasSilentHolder := !u.until.IsZero()
+		if !started[a] && (hasSilentHolder || !occupied[a]) {
+			list, urgencies[a] = append(list, v), u
+		}
+	}
+
+	slices.SortStableFunc(list, func(a, b vip.Address) int {
+		x, y := urgencies[a.Addr()], urgencies[b.Addr()]
+		return cmp.Or(x.stage-y.stage, x.until.Compare(y.until))
+	})
+	return list
+}
+
 // judge returns which of the pending VIPs start, and why others wait. Only an owner starts a VIP without the word of
 // every director: a standby that is cut off must not conclude that a holder is dead, and later tell the others.
-func judge(pending []netip.Addr, findings []finding, before holders, owner bool, now time.Time) (start []netip.Addr, after holders) {
+func judge(pending []netip.Addr, findings []finding, unasked map[netip.Addr]bool, before holders, owner bool, now time.Time) (start []netip.Addr, after holders) {
 	started, after, complete := map[netip.Addr]bool{}, holders{}, true
 	for _, f := range findings {
 		maps.Copy(started, setOf(f.Started))
 		complete = complete && !f.silent
 		occupied := setOf(f.Occupied)
 		for _, a := range pending {
-			until := before[a][f.node]
+			h, held := before[a][f.node]
 			switch {
 			case occupied[a] && f.silent:
-				until = now.Add(afterProbe)
+				h = hold{until: now.Add(afterProbe)}
 			case occupied[a]:
-				until = now.Add(afterAnswer)
-			case !f.silent || !now.Before(until):
+				h = hold{until: now.Add(afterAnswer)}
+			case !f.silent || !held:
 				continue
+			case unasked[a]:
+			case h.missed().ended(now):
+				continue
+			default:
+				h = h.missed()
 			}
 			if after[a] == nil {
-				after[a] = map[string]time.Time{}
+				after[a] = map[string]hold{}
 			}
-			after[a][f.node] = until
+			after[a][f.node] = h
 		}
 	}
 	for _, a := range pending {
@@ -84,6 +149,16 @@ func judge(pending []netip.Addr, findings []finding, before holders, owner bool,
 		}
 	}
 	return start, after
+}
+
+// postpone returns start without the VIPs that still need their probe. Those keep their former holders in after.
+func postpone(start []netip.Addr, unasked map[netip.Addr]bool, before, after holders) []netip.Addr {
+	for _, a := range start {
+		if unasked[a] && before[a] != nil {
+			after[a] = before[a]
+		}
+	}
+	return slices.DeleteFunc(start, func(a netip.Addr) bool { return unasked[a] })
 }
 
 // fault describes the wait of a, and returns false if it is not known to be held.

@@ -39,18 +39,26 @@ type Pace struct {
 	Deadline time.Time // for room; zero: none
 }
 
+func (p Pace) class() arplimit.Class {
+	if p.Urgent {
+		return arplimit.Urgent
+	}
+	return arplimit.Probe
+}
+
 // admit reports whether to send a question of that round, which is counted from 0.
 func (p Pace) admit(ctx context.Context, round int) (bool, error) {
 	if round > 0 {
 		return p.Budget.Take(p.Port, arplimit.Probe) == 0, nil
 	}
 
-	class := arplimit.Probe
-	if p.Urgent {
-		class = arplimit.Urgent
-	}
-	err := p.Budget.Await(ctx, p.Port, class, p.Deadline)
+	err := p.Budget.Await(ctx, p.Port, p.class(), p.Deadline)
 	return err == nil, err
+}
+
+// Reserve counts both questions of WhoHas for one address, if there is room for them now. WhoHas then needs no Pace.
+func (p Pace) Reserve() bool {
+	return p.Budget.TakeTwo(p.Port, p.class(), whoHasRounds*whoHasWait)
 }
 
 // WhoHas asks the neighbours on l for addresses of one family, and returns the other hosts that answer. If only is
