@@ -93,7 +93,7 @@ func (k *Keeper) defend() {
 	if k.prompter.again.Swap(false) {
 		for a := range k.held {
 			if k.owns(a) {
-				k.schedule.restart(a, k.now())
+				k.schedule.prompt(a, k.now())
 			}
 		}
 	}

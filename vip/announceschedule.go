@@ -72,6 +72,7 @@ type frameKind uint8
 
 const (
 	takeoverFirst frameKind = iota
+	promptedFirst
 	restartFirst
 	takeoverSecond
 	repeatFirst
@@ -81,6 +82,7 @@ const (
 type nextFrame struct {
 	a             netip.Addr
 	takeover      bool          // the first announcement since this host has taken a is not complete
+	prompted      bool          // no frame has been sent since the last call of prompt
 	announcements int           // completed since restart
 	answers       int           // how often answer has interrupted a first series since the last quiet spell
 	disputed      time.Duration // the last call of answer
@@ -95,6 +97,8 @@ func (t *nextFrame) kind() frameKind {
 	switch {
 	case t.takeover && t.framesSent == 0:
 		return takeoverFirst
+	case t.prompted:
+		return promptedFirst
 	case t.takeover:
 		return takeoverSecond
 	case t.framesSent > 0:
@@ -108,7 +112,7 @@ func (t *nextFrame) kind() frameKind {
 // class returns how urgent the frame is for an owner with that voice.
 func (t *nextFrame) class(v voice.Voice) arplimit.Class {
 	switch kind := t.kind(); {
-	case kind == takeoverFirst:
+	case kind == takeoverFirst, kind == promptedFirst:
 		return arplimit.First
 	case kind == restartFirst:
 		return arplimit.Urgent
@@ -152,6 +156,15 @@ func (s *schedule) restart(a netip.Addr, now time.Duration) {
 	s.enqueue(t)
 }
 
+// prompt is restart for the owner's last word, which may use the room that is kept for a takeover. Answers to another host
+// may not, because they would use it up before that host has stopped.
+func (s *schedule) prompt(a netip.Addr, now time.Duration) {
+	if t := s.frames[a]; t != nil {
+		t.prompted = true
+	}
+	s.restart(a, now)
+}
+
 // enqueue puts t into its lane.
 func (s *schedule) enqueue(t *nextFrame) {
 	port := 0
@@ -193,6 +206,7 @@ func (s *schedule) postpone(t *nextFrame, now, wait time.Duration) {
 func (s *schedule) frameSent(t *nextFrame, now time.Duration, timing Announce) {
 	s.dequeue(t)
 	defer s.enqueue(t)
+	t.prompted = false
 	if t.framesSent++; t.a.Is4() && t.framesSent < 2 {
 		t.at = now
 		return

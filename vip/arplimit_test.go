@@ -3,6 +3,7 @@ package vip
 import (
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
+	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
 
 // limited runs test with a Keeper that has that limit, and that many IPv4 VIPs.
@@ -92,7 +94,7 @@ func TestFirstFramesDoNotWait(t *testing.T) {
 }
 
 func TestAnOwnerHasRoomToWinItsClientsBack(t *testing.T) {
-	for after := 1100 * time.Millisecond; after < 20*time.Second; after += 450 * time.Millisecond {
+	for after := 50 * time.Millisecond; after < 20*time.Second; after += 450 * time.Millisecond {
 		limited(t, 0, arplimit.FewVIPs, func(h *fakeHost, k *Keeper, all []Address) {
 			own(h, k, time.Hour, all...)
 			time.Sleep(after)
@@ -105,6 +107,73 @@ func TestAnOwnerHasRoomToWinItsClientsBack(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The owner meets a rival, answers its announcements, and hears that it has stopped.
+func TestTheLastWordDoesNotWait(t *testing.T) {
+	for after := 1100 * time.Millisecond; after < 20*time.Second; after += 250 * time.Millisecond {
+		limited(t, 0, arplimit.FewVIPs, func(h *fakeHost, k *Keeper, all []Address) {
+			own(h, k, time.Hour, all...)
+			time.Sleep(after)
+			k.prompter.AnswerAll(true)
+			k.prompter.Announce()
+			for range 2 {
+				time.Sleep(20 * time.Millisecond)
+				for _, a := range all {
+					h.heard(2, a.Addr(), net.HardwareAddr{2, 0, 0, 0, 0, 99})
+				}
+			}
+			time.Sleep(20 * time.Millisecond)
+			_, earlier := takeFrames(t, h)
+
+			k.prompter.Announce()
+			time.Sleep(burstPause)
+			vips, times := takeFrames(t, h)
+			if distinct(vips) != len(all) {
+				t.Errorf("after %v, it announces only %v", after, vips)
+			}
+			if most := mostInASecond(append(earlier, times...)); most > arplimit.Default-2 {
+				t.Errorf("after %v, %d frames leave no room for questions", after, most)
+			}
+		})
+	}
+}
+
+func TestHeldAddressesLeaveRoomForANewVIP(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pace := neighbor.Pace{Budget: arplimit.New(func() int { return arplimit.Default })}
+		c := census{answered: map[netip.Addr]bool{}}
+		var targets []netip.Addr
+		for i := range byte(12) {
+			targets = append(targets, netip.AddrFrom4([4]byte{10, 9, 0, i}))
+			c.answered[targets[i]] = i >= arplimit.FewVIPs
+		}
+		free, held := targets[:arplimit.FewVIPs], targets[arplimit.FewVIPs:]
+		expect := func(what string, targets []netip.Addr, want int) {
+			if n := c.reserve(pace, targets); n != want {
+				t.Errorf("%s: room for %d, want %d", what, n, want)
+			}
+		}
+
+		expect("held addresses", held, 2)
+		expect("free ones after them", free, 2)
+		expect("a full second", free, 0)
+		expect("IPv6", []netip.Addr{address(vip6).Addr()}, 1)
+
+		time.Sleep(2 * time.Second)
+		expect("free ones alone", free, len(free))
+		for range free {
+			if pace.Budget.Take(pace.Port, arplimit.First) > 0 {
+				t.Error("their first announcements must wait")
+			}
+		}
+
+		time.Sleep(2 * time.Second)
+		for pace.Budget.HasRoom(pace.Port, arplimit.Repeat) {
+			pace.Budget.Count(pace.Port, arplimit.Repeat)
+		}
+		expect("held ones amid repeats", held, 1)
+	})
 }
 
 func TestManyVIPs(t *testing.T) {

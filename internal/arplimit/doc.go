@@ -4,7 +4,8 @@
 // The budget counts the frames of the last second. It queues nothing: a sender asks before each frame, and learns how
 // long to wait. Each Class stops early enough to leave room for the more urgent ones. At the default of 14, announcements
 // and probes share 8 frames, and 6 are left for the questions to the gateway. Repeats and probes also leave room for the
-// first frame of each VIP, so a takeover does not wait. Only more takeovers than two in a second can.
+// first frame of each VIP, so a takeover does not wait. Only a third takeover in a second can. The owner's last word
+// after it has met a rival counts as a takeover.
 //
 // A pair's question is never refused, because the guarantee of one owner depends on it. The others leave room for the
 // next such questions once the first has been sent. If the peer falls silent just after two takeovers of four VIPs, that

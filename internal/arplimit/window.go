@@ -30,9 +30,9 @@ const (
 	PairQuestion Class = iota
 	// Question is any other question to a gateway.
 	Question
-	// First is the first frame for a VIP that this host has just taken.
+	// First is the first frame for a VIP that this host has just taken, or for which it must have the last word.
 	First
-	// Urgent wins a VIP's clients back, or finds its next owner.
+	// Urgent wins a VIP's clients back, or finds the host that has it.
 	Urgent
 	// Second is the other form of a First, for neighbours that learn only from replies.
 	Second
