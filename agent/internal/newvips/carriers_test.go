@@ -226,6 +226,12 @@ func TestLateDirectorMayHaveTheConnections(t *testing.T) {
 			s.set(world{d2: io.EOF})
 			s.after(askTimeout+lastPause, fresh.String())
 		},
+		"the probe has no room when the wait ends": func(s *site) {
+			s.set(world{d2: context.DeadlineExceeded, noRoom: true})
+			s.after(carrierTimeout+2*time.Second, undecided)
+			s.set(world{d2: context.DeadlineExceeded})
+			s.after(2*time.Second, fresh.String())
+		},
 		"it stays late": func(s *site) { s.after(carrierTimeout, fresh.String()) },
 	} {
 		t.Run(name, func(t *testing.T) {
