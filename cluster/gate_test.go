@@ -308,3 +308,16 @@ func TestAStopWaitsForAPeerThatStarts(t *testing.T) {
 		}
 	})
 }
+
+func TestAStopOutlastsALapse(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		_, c, _, nodes := gated(t)
+		time.AfterFunc(time.Second, func() { c.give(Fitness{}, nodes[0]) })
+		time.AfterFunc(time.Second+lapseTime/2, func() { c.give(patient, nodes[0]) })
+
+		began := time.Now()
+		if nodes[0].AwaitHeirs(t.Context()); time.Since(began) < stopPatience {
+			t.Errorf("it has waited for %v", time.Since(began))
+		}
+	})
+}

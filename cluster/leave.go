@@ -12,8 +12,13 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
-// stopPatience is how long a stop waits at the gate. It leaves two thirds of the unit's time to the rest of the stop.
-const stopPatience = 10 * time.Second
+const (
+	// stopPatience is how long a stop waits at the gate. It leaves two thirds of the unit's time to the rest of the stop.
+	stopPatience = 10 * time.Second
+	// lapseTime is how long that wait outlasts the owner's patience, because a lease may lapse and return. A fault moves
+	// the slot meanwhile.
+	lapseTime = 500 * time.Millisecond
+)
 
 // AwaitHeirs precedes a planned stop. It returns when each of this node's leases has an heir that has passed Config.Proof,
 // or needs none, and at the latest after 10 s. Until then the node serves as before, so a peer that has just started can
@@ -40,29 +45,36 @@ func (n *Node) AwaitHeirs(ctx context.Context) {
 // awaitHeir is AwaitHeirs for one slot. It returns why the gate is still shut when ctx ends.
 func (n *Node) awaitHeir(ctx context.Context, id slot.ID) error {
 	var absent []string
-	for {
+	var shut error
+	for patientAt := time.Now(); time.Since(patientAt) < lapseTime; {
 		changed, heirs := n.gate.changed.Next(), n.lastHeirs(id, absent)
-		if len(heirs) == 0 || !n.gate.patient(id != slot.Default).Has(id) {
+		if len(heirs) == 0 {
 			return nil
 		}
 
-		heir, err := n.gate.choose(id, heirs)
-		if err == nil && n.gate.hasProven(id, heir) {
-			n.awaitMajority(ctx, id, heir)
-			return nil
-		}
-		if err == nil {
-			absent = append(absent, heirs...)
-			continue
+		if n.gate.patient(id != slot.Default).Has(id) {
+			patientAt = time.Now()
+			heir, err := n.gate.choose(id, heirs)
+			switch {
+			case err != nil:
+				shut = err
+			case n.gate.hasProven(id, heir):
+				n.awaitMajority(ctx, id, heir)
+				return nil
+			default:
+				absent = append(absent, heirs...)
+				continue
+			}
 		}
 
 		select {
 		case <-changed:
 		case <-time.After(pollInterval):
 		case <-ctx.Done():
-			return err
+			return shut
 		}
 	}
+	return nil
 }
 
 // awaitMajority lets half of a pair, whose peer has only just returned, get the lease that it needs for a handover.
@@ -143,11 +155,7 @@ func (l *leadership) leave() {
 		if len(voters) == 0 || !l.raft.isLeader() {
 			return struct{}{}, nil
 		}
-
-		if voters[0].Fitness.Class != lease.WitnessClass { // the heir that has passed the gate may be stopping by now
-			voters = slices.DeleteFunc(voters, func(h hello) bool { return h.Fitness.Class == lease.WitnessClass })
-		}
-		heir, _ := l.gate.choose(slot.Default, idsOf(voters)) // it is open for a node that leaves
+		heir, _ := l.gate.choose(slot.Default, fittest(voters)) // it is open for a node that leaves
 		return struct{}{}, l.transferTo(l.entryOf(heir), "the agent on "+l.cfg.Node+" was shutting down")
 	})
 	if err != nil && l.raft.isLeader() {
