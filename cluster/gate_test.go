@@ -283,7 +283,10 @@ func TestAStopPassesOverNoFitterHeir(t *testing.T) {
 		p.deafen(nodes[1])
 		time.AfterFunc(3*time.Second, func() { p.deafen() })
 
-		nodes[0].AwaitHeirs(t.Context())
+		began := time.Now()
+		if nodes[0].AwaitHeirs(t.Context()); time.Since(began) < 3*time.Second {
+			t.Errorf("it has waited for %v", time.Since(began))
+		}
 		nodes[0].Leave()
 		awaitHolder(t, w, nodes[0].cfg.Node, nodes)
 		w.mustHaveHad(t, nodes[0], nodes[1])

@@ -3,6 +3,8 @@ package random
 import (
 	"syscall"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
 // unitStopTime is TimeoutStopSec of the agent's unit.
@@ -58,12 +60,16 @@ func stopTogether(r *run) {
 	for _, h := range directors {
 		r.note("%s: terminated, with the others", h)
 		r.lend(h, began, false)
-		r.must(h.agent.Process.Signal(syscall.SIGTERM))
+	}
+
+	agents := map[*host]*lab.Process{}
+	for _, h := range directors {
+		agents[h], h.agent = h.agent, nil
+		r.must(agents[h].Process.Signal(syscall.SIGTERM))
 	}
 
 	for _, h := range directors {
-		agent := h.agent
-		h.agent = nil
+		agent := agents[h]
 		r.await("the agent of "+h.name+" ends", 20*time.Millisecond, agent.Ended)
 		if status := agent.ProcessState.ExitCode(); status != 0 {
 			r.fail("%s has stopped with status %d", h, status)
