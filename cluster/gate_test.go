@@ -324,3 +324,39 @@ func TestAStopOutlastsALapse(t *testing.T) {
 		}
 	})
 }
+
+// TestAStopTakesADrainedHeirThatHasPassed: the other one is fitter, but is still copying.
+func TestAStopTakesADrainedHeirThatHasPassed(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		p, c, w, nodes := gated(t)
+		c.give(Fitness{Class: 1}, nodes[1])
+		c.give(patientDrained, nodes[2])
+		time.Sleep(2 * settledInterval)
+		p.deafen(nodes[1])
+
+		nodes[0].AwaitHeirs(t.Context())
+		nodes[0].Leave()
+		awaitHolder(t, w, nodes[0].cfg.Node, nodes)
+		w.mustHaveHad(t, nodes[0], nodes[2])
+	})
+}
+
+func TestAStopDoesNotWaitForAnHeirThatStopsAfterItsProof(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		e := newEstate(t)
+		var nodes []*running
+		_, nodes = three(t, func(c *Config) {
+			c.Witness = c.Node == "d3"
+			c.Proof = func(context.Context, string, slot.Set) error { nodes[1].stop(); time.Sleep(time.Second); return nil }
+			e.give(c)
+		})
+		e.move("a", nodes[1], nodes[0])
+		e.change("a", func(g *Group) { g.Fitness = patient }, nodes[0])
+		time.Sleep(settledInterval)
+
+		began := time.Now()
+		if nodes[0].AwaitHeirs(t.Context()); time.Since(began) > 3*time.Second {
+			t.Errorf("it has waited for %v", time.Since(began))
+		}
+	})
+}

@@ -87,14 +87,21 @@ func (n *Node) awaitMajority(ctx context.Context, id slot.ID, heir string) {
 		if id != slot.Default {
 			held = n.mover.runner.Status(id).Phase == lease.Held && n.mover.runner.Word(heir, id).Able
 		}
-		if held || !notify.Sleep(ctx, pollInterval) {
+		if held || n.hasGone(ctx, heir) || !notify.Sleep(ctx, pollInterval) {
 			return
 		}
 	}
 }
 
+// hasGone reports whether the member with that id is stopping too, or has ceased to answer.
+func (n *Node) hasGone(ctx context.Context, id string) bool {
+	h, err := n.greet(ctx, n.entryOf(id))
+	_, answered := n.book.lastAnswers()[id]
+	return h.Stops || err != nil && !answered
+}
+
 // lastHeirs returns the ids of the other voting directors in the order in which they should get a slot, by their last
-// hellos. It leaves out the absent ones, and those that are less fit than the first: a proof would not make up for their
+// hellos. It leaves out the absent ones, and those that would serve worse than the first: a proof would not make up for their
 // faults. One that has not answered may have started since, and counts as the least fit.
 func (n *Node) lastHeirs(id slot.ID, absent []string) (heirs []string) {
 	answers, claims := n.book.lastAnswers(), map[string]helloGroup{}
@@ -115,8 +122,8 @@ func (n *Node) lastHeirs(id slot.ID, absent []string) (heirs []string) {
 	}
 
 	slices.SortFunc(heirs, func(a, b string) int { return cmp.Or(claims[a].before(claims[b]), cmp.Compare(a, b)) })
-	if lessFit := slices.IndexFunc(heirs, func(id string) bool { return claims[heirs[0]].Fitness.Fitter(claims[id].Fitness) }); lessFit >= 0 {
-		heirs = heirs[:lessFit]
+	if worse := slices.IndexFunc(heirs, func(id string) bool { return claims[heirs[0]].Fitness.ServesBetter(claims[id].Fitness) }); worse >= 0 {
+		heirs = heirs[:worse]
 	}
 	return heirs
 }

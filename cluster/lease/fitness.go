@@ -2,6 +2,7 @@ package lease
 
 import (
 	"cmp"
+	"math/bits"
 	"strings"
 	"time"
 )
@@ -17,6 +18,9 @@ const (
 // WitnessClass is the class of nodes that must not become the active director: witnesses, barred
 // directors, and nodes that are about to stop.
 const WitnessClass = MaxClass + 1
+
+// MinorClasses are the bits of a class that cost no client: the director is still copying, is drained, or fails an optional check.
+const MinorClasses = 3
 
 // Weights says for each bit of a class, the lowest first, how much is wrong: the more faults, the higher.
 type Weights [7]uint16
@@ -67,6 +71,15 @@ func (f Fitness) Compare(o Fitness) int {
 // Fitter reports whether a leader with fitness o should hand over to a director with fitness f.
 // Preference does not count.
 func (f Fitness) Fitter(o Fitness) bool { return f.compareFaults(o) < 0 }
+
+// ServesBetter is like Fitter, but does not count MinorClasses.
+func (f Fitness) ServesBetter(o Fitness) bool { return f.major().Fitter(o.major()) }
+
+func (f Fitness) major() Fitness {
+	f.Class &^= MinorClasses
+	clear(f.Weights[:bits.Len(MinorClasses)])
+	return f
+}
 
 // compareFaults compares the most serious faults first.
 func (f Fitness) compareFaults(o Fitness) int {

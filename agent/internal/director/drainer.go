@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
-	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/origin"
 )
 
@@ -44,7 +44,7 @@ func (d *Director) explainedFitness(h *eligibility) cluster.Fitness {
 
 // servesWell reports whether an owner with fitness f has no fault that costs clients. A drain and an optional check do not.
 func servesWell(f cluster.Fitness) bool {
-	return !f.Barred && !f.Dead && fault.Class(f.Class)&^(fault.ClassDrained|fault.ClassNotSynced) == 0
+	return !f.Barred && !f.Dead && f.Class&^lease.MinorClasses == 0
 }
 
 // awaitsVIPs reports whether none of the slot's VIPs has started, and new ones wait. Their connections are then elsewhere.

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 )
 
@@ -35,5 +36,11 @@ func TestUnmetNeeds(t *testing.T) {
 		if o := h.groupObstacles(); len(o) > 0 {
 			t.Errorf("%s: anycast addresses are withdrawn: %v", name, o)
 		}
+	}
+}
+
+func TestMinorClasses(t *testing.T) {
+	if minor := fault.ClassNotSynced | fault.ClassDrained; minor != lease.MinorClasses {
+		t.Errorf("the cluster takes %b for minor, want %b", lease.MinorClasses, minor)
 	}
 }

@@ -21,8 +21,21 @@ type hookRecord struct {
 	worked   bool // it was supplied in this tenure or an earlier one
 	failed   bool // it was not, although the hooks had run, and has not been met since
 
+	missing  bool      // at the last look
+	appeared time.Time // when it was last found met after that
+	brought  bool      // it has once appeared with the hooks, and was not merely there when they had ended
+
 	// delay is the Delay of its fault. With it, the rank pauses the moves for a lack that each takeover brings anew.
 	delay time.Duration
+}
+
+// noteLook finds out whether the hooks bring the need. began is when one of this tenure has begun.
+func (h *hookRecord) noteLook(now time.Time, missing bool, began time.Time) {
+	if h.missing && !missing {
+		h.appeared = now
+	}
+	h.missing = missing
+	h.brought = h.brought || h.supplied && h.appeared.After(began)
 }
 
 // hooksFor returns the groups whose hook active may serve the clients of n. Those of a mark may belong to any group.
@@ -44,7 +57,7 @@ func leftToHook(r needs.Result) needs.Result {
 
 // considerHooks leaves to the hooks active what any of them may still supply. Hooks that have failed to do so excuse
 // nothing on a standby either, or the VIPs would circle among directors that all lack the need.
-func (w *Watcher) considerHooks(e Examiner, started map[string]track.Start, results []needs.Result) {
+func (w *Watcher) considerHooks(e Examiner, started map[string]track.Start, results []needs.Result, now time.Time) {
 	records := map[needs.Key]hookRecord{}
 	for i, n := range w.list {
 		if !n.Kind.HookMaySupply() {
@@ -59,6 +72,7 @@ func (w *Watcher) considerHooks(e Examiner, started map[string]track.Start, resu
 		r, record := &results[i], w.hooks[n.Key]
 		record.supplied = ran && (record.supplied || r.State == needs.Met)
 		record.worked = record.worked || record.supplied
+		record.noteLook(now, r.Missing(), started[groups[0]].Began)
 		record.failed = r.State != needs.Met && (record.failed || ran && !record.supplied && r.Missing())
 		record.delay = took + earlyTime
 		records[n.Key] = record

@@ -27,7 +27,7 @@ func (w *Watcher) confirm(ctx context.Context, results []needs.Result, now time.
 	for i, n := range w.list {
 		switch record := w.hooks[n.Key]; {
 		case !n.MayBeUnused() || n.Doubtful:
-		case results[i].State == needs.Lacking && !record.supplied: // only an owner may ever have what a hook supplies
+		case results[i].State == needs.Lacking && !(record.supplied && record.brought): // only an owner may ever have what a hook supplies
 			doubted = append(doubted, i)
 			question = append(question, n)
 			confirmed, asked := w.others.confirmed[n.Key]

@@ -178,7 +178,7 @@ func (w *Watcher) update(ctx context.Context, now time.Time, whole bool) {
 	}
 
 	results := slices.Clone(w.seen)
-	w.considerHooks(e, *started, results)
+	w.considerHooks(e, *started, results, now)
 	w.confirm(ctx, results, now)
 	w.publish(results, now)
 }

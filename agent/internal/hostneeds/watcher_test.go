@@ -170,3 +170,18 @@ func TestAScanDuringAPollIsNotMissed(t *testing.T) {
 		}
 	})
 }
+
+// TestAHookIsNotTakenForTheSourceOfAMark: the operator switches a rule on and off on all directors.
+func TestAHookIsNotTakenForTheSourceOfAMark(t *testing.T) {
+	b := newBench(t, "services: [{service: 'fwmark://7', destinations: [10.9.0.21]}]")
+	b.examiner.Config.Hooks.Active = []string{"/usr/bin/mail"}
+	b.others = []needs.State{needs.Noted}
+	b.expect("off", 0, 1)
+
+	b.host.marks = []uint32{7}
+	b.expect("on", 0, 0)
+	b.own(track.Start{Began: b.now.Add(time.Second), Ended: b.now.Add(time.Second)})
+	b.expect("the owner", 0, 0)
+	b.host.marks = nil
+	b.expect("off again", 0, 1)
+}

@@ -27,7 +27,7 @@ func (m *Machine) Give(id slot.ID, heir, why string) bool {
 }
 
 // Heirs returns the ids of the other directors that are able to get a slot in a planned move, the best first. None
-// is less fit than that one.
+// would serve worse than that one.
 func (m *Machine) Heirs(id slot.ID) []string {
 	m.now = m.cfg.Now()
 	return m.heirs(&m.groups[id], anyone)
@@ -39,7 +39,7 @@ func anyone(*director) bool { return true }
 func (m *Machine) heirs(g *group, pass func(*director) bool) (ids []string) {
 	for {
 		id := m.bestOf(g, func(d *director) bool { return pass(d) && !slices.Contains(ids, d.id) })
-		if id == "" || len(ids) > 0 && m.director(ids[0]).word(g.Slot).Fitness.Fitter(m.director(id).word(g.Slot).Fitness) {
+		if id == "" || len(ids) > 0 && m.director(ids[0]).word(g.Slot).Fitness.ServesBetter(m.director(id).word(g.Slot).Fitness) {
 			return ids
 		}
 		ids = append(ids, id)

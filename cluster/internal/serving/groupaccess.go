@@ -78,7 +78,8 @@ func (g *Groups) Give(id slot.ID, heir, why string) (given, able bool, phase lea
 	return given, able, phase
 }
 
-// Yield names an heir for each of this node's groups, unless why is "". It returns the groups that this node still has.
+// Yield names an heir for each of this node's groups, unless why is "" or the group must pass the gate.
+// It returns the groups that this node still has.
 func (g *Groups) Yield(why string) (kept []string, moving bool) {
 	g.step(func() {
 		for _, o := range g.list {
@@ -90,7 +91,7 @@ func (g *Groups) Yield(why string) (kept []string, moving bool) {
 			heirs := g.leases.Heirs(o.Slot)
 			underWay := s.Heir != "" || s.Phase != lease.Held
 			moving = moving || underWay || len(heirs) > 0
-			if len(heirs) > 0 && why != "" {
+			if len(heirs) > 0 && why != "" && !o.Fitness.Patient {
 				g.leases.Give(o.Slot, heirs[0], why)
 			}
 		}
