@@ -41,6 +41,7 @@ type appliedState struct {
 	needs     needs                    // of the table for which the sysctls were set last
 	tuned     map[sysctl]bool          // sysctls that have had the wanted value since the last repair
 	warnings  []fault.Fault            // sysctls that could not be set
+	unfit     []fault.Fault            // see Rules.Faults
 	timeouts  ipvs.Timeouts            // as last read for Rules
 	// mayStay says that the kernel has lost the servers that persistent_clients: stay takes out.
 	mayStay bool

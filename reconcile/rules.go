@@ -18,8 +18,8 @@ type Rules interface {
 	Due() <-chan struct{}
 	// Check repairs drift. It returns the number of repaired objects, and whether the faults have changed.
 	Check() (repaired int, changed bool)
-	// Faults returns why the table is not applied, and other faults.
-	Faults() (refused, warnings []fault.Fault)
+	// Faults returns why the table is not applied, why the host cannot serve it all the same, and other faults.
+	Faults() (refused, unfit, warnings []fault.Fault)
 	// Close leaves the host as it is.
 	Close()
 }
@@ -30,7 +30,7 @@ func (noRules) Extend(ipvs.Table, ipvs.Timeouts) {}
 func (noRules) Trim()                            {}
 func (noRules) Due() <-chan struct{}             { return nil }
 func (noRules) Check() (int, bool)               { return 0, false }
-func (noRules) Faults() (_, _ []fault.Fault)     { return nil, nil }
+func (noRules) Faults() (_, _, _ []fault.Fault)  { return nil, nil, nil }
 func (noRules) Close()                           {}
 
 // extendRules gives the host the rules of d.
@@ -53,11 +53,11 @@ func (l *Loop) trimRules(o *outcome) {
 	if l.applied.known {
 		l.rules.Trim()
 	}
-	refused, warnings := l.rules.Faults()
+	refused, unfit, warnings := l.rules.Faults()
 	if l.applied.unusable {
-		refused, warnings = nil, nil
+		refused, unfit, warnings = nil, nil, nil
 	}
-	o.warnings = append(o.warnings, warnings...)
+	l.applied.unfit, o.warnings = unfit, append(o.warnings, warnings...)
 	if len(refused) > 0 {
 		o.refused, o.known = append(refused, o.refused...), false
 	}

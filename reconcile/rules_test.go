@@ -16,10 +16,10 @@ import (
 // fakeRules note how many services the kernel has at each call.
 type fakeRules struct {
 	noRules
-	kernel  *memkernel.Kernel
-	due     notify.Ping
-	calls   []string
-	refused []fault.Fault
+	kernel         *memkernel.Kernel
+	due            notify.Ping
+	calls          []string
+	refused, unfit []fault.Fault
 }
 
 func (r *fakeRules) note(call string) {
@@ -31,7 +31,7 @@ func (r *fakeRules) Extend(t ipvs.Table, _ ipvs.Timeouts) { r.note(fmt.Sprint("e
 func (r *fakeRules) Trim()                                { r.note("trim") }
 func (r *fakeRules) Due() <-chan struct{}                 { return r.due }
 func (r *fakeRules) Check() (int, bool)                   { return 1, true }
-func (r *fakeRules) Faults() (_, _ []fault.Fault)         { return r.refused, nil }
+func (r *fakeRules) Faults() (_, _, _ []fault.Fault)      { return r.refused, r.unfit, nil }
 
 func TestRules(t *testing.T) {
 	dir := t.TempDir()
@@ -59,11 +59,11 @@ func TestRules(t *testing.T) {
 		if err := set(3, service); err == nil || l.Status().AppliedRevision != 2 {
 			t.Errorf("without its rules: %v, revision %d", err, l.Status().AppliedRevision)
 		}
-		r.refused = nil
+		r.refused, r.unfit = nil, broken
 		r.due.Send()
 		synctest.Wait()
-		if s := l.Status(); s.AppliedRevision != 3 || s.ErrorCount != 0 || s.DriftRepaired != 1 {
-			t.Errorf("repaired: %+v", s)
+		if s := l.Status(); s.AppliedRevision != 3 || s.ErrorCount != 1 || s.DriftRepaired != 1 {
+			t.Errorf("repaired, but unfit: %+v", s)
 		}
 	})
 }

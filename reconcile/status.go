@@ -175,7 +175,7 @@ func (l *Loop) publish(revision, number uint64, o outcome) (asked bool) {
 	for _, w := range fault.Date(s.Warnings, l.status.Warnings, now) {
 		l.log.Warn(cmp.Or(w.Object, string(w.Code)), "error", w.Message)
 	}
-	count := s.setErrors(o.refused, o.daemons, o.daemon)
+	count := s.setErrors(o.refused, l.applied.unfit, o.daemons, o.daemon)
 	fresh := fault.Date(s.Errors, l.status.Errors, now)
 	s.Converged = count == 0 && !o.conflict
 	l.logErrors(fresh, s.ErrorCount, l.status.ErrorCount)
@@ -202,7 +202,7 @@ func (l *Loop) publishRole(number uint64) {
 	defer l.mu.Unlock()
 	s := l.status
 	s.Seen = max(s.Seen, number)
-	s.setErrors(l.shown, l.applied.daemonStatus.Daemons, l.applied.daemonFault())
+	s.setErrors(l.shown, l.applied.unfit, l.applied.daemonStatus.Daemons, l.applied.daemonFault())
 	fresh := fault.Date(s.Errors, l.status.Errors, time.Now())
 	s.Converged = s.Converged && s.ErrorCount == 0
 	l.logErrors(fresh, s.ErrorCount, l.status.ErrorCount)
@@ -211,7 +211,8 @@ func (l *Loop) publishRole(number uint64) {
 }
 
 // setErrors sets the sync daemons and the errors of s, and returns the number of errors.
-func (s *Status) setErrors(refused []fault.Fault, daemons []ipvs.Daemon, daemon error) int {
+func (s *Status) setErrors(refused, unfit []fault.Fault, daemons []ipvs.Daemon, daemon error) int {
+	refused = append(slices.Clip(refused), unfit...)
 	if daemon != nil {
 		refused = append(slices.Clip(refused), refusalOf(fault.Sync, "sync daemons", daemon))
 	}

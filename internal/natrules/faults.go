@@ -11,8 +11,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 )
 
-// Faults returns why services lack their rules or sysctls, and what else is wrong. The faults have no time.
-func (k *Keeper) Faults() (refused, warnings []fault.Fault) {
+// Faults returns why services lack their rules or sysctls, and what else is wrong. The faults have no time. unfit is
+// always empty, because package needs has what the host must offer.
+func (k *Keeper) Faults() (refused, unfit, warnings []fault.Fault) {
 	t := k.rules.table
 	warn := func(err error, remedy string) {
 		if err != nil {
@@ -38,10 +39,10 @@ func (k *Keeper) Faults() (refused, warnings []fault.Fault) {
 	warnings = append(warnings, k.firewalldFaults()...)
 	if !k.needsRules() && k.rulesErr != nil {
 		warn(fmt.Errorf("remove the nftables tables %s: %w", TableName, k.rulesErr), "")
-		return nil, warnings
+		return nil, nil, warnings
 	}
 	if k.rulesErr == nil && k.lacking.required.cause == nil && len(k.rules.tally.LeftOut()) == 0 {
-		return nil, warnings
+		return nil, nil, warnings
 	}
 	rules, sysctls := k.rulesFault(), k.lacking.required.fault(fault.NATRules, "snat needs")
 	for s := range t.Services() {
@@ -58,7 +59,7 @@ func (k *Keeper) Faults() (refused, warnings []fault.Fault) {
 			refused = append(refused, of(sysctls))
 		}
 	}
-	return refused, warnings
+	return refused, nil, warnings
 }
 
 // firewalldFaults says why services lack their exemptions. That makes no director unfit, because droute still works.

@@ -46,7 +46,7 @@ func TestKernelExemptionsFollowFirewalld(t *testing.T) {
 
 	k.rules.exempt.Limit = 2
 	k.Extend(tableOf(examples[4], examples[5]), timeouts)
-	if refused, warnings := k.Faults(); len(refused) > 0 || len(warnings) != 1 || warnings[0].Code != fault.Firewall {
+	if refused, _, warnings := k.Faults(); len(refused) > 0 || len(warnings) != 1 || warnings[0].Code != fault.Firewall {
 		t.Errorf("without room: %v, %v", refused, warnings)
 	}
 	if k.apply(t, tableOf()); ruleset(t) != "" || k.used {

@@ -285,7 +285,7 @@ func TestKernelSysctls(t *testing.T) {
 	k.cfg.Sysctls = false
 	k.Extend(tableOf(examples[0]), timeouts)
 	expect("reconcile.sysctls: false", nil, fault.NATRules)
-	refused, _ := k.Faults()
+	refused, _, _ := k.Faults()
 	_, command, _ := strings.Cut(refused[0].Remedy, "sysctl -w ")
 	for assignment := range strings.FieldsSeq(command) {
 		name, value, _ := strings.Cut(assignment, "=")
@@ -311,7 +311,7 @@ func TestKernelRefusesHugeRules(t *testing.T) {
 		k.rules.tally.Limit = 100
 		k.Extend(huge, timeouts)
 		k.Trim()
-		if refused, _ := k.Faults(); len(refused) != 1 || refused[0].Object != "tcp://10.9.1.1:2-200" || ruleset(t) != before {
+		if refused, _, _ := k.Faults(); len(refused) != 1 || refused[0].Object != "tcp://10.9.1.1:2-200" || ruleset(t) != before {
 			t.Errorf("%s: faults %v, rules %s", when, refused, ruleset(t))
 		}
 	}

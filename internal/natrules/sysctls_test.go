@@ -23,7 +23,7 @@ func (f *fakeSysctls) expect(t *testing.T, when string, pairs ...string) {
 
 func (k *Keeper) expectNote(t *testing.T, text string) {
 	t.Helper()
-	refused, list := k.Faults()
+	refused, _, list := k.Faults()
 	if len(refused) > 0 || len(list) != 1 || list[0].Code.Rule().Severity != fault.Note || !strings.Contains(list[0].Message, text) {
 		t.Errorf("want only a note with %q, have %+v", text, k.allFaults())
 	}
