@@ -303,7 +303,8 @@ func TestReach(t *testing.T) {
 		l := newLab(t, "eth0", ipvs.Sync{Transport: ipvs.SyncMulticast})
 		l.start()
 		reach := func(id string) (reached bool, took time.Duration) {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			// With more probes, their numbers could come round to the last confirmed one, which is not confirmed again.
+			ctx, cancel := context.WithTimeout(t.Context(), 5*reachEvery)
 			defer cancel()
 			began := time.Now()
 			return l.Reach(ctx, id), time.Since(began)
