@@ -22,8 +22,9 @@ const (
 	answerAge = 500 * time.Millisecond
 	// maxGateWait is the longest wait of an operator's request. Its own deadline is normally shorter.
 	maxGateWait = 45 * time.Second
-	// yieldPatience is how long the leader's loop waits at the gate of a voter that is to give up its groups.
-	yieldPatience = time.Second
+	// yieldPatience is how long the leader's loop waits at the gate of a voter that is to give up its groups. It is short,
+	// because that loop also hands over for a fault. A slower proof is found in a later round.
+	yieldPatience = 100 * time.Millisecond
 	// startTime is how long an agent may need to answer after it has been started.
 	startTime = 2 * time.Second
 )
@@ -42,7 +43,7 @@ type moveGate struct {
 
 	mu        sync.Mutex
 	inquiries map[inquiryKey]*inquiry
-	proven    [slot.Count]string // the heir that has last passed, by id
+	reserved  [slot.Count]string // the heir that has passed for this node's stop, by id
 	changed   notify.Change      // an inquiry has ended
 }
 
@@ -56,6 +57,7 @@ type inquiryKey struct {
 type inquiry struct {
 	slots slot.Set  // that it covers, and that have not used it yet
 	ended time.Time // zero: it is running
+	kept  bool      // its proof is for a later round of the leader; see keep
 
 	// While it runs, these are the results of the one before.
 	lacks  error // why there is no proof
@@ -65,6 +67,23 @@ type inquiry struct {
 // awaited reports whether a move may still be waiting for q. Each of them asks again within idleInterval.
 func (q *inquiry) awaited() bool {
 	return q.ended.IsZero() || time.Since(q.ended) < answerAge+idleInterval
+}
+
+// counts reports whether the result of q, which has ended, is still new enough.
+func (q *inquiry) counts() bool {
+	if q.kept && q.lacks == nil {
+		return q.awaited()
+	}
+	return time.Since(q.ended) < answerAge
+}
+
+// keep makes the running inquiries of groups count until the leader asks again. A silent voter delays that beyond answerAge.
+func (g *moveGate) keep() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for key, q := range g.inquiries {
+		q.kept = q.kept || key.groups && q.ended.IsZero()
+	}
 }
 
 // reason returns the value of State.MoveWaits.
@@ -98,19 +117,26 @@ func (g *moveGate) patient(groups bool) (slots slot.Set) {
 // best first, and there is at least one. A later one is asked only when those before it have failed. Each proof is
 // good for one move. choose does not block, and does not call the machines.
 func (g *moveGate) choose(id slot.ID, heirs []string) (string, error) {
+	heir, _, err := g.decide(id, heirs)
+	if err != nil {
+		return "", err
+	}
+	return cmp.Or(heir, heirs[0]), nil
+}
+
+// decide is like choose, but heir is "" if the slot needs no proof. proven is false also if all heirs are absent.
+func (g *moveGate) decide(id slot.ID, heirs []string) (heir string, proven bool, err error) {
 	patient := g.patient(id != slot.Default)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
-	awaited := g.stopping.Load() && patient.Has(id) && slices.Contains(heirs, g.proven[id]) // see Node.AwaitHeirs
-	if g.leaving.Load() && awaited {
-		return g.proven[id], nil
+	if g.leaving.Load() && patient.Has(id) && slices.Contains(heirs, g.reserved[id]) {
+		return g.reserved[id], true, nil
 	}
 	if g.leaving.Load() || !patient.Has(id) {
-		return heirs[0], nil
+		return "", false, nil
 	}
 
-	g.proven[id] = ""
 	var lacks error
 	for _, heir := range heirs {
 		switch q := g.inquire(id, heir, patient); {
@@ -118,39 +144,38 @@ func (g *moveGate) choose(id slot.ID, heirs []string) (string, error) {
 			lacks = cmp.Or(lacks, q.lacks)
 		case q.absent:
 		case q.ended.IsZero():
-			return "", cmp.Or(lacks, fmt.Errorf("%s %w", g.book.get(heir).Name, errInquiring))
+			return "", false, cmp.Or(lacks, fmt.Errorf("%s %w", g.book.get(heir).Name, errInquiring))
 		default:
-			g.use(id, heir)
-			return heir, nil
+			g.use(id)
+			return heir, true, nil
 		}
 	}
 	if lacks != nil {
-		return "", lacks
+		return "", false, lacks
 	}
-	g.use(id, "")
-	return heirs[0], nil
+	g.use(id)
+	return heirs[0], false, nil
 }
 
 // use notes that a slot moves. If it returns, no earlier inquiry counts for it. The caller holds g.mu.
-func (g *moveGate) use(id slot.ID, proven string) {
-	g.proven[id] = proven
+func (g *moveGate) use(id slot.ID) {
 	for _, q := range g.inquiries {
 		q.slots = q.slots.With(id, false)
 	}
 }
 
-// hasProven reports whether heir was last chosen for its proof, and not for lack of a director that answers.
-func (g *moveGate) hasProven(id slot.ID, heir string) bool {
+// reserve makes heir the choice for a slot once this node is leaving.
+func (g *moveGate) reserve(id slot.ID, heir string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.proven[id] == heir
+	g.reserved[id] = heir
 }
 
 // inquire returns the inquiry that decides on heir, and begins one if there is none. The caller holds g.mu.
 func (g *moveGate) inquire(id slot.ID, heir string, patient slot.Set) *inquiry {
 	key := inquiryKey{heir, id != slot.Default}
 	last := g.inquiries[key]
-	if last != nil && (last.ended.IsZero() || last.slots.Has(id) && time.Since(last.ended) < answerAge) {
+	if last != nil && (last.ended.IsZero() || last.slots.Has(id) && last.counts()) {
 		return last
 	}
 
@@ -233,17 +258,21 @@ func (g *moveGate) await(ctx context.Context, id slot.ID, heirs []string) (strin
 	for {
 		changed := g.changed.Next()
 		heir, err := g.choose(id, heirs)
-		if err == nil {
-			return heir, nil
-		}
-
-		select {
-		case <-changed:
-		case <-time.After(pollInterval): // the owner may get a fault
-		case <-ctx.Done():
-			return "", err
+		if err == nil || !awaitNews(ctx, changed) {
+			return heir, err
 		}
 	}
+}
+
+// awaitNews returns when the gate may decide otherwise, or false when ctx ends.
+func awaitNews(ctx context.Context, inquired <-chan struct{}) bool {
+	select {
+	case <-inquired:
+	case <-time.After(pollInterval): // the owner may get a fault
+	case <-ctx.Done():
+		return false
+	}
+	return true
 }
 
 // A shutGate is the error of a task on the leader loop that must not wait there.

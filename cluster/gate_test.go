@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
@@ -357,6 +358,183 @@ func TestAStopDoesNotWaitForAnHeirThatStopsAfterItsProof(t *testing.T) {
 		began := time.Now()
 		if nodes[0].AwaitHeirs(t.Context()); time.Since(began) > 3*time.Second {
 			t.Errorf("it has waited for %v", time.Since(began))
+		}
+	})
+}
+
+// TestAPostponedFailbackDoesNotTakeTheHeirOfAStop has a stop that goes on for a while after the proof, as for another group.
+func TestAPostponedFailbackDoesNotTakeTheHeirOfAStop(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		p, c, w, nodes := gated(t)
+		c.prefer(nodes[1], 70)
+		p.deafen(nodes[1])
+		eventually(t, "a postponed failback", func() bool { return strings.Contains(nodes[0].State().Failback.Obstacle, "it is deaf") }, nodes...)
+
+		nodes[0].AwaitHeirs(t.Context())
+		time.Sleep(2 * idleInterval)
+		nodes[0].Leave()
+		awaitHolder(t, w, nodes[0].cfg.Node, nodes)
+		w.mustHaveHad(t, nodes[0], nodes[2])
+	})
+}
+
+func TestAStopTakesNoHeirThatHasFailedAsTheOwner(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		p, c, w, nodes := gated(t)
+		c.give(Fitness{Failed: &lease.Failure{Fitness: impatient, Recent: true}}, nodes[2])
+		time.Sleep(2 * settledInterval)
+		p.deafen(nodes[1])
+		time.AfterFunc(3*time.Second, func() { p.deafen() })
+
+		nodes[0].AwaitHeirs(t.Context())
+		nodes[0].Leave()
+		awaitHolder(t, w, nodes[0].cfg.Node, nodes)
+		w.mustHaveHad(t, nodes[0], nodes[1])
+	})
+}
+
+// TestAStopAsksTheNextHeirWhenTheFirstHasGone: d2 passes, but stops before it can get the lease. d3 is still copying.
+func TestAStopAsksTheNextHeirWhenTheFirstHasGone(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		e, p := newEstate(t), &prover{}
+		_, nodes := three(t, func(c *Config) { c.Proof = p.proof; e.give(c) })
+		e.move("a", nodes[1], nodes[0])
+		e.change("a", func(g *Group) { g.Rank, g.Usable = 1, false }, nodes[1])
+		e.change("a", func(g *Group) { g.Fitness = patient }, nodes[0])
+		p.deafen(nodes[2])
+		time.Sleep(2 * settledInterval)
+		time.AfterFunc(lapseTime/2, func() { nodes[1].AwaitHeirs(t.Context()) })
+
+		const copying = 5 * time.Second
+		time.AfterFunc(copying, func() { p.deafen() })
+		began := time.Now()
+		nodes[0].AwaitHeirs(t.Context())
+		if took := time.Since(began); took < copying || took >= stopPatience {
+			t.Errorf("it has waited for %v", took)
+		}
+	})
+}
+
+// TestAStopOutlastsALapseAfterTheProof has an heir that has passed, but cannot get the lease yet.
+func TestAStopOutlastsALapseAfterTheProof(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		e, p := newEstate(t), &prover{}
+		_, nodes := three(t, func(c *Config) { c.Witness, c.Proof = c.Node == "d3", p.proof; e.give(c) })
+		d1, d2 := nodes[0], nodes[1]
+		e.move("a", d2, d1)
+		e.change("a", func(g *Group) { g.Fitness = patient }, d1)
+		e.change("a", func(g *Group) { g.Usable = false }, d2)
+		time.Sleep(2 * settledInterval)
+
+		var steps sync.WaitGroup
+		defer steps.Wait()
+		steps.Go(func() {
+			time.Sleep(lapseTime / 2)
+			e.change("a", func(g *Group) { g.Fitness = Fitness{} }, d1)
+			time.Sleep(lapseTime / 2)
+			e.change("a", func(g *Group) { g.Fitness = patient }, d1)
+			time.Sleep(lapseTime / 2)
+			e.change("a", func(g *Group) { g.Usable = true }, d2)
+		})
+		d1.AwaitHeirs(t.Context())
+		if !d1.mover.runner.Word(d2.ID(), 1).Able {
+			t.Errorf("the stop goes ahead after %d proofs, although the heir is not able", p.count())
+		}
+	})
+}
+
+// TestAFaultDoesNotWaitForTheGateOfAnotherOwner has a leader that is removing the owner of a group.
+func TestAFaultDoesNotWaitForTheGateOfAnotherOwner(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		e, p := newEstate(t), &prover{}
+		_, nodes := three(t, func(c *Config) { c.Proof = p.proof; e.give(c) })
+		leader, followers := leaderOf(nodes...)
+		owner := followers[0]
+		e.move("a", leader, owner)
+		e.change("a", func(g *Group) { g.Fitness = patient }, owner)
+		p.deafen(nodes...)
+		time.Sleep(settledInterval)
+
+		var removal sync.WaitGroup
+		defer removal.Wait()
+		removal.Go(func() { _ = leader.RemoveMember(t.Context(), owner.cfg.Node) })
+		eventually(t, "the first proof", func() bool { return p.count() > 0 }, nodes...)
+
+		// The handover for a fault runs on the same loop as these tasks.
+		for range 20 {
+			time.Sleep(leaderInterval * 3 / 2)
+			began := time.Now()
+			_, err := onLeader(t.Context(), leader.base, func(context.Context) (any, error) { return nil, nil })
+			if took := time.Since(began); err != nil || took > leaderInterval/2 {
+				t.Fatalf("the leader's loop was busy for %v: %v", took, err)
+			}
+		}
+	})
+}
+
+// TestAVoteWaitsAtTheGate has a drained voter that owns a group, and proofs that outlast a round of the leader.
+func TestAVoteWaitsAtTheGate(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		b, e, p := newBed(t, 3), newEstate(t), &prover{}
+		var nodes []*running
+		var drained, demoted sync.Map
+		for i, expect := range []int{3, 3, 3, 0, 0, 0} {
+			cfg := b.config(i+1, expect)
+			e.give(&cfg)
+			cfg.Profile.Commit, cfg.lostAfter = 500*time.Millisecond, time.Hour
+			cfg.Proof = func(ctx context.Context, heir string, slots slot.Set) error {
+				time.Sleep(2 * yieldPatience)
+				return p.proof(ctx, heir, slots)
+			}
+			cfg.Drained = func(name string) bool { _, ok := drained.Load(name); return ok }
+			cfg.OnSwap = func(_, out, _ string) { demoted.Store(out, true) }
+			nodes = append(nodes, b.run(cfg))
+		}
+		voters, _ := awaitSeats(t, nodes, 5, 6)
+		leader, followers := leaderOf(voters...)
+		owner := followers[0]
+		for _, group := range []string{"a", "b"} {
+			e.move(group, leader, owner)
+			e.change(group, func(g *Group) { g.Fitness = patient }, owner)
+		}
+
+		p.deafen(nodes...)
+		drained.Store(owner.cfg.Node, true)
+		time.Sleep(4 * idleAfter)
+		if name, _ := e.watches["a"].held(); name != owner.cfg.Node || p.count() == 0 {
+			t.Fatalf("%q owns the group after %d inquiries", name, p.count())
+		}
+
+		p.deafen()
+		eventually(t, "a report of the swap", func() bool { _, ok := demoted.Load(owner.cfg.Node); return ok }, nodes...)
+	})
+}
+
+// TestARemovalFindsASlowProof has a silent voter, for which the leader waits before each attempt.
+func TestARemovalFindsASlowProof(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		b, e := newBed(t, 3), newEstate(t)
+		var nodes []*running
+		for i, expect := range []int{3, 3, 3, 0, 0} {
+			cfg := b.config(i+1, expect)
+			e.give(&cfg)
+			cfg.Proof = func(context.Context, string, slot.Set) error { time.Sleep(2 * yieldPatience); return nil }
+			nodes = append(nodes, b.run(cfg))
+		}
+		voters, _ := awaitSeats(t, nodes, 5, 5)
+		leader, followers := leaderOf(voters...)
+		owner := followers[0]
+		e.move("a", leader, owner)
+		e.change("a", func(g *Group) { g.Fitness = patient }, owner)
+		leader.silent.Store(new(followers[1].ID()))
+		followers[1].cut()
+		time.Sleep(10 * settledInterval)
+
+		if err := leader.RemoveMember(t.Context(), owner.cfg.Node); err != nil {
+			t.Fatal(err)
+		}
+		if <-owner.done; errors.Is(owner.err, ErrRemoved) {
+			owner.err = nil
 		}
 	})
 }

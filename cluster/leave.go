@@ -44,51 +44,58 @@ func (n *Node) AwaitHeirs(ctx context.Context) {
 
 // awaitHeir is AwaitHeirs for one slot. It returns why the gate is still shut when ctx ends.
 func (n *Node) awaitHeir(ctx context.Context, id slot.ID) error {
+	patientAt := time.Now()
+	lapsed := func() bool {
+		if n.gate.patient(id != slot.Default).Has(id) {
+			patientAt = time.Now()
+		}
+		return time.Since(patientAt) >= lapseTime
+	}
+
 	var absent []string
 	var shut error
-	for patientAt := time.Now(); time.Since(patientAt) < lapseTime; {
+	for !lapsed() {
 		changed, heirs := n.gate.changed.Next(), n.lastHeirs(id, absent)
 		if len(heirs) == 0 {
 			return nil
 		}
 
-		if n.gate.patient(id != slot.Default).Has(id) {
-			patientAt = time.Now()
-			heir, err := n.gate.choose(id, heirs)
-			switch {
-			case err != nil:
-				shut = err
-			case n.gate.hasProven(id, heir):
-				n.awaitMajority(ctx, id, heir)
+		heir, proven, err := n.gate.decide(id, heirs)
+		switch {
+		case err != nil:
+			shut = err
+		case proven:
+			n.gate.reserve(id, heir)
+			if n.awaitMajority(ctx, id, heir, lapsed) {
 				return nil
-			default:
-				absent = append(absent, heirs...)
-				continue
 			}
+			absent = append(absent, heir)
+			continue
+		case heir != "":
+			absent = append(absent, heirs...)
+			continue
 		}
 
-		select {
-		case <-changed:
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
+		if !awaitNews(ctx, changed) {
 			return shut
 		}
 	}
 	return nil
 }
 
-// awaitMajority lets half of a pair, whose peer has only just returned, get the lease that it needs for a handover.
-func (n *Node) awaitMajority(ctx context.Context, id slot.ID, heir string) {
+// awaitMajority lets half of a pair, whose peer has only just returned, get the lease that it needs for a handover. It
+// reports whether the slot can go to heir.
+func (n *Node) awaitMajority(ctx context.Context, id slot.ID, heir string, lapsed func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, n.forwarder.leaderTimeout())
 	defer cancel()
 
-	for n.gate.patient(id != slot.Default).Has(id) {
+	for {
 		held := n.raft.isLeader()
 		if id != slot.Default {
 			held = n.mover.runner.Status(id).Phase == lease.Held && n.mover.runner.Word(heir, id).Able
 		}
-		if held || n.hasGone(ctx, heir) || !notify.Sleep(ctx, pollInterval) {
-			return
+		if held || lapsed() || n.hasGone(ctx, heir) || !notify.Sleep(ctx, pollInterval) {
+			return held
 		}
 	}
 }

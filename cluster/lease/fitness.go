@@ -72,8 +72,10 @@ func (f Fitness) Compare(o Fitness) int {
 // Preference does not count.
 func (f Fitness) Fitter(o Fitness) bool { return f.compareFaults(o) < 0 }
 
-// ServesBetter is like Fitter, but does not count MinorClasses.
-func (f Fitness) ServesBetter(o Fitness) bool { return f.major().Fitter(o.major()) }
+// ServesBetter is like Fitter for what is Expected of both, but does not count MinorClasses.
+func (f Fitness) ServesBetter(o Fitness) bool {
+	return f.Expected().major().Fitter(o.Expected().major())
+}
 
 func (f Fitness) major() Fitness {
 	f.Class &^= MinorClasses
