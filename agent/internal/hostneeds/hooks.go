@@ -21,21 +21,26 @@ type hookRecord struct {
 	worked   bool // it was supplied in this tenure or an earlier one
 	failed   bool // it was not, although the hooks had run, and has not been met since
 
-	missing  bool      // at the last look
-	appeared time.Time // when it was last found met after that
-	brought  bool      // it has once appeared with the hooks, and was not merely there when they had ended
+	missed, appeared time.Time // the last look that found it missing, and the look after that
+	brought          bool      // it has once appeared with a hook, and not merely before or after one
 
 	// delay is the Delay of its fault. With it, the rank pauses the moves for a lack that each takeover brings anew.
 	delay time.Duration
 }
 
-// noteLook finds out whether the hooks bring the need. began is when one of this tenure has begun.
-func (h *hookRecord) noteLook(now time.Time, missing bool, began time.Time) {
-	if h.missing && !missing {
+// noteLook records when the need was last missing.
+func (h *hookRecord) noteLook(now time.Time, missing bool) {
+	switch {
+	case missing:
+		h.missed, h.appeared = now, time.Time{}
+	case !h.missed.IsZero() && h.appeared.IsZero():
 		h.appeared = now
 	}
-	h.missing = missing
-	h.brought = h.brought || h.supplied && h.appeared.After(began)
+}
+
+// cameWith reports whether the need may have appeared while that hook ran, or just after it.
+func (h *hookRecord) cameWith(hook track.Start) bool {
+	return h.appeared.After(hook.Began) && h.missed.Before(hook.Ended.Add(earlyTime))
 }
 
 // hooksFor returns the groups whose hook active may serve the clients of n. Those of a mark may belong to any group.
@@ -72,7 +77,9 @@ func (w *Watcher) considerHooks(e Examiner, started map[string]track.Start, resu
 		r, record := &results[i], w.hooks[n.Key]
 		record.supplied = ran && (record.supplied || r.State == needs.Met)
 		record.worked = record.worked || record.supplied
-		record.noteLook(now, r.Missing(), started[groups[0]].Began)
+		record.noteLook(now, r.Missing())
+		withHook := slices.ContainsFunc(groups, func(group string) bool { return record.cameWith(started[group]) })
+		record.brought = record.brought || record.supplied && withHook
 		record.failed = r.State != needs.Met && (record.failed || ran && !record.supplied && r.Missing())
 		record.delay = took + earlyTime
 		records[n.Key] = record

@@ -185,3 +185,32 @@ func TestAHookIsNotTakenForTheSourceOfAMark(t *testing.T) {
 	b.host.marks = nil
 	b.expect("off again", 0, 1)
 }
+
+// TestAMarkMustAppearWithAHook has a rule that vanishes on the owner, and that no other director has.
+func TestAMarkMustAppearWithAHook(t *testing.T) {
+	const ago = -time.Hour
+	for name, c := range map[string]struct {
+		ofDefault, ofDB time.Duration // from the look that finds the mark to the end of that group's hook
+		faults          int
+	}{
+		"with that of default": {-time.Second, ago, 1},
+		"with that of db":      {time.Hour, -time.Second, 1},
+		"long after both":      {ago, ago, 0},
+		"between the two":      {time.Hour, ago, 0},
+	} {
+		b := newBench(t, "groups: {db: {vips: [10.9.0.101]}}\nservices: [{service: 'fwmark://7', destinations: [10.9.0.21]}]")
+		b.examiner.Config.Hooks = configs.Hooks{Active: aHook, Groups: map[string]configs.Hooks{"db": {Active: aHook}}}
+		b.others = []needs.State{needs.Noted}
+		b.expect(name+": off", 0, 1)
+		b.host.marks = []uint32{7}
+		b.expect(name+": on", 0, 0)
+
+		start := func(end time.Duration) track.Start {
+			return track.Start{Began: b.now.Add(end - time.Second), Ended: b.now.Add(end)}
+		}
+		b.SetOwned(map[string]track.Start{"default": start(c.ofDefault), "db": start(c.ofDB)})
+		b.expect(name+": the owner", 0, 0)
+		b.host.marks = nil
+		b.expect(name+": off again", c.faults, 1-c.faults)
+	}
+}
