@@ -68,3 +68,25 @@ func TestEligibleGivesUpAndProvenDoesNot(t *testing.T) {
 		}
 	}
 }
+
+// TestAStandbyAwaitsTheLinkAfterAGap has an agent that was suspended, and whose comparison comes before its next poll.
+func TestAStandbyAwaitsTheLinkAfterAGap(t *testing.T) {
+	s, _ := syncOf(t, `services: [{service: "tcp://10.9.0.100:80"}]`, nil)
+	s.source = conns.Target{Active: "d2"}
+	s.standby = &conns.Follower{Table: new(reads), Empty: func() bool { return false }}
+	s.standby.Fetch = func(ctx context.Context, _ string) (io.ReadCloser, error) {
+		var stream bytes.Buffer
+		return io.NopCloser(&stream), conns.Write(ctx, &stream, new(reads))
+	}
+
+	s.poll(boottime.Now()-2*linkTime, true)
+	resumed := s.standby.Round(t.Context(), s.source).Proven
+
+	var waited time.Duration
+	for waited < proofTime && !s.poll(resumed+waited, true) {
+		waited += PollInterval
+	}
+	if waited != linkTime {
+		t.Errorf("eligible without a link after %v, want %v", waited, linkTime)
+	}
+}

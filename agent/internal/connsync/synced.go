@@ -47,10 +47,13 @@ type progress struct {
 	last time.Duration // the last boot time at which the kernel could receive connections; 0 = never
 }
 
+// startsOver reports whether the kernel has missed too much by the time now for anything earlier to count.
+func (s *progress) startsOver(now time.Duration) bool { return s.last == 0 || now-s.last > maxGap }
+
 // update records whether the kernel can receive connections at the time now, and reports whether the director is
 // eligible. The kernel of the active director knows all connections. Any other was last proven to at the time proven.
 func (s *progress) update(now time.Duration, receives, active bool, proven time.Duration, untranslated bool) bool {
-	if s.last == 0 || now-s.last > maxGap {
+	if s.startsOver(now) {
 		s.eligible, s.since = false, now
 	}
 	if receives || active {
@@ -89,7 +92,7 @@ func (s *Sync) poll(now time.Duration, hears bool) (synced bool) {
 	}
 	// Only the link brings what follows a comparison, and a new link asks for another one. An owner of an old release has
 	// none, but neither has it source NAT.
-	awaitsLink := now-s.progress.since < linkTime || s.progress.last == 0 || s.replica.Merged().UsesSNAT()
+	awaitsLink := s.progress.startsOver(now) || now-s.progress.since < linkTime || s.replica.Merged().UsesSNAT()
 	if c.Proven != 0 && awaitsLink && !s.receiver.LinkedSince(c.Active, c.Proven) {
 		c.Proven = 0
 	}
