@@ -25,10 +25,13 @@ type otherMaster struct {
 	at   time.Time // last message
 }
 
+// A masterListener is syncd.ListenForMaster.
+type masterListener func(context.Context, ipvs.Daemon, time.Duration, func(netip.Addr) bool) (netip.Addr, error)
+
 // findMasters searches for other sync masters with this cluster's sync id, while this director
 // is active. Kernels do not notice them: standbys without a syncGuard accept the connections of both
-// clusters.
-func (s *Sync) findMasters(ctx context.Context) error {
+// clusters. onlyMaster is the method of that name.
+func (s *Sync) findMasters(ctx context.Context, onlyMaster func() ipvs.Daemon, listen masterListener) error {
 	tick := time.NewTicker(mastersEvery)
 	defer tick.Stop()
 	var before ipvs.Daemon
@@ -39,18 +42,18 @@ func (s *Sync) findMasters(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 		}
-		master, since := s.onlyMaster(), s.role.Get().Since
+		master, since := onlyMaster(), s.role.Get().Since
 		settled := master == before && since == tenure // before that, the former active director may still send
 		before, tenure = master, since
 		if !settled || master == (ipvs.Daemon{}) || master.Interface == syncd.Loopback {
 			continue
 		}
-		from, err := syncd.ListenForMaster(ctx, master, listenForMasters, nil)
+		from, err := listen(ctx, master, listenForMasters, nil)
 		if err != nil {
 			s.log.Debug("search for other sync masters", "error", err)
 		}
 		// An heir starts its daemon a moment before this director gives up the role.
-		if !from.IsValid() || !notify.Sleep(ctx, time.Second) || s.onlyMaster() != master || s.role.Get().Since != since {
+		if !from.IsValid() || !notify.Sleep(ctx, time.Second) || onlyMaster() != master || s.role.Get().Since != since {
 			continue
 		}
 		known := s.knownMaster() != nil

@@ -25,6 +25,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 	"github.com/ipvs-ha/ipvs-ha/reconcile"
+	"github.com/ipvs-ha/ipvs-ha/syncd"
 	"github.com/ipvs-ha/ipvs-ha/track"
 )
 
@@ -105,7 +106,7 @@ func (s *Sync) Start(ctx, host context.Context, group *errgroup.Group) {
 	}
 	group.Go(func() error { return s.sender.Run(host) })
 	group.Go(func() error { return s.translations.Run(host) })
-	group.Go(func() error { return s.findMasters(ctx) })
+	group.Go(func() error { return s.findMasters(ctx, s.onlyMaster, syncd.ListenForMaster) })
 	group.Go(func() error { return s.standby.Run(ctx) })
 	group.Go(func() error { return s.mergeConnections(ctx) })
 	group.Go(func() error { return s.renewTemplates(ctx) })
