@@ -5,10 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"maps"
 	"os"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -39,10 +41,41 @@ func readStarts(path string) (stored map[string]memory, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := json.Unmarshal(bytes.TrimPrefix(data, []byte("\ufeff")), &stored); err != nil {
+	data = bytes.TrimPrefix(data, []byte("\ufeff"))
+	if err := json.Unmarshal(data, &stored); err != nil {
+		return nil, err
+	}
+	if err := checkValues(data); err != nil {
 		return nil, err
 	}
 	return stored, nil
+}
+
+// checkValues refuses null and "", which would be read as "no failure". The agent writes neither. It passes over the keys
+// of later releases.
+func checkValues(data []byte) error {
+	var entries map[string]map[string]any
+	if err := json.Unmarshal(data, &entries); err != nil {
+		return err
+	}
+	if entries == nil {
+		return errors.New("it has no list of programs")
+	}
+
+	isBlank := func(value any) bool { return value == nil || value == "" }
+	for id, entry := range entries {
+		if entry == nil {
+			return fmt.Errorf("the entry %q has no value", id)
+		}
+		for _, key := range []string{"failed_in", "died_young", "starts_from", "presumed"} {
+			value, named := entry[key]
+			list, _ := value.([]any)
+			if named && isBlank(value) || slices.ContainsFunc(list, isBlank) {
+				return fmt.Errorf("%s lacks a value in the entry %q", key, id)
+			}
+		}
+	}
+	return nil
 }
 
 // recall gives the first entries what an earlier run has stored, and returns that.
