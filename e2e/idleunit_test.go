@@ -47,6 +47,14 @@ func newUnitPair(t *testing.T, unit, up, down string) unitPair {
 	return p
 }
 
+// edit changes the configuration of both directors.
+func (p unitPair) edit(from, to string) {
+	for _, n := range p.nodes {
+		n.config = strings.Replace(n.config, from, to, 1)
+		n.configure()
+	}
+}
+
 func (p unitPair) begin() {
 	p.start()
 	p.moveTo(p.d1)
@@ -114,6 +122,18 @@ func (p unitPair) requireMemoryOfFailure(enabled bool, remedy ...string) {
 	p.d1.awaitCheck()
 }
 
+// requireFailedRestart kills the program on the owner d1, where it cannot start again.
+func (p unitPair) requireFailedRestart() {
+	p.t.Helper()
+	p.d1.awaitCheck()
+	time.Sleep(3 * time.Second) // an earlier end could count as a failed start by itself
+
+	must(p.t, os.WriteFile(p.d1.dir+".broken", nil, 0o600))
+	p.managers[p.d1].systemctl("kill --signal=KILL app")
+	p.awaitProgram(p.d2)
+	p.d1.awaitFault("start-failed")
+}
+
 const (
 	appUnit      = "[Service]\nExecStartPre=$APP check\nExecStart=$APP\n"
 	startApp     = "systemctl --user start app"
@@ -155,10 +175,7 @@ func TestUnitThatAScriptMakesInAnUpgrade(t *testing.T) {
 	}
 	p.d1.program = released(t, beforeDeadlines)
 	p.d2.program = p.d1.program
-	for _, n := range p.nodes { // with this hook, a clean stop leaves no record of the hooks
-		n.config = strings.Replace(n.config, "wait_for_standby:", "stop: [/bin/true], wait_for_standby:", 1)
-		n.configure()
-	}
+	p.edit("wait_for_standby:", "stop: [/bin/true], wait_for_standby:") // with this hook, a clean stop leaves no record of the hooks
 	p.begin()
 	p.d1.awaitCheck()
 
@@ -184,17 +201,9 @@ func TestUnitWhoseRestartFails(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newUnitPair(t, "[Service]\nRestart=always\n"+service, startApp, stopApp)
-			for _, n := range p.nodes { // the restart must fail while its host is still the owner
-				n.config = strings.Replace(n.config, "owner_only: true", "owner_only: true, fall: 3", 1)
-			}
+			p.edit("owner_only: true", "owner_only: true, fall: 3") // the restart must fail while its host is still the owner
 			p.begin()
-			p.d1.awaitCheck()
-			time.Sleep(3 * time.Second) // an earlier end could count as a failed start by itself
-
-			must(t, os.WriteFile(p.d1.dir+".broken", nil, 0o600))
-			p.managers[p.d1].systemctl("kill --signal=KILL app")
-			p.awaitProgram(p.d2)
-			p.d1.awaitFault("start-failed")
+			p.requireFailedRestart()
 		})
 	}
 }
@@ -203,17 +212,9 @@ func TestUnitWhoseRestartFails(t *testing.T) {
 func TestUnitWhoseRestartFailsAfterTheMove(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.Full)
 	p := newUnitPair(t, appUnit+"Restart=always\nRestartSec=1\n", startApp, "sleep 4\n"+stopApp)
-	for _, n := range p.nodes {
-		n.config = strings.Replace(n.config, "owner_only: true", "owner_only: true, on_crash: move", 1)
-	}
+	p.edit("owner_only: true", "owner_only: true, on_crash: move")
 	p.begin()
-	p.d1.awaitCheck()
-	time.Sleep(3 * time.Second) // an earlier end could count as a failed start by itself
-
-	must(t, os.WriteFile(p.d1.dir+".broken", nil, 0o600))
-	p.managers[p.d1].systemctl("kill --signal=KILL app")
-	p.awaitProgram(p.d2)
-	p.d1.awaitFault("start-failed")
+	p.requireFailedRestart()
 }
 
 // TestUnitThatOnlyGroupsOthers has units like those of Debian 12's postfix and openvpn.
