@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -197,13 +198,32 @@ func (p *probe) checkNoGap(l *lab, n *node, from time.Time) {
 		return nil
 	})
 	missed, others := p.missed(n.name, from, to)
-	if len(missed) > 0 || others > 0 {
-		l.logs()
-		l.t.Errorf("%s: %s has not accepted %d requests, and other directors have accepted %d", p.VIP, n.name, len(missed), others)
+	if len(missed) == 0 && others == 0 {
+		return
 	}
+
+	l.t.Errorf("%s: %s has not accepted %d requests, and other directors have accepted %d", p.VIP, n.name, len(missed), others)
 	if len(missed) > 0 {
 		l.t.Logf("the first was sent at %s, %v after the check began", missed[0].Format(time.StampMicro), missed[0].Sub(from))
+		for _, line := range n.loggedFrom(missed[0].Add(-10 * time.Millisecond)) { // CI's summary has only a test's first messages
+			l.t.Log(line)
+		}
 	}
+	l.logs()
+}
+
+// loggedFrom returns the first few lines that the agent has logged from that time on.
+func (n *node) loggedFrom(from time.Time) (lines []string) {
+	const most = 4
+	log, _ := os.ReadFile(n.dir + ".log")
+
+	for line := range strings.Lines(string(log)) {
+		stamp, _, _ := strings.Cut(strings.TrimPrefix(line, "time="), " ")
+		if at, err := time.Parse(time.RFC3339, stamp); err == nil && !at.Before(from) && len(lines) < most {
+			lines = append(lines, line)
+		}
+	}
+	return lines
 }
 
 // A beaconPath returns the frames, for lab.drop, of one path in one direction.
