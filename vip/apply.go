@@ -232,7 +232,7 @@ func (k *Keeper) applyBatch(kind changeKind, batch []Address, lost map[netip.Add
 		if kind == addAddress && lost[a.Addr()] {
 			k.repaired++
 			k.lastRepaired = a.Addr()
-			k.log.Warn("another program removed a VIP of this host; restored", "address", a)
+			k.log.Warn("a VIP of this host had expired, or another program had removed it; restored", "address", a)
 		}
 	}
 	return errs

@@ -23,6 +23,8 @@ const (
 	maxAddressLifetime = timing.MaxLease + 2*lifetimeMargin
 	// leftoverTime is how long the addresses and permits of a process can outlast it.
 	leftoverTime = maxAddressLifetime + lifetimeMargin
+	// earlyRenewalPause is the least time between two early renewals, for each VIP. It limits their cost.
+	earlyRenewalPause = 50 * time.Millisecond
 )
 
 // leftovers finds the VIPs of the previous process that the ownership record lacks. They look foreign until they
@@ -52,12 +54,25 @@ func (s *ownerState) renewalDue(r *request, now time.Duration) bool {
 	return len(s.held) > 0 && min(r.end(), now+timing.MaxLease)+lifetimeMargin >= s.expires
 }
 
+// renewsEarly reports whether an owner renews its addresses after a scan, although that is not due. A renewal waits for
+// the RTNL lock, and an address that expires meanwhile loses packets, so it pays to have most of the lifetime left.
+// Without a reliable fence, that time would also be one with two owners after a crash.
+func (k *Keeper) renewsEarly() bool {
+	pause := max(maxScanInterval/2, time.Duration(len(k.held))*earlyRenewalPause)
+	aged := len(k.held) > 0 && k.expires-k.now() <= addressLifetime-pause
+
+	return aged && k.owned != 0 && k.guard.dependable() && !k.scanRequested()
+}
+
 // renewAddresses renews the lifetimes of the VIPs and of their subnet routes if that is due. A failure is tried again
 // only after a scan, which limits the attempts.
 func (k *Keeper) renewAddresses(scanned bool) {
-	if r := k.newestRequest(); !k.renewalDue(&r, k.now()) || !scanned && k.failures[fault.VIPAddresses] != nil {
+	r := k.newestRequest()
+	due := k.renewalDue(&r, k.now()) || scanned && k.renewsEarly()
+	if !due || !scanned && k.failures[fault.VIPAddresses] != nil {
 		return
 	}
+
 	wanted := slices.DeleteFunc(slices.Concat(k.plan.held, k.plan.add), func(a Address) bool { return k.held[a.Addr()] != a })
 	k.expires = host.Forever // each batch lowers it
 	errs := slices.Concat(k.applyAll(renewAddress, wanted, nil), k.applyAll(addSubnetRoute, k.subnetRoutes(), nil))

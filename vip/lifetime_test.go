@@ -56,3 +56,49 @@ func TestFailedRenewalIsTriedAgain(t *testing.T) {
 		}
 	})
 }
+
+// TestAddressesOutlastABlockedKernel requires that the kernel may block renewals for 3 s, whenever it begins to.
+func TestAddressesOutlastABlockedKernel(t *testing.T) {
+	for _, count := range []int{1, 20} {
+		eachFake(t, func(t *testing.T, h *fakeHost, k *Keeper) {
+			all := manyAddresses(count)
+			own(h, k, calmLease, all...)
+
+			for range 200 {
+				k.Set(all, h.now()+calmLease)
+				time.Sleep(100 * time.Millisecond)
+
+				h.mu.Lock()
+				left := time.Until(h.addresses[all[count-1]])
+				h.mu.Unlock()
+				if left <= 3*time.Second {
+					t.Fatalf("after %v, the last of %d addresses lives for %v", h.now(), count, left)
+				}
+			}
+		})
+	}
+}
+
+func TestEarlyRenewalsAreLimited(t *testing.T) {
+	const seconds = 32
+	for _, c := range []struct {
+		vips      int
+		fenceless bool
+		most      int
+	}{{1, false, seconds}, {200, false, seconds / 3}, {1, true, seconds / 3}} {
+		bubble(t, func(h *fakeHost, _ string) { h.fenceless = c.fenceless }, func(h *fakeHost, k *Keeper) {
+			all := manyAddresses(c.vips)
+			own(h, k, calmLease, all...)
+			h.take()
+
+			for range 10 * seconds {
+				k.Set(all, h.now()+calmLease)
+				time.Sleep(100 * time.Millisecond)
+			}
+
+			if renewals := len(h.take("announce", "permit")) / c.vips; renewals > c.most || !k.Status().Owner {
+				t.Errorf("%+v: %d renewals; %+v", c, renewals, k.Status())
+			}
+		})
+	}
+}

@@ -49,7 +49,7 @@ func (w *vipWatch) look(now time.Duration, s vip.Status) (told []api.Event) {
 		w.kind = s.FenceKind
 	}
 	note(&w.lapse, s.FenceLapses, events.FenceLapsed, "the %s fence blocked the VIPs for %s during a valid lease, because its renewal came too late", name, s.FenceLapse.Round(time.Millisecond))
-	note(&w.address, s.AddressesRepaired, events.AddressRestored, "another program removed the VIP %s; the VIP was restored", s.Repaired)
+	note(&w.address, s.AddressesRepaired, events.AddressRestored, "another program removed the VIP %s, or it expired while the kernel was busy; the VIP was restored", s.Repaired)
 	note(&w.foreign, s.ForeignAnnouncements, events.ForeignAnnouncement, "%s announced the VIP %s; this node announced the VIP again", s.Foreign.MAC, s.Foreign.Address)
 	return told
 }

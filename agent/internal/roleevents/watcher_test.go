@@ -135,7 +135,8 @@ func TestVIPWatch(t *testing.T) {
 	}
 	s.AddressesRepaired, s.Repaired = 1, netip.MustParseAddr("10.9.0.100")
 	s.ForeignAnnouncements, s.Foreign = 3, vip.Foreign{Address: s.Repaired, MAC: "02:00:00:00:00:09"}
-	if got := lines(w.look(6*time.Second, s)); got != "address-restored: another program removed the VIP 10.9.0.100; the VIP was restored\n"+
+	if got := lines(w.look(6*time.Second, s)); got != "address-restored: another program removed the VIP 10.9.0.100, "+
+		"or it expired while the kernel was busy; the VIP was restored\n"+
 		"foreign-announcement: 02:00:00:00:00:09 announced the VIP 10.9.0.100; this node announced the VIP again (the last of 3)" {
 		t.Errorf("told %s", got)
 	}
