@@ -289,9 +289,9 @@ func (a assembler) followFlow() code {
 		},
 		number(r1, tcpSequence),
 		code{asm.Sub.Reg32(r1, r2), asm.JGT.Imm(r1, firstWindow, "done")},
-		stamp(unsafe.Offsetof(inEntry.completed)),
-		// A scan does not make its address a client.
+		// A reset comes from a scan, or from a client that gave up as long as half a minute ago. Only a sample can tell.
 		code{local(r1, tcpFlags, asm.Byte), asm.JSet.Imm(r1, flagRST, "forget")},
+		stamp(unsafe.Offsetof(inEntry.completed)),
 		number(r1, tcpAck),
 		code{store32(flowAt, mark, r1), set32(flowAt, open, 1)},
 		a.client(r3, r2),

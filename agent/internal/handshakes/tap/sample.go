@@ -17,6 +17,8 @@ const (
 	minRetry = 200 * time.Millisecond
 	// stuckAfter is for how long a request must be repeated. With the usual timeouts, that takes three losses in a row.
 	stuckAfter = time.Second
+	// A reset that comes later than maxProbe after the last SYN is for an answer that the server has repeated after a second.
+	maxProbe = 900 * time.Millisecond
 )
 
 // A Sample is a connection to a port.
@@ -68,7 +70,9 @@ func (t *Tap) space(kind, used int) {
 
 // judge returns what the connection has got. With last, nothing more is to be learnt from it.
 func (s slot) judge(now time.Duration) (outcome rule.Outcome, pending, last bool) {
-	if s.answered == 0 {
+	reset := s.firstFlags&flagRST != 0
+	gaveUp := reset && s.answered-max(s.began, s.retried) > maxProbe
+	if s.answered == 0 || gaveUp {
 		overdue := now-s.began >= rule.Patience
 		return rule.Lost, !overdue, overdue
 	}
@@ -80,7 +84,7 @@ func (s slot) judge(now time.Duration) (outcome rule.Outcome, pending, last bool
 	overdue := now-s.answered >= rule.Patience
 
 	switch {
-	case s.firstFlags&flagRST != 0:
+	case reset:
 		return rule.Probed, false, true
 	case received >= 2 && received < near:
 		return rule.Replied, false, true

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
@@ -200,6 +201,33 @@ func TestKernelStrayResetIsNoHandshake(t *testing.T) {
 		t.Fatal("the client is served")
 	}
 	b.expect(rule.Lost)
+}
+
+// A server repeats its answer for half a minute. If the way back is mended meanwhile, a client that has given up resets it.
+func TestKernelResetOfALateAnswerIsNoHandshake(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	b := newBench(t)
+	at := netip.MustParseAddrPort("10.9.0.100:80")
+	b.serve(at, answer)
+	b.Run(b.client, "nft", `table ip odd { chain in { type filter hook input priority 0; tcp sport 80 drop; }; }`)
+	if _, err := lab.Dial(b.client, net.Dialer{Timeout: 200 * time.Millisecond}, at.String()); err == nil {
+		t.Fatal("the client is served")
+	}
+	b.Run(b.client, "nft", "delete table ip odd")
+
+	isReset := func(s slot) bool { return s.tag != 0 && s.answered != 0 }
+	for deadline := time.Now().Add(patience); !slices.ContainsFunc(b.tap.memory.slots[:], isReset); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the client sends no reset")
+		}
+	}
+
+	if completed, _ := b.tap.Served(at); !completed.IsZero() {
+		t.Error("the reset counts as a handshake")
+	}
+	if list := b.collect(time.Minute); len(list) != 1 || list[0].Outcome != rule.Lost {
+		t.Errorf("the samples are %+v", list)
+	}
 }
 
 func TestKernelOnlyClientsCount(t *testing.T) {
