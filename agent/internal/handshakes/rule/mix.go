@@ -48,6 +48,11 @@ func (m *mix) add(s Sample, failed bool) {
 	}
 }
 
+// hasServed reports whether a known client has got through after that time.
+func (m *mix) hasServed(c ClientID, after time.Time) bool {
+	return slices.ContainsFunc(m.results, func(r result) bool { return r.client == c && !r.failed && r.at.After(after) })
+}
+
 // settled returns the results of the window. The newest are left out, because failures are reported later than successes.
 func (m *mix) settled(now time.Time) []result {
 	list := m.results

@@ -95,6 +95,8 @@ type Port struct {
 	welcomed, knocked time.Time
 
 	completed, replied time.Time
+	// newest is the last sampled success.
+	newest Sample
 	// excused is the time before which failures have a cause that has ended.
 	excused time.Time
 	// retired is the time before which no connection counts.
@@ -174,6 +176,10 @@ func (p *Port) succeed(s Sample) {
 	p.complete(s.At)
 	if s.Outcome == Replied {
 		p.reply(s.At)
+	}
+
+	if s.At.After(p.newest.At) {
+		p.newest = s
 	}
 
 	// A client that is hung up on still completes handshakes.
@@ -262,7 +268,7 @@ func (p *Port) end(s *streak, at time.Time) {
 // Counts reports whether a failure of s would count against the port, if the client has tried hard enough.
 func (p *Port) Counts(s Sample) bool {
 	switch standing := p.standing(s); {
-	case p.bans.has(s.Client):
+	case p.isBanned(s.Client):
 		return false
 	case s.Outcome != Lost:
 		return standing == HadReplies
@@ -271,6 +277,11 @@ func (p *Port) Counts(s Sample) bool {
 	}
 	open := p.newcomers == enough && s.At.Sub(p.welcomed) < Lapse
 	return s.Repeated && (p.expected || open)
+}
+
+// isBanned needs another client that has been served. A handshake outside the sample may have been the client's own.
+func (p *Port) isBanned(c ClientID) bool {
+	return p.bans.has(c) && p.newest.Client != c
 }
 
 func (p *Port) fail(s Sample, blind time.Duration) {
@@ -304,10 +315,10 @@ func (p *Port) failKnown(s Sample, to *streak, served time.Time, blind time.Dura
 	}
 
 	switch {
-	case !s.At.After(served):
-		p.bans.strike(s.Client, 1)
-	case p.Counts(s):
+	case s.At.After(served) && p.Counts(s):
 		to.add(s, served, blind)
+	case !s.At.After(served) && !p.mix.hasServed(s.Client, s.At):
+		p.bans.strike(s.Client, 1)
 	}
 }
 

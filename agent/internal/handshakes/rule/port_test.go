@@ -239,6 +239,40 @@ func TestOutageBeginsBeforeTheBacklogIsFull(t *testing.T) {
 	}
 }
 
+// The last failures of an outage are reported after its end, and must not make its victims look banned.
+func TestOutageSoonAfterAnother(t *testing.T) {
+	busy := func(outcome Outcome) traffic { return together(from(1, outcome), from(1, outcome), from(1, outcome)) }
+	for name, between := range map[string][]traffic{
+		"after a second":           {busy(Replied)},
+		"after three":              {busy(Replied), busy(Replied), busy(Replied)},
+		"after a rare client":      {busy(Replied), from(2, Replied)},
+		"after an unsampled visit": {func(w *world) { w.completed = w.now.Add(time.Second / 2) }},
+	} {
+		w := newWorld(1)
+		w.run(20, busy(Replied), nil)
+		w.run(30, busy(Lost), nil)
+		for _, one := range between {
+			w.run(1, one, nil)
+		}
+
+		began := w.now
+		if v, _ := w.run(20, busy(Lost), nil); v.State != NoAnswer || v.Since.Sub(began).Abs() > time.Second {
+			t.Errorf("%s: it has begun at %s, and the verdict is %+v", name, began, v)
+		}
+	}
+}
+
+func TestBannedClientRaisesNoAlarmWhenTheOthersPause(t *testing.T) {
+	for _, other := range []Outcome{Replied, Probed} {
+		w := newWorld(1)
+		w.run(20, from(1, Replied), nil)
+		w.run(20, together(from(1, Lost), from(2, other)), nil)
+		if v, took := w.run(300, from(1, Lost), failsCheck); failsCheck(v.State) {
+			t.Errorf("beside the outcome %d: %+v after %d s", other, v, took)
+		}
+	}
+}
+
 func TestVerdictLapsesWithoutClients(t *testing.T) {
 	w := newWorld(1)
 	w.run(5, from(1, Replied), nil)
