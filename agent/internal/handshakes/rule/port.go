@@ -163,8 +163,12 @@ func (p *Port) Step(o Observation) {
 	p.reply(o.Replied)
 
 	for _, s := range o.Samples {
-		if s.Outcome >= Lost && s.At.After(p.excused) {
+		switch {
+		case s.Outcome < Lost:
+		case s.At.After(p.excused):
 			p.fail(s, o.Blind)
+		default:
+			p.failExcused(s, o.Blind)
 		}
 	}
 
@@ -304,6 +308,17 @@ func (p *Port) fail(s Sample, blind time.Duration) {
 	default:
 		p.lostFlows = appendLast(p.lostFlows, s.Flow, maxFlows)
 		p.failKnown(s, &p.lost, p.completed, blind)
+	}
+}
+
+// failExcused notes a failure that counts for no verdict, but may date one.
+func (p *Port) failExcused(s Sample, blind time.Duration) {
+	switch {
+	case !p.Counts(s):
+	case s.Outcome == Lost && s.At.After(p.completed):
+		p.lost.addExcused(s, p.completed, blind)
+	case s.Outcome == Broken && s.At.After(p.replied):
+		p.broken.addExcused(s, p.replied, blind)
 	}
 }
 

@@ -333,6 +333,36 @@ func TestExcusedVerdictReturnsWithOneFailure(t *testing.T) {
 	}
 }
 
+// A short outage with a known cause, such as a move, comes while the clients fail for another reason.
+func TestExcuseKeepsTheStartOfFailuresThatOutlastIt(t *testing.T) {
+	for _, outcome := range []Outcome{Lost, Broken} {
+		for _, before := range []int{0, 6, 20} {
+			w := newWorld(1)
+			w.run(5, from(1, Replied), nil)
+			began := w.now
+			w.run(before, from(1, outcome), nil)
+
+			w.Excuse(w.now.Add(2 * time.Second))
+			if v, _ := w.run(30, from(1, outcome), State.IsOutage); !v.State.IsOutage() || v.Since.Sub(began).Abs() > time.Second {
+				t.Errorf("the outcome %d has begun at %s, %d s before the excuse: %+v", outcome, began, before, v)
+			}
+		}
+	}
+}
+
+func TestExcusedFailuresDateNothingAfterASuccess(t *testing.T) {
+	w := newWorld(1)
+	w.run(5, from(1, Replied), nil)
+	w.run(8, from(1, Lost), nil)
+	w.Excuse(w.now)
+	w.run(1, from(1, Replied), nil)
+
+	began := w.now
+	if v, _ := w.run(30, from(1, Lost), State.IsOutage); v.Since.Sub(began).Abs() > time.Second {
+		t.Errorf("it has begun at %s: %+v", began, v)
+	}
+}
+
 func TestFloodOfAddressesTakesNoMemory(t *testing.T) {
 	w := newWorld(1)
 	w.run(2000, together(newcomers(Replied, true), newcomers(Lost, true), losing(0.5, 500)), nil)

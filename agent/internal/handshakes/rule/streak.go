@@ -19,17 +19,37 @@ type streak struct {
 	clients []ClientID
 	// proven means that the streak is a verdict. A suspended one becomes so again with its next failure.
 	proven, suspended bool
+	// run outlasts a suspension.
+	run run
+}
+
+// A run is failures without a pause or a success, even excused ones. If it goes on after the excuse, then the known cause
+// was not the only one.
+type run struct {
+	// since and estimate are as in streak.
+	since, last time.Time
+	estimate    bool
+}
+
+// add is as for a streak.
+func (r *run) add(s Sample, served time.Time, blind time.Duration) {
+	if s.At.Sub(r.last) > 2*sampleGap || served.After(r.since) {
+		r.since = s.At.Add(-sampleGap - blind)
+		if served.After(r.since) {
+			r.since = served
+		}
+		r.estimate = s.At.Sub(r.since) > sampleGap
+	}
+	r.last = s.At
 }
 
 // add adds a failure. served is the last success, and blind is as in Observation.
 func (k *streak) add(s Sample, served time.Time, blind time.Duration) {
+	k.run.add(s, served, blind)
 	if k.first.IsZero() {
 		k.first = s.At
-		k.since = s.At.Add(-sampleGap - blind)
-		if served.After(k.since) {
-			k.since = served
-		}
-		k.estimate = k.first.Sub(k.since) > sampleGap
+		k.since = k.run.since
+		k.estimate = k.run.estimate
 	}
 
 	k.count++
@@ -42,11 +62,16 @@ func (k *streak) add(s Sample, served time.Time, blind time.Duration) {
 	k.proven = k.proven || k.suspended || long
 }
 
+func (k *streak) addExcused(s Sample, served time.Time, blind time.Duration) {
+	k.run.add(s, served, blind)
+	k.last = s.At
+}
+
 func (k *streak) suspend() {
 	if k.proven || k.suspended {
-		*k = streak{count: k.count, last: k.last, suspended: true}
+		*k = streak{count: k.count, last: k.last, suspended: true, run: k.run}
 	} else {
-		*k = streak{}
+		*k = streak{last: k.run.last, run: k.run}
 	}
 }
 
