@@ -38,6 +38,7 @@ func untold(periods []spans.Period, node string, now time.Time, age time.Duratio
 	// Spans without an id come from the events of an older release, which has recorded its outages itself.
 	own := func(s *spans.Span) bool { return s != nil && s.Node == node && s.ID != "" }
 	for _, p := range periods {
+		p = resumed(p)
 		waits = waits || p.State == spans.Moving && p.End.IsZero()
 		told := func(kind spans.Kind, by string) bool {
 			return slices.ContainsFunc(p.Told, func(s *spans.Span) bool { return s.Kind == kind && cmp.Or(by, s.Node) == s.Node })

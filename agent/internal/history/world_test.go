@@ -50,6 +50,9 @@ type host struct {
 	failing time.Time
 	// unanswered is since when its traffic shows that no server answers.
 	unanswered time.Time
+	// amend changes each Proof, unless it is nil. unserved is Look.Unserved.
+	amend    func(*Proof)
+	unserved map[string]time.Time
 
 	keeper          *Keeper // nil: down
 	writer          *writer
@@ -230,6 +233,10 @@ func (h *host) observe(last bool) {
 	if !h.unanswered.IsZero() {
 		proof = Proof{Lacks: []string{"no answer"}, Until: h.unanswered, Topics: map[string]spans.Topic{"no answer": {Traffic: true}}}
 	}
+	if h.amend != nil {
+		h.amend(&proof)
+	}
+	look.Unserved = h.unserved
 	look.Proofs = map[string]Proof{api.DefaultGroup: proof}
 	h.keeper.store.edit(func(b *book) {
 		h.writer.write(b, observation{Look: look, events: h.fresh, cluster: h.State(), last: last})

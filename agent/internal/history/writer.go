@@ -31,6 +31,8 @@ type Look struct {
 	Obstacles map[string][]string
 	// Topics has those of the Obstacles that have one, by their text.
 	Topics map[string]spans.Topic
+	// Unserved says since when no client of a group has got through to a port, whichever director has measured that.
+	Unserved map[string]time.Time
 	// Woke is the end of the agent's last stall, or zero.
 	Woke time.Time
 }
@@ -40,12 +42,15 @@ type Proof struct {
 	// Lacks says why they are not. Until is then the last time at which all conditions held, or zero if they never have.
 	Lacks []string
 	Until time.Time
+	// Witnessed is Until for those Lacks that a check or the clients have dated without an estimate. It may be zero.
+	Witnessed time.Time
 	// Doubts says why the clients of a whole VIP may get nothing, although that is no outage of the group. Until is then
 	// the last time without such a doubt.
 	Doubts []string
-	// Failing is since when no client has got through, if that is still too short to judge. It may be zero.
-	Failing time.Time
-	// Since is otherwise the time from which they have held, as far as that is known.
+	// Failing is since when no client has got through, if that is still too short to judge. Served is the last client
+	// that is known to have got through. Both may be zero.
+	Failing, Served time.Time
+	// Without Lacks, Since is the time from which all conditions have held, as far as that is known.
 	Since time.Time
 	// Topics has those of the Lacks that have one, by their text.
 	Topics map[string]spans.Topic
@@ -85,7 +90,8 @@ type writer struct {
 	inUse    map[string]bool
 	absences absences
 	// untold has the last span of each former tenure while its causes may still change.
-	untold map[string]*entry
+	untold   map[string]*entry
+	partings map[string]parting
 	// stopping is when the agent began to stop, and with it the tracked checks.
 	stopping time.Time
 }
@@ -93,8 +99,8 @@ type writer struct {
 // A tenure is the lease of one group.
 type tenure struct {
 	span *entry
-	// served is the last span of service before span, or nil.
-	served *entry
+	// served has the last spans of service before span.
+	served []*entry
 	// well is for how long the span, which is Unable, had lasted when the proof returned; nil: it has not.
 	well *time.Duration
 	// steps says since when each step of a move has been among the causes.
@@ -104,7 +110,7 @@ type tenure struct {
 }
 
 func newWriter() *writer {
-	return &writer{tenures: map[string]*tenure{}, unfit: map[string]*entry{}, untold: map[string]*entry{}}
+	return &writer{tenures: map[string]*tenure{}, unfit: map[string]*entry{}, untold: map[string]*entry{}, partings: map[string]parting{}}
 }
 
 // owned returns the groups that need a Proof with these events. One that has left needs it for the fault that moved it.
@@ -137,6 +143,9 @@ func (w *writer) write(b *book, o observation) time.Duration {
 		if pace = min(pace, proofInterval); t.well != nil || t.span.CutOff {
 			pace = lookPause
 		}
+	}
+	if w.reconsider(b, o.Look) {
+		pace = min(pace, proofInterval)
 	}
 	w.writeObstacles(b, o.Obstacles, o.Topics)
 	w.complete(b, o.Look)
@@ -188,9 +197,10 @@ func (w *writer) follow(b *book, e spans.Event, look Look) {
 			}
 			b.end(t.span, t.span.End, t.span.Ending)
 			// After a stall, looks may come before the event, which is dated back to the end of the lease.
-			if t.served != nil && t.served.End.After(e.Time) {
-				b.end(t.served, e.Time, spans.Failed)
+			if n := len(t.served); n > 0 && t.served[n-1].End.After(e.Time) {
+				b.end(t.served[n-1], e.Time, spans.Failed)
 			}
+			w.part(b, t.span, look.Proofs[group])
 			w.untold[group] = t.span
 			delete(w.tenures, group)
 		}
@@ -234,12 +244,7 @@ func (t *tenure) judge(b *book, idle bool, p Proof, now time.Time, settle time.D
 	if idle != (t.span.Kind == spans.Idle) {
 		t.turn(b, map[bool]spans.Kind{true: spans.Idle, false: spans.Serving}[idle], now, "the VIPs in the table have changed")
 	}
-	if t.span.Kind == spans.Serving && b.at(p.Lapsed).After(t.span.Start) && !b.at(p.Renewed).After(now) {
-		// This is no Unable span, because another director may have served meanwhile.
-		t.span.EndCause = p.LapseCause
-		b.end(t.span, t.lastProof(b, b.at(p.Lapsed)), spans.Failed)
-		t.span = b.add(spans.Span{Kind: spans.Serving, Group: t.span.Group, Start: b.at(p.Renewed), Causes: []string{"served again"}})
-	}
+	t.lapse(b, p, now)
 	switch {
 	case lacks:
 		if t.span.Kind != spans.Unable {
@@ -248,6 +253,7 @@ func (t *tenure) judge(b *book, idle bool, p Proof, now time.Time, settle time.D
 		t.well, t.span.CutOff = nil, t.span.CutOff || p.CutOff
 		t.span.Add(p.Doubt)
 		t.explain(b, p)
+		t.backdate(b, p)
 	case t.span.Kind == spans.Unable:
 		if since := b.at(p.Since); t.well == nil && since.After(t.span.Start) {
 			t.well = new(since.Sub(t.span.Start))
@@ -281,10 +287,7 @@ func (t *tenure) doubt(b *book, p Proof, now time.Time) {
 
 // turn ends the tenure's span, and begins the next.
 func (t *tenure) turn(b *book, kind spans.Kind, at time.Time, causes ...string) {
-	b.end(t.span, at, spans.Closed)
-	if t.span.Kind == spans.Serving {
-		t.served = t.span
-	}
+	t.close(b, at, spans.Closed)
 	t.span, t.well = b.add(spans.Span{Kind: kind, Group: t.span.Group, Start: t.span.End, Causes: causes}), nil
 }
 

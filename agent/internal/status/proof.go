@@ -92,6 +92,7 @@ func (p *Prover) Look(owned []string, now time.Time) history.Look {
 		look.Woke = *woke
 	}
 	p.countVIPs(state.Table())
+	look.Unserved = p.unserved()
 	if p.Role.Get().CaughtUp {
 		look.InUse = map[string]bool{api.DefaultGroup: p.counts[api.DefaultGroup] > 0}
 		for _, g := range state.Table().Owned() {
@@ -225,6 +226,7 @@ func (g *groupProof) prove(own api.NodeStatus, services clients.Services) bool {
 			// New servers may still be having their first check.
 		case c.Outage:
 			g.lose(until, text, doubt)
+			g.witness(c, until, doubt)
 			datesItsEnd := c.Kind == clients.Program || c.Kind == clients.Measured || isFoundByTraffic(c) && g.last.measured
 			amiss = amiss || !datesItsEnd
 			g.CutOff = g.CutOff || c.Kind == clients.CutOff || c.Fault.Code == string(fault.VIPLink)
@@ -252,6 +254,7 @@ func (g *groupProof) prove(own api.NodeStatus, services clients.Services) bool {
 	g.dateChecks()
 	g.endMeasured(causes)
 	g.Failing = g.failing()
+	g.Served = g.clients.Served
 	g.lapses()
 	return hasKnownCause(causes)
 }
@@ -310,6 +313,28 @@ func (g *groupProof) lose(until time.Time, cause string, doubt spans.Doubt) {
 	}
 	g.Lacks = append(g.Lacks, cause)
 	g.Add(doubt)
+}
+
+// witness updates Witnessed. The other causes are dated by the longest time that finding them can take, which must not
+// lengthen an outage whose start is known.
+func (g *groupProof) witness(c clients.Cause, until time.Time, doubt spans.Doubt) {
+	tried := c.Kind == clients.Program || c.Kind == clients.Measured
+	if tried && !doubt.Estimate && !until.IsZero() {
+		g.Witnessed = spans.Earlier(cmp.Or(g.Witnessed, until), until)
+	}
+}
+
+// unserved returns history.Look.Unserved.
+func (p *Prover) unserved() map[string]time.Time {
+	since := map[string]time.Time{}
+	for group := range p.counts {
+		for _, port := range p.measured(group).Troubled {
+			if port.State.IsOutage() {
+				since[group] = spans.Earlier(cmp.Or(since[group], port.Since), port.Since)
+			}
+		}
+	}
+	return since
 }
 
 // date returns the last time at which a cause is known not to have held.

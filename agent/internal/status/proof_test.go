@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/handshakes"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/handshakes/rule"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/history"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/nodetest"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
@@ -222,6 +224,26 @@ func TestInheritedOutageLastsUntilTheOwnerKnowsBetter(t *testing.T) {
 			node.Apply(t, `{vips: [10.9.0.100], `+table[1:]+`, {service: "fwmark://7", destinations: ["10.9.0.21"]}]}`)
 		}
 		lasts(false)
+	}
+}
+
+func TestProofHasWhatCorrectsEarlierSpans(t *testing.T) {
+	now := time.Now()
+	since, served := now.Add(-20*time.Second), now.Add(-21*time.Second)
+	for verdict, want := range map[rule.Verdict]struct{ witnessed, unserved time.Time }{
+		{State: rule.NoAnswer, Since: since, Last: now}:                 {since, since},
+		{State: rule.NoAnswer, Since: since, Last: now, Estimate: true}: {unserved: since},
+		{State: rule.Partly, Since: since, Last: now}:                   {},
+	} {
+		p, _ := proving(t, healthy{}, `{vips: [10.9.0.100], services: []}`)
+		p.Clients = &fakeMeasurer{handshakes.Group{Served: served, Troubled: []handshakes.Port{{Address: webPort, Verdict: verdict}}}}
+
+		if got := p.Look(nil, now).Unserved[api.DefaultGroup]; !got.Equal(want.unserved) {
+			t.Errorf("%+v: for a standby, the clients fail since %v", verdict, got)
+		}
+		if proof := p.Look([]string{api.DefaultGroup}, now).Proofs[api.DefaultGroup]; !proof.Witnessed.Equal(want.witnessed) || !proof.Served.Equal(served) {
+			t.Errorf("%+v: the owner has %+v", verdict, proof)
+		}
 	}
 }
 
