@@ -78,8 +78,8 @@ type held struct {
 	// explained means that the last look found an outage with a known cause.
 	explained bool
 	// These are the last lapses that a Proof has had.
-	lapse       *role.Lapse
-	fenceLapses uint64
+	lapse         *role.Lapse
+	fenceLapseEnd time.Duration
 }
 
 // Look implements history.Config.Look.
@@ -435,8 +435,10 @@ func (g *groupProof) lapses() {
 	if lapse := g.Role.Lapse(id); lapse != nil && lapse != g.last.lapse {
 		g.Lapsed, g.Renewed, g.last.lapse = wallTime(lapse.From), wallTime(lapse.To), lapse
 		g.LapseCause = "lease renewed too late: the process was stopped, or the host too busy"
-	} else if s := g.VIPs(); s.FenceLapseSlots.Has(id) && s.FenceLapses != g.last.fenceLapses {
-		g.Lapsed, g.Renewed, g.last.fenceLapses = wallTime(s.FenceLapseEnd-s.FenceLapse), wallTime(s.FenceLapseEnd), s.FenceLapses
+	} else if s := g.VIPs(); s.FenceLapseSlots.Has(id) && s.FenceLapseEnd != g.last.fenceLapseEnd {
+		// A lapse grows if the fence then takes long to open.
+		g.Lapsed, g.Renewed = wallTime(s.FenceLapseEnd-s.FenceLapse), wallTime(s.FenceLapseEnd)
+		g.last.fenceLapseEnd = s.FenceLapseEnd
 		g.LapseCause = "fence renewed too late: nftables or the host was too busy"
 	}
 }

@@ -264,6 +264,11 @@ func TestShutFenceEndsTheProof(t *testing.T) {
 			}
 			want = false // it counts once
 		}
+
+		vips.FenceLapseEnd++
+		if proof := p.Look([]string{api.DefaultGroup}, time.Now()).Proofs[api.DefaultGroup]; proof.Renewed.IsZero() == (lapsed == slot.Default) {
+			t.Errorf("a lapse of slot %d has grown: %+v", lapsed, proof)
+		}
 	}
 }
 
