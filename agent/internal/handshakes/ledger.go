@@ -27,6 +27,8 @@ const (
 	repeatClients = time.Minute
 	// mendTime is how long clients may still fail after the known cause of an outage has ended.
 	mendTime = 2 * time.Second
+	// A known cause that ends within briefCause explains no verdict. A series of them must not hide another fault.
+	briefCause = time.Second
 	// retireTime is how long the kernel may still serve a port after its service has left the table.
 	retireTime = 5 * time.Second
 )
@@ -44,6 +46,8 @@ type port struct {
 	missed time.Time
 	// predates means that the verdict is older than the known cause of its group's outage, and so has another.
 	predates bool
+	// explained is when that cause was found.
+	explained time.Time
 	// confirmed is when the verdict was last known to be the owner's.
 	confirmed time.Time
 	// told is what the other directors were last given.
@@ -258,7 +262,8 @@ func (l *ledger) explain(groups map[string]bool, now time.Time) {
 			continue
 		case groups[p.group]:
 			p.predates = p.verdict.State.IsTrouble()
-		case !p.predates:
+			p.explained = now
+		case !p.predates && now.Sub(p.explained) >= briefCause:
 			p.Excuse(now.Add(mendTime))
 			p.verdict = p.Verdict(now)
 		}

@@ -212,6 +212,18 @@ func TestKnownCauseExplainsOnlyLaterFailures(t *testing.T) {
 	d.expectFaults("after an earlier cause", "")
 }
 
+// In a cloud, each new VIP is a short outage of its group.
+func TestBriefCausesHideNoOtherFault(t *testing.T) {
+	d := newDirector(t, t.TempDir(), "self", "")
+	d.pass(3, rule.Replied, web)
+	for range 15 {
+		d.explain(map[string]bool{api.DefaultGroup: true}, d.now)
+		d.explain(nil, d.now.Add(time.Second/2))
+		d.pass(1, rule.Lost, web)
+	}
+	d.expectFaults("amid brief causes", unserved)
+}
+
 func TestRareFailuresDoNotAddUp(t *testing.T) {
 	d := newDirector(t, t.TempDir(), "self", "")
 	d.pass(1, rule.Replied, web)

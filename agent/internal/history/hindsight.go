@@ -14,7 +14,7 @@ import (
 const (
 	// hindsight is the greatest age of a failure for which closed spans are corrected. maxServed limits those spans.
 	hindsight = time.Minute
-	maxServed = 16
+	maxServed = int(hindsight / settleTime)
 	// verdictWait is how long a former owner waits for its successor's verdict on the clients.
 	verdictWait = 30 * time.Second
 	// sameMoment is how far two readings of one moment may differ.
