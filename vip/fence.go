@@ -53,6 +53,8 @@ type guard struct {
 	lapse           time.Duration    // how late the last of them was noticed
 	lapseEnd        time.Duration
 	lapsed          slot.Set
+	// stillShut has those of lapsed that have had no valid permit since.
+	stillShut slot.Set
 }
 
 // adopt builds a fence before the first Set. It covers the addresses that the previous process left

@@ -785,6 +785,32 @@ func TestLapse(t *testing.T) {
 	})
 }
 
+// A permit that has expired on its way to the kernel opens nothing.
+func TestLapseLastsUntilTheFenceOpens(t *testing.T) {
+	const lease = 300 * time.Millisecond
+	bubble(t, nil, func(h *fakeHost, k *Keeper) {
+		all := addresses(vip4)
+		renew := func(times int) {
+			for range times {
+				k.Set(all, h.now()+lease)
+				time.Sleep(lease / 3)
+			}
+			synctest.Wait()
+		}
+		own(h, k, lease, all...)
+		renew(5)
+
+		h.slow("permit", time.Second)
+		renew(25)
+		mended := h.now()
+		h.slow("permit", 0)
+		renew(15)
+		if s := k.Status(); s.FenceLapses != 1 || s.FenceLapseEnd < mended || s.FenceLapse < 2*time.Second || !s.Owner {
+			t.Errorf("%d lapses; the last took %v, and ended %v after the repair", s.FenceLapses, s.FenceLapse, s.FenceLapseEnd-mended)
+		}
+	})
+}
+
 // A lease can end and return while a slow fence holds up the Keeper. The fence is shut until it has a new permit.
 func TestNoOwnerBehindAnOutdatedPermit(t *testing.T) {
 	const lease = 300 * time.Millisecond

@@ -178,7 +178,20 @@ func (k *Keeper) renewPermits() {
 	}
 	if lapsed != 0 {
 		g.lapses, g.lapse, g.lapsed, g.lapseEnd = g.lapses+1, lapse, lapsed, lapseEnd
+		g.stillShut = lapsed & lost
 		k.log.Warn("the fence shut during a valid lease, because its renewal came too late", "late", lapse)
 	}
 	k.demote(lost)
+}
+
+// endLapse extends the last lapse until now, if it has kept one of these slots shut during an unbroken lease.
+func (g *guard) endLapse(opened slot.Set, r *request) {
+	began := g.lapseEnd - g.lapse
+	for id := range (opened & g.stillShut).All() {
+		if r.leases[id].since <= began {
+			g.lapseEnd = g.now()
+			g.lapse = g.lapseEnd - began
+		}
+	}
+	g.stillShut &^= opened
 }

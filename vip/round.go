@@ -174,6 +174,7 @@ func (k *Keeper) promote(ids slot.Set) bool {
 	if opened == 0 {
 		return true
 	}
+	g.endLapse(opened, &r)
 	k.owned, k.relay.receives = k.owned|opened, k.relay.receives&^opened
 	k.tendRelays()
 	k.planAnnouncements(began)
