@@ -205,7 +205,8 @@ func (p *probe) checkNoGap(l *lab, n *node, from time.Time) {
 	l.t.Errorf("%s: %s has not accepted %d requests, and other directors have accepted %d", p.VIP, n.name, len(missed), others)
 	if len(missed) > 0 {
 		l.t.Logf("the first was sent at %s, %v after the check began", missed[0].Format(time.StampMicro), missed[0].Sub(from))
-		for _, line := range n.loggedFrom(missed[0].Add(-10 * time.Millisecond)) { // CI's summary has only a test's first messages
+		// A summary of the suite has only the start of each message, and so of the log.
+		for _, line := range n.loggedFrom(missed[0].Add(-10 * time.Millisecond)) {
 			l.t.Log(line)
 		}
 	}
