@@ -95,7 +95,7 @@ type Port struct {
 	welcomed, knocked time.Time
 
 	completed, replied time.Time
-	// newest is the last sampled success.
+	// newest is the last sampled success of a client that is not banned.
 	newest Sample
 	// excused is the time before which failures have a cause that has ended.
 	excused time.Time
@@ -182,13 +182,12 @@ func (p *Port) succeed(s Sample) {
 		p.reply(s.At)
 	}
 
-	if s.At.After(p.newest.At) {
-		p.newest = s
-	}
-
 	// A client that is hung up on still completes handshakes.
 	if s.Outcome == Replied || standing != HadReplies {
 		p.bans.lift(s.Client)
+	}
+	if s.At.After(p.newest.At) && !p.bans.has(s.Client) {
+		p.newest = s
 	}
 	if standing != Stranger {
 		p.mix.add(s, false)
@@ -263,7 +262,7 @@ func (p *Port) end(s *streak, at time.Time) {
 	// Unless they get through soon, these few were turned away on purpose.
 	if len(s.clients) <= maxBanned {
 		for _, c := range s.clients {
-			p.bans.strike(c, s.count/len(s.clients))
+			p.bans.strike(c, s.count/len(s.clients), at)
 		}
 	}
 	*s = streak{}
@@ -283,9 +282,9 @@ func (p *Port) Counts(s Sample) bool {
 	return s.Repeated && (p.expected || open)
 }
 
-// isBanned needs another client that has been served. A handshake outside the sample may have been the client's own.
+// isBanned needs another client that has been served. A few handshakes outside the sample may have been the client's own.
 func (p *Port) isBanned(c ClientID) bool {
-	return p.bans.has(c) && p.newest.Client != c
+	return p.bans.has(c) && (p.newest.Client != c || p.bans.lasts(c))
 }
 
 func (p *Port) fail(s Sample, blind time.Duration) {
@@ -333,7 +332,7 @@ func (p *Port) failKnown(s Sample, to *streak, served time.Time, blind time.Dura
 	case s.At.After(served) && p.Counts(s):
 		to.add(s, served, blind)
 	case !s.At.After(served) && !p.mix.hasServed(s.Client, s.At):
-		p.bans.strike(s.Client, 1)
+		p.bans.strike(s.Client, 1, served)
 	}
 }
 

@@ -273,6 +273,27 @@ func TestBannedClientRaisesNoAlarmWhenTheOthersPause(t *testing.T) {
 	}
 }
 
+func TestBanHoldsBesideClientsThatAreNotSampled(t *testing.T) {
+	w := newWorld(1)
+	w.run(20, from(1, Replied), nil)
+	w.run(20, together(from(1, Lost), func(w *world) { w.completed = w.now.Add(time.Second / 2) }), nil)
+
+	if v, took := w.run(300, from(1, Lost), failsCheck); failsCheck(v.State) {
+		t.Errorf("%+v after %d s", v, took)
+	}
+}
+
+func TestBanHoldsAfterAHandshakeWithoutAReply(t *testing.T) {
+	w := newWorld(1)
+	w.run(20, from(1, Replied), nil)
+	w.run(9, together(from(1, Broken), from(2, Replied)), nil)
+	w.run(1, from(1, Connected), nil)
+
+	if v, _ := w.run(20, from(1, Broken), failsCheck); failsCheck(v.State) {
+		t.Errorf("%+v", v)
+	}
+}
+
 func TestVerdictLapsesWithoutClients(t *testing.T) {
 	w := newWorld(1)
 	w.run(5, from(1, Replied), nil)

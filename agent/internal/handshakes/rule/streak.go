@@ -84,14 +84,18 @@ type bans []ban
 type ban struct {
 	client  ClientID
 	strikes int
+	// first and last are the successes that have spoken against the client.
+	first, last time.Time
 }
 
-func (b *bans) strike(c ClientID, times int) {
+// strike notes failures of a client that a success at the time served speaks against.
+func (b *bans) strike(c ClientID, times int, served time.Time) {
 	if i := b.index(c); i >= 0 {
 		(*b)[i].strikes += times
+		(*b)[i].last = served
 		return
 	}
-	*b = appendLast(*b, ban{c, times}, maxClients)
+	*b = appendLast(*b, ban{c, times, served, served}, maxClients)
 }
 
 func (b *bans) lift(c ClientID) {
@@ -103,6 +107,12 @@ func (b *bans) lift(c ClientID) {
 func (b bans) has(c ClientID) bool {
 	i := b.index(c)
 	return i >= 0 && b[i].strikes >= enough
+}
+
+// lasts reports whether a client has failed amid successes for longer than the end of an outage explains.
+func (b bans) lasts(c ClientID) bool {
+	i := b.index(c)
+	return i >= 0 && b[i].last.Sub(b[i].first) >= span
 }
 
 func (b bans) index(c ClientID) int {
