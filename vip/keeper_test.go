@@ -811,6 +811,20 @@ func TestLapseLastsUntilTheFenceOpens(t *testing.T) {
 	})
 }
 
+func TestLapseGrowsOnlyForSlotsThatStayedShut(t *testing.T) {
+	const began, noticed, opens = 10 * time.Second, 11 * time.Second, 20 * time.Second
+	g := guard{now: func() time.Duration { return opens }, lapse: noticed - began, lapseEnd: noticed}
+	g.lapsed = slot.Of(1) | slot.Of(2) | slot.Of(3)
+	g.stillShut = slot.Of(2) | slot.Of(3)
+	var r request
+	r.leases[3].since = noticed // another director may have served it meanwhile
+
+	g.endLapse(slot.Of(1)|slot.Of(2)|slot.Of(3), &r)
+	if g.lapsed != slot.Of(2) || g.lapse != opens-began || g.lapseEnd != opens {
+		t.Errorf("the slots %v were shut for %v, until %v", g.lapsed, g.lapse, g.lapseEnd)
+	}
+}
+
 // A lease can end and return while a slow fence holds up the Keeper. The fence is shut until it has a new permit.
 func TestNoOwnerBehindAnOutdatedPermit(t *testing.T) {
 	const lease = 300 * time.Millisecond

@@ -23,8 +23,9 @@ const (
 	maxAddressLifetime = timing.MaxLease + 2*lifetimeMargin
 	// leftoverTime is how long the addresses and permits of a process can outlast it.
 	leftoverTime = maxAddressLifetime + lifetimeMargin
-	// earlyRenewalPause is the least time between two early renewals, for each VIP. It limits their cost.
-	earlyRenewalPause = 50 * time.Millisecond
+	// earlyRenewalPause is the least time between two early renewals, for each VIP. It limits their cost, and lets 20 VIPs
+	// be renewed at each periodic scan.
+	earlyRenewalPause = 45 * time.Millisecond
 )
 
 // leftovers finds the VIPs of the previous process that the ownership record lacks. They look foreign until they

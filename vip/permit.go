@@ -184,14 +184,18 @@ func (k *Keeper) renewPermits() {
 	k.demote(lost)
 }
 
-// endLapse extends the last lapse until now, if it has kept one of these slots shut during an unbroken lease.
+// endLapse extends the last lapse until now, for those of these slots that it has kept shut during an unbroken lease.
 func (g *guard) endLapse(opened slot.Set, r *request) {
-	began := g.lapseEnd - g.lapse
-	for id := range (opened & g.stillShut).All() {
-		if r.leases[id].since <= began {
-			g.lapseEnd = g.now()
-			g.lapse = g.lapseEnd - began
-		}
+	began, longer := g.lapseEnd-g.lapse, opened&g.stillShut
+	for id := range longer.All() {
+		longer = longer.With(id, r.leases[id].since <= began)
 	}
 	g.stillShut &^= opened
+	if longer == 0 {
+		return
+	}
+
+	g.lapsed = longer
+	g.lapseEnd = g.now()
+	g.lapse = g.lapseEnd - began
 }
