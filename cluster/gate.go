@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -25,6 +26,9 @@ const (
 	// yieldPatience is how long the leader's loop waits at the gate of a voter that is to give up its groups. It is short,
 	// because that loop also hands over for a fault. A slower proof is found in a later round.
 	yieldPatience = 100 * time.Millisecond
+	// singleYieldPatience is that wait for a leader of 0.7.0 or older. It takes the vote whatever the answer, so the groups
+	// then move without a proof.
+	singleYieldPatience = 2 * time.Second
 	// startTime is how long an agent may need to answer after it has been started.
 	startTime = 2 * time.Second
 )
@@ -130,6 +134,38 @@ func (g *moveGate) decide(id slot.ID, heirs []string) (heir string, proven bool,
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
+	heir, proven, err = g.foresee(id, heirs, patient)
+	if heir != "" {
+		g.use(id)
+	}
+	return heir, proven, err
+}
+
+// chooseAll is like choose for groups that move together or not at all, or one might return before the next has passed.
+// With an error, it uses up no proof, and the result has heirs[0] for the groups that have not passed.
+func (g *moveGate) chooseAll(heirs map[slot.ID][]string) (chosen map[slot.ID]string, shut error) {
+	patient := g.patient(true)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
+	chosen = map[slot.ID]string{}
+	for _, id := range slices.Sorted(maps.Keys(heirs)) {
+		heir, _, err := g.foresee(id, heirs[id], patient)
+		chosen[id] = cmp.Or(heir, heirs[id][0])
+		shut = cmp.Or(shut, err)
+	}
+	if shut != nil {
+		return chosen, shut
+	}
+
+	for id := range chosen {
+		g.use(id)
+	}
+	return chosen, nil
+}
+
+// foresee is like decide, but uses up no proof. The caller holds g.mu.
+func (g *moveGate) foresee(id slot.ID, heirs []string, patient slot.Set) (heir string, proven bool, err error) {
 	if g.leaving.Load() && patient.Has(id) && slices.Contains(heirs, g.reserved[id]) {
 		return g.reserved[id], true, nil
 	}
@@ -146,14 +182,12 @@ func (g *moveGate) decide(id slot.ID, heirs []string) (heir string, proven bool,
 		case q.ended.IsZero():
 			return "", false, cmp.Or(lacks, fmt.Errorf("%s %w", g.book.get(heir).Name, errInquiring))
 		default:
-			g.use(id)
 			return heir, true, nil
 		}
 	}
 	if lacks != nil {
 		return "", false, lacks
 	}
-	g.use(id)
 	return heirs[0], false, nil
 }
 

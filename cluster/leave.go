@@ -149,7 +149,7 @@ func (n *Node) Leave() {
 	var groups sync.WaitGroup
 	defer groups.Wait()
 	groups.Go(func() {
-		if err := n.mover.yield(n.work, ""); err != nil {
+		if err := n.mover.yield(n.work, moveRequest{}); err != nil {
 			n.log.Info("this node is stopping while it still owns groups", "reason", err)
 		}
 	})

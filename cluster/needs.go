@@ -94,6 +94,22 @@ func (all seats) weighGroups() {
 	}
 }
 
+// faultNeedsVote reports whether only a non-voter can take over from a faulty owner. A drained owner can wait, and so
+// can a leader that is Fitness.Patient.
+func (all seats) faultNeedsVote(leaderWaits bool) bool {
+	rivals := all.rivals()
+	return slices.ContainsFunc(all, func(s seat) bool {
+		inLine := !s.Witness && (len(rivals) == 0 || s.before(rivals.first()) < 0)
+		succeeds := inLine && all.outranksLeader(s) && !leaderWaits
+		inherits := s.need == needFittest && s.needs != "" && !slices.ContainsFunc(all, func(o seat) bool { return o.drained && o.owns(s.needs) })
+		return !s.voter && s.answers && (succeeds || inherits)
+	})
+}
+
+func (s seat) owns(group string) bool {
+	return slices.ContainsFunc(s.groups, func(g helloGroup) bool { return g.Name == group && g.Owns })
+}
+
 // checkSpareVote refuses a planned move to a non-voter if the groups need each of the other voters at least as much as limit.
 func (all seats) checkSpareVote(limit need) error {
 	if len(all.voters()) < WantedVoters || all.yields("").need < limit {
