@@ -3,6 +3,7 @@ package random
 import (
 	"math/bits"
 	"slices"
+	"testing"
 	"time"
 )
 
@@ -101,12 +102,14 @@ func (r *run) contactLost() bool {
 	if !r.pair() {
 		return false
 	}
-	silenced := map[*host]bool{}
-	for _, c := range r.cuts {
-		silenced[c.from] = silenced[c.from] || c.only == ""
-	}
-	both := len(silenced) == 2 && r.some(func(h *host) bool { return silenced[h] })
-	return both || r.deaf || r.some(func(h *host) bool { return r.isolated(h) || h.frontLost && len(r.cuts) > 0 })
+
+	// Heartbeats in one direction are enough only if their sender hears a gateway. A neighbour does not count.
+	silenced := r.where(func(h *host) bool {
+		return slices.ContainsFunc(r.cuts, func(c cut) bool { return c.from == h && c.only == "" })
+	})
+	tooFewPass := len(silenced) > 1 || len(silenced) == 1 && !hasGateway(r)
+
+	return tooFewPass || r.deaf || r.some(func(h *host) bool { return r.isolated(h) || h.frontLost && len(r.cuts) > 0 })
 }
 
 // heartbeatsPass reports whether the halves of a pair hear each other, whatever else is cut.
@@ -192,4 +195,29 @@ func (r *run) lack(owner *host) string {
 		return "no other director could take over"
 	}
 	return r.trouble
+}
+
+// TestContactLost holds the model to the exact guarantee of a pair in cluster/protocol.md.
+func TestContactLost(t *testing.T) {
+	a, b := &host{name: "a"}, &host{name: "b"}
+	gatewayless := []feature{{name: "gatewayless"}}
+	for name, c := range map[string]struct {
+		features []feature
+		cuts     []cut
+		lost     bool
+	}{
+		"both ways":                      {nil, []cut{{a, b, ""}, {b, a, ""}}, true},
+		"one way":                        {nil, []cut{{a, b, ""}}, false},
+		"one way, twice":                 {nil, []cut{{a, b, ""}, {a, b, ""}}, false},
+		"one way, and IP the other way":  {nil, []cut{{a, b, ""}, {b, a, "ether type ip"}}, false},
+		"no cut and no gateway":          {gatewayless, nil, false},
+		"IP both ways without a gateway": {gatewayless, []cut{{a, b, "ether type ip"}, {b, a, "ether type ip"}}, false},
+		"one way without a gateway":      {gatewayless, []cut{{a, b, ""}}, true},
+		"one way with only a neighbour":  {append(gatewayless, feature{name: "ask-neighbors"}), []cut{{b, a, ""}}, true},
+	} {
+		r := run{plan: plan{size: 2}, situation: situation{cuts: c.cuts}, features: c.features, hosts: []*host{a, b}}
+		if got := r.contactLost(); got != c.lost {
+			t.Errorf("%s: both may serve: got %t, want %t", name, got, c.lost)
+		}
+	}
 }
