@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/lab"
@@ -39,6 +41,8 @@ type scene struct {
 	partial bool // a fault that leaves the client served may count as an outage
 	// shaky means that service may pause too briefly for the client to see, and slowStart that it may do so in a planned move.
 	shaky, slowStart bool
+	// earlyCopies are the hosts whose follower may answer while their hook waits, because an operator has started it.
+	earlyCopies []string
 }
 
 type hostScene struct {
@@ -70,6 +74,9 @@ type diary struct {
 	samples []sample
 	// upset means that a fault has begun or ended since the last sample.
 	upset bool
+
+	owners     []string // at the last attempt
+	ownedSince time.Time
 }
 
 // addDiaries chooses the groups whose history is compared. The default group is the first.
@@ -105,6 +112,9 @@ func (r *run) sceneOf(group string) *scene {
 			failing:   !h.programUp || !r.mayServe(h) || r.serverless[group] == yes,
 			unplugged: h.unplugged, silenced: h.frontLost && !h.unplugged,
 			foreign: h.standing == stranger || h.standing == retired || h.diskFull,
+		}
+		if h.extraCopy && group == defaultGroup && r.has("wait-for-standby") {
+			s.earlyCopies = append(s.earlyCopies, h.name)
 		}
 	}
 	return s
@@ -160,6 +170,14 @@ func (d *diary) add(by string, owners []string, stalled, attaching bool) {
 	moved := len(d.samples) > 0 && d.samples[len(d.samples)-1].by != by
 	s.upset = d.upset || s.shaky || s.hosts[by].impaired || moved && s.slowStart
 	d.upset = false
+
+	// The manual counts a new owner's wait as an outage. No agent can know that the hook has nothing left to do.
+	if !slices.Equal(owners, d.owners) {
+		d.owners = owners
+		d.ownedSince = s.at
+	}
+	hookMayWait := slices.Contains(s.earlyCopies, by) && s.at.Sub(d.ownedSince) < standbyWait
+
 	late := len(d.samples) > 0 && s.at.Sub(d.samples[len(d.samples)-1].at) > sampleInterval+stallLength
 	switch {
 	case stalled || late:
@@ -169,7 +187,7 @@ func (d *diary) add(by string, owners []string, stalled, attaching bool) {
 		}
 	case !slices.ContainsFunc(owners, func(name string) bool { return !s.hosts[name].failing }):
 		s.result = gotNothing
-	case by != "" && !s.hosts[by].foreign && !s.partial && !attaching:
+	case by != "" && !s.hosts[by].foreign && !s.partial && !attaching && !hookMayWait:
 		s.result = gotAnswer
 	}
 	if len(d.samples) > 0 || s.result == gotAnswer { // nothing before the first service is an outage
@@ -241,4 +259,42 @@ func describe(samples []sample) string {
 		samples = samples[len(same):]
 	}
 	return text.String()
+}
+
+// TestEarlyCopy lets d2 and then d1 answer the client, each for longer than a hook waits.
+func TestEarlyCopy(t *testing.T) {
+	for name, c := range map[string]struct {
+		group, feature string
+		copyOnNewOwner bool
+		doubted        time.Duration
+	}{
+		"on the new owner":    {defaultGroup, "wait-for-standby", true, standbyWait},
+		"on the former owner": {defaultGroup, "wait-for-standby", false, 0},
+		"without the key":     {defaultGroup, "owner-only", true, 0},
+		"in another group":    {"b", "wait-for-standby", true, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d1, d2 := &host{name: "d1"}, &host{name: "d2"}
+			d1.programUp, d2.programUp = true, true
+			r := &run{features: []feature{{name: c.feature}}, hosts: []*host{d1, d2}}
+			d := &diary{}
+			serve := func(h *host) {
+				d.show(r.sceneOf(c.group))
+				for range 2 * standbyWait / sampleInterval {
+					d.add(h.name, []string{h.name}, false, false)
+					time.Sleep(sampleInterval)
+				}
+			}
+
+			serve(d2)
+			d1.extraCopy, d2.extraCopy = c.copyOnNewOwner, !c.copyOnNewOwner
+			serve(d2)
+			serve(d1)
+
+			doubts := slices.DeleteFunc(d.samples, func(s sample) bool { return s.result == gotAnswer })
+			if got := time.Duration(len(doubts)) * sampleInterval; got != c.doubted {
+				t.Errorf("a copy %s: the history may deny %s of service, want %s", name, got, c.doubted)
+			}
+		})
+	}
 }

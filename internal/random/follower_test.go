@@ -23,6 +23,8 @@ const (
 
 	// stopTime is how long the follower takes to stop. A new owner that does not wait starts its copy sooner.
 	stopTime = time.Second
+	// standbyWait is hooks.wait_for_standby.
+	standbyWait = 3 * time.Second
 )
 
 func runFollower(dir string) error {
@@ -77,7 +79,7 @@ func followVIP(r *run, h *host) {
 	hooks["active"] = []any{h.systemd().Systemctl("start", followerUnit), hooks["active"]}
 	hooks["standby"] = []any{h.systemd().Systemctl("stop", followerUnit), hooks["standby"]}
 	if r.has("wait-for-standby") {
-		hooks["wait_for_standby"] = "3s"
+		hooks["wait_for_standby"] = standbyWait.String()
 	}
 	entry := object{"exec": h.systemd().Systemctl("is-active", followerUnit)}
 	switch {
