@@ -100,48 +100,91 @@ func TestARemovalMovesAllGroupsTogether(t *testing.T) {
 	}
 }
 
-// While a swap of votes waits at the gate, six vote, and no further member gets a vote.
+// A stuckSwap is seven directors, in which a swap of votes waits at the gate of the group a. Six then vote, and no further
+// member gets a vote. The leader owns the group b.
+type stuckSwap struct {
+	*estate
+	clinic               *clinic
+	drained              sync.Map
+	leader, owner, spare *running
+	nodes, others        []*running // with and without spare
+}
+
+func newStuckSwap(t *testing.T) *stuckSwap {
+	s := &stuckSwap{estate: newEstate(t), clinic: &clinic{fitness: map[string]Fitness{}}}
+	b, p := newBed(t, 3), &prover{}
+	for i, expect := range []int{3, 3, 3, 0, 0, 0, 0} {
+		cfg := b.config(i+1, expect)
+		s.give(&cfg)
+		cfg.Profile.Commit, cfg.lostAfter = 500*time.Millisecond, time.Hour
+		cfg.Proof = p.proof
+		ownerOf(&cfg).fitness = s.clinic.of(cfg.Node)
+		cfg.Drained = func(name string) bool { _, ok := s.drained.Load(name); return ok }
+		s.nodes = append(s.nodes, b.run(cfg))
+	}
+
+	voters, _ := awaitSeats(t, s.nodes, 5, 7)
+	leader, followers := leaderOf(voters...)
+	s.leader, s.owner = leader, followers[0]
+	s.move("b", leader, leader)
+	s.move("a", leader, s.owner)
+	s.change("a", func(g *Group) { g.Fitness = patient }, s.owner)
+
+	p.deafen(s.nodes...)
+	s.drained.Store(s.owner.cfg.Node, true)
+	time.Sleep(4 * idleAfter)
+	if !s.owns(s.owner, "a") {
+		t.Fatal("the group a has not waited at the gate")
+	}
+
+	spare := slices.IndexFunc(s.nodes, func(r *running) bool { one, _ := leader.raft.server(r.ID()); return one.Suffrage != raft.Voter })
+	s.spare, s.others = s.nodes[spare], slices.Delete(slices.Clone(s.nodes), spare, spare+1)
+	return s
+}
+
+func (s *stuckSwap) owns(r *running, group string) bool {
+	name, _ := s.watches[group].held()
+	return name == r.cfg.Node
+}
+
 func TestAFailoverToANonVoterDoesNotWaitForASwap(t *testing.T) {
-	for _, group := range []string{"default", "b"} {
-		t.Run(group, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		s := newStuckSwap(t)
+		s.clinic.give(impatient, s.others...)
+		eventually(t, "the takeover by "+s.spare.cfg.Node, s.spare.raft.isLeader, s.nodes...)
+	})
+}
+
+func TestAGroupsFailoverToANonVoterDoesNotWaitForASwap(t *testing.T) {
+	for name, prepare := range map[string]func(*stuckSwap){
+		"alone":              func(*stuckSwap) {},
+		"of a drained owner": func(s *stuckSwap) { s.drained.Store(s.leader.cfg.Node, true) },
+		"whose heir is in line for the other group too": func(s *stuckSwap) {
+			s.change("a", func(g *Group) { g.Fitness.Class = 2 }, s.owner)
+			s.change("a", func(g *Group) { g.Rank = 1 }, s.spare)
+			time.Sleep(5 * time.Second)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
 			onFakeClock(t, func(t *testing.T) {
-				b, e, p, c := newBed(t, 3), newEstate(t), &prover{}, &clinic{fitness: map[string]Fitness{}}
-				var nodes []*running
-				var drained sync.Map
-				for i, expect := range []int{3, 3, 3, 0, 0, 0, 0} {
-					cfg := b.config(i+1, expect)
-					e.give(&cfg)
-					cfg.Profile.Commit, cfg.lostAfter = 500*time.Millisecond, time.Hour
-					cfg.Proof = p.proof
-					ownerOf(&cfg).fitness = c.of(cfg.Node)
-					cfg.Drained = func(name string) bool { _, ok := drained.Load(name); return ok }
-					nodes = append(nodes, b.run(cfg))
-				}
-				voters, _ := awaitSeats(t, nodes, 5, 7)
-				leader, followers := leaderOf(voters...)
-				owner := followers[0]
-				e.move("b", leader, leader)
-				e.move("a", leader, owner)
-				e.change("a", func(g *Group) { g.Fitness = patient }, owner)
-
-				p.deafen(nodes...)
-				drained.Store(owner.cfg.Node, true)
-				time.Sleep(4 * idleAfter)
-				spare := slices.IndexFunc(nodes, func(r *running) bool { s, _ := leader.raft.server(r.ID()); return s.Suffrage != raft.Voter })
-				fit, others := nodes[spare], slices.Delete(slices.Clone(nodes), spare, spare+1)
-				if name, _ := e.watches["a"].held(); name != owner.cfg.Node {
-					t.Fatalf("%q owns the group a before the fault", name)
-				}
-
-				tookOver := fit.raft.isLeader
-				if group == "default" {
-					c.give(impatient, others...)
-				} else {
-					e.change(group, func(g *Group) { g.Fitness = impatient }, others...)
-					tookOver = func() bool { name, _ := e.watches[group].held(); return name == fit.cfg.Node }
-				}
-				eventually(t, "the takeover by "+fit.cfg.Node, tookOver, nodes...)
+				s := newStuckSwap(t)
+				prepare(s)
+				s.change("b", func(g *Group) { g.Fitness = impatient }, s.others...)
+				eventually(t, "the takeover by "+s.spare.cfg.Node, func() bool { return s.owns(s.spare, "b") }, s.nodes...)
 			})
 		})
 	}
+}
+
+func TestAFaultThatCostsNoClientOpensNoGate(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		s := newStuckSwap(t)
+		s.change("b", func(g *Group) { g.Fitness = Fitness{Class: 1} }, s.others...)
+		s.change("b", func(g *Group) { g.Fitness.Patient = true }, s.leader)
+
+		time.Sleep(20 * time.Second)
+		if !s.owns(s.owner, "a") {
+			t.Error("the group a has moved without a proof")
+		}
+	})
 }

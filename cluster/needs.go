@@ -94,20 +94,32 @@ func (all seats) weighGroups() {
 	}
 }
 
-// faultNeedsVote reports whether only a non-voter can take over from a faulty owner. A drained owner can wait, and so
-// can a leader that is Fitness.Patient.
+// faultNeedsVote reports whether only a non-voter can take over from an owner whose fault costs clients. leaderWaits means
+// that the leader is Fitness.Patient.
 func (all seats) faultNeedsVote(leaderWaits bool) bool {
 	rivals := all.rivals()
 	return slices.ContainsFunc(all, func(s seat) bool {
 		inLine := !s.Witness && (len(rivals) == 0 || s.before(rivals.first()) < 0)
 		succeeds := inLine && all.outranksLeader(s) && !leaderWaits
-		inherits := s.need == needFittest && s.needs != "" && !slices.ContainsFunc(all, func(o seat) bool { return o.drained && o.owns(s.needs) })
+		inherits := s.need == needFittest && slices.ContainsFunc(s.groups, all.rescues)
 		return !s.voter && s.answers && (succeeds || inherits)
 	})
 }
 
-func (s seat) owns(group string) bool {
-	return slices.ContainsFunc(s.groups, func(g helloGroup) bool { return g.Name == group && g.Owns })
+// rescues reports whether heir would serve clients of its group that are not served now.
+func (all seats) rescues(heir helloGroup) bool {
+	if !heir.Usable || heir.told().Class >= lease.MaxClass {
+		return false
+	}
+
+	for _, s := range all {
+		for _, g := range s.groups {
+			if g.Name == heir.Name && g.Owns {
+				return heir.told().Helps(g.Fitness) && heir.told().ServesBetter(g.Fitness)
+			}
+		}
+	}
+	return true
 }
 
 // checkSpareVote refuses a planned move to a non-voter if the groups need each of the other voters at least as much as limit.
