@@ -183,7 +183,7 @@ func (p *Port) succeed(s Sample) {
 	}
 
 	// A client that is hung up on still completes handshakes.
-	if s.Outcome == Replied || standing != HadReplies {
+	if s.Outcome == Replied || standing != HadReplies || !p.bans.of(s.Client).hungUp {
 		p.bans.lift(s.Client)
 	}
 	if s.At.After(p.newest.At) && !p.bans.has(s.Client) {
@@ -262,7 +262,7 @@ func (p *Port) end(s *streak, at time.Time) {
 	// Unless they get through soon, these few were turned away on purpose.
 	if len(s.clients) <= maxBanned {
 		for _, c := range s.clients {
-			p.bans.strike(c, s.count/len(s.clients), at)
+			p.bans.strike(c, s.count/len(s.clients), at, s == &p.broken)
 		}
 	}
 	*s = streak{}
@@ -284,7 +284,7 @@ func (p *Port) Counts(s Sample) bool {
 
 // isBanned needs another client that has been served. A few handshakes outside the sample may have been the client's own.
 func (p *Port) isBanned(c ClientID) bool {
-	return p.bans.has(c) && (p.newest.Client != c || p.bans.lasts(c))
+	return p.bans.has(c) && (p.newest.Client != c || p.bans.of(c).lasts())
 }
 
 func (p *Port) fail(s Sample, blind time.Duration) {
@@ -332,7 +332,7 @@ func (p *Port) failKnown(s Sample, to *streak, served time.Time, blind time.Dura
 	case s.At.After(served) && p.Counts(s):
 		to.add(s, served, blind)
 	case !s.At.After(served) && !p.mix.hasServed(s.Client, s.At):
-		p.bans.strike(s.Client, 1, served)
+		p.bans.strike(s.Client, 1, served, s.Outcome == Broken)
 	}
 }
 

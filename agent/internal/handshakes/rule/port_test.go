@@ -294,6 +294,41 @@ func TestBanHoldsAfterAHandshakeWithoutAReply(t *testing.T) {
 	}
 }
 
+// The client has once got replies, and now only connects, as a monitor does.
+func TestHandshakeLiftsTheBanOfALostClient(t *testing.T) {
+	for _, outcome := range []Outcome{Connected, Probed} {
+		for _, others := range []int{0, 1} {
+			w := newWorld(1)
+			w.run(5, from(1, Replied), nil)
+
+			for outage := range 4 {
+				w.run(60, from(1, outcome), nil)
+				w.run(others, from(2, Replied), nil)
+				w.run(60, from(1, outcome), nil)
+				if v, _ := w.run(60, from(1, Lost), nil); v.State != NoAnswer {
+					t.Errorf("outcome %d beside %d others: the outage %d is %+v", outcome, others, outage, v)
+				}
+			}
+		}
+	}
+}
+
+// A program that crashes again and again lets a few handshakes through, which the sample can miss.
+func TestRareHandshakesDoNotBanTheOnlyClient(t *testing.T) {
+	for _, pause := range []int{4, 60} {
+		w := newWorld(1)
+		w.run(20, from(1, Replied), nil)
+		for range 5 {
+			w.run(pause, from(1, Lost), nil)
+			w.run(1, together(from(1, Lost), func(w *world) { w.completed = w.now.Add(time.Second / 2) }), nil)
+		}
+
+		if v, _ := w.run(60, from(1, Lost), nil); v.State != NoAnswer {
+			t.Errorf("after a handshake every %d s: %+v", pause, v)
+		}
+	}
+}
+
 func TestVerdictLapsesWithoutClients(t *testing.T) {
 	w := newWorld(1)
 	w.run(5, from(1, Replied), nil)

@@ -84,18 +84,28 @@ type bans []ban
 type ban struct {
 	client  ClientID
 	strikes int
-	// first and last are the successes that have spoken against the client.
+	// hungUp means that the client has failed after its handshakes, so a further one proves nothing.
+	hungUp bool
+	// first and last are the successes that have spoken against the client. Until it lasts, a pause begins them anew.
 	first, last time.Time
 }
 
+// lasts reports whether the client has failed amid successes for longer than the end of an outage explains.
+func (b ban) lasts() bool { return b.last.Sub(b.first) >= span }
+
 // strike notes failures of a client that a success at the time served speaks against.
-func (b *bans) strike(c ClientID, times int, served time.Time) {
-	if i := b.index(c); i >= 0 {
-		(*b)[i].strikes += times
-		(*b)[i].last = served
-		return
+func (b *bans) strike(c ClientID, times int, served time.Time, hungUp bool) {
+	if b.index(c) < 0 {
+		*b = appendLast(*b, ban{client: c, first: served, last: served}, maxClients)
 	}
-	*b = appendLast(*b, ban{c, times, served, served}, maxClients)
+
+	one := &(*b)[b.index(c)]
+	if !one.lasts() && served.Sub(one.last) > 2*sampleGap {
+		one.first = served
+	}
+	one.strikes += times
+	one.hungUp = hungUp
+	one.last = served
 }
 
 func (b *bans) lift(c ClientID) {
@@ -104,16 +114,15 @@ func (b *bans) lift(c ClientID) {
 	}
 }
 
-func (b bans) has(c ClientID) bool {
-	i := b.index(c)
-	return i >= 0 && b[i].strikes >= enough
+// of returns the ban of a client, which has no strikes if there is none.
+func (b bans) of(c ClientID) ban {
+	if i := b.index(c); i >= 0 {
+		return b[i]
+	}
+	return ban{}
 }
 
-// lasts reports whether a client has failed amid successes for longer than the end of an outage explains.
-func (b bans) lasts(c ClientID) bool {
-	i := b.index(c)
-	return i >= 0 && b[i].last.Sub(b[i].first) >= span
-}
+func (b bans) has(c ClientID) bool { return b.of(c).strikes >= enough }
 
 func (b bans) index(c ClientID) int {
 	return slices.IndexFunc(b, func(one ban) bool { return one.client == c })
