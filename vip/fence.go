@@ -50,10 +50,10 @@ type guard struct {
 	distrustedUntil time.Duration    // the fence is unreliable until then: see distrustTime
 	rebuilt         uint64           // how many times another program removed the fence, or a part of it
 	lapses          uint64           // how many times a permit ended although the lease went on
-	lapse           time.Duration    // how late the last of them was noticed
-	lapseEnd        time.Duration
-	lapsed          slot.Set
-	// stillShut has those of lapsed that have had no valid permit since.
+	slotLapses      [slot.Count]Lapse
+	// lapsed has the slots of the last lapse.
+	lapsed slot.Set
+	// stillShut has the slots that have had no valid permit since their lapse.
 	stillShut slot.Set
 }
 

@@ -807,21 +807,29 @@ func TestLapseLastsUntilTheFenceOpens(t *testing.T) {
 		renew(15)
 		if s := k.Status(); s.FenceLapses != 1 || s.FenceLapseEnd < mended || s.FenceLapse < 2*time.Second || !s.Owner {
 			t.Errorf("%d lapses; the last took %v, and ended %v after the repair", s.FenceLapses, s.FenceLapse, s.FenceLapseEnd-mended)
+		} else if l := s.SlotLapses[slot.Default]; l != (Lapse{s.FenceLapseEnd - s.FenceLapse, s.FenceLapseEnd}) {
+			t.Errorf("the slot was shut at %v", l)
 		}
 	})
 }
 
 func TestLapseGrowsOnlyForSlotsThatStayedShut(t *testing.T) {
 	const began, noticed, opens = 10 * time.Second, 11 * time.Second, 20 * time.Second
-	g := guard{now: func() time.Duration { return opens }, lapse: noticed - began, lapseEnd: noticed}
+	g := guard{now: func() time.Duration { return opens }}
 	g.lapsed = slot.Of(1) | slot.Of(2) | slot.Of(3)
+	for id := range g.lapsed.All() {
+		g.slotLapses[id] = Lapse{began, noticed}
+	}
 	g.stillShut = slot.Of(2) | slot.Of(3)
 	var r request
 	r.leases[3].since = noticed // another director may have served it meanwhile
 
 	g.endLapse(slot.Of(1)|slot.Of(2)|slot.Of(3), &r)
-	if g.lapsed != slot.Of(2) || g.lapse != opens-began || g.lapseEnd != opens {
-		t.Errorf("the slots %v were shut for %v, until %v", g.lapsed, g.lapse, g.lapseEnd)
+	if want := [slot.Count]Lapse{1: {began, noticed}, 2: {began, opens}, 3: {began, noticed}}; g.slotLapses != want {
+		t.Errorf("the slots were shut at %v", g.slotLapses[:4])
+	}
+	if length, end := g.lastLapse(); length != opens-began || end != opens {
+		t.Errorf("the lapse took %v, until %v", length, end)
 	}
 }
 

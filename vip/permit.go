@@ -162,14 +162,13 @@ func (k *Keeper) renewPermits() {
 	}
 	stored := g.catchUp()
 	newest, now := k.newestRequest(), k.now()
-	var lapse, lapseEnd time.Duration
 	var lapsed slot.Set
 	for id := range k.owned.All() {
 		p, l, until := &g.permits[id], newest.leases[id], r.leases[id].end
 		if ends := before[id].end; ends != 0 && now >= ends && l.since < ends && l.end > before[id].granted {
-			lapse, lapsed = max(lapse, min(now, l.end)-ends), lapsed|slot.Of(id)
 			// A stall can outlast the lease. If the lapse were dated now, the record would count the stall as service.
-			lapseEnd = max(lapseEnd, min(now, l.end))
+			g.slotLapses[id] = Lapse{From: ends, To: min(now, l.end)}
+			lapsed |= slot.Of(id)
 		}
 		outlasts := !stored.Has(id) && p.granted > until // the kernel has refused to shorten it
 		if now >= min(p.end, l.end) || outlasts {
@@ -177,25 +176,34 @@ func (k *Keeper) renewPermits() {
 		}
 	}
 	if lapsed != 0 {
-		g.lapses, g.lapse, g.lapsed, g.lapseEnd = g.lapses+1, lapse, lapsed, lapseEnd
-		g.stillShut = lapsed & lost
+		g.lapses++
+		g.lapsed = lapsed
+		g.stillShut = g.stillShut&^lapsed | lapsed&lost
+		lapse, _ := g.lastLapse()
 		k.log.Warn("the fence shut during a valid lease, because its renewal came too late", "late", lapse)
 	}
 	k.demote(lost)
 }
 
-// endLapse extends the last lapse until now, for those of these slots that it has kept shut during an unbroken lease.
+// A Lapse is a time, since boot, in which the fence of a slot was shut during a valid lease.
+type Lapse struct{ From, To time.Duration }
+
+// endLapse extends the lapses of these slots until now, if they have stayed shut during an unbroken lease.
 func (g *guard) endLapse(opened slot.Set, r *request) {
-	began, longer := g.lapseEnd-g.lapse, opened&g.stillShut
-	for id := range longer.All() {
-		longer = longer.With(id, r.leases[id].since <= began)
+	for id := range (opened & g.stillShut).All() {
+		if r.leases[id].since <= g.slotLapses[id].From {
+			g.slotLapses[id].To = g.now()
+		}
 	}
 	g.stillShut &^= opened
-	if longer == 0 {
-		return
-	}
+}
 
-	g.lapsed = longer
-	g.lapseEnd = g.now()
-	g.lapse = g.lapseEnd - began
+// lastLapse returns the length and the end of the last lapse, for the slot that it has hit hardest.
+func (g *guard) lastLapse() (length, end time.Duration) {
+	for id := range g.lapsed.All() {
+		l := g.slotLapses[id]
+		length = max(length, l.To-l.From)
+		end = max(end, l.To)
+	}
+	return length, end
 }

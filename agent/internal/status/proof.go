@@ -435,10 +435,10 @@ func (g *groupProof) lapses() {
 	if lapse := g.Role.Lapse(id); lapse != nil && lapse != g.last.lapse {
 		g.Lapsed, g.Renewed, g.last.lapse = wallTime(lapse.From), wallTime(lapse.To), lapse
 		g.LapseCause = "lease renewed too late: the process was stopped, or the host too busy"
-	} else if s := g.VIPs(); s.FenceLapseSlots.Has(id) && s.FenceLapseEnd != g.last.fenceLapseEnd {
+	} else if shut := g.VIPs().SlotLapses[id]; shut.To > g.last.fenceLapseEnd {
 		// A lapse grows if the fence then takes long to open.
-		g.Lapsed, g.Renewed = wallTime(s.FenceLapseEnd-s.FenceLapse), wallTime(s.FenceLapseEnd)
-		g.last.fenceLapseEnd = s.FenceLapseEnd
+		g.Lapsed, g.Renewed = wallTime(shut.From), wallTime(shut.To)
+		g.last.fenceLapseEnd = shut.To
 		g.LapseCause = "fence renewed too late: nftables or the host was too busy"
 	}
 }

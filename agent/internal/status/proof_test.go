@@ -253,7 +253,8 @@ func TestShutFenceEndsTheProof(t *testing.T) {
 		node.Elect("d1", "d1")
 		r := New(Config{Node: node, Director: bereft{}, Replica: node.Replica, Pace: &Pace{}})
 		p := Prover{Reporter: r, Tracker: track.New(track.Config{}), Role: &role.Current{}, Doubts: func() []cluster.Contact { return nil }}
-		vips := vip.Status{FenceLapses: 1, FenceLapse: time.Hour, FenceLapseEnd: boottime.Now(), FenceLapseSlots: slot.Of(lapsed)}
+		var vips vip.Status
+		vips.SlotLapses[lapsed] = vip.Lapse{From: boottime.Now() - time.Hour, To: boottime.Now()}
 		p.VIPs = func() vip.Status { return vips }
 		p.EndedUnanswered = func(string) bool { return false }
 		for range 2 {
@@ -265,7 +266,7 @@ func TestShutFenceEndsTheProof(t *testing.T) {
 			want = false // it counts once
 		}
 
-		vips.FenceLapseEnd++
+		vips.SlotLapses[lapsed].To++
 		if proof := p.Look([]string{api.DefaultGroup}, time.Now()).Proofs[api.DefaultGroup]; proof.Renewed.IsZero() == (lapsed == slot.Default) {
 			t.Errorf("a lapse of slot %d has grown: %+v", lapsed, proof)
 		}
