@@ -741,18 +741,23 @@ func TestSetIsCopied(t *testing.T) {
 	})
 }
 
+// renewer returns a function that renews a lease so many times, after each third of it.
+func renewer(h *fakeHost, k *Keeper, lease time.Duration, all []Address) func(times int) {
+	return func(times int) {
+		for range times {
+			k.Set(all, h.now()+lease)
+			time.Sleep(lease / 3)
+		}
+		synctest.Wait()
+	}
+}
+
 // TestLapse checks that a late renewal counts, and that the end of a lease does not.
 func TestLapse(t *testing.T) {
 	const lease = 300 * time.Millisecond
 	bubble(t, nil, func(h *fakeHost, k *Keeper) {
 		all := addresses(vip4)
-		renew := func(times int) {
-			for range times {
-				k.Set(all, h.now()+lease)
-				time.Sleep(lease / 3)
-			}
-			synctest.Wait()
-		}
+		renew := renewer(h, k, lease, all)
 		own(h, k, lease, all...)
 		renew(5)
 		time.Sleep(2 * lease)
@@ -790,13 +795,7 @@ func TestLapseLastsUntilTheFenceOpens(t *testing.T) {
 	const lease = 300 * time.Millisecond
 	bubble(t, nil, func(h *fakeHost, k *Keeper) {
 		all := addresses(vip4)
-		renew := func(times int) {
-			for range times {
-				k.Set(all, h.now()+lease)
-				time.Sleep(lease / 3)
-			}
-			synctest.Wait()
-		}
+		renew := renewer(h, k, lease, all)
 		own(h, k, lease, all...)
 		renew(5)
 
