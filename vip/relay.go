@@ -212,6 +212,9 @@ func (k *Keeper) RelayTranslated(ctx context.Context, id slot.ID, to []Uplink, s
 // owner has the hardware addresses in from. Receive returns the hardware addresses of this host for
 // the same uplinks. The fence admits the packets until the time given to Prepare, or until
 // Prepare(0). Receive waits for a quarter of that time at most until the kernel uses new IPv6 VIPs.
+//
+// If no lease follows, the addresses stay behind the fence for as long as the relay can last. A host that forwards
+// would otherwise route the packets back: their clients would get an error, and their flows an untranslated conntrack entry.
 func (k *Keeper) Receive(ctx context.Context, from []Uplink) ([]Uplink, error) {
 	return k.ReceiveSlot(ctx, slot.Default, from)
 }
@@ -323,7 +326,22 @@ func (k *Keeper) receive(id slot.ID, from []Uplink) ([]Uplink, error) {
 		return nil, err
 	}
 	k.relay.receives |= slot.Of(id)
+
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.request.leases[id].keepUntil = r.leases[id].prepareUntil + relayTime
 	return own, nil
+}
+
+// endReceiving stops admitting relayed packets for the slots that are not active, or whose move has failed.
+func (k *Keeper) endReceiving(r *request, active slot.Set) {
+	var over slot.Set
+	for id := range k.relay.receives.All() {
+		over = over.With(id, !active.Has(id) || r.leases[id].prepareUntil == 0)
+	}
+
+	k.guard.withdraw(over)
+	k.relay.receives &^= over
 }
 
 // EndRelay waits until the relay of a former owner has ended, and then removes its nftables table. No

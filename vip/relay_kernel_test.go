@@ -3,6 +3,7 @@ package vip
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -180,6 +181,46 @@ func TestKernelRelay(t *testing.T) {
 			return nil
 		})
 		expect("after a move that has failed", "12")
+	})
+}
+
+// The former owner still relays when the next one has lost its election.
+func TestKernelRoutesNothingBackAfterAFailedMove(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	eachFenceAndFamily(t, func(t *testing.T, fenced Config, v Address) {
+		p := newPair(t)
+		p.in(p.next.director, "sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1")
+		p.in(p.next.director, "nft 'table inet routed { chain forward { type filter hook forward priority 0; tcp dport 80 counter; }; }'")
+		for _, b := range []*bench{p.bench, p.next} {
+			b.keep(fenced)
+			b.standby(v)
+		}
+		p.own(time.Minute, v)
+		p.in(p.client, fmt.Sprintf("ip neigh replace %s lladdr %s dev br0 nud permanent", v.Addr(), p.mac))
+
+		p.next.k.Prepare(boottime.Now() + time.Minute)
+		p.next.status("prepared", func(s Status) bool { return s.Prepared && s.HeldCount == 1 })
+		to, err := p.next.k.Receive(t.Context(), p.k.Uplinks())
+		if err == nil {
+			err = p.k.Relay(t.Context(), to)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.k.Set([]Address{v}, 0)
+
+		p.next.k.Prepare(0)
+		p.next.await("the end of the admission", func() error {
+			conn, err := p.connect(v.Addr())
+			if err != nil {
+				return nil
+			}
+			conn.Close()
+			return errors.New("it accepts a connection")
+		})
+		if out := p.in(p.next.director, "nft list table inet routed"); !strings.Contains(out, "packets 0 ") {
+			t.Errorf("it has routed packets to the VIP: %s", out)
+		}
 	})
 }
 

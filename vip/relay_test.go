@@ -131,8 +131,47 @@ func TestReceive(t *testing.T) {
 		}
 		h.expect(t, "relay-end", "receive from 99 for 500ms")
 		k.Prepare(0)
-		h.expect(t, "shut", "remove 10.9.0.100/32@eth0")
+		h.expect(t, "shut")
 	})
+}
+
+func TestAddressesOutlastTheRelay(t *testing.T) {
+	const lease = 300 * time.Millisecond
+	for name, c := range map[string]struct {
+		then func(*fakeHost, *Keeper)
+		stay time.Duration
+	}{
+		"the lease is late":   {func(*fakeHost, *Keeper) {}, lease + relayTime},
+		"the move has failed": {func(_ *fakeHost, k *Keeper) { k.Prepare(0) }, lease + relayTime},
+		"the lease has come and gone": {func(h *fakeHost, k *Keeper) {
+			k.Hold(slot.Default, h.now()+lease)
+			synctest.Wait()
+			k.Hold(slot.Default, 0)
+		}, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHost()
+			k, stop := h.relaying(t, false)
+			defer stop()
+			k.Set(addresses("10.9.0.100/32@eth0"), 0)
+			synctest.Wait()
+
+			began := time.Now()
+			k.Prepare(h.now() + lease)
+			synctest.Wait()
+			if _, err := k.Receive(t.Context(), nextUplink); err != nil {
+				t.Fatal(err)
+			}
+
+			c.then(h, k)
+			for synctest.Wait(); k.Status().HeldCount > 0 && time.Since(began) < time.Minute; synctest.Wait() {
+				time.Sleep(10 * time.Millisecond)
+			}
+			if stayed := time.Since(began); stayed != c.stay {
+				t.Errorf("%s: the address has stayed for %v, want %v", name, stayed, c.stay)
+			}
+		})
+	}
 }
 
 // TestReceiveAwaitsIPv6 checks that a host admits no relayed packets that its kernel would lose, and that

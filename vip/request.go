@@ -26,10 +26,11 @@ type lease struct {
 	early        time.Duration // see earlyRelease
 	wake         time.Duration // Run has nothing to do for a stored permit before then: see rest
 	prepareUntil time.Duration // see Prepare
+	keepUntil    time.Duration // see Receive
 }
 
 // last returns when this host must have removed the VIPs of the slot.
-func (l lease) last() time.Duration { return max(l.end, l.prepareUntil) }
+func (l lease) last() time.Duration { return max(l.end, l.prepareUntil, l.keepUntil) }
 
 // end returns when this host must have removed all its VIPs.
 func (r *request) end() (end time.Duration) {
@@ -44,7 +45,7 @@ func (r *request) at(now time.Duration) (leased, expected slot.Set) {
 	for i := range r.leases {
 		if now < r.leases[i].end {
 			leased |= 1 << i
-		} else if now < r.leases[i].prepareUntil {
+		} else if now < r.leases[i].last() {
 			expected |= 1 << i
 		}
 	}
@@ -99,7 +100,7 @@ func (k *Keeper) holdAndUnlock(id slot.ID, until time.Duration, wake bool) {
 	if l := &k.request.leases[id]; until != l.end { // a standby passes the same value many times a second
 		now, renewed := k.now(), until > l.end
 		if until == 0 {
-			l.prepareUntil = 0 // the lease that Prepare expected has come and gone
+			l.prepareUntil, l.keepUntil = 0, 0 // the lease that Prepare expected has come and gone
 		}
 		if now >= l.end {
 			l.since = now

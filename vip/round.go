@@ -115,8 +115,7 @@ func (k *Keeper) shutdown() {
 // removed without a new scan, which takes longer than the removal. The scan follows a moment later, or at once if
 // there is no fence.
 func (k *Keeper) arrange(r request, active slot.Set) bool {
-	k.guard.withdraw(k.relay.receives &^ active)
-	k.relay.receives &= active
+	k.endReceiving(&r, active)
 	k.ready &= active
 	ended := k.scanned&^active != 0
 	current := ended && !k.scanRequested()

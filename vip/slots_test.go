@@ -262,7 +262,9 @@ func TestRelaysOfTwoSlots(t *testing.T) {
 		k.Hold(2, h.now()+time.Hour)
 		expect("relay-end for [2]")
 		time.Sleep(relayTime)
-		expect("shut for [3]", "remove "+all[2].String(), "relay-end for [1]")
+		expect("relay-end for [1]")
+		time.Sleep(time.Second)
+		expect("shut for [3]", "remove "+all[2].String())
 	})
 }
 

@@ -25,9 +25,7 @@ import (
 const releaseTimeout = time.Second
 
 const (
-	// relayTime is how long package vip relays packets.
-	relayTime = 2 * time.Second
-	// maxHandOver limits the handover of connections. It is well below relayTime.
+	// maxHandOver limits the handover of connections. It is well below the 2 s after which a relay ends.
 	maxHandOver = time.Second
 	// maxLinger is how long an owner keeps serving its connections if it cannot hand all of them over.
 	maxLinger = 250 * time.Millisecond
@@ -240,11 +238,6 @@ func (o *owner) receive(ctx context.Context, from []vip.Uplink) ([]vip.Uplink, e
 	if err != nil {
 		return nil, err
 	}
-
-	// With a stretched lease, the relay may outlast the admission. The addresses must stay behind the fence until then: a
-	// host that forwards would route the packets back, and their clients would get an error.
-	o.path.Prepare(o.slot, boottime.Now()+o.length+relayTime)
-
 	if !o.receives.Load() {
 		if o.role.Lease(o.slot) == 0 {
 			o.path.Prepare(o.slot, 0)

@@ -12,7 +12,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
-	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip"
@@ -180,30 +179,27 @@ func TestOwnerAnnouncesItsArrival(t *testing.T) {
 	}
 }
 
-// A receivingPath records for how long it admits relayed packets, and for how long it has the addresses.
-type receivingPath struct {
+// A preparingPath records until when it is prepared.
+type preparingPath struct {
 	fakePath
-	admits, keeps time.Duration
+	until time.Duration
 }
 
-func (p *receivingPath) Prepare(_ slot.ID, until time.Duration) { p.keeps = until }
+func (p *preparingPath) Prepare(_ slot.ID, until time.Duration) { p.until = until }
 
-func (p *receivingPath) Receive(context.Context, slot.ID, []vip.Uplink) ([]vip.Uplink, error) {
-	p.admits = p.keeps
+func (p *preparingPath) Receive(context.Context, slot.ID, []vip.Uplink) ([]vip.Uplink, error) {
 	return nil, nil
 }
 
-func TestAddressesOutlastTheRelay(t *testing.T) {
-	const lease = 300 * time.Millisecond
-	p := &receivingPath{}
-	o := &owner{path: p, role: &role.Current{}, length: lease, fitness: func() (f cluster.Fitness) { return f }, arriving: func() {}}
+func TestAFailedMoveEndsTheAdmission(t *testing.T) {
+	p := &preparingPath{}
+	o := &owner{path: p, role: &role.Current{}, length: time.Second, fitness: func() (f cluster.Fitness) { return f }, arriving: func() {}}
 	o.role.Set(role.Role{Prepared: true})
 
-	_, err := o.receive(t.Context(), nil)
-	if err != nil || p.admits > boottime.Now()+lease || p.keeps < p.admits+relayTime {
-		t.Errorf("it admits packets until %v, and has the addresses until %v: %v", p.admits, p.keeps, err)
+	if _, err := o.receive(t.Context(), nil); err != nil || p.until == 0 {
+		t.Fatalf("it is not prepared: %v", err)
 	}
-	if o.Hold(0); p.keeps != 0 {
-		t.Error("it keeps them although the move has failed")
+	if o.Hold(0); p.until != 0 {
+		t.Errorf("it admits relayed packets until %v", p.until)
 	}
 }
