@@ -84,8 +84,8 @@ type copies struct {
 	refused atomic.Pointer[refusal] // nil = the kernel has accepted all since such a comparison
 
 	// Keeper.mu guards these.
-	deferred   []conntrack.Record // wait for the end of this host's lease
-	deferredAt time.Duration
+	deferred   []conntrack.Record    // wait for the end of this host's lease
+	deferredAt time.Duration         // when the newest of them came
 	owner      string                // of the last comparison
 	absent     map[key]time.Duration // since when that owner has lacked these entries
 }

@@ -164,6 +164,26 @@ func TestKernelPlannedMove(t *testing.T) {
 	next.has("after the move", old, relayed, udp(4, 2004))
 }
 
+// The records of a move count by their own age, and not by that of an earlier move.
+func TestKernelMoveSoonAfterAnother(t *testing.T) {
+	former, _, next := newLab(t)
+	relay := func(c conntrack.Translation) {
+		former.Take(conntrack.Record{Translation: c}.Append(nil))
+	}
+	early, late := tcp(1, 2001), tcp(2, 2002)
+	relay(early)
+	former.hold(0)
+	former.resume(ordinary)
+	former.hold(ordinary)
+
+	next.skip(moveTime - time.Second)
+	relay(late)
+	next.skip(2 * time.Second)
+	former.hold(0)
+	former.resume(ordinary)
+	former.has("after the second move", early, late)
+}
+
 func TestKernelRefusalIsAFault(t *testing.T) {
 	d1, _, d3 := newLab(t)
 	must(t, d3.compare(d1, ordinary))

@@ -70,9 +70,7 @@ func (k *Keeper) take(v *view, r conntrack.Record) {
 		k.queue(r.Translation, conntrack.Offer)
 	case !r.Owner && r.Protocol == unix.IPPROTO_TCP:
 		// The next owner opens these while this host relays. Without an entry here, the server's answers are passed on.
-		if now := k.now(); now-c.deferredAt > moveTime {
-			c.deferred, c.deferredAt = nil, now
-		}
+		c.deferredAt = k.now()
 		if len(c.deferred) < maxDeferred { // a comparison follows the end of the lease
 			c.deferred = append(c.deferred, r)
 		}
