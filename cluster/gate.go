@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/cluster/internal/serving"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
@@ -41,7 +40,7 @@ var errInquiring = errors.New("has not yet proved that it has the connections")
 // moves them at once.
 type moveGate struct {
 	*base
-	groups  func() []serving.Group    // see serving.Groups.Known
+	groups  func() slot.Set           // see serving.Groups.Patient
 	calls   func(address string) bool // see blockWatch.calls
 	advance func()                    // wakes the machine of the groups
 
@@ -110,11 +109,7 @@ func (g *moveGate) patient(groups bool) (slots slot.Set) {
 	if !groups {
 		return slots.With(slot.Default, g.cfg.Owner.Fitness().Patient)
 	}
-
-	for _, group := range g.groups() {
-		slots = slots.With(group.Slot, group.Fitness.Patient)
-	}
-	return slots
+	return g.groups()
 }
 
 // choose returns the director to which a slot may move now, or why it must stay. heirs are the ids of the candidates, the

@@ -538,3 +538,38 @@ func TestARemovalFindsASlowProof(t *testing.T) {
 		}
 	})
 }
+
+// Only an owner is patient, and the runner's view of a group may be older than its lease.
+func TestAGroupThatHasJustArrivedPassesTheGate(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		e, p := newEstate(t), &prover{}
+		owns := func(node string) bool { name, _ := e.watches["a"].held(); return name == node }
+		_, nodes := three(t, func(c *Config) {
+			c.Proof = p.proof
+			e.give(c)
+			node, groups := c.Node, c.Groups
+			c.Groups = func() []Group {
+				list := slices.Clone(groups())
+				list[0].Fitness.Patient = owns(node)
+				return list
+			}
+		})
+		first, second, deaf := nodes[0], nodes[1], nodes[2]
+		e.move("a", first, first)
+		p.deafen(deaf)
+
+		var moves sync.WaitGroup
+		defer moves.Wait()
+		moves.Go(func() { _ = first.TransferGroup(t.Context(), "a", second.cfg.Node) })
+		for end := time.Now().Add(time.Minute); !owns(second.cfg.Node) && time.Now().Before(end); {
+			time.Sleep(100 * time.Microsecond)
+		}
+
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		err := second.TransferGroup(ctx, "a", deaf.cfg.Node)
+		if err == nil || !strings.Contains(err.Error(), "it is deaf") || !owns(second.cfg.Node) {
+			t.Errorf("the transfer to a director without a proof: %v", err)
+		}
+	})
+}
