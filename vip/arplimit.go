@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/internal/voice"
 )
 
@@ -40,4 +41,17 @@ func (k *Keeper) roomFor(t *nextFrame, v voice.Voice) time.Duration {
 		return 0
 	}
 	return k.arp.Take(port, t.class(v))
+}
+
+// unannounced returns Status.Unannounced.
+func (k *Keeper) unannounced() (slots slot.Set) {
+	for _, l := range k.schedule.lanes {
+		if l.kind != takeoverFirst || l.blocked == 0 {
+			continue
+		}
+		for _, t := range l.queue {
+			slots |= slot.Of(k.slotOf(t.a))
+		}
+	}
+	return slots & k.owned
 }

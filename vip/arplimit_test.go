@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/vip/internal/neighbor"
 )
 
@@ -210,6 +211,30 @@ func TestManyVIPs(t *testing.T) {
 		}
 		if times6[4]-times[0] > time.Second {
 			t.Errorf("IPv6 waits too: %v", times6)
+		}
+	})
+}
+
+func TestStatusShowsALateFirstAnnouncement(t *testing.T) {
+	limited(t, 0, arplimit.FewVIPs, func(h *fakeHost, k *Keeper, all []Address) {
+		for takeover := range 4 {
+			k.Set(all, 0)
+			synctest.Wait()
+			h.take()
+			k.Set(all, h.now()+time.Hour)
+			time.Sleep(burstPause)
+			synctest.Wait()
+
+			vips, _ := takeFrames(t, h)
+			late := distinct(vips) < len(all)
+			if k.Status().Unannounced.Has(slot.Default) != late || takeover == 3 && !late {
+				t.Errorf("takeover %d has announced %v, and the status has %v", takeover, vips, k.Status().Unannounced)
+			}
+		}
+
+		time.Sleep(2 * time.Second)
+		if late := k.Status().Unannounced; late != 0 {
+			t.Errorf("the slots %v are still late", late)
 		}
 	})
 }

@@ -70,6 +70,8 @@ type Status struct {
 	Groups     map[slot.ID]SlotStatus // the other slots, unless this host has nothing to do with them; see Slot
 	// SlotLapses has the last lapse of the fence for each slot, or zero.
 	SlotLapses [slot.Count]Lapse
+	// Unannounced has the slots with a VIP whose first announcement waits for the limit on ARP frames.
+	Unannounced slot.Set
 }
 
 // MayServe reports whether packets for VIPs may be accepted here.
@@ -259,7 +261,7 @@ func (k *Keeper) publish() {
 		Held: held[:min(len(held), MaxListed)], HeldCount: len(held), Down: k.plan.down, Missing: k.plan.missing, Served: k.guard.admitted.VIPs, Addresses: k.plan.own, MACs: k.plan.macs,
 		FenceRebuilt: k.guard.rebuilt, AddressesRepaired: k.repaired, Repaired: k.lastRepaired,
 		ForeignAnnouncements: k.foreignCount, Foreign: k.lastForeign, FenceLapses: k.guard.lapses,
-		FenceLapseSlots: k.guard.lapsed, SlotLapses: k.guard.slotLapses,
+		FenceLapseSlots: k.guard.lapsed, SlotLapses: k.guard.slotLapses, Unannounced: k.unannounced(),
 		Errors: listed, ErrorCount: len(errs), Warnings: k.warnings, Mark: k.newestMark(),
 	}
 	s.FenceLapse, s.FenceLapseEnd = k.guard.lastLapse()
@@ -316,7 +318,7 @@ func (s Status) equal(o Status) bool {
 		s.FenceKind == o.FenceKind && s.FenceReason == o.FenceReason && slices.Equal(s.Warnings, o.Warnings) &&
 		s.FenceLapses == o.FenceLapses && s.FenceRebuilt == o.FenceRebuilt && s.AddressesRepaired == o.AddressesRepaired &&
 		s.ForeignAnnouncements == o.ForeignAnnouncements && slices.Equal(s.Errors, o.Errors) && s.ErrorCount == o.ErrorCount &&
-		s.Mark == o.Mark && s.SlotLapses == o.SlotLapses && maps.Equal(s.Groups, o.Groups)
+		s.Mark == o.Mark && s.SlotLapses == o.SlotLapses && s.Unannounced == o.Unannounced && maps.Equal(s.Groups, o.Groups)
 }
 
 // isGone reports whether err means that a part of the fence, an address or its interface

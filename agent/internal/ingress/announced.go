@@ -1,0 +1,26 @@
+package ingress
+
+import (
+	"context"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+)
+
+// maxAnnounceWait is a little longer than the limit on ARP frames can delay a few VIPs.
+const maxAnnounceWait = 1500 * time.Millisecond
+
+// AwaitAnnounced returns when this host has announced the VIPs of its slots, but does not wait long. Until then the
+// neighbours send to the former owner, which would stop relaying if it became the next one.
+func AwaitAnnounced(ctx context.Context, p Path, slots slot.Set) {
+	ctx, cancel := context.WithTimeout(ctx, maxAnnounceWait)
+	defer cancel()
+
+	for changed := p.Changed(); p.Status().Unannounced&slots != 0; changed = p.Changed() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
