@@ -52,7 +52,8 @@ func (s *Sync) Compares(t ipvs.Table) bool { return s.standby != nil && s.Needed
 
 // AskProof implements cluster.Config.Proof.
 func (s *Sync) AskProof(ctx context.Context, heir string, slots slot.Set) error {
-	if slots &= balanced(s.replica.Merged(), s.replica.State().Slots()); slots == 0 {
+	slots &= balanced(s.replica.Merged(), s.replica.State().Slots())
+	if slots == 0 || !s.Compares(s.replica.State().Table()) {
 		return nil
 	}
 

@@ -2,11 +2,16 @@ package connsync
 
 import (
 	"errors"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/nodetest"
+	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/conns"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 func TestWhatCountsAsAProof(t *testing.T) {
@@ -42,5 +47,19 @@ func TestWhatCountsAsAProof(t *testing.T) {
 				t.Errorf("%s: %+v passes", name, e)
 			}
 		}
+	}
+}
+
+func TestAFakeKernelNeedsNoProof(t *testing.T) {
+	node := nodetest.New(func(string, string, []byte) ([]byte, error) { return nil, errors.New("it was asked") })
+	node.Elect("d1", "d1")
+	table := ipvs.Document{Services: []ipvs.Service{{Key: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:80")), Scheduler: "rr"}}}
+	if _, err := node.Replica.Write(t.Context(), api.Write{ID: "a", Replace: &table, Wait: api.WaitNone}); err != nil {
+		t.Fatal(err)
+	}
+
+	s := Sync{node: node, replica: node.Replica}
+	if err := s.AskProof(t.Context(), "d2", slot.Of(slot.Default)); err != nil {
+		t.Error(err)
 	}
 }

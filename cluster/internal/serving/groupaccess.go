@@ -91,7 +91,7 @@ func (g *Groups) Yield(why string) (kept []string, moving bool) {
 			heirs := g.leases.Heirs(o.Slot)
 			underWay := s.Heir != "" || s.Phase != lease.Held
 			moving = moving || underWay || len(heirs) > 0
-			if len(heirs) > 0 && why != "" && !o.Fitness.Patient {
+			if len(heirs) > 0 && why != "" && !g.Patient().Has(o.Slot) {
 				g.leases.Give(o.Slot, heirs[0], why)
 			}
 		}
