@@ -188,3 +188,23 @@ func TestAFaultThatCostsNoClientOpensNoGate(t *testing.T) {
 		}
 	})
 }
+
+// The non-voter is needed for the drained group a, while b is between two voters.
+func TestAGroupThatIsMovingNeedsNoVote(t *testing.T) {
+	director := func(id string, voter bool, groups ...helloGroup) (s seat) {
+		s.ID, s.voter, s.answers, s.groups = id, voter, true, groups
+		return s
+	}
+	a, b := helloGroup{Name: "a", Usable: true}, helloGroup{Name: "b", Usable: true}
+	drained := helloGroup{Name: "a", Usable: true, Owns: true, Fitness: Fitness{Class: 2}}
+
+	for class, want := range map[int]bool{0: false, impatient.Class: true} {
+		ofVoter := b
+		ofVoter.Fitness.Class = class
+		all := seats{director("1", true, drained), director("2", true, ofVoter), director("6", false, a, b)}
+		all.weighGroups()
+		if got := all.faultNeedsVote(true); got != want {
+			t.Errorf("the voter has the class %d for b, and a failover needs a vote: %t", class, got)
+		}
+	}
+}

@@ -106,7 +106,7 @@ func (all seats) faultNeedsVote(leaderWaits bool) bool {
 	})
 }
 
-// rescues reports whether heir would serve clients of its group that are not served now.
+// rescues reports whether heir would serve clients of its group that neither the owner nor a voter would.
 func (all seats) rescues(heir helloGroup) bool {
 	if !heir.Usable || heir.told().Class >= lease.MaxClass {
 		return false
@@ -114,8 +114,12 @@ func (all seats) rescues(heir helloGroup) bool {
 
 	for _, s := range all {
 		for _, g := range s.groups {
-			if g.Name == heir.Name && g.Owns {
-				return heir.told().Helps(g.Fitness) && heir.told().ServesBetter(g.Fitness)
+			switch {
+			case g.Name != heir.Name:
+			case g.Owns && (!heir.told().Helps(g.Fitness) || !heir.told().ServesBetter(g.Fitness)):
+				return false
+			case !g.Owns && s.voter && s.answers && g.Usable && !heir.told().ServesBetter(g.told()):
+				return false
 			}
 		}
 	}
