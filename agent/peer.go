@@ -124,7 +124,11 @@ func (b *balancer) handle(ctx context.Context, from, method string, body []byte)
 		return nil, b.loop.Now(ctx)
 	case peers.Prove:
 		return peers.Answer(ctx, method, body, func(ctx context.Context, slots slot.Set) (connsync.Proof, error) {
-			return b.connections.Prove(ctx, from, slots)
+			proof, err := b.connections.Prove(ctx, from, slots)
+			if proof.Lacks == "" || proof.Relies {
+				b.director.ExpectSlots(slots)
+			}
+			return proof, err
 		})
 	case peers.CatchUp:
 		b.connections.CatchUp(ctx)

@@ -573,3 +573,24 @@ func TestAGroupThatHasJustArrivedPassesTheGate(t *testing.T) {
 		}
 	})
 }
+
+// The proven heir fails an optional check, and a director that is fitter has no proof.
+func TestAProvenHeirTakesTheLeaseBeforeItHandsOver(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		p, c, w, nodes := gated(t)
+		owner, heir, deaf := nodes[0], nodes[1], nodes[2]
+		p.deafen(deaf)
+		c.give(Fitness{Patient: true, Class: 1, Reasons: []string{"an optional check"}}, heir)
+		time.Sleep(4 * time.Second)
+
+		c.give(patientDrained, owner)
+		for end := time.Now().Add(time.Minute); !heir.raft.isLeader() && time.Now().Before(end); {
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(leaseProfile.Lease / 2)
+		w.mustHaveHad(t, owner, heir)
+
+		time.Sleep(5 * time.Second)
+		w.mustHaveHad(t, owner, heir)
+	})
+}

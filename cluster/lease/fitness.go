@@ -44,8 +44,8 @@ type Fitness struct {
 	Fresh bool `json:"-"`
 	// Content means that the director serves well, although others may rank higher. No move from it is worth a risk.
 	Content bool `json:"-"`
-	// Patient means that the director is active, has connections that a move could break, and has no fault that costs
-	// clients. A move from it can wait until the next owner is ready.
+	// Patient means that the director is active or the proven heir, has connections that a move could break, and has no
+	// fault that costs clients. A move from it can wait until the next owner is ready.
 	Patient bool `json:"-"`
 	// Dead means that a program which the clients need does not work, even if that does not count yet. An owner then
 	// pleads with the others to report their repairs at once.

@@ -215,8 +215,8 @@ func (m *Machine) renew(now time.Duration) {
 	if now < m.until {
 		m.renewal.Backed = max(m.renewal.Backed, since)
 	}
-	// A newly elected node does not take the lease yet if a fitter director can lead.
-	if m.until == 0 && now < m.leaveUntil && m.voters.hasFitter(voters, m.fitness.now, m.others) {
+	// A newly elected node does not take the lease yet if a fitter director can lead, unless a move from it may have to wait.
+	if m.until == 0 && now < m.leaveUntil && !m.fitness.now.Patient && m.voters.hasFitter(voters, m.fitness.now, m.others) {
 		m.cfg.Node.Reconsider()
 		return
 	}

@@ -38,7 +38,8 @@ func (d *Director) explainedFitness(h *eligibility) cluster.Fitness {
 	if h.isLastResort(d.programs()) || f.Failed != nil && !h.active {
 		f.Preference = 0
 	}
-	f.Patient = h.active && servesWell(f) && !h.awaitsVIPs() && d.connections.Compares(d.replica.State().Table())
+	inherits := now < time.Duration(d.owners[h.slot].heirUntil.Load())
+	f.Patient = (h.active || inherits) && servesWell(f) && !h.awaitsVIPs() && d.connections.Compares(d.replica.State().Table())
 	return f
 }
 

@@ -234,3 +234,28 @@ func TestElectedBesideALoneOwner(t *testing.T) {
 		}
 	})
 }
+
+func TestAProvenHeirIsPatientUntilItsTenureEnds(t *testing.T) {
+	d, _ := startStandby(t, memkernel.New(), ingress.None{}, &fakeConnections{})
+	o := d.owners[slot.Default]
+	for end := time.Now().Add(time.Minute); !servesWell(o.Fitness()) && time.Now().Before(end); {
+		time.Sleep(time.Millisecond)
+	}
+
+	for _, step := range []struct {
+		name    string
+		do      func()
+		patient bool
+	}{
+		{"a standby", func() {}, false},
+		{"the heir of a group", func() { d.ExpectSlots(slot.Of(1)) }, false},
+		{"a proven heir", func() { d.ExpectSlots(slot.Of(slot.Default)) }, true},
+		{"an heir that still has no lease", func() { o.Hold(0) }, true},
+		{"a former owner", func() { o.Hold(boottime.Now() + time.Hour); o.Hold(0) }, false},
+	} {
+		step.do()
+		if f := o.Fitness(); f.Patient != step.patient {
+			t.Errorf("%s: %+v", step.name, f)
+		}
+	}
+}

@@ -29,6 +29,8 @@ const (
 	maxHandOver = time.Second
 	// maxLinger is how long an owner keeps serving its connections if it cannot hand all of them over.
 	maxLinger = 250 * time.Millisecond
+	// proofTime is longer than a move may begin after its proof.
+	proofTime = 2 * time.Second
 )
 
 // An owner implements cluster.Owner. It owns the VIPs of one slot while this node has their lease and its
@@ -55,6 +57,8 @@ type owner struct {
 	handedOver atomic.Bool
 	// receives means that this host accepts packets that the owner of the VIPs relays.
 	receives atomic.Bool
+	// heirUntil is the time since boot until which this node may get the lease for its proof; see ExpectSlots.
+	heirUntil atomic.Int64
 	// pushing serializes push, so that the path gets the newest values last.
 	pushing sync.Mutex
 }
@@ -94,6 +98,9 @@ func (o *owner) Hold(until time.Duration) {
 	before := o.role.SetLease(o.slot, until)
 	if (until > 0) != (before > 0) {
 		o.leased()
+	}
+	if until == 0 && before > 0 {
+		o.heirUntil.Store(0)
 	}
 	if o.receives.Swap(false) && until == 0 { // another node was elected before this one had the lease
 		o.path.Prepare(o.slot, 0)
@@ -211,6 +218,14 @@ func (d *Director) sources() []netip.Addr {
 		}
 	}
 	return slices.Collect(maps.Keys(found))
+}
+
+// ExpectSlots notes that this director has passed the gate of a planned move. It is then Fitness.Patient before it has the
+// lease, or it would pass its leadership on to a fitter director without a proof. A group never moves without its lease.
+func (d *Director) ExpectSlots(slots slot.Set) {
+	if o := d.owners[slot.Default]; slots.Has(slot.Default) {
+		o.heirUntil.Store(int64(boottime.Now() + proofTime + 4*o.length)) // an election and a handover
+	}
 }
 
 // ReceiveRelayed makes this host admit the packets that the owner of the VIPs relays to it.
