@@ -232,7 +232,7 @@ func (g *moveGate) run(q *inquiry, heir entry, slots slot.Set) {
 	q.ended, q.absent, q.lacks = time.Now(), absent, lacks
 	g.mu.Unlock()
 
-	if lacks != nil && first {
+	if lacks != nil && first && g.work.Err() == nil {
 		g.log.Warn("a planned move waits", "reason", lacks)
 	}
 	g.changed.Tell()

@@ -31,22 +31,37 @@ func (n *Node) AwaitHeirs(ctx context.Context) {
 		return
 	}
 
-	var waits sync.WaitGroup
+	var waits, renewals sync.WaitGroup
 	for id := range (n.gate.patient(false) | n.gate.patient(true)).All() {
 		waits.Go(func() {
 			if err := n.awaitHeir(ctx, id); err != nil {
 				n.log.Warn("this node stops anyway, so connections may break", "reason", err)
+				return
 			}
+			renewals.Go(func() { n.renewHeir(ctx, id) })
 		})
 	}
 	waits.Wait()
+
+	cancel()
+	renewals.Wait()
+}
+
+// renewHeir repeats the proof for a slot while others wait, because the heir is Fitness.Patient only for a few seconds. If a
+// proof fails, the last heir that has passed remains the choice.
+func (n *Node) renewHeir(ctx context.Context, id slot.ID) {
+	for notify.Sleep(ctx, answerAge) {
+		_ = n.awaitHeir(ctx, id)
+	}
 }
 
 // awaitHeir is AwaitHeirs for one slot. It returns why the gate is still shut when ctx ends.
 func (n *Node) awaitHeir(ctx context.Context, id slot.ID) error {
 	patientAt := time.Now()
 	lapsed := func() bool {
-		if n.gate.patient(id != slot.Default).Has(id) {
+		// A proven heir is patient too, but has nothing to hand over unless it is elected.
+		standsBy := id == slot.Default && n.State().Active != n.id
+		if !standsBy && n.gate.patient(id != slot.Default).Has(id) {
 			patientAt = time.Now()
 		}
 		return time.Since(patientAt) >= lapseTime
