@@ -146,8 +146,8 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 		settings.Networks = func() map[string]cluster.Network { return a.balancer.director.Networks() }
 		settings.Warm = func() bool { return a.balancer.director.KnowsConnections() }
 		settings.Proof = func(ctx context.Context, heir string, slots slot.Set) error {
-			ingress.AwaitAnnounced(ctx, a.balancer.path, slots)
-			return a.balancer.connections.AskProof(ctx, heir, slots)
+			prove := func() error { return a.balancer.connections.AskProof(ctx, heir, slots) }
+			return ingress.ProveAnnounced(ctx, a.balancer.path, slots, prove)
 		}
 		settings.Claim = func() cluster.Claim { return a.balancer.claim() }
 		settings.MACs = func() string { return ingress.MACs(a.balancer.path) }

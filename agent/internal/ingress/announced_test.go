@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,9 +10,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/vip"
 )
 
-// A latePath announces the VIPs of slot 1 when its channel is closed.
+// A latePath gets the VIPs of slot 1 at a certain time, and announces them when its channel is closed.
 type latePath struct {
 	None
+	arrival   time.Time
 	announced chan struct{}
 }
 
@@ -22,26 +24,36 @@ func (p latePath) Status() vip.Status {
 	case <-p.announced:
 		return vip.Status{}
 	default:
-		return vip.Status{Unannounced: slot.Of(1)}
+		return vip.Status{Unannounced: slot.Set(0).With(1, !time.Now().Before(p.arrival))}
 	}
 }
 
-func TestAwaitAnnounced(t *testing.T) {
+func TestProveAnnounced(t *testing.T) {
+	const proofTime = 100 * time.Millisecond
 	for _, c := range []struct {
-		id          slot.ID
-		late, waits time.Duration
+		id                 slot.ID
+		arrives, announces time.Duration
+		proofs             []time.Duration
 	}{
-		{1, time.Second, time.Second},
-		{1, time.Hour, maxAnnounceWait},
-		{2, time.Second, 0},
+		{1, 0, time.Second, []time.Duration{time.Second}},
+		{1, 0, time.Hour, []time.Duration{maxAnnounceWait}},
+		{2, 0, time.Second, []time.Duration{0}},
+		{1, proofTime / 2, time.Second, []time.Duration{0, time.Second}},
+		{1, proofTime / 2, time.Hour, []time.Duration{0, maxAnnounceWait}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p, began := latePath{announced: make(chan struct{})}, time.Now()
-			defer time.AfterFunc(c.late, func() { close(p.announced) }).Stop()
+			began := time.Now()
+			p := latePath{arrival: began.Add(c.arrives), announced: make(chan struct{})}
+			defer time.AfterFunc(c.announces, func() { close(p.announced) }).Stop()
 
-			AwaitAnnounced(t.Context(), p, slot.Of(c.id))
-			if waited := time.Since(began); waited != c.waits {
-				t.Errorf("%+v: it has waited for %v", c, waited)
+			var proofs []time.Duration
+			err := ProveAnnounced(t.Context(), p, slot.Of(c.id), func() error {
+				proofs = append(proofs, time.Since(began))
+				time.Sleep(proofTime)
+				return nil
+			})
+			if err != nil || !slices.Equal(proofs, c.proofs) {
+				t.Errorf("%+v: %v, with proofs after %v", c, err, proofs)
 			}
 		})
 	}
