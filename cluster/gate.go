@@ -200,6 +200,13 @@ func (g *moveGate) reserve(id slot.ID, heir string) {
 	g.reserved[id] = heir
 }
 
+// reservedHeir returns the choice of reserve, or "".
+func (g *moveGate) reservedHeir(id slot.ID) string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.reserved[id]
+}
+
 // inquire returns the inquiry that decides on heir, and begins one if there is none. The caller holds g.mu.
 func (g *moveGate) inquire(id slot.ID, heir string, patient slot.Set) *inquiry {
 	key := inquiryKey{heir, id != slot.Default}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
@@ -14,12 +15,20 @@ func TestAStopRenewsAProofWhileAnotherSlotWaits(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		e, c := newEstate(t), &clinic{fitness: map[string]Fitness{}}
 		var proven atomic.Pointer[time.Time]
+		var best atomic.Pointer[string]
 		_, _, nodes := leased(t, func(cfg *Config) {
 			ownerOf(cfg).fitness = c.of(cfg.Node)
 			e.give(cfg)
-			cfg.Proof = func(_ context.Context, _ string, slots slot.Set) error {
+			cfg.Proof = func(ctx context.Context, heir string, slots slot.Set) error {
 				if !slots.Has(slot.Default) {
 					return errors.New("it is deaf")
+				}
+
+				// The best heir fails so slowly that the next one's proof would be stale after each attempt.
+				best.CompareAndSwap(nil, &heir)
+				if heir == *best.Load() {
+					notify.Sleep(ctx, stopPatience*6/10)
+					return errors.New("it is still copying")
 				}
 				proven.Store(new(time.Now()))
 				return nil

@@ -31,27 +31,28 @@ func (n *Node) AwaitHeirs(ctx context.Context) {
 		return
 	}
 
-	var waits, renewals sync.WaitGroup
+	var waits, renewal sync.WaitGroup
 	for id := range (n.gate.patient(false) | n.gate.patient(true)).All() {
 		waits.Go(func() {
 			if err := n.awaitHeir(ctx, id); err != nil {
 				n.log.Warn("this node stops anyway, so connections may break", "reason", err)
-				return
+			} else if id == slot.Default {
+				renewal.Go(func() { n.renewProof(ctx) })
 			}
-			renewals.Go(func() { n.renewHeir(ctx, id) })
 		})
 	}
 	waits.Wait()
 
 	cancel()
-	renewals.Wait()
+	renewal.Wait()
 }
 
-// renewHeir repeats the proof for a slot while others wait, because the heir is Fitness.Patient only for a few seconds. If a
-// proof fails, the last heir that has passed remains the choice.
-func (n *Node) renewHeir(ctx context.Context, id slot.ID) {
-	for notify.Sleep(ctx, answerAge) {
-		_ = n.awaitHeir(ctx, id)
+// renewProof repeats the proof of the next leader while groups wait, because it is Fitness.Patient only for a few seconds.
+// It remains the choice even if a proof fails: asking the others again could take longer than its patience lasts.
+func (n *Node) renewProof(ctx context.Context) {
+	heir := n.gate.reservedHeir(slot.Default)
+	for heir != "" && notify.Sleep(ctx, answerAge) {
+		_ = n.cfg.Proof(ctx, heir, slot.Of(slot.Default))
 	}
 }
 
