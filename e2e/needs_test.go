@@ -206,7 +206,7 @@ func TestNeedOfLoad(t *testing.T) {
 func TestNeedsOfHooks(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Full)
 	broken := filepath.Join(t.TempDir(), "broken")
-	hooks := fmt.Sprintf("{active: [/bin/sh, -c, 'test -e %s || { sleep 5; echo 1 >%s; }'], standby: [/bin/sh, -c, 'echo 0 >%[2]s']}", broken, "/proc/sys/net/ipv4/ip_forward")
+	hooks := fmt.Sprintf("{active: [/bin/sh, -c, 'if test -e %s; then echo failed >>%[1]s; else sleep 5; echo 1 >%s; fi'], standby: [/bin/sh, -c, 'echo 0 >%[2]s']}", broken, "/proc/sys/net/ipv4/ip_forward")
 	l := newNeedsLab(t, withChecker, withKey("hooks", hooks))
 	for _, n := range l.nodes {
 		n.checker()
@@ -222,10 +222,17 @@ func TestNeedsOfHooks(t *testing.T) {
 	l.keepsVIPs(owner)
 	l.awaitTranslated()
 
-	// Each director's hook gets one chance.
+	// Each director's hook gets one chance. The faults alone do not show that, because the former owner's outlasts the move.
 	must(t, os.WriteFile(broken, nil, 0o644))
+	eachFailedOnce := func() error {
+		text, err := os.ReadFile(broken)
+		must(t, err)
+		failures := strings.Count(string(text), "failed")
+		return unless(failures == len(l.nodes), "the hooks have failed %d times", failures)
+	}
 	l.net().Sysctl(owner.ns, "net.ipv4.ip_forward=0")
-	l.await("a failed hook on both directors", func() error {
+	l.await("failed hook on both directors", eachFailedOnce)
+	l.await("fault on both directors", func() error {
 		for _, n := range l.nodes {
 			if f := n.faultOf("no-forwarding"); f == nil || f.Severity != api.Attention {
 				return fmt.Errorf("%s: %+v", n.name, f)
@@ -234,6 +241,7 @@ func TestNeedsOfHooks(t *testing.T) {
 		return nil
 	})
 	l.keepsVIPs(l.awaitLeader())
+	must(t, eachFailedOnce())
 }
 
 // TestNeedsOfWorkingSetUps has tables that work without ip_forward, and a VIP on a tunnel that does not survive a move.
