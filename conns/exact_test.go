@@ -30,7 +30,7 @@ func service(key, server string, forward ipvs.Forward, persistence ipvs.Seconds)
 func listed(t *testing.T, l *lister, lines ...string) (last Connection) {
 	t.Helper()
 	const header = "Pro FromIP   FPrt ToIP     TPrt DestIP   DPrt State       Origin Expires\n"
-	if err := l.each(strings.NewReader(header+strings.Join(lines, "\n")), func(c *Connection) error { last = *c; return nil }); err != nil {
+	if err := l.each([]byte(header+strings.Join(lines, "\n")), func(c *Connection) error { last = *c; return nil }); err != nil {
 		t.Fatal(err)
 	}
 	return last

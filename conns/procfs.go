@@ -1,10 +1,9 @@
 package conns
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
-	"io"
+	"fmt"
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -15,6 +14,9 @@ const (
 	listFile = "/proc/thread-self/net/ip_vs_conn"
 	// originsFile is next to listFile. It has the origin of each entry in place of the data of its persistence engine.
 	originsFile = "ip_vs_conn_sync"
+
+	// maxKinds is how many kinds a lister remembers, in about 20 MiB. A service for all ports may have more.
+	maxKinds = 1 << 16
 )
 
 // A lister supplements the lines of listFile with data from the virtual service table. It cannot determine how
@@ -26,45 +28,106 @@ type lister struct {
 	local  map[identity]bool // the entries that are no copies, for a list without origins
 	doubts doubts
 	older  map[identity]bool // the result: the entries that doubts concern
+	kinds  map[string]*kind  // by line.target
+}
+
+// A kind is what the entries share whose lines differ only in the client, the origin, the time and the engine.
+type kind struct {
+	Connection        // the first of them, without the last three
+	protocol   string // as in the line
+	forwards   bool   // it is no template, and a destination of the table may have got it
+	changed    bool   // the forwarding method of that destination has changed
+}
+
+// fits reports whether k is the kind of a line with its target.
+func (k *kind) fits(l *line) bool {
+	sameFamily := k.Client.Addr().Is4() == l.client.Addr().Is4()
+	return k.protocol == string(l.protocol) && sameFamily && (k.Client.Port() == 0) == (l.client.Port() == 0)
 }
 
 // each calls the given function for every entry in list. The list has the format of listFile or originsFile, and
 // starts with a header line.
-func (l *lister) each(list io.Reader, each func(*Connection) error) error {
+func (l *lister) each(list []byte, each func(*Connection) error) error {
+	header, list, _ := bytes.Cut(list, []byte("\n"))
+	origins := bytes.Contains(header, []byte("Origin"))
+
 	var c Connection
-	lines := bufio.NewScanner(list)
-	lines.Scan()
-	origins := bytes.Contains(lines.Bytes(), []byte("Origin"))
-	for lines.Scan() {
-		line, local := lines.Bytes(), false
-		if origins {
-			if i := bytes.LastIndex(line, []byte(" LOCAL ")); i >= 0 {
-				line, local = slices.Delete(line, i, i+len(" LOCAL")), true
-			} else if i := bytes.LastIndex(line, []byte(" SYNC ")); i >= 0 {
-				line = slices.Delete(line, i, i+len(" SYNC"))
-			}
+	var parsed line
+	for text := range bytes.Lines(list) {
+		if text[len(text)-1] == '\n' {
+			text = text[:len(text)-1]
 		}
-		p, err := ipvs.ParseConnection(string(line))
+
+		err := parsed.parse(text, origins)
+		if err == nil {
+			err = l.complete(&c, &parsed)
+		}
 		if err != nil {
-			return err
+			return fmt.Errorf("connection %q: %w", text, err)
 		}
-		c = l.complete(p)
-		c.Local = local || l.local[c.identity()]
+
 		if err := each(&c); err != nil {
 			return err
 		}
 	}
-	return lines.Err()
+	return nil
 }
 
-func (l *lister) complete(p ipvs.Connection) Connection {
-	c := Connection{
-		Protocol: uint8(p.Transport()), Client: p.Client, Virtual: p.Virtual, Server: p.Server,
-		Left: uint32(p.Expires), Engine: p.Engine, Data: []byte(p.Data),
+// complete makes c the entry of a line.
+func (l *lister) complete(c *Connection, from *line) error {
+	k, err := l.kindOf(from)
+	if err != nil {
+		return err
 	}
-	named := func(s state) bool { return s.name == p.State }
-	states := statesOf(p.Transport())
-	if p.Template() {
+
+	*c = k.Connection
+	c.Client = from.client
+	c.Left = from.left
+	c.Local = from.local || len(l.local) > 0 && l.local[c.identity()]
+	if len(from.engine) > 0 {
+		c.Engine, c.Data = string(from.engine), from.data
+	}
+
+	wasOlder := k.forwards && len(l.doubts.older) > 0 && l.doubts.older[c.identity()]
+	if k.changed || wasOlder {
+		c.Guessed = true
+		l.older[c.identity()] = true
+	}
+	return nil
+}
+
+// kindOf returns the kind of a line. It looks each kind up in the table only once.
+func (l *lister) kindOf(from *line) (*kind, error) {
+	if k := l.kinds[string(from.target)]; k != nil && k.fits(from) {
+		return k, nil
+	}
+
+	virtual, server, state, err := parseTarget(from.target)
+	if err != nil {
+		return nil, err
+	}
+
+	k := &kind{protocol: string(from.protocol)}
+	protocol := ipvs.Connection{Protocol: k.protocol}.Transport()
+	k.Connection = Connection{Protocol: uint8(protocol), Client: from.client, Virtual: virtual, Server: server}
+	l.setState(&k.Connection, string(state))
+	l.attribute(k)
+
+	if l.kinds == nil {
+		l.kinds = map[string]*kind{}
+	}
+	if len(l.kinds) < maxKinds {
+		l.kinds[string(from.target)] = k
+	}
+	return k, nil
+}
+
+// setState gives c the state with that name, and the flags and the timeout that follow from it.
+func (l *lister) setState(c *Connection, name string) {
+	protocol := ipvs.Protocol(c.Protocol)
+	named := func(s state) bool { return s.name == name }
+	states := statesOf(protocol)
+	if c.Client.Port() == 0 {
 		if number := slices.IndexFunc(templateStates, named); number >= 0 {
 			c.Flags, states = Template, templateStates
 		} else {
@@ -72,17 +135,16 @@ func (l *lister) complete(p ipvs.Connection) Connection {
 		}
 	}
 	if number := slices.IndexFunc(states, named); number >= 0 {
-		c.State, c.Timeout = uint16(number), l.timeout(p.Transport(), states[number])
+		c.State, c.Timeout = uint16(number), l.timeout(protocol, states[number])
 		if !states[number].active {
 			c.Flags |= Inactive
 		}
 	}
-	l.attribute(&c)
-	return c
 }
 
-// attribute gives c the mark and the forwarding method that follow from the table.
-func (l *lister) attribute(c *Connection) {
+// attribute gives k the mark and the forwarding method that follow from the table.
+func (l *lister) attribute(k *kind) {
+	c := &k.Connection
 	var room [4]owner
 	candidates := l.candidates(room[:0], c)
 	if len(candidates) == 0 {
@@ -101,9 +163,8 @@ func (l *lister) attribute(c *Connection) {
 		// destination. A UDP flow must end when its server fails, and a tunnel needs its destination.
 		c.Mark = 0
 	}
-	if _, changed := l.doubts.changed[place{first.service.Key, first.Addr}]; changed || l.doubts.older[c.identity()] {
-		c.Guessed, l.older[c.identity()] = true, true
-	}
+	k.forwards = true
+	_, k.changed = l.doubts.changed[place{first.service.Key, first.Addr}]
 }
 
 // knew reports whether the service had the destination at the last read.

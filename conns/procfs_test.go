@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/netip"
 	"runtime"
-	"strings"
 	"testing"
 	"time"
 
@@ -60,7 +59,7 @@ func TestLister(t *testing.T) {
 		{Protocol: 17, State: 0, Flags: Inactive, Client: addr("[2001:db8::51]:5060"), Virtual: addr("[2001:db8::100]:5060"), Server: addr("[2001:db8::21]:5060"), Timeout: 300, Left: 300, Engine: "sip", Data: []byte("call-1")},
 	}
 	var got []Connection
-	err = newLister(table).each(strings.NewReader(list), func(c *Connection) error {
+	err = newLister(table).each([]byte(list), func(c *Connection) error {
 		got = append(got, *c)
 		return nil
 	})
@@ -69,10 +68,10 @@ func TestLister(t *testing.T) {
 	}
 
 	stop := errors.New("stop")
-	if err := newLister(table).each(strings.NewReader(list), func(*Connection) error { return stop }); err != stop {
+	if err := newLister(table).each([]byte(list), func(*Connection) error { return stop }); err != stop {
 		t.Errorf("the list does not end with the error of the callee: %v", err)
 	}
-	if err := newLister(table).each(strings.NewReader("\nTCP x"), func(*Connection) error { return nil }); err == nil {
+	if err := newLister(table).each([]byte("\nTCP x"), func(*Connection) error { return nil }); err == nil {
 		t.Error("a malformed line is no error")
 	}
 }
@@ -118,7 +117,7 @@ UDP 0A090033 A0C4 0A090064 0035 0A090015 0035 UDP             299
 TCP 0A090033 A0C4 0A090064 0016 0A090015 0016 ESTABLISHED     899
 IP  0A090033 0000 %08X 0000 0A090015 0000 NONE            100
 `, marks[3])
-	err := l.each(strings.NewReader(lines), func(c *Connection) error {
+	err := l.each([]byte(lines), func(c *Connection) error {
 		r, both := record(appendRecord(nil, c)), services{l.owners, l.owners}
 		ambiguous, detached := both.examine(r)
 		if c.Mark != marks[0] || c.Flags&methods != Tunnel || c.Guessed || c.Unbound || ambiguous || detached || both.fatal(r) {

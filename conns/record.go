@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -73,23 +74,31 @@ func appendRecord(b []byte, c *Connection) []byte {
 	if c.Flags&Template != 0 && c.Timeout != 0 {
 		timeout = c.Timeout
 	}
-	b = append(b, kind, c.Protocol, 0, 0)
-	b = binary.BigEndian.AppendUint32(b, uint32(flags))
-	b = binary.BigEndian.AppendUint16(b, c.State)
-	b = binary.BigEndian.AppendUint16(b, c.Client.Port())
-	b = binary.BigEndian.AppendUint16(b, c.Virtual.Port())
-	b = binary.BigEndian.AppendUint16(b, c.Server.Port())
-	b = binary.BigEndian.AppendUint32(b, c.Mark)
-	b = binary.BigEndian.AppendUint32(b, timeout)
-	for _, a := range []netip.Addr{client, virtual, server} {
-		if a.Is4() {
-			four := a.As4()
-			b = append(b, four[:]...)
-		} else {
-			sixteen := a.As16()
-			b = append(b, sixteen[:]...)
-		}
+
+	b = slices.Grow(b, fixed6)
+	head := (*[fixed6]byte)(b[begin : begin+fixed6]) // one check of the bounds for all fields
+	head[0] = kind
+	head[1] = c.Protocol
+	binary.BigEndian.PutUint32(head[4:], uint32(flags))
+	binary.BigEndian.PutUint16(head[8:], c.State)
+	binary.BigEndian.PutUint16(head[10:], c.Client.Port())
+	binary.BigEndian.PutUint16(head[12:], c.Virtual.Port())
+	binary.BigEndian.PutUint16(head[14:], c.Server.Port())
+	binary.BigEndian.PutUint32(head[16:], c.Mark)
+	binary.BigEndian.PutUint32(head[20:], timeout)
+
+	if client.Is4() {
+		*(*[4]byte)(head[24:]) = client.As4()
+		*(*[4]byte)(head[28:]) = virtual.As4()
+		*(*[4]byte)(head[32:]) = server.As4()
+		b = b[:begin+fixed4]
+	} else {
+		*(*[16]byte)(head[24:]) = client.As16()
+		*(*[16]byte)(head[40:]) = virtual.As16()
+		*(*[16]byte)(head[56:]) = server.As16()
+		b = b[:begin+fixed6]
 	}
+
 	if c.Flags&(InSeq|OutSeq) != 0 {
 		b = append(b, optionSequences, sequencesLength)
 		for _, n := range []uint32{c.In.Init, c.In.Delta, c.In.PreviousDelta, c.Out.Init, c.Out.Delta, c.Out.PreviousDelta} {

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
@@ -42,16 +43,22 @@ var (
 	readBuffers = sync.Pool{New: func() any { return new([readSize]byte) }}
 )
 
+// lastListSize is the size of the last list that was kept in memory. A buffer that grows from nothing costs as much as the parser.
+var lastListSize atomic.Int64
+
 // readList returns the kernel's list of connections with that name from net, a directory such as /proc/net. It reads the list again
 // if a resize may have cut it short. If the kernel needs more CPU time than limit for one list, the error is
 // ErrTooLarge.
 //
 // Of a list that exceeds maxBuffered, it returns only the last part. early gets the others, each with the header line. Such a list
 // is not read again.
-func readList(ctx context.Context, net fs.FS, name string, limit time.Duration, early func(io.Reader) error) (*bytes.Buffer, error) {
+func readList(ctx context.Context, net fs.FS, name string, limit time.Duration, early func([]byte) error) (*bytes.Buffer, error) {
 	runtime.LockOSThread() // patient counts the time of one thread
 	defer runtime.UnlockOSThread()
 	var lines bytes.Buffer
+	lines.Grow(min(int(lastListSize.Load())*9/8+bytes.MinRead, maxBuffered))
+	defer func() { lastListSize.Store(int64(lines.Len())) }()
+
 	passed := 0 // entries that early has got
 	read := func() error {
 		f, err := net.Open(name)
@@ -74,7 +81,7 @@ func readList(ctx context.Context, net fs.FS, name string, limit time.Duration, 
 				return fmt.Errorf("list the kernel's connections: %w", bufio.ErrTooLong)
 			}
 			passed += bytes.Count(b[header:], []byte("\n"))
-			if err := early(bytes.NewReader(b[:whole])); err != nil {
+			if err := early(b[:whole]); err != nil {
 				return err
 			}
 			lines.Truncate(header + copy(b[header:], b[whole:]))

@@ -163,9 +163,9 @@ func TestLongList(t *testing.T) {
 	entries := maxBuffered/len(lines[1]) + 1000
 	for _, buckets := range []int{4096, 8192} {
 		net, got := &scriptedNet{now: census{4096, entries}, script: []listing{{entries, census{buckets, entries}}}}, 0
-		parse := func(r io.Reader) error {
+		parse := func(b []byte) error {
 			var part strings.Builder
-			_, err := io.Copy(&part, r)
+			_, err := part.Write(b)
 			n := strings.Count(part.String(), "\n") - 1
 			if got += n; part.Len() > maxBuffered || part.String() != lines[0]+strings.Repeat(lines[1], n) {
 				t.Errorf("a part of %d bytes is too long, or no header with whole lines", part.Len())
@@ -174,7 +174,7 @@ func TestLongList(t *testing.T) {
 		}
 		last, err := readList(t.Context(), net, "ip_vs_conn", math.MaxInt64, parse)
 		if err == nil {
-			err = parse(last)
+			err = parse(last.Bytes())
 		}
 		if complete := err == nil && got == entries; complete != (buckets == 4096) || net.reads != 1 {
 			t.Errorf("%d buckets afterwards: %d of %d entries in %d reads, %v", buckets, got, entries, net.reads, err)

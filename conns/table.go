@@ -156,17 +156,17 @@ func (t *Table) doubtful() bool {
 func (t *Table) list(ctx context.Context, binds bool, limit time.Duration, each func(*Connection) error) error {
 	began, net := time.Now(), os.DirFS(path.Dir(listFile))
 	l := &lister{owners: t.currentOwners(), doubts: t.history.current(), older: map[identity]bool{}}
-	read := func(name string, parse func(io.Reader) error) error {
+	read := func(name string, parse func([]byte) error) error {
 		lines, err := readList(ctx, net, name, limit, parse)
 		if err != nil {
 			return err
 		}
-		return parse(lines)
+		return parse(lines.Bytes())
 	}
 	name := originsFile
 	if l.engines {
 		name, l.local = path.Base(listFile), map[identity]bool{}
-		err := read(originsFile, func(lines io.Reader) error {
+		err := read(originsFile, func(lines []byte) error {
 			return (&lister{owners: &owners{}}).each(lines, func(c *Connection) error {
 				if c.Local {
 					l.local[c.identity()] = true
@@ -187,7 +187,7 @@ func (t *Table) list(ctx context.Context, binds bool, limit time.Duration, each 
 			t.known = effective
 		}
 	})
-	if err := read(name, func(lines io.Reader) error { remember(); return l.each(lines, each) }); err != nil {
+	if err := read(name, func(lines []byte) error { remember(); return l.each(lines, each) }); err != nil {
 		return err
 	}
 	t.history.listed(began, l.older)

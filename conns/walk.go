@@ -1,7 +1,6 @@
 package conns
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -138,7 +137,7 @@ func (w *walk) verify(ctx context.Context) (bool, error) {
 	}
 	of := (*Connection).identity
 	listed := map[identity]Connection{}
-	err = (&lister{owners: &owners{}}).each(bytes.NewReader(page[:n]), func(c *Connection) error {
+	err = (&lister{owners: &owners{}}).each(page[:n], func(c *Connection) error {
 		listed[of(c)] = *c
 		return nil
 	})
