@@ -133,6 +133,8 @@ func (b *balancer) handle(ctx context.Context, from, method string, body []byte)
 	case peers.CatchUp:
 		b.connections.CatchUp(ctx)
 		return json.Marshal(struct{}{})
+	case peers.StreamCost:
+		return peers.Answer(ctx, method, body, b.connections.StreamCost)
 	case peers.TakeOver:
 		return nil, b.connections.TakeOver(ctx, body)
 	case peers.SyncAddresses:

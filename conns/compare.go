@@ -30,7 +30,8 @@ const (
 type comparison struct {
 	active, own *snapshot
 	age         uint32 // seconds since the active director began its snapshot, rounded up
-	interval    uint32 // seconds until the next round
+	interval    uint32 // seconds until the next round, after a sign of a loss
+	delay       uint32 // seconds by which it may be later without one
 	// unknown counts the consecutive rounds in which the active director did not have an entry, although
 	// this kernel did, or in which it was replaced in vain.
 	unknown  map[key]int
@@ -138,7 +139,7 @@ func (c comparison) run(teach func(...record) error) (f finding, err error) {
 			return teach(r)
 		case c.missedEnd(r, own) && !carried():
 			return teach(r)
-		case own.left() >= 3*c.interval || own.left()+c.interval >= r.left():
+		case own.left() >= 3*c.interval+c.delay || own.left()+c.interval >= r.left():
 		case (own.closing() || r.closing() || r.left() <= own.left()+c.age) && carried():
 		default:
 			f.Expiring++

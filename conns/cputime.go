@@ -7,6 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// CPUTime calls f and returns the CPU time that f has used in the calling goroutine, the kernel's part included.
+func CPUTime(f func() error) (time.Duration, error) { return timed(f) }
+
 // timed calls f and returns the CPU time that f used on its thread. Unlike elapsed time, CPU time
 // measures the cost of f even on a busy host.
 func timed(f func() error) (time.Duration, error) {

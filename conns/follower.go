@@ -17,16 +17,9 @@ import (
 )
 
 const (
-	minPause    = 2 * time.Second // between two rounds
-	maxPause    = time.Minute
 	maxRound    = 5 * time.Minute // both kernels may have tens of millions of closed connections to list
 	comparisons = 3               // in a round, until the kernel has everything
 
-	// A pause is idleShare times as long as the CPU time that this host needs to read its table. The active
-	// director reads an equally large table and also sends it, so each standby costs it less than 2 % of a CPU.
-	idleShare = 80
-	// hurry divides the pause after lost messages. Directors that lose some all the time are overloaded already.
-	hurry = 10
 	// onePage is a number of entries that /proc gives in one read, and so without skipping any.
 	onePage = 16
 	// maxReread is about the longest list that kernels before Linux 6.14 can give through /proc.
@@ -77,17 +70,27 @@ type Follower struct {
 	// addresses, Protocol, Flags, Mark and Local. Without Uses, all entries are copies.
 	Uses func() func(*Connection) Use
 	// Also is called at the end of each round, and compares what else the connections of the node with that id need. Its
-	// error is the round's. within limits the pause before the next round; 0 = it has had nothing to do.
+	// error is the round's. within limits the time until its next call, for which Run needs no round; 0 = it has had nothing
+	// to do.
 	Also func(ctx context.Context, id string) (within time.Duration, err error)
 	// IsLocal reports whether this host has an address. Without it, no real server is on this host.
 	IsLocal func(netip.Addr) bool
 	// Renewer learns from each round when the templates end. It may be nil.
 	Renewer *Renewer
+	// Cost asks the node with that id for the CPU time of its last stream for Fetch, or for Also. Without an answer, the
+	// duration of the stream counts.
+	Cost func(ctx context.Context, id string, ofAlso bool) (time.Duration, error)
+	// Trust returns what is known about the sync records since that time. id is that of the last round. Without Trust, they
+	// are Unwatched.
+	Trust func(id string, since time.Time) Trust
+	// Lists returns among how many lists of its table an owner divides the CPU time that this host may cost it; nil = 1.
+	Lists func() int
+	// Targets returns how many targets the caller of Round visits in turn; nil = 1.
+	Targets func() int
 
 	mu      sync.Mutex
 	target  Target
-	stop    context.CancelFunc // ends the current round; nil = there is none
-	changed notify.Change      // target has changed
+	stop    context.CancelFunc // ends the current round and its pause; nil = there is none
 	hurried notify.Change      // records were lost
 	urged   notify.Change      // a round must begin now
 
@@ -95,6 +98,7 @@ type Follower struct {
 	services atomic.Pointer[services] // of the last feed
 	unknown  map[key]int              // see comparison; only Run uses it
 	parked   map[string]map[key]int   // unknown of other targets, for Originals; only Run uses it
+	pace     pace                     // only Run uses it
 	fetched  bool                     // a round has begun to read a table; only Run uses it
 }
 
@@ -110,7 +114,6 @@ func (f *Follower) Set(t Target) {
 	if f.stop != nil {
 		f.stop()
 	}
-	f.changed.Tell()
 }
 
 // Hurry tells the Follower that sync messages were lost. The next round then begins early. Hurry does not block.
@@ -130,40 +133,29 @@ func (f *Follower) Status() Status {
 // Run copies connections until ctx ends. It returns nil.
 func (f *Follower) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
-		changed, hurried, urged := f.changed.Next(), f.hurried.Next(), f.urged.Next()
+		w := wakeup{f.hurried.Next(), f.urged.Next()}
 		target, round, stop := f.begin(ctx)
-		var pause, least <-chan time.Time
-		if target.Active != "" {
-			status := f.round(round, target)
-			if round.Err() == nil {
-				f.status.Store(&status)
-				pause, least = time.After(status.Pause), time.After(status.Pause/hurry)
-			}
-		} else {
+		if target.Active == "" {
 			f.unknown = nil
 			f.status.Store(&Status{Counts: f.Status().Counts})
+			<-round.Done()
+		} else if status, within := f.round(round, target); round.Err() == nil {
+			f.status.Store(&status)
+			f.rest(round, target.Active, within, w)
+		}
+
+		if round.Err() != nil { // the target has changed
+			f.pace.doubt()
 		}
 		stop()
-		for waits, early := true, (<-chan time.Time)(nil); waits; {
-			waits = false
-			select {
-			case <-ctx.Done():
-			case <-changed:
-			case <-pause:
-			case <-early:
-			case <-urged:
-			case <-hurried:
-				waits, hurried, early = true, nil, least
-			}
-		}
 	}
 	return nil
 }
 
-// Round compares once, for a caller that chooses its own targets and pauses, and does not call Run. Status returns the
-// same result afterwards.
+// Round compares once, for a caller that chooses its own targets, and does not call Run. Status returns the same result
+// afterwards.
 func (f *Follower) Round(ctx context.Context, target Target) Status {
-	status := f.round(ctx, target)
+	status, _ := f.round(ctx, target)
 	f.status.Store(&status)
 	return status
 }
@@ -177,11 +169,12 @@ func (f *Follower) begin(ctx context.Context) (Target, context.Context, context.
 	return f.target, round, stop
 }
 
-// round copies the connections of target once. Its result is invalid when ctx has ended.
-func (f *Follower) round(ctx context.Context, target Target) Status {
+// round copies the connections of target once. Its result is invalid when ctx has ended. within is the result of Also.
+func (f *Follower) round(ctx context.Context, target Target) (s Status, within time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, maxRound)
 	defer cancel()
-	s := f.Status()
+
+	s = f.Status()
 	retry := minPause
 	if s.Failure != nil {
 		retry = min(2*s.Pause, maxPause)
@@ -190,53 +183,84 @@ func (f *Follower) round(ctx context.Context, target Target) Status {
 		s, f.unknown = Status{Counts: s.Counts}, f.exchange(s.Active, target.Active)
 	}
 	s.Active = target.Active
-	began := boottime.Now()
+
+	f.askTrust(f.Status().Active)
+	f.pace.begin(time.Now())
+	began, repaired := boottime.Now(), s.Counts
 	to := f.newFeed(ctx, target.Daemon)
-	first := !f.fetched
-	told, err := f.fetch(ctx, target.Active, to)
-	proven := false
+	var spent costs
+	proven, err := f.copyTable(ctx, to, &s, &spent, began)
+	err = errors.Join(err, to.close())
+
+	within, failure := f.also(ctx, target.Active, &spent)
+	s.Failure = cmp.Or(err, failure)
+	o := outcome{pauses: f.pausesAfter(spent, within, to.services.written), idle: s.Counts == repaired && len(f.unknown) == 0}
+	switch {
+	case s.Failure != nil:
+		if within != 0 {
+			retry = min(retry, max(minPause, within))
+		}
+		o.pauses = evenly(retry)
+	case proven:
+		s.Began, s.Proven = began, began
+		o.proven = true
+	default: // such as a template that had a different server
+		s.Began = began
+		o.pauses = evenly(max(minPause, o.quick/hurry))
+	}
+
+	f.pace.end(o, atLeastOne(f.Targets), time.Now())
+	f.askTrust(target.Active)
+	s.Pause, s.Longest = f.pace.pause(), o.rare
+	s.Took = boottime.Now() - began
+	return s, within
+}
+
+// copyTable gives the kernel the entries of s.Active that it lacks, and reports whether it then knew all connections.
+func (f *Follower) copyTable(ctx context.Context, to *feed, s *Status, spent *costs, began time.Duration) (proven bool, err error) {
+	first, asked := !f.fetched, time.Now()
+	told, err := f.fetch(ctx, s.Active, to)
+	if err != nil {
+		return false, err
+	}
+	took := time.Since(asked)
+	f.Renewer.learn(teller{f, s.Active}, told, seconds(began), seconds(boottime.Now()))
+	spent.owner = f.ownersCost(ctx, s.Active, false, took)
+
 	c := comparison{active: told, unknown: f.unknown, onlyAdds: f.OnlyAdds, services: to.services}
 	if f.Uses != nil {
 		c.use = f.Uses()
 	}
 	if f.Originals != nil {
-		c.original = f.Originals(target.Active)
+		c.original = f.Originals(s.Active)
 	}
-	if err == nil {
-		f.Renewer.learn(teller{f, target.Active}, told, seconds(began), seconds(boottime.Now()))
-		proven, err = f.repair(ctx, to, &s, c, began)
-	}
+	proven, err = f.repair(ctx, to, s, spent, c, began)
+
 	// The list in /proc skips entries while others expire, and a kernel that has just started has no other source for them.
 	if first && proven && told.count > onePage && told.count <= maxReread {
-		if c.active, err = f.fetch(ctx, target.Active, to); err == nil {
-			proven, err = f.repair(ctx, to, &s, c, began)
+		if c.active, err = f.fetch(ctx, s.Active, to); err == nil {
+			proven, err = f.repair(ctx, to, s, spent, c, began)
 		}
 	}
-	err = errors.Join(err, to.close())
-	var within time.Duration
-	if f.Also != nil {
-		cost, failure := timed(func() (err error) {
-			within, err = f.Also(ctx, target.Active)
-			return err
-		})
-		if err = cmp.Or(err, failure); within != 0 {
-			s.Pause = max(s.Pause, idleShare*cost)
-		}
+	return proven, err
+}
+
+// also calls Also, if there is one, and adds its costs.
+func (f *Follower) also(ctx context.Context, id string, spent *costs) (within time.Duration, err error) {
+	if f.Also == nil {
+		return 0, nil
 	}
-	s.Failure = err
-	switch {
-	case err != nil:
-		s.Pause = retry
-	case proven:
-		s.Began, s.Proven = began, began
-	default: // such as a template that had a different server
-		s.Began, s.Pause = began, max(minPause, s.Pause/10)
+
+	began := time.Now()
+	cost, err := timed(func() (err error) {
+		within, err = f.Also(ctx, id)
+		return err
+	})
+	if within != 0 && err == nil {
+		spent.also = cost
+		spent.owner += f.ownersCost(ctx, id, true, time.Since(began))
 	}
-	if within != 0 {
-		s.Pause = min(s.Pause, max(minPause, within))
-	}
-	s.Took = boottime.Now() - began
-	return s
+	return within, err
 }
 
 // exchange returns the value of unknown for the next target. A Follower with Originals visits its targets in turn.
@@ -271,8 +295,8 @@ func (f *Follower) fetch(ctx context.Context, active string, to *feed) (*snapsho
 }
 
 // repair gives the daemon the entries that c finds missing, and compares again until none are. It reports
-// whether the kernel then knew all connections, and sets the pause and the counts of s.
-func (f *Follower) repair(ctx context.Context, to *feed, s *Status, c comparison, began time.Duration) (proven bool, err error) {
+// whether the kernel then knew all connections, and adds to the counts of s and to spent.
+func (f *Follower) repair(ctx context.Context, to *feed, s *Status, spent *costs, c comparison, began time.Duration) (proven bool, err error) {
 	for i := range comparisons {
 		var entries int
 		cost, err := timed(func() error {
@@ -282,10 +306,20 @@ func (f *Follower) repair(ctx context.Context, to *feed, s *Status, c comparison
 		if err != nil {
 			return false, fmt.Errorf("read the connections of this host: %w", err)
 		}
-		s.Pause = min(max(minPause, idleShare*cost), maxPause)
-		c.interval = uint32((s.Pause + time.Second - 1) / time.Second)
-		c.age = uint32((boottime.Now() - began + time.Second - 1) / time.Second)
-		found, err := c.run(to.add)
+
+		spent.read = cost
+		spent.own += cost
+		next := f.pausesAfter(*spent, 0, c.services.written)
+		c.interval = roundedUp(next.quick)
+		c.delay = 2 * roundedUp(max(next.rare-next.quick, f.pace.rare-f.pace.quick)) // the next pause is not known yet
+		c.age = roundedUp(boottime.Now() - began)
+
+		var found finding
+		cost, err = timed(func() (err error) {
+			found, err = c.run(to.add)
+			return err
+		})
+		spent.own += cost
 		ended := false
 		if err == nil {
 			ended, err = f.endOutdated(ctx, to, c, &found.outdated)
@@ -318,6 +352,9 @@ func (f *Follower) repair(ctx context.Context, to *feed, s *Status, c comparison
 	}
 	return false, nil
 }
+
+// roundedUp returns d in seconds.
+func roundedUp(d time.Duration) uint32 { return uint32((d + time.Second - 1) / time.Second) }
 
 // Take gives the records of [Newest] to the backup daemon d, and returns when the daemon has read them.
 func (f *Follower) Take(ctx context.Context, d ipvs.Daemon, records []byte) error {

@@ -27,6 +27,10 @@ type owners struct {
 	engines bool // a service has a persistence engine
 	plain   bool // no service has a mark, or takes several ports
 
+	udp bool // a service may get UDP flows
+	// answeredUDP means that their answers may pass IPVS. They prolong a flow, but make no sync record (ip_vs_out).
+	answeredUDP bool
+
 	// shortest is the shortest persistence timeout, or 0.
 	shortest ipvs.Seconds
 }
@@ -40,6 +44,10 @@ func (o *owners) of(t ipvs.Table) *owners {
 	for s := range t.Services() {
 		o.engines = o.engines || s.Persistence.Engine != ""
 		o.plain = o.plain && s.Key.Port != 0 && s.Key.Port != ftpPort
+		if s.Key.FWMark != 0 || s.Key.Has(ipvs.UDP) {
+			o.udp = true
+			o.answeredUDP = o.answeredUDP || slices.ContainsFunc(s.Destinations, func(d ipvs.Destination) bool { return d.Forward == ipvs.Masq })
+		}
 		if timeout := s.Persistence.Timeout; timeout != 0 {
 			o.shortest = min(cmp.Or(o.shortest, timeout), timeout)
 		}

@@ -13,7 +13,8 @@ type Status struct {
 	Unlike   int           // of Told, those that this kernel does not hold with their original's service, forwarding method or server
 	Outdated int           // of Unlike, the templates that still name a server which their client has left
 	Took     time.Duration // duration of the last round
-	Pause    time.Duration // between the last round and the next
+	Pause    time.Duration // between the last round and the next, unless a sign of a loss shortens it
+	Longest  time.Duration // what Pause is while all records are Watched
 	Counts   Counts        // totals for all rounds since the agent started
 	Failure  error         // why the last round failed; nil = it did not
 }

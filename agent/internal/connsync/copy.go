@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/netip"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/connsync/livesync"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
@@ -38,10 +39,15 @@ func (s *Sync) openConnections() {
 	s.standby = &conns.Follower{
 		Fetch: leased.fetch, Table: leased, Open: open, Services: services, Uses: s.usesOfDefault, Also: s.compareActive, Renewer: s.renewer, IsLocal: host.IsLocal,
 		Empty: func() bool { return s.knowledge(s.role.Get()).entries == 0 },
+		Cost:  s.askCost(peers.ConnectionStream, peers.TranslationStream), Lists: func() int { return listsOfDefault(s.replica.Merged()) },
+		Trust: func(id string, since time.Time) conns.Trust { return s.trust(since, id) },
 	}
 	s.mesh.follower = &conns.Follower{
 		Fetch: fetch(s.node, peers.GroupStream), Table: s.connections(true), Open: open, OnlyAdds: true, Originals: s.original, Services: services,
 		Also: s.compareOwner, Renewer: s.renewer, IsLocal: host.IsLocal,
+		Cost: s.askCost(peers.GroupStream, peers.GroupTranslationStream), Targets: func() int { return len(s.usefulPartners()) },
+		Lists: func() int { return listsOfGroups(s.replica.Merged(), len(s.usefulPartners())) },
+		Trust: func(_ string, since time.Time) conns.Trust { return s.trust(since, s.usefulPartners()...) },
 	}
 	s.receiver = livesync.NewReceiver(livesync.Host{}, s.backup, func() { s.standby.Hurry(); s.mesh.lost.Store(true); s.translations.Missed() })
 	s.receiver.Translations = s.translations.Take
@@ -62,6 +68,7 @@ func (s *Sync) Follow(active string, daemons syncd.Role) (waits bool) {
 	effective := state.Effective().Table()
 	s.table.Observe(effective)
 	if !effective.Same(*s.effective.Get()) {
+		s.signs.noteTable(*s.effective.Get(), effective, time.Now())
 		s.effective.Set(effective)
 	}
 
@@ -89,6 +96,10 @@ func (s *Sync) copies(active string, daemons syncd.Role) conns.Target {
 // Stream writes this kernel's connections to w: those of groups for peers.GroupStream, and all others for
 // peers.ConnectionStream, which only the active director answers. Their translations have a stream each.
 func (s *Sync) Stream(ctx context.Context, stream string, w io.Writer) error {
+	return s.costs.measure(stream, func() error { return s.write(ctx, stream, w) })
+}
+
+func (s *Sync) write(ctx context.Context, stream string, w io.Writer) error {
 	ofGroups := stream == peers.GroupStream
 	switch {
 	case s.table == nil:
@@ -131,14 +142,25 @@ func (s *Sync) connections(ofGroups bool) part {
 // A part is a Reader of those connections of this kernel that are wanted.
 type part struct {
 	*Sync
-	wanted func(ipvs.Table, *conns.Connection) bool // gets the table of the moment at which the list began
+	// wanted gets the table of the moment at which the list began. It may look only at Protocol and Virtual.
+	wanted func(ipvs.Table, *conns.Connection) bool
 }
 
 // Each implements conns.Reader.
 func (p part) Each(ctx context.Context, each func(*conns.Connection) error) error {
 	table := p.replica.Merged()
+
+	var last struct { // most entries belong to the same service as the one before
+		protocol uint8
+		virtual  netip.AddrPort
+		wanted   bool
+	}
 	return p.table.Each(ctx, func(c *conns.Connection) error {
-		if !p.wanted(table, c) {
+		if c.Virtual != last.virtual || c.Protocol != last.protocol {
+			last.protocol, last.virtual = c.Protocol, c.Virtual
+			last.wanted = p.wanted(table, c)
+		}
+		if !last.wanted {
 			return nil
 		}
 		return each(c)

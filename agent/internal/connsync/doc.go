@@ -3,6 +3,7 @@
 // The kernel's sync daemons, which the converge loop runs, carry most connections, helped by package livesync. This
 // package closes the gaps:
 //   - copy.go gives a standby the connections that the daemons have not delivered;
+//   - cost.go and trust.go tell its comparisons, and those of the mesh, how long they may pause;
 //   - clients.go tells which entries belong to its own clients;
 //   - mesh.go does so for groups, which all directors carry, and warmth.go decides when one knows enough to serve them;
 //   - owners.go tells who has the originals of the groups with one owner;

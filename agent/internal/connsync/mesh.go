@@ -13,8 +13,12 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// meshPoll is the time between two looks at the links and at the next comparison, while the table has groups.
-const meshPoll = 250 * time.Millisecond
+const (
+	// meshPoll is the time between two looks at the links and at the next comparison, while the table has groups.
+	meshPoll = 250 * time.Millisecond
+	// A comparison of translations alone has the same least pause and longest duration as a whole one.
+	minRenewal, maxRenewal = 2 * time.Second, 5 * time.Minute
+)
 
 // A mesh keeps the connections of groups, which every director may carry. It compares with one other director after
 // the other, and removes nothing.
@@ -103,8 +107,8 @@ func (s *Sync) hearsOwners() bool {
 func (s *Sync) mergeConnections(ctx context.Context) error {
 	m := &s.mesh
 	var w warmth
-	var last string                // the partner of the last comparison
-	var ended, pause time.Duration // of that comparison
+	var last string // the partner of the last comparison
+	var translated translated
 	for {
 		changed, table := s.replica.Changed(), s.replica.Merged()
 		var poll <-chan time.Time
@@ -125,7 +129,7 @@ func (s *Sync) mergeConnections(ctx context.Context) error {
 			m.prove(s.leases(), now)
 			next := w.step(now, partners)
 			m.warmth.Store(&warmth{record: w.record, began: w.began, waits: w.waits})
-			due := now-ended >= pause || now-ended >= pause/10 && lost
+			due := m.follower.Due(lost)
 			if was && due {
 				next = after(partners, last)
 			}
@@ -139,7 +143,8 @@ func (s *Sync) mergeConnections(ctx context.Context) error {
 				owned := s.owners(s.node.State()).others[next]
 				status := m.follower.Round(ctx, conns.Target{Active: next, Daemon: daemon})
 				owned &= s.owners(s.node.State()).others[next]
-				last, ended, pause = next, boottime.Now(), status.Pause
+				last = next
+				translated.note(owned, boottime.Now())
 				proven := status.Failure == nil && status.Proven >= now
 				if proven {
 					m.prove(owned, now)
@@ -154,6 +159,9 @@ func (s *Sync) mergeConnections(ctx context.Context) error {
 					}
 				}
 			}
+			if w.eligible && table.UsesSNAT() {
+				s.renewTranslations(ctx, partners, &translated)
+			}
 			if w.eligible && !synchronises(table) && len(table.Anycast()) == 0 { // nothing to compare until the table changes
 				poll = time.After(quiet.UntilBeat(PollInterval))
 			} else {
@@ -167,6 +175,42 @@ func (s *Sync) mergeConnections(ctx context.Context) error {
 		case <-m.wake:
 		case <-poll:
 		}
+	}
+}
+
+// translated says when the translations of each slot were last compared, since boot.
+type translated [slot.Count]time.Duration
+
+func (t *translated) note(slots slot.Set, now time.Duration) {
+	for id := range slots.All() {
+		t[id] = now
+	}
+}
+
+// before reports whether one of the slots was last compared before that time.
+func (t *translated) before(slots slot.Set, limit time.Duration) bool {
+	for id := range slots.All() {
+		if t[id] < limit {
+			return true
+		}
+	}
+	return false
+}
+
+// renewTranslations compares the translations that cannot wait for the next comparison with their owner.
+func (s *Sync) renewTranslations(ctx context.Context, partners []partner, last *translated) {
+	limit := boottime.Now() - max(s.translations.Pause(), minRenewal)
+	for _, p := range partners {
+		if !last.before(p.owns, limit) {
+			continue
+		}
+
+		brief, cancel := context.WithTimeout(ctx, maxRenewal)
+		if _, err := s.compareOwner(brief, p.id); err != nil { // the next comparison with p reports it
+			s.mesh.lost.Store(true)
+		}
+		cancel()
+		last.note(p.owns, boottime.Now())
 	}
 }
 
@@ -202,6 +246,16 @@ func (s *Sync) partners(anycast bool) (list []partner) {
 		}
 	}
 	return list
+}
+
+// usefulPartners returns the ids of the directors that the mesh visits.
+func (s *Sync) usefulPartners() (ids []string) {
+	for _, p := range s.partners(len(s.replica.Merged().Anycast()) > 0) {
+		if p.useful() {
+			ids = append(ids, p.id)
+		}
+	}
+	return ids
 }
 
 // original implements conns.Follower.Originals: only the owner of a group chooses the servers of its connections. It

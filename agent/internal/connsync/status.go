@@ -127,7 +127,9 @@ func (f knowledge) knowsActive() bool {
 }
 
 func (f knowledge) knowsGroups() bool {
-	return f.group == "" || f.valid(f.proven, f.merged, max(f.partners, 1))
+	last := f.merged
+	last.Pause = max(last.Pause, last.Longest) // the pauses before the last comparison may have been longer
+	return f.group == "" || f.valid(f.proven, last, max(f.partners, 1))
 }
 
 // valid reports whether a proof still counts, if each of that many comparisons like last renews it.

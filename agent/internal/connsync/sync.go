@@ -70,6 +70,8 @@ type Sync struct {
 	translations *natsync.Keeper // of source NAT; a fake kernel leaves its table empty
 
 	mesh     mesh
+	costs    costs
+	signs    signs
 	heirs    heirs
 	source   conns.Target // where this director copies connections from; Follow writes it
 	progress progress     // whether the kernel knows the connections; Poll writes it

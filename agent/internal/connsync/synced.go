@@ -82,6 +82,7 @@ func (s *Sync) hears() bool {
 // Poll checks whether the kernel knows the connections. It must be called every PollInterval.
 func (s *Sync) Poll() (synced bool) {
 	s.noteSituation()
+	s.noteDrift()
 	return s.poll(boottime.Now(), s.hears())
 }
 

@@ -32,8 +32,9 @@ const (
 
 // The flags of a Sender's beat.
 const (
-	flagServes = 1 << iota // its director serves a group
-	flagWorks              // its records reach this Receiver's daemon
+	flagServes  = 1 << iota // its director serves a group
+	flagWorks               // its records reach this Receiver's daemon
+	flagWatched             // it would tell of each record that is lost; releases up to 0.7.0 never say so
 )
 
 // A frame waits in the queue of a link.

@@ -3,8 +3,10 @@ package livesync
 import (
 	"context"
 	"encoding/binary"
+	"slices"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 
@@ -133,10 +135,16 @@ func (s *session) flags(l *link) (flags byte) {
 	if s.serves() {
 		flags |= flagServes
 	}
+	// With other sysctls, the daemon leaves connections out.
+	tuned := !slices.ContainsFunc(s.faults(), func(f fault.Fault) bool { return f.Code == fault.Sysctl })
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if l.path.works(s.origin, time.Now()) {
 		flags |= flagWorks
+	}
+	if tuned && s.ordered && s.origin.watches() {
+		flags |= flagWatched
 	}
 	return flags
 }

@@ -37,6 +37,12 @@ type origin struct {
 // probes reports whether the directors get probes to confirm.
 func (o origin) probes() bool { return o.nudged && o.nudging == nil }
 
+// watches reports whether a lost record leaves a sign: all take the stream, which counts its losses, and probes test the rest
+// of their way.
+func (o origin) watches() bool {
+	return o.transport == ipvs.SyncCluster && o.probes() && o.capturing == nil
+}
+
 // A path is what a Sender knows about the way to one director. It does no I/O and reads no clock.
 type path struct {
 	began   time.Time

@@ -37,6 +37,7 @@ type Receiver struct {
 	mu      sync.Mutex
 	callers map[string]*caller // by id
 	heard   time.Time          // the last message or probe
+	doubted time.Time          // the last sign that a record of any Sender may be lost
 }
 
 // sockets reach one run of the backup daemon.
@@ -95,6 +96,34 @@ func (r *Receiver) Senders() map[string]Peer {
 	return peers
 }
 
+// Trust says what is known about the records of the members with these ids since that time.
+func (r *Receiver) Trust(since time.Time, ids ...string) conns.Trust {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.doubted.Before(since) {
+		return conns.Doubted
+	}
+
+	trust := conns.Watched
+	for _, id := range ids {
+		c := r.callers[id]
+		if c == nil || c.flags.Load()&flagWorks == 0 || c.refusal.Load() != nil {
+			return conns.Doubted
+		}
+		if c.flags.Load()&flagWatched == 0 {
+			trust = conns.Unwatched
+		}
+	}
+	return trust
+}
+
+// doubt notes a sign that a record may be lost.
+func (r *Receiver) doubt() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.doubted = time.Now()
+}
+
 // Linked returns the boot time at which the link from the member with that id has opened, or 0 if it is not open.
 func (r *Receiver) Linked(id string) time.Duration {
 	r.mu.Lock()
@@ -126,6 +155,7 @@ func (r *Receiver) Serve(ctx context.Context, from string, conn net.Conn) {
 	}
 	r.add(from, c)
 	defer r.remove(from, c)
+	defer r.doubt() // no gap tells of the last messages of a link
 	c.note(r.feed(ctx, nil))
 	group.Go(func() error { return c.answer(ctx, w) })
 	group.Go(func() error { return r.receive(ctx, c, w) })
@@ -164,6 +194,7 @@ func (r *Receiver) receive(ctx context.Context, c *caller, w *wire) error {
 		case err != nil:
 			return err
 		case k == kindGap:
+			r.doubt()
 			r.lost()
 		case k == kindTranslations:
 			r.Translations(content)
@@ -174,15 +205,26 @@ func (r *Receiver) receive(ctx context.Context, c *caller, w *wire) error {
 			default: // the link has stalled
 			}
 		case k == kindBeat:
-			if len(content) > 0 {
-				c.flags.Store(uint32(content[0]))
-			}
-			c.note(r.feed(ctx, nil))
+			r.beat(ctx, c, content)
 		case k == kindMessage && len(content) > 0:
 			if err := r.feed(ctx, content); c.note(err) {
+				r.doubt()
 				r.lost()
 			}
 		}
+	}
+}
+
+// beat takes a beat of the Sender, and checks that the daemon runs.
+func (r *Receiver) beat(ctx context.Context, c *caller, content []byte) {
+	var changed uint32
+	if len(content) > 0 {
+		changed = c.flags.Swap(uint32(content[0])) ^ uint32(content[0])
+	}
+
+	refuses := c.note(r.feed(ctx, nil))
+	if refuses || changed&(flagWorks|flagWatched) != 0 {
+		r.doubt()
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -31,6 +32,7 @@ type session struct {
 	serves    func() bool
 	elsewhere func(netip.Addr) bool
 	table     func() ipvs.Table
+	faults    func() []fault.Fault
 	sender    uint16      // in the tokens
 	alarm     quiet.Alarm // wakes run
 	urgent    atomic.Bool // asks for a probe at once
@@ -64,7 +66,7 @@ type capture struct {
 
 func newSession(c Config, o origin, alarm quiet.Alarm) *session {
 	return &session{
-		kernel: c.Kernel, node: c.Node, serves: c.Serves, elsewhere: c.Elsewhere, table: c.Table, origin: o,
+		kernel: c.Kernel, node: c.Node, serves: c.Serves, elsewhere: c.Elsewhere, table: c.Table, faults: c.Faults, origin: o,
 		sender: uint16(rand.Uint32()), alarm: alarm, links: map[string]*link{},
 	}
 }
