@@ -1,0 +1,53 @@
+package connsync
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+func tableOf(t *testing.T, text string) ipvs.Table {
+	t.Helper()
+	s, _ := syncOf(t, text, nil)
+	return s.replica.Merged()
+}
+
+// TestChangesOfTheTableAreSigns: a change that concerns copies is a sign until the kernels have followed it.
+func TestChangesOfTheTableAreSigns(t *testing.T) {
+	const web, server = `service: "tcp://10.9.0.100:80"`, `address: "10.9.0.21:80"`
+	const servers = `destinations: [{` + server + `, forward: masq}]`
+	before := tableOf(t, `services: [{`+web+`, `+servers+`}]`)
+	for text, want := range map[string]bool{
+		`services: [{` + web + `, ` + servers + `}]`:                                            false,
+		`services: [{` + web + `, destinations: [{` + server + `, forward: masq, weight: 7}]}]`: false,
+		`services: [{` + web + `, destinations: [{` + server + `, forward: droute}]}]`:          true,
+		`services: [{` + web + `}]`:                                                             true,
+		`services: [{` + web + `, ` + servers + `, persistence: {timeout: 300}}]`:               true,
+		`services: [{` + web + `, ` + servers + `, snat: auto}]`:                                true,
+		`services: [{` + web + `, ` + servers + `}, {service: "udp://10.9.0.100:53"}]`:          true,
+		`{timeouts: {tcp: 30}, services: [{` + web + `, ` + servers + `}]}`:                     true,
+	} {
+		var s signs
+		now := time.Now()
+		s.noteTable(before, tableOf(t, text), now)
+		if s.since(now.Add(settleTime)) != want || s.since(now.Add(settleTime+1)) {
+			t.Errorf("%s: a sign for %v, want one: %t", text, s.until.Sub(now), want)
+		}
+	}
+}
+
+// TestCountersAreSigns: only a change of a counter is a sign, also one to zero, as after a restart of the daemon.
+func TestCountersAreSigns(t *testing.T) {
+	var s signs
+	now := time.Now()
+	for i, tt := range []struct {
+		value uint64
+		want  bool
+	}{{0, false}, {3, true}, {3, false}, {0, true}} {
+		now = now.Add(time.Second)
+		if changed := s.count(&s.dropped, tt.value, now); changed != tt.want || s.since(now) != tt.want {
+			t.Errorf("step %d: changed: %t, a sign: %t", i, changed, s.since(now))
+		}
+	}
+}
