@@ -78,12 +78,15 @@ bench-packets: build guest ## instructions for each forwarded packet and each ne
 		-bench 'BenchmarkPackets/^($(if $(FENCE),alone|release|$(FENCE)(_.*)?,.*))$$/^($(or $(VIPS),.*))$$/$(PART)' \
 		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 600 --file $(CURDIR)/bin/ipvs-ha $(if $(OLD),--file $(call release,$(OLD))) --' ./e2e
 
-# PART: droute, masq or snat; or kernel or ipvs-ha, for the rows with that sync.
+# PART: the sites droute, masq and snat, or half_open, group or idle. Without keepalived: PART=droute/new. Two loads: PART='(group|idle)'
 bench-connections: override PACE = 0
-bench-connections: build guest ## instructions for a short connection in the kernels and agents of a pair, beside the kernel's sync alone; prints a table
-	IPVS_HA_BENCH_COMMAND='make bench-connections$(call given,PART KERNEL)' IPVS_HA_BENCH_HOST="$(host)" \
-	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkConnections/$(PART)' -benchtime 1x -timeout 1h \
-		-exec '$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 360 $(lab-files) --' ./e2e
+bench-connections: build guest ## instructions of a pair under steady loads, beside keepalived, and what survives its moves; takes OLD; prints a table
+	$(if $(OLD),$(MAKE) $(call release,$(OLD)))
+	$(with-keepalived) && \
+	IPVS_HA_BENCH_COMMAND='make bench-connections$(call given,PART OLD KERNEL)' IPVS_HA_BENCH_HOST="$(host)" $(with-old) \
+	$(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkConnections/$(PART)' -benchtime 1x -timeout 4h \
+		-exec "$(GUEST) --boot nf_conntrack.hashsize=262144 --timeout 1440 $(lab-files) \
+		$(if $(OLD),--file $(call release,$(OLD))) $(keepalived-files) --" ./e2e
 
 # PART: 10000_none, 10000_50s or 100000_50s.
 bench-templates: override PACE = 0

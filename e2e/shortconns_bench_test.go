@@ -4,14 +4,19 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net/netip"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 	"unsafe"
 
+	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/kernel"
 )
 
 // playedServers is the number of real servers of a player. With snat, each has ports for about 64,000 connections.
@@ -21,6 +26,7 @@ const playedServers = 4
 var playedHosts = eachNode(func(n *node) {
 	n.addExit()
 	n.lab.net().Sysctl(n.ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.out.disable_ipv6=1") // only forwarded packets leave by it
+	n.lab.runIn(n.ns, "ip", "route", "add", "100.64.0.0/10", "via", "10.10.0.2")
 })
 
 // playedServer returns the real server with that number.
@@ -28,16 +34,35 @@ func playedServer(i int) netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 10, 0, byte(21 + i)}), floodService.Port())
 }
 
-// playedTable returns the table for a player. Only with snat can it tell which of several servers must answer.
-func playedTable(method string) string {
-	keys, count, servers := "", 1, ""
+// playedServersOf returns the real servers for a method. Only with snat can a player tell which of several must answer.
+func playedServersOf(method string) (servers []netip.AddrPort) {
+	count := 1
 	if method == "snat" {
-		keys, count, method = "snat: auto, ", playedServers, "masq"
+		count = playedServers
 	}
+
 	for i := range count {
-		servers += fmt.Sprintf("{address: '%s', forward: %s}, ", playedServer(i), method)
+		servers = append(servers, playedServer(i))
 	}
-	return fmt.Sprintf("sync: {transport: cluster}\nservices: [{service: 'tcp://%s', scheduler: rr, %sdestinations: [%s]}]\n", floodService, keys, servers)
+	return servers
+}
+
+// playedTable returns the table for a player. More services can be appended.
+func playedTable(method string) string {
+	return "sync: {transport: cluster}\nservices:\n" + serviceWith(method, floodService, playedServersOf(method)...)
+}
+
+// serviceWith returns an item of the key "services". method is droute, masq or snat.
+func serviceWith(method string, service netip.AddrPort, servers ...netip.AddrPort) string {
+	keys, list := "", ""
+	if method == "snat" {
+		keys, method = "snat: auto, ", "masq"
+	}
+
+	for _, server := range servers {
+		list += fmt.Sprintf("{address: '%s', forward: %s}, ", server, method)
+	}
+	return fmt.Sprintf("  - {service: 'tcp://%s', scheduler: rr, %sdestinations: [%s]}\n", service, keys, list)
 }
 
 // A player sends a director the packets of both ends of TCP connections to floodService. Its goroutine must be
@@ -47,6 +72,7 @@ type player struct {
 	b         *testing.B
 	method    string // droute, masq or snat
 	conntrack int    // a netlink socket of the director
+	moving    bool   // the director may not own the VIP, and so may translate nothing
 	opened    int
 	frames    int           // that it has sent
 	spent     time.Duration // processor time of sending them, in which the director's kernel forwards them too
@@ -66,37 +92,60 @@ type playedSegment struct {
 }
 
 func (l *lab) newPlayer(b *testing.B, director *node, method string) *player {
-	p := &player{sender: l.newSender(director), b: b, method: method}
-	l.net().Do(director.ns, func() (err error) {
-		p.conntrack, err = unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_NETFILTER)
-		return err
-	})
-	b.Cleanup(func() { _ = unix.Close(p.conntrack) })
+	p := &player{b: b, method: method}
+	p.turnTo(director)
 	return p
 }
 
-// open plays that many handshakes, each from a new port.
-func (p *player) open(count int) []played {
+// turnTo makes the player send to this director from now on.
+func (p *player) turnTo(director *node) {
+	var socket int
+	director.lab.net().Do(director.ns, func() (err error) {
+		socket, err = unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_NETFILTER)
+		return err
+	})
+	p.b.Cleanup(func() { _ = unix.Close(socket) })
+
+	p.sender = director.lab.newSender(director)
+	p.conntrack = socket
+}
+
+// knock plays that many SYNs, each from a new address.
+func (p *player) knock(count int) []played {
 	const ports = 50_000
 	all := make([]played, count)
 	for i := range all {
-		client := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 10, 0, byte(100 + p.opened/ports)}), uint16(10_000+p.opened%ports))
+		address := netip.AddrFrom4([4]byte{100, 64 + byte(p.opened>>16), byte(p.opened >> 8), byte(p.opened)})
+		client := netip.AddrPortFrom(address, uint16(10_000+p.opened%ports))
 		all[i] = played{client: client, server: playedServer(0), source: client}
 		p.opened++
 	}
+
 	p.play(all, playedSegment{flags: tcpSYN})
+	return all
+}
+
+// open plays that many handshakes. During a move, it returns only the connections that the director has translated.
+func (p *player) open(count int) []played {
+	all := p.knock(count)
 	if p.method == "snat" {
 		for i := range all {
-			for began := time.Now(); !p.translate(&all[i]); time.Sleep(time.Millisecond) { // ksoftirqd may have the SYN
-				if time.Since(began) > time.Second {
-					p.director.lab.logs()
-					p.b.Fatalf("%s has no translation", all[i].client)
-				}
-			}
+			p.awaitTranslation(&all[i])
 		}
+		all = slices.DeleteFunc(all, func(c played) bool { return c.source == c.client })
 	}
+
 	p.play(all, playedSegment{true, tcpSYN | tcpACK, 0, 1, 0}, playedSegment{false, tcpACK, 1, 1, 0})
 	return all
+}
+
+func (p *player) awaitTranslation(c *played) {
+	for began := time.Now(); !p.translate(c) && !p.moving; time.Sleep(time.Millisecond) { // ksoftirqd may have the SYN
+		if time.Since(began) > time.Second {
+			p.director.lab.logs()
+			p.b.Fatalf("%s has no translation", c.client)
+		}
+	}
 }
 
 // finish plays a request, and an answer with which the server closes.
@@ -124,6 +173,10 @@ func (p *player) play(all []played, segments ...playedSegment) {
 			messages = append(messages, message{Msghdr: unix.Msghdr{Iov: vector, Iovlen: 1}})
 		}
 	}
+	if len(messages) == 0 {
+		return
+	}
+
 	var before, after unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &before)
 	n, _, errno := unix.RawSyscall6(unix.SYS_SENDMMSG, uintptr(p.socket), uintptr(unsafe.Pointer(&messages[0])), uintptr(len(messages)), 0, 0, 0)
@@ -178,9 +231,59 @@ func (p *player) translate(c *played) (found bool) {
 	if err != nil {
 		p.b.Fatal(err)
 	}
+	if binary.NativeEndian.Uint16(answer[4:]) == unix.NLMSG_ERROR {
+		return false
+	}
+
 	// The entry begins with the same tuple. That of the answers follows, and has the same layout.
 	reply := answer[unix.NLMSG_HDRLEN+nl.SizeofNfgenmsg+tuple.Len():]
 	c.server = netip.AddrPortFrom(netip.AddrFrom4([4]byte(reply[12:])), binary.BigEndian.Uint16(reply[40:]))
 	c.source = netip.AddrPortFrom(netip.AddrFrom4([4]byte(reply[20:])), binary.BigEndian.Uint16(reply[48:]))
-	return binary.NativeEndian.Uint16(answer[4:]) != unix.NLMSG_ERROR
+	return true
+}
+
+// playersShare is like sendersShare, for a connection among that many that are played together.
+func (l *lab) playersShare(b *testing.B, method string, together int) time.Duration {
+	p := l.newPlayer(b, l.nodes[0], strings.Replace(method, "snat", "masq", 1))
+	p.to[5] ^= 1
+	var times []time.Duration
+	for range bursts {
+		p.spent = 0
+		p.finish(p.open(together))
+		times = append(times, p.spent)
+		time.Sleep(time.Millisecond)
+	}
+	return percentile(times, 0.5) / time.Duration(together)
+}
+
+// check fails unless each frame has left the director, and the standby has each connection: work that is left out is cheap.
+func (p *player) check(standby *node) {
+	l, k := standby.lab, standby.kernel()
+	l.awaitWithin(10*time.Second, "complete work", func() error {
+		forwarded, copies := p.forwarded(), p.entries(k)
+		if p.method == "snat" {
+			copies = min(copies, standby.tracked())
+		}
+		return unless(forwarded >= p.frames && copies == p.opened, "%d of %d frames forwarded, %d of %d connections copied", forwarded, p.frames, copies, p.opened)
+	})
+}
+
+// forwarded returns how many frames have left the director.
+func (p *player) forwarded() (frames int) {
+	p.director.lab.net().Change(p.director.ns, "out", func(link netlink.Link) error {
+		frames = int(link.Attrs().Statistics.TxPackets)
+		return nil
+	})
+	return frames
+}
+
+// entries returns how many played connections a kernel has, in any state.
+func (p *player) entries(k *kernel.Client) (count int) {
+	destinations, err := k.Destinations(p.b.Context(), ipvs.ServiceAt(ipvs.TCP, floodService))
+	must(p.b, err)
+
+	for _, d := range destinations {
+		count += int(d.ActiveConnections + d.InactiveConnections)
+	}
+	return count
 }

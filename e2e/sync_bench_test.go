@@ -262,16 +262,17 @@ func (s *sender) churn(rate int, lasts time.Duration) {
 
 // busyShare returns the share of the guest's only processor that all hosts, kernel included, use during do.
 func busyShare(b *testing.B, do func()) float64 {
-	// The scheduler counts the nanoseconds for which tasks have run. /proc/stat has only hundredths of a second.
-	read := func() (ns float64) {
-		_, line, _ := strings.Cut(fileText(b, "/proc/schedstat"), "\ncpu0 ")
-		ns, err := strconv.ParseFloat(strings.Fields(line)[6], 64)
-		must(b, err)
-		return ns
-	}
-	began, before := time.Now(), read()
+	began, before := time.Now(), tasksTime(b)
 	do()
-	return (read() - before) / float64(time.Since(began))
+	return float64(tasksTime(b)-before) / float64(time.Since(began))
+}
+
+// tasksTime returns for how long tasks have run on the guest's only processor. /proc/stat has only hundredths of a second.
+func tasksTime(b *testing.B) time.Duration {
+	_, line, _ := strings.Cut(fileText(b, "/proc/schedstat"), "\ncpu0 ")
+	ns, err := strconv.ParseInt(strings.Fields(line)[6], 10, 64)
+	must(b, err)
+	return time.Duration(ns)
 }
 
 // benchSyncCPU measures the same directors with one setting after the other.

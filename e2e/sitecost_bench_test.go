@@ -1,0 +1,139 @@
+package e2e_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// A steadyCost has millions of instructions a second.
+type steadyCost struct {
+	all            float64 // both directors, with their kernels
+	owner, standby float64 // their agents, or the processes of keepalived
+	backup         float64 // the kernel's backup daemons
+}
+
+// A siteReading has the processor times behind a steadyCost. In this guest, a nanosecond is an instruction.
+type siteReading struct {
+	at                          time.Time
+	all, owner, standby, backup time.Duration
+}
+
+// average lets the site settle, and returns its cost over whole rounds of comparisons that last a minute or more.
+func (s *site) average(settling time.Duration) steadyCost {
+	const (
+		longest = 30 * time.Minute
+		// The standby's status tells afterwards when a round began. It is asked rarely, because that costs it work too.
+		asking = 20 // readings
+	)
+	shortest := time.Minute
+	if s.load.group != "" && s.loaded { // no status shows the rounds of a group, so the time must hold several
+		shortest = 10 * time.Minute
+	}
+	s.keepUp(settling)
+
+	backup := kernelThreads(s.b, "ipvs-b:")
+	readings := []siteReading{s.read(backup)}
+	first := -1
+	for time.Since(readings[0].at) < longest {
+		for range asking {
+			s.keepUp(time.Second)
+			readings = append(readings, s.read(backup))
+		}
+
+		last := s.lastBeforeRound(readings)
+		if first < 0 {
+			first = last
+		} else if last > first && readings[last].at.Sub(readings[first].at) >= shortest {
+			return s.costBetween(readings[first], readings[last])
+		}
+	}
+
+	s.logs()
+	s.b.Fatalf("%s has completed no two comparisons in %v", s.standby.name, longest)
+	return steadyCost{}
+}
+
+// lastBeforeRound returns the index of the last reading before the latest complete comparison, or -1. Without known
+// rounds, any reading will do.
+func (s *site) lastBeforeRound(readings []siteReading) int {
+	if s.keepalived != nil || s.load.group != "" {
+		return len(readings) - 1
+	}
+
+	const margin = time.Second // the age in the status is not exact
+	asked := time.Now()
+	status, err := s.standby.sees(s.standby)
+	must(s.b, err)
+	c := status.Connections
+	if c == nil || c.KnownMS == 0 {
+		return -1
+	}
+
+	began := asked.Add(-time.Duration(c.KnownMS)*time.Millisecond - margin)
+	later, _ := slices.BinarySearchFunc(readings, began, func(r siteReading, t time.Time) int { return r.at.Compare(t) })
+	return later - 1
+}
+
+func (s *site) costBetween(from, to siteReading) steadyCost {
+	span := to.at.Sub(from.at)
+	rate := func(used time.Duration) float64 { return float64(used) / 1e6 / span.Seconds() }
+	cost := steadyCost{rate(to.all - from.all), rate(to.owner - from.owner), rate(to.standby - from.standby), rate(to.backup - from.backup)}
+	s.b.Logf("over %v: all %.1f, agents %.1f and %.1f", span.Round(time.Second), cost.all, cost.owner, cost.standby)
+	return cost
+}
+
+// read counts all that the guest does, so that timers and the kernel's workers are included, and subtracts the benchmark's
+// own work. The owner's kernel forwards a frame in the player's system call, so only the player's share of that is its own.
+func (s *site) read(backup func() time.Duration) siteReading {
+	var self unix.Timespec
+	must(s.b, unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &self))
+	own := time.Duration(self.Nano()) - s.player.spent + time.Duration(s.player.frames)*s.share
+
+	return siteReading{time.Now(), busyTime(s.b) - own, s.active.processorTime(), s.standby.processorTime(), backup()}
+}
+
+// busyTime returns for how long the guest's only processor has not slept. Unlike tasksTime, that includes
+// the interrupts of an idle processor.
+func busyTime(b *testing.B) time.Duration {
+	timers := fileText(b, "/proc/timer_list")
+	if !strings.Contains(timers, ".idle_sleeptime") { // Linux 7.2, whose /proc/uptime counts some idle time twice
+		return tasksTime(b)
+	}
+
+	field := func(name string) (value time.Duration) {
+		_, rest, _ := strings.Cut(timers, name)
+		_, err := fmt.Sscan(strings.TrimLeft(rest, " :"), &value)
+		must(b, err)
+		return value
+	}
+	return field("now at") - field(".idle_sleeptime") - field(".iowait_sleeptime")
+}
+
+// kernelThreads returns a clock of the processor time of the threads whose names have one of these beginnings.
+func kernelThreads(b *testing.B, names ...string) func() time.Duration {
+	files, err := filepath.Glob("/proc/[0-9]*/comm")
+	must(b, err)
+	files = slices.DeleteFunc(files, func(file string) bool {
+		name, _ := os.ReadFile(file) // the process may have ended
+		return !slices.ContainsFunc(names, func(n string) bool { return strings.HasPrefix(string(name), n) })
+	})
+	if len(files) < len(names) {
+		b.Fatalf("of the threads %q, there are only %q", names, files)
+	}
+	return func() (sum time.Duration) {
+		for _, file := range files {
+			var used time.Duration
+			_, err := fmt.Sscan(fileText(b, filepath.Dir(file)+"/schedstat"), &used)
+			must(b, err)
+			sum += used
+		}
+		return sum
+	}
+}
