@@ -103,10 +103,15 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	counter, _ := k.ipvs.(traffic.Counter)
 	b.order = serverorder.Exchange{Node: node, Role: current, Table: r.Merged, Kernel: counter}
 	b.inherited = inherited.Reader{Kernel: counter}
+	rules := k.rules(natrules.Config{
+		DataDir: cfg.DataDir, Sysctls: cfg.Reconcile.Sysctls, Logger: log.With("part", "reconcile"),
+		HalfOpen: func() int { return b.connections.HalfOpen() },
+		Enlarged: func(cause string) { e.Add(api.Event{Kind: events.ConntrackEnlarged, Cause: cause}) },
+	})
 	b.loop, err = reconcile.New(reconcile.Config{
 		Kernel:        k.ipvs,
 		Sysctls:       k.sysctls(cfg),
-		Rules:         k.rules(cfg, log.With("part", "reconcile")),
+		Rules:         rules,
 		DataDir:       cfg.DataDir,
 		Exclusive:     cfg.Ownership == configs.Exclusive,
 		DriftInterval: cfg.Reconcile.Interval,
@@ -206,6 +211,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	b.explainer = why.New(why.Config{
 		Name: cfg.Node, Replica: r, Role: current, Path: b.path, Checker: b.checker, Others: b.others,
 		Counter: counter, OnHost: k.onHost(), Faults: b.director.Faults, Groups: b.director.Groups, Timeouts: k.ipvs.Timeouts,
+		HalfOpen: b.connections.HalfOpen,
 	})
 	return b, nil
 }

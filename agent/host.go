@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/ingress"
@@ -63,11 +62,11 @@ func (k hostKernel) sysctls(cfg configs.Config) reconcile.Sysctls {
 }
 
 // rules returns the keeper of this host's rules for source NAT and port lists, or nil if the kernel is a fake.
-func (k hostKernel) rules(cfg configs.Config, log *slog.Logger) reconcile.Rules {
+func (k hostKernel) rules(c natrules.Config) reconcile.Rules {
 	if !k.onHost() {
 		return nil
 	}
-	return natrules.New(natrules.Config{DataDir: cfg.DataDir, Sysctls: cfg.Reconcile.Sysctls, Logger: log})
+	return natrules.New(c)
 }
 
 // onHost reports whether openKernel has opened this host's kernel.

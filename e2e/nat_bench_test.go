@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/api"
 	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
 )
 
@@ -35,6 +36,11 @@ func BenchmarkNAT(b *testing.B) {
 		b.Run("masquerade", func(b *testing.B) { benchKeepalivedNAT(b, &f, "masquerade", "masquerade") })
 		b.Run("snat", func(b *testing.B) { benchKeepalivedNAT(b, &f, "snat ip to "+pairVIP, "snat ip6 to "+pairVIP6) })
 	})
+	b.Run("crowd", func(b *testing.B) {
+		for _, load := range crowdLoads {
+			b.Run(load.name, func(b *testing.B) { benchNATCrowd(b, &f, load) })
+		}
+	})
 	b.Run("rate", func(b *testing.B) {
 		span, err := time.ParseDuration(os.Getenv("IPVS_HA_MINUTES") + "m")
 		if err != nil {
@@ -54,10 +60,14 @@ func BenchmarkNAT(b *testing.B) {
 	})
 }
 
-// benchKeepalivedNAT gives keepalived the services of natPortTable, and its hosts these statements of nftables.
 func benchKeepalivedNAT(b *testing.B, f *figureTable, rule, rule6 string) {
 	s := newLab(b, keepalivedPair, sourceNAT)
-	k := s.keepalived
+	s.measureNATLoss(b, f, "keepalived, `"+rule+"`", s.startKeepalivedNAT(rule, rule6))
+}
+
+// startKeepalivedNAT gives keepalived the services of natPortTable, and its hosts these statements of nftables.
+func (l *lab) startKeepalivedNAT(rule, rule6 string) (owner *node) {
+	k := l.keepalived
 	k.more, k.services = pairVIP6+"/128\n", ""
 	for family := range 2 {
 		for _, protocol := range []string{"TCP", "UDP"} {
@@ -65,7 +75,7 @@ func benchKeepalivedNAT(b *testing.B, f *figureTable, rule, rule6 string) {
 				natAddress(family, 100), protocol, natAddress(family, 21), natAddress(family, 22))
 		}
 	}
-	s.ports = s.ports[:1]
+	l.ports = l.ports[:1]
 	for _, n := range k.nodes {
 		k.net().Sysctl(n.ns, "net.ipv4.vs.conntrack=1")
 		k.runIn(n.ns, "nft", fmt.Sprintf(`table inet own { chain postrouting { type nat hook postrouting priority srcnat
@@ -73,8 +83,65 @@ func benchKeepalivedNAT(b *testing.B, f *figureTable, rule, rule6 string) {
 			ct original ip6 daddr %s %s; }; }`, pairVIP, rule, pairVIP6, rule6))
 	}
 	k.start()
-	s.awaitTranslated()
-	s.measureNATLoss(b, f, "keepalived, `"+rule+"`", k.owner())
+	l.awaitTranslated()
+	return k.owner()
+}
+
+// A crowdLoad is too much for a conntrack table that cannot grow, or for the ports of two servers.
+type crowdLoad struct {
+	name          string
+	entries       int
+	clients, syns int // a second
+	lasts         time.Duration
+}
+
+var crowdLoads = []crowdLoad{
+	{"closed", 2048, 30, 0, 100 * time.Second}, // like 960 a second with 65,536 entries
+	{"slow flood", 2048, 30, 100, 40 * time.Second},
+	{"fast flood", 2048, 30, 2000, 20 * time.Second},
+	{"ports", 262_144, 10, 3000, 50 * time.Second},
+}
+
+// benchNATCrowd counts the clients that keepalived with masquerade and snat serve. Then the VIPs move twice.
+func benchNATCrowd(b *testing.B, f *figureTable, load crowdLoad) {
+	row := fmt.Sprintf("%d clients and %d lone SYNs a second, with %d conntrack entries", load.clients, load.syns, load.entries)
+	measure := func(b *testing.B, s *lab, name string) int64 {
+		if load.syns > 0 {
+			s.sendSYNs(load.syns)
+		}
+		c := s.visit(s.lasting(load.lasts), load.clients)
+		f.add(b, row, name, "%s", c)
+		return c.served.Load()
+	}
+
+	var peer int64
+	b.Run("keepalived", func(b *testing.B) {
+		s := newLab(b, keepalivedPair, sourceNAT)
+		s.sizeConntrack(load.entries)
+		s.startKeepalivedNAT("masquerade", "masquerade")
+		peer = measure(b, s, "keepalived, `masquerade`")
+	})
+
+	b.Run("ipvs-ha", func(b *testing.B) {
+		slacken(b)
+		s := newLab(b, aPair, sourceNAT, slowly)
+		s.ports = s.ports[:1]
+		s.sizeConntrack(load.entries)
+		owner := s.startWith(crowdTable)
+		held := s.openFlows(48)
+		if served := measure(b, s, "ipvs-ha, a pair"); served*100 < peer*99 {
+			missed(b, "snat must serve 99 %% of the clients that keepalived serves")
+		}
+		status, _ := owner.ha("status")
+		b.Logf("the agents have used %s and %s\n%s", owner.processorTime(), s.others(owner)[0].processorTime(), status)
+
+		go s.visit(b.Context(), load.clients)
+		heir := s.others(owner)[0]
+		heir.mustHA("transfer", heir.name)
+		s.mustWork("transfer", held)
+		s.awaitOwners(api.DefaultGroup)
+		s.cutPower(heir, held)
+	})
 }
 
 // measureNATLoss cuts the link of the active director when flows have had enough packets and time for any sync daemon.

@@ -309,14 +309,19 @@ func (n *node) translated() (count int) {
 // limitConntrack sets nf_conntrack_max, which applies to each host of a guest, until restore is called or the test ends.
 func (l *lab) limitConntrack(entries int) (restore func()) {
 	l.t.Helper()
+	return l.setGlobally("net/netfilter/nf_conntrack_max", entries)
+}
+
+// setGlobally does the same for any sysctl that all hosts share.
+func (l *lab) setGlobally(path string, value int) (restore func()) {
+	l.t.Helper()
 	testenv.Need(l.t, testenv.Guest)
-	const path = "net/netfilter/nf_conntrack_max"
 	set := func(value any) { // only the first namespace may
 		l.run("busybox", "nsenter", "-t", "1", "-n", "sh", "-c", fmt.Sprintf("echo %v >/proc/sys/%s", value, path))
 	}
 	before := l.nodes[0].setting(path)
 	restore = func() { set(before) }
 	l.t.Cleanup(restore)
-	set(entries)
+	set(value)
 	return restore
 }

@@ -24,7 +24,11 @@ const (
 	Renew
 	// Remove deletes a translation. An entry of the same client with another server or port stays.
 	Remove
+	// Evict is Remove, but the entry stays unless it is still [Translation.Spare].
+	Evict
 )
+
+func (a Action) removes() bool { return a == Remove || a == Evict }
 
 // A Hint spares a Change the look-up of its entry, which costs as much as the change itself.
 type Hint uint8
@@ -58,6 +62,7 @@ type step struct {
 type holder struct {
 	id                  uint32 // 0 = not known
 	found, same, yields bool
+	spare               bool
 	ahead               bool // the change is late, and would set its state back
 }
 
@@ -144,7 +149,7 @@ func (t *Table) look(steps []*step) error {
 		if s.Hint == Present {
 			s.holders[0] = holder{found: true, same: true}
 		}
-		if s.Hint == Present || s.Hint == Absent && s.Action != Remove {
+		if s.Hint == Present || s.Hint == Absent && !s.Action.removes() {
 			continue
 		}
 		if t.out.about(msgGet, 0, uint32(2*i), s.request()); s.tries > 0 {
@@ -157,6 +162,7 @@ func (t *Table) look(steps []*step) error {
 			other, ok := e.translation(body)
 			s.holders[tag%2] = holder{
 				id: e.id, found: true, same: ok && other.request() == s.request() && other.reply() == s.reply(),
+				spare:  other.Spare(),
 				yields: s.Action != Offer || !ok || other.Closed() && !s.Closed(),
 				ahead:  other.CopyState() > s.CopyState() && (other.Used || s.Action == Offer && s.HalfClosed()),
 			}
@@ -170,7 +176,9 @@ func (t *Table) look(steps []*step) error {
 func (t *Table) write(index uint32, s *step) {
 	ofClient, ofServer := s.holders[0], s.holders[1]
 	switch {
-	case s.Action == Remove && !ofClient.same, s.Action == Offer && !ofClient.same && (ofClient.stays() || ofServer.stays()):
+	case s.Action.removes() && !ofClient.same, s.Action == Evict && !ofClient.spare:
+		return
+	case s.Action == Offer && !ofClient.same && (ofClient.stays() || ofServer.stays()):
 		return
 	case ofClient.same && (s.Action == Offer || s.Action == Force):
 		if s.Written = !ofClient.ahead; s.Written {
@@ -187,11 +195,13 @@ func (t *Table) write(index uint32, s *step) {
 		t.out.delete(2*index+1, s.reply(), ofServer.id)
 	}
 	switch {
-	case s.Action == Remove:
+	case s.Action.removes():
+	case s.Spare() && t.spareRoom <= 0 && !ofClient.same: // a handshake that completes gets another record
 	case t.room <= 0 && !ofClient.same:
 		s.Err = ErrFull
 	default:
 		t.room--
+		t.spareRoom--
 		s.creates, s.Written = true, true
 		t.out.create(2*index, &s.Translation)
 	}

@@ -20,6 +20,8 @@ const (
 	// fullAt is the share of nf_conntrack_max, in percent, up to which Apply fills the table. The host's own connections,
 	// such as those of the cluster, need the rest.
 	fullAt = 95
+	// spareAt is the same for closed and half-open connections. Beyond it, Apply leaves them out without an error.
+	spareAt = 85
 	// recount is the number of new entries after which Apply counts again.
 	recount = 256
 	// answerBuffer is the room for the answers about MaxChanges, in bytes.
@@ -31,9 +33,10 @@ type Table struct {
 	netns  int
 	mu     sync.Mutex
 	socket *socket
-	room   int // for new entries, until the next count
 	out    requests
 	steps  [MaxChanges]step
+
+	room, spareRoom int // for new entries, until the next count
 }
 
 // Open returns the Table of the network namespace with that descriptor; 0 = that of the caller. Its first use loads
@@ -69,16 +72,21 @@ func (t *Table) count() (entries, limit int, err error) {
 
 // measure counts again, unless there is room for so many entries.
 func (t *Table) measure(wanted int) error {
-	if t.room >= wanted {
+	if t.spareRoom >= wanted {
 		return nil
 	}
 	entries, limit, err := t.count()
 	if err != nil {
 		return err
 	}
-	if t.room = recount; limit > 0 {
-		t.room = int(min(recount, int64(limit)*fullAt/100-int64(entries)))
+
+	below := func(percent int64) int {
+		if limit == 0 {
+			return recount
+		}
+		return int(min(recount, int64(limit)*percent/100-int64(entries)))
 	}
+	t.room, t.spareRoom = below(fullAt), below(spareAt)
 	return nil
 }
 

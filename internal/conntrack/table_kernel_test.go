@@ -255,9 +255,16 @@ func TestKernelFullTable(t *testing.T) {
 			t.Errorf("%d of %d entries, want %d", entries, limit, want)
 		}
 	}
+	fill(room*spareAt/100, func(one Translation) error {
+		one.Protocol, one.State = unix.IPPROTO_TCP, nl.TCP_CONNTRACK_TIME_WAIT
+		must(t, table.Put(one, true))
+		return nil
+	})
+	must(t, table.Each(table.Remove))
+	next = 0
 	fill(room*fullAt/100, func(one Translation) error { return table.Put(one, true) })
-	fill(room, func(one Translation) error { table.room = 1; return table.Put(one, true) })
-	table.room = 0
+	fill(room, func(one Translation) error { table.room, table.spareRoom = 1, 1; return table.Put(one, true) })
+	table.room, table.spareRoom = 0, 0
 	successor := flow(1)
 	successor.Client = port(successor.Client, 1000)
 	err = table.Put(successor, true)
@@ -265,6 +272,26 @@ func TestKernelFullTable(t *testing.T) {
 		t.Errorf("%d entries are left, want all but the former client of a port: %v", len(left), err)
 	}
 	must(t, table.Put(flow(2), true))
+}
+
+// TestKernelEvictsOnlySpareEntries: a handshake may be complete by the time that its entry is to go.
+func TestKernelEvictsOnlySpareEntries(t *testing.T) {
+	table := isolated(t)
+	const established, closeWait, timeWait = 3, 5, 7
+	for _, c := range []struct {
+		state          uint8
+		assured, stays bool
+	}{{established, false, false}, {timeWait, true, false}, {closeWait, true, true}, {established, true, true}} {
+		one := samples()[0]
+		one.Protocol = unix.IPPROTO_TCP
+		listed := one
+		listed.Assured = false
+		one.State, one.Assured = c.state, c.assured
+		must(t, errors.Join(table.applyOne(one, Renew), table.applyOne(listed, Evict)))
+		if left := all(t, table); len(left) == 1 != c.stays {
+			t.Errorf("%+v: %+v is left", c, left)
+		}
+	}
 }
 
 // TestKernelReopensClosedCopies: a SYN from the same port replaces the copy of a closed connection, as it does an original.

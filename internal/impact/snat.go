@@ -32,7 +32,7 @@ func sourceOf(s *ipvs.Service) netip.Addr {
 func hostWide(old, next ipvs.Table) (list []api.Warning) {
 	if next.UsesSNAT() && !old.UsesSNAT() {
 		list = append(list, api.Warning{Code: HostWide, Message: "with the first snat service, each director turns on connection tracking, which makes all packets cost more, " +
-			"and sets net.ipv4.vs.conntrack and conntrack's sysctls for TCP windows and timeouts; see docs/reference/snat.md"})
+			"and sets net.ipv4.vs.conntrack and conntrack's sysctls for TCP windows and timeouts, and enlarges conntrack's table when it gets crowded; see docs/reference/snat.md"})
 		list = append(list, besideSNAT(next)...)
 	}
 	if next.UsesSNATPool() && !old.UsesSNATPool() {

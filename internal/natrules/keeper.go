@@ -27,6 +27,11 @@ type Config struct {
 	DataDir string // for the notes of the sysctls
 	Sysctls bool   // the Keeper may change them
 	Logger  *slog.Logger
+
+	// HalfOpen returns the number of half-open translations. Enlarged is told why the conntrack table has grown. Both must be
+	// quick, and may be nil.
+	HalfOpen func() int
+	Enlarged func(cause string)
 }
 
 // A Keeper maintains the rules and sysctls in the network namespace of the calling thread, for one goroutine: the converge
@@ -42,6 +47,7 @@ type Keeper struct {
 	trimmed  bool      // since the table has changed
 	refusing time.Time // when new connections were last refused; zero: they are not
 	flooded  bool      // the kernel has just dropped some beyond the allowance
+	outgrown bool      // conntrack has been crowded at its own size, and stays large while the table has SNAT
 
 	due       notify.Ping
 	timer     *time.Timer // nil while nothing needs a check
@@ -53,6 +59,13 @@ type Keeper struct {
 
 // New returns a Keeper. It does not touch the host.
 func New(c Config) *Keeper {
+	if c.HalfOpen == nil {
+		c.HalfOpen = func() int { return 0 }
+	}
+	if c.Enlarged == nil {
+		c.Enlarged = func(string) {}
+	}
+
 	return &Keeper{
 		cfg: c, notes: sysctlnote.Notes{Sysctls: hostSysctls{}, Dir: c.DataDir}, count: conntrack.Count, due: notify.NewPing(),
 		rules: writer{exempt: natsets.Tally{Limit: maxExempt, Exemptions: true}},
@@ -72,6 +85,7 @@ func (k *Keeper) Extend(t ipvs.Table, timeouts ipvs.Timeouts) {
 	retune := t.UsesSNAT() != k.rules.table.UsesSNAT() || t.UsesSNATPool() != k.rules.table.UsesSNATPool() || timeouts != k.timeouts
 	beginsSNAT := t.UsesSNAT() && !k.rules.table.UsesSNAT()
 	k.rules.follow(t)
+	k.outgrown = k.outgrown && t.UsesSNAT()
 	k.timeouts, k.trimmed = timeouts, k.trimmed && !k.used && !k.needsRules()
 	if !k.needsRules() {
 		k.rulesErr, k.lacking = nil, tuning{}
@@ -95,7 +109,7 @@ func (k *Keeper) tune() (changed []string) {
 		k.lacking = tuning{}
 		return nil
 	}
-	needed, _ := settings(k.rules.table, k.timeouts)
+	needed, _ := settings(k.rules.table, k.timeouts, k.outgrown)
 	return k.lacking.tune(k.notes, needed, k.cfg.Sysctls)
 }
 
@@ -104,7 +118,10 @@ func (k *Keeper) restore() {
 	if !k.cfg.Sysctls {
 		return
 	}
-	_, others := settings(k.rules.table, k.timeouts)
+
+	// An earlier process, or a pool, may have enlarged the table.
+	k.outgrown = k.outgrown || k.rules.table.UsesSNAT() && outgrown(k.notes)
+	_, others := settings(k.rules.table, k.timeouts, k.outgrown)
 	var changed []string
 	if changed, k.restoreErr = restore(k.notes, others); len(changed) > 0 {
 		k.cfg.Logger.Info("restored the sysctls that snat had needed", "sysctls", changed)
@@ -204,7 +221,7 @@ func Remove(dataDir string) error {
 	} else if len(services) > 0 {
 		_, err = conntrack.DeleteTranslations(func(t conntrack.Translation) bool { return services.Cover(t.Protocol, t.Service) })
 	}
-	_, all := settings(ipvs.Table{}, ipvs.Timeouts{})
+	_, all := settings(ipvs.Table{}, ipvs.Timeouts{}, false)
 	_, failed := restore(sysctlnote.Notes{Sysctls: hostSysctls{}, Dir: dataDir}, all) // last, when the entries are fewest
 	if errors.Is(failed, errCrowded) {
 		failed = fmt.Errorf("%w; try again when they have expired", failed)

@@ -15,9 +15,10 @@ import (
 )
 
 // Shares of nf_conntrack_max, in percent. A full table drops the host's own new connections too, such as those of health
-// checks and of the cluster. So services with SNAT leave them the rest.
+// checks and of the cluster. So services with SNAT leave them the rest. Half-open entries count as room, because the kernel
+// gives them up for a new connection.
 const (
-	crowded = 60 // the count is read more often
+	crowded = 60 // the table grows, or else the count is read more often
 	full    = 90
 	ceiling = 95 // for a flood between two counts
 )
@@ -26,7 +27,8 @@ func reaches(entries, limit, percent int) bool {
 	return limit > 0 && int64(entries)*100 >= int64(limit)*int64(percent)
 }
 
-// Refuses reports whether services with SNAT refuse new connections when conntrack has so many entries, and that limit.
+// Refuses reports whether services with SNAT refuse new connections when conntrack has that limit, and so many entries that are
+// not half-open.
 func Refuses(entries, limit int) bool { return reaches(entries, limit, full) }
 
 // fullFor is how long the kernel refuses new connections without hearing from the agent again.
@@ -57,9 +59,14 @@ func (k *Keeper) keepRoom() error {
 		return err
 	}
 	if limit == 0 { // the count of an empty table comes without its size
-		size, _ := k.notes.Sysctl(maxEntries) // if this fails, the count after the first entry has it
-		limit, _ = strconv.Atoi(size)
+		limit = k.size() // if this fails, the count after the first entry has it
 	}
+	if reaches(entries, limit, crowded) && !k.outgrown {
+		limit = k.enlarge(limit)
+	}
+
+	halfOpen := min(k.cfg.HalfOpen(), entries)
+	entries -= halfOpen
 	if reaches(entries, limit, crowded) {
 		k.timer.Reset(interval / 10)
 	}
@@ -73,12 +80,40 @@ func (k *Keeper) keepRoom() error {
 	}
 	flooded, unknown := k.rules.flooded()
 	k.flooded = flooded
-	return errors.Join(err, unknown, k.rules.allow(entries, limit))
+	return errors.Join(err, unknown, k.rules.allow(entries, halfOpen, limit))
+}
+
+// size returns nf_conntrack_max, or 0.
+func (k *Keeper) size() int {
+	text, _ := k.notes.Sysctl(maxEntries)
+	size, _ := strconv.Atoi(text)
+	return size
+}
+
+// enlarge tries to give the conntrack table the size that it has with a pool, and returns its size afterwards.
+func (k *Keeper) enlarge(before int) int {
+	k.outgrown = true
+	changed := k.tune()
+	if len(changed) == 0 {
+		return before
+	}
+
+	k.cfg.Logger.Info("set sysctls for snat", "sysctls", changed)
+	after := k.size()
+	if after <= before {
+		return before
+	}
+
+	k.cfg.Enlarged(fmt.Sprintf("the conntrack table was %d %% full, so %s was raised from %d to %d for snat", crowded, maxEntries, before, after))
+	return after
 }
 
 // An allowance is the token bucket for the new connections of one family. The kernel enforces it, because a flood
 // can fill the table between two counts. The zero value limits nothing.
-type allowance struct{ burst, perSecond int }
+type allowance struct {
+	burst, perSecond int
+	onlyUDP          bool
+}
 
 // allowanceFor returns the largest allowance with which these families stay below ceiling until the next count.
 func allowanceFor(entries, limit, families int) allowance {
@@ -88,9 +123,9 @@ func allowanceFor(entries, limit, families int) allowance {
 	room := int(int64(limit)*ceiling/100) - entries
 	half := max(room/max(families, 1)/2, 2)
 	if reaches(entries, limit, crowded) {
-		return allowance{half, 4 * half} // the next count may be a little late
+		return allowance{burst: half, perSecond: 4 * half} // the next count may be a little late
 	}
-	return allowance{half, half}
+	return allowance{burst: half, perSecond: half}
 }
 
 // follow returns a, unless it is above most or far below. The margin keeps the ruleset from changing with each count.
@@ -98,7 +133,7 @@ func (a allowance) follow(most allowance) allowance {
 	if a.burst <= most.burst && a.perSecond <= most.perSecond && a.perSecond > most.perSecond/3*2 && a.burst > most.burst/3*2 {
 		return a
 	}
-	return allowance{most.burst - most.burst/8, most.perSecond - most.perSecond/8}
+	return allowance{burst: most.burst - most.burst/8, perSecond: most.perSecond - most.perSecond/8}
 }
 
 // admitChain drops the new connections beyond an allowance. It comes after the host's firewall and IPVS, so that
@@ -109,7 +144,12 @@ func (f *family) admitChain(a allowance) nft.Chain {
 	}
 	over := &expr.Limit{Type: expr.LimitTypePkts, Over: true, Rate: uint64(a.perSecond), Unit: expr.LimitTimeSecond, Burst: uint32(a.burst)}
 	note := &expr.Dynset{SrcRegKey: nft.Register, SetName: f.flooded.Name, Operation: unix.NFT_DYNSET_OP_UPDATE}
-	return f.chain("admit", one(rule{over}, load(transport), rule{note}, nft.Drop))
+
+	var limited rule
+	if a.onlyUDP {
+		limited = transport.is(unix.IPPROTO_UDP)
+	}
+	return f.chain("admit", one(limited, rule{over}, load(transport), rule{note}, nft.Drop))
 }
 
 // flooded reports whether the allowance has been exceeded in the last seconds.
@@ -126,7 +166,7 @@ func (w *writer) flooded() (bool, error) {
 }
 
 // allow adapts the allowance to a count of conntrack.
-func (w *writer) allow(entries, limit int) error {
+func (w *writer) allow(entries, halfOpen, limit int) error {
 	var translating []*family
 	for f, s := range w.shapes {
 		if s.has(f.snat) {
@@ -134,6 +174,9 @@ func (w *writer) allow(entries, limit int) error {
 		}
 	}
 	next := w.allowance.follow(allowanceFor(entries, limit, len(translating)))
+
+	// A flood of SYNs is about to use the allowance up, which would drop real clients with it.
+	next.onlyUDP = halfOpen > next.burst/2 && limit > 0
 	if next == w.allowance || len(translating) == 0 {
 		return nil
 	}

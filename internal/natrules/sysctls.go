@@ -65,12 +65,11 @@ func snatSettings(t ipvs.Timeouts) []setting {
 	}
 }
 
-// poolSettings are the further sysctls for a pool of source addresses.
-var poolSettings = []setting{
-	{ofConntrack + "tcp_timeout_time_wait", atMost(65), true}, // a server keeps the port for 60 s
-	{hashLength, forMemory, true},
-	{maxEntries, forMemory, true},
-}
+// sizeSettings are the further sysctls for a pool of source addresses, and for a conntrack table that has been crowded.
+var sizeSettings = []setting{{hashLength, forMemory, true}, {maxEntries, forMemory, true}}
+
+// poolSettings are those that only a pool needs. A server keeps the port of a closed connection for 60 s.
+var poolSettings = []setting{{ofConntrack + "tcp_timeout_time_wait", atMost(65), true}}
 
 func forMemory(own int) int {
 	if own == 0 { // no limit
@@ -96,13 +95,16 @@ func entriesFor(memory uint64) int {
 	return int(min(memory/16/entryBytes, most)) / perPage * perPage
 }
 
-// settings returns the sysctls that a table needs, and the others.
-func settings(t ipvs.Table, timeouts ipvs.Timeouts) (needed, others []setting) {
-	all, n := slices.Concat(snatSettings(timeouts), poolSettings), 0
-	if t.UsesSNATPool() {
+// settings returns the sysctls that a table needs, and the others. outgrown means that conntrack has been crowded.
+func settings(t ipvs.Table, timeouts ipvs.Timeouts, outgrown bool) (needed, others []setting) {
+	all, n := slices.Concat(snatSettings(timeouts), sizeSettings, poolSettings), 0
+	switch {
+	case t.UsesSNATPool():
 		n = len(all)
-	} else if t.UsesSNAT() {
+	case t.UsesSNAT() && outgrown:
 		n = len(all) - len(poolSettings)
+	case t.UsesSNAT():
+		n = len(all) - len(poolSettings) - len(sizeSettings)
 	}
 	return all[:n], all[n:]
 }

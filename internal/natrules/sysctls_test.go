@@ -36,18 +36,20 @@ func TestKernelPoolSysctls(t *testing.T) {
 	k := newKeeper(t, dir, host)
 	k.apply(t, tableOf(examples[0]))
 	host.expect(t, "one address", "tcp_timeout_close_wait", "120", "tcp_timeout_unacknowledged", "900", "tcp_timeout_max_retrans", "900", "tcp_timeout_time_wait", "120", "max", "1000")
-	for _, next := range []string{examples[0], examples[5]} {
+	for _, c := range []struct{ count, want string }{{"100", "1000"}, {"950", size}} {
 		k.apply(t, tableOf(pooled))
 		host.expect(t, "a pool", "tcp_timeout_time_wait", "65", "max", size, "buckets", size)
-		host.values["count"] = "950"
-		k.Extend(tableOf(next), timeouts)
-		k.Trim()
-		host.expect(t, "many entries", "tcp_timeout_time_wait", "120", "max", size, "buckets", size)
-		k.expectNote(t, "stays raised")
-		host.values["count"] = "100"
-		k.Check()
-		host.expect(t, "few entries", "max", "1000", "buckets", "1000")
+		host.values["count"] = c.count
+		k.apply(t, tableOf(examples[0]))
+		host.expect(t, "one address again", "tcp_timeout_time_wait", "120", "max", c.want, "buckets", c.want)
 	}
+	k.Extend(tableOf(examples[5]), timeouts)
+	k.Trim()
+	host.expect(t, "many entries", "max", size, "buckets", size)
+	k.expectNote(t, "stays raised")
+	host.values["count"] = "100"
+	k.Check()
+	host.expect(t, "few entries", "max", "1000", "buckets", "1000")
 	host.expect(t, "no snat", "tcp_timeout_unacknowledged", "300", "tcp_timeout_max_retrans", "300")
 	if notes := must(os.ReadDir(dir)); len(notes) > 0 || k.used {
 		t.Errorf("left: %v, checks: %t", notes, k.used)
@@ -55,6 +57,65 @@ func TestKernelPoolSysctls(t *testing.T) {
 	maps.Copy(host.values, map[string]string{"tcp_timeout_time_wait": "1", "max": "0", "buckets": "33554432"})
 	k.apply(t, tableOf(pooled))
 	host.expect(t, "the operator's values", "tcp_timeout_time_wait", "1", "max", "0", "buckets", "33554432")
+}
+
+func TestKernelCrowdedTableGrows(t *testing.T) {
+	isolate(t)
+	dir, host, size := t.TempDir(), defaultSysctls(), strconv.Itoa(entriesFor(memory()))
+	var events []string
+	start := func() *Keeper {
+		k := newKeeper(t, dir, host)
+		k.cfg.Enlarged = func(cause string) { events = append(events, cause) }
+		k.count = func() (int, int, error) { return must(strconv.Atoi(host.values["count"])), k.size(), nil }
+		k.apply(t, tableOf(examples[0]))
+		return k
+	}
+
+	host.values["count"] = "0"
+	k := start()
+	for _, c := range []struct{ count, want string }{{"599", "1000"}, {"600", size}, {"10", size}, {"900", size}} {
+		host.values["count"] = c.count
+		if repaired, _ := k.Check(); repaired > 0 || len(k.allFaults()) > 0 {
+			t.Errorf("%s entries: %d repairs, %+v", c.count, repaired, k.allFaults())
+		}
+		host.expect(t, c.count+" entries", "max", c.want, "buckets", c.want, "tcp_timeout_time_wait", "120")
+	}
+
+	k = start()
+	host.expect(t, "a restart", "max", size)
+	if len(events) != 1 || !strings.Contains(events[0], "from 1000 to "+size) {
+		t.Errorf("events: %q", events)
+	}
+
+	host.values["count"] = "10"
+	k.apply(t, tableOf(examples[5]))
+	k.apply(t, tableOf(examples[0]))
+	host.expect(t, "snat anew", "max", "1000")
+
+	host.readOnly, host.values["count"] = true, "600"
+	k.Check()
+	k.expectNote(t, "nf_conntrack_max="+size)
+}
+
+// The kernel evicts half-open entries, so they neither shut the services nor limit TCP.
+func TestKernelHalfOpenEntriesAreRoom(t *testing.T) {
+	isolate(t)
+	host := defaultSysctls()
+	k := newKeeper(t, t.TempDir(), host)
+	k.apply(t, tableOf(examples[0]))
+	k.count = func() (int, int, error) { return 1000, 1000, nil }
+	host.readOnly = true
+	for _, c := range []struct {
+		halfOpen         int
+		refuses, onlyUDP bool
+	}{{0, true, false}, {100, true, true}, {101, false, true}, {700, false, true}, {1, true, false}} {
+		k.cfg.HalfOpen = func() int { return c.halfOpen }
+		k.Check()
+		refuses, admit := len(must(k.rules.keys(family4.full))) > 0, shell(t, "nft list chain ip ipvs-ha-nat admit")
+		if refuses != c.refuses || strings.Contains(admit, "udp limit") != c.onlyUDP || k.rules.verify() != nil {
+			t.Errorf("%+v: refuses: %t; %s", c, refuses, admit)
+		}
+	}
 }
 
 // The host has what release 0.4.0 asked for, and nothing else.

@@ -70,6 +70,9 @@ func (s *Sync) flushTranslations(ctx context.Context, next string) bool {
 	return !s.replica.Merged().UsesSNAT() || s.translations.Drain(ctx) && s.sender.Confirm(ctx, next)
 }
 
+// HalfOpen returns the number of this kernel's half-open translations, which a full conntrack table gives up by itself.
+func (s *Sync) HalfOpen() int { return s.translations.HalfOpen() }
+
 // Notices returns the functions that report the faults of s. Each returns nil if there is none.
 func (s *Sync) Notices() []func() *fault.Fault {
 	return []func() *fault.Fault{s.Fault, s.unrenewed.Load, s.translations.SyncFault, s.translations.PortsFault}

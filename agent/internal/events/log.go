@@ -68,6 +68,9 @@ const (
 	// LevelRaised is recorded by the node that raises the feature level, if that rules out a downgrade.
 	LevelRaised = "level-raised"
 
+	// ConntrackEnlarged is recorded by a director whose conntrack table has become too small for source NAT.
+	ConntrackEnlarged = "conntrack-enlarged"
+
 	Recovered  = "recovered"  // this half of a pair has left its dead peer behind
 	Superseded = "superseded" // this node is that peer
 )

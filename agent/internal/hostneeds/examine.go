@@ -17,6 +17,8 @@ type Examiner struct {
 	Host   Host
 	Config configs.Config
 	Others []netip.Addr // of the other directors
+
+	HalfOpen func() int // counts the half-open translations of source NAT; nil = none
 }
 
 // Examine returns one result for each need. It knows neither what this director owns nor what the others have, so a lack

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/needs"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -191,6 +192,22 @@ func TestExamine(t *testing.T) {
 		}
 		if strings.TrimSpace(states) != tt.state || !strings.Contains(words, tt.words) {
 			t.Errorf("%s: %q, %q; want %q, %q", name, states, words, tt.state, tt.words)
+		}
+	}
+}
+
+func TestHalfOpenEntriesAreRoom(t *testing.T) {
+	list := needs.Of(table(t, "services: [{service: 'tcp://10.9.0.100:80', snat: auto, destinations: [10.9.0.21]}]"))
+	for halfOpen, want := range map[int]fault.Code{10: fault.ConntrackRefuses, 20: fault.ConntrackFull, 21: ""} {
+		e, _ := newExaminer("ipv4/conf/eth0/forwarding=1 netfilter/nf_conntrack_max=100 netfilter/nf_conntrack_count=100")
+		e.HalfOpen = func() int { return halfOpen }
+
+		var got fault.Code
+		for _, r := range e.Examine(list) {
+			got += r.Code
+		}
+		if got != want {
+			t.Errorf("with %d half-open entries: %q, want %q", halfOpen, got, want)
 		}
 	}
 }

@@ -79,6 +79,9 @@ func (l *look) conntrack(n needs.Need) needs.Result {
 	entries, _ := strconv.Atoi(l.sysctl("net/netfilter/nf_conntrack_count"))
 	limit, _ := strconv.Atoi(l.sysctl("net/netfilter/nf_conntrack_max"))
 	reaches := func(percent int64) bool { return limit > 0 && int64(entries)*100 >= int64(limit)*percent }
+	if reaches(crowded) && n.SNAT && l.HalfOpen != nil { // the kernel gives them up for new connections
+		entries -= l.HalfOpen()
+	}
 	if !reaches(crowded) {
 		return met
 	}

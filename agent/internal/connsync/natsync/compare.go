@@ -60,6 +60,7 @@ type round struct {
 	touched  map[key]bool // the tuples about which the stream has said something newer than the owner's list; Keeper.mu guards it
 	capacity int          // in entries
 	partial  bool         // it has left out closed connections of this kernel
+	crowded  bool         // this kernel may have evicted spare entries that the owner still has
 }
 
 // overrun reports whether the stream has changed both tuples of more entries than two full tables have.
@@ -98,7 +99,11 @@ func (k *Keeper) Write(ctx context.Context, w io.Writer, ids slot.Set) error {
 	held := k.holding(ids)
 	_, _ = out.Write(binary.BigEndian.AppendUint64(nil, uint64(held))) // Flush returns the error
 	if held&v.translating() != 0 {
+		flood := k.handshakes.flood(k.now())
 		_, err := k.each(ctx, v, held, func(t conntrack.Translation) error {
+			if flood && t.HalfOpen() {
+				return nil
+			}
 			_, err := out.Write(conntrack.Record{Translation: t, Owner: true}.Append(out.AvailableBuffer()))
 			return err
 		})
@@ -127,31 +132,25 @@ func (k *Keeper) each(ctx context.Context, v *view, ids slot.Set, f func(conntra
 		return false, err
 	}
 	closed := 0
-	c, err := walk(ctx, kernel, v, func(t conntrack.Translation, ours bool) error {
+	c, err := walk(ctx, kernel, v, func(t conntrack.Translation, ours bool) (bool, error) {
 		if !ours || !ids.Has(v.slot(t)) {
-			return nil
+			return true, nil
 		}
 		if t.Closed() {
 			if closed++; closed > k.maxClosed {
-				return nil
+				return true, nil
 			}
 		}
-		return f(t)
+		return true, f(t)
 	})
 	if err == nil {
-		k.counted.Store(&c)
+		k.counted.Store(c)
 	}
 	return closed > k.maxClosed, err
 }
 
 // capacity returns the number of entries for which a comparison has room: all that this kernel could hold.
-func (k *Keeper) capacity() int {
-	var entries, limit int
-	if kernel, err := k.opened(); err == nil { // the pass reports a failure
-		entries, limit, _ = kernel.Count()
-	}
-	return max(minCapacity, limit, 2*entries)
-}
+func (f fill) capacity() int { return max(minCapacity, f.limit, 2*f.entries) }
 
 // Pause returns the longest time between two comparisons of a slot: only they keep a copy from expiring.
 func (k *Keeper) Pause() time.Duration {
@@ -176,7 +175,8 @@ func (k *Keeper) Compare(ctx context.Context, owner string, ids slot.Set, fetch 
 	if ids &= v.translating(); ids == 0 {
 		return nil
 	}
-	r := &round{touched: map[key]bool{}, capacity: k.capacity()}
+	f, _ := k.count() // the pass reports a failure
+	r := &round{touched: map[key]bool{}, capacity: f.capacity(), crowded: f.reaches(watchAt)}
 	k.mu.Lock()
 	k.rounds[r] = true
 	k.mu.Unlock()
@@ -254,9 +254,10 @@ func (k *Keeper) repair(ctx context.Context, v *view, ids slot.Set, r *round, ow
 		// A former owner's sequence numbers are stale. If the connection returned, conntrack would miss its ACKs and resets.
 		// Those of the next owner are in use.
 		action := conntrack.Force
+		unwanted := t.Closed() && r.partial || t.Spare() && r.crowded
 		if s.used && !t.Closed() && !k.arrives(v, id) {
 			action = conntrack.Renew
-		} else if found && !s.lags(t) || !found && t.Closed() && r.partial {
+		} else if found && !s.lags(t) || !found && unwanted {
 			return nil
 		}
 		switch request, reply := tuples(t); {

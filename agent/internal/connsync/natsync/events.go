@@ -106,7 +106,7 @@ func (k *Keeper) during(until *atomic.Int64) bool { return k.now() < time.Durati
 // which keeps the order: no other entry has had its tuples in between. places is only for reuse.
 func (k *Keeper) records(events []conntrack.Event, places map[key]int) (records []byte) {
 	clear(places)
-	v := k.view.Load()
+	v, now := k.view.Load(), k.now()
 	held := k.holding(v.translating())
 	for _, e := range events {
 		if !v.has(e.Translation) {
@@ -114,6 +114,12 @@ func (k *Keeper) records(events []conntrack.Event, places map[key]int) (records 
 		}
 		if e.New {
 			k.meter.count(target{e.Protocol, e.Server})
+		}
+		if k.handshakes.note(e, now) {
+			k.wake.Send()
+		}
+		if e.HalfOpen() && k.handshakes.flood(now) {
+			continue
 		}
 		r, tell := k.handle(e, held.Has(v.slot(e.Translation)))
 		if !tell {

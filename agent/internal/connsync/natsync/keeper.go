@@ -3,8 +3,10 @@
 //
 // The package has no transport and no schedule of its own:
 //   - events.go turns this kernel's changes into records, which livesync streams;
+//   - handshakes.go notices floods of SYNs;
 //   - take.go decides what another director's record may change;
 //   - compare.go repairs the differences to an owner, in each round of a conns.Follower;
+//   - pass.go counts the entries, and evicts those that room.go gives up;
 //   - usage.go measures the limits, and reports the faults;
 //   - demand.go says how many source addresses the traffic needs.
 //
@@ -54,18 +56,19 @@ type Config struct {
 // A Keeper is the only writer of this kernel's copies of translations. It opens no socket while the table has no source
 // NAT. It is safe for concurrent use.
 type Keeper struct {
-	cfg       Config
-	now       func() time.Duration
-	gather    time.Duration
-	maxClosed int
-	view      atomic.Pointer[view] // Set writes it
-	wake      notify.Ping          // the view has changed
-	due       atomic.Uint64        // a slot.Set: see Due
-	report    atomic.Pointer[report]
-	counted   atomic.Pointer[census] // by a comparison, until Run takes it
-	meter     meter
-	events    atomic.Pointer[listener] // nil = none; Run writes it
-	slots     [slot.Count]copies
+	cfg        Config
+	now        func() time.Duration
+	gather     time.Duration
+	maxClosed  int
+	view       atomic.Pointer[view] // Set writes it
+	wake       notify.Ping          // the view has changed
+	due        atomic.Uint64        // a slot.Set: see Due
+	report     atomic.Pointer[report]
+	counted    atomic.Pointer[census] // by a comparison, until Run takes it
+	handshakes handshakes
+	meter      meter
+	events     atomic.Pointer[listener] // nil = none; Run writes it
+	slots      [slot.Count]copies
 
 	leaving, arriving atomic.Int64 // until when a planned move from or to this host may last, since boot
 	moves             notify.Ping  // one has begun
@@ -190,17 +193,17 @@ func (k *Keeper) Missed() {
 // Due returns the slots that should be compared soon.
 func (k *Keeper) Due() slot.Set { return slot.Set(k.due.Load()) & k.view.Load().translating() }
 
-// Run sends this kernel's changes, measures the limits, and deletes the translations of services that have lost source
-// NAT, until ctx ends. All other entries then stay. It returns nil.
+// Run sends this kernel's changes, measures the limits, makes room, and deletes the translations of services that have
+// lost source NAT, until ctx ends. All other entries then stay. It returns nil.
 func (k *Keeper) Run(ctx context.Context) error {
 	defer k.close()
 	tended := k.view.Load().services // all its translations may still be in the kernel
-	var next, took time.Duration
+	var r room
 	for ctx.Err() == nil {
-		v, now := k.view.Load(), k.now()
+		v := k.view.Load()
 		if !v.table.UsesSNAT() && !tended.table.UsesSNAT() {
 			k.close()
-			next = 0
+			r = room{}
 			select {
 			case <-ctx.Done():
 			case <-k.wake:
@@ -208,25 +211,32 @@ func (k *Keeper) Run(ctx context.Context) error {
 			continue
 		}
 		k.resume(v.slots.InUse())
-		if counted := k.counted.Swap(nil); now >= next || counted != nil {
-			var c census
-			if counted != nil && tended == v.services {
-				c = *counted
-			}
+
+		// The census of a comparison spares a pass, unless that would also have to delete entries.
+		f, _ := k.count() // tend reports a failure
+		changed, counted := tended != v.services, k.counted.Swap(nil)
+		if changed || f.reaches(evictAt) || r.lacksPorts(f) {
+			counted = nil
+		}
+
+		if r.due(f, k.now(), changed) || counted != nil {
 			deaf := k.listen()
-			r, err := k.tend(ctx, v, tended, c)
-			if c == nil {
-				took = k.now() - now
-			}
-			if r.failure = errors.Join(err, deaf); err == nil {
+			result, err := k.tend(ctx, v, tended, &r, f, counted)
+			if err == nil {
 				tended = v.services
 			}
-			k.report.Store(&r)
-			if next = now + tendPause(took); !tended.table.UsesSNAT() && !v.table.UsesSNAT() {
+			result.failure = errors.Join(err, deaf)
+			k.report.Store(&result)
+			if !tended.table.UsesSNAT() && !v.table.UsesSNAT() {
 				continue
 			}
 		}
-		k.wake.Sleep(ctx, quiet.UntilBeat(time.Second))
+
+		pause := time.Second
+		if f.reaches(watchAt) {
+			pause = watchPause
+		}
+		k.wake.Sleep(ctx, quiet.UntilBeat(pause))
 	}
 	return nil
 }
@@ -263,6 +273,7 @@ func (k *Keeper) close() {
 		<-l.ended
 	}
 	k.report.Store(nil)
+	k.handshakes.halfOpen.Store(0)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.kernel != nil {

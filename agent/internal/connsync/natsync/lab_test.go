@@ -122,7 +122,7 @@ func (l limited) Apply(changes []conntrack.Change) {
 		return
 	}
 	for i, c := range changes {
-		if entries, limit, _ := l.Count(); entries >= limit && c.Action != conntrack.Remove {
+		if entries, limit, _ := l.Count(); entries >= limit && c.Action != conntrack.Remove && c.Action != conntrack.Evict {
 			changes[i].Err = conntrack.ErrFull
 		} else {
 			l.Table.Apply(changes[i : i+1])

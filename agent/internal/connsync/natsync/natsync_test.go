@@ -210,7 +210,7 @@ func TestKernelRefusalIsAFault(t *testing.T) {
 func TestKernelUsage(t *testing.T) {
 	d1, _, d3 := newLab(t)
 	d1.open(tcp(1, 2001), closed(tcp(2, 2002)), udp(3, 2003), udp(4, 2004), udp(5, 2005))
-	for _, limit := range []int{7, 6} {
+	for _, limit := range []int{70, 60} {
 		d3.limit.Store(int64(limit))
 		d3.pass()
 		want := api.SNATStatus{Translations: 5, Ports: 3, PortLimit: 64512, Protocol: "udp", Source: "10.9.0.100", Server: "10.9.0.21:80", Entries: 5, EntryLimit: limit}

@@ -124,8 +124,8 @@ func TestKernelComparesAtAnyRate(t *testing.T) {
 		d3.skip(moveTime)
 	}
 	d3.has("after two rounds", append(list, tcp(1, 2001))...)
-	if d3.limit.Store(50_000_000); d3.capacity() != 50_000_000 {
-		t.Errorf("room for %d entries", d3.capacity())
+	if room := (fill{limit: 50_000_000}).capacity(); room != 50_000_000 {
+		t.Errorf("room for %d entries", room)
 	}
 }
 
@@ -180,7 +180,8 @@ func TestAddressesNeeded(t *testing.T) {
 		for range rateTime / time.Second {
 			k.records(slices.Repeat([]conntrack.Event{{Translation: one, New: true}, {Translation: one}}, c.rate), map[key]int{})
 		}
-		r := census{{target{one.Protocol, server}, source(1)}: {60_000, c.open}}.report(k.view.Load(), k.meter.rates(rateTime))
+		counted := census{pools: map[pool]*ports{{target{one.Protocol, server}, source(1)}: {60_000, c.open}}}
+		r := counted.report(k.view.Load(), fill{}, k.meter.rates(rateTime))
 		k.report.Store(&r)
 		want := api.SNATDemand{Protocol: "tcp", Server: server.String(), Rate: c.rate, Open: c.open, Addresses: c.want}
 		if remedy := k.PortsFault().Remedy; r.status.Demand != want || strings.Contains(remedy, "needs 27 source") != (c.want == 27) {

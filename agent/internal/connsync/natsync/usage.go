@@ -8,9 +8,6 @@ import (
 	"math"
 	"net/netip"
 	"strings"
-	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
@@ -18,12 +15,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
-
-// tendPause returns the time between two passes over the kernel's table that take so long. At its limit, the
-// comparisons make all passes.
-func tendPause(took time.Duration) time.Duration {
-	return min(max(2*time.Second, 50*took), maxPause*3/2)
-}
 
 // A report is the result of a pass. It is immutable.
 type report struct {
@@ -43,68 +34,11 @@ func (p pool) compare(o pool) int {
 	return cmp.Or(cmp.Compare(p.protocol, o.protocol), p.source.Compare(o.source), p.server.Compare(o.server))
 }
 
-// A census is the ports that a pass has found in use.
-type census map[pool]struct{ all, open int }
-
-// walk passes over the kernel's table, and tells f whether each translation belongs to v. On the way it counts the ports,
-// and assures the UDP flows whose event was lost.
-func walk(ctx context.Context, kernel Kernel, v *view, f func(t conntrack.Translation, ours bool) error) (census, error) {
-	c := census{}
-	return c, kernel.Each(func(t conntrack.Translation) error {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		if !v.has(t) {
-			return f(t, false)
-		}
-		p := pool{target{t.Protocol, t.Server}, t.Source.Addr()}
-		n := c[p]
-		if n.all++; !t.Closed() {
-			n.open++
-		}
-		if c[p] = n; t.Protocol == unix.IPPROTO_UDP && !t.Assured {
-			if err := kernel.Assure(t); err != nil {
-				return err
-			}
-		}
-		return f(t, true)
-	})
-}
-
-// tend measures the limits. Without the census of a comparison it makes a pass, which also deletes the translations that
-// only the services in before have.
-func (k *Keeper) tend(ctx context.Context, v *view, before *services, c census) (r report, err error) {
-	kernel, err := k.opened()
-	if err != nil {
-		return r, err
-	}
-	if local, err := k.cfg.Local(); err == nil { // otherwise the last ones do
-		k.mu.Lock()
-		k.local = local
-		k.mu.Unlock()
-	}
-	if c == nil {
-		c, err = walk(ctx, kernel, v, func(t conntrack.Translation, ours bool) error {
-			if !ours && before.has(t) && !k.view.Load().has(t) {
-				return kernel.Remove(t)
-			}
-			return nil
-		})
-	}
-	if r = c.report(v, k.meter.rates(k.now())); err == nil {
-		r.status.Entries, r.status.EntryLimit, err = kernel.Count()
-	}
-	if err != nil {
-		return report{}, fmt.Errorf("read the conntrack table: %w", err)
-	}
-	return r, nil
-}
-
 // report finds the fullest pool, and the server that needs the most source addresses.
-func (c census) report(v *view, rates map[target]float64) report {
-	s, open := &api.SNATStatus{PortLimit: conntrack.SourcePorts}, map[target]int{}
+func (c *census) report(v *view, f fill, rates map[target]float64) report {
+	s, open := &api.SNATStatus{PortLimit: conntrack.SourcePorts, Entries: f.entries, EntryLimit: f.limit}, map[target]int{}
 	var fullest, busiest pool
-	for p, n := range c {
+	for p, n := range c.pools {
 		s.Translations += n.all
 		open[p.target] += n.open
 		if n.all > s.Ports || n.all == s.Ports && p.compare(fullest) < 0 {
@@ -115,7 +49,7 @@ func (c census) report(v *view, rates map[target]float64) report {
 		s.Protocol, s.Source, s.Server = ipvs.Protocol(fullest.protocol).String(), fullest.source.String(), fullest.server.String()
 	}
 	demand, most := func(p pool) float64 { return v.demand(p.protocol, open[p.target], rates[p.target]) }, 0.0
-	for p := range c {
+	for p := range c.pools {
 		if d := demand(p); v.held.Has(v.slots.Home(p.source)) && (d > most || d == most && p.compare(busiest) < 0) {
 			busiest, most = p, d
 		}

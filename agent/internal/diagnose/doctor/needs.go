@@ -8,6 +8,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/hostneeds"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/needs"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
@@ -29,7 +30,9 @@ func (e *exam) lacks() map[string]findings {
 
 	var linux hostneeds.Linux
 	defer linux.Close()
-	results := hostneeds.Examiner{Host: &linux, Config: *cmp.Or(e.cfg, &configs.Config{}), Others: e.otherDirectors()}.Examine(list)
+	results := hostneeds.Examiner{
+		Host: &linux, Config: *cmp.Or(e.cfg, &configs.Config{}), Others: e.otherDirectors(), HalfOpen: conntrack.CountHalfOpen,
+	}.Examine(list)
 
 	areas := map[string]findings{}
 	for i, r := range results {

@@ -52,6 +52,7 @@ type Config struct {
 	Groups  func() []api.GroupStatus // the anycast groups
 
 	Timeouts func(context.Context) (ipvs.Timeouts, error) // of this host's kernel
+	HalfOpen func() int                                   // translations of source NAT
 }
 
 // An Explainer answers the question on a director.
@@ -132,7 +133,7 @@ func (e *Explainer) Own(ctx context.Context, query api.WhyQuery) (Opinion, error
 		d := diagnosis{
 			now: time.Now(), node: e.cfg.Name, client: query.Client, key: keys[n], asked: *cmp.Or(query.Service, &keys[n]),
 			table: state.Effective().Merged(), drains: state.Effective().Drains(), history: state.History(),
-			flows: known[keys[n]], partial: err != nil, others: others, sysctls: readSysctls(query.Client),
+			flows: known[keys[n]], partial: err != nil, others: others, sysctls: readSysctls(query.Client, e.cfg.HalfOpen()),
 		}
 		o.Flows = append(o.Flows, len(d.flows))
 		group.Go(func() error {
@@ -268,7 +269,7 @@ func (e *Explainer) flowsOf(ctx context.Context, t ipvs.Table, client netip.Addr
 }
 
 // readSysctls reads the settings of this host that affect a client's connections.
-func readSysctls(client netip.Addr) sysctls {
+func readSysctls(client netip.Addr, halfOpen int) sysctls {
 	forwards, _ := host.Sysctl(forwarding.Path(ipvs.FamilyOf(client)))
 	ends, _ := host.Sysctl("net/ipv4/vs/expire_nodest_conn") // a sysctl that this host lacks is off
 	leaves, _ := host.Sysctl("net/ipv4/vs/expire_quiescent_template")
@@ -278,6 +279,6 @@ func readSysctls(client netip.Addr) sysctls {
 		return n
 	}
 	return sysctls{
-		endsDeleted: ends == "1", leavesZero: leaves == "1", forwards: forwards != "0", refuses: natrules.Refuses(number("count"), number("max")),
+		endsDeleted: ends == "1", leavesZero: leaves == "1", forwards: forwards != "0", refuses: natrules.Refuses(number("count")-halfOpen, number("max")),
 	}
 }

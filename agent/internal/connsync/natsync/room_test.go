@@ -1,0 +1,166 @@
+package natsync
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/conntrack"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+)
+
+func halfOpen(t conntrack.Translation, left uint32) conntrack.Translation {
+	t.Assured, t.Timeout = false, left
+	return t
+}
+
+func censusOf(count int, one conntrack.Translation) *census {
+	c := &census{pools: map[pool]*ports{}}
+	for range count {
+		c.add(one)
+	}
+	return c
+}
+
+func TestWhenAPassIsDue(t *testing.T) {
+	const took, limit = 100 * time.Millisecond, 1_000_000
+	open, waiting := tcp(1, 2001), halfOpen(tcp(1, 2001), 120)
+	for name, c := range map[string]struct {
+		last          *census
+		before, after int // entries
+		halfOpen      int
+		changed       bool
+		want          time.Duration
+	}{
+		"at rest":                {censusOf(10, open), 10, 700_000, 0, false, atRest * took},
+		"other services":         {censusOf(10, open), 10, 10, 0, true, whenCrowded * took},
+		"the table fills":        {censusOf(10, open), 660_000, 780_000, 0, false, afterGrowth * took},
+		"it stays crowded":       {censusOf(10, open), 800_000, 810_000, 0, false, whenCrowded * took},
+		"few handshakes":         {censusOf(10, open), 10, 19_999, 19_999, false, atRest * took},
+		"a flood takes the rest": {censusOf(40_000, open), 40_000, 40_000, 9000, false, afterGrowth * took},
+		"clients use the ports":  {censusOf(60_000, open), 60_000, 600_000, 0, false, atRest * took},
+		"a flood has the ports":  {censusOf(60_000, waiting), 60_000, 60_000, 60_000, false, whenCrowded * took},
+		"many handshakes":        {censusOf(10, open), 10, 20_000, 20_000, false, whenCrowded * took},
+	} {
+		r, now := room{took: took}, fill{entries: c.after, limit: limit, halfOpen: c.halfOpen}
+		r.passed(c.last, fill{entries: c.before, limit: limit}, time.Hour)
+		if r.due(now, time.Hour+c.want-1, c.changed) || !r.due(now, time.Hour+c.want, c.changed) {
+			t.Errorf("%s: want a pass after %s", name, c.want)
+		}
+	}
+}
+
+func TestWhatAPassEvicts(t *testing.T) {
+	last := censusOf(0, tcp(1, 2001))
+	for left := range last.closed {
+		last.closed[left] = 5
+	}
+	var r room
+	r.passed(last, fill{entries: 660, limit: 1000}, time.Hour)
+
+	for name, c := range map[string]struct {
+		now  fill
+		want eviction
+	}{
+		"room":           {fill{entries: 779, limit: 1000}, eviction{}},
+		"no limit":       {fill{entries: 1 << 30}, eviction{}},
+		"few ports":      {fill{entries: 100, limit: 1000, halfOpen: usablePorts}, eviction{halfOpen: true}},
+		"the oldest":     {fill{entries: 780, limit: 1000}, eviction{halfOpen: true, closed: 120, within: 23}},
+		"too few of any": {fill{entries: 10_000, limit: 10_000}, eviction{halfOpen: true, closed: 3400, within: math.MaxUint32}},
+	} {
+		if got := r.plan(c.now, time.Hour+10*time.Second); got != c.want {
+			t.Errorf("%s: %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
+// TestKernelMakesRoom: each director gives up the oldest closed entries, and the owner keeps the young handshakes.
+func TestKernelMakesRoom(t *testing.T) {
+	d1, _, d3 := newLab(t)
+	ending := tcp(3, 2003)
+	ending.State, ending.Timeout = 5, 900
+	kept := []conntrack.Translation{tcp(1, 2001), udp(2, 2002), ending, closed(tcp(4, 2004)), closed(tcp(5, 2005)), closed(tcp(6, 2006))}
+	young, stuck := halfOpen(tcp(7, 2007), 1000), halfOpen(tcp(8, 2008), 100)
+	d1.open(append(kept, young, stuck)...)
+	for i := range 4 {
+		old := closed(tcp(10+i, 2010+i))
+		old.Timeout = 110
+		d1.open(old)
+	}
+
+	for _, d := range []*director{d1, d3} {
+		d.table = tableWith(t, vip, groupVIP)
+		d.hold(d.view.Load().held)
+		last := d.report.Load()
+		await(t, "a census", func() bool {
+			d.skip(time.Second)
+			d.wake.Send()
+			return d.report.Load() != last && d.Status().Translations == 12
+		})
+		d.limit.Store(10)
+		await(t, "room", func() bool { d.skip(100 * time.Millisecond); d.wake.Send(); return d.Status().Translations <= 7 })
+	}
+	d1.has("the owner", append(kept, young)...)
+	d3.has("a standby", kept...)
+	if d1.HalfOpen() != 1 {
+		t.Errorf("%d half-open entries", d1.HalfOpen())
+	}
+
+	must(t, d3.compare(d1, ordinary))
+	d3.has("after a comparison", kept...)
+	d1.open(tcp(7, 2007))
+	d3.has("after the handshake", append(kept, tcp(7, 2007))...)
+}
+
+func TestAFloodStaysOnOneHost(t *testing.T) {
+	now := time.Hour
+	k := New(Config{Holds: func(slot.ID) bool { return true }, Hurry: func() {}})
+	k.now = func() time.Duration { return now }
+	k.Set(tableWith(t, vip), slots, ordinary)
+	syn, ack := conntrack.Event{Translation: halfOpen(tcp(1, 2001), 120), New: true}, conntrack.Event{Translation: tcp(1, 2001)}
+	told := func(times int, events ...conntrack.Event) (count int) {
+		for range times {
+			for _, e := range events {
+				count += min(len(k.records([]conntrack.Event{e}, map[key]int{})), 1)
+			}
+		}
+		return count
+	}
+
+	if n := told(3*floodSize, syn, ack); n != 6*floodSize {
+		t.Errorf("of real clients, %d records are told", n)
+	}
+	if n := told(10*floodSize, syn); n != floodSize {
+		t.Errorf("of a flood, %d records are told", n)
+	}
+	if n := told(10, syn, ack); n != 10 {
+		t.Errorf("of ten clients amid it, %d records are told", n)
+	}
+	if now += (floodSize + 1) * floodPace; told(1, syn) != 1 {
+		t.Error("the flood has no end")
+	}
+}
+
+func TestEventsCountTheHandshakes(t *testing.T) {
+	k := New(Config{})
+	open, waiting := tcp(1, 2001), halfOpen(tcp(1, 2001), 120)
+	for i, c := range []struct {
+		event conntrack.Event
+		want  int
+	}{
+		{conntrack.Event{Translation: waiting, New: true}, 1},
+		{conntrack.Event{Translation: waiting, New: true}, 2},
+		{conntrack.Event{Translation: waiting, New: true}, 3},
+		{conntrack.Event{Translation: udp(2, 2002), New: true}, 3},
+		{conntrack.Event{Translation: udp(2, 2002), Gone: true}, 3},
+		{conntrack.Event{Translation: open}, 2},
+		{conntrack.Event{Translation: closed(open)}, 2},
+		{conntrack.Event{Translation: open, Gone: true}, 2},
+		{conntrack.Event{Translation: waiting, Gone: true}, 1},
+		{conntrack.Event{Translation: closed(waiting), Gone: true}, 0},
+	} {
+		if k.handshakes.note(c.event, 0); k.HalfOpen() != c.want {
+			t.Fatalf("after event %d: %d are half-open, want %d", i, k.HalfOpen(), c.want)
+		}
+	}
+}
