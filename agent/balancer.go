@@ -105,8 +105,8 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	b.inherited = inherited.Reader{Kernel: counter}
 	rules := k.rules(natrules.Config{
 		DataDir: cfg.DataDir, Sysctls: cfg.Reconcile.Sysctls, Logger: log.With("part", "reconcile"),
-		HalfOpen: func() int { return b.connections.HalfOpen() },
-		Enlarged: func(cause string) { e.Add(api.Event{Kind: events.ConntrackEnlarged, Cause: cause}) },
+		Evictable: func() int { return b.connections.Evictable() },
+		Enlarged:  func(cause string) { e.Add(api.Event{Kind: events.ConntrackEnlarged, Cause: cause}) },
 	})
 	b.loop, err = reconcile.New(reconcile.Config{
 		Kernel:        k.ipvs,
@@ -211,7 +211,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	b.explainer = why.New(why.Config{
 		Name: cfg.Node, Replica: r, Role: current, Path: b.path, Checker: b.checker, Others: b.others,
 		Counter: counter, OnHost: k.onHost(), Faults: b.director.Faults, Groups: b.director.Groups, Timeouts: k.ipvs.Timeouts,
-		HalfOpen: b.connections.HalfOpen,
+		Evictable: b.connections.Evictable,
 	})
 	return b, nil
 }

@@ -198,7 +198,8 @@ func TestNeedOfLoad(t *testing.T) {
 
 	l.net().Do(standby.ns, func() error { return netlink.ConntrackTableFlush(netlink.ConntrackTable) })
 	fill(owner)
-	owner.awaitSeverity("conntrack-full", api.Attention)
+	owner.awaitSeverity("conntrack-full", api.Note) // its kernel evicts such entries for new clients
+	l.awaitTranslated()
 	l.keepsVIPs(owner)
 }
 

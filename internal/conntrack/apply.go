@@ -24,7 +24,7 @@ const (
 	Renew
 	// Remove deletes a translation. An entry of the same client with another server or port stays.
 	Remove
-	// Evict is Remove, but the entry stays unless it is still [Translation.Spare].
+	// Evict is Remove, also for a foreign entry. The entry stays unless it is still [Translation.Spare].
 	Evict
 )
 
@@ -149,7 +149,10 @@ func (t *Table) look(steps []*step) error {
 		if s.Hint == Present {
 			s.holders[0] = holder{found: true, same: true}
 		}
-		if s.Hint == Present || s.Hint == Absent && !s.Action.removes() {
+
+		// Without room, no attempt to create the entry would show that it is there.
+		mayBeLeftOut := s.Spare() && t.spareRoom < len(steps)
+		if s.Hint == Present || s.Hint == Absent && !s.Action.removes() && !mayBeLeftOut {
 			continue
 		}
 		if t.out.about(msgGet, 0, uint32(2*i), s.request()); s.tries > 0 {
@@ -159,10 +162,12 @@ func (t *Table) look(steps []*step) error {
 	var e entry
 	return t.socket.exchange(&t.out, func(tag uint32, body []byte, refusal error) {
 		if s := steps[tag/2]; refusal == nil {
-			other, ok := e.translation(body)
+			other, known := e.connection(body)
+			alike := known && other.request() == s.request() && other.reply() == s.reply()
+			ok := known && !other.Foreign
 			s.holders[tag%2] = holder{
-				id: e.id, found: true, same: ok && other.request() == s.request() && other.reply() == s.reply(),
-				spare:  other.Spare(),
+				id: e.id, found: true, same: ok && alike,
+				spare:  alike && other.Spare(),
 				yields: s.Action != Offer || !ok || other.Closed() && !s.Closed(),
 				ahead:  other.CopyState() > s.CopyState() && (other.Used || s.Action == Offer && s.HalfClosed()),
 			}
@@ -176,7 +181,7 @@ func (t *Table) look(steps []*step) error {
 func (t *Table) write(index uint32, s *step) {
 	ofClient, ofServer := s.holders[0], s.holders[1]
 	switch {
-	case s.Action.removes() && !ofClient.same, s.Action == Evict && !ofClient.spare:
+	case s.Action == Remove && !ofClient.same, s.Action == Evict && !ofClient.spare:
 		return
 	case s.Action == Offer && !ofClient.same && (ofClient.stays() || ofServer.stays()):
 		return

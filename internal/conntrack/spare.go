@@ -10,44 +10,48 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 )
 
-// HalfOpen reports whether t is a TCP connection whose handshake is not complete, or the copy of one. A full table gives
-// such an entry up for a packet that needs a new one, but not for a copy.
+// HalfOpen reports whether t is a TCP connection whose handshake is not complete, or the copy of one.
 func (t Translation) HalfOpen() bool {
-	return t.Protocol == unix.IPPROTO_TCP && !t.Assured && !t.Closed()
+	return t.Protocol == unix.IPPROTO_TCP && !t.Assured && !t.HalfClosed() && !t.Closed()
 }
 
 // Spare reports whether t is closed or half-open. No client loses an open connection with such an entry.
 func (t Translation) Spare() bool { return t.Closed() || t.HalfOpen() }
 
-// HandshakeTimeouts are the seconds that a half-open entry lasts, before and after the server's answer.
-type HandshakeTimeouts struct{ Sent, Answered uint32 }
+// Evictable reports whether a full table gives t up for a packet, which it does not for a copy. A translation of UDP
+// is about to be assured.
+func (t Translation) Evictable() bool { return t.HalfOpen() || t.Foreign && !t.Assured }
 
-// ReadHandshakeTimeouts returns those of this host. One that cannot be read is 0, so that all entries seem new.
-func ReadHandshakeTimeouts() HandshakeTimeouts {
-	read := func(state string) uint32 {
-		text, _ := host.Sysctl("net/netfilter/nf_conntrack_tcp_timeout_" + state)
+// SpareTimeouts are the seconds that a spare entry lasts without a packet, by its state.
+type SpareTimeouts map[uint8]uint32
+
+// ReadSpareTimeouts returns those of this host. One that cannot be read is 0, so that its entries seem new.
+func ReadSpareTimeouts() SpareTimeouts {
+	timeouts := SpareTimeouts{}
+	for state, name := range map[uint8]string{
+		nl.TCP_CONNTRACK_SYN_SENT: "syn_sent", nl.TCP_CONNTRACK_SYN_RECV: "syn_recv", nl.TCP_CONNTRACK_TIME_WAIT: "time_wait", nl.TCP_CONNTRACK_CLOSE: "close",
+		nl.TCP_CONNTRACK_ESTABLISHED: "syn_sent", // the copy of a handshake
+	} {
+		text, _ := host.Sysctl("net/netfilter/nf_conntrack_tcp_timeout_" + name)
 		seconds, _ := strconv.ParseUint(text, 10, 32)
-		return uint32(seconds)
+		timeouts[state] = uint32(seconds)
 	}
-	return HandshakeTimeouts{Sent: read("syn_sent"), Answered: read("syn_recv")}
+	return timeouts
 }
 
-// Age returns the least time for which a half-open entry has been waiting.
-func (h HandshakeTimeouts) Age(t Translation) time.Duration {
-	whole := h.Sent
-	if t.State == nl.TCP_CONNTRACK_SYN_RECV {
-		whole = h.Answered
-	}
+// Silence returns the least time since the last packet of a spare entry.
+func (s SpareTimeouts) Silence(t Translation) time.Duration {
+	whole := s[t.State]
 
 	// The kernel rounds the remaining time down.
 	return time.Duration(whole-min(whole, t.Timeout+1)) * time.Second
 }
 
-// CountHalfOpen returns the number of this host's half-open translations, or of those that it could read.
-func CountHalfOpen() (count int) {
-	_ = using("count the half-open connections", func(t *Table) error {
-		return t.Each(func(one Translation) error {
-			if one.HalfOpen() {
+// CountEvictable returns the number of this host's evictable entries, or of those that it could read.
+func CountEvictable() (count int) {
+	_ = using("count the evictable entries", func(t *Table) error {
+		return t.EachEntry(func(one Translation) error {
+			if one.Evictable() {
 				count++
 			}
 			return nil

@@ -91,7 +91,12 @@ func (t *Table) measure(wanted int) error {
 }
 
 // Each calls each for all translations until it fails, and keeps none. It may repeat some. each may use t.
-func (t *Table) Each(each func(Translation) error) error {
+func (t *Table) Each(each func(Translation) error) error { return t.dump(false, each) }
+
+// EachEntry is like Each, but includes the other entries of TCP and UDP.
+func (t *Table) EachEntry(each func(Translation) error) error { return t.dump(true, each) }
+
+func (t *Table) dump(foreign bool, each func(Translation) error) error {
 	s, err := dial(t.netns, func(*netlink.Conn) error { return nil })
 	if err != nil {
 		return err
@@ -99,7 +104,9 @@ func (t *Table) Each(each func(Translation) error) error {
 	defer s.Close()
 	var r requests
 	r.begin(msgGet, unix.NLM_F_DUMP, 0, unix.AF_UNSPEC)
-	r.number(nl.CTA_STATUS, sourceNAT) // since Linux 5.15 the kernel leaves out the other entries
+	if !foreign {
+		r.number(nl.CTA_STATUS, sourceNAT) // since Linux 5.15 the kernel leaves out the other entries
+	}
 	if err := s.send(&r); err != nil {
 		return err
 	}
@@ -108,7 +115,7 @@ func (t *Table) Each(each func(Translation) error) error {
 	err = s.receive(unix.Read, func(m message) error { // a read may take long, so the scheduler must know of it
 		if ends, err := m.result(); ends {
 			outcome = err
-		} else if one, ok := e.translation(m.body); ok {
+		} else if one, ok := e.connection(m.body); ok && (foreign || !one.Foreign) {
 			return each(one)
 		}
 		return nil

@@ -260,6 +260,14 @@ func TestKernelFullTable(t *testing.T) {
 		must(t, table.Put(one, true))
 		return nil
 	})
+	ending := flow(0)
+	ending.Protocol, ending.State, ending.Assured = unix.IPPROTO_TCP, nl.TCP_CONNTRACK_ESTABLISHED, true
+	must(t, table.Put(ending, true))
+	ending.State = nl.TCP_CONNTRACK_TIME_WAIT
+	changes := []Change{{Translation: ending, Action: Offer, Hint: Absent}}
+	if table.Apply(changes); !changes[0].Written {
+		t.Errorf("a crowded table does not close its copy: %v", changes[0].Err)
+	}
 	must(t, table.Each(table.Remove))
 	next = 0
 	fill(room*fullAt/100, func(one Translation) error { return table.Put(one, true) })

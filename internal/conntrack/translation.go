@@ -52,6 +52,7 @@ type Translation struct {
 	Scales          Scales         // of TCP
 	Unscaled        bool           // it is established without window scales, like a copy that release 0.4.0 has made; no Record says so
 	Used            bool           // this kernel has sequence numbers of it; no Record says so
+	Foreign         bool           // it is no translation, but another entry; only [Table.EachEntry] lists those
 	Timeout         uint32         // seconds until it expires without another packet
 }
 
@@ -85,7 +86,13 @@ func (t Translation) Identity() Translation {
 
 // translation reads a message of the kernel into e. It returns false for any other entry, and for one in a zone.
 func (e *entry) translation(message []byte) (t Translation, ok bool) {
-	if !e.read(message) || e.zoned || e.status&(sourceNAT|destinationNAT) != sourceNAT {
+	t, ok = e.connection(message)
+	return t, ok && !t.Foreign
+}
+
+// connection is translation for any entry of TCP or UDP.
+func (e *entry) connection(message []byte) (t Translation, ok bool) {
+	if !e.read(message) || e.zoned {
 		return t, false
 	}
 	at := func(ip []byte, port uint16) netip.AddrPort {
@@ -105,7 +112,8 @@ func (e *entry) translation(message []byte) (t Translation, ok bool) {
 		t.Unscaled = t.Established()
 	}
 	// Only IPVS changes the destination without destination NAT.
-	return t, (t.Protocol == unix.IPPROTO_TCP || t.Protocol == unix.IPPROTO_UDP) && t.Server != t.Service
+	t.Foreign = e.status&(sourceNAT|destinationNAT) != sourceNAT || t.Server == t.Service
+	return t, t.Protocol == unix.IPPROTO_TCP || t.Protocol == unix.IPPROTO_UDP
 }
 
 // A Record tells another host of a Translation. Its numbers are big endian:

@@ -28,10 +28,10 @@ type Config struct {
 	Sysctls bool   // the Keeper may change them
 	Logger  *slog.Logger
 
-	// HalfOpen returns the number of half-open translations. Enlarged is told why the conntrack table has grown. Both must be
-	// quick, and may be nil.
-	HalfOpen func() int
-	Enlarged func(cause string)
+	// Evictable returns the number of conntrack entries that count as room. Enlarged is told why the table has grown. Both must
+	// be quick, and may be nil.
+	Evictable func() int
+	Enlarged  func(cause string)
 }
 
 // A Keeper maintains the rules and sysctls in the network namespace of the calling thread, for one goroutine: the converge
@@ -59,8 +59,8 @@ type Keeper struct {
 
 // New returns a Keeper. It does not touch the host.
 func New(c Config) *Keeper {
-	if c.HalfOpen == nil {
-		c.HalfOpen = func() int { return 0 }
+	if c.Evictable == nil {
+		c.Evictable = func() int { return 0 }
 	}
 	if c.Enlarged == nil {
 		c.Enlarged = func(string) {}

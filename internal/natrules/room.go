@@ -15,8 +15,8 @@ import (
 )
 
 // Shares of nf_conntrack_max, in percent. A full table drops the host's own new connections too, such as those of health
-// checks and of the cluster. So services with SNAT leave them the rest. Half-open entries count as room, because the kernel
-// gives them up for a new connection.
+// checks and of the cluster. So services with SNAT leave them the rest. Entries that the kernel would evict for a new
+// connection, such as half-open ones, count as room.
 const (
 	crowded = 60 // the table grows, or else the count is read more often
 	full    = 90
@@ -28,7 +28,7 @@ func reaches(entries, limit, percent int) bool {
 }
 
 // Refuses reports whether services with SNAT refuse new connections when conntrack has that limit, and so many entries that are
-// not half-open.
+// not evictable.
 func Refuses(entries, limit int) bool { return reaches(entries, limit, full) }
 
 // fullFor is how long the kernel refuses new connections without hearing from the agent again.
@@ -65,8 +65,8 @@ func (k *Keeper) keepRoom() error {
 		limit = k.enlarge(limit)
 	}
 
-	halfOpen := min(k.cfg.HalfOpen(), entries)
-	entries -= halfOpen
+	evictable := min(k.cfg.Evictable(), entries)
+	entries -= evictable
 	if reaches(entries, limit, crowded) {
 		k.timer.Reset(interval / 10)
 	}
@@ -80,7 +80,7 @@ func (k *Keeper) keepRoom() error {
 	}
 	flooded, unknown := k.rules.flooded()
 	k.flooded = flooded
-	return errors.Join(err, unknown, k.rules.allow(entries, halfOpen, limit))
+	return errors.Join(err, unknown, k.rules.allow(entries, evictable, limit))
 }
 
 // size returns nf_conntrack_max, or 0.
@@ -166,7 +166,7 @@ func (w *writer) flooded() (bool, error) {
 }
 
 // allow adapts the allowance to a count of conntrack.
-func (w *writer) allow(entries, halfOpen, limit int) error {
+func (w *writer) allow(entries, evictable, limit int) error {
 	var translating []*family
 	for f, s := range w.shapes {
 		if s.has(f.snat) {
@@ -176,7 +176,7 @@ func (w *writer) allow(entries, halfOpen, limit int) error {
 	next := w.allowance.follow(allowanceFor(entries, limit, len(translating)))
 
 	// A flood of SYNs is about to use the allowance up, which would drop real clients with it.
-	next.onlyUDP = halfOpen > next.burst/2 && limit > 0
+	next.onlyUDP = evictable > next.burst/2 && limit > 0
 	if next == w.allowance || len(translating) == 0 {
 		return nil
 	}

@@ -98,7 +98,7 @@ func TestKernelCrowdedTableGrows(t *testing.T) {
 }
 
 // The kernel evicts half-open entries, so they neither shut the services nor limit TCP.
-func TestKernelHalfOpenEntriesAreRoom(t *testing.T) {
+func TestKernelEvictableEntriesAreRoom(t *testing.T) {
 	isolate(t)
 	host := defaultSysctls()
 	k := newKeeper(t, t.TempDir(), host)
@@ -106,10 +106,10 @@ func TestKernelHalfOpenEntriesAreRoom(t *testing.T) {
 	k.count = func() (int, int, error) { return 1000, 1000, nil }
 	host.readOnly = true
 	for _, c := range []struct {
-		halfOpen         int
+		evictable        int
 		refuses, onlyUDP bool
 	}{{0, true, false}, {100, true, true}, {101, false, true}, {700, false, true}, {1, true, false}} {
-		k.cfg.HalfOpen = func() int { return c.halfOpen }
+		k.cfg.Evictable = func() int { return c.evictable }
 		k.Check()
 		refuses, admit := len(must(k.rules.keys(family4.full))) > 0, shell(t, "nft list chain ip ipvs-ha-nat admit")
 		if refuses != c.refuses || strings.Contains(admit, "udp limit") != c.onlyUDP || k.rules.verify() != nil {

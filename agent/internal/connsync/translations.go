@@ -70,8 +70,8 @@ func (s *Sync) flushTranslations(ctx context.Context, next string) bool {
 	return !s.replica.Merged().UsesSNAT() || s.translations.Drain(ctx) && s.sender.Confirm(ctx, next)
 }
 
-// HalfOpen returns the number of this kernel's half-open translations, which a full conntrack table gives up by itself.
-func (s *Sync) HalfOpen() int { return s.translations.HalfOpen() }
+// Evictable returns the number of conntrack entries that count as room; see natsync.Keeper.Evictable.
+func (s *Sync) Evictable() int { return s.translations.Evictable() }
 
 // Notices returns the functions that report the faults of s. Each returns nil if there is none.
 func (s *Sync) Notices() []func() *fault.Fault {

@@ -18,7 +18,7 @@ type Examiner struct {
 	Config configs.Config
 	Others []netip.Addr // of the other directors
 
-	HalfOpen func() int // counts the half-open translations of source NAT; nil = none
+	Evictable func() int // counts the conntrack entries that the kernel would give up; nil = none
 }
 
 // Examine returns one result for each need. It knows neither what this director owns nor what the others have, so a lack

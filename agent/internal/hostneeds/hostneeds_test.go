@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
-	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/needs"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -196,18 +195,20 @@ func TestExamine(t *testing.T) {
 	}
 }
 
-func TestHalfOpenEntriesAreRoom(t *testing.T) {
+func TestEvictableEntriesAreRoom(t *testing.T) {
 	list := needs.Of(table(t, "services: [{service: 'tcp://10.9.0.100:80', snat: auto, destinations: [10.9.0.21]}]"))
-	for halfOpen, want := range map[int]fault.Code{10: fault.ConntrackRefuses, 20: fault.ConntrackFull, 21: ""} {
+	for evictable, want := range map[int]string{10: "lacking conntrack-refuses", 20: "lacking conntrack-full", 21: "noted conntrack-full"} {
 		e, _ := newExaminer("ipv4/conf/eth0/forwarding=1 netfilter/nf_conntrack_max=100 netfilter/nf_conntrack_count=100")
-		e.HalfOpen = func() int { return halfOpen }
+		e.Evictable = func() int { return evictable }
 
-		var got fault.Code
+		var got string
 		for _, r := range e.Examine(list) {
-			got += r.Code
+			if r.State != needs.Met {
+				got += fmt.Sprint(r.State, " ", r.Code)
+			}
 		}
 		if got != want {
-			t.Errorf("with %d half-open entries: %q, want %q", halfOpen, got, want)
+			t.Errorf("with %d evictable entries: %q, want %q", evictable, got, want)
 		}
 	}
 }

@@ -79,22 +79,25 @@ func (l *look) conntrack(n needs.Need) needs.Result {
 	entries, _ := strconv.Atoi(l.sysctl("net/netfilter/nf_conntrack_count"))
 	limit, _ := strconv.Atoi(l.sysctl("net/netfilter/nf_conntrack_max"))
 	reaches := func(percent int64) bool { return limit > 0 && int64(entries)*100 >= int64(limit)*percent }
-	if reaches(crowded) && n.SNAT && l.HalfOpen != nil { // the kernel gives them up for new connections
-		entries -= l.HalfOpen()
-	}
 	if !reaches(crowded) {
 		return met
+	}
+
+	if n.SNAT && l.Evictable != nil {
+		entries -= l.Evictable()
 	}
 
 	r := needs.Result{State: needs.Lacking, Code: fault.ConntrackFull}
 	if reaches(full) || n.SNAT && natrules.Refuses(entries, limit) {
 		r.Code = fault.ConntrackRefuses
-	} else if !n.SNAT {
+	} else if !n.SNAT || !reaches(crowded) {
 		r.State = needs.Noted
 	}
 
 	effect := "this director drops new connections at the limit"
-	if n.SNAT {
+	if !reaches(crowded) {
+		effect = "the kernel evicts half-open connections at the limit"
+	} else if n.SNAT {
 		effect = "services with snat refuse new connections near the limit"
 	}
 	r.Message = fmt.Sprintf("the conntrack table has %d %% or more of its %d entries, and %s", crowded, limit, effect)

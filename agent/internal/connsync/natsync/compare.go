@@ -132,7 +132,7 @@ func (k *Keeper) each(ctx context.Context, v *view, ids slot.Set, f func(conntra
 		return false, err
 	}
 	closed := 0
-	c, err := walk(ctx, kernel, v, func(t conntrack.Translation, ours bool) (bool, error) {
+	c, err := walk(ctx, kernel, v, false, func(t conntrack.Translation, ours bool) (bool, error) {
 		if !ours || !ids.Has(v.slot(t)) {
 			return true, nil
 		}

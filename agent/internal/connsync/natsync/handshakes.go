@@ -46,5 +46,5 @@ func (h *handshakes) flood(now time.Duration) bool {
 	return time.Duration(h.repaid.Load())-now > floodSize*floodPace
 }
 
-// HalfOpen returns about how many translations are half-open.
-func (k *Keeper) HalfOpen() int { return int(max(k.handshakes.halfOpen.Load(), 0)) }
+// count returns about how many translations are half-open.
+func (h *handshakes) count() int { return int(max(h.halfOpen.Load(), 0)) }

@@ -35,6 +35,7 @@ import (
 // A Kernel is a *conntrack.Table.
 type Kernel interface {
 	Each(func(conntrack.Translation) error) error
+	EachEntry(func(conntrack.Translation) error) error
 	Apply([]conntrack.Change)
 	Remove(conntrack.Translation) error
 	Assure(conntrack.Translation) error
@@ -66,6 +67,7 @@ type Keeper struct {
 	report     atomic.Pointer[report]
 	counted    atomic.Pointer[census] // by a comparison, until Run takes it
 	handshakes handshakes
+	foreign    atomic.Int64 // see census; Run writes it
 	meter      meter
 	events     atomic.Pointer[listener] // nil = none; Run writes it
 	slots      [slot.Count]copies
@@ -149,7 +151,7 @@ func newServices(t ipvs.Table) *services {
 // that the service had earlier.
 func (s *services) has(t conntrack.Translation) bool {
 	service := s.table.ServiceFor(ipvs.Protocol(t.Protocol), t.Service)
-	return service != nil && !service.SNAT.IsZero() &&
+	return !t.Foreign && service != nil && !service.SNAT.IsZero() &&
 		(s.vips()[t.Source.Addr()] || slices.Contains(service.SourceAddresses(), t.Source.Addr()))
 }
 
@@ -274,6 +276,7 @@ func (k *Keeper) close() {
 	}
 	k.report.Store(nil)
 	k.handshakes.halfOpen.Store(0)
+	k.foreign.Store(0)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.kernel != nil {

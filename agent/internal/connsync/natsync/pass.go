@@ -3,7 +3,6 @@ package natsync
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -15,23 +14,42 @@ type census struct {
 	pools    map[pool]*ports
 	closed   [closedFor + 1]int // by the seconds that they have left
 	halfOpen int
-	evicted  int // half-open entries
+	evicted  int // half-open translations
+	foreign  int // other entries that the kernel would evict, if the pass has listed them
 }
 
 // ports are those of one pool that are in use.
-type ports struct{ all, open int }
+type ports struct {
+	all, open int
+	evicted   int // half-open entries
+}
 
-// handshakes returns the number of half-open entries that the pass has met.
-func (c *census) handshakes() int { return c.halfOpen + c.evicted }
+func poolOf(t conntrack.Translation) pool { return pool{target{t.Protocol, t.Server}, t.Source.Addr()} }
 
-func (c *census) add(t conntrack.Translation) {
-	p := pool{target{t.Protocol, t.Server}, t.Source.Addr()}
+func (c *census) portsOf(t conntrack.Translation) *ports {
+	p := poolOf(t)
 	used := c.pools[p]
 	if used == nil {
 		used = &ports{}
 		c.pools[p] = used
 	}
+	return used
+}
 
+// handshakes returns the number of half-open entries that the pass has met.
+func (c *census) handshakes() int { return c.halfOpen + c.evicted }
+
+// addOther counts an entry that does not belong to the services.
+func (c *census) addOther(t conntrack.Translation) {
+	if t.Closed() {
+		c.closed[min(t.Timeout, closedFor)]++
+	} else if !t.Assured {
+		c.foreign++
+	}
+}
+
+func (c *census) add(t conntrack.Translation) {
+	used := c.portsOf(t)
 	used.all++
 	if t.Closed() {
 		c.closed[min(t.Timeout, closedFor)]++
@@ -44,11 +62,16 @@ func (c *census) add(t conntrack.Translation) {
 	}
 }
 
-// walk passes over the kernel's table, and tells f whether each translation belongs to v. It counts those that do and
-// that f keeps, and assures the UDP flows whose event was lost.
-func walk(ctx context.Context, kernel Kernel, v *view, f func(t conntrack.Translation, ours bool) (kept bool, err error)) (*census, error) {
+// walk passes over the kernel's translations, or over all its entries, and tells f whether each belongs to v. It counts
+// those that f keeps, and assures the UDP flows whose event was lost.
+func walk(ctx context.Context, kernel Kernel, v *view, all bool, f func(t conntrack.Translation, ours bool) (kept bool, err error)) (*census, error) {
 	c := &census{pools: map[pool]*ports{}}
-	return c, kernel.Each(func(t conntrack.Translation) error {
+	list := kernel.Each
+	if all {
+		list = kernel.EachEntry
+	}
+
+	return c, list(func(t conntrack.Translation) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -61,10 +84,14 @@ func walk(ctx context.Context, kernel Kernel, v *view, f func(t conntrack.Transl
 		}
 
 		kept, err := f(t, ours)
-		if ours && kept {
+		switch {
+		case kept && ours:
 			c.add(t)
-		} else if ours && t.HalfOpen() {
+		case kept && all:
+			c.addOther(t)
+		case ours && t.HalfOpen():
 			c.evicted++
+			c.portsOf(t).evicted++
 		}
 		return err
 	})
@@ -72,15 +99,13 @@ func walk(ctx context.Context, kernel Kernel, v *view, f func(t conntrack.Transl
 
 // sweep makes a pass that evicts what e takes, and deletes the translations that only the services in before have.
 func (k *Keeper) sweep(ctx context.Context, kernel Kernel, v *view, before *services, e eviction) (*census, error) {
-	var timeouts conntrack.HandshakeTimeouts
-	if e.halfOpen {
-		timeouts = conntrack.ReadHandshakeTimeouts()
+	var timeouts conntrack.SpareTimeouts
+	if e.crowded || len(e.pools) > 0 {
+		timeouts = conntrack.ReadSpareTimeouts()
 	}
-	waited := func(t conntrack.Translation) time.Duration {
-		if !e.halfOpen || v.held.Has(v.slot(t)) || k.during(&k.arriving) {
-			return timeouts.Age(t)
-		}
-		return handshakeTime // the owner's next record makes a new copy
+	unused := func(t conntrack.Translation, ours bool) bool {
+		isCopy := ours && !v.held.Has(v.slot(t)) && !k.during(&k.arriving) // the owner's next record makes it anew
+		return isCopy || timeouts.Silence(t) >= minSilence
 	}
 
 	// A failure leaves the entry, which the next pass meets again.
@@ -91,11 +116,12 @@ func (k *Keeper) sweep(ctx context.Context, kernel Kernel, v *view, before *serv
 	}
 	defer flush()
 
-	return walk(ctx, kernel, v, func(t conntrack.Translation, ours bool) (bool, error) {
+	return walk(ctx, kernel, v, e.crowded, func(t conntrack.Translation, ours bool) (bool, error) {
 		if !ours && before.has(t) && !k.view.Load().has(t) {
 			return false, kernel.Remove(t)
 		}
-		if !ours || !t.Spare() || !e.takes(t, waited(t)) {
+
+		if !t.Spare() || !unused(t, ours) || !e.takes(t) {
 			return true, nil
 		}
 
@@ -112,7 +138,7 @@ func (k *Keeper) count() (f fill, err error) {
 	if err == nil {
 		f.entries, f.limit, err = kernel.Count()
 	}
-	f.halfOpen = k.HalfOpen()
+	f.halfOpen = k.handshakes.count()
 	return f, err
 }
 
@@ -143,6 +169,7 @@ func (k *Keeper) tend(ctx context.Context, v *view, before *services, r *room, f
 	}
 
 	k.handshakes.halfOpen.Store(int64(c.halfOpen))
+	k.foreign.Store(int64(c.foreign))
 	r.passed(c, f, k.now())
 	return c.report(v, f, k.meter.rates(k.now())), nil
 }

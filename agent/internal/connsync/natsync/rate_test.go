@@ -180,7 +180,7 @@ func TestAddressesNeeded(t *testing.T) {
 		for range rateTime / time.Second {
 			k.records(slices.Repeat([]conntrack.Event{{Translation: one, New: true}, {Translation: one}}, c.rate), map[key]int{})
 		}
-		counted := census{pools: map[pool]*ports{{target{one.Protocol, server}, source(1)}: {60_000, c.open}}}
+		counted := census{pools: map[pool]*ports{{target{one.Protocol, server}, source(1)}: {all: 60_000, open: c.open}}}
 		r := counted.report(k.view.Load(), fill{}, k.meter.rates(rateTime))
 		k.report.Store(&r)
 		want := api.SNATDemand{Protocol: "tcp", Server: server.String(), Rate: c.rate, Open: c.open, Addresses: c.want}

@@ -26,8 +26,9 @@ const (
 	watchPause = 100 * time.Millisecond
 	// watchEvery is the number of further half-open entries after which the table is counted at once.
 	watchEvery = 256
-	// handshakeTime is enough for a handshake that has lost a packet.
-	handshakeTime = 2 * time.Second
+	// minSilence is enough for a handshake that has lost a packet. Conntrack also takes a repeated FIN for the other end's, so
+	// a closed entry may still carry a download.
+	minSilence = 2 * time.Second
 	// closedFor is the default time for which a closed entry stays, in seconds.
 	closedFor = 120
 )
@@ -44,7 +45,7 @@ type fill struct {
 	entries int
 	limit   int // 0 = none
 
-	halfOpen int // see Keeper.HalfOpen
+	halfOpen int // translations
 }
 
 func (f fill) share(percent int) int { return int(int64(f.limit) * int64(percent) / 100) }
@@ -88,7 +89,7 @@ func (r *room) due(f fill, now time.Duration, changed bool) bool {
 	grown, waited := f.entries-r.lowest, now-r.at
 
 	// The rules admit more for the half-open entries, so their number must not drift.
-	manyHalfOpen := fill{entries: f.halfOpen, limit: f.limit}.reaches(growth)
+	manyHalfOpen := f.reaches(watchAt) && f.halfOpen >= f.share(growth)
 
 	switch {
 	case r.at == 0:
@@ -108,23 +109,25 @@ func (r *room) pause(multiple, least time.Duration) time.Duration {
 
 // An eviction is what one pass gives up. The zero value keeps all entries.
 type eviction struct {
-	halfOpen bool
-	closed   int    // how many more
-	within   uint32 // the most seconds that such a closed entry has left
+	pools   map[pool]bool // that lose their half-open entries
+	crowded bool          // all half-open entries go, and some closed ones, also those of other services and programs
+	closed  int           // how many more
+	within  uint32        // the most seconds that such a closed entry has left
 }
 
-// plan returns what a pass must give up. The oldest closed entries go first, because their servers have forgotten them.
+// plan returns what a pass must give up. A server may still remember a connection whose port is used again, so no more
+// go than necessary, and of the closed ones the oldest.
 func (r *room) plan(f fill, now time.Duration) eviction {
 	if !f.reaches(evictAt) {
-		return eviction{halfOpen: r.lacksPorts(f)}
+		return eviction{pools: r.scarce(f)}
 	}
 
-	e := eviction{halfOpen: true, closed: f.entries - f.share(evictTo), within: math.MaxUint32}
+	e := eviction{crowded: true, closed: f.entries - f.share(evictTo), within: math.MaxUint32}
 	if r.last == nil {
 		return e
 	}
 
-	e.closed -= r.last.handshakes()
+	e.closed -= r.last.handshakes() + r.last.foreign
 	passed, found := int((now-r.at)/time.Second), 0
 	for left := passed; left < closedFor; left++ {
 		if found += r.last.closed[left]; found >= e.closed {
@@ -135,13 +138,28 @@ func (r *room) plan(f fill, now time.Duration) eviction {
 	return e
 }
 
-// takes reports whether t must go. waited is how long it has been half-open.
-func (e *eviction) takes(t conntrack.Translation, waited time.Duration) bool {
-	if t.HalfOpen() {
-		return e.halfOpen && waited >= handshakeTime
+// scarce returns the pools that a flood is about to exhaust.
+func (r *room) scarce(f fill) (pools map[pool]bool) {
+	if !r.lacksPorts(f) {
+		return nil
 	}
 
-	taken := t.Closed() && e.closed > 0 && t.Timeout <= e.within
+	pools = map[pool]bool{}
+	for p, used := range r.last.pools {
+		if used.all+used.evicted >= conntrack.SourcePorts/2 {
+			pools[p] = true
+		}
+	}
+	return pools
+}
+
+// takes reports whether the spare entry t must go.
+func (e *eviction) takes(t conntrack.Translation) bool {
+	if t.HalfOpen() {
+		return e.crowded || e.pools[poolOf(t)]
+	}
+
+	taken := e.closed > 0 && t.Timeout <= e.within
 	if taken {
 		e.closed--
 	}

@@ -2,6 +2,8 @@ package natsync
 
 import (
 	"math"
+	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -36,11 +38,11 @@ func TestWhenAPassIsDue(t *testing.T) {
 		"other services":         {censusOf(10, open), 10, 10, 0, true, whenCrowded * took},
 		"the table fills":        {censusOf(10, open), 660_000, 780_000, 0, false, afterGrowth * took},
 		"it stays crowded":       {censusOf(10, open), 800_000, 810_000, 0, false, whenCrowded * took},
-		"few handshakes":         {censusOf(10, open), 10, 19_999, 19_999, false, atRest * took},
+		"few handshakes":         {censusOf(10, open), 10, 500_000, 20_000, false, atRest * took},
 		"a flood takes the rest": {censusOf(40_000, open), 40_000, 40_000, 9000, false, afterGrowth * took},
 		"clients use the ports":  {censusOf(60_000, open), 60_000, 600_000, 0, false, atRest * took},
 		"a flood has the ports":  {censusOf(60_000, waiting), 60_000, 60_000, 60_000, false, whenCrowded * took},
-		"many handshakes":        {censusOf(10, open), 10, 20_000, 20_000, false, whenCrowded * took},
+		"many handshakes":        {censusOf(10, open), 10, 600_000, 20_000, false, whenCrowded * took},
 	} {
 		r, now := room{took: took}, fill{entries: c.after, limit: limit, halfOpen: c.halfOpen}
 		r.passed(c.last, fill{entries: c.before, limit: limit}, time.Hour)
@@ -64,13 +66,27 @@ func TestWhatAPassEvicts(t *testing.T) {
 	}{
 		"room":           {fill{entries: 779, limit: 1000}, eviction{}},
 		"no limit":       {fill{entries: 1 << 30}, eviction{}},
-		"few ports":      {fill{entries: 100, limit: 1000, halfOpen: usablePorts}, eviction{halfOpen: true}},
-		"the oldest":     {fill{entries: 780, limit: 1000}, eviction{halfOpen: true, closed: 120, within: 23}},
-		"too few of any": {fill{entries: 10_000, limit: 10_000}, eviction{halfOpen: true, closed: 3400, within: math.MaxUint32}},
+		"the oldest":     {fill{entries: 780, limit: 1000}, eviction{crowded: true, closed: 120, within: 23}},
+		"too few of any": {fill{entries: 10_000, limit: 10_000}, eviction{crowded: true, closed: 3400, within: math.MaxUint32}},
 	} {
-		if got := r.plan(c.now, time.Hour+10*time.Second); got != c.want {
+		if got := r.plan(c.now, time.Hour+10*time.Second); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
 		}
+	}
+}
+
+func TestOnlyAFloodedPoolLosesPorts(t *testing.T) {
+	flooded, calm := halfOpen(tcp(1, 2001), 100), grouped(halfOpen(tcp(2, 2002), 100))
+	last := censusOf(40_000, flooded)
+	last.add(calm)
+	var r room
+	r.passed(last, fill{}, time.Hour)
+
+	if e := r.plan(fill{halfOpen: 45_000}, time.Hour); e.takes(flooded) {
+		t.Error("a pool with enough ports loses an entry")
+	}
+	if e := r.plan(fill{halfOpen: 50_000}, time.Hour); !e.takes(flooded) || e.takes(calm) || e.takes(closed(flooded)) {
+		t.Errorf("%+v must take just the half-open entries of one pool", e)
 	}
 }
 
@@ -102,14 +118,45 @@ func TestKernelMakesRoom(t *testing.T) {
 	}
 	d1.has("the owner", append(kept, young)...)
 	d3.has("a standby", kept...)
-	if d1.HalfOpen() != 1 {
-		t.Errorf("%d half-open entries", d1.HalfOpen())
+	if d1.handshakes.count() != 1 {
+		t.Errorf("%d half-open entries", d1.handshakes.count())
+	}
+
+	if d1.Evictable() != 0 {
+		t.Error("a director that copies another group counts half-open entries as room")
 	}
 
 	must(t, d3.compare(d1, ordinary))
 	d3.has("after a comparison", kept...)
 	d1.open(tcp(7, 2007))
 	d3.has("after the handshake", append(kept, tcp(7, 2007))...)
+}
+
+// TestKernelOtherEntriesMakeRoom: so do those of other services and programs, unless they have just had a packet.
+func TestKernelOtherEntriesMakeRoom(t *testing.T) {
+	d1, _, _ := newLab(t)
+	d1.hold(slots.InUse())
+	other := func(one conntrack.Translation, left uint32) conntrack.Translation {
+		one.Service, one.Timeout = one.Server, left
+		one.Source = one.Client
+		must(t, d1.packets.Put(one, true))
+		return one
+	}
+	for i := range 6 {
+		other(closed(tcp(10+i, 0)), 100)
+	}
+	other(tcp(1, 0), 100)
+	other(udp(2, 0), 100)
+	other(closed(tcp(3, 0)), 1000)
+	other(halfOpen(tcp(4, 0), 0), 100)
+
+	d1.limit.Store(3)
+	d1.pass()
+	var ports []uint16
+	must(t, d1.packets.EachEntry(func(one conntrack.Translation) error { ports = append(ports, one.Client.Port()); return nil }))
+	if slices.Sort(ports); !slices.Equal(ports, []uint16{1, 2, 3}) || d1.Evictable() != 1 {
+		t.Errorf("the entries of the ports %v are left, and %d are evictable", ports, d1.Evictable())
+	}
 }
 
 func TestAFloodStaysOnOneHost(t *testing.T) {
@@ -159,8 +206,8 @@ func TestEventsCountTheHandshakes(t *testing.T) {
 		{conntrack.Event{Translation: waiting, Gone: true}, 1},
 		{conntrack.Event{Translation: closed(waiting), Gone: true}, 0},
 	} {
-		if k.handshakes.note(c.event, 0); k.HalfOpen() != c.want {
-			t.Fatalf("after event %d: %d are half-open, want %d", i, k.HalfOpen(), c.want)
+		if k.handshakes.note(c.event, 0); k.handshakes.count() != c.want {
+			t.Fatalf("after event %d: %d are half-open, want %d", i, k.handshakes.count(), c.want)
 		}
 	}
 }

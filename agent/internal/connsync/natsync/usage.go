@@ -71,6 +71,15 @@ func (k *Keeper) Status() *api.SNATStatus {
 	return nil
 }
 
+// Evictable returns about how many entries this kernel would give up for new connections. They are of no use to a director
+// that copies translations, whose table must not become full.
+func (k *Keeper) Evictable() int {
+	if v := k.view.Load(); v.translating()&^v.held != 0 {
+		return 0
+	}
+	return k.handshakes.count() + int(k.foreign.Load())
+}
+
 // warnAt is the share of a limit, in percent, from which its use is a fault.
 const warnAt = 80
 

@@ -31,7 +31,7 @@ func (e *exam) lacks() map[string]findings {
 	var linux hostneeds.Linux
 	defer linux.Close()
 	results := hostneeds.Examiner{
-		Host: &linux, Config: *cmp.Or(e.cfg, &configs.Config{}), Others: e.otherDirectors(), HalfOpen: conntrack.CountHalfOpen,
+		Host: &linux, Config: *cmp.Or(e.cfg, &configs.Config{}), Others: e.otherDirectors(), Evictable: conntrack.CountEvictable,
 	}.Examine(list)
 
 	areas := map[string]findings{}

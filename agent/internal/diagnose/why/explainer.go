@@ -51,8 +51,8 @@ type Config struct {
 	Faults  func() []api.Fault       // of the director
 	Groups  func() []api.GroupStatus // the anycast groups
 
-	Timeouts func(context.Context) (ipvs.Timeouts, error) // of this host's kernel
-	HalfOpen func() int                                   // translations of source NAT
+	Timeouts  func(context.Context) (ipvs.Timeouts, error) // of this host's kernel
+	Evictable func() int                                   // conntrack entries that count as room
 }
 
 // An Explainer answers the question on a director.
@@ -133,7 +133,7 @@ func (e *Explainer) Own(ctx context.Context, query api.WhyQuery) (Opinion, error
 		d := diagnosis{
 			now: time.Now(), node: e.cfg.Name, client: query.Client, key: keys[n], asked: *cmp.Or(query.Service, &keys[n]),
 			table: state.Effective().Merged(), drains: state.Effective().Drains(), history: state.History(),
-			flows: known[keys[n]], partial: err != nil, others: others, sysctls: readSysctls(query.Client, e.cfg.HalfOpen()),
+			flows: known[keys[n]], partial: err != nil, others: others, sysctls: readSysctls(query.Client, e.cfg.Evictable()),
 		}
 		o.Flows = append(o.Flows, len(d.flows))
 		group.Go(func() error {
@@ -269,7 +269,7 @@ func (e *Explainer) flowsOf(ctx context.Context, t ipvs.Table, client netip.Addr
 }
 
 // readSysctls reads the settings of this host that affect a client's connections.
-func readSysctls(client netip.Addr, halfOpen int) sysctls {
+func readSysctls(client netip.Addr, evictable int) sysctls {
 	forwards, _ := host.Sysctl(forwarding.Path(ipvs.FamilyOf(client)))
 	ends, _ := host.Sysctl("net/ipv4/vs/expire_nodest_conn") // a sysctl that this host lacks is off
 	leaves, _ := host.Sysctl("net/ipv4/vs/expire_quiescent_template")
@@ -279,6 +279,6 @@ func readSysctls(client netip.Addr, halfOpen int) sysctls {
 		return n
 	}
 	return sysctls{
-		endsDeleted: ends == "1", leavesZero: leaves == "1", forwards: forwards != "0", refuses: natrules.Refuses(number("count")-halfOpen, number("max")),
+		endsDeleted: ends == "1", leavesZero: leaves == "1", forwards: forwards != "0", refuses: natrules.Refuses(number("count")-evictable, number("max")),
 	}
 }
