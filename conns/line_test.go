@@ -31,6 +31,7 @@ func FuzzLine(f *testing.F) {
 		f.Add(text)
 		f.Add(strings.Replace(text, "A", "G", 1))
 		f.Add(strings.Replace(text, ":0db8:", "-0db8:", 1))
+		f.Add(strings.Replace(text, ":0db8:", ":0dg8:", 1))
 		f.Add(strings.Replace(text, " 0050 ", " 00500", 1))
 		f.Add(text[:len(text)/2])
 		f.Add(text + "x")
