@@ -95,26 +95,22 @@ func TestKernelMakesRoom(t *testing.T) {
 	d1, _, d3 := newLab(t)
 	ending := tcp(3, 2003)
 	ending.State, ending.Timeout = 5, 900
-	kept := []conntrack.Translation{tcp(1, 2001), udp(2, 2002), ending, closed(tcp(4, 2004)), closed(tcp(5, 2005)), closed(tcp(6, 2006))}
+	kept := []conntrack.Translation{tcp(1, 2001), udp(2, 2002), ending}
+	for i := range 6 {
+		kept = append(kept, closed(tcp(20+i, 2020+i)))
+	}
 	young, stuck := halfOpen(tcp(7, 2007), 1000), halfOpen(tcp(8, 2008), 100)
 	d1.open(append(kept, young, stuck)...)
-	for i := range 4 {
+	for i := range 3 {
 		old := closed(tcp(10+i, 2010+i))
-		old.Timeout = 110
+		old.Timeout = 90
 		d1.open(old)
 	}
 
 	for _, d := range []*director{d1, d3} {
-		d.table = tableWith(t, vip, groupVIP)
-		d.hold(d.view.Load().held)
-		last := d.report.Load()
-		await(t, "a census", func() bool {
-			d.skip(time.Second)
-			d.wake.Send()
-			return d.report.Load() != last && d.Status().Translations == 12
-		})
-		d.limit.Store(10)
-		await(t, "room", func() bool { d.skip(100 * time.Millisecond); d.wake.Send(); return d.Status().Translations <= 7 })
+		d.pass()
+		d.limit.Store(15)
+		await(t, "room", func() bool { d.wake.Send(); return d.Status().Translations <= 10 })
 	}
 	d1.has("the owner", append(kept, young)...)
 	d3.has("a standby", kept...)
