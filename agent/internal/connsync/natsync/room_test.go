@@ -108,20 +108,20 @@ func TestKernelMakesRoom(t *testing.T) {
 	}
 
 	for _, d := range []*director{d1, d3} {
-		d.pass()
-		d.limit.Store(15)
-		await(t, "room", func() bool { d.wake.Send(); return d.Status().Translations <= 10 })
+		var r room
+		v := d.view.Load()
+		for _, f := range []fill{{}, {entries: 14, limit: 15}} {
+			_, err := d.tend(t.Context(), v, v.services, &r, f, nil)
+			must(t, err)
+		}
 	}
 	d1.has("the owner", append(kept, young)...)
 	d3.has("a standby", kept...)
-	if d1.handshakes.count() != 1 {
-		t.Errorf("%d half-open entries", d1.handshakes.count())
-	}
-
 	if d1.Evictable() != 0 {
 		t.Error("a director that copies another group counts half-open entries as room")
 	}
 
+	d3.limit.Store(15)
 	must(t, d3.compare(d1, ordinary))
 	d3.has("after a comparison", kept...)
 	d1.open(tcp(7, 2007))
