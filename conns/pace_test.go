@@ -264,7 +264,7 @@ func TestPausesOfTables(t *testing.T) {
 	}{
 		"TCP":                  {web, ipvs.Timeouts{}, pauses{quick, routine, rare}},
 		"UDP":                  {dns, ipvs.Timeouts{}, pauses{quick, routine, rare}},
-		"persistence":          {persistent, ipvs.Timeouts{}, pauses{quick, routine, routine}},
+		"persistence":          {persistent, ipvs.Timeouts{}, pauses{quick, maxPause, maxPause}},
 		"snat":                 {translated, ipvs.Timeouts{}, pauses{quick, routine, routine}},
 		"UDP with masq":        {service(ipvs.UDP, ipvs.Masq), ipvs.Timeouts{}, pauses{quick, 75 * time.Second, 75 * time.Second}},
 		"a mark with masq":     {marked, ipvs.Timeouts{UDP: 100}, pauses{quick, 25 * time.Second, 25 * time.Second}},

@@ -105,16 +105,22 @@ func (o *owners) shortestTimeout() ipvs.Seconds {
 	return min(cmp.Or(set.TCP, keptTimeout), cmp.Or(set.TCPFin, keptTimeout), cmp.Or(set.UDP, keptTimeout))
 }
 
-// longestRoutine returns the longest routine pause with which no copy expires before its original, or 0 for any. o may be nil.
-func (o *owners) longestRoutine() time.Duration {
+// longestRoutine returns the longest routine pause that the copies can bear, or 0 for any. None may expire before its original,
+// and only a round tells of a persistent client's new server. o may be nil.
+func (o *owners) longestRoutine() (limit time.Duration) {
 	switch {
 	case o == nil:
+		return 0
 	case o.shortestTimeout() < unkeptTimeout:
 		return minPause
 	case o.answeredUDP:
-		return time.Duration(cmp.Or(uint32(o.table.Timeouts().UDP), udpStates[0].timeout)) * time.Second / 4
+		limit = time.Duration(cmp.Or(uint32(o.table.Timeouts().UDP), udpStates[0].timeout)) * time.Second / 4
 	}
-	return 0
+
+	if o.table.UsesPersistence() {
+		return min(cmp.Or(limit, maxPause), maxPause)
+	}
+	return limit
 }
 
 // needsRounds reports whether the copies need more than all records of the daemons. o may be nil.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"regexp"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -427,7 +428,10 @@ func (l *lab) testFullTable(dns *net.UDPConn) {
 			must(must(l.dial("client", "udp", "", to)).Write([]byte("flood")))
 		}
 	}
-	warnings := func() []fault.Fault { l.keeper.Check(); return l.keeper.allFaults() }
+	warnings := func() []fault.Fault { // apart from the note that only the first network namespace can enlarge the table
+		l.keeper.Check()
+		return slices.DeleteFunc(l.keeper.allFaults(), func(f fault.Fault) bool { return f.Code == fault.NATTuning })
+	}
 	l.sh("nft 'table IP wall { chain c { type filter hook input priority 0; udp dport 54 drop; }; }'")
 	if flood("@9.100:54"); len(warnings()) > 0 {
 		l.Errorf("a flood that the firewall drops: %+v", warnings())
