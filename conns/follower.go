@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -211,7 +212,7 @@ func (f *Follower) round(ctx context.Context, target Target) (s Status, within t
 
 	f.pace.end(o, atLeastOne(f.Targets), time.Now())
 	f.askTrust(target.Active)
-	s.Pause, s.Longest = f.pace.pause(), o.rare
+	s.Pause, s.Longest = f.pace.pause(), slices.Max(f.pace.recent)
 	s.Took = boottime.Now() - began
 	return s, within
 }
@@ -311,7 +312,7 @@ func (f *Follower) repair(ctx context.Context, to *feed, s *Status, spent *costs
 		spent.own += cost
 		next := f.pausesAfter(*spent, 0, c.services.written)
 		c.interval = roundedUp(next.quick)
-		c.delay = 2 * roundedUp(max(next.rare-next.quick, f.pace.rare-f.pace.quick)) // the next pause is not known yet
+		c.delay = 2 * uint32(atLeastOne(f.Targets)) * roundedUp(max(next.rare-next.quick, f.pace.rare-f.pace.quick)) // the next pause is not known yet
 		c.age = roundedUp(boottime.Now() - began)
 
 		var found finding

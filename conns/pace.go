@@ -26,6 +26,8 @@ type pace struct {
 	proofs int       // the rounds since the last sign of a loss, or since one that gave no proof
 	idle   int       // the last of those that had nothing to do
 	calm   bool      // these rounds have made up for the loss
+
+	recent []time.Duration // the rare pauses of the last round with each target, and of one more
 }
 
 // note takes the Trust of the time since asked.
@@ -60,6 +62,7 @@ type outcome struct {
 func (p *pace) end(o outcome, targets int, now time.Time) {
 	p.pauses = o.pauses
 	p.ended = now
+	p.recent = append(p.recent[max(len(p.recent)-targets, 0):], o.rare)
 	if !o.proven {
 		p.doubt()
 		return

@@ -263,7 +263,8 @@ func TestPausesOfTables(t *testing.T) {
 		want     pauses
 	}{
 		"TCP":                  {web, ipvs.Timeouts{}, pauses{quick, routine, rare}},
-		"UDP":                  {dns, ipvs.Timeouts{}, pauses{quick, routine, rare}},
+		"UDP":                  {dns, ipvs.Timeouts{}, pauses{quick, routine, 280 * time.Second}},
+		"a shorter idle time":  {web, ipvs.Timeouts{TCP: 200}, pauses{quick, routine, 180 * time.Second}},
 		"persistence":          {persistent, ipvs.Timeouts{}, pauses{quick, maxPause, maxPause}},
 		"snat":                 {translated, ipvs.Timeouts{}, pauses{quick, routine, routine}},
 		"UDP with masq":        {service(ipvs.UDP, ipvs.Masq), ipvs.Timeouts{}, pauses{quick, 75 * time.Second, 75 * time.Second}},
@@ -280,6 +281,24 @@ func TestPausesOfTables(t *testing.T) {
 		spent := costs{read: 100 * time.Millisecond, owner: 2 * time.Second}
 		if got := new(Follower).pausesAfter(spent, 0, (*owners)(nil).of(table)); got != tt.want {
 			t.Errorf("%s: %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
+// TestPausesOfAMesh: the visits to all other partners lie between two rounds with an owner.
+func TestPausesOfAMesh(t *testing.T) {
+	const partners = 3
+	f := Follower{Targets: func() int { return partners }}
+	dns := ipvs.TableOf(service("udp://192.0.2.1:53", serverA, ipvs.Masq, 0))
+	if got := f.pausesAfter(costs{owner: 2 * time.Second}, 0, (*owners)(nil).of(dns)); got.rare != 75*time.Second/partners {
+		t.Errorf("with UDP and masq: %v", got)
+	}
+
+	f.pace.end(outcome{pauses: evenly(time.Minute)}, partners, time.Now())
+	for _, want := range []time.Duration{time.Minute, time.Minute, time.Minute, minPause} {
+		f.pace.end(outcome{pauses: evenly(minPause)}, partners, time.Now())
+		if longest := slices.Max(f.pace.recent); longest != want {
+			t.Errorf("the longest recent pause is %s, want %s", longest, want)
 		}
 	}
 }

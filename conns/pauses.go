@@ -26,7 +26,7 @@ const (
 	// A master daemon repeats a connection only at its first packet after refresh, so a copy may end that much before its
 	// original. With a timeout below unkeptTimeout, in seconds, even the copies of busy connections may.
 	unkeptTimeout = 2 * refresh
-	// Quick rounds renew such copies if they are less than refresh apart. With a timeout of keptTimeout, rare ones do too.
+	// With a timeout below keptTimeout, that is a large part of a connection's life, so rounds do not become rare.
 	keptTimeout = (rarer + 1) * refresh
 )
 
@@ -52,12 +52,15 @@ func (f *Follower) pausesAfter(c costs, within time.Duration, table *owners) pau
 		quick = min(quick, within)
 	}
 
+	// The caller of Round returns to an owner only after that many pauses.
+	targets := time.Duration(atLeastOne(f.Targets))
+
 	dearest := c.owner
 	if f.OnlyAdds { // this host is an owner too
 		dearest = max(dearest, c.own+c.also)
 	}
 	routine := max(quick, f.share()*dearest)
-	if limit := table.longestRoutine(); limit != 0 {
+	if limit := table.longestRoutine(targets); limit != 0 {
 		routine = min(routine, max(quick, limit))
 	}
 	if within != 0 && routine > within { // the round takes the place of a call of Also
@@ -68,7 +71,7 @@ func (f *Follower) pausesAfter(c costs, within time.Duration, table *owners) pau
 	if routine == minPause || table.needsRounds() {
 		return pauses{quick, routine, routine}
 	}
-	return pauses{quick, routine, max(routine, min(rarer*routine, maxRarePause))}
+	return pauses{quick, routine, max(routine, min(rarer*routine, maxRarePause, table.longestIdle()/targets))}
 }
 
 // share returns how many times as long as the owner's CPU time a routine pause is.
@@ -105,22 +108,38 @@ func (o *owners) shortestTimeout() ipvs.Seconds {
 	return min(cmp.Or(set.TCP, keptTimeout), cmp.Or(set.TCPFin, keptTimeout), cmp.Or(set.UDP, keptTimeout))
 }
 
-// longestRoutine returns the longest routine pause that the copies can bear, or 0 for any. None may expire before its original,
-// and only a round tells of a persistent client's new server. o may be nil.
-func (o *owners) longestRoutine() (limit time.Duration) {
+// longestRoutine returns the longest routine pause that the copies can bear, or 0 for any. One that only answers keep in
+// use must not expire, and only a round tells of a persistent client's new server. o may be nil.
+func (o *owners) longestRoutine(targets time.Duration) (limit time.Duration) {
 	switch {
 	case o == nil:
 		return 0
 	case o.shortestTimeout() < unkeptTimeout:
 		return minPause
 	case o.answeredUDP:
-		limit = time.Duration(cmp.Or(uint32(o.table.Timeouts().UDP), udpStates[0].timeout)) * time.Second / 4
+		limit = time.Duration(cmp.Or(uint32(o.table.Timeouts().UDP), udpStates[0].timeout)) * time.Second / 4 / targets
 	}
 
 	if o.table.UsesPersistence() {
 		return min(cmp.Or(limit, maxPause), maxPause)
 	}
 	return limit
+}
+
+// longestIdle returns the time within which a round must renew the copy of an idle connection, or else it ends up to refresh
+// before its original. The default for half-closed connections is too short for that. o may be nil.
+func (o *owners) longestIdle() time.Duration {
+	if o == nil {
+		return maxRarePause
+	}
+
+	const established = 1
+	set := o.table.Timeouts()
+	shortest := cmp.Or(uint32(set.TCP), tcpStates[established].timeout)
+	if o.udp {
+		shortest = min(shortest, cmp.Or(uint32(set.UDP), udpStates[0].timeout))
+	}
+	return (time.Duration(shortest) - unkeptTimeout) * time.Second
 }
 
 // needsRounds reports whether the copies need more than all records of the daemons. o may be nil.

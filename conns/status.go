@@ -14,7 +14,7 @@ type Status struct {
 	Outdated int           // of Unlike, the templates that still name a server which their client has left
 	Took     time.Duration // duration of the last round
 	Pause    time.Duration // between the last round and the next, unless a sign of a loss shortens it
-	Longest  time.Duration // what Pause is while all records are Watched
+	Longest  time.Duration // the longest that Pause could have been since the last but one round with this target
 	Counts   Counts        // totals for all rounds since the agent started
 	Failure  error         // why the last round failed; nil = it did not
 }

@@ -2,6 +2,7 @@ package connsync
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -109,6 +110,7 @@ func (s *Sync) mergeConnections(ctx context.Context) error {
 	var w warmth
 	var last string // the partner of the last comparison
 	var translated translated
+	var former []partner
 	for {
 		changed, table := s.replica.Changed(), s.replica.Merged()
 		var poll <-chan time.Time
@@ -121,6 +123,10 @@ func (s *Sync) mergeConnections(ctx context.Context) error {
 			if synchronises(table) {
 				partners = s.partners(len(table.Anycast()) > 0)
 			}
+			if !slices.EqualFunc(former, partners, func(a, b partner) bool { return a.id == b.id && a.owns == b.owns }) {
+				s.signs.noteChange(time.Now())
+			}
+			former = partners
 			untranslated, missed, lost := s.translations.Unproven(w.began), s.translations.Due(), m.lost.Load()
 			for i, p := range partners {
 				partners[i].untranslated = p.owns&untranslated != 0

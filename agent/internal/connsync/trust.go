@@ -24,22 +24,29 @@ type signs struct {
 
 // noteTable takes a change of the effective table.
 func (s *signs) noteTable(before, after ipvs.Table, now time.Time) {
-	if !concernsCopies(before, after) {
-		return
+	if concernsCopies(before, after) {
+		s.noteChange(now)
 	}
+}
 
+// noteChange takes a change that the kernels need settleTime to follow.
+func (s *signs) noteChange(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.until = now.Add(settleTime)
 }
 
 // concernsCopies reports whether a change may leave copies without a destination or unlike their originals, or alters how
-// often they need comparisons. Weights do neither, and may change all the time.
+// often they need comparisons. Weights may change all the time, and count only if persistent clients must leave a server.
 func concernsCopies(before, after ipvs.Table) bool {
-	sameServer := func(a, b ipvs.Destination) bool { return a.Addr == b.Addr && a.Forward == b.Forward }
 	for have, want := range ipvs.Unshared(before, after) {
 		if have == nil || want == nil || have.Persistence != want.Persistence || have.SNAT != want.SNAT {
 			return true
+		}
+
+		sameServer := func(a, b ipvs.Destination) bool {
+			losesClients := want.Persistence.Timeout != 0 && a.Weight != 0 && b.Weight == 0
+			return a.Addr == b.Addr && a.Forward == b.Forward && !losesClients
 		}
 		if !slices.EqualFunc(have.Destinations, want.Destinations, sameServer) {
 			return true

@@ -37,6 +37,17 @@ func TestChangesOfTheTableAreSigns(t *testing.T) {
 	}
 }
 
+func TestADrainIsASignWithPersistence(t *testing.T) {
+	for keys, want := range map[string]bool{"": false, "persistence: {timeout: 300}, ": true} {
+		weighted := func(weight string) ipvs.Table {
+			return tableOf(t, `services: [{service: "tcp://10.9.0.100:80", `+keys+`destinations: [{address: 10.9.0.21, weight: `+weight+`}]}]`)
+		}
+		if concernsCopies(weighted("1"), weighted("0")) != want || concernsCopies(weighted("1"), weighted("2")) {
+			t.Errorf("with %q, want a sign for a drain: %t", keys, want)
+		}
+	}
+}
+
 // TestCountersAreSigns: only a change of a counter is a sign, also one to zero, as after a restart of the daemon.
 func TestCountersAreSigns(t *testing.T) {
 	var s signs

@@ -127,7 +127,7 @@ func (r *room) plan(f fill, now time.Duration) eviction {
 		return e
 	}
 
-	e.closed -= r.last.handshakes() + r.last.foreign
+	e.closed -= r.last.handshakes()
 	passed, found := int((now-r.at)/time.Second), 0
 	for left := passed; left < closedFor; left++ {
 		if found += r.last.closed[left]; found >= e.closed {
