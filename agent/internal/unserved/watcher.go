@@ -36,6 +36,10 @@ const (
 
 	readTime = 5 * time.Second // for the connection table
 	readRest = 10              // after a read, as a multiple of its duration
+	// A flood of SYNs can keep a server reported while it makes the table large. A read that would only confirm reports
+	// therefore rests longer.
+	confirmRest    = 250
+	maxConfirmRest = time.Minute
 )
 
 // Scans is the part of *reconcile.Loop that a Watcher uses.
@@ -76,8 +80,9 @@ type Watcher struct {
 
 	// The rest belongs to Run.
 	knowledge
-	nextRead time.Time
-	warned   time.Time
+	nextRead         time.Time
+	nextConfirmation time.Time
+	warned           time.Time
 }
 
 // knowledge is what a Watcher keeps from one scan to the next.
@@ -272,6 +277,7 @@ func (w *Watcher) examine(ctx context.Context, due []*suspect) {
 		return
 	}
 	samples := map[place]*sample{}
+	standing := 0 // of the samples, those that would confirm a report
 	for i, s := range due {
 		s.examined = time.Now()
 		w.doubted[s.place()] = false
@@ -282,6 +288,9 @@ func (w *Watcher) examine(ctx context.Context, due []*suspect) {
 			// A probe takes another way than the clients do.
 			samples[s.place()] = &sample{lostClients: s.change.clients.Lost}
 			w.doubted[s.place()] = true
+			if s.reported() && s.finding == s.probe.HalfOpen() {
+				standing++
+			}
 		case f.Code == fault.Unchecked:
 			w.warn("cannot try the real server "+s.probe.Addr.String(), f.Message)
 			// Only its connections can then tell whether it works.
@@ -292,9 +301,14 @@ func (w *Watcher) examine(ctx context.Context, due []*suspect) {
 		default:
 			samples[s.place()] = &sample{}
 			w.doubted[s.place()] = true
+			if s.reported() && s.finding == f {
+				standing++
+			}
 		}
 	}
-	if len(samples) == 0 {
+
+	onlyConfirms := len(samples) == standing
+	if len(samples) == 0 || onlyConfirms && time.Now().Before(w.nextConfirmation) {
 		return
 	}
 	if err := w.read(ctx, samples); err != nil {
@@ -344,7 +358,12 @@ func (w *Watcher) read(ctx context.Context, samples map[place]*sample) error {
 	ctx, cancel := context.WithTimeout(ctx, readTime)
 	defer cancel()
 	began := time.Now()
-	defer func() { w.nextRead = time.Now().Add(readRest * time.Since(began)) }()
+	defer func() {
+		took := time.Since(began)
+		w.nextRead = time.Now().Add(readRest * took)
+		w.nextConfirmation = time.Now().Add(min(confirmRest*took, maxConfirmRest))
+	}()
+
 	byServer := map[netip.Addr][]place{}
 	for p := range samples {
 		byServer[p.server.Addr()] = append(byServer[p.server.Addr()], p)

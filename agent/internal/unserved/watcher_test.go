@@ -35,6 +35,7 @@ type world struct {
 	connections   []conns.Connection
 	deaf          map[netip.AddrPort]bool // to the probe
 	unreadable    error
+	readTakes     time.Duration
 	probes, reads atomic.Int32
 }
 
@@ -73,6 +74,7 @@ func (w *world) table() ipvs.Effective {
 
 func (w *world) each(_ context.Context, each func(*conns.Connection) error) error {
 	w.reads.Add(1)
+	time.Sleep(w.readTakes)
 	for i := range w.connections {
 		_ = each(&w.connections[i])
 	}
@@ -199,6 +201,46 @@ func TestBrokenServers(t *testing.T) {
 			w.reports("")
 		})
 	}
+}
+
+func TestFloodOfReportedServer(t *testing.T) {
+	flooded := func(name string, test func(*world)) {
+		inWorld(t, name, 2, func(w *world) {
+			w.readTakes = 500 * time.Millisecond
+			w.breakServers(0)
+			for range 3 {
+				w.open(0, 100, halfOpen)
+				w.scan()
+			}
+			w.reports("server-setup*1 some")
+			w.hasCost(5, 2)
+
+			test(w)
+		})
+	}
+
+	flooded("a repair is noticed at once", func(w *world) {
+		clear(w.deaf)
+		w.scan()
+		w.reports("")
+	})
+	flooded("another failure is noticed at once", func(w *world) {
+		for range 2 {
+			w.open(0, 100, halfOpen)
+			w.deaf[w.counters[1].Addr] = true
+			w.open(1, 2, halfOpen)
+			w.scan()
+		}
+		w.reports("server-setup*2 all")
+	})
+	flooded("a served client is noticed within a minute", func(w *world) {
+		w.open(0, 1, established)
+		for range 3 {
+			w.open(0, 100, halfOpen)
+			w.scan()
+		}
+		w.reports("")
+	})
 }
 
 func TestWorkingServices(t *testing.T) {
