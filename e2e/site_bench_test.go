@@ -7,8 +7,11 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
+
+	"github.com/vishvananda/netlink"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 )
@@ -50,6 +53,7 @@ func newSite(b *testing.B, load steadyLoad, options ...option) *site {
 	reloadIPVS(b, load)
 	slacken(b)
 	l := newLab(b, append(options, routed, playedHosts)...)
+	b.Cleanup(l.releaseIPVS)
 	l.run("nft", "add table netdev guest; delete table netdev guest") // see sendersShare
 
 	switch server := l.prefix + "r"; load.method {
@@ -73,16 +77,28 @@ func newSite(b *testing.B, load steadyLoad, options ...option) *site {
 	return &site{lab: l, b: b, load: load, share: l.playersShare(b, load.method, together) / time.Duration(frames)}
 }
 
-// reloadIPVS waits until the kernel has freed the hosts of earlier labs, whose entries would slow down this one, and sizes
-// the table. Each comparison reads all buckets, so needless ones would make an idle pair dear, and a load look cheap beside it.
+// releaseIPVS lets the next site unload IPVS, and leaves it no conntrack entries. The hosts may outlive their lab.
+func (l *lab) releaseIPVS() {
+	for _, n := range l.nodes {
+		if l.keepalived != nil {
+			l.keepalived.signal(n, syscall.SIGKILL)
+		}
+		n.cleanup()
+
+		l.runIn(n.ns, "sh", "-c", "ipvsadm --stop-daemon master; ipvsadm --stop-daemon backup; ipvsadm --clear")
+		l.net().Do(n.ns, func() error { return netlink.ConntrackTableFlush(netlink.ConntrackTable) })
+	}
+}
+
+// reloadIPVS drops the entries of earlier sites, which would slow down this one, and sizes the table. Each comparison reads
+// all buckets, so needless ones would make an idle pair dear, and a load look cheap beside it.
 func reloadIPVS(b *testing.B, load steadyLoad) {
 	bits := 18
 	if _, err := os.Stat("/proc/sys/net/ipv4/vs/conn_lfactor"); err != nil && load.short == 0 { // with that file, the table grows as needed
 		bits = 12
 	}
 
-	// The sockets of a lost host keep it alive for minutes.
-	must(b, retry(10*time.Minute, 5*time.Second, func() error {
+	must(b, retry(patience, time.Second, func() error {
 		out, err := exec.Command("sh", "-c", fmt.Sprint("rmmod ip_vs_rr; rmmod ip_vs && modprobe ip_vs conn_tab_bits=", bits)).CombinedOutput()
 		return unless(err == nil, "reload ip_vs: %s", out)
 	}))

@@ -34,7 +34,7 @@ func (s *site) average(settling time.Duration) steadyCost {
 	)
 	shortest := time.Minute
 	if s.load.group != "" && s.loaded { // no status shows the rounds of a group, so the time must hold several
-		shortest = 10 * time.Minute
+		shortest = 4 * time.Minute
 	}
 	s.keepUp(settling)
 
