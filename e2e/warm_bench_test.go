@@ -84,10 +84,7 @@ func (l *lab) measureJoin(b *testing.B, f *figureTable, table string, fill func(
 	l.awaitWarm(l.d2)
 	f.add(b, "from the standby's start until it has them, and until it is eligible with a proof", table, "%.1f s, %.1f s", has.Seconds(), time.Since(began).Seconds())
 	f.add(b, "CPU time of the agents until then", table, "active %.1f s, standby %.1f s", (l.d1.processorTime() - before).Seconds(), l.d2.processorTime().Seconds())
-	f.add(b, "CPU of the agents afterwards", table, "%s", l.agentShares(func() {
-		time.Sleep(15 * time.Second) // so that a comparison ends even after the longest pause
-		rest()
-	}))
+	f.add(b, "CPU of the agents in the next minute, with or without a comparison", table, "%s", l.agentShares(rest))
 	f.add(b, "highest resident memory of the agents", table, "active %.0f MiB, standby %.0f MiB; %.0f MiB without connections", agent(l.d1, "VmHWM:"), agent(l.d2, "VmHWM:"), empty)
 }
 
