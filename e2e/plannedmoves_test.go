@@ -101,7 +101,7 @@ func TestStopAfterPeersBootWithGroups(t *testing.T) {
 	}
 }
 
-// TestTransfersWithoutAPause moves the VIPs there and back, while clients open 100 connections a second, or 25 with snat.
+// TestTransfersWithoutAPause moves the VIPs there and back, while clients open 100 connections a second.
 func TestTransfersWithoutAPause(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Full)
 	const transfers = 50
@@ -142,11 +142,10 @@ func TestTransfersWithoutAPause(t *testing.T) {
 	}
 }
 
-// keepConnecting opens connections to the services of sourceNAT or else of youngServers. Each move reads all translations
-// several times, so more of those would overload the guest's only processor, and the steps of a move would outlast its lease.
+// keepConnecting opens connections to the services of sourceNAT or else of youngServers.
 func (l *lab) keepConnecting() (stop func() ([]session, error)) {
 	if len(l.ports) > 0 {
-		return l.keepDrawing(40 * time.Millisecond)
+		return l.keepDrawing(10 * time.Millisecond)
 	}
 	return l.keepDrawingFrom(10*time.Millisecond, func() (session, func() error) {
 		l.opened++
