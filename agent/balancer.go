@@ -103,8 +103,9 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	counter, _ := k.ipvs.(traffic.Counter)
 	b.order = serverorder.Exchange{Node: node, Role: current, Table: r.Merged, Kernel: counter}
 	b.inherited = inherited.Reader{Kernel: counter}
+	checkRules := notify.NewPing()
 	rules := k.rules(natrules.Config{
-		DataDir: cfg.DataDir, Sysctls: cfg.Reconcile.Sysctls, Logger: log.With("part", "reconcile"),
+		DataDir: cfg.DataDir, Sysctls: cfg.Reconcile.Sysctls, Due: checkRules, Logger: log.With("part", "reconcile"),
 		Evictable: func() int { return b.connections.Evictable() },
 		Enlarged:  func(cause string) { e.Add(api.Event{Kind: events.ConntrackEnlarged, Cause: cause}) },
 	})
@@ -146,6 +147,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	b.hooks = hooks.New(settings, node, e, current, b.checker, log.With("part", "hooks"))
 	b.connections = connsync.New(connsync.Config{
 		Settings: cfg, Node: node, Replica: r, Role: current, Kernel: k.client, Loop: b.loop, Tracker: b.tracker, NewVIPs: b.newVIPs, Logger: log,
+		Flood: checkRules.Send,
 	})
 	b.others = firewall.New(firewall.Config{
 		Table: r.Merged, Restored: func() reconcile.Restored { return b.loop.Status().Restored },

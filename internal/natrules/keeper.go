@@ -32,6 +32,8 @@ type Config struct {
 	// be quick, and may be nil.
 	Evictable func() int
 	Enlarged  func(cause string)
+
+	Due notify.Ping // becomes Keeper.Due, so that others can ask for a check; nil = a new one
 }
 
 // A Keeper maintains the rules and sysctls in the network namespace of the calling thread, for one goroutine: the converge
@@ -62,12 +64,15 @@ func New(c Config) *Keeper {
 	if c.Evictable == nil {
 		c.Evictable = func() int { return 0 }
 	}
+	if c.Due == nil {
+		c.Due = notify.NewPing()
+	}
 	if c.Enlarged == nil {
 		c.Enlarged = func(string) {}
 	}
 
 	return &Keeper{
-		cfg: c, notes: sysctlnote.Notes{Sysctls: hostSysctls{}, Dir: c.DataDir}, count: conntrack.Count, due: notify.NewPing(),
+		cfg: c, notes: sysctlnote.Notes{Sysctls: hostSysctls{}, Dir: c.DataDir}, count: conntrack.Count, due: c.Due,
 		rules: writer{exempt: natsets.Tally{Limit: maxExempt, Exemptions: true}},
 	}
 }

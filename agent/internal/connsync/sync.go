@@ -42,6 +42,7 @@ type Config struct {
 	Loop     *reconcile.Loop // runs the sync daemons
 	Tracker  *track.Tracker  // tracks the sync interface
 	NewVIPs  *newvips.Gate   // nil = no VIP waits
+	Flood    func()          // see natsync.Config; it may be nil with a fake kernel
 	Logger   *slog.Logger
 }
 
@@ -56,6 +57,7 @@ type Sync struct {
 	loop    *reconcile.Loop
 	tracker *track.Tracker
 	newVIPs *newvips.Gate
+	flood   func()
 	log     *slog.Logger
 	started time.Duration // when the agent started, as time since boot
 
@@ -89,7 +91,7 @@ type Sync struct {
 func New(c Config) *Sync {
 	s := &Sync{
 		cfg: c.Settings, node: c.Node, replica: c.Replica, role: c.Role, kernel: c.Kernel, loop: c.Loop, tracker: c.Tracker,
-		newVIPs: c.NewVIPs, log: c.Logger, started: boottime.Now(), renewing: notify.NewValue(situation{}),
+		newVIPs: c.NewVIPs, flood: c.Flood, log: c.Logger, started: boottime.Now(), renewing: notify.NewValue(situation{}),
 		effective: notify.NewValue(ipvs.Table{}),
 	}
 	s.mesh.wake = notify.NewPing()

@@ -24,6 +24,7 @@ func (s *Sync) newTranslations() *natsync.Keeper {
 		Send:  func(records []byte) { s.sender.SendTranslations(records) },
 		Gap:   func() { s.sender.Gap() },
 		Hurry: func() { s.standby.Hurry() }, // the mesh asks what is due
+		Flood: s.flood,
 	})
 }
 

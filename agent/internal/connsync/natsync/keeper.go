@@ -52,6 +52,7 @@ type Config struct {
 	Send  func(records []byte)                // to all other directors; it may keep them
 	Gap   func()                              // tells them that records are missing
 	Hurry func()                              // asks for a comparison soon
+	Flood func()                              // the half-open entries have doubled, so Evictable should be read at once
 }
 
 // A Keeper is the only writer of this kernel's copies of translations. It opens no socket while the table has no source
@@ -201,6 +202,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	defer k.close()
 	tended := k.view.Load().services // all its translations may still be in the kernel
 	var r room
+	var told int // half-open entries at the last call of Flood, or fewer since
 	for ctx.Err() == nil {
 		v := k.view.Load()
 		if !v.table.UsesSNAT() && !tended.table.UsesSNAT() {
@@ -214,8 +216,14 @@ func (k *Keeper) Run(ctx context.Context) error {
 		}
 		k.resume(v.slots.InUse())
 
-		// The census of a comparison spares a pass, unless that would also have to delete entries.
 		f, _ := k.count() // tend reports a failure
+		told = min(told, f.halfOpen)
+		if f.halfOpen >= max(2*told, watchEvery) {
+			told = f.halfOpen
+			k.cfg.Flood()
+		}
+
+		// The census of a comparison spares a pass, unless that would also have to delete entries.
 		changed, counted := tended != v.services, k.counted.Swap(nil)
 		if changed || f.reaches(evictAt) || r.lacksPorts(f) {
 			counted = nil

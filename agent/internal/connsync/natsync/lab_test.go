@@ -92,6 +92,7 @@ type director struct {
 	deaf    atomic.Bool  // the stream does not reach it
 	limit   atomic.Int64 // of its table; 0 = the kernel's
 	hurried atomic.Int64
+	floods  atomic.Int64
 	opens   atomic.Int64
 	passes  atomic.Int64
 	used    atomic.Bool // its entries seem to have carried packets
@@ -159,7 +160,7 @@ func newLab(t testing.TB) (d1, d2, d3 *director) {
 					}
 				}
 			},
-			Gap: func() {}, Hurry: func() { d.hurried.Add(1) },
+			Gap: func() {}, Flood: func() { d.floods.Add(1) }, Hurry: func() { d.hurried.Add(1) },
 		})
 		d.gather = time.Hour // a drain must end it
 		d.now = func() time.Duration { return boottime.Now() + time.Duration(skipped.Load()) }

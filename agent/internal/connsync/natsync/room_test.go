@@ -155,6 +155,17 @@ func TestKernelOtherEntriesMakeRoom(t *testing.T) {
 	}
 }
 
+func TestKernelTellsOfAFlood(t *testing.T) {
+	d1, _, _ := newLab(t)
+	var syns []conntrack.Translation
+	for i := range watchEvery {
+		syns = append(syns, halfOpen(tcp(1024+i, 1024+i), 120))
+	}
+
+	d1.open(syns...)
+	await(t, "the word of a flood", func() bool { d1.skip(time.Second); d1.wake.Send(); return d1.floods.Load() > 0 })
+}
+
 func TestAFloodStaysOnOneHost(t *testing.T) {
 	now := time.Hour
 	k := New(Config{Holds: func(slot.ID) bool { return true }, Hurry: func() {}})
