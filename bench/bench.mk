@@ -140,7 +140,7 @@ bench-sync: build guest ## which young connections survive, compared with keepal
 	$(with-old) $(on-lab) -vet=off -v -run '^$$' -bench 'BenchmarkSync/$(PART)' -benchtime 1x -timeout 2h \
 		-exec "$(GUEST) --boot ip_vs.conn_tab_bits=$(BITS) --timeout 720 $(lab-files) $(if $(OLD),--file $(call release,$(OLD))) $(keepalived-files) --" ./e2e
 
-# PART: loss or rate. RATES are the new connections a second that one real server is offered, each for MINUTES.
+# PART: loss, crowd or rate. RATES are the new connections a second that one real server is offered, each for MINUTES.
 # Through a pool of two source addresses: make bench-nat PART=rate SOURCES=2 RATES=1500
 bench-nat: override PACE = 0
 bench-nat: RATES = 400 500 700
