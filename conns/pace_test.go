@@ -285,6 +285,13 @@ func TestPausesOfTables(t *testing.T) {
 	}
 }
 
+func TestTranslationsLengthenNoLimit(t *testing.T) {
+	persistent := ipvs.TableOf(service("tcp://192.0.2.1:80", serverA, ipvs.Masq, 300))
+	if got := new(Follower).pausesAfter(costs{owner: 2 * time.Second}, 50*time.Second, (*owners)(nil).of(persistent)); got.rare != maxPause {
+		t.Errorf("with persistence: %v", got)
+	}
+}
+
 // TestPausesOfAMesh: the visits to all other partners lie between two rounds with an owner.
 func TestPausesOfAMesh(t *testing.T) {
 	const partners = 3

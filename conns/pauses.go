@@ -60,11 +60,11 @@ func (f *Follower) pausesAfter(c costs, within time.Duration, table *owners) pau
 		dearest = max(dearest, c.own+c.also)
 	}
 	routine := max(quick, f.share()*dearest)
-	if limit := table.longestRoutine(targets); limit != 0 {
-		routine = min(routine, max(quick, limit))
-	}
 	if within != 0 && routine > within { // the round takes the place of a call of Also
 		routine = (routine + within - 1) / within * within
+	}
+	if limit := table.longestRoutine(targets); limit != 0 {
+		routine = min(routine, max(quick, limit))
 	}
 
 	// The rounds of a small table cost little, and also repair the losses that nobody reports.

@@ -24,10 +24,11 @@ func syncStatusCommand(o *options) *cobra.Command {
 		Short: "Show which connections each standby knows",
 		Long: `Show which connections each standby knows.
 
-Connections survive a failover if the new active director knows them. Every few seconds,
-each standby compares its connections with those of the active director, and gives its
-kernel the ones that it lacks. KNOWS is the result. REPAIRED counts the connections that
-differed from the active director's since the agent started:
+Connections survive a failover if the new active director knows them. Each standby
+regularly compares its connections with those of the active director, and gives its
+kernel the ones that it lacks. KNOWS is the result, which may be minutes old with a large
+table. REPAIRED counts the connections that differed from the active director's since the
+agent started:
 
   missing    the kernel did not have them
   elsewhere  they led to a different real server

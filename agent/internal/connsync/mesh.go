@@ -38,6 +38,7 @@ type mesh struct {
 	lost   atomic.Bool              // sync messages, since the last comparison began
 
 	compared [slot.Count]atomic.Int64 // like proven, but this host's own lease does not count
+	failed   atomic.Uint64            // the slot.Set whose last comparison gave no proof; mergeConnections writes it
 	urged    atomic.Uint64            // the slot.Set that a planned move waits for
 	wake     notify.Ping              // follows a change of urged
 }
@@ -152,6 +153,7 @@ func (s *Sync) mergeConnections(ctx context.Context) error {
 				last = next
 				translated.note(owned, boottime.Now())
 				proven := status.Failure == nil && status.Proven >= now
+				m.note(owned, proven)
 				if proven {
 					m.prove(owned, now)
 					for id := range owned.All() {
@@ -229,6 +231,24 @@ func (m *mesh) takeUrged(partners []partner) string {
 		}
 	}
 	return ""
+}
+
+// note takes the result of a comparison with the owner of the slots.
+func (m *mesh) note(slots slot.Set, proven bool) {
+	if proven {
+		m.failed.And(^uint64(slots))
+	} else {
+		m.failed.Or(uint64(slots))
+	}
+}
+
+// status returns the result of the last comparison. After a failure in one of the slots, no long pause excuses an old proof.
+func (m *mesh) status(slots slot.Set) conns.Status {
+	last := m.follower.Status()
+	if slot.Set(m.failed.Load())&slots != 0 {
+		last.Longest = 0
+	}
+	return last
 }
 
 func (m *mesh) prove(slots slot.Set, at time.Duration) {

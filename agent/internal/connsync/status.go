@@ -100,7 +100,7 @@ func (s *Sync) knowledge(r role.Role) knowledge {
 	f.reader, f.noBPF = s.table.Used()
 	f.refusal = s.translations.Refusal(s.replica.State().Slots().InUse())
 	if len(f.table.Groups()) > 0 {
-		f.merged = s.mesh.follower.Status()
+		f.merged = s.mesh.status(s.owners(s.node.State()).elsewhere())
 	}
 	if len(f.table.Owned()) > 0 {
 		f.group, f.proven = s.oldestProof()

@@ -1,9 +1,13 @@
 package connsync
 
 import (
+	"context"
+	"io"
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/conns"
+	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -45,6 +49,21 @@ func TestADrainIsASignWithPersistence(t *testing.T) {
 		if concernsCopies(weighted("1"), weighted("0")) != want || concernsCopies(weighted("1"), weighted("2")) {
 			t.Errorf("with %q, want a sign for a drain: %t", keys, want)
 		}
+	}
+}
+
+func TestAFailedOwnerGetsNoLongPause(t *testing.T) {
+	unreachable := func(context.Context, string) (io.ReadCloser, error) { return nil, io.ErrClosedPipe }
+	m := mesh{follower: &conns.Follower{Fetch: unreachable}}
+	longest := m.follower.Round(t.Context(), conns.Target{Active: "d1"}).Longest
+
+	m.note(slot.Of(1), false)
+	m.note(slot.Of(2), true)
+	if longest == 0 || m.status(slot.Of(1)).Longest != 0 || m.status(slot.Of(2)).Longest != longest {
+		t.Errorf("%s excuses the proofs of the slots %b", longest, m.failed.Load())
+	}
+	if m.note(slot.Of(1), true); m.status(slot.Of(1)).Longest != longest {
+		t.Error("a proof does not end the failure")
 	}
 }
 
