@@ -87,6 +87,14 @@ func (l *lab) startKeepalivedNAT(rule, rule6 string) (owner *node) {
 	return k.owner()
 }
 
+// sizeConntrack is limitConntrack with one bucket for each entry, as the kernel has by default. With more, it finds
+// nothing to evict. The entries that earlier labs have left must fit into those buckets too.
+func (l *lab) sizeConntrack(entries int) {
+	l.t.Helper()
+	l.setGlobally("net/netfilter/nf_conntrack_buckets", entries)
+	l.limitConntrack(entries)
+}
+
 // A crowdLoad is too much for a conntrack table that cannot grow, or for the ports of two servers.
 type crowdLoad struct {
 	name          string

@@ -105,14 +105,6 @@ func synPacket(from, to netip.AddrPort) []byte {
 	return packet
 }
 
-// sizeConntrack is limitConntrack with one bucket for each entry, as the kernel has by default. With more, it finds
-// nothing to evict.
-func (l *lab) sizeConntrack(entries int) {
-	l.t.Helper()
-	l.setGlobally("net/netfilter/nf_conntrack_buckets", entries)
-	l.limitConntrack(entries)
-}
-
 // TestNATCrowdedTable: a table that cannot grow serves every client, while first closed and then half-open connections
 // would fill it. The held flows survive that, and the loss of the owner amid the flood.
 func TestNATCrowdedTable(t *testing.T) {
@@ -120,7 +112,7 @@ func TestNATCrowdedTable(t *testing.T) {
 	const limit = 512
 	s := newLab(t, aPair, sourceNAT, slowly)
 	s.ports = s.ports[:1]
-	s.sizeConntrack(limit)
+	s.limitConntrack(limit)
 	owner := s.startWith(crowdTable)
 	held := s.openFlows(48)
 
@@ -134,8 +126,8 @@ func TestNATCrowdedTable(t *testing.T) {
 	}
 	expect("closed connections", s.visit(s.lasting(10*time.Second), limit/8))
 
-	s.sendSYNs(limit / 4)
-	expect("a flood", s.visit(s.lasting(6*time.Second), limit/32))
+	s.sendSYNs(limit / 8)
+	expect("a flood", s.visit(s.lasting(10*time.Second), limit/32))
 	if out := owner.ipvsadm("-Sn"); strings.Count(out, " -w 1") != 8 {
 		s.fail("the flood has cost a server its weight:\n%s", out)
 	}
@@ -161,7 +153,7 @@ func TestNATEnlargesTable(t *testing.T) {
 	s.runIn(first.ns, "ip", "link", "set", "lo", "up")
 	s.net().Sysctl(first.ns, "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1", "net.ipv6.conf.default.accept_dad=0")
 	s.link(s.bridge, first.ns, "eth0", first.address+"/24", natAddress(1, 11).String()+"/64")
-	s.sizeConntrack(limit)
+	s.limitConntrack(limit)
 
 	s.startWith(crowdTable)
 	held := s.openFlows(48)

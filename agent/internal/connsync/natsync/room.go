@@ -127,7 +127,8 @@ func (r *room) plan(f fill, now time.Duration) eviction {
 		return e
 	}
 
-	e.closed -= r.last.handshakes()
+	// About as many half-open entries go as last time. Young ones stay, and closed ones make room for them.
+	e.closed -= r.last.evicted
 	passed, found := int((now-r.at)/time.Second), 0
 	for left := passed; left < closedFor; left++ {
 		if found += r.last.closed[left]; found >= e.closed {

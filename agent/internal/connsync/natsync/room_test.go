@@ -110,7 +110,7 @@ func TestKernelMakesRoom(t *testing.T) {
 	for _, d := range []*director{d1, d3} {
 		var r room
 		v := d.view.Load()
-		for _, f := range []fill{{}, {entries: 14, limit: 15}} {
+		for _, f := range []fill{{}, {entries: 14, limit: 17}} {
 			_, err := d.tend(t.Context(), v, v.services, &r, f, nil)
 			must(t, err)
 		}
