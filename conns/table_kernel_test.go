@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/netip"
 	"os"
@@ -15,7 +14,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 	"unsafe"
 
 	"github.com/google/go-cmp/cmp"
@@ -307,16 +305,7 @@ func BenchmarkReadTable(b *testing.B) {
 		b.Run(strconv.Itoa(connections), func(b *testing.B) {
 			teach(b, enter(b), many(connections))
 			table := newTable(b)
-			f, err := os.Open("/proc/thread-self/net/ip_vs_conn")
-			if err != nil {
-				b.Fatal(err)
-			}
-			defer f.Close()
-			began := time.Now()
-			if _, err := io.Copy(io.Discard, f); err != nil {
-				b.Fatal(err)
-			}
-			listed := time.Since(began)
+			listed := timeToRead(b, "ip_vs_conn")
 			for b.Loop() {
 				if n, err := count(b, table); n != connections || err != nil {
 					b.Fatalf("%d connections, %v", n, err)
