@@ -60,6 +60,13 @@ func (ch Chain) Rewrite(c *nftables.Conn) {
 	}
 }
 
+// Prepend puts the rules before those that the chain has.
+func (ch Chain) Prepend(c *nftables.Conn) {
+	for _, exprs := range slices.Backward(ch.Rules) {
+		c.InsertRule(&nftables.Rule{Table: ch.Table, Chain: ch.Chain, Exprs: exprs, UserData: signature})
+	}
+}
+
 // Remove removes the chain, if there is one.
 func (ch Chain) Remove(c *nftables.Conn) {
 	c.AddChain(ch.Chain)

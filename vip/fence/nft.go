@@ -145,6 +145,11 @@ func (f *NFT) amend(next *content) error {
 // replace builds the fence again, as open as it was. Older kernels cannot remove a chain together with the map that leads to it,
 // except with the whole table.
 func (f *NFT) replace(next *content) error {
+	if err := f.prepareRemoval(); err != nil && !isGone(err) {
+		f.doubt()
+		return err
+	}
+
 	now := time.Now()
 	open := f.grants.opening(next, now)
 	err := f.nft.Commit(func(c *nftables.Conn) error {
@@ -160,6 +165,20 @@ func (f *NFT) replace(next *content) error {
 	}
 	f.content, f.opening, f.unsure = next, open, false
 	return nil
+}
+
+// prepareRemoval keeps the open slots open while a transaction removes the tables. The kernel empties their maps at
+// once, but runs their rules a little longer. An owner of every VIP uses no map.
+func (f *NFT) prepareRemoval() error {
+	var open slot.Set
+	for id := range f.content.doors().All() {
+		open = open.With(id, f.grants[id] != grant{} || f.receptions[id] != nil)
+	}
+	if open == 0 || f.opening.owner() || f.content.stale {
+		return nil
+	}
+
+	return f.nft.Commit(func(c *nftables.Conn) error { return f.content.bypassMaps(c, open) })
 }
 
 // doubt notes that the kernel may have replaced the fence, although the transaction failed.

@@ -233,10 +233,13 @@ func clock(op expr.CmpOp, t time.Time) []expr.Any {
 // The rule with the wall clock ends a permit on time, whatever delays the transaction or the
 // kernel's ticks. The timeouts of the elements matter only if the wall clock is set back. So a permit
 // lasts too long only if the clock is set back, and it is short or the transaction or a tick is late.
+//
+// The rule alone shuts a door, and its elements are left to expire. A packet on its way through a
+// transaction meets the old rules but the new elements, and those rules may lead an open slot to this door.
 func (d *door) permitUntil(c *nftables.Conn, g grant, now time.Time) error {
-	d.revoke(c)
 	left, end := g.limit.Sub(now), time.Unix(0, 0)
 	if left > 0 {
+		d.revoke(c)
 		left, end = timeout(max(left, MinPermit), boottime.Tick(), boottime.SinceTick()), g.end
 		if err := (nft.Contents{d.permit: ipKeys, d.arpPermit: arpKeys}).Add(c, left); err != nil {
 			return err
@@ -267,6 +270,17 @@ func timeout(d, tick, since time.Duration) time.Duration {
 	}
 	whole := (d + since).Truncate(tick)
 	return (whole + time.Millisecond - 1).Truncate(time.Millisecond) // the unit of nftables
+}
+
+// Holds returns for how long a permit with Lasts d stays open. The kernel ends a long one a few ticks early.
+func (*NFT) Holds(d time.Duration) time.Duration { return holds(d, boottime.Tick()) }
+
+// holds returns the earliest end of a long permit, unless the kernel misses ticks. A short one ends within a tick or two of d.
+func holds(d, tick time.Duration) time.Duration {
+	if d < spareTick*tick {
+		return d
+	}
+	return (d - 2*tick).Truncate(tick)
 }
 
 // revoke ends the permit. Flushing a set, unlike deleting its elements, succeeds if they have expired.

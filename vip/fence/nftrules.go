@@ -29,6 +29,8 @@ var (
 	sets = []*nftables.Set{vips4, vips6, arpVIPs, tunnels}
 
 	prerouting     = nft.BaseChain(inetTable, "prerouting", nftables.ChainHookPrerouting, beforeAll)
+	output         = nft.BaseChain(inetTable, "output", nftables.ChainHookOutput, beforeAll)
+	arpOutput      = nft.BaseChain(arpTable, "output", nftables.ChainHookRef(1), beforeAll) // NF_ARP_OUT
 	unpermitted    = &nftables.Chain{Table: inetTable, Name: "unpermitted"}
 	foreign        = &nftables.Chain{Table: inetTable, Name: "foreign"} // see routing
 	toVIP          = &nftables.Chain{Table: inetTable, Name: "to-vip"}
@@ -74,7 +76,7 @@ func fenceChains(via lookups) []nft.Chain {
 			drop(ipv6, destination6, notInSet(vips6)),
 			tag(0),
 		}},
-		{Chain: nft.BaseChain(inetTable, "output", nftables.ChainHookOutput, beforeAll), Rules: slices.Concat([][]expr.Any{
+		{Chain: output, Rules: slices.Concat([][]expr.Any{
 			// IPVS sends its packets through this hook. Only they have a link layer header already.
 			rule(load(l2, 12, 2), compare(expr.CmpOpNeq, []byte{0, 0}), pass),
 			jump(mainDoor.lease),
@@ -90,7 +92,7 @@ func fenceChains(via lookups) []nft.Chain {
 			drop(ipv6, source6, nft.InSet(vips6)),
 			rule(icmpv6(rawip.NeighbourAdvertisement), jump(advertisements)),
 		})},
-		{Chain: nft.BaseChain(arpTable, "output", nftables.ChainHookRef(1), beforeAll), Rules: slices.Concat([][]expr.Any{ // NF_ARP_OUT
+		{Chain: arpOutput, Rules: slices.Concat([][]expr.Any{
 			jump(mainDoor.arpLease),
 			mainDoor.asked(),
 		}, via.arp, [][]expr.Any{

@@ -134,16 +134,39 @@ func (c *content) chains() ([]nft.Chain, constants) {
 	}
 	advertised = append(advertised, sets.lookUpTarget(inetTable, nil, every6, nft.Drop)...)
 	if c.grouped() {
-		byFamily := func(field4, field6 []expr.Any) [][]expr.Any {
-			return append(sets.lookUp(inetTable, rule(family(ipv4), field4), nftables.TypeIPAddr, of4, nil),
-				sets.lookUp(inetTable, rule(family(ipv6), field6), nftables.TypeIP6Addr, of6, nil)...)
-		}
-		via.arriving = byFamily(destination4, destination6)
-		// The target decides first, because an open VIP may be the source of an advertisement for a shut one.
-		via.leaving = append([][]expr.Any{rule(icmpv6(rawip.NeighbourAdvertisement), jump(advertisements))}, byFamily(source4, source6)...)
-		via.arp = sets.lookUp(arpTable, arpSender, nftables.TypeIPAddr, of4, nil)
+		via = sets.lookUpVIPs(of4, of6, nil, nil)
 	}
 	return slices.Concat(all, fenceChains(via), []nft.Chain{{Chain: advertisements, Rules: advertised}}), sets
+}
+
+// bypassMaps adds rules that lead the packets of these slots to their doors without a verdict map.
+func (c *content) bypassMaps(conn *nftables.Conn, ids slot.Set) error {
+	var of4, of6 [slot.Count][]nftables.SetElement
+	for a, id := range c.vips {
+		switch key := (nftables.SetElement{Key: a.AsSlice()}); {
+		case !ids.Has(id):
+		case a.Is4():
+			of4[id] = append(of4[id], key)
+		default:
+			of6[id] = append(of6[id], key)
+		}
+	}
+
+	var sets constants
+	var chains []nft.Chain
+	for id := range ids.All() {
+		via := sets.lookUpVIPs(of4[id], of6[id], jump(doors[id].entry), jump(doors[id].arpEntry))
+		chains = append(chains, nft.Chain{Chain: unpermitted, Rules: via.arriving},
+			nft.Chain{Chain: output, Rules: via.leaving}, nft.Chain{Chain: arpOutput, Rules: via.arp})
+	}
+
+	if err := sets.add(conn); err != nil {
+		return err
+	}
+	for _, ch := range chains {
+		ch.Prepend(conn)
+	}
+	return nil
 }
 
 func (c *content) covered() []netip.Addr { return c.vips.without(nil) }
@@ -171,6 +194,20 @@ func (all *constants) lookUp(t *nftables.Table, field []expr.Any, of nftables.Se
 		rules = append(rules, rule(field, []expr.Any{&expr.Lookup{SourceRegister: nft.Register, SetName: s.Name, SetID: s.ID, IsDestRegSet: s.IsMap}}, then))
 	}
 	return rules
+}
+
+// lookUpVIPs is lookUp for each place where a packet has a VIP.
+func (all *constants) lookUpVIPs(of4, of6 []nftables.SetElement, then, arpThen []expr.Any) (via lookups) {
+	byFamily := func(field4, field6 []expr.Any) [][]expr.Any {
+		return append(all.lookUp(inetTable, rule(family(ipv4), field4), nftables.TypeIPAddr, of4, then),
+			all.lookUp(inetTable, rule(family(ipv6), field6), nftables.TypeIP6Addr, of6, then)...)
+	}
+
+	via.arriving = byFamily(destination4, destination6)
+	// The target decides first, because an open VIP may be the source of an advertisement for a shut one.
+	via.leaving = append([][]expr.Any{rule(icmpv6(rawip.NeighbourAdvertisement), jump(advertisements))}, byFamily(source4, source6)...)
+	via.arp = all.lookUp(arpTable, arpSender, nftables.TypeIPAddr, of4, arpThen)
+	return via
 }
 
 // lookUpTarget is lookUp for the target of the neighbour solicitations or advertisements that match.

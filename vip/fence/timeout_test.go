@@ -29,6 +29,9 @@ func TestTimeout(t *testing.T) {
 					if lasts > d || lasts < d-early {
 						t.Fatalf("HZ=%d, %v after a tick: a permit of %v lasts %v", hz, since, d, lasts)
 					}
+					if promised := holds(d, tick); d >= spareTick*tick && since < tick && lasts < promised {
+						t.Fatalf("HZ=%d, %v after a tick: a permit of %v lasts %v, not %v", hz, since, d, lasts, promised)
+					}
 				}
 			}
 		}
