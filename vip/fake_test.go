@@ -51,6 +51,7 @@ type fakeHost struct {
 	admitted  RealServer
 	hidden    map[string]bool                                    // interfaces that hide the addresses of lo
 	permits   [slot.Waiting + 1]struct{ timeout, end time.Time } // end is by the wall clock
+	early     time.Duration                                      // how much sooner a permit of 128 ms or more times out
 	stepped   time.Duration                                      // how far the wall clock was stepped
 	ops       []string
 	refuse    map[string]error         // errors by the first word of an operation
@@ -319,7 +320,14 @@ func (h *fakeHost) PermitSlots(permits ...fence.Permit) error {
 
 // grant replaces a permit. The caller holds mu.
 func (h *fakeHost) grant(p fence.Permit) {
-	h.permits[p.Slot].timeout, h.permits[p.Slot].end = time.Now().Add(p.Lasts), p.End
+	h.permits[p.Slot].timeout, h.permits[p.Slot].end = time.Now().Add(h.Holds(p.Lasts)), p.End
+}
+
+func (h *fakeHost) Holds(d time.Duration) time.Duration {
+	if d < 128*time.Millisecond {
+		return d
+	}
+	return d - h.early
 }
 
 func (h *fakeHost) Shut() error { return h.ShutSlots(allSlots) }

@@ -20,6 +20,7 @@ const distrustTime = 10 * time.Second
 // packetFence is the fence that a guard controls. See fence.NFT for the methods.
 type packetFence interface {
 	mechanism
+	Holds(d time.Duration) time.Duration
 	Covered() ([]netip.Addr, error)
 	Admitted() (fence.RealServer, error)
 	Remove() error
@@ -140,8 +141,8 @@ func (g *guard) permit(ids slot.Set, r *request) (valid slot.Set) {
 			ids = ids.With(id, false)
 		case store != nil:
 			g.deadline.open(id, store)
-		default:
-			batch = append(batch, fence.Permit{Slot: id, End: wall.Add(lasts), Lasts: lasts})
+		default: // the wall clock ends it first, so that the Keeper knows when the fence shuts
+			batch = append(batch, fence.Permit{Slot: id, End: wall.Add(g.fence.Holds(lasts)), Lasts: lasts})
 		}
 	}
 	if store != nil {
@@ -167,7 +168,7 @@ func (g *guard) send(ids slot.Set, batch []fence.Permit, now time.Duration) bool
 			p.renewAt = 0
 		} else {
 			g.deadline.done(sent.Slot, p.lease)
-			p.end, p.granted = now+sent.Lasts, p.lease
+			p.end, p.granted = now+g.fence.Holds(sent.Lasts), p.lease
 		}
 	}
 	if isGone(err) { // the next check counts the loss

@@ -124,6 +124,14 @@ func (f *fences) permitStore() permitStore {
 	return func(p fence.Permit) { _ = f.bpf.PermitSlots(p) }
 }
 
+// Holds returns for how long a permit with Lasts d stays open.
+func (f *fences) Holds(d time.Duration) time.Duration {
+	if f.kind == NFT {
+		return f.nft.Holds(d)
+	}
+	return d
+}
+
 // Covered cannot read the maps of an earlier process, which would need CAP_SYS_ADMIN. It returns the addresses
 // that may be VIPs of that process instead, in case the ownership record is lost.
 func (f *fences) Covered() ([]netip.Addr, error) {

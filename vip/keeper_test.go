@@ -790,6 +790,36 @@ func TestLapse(t *testing.T) {
 	})
 }
 
+// TestPermitThatEndsEarly has a fence that ends long permits early, as nftables does, and a lease that is renewed just in
+// time. The fence stays open unless the transaction is slow too, and then the lapse counts.
+func TestPermitThatEndsEarly(t *testing.T) {
+	const lease = 300 * time.Millisecond
+	for _, tc := range []struct {
+		transaction time.Duration
+		lapses      uint64
+	}{{5 * time.Millisecond, 0}, {18 * time.Millisecond, 1}} {
+		bubble(t, func(h *fakeHost, _ string) { h.early = 10 * time.Millisecond }, func(h *fakeHost, k *Keeper) {
+			all := addresses(vip4)
+			own(h, k, lease, all...)
+			h.slow("permit", tc.transaction)
+
+			var shut time.Duration
+			for start := h.now(); h.now() < start+lease; time.Sleep(time.Millisecond) {
+				if h.now() == start+lease-25*time.Millisecond {
+					k.Set(all, h.now()+lease)
+				}
+				if synctest.Wait(); !h.open("10.9.0.100") {
+					shut += time.Millisecond
+				}
+			}
+
+			if s := k.Status(); (shut > 0) != (tc.lapses > 0) || s.FenceLapses != tc.lapses {
+				t.Errorf("with transactions of %v, the fence was shut for %v, and %d lapses count", tc.transaction, shut, s.FenceLapses)
+			}
+		})
+	}
+}
+
 // A permit that has expired on its way to the kernel opens nothing.
 func TestLapseLastsUntilTheFenceOpens(t *testing.T) {
 	const lease = 300 * time.Millisecond

@@ -165,7 +165,10 @@ func (k *Keeper) renewPermits() {
 	var lapsed slot.Set
 	for id := range k.owned.All() {
 		p, l, until := &g.permits[id], newest.leases[id], r.leases[id].end
-		if ends := before[id].end; ends != 0 && now >= ends && l.since < ends && l.end > before[id].granted {
+		ends := before[id].end
+		endedInLease := ends != 0 && now >= ends && l.since < ends && ends < l.end
+		renewed := l.end > before[id].granted || p.end > ends
+		if endedInLease && renewed {
 			// A stall can outlast the lease. If the lapse were dated now, the record would count the stall as service.
 			g.slotLapses[id] = Lapse{From: ends, To: min(now, l.end)}
 			lapsed |= slot.Of(id)
