@@ -120,7 +120,7 @@ func ofDirector() []metric {
 		series(counter, "vip_conflicts_total", "Times that another host announced one of this director's VIPs as its own.", func(s *Sample) uint64 { return s.Director.VIPs.ForeignAnnouncements }),
 		series(gauge, "vips_contested", "Number of this director's VIPs for which another host has been answering ARP or neighbour discovery for over a minute.", (*Sample).contested),
 		series(counter, "fence_repairs_total", "Times that another program removed a part of the fence and the agent restored it.", func(s *Sample) uint64 { return s.Director.VIPs.FenceRebuilt }),
-		series(counter, "fence_lapses_total", "Times that the fence blocked the VIPs although this director had a valid lease, because the agent told the fence of a renewal too late.", func(s *Sample) uint64 { return s.Director.VIPs.FenceLapses }),
+		series(counter, "fence_lapses_total", "Times that the fence blocked the VIPs although this director had a valid lease, because the agent was too late to keep the fence open.", func(s *Sample) uint64 { return s.Director.VIPs.FenceLapses }),
 
 		series(gauge, "services_unavailable", "Number of services that have real servers, but none that both passes its health checks and gets new connections.", (*Sample).unavailable),
 		series(gauge, "destinations_down", "Number of real servers that fail their health checks, over all services.", func(s *Sample) int { return s.Director.down() }),

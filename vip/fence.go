@@ -141,7 +141,7 @@ func (g *guard) permit(ids slot.Set, r *request) (valid slot.Set) {
 			ids = ids.With(id, false)
 		case store != nil:
 			g.deadline.open(id, store)
-		default: // the wall clock ends it first, so that the Keeper knows when the fence shuts
+		default: // the wall clock ends a long permit first, so that the Keeper knows when the fence shuts
 			batch = append(batch, fence.Permit{Slot: id, End: wall.Add(g.fence.Holds(lasts)), Lasts: lasts})
 		}
 	}

@@ -124,7 +124,7 @@ func (f *fences) permitStore() permitStore {
 	return func(p fence.Permit) { _ = f.bpf.PermitSlots(p) }
 }
 
-// Holds returns for how long a permit with Lasts d stays open.
+// Holds is fence.NFT.Holds for the kind in use.
 func (f *fences) Holds(d time.Duration) time.Duration {
 	if f.kind == NFT {
 		return f.nft.Holds(d)

@@ -790,6 +790,25 @@ func TestLapse(t *testing.T) {
 	})
 }
 
+func TestNoLapseWithoutAFence(t *testing.T) {
+	const lease = 300 * time.Millisecond
+	bubble(t, func(h *fakeHost, _ string) { h.fenceless = true }, func(h *fakeHost, k *Keeper) {
+		all := addresses(vip4)
+		renew := renewer(h, k, lease, all)
+		own(h, k, lease, all...)
+		renew(5)
+
+		h.slow("permit", time.Second)
+		renew(1)
+		h.slow("permit", 0)
+		renew(15)
+
+		if s := k.Status(); s.FenceLapses != 0 || !s.Owner {
+			t.Errorf("after a renewal that took a second: %+v", s)
+		}
+	})
+}
+
 // TestPermitThatEndsEarly has a fence that ends long permits early, as nftables does, and a lease that is renewed just in
 // time. The fence stays open unless the transaction is slow too, and then the lapse counts.
 func TestPermitThatEndsEarly(t *testing.T) {

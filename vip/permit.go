@@ -168,7 +168,7 @@ func (k *Keeper) renewPermits() {
 		ends := before[id].end
 		endedInLease := ends != 0 && now >= ends && l.since < ends && ends < l.end
 		renewed := l.end > before[id].granted || p.end > ends
-		if endedInLease && renewed {
+		if g.enabled && endedInLease && renewed {
 			// A stall can outlast the lease. If the lapse were dated now, the record would count the stall as service.
 			g.slotLapses[id] = Lapse{From: ends, To: min(now, l.end)}
 			lapsed |= slot.Of(id)

@@ -111,7 +111,7 @@ func (f *NFT) Change(cover, uncover []netip.Addr) error {
 	return f.Cover(next)
 }
 
-// Cover makes the fence cover exactly these addresses, in one transaction. The slots keep their permits, and go on
+// Cover makes the fence cover exactly these addresses, all at once. The slots keep their permits, and go on
 // admitting relayed packets.
 func (f *NFT) Cover(vips Slots) error {
 	was, err := f.known()

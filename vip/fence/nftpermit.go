@@ -273,9 +273,10 @@ func timeout(d, tick, since time.Duration) time.Duration {
 }
 
 // Holds returns for how long a permit with Lasts d stays open. The kernel ends a long one a few ticks early.
+// A permit of fewer than 32 ticks cannot spare them, and may end up to two ticks before the result.
 func (*NFT) Holds(d time.Duration) time.Duration { return holds(d, boottime.Tick()) }
 
-// holds returns the earliest end of a long permit, unless the kernel misses ticks. A short one ends within a tick or two of d.
+// holds returns the earliest end of a long permit, unless the kernel misses ticks.
 func holds(d, tick time.Duration) time.Duration {
 	if d < spareTick*tick {
 		return d
