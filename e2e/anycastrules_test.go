@@ -22,12 +22,18 @@ type anycastPart struct {
 
 // runAnycastParts runs the parts in one lab.
 func runAnycastParts(t *testing.T, parts []anycastPart) {
+	const portsPerPart = 6000
 	a := newLab(t, threeNodes, anycast(3), ownerByRoute)
 	a.startWith(echoes("", byLoad, 1, 1))
-	for _, part := range parts {
+	for i, part := range parts {
 		t.Run(part.name, func(sub *testing.T) {
 			a.t = sub
 			defer func() { a.t = t }()
+
+			// The directors still have the connections of earlier parts, whose tables chose other servers for a port.
+			first := 20000 + i*portsPerPart
+			a.net().Sysctl(a.client, fmt.Sprintf("net.ipv4.ip_local_port_range=%d %d", first, first+portsPerPart-1))
+
 			a.steer()
 			a.awaitRoute(a.directors...)
 			part.run(a)
