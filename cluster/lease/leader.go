@@ -207,7 +207,7 @@ func (h *holder) relax() {
 
 // renew extends the lease to the time that a majority has granted.
 func (m *Machine) renew(now time.Duration) {
-	if !m.mayRenew() {
+	if !m.mayRenew() || now < m.muteUntil { // a late grant does not end the silence; see lapse
 		return
 	}
 	voters := m.cfg.Raft.Voters()

@@ -167,6 +167,9 @@ func (h *host) do(f func()) {
 		h.w.bad = append(h.w.bad, h.id+" keeps serving although it is barred")
 	}
 	f()
+	if h.machine.tenures.open() && h.machine.served == 0 {
+		h.w.bad = append(h.w.bad, h.id+" has given up its lease, but its tenure goes on")
+	}
 	h.storeBinding()
 	h.arm()
 }
