@@ -75,12 +75,16 @@ func (s *slotBench) do(change func() error) {
 // permit gives equal permits to some slots.
 func (s *slotBench) permit(d time.Duration, ids ...slot.ID) {
 	s.t.Helper()
-	var permits []fence.Permit
+	permits := equalPermits(d, ids...)
+	s.do(func() error { return s.f.PermitSlots(permits...) })
+}
+
+func equalPermits(d time.Duration, ids ...slot.ID) (permits []fence.Permit) {
 	end := time.Now().Add(d)
 	for _, id := range ids {
 		permits = append(permits, fence.Permit{Slot: id, End: end, Lasts: d})
 	}
-	s.do(func() error { return s.f.PermitSlots(permits...) })
+	return permits
 }
 
 func (s *slotBench) shut(ids ...slot.ID) {

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
-	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
 // TestKernelOpenSlotLosesNothing changes the fence while packets pass through a slot that stays open. It takes a second
@@ -19,14 +18,7 @@ import (
 func TestKernelOpenSlotLosesNothing(t *testing.T) {
 	const open = 2
 	permit := func(ids ...slot.ID) func(*slotBench) error {
-		return func(s *slotBench) error {
-			var permits []fence.Permit
-			end := time.Now().Add(time.Hour)
-			for _, id := range ids {
-				permits = append(permits, fence.Permit{Slot: id, End: end, Lasts: time.Hour})
-			}
-			return s.f.PermitSlots(permits...)
-		}
+		return func(s *slotBench) error { return s.f.PermitSlots(equalPermits(time.Hour, ids...)...) }
 	}
 	shutFirst := func(s *slotBench) error { return s.f.ShutSlots(slot.Of(0)) }
 	newVIP := func(s *slotBench) error {
