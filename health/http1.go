@@ -60,7 +60,8 @@ func readLine(r *bufio.Reader) (string, error) {
 	return strings.TrimRight(line, "\r\n"), err
 }
 
-// readHeaders returns how the body ends. The length is -1 if the headers have none.
+// readHeaders returns how the body ends. The length is -1 if the headers have none. A line without a colon, an invalid
+// Content-Length, or several lengths that disagree fail the check.
 func readHeaders(r *bufio.Reader) (length int64, chunked bool, err error) {
 	length = -1
 	for {

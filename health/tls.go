@@ -62,6 +62,11 @@ func (c *tlsClient) clientConfig(host string, protocols ...string) (*tls.Config,
 	return config, nil
 }
 
+// load reads the check's files. Whatever it allows, crypto/tls lacks:
+//   - SSL 3, and SHA-1 handshake signatures in TLS 1.2;
+//   - DHE, CCM, ARIA and Camellia ciphers, and AES-256 in CBC mode with SHA-2;
+//   - elliptic curves other than X25519, P-256, P-384 and P-521;
+//   - DSA, Ed448 and RSA-PSS keys, RSA keys outside 1024 to 8192 bits, and malformed certificates.
 func (c *tlsClient) load(named *Named) (*tls.Config, error) {
 	config := &tls.Config{
 		MinVersion: tls.VersionTLS12, ServerName: c.check.ServerName,
