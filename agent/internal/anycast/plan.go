@@ -2,6 +2,9 @@
 //
 // The signal is an address on one of three interfaces, because addresses can expire and IPv4 routes cannot. There is no
 // lease, fence or ARP: any number of directors may accept the same address.
+//
+// A director keeps an address that it does not serve, because open connections still need it. Its own clients therefore
+// never reach another director through that address.
 package anycast
 
 import (
