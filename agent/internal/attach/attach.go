@@ -1,5 +1,6 @@
 // Package attach makes a cloud send the traffic for the VIPs to the director that owns them. It uses the operator's two
 // commands in vip.attach: run asks the provider to move an address here, and verify asks whether it is here.
+// No command detaches an address from its former owner, because a host that has crashed could not run it.
 //
 // The lease and the fence work as on any network, and never wait for the provider. This package only follows them,
 // and reports faults: one keeps the director from counting as serving, another makes it hand over, and a third

@@ -199,7 +199,8 @@ func (r *rules) step(now time.Time) (start []job) {
 		if !a.gaveUp && r.hopeless(now, a, some.Has(a.slot)) {
 			a.gaveUp, a.failedAt = true, now
 		}
-		// An operator or a crash may end a failing attempt long before the timeout does.
+		// An operator or a crash may end a failing attempt long before the timeout does. The director then stays
+		// eligible, but gets no failback, and comes last among equally healthy standbys.
 		if a.refusal != "" || !a.began.IsZero() && now.Sub(a.began) >= min(settleTime, r.timeout) {
 			r.failed[a.vip] = true
 		}
