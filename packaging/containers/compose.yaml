@@ -1,4 +1,5 @@
 # A director. Write /etc/ipvs-ha with "setup" first: see docs/reference/containers.md.
+# This file does not work with podman-compose 1.0.3.
 services:
   ipvs-ha:
     image: ipvs-ha:0.8.0
