@@ -5,6 +5,10 @@
 // elsewhere, and the connections then continue. The proof is that another member answers for a VIP on the link, which
 // an agent can also see while it is cut off from the cluster, or has stopped its node.
 //
+// Listening sockets, SCTP and other network namespaces are left alone. Nothing is aborted for a VIP that stays on lo, or that
+// is deleted from the table. The kernel needs CONFIG_INET_DIAG_DESTROY, tcp_diag and udp_diag, and nf_conntrack_netlink if
+// the host uses conntrack.
+//
 // The new owner has a part too: arrival.go ends the connections with source NAT that it cannot continue.
 package staleconns
 
