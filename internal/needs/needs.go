@@ -4,6 +4,9 @@
 // What the agent sets up by itself, such as its nftables rules and the sysctls of IPVS, is no need. Its writer reports
 // a failure.
 //
+// The table does not say where the clients are. A service with masq whose only clients run on the directors works without
+// forwarding, but still has that need, and so gets the fault no-forwarding.
+//
 // The sysctl backup_only is the one exception to the list. No need blocks a change, but that sysctl does, and directors
 // of older releases report it only in the findings of package impact. Packages impact, anycast and connsync judge it.
 package needs
