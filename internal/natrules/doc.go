@@ -6,6 +6,13 @@
 // rules depend only on which sets have elements (chains.go), so a packet's cost does not grow with the services. Each
 // address family has its own nftables table, which spares the rules a test, and the other family connection tracking.
 //
+// For each protocol, a port list needs one element for each aligned block of 256 ports, and one for each other port:
+// 40 for 10240-20479, but 311 for 10000-20000. With snat it needs five times as many, and more with a pool. Beside
+// another service with snat, it needs up to three times as many.
+//
+// Source NAT needs the modules nf_conntrack_netlink, nft_ct, nft_nat, nft_chain_nat, nft_limit and nft_socket, and for
+// each address family its nft_fib and nft_reject.
+//
 // A client's packet passes these hooks:
 //
 //	prerouting  -300  services without masq are not tracked, because conntrack would call their packets invalid

@@ -181,7 +181,8 @@ func restore(notes sysctlnote.Notes, list []setting) (changed []string, failed e
 	return changed, failed
 }
 
-// outgrown reports whether the conntrack table is enlarged, and would be crowded at its original size.
+// outgrown reports whether the conntrack table is enlarged, and would be crowded at its original size. It shrinks
+// back only when its entries would fill less than 60 % of that size, even after the last service with snat is gone.
 func outgrown(notes sysctlnote.Notes) bool {
 	now, original, _ := notes.Original(maxEntries) // Restore reports the error
 	count, _ := notes.Sysctl(ofConntrack + "count")
