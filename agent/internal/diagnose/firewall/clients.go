@@ -22,7 +22,8 @@ const (
 	overlapsPerRule = 8
 )
 
-// Members identifies the hosts of the cluster.
+// Members identifies the hosts of the cluster. A director reports only 16 addresses beside its cluster.address. A rule that
+// admits an unknown address of a member looks like one for a client, and so hides the note vip-ports-closed.
 type Members struct {
 	Addresses []netip.Addr
 	MACs      []string // with these, the kernel's neighbour table gives further addresses
