@@ -118,7 +118,7 @@ func httpKeys(c *ipvs.HTTPCheck) []key {
 func grpcKeys(c *ipvs.GRPCCheck) []key {
 	return []key{
 		{name: "service", read: text(&c.Service, nil), secrecy: Private, meaning: "The gRPC service whose health the probe asks for. Default: the server as a whole."},
-		{name: "host", read: text(&c.Host, nil), secrecy: Private, meaning: "The host name in the request, which is gRPC's equivalent of the Host header. Default: `grpc.tls.server_name` if that is set, otherwise the address that is probed."},
+		{name: "host", read: text(&c.Host, nil), secrecy: Private, meaning: "The host name in the request. Default: `grpc.tls.server_name` if that is set, otherwise the address that is probed."},
 		{name: "tls", read: kindOfCheck(&c.TLS, tlsKeys), secrecy: Public, meaning: "Makes this check use TLS. It takes the same keys as a `tls` check, such as `{verify: true}`."},
 	}
 }
@@ -181,10 +181,10 @@ func healthKeys(h *ipvs.Health) []key {
 	return []key{
 		{name: "health", meaning: "What the results of the checks mean for the service."},
 		{name: "health.quorum", read: number(&h.Quorum, 1, math.MaxInt32), secrecy: Public, meaning: "The service is considered up while the weights of its healthy real servers add up to at least this number. Default: 1."},
-		{name: "health.hysteresis", read: number(&h.Hysteresis, 0, math.MaxInt32), secrecy: Public, meaning: "A margin, in units of weight, that keeps the service from flapping. The service goes down when the total weight of its healthy servers falls below `quorum` minus the margin. It comes up again when that weight reaches `quorum` plus the margin. Default: 0."},
+		{name: "health.hysteresis", read: number(&h.Hysteresis, 0, math.MaxInt32), secrecy: Public, meaning: "A margin against flapping. The service goes down when the weight of its healthy servers falls below `quorum` minus the margin, and comes up at `quorum` plus the margin. Default: 0."},
 		{name: "health.fail_open", read: switched(unmarshal(&h.FailOpen), "never", ""), secrecy: Public, meaning: "A safeguard against a wrong check. If the healthy servers have at most this percentage of the service's total weight, and no backup server is healthy, the failed servers get connections too. With `never`, failed servers never get connections. Default: 0%, so failed servers get connections only when all have failed."},
 		{name: "health.slow_start", read: orOff(unmarshal(&h.SlowStart), "30s"), secrecy: Public, meaning: "How long a new, recovered or undrained server takes to grow to its full weight, up to 1h. The service needs health checks, and the scheduler sed, wlc or wrr. With this key, the weights in the kernel are ten times those in the table. Default: 0."},
 		{name: "health.when_down", read: unmarshal(&h.WhenDown), secrecy: Public, meaning: "What happens to a server that fails its checks. `drain` gives it weight 0 in the kernel, so its open connections continue. `remove` deletes the server from the kernel until it recovers. `auto` normally drains, but removes the server where clients would keep using it at weight 0: in UDP and fwmark services, with the scheduler dh, and in persistent services under `persistent_clients: stay`. Default: auto."},
-		{name: "health.remove_after", read: orOff(unmarshal(&h.RemoveAfter), "30s"), secrecy: Public, meaning: "How long a server that fails its checks keeps its open connections at weight 0, up to 24h. It is then removed from the kernel until it recovers, so that its clients get a reset instead of hanging. The key delays no removal. Default: 0, which sets no limit."},
+		{name: "health.remove_after", read: orOff(unmarshal(&h.RemoveAfter), "30s"), secrecy: Public, meaning: "How long a server that fails its checks keeps its open connections at weight 0, up to 24h. It is then removed from the kernel until it recovers, so that its clients get a reset instead of hanging. A server that `when_down` removes is still removed at once. Default: 0, which sets no limit."},
 	}
 }

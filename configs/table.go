@@ -82,7 +82,7 @@ func tableKeys(doc *ipvs.Document) []key {
 		},
 		{name: "groups", read: groups(&doc.Groups), secrecy: Public, meaning: "The groups of VIPs other than `default`, by name. The names of groups and of health checks consist of a-z, 0-9, `.`, `_` and `-`."},
 		{name: "checks", read: checks(&doc.Checks), secrecy: Public, meaning: "The definitions of health checks, by name. Each definition has exactly one key that gives the kind of check, such as `http: {}`."},
-		{name: "services", read: services(&doc.Services), secrecy: Public, meaning: "The list of services. This key is required, so that applying an empty file by mistake cannot delete your services. For a table without services, write `[]`."},
+		{name: "services", read: services(&doc.Services), secrecy: Public, meaning: "The list of services. This key is required. For a table without services, write `[]`."},
 	}
 }
 
@@ -111,9 +111,9 @@ func syncKeys(s *ipvs.Sync, enabled *bool) []key {
 		{name: "group6", read: address(&s.Group6, nil), secrecy: Public, meaning: "An IPv6 multicast address to which sync messages are sent, instead of the IPv4 address in `sync.group`."},
 		{name: "port", read: number(&s.Port, 1, 65535), secrecy: Public, meaning: "The UDP port of multicast sync messages. Default: 8848."},
 		{name: "ttl", read: number(&s.TTL, 1, 255), secrecy: Public, meaning: "The TTL or hop limit of multicast sync messages. Default: 1."},
-		{name: "maxlen", read: number(&s.MaxLen, 0, math.MaxInt32), secrecy: Public, meaning: "The maximum size of a sync message, from 1024 to 9188 bytes. Higher values are refused, because the kernel would lose some of the connections in such a message. Default: the kernel's."},
+		{name: "maxlen", read: number(&s.MaxLen, 0, math.MaxInt32), secrecy: Public, meaning: "The maximum size of a sync message, from 1024 to 9188 bytes. Default: the kernel's."},
 		{name: "transport", read: unmarshal(&s.Transport), secrecy: Public, meaning: "How sync messages reach the standbys: over the cluster port (`cluster`) or by `multicast`. With `auto`, directors use multicast if their configuration has `sync.interface`. They use the cluster port if that key is missing, or if the multicast does not arrive. Default: auto."},
-		{name: "prompt", read: negated((*ipvs.Negated)(&s.NoPrompt)), secrecy: Public, meaning: "With `true`, the agent makes the kernel sync new connections at once. With `false`, the kernel may take up to 3 s to send a new connection to the standbys. Default: true."},
+		{name: "prompt", read: negated((*ipvs.Negated)(&s.NoPrompt)), secrecy: Public, meaning: "With `true`, new connections reach the standbys at once. With `false`, that may take up to 3 s. Default: true."},
 	}
 }
 

@@ -28,7 +28,7 @@ func routeKeys(r *ipvs.Route) []key {
 	return []key{
 		{name: "to", read: subnet(&r.To), secrecy: Public, meaning: "The destination of the route: `default`, a subnet or an address. This key is required."},
 		{name: "via", read: address(&r.Via, nil), secrecy: Public, meaning: "The next hop of the route. Omit it if the destination is directly reachable on the VIP's interface."},
-		{name: "metric", read: number(&r.Metric, 0, math.MaxUint32), secrecy: Public, meaning: "The metric of the route. Among routes to the same destination, the kernel uses the one with the lowest metric. Default: 0, or 1024 for IPv6."},
+		{name: "metric", read: number(&r.Metric, 0, math.MaxUint32), secrecy: Public, meaning: "The metric of the route. Default: 0, or 1024 for IPv6."},
 		{name: "table", read: routingTable(&r.Table), secrecy: Public, meaning: "The routing table to which the route is added: `main` or a number. Default: main."},
 		{name: "source", read: address(&r.Source, nil), secrecy: Public, meaning: "The source address of connections that the director itself opens over this route. It must be a VIP of the same group."},
 	}
@@ -40,7 +40,7 @@ func ruleKeys(r *ipvs.Rule) []key {
 		{name: "to", read: subnet(&r.To), secrecy: Public, meaning: "The rule matches packets to this subnet. Default: any destination."},
 		{name: "fwmark", read: firewallMark(&r.FWMark), secrecy: Public, meaning: "The rule matches packets with this firewall mark."},
 		{name: "table", read: routingTable(&r.Table), secrecy: Public, meaning: "The routing table that the kernel uses for packets that match the rule."},
-		{name: "priority", read: number(&r.Priority, 1, math.MaxUint32), secrecy: Public, meaning: "The priority of the rule. The kernel tries rules with lower numbers first. Default: 32000."},
+		{name: "priority", read: number(&r.Priority, 1, math.MaxUint32), secrecy: Public, meaning: "The priority of the rule. The order of rules with the same priority is not defined. Default: 32000."},
 	}
 }
 
