@@ -2,6 +2,7 @@
 //
 // An owner records the spans for which it has proof that it served a group, and an outage is a gap between them. The
 // other kinds of span say whether a gap is certain, and what has caused it. The package does no I/O and reads no clock.
+// outages.md lists the cases.
 package spans
 
 import (
