@@ -26,11 +26,11 @@ func writeJudgement(out *bufio.Writer, labels, node string, s *api.Status) {
 		fmt.Fprintf(out, "ipvs_ha_%s{%s,%s=\"%s\"} %d\n", name, labels, label, escape(value), number)
 	}
 	j := s.Judgement
-	family("status", "1 for the state of the cluster (ok, attention or outage) that this node's ipvs-ha status shows, and 0 for the other two. In the state ok, status --check exits with 0.")
+	family("status", "1 for the state of the cluster (ok, attention or outage) that this node's ipvs-ha status shows, and 0 for the other two.")
 	for _, state := range []string{api.JudgedOK, api.JudgedAttention, api.JudgedOutage} {
 		series("status", "state", state, j.State == state)
 	}
-	family("condition", "1 if, in this node's view, the condition is met: one_owner (each VIP has exactly one), working (the owner is connected and passes its tracked checks), current_table (all members have it) or standby (another director is eligible). Also 1 if status excuses the condition, as for a drained or starting standby.")
+	family("condition", "1 if this condition of ipvs-ha status --check is met or excused: one_owner, working, current_table or standby.")
 	for _, c := range [][2]string{{"one_owner", j.OneOwner}, {"working", j.Working}, {"current_table", j.CurrentTable}, {"standby", j.Standby}} {
 		series("condition", "condition", c[0], c[1] == api.ConditionMet || c[1] == api.ConditionExcused)
 	}

@@ -84,17 +84,17 @@ func stretched(cause lease.Cause) metric {
 // ofDirector returns the series that only directors have.
 func ofDirector() []metric {
 	return []metric{
-		series(gauge, "active", "1 if this director is active: it has the lease, which permits it to serve the VIPs of the group default.", func(s *Sample) bool { return s.Director.Active }),
+		series(gauge, "active", "1 if this director has the lease for the group default.", func(s *Sample) bool { return s.Director.Active }),
 		series(gauge, "serving", "1 if this director serves: it is active, and has no fault that keeps it from balancing traffic.", func(s *Sample) bool { return s.Status.Serving != nil }),
 		series(gauge, "paired", "1 if this director is one of a pair.", func(s *Sample) bool { return s.Cluster.Pair.Peer != "" }),
-		series(gauge, "serving_alone", "1 if this director of a pair serves alone, without its peer, for example because the peer is down.", func(s *Sample) bool { return s.Cluster.Pair.Alone }),
+		series(gauge, "serving_alone", "1 if this director of a pair serves without its peer.", func(s *Sample) bool { return s.Cluster.Pair.Alone }),
 		series(gauge, "peer_heard", "1 if this director of a pair hears its peer's heartbeats on at least one network path.", func(s *Sample) bool { return s.Cluster.Pair.HearsPeer }),
 		series(gauge, "eligible", "1 if this director is eligible to be the active one. Also 1 on a database replica that would be eligible once promoted to primary.", func(s *Sample) bool { return s.Status.Fit() }),
 		series(gauge, "primary", "1 if the VIPs follow a database's primary, and a tracked check says that this director is the primary.", func(s *Sample) bool { return s.Status.Primary == api.PrimaryYes }),
 		series(gauge, "second_copies", "Number of programs that should run only on the owner of their VIPs, but are running on this standby.", (*Sample).secondCopies),
 		series(gauge, "drained", "1 if an operator has drained this director.", func(s *Sample) bool { return s.Status.Drained }),
-		series(gauge, "connections_synced", "1 if this director's kernel has received copies of the active director's IPVS connections. ipvs_ha_connections_proven says whether the copies were verified.", func(s *Sample) bool { return s.Director.Synced }),
-		series(gauge, "connections", "Number of entries in the kernel's IPVS connection table, including the entries that remember a persistent client's server.", func(s *Sample) int { return s.connections().Entries }),
+		series(gauge, "connections_synced", "1 if this director's kernel has received copies of the active director's IPVS connections.", func(s *Sample) bool { return s.Director.Synced }),
+		series(gauge, "connections", "Number of entries in the kernel's IPVS connection table, including those for persistence.", func(s *Sample) int { return s.connections().Entries }),
 		series(gauge, "connections_proven", "1 if this director is active, or if the agents have recently verified that it has copies of all connections of the active director.", func(s *Sample) bool { return s.connections().Known }),
 		repaired("missing", func(r api.Repaired) uint64 { return r.Missing }),
 		repaired("elsewhere", func(r api.Repaired) uint64 { return r.Elsewhere }),
@@ -131,7 +131,7 @@ func ofDirector() []metric {
 
 // repaired returns the series of the entries that were repaired for a reason.
 func repaired(reason string, count func(api.Repaired) uint64) metric {
-	return series(counter, "connections_repaired_total", "Entries in this standby's connection table that the agent repaired, because they differed from the active director's. The reason is missing, elsewhere (wrong real server), expiring (too early) or stale (gone on the active director).",
+	return series(counter, "connections_repaired_total", "Copies of connections that the agent repaired on this standby, by reason: missing, elsewhere (wrong real server), expiring (too early) or stale (gone on the active director).",
 		func(s *Sample) uint64 { return count(s.connections().Repaired) }, "reason", reason)
 }
 

@@ -12,7 +12,7 @@ var (
 	snatPorts        = prometheus.NewDesc("ipvs_ha_snat_ports", "Number of source ports that source NAT now uses for the busiest combination of protocol, source address and real server.", nil, nil)
 	snatPortLimit    = prometheus.NewDesc("ipvs_ha_snat_ports_limit", "Source ports that source NAT can use for each combination of protocol, source address and real server.", nil, nil)
 	conntrackEntries = prometheus.NewDesc("ipvs_ha_conntrack_entries", "Number of entries in this host's conntrack table. Present only while a service has source NAT.", nil, nil)
-	conntrackLimit   = prometheus.NewDesc("ipvs_ha_conntrack_entries_limit", "Capacity of the conntrack table, from the sysctl net.netfilter.nf_conntrack_max. Missing if there is no limit, or if no service has source NAT.", nil, nil)
+	conntrackLimit   = prometheus.NewDesc("ipvs_ha_conntrack_entries_limit", "Capacity of the conntrack table. Missing if there is no limit, or if no service has source NAT.", nil, nil)
 )
 
 func collectSNAT(to chan<- prometheus.Metric, s *api.SNATStatus) {
