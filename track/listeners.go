@@ -66,6 +66,7 @@ func (p *process) place() place { return place{pid: p.pid} }
 func (u *unit) place() place    { return place{cgroup: u.cgroup} }
 
 // sockets returns the listening sockets of o's program, and whether they can be told from those of others.
+// That normally takes Linux 5.8 and a cgroup v2 of the program's own. The ports that Docker publishes are not found.
 func (o Object) sockets(at place) (list []host.Socket, known bool) {
 	if at == (place{}) || !o.program() {
 		return nil, false

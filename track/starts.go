@@ -24,7 +24,8 @@ func (r rest) unloadable() bool { return r == restMissing || r == restMasked || 
 
 // A memory says how the starts of a program with OwnerOnly have ended on this host. Nobody can tell from a unit's state
 // what a hook will make of it: a script may create the unit, unmask it or restart it. So only the outcome of a start as the
-// owner counts, for the director and against it.
+// owner counts, for the director and against it. A standby therefore looks ready if no start has been tried since its
+// program broke, or if the hook standby has stopped the unit before its restart could fail.
 type memory struct {
 	// FailedIn is the state in which the last start as the owner has left a program that did not come up. It is empty if
 	// the program did, or if an operator has reported a repair.
