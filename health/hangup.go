@@ -14,7 +14,8 @@ import (
 )
 
 // Servers log an error if a connection is reset while they use it. So a probe first reports its
-// outcome, and then lets the server finish, within these limits.
+// outcome, and then lets the server finish, within these limits. Some servers log a probe anyway: haproxy
+// a tls check, unless it has option dontlognull, and slapd an anonymous bind without an unbind.
 const (
 	maxHangUpTime  = 2 * time.Second
 	maxHangUpBytes = 4 << 20

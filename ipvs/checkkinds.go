@@ -82,6 +82,7 @@ type ExecCheck struct {
 	Run  string   `json:"run"`
 	Args []string `json:"args,omitempty"` // at most 16 of 256 printable bytes
 	// AbsoluteWeight also allows "weight=N", which replaces the destination's weight unless that is 0.
+	// The quorum still counts the weights in the table.
 	AbsoluteWeight bool `json:"absolute_weight,omitzero"`
 }
 

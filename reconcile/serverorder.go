@@ -13,7 +13,9 @@ import (
 // choose the same servers only if that order is equal, so a scan adds missing destinations in another director's order.
 //
 // Destinations that the kernel has keep their places. Moving one means deleting it for a moment, in which its packets
-// are dropped and sync records find no destination.
+// are dropped and sync records find no destination. So orders can still differ: if servers came or went while an agent
+// was stopped, if a director started without an answer from the owner, or if another program added the servers, or the
+// service had another scheduler when they were added.
 
 // A ServerOrder knows in which order other kernels got their destinations.
 type ServerOrder interface {

@@ -37,7 +37,8 @@ const (
 // Config holds what a Watcher needs.
 type Config struct {
 	Settings *notify.Value[configs.Config]
-	// Seed is the same on all directors, and keys the hashes of the clients' addresses.
+	// Seed is the same on all directors, and keys the hashes of the clients' addresses. After a change of the cluster's
+	// secret, no client is known any more, so a port must serve one before it can be reported.
 	Seed uint64
 	// OffHost means that the agent does not manage this host's network, and so must not look at its packets.
 	OffHost bool

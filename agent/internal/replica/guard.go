@@ -81,7 +81,7 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 }
 
 // limitVIPs applies the limit on deletions to a write that removes VIPs. fsm counts only services, and only in a new
-// table, and its refusal names no address.
+// table, and its refusal names no address. The check precedes the proposal, so it misses a VIP that is added meanwhile.
 func limitVIPs(w api.Write, before, after ipvs.Table) error {
 	lost, services := impact.Deleted(before, after), w.Only.Count(before)
 	var limit fsm.LossLimit

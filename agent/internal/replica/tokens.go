@@ -73,7 +73,8 @@ func (ts TokenStore) change(ctx context.Context, by string, request fsm.ChangeTo
 	return err
 }
 
-// KnowsTokens reports whether FindToken finds all tokens that existed when the agent started.
+// KnowsTokens reports whether FindToken finds all tokens that existed when the agent started. Until then, a caller
+// may get the status 503.
 func (ts TokenStore) KnowsTokens() bool {
 	_, outdated := ts.replica.node.Outdated()
 	return ts.replica.caughtUp.Load() && !outdated

@@ -85,7 +85,8 @@ type Watcher struct {
 	warned           time.Time
 }
 
-// knowledge is what a Watcher keeps from one scan to the next.
+// knowledge is what a Watcher keeps from one scan to the next. It outlasts neither a move nor a restart, so a fault then
+// disappears until clients have failed again.
 type knowledge struct {
 	scanned  time.Time
 	traffic  ipvs.Traffic
