@@ -32,13 +32,13 @@ func checkKeys(c *ipvs.Check) []key {
 	return []key{
 		{name: "tcp", read: kindOfCheck(&c.TCP, tcpKeys), secrecy: Public, meaning: "A check that passes when the server accepts a TCP connection."},
 		{name: "tls", read: kindOfCheck(&c.TLS, tlsKeys), secrecy: Public, meaning: "A check that passes when the TLS handshake succeeds."},
-		{name: "http", read: kindOfCheck(&c.HTTP, httpKeys), secrecy: Public, meaning: "A check that sends an HTTP request, and passes when the response has the expected status and body. It does not follow redirects."},
+		{name: "http", read: kindOfCheck(&c.HTTP, httpKeys), secrecy: Public, meaning: "A check that passes when an HTTP response has the expected status and body. It does not follow redirects."},
 		{name: "grpc", read: kindOfCheck(&c.GRPC, grpcKeys), secrecy: Public, meaning: "A check that passes when the server's standard gRPC health service, grpc.health.v1, reports SERVING."},
 		{name: "dns", read: kindOfCheck(&c.DNS, dnsKeys), secrecy: Public, meaning: "A check that passes when a DNS server answers a query without an error code. By default, even an answer without records passes."},
 		{name: "udp", read: kindOfCheck(&c.UDP, udpKeys), secrecy: Public, meaning: "A check that sends a datagram, and passes when the reply matches `expect`. Without `expect`, no reply is needed, but an ICMP error such as port unreachable fails the check."},
 		{name: "ping", read: kindOfCheck(&c.Ping, func(*ipvs.PingCheck) []key { return nil }), secrecy: Public, meaning: "A check that passes when the server answers an ICMP echo request."},
 		{name: "smtp", read: kindOfCheck(&c.SMTP, smtpKeys), secrecy: Public, meaning: "A check that passes when a mail server sends its greeting and accepts EHLO."},
-		{name: "exec", read: kindOfCheck(&c.Exec, execKeys), secrecy: Public, meaning: "A check that runs a command on the director, and passes when the command exits with status 0."},
+		{name: "exec", read: kindOfCheck(&c.Exec, execKeys), secrecy: Public, meaning: "A check that passes when a command on the director exits with status 0."},
 		{name: "interval", read: unmarshal(&c.Interval), secrecy: Public, meaning: "The time from the start of one probe to the start of the next, from 200ms to 1h. Default: 2s."},
 		{name: "timeout", read: unmarshal(&c.Timeout), secrecy: Public, meaning: "How long a probe waits for the server's answer, from 10ms to 1m. Default: 1s."},
 		{name: "retry_interval", read: unmarshal(&c.Retry), secrecy: Public, meaning: "The interval that replaces `interval` after a failed probe, until the server passes again or has failed `fall` times. It must be at least 100ms. Default: a quarter of `interval`."},
@@ -46,10 +46,10 @@ func checkKeys(c *ipvs.Check) []key {
 		{name: "fall", read: number(&c.Fall, 1, 100), secrecy: Public, meaning: "How many probes in a row must fail before a server is taken out of use, up to 100. Default: 3."},
 		{name: "address", read: address(&c.Address, nil), secrecy: Public, meaning: "The address to which probes are sent. Default: the real server's address."},
 		{name: "port", read: number(&c.Port, 1, 65535), secrecy: Public, meaning: "The port to which probes are sent. Default: the real server's port."},
-		{name: "network", read: text(&c.Network, ipvs.CheckNetwork), secrecy: Public, meaning: "Selects the interface through which probes are sent, by a name that each director defines under `vip.networks` in its configuration."},
-		{name: "source", read: text(&c.Source, nil), secrecy: Public, meaning: "Selects the source address of probes, by a name that each director defines under `checks.sources` in its configuration."},
+		{name: "network", read: text(&c.Network, ipvs.CheckNetwork), secrecy: Public, meaning: "The interface through which probes are sent, as a name from the configuration's `vip.networks`."},
+		{name: "source", read: text(&c.Source, nil), secrecy: Public, meaning: "The source address of probes, as a name from the configuration's `checks.sources`."},
 		{name: "mark", read: number(&c.Mark, 1, math.MaxUint32), secrecy: Public, meaning: "The firewall mark that is set on the probe's packets."},
-		{name: "through", read: unmarshal(&c.Through), secrecy: Public, meaning: "With `server`, a probe goes straight to the real server. With `service`, it is addressed to the VIP, and IPVS forwards it to the server like a client's packet. You cannot combine `through: service` with `ping`, `exec`, `address`, `port`, `source` or `mark`. Default: server."},
+		{name: "through", read: unmarshal(&c.Through), secrecy: Public, meaning: "With `server`, a probe goes straight to the real server. With `service`, it is addressed to the VIP, and IPVS forwards it to the server like a client's packet. Default: server."},
 	}
 }
 
@@ -72,8 +72,8 @@ func tlsKeys(c *ipvs.TLSCheck) []key {
 	return []key{
 		{name: "server_name", read: text(&c.ServerName, nil), secrecy: Private, meaning: "The host name that the probe sends by SNI. With `verify`, the server's certificate must be valid for this name."},
 		{name: "verify", read: boolean(&c.Verify), secrecy: Public, meaning: "Whether the server's certificate must be valid. Default: false."},
-		{name: "ca", read: text(&c.CA, nil), secrecy: Public, meaning: "Selects the CAs against which the server's certificate is verified, by a name that each director defines under `checks.ca` in its configuration. Default: the host's CAs."},
-		{name: "cert", read: text(&c.Cert, nil), secrecy: Public, meaning: "Selects the probe's client certificate, by a name that each director defines under `checks.certificates` in its configuration."},
+		{name: "ca", read: text(&c.CA, nil), secrecy: Public, meaning: "The CAs for the server's certificate, as a name from the configuration's `checks.ca`. Default: the host's CAs."},
+		{name: "cert", read: text(&c.Cert, nil), secrecy: Public, meaning: "The probe's client certificate, as a name from the configuration's `checks.certificates`."},
 		{name: "alpn", read: texts(&c.ALPN), secrecy: Public, meaning: "Up to 8 application protocols that the probe offers by ALPN, such as `[h2]`."},
 	}
 }
@@ -111,7 +111,7 @@ func httpKeys(c *ipvs.HTTPCheck) []key {
 		{name: "body", read: verbatim(&c.Body), secrecy: Secret, meaning: "A pattern that must occur in the first 64 KiB of the response body."},
 		{name: "not_body", read: verbatim(&c.NotBody), secrecy: Secret, meaning: "A pattern that must not occur in the first 64 KiB of the response body."},
 		{name: "md5", read: text(&c.MD5, nil), secrecy: Private, meaning: "The MD5 sum that the whole response body must have, in hexadecimal digits."},
-		{name: "tls", read: kindOfCheck(&c.TLS, tlsKeys), secrecy: Public, meaning: "Makes this check use TLS. It takes the same keys as a `tls` check, such as `{verify: true}`."},
+		{name: "tls", read: kindOfCheck(&c.TLS, tlsKeys), secrecy: Public, meaning: "Makes this check use TLS. It takes the keys of a `tls` check."},
 	}
 }
 
@@ -119,7 +119,7 @@ func grpcKeys(c *ipvs.GRPCCheck) []key {
 	return []key{
 		{name: "service", read: text(&c.Service, nil), secrecy: Private, meaning: "The gRPC service whose health the probe asks for. Default: the server as a whole."},
 		{name: "host", read: text(&c.Host, nil), secrecy: Private, meaning: "The host name in the request. Default: `grpc.tls.server_name` if that is set, otherwise the address that is probed."},
-		{name: "tls", read: kindOfCheck(&c.TLS, tlsKeys), secrecy: Public, meaning: "Makes this check use TLS. It takes the same keys as a `tls` check, such as `{verify: true}`."},
+		{name: "tls", read: kindOfCheck(&c.TLS, tlsKeys), secrecy: Public, meaning: "Makes this check use TLS. It takes the keys of a `tls` check."},
 	}
 }
 
@@ -156,7 +156,7 @@ func smtpKeys(c *ipvs.SMTPCheck) []key {
 
 func execKeys(c *ipvs.ExecCheck) []key {
 	return []key{
-		{name: "run", read: text(&c.Run, nil), secrecy: Public, meaning: "Selects the command, by a name that each director defines under `checks.commands` in its configuration. This key is required."},
+		{name: "run", read: text(&c.Run, nil), secrecy: Public, meaning: "The command, as a name from the configuration's `checks.commands`. This key is required."},
 		{name: "args", read: texts(&c.Args), secrecy: Secret, meaning: "Up to 16 arguments that are appended to the command. Each can have up to 256 bytes."},
 		{name: "absolute_weight", read: boolean(&c.AbsoluteWeight), secrecy: Public, meaning: "With `true`, the command can print `weight=N`, up to 65535, which replaces the server's weight in the table. Default: false, so it can only print a percentage, as in `weight=50%`."},
 	}
@@ -182,9 +182,9 @@ func healthKeys(h *ipvs.Health) []key {
 		{name: "health", meaning: "What the results of the checks mean for the service."},
 		{name: "health.quorum", read: number(&h.Quorum, 1, math.MaxInt32), secrecy: Public, meaning: "The service is considered up while the weights of its healthy real servers add up to at least this number. Default: 1."},
 		{name: "health.hysteresis", read: number(&h.Hysteresis, 0, math.MaxInt32), secrecy: Public, meaning: "A margin against flapping. The service goes down when the weight of its healthy servers falls below `quorum` minus the margin, and comes up at `quorum` plus the margin. Default: 0."},
-		{name: "health.fail_open", read: switched(unmarshal(&h.FailOpen), "never", ""), secrecy: Public, meaning: "A safeguard against a wrong check. If the healthy servers have at most this percentage of the service's total weight, and no backup server is healthy, the failed servers get connections too. With `never`, failed servers never get connections. Default: 0%, so failed servers get connections only when all have failed."},
-		{name: "health.slow_start", read: orOff(unmarshal(&h.SlowStart), "30s"), secrecy: Public, meaning: "How long a new, recovered or undrained server takes to grow to its full weight, up to 1h. The service needs health checks, and the scheduler sed, wlc or wrr. With this key, the weights in the kernel are ten times those in the table. Default: 0."},
-		{name: "health.when_down", read: unmarshal(&h.WhenDown), secrecy: Public, meaning: "What happens to a server that fails its checks. `drain` gives it weight 0 in the kernel, so its open connections continue. `remove` deletes the server from the kernel until it recovers. `auto` normally drains, but removes the server where clients would keep using it at weight 0: in UDP and fwmark services, with the scheduler dh, and in persistent services under `persistent_clients: stay`. Default: auto."},
-		{name: "health.remove_after", read: orOff(unmarshal(&h.RemoveAfter), "30s"), secrecy: Public, meaning: "How long a server that fails its checks keeps its open connections at weight 0, up to 24h. It is then removed from the kernel until it recovers, so that its clients get a reset instead of hanging. A server that `when_down` removes is still removed at once. Default: 0, which sets no limit."},
+		{name: "health.fail_open", read: switched(unmarshal(&h.FailOpen), "never", ""), secrecy: Public, meaning: "If the healthy servers have at most this percentage of the service's total weight, and no backup server is healthy, the failed servers get connections too. With `never`, failed servers never get connections. Default: 0%, which applies when all have failed."},
+		{name: "health.slow_start", read: orOff(unmarshal(&h.SlowStart), "30s"), secrecy: Public, meaning: "How long a new, recovered or undrained server takes to grow to its full weight, up to 1h. The service needs health checks, and the scheduler sed, wlc or wrr. The kernel then has ten times the table's weights. Default: 0."},
+		{name: "health.when_down", read: unmarshal(&h.WhenDown), secrecy: Public, meaning: "What happens to a server that fails its checks. `drain` gives it weight 0 in the kernel, so its open connections continue. `remove` deletes the server from the kernel until it recovers. `auto` normally drains, but removes the server in UDP and fwmark services, with the scheduler dh, and in persistent services under `persistent_clients: stay`. Default: auto."},
+		{name: "health.remove_after", read: orOff(unmarshal(&h.RemoveAfter), "30s"), secrecy: Public, meaning: "How long a server that fails its checks keeps its open connections at weight 0, up to 24h. Its clients then get a reset instead of hanging. Default: 0, which sets no limit."},
 	}
 }

@@ -47,7 +47,7 @@ func tableKeys(doc *ipvs.Document) []key {
 	return []key{
 		{
 			name: "sync", secrecy: Public,
-			meaning: "The settings of connection sync, which copies IPVS connections to the standbys.",
+			meaning: "The settings of connection sync.",
 			read: switched(func(f *file, path string, n *yaml.Node) {
 				doc.Sync = &ipvs.Sync{}
 				enabled := true
@@ -63,10 +63,10 @@ func tableKeys(doc *ipvs.Document) []key {
 				f.keys(n, path, timeoutKeys(doc.Timeouts))
 			},
 		},
-		{name: "persistent_clients", read: unmarshal(&doc.PersistentClients), secrecy: Public, meaning: "What happens to a client of a persistent service when its real server is drained, has weight 0, or was deleted with a `delete_delay` that is still running. With `move`, the client's next connection goes to another server. With `stay`, the client keeps its server, and only new clients go elsewhere. Default: move."},
+		{name: "persistent_clients", read: unmarshal(&doc.PersistentClients), secrecy: Public, meaning: "What happens to a persistent client when its real server is drained, has weight 0, or is within its `delete_delay`. With `move`, the client's next connection goes to another server. With `stay`, the client keeps its server, and only new clients go elsewhere. Default: move."},
 		{
 			name: "vips", secrecy: Public,
-			meaning: "The list of VIPs in the group `default`. With `auto` instead of a list, the address of each service becomes a VIP of this group. `auto` skips link-local and loopback addresses, and addresses that are listed under `groups`. Default: auto.",
+			meaning: "The list of VIPs in the group `default`. With `auto` instead, the address of each service becomes one, unless it is link-local, loopback or in another group. Default: auto.",
 			read: func(f *file, path string, n *yaml.Node) {
 				doc.VIPs = &ipvs.VIPs{}
 				switch n.Kind {
@@ -81,7 +81,7 @@ func tableKeys(doc *ipvs.Document) []key {
 			},
 		},
 		{name: "groups", read: groups(&doc.Groups), secrecy: Public, meaning: "The groups of VIPs other than `default`, by name. The names of groups and of health checks consist of a-z, 0-9, `.`, `_` and `-`."},
-		{name: "checks", read: checks(&doc.Checks), secrecy: Public, meaning: "The definitions of health checks, by name. Each definition has exactly one key that gives the kind of check, such as `http: {}`."},
+		{name: "checks", read: checks(&doc.Checks), secrecy: Public, meaning: "The definitions of health checks, by name."},
 		{name: "services", read: services(&doc.Services), secrecy: Public, meaning: "The list of services. This key is required. For a table without services, write `[]`."},
 	}
 }
@@ -112,14 +112,14 @@ func syncKeys(s *ipvs.Sync, enabled *bool) []key {
 		{name: "port", read: number(&s.Port, 1, 65535), secrecy: Public, meaning: "The UDP port of multicast sync messages. Default: 8848."},
 		{name: "ttl", read: number(&s.TTL, 1, 255), secrecy: Public, meaning: "The TTL or hop limit of multicast sync messages. Default: 1."},
 		{name: "maxlen", read: number(&s.MaxLen, 0, math.MaxInt32), secrecy: Public, meaning: "The maximum size of a sync message, from 1024 to 9188 bytes. Default: the kernel's."},
-		{name: "transport", read: unmarshal(&s.Transport), secrecy: Public, meaning: "How sync messages reach the standbys: over the cluster port (`cluster`) or by `multicast`. With `auto`, directors use multicast if their configuration has `sync.interface`. They use the cluster port if that key is missing, or if the multicast does not arrive. Default: auto."},
+		{name: "transport", read: unmarshal(&s.Transport), secrecy: Public, meaning: "How sync messages reach the standbys: over the cluster port (`cluster`) or by `multicast`. With `auto`, directors use multicast if their configuration has `sync.interface` and the multicast arrives. Default: auto."},
 		{name: "prompt", read: negated((*ipvs.Negated)(&s.NoPrompt)), secrecy: Public, meaning: "With `true`, new connections reach the standbys at once. With `false`, that may take up to 3 s. Default: true."},
 	}
 }
 
 func timeoutKeys(t *ipvs.Timeouts) []key {
 	return []key{
-		{name: "tcp", read: unmarshal(&t.TCP), secrecy: Public, meaning: "The idle timeout of established TCP connections. A session that is idle for longer breaks; to prevent that, raise the timeout or use TCP keepalives. Default: the kernel's, 15m."},
+		{name: "tcp", read: unmarshal(&t.TCP), secrecy: Public, meaning: "The idle timeout of established TCP connections. A session that is idle for longer breaks. Default: the kernel's, 15m."},
 		{name: "tcp_fin", read: unmarshal(&t.TCPFin), secrecy: Public, meaning: "The idle timeout of TCP connections after a FIN. Default: the kernel's, 2m."},
 		{name: "udp", read: unmarshal(&t.UDP), secrecy: Public, meaning: "The idle timeout of UDP flows. Default: the kernel's, 5m."},
 	}
@@ -184,7 +184,7 @@ func serviceKeys(s *ipvs.Service) []key {
 	ofService := func(d *ipvs.Destination) []key { return destinationKeys(d, &s.Key) }
 	fresh := ipvs.DefaultDestination
 	fresh.Forward = unwritten
-	return append(keys, key{name: "destinations", read: mappings(&s.Destinations, fresh, "address", ofService), secrecy: Public, meaning: "The list of real servers. Each entry is either just an address, or a mapping such as `{address: 10.9.0.22, weight: 2}`."})
+	return append(keys, key{name: "destinations", read: mappings(&s.Destinations, fresh, "address", ofService), secrecy: Public, meaning: "The list of real servers, each as an address or as a mapping of keys."})
 }
 
 // snat reads a list of addresses, or a single value of typed.SNAT.
@@ -230,7 +230,7 @@ func destinationKeys(d *ipvs.Destination, service *ipvs.ServiceKey) []key {
 		{name: "comment", read: prose(&d.Comment), secrecy: Private, meaning: "Any text, for your own notes."},
 		{name: "forward", read: unmarshal(&d.Forward), secrecy: Public, meaning: "The forwarding method: `masq` (NAT), `droute` (direct routing) or `tunnel`. Default: masq if the service has `snat`, otherwise droute."},
 		{name: "weight", read: number(&d.Weight, 0, math.MaxInt32), secrecy: Public, meaning: "The server's share of new connections, relative to the weights of the other servers. With 0, the server gets no new connections. Default: 1."},
-		{name: "upper", read: number(&d.Upper, 0, math.MaxInt32), secrecy: Public, meaning: "Once the server has this many connections, it gets no new ones. The kernel's count includes a TCP connection for two minutes after it has closed, and a UDP flow for five minutes after its last packet. Default: no limit."},
+		{name: "upper", read: number(&d.Upper, 0, math.MaxInt32), secrecy: Public, meaning: "Once the server has this many connections, it gets no new ones. By default, a closed TCP connection still counts for two minutes, and an idle UDP flow for five. Default: no limit."},
 		{name: "lower", read: number(&d.Lower, 0, math.MaxInt32), secrecy: Public, meaning: "A server that has reached `upper` gets new connections again when it has fewer connections than this. Default: three quarters of `upper`."},
 		{name: "tunnel", meaning: "The encapsulation for forward: tunnel."},
 		{name: "tunnel.type", read: unmarshal(&d.Tunnel.Type), secrecy: Public, meaning: "The encapsulation that `forward: tunnel` uses: `ipip`, `gue` or `gre`. Default: ipip."},

@@ -22,7 +22,7 @@ import (
 )
 
 // trackMeaning documents the key "track".
-const trackMeaning = "Up to 32 [tracked checks](tracking.md#what-a-director-needs) that this director must pass to be eligible, such as `[{interface: eth1}, {gateway: 10.9.0.1}, {process: haproxy}]`."
+const trackMeaning = "Up to 32 [tracked checks](tracking.md#what-a-director-needs) that this director must pass to be eligible, such as `[{process: haproxy}]`."
 
 // trackForms are the keys of which each tracked object has one.
 var trackForms = []string{"interface", "gateway", "process", "unit", "tcp", "http", "exec", "file"}

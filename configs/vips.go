@@ -17,7 +17,7 @@ import (
 func vipKeys(v *ipvs.VIP) []key {
 	return []key{
 		{name: "address", read: prefix(&v.Prefix, nil), secrecy: Public, meaning: "The VIP. If you add a prefix length, as in `192.0.2.5/29`, the VIP's owner also gets a route to that subnet."},
-		{name: "network", read: text(&v.Network, ipvs.CheckNetwork), secrecy: Public, meaning: "Selects the VIP's interface, by a name that each director defines under `vip.networks` in its configuration. Default: the interface in `vip.interface`."},
+		{name: "network", read: text(&v.Network, ipvs.CheckNetwork), secrecy: Public, meaning: "The VIP's interface, as a name from the configuration's `vip.networks`. Default: the interface in `vip.interface`."},
 		{name: "label", read: text(&v.Label, nil), secrecy: Public, meaning: "An address label for an IPv4 VIP, such as `eth0:web`, of up to 15 characters."},
 		{name: "routes", read: listOf(&v.Routes, "to", routeKeys), secrecy: Public, meaning: "The routes that a director adds and removes together with this VIP."},
 		{name: "rules", read: listOf(&v.Rules, "table", ruleKeys), secrecy: Public, meaning: "The policy routing rules (as in `ip rule`) that a director adds and removes together with this VIP. Each rule needs `table`, and at least one of `from`, `to` and `fwmark`."},
@@ -39,8 +39,8 @@ func ruleKeys(r *ipvs.Rule) []key {
 		{name: "from", read: subnet(&r.From), secrecy: Public, meaning: "The rule matches packets from this subnet. Default: any source."},
 		{name: "to", read: subnet(&r.To), secrecy: Public, meaning: "The rule matches packets to this subnet. Default: any destination."},
 		{name: "fwmark", read: firewallMark(&r.FWMark), secrecy: Public, meaning: "The rule matches packets with this firewall mark."},
-		{name: "table", read: routingTable(&r.Table), secrecy: Public, meaning: "The routing table that the kernel uses for packets that match the rule."},
-		{name: "priority", read: number(&r.Priority, 1, math.MaxUint32), secrecy: Public, meaning: "The priority of the rule. The order of rules with the same priority is not defined. Default: 32000."},
+		{name: "table", read: routingTable(&r.Table), secrecy: Public, meaning: "The routing table for packets that match the rule."},
+		{name: "priority", read: number(&r.Priority, 1, math.MaxUint32), secrecy: Public, meaning: "The priority of the rule. Rules of the same priority have no defined order. Default: 32000."},
 	}
 }
 

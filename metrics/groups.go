@@ -10,15 +10,15 @@ import (
 var (
 	groupServing     = ofGroup("serving", "1 if this director owns the group. For an anycast group, 1 if the director announces it normally, and not as a reserve.")
 	groupAnnounced   = ofGroup("announced", "1 if this director owns the group. For an anycast group, 1 if the director announces it to the routers, even as a reserve.")
-	groupPackets     = ofGroup("packet_rate", "Packets per second to the group's services on this director. Missing if the group has no services.")
-	groupConnections = ofGroup("connection_rate", "New connections per second to the group's services on this director. Missing if the group has no services.")
+	groupPackets     = ofGroup("packet_rate", "Packets per second to the group's services on this director.")
+	groupConnections = ofGroup("connection_rate", "New connections per second to the group's services on this director.")
 )
 
 // Only a group with one owner has these.
 var (
 	groupOneOwner = ofGroup("one_owner", "Always 1 for a group that has one owner at a time, and missing for an anycast group.")
-	groupEligible = ofGroup("eligible", "1 if this director is eligible to own the group. Also 1 on a database replica that would be eligible once promoted to primary. Missing for an anycast group.")
-	groupPrimary  = ofGroup("primary", "1 if the group follows a database's primary, and a tracked check says that this director is the primary. Missing for an anycast group.")
+	groupEligible = ofGroup("eligible", "1 if this director is eligible to own the group, or would be as a database's primary. Missing for an anycast group.")
+	groupPrimary  = ofGroup("primary", "1 if this director runs the database primary that the group follows. Missing for an anycast group.")
 	groupVIPs     = ofGroup("vips", "Number of the group's VIPs that this host has now. Missing for an anycast group.")
 )
 

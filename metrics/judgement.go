@@ -26,7 +26,7 @@ func writeJudgement(out *bufio.Writer, labels, node string, s *api.Status) {
 		fmt.Fprintf(out, "ipvs_ha_%s{%s,%s=\"%s\"} %d\n", name, labels, label, escape(value), number)
 	}
 	j := s.Judgement
-	family("status", "1 for the state of the cluster (ok, attention or outage) that this node's ipvs-ha status shows, and 0 for the other two.")
+	family("status", "1 for the state of the cluster that this node's ipvs-ha status shows: ok, attention or outage.")
 	for _, state := range []string{api.JudgedOK, api.JudgedAttention, api.JudgedOutage} {
 		series("status", "state", state, j.State == state)
 	}
@@ -34,7 +34,7 @@ func writeJudgement(out *bufio.Writer, labels, node string, s *api.Status) {
 	for _, c := range [][2]string{{"one_owner", j.OneOwner}, {"working", j.Working}, {"current_table", j.CurrentTable}, {"standby", j.Standby}} {
 		series("condition", "condition", c[0], c[1] == api.ConditionMet || c[1] == api.ConditionExcused)
 	}
-	family("group_clients", "1 for the state that this node's ipvs-ha status shows for the group, such as served, and 0 for the other states. Missing for a group with neither VIPs nor services.")
+	family("group_clients", "1 for the state that this node's ipvs-ha status shows for the group, such as served. Missing for an empty group.")
 	for _, g := range append([]api.GroupSummary{*cmp.Or(s.Default, &api.GroupSummary{})}, s.Groups...) {
 		for _, state := range []string{api.ClientsServed, api.ClientsPartly, api.ClientsNotServed, api.ClientsUnknown} {
 			if g.Clients != "" {
@@ -57,7 +57,7 @@ func writeJudgement(out *bufio.Writer, labels, node string, s *api.Status) {
 		series("firewall_closed", "code", code, slices.ContainsFunc(s.Faults, func(f api.Fault) bool { return f.Code == code && slices.Contains(f.Nodes, node) }))
 	}
 	if outage := s.Outage(); outage != nil {
-		family("outage", "1 during an outage, and missing at other times. The label gives the code of the fault that causes the outage.")
+		family("outage", "1 while the fault with this code causes an outage, and missing at other times.")
 		series("outage", "code", outage.Code, true)
 	}
 }

@@ -58,7 +58,7 @@ func ofNode() []metric {
 		series(gauge, "term", "Raft's term, which increases with each election.", func(s *Sample) uint64 { return s.Cluster.Term }),
 		series(gauge, "voters", "Number of voting nodes in the cluster.", func(s *Sample) int { n, _, _ := s.quorum(); return n }),
 		series(gauge, "voters_reachable", "Number of voting nodes that this node can reach, including itself.", func(s *Sample) int { _, n, _ := s.quorum(); return n }),
-		series(gauge, "failures_tolerated", "How many more voting nodes can fail before the cluster loses the majority that it needs for failovers and changes.", func(s *Sample) int { _, _, n := s.quorum(); return n }),
+		series(gauge, "failures_tolerated", "How many more voting nodes can fail before the cluster loses its majority.", func(s *Sample) int { _, _, n := s.quorum(); return n }),
 		series(gauge, "faults", "Number of this node's own faults in ipvs-ha status, by severity: attention or note.", func(s *Sample) int { return s.faults(api.Attention) }, "severity", string(api.Attention)),
 		series(gauge, "faults", "Number of this node's own faults in ipvs-ha status, by severity: attention or note.", func(s *Sample) int { return s.faults(api.Note) }, "severity", string(api.Note)),
 		stretched(lease.SlowVoters), stretched(lease.SlowLeader), stretched(lease.NoLeader), stretched(lease.Failover), stretched(lease.Inherited),
@@ -66,14 +66,14 @@ func ofNode() []metric {
 		series(gauge, "table_revision", "Revision of the table on this node.", func(s *Sample) uint64 { return s.Revision }),
 		series(gauge, "table_services", "Number of services in the table.", func(s *Sample) int { return s.Table.Len() }),
 		series(gauge, "table_destinations", "Number of real servers in the table.", func(s *Sample) int { return s.Table.Destinations() }),
-		series(gauge, "table_vips", "Number of VIPs that the table has in the group default. On the active director, ipvs_ha_vips should have the same value.", func(s *Sample) int { return len(s.Table.VIPs()) }),
-		series(gauge, "table_groups", "Number of anycast groups in the table. Other groups are not counted.", func(s *Sample) int { return len(s.Table.Anycast()) }),
+		series(gauge, "table_vips", "Number of VIPs that the table has in the group default.", func(s *Sample) int { return len(s.Table.VIPs()) }),
+		series(gauge, "table_groups", "Number of anycast groups in the table.", func(s *Sample) int { return len(s.Table.Anycast()) }),
 	}
 }
 
 // stretched returns the series of one cause of a stretched lease.
 func stretched(cause lease.Cause) metric {
-	return series(gauge, "lease_stretched_seconds", "Length of this node's lease while it is extended. The cause is slow-voters or slow-leader (a late renewal), no-leader (lost leadership), failover, or inherited (from the former owner). Only the current cause has that value; the others are 0.", func(s *Sample) float64 {
+	return series(gauge, "lease_stretched_seconds", "Length of this node's lease while it is extended for this cause, otherwise 0. The causes are slow-voters, slow-leader, no-leader, failover, and inherited (from the former owner).", func(s *Sample) float64 {
 		if s.Cluster.Stretch.Cause != cause {
 			return 0
 		}
@@ -85,12 +85,12 @@ func stretched(cause lease.Cause) metric {
 func ofDirector() []metric {
 	return []metric{
 		series(gauge, "active", "1 if this director has the lease for the group default.", func(s *Sample) bool { return s.Director.Active }),
-		series(gauge, "serving", "1 if this director serves: it is active, and has no fault that keeps it from balancing traffic.", func(s *Sample) bool { return s.Status.Serving != nil }),
+		series(gauge, "serving", "1 if this director is active, and has no fault that keeps it from balancing traffic.", func(s *Sample) bool { return s.Status.Serving != nil }),
 		series(gauge, "paired", "1 if this director is one of a pair.", func(s *Sample) bool { return s.Cluster.Pair.Peer != "" }),
 		series(gauge, "serving_alone", "1 if this director of a pair serves without its peer.", func(s *Sample) bool { return s.Cluster.Pair.Alone }),
 		series(gauge, "peer_heard", "1 if this director of a pair hears its peer's heartbeats on at least one network path.", func(s *Sample) bool { return s.Cluster.Pair.HearsPeer }),
-		series(gauge, "eligible", "1 if this director is eligible to be the active one. Also 1 on a database replica that would be eligible once promoted to primary.", func(s *Sample) bool { return s.Status.Fit() }),
-		series(gauge, "primary", "1 if the VIPs follow a database's primary, and a tracked check says that this director is the primary.", func(s *Sample) bool { return s.Status.Primary == api.PrimaryYes }),
+		series(gauge, "eligible", "1 if this director is eligible to be the active one, or would be as a database's primary.", func(s *Sample) bool { return s.Status.Fit() }),
+		series(gauge, "primary", "1 if this director runs the database primary that the VIPs follow.", func(s *Sample) bool { return s.Status.Primary == api.PrimaryYes }),
 		series(gauge, "second_copies", "Number of programs that should run only on the owner of their VIPs, but are running on this standby.", (*Sample).secondCopies),
 		series(gauge, "drained", "1 if an operator has drained this director.", func(s *Sample) bool { return s.Status.Drained }),
 		series(gauge, "connections_synced", "1 if this director's kernel has received copies of the active director's IPVS connections.", func(s *Sample) bool { return s.Director.Synced }),
@@ -100,15 +100,15 @@ func ofDirector() []metric {
 		repaired("elsewhere", func(r api.Repaired) uint64 { return r.Elsewhere }),
 		repaired("expiring", func(r api.Repaired) uint64 { return r.Expiring }),
 		repaired("stale", func(r api.Repaired) uint64 { return r.Stale }),
-		series(gauge, "sync_daemon", "1 if the kernel runs the sync daemon that the label names: master, which sends connections, or backup, which receives them.", func(s *Sample) int { return s.Director.runs(ipvs.Master) }, "state", ipvs.Master.String()),
-		series(gauge, "sync_daemon", "1 if the kernel runs the sync daemon that the label names: master, which sends connections, or backup, which receives them.", func(s *Sample) int { return s.Director.runs(ipvs.Backup) }, "state", ipvs.Backup.String()),
+		series(gauge, "sync_daemon", "1 if the kernel runs this sync daemon: master or backup.", func(s *Sample) int { return s.Director.runs(ipvs.Master) }, "state", ipvs.Master.String()),
+		series(gauge, "sync_daemon", "1 if the kernel runs this sync daemon: master or backup.", func(s *Sample) int { return s.Director.runs(ipvs.Backup) }, "state", ipvs.Backup.String()),
 
 		series(gauge, "kernel_revision", "Newest revision of the table that the agent has applied to the kernel in full.", func(s *Sample) uint64 { return s.Director.Kernel.AppliedRevision }),
 		series(gauge, "kernel_converged", "1 if IPVS in the kernel is set up as the table and this director's role (active or standby) require.", func(s *Sample) bool { return s.Director.Kernel.Converged }),
-		series(gauge, "kernel_errors", "Number of objects, such as services and real servers, that the kernel refuses to accept.", func(s *Sample) int { return s.Director.Kernel.ErrorCount }),
-		series(counter, "kernel_repairs_total", "Objects in the kernel, such as services and real servers, that another program changed and the agent restored.", func(s *Sample) uint64 { return s.Director.Kernel.DriftRepaired }),
+		series(gauge, "kernel_errors", "Number of objects, such as services, that the kernel refuses.", func(s *Sample) int { return s.Director.Kernel.ErrorCount }),
+		series(counter, "kernel_repairs_total", "IPVS objects that another program changed and the agent restored.", func(s *Sample) uint64 { return s.Director.Kernel.DriftRepaired }),
 		series(gauge, "kernel_foreign_services", "Number of IPVS services in the kernel that are not in the table.", func(s *Sample) int { return s.Director.Kernel.ForeignCount }),
-		series(gauge, "kernel_read_timestamp_seconds", "Unix time at which the agent last read all IPVS services and their traffic counters from the kernel; 0 before the first reading.", func(s *Sample) float64 {
+		series(gauge, "kernel_read_timestamp_seconds", "Unix time at which the agent last read the kernel's IPVS services and counters, or 0.", func(s *Sample) float64 {
 			if s.Director.Kernel.LastFull.IsZero() {
 				return 0
 			}
@@ -119,19 +119,19 @@ func ofDirector() []metric {
 		series(counter, "vip_repairs_total", "VIPs that another program removed and the agent restored.", func(s *Sample) uint64 { return s.Director.VIPs.AddressesRepaired }),
 		series(counter, "vip_conflicts_total", "Times that another host announced one of this director's VIPs as its own.", func(s *Sample) uint64 { return s.Director.VIPs.ForeignAnnouncements }),
 		series(gauge, "vips_contested", "Number of this director's VIPs for which another host has been answering ARP or neighbour discovery for over a minute.", (*Sample).contested),
-		series(counter, "fence_repairs_total", "Times that another program removed a part of the fence and the agent restored it.", func(s *Sample) uint64 { return s.Director.VIPs.FenceRebuilt }),
-		series(counter, "fence_lapses_total", "Times that the fence blocked the VIPs although this director had a valid lease, because the agent was too late to keep the fence open.", func(s *Sample) uint64 { return s.Director.VIPs.FenceLapses }),
+		series(counter, "fence_repairs_total", "Times that the agent restored the fence after another program's change.", func(s *Sample) uint64 { return s.Director.VIPs.FenceRebuilt }),
+		series(counter, "fence_lapses_total", "Times that the fence blocked the VIPs despite a valid lease, because the agent was late.", func(s *Sample) uint64 { return s.Director.VIPs.FenceLapses }),
 
 		series(gauge, "services_unavailable", "Number of services that have real servers, but none that both passes its health checks and gets new connections.", (*Sample).unavailable),
 		series(gauge, "destinations_down", "Number of real servers that fail their health checks, over all services.", func(s *Sample) int { return s.Director.down() }),
-		series(gauge, "metrics_omitted", "Number of services or real servers whose series a normal scrape leaves out, because there are too many. Request them with /metrics?scope=service or /metrics?scope=destination.", func(s *Sample) int { return omitted(s.Table.Len(), maxServices) }, "scope", string(api.ScopeService)),
-		series(gauge, "metrics_omitted", "Number of services or real servers whose series a normal scrape leaves out, because there are too many. Request them with /metrics?scope=service or /metrics?scope=destination.", func(s *Sample) int { return omitted(s.Table.Destinations(), maxDestinations) }, "scope", string(api.ScopeDestination)),
+		series(gauge, "metrics_omitted", "Number of services or real servers whose series a normal scrape leaves out, because there are too many. Add ?scope=service,destination to get them.", func(s *Sample) int { return omitted(s.Table.Len(), maxServices) }, "scope", string(api.ScopeService)),
+		series(gauge, "metrics_omitted", "Number of services or real servers whose series a normal scrape leaves out, because there are too many. Add ?scope=service,destination to get them.", func(s *Sample) int { return omitted(s.Table.Destinations(), maxDestinations) }, "scope", string(api.ScopeDestination)),
 	}
 }
 
 // repaired returns the series of the entries that were repaired for a reason.
 func repaired(reason string, count func(api.Repaired) uint64) metric {
-	return series(counter, "connections_repaired_total", "Copies of connections that the agent repaired on this standby, by reason: missing, elsewhere (wrong real server), expiring (too early) or stale (gone on the active director).",
+	return series(counter, "connections_repaired_total", "Copies of connections that the agent repaired on this standby, by reason: missing, elsewhere (wrong real server), expiring or stale (already ended).",
 		func(s *Sample) uint64 { return count(s.connections().Repaired) }, "reason", reason)
 }
 

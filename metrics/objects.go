@@ -29,9 +29,9 @@ var ofService = []family{
 	{"service_destinations_down", "Number of this service's real servers that fail their health checks.", false},
 	{"service_connections_total", "Connections that this service has received.", true},
 	{"service_incoming_packets_total", "Packets from clients to this service.", true},
-	{"service_outgoing_packets_total", "Packets from this service to clients. With droute and tunnel, replies bypass the director and are not counted.", true},
+	{"service_outgoing_packets_total", "Packets from this service to clients. Replies with droute or tunnel are not counted.", true},
 	{"service_incoming_bytes_total", "Bytes from clients to this service.", true},
-	{"service_outgoing_bytes_total", "Bytes from this service to clients. With droute and tunnel, replies bypass the director and are not counted.", true},
+	{"service_outgoing_bytes_total", "Bytes from this service to clients. Replies with droute or tunnel are not counted.", true},
 }
 
 // The families of destinations, in the order of Sample.ofDestinations.
@@ -39,10 +39,10 @@ var ofDestination = []family{
 	{"destination_weight", "Weight of this real server in the kernel; 0 if the server gets no new connections.", false},
 	{"destination_healthy", "1 if this real server passes its health checks, or has no checks.", false},
 	{"destination_connections_active", "Established connections to this real server.", true},
-	{"destination_connections_inactive", "Connections to this real server that are not in the established state, such as closing ones.", true},
+	{"destination_connections_inactive", "Connections to this real server that are not established.", true},
 	{"destination_connections_total", "Connections that IPVS has sent to this real server.", true},
 	{"destination_incoming_bytes_total", "Bytes from clients to this real server.", true},
-	{"destination_outgoing_bytes_total", "Bytes from this real server to clients. With droute and tunnel, replies bypass the director and are not counted.", true},
+	{"destination_outgoing_bytes_total", "Bytes from this real server to clients. Replies with droute or tunnel are not counted.", true},
 }
 
 // A row holds the values of a service or destination in all families.

@@ -8,7 +8,7 @@ import (
 
 // A director has these series while a service has source NAT.
 var (
-	snatTranslations = prometheus.NewDesc("ipvs_ha_snat_translations", "Number of conntrack entries for services with source NAT, including those of closed connections.", nil, nil)
+	snatTranslations = prometheus.NewDesc("ipvs_ha_snat_translations", "Number of conntrack entries for source NAT, including closed connections.", nil, nil)
 	snatPorts        = prometheus.NewDesc("ipvs_ha_snat_ports", "Number of source ports that source NAT now uses for the busiest combination of protocol, source address and real server.", nil, nil)
 	snatPortLimit    = prometheus.NewDesc("ipvs_ha_snat_ports_limit", "Source ports that source NAT can use for each combination of protocol, source address and real server.", nil, nil)
 	conntrackEntries = prometheus.NewDesc("ipvs_ha_conntrack_entries", "Number of entries in this host's conntrack table. Present only while a service has source NAT.", nil, nil)

@@ -11,8 +11,8 @@ import (
 // A director that sends sync records has these series for each other director, the peer.
 var (
 	syncTransport = prometheus.NewDesc("ipvs_ha_sync_transport", "Always 1. The label transport says how this director syncs connections to the peer: multicast, or cluster for the cluster port.", []string{"peer", "transport"}, nil)
-	syncDelay     = prometheus.NewDesc("ipvs_ha_sync_delay_seconds", "Longest time from the start of a connection until the peer confirms that it has a copy, as last measured. Missing if the delay is not measured.", []string{"peer"}, nil)
-	syncDropped   = prometheus.NewDesc("ipvs_ha_sync_dropped_messages_total", "Sync messages that this director dropped because it could not send them to the peer over the cluster port.", []string{"peer"}, nil)
+	syncDelay     = prometheus.NewDesc("ipvs_ha_sync_delay_seconds", "Longest time that a new connection took to reach the peer, as last measured. Missing if it is not measured.", []string{"peer"}, nil)
+	syncDropped   = prometheus.NewDesc("ipvs_ha_sync_dropped_messages_total", "Sync messages that this director could not send to the peer over the cluster port.", []string{"peer"}, nil)
 	syncBroken    = prometheus.NewDesc("ipvs_ha_sync_broken", "1 if this director's connection sync messages do not reach the peer's kernel.", []string{"peer"}, nil)
 )
 

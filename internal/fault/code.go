@@ -6,25 +6,25 @@ type Code string
 
 // Faults in the kernel's IPVS, from package reconcile.
 const (
-	NoIPVS      Code = "no-ipvs"      // the kernel has no IPVS, so this director balances nothing; run `modprobe ip_vs`
+	NoIPVS      Code = "no-ipvs"      // the kernel has no IPVS, so this director balances nothing
 	Kernel      Code = "kernel"       // the agent cannot read or change the kernel's IPVS services
 	NoScheduler Code = "no-scheduler" // the kernel lacks a scheduler or a persistence engine that a service uses
-	Refused     Code = "refused"      // the kernel refuses a part of the table, such as a service or a real server
+	Refused     Code = "refused"      // the kernel refuses a part of the table
 	Sync        Code = "sync"         // one of the kernel's connection sync daemons is not running as it should
 	Sysctl      Code = "sysctl"       // the agent cannot set a sysctl that it needs
 	Disk        Code = "disk"         // the data directory cannot be written, or [its disk stalls](../troubleshooting.md#a-failing-disk)
-	Record      Code = "record"       // the agent has replaced a damaged file that lists the IPVS services or VIPs that it has added to this host
+	Record      Code = "record"       // the agent has replaced a damaged file that lists its IPVS services or VIPs
 
-	NATRules  Code = "nat-rules"  // the agent cannot set up the nftables rules or sysctls that a service needs for `snat` or for a list of ports
-	NATUpkeep Code = "nat-upkeep" // the agent cannot clean up rules, sysctls or conntrack entries that `snat` or a list of ports no longer needs
+	NATRules  Code = "nat-rules"  // the agent cannot set up the nftables rules or sysctls for `snat` or a port list
+	NATUpkeep Code = "nat-upkeep" // the agent cannot clean up what `snat` or a port list no longer needs
 	NATTuning Code = "nat-tuning" // the agent cannot set or restore an optional sysctl for source NAT
 
-	NoPromptSync Code = "no-prompt-sync" // the kernel refuses the internal service that speeds up connection sync, so new connections reach the standbys later
+	NoPromptSync Code = "no-prompt-sync" // the agent cannot speed up connection sync, so new connections reach the standbys later
 	Reader       Code = "reader"         // the agent cannot use [its BPF program](connections.md#readers) to read the kernel's IPVS connections
 	Guessed      Code = "guessed"        // a standby had to guess the service or forwarding method of some connections, so a failover may break them
 	Unlike       Code = "unlike"         // a standby's copies of some connections differ from the originals, so a failover may break those connections
 
-	OutdatedTemplates Code = "outdated-templates" // if a standby took over, it would send some persistent clients back to a real server that they no longer use
+	OutdatedTemplates Code = "outdated-templates" // a failover would send some persistent clients back to their former real server
 	Unrenewed         Code = "unrenewed"          // a director cannot renew the kernel's persistence records, so a move may send a persistent client to another server
 )
 
@@ -32,15 +32,15 @@ const (
 const (
 	NoForwarding     Code = "no-forwarding"     // a service has `masq` or `snat`, but a director does not [forward the servers' replies](forwarding.md#what-a-director-needs)
 	NoMark           Code = "no-mark"           // no firewall rule on a director [sets the mark](forwarding.md#what-a-director-needs) of a `fwmark://` service
-	NoHelper         Code = "no-helper"         // a director lacks the module `ip_vs_ftp` for FTP with `masq`, or is a real server with `tunnel` and has no tunnel interface
-	VIPUnannounced   Code = "vip-unannounced"   // a VIP is on an interface without ARP, such as `tunl0`, so [its neighbours do not learn of a move](forwarding.md#what-a-director-needs)
-	ConntrackFull    Code = "conntrack-full"    // the conntrack table is nearly full, so new connections may fail; raise `net.netfilter.nf_conntrack_max`
+	NoHelper         Code = "no-helper"         // a director lacks `ip_vs_ftp` for FTP, or the tunnel interface that it needs as a real server
+	VIPUnannounced   Code = "vip-unannounced"   // a VIP is on an interface without ARP, so [its neighbours do not learn of a move](forwarding.md#what-a-director-needs)
+	ConntrackFull    Code = "conntrack-full"    // the conntrack table is nearly full, so new connections may fail
 	ConntrackRefuses Code = "conntrack-refuses" // it has so little room that new connections fail
 )
 
 // Virtual address faults, from package vip.
 const (
-	VIP              Code = "vips"              // a director cannot add a VIP to its interface, block the VIP with the fence, or announce it
+	VIP              Code = "vips"              // a director cannot add, fence or announce a VIP
 	VIPLink          Code = "vip-link"          // a VIP interface is missing, down or without carrier
 	VIPWithoutLink   Code = "vip-without-link"  // this host cannot serve a VIP; its interface has a VIPLink fault
 	VIPFence         Code = "vip-fence"         // the fence cannot be read or written
@@ -50,12 +50,12 @@ const (
 	VIPRoutes        Code = "vip-routes"        // this host's routes cannot be read or changed
 	VIPRouting       Code = "vip-routing"       // a director cannot install a route or a policy rule that belongs to a VIP
 	VIPServer        Code = "vip-server"        // the real server on this host is not receiving its packets
-	VIPWaits         Code = "vip-waits"         // a new VIP is not served until another program, such as keepalived, gives up that address on a director
+	VIPWaits         Code = "vip-waits"         // a new VIP is not served until another program on a director gives up that address
 	InitialWaits     Code = "initial-waits"     // a new cluster cannot add [its initial VIPs](configuration.md#if-the-initial-vips-do-not-appear) yet
-	VIPRelay         Code = "vip-relay"         // a director cannot pass late packets on to the new owner, so a planned move loses packets for a few milliseconds
+	VIPRelay         Code = "vip-relay"         // a director cannot pass late packets on to the new owner, so a planned move loses a few
 	VIPCopied        Code = "vip-copied"        // another program also has a VIP on its interface, behind the fence
 	VIPReclaimed     Code = "vip-reclaimed"     // another program has lately made the owner's VIP permanent
-	VIPContested     Code = "vip-contested"     // another host keeps answering for a VIP, and may get its clients; remove the address there
+	VIPContested     Code = "vip-contested"     // another host keeps answering for a VIP, and may get its clients
 	VIPAnswers       Code = "vip-answers"       // an interface answers ARP for another interface's VIP
 )
 
@@ -73,36 +73,36 @@ const (
 
 // Faults of programs that leave a director eligible, from packages track and agent.
 const (
-	StartFailed    Code = "start-failed"    // a program that follows the VIPs failed to start when this standby last tried it; repair it, and run `ipvs-ha hooks run`
+	StartFailed    Code = "start-failed"    // a program that follows the VIPs failed to start when this standby last tried it
 	UnitUnloadable Code = "unit-unloadable" // systemd on a standby cannot load the unit of a program that follows the VIPs
 	UnitMasked     Code = "unit-masked"     // that unit is masked
 	HookUnrunnable Code = "hook-unrunnable" // the checker cannot run the hook that starts a program that follows the VIPs
 	ProgramUnknown Code = "program-unknown" // a standby cannot determine the state of a program that follows the VIPs
-	NoChecker      Code = "no-checker"      // commands such as hooks cannot run, because the checker is stopped; start `ipvs-ha-checker`
+	NoChecker      Code = "no-checker"      // commands such as hooks cannot run, because the checker is stopped
 	SecondCopy     Code = "second-copy"     // a program that should run only on the owner of the VIPs is running on a standby
-	IdleUnit       Code = "idle-unit"       // a standby counts as ready, although the unit of a program that follows the VIPs has failed there, or is masked or missing
-	UnitGroups     Code = "unit-groups"     // a tracked systemd unit only groups other units, so its state does not show whether the program runs
-	UnitInDoubt    Code = "unit-in-doubt"   // a tracked systemd unit may not show whether its program runs, as when it is active without a process
+	IdleUnit       Code = "idle-unit"       // a standby counts as ready, although the unit that follows the VIPs is failed, masked or missing there
+	UnitGroups     Code = "unit-groups"     // a tracked systemd unit only groups others, so it does not show whether the program runs
+	UnitInDoubt    Code = "unit-in-doubt"   // a tracked systemd unit may not show whether its program runs
 )
 
 // Director faults, from package agent.
 const (
-	CatchingUp         Code = "catching-up"          // a director has just started, and may not have received the latest changes to the table yet
+	CatchingUp         Code = "catching-up"          // a director has just started, and may lack the latest changes to the table
 	NotProgrammed      Code = "not-programmed"       // the kernel has not been programmed since startup
 	NoVIPInterface     Code = "no-vip-interface"     // the configuration names no interface for VIPs
-	NoLease            Code = "no-lease"             // the active director cannot serve, because it does not get its lease from a majority of the nodes
-	Takeover           Code = "takeover"             // a director is taking over, and is about to serve the VIPs
+	NoLease            Code = "no-lease"             // the active director cannot serve, because no majority grants its lease
+	Takeover           Code = "takeover"             // a director is about to serve the VIPs
 	Drained            Code = "drained"              // an operator drained the director
 	NotSynced          Code = "cold"                 // a director has no copy of the IPVS connections yet, so a failover to it would break them
-	Unproven           Code = "unproven"             // for several minutes, the agents could not verify that a standby has copies of the IPVS connections
+	Unproven           Code = "unproven"             // the agents have not verified for several minutes that a standby has the IPVS connections
 	ServersUnreachable Code = "servers-unreachable"  // other directors reach real servers that this one cannot
 	Anycast            Code = "anycast"              // this director cannot announce an address of an anycast group
 	SyncPath           Code = "sync-path"            // this director's sync messages do not reach another director, so a failover may break connections
-	SyncID             Code = "sync-id"              // another cluster on the network syncs its connections with the same `sync.id`; change it in one of them
+	SyncID             Code = "sync-id"              // another cluster on the network has the same `sync.id`
 	Foreign            Code = "foreign-services"     // the kernel has services that are not in the table
-	Stranded           Code = "stranded-connections" // after a VIP moved away, its former owner could not close the connections that local programs had on that address
+	Stranded           Code = "stranded-connections" // a VIP's former owner could not close its local programs' connections on that address
 	Hook               Code = "hook"                 // a hook has failed, is running late, or names a server or service that is not in the table
-	HooksDiffer        Code = "hooks-differ"         // a program follows the VIPs, but one director is not set up for that, so the program may not start there, or may run twice
+	HooksDiffer        Code = "hooks-differ"         // one director is not set up for a program that follows the VIPs, so the program may not start there, or may run twice
 	HookWaits          Code = "hook-waits"           // the new owner delays its `active` hook until the former owner's `standby` hook has finished
 	Starting           Code = "program-starting"     // the program that follows the VIPs is still starting on the new owner
 	Notify             Code = "notify"               // this node cannot deliver its events to a mail server or a webhook
@@ -117,21 +117,21 @@ const (
 // Faults in the translations of source NAT, from package agent.
 const (
 	SNATSync  Code = "snat-sync"  // the conntrack entries for `snat` do not reach a standby, so a failover may break those connections
-	SNATPorts Code = "snat-ports" // source NAT is running out of ports towards one real server, so new connections may fail; add source addresses
+	SNATPorts Code = "snat-ports" // source NAT is running out of ports, so new connections may fail
 )
 
 // Faults of the configuration file, from package agent.
 const (
 	ConfigInvalid   Code = "config-invalid"   // the configuration file has a mistake, or `ipvs-ha reload` has refused the file
-	CheckerCommands Code = "checker-commands" // you have edited commands, such as hooks, and a restarted checker cannot run the old ones; run `ipvs-ha reload`
-	ConfigChanged   Code = "config-changed"   // the configuration file has edits that are not in effect yet, and `ipvs-ha reload` would apply them
-	RestartNeeded   Code = "restart-needed"   // the configuration file has edits that take effect only when the agent restarts
+	CheckerCommands Code = "checker-commands" // a restarted checker cannot run the old commands, because you have edited them without a reload
+	ConfigChanged   Code = "config-changed"   // the configuration file has edits that wait for `ipvs-ha reload`
+	RestartNeeded   Code = "restart-needed"   // the configuration file has edits that wait for a restart
 )
 
 // Faults of vip.attach, from package agent.
 const (
-	Attaching     Code = "attaching"      // the cloud provider has not yet confirmed that it has moved a VIP to the VIP's owner
-	Attach        Code = "attach"         // the commands of `vip.attach` have not moved a VIP to this host in time, or get no answer from the cloud provider
+	Attaching     Code = "attaching"      // the cloud provider has not yet confirmed a VIP's move
+	Attach        Code = "attach"         // the cloud provider has not moved a VIP to this host in time, or does not answer
 	AttachFailed  Code = "attach-failed"  // a VIP did not arrive in time, so another director should try
 	AttachUnknown Code = "attach-unknown" // a standby keeps getting no answer from the provider
 
@@ -144,28 +144,28 @@ const (
 	GroupWithdrawn Code = "group-withdrawn" // no director serves a group, so its clients get no answer
 	GroupInReserve Code = "group-reserve"   // no director is fit to serve an anycast group, so the routers use those in reserve
 	NoPackets      Code = "no-packets"      // a director that serves an anycast group gets no packets for it, although other directors do
-	VIPRegrouping  Code = "vip-regrouping"  // a VIP is changing from one group to another, and nobody serves it until all directors have confirmed the change
+	VIPRegrouping  Code = "vip-regrouping"  // nobody serves a VIP until all directors have confirmed its change of group
 	TrackGroup     Code = "track-group"     // a tracked check names a group that is not in the table
 )
 
 // Faults of a pair, based on its heartbeats.
 const (
 	ServesAlone Code = "serves-alone" // a director of [a pair](../pairs.md) serves without its peer, so there is no standby
-	OldTable    Code = "old-table"    // a director of a pair may lack changes that its peer accepted while it was stopped; start the peer
+	OldTable    Code = "old-table"    // a director of a pair may lack changes that its peer accepted while it was stopped
 	BeaconPath  Code = "beacon-path"  // one of the network paths that carry a pair's heartbeats does not work
 	NoGateway   Code = "no-gateway"   // a director of a pair has [no default gateway](failover.md#without-a-gateway) on a VIP interface, so a failover may take longer
-	VIPIsolated Code = "vip-isolated" // a VIP interface has a carrier, but no longer reaches its network, as when its switch port is in the wrong VLAN
-	PairKey     Code = "pair-key"     // `cluster.pair` or `cluster.changes_alone` is set on only one director, or cannot take effect, as in a cluster of three nodes
+	VIPIsolated Code = "vip-isolated" // a VIP interface has a carrier, but no longer reaches its network
+	PairKey     Code = "pair-key"     // `cluster.pair` or `cluster.changes_alone` is set on only one director, or cannot take effect
 )
 
 // Faults that status finds when it compares the reports of all members with the table.
 const (
-	TwoOwners         Code = "two-owners"          // more than one director accepts packets for the VIPs, so connections can break; stop all their agents but one
-	VIPUnowned        Code = "vip-unowned"         // one of the VIPs is missing on the director that should be serving it
+	TwoOwners         Code = "two-owners"          // more than one director accepts packets for the VIPs, so connections can break
+	VIPUnowned        Code = "vip-unowned"         // a VIP is missing on its owner
 	GroupPartial      Code = "group-partial"       // no single director serves all addresses of a group
 	Behind            Code = "behind"              // a member lacks the current table
 	NoStandby         Code = "no-standby"          // no other director can take over, and no other fault explains why
-	NoSecret          Code = "no-secret"           // the cluster has no secret, so the messages between its nodes are neither authenticated nor encrypted
+	NoSecret          Code = "no-secret"           // the cluster has no secret, so its messages are neither authenticated nor encrypted
 	PreferAbsent      Code = "prefer-absent"       // a group's `prefer` list names a host that is not a director of the cluster
 	PortUnserved      Code = "port-unserved"       // the connections of a port's clients keep failing, as [measured](clients.md) by the owner
 	NoReplies         Code = "no-replies"          // handshakes on a port complete, but [requests get no reply](clients.md#notes)
@@ -188,7 +188,7 @@ const (
 	PortBlocked   Code = "port-blocked"   // packets do not get through to one of [the cluster's ports](firewall.md#ports) on a member
 	Capability    Code = "capability"     // the agent lacks a Linux capability that it needs
 	Memory        Code = "memory"         // the agent is not protected from paging or from the OOM killer
-	Differs       Code = "differs"        // two nodes disagree on a setting that must be the same on both, such as `cluster.gossip_port`
+	Differs       Code = "differs"        // two nodes disagree on a setting that must be the same on both
 	Clock         Code = "clock"          // the clocks of two nodes differ
 	ServerAnswers Code = "server-answers" // [a real server](../real-servers.md) answers ARP for a VIP, so clients may bypass the director
 )
@@ -199,51 +199,51 @@ const (
 	FewHealthyServers Code = "few-healthy-servers" // a service has so few healthy real servers that it is below its quorum, or uses the failed servers too
 	ServersDown       Code = "servers-down"        // some real servers fail their health checks, but their services still have other servers
 	CheckIgnored      Code = "check-ignored"       // no server has passed a health check since you changed that check, so its failures are ignored
-	NoCheckResult     Code = "no-check-result"     // some health checks give no result because of a problem on this director, such as a stopped checker or too many open files
+	NoCheckResult     Code = "no-check-result"     // a problem on this director keeps some health checks from giving a result
 	ChecksLate        Code = "checks-late"         // health checks run less often than configured, because this host is overloaded
 	ServersMissed     Code = "servers-missed"      // a standby cannot reach servers that the active director can
 	ServerSilent      Code = "server-silent"       // a real server does not answer at its own address, or its port is closed
-	ServerSetup       Code = "server-setup"        // a real server is not [prepared for its forwarding method](../real-servers.md), as when a server with `droute` lacks the VIP
-	ServersFull       Code = "servers-full"        // a service refuses new clients, because its real servers have reached their connection limit, `upper`
+	ServerSetup       Code = "server-setup"        // a real server is not [prepared for its forwarding method](../real-servers.md)
+	ServersFull       Code = "servers-full"        // a service refuses new clients, because its real servers are at their connection limit
 )
 
 // Cluster faults, based on what package cluster reports.
 const (
-	CutOff         Code = "cut-off"         // this node cannot reach a majority of the nodes, which may still be working without it
+	CutOff         Code = "cut-off"         // this node cannot reach a majority of the nodes
 	NoMajority     Code = "no-majority"     // [too few voting nodes](../troubleshooting.md#a-lost-majority) can be reached
 	Election       Code = "election"        // the nodes are choosing the active director
 	Unreachable    Code = "unreachable"     // a node is not responding
 	NotJoined      Code = "not-joined"      // a node is waiting to join the cluster
-	NoPrimary      Code = "no-primary"      // the VIPs follow a database's primary, but no director passes the check with `primary: true`, so none serves them
-	TwoPrimaries   Code = "two-primaries"   // the VIPs follow a database's primary, but more than one director passes the tracked check with `primary: true`
-	NotEligible    Code = "not-eligible"    // a director has no fault, but is not ready to take over; the message gives the reason
+	NoPrimary      Code = "no-primary"      // no director passes the check with `primary: true`, so none serves the VIPs
+	TwoPrimaries   Code = "two-primaries"   // more than one director passes the check with `primary: true`
+	NotEligible    Code = "not-eligible"    // a director has no fault, but is not ready to take over
 	Failback       Code = "failback"        // a preferred director is going to take the VIPs back
 	MoveWaits      Code = "move-waits"      // [a planned move](connections.md#planned-moves) waits, because the next director has not proved that it has the connections
-	MovePaused     Code = "move-paused"     // the VIPs stay on their owner although other directors look healthier, because [earlier moves to those directors did not help](failover.md#moves-that-do-not-help)
+	MovePaused     Code = "move-paused"     // the VIPs stay on a less healthy owner, because [earlier moves did not help](failover.md#moves-that-do-not-help)
 	Stretched      Code = "stretched"       // the lease is extended after an overload, a fault or a restart, so a failover takes longer
 	StretchLimited Code = "stretch-limited" // a node's release or timers limit how far the lease can be extended under overload
-	Timings        Code = "timings"         // two nodes have different timers in `cluster.profile` or `cluster.timing`
+	Timings        Code = "timings"         // two nodes have different timers
 	TrackDiffers   Code = "track-differs"   // two directors have different tracked checks
 	InitialDiffers Code = "initial-differs" // two directors have different lists in `vip.initial`, which no longer has any effect
 	Unpunctual     Code = "unpunctual"      // a node's timers, disk writes or lease renewals are too slow for the lease of its `cluster.profile`
-	OldRelease     Code = "old-release"     // a member's release does not understand all changes that the cluster has stored; upgrade that member
-	Holding        Code = "holding"         // a director has lost the majority, and keeps the VIPs because it has `cluster.on_quorum_loss: hold`
+	OldRelease     Code = "old-release"     // a member's release does not understand all changes that the cluster has stored
+	Holding        Code = "holding"         // a director keeps the VIPs without a majority, because of `cluster.on_quorum_loss: hold`
 	OneDirector    Code = "one-director"    // the cluster has only one director, so there is no standby
 	TwoVoters      Code = "two-voters"      // the cluster has only two voting nodes, so it loses its majority if either one fails
-	HoldIgnored    Code = "hold-ignored"    // `cluster.on_quorum_loss: hold` is set but has no effect; it works only in a cluster of exactly two directors
+	HoldIgnored    Code = "hold-ignored"    // `cluster.on_quorum_loss: hold` has no effect, because the cluster is not exactly two directors
 	RejectedPeer   Code = "rejected-peer"   // this node has rejected another node, which failed authentication or has a different cluster name
 	OtherCluster   Code = "other-cluster"   // another cluster of the same name is running
 	Copied         Code = "copied"          // another node runs with [a copy of this node's data directory](../troubleshooting.md#a-copied-data-directory)
-	SameName       Code = "same-name"       // several members have the same name; correct `node` on one, and restart its agent
-	NoDatagrams    Code = "no-datagrams"    // UDP packets to the cluster port are lost between two nodes, so the nodes fall back to TCP, which is slower
+	SameName       Code = "same-name"       // several members have the same name
+	NoDatagrams    Code = "no-datagrams"    // two nodes use the slower TCP, because their UDP packets to the cluster port are lost
 	Diverged       Code = "diverged"        // a node's [table differs](../troubleshooting.md#tables-that-differ) from that of the majority
-	Disputed       Code = "disputed"        // the nodes' [tables differ](../troubleshooting.md#tables-that-differ), and no majority agrees on one, so you must choose
+	Disputed       Code = "disputed"        // the nodes' [tables differ](../troubleshooting.md#tables-that-differ), and no majority agrees on one
 	Versions       Code = "versions"        // nodes run different versions
-	NodeError      Code = "node-error"      // a node reports an error, but runs an older release that gives its errors no codes
+	NodeError      Code = "node-error"      // a node of an older release reports an error without a code
 
 	DrainedServers Code = "drained-servers" // an operator drained real servers
-	DeadlineWaits  Code = "deadline-waits"  // a real server keeps its connections beyond its drain's deadline or `delete_delay`, because the cluster accepts no changes
-	Unconfirmed    Code = "unconfirmed"     // a change that was made with `--confirm` is waiting for `ipvs-ha confirm`
+	DeadlineWaits  Code = "deadline-waits"  // a drain's deadline or a `delete_delay` is overdue, because the cluster accepts no changes
+	Unconfirmed    Code = "unconfirmed"     // a change is waiting for `ipvs-ha confirm`
 	RollbackWaits  Code = "rollback-waits"  // the [automatic rollback](table.md#the-automatic-rollback) of an unconfirmed change is postponed, because it could hurt clients
 
 	DowngradeAtRisk Code = "downgrade-at-risk" // if a real server that is drained or has weight 0 keeps failing its checks, that rules out [a downgrade](../upgrades.md#downgrades)

@@ -3,6 +3,9 @@
 //
 // The settings in effect are one immutable value, which only Reloader.Run replaces. All that can refuse a file comes
 // before that, so a reload has either its whole effect or none.
+//
+// A reload is no change of state. A removed hook therefore runs no down, even with down_at_stop, and a removed FIFO
+// gets no STOP.
 package reload
 
 import (
