@@ -22,8 +22,7 @@ func TestTakeoverByAPair(t *testing.T) {
 	idle := k.openSilent()
 
 	d1.nice, d2.nice = -15, -15
-	k.install(d1, firstDirector, "pair: true")
-	k.install(d2, secondDirector, "pair: true")
+	k.paste(d1, d2)
 	p.startAll()
 	k.onTheSameHosts(p, d2, owners{api.DefaultGroup: d1})
 	for range 2 * min(runs(t), 5) {

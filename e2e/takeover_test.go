@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -67,6 +68,36 @@ func (k takeover) install(n *node, part int, size string) {
 		"address: ADDRESS-OF-THIS-HOST", "address: "+n.address, "ADDRESS-OF-THE-WITNESS", n.address,
 		"ADDRESS-OF-THIS-HOST", "10.9.0.11", "ADDRESS-OF-THE-OTHER-HOST", "10.9.0.12", "expect: 3", size,
 	).Replace(k.parts[part])
+}
+
+// Commands of docs/migration.md, which the guest does not have.
+const (
+	importOfAPair = "ipvs-ha import keepalived --peer 10.9.0.12 /etc/keepalived/keepalived.conf > table.yaml"
+	killCheckers  = "kill -STOP $pids && kill -KILL $pids"
+)
+
+func TestTakeoversUseTheCommandsOfTheGuide(t *testing.T) {
+	for _, command := range []string{importOfAPair, killCheckers} {
+		if !strings.Contains(fileText(t, "../docs/migration.md"), command) {
+			t.Errorf("migration.md does not have: %s", command)
+		}
+	}
+}
+
+// paste runs the guide's import on the host of the first keepalived, and the line that it prints on that of the second.
+// The two directors get the files that these write.
+func (k *takeover) paste(directors ...*node) {
+	k.t.Helper()
+	line, file := importOfAPair, "/etc/keepalived/keepalived.conf"
+	for i, n := range directors {
+		// The hosts share one name and one file system.
+		own, config := k.nodes[i].dir+"/keepalived.conf", n.dir+".etc/config.yaml"
+		line = strings.NewReplacer("ipvs-ha import", n.binary()+" import", file, own+" --node "+n.name+" --config-file "+config).Replace(line)
+		printed := k.runIn(n.ns, "sh", "-ec", "exec 2>&1; cd "+k.nodes[i].dir+"; "+line)
+		line, file = regexp.MustCompile(`ipvs-ha import .* --join .*`).FindString(printed), own
+		n.imported = strings.Replace(fileText(k.t, config), fmt.Sprintf("node: %q\n", n.name), "", 1) // the lab adds it again
+	}
+	k.table = fileText(k.t, k.nodes[0].dir+"/table.yaml")
 }
 
 // learn applies the table without VIPs, and waits until the directors know the connections.
@@ -157,7 +188,7 @@ func TestTakeoverByNewHosts(t *testing.T) {
 func (k takeover) stopKeepingServices(n *node) {
 	k.t.Helper()
 	pids := n.pidFiles()
-	k.run("sh", "-c", fmt.Sprintf("pids=$(cat %s %s) && kill -STOP $pids && kill -KILL $pids", pids[2], pids[0]))
+	k.run("sh", "-c", fmt.Sprintf("pids=$(cat %s %s) && %s", pids[2], pids[0], killCheckers))
 	n.kill(syscall.SIGKILL)
 	k.await("end of keepalived on "+n.name, func() error {
 		_, err := os.Stat(pids[1])
@@ -269,14 +300,12 @@ func TestTakeoverOfTwoMasters(t *testing.T) {
 			return unless(ready, "it or its VIP is missing")
 		})
 	}
-	k.convert()
 	kinds := []netlab.Conn{{To: benchService}, {To: netip.MustParseAddrPort("10.9.0.101:80")}}
 	woken, idle := l.openSilent(k.held.ns, kinds), l.openSilent(k.held.ns, kinds)
 
 	d1, d2 := l.newNode("d1", k1.address, k1.ns), l.newNode("d2", k2.address, k2.ns)
 	d1.nice, d2.nice = -15, -15
-	k.install(d1, firstDirector, "pair: true")
-	k.install(d2, secondDirector, "pair: true")
+	k.paste(d1, d2)
 	c := l.part(d1, d2)
 	c.startAll()
 	k.onTheSameHosts(c, d2, owners{"vi_1": d1, "vi_2": d2})

@@ -18,6 +18,12 @@ type Host struct {
 	Config    []byte       // the keepalived.conf that is installed there; nil: none, or unknown
 }
 
+// hostID returns the ID that keepalived has without --config-id.
+func (h *Host) hostID() string {
+	short, _, _ := strings.Cut(h.Name, ".")
+	return short
+}
+
 // hosts tells the directors' addresses from those of other machines.
 type hosts struct {
 	sources map[netip.Addr]string // of the file's host, each with how that is known
@@ -38,10 +44,12 @@ func newHosts(o Options, data []byte) hosts {
 			h.here = append(h.here, a)
 		}
 	}
-	shortName, _, _ := strings.Cut(o.Host.Name, ".")
-	otherID := o.ID != "" && o.ID != shortName && o.ID != o.Host.Name
+	otherID := o.ID != "" && o.ID != o.Host.hostID() && o.ID != o.Host.Name
 	h.installed = !otherID && sameText(o.Host.Config, data)
 	h.otherFile = otherID || o.Host.Config != nil && !h.installed
+	if o.Pair != nil { // the operator says that the file is this host's
+		h.installed, h.otherFile = true, false
+	}
 	return h
 }
 

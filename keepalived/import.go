@@ -7,6 +7,7 @@ package keepalived
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -21,12 +22,14 @@ type Options struct {
 	ID    string // of keepalived --config-id: selects the lines that begin with @ID; empty: none of them
 	Files Files  // included files
 	Host  *Host  // the machine that runs the import; nil: only the file says which addresses the directors have
+	Pair  *Pair  // needs Host, whose name is then the default of ID; nil: the file says who the directors are
 }
 
 // Import is a converted configuration.
 type Import struct {
 	Document ipvs.Document // valid: its Table method returns no error
 	Nodes    []Node        // the agents of the cluster; this host's is the first
+	Director *Director     // with Options.Pair, in place of Nodes
 	Notes    []*Note       // what changed and what is not in the other fields; the most important first
 
 	// Incomplete is not nil if services, servers, addresses or files had to be left out, or if nothing
@@ -45,6 +48,13 @@ func Read(data []byte, name string, o Options) (*Import, error) {
 }
 
 func read(data []byte, name string, o Options) (*Import, error) {
+	if o.Pair != nil {
+		if o.Host == nil {
+			return nil, errors.New("the option Pair needs the option Host")
+		}
+		o.ID = cmp.Or(o.ID, o.Host.hostID())
+	}
+
 	c := &converter{
 		start:        line{File: name, Number: 1},
 		notes:        &notes{},
@@ -76,6 +86,11 @@ func read(data []byte, name string, o Options) (*Import, error) {
 	}
 	c.serviceCommands = commandsOf(services)
 	c.instances(routers)
+	if o.Pair != nil {
+		if err := c.becomePair(*o.Pair); err != nil {
+			return nil, err
+		}
+	}
 	c.global(routers)
 	c.limitARP(routers)
 	c.virtualServers(services)
@@ -93,7 +108,13 @@ func read(data []byte, name string, o Options) (*Import, error) {
 	c.leftovers(routers)
 	c.leftovers(services)
 	c.noteDropped()
-	im := &Import{Document: c.doc, Nodes: c.nodes()}
+
+	im := &Import{Document: c.doc}
+	if o.Pair == nil {
+		im.Nodes = c.nodes()
+	} else if im.Director, err = c.half(*o.Pair); err != nil {
+		return nil, err
+	}
 	im.Notes, im.Incomplete = c.notes.sorted(), c.incomplete()
 	return im, im.validate()
 }

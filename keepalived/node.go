@@ -22,9 +22,6 @@ func (c *converter) nodes() []Node {
 	if len(r.instances) > 0 {
 		at = r.instances[0].Line
 	}
-	if len(r.trackEntries()) > limits.Tracked {
-		c.notes.add(Lost, at, "track_interface", "an agent tracks at most %d objects; the others are left out", limits.Tracked)
-	}
 	addresses := c.directors()
 	size, witness := fmt.Sprintf("expect: %d", len(addresses)), false
 	switch {
@@ -37,9 +34,9 @@ func (c *converter) nodes() []Node {
 		c.notes.add(Todo, at, "", "the file does not name the other hosts, so --config prints two directors and a witness, which runs on any third machine. With three or more directors, leave the witness out. For a single host, set expect: 1, and delete join")
 	default:
 		size, witness = "expect: 3", true
-		c.notes.add(Todo, at, "", "the file does not name the other hosts, so --config prints two directors and a witness, which runs on any third machine. With only two machines, leave the witness out, and replace expect: 3 with pair: true; see docs/pairs.md. With three or more directors, leave the witness out too")
+		c.notes.add(Todo, at, "", "the file does not name the other hosts, so --config prints two directors and a witness, which runs on any third machine. With only two machines, import with --peer and the address of the other one instead, which writes this host's configuration for a pair. With three or more directors, leave the witness out")
 	}
-	c.notes.add(Todo, at, "", "give the cluster a secret; without one, whoever reaches port 7400 can take it over. Run (umask 077; head -c 32 /dev/urandom | base64 > /etc/ipvs-ha/secret), copy the file to all nodes, give it to the user ipvs-ha, and uncomment secret_file in what --config prints")
+	c.notes.add(Todo, at, "", "give the cluster a secret; without one, whoever reaches port 7400 can take it over. Run (umask 077; head -c 32 /dev/urandom | base64 > /etc/ipvs-ha/secret), copy the file to all nodes, give it to the user ipvs-ha, and uncomment secret_file in what --config prints. For a pair, the import does all that with --peer")
 	var list []Node
 	for i, address := range addresses {
 		title := "director " + address
@@ -47,7 +44,7 @@ func (c *converter) nodes() []Node {
 			title += ", the host of this keepalived.conf"
 		}
 		cluster := c.cluster(address, addresses, size+r.failbackKey())
-		list = append(list, Node{title, cluster + c.accepted(at, cluster, c.director(at)+c.localYAML(address))})
+		list = append(list, Node{title, cluster + c.accepted(at, cluster, c.director(at, cmp.Or(r.sync, r.main))+c.localYAML(address))})
 	}
 	if witness {
 		list = append(list, Node{"witness, on a third machine", "role: witness\n" + c.cluster("ADDRESS-OF-THE-WITNESS", addresses, size)})
@@ -103,16 +100,18 @@ func (c *converter) clusterName() string {
 	return "lb"
 }
 
-// director returns the settings that only directors have.
-func (c *converter) director(at line) string {
+// director returns the settings that only directors have. sync is the interface for connection sync, or "".
+func (c *converter) director(at line, sync string) string {
 	r := &c.router
 	var b strings.Builder
-	sync := cmp.Or(r.sync, r.main)
 	if len(c.doc.Services) > 0 && sync != "" {
 		fmt.Fprintf(&b, "sync: {interface: %s} # to receive keepalived's connections\n", yamlText(sync))
 	}
 	b.WriteString(c.vipYAML(at))
 	tracked := r.trackEntries()
+	if len(tracked) > limits.Tracked {
+		c.notes.add(Lost, at, "track_interface", "an agent tracks at most %d objects; the others are left out", limits.Tracked)
+	}
 	for i, entry := range tracked[:min(len(tracked), limits.Tracked)] {
 		if i == 0 {
 			b.WriteString("track:\n")

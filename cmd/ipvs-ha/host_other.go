@@ -22,6 +22,11 @@ func turnCommand() *cobra.Command    { return linuxCommand("turn") }
 func doctorCommand(*options) *cobra.Command    { return linuxCommand("doctor") }
 func addMemberCommand(*options) *cobra.Command { return linuxCommand("add") }
 
+func withPairFlags(cmd *cobra.Command, _ *string) *cobra.Command {
+	cmd.Flags().Func("peer", "only on Linux", func(string) error { return needsLinux("import keepalived --peer") })
+	return cmd
+}
+
 func recoverStopped(*cobra.Command, string, []string, bool, bool) error {
 	return needsLinux("recover --config")
 }

@@ -26,7 +26,7 @@ func importCommand() *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  requireSubcommand,
 	}
-	cmd.AddCommand(onlyReads(importKeepalivedCommand()), onlyReads(importIpvsadmCommand()))
+	cmd.AddCommand(importKeepalivedCommand(), onlyReads(importIpvsadmCommand()))
 	return cmd
 }
 
@@ -38,30 +38,35 @@ func importKeepalivedCommand() *cobra.Command {
 		Short: "Convert keepalived.conf to a table and agent configurations",
 		Long: `Convert keepalived.conf to a table and agent configurations.
 
-The command prints the table, in the form that apply reads. With --config, it prints the
-configuration of each agent instead: a pair, if FILE names two hosts. It needs neither an
-agent nor root, and changes nothing. It also reads the files that FILE includes, and the
-scripts that it names. Run it on the host of FILE, so that it knows that host's addresses.
+The command prints the table, in the form that apply reads. It also reads the files that
+FILE includes, and the scripts that it names. Run it on the host of FILE, so that it knows
+that host's addresses.
+
+For two hosts, run it as root on one of them, with --peer and the address of the other. It
+then also writes this host's configuration and a secret, and prints to standard error the
+line to run on the other host. That line imports the other host's own file, and prints no
+table. You can run both again: they replace no file unless you add --force.
+
+Without --peer, the command needs neither an agent nor root, and changes nothing. With
+--config, it prints the configuration of each agent instead of the table.
 
 Notes go to standard error: what you must do by hand, what has no equivalent, which lines
 keepalived itself ignores, and what works differently. The table reflects what keepalived
 does, even where that is not what the file seems to say. If the import had to leave
-services out, or understood nothing, it prints what it has, and exits with status 1.
+services out, or understood nothing, it prints what it has, and exits with status 1. With
+--peer, it then prints only the notes, and writes nothing.
 
 With -o json, both the table and the notes are JSON. With -o ipvsadm, the command prints
 what the kernel has while all servers are healthy, to compare it with ipvsadm -Sn.`,
-		Example: `  ipvs-ha import keepalived /etc/keepalived/keepalived.conf > table.yaml
+		Example: `  ipvs-ha import keepalived --peer 10.9.0.12 /etc/keepalived/keepalived.conf > table.yaml
+  ipvs-ha import keepalived /etc/keepalived/keepalived.conf > table.yaml
   ipvs-ha import keepalived --config /etc/keepalived/keepalived.conf`,
 		Args: namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if config && format == "ipvsadm" {
 				return usagef("-o ipvsadm is for the table, not for --config")
 			}
-			data, name, err := readFile(cmd, args[0])
-			if err != nil {
-				return err
-			}
-			im, err := keepalived.Read(data, name, keepalived.Options{ID: id, Files: keepalived.Disk{}, Host: keepalivedHost()})
+			im, name, err := readKeepalived(cmd, args[0], id, nil)
 			if err != nil {
 				return err
 			}
@@ -74,20 +79,33 @@ what the kernel has while all servers are healthy, to compare it with ipvsadm -S
 				return err
 			}
 			// Last, so that a terminal shows them.
-			return cmp.Or(writeNotes(cmd.ErrOrStderr(), im, input.Escape(name), format), im.Incomplete)
+			return cmp.Or(writeNotes(cmd.ErrOrStderr(), im, name, format), im.Incomplete)
 		},
 	}
 	cmd.Flags().BoolVar(&config, "config", false, "print the configuration of each agent instead of the table")
 	cmd.Flags().StringVar(&id, "config-id", "", "use the lines for this host, which begin with @`ID`, as keepalived --config-id does")
 	formatFlag(cmd.Flags(), &format, "yaml", "json", "ipvsadm")
-	return cmd
+	return withPairFlags(onlyReads(cmd), &id)
 }
+
+// readKeepalived converts a file, and returns its name for the notes. pair may be nil.
+func readKeepalived(cmd *cobra.Command, file, id string, pair *keepalived.Pair) (*keepalived.Import, string, error) {
+	data, name, err := readFile(cmd, file)
+	if err != nil {
+		return nil, "", err
+	}
+	im, err := keepalived.Read(data, name, keepalived.Options{ID: id, Files: keepalived.Disk{}, Host: keepalivedHost(), Pair: pair})
+	return im, input.Escape(name), err
+}
+
+// installedKeepalived is the file that keepalived reads by default.
+const installedKeepalived = "/etc/keepalived/keepalived.conf"
 
 // keepalivedHost describes this machine. If a part is unknown, the import words its notes as it does on a laptop.
 func keepalivedHost() *keepalived.Host {
 	host := &keepalived.Host{}
 	host.Name, _ = os.Hostname()
-	host.Config, _ = keepalived.Disk{}.Read("/etc/keepalived/keepalived.conf")
+	host.Config, _ = keepalived.Disk{}.Read(installedKeepalived)
 	addresses, _ := net.InterfaceAddrs()
 	for _, a := range addresses {
 		if prefix, err := netip.ParsePrefix(a.String()); err == nil {

@@ -18,6 +18,9 @@ type Interface struct {
 	all     []netip.Addr
 }
 
+// Addresses returns all addresses of i that other hosts may reach.
+func (i Interface) Addresses() []netip.Addr { return slices.Clone(i.all) }
+
 // Interfaces is the result of List.
 type Interfaces []Interface
 

@@ -39,12 +39,18 @@ type Node struct {
 	Keep      bool     // the other keys of an existing file stay
 
 	ChangesAlone bool // needs Pair
+
+	Imported *Imported // nil: the node is not from an import
 }
 
 // config returns the configuration file.
 func (n Node) config(secretFile string) string {
 	var b strings.Builder
-	b.WriteString("# Written by ipvs-ha setup. For all keys, see /usr/share/doc/ipvs-ha/examples/config.yaml.\n")
+	author := "setup"
+	if n.Imported != nil {
+		author = "import keepalived"
+	}
+	fmt.Fprintf(&b, "# Written by ipvs-ha %s. For all keys, see /usr/share/doc/ipvs-ha/examples/config.yaml.\n", author)
 	fmt.Fprintf(&b, "node: %q\n", n.Name)
 	if n.IsWitness {
 		b.WriteString("role: witness\n")
@@ -65,6 +71,7 @@ func (n Node) config(secretFile string) string {
 		b.WriteString("  changes_alone: after-stop\n")
 	}
 	fmt.Fprintf(&b, "  secret_file: %q\n", secretFile)
+	b.WriteString(n.Imported.yaml())
 	if n.Sync != "" {
 		fmt.Fprintf(&b, "sync: {interface: %q}\n", n.Sync)
 	}
@@ -140,12 +147,12 @@ func (n Node) Files(file, secret string) ([]File, error) {
 		return nil, err
 	}
 	config := n.config(SecretFile(file))
-	cfg, err := configs.Parse([]byte(config), file)
+	cfg, err := configs.Parse([]byte(withHooks(config)), file)
 	if err != nil {
 		return nil, fmt.Errorf("nothing was written: %w", err)
 	}
 	f := File{Path: file, text: config, mode: public, means: func(old string) bool { // comments and layout do not count
-		has, err := configs.Parse([]byte(old), file)
+		has, err := configs.Parse([]byte(withHooks(old)), file)
 		return err == nil && reflect.DeepEqual(has, cfg)
 	}}
 	if n.Keep {

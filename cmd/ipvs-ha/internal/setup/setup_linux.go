@@ -91,12 +91,9 @@ func (s *Setup) WriteService(ctx context.Context) (changed bool, err error) {
 // WriteNode writes the configuration and the secret, and prints what to do next.
 func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	// What can fail comes before the dialogue, so that no answers are lost.
-	name, err := hostName(s.Name)
+	name, err := s.nodeName()
 	if err != nil {
 		return false, err
-	}
-	if err := nodefiles.CheckNames(name, "lb"); err != nil {
-		return false, fmt.Errorf("%w; name this node with --node", err)
 	}
 	units, err := nodefiles.ProgramUnits(s.Programs)
 	if err != nil {
@@ -118,8 +115,8 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if e := host.OtherVRF(node.Address); e != nil {
-		return false, fmt.Errorf("this node's address %w; %s", e, e.Remedy())
+	if err := checkVRF(node.Address); err != nil {
+		return false, err
 	}
 	node.Name, node.Keep = name, s.Keep
 	if node.Sync, err = s.syncInterface(ctx); err != nil {
@@ -290,11 +287,23 @@ func (s *Setup) next(ctx context.Context, hosts hostnet.Interfaces) (nodefiles.N
 	return n, nil
 }
 
-// hostName returns name, or the host's name if name is empty.
-func hostName(name string) (string, error) {
+// nodeName returns the given name, or else the host's.
+func (s *Setup) nodeName() (string, error) {
 	host, err := os.Hostname()
-	if name == "" && err != nil {
+	if s.Name == "" && err != nil {
 		return "", fmt.Errorf("read the host's name: %w", err)
 	}
-	return cmp.Or(name, strings.ToLower(host)), nil
+	name := cmp.Or(s.Name, strings.ToLower(host))
+	if err := nodefiles.CheckNames(name, "lb"); err != nil {
+		return "", fmt.Errorf("%w; name this node with --node", err)
+	}
+	return name, nil
+}
+
+// checkVRF returns an error if the agent could not use this node's address.
+func checkVRF(own netip.Addr) error {
+	if e := host.OtherVRF(own); e != nil {
+		return fmt.Errorf("this node's address %w; %s", e, e.Remedy())
+	}
+	return nil
 }

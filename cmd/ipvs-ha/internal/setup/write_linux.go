@@ -96,16 +96,9 @@ func (s *Setup) printNext(out io.Writer, n nodefiles.Node, text string) {
 		}
 	}
 	if len(n.Join) > 1 || s.Join != "" {
-		fmt.Fprintln(out, "\nFirewalls must pass ports 7400 and 7401, TCP and UDP, between all nodes. Open them only to the nodes' addresses.")
-		if n.Sync != "" && n.Sync != "none" {
-			fmt.Fprintf(out, "Directors must also accept the sync daemon's multicast on %s, by default UDP port 8848, only from each other and the hosts that they replace.\n", n.Sync)
-		}
+		printPorts(out, n.Sync)
 	}
-	start := "systemctl enable --now ipvs-ha"
-	if !s.underSystemd() {
-		start = "ipvs-ha agent --config " + nodefiles.Quote(s.File)
-	}
-	fmt.Fprintf(out, "\nStart each node, in any order, and look at the cluster:\n  %s\n  ipvs-ha status\n", start)
+	fmt.Fprintf(out, "\nStart each node, in any order, and look at the cluster:\n  %s\n  ipvs-ha status\n", s.startCommand("ipvs-ha", "agent"))
 	if len(n.Initial) > 0 {
 		fmt.Fprintf(out, "A new cluster takes %s by itself. An existing one keeps its VIPs: see ipvs-ha vip --help.\n", strings.Join(n.Initial, ", "))
 	} else if s.Join == "" && n.VIP != "" {
@@ -114,6 +107,22 @@ func (s *Setup) printNext(out io.Writer, n nodefiles.Node, text string) {
 	if n.Expect == 2 && !n.Pair {
 		warnOfTwoVoters(out, n.VIP != "" && len(n.Witness) == 0)
 	}
+}
+
+// printPorts says what firewalls must pass. sync is the interface for multicast sync.
+func printPorts(out io.Writer, sync string) {
+	fmt.Fprintln(out, "\nFirewalls must pass ports 7400 and 7401, TCP and UDP, between all nodes. Open them only to the nodes' addresses.")
+	if sync != "" && sync != "none" {
+		fmt.Fprintf(out, "Directors must also accept the sync daemon's multicast on %s, by default UDP port 8848, only from each other and the hosts that they replace.\n", sync)
+	}
+}
+
+// startCommand returns the line that starts a unit, or without systemd its subcommand.
+func (s *Setup) startCommand(unit, subcommand string) string {
+	if s.underSystemd() {
+		return "systemctl enable --now " + unit
+	}
+	return "ipvs-ha " + subcommand + " --config " + nodefiles.Quote(s.File)
 }
 
 // warnOfOtherVIPs names the commands that give an existing cluster the new vip.initial in place of the former one.
