@@ -1331,6 +1331,8 @@ components:
         node: {type: string}
         seconds: {type: integer, description: "Time since it began to serve."}
         cause: {type: string, description: "Why this director serves, as text. Empty when the cause is not known yet."}
+        cause_seconds: {type: integer, description: "The age of a cause that tells how the director got its role. It exceeds seconds if the VIPs came later. Absent when 0, and before 0.8.0."}
+        first: {type: boolean, description: "The director took over from no other, as at a first start. Absent when false, and before 0.8.0."}
         changes: {type: string, description: "With alone: whether changes are accepted, in words for people."}
         alone: {type: boolean, description: "Half of a pair serves without a majority. cause then says why, and seconds is 0 if only its beacons are heard. Absent when false."}
         vips_wait: {type: boolean, description: "The director has none of its VIPs yet, because another program still has them. Absent when false, and in the report of a single node."}

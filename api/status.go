@@ -90,6 +90,11 @@ type Serving struct {
 	Node    string `json:"node"`
 	Seconds int64  `json:"seconds"` // since it began to serve
 	Cause   string `json:"cause"`   // why this director, as text; empty: not known yet
+	// CauseSeconds is the age of a Cause that tells how the director got its role. It exceeds Seconds if the VIPs came
+	// later. An older release sends none.
+	CauseSeconds int64 `json:"cause_seconds,omitempty"`
+	// First means that the director took over from no other, as at a first start. An older release does not say so.
+	First bool `json:"first,omitempty"`
 	// Alone means that half of a pair serves without a majority. Cause then says why. Seconds is 0 if only its
 	// beacons are heard.
 	Alone bool `json:"alone,omitempty"`
@@ -101,7 +106,7 @@ type Serving struct {
 }
 
 // Headline returns the Judgement in one line. In an outage, the line gives the cause and the remedy. Otherwise it names
-// the serving director, says how long it has been serving and why, and which directors serve the groups.
+// the serving director, says how long it has been serving, and which directors serve the groups.
 func (s Status) Headline() string {
 	if s.Outage() != nil {
 		return s.Outages()[0]
@@ -166,10 +171,26 @@ func (s Status) activeHeadline() string {
 	if s.Serving.Seconds > 0 {
 		line = fmt.Sprintf("%s has been serving for %s", s.Serving.Node, Age(s.Serving.Seconds))
 	}
-	if s.Serving.Cause != "" {
+	if s.Serving.Cause != "" && !s.hasPastCause(s.Serving) {
 		line += ": " + s.Serving.Cause
 	}
 	return line
+}
+
+// LastMove returns a line that says when and why owner got its role, or "" if nothing has moved or that is not known.
+// owner may be nil. The cause may quote a fault that has long ended, so the line marks it as a record.
+func (s Status) LastMove(owner *Serving) string {
+	if owner == nil || owner.Cause == "" || owner.First || !s.hasPastCause(owner) {
+		return ""
+	}
+	return fmt.Sprintf("last move, as logged %s ago: %s", Age(max(owner.CauseSeconds, owner.Seconds)), owner.Cause)
+}
+
+// hasPastCause reports whether the cause of owner is history. That holds in every release if the director itself has
+// reported it, unless it serves alone. Without its report, the cause says why it is believed to serve now.
+func (s Status) hasPastCause(owner *Serving) bool {
+	reported := slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return n.Name == owner.Node && n.State != StateUnreachable })
+	return reported && !owner.Alone
 }
 
 // Outage returns the first fault because of which clients get nothing, or a VIP has two owners, or nil. Serving may

@@ -113,7 +113,7 @@ func (s *Serving) withoutAge() *Serving {
 	if s == nil {
 		return nil
 	}
-	return &Serving{Node: s.Node, Cause: s.Cause, Alone: s.Alone, Changes: s.Changes}
+	return &Serving{Node: s.Node, Cause: s.Cause, First: s.First, Alone: s.Alone, Changes: s.Changes}
 }
 
 // servicesSource returns the services that query selects, or why there are none.

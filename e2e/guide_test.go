@@ -72,7 +72,7 @@ func steadyText(status string) string {
 		{`revision \d+`, "REVISION"},
 		{`(yes|no) \d+ \S+`, "$1 REVISION SYNC"}, // the machine may have IPVS
 		{`(?m)^(lb\d \w+ (?:yes|no) .*) \S+$`, "$1 VERSION"},
-		{`lb1 has been serving.*`, "lb1 has been serving"}, // either director may have served first
+		{`lb1 has been serving.*(\nlast move.*)?`, "lb1 has been serving"}, // either director may have served first
 		// Notes depend on the machine, such as those about its memory or its late timers.
 		{`OK apart from \d+ notes?`, "all is well"},
 		{`; \d+ notes?|\nnote: .*\n( .*\n)?`, ""},

@@ -25,7 +25,7 @@ func TestJudgementOfAPair(t *testing.T) {
 	b.awaitAnswer(0, "", "drain", a.name)
 	b.awaitStatus("took over from " + a.name + ": ")
 	b.awaitAnswer(0, "", "undrain", a.name)
-	b.awaitStatus("took over from " + a.name + " for planned work, which has ended")
+	b.awaitStatus(" ago: took over from " + a.name + ": ")
 
 	b.awaitAnswer(0, "", "drain", a.name)
 	a.kill(syscall.SIGTERM)

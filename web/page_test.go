@@ -86,6 +86,8 @@ func testCluster(t *testing.T, browser *chromium) {
 	c.serve("d2", 0, "succeeded d1, whose lease ended")
 	p.shows("#serving.weak", "1 fault needs attention")
 	p.shows("#reason", "d2 has been serving for")
+	p.shows("#reason", "; last move, as logged ")
+	p.shows("#reason", " ago: succeeded d1, whose lease ended")
 	p.shows("#nodes .unreachable", "d1")
 	p.shows("#faults", "start the agent there")
 	p.shows("#events tbody tr", "succeeded d1, whose lease ended")

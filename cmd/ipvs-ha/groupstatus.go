@@ -64,7 +64,7 @@ func printUnserved(out io.Writer, s api.Status) {
 
 // printOwned prints for each group with one owner who serves it and for how long, and who could take over.
 func printOwned(w io.Writer, s api.Status, groups []api.GroupSummary) {
-	fmt.Fprintln(w, "GROUP\tVIPS\tOWNER\tSTATE\tFOR\tSTANDBY")
+	fmt.Fprintln(w, "GROUP\tVIPS\tSTATE\tOWNER\tFOR\tSTANDBY")
 	for _, g := range groups {
 		owner, age, standbys := strings.Join(g.Serving, ", "), "-", slices.Clone(g.Standby)
 		if owner == "" && len(g.Unknown) > 0 {
@@ -83,13 +83,15 @@ func printOwned(w io.Writer, s api.Status, groups []api.GroupSummary) {
 		if len(g.VIPs) == 0 || len(vips) > vipsWidth {
 			vips = fmt.Sprint(g.VIPCount)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", g.Name, vips, cmp.Or(owner, "nobody"), g.Clients, age, orDash(shorten.SomeOf(standbys)))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", g.Name, vips, g.Clients, cmp.Or(owner, "nobody"), age, orDash(shorten.SomeOf(standbys)))
 	}
 }
 
 // printChoice prints why a group with one owner is on its owner, and why other directors could not take over.
 func printChoice(out io.Writer, s api.Status, g api.GroupSummary) {
-	if g.Owner != nil && g.Owner.Cause != "" {
+	if move := s.LastMove(g.Owner); move != "" {
+		fmt.Fprintf(out, "  %s serves; %s\n", g.Owner.Node, move)
+	} else if g.Owner != nil && g.Owner.Cause != "" && !g.Owner.First {
 		fmt.Fprintf(out, "  %s serves: %s\n", g.Owner.Node, g.Owner.Cause)
 	}
 	for _, n := range s.Nodes {

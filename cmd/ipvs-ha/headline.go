@@ -9,7 +9,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 )
 
-// headlines returns a short line that says whether all is well, and then who serves, or a line for each outage.
+// headlines returns a short line that says whether all is well, and then who serves and the last move, or a line for
+// each outage.
 func headlines(s api.Status) []string {
 	s.Faults = slices.Clone(s.Faults)
 	for i, f := range s.Faults {
@@ -32,7 +33,11 @@ func headlines(s api.Status) []string {
 	if len(s.Groups) > 0 {
 		s.Groups, s.VIPCount = groupsOf(s), 0
 	}
-	return append(lines, s.WhoServes())
+	lines = append(lines, s.WhoServes())
+	if move := s.LastMove(s.Serving); move != "" && len(s.Groups) == 0 && s.Services+s.VIPCount > 0 {
+		lines = append(lines, move)
+	}
+	return lines
 }
 
 // worstNews returns what is wrong in a few words, or "".

@@ -37,20 +37,20 @@ func TestStatusBeginsWithTheAnswer(t *testing.T) {
 		change     func(*api.Status)
 		start, row string
 	}{
-		{func(*api.Status) {}, "all is well\nd1 serves group default; d2 serves group b\n", "default 10.9.0.100 d1 served"},
+		{func(*api.Status) {}, "all is well\nd1 serves group default; d2 serves group b\n", "default 10.9.0.100 served d1"},
 		{note("d1"), "OK apart from 1 note\n", "d1 owner"},
-		{note("d2"), "some clients may get nothing; 1 note\n", "b 10.9.0.101 d2 unknown"},
-		{starts("hook-waits"), "", "d1 served 0 s - b 10.9.0.101 d2 not served"},
-		{starts("program-starting"), "", "d1 served 0 s - b 10.9.0.101 d2 not served"},
-		{func(s *api.Status) { s.Judgement = &api.Judgement{Title: "bad news"} }, "bad news\n", "d2 served"},
-		{fails("exec", 2, api.StateStandby), "a check fails on every director, so clients may get nothing\nx fails; mend it\n", "d1 not served"},
-		{fails("exec", 1, api.StateUnreachable), "a check fails on every reachable director,", "d1 not served"},
-		{fails("exec", 1, api.StateStandby), "NOBODY SERVES\nx fails; mend it\n", "d1 not served"},
+		{note("d2"), "some clients may get nothing; 1 note\n", "b 10.9.0.101 unknown d2"},
+		{starts("hook-waits"), "", "served d1 0 s - b 10.9.0.101 not served d2"},
+		{starts("program-starting"), "", "served d1 0 s - b 10.9.0.101 not served d2"},
+		{func(s *api.Status) { s.Judgement = &api.Judgement{Title: "bad news"} }, "bad news\n", "served d2"},
+		{fails("exec", 2, api.StateStandby), "a check fails on every director, so clients may get nothing\nx fails; mend it\n", "not served d1"},
+		{fails("exec", 1, api.StateUnreachable), "a check fails on every reachable director,", "not served d1"},
+		{fails("exec", 1, api.StateStandby), "NOBODY SERVES\nx fails; mend it\n", "not served d1"},
 		{func(s *api.Status) {
 			fails("process", 1, api.StateStandby)(s)
 			s.Nodes[1].Track = []api.Tracked{{Kind: "interface", State: api.TrackedFailing, Cause: "eth0 is down"}}
-		}, "NOBODY SERVES\n", "d1 not served"},
-		{fails("process", 1, api.StateUnreachable), "NOBODY SERVES\n", "d1 not served"},
+		}, "NOBODY SERVES\n", "not served d1"},
+		{fails("process", 1, api.StateUnreachable), "NOBODY SERVES\n", "not served d1"},
 	} {
 		s := api.Status{
 			Cluster: "lb", Serving: d1, VIPCount: 1, VIPs: []api.VIPState{{Address: a, Holders: []string{"d1"}}},
@@ -65,7 +65,7 @@ func TestStatusBeginsWithTheAnswer(t *testing.T) {
 		if err != nil || !strings.HasPrefix(out.String(), "lb: "+tt.start) || !strings.Contains(words, tt.row) {
 			t.Errorf("want %q and %q, got %v:\n%s", tt.start, tt.row, err, &out)
 		}
-		if printStatus(&out, s, true) != nil || !strings.Contains(out.String(), "group default: 10.9.0.100\n  d1 serves: it is preferred") {
+		if printStatus(&out, s, true) != nil || !strings.Contains(out.String(), "group default: 10.9.0.100\n  d1 serves; last move, as logged 0 s ago: it is preferred") {
 			t.Errorf("-o wide does not explain the owner of default:\n%s", &out)
 		}
 	}

@@ -713,10 +713,11 @@ func TestStatus(t *testing.T) {
 		want       string
 	}{
 		{"all well", "status", allWell, `lb: all is well
-d1 has been serving for 4 min: succeeded d2, whose lease ended
+d1 has been serving for 4 min
+last move, as logged 4 min ago: succeeded d2, whose lease ended
 
-GROUP    VIPS                   OWNER  STATE   FOR  STANDBY
-default  10.9.0.1 (and 1 more)  d1     served  0 s  director2.example
+GROUP    VIPS                   STATE   OWNER  FOR  STANDBY
+default  10.9.0.1 (and 1 more)  served  d1     0 s  director2.example
 
 NODE               STATE    ELIGIBLE  REVISION  SYNC           VIPS
 d1                 active   yes       12        master         1
@@ -726,10 +727,11 @@ w                  witness  -         12        -              -
 table: revision 12, services: 3, virtual addresses: 2
 `},
 		{"more columns", "status -o wide", allWell, `lb: all is well
-d1 has been serving for 4 min: succeeded d2, whose lease ended
+d1 has been serving for 4 min
+last move, as logged 4 min ago: succeeded d2, whose lease ended
 
-GROUP    VIPS                   OWNER  STATE   FOR  STANDBY
-default  10.9.0.1 (and 1 more)  d1     served  0 s  director2.example
+GROUP    VIPS                   STATE   OWNER  FOR  STANDBY
+default  10.9.0.1 (and 1 more)  served  d1     0 s  director2.example
 
 NODE               ROLE      STATE    ELIGIBLE  PREFERENCE  RAFT      VOTER  REVISION  SYNC DAEMONS                              VIPS           FOREIGN  REPAIRED
 d1                 director  active   yes       70          leader    yes    12        master on eth0 id 7                       1, fence open  1        3
@@ -743,10 +745,11 @@ table: revision 12, services: 3, virtual addresses: 2
 d1: services not in the table: fwmark://7
 `},
 		{"a pair that has lost one", "status", degraded, `lb: 2 faults need attention; 1 note
-d1 has been serving for 2 h: took over from d2: an operator asked for it
+d1 has been serving for 2 h
+last move, as logged 2 h ago: took over from d2: an operator asked for it
 
-GROUP    VIPS  OWNER  STATE          FOR  STANDBY
-default  2     d1     partly served  0 s  -
+GROUP    VIPS  STATE          OWNER  FOR  STANDBY
+default  2     partly served  d1     0 s  -
 
 group default: partly served: tcp://10.9.0.1:80: no scheduler
 
@@ -767,8 +770,8 @@ table: revision 12, services: 3, virtual addresses: 2
 		{"nobody serves", "status", outage, `lb: OUTAGE; 1 note
 NOBODY SERVES: d1, d2: the kernel has no IPVS; run modprobe ip_vs
 
-GROUP    VIPS  OWNER   STATE       FOR  STANDBY
-default  2     nobody  not served  -    -
+GROUP    VIPS  STATE       OWNER   FOR  STANDBY
+default  2     not served  nobody  -    -
 
 note: d2: drained by the operator
 

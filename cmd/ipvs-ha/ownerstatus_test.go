@@ -33,9 +33,9 @@ func TestStatusShowsOwners(t *testing.T) {
 	if printGroups(&out, clients.Complete(s, nil)) != nil || printHeld(&out, s, false) != nil {
 		t.Fatal("cannot print")
 	}
-	const want = `GROUP  VIPS        OWNER   STATE       FOR    STANDBY
-db     10.9.0.102  nobody  not served  -      d1 (replica)
-web    10.9.0.101  d2      served      1 min  d1
+	const want = `GROUP  VIPS        STATE       OWNER   FOR    STANDBY
+db     10.9.0.102  not served  nobody  -      d1 (replica)
+web    10.9.0.101  served      d2      1 min  d1
 
 VIP         GROUP  SERVED BY
 10.9.0.102  db     nobody

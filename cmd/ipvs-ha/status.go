@@ -35,11 +35,12 @@ func statusCommand(o *options) *cobra.Command {
 		Short: "Show whether all is well, who serves what, and every fault",
 		Long: `Show whether all is well, who serves what, and every fault.
 
-The first line says whether all is well, and counts the notes. The next says who serves, or
-gives the cause and the remedy of an outage. Each group then has a row with its owner, its
-standbys, and what its clients get: served, partly served, not served or unknown. An anycast
-group lists who serves and who is in reserve, with their packet rates. The other faults
-follow, each with its remedy, and then the nodes, further VIPs, and the tracked checks.
+The first line says whether all is well, and counts the notes. The next say who serves and
+what was logged at the last move, or give the cause and the remedy of an outage. Each group
+then has a row with what its clients get (served, partly served, not served or unknown), its
+owner and for how long it has been that, and its standbys. An anycast group lists who serves
+and who is in reserve, with their packet rates. The other faults follow, each with its
+remedy, and then the nodes, further VIPs, and the tracked checks.
 
 --check is for monitoring: it prints only the faults that need attention, one per line,
 and exits with status 1 if there are any. Status 0 means that every VIP has one owner,

@@ -14,7 +14,8 @@ func TestTop(t *testing.T) {
 	c := newCLI(t)
 	c.agent.status = degraded
 	c.want("top", `lb: 2 faults need attention; 1 note
-d1 has been serving for 2 h: took over from d2: an operator asked for it
+d1 has been serving for 2 h
+last move, as logged 2 h ago: took over from d2: an operator asked for it
 attention: d2: cannot be reached; start the agent there
 attention: d1, d3: tcp://10.9.0.1:80: no scheduler
 

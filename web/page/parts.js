@@ -26,10 +26,19 @@ export const input = (selector) => /** @type {HTMLInputElement} */ ($(selector))
 export const count = (n, noun) => `${n.toLocaleString()} ${noun}${n === 1 ? "" : "s"}`;
 
 /**
+ * Says since when a director serves, and why. A cause that the director itself reports is history, and may quote a fault that
+ * has long ended. It is marked as a record, as by api.Status.LastMove.
  * @param {import("./types.js").Serving} owner
- * @returns {string} since when it serves, and why
+ * @returns {string}
  */
-export const tenure = ({ alone, seconds, cause }) => [alone ? "alone" : `for ${span(Date.now() - view.received + 1000 * seconds)}`, cause].filter(Boolean).join(": ");
+export function tenure({ node, alone, seconds, cause, cause_seconds = 0, first }) {
+  const age = (/** @type {number} */ reported) => span(Date.now() - view.received + 1000 * reported);
+  const since = alone ? "alone" : `for ${age(seconds)}`;
+  if (!cause || first) return since;
+
+  const past = !alone && view.status?.nodes.some((n) => n.name === node && n.state !== "unreachable");
+  return past ? `${since}; last move, as logged ${age(Math.max(cause_seconds, seconds))} ago: ${cause}` : `${since}: ${cause}`;
+}
 
 /**
  * Returns a button for a change, or nothing if the caller lacks the right or the cluster would refuse it.

@@ -6,7 +6,7 @@
  *   address?: string, service?: string, group?: string, groups?: string[], more?: number, impact?: string, everywhere?: string, unready?: boolean
  * }} Fault
  * @typedef {{state: string, service: string, working: string, title?: string, cause?: string}} Judgement
- * @typedef {{node: string, seconds: number, cause: string, alone?: boolean, changes?: string, vips_wait?: boolean}} Serving
+ * @typedef {{node: string, seconds: number, cause: string, cause_seconds?: number, first?: boolean, alone?: boolean, changes?: string, vips_wait?: boolean}} Serving
  * @typedef {{node: string, transport: string, delay_ms?: number, broken: boolean, problem?: string, remedy?: string}} SyncPath
  * @typedef {{known: boolean, deaf: boolean, problem?: string, remedy?: string, guessed?: number, unlike?: number}} ConnectionStatus
  * @typedef {{

@@ -17,6 +17,8 @@ import (
 // riseCause returns in a few words why this node became the owner of a slot.
 func riseCause(t cluster.Tenure) string {
 	switch {
+	case isFirst(t):
+		return "no other director was serving"
 	case t.Rise == lease.Unbarred:
 		return "became the primary"
 	case t.Rise == lease.Resumption:
@@ -25,10 +27,16 @@ func riseCause(t cluster.Tenure) string {
 		return "took over from " + t.Former
 	case t.Reason != "": // an older release begins the reason with its own name
 		return "took over from " + t.Former + ": " + strings.TrimPrefix(t.Reason, t.Former+": ")
-	case t.Former == "", t.Rise == lease.Alone && t.Heard == 0:
-		return "no other director was serving"
 	}
 	return "took over because " + t.Former + " stopped answering"
+}
+
+// isFirst reports whether a tenure follows no other that this node knows of.
+func isFirst(t cluster.Tenure) bool {
+	if t.Rise == lease.Unbarred || t.Rise == lease.Resumption || t.Rise == lease.Handover || t.Reason != "" {
+		return false
+	}
+	return t.Former == "" || t.Rise == lease.Alone && t.Heard == 0
 }
 
 func fallCause(id slot.ID, t cluster.Tenure) string {

@@ -89,8 +89,8 @@ func TestGroupsThatMoveTogetherShareAnEvent(t *testing.T) {
 		tenure := cluster.Tenure{Rise: lease.Handover, Former: "d1", Reason: "drained", Leased: 1}
 		all(tenure)
 		time.Sleep(time.Second)
-		if _, cause := w.Serving(7); cause != "took over from d1: drained" || w.Predecessor(7) != "d1" || w.Predecessor(slot.Default) != "" {
-			t.Errorf("cause %q, predecessor %q", cause, w.Predecessor(7))
+		if s := w.Serving(7); s.Cause != "took over from d1: drained" || s.First || s.CauseSeconds == 0 || w.Serving(slot.Default) != (api.Serving{}) {
+			t.Errorf("serving %+v, and the group default %+v", s, w.Serving(slot.Default))
 		}
 		stop()
 		synctest.Wait()

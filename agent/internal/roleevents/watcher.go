@@ -12,7 +12,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/role"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
-	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
@@ -57,20 +56,19 @@ func OfWitness(e *events.Log) *Watcher {
 	return w
 }
 
-// Serving reports how long this node has served a slot without a break, and why. Both are zero if that is not known.
-func (w *Watcher) Serving(id slot.ID) (lasted time.Duration, cause string) {
-	if t := w.tenure[id].Load(); t != nil && t.Ended == 0 {
-		return boottime.Now() - max(t.Leased, time.Duration(w.gotVIPs[id].Load())), riseCause(*t)
+// Serving reports how long this node has served a slot without a break, and why. It is zero if that is not known.
+func (w *Watcher) Serving(id slot.ID) api.Serving {
+	t := w.tenure[id].Load()
+	if t == nil || t.Ended != 0 {
+		return api.Serving{}
 	}
-	return 0, ""
-}
 
-// Predecessor returns the director that handed over a slot which this node serves, or "".
-func (w *Watcher) Predecessor(id slot.ID) string {
-	if t := w.tenure[id].Load(); t != nil && t.Ended == 0 && t.Rise == lease.Handover {
-		return t.Former
+	now := boottime.Now()
+	began := max(t.Leased, time.Duration(w.gotVIPs[id].Load()))
+	return api.Serving{
+		Seconds: int64((now - began) / time.Second),
+		Cause:   riseCause(*t), CauseSeconds: int64((now - t.Leased) / time.Second), First: isFirst(*t),
 	}
-	return ""
 }
 
 // Record receives the cluster's report of how this node got the lease of a slot, and how that ended. It does not block.

@@ -15,7 +15,7 @@ import (
 
 // told is what status says first: which director is serving, and each cause with its remedy.
 func told(v view, services int) string {
-	s := api.Status{Cluster: "lb", Services: services}
+	s := api.Status{Cluster: "lb", Services: services, Nodes: v.nodes}
 	v.services = map[string]clients.Services{api.DefaultGroup: {Total: services}}
 	v.judge(&s)
 	if s.Judgement.State == api.JudgedAttention { // TestJudgement has the titles
@@ -123,15 +123,15 @@ func TestJudge(t *testing.T) {
 		services int
 		want     string
 	}{
-		{"all well", cast("d1", "d2", "d3"), 1, "lb: d1 has been serving for 4 min: succeeded d9, whose lease ended"},
-		{"a member went back to an older release", cast("d1", "d2", "d3").raised("d2"), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
+		{"all well", cast("d1", "d2", "d3"), 1, "lb: d1 has been serving for 4 min"},
+		{"a member went back to an older release", cast("d1", "d2", "d3").raised("d2"), 1, `lb: d1 has been serving for 4 min
 attention: d2 runs an older release, which ignores some of the changes: its table may be wrong; upgrade it; the members then compare their tables`},
 		{"an empty table is no fault", cast("d1", "d2", "d3"), 0, "lb: nothing to serve: the table is empty; d1 is ready"},
-		{"a pair", cast("d1", "d2"), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended; without cluster.pair, losing either host stops the VIPs
+		{"a pair", cast("d1", "d2"), 1, `lb: d1 has been serving for 4 min; without cluster.pair, losing either host stops the VIPs
 note: not highly available: the two directors are no pair, so losing either host stops the VIPs; set cluster.pair: true on both directors and restart their agents, or add a witness`},
-		{"one director", cast("d1"), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
+		{"one director", cast("d1"), 1, `lb: d1 has been serving for 4 min
 note: not highly available: there is one director; add a second one, and a witness or cluster.pair`},
-		{"one of three lost", cast("d1", "d2", "d3").lose("d3"), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
+		{"one of three lost", cast("d1", "d2", "d3").lose("d3"), 1, `lb: d1 has been serving for 4 min
 attention: d3: cannot be reached; with 2 of 3 voting nodes left, losing one more stops traffic and blocks changes; start the agent there, or repair the network`},
 		{"the leader's port is blocked", func() view {
 			v := cast("d2", "d1", "d3").lose("d2")
@@ -144,23 +144,23 @@ attention: d2: cannot be reached; with 2 of 3 voting nodes left, losing one more
 			v := cast("d1", "d2", "d3")
 			v.gossipPort, v.state.Members[0].Address, v.state.Members[1].BlockedHere, v.state.Members[2].BlockedHere = 7401, "10.9.0.11:7400", true, true
 			return v
-		}(), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
+		}(), 1, `lb: d1 has been serving for 4 min
 attention: d1: connections from d2, d3 to 10.9.0.11:7400 are blocked, but the other direction works; on d1, allow incoming TCP and UDP to port 7400 and port 7401`},
 		{"a dead server is no fault of the director", func() view {
 			v := cast("d1", "d2", "d3")
 			v.nodes[0].Faults = append(v.nodes[0].Faults, deadServer)
 			return v
-		}(), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
+		}(), 1, `lb: d1 has been serving for 4 min
 note: 10.9.0.21:80 is down: timeout`},
-		{"drained", cast("d1", "d2", "d3").suffer(drain, "d3"), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
+		{"drained", cast("d1", "d2", "d3").suffer(drain, "d3"), 1, `lb: d1 has been serving for 4 min
 note: d3: drained by the operator`},
 		{"drained and down", func() view {
 			v := cast("d1", "d2", "d3").lose("d3")
 			v.nodes[2].Drained = true
 			return v
-		}(), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
+		}(), 1, `lb: d1 has been serving for 4 min
 note: d3: drained by the operator, and cannot be reached; when it is back, and unless ipvs-ha turn has drained it: ipvs-ha undrain d3`},
-		{"standbys without ip_vs", cast("d1", "d2", "d3").suffer(noIPVS, "d2", "d3"), 1, `lb: d1 has been serving for 4 min: succeeded d9, whose lease ended
+		{"standbys without ip_vs", cast("d1", "d2", "d3").suffer(noIPVS, "d2", "d3"), 1, `lb: d1 has been serving for 4 min
 attention: d2, d3: the kernel has no IPVS; run modprobe ip_vs`},
 		{"nobody has ip_vs", cast("d1", "d2", "d3").suffer(noIPVS, "d1", "d2", "d3"), 1, "lb: NOBODY SERVES: d1, d2, d3: the kernel has no IPVS; run modprobe ip_vs"},
 		{"the leader's own fault is the reason", cast("d1", "d2", "d3").suffer(noIPVS, "d2", "d3").suffer(noInterface, "d1"), 1, `lb: NOBODY SERVES: on d1, it has no vip.interface; set it
@@ -178,7 +178,7 @@ note: not highly available: with two voting nodes the loss of either ends change
 		{"witnesses only", cast("w1", "w2", "w3", "d1", "d2").lose("d1", "d2"), 1, "lb: NOBODY SERVES: d1, d2 cannot be reached; start the agent there, or repair the network"},
 		{"a witness leads for a moment", cast("w1", "d1", "d2"), 1, "lb: NOBODY SERVES: a director is taking over; check again in a moment"},
 		{"not in a cluster", view{node: "d1", state: cluster.State{Waiting: "1 of 3 nodes are reachable"}, nodes: []api.NodeStatus{{Name: "d1", Role: api.RoleDirector, State: api.StateStandby}}}, 0, "lb: NOBODY SERVES as far as this node can see: d1 is not in a cluster yet\nattention: 1 of 3 nodes are reachable"},
-		{"recovered elsewhere", cast("d2", "d3", "d1").lose("d3").meet("10.9.0.13"), 1, `lb: d2 has been serving for 4 min: succeeded d9, whose lease ended
+		{"recovered elsewhere", cast("d2", "d3", "d1").lose("d3").meet("10.9.0.13"), 1, `lb: d2 has been serving for 4 min
 attention: another cluster of the same name runs at 10.9.0.13, and both may serve the VIPs; stop the agents of the cluster that you do not want, run ipvsadm -C there, and delete their data directories
 attention: d3: is in another cluster; with 2 of 3 voting nodes left, losing one more stops traffic and blocks changes`},
 	} {

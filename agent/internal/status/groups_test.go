@@ -51,7 +51,7 @@ func TestGroups(t *testing.T) {
 		faults   []string
 	}{
 		"a witness":       {cast("d1", "d2", "w1").inGroup(serving, serving), "lb: 2 of 2 directors serve group edge", nil},
-		"beside a VIP":    {beside, "lb: d1 has been serving for 4 min: succeeded d9, whose lease ended; d1 serves group edge", nil},
+		"beside a VIP":    {beside, "lb: d1 has been serving for 4 min; d1 serves group edge", nil},
 		"one lost":        {three().lose("d3").inGroup(serving, serving), "lb: 2 of 3 directors serve group edge", []string{"attention unreachable [d3]"}},
 		"reserves":        {three().inGroup(reserve, reserve, withdrawn), "lb: only reserves carry group edge", []string{"attention group-reserve []"}},
 		"withdrawn":       {three().inGroup(withdrawn, withdrawn, withdrawn), "lb: NOBODY SERVES group edge: no director announces it (d1, d2, d3: a reason)", []string{"outage group-withdrawn []"}},
@@ -63,7 +63,7 @@ func TestGroups(t *testing.T) {
 		"idle":            {rates(60, 1, 0), all, nil},
 		"a new route":     {rates(5, 100, 10), all, nil},
 	} {
-		s := api.Status{Cluster: "lb", VIPCount: tt.view.vips, Groups: tt.view.summaries()}
+		s := api.Status{Cluster: "lb", VIPCount: tt.view.vips, Groups: tt.view.summaries(), Nodes: tt.view.nodes}
 		tt.view.judge(&s)
 		var faults []string
 		for _, f := range s.Faults {

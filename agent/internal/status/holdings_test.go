@@ -70,7 +70,7 @@ func deadFor(groups ...string) func(*api.NodeStatus) {
 }
 
 func TestJudgementOfGroupsWithOneOwner(t *testing.T) {
-	const healthy = "lb: d1 has been serving for 4 min: succeeded d9, whose lease ended"
+	const healthy = "lb: d1 has been serving for 4 min"
 	const both = healthy + "; d1 serves group a; d2 serves group b"
 	three := func() view { return serve("d1", "d2", "d3") }
 	split := func() view { return three().owning("a", "d1").owning("b", "d2") }

@@ -93,7 +93,7 @@ func inDefault(change func(*clients.Services)) func(*view) {
 }
 
 func TestJudgement(t *testing.T) {
-	const serving, reserve, healthy = api.GroupServing, api.GroupReserve, "lb: d1 has been serving for 4 min: succeeded d9, whose lease ended"
+	const serving, reserve, healthy = api.GroupServing, api.GroupReserve, "lb: d1 has been serving for 4 min"
 	three := func() view { return serve("d1", "d2", "d3") }
 	pair := func() view { return serve("d1", "d2").paired(cluster.PairState{HearsPeer: true}) }
 	alone := func(p cluster.PairState) view { p.Alone = true; return serve("d1", "d2").lose("d2").paired(p) }

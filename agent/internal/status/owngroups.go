@@ -16,12 +16,9 @@ import (
 
 // serving describes this director as the serving owner of a slot.
 func (r *Reporter) serving(id slot.ID) *api.Serving {
-	lasted, cause := r.tenure.Serving(id)
-	// The drain would read as if it still held. It may end just before the last VIP is up.
-	if former := r.tenure.Predecessor(id); r.past.drainEnded(former, boottime.Now()-lasted-time.Second) {
-		cause = "took over from " + former + " for planned work, which has ended"
-	}
-	return &api.Serving{Node: r.cfg.Node, Seconds: int64(lasted / time.Second), Cause: cause}
+	s := r.tenure.Serving(id)
+	s.Node = r.cfg.Node
+	return &s
 }
 
 // reportGroups adds what the cluster knows of the groups with one owner to the director's report.

@@ -75,7 +75,7 @@ func reportPair(status *api.NodeStatus, state cluster.State, cloud bool, worked 
 func markAlone(s *api.Serving, state cluster.State) {
 	if s != nil && state.Pair.Alone {
 		lone := view{state: state}.lone()
-		s.Alone, s.Cause, s.Changes = true, lone.Why, lone.Changes
+		*s = api.Serving{Node: s.Node, Seconds: s.Seconds, Alone: true, Cause: lone.Why, Changes: lone.Changes}
 	}
 }
 

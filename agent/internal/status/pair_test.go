@@ -24,7 +24,7 @@ func (v view) paired(p cluster.PairState) view {
 }
 
 func TestPair(t *testing.T) {
-	const healthy = "lb: d1 has been serving for 4 min: succeeded d9, whose lease ended"
+	const healthy = "lb: d1 has been serving for 4 min"
 	broken := []cluster.PairPath{{Name: "cluster port"}, {Name: "link eth0", Problem: "silent", Link: true}}
 	oneKey := cast("d1", "d2")
 	oneKey.state.Pair = cluster.PairState{Wanted: true, Obstacle: "cluster.pair has no effect"}
@@ -65,7 +65,7 @@ attention: d2: cannot be reached, but its heartbeats are heard; repair the netwo
 			`lb: d2 serves: its heartbeats say so; no status report in time
 attention: d2: cannot be reached, but its heartbeats are heard; repair the network, or open port 7400, TCP and UDP`,
 		},
-		"a report is newer than a beacon": {outdated, "lb: d2 has been serving for 4 min: succeeded d9, whose lease ended"},
+		"a report is newer than a beacon": {outdated, "lb: d2 has been serving for 4 min"},
 		"nobody": {
 			cast("d2", "d1").lose("d2").headless().paired(cluster.PairState{}),
 			"lb: NOBODY SERVES as far as this node can see: d2 cannot be reached, and is not heard serving; d1 has not taken over; " +

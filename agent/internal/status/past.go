@@ -21,10 +21,9 @@ const (
 
 // A past remembers when the replicated state changed, by this node's clock. It is safe for concurrent use.
 type past struct {
-	mu        sync.Mutex
-	tables    []pastTable              // oldest first; only the first may have settled
-	drained   map[string]time.Duration // since when, by director
-	undrained map[string]time.Duration // when, by director
+	mu      sync.Mutex
+	tables  []pastTable              // oldest first; only the first may have settled
+	drained map[string]time.Duration // since when, by director
 }
 
 type pastTable struct {
@@ -67,19 +66,8 @@ func (p *past) note(table ipvs.Table, revision uint64, directors []fsm.Director,
 			drained[d.Node] = cmp.Or(p.drained[d.Node], now)
 		}
 	}
-	for name := range p.drained {
-		if _, still := drained[name]; !still {
-			if p.undrained == nil || len(p.undrained) >= maxUndrained {
-				p.undrained = map[string]time.Duration{}
-			}
-			p.undrained[name] = now
-		}
-	}
 	p.drained = drained
 }
-
-// maxUndrained is more than the members of a cluster.
-const maxUndrained = 256
 
 // forget drops the tables before the newest that has settled.
 func (p *past) forget(now time.Duration) {
@@ -97,15 +85,6 @@ func (p *past) settled(now time.Duration) (ipvs.Table, uint64) {
 		return ipvs.Table{}, 0
 	}
 	return p.tables[0].table, p.tables[0].revision
-}
-
-// drainEnded reports whether a drain of that director has ended since the given time, and no other has begun.
-func (p *past) drainEnded(name string, since time.Duration) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	at, ok := p.undrained[name]
-	_, again := p.drained[name]
-	return ok && at >= since && !again
 }
 
 // longDrains returns a note for each director whose drain may be forgotten. It counts from this agent's start at most.

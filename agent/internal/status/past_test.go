@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/clients"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -36,18 +35,6 @@ func TestRevisionGoesBack(t *testing.T) {
 	p.note(ipvs.Table{}, 5, nil, time.Minute)
 	if _, settled := p.settled(time.Minute); settled > 5 {
 		t.Errorf("all members must have revision %d, which is gone", settled)
-	}
-}
-
-func TestDrainEnded(t *testing.T) {
-	var p past
-	for i, step := range []struct {
-		drained, want bool
-	}{{false, false}, {true, false}, {false, true}, {true, false}} {
-		p.note(ipvs.Table{}, 1, []fsm.Director{{Node: "d1", Drained: step.drained}}, time.Duration(i))
-		if got := p.drainEnded("d1", 1); got != step.want || p.drainEnded("d1", 3) || p.drainEnded("d2", 0) {
-			t.Errorf("step %d: %v", i, got)
-		}
 	}
 }
 
