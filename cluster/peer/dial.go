@@ -77,6 +77,7 @@ func (p *Port) Dial(ctx context.Context, stream, id, address string) (_ net.Conn
 	if id != "" && answer.ID != id {
 		return nil, fmt.Errorf("%s: %w: the node there is %s, not %s", address, ErrRefused, answer.ID, id)
 	}
+	p.forgetRejection(remoteIP(raw).String(), false)
 	return conn, nil
 }
 

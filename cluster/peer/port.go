@@ -242,9 +242,7 @@ func (p *Port) handle(ctx context.Context, raw net.Conn) {
 	}
 	conn.SetDeadline(time.Time{})
 	setClass(raw, classOf(from.Stream))
-	if from.ClusterID != "" && from.ClusterID == self.ClusterID {
-		p.forgetOtherCluster(remoteIP(raw).String())
-	}
+	p.forgetRejection(remoteIP(raw).String(), from.ClusterID != "" && from.ClusterID == self.ClusterID)
 	p.Serve(ctx, conn, from)
 }
 

@@ -53,8 +53,8 @@ type rejection struct {
 }
 
 // Rejected returns the peers that could not be authenticated in the last minute, or that have
-// a different cluster name, each as "IP: reason". The list is sorted. Together with OtherClusters it
-// holds at most 16 peers.
+// a different cluster name, each as "IP: reason", unless they have been accepted since. The list is
+// sorted. Together with OtherClusters it holds at most 16 peers.
 func (p *Port) Rejected() []string {
 	return p.listRejected(func(ip string, r rejection) string {
 		if r.reason == "" {
@@ -111,11 +111,12 @@ func (p *Port) compareClusters(ip, cluster, clusterID string) {
 	}
 }
 
-// forgetOtherCluster records that the peer at ip is in this node's cluster now.
-func (p *Port) forgetOtherCluster(ip string) {
+// forgetRejection records that this node and the peer at ip have accepted each other. A peer in another cluster of the
+// same name can do that too, so it is forgotten only if sameCluster is set.
+func (p *Port) forgetRejection(ip string, sameCluster bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.rejected[ip].reason == "" {
+	if p.rejected[ip].reason != "" || sameCluster {
 		delete(p.rejected, ip)
 	}
 }

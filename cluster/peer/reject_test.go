@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -8,17 +9,20 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/secret"
 )
 
+const one, two = "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=", "QUJDREVGR0hJSktMTU5PUFFSU1RVVldYWVphYmNkZWY="
+
+func secretOf(t *testing.T, lines ...string) *secret.Secret {
+	s, err := secret.Parse([]byte(strings.Join(lines, "\n")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
 // TestDifferentSecrets checks that both operators learn what is wrong.
 func TestDifferentSecrets(t *testing.T) {
 	t.Parallel()
-	const one, two = "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=", "QUJDREVGR0hJSktMTU5PUFFSU1RVVldYWVphYmNkZWY="
-	share := func(lines ...string) *secret.Secret {
-		s, err := secret.Parse([]byte(strings.Join(lines, "\n")))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return s
-	}
+	share := func(lines ...string) *secret.Secret { return secretOf(t, lines...) }
 	for _, tt := range []struct {
 		name           string
 		called, caller *secret.Secret
@@ -57,5 +61,30 @@ func TestDifferentSecrets(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestRepairEndsARejection checks that the report ends with the first connection, whichever side opens it, and for that
+// peer alone.
+func TestRepairEndsARejection(t *testing.T) {
+	t.Parallel()
+	for _, peerCalls := range []bool{true, false} {
+		member := run(t, "127.0.0.1", secretOf(t, one))
+		for _, ip := range []string{"127.0.0.2", "127.0.0.3"} {
+			if member.ask(t, run(t, ip, secretOf(t, two))) == nil || member.Rejection(netip.MustParseAddr(ip)) != differentSecret {
+				t.Fatalf("%s is not rejected: %q", ip, member.Rejected())
+			}
+		}
+
+		caller, called := member, run(t, "127.0.0.2", secretOf(t, one))
+		if peerCalls {
+			caller, called = called, caller
+		}
+		if err := caller.ask(t, called); err != nil {
+			t.Fatal(err)
+		}
+		if got := member.Rejected(); !slices.Equal(got, []string{"127.0.0.3: " + differentSecret}) {
+			t.Errorf("the peer calls: %t; rejected after the repair: %q", peerCalls, got)
+		}
 	}
 }
