@@ -48,7 +48,8 @@ func openKernel(ctx context.Context, opts Options) (hostKernel, error) {
 	if !errors.Is(err, kernel.ErrNoModule) && !errors.Is(err, os.ErrPermission) {
 		return hostKernel{}, errors.Join(err, client.Close())
 	}
-	opts.Logger.Warn("ip_vs is not available: the table is kept in memory and no traffic is balanced", "reason", err)
+	opts.Logger.Info("practice agent: it keeps its table in memory, and serves no traffic")
+	opts.Logger.Debug("the kernel's IPVS is not available", "reason", err)
 	return hostKernel{ipvs: memkernel.New(), inMemory: true, close: client.Close}, nil
 }
 

@@ -238,6 +238,8 @@ type NodeStatus struct {
 	InitialVIPs []netip.Prefix `json:"initial_vips,omitempty"`
 	// Stage is StageStarting, StageWarming or StageRunning; empty: an older release.
 	Stage string `json:"stage,omitempty"`
+	// Practice means that the agent runs with --dev, and keeps its table in memory. It serves no traffic, and is not meant to.
+	Practice bool `json:"practice,omitempty"`
 	// AbsentSeconds is how long an unreachable member has not answered, at least. 0: unknown, or an older release.
 	AbsentSeconds int64 `json:"absent_seconds,omitempty"`
 	// WaitForStandbyMS is hooks.wait_for_standby of a director. It is nil if its release has neither that key nor owner_only.

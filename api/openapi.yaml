@@ -1433,6 +1433,7 @@ components:
       properties:
         name: {type: string}
         address: {type: string, description: "HOST:PORT in the cluster. Missing for older releases."}
+        practice: {type: boolean, description: "The agent runs with --dev, and keeps its table in memory. It serves no traffic, and is not meant to. Absent when false, and before 0.8.0."}
         stage: {type: string, description: "How long its agent has run: starting, under 10 s; warming, under a minute; or running. Missing for older releases."}
         unserved:
           type: array

@@ -43,6 +43,17 @@ func testJudgement(t *testing.T, browser *chromium) {
 	p.shows("#serving.outage", "Two owners")
 	p.await("document.title", "TWO OWNERS – lb")
 
+	var directors []api.NodeStatus
+	c.change(func() {
+		directors = c.status.Nodes
+		c.status.Nodes = []api.NodeStatus{directors[0]}
+		c.status.Nodes[0].Practice = true
+	})
+	judge(api.Judgement{State: api.JudgedOutage, Service: api.ServiceNone, Title: "practice agent; it serves no traffic"},
+		api.Fault{Code: "no-ipvs", Severity: api.Outage, Nodes: []string{"d1"}, Impact: "practice agent; it serves no traffic"})
+	p.shows("#serving.unknown", "Practice agent; it serves no traffic")
+	c.change(func() { c.status.Nodes = directors })
+
 	judge(api.Judgement{State: api.JudgedAttention, Service: api.ServicePartial, Title: "no healthy server in web"})
 	p.shows("#serving.failing", "No healthy server in web")
 	judge(api.Judgement{State: api.JudgedAttention, Service: api.ServiceFull, Title: "1 fault needs attention"})

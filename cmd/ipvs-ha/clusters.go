@@ -14,6 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/access"
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/logins"
+	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/nodefiles"
 )
 
 // connect returns a client for the agent that the flags, the environment or the clusters file names, in that
@@ -65,6 +66,17 @@ func (o *options) connect() (*api.Client, error) {
 		return nil, &usageError{err}
 	}
 	return a.Client()
+}
+
+// clusterFlags returns the flags by which the command line has chosen its cluster, each after a space. Advice to change
+// something ends with them, or else it would change another cluster when it is pasted.
+func clusterFlags(cmd *cobra.Command) (flags string) {
+	for _, name := range []string{"api", "cluster"} {
+		if value, _ := cmd.Flags().GetString(name); value != "" {
+			flags += " --" + name + " " + nodefiles.Quote(value)
+		}
+	}
+	return flags
 }
 
 // tokenClient returns a client for https://HOST:PORT, or several separated by commas.

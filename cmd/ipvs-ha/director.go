@@ -42,7 +42,7 @@ a group, only while no other director is eligible for that. It serves no anycast
 The command waits until others serve all its groups.
 
 A director that has just started learns the connections first, which takes a few seconds. The
-command waits for that, so --timeout is 30 s unless you set it.
+command waits for that, so --timeout is 30 s unless you set it. After 3 s, it says why it waits.
 
 The vote of NODE moves to a director without one, if there is any. The command warns if
 stopping all drained directors would lose the majority of the votes.
@@ -78,13 +78,20 @@ func (o *options) drain(cmd *cobra.Command, args []string, drained bool) error {
 		if err != nil {
 			return fmt.Errorf("%s%w", commandPath(cmd), err)
 		}
+
+		stopTelling := func() {}
+		if drained {
+			ctx, stopTelling = o.tellWhyDrainWaits(ctx, cmd, client, node)
+		}
 		configured, err := client.Configure(ctx, node, api.MemberSettings{Drained: &drained, By: caller()})
+		stopTelling()
+
 		if configured.Warning != "" {
 			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", configured.Warning)
 		}
 		switch {
 		case api.KindOf(err) == api.NotFound && isServer(node):
-			return api.NewProblem(api.NotFound, fmt.Sprintf("%v; to drain a real server, run: ipvs-ha destination drain %s", err, node))
+			return api.NewProblem(api.NotFound, fmt.Sprintf("%v; to %s a real server, run: ipvs-ha destination %[2]s %s%s", err, cmd.Name(), node, clusterFlags(cmd)))
 		case err != nil:
 			return err
 		case configured.StillActive != "" || configured.Unserved != "":

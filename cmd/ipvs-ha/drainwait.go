@@ -56,7 +56,7 @@ func (o *options) awaitNoConnections(cmd *cobra.Command, targets []ipvs.Target, 
 			suggestDeadline = false
 		}
 		if !notify.Sleep(ctx, countInterval) {
-			return stillDraining(ctx.Err(), targets, drain)
+			return stillDraining(cmd, ctx.Err(), targets, drain)
 		}
 	}
 }
@@ -75,7 +75,7 @@ func deadlineNote(left api.Connections, services []ipvs.ServiceKey) string {
 func mayCarryUDP(k ipvs.ServiceKey) bool { return k.FWMark != 0 || k.Has(ipvs.UDP) }
 
 // stillDraining returns the error of a wait that cause has ended early.
-func stillDraining(cause error, targets []ipvs.Target, drain api.DrainResult) error {
+func stillDraining(cmd *cobra.Command, cause error, targets []ipvs.Target, drain api.DrainResult) error {
 	reason := "interrupted"
 	if errors.Is(cause, context.DeadlineExceeded) {
 		reason = "timed out"
@@ -90,7 +90,7 @@ func stillDraining(cause error, targets []ipvs.Target, drain api.DrainResult) er
 		if t.Service != (ipvs.ServiceKey{}) {
 			command += " --service " + t.Service.String()
 		}
-		undo = append(undo, command)
+		undo = append(undo, command+clusterFlags(cmd))
 	}
 	return &drainingError{fmt.Sprintf("%s; %s stays drained; to end the drain, run: %s", reason, server, strings.Join(undo, " && "))}
 }

@@ -320,10 +320,19 @@ type cli struct {
 func newCLI(t *testing.T) *cli {
 	t.Helper()
 	agent := &fake{}
-	c := &cli{t: t, agent: agent, socket: filepath.Join(t.TempDir(), "api.sock")}
+	c := &cli{t: t, agent: agent, socket: serveAgent(t, agent)}
+	t.Setenv("IPVS_HA_API", "unix://"+c.socket)
+	t.Setenv("NO_COLOR", "1")
+	return c
+}
+
+// serveAgent serves the API of agent until the test ends, and returns the path of its socket.
+func serveAgent(t *testing.T, agent api.Node) (socket string) {
+	t.Helper()
+	socket = filepath.Join(t.TempDir(), "api.sock")
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { done <- api.NewServer(agent, nil).Run(ctx, c.socket) }()
+	go func() { done <- api.NewServer(agent, nil).Run(ctx, socket) }()
 	t.Cleanup(func() {
 		cancel()
 		if err := <-done; err != nil {
@@ -331,7 +340,7 @@ func newCLI(t *testing.T) *cli {
 		}
 	})
 	for deadline := time.Now().Add(10 * time.Second); ; {
-		conn, err := net.Dial("unix", c.socket)
+		conn, err := net.Dial("unix", socket)
 		if err == nil {
 			conn.Close()
 			break
@@ -341,9 +350,7 @@ func newCLI(t *testing.T) *cli {
 		}
 		time.Sleep(time.Millisecond) // between polls
 	}
-	t.Setenv("IPVS_HA_API", "unix://"+c.socket)
-	t.Setenv("NO_COLOR", "1")
-	return c
+	return socket
 }
 
 // run runs a command line, and returns its output and exit status.

@@ -51,7 +51,7 @@ type requestProgress struct {
 	mu     sync.Mutex
 	ended  bool
 	sent   bool
-	direct bool // connecting asks for no password, as ssh may
+	direct bool // see isDirect
 }
 
 // trackRequests shows the stage sending until a request with the returned context is sent, and then the stage waiting.
@@ -76,10 +76,7 @@ func (o *options) trackRequests(ctx context.Context, sending, waiting string) (c
 			enter(sending, false)
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			switch info.Conn.(type) {
-			case *net.UnixConn, *tls.Conn:
-				r.direct = true
-			}
+			r.direct = isDirect(info.Conn)
 		},
 		WroteRequest: func(info httptrace.WroteRequestInfo) {
 			if info.Err == nil {
@@ -87,6 +84,15 @@ func (o *options) trackRequests(ctx context.Context, sending, waiting string) (c
 			}
 		},
 	}), r
+}
+
+// isDirect reports whether another connection like conn can be opened without asking for a password, as ssh may.
+func isDirect(conn net.Conn) bool {
+	switch conn.(type) {
+	case *net.UnixConn, *tls.Conn:
+		return true
+	}
+	return false
 }
 
 // end erases the line.

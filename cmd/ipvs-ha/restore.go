@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/nodefiles"
 	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/tablediff"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
@@ -100,7 +101,7 @@ func (o *options) openBackup(cmd *cobra.Command, path string) ([]byte, *fsm.Back
 		remedy = ""
 	} else if !fsm.IsBackup(file) && len(file) > 0 {
 		if _, invalid := configs.ParseTable(file, name); invalid == nil {
-			return nil, nil, fmt.Errorf("%s is a table, not a backup; to apply it, run: ipvs-ha apply -f %s", name, path)
+			return nil, nil, fmt.Errorf("%s is a table, not a backup; to apply it, run: ipvs-ha apply -f %s%s", name, nodefiles.Quote(path), clusterFlags(cmd))
 		}
 		remedy = "; restore needs that file unchanged, and a table is for ipvs-ha apply -f"
 	}

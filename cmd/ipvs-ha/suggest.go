@@ -35,7 +35,7 @@ func suggestion(cmd *cobra.Command, args []string) string {
 		return ""
 	}
 	cmd.SuggestionsMinimumDistance = 2 // edit distance
-	names := cmd.SuggestionsFor(args[0])
+	names := slices.DeleteFunc(cmd.SuggestionsFor(args[0]), func(name string) bool { return areOpposites(name, args[0]) })
 	for _, sub := range cmd.Commands() {
 		if slices.Contains(likelyWords[sub.Name()], strings.ToLower(args[0])) {
 			names = []string{sub.Name()}
@@ -45,4 +45,10 @@ func suggestion(cmd *cobra.Command, args []string) string {
 		return ""
 	}
 	return "; did you mean " + strings.Join(names, " or ") + "?"
+}
+
+// areOpposites reports whether one command or flag negates the other, as undrain and drain do. They are spelt almost alike.
+func areOpposites(a, b string) bool {
+	a, b = strings.ToLower(strings.TrimLeft(a, "-")), strings.ToLower(strings.TrimLeft(b, "-"))
+	return slices.ContainsFunc([]string{"un", "no", "de"}, func(not string) bool { return a == not+b || b == not+a })
 }

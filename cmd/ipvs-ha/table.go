@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/cmd/ipvs-ha/internal/nodefiles"
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
@@ -184,7 +185,7 @@ func readFile(cmd *cobra.Command, file string) (data []byte, name string, err er
 		return nil, "", err
 	}
 	if fsm.IsBackup(data) {
-		return nil, "", fmt.Errorf("%s is a backup, not a table; to restore it, run: ipvs-ha restore %s", name, file)
+		return nil, "", fmt.Errorf("%s is a backup, not a table; to restore it, run: ipvs-ha restore %s%s", name, nodefiles.Quote(file), clusterFlags(cmd))
 	}
 	if err == nil && len(data) > ipvs.MaxDocument {
 		err = fmt.Errorf("larger than the limit of %d MiB", ipvs.MaxDocument>>20)

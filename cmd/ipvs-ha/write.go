@@ -73,8 +73,11 @@ func (o *options) commit(ctx context.Context, client *api.Client, w api.Write) (
 // report prints the outcome of a committed write.
 func (o *options) report(cmd *cobra.Command, result api.WriteResult, detail string) error {
 	text := outcome(result, detail)
+	if strings.HasSuffix(text, undoHint) {
+		text += clusterFlags(cmd)
+	}
 	if result.Changed && o.confirm != 0 {
-		text += fmt.Sprintf("\nthe change will be undone in %s, unless you run: ipvs-ha confirm", o.confirm)
+		text += fmt.Sprintf("\nthe change will be undone in %s, unless you run: ipvs-ha confirm%s", o.confirm, clusterFlags(cmd))
 	}
 	err := o.printResult(cmd, result, text)
 	warn(cmd, result.Warnings)

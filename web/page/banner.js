@@ -21,6 +21,9 @@ function whoServes(s) {
   return { who, why: tenure(owner), sentence: `${owner.node} has been serving ${tenure(owner)}` };
 }
 
+/** A practice agent serves nobody on purpose, so that is no alarm. */
+const isPractice = (/** @type {Status} */ s) => s.nodes.length === 1 && Boolean(s.nodes[0].practice);
+
 /** @type {Record<string, Verdict["state"]>} by what clients get, unless the agent sees an outage */
 const looks = { full: "good", idle: "unknown", degraded: "weak", partial: "failing", none: "failing" };
 
@@ -44,6 +47,7 @@ function present(s, j) {
   // The title may tell of only one of several groups.
   const down = groupsIn(s, "not served"), several = down.length > 1 && `${j.service === "none" ? "Nobody serves" : "Outage in"} ${groupsText(down)}`;
   const all = failingCheck(s) || several || title;
+  if (j.state === "outage" && isPractice(s)) return { state: "unknown", headline: title ?? who, reason: j.cause ?? "" };
   if (j.state === "outage") return { state: "outage", headline: all ?? who, reason: [withNames(j.cause), s.faults[0]?.remedy].filter(Boolean).join("; ") };
   const unwell = j.state !== "ok" || title || groupsIn(s, "not served", "partly served", "unknown").length > 0;
   const look = looks[j.service] ?? "unknown", state = unwell && look !== "failing" ? "weak" : look;
@@ -95,6 +99,7 @@ export function drawBanner() {
   $("#connection").className = s && !view.lost ? "live" : "";
   document.body.classList.toggle("lost", Boolean(view.lost));
   if (!s) return;
+  document.body.classList.toggle("practice", isPractice(s));
   say($("#cluster"), s.cluster);
   document.title = `${state === "outage" && !s.groups && !failingCheck(s) ? (s.faults[0]?.impact ?? "NOBODY SERVES") : headline} – ${s.cluster}`;
 }

@@ -26,7 +26,7 @@
  * @typedef {{
  *   name: string, role: string, state: string, eligible: boolean, obstacles: string[], drained: boolean, preference: number, raft: string,
  *   applied_revision: number, sync_daemons: {state: string, interface: string, id: number}[], vips: string[], vip_count: number, errors: {message: string}[],
- *   address?: string, version?: string, api?: string, primary?: string, fence?: string, fence_kind?: string, serving?: Serving,
+ *   address?: string, version?: string, api?: string, primary?: string, fence?: string, fence_kind?: string, practice?: boolean, serving?: Serving,
  *   connections?: ConnectionStatus, sync_paths?: SyncPath[], groups?: GroupStatus[], track?: Tracked[], faults?: Fault[],
  *   pair?: {peer: string, changes_alone?: boolean, paths: {name: string, problem?: string}[]}
  * }} Member

@@ -218,8 +218,8 @@ func (c condition) stopsServices(f fault.Fault) []api.Fault {
 // kernelFaults lists the faults of the kernel's IPVS, most serious first.
 func (c condition) kernelFaults(all []fault.Fault) (list []api.Fault) {
 	if c.inMemory {
-		f := reply.Fault(fault.NoIPVS, "IPVS is not available to the agent: the table is in memory, and no traffic is balanced")
-		f.Blocks, f.Remedy = true, "run modprobe ip_vs, and start the agent as root"
+		f := reply.Fault(fault.NoIPVS, "this is a practice agent, which keeps its table in memory and serves no traffic")
+		f.Blocks, f.Remedy = true, ""
 		return []api.Fault{f}
 	}
 	if list := only(all, fault.NoIPVS); len(list) > 0 { // the cause of all other faults

@@ -68,7 +68,7 @@ func TestFaults(t *testing.T) {
 		{"well", nil, ""},
 		{"no kernel", []func(*condition){refuse(fault.Fault{Code: fault.NoIPVS, Object: "table", Remedy: "run modprobe ip_vs"}, fault.Fault{Code: fault.Sync, Object: "sync daemons"})}, "!no-ipvs attention: the kernel has no IPVS, and balances no traffic; run modprobe ip_vs"},
 		{"no kernel beside a program", []func(*condition){refuse(fault.Fault{Code: fault.NoIPVS, Object: "table", Remedy: "run modprobe ip_vs"}), func(c *condition) { c.otherClients = func(string) bool { return true } }}, "no-ipvs attention: the kernel has no IPVS, and balances no traffic; run modprobe ip_vs"},
-		{"a kernel in memory", []func(*condition){func(c *condition) { c.inMemory = true }}, "!no-ipvs attention: IPVS is not available to the agent: the table is in memory, and no traffic is balanced; run modprobe ip_vs, and start the agent as root"},
+		{"a kernel in memory", []func(*condition){func(c *condition) { c.inMemory = true }}, "!no-ipvs attention: this is a practice agent, which keeps its table in memory and serves no traffic"},
 		{"an unreadable kernel", []func(*condition){refuse(fault.Fault{Code: fault.Kernel, Object: "table", Message: "not permitted"}), func(c *condition) { c.kernel.LastFull = time.Time{} }}, "!kernel attention: the kernel cannot be programmed: not permitted; see the agent's log; the agent tries again"},
 		{"missing schedulers", []func(*condition){refuse(mh, mh2, dh)}, `no-scheduler attention: tcp://10.9.0.1:80 (and 1 more): the kernel lacks the scheduler or persistence engine; run modprobe ip_vs_mh
 no-scheduler attention: tcp://10.9.0.3:80: the kernel lacks the scheduler or persistence engine; run modprobe ip_vs_dh`},

@@ -47,6 +47,7 @@ func (d *Director) Report(status *api.NodeStatus, state cluster.State) (serves b
 	status.ForeignServices = loop.Foreign
 	status.DriftRepaired = loop.DriftRepaired
 	d.vipStatus(status, role.VIPs, role.Slots)
+	status.Practice = d.inMemory
 	if d.inMemory {
 		status.Errors = append(status.Errors, api.ObjectError{Object: "kernel", Message: "ip_vs is not available; the table is in memory and no traffic is balanced"})
 	}

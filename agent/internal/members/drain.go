@@ -27,6 +27,9 @@ const drainPoll = 50 * time.Millisecond
 // vacantTime is how long the voters must hear no owner of a group before a drain believes that it has none.
 const vacantTime = time.Second
 
+// lastMoveTime is how long a drain waits if every other director is drained too. One of them takes over only if it is fitter.
+const lastMoveTime = 2 * time.Second
+
 // Configure implements api.Agent. It commits an operator's settings for a director. If they
 // drain the director, Configure waits until another director is active, others serve its groups, and a majority
 // can do without it.
@@ -77,7 +80,7 @@ func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSetti
 		configured.StillActive = kept[api.DefaultGroup]
 		delete(kept, api.DefaultGroup)
 		configured.Unserved = strings.Trim(configured.Unserved+"\n"+describeKept(kept), "\n")
-		warnings := []string{contested, ms.awaitMajority(ctx)}
+		warnings := []string{contested, ms.awaitMajority(ctx, m.Name)}
 		if configured.Unserved == "" { // otherwise that says it
 			warnings = append(warnings, ms.awaitLearned(ctx, m))
 		}
@@ -126,13 +129,14 @@ func (ms *Manager) owned(m cluster.Member) (names []string) {
 func (ms *Manager) awaitDrained(ctx context.Context, m cluster.Member, owned []string) (kept map[string]string) {
 	ctx, cancel := reply.InTime(ctx)
 	defer cancel()
+	began := time.Now()
 	doubted := map[string]time.Time{} // when each group was last not known to be vacant
 	for {
 		asked, cancel := context.WithTimeout(context.WithoutCancel(ctx), status.Timeout)
 		state, report := ms.node.State(), ms.reporter.Member(asked, m)
 		reports := sync.OnceValue(func() []api.NodeStatus { return ms.others(ctx, m) }) // a routine drain asks no other director
 		var left []string
-		waits := false
+		waits, mayMove := false, time.Since(began) < lastMoveTime || ms.hasUndrainedPeer(state, m)
 		for _, group := range ms.movable() {
 			own, owner := report.For(group), status.LeaseOf(state, group).Active
 			if own.State == api.StateActive && !slices.Contains(owned, group) { // a witness knows no owners
@@ -148,7 +152,7 @@ func (ms *Manager) awaitDrained(ctx context.Context, m cluster.Member, owned []s
 			case own.Primary == api.PrimaryYes && !slices.ContainsFunc(reports(), func(n api.NodeStatus) bool { return !n.For(group).Barred() }):
 				left = append(left, group)
 			case own.State == api.StateActive, !own.Barred() && owner == m.ID:
-				left, waits = append(left, group), true
+				left, waits = append(left, group), waits || mayMove
 			case own.Barred() || owner != "" || !had && !mayHave:
 			case group == api.DefaultGroup || !slices.ContainsFunc(reports(), serves):
 				left, waits = append(left, group), true
@@ -161,7 +165,7 @@ func (ms *Manager) awaitDrained(ctx context.Context, m cluster.Member, owned []s
 		kept = map[string]string{}
 		for _, group := range left {
 			if kept[group] = whyNotReplaced(group, reports()); waits && group != api.DefaultGroup {
-				kept[group] = whyUnmoved(m, report) + kept[group]
+				kept[group] = whyUnmoved(group, m, report) + kept[group]
 			}
 			if i := slices.IndexFunc(report.Faults, func(f api.Fault) bool { return f.Code == string(fault.MoveWaits) }); i >= 0 {
 				kept[group] += "\n" + m.Name + ": " + report.Faults[i].Message
@@ -169,6 +173,14 @@ func (ms *Manager) awaitDrained(ctx context.Context, m cluster.Member, owned []s
 		}
 		return kept
 	}
+}
+
+// hasUndrainedPeer reports whether a director other than m is not drained. It may still be waiting to join.
+func (ms *Manager) hasUndrainedPeer(state cluster.State, m cluster.Member) bool {
+	replicated := ms.replica.State()
+	return slices.ContainsFunc(state.Members, func(o cluster.Member) bool {
+		return o.ID != m.ID && !o.Witness && !replicated.Director(o.Name).Drained
+	})
 }
 
 // learnTime is how long a drain waits for the drained director to apply it.
@@ -191,12 +203,12 @@ func (ms *Manager) awaitLearned(ctx context.Context, m cluster.Member) string {
 }
 
 // whyUnmoved returns a line if the drained director m, which has sent report, is itself the reason why a group has not moved.
-func whyUnmoved(m cluster.Member, report api.NodeStatus) string {
+func whyUnmoved(group string, m cluster.Member, report api.NodeStatus) string {
 	switch {
 	case report.State == api.StateUnreachable:
-		return fmt.Sprintf("%s: does not answer, and may still serve; repair the network, or run: ipvs-ha transfer --group NAME\n", m.Name)
+		return fmt.Sprintf("%s: does not answer, and may still serve; repair the network, or run: ipvs-ha transfer --group %s\n", m.Name, group)
 	case report.Voter && !report.Drained:
-		return fmt.Sprintf("%s: has not learned of the drain; repair its network to the leader, or run: ipvs-ha transfer --group NAME\n", m.Name)
+		return fmt.Sprintf("%s: has not learned of the drain; repair its network to the leader, or run: ipvs-ha transfer --group %s\n", m.Name, group)
 	}
 	return ""
 }

@@ -52,12 +52,17 @@ func (c census) left() int { return c.voters - len(c.drained) - len(c.silent) }
 // endangered reports whether the cluster needs a drained voter. That a single node is needed is no news.
 func (c census) endangered() bool { return c.voters > 1 && len(c.drained) > 0 && c.left() < c.needed }
 
-func (c census) String() string {
+// warning says what endangers the cluster. last is the director that has just been drained.
+func (c census) warning(last string) string {
 	if c.needed == 1 && len(c.silent) == 1 {
 		return fmt.Sprintf("%s is the only director that runs, so it keeps the VIPs; first start %s", c.drained[0], c.silent[0])
 	}
-	text := fmt.Sprintf("stopping the drained %s would lose the majority, and nobody would have the VIPs: %d of %d votes would remain",
-		strings.Join(c.drained, ", "), c.left(), c.voters)
+	if others := slices.DeleteFunc(slices.Clone(c.drained), func(name string) bool { return name == last }); c.needed == 1 && len(others) == 1 {
+		return fmt.Sprintf("both directors are drained, so one of them keeps the VIPs; before you stop %s, run: ipvs-ha undrain %s", last, others[0])
+	}
+
+	text := fmt.Sprintf("if you stopped the drained %s, the cluster would lose the majority, and nobody would have the VIPs: %d of %d votes would remain",
+		strings.Join(c.drained, " and "), c.left(), c.voters)
 	if len(c.silent) > 0 {
 		return text + fmt.Sprintf("; first start %s, or keep %d of the drained running", strings.Join(c.silent, ", "), c.needed-c.left())
 	}
@@ -66,7 +71,7 @@ func (c census) String() string {
 
 // awaitMajority waits until the drained directors can be stopped, while a vote may still move. It returns a warning if
 // they cannot. A routine drain leaves a majority, and does not wait.
-func (ms *Manager) awaitMajority(ctx context.Context) (warning string) {
+func (ms *Manager) awaitMajority(ctx context.Context, last string) (warning string) {
 	ctx, cancel := reply.InTime(ctx)
 	defer cancel()
 	ctx, cancel = context.WithTimeout(ctx, voteTime)
@@ -82,7 +87,7 @@ func (ms *Manager) awaitMajority(ctx context.Context) (warning string) {
 			continue
 		}
 		if c = takeCensus(ms.askSilent(ctx, state), ms.Hold, drained); c.endangered() {
-			return c.String()
+			return c.warning(last)
 		}
 		return ""
 	}

@@ -56,10 +56,10 @@ func TestDrainWarnsOfTheMajority(t *testing.T) {
 		"a voter has returned": {seats: "vvr", drains: "d2"},
 		"non-voters":           {seats: "vvvvvnnn", drains: "d2 d6 d7 d8"},
 		"a vote moves":         {seats: "vvvvvnn", moved: "vnvvvvn", drains: "d2 d3 d4", took: moveTime},
-		"no vote moves":        {seats: "vvvvvnn", drains: "d2 d3 d4", warning: "d2, d3, d4 would lose the majority", took: voteTime},
+		"no vote moves":        {seats: "vvvvvnn", drains: "d2 d3 d4", warning: "d2 and d3 and d4, the cluster would lose the majority", took: voteTime},
 		"the spare is drained": {seats: "vvvvvn", drains: "d6 d2 d3 d4", warning: "2 of 5 votes would remain; keep 1 of the drained running"},
-		"two of three":         {seats: "vvv", drains: "d2 d3", warning: "d2, d3 would lose the majority"},
-		"two voters":           {seats: "vv", drains: "d2", warning: "d2 would lose the majority"},
+		"two of three":         {seats: "vvv", drains: "d2 d3", warning: "if you stopped the drained d2 and d3, the cluster would lose the majority"},
+		"two voters":           {seats: "vv", drains: "d2", warning: "d2, the cluster would lose the majority"},
 		"a voter is down":      {seats: "vvx", hold: true, drains: "d2", warning: "first start d3"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -88,4 +88,27 @@ func TestDrainWarnsOfTheMajority(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestDrainOfTheLastDirector checks that a drain does not wait for what only an operator can change, and says what that is.
+func TestDrainOfTheLastDirector(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := seatedCluster{fakeCluster{Node: nodetest.New(nil)}, func() string { return "vv" }, true}
+		c.Elect("d1", "d1")
+		ms, drain := New(c, c.Replica, c), api.MemberSettings{Drained: new(true)}
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		if _, err := ms.Configure(ctx, "d2", drain); err != nil {
+			t.Fatal(err)
+		}
+
+		began := time.Now()
+		got, err := ms.Configure(ctx, "d1", drain)
+		if took := time.Since(began); err != nil || got.StillActive == "" || took != lastMoveTime {
+			t.Errorf("%+v, %v after %v", got, err, took)
+		}
+		if want := "both directors are drained, so one of them keeps the VIPs; before you stop d1, run: ipvs-ha undrain d2"; got.Warning != want {
+			t.Errorf("warning %q, want %q", got.Warning, want)
+		}
+	})
 }

@@ -162,7 +162,7 @@ func TestJudgementOfGroupsWithOneOwner(t *testing.T) {
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			s := api.Status{Cluster: "lb", VIPCount: tt.view.vips}
+			s := api.Status{Cluster: "lb", VIPCount: tt.view.vips, Nodes: tt.view.nodes}
 			tt.view.judge(&s)
 			j, lines := s.Judgement, s.Outages()
 			if len(lines) == 0 {
@@ -287,6 +287,22 @@ func TestDefaultGroupWithNothingToServe(t *testing.T) {
 		}
 		if !slices.Equal(got, tt.want) {
 			t.Errorf("%s: the faults count for %q, want %q: %v", tt.name, got, tt.want, s.Faults)
+		}
+	}
+}
+
+func TestAdviceMovesTheGroupOfTheFault(t *testing.T) {
+	const transfer = "ipvs-ha transfer NODE"
+	for _, tt := range []struct{ group, remedy, want string }{
+		{"default", transfer, "ipvs-ha transfer d3"},
+		{"b", transfer, "ipvs-ha transfer d3 --group b"},
+		{"b", transfer + " --group b", "ipvs-ha transfer d3 --group b"},
+	} {
+		f := api.Fault{Code: string(fault.StartFailed), Severity: api.Attention, Groups: ipvs.GroupNamesOf(tt.group), Remedy: tt.remedy}
+		var s api.Status
+		cast("d1", "d2", "d3").suffer(f, "d3").judge(&s)
+		if got := s.Faults[0].Remedy; got != tt.want {
+			t.Errorf("%q, want %q", got, tt.want)
 		}
 	}
 }

@@ -78,6 +78,7 @@ func (v view) judge(s *api.Status) (mayBeAMove bool) {
 	}
 	slices.SortStableFunc(s.Groups, func(a, b api.GroupSummary) int { return cmp.Compare(a.Name, b.Name) })
 	r.faults = append(r.faults, v.advice()...)
+	r.wordPractice()
 	r.arrange()
 	r.conclude(&j)
 	s.Serving, s.Faults, s.Judgement = r.serving, r.faults, &j
@@ -186,6 +187,10 @@ func (r *review) arrange() {
 		f := &r.faults[i]
 		if f.Nodes = slices.Clip(f.Nodes); f.Nodes == nil {
 			f.Nodes = []string{}
+		}
+		// Without the flag, the command would move another group.
+		if !f.Concerns(api.DefaultGroup) && !strings.Contains(f.Remedy, "--group") {
+			f.Remedy = strings.ReplaceAll(f.Remedy, "ipvs-ha transfer NODE", "ipvs-ha transfer NODE --group "+f.Groups.List()[0])
 		}
 		if len(f.Nodes) == 1 {
 			f.Remedy = strings.ReplaceAll(f.Remedy, "NODE", f.Nodes[0])
