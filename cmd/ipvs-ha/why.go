@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/netip"
 	"strings"
 
@@ -26,13 +27,15 @@ CLIENT is the client's IP address as the directors see it: behind NAT, that of t
 gateway. Run the command while the client is trying to connect, or shortly after. Without
 SERVICE, why looks at the services that the client has connections to.
 
-For a VIP and a port without a service, why says which director has the VIP, and whether a
-program listens there.
+SERVICE may also be a VIP without a port. That stands for its services, and for the ports of
+programs that have had clients there lately. For a VIP and a port without a service, why says
+which director has the VIP, and whether a program listens there.
 
 The owner of the VIP answers. It looks for the client in its kernel's connections for at
 most 3 seconds, and says if that was not enough for all of them. For an anycast address,
 all directors that serve its group answer.`,
 		Example: `  ipvs-ha why 198.51.100.7 web
+  ipvs-ha why 198.51.100.7 10.9.0.100
   ipvs-ha why 198.51.100.7`,
 		Args: namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -44,7 +47,18 @@ all directors that serve its group answer.`,
 			if err := ipvs.CheckUnicast(query.Client); err != nil {
 				return usagef("client: %w", err)
 			}
+			var vip netip.Addr
+			if len(args) > 1 {
+				vip, _ = typed.Addr(args[1]) // anything else names a service
+			}
+			if vip.IsValid() && !cmd.Flags().Changed("timeout") {
+				o.timeout = whyVIPTimeout
+			}
+
 			get := func(client *api.Client, ctx context.Context) (why api.Why, err error) {
+				if vip.IsValid() {
+					return whyAt(ctx, cmd, client, query.Client, vip)
+				}
 				if len(args) > 1 {
 					name := args[1]
 					if _, err := netip.ParseAddrPort(name); err == nil {
@@ -59,7 +73,7 @@ all directors that serve its group answer.`,
 				return client.Why(ctx, query)
 			}
 			return show(o, cmd, &f, get, func(out io.Writer, why api.Why) error {
-				printWhy(out, why)
+				printWhy(out, why, vip)
 				return nil
 			})
 		},
@@ -69,7 +83,8 @@ all directors that serve its group answer.`,
 	return cmd
 }
 
-func printWhy(out io.Writer, why api.Why) {
+// printWhy prints the answer. vip is the address that was asked about without a port, or zero.
+func printWhy(out io.Writer, why api.Why, vip netip.Addr) {
 	for i, s := range why.Services {
 		if i > 0 {
 			fmt.Fprintln(out)
@@ -99,9 +114,18 @@ func printWhy(out io.Writer, why api.Why) {
 			fmt.Fprintf(out, "not examined: %s\n", what)
 		}
 	}
-	if len(why.Facts) > 0 {
-		fmt.Fprintf(out, "%s\nname a VIP and a port to learn more: ipvs-ha why %s tcp://VIP:PORT\n", strings.Join(why.Facts, "\n"), why.Client)
-	} else if len(why.Services) == 0 {
+	for _, fact := range why.Facts {
+		fmt.Fprintln(out, fact)
+	}
+	switch {
+	case vip.IsValid() && len(why.Services) == 0:
+		if len(why.Facts) == 0 {
+			fmt.Fprintf(out, "%s has no service, and no port there is known to have clients\n", vip)
+		}
+		fmt.Fprintf(out, "name the port to learn more: ipvs-ha why %s %s\n", why.Client, net.JoinHostPort(vip.String(), "PORT"))
+	case len(why.Facts) > 0:
+		fmt.Fprintf(out, "name a VIP and a port to learn more: ipvs-ha why %s tcp://VIP:PORT\n", why.Client)
+	case len(why.Services) == 0:
 		none := why.Node + " has no"
 		if len(why.Nodes) > 1 {
 			none = "none of " + strings.Join(why.Nodes, ", ") + " has a"

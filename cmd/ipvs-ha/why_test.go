@@ -1,8 +1,14 @@
 package main
 
 import (
+	"net/netip"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 func TestWhy(t *testing.T) {
@@ -30,4 +36,36 @@ attention: connections of the client may be missing: the kernel has too many con
 			t.Errorf("why %s: exit %d\n%s%swant %d\n%s", tt.args, code, out, errOut, tt.code, tt.want)
 		}
 	}
+}
+
+func TestWhyWithoutAPort(t *testing.T) {
+	c := newCLI(t)
+	c.must(`{vips: [10.9.0.100, 10.9.0.101, 10.9.0.102, 10.9.0.103, "2001:db8::100", "2001:db8::101"], services: [
+		{service: "tcp://10.9.0.100:80", scheduler: rr},
+		{service: "udp://10.9.0.101:53", scheduler: rr}, {service: "tcp://10.9.0.101:80,443", scheduler: rr},
+		{service: "tcp://[2001:db8::100]:80", scheduler: rr}]}`, "apply", "-f", "-")
+	list, err := ipvs.ParseServiceKey("tcp://10.9.0.101:80,443")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.agent.status.Nodes = []api.NodeStatus{{Name: "w"}, {Name: "d2", Measurement: &api.Measurement{Ports: []api.Port{
+		{Address: netip.MustParseAddrPort("10.9.0.101:443"), Service: list},
+		{Address: netip.MustParseAddrPort("10.9.0.102:8080")},
+	}}}}
+
+	headings := regexp.MustCompile(`(?m)^\w+://\S+`)
+	for vip, want := range map[string]string{
+		"10.9.0.100":      "tcp://10.9.0.100:80",
+		"10.9.0.101":      "tcp://10.9.0.101:80,443 udp://10.9.0.101:53",
+		"10.9.0.102":      "tcp://10.9.0.102:8080",
+		"2001:db8::100":   "tcp://[2001:db8::100]:80",
+		"[2001:db8::100]": "tcp://[2001:db8::100]:80",
+	} {
+		explained := headings.FindAllString(c.must("", "why", "10.9.0.51", vip), -1)
+		slices.Sort(explained)
+		c.want(vip, want, strings.Join(explained, " "))
+	}
+	c.step("why 10.9.0.51 10.9.0.103", exitOK, "name the port to learn more: ipvs-ha why 10.9.0.51 10.9.0.103:PORT\n")
+	c.step("why 2001:db8::51 2001:db8::101", exitOK, "ipvs-ha why 2001:db8::51 [2001:db8::101]:PORT\n")
+	c.step("why 10.9.0.51 10.9.0.104", exitFailed, "10.9.0.104 is not a VIP")
 }

@@ -157,14 +157,22 @@ func (d diagnosis) judge() api.WhyService {
 // judgeAbsence explains that the table lacks the service.
 func (d diagnosis) judgeAbsence(f *findings) {
 	message := fmt.Sprintf("the table has no service %s", d.key)
-	if r := d.deletion(); r != nil {
-		message += "; it was deleted " + d.by(r)
-	}
 	remedy := "check the address and the port, or add the service"
-	if near := d.near(); len(near) > 0 {
+	near, deletion := d.near(), d.deletion()
+	switch {
+	case len(near) > 0:
 		remedy = "add the service, or have the client use another one at this address: " + shorten.SomeOf(near)
+	case deletion == nil && d.key.FWMark == 0 && !isVIP(d.table, d.key.Addr):
+		message, remedy = d.key.Addr.String()+" is not a VIP, and has no service", "check the address; to see the VIPs, run: ipvs-ha vip list"
+	}
+	if deletion != nil {
+		message += "; it was deleted " + d.by(deletion)
 	}
 	f.cause(api.CauseNoService, message, remedy)
+}
+
+func isVIP(t ipvs.Table, a netip.Addr) bool {
+	return slices.ContainsFunc(t.AllVIPs(), func(v ipvs.VIP) bool { return v.Prefix.Addr() == a })
 }
 
 // deletion returns the revision that deleted the service, or nil.

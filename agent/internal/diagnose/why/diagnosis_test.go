@@ -353,6 +353,10 @@ func TestDiagnosis(t *testing.T) {
 			facts: []string{open}, causes: []api.CauseCode{api.CauseNotServed}, message: "no such scheduler", remedy: "ipvs-ha status",
 		},
 		{
+			name: "no VIP", table: table, change: func(d *diagnosis) { d.key.Addr = netip.MustParseAddr("10.9.0.101") },
+			causes: []api.CauseCode{api.CauseNoService}, message: "10.9.0.101 is not a VIP", remedy: "ipvs-ha vip list",
+		},
+		{
 			name: "deleted service", table: ipvs.Table{}, causes: []api.CauseCode{api.CauseNoService},
 			message: "the table has no service tcp://10.9.0.100:443; it was deleted 3 min ago at revision 127 by anna", remedy: "add the service",
 		},

@@ -165,7 +165,7 @@ func (e *Explainer) examine(ctx context.Context, to *diagnosis, owner bool) erro
 	if !balanced && to.key.IsList() { // no program has a list
 		return nil
 	}
-	if !balanced && !slices.ContainsFunc(to.table.AllVIPs(), func(v ipvs.VIP) bool { return v.Prefix.Addr() == to.key.Addr }) {
+	if !balanced && !isVIP(to.table, to.key.Addr) {
 		return nil
 	}
 	group := api.DefaultGroup
