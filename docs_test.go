@@ -6,18 +6,23 @@ import (
 	"os"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/release"
 )
 
 var (
-	codeBlock    = regexp.MustCompile("(?s)```.*?```")
-	markdownLink = regexp.MustCompile(`\]\(([^):\s]+)\)`) // without a colon, so not a URL
-	pageMention  = regexp.MustCompile(`(?:\\?"([\w ]+)\\?" in )?\b(docs/[\w/-]+\.(?:md|png))(?:#([\w-]+))?`)
-	pageHeading  = regexp.MustCompile(`(?m)^#+ (.+)$`)
-	notInAnchor  = regexp.MustCompile(`[^\w -]`)
-	testMention  = regexp.MustCompile("[`=]((?:Test|Benchmark)[A-Z]\\w+)")
-	testFunction = regexp.MustCompile(`(?m)^func ((?:Test|Benchmark)\w+)\(`)
+	codeBlock      = regexp.MustCompile("(?s)```.*?```")
+	markdownLink   = regexp.MustCompile(`\]\(([^):\s]+)\)`) // without a colon, so not a URL
+	pageMention    = regexp.MustCompile(`(?:\\?"([\w ]+)\\?" in )?\b(docs/[\w/-]+\.(?:md|png))(?:#([\w-]+))?`)
+	pageHeading    = regexp.MustCompile(`(?m)^#+ (.+)$`)
+	mainHeading    = regexp.MustCompile(`(?m)^## .+$`)
+	releaseMention = regexp.MustCompile(`\s(0\.[1-9]\d*\.\d+)\b`)
+	notInAnchor    = regexp.MustCompile(`[^\w -]`)
+	testMention    = regexp.MustCompile("[`=]((?:Test|Benchmark)[A-Z]\\w+)")
+	testFunction   = regexp.MustCompile(`(?m)^func ((?:Test|Benchmark)\w+)\(`)
 )
 
 // TestDocumentLinks checks the relative links in Markdown files, and the pages and sections that any
@@ -79,6 +84,42 @@ func TestManualSize(t *testing.T) {
 	}
 	if words > 15_000 {
 		t.Errorf("the guide has %d words; the limit is 15,000", words)
+	}
+}
+
+// TestFormOfPages gives the pages on behaviour one form, and requires that the list of limits leads to each of them.
+func TestFormOfPages(t *testing.T) {
+	files := repositoryTexts(t)
+	const pages = `clients connections failover fence firewall forwarding groups health hooks ipvsadm keepalived members
+		port-lists routes security server-checks servers snat table tracking`
+
+	for page := range strings.FieldsSeq(pages) {
+		text := codeBlock.ReplaceAllString(files["docs/reference/"+page+".md"], "")
+		if got, want := mainHeading.FindAllString(text, -1), []string{"## Example", "## Rules", "## Limits"}; !slices.Equal(got, want) {
+			t.Errorf("%s.md has the sections %q, want %q", page, got, want)
+		}
+
+		if !strings.Contains(files["docs/reference/limits.md"], "]("+page+".md#") {
+			t.Errorf("limits.md names no limit of %s.md", page)
+		}
+	}
+}
+
+// TestOldReleasesHaveOnePage keeps remarks on old releases out of the pages on today's product. Figures name the
+// version that they measured.
+func TestOldReleasesHaveOnePage(t *testing.T) {
+	exempt := []string{"older-releases.md", "benchmarks.md", "measurements.md"}
+
+	for name, text := range repositoryTexts(t) {
+		if !inManual(name) || slices.Contains(exempt, path.Base(name)) {
+			continue
+		}
+
+		for _, m := range releaseMention.FindAllStringSubmatch(text, -1) {
+			if m[1] != release.Version {
+				t.Errorf("%s names the release %s; move that to older-releases.md", name, m[1])
+			}
+		}
 	}
 }
 
