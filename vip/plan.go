@@ -59,7 +59,8 @@ func (p *plan) settled() bool { return len(p.add)+len(p.remove)+len(p.readd)+len
 // Another program's copy of a started VIP on the VIP's interface is no obstacle, because the fence covers it. Cloud
 // images add one wherever the VIP goes, so a move would not help. If the copy has the VIP's own form, the kernel has
 // only one entry for both, which the owner treats as its own: otherwise the address would outlast the lease. IPv6
-// has only one entry in any case, so the owner replaces a copy that has a subnet or is not usable, unless the host needs it.
+// has only one entry in any case, so the owner replaces a copy that has a subnet or is not usable. If the host has no other
+// address in that subnet, the copy stays, and is an obstacle that keeps the director from being eligible.
 func makePlan(h host.Snapshot, all []Address, active slot.Set, r policy) plan {
 	p := plan{foreign: map[netip.Addr]bool{}, served: map[netip.Addr]bool{}, labels: map[netip.Addr]string{}}
 	names := map[int]string{}

@@ -283,6 +283,7 @@ func (r *rules) finish(now time.Time, res result) {
 	a.note(now, res)
 	switch {
 	case !a.owned:
+		// A director that has given up is not eligible for at least 10 minutes, so that the others get their attempts first.
 		if a.answer != unknown && now.Sub(a.since) >= max(standbyInterval, maxOthers*r.timeout) {
 			a.failedAt = time.Time{}
 		}
