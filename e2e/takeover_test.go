@@ -281,7 +281,7 @@ func TestTakeoverOnTheSameHosts(t *testing.T) {
 	}
 }
 
-// TestTakeoverOfTwoMasters takes over a pair in which each keepalived has a VIP with a service.
+// TestTakeoverOfTwoMasters takes over a pair in which each keepalived has a VIP with a service, and neither syncs connections.
 func TestTakeoverOfTwoMasters(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
 	const instance = "vrrp_instance VI_2 {\n\tstate BACKUP\n\tinterface eth0\n\tvirtual_router_id 52\n\tpriority %d\n\tvirtual_ipaddress {\n\t\t10.9.0.101/32\n\t}\n}\n"
@@ -300,6 +300,7 @@ func TestTakeoverOfTwoMasters(t *testing.T) {
 			return unless(ready, "it or its VIP is missing")
 		})
 	}
+	k.stopSyncing()
 	kinds := []netlab.Conn{{To: benchService}, {To: netip.MustParseAddrPort("10.9.0.101:80")}}
 	woken, idle := l.openSilent(k.held.ns, kinds), l.openSilent(k.held.ns, kinds)
 
@@ -312,6 +313,17 @@ func TestTakeoverOfTwoMasters(t *testing.T) {
 	c.survive("the takeover", woken)
 	d1.mustHA("drain", d1.name)
 	c.survive("the first move", append(idle, woken...))
+}
+
+// stopSyncing removes lvs_sync_daemon from the files of the running pair.
+func (k takeover) stopSyncing() {
+	k.t.Helper()
+	for _, n := range k.nodes {
+		k.run("sed", "-i", "/lvs_sync_daemon/d", n.dir+"/keepalived.conf")
+		must(k.t, n.cmd.Process.Signal(syscall.SIGHUP))
+		k.runIn(n.ns, "sh", "-c", "ipvsadm --stop-daemon master; ipvsadm --stop-daemon backup; true") // a reload leaves the one that runs
+		n.awaitDaemons()
+	}
 }
 
 // swap makes the second keepalived the master, and the first of k.nodes.
