@@ -26,7 +26,7 @@ func TestNotesAboutGroupsAndNAT(t *testing.T) {
 		{nft + group + sticky, "one fwmark service", keepalived.Differs},
 		{group + "fwmark 1" + sticky, "sets the mark", keepalived.Todo},
 		{router + "unicast_peer {;10.9.0.12;};" + service, "snat: auto", keepalived.Todo},
-		{router + "unicast_peer {;10.9.0.12;};" + strings.Replace(service, "10.9.0.100 80", "fwmark 1", 1), "own rule on each director, or use forward: droute", keepalived.Todo},
+		{router + "unicast_peer {;10.9.0.12;};" + strings.Replace(service, "10.9.0.100 80", "fwmark 1", 1), "use forward: droute, or else masquerade the clients with your own rule", keepalived.Todo},
 		{router + strings.Replace(service, "100 80 {", "100 0 {;persistence_timeout 60", 1), "snat", ""},
 		{router + strings.Replace(service, "TCP", "SCTP", 1), "snat", ""},
 		{router + strings.Replace(service, "TCP", "UDP;ops", 1), "snat", ""},

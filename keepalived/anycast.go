@@ -57,7 +57,9 @@ func (c *converter) anycast() {
 		for _, s := range n.All("quorum_up", "quorum_down") {
 			s.MarkAll()
 		}
-		c.notes.add(Todo, at.Line, "quorum_up", "the commands only add and delete the address of the service, so it is in the group anycast: each director has it while all its services have their quorum, and not while its agent is stopped. Let the routing daemon announce the addresses of the interface ipvs-serve; see docs/reference/anycast.md")
+		c.notes.add(Todo, at.Line, "quorum_up", "the commands only add and delete the address of the service, so it is in the group anycast: each director has it while all its services have their quorum, and not while its agent is stopped. "+
+			"The routing daemon must announce the addresses of the interface ipvs-serve, and exclude ipvs-hidden, where a withdrawn address stays; see docs/reference/anycast.md. "+
+			"In BIRD, begin each protocol direct with: %s", verbatim(`interface -"ipvs-hidden", "ipvs-serve";`))
 	}
 	if len(group.VIPs) > 0 {
 		slices.SortFunc(group.VIPs, netip.Addr.Compare)
@@ -88,7 +90,7 @@ func (c *converter) anycastObstacles(pairs map[ipvs.ServiceKey]bool) map[netip.A
 		case slices.ContainsFunc(s.Destinations, func(d ipvs.Destination) bool { return d.Forward == ipvs.Masq }):
 			obstacles[s.Key.Addr] = "one of its services uses NAT"
 		case !pairs[s.Key] && s.Checked():
-			obstacles[s.Key.Addr] = "it would also be withdrawn when a service without these commands is down. If that is right for you, add the address to groups in the table, and delete its entries in hooks.services"
+			obstacles[s.Key.Addr] = "it would also be withdrawn when a service without these commands is down. If that is right for you, put the address into a group with everywhere: true and fallback: none, add it to vip.allow, and delete its entries in hooks.services; see docs/reference/anycast.md"
 		}
 	}
 	for k := range pairs {

@@ -91,7 +91,7 @@ func (s notedService) noteBackup() {
 			"keepalived removes it, unless the file has sorry_server_inhibit")
 	default:
 		s.note("sorry_server", "when it takes over, keepalived removes the real servers of weight 0. Here they keep their connections, and the clients that stay; "+
-			"to end those, use ipvs-ha destination drain --deadline")
+			"to end those, use ipvs-ha destination drain SERVER --deadline 0")
 	}
 	switch {
 	case s.Health.Quorum > 1 && !s.Checked():

@@ -2,6 +2,7 @@ package keepalived
 
 import (
 	"cmp"
+	"fmt"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -78,9 +79,9 @@ func (c *converter) syncDaemon(s *statement, in *instance) {
 		if len(c.router.instances) > 0 {
 			sync.ID = max(cmp.Or(in, c.router.instances[0]).id, 1)
 		}
-		flags := daemonFlags(sync)
+		restart := fmt.Sprintf("ipvsadm --stop-daemon master; ipvsadm --start-daemon master --mcast-interface %s --syncid %d%s", shellQuote(s.Arg(1)), sync.ID, daemonFlags(sync))
 		c.router.restartSync = func() {
-			c.notes.add(Todo, s.Line, s.Keyword(), "keepalived sends its connections with the sync id 0, which a cluster cannot have, so the table has the id %d. Before a takeover, run on the active keepalived host: ipvsadm --stop-daemon master; ipvsadm --start-daemon master --mcast-interface %s --syncid %[1]d%[3]s", sync.ID, shellQuote(s.Arg(1)), flags)
+			c.notes.add(Todo, s.Line, s.Keyword(), "keepalived sends its connections with the sync id 0, which a cluster cannot have, so the table has the id %d. Before a takeover, run on the active keepalived host: %s", sync.ID, verbatim(restart))
 		}
 	}
 	c.router.sync = c.interfaceName(s, 1)

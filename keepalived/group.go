@@ -33,7 +33,7 @@ func (c *converter) groupKeys(group *statement) (keys []ipvs.ServiceKey) {
 			return keys
 		}
 		if len(found) > 0 && found[0].FWMark != 0 {
-			c.notes.add(Todo, entry.Line, "virtual_server_group", needsMark)
+			c.notes.add(Todo, entry.Line, "virtual_server_group", needsMark, found[0].FWMark)
 		}
 		keys = append(keys, found...)
 	}

@@ -270,12 +270,12 @@ func (c *converter) finishVIPs() {
 		if !listed[a] {
 			plain = false
 			if len(r.instances) > 0 {
-				c.notes.add(Differs, c.places[s.Key], "virtual_server", "the address is in no virtual_ipaddress, so keepalived does not assign it, and the table does not list it as a VIP. If the active director should have the address, add it to vips")
+				c.notes.add(Differs, c.places[s.Key], "virtual_server", "the address is in no virtual_ipaddress, so keepalived does not assign it, and the table does not list it as a VIP. If the active director should have the address, add it to vips, and to vip.allow in each director's configuration")
 			}
 		}
 	}
 	if len(r.instances) == 0 {
-		c.notes.add(Todo, c.start, "vrrp_instance", "the file has none, so keepalived assigns no addresses, and the table has no VIPs. If the active director should have the addresses of the services, delete the line vips: []")
+		c.notes.add(Todo, c.start, "vrrp_instance", "the file has none, so keepalived assigns no addresses, and the table has no VIPs. If the active director should have the addresses of the services, delete the line vips: [] from the table. In each director's configuration, then set vip.interface, and add the addresses to vip.allow")
 	}
 	if len(r.groups) > 0 {
 		vips.List = c.groupVIPs(vips.List)

@@ -75,7 +75,8 @@ func (c *converter) readSSL(block *statement) {
 	}
 	certificate, key := file("certificate"), file("key")
 	if file("password") != "" { // the note is not at its line, which it would print
-		c.notes.add(Todo, block.Line, "SSL", "the agents take no password; if the key is encrypted, decrypt it with openssl pkey")
+		c.notes.add(Todo, block.Line, "SSL", "the agents take no password; if the key is encrypted, decrypt it, and name the new file in checks.certificates: %s",
+			verbatim("(umask 077; openssl pkey -in "+shellQuote(cmp.Or(key, "KEY"))+" -out "+shellQuote(cmp.Or(key, "KEY")+".plain")+")"))
 	}
 	switch {
 	case certificate == "" && key == "":
@@ -86,6 +87,7 @@ func (c *converter) readSSL(block *statement) {
 	default:
 		c.local.certificate = "{certificate: " + yamlText(certificate) + ", key: " + yamlText(key) + "}"
 		c.notes.add(Todo, block.Line, "SSL", "each director needs the client certificate and its key, readable by the user ipvs-ha")
+		c.noteHidden(block.Line, "SSL", certificate+" "+key)
 	}
 }
 

@@ -144,7 +144,11 @@ func (c *converter) noteSelfServices() []loneService {
 		track, advice := c.trackInstead(list)
 		table, edit := c.tableWithout(list)
 		text := slices.Concat([]string{selfProblem(list), "let the VIP follow the program, without IPVS.", edit}, advice)
-		c.notes.addFirst(placesOf(list), "real_server", strings.Join(text, " "), table, track)
+		var rules []verbatim
+		for _, s := range list {
+			rules = append(rules, s.redirection())
+		}
+		c.notes.addFirst(placesOf(list), "real_server", strings.Join(text, " "), table, track, rules...)
 	}
 	if len(withoutVIP) > 0 {
 		const remedy = " give it the servers of all hosts as destinations. Its address is no VIP of this file, so no tracked check can replace it"

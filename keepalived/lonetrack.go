@@ -85,10 +85,8 @@ func (c *converter) groupOf(k ipvs.ServiceKey) string {
 
 // adviseOn says what else IPVS did for s.
 func adviseOn(s loneService, advice *sentences) {
-	if port := s.destination().Addr.Port(); s.Key.Port != 0 && port != 0 && port != s.Key.Port {
-		program := map[bool]string{true: "iptables", false: "ip6tables"}[s.Key.Addr.Is4()]
-		advice.add("Clients use port %d, and the program %d, so each director needs a lasting rule such as: %s -t nat -A PREROUTING -d %s -p %s --dport %[1]d -j REDIRECT --to-ports %[2]d.",
-			s.Key.Port, port, program, s.Key.Addr, strings.ToLower(s.Key.Protocol.String()))
+	if rule := s.redirection(); rule != "" {
+		advice.add("Clients use port %d, and the program %d, so each director needs a lasting rule such as: %s.", s.Key.Port, s.destination().Addr.Port(), rule)
 	}
 	if s.Key.Protocol == ipvs.UDP {
 		advice.add("A UDP program must answer from the address that the client has used.")
@@ -96,6 +94,18 @@ func adviseOn(s loneService, advice *sentences) {
 	if last := s.Destinations[len(s.Destinations)-1]; last.Backup {
 		advice.add("The sorry server %s goes with the service; if it is the other director, the VIP moves to it instead.", last.Addr.Addr())
 	}
+}
+
+// redirection returns the command that leads the clients of s to the port of its server, or "" if they use that port.
+func (s loneService) redirection() verbatim {
+	port := s.destination().Addr.Port()
+	if s.Key.Port == 0 || port == 0 || port == s.Key.Port {
+		return ""
+	}
+
+	program := map[bool]string{true: "iptables", false: "ip6tables"}[s.Key.Addr.Is4()]
+	return verbatim(fmt.Sprintf("%s -t nat -A PREROUTING -d %s -p %s --dport %d -j REDIRECT --to-ports %d",
+		program, s.Key.Addr, strings.ToLower(s.Key.Protocol.String()), s.Key.Port, port))
 }
 
 // selfEntries converts the checks of s to entries of "track". They name no host's address, so all directors can have them.

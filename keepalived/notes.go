@@ -37,6 +37,9 @@ type Note struct {
 
 	Table string // YAML for the table; empty: none
 
+	// Verbatim has the parts of Reason, in order, that the reader pastes into a shell or a file. A line break would spoil them.
+	Verbatim []string
+
 	order int
 }
 
@@ -45,6 +48,9 @@ type Place struct {
 	File string `json:"file"`
 	Line int    `json:"line"`
 }
+
+// verbatim is an argument of a note's format that becomes an entry of Note.Verbatim.
+type verbatim string
 
 // notes collects notes and merges identical ones. It implements syntax.Notes.
 type notes struct {
@@ -110,6 +116,11 @@ func (n *notes) addYAML(kind Kind, l line, keyword, yaml, format string, args ..
 		return
 	}
 	note := newNote(kind, l, keyword, text, yaml)
+	for _, arg := range args {
+		if part, is := arg.(verbatim); is {
+			note.keepWhole(part)
+		}
+	}
 	if n.known == nil {
 		n.known, n.count = map[string]*Note{}, map[Kind]int{}
 	}
@@ -119,8 +130,11 @@ func (n *notes) addYAML(kind Kind, l line, keyword, yaml, format string, args ..
 }
 
 // addFirst adds a note that comes before all others, however many there are.
-func (n *notes) addFirst(places []line, keyword, text, table, yaml string) {
+func (n *notes) addFirst(places []line, keyword, text, table, yaml string, parts ...verbatim) {
 	note := newNote(Todo, places[0], keyword, source.Shorten(text, maxNote), yaml)
+	for _, part := range parts {
+		note.keepWhole(part)
+	}
 	note.Table = table
 	note.order = -1
 	for _, l := range places {
@@ -138,6 +152,13 @@ func newNote(kind Kind, l line, keyword, text, yaml string) *Note {
 		Kind:  kind,
 		YAML:  source.EscapeLines(yaml),
 		order: l.Order,
+	}
+}
+
+// keepWhole adds part to Verbatim, unless a limit has kept it out of the text.
+func (n *Note) keepWhole(part verbatim) {
+	if text := source.Escape(string(part)); text != "" && strings.Contains(n.Reason, text) && !slices.Contains(n.Verbatim, text) {
+		n.Verbatim = append(n.Verbatim, text)
 	}
 }
 

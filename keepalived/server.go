@@ -209,12 +209,19 @@ func (c *converter) destination(v *virtual, r *server, s *ipvs.Service) (ipvs.De
 	case !director || byMachine && d.Addr.Addr() == k.Addr: // any host may have a service's address
 		unnamed := len(c.router.instances) > 0 && len(c.router.peers) == 0 // only unicast names the directors
 		if unnamed && f.method == ipvs.Masq && sameSubnet(k.Addr, d.Addr.Addr()) {
-			c.notes.add(Differs, v.Line, "virtual_server", "the service uses NAT, and its real servers seem to be in its own subnet. If they are the directors, or a firewall rule masquerades the clients, %s", remedy)
+			c.notes.add(Differs, v.Line, "virtual_server", "the service uses NAT, and its real servers seem to be in its own subnet. If they are the directors, or a firewall rule masquerades the clients, %s", remedy+endsAtMove)
 		}
 	case f.method == ipvs.Masq:
-		c.directorServers = append(c.directorServers, directorServer{r.statement, k, fact + ". With NAT, a standby's replies bypass the active director, so its clients time out, unless your own rules rewrite the source; " + remedy + ", or use forward: droute"})
+		if k.Port == 0 || port == k.Port { // droute keeps the port
+			remedy = "use forward: droute, or else " + remedy
+		}
+		c.directorServers = append(c.directorServers, directorServer{r.statement, k, fact + ". With NAT, a standby's replies bypass the active director, so its clients time out, unless your own rules rewrite the source; " + remedy + endsAtMove})
 	default:
 		c.directorServers = append(c.directorServers, directorServer{r.statement, k, fact + ". The agents add the virtual address to lo there; when you switch, remove the address that you have added yourself"})
+		if f.method == ipvs.Tunnel && d.Addr.Addr().Is4() && k.Family == ipvs.IPv4 && f.tunnel == (ipvs.TunnelOptions{}) {
+			c.notes.add(Todo, r.Line, r.Keyword(), "tunl0 must stay up on this director. Once it has no address, any rp_filter drops its packets, so set this, also in /etc/sysctl.d: %s",
+				verbatim("sysctl -w net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.tunl0.rp_filter=0"))
+		}
 	}
 	if d.Lower > d.Upper {
 		c.notes.add(Ignored, r.Line, "lthreshold", "%d is above uthreshold, %d, and has no effect", d.Lower, d.Upper)
@@ -222,6 +229,8 @@ func (c *converter) destination(v *virtual, r *server, s *ipvs.Service) (ipvs.De
 	}
 	return d, true
 }
+
+const endsAtMove = ". With NAT, a move of the VIP can end the connections to a server on a director"
 
 // sameSubnet assumes the usual prefix length, because keepalived needs none.
 func sameSubnet(a, b netip.Addr) bool {

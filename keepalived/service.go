@@ -14,7 +14,7 @@ import (
 // defaultPersistence is the time of persistence_timeout without a number, in seconds.
 const defaultPersistence = 360
 
-const needsMark = "each director needs the firewall rule that sets the mark, and all need this same mark, even if their own keepalived.conf has another"
+const needsMark = "each director needs the firewall rule that sets the mark %d. All share one table, so all need this same mark, even if their own keepalived.conf has another"
 
 // virtual is a virtual_server being parsed.
 type virtual struct {
@@ -96,7 +96,7 @@ func (c *converter) addresses(v *virtual) bool {
 			return ignored("%q is not a firewall mark", v.Arg(2))
 		}
 		v.keys = []ipvs.ServiceKey{{FWMark: uint32(mark)}}
-		c.notes.add(Todo, v.Line, "virtual_server", needsMark)
+		c.notes.add(Todo, v.Line, "virtual_server", needsMark, mark)
 		return true
 	}
 	addr, ok := hostPort(v.Arg(1), v.Arg(2))

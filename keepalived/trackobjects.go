@@ -178,7 +178,7 @@ func (t *tracking) initialNumber(s *statement, file string) (initial int64) {
 	if initial == 0 && action == "f" {
 		t.notes.add(Differs, setting.Line, "init_file", "the agent does not create %s; a missing file has the number 0", file)
 	} else {
-		t.notes.add(Todo, setting.Line, "init_file", "the agent does not write the file. To write it at boot, add to a file in /etc/tmpfiles.d: %s %s 0644 - - - %d", action, file, initial)
+		t.notes.add(Todo, setting.Line, "init_file", "the agent does not write the file. To write it at boot, add to a file in /etc/tmpfiles.d: %s", verbatim(fmt.Sprintf("%s %s 0644 - - - %d", action, file, initial)))
 	}
 	return initial
 }
