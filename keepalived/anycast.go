@@ -59,7 +59,7 @@ func (c *converter) anycast() {
 		}
 		c.notes.add(Todo, at.Line, "quorum_up", "the commands only add and delete the address of the service, so it is in the group anycast: each director has it while all its services have their quorum, and not while its agent is stopped. "+
 			"The routing daemon must announce the addresses of the interface ipvs-serve, and exclude ipvs-hidden, where a withdrawn address stays; see docs/reference/anycast.md. "+
-			"In BIRD, begin each protocol direct with: %s", verbatim(`interface -"ipvs-hidden", "ipvs-serve";`))
+			`In BIRD's protocol direct, the list of interfaces is "*" unless you have one; begin it with: %s`, verbatim(`-"ipvs-hidden", "ipvs-serve",`))
 	}
 	if len(group.VIPs) > 0 {
 		slices.SortFunc(group.VIPs, netip.Addr.Compare)

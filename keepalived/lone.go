@@ -151,7 +151,8 @@ func (c *converter) noteSelfServices() []loneService {
 		c.notes.addFirst(placesOf(list), "real_server", strings.Join(text, " "), table, track, rules...)
 	}
 	if len(withoutVIP) > 0 {
-		const remedy = " give it the servers of all hosts as destinations. Its address is no VIP of this file, so no tracked check can replace it"
+		const remedy = " give it the servers of all hosts as destinations, and add its address to vips and to vip.allow. " +
+			"That address is no VIP of this file, but only on a VIP can one director send clients to the server on another"
 		c.notes.addFirst(placesOf(withoutVIP), "real_server", selfProblem(withoutVIP)+remedy, "", "")
 	}
 	return list

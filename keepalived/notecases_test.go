@@ -156,7 +156,7 @@ var addressCases = []noteCase{
 		effect: `vips:\[\{address:10.9.0.100/32`, tests: by("TestImportNoteOfAnUnlistedAddress"),
 	},
 	{
-		note: `exclude ipvs-hidden.* begin each protocol direct with: (.*)`, file: lone("192.0.2.6 80", anycasting, "10.9.0.21 80", tcpCheck),
+		note: `exclude ipvs-hidden.* begin it with: (.*)`, file: lone("192.0.2.6 80", anycasting, "10.9.0.21 80", tcpCheck),
 		steps: does(pastes("$1")), tests: by("TestImportNoteOfAnycast"),
 	},
 	{
@@ -346,8 +346,9 @@ var selfCases = []noteCase{
 		steps: slices.Concat(replacesTable, does(inConfigs("track/0", "$1"))), effect: `Primary:true`,
 	},
 	{
-		note: `give it the servers of all hosts as destinations`, file: vrrp("A", 101, peered) + lone("10.9.0.100 80", "", "10.9.0.11 80", tcpCheck),
-		steps: does(inTable("services/0", "destinations: ['10.9.0.12:80']")), effect: `address:10.9.0.12:80`, tests: by("TestImportNoteOfTheHostWithoutVIP"),
+		note: `give it the servers of all hosts as destinations, and add its address to (vips) and to vip\.(allow)`, file: vrrp("A", 101, peered) + lone("10.9.0.100 80", "", "10.9.0.11 80", tcpCheck),
+		steps:  does(inTable("services/0", "destinations: ['10.9.0.12:80']"), inTable("", "$1: [10.9.0.100]"), inConfigs("vip", "$2: [10.9.0.100/32]")),
+		effect: `address:10.9.0.100/32.*address:10.9.0.12:80`, tests: by("TestImportNoteOfTheHostWithoutVIP"),
 	},
 	{
 		note: `choose the table of the host that should serve`, file: itself("sorry_server 10.9.0.12 80", "10.9.0.11 80", tcpCheck),
