@@ -70,7 +70,7 @@ func (c *converter) exec(p probe, d ipvs.Destination) *ipvs.ExecCheck {
 		name := l.commandNames.next(commandName(p.command[0]))
 		l.commands[yaml] = name
 		c.notes.addYAML(Todo, p.at, "MISC_CHECK", "checks: {commands: {"+yamlText(name)+": "+yaml+"}}",
-			"the table only names the command %s, so each director must define it. The configurations of --config do", name)
+			"the table only names the command %s, so each director must define it. The imported configurations do", name)
 	}
 	check.Run = l.commands[yaml]
 	return check

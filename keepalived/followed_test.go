@@ -22,6 +22,7 @@ type noteCase struct {
 	file   string
 	script string
 	on     *keepalived.Host // nil: another machine
+	peer   bool             // the import has --peer
 
 	steps  []step
 	effect string // a pattern that operator.describe matches after the steps, and not before
@@ -70,6 +71,7 @@ func TestEachInstructionHasACase(t *testing.T) {
 	}
 
 	all := instructions(t)
+	t.Logf("%d cases for %d texts", len(followed), len(all))
 	for _, i := range all {
 		if !slices.ContainsFunc(followed, i.isIn) {
 			t.Errorf("%s: add a case to notecases_test.go for %q", i.place, i.format)
@@ -130,13 +132,13 @@ var sentence = regexp.MustCompile(`\w+ \w+ \w+`)
 var imperative = regexp.MustCompile(`(?i)(^|[;.,:] |, (and|or) |until you )` +
 	`(add|check|choose|configure|define|delete|drop|enable|give|import|join|let|put|remove|replace|run|set|take|track|use|write) \S+ ?\S`)
 
-// instructions returns the texts of the notes of the kind Todo, and all others with an imperative. Errors are no notes.
+// instructions returns the texts of the notes of the kind Todo, and all others with an imperative.
 func instructions(t *testing.T) (list []instruction) {
 	t.Helper()
 	positions := token.NewFileSet()
 	var files []*ast.File
 	for _, name := range goFiles(t, "*.go", "internal/syntax/*.go") {
-		if strings.HasSuffix(name, "_test.go") || name == "foreign.go" {
+		if strings.HasSuffix(name, "_test.go") || name == "foreign.go" { // that has only the texts of errors
 			continue
 		}
 		file, err := parser.ParseFile(positions, name, nil, parser.SkipObjectResolution)
@@ -146,22 +148,37 @@ func instructions(t *testing.T) (list []instruction) {
 		files = append(files, file)
 	}
 
-	todo := todoTexts(files)
+	todo, noNote := literalsIn(files, makesTodo), literalsIn(files, makesNoNote)
 	inspect(files, func(n ast.Node) bool {
-		if literal, is := n.(*ast.BasicLit); is && literal.Kind == token.STRING {
+		if literal, is := n.(*ast.BasicLit); is && literal.Kind == token.STRING && !noNote[literal] {
 			text, _ := strconv.Unquote(literal.Value)
 			if imperative.MatchString(text) || todo[literal] && sentence.MatchString(text) {
 				list = append(list, instruction{fmt.Sprint(positions.Position(literal.Pos())), text})
 			}
 		}
-		call, is := n.(*ast.CallExpr)
-		return !is || !mentions("Errorf", call.Fun) && !mentions("MustCompile", call.Fun)
+		return true
 	})
 	return list
 }
 
-// todoTexts returns the literals, also those of constants, that stand beside Todo in a call or a value, or are given to addFirst.
-func todoTexts(files []*ast.File) map[*ast.BasicLit]bool {
+func makesTodo(n ast.Node) bool {
+	switch n := n.(type) {
+	case *ast.CallExpr:
+		return mentions("Todo", n.Args...) || mentions("addFirst", n.Fun)
+	case *ast.CompositeLit:
+		return mentions("Todo", n.Elts...)
+	}
+	return false
+}
+
+// makesNoNote reports whether n makes an error or a pattern.
+func makesNoNote(n ast.Node) bool {
+	call, is := n.(*ast.CallExpr)
+	return is && (mentions("Errorf", call.Fun) || mentions("New", call.Fun) || mentions("MustCompile", call.Fun))
+}
+
+// literalsIn returns the literals within the chosen nodes, and those of the constants that they name.
+func literalsIn(files []*ast.File, chosen func(ast.Node) bool) map[*ast.BasicLit]bool {
 	constants := map[string]ast.Expr{}
 	inspect(files, func(n ast.Node) bool {
 		if declaration, is := n.(*ast.GenDecl); is && declaration.Tok == token.CONST {
@@ -188,9 +205,7 @@ func todoTexts(files []*ast.File) map[*ast.BasicLit]bool {
 	}
 
 	inspect(files, func(n ast.Node) bool {
-		call, isCall := n.(*ast.CallExpr)
-		value, isValue := n.(*ast.CompositeLit)
-		if isCall && (mentions("Todo", call.Args...) || mentions("addFirst", call.Fun)) || isValue && mentions("Todo", value.Elts...) {
+		if chosen(n) {
 			ast.Inspect(n, collect)
 		}
 		return true

@@ -52,8 +52,12 @@ func notifying(line string) string { return vrrp("A", 100, line) }
 
 var hostCases = []noteCase{
 	{
-		note: `With only two machines, leave the witness out, and replace (expect): 3 with (pair: true)`, file: oneVIP,
-		steps: does(keepsNodes(2), inConfigs("cluster", "$1: null", "$2")), effect: `Pair:true`, tests: by("TestImportNoteOfNATInOneSubnet"),
+		note: `With only two machines, import with --peer`, file: oneVIP,
+		steps: does(importsAgain(withPeer)), tests: by("TestImportOfAPair", "TestTakeoverOnTheSameHosts"),
+	},
+	{
+		note: `leaves out the lines for (\w+),.* import again with that and --force`, file: notifying("@main priority 150"), peer: true,
+		steps: does(importsAgain(func(o *operator) { o.options.ID = o.quotes.Replace("$1") })), tests: by("TestImportOfAPairReplacesOnlyWithForce"),
 	},
 	{
 		note: `For a single host, set (expect: 1), and delete (join)`, file: webSite,
@@ -62,7 +66,7 @@ var hostCases = []noteCase{
 	{note: `give the cluster a secret`, file: oneVIP, tests: by("TestTheSecretOnlyNeedsToBeUncommented")},
 	{
 		note: `use only two, with (pair: true)\. After a lasting loss, (ipvs-ha recover)`, file: oneVIP,
-		steps: does(keepsNodes(2), inConfigs("cluster", "expect: null", "$1"), runs("$2")), effect: `Pair:true`,
+		steps: does(keepsNodes(2), inConfigs("cluster", "expect: null", "$1"), runs("$2")), effect: `Pair:true`, tests: by("TestImportNoteOfNATInOneSubnet"),
 	},
 	{
 		note: `import the file once for each host, with --config-id`, file: notifying("@lb1 priority 150;@lb2 priority 100"),

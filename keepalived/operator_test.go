@@ -46,6 +46,9 @@ type step func(*operator)
 func newOperator(t *testing.T, c noteCase) *operator {
 	t.Helper()
 	o := &operator{t: t, file: c.file, script: c.script, dir: t.TempDir(), options: keepalived.Options{Files: keepalived.Disk{}, Host: c.on}}
+	if c.peer {
+		withPeer(o)
+	}
 	o.convert()
 
 	if o.note = o.find(c.note); o.note == nil {
@@ -58,6 +61,12 @@ func newOperator(t *testing.T, c noteCase) *operator {
 	}
 	o.quotes = strings.NewReplacer(pairs...)
 	return o
+}
+
+// withPeer lets the import run on 10.9.0.11, with --peer.
+func withPeer(o *operator) {
+	o.options.Host = machine("10.9.0.11")
+	o.options.Pair = &keepalived.Pair{Peer: netip.MustParseAddr("10.9.0.12"), Own: o.options.Host.Addresses[:1]}
 }
 
 func (o *operator) must(err error) {
@@ -271,14 +280,14 @@ func keepsNodes(count int) step {
 	return func(o *operator) { o.configs = o.configs[:count] }
 }
 
-// pastes requires that a command is one that the import prints whole, and that a shell can read it.
+// pastes requires that the note marks a command or a line as Verbatim, and that its quotes and brackets are closed.
 func pastes(command string) step {
 	return func(o *operator) {
 		command := o.quotes.Replace(command)
 		if !slices.Contains(o.note.Verbatim, command) {
 			o.t.Errorf("%q is not in Verbatim: %q", command, o.note.Verbatim)
 		}
-		if out, err := exec.Command("sh", "-nc", command).CombinedOutput(); err != nil {
+		if out, err := exec.Command("sh", "-nc", "--", command).CombinedOutput(); err != nil {
 			o.t.Errorf("%s: %v: %s", command, err, out)
 		}
 	}
