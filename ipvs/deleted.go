@@ -10,6 +10,9 @@ import (
 
 // DeletedServer is a destination that has left the operator's table, and stays in the kernels with weight 0 for the
 // DeleteDelay of its service. It is comparable.
+//
+// The delay is fixed at the deletion, so a later edit of delete_delay does not change it. For ipvs-ha get, the history,
+// hooks, metrics and backups, the server is already gone.
 type DeletedServer struct {
 	Service     ServiceKey  `json:"service"`
 	Destination Destination `json:"destination"`

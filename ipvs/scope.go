@@ -13,7 +13,8 @@ import (
 const MaxScope = 64
 
 // Scope is a part of a table: the services in some areas. The empty scope is the whole table, with its
-// settings.
+// settings. A scope limits only changes: all teams share the history, the results of checks and the limits on the
+// table's size.
 type Scope []Area
 
 // ScopeText is a Scope in the form of Scope.String, which is comparable.

@@ -18,7 +18,8 @@ func (j *Judge) FindDead(allowed bool, now time.Time) {
 	j.decide(slices.Collect(maps.Values(j.services)), now)
 }
 
-// A failure is the time for which a destination has been failing its checks.
+// A failure is the time for which a destination has been failing its checks. The time of remove_after stands still while
+// the destination is in use although it fails, as when all servers fail. It starts again when another director takes over.
 type failure struct {
 	since   time.Time     // zero = it does not fail
 	excused time.Duration // the part of that time in which it was paused

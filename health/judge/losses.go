@@ -24,7 +24,7 @@ type losses struct {
 }
 
 // note compares a new result of t with the one before. It reports whether the target has just
-// failed.
+// failed. The failures of a check that is not proven do not count, so a mistyped check causes no takeover.
 func (l *losses) note(t *target, passing bool, now time.Time) (fell bool) {
 	host := t.id.Address.Addr()
 	switch {

@@ -138,7 +138,7 @@ func (i Inspector) UndrainServers(ctx context.Context, targets []ipvs.Target) (a
 }
 
 // undrain ends drains. A drain for a scope that ends in some of its services becomes one drain for each of the others,
-// while the cluster has at most limit drains.
+// while the cluster has at most limit drains. The server is then no longer drained in services that are added later.
 func (i Inspector) undrain(ctx context.Context, targets []ipvs.Target, limit int) (api.DrainResult, error) {
 	if _, err := i.replica.Table(ctx, false); err != nil { // to catch up
 		return api.DrainResult{}, err

@@ -23,7 +23,8 @@ func Full(d ipvs.Destination, connections int64, reached bool) bool {
 	return d.Upper > 0 && (connections >= int64(d.Upper) || reached && connections >= Relief(d))
 }
 
-// A level is what the scans say about a server with a limit.
+// A level is what the scans say about a server with a limit. They come once per reconcile.interval, so servers-full can
+// miss a limit that is reached only briefly.
 type level int
 
 const (

@@ -1,6 +1,10 @@
 // Package unserved finds the services whose clients get nothing although no health check fails: a server is not
 // prepared for its forwarding method or does not answer, or all servers are full. It follows the scans of the converge
 // loop, and sends and reads nothing until their counters are suspicious, or the clients of a port fail. The result changes no weight and moves no VIP.
+//
+// A report takes about half a minute. It takes longer if the server gets few new clients or has many older connections,
+// with a longer reconcile.interval, or if more than maxProbes servers are broken. There is none if the connection table
+// cannot be read within readTime.
 package unserved
 
 import (
