@@ -135,8 +135,11 @@ func (ms *Manager) awaitDrained(ctx context.Context, m cluster.Member, owned []s
 		asked, cancel := context.WithTimeout(context.WithoutCancel(ctx), status.Timeout)
 		state, report := ms.node.State(), ms.reporter.Member(asked, m)
 		reports := sync.OnceValue(func() []api.NodeStatus { return ms.others(ctx, m) }) // a routine drain asks no other director
+		// If m is lost, even a drained director takes over, but only once the lease has ended.
+		mayMove := time.Since(began) < lastMoveTime || report.State == api.StateUnreachable || ms.hasUndrainedPeer(state, m)
+
 		var left []string
-		waits, mayMove := false, time.Since(began) < lastMoveTime || ms.hasUndrainedPeer(state, m)
+		waits := false
 		for _, group := range ms.movable() {
 			own, owner := report.For(group), status.LeaseOf(state, group).Active
 			if own.State == api.StateActive && !slices.Contains(owned, group) { // a witness knows no owners

@@ -112,3 +112,22 @@ func TestDrainOfTheLastDirector(t *testing.T) {
 		}
 	})
 }
+
+// TestDrainOfALostDirector checks that a drain waits for the end of a long lease, although the heir is drained too.
+func TestDrainOfALostDirector(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := seatedCluster{fakeCluster{Node: nodetest.New(nil)}, func() string { return "xvw" }, false}
+		c.Elect("d2", "d1")
+		ms, drain := New(c, c.Replica, c), api.MemberSettings{Drained: new(true)}
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		if _, err := ms.Configure(ctx, "d2", drain); err != nil {
+			t.Fatal(err)
+		}
+
+		defer time.AfterFunc(2*lastMoveTime, func() { c.Elect("d2", "d2") }).Stop()
+		if got, err := ms.Configure(ctx, "d1", drain); err != nil || got.StillActive != "" {
+			t.Errorf("%+v, %v", got, err)
+		}
+	})
+}
