@@ -198,7 +198,7 @@ func writeNotes(out io.Writer, im *keepalived.Import, name, format string) error
 		if kind != keepalived.Dropped { // it has many places
 			text = notePlace(n, name) + ": " + text
 		}
-		fmt.Fprintln(out, indented(text))
+		fmt.Fprintln(out, indented(words(text, n.Verbatim)))
 		if n.Table != "" {
 			fmt.Fprintf(out, "\n# for the table\n%s\n", n.Table)
 		}
@@ -253,11 +253,25 @@ func notePlace(n *keepalived.Note, main string) string {
 	return place + ", " + text
 }
 
-// indented breaks text into lines of at most 100 characters, and indents the lines.
-func indented(text string) string {
+// words splits text where a line may end. Each of the commands stays one word, because a part of it could do harm when pasted.
+func words(text string, commands []string) (list []string) {
+	for _, command := range commands {
+		before, after, found := strings.Cut(text, command)
+		if !found {
+			continue
+		}
+		rest := strings.TrimLeft(after, ".,;") // punctuation stays with the command
+		list = append(append(list, strings.Fields(before)...), command+strings.TrimSuffix(after, rest))
+		text = rest
+	}
+	return append(list, strings.Fields(text)...)
+}
+
+// indented joins words to indented lines of at most 100 characters. A longer word has a line of its own.
+func indented(words []string) string {
 	var b strings.Builder
 	width := 0
-	for word := range strings.FieldsSeq(text) {
+	for _, word := range words {
 		switch {
 		case width == 0:
 			b.WriteString("  ")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -118,7 +119,21 @@ func (p *pairImport) run(cmd *cobra.Command, file string) error {
 	if im.Incomplete != nil {
 		return fmt.Errorf("%w\nNothing was written. Make a copy beside the file, correct or delete those lines in it, and import the copy", im.Incomplete)
 	}
-	return p.WriteImported(cmd.Context(), pair.Peer, im, p.lineForPeer(file, im.Director))
+
+	if err := p.WriteImported(cmd.Context(), pair.Peer, im, p.lineForPeer(file, im.Director)); err != nil {
+		return err
+	}
+	p.warnOfArguments(file)
+	return nil
+}
+
+// warnOfArguments warns if the configuration shows every local user arguments of scripts that file has hidden from them.
+func (p *pairImport) warnOfArguments(file string) {
+	info, err := os.Stat(file)
+	isPublic := err == nil && info.Mode().Perm()&0o004 != 0
+	if !isPublic && nodefiles.HasArguments(p.File) {
+		fmt.Fprintf(p.Out, "\nwarning: every local user can read %s, which has the arguments of your scripts. If one is a password, move it into a file that the script reads.\n", p.File)
+	}
 }
 
 // lineForPeer returns the beginning of the command for the second host.

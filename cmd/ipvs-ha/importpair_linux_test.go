@@ -147,6 +147,47 @@ func TestImportedHooksWaitForThePrintedLine(t *testing.T) {
 	}
 }
 
+func TestImportKeepsEditedHooksOn(t *testing.T) {
+	for _, hooks := range []string{"hooks: # mine\n  active: [/bin/old]\n", "hooks: {active: [/bin/old]}\n"} {
+		h := newPairHost(t, "51", "51\nnotify_master /bin/up")
+		if err := os.WriteFile(h.file(), []byte(hooks), 0o600); err != nil {
+			t.Fatal(err)
+		}
+
+		h.imports("--peer 127.0.0.2 --force", exitOK, "The hooks are switched on")
+		if len(h.config().Hooks.Commands()) != 1 {
+			t.Errorf("the import has switched off %q", hooks)
+		}
+	}
+}
+
+func TestImportGuardsTheArgumentsOfScripts(t *testing.T) {
+	const warning = "every local user can read"
+	h := newPairHost(t, "51", "51\nnotify_master /bin/up")
+	if _, messages := h.imports("--peer 127.0.0.2", exitOK, ""); strings.Contains(messages, warning) {
+		t.Errorf("a warning without arguments:\n%s", messages)
+	}
+
+	h.edit("51", "51\nnotify_master \"/bin/up -pS3cret\"")
+	_, messages := h.imports("--peer 127.0.0.2 --force", exitOK, warning)
+	if _, difference, found := strings.Cut(messages, "differs (- now"); !found || strings.Contains(difference, "S3cret") {
+		t.Errorf("want a difference without the password:\n%s", messages)
+	}
+
+	h.shell("chmod 644 " + h.conf)
+	if _, messages := h.imports("--peer 127.0.0.2", exitOK, ""); strings.Contains(messages, warning) {
+		t.Errorf("a warning although keepalived.conf is public:\n%s", messages)
+	}
+}
+
+func TestNotesKeepCommandsOnOneLine(t *testing.T) {
+	h := newPairHost(t, "51", "51\nlvs_sync_daemon_interface lo", "vrrp_instance", "virtual_server 10.9.0.100 80 {\nreal_server 10.9.0.21 80 {\n}\n}\nvrrp_instance")
+	const command = " ipvsadm --stop-daemon master; ipvsadm --start-daemon master --mcast-interface lo --syncid 51\n"
+	if _, notes, _ := runImport(t, h.conf); !strings.Contains(notes, command) {
+		t.Errorf("no line ends with %q:\n%s", command, notes)
+	}
+}
+
 func TestGuideAddsFailbackToAnImportedPair(t *testing.T) {
 	h := newPairHost(t)
 	h.imports("--peer 127.0.0.2", exitOK, "")

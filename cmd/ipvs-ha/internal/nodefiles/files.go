@@ -77,7 +77,8 @@ func (f File) difference(old string) string {
 		others := strings.Split(notIn, "\n")
 		for line := range strings.SplitSeq(in, "\n") {
 			if line != "" && !slices.Contains(others, line) {
-				if ourComment := in == f.text && line[0] == '#'; f.mask != nil && !ourComment {
+				ourComment := in == f.text && line[0] == '#' && !strings.HasPrefix(line, waitMark)
+				if f.mask != nil && !ourComment {
 					line = f.mask(line)
 				}
 				text += sign + line + "\n"

@@ -3,9 +3,11 @@ package nodefiles
 import (
 	"fmt"
 	"os"
-	"slices"
+	"regexp"
 	"strings"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/configs"
 )
 
 // Imported is what a configuration has from keepalived.conf. It takes the place of Sync, VIP, Track and Initial.
@@ -46,11 +48,26 @@ func EnableHooksLine(file string) string {
 	return "sed -i 's/^" + waitMark + "//' " + Quote(file)
 }
 
+// hooksKey also finds the key in a file with a mistake, which an import may be meant to repair.
+var hooksKey = regexp.MustCompile(`(?mi)^["']?hooks["']? *:`)
+
 // HasHooks reports whether a configuration file exists, and has hooks that do not wait.
 func HasHooks(file string) bool {
 	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
 		return false
 	}
 	data, _ := os.ReadFile(file) // Compare reports an error
-	return slices.Contains(strings.Split(string(data), "\n"), "hooks:")
+	return hooksKey.Match(data)
+}
+
+// HasArguments reports whether a command in a configuration file has arguments. Hooks that wait count too.
+func HasArguments(file string) bool {
+	data, _ := os.ReadFile(file) // a missing or invalid file has no commands
+	cfg, _ := configs.Parse([]byte(withHooks(string(data))), file)
+	for _, command := range cfg.Commands() {
+		if len(command) > 1 {
+			return true
+		}
+	}
+	return false
 }

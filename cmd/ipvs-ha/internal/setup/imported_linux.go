@@ -124,8 +124,12 @@ func (s *Setup) printTakeover(cfg configs.Config, imported *nodefiles.Imported, 
 	if hasServices {
 		fmt.Fprintln(s.Out, "Stop keepalived only as that page says, or it deletes the IPVS services.")
 	}
-	if imported.HooksWait {
+
+	switch {
+	case imported.HooksWait:
 		fmt.Fprintf(s.Out, "\nThe hooks are switched off, so that they do not run while keepalived serves. Once it has stopped on both hosts, run:\n  %s && ipvs-ha reload\n",
 			nodefiles.EnableHooksLine(s.File))
+	case imported.Hooks != "":
+		fmt.Fprintf(s.Out, "\nThe hooks are switched on, as they were. If keepalived still serves, delete %s, and import again before you start this node.\n", s.File)
 	}
 }
