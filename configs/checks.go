@@ -129,7 +129,7 @@ func dnsKeys(c *ipvs.DNSCheck) []key {
 		{name: "type", read: cased(&c.Type, strings.ToUpper), secrecy: Public, meaning: "The record type to query. Default: SOA."},
 		{name: "over", read: taking(among("udp", "tcp"), cased(&c.Over, strings.ToLower)), secrecy: Public, meaning: "The protocol over which the query is sent: `udp` or `tcp`. Default: udp."},
 		{name: "require_answer", read: boolean(&c.RequireAnswer), secrecy: Public, meaning: "Whether the answer must contain a record of the type in `dns.type`. Default: true if `dns.expect` is set, otherwise false."},
-		{name: "expect", read: text(&c.Expect, nil), secrecy: Public, meaning: "An address, name or text. At least one record of the queried type must have this value, which is not a regular expression."},
+		{name: "expect", read: text(&c.Expect, nil), secrecy: Public, meaning: "The address, name or text that at least one record of the queried type must have. It is not a regular expression."},
 	}
 }
 
@@ -158,7 +158,7 @@ func execKeys(c *ipvs.ExecCheck) []key {
 	return []key{
 		{name: "run", read: text(&c.Run, nil), secrecy: Public, meaning: "The command, as a name from the configuration's `checks.commands`. This key is required."},
 		{name: "args", read: texts(&c.Args), secrecy: Secret, meaning: "Up to 16 arguments that are appended to the command. Each can have up to 256 bytes."},
-		{name: "absolute_weight", read: boolean(&c.AbsoluteWeight), secrecy: Public, meaning: "With `true`, the command can print `weight=N`, up to 65535, which replaces the server's weight in the table. Default: false, so it can only print a percentage, as in `weight=50%`."},
+		{name: "absolute_weight", read: boolean(&c.AbsoluteWeight), secrecy: Public, meaning: "With `true`, the command can print `weight=N`, up to 65535, which replaces the server's weight in the table. Default: false, so the command can only scale the table's weight, as with `weight=50%`."},
 	}
 }
 
@@ -180,11 +180,11 @@ func checkNames(to *ipvs.CheckNames) reader {
 func healthKeys(h *ipvs.Health) []key {
 	return []key{
 		{name: "health", meaning: "What the results of the checks mean for the service."},
-		{name: "health.quorum", read: number(&h.Quorum, 1, math.MaxInt32), secrecy: Public, meaning: "The service is considered up while the weights of its healthy real servers add up to at least this number. Default: 1."},
+		{name: "health.quorum", read: number(&h.Quorum, 1, math.MaxInt32), secrecy: Public, meaning: "The service is up while the weights of its healthy real servers add up to at least this number. Below it, the service uses its backup servers, and `status` reports a fault. Default: 1."},
 		{name: "health.hysteresis", read: number(&h.Hysteresis, 0, math.MaxInt32), secrecy: Public, meaning: "A margin against flapping. The service goes down when the weight of its healthy servers falls below `quorum` minus the margin, and comes up at `quorum` plus the margin. Default: 0."},
 		{name: "health.fail_open", read: switched(unmarshal(&h.FailOpen), "never", ""), secrecy: Public, meaning: "If the healthy servers have at most this percentage of the service's total weight, and no backup server is healthy, the failed servers get connections too. With `never`, failed servers never get connections. Default: 0%, which applies when all have failed."},
-		{name: "health.slow_start", read: orOff(unmarshal(&h.SlowStart), "30s"), secrecy: Public, meaning: "How long a new, recovered or undrained server takes to grow to its full weight, up to 1h. The service needs health checks, and the scheduler sed, wlc or wrr. The kernel then has ten times the table's weights. Default: 0."},
-		{name: "health.when_down", read: unmarshal(&h.WhenDown), secrecy: Public, meaning: "What happens to a server that fails its checks. `drain` gives it weight 0 in the kernel, so its open connections continue. `remove` deletes the server from the kernel until it recovers. `auto` normally drains, but removes the server in UDP and fwmark services, with the scheduler dh, and in persistent services under `persistent_clients: stay`. Default: auto."},
+		{name: "health.slow_start", read: orOff(unmarshal(&h.SlowStart), "30s"), secrecy: Public, meaning: "How long a new, recovered or undrained server takes to grow to its full weight, up to 1h. The service needs health checks, and the scheduler sed, wlc or wrr. With this key, `ipvsadm` shows ten times the table's weights. Default: 0."},
+		{name: "health.when_down", read: unmarshal(&h.WhenDown), secrecy: Public, meaning: "What happens to a server that fails its checks. `drain` gives it weight 0 in the kernel, so its open connections continue. `remove` deletes the server from the kernel until it recovers. `auto` normally means `drain`, but means `remove` in UDP and fwmark services, with the scheduler dh, and in persistent services under `persistent_clients: stay`. Default: auto."},
 		{name: "health.remove_after", read: orOff(unmarshal(&h.RemoveAfter), "30s"), secrecy: Public, meaning: "How long a server that fails its checks keeps its open connections at weight 0, up to 24h. It is then removed until it recovers, so its clients get a reset instead of hanging. Default: 0, which sets no limit."},
 	}
 }

@@ -66,7 +66,7 @@ func tableKeys(doc *ipvs.Document) []key {
 		{name: "persistent_clients", read: unmarshal(&doc.PersistentClients), secrecy: Public, meaning: "What happens to a persistent client when its real server is drained, has weight 0, or is within its `delete_delay`. With `move`, the client's next connection goes to another server. With `stay`, the client keeps its server, and only new clients go elsewhere. Default: move."},
 		{
 			name: "vips", secrecy: Public,
-			meaning: "The list of VIPs in the group `default`. With `auto` instead, the address of each service becomes one, unless it is link-local, loopback or in another group. Default: auto.",
+			meaning: "The list of VIPs in the group `default`. With `auto` instead of a list, the address of each service becomes such a VIP, unless it is link-local, loopback or in another group. Default: auto.",
 			read: func(f *file, path string, n *yaml.Node) {
 				doc.VIPs = &ipvs.VIPs{}
 				switch n.Kind {
@@ -113,7 +113,7 @@ func syncKeys(s *ipvs.Sync, enabled *bool) []key {
 		{name: "ttl", read: number(&s.TTL, 1, 255), secrecy: Public, meaning: "The TTL or hop limit of multicast sync messages. Default: 1."},
 		{name: "maxlen", read: number(&s.MaxLen, 0, math.MaxInt32), secrecy: Public, meaning: "The maximum size of a sync message, from 1024 to 9188 bytes. Default: the kernel's."},
 		{name: "transport", read: unmarshal(&s.Transport), secrecy: Public, meaning: "How sync messages reach the standbys: over the cluster port (`cluster`) or by `multicast`. With `auto`, directors use multicast if their configuration has `sync.interface` and the multicast arrives. Default: auto."},
-		{name: "prompt", read: negated((*ipvs.Negated)(&s.NoPrompt)), secrecy: Public, meaning: "With `true`, new connections reach the standbys at once. With `false`, that may take up to 3 s. Default: true."},
+		{name: "prompt", read: negated((*ipvs.Negated)(&s.NoPrompt)), secrecy: Public, meaning: "With `true`, new connections reach the standbys at once. With `false`, they may take up to 3 s, and a failover in that time breaks them. Default: true."},
 	}
 }
 

@@ -17,7 +17,7 @@ var (
 // Only a group with one owner has these.
 var (
 	groupOneOwner = ofGroup("one_owner", "Always 1 for a group that has one owner at a time, and missing for an anycast group.")
-	groupEligible = ofGroup("eligible", "1 if this director is eligible to own the group, or would be as a database's primary. Missing for an anycast group.")
+	groupEligible = ofGroup("eligible", "1 if this director is eligible to own the group, or is ineligible only because its database is a replica. Missing for an anycast group.")
 	groupPrimary  = ofGroup("primary", "1 if this director runs the database primary that the group follows. Missing for an anycast group.")
 	groupVIPs     = ofGroup("vips", "Number of the group's VIPs that this host has now. Missing for an anycast group.")
 )

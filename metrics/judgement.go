@@ -47,7 +47,7 @@ func writeJudgement(out *bufio.Writer, labels, node string, s *api.Status) {
 		family("clients_measured", "1 if this director can measure whether its TCP clients get through.")
 		fmt.Fprintf(out, "ipvs_ha_clients_measured{%s} %g\n", labels, number(m.Obstacle == ""))
 
-		family("port_clients", "1 for the state of a TCP port with recent clients on this director: served, partly served, not served, no replies or unknown. It has the worst 100 ports.")
+		family("port_clients", "1 for the state of a TCP port with recent clients on this director: served, partly served, not served, no replies or unknown. Only the 100 ports in the worst states have a series.")
 		for _, p := range m.Ports {
 			fmt.Fprintf(out, "ipvs_ha_port_clients{%s,port=\"%s\",state=\"%s\"} 1\n", labels, p.Address, escape(p.State))
 		}

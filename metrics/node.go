@@ -84,15 +84,15 @@ func stretched(cause lease.Cause) metric {
 // ofDirector returns the series that only directors have.
 func ofDirector() []metric {
 	return []metric{
-		series(gauge, "active", "1 if this director has the lease for the group default.", func(s *Sample) bool { return s.Director.Active }),
+		series(gauge, "active", "1 if this director has the lease for the group named default.", func(s *Sample) bool { return s.Director.Active }),
 		series(gauge, "serving", "1 if this director is active, and has no fault that keeps it from balancing traffic.", func(s *Sample) bool { return s.Status.Serving != nil }),
 		series(gauge, "paired", "1 if this director is one of a pair.", func(s *Sample) bool { return s.Cluster.Pair.Peer != "" }),
 		series(gauge, "serving_alone", "1 if this director of a pair serves without its peer.", func(s *Sample) bool { return s.Cluster.Pair.Alone }),
 		series(gauge, "peer_heard", "1 if this director of a pair hears its peer's heartbeats on at least one network path.", func(s *Sample) bool { return s.Cluster.Pair.HearsPeer }),
-		series(gauge, "eligible", "1 if this director is eligible to be the active one, or would be as a database's primary.", func(s *Sample) bool { return s.Status.Fit() }),
+		series(gauge, "eligible", "1 if this director is eligible to be the active one, or is ineligible only because its database is a replica.", func(s *Sample) bool { return s.Status.Fit() }),
 		series(gauge, "primary", "1 if this director runs the database primary that the VIPs follow.", func(s *Sample) bool { return s.Status.Primary == api.PrimaryYes }),
 		series(gauge, "second_copies", "Number of programs that should run only on the owner of their VIPs, but are running on this standby.", (*Sample).secondCopies),
-		series(gauge, "drained", "1 if an operator has drained this director.", func(s *Sample) bool { return s.Status.Drained }),
+		series(gauge, "drained", "1 if this director is drained, by ipvs-ha drain or ipvs-ha turn.", func(s *Sample) bool { return s.Status.Drained }),
 		series(gauge, "connections_synced", "1 if this director's kernel has received copies of the active director's IPVS connections.", func(s *Sample) bool { return s.Director.Synced }),
 		series(gauge, "connections", "Number of entries in the kernel's IPVS connection table, including those for persistence.", func(s *Sample) int { return s.connections().Entries }),
 		series(gauge, "connections_proven", "1 if this director is active, or if the agents have recently verified that it has copies of all connections of the active director.", func(s *Sample) bool { return s.connections().Known }),
@@ -108,7 +108,7 @@ func ofDirector() []metric {
 		series(gauge, "kernel_errors", "Number of objects, such as services, that the kernel refuses.", func(s *Sample) int { return s.Director.Kernel.ErrorCount }),
 		series(counter, "kernel_repairs_total", "IPVS objects that another program changed and the agent restored.", func(s *Sample) uint64 { return s.Director.Kernel.DriftRepaired }),
 		series(gauge, "kernel_foreign_services", "Number of IPVS services in the kernel that are not in the table.", func(s *Sample) int { return s.Director.Kernel.ForeignCount }),
-		series(gauge, "kernel_read_timestamp_seconds", "Unix time at which the agent last read the kernel's IPVS services and counters, or 0.", func(s *Sample) float64 {
+		series(gauge, "kernel_read_timestamp_seconds", "Unix time at which the agent last read the kernel's IPVS services and counters, or 0 before the first reading.", func(s *Sample) float64 {
 			if s.Director.Kernel.LastFull.IsZero() {
 				return 0
 			}

@@ -16,7 +16,7 @@ const (
 	Record      Code = "record"       // the agent has replaced a damaged file that lists its IPVS services or VIPs
 
 	NATRules  Code = "nat-rules"  // the agent cannot set up the nftables rules or sysctls for `snat` or a port list
-	NATUpkeep Code = "nat-upkeep" // the agent cannot clean up what `snat` or a port list no longer needs
+	NATUpkeep Code = "nat-upkeep" // the agent cannot remove nftables rules or conntrack entries, or restore sysctls, that `snat` or a port list no longer needs
 	NATTuning Code = "nat-tuning" // the agent cannot set or restore an optional sysctl for source NAT
 
 	NoPromptSync Code = "no-prompt-sync" // the agent cannot speed up connection sync, so new connections reach the standbys later
@@ -24,7 +24,7 @@ const (
 	Guessed      Code = "guessed"        // a standby had to guess the service or forwarding method of some connections, so a failover may break them
 	Unlike       Code = "unlike"         // a standby's copies of some connections differ from the originals, so a failover may break those connections
 
-	OutdatedTemplates Code = "outdated-templates" // a failover would send some persistent clients back to their former real server
+	OutdatedTemplates Code = "outdated-templates" // a failover would send some persistent clients back to a real server that they have left
 	Unrenewed         Code = "unrenewed"          // a director cannot renew the kernel's persistence records, so a move may send a persistent client to another server
 )
 
@@ -33,7 +33,7 @@ const (
 	NoForwarding     Code = "no-forwarding"     // a service has `masq` or `snat`, but a director does not [forward the servers' replies](forwarding.md#what-a-director-needs)
 	NoMark           Code = "no-mark"           // no firewall rule on a director [sets the mark](forwarding.md#what-a-director-needs) of a `fwmark://` service
 	NoHelper         Code = "no-helper"         // a director lacks `ip_vs_ftp` for FTP, or the tunnel interface that it needs as a real server
-	VIPUnannounced   Code = "vip-unannounced"   // a VIP is on an interface without ARP, so [its neighbours do not learn of a move](forwarding.md#what-a-director-needs)
+	VIPUnannounced   Code = "vip-unannounced"   // a VIP is on an interface without ARP, so [other hosts on that network do not learn of a move](forwarding.md#what-a-director-needs)
 	ConntrackFull    Code = "conntrack-full"    // the conntrack table is nearly full, so new connections may fail
 	ConntrackRefuses Code = "conntrack-refuses" // it has so little room that new connections fail
 )
@@ -50,9 +50,9 @@ const (
 	VIPRoutes        Code = "vip-routes"        // this host's routes cannot be read or changed
 	VIPRouting       Code = "vip-routing"       // a director cannot install a route or a policy rule that belongs to a VIP
 	VIPServer        Code = "vip-server"        // the real server on this host is not receiving its packets
-	VIPWaits         Code = "vip-waits"         // a new VIP is not served until another program on a director gives up that address
+	VIPWaits         Code = "vip-waits"         // another program on a director, such as keepalived, has the address of a new VIP, so ipvs-ha does not serve it yet
 	InitialWaits     Code = "initial-waits"     // a new cluster cannot add [its initial VIPs](configuration.md#if-the-initial-vips-do-not-appear) yet
-	VIPRelay         Code = "vip-relay"         // a director cannot pass late packets on to the new owner, so a planned move loses a few
+	VIPRelay         Code = "vip-relay"         // a director cannot forward the packets that still reach it after a planned move, so clients lose packets for a few milliseconds
 	VIPCopied        Code = "vip-copied"        // another program also has a VIP on its interface, behind the fence
 	VIPReclaimed     Code = "vip-reclaimed"     // another program has lately made the owner's VIP permanent
 	VIPContested     Code = "vip-contested"     // another host keeps answering for a VIP, and may get its clients
@@ -73,7 +73,7 @@ const (
 
 // Faults of programs that leave a director eligible, from packages track and agent.
 const (
-	StartFailed    Code = "start-failed"    // a program that follows the VIPs failed to start when this standby last tried it
+	StartFailed    Code = "start-failed"    // a program that follows the VIPs failed to start when this standby last had the VIPs
 	UnitUnloadable Code = "unit-unloadable" // systemd on a standby cannot load the unit of a program that follows the VIPs
 	UnitMasked     Code = "unit-masked"     // that unit is masked
 	HookUnrunnable Code = "hook-unrunnable" // the checker cannot run the hook that starts a program that follows the VIPs
@@ -81,8 +81,8 @@ const (
 	NoChecker      Code = "no-checker"      // commands such as hooks cannot run, because the checker is stopped
 	SecondCopy     Code = "second-copy"     // a program that should run only on the owner of the VIPs is running on a standby
 	IdleUnit       Code = "idle-unit"       // a standby counts as ready, although the unit that follows the VIPs is failed, masked or missing there
-	UnitGroups     Code = "unit-groups"     // a tracked systemd unit only groups others, so it does not show whether the program runs
-	UnitInDoubt    Code = "unit-in-doubt"   // a tracked systemd unit may not show whether its program runs
+	UnitGroups     Code = "unit-groups"     // a tracked systemd unit only groups other units, so its check can pass while your program is dead
+	UnitInDoubt    Code = "unit-in-doubt"   // the state of a tracked systemd unit may not show whether its program runs
 )
 
 // Director faults, from package agent.
@@ -93,14 +93,14 @@ const (
 	NoLease            Code = "no-lease"             // the active director cannot serve, because no majority grants its lease
 	Takeover           Code = "takeover"             // a director is about to serve the VIPs
 	Drained            Code = "drained"              // an operator drained the director
-	NotSynced          Code = "cold"                 // a director has no copy of the IPVS connections yet, so a failover to it would break them
+	NotSynced          Code = "cold"                 // a director has no copy of the owner's IPVS connections yet, so a failover to it would break them
 	Unproven           Code = "unproven"             // the agents have not verified for several minutes that a standby has the IPVS connections
 	ServersUnreachable Code = "servers-unreachable"  // other directors reach real servers that this one cannot
 	Anycast            Code = "anycast"              // this director cannot announce an address of an anycast group
 	SyncPath           Code = "sync-path"            // this director's sync messages do not reach another director, so a failover may break connections
 	SyncID             Code = "sync-id"              // another cluster on the network has the same `sync.id`
 	Foreign            Code = "foreign-services"     // the kernel has services that are not in the table
-	Stranded           Code = "stranded-connections" // a VIP's former owner could not close its local programs' connections on that address
+	Stranded           Code = "stranded-connections" // a VIP's former owner could not close its own programs' connections on that VIP, so those programs wait until TCP gives up
 	Hook               Code = "hook"                 // a hook has failed, is running late, or names a server or service that is not in the table
 	HooksDiffer        Code = "hooks-differ"         // one director is not set up for a program that follows the VIPs, so the program may not start there, or may run twice
 	HookWaits          Code = "hook-waits"           // the new owner delays its `active` hook until the former owner's `standby` hook has finished
@@ -123,7 +123,7 @@ const (
 // Faults of the configuration file, from package agent.
 const (
 	ConfigInvalid   Code = "config-invalid"   // the configuration file has a mistake, or `ipvs-ha reload` has refused the file
-	CheckerCommands Code = "checker-commands" // a restarted checker cannot run the old commands, because you have edited them without a reload
+	CheckerCommands Code = "checker-commands" // you have edited commands in the configuration without a reload, so a restart of the checker stops, or has stopped, hooks or checks from running
 	ConfigChanged   Code = "config-changed"   // the configuration file has edits that wait for `ipvs-ha reload`
 	RestartNeeded   Code = "restart-needed"   // the configuration file has edits that wait for a restart
 )
@@ -151,17 +151,17 @@ const (
 // Faults of a pair, based on its heartbeats.
 const (
 	ServesAlone Code = "serves-alone" // a director of [a pair](../pairs.md) serves without its peer, so there is no standby
-	OldTable    Code = "old-table"    // a director of a pair may lack changes that its peer accepted while it was stopped
+	OldTable    Code = "old-table"    // a director of a pair was stopped, and may lack changes that its peer accepted meanwhile
 	BeaconPath  Code = "beacon-path"  // one of the network paths that carry a pair's heartbeats does not work
 	NoGateway   Code = "no-gateway"   // a director of a pair has [no default gateway](failover.md#without-a-gateway) on a VIP interface, so a failover may take longer
 	VIPIsolated Code = "vip-isolated" // a VIP interface has a carrier, but no longer reaches its network
-	PairKey     Code = "pair-key"     // `cluster.pair` or `cluster.changes_alone` is set on only one director, or cannot take effect
+	PairKey     Code = "pair-key"     // `cluster.pair` or `cluster.changes_alone` is set on only one director, or cannot take effect, for example with more than two nodes
 )
 
 // Faults that status finds when it compares the reports of all members with the table.
 const (
 	TwoOwners         Code = "two-owners"          // more than one director accepts packets for the VIPs, so connections can break
-	VIPUnowned        Code = "vip-unowned"         // a VIP is missing on its owner
+	VIPUnowned        Code = "vip-unowned"         // a VIP is missing from the interface of the director that should serve it
 	GroupPartial      Code = "group-partial"       // no single director serves all addresses of a group
 	Behind            Code = "behind"              // a member lacks the current table
 	NoStandby         Code = "no-standby"          // no other director can take over, and no other fault explains why
@@ -169,10 +169,10 @@ const (
 	PreferAbsent      Code = "prefer-absent"       // a group's `prefer` list names a host that is not a director of the cluster
 	PortUnserved      Code = "port-unserved"       // the connections of a port's clients keep failing, as [measured](clients.md) by the owner
 	NoReplies         Code = "no-replies"          // handshakes on a port complete, but [requests get no reply](clients.md#notes)
-	PortInDoubt       Code = "port-in-doubt"       // only [unknown addresses](clients.md#notes) connect to a port, and none gets through
+	PortInDoubt       Code = "port-in-doubt"       // only [clients that were never served](clients.md#notes) connect to a port, and none gets through
 	NotListening      Code = "not-listening"       // the tracked program on the owner runs, but no longer listens for the VIPs
 	ServedPortClosed  Code = "served-port-closed"  // the owner's firewall drops all new connections to a program's port that has had clients
-	StandbyPortClosed Code = "standby-port-closed" // a standby's firewall closes a port that is open on the owner, and has clients there
+	StandbyPortClosed Code = "standby-port-closed" // a standby's firewall closes a port that clients use on the owner, so a move would lock them out
 
 	VIPNoListener Code = "vip-no-listener" // the tracked program on the owner listens on some other address, but not on a VIP
 	DrainedLong   Code = "drained-long"    // a director has been drained for more than an hour
@@ -211,22 +211,22 @@ const (
 const (
 	CutOff         Code = "cut-off"         // this node cannot reach a majority of the nodes
 	NoMajority     Code = "no-majority"     // [too few voting nodes](../troubleshooting.md#a-lost-majority) can be reached
-	Election       Code = "election"        // the nodes are choosing the active director
+	Election       Code = "election"        // the nodes are still choosing the active director
 	Unreachable    Code = "unreachable"     // a node is not responding
 	NotJoined      Code = "not-joined"      // a node is waiting to join the cluster
 	NoPrimary      Code = "no-primary"      // no director passes the check with `primary: true`, so none serves the VIPs
 	TwoPrimaries   Code = "two-primaries"   // more than one director passes the check with `primary: true`
-	NotEligible    Code = "not-eligible"    // a director has no fault, but is not ready to take over
+	NotEligible    Code = "not-eligible"    // a director is not ready to take over, for a reason that has no code of its own
 	Failback       Code = "failback"        // a preferred director is going to take the VIPs back
 	MoveWaits      Code = "move-waits"      // [a planned move](connections.md#planned-moves) waits, because the next director has not proved that it has the connections
 	MovePaused     Code = "move-paused"     // the VIPs stay on a less healthy owner, because [earlier moves did not help](failover.md#moves-that-do-not-help)
 	Stretched      Code = "stretched"       // the lease is extended after an overload, a fault or a restart, so a failover takes longer
-	StretchLimited Code = "stretch-limited" // a node's release or timers limit how far the lease can be extended under overload
+	StretchLimited Code = "stretch-limited" // a node's version or `cluster.timing` limits how far the lease can be extended under overload
 	Timings        Code = "timings"         // two nodes have different timers
 	TrackDiffers   Code = "track-differs"   // two directors have different tracked checks
-	InitialDiffers Code = "initial-differs" // two directors have different lists in `vip.initial`, which no longer has any effect
+	InitialDiffers Code = "initial-differs" // two directors have different lists in `vip.initial`, which is harmless now that the cluster has a table
 	Unpunctual     Code = "unpunctual"      // a node's timers, disk writes or lease renewals are too slow for the lease of its `cluster.profile`
-	OldRelease     Code = "old-release"     // a member's release does not understand all changes that the cluster has stored
+	OldRelease     Code = "old-release"     // a member's version of ipvs-ha is too old for some changes that the cluster has stored
 	Holding        Code = "holding"         // a director keeps the VIPs without a majority, because of `cluster.on_quorum_loss: hold`
 	OneDirector    Code = "one-director"    // the cluster has only one director, so there is no standby
 	TwoVoters      Code = "two-voters"      // the cluster has only two voting nodes, so it loses its majority if either one fails
@@ -242,9 +242,9 @@ const (
 	NodeError      Code = "node-error"      // a node of an older release reports an error without a code
 
 	DrainedServers Code = "drained-servers" // an operator drained real servers
-	DeadlineWaits  Code = "deadline-waits"  // a drain's deadline or a `delete_delay` is overdue, because the cluster accepts no changes
+	DeadlineWaits  Code = "deadline-waits"  // a drain's deadline or a `delete_delay` has passed, but the server keeps its connections until the cluster accepts changes again
 	Unconfirmed    Code = "unconfirmed"     // a change is waiting for `ipvs-ha confirm`
 	RollbackWaits  Code = "rollback-waits"  // the [automatic rollback](table.md#the-automatic-rollback) of an unconfirmed change is postponed, because it could hurt clients
 
-	DowngradeAtRisk Code = "downgrade-at-risk" // if a real server that is drained or has weight 0 keeps failing its checks, that rules out [a downgrade](../upgrades.md#downgrades)
+	DowngradeAtRisk Code = "downgrade-at-risk" // [a downgrade](../upgrades.md#downgrades) will become impossible if a real server that is drained or has weight 0 keeps failing its checks
 )
