@@ -71,10 +71,11 @@ func (c comparison) witnesses(failing *check) witnesses {
 	return witnesses{needless: true}
 }
 
-// failed reports whether the newest probe has failed, and can help to take the destination out.
+// failed reports whether the newest probe has failed, and can help to take the destination out. An unproven check can
+// do so if it has kept the share 0. Otherwise that destination could never be compared, and would prolong fail_open.
 func (c slot) failed() bool {
 	a := c.current()
-	return a != nil && a.evidence.Failed && !c.withheld()
+	return a != nil && a.evidence.Failed && (!c.withheld() || c.kept == 0)
 }
 
 // slotsFor returns the failing check if v has it too, so that its other checks delay nothing. Otherwise it returns all

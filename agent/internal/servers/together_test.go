@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -204,6 +205,29 @@ func TestAServerThatStaysDeadLeavesWithin6Seconds(t *testing.T) {
 		if took := out[dead].Sub(recovered); len(out) != 1 || took < 0 || took > 6*time.Second {
 			t.Errorf("silent: %t, %v have left, %s after the recovery", f.silent, out, took)
 		}
+	})
+}
+
+// Nothing can prove the edited check of a server that stays dead, if no other server has that check.
+func TestAnUnprovenCheckKeepsNoDeadServer(t *testing.T) {
+	table := func(argument string) string {
+		own := fmt.Sprintf("{address: %s, checks: [own]}", farmServer(2).Addr())
+		return strings.Replace(farmTable(2, "", "", own), "checks: {", "checks: {own: {exec: {run: own, args: ["+argument+"]}}, ", 1)
+	}
+
+	eachSeed(t, 20, func(t *testing.T, draw *rand.Rand) {
+		f := drawFarm(draw)
+		f.latency = time.Millisecond
+		f.start(t, fmt.Sprint(draw.Int()), table("before"))
+		time.Sleep(defaultTimings.settled())
+
+		f.set(true, upTo(3)...)
+		time.Sleep(defaultTimings.settled())
+		f.node.Apply(t, table("after"))
+		time.Sleep(between(draw, 0, 10*time.Second))
+
+		f.set(false, 0)
+		f.after(6*time.Second, "1 0 0")
 	})
 }
 
