@@ -63,9 +63,13 @@ func TestImportNoteOfTunnels(t *testing.T) {
 
 	s.note(`10.9.0.100 is on eth0, the interface of the instance`)
 	s.removeOwnAddress("tunl0")
-	s.onDirectors(s.quote(`tunl0 must stay up.*: (sysctl .*)`))
-
 	s.launch()
+	s.await("a note of the filter", func() error {
+		out, _ := s.nodes[0].ha("status")
+		return unless(strings.Contains(out, "has rp_filter on tunl0"), "%s", out)
+	})
+
+	s.onDirectors(s.quote(`tunl0 must stay up.*: (sysctl .*)`))
 	s.tryMoves()
 }
 

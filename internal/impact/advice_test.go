@@ -94,6 +94,7 @@ func TestServersOnDirectors(t *testing.T) {
 		"SCTP":         {"", translated("sctp", "80", d2, ""), "snat is not possible"},
 		"snat":         {plain, translated("tcp", "80", d2, "snat: auto"), "to keep them, use droute"},
 		"droute":       {"", strings.Replace(plain, "masq", "droute", 1), ""},
+		"no VIP":       {"", strings.Replace(translated("tcp", "80", d2, "vip: false"), "masq", "droute", 1), "add the address to vips"},
 		"another host": {"", translated("tcp", "80", "10.9.0.21", ""), ""},
 		"another key":  {plain, translated("tcp", "80", d2, "scheduler: rr"), ""},
 		"deleted":      {plain, "", ""},

@@ -34,10 +34,31 @@ func IsVIP(t ipvs.Table, a netip.Addr) bool {
 	return found
 }
 
-// OfDirectors warns of the servers with masq that a change puts on directors.
+// balancedTwice is the conflict of a service without a VIP. Only for a VIP does the agent keep a standby's IPVS from choosing
+// a server again for the packets that the owner has sent to it.
+var balancedTwice = Conflict{
+	DirectorServer, "a real server is a director, and the service's address is no VIP, so both directors balance the same packets, and clients can time out",
+	"add the address to vips", false,
+}
+
+// OfDirectors warns of the servers that a change puts on directors, if they have masq or their service has no VIP.
 func OfDirectors(old, next ipvs.Table, isDirector func(netip.Addr) bool) []api.Warning {
+	getsUnchanged := func(d ipvs.Destination) bool { return d.Forward != ipvs.Masq && isDirector(d.Addr.Addr()) }
+	isBalancedTwice := func(s *ipvs.Service, vips []ipvs.VIP) bool {
+		if s == nil || s.Key.FWMark != 0 {
+			return false
+		}
+		_, isVIP := find(vips, s.Key.Addr)
+		return !isVIP && slices.ContainsFunc(s.Destinations, getsUnchanged)
+	}
+
 	var w warnings
+	oldVIPs, nextVIPs := old.AllVIPs(), next.AllVIPs()
 	for have, want := range ipvs.Unshared(old, next) {
+		if isBalancedTwice(want, nextVIPs) && !isBalancedTwice(have, oldVIPs) {
+			w.add(want.Key, balancedTwice.warning())
+		}
+
 		if slices.ContainsFunc(newMasq(have, want), func(d ipvs.Destination) bool { return isDirector(d.Addr.Addr()) }) {
 			if c, ok := OnDirector(want); ok {
 				w.add(want.Key, c.warning())

@@ -195,6 +195,47 @@ func TestExamine(t *testing.T) {
 	}
 }
 
+// A tunnelHost has tunl0 up, perhaps with an address.
+type tunnelHost struct {
+	*fakeHost
+	addresses []host.Address
+}
+
+func (h tunnelHost) Snapshot() (host.Snapshot, error) {
+	s, err := h.fakeHost.Snapshot()
+	s.Links["tunl0"] = host.Link{Name: "tunl0", Index: 4, Kind: "ipip", Up: true}
+	s.Addresses = slices.Concat(s.Addresses, h.addresses)
+	return s, err
+}
+
+func TestFilterOfTheOwnTunnel(t *testing.T) {
+	address := []host.Address{{Prefix: netip.MustParsePrefix("10.6.0.11/32"), Index: 4}}
+	list := needs.Of(table(t, "services: [{service: 'tcp://10.9.0.100:80', destinations: [{address: 10.9.0.11, forward: tunnel}]}]"))
+
+	for name, c := range map[string]struct {
+		settings  string
+		addresses []host.Address
+		drops     bool
+	}{
+		"off":                    {"ipv4/conf/tunl0/rp_filter=0 ipv4/conf/all/rp_filter=0", nil, false},
+		"loose":                  {"ipv4/conf/tunl0/rp_filter=2", nil, true},
+		"loose for all":          {"ipv4/conf/tunl0/rp_filter=0 ipv4/conf/all/rp_filter=2", nil, true},
+		"loose with an address":  {"ipv4/conf/tunl0/rp_filter=2", address, false},
+		"strict with an address": {"ipv4/conf/tunl0/rp_filter=1", address, true},
+	} {
+		e, h := newExaminer(c.settings)
+		e.Host = tunnelHost{h, c.addresses}
+
+		results := e.Examine(list)
+		noted := slices.ContainsFunc(results, func(r needs.Result) bool {
+			return r.State == needs.Noted && strings.HasPrefix(r.Remedy, "run there: sysctl -w net/ipv4/conf/all/rp_filter=0 net/ipv4/conf/tunl0/rp_filter=0;")
+		})
+		if noted != c.drops {
+			t.Errorf("%s: want a note: %t, got %+v", name, c.drops, results)
+		}
+	}
+}
+
 func TestEvictableEntriesAreRoom(t *testing.T) {
 	list := needs.Of(table(t, "services: [{service: 'tcp://10.9.0.100:80', snat: auto, destinations: [10.9.0.21]}]"))
 	for evictable, want := range map[int]string{10: "lacking conntrack-refuses", 20: "lacking conntrack-full", 21: "noted conntrack-full"} {

@@ -2,12 +2,16 @@ package hostneeds
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
 	"github.com/ipvs-ha/ipvs-ha/internal/needs"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 func (l *look) module(n needs.Need) needs.Result {
@@ -51,21 +55,38 @@ func (l *look) tunnel(n needs.Need) needs.Result {
 	if err != nil {
 		return needs.Result{State: needs.Unknown, Object: "tunnel interfaces", Message: err.Error()}
 	}
-	for _, link := range s.Links {
-		if link.Up && slices.Contains(tunnelKinds, link.Kind) {
+
+	lack, remedy, unwrapper := "has no tunnel interface that is up", "modprobe ipip && ip link set tunl0 up", "tunl0"
+	if server.Addr.Is6() {
+		remedy, unwrapper = "modprobe ip6_tunnel && ip link set ip6tnl0 up", "ip6tnl0"
+	}
+	steps := []string{remedy}
+	for _, name := range slices.Sorted(maps.Keys(s.Links)) {
+		switch link := s.Links[name]; {
+		case !link.Up || !slices.Contains(tunnelKinds, link.Kind):
+		case n.Family == ipvs.IPv6 || !l.filtersClients(s, link):
 			return met
+		case steps != nil:
+			lack, steps, unwrapper = "has rp_filter on "+name, nil, name
 		}
 	}
 
-	remedy := "modprobe ipip && ip link set tunl0 up"
-	if server.Addr.Is6() {
-		remedy = "modprobe ip6_tunnel && ip link set ip6tnl0 up"
+	if n.Family != ipvs.IPv6 {
+		steps = append(steps, "sysctl -w net/ipv4/conf/all/rp_filter=0 net/ipv4/conf/"+unwrapper+"/rp_filter=0")
 	}
 	return needs.Result{
 		State: needs.Noted, Code: fault.NoHelper, Service: server.Service, Object: server.Service.String(),
-		Message: "this director is a server with tunnel, but has no tunnel interface that is up, so it drops the clients that another owner sends to it",
-		Remedy:  "run there: " + remedy + "; see docs/reference/forwarding.md#tunnels",
+		Message: "this director is a server with tunnel, but " + lack + ", so it drops the clients that another owner sends to it",
+		Remedy:  "run there: " + strings.Join(steps, " && ") + "; see docs/reference/forwarding.md#tunnels",
 	}
+}
+
+// filtersClients reports whether rp_filter drops the packets that a tunnel has unwrapped. Even the loose mode does so on
+// an interface without an IPv4 address, and the agent keeps the VIP on lo.
+func (l *look) filtersClients(s host.Snapshot, link host.Link) bool {
+	hasAddress := slices.ContainsFunc(s.Addresses, func(a host.Address) bool { return a.Index == link.Index && a.Prefix.Addr().Is4() })
+	mode := l.rpFilter(link)
+	return mode == "1" || mode == "2" && !hasAddress
 }
 
 // Shares of the conntrack table, in percent.

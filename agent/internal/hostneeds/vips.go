@@ -74,11 +74,16 @@ var remoteClient = netip.MustParseAddr("203.0.113.201")
 // maxTried is the number of VIPs of one interface for which the kernel is asked about remoteClient.
 const maxTried = 64
 
+// rpFilter returns the mode that the kernel uses for an interface: 0 is off, 1 strict and 2 loose.
+func (l *look) rpFilter(link host.Link) string {
+	return max(l.sysctl("net/ipv4/conf/"+link.Name+"/rp_filter"), l.sysctl("net/ipv4/conf/all/rp_filter"))
+}
+
 // reversePath looks whether rp_filter drops the packets of remote clients. That is a note, because a VIP may have only
 // clients in its own subnet.
 func (l *look) reversePath(n needs.Need) needs.Result {
 	link := l.vipLink(n.Name)
-	strict := max(l.sysctl("net/ipv4/conf/"+link.Name+"/rp_filter"), l.sysctl("net/ipv4/conf/all/rp_filter")) == "1"
+	strict := l.rpFilter(link) == "1"
 	if link.Name == "" || link.NoARP || !strict { // without ARP, the packets arrive on another interface
 		return met
 	}
