@@ -12,7 +12,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
-	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
 )
 
 // voteTime is how long a drain waits for the leader to move a vote. A leader of an older release moves none.
@@ -62,8 +61,8 @@ func (c census) warning(last string) string {
 		return fmt.Sprintf("both directors are drained, so one of them keeps the VIPs; before you stop %s, run: ipvs-ha undrain %s", last, others[0])
 	}
 
-	text := fmt.Sprintf("if you stopped the drained %s, the cluster would lose the majority, and nobody would have the VIPs: %d of %d votes would remain",
-		shorten.Sentence(c.drained, len(c.drained), shorten.Of), c.left(), c.voters)
+	text := fmt.Sprintf("if you stopped the drained directors (%s), the cluster would lose the majority, and nobody would have the VIPs: %d of %d votes would remain",
+		strings.Join(c.drained, ", "), c.left(), c.voters)
 	if len(c.silent) > 0 {
 		return text + fmt.Sprintf("; first start %s, or keep %d of the drained running", strings.Join(c.silent, ", "), c.needed-c.left())
 	}

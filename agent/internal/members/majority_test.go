@@ -56,9 +56,9 @@ func TestDrainWarnsOfTheMajority(t *testing.T) {
 		"a voter has returned": {seats: "vvr", drains: "d2"},
 		"non-voters":           {seats: "vvvvvnnn", drains: "d2 d6 d7 d8"},
 		"a vote moves":         {seats: "vvvvvnn", moved: "vnvvvvn", drains: "d2 d3 d4", took: moveTime},
-		"no vote moves":        {seats: "vvvvvnn", drains: "d2 d3 d4", warning: "d2 and d3 and d4, the cluster would lose the majority", took: voteTime},
+		"no vote moves":        {seats: "vvvvvnn", drains: "d2 d3 d4", warning: "(d2, d3, d4), the cluster would lose the majority", took: voteTime},
 		"the spare is drained": {seats: "vvvvvn", drains: "d6 d2 d3 d4", warning: "2 of 5 votes would remain; keep 1 of the drained running"},
-		"two of three":         {seats: "vvv", drains: "d2 d3", warning: "if you stopped the drained d2 and d3, the cluster would lose the majority"},
+		"two of three":         {seats: "vvv", drains: "d2 d3", warning: "if you stopped the drained directors (d2, d3), the cluster would lose the majority"},
 		"two voters":           {seats: "vv", drains: "d2", warning: "d2, the cluster would lose the majority"},
 		"a voter is down":      {seats: "vvx", hold: true, drains: "d2", warning: "first start d3"},
 	} {
