@@ -59,7 +59,7 @@ func TestDrainWarnsOfTheMajority(t *testing.T) {
 		"no vote moves":        {seats: "vvvvvnn", drains: "d2 d3 d4", warning: "(d2, d3, d4), the cluster would lose the majority", took: voteTime},
 		"the spare is drained": {seats: "vvvvvn", drains: "d6 d2 d3 d4", warning: "2 of 5 votes would remain; keep 1 of the drained running"},
 		"two of three":         {seats: "vvv", drains: "d2 d3", warning: "if you stopped the drained directors (d2, d3), the cluster would lose the majority"},
-		"two voters":           {seats: "vv", drains: "d2", warning: "d2, the cluster would lose the majority"},
+		"two voters":           {seats: "vv", drains: "d2", warning: "(d2), the cluster would lose the majority"},
 		"a voter is down":      {seats: "vvx", hold: true, drains: "d2", warning: "first start d3"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
