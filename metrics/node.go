@@ -73,7 +73,7 @@ func ofNode() []metric {
 
 // stretched returns the series of one cause of a stretched lease.
 func stretched(cause lease.Cause) metric {
-	return series(gauge, "lease_stretched_seconds", "Length of this node's lease while it is extended for this cause, otherwise 0. The causes are slow-voters, slow-leader, no-leader, failover, and inherited (from the former owner).", func(s *Sample) float64 {
+	return series(gauge, "lease_stretched_seconds", "Length of this node's lease while it is extended for this cause, otherwise 0. The causes are slow-voters (other nodes answered late), slow-leader (this agent ran late), no-leader (it lost raft's leadership), failover, and inherited (from the former owner).", func(s *Sample) float64 {
 		if s.Cluster.Stretch.Cause != cause {
 			return 0
 		}
@@ -90,10 +90,10 @@ func ofDirector() []metric {
 		series(gauge, "serving_alone", "1 if this director of a pair serves without its peer.", func(s *Sample) bool { return s.Cluster.Pair.Alone }),
 		series(gauge, "peer_heard", "1 if this director of a pair hears its peer's heartbeats on at least one network path.", func(s *Sample) bool { return s.Cluster.Pair.HearsPeer }),
 		series(gauge, "eligible", "1 if this director is eligible to be the active one, or is ineligible only because its database is a replica.", func(s *Sample) bool { return s.Status.Fit() }),
-		series(gauge, "primary", "1 if this director runs the database primary that the VIPs follow.", func(s *Sample) bool { return s.Status.Primary == api.PrimaryYes }),
+		series(gauge, "primary", "1 if this director runs the database primary that the group named default follows.", func(s *Sample) bool { return s.Status.Primary == api.PrimaryYes }),
 		series(gauge, "second_copies", "Number of programs that should run only on the owner of their VIPs, but are running on this standby.", (*Sample).secondCopies),
 		series(gauge, "drained", "1 if this director is drained, by ipvs-ha drain or ipvs-ha turn.", func(s *Sample) bool { return s.Status.Drained }),
-		series(gauge, "connections_synced", "1 if this director's kernel has received copies of the active director's IPVS connections.", func(s *Sample) bool { return s.Director.Synced }),
+		series(gauge, "connections_synced", "1 if this director's kernel has received copies of the active director's IPVS connections, whether verified or not.", func(s *Sample) bool { return s.Director.Synced }),
 		series(gauge, "connections", "Number of entries in the kernel's IPVS connection table, including those for persistence.", func(s *Sample) int { return s.connections().Entries }),
 		series(gauge, "connections_proven", "1 if this director is active, or if the agents have recently verified that it has copies of all connections of the active director.", func(s *Sample) bool { return s.connections().Known }),
 		repaired("missing", func(r api.Repaired) uint64 { return r.Missing }),
@@ -131,7 +131,7 @@ func ofDirector() []metric {
 
 // repaired returns the series of the entries that were repaired for a reason.
 func repaired(reason string, count func(api.Repaired) uint64) metric {
-	return series(counter, "connections_repaired_total", "Copies of connections that the agent repaired on this standby, by reason: missing, elsewhere (wrong real server), expiring or stale (already ended).",
+	return series(counter, "connections_repaired_total", "Copies of connections that the agent repaired on this standby, by reason: missing, elsewhere (wrong real server), expiring (about to time out only here), or stale (already ended on the owner).",
 		func(s *Sample) uint64 { return count(s.connections().Repaired) }, "reason", reason)
 }
 

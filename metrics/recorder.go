@@ -32,10 +32,10 @@ func NewRecorder() *Recorder {
 		return prometheus.NewHistogram(prometheus.HistogramOpts{Name: "ipvs_ha_" + name, Help: help, Buckets: buckets})
 	}
 	return &Recorder{
-		roles:    counts("role_changes_total", "Number of times this director has become active or returned to standby.", "to", "active", "standby"),
+		roles:    counts("role_changes_total", "Number of times this director has changed its role to active or to standby.", "to", "active", "standby"),
 		writes:   counts("writes_total", "Changes to the table that were requested on this node, by result: committed, refused (nothing was changed) or unknown (the change may have been made).", "result", "committed", "refused", "unknown"),
 		posts:    counts("notifications_total", "Attempts to post an event to a webhook, by result: delivered, failed (the agent will try again) or refused (the agent drops the event).", "result", string(Delivered), string(Refused), string(Failed)),
-		takeover: times("takeover_seconds", "Histogram of the time that this director took to become active and add the VIPs, from the end of the former owner's lease or the start of the election."),
+		takeover: times("takeover_seconds", "Histogram of the time that this director took to become active and add the VIPs, from the end of the former owner's lease or the start of the election, whichever came first."),
 		grant:    times("lease_grant_seconds", "Histogram of the time that a majority of the voting nodes took to grant or renew this node's lease."),
 		disk:     times("disk_write_seconds", "Histogram of the time that a write to the data directory took."),
 		change:   times("write_seconds", "Histogram of the time that this node took to answer a successful request to change the table."),

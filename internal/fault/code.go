@@ -21,11 +21,11 @@ const (
 
 	NoPromptSync Code = "no-prompt-sync" // the agent cannot speed up connection sync, so new connections reach the standbys later
 	Reader       Code = "reader"         // the agent cannot use [its BPF program](connections.md#readers) to read the kernel's IPVS connections
-	Guessed      Code = "guessed"        // a standby had to guess the service or forwarding method of some connections, so a failover may break them
+	Guessed      Code = "guessed"        // a standby's copies of some connections may have the wrong service or forwarding method, so a failover may break those connections
 	Unlike       Code = "unlike"         // a standby's copies of some connections differ from the originals, so a failover may break those connections
 
 	OutdatedTemplates Code = "outdated-templates" // a failover would send some persistent clients back to a real server that they have left
-	Unrenewed         Code = "unrenewed"          // a director cannot renew the kernel's persistence records, so a move may send a persistent client to another server
+	Unrenewed         Code = "unrenewed"          // after a move, persistence may end while a client is still connected, so its next connection may go to another real server
 )
 
 // What a director lacks of the table's needs; see package needs.
@@ -80,7 +80,7 @@ const (
 	ProgramUnknown Code = "program-unknown" // a standby cannot determine the state of a program that follows the VIPs
 	NoChecker      Code = "no-checker"      // commands such as hooks cannot run, because the checker is stopped
 	SecondCopy     Code = "second-copy"     // a program that should run only on the owner of the VIPs is running on a standby
-	IdleUnit       Code = "idle-unit"       // a standby counts as ready, although the unit that follows the VIPs is failed, masked or missing there
+	IdleUnit       Code = "idle-unit"       // the systemd unit of a program that follows the VIPs is failed, masked or missing on a standby, which still counts as ready
 	UnitGroups     Code = "unit-groups"     // a tracked systemd unit only groups other units, so its check can pass while your program is dead
 	UnitInDoubt    Code = "unit-in-doubt"   // the state of a tracked systemd unit may not show whether its program runs
 )
@@ -101,8 +101,8 @@ const (
 	SyncID             Code = "sync-id"              // another cluster on the network has the same `sync.id`
 	Foreign            Code = "foreign-services"     // the kernel has services that are not in the table
 	Stranded           Code = "stranded-connections" // a VIP's former owner could not close its own programs' connections on that VIP, so those programs wait until TCP gives up
-	Hook               Code = "hook"                 // a hook has failed, is running late, or names a server or service that is not in the table
-	HooksDiffer        Code = "hooks-differ"         // one director is not set up for a program that follows the VIPs, so the program may not start there, or may run twice
+	Hook               Code = "hook"                 // a hook has failed, waits too long behind other hooks, or names a server or service that is not in the table
+	HooksDiffer        Code = "hooks-differ"         // one director lacks the `active` hook or `hooks.wait_for_standby`, so a program that follows the VIPs may not start there, or may run twice
 	HookWaits          Code = "hook-waits"           // the new owner delays its `active` hook until the former owner's `standby` hook has finished
 	Starting           Code = "program-starting"     // the program that follows the VIPs is still starting on the new owner
 	Notify             Code = "notify"               // this node cannot deliver its events to a mail server or a webhook
@@ -123,7 +123,7 @@ const (
 // Faults of the configuration file, from package agent.
 const (
 	ConfigInvalid   Code = "config-invalid"   // the configuration file has a mistake, or `ipvs-ha reload` has refused the file
-	CheckerCommands Code = "checker-commands" // you have edited commands in the configuration without a reload, so a restart of the checker stops, or has stopped, hooks or checks from running
+	CheckerCommands Code = "checker-commands" // you have edited the configuration's hooks or checks without a reload, and a restarted checker cannot run the old ones
 	ConfigChanged   Code = "config-changed"   // the configuration file has edits that wait for `ipvs-ha reload`
 	RestartNeeded   Code = "restart-needed"   // the configuration file has edits that wait for a restart
 )
@@ -169,7 +169,7 @@ const (
 	PreferAbsent      Code = "prefer-absent"       // a group's `prefer` list names a host that is not a director of the cluster
 	PortUnserved      Code = "port-unserved"       // the connections of a port's clients keep failing, as [measured](clients.md) by the owner
 	NoReplies         Code = "no-replies"          // handshakes on a port complete, but [requests get no reply](clients.md#notes)
-	PortInDoubt       Code = "port-in-doubt"       // only [clients that were never served](clients.md#notes) connect to a port, and none gets through
+	PortInDoubt       Code = "port-in-doubt"       // no connection to a port succeeds, but [that may be harmless](clients.md#notes), because none comes from an address that was served before
 	NotListening      Code = "not-listening"       // the tracked program on the owner runs, but no longer listens for the VIPs
 	ServedPortClosed  Code = "served-port-closed"  // the owner's firewall drops all new connections to a program's port that has had clients
 	StandbyPortClosed Code = "standby-port-closed" // a standby's firewall closes a port that clients use on the owner, so a move would lock them out
@@ -196,7 +196,7 @@ const (
 // Real server and health check faults, from package agent.
 const (
 	NoHealthyServer   Code = "no-healthy-server"   // none of a service's servers passes its checks
-	FewHealthyServers Code = "few-healthy-servers" // a service has so few healthy real servers that it is below its quorum, or uses the failed servers too
+	FewHealthyServers Code = "few-healthy-servers" // too few of a service's real servers are healthy: it is below its quorum, or its failed servers get connections too
 	ServersDown       Code = "servers-down"        // some real servers fail their health checks, but their services still have other servers
 	CheckIgnored      Code = "check-ignored"       // no server has passed a health check since you changed that check, so its failures are ignored
 	NoCheckResult     Code = "no-check-result"     // a problem on this director keeps some health checks from giving a result
@@ -218,7 +218,7 @@ const (
 	TwoPrimaries   Code = "two-primaries"   // more than one director passes the check with `primary: true`
 	NotEligible    Code = "not-eligible"    // a director is not ready to take over, for a reason that has no code of its own
 	Failback       Code = "failback"        // a preferred director is going to take the VIPs back
-	MoveWaits      Code = "move-waits"      // [a planned move](connections.md#planned-moves) waits, because the next director has not proved that it has the connections
+	MoveWaits      Code = "move-waits"      // [a planned move](connections.md#planned-moves) waits until the agents have verified that the next owner has the IPVS connections
 	MovePaused     Code = "move-paused"     // the VIPs stay on a less healthy owner, because [earlier moves did not help](failover.md#moves-that-do-not-help)
 	Stretched      Code = "stretched"       // the lease is extended after an overload, a fault or a restart, so a failover takes longer
 	StretchLimited Code = "stretch-limited" // a node's version or `cluster.timing` limits how far the lease can be extended under overload
