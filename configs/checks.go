@@ -158,7 +158,7 @@ func execKeys(c *ipvs.ExecCheck) []key {
 	return []key{
 		{name: "run", read: text(&c.Run, nil), secrecy: Public, meaning: "The command, as a name from the configuration's `checks.commands`. This key is required."},
 		{name: "args", read: texts(&c.Args), secrecy: Secret, meaning: "Up to 16 arguments that are appended to the command. Each can have up to 256 bytes."},
-		{name: "absolute_weight", read: boolean(&c.AbsoluteWeight), secrecy: Public, meaning: "With `true`, the command can print `weight=N`, up to 65535, which replaces the server's weight in the table. Default: false, so the command can only scale the table's weight, as with `weight=50%`."},
+		{name: "absolute_weight", read: boolean(&c.AbsoluteWeight), secrecy: Public, meaning: "With `true`, the command can print `weight=N`, up to 65535, and IPVS then uses N instead of the table's weight. Default: false, so the command can only scale the table's weight, as with `weight=50%`."},
 	}
 }
 
@@ -180,11 +180,11 @@ func checkNames(to *ipvs.CheckNames) reader {
 func healthKeys(h *ipvs.Health) []key {
 	return []key{
 		{name: "health", meaning: "What the results of the checks mean for the service."},
-		{name: "health.quorum", read: number(&h.Quorum, 1, math.MaxInt32), secrecy: Public, meaning: "The service is up while the weights of its healthy real servers add up to at least this number. Below it, the service uses its backup servers, and `status` reports a fault. Default: 1."},
-		{name: "health.hysteresis", read: number(&h.Hysteresis, 0, math.MaxInt32), secrecy: Public, meaning: "A margin against flapping. The service goes down when the weight of its healthy servers falls below `quorum` minus the margin, and comes up at `quorum` plus the margin. Default: 0."},
-		{name: "health.fail_open", read: switched(unmarshal(&h.FailOpen), "never", ""), secrecy: Public, meaning: "If the healthy servers have at most this percentage of the service's total weight, and no backup server is healthy, the failed servers get connections too. With `never`, failed servers never get connections. Default: 0%, which applies when all have failed."},
+		{name: "health.quorum", read: number(&h.Quorum, 1, math.MaxInt32), secrecy: Public, meaning: "If the weights of the healthy real servers add up to less than this number, `status` reports a fault, and healthy backup servers replace the other servers. Without a healthy backup server, the other servers stay in use. Default: 1."},
+		{name: "health.hysteresis", read: number(&h.Hysteresis, 0, math.MaxInt32), secrecy: Public, meaning: "A margin against flapping. The service loses its quorum when the weight of its healthy servers falls below `quorum` minus the margin, and regains it at `quorum` plus the margin. Default: 0."},
+		{name: "health.fail_open", read: switched(unmarshal(&h.FailOpen), "never", ""), secrecy: Public, meaning: "If the healthy servers have at most this percentage of the service's total weight, and no backup server is healthy, the failed servers get connections too. With `never`, failed servers never get connections. Default: 0%, so failed servers get connections only when all have failed."},
 		{name: "health.slow_start", read: orOff(unmarshal(&h.SlowStart), "30s"), secrecy: Public, meaning: "How long a new, recovered or undrained server takes to grow to its full weight, up to 1h. The service needs health checks, and the scheduler sed, wlc or wrr. With this key, `ipvsadm` shows ten times the table's weights. Default: 0."},
-		{name: "health.when_down", read: unmarshal(&h.WhenDown), secrecy: Public, meaning: "What happens to a server that fails its checks. `drain` gives it weight 0 in the kernel, so its open connections continue. `remove` deletes the server from the kernel until it recovers. `auto` normally means `drain`, but means `remove` in UDP and fwmark services, with the scheduler dh, and in persistent services under `persistent_clients: stay`. Default: auto."},
-		{name: "health.remove_after", read: orOff(unmarshal(&h.RemoveAfter), "30s"), secrecy: Public, meaning: "How long a server that fails its checks keeps its open connections at weight 0, up to 24h. It is then removed until it recovers, so its clients get a reset instead of hanging. Default: 0, which sets no limit."},
+		{name: "health.when_down", read: unmarshal(&h.WhenDown), secrecy: Public, meaning: "What happens to a server that fails its checks. `drain` gives it weight 0 in the kernel, so its open connections continue. `remove` deletes the server from the kernel until it recovers. `auto` means `remove` if the service has UDP, a firewall mark or the scheduler dh, and also if it has persistence while the table has `persistent_clients: stay`. Otherwise `auto` means `drain`. Default: auto."},
+		{name: "health.remove_after", read: orOff(unmarshal(&h.RemoveAfter), "30s"), secrecy: Public, meaning: "How long a server that fails its checks keeps its open connections at weight 0, up to 24h. The server then leaves the kernel until it recovers, so its clients get a reset instead of hanging. Default: 0, which sets no limit."},
 	}
 }

@@ -100,8 +100,8 @@ func TestManualHasLimits(t *testing.T) {
 		{"keys and values in a configuration file, or outside `services` in a table file", maxSettingValues, ""},
 		{"entries of one list or mapping in a file", maxElements, ""},
 		{"size of a configuration file", maxFile >> 20, " MiB"},
-		{"encoded size of the changes that one request makes, unless it replaces the whole table", fsm.MaxCommandSize >> 10, " KiB"},
-		{"size of any other API request", api.MaxRequest >> 20, " MiB"},
+		{"size of one change, unless it replaces the whole table", fsm.MaxCommandSize >> 10, " KiB"},
+		{"size of an API request that does not contain a whole table", api.MaxRequest >> 20, " MiB"},
 	} {
 		number := strconv.Itoa(l.limit)
 		for i := len(number) - 3; i > 0; i -= 3 {

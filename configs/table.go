@@ -237,6 +237,6 @@ func destinationKeys(d *ipvs.Destination, service *ipvs.ServiceKey) []key {
 		{name: "tunnel.port", read: number(&d.Tunnel.Port, 1, 65535), secrecy: Public, meaning: "The UDP port on which the server receives the packets of a `gue` tunnel."},
 		{name: "tunnel.checksum", read: unmarshal(&d.Tunnel.Checksum), secrecy: Public, meaning: "The checksum of tunnel packets. `nocsum` adds none, `csum` adds one to `gue` or `gre` packets, and `remcsum` uses remote checksum offload with `gue`. Default: nocsum."},
 		{name: "checks", read: checkNames(&d.Checks), secrecy: Public, meaning: "The health checks for this server, which replace the checks of its service. With `[]`, the server is not checked."},
-		{name: "backup", read: boolean(&d.Backup), secrecy: Public, meaning: "With `true`, this is a backup server. It gets connections only while the service is below its quorum, or while no other server is healthy. Default: false."},
+		{name: "backup", read: boolean(&d.Backup), secrecy: Public, meaning: "With `true`, this is a backup server. Backup servers get connections only while the service is below its quorum, or while none of its ordinary servers is healthy. Default: false."},
 	}
 }
