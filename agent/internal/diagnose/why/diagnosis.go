@@ -23,6 +23,8 @@ const (
 	seeStatus = "run ipvs-ha status, and repair what it reports"
 	noneFound = "whether the client's packets arrive: no connection was found, but not all could be listed"
 	unheard   = "the client's packets do not arrive, or its connections were idle for too long"
+
+	onlyClosed = "%s, but the client has only closed connections to it (%s), and its new ones do not go there"
 )
 
 // A diagnosis holds what a director knows about a client and a service. Its methods do no I/O.
@@ -225,7 +227,7 @@ func (d diagnosis) judgeAddress(f *findings) {
 // judgeFlows examines the connections in the kernel. It reports whether persistence has assigned the client's next
 // connection to a server.
 func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
-	var working []string
+	var working, unanswered []string
 	stay := d.table.PersistentClients().StayIn(s)
 	for _, one := range d.flows {
 		var destination ipvs.Destination
@@ -235,6 +237,12 @@ func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
 		}
 		entry, inKernel := d.entry(destination.Addr)
 		health := d.healthOf(destination.Addr)
+
+		// Closed connections prove nothing about now, unless the client's next one may go to the same server.
+		kept := assigned && slices.ContainsFunc(d.flows, func(t flow) bool { return t.Template() && t.with(destination) })
+		past := one.closed() && entry.Weight == 0 && !kept
+		drainedAndBroken := health.State == api.ServerDrained && (health.Failing || health.Phase == ipvs.PhaseOut)
+
 		switch {
 		case one.Template() && stay && inKernel && entry.Weight == 0:
 			assigned = !d.sysctls.leavesZero || assigned
@@ -248,12 +256,18 @@ func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
 		case one.Template():
 			assigned = true
 			f.fact("persistence keeps the client on %s for %s more", one.Server, api.Age(int64(one.Expires)))
+		case past && i < 0:
+			f.fact(onlyClosed, one.Server.String()+" is not in the table", one.counts())
+		case past && drainedAndBroken:
+			f.fact(onlyClosed, drainedText(health), one.counts())
+		case past && health.State == api.ServerDown:
+			f.fact(onlyClosed, d.down(health), one.counts())
 		case i < 0:
 			d.judgeDeleted(f, one)
-		case health.State == api.ServerDrained && (health.Failing || health.Phase == ipvs.PhaseOut):
-			d.judgeDrained(f, s, health)
+		case drainedAndBroken:
+			d.judgeDrained(f, s, one, health)
 		case health.State == api.ServerDown:
-			message, remedy := d.down(health)+", and the client has connections to it", "repair the server; new connections go to others"
+			message, remedy := d.down(health)+", and the client has connections to it ("+one.counts()+")", "repair the server; new connections go to others"
 			if !slices.ContainsFunc(d.servers, d.works) {
 				message, remedy = "no server is healthy: "+message, d.repair()
 			}
@@ -274,6 +288,9 @@ func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
 				fmt.Sprintf("check whether the server works: ipvs-ha check tcp %s", one.Server))
 		default:
 			working = append(working, one.String())
+			if n := one.states["SYN_RECV"]; n > 0 {
+				unanswered = append(unanswered, fmt.Sprintf("%s (%d SYN_RECV)", one.Server, n))
+			}
 			if !health.Deadline.IsZero() {
 				f.fact("%s; the client's connections to it end in %s", drainedText(health), d.timeUntil(health.Deadline))
 			}
@@ -281,6 +298,11 @@ func (d diagnosis) judgeFlows(f *findings, s *ipvs.Service) (assigned bool) {
 	}
 	if len(working) > 0 {
 		f.fact("the client has connections to %s", shorten.SomeOf(working))
+	}
+
+	// One look cannot tell a lost handshake from one that is under way, so this is no cause.
+	if len(unanswered) > 0 {
+		f.unexamined("why connections to %s got no answer so far; they may just be opening, but if they stay, run on %s: ipvs-ha doctor", shorten.SomeOf(unanswered), d.node)
 	}
 	return assigned
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // judgeDrained explains connections to a drained server that fails its checks, or has left the kernel.
-func (d diagnosis) judgeDrained(f *findings, s *ipvs.Service, h api.ServerHealth) {
+func (d diagnosis) judgeDrained(f *findings, s *ipvs.Service, one flow, h api.ServerHealth) {
 	if h.Phase == ipvs.PhaseOut {
 		remedy := "have the client reconnect"
 		if !d.sysctls.endsDeleted {
@@ -21,7 +21,8 @@ func (d diagnosis) judgeDrained(f *findings, s *ipvs.Service, h api.ServerHealth
 	if s.RemovesDead() {
 		f.fact("this service normally moves the clients of a drained server after it has failed for %s", ipvs.DeadAfter)
 	}
-	f.cause(api.CauseDown, fmt.Sprintf("%s and fails its checks (%s), and the client has connections to it", drainedText(h), h.Cause()), d.endNow(h)+d.endLater(f, s, h))
+	f.cause(api.CauseDown, fmt.Sprintf("%s and fails its checks (%s), and the client has connections to it (%s)", drainedText(h), h.Cause(), one.counts()),
+		d.endNow(h)+d.endLater(f, s, h))
 }
 
 // endLater says when the clients of a failed server with weight 0 will be told, or returns a remedy for that.

@@ -20,17 +20,31 @@ type flow struct {
 // all reports whether all connections are in one state.
 func (f flow) all(state string) bool { return len(f.states) == 1 && f.states[state] > 0 }
 
+// closed reports whether all connections have ended in order. With droute and tunnels the director sees only the
+// client's FIN, so they end in FIN_WAIT. CLOSE is left out, because a reset may be a failure of the last seconds.
+func (f flow) closed() bool {
+	for state := range f.states {
+		if state != "TIME_WAIT" && state != "FIN_WAIT" {
+			return false
+		}
+	}
+	return true
+}
+
 // with reports whether the real server is d. A destination without a port gets the packets to all ports.
 func (f flow) with(d ipvs.Destination) bool {
 	return d.Addr == f.Server || d.Addr == netip.AddrPortFrom(f.Server.Addr(), 0)
 }
 
-func (f flow) String() string {
+func (f flow) String() string { return fmt.Sprintf("%s (%s)", f.Server, f.counts()) }
+
+// counts says how many connections are in each state.
+func (f flow) counts() string {
 	var states []string
 	for _, state := range slices.Sorted(maps.Keys(f.states)) {
 		states = append(states, fmt.Sprintf("%d %s", f.states[state], state))
 	}
-	return fmt.Sprintf("%s (%s)", f.Server, strings.Join(states, ", "))
+	return strings.Join(states, ", ")
 }
 
 // maxFlows bounds the flows of one client.
