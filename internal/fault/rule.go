@@ -160,7 +160,7 @@ var rules = map[Code]Rule{
 	VIPAnswers:       {Severity: Attention, Hinders: true, Scope: OfVIPs, AlertAfter: brief, Group: VIP},
 	VIPCopied:        {Severity: Attention, Scope: OfVIPs, AlertAfter: brief, Group: VIP, Remedy: "remove it there, and stop the program that added it, such as keepalived; " + cloudHelpers},
 	VIPReclaimed:     {Severity: Note, Scope: OfVIPs, Group: VIP, Remedy: cloudHelpers},
-	VIPWaits:         {Severity: Attention, Scope: OfVIPs, Shared: true, Remedy: "stop that program, or remove the address there; the VIP then starts by itself. If it is keepalived, stop its standby first"},
+	VIPWaits:         {Severity: Attention, Scope: OfVIPs, Shared: true, Remedy: `if it is keepalived, follow "Take over on the same hosts" in docs/migration.md, because a stopping keepalived deletes its IPVS services. Otherwise remove the address there; the VIP then starts by itself`},
 	InitialWaits:     {Severity: Attention, Shared: true},
 	VIPContested:     {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}}, // a move would not help, so it has no class
 	VIPRelay:         {Severity: Note, Scope: OfVIPs},

@@ -5,6 +5,7 @@ import (
 	"go/parser"
 	"go/token"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 )
@@ -120,5 +121,15 @@ func TestHeadStart(t *testing.T) {
 		if got := tt.fault.HeadStart(); got != tt.want {
 			t.Errorf("%s: %v, want %v", tt.fault.Code, got, tt.want)
 		}
+	}
+}
+
+// An operator who simply stops keepalived resets the connections of its services.
+func TestRemedyOfAWaitingVIPWarns(t *testing.T) {
+	remedy := VIPWaits.Rule().Remedy
+	warns := strings.Contains(remedy, "keepalived deletes its IPVS services")
+	guides := strings.Contains(remedy, `"Take over on the same hosts" in docs/migration.md`)
+	if !warns || !guides || strings.Contains(remedy, "stop ") {
+		t.Errorf("the remedy invites a plain stop: %s", remedy)
 	}
 }

@@ -108,5 +108,5 @@ func (g *Gate) Handicaps() []cluster.Handicap {
 		return nil
 	}
 	waiting := slot.Of(slices.Collect(maps.Keys(g.holders.sole(g.state)))...)
-	return []cluster.Handicap{{Why: "the VIPs wait for another program", Remedy: "stop that program", Pins: true, Spares: ^waiting}}
+	return []cluster.Handicap{{Why: "the VIPs wait for another program", Remedy: "follow the remedy for the VIP that waits", Pins: true, Spares: ^waiting}}
 }
