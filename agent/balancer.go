@@ -126,7 +126,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		return nil, errors.Join(err, k.close())
 	}
 	if network := ingress.NetworkOf(b.path); network != nil {
-		b.newVIPs = newvips.New(newvips.Config{Node: node, Role: current, Host: network, Kernel: counter, DataDir: cfg.DataDir, Logger: log.With("part", "vip")})
+		b.newVIPs = newvips.New(newvips.Config{Node: node, Role: current, Host: network, Kernel: counter, Scan: b.loop.Now, DataDir: cfg.DataDir, Logger: log.With("part", "vip")})
 	}
 	names := func() []string { return hooks.PublicNames(settings.Get(), node.State()) }
 	b.tracker = track.New(track.Config{

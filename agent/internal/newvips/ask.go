@@ -28,6 +28,10 @@ const (
 
 // Run asks about the VIPs that have not started, until ctx ends. Without such VIPs it is idle. It returns nil.
 func (g *Gate) Run(ctx context.Context) error {
+	var scans sync.WaitGroup
+	defer scans.Wait()
+	scans.Go(func() { g.restoreServices(ctx) })
+
 	var saved uint64
 	var again <-chan time.Time
 	for pause := firstPause; ; pause = min(2*pause, lastPause) {
@@ -88,6 +92,7 @@ func (g *Gate) round(ctx context.Context) (more bool) {
 	}
 	if slices.ContainsFunc(start, func(a netip.Addr) bool { return len(waited[a]) > 0 }) {
 		g.tookOver.Store(int64(boottime.Now()))
+		g.rescan.Send()
 	}
 	g.publish(start, before, after)
 	return len(start) < len(pending)

@@ -56,7 +56,8 @@ type Config struct {
 	Node    Node
 	Role    role.Reader
 	Host    Host
-	Kernel  Kernel // nil = it has no connections
+	Kernel  Kernel                      // nil = it has no connections
+	Scan    func(context.Context) error // repairs the kernel's services, and waits for that
 	DataDir string
 	Logger  *slog.Logger
 }
@@ -65,6 +66,7 @@ type Config struct {
 type Gate struct {
 	c       Config
 	wake    notify.Ping
+	rescan  notify.Ping
 	changed notify.Change
 	courses [slot.Count]course
 	search  search
@@ -86,7 +88,7 @@ type Gate struct {
 // New returns a Gate. Call it before the Host has got any VIPs.
 func New(c Config) *Gate {
 	mark, known := readMark(c.DataDir)
-	g := &Gate{c: c, wake: notify.NewPing(), counting: make(chan struct{}, 1), started: setOf(c.Host.Recorded()), revision: mark}
+	g := &Gate{c: c, wake: notify.NewPing(), rescan: notify.NewPing(), counting: make(chan struct{}, 1), started: setOf(c.Host.Recorded()), revision: mark}
 	if !known { // an older release has written the record
 		g.revision = math.MaxUint64
 	}

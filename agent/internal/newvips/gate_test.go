@@ -52,6 +52,7 @@ type world struct {
 	stalls chan struct{}           // the kernel answers when this is closed; nil = at once
 
 	unfit, hangs bool // the target of a transfer
+	scanHangs    bool
 }
 
 type site struct {
@@ -63,6 +64,7 @@ type site struct {
 	stop func()
 
 	spareProbes atomic.Int32 // sent despite world.noRoom
+	scans       atomic.Int32
 
 	mu    sync.Mutex
 	w     world
@@ -155,7 +157,7 @@ func inSite(t *testing.T, test func(*site)) {
 }
 
 func (s *site) start() {
-	s.gate = New(Config{Node: s, Role: &s.role, Host: s, Kernel: s, DataDir: s.dir, Logger: slog.New(slog.NewTextHandler(s, nil))})
+	s.gate = New(Config{Node: s, Role: &s.role, Host: s, Kernel: s, Scan: s.scan, DataDir: s.dir, Logger: slog.New(slog.NewTextHandler(s, nil))})
 	ctx, cancel := context.WithCancel(s.t.Context())
 	s.stop = func() { cancel(); synctest.Wait() }
 	go s.gate.Run(ctx)
