@@ -310,6 +310,8 @@ func unprovenStandbys(s api.Status) []api.Fault {
 			f.Message, f.Remedy = "cannot be reached", "see: ipvs-ha status"
 		case c == nil:
 			f.Message, f.Remedy = "does not report which connections it knows", "upgrade its agent, and see: ipvs-ha status"
+		case c.Known && slices.ContainsFunc(n.Faults, isCatchingUp): // an agent without a table sees nothing to copy
+			f.Message, f.Remedy = "has not received the table yet", "see: ipvs-ha status"
 		case c.Known:
 			continue
 		default:
@@ -319,6 +321,8 @@ func unprovenStandbys(s api.Status) []api.Fault {
 	}
 	return list
 }
+
+func isCatchingUp(f api.Fault) bool { return f.Code == string(fault.CatchingUp) }
 
 // crowded is the number of connections per bucket of the kernel's hash table above which lookups become
 // noticeably slower.

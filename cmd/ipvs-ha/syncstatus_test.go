@@ -118,6 +118,7 @@ func TestStatusSyncCheck(t *testing.T) {
 		{"lost", func(n []api.NodeStatus) {
 			n[1].State, n[1].Connections, n[0].SyncPaths[0].Broken = api.StateUnreachable, nil, true
 		}, "lb: d2: cannot be reached; see: ipvs-ha status\n"},
+		{"no table yet", func(n []api.NodeStatus) { n[1].Faults = []api.Fault{{Code: "catching-up"}} }, "lb: d2: has not received the table yet; see: ipvs-ha status\n"},
 		{"an older release", func(n []api.NodeStatus) { n[2].Connections = nil }, "lb: d3: does not report which connections it knows; upgrade its agent, and see: ipvs-ha status\n"},
 	} {
 		c.agent.status = synced()
