@@ -310,8 +310,8 @@ func unprovenStandbys(s api.Status) []api.Fault {
 			f.Message, f.Remedy = "cannot be reached", "see: ipvs-ha status"
 		case c == nil:
 			f.Message, f.Remedy = "does not report which connections it knows", "upgrade its agent, and see: ipvs-ha status"
-		case c.Known && slices.ContainsFunc(n.Faults, isCatchingUp): // an agent without a table sees nothing to copy
-			f.Message, f.Remedy = "has not received the table yet", "see: ipvs-ha status"
+		case c.Known && mayLackTable(s, n.Name):
+			f.Message, f.Remedy = "may lack the current table", "see: ipvs-ha status"
 		case c.Known:
 			continue
 		default:
@@ -322,7 +322,13 @@ func unprovenStandbys(s api.Status) []api.Fault {
 	return list
 }
 
-func isCatchingUp(f api.Fault) bool { return f.Code == string(fault.CatchingUp) }
+// mayLackTable reports whether a director may not know the services. Without any, it claims to know all connections.
+func mayLackTable(s api.Status, node string) bool {
+	return slices.ContainsFunc(s.Faults, func(f api.Fault) bool {
+		isBehind := f.Code == string(fault.CatchingUp) || f.Code == string(fault.CutOff)
+		return isBehind && slices.Contains(f.Nodes, node)
+	})
+}
 
 // crowded is the number of connections per bucket of the kernel's hash table above which lookups become
 // noticeably slower.

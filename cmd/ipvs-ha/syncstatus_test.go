@@ -118,7 +118,6 @@ func TestStatusSyncCheck(t *testing.T) {
 		{"lost", func(n []api.NodeStatus) {
 			n[1].State, n[1].Connections, n[0].SyncPaths[0].Broken = api.StateUnreachable, nil, true
 		}, "lb: d2: cannot be reached; see: ipvs-ha status\n"},
-		{"no table yet", func(n []api.NodeStatus) { n[1].Faults = []api.Fault{{Code: "catching-up"}} }, "lb: d2: has not received the table yet; see: ipvs-ha status\n"},
 		{"an older release", func(n []api.NodeStatus) { n[2].Connections = nil }, "lb: d3: does not report which connections it knows; upgrade its agent, and see: ipvs-ha status\n"},
 	} {
 		c.agent.status = synced()
@@ -130,6 +129,20 @@ func TestStatusSyncCheck(t *testing.T) {
 		out, errOut, got := c.run("", "status", "sync", "--check")
 		if c.want(tt.name, tt.want, out); got != code || errOut != "" {
 			t.Errorf("%s: exit %d, want %d; stderr %q", tt.name, got, code, errOut)
+		}
+	}
+}
+
+func TestStatusSyncCheckNeedsTheTable(t *testing.T) {
+	c := newCLI(t)
+
+	for _, code := range []string{"catching-up", "cut-off"} {
+		c.agent.status = synced()
+		c.agent.status.Faults = []api.Fault{{Code: code, Severity: api.Attention, Nodes: []string{"d2"}}}
+
+		out, _, got := c.run("", "status", "sync", "--check")
+		if c.want(code, "lb: d2: may lack the current table; see: ipvs-ha status\n", out); got != exitFailed {
+			t.Errorf("%s: exit %d, want %d", code, got, exitFailed)
 		}
 	}
 }
