@@ -139,7 +139,8 @@ func (p *pairImport) warnOfArguments(file string) {
 // lineForPeer returns the beginning of the command for the second host.
 func (p *pairImport) lineForPeer(file string, d *keepalived.Director) string {
 	path, err := filepath.Abs(file)
-	if isStream := file == "-" || strings.HasPrefix(path, "/dev/"); isStream || err != nil {
+	isStream := file == "-" || path == "/dev/stdin" || strings.HasPrefix(path, "/dev/fd/")
+	if isStream || err != nil {
 		path = installedKeepalived
 	}
 	line := "ipvs-ha import keepalived " + nodefiles.Quote(path)
