@@ -77,6 +77,7 @@ const (
 )
 
 func TestTakeoversUseTheCommandsOfTheGuide(t *testing.T) {
+	testenv.Need(t, testenv.Netns) // a guest lacks the page
 	for _, command := range []string{importOfAPair, killCheckers} {
 		if !strings.Contains(fileText(t, "../docs/migration.md"), command) {
 			t.Errorf("migration.md does not have: %s", command)
