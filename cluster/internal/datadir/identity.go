@@ -251,9 +251,15 @@ func (i *Identity) WriteStamp() error {
 
 func (i *Identity) Close() error {
 	if lock := i.lock.Load(); lock != nil {
-		return lock.Close()
+		return unlock(lock)
 	}
 	return nil
+}
+
+// unlock releases and closes lock. Closing alone leaves it to any child that has not executed its program yet.
+func unlock(lock *os.File) error {
+	_ = unix.Flock(int(lock.Fd()), unix.LOCK_UN) // Close reports a closed file
+	return lock.Close()
 }
 
 // Encode returns v as indented JSON, for a file.

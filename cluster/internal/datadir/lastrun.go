@@ -40,7 +40,7 @@ func EndedRun(dir string) uint64 {
 	if err != nil {
 		return 0
 	}
-	defer lock.Close()
+	defer unlock(lock)
 	for end := time.Now().Add(exitTime); unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) != nil; time.Sleep(2 * time.Millisecond) {
 		if time.Now().After(end) {
 			return 0
