@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -59,7 +60,7 @@ func portsAt(ctx context.Context, client *api.Client, vip netip.Addr) (keys []ip
 			keys = append(keys, s.Key)
 		}
 	}
-	if len(keys) == 0 && !slices.ContainsFunc(view.Table.AllVIPs(), func(v ipvs.VIP) bool { return v.Prefix.Addr() == vip }) {
+	if len(keys) == 0 && !impact.IsVIP(view.Table, vip) {
 		return nil, fmt.Errorf("%s is not a VIP, and has no service; to see the VIPs, run: ipvs-ha vip list", vip)
 	}
 

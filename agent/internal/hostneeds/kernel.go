@@ -56,19 +56,28 @@ func (l *look) tunnel(n needs.Need) needs.Result {
 		return needs.Result{State: needs.Unknown, Object: "tunnel interfaces", Message: err.Error()}
 	}
 
-	lack, remedy, unwrapper := "has no tunnel interface that is up", "modprobe ipip && ip link set tunl0 up", "tunl0"
-	if server.Addr.Is6() {
-		remedy, unwrapper = "modprobe ip6_tunnel && ip link set ip6tnl0 up", "ip6tnl0"
-	}
-	steps := []string{remedy}
+	var filtering []string
 	for _, name := range slices.Sorted(maps.Keys(s.Links)) {
 		switch link := s.Links[name]; {
 		case !link.Up || !slices.Contains(tunnelKinds, link.Kind):
 		case n.Family == ipvs.IPv6 || !l.filtersClients(s, link):
 			return met
-		case steps != nil:
-			lack, steps, unwrapper = "has rp_filter on "+name, nil, name
+		default:
+			filtering = append(filtering, name)
 		}
+	}
+
+	var steps []string
+	lack, unwrapper := "has no tunnel interface that is up", "tunl0"
+	switch {
+	case len(filtering) > 0:
+		unwrapper = filtering[0]
+		lack = "has rp_filter on " + unwrapper
+	case server.Addr.Is6():
+		unwrapper = "ip6tnl0"
+		steps = []string{"modprobe ip6_tunnel", "ip link set ip6tnl0 up"}
+	default:
+		steps = []string{"modprobe ipip", "ip link set tunl0 up"}
 	}
 
 	if n.Family != ipvs.IPv6 {

@@ -164,17 +164,13 @@ func (d diagnosis) judgeAbsence(f *findings) {
 	switch {
 	case len(near) > 0:
 		remedy = "add the service, or have the client use another one at this address: " + shorten.SomeOf(near)
-	case deletion == nil && d.key.FWMark == 0 && !isVIP(d.table, d.key.Addr):
+	case deletion == nil && d.key.FWMark == 0 && !impact.IsVIP(d.table, d.key.Addr):
 		message, remedy = d.key.Addr.String()+" is not a VIP, and has no service", "check the address; to see the VIPs, run: ipvs-ha vip list"
 	}
 	if deletion != nil {
 		message += "; it was deleted " + d.by(deletion)
 	}
 	f.cause(api.CauseNoService, message, remedy)
-}
-
-func isVIP(t ipvs.Table, a netip.Addr) bool {
-	return slices.ContainsFunc(t.AllVIPs(), func(v ipvs.VIP) bool { return v.Prefix.Addr() == a })
 }
 
 // deletion returns the revision that deleted the service, or nil.

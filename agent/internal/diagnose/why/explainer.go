@@ -28,6 +28,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/forwarding"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/natrules"
 	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -165,7 +166,7 @@ func (e *Explainer) examine(ctx context.Context, to *diagnosis, owner bool) erro
 	if !balanced && to.key.IsList() { // no program has a list
 		return nil
 	}
-	if !balanced && !isVIP(to.table, to.key.Addr) {
+	if !balanced && !impact.IsVIP(to.table, to.key.Addr) {
 		return nil
 	}
 	group := api.DefaultGroup
