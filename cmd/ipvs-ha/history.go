@@ -98,7 +98,7 @@ With --only, the last change is the last one to these services.`,
 						}
 					}
 				}
-				return o.report(cmd, result, "")
+				return o.report(cmd, result, outcome(result, ""))
 			})
 		},
 	}

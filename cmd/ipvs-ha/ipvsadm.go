@@ -200,7 +200,7 @@ func writeSilently(ctx context.Context, cmd *cobra.Command, client *api.Client, 
 	w.Wait, w.By = api.WaitAll, caller()
 	result, err := client.Write(ctx, w)
 	if result.VIPs != nil && len(result.VIPs.Removed) > 0 {
-		fmt.Fprintln(cmd.ErrOrStderr(), "ipvs-ha: "+impact.Describe(result.VIPs)+undoHint+clusterFlags(cmd))
+		fmt.Fprintln(cmd.ErrOrStderr(), "ipvs-ha: "+impact.Describe(result.VIPs)+undoHint(cmd))
 	}
 	warn(cmd, result.Warnings)
 	switch api.KindOf(err) {

@@ -124,7 +124,7 @@ func (o *options) restore(cmd *cobra.Command, w api.Write, restore api.Restore, 
 		if result.Restored != nil && o.output == "text" && !shown {
 			fmt.Fprint(cmd.OutOrStdout(), o.paint(cmd, restoredLines(*result.Restored)))
 		}
-		return o.report(cmd, result, detail)
+		return o.report(cmd, result, outcome(result, detail))
 	})
 }
 

@@ -90,9 +90,6 @@ func (e serviceEdit) changes(more []string) (changes []ipvs.Change, detail strin
 		parts = slices.Insert(parts, 0, fields)
 	}
 	detail = key.String() + ": " + strings.Join(append(parts, more...), "; ")
-	if slices.ContainsFunc(changes, func(c ipvs.Change) bool { return c.Op == ipvs.DeleteDestination }) {
-		detail += undoHint
-	}
 	return slices.Insert(changes, 0, ipvs.Change{Op: ipvs.SetService, Key: key, Service: &bare}), detail
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 )
 
 // Limits that keep status short, and within 80 columns. -o wide has none.
@@ -34,10 +35,17 @@ func printHeld(out io.Writer, s api.Status, wide bool) error {
 	if !wide {
 		list = list[:min(len(list), statusRows)]
 	}
+
+	// While a VIP waits, another program serves it. The fault names only the first such VIP.
+	unheld := "nobody"
+	if slices.ContainsFunc(s.Faults, func(f api.Fault) bool { return f.Code == string(fault.VIPWaits) }) {
+		unheld = "no agent yet"
+	}
+
 	w := newColumns(out)
 	fmt.Fprintln(w, "\nVIP"+group("GROUP")+"\tSERVED BY")
 	for _, v := range list {
-		text := holders(v)
+		text := cmp.Or(holders(v), unheld)
 		if anycast(v) && held(v) { // the table of groups names the directors
 			text = "group " + v.Group
 		} else if len(text) > nodesWidth && !wide {

@@ -42,6 +42,9 @@ exec is-primary  passing  d1
                  replica  d2
 
 table:`)
+
+	c.agent.status.Faults = []api.Fault{{Code: "vip-waits", Severity: api.Attention, Nodes: []string{"d1"}, Message: "another program has it"}}
+	c.step("status", exitOK, "\n10.9.1.1/24  no agent yet\n10.9.0.100   d1\n")
 }
 
 func TestStatusStaysShort(t *testing.T) {

@@ -66,7 +66,7 @@ func printVIPs(out io.Writer, list []api.VIPState) error {
 	w := newColumns(out)
 	fmt.Fprintf(w, "VIP%s\tSERVICES\tSERVED BY\n", group("GROUP")+network("NETWORK")+label("LABEL"))
 	for _, v := range list {
-		fmt.Fprintf(w, "%s\t%d\t%s\n", prefixText(v.Address)+group(cmp.Or(v.Group, api.DefaultGroup))+network(v.Network)+label(v.Label), v.Services, holders(v))
+		fmt.Fprintf(w, "%s\t%d\t%s\n", prefixText(v.Address)+group(cmp.Or(v.Group, api.DefaultGroup))+network(v.Network)+label(v.Label), v.Services, cmp.Or(holders(v), "nobody"))
 	}
 	return w.Flush()
 }
@@ -79,6 +79,7 @@ func prefixText(p netip.Prefix) string {
 	return p.String()
 }
 
+// holders names the directors that have v, or may have it. It is empty if there are none.
 func holders(v api.VIPState) string {
 	var parts []string
 	if len(v.Holders) > 0 {
@@ -89,9 +90,6 @@ func holders(v api.VIPState) string {
 	}
 	if len(v.Unknown) > 0 {
 		parts = append(parts, "unknown: "+strings.Join(v.Unknown, ", "))
-	}
-	if len(parts) == 0 {
-		return "nobody"
 	}
 	return strings.Join(parts, "; ")
 }
@@ -272,7 +270,7 @@ func (o *options) editVIPs(cmd *cobra.Command, edit func(context.Context, *api.C
 		if err != nil {
 			return err
 		}
-		err = o.report(cmd, result, describeVIPs(before, after))
+		err = o.report(cmd, result, outcome(result, describeVIPs(before, after)))
 		if !before.ListsVIPs() && after.ListsVIPs() && len(before.VIPs()) > 0 {
 			fmt.Fprintln(cmd.ErrOrStderr(), "note: the table now lists its VIPs, so a service on a new address needs service add --add-vip")
 		}

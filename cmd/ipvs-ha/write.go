@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"os/user"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -56,7 +57,20 @@ func (o *options) writeWith(ctx context.Context, cmd *cobra.Command, client *api
 	if err != nil {
 		return err
 	}
-	return o.report(cmd, result, detail)
+
+	text := outcome(result, detail)
+	if result.Changed && deletesUnnamed(w.Changes) {
+		text += undoHint(cmd)
+	}
+	return o.report(cmd, result, text)
+}
+
+// deletesUnnamed reports whether an edit deletes servers that the operator has not named: with their service, or by a new list.
+func deletesUnnamed(changes []ipvs.Change) bool {
+	has := func(op ipvs.Op) bool {
+		return slices.ContainsFunc(changes, func(c ipvs.Change) bool { return c.Op == op })
+	}
+	return has(ipvs.DeleteService) || has(ipvs.SetService) && has(ipvs.DeleteDestination)
 }
 
 // commit commits w with the settings of the flags.
@@ -70,12 +84,8 @@ func (o *options) commit(ctx context.Context, client *api.Client, w api.Write) (
 	return client.Write(ctx, w)
 }
 
-// report prints the outcome of a committed write.
-func (o *options) report(cmd *cobra.Command, result api.WriteResult, detail string) error {
-	text := outcome(result, detail)
-	if strings.HasSuffix(text, undoHint) {
-		text += clusterFlags(cmd)
-	}
+// report prints text, which is the outcome of a committed write, and its warnings.
+func (o *options) report(cmd *cobra.Command, result api.WriteResult, text string) error {
 	if result.Changed && o.confirm != 0 {
 		text += fmt.Sprintf("\nthe change will be undone in %s, unless you run: ipvs-ha confirm%s", o.confirm, clusterFlags(cmd))
 	}
@@ -103,7 +113,9 @@ func (o *options) printResult(cmd *cobra.Command, v any, text string) error {
 	})
 }
 
-const undoHint = "; to undo this, run: ipvs-ha rollback"
+func undoHint(cmd *cobra.Command) string {
+	return "; to undo this, run: ipvs-ha rollback" + clusterFlags(cmd)
+}
 
 // outcome returns one line about a committed write.
 func outcome(result api.WriteResult, detail string) string {
@@ -117,8 +129,7 @@ func outcome(result api.WriteResult, detail string) string {
 	case detail == "": // the first response was lost, and the repeated one has no difference
 		detail = "the table has changed"
 	}
-	change := strings.TrimSuffix(detail, undoHint) // the hint stays last
-	return fmt.Sprintf("revision %d: %s%s", result.Revision, withVIPs(change, result.Difference, result.VIPs), detail[len(change):])
+	return fmt.Sprintf("revision %d: %s", result.Revision, withVIPs(detail, result.Difference, result.VIPs))
 }
 
 // summary describes the difference between two tables; it is empty if they are equal.
@@ -197,7 +208,7 @@ func (o *options) readService(ctx context.Context, client *api.Client, text stri
 func describe(c ipvs.Change, before ipvs.Service) string {
 	switch c.Op {
 	case ipvs.DeleteService:
-		return deleted(before) + undoHint
+		return deleted(before)
 	case ipvs.AddDestination:
 		return fmt.Sprintf("%s %s added", c.Key, c.Destination.Addr)
 	case ipvs.DeleteDestination:
