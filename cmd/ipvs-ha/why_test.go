@@ -68,4 +68,12 @@ func TestWhyWithoutAPort(t *testing.T) {
 	c.step("why 10.9.0.51 10.9.0.103", exitOK, "name the port to learn more: ipvs-ha why 10.9.0.51 10.9.0.103:PORT\n")
 	c.step("why 2001:db8::51 2001:db8::101", exitOK, "ipvs-ha why 2001:db8::51 [2001:db8::101]:PORT\n")
 	c.step("why 10.9.0.51 10.9.0.104", exitFailed, "10.9.0.104 is not a VIP")
+
+	c.must(`{vips: [10.9.0.102], services: [{service: "fwmark://7", scheduler: rr}]}`, "apply", "-f", "-", "--yes", "--allow-deletes", "9")
+	for state, want := range map[string]string{api.ClientsServed: "fwmark://7", api.PortNoReplies: "fwmark://7 tcp://10.9.0.102:8080"} {
+		c.agent.status.Nodes[1].Measurement.Ports[1].State = state
+		explained := headings.FindAllString(c.must("", "why", "10.9.0.51", "10.9.0.102"), -1)
+		slices.Sort(explained)
+		c.want("a port that may be marked, "+state, want, strings.Join(explained, " "))
+	}
 }

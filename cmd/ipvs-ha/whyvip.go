@@ -48,16 +48,21 @@ func whyAt(ctx context.Context, cmd *cobra.Command, client *api.Client, from, vi
 	return all, nil
 }
 
-// portsAt returns, sorted, the services at an address, and the ports of programs that have had clients there lately. It
-// fails for an address that the table does not have.
+// portsAt returns, sorted, the services at an address, and the ports of programs that have had clients there lately. A service
+// for a firewall mark may have taken those clients, so it counts too. It fails for an address that the table does not have.
 func portsAt(ctx context.Context, client *api.Client, vip netip.Addr) (keys []ipvs.ServiceKey, err error) {
 	view, err := client.Table(ctx, false)
 	if err != nil {
 		return nil, err
 	}
+
+	var marks []ipvs.ServiceKey
 	for s := range view.Table.Services() {
-		if s.Key.Addr == vip {
+		switch {
+		case s.Key.Addr == vip:
 			keys = append(keys, s.Key)
+		case s.Key.FWMark != 0 && s.Key.Family == ipvs.FamilyOf(vip):
+			marks = append(marks, s.Key)
 		}
 	}
 	if len(keys) == 0 && !impact.IsVIP(view.Table, vip) {
@@ -70,8 +75,14 @@ func portsAt(ctx context.Context, client *api.Client, vip netip.Addr) (keys []ip
 	}
 	for _, n := range status.Nodes {
 		for _, p := range cmp.Or(n.Measurement, &api.Measurement{}).Ports {
-			if p.Address.Addr() == vip {
-				keys = append(keys, cmp.Or(p.Service, p.Key()))
+			switch {
+			case p.Address.Addr() != vip:
+			case p.Service != ipvs.ServiceKey{}:
+				keys = append(keys, p.Service)
+			case p.State == api.ClientsServed && len(marks) > 0: // that no program listens would be a false cause
+				keys = append(keys, marks...)
+			default:
+				keys = append(append(keys, marks...), p.Key())
 			}
 		}
 	}

@@ -121,6 +121,7 @@ func (d diagnosis) judge() api.WhyService {
 		if d.listeners == nil || !d.judgeListener(f) {
 			d.judgeAbsence(f)
 		}
+		d.doubtMarks(f)
 	} else {
 		f.Name = s.Name
 		d.judgeAddress(f)
@@ -154,6 +155,21 @@ func (d diagnosis) judge() api.WhyService {
 		f.Causes[i].Message = shorten.AndMore(c.Message, max(1, f.alike[c.Code]))
 	}
 	return f.WhyService
+}
+
+// doubtMarks names the services that may have a VIP's port although it has no service of its own.
+func (d diagnosis) doubtMarks(f *findings) {
+	var marks []ipvs.ServiceKey
+	for s := range d.table.Services() {
+		if s.Key.FWMark != 0 && s.Key.Family == d.key.Family {
+			marks = append(marks, s.Key)
+		}
+	}
+
+	if len(marks) > 0 && impact.IsVIP(d.table, d.key.Addr) {
+		f.unexamined("whether a firewall rule marks these packets for %s, which then needs no program or service on the port; to examine that, run: ipvs-ha why %s %s",
+			shorten.SomeOf(marks), d.client, marks[0])
+	}
 }
 
 // judgeAbsence explains that the table lacks the service.

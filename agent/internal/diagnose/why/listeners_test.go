@@ -2,7 +2,9 @@ package why
 
 import (
 	"net"
+	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -35,5 +37,20 @@ func TestProgramThatAcceptsNothing(t *testing.T) {
 	}
 	if len(f.Unexamined) != 1 || !slices.Contains(f.Facts, "connections that the program has not accepted yet: 1") {
 		t.Errorf("with a waiting client: %+v", f)
+	}
+}
+
+func TestPortWithoutAServiceMayBeMarked(t *testing.T) {
+	table := ipvs.TableOf(
+		ipvs.Service{Key: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:443")), Scheduler: "rr"},
+		ipvs.Service{Key: ipvs.ServiceMarked(ipvs.IPv4, 7), Scheduler: "rr"},
+	)
+
+	for port, doubted := range map[string]bool{"10.9.0.100:80": true, "10.9.0.101:80": false} {
+		d := diagnosis{table: table, client: netip.MustParseAddr("10.9.0.51"), key: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort(port))}
+		got := strings.Join(d.judge().Unexamined, "\n")
+		if strings.Contains(got, "run: ipvs-ha why 10.9.0.51 fwmark://7") != doubted {
+			t.Errorf("%s: %q", port, got)
+		}
 	}
 }
