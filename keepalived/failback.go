@@ -1,6 +1,7 @@
 package keepalived
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -162,7 +163,7 @@ func (c *converter) notePreference(at line, keyword string, priority int64) {
 		tie = fmt.Sprintf(" The priorities %d to %d share a number; if two hosts have them, add 1 for the higher one.", low, high)
 	}
 	c.notes.add(Todo, at, keyword, "priority %d becomes a preference. Every director needs its own, which the import of its keepalived.conf names; the default, %d, stands for priority 100.%s The first owner may still be another director; ipvs-ha transfer changes that. After the takeover, run on this host: %s",
-		priority, defaultPreference, tie, verbatim(fmt.Sprint("ipvs-ha prefer $(hostname) ", p)))
+		priority, defaultPreference, tie, verbatim(fmt.Sprintf("ipvs-ha prefer %s %d", cmp.Or(c.node, "$(hostname)"), p)))
 }
 
 // defaultPreference is that of ipvs-ha prefer, for keepalived's default priority, 100.

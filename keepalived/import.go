@@ -85,6 +85,7 @@ func read(data []byte, name string, o Options) (*Import, error) {
 		return nil, c.nothingToConvert(data, config.Includes)
 	}
 	c.serviceCommands = commandsOf(services)
+	c.node = cmp.Or(o.Pair, &Pair{}).Node
 	c.instances(routers)
 	if o.Pair != nil {
 		if err := c.becomePair(*o.Pair); err != nil {
@@ -177,6 +178,7 @@ type converter struct {
 	hooks   hooks
 	ids     []string // hosts that lines with @ID name
 	id      string   // the one of them that is this host
+	node    string   // its name in the cluster; empty: the host name
 	dropped dropped
 
 	arpLimit int    // vip.arp_limit; 0: none

@@ -15,6 +15,7 @@ import (
 type Pair struct {
 	Peer netip.Addr
 	Own  []netip.Addr // of the interface that leads to Peer, the best first; VIPs may be among them
+	Node string       // the name of this node; empty: the host name
 
 	// First is nil on the first host, whose table both will use. On the second, it is the first one's Director.Shared.
 	First *Shared
@@ -26,7 +27,7 @@ type Shared struct {
 	// the first host's interfaces, and the second may have others. It is empty if the table has no networks.
 	Networks map[string]netip.Addr
 
-	Checksum string // of the VIPs, and of the names by which the table refers to a configuration; empty: unknown
+	Checksum string // of the VIPs, the services, and the names by which the table refers to a configuration; empty: unknown
 }
 
 // Director is the configuration of one host of a Pair.
@@ -110,7 +111,7 @@ func (c *converter) half(p Pair) (*Director, error) {
 	}
 	d := &Director{Cluster: c.clusterName(), Address: netip.MustParseAddr(r.source), Failback: r.failback, Shared: c.shared()}
 	if p.First != nil && p.First.Checksum != "" && p.First.Checksum != d.Shared.Checksum && c.incomplete() == nil {
-		return nil, fmt.Errorf("the file has other VIPs, groups or names for checks than that of %s, whose table both hosts will use. Compare what "+
+		return nil, fmt.Errorf("the file has other VIPs, groups, services or names for checks than that of %s, whose table both hosts will use. Compare what "+
 			"ipvs-ha import keepalived FILE prints on the two hosts, and import a corrected copy. To accept the difference, leave out --table-checksum", p.Peer)
 	}
 
@@ -180,6 +181,13 @@ func (c *converter) shared() Shared {
 
 	for _, v := range r.vips {
 		facts = append(facts, fmt.Sprintf("vip %s %q %q", v.prefix, v.unit.group, names[v.interfaceName]))
+	}
+	for _, service := range c.doc.Services {
+		if service.Key.FWMark != 0 { // each host of a keepalived pair may have marks of its own
+			facts = append(facts, "service for a mark")
+		} else {
+			facts = append(facts, "service "+service.Key.String())
+		}
 	}
 	for _, section := range c.localSections(r.source) {
 		for _, entry := range section.entries {

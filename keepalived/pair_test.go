@@ -163,6 +163,7 @@ func TestSecondHostRefusesAFileForAnotherTable(t *testing.T) {
 		"another VIP":        strings.Replace(mirrored, ".101", ".102", 1),
 		"another group name": strings.Replace(mirrored, "vrrp_instance b", "vrrp_instance c", 1),
 		"no groups":          strings.Replace(a, "MASTER", "BACKUP", 1) + b,
+		"a further service":  mirrored + "virtual_server 10.9.0.100 443 {\nprotocol TCP\nreal_server 10.9.0.21 443 {\n}\n}\n",
 		"another network":    strings.Replace(mirrored, "ens3", "ens4", 1),
 	} {
 		if _, err := importSecond(file, first.Director.Shared); err == nil || !strings.Contains(err.Error(), "other VIPs, groups") {

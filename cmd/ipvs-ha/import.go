@@ -45,7 +45,8 @@ that host's addresses.
 For two hosts, run it as root on one of them, with --peer and the address of the other. It
 then also writes this host's configuration and a secret, and prints to standard error the
 line to run on the other host. That line imports the other host's own file, and prints no
-table. You can run both again: they replace no file unless you add --force.
+table. You can run both again: they replace no configuration or secret unless you add
+--force. If you have edited the table, redirect the new one to another file.
 
 Without --peer, the command needs neither an agent nor root, and changes nothing. With
 --config, it prints the configuration of each agent instead of the table.

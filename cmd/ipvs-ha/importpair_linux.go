@@ -36,7 +36,7 @@ func withPairFlags(cmd *cobra.Command, id *string) *cobra.Command {
 	flags.StringVar(&p.Cluster, "cluster", "", "with --peer or --join: `name` of the cluster (default lb with the virtual_router_id)")
 	flags.StringVar(&p.Join, "join", "", "in the line for the second host: `addresses` of the first and the second host")
 	flags.StringArrayVar(&p.networks, "network", nil, "in that line: a network of the table, as `NAME=VIP`; a VIP without a name is on vip.interface")
-	flags.StringVar(&p.checksum, "table-checksum", "", "in that line: refuse a file whose VIPs and groups do not have this `checksum`")
+	flags.StringVar(&p.checksum, "table-checksum", "", "in that line: refuse a file whose VIPs, groups and services do not have this `checksum`")
 	flags.StringVar(&p.Secret, "secret", "", "in that line: the cluster's `secret`")
 	flags.StringVar(&p.Checksum, "secret-checksum", "", "in that line: refuse a secret that does not have this `checksum`")
 
@@ -92,6 +92,8 @@ func (p *pairImport) run(cmd *cobra.Command, file string) error {
 	if err != nil {
 		return err
 	}
+
+	pair.Node = p.Name
 	if p.Join != "" {
 		if pair.First, err = p.shared(); err != nil {
 			return err
@@ -123,15 +125,16 @@ func (p *pairImport) run(cmd *cobra.Command, file string) error {
 	if err := p.WriteImported(cmd.Context(), pair.Peer, im, p.lineForPeer(file, im.Director)); err != nil {
 		return err
 	}
-	p.warnOfArguments(file)
+	p.warnOfArguments()
 	return nil
 }
 
-// warnOfArguments warns if the configuration shows every local user arguments of scripts that file has hidden from them.
-func (p *pairImport) warnOfArguments(file string) {
-	info, err := os.Stat(file)
-	isPublic := err == nil && info.Mode().Perm()&0o004 != 0
-	if !isPublic && nodefiles.HasArguments(p.File) {
+// warnOfArguments warns if the configuration shows every local user the arguments of scripts. The mode of
+// keepalived.conf does not tell whether they were public before: it may include other files.
+func (p *pairImport) warnOfArguments() {
+	info, err := os.Stat(p.File)
+	isPrivate := err == nil && info.Mode().Perm()&0o004 == 0
+	if !isPrivate && nodefiles.HasArguments(p.File) {
 		fmt.Fprintf(p.Out, "\nwarning: every local user can read %s, which has the arguments of your scripts. If one is a password, move it into a file that the script reads.\n", p.File)
 	}
 }

@@ -174,10 +174,12 @@ func TestImportGuardsTheArgumentsOfScripts(t *testing.T) {
 		t.Errorf("want a difference without the password:\n%s", messages)
 	}
 
-	h.shell("chmod 644 " + h.conf)
-	if _, messages := h.imports("--peer 127.0.0.2", exitOK, ""); strings.Contains(messages, warning) {
-		t.Errorf("a warning although keepalived.conf is public:\n%s", messages)
-	}
+	h.shell("chmod 644 " + h.conf) // a file that it includes may be private
+	h.imports("--peer 127.0.0.2", exitOK, warning)
+}
+
+func TestImportPrefersTheNodeByItsName(t *testing.T) {
+	newPairHost(t).imports("--peer 127.0.0.2 --node first", exitOK, "ipvs-ha prefer first ")
 }
 
 func TestNotesKeepCommandsOnOneLine(t *testing.T) {
