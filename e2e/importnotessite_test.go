@@ -1,6 +1,7 @@
 package e2e_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -140,7 +141,7 @@ func (s *importedSite) onDirectors(script string) {
 func (s *importedSite) serveAt(port int, hosts ...string) (servers []*netlab.Server) {
 	s.t.Helper()
 	for _, host := range hosts {
-		count := &atomic.Int64{}
+		count := cmp.Or(s.served[host], &atomic.Int64{})
 		server := &netlab.Server{Host: host, Saw: func(uint16, netip.AddrPort, []byte) { count.Add(1) }}
 		must(s.t, server.Listen("tcp", fmt.Sprint(":", port)))
 		s.t.Cleanup(server.Close)
@@ -172,14 +173,14 @@ func (s *importedSite) startAgents() {
 	s.t.Helper()
 	for i, n := range s.nodes {
 		overlay(s.configs[i], s.parse("cluster: {"+strings.TrimPrefix(unhurried, ",")+"}"))
-		tracks := s.configs[i]["track"] != nil
-		if tracks {
+		hasCommands := s.configs[i]["track"] != nil || s.inCloud && !n.isWitness()
+		if hasCommands {
 			overlay(s.configs[i], s.parse("checks: {socket: "+n.dir+".checker}"))
 		}
 
 		n.imported = s.format(s.configs[i])
 		must(s.t, n.accepts())
-		if tracks {
+		if hasCommands {
 			n.checker()
 		}
 		n.start()

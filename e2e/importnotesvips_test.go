@@ -126,3 +126,16 @@ func TestImportNoteOfStaticRoutes(t *testing.T) {
 	s.launch()
 	s.tryMoves()
 }
+
+// TestImportNoteOfANamedRoutingTable has directors that reach the far client only by the route of their VIP.
+func TestImportNoteOfANamedRoutingTable(t *testing.T) {
+	file := pairInstance("10.9.0.100", "virtual_routes {;default via 10.9.0.1 table uplink;};virtual_rules {;from 10.9.0.100 table uplink;}")
+	s := newVIPLab(t).importing(file)
+	s.serveOnDirectors(80)
+	s.onDirectors("ip route add blackhole 10.8.0.0/24")
+
+	s.convert(strings.ReplaceAll(file, s.quote(`table "(\w+)" is in the host's rt_tables; write that number`), "7"))
+
+	s.launch()
+	s.tryMoves()
+}

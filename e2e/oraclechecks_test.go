@@ -3,12 +3,7 @@ package e2e_test
 import (
 	"bufio"
 	"cmp"
-	"crypto/ed25519"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"encoding/pem"
-	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -180,13 +175,9 @@ func (s *flippedServer) serveWeb() {
 	plain := &httptest.Server{Listener: s.listen(":82"), Config: &http.Server{Handler: page, ErrorLog: quiet}}
 	plain.Start()
 	secure := &httptest.Server{Listener: s.listen(":83"), Config: &http.Server{Handler: page, ErrorLog: quiet}}
-	public, private, err := ed25519.GenerateKey(nil) // RSA is slow in the guest
-	template := &x509.Certificate{NotAfter: time.Now().Add(time.Hour)}
-	der, err2 := x509.CreateCertificate(rand.Reader, template, template, public, private)
-	key, err3 := x509.MarshalPKCS8PrivateKey(private)
-	must(s.lab.t, errors.Join(err, err2, err3))
-	s.certificate = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})) + string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))
-	secure.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert, Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}}
+	certificate, file := selfSigned(s.lab.t, "any")
+	s.certificate = file
+	secure.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert, Certificates: []tls.Certificate{certificate}}
 	secure.StartTLS()
 }
 

@@ -65,7 +65,8 @@ func (c *converter) clientCertificate() string {
 
 func (c *converter) readSSL(block *statement) {
 	for _, s := range block.All("ca") {
-		c.notes.add(Ignored, s.Line, "ca", "keepalived loads %s, but verifies no server. To verify them, define the file in checks.ca, and set tls.ca and tls.verify in the checks", s.Arg(1))
+		c.notes.add(Ignored, s.Line, "ca", "keepalived loads %s, but verifies no server. To verify them, define the file in checks.ca, and set tls.ca and tls.verify in the checks. "+
+			"Also set tls.server_name to the name in the servers' certificates", s.Arg(1))
 	}
 	file := func(keyword string) (name string) {
 		for _, s := range block.All(keyword) {

@@ -107,7 +107,7 @@ var hostCases = []noteCase{
 			}
 		}),
 	},
-	{note: `add (failback: 30s) to cluster`, file: oneVIP, steps: does(inConfigs("cluster", "$1")), effect: `Failback:30s`},
+	{note: `add (failback: 30s) to cluster`, file: oneVIP, steps: does(inConfigs("cluster", "$1")), effect: `Failback:30s`, tests: by("TestImportNoteOfFailback")},
 	{
 		note: `to prevent that, delete cluster\.(failback)`, file: vrrp("A", 100, "preempt_delay 5") + vrrp("B", 101, "nopreempt"),
 		steps: does(inConfigs("cluster", "$1: null")), effect: `Failback:0s`,
@@ -188,7 +188,7 @@ var addressCases = []noteCase{
 	},
 	{
 		note: `table "(\w+)" is in the host's rt_tables; write that number`, file: notifying("virtual_routes {;10.6.0.0/24 via 10.9.0.1 table uplink;}"),
-		steps: does(editsFile("$1", "7")), effect: `table:7`,
+		steps: does(editsFile("$1", "7")), effect: `table:7`, tests: by("TestImportNoteOfANamedRoutingTable"),
 	},
 	{note: `drop those that no service takes`, file: notifying("no_accept"), outside: "the rule belongs to the operator's firewall"},
 	{note: `if you want them dropped, add a firewall rule`, file: inGlobals("vrrp_strict"), outside: "the rule belongs to the operator's firewall"},
@@ -216,7 +216,7 @@ var groupCases = []noteCase{
 	{note: `has placeholders that begin with address-of-`, file: notifying("state MASTER") + vrrp("B", 101, ""), steps: does(prefersAgain), effect: `prefer:\[lb2,lb1\]`},
 	{
 		note: `For the group (\w+) to move back to it, add (prefer: \[THAT-HOST\]) and (failback: 9s)`, file: trackingScript("script /opt/s", "preempt_delay 9") + vrrp("B", 101, ""),
-		steps: does(inTable("groups/$1", "prefer: [lb1]", "$3")), effect: `prefer:\[lb1\],failback:9s`,
+		steps: does(inTable("groups/$1", "prefer: [lb1]", "$3")), effect: `prefer:\[lb1\],failback:9s`, tests: by("TestImportNoteOfFailback"),
 	},
 	{note: `a group without failback.* give it the keys (prefer) and (failback)`, file: trackingApart, steps: does(failsBack), effect: `failback:30s`},
 	{
@@ -226,6 +226,7 @@ var groupCases = []noteCase{
 	{
 		note: `To part them, give each a group`, file: oneVIP + vrrp("B", 101, ""),
 		steps: does(inTable("", "vips: null", "{vips: [], groups: {a: {vips: [10.9.0.100]}, b: {vips: [10.9.0.101]}}}")), effect: `b:\{vips:\[10.9.0.101\]`,
+		tests: by("TestImportNoteOfPartedInstances"),
 	},
 	{note: `from files whose imports have the same groups`, file: twoVIPs, tests: by("TestBothHostsGetTheSameGroups", "TestOracleGroupsActiveActive")},
 	{
@@ -280,8 +281,8 @@ var serverCases = []noteCase{
 		steps: does(inTable("services/0", "$1")), effect: `snat:auto`, tests: by("TestImportNoteOfNATInOneSubnet"),
 	},
 	{
-		note: `add another of its addresses with (backup: true)`, file: web("sorry_server 10.9.0.21 80", tcpCheck),
-		steps: does(inTable("services/0", "destinations: [{address: '10.9.0.31:80', $1}]")), effect: `backup:true`,
+		note: `add another of its addresses as a destination with (backup: true, checks: \[\])`, file: web("sorry_server 10.9.0.21 80", tcpCheck),
+		steps: does(inTable("services/0", "destinations: [{address: '10.9.0.31:80', $1}]")), effect: `backup:true`, tests: by("TestImportNoteOfASorryServer"),
 	},
 	{
 		note: `to set the flag, write (flags: .*)`, file: web("sh-port;lb_algo sh", ""),
@@ -289,7 +290,7 @@ var serverCases = []noteCase{
 	},
 	{
 		note: `to use TCP, set (protocol TCP)`, file: strings.Replace(webSite, "protocol TCP", "", 1),
-		steps: does(editsFile("lb_kind", "$1;lb_kind")), effect: `tcp://`,
+		steps: does(editsFile("lb_kind", "$1;lb_kind")), effect: `tcp://`, tests: by("TestImportNoteOfAMissingProtocol"),
 	},
 	{
 		note: `an example in the default keepalived.conf; delete it`, file: webSite + lone("10.10.10.2 1358", "", "10.9.0.21 1358", ""),
@@ -299,7 +300,7 @@ var serverCases = []noteCase{
 		note:   `in a port list, such as (tcp://)ADDRESS(:80,443)`,
 		file:   inGlobals("nftables_ipvs") + "virtual_server_group g {;10.9.0.100 80;10.9.0.100 443;};" + lone("group g", "persistence_timeout 60", "10.9.0.21", ""),
 		steps:  does(inTable("", "services: null", "services: [{service: '$110.9.0.100$2', persistence: {timeout: 60s}, destinations: [10.9.0.21]}]")),
-		effect: `10.9.0.100:80,443`,
+		effect: `10.9.0.100:80,443`, tests: by("TestImportNoteOfAPortList"),
 	},
 }
 
@@ -388,7 +389,7 @@ var clientCases = []noteCase{
 	{note: `to end those, use (ipvs-ha .*)`, file: web(sorry, tcpCheck), steps: does(runs("$1"))},
 	{
 		note: `it has no effect without checks.* add a check`, file: web("quorum 2;"+twoServers+sorry, ""),
-		steps: does(editsFile("10.9.0.21 80 {", "10.9.0.21 80 {;"+tcpCheck)), effect: `checks:\[tcp`,
+		steps: does(editsFile("10.9.0.21 80 {", "10.9.0.21 80 {;"+tcpCheck)), effect: `checks:\[tcp`, tests: by("TestImportNoteOfAQuorumWithoutChecks"),
 	},
 }
 
@@ -414,7 +415,7 @@ var checkCases = []noteCase{
 		note: `name the new file in checks\.(certificates): (.* -out (\S+)\))`, file: withSSL(clientKey + ";password secret"),
 		steps: does(pastes("$2"), inConfigs("checks/$1/client", "key: $3")), effect: `Key:/etc/ssl/lb.key.plain`,
 	},
-	{note: `the client certificate and its key, readable by`, file: withSSL(clientKey), outside: "the files are the operator's"},
+	{note: `the client certificate and its key, readable by`, file: withSSL(clientKey), tests: by("TestImportNoteOfCertificates")},
 	{
 		note: `hide (/root/lb.key); move it`, file: withSSL("certificate /etc/ssl/lb.pem;key /root/lb.key"),
 		steps: does(editsFile("$1", "/etc/ssl/lb.key")), effect: `Key:/etc/ssl/lb.key`,
@@ -422,7 +423,7 @@ var checkCases = []noteCase{
 	{
 		note: `define the file in checks\.(ca), and set tls\.(ca) and tls\.(verify)`, file: withSSL("ca /etc/ssl/ca.pem"),
 		steps:  does(inConfigs("", "checks: {$1: {own: /etc/ssl/ca.pem}}"), inTable("checks/https/http/tls", "{$2: own, $3: true}")),
-		effect: `verify:true(?s:.*)CA:map\[own:`,
+		effect: `verify:true(?s:.*)CA:map\[own:`, tests: by("TestImportNoteOfCertificates"),
 	},
 	{
 		note: `nor the real server has a port; add (connect_port)`, file: lone("fwmark 1", "", "10.9.0.21", tcpCheck),
@@ -479,7 +480,10 @@ var trackCases = []noteCase{
 		note: `sees no processes of other users.* track them with \{(process): NAME\}`, file: trackingScript(`script "/bin/sh -c 'ps ax | grep -c nginx'"`, ""),
 		steps: does(inConfigs("", "track: null", "track: [{$1: nginx}]")), effect: `Process:nginx`,
 	},
-	{note: `add (primary: true) to the entry in track`, file: trackingScript("script /opt/s", ""), steps: does(inConfigs("track/0", "$1")), effect: `Primary:true`},
+	{
+		note: `add (primary: true) to the entry in track`, file: trackingScript("script /opt/s", ""),
+		steps: does(inConfigs("track/0", "$1")), effect: `Primary:true`, tests: by("TestImportNoteOfAPrimary"),
+	},
 	{
 		note: `add (optional: true) to the entries in track that had a weight`, file: trackingScript(weighted, "track_interface {;eth1;}"),
 		steps: does(func(o *operator) {
@@ -491,7 +495,7 @@ var trackCases = []noteCase{
 				}
 			}
 		}),
-		effect: `Optional:true`,
+		effect: `Optional:true`, tests: by("TestImportNoteOfWeights"),
 	},
 	{note: `if they should stay, delete the entry from (track)`, file: trackingScript(weighted, "nopreempt"), steps: does(inConfigs("", "$1: null")), effect: `Track:\[\]`},
 	{note: `should move nothing, delete the entry from (track)`, file: trackingScript(weighted, ""), steps: does(inConfigs("", "$1: null")), effect: `Track:\[\]`},
@@ -505,7 +509,7 @@ var trackCases = []noteCase{
 	},
 	{
 		note: `write (min: 1)`, file: "track_file f {;file /run/f;weight 10;};" + notifying("track_file {;f;}"),
-		steps: does(inConfigs("track/0", "$1")), effect: `Min:1 `,
+		steps: does(inConfigs("track/0", "$1")), effect: `Min:1 `, tests: by("TestImportNoteOfAFileThatAttracts"),
 	},
 	{
 		note: `in /etc/tmpfiles.d: (f\+ /run/f 0644 - - - 1)$`, file: "track_file f {;file /run/f;init_file 1 overwrite;};" + notifying("track_file {;f;}"),
@@ -535,7 +539,7 @@ var hookCases = []noteCase{
 	},
 	{
 		note: `seems to move an address in a cloud.* give that job to vip\.(attach)`, file: notifying(`notify_master "/usr/bin/hcloud floating-ip assign 1 2"`),
-		steps: does(inConfigs("", "hooks: null", "vip: {$1: {run: [/opt/attach], verify: [/opt/verify]}}")), effect: `Run:\[/opt/attach\]`,
+		steps: does(inConfigs("", "hooks: null", "vip: {$1: {run: [/opt/attach], verify: [/opt/verify]}}")), effect: `Run:\[/opt/attach\]`, tests: by("TestImportNoteOfACloud"),
 	},
 	{
 		note:   `also tracked.* add (owner_only: true) to its entry in track.* replace (standby_first): false with (wait_for_standby: 10s)`,

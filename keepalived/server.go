@@ -165,7 +165,7 @@ func (c *converter) addBackup(v *virtual, s *ipvs.Service) {
 	}
 	if slices.ContainsFunc(s.Destinations, func(o ipvs.Destination) bool { return o.Addr == d.Addr }) {
 		c.sorryIsReal[s.Key] = true
-		c.notes.add(Differs, v.sorry.Line, "sorry_server", "%s is also a real server, and cannot be a backup too; when no server is healthy, the checks are ignored, so all servers get connections, and the quorum moves no client. To send clients only to that host then, add another of its addresses with backup: true", d.Addr)
+		c.notes.add(Differs, v.sorry.Line, "sorry_server", "%s is also a real server, and cannot be a backup too; when no server is healthy, the checks are ignored, so all servers get connections, and the quorum moves no client. To send clients only to that host then, add another of its addresses as a destination with backup: true, checks: []", d.Addr)
 		return
 	}
 	d.Backup = true
