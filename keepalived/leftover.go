@@ -61,8 +61,8 @@ type remedy struct {
 
 // remedies name the alternatives to keywords without an equivalent.
 var remedies = map[string]remedy{
-	"startup_script":          {Todo, "run systemctl edit ipvs-ha, and add ExecStartPre=+SCRIPT under [Service]. Without the +, the script runs in the agent's sandbox"},
-	"shutdown_script":         {Todo, "run systemctl edit ipvs-ha, and add ExecStopPost=+SCRIPT under [Service]. Without the +, the script runs in the agent's sandbox"},
+	"startup_script":          {Todo, "run systemctl edit ipvs-ha, and add ExecStartPre=+-SCRIPT under [Service]. Without the +, the script runs in the agent's sandbox, and without the -, the agent does not start if the script fails"},
+	"shutdown_script":         {Todo, "run systemctl edit ipvs-ha, and add ExecStopPost=+-SCRIPT under [Service]. Without the +, the script runs in the agent's sandbox. keepalived would run the script at the takeover, so before you stop it, comment this line out, and run systemctl reload keepalived"},
 	"nftables_ipvs":           {Differs, "keepalived makes one fwmark service for each group; the table has a service for each address"},
 	"enable_snmp_vrrp":        {Lost, noSNMP},
 	"enable_snmp_rfc":         {Lost, noSNMP},
@@ -75,7 +75,7 @@ var remedies = map[string]remedy{
 	"use_vmac_addr":           {Lost, noVMAC},
 	"use_ipvlan":              {Lost, "VIPs are on the interface itself"},
 	"vrf":                     {Lost, "run the agent in the VRF with ip vrf exec"},
-	"net_namespace":           {Todo, "create the namespace at boot. Then run systemctl edit for ipvs-ha and for ipvs-ha-checker, and add NetworkNamespacePath=/run/netns/NAME under [Service]"},
+	"net_namespace":           {Todo, "create the namespace at boot. Then run systemctl edit for ipvs-ha and for ipvs-ha-checker, and add NetworkNamespacePath=/run/netns/NAME under [Service]. Put ip netns exec NAME before each import with --peer or --join. keepalived's pid files, which the takeover needs, are in /run/keepalived/NAME"},
 	"net_namespace_ipvs":      {Lost, "VIPs and services are in one network namespace"},
 	"sorry_server_inhibit":    {Differs, "when_down of the service decides for backups too"},
 	"virtual_server_group":    {Ignored, "no virtual_server uses this group"},

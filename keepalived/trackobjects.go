@@ -159,7 +159,7 @@ func (t *tracking) file(s *statement) *trackable {
 	}}
 }
 
-// initialNumber returns the number of init_file, and notes that nothing writes it.
+// initialNumber returns the number of init_file, and notes that the agent can neither read nor write keepalived's file.
 func (t *tracking) initialNumber(s *statement, file string) (initial int64) {
 	setting := s.Last("init_file")
 	if setting == nil {
@@ -175,10 +175,7 @@ func (t *tracking) initialNumber(s *statement, file string) (initial int64) {
 			t.notes.add(Ignored, setting.Line, "init_file", "keepalived ignores %q, because it is not a number or overwrite", word)
 		}
 	}
-	if initial == 0 && action == "f" {
-		t.notes.add(Differs, setting.Line, "init_file", "the agent does not create %s; a missing file has the number 0", file)
-	} else {
-		t.notes.add(Todo, setting.Line, "init_file", "the agent does not write the file. To write it at boot, add to a file in /etc/tmpfiles.d: %s", verbatim(fmt.Sprintf("%s %s 0644 - - - %d", action, file, initial)))
-	}
+	t.notes.add(Todo, setting.Line, "init_file", "keepalived lets only root read the file, so run %s before you start the agent. The agent does not write the file. To write it at boot, add to a file in /etc/tmpfiles.d: %s",
+		verbatim("chmod 644 "+shellQuote(file)), verbatim(fmt.Sprintf("%s %s 0644 - - - %d", action, file, initial)))
 	return initial
 }

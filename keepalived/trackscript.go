@@ -99,7 +99,11 @@ func (t *tracking) noteScript(at line, args []string, user *statement) {
 	case user.Arg(1) == "root":
 		t.notes.add(Todo, user.Line, user.Keyword(), "keepalived runs scripts as %s, and the checker does not. If they need root, run ipvs-ha checker privileges root; see \"Privileged commands\" in docs/reference/hooks.md", strings.Join(user.Args(), ":"))
 	default:
-		t.notes.add(Todo, user.Line, user.Keyword(), "keepalived runs scripts as %s. The checker has one user for all commands; to choose it, set DynamicUser=no and User=%s with systemctl edit ipvs-ha-checker", strings.Join(user.Args(), ":"), user.Arg(1))
+		settings := "User=" + user.Arg(1)
+		if len(user.Args()) > 1 {
+			settings += " and Group=" + user.Arg(2)
+		}
+		t.notes.add(Todo, user.Line, user.Keyword(), "keepalived runs scripts as %s. The checker has one user for all commands; to choose it, set DynamicUser=no and %s with systemctl edit ipvs-ha-checker under [Service]. If a script reads files in /home, also set ProtectHome=read-only", strings.Join(user.Args(), ":"), settings)
 	}
 }
 

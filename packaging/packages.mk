@@ -25,25 +25,31 @@ suite := $(or $(DEBIAN),$(shell . /etc/os-release 2>/dev/null && [ "$$ID" = debi
 install := $(CURDIR)/bin/install-test/$(suite)
 ansible := $(CURDIR)/bin/ansible-test/$(suite)
 rpms    := $(CURDIR)/bin/rpm-test/$(suite)
+# A root of its own, because the README's commands must work without the packages that come with keepalived.
+migration := $(install)-keepalived
 $(install)/debian.tar: INCLUDE = ,haproxy,dbus,procps
+$(migration)/debian.tar: INCLUDE = ,dbus,procps,keepalived,ipvsadm,kmod
 $(ansible)/debian.tar: INCLUDE = ,openssh-server,python3-apt,needrestart
 $(rpms)/debian.tar: INCLUDE = ,haproxy,dbus,dnf,rpm,firewalld,netbase,openssh-server
-$(install)/debian.tar $(ansible)/debian.tar $(rpms)/debian.tar: packaging/packages.mk
+$(install)/debian.tar $(migration)/debian.tar $(ansible)/debian.tar $(rpms)/debian.tar: packaging/packages.mk
 	e2e/guest/install mmdebstrap:mmdebstrap
 	mkdir -p $(@D)
 	mmdebstrap --variant=minbase --include=systemd-sysv,libkmod2$(INCLUDE) $(suite) $(@D)/new.tar && mv $(@D)/new.tar $@
 # $(call build-deb,VERSION,DIRECTORY)
 build-deb = ONLY=deb OUT=$(2)/new packaging/build v$(1) amd64 && mv $(2)/new/ipvs-ha_$(1)_amd64.deb $(2)/ && rm -r $(2)/new
-installed = IPVS_HA_PACKAGES=$(install) $(on-lab) -v -timeout 20m \
-	-exec '$(GUEST) --guest --mem 4096 --timeout 1200 $(lab-files) --file $(CURDIR)/README.md --file $(install) --' ./e2e
+# $(call installed,DIRECTORY,DOCUMENT)
+installed = IPVS_HA_PACKAGES=$(1) $(on-lab) -v -timeout 20m \
+	-exec '$(GUEST) --guest --mem 4096 --timeout 1200 $(lab-files) --file $(CURDIR)/$(2) --file $(1) --' ./e2e
 # With a constant speed, because systemd and the leases take a stalled emulator for a failure.
 install-test: PACE = 1
-install-test: build guest $(install)/debian.tar ## Debian hosts with systemd: the README's commands; installation, upgrade and removal of the deb under traffic
+install-test: build guest $(install)/debian.tar $(migration)/debian.tar ## Debian hosts with systemd: the README's commands; leaving keepalived; installation, upgrade and removal of the deb under traffic
 	$(call build-deb,1,$(install))
 	$(call build-deb,2,$(install))
 	GOBIN=$(install) go install ./cmd/ipvs-ha
-	$(if $(filter TestReadme%,$(RUN)),,$(installed) -run 'TestPackage$$')
-	$(if $(filter TestPackage,$(RUN)),,$(installed) -run '$(or $(RUN),TestReadme)')
+	ln -f $(install)/*.deb $(migration)/
+	$(if $(filter TestReadme% TestMigration%,$(RUN)),,$(call installed,$(install),README.md) -run 'TestPackage$$')
+	$(if $(filter TestPackage TestMigration%,$(RUN)),,$(call installed,$(install),README.md) -run '$(or $(RUN),TestReadme)')
+	$(if $(filter-out TestMigration%,$(RUN)),,$(call installed,$(migration),docs/migration.md) -run '$(or $(RUN),TestMigration)')
 
 ansible-test: build $(ansible)/debian.tar ## the Ansible role, and the scripts of the deb, on Debian containers with systemd and ssh
 	e2e/guest/install ansible-playbook:ansible-core ssh:openssh-client
