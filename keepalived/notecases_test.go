@@ -117,11 +117,17 @@ var hostCases = []noteCase{
 		steps: does(pastes("$1")), tests: by("TestImportNoteOfTheSyncID"),
 	},
 	{note: `add (sync: \{enabled: false\}) to the table`, file: oneVIP + webSite, steps: does(inTable("", "$1")), effect: `sync:\{enabled:false`},
-	{note: `systemctl edit (\S+), and add (ExecStartPre=\S+) under`, file: inGlobals("startup_script /opt/up"), steps: does(editsUnit("$1", "$2"))},
-	{note: `systemctl edit (\S+), and add (ExecStopPost=\S+) under`, file: inGlobals("shutdown_script /opt/down"), steps: does(editsUnit("$1", "$2"))},
+	{
+		note: `systemctl edit (\S+), and add (ExecStartPre=\+-\S+) under`, file: inGlobals("startup_script /opt/up"),
+		steps: does(editsUnit("$1", "$2")), tests: by("TestMigrationOfScripts"),
+	},
+	{
+		note: `systemctl edit (\S+), and add (ExecStopPost=\+-\S+) under.*comment this line out`, file: inGlobals("shutdown_script /opt/down"),
+		steps: does(editsUnit("$1", "$2")), tests: by("TestMigrationOfScripts"),
+	},
 	{
 		note: `systemctl edit for (\S+) and for (\S+), and add (NetworkNamespacePath=\S+) under`, file: "net_namespace blue;" + oneVIP,
-		steps: does(editsUnit("$1", "$3"), editsUnit("$2", "$3")),
+		steps: does(editsUnit("$1", "$3"), editsUnit("$2", "$3")), tests: by("TestMigrationInANamespace"),
 	},
 	{note: `run the agent in the VRF with ip vrf exec`, file: notifying("vrf blue"), tests: by("TestVRFs")},
 	{note: `configure the addresses in`, file: "static_ipaddress {;10.7.0.2/24 dev eth0;};" + oneVIP, tests: by("TestImportNoteOfStaticRoutes")},
@@ -468,6 +474,10 @@ var trackCases = []noteCase{
 		steps: does(editsUnit("$3", "$1"), editsUnit("$3", "$2")),
 	},
 	{
+		note: `and (Group=monitor) with systemctl edit (\S+) .* set (ProtectHome=read-only)`, file: trackingScript("script /opt/s;user nagios monitor", ""),
+		steps: does(editsUnit("$2", "$1"), editsUnit("$2", "$3")), tests: by("TestMigrationOfScripts"),
+	},
+	{
 		note: `the script stops keepalived \((.*?)\).* let it exit with status (1) instead`, file: trackingScript("script SCRIPT", ""), script: "test -e /run/ok || " + stopsKeepalived,
 		steps: does(editsScript("$1", "exit $2")), tests: by("TestImportNoteOfAScriptThatStopsKeepalived"),
 	},
@@ -513,7 +523,11 @@ var trackCases = []noteCase{
 	},
 	{
 		note: `in /etc/tmpfiles.d: (f\+ /run/f 0644 - - - 1)$`, file: "track_file f {;file /run/f;init_file 1 overwrite;};" + notifying("track_file {;f;}"),
-		steps: does(pastes("$1")),
+		steps: does(pastes("$1")), tests: by("TestMigrationOfScripts"),
+	},
+	{
+		note: `run (chmod 644 /run/f) before you start the agent`, file: "track_file f {;file /run/f;init_file;};" + notifying("track_file {;f;}"),
+		steps: does(pastes("$1")), tests: by("TestMigrationOfScripts"),
 	},
 	{note: `to wait for something, track it`, file: inGlobals("vrrp_startup_delay 5"), steps: does(tracksNginx), effect: `Process:nginx`},
 }
@@ -565,7 +579,10 @@ var hookCases = []noteCase{
 		note: `Add the service that it changes to the table, with the same checks`, file: web("", tcpCheck+`;notify_down "ipvsadm -d -u 10.9.0.100:80 -r 10.9.0.21"`),
 		steps: does(inTable("", "services: [{service: 'udp://10.9.0.100:80', checks: [tcp], destinations: [10.9.0.21]}]")), effect: `udp://10.9.0.100:80`,
 	},
-	{note: `When keepalived has stopped, run: (echo 'p /run/fifo 0644 .*)`, file: inGlobals("notify_fifo /run/fifo"), steps: does(pastes("$1"))},
+	{
+		note: `When keepalived has stopped, run: (echo 'p /run/fifo 0644 .*)`, file: inGlobals("notify_fifo /run/fifo"),
+		steps: does(pastes("$1")), tests: by("TestMigrationOfScripts"),
+	},
 	{
 		note: `hide (/tmp/fifo), so the FIFO is (\S+); change the path in its reader`, file: inGlobals("notify_fifo /tmp/fifo"),
 		steps: does(namesTheFIFO), tests: by("TestOracleNotify"),
