@@ -5,12 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
@@ -319,6 +321,35 @@ func TestDoctorWithAnycast(t *testing.T) {
 	if !native {
 		a.ip(a.backends[1].ns, "link set tunl0 down")
 		a.directors[0].awaitDiagnosis("server-setup: 10.8.0.22:80*tunnel interface", "!10.8.0.21", "!2001:db8:88::22")
+	}
+}
+
+// TestDoctorWithClients has a server that admits only the client, and one that loses its VIP. The second has an old
+// connection, and so wlc gives it no other: all new clients of the service get through.
+func TestDoctorWithClients(t *testing.T) {
+	testenv.Need(t, testenv.IPVS)
+	c := newLab(t, aPair, owning(`services:
+  - {service: "tcp://10.9.0.100:80", scheduler: wlc, destinations: [{address: "10.9.0.21:80", weight: 1000}, {address: "10.9.0.22:80"}]}
+`), withProfile("wan"))
+	guarded := c.realServer("r1", "10.9.0.21", "10.9.0.100")
+	broken := c.realServer("r2", "10.9.0.22", "10.9.0.100")
+	c.runIn(guarded.ns, "nft", "table ip wall { chain in { type filter hook input priority 0; ip daddr 10.9.0.100 ip saddr != 10.9.0.51 drop; }; }")
+	client := c.prefix + "c2"
+	c.host(client, "10.9.0.51")
+	c.start()
+	c.awaitWhole()
+
+	c.open(client, "10.9.0.100:80")
+	c.open(client, "10.9.0.100:80")
+	come := c.newcomers(client, 200*time.Millisecond, netip.MustParseAddrPort("10.9.0.100:80"))
+	come.stay.Lock() // they would leave with a reset, which proves nothing
+	defer come.stay.Unlock()
+	come.awaitServed(c, time.Now().Add(3*time.Second))
+
+	c.runIn(broken.ns, "ip", "address", "del", "10.9.0.100/32", "dev", "lo")
+
+	for _, n := range c.nodes {
+		n.consult(0).finds(1, "note: server-setup: 10.9.0.21:80*a client has just connected", "attention: server-setup: 10.9.0.22:80*add 10.9.0.100 to lo")
 	}
 }
 

@@ -1,14 +1,10 @@
 package unserved
 
 import (
-	"hash/maphash"
-	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/serverprobe"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/handshakes"
-	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -63,68 +59,6 @@ func (c change) suspicious(service ipvs.ServiceKey, forward ipvs.Forward) bool {
 		return !c.replied()
 	}
 	return active > 0 && (2*shift >= c.opened() || 2*inactive < c.opened())
-}
-
-// A sample sums up the TCP connections that this kernel has sent to a server.
-type sample struct {
-	halfOpen int
-	reset    int // by either side, before or after the handshake
-	// lost counts the half-open connections that are in lostClients.
-	lostClients []netip.AddrPort
-	lost        int
-	// failedPort is the lowest virtual port of the half-open and reset connections.
-	failedPort uint16
-	// established also counts the copies of other directors' connections, which are all that a new owner has.
-	established int
-	// answered has a bit for the hash of each connection that got through its handshake, which bounds its size.
-	answered [1024]uint64
-}
-
-var seed = maphash.MakeSeed()
-
-func (s *sample) add(c *conns.Connection) {
-	const established, synReceived, closed = 1, 3, 6 // IP_VS_TCP_S_ in include/net/ip_vs.h
-	if c.State == established {
-		s.established++
-	}
-	if !c.Local {
-		return
-	}
-	switch c.State {
-	case synReceived:
-		s.halfOpen++
-		if slices.Contains(s.lostClients, c.Client) {
-			s.lost++
-		}
-	case closed:
-		s.reset++
-	default:
-		hash := maphash.Comparable(seed, c.Client)
-		s.answered[hash/64%uint64(len(s.answered))] |= 1 << (hash % 64)
-		return
-	}
-	if s.failedPort == 0 || c.Virtual.Port() < s.failedPort {
-		s.failedPort = c.Virtual.Port()
-	}
-}
-
-// answeredSince reports whether a connection has got through its handshake since the earlier sample. Those from before
-// a server broke stay in the kernel for minutes, so they prove nothing.
-func (s *sample) answeredSince(earlier *sample) bool {
-	for i, bits := range s.answered {
-		if bits&^earlier.answered[i] != 0 {
-			return true
-		}
-	}
-	return false
-}
-
-// remember adds the answered connections of an earlier sample. A read of /proc can miss an entry while others expire,
-// and that entry must not look new to the next read.
-func (s *sample) remember(earlier *sample) {
-	for i, bits := range earlier.answered {
-		s.answered[i] |= bits
-	}
 }
 
 // A suspect is a server whose counters have been suspicious.

@@ -8,7 +8,6 @@
 package unserved
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"net/netip"
@@ -19,7 +18,6 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/serverprobe"
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/handshakes"
-	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -62,7 +60,7 @@ type Config struct {
 	// IsDirector reports whether a server is a director, which no probe can judge.
 	IsDirector func(netip.Addr) bool
 	// Connections is conns.Table.Peek.
-	Connections func(context.Context, func(*conns.Connection) error) error
+	Connections Reader
 	// Measured is handshakes.Watcher.Services. It may be nil.
 	Measured func() map[ipvs.ServiceKey]handshakes.Service
 	Logger   *slog.Logger
@@ -73,6 +71,8 @@ type place struct {
 	service ipvs.ServiceKey
 	server  netip.AddrPort
 }
+
+func placeOf(p serverprobe.Probe) place { return place{p.Service.Key, p.Addr} }
 
 // A Watcher watches the services that this director carries.
 type Watcher struct {
@@ -340,7 +340,7 @@ func (w *Watcher) examine(ctx context.Context, due []*suspect) {
 // passed reports whether a probe has found nothing against a server.
 func passed(f serverprobe.Finding) bool { return f.Code == "" || f.Impossible }
 
-func (s *suspect) place() place { return place{s.probe.Service.Key, s.probe.Addr} }
+func (s *suspect) place() place { return placeOf(s.probe) }
 
 // probe tries a suspect. Where no probe can see the way back from a masq server, the count of its replies stands in.
 func probe(ctx context.Context, s *suspect) serverprobe.Finding {
@@ -360,8 +360,6 @@ func probe(ctx context.Context, s *suspect) serverprobe.Finding {
 
 // read fills the samples.
 func (w *Watcher) read(ctx context.Context, samples map[place]*sample) error {
-	ctx, cancel := context.WithTimeout(ctx, readTime)
-	defer cancel()
 	began := time.Now()
 	defer func() {
 		took := time.Since(began)
@@ -369,21 +367,7 @@ func (w *Watcher) read(ctx context.Context, samples map[place]*sample) error {
 		w.nextConfirmation = time.Now().Add(min(confirmRest*took, maxConfirmRest))
 	}()
 
-	byServer := map[netip.Addr][]place{}
-	for p := range samples {
-		byServer[p.server.Addr()] = append(byServer[p.server.Addr()], p)
-	}
-	return w.cfg.Connections(ctx, func(c *conns.Connection) error {
-		if c.Flags&conns.Template != 0 || ipvs.Protocol(c.Protocol) != ipvs.TCP {
-			return nil
-		}
-		for _, p := range byServer[c.Server.Addr()] {
-			if p.service.Covers(ipvs.TCP, c.Virtual) && cmp.Or(p.server.Port(), c.Server.Port()) == c.Server.Port() {
-				samples[p].add(c)
-			}
-		}
-		return nil
-	})
+	return readSamples(ctx, w.cfg.Connections, samples)
 }
 
 // warn logs why a server cannot be judged, but not after each scan.

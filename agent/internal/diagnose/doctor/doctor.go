@@ -52,7 +52,6 @@ type exam struct {
 	Options
 	cfg       *configs.Config // nil: unknown
 	status    *api.Status     // nil: no agent answers
-	client    *api.Client     // of that agent
 	members   []api.Member
 	peers     []member // the other members
 	drains    []api.DrainedServer
@@ -225,7 +224,6 @@ func (e *exam) askAgent(ctx context.Context, client *api.Client) (l findings) {
 		return l
 	}
 	e.status = &status
-	e.client = client
 	if e.members, err = client.Members(ctx); err != nil {
 		l.unchecked("members", err.Error(), "run doctor again")
 	}

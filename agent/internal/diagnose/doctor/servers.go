@@ -13,7 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/serverprobe"
+	"github.com/ipvs-ha/ipvs-ha/agent/internal/unserved"
 	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/internal/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
@@ -25,9 +28,6 @@ const (
 	maxProbed  = 1000 // destinations
 	maxProbing = 32   // servers at the same time
 	serverTime = 30 * time.Second
-
-	// samplesPerServer makes it unlikely that the sample has missed a server.
-	samplesPerServer = 4
 )
 
 // A use is a destination of a service.
@@ -35,6 +35,9 @@ type use struct {
 	service *ipvs.Service
 	ipvs.Destination
 }
+
+// failedProbes has the probes that a host has failed, by the index of their findings.
+type failedProbes map[int]serverprobe.Probe
 
 // servers sends each real server a first packet as a client's would arrive, and looks at the answer.
 func (e *exam) servers(ctx context.Context) (l findings) {
@@ -61,15 +64,18 @@ func (e *exam) servers(ctx context.Context) (l findings) {
 	}
 	hosts := slices.SortedFunc(maps.Keys(uses), netip.Addr.Compare)
 	found, deadline := make([]findings, len(hosts)), time.Now().Add(serverTime)
+	failed := make([]failedProbes, len(hosts))
 	var group errgroup.Group
 	group.SetLimit(maxProbing)
 	for i, address := range hosts {
 		group.Go(func() error {
-			found[i] = e.server(ctx, address, uses[address], deadline)
+			found[i], failed[i] = e.server(ctx, address, uses[address], deadline)
 			return nil
 		})
 	}
 	_ = group.Wait() // none fails
+
+	e.excuse(ctx, found, failed)
 	return alike(slices.Concat(l, slices.Concat(found...)))
 }
 
@@ -103,7 +109,7 @@ func (e *exam) runOnOwner(a netip.Addr) string {
 }
 
 // server checks one host for all its services.
-func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadline time.Time) (l findings) {
+func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadline time.Time) (l findings, failed failedProbes) {
 	if local := host.IsLocal(address); local || slices.ContainsFunc(e.peers, func(m member) bool { return m.address.Addr() == address }) {
 		l = e.masqOnDirector(address, local, uses)
 		// Like any server, another director must be able to answer to the source address of snat.
@@ -112,9 +118,11 @@ func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadl
 			l.beyond(address.String(), "the agent prepares a director that is a real server", "run doctor again when it runs")
 		}
 		if uses = tried; len(uses) == 0 {
-			return l
+			return l, nil
 		}
 	}
+
+	failed = failedProbes{}
 	var hidden []netip.Addr // the VIPs for which it must not answer
 	for _, u := range uses {
 		if ctx.Err() != nil || time.Now().After(deadline) {
@@ -125,10 +133,8 @@ func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadl
 			Service: u.service, Destination: u.Destination, UsesSNAT: e.table.UsesSNAT(), OnOwner: e.runOnOwner(u.service.Key.Addr), Deadline: deadline,
 		}
 		found := e.probed(u, probe.Run(ctx))
-		if len(found) > 0 && found[0].Severity != api.Note && e.servesClients(ctx, u) {
-			found[0].Severity = api.Note
-			found[0].Message = "its clients are served, but it fails doctor's probe: " + found[0].Message
-			found[0].Remedy = "none is needed if it admits only the clients"
+		if len(found) > 0 && found[0].Severity != api.Note {
+			failed[len(l)] = probe
 		}
 		l = append(l, found...)
 		if a := u.service.Key.Addr; u.Forward != ipvs.Masq && a.IsValid() && a.Is4() == address.Is4() && a != address && !slices.Contains(hidden, a) {
@@ -148,35 +154,43 @@ func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadl
 			l.add(fault.ServerAnswers, address.String(), "it answers %s for %s, so clients may bypass the directors", protocol, a).Remedy = fmt.Sprintf(remedy, address, a)
 		}
 	}
-	return l
+	return l, failed
 }
 
-// servesClients reports whether a server gets new connections, while none of those sampled for its service fails.
-func (e *exam) servesClients(ctx context.Context, u use) bool {
-	if e.status == nil || u.Weight == 0 {
-		return false
-	}
-
-	sampled := 0
-	for _, n := range e.status.Nodes {
-		for _, p := range cmp.Or(n.Measurement, &api.Measurement{}).Ports {
-			if p.Service != u.service.Key {
-				continue
-			}
-			if p.State != api.ClientsServed || p.Failed > 0 {
-				return false
-			}
-			sampled += p.Sampled
+// excuse makes a note of each failed probe whose server gets a client through its handshake while doctor watches.
+// Counters and a sample of the service prove nothing about one server: wlc sends a broken one hardly any clients.
+func (e *exam) excuse(ctx context.Context, found []findings, failed []failedProbes) {
+	var faults []*api.Fault
+	var probes []serverprobe.Probe
+	for i := range found {
+		for j, probe := range failed[i] {
+			faults = append(faults, &found[i][j])
+			probes = append(probes, probe)
 		}
 	}
-	if sampled < samplesPerServer*len(u.service.Destinations) {
-		return false
+	own := e.own()
+	if len(probes) == 0 || own == nil || own.Connections == nil {
+		return
 	}
 
-	report, err := e.client.Services(ctx, api.ServicesQuery{Service: u.service.Key.String()})
-	return err == nil && slices.ContainsFunc(report.Services[0].Destinations, func(d api.DestinationState) bool {
-		return d.Address == u.Addr && d.Serving > 0 && d.Active+d.Inactive > 0
-	})
+	source := conns.Auto
+	if e.cfg.Sync.Reader == configs.Proc {
+		source = conns.Proc
+	}
+	table := conns.NewTable(source, func() ipvs.Table { return *e.table })
+	defer table.Close()
+	answering, err := unserved.Answering(ctx, table.Peek, probes, own.Connections.Known)
+
+	for i, f := range faults {
+		switch {
+		case err != nil:
+			f.Message += fmt.Sprintf(" (doctor cannot tell whether clients reach it: %v)", err)
+		case answering[i]:
+			f.Severity = api.Note
+			f.Message = "a client has just connected to it, but it fails doctor's probe: " + f.Message
+			f.Remedy = "none is needed if it admits only the clients"
+		}
+	}
 }
 
 // probed returns the result of a probe as a finding. A silent server is only a note if it is to get no new connections.
