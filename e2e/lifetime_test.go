@@ -12,6 +12,10 @@ import (
 func TestVIPsOutlastABlockedKernel(t *testing.T) {
 	testenv.Need(t, testenv.Guest, testenv.Full)
 	const blocked = 2900 * time.Millisecond
+
+	// The VIPs of earlier tests must be gone: one that expires during a block takes ours with it. See vip/fence.md.
+	time.Sleep(15 * time.Second)
+
 	p, owner, _ := startPair(t)
 	logs, began := p.logsFromNow(), time.Now()
 
