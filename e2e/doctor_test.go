@@ -351,6 +351,12 @@ func TestDoctorWithClients(t *testing.T) {
 	for _, n := range c.nodes {
 		n.consult(0).finds(1, "note: server-setup: 10.9.0.21:80*a client has just connected", "attention: server-setup: 10.9.0.22:80*add 10.9.0.100 to lo")
 	}
+
+	// Clients prove nothing about a planned table, nor if any ACK makes a connection.
+	owner := c.owner()
+	owner.consult(0, "-f", c.write("planned.yaml", owner.mustHA("get"))).finds(1, "attention: server-setup: 10.9.0.21:80")
+	c.net().Sysctl(owner.ns, "net.ipv4.vs.sloppy_tcp=1")
+	owner.consult(0).finds(1, "attention: server-setup: 10.9.0.21:80")
 }
 
 func TestDoctorWithServices(t *testing.T) {

@@ -40,7 +40,7 @@ type sample struct {
 var seed = maphash.MakeSeed()
 
 func (s *sample) add(c *conns.Connection) {
-	const established, synReceived, closed = 1, 3, 6 // IP_VS_TCP_S_ in include/net/ip_vs.h
+	const none, established, synReceived, closed = 0, 1, 3, 6 // IP_VS_TCP_S_ in include/net/ip_vs.h
 	if c.State == established {
 		s.established++
 	}
@@ -48,6 +48,8 @@ func (s *sample) add(c *conns.Connection) {
 		return
 	}
 	switch c.State {
+	case none:
+		return
 	case synReceived:
 		s.halfOpen++
 		if slices.Contains(s.lostClients, c.Client) {
@@ -111,8 +113,8 @@ func readSamples(ctx context.Context, read Reader, samples map[place]*sample) er
 func Answering(ctx context.Context, read Reader, probes []serverprobe.Probe, withCopies bool) ([]bool, error) {
 	before, after := map[place]*sample{}, map[place]*sample{}
 	for _, p := range probes {
-		before[placeOf(p)] = &sample{withCopies: withCopies}
-		after[placeOf(p)] = &sample{withCopies: withCopies}
+		before[triedPlace(p)] = &sample{withCopies: true}
+		after[triedPlace(p)] = &sample{withCopies: withCopies}
 	}
 
 	// An old entry that one read misses must not look new later.
@@ -133,7 +135,13 @@ func Answering(ctx context.Context, read Reader, probes []serverprobe.Probe, wit
 
 	answering := make([]bool, len(probes))
 	for i, p := range probes {
-		answering[i] = after[placeOf(p)].answeredSince(before[placeOf(p)])
+		answering[i] = after[triedPlace(p)].answeredSince(before[triedPlace(p)])
 	}
 	return answering, nil
+}
+
+// triedPlace is like placeOf, but has only the probed port of a list. The clients of its other ports say nothing about that one.
+func triedPlace(p serverprobe.Probe) place {
+	_, server := p.Ports()
+	return place{p.Service.Key, server}
 }

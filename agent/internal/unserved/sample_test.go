@@ -3,11 +3,13 @@ package unserved
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"slices"
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/diagnose/serverprobe"
 	"github.com/ipvs-ha/ipvs-ha/conns"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // answering calls Answering for all servers. meanwhile runs while it waits.
@@ -31,24 +33,24 @@ func (w *world) answering(withCopies bool, meanwhile func()) ([]bool, error) {
 }
 
 func TestOnlyANewHandshakeShowsThatAServerAnswers(t *testing.T) {
-	const reset = 6
+	const stateless, reset = 0, 6
 	for _, c := range []struct {
 		name               string
 		copied, withCopies bool
 		want               []bool
 	}{
-		{"owner", false, false, []bool{true, true, false, false, false}},
-		{"standby", true, true, []bool{true, true, false, false, false}},
-		{"standby that still learns old connections", true, false, make([]bool, 5)},
+		{"owner", false, false, []bool{true, true, false, false, false, false}},
+		{"standby", true, true, []bool{true, true, false, false, false, false}},
+		{"standby that still learns old connections", true, false, make([]bool, 6)},
 	} {
-		inWorld(t, c.name, 5, func(w *world) {
-			for server := range 5 {
+		inWorld(t, c.name, 6, func(w *world) {
+			for server := range 6 {
 				w.open(server, 10, established)
 				w.open(server, 10, finished)
 			}
 
 			got, err := w.answering(c.withCopies, func() {
-				for server, state := range []uint16{established, finished, halfOpen, reset} {
+				for server, state := range []uint16{established, finished, halfOpen, reset, stateless} {
 					w.open(server, 3, state)
 				}
 				for i := range w.connections {
@@ -61,6 +63,29 @@ func TestOnlyANewHandshakeShowsThatAServerAnswers(t *testing.T) {
 			}
 		})
 	}
+
+	inWorld(t, "only the probed port of a list counts", 2, func(w *world) {
+		key, err := ipvs.ParseServiceKey("tcp://" + web.Addr.String() + ":80,443")
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		w.service.Key = key
+		for i, d := range w.service.Destinations {
+			w.service.Destinations[i].Addr = netip.AddrPortFrom(d.Addr.Addr(), 0)
+		}
+
+		got, err := w.answering(false, func() {
+			w.open(0, 1, established)
+			w.open(1, 1, established)
+			secure := &w.connections[1]
+			secure.Virtual = netip.AddrPortFrom(secure.Virtual.Addr(), 443)
+			secure.Server = netip.AddrPortFrom(secure.Server.Addr(), 443)
+		})
+
+		if err != nil || !slices.Equal(got, []bool{true, false}) {
+			w.t.Errorf("got %v, %v", got, err)
+		}
+	})
 
 	inWorld(t, "unreadable", 1, func(w *world) {
 		tooLarge := errors.New("too large")

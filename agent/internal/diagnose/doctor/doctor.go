@@ -267,7 +267,9 @@ func (e *exam) lastingFaults(ctx context.Context, client *api.Client, asked time
 func repeats(f, finding api.Fault) bool {
 	if f.Interface == "" || f.Code != string(fault.Tracked) && f.Code != string(fault.VIPLink) {
 		sameCheck := []fault.Code{fault.NoChecker, fault.ServerSetup, fault.ServerSilent}
-		return f.Message == finding.Message || finding.Code == f.Code && slices.Contains(sameCheck, fault.Code(f.Code))
+		sameProblem := finding.Code == f.Code && slices.Contains(sameCheck, fault.Code(f.Code))
+		milder := finding.Severity == api.Note && f.Severity != api.Note // and perhaps about another server
+		return f.Message == finding.Message || sameProblem && !milder
 	}
 	_, missing := host.LinkNamed(f.Interface)
 	return f.Interface == finding.Interface && (f.Code == string(fault.Tracked) || missing != nil)

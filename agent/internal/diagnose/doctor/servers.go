@@ -133,7 +133,7 @@ func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadl
 			Service: u.service, Destination: u.Destination, UsesSNAT: e.table.UsesSNAT(), OnOwner: e.runOnOwner(u.service.Key.Addr), Deadline: deadline,
 		}
 		found := e.probed(u, probe.Run(ctx))
-		if len(found) > 0 && found[0].Severity != api.Note {
+		if len(found) > 0 && excusable(found[0], u) {
 			failed[len(l)] = probe
 		}
 		l = append(l, found...)
@@ -157,6 +157,12 @@ func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadl
 	return l, failed
 }
 
+// excusable reports whether a firewall that admits only clients could explain a finding. With a pool of source
+// addresses, a client shows only that one of them works.
+func excusable(f api.Fault, u use) bool {
+	return f.Severity != api.Note && f.Code != string(fault.Unchecked) && !u.service.SNAT.IsPool()
+}
+
 // excuse makes a note of each failed probe whose server gets a client through its handshake while doctor watches.
 // Counters and a sample of the service prove nothing about one server: wlc sends a broken one hardly any clients.
 func (e *exam) excuse(ctx context.Context, found []findings, failed []failedProbes) {
@@ -168,8 +174,11 @@ func (e *exam) excuse(ctx context.Context, found []findings, failed []failedProb
 			probes = append(probes, probe)
 		}
 	}
+
+	// Clients say nothing about a table that is only planned. With sloppy_tcp, a stray ACK looks like a handshake.
+	sloppy, _ := host.Sysctl("net/ipv4/vs/sloppy_tcp")
 	own := e.own()
-	if len(probes) == 0 || own == nil || own.Connections == nil {
+	if len(probes) == 0 || e.Table != nil || sloppy == "1" || own == nil || own.Connections == nil {
 		return
 	}
 

@@ -63,8 +63,8 @@ func impossible(why, remedy string) Finding {
 
 func failed(err error) Finding { return Finding{Code: fault.Unchecked, Message: err.Error()} }
 
-// ports returns the addresses of the service and of the server that the probe uses.
-func (t Probe) ports() (virtual, server netip.AddrPort) {
+// Ports returns the addresses of the service and of the server that the probe uses.
+func (t Probe) Ports() (virtual, server netip.AddrPort) {
 	k := t.Service.Key
 	if !k.IsList() {
 		return netip.AddrPortFrom(k.Addr, k.Port), t.Addr
@@ -76,13 +76,13 @@ func (t Probe) ports() (virtual, server netip.AddrPort) {
 // listens reports whether the server must accept TCP at that port. A range may have ports that are open only at times.
 func (t Probe) listens() bool {
 	k := t.Service.Key
-	virtual, _ := t.ports()
+	virtual, _ := t.Ports()
 	return k.Has(ipvs.TCP) && (!k.IsList() || slices.Contains(k.PortRanges(), ipvs.PortRange{First: virtual.Port(), Last: virtual.Port()}))
 }
 
 // Obstacle returns why no host can make this probe, or the zero value.
 func (t Probe) Obstacle() Finding {
-	switch _, back := t.ports(); {
+	switch _, back := t.Ports(); {
 	case t.Service.Key.FWMark != 0 || back.Port() == 0:
 		return impossible("a service for a firewall mark or for all ports has no address and port to try", tryClient)
 	case t.Service.Key.Addr.Is4() != t.Addr.Addr().Is4() || t.Tunnel.Type != ipvs.IPIP:
@@ -118,7 +118,7 @@ func (t Probe) RunGently(ctx context.Context) Finding {
 
 // dial connects to the server's own address.
 func (t Probe) dial(ctx context.Context) error {
-	_, back := t.ports()
+	_, back := t.Ports()
 	conn, err := (&net.Dialer{Timeout: dialTime}).DialContext(ctx, "tcp", back.String())
 	if err == nil {
 		conn.Close()
@@ -129,7 +129,7 @@ func (t Probe) dial(ctx context.Context) error {
 // asClient tries the way of a client. dialErr is the result of dial.
 func (t Probe) asClient(ctx context.Context, dialErr error) Finding {
 	address, virtual, own := t.Addr.Addr(), t.Service.Key.Addr, portcheck.StateOf(dialErr)
-	front, back := t.ports()
+	front, back := t.Ports()
 	way, unrouted := wayTo(address)
 	switch {
 	case unrouted != nil:

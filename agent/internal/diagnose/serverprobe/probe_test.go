@@ -70,7 +70,7 @@ func TestPortOfAList(t *testing.T) {
 		listens bool
 	}{0: {21, true}, 443: {443, true}, 3000: {3000, false}} {
 		p.Port = port
-		if virtual, server := p.ports(); virtual.Port() != want.tried || server.Port() != want.tried || p.listens() != want.listens {
+		if virtual, server := p.Ports(); virtual.Port() != want.tried || server.Port() != want.tried || p.listens() != want.listens {
 			t.Errorf("with port %d, it tries %s and %s, and listens is %v", port, virtual, server, p.listens())
 		}
 	}
