@@ -180,7 +180,8 @@ var clientDifferences = []clientDifference{
 		return d.subject == persistentClient && d.granular && d.address == "group"
 	}},
 	{"a real server is no sorry server", `cannot be a backup too`, nil, func(d sighting) bool {
-		return d.sorry == 0 && d.belowQuorum() && (d.weServe() || d.site.healthyWeight(d.drawnService) == 0 && !d.anyFails(false))
+		keptAsSorry := d.subject == openSession && d.server == d.sorry && d.failing() && d.theyStay()
+		return d.sorry == 0 && d.belowQuorum() && (keptAsSorry || d.weServe() || d.site.healthyWeight(d.drawnService) == 0 && !d.anyFails(false))
 	}},
 	{"a quorum needs checks", `no effect without checks`, nil, func(d sighting) bool {
 		return d.sorry == sorryServer && !d.checked && d.quorum > 1 && d.belowQuorum()
