@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"time"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -69,8 +68,8 @@ func (c Command) encode(limit int) ([]byte, error) {
 // marshal encodes c without checking it.
 func (c Command) marshal(limit int) ([]byte, error) {
 	e := envelope{
-		V: c.V, ID: c.ID, By: c.By, IfRevision: c.IfRevision, Limit: c.Limit,
-		Time: c.Time, Node: c.Node, Message: c.Message, Confirm: c.Confirm, Only: c.Only, Team: c.Team,
+		V: c.V, ID: c.ID, By: portable(c.By), IfRevision: c.IfRevision, Limit: c.Limit,
+		Time: c.Time, Node: portable(c.Node), Message: portable(c.Message), Confirm: c.Confirm, Only: c.Only, Team: c.Team,
 	}
 	request, err := json.Marshal(c.Request)
 	if err != nil {
@@ -190,15 +189,6 @@ func (c Command) check() error {
 		return reject(Invalid, err)
 	}
 	return nil
-}
-
-func printable(text string) bool {
-	for _, r := range text {
-		if !unicode.IsPrint(r) {
-			return false
-		}
-	}
-	return true
 }
 
 // strictJSON decodes exactly one value. Unknown fields are errors.
