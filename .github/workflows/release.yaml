@@ -13,7 +13,7 @@ jobs:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
       - uses: actions/setup-go@v6
-        with: {go-version: 1.26.x, check-latest: true, cache: false}
+        with: {go-version: 1.27.x, check-latest: true, cache: false}
       - run: sudo env "PATH=$PATH" CI=true make test
 
   build:
@@ -24,7 +24,7 @@ jobs:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
       - uses: actions/setup-go@v6
-        with: {go-version: 1.26.x, check-latest: true, cache: false}
+        with: {go-version: 1.27.x, check-latest: true, cache: false}
       - name: Build, and sign the rpms if the repository has a key
         env: {SECRET_KEY: "${{ secrets.RPM_KEY }}", RPM_PASSPHRASE: "${{ secrets.RPM_PASSPHRASE }}"}
         run: |

@@ -12,7 +12,7 @@ import (
 const release = `
 -- go.mod --
 module example.org/m
-go 1.26
+go 1.27
 -- internal/in/in.go --
 package in
 type Reached struct{ Lease int }
