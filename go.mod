@@ -1,9 +1,12 @@
 module github.com/ipvs-ha/ipvs-ha
 
-go 1.27.0
+go 1.27.5
 
 // Health checks must reach servers with such certificates.
 godebug x509negativeserial=1
+
+// With P-384 first, each TLS check would cost a server several times as much as with X25519.
+godebug tlsdemote256ecc=0
 
 require (
 	github.com/anishathalye/porcupine v1.3.1

@@ -2,7 +2,7 @@
 // stay out of the program's.
 module github.com/ipvs-ha/ipvs-ha/bench
 
-go 1.27.0
+go 1.27.5
 
 replace github.com/ipvs-ha/ipvs-ha => ../
 

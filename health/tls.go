@@ -138,11 +138,22 @@ func (a *attempt) dialTLS(ctx context.Context, c *tlsClient, host string, protoc
 			a.noteTLS(a.tls.ConnectionState())
 			return nil
 		}
+		if hasMappedAddress(err) {
+			return errMappedAddress
+		}
 		if !isHandshakeFailure(err) || a.tls.ConnectionState().CipherSuite != 0 {
 			return err
 		}
 	}
 	return fmt.Errorf("%w (no common cipher, or a wrong server_name)", err)
+}
+
+// errMappedAddress is no failure of the server: its clients accept such a certificate, and only crypto/x509 does not.
+var errMappedAddress = noResult{errors.New("cannot read a certificate with an address like ::ffff:10.0.0.1; reissue it without ::ffff:")}
+
+// hasMappedAddress goes by the text, because crypto/tls does not wrap the parser's errors.
+func hasMappedAddress(err error) bool {
+	return strings.Contains(err.Error(), "IPv4-mapped IPv6 address")
 }
 
 // isHandshakeFailure reports whether the server has sent an alert that it accepts none of our offers.

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"bytes"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -9,6 +10,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"io"
 	"math/big"
 	"net"
@@ -109,6 +111,41 @@ func TestTLS(t *testing.T) {
 }
 
 // TestTrace checks what an operator sees of a single probe.
+func TestProbesUseTheCheapKeyExchange(t *testing.T) {
+	valid, _ := certificate(t, time.Now().Add(time.Hour))
+	server := serveTLS(t, &tls.Config{
+		Certificates: []tls.Certificate{valid}, MinVersion: tls.VersionTLS13,
+		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			if first := hello.SupportedCurves[0]; first != tls.X25519 {
+				t.Errorf("the probe prefers %v, want X25519", first)
+				return nil, errors.New("too costly")
+			}
+			return nil, nil
+		},
+	}, stall)
+
+	probeCase{"handshake", ipvs.Check{TLS: &ipvs.TLSCheck{}}, server, ""}.run(t, New(Config{}))
+}
+
+func TestMappedAddressInACertificateIsNoFailure(t *testing.T) {
+	valid, _ := certificate(t, time.Now().Add(time.Hour))
+	key := valid.PrivateKey.(*ecdsa.PrivateKey)
+	plain, mapped := net.ParseIP("2001:db8::1"), net.ParseIP("::ffff:127.0.0.77")
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), IPAddresses: []net.IP{plain}}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	valid.Certificate = [][]byte{bytes.Replace(der, plain, mapped, 1)}
+	server := serveTLS(t, &tls.Config{Certificates: []tls.Certificate{valid}}, stall)
+
+	check := ipvs.Check{Name: "test", TLS: &ipvs.TLSCheck{}, Timeout: ample}
+	trace := New(Config{}).Once(t.Context(), check, TargetOf(check, ipvs.ServiceKey{}, server))
+	if trace.Passing || !trace.Missing || trace.Reason != errMappedAddress.Error() {
+		t.Errorf("%+v, want no result, and the remedy", trace)
+	}
+}
+
 func TestTrace(t *testing.T) {
 	valid, _ := certificate(t, time.Date(2099, 1, 2, 3, 4, 5, 0, time.UTC))
 	server := serveTLS(t, &tls.Config{Certificates: []tls.Certificate{valid}}, reply("HTTP/1.1 503 Try later\r\n\r\n"))
