@@ -16,6 +16,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/mailbox"
 	"github.com/ipvs-ha/ipvs-ha/internal/typed"
 )
 
@@ -157,7 +158,7 @@ func CheckMailServer(s string) error {
 
 // CheckMailbox returns an error if s is not one mail address in ASCII, with an optional name.
 func CheckMailbox(s string) error {
-	a, err := mail.ParseAddress(s)
+	a, err := mail.ParseAddress(mailbox.Standard(s))
 	if err != nil || len(s) > 254 || strings.ContainsFunc(s+a.Name, unicode.IsControl) || strings.ContainsFunc(a.Address, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return fmt.Errorf("%q is not one mail address, such as ops@example.org or root@localhost", s)
 	}

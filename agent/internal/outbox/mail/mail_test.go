@@ -59,6 +59,27 @@ func TestTLSAndPasswords(t *testing.T) {
 	}
 }
 
+func TestAddressesWithIPv6(t *testing.T) {
+	const tagged = "root@[IPv6:2001:db8::1]"
+	for _, address := range []string{tagged, "root@[2001:db8::1]", "Root <root@[2001:db8::1]>"} {
+		if err := configs.CheckMailbox(address); err != nil {
+			t.Error(err)
+		}
+
+		s := &server{}
+		cfg := settings(t, configs.Mail{}, s.listen(t))
+		cfg.Mail.From = address
+		cfg.Mail.To = []string{address}
+		if err := Try(t.Context(), cfg); err != nil {
+			t.Fatalf("%s: %v", address, err)
+		}
+
+		if got := s.mails(); len(got) != 1 || !strings.Contains(fmt.Sprint(got[0].to), tagged) {
+			t.Errorf("%s: the server got %+v, want one mail for %s", address, got, tagged)
+		}
+	}
+}
+
 // A site is an agent that can restart, and its mail server. They talk through a pipe.
 type site struct {
 	server

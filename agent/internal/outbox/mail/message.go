@@ -14,6 +14,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/mailbox"
 	"github.com/ipvs-ha/ipvs-ha/internal/source"
 )
 
@@ -35,7 +36,7 @@ func newLetter(cfg configs.Config, subject, text string) letter {
 // recipients returns the addresses for the envelope, each once.
 func recipients(m configs.Mail) []string {
 	message := gomail.NewMsg()
-	_ = message.To(m.To...) // compose reports the error
+	_ = message.To(standard(m.To)...) // compose reports the error
 	list, _ := message.GetRecipients()
 	seen := map[string]bool{}
 	return slices.DeleteFunc(list, func(to string) (again bool) {
@@ -56,7 +57,15 @@ func compose(cfg configs.Config, l letter) (*gomail.Msg, error) {
 	m.SetDateWithValue(l.Date)
 	m.SetGenHeader("Auto-Submitted", "auto-generated") // no vacation replies
 	m.SetBodyString(gomail.TypeTextPlain, l.Text)
-	return m, errors.Join(m.From(cmp.Or(from, "ipvs-ha@"+hostName(cfg))), m.To(cfg.Mail.To...))
+	return m, errors.Join(m.From(cmp.Or(mailbox.Standard(from), "ipvs-ha@"+hostName(cfg))), m.To(standard(cfg.Mail.To)...))
+}
+
+func standard(addresses []string) []string {
+	list := make([]string, len(addresses))
+	for i, address := range addresses {
+		list[i] = mailbox.Standard(address)
+	}
+	return list
 }
 
 func hostName(cfg configs.Config) string {
