@@ -33,11 +33,7 @@ func flagError(cmd *cobra.Command, err error) error {
 	if !errors.As(err, &invalid) {
 		return &usageError{err}
 	}
-	cause := errors.Unwrap(invalid)
-	if invalid.GetFlag().Value.Type() == "bool" && errors.Is(cause, strconv.ErrSyntax) {
-		cause = errors.New("must be true or false")
-	}
-	return usagef("--%s %q: %w", invalid.GetFlag().Name, invalid.GetValue(), cause)
+	return usagef("--%s %q: %w", invalid.GetFlag().Name, invalid.GetValue(), errors.Unwrap(invalid))
 }
 
 // similarFlags returns a question with the flags of cmd whose names resemble name, and "" if there are

@@ -26,7 +26,16 @@ var helpGroups = []helpGroup{
 	{"Other commands", []string{"version", "schema", "man", "completion", "help"}},
 }
 
-func init() { cobra.EnableCommandSorting = false } // the most used commands come first
+func init() {
+	cobra.EnableCommandSorting = false // the most used commands come first
+	cobra.AddTemplateFunc("plainSwitches", plainSwitches)
+}
+
+// plainSwitches blanks the values that pflag prints after each boolean flag, which make it look as if it needed one.
+func plainSwitches(usages string) string {
+	const values = "[=true|false]"
+	return strings.ReplaceAll(usages, values, strings.Repeat(" ", len(values)))
+}
 
 // groupCommands arranges the subcommands of root as helpGroups says.
 func groupCommands(root *cobra.Command) {
@@ -48,6 +57,7 @@ func groupCommands(root *cobra.Command) {
 	root.SetHelpCommandGroupID(last)
 	// The first help has its examples last, so that the everyday commands fit on the first screen.
 	usage := strings.Replace(root.UsageTemplate(), "{{if .HasExample}}", "{{if and .HasExample .HasParent}}", 1)
+	usage = strings.ReplaceAll(usage, ".FlagUsages |", ".FlagUsages | plainSwitches |")
 	root.SetUsageTemplate(usage + "{{if not .HasParent}}\nExamples:\n{{.Example}}\n\n" + exitStatuses + "\n{{end}}")
 }
 

@@ -32,6 +32,12 @@ func TestLikelyWords(t *testing.T) {
 	}
 }
 
+func TestHelpShowsSwitchesWithoutValues(t *testing.T) {
+	if help := newCLI(t).must("", "status", "--help"); !strings.Contains(help, " --check ") || strings.Contains(help, "true|false") {
+		t.Errorf("the help of status:\n%s", help)
+	}
+}
+
 // shellWords matches the words of an example, and the characters that end a command.
 var shellWords = regexp.MustCompile(`"[^"]*"|'[^']*'|[|<>#;&]|[^\s|<>;&]+`)
 
