@@ -40,6 +40,7 @@ type comparison struct {
 	services services
 	use      func(*Connection) Use  // nil = all entries are copies
 	original func(*Connection) bool // see Follower.Originals; nil = none
+	doomed   func(*Connection) bool // see Follower.Doomed; nil = none
 }
 
 // A finding is the result of a comparison.
@@ -92,7 +93,7 @@ func (c comparison) run(teach func(...record) error) (f finding, err error) {
 			return nil
 		}
 		if !found {
-			if r.left() <= c.age { // it has expired in the meantime
+			if r.left() <= c.age || c.isDoomed(r) { // it has ended in the meantime
 				return nil
 			}
 			f.Missing++
@@ -194,6 +195,18 @@ func (c comparison) judge(f *finding, r, own record) (replace bool) {
 		f.unlike++
 	}
 	return false
+}
+
+// isDoomed asks c.doomed about the active director's r, and tells it how well the service of r is known.
+func (c comparison) isDoomed(r record) bool {
+	if c.doomed == nil {
+		return false
+	}
+
+	entry := r.connection()
+	entry.Exact = r.flags()&exact != 0
+	entry.Guessed = r.flags()&guessed != 0
+	return c.doomed(&entry)
 }
 
 // missedEnd reports whether this kernel has missed the closing of a persistent client's connection r, whose open entry

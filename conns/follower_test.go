@@ -21,7 +21,7 @@ import (
 var backup = ipvs.Daemon{State: ipvs.Backup, Interface: "eth0", SyncID: 7, MaxLen: 1472, Group: netip.MustParseAddr("224.0.0.81"), Port: 8848}
 
 // follow starts a Follower that copies from the kernel "active" to the kernel "own".
-func follow(t *testing.T, active, own *fakeKernel) *Follower {
+func follow(t *testing.T, active, own *fakeKernel, changes ...func(*Follower)) *Follower {
 	f := &Follower{
 		Fetch: func(ctx context.Context, id string) (io.ReadCloser, error) {
 			if id != "d1" {
@@ -32,6 +32,9 @@ func follow(t *testing.T, active, own *fakeKernel) *Follower {
 		Table: own,
 		Empty: func() bool { return len(own.servers()) == 0 },
 		Open:  func(ipvs.Daemon) (Daemon, error) { return own, nil },
+	}
+	for _, change := range changes {
+		change(f)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
@@ -85,6 +88,27 @@ func TestFollower(t *testing.T) {
 		synctest.Wait()
 		if own.sent != sent {
 			t.Errorf("%d messages although nothing changes", own.sent-sent)
+		}
+	})
+}
+
+func TestFollowerCopiesNoDoomedEntry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		doomed := tcp(2, serverB)
+		active, own := newKernel(t, tcp(1, serverA), tcp(3, serverA), doomed), newKernel(t, tcp(1, serverA))
+		f := follow(t, active, own, func(f *Follower) {
+			f.Doomed = func() func(*Connection) bool {
+				return func(c *Connection) bool { return c.Server == doomed.Server }
+			}
+		})
+		f.Set(Target{"d1", backup})
+		synctest.Sleep(time.Second)
+
+		if diff := cmp.Diff(newKernel(t, tcp(1, serverA), tcp(3, serverA)).servers(), own.servers()); diff != "" {
+			t.Errorf("-want +standby\n%s", diff)
+		}
+		if s := f.Status(); s.Proven == 0 {
+			t.Errorf("no proof: %+v", s)
 		}
 	})
 }

@@ -38,13 +38,13 @@ func (s *Sync) openConnections() {
 	s.renewer = s.newRenewer(open)
 	s.standby = &conns.Follower{
 		Fetch: leased.fetch, Table: leased, Open: open, Services: services, Uses: s.usesOfDefault, Also: s.compareActive, Renewer: s.renewer, IsLocal: host.IsLocal,
-		Empty: func() bool { return s.knowledge(s.role.Get()).entries == 0 },
-		Cost:  s.askCost(peers.ConnectionStream, peers.TranslationStream), Lists: func() int { return listsOfDefault(s.replica.Merged()) },
+		Empty: func() bool { return s.knowledge(s.role.Get()).entries == 0 }, Doomed: s.doomed,
+		Cost: s.askCost(peers.ConnectionStream, peers.TranslationStream), Lists: func() int { return listsOfDefault(s.replica.Merged()) },
 		Trust: func(id string, since time.Time) conns.Trust { return s.trust(since, id) },
 	}
 	s.mesh.follower = &conns.Follower{
 		Fetch: fetch(s.node, peers.GroupStream), Table: s.connections(true), Open: open, OnlyAdds: true, Originals: s.original, Services: services,
-		Also: s.compareOwner, Renewer: s.renewer, IsLocal: host.IsLocal,
+		Also: s.compareOwner, Renewer: s.renewer, IsLocal: host.IsLocal, Doomed: s.doomed,
 		Cost: s.askCost(peers.GroupStream, peers.GroupTranslationStream), Targets: func() int { return len(s.usefulPartners()) },
 		Lists: func() int { return listsOfGroups(s.replica.Merged(), len(s.usefulPartners())) },
 		Trust: func(_ string, since time.Time) conns.Trust { return s.trust(since, s.usefulPartners()...) },

@@ -46,6 +46,42 @@ func (r removals) note(before, after ipvs.Table) {
 	}
 }
 
+// isOut reports whether server has left service.
+func (r removals) isOut(service ipvs.ServiceKey, server netip.AddrPort) bool {
+	return slices.ContainsFunc(r[service], func(out netip.AddrPort) bool { return overlap(out, server) })
+}
+
+// doomed answers conns.Follower.Doomed. The owner's list may be older than a removal that has already emptied this
+// kernel, and a comparison would then make late copies of all connections of that server.
+func (s *Sync) doomed() func(*conns.Connection) bool {
+	isDoomed := removedSince(*s.searched.Load(), s.replica.State().Effective().Table())
+	if isDoomed == nil || !endsRemoved() {
+		return nil
+	}
+	return isDoomed
+}
+
+// removedSince returns a function that reports whether the server of a connection is in before, and not in after. It
+// returns nil if no server has left.
+func removedSince(before, after ipvs.Table) func(*conns.Connection) bool {
+	removed := removals{}
+	removed.note(before, after)
+	if len(removed) == 0 {
+		return nil
+	}
+
+	return func(c *conns.Connection) bool {
+		service := serviceOfConnection(after, c)
+		return service != nil && removed.isOut(service.Key, c.Server)
+	}
+}
+
+// endsRemoved reports whether this kernel ends the connections of a removed server.
+func endsRemoved() bool {
+	expires, _ := host.Sysctl("net/ipv4/vs/expire_nodest_conn") // a sysctl that this host lacks is off
+	return expires == "1"
+}
+
 // endLateCopies searches this kernel some time after each removal, until ctx ends. Follow wakes it.
 func (s *Sync) endLateCopies(ctx context.Context) error {
 	var (
@@ -59,6 +95,9 @@ func (s *Sync) endLateCopies(ctx context.Context) error {
 		young.note(seen, table)
 		seen = table
 
+		if due == nil && len(young) == 0 {
+			s.searched.Store(&table)
+		}
 		if due == nil && len(young) > 0 {
 			ripe, young = young, removals{}
 			due = time.After(min(max(lateTime, lateShare*s.table.Cost()), maxLatePause))
@@ -78,9 +117,8 @@ func (s *Sync) endLateCopies(ctx context.Context) error {
 }
 
 func (s *Sync) redirectLateCopies(ctx context.Context, table ipvs.Table, removed removals) error {
-	expires, _ := host.Sysctl("net/ipv4/vs/expire_nodest_conn") // a sysctl that this host lacks is off
 	getsCopies := synchronises(table) && len(peers.Directors(s.node.State())) > 1
-	if expires != "1" || !getsCopies {
+	if !endsRemoved() || !getsCopies {
 		return nil
 	}
 
@@ -147,10 +185,6 @@ func overlap(a, b netip.AddrPort) bool {
 	return a.Addr() == b.Addr() && (a.Port() == b.Port() || a.Port() == 0 || b.Port() == 0)
 }
 
-func (l *lateSearch) isOut(service ipvs.ServiceKey, server netip.AddrPort) bool {
-	return slices.ContainsFunc(l.removed[service], func(out netip.AddrPort) bool { return overlap(out, server) })
-}
-
 // find returns the entries of the servers that are still out.
 func (l *lateSearch) find(ctx context.Context, read func(context.Context, func(*conns.Connection) error) error) (found []lateCopy, err error) {
 	if err := l.refresh(ctx); err != nil || len(l.removed) == 0 {
@@ -159,7 +193,7 @@ func (l *lateSearch) find(ctx context.Context, read func(context.Context, func(*
 
 	err = read(ctx, func(c *conns.Connection) error {
 		service := serviceOfCopy(l.table, c)
-		if service == nil || !l.isOut(service.Key, c.Server) {
+		if service == nil || !l.removed.isOut(service.Key, c.Server) {
 			return nil
 		}
 		if len(found) == maxLateCopies {
@@ -181,7 +215,7 @@ func (l *lateSearch) reassign(ctx context.Context, found []lateCopy) (list []con
 
 	for i, c := range found {
 		server := substitute(c.Virtual, l.present[c.service], i)
-		if server.IsValid() && l.isOut(c.service, c.Server) {
+		if server.IsValid() && l.removed.isOut(c.service, c.Server) {
 			c.Server, c.Mark = server, l.table.KernelKey(c.service).FWMark
 			list = append(list, c.Connection)
 		}
@@ -192,7 +226,15 @@ func (l *lateSearch) reassign(ctx context.Context, found []lateCopy) (list []con
 // serviceOfCopy returns the service of an open connection that may be a copy without a destination, or nil.
 func serviceOfCopy(table ipvs.Table, c *conns.Connection) *ipvs.Service {
 	bound := c.Local || c.Exact && !c.Unbound
-	if bound || c.Guessed || c.Closed() || c.Flags&(conns.Template|conns.NoClientPort) != 0 {
+	if bound || c.Closed() {
+		return nil
+	}
+	return serviceOfConnection(table, c)
+}
+
+// serviceOfConnection returns nil for a template, and if the service is not known for sure.
+func serviceOfConnection(table ipvs.Table, c *conns.Connection) *ipvs.Service {
+	if c.Guessed || c.Flags&(conns.Template|conns.NoClientPort) != 0 {
 		return nil
 	}
 	if c.Mark == 0 {
