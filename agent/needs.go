@@ -25,7 +25,9 @@ func otherDirectors(node *cluster.Node) (list []netip.Addr) {
 // watchNeeds builds the parts that hold the table's needs against this host.
 func (b *balancer) watchNeeds(node *cluster.Node, c hostneeds.Config) {
 	b.examiner = func() hostneeds.Examiner {
-		return hostneeds.Examiner{Host: &b.linux, Config: *b.settings.Get(), Others: otherDirectors(node), Evictable: b.connections.Evictable}
+		return hostneeds.Examiner{
+			Host: &b.linux, Config: *b.settings.Get(), Others: otherDirectors(node), Evictable: b.connections.Evictable, Kept: b.connections.Kept,
+		}
 	}
 	c.Examiner = b.examiner
 	b.needs = hostneeds.New(c)

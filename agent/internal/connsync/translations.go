@@ -74,6 +74,15 @@ func (s *Sync) flushTranslations(ctx context.Context, next string) bool {
 // Evictable returns the number of conntrack entries that count as room; see natsync.Keeper.Evictable.
 func (s *Sync) Evictable() int { return s.translations.Evictable() }
 
+// Kept returns the number of conntrack entries after the last pass over the translations, if that has succeeded.
+func (s *Sync) Kept() (entries int, known bool) {
+	status := s.translations.Status()
+	if status == nil {
+		return 0, false
+	}
+	return status.Entries, true
+}
+
 // Notices returns the functions that report the faults of s. Each returns nil if there is none.
 func (s *Sync) Notices() []func() *fault.Fault {
 	return []func() *fault.Fault{s.Fault, s.unrenewed.Load, s.translations.SyncFault, s.translations.PortsFault}

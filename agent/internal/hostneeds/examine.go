@@ -19,6 +19,8 @@ type Examiner struct {
 	Others []netip.Addr // of the other directors
 
 	Evictable func() int // counts the conntrack entries that the kernel would give up; nil = none
+	// Kept returns the number of conntrack entries that the agent's last eviction has left, if that is known. It may be nil.
+	Kept func() (entries int, known bool)
 }
 
 // Examine returns one result for each need. It knows neither what this director owns nor what the others have, so a lack

@@ -376,3 +376,31 @@ func TestAHookMaySetAMark(t *testing.T) {
 	b.host.marks = nil
 	b.expect("its rule is lost", 1, 0)
 }
+
+func TestEntriesAboutToBeEvictedAreNoFault(t *testing.T) {
+	list := needs.Of(table(t, "services: [{service: 'tcp://10.9.0.100:80', snat: auto, destinations: [10.9.0.21]}]"))
+	for _, c := range []struct {
+		entries, kept int
+		known         bool
+		want          string
+	}{
+		{82, 66, true, ""},
+		{82, 80, true, "lacking conntrack-full"},
+		{82, 0, false, "lacking conntrack-full"},
+		{70, 85, true, ""},
+		{90, 66, true, "lacking conntrack-refuses"},
+	} {
+		e, _ := newExaminer(fmt.Sprint("ipv4/conf/eth0/forwarding=1 netfilter/nf_conntrack_max=100 netfilter/nf_conntrack_count=", c.entries))
+		e.Kept = func() (int, bool) { return c.kept, c.known }
+
+		var got string
+		for _, r := range e.Examine(list) {
+			if r.State != needs.Met {
+				got += fmt.Sprint(r.State, " ", r.Code)
+			}
+		}
+		if got != c.want {
+			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}
