@@ -149,7 +149,7 @@ func (a *attempt) dialTLS(ctx context.Context, c *tlsClient, host string, protoc
 }
 
 // errMappedAddress is no failure of the server: its clients accept such a certificate, and only crypto/x509 does not.
-var errMappedAddress = noResult{errors.New("cannot read a certificate with an address like ::ffff:10.0.0.1; reissue it without ::ffff:")}
+var errMappedAddress = noResult{errors.New("cannot read a certificate with an address like ::ffff:10.0.0.1; reissue it with plain IPv4")}
 
 // hasMappedAddress goes by the text, because crypto/tls does not wrap the parser's errors.
 func hasMappedAddress(err error) bool {
