@@ -387,10 +387,12 @@ func TestEntriesAboutToBeEvictedAreNoFault(t *testing.T) {
 		{82, 66, true, ""},
 		{82, 80, true, "lacking conntrack-full"},
 		{82, 0, false, "lacking conntrack-full"},
+		{88, 81, true, "lacking conntrack-full"},
 		{70, 85, true, ""},
-		{90, 66, true, "lacking conntrack-refuses"},
+		{92, 66, true, "lacking conntrack-refuses"},
 	} {
 		e, _ := newExaminer(fmt.Sprint("ipv4/conf/eth0/forwarding=1 netfilter/nf_conntrack_max=100 netfilter/nf_conntrack_count=", c.entries))
+		e.Evictable = func() int { return 2 }
 		e.Kept = func() (int, bool) { return c.kept, c.known }
 
 		var got string

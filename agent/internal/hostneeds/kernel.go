@@ -108,17 +108,16 @@ func (l *look) conntrack(n needs.Need) needs.Result {
 	// Without the module there is no table, and both are 0.
 	entries, _ := strconv.Atoi(l.sysctl("net/netfilter/nf_conntrack_count"))
 	limit, _ := strconv.Atoi(l.sysctl("net/netfilter/nf_conntrack_max"))
-
-	// The agent evicts from just below the warning, so a look can catch entries that are about to go.
-	if n.SNAT && l.Kept != nil && !natrules.Refuses(entries, limit) {
-		if kept, known := l.Kept(); known {
-			entries = min(entries, kept)
-		}
-	}
-
 	reaches := func(percent int64) bool { return limit > 0 && int64(entries)*100 >= int64(limit)*percent }
 	if !reaches(crowded) {
 		return met
+	}
+
+	// The agent evicts from just below the warning, so a look can catch entries that are about to go.
+	if n.SNAT && l.Kept != nil && !natrules.Refuses(entries, limit) {
+		if kept, known := l.Kept(); known && int64(kept)*100 < int64(limit)*crowded {
+			return met
+		}
 	}
 
 	if n.SNAT && l.Evictable != nil {
