@@ -205,7 +205,8 @@ func (c comparison) isDoomed(r record) bool {
 
 	entry := r.connection()
 	entry.Exact = r.flags()&exact != 0
-	entry.Guessed = r.flags()&guessed != 0
+	ambiguous, _ := c.services.examine(r)
+	entry.Guessed = r.flags()&guessed != 0 || ambiguous && !entry.Exact // an older release does not say that it guesses
 	return c.doomed(&entry)
 }
 

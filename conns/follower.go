@@ -70,9 +70,9 @@ type Follower struct {
 	// Uses is called for each round. Its result says what this host does with an entry of its kernel, of which it gets the
 	// addresses, Protocol, Flags, Mark and Local. Without Uses, all entries are copies.
 	Uses func() func(*Connection) Use
-	// Doomed is called after each read of Table. Its result, which may be nil, reports whether the kernels are ending an
-	// entry of the active director's list. A copy of it would outlive the original, so a comparison makes none.
-	Doomed func() func(*Connection) bool
+	// Doomed is called after each read of Table, with the time since boot at which the round began. Its result, which may be
+	// nil, reports whether the kernels are ending an entry of the active director's list. A comparison makes no copy of that.
+	Doomed func(began time.Duration) func(*Connection) bool
 	// Also is called at the end of each round, and compares what else the connections of the node with that id need. Its
 	// error is the round's. within limits the time until its next call, for which Run needs no round; 0 = it has had nothing
 	// to do.
@@ -312,7 +312,7 @@ func (f *Follower) repair(ctx context.Context, to *feed, s *Status, spent *costs
 		}
 
 		if f.Doomed != nil {
-			c.doomed = f.Doomed()
+			c.doomed = f.Doomed(began)
 		}
 
 		spent.read = cost

@@ -97,7 +97,7 @@ func TestFollowerCopiesNoDoomedEntry(t *testing.T) {
 		doomed := tcp(2, serverB)
 		active, own := newKernel(t, tcp(1, serverA), tcp(3, serverA), doomed), newKernel(t, tcp(1, serverA))
 		f := follow(t, active, own, func(f *Follower) {
-			f.Doomed = func() func(*Connection) bool {
+			f.Doomed = func(time.Duration) func(*Connection) bool {
 				return func(c *Connection) bool { return c.Server == doomed.Server }
 			}
 		})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/agent/internal/peers"
 	"github.com/ipvs-ha/ipvs-ha/conns"
+	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
@@ -51,31 +52,6 @@ func (r removals) isOut(service ipvs.ServiceKey, server netip.AddrPort) bool {
 	return slices.ContainsFunc(r[service], func(out netip.AddrPort) bool { return overlap(out, server) })
 }
 
-// doomed answers conns.Follower.Doomed. The owner's list may be older than a removal that has already emptied this
-// kernel, and a comparison would then make late copies of all connections of that server.
-func (s *Sync) doomed() func(*conns.Connection) bool {
-	isDoomed := removedSince(*s.searched.Load(), s.replica.State().Effective().Table())
-	if isDoomed == nil || !endsRemoved() {
-		return nil
-	}
-	return isDoomed
-}
-
-// removedSince returns a function that reports whether the server of a connection is in before, and not in after. It
-// returns nil if no server has left.
-func removedSince(before, after ipvs.Table) func(*conns.Connection) bool {
-	removed := removals{}
-	removed.note(before, after)
-	if len(removed) == 0 {
-		return nil
-	}
-
-	return func(c *conns.Connection) bool {
-		service := serviceOfConnection(after, c)
-		return service != nil && removed.isOut(service.Key, c.Server)
-	}
-}
-
 // endsRemoved reports whether this kernel ends the connections of a removed server.
 func endsRemoved() bool {
 	expires, _ := host.Sysctl("net/ipv4/vs/expire_nodest_conn") // a sysctl that this host lacks is off
@@ -94,10 +70,8 @@ func (s *Sync) endLateCopies(ctx context.Context) error {
 		changed, table := s.effective.Changed(), *s.effective.Get()
 		young.note(seen, table)
 		seen = table
+		s.departures.Store(s.departures.Load().then(table, boottime.Now()))
 
-		if due == nil && len(young) == 0 {
-			s.searched.Store(&table)
-		}
 		if due == nil && len(young) > 0 {
 			ripe, young = young, removals{}
 			due = time.After(min(max(lateTime, lateShare*s.table.Cost()), maxLatePause))

@@ -90,31 +90,3 @@ func TestLateCopies(t *testing.T) {
 		}
 	}
 }
-
-func TestOnlyConnectionsOfRemovedServersAreDoomed(t *testing.T) {
-	at := netip.MustParseAddrPort
-	virtual, gone, stays := at("10.9.0.100:80"), at("10.9.0.21:80"), at("10.9.0.22:80")
-	key := ipvs.ServiceAt(ipvs.TCP, virtual)
-	before := ipvs.TableOf(ipvs.Service{Key: key, Destinations: []ipvs.Destination{{Addr: gone}, {Addr: stays}}})
-	after := ipvs.TableOf(ipvs.Service{Key: key, Destinations: []ipvs.Destination{{Addr: stays}}})
-	if removedSince(after, before) != nil {
-		t.Error("an added server dooms connections")
-	}
-
-	isDoomed := removedSince(before, after)
-	for name, c := range map[string]struct {
-		entry conns.Connection
-		want  bool
-	}{
-		"the owner's original":            {conns.Connection{Virtual: virtual, Server: gone, Local: true, Exact: true}, true},
-		"a remaining server":              {conns.Connection{Virtual: virtual, Server: stays}, false},
-		"a server that the table has not": {conns.Connection{Virtual: virtual, Server: at("10.9.0.23:80")}, false},
-		"another service":                 {conns.Connection{Virtual: at("10.9.0.101:80"), Server: gone}, false},
-		"a template":                      {conns.Connection{Virtual: virtual, Server: gone, Flags: conns.Template}, false},
-	} {
-		c.entry.Protocol = uint8(ipvs.TCP)
-		if got := isDoomed(&c.entry); got != c.want {
-			t.Errorf("%s: doomed = %v, want %v", name, got, c.want)
-		}
-	}
-}

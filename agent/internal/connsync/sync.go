@@ -79,7 +79,7 @@ type Sync struct {
 	progress progress     // whether the kernel knows the connections; Poll writes it
 
 	effective   *notify.Value[ipvs.Table]   // as in the log; Follow writes it
-	searched    atomic.Pointer[ipvs.Table]  // the last one after which no removal awaited a search; endLateCopies writes it
+	departures  atomic.Pointer[departures]  // never nil; endLateCopies writes it
 	renewing    *notify.Value[situation]    // noteSituation writes it
 	unrenewed   atomic.Pointer[fault.Fault] // nil = none; renewTemplates writes it
 	marks       atomic.Pointer[markUses]    // nil = none; renewTemplates writes it
@@ -97,7 +97,7 @@ func New(c Config) *Sync {
 	}
 	s.mesh.wake = notify.NewPing()
 	s.reception.Store(&reception{})
-	s.searched.Store(&ipvs.Table{})
+	s.departures.Store(&departures{})
 	s.translations = s.newTranslations()
 	if s.kernel != nil {
 		s.openConnections()
