@@ -16,7 +16,6 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
 )
 
@@ -311,6 +310,16 @@ func TestKernelReopensClosedCopies(t *testing.T) {
 	for _, one := range []Translation{samples()[1], samples()[3]} {
 		makeLocal(t, lo, one.Client.Addr())
 		makeLocal(t, lo, one.Service.Addr())
+
+		// Like a remote client's, the SYN has no connecting socket here. With one, Linux 7.3 replaces even an open entry.
+		network := "ip6:"
+		if one.Client.Addr().Is4() {
+			network = "ip4:"
+		}
+		raw, err := net.ListenPacket(fmt.Sprint(network, unix.IPPROTO_RAW), "")
+		must(t, err)
+		t.Cleanup(func() { raw.Close() })
+
 		for _, c := range []struct {
 			states []uint8
 			stays  bool
@@ -337,9 +346,7 @@ func TestKernelReopensClosedCopies(t *testing.T) {
 				_, err := table.socket.ask(r)
 				must(t, err)
 			}
-			client := &lab.Conn{From: one.Client, To: one.Service}
-			must(t, client.Dial()) // its SYN has passed conntrack
-			client.Close()
+			(&wire{t: t, one: one, raw: raw}).send(handshake[0])
 			if stays := slices.Contains(all(t, table), one.Identity()); stays != c.stays {
 				t.Errorf("%s after the states %v: the copy stays: %t, want %t", one.Client, c.states, stays, c.stays)
 			}
