@@ -236,19 +236,23 @@ func TestFilterOfTheOwnTunnel(t *testing.T) {
 	}
 }
 
+// unmet returns the states and codes of the needs that e does not meet.
+func unmet(e *Examiner, list []needs.Need) (text string) {
+	for _, r := range e.Examine(list) {
+		if r.State != needs.Met {
+			text += fmt.Sprint(r.State, " ", r.Code)
+		}
+	}
+	return text
+}
+
 func TestEvictableEntriesAreRoom(t *testing.T) {
 	list := needs.Of(table(t, "services: [{service: 'tcp://10.9.0.100:80', snat: auto, destinations: [10.9.0.21]}]"))
 	for evictable, want := range map[int]string{10: "lacking conntrack-refuses", 20: "lacking conntrack-full", 21: "noted conntrack-full"} {
 		e, _ := newExaminer("ipv4/conf/eth0/forwarding=1 netfilter/nf_conntrack_max=100 netfilter/nf_conntrack_count=100")
 		e.Evictable = func() int { return evictable }
 
-		var got string
-		for _, r := range e.Examine(list) {
-			if r.State != needs.Met {
-				got += fmt.Sprint(r.State, " ", r.Code)
-			}
-		}
-		if got != want {
+		if got := unmet(e, list); got != want {
 			t.Errorf("with %d evictable entries: %q, want %q", evictable, got, want)
 		}
 	}
@@ -395,13 +399,7 @@ func TestEntriesAboutToBeEvictedAreNoFault(t *testing.T) {
 		e.Evictable = func() int { return 2 }
 		e.Kept = func() (int, bool) { return c.kept, c.known }
 
-		var got string
-		for _, r := range e.Examine(list) {
-			if r.State != needs.Met {
-				got += fmt.Sprint(r.State, " ", r.Code)
-			}
-		}
-		if got != c.want {
+		if got := unmet(e, list); got != c.want {
 			t.Errorf("%+v: %q", c, got)
 		}
 	}
