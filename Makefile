@@ -1,5 +1,5 @@
 # Targets install any missing tools; Go itself must already be installed.
-VERSION := $(shell sed -n 's/^const Version = "\(.*\)"$$/\1/p' internal/release/release.go)
+VERSION := $(shell sed -n 's/^const Version = "\(.*\)"$$/\1/p' internal/model/release/release.go)
 GUEST   := $(CURDIR)/e2e/guest/run
 
 # A pipeline fails when any of its parts does.
@@ -25,7 +25,7 @@ report    = $(call report-as,$(if $(RUN),standard-verbose,$(1)))
 report-as = go tool -modfile=tools/gotestsum/go.mod gotestsum --format $(1) --format-hide-empty-pkg \
 	--hide-summary skipped $(if $(RESULTS),--jsonfile $(RESULTS)) --ignore-non-json-output-lines --raw-command --
 
-# Tests say what they need with internal/testenv. Under make, a test fails if a program is missing.
+# Tests say what they need with internal/test/testenv. Under make, a test fails if a program is missing.
 export IPVS_HA_PROGRAMS := required
 # $(call only,NEED...) leaves out the tests that have none of these needs and labels, unless RUN names them.
 only = IPVS_HA_ONLY='$(if $(RUN),,$(1))'
@@ -44,7 +44,7 @@ lab-files = --file $(CURDIR)/bin/ipvs-ha --file $(CURDIR)/e2e/demo
 routing-files = --file $(CURDIR)/docs/reference/anycast.md --file $(CURDIR)/.guest/bird2 \
 	$(if $(DEBIAN),--file $(CURDIR)/.guest/routing-$(DEBIAN),$(if $(filter frr,$(ROUTING)),--file $(CURDIR)/.guest/frr))
 
-server-files = --file $(CURDIR)/.guest/nginx --file $(CURDIR)/.guest/vsftpd --file $(CURDIR)/agent/internal/diagnose/firewall/testdata \
+server-files = --file $(CURDIR)/.guest/nginx --file $(CURDIR)/.guest/vsftpd --file $(CURDIR)/internal/agent/sensors/firewall/testdata \
 	--file $(CURDIR)/.guest/postgresql/usr --file /usr/bin/nice --file /usr/bin/setpriv
 
 # Upgrades begin with FROM, the newest release. The others lack features that must be safe beside them.
@@ -138,7 +138,7 @@ vet:
 
 lint: vet ## the linters for Go, shell, JavaScript and workflows, and whether THIRD_PARTY_LICENSES is current
 	$(STATICCHECK) ./...
-	go vet -tags record ./internal/compat
+	go vet -tags record ./internal/test/compat
 	go -C tools/apidiff vet .
 	go -C tools/roots vet .
 	go -C bench vet ./...
@@ -158,7 +158,7 @@ browser:
 isolate  = $(shell PATH=$$PATH:/usr/sbin unshare --net --mount ip link set lo up 2>/dev/null && echo '$(GUEST) --native --tmpfs --timeout 3600 --')
 isolated = $(if $(isolate),-exec '$(isolate)')
 # These packages start no goroutines. The race detector would slow them down, and distort their tests of memory.
-READERS := . ./configs ./ipvsadm ./keepalived ./cmd/ipvs-ha/internal/bundle
+READERS := ./internal/test/repository ./configs ./internal/importer/ipvsadm ./internal/importer/keepalived ./internal/cli/bundle
 raced    = $(filter-out $(shell go list $(READERS)),$(shell go list ./...))
 unit: unit-programs ## all tests that need no privilege, with the race detector; not the readers and the simulation, which have no goroutines
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(call report,pkgname) \
@@ -209,7 +209,7 @@ kernel: guest ## the conformance suite, the converge loop and the VIPs on a real
 
 # These fill the build cache, so that stages do not compile the same packages at once, or at a high priority.
 precompile:
-	go list -export -test $(call needing,Netns|IPVS|Guest) ./e2e ./agent >/dev/null
+	go list -export -test $(call needing,Netns|IPVS|Guest) ./e2e ./internal/agent >/dev/null
 precompile-race:
 	CGO_ENABLED=1 go list -export -race -test $(raced) >/dev/null
 
@@ -223,7 +223,7 @@ costs: ## stores what the tests RUN of the stage e2e cost in CI; without RUN, wh
 	$(if $(findstring /,$(RUN)),$(error RUN must name whole tests, without a slash))
 	$(if $(RUN),mkdir -p $(measured) && $(MAKE) e2e SUITE=test-all RUN= TESTS='$(subst $$,$$$$,$(RUN))' RESULTS=$(measured)/e2e.json, \
 		@grep -qs 'SUITE=test-all' $(measured)/stages || { echo "the last suite was not make test-all: run that, or name tests with RUN" >&2; exit 1; })
-	go run ./internal/testsummary -costs $(measured) >bin/costs.txt && mv bin/costs.txt e2e/testdata/costs.txt
+	go run ./internal/test/testsummary -costs $(measured) >bin/costs.txt && mv bin/costs.txt e2e/testdata/costs.txt
 
 anycast-test: ## the tests of anycast, in the guest
 	$(MAKE) e2e $(if $(RUN),,RUN='^TestAnycast')
@@ -266,7 +266,7 @@ systemd-test: build releases systemd-programs ## tracked units under a real syst
 		e2e/guest/test --native --tmpfs --timeout 1800 -- ./e2e '-test.run=$(or $(RUN),^TestUnit|^TestProgramOutsideItsUnit)'
 
 linearizable = IPVS_HA_BIN=$(CURDIR)/bin/ipvs-ha IPVS_HA_ROUNDS=$(ROUNDS) $(call report,testname) \
-	e2e/guest/test --native --timeout $(1) -- ./internal/linearizability -test.run=TestUnderFaults
+	e2e/guest/test --native --timeout $(1) -- ./internal/test/linearizability -test.run=TestUnderFaults
 linearizability: build guest ## reads and writes on three agents under faults, judged by porcupine
 	$(call linearizable,600)
 
@@ -279,7 +279,7 @@ BIN = $(CURDIR)/bin/ipvs-ha
 # $(call at-random,TEST,OPTIONS OF THE GUEST). The last cluster may take a quarter of an hour more than MINUTES.
 at-random = IPVS_HA_BIN=$(abspath $(BIN)) IPVS_HA_LOGS=$(if $(findstring --native,$(2)),$(CURDIR)/bin/random) IPVS_HA_TRACE=$(TRACE) \
 	IPVS_HA_MINUTES=$(MINUTES) IPVS_HA_SIZES='$(SIZES)' IPVS_HA_LASTING='$(LASTING)' IPVS_HA_ACTIONS='$(ACTIONS)' IPVS_HA_FEATURES='$(FEATURES)' \
-	$(call report,$(if $(MINUTES),standard-verbose,testname)) e2e/guest/test $(2) --timeout $$((($(or $(MINUTES),0) + 15) * 60)) -- ./internal/random -test.run=$(1)
+	$(call report,$(if $(MINUTES),standard-verbose,testname)) e2e/guest/test $(2) --timeout $$((($(or $(MINUTES),0) + 15) * 60)) -- ./internal/test/random -test.run=$(1)
 random-short: MINUTES =
 random-short: build guest ## a few seeded faults and commands on a pair, three and seven nodes; status must tell what clients get
 	$(call at-random,TestRandom,--native --tmpfs)
@@ -305,10 +305,10 @@ persistence-test: build guest ## persistent clients amid drains, failed servers 
 
 apidiff: ## whether the exported Go API still has all that the releases had
 	go -C tools/apidiff test .
-	go -C tools/apidiff run . $(CURDIR) $(CURDIR)/internal/compat/testdata/*/go.txt
+	go -C tools/apidiff run . $(CURDIR) $(CURDIR)/internal/test/compat/testdata/*/go.txt
 
 compat: apidiff ## all comparisons with the releases; they are also part of test-all
-	go test $(isolated) -run TestCompat ./internal/compat ./cmd/ipvs-ha ./reconcile ./vip
+	go test $(isolated) -run TestCompat ./internal/test/compat ./internal/cli ./internal/dataplane/reconcile ./internal/dataplane/vip
 
 # Source NAT and groups came with 0.4.0.
 from-has-nat = $(shell git merge-base --is-ancestor $(0.4.0) $(FROM) && echo yes)
@@ -319,7 +319,7 @@ upgrade-test: ## the tests with a release: rolling upgrades from FROM, under tra
 
 steady: MINUTES = 5
 steady: ## 200 changes a second for MINUTES, through all three agents on this machine
-	IPVS_HA_STEADY=$(MINUTES)m go test -count=1 -vet=off $(isolated) -v -run TestSteadyWrites ./agent | grep -v level=
+	IPVS_HA_STEADY=$(MINUTES)m go test -count=1 -vet=off $(isolated) -v -run TestSteadyWrites ./internal/agent | grep -v level=
 
 simulation: SCHEDULES = 10000000
 simulation: ## SCHEDULES fault schedules against the leader's lease, the rules of a pair and its loans, and a fifth as many against the groups' leases; 10,000 are in test-all

@@ -12,7 +12,7 @@ host = $$(sed -n 's/^model name.*: //p' /proc/cpuinfo | sort | uniq -c | sed 's/
 COUNT ?= 6
 bench: guest ## package kernel against a bare netlink loop, other libraries and ipvsadm, and all that against stored figures
 	@printf 'date: %s\ncommit: %s\nhost: %s\n' "$$(LC_ALL=C date -u '+%-d %B %Y')" "$$(git describe --always --dirty 2>/dev/null || echo $(VERSION))" "$(host)" >bench/new.txt
-	go test -run '^$$' -bench . -benchtime 0.2s -count $(COUNT) ./kernel ./reconcile | tee -a bench/new.txt
+	go test -run '^$$' -bench . -benchtime 0.2s -count $(COUNT) ./kernel ./internal/dataplane/reconcile | tee -a bench/new.txt
 	for i in $$(seq $(COUNT)); do \
 		go -C bench test -count 1 -run '^$$' -bench . -benchtime 1x -timeout 10m -exec '$(GUEST) --timeout 600 --' . || exit; \
 	done | tee -a bench/new.txt
@@ -192,7 +192,7 @@ bench-health: build guest ## health checks compared with keepalived, and 10,000 
 	IPVS_HA_BENCH_COMMAND='make bench-health$(if $(PART), PART=$(PART)) MINUTES=$(MINUTES)' IPVS_HA_BENCH_HOST="$(host)" \
 	$(on-lab) -run '^$$' -bench 'BenchmarkHealth$(if $(PART),/$(PART))' -benchtime 1x -timeout 20m \
 		-exec "$(GUEST) --timeout 1200 $(lab-files) $(keepalived-files) --" ./e2e && \
-	$(if $(PART),true,go test -p 1 $(isolated) -run '^$$' -bench 'BenchmarkPace|BenchmarkChecks' -benchtime $(MINUTES)m -timeout 1h ./health ./agent | grep -v level=); \
+	$(if $(PART),true,go test -p 1 $(isolated) -run '^$$' -bench 'BenchmarkPace|BenchmarkChecks' -benchtime $(MINUTES)m -timeout 1h ./internal/health ./internal/agent | grep -v level=); \
 	} | awk '/^[|]/ { rows = rows $$0 "\n"; next } { print; fflush() } END { printf "\n%s", rows }'
 
 campaign: RUNS = 50

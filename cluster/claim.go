@@ -3,8 +3,8 @@ package cluster
 import (
 	"slices"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/shorten"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 )
 
 // Limits of a Claim in a hello.

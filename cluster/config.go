@@ -15,13 +15,13 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/discovery"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
-	"github.com/ipvs-ha/ipvs-ha/internal/boottime"
-	"github.com/ipvs-ha/ipvs-ha/internal/limits"
-	"github.com/ipvs-ha/ipvs-ha/internal/nodeaddr"
-	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
-	"github.com/ipvs-ha/ipvs-ha/internal/secret"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/quiet"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/secret"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/limits"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/nodeaddr"
 )
 
 const maxName = 63 // bytes in a cluster or node name

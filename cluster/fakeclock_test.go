@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/quiet"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // onFakeClock runs a parallel test in a bubble of testing/synctest. Its clock advances only while all goroutines wait, so

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
-	"github.com/ipvs-ha/ipvs-ha/internal/origin"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/origin"
 )
 
 // lateAnswer is how long a former leader has to answer a request.

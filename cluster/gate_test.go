@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 )
 
 // A prover stands for the agents, which ask each other for proofs.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 func TestAStopRenewsAProofWhileAnotherSlotWaits(t *testing.T) {

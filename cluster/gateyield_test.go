@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // slowly returns a Config.Proof that takes so long.

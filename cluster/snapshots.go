@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
-	"github.com/ipvs-ha/ipvs-ha/internal/durable"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/durable"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
 )
 
 // stretching lets the lease stretch so far that a test can tell whether anything has waited for it.

@@ -7,7 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
 // otherFormats recognizes the files that are mistaken for a table or a configuration. In the advice, FILE

@@ -6,8 +6,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/limits"
-	"github.com/ipvs-ha/ipvs-ha/internal/typed"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/limits"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 )
 
 // failback reads off, a duration, or a number of seconds.

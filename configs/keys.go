@@ -8,10 +8,10 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/limits"
-	"github.com/ipvs-ha/ipvs-ha/internal/nodeaddr"
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
-	"github.com/ipvs-ha/ipvs-ha/internal/typed"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/limits"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/nodeaddr"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
 // maxFile is the largest accepted file, in bytes.

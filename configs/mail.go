@@ -16,8 +16,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/mailbox"
-	"github.com/ipvs-ha/ipvs-ha/internal/typed"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/mailbox"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 )
 
 // MailTLS says how the connection to a mail server is encrypted.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ipvs-ha/ipvs-ha/api"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
-	"github.com/ipvs-ha/ipvs-ha/internal/testmanual"
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testmanual"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/source"
-	"github.com/ipvs-ha/ipvs-ha/internal/typed"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 )
 
 // Errors reach journals and the logs of CI, and a mistake can move a password to any place in a file. An error therefore

@@ -13,7 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
 // parse parses the YAML or JSON in data, and resolves its merge keys. name is the file's name in errors. For a

@@ -16,7 +16,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"go.yaml.in/yaml/v4"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -110,13 +110,13 @@ func TestSchemasAcceptTheExamples(t *testing.T) {
 			}
 		}
 	}
-	for _, pattern := range []string{"*.yaml", "../internal/compat/testdata/*/*.yaml"} {
+	for _, pattern := range []string{"*.yaml", "../internal/test/compat/testdata/*/*.yaml"} {
 		for name, text := range readAll(t, pattern) {
 			whole(name, text)
 		}
 	}
 	// The importer's output: a table, the configurations, and notes after a bare separator.
-	for name, text := range readAll(t, "../keepalived/testdata/*.golden") {
+	for name, text := range readAll(t, "../internal/importer/keepalived/testdata/*.golden") {
 		files, _, _ := strings.Cut(text, "\n---\n")
 		for _, part := range regexp.MustCompile(`(?m)^--- #.*\n`).Split(files, -1) {
 			whole(name, part)

@@ -3,7 +3,7 @@ package configs
 import (
 	"go.yaml.in/yaml/v4"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/typed"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 )
 
 // switchAt returns the value of n if that is a word for true or false.

@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 

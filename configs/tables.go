@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 

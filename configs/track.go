@@ -16,8 +16,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/limits"
-	"github.com/ipvs-ha/ipvs-ha/internal/typed"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/limits"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // TestAnsible runs the role with ansible-playbook, over ssh, on fresh Debian containers that know each other by

@@ -13,9 +13,9 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
-	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/arplimit"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/rawip"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // TestARPStaysWithinTheLimit counts the frames of the directors as a switch that inspects ARP does.

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
 // backend is the program of a real server: an echo server on a TCP port of a host. It can fail in

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // TestCloudFailbackTriesOnce has a preferred half of a pair whose requests are denied, although it can verify.

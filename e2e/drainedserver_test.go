@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // TestDrainedServerLeaves has three nodes, because a deadline needs a quorum after the loss of a host.

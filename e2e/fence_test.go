@@ -17,8 +17,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // fences are the values of vip.fence that must keep a second owner out.

@@ -5,7 +5,7 @@ import (
 	"os/exec"
 	"syscall"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
 // A hostFirewall is the real firewalld or ufw on a node's host. It runs in a root from e2e/guest/firewalls.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
 // A flowReport describes what several UDP flows have suffered.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // TestGroupConnections has a service in each of two groups with different owners. Planned moves must lose no connection,

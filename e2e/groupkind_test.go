@@ -3,7 +3,7 @@ package e2e_test
 import (
 	"testing"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 func TestKindOfNewGroup(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
 )
 
 // ownedGroups are the keys of a table with two groups that have one owner, and with a VIP in the default group.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
 )
 
 // BenchmarkGroups compares three directors that have 32 groups with three that have the same addresses without groups.

@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // TestGroupsOfDirectorsApart has two directors that reach the witness, but not each other. d1 leads, and d2 is the primary.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
 // balanced is a virtual address whose port 80 is balanced between three checked servers.

@@ -1,6 +1,6 @@
 package e2e_test
 
-// These tests follow the notes of the import that clients could notice. The list of all notes is in keepalived/followed_test.go.
+// These tests follow the notes of the import that clients could notice. The list of all notes is in internal/importer/keepalived/followed_test.go.
 
 import (
 	"errors"
@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 func importingIPVS(t *testing.T, file string, options ...option) *importedSite {

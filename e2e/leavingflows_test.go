@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
 // leavingFlows are flows to both servers of the option sourceNAT.

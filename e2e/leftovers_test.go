@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // TestRemovedDirectorLeavesNothing removes one director while its agent runs, and one while it is stopped.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // TestVIPsOutlastABlockedKernel keeps the owner from renewing its addresses, at different times after their last renewal.
@@ -13,7 +13,7 @@ func TestVIPsOutlastABlockedKernel(t *testing.T) {
 	testenv.Need(t, testenv.Guest, testenv.Full)
 	const blocked = 2900 * time.Millisecond
 
-	// The VIPs of earlier tests must be gone: one that expires during a block takes ours with it. See vip/fence.md.
+	// The VIPs of earlier tests must be gone: one that expires during a block takes ours with it. See internal/dataplane/vip/fence.md.
 	time.Sleep(15 * time.Second)
 
 	p, owner, _ := startPair(t)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
 // BenchmarkManyVIPs moves 300 addresses b.N times in each way, with ipvs-ha and with keepalived. It

@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/ipvs-ha/ipvs-ha/api"
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
 // BenchmarkNAT measures source NAT, and prints a table for docs/reference/measurements.md.

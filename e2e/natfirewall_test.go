@@ -3,8 +3,8 @@ package e2e_test
 import (
 	"testing"
 
-	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // openedFirewalls follows docs/reference/firewall.md: firewalld opens the services' ports, and Docker's forward chain
@@ -22,7 +22,7 @@ func TestNATBesideFirewalls(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	s := newLab(t, threeNodes, sourceNAT, slowly)
 	for _, n := range s.nodes {
-		s.runIn(n.ns, "nft", "-f", "../agent/internal/diagnose/firewall/testdata/firewalld-1.nft")
+		s.runIn(n.ns, "nft", "-f", "../internal/agent/sensors/firewall/testdata/firewalld-1.nft")
 		s.runIn(n.ns, "nft", openedFirewalls)
 	}
 	first := s.startWith(natTable)

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
 // natFlows are the programs of a client host and of the real servers.

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
 // newcomerInterval is the time between two new connections. It is also the resolution of the gaps.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
 // newcomers are clients that connect, receive one echo and disconnect. The next one follows after a

@@ -8,10 +8,10 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/ipvs-ha/ipvs-ha/api"
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
-	"github.com/ipvs-ha/ipvs-ha/vip"
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/dataplane/vip"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // TestNewVIPWaits adds VIPs that another program has on the active director and on a standby.

@@ -20,7 +20,7 @@ import (
 	"strings"
 	"time"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
 // A formation says which nodes a lab has. A lab without one has none.

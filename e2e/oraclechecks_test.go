@@ -17,8 +17,8 @@ import (
 
 	"github.com/miekg/dns"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // oracleChecks are the checks of the server 10.9.0.21, each in a service of its own. At its address

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
 const checkedPort = 79

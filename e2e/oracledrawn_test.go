@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // TestOracleDrawn plays the same events to keepalived and to the import of a generated file, and compares the owners and the

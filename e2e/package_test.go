@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // TestPackage installs, upgrades and removes the deb on three directors that run Debian with systemd, while

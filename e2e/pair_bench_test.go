@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 var changesAlone = withKey("cluster.changes_alone", "after-stop")

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // TestTakeoverByAPair follows "Take over on the same hosts" in docs/migration.md. The connections that were opened

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 var asksNeighbors = withKey("cluster.ask_neighbors", "true")

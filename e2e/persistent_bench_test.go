@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
 // BenchmarkPersistence counts the persistent clients that a move sends to another server, and prints a table for

@@ -9,7 +9,7 @@ import (
 	"os"
 	"strings"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
 // A stickyServer is a real server for persistent clients.

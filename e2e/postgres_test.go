@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 const writerVIP, readerVIP = "10.9.0.110", "10.9.0.111"

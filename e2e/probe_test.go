@@ -10,7 +10,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
 // probe is the lab's detector of two owners, with the questions that these tests ask of its record.

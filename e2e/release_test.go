@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // TestReleaseFreesAGroup kills an owner that does not lead. Its lease is far longer than a busy machine needs for a move.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 func TestSetupPeerChoosesThePeersNetwork(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
 // transfer moves the VIP to the standby while the load runs.

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/api"
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // inEachFormation runs a test with three nodes and with a pair, which have these additional keys of "cluster".

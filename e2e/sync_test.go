@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // syncTable has a short timeout, so that a forgotten connection is noticed within a minute.

@@ -5,7 +5,7 @@ import (
 	"os/exec"
 	"strings"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/lab/systemd"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/lab/systemd"
 )
 
 // A manager is a real systemd for one host of the lab.

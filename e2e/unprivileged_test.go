@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // addUnprivileged adds a node whose network belongs to a user namespace, in which the agent is root.

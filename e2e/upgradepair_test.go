@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // TestUpgradeOfAPair upgrades a pair with default timings from the newest release, the standby first. Busy and silent

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // TestUpgradeBarsNoOwner has an owner, d2, whose check lacks "primary: true". 0.4.0 takes it for that of d1, whatever its

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/api"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // awaitSeats waits until asked reports all nodes of the lab, the running ones as eligible, and five of these as the

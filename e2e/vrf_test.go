@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 const vrfService = `vips: [10.8.0.100, "2001:db8:8::100"]

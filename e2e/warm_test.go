@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // warmTable adds a persistent service and one for UDP to heldTable. Services with NAT share no destination: a client

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	netlab "github.com/ipvs-ha/ipvs-ha/internal/lab"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
 const udpService = "10.9.0.100:53"

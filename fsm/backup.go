@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/feature"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/feature"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 

@@ -8,7 +8,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/feature"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/feature"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 

@@ -3,7 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/feature"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/feature"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 

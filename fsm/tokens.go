@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ipvs-ha/ipvs-ha/access"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
 )
 
 // MaxTokens is the largest number of tokens, including expired ones.

@@ -13,10 +13,10 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/ipvs-ha/ipvs-ha/health"
+	"github.com/ipvs-ha/ipvs-ha/internal/dataplane/vip/fence"
+	"github.com/ipvs-ha/ipvs-ha/internal/health"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
-	"github.com/ipvs-ha/ipvs-ha/vip/fence"
 )
 
 // TestRealThroughService probes two real servers from the IPVS host, directly and through the

@@ -13,11 +13,11 @@ package: build ## deb, rpm, container images and SHA256SUMS, in bin/packages; AR
 	packaging/build '$(VERSION)' $(ARCH)
 
 check-tag:
-	@[ "$$TAG" = 'v$(VERSION)' ] || { echo "the tag $$TAG is not v$(VERSION); change it, or Version in internal/release/release.go" >&2; exit 1; }
+	@[ "$$TAG" = 'v$(VERSION)' ] || { echo "the tag $$TAG is not v$(VERSION); change it, or Version in internal/model/release/release.go" >&2; exit 1; }
 
 package-test: build guest ## the files in the packages, the container image, and the dashboard with a real Prometheus
 	packaging/test
-	IPVS_HA_PROMETHEUS=$(CURDIR)/.guest/prometheus $(call report,pkgname) go test -json -count=1 -vet=off $(isolated) -timeout 2m -run TestPrometheus ./agent
+	IPVS_HA_PROMETHEUS=$(CURDIR)/.guest/prometheus $(call report,pkgname) go test -json -count=1 -vet=off $(isolated) -timeout 2m -run TestPrometheus ./internal/agent
 
 # The hosts' release of Debian, if not this machine's: make install-test DEBIAN=trixie
 suite := $(or $(DEBIAN),$(shell . /etc/os-release 2>/dev/null && [ "$$ID" = debian ] && echo "$$VERSION_CODENAME"),bookworm)

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/net/ipv4"
 	"golang.org/x/sys/unix"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/host"
-	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/quiet"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 

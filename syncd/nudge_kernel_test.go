@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/dataplane/reconcile"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel"
-	"github.com/ipvs-ha/ipvs-ha/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/syncd"
 )
 
@@ -49,7 +49,7 @@ func enter(t *testing.T, iface string, sync ipvs.Sync, script string) director {
 	testenv.Isolate(t)
 	sh(t, `ip link set lo up; echo 0 >/proc/sys/net/ipv6/conf/default/accept_dad
 		ip link add eth0 up type dummy; ip addr add 10.9.0.11/24 dev eth0; `+script)
-	// A nudge that meets a resize of the connection table may need the next one; see conns/sync.md.
+	// A nudge that meets a resize of the connection table may need the next one; see syncd/conns/sync.md.
 	sh(t, `f=/proc/sys/net/ipv4/vs/conn_lfactor; [ ! -e $f ] || echo 8 >$f`)
 	table := must(ipvs.Document{Sync: &sync, VIPs: &ipvs.VIPs{Listed: true}, Services: []ipvs.Service{{
 		Key: ipvs.ServiceAt(ipvs.UDP, netip.MustParseAddrPort("10.9.0.11:53")), Scheduler: "rr",

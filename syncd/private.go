@@ -7,8 +7,8 @@ import (
 	"net/netip"
 	"os"
 
-	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/syncd/conns"
 )
 
 // privateGroup is the group of the private daemon. No master sends to it.

@@ -10,8 +10,8 @@ import (
 	"hash/fnv"
 	"net/netip"
 
-	"github.com/ipvs-ha/ipvs-ha/conns"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/syncd/conns"
 )
 
 // Role is the current role of a director.

@@ -3,7 +3,7 @@ package lease
 import (
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
 )
 
 // A pair of voters cannot elect a new leader after the loss of one voter, because the election

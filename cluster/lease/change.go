@@ -2,7 +2,7 @@ package lease
 
 import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
 )
 
 // Two majorities have a voter in common across one change to the voter set, but not across

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
 )
 
 // maxRequests is the maximum number of unanswered lease requests to one voter. Lost and slow messages must

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
 )
 
 // ErrRefused means that a voter does not grant a request.

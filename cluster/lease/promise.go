@@ -3,7 +3,7 @@ package lease
 import (
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
 )
 
 // A promise is this node's promise, as a voter, to a leader: it grants no other node's lease

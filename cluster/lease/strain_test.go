@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // calmAgain is how soon after its start a host must leave no trace: it is healthy after half a second at the earliest.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 const second = time.Second

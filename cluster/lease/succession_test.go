@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
 )
 
 // A follower is a machine whose raft follows a leader, d1. It records what it is asked for.

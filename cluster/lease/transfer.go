@@ -3,7 +3,7 @@ package lease
 import (
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
 )
 
 // A Transfer is one attempt to transfer leadership to another node.

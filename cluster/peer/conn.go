@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/quiet"
 )
 
 // A tlsConn closes without TLS's close notification: sending it could block on a peer that

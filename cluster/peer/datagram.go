@@ -16,9 +16,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/quiet"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/rawip"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
-	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
-	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
 const (

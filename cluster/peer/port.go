@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/rawip"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
-	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
 )
 
 // Limits on accepted connections. A member opens about ten to each other member.

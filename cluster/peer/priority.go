@@ -4,7 +4,7 @@ import (
 	"net"
 	"syscall"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/rawip"
 )
 
 // classOf returns the class of a stream's packets. Raft and requests decide who serves, so they must get through a

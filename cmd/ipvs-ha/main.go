@@ -2,20 +2,11 @@
 package main
 
 import (
-	"context"
-	"os"
-	"os/signal"
-	"syscall"
-
-	"github.com/ipvs-ha/ipvs-ha/internal/release"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/release"
 )
 
 // version can be replaced by the linker: -X main.version=TEXT.
 var version = release.Version
 
-func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	code := run(ctx, commandLine(os.Args), os.Stdin, os.Stdout, os.Stderr)
-	stop()
-	os.Exit(code)
-}
+func main() { cli.Main(version) }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
-	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/rawip"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 )
 
 func keys(b ...byte) (all [][]byte) {

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/rawip"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/rawip"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 func TestKernelRouterDeliversBetweenIsolatedPorts(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
-	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/arplimit"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/rawip"
 )
 
 const (

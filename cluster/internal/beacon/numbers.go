@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/durable"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/durable"
 )
 
 const (

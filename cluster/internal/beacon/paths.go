@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
-	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/arplimit"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
 )
 
 // Message is a beacon with its sender.

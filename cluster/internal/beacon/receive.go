@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/rawip"
 )
 
 // Drain returns the authentic, new messages that have arrived before the call, oldest first. They may be from

@@ -3,8 +3,8 @@ package beacon
 import (
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
-	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/arplimit"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/rawip"
 )
 
 // Send sends m to the cluster port and on each VIP interface. With viaGateway it also sends m through each

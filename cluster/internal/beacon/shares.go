@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 )
 
 // The format of pair.Shares. They follow the details, and only if there is a share or a field of a later release.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 )
 
 // withShares returns a sample whose sender serves the first of these slots alone, and claims the others.

@@ -9,9 +9,9 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/host"
-	"github.com/ipvs-ha/ipvs-ha/internal/quiet"
-	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/quiet"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/rawip"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
-	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/arplimit"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/rawip"
 )
 
 // A gateway's answer proves only that the link works both ways, and so does that of any other host.

@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/isolation"
-	"github.com/ipvs-ha/ipvs-ha/internal/arplimit"
-	"github.com/ipvs-ha/ipvs-ha/internal/host"
-	"github.com/ipvs-ha/ipvs-ha/internal/rawip"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/arplimit"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/rawip"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
-	"github.com/ipvs-ha/ipvs-ha/internal/durable"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/durable"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 

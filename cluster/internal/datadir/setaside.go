@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/durable"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/durable"
 )
 
 // SupersededName is the directory with the files that this node had when it was last superseded.

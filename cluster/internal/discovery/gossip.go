@@ -16,9 +16,9 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/limits"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/secret"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
-	"github.com/ipvs-ha/ipvs-ha/internal/secret"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/limits"
 )
 
 const (

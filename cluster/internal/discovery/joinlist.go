@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/nodeaddr"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/nodeaddr"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
 )
 
 // Two majorities have a voter in common across one change of the voters, but not across two. So a voter ignores asks that

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 )
 
 // An Ask goes from each voting director to each voter, as often as a lease request and whenever it changes. Its slices

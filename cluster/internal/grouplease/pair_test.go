@@ -6,7 +6,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/pair"
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/twin"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 )
 
 // A half joins a host's leases to the real rules of a pair, as package cluster does. One of the two always reaches the other

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 )
 
 // The groups need only raft's log, so an election takes no time here, and a leader sends its whole log.

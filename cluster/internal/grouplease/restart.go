@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 )
 
 // A restarted voter does not know what it has promised, and a restarted director does not know what its fence still lets

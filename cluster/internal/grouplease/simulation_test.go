@@ -11,9 +11,9 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // A scenario is a kind of cluster, and what may happen to it.

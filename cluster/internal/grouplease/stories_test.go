@@ -8,9 +8,9 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
-	"github.com/ipvs-ha/ipvs-ha/internal/testenv"
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // A story is a fixed schedule. It begins in a calm cluster, in which d1 owns slot 1, and d2 owns slot 2.

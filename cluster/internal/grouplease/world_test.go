@@ -10,8 +10,8 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
 )
 
 const (

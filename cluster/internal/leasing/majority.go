@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
 )
 
 // Until returns the end of the lease that a grant of a request allows.

@@ -3,7 +3,7 @@ package leasing
 import (
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
 )
 
 // A short lease makes a failover fast, and a long one survives overload. Each request names its length, and a

@@ -3,7 +3,7 @@ package pair
 import (
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/voice"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/voice"
 )
 
 const (

@@ -3,7 +3,7 @@ package pair
 import (
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
 )
 
 // leases are the lease lengths of the two directors, which differ during a change of profile.

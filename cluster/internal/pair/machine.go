@@ -3,8 +3,8 @@ package pair
 import (
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
-	"github.com/ipvs-ha/ipvs-ha/internal/voice"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/voice"
 )
 
 // Times before and after all others. Zero would be recent on a host that has just booted.

@@ -3,7 +3,7 @@ package pair
 import (
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 )
 
 // A Share is the part of a Beacon that differs between slots.

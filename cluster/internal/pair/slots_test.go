@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/twin"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 )
 
 const slotsLease = 300 * time.Millisecond

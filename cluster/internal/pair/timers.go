@@ -3,7 +3,7 @@ package pair
 import (
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/timing"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
 )
 
 // Interval returns the usual time between ticks. It may change with each beacon heard.

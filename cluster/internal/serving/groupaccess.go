@@ -6,7 +6,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/grouplease"
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 )
 
 // Changed returns a channel that gets a value when an owner or the list has changed. It has one reader.

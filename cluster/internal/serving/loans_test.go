@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 )
 
 func isPair(f formation) bool { return f.nodes == 2 }

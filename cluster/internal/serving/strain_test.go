@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 )
 
 // calmAgain is how soon after a host's return the leases must be short. It is healthy after a second at the earliest.

@@ -1,0 +1,160 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/reply"
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
+)
+
+// Archive implements api.Archiver.
+type Archive struct {
+	replica   *Replica
+	cluster   string // its name
+	authority string // see fsm.BackupOrigin
+}
+
+// NewArchive returns the backups of r, in the cluster with that name. For authority, see access.Credential.
+func NewArchive(r *Replica, cluster string, authority [32]byte) Archive {
+	a := Archive{replica: r, cluster: cluster}
+	if authority != [32]byte{} {
+		a.authority = hex.EncodeToString(authority[:])
+	}
+	return a
+}
+
+// current returns the state with all acknowledged writes, unless this node's copy is known to be wrong.
+func (a Archive) current(ctx context.Context) (fsm.State, error) {
+	r := a.replica
+	if d := r.node.Divergence(); d != nil && d.Wrong {
+		return fsm.State{}, api.NewProblem(api.Refused, "the table on "+r.name+" is wrong: ask another node, and see ipvs-ha status")
+	}
+	return r.readBriefly(ctx)
+}
+
+// Backup implements api.Archiver.
+func (a Archive) Backup(ctx context.Context) ([]byte, error) { return a.backup(ctx, false) }
+
+// PortableBackup implements api.PortableArchiver.
+func (a Archive) PortableBackup(ctx context.Context) ([]byte, error) { return a.backup(ctx, true) }
+
+func (a Archive) backup(ctx context.Context, portable bool) ([]byte, error) {
+	state, err := a.current(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if portable {
+		state = state.WithSplitDrains()
+	}
+	return state.Backup(fsm.BackupOrigin{
+		Cluster: a.cluster, ClusterID: a.replica.node.State().ClusterID, Authority: a.authority,
+		Node: a.replica.name, Time: time.Now().UTC().Truncate(time.Second),
+	})
+}
+
+// PlanRestore implements api.Archiver.
+func (a Archive) PlanRestore(ctx context.Context, restore api.Restore) (api.RestorePlan, error) {
+	b, before, plan, err := a.open(ctx, restore)
+	if err != nil {
+		return plan, err
+	}
+	c := fsm.Command{ID: "plan", Request: b.Restore(restore.KeepTokens)}
+	after, err := before.Preview(c)
+	if err != nil {
+		return plan, reply.Problem(err)
+	}
+	traffic := a.replica.rehearse(ctx, before, after, true)
+	ofRules, err := a.replica.checkRules(ctx, c, before.Effective().Merged(), after.Effective().Merged())
+	broken := a.replica.Breaks(ctx, before, after, traffic.VIPs, nil)
+	plan.VIPs, plan.Warnings = traffic.VIPs, slices.Concat(ofRules, traffic.Warnings, broken, plan.Warnings, a.replica.NoDowngrade(c))
+	return plan, err
+}
+
+// Restore implements api.Archiver. The guard treats a restore like a new table.
+func (a Archive) Restore(ctx context.Context, w api.Write, restore api.Restore) (api.WriteResult, error) {
+	b, now, plan, err := a.open(ctx, restore)
+	if err != nil {
+		return api.WriteResult{}, err
+	}
+	if w.AllowDeletes == nil && plan.OnlyInitial { // a rebuilt cluster has nothing to lose
+		w.AllowDeletes = new(len(now.Table().VIPs()))
+	}
+	w.Replace = new(b.State.Table().Document())
+	w.Message = withReason(fmt.Sprintf("restore of revision %d of cluster %s, saved %s", b.State.Revision(), b.Cluster, b.Time.UTC().Format(time.RFC3339)), w.Message)
+	result, err := a.replica.write(ctx, w, b.Restore(restore.KeepTokens))
+	if err != nil {
+		return result, err
+	}
+	result.Restored = &api.Restored{Backup: plan.Restored.Backup}
+	if !result.Repeated {
+		result.Restored, result.Warnings = &plan.Restored, append(result.Warnings, plan.Warnings...)
+	}
+	return result, nil
+}
+
+// open reads a backup that this cluster can restore. It returns the current state too, and the part of the plan that
+// is not about the table.
+func (a Archive) open(ctx context.Context, restore api.Restore) (b *fsm.Backup, now fsm.State, plan api.RestorePlan, err error) {
+	b, err = fsm.ReadBackup(restore.File)
+	switch want := cmp.Or(restore.FromCluster, a.cluster); {
+	case errors.Is(err, errors.ErrUnsupported):
+		err = api.NewProblem(api.Refused, fmt.Sprintf("nothing was changed: the agent on %s cannot read the file: %v", a.replica.name, err))
+	case err != nil:
+		err = api.NewProblem(api.Invalid, fmt.Sprintf("nothing was changed: %v; use another copy", err))
+	case b.Cluster != want:
+		err = api.NewProblem(api.Refused, fmt.Sprintf("the backup is from cluster %s, not %s, so nothing was changed; to restore it into %s, add --from-cluster %[1]s (API: from_cluster=%[1]s)", b.Cluster, want, a.cluster))
+	default:
+		now, err = a.current(ctx)
+	}
+	if err != nil {
+		return nil, now, plan, err
+	}
+	members := a.replica.node.State().Members
+	level := fsm.Command{Request: b.Restore(restore.KeepTokens)}.Level()
+	if old := tooOld(members, level); len(old) > 0 && now.Level() < level {
+		return nil, now, plan, api.NewProblem(api.Refused, "nothing was changed: a restore needs a newer release on every member:\n"+strings.Join(old, "\n"))
+	}
+	plan.Restored = api.Restored{Backup: impact.OfBackup(b), Changes: impact.OfRestore(now, b.State, restore.KeepTokens)}
+	plan.OnlyInitial = onlyInitialized(now)
+	for _, d := range b.State.Directors() {
+		if !slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Name == d.Node }) {
+			plan.Warnings = append(plan.Warnings, api.Warning{Code: impact.NoMember, Message: fmt.Sprintf(
+				"the backup has a preference or a drain for %s, which is no member; it applies when a node of that name joins", d.Node)})
+		}
+	}
+	if !restore.KeepTokens {
+		plan.Warnings = append(plan.Warnings, a.tokenWarnings(b, now)...)
+	}
+	return b, now, plan, nil
+}
+
+func (a Archive) tokenWarnings(b *fsm.Backup, now fsm.State) (warnings []api.Warning) {
+	if len(b.State.Tokens()) > 0 && b.Authority != "" && b.Authority != a.authority {
+		warnings = append(warnings, api.Warning{Code: "other-secret", Message: "the tokens in the backup trust the certificate of another cluster secret, " +
+			"so their clients cannot connect: use the former cluster.secret_file, or revoke the tokens and create new ones"})
+	}
+	var revoked []string
+	for _, t := range b.State.Tokens() {
+		if !slices.ContainsFunc(now.Tokens(), func(have fsm.Token) bool { return have.SHA256 == t.SHA256 }) {
+			revoked = append(revoked, t.Name)
+		}
+	}
+	// A rebuilt cluster lacks the tokens for another reason, until its first restore.
+	// A new id alone does not prove that: a recovered cluster has one too.
+	rebuilt := b.ClusterID != a.replica.node.State().ClusterID && b.Unrelated(now)
+	if len(revoked) > 0 && !rebuilt {
+		warnings = append(warnings, api.Warning{Code: "revoked-token", Message: "the restore brings back tokens that may have been revoked: " + strings.Join(revoked, ", ") +
+			"; revoke them again, or restore with --keep-tokens"})
+	}
+	return warnings
+}

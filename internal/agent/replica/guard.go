@@ -1,0 +1,108 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/reply"
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/replica/inherited"
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// guard returns what c, the command of w, does to traffic, and the addresses that will wait, or refuses it. It runs
+// before the proposal, because it asks the directors, and because log entries must keep the meaning that they have in older releases.
+func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Plan, []netip.Addr, error) {
+	before := r.machine.State()
+	after, err := before.Preview(c)
+	// Most writes are edits that leave the VIPs alone. They need not ask the leader.
+	if err != nil || len(w.Changes) == 0 || !before.Table().SameVIPs(after.Table()) {
+		if behind := r.awaitCommitted(ctx); behind != nil && !errors.Is(err, ipvs.ErrInvalid) {
+			return api.Plan{}, nil, reply.Problem(behind)
+		}
+		if now := r.machine.State(); now.Index() != before.Index() {
+			before = now
+			after, err = before.Preview(c)
+		}
+	}
+	if before.Answered(c.ID) { // a retry gets the first result
+		return api.Plan{}, nil, nil
+	}
+	if err != nil {
+		return api.Plan{}, nil, reply.Problem(err)
+	}
+	if err := r.admit(ctx, after); err != nil {
+		return api.Plan{}, nil, err
+	}
+	if silent := r.checkDirectors(ctx, before, after); silent != "" {
+		return api.Plan{}, nil, api.NewProblem(api.Refused, "nothing was changed: "+silent)
+	}
+	ofRules, err := r.checkRules(ctx, c, before.Effective().Merged(), after.Effective().Merged())
+	if err != nil {
+		return api.Plan{}, nil, err
+	}
+	plan := r.foresee(ctx, before, after, w.Replace != nil && len(w.Only) == 0 && w.Wait == api.WaitAll)
+	plan.Warnings = slices.Concat(ofRules, plan.Warnings, lostInitial(c, before, plan.VIPs))
+	if w.Confirm != 0 {
+		if why := r.unsafe(ctx, after, before); why != "" {
+			plan.Warnings = append(plan.Warnings, api.Warning{Code: impact.LostPrimary, Message: "the automatic rollback will wait, so confirm or undo the change yourself; after it, " + why})
+		}
+	}
+	if err := confine(w.Granted, before.Table(), after.Table(), plan); err != nil {
+		return plan, nil, err
+	}
+	var blocks []string
+	for _, warning := range plan.Warnings {
+		if warning.Blocks && !w.Force {
+			blocks = append(blocks, warning.Message)
+		}
+	}
+	if len(blocks) > 0 {
+		return plan, nil, api.NewProblem(api.Refused, strings.Join(blocks, "\n")+"\nnothing was changed; "+impact.ForceHint)
+	}
+	if plan.VIPs != nil && len(plan.VIPs.Removed) > 0 {
+		err = limitVIPs(w, before.Table(), after.Table())
+	}
+	if err == nil && w.Rollback != nil {
+		err = reply.Problem(before.CheckRollback(*w.Rollback, w.AllowDeletes))
+	}
+	if err != nil {
+		return plan, nil, err
+	}
+	plan.Warnings = append(plan.Warnings, r.Breaks(ctx, before, after, plan.VIPs, w.Granted)...)
+	plan.Warnings = append(plan.Warnings, inherited.Announce(ctx, r.node, before.Table(), after.Table())...)
+	return plan, after.Regrouped(before), nil
+}
+
+// limitVIPs applies the limit on deletions to a write that removes VIPs. fsm counts only services, and only in a new
+// table, and its refusal names no address. The check precedes the proposal, so it misses a VIP that is added meanwhile.
+func limitVIPs(w api.Write, before, after ipvs.Table) error {
+	lost, services := impact.Deleted(before, after), w.Only.Count(before)
+	var limit fsm.LossLimit
+	switch {
+	case w.AllowDeletes != nil:
+		limit.Services = *w.AllowDeletes
+	case w.Rollback != nil && (len(after.AllVIPs()) == 0 || after.Len() == 0 && before.Len() > 0): // may take nothing away
+	case w.Rollback != nil, w.Replace == nil:
+		return nil
+	default:
+		limit = lost.DefaultLimit(*w.Replace)
+	}
+	switch {
+	case !lost.Exceed(limit, services):
+		return nil
+	case len(lost.VIPs) > 0:
+	case w.Rollback != nil && after.Len() == 0:
+		return nil // CheckRollback refuses it
+	case w.Rollback == nil:
+		return api.NewProblem(api.Refused, fmt.Sprintf("%v\n%s", limit.Refusal(before, after, w.Only), impact.Threatened(lost.Used)))
+	}
+	return api.NewProblem(api.Refused, fmt.Sprintf("the new table would remove %s, so nothing was changed; if that is intended, add --allow-deletes %d (API: allow_deletes=%[2]d)",
+		lost.Of(services), lost.Total()))
+}

@@ -1,0 +1,253 @@
+package servers
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/reply"
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+const (
+	drainPoll  = 50 * time.Millisecond                 // between checks of whether the kernel has applied a drain
+	teamDrains = ipvs.MaxStoredDrains - ipvs.MaxDrains // limited callers leave the rest to the others
+	notLater   = "the drain does not cover services that get the server later"
+)
+
+// Drains implements api.Agent.
+func (i Inspector) Drains(context.Context) ([]api.DrainedServer, error) {
+	state := i.replica.State()
+	var drains []api.DrainedServer
+	for _, d := range state.Effective().Drains().List() {
+		d.Since = d.Since.Truncate(time.Second) // see beginning
+		drains = append(drains, api.DrainedServer{Drain: d, Services: state.Effective().Merged().Covered(d.Target())})
+	}
+	for _, server := range state.Effective().Drains().Deleted() {
+		d := server.Drain()
+		d.Since = d.Since.Truncate(time.Second)
+		drains = append(drains, api.DrainedServer{Drain: d, Services: []ipvs.ServiceKey{d.Service}, Deleted: &server.Destination})
+	}
+	slices.SortStableFunc(drains, func(a, b api.DrainedServer) int { return a.Drain.Address.Compare(b.Drain.Address) })
+	return drains, nil
+}
+
+// DrainedIn returns the services in which a listed drain for a scope holds.
+func (i Inspector) DrainedIn(d ipvs.Drain) (services []ipvs.ServiceKey) {
+	state := i.replica.State()
+	if stored, ok := state.Effective().Drains().Find(d.Target()); ok {
+		for _, part := range state.Split(stored) {
+			services = append(services, part.Service)
+		}
+	}
+	return services
+}
+
+// DrainServer implements api.Agent.
+func (i Inspector) DrainServer(ctx context.Context, d ipvs.Drain) (api.DrainResult, error) {
+	return i.DrainServerIn(ctx, d, []ipvs.ServiceKey{d.Service})
+}
+
+// DrainServerIn implements api.BatchDrainer.
+func (i Inspector) DrainServerIn(ctx context.Context, d ipvs.Drain, services []ipvs.ServiceKey) (api.DrainResult, error) {
+	return i.drain(ctx, d, services, ipvs.MaxStoredDrains)
+}
+
+// DrainServerWithin implements api.ScopeDrainer.
+func (i Inspector) DrainServerWithin(ctx context.Context, d ipvs.Drain, scope ipvs.Scope, services []ipvs.ServiceKey) (api.DrainResult, error) {
+	whole, scoped := d.Service == ipvs.ServiceKey{}, d
+	scoped.Only = ipvs.ScopeText(scope.String())
+	if whole && i.replica.Supports(fsm.Command{Request: fsm.DrainServers{Add: []ipvs.Drain{scoped}}}) {
+		return i.drain(ctx, scoped, []ipvs.ServiceKey{{}}, teamDrains)
+	}
+	result, err := i.drain(ctx, d, services, teamDrains)
+	if whole {
+		result.Warnings = append(result.Warnings, api.Warning{Code: impact.Drained, Message: notLater + ", because a member runs an older release"})
+	}
+	return result, err
+}
+
+// drain adds d for each of the services, while the cluster has at most limit drains.
+func (i Inspector) drain(ctx context.Context, d ipvs.Drain, services []ipvs.ServiceKey, limit int) (api.DrainResult, error) {
+	precision := time.Second
+	if d.Deadline.Set {
+		precision = time.Millisecond
+	}
+	d.Since = time.Now().UTC().Truncate(precision)
+	d.Ended = false
+	plan, err := i.replica.Plan(ctx, api.Proposal{Drain: &d})
+	if err != nil {
+		return api.DrainResult{}, err
+	}
+	d.Since = beginning(d, i.replica.State())
+	request, scope := fsm.DrainServers{Limit: limit}, d.Only.Scope()
+	own := map[ipvs.Target]bool{serverOf(d.Target()): true}
+	for _, o := range i.replica.State().Effective().Drains().List() {
+		if o.By != d.By {
+			continue
+		}
+		own[serverOf(o.Target())] = true
+		included := d.Only != "" && serverOf(o.Target()) == serverOf(d.Target()) && o.Service != (ipvs.ServiceKey{}) && scope.Has(o.Service)
+		if included && !o.Deadline.Set && len(request.Remove) < ipvs.MaxDrains-1 {
+			request.Remove = append(request.Remove, o.Target()) // d takes its place
+		}
+	}
+	if len(own) > ipvs.MaxDrains {
+		return api.DrainResult{}, api.NewProblem(api.Invalid, fmt.Sprintf("%d drained servers, the limit is %d: undrain those that are back", len(own), ipvs.MaxDrains))
+	}
+	var targets []ipvs.Target
+	for _, service := range services {
+		one := d
+		one.Service = service
+		request.Add, targets = append(request.Add, one), append(targets, one.Target())
+	}
+	result, err := i.changeDrains(ctx, d.By, targets, request)
+	if err != nil {
+		return result, err
+	}
+	result.Warnings = append(plan.Warnings, result.Warnings...)
+	result.Deadline, result.Ended = lastEnd(i.replica.State().Effective(), result.Services, d.Target())
+	result.Pending = i.awaitDrainApplied(ctx, d.Target(), result.Ended)
+	return result, nil
+}
+
+// beginning returns the Since to store for d. By that time, fsm.State.Split finds the table in which a drain for a scope
+// began. It must therefore follow the last revision, even one of the same second, or from a clock that is a little ahead.
+func beginning(d ipvs.Drain, s fsm.State) time.Time {
+	if history := s.History(); d.Only != "" && len(history) > 0 {
+		if last := history[len(history)-1].Time; !last.Before(d.Since) && last.Sub(d.Since) < time.Minute {
+			return last.Add(time.Nanosecond)
+		}
+	}
+	return d.Since
+}
+
+// UndrainServer implements api.Agent.
+func (i Inspector) UndrainServer(ctx context.Context, t ipvs.Target) (api.DrainResult, error) {
+	return i.undrain(ctx, []ipvs.Target{t}, ipvs.MaxStoredDrains)
+}
+
+// UndrainServers implements api.BatchDrainer. Only the batch of a limited caller ends a part of a drain.
+func (i Inspector) UndrainServers(ctx context.Context, targets []ipvs.Target) (api.DrainResult, error) {
+	return i.undrain(ctx, targets, teamDrains)
+}
+
+// undrain ends drains. A drain for a scope that ends in some of its services becomes one drain for each of the others,
+// while the cluster has at most limit drains. The server is then no longer drained in services that are added later.
+func (i Inspector) undrain(ctx context.Context, targets []ipvs.Target, limit int) (api.DrainResult, error) {
+	if _, err := i.replica.Table(ctx, false); err != nil { // to catch up
+		return api.DrainResult{}, err
+	}
+	state, request := i.replica.State(), fsm.DrainServers{Limit: limit}
+	have, ends, split := state.Effective().Drains(), map[ipvs.Target]bool{}, map[ipvs.Target]bool{}
+	for _, t := range targets {
+		ends[t] = true
+	}
+	for _, d := range have.List() {
+		if d.Only == "" || serverOf(d.Target()) != serverOf(targets[0]) || ends[d.Target()] {
+			continue
+		}
+		var rest []ipvs.Drain
+		parted := false
+		for _, part := range state.Split(d) {
+			if _, drained := have.Find(part.Target()); ends[part.Target()] {
+				split[part.Target()], parted = !drained, true
+			} else if !drained || part.Deadline.Set {
+				rest = append(rest, part)
+			}
+		}
+		if parted {
+			request.Remove, request.Add = append(request.Remove, d.Target()), append(request.Add, rest...)
+		}
+	}
+	request.Remove = append(request.Remove, slices.DeleteFunc(slices.Clone(targets), func(t ipvs.Target) bool { return split[t] })...)
+	// A server that returns can push a backup out of the kernels. changeDrains reports an invalid request.
+	var broken []api.Warning
+	if after, err := state.Preview(fsm.Command{ID: "plan", Request: request}); err == nil {
+		broken = i.replica.Breaks(ctx, state, after, nil, nil)
+	}
+	result, err := i.changeDrains(ctx, "", targets, request)
+	if kind := api.KindOf(err); len(request.Add) > 0 && (kind == api.Invalid || kind == api.TooLarge) {
+		err = api.NewProblem(kind, fmt.Sprintf("no room for a drain in each of the %d other services of the scope, so undrain the server without naming a service: %v", len(request.Add), err))
+	}
+	if result.Changed = err == nil; len(split) > 0 {
+		result.Warnings = []api.Warning{{Code: impact.Drained, Message: "the server stays drained in any other services of the scope; " + notLater}}
+	}
+	result.Warnings = append(result.Warnings, broken...)
+	return result, err
+}
+
+// serverOf returns t for all services.
+func serverOf(t ipvs.Target) ipvs.Target { return ipvs.Target{Address: t.Address, Port: t.Port} }
+
+// changeDrains commits a request for targets, which concern one server. request.Limit needs a level, which is raised
+// only if the default is too low.
+func (i Inspector) changeDrains(ctx context.Context, by string, targets []ipvs.Target, request fsm.DrainServers) (api.DrainResult, error) {
+	former := i.replica.State().Effective()
+	before := former.Drains()
+	count := len(before.List()) - len(request.Remove)
+	for _, d := range request.Add {
+		if _, drained := before.Find(d.Target()); !drained {
+			count++
+		}
+	}
+	if c := (fsm.Command{Request: request}); i.replica.State().Level() < c.Level() && (count <= ipvs.MaxDrains || !i.replica.Supports(c)) {
+		request.Limit = 0
+	}
+	command := fsm.Command{V: fsm.Version, ID: api.NewID(), By: by, Request: request}
+	warnings := i.replica.NoDowngrade(command)
+	if _, _, err := i.replica.Propose(ctx, command); err != nil {
+		return api.DrainResult{}, err
+	}
+	servicesIn := func(table ipvs.Table) []ipvs.ServiceKey {
+		return slices.DeleteFunc(table.Covered(serverOf(targets[0])), func(k ipvs.ServiceKey) bool {
+			return !slices.ContainsFunc(targets, func(t ipvs.Target) bool {
+				return t.Service == k || t.Service == ipvs.ServiceKey{} && t.Only.Scope().Has(k)
+			})
+		})
+	}
+	state := i.replica.State()
+	result := api.DrainResult{Services: servicesIn(state.Table()), Warnings: warnings}
+	// An undrain adds drains too if it splits one, but none for its own targets.
+	drains := len(request.Add) > 0 && request.Add[0].Target() == targets[0]
+	if drains {
+		// The former table also has a deleted server that this drain has just ended.
+		all := slices.Concat(servicesIn(state.Effective().Merged()), servicesIn(former.Merged()))
+		slices.SortFunc(all, ipvs.ServiceKey.Compare)
+		result.Deleted = len(result.Services) == 0 && len(all) > 0
+		result.Services = slices.Compact(all)
+	}
+	result.Changed = slices.ContainsFunc(request.Add, func(d ipvs.Drain) bool { return changes(d, former, result) })
+	return result, nil
+}
+
+// awaitDrainApplied waits until the directors send no new connections to t and, if its deadline has ended, have none.
+// If ctx ends first, it returns the reason. It asks the kernel, because a drain does not change the table's revision.
+func (i Inspector) awaitDrainApplied(ctx context.Context, t ipvs.Target, ended bool) (reason string) {
+	ctx, cancel := reply.InTime(ctx)
+	defer cancel()
+	for {
+		c, err := i.Connections(ctx, t)
+		// A socket notices the timeout a moment before ctx does, and its error must not replace a known reason.
+		end, limited := ctx.Deadline()
+		timeLeft := ctx.Err() == nil && (!limited || time.Now().Before(end))
+		switch {
+		case err == nil && ended && c.Open > 0:
+			reason = fmt.Sprintf("the kernel of %s still has %d connections to it", c.Node, c.Open)
+		case err == nil && c.Receiving == 0:
+			return ""
+		case err == nil:
+			reason = fmt.Sprintf("the kernel of %s still sends new connections to %d destinations", c.Node, c.Receiving)
+		case timeLeft || reason == "":
+			reason = err.Error()
+		}
+		if !notify.Sleep(ctx, drainPoll) {
+			return reason
+		}
+	}
+}

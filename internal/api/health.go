@@ -1,0 +1,173 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/model/feature"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// HealthQuery selects services.
+type HealthQuery struct {
+	Service *ipvs.ServiceKey // only this service, with all its servers; nil: the servers that are not up, of all services
+}
+
+// MaxUnhealthy is the maximum number of servers in a HealthReport without a service in the query.
+const MaxUnhealthy = 500
+
+// HealthReport holds the results of the health checks. They come from the active director and determine who gets
+// new connections.
+type HealthReport struct {
+	Node     string         `json:"node"`     // the active director
+	Servers  []ServerHealth `json:"servers"`  // in the order of services and addresses
+	Count    HealthCount    `json:"count"`    // of all services, or of the one in the query
+	Warnings []string       `json:"warnings"` // why results are missing, or do not count
+}
+
+// HealthCount counts the destinations of services.
+type HealthCount struct {
+	Services int `json:"services"` // with checks, backups or drained servers
+	Up       int `json:"up"`
+	Down     int `json:"down"`
+	Other    int `json:"other"` // drained, new, or without checks
+	// States counts in more detail, and includes the services without checks. It is zero from an older release.
+	States ServerCounts `json:"states,omitzero"`
+}
+
+// The states of a server.
+const (
+	ServerUp        = "up"
+	ServerDown      = "down"     // a check is failing; the server may still get connections, see Serving
+	ServerStarting  = "starting" // has returned, and gets less than its weight for a while; see slow_start
+	ServerNew       = "new"      // no result yet
+	ServerDrained   = "drained"  // by an operator
+	ServerUnchecked = "unchecked"
+)
+
+// ServerHealth is the state of one destination of a service.
+type ServerHealth struct {
+	Service  ipvs.ServiceKey `json:"service"`
+	Address  netip.AddrPort  `json:"address"`
+	Name     string          `json:"name,omitempty"` // of the destination
+	State    string          `json:"state"`
+	Since    time.Time       `json:"since,omitzero"` // start of the state, by the active director's clock
+	Check    string          `json:"check,omitempty"`
+	Reason   string          `json:"reason,omitempty"`   // for the check's latest failure
+	Flapping bool            `json:"flapping,omitempty"` // has failed often, and has to pass for longer
+	Backup   bool            `json:"backup,omitempty"`
+	Weight   int32           `json:"weight"`  // in the table
+	Serving  int32           `json:"serving"` // weight in the kernel; 0: no new connections
+	ServerPhase
+}
+
+// ServerPhase says what becomes of a destination's connections. It is zero from an older release.
+type ServerPhase struct {
+	Phase ipvs.Phase `json:"phase,omitempty"`
+	// Failing means that a check fails, which the state of a drained server does not show.
+	Failing bool `json:"failing,omitempty"`
+	// Deleted means that the table lacks the server, which is drained until its delete_delay ends.
+	Deleted bool `json:"deleted,omitempty"`
+	// Deadline is when the connections of a drained server end; zero: never.
+	Deadline time.Time `json:"deadline,omitzero"`
+}
+
+// Cause explains why the server is not up, as text; empty if it is up, or if there is no reason.
+func (h ServerHealth) Cause() string {
+	if h.State == ServerUp || h.Reason == "" {
+		return ""
+	}
+	text := h.Check + ": " + h.Reason
+	if h.Flapping {
+		text += "; it fails often, so it has to pass for longer"
+	}
+	return text
+}
+
+// Probe asks for one probe of a real server, from the node that receives the request.
+type Probe struct {
+	Check      string          `json:"check"`                // the name of a check in the table
+	Definition *ipvs.Check     `json:"definition,omitempty"` // used instead of the one in the table
+	Address    netip.AddrPort  `json:"address"`
+	Service    ipvs.ServiceKey `json:"service,omitzero"` // for a check through a service
+}
+
+// ProbeResult is the result of a Probe.
+type ProbeResult struct {
+	Node    string      `json:"node"` // that sent the probe
+	Passing bool        `json:"passing"`
+	Share   int         `json:"share,omitempty"`   // percentage of its weight that the server gets, 1 to 100
+	Weight  int32       `json:"weight,omitempty"`  // that a command has reported instead of the table's
+	Reason  string      `json:"reason,omitempty"`  // for a failure
+	Missing bool        `json:"missing,omitempty"` // Reason is a cause on the node, and says nothing about the server
+	TookMS  float64     `json:"took_ms"`
+	Steps   []ProbeStep `json:"steps"`
+}
+
+// ProbeStep is a successful step of a probe.
+type ProbeStep struct {
+	AfterMS float64 `json:"after_ms"` // since the start of the probe
+	Text    string  `json:"text"`
+}
+
+func (rs *resources) getHealth(w http.ResponseWriter, r *http.Request) error {
+	var query HealthQuery
+	if text := r.URL.Query().Get("service"); text != "" {
+		key, err := ipvs.ParseServiceKey(text)
+		if err != nil {
+			return NewProblem(Malformed, "service: "+err.Error())
+		}
+		query.Service = &key
+	}
+	health, err := rs.agent.Health(r.Context(), query)
+	if err != nil {
+		return err
+	}
+	health.Servers, health.Warnings = orEmpty(health.Servers), orEmpty(health.Warnings)
+	return writeJSON(w, health)
+}
+
+// Health returns the results of the health checks.
+func (c *Client) Health(ctx context.Context, query HealthQuery) (health HealthReport, err error) {
+	path := "/v1/health"
+	if query.Service != nil {
+		path += "?service=" + url.QueryEscape(query.Service.String())
+	}
+	_, err = c.do(ctx, http.MethodGet, path, nil, nil, &health)
+	return health, err
+}
+
+func (rs *resources) postProbe(w http.ResponseWriter, r *http.Request) error {
+	var probe Probe
+	if err := readJSON(r, &probe); err != nil {
+		return err
+	}
+	if !probe.Address.IsValid() {
+		return NewProblem(Malformed, "address: is missing")
+	}
+	if probe.Definition != nil {
+		probe.Definition.Name = probe.Check
+		if err := probe.Definition.Validate(); err != nil {
+			return NewProblem(Invalid, fmt.Sprintf("check %s: %v", probe.Check, err))
+		}
+	}
+	result, err := rs.agent.Probe(r.Context(), probe)
+	if err != nil {
+		return err
+	}
+	result.Steps = orEmpty(result.Steps)
+	return writeJSON(w, result)
+}
+
+// Probe probes a real server once, from the node that receives the request. The result changes nothing.
+func (c *Client) Probe(ctx context.Context, probe Probe) (result ProbeResult, err error) {
+	_, err = c.do(ctx, http.MethodPost, "/v1/probe", nil, probe, &result)
+	if f, refused := feature.Refused(err); refused {
+		err = NewProblem(Refused, "this probe uses "+f.Name+", but the agent runs an older release; upgrade it")
+	}
+	return result, err
+}

@@ -1,0 +1,110 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/model/spans"
+)
+
+// The states of a Period.
+const (
+	PeriodServing = "serving"
+	PeriodMoving  = "moving"  // between two directors in a planned move; the former one relays packets if it can
+	PeriodNobody  = "nobody"  // an outage: the group had no owner, or one that could not serve its clients
+	PeriodUnknown = "unknown" // the record of a director that may have served is missing, or its owner had signs that clients got nothing
+)
+
+// MaxPeriods is the maximum length of each list of a Timeline. The newest periods are kept.
+const MaxPeriods = 500
+
+// Timeline says who served when. It reaches back as far as the record of service. Times are by the clock of the
+// agent that answers, except for anycast groups and for members before 0.6.0.
+type Timeline struct {
+	Now time.Time `json:"now"`
+	// Periods covers the role of the active director without a hole, oldest first. Two periods overlap if clocks differ,
+	// or if both halves of a pair served.
+	Periods []Period `json:"periods"`
+	// Groups has the periods in which a director served a group, oldest first. For a group with one owner it also has
+	// those in between, like Periods.
+	Groups []Period     `json:"groups,omitempty"`
+	Silent []SilentNode `json:"silent"` // members that did not answer
+}
+
+// Period is a span of a Timeline.
+type Period struct {
+	State    string    `json:"state"`
+	Node     string    `json:"node,omitempty"` // that served
+	Group    string    `json:"group,omitempty"`
+	OneOwner bool      `json:"one_owner,omitempty"` // Group is no anycast group
+	Start    time.Time `json:"start"`
+	End      time.Time `json:"end,omitzero"` // zero: it goes on
+	Cause    string    `json:"cause"`        // of the start, as text
+	EndCause string    `json:"end_cause,omitempty"`
+	// EndEstimated means that the node recorded no end, as after a crash. End is the last proof of service;
+	// with events from before 0.5.0, it is the latest possible time.
+	EndEstimated bool `json:"end_estimated,omitempty"`
+	// StartEstimated means that an outage begins at the last proof of service, and so may have been shorter.
+	StartEstimated bool `json:"start_estimated,omitempty"`
+	// Estimate and AtLeast mean the same as in RecordedOutage.
+	Estimate bool `json:"estimate,omitempty"`
+	AtLeast  bool `json:"at_least,omitempty"`
+}
+
+// TimelineOf derives the timeline from all events, and from the present status. An agent's own timeline is more exact,
+// because it comes from the record of service.
+func TimelineOf(events Events, status Status, now time.Time) Timeline {
+	return timelineOf(withStatus(recordOfEvents(events, status, now), status))
+}
+
+func timelineOf(record spans.Record) Timeline {
+	t := Timeline{Now: record.Now, Periods: []Period{}, Silent: silentOf(record)}
+	for _, found := range spans.Periods(record) {
+		p := Period{
+			State: string(found.State), Node: found.Node, Start: found.Start, End: found.End,
+			Cause: strings.Join(found.Causes, "; "), EndCause: found.EndCause,
+			EndEstimated: found.Lost, StartEstimated: found.FromProof, Estimate: found.Estimate, AtLeast: found.AtLeast,
+		}
+		if found.Group == DefaultGroup && !found.Anycast {
+			t.Periods = append(t.Periods, p)
+			continue
+		}
+		p.Group, p.OneOwner = found.Group, !found.Anycast
+		t.Groups = append(t.Groups, p)
+	}
+	t.Periods, t.Groups = t.Periods[max(0, len(t.Periods)-MaxPeriods):], newest(t.Groups)
+	return t
+}
+
+// newest drops the oldest periods beyond MaxPeriods, but those that go on last: a group that has never moved keeps its lane.
+func newest(list []Period) []Period {
+	excess := len(list) - MaxPeriods
+	list = slices.DeleteFunc(list, func(p Period) bool {
+		if excess <= 0 || p.End.IsZero() {
+			return false
+		}
+		excess--
+		return true
+	})
+	return list[max(0, excess):]
+}
+
+func (rs *resources) getTimeline(w http.ResponseWriter, r *http.Request) error {
+	record, err := recordOf(r.Context(), rs.agent, 0)
+	if err != nil {
+		return err
+	}
+	return writeLarge(w, r, func() any { return timelineOf(record) })
+}
+
+// Timeline returns who served when.
+func (c *Client) Timeline(ctx context.Context) (t Timeline, err error) {
+	if _, err = c.do(ctx, http.MethodGet, "/v1/timeline", nil, nil, &t); err != nil && KindOf(err) == NotFound { // an older release
+		record, err := recordOf(ctx, c, MaxEvents)
+		return timelineOf(record), err
+	}
+	return t, err
+}

@@ -1,0 +1,230 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/logins"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/nodefiles"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
+)
+
+// connect returns a client for the agent that the flags, the environment or the clusters file names, in that
+// order. It sets o.target unless the agent runs on this host.
+func (o *options) connect() (*api.Client, error) {
+	token := os.Getenv("IPVS_HA_TOKEN")
+	address, name := o.api, o.cluster
+	if address != "" && name != "" {
+		return nil, usagef("--api and --cluster are mutually exclusive")
+	}
+	if address == "" && name == "" {
+		address = os.Getenv("IPVS_HA_API")
+		if address != "" && token != "" && !strings.HasPrefix(address, "https://") {
+			return nil, usagef("$IPVS_HA_TOKEN has no effect at %s; unset it, or $IPVS_HA_API", address)
+		}
+	}
+	if address == "" && name == "" {
+		name = os.Getenv("IPVS_HA_CLUSTER")
+	}
+	if address == "" && name == "" && token != "" {
+		o.target = "of the token"
+		return logins.Account{Token: token}.Client()
+	}
+	if strings.HasPrefix(address, "https://") {
+		o.target = address
+		return tokenClient(address, token)
+	}
+	if address != "" {
+		if !strings.HasPrefix(address, "unix:///") && !strings.HasPrefix(address, "ssh://") {
+			return nil, usagef("--api %q: must be unix:///PATH, ssh://[USER@]HOST or https://HOST:PORT", address)
+		}
+		if !strings.HasPrefix(address, "unix:") {
+			o.target = address
+		}
+		return api.NewClient(address), nil
+	}
+	known, err := logins.Read()
+	if err != nil {
+		return nil, err
+	}
+	if o.target = cmp.Or(name, known.Current); o.target == "" {
+		if o.dev == "" {
+			o.dev = thisHost.Dev()
+		}
+		return api.NewClient("unix://" + cmp.Or(o.dev, thisHost.Socket)), nil
+	}
+	a, err := known.Find(o.target)
+	if err != nil {
+		return nil, &usageError{err}
+	}
+	return a.Client()
+}
+
+// clusterFlags returns the flags by which the command line has chosen its cluster, each after a space. Advice to change
+// something ends with them, or else it would change another cluster when it is pasted.
+func clusterFlags(cmd *cobra.Command) (flags string) {
+	for _, name := range []string{"api", "cluster"} {
+		if value, _ := cmd.Flags().GetString(name); value != "" {
+			flags += " --" + name + " " + nodefiles.Quote(value)
+		}
+	}
+	return flags
+}
+
+// tokenClient returns a client for https://HOST:PORT, or several separated by commas.
+func tokenClient(address, token string) (*api.Client, error) {
+	if token == "" {
+		return nil, usagef("--api %s needs a token in $IPVS_HA_TOKEN; or log in once, with: ipvs-ha login TOKEN", address)
+	}
+	credential, err := access.ParseCredential(token)
+	if err != nil {
+		return nil, fmt.Errorf("$IPVS_HA_TOKEN: %w", err)
+	}
+	credential.Addresses = nil
+	for text := range strings.SplitSeq(address, ",") {
+		host := strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(text), "https://"), "/")
+		if err := access.CheckAddress(host); err != nil {
+			return nil, usagef("--api %q: %w", address, err)
+		}
+		credential.Addresses = append(credential.Addresses, host)
+	}
+	return api.NewTokenClient(credential), nil
+}
+
+func loginCommand() *cobra.Command {
+	var name string
+	cmd := &cobra.Command{
+		Use:   "login TOKEN|ADDRESS",
+		Short: "Manage a cluster from this machine",
+		Long: `Manage a cluster from this machine: with a TOKEN, which ipvs-ha token create prints on a
+director, or over ssh, with an ADDRESS such as ssh://d1 or ssh://admin@d1,ssh://admin@d2.
+Instead of a TOKEN, - reads it from standard input.
+
+All commands then talk to this cluster, unless --cluster or --api names another. The file
+~/.config/ipvs-ha/clusters.yaml stores the token.`,
+		Example: `  ipvs-ha login ssh://d1,ssh://d2
+  ssh d1 ipvs-ha token create anna --role operator | ipvs-ha login -`,
+		Args: namedArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			text := args[0]
+			if text == "-" {
+				data, err := readInput(cmd, "-", 64<<10)
+				if err != nil {
+					return fmt.Errorf("read the token: %w", err)
+				}
+				text = strings.TrimSpace(string(data))
+			}
+			added := logins.Account{Token: text}
+			if strings.HasPrefix(text, "ssh://") {
+				added = logins.Account{SSH: text}
+			}
+			return login(cmd, added, name)
+		},
+	}
+	cmd.Flags().StringVar(&name, "name", "", "`name` for the cluster on this machine (default: its own name)")
+	return cmd
+}
+
+// login checks that the cluster answers, and makes it the current one.
+func login(cmd *cobra.Command, added logins.Account, name string) error {
+	client, err := added.Client()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(cmd.Context(), moveTimeout)
+	defer cancel()
+	who, err := client.Whoami(ctx)
+	if err != nil {
+		return err
+	}
+	if name == "" {
+		status, err := client.Status(ctx)
+		if err != nil {
+			return err
+		}
+		name = status.Cluster
+	}
+	known, err := logins.Read()
+	if err != nil {
+		return err
+	}
+	if known.ByName == nil {
+		known.ByName = map[string]logins.Account{}
+	}
+	known.Current, known.ByName[name] = name, added
+	if err := known.Write(); err != nil {
+		return fmt.Errorf("save the cluster %s: %w", name, err)
+	}
+	explainEnvironment(cmd)
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "logged in to %s as %s (%s)\n", name, who.Caller, access.Grant{Role: who.Role, Only: who.Only})
+	return err
+}
+
+func clusterCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "cluster [NAME]",
+		Short: "List your clusters, or switch to another",
+		Example: `  ipvs-ha cluster
+  ipvs-ha cluster staging`,
+		Args: namedArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			known, err := logins.Read()
+			if err != nil {
+				return err
+			}
+			if len(args) > 0 {
+				if _, err := known.Find(args[0]); err != nil {
+					return &usageError{err}
+				}
+				explainEnvironment(cmd)
+				known.Current = args[0]
+				return known.Write()
+			}
+			w := newColumns(cmd.OutOrStdout())
+			fmt.Fprintln(w, "CLUSTER\tCURRENT\tADDRESSES")
+			for _, name := range slices.Sorted(maps.Keys(known.ByName)) {
+				fmt.Fprintf(w, "%s\t%s\t%s\n", name, yesNo(name == known.Current), orDash(known.ByName[name].Addresses()))
+			}
+			return w.Flush()
+		},
+	}
+}
+
+// explainEnvironment names a variable that decides which cluster the commands use, whatever the current one is.
+func explainEnvironment(cmd *cobra.Command) {
+	for _, name := range []string{"IPVS_HA_API", "IPVS_HA_CLUSTER", "IPVS_HA_TOKEN"} {
+		if os.Getenv(name) != "" {
+			fmt.Fprintf(cmd.ErrOrStderr(), "attention: other commands follow $%s; to use this cluster, unset it\n", name)
+			return
+		}
+	}
+}
+
+// relayCommand is what api.NewClient runs over ssh.
+func relayCommand() *cobra.Command {
+	var address string
+	cmd := &cobra.Command{
+		Use:    "relay",
+		Short:  "Connect standard input and output to the API socket, for --api ssh://HOST",
+		Hidden: true,
+		Args:   cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			path, ok := strings.CutPrefix(address, "unix://")
+			if !ok {
+				return usagef("--api %q: must be unix:///PATH", address)
+			}
+			return api.Relay(cmd.Context(), path, cmd.InOrStdin(), cmd.OutOrStdout())
+		},
+	}
+	cmd.Flags().StringVar(&address, "api", cmp.Or(os.Getenv("IPVS_HA_API"), defaultAPI), "`address` of the agent's API socket")
+	return cmd
+}

@@ -1,0 +1,39 @@
+package cli
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestDefaultConfig(t *testing.T) {
+	dir, before := t.TempDir(), defaultConfig
+	t.Cleanup(func() { defaultConfig = before })
+	t.Setenv("IPVS_HA_API", "")
+	defaultConfig = filepath.Join(dir, "config.yaml")
+	expect := func(args string, want int, says string) {
+		t.Helper()
+		var out strings.Builder
+		if code := run(t.Context(), strings.Fields(args), nil, &out, &out); code != want || !strings.Contains(out.String(), says) {
+			t.Errorf("%s: exit %d, want %d and %q\n%s", args, code, want, says, &out)
+		}
+	}
+	commands := []string{"agent", "agent --check", "checker", "release", "recover --dead d2,d3"}
+	for _, args := range commands {
+		expect(args, exitUsage, "there is no "+defaultConfig)
+	}
+	write := func(text string) {
+		if err := os.WriteFile(defaultConfig, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("trak: []\n")
+	for _, args := range commands {
+		expect(args, exitFailed, defaultConfig+":1: trak")
+	}
+	write(fmt.Sprintf("node: w\nrole: witness\ndata_dir: %s/data\ncluster: {name: lb, address: 127.0.0.1, expect: 3}\napi: {socket: %[1]s/api.sock}\n", dir))
+	expect("agent --check", exitOK, defaultConfig+": ok")
+	expect("recover --dead d2", exitFailed, dir+"/data") // no agent runs, so it looks at the data
+}

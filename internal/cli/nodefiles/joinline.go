@@ -1,0 +1,107 @@
+package nodefiles
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/secret"
+)
+
+// JoinLine returns the command that sets up another node like n, without the flags for the secret. iface is n's interface to
+// the other nodes.
+func (n Node) JoinLine(iface string, witness bool) string {
+	line := "ipvs-ha setup"
+	if n.Pair {
+		line += " --pair"
+	}
+	if n.ChangesAlone {
+		line += " --changes-alone"
+	}
+	line += " --join " + Quote(strings.Join(n.Join, ",")) + " --cluster " + Quote(n.Cluster)
+	if witness {
+		return line + " --witness"
+	}
+	line += trackFlags(n.Track)
+	for _, address := range n.Initial {
+		line += " --initial-vip " + Quote(address)
+	}
+	if n.Sync != "" {
+		line += " --sync-interface " + Quote(n.Sync)
+	}
+	if n.VIP != iface && !n.IsWitness {
+		line += " --vip " + Quote(cmp.Or(n.VIP, "none"))
+	}
+	return line
+}
+
+// SecretFlags returns the end of a JoinLine for the content of a secret file. The secret comes last, so that
+// setup refuses a line that is cut short anywhere.
+func SecretFlags(text string) string {
+	inUse := secretLines(text)[0]
+	if secret.HasChecksum(inUse) {
+		return " --secret " + inUse
+	}
+	// The checksum cannot become a part of this secret: that would change the keys.
+	return " --secret-checksum " + secret.Checksum(inUse) + " --secret " + Quote(inUse)
+}
+
+var plainWord = regexp.MustCompile(`^[\w.,:/+=-]+$`)
+
+// Quote returns text as one word for a shell.
+func Quote(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
+
+// unneeded are the keys without a flag that other nodes do not need.
+var unneeded = []string{"data_dir", "cluster.allow_two_voters"}
+
+// Load returns the node that a configuration file describes, and the keys in it that a JoinLine does not pass on.
+func Load(file string) (n Node, cfg configs.Config, left []string, err error) {
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return n, cfg, nil, asRoot(err)
+	}
+	if cfg, err = configs.Parse(data, file); err != nil {
+		return n, cfg, nil, err
+	}
+	n = Node{
+		Name: cfg.Node, Cluster: cfg.Cluster.Name, Address: cfg.Cluster.Address, Join: cfg.Cluster.Join, Expect: cfg.Cluster.Expect,
+		IsWitness: cfg.Role == configs.Witness, Pair: cfg.Cluster.Pair, Sync: cfg.Sync.Interface, VIP: cfg.VIP.Interface,
+		ChangesAlone: cfg.Cluster.Pair && cfg.Cluster.ChangesAlone,
+	}
+	for _, p := range cfg.VIP.Initial {
+		n.Initial = append(n.Initial, strings.TrimSuffix(p.String(), fmt.Sprint("/", p.Addr().BitLen())))
+	}
+	var keys map[string]any
+	if err := yaml.Unmarshal(data, &keys); err != nil {
+		return n, cfg, nil, fmt.Errorf("%s: %w", file, err)
+	}
+	for key, value := range keys {
+		if section, ok := value.(map[string]any); ok && slices.Contains(sections, key) {
+			for inner := range section {
+				left = append(left, key+"."+inner)
+			}
+		} else {
+			left = append(left, key)
+		}
+	}
+	left = slices.DeleteFunc(left, func(key string) bool { return isDecided(key) || slices.Contains(unneeded, key) })
+	if len(cfg.Track) > 0 {
+		track, err := yaml.Marshal(keys["track"])
+		if err != nil || n.SetTrack([]string{string(track)}) != nil || len(n.Track) != len(cfg.Track) {
+			n.Track, left = nil, append(left, "track")
+		}
+	}
+	slices.Sort(left)
+	return n, cfg, left, nil
+}

@@ -1,0 +1,176 @@
+// Package nodefiles writes the first files of a node: its configuration, the cluster's secret and, without
+// a package, the service.
+package nodefiles
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/secret"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
+)
+
+// maxSecretFile is the size in bytes up to which the agent reads a secret file.
+const maxSecretFile = 4 << 10
+
+// Node holds the values of a configuration that "ipvs-ha setup" writes.
+type Node struct {
+	Name      string
+	Cluster   string
+	Address   netip.Addr
+	Join      []string // addresses or names of all nodes that are known
+	Expect    int      // 0: the node only joins
+	Witness   []string // at most one; only the first node knows it
+	IsWitness bool
+	Pair      bool     // replaces Expect
+	Sync      string   // interface; empty: none
+	VIP       string   // interface; empty: none
+	Track     []string // entries, as YAML
+	Initial   []string // addresses; they need VIP
+	Keep      bool     // the other keys of an existing file stay
+
+	ChangesAlone bool // needs Pair
+
+	Imported *Imported // nil: the node is not from an import
+}
+
+// config returns the configuration file.
+func (n Node) config(secretFile string) string {
+	var b strings.Builder
+	author := "setup"
+	if n.Imported != nil {
+		author = "import keepalived"
+	}
+	fmt.Fprintf(&b, "# Written by ipvs-ha %s. For all keys, see /usr/share/doc/ipvs-ha/examples/config.yaml.\n", author)
+	fmt.Fprintf(&b, "node: %q\n", n.Name)
+	if n.IsWitness {
+		b.WriteString("role: witness\n")
+	}
+	fmt.Fprintf(&b, "cluster:\n  name: %q\n  address: %q\n", n.Cluster, n.Address)
+	if len(n.Join) > 1 || n.Expect == 0 {
+		fmt.Fprintf(&b, "  join: [\"%s\"]\n", strings.Join(n.Join, `", "`))
+	}
+	switch {
+	case n.Pair:
+		b.WriteString("  pair: true\n")
+	case n.Expect == 2:
+		b.WriteString("  expect: 2\n  allow_two_voters: true\n")
+	case n.Expect > 0:
+		fmt.Fprintf(&b, "  expect: %d\n", n.Expect)
+	}
+	if n.ChangesAlone {
+		b.WriteString("  changes_alone: after-stop\n")
+	}
+	fmt.Fprintf(&b, "  secret_file: %q\n", secretFile)
+	b.WriteString(n.Imported.yaml())
+	if n.Sync != "" {
+		fmt.Fprintf(&b, "sync: {interface: %q}\n", n.Sync)
+	}
+	if len(n.Initial) > 0 {
+		fmt.Fprintf(&b, "vip: {interface: %q, initial: [%s]}\n", n.VIP, shorten.Join(n.Initial, ", ", strconv.Quote))
+	} else if n.VIP != "" {
+		fmt.Fprintf(&b, "vip: {interface: %q}\n", n.VIP)
+	}
+	if len(n.Track) > 0 {
+		fmt.Fprintf(&b, "track:\n  - %s\n", strings.Join(n.Track, "\n  - "))
+	}
+	return b.String()
+}
+
+// SecretFile returns the path of the secret that belongs to a configuration file.
+func SecretFile(file string) string { return filepath.Join(filepath.Dir(file), "secret") }
+
+// CheckNames returns an error if the agent does not accept the name of the node or of the cluster.
+func CheckNames(node, cluster string) error {
+	return Node{Name: node, Cluster: cluster, Address: netip.IPv6Loopback(), Expect: 1}.check()
+}
+
+// check returns the first mistake in the configuration.
+func (n Node) check() error {
+	if _, err := configs.Parse([]byte(n.config("/secret")), "-"); err != nil {
+		line, _, _ := strings.Cut(err.Error(), "\n") // without the excerpt and the place: the file does not exist
+		_, problem, _ := strings.Cut(line, ": ")
+		return errors.New(problem)
+	}
+	return nil
+}
+
+// ReadSecret returns the secrets in a file, one in each line. The path "-" stands for in.
+func ReadSecret(path string, in io.Reader) (string, error) {
+	if path != "-" {
+		f, err := os.Open(path)
+		if err != nil {
+			return "", asRoot(fmt.Errorf("the cluster's secret: %w", err))
+		}
+		defer f.Close()
+		in = f
+	} else {
+		path = "standard input"
+	}
+	data, err := io.ReadAll(io.LimitReader(in, maxSecretFile+1))
+	text := string(data)
+	if err == nil {
+		text, err = ParseSecret(text)
+	}
+	if err != nil {
+		return "", fmt.Errorf("the cluster's secret in %s: %w", path, err)
+	}
+	return text, nil
+}
+
+// ParseSecret returns the secrets in text, one in each line.
+func ParseSecret(text string) (string, error) {
+	if len(text) >= maxSecretFile {
+		return "", fmt.Errorf("longer than %d bytes", maxSecretFile-1)
+	}
+	if _, err := secret.Parse([]byte(text)); err != nil {
+		return "", err
+	}
+	return strings.Join(secretLines(text), "\n"), nil
+}
+
+func secretLines(text string) []string { return strings.Fields(strings.ReplaceAll(text, "\ufeff", "")) }
+
+// Files checks the configuration, and returns it as file, after the secret that is next to it.
+func (n Node) Files(file, secret string) ([]File, error) {
+	file, err := filepath.Abs(file)
+	if err != nil {
+		return nil, err
+	}
+	config := n.config(SecretFile(file))
+	cfg, err := configs.Parse([]byte(withHooks(config)), file)
+	if err != nil {
+		return nil, fmt.Errorf("nothing was written: %w", err)
+	}
+	f := File{Path: file, text: config, mode: public, means: func(old string) bool { // comments and layout do not count
+		has, err := configs.Parse([]byte(withHooks(old)), file)
+		return err == nil && reflect.DeepEqual(has, cfg)
+	}}
+	if n.Keep {
+		f, err = f.keeping(cfg)
+	}
+	f.mask = configs.MaskLine
+	return []File{secretNextTo(file, secret), f}, err
+}
+
+// ExistingSecret returns the secret next to a configuration file, if there is one.
+func ExistingSecret(file string) ([]File, error) {
+	text, err := ReadSecret(SecretFile(file), nil)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	return []File{secretNextTo(file, text)}, err
+}
+
+func secretNextTo(file, text string) File {
+	return File{Path: SecretFile(file), text: text + "\n", mode: private, means: func(old string) bool { return slices.Equal(secretLines(old), secretLines(text)) }}
+}

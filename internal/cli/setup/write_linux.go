@@ -1,0 +1,159 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/nodefiles"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
+)
+
+// underSystemd reports whether the units can run this configuration.
+func (s *Setup) underSystemd() bool {
+	return s.File == nodefiles.DefaultConfig && nodefiles.HasSystemd()
+}
+
+// write makes the host have the files, and the service if no package provides it.
+func (s *Setup) write(ctx context.Context, files []nodefiles.File) (changed bool, err error) {
+	var service []nodefiles.File
+	if s.underSystemd() && os.Geteuid() == 0 && nodefiles.OtherUnit() == "" {
+		if service, err = nodefiles.ServiceFiles(s.IsWitness); err != nil {
+			return false, err
+		}
+	}
+	changes, err := nodefiles.Compare(slices.Concat(service, files))
+	if err != nil {
+		return false, err
+	}
+	out := s.Out
+	replaces := false
+	for _, c := range changes {
+		fmt.Fprint(out, source.EscapeLines(c.Conflict))
+		replaces = replaces || c.Conflict != ""
+	}
+	if replaces && !s.Force {
+		return false, errors.New("nothing was written, because existing files differ; to replace them, add --force")
+	}
+	// The service comes first: the secret must belong to its user.
+	changed, err = writeChanged(out, service)
+	if err == nil && len(service) > 0 && (changed || !nodefiles.HasUser()) {
+		changed, err = true, nodefiles.Activate(ctx, s.IsWitness)
+	}
+	if err != nil {
+		return false, err
+	}
+	wrote, err := writeChanged(out, files)
+	switch changed = changed || wrote; {
+	case err != nil:
+		return false, err
+	case !changed:
+		fmt.Fprintln(out, "no change")
+	case replaces && s.underSystemd():
+		fmt.Fprintln(out, "if the agent runs, restart it: ipvs-ha turn -- systemctl restart ipvs-ha")
+	case replaces:
+		fmt.Fprintln(out, "if the agent runs, restart it")
+	}
+	return changed, nil
+}
+
+func writeChanged(out io.Writer, files []nodefiles.File) (bool, error) {
+	changes, err := nodefiles.Compare(files)
+	for _, c := range changes {
+		if err := c.Write(); err != nil {
+			return false, err
+		}
+		fmt.Fprintln(out, "wrote", c.Path)
+	}
+	return len(changes) > 0, err
+}
+
+// printNext prints what to do after the files are written.
+func (s *Setup) printNext(out io.Writer, n nodefiles.Node, text string) {
+	fmt.Fprintf(out, "this node is %s at %s\n", n.Name, n.Address)
+	for _, entry := range n.Track {
+		fmt.Fprintf(out, "this director tracks %s\n", entry)
+	}
+	if s.Join == "" && len(n.Join) > 1 {
+		where, hint, secret := "every other node", "It contains the cluster's secret", nodefiles.SecretFlags(text)
+		if n.Pair {
+			where = n.Join[1]
+		}
+		if s.SecretFile != "" { // whoever keeps the secret out of the arguments does not want it in a log
+			hint, secret = "It needs the same secret", " --secret-file "+nodefiles.Quote(s.SecretFile)
+		}
+		n.Sync = cmp.Or(n.Sync, s.Sync) // "none" is passed on too
+		fmt.Fprintf(out, "\nOn %s, run this line as root. %s:\n  %s%s\n", where, hint, n.JoinLine(s.Interface, false), secret)
+		if len(n.Witness) > 0 {
+			fmt.Fprintf(out, "On the witness, %s, run:\n  %s%s\n", n.Witness[0], n.JoinLine(s.Interface, true), secret)
+		}
+	}
+	if len(n.Join) > 1 || s.Join != "" {
+		printPorts(out, n.Sync)
+	}
+	fmt.Fprintf(out, "\nStart each node, in any order, and look at the cluster:\n  %s\n  ipvs-ha status\n", s.startCommand("ipvs-ha", "agent"))
+	if len(n.Initial) > 0 {
+		fmt.Fprintf(out, "A new cluster takes %s by itself. An existing one keeps its VIPs: see ipvs-ha vip --help.\n", strings.Join(n.Initial, ", "))
+	} else if s.Join == "" && n.VIP != "" {
+		fmt.Fprintln(out, "Then add a service (see ipvs-ha service add --help), or only a virtual address:\n  ipvs-ha vip add ADDRESS")
+	}
+	if n.Expect == 2 && !n.Pair {
+		warnOfTwoVoters(out, n.VIP != "" && len(n.Witness) == 0)
+	}
+}
+
+// printPorts says what firewalls must pass. sync is the interface for multicast sync.
+func printPorts(out io.Writer, sync string) {
+	fmt.Fprintln(out, "\nFirewalls must pass ports 7400 and 7401, TCP and UDP, between all nodes. Open them only to the nodes' addresses.")
+	if sync != "" && sync != "none" {
+		fmt.Fprintf(out, "Directors must also accept the sync daemon's multicast on %s, by default UDP port 8848, only from each other and the hosts that they replace.\n", sync)
+	}
+}
+
+// startCommand returns the line that starts a unit, or without systemd its subcommand.
+func (s *Setup) startCommand(unit, subcommand string) string {
+	if s.underSystemd() {
+		return "systemctl enable --now " + unit
+	}
+	return "ipvs-ha " + subcommand + " --config " + nodefiles.Quote(s.File)
+}
+
+// warnOfOtherVIPs names the commands that give an existing cluster the new vip.initial in place of the former one.
+func (s *Setup) warnOfOtherVIPs(former []netip.Prefix) {
+	now, err := configs.Load(s.File)
+	if err != nil || len(now.VIP.Initial) == 0 { // leaving the flag out is no request to delete the VIPs
+		return
+	}
+	var commands []string
+	for _, p := range now.VIP.Initial {
+		if !slices.Contains(former, p) {
+			commands = append(commands, "ipvs-ha vip add "+strings.TrimSuffix(p.String(), fmt.Sprint("/", p.Addr().BitLen())))
+		}
+	}
+	for _, p := range former {
+		if !slices.ContainsFunc(now.VIP.Initial, func(q netip.Prefix) bool { return q.Addr() == p.Addr() }) {
+			commands = append(commands, "ipvs-ha vip delete "+p.Addr().String())
+		}
+	}
+	if len(commands) > 0 {
+		fmt.Fprintf(s.Warnings, "\nwarning: another --initial-vip has no effect on a cluster that has already had VIPs or services. "+
+			"To change its VIPs, run this on one node:\n  %s\n", strings.Join(commands, "\n  "))
+	}
+}
+
+// warnOfTwoVoters ends the output, so that it is not overlooked.
+func warnOfTwoVoters(out io.Writer, canPair bool) {
+	const warning = "These two nodes do NOT fail over: if either is lost, nobody serves.\nTo add a witness later, run: ipvs-ha members add --witness"
+	if canPair {
+		fmt.Fprintf(out, "\n%s\n%s\nFor a pair, run setup again on both with --pair --force.\n", pairOrWitness, warning)
+	} else {
+		fmt.Fprintf(out, "\n%s\n", warning)
+	}
+}

@@ -1,0 +1,78 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/cobra/doc"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/model/release"
+)
+
+func versionCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:     "version",
+		Short:   "Print the version",
+		Example: "  ipvs-ha version",
+		Args:    cobra.NoArgs,
+		Run: func(cmd *cobra.Command, _ []string) {
+			fmt.Fprintln(cmd.OutOrStdout(), versionText())
+		},
+	}
+}
+
+func currentVersion() string { return cmp.Or(version, release.Version) }
+
+// pseudoVersion matches the version of an older agent that go install has built. Columns show only the commit.
+var pseudoVersion = regexp.MustCompile(`^v.*\d{14}-([0-9a-f]{12})`)
+
+// versionColumn returns a function that formats a cell of the column VERSION. An older agent reports
+// no versions, and the column is then left out.
+func versionColumn[T any](rows []T, of func(T) string) func(text string) string {
+	cell := optionalColumn(rows, of)
+	return func(text string) string {
+		return cell(cmp.Or(pseudoVersion.ReplaceAllString(release.Name(text), "$1"), "unknown"))
+	}
+}
+
+func versionText() string {
+	return fmt.Sprintf("ipvs-ha %s %s %s/%s", currentVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+}
+
+// manCommand generates the man pages from the help texts.
+func manCommand(root *cobra.Command) *cobra.Command {
+	return &cobra.Command{
+		Use:     "man DIRECTORY",
+		Short:   "Write the man pages to a directory",
+		Example: "  ipvs-ha man /usr/local/share/man/man8",
+		Args:    namedArgs,
+		RunE: func(_ *cobra.Command, args []string) error {
+			if err := os.MkdirAll(args[0], 0o755); err != nil {
+				return err
+			}
+			if err := writeAliasPages(root, args[0]); err != nil {
+				return err
+			}
+			root.DisableAutoGenTag, root.Long = true, root.Long+"\n\n"+exitStatuses
+			return doc.GenManTree(root, &doc.GenManHeader{Section: "8", Source: "ipvs-ha " + currentVersion()}, args[0])
+		},
+	}
+}
+
+// writeAliasPages lets man find the page of a command under its other names.
+func writeAliasPages(root *cobra.Command, dir string) error {
+	for _, c := range root.Commands() {
+		for _, alias := range c.Aliases {
+			link := fmt.Appendf(nil, ".so man8/ipvs-ha-%s.8\n", c.Name())
+			if err := os.WriteFile(filepath.Join(dir, "ipvs-ha-"+alias+".8"), link, 0o644); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,66 @@
+package keepalived
+
+import (
+	"bytes"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/importer/keepalived/internal/syntax"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
+)
+
+// Files gives access to the files that a configuration includes. Names have the form that the
+// configuration uses, relative to the directory of the including file.
+type Files interface {
+	Glob(pattern string) ([]string, error) // in alphabetical order; patterns as in path.Match
+	Read(name string) ([]byte, error)
+}
+
+// Disk reads included files from the file system. With it, the import also reads the scripts that a configuration names, for its notes.
+type Disk struct{}
+
+// Glob returns the names that match pattern.
+func (Disk) Glob(pattern string) ([]string, error) { return filepath.Glob(pattern) }
+
+// Read returns the content of a file. As keepalived does, it refuses directories, devices and
+// executable files.
+func (Disk) Read(name string) ([]byte, error) {
+	info, err := os.Stat(name)
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() || info.Mode().Perm()&0o111 != 0 {
+		return nil, syntax.ErrSkipped
+	}
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(f, syntax.MaxBytes+1))
+}
+
+// script returns the text of a script, or "" for a compiled program. ok is false if it cannot be read, or only its start.
+func (Disk) script(name string) (text string, ok bool) {
+	const maxBytes = 64 << 10
+	info, err := os.Stat(name)
+	if err != nil || !info.Mode().IsRegular() {
+		return "", false
+	}
+	if info.Size() == 0 { // files in /proc have no size, and reading one may block
+		return "", true
+	}
+	f, err := os.Open(name)
+	if err != nil {
+		return "", false
+	}
+	defer f.Close()
+	data, err := io.ReadAll(io.LimitReader(f, maxBytes))
+	data = source.Decode(data)
+	if binary := slices.Contains(data, 0) && !bytes.HasPrefix(data, []byte("#!")); binary || err != nil {
+		return "", err == nil
+	}
+	return string(data), info.Size() <= maxBytes
+}
