@@ -47,19 +47,15 @@ routing-files = --file $(CURDIR)/docs/reference/anycast.md --file $(CURDIR)/.gue
 server-files = --file $(CURDIR)/.guest/nginx --file $(CURDIR)/.guest/vsftpd --file $(CURDIR)/internal/agent/sensors/firewall/testdata \
 	--file $(CURDIR)/.guest/postgresql/usr --file /usr/bin/nice --file /usr/bin/setpriv
 
-# Upgrades begin with FROM, the newest release. The others lack features that must be safe beside them.
-FROM  ?= b591a593
-0.6.0 := 33ca5b21
-0.5.0 := 070d2fbf
-0.4.0 := 0af5f87b
-OLDER := be7b6915
+# Upgrades begin with FROM, the previous release. An agent refuses to run beside TOO_OLD, the one before that.
+FROM    ?= 911022f2
+TOO_OLD := b591a593
 commit  = $(shell git rev-parse --quiet --verify --short=12 '$(1)^{commit}' 2>/dev/null)
 release = $(CURDIR)/bin/_release/$(or $(call commit,$(1)),$(1))/ipvs-ha
 # Without the git history, the tests of upgrades are skipped, and the summary names them.
 built = $(if $(call commit,$($(1))),$(call release,$($(1))))
-releases := $(sort $(foreach r,FROM 0.6.0 0.5.0 0.4.0 OLDER,$(call built,$(r))))
-with-releases = IPVS_HA_OLD_BIN=$(call built,FROM) IPVS_HA_060_BIN=$(call built,0.6.0) IPVS_HA_050_BIN=$(call built,0.5.0) \
-	IPVS_HA_040_BIN=$(call built,0.4.0) IPVS_HA_OLDER_BIN=$(call built,OLDER)
+releases := $(sort $(call built,FROM) $(call built,TOO_OLD))
+with-releases = IPVS_HA_OLD_BIN=$(call built,FROM) IPVS_HA_TOO_OLD_BIN=$(call built,TOO_OLD)
 
 # A guest with a constant speed of 2^PACE ns per instruction: make bench-failover PACE=1
 export IPVS_HA_PACE = $(PACE)
@@ -98,7 +94,7 @@ releases: $(releases)
 $(CURDIR)/bin/_release/%/ipvs-ha:
 	rm -rf $(@D) && mkdir -p $(@D)/source
 	git archive $* | tar -x -C $(@D)/source
-	$(MAKE) -C $(@D)/source build $$([ -d $(@D)/source/internal/release ] || echo VERSION=$*)
+	$(MAKE) -C $(@D)/source build
 	mv $(@D)/source/bin/ipvs-ha $@ && rm -rf $(@D)/source
 
 # With a constant speed, because leases and BFD take a stalled emulator for a lost host.
@@ -310,12 +306,10 @@ apidiff: ## whether the exported Go API still has all that the releases had
 compat: apidiff ## all comparisons with the releases; they are also part of test-all
 	go test $(isolated) -run TestCompat ./internal/test/compat ./internal/cli ./internal/dataplane/reconcile ./internal/dataplane/vip
 
-# Source NAT and groups came with 0.4.0.
-from-has-nat = $(shell git merge-base --is-ancestor $(0.4.0) $(FROM) && echo yes)
 upgrade-test: ## the tests with a release: rolling upgrades from FROM, under traffic and under overload; needs the git history
-	$(MAKE) $(call release,$(FROM)) $(call release,$(OLDER))
-	$(MAKE) native $(if $(RUN),,RUN='Upgrade|BesideARelease')
-	$(MAKE) e2e $(if $(RUN),,RUN='^Test(Upgrade|UpgradeGuessesMarks|NATUpgrade$(if $(from-has-nat),|UpgradeOfNATInGroups))$$')
+	$(MAKE) $(call release,$(FROM)) $(call release,$(TOO_OLD))
+	$(MAKE) native $(if $(RUN),,RUN=Upgrade)
+	$(MAKE) e2e $(if $(RUN),,RUN=Upgrade)
 
 steady: MINUTES = 5
 steady: ## 200 changes a second for MINUTES, through all three agents on this machine

@@ -2,7 +2,7 @@
 # This file does not work with podman-compose 1.0.3.
 services:
   ipvs-ha:
-    image: ipvs-ha:0.8.0
+    image: ipvs-ha:0.9.0
     container_name: ipvs-ha
     restart: always
     stop_grace_period: 30s

@@ -11,7 +11,7 @@ spec:
   containers:
     # It has no liveness probe: the image ends a hung agent itself, and a restart cannot mend a lost majority.
     - name: ipvs-ha
-      image: docker.io/library/ipvs-ha:0.8.0
+      image: docker.io/library/ipvs-ha:0.9.0
       imagePullPolicy: Never
       resources:
         requests: {cpu: 100m, memory: 128Mi} # a limit on the processor would delay the lease

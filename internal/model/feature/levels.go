@@ -13,6 +13,9 @@ const Deadlines = 9
 // Weights is the level of remove_after, of absolute_weight, and of verdicts with a weight.
 const Weights = 12
 
+// PreviousLevel is the MaxLevel of release.Previous. A member with a lower one takes no part in the cluster.
+const PreviousLevel = 12
+
 // MaxLevel is the level of the first row of levels.
 const MaxLevel = 12
 

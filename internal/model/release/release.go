@@ -7,7 +7,10 @@ import (
 )
 
 // Version is the number of this release. The Makefile reads this line, for the packages and the images.
-const Version = "0.8.0"
+const Version = "0.9.0"
+
+// Previous is the release before this one, and the oldest beside which an agent runs.
+const Previous = "0.8.0"
 
 // unnumbered are the releases that call themselves by their commit.
 var unnumbered = []struct {
