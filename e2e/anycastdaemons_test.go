@@ -160,9 +160,7 @@ func (d *daemonTrial) release(n *node, flags ...string) {
 func TestAnycastUpgrade(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	withEachFallback(t, released(t, newest), func(d *daemonTrial) {
-		if d.fallback == "best" { // without a reserve, FRR 10 announces nothing for the release
-			d.awaitRoute(d.directors...)
-		}
+		d.awaitRoute(d.directors...)
 		for i, n := range d.directors {
 			n.kill([]syscall.Signal{syscall.SIGTERM, syscall.SIGKILL}[i%2])
 			n.program = ""

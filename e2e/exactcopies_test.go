@@ -151,24 +151,6 @@ func TestCopiedMarks(t *testing.T) {
 	}
 }
 
-// TestUpgradeGuessesMarks: a standby does not say all of connections whose marks an older active director has guessed.
-func TestUpgradeGuessesMarks(t *testing.T) {
-	testenv.Need(t, testenv.IPVS)
-	old := released(t, beforeGroups)
-	w := startMarked(t, withProgram(old))
-	kept := []session{w.open(w.client, mark3), w.open(w.client, "10.9.0.101:80")}
-	time.Sleep(mature)
-	w.d2.program = ""
-	w.d2.start()
-	w.awaitVoters(w.d1, "d1", "d2", "w1")
-	w.d2.awaitKnows("2 (1 guessed)")
-	w.d2.mustHA("transfer", "d2")
-	w.awaitVIP(w.d2)
-	if lost, why := dead(kept); len(lost) > 0 {
-		t.Error(why)
-	}
-}
-
 // TestCopiedMethods: a new standby does not say all while a connection is older than a change of its forwarding method.
 func TestCopiedMethods(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign)

@@ -107,14 +107,16 @@ func TestProgramFollowsTheVIP(t *testing.T) {
 	}
 }
 
+// TestProgramFollowsBesideARelease checks that an owner of each version waits for the hook of the other.
 func TestProgramFollowsBesideARelease(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	old := released(t, beforeFollow)
+	old := released(t, newest)
 	alongside(t)
 	c := newLab(t, barePair, owning(vipsOnly), slowly)
 	d1, d2 := c.nodes[0], c.nodes[1]
 	d2.program = old
-	c.follow("default", "1s", d1)
+	awaitHooks := c.follow("default", "10m", d1, d2)
+
 	var taken net.Listener
 	c.net().Do(d1.ns, func() (err error) { taken, err = net.Listen("tcp", ":7400"); return err })
 	d1.start()
@@ -122,14 +124,20 @@ func TestProgramFollowsBesideARelease(t *testing.T) {
 		t.Errorf("an agent whose port is taken: %v", err)
 	}
 	must(t, taken.Close())
+
 	c.startAll()
 	c.awaitLeader()
 	d1.awaitAnswer(0, "", "vip", "add", "10.9.0.100")
-	d1.awaitAnswer(0, "", "transfer", "d2")
-	d1.awaitAnswer(0, "d2: runs a release without owner_only", "status")
-	d2.awaitAnswer(0, "", "transfer", "d1")
 	d1.awaitCheck()
-	d1.awaitAnswer(1, "its release cannot run hooks", "hooks", "run")
-	d1.mark("runs", false)
-	c.newProbe("10.9.0.100").awaitSeen(d2)
+	d1.awaitAnswer(0, "", "transfer", "d1")
+	d2.awaitCheck()
+	d2.awaitAnswer(0, "d1: active of group default: done", "hooks", "run")
+	awaitHooks("d2- d1+")
+
+	d2.awaitAnswer(0, "", "transfer", "d2")
+	awaitHooks("d1- d2+")
+
+	d1.awaitCheck()
+	d2.mark("runs", false)
+	awaitHooks("d2- d1+")
 }

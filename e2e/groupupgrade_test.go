@@ -1,18 +1,17 @@
 package e2e_test
 
 import (
-	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
-// TestGroupUpgrade: one member of a release without groups with one owner makes the cluster refuse them, whoever leads.
-// They work once it is upgraded.
+// TestGroupUpgrade: groups with one owner move between a member of the previous release and the others, whoever leads,
+// and fail over once that member is upgraded.
 func TestGroupUpgrade(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	old := released(t, beforeGroups)
+	old := released(t, newest)
 	for _, f := range []formation{threeNodes, aPair} {
 		t.Run(string(f), func(t *testing.T) {
 			alongside(t)
@@ -21,30 +20,30 @@ func TestGroupUpgrade(t *testing.T) {
 			last.program = old
 			g.startAll()
 			g.mustTake(tableOfVIPs(groupVIPs["default"]))
-			for _, leader := range []*node{last, current} {
-				if g.awaitOwners("default")["default"] != leader {
-					leader.mustHA("transfer", leader.name)
-				}
-				for n, words := range map[*node]string{current: last.name + " runs an older release", last: "the agent runs an older release"} {
-					if out, code := n.haInput("services: []"+groupsTable, "apply", "-f", "-"); code != 1 || !strings.Contains(out, words) {
-						t.Errorf("%s leads; apply on %s: exit %d, want 1 and %q:\n%s", leader.name, n.name, code, words, out)
-					}
-					if table := n.mustHA("get"); strings.Contains(table, "groups") {
-						t.Fatalf("%s has the groups:\n%s", n.name, table)
-					}
-				}
-			}
-			last.kill(syscall.SIGTERM)
-			last.program = ""
-			last.start()
 			g.awaitOwners("default")
 			last.mustApply("services: []"+groupsTable, "apply", "-f", "-")
 			g.watchGroups(groupProbeInterval)
-			g.awaitCalmGroups()
-			last.mustHA("transfer", last.name, "--group", "a")
-			if owner := g.awaitCalmGroups()["a"]; owner != last {
-				t.Errorf("%s owns group a after a transfer to %s", owner.name, last.name)
+			transfer := func(group string, to *node) {
+				t.Helper()
+				if g.awaitCalmGroups()[group] != to {
+					to.mustHA("transfer", to.name, "--group", group)
+				}
+				if owner := g.awaitCalmGroups()[group]; owner != to {
+					t.Errorf("%s owns group %s after a transfer to %s", owner.name, group, to.name)
+				}
 			}
+
+			for _, leader := range []*node{last, current} {
+				transfer("default", leader)
+				transfer("a", last)
+				transfer("a", current)
+			}
+
+			last.kill(syscall.SIGTERM)
+			last.program = ""
+			last.start()
+			transfer("a", last)
+
 			last.kill(syscall.SIGKILL)
 			for group, p := range g.watched {
 				p.awaitOwner(g, last.name)

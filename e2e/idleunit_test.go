@@ -164,7 +164,8 @@ func TestUnitThatAScriptMakes(t *testing.T) {
 	p.requireMemoryOfFailure(false, "transfer", "d2")
 }
 
-// TestUnitThatAScriptMakesInAnUpgrade has a standby that has never been the owner under this release. It ends with a downgrade.
+// TestUnitThatAScriptMakesInAnUpgrade checks that a standby remembers, across an upgrade and a downgrade, that its hook
+// has made the unit.
 func TestUnitThatAScriptMakesInAnUpgrade(t *testing.T) {
 	testenv.Need(t, testenv.Netns, testenv.Full)
 	p := newUnitPair(t, "", runTransient, stopApp)
@@ -173,21 +174,24 @@ func TestUnitThatAScriptMakesInAnUpgrade(t *testing.T) {
 		n.program = program
 		n.start()
 	}
-	p.d1.program = released(t, beforeDeadlines)
-	p.d2.program = p.d1.program
-	p.edit("wait_for_standby:", "stop: [/bin/true], wait_for_standby:") // with this hook, a clean stop leaves no record of the hooks
+	old := released(t, newest)
+	p.d1.program = old
+	p.d2.program = old
 	p.begin()
+	p.moveTo(p.d2)
+	p.moveTo(p.d1)
 	p.d1.awaitCheck()
 
 	replace(p.d2, "")
-	p.d2.awaitFault("idle-unit")
+	p.d1.awaitCheck()
 	p.turn(p.d1)
 	replace(p.d1, "")
 	p.d1.awaitCheck()
 	p.moveTo(p.d1)
 	p.d1.awaitCheck()
 
-	replace(p.d2, released(t, newest))
+	replace(p.d2, old)
+	p.d1.awaitCheck()
 	p.moveTo(p.d2)
 }
 

@@ -524,38 +524,3 @@ func TestNATPortLists(t *testing.T) {
 		})
 	}
 }
-
-// TestNATUpgrade: one member of a release without source NAT and port lists makes the cluster refuse each of them,
-// whoever leads. They work once it is upgraded.
-func TestNATUpgrade(t *testing.T) {
-	// In make test-all, TestUpgradeOfNATInGroups has such a refusal beside a release, and the tests of replica and api have these.
-	testenv.Need(t, testenv.IPVS, testenv.Full)
-	old := released(t, beforeGroups)
-	s := newLab(t, threeNodes, sourceNAT, slowly)
-	current, last := s.nodes[0], s.nodes[2]
-	last.program = old
-	s.startAll()
-	s.mustTake(tableOfVIPs("10.9.0.100"))
-	for _, leader := range []*node{last, current} {
-		if s.awaitOwners(api.DefaultGroup)[api.DefaultGroup] != leader {
-			leader.mustHA("transfer", leader.name)
-		}
-		for _, service := range []string{"tcp://10.9.0.100:80 --snat", "tcp://10.9.0.100:80,443", "tcp+udp://10.9.0.100:53"} {
-			add := strings.Fields("service add --server 10.9.0.21 " + service)
-			current.says(1, last.name+" runs an older release", add...)
-			last.says(1, "older release", add...)
-		}
-		for _, n := range s.nodes {
-			if table := n.mustHA("get"); strings.Contains(table, "10.9.0.21") {
-				t.Fatalf("%s leads, and %s has a service:\n%s", leader.name, n.name, table)
-			}
-		}
-	}
-	last.kill(syscall.SIGTERM)
-	last.program = ""
-	last.start()
-	s.awaitOwners(api.DefaultGroup)
-	last.mustApply(natTable, "apply", "-f", "-", "--wait", "all")
-	s.awaitTranslated()
-	s.transfer(api.DefaultGroup, last, s.openFlows(48))
-}

@@ -47,10 +47,10 @@ func TestOptionalCheck(t *testing.T) {
 	p.awaitSeen(d1)
 }
 
-// TestOptionalCheckBesideARelease checks that a release ranks by an optional check, and takes it for no fault.
+// TestOptionalCheckBesideARelease checks that the previous release ranks by an optional check, and takes it for no fault.
 func TestOptionalCheckBesideARelease(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	old := released(t, beforeLoans)
+	old := released(t, newest)
 	alongside(t)
 	c := newLab(t, withDirectors(2), withVIPs, urgent, withoutServices, slowly)
 	d1, d2, w1 := c.nodes[0], c.nodes[1], c.nodes[2]

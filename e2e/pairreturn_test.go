@@ -85,16 +85,6 @@ func TestReturnsBehindSpanningTree(t *testing.T) {
 	run("without a gateway", allOf{barePair, vips}, 2.5, 5)
 	run("groups", allOf{aPair, ownedGroups, withoutServices}, 2.5, 5, 8)
 	run("three", allOf{threeNodes, routed, vips}, 2.5, 5, 8)
-	t.Run("an owner of 0.6.0", func(t *testing.T) {
-		alongside(t)
-		l := newLab(t, aPair, vips)
-		l.nodes[0].program = released(t, beforeDeadlines)
-		l.startProxies(haproxy)
-		l.start()
-		for _, leave := range []absence{unplugged, powerCut, stopped} {
-			l.returnLate(l.nodes[1], leave, func() { time.Sleep(5 * time.Second) })
-		}
-	})
 }
 
 // addNeighbour gives a lab without a gateway its near client.

@@ -15,8 +15,8 @@ import (
 
 const (
 	demandSignatures = "echo localpkg_gpgcheck=1 >>/etc/dnf/dnf.conf"
-	// releasedSetup is from the README of 0.5.0.
-	releasedSetup = "ipvs-ha setup --yes --others 10.9.0.12 --pair --changes-alone --track process=haproxy --initial-vip 10.9.0.100"
+	// releasedSetup is from the README of 0.8.0.
+	releasedSetup = "ipvs-ha setup --peer 10.9.0.12 --program haproxy --initial-vip 10.9.0.100"
 )
 
 // TestRPMReadme follows the README's recipe for haproxy with a signed rpm, behind firewalld. Run it with: make rpm-test

@@ -26,8 +26,6 @@ type oldHost struct {
 	group string // of the VIPs
 	early bool   // the addresses are removed before the apply
 	late  bool   // the cluster already serves another VIP
-	// lenient leaves out the keys with which a new server waits for its first result.
-	lenient bool
 }
 
 func newOldHost(n *node) *oldHost {
@@ -210,10 +208,6 @@ func (o *oldHost) takeOver(active *node) {
 
 // withStrictService makes the first service remove each server that is not known to be healthy.
 func (o *oldHost) withStrictService(table string) string {
-	if o.lenient {
-		return table
-	}
-
 	first := "  - service: tcp://" + heldServices[0].String() + "\n"
 	if !strings.Contains(table, first) {
 		o.lab.t.Fatalf("the table lacks %q:\n%s", first, table)
@@ -240,7 +234,6 @@ groups:
 		daemons   bool // the second host has the same rules, and receives the connections
 		early     bool // see oldHost
 		late      bool
-		older     bool // the second host runs 0.6.0
 		group     bool // that fails back to the second host
 		then      event
 	}{
@@ -251,7 +244,6 @@ groups:
 		{name: "addresses removed first", formation: aPair, active: 1, early: true, then: hostLoss},
 		{name: "addresses removed first with daemons", formation: threeNodes, active: 1, early: true, daemons: true, then: transfer},
 		{name: "cluster in service", formation: aPair, active: 1, late: true, then: transfer},
-		{name: "0.6.0 active", formation: aPair, active: 1, older: true, then: transfer},
 		{name: "group", formation: aPair, active: 1, group: true},
 		{name: "group with addresses removed first", formation: aPair, active: 1, group: true, early: true},
 	} {
@@ -268,13 +260,10 @@ groups:
 			for _, n := range l.nodes {
 				n.noSync = !tt.daemons
 			}
-			if tt.older {
-				second.program = released(t, beforeDeadlines)
-			}
 			if tt.group {
 				old.vips, old.group = inGroup, "web"
 			}
-			old.early, old.late, old.lenient = tt.early, tt.late, tt.older
+			old.early, old.late = tt.early, tt.late
 
 			woken, idle := l.openSilent(l.client, old.flows), l.openSilent(l.client, old.flows)
 			busy := slices.DeleteFunc(l.openSilent(l.client, old.flows), func(c session) bool { return c.UDP })

@@ -17,14 +17,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// These variables name the programs of releases, which make builds from the git history.
-const (
-	newest          = "IPVS_HA_OLD_BIN"   // FROM in the Makefile
-	beforeDeadlines = "IPVS_HA_060_BIN"   // it lacks deadlines, the search for a new VIP's carrier, and the rules for a late return
-	beforeFollow    = "IPVS_HA_050_BIN"   // it lacks owner_only and "hooks run"
-	beforeLoans     = "IPVS_HA_040_BIN"   // it lacks optional checks and loans
-	beforeGroups    = "IPVS_HA_OLDER_BIN" // it lacks groups with one owner, source NAT, and the marks of connections
-)
+// newest is the variable that names the program of the previous release, which make builds from the git history.
+const newest = "IPVS_HA_OLD_BIN" // FROM in the Makefile
 
 func released(t *testing.T, variable string) string {
 	t.Helper()
@@ -35,14 +29,7 @@ func released(t *testing.T, variable string) string {
 // connections and writes go through all nodes. Each version is active beside standbys of the other.
 func TestUpgrade(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
-	t.Run("newest", func(t *testing.T) { upgradeFrom(t, released(t, newest)) })
-	t.Run("0.4.0", func(t *testing.T) {
-		testenv.Need(t, testenv.Full) // TestUpgradeOfNATInGroups has that release too
-		upgradeFrom(t, released(t, beforeLoans))
-	})
-}
-
-func upgradeFrom(t *testing.T, old string) {
+	old := released(t, newest)
 	current := os.Getenv("IPVS_HA_BIN")
 	t.Setenv("IPVS_HA_BIN", old)
 	c := newLab(t, threeNodes, owning(heldTable), heldServers, withProfile("wan"))
@@ -129,11 +116,10 @@ func TestUpgradeUnderOverload(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		formation formation
-		release   string
-	}{{"three nodes", threeNodes, newest}, {"a pair", aPair, newest}, {"a pair of 0.4.0", aPair, beforeLoans}} {
+	}{{"three nodes", threeNodes}, {"a pair", aPair}} {
 		t.Run(c.name, func(t *testing.T) {
 			alongside(t)
-			o := newLab(t, asDeployed(c.formation), withProgram(released(t, c.release)))
+			o := newLab(t, asDeployed(c.formation), withProgram(released(t, newest)))
 			o.startProbed()
 			inwardFIFO.narrow(o)
 			step := func(name string, load func(*lab)) {
@@ -171,53 +157,29 @@ func TestUpgradeUnderOverload(t *testing.T) {
 	}
 }
 
-// TestUpgradeOfNATInGroups upgrades a pair, and takes that back on one half. Its translated flows survive each step.
+// TestUpgradeOfNATInGroups upgrades a pair, and takes that back. Its translated flows survive each step.
 func TestUpgradeOfNATInGroups(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced)
-	t.Run("newest", func(t *testing.T) { upgradeNATFrom(t, newest) })
-	t.Run("0.6.0", func(t *testing.T) {
-		testenv.Need(t, testenv.Full) // 0.4.0 lacks deadlines too
-		upgradeNATFrom(t, beforeDeadlines)
-	})
-	t.Run("0.4.0", func(t *testing.T) { upgradeNATFrom(t, beforeLoans) })
-}
-
-func upgradeNATFrom(t *testing.T, release string) {
-	old := released(t, release)
+	old := released(t, newest)
 	l := newLab(t, aPair, sourceNAT, ownedGroups, slowly, withProgram(old))
 	l.startWith(natTable)
 	held := l.openFlows(48)
-	for i, program := range []string{"", "", old} {
-		n := l.nodes[i%2]
+	replace := func(n *node, program string) {
 		n.kill(syscall.SIGTERM)
 		l.mustWork("the stop of "+n.name, held)
 		n.program = program
 		n.start()
 		l.awaitOwners(l.groups...)
-		if release == newest { // it knows deadlines
-			continue
-		}
-		switch other := l.others(n)[0]; old {
-		case other.program:
-			n.refusesDeadlines(other)
-		case n.program:
-			other.refusesDeadlines(n)
-		}
 	}
-	l.transfer(l.groups[0], l.nodes[0], held)
-}
 
-// refusesDeadlines tries what a member of 0.6.0 or older would not understand. That member must refuse it too, because a
-// drain without its deadline would never end.
-func (n *node) refusesDeadlines(older *node) {
-	l := n.lab
-	l.t.Helper()
-	table := withServiceKeys("delete_delay: 5m", deleteLeaver(natTable)) + l.groupKeys
-	for asked, words := range map[*node]string{n: older.name + " runs an older release", older: "older release"} {
-		asked.says(1, words, "apply", "-f", l.write("delayed.yaml", table))
-		asked.says(1, words, "destination", "drain", "10.9.0.21", "--deadline", "5m")
-	}
-	l.awaitLeaver(leaverServes, l.nodes...)
+	d1, d2 := l.nodes[0], l.nodes[1]
+	replace(d1, "")
+	replace(d2, "")
+
+	replace(d1, old)
+	l.transfer(l.groups[0], d1, held)
+	replace(d2, old)
+	l.mustWork("the downgrade", held)
 }
 
 // upgradeWrites adds one service after the other, so that no write hides the loss of another.

@@ -10,11 +10,12 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
-// TestUpgradeOfAPair upgrades a pair with default timings from the newest release, the standby first. Busy and silent
-// connections of each forwarding method must survive, and no mixture of versions may have a fault.
+// TestUpgradeOfAPair upgrades a pair with default timings from the previous release, and takes that back, each time the
+// standby first. Busy and silent connections of each forwarding method must survive, and no mixture of versions may have a fault.
 func TestUpgradeOfAPair(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Full) // TestUpgrade has three nodes, and TestUpgradeOfNATInGroups a pair
-	l := newLab(t, aPair, owning(heldTable), heldServers, withSecret, withProgram(released(t, newest)))
+	old := released(t, newest)
+	l := newLab(t, aPair, owning(heldTable), heldServers, withSecret, withProgram(old))
 	l.start()
 
 	client, first := l.prefix+"c2", l.owner()
@@ -25,20 +26,26 @@ func TestUpgradeOfAPair(t *testing.T) {
 	come := l.newcomers(client, 200*time.Millisecond, heldServices...)
 	began := time.Now()
 
-	for _, n := range []*node{l.others(first)[0], first} {
-		n.kill(syscall.SIGTERM)
-		n.program = ""
-		n.start()
-		l.awaitWhole()
-		l.staysFaultless("the upgrade of " + n.name)
+	replaceBoth := func(what, program string) {
+		owner := l.awaitLeader()
+		for _, n := range []*node{l.others(owner)[0], owner} {
+			n.kill(syscall.SIGTERM)
+			n.program = program
+			n.start()
+			l.awaitWhole()
+			l.staysFaultless(what + " of " + n.name)
 
-		s := busy.survey(began, come.awaitServed(l, time.Now()))
-		if s.old < 30 || s.oldAlive < s.old || s.youngAlive < s.young {
-			t.Fatalf("after the upgrade of %s: %v\n%v", n.name, s, s.deaths)
+			s := busy.survey(began, come.awaitServed(l, time.Now()))
+			if s.old < 30 || s.oldAlive < s.old || s.youngAlive < s.young {
+				t.Fatalf("after %s of %s: %v\n%v", what, n.name, s, s.deaths)
+			}
 		}
+
+		l.survive(what, silent)
 	}
 
-	l.survive("the upgrade", silent)
+	replaceBoth("the upgrade", "")
+	replaceBoth("the downgrade", old)
 }
 
 // staysFaultless requires a passing check, and then that no node reports more than notes for as long as the slowest

@@ -11,11 +11,11 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
-// TestUpgradeBarsNoOwner has an owner, d2, whose check lacks "primary: true". 0.4.0 takes it for that of d1, whatever its
-// arguments, so the second director's upgrade is the one that can bar it.
+// TestUpgradeBarsNoOwner has an owner, d2, whose check lacks "primary: true", so it counts only while it equals that of d1.
+// In each mixture of versions, turn refuses a restart that would make the two differ.
 func TestUpgradeBarsNoOwner(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
-	old, current := released(t, beforeLoans), os.Getenv("IPVS_HA_BIN")
+	old, current := released(t, newest), os.Getenv("IPVS_HA_BIN")
 	alongside(t)
 	l := newLab(t, barePair, withVIPs, urgent, withoutServices, withChecker, withSecret, slowly, withProgram(old))
 	d1, d2 := l.nodes[0], l.nodes[1]
@@ -38,7 +38,7 @@ func TestUpgradeBarsNoOwner(t *testing.T) {
 		n.awaitAnswer(0, "d2 has been serving", "status")
 	}
 	track(d1, "10.1.0.11", true)
-	track(d2, "10.1.0.12", false)
+	track(d2, "10.1.0.11", false)
 	d2.mark("primary", true)
 	d1.checker()
 	d2.checker()
@@ -48,15 +48,17 @@ func TestUpgradeBarsNoOwner(t *testing.T) {
 	turn(d1, false)
 	turn(d2, false)
 
-	restart(d1, released(t, newest))
+	restart(d2, current)
+	track(d2, "10.1.0.12", false)
 	turn(d2, true)
 	track(d2, "10.1.0.12", true) // the remedy
 	turn(d2, false)
-	track(d2, "10.1.0.12", false)
+	track(d2, "10.1.0.11", false)
 
-	restart(d1, old)
-	restart(d2, current)
+	restart(d2, old)
+	restart(d1, current)
+	track(d1, "10.1.0.12", true)
 	turn(d1, true)
-	track(d1, "10.1.0.12", true) // the same check needs no key on d2
+	track(d1, "10.1.0.11", true) // the same check needs no key on d2
 	turn(d1, false)
 }
