@@ -28,7 +28,7 @@ bench-failover: build ## ipvs-ha compared with keepalived, which can take hours 
 	$(on-lab) -run '^$$' -bench 'BenchmarkFailover$(if $(EVENT),/$(EVENT))' -benchtime $(RUNS)x -timeout 5h \
 		-exec "$(GUEST) --timeout 1800 $(lab-files) $(keepalived-files) --" ./e2e
 
-# A release that bench-native, bench-overload, bench-packets and bench-persistence measure in the same run: OLD=be7b6915
+# A release that bench-native, bench-overload, bench-packets and bench-persistence measure in the same run: OLD=911022f2
 OLD ?=
 with-old = $(if $(OLD),IPVS_HA_OLD=$(OLD) IPVS_HA_OLD_BIN=$(call release,$(OLD)))
 # $(call given,NAME...) is NAME=VALUE for each of these variables that has a value, each after a space.

@@ -64,9 +64,16 @@ func TestDocumentLinks(t *testing.T) {
 
 func inManual(name string) bool { return strings.HasPrefix(name, "docs/") }
 
-// TestPagesThatReleasesName keeps the pages of the guide to which messages and generated configurations of releases refer.
+// TestPagesThatReleasesName keeps the pages and sections to which the messages and generated configurations of releases refer.
 func TestPagesThatReleasesName(t *testing.T) {
-	for name := range strings.FieldsSeq("follow groups pairs#from-a-pair-to-three-nodes real-servers troubleshooting") {
+	const names = `follow groups migration#take-over-on-the-same-hosts pairs#from-a-pair-to-three-nodes real-servers
+		troubleshooting#a-lost-majority reference/ansible reference/anycast reference/clouds reference/configuration
+		reference/containers reference/firewall reference/forwarding#tunnels reference/hooks#privileged-commands
+		reference/keepalived#what-clients-notice reference/keepalived#a-server-that-is-the-host-itself reference/kubernetes
+		reference/notifications reference/port-lists#ftp reference/routes#a-second-uplink
+		reference/security#giving-a-secret-to-a-cluster-that-has-none reference/snat#protocols reference/tracking#commands`
+
+	for name := range strings.FieldsSeq(names) {
 		page, anchor, _ := strings.Cut(name, "#")
 		if text, err := os.ReadFile("docs/" + page + ".md"); err != nil || anchor != "" && !hasAnchor(string(text), anchor) {
 			t.Errorf("the manual lacks %s: %v", name, err)
@@ -108,7 +115,7 @@ func TestFormOfPages(t *testing.T) {
 // TestOldReleasesHaveOnePage keeps remarks on old releases out of the pages on today's product. Figures name the
 // version that they measured.
 func TestOldReleasesHaveOnePage(t *testing.T) {
-	exempt := []string{"older-releases.md", "benchmarks.md", "measurements.md"}
+	exempt := []string{"upgrades.md", "benchmarks.md", "measurements.md"}
 
 	for name, text := range repositoryTexts(t) {
 		if !inManual(name) || slices.Contains(exempt, path.Base(name)) {
@@ -117,7 +124,7 @@ func TestOldReleasesHaveOnePage(t *testing.T) {
 
 		for _, m := range releaseMention.FindAllStringSubmatch(text, -1) {
 			if m[1] != release.Version {
-				t.Errorf("%s names the release %s; move that to older-releases.md", name, m[1])
+				t.Errorf("%s names the release %s; move that to upgrades.md or to the changelog", name, m[1])
 			}
 		}
 	}
