@@ -168,8 +168,8 @@ func TestBackupFile(t *testing.T) {
 	}
 }
 
-func TestWrongFileOrAgentForBackups(t *testing.T) {
-	c := newCLI(t) // its agent has no backups
+func TestWrongFileForBackups(t *testing.T) {
+	c := newCLI(t)
 	good := newHistory(t, "lb", "a").apply(smallTable).backup()
 	for _, tt := range []struct{ file, command, want string }{
 		{good, "apply -f", "run: ipvs-ha restore"},
@@ -179,8 +179,6 @@ func TestWrongFileOrAgentForBackups(t *testing.T) {
 		{"\x00\x01", "restore", "not a file that"},
 		{good[:len(good)/2], "restore", "truncated"},
 		{"ipvs-ha backup 2 \n", "restore", "upgrade ipvs-ha"},
-		{good, "restore", "older release"},
-		{good, "backup", "older release"},
 	} {
 		if _, errOut, code := c.run("", append(strings.Fields(tt.command), c.file(tt.file))...); code != exitFailed || !strings.Contains(errOut, tt.want) || len(c.agent.writes) > 0 {
 			t.Errorf("%s: exit %d, %s; want %q", tt.command, code, errOut, tt.want)

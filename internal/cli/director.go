@@ -120,7 +120,7 @@ func (o *options) namedOrOwnNode(ctx context.Context, client *api.Client, args [
 			return n.Name, nil
 		}
 	}
-	return "", usagef("NODE is missing, and this host's agent is no member yet, or too old to name itself; see: ipvs-ha members")
+	return "", usagef("NODE is missing, and this host's agent is no member yet; see: ipvs-ha members")
 }
 
 // isServer reports whether text is the address of a real server, with or without a port.

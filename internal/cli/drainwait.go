@@ -18,7 +18,7 @@ import (
 var (
 	// countInterval is the time between connection counts during destination drain --wait.
 	countInterval = time.Second
-	// countTimeout limits one count. An agent of 0.6.0 would wait for a lost director for as long as the request allows.
+	// countTimeout limits one count. The wait as a whole may have no limit.
 	countTimeout = 10 * time.Second
 )
 

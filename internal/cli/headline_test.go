@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
-	"github.com/ipvs-ha/ipvs-ha/internal/rules/clients"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -58,7 +57,7 @@ func TestStatusBeginsWithTheAnswer(t *testing.T) {
 			Nodes:  []api.NodeStatus{{Name: "d1", Role: api.RoleDirector, State: api.StateActive, Serving: d1}, {Name: "d2", Role: api.RoleDirector}},
 		}
 		tt.change(&s)
-		s = clients.Complete(s, nil)
+		s = judged(s)
 		var out strings.Builder
 		err := printStatus(&out, s, false)
 		words := strings.Join(strings.Fields(out.String()), " ")

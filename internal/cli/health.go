@@ -57,11 +57,7 @@ is the weight in the kernels, WEIGHT the one in the table.`,
 
 func printHealth(out io.Writer, r api.HealthReport, now time.Time) error {
 	c := r.Count
-	counts := c.States.String()
-	if c.States == (api.ServerCounts{}) && c.Services > 0 { // an older release
-		counts = fmt.Sprintf("%d up, %d down, %d other", c.Up, c.Down, c.Other)
-	}
-	fmt.Fprintf(out, "servers as %s sees them: %s\n", r.Node, counts)
+	fmt.Fprintf(out, "servers as %s sees them: %s\n", r.Node, c.States)
 	for _, warning := range r.Warnings {
 		fmt.Fprintf(out, "\nattention: %s\n", warning)
 	}

@@ -14,7 +14,7 @@ func TestHealth(t *testing.T) {
 		return out + errOut, code
 	}
 	out, code := run("health")
-	want := `servers as d1 sees them: 1 up, 1 down, 0 other
+	want := `servers as d1 sees them: 1 up, 1 down
 
 SERVICE              SERVER        STATE  SINCE  WEIGHT  SERVING  REASON
 tcp://10.9.0.100:80  10.9.0.21:80  down   -      5       0        tcp: connection refused; it fails often, so it has to pass for longer

@@ -23,6 +23,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/clients"
+	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -84,16 +85,7 @@ func (f *fake) Write(_ context.Context, w api.Write) (api.WriteResult, error) {
 	if w.IfRevision != nil && *w.IfRevision != f.revision {
 		return api.WriteResult{}, api.NewProblem(api.Conflict, "the table is at another revision")
 	}
-	var next ipvs.Table
-	var err error
-	switch {
-	case w.Rollback != nil:
-		next = f.former
-	case w.Replace != nil:
-		next, err = w.Only.Replace(f.table, *w.Replace)
-	default:
-		next, err = f.table.Apply(w.Changes...)
-	}
+	next, err := f.after(api.Proposal{Changes: w.Changes, Replace: w.Replace, Rollback: w.Rollback, Only: w.Only})
 	if err != nil {
 		return api.WriteResult{}, api.NewProblem(api.Invalid, err.Error())
 	}
@@ -107,6 +99,25 @@ func (f *fake) Write(_ context.Context, w api.Write) (api.WriteResult, error) {
 		result.Revision, result.Changed, result.Difference = f.revision, true, &d
 	}
 	return result, nil
+}
+
+// after returns the table that p leads to.
+func (f *fake) after(p api.Proposal) (ipvs.Table, error) {
+	switch {
+	case p.Rollback != nil:
+		return f.former, nil
+	case p.Replace != nil:
+		return p.Only.Replace(f.table, *p.Replace)
+	}
+	return f.table.Apply(p.Changes...)
+}
+
+func (f *fake) Plan(_ context.Context, p api.Proposal) (api.Plan, error) {
+	next, err := f.after(p)
+	if err != nil {
+		return api.Plan{}, api.NewProblem(api.Invalid, err.Error())
+	}
+	return impact.Of(impact.TableOnly(f.table), impact.TableOnly(next)), f.err
 }
 
 func (f *fake) History(context.Context) ([]api.Revision, error) { return f.history, f.err }
@@ -170,6 +181,40 @@ var (
 	}
 )
 
+// judged returns s with what each group's clients get, by the rules that an agent uses.
+func judged(s api.Status) api.Status {
+	groupOf := func(a netip.Addr) string {
+		if i := slices.IndexFunc(s.Groups, func(g api.GroupSummary) bool { return slices.Contains(g.VIPs, a) }); i >= 0 {
+			return s.Groups[i].Name
+		}
+		return api.DefaultGroup
+	}
+
+	s.Faults = slices.Clone(s.Faults)
+	for i, f := range s.Faults {
+		s.Faults[i].Everywhere = clients.FailsEverywhere(s, f)
+	}
+
+	all := append([]api.GroupSummary{clients.Default(s)}, s.Groups...)
+	for _, v := range s.VIPs {
+		if groupOf(v.Address.Addr()) == api.DefaultGroup {
+			all[0].VIPs = append(all[0].VIPs, v.Address.Addr())
+		}
+	}
+	for _, n := range s.Nodes {
+		all[0].VIPs = append(all[0].VIPs, n.VIPs...)
+	}
+
+	for i, g := range all {
+		facts := clients.FactsOf(s, g, groupOf)
+		facts.Services.Total = s.Services
+		verdict := clients.Judge(facts)
+		all[i].Clients, all[i].Why = verdict.State, verdict.Why()
+	}
+	s.Default, s.Groups = &all[0], all[1:]
+	return s
+}
+
 func (f *fake) Events(_ context.Context, q api.EventQuery) (api.Events, error) {
 	f.asked = append(f.asked, fmt.Sprintf("events %q %d", q.Node, q.Limit))
 	return api.Events{
@@ -187,7 +232,7 @@ func (f *fake) Events(_ context.Context, q api.EventQuery) (api.Events, error) {
 func (f *fake) Health(_ context.Context, q api.HealthQuery) (api.HealthReport, error) {
 	key := ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:80"))
 	down := api.ServerHealth{Service: key, Address: netip.MustParseAddrPort("10.9.0.21:80"), State: api.ServerDown, Check: "tcp", Reason: "connection refused", Flapping: true, Weight: 5}
-	report := api.HealthReport{Node: "d1", Servers: []api.ServerHealth{down}, Count: api.HealthCount{Services: 1, Up: 1, Down: 1}}
+	report := api.HealthReport{Node: "d1", Servers: []api.ServerHealth{down}, Count: api.HealthCount{Services: 1, Up: 1, Down: 1, States: api.ServerCounts{Up: 1, Down: 1}}}
 	if q.Service != nil {
 		report.Servers = append(report.Servers, api.ServerHealth{Service: key, Address: netip.MustParseAddrPort("10.9.0.22:80"), State: api.ServerUp, Check: "tcp", Reason: "timeout after 1s", Weight: 5, Serving: 5})
 	}
@@ -509,18 +554,10 @@ services:
 +    checks: [ping, web]
 +    health: {quorum: 1}
 +      - {address: "10.9.0.22:80", forward: droute, weight: 1, checks: [], backup: true}
-# warning: new VIPs and the health of servers were not checked: the agent runs an older release
 # revision 1: settings changed, 0 services added, 1 changed, 0 deleted
 `, out)
 	if code != exitChanges {
 		t.Errorf("exit %d, want %d", code, exitChanges)
-	}
-}
-
-func TestPlanOfGroupsOnOlderAgent(t *testing.T) {
-	_, text, code := newCLI(t).run("groups: {edge: {vips: [192.0.2.6], everywhere: true}}\nservices: []", "plan", "-f", "-")
-	if code != 1 || !strings.Contains(text, "has groups, but the agent runs an older release") {
-		t.Errorf("exit %d: %s", code, text)
 	}
 }
 
@@ -789,7 +826,7 @@ d2    standby      no        0         -     -
 table: revision 0, services: 3, virtual addresses: 2
 `},
 	} {
-		c.agent.status = clients.Complete(tt.status, nil)
+		c.agent.status = judged(tt.status)
 		got := c.must("", strings.Fields(tt.args)...)
 		c.want(tt.name, tt.want, got)
 		_, table, _ := strings.Cut(got, "\nNODE")
@@ -818,15 +855,6 @@ table: revision 0, services: 3, virtual addresses: 2
 		if value := got.Nodes[1][key]; value == nil || string(value) == "null" {
 			t.Errorf("%s of a node is %q", key, value)
 		}
-	}
-}
-
-func TestStatusOfAnOlderAgentJudgesItsServices(t *testing.T) {
-	c := newCLI(t)
-	c.agent.status = allWell
-	out := c.must("", "status")
-	if !strings.HasPrefix(out, "lb: some clients may get nothing\n") || !strings.Contains(out, "group default: partly served: no healthy server in service shop") {
-		t.Errorf("a service without a server goes unnoticed:\n%s", out)
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
-	"github.com/ipvs-ha/ipvs-ha/internal/rules/clients"
 )
 
 func TestStatusShowsOwners(t *testing.T) {
@@ -30,7 +29,7 @@ func TestStatusShowsOwners(t *testing.T) {
 		},
 	}
 	var out strings.Builder
-	if printGroups(&out, clients.Complete(s, nil)) != nil || printHeld(&out, s, false) != nil {
+	if printGroups(&out, judged(s)) != nil || printHeld(&out, s, false) != nil {
 		t.Fatal("cannot print")
 	}
 	const want = `GROUP  VIPS        STATE       OWNER   FOR    STANDBY

@@ -66,7 +66,7 @@ func printServices(out io.Writer, r api.ServicesReport, wide bool, now time.Time
 		}
 		fmt.Fprintln(w, header)
 		for _, s := range r.Services {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s", s.Service, orDash(s.Name), s.Scheduler, serversText(s),
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s", s.Service, orDash(s.Name), s.Scheduler, s.States,
 				s.ConnectionsPerSecond, bytesText(s.IncomingBytesPerSecond), bytesText(s.OutgoingBytesPerSecond))
 			if wide {
 				fmt.Fprintf(w, "\t%d\t%s", s.Open, orDash(s.Fault))
@@ -80,14 +80,6 @@ func printServices(out io.Writer, r api.ServicesReport, wide bool, now time.Time
 	}
 	_, err := fmt.Fprintln(out, servicesSummary(r, now))
 	return err
-}
-
-// serversText counts the servers of a service.
-func serversText(s api.ServiceState) string {
-	if s.States == (api.ServerCounts{}) && s.Servers > 0 { // an older release
-		return fmt.Sprintf("%d of %d up", s.Up, s.Servers)
-	}
-	return s.States.String()
 }
 
 // servicesSummary counts the services, and says how old their traffic is if it is not fresh.
@@ -161,7 +153,7 @@ func printService(out io.Writer, settings ipvs.Service, s api.ServiceState, now 
 	for _, line := range tablediff.ServiceLines(&settings) {
 		fmt.Fprintln(out, strings.TrimLeft(line, " -"))
 	}
-	fmt.Fprintf(out, "\n%s\nservers: %s\nopen connections: %d, new: %d/s, in: %s/s, out: %s/s\n", cmp.Or(s.Fault, "no faults"), serversText(s),
+	fmt.Fprintf(out, "\n%s\nservers: %s\nopen connections: %d, new: %d/s, in: %s/s, out: %s/s\n", cmp.Or(s.Fault, "no faults"), s.States,
 		s.Open, s.ConnectionsPerSecond, bytesText(s.IncomingBytesPerSecond), bytesText(s.OutgoingBytesPerSecond))
 	if len(s.Destinations) == 0 {
 		return nil

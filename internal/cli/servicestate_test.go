@@ -23,7 +23,7 @@ func (f *fake) Services(_ context.Context, q api.ServicesQuery) (api.ServicesRep
 			Service: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:443")), Name: "web", Scheduler: "wlc", Servers: 2, Up: 1, States: api.ServerCounts{Up: 1, Down: 1}, Open: 400,
 			ConnectionsPerSecond: 51, IncomingBytesPerSecond: 1_100_000, OutgoingBytesPerSecond: 9_740_000, Fault: "1 server is down",
 		},
-		{Service: ipvs.ServiceMarked(ipvs.IPv4, 7), Scheduler: "rr", Servers: 1, Up: 1, Open: 2, ConnectionsPerSecond: 1, IncomingBytesPerSecond: 999}, // as from an older agent
+		{Service: ipvs.ServiceMarked(ipvs.IPv4, 7), Scheduler: "rr", Servers: 1, Up: 1, States: api.ServerCounts{Up: 1}, Open: 2, ConnectionsPerSecond: 1, IncomingBytesPerSecond: 999},
 	}}
 	if q.Service != "" {
 		web := report.Services[1]
@@ -44,7 +44,7 @@ func TestServiceList(t *testing.T) {
 	c.want("service list", `SERVICE               NAME  SCHEDULER  SERVERS       CONN/S  IN/S    OUT/S
 tcp://10.9.0.110:443  shop  wlc        4 down        0       0 B     0 B
 tcp://10.9.0.100:443  web   wlc        1 up, 1 down  51      1.1 MB  9.7 MB
-fwmark://7            -     rr         1 of 1 up     1       999 B   0 B
+fwmark://7            -     rr         1 up          1       999 B   0 B
 
 services: 3, with faults: 2
 `, c.must("", "service", "list"))

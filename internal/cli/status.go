@@ -14,7 +14,6 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
-	"github.com/ipvs-ha/ipvs-ha/internal/rules/clients"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -61,7 +60,7 @@ two directors without cluster.pair, although they do not fail over.`,
 					return o.checkStatus(ctx, cmd, client, f.format, api.Status.NeedsAttention)
 				})
 			}
-			return show(o, cmd, &f, askStatus, func(out io.Writer, s api.Status) error {
+			return show(o, cmd, &f, (*api.Client).Status, func(out io.Writer, s api.Status) error {
 				if f.format == "name" {
 					return printLines(out, s.Nodes, func(n api.NodeStatus) string { return n.Name })
 				}
@@ -107,7 +106,7 @@ func (o *options) checkStatus(ctx context.Context, cmd *cobra.Command, client *a
 	if err != nil {
 		return err
 	}
-	faults := faultsOf(clients.Complete(status, nil))
+	faults := faultsOf(status)
 	err = o.print(cmd, cmd.OutOrStdout(), format, faults, func(out io.Writer) error {
 		return printLines(out, faults, func(f api.Fault) string {
 			if f.Severity == api.Outage {

@@ -52,7 +52,7 @@ func TestStatusStaysShort(t *testing.T) {
 	s := api.Status{VIPCount: 1000}
 	var names []string
 	for i := range 4 {
-		n := api.NodeStatus{Name: fmt.Sprintf("director%d.example", i), Version: "v0.0.0-20261226015514-4446171527a8"}
+		n := api.NodeStatus{Name: fmt.Sprintf("director%d.example", i), Version: "0.10.0-rc.12"}
 		for k := range 20 {
 			n.Track = append(n.Track, api.Tracked{Kind: "http", Name: fmt.Sprintf("https://%s/%d", strings.Repeat("x", 90), k), State: api.TrackedPassing})
 		}
@@ -62,7 +62,7 @@ func TestStatusStaysShort(t *testing.T) {
 		s.VIPs = append(s.VIPs, api.VIPState{Address: netip.MustParsePrefix(fmt.Sprintf("2001:db8a:aaaa:bbbb:cccc:dddd:eeee:1%03d/112", i)), Unknown: names})
 	}
 	s.Nodes[3].Track[19].State = api.TrackedFailing
-	c.agent.status = s
+	c.agent.status = judged(s)
 	out := c.must("", "status")
 	lines := strings.Split(out, "\n")
 	for _, line := range lines {

@@ -17,7 +17,7 @@ func printMeasurement(out io.Writer, s api.Status) error {
 		switch {
 		case n.Role != api.RoleDirector || n.State == api.StateUnreachable:
 			continue
-		case m == nil:
+		case m == nil: // the agent may not have been restarted since its package was upgraded
 			gaps = append(gaps, "clients of "+n.Name+": not measured, because it runs an older release")
 			continue
 		case m.Obstacle != "":

@@ -309,7 +309,7 @@ func unprovenStandbys(s api.Status) []api.Fault {
 		case n.State == api.StateUnreachable:
 			f.Message, f.Remedy = "cannot be reached", "see: ipvs-ha status"
 		case c == nil:
-			f.Message, f.Remedy = "does not report which connections it knows", "upgrade its agent, and see: ipvs-ha status"
+			f.Message, f.Remedy = "does not report which connections it knows", "see: ipvs-ha status"
 		case c.Known && mayLackTable(s, n.Name):
 			f.Message, f.Remedy = "may lack the current table", "see: ipvs-ha status"
 		case c.Known:
@@ -394,7 +394,7 @@ func deafFault(n api.NodeStatus, path api.SyncPath, master ipvs.Daemon) api.Faul
 		return f
 	}
 	f.Message += differences(master, n.SyncDaemons)
-	f.Remedy = "allow multicast between the directors (firewalls, sync.interface, IGMP snooping on switches); or upgrade all agents, and set sync: {transport: cluster} in the table"
+	f.Remedy = "allow multicast between the directors (firewalls, sync.interface, IGMP snooping on switches); or set sync: {transport: cluster} in the table"
 	return f
 }
 

@@ -48,7 +48,7 @@ d3    standby  50000        all 50001, 1 min ago  1 elsewhere, 2 stale       clu
 	}
 
 	s := synced()
-	s.Nodes[0].Connections.Entries, s.Nodes[0].SyncPaths = 65_537, nil // an older release
+	s.Nodes[0].Connections.Entries, s.Nodes[0].SyncPaths = 65_537, nil
 	s.Nodes[1].Connections.Deaf, s.Nodes[1].SyncDaemons[0].Interface = true, "eth1"
 	*s.Nodes[2].Connections = api.ConnectionStatus{Entries: 61, Problem: "d1 cannot read its connections", Remedy: "give it CAP_BPF"}
 	c.agent.status = s
@@ -64,7 +64,7 @@ attention: d1: the high connection count slows every packet: the kernel's hash t
   remedy: write "options ip_vs conn_tab_bits=20" to /etc/modprobe.d/ip_vs.conf, and reboot
 
 attention: d2: receives no sync messages, so the newest connections end in a failover; the active director has interface eth0, this one eth1
-  remedy: allow multicast between the directors (firewalls, sync.interface, IGMP snooping on switches); or upgrade all agents, and set sync: {transport: cluster} in the table
+  remedy: allow multicast between the directors (firewalls, sync.interface, IGMP snooping on switches); or set sync: {transport: cluster} in the table
 `, c.must("", "status", "sync"))
 }
 
@@ -78,7 +78,7 @@ func TestStatusSyncPaths(t *testing.T) {
 		row, faults string
 	}{
 		{"broken", api.SyncPath{Transport: "cluster", DelayMS: 58, Broken: true, Problem: "no answer", Remedy: "open it"}, true, "cluster broken", deaf + ": no answer\n  remedy: open it\n"},
-		{"an older release", api.SyncPath{Transport: "multicast", Problem: "it is old", Remedy: "upgrade it"}, false, "multicast not measured", "\nnote: d2: the delay is unknown: it is old\n  remedy: upgrade it\n"},
+		{"no answers", api.SyncPath{Transport: "multicast", Problem: "it is silent", Remedy: "mend it"}, false, "multicast not measured", "\nnote: d2: the delay is unknown: it is silent\n  remedy: mend it\n"},
 		{"a full queue", api.SyncPath{Transport: "cluster", DelayMS: 900, Dropped: 7}, false, "cluster, 7 messages dropped 900 ms", ""},
 		{"without probes", api.SyncPath{Transport: "cluster"}, true, "cluster not measured", deaf + "\n  remedy: let its firewall accept the sync daemon's port on the daemon's interface\n"},
 	} {
@@ -118,7 +118,7 @@ func TestStatusSyncCheck(t *testing.T) {
 		{"lost", func(n []api.NodeStatus) {
 			n[1].State, n[1].Connections, n[0].SyncPaths[0].Broken = api.StateUnreachable, nil, true
 		}, "lb: d2: cannot be reached; see: ipvs-ha status\n"},
-		{"an older release", func(n []api.NodeStatus) { n[2].Connections = nil }, "lb: d3: does not report which connections it knows; upgrade its agent, and see: ipvs-ha status\n"},
+		{"no report", func(n []api.NodeStatus) { n[2].Connections = nil }, "lb: d3: does not report which connections it knows; see: ipvs-ha status\n"},
 	} {
 		c.agent.status = synced()
 		tt.spoil(c.agent.status.Nodes)

@@ -12,7 +12,7 @@ func TestPrintTiming(t *testing.T) {
 	err := printTiming(&out, []api.NodeStatus{
 		{Name: "d1", Pace: &api.Pace{Lease: 300_000, Tick: 4000, Timers: 1200, Grants: 900, Write: 1500}},
 		{Name: "d2", Pace: &api.Pace{Lease: 300_000, Tick: 4000, Timers: 41_000, Write: 1500}},
-		{Name: "d3"}, // an older release, or unreachable
+		{Name: "d3"}, // unreachable
 	})
 	if err != nil {
 		t.Fatal(err)

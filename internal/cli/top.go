@@ -62,7 +62,7 @@ Keys:
 // look asks the agent for what top shows.
 func look(ctx context.Context, client *api.Client, c focus) sight {
 	s := sight{of: c}
-	if s.status, s.err = askStatus(client, ctx); s.err != nil {
+	if s.status, s.err = client.Status(ctx); s.err != nil {
 		return s
 	}
 	if s.services, s.err = client.Services(ctx, api.ServicesQuery{Sort: c.order}); s.err != nil || len(s.services.Services) == 0 {

@@ -26,7 +26,7 @@ services: 3, with faults: 2; most connections first
     10.1.0.21:80        -     up            400   51      1.1 MB  9.7 MB
     10.1.0.22:80        web2  down          0     0       0 B     0 B     tcp: connection refused
   tcp://10.9.0.100:443  web   1 up, 1 down  400   51      1.1 MB  9.7 MB  1 server is down
-  fwmark://7            -     1 of 1 up     2     1       999 B   0 B
+  fwmark://7            -     1 up          2     1       999 B   0 B
 `, c.must("", "top"))
 	c.agent.err = api.NewProblem(api.Internal, "broken")
 	if _, errOut, code := c.run("", "top"); code != exitFailed || !strings.Contains(errOut, "broken") {
@@ -75,7 +75,7 @@ func TestTopShowsWholeFaultsIn80Columns(t *testing.T) {
       all 4 servers fail their checks; no server gets new connections
 > tcp://10.9.0.100:443  web   1 up, 1 down  400   51      1.1 MB  9.7 MB
       1 server is down
-  fwmark://7            -     1 of 1 up     2     1       999 B   0 B`
+  fwmark://7            -     1 up          2     1       999 B   0 B`
 	if got := strings.Join(table, "\n"); got != want || selected != 3 {
 		t.Errorf("row %d is selected in\n%s\nwant 3 in\n%s", selected, got, want)
 	}

@@ -135,7 +135,7 @@ func (t *topView) serviceRows() (rows, faults []string, selected int) {
 		if i == marked {
 			mark = ">"
 		}
-		fmt.Fprintf(w, "%s %s\t%s\t%s\t%d\t%d\t%s\t%s\t\n", mark, s.Service, orDash(s.Name), serversText(s), s.Open,
+		fmt.Fprintf(w, "%s %s\t%s\t%s\t%d\t%d\t%s\t%s\t\n", mark, s.Service, orDash(s.Name), s.States.String(), s.Open,
 			s.ConnectionsPerSecond, bytesText(s.IncomingBytesPerSecond), bytesText(s.OutgoingBytesPerSecond))
 		faults = append(faults, source.Escape(s.Fault))
 		if i != marked {

@@ -92,7 +92,7 @@ func transfer(ctx context.Context, cmd *cobra.Command, client *api.Client, group
 	case node != "":
 		fmt.Fprintf(cmd.OutOrStdout(), "%s serves%s, after %s\n", node, what, took)
 		after, _ := client.Status(ctx) // the transfer has succeeded either way
-		warnOfOutdated(node, cmd.ErrOrStderr(), before, after)
+		warnOfOutdated(node, cmd.ErrOrStderr(), after)
 		warnOfFailback(after, group, cmd.ErrOrStderr())
 	case group == api.DefaultGroup:
 		fmt.Fprintln(cmd.OutOrStdout(), "the new owner is not serving yet; see: ipvs-ha status")
@@ -119,14 +119,12 @@ func warnOfUnready(s api.Status, group, to string, w io.Writer) {
 	fmt.Fprint(w, warning)
 }
 
-// warnOfOutdated tells the operator if the new owner had outdated templates. An older release reports them only before the move.
-func warnOfOutdated(owner string, w io.Writer, reports ...api.Status) {
+// warnOfOutdated tells the operator if the new owner has outdated templates.
+func warnOfOutdated(owner string, w io.Writer, s api.Status) {
 	outdated := 0
-	for _, s := range reports {
-		for _, n := range s.Nodes {
-			if n.Name == owner && n.Connections != nil {
-				outdated = max(outdated, n.Connections.Outdated)
-			}
+	for _, n := range s.Nodes {
+		if n.Name == owner && n.Connections != nil {
+			outdated = max(outdated, n.Connections.Outdated)
 		}
 	}
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime"
 
 	"github.com/spf13/cobra"
@@ -28,15 +27,12 @@ func versionCommand() *cobra.Command {
 
 func currentVersion() string { return cmp.Or(version, release.Version) }
 
-// pseudoVersion matches the version of an older agent that go install has built. Columns show only the commit.
-var pseudoVersion = regexp.MustCompile(`^v.*\d{14}-([0-9a-f]{12})`)
-
-// versionColumn returns a function that formats a cell of the column VERSION. An older agent reports
-// no versions, and the column is then left out.
+// versionColumn returns a function that formats a cell of the column VERSION. The column is left out
+// if no row has a version.
 func versionColumn[T any](rows []T, of func(T) string) func(text string) string {
 	cell := optionalColumn(rows, of)
 	return func(text string) string {
-		return cell(cmp.Or(pseudoVersion.ReplaceAllString(release.Name(text), "$1"), "unknown"))
+		return cell(cmp.Or(text, "unknown"))
 	}
 }
 

@@ -16,16 +16,8 @@ func TestVersionWithoutLinker(t *testing.T) {
 	}
 }
 
-func TestVersionsOfOlderReleases(t *testing.T) {
-	const want = "the versions differ: 0.2.0, whose table cannot be compared, on d1; 0.3.0 on d2, d3"
-	faults := api.MixedVersions([]api.Member{{Name: "d1", Version: "0.2.0"}, {Name: "d2", Version: "be7b691"}, {Name: "d3", Version: "be7b6915"}})
-	if len(faults) != 1 || faults[0].Message != want {
-		t.Errorf("%+v, want %q", faults, want)
-	}
-}
-
 func TestVersionsAreShown(t *testing.T) {
-	for other, shown := range map[string]string{"v1": "v1", "v2": "v2", "be7b6915": "0.3.0", "": "unknown"} {
+	for other, shown := range map[string]string{"v1": "v1", "v2": "v2", "": "unknown"} {
 		var narrow, wide, members strings.Builder
 		status := api.Status{Nodes: []api.NodeStatus{{Name: "d1", Version: "v1"}, {Name: "d2", Version: other}}}
 		if err := errors.Join(printStatus(&narrow, status, false), printStatus(&wide, status, true),

@@ -14,10 +14,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// foresee returns what a proposal, which turns have into want, would do to traffic. If the agent does not tell, it
+// foresee returns what a proposal, which turns have into want, would do to traffic. If the caller may not ask, it
 // returns what follows from the two tables.
 func (o *options) foresee(cmd *cobra.Command, p api.Proposal, have, want ipvs.Table) (plan api.Plan, err error) {
-	reason := "that needs the role operator"
 	err = o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
 		ctx, progress := o.trackRequests(ctx, "sending the table for a preview", previewing)
 		defer progress.end()
@@ -27,21 +26,16 @@ func (o *options) foresee(cmd *cobra.Command, p api.Proposal, have, want ipvs.Ta
 		}
 		return err
 	})
-	if api.KindOf(err) == api.NotFound {
-		if len(want.Groups()) > 0 {
-			return plan, api.NewProblem(api.Refused, "this table has groups, but the agent runs an older release; upgrade every member")
-		}
-		reason = "the agent runs an older release"
-	} else if api.KindOf(err) != api.Forbidden {
+	if api.KindOf(err) != api.Forbidden {
 		return plan, err
 	}
+
+	const reason = "that needs the role operator"
 	plan = impact.Of(impact.TableOnly(have), impact.TableOnly(want))
 	if !have.Equal(want) && have.Checked() || !impact.Ask(have, want, false).Empty() {
 		plan.Warnings = append(plan.Warnings, api.Warning{Code: impact.Unchecked, Message: "new VIPs and the health of servers were not checked: " + reason})
 	}
-	if api.KindOf(err) == api.Forbidden {
-		plan.Warnings = append(plan.Warnings, impact.Uncounted(have, want, reason)...)
-	}
+	plan.Warnings = append(plan.Warnings, impact.Uncounted(have, want, reason)...)
 	return plan, nil
 }
 

@@ -18,7 +18,7 @@ import (
 // whyVIPTimeout lets a busy kernel list its connections for 3 s for each of api.MaxWhyServices.
 const whyVIPTimeout = 40 * time.Second
 
-// whyAt explains what a client finds at an address without a port. It asks about each port, which every release can answer.
+// whyAt explains what a client finds at an address without a port. It asks about each port.
 func whyAt(ctx context.Context, cmd *cobra.Command, client *api.Client, from, vip netip.Addr) (api.Why, error) {
 	keys, err := portsAt(ctx, client, vip)
 	if err != nil {

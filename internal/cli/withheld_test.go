@@ -4,10 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"io"
-	"net"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -106,38 +104,5 @@ func TestReadersTableIsNeverApplied(t *testing.T) {
 	}
 	if out, errOut, _ := c.run("", "history", "1", reader); !strings.Contains(out, "(withheld)") || !strings.Contains(errOut, "are withheld") {
 		t.Errorf("history: %s%s", out, errOut)
-	}
-}
-
-// An older agent empties the checks, and says nothing.
-func TestOlderAgentsTableIsMarked(t *testing.T) {
-	c := newCLI(t)
-	for _, role := range []string{"read", "admin"} {
-		path := filepath.Join(t.TempDir(), "s")
-		l, err := net.Listen("unix", path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			w.Header().Set("ETag", `"1"`)
-			switch r.URL.Path {
-			case "/v1/table":
-				_, _ = io.WriteString(w, `{"checks":{"web":{"http":{}}},"services":[]}`)
-			case "/v1/whoami":
-				_, _ = io.WriteString(w, `{"role":"`+role+`"}`)
-			default:
-				w.WriteHeader(http.StatusForbidden)
-				_, _ = io.WriteString(w, `{"type":"forbidden","status":403,"detail":"no"}`)
-			}
-		})}
-		go func() { _ = server.Serve(l) }()
-		defer server.Close()
-		text := c.must("", "get", "--api=unix://"+path)
-		if role == "read" {
-			c.refusesWithheld(text)
-			c.must("{checks: {web: {http: {path: /x}}}, services: []}", "plan", "--exit-code", "-f", "-", "--api=unix://"+path)
-		} else if strings.Contains(text, "withheld") {
-			t.Errorf("root gets %s", text)
-		}
 	}
 }

@@ -120,8 +120,6 @@ func undoHint(cmd *cobra.Command) string {
 // outcome returns one line about a committed write.
 func outcome(result api.WriteResult, detail string) string {
 	switch {
-	case result.Assumed:
-		return fmt.Sprintf("revision %d: committed; the agent's older release does not tell what has changed", result.Revision)
 	case !result.Changed:
 		return fmt.Sprintf("no change: revision %d", result.Revision)
 	case detail == "" && result.Difference != nil:

@@ -17,7 +17,6 @@ import (
 	"golang.org/x/net/netutil"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api/web"
-	"github.com/ipvs-ha/ipvs-ha/internal/rules/clients/stream"
 )
 
 // maxBrowserConns is the number of connections that ui accepts at once.
@@ -29,7 +28,7 @@ func Serve(ctx context.Context, out io.Writer, client http.RoundTripper, address
 	if err != nil {
 		return err
 	}
-	page := web.NewLocal(stream.Completer{Agent: client}, nil)
+	page := web.NewLocal(client, nil)
 	server := &http.Server{Handler: page, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10}
 	defer context.AfterFunc(ctx, func() { server.Close() })()
 	link := page.URL(listener.Addr())

@@ -53,7 +53,7 @@ func (n *Node) SetTrack(texts []string) error {
 	return nil
 }
 
-// completeUnit writes the full name of a unit, which older releases need. The reader of the configuration reports a wrong one.
+// completeUnit writes the full name of a unit. The reader of the configuration reports a wrong one.
 func completeUnit(entry *yaml.Node) {
 	for i := 0; i < len(entry.Content); i += 2 {
 		key, value := entry.Content[i].Value, entry.Content[i+1]

@@ -163,7 +163,7 @@ func (d *draft) changes(t ipvs.Table) ([]ipvs.Change, error) {
 	auto := ipvs.Change{Op: ipvs.SetVIPs, VIPs: &ipvs.VIPs{}}
 	changes := []ipvs.Change{auto}
 	if groups := slices.DeleteFunc(d.groups, func(g ipvs.Group) bool { return len(g.VIPs) == 0 }); !groups.Equal(t.Groups()) {
-		changes = append(changes, ipvs.Change{Op: ipvs.SetGroups, Groups: &groups}) // only then: older agents know no groups
+		changes = append(changes, ipvs.Change{Op: ipvs.SetGroups, Groups: &groups})
 	}
 	implied, err := t.Apply(changes...)
 	if err != nil && !t.UsesSNAT() { // source NAT may need the list, and the agent checks the result
