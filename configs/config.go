@@ -1,5 +1,7 @@
 // Package configs reads and writes the files that operators edit: the configuration of an agent and
 // the table file. Errors list all mistakes in a file, each with its line and key.
+//
+// The package promises no stable Go API. Only the formats of the files are stable.
 package configs
 
 import (

@@ -119,8 +119,7 @@ cluster:
 sync:
   # The interface on which the kernel's sync daemons multicast connections. Without
   # it (the default), connections are synced over the cluster port. It is needed to
-  # take over from keepalived, beside directors of version 0.2.0 or older, and with
-  # sync: {transport: multicast} in the table.
+  # take over from keepalived, and with sync: {transport: multicast} in the table.
   interface: eth0
 
   # How this director reads its connection table, which standbys copy.

@@ -62,22 +62,8 @@ func (s State) Backup(origin BackupOrigin) ([]byte, error) {
 		saved.effective = saved.effective.WithDrains(s.effective.WithTable(saved.table).Drains()) // a list may have had other ports
 		saved.names = last.names
 	}
-	// The cluster that restores the backup has slots of its own, and needs their level only if a table has such groups.
+	// The cluster that restores the backup has slots of its own.
 	saved.slots = saved.newSlots(assign(nil, saved.table.Owned()), nil, 0)
-	for f := range feature.All() {
-		if saved.level == f.Level && !saved.had(f) {
-			saved.level--
-		}
-	}
-	if saved.level == levelTeams && !saved.hasTeams() {
-		saved.level = levelNAT
-	}
-	if saved.level == levelNAT && !saved.hadNAT() {
-		saved.level, saved.table = levelOwners, saved.table.WithListMarks(ipvs.ListMarks{})
-	}
-	if saved.level == levelOwners && !saved.hadOwners() {
-		saved.level = levelExtended
-	}
 	var packed bytes.Buffer
 	zip := gzip.NewWriter(&packed)
 	if err := errors.Join(json.NewEncoder(zip).Encode(origin), writeSnapshot(zip, saved), zip.Close()); err != nil {

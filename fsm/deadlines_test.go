@@ -106,11 +106,7 @@ func TestEveryRouteDelaysADeletion(t *testing.T) {
 }
 
 func TestDeadlinesAreStored(t *testing.T) {
-	m := machineWith(t, 1, Raise(levelDeadlines), lists("80,443"))
-	if level := backupOf(t, m.State(), "id").State.Level(); level != levelNAT {
-		t.Errorf("a backup without deadlines has level %d", level)
-	}
-	m = machineWith(t, 1, Raise(levelDeadlines), delayed(1, 2, 3, 4), drainWith(1, -time.Minute, ipvs.DeadlineAfter(120)), drainWith(2, 0, ipvs.DeadlineAfter(0)))
+	m := machineWith(t, 1, Raise(levelDeadlines), delayed(1, 2, 3, 4), drainWith(1, -time.Minute, ipvs.DeadlineAfter(120)), drainWith(2, 0, ipvs.DeadlineAfter(0)))
 	wantAfter(t, m, delayed(1, 2, 3), "0 1 0 1m 5m")
 	wantAfter(t, m, deadServer(4), "0 1 1m 5m")
 	var snapshot bytes.Buffer

@@ -6,6 +6,8 @@
 // or map order, so every replica has the same state at the same log index. Machine connects
 // the state to hashicorp/raft.
 //
+// The package promises no stable Go API. Only the formats that it stores are stable.
+//
 // # Levels
 //
 // A release refuses log entries with fields that it does not know. If only some members refuse
@@ -14,11 +16,12 @@
 //
 //   - Members can be upgraded in any order. Below a level, entries and snapshots have only the
 //     fields of the older releases.
-//   - The level is raised by a command, Raise, when the first write needs it and all members are
-//     known to support it. For a member that is down, the release that it last ran counts. A write
-//     that is refused or changes nothing raises no level.
-//   - Above level 9, only an operator's change raises the level, because that ends the way back to
-//     an older release. What an agent writes by itself may use a later level only once the cluster has it.
+//   - The level is raised by a command, Raise, when the first write needs it. A write that is refused
+//     or changes nothing raises no level.
+//   - Every member that takes part supports the levels of the previous release. A higher level needs
+//     all members to be known to support it. For a member that is down, the release that it last ran counts.
+//   - Only an operator's change raises the level beyond that of the previous release, because that ends the
+//     way back. What an agent writes by itself may use such a level only once the cluster has it.
 //   - The leader does not admit a new node whose release does not support the level: this node
 //     would refuse old log entries.
 //   - A snapshot names its level, and an older release refuses it. After a raise, package cluster

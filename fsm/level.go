@@ -26,7 +26,7 @@ const (
 	// levelTokens allows API tokens, and changes that are limited to a part of the table.
 	levelTokens = 3
 	// levelExtended allows restores, anycast groups, the routes, rules and labels of VIPs, and further fields of
-	// checks and sync. Only a request that uses one of them may need it: other clusters can still downgrade.
+	// checks and sync.
 	levelExtended = 4
 	// levelOwners allows groups with one owner. Nothing else may need it.
 	levelOwners = 5

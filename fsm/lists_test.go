@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -133,16 +132,6 @@ func TestABackupPairsListsAsAnUndoDoes(t *testing.T) {
 	if saved := backupOf(t, m.State(), "id").State.Table(); saved.ListMark(listKey("80,443")) != m.State().Table().ListMark(listKey("80,443,1000-1100")) ||
 		saved.ListMark(listKey("1000-1100,2000")) != m.State().Table().ListMark(listKey("2000,2002")) {
 		t.Errorf("the backup has the marks %v, and the table had %v", saved.ListMarks(), before)
-	}
-}
-
-func TestABackupWithoutListsNeedsNoNewRelease(t *testing.T) {
-	s := machineWith(t, 1, Raise(levelNAT), lists("80,443"), Replace{}).State()
-	s.history = nil // as after many changes
-	var snapshot bytes.Buffer
-	saved := backupOf(t, s, "id").State
-	if err := writeSnapshot(&snapshot, saved); err != nil || saved.Level() != levelExtended || strings.Contains(snapshot.String(), "lists") {
-		t.Errorf("%v: %s", err, &snapshot)
 	}
 }
 

@@ -41,9 +41,6 @@ func TestPoolsNeedTheirLevel(t *testing.T) {
 
 func TestPoolsAreStored(t *testing.T) {
 	m := machineWith(t, 1, Raise(levelPools), lists("80,443"))
-	if level := backupOf(t, m.State(), "id").State.Level(); level != levelNAT {
-		t.Errorf("a backup without a pool has level %d", level)
-	}
 	c := Command{ID: "pool", Request: pooled()}
 	if result := submit(t, m, c); result.Rejected != nil {
 		t.Fatal(result.Rejected)

@@ -17,9 +17,6 @@ func withDNS(c ipvs.DNSCheck) Replace {
 
 func TestRecordChecksAreStored(t *testing.T) {
 	m := machineWith(t, 1, Raise(levelRecords), withDNS(ipvs.DNSCheck{Type: "A"}))
-	if level := backupOf(t, m.State(), "id").State.Level(); level != levelStay {
-		t.Errorf("a backup without the keys has level %d", level)
-	}
 	without := m.State().Revision()
 	strict := withDNS(ipvs.DNSCheck{Type: "A", RequireAnswer: true, Expect: "192.0.2.1"})
 	wantAfter(t, m, strict, "1")

@@ -146,9 +146,6 @@ func TestOnlyOwnersNeedTheirLevel(t *testing.T) {
 		}
 	}
 	m := placed(t, "edge=1")
-	if level := backupOf(t, m.State(), "id").Restore(false).level(); level != 4 {
-		t.Errorf("a backup without such groups needs level %d", level)
-	}
 	submit(t, m, Command{Request: regroup("a=1")})
 	submit(t, m, Command{Request: regroup("")})
 	if b := backupOf(t, m.State(), "id"); b.Restore(false).level() != 5 || b.State.Slots() != nil {

@@ -61,17 +61,8 @@ func (s State) Check(c Command) error {
 		return err
 	}
 
-	next, err := s.after(c, &Result{})
-	if err != nil && !s.Answered(c.ID) {
+	if _, err := s.after(c, &Result{}); err != nil && !s.Answered(c.ID) {
 		return rejectFor(err)
-	}
-
-	// A rollback or a restore only brings back what was stored.
-	switch c.Request.(type) {
-	case Edit, Replace:
-		if err := checkScripts(s.Table().Checks(), next.Table().Checks()); err != nil {
-			return reject(Invalid, err)
-		}
 	}
 	return s.checkLevel(c.Level())
 }

@@ -22,9 +22,6 @@ func persistentWith(clients ipvs.PersistentClients, servers ...int) Replace {
 
 func TestStayIsStored(t *testing.T) {
 	m := machineWith(t, 1, Raise(levelStay), persistentWith("", 1, 2))
-	if level := backupOf(t, m.State(), "id").State.Level(); level != levelDeadlines {
-		t.Errorf("a backup without the key has level %d", level)
-	}
 	moving := m.State().Revision()
 	wantAfter(t, m, persistentWith(ipvs.ClientsStay, 1), "1 0 5m")
 	staying := m.State().Revision()

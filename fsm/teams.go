@@ -103,22 +103,6 @@ func (s State) Split(d ipvs.Drain) (parts []ipvs.Drain) {
 	return parts
 }
 
-// WithSplitDrains returns s with its drains as 0.4.0 stores them, or s itself if that release could not read it anyway.
-func (s State) WithSplitDrains() State {
-	var parts, plain []ipvs.Drain
-	for _, d := range s.effective.Drains().List() {
-		if !drainsScope(d) {
-			plain = append(plain, d)
-		} else if parts = append(parts, s.Split(d)...); len(parts) > ipvs.MaxStoredDrains {
-			return s
-		}
-	}
-	if drains, err := ipvs.DrainsOf(append(parts, plain...)...); err == nil && len(s.nameChanges()) == 0 && !drains.Timed() {
-		s.effective = s.effective.WithDrains(drains)
-	}
-	return s
-}
-
 // hasTeams reports whether a part of s needs levelTeams.
 func (s State) hasTeams() bool {
 	drains := s.effective.Drains().List()

@@ -39,9 +39,6 @@ func TestTeamsNeedTheirLevel(t *testing.T) {
 
 func TestTeamsAreStored(t *testing.T) {
 	m := machineWith(t, 1, Raise(levelTeams), Edit(everyKind()))
-	if level := backupOf(t, m.State(), "id").State.Level(); level != levelExtended {
-		t.Errorf("a backup without teams has level %d", level)
-	}
 	drain := drainForTeam()
 	drain.Limit = 2000
 	var log, snapshot bytes.Buffer

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/text/unicode/rangetable"
 )
 
-// knownToAll has the characters of Go 1.26, with which the releases up to 0.7.0 were built.
+// knownToAll has the characters that count as printable whichever Go has built a member. Release 0.8.0 uses the same set.
 var knownToAll = rangetable.Assigned("15.0.0")
 
 func printable(text string) bool {

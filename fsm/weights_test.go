@@ -26,9 +26,6 @@ func reportedWeight(weight int32) Report {
 
 func TestWeightKeysAreStored(t *testing.T) {
 	m := machineWith(t, 1, Raise(levelWeights), withWeightKeys(false, 0))
-	if level := backupOf(t, m.State(), "id").State.Level(); level != levelDeadlines {
-		t.Errorf("a backup without the keys has level %d", level)
-	}
 
 	wantAfter(t, m, withWeightKeys(true, 30), "1 1")
 	wantAfter(t, m, reportedWeight(47), "47")

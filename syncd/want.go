@@ -4,6 +4,8 @@
 // [Want] decides which must run, and a [Syncer] starts and stops them. A [Nudger] makes the master send at once, and a
 // [Capture] reads what it sends. An [Injector] gives messages to the backup daemon, and a [Listener] sees nudges arrive.
 // The package starts no goroutine: the one that writes to the kernel calls the Syncer, which says when to call again.
+//
+// The package promises no stable Go API.
 package syncd
 
 import (

@@ -12,7 +12,6 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
-	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 )
 
@@ -136,42 +135,4 @@ func awaitFault(t *testing.T, n *node, cause string) {
 		}
 		return err
 	})
-}
-
-// TestDrainAnnouncesALaterRise drains a UDP server, whose death would rule out a downgrade.
-func TestDrainAnnouncesALaterRise(t *testing.T) {
-	t.Parallel()
-	nodes := start(t, memkernel.New(), memkernel.New(), memkernel.New())
-	doc, err := configs.ParseTable([]byte(`{checks: {rare: {tcp: {}, interval: 1h, retry_interval: 1h, fall: 100}}, services: [{service: "udp://10.9.0.100:53",
-		vip: false, checks: [rare], destinations: [{address: "127.0.0.2:9", forward: masq}, {address: "127.0.0.3:9", forward: masq}]}]}`), "table")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := nodes[0].client.Write(t.Context(), api.Write{Replace: &doc}); err != nil {
-		t.Fatal(err)
-	}
-	notes := func() []api.Fault {
-		status, err := nodes[1].client.Status(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		return slices.DeleteFunc(status.Faults, func(f api.Fault) bool { return f.Code != "downgrade-at-risk" })
-	}
-
-	drain := ipvs.Drain{Address: netip.MustParseAddr("127.0.0.3")}
-	result, err := nodes[1].client.DrainServer(t.Context(), drain)
-	warnings := slices.DeleteFunc(result.Warnings, func(w api.Warning) bool { return w.Code != "no-downgrade" })
-	if err != nil || len(warnings) != 1 || !strings.Contains(warnings[0].Message, "127.0.0.3:9") {
-		t.Errorf("the drain: %+v, %v; want one warning that names the server", warnings, err)
-	}
-	if got := notes(); len(got) != 1 || got[0].Severity != api.Note || !strings.Contains(got[0].Message, "127.0.0.3:9") {
-		t.Errorf("during the drain: %+v, want one note that names the server", got)
-	}
-
-	if _, err := nodes[1].client.UndrainServer(t.Context(), drain.Target()); err != nil {
-		t.Fatal(err)
-	}
-	if got := notes(); len(got) > 0 {
-		t.Errorf("after the drain: %+v", got)
-	}
 }

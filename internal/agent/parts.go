@@ -122,8 +122,7 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 	settings := clusterConfig(cfg, opts.Logger, machine)
 	settings.Secret, settings.Owner, settings.Version = shared, owner, opts.Version
 	settings.WatchNetworks = opts.Kernel == nil && opts.VIPs == nil && !opts.Dev // the agent uses this host's network
-	settings.Declares = func() string { text, _ := a.tracks.Declare(a.settings.Get()); return text }
-	settings.Requires = func() string { _, text := a.tracks.Declare(a.settings.Get()); return text }
+	settings.Declares = func() string { return a.tracks.Declare(a.settings.Get()) }
 	settings.OnRepair = func(from string) {
 		a.events.Add(api.Event{Kind: events.Repaired, Cause: "this node's replicated state was replaced with that of " + from})
 	}

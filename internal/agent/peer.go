@@ -14,11 +14,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/report/status"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/handshakes"
 	"github.com/ipvs-ha/ipvs-ha/internal/dataplane/reconcile"
-	"github.com/ipvs-ha/ipvs-ha/internal/linux/forwarding"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
-	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // handle serves a request from another agent.
@@ -153,13 +151,6 @@ func (b *balancer) examine(ctx context.Context, q impact.Question) (impact.Answe
 	}
 	if cfg := b.settings.Get(); err == nil && !q.Owned.IsZero() {
 		q.Owned.Examine(impact.Settings{BackupOnly: b.kernel.onHost() && host.BackupOnly(), Holds: cfg.Cluster.OnQuorumLoss == configs.Hold, Sources: cfg.Checks.Sources}, answer)
-	}
-	for _, a := range q.Forwarding {
-		value, _ := host.Sysctl(forwarding.Path(ipvs.FamilyOf(a)))
-		if f := answer[a]; err == nil && b.kernel.onHost() && value == "0" {
-			f.NoForwarding = true
-			answer[a] = f
-		}
 	}
 	return answer, err
 }

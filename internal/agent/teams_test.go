@@ -85,16 +85,12 @@ func TestATeamsDrainCoversItsLaterServices(t *testing.T) {
 		}
 	}
 
-	// A command of 0.4.0 sends no query, and reads at most level 6.
-	_, older := get(t, n, "/v1/backup")
-	exact, err := admin.Backup(ctx)
+	file, err := admin.Backup(ctx)
 	must(nil, err)
-	for drains, file := range map[int][]byte{3: []byte(older), 1: exact} {
-		b, err := fsm.ReadBackup(file)
-		must(nil, err)
-		if got := b.State.Effective().Drains().List(); len(got) != drains || (b.State.Level() > 6) != (drains == 1) {
-			t.Errorf("a backup has level %d and the drains %v, want %d", b.State.Level(), got, drains)
-		}
+	backup, err := fsm.ReadBackup(file)
+	must(nil, err)
+	if got := backup.State.Effective().Drains().List(); len(got) != 1 {
+		t.Errorf("a backup has the drains %v, want the one for the scope", got)
 	}
 
 	// The drain can end in single services.
@@ -115,7 +111,7 @@ func TestATeamsDrainCoversItsLaterServices(t *testing.T) {
 	quiet(admin.UndrainServer(ctx, server.Target()))
 	drained("[]")
 
-	// Undraining each entry of the older form leaves nothing, not even where the server is away.
+	// Undraining each entry of the list per service leaves nothing, not even where the server is away.
 	must(shop.DrainServer(ctx, server))
 	must(shop.DrainServer(ctx, ipvs.Drain{Address: server.Address, Service: second, Reason: "its own"}))
 	time.Sleep(time.Millisecond) // the unit of a revision's time

@@ -65,7 +65,7 @@ func TestKernelAbandonedTemplate(t *testing.T) {
 			return list[0]
 		}
 
-		// This is the list of an older release on a newer kernel.
+		// The list of another director may have such a template.
 		right := successor("at first")
 		abandoned := right
 		abandoned.Server = netip.AddrPortFrom(first.Addr(), 65535)

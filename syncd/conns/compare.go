@@ -75,7 +75,7 @@ func (c comparison) run(teach func(...record) error) (f finding, err error) {
 		return expire(r, r.left()-c.age) // a copy must not outlive its original, or the directors would give it to each other for ever
 	}
 	err = c.active.each(func(_ int, r record) error {
-		if c.services.abandoned(r) { // releases up to 0.7.0 list them
+		if c.services.abandoned(r) { // the active director's kernel or table may judge otherwise
 			return nil
 		}
 		k := r.key()
@@ -181,7 +181,7 @@ func (c comparison) judge(f *finding, r, own record) (replace bool) {
 	both := r.flags()&own.flags()&exact != 0
 	switch {
 	case r.closing():
-	case (r.flags()|own.flags())&guessed != 0 || ambiguous && !both: // an older release does not say that it guesses
+	case (r.flags()|own.flags())&guessed != 0 || ambiguous && !both: // the active director may have had another table
 		f.guessed++
 	case r.flags()&(unbound|exact) == unbound|exact: // the original has no service
 	case r.template():
@@ -206,7 +206,7 @@ func (c comparison) isDoomed(r record) bool {
 	entry := r.connection()
 	entry.Exact = r.flags()&exact != 0
 	ambiguous, _ := c.services.examine(r)
-	entry.Guessed = r.flags()&guessed != 0 || ambiguous && !entry.Exact // an older release does not say that it guesses
+	entry.Guessed = r.flags()&guessed != 0 || ambiguous && !entry.Exact // the active director may have had another table
 	return c.doomed(&entry)
 }
 

@@ -154,7 +154,7 @@ func testRounds(t *testing.T) {
 		"the active director guesses": {services: plain, active: all{guess}, own: all{marked(7)}, want: result{Guessed: 1}},
 		"the standby guesses":         {services: plain, active: all{marked(7)}, own: all{guess}, want: result{Guessed: 1}},
 		"a guess in a group":          {services: plain, active: all{guess}, own: all{a}, onlyAdds: true, want: result{Guessed: 1}},
-		"an older release":            {services: marks, active: all{with(a, func(c *Connection) { c.Mark = 3 })}, own: all{marked(7)}, want: result{Guessed: 1}},
+		"an unflagged guess":          {services: marks, active: all{with(a, func(c *Connection) { c.Mark = 3 })}, own: all{marked(7)}, want: result{Guessed: 1}},
 		"an earlier method":           {services: plain, active: all{method(Masq)}, own: all{a}, want: result{Unlike: 1}},
 		"a foreign service":           {active: all{method(Masq)}, own: all{a}},
 		"a destination with a port":   {services: []ipvs.Service{service("fwmark://7", "10.1.0.1:443", ipvs.DRoute, 60)}, active: all{marked(7)}, own: all{marked(7)}, want: result{Unlike: 1}},

@@ -20,7 +20,7 @@ type paced struct {
 	active, own *fakeKernel
 
 	mu      sync.Mutex
-	cost    time.Duration // the owner's; 0 = it is an older release
+	cost    time.Duration // the owner's; 0 = it does not answer
 	took    time.Duration // of a fetch
 	trust   Trust
 	doubted time.Time   // the last sign of a loss
@@ -92,18 +92,18 @@ func TestPauseFollowsTheOwner(t *testing.T) {
 		lists      int
 		want       time.Duration
 	}{
-		"small table":          {time.Millisecond, time.Millisecond, Watched, 1, minPause},
-		"slow network":         {time.Millisecond, 3 * time.Second, Watched, 1, minPause},
-		"flood":                {floodCost, time.Second, Unwatched, 1, floodRoutine},
-		"flood, watched":       {floodCost, time.Second, Watched, 1, floodRare},
-		"flood, broken path":   {floodCost, time.Second, Doubted, 1, minPause},
-		"flood, groups":        {floodCost, time.Second, Unwatched, 3, 3 * floodRoutine},
-		"large, watched":       {2 * time.Second, 3 * time.Second, Watched, 1, maxRarePause},
-		"millions":             {10 * time.Second, 20 * time.Second, Unwatched, 1, 10 * time.Minute},
-		"millions, watched":    {10 * time.Second, 20 * time.Second, Watched, 1, 10 * time.Minute},
-		"older owner":          {0, floodCost, Unwatched, 1, floodRoutine},
-		"older owner, stalled": {0, 9 * time.Second, Unwatched, 1, maxPause},
-		"impossible answer":    {time.Hour, floodCost, Unwatched, 1, floodRoutine},
+		"small table":           {time.Millisecond, time.Millisecond, Watched, 1, minPause},
+		"slow network":          {time.Millisecond, 3 * time.Second, Watched, 1, minPause},
+		"flood":                 {floodCost, time.Second, Unwatched, 1, floodRoutine},
+		"flood, watched":        {floodCost, time.Second, Watched, 1, floodRare},
+		"flood, broken path":    {floodCost, time.Second, Doubted, 1, minPause},
+		"flood, groups":         {floodCost, time.Second, Unwatched, 3, 3 * floodRoutine},
+		"large, watched":        {2 * time.Second, 3 * time.Second, Watched, 1, maxRarePause},
+		"millions":              {10 * time.Second, 20 * time.Second, Unwatched, 1, 10 * time.Minute},
+		"millions, watched":     {10 * time.Second, 20 * time.Second, Watched, 1, 10 * time.Minute},
+		"silent owner":          {0, floodCost, Unwatched, 1, floodRoutine},
+		"silent owner, stalled": {0, 9 * time.Second, Unwatched, 1, maxPause},
+		"impossible answer":     {time.Hour, floodCost, Unwatched, 1, floodRoutine},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

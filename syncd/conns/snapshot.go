@@ -153,7 +153,7 @@ func (c *Connection) opening() bool {
 // end of the table, and stops at the first error.
 func receive(from io.Reader, arrived func(record) error) (*snapshot, error) {
 	s := &snapshot{}
-	q := quota{spare: maxTrickled} // releases up to 0.4.0 have none
+	q := quota{spare: maxTrickled} // bounds the memory, whatever the sender does
 	pooled := readBuffers.Get().(*[readSize]byte)
 	defer readBuffers.Put(pooled)
 	buffer := pooled[:]

@@ -72,9 +72,9 @@ func WouldBar(all tracked.Cluster, next configs.Config, other api.NodeStatus) bo
 	}
 	var theirs tracked.Director
 	named := slices.DeleteFunc(slices.Clone(all[1:]), func(d tracked.Director) bool { return d.Name != other.Name })
-	if len(named) == 1 && !named[0].Older && len(other.Track) > 0 {
+	if len(named) == 1 && len(named[0].Checks) > 0 && len(other.Track) > 0 {
 		theirs = named[0]
-	} else { // the declaration may be a namesake's, and an older release names all its checks only in its status
+	} else { // the declaration may be a namesake's, or may not have arrived yet
 		for _, t := range other.Track {
 			theirs.Checks = append(theirs.Checks, tracked.Check{Name: t.Kind + " " + t.Name, Primary: t.Primary, Groups: t.Groups})
 		}

@@ -51,8 +51,7 @@ func tracking(t *testing.T, node, address, track string) configs.Config {
 func allTracks(own *configs.Config, others ...configs.Config) tracked.Cluster {
 	var list []cluster.Declaration
 	for _, o := range others {
-		declares, requires := new(Tracks).Declare(&o)
-		list = append(list, cluster.Declaration{Name: o.Node, Declares: declares, Requires: requires})
+		list = append(list, cluster.Declaration{Name: o.Node, Declares: new(Tracks).Declare(&o)})
 	}
 	return new(Tracks).All(own, list)
 }
@@ -110,8 +109,8 @@ func TestDifferentChecksAreNotTakenForOne(t *testing.T) {
 
 func TestADeclarationHasNoPassword(t *testing.T) {
 	cfg := tracking(t, "d1", "10.9.0.1", "{exec: [/role, hunter2], primary: true}, {http: 'http://localhost/?key=hunter2'}")
-	if declares, requires := new(Tracks).Declare(&cfg); strings.Contains(declares+requires, "hunter2") || requires != "exec /role" {
-		t.Errorf("%q, %q", declares, requires)
+	if declares := new(Tracks).Declare(&cfg); strings.Contains(declares, "hunter2") || !strings.Contains(declares, "exec /role") {
+		t.Errorf("%q", declares)
 	}
 }
 

@@ -18,8 +18,8 @@ type derivedTracks struct {
 	cfg    *configs.Config
 	others []cluster.Declaration
 
-	all                tracked.Cluster
-	declares, requires string
+	all      tracked.Cluster
+	declares string
 }
 
 // All returns the checks of this node, and then those of the others. The caller must not modify them.
@@ -27,13 +27,13 @@ func (t *Tracks) All(cfg *configs.Config, others []cluster.Declaration) tracked.
 	return t.derive(cfg, others).all
 }
 
-// Declare returns the values of cluster.Config.Declares and Requires.
-func (t *Tracks) Declare(cfg *configs.Config) (declares, requires string) {
+// Declare returns the value of cluster.Config.Declares.
+func (t *Tracks) Declare(cfg *configs.Config) string {
 	d := t.last.Load()
 	if d == nil || d.cfg != cfg {
 		d = t.derive(cfg, nil)
 	}
-	return d.declares, d.requires
+	return d.declares
 }
 
 func (t *Tracks) derive(cfg *configs.Config, others []cluster.Declaration) *derivedTracks {
@@ -41,9 +41,9 @@ func (t *Tracks) derive(cfg *configs.Config, others []cluster.Declaration) *deri
 		return d
 	}
 	d := &derivedTracks{cfg: cfg, others: others, all: tracked.Cluster{declared.Own(cfg)}}
-	d.declares, d.requires = d.all[0].Declare()
+	d.declares = d.all[0].Declare()
 	for _, o := range others {
-		d.all = append(d.all, tracked.Declared(o.Name, o.Declares, o.Requires))
+		d.all = append(d.all, tracked.Declared(o.Name, o.Declares))
 	}
 	t.last.Store(d)
 	return d

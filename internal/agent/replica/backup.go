@@ -43,18 +43,10 @@ func (a Archive) current(ctx context.Context) (fsm.State, error) {
 }
 
 // Backup implements api.Archiver.
-func (a Archive) Backup(ctx context.Context) ([]byte, error) { return a.backup(ctx, false) }
-
-// PortableBackup implements api.PortableArchiver.
-func (a Archive) PortableBackup(ctx context.Context) ([]byte, error) { return a.backup(ctx, true) }
-
-func (a Archive) backup(ctx context.Context, portable bool) ([]byte, error) {
+func (a Archive) Backup(ctx context.Context) ([]byte, error) {
 	state, err := a.current(ctx)
 	if err != nil {
 		return nil, err
-	}
-	if portable {
-		state = state.WithSplitDrains()
 	}
 	return state.Backup(fsm.BackupOrigin{
 		Cluster: a.cluster, ClusterID: a.replica.node.State().ClusterID, Authority: a.authority,
@@ -121,7 +113,7 @@ func (a Archive) open(ctx context.Context, restore api.Restore) (b *fsm.Backup, 
 	}
 	members := a.replica.node.State().Members
 	level := fsm.Command{Request: b.Restore(restore.KeepTokens)}.Level()
-	if old := tooOld(members, level); len(old) > 0 && now.Level() < level {
+	if old := tooOld(members, level); len(old) > 0 && !a.replica.knownToAll(level) {
 		return nil, now, plan, api.NewProblem(api.Refused, "nothing was changed: a restore needs a newer release on every member:\n"+strings.Join(old, "\n"))
 	}
 	plan.Restored = api.Restored{Backup: impact.OfBackup(b), Changes: impact.OfRestore(now, b.State, restore.KeepTokens)}

@@ -136,18 +136,22 @@ func (u unwell) State() cluster.State {
 func (u unwell) Divergence() *cluster.Divergence { return &cluster.Divergence{Wrong: u.wrong} }
 
 func TestBackupsInUnwellCluster(t *testing.T) {
-	archive := func(wrong bool) replica.Archive {
-		return replica.NewArchive(replica.New(replica.Config{Node: unwell{withServices(t, 0, ""), wrong}, Machine: fsm.New(nil)}), "lb", [32]byte{})
+	archive := func(wrong bool, previous int) replica.Archive {
+		c := replica.Config{Node: unwell{withServices(t, 0, ""), wrong}, Machine: fsm.New(nil), PreviousLevel: previous}
+		return replica.NewArchive(replica.New(c), "lb", [32]byte{})
 	}
-	if _, err := archive(true).Backup(t.Context()); api.KindOf(err) != api.Refused {
+	if _, err := archive(true, 0).Backup(t.Context()); api.KindOf(err) != api.Refused {
 		t.Errorf("a backup of a wrong state: %v", err)
 	}
-	file, err := archive(false).Backup(t.Context())
+	file, err := archive(false, 0).Backup(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := archive(false).PlanRestore(t.Context(), api.Restore{File: file}); api.KindOf(err) != api.Refused || !strings.Contains(err.Error(), "d2 runs an older release") {
+	if _, err := archive(false, 3).PlanRestore(t.Context(), api.Restore{File: file}); api.KindOf(err) != api.Refused || !strings.Contains(err.Error(), "d2 runs an older release") {
 		t.Errorf("a restore beside an older release: %v", err)
+	}
+	if _, err := archive(false, 0).PlanRestore(t.Context(), api.Restore{File: file}); err != nil {
+		t.Errorf("a restore that needs only a level of the previous release: %v", err)
 	}
 }
 

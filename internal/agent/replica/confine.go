@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -77,12 +76,3 @@ func foreignSource(granted ipvs.Scope, before, after ipvs.Table) string {
 
 // LocalNames implements api.NameKeeper.
 func (r *Replica) LocalNames() ipvs.LocalNames { return r.State().LocalNames() }
-
-// withTeam returns c without its Team, and so without the need for that level, unless the cluster has the level or
-// plan shows that c takes a name. The plan may be stale.
-func (r *Replica) withTeam(c fsm.Command, plan api.Plan) fsm.Command {
-	if r.State().Level() < c.Level() && !slices.ContainsFunc(plan.Warnings, func(w api.Warning) bool { return w.Code == impact.SharedName }) {
-		c.Team = nil
-	}
-	return c
-}

@@ -101,12 +101,15 @@ func (r *Replica) Confirm(ctx context.Context, revision uint64) error {
 	return err
 }
 
-// withOrigin annotates a change with the details that the history shows. As long as any member might not support
-// the history, the cluster keeps none, and a change that does not need it stays as it is.
+// withOrigin annotates a change with the details that the history shows.
 func (r *Replica) withOrigin(c fsm.Command, message string) fsm.Command {
 	origin := c
 	origin.Time, origin.Node, origin.Message = time.Now().UTC().Truncate(time.Millisecond), r.name, message
-	if c.Level() < origin.Level() && (!r.Supports(origin) || r.machine.State().Answered(c.ID)) { // a retry must raise no level
+
+	// A retry must raise no level. To keep the level low, 0.1.0 has stored writes without an origin, and releases up
+	// to 0.8.0 without their team. Neither is needed to recognize the retry.
+	if s := r.machine.State(); s.Level() < origin.Level() && s.Answered(c.ID) {
+		c.Team = nil
 		return c
 	}
 	return origin

@@ -3,11 +3,11 @@ package replica
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"net/netip"
 	"strings"
 	"testing"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -59,12 +59,12 @@ func TestOnlyAChangeRaisesTheLevel(t *testing.T) {
 			return err
 		}},
 	} {
-		machine, level := fsm.New(nil), 0
-		r := New(Config{Node: upgrading{firstRelease{t: t, machine: machine}, &level}, Machine: machine, Logger: slog.New(slog.DiscardHandler)})
-		if _, err := r.Write(t.Context(), first); err != nil {
+		r := newBeside(&cluster.Member{Level: fsm.MaxLevel, Reachable: true}, 0)
+		machine := r.machine
+		// Without an origin, as 0.1.0 has stored it, the first write leaves the level at 0.
+		if _, _, err := r.Propose(t.Context(), fsm.Command{ID: first.ID, Request: fsm.Edit(first.Changes)}); err != nil {
 			t.Fatal(err)
 		}
-		level = fsm.MaxLevel
 		err := tc.run(t.Context(), r)
 		if refused := tc.want != ""; refused != (err != nil) || refused && api.KindOf(err) != tc.want || machine.State().Level() != 0 {
 			t.Errorf("%s: level %d, error %v", name, machine.State().Level(), err)

@@ -50,7 +50,7 @@ func (r *Replica) raiseLevel(ctx context.Context, c fsm.Command) (unchanged *fsm
 
 // raiseUnasked is raiseLevel for a command that no operator has asked for.
 func (r *Replica) raiseUnasked(ctx context.Context, c fsm.Command) error {
-	if level := c.Level(); level > max(r.machine.State().Level(), feature.Deadlines) {
+	if level := c.Level(); !r.knownToAll(level) {
 		return fmt.Errorf("only an operator's change may raise the cluster to level %d: %w", level, fsm.ErrLevel)
 	}
 
@@ -58,26 +58,22 @@ func (r *Replica) raiseUnasked(ctx context.Context, c fsm.Command) error {
 	return err
 }
 
-// Supports reports whether the cluster has the level that c needs, or is known to allow it.
-func (r *Replica) Supports(c fsm.Command) bool {
-	level := c.Level()
-	if r.machine.State().Level() >= level {
-		return true
-	}
-	members := r.node.State().Members // none right after startup
-	return len(members) > 0 && len(tooOld(members, level)) == 0
+// knownToAll reports whether every member that takes part supports a level, so that none needs to be looked at. The
+// level that a member had before it went down means nothing here: with a lower one, it cannot return.
+func (r *Replica) knownToAll(level int) bool {
+	return level <= max(r.machine.State().Level(), r.previousLevel)
 }
 
 // checkMembers returns an error unless the cluster has the level, or can be raised to it. what needs the level.
 func (r *Replica) checkMembers(ctx context.Context, level int, what string) error {
-	if r.machine.State().Level() >= level {
+	if r.knownToAll(level) {
 		return nil
 	}
 	// The state and the list of members may be stale.
 	if err := r.tryCatchUp(ctx); err != nil {
 		return reply.Problem(err)
 	}
-	if old := tooOld(r.node.State().Members, level); len(old) > 0 && r.machine.State().Level() < level {
+	if old := tooOld(r.node.State().Members, level); len(old) > 0 && !r.knownToAll(level) {
 		return api.NewProblem(api.Refused, "nothing was changed: this change uses "+what+" need a newer release on every member:\n"+strings.Join(old, "\n"))
 	}
 	return nil
@@ -91,42 +87,17 @@ func (r *Replica) admit(ctx context.Context, s fsm.State) error {
 			return r.checkMembers(ctx, f.Level, f.Name+", which")
 		}
 	}
-	if names := s.LocalNames(); len(names) > 0 {
-		return r.checkMembers(ctx, fsm.Command{Team: names[0].Only.Scope(), Request: fsm.Edit{}}.Level(), fmt.Sprintf("names of another team, such as %q, which", names[0].Name))
-	}
-	if t := s.Table(); t.UsesSNAT() || t.UsesPortLists() {
-		level := fsm.Command{Request: fsm.Replace{Services: []ipvs.Service{{SNAT: ipvs.SNAT{Auto: true}}}}}.Level()
-		return r.checkMembers(ctx, level, "source NAT or port lists, which")
-	}
-	what := "anycast groups, which"
-	if len(s.Table().Owned()) > 0 {
-		what = "groups, which"
-	}
-	return r.checkMembers(ctx, fsm.Command{Request: fsm.Replace{Groups: s.Table().Groups()}}.Level(), what)
+	return nil
 }
 
-// replacement returns the request for a new table. It leaves out a default that is spelled out, which would need a level.
-// Only in a part of the table can that differ from an omitted key.
+// replacement returns the request for a new table. It leaves out a default that is spelled out, as release 0.8.0 does:
+// a retry is recognized by the bytes of its request. Only in a part of the table can that differ from an omitted key.
 func (r *Replica) replacement(doc ipvs.Document, only ipvs.Scope) fsm.Replace {
 	omittedStays := len(only) > 0 && r.machine.State().Table().PersistentClients() == ipvs.ClientsStay
 	if doc.PersistentClients == ipvs.ClientsMove && !omittedStays {
 		doc.PersistentClients = ""
 	}
 	return fsm.Replace(doc)
-}
-
-// settleLimit enforces the limit of lost services here, and leaves it out of c, while a member may run
-// the first release. That release skips a command with a limit, although the field has no level.
-func (r *Replica) settleLimit(ctx context.Context, c fsm.Command) (fsm.Command, error) {
-	if c.Limit == nil || c.Level() > 0 || r.machine.State().Level() > 0 {
-		return c, nil
-	}
-	if err := r.tryCatchUp(ctx); err != nil {
-		return c, reply.Problem(err)
-	}
-	err := r.machine.State().Check(c)
-	c.Limit = nil
-	return c, reply.Problem(err)
 }
 
 // tooOld returns a line with the remedy for each member that is not known to support level.

@@ -53,7 +53,7 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 	plan := r.rehearse(ctx, before, after, p.Replace != nil && len(p.Only) == 0)
 	plan.Warnings = slices.Concat(ofRules, plan.Warnings, lostInitial(c, before, plan.VIPs))
 	if p.Drain == nil { // its level depends on the form in which it is stored
-		plan.Warnings = append(plan.Warnings, r.NoDowngrade(r.withTeam(c, plan))...)
+		plan.Warnings = append(plan.Warnings, r.NoDowngrade(c)...)
 	} else {
 		plan.Warnings = append(plan.Warnings, impact.OfDeadline(before, *p.Drain, p.Granted)...)
 	}
@@ -87,7 +87,6 @@ func (r *Replica) foresee(ctx context.Context, before, after fsm.State, all bool
 
 	plan := r.servers.Of(before, after)
 	plan.Warnings = append(plan.Warnings, impact.OfDirectors(before.Table(), after.Table(), r.DirectorTest(before.Table(), after.Table()))...)
-	plan.Warnings = append(plan.Warnings, impact.OfLaterRise(before, after)...)
 	if q := impact.Ask(before.Table(), after.Table(), all); !q.Empty() {
 		plan.Warnings = append(q.Judge(r.AskDirectors(ctx, q)), plan.Warnings...)
 	}

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/netip"
@@ -16,6 +17,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/metrics"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/peers"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/feature"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/natsets"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/tracked"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
@@ -61,6 +63,9 @@ type Config struct {
 
 	GossipPort uint16         // of all members
 	API        netip.AddrPort // api.listen of this node
+
+	// PreviousLevel lets tests stand in for a release that adds a level. 0 means feature.PreviousLevel.
+	PreviousLevel int
 }
 
 // A Replica is this node's copy of the replicated state, with the means to read and change the state of the
@@ -90,6 +95,8 @@ type Replica struct {
 	tallying   sync.Mutex
 	tally      natsets.Tally // of the table that checkRules saw last
 	servers    impact.Index
+
+	previousLevel int
 }
 
 // New returns a Replica.
@@ -99,6 +106,7 @@ func New(c Config) *Replica {
 		name: c.Name, log: c.Logger, recorder: c.Recorder, machine: c.Machine, node: c.Node, changed: c.Changed, tracks: c.Tracks,
 		staging: make(chan struct{}, 1), started: time.Now().Truncate(time.Millisecond), whole: whole, setWhole: setWhole,
 		gossipPort: c.GossipPort, api: c.API, events: c.Events,
+		previousLevel: cmp.Or(c.PreviousLevel, feature.PreviousLevel),
 	}
 }
 

@@ -4,13 +4,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // rewound is a node whose raft has applied nothing after an early snapshot.
-type rewound struct{ firstRelease }
+type rewound struct{ beside }
 
 func (rewound) Rewound() bool { return true }
 
@@ -18,7 +19,7 @@ func (rewound) Outdated() (time.Time, bool) { return time.Time{}, false }
 
 func TestEarlySnapshotCountsOnlyAfterCatchingUp(t *testing.T) {
 	machine := fsm.New(nil)
-	cfg := Config{Node: rewound{firstRelease{t: t, machine: machine}}, Machine: machine}
+	cfg := Config{Node: rewound{beside{machine: machine, d2: &cluster.Member{}}}, Machine: machine}
 	table := &ipvs.Document{Services: []ipvs.Service{{Key: ipvs.ServiceMarked(ipvs.IPv4, 7)}}}
 	if _, err := New(cfg).Write(t.Context(), api.Write{ID: "a", Wait: api.WaitNone, Replace: table}); err != nil {
 		t.Fatal(err)

@@ -45,9 +45,7 @@ func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (
 	if err != nil {
 		return api.WriteResult{}, err
 	}
-	if command, err = r.settleLimit(ctx, r.withOrigin(r.withTeam(command, plan), message)); err != nil {
-		return api.WriteResult{}, err
-	}
+	command = r.withOrigin(command, message)
 	plan.Warnings = append(plan.Warnings, r.NoDowngrade(command)...)
 	result, index, err := r.Propose(ctx, command)
 	if err != nil {

@@ -163,7 +163,6 @@ func (c *Checker) run(ctx context.Context) error {
 		if r := c.role.Get(); r.CaughtUp {
 			now, state := time.Now(), c.replica.State()
 			j.SetTable(state.Effective().Merged(), state.Effective().Drains(), now)
-			j.FindDead(c.replica.Supports(reportOfDead), now)
 			var news []health.Result
 			news, last = c.prober.Results(last)
 			j.Update(news, now)

@@ -34,12 +34,12 @@ func TestDeadlinesWaitForOlderMembers(t *testing.T) {
 			t.Errorf("beside an older member: %v", err)
 		}
 	}
-	if c.machine.State().Index() != index || c.inspector.replica.Supports(reportOfDead) {
-		t.Error("something was written, or servers may be called dead")
+	if c.machine.State().Index() != index {
+		t.Error("something was written")
 	}
 	c.level = fsm.MaxLevel
 	result, err := c.deleteWithDelay(t)
-	if err != nil || !slices.ContainsFunc(result.Warnings, func(w api.Warning) bool { return strings.Contains(w.Message, "downgrade to 0.6.0") }) {
+	if err != nil || !slices.ContainsFunc(result.Warnings, func(w api.Warning) bool { return strings.Contains(w.Message, "rules out a downgrade") }) {
 		t.Errorf("after the upgrade: %+v, %v", result.Warnings, err)
 	}
 }

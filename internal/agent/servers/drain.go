@@ -60,16 +60,11 @@ func (i Inspector) DrainServerIn(ctx context.Context, d ipvs.Drain, services []i
 
 // DrainServerWithin implements api.ScopeDrainer.
 func (i Inspector) DrainServerWithin(ctx context.Context, d ipvs.Drain, scope ipvs.Scope, services []ipvs.ServiceKey) (api.DrainResult, error) {
-	whole, scoped := d.Service == ipvs.ServiceKey{}, d
-	scoped.Only = ipvs.ScopeText(scope.String())
-	if whole && i.replica.Supports(fsm.Command{Request: fsm.DrainServers{Add: []ipvs.Drain{scoped}}}) {
-		return i.drain(ctx, scoped, []ipvs.ServiceKey{{}}, teamDrains)
+	if d.Service == (ipvs.ServiceKey{}) {
+		d.Only = ipvs.ScopeText(scope.String())
+		services = []ipvs.ServiceKey{{}}
 	}
-	result, err := i.drain(ctx, d, services, teamDrains)
-	if whole {
-		result.Warnings = append(result.Warnings, api.Warning{Code: impact.Drained, Message: notLater + ", because a member runs an older release"})
-	}
-	return result, err
+	return i.drain(ctx, d, services, teamDrains)
 }
 
 // drain adds d for each of the services, while the cluster has at most limit drains.
@@ -185,20 +180,9 @@ func (i Inspector) undrain(ctx context.Context, targets []ipvs.Target, limit int
 // serverOf returns t for all services.
 func serverOf(t ipvs.Target) ipvs.Target { return ipvs.Target{Address: t.Address, Port: t.Port} }
 
-// changeDrains commits a request for targets, which concern one server. request.Limit needs a level, which is raised
-// only if the default is too low.
+// changeDrains commits a request for targets, which concern one server.
 func (i Inspector) changeDrains(ctx context.Context, by string, targets []ipvs.Target, request fsm.DrainServers) (api.DrainResult, error) {
 	former := i.replica.State().Effective()
-	before := former.Drains()
-	count := len(before.List()) - len(request.Remove)
-	for _, d := range request.Add {
-		if _, drained := before.Find(d.Target()); !drained {
-			count++
-		}
-	}
-	if c := (fsm.Command{Request: request}); i.replica.State().Level() < c.Level() && (count <= ipvs.MaxDrains || !i.replica.Supports(c)) {
-		request.Limit = 0
-	}
 	command := fsm.Command{V: fsm.Version, ID: api.NewID(), By: by, Request: request}
 	warnings := i.replica.NoDowngrade(command)
 	if _, _, err := i.replica.Propose(ctx, command); err != nil {

@@ -19,9 +19,6 @@ const (
 // reportTimeout limits one attempt to report.
 const reportTimeout = 5 * time.Second
 
-// reportOfDead stands for all reports that call a server dead, which members of 0.6.0 cannot read.
-var reportOfDead = fsm.Command{Request: fsm.Report{Services: []ipvs.ServiceVerdict{{Verdict: ipvs.Verdict{Shares: []ipvs.Share{{Dead: true}}}}}}}
-
 // reported returns the verdicts that the cluster's log must contain, or nil if this node is not active. The log is
 // for successors. Verdicts from a director that is cut off would deprive them of healthy servers, and they know
 // from their own probes which servers are dead.

@@ -22,10 +22,8 @@ import (
 
 const shop ipvs.ScopeText = "10.9.1.0/24"
 
-const earlierLevel = 6 // of 0.4.0
-
-// teams is a cluster whose last member has the given level. The shop has 100 services on the servers 1 to 24, and
-// another team has one on the server 25.
+// teams is a cluster whose last member has the given level, which also counts as that of the previous release. The shop has
+// 100 services on the servers 1 to 24, and another team has one on the server 25.
 type teams struct {
 	*nodetest.Node
 	inspector Inspector
@@ -55,7 +53,7 @@ func teamServer(n int) netip.Addr { return netip.AddrFrom4([4]byte{10, 8, 0, byt
 func newTeams(t *testing.T, level int) *teams {
 	c := &teams{Node: nodetest.New(func(string, string, []byte) ([]byte, error) { return []byte("{}"), nil }), machine: fsm.New(nil), level: level}
 	c.Elect("d1", "d1")
-	c.inspector = NewInspector(c, replica.New(replica.Config{Node: c, Machine: c.machine, Logger: slog.New(slog.DiscardHandler)}), nil)
+	c.inspector = NewInspector(c, replica.New(replica.Config{Node: c, Machine: c.machine, PreviousLevel: level, Logger: slog.New(slog.DiscardHandler)}), nil)
 	service := func(address string, first, last int) ipvs.Service {
 		s := ipvs.Service{Key: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort(address)), NoVIP: true}
 		for n := first; n <= last; n++ {
@@ -80,10 +78,10 @@ func (c *teams) drainAsShop(t *testing.T, n int) (api.DrainResult, error) {
 	return c.inspector.DrainServerWithin(t.Context(), ipvs.Drain{Address: teamServer(n), By: "token shop"}, shop.Scope(), c.services)
 }
 
-func (c *teams) want(t *testing.T, drains int, raised bool) {
+func (c *teams) want(t *testing.T, drains int) {
 	t.Helper()
-	if s := c.machine.State(); len(s.Effective().Drains().List()) != drains || (s.Level() > earlierLevel) != raised {
-		t.Fatalf("%v at level %d, want %d", s.Effective().Drains(), s.Level(), drains)
+	if have := c.machine.State().Effective().Drains(); len(have.List()) != drains {
+		t.Fatalf("%v, want %d", have, drains)
 	}
 }
 
@@ -93,7 +91,7 @@ func TestATeamsDrainCountsOnce(t *testing.T) {
 	if _, err := c.inspector.DrainServerWithin(t.Context(), one, shop.Scope(), c.services[:1]); err != nil {
 		t.Fatal(err)
 	}
-	c.want(t, 1, false)
+	c.want(t, 1)
 	for n := range 12 {
 		if result, err := c.drainAsShop(t, n+1); err != nil || !result.Changed || len(result.Services) != 100 {
 			t.Fatalf("server %d: %+v, %v", n+1, result, err)
@@ -102,68 +100,24 @@ func TestATeamsDrainCountsOnce(t *testing.T) {
 	if result, err := c.drainAsShop(t, 1); err != nil || result.Changed {
 		t.Errorf("again: %+v, %v", result, err)
 	}
-	c.want(t, 12, true)
+	c.want(t, 12)
 }
 
 func TestATeamsDrainsLeaveRoomForAnAdministrator(t *testing.T) {
-	c := newTeams(t, earlierLevel)
-	for n := range 10 {
-		if result, err := c.drainAsShop(t, n+1); err != nil || !strings.Contains(fmt.Sprint(result.Warnings), "older release") {
-			t.Fatalf("server %d: %+v, %v", n+1, result, err)
-		}
-	}
-	c.want(t, 1000, false)
-	administer := func() error {
-		_, err := c.inspector.DrainServer(t.Context(), ipvs.Drain{Address: teamServer(25), By: "root"})
-		return err
-	}
-	if err := administer(); api.KindOf(err) != api.Invalid {
-		t.Fatalf("more drains than an older member accepts: %v", err)
-	}
-	c.level = fsm.MaxLevel
-	var fill fsm.DrainServers
-	for n := range 1000 {
-		fill.Add = append(fill.Add, ipvs.Drain{Address: teamServer(11 + n/100), Service: c.services[n%100], By: "token shop"})
-	}
-	fill.Limit = teamDrains
-	if _, _, err := c.inspector.replica.Propose(t.Context(), fsm.Command{ID: "fill", Request: fill}); err != nil {
-		t.Fatal(err)
-	}
+	c := newTeams(t, fsm.MaxLevel)
+	c.fill(t, 1)
+	c.fill(t, 11)
 	if _, err := c.drainAsShop(t, 21); api.KindOf(err) != api.Invalid {
 		t.Errorf("a team takes the administrators' room: %v", err)
 	}
-	if err := administer(); err != nil {
+	if _, err := c.inspector.DrainServer(t.Context(), ipvs.Drain{Address: teamServer(25), By: "root"}); err != nil {
 		t.Fatal(err)
 	}
-	c.want(t, 2001, true)
+	c.want(t, 2001)
 	if _, err := c.drainAsShop(t, 1); err != nil { // one drain takes the place of 100
 		t.Fatal(err)
 	}
-	c.want(t, 1902, true)
-}
-
-func TestATeamTakesANameOnlyIfEveryMemberCanKeepItsMeaning(t *testing.T) {
-	c := newTeams(t, earlierLevel)
-	add := func(n int, name string) error {
-		d := ipvs.DefaultDestination
-		d.Addr, d.Name = netip.AddrPortFrom(teamServer(n), 80), name
-		_, err := c.inspector.replica.Write(t.Context(), api.Write{
-			ID: api.NewID(), Wait: api.WaitNone, Only: shop.Scope(), Granted: shop.Scope(),
-			Changes: []ipvs.Change{{Op: ipvs.AddDestination, Key: c.services[0], Destination: &d}},
-		})
-		return err
-	}
-	if err := add(31, "web25"); api.KindOf(err) != api.Refused || !strings.Contains(err.Error(), "d3 runs an older release") {
-		t.Errorf("beside an older member: %v", err)
-	}
-	c.level = fsm.MaxLevel
-	if err := add(30, "web30"); err != nil {
-		t.Fatal(err)
-	}
-	c.want(t, 0, false)
-	if err := add(31, "web25"); err != nil || len(c.machine.State().LocalNames()) != 1 {
-		t.Errorf("%v, %v", c.machine.State().LocalNames(), err)
-	}
+	c.want(t, 1902)
 }
 
 func (c *teams) propose(t *testing.T, request fsm.Request) {
@@ -177,7 +131,7 @@ func (c *teams) propose(t *testing.T, request fsm.Request) {
 func (c *teams) fill(t *testing.T, first int) {
 	fill := fsm.DrainServers{Limit: teamDrains}
 	for n := range 1000 {
-		fill.Add = append(fill.Add, ipvs.Drain{Address: teamServer(first + n/100), Service: c.services[n%100]})
+		fill.Add = append(fill.Add, ipvs.Drain{Address: teamServer(first + n/100), Service: c.services[n%100], By: "token shop"})
 	}
 	c.propose(t, fill)
 }
@@ -199,7 +153,14 @@ func TestAChangeThatIsOvertakenKeepsItsTeamAndItsLimit(t *testing.T) {
 		return result
 	}
 	early := api.Write{ID: "early", Changes: []ipvs.Change{addServer(c.services[0], 29, "web29")}}
-	write(early)
+	// Below the level of teams, 0.8.0 stores a write without its team.
+	stored := fsm.Command{ID: early.ID, Only: shop.Scope(), Request: fsm.Edit(early.Changes)}
+	if _, _, err := c.inspector.replica.Propose(t.Context(), stored); err != nil {
+		t.Fatal(err)
+	}
+	if result := write(early); !result.Repeated || c.machine.State().Level() != stored.Level() {
+		t.Errorf("a retry: %+v, at level %d", result, c.machine.State().Level())
+	}
 	c.propose(t, fsm.Raise(fsm.MaxLevel))
 	if result := write(early); !result.Repeated {
 		t.Errorf("a retry after the level has risen: %+v", result)
@@ -238,7 +199,7 @@ func TestAnAdministratorCanUndrainInOneServiceOfALargeScope(t *testing.T) {
 	if _, err := c.inspector.UndrainServer(t.Context(), one); err != nil {
 		t.Fatal(err)
 	}
-	c.want(t, 1000+1099, true)
+	c.want(t, 1000+1099)
 }
 
 func TestTheEndOfADrainForAScopeInItsLastServiceWarns(t *testing.T) {
@@ -251,7 +212,7 @@ func TestTheEndOfADrainForAScopeInItsLastServiceWarns(t *testing.T) {
 	if err != nil || !strings.Contains(fmt.Sprint(result.Warnings), notLater) {
 		t.Errorf("%+v, %v", result, err)
 	}
-	c.want(t, 0, true)
+	c.want(t, 0)
 }
 
 func TestALocalNameFollowsAnEditedList(t *testing.T) {
@@ -286,19 +247,17 @@ func (c *teams) writeAs(t *testing.T, team ipvs.ScopeText, changes ...ipvs.Chang
 }
 
 func TestUndrainInOneServiceWhileTheServerIsAway(t *testing.T) {
-	for _, level := range []int{earlierLevel, fsm.MaxLevel} {
-		c := newTeams(t, level)
-		if _, err := c.drainAsShop(t, 1); err != nil {
-			t.Fatal(err)
-		}
-		c.writeAs(t, shop, deleteServer(c.services[0], 1), deleteServer(c.services[1], 1))
-		if _, err := c.inspector.UndrainServers(t.Context(), []ipvs.Target{{Address: teamServer(1), Service: c.services[0]}}); err != nil {
-			t.Fatalf("level %d: %v", level, err)
-		}
-		for i, want := range []bool{false, true, true} {
-			if c.machine.State().Effective().Drains().Cover(c.services[i], netip.AddrPortFrom(teamServer(1), 80)) != want {
-				t.Errorf("level %d, service %d: want drained to be %t", level, i, want)
-			}
+	c := newTeams(t, fsm.MaxLevel)
+	if _, err := c.drainAsShop(t, 1); err != nil {
+		t.Fatal(err)
+	}
+	c.writeAs(t, shop, deleteServer(c.services[0], 1), deleteServer(c.services[1], 1))
+	if _, err := c.inspector.UndrainServers(t.Context(), []ipvs.Target{{Address: teamServer(1), Service: c.services[0]}}); err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []bool{false, true, true} {
+		if c.machine.State().Effective().Drains().Cover(c.services[i], netip.AddrPortFrom(teamServer(1), 80)) != want {
+			t.Errorf("service %d: want drained to be %t", i, want)
 		}
 	}
 }
@@ -341,7 +300,7 @@ func TestUndrainInAnEditedList(t *testing.T) {
 	if _, err := c.inspector.UndrainServer(t.Context(), ipvs.Target{Address: teamServer(30), Service: heir}); err != nil {
 		t.Fatal(err)
 	}
-	c.want(t, 0, true)
+	c.want(t, 0)
 }
 
 func TestADrainSkipsAServiceThatWasJustDeleted(t *testing.T) {
@@ -379,25 +338,18 @@ func TestTheChangeThatRulesOutADowngradeWarns(t *testing.T) {
 			t.Errorf("%s: %v, %v", what, warnings, err)
 		}
 	}
-	c := newTeams(t, earlierLevel)
-	result, err := c.drainAsShop(t, 1)
-	want("beside 0.4.0", false, result.Warnings, err)
+	c := newTeams(t, levelWithoutDeadlines)
 	c.level = fsm.MaxLevel
 	for _, first := range []bool{true, false} {
-		result, err = c.drainAsShop(t, 2)
+		result, err := c.inspector.DrainServer(t.Context(), ipvs.Drain{Address: teamServer(1), Deadline: ipvs.DeadlineAfter(60)})
 		want("a drain", first, result.Warnings, err)
 	}
 	file, err := replica.NewArchive(c.inspector.replica, "lb", [32]byte{}).Backup(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	c = newTeams(t, fsm.MaxLevel)
+	c = newTeams(t, levelWithoutDeadlines)
+	c.level = fsm.MaxLevel
 	restore, err := replica.NewArchive(c.inspector.replica, "lb", [32]byte{}).PlanRestore(t.Context(), api.Restore{File: file})
 	want("the plan of a restore", true, restore.Warnings, err)
-	for i, name := range []string{"new", "web25"} {
-		change := addServer(c.services[0], 30+i, name)
-		plan, err := c.inspector.replica.Plan(t.Context(), api.Proposal{Only: shop.Scope(), Granted: shop.Scope(), Changes: []ipvs.Change{change}})
-		want("the plan for "+name, i == 1, plan.Warnings, err)
-		want(name, i == 1, c.writeAs(t, shop, change), nil)
-	}
 }

@@ -50,7 +50,7 @@ func (t *Turn) checkBarred(ctx context.Context, status api.Status, own api.NodeS
 
 // byNames returns the checks of n as far as the status tells them.
 func byNames(n api.NodeStatus) tracked.Director {
-	d := tracked.Director{Name: n.Name, Older: true}
+	d := tracked.Director{Name: n.Name}
 	for _, c := range n.Track {
 		d.Checks = append(d.Checks, tracked.Check{Name: c.Kind + " " + c.Name, Primary: c.Primary, Groups: c.Groups})
 	}
@@ -63,7 +63,7 @@ func (t *Turn) askChecks(ctx context.Context, status api.Status, nodes []api.Nod
 		// Agents of one release go on comparing as they do now. One that sets AnsweredBy compares arguments already.
 		mayTighten := status.AnsweredBy == "" && nodes[i].Version != nodes[0].Version
 		switch d, err := t.Ask(ctx, nodes[i].Address); {
-		case err == nil && !d.Older:
+		case err == nil:
 			all[i] = d
 		case err != nil && mayTighten:
 			return fmt.Errorf("the checks of %s cannot be compared: %w", nodes[i].Name, err)

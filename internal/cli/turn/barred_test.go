@@ -15,7 +15,6 @@ func TestARestartBarsNoOwner(t *testing.T) {
 	type world struct {
 		d1, d2      api.NodeStatus
 		own, theirs tracked.Check
-		older       bool
 		silence     error
 		answeredBy  string
 	}
@@ -26,7 +25,6 @@ func TestARestartBarsNoOwner(t *testing.T) {
 	}{
 		"d2 serves":           {func(*world) {}, refuses},
 		"the same arguments":  {func(w *world) { w.theirs.Digests = w.own.Digests }, runs},
-		"d2 compares names":   {func(w *world) { w.older = true }, runs},
 		"d2 has the key":      {func(w *world) { w.d2.Track[0].Primary, w.silence = true, errors.New("silent") }, runs},
 		"no answer":           {func(w *world) { w.silence = errors.New("silent") }, waits},
 		"one silent release":  {func(w *world) { w.d2.Version, w.silence = w.d1.Version, errors.New("silent") }, runs},
@@ -50,7 +48,7 @@ func TestARestartBarsNoOwner(t *testing.T) {
 		}
 		c.change(&w)
 		turn := Turn{Node: "d1", Checks: []tracked.Check{w.own}, Ask: func(context.Context, string) (tracked.Director, error) {
-			return tracked.Director{Name: "d2", Checks: []tracked.Check{w.theirs}, Older: w.older}, w.silence
+			return tracked.Director{Name: "d2", Checks: []tracked.Check{w.theirs}}, w.silence
 		}}
 		err := turn.checkBarred(t.Context(), api.Status{AnsweredBy: w.answeredBy, Nodes: []api.NodeStatus{w.d1, w.d2}, Groups: []api.GroupSummary{{Name: "db"}}}, w.d1)
 		if (err == nil) != (c.want == runs) || errors.As(err, new(absentError)) != (c.want == refuses) {

@@ -117,7 +117,7 @@ func readOutcome(ctx context.Context, q request, response *http.Response) (end o
 	body, command := io.LimitReader(response.Body, maxResponse), withheld.Command(q.Run)
 	switch response.StatusCode {
 	case http.StatusOK:
-	case http.StatusNotFound: // an older checker repeats the arguments
+	case http.StatusNotFound:
 		return end, hostErrorf("%s", noCommand(q.Run))
 	default:
 		text, _ := io.ReadAll(body)

@@ -9,8 +9,8 @@ import (
 // maxHold limits how long a stopping checker waits for an agent: time for two commands.
 const maxHold = 2 * maxTime
 
-// Hold keeps the checker from stopping until ctx ends; see Checker.Linger. It returns early if no checker runs, or one
-// of an older release. The commands that follow report that.
+// Hold keeps the checker from stopping until ctx ends; see Checker.Linger. It returns early if no checker runs.
+// The commands that follow report that.
 func (c *Client) Hold(ctx context.Context) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://checker/hold", nil)
 	if err != nil {

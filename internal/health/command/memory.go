@@ -142,7 +142,7 @@ func (c *Checker) confirm(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(answer) // fails when the client has gone
 }
 
-// Confirm tells a checker, which may have been restarted, which commands are in effect. A checker of an older release
+// Confirm tells a checker, which may have been restarted, which commands are in effect. A checker without a file
 // remembers nothing. Confirm fails if no checker is running.
 func (c *Client) Confirm(ctx context.Context, commands map[string][]string) (answer Confirmation, err error) {
 	wanted := map[string]string{}

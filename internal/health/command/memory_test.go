@@ -85,8 +85,8 @@ func TestRestartKeepsTheCommandsInEffect(t *testing.T) {
 	if _, err := ReadMemory(path, "other.yaml"); err == nil {
 		t.Error("the memory serves another configuration")
 	}
-	older, _ := newClient(t)
-	if got, err := older.Confirm(t.Context(), file); err != nil || got.Remembers {
-		t.Errorf("an older checker: %+v, %v", got, err)
+	fixed, _ := newClient(t)
+	if got, err := fixed.Confirm(t.Context(), file); err != nil || got.Remembers {
+		t.Errorf("a checker without a file: %+v, %v", got, err)
 	}
 }

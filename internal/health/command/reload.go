@@ -114,11 +114,8 @@ func (c *Client) reload(ctx context.Context, q reloadRequest) error {
 		return fmt.Errorf("request to the checker: %w", err)
 	}
 	defer response.Body.Close()
-	switch response.StatusCode {
-	case http.StatusOK:
+	if response.StatusCode == http.StatusOK {
 		return nil
-	case http.StatusNotFound:
-		return errors.New("the checker runs an older release, which cannot reload; run: systemctl restart ipvs-ha-checker")
 	}
 	text, _ := io.ReadAll(io.LimitReader(response.Body, maxOutput)) // the status says that it has failed
 	return fmt.Errorf("the checker cannot reload: %s", printable(text))

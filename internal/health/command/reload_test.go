@@ -43,8 +43,8 @@ func TestReload(t *testing.T) {
 	passing(c.Extend(ctx, next), "", "old kept changed new")
 	passing(c.Replace(ctx, next, []string{"kept", "own"}), "", "kept new")
 
-	older, _ := newClient(t)
-	if err := older.Extend(ctx, next); err == nil || !strings.Contains(err.Error(), "restart ipvs-ha-checker") {
+	fixed, _ := newClient(t)
+	if err := fixed.Extend(ctx, next); err == nil || !strings.Contains(err.Error(), "the checker cannot reload") {
 		t.Errorf("a checker that cannot reload: %v", err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // Unrunnable asks the checker which of the named commands could not start there, and returns the reasons by name. An
-// error means that no checker answers. One of an older release finds nothing wrong.
+// error means that no checker answers.
 func (c *Client) Unrunnable(ctx context.Context, names []string) (reasons map[string]string, err error) {
 	response, err := c.post(ctx, "unrunnable", names)
 	if err != nil {

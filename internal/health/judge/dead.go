@@ -1,22 +1,11 @@
 package judge
 
 import (
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
-
-// FindDead says whether verdicts may call a destination dead; see ipvs.Share.Dead. At first they may not. All directors
-// must remove such a server together, so allow it only if they all understand that verdict.
-func (j *Judge) FindDead(allowed bool, now time.Time) {
-	if allowed == j.findsDead {
-		return
-	}
-	j.findsDead = allowed
-	j.decide(slices.Collect(maps.Values(j.services)), now)
-}
 
 // A failure is the time for which a destination has been failing its checks. The time of remove_after stands still while
 // the destination is in use although it fails, as when all servers fail. It starts again when another director takes over.
@@ -44,7 +33,7 @@ func (s *service) noteFailures(now time.Time) {
 }
 
 // dead reports whether a destination has failed for long enough to be removed. resting means that it is drained or
-// weightless. It is false where that has no effect, because the first such verdict raises the cluster's feature level.
+// weightless. It is false where that has no effect.
 func (s *service) dead(one *server, resting bool, now time.Time) bool {
 	f, limit := one.failure, s.source.Health.RemoveAfter.Duration()
 	if f.since.IsZero() || one.allowed > 0 {

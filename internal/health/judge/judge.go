@@ -22,7 +22,6 @@ type Judge struct {
 	services map[ipvs.ServiceKey]*service
 	verdicts ipvs.Verdicts
 
-	findsDead bool
 	compares  bool
 	requests  requests
 	inherited map[ipvs.ServiceKey]inheritance

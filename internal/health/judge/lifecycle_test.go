@@ -70,7 +70,6 @@ func TestEveryWayInRamps(t *testing.T) {
 func TestDeadServers(t *testing.T) {
 	const drained = `
 		service 0 fail_open="never" when_down="remove" 1 2
-		dead on
 		web 1+ 2+
 		drain 2
 		after 1h =>
@@ -82,10 +81,6 @@ func TestDeadServers(t *testing.T) {
 			after 1s     => 2:dead
 			web 2+       =>
 			web 2-       => 2:0`,
-		"beside an older member": `
-			dead off
-			after 1h     => 2:0
-			dead on      => 2:dead`,
 		"only while it is drained": `
 			drain
 			after 1h     => 2:0`,

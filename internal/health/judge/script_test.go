@@ -24,10 +24,9 @@ import (
 //	former 1+ 2-         results of web under another definition
 //	adopt [down] 1:0     become active; the log has this verdict for service 0
 //	question             ask the other directors
-//	dead on|off          allow or forbid the verdict that a server is dead, which is written 1:dead
 //	after DURATION       time passes
 //
-// After "=>" comes the expected verdict for service 0: the shares that are not 100, and "down" below
+// After "=>" comes the expected verdict for service 0: the shares that are not 100, 1:dead for a dead server, and "down" below
 // the quorum.
 type script struct {
 	judge     judge.Judge
@@ -93,8 +92,6 @@ func (s *script) run(t tester, line string) {
 		}
 		s.now = s.now.Add(d)
 		s.judge.Advance(s.now)
-	case "dead":
-		s.judge.FindDead(words[1] == "on", s.now)
 	case "question":
 		s.question()
 	case "former":

@@ -233,7 +233,7 @@ func (j *Judge) decideOn(s *service, now time.Time) (lost bool) {
 		one.share, one.allowed = s.ramp(one, d, resting, shares[i], healthy, now), shares[i]
 		one.noteWeight()
 		one.failure.paused = s.open || one.allowed > 0 || one.recovering()
-		one.failure.dead = j.findsDead && s.dead(one, resting, now)
+		one.failure.dead = s.dead(one, resting, now)
 
 		share := ipvs.Share{Address: d.Addr, Percent: uint8(one.share), Dead: one.failure.dead}
 		if !share.Dead { // fail_open uses it too

@@ -121,7 +121,7 @@ func (e *entry) connection(message []byte) (t Translation, ok bool) {
 //	 0  flags
 //	 1  protocol
 //	 2  state
-//	 3  scales; release 0.4.0 sends 0, and ignores them
+//	 3  scales
 //	 4  timeout
 //	 8  ports of the client, the service, the server and the source
 //	16  their addresses

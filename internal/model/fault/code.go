@@ -246,5 +246,4 @@ const (
 	Unconfirmed    Code = "unconfirmed"     // a change is waiting for `ipvs-ha confirm`
 	RollbackWaits  Code = "rollback-waits"  // the [automatic rollback](table.md#the-automatic-rollback) of an unconfirmed change is postponed, because it could hurt clients
 
-	DowngradeAtRisk Code = "downgrade-at-risk" // [a downgrade](../upgrades.md#downgrades) will become impossible if a real server that is drained or has weight 0 keeps failing its checks
 )

@@ -320,8 +320,6 @@ var rules = map[Code]Rule{
 	DrainedServers: {Severity: Note, Scope: OfServices, Remedy: "when the work is done: ipvs-ha destination undrain ADDRESS; the list: ipvs-ha destination drained"},
 	Unconfirmed:    {Severity: Note, Remedy: "to keep it: ipvs-ha confirm; to undo it now: ipvs-ha rollback"},
 	RollbackWaits:  {Severity: Attention, Remedy: "to keep the change: ipvs-ha confirm"},
-
-	DowngradeAtRisk: {Severity: Note, Scope: OfServices, Remedy: "if you may need that downgrade, delete the server from the table before you switch it off"},
 }
 
 // Rule returns the rule for faults of code c. Group is always set. A code without a rule

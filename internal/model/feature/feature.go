@@ -1,4 +1,4 @@
-// Package feature says which feature level a table or a change needs, and which releases can read that level.
+// Package feature says which feature level a table or a change needs.
 // Package fsm explains levels. It also has the rules of those below 8, for which a change and a document differ.
 //
 // A new field of the table needs one row in levels.go.
@@ -100,14 +100,4 @@ func Refused(err error) (Feature, bool) {
 		}
 	}
 	return Feature{}, false
-}
-
-// RuledOut returns the newest release that can read the level from, but not the level to, or "" if there is none.
-func RuledOut(from, to int) string {
-	for _, way := range waysBack {
-		if from <= way.level && way.level < to {
-			return way.release
-		}
-	}
-	return ""
 }

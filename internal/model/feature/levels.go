@@ -7,13 +7,14 @@ import (
 )
 
 // Deadlines is the level of the requests that end a server's connections after a time, and of the verdict that a server
-// is dead. It is the highest level to which a cluster may rise by itself: any later one needs an operator's change.
+// is dead.
 const Deadlines = 9
 
 // Weights is the level of remove_after, of absolute_weight, and of verdicts with a weight.
 const Weights = 12
 
 // PreviousLevel is the MaxLevel of release.Previous. A member with a lower one takes no part in the cluster.
+// A rise beyond it rules out a downgrade, so it needs an operator's change, and the support of every member.
 const PreviousLevel = 12
 
 // MaxLevel is the level of the first row of levels.
@@ -65,13 +66,6 @@ var levels = []Feature{
 		inTable:    ipvs.Table.UsesSNATPool,
 	},
 }
-
-// waysBack has the newest release of each level, the newest first. Lower levels get no warning, because every new
-// cluster passes through them.
-var waysBack = []struct {
-	release string
-	level   int
-}{{"0.7.0", 11}, {"0.6.0", 8}, {"0.4.0", 6}}
 
 func inAService(uses func(ipvs.Service) bool) func(ipvs.Document) bool {
 	return func(d ipvs.Document) bool { return slices.ContainsFunc(d.Services, uses) }

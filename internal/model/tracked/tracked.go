@@ -23,7 +23,7 @@ type Check struct {
 // Covers reports whether c counts for a group.
 func (c Check) Covers(group string) bool { return c.Groups.IsZero() || c.Groups.Has(group) }
 
-// Same reports whether c and o test the same thing. Of an older release's check, only the name is known.
+// Same reports whether c and o test the same thing. Of a check that comes from a status, only the name is known.
 func (c Check) Same(o Check) bool {
 	return c.Name == o.Name && (c.Digests == nil || o.Digests == nil ||
 		slices.ContainsFunc(c.Digests, func(d string) bool { return slices.Contains(o.Digests, d) }))
@@ -33,7 +33,6 @@ func (c Check) Same(o Check) bool {
 type Director struct {
 	Name   string
 	Checks []Check
-	Older  bool // its release declares only the primary checks
 }
 
 // HasPrimary reports whether d has a check with "primary: true".
@@ -97,7 +96,7 @@ func (d Director) match(other Director, group string) (found []int, lacks string
 		// Of several checks that cannot be told apart, an entry for another group may stand for the wrong one.
 		borrowed := slices.ContainsFunc(same, func(i int) bool { return !d.Checks[i].Covers(group) })
 		alike := slices.DeleteFunc(other.same(want), func(i int) bool { return !borrowed && !other.Checks[i].Covers(group) })
-		if len(same) == 0 || other.Vague(want) && len(same) < len(alike) {
+		if len(same) == 0 || want.vague() && len(same) < len(alike) {
 			return nil, want.Name
 		}
 		found = append(found, same...)
@@ -116,10 +115,10 @@ func (d Director) withOwnName(other Director, want Check, group string) (list []
 	return list
 }
 
-// Vague reports whether d's checks with the name of c may differ: an older release declares no arguments, query or match.
-func (d Director) Vague(c Check) bool {
+// vague reports whether checks with the name of c may differ: without digests, arguments, query and match are unknown.
+func (c Check) vague() bool {
 	kind, _, _ := strings.Cut(c.Name, " ")
-	return d.Older && (kind == "exec" || kind == "http" || kind == "process")
+	return c.Digests == nil && (kind == "exec" || kind == "http" || kind == "process")
 }
 
 func (d Director) same(want Check) (list []int) {

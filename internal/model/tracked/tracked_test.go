@@ -13,35 +13,43 @@ func role(digest string, primary bool, groups ...string) Check {
 
 func TestDeclarations(t *testing.T) {
 	d := Director{Name: "d1", Checks: []Check{role("a", true, "one", "two"), role("b", false), role("c", true)}}
-	declares, requires := d.Declare()
-	if got := Declared("d1", declares, requires); !reflect.DeepEqual(got, d) {
+	if got := Declared("d1", d.Declare()); !reflect.DeepEqual(got, d) {
 		t.Errorf("%+v, want %+v", got, d)
 	}
-	if want := "exec /role\x00one\x00two\nexec /role"; requires != want {
-		t.Errorf("older releases get %q, want %q", requires, want)
-	}
-	if got := Declared("d1", "", requires); !got.Older || len(got.Checks) != 2 || got.Checks[0].Covers("three") || !got.Checks[1].Covers("three") {
-		t.Errorf("of an older release: %+v", got)
+	if got := Declared("d1", Director{}.Declare()); got.Checks != nil {
+		t.Errorf("a director without checks has %+v", got.Checks)
 	}
 }
 
-func TestAnOlderDirectorBindsByName(t *testing.T) {
+// byName returns the director d2 as its status shows it, with one primary check of that name for each list of groups.
+func byName(name string, groups ...[]string) Director {
+	d := Director{Name: "d2"}
+	for _, list := range groups {
+		d.Checks = append(d.Checks, Check{Name: name, Primary: true, Groups: ipvs.GroupNamesOf(list...)})
+	}
+	return d
+}
+
+func TestADirectorWithoutDigestsBindsByName(t *testing.T) {
 	own := Director{Name: "d1", Checks: []Check{role("a", true, "one")}}
-	for requires, want := range map[string]Binding{
-		"exec /role\x00one\x00two":             {Checks: []int{0}},
-		"exec /role\x00one\nexec /role\x00two": {Lacks: "exec /role", By: "d2"},
-		"exec /role\x00one":                    {},
+	for _, c := range []struct {
+		groups [][]string
+		want   Binding
+	}{
+		{[][]string{{"one", "two"}}, Binding{Checks: []int{0}}},
+		{[][]string{{"one"}, {"two"}}, Binding{Lacks: "exec /role", By: "d2"}},
+		{[][]string{{"one"}}, Binding{}},
 	} {
-		if got := (Cluster{own, Declared("d2", "", requires)}).Bind(own, "two"); !reflect.DeepEqual(got, want) {
-			t.Errorf("beside %q: %+v, want %+v", requires, got, want)
+		if got := (Cluster{own, byName("exec /role", c.groups...)}).Bind(own, "two"); !reflect.DeepEqual(got, c.want) {
+			t.Errorf("beside checks for %v: %+v, want %+v", c.groups, got, c.want)
 		}
 	}
 }
 
-func TestAnOlderDirectorMayRepeatACheckForEachGroup(t *testing.T) {
+func TestADirectorWithoutDigestsMayRepeatACheckForEachGroup(t *testing.T) {
 	for _, c := range []Check{role("a", false, "one", "two"), {Name: "file /p", Primary: true, Groups: ipvs.GroupNamesOf("one")}} {
 		own := Director{Name: "d1", Checks: []Check{c}}
-		if got := (Cluster{own, Declared("d2", "", c.Name+"\x00one\n"+c.Name+"\x00two")}).Bind(own, "two"); len(got.Checks) != 1 {
+		if got := (Cluster{own, byName(c.Name, []string{"one"}, []string{"two"})}).Bind(own, "two"); len(got.Checks) != 1 {
 			t.Errorf("%s: %+v", c.Name, got)
 		}
 	}

@@ -23,9 +23,6 @@ type Question struct {
 	Anycast AnycastQuestion `json:"anycast,omitzero"`
 	Owned   OwnedQuestion   `json:"owned,omitzero"`
 
-	// Forwarding comes only from releases up to 0.7.0. It has an address of each family that the director must forward.
-	Forwarding []netip.Addr `json:"forwarding,omitempty"`
-
 	listed    bool         // the table lists its VIPs
 	omitted   []ipvs.VIP   // added or changed, but beyond maxExamined
 	routed    []netip.Addr // those of Changed whose traffic depends on routes or rules so far
@@ -95,8 +92,6 @@ type Finding struct {
 	BackupOnly bool   `json:"backup_only,omitempty"`
 	Holds      bool   `json:"holds,omitempty"`
 	Source     string `json:"source,omitempty"` // the name under which health checks use the address
-
-	NoForwarding bool `json:"no_forwarding,omitempty"` // see Question.Forwarding
 }
 
 // A Member is a node of the cluster with its answer. A witness has neither Answer nor Silent.

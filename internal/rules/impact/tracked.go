@@ -45,14 +45,14 @@ func untracked(from, to string, gone bool, directors tracked.Cluster) (list []ap
 	for _, d := range directors {
 		was, is := directors.Bind(d, from), directors.Bind(d, to)
 		if is.Lacks != "" {
-			if was.Lacks == "" && !d.Older {
+			if was.Lacks == "" {
 				barred = append(barred, d.Name)
 			}
 			continue
 		}
 		lost := was.Lacks
 		for i, c := range d.Checks {
-			kept := slices.ContainsFunc(is.Checks, func(j int) bool { return c.Same(d.Checks[j]) && (!d.Vague(c) || i == j) })
+			kept := slices.ContainsFunc(is.Checks, func(j int) bool { return c.Same(d.Checks[j]) })
 			if slices.Contains(was.Checks, i) && !kept {
 				lost = c.Name
 			} else if c.Covers(from) && !slices.ContainsFunc(d.Checks, func(o tracked.Check) bool { return o.Covers(to) && o.Same(c) }) && !kept && !slices.Contains(left, c.Name) {

@@ -47,7 +47,7 @@ const (
 	LostCheck    = "lost-check"    // an address leaves the groups of another tracked check
 	Silent       = "silent"        // a director does not answer, so no address can change groups
 	Unchecked    = "unchecked"     // it is not known whether a VIP works
-	NoDowngrade  = "no-downgrade"  // the feature level rises, or can rise later, beyond that of a release
+	NoDowngrade  = "no-downgrade"  // the feature level rises beyond that of the previous release
 
 	SNATProtocol   = "snat-protocol"   // the protocol of a port needs the client's own address or port
 	SharedPort     = "shared-port"     // two services with masq use the same port of a server

@@ -8,7 +8,7 @@
 // forwarding, but still has that need, and so gets the fault no-forwarding.
 //
 // The sysctl backup_only is the one exception to the list. No need blocks a change, but that sysctl does, and directors
-// of older releases report it only in the findings of package impact. Packages impact, anycast and connsync judge it.
+// report it in the findings of package impact, where release 0.8.0 looks for it too. Packages impact, anycast and connsync judge it.
 package needs
 
 import (

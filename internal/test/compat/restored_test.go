@@ -24,7 +24,7 @@ func TestCompatDeprecatedConstants(t *testing.T) {
 	got := fmt.Sprint(
 		[]cluster.Rise{cluster.Succession, cluster.Handover, cluster.Timers, cluster.Resumption},
 		[]cluster.Fall{cluster.Given, cluster.Unheard, cluster.Stalled, cluster.Deposed, cluster.Stopped},
-		cluster.MaxClass, cluster.MaxPreference, syncd.YieldTime)
+		cluster.MaxClass, cluster.MaxPreference, syncd.BackupDelay)
 	if want := "[succession handover timers resumption] [given unheard stalled deposed stopped] 127 100 100ms"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

@@ -52,7 +52,7 @@ func Own(cfg *configs.Config) tracked.Director {
 	return d
 }
 
-// Ask returns the checks of the director at a cluster address. An agent of 0.4.0 would not pass on their digests.
+// Ask returns the checks of the director at a cluster address.
 func Ask(ctx context.Context, c configs.Cluster, address string) (d tracked.Director, err error) {
 	h := portcheck.Host{Cluster: c.Name, Address: netip.AddrPortFrom(c.Address, uint16(c.Port))}
 	if c.SecretFile != "" {
@@ -60,10 +60,10 @@ func Ask(ctx context.Context, c configs.Cluster, address string) (d tracked.Dire
 			return d, fmt.Errorf("cluster.secret_file: %w", err)
 		}
 	}
-	var hello struct{ Name, Declares, Requires string }
+	var hello struct{ Name, Declares string }
 	answer, err := h.Hello(ctx, address)
 	if err == nil {
 		err = json.Unmarshal(answer, &hello)
 	}
-	return tracked.Declared(hello.Name, hello.Declares, hello.Requires), err
+	return tracked.Declared(hello.Name, hello.Declares), err
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/reply"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
-	"github.com/ipvs-ha/ipvs-ha/internal/text/withheld"
 )
 
 // A Node is this agent's view of the cluster, and its way to the other agents. *cluster.Node implements it.
@@ -38,9 +37,6 @@ func Call[Result any](ctx context.Context, node Node, id, method string, request
 	}
 	if body, err = node.Call(ctx, id, method, body); err != nil {
 		return result, err
-	}
-	if method != Events { // their collector knows which part of a text is an operator's
-		body = withheld.OlderJSON(body)
 	}
 	if err := json.Unmarshal(body, &result); err != nil {
 		return *new(Result), fmt.Errorf("answer to %s: %w", method, err)

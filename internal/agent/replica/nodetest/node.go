@@ -42,7 +42,10 @@ type Node struct {
 }
 
 // New returns a Node in a cluster where nobody leads or serves yet. With a nil handler, no member answers.
-func New(handler Handler) *Node {
+func New(handler Handler) *Node { return NewAfter(0, handler) }
+
+// NewAfter is New with a replica.Config.PreviousLevel.
+func NewAfter(previousLevel int, handler Handler) *Node {
 	if handler == nil {
 		handler = func(string, string, []byte) ([]byte, error) { return nil, io.EOF }
 	}
@@ -57,6 +60,7 @@ func New(handler Handler) *Node {
 	n.Replica = replica.New(replica.Config{
 		Name: n.ID(), Node: n, Machine: n.machine, Changed: &n.changed, Logger: slog.New(slog.DiscardHandler),
 		Tracks: n, Events: n.Events, GossipPort: 7401, API: netip.MustParseAddrPort("0.0.0.0:7402"),
+		PreviousLevel: previousLevel,
 	})
 	return n
 }

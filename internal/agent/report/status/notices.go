@@ -11,7 +11,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/reply"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
-	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -45,15 +44,6 @@ func drainedServers(drains ipvs.Drains) []api.Fault {
 		list = append(list, reply.Fault(fault.DrainedServers, message))
 	}
 	return list
-}
-
-// downgradeAtRisk returns a note while the cluster can raise its feature level by itself.
-func downgradeAtRisk(s fsm.State) []api.Fault {
-	rise := impact.PendingRise(s)
-	if rise == "" {
-		return nil
-	}
-	return []api.Fault{reply.Fault(fault.DowngradeAtRisk, rise)}
 }
 
 // unconfirmed returns a fault if the newest change is awaiting confirmation.

@@ -22,7 +22,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/health/track"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
-	"github.com/ipvs-ha/ipvs-ha/internal/model/release"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -132,7 +131,6 @@ func (r *Reporter) Status(parent context.Context) (api.Status, error) {
 	}
 	status.VIPs = api.VIPStates(replicated.Table(), status, api.MaxStatusVIPs)
 	status.Faults = append(status.Faults, drainedServers(replicated.Effective().Drains())...)
-	status.Faults = append(status.Faults, downgradeAtRisk(replicated)...)
 	status.Faults = append(status.Faults, r.past.longDrains(status.Nodes, boottime.Now())...)
 	status.Faults = append(status.Faults, unconfirmed(replicated)...)
 	status.Faults = append(status.Faults, initialDiffers(status)...)
@@ -183,10 +181,7 @@ func (r *Reporter) Member(ctx context.Context, m cluster.Member) api.NodeStatus 
 	}
 	if err != nil {
 		status = r.silent(m, "", err.Error())
-	} else {
-		status.Version = release.OfMember(status.Version, m.Level, m.Reachable)
 	}
-	status.Complete()
 	restoreOptional(status.Track)
 	status.Voter, status.Address = m.Voter, m.Address
 	if status.Stage == api.StageStarting && status.AppliedRevision == 0 && !m.Witness { // it has not read its own drain yet
@@ -216,7 +211,7 @@ func (r *Reporter) silent(m cluster.Member, object, message string) api.NodeStat
 		absent = int64(time.Since(m.AbsentSince) / time.Second)
 	}
 	return api.NodeStatus{
-		Name: m.Name, Address: m.Address, Version: versionOf(m), Role: RoleName(m.Witness), State: api.StateUnreachable,
+		Name: m.Name, Address: m.Address, Version: m.Version, Role: RoleName(m.Witness), State: api.StateUnreachable,
 		Obstacles: obstacles, Drained: set.Drained, Preference: set.Preference, AbsentSeconds: absent,
 		SyncDaemons: []ipvs.Daemon{}, VIPs: []netip.Addr{}, Faults: []api.Fault{}, Errors: []api.ObjectError{{Object: object, Message: message}},
 	}
@@ -299,15 +294,13 @@ func stage(running time.Duration) string {
 	return api.StageRunning
 }
 
-func versionOf(m cluster.Member) string { return release.OfMember(m.Version, m.Level, m.Reachable) }
-
 // Members returns the members as the API lists them.
 func Members(state cluster.State) []api.Member {
 	members := make([]api.Member, 0, len(state.Members))
 	for _, m := range state.Members {
 		members = append(members, api.Member{
 			ID: m.ID, Name: m.Name, Address: m.Address, Role: RoleName(m.Witness),
-			Voter: m.Voter, Leader: m.Leader, Reachable: m.Reachable, Waiting: m.Waiting, Version: versionOf(m), Groups: ownedBy(state, m.ID),
+			Voter: m.Voter, Leader: m.Leader, Reachable: m.Reachable, Waiting: m.Waiting, Version: m.Version, Groups: ownedBy(state, m.ID),
 		})
 	}
 	return members
