@@ -1,7 +1,6 @@
 package configs
 
 import (
-	"bytes"
 	"regexp"
 	"strings"
 
@@ -16,7 +15,6 @@ var otherFormats = []struct {
 	sign   *regexp.Regexp
 	advice string
 }{
-	{regexp.MustCompile(`\x00`), "is not text in UTF-8 or UTF-16; if it is compressed, unpack it first"},
 	{
 		regexp.MustCompile(`(?m)^[ \t]*(global_defs|vrrp_(instance|script|sync_group)|virtual_server(_group)?)([ \t]+[^:\s]|\s*\{)`),
 		"is a keepalived configuration; to convert it, run: ipvs-ha import keepalived FILE",
@@ -43,7 +41,7 @@ func (f *file) otherKind() string {
 		}
 	}
 	head := f.text[:min(len(f.text), 64<<10)]
-	if len(f.errs) > 0 && ownKey.Match(head) && !bytes.Contains(head, []byte{0}) {
+	if len(f.errs) > 0 && ownKey.Match(head) {
 		return ""
 	}
 	for _, format := range otherFormats {

@@ -7,7 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -33,8 +33,9 @@ var likelyKey = regexp.MustCompile(`(?mi)^["']?(\w+)["']?[ \t]*:|[{,\s]["']?(clu
 
 // topKeys returns the top-level keys of a file. If the file is large or its syntax is wrong, it guesses them.
 func topKeys(data []byte) (keys []string) {
-	const parsed = 1 << 20 // bytes; parsing a large table twice would take seconds
-	f := &file{text: source.Decode(data)}
+	const parsed = 1 << 20           // bytes; parsing a large table twice would take seconds
+	text, _ := textfile.Decode(data) // parse reports the error
+	f := &file{text: text}
 	if f.survey(nil); len(f.text) <= parsed && len(f.errs) == 0 {
 		f.readSyntax()
 	}

@@ -11,6 +11,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 )
 
 const (
@@ -57,8 +59,12 @@ func (r Receiver) Target() (*url.URL, error) {
 	if err != nil {
 		return nil, fmt.Errorf("notify: url_file: %w", err)
 	}
-	words := strings.Fields(strings.TrimPrefix(string(data), "\ufeff"))
-	if len(words) != 1 || len(data) > maxURLFile || !utf8.Valid(data) {
+	text, err := textfile.Decode(data)
+	if err != nil {
+		return nil, fmt.Errorf("notify: url_file %s %w", r.URLFile, err)
+	}
+	words := strings.Fields(string(text))
+	if len(words) != 1 || len(data) > maxURLFile || !utf8.Valid(text) {
 		return nil, fmt.Errorf("notify: url_file %s: want one URL and nothing else, in UTF-8 and at most %d bytes", r.URLFile, maxURLFile)
 	}
 	u, err := parseTarget(words[0])

@@ -14,12 +14,18 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 )
 
 // parse parses the YAML or JSON in data, and resolves its merge keys. name is the file's name in errors. For a
 // table, sum holds the counts of its other files, and gets those of this one. It is nil for a configuration.
 func parse(name string, data []byte, sum *tally) (*file, error) {
-	f := &file{name: name, text: source.Decode(data), isTable: sum != nil}
+	text, err := textfile.Decode(data)
+	if err != nil {
+		return nil, &source.Error{File: name, Reason: err.Error()}
+	}
+
+	f := &file{name: name, text: text, isTable: sum != nil}
 	if f.survey(sum); len(f.errs) == 0 {
 		f.readSyntax()
 	}

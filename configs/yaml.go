@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -86,7 +87,7 @@ func (f *file) failAt(n *yaml.Node, path, reason string) {
 	if hidden != "" {
 		e.Reason += "; the line has " + hidden
 	}
-	e.Path, e.Reason = source.Shorten(e.Path, source.MaxPath), source.Shorten(e.Reason, source.MaxReason)
+	e.Path, e.Reason = shorten.Middle(e.Path, source.MaxPath), shorten.Middle(e.Reason, source.MaxReason)
 	f.errs = append(f.errs, e)
 }
 

@@ -5,6 +5,8 @@ import (
 	"math/bits"
 	"strings"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 )
 
 // Limits of a Fitness.
@@ -142,7 +144,7 @@ func (f Fitness) Why() string { return strings.Join(f.Reasons, "; ") }
 
 // bounded returns a reason truncated to its limit.
 func bounded(reason string) string {
-	return strings.ToValidUTF8(reason[:min(len(reason), maxReason)], "")
+	return shorten.ValidText(reason, maxReason)
 }
 
 // comesFirst is the order of succession.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/secret"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 )
 
 // remoteTLS returns the TLS configuration of api.listen, and the fingerprint of the authority that clients
@@ -65,7 +66,7 @@ func (f *certificateFile) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	}
 	var read tls.Certificate
 	if err == nil {
-		read, err = tls.LoadX509KeyPair(f.certificate, f.key)
+		read, err = textfile.LoadKeyPair(f.certificate, f.key)
 	}
 	switch {
 	case err == nil:

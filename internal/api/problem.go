@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	input "github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
@@ -64,9 +65,9 @@ const maxDetail = 64 << 10
 func (p *Problem) MarshalJSON() ([]byte, error) {
 	type plain Problem
 	short := plain(*p)
-	short.Detail, short.Errors = input.Shorten(p.Detail, maxDetail), nil
+	short.Detail, short.Errors = shorten.Middle(p.Detail, maxDetail), nil
 	for _, e := range p.Errors {
-		short.Errors = append(short.Errors, FieldError{input.Shorten(e.Field, input.MaxPath), input.Shorten(e.Reason, input.MaxReason)})
+		short.Errors = append(short.Errors, FieldError{shorten.Middle(e.Field, input.MaxPath), shorten.Middle(e.Reason, input.MaxReason)})
 	}
 	return json.Marshal(short)
 }

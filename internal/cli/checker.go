@@ -21,6 +21,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent"
 	"github.com/ipvs-ha/ipvs-ha/internal/health/command"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/withheld"
 )
 
@@ -104,7 +105,8 @@ func openMemory(file string, cfg configs.Config, unread error, log *slog.Logger)
 	}
 	var sockets []string
 	if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() {
-		text, _ := os.ReadFile(file) // then only the default is left
+		data, _ := os.ReadFile(file) // then only the default is left
+		text, _ := textfile.Decode(data)
 		for _, match := range socketKey.FindAllSubmatch(text, -1) {
 			sockets = append(sockets, string(match[1]))
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/logins"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/nodefiles"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 )
 
 // connect returns a client for the agent that the flags, the environment or the clusters file names, in that
@@ -119,6 +120,9 @@ All commands then talk to this cluster, unless --cluster or --api names another.
 				data, err := readInput(cmd, "-", 64<<10)
 				if err != nil {
 					return fmt.Errorf("read the token: %w", err)
+				}
+				if data, err = textfile.Decode(data); err != nil {
+					return fmt.Errorf("read the token: standard input %w", err)
 				}
 				text = strings.TrimSpace(string(data))
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/importer/ipvsadm"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -55,7 +56,7 @@ the servers of weight 0, which may only have been down.`,
 				return err
 			}
 			im, err := ipvsadm.ReadImport(data, name, ipvsadm.SystemNames(cmd.Context()))
-			if im.Taken == 0 && isLdirectord(source.Decode(data)) {
+			if im.Taken == 0 && isLdirectord(data) {
 				return fmt.Errorf("%s: %s", name, source.LdirectordAdvice)
 			}
 			if err != nil {
@@ -93,8 +94,9 @@ the servers of weight 0, which may only have been down.`,
 	return cmd
 }
 
-// isLdirectord reports whether text is an ldirectord.cf, and not a script with a variable named virtual.
-func isLdirectord(text []byte) bool {
+// isLdirectord reports whether data is an ldirectord.cf, and not a script with a variable named virtual.
+func isLdirectord(data []byte) bool {
+	text, _ := textfile.Decode(data) // the import reports the error
 	return source.Ldirectord.Match(text) && !bytes.Contains(text, []byte("ipvsadm"))
 }
 

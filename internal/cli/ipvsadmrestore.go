@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/importer/ipvsadm"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -47,8 +48,12 @@ func (o *options) ipvsadmRestore(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	text, err := textfile.Decode(data)
+	if err != nil {
+		return &ipvsadm.Error{Text: fmt.Sprintf("%s %v\nnothing was changed", name, err), Status: ipvsadm.StatusUsage}
+	}
 	var lines []ipvsadm.Line
-	for line := range ipvsadm.Lines(string(data), ipvsadm.SystemNames(cmd.Context())) {
+	for line := range ipvsadm.Lines(string(text), ipvsadm.SystemNames(cmd.Context())) {
 		err := line.Err
 		if err == nil && !changesTable(line.Command.Verb) {
 			err = &ipvsadm.Error{Text: fmt.Sprintf("%s does not change the table", line.Command.Verb), Status: ipvsadm.StatusUsage}

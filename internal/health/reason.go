@@ -17,6 +17,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/health/command"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 )
 
 // ErrNoResult matches errors whose cause is on this host. A probe with such an error says nothing
@@ -99,11 +100,7 @@ func printable(text string) string {
 	if len(text) <= maxReason {
 		return text
 	}
-	end := maxReason - len("...")
-	for !utf8.RuneStart(text[end]) {
-		end--
-	}
-	return text[:end] + "..."
+	return shorten.Text(text, maxReason-len("..."), "...")
 }
 
 // quote returns the first line of a text from a server, quoted and truncated to about maxReason bytes.

@@ -3,7 +3,6 @@ package health
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -84,13 +84,12 @@ func (c *tlsClient) load(named *Named) (*tls.Config, error) {
 		if path == "" {
 			return nil, fmt.Errorf("this director has no CA %q: name it in the agent's configuration", c.check.CA)
 		}
-		text, err := os.ReadFile(path)
+		data, err := os.ReadFile(path)
 		if err != nil {
 			return nil, err
 		}
-		config.RootCAs = x509.NewCertPool()
-		if !config.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("%s contains no certificate in PEM format", path)
+		if config.RootCAs, err = textfile.CertPool(data, path); err != nil {
+			return nil, err
 		}
 	}
 	if c.check.Cert != "" {
@@ -98,7 +97,7 @@ func (c *tlsClient) load(named *Named) (*tls.Config, error) {
 		if !found {
 			return nil, fmt.Errorf("this director has no client certificate %q: name it in the agent's configuration", c.check.Cert)
 		}
-		certificate, err := tls.LoadX509KeyPair(files.Certificate, files.Key)
+		certificate, err := textfile.LoadKeyPair(files.Certificate, files.Key)
 		if err != nil {
 			return nil, err
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 )
 
 const (
@@ -148,8 +149,5 @@ func withReason(message, reason string) string {
 	if reason != "" {
 		message += ": " + reason
 	}
-	if len(message) > fsm.MaxMessage {
-		message = strings.ToValidUTF8(message[:fsm.MaxMessage], "")
-	}
-	return message
+	return shorten.Text(message, fsm.MaxMessage, "")
 }

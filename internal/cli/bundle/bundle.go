@@ -19,6 +19,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 )
 
 const (
@@ -144,12 +145,13 @@ func tree(v any) (t any) {
 
 // configuration returns the file without its comments and secrets, even if the agent would refuse it.
 func (r *report) configuration(path string) (any, error) {
-	text, err := read(path)
+	data, err := read(path)
 	if err != nil {
 		return nil, err
 	}
+	text, _ := textfile.Decode([]byte(data)) // the parser may still understand it
 	var parsed any
-	if yaml.Unmarshal([]byte(text), &parsed) != nil {
+	if yaml.Unmarshal(text, &parsed) != nil {
 		return nil, errors.New("it is not valid YAML") // the error may quote it
 	}
 	return r.allow(configFile, parsed), nil

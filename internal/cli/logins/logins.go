@@ -17,6 +17,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/durable"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 )
 
 // Clusters are the clusters that a user has logged in to.
@@ -71,6 +72,9 @@ func Read() (Clusters, error) {
 		return Clusters{}, nil
 	}
 	var c Clusters
+	if err == nil {
+		data, err = textfile.Decode(data)
+	}
 	if err == nil {
 		err = yaml.Unmarshal(data, &c)
 	}

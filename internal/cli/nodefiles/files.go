@@ -53,7 +53,7 @@ func Compare(files []File) (changes []Change, _ error) {
 		case err != nil:
 			return nil, asRoot(err)
 		case old != f.text && (f.means == nil || !f.means(old)):
-			changes = append(changes, Change{f, f.difference(old)})
+			changes = append(changes, Change{f, f.difference(textOf(old))})
 		case !f.usable():
 			changes = append(changes, Change{File: f})
 		}

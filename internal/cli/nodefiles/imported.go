@@ -57,13 +57,13 @@ func HasHooks(file string) bool {
 		return false
 	}
 	data, _ := os.ReadFile(file) // Compare reports an error
-	return hooksKey.Match(data)
+	return hooksKey.MatchString(textOf(string(data)))
 }
 
 // HasArguments reports whether a command in a configuration file has arguments. Hooks that wait count too.
 func HasArguments(file string) bool {
 	data, _ := os.ReadFile(file) // a missing or invalid file has no commands
-	cfg, _ := configs.Parse([]byte(withHooks(string(data))), file)
+	cfg, _ := configs.Parse([]byte(withHooks(textOf(string(data)))), file)
 	for _, command := range cfg.Commands() {
 		if len(command) > 1 {
 			return true

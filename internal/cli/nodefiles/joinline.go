@@ -83,7 +83,7 @@ func Load(file string) (n Node, cfg configs.Config, left []string, err error) {
 		n.Initial = append(n.Initial, strings.TrimSuffix(p.String(), fmt.Sprint("/", p.Addr().BitLen())))
 	}
 	var keys map[string]any
-	if err := yaml.Unmarshal(data, &keys); err != nil {
+	if err := yaml.Unmarshal([]byte(textOf(string(data))), &keys); err != nil {
 		return n, cfg, nil, fmt.Errorf("%s: %w", file, err)
 	}
 	for key, value := range keys {

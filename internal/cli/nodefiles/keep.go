@@ -51,7 +51,7 @@ func (f File) keeping(want configs.Config) (File, error) {
 	if mistake == nil && reflect.DeepEqual(decided(has), decided(want)) {
 		return File{Path: f.Path, text: string(old), mode: f.mode}, nil
 	}
-	before, after, err := mergeText(old, f.text)
+	before, after, err := mergeText([]byte(textOf(string(old))), f.text)
 	if err == nil {
 		has, err = configs.Parse([]byte(after), "the merged file")
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/secret"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 )
 
 // maxSecretFile is the size in bytes up to which the agent reads a secret file.
@@ -138,7 +139,13 @@ func ParseSecret(text string) (string, error) {
 	return strings.Join(secretLines(text), "\n"), nil
 }
 
-func secretLines(text string) []string { return strings.Fields(strings.ReplaceAll(text, "\ufeff", "")) }
+func secretLines(file string) []string { return strings.Fields(textOf(file)) }
+
+// textOf returns the text of a file. If it is not text, the parser of such files says so.
+func textOf(file string) string {
+	text, _ := textfile.Decode([]byte(file))
+	return string(text)
+}
 
 // Files checks the configuration, and returns it as file, after the secret that is next to it.
 func (n Node) Files(file, secret string) ([]File, error) {
@@ -152,7 +159,11 @@ func (n Node) Files(file, secret string) ([]File, error) {
 		return nil, fmt.Errorf("nothing was written: %w", err)
 	}
 	f := File{Path: file, text: config, mode: public, means: func(old string) bool { // comments and layout do not count
-		has, err := configs.Parse([]byte(withHooks(old)), file)
+		text, err := textfile.Decode([]byte(old))
+		if err != nil {
+			return false
+		}
+		has, err := configs.Parse([]byte(withHooks(string(text))), file)
 		return err == nil && reflect.DeepEqual(has, cfg)
 	}}
 	if n.Keep {
@@ -172,5 +183,8 @@ func ExistingSecret(file string) ([]File, error) {
 }
 
 func secretNextTo(file, text string) File {
-	return File{Path: SecretFile(file), text: text + "\n", mode: private, means: func(old string) bool { return slices.Equal(secretLines(old), secretLines(text)) }}
+	return File{Path: SecretFile(file), text: text + "\n", mode: private, means: func(old string) bool {
+		has, err := ParseSecret(old)
+		return err == nil && slices.Equal(secretLines(has), secretLines(text))
+	}}
 }

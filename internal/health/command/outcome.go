@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/withheld"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -189,8 +190,5 @@ const maxHookQuote = 300
 
 // quote returns the beginning of text in quotes, without control characters.
 func quote(text string, most int) string {
-	if len(text) > most {
-		text = strings.ToValidUTF8(text[:most], "") + "..."
-	}
-	return strconv.Quote(text)
+	return strconv.Quote(shorten.Text(text, most, "..."))
 }

@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 )
 
 // polled is a looker that keeps nothing open.
@@ -61,17 +63,23 @@ const maxNumberFile = 128
 
 // readNumber compares the first word of a file. A missing or empty file has the number 0.
 func (o Object) readNumber() (string, error) {
-	var text []byte
+	var data []byte
 	f, err := os.OpenFile(o.File, os.O_RDONLY|unix.O_NONBLOCK, 0) // opening a FIFO would wait
 	if err == nil {
 		defer f.Close()
-		text, err = readRegular(f)
+		data, err = readRegular(f)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ENOTDIR) {
 		return "", err
 	}
+
+	// Only the first word counts, so what follows it need not be text.
+	text, notText := textfile.Decode(data)
 	word := append(strings.Fields(string(text)), "0")[0]
 	n, err := strconv.ParseInt(word, 0, 64)
+	if err != nil && notText != nil {
+		return "", fmt.Errorf("it %w", notText)
+	}
 	if err != nil {
 		return "", errors.New("it does not begin with a whole number")
 	}

@@ -1,7 +1,6 @@
 package track
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/durable"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 )
 
 const (
@@ -41,7 +41,7 @@ func readStarts(path string) (stored map[string]memory, err error) {
 	if err != nil {
 		return nil, err
 	}
-	data = bytes.TrimPrefix(data, []byte("\ufeff"))
+	data, _ = textfile.Decode(data) // what is not text is not JSON either
 	if err := json.Unmarshal(data, &stored); err != nil {
 		return nil, err
 	}

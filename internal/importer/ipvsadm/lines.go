@@ -10,9 +10,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
-// bom is the byte order mark that some editors put before UTF-8.
-const bom = "\ufeff"
-
 // Line is a command in a file.
 type Line struct {
 	Number  int // from 1
@@ -27,7 +24,7 @@ type Line struct {
 func Lines(data string, names Names) iter.Seq[Line] {
 	return func(yield func(Line) bool) {
 		number := 0
-		for text := range strings.Lines(strings.TrimPrefix(data, bom)) {
+		for text := range strings.Lines(data) {
 			number++
 			line := Line{Number: number, Text: strings.TrimRight(text, "\r\n")}
 			if len(line.Text) > maxLine {

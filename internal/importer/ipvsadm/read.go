@@ -14,6 +14,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/importer/ipvsadm/internal/script"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -49,9 +50,9 @@ func ReadImport(data []byte, name string, names Names) (Import, error) {
 	if len(data) > maxSize {
 		return Import{}, &source.Error{File: name, Reason: fmt.Sprintf("the file is larger than the limit of %d MiB", maxSize>>20)}
 	}
-	data = source.Decode(data)
-	if bytes.IndexByte(data, 0) >= 0 {
-		return Import{}, &source.Error{File: name, Reason: "the file is binary; give the output of ipvsadm -Sn, or a shell script"}
+	data, err := textfile.Decode(data)
+	if err != nil {
+		return Import{}, &source.Error{File: name, Reason: err.Error()}
 	}
 	if bytes.Count(data, []byte("\n")) > maxLines {
 		return Import{}, &source.Error{File: name, Reason: fmt.Sprintf("the file has more than the limit of %d lines", maxLines)}
@@ -59,7 +60,6 @@ func ReadImport(data []byte, name string, names Names) (Import, error) {
 	r := &reader{file: name, names: names}
 	r.flush()
 	var notes []*source.Error
-	var err error
 	if text := string(data); isRules(text) {
 		_, err = r.Restore(text, func(n int) int { return n })
 	} else {

@@ -101,7 +101,6 @@ func TestReadOneService(t *testing.T) {
 	for _, test := range [][2]string{
 		{"\ufeff-A -t 192.0.2.1:80\n", ""},
 		{"-A -t 192.0.2.1:80\t# web\n", ""},
-		{"# web\r-A -t 192.0.2.1:80\r", ""},
 		{"-A \\\n -t 192.0.2.1:80\n", ""},
 		{"sudo " + add, ""},
 		{"V=192.0.2.1\nipvsadm -A -t $V:80", ""},

@@ -124,7 +124,7 @@ func TestScriptsThatDoTheAgentsJobs(t *testing.T) {
 			`echo "down #1"; pkill keepalived # why`, `subprocess.call(["systemctl", "stop", "keepalived"])`, "mysqladmin ping || pkill keepalived >/dev/null",
 			"echo 'systemctl restart keepalived' | at now", "ssh mail systemctl stop keepalived", "killall -HUP rsyslogd & pkill keepalived",
 			strings.Repeat("true; ", 1000) + "pkill keepalived", "A=$A$A$A$A.\n" + strings.Repeat("A=$A$A$A$A\n", 1000) + "pkill keepalived",
-			"\ufeffpkill keepalived\r\n", "#!/bin/sh\r\nsystemctl stop \\\r\n keepalived\r\n", "#!/bin/sh\rpkill keepalived\r", "#!/bin/sh\npkill keepalived\n\x00",
+			"\ufeffpkill keepalived\r\n", "#!/bin/sh\r\nsystemctl stop \\\r\n keepalived\r\n", "#!/bin/sh\npkill keepalived\n\x00",
 		},
 		ipvsadm: {"/sbin/ipvsadm -d -t 10.9.0.100:80 -r 10.1.0.1", "I=/sbin/ipvsadm\n$I --start-daemon master", "ipvsadm-restore < /etc/rules"},
 		vip:     {"ip addr del 10.9.0.100/24 dev eth0", "VIP=\"10.9.0.100\"\nip -4 a add $VIP/32 dev lo", "ifconfig eth0:1 10.9.0.100 up"},

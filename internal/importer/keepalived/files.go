@@ -2,13 +2,13 @@ package keepalived
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/importer/keepalived/internal/syntax"
-	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 )
 
 // Files gives access to the files that a configuration includes. Names have the form that the
@@ -58,9 +58,15 @@ func (Disk) script(name string) (text string, ok bool) {
 	}
 	defer f.Close()
 	data, err := io.ReadAll(io.LimitReader(f, maxBytes))
-	data = source.Decode(data)
-	if binary := slices.Contains(data, 0) && !bytes.HasPrefix(data, []byte("#!")); binary || err != nil {
-		return "", err == nil
+	if err != nil {
+		return "", false
+	}
+
+	// A script may have an archive at its end.
+	data, err = textfile.Decode(data)
+	binary := errors.Is(err, textfile.ErrBinary)
+	if hasArchive := binary && bytes.HasPrefix(data, []byte("#!")); err != nil && !hasArchive {
+		return "", binary
 	}
 	return string(data), info.Size() <= maxBytes
 }

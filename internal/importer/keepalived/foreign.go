@@ -1,12 +1,12 @@
 package keepalived
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"regexp"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 )
 
 // otherFormats are files that people give to the import by mistake.
@@ -14,7 +14,6 @@ var otherFormats = []struct {
 	sign *regexp.Regexp
 	text string
 }{
-	{regexp.MustCompile(`^\x1f\x8b|^PK\x03\x04`), "it is compressed; unpack it first"},
 	{regexp.MustCompile(`(?m)^(services|vips):|^\s*\{?\s*"services"\s*:`), "it looks like a table of ipvs-ha, which needs no import; use ipvs-ha apply -f"},
 	{regexp.MustCompile(`(?m)^cluster:`), "it looks like the configuration of an agent, which needs no import"},
 	{regexp.MustCompile(`(?m)^-A -[tuf] |ipvsadm +-`), "it looks like rules of ipvsadm; use ipvs-ha import ipvsadm"},
@@ -33,14 +32,12 @@ func (c *converter) nothingToConvert(data []byte, includes bool) error {
 	if len(c.ids) > 0 {
 		return fmt.Errorf("%s for this host; choose one of %s with --config-id", nothing, joinWords(c.ids))
 	}
-	head := bytes.ToValidUTF8(data[:min(len(data), 64<<10)], []byte("\u008b")) // as the sign of gzip has it
+	text, _ := textfile.Decode(data) // the parser has accepted it
+	head := text[:min(len(text), 64<<10)]
 	for _, format := range otherFormats {
 		if format.sign.Match(head) {
 			return fmt.Errorf("%s: %s", nothing, format.text)
 		}
-	}
-	if bytes.IndexByte(head, 0) >= 0 {
-		return errors.New(nothing + ": it is not a text in UTF-8")
 	}
 	if n := c.notes.misspelt; n != nil {
 		return fmt.Errorf("%s: line %d, %s: %s", nothing, n.Line, n.Path, n.Reason)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -57,7 +57,8 @@ func newHosts(o Options, data []byte) hosts {
 func sameText(a, b []byte) bool {
 	const space = " \t\r\n"
 	bare := func(file []byte) []byte {
-		return slices.DeleteFunc(slices.Clone(source.Decode(file)), func(c byte) bool { return strings.IndexByte(space, c) >= 0 })
+		text, _ := textfile.Decode(file) // what is not text differs from the imported file
+		return slices.DeleteFunc(slices.Clone(text), func(c byte) bool { return strings.IndexByte(space, c) >= 0 })
 	}
 	return bytes.Equal(bare(a), bare(b))
 }

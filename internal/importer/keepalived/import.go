@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/importer/keepalived/internal/syntax"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -42,7 +43,7 @@ type Import struct {
 func Read(data []byte, name string, o Options) (*Import, error) {
 	im, err := read(data, name, o)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %s", source.Escape(name), source.Escape(source.Shorten(err.Error(), source.MaxReason)))
+		return nil, fmt.Errorf("%s: %s", source.Escape(name), source.Escape(shorten.Middle(err.Error(), source.MaxReason)))
 	}
 	return im, nil
 }

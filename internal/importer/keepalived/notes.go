@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
@@ -74,7 +75,7 @@ func (n *notes) full(kind Kind) bool { return n.count[kind] > maxNotes }
 // Omit adds a note about a part of the file without which the result must not be used as it is.
 func (n *notes) Omit(l line, keyword, format string, args ...any) {
 	if n.omitted == nil {
-		n.omitted = errors.New(source.Escape(fmt.Sprintf("%s line %d: %s", l.File, l.Number, source.Shorten(fmt.Sprintf(format, args...), maxNote))))
+		n.omitted = errors.New(source.Escape(fmt.Sprintf("%s line %d: %s", l.File, l.Number, shorten.Middle(fmt.Sprintf(format, args...), maxNote))))
 	}
 	n.add(Lost, l, keyword, format, args...)
 }
@@ -109,7 +110,7 @@ func (n *notes) addYAML(kind Kind, l line, keyword, yaml, format string, args ..
 	if n.count[kind] == maxNotes {
 		keyword, yaml, format, args = "", "", "there are more than %d notes of this kind; the others are left out", []any{maxNotes}
 	}
-	text, keyword := source.Shorten(fmt.Sprintf(format, args...), maxNote), source.Shorten(keyword, source.MaxPath)
+	text, keyword := shorten.Middle(fmt.Sprintf(format, args...), maxNote), shorten.Middle(keyword, source.MaxPath)
 	key := strings.Join([]string{string(kind), keyword, text, yaml}, "\x00")
 	if note := n.known[key]; note != nil {
 		note.addPlace(Place{source.Escape(l.File), l.Number})
@@ -131,7 +132,7 @@ func (n *notes) addYAML(kind Kind, l line, keyword, yaml, format string, args ..
 
 // addFirst adds a note that comes before all others, however many there are.
 func (n *notes) addFirst(places []line, keyword, text, table, yaml string, parts ...verbatim) {
-	note := newNote(Todo, places[0], keyword, source.Shorten(text, maxNote), yaml)
+	note := newNote(Todo, places[0], keyword, shorten.Middle(text, maxNote), yaml)
 	for _, part := range parts {
 		note.keepWhole(part)
 	}
@@ -147,7 +148,7 @@ func newNote(kind Kind, l line, keyword, text, yaml string) *Note {
 	return &Note{
 		Error: source.Error{
 			File: source.Escape(l.File), Line: l.Number, Column: 1,
-			Path: source.Escape(withoutPassword(keyword)), Reason: source.Escape(text), Text: source.EscapeLines(source.Shorten(withoutPassword(l.Written), maxNote)),
+			Path: source.Escape(withoutPassword(keyword)), Reason: source.Escape(text), Text: source.EscapeLines(shorten.Middle(withoutPassword(l.Written), maxNote)),
 		},
 		Kind:  kind,
 		YAML:  source.EscapeLines(yaml),

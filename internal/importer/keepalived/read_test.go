@@ -148,7 +148,7 @@ func TestIncludesCountDepth(t *testing.T) {
 
 func TestOtherEncodings(t *testing.T) {
 	want := convert(t, oneService, nil).Document.Services[0]
-	for _, conf := range []string{"\ufeff" + oneService, strings.ReplaceAll(oneService, "\n", "\r"), "\xff\xfe" + strings.Join(strings.Split(oneService, ""), "\x00") + "\x00"} {
+	for _, conf := range []string{"\ufeff" + oneService, "\xff\xfe" + strings.Join(strings.Split(oneService, ""), "\x00") + "\x00"} {
 		im := convert(t, conf, nil)
 		if len(im.Document.Services) != 1 || fmt.Sprint(im.Document.Services[0]) != fmt.Sprint(want) || !noted(im, keepalived.Differs, "misreads") {
 			t.Errorf("%q:\n%s", conf, render(t, im))
@@ -172,17 +172,19 @@ func TestReadRefuses(t *testing.T) {
 	for conf, want := range map[string]string{
 		"":                        "is this a keepalived configuration?",
 		"server { listen 80; }\n": "is this a keepalived configuration?",
-		"services:\n  - service: tcp://10.9.0.100:80\n": "needs no import",
-		"-A -t 10.9.0.100:80 -s rr\n":                   "import ipvsadm",
-		"\x1f\x8b\x08\x00\x00":                          "compressed",
-		checkedServer:                                   "a part that another file includes",
-		"virtual=10.9.0.100:80\n":                       "add the health checks",
-		"VRRP_INSTANCE A {\n}\n":                        "did you mean vrrp_instance?",
-		"include conf.d/*.conf\n":                       "no file matches conf.d/*.conf",
-		"@lb1 vrrp_instance A {\n}\n":                   "--config-id",
-		vrrp("A", 7, "priority {{ priority }}"):         "line 7 has {{ priority }}, so this is a template",
-		"{% if master %}\n" + oneService:                "template",
-		vrrp("A", 7, "state <%= @state \x1b%>"):         `\x1b%>, so this is a template`,
+		"services:\n  - service: tcp://10.9.0.100:80\n":         "needs no import",
+		"-A -t 10.9.0.100:80 -s rr\n":                           "import ipvsadm",
+		"# ours\r" + strings.ReplaceAll(oneService, "\n", "\r"): "keepalived.conf: has lines that end with CR alone",
+		strings.Join(strings.Split(oneService, ""), "\x00"):     "save it as UTF-8",
+		"\x1f\x8b\x08\x00\x00":                                  "compressed",
+		checkedServer:                                           "a part that another file includes",
+		"virtual=10.9.0.100:80\n":                               "add the health checks",
+		"VRRP_INSTANCE A {\n}\n":                                "did you mean vrrp_instance?",
+		"include conf.d/*.conf\n":                               "no file matches conf.d/*.conf",
+		"@lb1 vrrp_instance A {\n}\n":                           "--config-id",
+		vrrp("A", 7, "priority {{ priority }}"):                 "line 7 has {{ priority }}, so this is a template",
+		"{% if master %}\n" + oneService:                        "template",
+		vrrp("A", 7, "state <%= @state \x1b%>"):                 `\x1b%>, so this is a template`,
 	} {
 		if _, err := keepalived.Read([]byte(conf), "keepalived.conf", keepalived.Options{}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", conf, err, want)

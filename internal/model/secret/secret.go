@@ -12,6 +12,8 @@ import (
 	"io"
 	"os"
 	"unicode/utf8"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 )
 
 const (
@@ -67,14 +69,14 @@ func read(path string) (*Secret, error) {
 }
 
 // Parse parses the content of a secret file. See Read for the format.
-func Parse(text []byte) (*Secret, error) {
-	if bytes.Contains(text, []byte{0}) {
-		return nil, errors.New("the file has bytes other than printable ASCII, as UTF-16 does; save it as UTF-8, or copy the file from another node")
+func Parse(data []byte) (*Secret, error) {
+	text, err := textfile.Decode(data)
+	if err != nil {
+		return nil, fmt.Errorf("the file %w; a secret has no bytes other than printable ASCII, and you can copy it from another node", err)
 	}
 	s := &Secret{}
 	for line := range bytes.Lines(text) {
-		// A byte order mark is no part of the secret, so nodes with and without one agree.
-		line = bytes.TrimSpace(bytes.TrimPrefix(line, []byte("\ufeff")))
+		line = bytes.TrimSpace(line)
 		if len(line) == 0 {
 			continue
 		}

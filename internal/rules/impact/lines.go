@@ -25,11 +25,7 @@ func (l *lines) add(text func() string) {
 		l.More++
 		return
 	}
-	line := source.Escape(text())
-	if len(line) > maxLine {
-		line = strings.ToValidUTF8(line[:maxLine], "") + "..."
-	}
-	l.Lines = append(l.Lines, line)
+	l.Lines = append(l.Lines, shorten.Text(source.Escape(text()), maxLine, "..."))
 }
 
 func (l *lines) say(format string, args ...any) {

@@ -1,4 +1,4 @@
-// Package shorten keeps lists short in texts for people.
+// Package shorten keeps lists and texts short for people.
 package shorten
 
 import (

@@ -16,11 +16,18 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // MaxErrors is the maximum number of errors that Join lists.
 const MaxErrors = 20
+
+// Limits of a message that quotes input, in bytes.
+const (
+	MaxPath   = 400
+	MaxReason = 2000
+)
 
 // An Error is a mistake at a position in a file, or a part of the file that a reader left out. It
 // matches ipvs.ErrInvalid.
@@ -43,9 +50,9 @@ func (e *Error) Error() string {
 	}
 	b.WriteString(": ")
 	if e.Path != "" {
-		b.WriteString(Escape(Shorten(e.Path, MaxPath)) + ": ")
+		b.WriteString(Escape(shorten.Middle(e.Path, MaxPath)) + ": ")
 	}
-	b.WriteString(Escape(Shorten(e.Reason, MaxReason)))
+	b.WriteString(Escape(shorten.Middle(e.Reason, MaxReason)))
 	if e.Line > 0 {
 		text, column := excerpt(e.Text, e.Column)
 		fmt.Fprintf(&b, "\n    %s\n    %*s", text, column, "^")

@@ -13,6 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/withheld"
 )
 
@@ -119,9 +120,7 @@ func (e *Log) Add(event api.Event) {
 	}
 	event.Time, event.Since = stamp(event.Time), stamp(event.Since)
 	event.Cause = withoutArguments(event) // it may quote why another member has stepped down
-	if len(event.Cause) > maxCause {
-		event.Cause = strings.ToValidUTF8(event.Cause[:maxCause], "")
-	}
+	event.Cause = shorten.Text(event.Cause, maxCause, "")
 	e.mu.Lock()
 	// The number increases even if the clock was set back, or the history was lost.
 	e.number = max(e.number+1, time.Now().UnixMicro())

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/model/spans"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 )
 
 // EndedUnanswered reports whether the last owner of a group had an outage that only the clients' connections show.
@@ -65,7 +65,7 @@ func indexOfSubject(e *entry, subject string) int {
 }
 
 func shortened(cause string) string {
-	return strings.ToValidUTF8(cause[:min(len(cause), maxCause)], "")
+	return shorten.ValidText(cause, maxCause)
 }
 
 // explain adds what an owner lacks to its span. A step that takes longer than a move may is a cause like any other, but

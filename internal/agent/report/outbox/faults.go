@@ -3,11 +3,11 @@ package outbox
 import (
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 )
 
 const maxCause = 500 // bytes; an error may quote the server
@@ -39,8 +39,7 @@ func (f *Faults) Set(owner any, name string, err error) {
 
 // raise keeps the beginning of a fault that owner has already.
 func (f *Faults) raise(owner any, name string, since time.Time, err error) {
-	cause := err.Error()
-	cause = strings.ToValidUTF8(cause[:min(len(cause), maxCause)], "")
+	cause := shorten.ValidText(err.Error(), maxCause)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.of == nil {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 )
 
 const (
@@ -25,10 +27,13 @@ func readPassword(path string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("mail.password_file: %w", err)
 	}
-	password := strings.TrimRight(strings.TrimPrefix(string(data), "\ufeff"), "\r\n")
+	text, err := textfile.Decode(data)
+	password := strings.TrimRight(string(text), "\r\n")
 	switch {
 	case mode&0o007 != 0:
 		return "", fmt.Errorf("mail.password_file %s: mode %04o gives all users access; run chgrp ipvs-ha and chmod 640", path, mode)
+	case err != nil:
+		return "", fmt.Errorf("mail.password_file %s %w", path, err)
 	case password == "" || !utf8.ValidString(password) || strings.ContainsFunc(password, unicode.IsControl):
 		return "", fmt.Errorf("mail.password_file %s: want one line with the password and nothing else, in UTF-8", path)
 	}
@@ -44,9 +49,9 @@ func readCAs(path string) (*x509.CertPool, error) {
 	if err != nil {
 		return nil, fmt.Errorf("mail.ca: %w", err)
 	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM([]byte(strings.TrimPrefix(string(data), "\ufeff"))) {
-		return nil, fmt.Errorf("mail.ca %s: there is no certificate in PEM form", path)
+	pool, err := textfile.CertPool(data, path)
+	if err != nil {
+		return nil, fmt.Errorf("mail.ca: %w", err)
 	}
 	return pool, nil
 }

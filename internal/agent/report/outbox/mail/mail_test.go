@@ -42,6 +42,8 @@ func TestTLSAndPasswords(t *testing.T) {
 		{&server{methods: "PLAIN"}, configs.Mail{User: "lb", PasswordFile: write(t, "wrong horse", 0o600)}, "login as lb: 535"},
 		{&server{}, configs.Mail{User: "lb", PasswordFile: write(t, password, 0o644)}, "gives all users access"},
 		{&server{}, configs.Mail{User: "lb", PasswordFile: write(t, "lb\n"+password, 0o600)}, "want one line"},
+		{&server{}, configs.Mail{User: "lb", PasswordFile: write(t, "\ufeffhorse\xe9", 0o600)}, "in UTF-8"},
+		{&server{}, configs.Mail{User: "lb", PasswordFile: write(t, "\xff\xfeh\x00\x3d\xd8", 0o600)}, "save it as UTF-8"},
 		{&server{}, configs.Mail{CA: right}, "no certificate"},
 	} {
 		err := Try(t.Context(), settings(t, tt.mail, tt.server.listen(t)))

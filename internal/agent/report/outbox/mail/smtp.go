@@ -16,6 +16,7 @@ import (
 	"github.com/wneessen/go-mail/smtp"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
@@ -99,7 +100,7 @@ func printable(err error) error {
 		return nil
 	}
 	text := source.Escape(err.Error())
-	return errors.New(strings.ToValidUTF8(text[:min(len(text), maxError)], ""))
+	return errors.New(shorten.ValidText(text, maxError))
 }
 
 func permanent(err error) bool {

@@ -15,6 +15,7 @@ import (
 
 	"mvdan.cc/sh/v3/syntax"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
@@ -121,7 +122,7 @@ func Evaluate(text, name string, table Table) (notes []*source.Error, err error)
 	}()
 	file, err := syntax.NewParser().Parse(strings.NewReader(text), "")
 	if wrong, ok := errors.AsType[syntax.ParseError](err); ok {
-		return nil, s.message(wrong.Pos, "neither ipvsadm rules nor a valid shell script: "+source.Shorten(wrong.Text, source.MaxPath)+s.firstHidden())
+		return nil, s.message(wrong.Pos, "neither ipvsadm rules nor a valid shell script: "+shorten.Middle(wrong.Text, source.MaxPath)+s.firstHidden())
 	} else if wrong, ok := errors.AsType[syntax.LangError](err); ok {
 		return nil, s.message(wrong.Pos, "the import cannot read this as bash ("+wrong.Feature+"); if it is the key of an array, put it in quotes"+s.firstHidden())
 	} else if err != nil {
@@ -248,9 +249,4 @@ func (r *report) finish() []*source.Error {
 }
 
 // short returns the start of a text of the script, for a message.
-func short(text string) string {
-	if len(text) > 80 {
-		return strings.ToValidUTF8(text[:80], "") + "..."
-	}
-	return text
-}
+func short(text string) string { return shorten.Text(text, 80, "...") }

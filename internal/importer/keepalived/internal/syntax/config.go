@@ -49,7 +49,9 @@ func Read(data []byte, name, id string, files includes, notes Notes) (*Config, e
 		files = noFiles{}
 	}
 	r := &reader{files: files, id: id, notes: notes, defined: standard(id)}
-	r.open(name, data)
+	if err := r.open(name, data); err != nil {
+		return nil, err
+	}
 	lines, err := r.all()
 	if err != nil {
 		return nil, err

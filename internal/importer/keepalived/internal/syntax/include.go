@@ -79,7 +79,9 @@ func (r *reader) openNext(list *lines) {
 	case err != nil:
 		r.notes.Omit(l, "include", "%s is not read: %v", name, err)
 	default:
-		r.open(name, data)
+		if err := r.open(name, data); err != nil {
+			r.notes.Omit(l, "include", "%s is not read: it %v", name, err)
+		}
 	}
 }
 

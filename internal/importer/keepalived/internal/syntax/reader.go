@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 )
 
 // Limits of a configuration.
@@ -69,11 +70,22 @@ type lines struct {
 	at     input       // the line that a definition, a repetition or included files replace
 }
 
-func (r *reader) open(name string, data []byte) {
-	r.bytes += len(data)
-	if r.bytes <= MaxBytes {
-		r.sources = append(r.sources, &lines{file: name, text: r.decode(name, data)})
+// open continues with a file. It reads what an editor has made unreadable for keepalived, and says so.
+// The error is that of textfile.Decode.
+func (r *reader) open(name string, data []byte) error {
+	if r.bytes += len(data); r.bytes > MaxBytes {
+		return nil // all reports it
 	}
+
+	text, err := textfile.Decode(data)
+	if err != nil {
+		return err
+	}
+	if !bytes.Equal(text, data) {
+		r.notes.Differs(Line{File: name, Number: 1}, "", "keepalived misreads this file, because it has a byte order mark or is in UTF-16; the import reads it as it was meant")
+	}
+	r.sources = append(r.sources, &lines{file: name, text: string(text)})
+	return nil
 }
 
 // all returns the whole configuration.
@@ -194,8 +206,6 @@ func (r *reader) raw() (input, bool) {
 		r.defining, r.comment = nil, nil // an empty line ends a definition
 	case len(text) > maxLine:
 		r.notes.Ignored(l.Line, "", "keepalived ignores this line, because it has more than %d bytes", maxLine)
-	case strings.Contains(text, "\x00"):
-		r.notes.Ignored(l.Line, "", "keepalived ignores this line, because it has a NUL byte")
 	default:
 		var comment string
 		l.text, comment = splitComment(text)
@@ -302,13 +312,4 @@ func splitComment(text string) (plain, comment string) {
 		b.WriteByte(c)
 	}
 	return strings.TrimRight(b.String(), " \t"), ""
-}
-
-// decode returns the text of a file. It reads what an editor has made unreadable for keepalived, and says so.
-func (r *reader) decode(name string, data []byte) string {
-	text := source.Decode(data)
-	if !bytes.Equal(text, data) {
-		r.notes.Differs(Line{File: name, Number: 1}, "", "keepalived misreads this file, because it has a byte order mark, UTF-16, or lines that end with CR alone; the import reads it as it was meant")
-	}
-	return string(text)
 }
