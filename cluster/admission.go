@@ -78,6 +78,9 @@ func (m *membership) admit(ctx context.Context, request joinRequest) (reason str
 		}
 		return "", fmt.Errorf("node %s (%s): %w", request.ID, request.Name, ErrRemoved)
 	}
+	if m.excluded.covers(request.entry) {
+		return exclusionOf(request.entry), nil
+	}
 	if level := m.cfg.MinLevel(); request.Level < level {
 		return fmt.Sprintf("the release of %s is too old for this cluster: it supports level %d, and the log has commands of level %d; upgrade it", request.Name, request.Level, level), nil
 	}

@@ -89,13 +89,22 @@ func isUnconnected(err error) bool {
 }
 
 // noteCaller takes note of a hello request. Its body is the caller's entry, or empty. That is the only way to learn the
-// name of a member that has never answered.
-func (p *peerMonitor) noteCaller(from peer.Preface, body []byte, member bool) {
+// name of a member that has never answered. An error refuses the caller, whose status then names the cause.
+func (p *peerMonitor) noteCaller(from peer.Preface, body []byte, member bool) error {
 	p.blocks.called(from.Address, time.Now())
 	var e entry
-	if member && len(body) <= maxEntry && p.book.get(from.ID).Name == "" && json.Unmarshal(body, &e) == nil && e.ID == from.ID {
+	if !member || len(body) > maxEntry || json.Unmarshal(body, &e) != nil || e.ID != from.ID || e.ID == p.id {
+		return nil
+	}
+
+	if p.book.get(e.ID).Name == "" {
 		p.book.learn(e)
 	}
+	p.excluded.learn(e)
+	if p.excluded.covers(e) {
+		return fmt.Errorf("%w: %s", ErrRefused, exclusionOf(e))
+	}
+	return nil
 }
 
 // maxEntry is the length in bytes of the longest entry that noteCaller reads.

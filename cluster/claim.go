@@ -64,14 +64,12 @@ func (c Claim) bounded() Claim {
 	return c
 }
 
-// addClaim sets the fields of h that are about failback. A leader of an older release reads only Warm, and cannot tell
-// which handicaps it shares, so all of them stop it. forGroups says that a group has a failback.
+// addClaim sets the fields of h that are about failback. forGroups says that a group has a failback.
 func (b *base) addClaim(h *hello, forGroups bool) {
 	if b.cfg.Failback <= 0 && !forGroups || b.cfg.Witness {
 		return
 	}
 	h.Failback, h.Claim = b.cfg.Failback, &helloClaim{b.claim(), b.cfg.Warm == nil || b.cfg.Warm()}
-	h.Warm = h.Claim.Warm && len(h.Claim.Handicaps) == 0 && h.Fitness.Failed == nil
 }
 
 // claimant returns the director that has sent h, as a leader with the claim own sees it.
@@ -81,8 +79,8 @@ func (h hello) claimant(own Claim) claimant { return h.claimantOf(slot.Default, 
 func (h hello) claimantOf(id slot.ID, flags string, own Claim) claimant {
 	own.Handicaps = slices.DeleteFunc(slices.Clone(own.Handicaps), func(ours Handicap) bool { return ours.Spares.Has(id) })
 	claim := h.Claim
-	if claim == nil { // an older release
-		claim = &helloClaim{Claim{Preference: h.Fitness.Preference}, h.Warm}
+	if claim == nil { // it has no failback
+		claim = &helloClaim{Claim: Claim{Preference: h.Fitness.Preference}}
 	}
 	c := claimant{entry: h.entry, after: h.Failback, preference: claim.Preference}
 	if i := slices.IndexFunc(claim.Handicaps, func(theirs Handicap) bool {

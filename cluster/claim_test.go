@@ -38,26 +38,13 @@ func TestHandicapsHoldAFailbackUp(t *testing.T) {
 		if c.obstacle.Why != tt.want || c.ready != (tt.want == "") || c.preference != 70 {
 			t.Errorf("%s: %+v, want the obstacle %q", name, c, tt.want)
 		}
-		if h.Warm != (len(tt.preferred) == 0) {
-			t.Errorf("%s: an older leader would fail back: %t", name, h.Warm)
-		}
 	}
 }
 
 func TestAFailedTenureHoldsAFailbackUp(t *testing.T) {
 	h := hello{Fitness: Fitness{Failed: &lease.Failure{Fitness: Fitness{Class: 8, Reasons: []string{"no IPv6"}}}}}
 	(&base{cfg: Config{Failback: time.Second, Claim: func() Claim { return Claim{Preference: 70} }}}).addClaim(&h, false)
-	if c := h.claimant(Claim{}); c.ready || h.Warm || !strings.HasSuffix(c.obstacle.Why, "no IPv6") {
-		t.Errorf("%+v; an older leader would fail back: %t", c, h.Warm)
-	}
-}
-
-func TestFailbackToAnOlderRelease(t *testing.T) {
-	var h hello
-	if err := json.Unmarshal([]byte(`{"fitness":{"preference":70},"failback":1000000000,"warm":true}`), &h); err != nil {
-		t.Fatal(err)
-	}
-	if c := h.claimant(Claim{}); !c.ready || c.preference != 70 || c.after != time.Second {
+	if c := h.claimant(Claim{}); c.ready || !strings.HasSuffix(c.obstacle.Why, "no IPv6") {
 		t.Errorf("%+v", c)
 	}
 }

@@ -90,6 +90,9 @@ type Config struct {
 	// Level says which commands this node's FSM understands. A higher level understands more. The
 	// other members see it as Member.Level.
 	Level int
+	// PeerLevel is the lowest Level beside which this node runs. It does not start beside a lower one that serves, and
+	// otherwise treats that member as one that is down.
+	PeerLevel int
 	// MinLevel returns the lowest Level that a joining node needs to understand the commands
 	// in the log. Nil: any level.
 	MinLevel func() int

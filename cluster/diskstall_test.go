@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
-	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 )
 
 // spoil makes the test writes of a node fail.
@@ -20,7 +19,7 @@ func (r *running) spoil() {
 
 func (r *running) isDispensable(want bool, when string) {
 	r.t.Helper()
-	if got := r.dispensable(r.t.Context(), 0); got != want {
+	if got := r.dispensable(r.t.Context()); got != want {
 		r.t.Errorf("%s: %s may stop for its disk: %v, want %v", when, r.cfg.Node, got, want)
 	}
 }
@@ -31,10 +30,6 @@ func TestWhoMayStopForItsDisk(t *testing.T) {
 		onFakeClock(t, func(t *testing.T) {
 			_, nodes := three(t, nil)
 			nodes[0].isDispensable(true, "both others write")
-			_, err := nodes[0].requests.Do(t.Context(), nodes[1].ID(), nodes[1].cfg.advertised(), peer.Request{Method: "of a later release"})
-			if writes(err, false) || !writes(err, true) {
-				t.Errorf("an older release, which answers %q, must count only after a while", err)
-			}
 			nodes[1].spoil()
 			nodes[0].isDispensable(false, "one other writes")
 			nodes[0].leaving.Store(true)

@@ -8,6 +8,7 @@
 // A [Node] consists of parts. Each part answers one question:
 //
 //	peerMonitor  which nodes answer?            peers.go
+//	exclusion    which are too old to count?    exclusion.go
 //	joiner       is this node a member?         join.go
 //	bootstrap    which nodes form a cluster?    bootstrap.go, bootstrapvote.go
 //	membership   who is a member?               members.go, admission.go

@@ -20,7 +20,7 @@ func (n *Node) ownFurtherAddresses() (list []netip.Addr) {
 }
 
 // FurtherAddresses returns the first IP addresses that another member's host has beside the one in the cluster, as that
-// member has last reported them since this node's start. An older release reports none. The caller must not modify them.
+// member has last reported them since this node's start. The caller must not modify them.
 func (n *Node) FurtherAddresses(id string) []netip.Addr {
 	n.book.mu.Lock()
 	defer n.book.mu.Unlock()

@@ -25,9 +25,6 @@ const (
 	// yieldPatience is how long the leader's loop waits at the gate of a voter that is to give up its groups. It is short,
 	// because that loop also hands over for a fault. A slower proof is found in a later round.
 	yieldPatience = 100 * time.Millisecond
-	// singleYieldPatience is that wait for a leader of 0.7.0 or older. For a removal, it takes the vote whatever the answer,
-	// and its request does not say which case it is. The groups then move without a proof.
-	singleYieldPatience = 2 * time.Second
 	// startTime is how long an agent may need to answer after it has been started.
 	startTime = 2 * time.Second
 )

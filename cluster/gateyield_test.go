@@ -22,36 +22,6 @@ func (p *prover) slowly(takes time.Duration) func(context.Context, string, slot.
 	}
 }
 
-// An older leader takes the vote after one request, and a group that has stayed would then have no owner for a lease.
-func TestGroupsYieldToTheOnlyRequestOfAnOlderLeader(t *testing.T) {
-	const proofTime = 3 * yieldPatience
-	for name, deaf := range map[string]bool{"a slow proof": false, "no proof": true} {
-		t.Run(name, func(t *testing.T) {
-			onFakeClock(t, func(t *testing.T) {
-				e, p := newEstate(t), &prover{}
-				_, nodes := three(t, func(c *Config) { c.Proof = p.slowly(proofTime); e.give(c) })
-				leader, followers := leaderOf(nodes...)
-				owner := followers[0]
-				e.move("a", leader, owner)
-				e.change("a", func(g *Group) { g.Fitness = patient }, owner)
-				if deaf {
-					p.deafen(nodes...)
-				}
-				time.Sleep(10 * settledInterval)
-
-				began := time.Now()
-				_, err := leader.mover.request(t.Context(), leader.entryOf(owner.ID()), methodYieldGroups, moveRequest{Why: "a removal"})
-				took := time.Since(began)
-
-				heir, _ := e.watches["a"].held()
-				if err != nil || heir == "" || heir == owner.cfg.Node || took < proofTime || deaf != (took >= singleYieldPatience) {
-					t.Errorf("%q owns the group after %v: %v", heir, took, err)
-				}
-			})
-		})
-	}
-}
-
 // The heir of the group a is less fit than its owner, so a would return while b waits.
 func TestARemovalMovesAllGroupsTogether(t *testing.T) {
 	for name, deaf := range map[string]bool{"slow proofs": false, "one heir is deaf": true} {

@@ -71,16 +71,6 @@ func (s *raftState) declarations(answers map[string]hello) (list []Declaration) 
 	return list
 }
 
-// Required returns the Config.Requires of the first of Declarations that has one, and that node's name.
-func (n *Node) Required() (requires, by string) {
-	for _, d := range n.Declarations() {
-		if d.Requires != "" {
-			return d.Requires, d.Name
-		}
-	}
-	return "", ""
-}
-
 // A declarer remembers when this node's declaration has last changed.
 type declarer struct {
 	mu   sync.Mutex

@@ -39,9 +39,9 @@ func TestNoFailbackBetweenPrimaries(t *testing.T) {
 		h     hello
 		named bool
 	}{
-		"a primary":        {hello{Claim: &helloClaim{primary, true}}, true},
-		"an older release": {hello{Warm: true}, true},
-		"a replica":        {hello{Warm: true, Fitness: Fitness{Barred: true}.Bounded()}, false},
+		"a primary":   {hello{Claim: &helloClaim{primary, true}}, true},
+		"no failback": {hello{}, true},
+		"a replica":   {hello{Claim: &helloClaim{Warm: true}, Fitness: Fitness{Barred: true}.Bounded()}, false},
 	} {
 		if got := c.h.claimantOf(slot.Default, "", primary); got.ready || (got.obstacle.Why != "") != c.named {
 			t.Errorf("%s: %+v", name, got)

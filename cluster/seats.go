@@ -70,11 +70,10 @@ func (s seat) before(o seat) int {
 	return cmp.Or(trueFirst(s.fitness.Fitter(o.fitness), o.fitness.Fitter(s.fitness)), trueFirst(!s.drained, !o.drained), s.fitness.CompareTried(o.fitness))
 }
 
-// first returns the seat that deserves a vote most. An older release comes last among equals, because as
-// the leader it would promote everybody.
+// first returns the seat that deserves a vote most.
 func (all seats) first() seat {
 	return slices.MinFunc(all, func(a, b seat) int {
-		return cmp.Or(trueFirst(a.answers, b.answers), a.before(b), cmp.Compare(b.Level, a.Level), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(trueFirst(a.answers, b.answers), a.before(b), cmp.Compare(a.ID, b.ID))
 	})
 }
 
@@ -93,15 +92,13 @@ func (all seats) yields(in string) seat {
 // surplus reports whether there is one voter too many, as after half a swap.
 //
 // It needs no record of the swap. A majority of 2n voters includes a majority of any 2n-1 of them, so the demotion
-// harms no cluster, whatever has given it an even number. It is left out where the operator has asked for that many,
-// and while an older release answers, which might promote the member again.
+// harms no cluster, whatever has given it an even number. It is left out where the operator has asked for that many.
 func (all seats) surplus() bool {
 	voters := all.voters()
 	if len(voters) <= WantedVoters || len(voters)%2 == 1 {
 		return false
 	}
-	leader := all[slices.IndexFunc(all, func(s seat) bool { return s.leads })]
-	return !all.undecided() && !slices.ContainsFunc(all, func(s seat) bool { return s.answers && (s.expect >= len(voters) || s.Level < leader.Level) })
+	return !all.undecided() && !slices.ContainsFunc(all, func(s seat) bool { return s.answers && s.expect >= len(voters) })
 }
 
 // undecided reports whether there may be one voter too many, but too few answer to tell. No swap must begin then: if it

@@ -14,7 +14,7 @@ import (
 var recentFailure = lease.Failure{Fitness: Fitness{Class: 64}, Recent: true}
 
 // parseSeats reads members such as "A B! c". Capitals vote, and the first one leads. Marks: ! lost, ? silent
-// for a moment, < behind, - unfit, + preferred, * witness, ^ newer release, ~ drained, # broken, = barred, $ stopping,
+// for a moment, < behind, - unfit, + preferred, * witness, ~ drained, # broken, = barred, $ stopping,
 // % failed as the active director, 6 and 7 created with that many.
 func parseSeats(text string) (all seats) {
 	for i, word := range strings.Fields(text) {
@@ -42,8 +42,6 @@ func parseSeats(text string) (all seats) {
 			s.fitness.Preference = 1
 		case has("%"):
 			s.fitness.Failed = &recentFailure
-		case has("^"):
-			s.Level = 1
 		}
 		all = append(all, s)
 	}
@@ -65,7 +63,6 @@ func TestNextSeat(t *testing.T) {
 		{"five are enough", "A B C D E f g", ""},
 		{"a short silence", "A B C D E? f", ""},
 		{"a lost voter", "A B C D E! f< g? h", "promote h: e has not answered for 10s"},
-		{"a newer release first", "A B C D E! f g^", "promote g: e has not answered for 10s"},
 		{"no replacement", "A B C D E! f< g?", ""},
 		{"seven stay", "A B C D E F! G! h?", ""},
 		{"one of seven is replaced", "A B C D E F G! h", "promote h: g has not answered for 10s"},
@@ -83,7 +80,6 @@ func TestNextSeat(t *testing.T) {
 		{"seven were asked for, and one is removed", "A7 B C D E F", ""},
 		{"too few have said what they expect", "A B C D? E? F?", ""},
 		{"and no second swap begins meanwhile", "A B C D? E? F! g", ""},
-		{"an older release would promote again", "A^ B^ C^ D^ E^ F", ""},
 		{"two and four stay", "A B C D", ""},
 
 		{"a drained voter", "A B~ C D E f", "promote f: b is drained, soon"},
@@ -130,7 +126,7 @@ func TestWhoYields(t *testing.T) {
 // TestSeatsSettle follows the decisions in random clusters until they end. Some swaps stop halfway.
 func TestSeatsSettle(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	marks := []string{"", "", "", "!", "?", "<", "-", "+", "*", "*!", "^", "~", "~", "~?", "~#", "#", "=", "=~+", "$"}
+	marks := []string{"", "", "", "!", "?", "<", "-", "+", "*", "*!", "", "~", "~", "~?", "~#", "#", "=", "=~+", "$"}
 	tolerance := func(all seats) int { // how many more voters may fail
 		return len(all.voters().where(func(s seat) bool { return s.answers })) - len(all.voters())/2 - 1
 	}

@@ -37,22 +37,3 @@ func TestNoMoveToADirectorThatDidNoBetter(t *testing.T) {
 		})
 	})
 }
-
-func TestMovesToAnOlderDirectorPause(t *testing.T) {
-	failed := func(count int, recent bool) *lease.Failure { return &lease.Failure{Count: count, Recent: recent} }
-	for name, c := range map[string]struct {
-		own  Fitness
-		want bool
-	}{
-		"no failure":      {Fitness{Class: 8}, false},
-		"back once":       {Fitness{Class: 8, Failed: failed(1, true)}, false},
-		"back twice":      {Fitness{Class: 8, Failed: failed(2, true)}, true},
-		"after the pause": {Fitness{Class: 8, Failed: failed(2, false)}, false},
-		"a new fault":     {Fitness{Class: 24, Failed: failed(2, true), Fresh: true}, false},
-		"barred":          {Fitness{Class: lease.WitnessClass, Failed: failed(2, true)}, false},
-	} {
-		if got := keepsComingBack(c.own); got != c.want {
-			t.Errorf("%s: %t", name, got)
-		}
-	}
-}

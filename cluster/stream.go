@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strings"
 	"sync"
 	"time"
 
@@ -28,8 +27,6 @@ func (n *Node) Stream(ctx context.Context, id, method string) (io.ReadCloser, er
 	e := n.entryOf(id)
 	r, err := n.requests.Receive(ctx, id, e.Address, method)
 	switch {
-	case refusedAsUnknown(err):
-		return nil, fmt.Errorf("%s is an older release, which cannot answer %q; update it", e.Name, method)
 	case errors.Is(err, peer.ErrNotSent):
 		return nil, unreachable(err)
 	case err != nil:
@@ -39,18 +36,9 @@ func (n *Node) Stream(ctx context.Context, id, method string) (io.ReadCloser, er
 }
 
 // DialSync opens a connection to the Config.Sync of the member with that id, encrypted if the cluster has a secret. The
-// caller must close it. The error matches errors.ErrUnsupported if the member is an older release.
+// caller must close it.
 func (n *Node) DialSync(ctx context.Context, id string) (net.Conn, error) {
-	conn, err := n.dial(ctx, peer.StreamSync, id, n.entryOf(id).Address)
-	if refusedAsUnknown(err) {
-		return nil, errors.ErrUnsupported
-	}
-	return conn, err
-}
-
-// refusedAsUnknown reports whether a dial has failed because the member does not know the stream type.
-func refusedAsUnknown(err error) bool {
-	return errors.Is(err, ErrRefused) && strings.Contains(err.Error(), unknownStream)
+	return n.dial(ctx, peer.StreamSync, id, n.entryOf(id).Address)
 }
 
 // answerStream serves one stream.

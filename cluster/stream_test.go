@@ -30,15 +30,7 @@ func TestStreamsBetweenMembers(t *testing.T) {
 				_, err := io.WriteString(w, cfg.Node+" "+method+" "+from+large)
 				return err
 			}
-			nodes = append(nodes, b.run(cfg, func(n *Node) {
-				refuse := n.port.Refuse
-				n.port.Refuse = func(from peer.Preface) string {
-					if from.Stream == peer.StreamBytes && from.ID == n.id { // as releases without StreamBytes do
-						return `unknown stream "bytes"; is the peer a newer version?`
-					}
-					return refuse(from)
-				}
-			}))
+			nodes = append(nodes, b.run(cfg))
 		}
 		formed(t, nodes...)
 		from, to := nodes[0], nodes[1]
@@ -53,9 +45,6 @@ func TestStreamsBetweenMembers(t *testing.T) {
 		}
 		if _, err := from.Stream(t.Context(), to.ID(), "fail"); err == nil || err.Error() != "call fail of d2: as asked" {
 			t.Errorf("%v, want the error of the other node", err)
-		}
-		if _, err := from.Stream(t.Context(), from.ID(), "table"); err == nil || !strings.HasPrefix(err.Error(), "d1 is an older release") {
-			t.Errorf("%v, want that d1 is an older release", err)
 		}
 
 		stranger := &peer.Port{

@@ -50,6 +50,31 @@ func TestRPMUpgrade(t *testing.T) {
 	p.failOver()
 }
 
+// TestRPMUpgradeThatSkipsARelease upgrades both hosts at once. The old agents must go on serving until both are stopped.
+func TestRPMUpgradeThatSkipsARelease(t *testing.T) {
+	p := newRPMPair(t)
+	p.onEach(func(n *node) { n.sh("dnf install -y ./too-old.rpm") })
+	p.start(releasedSetup)
+	active, _ := p.settle()
+	table := active.sh("ipvs-ha get")
+
+	p.onEach(func(n *node) {
+		const pid = "systemctl show -P MainPID ipvs-ha"
+		running := n.sh(pid)
+		if out := n.sh("dnf install -y ./unsigned.rpm"); !strings.Contains(out, upgradeStep) {
+			t.Errorf("the upgrade of %s does not name the step:\n%s", n.name, out)
+		}
+		n.mustSay(running, pid)
+	})
+	p.awaitServed(active)
+	p.failOver()
+
+	p.onEach(func(n *node) { n.sh("systemctl stop ipvs-ha") })
+	p.onEach(func(n *node) { n.sh("systemctl start ipvs-ha") })
+	p.failOver()
+	p.onEach(func(n *node) { n.mustSay(table, "ipvs-ha get") })
+}
+
 func TestRPMWithAnsible(t *testing.T) {
 	p := newRPMPair(t)
 	a := p.addControlNode()

@@ -64,8 +64,9 @@ $(CURDIR)/bin/_release/%/ipvs-ha.rpm: $(CURDIR)/bin/_release/%/ipvs-ha
 	$(MAKE) -C $(@D)/source package ARCH=amd64
 	mv $(@D)/source/bin/packages/*.rpm $@ && rm -rf $(@D)/source
 
-rpm-test: build $(rpms)/debian.tar $(call release,$(FROM)).rpm ## the rpm with dnf, systemd and firewalld: the README's haproxy pair, signing, an upgrade from FROM, reboots, Ansible
+rpm-test: build $(rpms)/debian.tar $(call release,$(FROM)).rpm $(call release,$(TOO_OLD)).rpm ## the rpm with dnf, systemd and firewalld: the README's haproxy pair, signing, an upgrade from FROM, reboots, Ansible
 	e2e/guest/install ansible-playbook:ansible-core ssh:openssh-client gpg:gpg gpg-agent:gpg-agent
 	packaging/rpm/test-files '$(VERSION)' $(rpms)/files
 	cp $(call release,$(FROM)).rpm $(rpms)/files/released.rpm
+	cp $(call release,$(TOO_OLD)).rpm $(rpms)/files/too-old.rpm
 	IPVS_HA_RPMS=$(rpms) $(on-lab) -v -run '$(or $(RUN),TestRPM)' -timeout 40m -exec '$(GUEST) --native --timeout 2400 --' ./e2e

@@ -103,7 +103,7 @@ func (f Fitness) Undamped() Fitness {
 		return f
 	}
 	f.Class = f.Passing.Class
-	if f.Weights != (Weights{}) { // otherwise an older release cannot read them
+	if f.Weights != (Weights{}) { // a sender without weights is compared by its class
 		f.Weights = f.Passing.Weights
 	}
 	return f

@@ -89,7 +89,7 @@ type Config struct {
 	// Gate decides whether another node may be granted a lease now, whose length is given without stretching. If so, it
 	// calls grant, which reports whether the lease was granted, and returns true. Nil: always.
 	Gate func(length time.Duration, grant func() bool) (allowed bool)
-	// Longest returns the shortest Timing.Stretch of the other voters, where an older release counts as 0.
+	// Longest returns the shortest Timing.Stretch of the other voters.
 	// Nil: the lease never stretches.
 	Longest func() time.Duration
 	// Elected returns the newest term in which this node was elected. On a busy host, raft may have ended that

@@ -12,7 +12,7 @@ type Request struct {
 	// Usual is the leader's Timing.Lease if Length is stretched, and otherwise 0.
 	Usual time.Duration `json:"usual,omitempty"`
 	// Fitness holds the other directors' fitness by id, without reasons. A leader that pleads (see Fitness.Dead) also lists
-	// itself, in MaxClass, which changes nothing for releases up to 0.6.0.
+	// itself, in MaxClass.
 	Fitness map[string]Fitness `json:"fitness,omitempty"`
 }
 

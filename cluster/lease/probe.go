@@ -9,8 +9,8 @@ import (
 
 // The voters may receive a leader's requests, and be bound by them, while their answers are lost. So a leader whose
 // lease has lapsed stops asking. Where leases stretch, it sends probes: requests without a length, which withdraw
-// its earlier ones and bind nobody. It asks again as soon as a majority answers. Older releases know no probes, so
-// beside them it stays silent for a while.
+// its earlier ones and bind nobody. It asks again as soon as a majority answers. Where they do not stretch,
+// it stays silent for a while.
 
 // probes is the leader's state while it has no lease.
 type probes struct {

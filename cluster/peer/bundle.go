@@ -9,7 +9,7 @@ import (
 // datagram after its length in two bytes. It may follow a beacon. Each part has its own authentication.
 const (
 	bundleProtocol = "IHM1"
-	// readsBundles is the message in the hellos and answers of a node that does. Older releases send none, and ignore it.
+	// readsBundles is the message in the hellos and answers of a node that does. 0.8.0 sends no bundles without it.
 	readsBundles = "b"
 	// beaconLength is the offset at which a beacon has its length, in two bytes.
 	beaconLength = 8

@@ -19,7 +19,7 @@ import (
 // answerHeader follows it. This lets the caller tell the end from a broken connection.
 //
 // After that, the caller may send one byte. If it comes back, the connection takes another request, which saves a TLS
-// handshake. Releases up to 0.6.0 close the connection instead.
+// handshake.
 
 var errBroken = fmt.Errorf("the connection broke: %w", io.ErrUnexpectedEOF)
 

@@ -78,6 +78,7 @@ func (p *Port) Dial(ctx context.Context, stream, id, address string) (_ net.Conn
 		return nil, fmt.Errorf("%s: %w: the node there is %s, not %s", address, ErrRefused, answer.ID, id)
 	}
 	p.forgetRejection(remoteIP(raw).String(), false)
+	p.noteStream(raw, stream, answer.ID)
 	return conn, nil
 }
 
@@ -107,6 +108,7 @@ func (p *Port) register(conn net.Conn) (*dialedConn, error) {
 func (c *dialedConn) Close() error {
 	c.port.mu.Lock()
 	delete(c.port.dialed, c)
+	delete(c.port.streams, c.Conn)
 	c.port.mu.Unlock()
 	return c.Conn.Close()
 }

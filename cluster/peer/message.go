@@ -19,7 +19,7 @@ const (
 type Request struct {
 	Method     string // what to do
 	Agent      string // if Method forwards the request to the node's agent: the agent's method
-	By, Reason string // who has asked for it and why, for people; an older release ignores them
+	By, Reason string // who has asked for it and why, for people
 	Body       []byte // at most MaxRequest bytes
 }
 

@@ -64,6 +64,7 @@ type Port struct {
 	accepted map[net.Conn]netip.Addr
 	perIP    map[netip.Addr]int // number of accepted connections
 	dialed   map[*dialedConn]bool
+	streams  map[net.Conn]string  // the peer's id, for accepted and dialed connections that are not of type StreamRequest
 	logged   map[string]bool      // peers and reasons that were logged
 	rejected map[string]rejection // by IP address; at most maxRejected
 }
@@ -168,6 +169,31 @@ func (p *Port) Close() {
 	}
 }
 
+// CloseStreams closes the connections to and from the node with that id, except those of type [StreamRequest].
+func (p *Port) CloseStreams(id string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for conn, peer := range p.streams {
+		if peer == id {
+			conn.Close()
+		}
+	}
+}
+
+// noteStream records an open connection for CloseStreams.
+func (p *Port) noteStream(raw net.Conn, stream, id string) {
+	if stream == StreamRequest {
+		return
+	}
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.streams == nil {
+		p.streams = map[net.Conn]string{}
+	}
+	p.streams[raw] = id
+}
+
 // add registers an accepted connection. It returns false if a limit is reached.
 func (p *Port) add(conn net.Conn) bool {
 	ip := remoteIP(conn)
@@ -196,6 +222,7 @@ func (p *Port) remove(conn net.Conn) {
 	defer p.mu.Unlock()
 	ip := p.accepted[conn]
 	delete(p.accepted, conn)
+	delete(p.streams, conn)
 	if p.perIP[ip]--; p.perIP[ip] <= 0 {
 		delete(p.perIP, ip)
 	}
@@ -243,6 +270,7 @@ func (p *Port) handle(ctx context.Context, raw net.Conn) {
 	conn.SetDeadline(time.Time{})
 	setClass(raw, classOf(from.Stream))
 	p.forgetRejection(remoteIP(raw).String(), from.ClusterID != "" && from.ClusterID == self.ClusterID)
+	p.noteStream(raw, from.Stream, from.ID)
 	p.Serve(ctx, conn, from)
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/health/command"
 	"github.com/ipvs-ha/ipvs-ha/internal/health/track"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/boottime"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/feature"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/secret"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -83,6 +84,7 @@ func clusterConfig(cfg configs.Config, log *slog.Logger, machine *fsm.Machine) c
 		MaxCommand: fsm.MaxCommandSize,
 		Applied:    func() uint64 { return machine.State().Index() },
 		Level:      fsm.MaxLevel,
+		PeerLevel:  feature.PreviousLevel,
 		MinLevel:   func() int { return machine.State().Level() },
 		Logger:     log.With("part", "cluster"),
 

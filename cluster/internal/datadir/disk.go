@@ -42,8 +42,8 @@ type Disk struct {
 	Limit time.Duration
 	Wrote func(took time.Duration) // called after each write
 	Stall func()                   // called within each of raft's writes, so that tests can make it hang
-	// Dispensable reports whether the node may stop for a write that has lasted so long.
-	Dispensable func(ctx context.Context, lasted time.Duration) bool
+	// Dispensable reports whether the node may stop for a write that has stalled.
+	Dispensable func(context.Context) bool
 
 	Failed chan struct{} // closed at the first failure
 	err    error         // the first failure; set before Failed is closed
@@ -68,7 +68,7 @@ type write struct {
 
 func NewDisk(dir string, limit time.Duration) *Disk {
 	return &Disk{
-		Dir: dir, Limit: limit, Wrote: func(time.Duration) {}, Dispensable: func(context.Context, time.Duration) bool { return true },
+		Dir: dir, Limit: limit, Wrote: func(time.Duration) {}, Dispensable: func(context.Context) bool { return true },
 		Stall: func() {}, Failed: make(chan struct{}), writes: map[*write]bool{}, begun: notify.NewPing(),
 	}
 }
@@ -146,7 +146,7 @@ func (d *Disk) Run(ctx context.Context) {
 // The others must be able to write for askTicks in a row: when shared storage returns, one of them is always first.
 func (d *Disk) age(ctx context.Context) bool {
 	slow := d.oldest(func(w *write) bool { return w.left <= askTicks })
-	counts := !slow.IsZero() && d.Dispensable(ctx, time.Since(slow))
+	counts := !slow.IsZero() && d.Dispensable(ctx)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for w := range d.writes {

@@ -34,7 +34,7 @@ func TestAgeOfWrites(t *testing.T) {
 
 func TestSharedStallFailsNoDisk(t *testing.T) {
 	d, others := NewDisk("/somewhere", time.Nanosecond), false
-	d.Dispensable = func(context.Context, time.Duration) bool { return others }
+	d.Dispensable = func(context.Context) bool { return others }
 	age := func(write bool, ticks int) {
 		for others = write; ticks > 0; ticks-- {
 			d.age(t.Context())

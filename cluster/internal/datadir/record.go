@@ -86,7 +86,7 @@ type Entry struct {
 	Declares string `json:"declares,omitempty"` // see cluster.Config.Declares
 	Declared int64  `json:"declared,omitempty"` // since when the node has said both, in Unix milliseconds by its own clock
 
-	Stretch time.Duration `json:"stretch,omitempty"` // see Profile.Stretch; older releases send none
+	Stretch time.Duration `json:"stretch,omitempty"` // see Profile.Stretch
 	Pair    bool          `json:"pair,omitempty"`    // see cluster.PairConfig.Wanted
 }
 

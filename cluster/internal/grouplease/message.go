@@ -41,7 +41,7 @@ type Word struct {
 }
 
 // A Move names the director that shall take over some of the sender's groups. One without an heir is a plea (see
-// lease.Fitness.Dead), which releases up to 0.6.0 read as no move.
+// lease.Fitness.Dead).
 type Move struct {
 	Slots slot.Set
 	Heir  string // id

@@ -59,12 +59,12 @@ func (l *link) witnesses(now time.Duration, members []string) []string {
 
 // consider takes the report of a member.
 func (l *link) consider(now time.Duration, id string, r Report) {
-	// A peer that was downgraded, or uses other interfaces now, sends no more frames.
+	// A peer that uses other interfaces now sends no more frames.
 	maps.DeleteFunc(l.peers, func(p Peer, _ time.Duration) bool {
 		return p.Node == id && !slices.ContainsFunc(r.Links, func(o LinkReport) bool { return o.Name == p.Link })
 	})
 	// A witness on another network says nothing about this one, and neither does a director that has lost it.
-	if r.Older || slices.ContainsFunc(l.counterparts(id, r), func(o LinkReport) bool { return !o.Isolated }) {
+	if slices.ContainsFunc(l.counterparts(id, r), func(o LinkReport) bool { return !o.Isolated }) {
 		l.informed = now
 	}
 	cause, rounds := l.weigh(now, id, r)
@@ -99,9 +99,6 @@ func (l *link) renew(now time.Duration, id string, cause Cause, rounds uint64) {
 func (l *link) weigh(now time.Duration, id string, r Report) (cause Cause, rounds uint64) {
 	contacts := l.contacts(now)
 	deaf := len(contacts) == 0
-	if r.Older && l.noBeacons && deaf {
-		return NoBeacons, 0
-	}
 	// A pair is set up for a shared link, so there the gateway need not have answered before.
 	expected := l.proven.IsValid() || l.noBeacons && deaf && (l.ofHost.IsValid() || slices.ContainsFunc(r.Links, l.sameGateway))
 	if rounds, ok := l.otherGateway(r, deaf); ok && expected && !l.standIn {
@@ -111,19 +108,17 @@ func (l *link) weigh(now time.Duration, id string, r Report) (cause Cause, round
 		return GatewayLost, rounds
 	}
 	for _, o := range r.Links {
-		contact, known := l.peers[Peer{id, o.Name}]
+		_, known := l.peers[Peer{id, o.Name}]
 		if !known || o.Rounds == 0 || o.Isolated || slices.Contains(contacts, id) {
 			continue
 		}
-		// That node can ask the table's gateway only as the owner, and this one has lost both at once. So it gets one try.
-		untried := !r.AsksRoutes && !o.Gateway.IsValid() && l.network.has(l.proven) && l.waiting+frameLife >= contact
 		apart := !slices.ContainsFunc(o.Contacts, func(c string) bool { return slices.Contains(contacts, c) })
 		var found Cause
 		switch {
 		case deaf && (o.Answers || len(o.Contacts) > 0):
 			found = Silence
 		case deaf && l.hearsHop(now): // the other node hears no more than this one
-		case deaf && (o.HearsHop || untried):
+		case deaf && o.HearsHop:
 			found = Silence
 		case deaf:
 			found = Undecided

@@ -24,13 +24,10 @@ func move(segment string, ids ...string) func(*world) {
 	}
 }
 
-func cut(ids ...string) func(*world)  { return move("", ids...) }
-func mend(ids ...string) func(*world) { return move("lan", ids...) }
-func kill(id string) func(*world)     { return func(w *world) { w.node(id).dead = true } }
-func restart(id string) func(*world)  { return func(w *world) { w.node(id).restart() } }
-func older(id string) func(*world) {
-	return func(w *world) { w.node(id).older, w.node(id).m = true, New(nil) }
-}
+func cut(ids ...string) func(*world)        { return move("", ids...) }
+func mend(ids ...string) func(*world)       { return move("lan", ids...) }
+func kill(id string) func(*world)           { return func(w *world) { w.node(id).dead = true } }
+func restart(id string) func(*world)        { return func(w *world) { w.node(id).restart() } }
 func pause(id string, on bool) func(*world) { return func(w *world) { w.node(id).paused = on } }
 func routerDies(w *world)                   { w.routers["lan"] = nil }
 func routerReturns(w *world)                { w.routers["lan"] = []netip.Addr{router} }
@@ -78,7 +75,6 @@ func answering(segment string, routers ...netip.Addr) func(*world) {
 	return func(w *world) { w.routers[segment] = routers }
 }
 
-func noRoutes(id string) func(*world)         { return func(w *world) { w.node(id).noRoutes = true } }
 func noTable(id string, on bool) func(*world) { return func(w *world) { w.node(id).noTable = on } }
 func passing(verdicts string) func(*world)    { return func(w *world) { w.passing = verdicts } }
 
@@ -118,7 +114,6 @@ func TestVerdicts(t *testing.T) {
 		{"peers die and return", 3, none, nil, []phase{{kill("b"), "", 0}, {kill("c"), "", 0}, {all(restart("b"), restart("c")), "", 0}, {restart("a"), "", 0}}},
 		{"peers are paused", 3, none, nil, []phase{{all(pause("b", true), pause("c", true)), "", 0}, {all(pause("b", false), pause("c", false)), "", 0}}},
 		{"it is paused while the gateway dies", 3, router, cloud, []phase{{all(pause("a", true), routerDies), "", 0}, {pause("a", false), "", 0}}},
-		{"peers are downgraded", 3, none, nil, []phase{{all(older("b"), older("c")), "", 0}, {cut("a"), "", 0}}},
 		{"a peer is removed", 2, none, nil, []phase{{cut("a"), tie, 0}, {func(w *world) { w.nodes = w.nodes[:1] }, "", 0}}},
 		{"a peer changes its interface", 2, none, nil, []phase{{func(w *world) { *w.eth0("b") = port{name: "eth7"}; w.node("b").restart() }, "", 0}}},
 		{"a restart while isolated", 3, none, nil, []phase{{cut("a"), a, 0}, {restart("a"), a, time.Second}, {all(mend("a"), restart("a")), "", 0}}},
@@ -142,7 +137,6 @@ func TestVerdicts(t *testing.T) {
 		{"the same in a cloud", 2, none, all(pair, noTCP, cloud), []phase{{restart("a"), "", 0}}},
 		{"nobody is left to ask", 2, router, pair, []phase{{kill("b"), "", 0}, {cut("a"), "a/eth0 unconfirmed", 12 * time.Second}, {mend("a"), "", 0}}},
 		{"a single director", 1, router, nil, []phase{{cut("a"), "", 0}}},
-		{"a pair with an older half", 2, router, all(pair, older("b")), []phase{{routerDies, "", 0}, {routerReturns, "", 0}, {cut("b"), "", 0}, {all(mend("b"), cut("a")), "a/eth0 no-beacons", 0}, {mend("a"), "", 0}}},
 
 		{"the route is on the VIP", 2, none, all(pair, onVIP), []phase{{cut("a"), a, 0}, {owner("b"), a, 0}, {mend("a"), "", 0}, {cut("b"), "b/eth0 silence", 0}}},
 		{"the route is link-local", 2, none, all(routes(router2), owner("a")), []phase{{cut("a"), a, 0}, {owner("b"), a, 0}, {mend("a"), "", 0}}},
@@ -169,12 +163,6 @@ func TestVerdicts(t *testing.T) {
 		{"another interface's route has died", 2, router, all(otherSite, secondRoute, answering("dmz", router3)), []phase{{answering("dmz"), "", 0}, {cut("a"), a, slow}}},
 		{"only another interface's next hop is left", 2, router, all(secondHop, answering("dmz", router3), func(w *world) { w.eth0("b").gateway = none }), []phase{{routerDies, "", 0}}},
 		{"the route has answered only the other half", 2, none, all(pair, cloud), []phase{{all(cut("a"), routes(router)), a, slow}}},
-
-		{"the standby asks no routes", 2, none, all(pair, onVIP, noRoutes("b"), passing(tie)), []phase{{cut("a"), a, slow}, {owner("b"), a, 0}, {mend("a"), "", 0}}},
-		{"the same, and it is cut off", 2, none, all(pair, onVIP, noRoutes("b")), []phase{{cut("b"), "b/eth0 silence", 0}}},
-		{"the same, and the switch dies", 2, none, all(pair, onVIP, noRoutes("b"), passing(tie)), []phase{{cut("a", "b"), a, slow}, {owner("b"), a, 0}}},
-		{"the same, and the gateway has died before", 2, none, all(pair, onVIP, noRoutes("b"), second(router2)), []phase{{routerDies, "", 0}, {all(answering("dmz"), owner("a")), "", 0}, {cut("b"), tie, 0}}},
-		{"the owner asks no routes", 2, none, all(pair, onVIP, noRoutes("a")), []phase{{cut("a"), a, 0}, {owner("b"), a, 0}, {mend("a"), "", 0}}},
 
 		{"an unused interface has lost its gateway", 2, router, all(otherSite, second(router3), routes()), []phase{{answering("dmz"), "", 0}, {cut("a"), a, slow}}},
 		{"one after the other, with a second interface", 2, router, all(pair, second(none)), []phase{{cut("a"), a, 0}, {cut("b"), a + ", b/eth0 unconfirmed", 12 * time.Second}}},

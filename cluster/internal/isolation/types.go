@@ -76,8 +76,7 @@ type Round struct {
 // A Report tells another node what this one hears. Members of different releases exchange it.
 type Report struct {
 	Links []LinkReport `json:"links"`
-	Older bool         `json:"-"` // the node runs a release that has no reports
-	// AsksRoutes is false in 0.4.0, whose standby does not ask the gateways of the table's routes.
+	// AsksRoutes is always true. Without it, 0.8.0 would think that a standby does not ask the gateways of the table's routes.
 	AsksRoutes bool `json:"asks_routes,omitempty"`
 }
 

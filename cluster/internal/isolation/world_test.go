@@ -25,12 +25,11 @@ type node struct {
 	ports []*port
 	m     *Machine
 
-	dead, paused, older bool
-	noTable             bool // it has not caught up
-	noRoutes            bool // as in 0.4.0
-	due                 time.Duration
-	reports             map[string]Report
-	hurried             bool
+	dead, paused bool
+	noTable      bool // it has not caught up
+	due          time.Duration
+	reports      map[string]Report
+	hurried      bool
 }
 
 // A world has nodes whose cluster network works, except with noTCP.
@@ -91,7 +90,7 @@ func (w *world) reaches(from, to *port) bool {
 func (w *world) run(d time.Duration, each func()) {
 	for end := w.now + d; w.now < end; w.now += 20 * time.Millisecond {
 		for _, n := range w.nodes {
-			if w.now >= n.due && !n.dead && !n.paused && !n.older {
+			if w.now >= n.due && !n.dead && !n.paused {
 				w.round(n)
 			}
 		}
@@ -104,7 +103,7 @@ func (w *world) run(d time.Duration, each func()) {
 func (w *world) round(n *node) {
 	r := Round{Now: w.now, Reports: n.reports, Hurried: n.hurried}
 	n.reports, n.hurried = map[string]Report{}, false
-	if !n.noTable && !n.noRoutes {
+	if !n.noTable {
 		r.Networks = w.table
 	}
 	others := slices.DeleteFunc(slices.Clone(w.nodes), func(o *node) bool { return o == n })
@@ -140,11 +139,8 @@ func (w *world) round(n *node) {
 		w.requests++
 		switch o := w.node(id); {
 		case o.dead || w.noTCP:
-		case o.older:
-			n.reports[id] = Report{Older: true}
 		case len(o.m.links) > 0: // even a node whose rounds are held up may answer
 			report := o.m.Report()
-			report.AsksRoutes = report.AsksRoutes && !o.noRoutes
 			n.reports[id], o.hurried = report, o.hurried || plan.Hurry
 		}
 	}

@@ -35,12 +35,12 @@ func (s State) Open() bool { return s.Lent != 0 || s.Held != 0 }
 // A Party is what a director tells its peer. It reads State first, and raft's state after that.
 type Party struct {
 	State
-	Wants   bool   `json:"wants,omitempty"`   // its configuration allows loans
-	Leaves  bool   `json:"leaves,omitempty"`  // it has begun to stop
-	Offers  bool   `json:"offers,omitempty"`  // it has handed over, and needs no more entries
-	Follows bool   `json:"follows,omitempty"` // the peer is its leader
-	Index   uint64 `json:"index"`             // of the last entry in its log
-	Older   bool   `json:"-"`                 // it knows no loans; only Index is set
+	Wants    bool   `json:"wants,omitempty"`   // its configuration allows loans
+	Leaves   bool   `json:"leaves,omitempty"`  // it has begun to stop
+	Offers   bool   `json:"offers,omitempty"`  // it has handed over, and needs no more entries
+	Follows  bool   `json:"follows,omitempty"` // the peer is its leader
+	Index    uint64 `json:"index"`             // of the last entry in its log
+	Unpaired bool   `json:"-"`                 // it follows no rules of a pair, and so knows no loans; only Index is set
 
 	without rule // set by tests only
 }
@@ -93,7 +93,7 @@ func (p *Party) borrow(peer *Party) {
 
 func (p *Party) lend(peer *Party) {
 	switch {
-	case peer.Returned < p.Lent && !peer.Older && p.without != awaitReturn:
+	case peer.Returned < p.Lent && !peer.Unpaired && p.without != awaitReturn:
 	case p.Offers && p.Wants && p.Follows && peer.Takes():
 		if p.Lent, p.Due = max(peer.Returned, p.Ended)+1, 0; p.without == newNumber {
 			p.Lent = 1

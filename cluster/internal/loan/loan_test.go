@@ -30,7 +30,7 @@ func TestNext(t *testing.T) {
 		"returns without the key":    {&Party{State: held}, nil, returned},
 		"awaits the return":          {runs(lent, 5), runs(held, 5), lent},
 		"awaits the log":             {runs(lent, 5), runs(returned, 9), State{Lent: 3, Due: 9}},
-		"awaits an older peer's log": {runs(lent, 5), &Party{Older: true, Index: 9}, State{Lent: 3, Due: 9}},
+		"awaits an older peer's log": {runs(lent, 5), &Party{Unpaired: true, Index: 9}, State{Lent: 3, Due: 9}},
 		"ends behind a busy leader":  {runs(State{Lent: 3, Due: 9}, 9), runs(returned, 12), State{Ended: 3}},
 	} {
 		if got := tt.own.Next(tt.peer); got != tt.want {

@@ -116,7 +116,7 @@ func (d *director) read(p *Party, step int) {
 	case step == 3:
 		p.Index = uint64(len(d.log))
 	case d.older:
-		p.Older = true
+		p.Unpaired = true
 	case step == 0:
 		p.State, p.without = d.told, d.without
 	case step == 1:

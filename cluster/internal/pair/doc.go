@@ -23,7 +23,7 @@
 //     by rule 5 to an owner that would beat it. The winner begins or extends no permit while the loser
 //     still claims.
 //  9. Without a majority lease, yield to a fitter standby that hears you. Unless you serve, also yield
-//     to an equally fit one that the group prefers.
+//     to an equally fit one that the group prefers. Neither holds for a peer that is excluded for its release.
 //  10. Grant no lease while the fence may have your permit, but go on voting. A grant ends your claim.
 //  11. A leader whose peer still serves 2 L after the election transfers leadership to it. Package cluster does that.
 //  12. Announce the VIPs again when the peer is heard again or stops serving, and after every

@@ -15,7 +15,7 @@ type Sender struct {
 	Details
 }
 
-// Details are missing in the beacons of older releases.
+// Details are missing in the beacons of the first release with pairs. Such a peer is excluded, but must still be heard.
 type Details struct {
 	Run      twin.Run
 	Echo     uint64 // the ID of the last other Run that it has heard with its own node id

@@ -18,6 +18,7 @@ type Machine struct {
 	first     bool
 	outranked bool // the peer has a higher Share.Rank
 	ofGroup   bool
+	excludes  bool // see Exclude
 	loan      Loan
 	link      Link
 	leases    leases
@@ -100,6 +101,9 @@ func (m *Machine) Listen(now time.Duration) {
 		m.listens = now + m.Longest()/3
 	}
 }
+
+// Exclude tells whether the peer's release is too old to be handed anything (rule 9).
+func (m *Machine) Exclude(peer bool) { m.excludes = peer }
 
 // Hear reports a beacon of the peer. Meet calls it.
 func (m *Machine) Hear(now time.Duration, b Beacon) {

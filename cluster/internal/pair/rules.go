@@ -43,7 +43,7 @@ const (
 	dateAfterHearing                 // see leases.date
 	awaitHearing                     // see Machine.expireLease
 
-	// The releases up to 0.6.0 lack the rest.
+	// The releases up to 0.6.0 lack the rest. Such a peer is excluded, but there must still be one owner beside it.
 	shutUnheard       // rule 8
 	returnerYields    // rule 18
 	tellReturn        // rule 18
@@ -75,7 +75,7 @@ func (m *Machine) yields(backed bool) bool {
 		return peer.State != Standby
 	case peer.State == Standby: // rule 9
 		preferred := m.outranked && peer.Class == own.Class && own.State != Serving
-		return (peer.Class < own.Class || preferred) && !backed && m.applies(yieldToFitter)
+		return (peer.Class < own.Class || preferred) && !backed && !m.excludes && m.applies(yieldToFitter)
 	// The rest is rule 8.
 	case peer.State != own.State:
 		// An owner wins, but waits for the claim to end: the peer may hear only late beacons.

@@ -171,6 +171,12 @@ func TestRules(t *testing.T) {
 			b.backed = false
 			return stays && b.hears(standby, lan) == Standby
 		}},
+		{"9 but not to a peer that is excluded", 0, func(b *bench) bool {
+			b.owns()
+			b.class = 1
+			b.Exclude(true)
+			return b.hears(standby, 2*lan) == Serving
+		}},
 		{"10 no grant while the permit runs", withholdGrant, func(b *bench) bool {
 			return b.MayGrant(0) && b.owns() && !b.MayGrant(b.Until()) && b.MayGrant(b.Until()+timing.FenceLateness)
 		}},

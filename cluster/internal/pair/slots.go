@@ -75,6 +75,9 @@ func (s *Slots) Introduce(self Self) {
 // SetLoan is Machine.SetLoan.
 func (s *Slots) SetLoan(l Loan) { s.each(func(m *Machine) { m.SetLoan(l) }) }
 
+// Exclude is Machine.Exclude.
+func (s *Slots) Exclude(peer bool) { s.each(func(m *Machine) { m.Exclude(peer) }) }
+
 // SetLink is Machine.SetLink.
 func (s *Slots) SetLink(l Link) { s.each(func(m *Machine) { m.SetLink(l) }) }
 

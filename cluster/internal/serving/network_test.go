@@ -119,6 +119,8 @@ func (fakeNode) PeerRestarts(time.Duration) bool             { return false }
 func (fakeNode) WakeLeader()                                 {}
 func (fakeNode) Met(pair.Sender, pair.Relation, entry) error { return nil }
 
+func (fakeNode) Excludes(string) bool { return false }
+
 func (n fakeNode) HasTable() bool {
 	n.w.change(func() { n.readsLog = true })
 	return true

@@ -1,9 +1,7 @@
 package turn
 
 import (
-	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
@@ -13,7 +11,7 @@ import (
 type absentError struct{ error }
 
 // checkAbsent returns an absentError if another node has been gone for MaxAbsence, or was given up during the wait.
-func (t *Turn) checkAbsent(ctx context.Context, status api.Status) error {
+func (t *Turn) checkAbsent(status api.Status) error {
 	if t.MaxAbsence == 0 {
 		return nil
 	}
@@ -26,7 +24,7 @@ func (t *Turn) checkAbsent(ctx context.Context, status api.Status) error {
 			continue
 		}
 		if !known {
-			since = time.Now().Add(-t.absence(ctx, status, n))
+			since = time.Now().Add(-time.Duration(n.AbsentSeconds) * time.Second)
 		}
 		t.missed[n.Name] = since
 		if gone := time.Since(since); gone >= t.MaxAbsence {
@@ -37,21 +35,4 @@ func (t *Turn) checkAbsent(ctx context.Context, status api.Status) error {
 		return absentError{fmt.Errorf("%s has left the cluster during the wait", name)}
 	}
 	return nil
-}
-
-// absence returns how long n has been gone, at least. The agent of an older release does not say, but half of a pair
-// has an event from when it began to serve alone.
-func (t *Turn) absence(ctx context.Context, status api.Status, n api.NodeStatus) time.Duration {
-	if s := status.Serving; n.AbsentSeconds == 0 && s != nil && s.Alone && s.Node == t.Node {
-		list, _ := t.Client.Events(ctx, api.EventQuery{Node: t.Node}) // without them, the absence counts from now
-		for _, e := range slices.Backward(list.Events) {
-			switch e.Kind {
-			case "alone":
-				return min(time.Since(e.Time), time.Duration(s.Seconds)*time.Second)
-			case "alone-ended", "started":
-				return 0
-			}
-		}
-	}
-	return time.Duration(n.AbsentSeconds) * time.Second
 }

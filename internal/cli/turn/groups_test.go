@@ -33,7 +33,7 @@ func (g grouped) Configure(_ context.Context, _ string, s api.MemberSettings) (a
 }
 
 func TestTurnNeverDrainsTwoWithGroups(t *testing.T) {
-	turn := Turn{Client: grouped{newDirectors("d1", "d2"), t}, Node: "d1", Timeout: time.Second, Hold: olderAgent}
+	turn := Turn{Client: grouped{newDirectors("d1", "d2"), t}, Node: "d1", Timeout: time.Second, Hold: noHold}
 	if err := turn.Await(t.Context(), time.Millisecond, io.Discard); err == nil {
 		t.Error("d1 has got its turn")
 	}

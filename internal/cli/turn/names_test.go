@@ -34,7 +34,7 @@ func TestTurnDoesNotGuess(t *testing.T) {
 				d.nodes[i].Address = fmt.Sprint("a", i)
 			}
 			tt.second(&d.nodes[1])
-			turn := Turn{Client: d, Node: "d1", Address: tt.address, Timeout: time.Second, Hold: olderAgent}
+			turn := Turn{Client: d, Node: "d1", Address: tt.address, Timeout: time.Second, Hold: noHold}
 			err := turn.Await(t.Context(), time.Hour, io.Discard)
 			drained := slices.ContainsFunc(d.nodes, func(n api.NodeStatus) bool { return n.Drained })
 			if (err == nil) != (tt.want == "") || err != nil && (!strings.Contains(err.Error(), tt.want) || drained || time.Since(began) > time.Second) {

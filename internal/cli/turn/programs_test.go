@@ -59,7 +59,7 @@ func TestTurnWaitsUntilTheProgramHasRunElsewhere(t *testing.T) {
 				defer d.mu.Unlock()
 				d.nodes[1].Eligible = !c.dies
 			}).Stop()
-			turn := Turn{Client: d, Node: "d1", Timeout: 30 * time.Second, Hold: olderAgent}
+			turn := Turn{Client: d, Node: "d1", Timeout: 30 * time.Second, Hold: noHold}
 			if err := turn.Await(t.Context(), time.Minute, io.Discard); (err == nil) != c.works {
 				t.Errorf("%s: %v", name, err)
 			}

@@ -26,7 +26,6 @@ const (
 // Cluster is the part of api.Client that a Turn uses.
 type Cluster interface {
 	Status(context.Context) (api.Status, error)
-	Events(context.Context, api.EventQuery) (api.Events, error)
 	Configure(ctx context.Context, node string, s api.MemberSettings) (api.MemberConfigured, error)
 }
 
@@ -90,7 +89,7 @@ func (t *Turn) take(ctx context.Context, progress io.Writer) error {
 	if len(status.Nodes) == 1 && !status.Nodes[0].Voter && status.Serving == nil {
 		return nil // this node is in no cluster, so it interrupts nothing
 	}
-	if err := cmp.Or(t.checkName(status), t.checkAbsent(ctx, status), t.othersAreHealthy(status)); err != nil {
+	if err := cmp.Or(t.checkName(status), t.checkReleases(status), t.checkAbsent(status), t.othersAreHealthy(status)); err != nil {
 		return err
 	}
 	own := slices.IndexFunc(status.Nodes, func(n api.NodeStatus) bool { return n.Name == t.Node })

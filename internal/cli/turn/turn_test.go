@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/release"
 )
 
 // directors is a Cluster whose changes take a moment.
@@ -23,13 +24,12 @@ type directors struct {
 
 	leaderless bool
 	serving    *api.Serving
-	events     []api.Event
 }
 
 func newDirectors(names ...string) *directors {
 	d := &directors{}
 	for _, name := range names {
-		d.nodes = append(d.nodes, api.NodeStatus{Name: name, Role: api.RoleDirector, Eligible: true, Voter: true})
+		d.nodes = append(d.nodes, api.NodeStatus{Name: name, Role: api.RoleDirector, Eligible: true, Voter: true, Version: release.Version})
 	}
 	return d
 }
@@ -43,11 +43,7 @@ func (d *directors) Status(context.Context) (api.Status, error) {
 	return api.Status{Leader: "d1", Serving: d.serving, Nodes: slices.Clone(d.nodes)}, nil
 }
 
-func (d *directors) Events(context.Context, api.EventQuery) (api.Events, error) {
-	return api.Events{Events: d.events}, nil
-}
-
-func olderAgent(context.Context, func()) error { return api.NewProblem(api.NotFound, "no such route") }
+func noHold(context.Context, func()) error { return api.NewProblem(api.NotFound, "no such route") }
 
 func (d *directors) Configure(_ context.Context, node string, s api.MemberSettings) (api.MemberConfigured, error) {
 	time.Sleep(time.Millisecond)
@@ -68,7 +64,7 @@ func TestOneAtATime(t *testing.T) {
 		var wg sync.WaitGroup
 		for _, name := range names {
 			wg.Go(func() {
-				turn := Turn{Client: d, Node: name, Timeout: time.Second, Hold: olderAgent}
+				turn := Turn{Client: d, Node: name, Timeout: time.Second, Hold: noHold}
 				if err := turn.Await(t.Context(), time.Hour, io.Discard); err != nil {
 					t.Error(err)
 				}
@@ -89,7 +85,7 @@ func TestOneAtATime(t *testing.T) {
 func TestEndWaitsForTheAgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDirectors("d1", "d2")
-		turn := Turn{Client: d, Node: "d1", Timeout: time.Second, Hold: olderAgent}
+		turn := Turn{Client: d, Node: "d1", Timeout: time.Second, Hold: noHold}
 		ctx, interrupt := context.WithCancel(t.Context())
 		if err := turn.Await(ctx, time.Minute, io.Discard); err != nil {
 			t.Error(err)
@@ -168,28 +164,26 @@ func TestWaitForAnAbsentPeer(t *testing.T) {
 	returns := func(d *directors) { d.nodes[1].State = api.StateStandby; d.serving = nil }
 	recovered := func(d *directors) { d.nodes, d.serving = d.nodes[:1], nil }
 	for name, tt := range map[string]struct {
-		limit, absent, alone time.Duration    // alone: the age of the event of an older agent
-		after                func(*directors) // in a minute
-		want                 string           // "": the turn
-		took                 time.Duration
+		limit, absent time.Duration
+		after         func(*directors) // in a minute
+		want          string           // "": the turn
+		took          time.Duration
 	}{
-		"briefly away":         {limit: limit, absent: 5 * time.Second, after: returns, took: time.Minute},
-		"long gone":            {limit: limit, absent: time.Hour, want: "d2 has been gone for 1 h"},
-		"long gone, no limit":  {absent: time.Hour, after: returns, took: time.Minute},
-		"stays away":           {limit: limit, absent: time.Minute, want: "d2 has been gone for 2 min", took: time.Minute},
-		"older agent, briefly": {limit: limit, alone: 5 * time.Second, after: returns, took: time.Minute},
-		"older agent, long":    {limit: limit, alone: time.Hour, want: "d2 has been gone for 1 h"},
-		"given up meanwhile":   {limit: limit, absent: 5 * time.Second, after: recovered, want: "d2 has left the cluster", took: time.Minute},
+		"briefly away":        {limit: limit, absent: 5 * time.Second, after: returns, took: time.Minute},
+		"long gone":           {limit: limit, absent: time.Hour, want: "d2 has been gone for 1 h"},
+		"long gone, no limit": {absent: time.Hour, after: returns, took: time.Minute},
+		"stays away":          {limit: limit, absent: time.Minute, want: "d2 has been gone for 2 min", took: time.Minute},
+		"given up meanwhile":  {limit: limit, absent: 5 * time.Second, after: recovered, want: "d2 has left the cluster", took: time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				d, began := newDirectors("d1", "d2"), time.Now()
 				d.nodes[1].State, d.nodes[1].AbsentSeconds = api.StateUnreachable, int64(tt.absent/time.Second)
-				d.serving, d.events = &api.Serving{Node: "d1", Alone: true, Seconds: 86400}, []api.Event{{Kind: "alone", Time: began.Add(-tt.alone)}}
+				d.serving = &api.Serving{Node: "d1", Alone: true, Seconds: 86400}
 				if tt.after != nil {
 					time.AfterFunc(time.Minute, func() { d.mu.Lock(); defer d.mu.Unlock(); tt.after(d) })
 				}
-				turn := Turn{Client: d, Node: "d1", Timeout: time.Second, MaxAbsence: tt.limit, Hold: olderAgent}
+				turn := Turn{Client: d, Node: "d1", Timeout: time.Second, MaxAbsence: tt.limit, Hold: noHold}
 				err := turn.Await(t.Context(), 5*time.Minute, io.Discard)
 				if took := time.Since(began); took < tt.took || took > tt.took+3*turnPause {
 					t.Errorf("took %v, want %v", took, tt.took)
@@ -216,7 +210,7 @@ func TestFinishDuringShutdown(t *testing.T) {
 		"the agent stays away": {records, time.Hour, time.Hour, true, true},
 		"the agent still runs": {records, 0, 0, false, true},
 		"a late shutdown":      {records, time.Hour, time.Second, false, true},
-		"nobody would undrain": {olderAgent, time.Hour, 0, true, true},
+		"nobody would undrain": {noHold, time.Hour, 0, true, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			d := newDirectors("d1", "d2")

@@ -18,7 +18,7 @@ func (d twoVoters) Configure(ctx context.Context, node string, s api.MemberSetti
 }
 
 func TestTheWarningOfTheDrainIsShown(t *testing.T) {
-	turn := Turn{Client: twoVoters{newDirectors("d1", "d2")}, Node: "d1", Timeout: time.Minute, Hold: olderAgent}
+	turn := Turn{Client: twoVoters{newDirectors("d1", "d2")}, Node: "d1", Timeout: time.Minute, Hold: noHold}
 	var said strings.Builder
 	if err := turn.Await(t.Context(), time.Minute, &said); err != nil || said.String() != "warning: the majority would be lost\n" {
 		t.Errorf("error %v, output %q", err, said.String())

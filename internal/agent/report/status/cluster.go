@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/reply"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/release"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/clients"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -214,6 +215,9 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 	case n.State == api.StateUnreachable && v.rejection(m) != "":
 		f := reply.Fault(fault.Unreachable, fmt.Sprintf("runs, but %s rejects it: %s", v.node, v.rejection(m)))
 		f.Blocks, f.Remedy = n.Role == api.RoleDirector, fault.RejectedPeer.Rule().Remedy
+		if m.Excluded {
+			f.Remedy = release.Remedy
+		}
 		return []api.Fault{f}
 	case n.State == api.StateUnreachable && n.Drained && !v.isElsewhere(m):
 		f := reply.Fault(fault.Unreachable, "drained by the operator, and cannot be reached")

@@ -1,0 +1,177 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/release"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+)
+
+// maxExcluded limits how many running nodes an exclusion remembers.
+const maxExcluded = 64
+
+// errExcluded means that a node's level is below Config.PeerLevel.
+var errExcluded = errors.New("its release is too old")
+
+// An exclusion keeps out the nodes whose level is below Config.PeerLevel. This node sends them nothing but hellos, and
+// gives them no vote and no lease. To every protocol that is a broken link, so the guarantee of one owner holds. The
+// halves of a pair still exchange beacons, because each would otherwise serve alone.
+//
+// The address book keeps the levels, so a member is excluded from its first message after a restart of either node.
+type exclusion struct {
+	level int // Config.PeerLevel
+	book  *addressBook
+	log   *slog.Logger
+	wake  notify.Ping // of the peer loop
+
+	mu      sync.Mutex
+	running map[string]sighting // by id
+}
+
+// A sighting is the last answer of an excluded node.
+type sighting struct {
+	hello
+	at time.Time
+}
+
+func (s sighting) expired() bool { return time.Since(s.at) > callLife }
+
+// covers reports whether the node e is excluded. An entry without a name has no level either.
+func (x *exclusion) covers(e entry) bool { return e.Name != "" && e.Level < x.level }
+
+// has reports whether the member with that id is excluded.
+func (x *exclusion) has(id string) bool { return x.covers(x.book.get(id)) }
+
+// learn takes what a member says about itself, if that begins or ends its exclusion.
+func (x *exclusion) learn(e entry) {
+	if known := x.book.get(e.ID); known.Name != "" && x.covers(known) != x.covers(e) {
+		x.book.learn(e)
+		x.wake.Send()
+	}
+}
+
+// screen takes another node's hello. It returns errExcluded if that answer must not count.
+func (x *exclusion) screen(h hello) error {
+	x.learn(h.entry)
+
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	maps.DeleteFunc(x.running, func(_ string, s sighting) bool { return s.expired() })
+	if !x.covers(h.entry) {
+		delete(x.running, h.ID)
+		return nil
+	}
+
+	_, known := x.running[h.ID]
+	if !known && len(x.running) >= maxExcluded {
+		return errExcluded
+	}
+	if !known {
+		x.log.Warn("a node's release is too old to run beside this one", "node", h.Name, "version", h.Version)
+	}
+	x.running[h.ID] = sighting{h, time.Now()}
+	return errExcluded
+}
+
+// list returns the hellos of the excluded nodes that have answered lately, sorted by name.
+func (x *exclusion) list() (old []hello) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, s := range x.running {
+		if !s.expired() {
+			old = append(old, s.hello)
+		}
+	}
+	slices.SortFunc(old, func(a, b hello) int { return strings.Compare(a.Name, b.Name) })
+	return old
+}
+
+// exclusionOf returns what the excluded node e is told, and what its operator must do.
+func exclusionOf(e entry) string {
+	return release.TooOld(e.Name, e.Version) + "; " + release.Remedy
+}
+
+// Do is peer.Client.Do, but sends an excluded member nothing but hellos.
+func (c *client) Do(ctx context.Context, id, address string, request peer.Request) ([]byte, error) {
+	if request.Method != methodHello && c.excluded.has(id) {
+		return nil, fmt.Errorf("%w: %w", peer.ErrNotSent, errExcluded)
+	}
+	return c.Client.Do(ctx, id, address, request)
+}
+
+// dialPort is peer.Port.Dial, but opens no stream to an excluded member except the one that carries hellos.
+func (n *Node) dialPort(ctx context.Context, stream, id, address string) (net.Conn, error) {
+	if stream != peer.StreamRequest && n.excluded.has(id) {
+		return nil, errExcluded
+	}
+	return n.port.Dial(ctx, stream, id, address)
+}
+
+// dropExcluded closes the streams that a member has got before its level was known, as after a downgrade.
+func (n *Node) dropExcluded() {
+	for _, s := range n.raft.servers() {
+		if id := string(s.ID); n.excluded.has(id) {
+			n.port.CloseStreams(id)
+		}
+	}
+}
+
+// refuseStart returns an error if this member must not start beside the excluded ones that run. It starts if only
+// that can bring service back.
+func (n *Node) refuseStart() error {
+	old := n.excluded.list()
+	if len(old) == 0 {
+		return nil
+	}
+
+	// No majority is needed in a pair, but the replica of a database cannot take the primary's place.
+	if n.raft.paired.Load() && slices.ContainsFunc(old, hello.barredAnywhere) {
+		return nil
+	}
+
+	voters, oldVoters := 0, 0
+	for _, s := range n.raft.servers() {
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		voters++
+		if slices.ContainsFunc(old, func(h hello) bool { return h.ID == string(s.ID) }) {
+			oldVoters++
+		}
+	}
+	if outvoted := 2*oldVoters < voters; outvoted && !slices.ContainsFunc(old, hello.hasLeader) {
+		return nil
+	}
+	return release.Refusal(old[0].Name, old[0].Version)
+}
+
+// refuseJoin is refuseStart for a node that has no cluster yet. It may join one that runs without the excluded nodes.
+func (n *Node) refuseJoin(peers []hello) error {
+	old := n.excluded.list()
+	if len(old) == 0 || n.identity.Get().ClusterID != "" {
+		return nil
+	}
+	if slices.ContainsFunc(peers, hello.hasLeader) && !slices.ContainsFunc(old, hello.hasLeader) {
+		return nil
+	}
+	return release.Refusal(old[0].Name, old[0].Version)
+}
+
+func (h hello) hasLeader() bool { return h.Leader != nil }
+
+// barredAnywhere reports whether the sender must not serve one of the groups.
+func (h hello) barredAnywhere() bool {
+	return h.Fitness.Barred || slices.ContainsFunc(h.Groups, func(g helloGroup) bool { return g.Fitness.Barred })
+}
