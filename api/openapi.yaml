@@ -426,7 +426,7 @@ paths:
       operationId: getDrains
       summary: The drained real servers
       parameters:
-        - {name: per_service, in: query, description: "List a drain for a scope once for each of its services, with service instead of only, as release 0.4.0 does. Release 0.5.0 ignores it.", schema: {type: boolean}}
+        - {name: per_service, in: query, description: "List a drain for a scope once for each of its services, with service instead of only.", schema: {type: boolean}}
         - {$ref: "#/components/parameters/timeout"}
       responses:
         "200":
@@ -437,7 +437,7 @@ paths:
     post:
       operationId: drainServer
       summary: Stop new connections to a real server
-      description: The table stays as it is, and a new table does not end the drain. The response comes when the active director sends no new connections, or at the timeout. The drain stays in both cases. Open connections continue, until the deadline if there is one. Without a service, a limited token gets one drain for its scope; beside a member older than 0.5.0, one for each of its services that has the server.
+      description: The table stays as it is, and a new table does not end the drain. The response comes when the active director sends no new connections, or at the timeout. The drain stays in both cases. Open connections continue, until the deadline if there is one. Without a service, a limited token gets one drain for its scope.
       parameters: [{$ref: "#/components/parameters/reason"}, {$ref: "#/components/parameters/by"}, {$ref: "#/components/parameters/timeout"}]
       requestBody:
         required: true
@@ -638,7 +638,7 @@ paths:
       description: It has all writes that were committed before the request, except a change that waits for its confirmation. Needs the role admin.
       parameters:
         - {$ref: "#/components/parameters/timeout"}
-        - {name: scoped_drains, in: query, description: "Keep each drain for a scope as it is. Otherwise it becomes one drain for each of its services, if release 0.4.0 can then read the file.", schema: {type: boolean}}
+        - {name: scoped_drains, in: query, description: "Has no effect: each drain for a scope stays as it is. An agent of 0.8.0 needs true for that.", schema: {type: boolean}}
       responses:
         "200":
           description: The backup file, at most 128 MiB.
@@ -1111,7 +1111,6 @@ components:
       properties:
         revision: {type: integer, description: "The table's revision after the write."}
         changed: {type: boolean, description: "False when the table already had this content."}
-        assumed: {type: boolean, description: "Never sent by an agent. The Go client and the command set it, and changed, when an older agent omits changed."}
         difference: {$ref: "#/components/schemas/Difference"}
         repeated: {type: boolean, description: "This is the result of an earlier write with the same id."}
         pending:
@@ -1230,10 +1229,10 @@ components:
         default_group: {$ref: "#/components/schemas/GroupSummary"}
         vips: {type: array, maxItems: 100, items: {$ref: "#/components/schemas/VIPState"}, description: "The first addresses, including those of groups. /v1/vips has all."}
         judgement: {$ref: "#/components/schemas/Judgement"}
-        answered_by: {type: string, description: "The address in nodes of the agent that was asked. Missing from an older release, and before the node is a member."}
+        answered_by: {type: string, description: "The address in nodes of the agent that was asked. Missing before the node is a member."}
     Judgement:
       type: object
-      description: How the cluster is doing. The first line of status, its exit status, the metrics and the page show it. Missing for older releases.
+      description: How the cluster is doing. The first line of status, its exit status, the metrics and the page show it.
       required: [state, service, one_owner, working, current_table, standby]
       properties:
         state: {type: string, enum: [ok, attention, outage], description: "The severity of the first fault; ok if there are only notes."}
@@ -1274,7 +1273,7 @@ components:
         node: {type: string}
         group: {type: string}
         one_owner: {type: boolean, description: "The group has one owner. Absent for an anycast group."}
-        start: {type: string, format: date-time, description: "By the clock of the agent that answers; for anycast groups and members before 0.6.0, by the node's."}
+        start: {type: string, format: date-time, description: "By the clock of the agent that answers; for anycast groups and events from before 0.6.0, by the node's."}
         end: {type: string, format: date-time, description: "Missing if the period goes on."}
         cause: {type: string, description: "Of the start, as text."}
         end_cause: {type: string}
@@ -1305,7 +1304,7 @@ components:
         ended_by: {type: string, description: "The director that served afterwards, if that is known."}
     GroupSummary:
       type: object
-      description: The names of the directors, by what they do for a group, and what its clients get. The group default is not in groups, but in default_group, which older releases lack.
+      description: The names of the directors, by what they do for a group, and what its clients get. The group default is not in groups, but in default_group.
       required: [name, vips, vip_count, serving, reserve, withdrawn, unknown]
       properties:
         name: {type: string}
@@ -1316,7 +1315,7 @@ components:
         reserve: {type: array, items: {type: string}}
         withdrawn: {type: array, items: {type: string}}
         unknown: {type: array, items: {type: string}, description: "They cannot be reached, or do not know the group yet."}
-        clients: {type: string, enum: [served, partly served, not served, unknown], description: "What the group's clients get. Missing for a group without VIPs or services, and for older releases."}
+        clients: {type: string, enum: [served, partly served, not served, unknown], description: "What the group's clients get. Missing for a group without VIPs or services."}
         why: {type: string, description: "Why clients is not served, for people."}
         one_owner: {type: boolean, description: "It is no anycast group, and serving should have one name. Only such a group has the next four fields."}
         owner: {$ref: "#/components/schemas/Serving"}
@@ -1331,8 +1330,8 @@ components:
         node: {type: string}
         seconds: {type: integer, description: "Time since it began to serve."}
         cause: {type: string, description: "Why this director serves, as text. Empty when the cause is not known yet."}
-        cause_seconds: {type: integer, description: "The age of a cause that tells how the director got its role. It exceeds seconds if the VIPs came later. Absent when 0, and before 0.8.0."}
-        first: {type: boolean, description: "The director took over from no other, as at a first start. Absent when false, and before 0.8.0."}
+        cause_seconds: {type: integer, description: "The age of a cause that tells how the director got its role. It exceeds seconds if the VIPs came later. Absent when 0."}
+        first: {type: boolean, description: "The director took over from no other, as at a first start. Absent when false."}
         changes: {type: string, description: "With alone: whether changes are accepted, in words for people."}
         alone: {type: boolean, description: "Half of a pair serves without a majority. cause then says why, and seconds is 0 if only its beacons are heard. Absent when false."}
         vips_wait: {type: boolean, description: "The director has none of its VIPs yet, because another program still has them. Absent when false, and in the report of a single node."}
@@ -1367,7 +1366,7 @@ components:
         object: {type: string, description: "For people, like message and remedy: the wording may change."}
         message: {type: string}
         remedy: {type: string, description: "What an operator can do."}
-        address: {type: string, description: "The virtual address that it concerns. Like the next four fields, it is missing if it does not apply, and for older releases."}
+        address: {type: string, description: "The virtual address that it concerns. Like the next four fields, it is missing if it does not apply."}
         interface: {type: string, description: "The network interface that it concerns, or that of the address."}
         service: {type: string, description: "The service that it concerns, such as tcp://10.9.0.100:80."}
         group: {type: string, description: "The group that it concerns."}
@@ -1387,10 +1386,10 @@ components:
         primary: {type: boolean, description: "The entry marks the primary."}
         optional: {type: boolean, description: "Directors on which the entry passes come first. Failing it is no fault."}
         owner_only: {type: boolean, description: "The entry counts only on the owner of its groups. Elsewhere, and while its program starts, its state is idle."}
-        state: {type: string, description: "passing, failing, idle, or unknown: there is no current result. Missing for older releases."}
+        state: {type: string, description: "passing, failing, idle, or unknown: there is no current result."}
         cause: {type: string, description: "Why it does not pass."}
         remedy: {type: string, description: "Set if a command may be failing for lack of rights."}
-        hooked: {type: boolean, description: "Whether a hook active starts the program of an entry with owner_only. Missing for other entries and older releases."}
+        hooked: {type: boolean, description: "Whether a hook active starts the program of an entry with owner_only. Missing for other entries."}
         second_copy: {type: boolean, description: "The entry is idle, but its program runs on this standby."}
         never_passed: {type: boolean, description: "An entry without primary or owner_only has been failing since the agent began to track it, as a mistyped one would be."}
         unready: {type: boolean, description: "The entry is idle, and this standby could not start its program. A fault says why."}
@@ -1432,9 +1431,9 @@ components:
       required: [name, role, state, eligible, obstacles, drained, preference, raft, voter, applied_revision, sync_daemons, vips, vip_count, fence, foreign, foreign_services, drift_repaired, errors, faults]
       properties:
         name: {type: string}
-        address: {type: string, description: "HOST:PORT in the cluster. Missing for older releases."}
-        practice: {type: boolean, description: "The agent runs with --dev, and keeps its table in memory. It serves no traffic, and is not meant to. Absent when false, and before 0.8.0."}
-        stage: {type: string, description: "How long its agent has run: starting, under 10 s; warming, under a minute; or running. Missing for older releases."}
+        address: {type: string, description: "HOST:PORT in the cluster."}
+        practice: {type: boolean, description: "The agent runs with --dev, and keeps its table in memory. It serves no traffic, and is not meant to. Absent when false."}
+        stage: {type: string, description: "How long its agent has run: starting, under 10 s; warming, under a minute; or running."}
         unserved:
           type: array
           maxItems: 100
@@ -1467,7 +1466,7 @@ components:
               program_replies: {type: boolean, description: "That reply came from a program on the director, which may be the tracked one."}
         measurement:
           type: object
-          description: What the director has seen of its clients' TCP connections. Missing from a witness or a release before 0.8.0.
+          description: What the director has seen of its clients' TCP connections. Missing from a witness.
           properties:
             obstacle: {type: string, description: "Why the director measures nothing, as text."}
             udp_services: {type: integer, description: "The number of services whose UDP clients are not measured."}
@@ -1492,13 +1491,13 @@ components:
         occupied_vips: {type: array, items: {type: string}, description: "The first virtual addresses that the active director has not added, because another program has them on its host."}
         settled_revision: {type: integer, description: "The revision that the node has known for a few seconds, so that all members should have it."}
         role: {type: string, enum: [director, witness]}
-        version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known, and in the answers of older releases."}
+        version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known."}
         state: {type: string, enum: [active, standby, witness, unreachable]}
         eligible: {type: boolean, description: "Can become the active director. When no director is eligible, the healthiest one serves, unless its primary is no or unknown."}
         primary: {type: string, enum: ["yes", "no", unknown], description: "Whether the tracked checks that mark the primary pass. Absent if the director has none."}
         track:
           type: array
-          description: "The entries of track in the director's configuration. Absent for a witness, an unreachable node and an older release."
+          description: "The entries of track in the director's configuration. Absent for a witness and an unreachable node."
           items: {$ref: "#/components/schemas/Tracked"}
         obstacles: {type: array, items: {type: string}, description: "Why a director is not eligible, worst first."}
         drained: {type: boolean, description: "Set by the operator."}
@@ -1513,8 +1512,8 @@ components:
         vips: {type: array, items: {type: string}, description: "The virtual addresses on the host; the first 1000."}
         vip_count: {type: integer, description: "Number of virtual addresses on the host."}
         fence: {type: string, description: "shut, open, off or unknown: whether packets to virtual addresses pass. Empty when the node takes no virtual addresses."}
-        fence_kind: {type: string, description: "bpf, nft or off: the fence in use. Absent when the node takes no virtual addresses, and for older releases."}
-        wait_for_standby_ms: {type: integer, description: "hooks.wait_for_standby of a director. Missing for releases without that key."}
+        fence_kind: {type: string, description: "bpf, nft or off: the fence in use. Absent when the node takes no virtual addresses."}
+        wait_for_standby_ms: {type: integer, description: "hooks.wait_for_standby of a director."}
         absent_seconds: {type: integer, description: "How long an unreachable member has not answered the node that reports, at least."}
         fence_reason: {type: string, description: "Why the node uses that kind of fence."}
         api: {type: string, description: "ADDRESS:PORT where other machines reach the API of the node. Not set: nowhere."}
@@ -1529,7 +1528,7 @@ components:
         faults: {type: array, items: {$ref: "#/components/schemas/Fault"}, description: "The faults of this node."}
     Pace:
       type: object
-      description: How punctual a node is, in microseconds. timers_us and grants_us are the worst values of the last ten minutes. Missing for older releases.
+      description: How punctual a node is, in microseconds. timers_us and grants_us are the worst values of the last ten minutes.
       required: [lease_us, tick_us, timers_us, grants_us, write_us]
       properties:
         lease_us: {type: integer, description: "The length of a lease in the node's configuration; 0: no leases."}
@@ -1547,7 +1546,7 @@ components:
         seconds: {type: integer, description: "For how long it has been stretched."}
     ConnectionStatus:
       type: object
-      description: What the kernel of a director knows of the clients' connections. Missing for a witness and for older releases.
+      description: What the kernel of a director knows of the clients' connections. Missing for a witness.
       required: [entries, known, repaired, dropped, deaf]
       properties:
         entries: {type: integer, description: "In the kernel's connection table: connections and persistence templates."}
@@ -1563,7 +1562,7 @@ components:
         guessed: {type: integer, description: "Compared entries whose service or forwarding method a reader of either director does not know. It does not change known."}
         unlike: {type: integer, description: "Compared entries to which the kernel cannot give their original's service, forwarding method or server. It does not change known."}
         outdated: {type: integer, description: "Of unlike, the persistence templates that still name a server which their client has left."}
-        reader: {type: string, description: "bpf or proc: how the director reads its connection table. Missing for older releases."}
+        reader: {type: string, description: "bpf or proc: how the director reads its connection table."}
         reader_problem: {type: string, description: "Why the director cannot use bpf, if it would need that for a large table or for marks."}
         snat: {$ref: "#/components/schemas/SNATStatus"}
     SNATStatus:
@@ -1769,7 +1768,7 @@ components:
         backup: {type: boolean}
         weight: {type: integer, description: "In the table."}
         serving: {type: integer, description: "The weight in the kernel. 0: no new connections."}
-        phase: {type: string, enum: [serving, reduced, leaving, out], description: "What the kernels have: the full weight, a part of it, weight 0 with the open connections, or no such destination. Missing from releases before 0.7.0."}
+        phase: {type: string, enum: [serving, reduced, leaving, out], description: "What the kernels have: the full weight, a part of it, weight 0 with the open connections, or no such destination."}
         failing: {type: boolean, description: "A check fails. The state of a drained server does not show that."}
         deleted: {type: boolean, description: "The table lacks the server. It has the state drained until its delete_delay ends, and is in no count."}
         deadline: {type: string, format: date-time, description: "When the connections of a drained server end."}
@@ -1820,7 +1819,7 @@ components:
         connections_per_second: {type: integer, description: "New connections."}
         incoming_bytes_per_second: {type: integer}
         outgoing_bytes_per_second: {type: integer}
-        phase: {type: string, enum: [serving, reduced, leaving, out], description: "What the kernels have: the full weight, a part of it, weight 0 with the open connections, or no such destination. Missing from releases before 0.7.0."}
+        phase: {type: string, enum: [serving, reduced, leaving, out], description: "What the kernels have: the full weight, a part of it, weight 0 with the open connections, or no such destination."}
         failing: {type: boolean, description: "A check fails. The state of a drained server does not show that."}
         deleted: {type: boolean, description: "The table lacks the server. It has the state drained until its delete_delay ends, and is in no count."}
         deadline: {type: string, format: date-time, description: "When the connections of a drained server end."}
@@ -1830,7 +1829,7 @@ components:
       type: object
       description: >-
         The counters of a destination since it was added to the kernel of the director that serves it now. For an anycast group, the sums of all directors.
-        Missing if the kernel lacks the destination, or if a director that may carry its traffic does not answer or runs a release before 0.7.0.
+        Missing if the kernel lacks the destination, or if a director that may carry its traffic does not answer.
       required: [known, connections, incoming_bytes, outgoing_bytes]
       properties:
         known: {type: boolean, description: "Always true, because unknown totals are left out."}
@@ -1841,7 +1840,7 @@ components:
       type: object
       description: >-
         The newest probe of the check that decides a destination's state. It may contradict that state, which changes only after several probes.
-        Missing without checks, if the newest probe had no result, and from releases before 0.7.0.
+        Missing without checks, and if the newest probe had no result.
       required: [check, passed, age_ms, took_ms]
       properties:
         check: {type: string}
@@ -1993,7 +1992,7 @@ components:
         voter: {type: boolean}
         leader: {type: boolean}
         reachable: {type: boolean}
-        version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known, and in the answers of older releases."}
+        version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known."}
         waiting: {type: string, description: "Why the node is not a member yet."}
         groups: {type: array, items: {type: string}, description: "The groups with one owner that it has, as far as the answering node knows."}
     Problem:

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/spans"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -26,6 +27,8 @@ type Agent interface {
 	Status(ctx context.Context) (Status, error)
 	// Events returns the newest events of the nodes.
 	Events(ctx context.Context, query EventQuery) (Events, error)
+	// ServiceRecord returns the record of service, from which the timeline and the outages are derived.
+	ServiceRecord(ctx context.Context) spans.Record
 	// Health returns the results of the active director's health checks.
 	Health(ctx context.Context, query HealthQuery) (HealthReport, error)
 	// Services returns virtual services with their health and traffic on the active director.
@@ -144,7 +147,6 @@ type WriteResult struct {
 	Repeated   bool             `json:"repeated,omitempty"`   // the result is that of an earlier write with this id
 	Pending    []PendingNode    `json:"pending"`              // directors whose kernels do not hold the write yet
 	Skipped    []string         `json:"skipped,omitempty"`    // unreachable directors, which the write did not wait for
-	Assumed    bool             `json:"assumed,omitempty"`    // set by Client: Changed is true only because an older agent does not tell
 	VIPs       *VIPChange       `json:"vips,omitempty"`       // nil when the addresses stay the same, and when Repeated is set
 	Warnings   []Warning        `json:"warnings,omitempty"`
 	Restored   *Restored        `json:"restored,omitempty"` // only for a restore
@@ -180,13 +182,12 @@ type Status struct {
 	Warnings []string     `json:"warnings"` // the faults of the cluster as a whole, as text
 	// Groups lists the groups of both kinds, but not the default group. Serving and VIPCount do not cover them.
 	Groups []GroupSummary `json:"groups,omitempty"`
-	// Default is the group that Groups lacks. An older release sends none.
+	// Default is the group that Groups lacks.
 	Default *GroupSummary `json:"default_group,omitempty"`
-	// VIPs lists the first MaxStatusVIPs addresses, including those of groups. An older release sends none.
-	VIPs []VIPState `json:"vips,omitempty"`
-	// Judgement is nil for an older release.
+	// VIPs lists the first MaxStatusVIPs addresses, including those of groups.
+	VIPs      []VIPState `json:"vips,omitempty"`
 	Judgement *Judgement `json:"judgement,omitempty"`
-	// AnsweredBy is the NodeStatus.Address of the agent that was asked; empty: an older release, or no member yet.
+	// AnsweredBy is the NodeStatus.Address of the agent that was asked; empty: no member yet.
 	AnsweredBy string `json:"answered_by,omitempty"`
 }
 
@@ -194,7 +195,7 @@ type Status struct {
 // group; see For.
 type NodeStatus struct {
 	Name            string            `json:"name"`
-	Address         string            `json:"address,omitempty"` // HOST:PORT in the cluster; empty: an older release, or no member yet
+	Address         string            `json:"address,omitempty"` // HOST:PORT in the cluster; empty: no member yet
 	Role            string            `json:"role"`
 	State           string            `json:"state"`
 	Eligible        bool              `json:"eligible"`          // can become the active director
@@ -214,7 +215,7 @@ type NodeStatus struct {
 	VIPs            []netip.Addr      `json:"vips"`                   // virtual addresses on the host; the first 1000
 	VIPCount        int               `json:"vip_count"`              // number of virtual addresses on the host
 	Fence           string            `json:"fence"`                  // shut, open, off or unknown; empty: the node takes no VIPs
-	FenceKind       string            `json:"fence_kind,omitempty"`   // bpf, nft or off; empty: no VIPs, or an older release
+	FenceKind       string            `json:"fence_kind,omitempty"`   // bpf, nft or off; empty: no VIPs
 	FenceReason     string            `json:"fence_reason,omitempty"` // why that kind
 	API             string            `json:"api,omitempty"`          // ADDRESS:PORT where other machines reach its API; empty: nowhere
 	Foreign         int               `json:"foreign"`                // number of foreign services in its kernel
@@ -223,10 +224,10 @@ type NodeStatus struct {
 	Errors          []ObjectError     `json:"errors"`
 	Serving         *Serving          `json:"serving,omitempty"` // nil: the node is not serving
 	Stretch         *Stretch          `json:"stretch,omitempty"` // nil: this node has no stretched lease
-	Pace            *Pace             `json:"pace,omitempty"`    // nil: an older release
+	Pace            *Pace             `json:"pace,omitempty"`    // nil: an unreachable node
 	Faults          []Fault           `json:"faults"`            // of this node; their Nodes is empty
-	Version         string            `json:"version,omitempty"` // of its agent, when it last answered; empty: unknown, or an older release
-	Track           []Tracked         `json:"track,omitzero"`    // nil: a witness, an unreachable node or an older release
+	Version         string            `json:"version,omitempty"` // of its agent, when it last answered; empty: unknown
+	Track           []Tracked         `json:"track,omitzero"`    // nil: a witness or an unreachable node
 	Pair            *PairStatus       `json:"pair,omitempty"`    // nil: not half of a pair, or unreachable
 	// SettledRevision is the revision that this node has known for a few seconds, so that all members should have it.
 	SettledRevision uint64 `json:"settled_revision,omitempty"`
@@ -236,19 +237,19 @@ type NodeStatus struct {
 	GatewayLost bool `json:"gateway_lost,omitempty"`
 	// InitialVIPs is vip.initial of the node's configuration, sorted.
 	InitialVIPs []netip.Prefix `json:"initial_vips,omitempty"`
-	// Stage is StageStarting, StageWarming or StageRunning; empty: an older release.
+	// Stage is StageStarting, StageWarming or StageRunning; empty: an unreachable node.
 	Stage string `json:"stage,omitempty"`
 	// Practice means that the agent runs with --dev, and keeps its table in memory. It serves no traffic, and is not meant to.
 	Practice bool `json:"practice,omitempty"`
-	// AbsentSeconds is how long an unreachable member has not answered, at least. 0: unknown, or an older release.
+	// AbsentSeconds is how long an unreachable member has not answered, at least. 0: unknown.
 	AbsentSeconds int64 `json:"absent_seconds,omitempty"`
-	// WaitForStandbyMS is hooks.wait_for_standby of a director. It is nil if its release has neither that key nor owner_only.
+	// WaitForStandbyMS is hooks.wait_for_standby of a director.
 	WaitForStandbyMS *int64 `json:"wait_for_standby_ms,omitempty"`
 	// Unserved has only services whose traffic this director carries.
 	Unserved []Unserved `json:"unserved,omitempty"`
 	// Signs has an entry for each group that this director serves, unless that would be empty.
 	Signs []Signs `json:"signs,omitempty"`
-	// Measurement is nil for a witness, an unreachable node or an older release, none of which measures.
+	// Measurement is nil for a witness and an unreachable node.
 	Measurement *Measurement `json:"measurement,omitempty"`
 }
 
@@ -257,7 +258,7 @@ type Tracked struct {
 	Kind    string `json:"kind"` // its key, such as process or http
 	Name    string `json:"name"` // without arguments and queries
 	Primary bool   `json:"primary,omitempty"`
-	State   string `json:"state,omitempty"` // TrackedPassing, TrackedFailing or TrackedUnknown; empty: an older release
+	State   string `json:"state,omitempty"` // TrackedPassing, TrackedFailing or TrackedUnknown
 	Cause   string `json:"cause,omitempty"` // why it does not pass
 
 	Groups ipvs.GroupNames `json:"groups,omitzero"` // it counts only for these, of which DefaultGroup may be one; empty: for all
@@ -269,7 +270,7 @@ type Tracked struct {
 	// Remedy is set if a command may be failing for lack of rights.
 	Remedy string `json:"remedy,omitempty"`
 
-	// Hooked says whether a hook active starts the program of an entry with OwnerOnly. It is nil for an older release.
+	// Hooked says whether a hook active starts the program of an entry with OwnerOnly. It is nil for other entries.
 	Hooked *bool `json:"hooked,omitempty"`
 	// SecondCopy means that the program of an entry that is TrackedIdle runs on this standby.
 	SecondCopy bool `json:"second_copy,omitempty"`
@@ -340,7 +341,7 @@ type Member struct {
 	Leader    bool   `json:"leader"`
 	Reachable bool   `json:"reachable"`
 	Waiting   string `json:"waiting,omitempty"` // why the node is not a member yet; empty for members
-	Version   string `json:"version,omitempty"` // of its agent, when it last answered; empty: unknown, or an older release
+	Version   string `json:"version,omitempty"` // of its agent, when it last answered; empty: unknown
 
 	Groups ipvs.GroupNames `json:"groups,omitzero"` // the groups with one owner that it has, as far as the answering node knows
 }

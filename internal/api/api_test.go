@@ -23,6 +23,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/spans"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -117,6 +118,10 @@ func (f *fake) Events(_ context.Context, q EventQuery) (Events, error) {
 		},
 		Silent: []SilentNode{{Node: "d2", Reason: "no answer"}},
 	}, f.ask("events %q %d", q.Node, q.Limit)
+}
+
+func (f *fake) ServiceRecord(context.Context) spans.Record {
+	return spans.Record{Now: time.Unix(1e9, 0).UTC(), Members: []spans.Member{{Name: "d1"}, {Name: "d2", Silent: "no answer"}}}
 }
 
 func (f *fake) Health(_ context.Context, q HealthQuery) (HealthReport, error) {

@@ -23,12 +23,6 @@ type Archiver interface {
 	Restore(ctx context.Context, w Write, r Restore) (WriteResult, error)
 }
 
-// PortableArchiver is an Archiver that serves the commands of 0.4.0, which refuse a backup with a drain for a scope.
-type PortableArchiver interface {
-	// PortableBackup is Backup with one drain for each service of such a drain, if that lets them read it.
-	PortableBackup(ctx context.Context) ([]byte, error)
-}
-
 // Restore asks to replace the replicated state with a backup.
 type Restore struct {
 	File        []byte
@@ -92,15 +86,7 @@ func (rs *resources) getBackup(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	scoped, err := boolQuery(r, "scoped_drains")
-	if err != nil {
-		return err
-	}
-	backup := a.Backup
-	if portable, ok := a.(PortableArchiver); ok && !scoped {
-		backup = portable.PortableBackup
-	}
-	file, err := backup(r.Context())
+	file, err := a.Backup(r.Context())
 	if err != nil {
 		return err
 	}
@@ -110,19 +96,12 @@ func (rs *resources) getBackup(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// Backup returns a backup file, unchecked. It needs the role admin, and no level: members may run older releases.
-// An agent of an older release gives a Problem of kind NotFound.
+// Backup returns a backup file, unchecked. It needs the role admin.
 func (c *Client) Backup(ctx context.Context) ([]byte, error) {
 	var file binary
+	// Without scoped_drains, an agent of 0.8.0 splits each drain for a scope. Later ones ignore the parameter.
 	_, err := c.do(ctx, http.MethodGet, "/v1/backup?scoped_drains=true", nil, nil, &file)
-	return file, noBackups(err)
-}
-
-func noBackups(err error) error {
-	if KindOf(err) != NotFound {
-		return err
-	}
-	return NewProblem(NotFound, "the agent runs an older release, which has no backups: upgrade it; until then, ipvs-ha get saves the table alone, and ipvs-ha apply restores that")
+	return file, err
 }
 
 // withRestore reads the restore in r and calls do. Only a few run at a time, because each decodes a whole state.
@@ -194,13 +173,13 @@ func (c *Client) planRestore(ctx context.Context, r Restore, plan *RestorePlan) 
 // mayRestore asks without a file first: an agent that refuses a large one hangs up before the client has sent it.
 func (c *Client) mayRestore(ctx context.Context) error {
 	if err := c.planRestore(ctx, Restore{}, &RestorePlan{}); KindOf(err) != Malformed {
-		return noBackups(err)
+		return err
 	}
 	return nil
 }
 
 // Restore replaces the table, the drains, the settings of directors and the tokens with those of a backup, and adds
-// its history. w has the id and the conditions, but no change, Only or Confirm. The errors are those of Write and Backup.
+// its history. w has the id and the conditions, but no change, Only or Confirm. The errors are those of Write.
 func (c *Client) Restore(ctx context.Context, w Write, r Restore) (result WriteResult, err error) {
 	if w.Changes != nil || w.Replace != nil || w.Rollback != nil {
 		return result, NewProblem(Malformed, "a restore has no changes")

@@ -35,8 +35,6 @@ type Client struct {
 	http    http.Client
 }
 
-var _ Agent = (*Client)(nil)
-
 // newClient returns a client for the agent at the other end of the connections that dial makes. An error from dial
 // means that the agent has not received the request. If keep is set, the client uses a connection for several
 // calls, until Close.

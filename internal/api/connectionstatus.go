@@ -1,7 +1,7 @@
 package api
 
 // ConnectionStatus describes what a director's kernel knows about the clients' connections. After a failover, only
-// the connections that the new active director knows survive. Witnesses, older releases and directors without ip_vs
+// the connections that the new active director knows survive. Witnesses and directors without ip_vs
 // have no ConnectionStatus.
 type ConnectionStatus struct {
 	Entries  int      `json:"entries"`            // in the kernel's connection table: connections and persistence templates
@@ -21,7 +21,7 @@ type ConnectionStatus struct {
 	// Outdated counts those of Unlike that are persistence templates, and still name a server which their client has left.
 	Outdated int `json:"outdated,omitempty"`
 
-	Reader        string `json:"reader,omitempty"`         // of the connection table: "bpf" or "proc"; empty: an older release
+	Reader        string `json:"reader,omitempty"`         // of the connection table: "bpf" or "proc"
 	ReaderProblem string `json:"reader_problem,omitempty"` // why the director cannot use "bpf", if it would need that for a large table or for marks
 
 	SNAT *SNATStatus `json:"snat,omitempty"` // nil: no service has source NAT, or the conntrack table has not been read

@@ -71,12 +71,10 @@ func (c *Client) Drains(ctx context.Context) (drains []DrainedServer, err error)
 	return drains, err
 }
 
-// DrainsPerService is like Drains, but lists a drain for a scope once for each of its services, as release 0.4.0 does.
+// DrainsPerService is like Drains, but lists a drain for a scope once for each of its services.
 func (c *Client) DrainsPerService(ctx context.Context) (drains []DrainedServer, err error) {
-	if _, err = c.do(ctx, http.MethodGet, "/v1/drains?per_service=true", nil, nil, &drains); err != nil {
-		return nil, err
-	}
-	return perService(ctx, drains, nil) // an agent of 0.5.0 ignores the parameter
+	_, err = c.do(ctx, http.MethodGet, "/v1/drains?per_service=true", nil, nil, &drains)
+	return drains, err
 }
 
 func (rs *resources) postDrain(w http.ResponseWriter, r *http.Request) error {
@@ -114,9 +112,6 @@ func (rs *resources) postDrain(w http.ResponseWriter, r *http.Request) error {
 // none, or when the request times out. The agent sets d.Since and d.Ended.
 func (c *Client) DrainServer(ctx context.Context, d ipvs.Drain) (result DrainResult, err error) {
 	_, err = c.do(ctx, http.MethodPost, "/v1/drains", nil, d, &result)
-	if err != nil {
-		err = c.explainOlder(ctx, err)
-	}
 	return result, err
 }
 

@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 )
@@ -108,8 +107,7 @@ func GroupsText(names []string) string {
 
 // Unready returns the first fault because of which n could not start the program of the named group, or nil.
 func (n NodeStatus) Unready(group string) *Fault {
-	// An older agent passes on only the code of another member's fault.
-	unready := func(f Fault) bool { return (f.Unready || fault.Code(f.Code).Rule().Unready) && f.Concerns(group) }
+	unready := func(f Fault) bool { return f.Unready && f.Concerns(group) }
 	if i := slices.IndexFunc(n.Faults, unready); i >= 0 {
 		return &n.Faults[i]
 	}
@@ -143,7 +141,7 @@ type GroupSummary struct {
 	Withdrawn []string     `json:"withdrawn"`
 	Unknown   []string     `json:"unknown"` // they cannot be reached, or do not know the group yet
 
-	// Clients says what they get, such as ClientsServed. It is empty for a group without VIPs or services, and from an older release.
+	// Clients says what they get, such as ClientsServed. It is empty for a group without VIPs or services.
 	Clients string `json:"clients,omitempty"`
 	// Why says for people why Clients is not ClientsServed.
 	Why string `json:"why,omitempty"`

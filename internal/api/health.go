@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/model/feature"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -35,7 +34,7 @@ type HealthCount struct {
 	Up       int `json:"up"`
 	Down     int `json:"down"`
 	Other    int `json:"other"` // drained, new, or without checks
-	// States counts in more detail, and includes the services without checks. It is zero from an older release.
+	// States counts in more detail, and includes the services without checks.
 	States ServerCounts `json:"states,omitzero"`
 }
 
@@ -65,7 +64,7 @@ type ServerHealth struct {
 	ServerPhase
 }
 
-// ServerPhase says what becomes of a destination's connections. It is zero from an older release.
+// ServerPhase says what becomes of a destination's connections.
 type ServerPhase struct {
 	Phase ipvs.Phase `json:"phase,omitempty"`
 	// Failing means that a check fails, which the state of a drained server does not show.
@@ -166,8 +165,5 @@ func (rs *resources) postProbe(w http.ResponseWriter, r *http.Request) error {
 // Probe probes a real server once, from the node that receives the request. The result changes nothing.
 func (c *Client) Probe(ctx context.Context, probe Probe) (result ProbeResult, err error) {
 	_, err = c.do(ctx, http.MethodPost, "/v1/probe", nil, probe, &result)
-	if f, refused := feature.Refused(err); refused {
-		err = NewProblem(Refused, "this probe uses "+f.Name+", but the agent runs an older release; upgrade it")
-	}
 	return result, err
 }

@@ -21,7 +21,7 @@ type Revision struct {
 	Difference *ipvs.Difference `json:"difference,omitempty"` // from the previous revision; nil if that was not kept
 	Confirm    ipvs.Seconds     `json:"confirm,omitempty"`    // the time within which the change must be confirmed, counted from Time; 0: it no longer needs confirmation
 	VIPs       *VIPChange       `json:"vips,omitempty"`       // nil: the same addresses as in the previous revision
-	Changes    *ChangeLines     `json:"changes,omitempty"`    // nil: the previous revision was not kept, or an older release
+	Changes    *ChangeLines     `json:"changes,omitempty"`    // nil: the previous revision was not kept
 }
 
 // MaxChangeLines is the maximum length of ChangeLines.Lines.
@@ -88,10 +88,7 @@ func (rs *resources) getRevision(w http.ResponseWriter, r *http.Request) error {
 
 // RevisionChange returns the change that produced a revision.
 func (c *Client) RevisionChange(ctx context.Context, revision uint64) (change TableChange, err error) {
-	header, err := c.do(ctx, http.MethodGet, revisionPath(revision), nil, nil, &change)
-	if err == nil {
-		_, err = c.markOlder(ctx, header, &change.Before.Checks, &change.After.Checks)
-	}
+	_, err = c.do(ctx, http.MethodGet, revisionPath(revision), nil, nil, &change)
 	return change, err
 }
 

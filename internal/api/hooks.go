@@ -47,8 +47,5 @@ func postHooks(agent Agent) func(http.ResponseWriter, *http.Request) error {
 // RunHooks makes the cluster of c do what HookRunner describes. A failed hook is in the result, and is no error.
 func RunHooks(ctx context.Context, c *Client, q HookRequest) (runs []HookRun, err error) {
 	_, err = c.do(ctx, http.MethodPost, "/v1/hooks/run", nil, q, &runs)
-	if err != nil && KindOf(err) == NotFound {
-		err = NewProblem(Refused, "no hook has run: the agent runs an older release; upgrade and restart it")
-	}
 	return runs, err
 }

@@ -89,8 +89,5 @@ func postForget(agent Agent) func(http.ResponseWriter, *http.Request) error {
 // Forget makes the cluster of c do what Forgetter describes.
 func Forget(ctx context.Context, c *Client, q ForgetRequest) (result Forgotten, err error) {
 	_, err = c.do(ctx, http.MethodPost, "/v1/forget", nil, q, &result)
-	if err != nil && KindOf(err) == NotFound {
-		err = NewProblem(Refused, "nothing was forgotten: the agent runs an older release; run the command on a director that is upgraded")
-	}
 	return result, err
 }

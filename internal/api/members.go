@@ -142,7 +142,6 @@ func (c *Client) Configure(ctx context.Context, node string, s MemberSettings) (
 	if err != nil {
 		return MemberConfigured{}, err
 	}
-	configured.Changed = true // if an older agent does not tell
 	if _, err = c.do(ctx, http.MethodPatch, path, nil, s, &configured); err != nil {
 		return MemberConfigured{}, err
 	}
@@ -151,7 +150,7 @@ func (c *Client) Configure(ctx context.Context, node string, s MemberSettings) (
 
 func (rs *resources) postTransfer(w http.ResponseWriter, r *http.Request) error {
 	to, group := r.URL.Query().Get("to"), cmp.Or(r.PathValue("group"), DefaultGroup)
-	if r.URL.Query().Has("group") { // an older agent would ignore it, and move the default group
+	if r.URL.Query().Has("group") { // ignoring it would move the default group
 		return NewProblem(Malformed, "group is no parameter: use POST /v1/groups/GROUP/transfer")
 	}
 	heir := cmp.Or(to, "the next director")
@@ -175,11 +174,7 @@ func (c *Client) TransferGroup(ctx context.Context, group, node string) error {
 		return NewProblem(Malformed, "group: "+err.Error())
 	}
 	escaped := strings.ReplaceAll(group, ".", "%2E") // the name ".." would lead to /v1/transfer
-	err := c.act(ctx, http.MethodPost, "/v1/groups/"+escaped+"/transfer?to="+url.QueryEscape(node))
-	if err != nil && KindOf(err) == NotFound && strings.Contains(err.Error(), "there is no POST /v1/groups/") { // as every older release says
-		return NewProblem(Refused, "nothing was moved: the agent runs an older release, which has no groups with one owner; upgrade every member")
-	}
-	return err
+	return c.act(ctx, http.MethodPost, "/v1/groups/"+escaped+"/transfer?to="+url.QueryEscape(node))
 }
 
 // Transfer makes node the leader, by name or id. An empty node selects the best other director.
@@ -223,10 +218,6 @@ func completeStatus(ctx context.Context, agent Agent) (Status, error) {
 // Status returns the state of the cluster and of each node.
 func (c *Client) Status(ctx context.Context) (status Status, err error) {
 	_, err = c.do(ctx, http.MethodGet, "/v1/status", nil, nil, &status)
-	if err == nil && status.Faults == nil {
-		err = c.completeOlder(ctx, &status)
-	}
-	status.correctOutage()
 	return status, err
 }
 

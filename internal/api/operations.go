@@ -38,7 +38,7 @@ type Recorder interface {
 
 // WithReason returns a context with which a Client tells the agent who asks for an operation, and why. Both appear in
 // the operation's event, and may be empty. The agent accepts by only from root, and otherwise names the caller itself.
-// reason has at most 256 bytes. An agent of an older release ignores both.
+// reason has at most 256 bytes.
 func WithReason(ctx context.Context, by, reason string) context.Context {
 	return origin.With(ctx, origin.Origin{By: by, Reason: reason})
 }

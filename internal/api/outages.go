@@ -51,18 +51,15 @@ func outagesOf(record spans.Record) Outages {
 }
 
 func (rs *resources) getOutages(w http.ResponseWriter, r *http.Request) error {
-	record, err := recordOf(r.Context(), rs.agent, 0)
+	record, err := recordOf(r.Context(), rs.agent)
 	if err != nil {
 		return err
 	}
 	return writeLarge(w, r, func() any { return outagesOf(record) })
 }
 
-// Outages returns all recorded outages. For an agent before 0.6.0, it derives them from the events.
+// Outages returns all recorded outages.
 func (c *Client) Outages(ctx context.Context) (all Outages, err error) {
-	if _, err = c.do(ctx, http.MethodGet, "/v1/outages", nil, nil, &all); err != nil && KindOf(err) == NotFound {
-		record, err := recordOf(ctx, c, MaxEvents)
-		return outagesOf(record), err
-	}
+	_, err = c.do(ctx, http.MethodGet, "/v1/outages", nil, nil, &all)
 	return all, err
 }

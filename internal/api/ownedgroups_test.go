@@ -3,11 +3,9 @@ package api
 import (
 	"context"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -86,22 +84,5 @@ func TestHoldersOfAnOwnedGroup(t *testing.T) {
 	}
 	if want := "web[d1] [];web[] [];"; got != want {
 		t.Errorf("got %s, want %s", got, want)
-	}
-}
-
-func TestTransferGroupWithAnOlderAgent(t *testing.T) {
-	server := NewServer(newFake(t), nil)
-	routes := server.routes()
-	delete(routes, "POST /v1/groups/{group}/transfer")
-	socket := filepath.Join(t.TempDir(), "api")
-	listener, err := net.Listen("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
-	older := &httptest.Server{Listener: listener, Config: &http.Server{Handler: server.identified(routes, anyone)}}
-	older.Start()
-	defer older.Close()
-	if err := NewClient("unix://"+socket).TransferGroup(t.Context(), "web", "d2"); err == nil || !strings.Contains(err.Error(), "older release") {
-		t.Errorf("error %v", err)
 	}
 }

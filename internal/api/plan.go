@@ -30,7 +30,7 @@ type Plan struct {
 	VIPs     *VIPChange `json:"vips,omitempty"` // nil: the addresses stay the same
 	Warnings []Warning  `json:"warnings,omitempty"`
 	Alone    string     `json:"alone,omitempty"` // the half of a pair that serves alone; see OnAlone
-	// Changes says what a Rollback would change. nil: another kind of proposal, or an older release.
+	// Changes says what a Rollback would change. nil: another kind of proposal.
 	Changes *ChangeLines `json:"changes,omitempty"`
 }
 
@@ -97,8 +97,7 @@ func (rs *resources) postPlan(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, plan)
 }
 
-// Plan returns what a change would do to traffic, and changes nothing. An agent of an older release answers with a
-// Problem of kind NotFound.
+// Plan returns what a change would do to traffic, and changes nothing.
 func (c *Client) Plan(ctx context.Context, p Proposal) (plan Plan, err error) {
 	path := "/v1/plan"
 	if len(p.Only) > 0 {
@@ -107,8 +106,6 @@ func (c *Client) Plan(ctx context.Context, p Proposal) (plan Plan, err error) {
 	_, err = c.do(ctx, http.MethodPost, path, nil, p, &plan)
 	if KindOf(err) == Unknown { // a plan has no outcome
 		err = NewProblem(Timeout, err.Error())
-	} else if err != nil {
-		err = c.explainOlder(ctx, err)
 	}
 	return plan, err
 }

@@ -39,8 +39,5 @@ func postReload(agent Agent) func(http.ResponseWriter, *http.Request) error {
 // Reload makes the agent of c apply its configuration file, and waits for the outcome. It concerns no other node.
 func Reload(ctx context.Context, c *Client) (result Reloaded, err error) {
 	_, err = c.do(ctx, http.MethodPost, "/v1/reload", nil, nil, &result)
-	if err != nil && KindOf(err) == NotFound {
-		err = NewProblem(Refused, "nothing was changed: the agent runs an older release, which cannot reload; restart it")
-	}
 	return result, err
 }

@@ -12,8 +12,8 @@ import (
 )
 
 // A drain without a service also holds in the services that get the server later. A caller who may change only some
-// services therefore gets a drain for its scope. Older releases store one for each of its services instead, or one for
-// all. The same request ends any of these.
+// services therefore gets a drain for its scope. The stored state of older releases may have one for each of its
+// services instead, or one for all. The same request ends any of these.
 
 // ScopeDrainer is an Agent that drains servers for a caller with limits.
 type ScopeDrainer interface {

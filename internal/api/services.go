@@ -66,7 +66,7 @@ type ServiceState struct {
 	Servers   int             `json:"servers"`         // destinations in the table
 	Up        int             `json:"up"`              // those that get new connections and are not failing their checks
 	Open      uint64          `json:"open"`            // connections; for UDP, flows that have not timed out
-	States    ServerCounts    `json:"states,omitzero"` // of Servers; zero from an older release
+	States    ServerCounts    `json:"states,omitzero"` // of Servers
 
 	ConnectionsPerSecond   uint64 `json:"connections_per_second"`
 	IncomingBytesPerSecond uint64 `json:"incoming_bytes_per_second"` // from clients
@@ -99,7 +99,7 @@ type DestinationState struct {
 
 	// Totals is zero if the kernel lacks the destination, or if a director that may carry its traffic reports none.
 	Totals ServerTotals `json:"totals,omitzero"`
-	// LastCheck is zero without checks, if the newest probe had no result, and from a release before 0.7.0.
+	// LastCheck is zero without checks, and if the newest probe had no result.
 	LastCheck LastCheck `json:"last_check,omitzero"`
 }
 

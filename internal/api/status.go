@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -47,7 +46,7 @@ type Fault struct {
 	// Counts has the number of subjects in each of Groups, if the fault stands for those of several.
 	Counts map[string]int `json:"counts,omitempty"`
 
-	// Only an outage has these texts, and none from an older release.
+	// Only an outage has these texts.
 	Impact string `json:"impact,omitempty"` // what it means for clients, such as NOBODY SERVES
 	Reason string `json:"reason,omitempty"` // Cause as a sentence; empty: use Cause
 	// Everywhere is set if an outage comes from a check that fails wherever it runs, and so may be broken itself. It
@@ -91,14 +90,14 @@ type Serving struct {
 	Seconds int64  `json:"seconds"` // since it began to serve
 	Cause   string `json:"cause"`   // why this director, as text; empty: not known yet
 	// CauseSeconds is the age of a Cause that tells how the director got its role. It exceeds Seconds if the VIPs came
-	// later. An older release sends none.
+	// later.
 	CauseSeconds int64 `json:"cause_seconds,omitempty"`
-	// First means that the director took over from no other, as at a first start. An older release does not say so.
+	// First means that the director took over from no other, as at a first start.
 	First bool `json:"first,omitempty"`
 	// Alone means that half of a pair serves without a majority. Cause then says why. Seconds is 0 if only its
 	// beacons are heard.
 	Alone bool `json:"alone,omitempty"`
-	// Changes is set with Alone, and says in words whether changes are accepted. Before 0.5.0 it is empty, and they are not.
+	// Changes is set with Alone, and says in words whether changes are accepted.
 	Changes string `json:"changes,omitempty"`
 	// VIPsWait means that the director has none of its VIPs yet, because another program still has them. Only
 	// Status.Serving and GroupSummary.Owner have it.
@@ -135,24 +134,11 @@ func (s Status) WhoServes() string {
 
 // OutageLine returns one line that says what nobody serves, with the cause and the remedy.
 func (s Status) OutageLine(f Fault) string {
-	if f.Impact != "" {
-		if f.Reason != "" {
-			f.Nodes, f.Object, f.Message = nil, "", f.Reason
-		}
-		f.Groups = ipvs.GroupNames{} // the impact names them
-		return fmt.Sprintf("%s: %s: %s", s.Cluster, f.Impact, f)
+	if f.Reason != "" {
+		f.Nodes, f.Object, f.Message = nil, "", f.Reason
 	}
-	// An older agent sends no impact.
-	what, certain := "", f.Code != FaultCutOff
-	if i := slices.IndexFunc(s.Groups, func(g GroupSummary) bool { return f.group() == g.Name }); i >= 0 && f.Code == string(fault.GroupWithdrawn) {
-		what, certain, f.Object = " "+f.Object, len(s.Groups[i].Unknown) == 0, ""
-	} else if len(s.Groups) > 0 {
-		what = " group default"
-	}
-	if !certain {
-		what += " as far as this node can see"
-	}
-	return fmt.Sprintf("%s: NOBODY SERVES%s: %s", s.Cluster, what, f)
+	f.Groups = ipvs.GroupNames{} // the impact names them
+	return fmt.Sprintf("%s: %s: %s", s.Cluster, f.Impact, f)
 }
 
 // activeHeadline describes the active director.
@@ -186,7 +172,7 @@ func (s Status) LastMove(owner *Serving) string {
 	return fmt.Sprintf("last move, as logged %s ago: %s", Age(max(owner.CauseSeconds, owner.Seconds)), owner.Cause)
 }
 
-// hasPastCause reports whether the cause of owner is history. That holds in every release if the director itself has
+// hasPastCause reports whether the cause of owner is history. That holds if the director itself has
 // reported it, unless it serves alone. Without its report, the cause says why it is believed to serve now.
 func (s Status) hasPastCause(owner *Serving) bool {
 	reported := slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return n.Name == owner.Node && n.State != StateUnreachable })

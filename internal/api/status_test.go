@@ -12,7 +12,6 @@ func TestPastCauseStandsApart(t *testing.T) {
 		"a move":                   {Serving{Seconds: 250, CauseSeconds: 250, Cause: fault}, StateActive, "d1 has been serving for 4 min", "last move, as logged 4 min ago: " + fault},
 		"a move before the VIPs":   {Serving{Seconds: 5, CauseSeconds: 7300, Cause: fault}, StateActive, "d1 has been serving for 5 s", "last move, as logged 2 h ago: " + fault},
 		"a move just now":          {Serving{Cause: fault}, StateActive, "d1 serves", "last move, as logged 0 s ago: " + fault},
-		"a move to an older owner": {Serving{Seconds: 250, Cause: fault}, StateActive, "d1 has been serving for 4 min", "last move, as logged 4 min ago: " + fault},
 		"a first start":            {Serving{Seconds: 15, Cause: "no other director was serving", First: true}, StateActive, "d1 has been serving for 15 s", ""},
 		"no cause yet":             {Serving{}, StateActive, "d1 serves", ""},
 		"alone, which holds now":   {Serving{Seconds: 15, Cause: "d2 is not heard", Alone: true}, StateActive, "d1 serves alone: d2 is not heard", ""},

@@ -59,16 +59,6 @@ func (c *Client) Table(ctx context.Context, stale bool) (TableView, error) {
 	if err != nil {
 		return TableView{}, err
 	}
-	checks := view.Table.Checks()
-	marked, err := c.markOlder(ctx, header, &checks)
-	if marked {
-		doc := view.Table.Document()
-		doc.Checks = checks
-		view.Table, err = doc.Table()
-	}
-	if err != nil {
-		return TableView{}, err
-	}
 	view.Node, view.Alone = header.Get(headerNode), header.Get(headerAlone)
 	if view.Revision, err = parseETag(header.Get("ETag")); err != nil {
 		return TableView{}, err
@@ -250,14 +240,8 @@ func (c *Client) Write(ctx context.Context, w Write) (WriteResult, error) {
 	if w.ID == "" {
 		w.ID = NewID()
 	}
-	if err := refuseWithheld(w.Replace, w.Changes); err != nil { // an older agent would not
-		return WriteResult{}, err
-	}
-	if err := c.checkUnderstood(ctx, w); err != nil {
-		return WriteResult{}, err
-	}
 	query := w.query()
-	var result writeAnswer
+	var result WriteResult
 	var err error
 	switch {
 	case w.Rollback != nil:
@@ -270,9 +254,9 @@ func (c *Client) Write(ctx context.Context, w Write) (WriteResult, error) {
 		_, err = c.do(ctx, http.MethodPost, "/v1/changes?"+query.Encode(), nil, w, &result)
 	}
 	if err != nil {
-		return WriteResult{}, c.explainOlder(ctx, err)
+		return WriteResult{}, err
 	}
-	return result.result(w), nil
+	return result, nil
 }
 
 func (w Write) query() url.Values {

@@ -22,7 +22,7 @@ const (
 const MaxPeriods = 500
 
 // Timeline says who served when. It reaches back as far as the record of service. Times are by the clock of the
-// agent that answers, except for anycast groups and for members before 0.6.0.
+// agent that answers, except for anycast groups and for events from before 0.6.0.
 type Timeline struct {
 	Now time.Time `json:"now"`
 	// Periods covers the role of the active director without a hole, oldest first. Two periods overlap if clocks differ,
@@ -52,12 +52,6 @@ type Period struct {
 	// Estimate and AtLeast mean the same as in RecordedOutage.
 	Estimate bool `json:"estimate,omitempty"`
 	AtLeast  bool `json:"at_least,omitempty"`
-}
-
-// TimelineOf derives the timeline from all events, and from the present status. An agent's own timeline is more exact,
-// because it comes from the record of service.
-func TimelineOf(events Events, status Status, now time.Time) Timeline {
-	return timelineOf(withStatus(recordOfEvents(events, status, now), status))
 }
 
 func timelineOf(record spans.Record) Timeline {
@@ -93,7 +87,7 @@ func newest(list []Period) []Period {
 }
 
 func (rs *resources) getTimeline(w http.ResponseWriter, r *http.Request) error {
-	record, err := recordOf(r.Context(), rs.agent, 0)
+	record, err := recordOf(r.Context(), rs.agent)
 	if err != nil {
 		return err
 	}
@@ -102,9 +96,6 @@ func (rs *resources) getTimeline(w http.ResponseWriter, r *http.Request) error {
 
 // Timeline returns who served when.
 func (c *Client) Timeline(ctx context.Context) (t Timeline, err error) {
-	if _, err = c.do(ctx, http.MethodGet, "/v1/timeline", nil, nil, &t); err != nil && KindOf(err) == NotFound { // an older release
-		record, err := recordOf(ctx, c, MaxEvents)
-		return timelineOf(record), err
-	}
+	_, err = c.do(ctx, http.MethodGet, "/v1/timeline", nil, nil, &t)
 	return t, err
 }

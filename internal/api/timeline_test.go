@@ -3,10 +3,49 @@ package api
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/model/spans"
 )
+
+// timelineOfEvents returns the timeline of a record that has only events, as that of a time before 0.6.0 does.
+func timelineOfEvents(events Events, status Status, now time.Time) Timeline {
+	return timelineOf(withStatus(recordOfEvents(events, status, now), status))
+}
+
+func recordOfEvents(events Events, status Status, now time.Time) spans.Record {
+	record := spans.Record{Now: now}
+	add := func(name, silent string) {
+		if slices.ContainsFunc(record.Members, func(m spans.Member) bool { return m.Name == name }) {
+			return
+		}
+		var n NodeStatus
+		if i := slices.IndexFunc(status.Nodes, func(n NodeStatus) bool { return n.Name == name }); i >= 0 {
+			n = status.Nodes[i]
+		}
+		record.Members = append(record.Members, spans.Member{Name: name, Witness: n.Role == RoleWitness, Silent: silent})
+		if heard := now.Add(-time.Duration(n.AbsentSeconds) * time.Second); silent != "" {
+			record.Spans = append(record.Spans, spans.Span{Kind: spans.Silence, Other: name, Heard: heard, Start: heard, End: now, Ending: spans.Closed})
+		}
+	}
+	for _, n := range events.Silent {
+		add(n.Node, cmp.Or(n.Reason, "no answer"))
+	}
+	for _, n := range status.Nodes {
+		add(n.Name, "")
+	}
+	for _, e := range events.Events {
+		add(e.Node, "")
+		record.Events = append(record.Events, spans.Event{
+			Number: EventNumber(e.ID), Time: e.Time, Since: e.Since, Took: time.Duration(e.TotalMS) * time.Millisecond, Term: e.Term,
+			Node: e.Node, Kind: e.Kind, Cause: e.Cause, Former: e.Former, From: e.From, To: e.To, Groups: e.Groups, OneOwner: e.OneOwner,
+		})
+	}
+	return record
+}
 
 func TestTimeline(t *testing.T) {
 	zero := time.Unix(1e9, 0)
@@ -50,7 +89,7 @@ func TestTimeline(t *testing.T) {
 			e.Time, e.Groups = zero.Add(time.Duration(second)*time.Second), []string{last}
 			events.Events = append(events.Events, e)
 		}
-		timeline := TimelineOf(events, status, zero.Add(100*time.Second))
+		timeline := timelineOfEvents(events, status, zero.Add(100*time.Second))
 		var got []string
 		for _, p := range append(timeline.Periods, timeline.Groups...) {
 			text := strings.TrimPrefix(p.Group+":"+p.Node, ":")
@@ -110,7 +149,7 @@ func TestTimelineShowsNoOutageShorter(t *testing.T) {
 		}
 		status := Status{Serving: &Serving{Node: c.owner, Seconds: 99}, Nodes: []NodeStatus{{Name: c.silent, AbsentSeconds: 40}}}
 		var got []string
-		for _, p := range TimelineOf(events, status, zero.Add(100*time.Second)).Periods {
+		for _, p := range timelineOfEvents(events, status, zero.Add(100*time.Second)).Periods {
 			got = append(got, fmt.Sprint(cmp.Or(p.Node, p.State), " ", p.Start.Sub(zero).Seconds()))
 		}
 		if got := strings.Join(got, ", "); got != c.want {

@@ -19,7 +19,7 @@ func TestTimelineOfGroupsWithOneOwner(t *testing.T) {
 	status := Status{Groups: []GroupSummary{
 		{Name: "a", OneOwner: true}, {Name: "b", OneOwner: true}, {Name: "old", OneOwner: true, Owner: &Serving{Node: "d2", Seconds: 100}},
 	}}
-	timeline := TimelineOf(events, status, zero.Add(100*time.Second))
+	timeline := timelineOfEvents(events, status, zero.Add(100*time.Second))
 	var got []string
 	for _, p := range timeline.Groups {
 		got = append(got, fmt.Sprint(p.Group, ":", p.State, ":", p.Node, " ", p.Start.Sub(zero), " ", p.OneOwner && !p.End.IsZero()))

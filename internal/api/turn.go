@@ -34,7 +34,7 @@ func holdTurn(agent Agent) func(http.ResponseWriter, *http.Request) error {
 }
 
 // HoldTurn tells the agent of c that a drain of its director belongs to a turn of this process. It calls held when
-// the agent has recorded that, and returns when ctx or the connection ends. An older release answers NotFound.
+// the agent has recorded that, and returns when ctx or the connection ends.
 func HoldTurn(ctx context.Context, c *Client, held func()) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "/v1/turn", nil)
 	if err != nil {

@@ -117,8 +117,6 @@ func (rs *resources) getVIPs(w http.ResponseWriter, r *http.Request) error {
 
 // VIPs returns all virtual addresses of the table, sorted, and who has them.
 func (c *Client) VIPs(ctx context.Context) (vips []VIPState, err error) {
-	if _, err = c.do(ctx, http.MethodGet, "/v1/vips", nil, nil, &vips); err != nil && KindOf(err) == NotFound { // an older release
-		return allVIPs(ctx, c)
-	}
+	_, err = c.do(ctx, http.MethodGet, "/v1/vips", nil, nil, &vips)
 	return vips, err
 }

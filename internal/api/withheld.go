@@ -1,16 +1,15 @@
 package api
 
 import (
-	"context"
 	"net/http"
 	"strconv"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/withheld"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// headerWithheld is "true" or "false": has the answer marks in place of values? An older agent does not send it.
+// headerWithheld is "true" or "false": has the answer marks in place of values?
+// Without it, a command of 0.8.0 adds marks itself.
 const headerWithheld = "Ipvs-Ha-Withheld"
 
 // withhold makes lists of checks what the caller of r may see. They may contain passwords, for example in a header or
@@ -24,32 +23,6 @@ func withhold(w http.ResponseWriter, r *http.Request, lists ...*ipvs.Checks) {
 		}
 	}
 	w.Header().Set(headerWithheld, strconv.FormatBool(marked))
-}
-
-// markOlder adds the marks to an answer of an older agent, which gives such users empty checks that look complete.
-func (c *Client) markOlder(ctx context.Context, header http.Header, lists ...*ipvs.Checks) (marked bool, err error) {
-	if c.token != "" || header.Get(headerWithheld) != "" {
-		return false, nil
-	}
-	for _, list := range lists {
-		if len(withheld.Names(withheld.Checks(*list))) > 0 { // it has sent values
-			return false, nil
-		}
-		marked = marked || len(withheld.Names(withheld.Bare(*list))) > 0
-	}
-	if !marked {
-		return false, nil
-	}
-	switch who, err := c.Whoami(ctx); {
-	case err != nil && KindOf(err) != NotFound: // the first release withholds nothing
-		return false, err
-	case who.Role != access.Read:
-		return false, nil
-	}
-	for _, list := range lists {
-		*list = withheld.Bare(*list)
-	}
-	return true, nil
 }
 
 // refuseWithheld returns a Problem of kind Invalid if a change would put marks into the table.

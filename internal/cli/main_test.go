@@ -22,6 +22,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/spans"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/clients"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -174,7 +175,7 @@ var (
 	outage = api.Status{
 		Cluster: "lb", Leader: "d1", Services: 3, VIPCount: 2,
 		Faults: []api.Fault{
-			{Code: "no-ipvs", Severity: api.Outage, Blocks: true, Nodes: []string{"d1", "d2"}, Message: "the kernel has no IPVS", Remedy: "run modprobe ip_vs"},
+			{Code: "no-ipvs", Severity: api.Outage, Blocks: true, Nodes: []string{"d1", "d2"}, Message: "the kernel has no IPVS", Remedy: "run modprobe ip_vs", Impact: "NOBODY SERVES"},
 			{Code: "drained", Severity: api.Note, Nodes: []string{"d2"}, Message: "drained by the operator"},
 		},
 		Nodes: []api.NodeStatus{{Name: "d1", Role: api.RoleDirector, State: api.StateActive}, {Name: "d2", Role: api.RoleDirector, State: api.StateStandby}},
@@ -228,6 +229,8 @@ func (f *fake) Events(_ context.Context, q api.EventQuery) (api.Events, error) {
 		Silent: []api.SilentNode{{Node: "d3", Reason: "no answer"}},
 	}, f.err
 }
+
+func (f *fake) ServiceRecord(context.Context) spans.Record { return spans.Record{} }
 
 func (f *fake) Health(_ context.Context, q api.HealthQuery) (api.HealthReport, error) {
 	key := ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:80"))
@@ -811,8 +814,8 @@ d2    unreachable  no        -         -     -
 
 table: revision 12, services: 3, virtual addresses: 2
 `},
-		{"nobody serves", "status", outage, `lb: OUTAGE; 1 note
-NOBODY SERVES: d1, d2: the kernel has no IPVS; run modprobe ip_vs
+		{"nobody serves", "status", outage, `lb: NOBODY SERVES; 1 note
+d1, d2: the kernel has no IPVS; run modprobe ip_vs
 
 GROUP    VIPS  STATE       OWNER   FOR  STANDBY
 default  2     not served  nobody  -    -

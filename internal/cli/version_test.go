@@ -29,7 +29,7 @@ func TestVersionsAreShown(t *testing.T) {
 				t.Errorf("no version %s in\n%s", shown, text)
 			}
 		}
-		if strings.Contains(members.String(), "the versions differ") != (other != "v1") {
+		if strings.Contains(members.String(), "the versions differ") != (other == "v2") {
 			t.Errorf("the note about version %q:\n%s", other, &members)
 		}
 	}

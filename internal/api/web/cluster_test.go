@@ -19,7 +19,8 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/api/web"
-	"github.com/ipvs-ha/ipvs-ha/internal/rules/clients/stream"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/spans"
+	"github.com/ipvs-ha/ipvs-ha/internal/rules/clients"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -36,17 +37,25 @@ type cluster struct {
 	writes   []api.Write
 	asked    []string
 	timeline string // the response from /v1/timeline; empty: derived from the events
-	caller   string // the response from /v1/whoami; empty: there is no such endpoint
+	caller   string // the response from /v1/whoami; empty: an admin
+
+	// unserved says what the clients of some groups get, and why. Those of the others are served.
+	unserved map[string]verdict
 
 	// tableServers are the only real servers that the table lists.
 	tableServers map[ipvs.ServiceKey][]ipvs.Destination
 }
 
+// A verdict has the fields Clients and Why of an api.GroupSummary.
+type verdict struct{ clients, why string }
+
 func newCluster(services int) *cluster {
 	c := &cluster{status: api.Status{Cluster: "lb", Leader: "d1", Revision: 128, Services: services, VIPCount: 4}}
-	for _, name := range []string{"d1", "d2", "d3"} {
+	c.status.Judgement = &api.Judgement{State: api.JudgedOK, Service: api.ServiceFull}
+	for i, name := range []string{"d1", "d2", "d3"} {
 		c.status.Nodes = append(c.status.Nodes, api.NodeStatus{
-			Name: name, Role: api.RoleDirector, State: api.StateStandby, Eligible: true, Voter: true, AppliedRevision: 128,
+			Name: name, Address: fmt.Sprintf("10.9.0.%d:7400", 11+i),
+			Role: api.RoleDirector, State: api.StateStandby, Eligible: true, Voter: true, AppliedRevision: 128,
 			SyncDaemons: []ipvs.Daemon{{State: ipvs.Backup}}, Preference: 50, Fence: "shut",
 		})
 	}
@@ -100,13 +109,14 @@ func (c *cluster) lose(node string) {
 	c.status.Nodes = slices.Clone(c.status.Nodes)
 	for i, n := range c.status.Nodes {
 		if n.Name == node {
-			c.status.Nodes[i] = api.NodeStatus{Name: node, Role: n.Role, State: api.StateUnreachable, Errors: []api.ObjectError{{Message: "connection refused"}}}
+			c.status.Nodes[i] = api.NodeStatus{Name: node, Address: n.Address, Role: n.Role, State: api.StateUnreachable, Errors: []api.ObjectError{{Message: "connection refused"}}}
 		}
 	}
 	c.status.Faults = append(slices.Clone(c.status.Faults), api.Fault{
 		Code: "unreachable", Severity: api.Attention, Nodes: []string{node},
 		Message: "cannot be reached; with 2 of 3 voting nodes left, losing one more stops traffic and blocks changes", Remedy: "start the agent there, or repair the network",
 	})
+	c.status.Judgement = &api.Judgement{State: api.JudgedAttention, Service: api.ServiceFull, Title: "1 fault needs attention"}
 }
 
 // fail makes all directors stop serving.
@@ -118,6 +128,16 @@ func (c *cluster) fail() {
 		c.status.Nodes[i].Serving = nil
 	}
 	c.status.Faults = []api.Fault{{Code: "no-ipvs", Severity: api.Outage, Nodes: []string{"d2", "d3"}, Message: "the kernel has no IPVS", Remedy: "run: modprobe ip_vs"}}
+	c.status.Judgement = &api.Judgement{State: api.JudgedOutage, Service: api.ServiceNone, Title: "Nobody serves", Cause: c.status.Faults[0].Cause()}
+	c.unserved = map[string]verdict{api.DefaultGroup: {api.ClientsNotServed, "the kernel has no IPVS"}}
+}
+
+// judge sets the agent's judgement of the cluster, and of the groups whose clients are not served.
+func (c *cluster) judge(j api.Judgement, unserved map[string]verdict) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.status.Judgement = &j
+	c.unserved = unserved
 }
 
 // set sets the state of a service's destination.
@@ -151,7 +171,34 @@ func (c *cluster) set(service, server int, state, reason string) {
 func (c *cluster) Status(context.Context) (api.Status, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.status, nil
+
+	status := c.status
+	groups := append([]api.GroupSummary{clients.Default(status)}, status.Groups...)
+	for i, g := range groups {
+		if g.VIPCount > 0 {
+			groups[i].Clients = cmp.Or(c.unserved[g.Name].clients, api.ClientsServed)
+			groups[i].Why = c.unserved[g.Name].why
+		}
+	}
+	status.Default = &groups[0]
+	status.Groups = groups[1:]
+	return status, nil
+}
+
+func (c *cluster) ServiceRecord(context.Context) spans.Record {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	record := spans.Record{Now: time.Now()}
+	for _, n := range c.status.Nodes {
+		record.Members = append(record.Members, spans.Member{Name: n.Name})
+	}
+	for _, e := range c.events {
+		record.Events = append(record.Events, spans.Event{
+			Number: api.EventNumber(e.ID), Time: e.Time, Node: e.Node, Kind: e.Kind, Cause: e.Cause, Groups: e.Groups, OneOwner: e.OneOwner,
+		})
+	}
+	return record
 }
 
 func (c *cluster) Events(_ context.Context, q api.EventQuery) (answer api.Events, _ error) {
@@ -172,6 +219,9 @@ func (c *cluster) Services(_ context.Context, q api.ServicesQuery) (api.Services
 	for i, s := range c.services {
 		if q.Service != "" && q.Service != s.Service.String() || !strings.Contains(s.Service.String()+s.Name, q.Match) {
 			continue
+		}
+		for _, d := range s.Destinations {
+			s.States.Add(d.State, d.Serving)
 		}
 		wave := 1 + .4*math.Sin(float64(time.Now().UnixMilli())/9000+float64(i))
 		for _, d := range s.Destinations {
@@ -198,10 +248,6 @@ func (c *cluster) Services(_ context.Context, q api.ServicesQuery) (api.Services
 	}
 	report.Services = report.Services[:min(len(report.Services), cmp.Or(q.Limit, api.DefaultServices))]
 	return report, nil
-}
-
-func (c *cluster) Members(context.Context) ([]api.Member, error) {
-	return []api.Member{{Name: "d1", Address: "10.9.0.11:7400"}}, nil
 }
 
 func (c *cluster) Table(context.Context, bool) (api.TableView, error) {
@@ -309,7 +355,7 @@ func (c *cluster) link(t *testing.T) (link string) {
 	server, ended := api.NewServer(c, nil), make(chan error, 1)
 	go func() { ended <- server.Run(ctx, path) }()
 	<-server.Listening()
-	local := web.NewLocal(passport{c, stream.Completer{Agent: api.NewClient("unix://" + path)}}, nil)
+	local := web.NewLocal(passport{c, api.NewClient("unix://" + path)}, nil)
 	page := httptest.NewServer(local)
 	t.Cleanup(func() {
 		page.CloseClientConnections()
@@ -330,17 +376,12 @@ type passport struct {
 }
 
 func (p passport) RoundTrip(r *http.Request) (*http.Response, error) {
-	body := p.caller
-	if r.URL.Path == "/v1/timeline" && p.timeline != "" {
-		body = p.timeline
-	} else if r.URL.Path != "/v1/whoami" {
+	body := map[string]string{"/v1/whoami": p.caller, "/v1/timeline": p.timeline}[r.URL.Path]
+	if body == "" {
 		return p.agent.RoundTrip(r)
 	}
 	answer := httptest.NewRecorder()
 	answer.Header().Set("Content-Type", "application/json")
-	if body == "" {
-		answer.WriteHeader(http.StatusNotFound)
-	}
-	_, _ = io.WriteString(answer, cmp.Or(body, "{}"))
+	_, _ = io.WriteString(answer, body)
 	return answer.Result(), nil
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
-	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // spread moves all addresses into the group edge, in which d1, d2 and d3 have these states.
@@ -33,7 +32,7 @@ func testGroups(t *testing.T, browser *chromium) {
 	const serving, reserve, withdrawn = api.GroupServing, api.GroupReserve, api.GroupWithdrawn
 	c := newCluster(2)
 	c.caller = `{"caller":"anna","role":"operator","may":["drain-director"]}`
-	c.history = []api.Revision{{Revision: 128, Difference: &ipvs.Difference{Settings: true}, VIPs: &api.VIPChange{Groups: []api.GroupChange{{Name: "edge", Change: "added"}}}}}
+	c.history = []api.Revision{{Revision: 128, Changes: changed("group edge added")}}
 	c.status.Nodes[1].SyncPaths = []api.SyncPath{{Node: "d1", Transport: "cluster", DelayMS: 60}}
 	c.status.Nodes[2].SyncPaths = []api.SyncPath{{Node: "d1", Transport: "cluster", DelayMS: 530}}
 	c.spread([3]string{serving, serving, reserve})
@@ -52,14 +51,13 @@ func testGroups(t *testing.T, browser *chromium) {
 	p.click("Cancel")
 
 	c.spread([3]string{reserve, reserve, reserve})
+	c.judge(api.Judgement{State: api.JudgedAttention, Service: api.ServiceDegraded}, nil)
 	p.shows("#serving.weak", "Only reserves carry group edge")
 	c.spread([3]string{withdrawn, withdrawn, withdrawn},
-		api.Fault{Code: "group-withdrawn", Severity: api.Outage, Object: "group edge", Message: "no director announces it"},
+		api.Fault{Code: "group-withdrawn", Severity: api.Outage, Group: "edge", Message: "no director announces it"},
 		api.Fault{Code: "no-ipvs", Severity: api.Outage, Message: "a second outage"})
+	c.judge(api.Judgement{State: api.JudgedOutage, Service: api.ServiceNone, Title: "Nobody serves group edge"}, map[string]verdict{"edge": {clients: api.ClientsNotServed}})
 	p.shows("#serving.outage", "Nobody serves group edge")
 	p.shows("#faults .outage", "a second outage")
-	c.spread([3]string{withdrawn, withdrawn, withdrawn}, api.Fault{Code: "group-withdrawn", Severity: api.Outage, Group: "edge", Object: "other words"})
-	p.shows("#reason", "other words")
-	p.shows("#serving.outage", "Nobody serves group edge")
 	finish(t, p, link)
 }

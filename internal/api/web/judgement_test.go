@@ -2,6 +2,7 @@ package web_test
 
 import (
 	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
@@ -24,6 +25,9 @@ func testJudgement(t *testing.T, browser *chromium) {
 	const green = "document.querySelectorAll('#nodes .mark.good, #vips .mark.good').length"
 	p.await(green, "2")
 
+	c.change(func() {
+		c.unserved = map[string]verdict{api.DefaultGroup: {api.ClientsNotServed, "no process haproxy runs"}}
+	})
 	judge(api.Judgement{State: api.JudgedOutage, Service: api.ServiceNone, Title: "Nobody serves", Cause: "d1 has the VIP, but no process haproxy runs"},
 		api.Fault{Code: "tracked", Severity: api.Outage, Nodes: []string{"d1", "d2"}, Message: "no process haproxy runs", Remedy: "start it", Impact: "NOBODY SERVES"})
 	p.shows("#serving.outage", "Nobody serves")
@@ -31,9 +35,8 @@ func testJudgement(t *testing.T, browser *chromium) {
 	p.shows("#nodes [data-key=d1]", "no process haproxy runs")
 	p.await(green, "0")
 	c.change(func() {
-		for i := range c.status.Nodes {
-			c.status.Nodes[i].Track = []api.Tracked{{Kind: "exec", Name: "check", State: api.TrackedFailing, Cause: "no process haproxy runs"}}
-		}
+		c.status.Faults = slices.Clone(c.status.Faults)
+		c.status.Faults[0].Everywhere = "every director"
 	})
 	p.shows("#serving.outage", "A check fails on every director")
 	p.shows("#vips .bad", "not served")
@@ -63,9 +66,7 @@ func testJudgement(t *testing.T, browser *chromium) {
 	c.change(func() {
 		ready, none := &api.Serving{Node: "d1", VIPsWait: true}, []string{}
 		c.status.VIPCount, c.status.Serving = 1, ready
-		for i := range c.status.Nodes {
-			c.status.Nodes[i].Track = nil
-		}
+		c.unserved = map[string]verdict{"a": {api.ClientsUnknown, "another program has 10.9.0.101"}}
 		c.status.Groups = []api.GroupSummary{{
 			Name: "a", VIPs: []netip.Addr{netip.MustParseAddr("10.9.0.101")}, VIPCount: 1, OneOwner: true, Owner: ready,
 			Serving: []string{"d1"}, Reserve: none, Withdrawn: none, Unknown: none,

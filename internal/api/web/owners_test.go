@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
-	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // own gives the groups reader and writer these owners; "" is none. d3 is not eligible for either.
@@ -90,6 +89,7 @@ func testOwners(t *testing.T, browser *chromium) {
 	p.await("document.documentElement.scrollWidth", "390")
 
 	c.own("d2", "", api.Fault{Code: "group-withdrawn", Severity: api.Outage, Group: "writer", Object: "group writer", Message: "no owner"})
+	c.judge(api.Judgement{State: api.JudgedOutage, Service: api.ServicePartial, Title: "Nobody serves group writer"}, map[string]verdict{"writer": {clients: api.ClientsNotServed}})
 	p.shows("#serving.outage", "Nobody serves group writer")
 	p.shows("#vips [data-key=writer] .owner", "nobody")
 	finish(t, p, link)
@@ -103,36 +103,38 @@ func texts(selector string) string {
 // testGroupStates checks that only the groups whose clients are served are green.
 func testGroupStates(t *testing.T, browser *chromium) {
 	c := newCluster(1)
-	c.services[0].Service = ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.102:443"))
 	dead := func(group string) api.Fault {
 		return api.Fault{Code: "tracked", Severity: api.Outage, Nodes: []string{"d1", "d2"}, Group: group, Message: "no process <b>haproxy runs"}
 	}
+	down := verdict{api.ClientsNotServed, "no process <b>haproxy runs"}
+	outage := api.Judgement{State: api.JudgedOutage, Service: api.ServicePartial, Title: "Outage"}
 	green := texts("#vips tr:has(.good) th")
+
 	c.own("d1", "d2", dead("reader"))
+	c.judge(outage, map[string]verdict{"reader": down})
 	p := browser.open(t, c.link(t))
 	p.await(green, "default,writer")
 	p.shows("#vips [data-key=reader]", "not served – no process <b>haproxy runs")
-	c.own("d1", "d2", dead("writer"))
+	c.judge(outage, map[string]verdict{"writer": {clients: api.ClientsPartly}})
 	p.shows("#vips [data-key=writer] .warn", "partly served")
+
 	c.own("d1", "d2", dead(""), dead("reader"))
+	c.judge(outage, map[string]verdict{api.DefaultGroup: down, "reader": down})
 	p.await(green, "writer")
-	p.shows("#headline", "Nobody serves groups default, reader")
-	p.await("document.querySelector('#faults').hidden", "true")
-	c.change(func() {
-		c.status.Judgement = &api.Judgement{State: api.JudgedOutage, Service: api.ServicePartial, Title: "Outage"}
-	})
 	p.shows("#headline", "Outage in groups default, reader")
-	c.change(func() { c.status.Judgement = &api.Judgement{State: api.JudgedOK, Service: api.ServiceFull} })
-	c.own("d1", "d2", api.Fault{Code: "vip-ports-closed", Severity: api.Note, Nodes: []string{"d2"}, Address: netip.MustParseAddr("10.9.0.100"), Message: "closed on the standby"})
+	p.await("document.querySelector('#faults').hidden", "true")
+	outage.Service = api.ServiceNone
+	c.judge(outage, map[string]verdict{api.DefaultGroup: down, "reader": down})
+	p.shows("#headline", "Nobody serves groups default, reader")
+
+	// A doubt about one group keeps the banner from being green, although no fault needs attention.
+	ok := api.Judgement{State: api.JudgedOK, Service: api.ServiceFull}
+	c.own("d1", "d2")
+	c.judge(ok, nil)
 	p.await(green, "default,reader,writer")
-	c.own("d1", "d2", api.Fault{Code: "hook-waits", Severity: api.Note, Nodes: []string{"d1"}, Groups: ipvs.GroupNamesOf("default"), Message: "active waits"})
+	p.shows("#serving.good", "d1 serves")
+	c.judge(ok, map[string]verdict{api.DefaultGroup: {clients: api.ClientsUnknown}})
 	p.await(green, "reader,writer")
-	c.own("d1", "d2", api.Fault{Code: "vip-no-listener", Severity: api.Note, Nodes: []string{"d1"}, Address: netip.MustParseAddr("10.9.0.101"), Message: "nothing listens"})
-	p.await(green, "default,writer")
-	p.shows("#serving.weak", "d1 serves")
-	c.set(0, 0, api.ServerDown, "refused")
-	c.set(0, 1, api.ServerDown, "refused")
-	p.await(green, "default")
-	c.lose("d1")
 	p.shows("#vips [data-key=default] .warn", "unknown")
+	p.shows("#serving.weak", "d1 serves")
 }

@@ -64,7 +64,7 @@ func testCluster(t *testing.T, browser *chromium) {
 	p.await("document.querySelectorAll('#services tbody tr').length", "7")
 	p.shows("#connection", "live")
 	p.shows("#serving.good", "7/7\nservices OK")
-	p.shows("#nodes [data-key=d1]", "10.9.0.11") // which an older agent's status lacks
+	p.shows("#nodes [data-key=d1]", "10.9.0.11")
 	p.click("d2")
 
 	for _, step := range []struct {
@@ -94,6 +94,7 @@ func testCluster(t *testing.T, browser *chromium) {
 
 	c.mu.Lock()
 	c.status.Serving = &api.Serving{Node: "d2", Alone: true, Cause: "d1 is not heard on any path"}
+	c.status.Judgement = &api.Judgement{State: api.JudgedAttention, Service: api.ServiceDegraded}
 	c.mu.Unlock()
 	p.shows("#headline", "d2 serves alone")
 	p.shows("#reason", "d1 is not heard on any path")
@@ -106,18 +107,16 @@ func testCluster(t *testing.T, browser *chromium) {
 	p.await(state, "down rgb(184, 35, 27),up rgb(11, 122, 69)")
 	p.shows("#services .warn", "1 of 2 servers down")
 	c.set(0, 1, api.ServerDown, "connection refused")
-	p.shows("#services .mark.bad", "0 of 2")
-	p.shows("#serving.failing", "No healthy server in service web")
+	p.shows("#services .mark.bad", "2\u00a0down")
 
 	c.mu.Lock()
-	c.status.Faults = []api.Fault{{Code: "no-healthy-server", Severity: api.Attention, Object: "tcp://10.9.0.5:443", Remedy: "see: ipvs-ha health"}}
+	c.status.Faults = []api.Fault{{Code: "no-healthy-server", Severity: api.Attention, Service: c.services[4].Service, Remedy: "see: ipvs-ha health"}}
 	c.mu.Unlock()
 	p.shows("#faults", "see tcp://10.9.0.5:443")
 	for _, step := range []struct {
 		fault api.Fault
 		want  string
 	}{
-		{api.Fault{Object: "tcp://10.9.0.6:443 (and 2 more)"}, "see tcp://10.9.0.6:443, all services with faults"}, // of an older agent
 		{api.Fault{Object: "several", Service: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.7:443")), More: 2}, "see tcp://10.9.0.7:443, all services with faults"},
 		{api.Fault{Object: "one service", Service: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.5:443"))}, "see tcp://10.9.0.5:443"},
 	} {
@@ -141,11 +140,13 @@ func testCluster(t *testing.T, browser *chromium) {
 	p.await("refused.join()", "img-src http://127.0.0.2/x.png")
 }
 
+func changed(lines ...string) *api.ChangeLines { return &api.ChangeLines{Lines: lines} }
+
 func testChanges(t *testing.T, browser *chromium) {
 	c := newCluster(7)
 	c.history = []api.Revision{
-		{Revision: 120, Time: time.Now().Add(-time.Hour), By: "anna", Message: "new shop", Difference: &ipvs.Difference{Added: 1}},
-		{Revision: 128, Time: time.Now(), By: "ben", Difference: &ipvs.Difference{Changed: 2}, Confirm: 24 * 3600},
+		{Revision: 120, Time: time.Now().Add(-time.Hour), By: "anna", Message: "new shop", Changes: changed("shop: added")},
+		{Revision: 128, Time: time.Now(), By: "ben", Changes: changed("web web1: weight 1 -> 5"), Confirm: 24 * 3600},
 	}
 	p := browser.open(t, c.link(t))
 	p.click("web")
@@ -185,7 +186,7 @@ func testChanges(t *testing.T, browser *chromium) {
 
 	p.click("Restore revision 120")
 	p.shows("dialog[open]", "VIP 10.9.0.1 removed")
-	p.shows("#q-difference", "undoes revision 128: services: 2 changed") // all that an older agent tells
+	p.shows("#q-difference", "undoes revision 128: web web1: weight 1 -> 5") // the plan has no changes
 	p.click("Restore")
 	p.shows("dialog[open] [role=alert]", "the cluster has no leader") // the question stays
 	p.click("Restore")
@@ -267,7 +268,7 @@ func testManyServices(t *testing.T, browser *chromium) {
 	p.await("document.querySelector('#count').value.replace(/[^0-9a-z ]/g, '')", "200 of 20000 services 1 faulty")
 	p.eval("document.forms.filter.match.value = '10.9.79.250'; document.forms.filter.dispatchEvent(new Event('input'))")
 	p.await("document.querySelectorAll('#services [data-open]').length", "1")
-	p.shows("#serving.weak", "web: 1 of 2 servers down") // whatever the filter selects
+	p.await("document.querySelector('#totals').innerText.replace(/[^0-9/]+/g, '').endsWith('19999/20000')", "true") // whatever the filter selects
 	p.eval("location.hash = 'service=tcp://10.9.0.4:25'")
 	p.shows("#services .more", "10.1.3.21:25")
 }
@@ -277,9 +278,9 @@ func TestScreenshots(t *testing.T) {
 	browser := startChromium(t)
 	c := newCluster(7)
 	c.history = []api.Revision{
-		{Revision: 112, Time: time.Now().Add(-30 * time.Hour), By: "anna", Message: "more servers for the shop", Difference: &ipvs.Difference{Changed: 1}},
-		{Revision: 120, Time: time.Now().Add(-time.Hour), By: "anna", Message: "new service for phones", Difference: &ipvs.Difference{Added: 1}},
-		{Revision: 128, Time: time.Now().Add(-time.Minute), By: "ben", Difference: &ipvs.Difference{Changed: 2}, Confirm: 300},
+		{Revision: 112, Time: time.Now().Add(-30 * time.Hour), By: "anna", Message: "more servers for the shop", Changes: changed("shop 10.1.4.23:443: added")},
+		{Revision: 120, Time: time.Now().Add(-time.Hour), By: "anna", Message: "new service for phones", Changes: changed("voice: added")},
+		{Revision: 128, Time: time.Now().Add(-time.Minute), By: "ben", Changes: changed("web web1: weight 1 -> 5"), Confirm: 300},
 	}
 	c.set(4, 0, api.ServerDown, "connection refused")
 	c.set(4, 2, api.ServerDown, "timeout after 1s")

@@ -26,7 +26,7 @@ func testSync(t *testing.T, browser *chromium) {
 		{api.NodeStatus{Name: "guess", SyncDaemons: backup, Connections: &api.ConnectionStatus{Known: true, Guessed: 1}}, works, "warn: backup some copies are inexact"},
 		{api.NodeStatus{Name: "off", Connections: &api.ConnectionStatus{Problem: "<b>sync is off"}}, api.SyncPath{}, "warn: no daemon may lack connections"},
 		{api.NodeStatus{Name: "just-off", Connections: known}, works, "soft: no daemon receives no connections"},
-		{api.NodeStatus{Name: "older", SyncDaemons: backup}, works, "soft: backup connections unknown"},
+		{api.NodeStatus{Name: "silent", SyncDaemons: backup}, works, "soft: backup connections unknown"},
 		{api.NodeStatus{Name: "lost", State: api.StateUnreachable}, works, "soft: unknown"},
 		{api.NodeStatus{Name: "witness", Role: api.RoleWitness, State: api.StateWitness}, api.SyncPath{}, ": "},
 	}

@@ -10,7 +10,7 @@ func testTimeline(t *testing.T, browser *chromium) {
 		{"state": "serving", "node": "d1", "start": "2026-01-01T00:00:00Z", "end": "2026-01-01T01:00:00Z"},
 		{"state": "nobody", "start": "2026-01-01T01:00:00Z", "end": "2026-01-01T01:00:01.410Z", "start_estimated": true, "cause": "<b>lost"},
 		{"state": "serving", "node": "d2", "start": "2026-01-01T01:00:01.410Z", "end": "2026-01-01T04:00:00Z", "end_estimated": true},
-		{"state": "nobody", "start": "2026-01-01T04:00:00Z", "end": "2026-01-01T04:01:58.200Z"},
+		{"state": "nobody", "start": "2026-01-01T04:00:00Z", "end": "2026-01-01T04:01:58.200Z", "at_least": true},
 		{"state": "serving", "node": "d1", "start": "2026-01-01T04:01:58.200Z"}
 	], "groups": [
 		{"state": "serving", "node": "d2", "group": "reader", "one_owner": true, "start": "2026-01-01T05:00:00Z"},

@@ -22,7 +22,7 @@ func testAlone(t *testing.T, browser *chromium) {
 	p.await(buttons, "Move to d2,Drain,Drain,Undo,Restore")
 	c.lose("d2")
 	c.change(func() {
-		c.status.Leader, c.status.Serving = "", &api.Serving{Node: "d1", Alone: true, Cause: "d2 is not heard"}
+		c.status.Leader, c.status.Serving = "", &api.Serving{Node: "d1", Alone: true, Cause: "d2 is not heard", Changes: "changes are refused"}
 		c.status.Judgement = &api.Judgement{State: api.JudgedAttention, Service: api.ServiceDegraded}
 		c.status.Faults = []api.Fault{
 			{Code: "serves-alone", Severity: api.Attention, Message: "d1 serves alone", Remedy: "start d2"},
@@ -66,7 +66,6 @@ func testFaultyServices(t *testing.T, browser *chromium) {
 	c.set(0, 0, api.ServerDown, "refused")
 	c.set(0, 1, api.ServerDown, "refused")
 	c.set(2, 0, api.ServerDown, "timeout")
-	c.services[0].States.Down, c.services[2].States.Down = 2, 1
 	c.status.Faults = []api.Fault{
 		{Code: "no-healthy-server", Severity: api.Attention, Service: c.services[0].Service},
 		{Code: "servers-down", Severity: api.Note, Message: "10.1.2.21:53 is down"},

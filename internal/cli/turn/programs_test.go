@@ -13,7 +13,7 @@ import (
 
 func TestTurnWithAFollowingProgram(t *testing.T) {
 	unready := func(group string) api.Fault {
-		return api.Fault{Code: string(fault.StartFailed), Groups: ipvs.GroupNamesOf(group)}
+		return api.Fault{Code: string(fault.StartFailed), Groups: ipvs.GroupNamesOf(group), Unready: true}
 	}
 	for name, c := range map[string]struct {
 		active, web string

@@ -305,7 +305,10 @@ func (f Facts) subjects(o api.Fault) int {
 	if count, counted := o.Counts[f.Group.Name]; counted {
 		return count
 	}
-	return uncountedSubjects(o)
+
+	// This is exact for a fault of one group. Otherwise each of the other groups has at least one subject.
+	others := max(len(o.Groups.List())-1, 0)
+	return max(1, o.More+1-others)
 }
 
 // reachOf returns the reach of a cause that hits that many VIPs.

@@ -1,7 +1,6 @@
 package clients
 
 import (
-	"fmt"
 	"net/netip"
 	"testing"
 
@@ -174,27 +173,6 @@ func TestJudge(t *testing.T) {
 		if v.State != tt.state || record != tt.record || v.Why() != tt.why {
 			t.Errorf("%s: got %q, %s, %q; want %q, %s, %q", name, v.State, record, v.Why(), tt.state, tt.record, tt.why)
 		}
-	}
-}
-
-func TestCompleteJudgesEachGroupOfAnOlderAgent(t *testing.T) {
-	d1, d2 := &api.Serving{Node: "d1"}, &api.Serving{Node: "d2"}
-	s := api.Status{
-		Serving: d1, VIPCount: 1, Services: 2,
-		VIPs:   []api.VIPState{{Address: netip.PrefixFrom(vipA, 32), Services: 1}, {Address: netip.PrefixFrom(vipB, 32), Group: "b", Services: 1}},
-		Groups: []api.GroupSummary{{Name: "b", OneOwner: true, VIPs: []netip.Addr{vipB}, VIPCount: 1, Owner: d2, Serving: []string{"d2"}}},
-		Nodes:  []api.NodeStatus{{Name: "d1", Role: api.RoleDirector, Serving: d1}, {Name: "d2", Role: api.RoleDirector}},
-	}
-	drained := api.ServiceState{Service: serviceAt(vipB, 80), Name: "web", Servers: 1, States: api.ServerCounts{Drained: 1}}
-	got := Complete(s, []api.ServiceState{drained})
-	if text := fmt.Sprint(got.Default.Clients, "; ", got.Groups[0].Clients, ": ", got.Groups[0].Why); text != "served; not served: no server takes new connections in service web" {
-		t.Error(text)
-	}
-	if s.Groups[0].Clients != "" {
-		t.Error("the original status was modified")
-	}
-	if again := Complete(got, nil); again.Groups[0].Clients != api.ClientsNotServed {
-		t.Errorf("a complete status was judged again: %+v", again.Groups[0])
 	}
 }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// Mark stands for a value that the reader may not see. It takes the value's own place, and is valid there: programs
-// of older releases refuse unknown fields and invalid tables, and pass on only what they know.
+// Mark stands for a value that the reader may not see. It takes the value's own place, and is valid there: clients
+// refuse unknown fields and invalid tables, and pass on only what they know.
 const Mark = "(withheld)"
 
 var markMD5 = hex.EncodeToString([]byte(Mark + "      "))
@@ -48,9 +48,6 @@ func Checks(list ipvs.Checks) ipvs.Checks {
 	}
 	return marked
 }
-
-// Bare marks what an older agent has emptied for such a user, without saying which values it had.
-func Bare(list ipvs.Checks) ipvs.Checks { return each(list, markOnce) }
 
 func each(list ipvs.Checks, change func(ipvs.Check) ipvs.Check) ipvs.Checks {
 	list = slices.Clone(list)

@@ -2,13 +2,12 @@ package withheld
 
 import (
 	"bytes"
-	"encoding/json"
 	"regexp"
 	"slices"
 )
 
-// What the releases up to be7b6915 say about a tracked object. Their texts arrive from members that still run one, and
-// from the events on disk. Any of them may have been cut short.
+// What the releases up to 0.3.0 said about a tracked object. Their texts remain in the events on disk.
+// Any of them may have been cut short.
 var older = []struct {
 	pattern *regexp.Regexp
 	with    string
@@ -33,21 +32,7 @@ func Older(text string) string {
 	return text
 }
 
-// OlderJSON applies Older to each string of a JSON text.
-func OlderJSON(data []byte) []byte {
-	if !suspect(data) {
-		return data
-	}
-	return quoted.ReplaceAllFunc(data, func(literal []byte) []byte {
-		var text string
-		if suspect(literal) && json.Unmarshal(literal, &text) == nil {
-			literal, _ = json.Marshal(Older(text)) // strings always have a JSON form
-		}
-		return literal
-	})
-}
-
-var signs = [][]byte{[]byte(`command "`), []byte(`command \"`), []byte(" fails: "), []byte("?"), []byte("track["), []byte("fork/exec")}
+var signs = [][]byte{[]byte(`command "`), []byte(" fails: "), []byte("?"), []byte("track["), []byte("fork/exec")}
 
 // suspect spares nearly all texts the patterns.
 func suspect(text []byte) bool {

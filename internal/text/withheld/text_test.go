@@ -2,7 +2,6 @@ package withheld
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"strings"
 	"testing"
@@ -91,11 +90,6 @@ func TestOlder(t *testing.T) {
 	} {
 		if got := Older(text); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
-		}
-		data, _ := json.Marshal(map[string]string{"cause": text})
-		var got struct{ Cause string }
-		if err := json.Unmarshal(OlderJSON(data), &got); err != nil || got.Cause != want {
-			t.Errorf("in JSON: %s, %v; want %s", got.Cause, err, want)
 		}
 		for end := range len(text) {
 			if got := Older(text[:end]); strings.Contains(got, "Pw") {

@@ -1,7 +1,7 @@
 // The questions before a change. Each says what happens to connections.
 
 import { span } from "./draw.js";
-import { defaultGroup, groupsOf, groupsText, servedBy } from "./groups.js";
+import { groupsOf, groupsText, servedBy } from "./groups.js";
 import { lineItems, linesOf } from "./history.js";
 import { $, count, prose } from "./parts.js";
 import { consequences } from "./warnings.js";
@@ -75,8 +75,7 @@ const changes = {
       title: `Move ${what} to ${node}?`, verb: "Move",
       text: `${node} takes over${owner ? ` from ${owner.node}` : ""} now. ${moveEffect(status)} If failback is set, it may undo the move.`,
       async run() {
-        // An older agent has only the short route.
-        await request("POST", `${group === defaultGroup ? "" : `groups/${encodeURIComponent(group)}/`}transfer?` + new URLSearchParams({ to: node }));
+        await request("POST", `groups/${encodeURIComponent(group)}/transfer?` + new URLSearchParams({ to: node }));
         return `${node} took over ${what}.`;
       },
     };
@@ -148,7 +147,7 @@ const changes = {
 let newest; // only the answer to this request for a plan is shown
 
 // foresee shows what a change would do. proposal is undefined for a change that has no plan. If the change has a difference,
-// the user cannot agree before it is shown. undone stands in for the difference if the agent does not send one.
+// the user cannot agree before it is shown. undone stands in for the difference if the plan fails.
 async function foresee(proposal, undone, request) {
   $("#q-plan").textContent = proposal ? "Checking the effect on traffic..." : "";
   $("#q-difference").hidden = true;

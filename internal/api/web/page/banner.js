@@ -2,7 +2,6 @@
 import { amount, el, fill, say, span } from "./draw.js";
 import { aloneInBanner } from "./faults.js";
 import { groupsHeadline, groupsIn, groupsText } from "./groups.js";
-import { judgeOlder } from "./older.js";
 import { $, prose, tenure, withNames } from "./parts.js";
 import { agentIsLate, servicesAreFresh, view } from "./view.js";
 
@@ -54,7 +53,7 @@ function present(s, j) {
   if (title) return { state, headline: title, reason: sentence };
   if (j.service === "idle") return { state, headline: "Nothing to serve", reason: `The table is empty. ${s.serving?.node} is ready.` };
   const alone = aloneInBanner(s);
-  if (alone) return { state, headline: who, reason: `${why ? `${why}; ${s.serving?.changes ?? "changes are refused"}` : alone.message} – ${alone.remedy}` };
+  if (alone) return { state, headline: who, reason: `${why ? `${why}; ${s.serving?.changes}` : alone.message} – ${alone.remedy}` };
   return { state, headline: who, reason: why };
 }
 
@@ -65,7 +64,7 @@ function present(s, j) {
  */
 function banner(s) {
   if (!s) return { state: "unknown", headline: view.lost ? "No connection to the agent" : "Waiting for the agent", reason: view.lost };
-  const shown = s.judgement ? present(s, s.judgement) : judgeOlder(s, whoServes(s));
+  const shown = present(s, s.judgement);
   const last = `Last known, ${span(Date.now() - view.heard)} ago: ${shown.state === "outage" || shown.state === "failing" ? shown.headline : whoServes(s).who}`;
   if (view.lost) return { state: "unknown", headline: "State unknown: no connection to the agent", reason: `${view.lost}. ${last}` };
   if (agentIsLate() && shown.state !== "outage" && shown.state !== "failing") return { state: "unknown", headline: "State unknown: the agent is slow to answer", reason: last };

@@ -12,7 +12,7 @@ const ofServers = new Set(["no-healthy-server", "few-healthy-servers", "servers-
  * @param {Fault} f
  * @returns {string}
  */
-export const cause = (f) => [f.nodes?.join(", "), f.object, f.message].filter(Boolean).join(": ");
+const cause = (f) => [f.nodes?.join(", "), f.object, f.message].filter(Boolean).join(": ");
 
 /**
  * Returns the fault of a pair whose half serves alone, if that is the news in the banner.
@@ -20,7 +20,7 @@ export const cause = (f) => [f.nodes?.join(", "), f.object, f.message].filter(Bo
  * @returns {Fault | undefined}
  */
 export const aloneInBanner = ({ faults, judgement, serving }) =>
-  (serving?.alone && judgement?.service === "degraded" && !judgement.title ? faults.find((f) => f.code === "serves-alone") : undefined);
+  (serving?.alone && judgement.service === "degraded" && !judgement.title ? faults.find((f) => f.code === "serves-alone") : undefined);
 
 /**
  * Returns the fault of the other half then. It stands in that node's row, because the banner has the remedy.

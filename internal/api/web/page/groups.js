@@ -13,11 +13,9 @@ export const groupsText = (/** @type {Group[]} */ list) => `group${list.length =
  * @param {boolean} [evenEmpty] include default although other groups have all VIPs
  * @returns {Group[]}
  */
-export function groupsOf({ groups = [], default_group, serving: owner, vip_count }, evenEmpty) {
+export function groupsOf({ groups = [], default_group, vip_count }, evenEmpty) {
   if (groups.length > 0 && vip_count === 0 && !evenEmpty) return groups;
-  // Only ipvs-ha ui adds default_group for an older agent.
-  const serving = owner ? [owner.node] : [];
-  return [default_group ?? { name: defaultGroup, one_owner: true, owner, vips: [], vip_count, serving, reserve: [], withdrawn: [], unknown: [] }, ...groups];
+  return [default_group, ...groups];
 }
 
 export const servedBy = (/** @type {Status} */ status, /** @type {string} */ node) => groupsOf(status).filter((g) => g.serving.includes(node));
@@ -33,7 +31,7 @@ export function sayOfEach(groups, say) {
   return some(sets.map((alike) => say(alike[0], groupsText(alike))), "; ");
 }
 
-export const onlyReserves = (/** @type {Group} */ g) => g.serving.length === 0 && g.reserve.length > 0;
+const onlyReserves = (/** @type {Group} */ g) => g.serving.length === 0 && g.reserve.length > 0;
 
 /**
  * Says who serves the groups. It leaves out those that nobody serves: they are outages.

@@ -2,21 +2,14 @@
 import { clock, el, fill, span } from "./draw.js";
 import { $, button, folded, prose, withFoot } from "./parts.js";
 import { view } from "./view.js";
-import { vipChanges } from "./warnings.js";
 
 /** @import {ChangeLines, Revision} from "./types.js" */
 
 /**
- * Returns what a revision changed. An older agent has only counts.
  * @param {Revision} r
- * @returns {ChangeLines}
+ * @returns {ChangeLines} what it changed; no lines if the previous revision was not kept
  */
-export function linesOf(r) {
-  const d = r.difference;
-  if (r.changes || !d) return r.changes ?? { lines: [] };
-  const counts = [d.added && `${d.added} added`, d.changed && `${d.changed} changed`, d.deleted && `${d.deleted} deleted`].filter(Boolean).join(", ");
-  return { lines: [counts && `services: ${counts}`, d.settings ? "settings changed" : "", ...vipChanges(r)].filter(Boolean) };
-}
+export const linesOf = (r) => r.changes ?? { lines: [] };
 
 /**
  * @param {ChangeLines} changes

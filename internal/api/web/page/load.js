@@ -3,7 +3,7 @@ import { follow, Refusal, request } from "./agent.js";
 import { unfoldFaulty } from "./unfold.js";
 import { trendMemory, view } from "./view.js";
 
-/** @import {ClusterEvent, Fault, Report, Status} from "./types.js" */
+/** @import {ClusterEvent, Report, Status} from "./types.js" */
 
 export const shownServices = 200; // the agent filters and sorts, so a large table costs the browser nothing
 const keptEvents = 200;
@@ -13,7 +13,6 @@ const roleEvents = new Set(["active", "standby", "serving", "reserve", "withdraw
 let changed = () => {};
 const pause = () => new Promise((resolve) => setTimeout(resolve, retry));
 const message = (/** @type {unknown} */ error) => (error instanceof TypeError ? "the network or the agent is down" : /** @type {Error} */ (error).message);
-const unknownRoute = (/** @type {unknown} */ error) => error instanceof Refusal && error.status === 404; // an older agent
 
 /**
  * Returns a function that asks for a run of load. Runs do not overlap, and one that fails is repeated.
@@ -32,7 +31,6 @@ function loader(load, failed) {
         await load();
         changed();
       } catch (error) {
-        if (unknownRoute(error)) continue;
         failed?.(error);
         changed();
         wanted = true;
@@ -44,11 +42,7 @@ function loader(load, failed) {
 }
 
 const loadCaller = loader(async () => {
-  view.caller = await request("GET", "whoami").catch((error) => (unknownRoute(error) ? null : Promise.reject(error)));
-});
-
-const loadAddresses = loader(async () => {
-  view.addresses = new Map((await request("GET", "members")).map((/** @type {{name: string, address: string}} */ m) => [m.name, m.address]));
+  view.caller = await request("GET", "whoami");
 });
 
 export const loadHistory = loader(async () => {
@@ -99,26 +93,15 @@ function recordTrends(report) {
 }
 
 /**
- * Derives the service or group of a fault from an older agent, which names them only in the text.
- * @param {Fault} f
- */
-function complete(f) {
-  const parts = f.object?.match(/^(?:group (\S+)|([\w-]+:\/\/\S+)(?: destination \S+)?(?: \(and (\d+) more\))?)$/);
-  if (parts && !f.group && !f.service) [f.group, f.service, f.more] = [parts[1], parts[2], Number(parts[3] ?? 0)];
-}
-
-/**
  * @param {Status} status
  * @param {Status | null} before null on a new stream
  */
 function takeStatus(status, before) {
-  status.faults.forEach(complete);
   const differs = (/** @type {(s: Status) => unknown} */ part) => !before || JSON.stringify(part(before)) !== JSON.stringify(part(status));
   [view.status, view.received, view.lost] = [status, Date.now(), ""];
   if (!before) loadCaller();
   if (differs((s) => [s.revision, s.faults.some((f) => f.code === "unconfirmed")])) loadHistory();
-  if (differs((s) => [s.serving?.node, s.judgement?.state, s.nodes.map((n) => n.state), s.groups?.map((g) => g.owner?.node)])) loadTimeline();
-  if (status.nodes.some((n) => !n.address) && differs((s) => s.nodes.map((n) => n.name))) loadAddresses();
+  if (differs((s) => [s.serving?.node, s.judgement.state, s.nodes.map((n) => n.state), s.groups?.map((g) => g.owner?.node)])) loadTimeline();
 }
 
 /** @param {ClusterEvent} event */

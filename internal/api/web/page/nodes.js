@@ -9,7 +9,7 @@ import { view } from "./view.js";
 /** @import {Group, Member, Status} from "./types.js" */
 /** @import {Child} from "./parts.js" */
 
-const hostOf = (/** @type {Member} */ n) => (n.address ?? view.addresses.get(n.name) ?? "").replace(/^\[?(.*?)\]?:\d+$/, "$1");
+const hostOf = (/** @type {Member} */ n) => (n.address ?? "").replace(/^\[?(.*?)\]?:\d+$/, "$1");
 
 /**
  * Says what a director does for a group, or could do.

@@ -24,7 +24,7 @@ function draw() {
   const { status, caller } = view, focused = document.activeElement;
   drawing = false;
   drawBanner();
-  say($("#caller"), !caller?.caller ? "" : `${caller.caller}, ${caller.may.length ? caller.role : "read only"}${caller.only?.length ? ` for ${caller.only.join(", ")}` : ""}`);
+  say($("#caller"), !caller.caller ? "" : `${caller.caller}, ${caller.may.length ? caller.role : "read only"}${caller.only?.length ? ` for ${caller.only.join(", ")}` : ""}`);
   if (!status) return;
   $("#sections").hidden = $("nav").hidden = false;
   for (const section of [drawFaults, drawNodes, drawServices, drawVIPs, drawTracked, drawTimeline, drawHistory, drawEvents]) section(status);

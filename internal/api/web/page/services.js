@@ -11,12 +11,11 @@ const columns = 8;
 const states = { up: "up", unchecked: "unchecked", new: "not checked yet", ignored: "failing, ignored", drained: "drained", idle: "idle", down: "down" };
 
 /**
- * Counts each server once. An older agent tells only how many get new connections.
+ * Counts each server once.
  * @param {ServiceState} s
  * @returns {string}
  */
-function serversText({ states: counts, up, servers }) {
-  if (!counts) return `${up} of ${servers} up`;
+function serversText({ states: counts = {} }) {
   return Object.entries(states).filter(([state]) => counts[state]).map(([state, text]) => `${counts[state]}\u00a0${text}`).join(", ") || "none";
 }
 
@@ -29,7 +28,7 @@ function rows(s) {
   const row = el("tr", { "data-key": s.service },
     el("th", { scope: "row" }, el("a", { class: s.name ? "fold" : `fold ${addressClass(s.service)}`, href: serviceURL(s.service), "data-open": s.service, "aria-expanded": String(Boolean(open)) }, s.name || s.service), " ",
       s.name && el("span", { class: "soft" }, address(s.service)), s.fault && el("div", { class: `fault ${level}` }, prose(s.fault))),
-    el("td", { class: "servers" }, mark(servicesAreFresh() && (s.fault || (s.states?.up ?? !s.states)) ? level : "soft", serversText(s))), el("td", { class: "wide soft" }, s.scheduler),
+    el("td", { class: "servers" }, mark(servicesAreFresh() && (s.fault || s.states?.up) ? level : "soft", serversText(s))), el("td", { class: "wide soft" }, s.scheduler),
     el("td", { class: "number wide" }, amount(s.open)), el("td", { class: "number" }, amount(s.connections_per_second)),
     el("td", { class: "number wide" }, amount(s.incoming_bytes_per_second, "B/s")), el("td", { class: "number wide" }, amount(s.outgoing_bytes_per_second, "B/s")),
     el("td", { class: "wide" }, trend(view.trends.get(s.service) ?? [], trendSpan())));

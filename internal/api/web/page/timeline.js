@@ -31,10 +31,8 @@ function length(p, now) {
   const exact = [[Math.floor(s / 3600), "h"], [Math.floor(s / 60) % 60, "min"], [s % 60, "s"]].filter(([n]) => n).flat().join(" ");
   const text = ms < 1000 ? `${ms} ms` : !isOutage(p) ? span(ms) : p.end && s < 60 ? `${Math.ceil(ms / 100) / 10} s` : exact;
   if (!p.end) return `${text} so far`;
-  // After a crash, the events of an older agent tell only when the takeover began.
-  const late = isOutage(p) && (p.group ? view.timeline?.groups : view.timeline?.periods)?.some((o) => o.end_estimated && o.end === p.start);
   if (p.at_least) return `at least ${text}`;
-  return (p.start_estimated ? "at most " : late ? "at least " : p.end_estimated ? "about " : "") + text + (p.estimate ? " (estimate)" : "");
+  return (p.start_estimated ? "at most " : p.end_estimated ? "about " : "") + text + (p.estimate ? " (estimate)" : "");
 }
 
 /**

@@ -1,4 +1,4 @@
-// What the page uses of the API's answers; see api/openapi.yaml. Optional fields may also be missing because the agent is older.
+// What the page uses of the API's answers; see api/openapi.yaml.
 
 /**
  * @typedef {{
@@ -32,7 +32,7 @@
  * }} Member
  * @typedef {{
  *   cluster: string, leader: string, revision: number, services: number, vip_count: number, faults: Fault[], nodes: Member[],
- *   serving?: Serving, groups?: Group[], vips?: VIP[], judgement?: Judgement, default_group?: Group
+ *   serving?: Serving, groups?: Group[], vips?: VIP[], judgement: Judgement, default_group: Group
  * }} Status
  *
  * @typedef {{
@@ -53,8 +53,7 @@
  *
  * @typedef {{lines: string[], more?: number}} ChangeLines
  * @typedef {{
- *   revision: number, time?: string, by?: string, message?: string, confirm?: string | number, changes?: ChangeLines,
- *   difference?: {added: number, changed: number, deleted: number, settings: boolean}, vips?: import("./warnings.js").Plan["vips"]
+ *   revision: number, time?: string, by?: string, message?: string, confirm?: string | number, changes?: ChangeLines
  * }} Revision
  * @typedef {{id: string, time: string, node: string, kind: string, cause: string, one_owner?: boolean, total_ms?: number, steps?: {name: string, ms: number}[]}} ClusterEvent
  * @typedef {{state: string, node?: string, group?: string, one_owner?: boolean, start: string, end?: string, cause: string, end_cause?: string, start_estimated?: boolean, end_estimated?: boolean, estimate?: boolean, at_least?: boolean}} Period

@@ -10,13 +10,11 @@ const opened = Date.now();
 export const view = {
   lost: "", // why there is no stream
   heard: 0, // when the stream last brought something
-  /** @type {Caller | null} null: an agent that does not say who may do what */
+  /** @type {Caller} */
   caller: { caller: "", role: "", may: [] },
   /** @type {Status | null} */
   status: null,
   received: 0, // when status came
-  /** @type {Map<string, string>} of the nodes, if the status lacks them */
-  addresses: new Map(),
 
   /** @type {Report | null} the services, worst first, whatever the user has selected */
   worst: null,
@@ -51,13 +49,13 @@ export const takesChanges = () => Boolean(view.status?.leader) && (!view.status?
  * @param {string} action as the agent names it
  * @returns {boolean}
  */
-export const may = (action) => !view.caller || view.caller.may.includes(action);
+export const may = (action) => view.caller.may.includes(action);
 
 /**
  * @param {string} service its key
  * @returns {boolean} whether it is within the caller's scope
  */
-export const mayChange = (service) => !view.caller?.only?.length || view.caller.only.some((area) => covers(area, service));
+export const mayChange = (service) => !view.caller.only?.length || view.caller.only.some((area) => covers(area, service));
 
 /** @returns {boolean} */
 export const agentIsLate = () => Date.now() - view.heard >= servicesLife;

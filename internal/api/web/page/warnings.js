@@ -7,7 +7,7 @@
  * @param {Plan} plan
  * @returns {string[]}
  */
-export function vipChanges({ vips }) {
+function vipChanges({ vips }) {
   const { groups = [], ...addresses } = vips ?? {};
   const some = (/** @type {string[]} */ list) => `${list.slice(0, 8).join(", ")}${list.length > 8 ? ` and ${list.length - 8} more` : ""}`;
   return [some(groups.map((g) => `group ${g.name} ${g.change}`)), ...Object.entries(addresses).map(([verb, list]) => `VIP ${some(list)} ${verb}`)].filter(Boolean);
