@@ -2,68 +2,65 @@ package configs
 
 import (
 	"bytes"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
 )
 
 // jsonNodes returns the nodes of text, which must be valid JSON in UTF-8. The YAML parser refuses some
-// JSON, such as \/ and surrogate pairs, and encoding/json gives no positions.
+// JSON, such as \/ and surrogate pairs.
 func jsonNodes(text []byte) *yaml.Node {
+	// The options accept what json.Valid does. A repeated key is reported later, with its path.
+	decoder := jsontext.NewDecoder(bytes.NewBuffer(text), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	top := &yaml.Node{}
 	open := []*yaml.Node{top}
-	line, column := 1, 1
-	for len(text) > 0 {
-		size, parent := 1, open[len(open)-1]
+	at := cursor{line: 1, column: 1}
+
+	for {
+		// The decoder knows only where the previous token ends.
+		rest := bytes.TrimLeft(text[decoder.InputOffset():], " \t\r\n,:")
+		token, err := decoder.ReadToken()
+		if err != nil { // the end, because text is valid
+			return top.Content[0]
+		}
+
+		parent := open[len(open)-1]
 		var n *yaml.Node
-		switch text[0] {
-		case '\n':
-			line, column = line+1, 0
-		case ' ', '\t', '\r', ',', ':':
-		case '}', ']':
+		switch token.Kind() {
+		case jsontext.KindEndObject, jsontext.KindEndArray:
 			open = open[:len(open)-1]
-		case '{':
+			continue
+		case jsontext.KindBeginObject:
 			n = &yaml.Node{Kind: yaml.MappingNode}
 			open = append(open, n)
-		case '[':
+		case jsontext.KindBeginArray:
 			n = &yaml.Node{Kind: yaml.SequenceNode}
 			open = append(open, n)
-		case '"':
-			size = quotedLength(text)
-			n = &yaml.Node{Kind: yaml.ScalarNode, Style: yaml.DoubleQuotedStyle, Tag: "!!str", Value: string(text[1 : size-1])}
-			if bytes.IndexByte(text[:size], '\\') >= 0 {
-				_ = json.Unmarshal(text[:size], &n.Value) // it is valid
-			}
+		case jsontext.KindString:
+			n = &yaml.Node{Kind: yaml.ScalarNode, Style: yaml.DoubleQuotedStyle, Tag: "!!str", Value: token.String()}
+		case jsontext.KindNull:
+			n = &yaml.Node{Kind: yaml.ScalarNode, Tag: nullTag, Value: token.String()}
 		default:
-			if size = bytes.IndexAny(text, ",]} \t\r\n"); size < 0 {
-				size = len(text)
-			}
-			if n = (&yaml.Node{Kind: yaml.ScalarNode, Value: string(text[:size])}); n.Value == "null" {
-				n.Tag = nullTag
-			}
+			n = &yaml.Node{Kind: yaml.ScalarNode, Value: token.String()}
 		}
-		if n != nil {
-			n.Line, n.Column = line, column
-			parent.Content = append(parent.Content, n)
-		}
-		column, text = column+utf8.RuneCount(text[:size]), text[size:]
+
+		at.advance(text, len(text)-len(rest))
+		n.Line, n.Column = at.line, at.column
+		parent.Content = append(parent.Content, n)
 	}
-	return top.Content[0]
 }
 
-// quotedLength returns the length of the quoted string with which text begins, or of the line if the
-// string does not end there.
-func quotedLength(text []byte) int {
-	for i := 1; i < len(text); i++ {
-		switch {
-		case text[i] == '\n':
-			return i
-		case text[i] == text[0]:
-			return i + 1
-		case text[i] == '\\' && text[0] == '"':
-			i++
-		}
+// A cursor turns growing offsets in a text into lines and columns, and reads each byte only on its way past it.
+type cursor struct{ offset, line, column int }
+
+func (c *cursor) advance(text []byte, offset int) {
+	passed := text[c.offset:offset]
+	if last := bytes.LastIndexByte(passed, '\n'); last >= 0 {
+		c.line += bytes.Count(passed, []byte("\n"))
+		c.column = 1
+		passed = passed[last+1:]
 	}
-	return len(text)
+	c.column += utf8.RuneCount(passed)
+	c.offset = offset
 }

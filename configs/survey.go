@@ -156,3 +156,19 @@ func tokens(text []byte) iter.Seq[token] {
 		}
 	}
 }
+
+// quotedLength returns the length of the quoted string with which text begins, or of the line if the
+// string does not end there.
+func quotedLength(text []byte) int {
+	for i := 1; i < len(text); i++ {
+		switch {
+		case text[i] == '\n':
+			return i
+		case text[i] == text[0]:
+			return i + 1
+		case text[i] == '\\' && text[0] == '"':
+			i++
+		}
+	}
+	return len(text)
+}
