@@ -38,8 +38,13 @@ func TestOwnCertificateKeepsTokens(t *testing.T) {
 	key, err := x509.MarshalPKCS8PrivateKey(own.PrivateKey)
 	must(err)
 	cfg.API.Certificate, cfg.API.Key = filepath.Join(t.TempDir(), "api.pem"), filepath.Join(t.TempDir(), "api.key")
-	must(os.WriteFile(cfg.API.Certificate, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: own.Certificate[0]}), 0o600))
-	must(os.WriteFile(cfg.API.Key, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), 0o600))
+
+	// Each part has a byte order mark, as if it was saved on Windows and joined with cat.
+	saved := func(kind string, der []byte) string {
+		return "\ufeff" + string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))
+	}
+	must(os.WriteFile(cfg.API.Certificate, []byte(saved("CERTIFICATE", own.Certificate[0])+saved("CERTIFICATE", own.Certificate[1])), 0o600))
+	must(os.WriteFile(cfg.API.Key, []byte(saved("PRIVATE KEY", key)), 0o600))
 	server, _, err := remoteTLS(cfg, shared)
 	must(err)
 
@@ -59,7 +64,7 @@ func TestOwnCertificateKeepsTokens(t *testing.T) {
 		t.Errorf("an older token: %v", err)
 	}
 	for _, name := range []string{"lb.example.org", ""} {
-		if !chain(name)[0].Equal(own.Leaf) {
+		if got := chain(name); len(got) != 2 || !got[0].Equal(own.Leaf) {
 			t.Errorf("a browser that asks for %q does not get api.certificate", name)
 		}
 	}

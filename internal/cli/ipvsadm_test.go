@@ -110,6 +110,8 @@ func TestIpvsadmRestore(t *testing.T) {
 			t.Error("more than one write")
 		}
 	}
+	restore("\ufeff# nothing\r\n", exitOK)
+	restore("# ours\r-A -f 7\r", 2, "standard input has lines that end with CR alone", "nothing was changed")
 	restore("-A -f 7\n-a -f 7 -r 10.9.0.21\n", 0)
 	restore("-A -f 7\n-A -f 8\n", 0, "standard input:1: Service already exists")
 	restore("-A -f 9\n-A -f 7\n", 255, "standard input:2: Service already exists")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -58,8 +59,11 @@ func TestNumberInFile(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"": "", "0\n": "", "-4": "",
-		" 7 down\n": "the number in " + o.File + " is 7, want at most 0",
-		"down":      "unknown: it does not begin with a whole number",
+		" 7 down\n":   "the number in " + o.File + " is 7, want at most 0",
+		"\ufeff7\r\n": "the number in " + o.File + " is 7, want at most 0",
+		"0\n\x00":     "",
+		"7\x00\n\x00": "unknown: it " + textfile.ErrBinary.Error(),
+		"down":        "unknown: it does not begin with a whole number",
 	} {
 		if err := os.WriteFile(o.File, []byte(text), 0o600); err != nil {
 			t.Fatal(err)

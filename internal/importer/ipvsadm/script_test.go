@@ -243,6 +243,17 @@ func BenchmarkRead(b *testing.B) {
 	}
 }
 
+func TestReadRefusesWhatIsNotText(t *testing.T) {
+	for text, want := range map[string]string{
+		"# web\r-A -t 192.0.2.1:80\r": "has lines that end with CR alone",
+		"-\x00C\x00":                  "save it as UTF-8",
+	} {
+		if got := refusal(t, text); !strings.Contains(got, want) {
+			t.Errorf("%q: %s\nwant %s", text, got, want)
+		}
+	}
+}
+
 func TestReadLimits(t *testing.T) {
 	testenv.Need(t, testenv.Slow)
 	const steps, depth = "limit of 1000000 steps", "deeper than the limit of 200"

@@ -156,6 +156,21 @@ func TestOtherEncodings(t *testing.T) {
 	}
 }
 
+func TestCommentInLatin1(t *testing.T) {
+	for _, mark := range []string{"", "\ufeff"} {
+		if im := convert(t, mark+"# caf\xe9\n"+oneService, nil); len(im.Document.Services) != 1 || im.Incomplete != nil {
+			t.Errorf("after %q:\n%s", mark, render(t, im))
+		}
+	}
+}
+
+func TestIncludedFileThatIsNotText(t *testing.T) {
+	im := convert(t, oneService+"include old\n", memory{}.with("old", "# ours\rvirtual_server 10.9.0.7 80 {\r}\r"))
+	if im.Incomplete == nil || !noted(im, keepalived.Lost, "old is not read: it has lines that end with CR alone") {
+		t.Errorf("incomplete: %v\n%s", im.Incomplete, render(t, im))
+	}
+}
+
 // TestListWithoutBraces checks that the lines which keepalived then swallows do not become tracked objects.
 func TestListWithoutBraces(t *testing.T) {
 	im := convert(t, vrrp("A", 7, "track_interface eth1\nauthentication {\nauth_type PASS\nauth_pass sesame\n}"), nil)
