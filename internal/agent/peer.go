@@ -11,7 +11,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/peers"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/replica"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/report/history"
-	"github.com/ipvs-ha/ipvs-ha/internal/agent/report/status"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/handshakes"
 	"github.com/ipvs-ha/ipvs-ha/internal/dataplane/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/host"
@@ -41,7 +40,7 @@ func (a *Agent) handle(ctx context.Context, from, method string, body []byte) ([
 			a.balancer.meter.AddRates(ctx, own.Groups)
 			a.prover.Report(&own)
 		}
-		return json.Marshal(status.ForPeers(own))
+		return json.Marshal(own)
 	case peers.Events:
 		return peers.Answer(ctx, method, body, a.collector.Own)
 	case peers.Spans:
@@ -128,9 +127,6 @@ func (b *balancer) handle(ctx context.Context, from, method string, body []byte)
 			}
 			return proof, err
 		})
-	case peers.CatchUp:
-		b.connections.CatchUp(ctx)
-		return json.Marshal(struct{}{})
 	case peers.StreamCost:
 		return peers.Answer(ctx, method, body, b.connections.StreamCost)
 	case peers.TakeOver:

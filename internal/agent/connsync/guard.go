@@ -25,7 +25,7 @@ const (
 )
 
 // A syncGuard makes the kernel drop messages to this host's backup sync daemon that no member has sent. It allows
-// all messages while it does not know the addresses of a member, which may be running an older release, and while
+// all messages while it does not know the addresses of a member, and while
 // another load balancer may send connections, because the table has no services or lists no VIPs. Nothing is guarded
 // while the agent is stopped, with vip.fence: off, or without nft_fib_inet, and a forged source address always passes.
 type syncGuard struct {

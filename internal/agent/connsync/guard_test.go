@@ -85,7 +85,7 @@ func TestSyncGuard(t *testing.T) {
 			kernel.ops = nil
 		}
 		const at = "224.0.0.81:8848"
-		expect("a member of an older release", syncGuardRound, "remove")
+		expect("a member that does not answer", syncGuardRound, "remove")
 		addresses["d2"] = "10.9.0.12"
 		expect("it was updated", syncGuardRound, at+"[10.9.0.12]")
 		delete(addresses, "d2")

@@ -5,22 +5,16 @@ import (
 	"encoding/binary"
 	"maps"
 	"net/netip"
-	"slices"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/boottime"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd/conns"
 )
 
-const (
-	// markMemory is how long a mark has a home after its last connection. A director that has started knows
-	// only the current connections, and all directors should agree.
-	markMemory = 2 * time.Minute
-	// markLevel is the first feature level whose agents expect the templates of marks in peers.GroupStream.
-	markLevel = 10
-)
+// markMemory is how long a mark has a home after its last connection. A director that has started knows
+// only the current connections, and all directors should agree.
+const markMemory = 2 * time.Minute
 
 // A markUse is a persistent firewall-mark service, and a VIP at which it had a connection. The zero address stands for all
 // addresses without a single owner.
@@ -61,11 +55,10 @@ func (h markHomes) addressOf(t ipvs.Table, c *conns.Connection) (a netip.Addr, k
 	return a, a.IsValid()
 }
 
-// markHomes returns the homes of the marks, or nil while a director has an older release.
+// markHomes returns the homes of the marks, or nil if no mark is in use.
 func (s *Sync) markHomes() markHomes {
 	uses := s.marks.Load()
-	older := func(m cluster.Member) bool { return !m.Witness && m.Waiting == "" && m.Level < markLevel }
-	if uses == nil || len(*uses) == 0 || slices.ContainsFunc(s.node.State().Members, older) {
+	if uses == nil || len(*uses) == 0 {
 		return nil
 	}
 	return uses.homes(s.replica.Merged(), boottime.Now())

@@ -8,10 +8,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/peers"
-	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/reply"
-	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/boottime"
-	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -62,10 +59,6 @@ func (s *Sync) AskProof(ctx context.Context, heir string, slots slot.Set) error 
 	cancel()
 
 	proof, err := peers.Call[Proof](ctx, s.node, heir, peers.Prove, slots)
-	if err != nil && peers.IsUnknown(err) {
-		proof, err = s.askOlder(ctx, heir, slots)
-	}
-
 	switch {
 	case err != nil:
 		return err
@@ -88,20 +81,6 @@ func balanced(t ipvs.Table, m *slot.Map) (slots slot.Set) {
 		}
 	}
 	return slots
-}
-
-// askOlder gets what stands for a Proof from a release up to 0.7.0: it compares its templates, and says whether it is
-// still copying.
-func (s *Sync) askOlder(ctx context.Context, heir string, slots slot.Set) (Proof, error) {
-	_, _ = peers.Call[any](ctx, s.node, heir, peers.CatchUp, nil) // the oldest do not know that either
-	report, err := peers.Call[api.NodeStatus](ctx, s.node, heir, peers.Status, nil)
-
-	for id := range slots.All() {
-		if reply.HasFault(report.For(s.replica.State().Slots().Name(id)).Faults, fault.NotSynced) {
-			return Proof{Lacks: "it is still copying them"}, err
-		}
-	}
-	return Proof{}, err
 }
 
 // Prove answers peers.Prove. It compares this kernel's connections in the slots with those of their owner, and returns when
@@ -214,29 +193,4 @@ func (s *Sync) inheritedOutdated() int {
 		return 0
 	}
 	return t.outdated
-}
-
-// CatchUp answers peers.CatchUp, which releases up to 0.7.0 send in place of peers.Prove. It compares the templates with
-// those of all owners.
-func (s *Sync) CatchUp(ctx context.Context) {
-	if s.standby == nil || !sharesTemplates(s.replica.Merged()) || !s.Compares(s.replica.Merged()) {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, peers.CatchUpTimeout)
-	defer cancel()
-
-	// A director that was just cut off does not know the owners yet.
-	learning, stop := context.WithTimeout(ctx, peers.CatchUpTimeout/2)
-	defer stop()
-	state := s.node.State()
-	for (state.Active == "" || s.owners(state).unknown != 0) && notify.Sleep(learning, proofPoll) {
-		state = s.node.State()
-	}
-
-	if state.Active != "" && state.Active != s.node.ID() {
-		_, _ = s.Prove(ctx, state.Active, slot.Of(slot.Default)) // the older owner moves either way
-	}
-	for owner, slots := range s.owners(state).others {
-		_, _ = s.Prove(ctx, owner, slots)
-	}
 }

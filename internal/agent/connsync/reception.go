@@ -76,7 +76,7 @@ func (s *Sync) receive(ctx context.Context, r reception) reception {
 }
 
 // listen reports whether messages of the active director reach the backup daemon. It waits for one only if the
-// Receiver has heard none: an older release, or one without prompt sync, only multicasts.
+// Receiver has heard none: a director without prompt sync may only multicast.
 func (s *Sync) listen(ctx context.Context, backup ipvs.Daemon) (heard bool, err error) {
 	if heard := s.receiver.Heard(mastersEvery); heard || backup.Interface == syncd.Loopback {
 		return heard, nil

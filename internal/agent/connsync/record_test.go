@@ -13,7 +13,7 @@ import (
 )
 
 // TestEligibleGivesUpAndProvenDoesNot polls a standby whose records begin to arrive after its only comparison. The
-// active director opens no link to it, like an old release.
+// active director opens no link to it.
 func TestEligibleGivesUpAndProvenDoesNot(t *testing.T) {
 	const never = time.Minute
 	for name, tt := range map[string]struct {

@@ -91,8 +91,8 @@ func (s *Sync) poll(now time.Duration, hears bool) (synced bool) {
 	if s.standby != nil {
 		c = s.standby.Status()
 	}
-	// Only the link brings what follows a comparison, and a new link asks for another one. An owner of an old release has
-	// none, but neither has it source NAT.
+	// Only the link brings what follows a comparison, and a new link asks for another one. Multicast can do without a link,
+	// so the wait is limited, but source NAT cannot.
 	awaitsLink := s.progress.startsOver(now) || now-s.progress.since < linkTime || s.replica.Merged().UsesSNAT()
 	if c.Proven != 0 && awaitsLink && !s.receiver.LinkedSince(c.Active, c.Proven) {
 		c.Proven = 0

@@ -30,7 +30,7 @@ func (h eligibility) handicaps(faults []fault.Fault, node string) (list []cluste
 		if !rule.Hinders && !f.OnlyRanks() { // status then says why an eligible director gets no failback
 			continue
 		}
-		if f.Code == fault.Firewall { // directors compare their handicaps, and older releases give this one no subject
+		if f.Code == fault.Firewall { // directors compare their handicaps, and 0.8.0 gives this one no subject
 			f.Subject = fault.Subject{}
 		}
 		var concerned slot.Set
@@ -68,7 +68,7 @@ func failedToAttach(f fault.Fault) bool {
 }
 
 // isLastResort reports whether this director is a standby that has failed to attach a VIP of the slot, or could not start
-// its program. The cluster then sees it with the lowest preference, which members of all releases understand.
+// its program. The cluster then sees it with the lowest preference.
 func (h *eligibility) isLastResort(programs []fault.Fault) bool {
 	hinders := func(f fault.Fault) bool { return (failedToAttach(f) || f.Code.Rule().Unready) && h.concerns(f) }
 	return !h.active && (slices.ContainsFunc(h.attach, hinders) || slices.ContainsFunc(programs, hinders))

@@ -91,8 +91,8 @@ func (o *others) await(ctx context.Context, m cluster.Member, group string, rise
 		if undone || err != nil && (left || !suspect) {
 			return
 		}
-		// The host of a killed agent refuses, while its checker runs the command. An older release cannot tell.
-		if unanswered++; err == nil || errors.Is(err, syscall.ECONNREFUSED) || peers.IsUnknown(err) {
+		// The host of a killed agent refuses, while its checker runs the command.
+		if unanswered++; err == nil || errors.Is(err, syscall.ECONNREFUSED) {
 			suspect, patience, heard, unanswered = true, busyFor, time.Now(), 0
 		} else if stalled := time.Since(deadline) > askPause; stalled { // the silence may be this process's own
 			heard, unanswered = time.Now(), 0

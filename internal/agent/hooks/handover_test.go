@@ -49,7 +49,7 @@ func (n *fakeNode) Call(ctx context.Context, id, _ string, _ []byte) ([]byte, er
 
 func TestActiveWaitsForStandby(t *testing.T) {
 	const s = time.Second
-	silent, older := context.DeadlineExceeded, peers.Unknown(peers.Undone)
+	silent := context.DeadlineExceeded
 	for name, c := range map[string]struct {
 		former        string
 		planned, left bool
@@ -69,8 +69,6 @@ func TestActiveWaitsForStandby(t *testing.T) {
 		"a stopped bystander":             {former: "d3", err: syscall.ECONNREFUSED, ends: time.Hour},
 		"a lost host":                     {former: "d2", err: silent, ends: time.Hour, want: lostAfter + askPause},
 		"a host lost after its handover":  {former: "d2", planned: true, err: silent, ends: time.Hour, want: busyFor + askPause},
-		"an older release":                {former: "d2", planned: true, err: older, ends: time.Hour, want: 10 * s},
-		"a bystander of an older release": {former: "d3", err: older, ends: time.Hour},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			h, began := newHookHost(t, t.TempDir()), time.Now()
@@ -216,7 +214,7 @@ func TestRunAllKeepsActiveBack(t *testing.T) {
 		err   error
 		force bool
 		want  string
-	}{{nil, false, "21"}, {errors.New("exit status 1"), false, "2"}, {peers.Unknown(peers.RunHook), true, "21"}} {
+	}{{nil, false, "21"}, {errors.New("exit status 1"), false, "2"}, {errors.New("no contact"), true, "21"}} {
 		var mu sync.Mutex
 		var asked string
 		node := &fakeNode{answer: func(_ context.Context, id string) (bool, error) {

@@ -54,8 +54,6 @@ func runGroup(ctx context.Context, node peers.Node, all []cluster.Member, group,
 		for _, reply := range peers.AskAll[bool](ctx, node, on, peers.RunHook, Repetition{group, hook}) {
 			one := api.HookRun{Group: group, Node: reply.Node, Hook: hook}
 			switch {
-			case reply.Err != nil && peers.IsUnknown(reply.Err):
-				one.Error = "its release cannot run hooks on request; upgrade it, or run the command there by hand"
 			case reply.Err != nil:
 				one.Error = reply.Err.Error()
 			case !reply.Result:

@@ -11,8 +11,8 @@ import (
 
 // Relay makes this host, which owns the VIPs of a slot, relay new connections to the node with the id next,
 // which is about to get the lease. After this host has left the VIPs, it relays all packets to them
-// for a while. Nothing is relayed unless the next node confirms that it admits relayed packets. An
-// older release, or a node that is not prepared, refuses. Relay reports whether it succeeded.
+// for a while. Nothing is relayed unless the next node confirms that it admits relayed packets.
+// A node that is not prepared refuses. Relay reports whether it succeeded.
 func (l *Layer2) Relay(ctx context.Context, id slot.ID, next string, sources []netip.Addr) bool {
 	own := l.keeper.SlotUplinks(id) // the receiver tells the slot by their addresses
 	if !l.fenced() || len(own) == 0 && id != slot.Default {

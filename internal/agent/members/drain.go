@@ -47,9 +47,6 @@ func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSetti
 	var carried, owned []string
 	var contested string
 	if drains {
-		if ms.node.State().Active == m.ID || len(ms.owned(m)) > 0 {
-			ms.catchUp(ctx, "")
-		}
 		contested = ms.contested(ctx, m)
 		carried, owned = ms.carried(ctx, m), ms.owned(m)
 		ms.introduce(ctx, m, len(owned) > 0)

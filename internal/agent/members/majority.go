@@ -14,7 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
-// voteTime is how long a drain waits for the leader to move a vote. A leader of an older release moves none.
+// voteTime is how long a drain waits for the leader to move a vote.
 const voteTime = 5 * time.Second
 
 // A census says what would be left of the voters if all drained directors were stopped.

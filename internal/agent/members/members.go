@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/peers"
@@ -18,7 +17,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/report/status"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
-	"github.com/ipvs-ha/ipvs-ha/internal/model/feature"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -119,7 +117,6 @@ func (ms *Manager) movable() []string {
 // transfer calls move. If the director is ineligible for the group only because its kernel does not know the
 // connections yet, transfer waits for it.
 func (ms *Manager) transfer(ctx context.Context, group, node string, move func() error) error {
-	ms.catchUp(ctx, node)
 	for {
 		syncing := ms.isSyncing(ctx, group, node) // checked first: the sync may end during the transfer
 		err := move()
@@ -133,24 +130,6 @@ func (ms *Manager) transfer(ctx context.Context, group, node string, move func()
 			return reply.Problem(err)
 		}
 	}
-}
-
-// catchUp lets a director learn the newest servers of persistent clients before a planned move from a release up to 0.7.0,
-// which does not ask for that itself. node is its name or id, or "" for all. The move works without that, so it takes
-// only part of the caller's time.
-func (ms *Manager) catchUp(ctx context.Context, node string) {
-	older := func(m cluster.Member) bool { return m.Level < feature.Weights }
-	if !ms.replica.State().Table().UsesPersistence() || !slices.ContainsFunc(peers.Directors(ms.node.State()), older) {
-		return
-	}
-	limit := peers.CatchUpTimeout
-	if deadline, set := ctx.Deadline(); set {
-		limit = min(limit, time.Until(deadline)/2)
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	other := func(m cluster.Member) bool { return !m.Voter || node != "" && node != m.Name && node != m.ID }
-	peers.AskAll[any](ctx, ms.node, slices.DeleteFunc(peers.Directors(ms.node.State()), other), peers.CatchUp, nil)
 }
 
 // aloneProblem explains err, if a request has found no leader because half of a pair serves alone. Otherwise it

@@ -53,14 +53,14 @@ func TestGuard(t *testing.T) {
 				if method != peers.Examine {
 					return nil, nil
 				} else if id == "d3" {
-					return nil, errors.New(`unknown request "examine"`)
+					return nil, errors.New("no contact")
 				}
 				return json.Marshal(impact.Answer{typo: {Obstacle: "elsewhere"}})
 			})
 			node.Elect("d1", "d1")
 			r := node.Replica
 			first, err := r.Write(t.Context(), api.Write{ID: "a", Replace: tt.before})
-			if err != nil || len(first.Warnings) != 1 || !strings.Contains(first.Warnings[0].Message, "d3: runs an older release") {
+			if err != nil || len(first.Warnings) != 1 || !strings.Contains(first.Warnings[0].Message, "d3: no contact") {
 				t.Fatalf("the first table: %+v, %v", first, err)
 			}
 			tt.write.ID = "b"

@@ -162,8 +162,6 @@ func askDirector[A any](ctx context.Context, r *Replica, m cluster.Member, metho
 		return answer, ""
 	case ctx.Err() != nil:
 		return none, "no answer in time"
-	case peers.IsUnknown(err):
-		return none, "runs an older release"
 	}
 	return none, err.Error()
 }

@@ -84,7 +84,7 @@ func servers(n int) string {
 	return fmt.Sprintf("%d real servers", n)
 }
 
-// directorKey tells directors with one name apart. It sorts by name, because older releases break ties so.
+// directorKey tells directors with one name apart. It sorts by name, because all directors, those of 0.8.0 too, must break ties alike.
 func directorKey(name, id string) string { return name + "\x00" + id }
 
 // compare returns the director that reaches the most targets that this one cannot, and their number. known is false

@@ -34,7 +34,7 @@ const (
 const (
 	flagServes  = 1 << iota // its director serves a group
 	flagWorks               // its records reach this Receiver's daemon
-	flagWatched             // it would tell of each record that is lost; releases up to 0.7.0 never say so
+	flagWatched             // it would tell of each record that is lost; 0.8.0 distrusts a sender without it
 )
 
 // A frame waits in the queue of a link.

@@ -46,9 +46,9 @@ type host struct {
 	clients  map[uint32]bool
 	gaps     int
 
-	deaf, firewalled, older, down bool
-	frozen                        bool // it accepts links, and reads nothing
-	unplugged                     bool // its backup daemon's interface is gone
+	deaf, firewalled, down bool
+	frozen                 bool // it accepts links, and reads nothing
+	unplugged              bool // its backup daemon's interface is gone
 }
 
 // A pipe is a Capture or a Listener.
@@ -154,9 +154,7 @@ func (l *lab) DialSync(_ context.Context, id string) (net.Conn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h := l.hosts[id]
-	if h.older {
-		return nil, errors.ErrUnsupported
-	} else if h.down {
+	if h.down {
 		return nil, errors.New("connection refused")
 	}
 	here, there := net.Pipe()

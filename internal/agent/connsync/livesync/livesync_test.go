@@ -29,8 +29,6 @@ func TestPaths(t *testing.T) {
 		"firewall":           {"eth0", ipvs.Sync{}, host{firewalled: true}, "cluster", true, true, "firewall"},
 		"down":               {"eth0", ipvs.Sync{}, host{down: true}, "multicast", false, true, "connection refused"},
 		"frozen":             {"lo", ipvs.Sync{}, host{frozen: true}, "cluster", true, true, ""},
-		"older":              {"eth0", ipvs.Sync{}, host{older: true}, "multicast", false, false, "older release"},
-		"older, no iface":    {"lo", ipvs.Sync{}, host{older: true}, "cluster", true, true, "older release"},
 		"not prompt":         {"eth0", late, host{}, "cluster", true, false, "sync.prompt is off"},
 		"not prompt, frozen": {"lo", late, host{frozen: true}, "cluster", true, true, ""},
 	} {
@@ -38,7 +36,7 @@ func TestPaths(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := newLab(t, c.iface, c.sync)
 				h := l.hosts["d2"]
-				h.deaf, h.firewalled, h.older, h.down, h.frozen = c.d2.deaf, c.d2.firewalled, c.d2.older, c.d2.down, c.d2.frozen
+				h.deaf, h.firewalled, h.down, h.frozen = c.d2.deaf, c.d2.firewalled, c.d2.down, c.d2.frozen
 				l.start()
 				time.Sleep(5 * time.Second)
 				p := l.path("d2")
@@ -48,7 +46,7 @@ func TestPaths(t *testing.T) {
 				if measured := c.problem == "" && !c.broken; (p.DelayMS > 0) != measured || (p.Problem == "") != measured || l.CanFlush("d2") != measured {
 					t.Errorf("%+v; can flush: %t", p, l.CanFlush("d2"))
 				}
-				linked := !c.d2.down && !c.d2.older && !c.d2.frozen
+				linked := !c.d2.down && !c.d2.frozen
 				if got, want := h.receiver.Senders()["d1"], (Peer{Serves: linked, Works: linked && !c.broken}); got != want || l.Works("d2") != want.Works {
 					t.Errorf("d2 was told %+v, want %+v", got, want)
 				}

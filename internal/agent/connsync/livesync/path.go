@@ -107,13 +107,9 @@ func (p *path) status(o origin, now time.Time) api.SyncPath {
 		s.Transport = string(ipvs.SyncCluster)
 	}
 	recent := func(t time.Time) bool { return now.Sub(t) <= brokenAfter }
-	switch older := errors.Is(p.failure, errors.ErrUnsupported) && !p.linked; {
+	switch {
 	case o.probes() && recent(p.confirmed):
 		s.DelayMS = p.delay.Milliseconds()
-	case older && !streams:
-		s.Problem, s.Remedy = "it runs an older release, which confirms nothing", "upgrade it"
-	case older:
-		s.Broken, s.Problem, s.Remedy = true, "it runs an older release, which receives only multicast", "upgrade it, or set sync.interface on all directors"
 	case recent(p.began):
 		s.Problem = "not measured yet"
 	case !o.probes() && recent(p.beaten) && (!streams || o.capturing == nil):

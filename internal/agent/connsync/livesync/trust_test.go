@@ -16,20 +16,20 @@ func TestTrustOfPaths(t *testing.T) {
 		iface  string
 		sync   ipvs.Sync
 		faults []fault.Fault
-		older  bool
+		down   bool
 		want   conns.Trust
 	}{
 		"stream":        {iface: "lo", want: conns.Watched},
 		"multicast":     {iface: "eth0", want: conns.Unwatched},
 		"not prompt":    {iface: "lo", sync: ipvs.Sync{NoPrompt: true}, want: conns.Unwatched},
 		"other sysctls": {iface: "lo", faults: []fault.Fault{{Code: fault.Sysctl}}, want: conns.Unwatched},
-		"no link":       {iface: "eth0", older: true, want: conns.Doubted},
+		"no link":       {iface: "eth0", down: true, want: conns.Doubted},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l, began := newLab(t, c.iface, c.sync), time.Now()
 				l.faults = c.faults
-				l.hosts["d2"].older = c.older
+				l.hosts["d2"].down = c.down
 				l.start()
 
 				settled := time.Now()

@@ -21,7 +21,6 @@ const (
 	NewVIPs     = "new-vips"    // newvips.Question -> newvips.Answer: have these VIPs started, or does another program have them?
 	Placed      = "placed"      // replica.PlacedRequest -> nothing, once the director has let go of the addresses that change groups
 	Prove       = "prove"       // slot.Set -> connsync.Proof; from the owner of these slots, before a planned move
-	CatchUp     = "catch-up"    // nothing -> nothing, once the director has the newest persistence templates; for owners that lack Prove
 	StreamCost  = "stream-cost" // the name of a stream -> time.Duration: the CPU time that the director has last spent on it
 	TakeOver    = "take-over"   // connections -> nothing; to the node that gets the lease next
 	Receive     = "receive"     // []vip.Uplink of the owner of the VIPs -> []vip.Uplink; to the node that gets the lease next
@@ -51,7 +50,7 @@ const (
 	ServerOrder   = "server-order"   // []ipvs.ServiceKey -> []serverorder.Order
 )
 
-// CatchUpTimeout is how long a director may take to answer Prove or CatchUp.
+// CatchUpTimeout is how long a director may take to answer Prove.
 const CatchUpTimeout = 4 * time.Second
 
 // ConnectionStream is the stream between agents that carries all connections of the active director. See

@@ -60,7 +60,7 @@ func (w checkerWatch) fault(name string, running, file configs.Config, unread er
 	case w.answer.Lacks > 0:
 		f.Message = "the checker has started with changes in " + name + " that the agent has not applied, and lacks commands that are in effect"
 	case !w.answer.Remembers && unread == nil: // a mistake has a fault of its own
-		f.Message = name + " changes commands that are in effect, and the checker would lose them when it restarts: it runs an older release, or cannot write its file"
+		f.Message = name + " changes commands that are in effect, and the checker would lose them when it restarts: it cannot write its file"
 	default:
 		return nil
 	}

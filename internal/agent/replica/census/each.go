@@ -14,17 +14,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-const (
-	// MaxBatch is the number of targets in one request. They fit even if each has the longest port list.
-	MaxBatch = 256
-	// maxSingly is how many targets an older release is asked for. It visits all services for each.
-	maxSingly = 32
-)
+// MaxBatch is the number of targets in one request. They fit even if each has the longest port list.
+const MaxBatch = 256
 
-var (
-	errLate  = errors.New("no answer in time")
-	errOlder = errors.New("runs an older release")
-)
+var errLate = errors.New("no answer in time")
 
 // Each returns a count for each of impact.Risks.Targets. What is not counted when ctx ends is unknown.
 func Each(ctx context.Context, node peers.Node, state fsm.State, targets []ipvs.Target) []impact.Count {
@@ -83,20 +76,13 @@ func ask(ctx context.Context, node peers.Node, m cluster.Member, targets []ipvs.
 		servers = targets[:i]
 	}
 	counts, err := askBatches(ctx, node, m, peers.Census, servers)
-	if err != nil && peers.IsUnknown(err) {
-		counts, err = askSingly(ctx, node, m, servers)
-	}
 	if err == nil {
 		var own []Counts
 		own, err = askBatches(ctx, node, m, peers.Sockets, targets[len(servers):])
 		counts = append(counts, own...)
 	}
-	switch {
-	case err == nil:
-	case ctx.Err() != nil:
+	if err != nil && ctx.Err() != nil {
 		err = errLate
-	case peers.IsUnknown(err):
-		err = errOlder
 	}
 	return peers.Reply[[]Counts]{Node: m.Name, ID: m.ID, Result: counts, Err: err}
 }
@@ -111,20 +97,6 @@ func askBatches(ctx context.Context, node peers.Node, m cluster.Member, method s
 			return counts, fmt.Errorf("%d counts for %d servers", len(r.Result), len(batch))
 		}
 		counts = append(counts, r.Result...)
-	}
-	return counts, nil
-}
-
-func askSingly(ctx context.Context, node peers.Node, m cluster.Member, targets []ipvs.Target) (counts []Counts, err error) {
-	for i, t := range targets {
-		if i == maxSingly {
-			return counts, errOlder
-		}
-		r := peers.Ask[Counts](ctx, node, m, peers.OwnConnections, t)
-		if r.Err != nil {
-			return counts, r.Err
-		}
-		counts = append(counts, r.Result)
 	}
 	return counts, nil
 }

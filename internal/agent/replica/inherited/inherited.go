@@ -111,7 +111,7 @@ func unheard(active string, found []Service, t ipvs.Table) []api.Warning {
 	}
 
 	return []api.Warning{{Code: impact.BreaksConnections, Message: fmt.Sprintf(
-		"%s runs an older release or did not answer, so it keeps the servers of %s out of use until they pass their checks, which may break their connections",
+		"%s did not answer, so it keeps the servers of %s out of use until they pass their checks, which may break their connections",
 		active, shorten.SomeOf(names))}}
 }
 

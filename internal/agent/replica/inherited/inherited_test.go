@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/netip"
 	"os"
 	"strings"
@@ -47,7 +48,7 @@ func TestAnnounce(t *testing.T) {
 	for name, c := range map[string]struct {
 		health        string
 		kernels       map[string]kernel
-		older         string
+		silent        string
 		want, warning string
 	}{
 		"on a standby":                     {strict, map[string]kernel{"d2": "101"}, "", "[10.8.0.21:80 10.8.0.23:80]", ""},
@@ -55,15 +56,15 @@ func TestAnnounce(t *testing.T) {
 		"one has the clients":              {strict, map[string]kernel{"d1": "100", "d2": "0c0", "d3": "001"}, "", "[10.8.0.22:80]", ""},
 		"in no kernel":                     {strict, nil, "", "", ""},
 		"default keys":                     {"", map[string]kernel{"d1": "100"}, "", "[10.8.0.21:80]", ""},
-		"default keys, and an older judge": {"", map[string]kernel{"d2": "100"}, "d1", "", ""},
-		"an older standby":                 {strict, map[string]kernel{"d1": "100"}, "d2", "[10.8.0.21:80]", ""},
-		"an older judge":                   {strict, map[string]kernel{"d2": "100"}, "d1", "", "d1 runs an older release"},
+		"default keys, and a silent judge": {"", map[string]kernel{"d2": "100"}, "d1", "", ""},
+		"a silent standby":                 {strict, map[string]kernel{"d1": "100"}, "d2", "[10.8.0.21:80]", ""},
+		"a silent judge":                   {strict, map[string]kernel{"d2": "100"}, "d1", "", "d1 did not answer"},
 	} {
 		var told sync.Map
 		node := nodetest.New(func(id, method string, body []byte) ([]byte, error) {
 			switch {
-			case id == c.older:
-				return nil, peers.Unknown(method)
+			case id == c.silent:
+				return nil, io.EOF
 			case method == peers.InUse:
 				return peers.Answer(t.Context(), method, body, inherited.Reader{Kernel: c.kernels[id]}.InUse)
 			}

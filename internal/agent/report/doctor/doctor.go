@@ -263,7 +263,7 @@ func (e *exam) lastingFaults(ctx context.Context, client *api.Client, asked time
 }
 
 // repeats reports whether a fault of this node says no more than a finding. For a VIP interface that exists, it has the
-// better remedy. An older agent names no interface.
+// better remedy.
 func repeats(f, finding api.Fault) bool {
 	if f.Interface == "" || f.Code != string(fault.Tracked) && f.Code != string(fault.VIPLink) {
 		sameCheck := []fault.Code{fault.NoChecker, fault.ServerSetup, fault.ServerSilent}
@@ -285,7 +285,7 @@ func (e *exam) own() *api.NodeStatus {
 	if e.status != nil && e.cfg != nil {
 		self := cmp.Or(e.status.AnsweredBy, netip.AddrPortFrom(e.cfg.Cluster.Address, uint16(e.cfg.Cluster.Port)).String())
 		i := slices.IndexFunc(e.status.Nodes, func(n api.NodeStatus) bool { return n.Address == self })
-		if i < 0 { // an older agent, or no member yet
+		if i < 0 { // no member yet
 			i = slices.IndexFunc(e.status.Nodes, func(n api.NodeStatus) bool { return n.Name == e.cfg.Node })
 		}
 		if i >= 0 {

@@ -103,7 +103,7 @@ func TestFaultsThatAnAreaHasAreLeftOut(t *testing.T) {
 		t.Error("a note of both directors is listed twice")
 	}
 	if lasts(api.Fault{Code: "vip-link", Nodes: own, Message: said}) {
-		t.Error("the fault of an older agent is listed twice")
+		t.Error("a fault without an interface is listed twice")
 	}
 }
 

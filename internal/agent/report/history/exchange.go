@@ -126,10 +126,7 @@ func (k *Keeper) fetch(ctx context.Context, m cluster.Member, news bool) error {
 		next.News = news && list == nil
 		asked := time.Now()
 		a, err := peers.Call[Answer](ctx, k.Node, m.ID, peers.Spans, next)
-		switch {
-		case err != nil && peers.IsUnknown(err):
-			return k.fetchOlder(ctx, m)
-		case err != nil:
+		if err != nil {
 			return err
 		}
 		list, next = append(list, a.Spans...), Request{Run: a.Run, Edition: a.Edition, horizon: a.Horizon}

@@ -133,7 +133,7 @@ func (k *Keeper) observe(ctx, recording context.Context) {
 
 // share exchanges the record with the other members, and records the events that outages lack.
 func (k *Keeper) share(ctx, recording context.Context) {
-	// Events count as well, because they stand in for the spans of older members.
+	// Events count as well, because they stand in for the spans of anycast groups and of old releases.
 	changed, copied := k.store.Added(), k.Collector.Copied()
 	written := k.store.written.Next()
 	for waits := true; recording.Err() == nil; {

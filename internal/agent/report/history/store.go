@@ -146,16 +146,8 @@ func (b *book) merge(list []spans.Span, c conversion) {
 			e, b.news = &entry{Span: spans.Span{Start: c.of(s.Start), Heard: c.of(s.Heard)}, oldStart: s.Start.Before(c.ownSeam)}, true
 		case e != nil && s.Version > e.Version:
 			b.news = b.news || s.Ending != e.Ending || !slices.Equal(s.Causes, e.Causes)
-		case e != nil && s.Version == e.Version && e.lacksFieldsOf(s):
-			b.news = true
 		default:
 			continue
-		}
-		// An older release passes spans on without these fields.
-		s.Unsure = s.Unsure || e.Unsure
-		s.First = s.First || e.First
-		if len(s.Topics) == 0 && slices.Equal(s.Causes, e.Causes) {
-			s.Topics = e.Topics
 		}
 		end, oldEnd := e.Start, s.End.Before(c.ownSeam)
 		if s.End.After(s.Start) {
@@ -166,11 +158,6 @@ func (b *book) merge(list []spans.Span, c conversion) {
 		b.keep(e)
 		e.oldEnd = oldEnd
 	}
-}
-
-// lacksFieldsOf reports whether e is a copy of s that has passed through an older release.
-func (e *entry) lacksFieldsOf(s spans.Span) bool {
-	return s.Unsure && !e.Unsure || s.First && !e.First || len(s.Topics) > len(e.Topics)
 }
 
 func valid(s spans.Span) bool {

@@ -186,7 +186,8 @@ func (h *host) Call(ctx context.Context, id, method string, body []byte) ([]byte
 		return h.hosts[i].answerEvents(ctx, body)
 	}
 	if h.hosts[i].older {
-		return h.hosts[i].answerAsOlder(method)
+		h.noteReport(h.hosts[i])
+		return json.Marshal(Answer{Now: h.hosts[i].wall()})
 	}
 	return peers.Answer(ctx, method, body, func(ctx context.Context, q Request) (Answer, error) {
 		return h.hosts[i].keeper.Answer(ctx, h.name, q), nil

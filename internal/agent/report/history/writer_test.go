@@ -1,7 +1,6 @@
 package history
 
 import (
-	"bytes"
 	"context"
 	"os"
 	"path/filepath"
@@ -133,44 +132,6 @@ func TestOnlyTheNewestOutageIsInherited(t *testing.T) {
 			t.Errorf("with %s, the outage is inherited: %t", name, got)
 		}
 	}
-}
-
-func TestTopicsOutlastACopyFromAnOlderRelease(t *testing.T) {
-	now := time.Now()
-	direct := spans.Span{
-		ID: "x-1", Version: 1, Kind: spans.Unable, Node: "d2", Group: "b", Start: now.Add(-time.Minute), End: now,
-		Causes: []string{"no answer"}, Topics: []spans.Topic{{Traffic: true}},
-	}
-	passedOn := direct
-	passedOn.Topics = nil
-	newer := passedOn
-	newer.Version++
-	for name, copies := range map[string][]spans.Span{"first": {passedOn, direct}, "last": {direct, newer}} {
-		k := Keeper{store: newStore("d1", *hostClock())}
-		k.store.edit(func(b *book) { b.merge(copies, b.conversion("d2", Answer{Now: time.Now()}, time.Now(), true)) })
-		if !k.EndedUnanswered("b") {
-			t.Errorf("the topic is lost if the older release's copy comes %s", name)
-		}
-	}
-}
-
-// A member of 0.6.0 keeps a span's version, but not the fields that it does not know.
-func TestUpgradeRestoresWhatAnOlderCopyLacks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 0, 0)
-		owner, upgraded := w.hosts[0], w.hosts[1]
-		owner.doubted = time.Now()
-		w.run(10 * time.Second)
-		owner.doubted = time.Time{}
-		w.run(15 * time.Second)
-		upgraded.shutDown()
-		upgraded.disk = bytes.ReplaceAll(upgraded.disk, []byte(`,"unsure":true`), nil)
-		upgraded.start()
-		w.run(15 * time.Second)
-		if got := upgraded.timeline(); !strings.Contains(got, "unknown") {
-			t.Errorf("%s, but the owner has %s", got, owner.timeline())
-		}
-	})
 }
 
 func TestOwnerAfterALongGapAwaitsTheCopies(t *testing.T) {

@@ -25,8 +25,8 @@ func riseCause(t cluster.Tenure) string {
 		return "its lease had expired and was granted again"
 	case t.Rise == lease.Handover && t.Reason == "":
 		return "took over from " + t.Former
-	case t.Reason != "": // an older release begins the reason with its own name
-		return "took over from " + t.Former + ": " + strings.TrimPrefix(t.Reason, t.Former+": ")
+	case t.Reason != "":
+		return "took over from " + t.Former + ": " + t.Reason
 	}
 	return "took over because " + t.Former + " stopped answering"
 }

@@ -316,7 +316,7 @@ func (v view) clusterFaults() (list []api.Fault) {
 		}
 		if m.NoDatagrams {
 			add(fault.NoDatagrams, "%s does not answer UDP datagrams from %s: TCP carries the lease messages, which is slower", m.Name, v.node)
-			list[len(list)-1].Remedy = "allow UDP to " + reply.ClusterPort(v.state) + " between these nodes; older releases do not use it"
+			list[len(list)-1].Remedy = "allow UDP to " + reply.ClusterPort(v.state) + " between these nodes"
 		}
 		if m.OtherTimings != "" {
 			add(fault.Timings, "the timing settings of %s differ from those of %s: %s", m.Name, v.node, m.OtherTimings)

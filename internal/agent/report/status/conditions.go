@@ -60,8 +60,6 @@ func (r *review) passes(n api.NodeStatus, t api.Tracked) string {
 		return api.ConditionMet
 	case f != nil:
 		return explainedBy(f)
-	case t.State == "": // an older release, which reports only faults
-		return api.ConditionMet
 	}
 	r.add(fault.TrackedCheck, cmp.Or(t.Cause, t.Kind+" "+t.Name+" does not pass"), n.Name)
 	return api.ConditionUnmet

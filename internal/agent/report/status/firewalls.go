@@ -23,7 +23,7 @@ import (
 // maxClosedPorts is the number of a director's closed ports that have a fault of their own.
 const maxClosedPorts = 10
 
-// A wall is what one member has said about its firewall. Witnesses and older releases say nothing.
+// A wall is what one member has said about its firewall. Witnesses say nothing.
 type wall struct {
 	closed []firewall.Closure
 	// uses has what the member serves of the ports that others close.
@@ -79,7 +79,7 @@ func closedElsewhere(walls []wall, index int) (list []ipvs.ServiceKey) {
 func compareFirewalls(nodes []api.NodeStatus, walls []wall, table ipvs.Table) {
 	for i, w := range walls {
 		var list []api.Fault
-		if w.failure != nil && !peers.IsUnknown(w.failure) {
+		if w.failure != nil && !peers.IsUnknown(w.failure) { // a director whose kernel is in memory has no firewall
 			f := reply.Fault(fault.StandbyPortClosed, "has not said whether it serves the ports that other directors close: "+w.failure.Error())
 			f.Severity, f.Remedy = api.Note, "check again in a moment"
 			list = append(list, f)

@@ -43,7 +43,7 @@ func TestStandbyIsComparedWithTheOwner(t *testing.T) {
 		"beside its own note":        {owner: serves(firewall.Measured), standby: own(fault.VIPPortsClosed, api.Note), want: api.Attention},
 		"a hook beside its own note": {owner: serves(firewall.Measured), hooked: true, standby: own(fault.VIPPortsClosed, api.Note)},
 		"beside its own fault":       {owner: serves(firewall.Measured), standby: own(fault.Firewall, api.Attention)},
-		"an older owner":             {owner: wall{failure: peers.Unknown(peers.Uses)}},
+		"a kernel in memory":         {owner: wall{failure: peers.Unknown(peers.Uses)}},
 		"a slow owner":               {owner: wall{failure: errors.New("timeout")}, want: api.Note},
 	} {
 		v := serve("d1", "d2", "d3")

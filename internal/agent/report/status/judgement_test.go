@@ -290,13 +290,13 @@ func TestAdvice(t *testing.T) {
 		view view
 		want string // the beginning of the only fault
 	}{
-		"no secret":            {three("process").also(func(v *view) { v.noSecret = true }), "the cluster has no secret"},
-		"bare VIPs":            {three(), unwatched},
-		"only sync.interface":  {three("interface").also(func(v *view) { v.syncInterface = true }), unwatched},
-		"a tracked interface":  {three("interface"), ""},
-		"a tracked program":    {three("process"), ""},
-		"services":             {three().also(services(2, 0)), ""},
-		"only older directors": {serve("d1", "d2", "d3"), ""},
+		"no secret":           {three("process").also(func(v *view) { v.noSecret = true }), "the cluster has no secret"},
+		"bare VIPs":           {three(), unwatched},
+		"only sync.interface": {three("interface").also(func(v *view) { v.syncInterface = true }), unwatched},
+		"a tracked interface": {three("interface"), ""},
+		"a tracked program":   {three("process"), ""},
+		"services":            {three().also(services(2, 0)), ""},
+		"unknown tracks":      {serve("d1", "d2", "d3"), ""},
 	} {
 		var s api.Status
 		tt.view.judge(&s)

@@ -16,19 +16,7 @@ func withoutOptional(nodes []api.NodeStatus) []api.NodeStatus {
 	return nodes
 }
 
-// ForPeers returns own as another agent gets it: an idle check, or an optional one that fails, has no state. Releases that
-// do not know the key would take it for a dead program, and report an outage.
-func ForPeers(own api.NodeStatus) api.NodeStatus {
-	own.Track = slices.Clone(own.Track)
-	for i, t := range own.Track {
-		if t.Optional && t.State == api.TrackedFailing || t.State == api.TrackedIdle {
-			own.Track[i].State = ""
-		}
-	}
-	return own
-}
-
-// restoreOptional undoes ForPeers.
+// restoreOptional fills in the states that 0.8.0 leaves out: that of an idle check, and of an optional one that fails.
 func restoreOptional(track []api.Tracked) {
 	for i, t := range track {
 		if t.Optional && t.State == "" {

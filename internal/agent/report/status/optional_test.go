@@ -14,20 +14,20 @@ func tracking(state string, optional bool) func(*api.NodeStatus) {
 }
 
 func TestOwnerThatFailsAnOptionalCheck(t *testing.T) {
-	unmet := func() view {
-		return serve("d1", "d2", "w1").owning("reader", "d2").with(tracking(api.TrackedFailing, true), "d1", "d2")
+	v := serve("d1", "d2", "w1").owning("reader", "d2").with(tracking(api.TrackedFailing, true), "d1", "d2")
+	var s api.Status
+	if v.judge(&s); s.Judgement.State != api.JudgedOK || len(v.nodes[0].Track) != 1 {
+		t.Errorf("%+v, %v", s.Judgement, s.Faults)
 	}
-	// An older release decodes no Optional.
-	older := unmet().with(func(n *api.NodeStatus) { *n = ForPeers(*n); n.Track[0].Optional = false }, "d1", "d2")
-	for name, v := range map[string]view{"this release": unmet(), "an older release": older} {
-		var s api.Status
-		if v.judge(&s); s.Judgement.State != api.JudgedOK || len(v.nodes[0].Track) != 1 {
-			t.Errorf("%s: %+v, %v", name, s.Judgement, s.Faults)
+}
+
+func TestStatesThatThePreviousReleaseLeavesOut(t *testing.T) {
+	sent := []api.Tracked{{Optional: true}, {OwnerOnly: true}, {Optional: true, State: api.TrackedPassing}}
+	restoreOptional(sent)
+	for i, want := range []string{api.TrackedFailing, api.TrackedIdle, api.TrackedPassing} {
+		if sent[i].State != want {
+			t.Errorf("check %d is %q, want %q", i, sent[i].State, want)
 		}
-	}
-	sent := ForPeers(unmet().nodes[0])
-	if restoreOptional(sent.Track); sent.Track[0].State != api.TrackedFailing {
-		t.Errorf("another agent of this release gets %+v", sent.Track)
 	}
 }
 

@@ -25,7 +25,7 @@ func reportPair(status *api.NodeStatus, state cluster.State, cloud bool, worked 
 	}
 	if p.ChangesObstacle != "" {
 		f := reply.Fault(fault.PairKey, p.ChangesObstacle)
-		f.Severity, f.Remedy = api.Note, "both directors need release 0.5.0 or later, cluster.pair and this key; after changing the key, run there: ipvs-ha reload"
+		f.Severity, f.Remedy = api.Note, "both directors need cluster.pair and this key; after changing the key, run there: ipvs-ha reload"
 		status.Faults = append(status.Faults, f)
 	}
 	if p.Peer == "" {

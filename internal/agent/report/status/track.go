@@ -20,15 +20,10 @@ func compareTracks(nodes []api.NodeStatus) {
 // hookFaults names a director on which a program would not follow the VIPs as it does on the others.
 func hookFaults(n api.NodeStatus, nodes []api.NodeStatus) []api.Fault {
 	waits := func(o api.NodeStatus) bool { return o.WaitForStandbyMS != nil && *o.WaitForStandbyMS > 0 }
-	follows := func(o api.NodeStatus) bool {
-		return waits(o) || slices.ContainsFunc(o.Track, func(t api.Tracked) bool { return t.OwnerOnly })
-	}
 	f := reply.Fault(fault.HooksDiffer, "lacks hooks.wait_for_standby, which another director has, and so may start a second copy of the program")
 	switch {
 	case n.Role != api.RoleDirector || n.State == api.StateUnreachable || n.Track == nil:
 		return nil
-	case n.WaitForStandbyMS == nil && slices.ContainsFunc(nodes, follows):
-		f.Message, f.Remedy = "runs a release without owner_only and wait_for_standby, and so may start a second copy of the program, or miss its failure", "upgrade it"
 	case unhooked(n, nodes) != nil:
 		t := unhooked(n, nodes)
 		f.Message = fmt.Sprintf("lacks the hook active with which another director starts %s %s, and so may be unable to take over", t.Kind, t.Name)
@@ -54,14 +49,8 @@ func unhooked(n api.NodeStatus, nodes []api.NodeStatus) *api.Tracked {
 // trackFaults compares what n tracks with the other directors. If it has fewer objects of a kind, it may
 // take the VIPs without the application. Other names for as many objects are often intended.
 func trackFaults(n api.NodeStatus, nodes []api.NodeStatus) []api.Fault {
-	if n.Track == nil { // a witness, a node that does not answer, or an older release
-		follows := slices.ContainsFunc(nodes, func(o api.NodeStatus) bool { return o.Primary != "" })
-		if !follows || n.Role != api.RoleDirector || n.State == api.StateUnreachable {
-			return nil
-		}
-		f := reply.Fault(fault.TrackDiffers, "runs a release without primary: true, and so may take the VIPs as a replica")
-		f.Remedy = "upgrade it"
-		return []api.Fault{f}
+	if n.Track == nil { // a witness, or a node that does not answer
+		return nil
 	}
 	var lacks, differs []string
 	for _, other := range nodes {
@@ -71,8 +60,6 @@ func trackFaults(n api.NodeStatus, nodes []api.NodeStatus) []api.Fault {
 				text += " with primary: true"
 			} else if t.Optional {
 				text += " with optional: true"
-			} else if t.OwnerOnly && n.WaitForStandbyMS == nil && other.WaitForStandbyMS != nil {
-				continue // its release would refuse the key
 			} else if t.OwnerOnly {
 				text += " with owner_only: true"
 			}

@@ -12,7 +12,6 @@ import (
 )
 
 func TestTrackDiffers(t *testing.T) {
-	const older = "older"
 	for _, c := range []struct{ d1, d2, want string }{
 		{"{process: haproxy}", "", "attention: d2: does not track process haproxy, as another"},
 		{"{process: a}", "{process: a}, {process: b}", "attention: d1: does not track process b,"},
@@ -24,13 +23,9 @@ func TestTrackDiffers(t *testing.T) {
 		{"{file: /run/p, absent: true}", "{file: /run/p}", "note: d2: tracks something else where another director tracks file /run/p (absent)"},
 		{"{process: a}, {process: b}", "{process: b, fall: 3}, {process: a}", ""},
 		{"{tcp: '10.9.0.1:80'}, {interface: eth1}, {gateway: 'fe80::1%eth1'}", "{tcp: '10.9.0.2:80'}, {interface: ens3}, {gateway: 'fe80::1%ens3'}", ""},
-		{"{process: haproxy}", older, ""},
 	} {
 		v := cast("d1", "d2", "w")
 		for i, text := range []string{c.d1, c.d2} {
-			if text == older {
-				continue
-			}
 			cfg, err := configs.Parse(fmt.Appendf(nil, "node: d\ncluster: {name: lb, address: 10.9.0.%d, expect: 1}\ntrack: [%s]", i+1, text), "c.yaml")
 			if err != nil {
 				t.Fatal(err)
@@ -55,14 +50,5 @@ func TestTrackDiffers(t *testing.T) {
 		if _, got, _ := strings.Cut(told(v, 0), "\n"); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("[%s] and [%s]: %q, want %q", c.d1, c.d2, got, c.want)
 		}
-	}
-}
-
-func TestOlderReleaseBesideAPrimary(t *testing.T) {
-	v := cast("d1", "d2", "d3", "w").lose("d3")
-	v.nodes[0].Primary, v.nodes[0].Track = api.PrimaryYes, []api.Tracked{{Kind: "file", Name: "/run/p", Primary: true}}
-	compareTracks(v.nodes)
-	if got, want := told(v, 0), "attention: d2: runs a release without primary: true"; !strings.Contains(got, want) {
-		t.Errorf("%q, want %q", got, want)
 	}
 }

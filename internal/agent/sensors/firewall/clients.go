@@ -24,7 +24,7 @@ const (
 
 // Members identifies the hosts of the cluster. A director reports only 16 addresses beside its cluster.address. A rule that
 // admits an unknown address of a member looks like one for a client, and so hides the note vip-ports-closed. So does a
-// rule that is not understood, such as one with an ipset. A director of 0.6.0 or older reports no further addresses.
+// rule that is not understood, such as one with an ipset.
 type Members struct {
 	Addresses []netip.Addr
 	MACs      []string // with these, the kernel's neighbour table gives further addresses

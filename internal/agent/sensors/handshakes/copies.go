@@ -73,9 +73,7 @@ func (w *Watcher) shareOnce(ctx context.Context, asked map[string]bool) (sent, f
 		}
 		sent = true
 
-		// An older release has no use for copies, and says so when it starts again.
-		err := w.send(ctx, id, ports, !asked[id])
-		if err == nil || peers.IsUnknown(err) {
+		if w.send(ctx, id, ports, !asked[id]) == nil {
 			asked[id] = true
 			continue
 		}
@@ -198,7 +196,7 @@ func ForgetEverywhere(ctx context.Context, node peers.Node, q api.ForgetRequest)
 
 	result, answered := api.Forgotten{Address: q.Address}, false
 	for _, reply := range peers.AskAll[bool](ctx, node, peers.Directors(node.State()), peers.Forget, q) {
-		if reply.Err != nil && !peers.IsUnknown(reply.Err) {
+		if reply.Err != nil {
 			result.Missed = append(result.Missed, reply.Node)
 			continue
 		}

@@ -21,7 +21,7 @@ const (
 
 	// expectTime is how long after a change of its service a director may get a port, and still know that nobody was served.
 	expectTime = time.Minute
-	// An owner repeats a verdict so often that the others can tell when it has stopped measuring, as an older release has.
+	// An owner repeats a verdict so often that the others can tell when it has stopped measuring.
 	repeatVerdict, confirmTime = 5 * time.Second, 15 * time.Second
 	// repeatClients limits the copies of a port whose clients change all the time.
 	repeatClients = time.Minute

@@ -297,13 +297,13 @@ func TestVerdictSurvivesAMoveAndARestart(t *testing.T) {
 	standby.pass(1, rule.Lost)
 	standby.expectFaults("after a move", unserved)
 
-	// An owner of an older release sends nothing, and may well serve the clients.
+	// An owner that does not measure sends nothing, and may well serve the clients.
 	standby = newDirector(t, t.TempDir(), "other", "")
 	standby.Receive("other", Copy{Ports: copies})
 	standby.pass(20, rule.Lost)
 	standby.owner = "self"
 	standby.pass(1, rule.Lost)
-	standby.expectFaults("after an older owner", "")
+	standby.expectFaults("after a silent owner", "")
 }
 
 func TestDamagedFileIsNoVerdict(t *testing.T) {

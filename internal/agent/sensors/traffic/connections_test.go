@@ -47,7 +47,7 @@ func (k busyKernel) Destinations(_ context.Context, key ipvs.ServiceKey) (entrie
 }
 
 // countingCluster has 1, 2 and 3 active connections on d1, d2 and d3. d2 owns the groups.
-func countingCluster(t *testing.T, silent string, older bool) (node *nodetest.Node) {
+func countingCluster(t *testing.T, silent string) (node *nodetest.Node) {
 	node = nodetest.New(func(id, method string, body []byte) ([]byte, error) {
 		state, current := node.Replica.State(), &role.Current{}
 		r := role.Role{Active: id == node.State().Active}
@@ -64,9 +64,9 @@ func countingCluster(t *testing.T, silent string, older bool) (node *nodetest.No
 			return peers.Answer(t.Context(), method, body, m.Connections)
 		case method == peers.OwnConnections:
 			return peers.Answer(t.Context(), method, body, m.OwnConnections)
-		case method == peers.Sockets && !older:
+		case method == peers.Sockets:
 			return peers.Answer(t.Context(), method, body, m.Sockets)
-		case method == peers.Census && !older:
+		case method == peers.Census:
 			return peers.Answer(t.Context(), method, body, m.Census)
 		}
 		return nil, peers.Unknown(method)
@@ -85,22 +85,20 @@ func TestCensusAsksTheCarriers(t *testing.T) {
 		"a silent standby": {"d1", "d3", []impact.Count{{Open: 1}, {Open: 102}, {Open: 2, Unknown: "d3: EOF"}}},
 		"a silent owner":   {"d1", "d2", []impact.Count{{Open: 1}, {Open: 103, Unknown: "d2: EOF"}, {Open: 3, Unknown: "d2: EOF"}}},
 	} {
-		for _, older := range []bool{false, true} {
-			node := countingCluster(t, tt.silent, older)
-			state := node.Apply(t, countedTable)
-			node.Elect("d1", tt.active)
-			var targets []ipvs.Target
-			for s := range state.Table().Services() {
-				targets = append(targets, ipvs.Target{Address: countedServer, Service: s.Key})
-			}
-			slices.SortFunc(targets, func(a, b ipvs.Target) int { return a.Service.Addr.Compare(b.Service.Addr) })
-			if got := census.Each(t.Context(), node, state, targets); !slices.Equal(got, tt.want) {
-				t.Errorf("%s, older %t: %+v, want %+v", name, older, got, tt.want)
-			}
-			many := census.Each(t.Context(), node, state, slices.Repeat(targets[:1], census.MaxBatch+1))
-			if last := many[census.MaxBatch]; many[0] != tt.want[0] || (last.Unknown != "") != older {
-				t.Errorf("%s, older %t: the first of many is %+v, and the last %+v", name, older, many[0], last)
-			}
+		node := countingCluster(t, tt.silent)
+		state := node.Apply(t, countedTable)
+		node.Elect("d1", tt.active)
+		var targets []ipvs.Target
+		for s := range state.Table().Services() {
+			targets = append(targets, ipvs.Target{Address: countedServer, Service: s.Key})
+		}
+		slices.SortFunc(targets, func(a, b ipvs.Target) int { return a.Service.Addr.Compare(b.Service.Addr) })
+		if got := census.Each(t.Context(), node, state, targets); !slices.Equal(got, tt.want) {
+			t.Errorf("%s: %+v, want %+v", name, got, tt.want)
+		}
+		many := census.Each(t.Context(), node, state, slices.Repeat(targets[:1], census.MaxBatch+1))
+		if last := many[census.MaxBatch]; many[0] != tt.want[0] || last != tt.want[0] {
+			t.Errorf("%s: the first of many is %+v, and the last %+v", name, many[0], last)
 		}
 	}
 }
@@ -125,16 +123,14 @@ func TestCensusOfOwnPrograms(t *testing.T) {
 		t.Skip(err)
 	}
 	targets := []ipvs.Target{{Service: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("127.0.9.100:0"))}}
-	for older, want := range map[bool]impact.Count{false: {Open: 1}, true: {Unknown: "d1: runs an older release"}} {
-		if got := census.Each(t.Context(), countingCluster(t, "", older), fsm.State{}, targets); got[0] != want {
-			t.Errorf("%+v, want %+v", got, want)
-		}
+	if got := census.Each(t.Context(), countingCluster(t, ""), fsm.State{}, targets); got[0] != (impact.Count{Open: 1}) {
+		t.Errorf("%+v, want one open connection", got)
 	}
 }
 
 func TestCensusOfADeletedServer(t *testing.T) {
 	const table = "groups: {web: {vips: [10.9.0.101]}}\nservices: [{service: 'tcp://10.9.0.101:80', delete_delay: 5m, destinations: "
-	node := countingCluster(t, "", false)
+	node := countingCluster(t, "")
 	node.Apply(t, table+"[10.8.0.21]}]")
 	node.Apply(t, table+"[10.8.0.22]}]")
 	if c, err := servers.NewInspector(node, node.Replica, nil).Connections(t.Context(), ipvs.Target{Address: countedServer}); err != nil || c.Open != 2 {
@@ -147,7 +143,7 @@ func TestOnlyClientsThatStayAreCounted(t *testing.T) {
 	persistent := strings.ReplaceAll(countedTable, "destinations", "persistence: {timeout: 1h}, destinations")
 	withoutGroups := persistent[strings.Index(persistent, "services"):]
 	for table, want := range map[string]uint64{persistent: 0, stay + countedTable: 0, stay + persistent: 10 + 20 + 30, stay + withoutGroups: 3 * 10} {
-		node := countingCluster(t, "", false)
+		node := countingCluster(t, "")
 		node.Apply(t, table)
 		c, err := servers.NewInspector(node, node.Replica, nil).Connections(t.Context(), ipvs.Target{Address: countedServer})
 		if err != nil || c.PersistentClients != want {
@@ -166,7 +162,7 @@ func (powerless) Call(ctx context.Context, _, _ string, _ []byte) ([]byte, error
 
 func TestCensusGivesUpOnALostOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node := powerless{countingCluster(t, "", false)}
+		node := powerless{countingCluster(t, "")}
 		state := node.Apply(t, "services: [{service: 'tcp://10.9.0.100:80', destinations: [10.8.0.21]}]")
 		for timeout, want := range map[time.Duration]time.Duration{time.Minute: time.Second, time.Second: time.Second / 10} {
 			ctx, cancel := context.WithTimeout(t.Context(), timeout)

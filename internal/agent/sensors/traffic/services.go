@@ -15,7 +15,7 @@ import (
 // A Query is the request of peers.Services.
 type Query struct {
 	api.ServicesQuery
-	// Reported has what status says about some services. An older release ignores it.
+	// Reported has what status says about some services.
 	Reported map[ipvs.ServiceKey]string `json:"reported,omitempty"`
 }
 

@@ -50,7 +50,7 @@ type figures struct {
 	Inactive    uint32 `json:"n,omitempty"`
 	Templates   uint32 `json:"t,omitempty"`
 
-	// Only a destination that is in the kernel has Totals, and none from a release before 0.7.0.
+	// Only a destination that is in the kernel has Totals.
 	Totals api.ServerTotals `json:"s,omitzero"`
 }
 

@@ -53,7 +53,7 @@ func TestTotalsAreWholeOrMissing(t *testing.T) {
 		want       api.ServerTotals
 	}{
 		"all count":          {own: counted, third: counted, want: api.ServerTotals{Known: true, Connections: 3, IncomingBytes: 60, OutgoingBytes: 900}},
-		"an older director":  {own: counted, third: figures{Active: 1}},
+		"no totals":          {own: counted, third: figures{Active: 1}},
 		"a silent director":  {own: counted, err: io.EOF},
 		"not in this kernel": {own: ofDestination(ipvs.DestinationEntry{}), third: counted},
 	} {

@@ -77,7 +77,7 @@ func (e Exchange) Ask(ctx context.Context, services []ipvs.ServiceKey) map[ipvs.
 	answers := make(chan []Order, len(others))
 	for _, m := range others {
 		go func() {
-			// A director that fails, or whose release lacks the request, gives no order.
+			// A director that fails gives no order.
 			orders, _ := peers.Call[[]Order](ctx, e.Node, m.ID, peers.ServerOrder, services)
 			answers <- orders
 		}()

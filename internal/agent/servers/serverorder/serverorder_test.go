@@ -35,19 +35,19 @@ func TestAsk(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		owner, standby, lease, took time.Duration
-		older                       bool
+		silent                      bool
 		want                        string
 	}{
 		"the owner answers last": {owner: soon, lease: never, took: soon, want: owner},
 		"a standby is silent":    {standby: never, lease: never, want: owner},
 		"the owner is silent":    {owner: never, lease: never, took: patience, want: standby},
-		"older releases":         {older: true, lease: never},
+		"no answers":             {silent: true, lease: never},
 		"a takeover":             {owner: never, standby: never, lease: soon - 1, took: soon},
 		"it serves already":      {owner: soon, standby: soon},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			node := nodetest.New(func(id, method string, _ []byte) ([]byte, error) {
-				if c.older {
+				if c.silent {
 					return nil, peers.Unknown(method)
 				}
 				time.Sleep(map[string]time.Duration{owner: c.owner, standby: c.standby}[id])

@@ -21,9 +21,6 @@ const (
 	proxied   = "; if the network itself answers, as with proxy ARP or in a cloud, run: "
 )
 
-// waitingLevel is the lowest cluster.Member.Level of an agent that has package newvips.
-const waitingLevel = 5
-
 func waits(reason, remedy string) *fault.Fault {
 	return &fault.Fault{Code: fault.InitialWaits, Message: "vip.initial is not applied yet: " + reason, Remedy: remedy}
 }
@@ -69,14 +66,13 @@ func notFirst(state cluster.State) *fault.Fault {
 }
 
 // heldElsewhere reports an address that another program has where package newvips would not wait for it.
-func heldElsewhere(list []netip.Prefix, members []impact.Member, directors []cluster.Member) *fault.Fault {
-	older := slices.ContainsFunc(directors, func(m cluster.Member) bool { return m.Level < waitingLevel })
+func heldElsewhere(list []netip.Prefix, members []impact.Member) *fault.Fault {
 	for _, p := range list {
 		for _, m := range members {
 			switch f := m.Answer[p.Addr()]; {
 			case f.Rival != "":
 				return waits(fmt.Sprintf("another host (%s) answers for %s", f.Rival, p.Addr()), joinIt+vacate+proxied+byHand(list))
-			case f.Present && (!f.Occupied || older):
+			case f.Present && !f.Occupied:
 				return waits(fmt.Sprintf("another program has put %s on %s", p.Addr(), m.Name), vacate)
 			}
 		}

@@ -131,7 +131,7 @@ func (w *Writer) attempt(ctx context.Context, list []netip.Prefix) *fault.Fault 
 	if f := notFirst(state); f != nil {
 		return f
 	}
-	if f := heldElsewhere(list, members, peers.Directors(state)); f != nil {
+	if f := heldElsewhere(list, members); f != nil {
 		w.held = time.Now()
 		return f
 	}

@@ -30,7 +30,6 @@ type world struct {
 	finding impact.Finding
 	ofD2    []netip.Prefix
 	silent  string
-	older   bool     // d3 runs 0.3.0
 	others  []string // the nodes of another cluster
 }
 
@@ -47,9 +46,7 @@ type nodeIn struct {
 
 func (n nodeIn) State() cluster.State {
 	state, w := n.Node.State(), n.world.Load()
-	if state.OtherClusters = w.others; w.older {
-		state.Members[2].Level = 4
-	}
+	state.OtherClusters = w.others
 	return state
 }
 
@@ -94,7 +91,6 @@ func TestObstacles(t *testing.T) {
 	for message, w := range map[string]world{
 		"another host (mac) answers":                    {finding: impact.Finding{Rival: "mac"}},
 		"another program has put":                       {finding: impact.Finding{Present: true, Obstacle: "on lo"}},
-		"another program has put 10.9.0.100 on d1":      {finding: impact.Finding{Present: true, Occupied: true, Obstacle: "there"}, older: true},
 		"the same name runs at 10.9.0.12":               {others: []string{"10.9.0.12"}},
 		"no director can take":                          {finding: impact.Finding{Obstacle: "elsewhere"}},
 		"no director can tell":                          {finding: impact.Finding{Unasked: "no socket"}},
@@ -104,7 +100,7 @@ func TestObstacles(t *testing.T) {
 			l := newLab(w)
 			go l.run(t)
 			l.expect(t, 2*patience, 0, message)
-			l.world.Store(&world{older: w.older})
+			l.world.Store(&world{})
 			if w.finding.Rival != "" {
 				l.expect(t, 4*time.Second, 0, "a moment ago")
 			}

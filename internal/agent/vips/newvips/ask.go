@@ -3,7 +3,6 @@ package newvips
 import (
 	"context"
 	"maps"
-	"math"
 	"net/netip"
 	"slices"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/peers"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/role"
-	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/dataplane/vip"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
@@ -187,8 +185,5 @@ func (g *Gate) askDirector(ctx context.Context, m cluster.Member, q Question) fi
 	// unreachable, the request fails at once.
 	isLate := !time.Now().Before(deadline)
 	f.Busy = isLate && len(q.Services) > 0
-	if peers.IsUnknown(r.Err) { // an older release starts every VIP, and the status of the owner shows them
-		f.Started, f.Revision = peers.Ask[api.NodeStatus](ctx, g.c.Node, m, peers.Status, nil).Result.VIPs, math.MaxUint64
-	}
 	return f
 }

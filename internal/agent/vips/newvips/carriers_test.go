@@ -135,7 +135,7 @@ func TestWaitForACarrier(t *testing.T) {
 			s.set(world{d2: io.EOF})
 			s.after(time.Second, undecided)
 		},
-		"ends with a move if an older release starts the VIP": func(s *site) {
+		"ends with a move if another director starts the VIP": func(s *site) {
 			s.set(world{d2: Answer{Started: []netip.Addr{fresh}, Revision: 2}})
 			s.after(lastPause, fresh.String())
 			s.moved(toD2)

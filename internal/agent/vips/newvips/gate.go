@@ -6,7 +6,7 @@
 // A group that is not in service yet starts on the director that had its addresses, or else its connections.
 //
 // Nothing is replicated. A director asks the others about each VIP that is new to it, and starts the VIP if one of them
-// has, or if no other program has the address on any of them. For a director that is silent or of an older release, it
+// has, or if no other program has the address on any of them. For a director that is silent, it
 // asks the network whether that host answers for the address. After a restart, the ownership record of package vip
 // says what had started, so a failover never waits for a question.
 package newvips

@@ -21,7 +21,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/ingress"
-	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/peers"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/replica"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/replica/nodetest"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/role"
@@ -42,7 +41,7 @@ type world struct {
 	starting bool // d2 leads, and has not answered a hello yet
 	recorded []netip.Addr
 	here     bool             // another program has fresh on d1
-	d2       any              // its Answer, its error, or the api.NodeStatus of an older release
+	d2       any              // its Answer or its error
 	answers  net.HardwareAddr // for fresh, on the network
 	d3Late   bool
 	noRoom   bool // for probes
@@ -133,9 +132,6 @@ func (s *site) handle(id, method string, _ []byte) ([]byte, error) {
 		return nil, err
 	} else if d2 == nil {
 		return json.Marshal(Answer{})
-	}
-	if _, older := d2.(api.NodeStatus); older && method != peers.Status {
-		return nil, peers.Unknown(method)
 	}
 	return json.Marshal(d2)
 }
@@ -240,9 +236,6 @@ func TestNewVIP(t *testing.T) {
 		"a director is dead":                      {world{d2: io.EOF}, both},
 		"is held where the agent is stopped":      {world{d2: io.EOF, answers: macOfD2}, waits},
 		"is held by a host that is no member":     {world{d2: io.EOF, answers: away}, both},
-		"a director has an older release":         {world{d2: api.NodeStatus{}}, both},
-		"is held beside an older release":         {world{d2: api.NodeStatus{}, answers: macOfD2}, waits},
-		"is in service on an older release":       {world{here: true, d2: api.NodeStatus{VIPs: []netip.Addr{fresh}}, answers: macOfD2}, both},
 		"is on lo of a director that answers ARP": {world{answers: macOfD2}, both},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -35,8 +35,8 @@ type Answer struct {
 	Started  []netip.Addr `json:"started,omitempty"`
 	Revision uint64       `json:"revision,omitempty"` // of the table in which they had started
 	Occupied []netip.Addr `json:"occupied,omitempty"` // another program has them on a VIP interface
-	Steers   bool         `json:"steers,omitempty"`   // false: its release lacks Gate.steer
-	Loads    []Load       `json:"loads,omitempty"`    // for each of Services; an older release gives none
+	Steers   bool         `json:"steers,omitempty"`   // always true: without it, 0.8.0 would ask for a transfer in the owner's place
+	Loads    []Load       `json:"loads,omitempty"`    // for each of Services
 	Busy     bool         `json:"busy,omitempty"`     // Loads, or the whole answer, did not come in time
 }
 

@@ -55,7 +55,7 @@ func (g *Gate) owners() map[slot.ID]string {
 
 // steer transfers each group that waits to its sole holder, where the programs behind the VIPs are in their active role,
 // and the kernel has their connections. The transfer refuses a director that is less fit. The owner asks for it, and starts
-// no VIP meanwhile, so the group cannot begin to serve. Only for an owner of an older release does the holder ask.
+// no VIP meanwhile, so the group cannot begin to serve.
 func (g *Gate) steer(ctx context.Context, state fsm.State, findings []finding, before, after holders) {
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
@@ -72,9 +72,7 @@ func (g *Gate) steer(ctx context.Context, state fsm.State, findings []finding, b
 		if holder < 0 || findings[holder].id == owners[id] {
 			continue
 		}
-		older := slices.ContainsFunc(findings, func(f finding) bool { return f.id == owners[id] && !f.silent && !f.Steers })
-		asks := settled || older && findings[holder].id == g.c.Node.ID() && waiting[id] != ""
-		if lastChance := waiting[id] == ""; asks && (lastChance || time.Now().After(c.next)) {
+		if lastChance := waiting[id] == ""; settled && (lastChance || time.Now().After(c.next)) {
 			wg.Go(func() { g.move(ctx, c, state.Slots().Name(id), node) })
 		}
 	}
@@ -97,7 +95,7 @@ func (g *Gate) move(ctx context.Context, c *course, group, node string) {
 	g.c.Logger.Debug("asked to transfer a group that waits", "group", group, "to", node, "error", err)
 }
 
-// Handicaps holds up the failbacks that would undo steer. Owners of older releases respect that too.
+// Handicaps holds up the failbacks that would undo steer.
 func (g *Gate) Handicaps() []cluster.Handicap {
 	if g == nil {
 		return nil

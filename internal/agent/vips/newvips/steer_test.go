@@ -65,16 +65,15 @@ func TestWhichGroupGoesToItsHolder(t *testing.T) {
 		standby, pinned bool
 		want            []string
 	}{
-		"d2 has all VIPs":         {world: world{d2: Answer{Occupied: two}}, vips: two, pinned: true, want: []string{toD2}},
-		"the owner has them":      {world: world{here: true}, vips: one, pinned: true},
-		"both have them":          {world: world{here: true, d2: holds}, vips: one},
-		"each has one":            {world: world{here: true, d2: Answer{Occupied: two[1:]}}, vips: two},
-		"one is free":             {world: world{d2: holds}, vips: two},
-		"one is in service":       {world: world{d2: Answer{Occupied: []netip.Addr{old, fresh}}}, vips: []netip.Addr{old, fresh}},
-		"d2 has no agent":         {world: world{d2: io.EOF, answers: macOfD2}, vips: one, pinned: true},
-		"the owner will ask":      {world: world{here: true, d2: Answer{Steers: true}}, vips: one, standby: true, pinned: true},
-		"the owner is silent":     {world: world{here: true, d2: io.EOF}, vips: one, standby: true, pinned: true},
-		"an older owner will not": {world: world{here: true}, vips: one, standby: true, pinned: true, want: []string{"the active role to d1"}},
+		"d2 has all VIPs":     {world: world{d2: Answer{Occupied: two}}, vips: two, pinned: true, want: []string{toD2}},
+		"the owner has them":  {world: world{here: true}, vips: one, pinned: true},
+		"both have them":      {world: world{here: true, d2: holds}, vips: one},
+		"each has one":        {world: world{here: true, d2: Answer{Occupied: two[1:]}}, vips: two},
+		"one is free":         {world: world{d2: holds}, vips: two},
+		"one is in service":   {world: world{d2: Answer{Occupied: []netip.Addr{old, fresh}}}, vips: []netip.Addr{old, fresh}},
+		"d2 has no agent":     {world: world{d2: io.EOF, answers: macOfD2}, vips: one, pinned: true},
+		"the owner will ask":  {world: world{here: true, d2: Answer{Steers: true}}, vips: one, standby: true, pinned: true},
+		"the owner is silent": {world: world{here: true, d2: io.EOF}, vips: one, standby: true, pinned: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inSite(t, func(s *site) {

@@ -2,7 +2,7 @@ package history
 
 import (
 	"context"
-	"encoding/json"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,16 +13,23 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/model/spans"
 )
 
-// answerAsOlder answers like a release without a record.
-func (h *host) answerAsOlder(method string) ([]byte, error) {
-	if method != peers.Status {
-		return nil, peers.Unknown(method)
+// noteReport writes what releases up to 0.8.0 have stored beside a member without a record: since when it says that it serves.
+func (h *host) noteReport(older *host) {
+	if !older.owner {
+		return
 	}
-	var status api.NodeStatus
-	if h.owner {
-		status.Serving = &api.Serving{Node: h.name, Seconds: int64(time.Since(h.rose) / time.Second)}
-	}
-	return json.Marshal(status)
+
+	h.keeper.store.edit(func(b *book) {
+		start := b.present.Add(-time.Since(older.rose).Truncate(time.Second))
+		for _, e := range b.entries {
+			own := e.Kind == spans.Reported && strings.HasPrefix(e.ID, b.run)
+			if own && e.Other == older.name && start.Sub(e.Start).Abs() <= spans.Accuracy {
+				b.prove(e, b.present)
+				return
+			}
+		}
+		b.add(spans.Span{Kind: spans.Reported, Other: older.name, Group: api.DefaultGroup, Start: start, End: b.present, Ending: spans.Closed, Causes: []string{""}})
+	})
 }
 
 func (h *host) answerEvents(ctx context.Context, body []byte) ([]byte, error) {
@@ -43,7 +50,7 @@ func (h *host) upgrade() {
 }
 
 // TestExpiredEvents gives a pair one step every 10 s, from second 20 on. d1 serves first, and both begin with a release
-// that keeps no record.
+// that keeps no record. The stored records of clusters that were upgraded in that way must still be read.
 func TestExpiredEvents(t *testing.T) {
 	var d1, d2 *host
 	on := func(h **host, do func(*host)) func() { return func() { do(*h) } }
