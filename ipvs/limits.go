@@ -30,10 +30,10 @@ const (
 const (
 	// MaxCommand is the size limit of a log entry, in bytes.
 	//
-	// Deprecated: Use fsm.MaxCommandSize.
+	// Deprecated: This limit is the agent's, and nothing in this package uses it.
 	MaxCommand = 256 << 10
 	// MaxRequest is the size limit of an API request other than a whole table, in bytes.
 	//
-	// Deprecated: Use api.MaxRequest.
+	// Deprecated: This limit is the agent's, and nothing in this package uses it.
 	MaxRequest = 1 << 20
 )

@@ -239,7 +239,6 @@ const (
 	Diverged       Code = "diverged"        // a node's [table differs](../troubleshooting.md#tables-that-differ) from that of the majority
 	Disputed       Code = "disputed"        // the nodes' [tables differ](../troubleshooting.md#tables-that-differ), and no majority agrees on one
 	Versions       Code = "versions"        // nodes run different versions
-	NodeError      Code = "node-error"      // a node of an older release reports an error without a code
 
 	DrainedServers Code = "drained-servers" // an operator drained real servers
 	DeadlineWaits  Code = "deadline-waits"  // a drain's deadline or a `delete_delay` has passed, but the server keeps its connections until the cluster accepts changes again

@@ -270,7 +270,6 @@ var rules = map[Code]Rule{
 	Diverged:       {Severity: Attention, Class: ClassIncomplete, Whole: true, Remedy: chooseState},
 	Disputed:       {Severity: Attention, Remedy: chooseState},
 	Versions:       {Severity: Note, Remedy: "finish the upgrade, one node at a time"},
-	NodeError:      {Severity: Attention},
 
 	GroupWithdrawn: {Severity: Attention, Scope: OfGroups, Remedy: "repair the faults that ipvs-ha status lists, or undrain a director"},
 	GroupInReserve: {Severity: Attention, Scope: OfGroups, Remedy: "repair the faults that ipvs-ha status lists, or undrain a director"},

@@ -49,7 +49,7 @@ func TestCodesOfStatus(t *testing.T) {
 		NotSynced: "cold", Unproven: "unproven", Foreign: "foreign-services", Hook: "hook", Stranded: "stranded-connections", CutOff: "cut-off", NoMajority: "no-majority", Election: "election",
 		Unreachable: "unreachable", NotJoined: "not-joined", NotEligible: "not-eligible", Timings: "timings", Unpunctual: "unpunctual", Holding: "holding",
 		OneDirector: "one-director", TwoVoters: "two-voters", HoldIgnored: "hold-ignored", RejectedPeer: "rejected-peer",
-		Diverged: "diverged", Disputed: "disputed", Versions: "versions", NodeError: "node-error",
+		Diverged: "diverged", Disputed: "disputed", Versions: "versions",
 		OldRelease: "old-release", NoDatagrams: "no-datagrams", PortBlocked: "port-blocked", DrainedServers: "drained-servers", DeadlineWaits: "deadline-waits", Firewall: "firewall", KubeProxy: "kube-proxy",
 		NoHealthyServer: "no-healthy-server", FewHealthyServers: "few-healthy-servers", ServersDown: "servers-down", CheckIgnored: "check-ignored",
 		Attaching: "attaching", Attach: "attach", AttachFailed: "attach", AttachUnknown: "attach",

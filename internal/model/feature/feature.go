@@ -7,7 +7,6 @@ package feature
 import (
 	"iter"
 	"slices"
-	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -17,11 +16,6 @@ type Feature struct {
 	Level int
 	// Name follows the words "this change uses".
 	Name string
-
-	// An older agent refuses a request with the feature because it does not know one of the JSON fields, or with
-	// the words in refusal.
-	fields  []string
-	refusal string
 
 	// op is a kind of change that needs the level whatever it carries.
 	op ipvs.Op
@@ -82,22 +76,4 @@ func carriedBy(c ipvs.Change) ipvs.Document {
 		doc.Services = append(doc.Services, ipvs.Service{Key: c.Key, Destinations: []ipvs.Destination{*c.Destination}})
 	}
 	return doc
-}
-
-// Refused returns the feature that an older agent could not decode when it answered with err. Those releases give no
-// code for that, and their texts no longer change.
-func Refused(err error) (Feature, bool) {
-	if err == nil {
-		return Feature{}, false
-	}
-
-	text := err.Error()
-	isUnknown := func(field string) bool { return strings.Contains(text, `unknown field "`+field+`"`) }
-	for _, f := range levels {
-		hasRefusal := f.refusal != "" && strings.Contains(text, f.refusal)
-		if hasRefusal || slices.ContainsFunc(f.fields, isUnknown) {
-			return f, true
-		}
-	}
-	return Feature{}, false
 }

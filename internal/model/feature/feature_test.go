@@ -1,7 +1,6 @@
 package feature
 
 import (
-	"errors"
 	"testing"
 )
 
@@ -13,14 +12,6 @@ func TestEachLevelHasOneRow(t *testing.T) {
 			t.Errorf("%s has level %d, want %d", f.Name, f.Level, want)
 		}
 		want--
-
-		text := f.refusal
-		if len(f.fields) > 0 {
-			text = `request body: json: unknown field "` + f.fields[0] + `"`
-		}
-		if found, _ := Refused(errors.New(text)); found.Level != f.Level {
-			t.Errorf("the refusal of %s is taken for level %d", f.Name, found.Level)
-		}
 	}
 
 	if want != 7 {

@@ -24,9 +24,8 @@ const MaxLevel = 12
 // a released row never change.
 var levels = []Feature{
 	{
-		Level:  Weights,
-		Name:   "health.remove_after or exec checks with absolute_weight",
-		fields: []string{"remove_after", "absolute_weight"},
+		Level: Weights,
+		Name:  "health.remove_after or exec checks with absolute_weight",
 		inDocument: func(d ipvs.Document) bool {
 			removes := inAService(func(s ipvs.Service) bool { return s.Health.RemoveAfter != 0 })
 			return removes(d) || slices.ContainsFunc(d.Checks, ipvs.Check.SetsWeight)
@@ -38,14 +37,12 @@ var levels = []Feature{
 	{
 		Level:      11,
 		Name:       "dns checks with require_answer or expect",
-		fields:     []string{"require_answer", "expect"},
 		inDocument: func(d ipvs.Document) bool { return d.Checks.NeedRecords() },
 		inTable:    func(t ipvs.Table) bool { return t.Checks().NeedRecords() },
 	},
 	{
 		Level:      10,
 		Name:       "the values of persistent_clients (move or stay)",
-		fields:     []string{"persistent_clients"},
 		op:         ipvs.SetPersistentClients,
 		inDocument: func(d ipvs.Document) bool { return d.PersistentClients != "" },
 		inTable:    func(t ipvs.Table) bool { return t.PersistentClients() == ipvs.ClientsStay },
@@ -53,7 +50,6 @@ var levels = []Feature{
 	{
 		Level:      Deadlines,
 		Name:       "delete_delay or the deadline of a drain",
-		fields:     []string{"delete_delay", "deadline"},
 		inDocument: inAService(func(s ipvs.Service) bool { return s.DeleteDelay != 0 }),
 		inTable:    ipvs.Table.UsesDeleteDelay,
 		inDrains:   ipvs.Drains.Timed,
@@ -61,7 +57,6 @@ var levels = []Feature{
 	{
 		Level:      8,
 		Name:       "several addresses in snat",
-		refusal:    "snat: must be auto or a list of one address",
 		inDocument: inAService(func(s ipvs.Service) bool { return s.SNAT.IsPool() }),
 		inTable:    ipvs.Table.UsesSNATPool,
 	},
