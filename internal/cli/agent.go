@@ -25,7 +25,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
-func agentCommand() *cobra.Command {
+func agentCommand(version string) *cobra.Command {
 	var file, level, format string
 	var dev, check, testMail, supervised bool
 	cmd := &cobra.Command{
@@ -128,7 +128,7 @@ Exit status:
 			if !dev {
 				stayResponsive(log)
 			}
-			err = agent.Run(cmd.Context(), cfg, agent.Options{Logger: log, Version: currentVersion(), Dev: dev, File: file, Reload: reload})
+			err = agent.Run(cmd.Context(), cfg, agent.Options{Logger: log, Version: version, Dev: dev, File: file, Reload: reload})
 			if errors.Is(err, context.Canceled) {
 				return nil
 			}

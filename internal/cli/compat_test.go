@@ -11,7 +11,7 @@ import (
 
 func TestCompatFactsOfCommands(t *testing.T) {
 	t.Setenv("IPVS_HA_API", "") // the default of a flag
-	root := newRoot()
+	root := newRoot("")
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	root.InitDefaultVersionFlag()

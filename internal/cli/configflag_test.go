@@ -16,7 +16,7 @@ func TestDefaultConfig(t *testing.T) {
 	expect := func(args string, want int, says string) {
 		t.Helper()
 		var out strings.Builder
-		if code := run(t.Context(), strings.Fields(args), nil, &out, &out); code != want || !strings.Contains(out.String(), says) {
+		if code := run(t.Context(), unlinked, strings.Fields(args), nil, &out, &out); code != want || !strings.Contains(out.String(), says) {
 			t.Errorf("%s: exit %d, want %d and %q\n%s", args, code, want, says, &out)
 		}
 	}

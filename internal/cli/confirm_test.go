@@ -73,7 +73,7 @@ func (c *cli) onTerminal(answers []func() string, args ...string) (screen string
 			}
 		}
 	}()
-	code = run(ctx, args, terminal, terminal, terminal)
+	code = run(ctx, unlinked, args, terminal, terminal, terminal)
 	defer terminal.Close()
 	if _, err := terminal.WriteString(endOfOutput); err != nil {
 		c.t.Fatal(err)

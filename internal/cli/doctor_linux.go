@@ -58,7 +58,7 @@ are not possible here or yet.`,
 			if e.Wait < 0 || e.Wait > maxDoctorWait {
 				return usagef("doctor: --wait %s: must be from 0 to 10m", e.Wait)
 			}
-			e.Config, e.Version, e.Socket = cmp.Or(e.Config, defaultConfig), currentVersion(), configs.Default().API.Socket
+			e.Config, e.Version, e.Socket = cmp.Or(e.Config, defaultConfig), o.version, configs.Default().API.Socket
 			if socket, local := strings.CutPrefix(os.Getenv("IPVS_HA_API"), "unix://"); local {
 				e.Socket = socket
 			}
@@ -152,5 +152,5 @@ func writeBundle(ctx context.Context, path string, e agent.Examination, d diagno
 	}
 	client := api.NewClient("unix://" + e.Socket)
 	defer client.Close()
-	return bundle.Write(ctx, path, bundle.Sources{Version: versionText(), Findings: d, Config: e.Config, Agent: client})
+	return bundle.Write(ctx, path, bundle.Sources{Version: versionText(e.Version), Findings: d, Config: e.Config, Agent: client})
 }

@@ -65,7 +65,7 @@ func TestDrainSaysWhyItWaits(t *testing.T) {
 		}
 		return note.Write(text)
 	})
-	code := run(t.Context(), []string{"drain", "d1", "--api", "unix://" + socket}, nil, io.Discard, errOut)
+	code := run(t.Context(), unlinked, []string{"drain", "d1", "--api", "unix://" + socket}, nil, io.Discard, errOut)
 	const want = "note: d1 is drained, but no other director can take over yet; waiting up to 30s\n  d2: it cannot be reached\n"
 	if code != exitOK || note.String() != want {
 		t.Errorf("exit %d: %s", code, &note)

@@ -59,7 +59,7 @@ open connections: 0
 	defer interrupt()
 	c.agent.counts, c.agent.counted = []api.Connections{{Node: "d1", Open: 3}}, func() { time.AfterFunc(10*time.Millisecond, interrupt) }
 	var out, errOut bytes.Buffer
-	code := run(ctx, []string{"destination", "drain", "10.9.0.22:80", "--service", "tcp://10.9.0.100:80", "--wait"}, strings.NewReader(""), &out, &errOut)
+	code := run(ctx, unlinked, []string{"destination", "drain", "10.9.0.22:80", "--service", "tcp://10.9.0.100:80", "--wait"}, strings.NewReader(""), &out, &errOut)
 	c.want("interrupted", "ipvs-ha: interrupted; 10.9.0.22:80 in tcp://10.9.0.100:80 stays drained; to end the drain, run: ipvs-ha destination undrain 10.9.0.22:80 --service tcp://10.9.0.100:80\n", errOut.String())
 	if n := len(c.agent.drains.List()); code != exitPending || n != 2 {
 		t.Errorf("exit %d and %d drains after an interrupt, want %d and 2", code, n, exitPending)

@@ -60,7 +60,7 @@ func background(t *testing.T, args ...string) (lines *bufio.Scanner, stop func()
 	out, in := io.Pipe()
 	ended := make(chan int, 1)
 	go func() {
-		ended <- run(ctx, args, strings.NewReader(""), in, io.Discard)
+		ended <- run(ctx, unlinked, args, strings.NewReader(""), in, io.Discard)
 		in.Close()
 	}()
 	return bufio.NewScanner(out), func() int { cancel(); out.Close(); return <-ended }

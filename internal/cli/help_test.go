@@ -9,7 +9,7 @@ import (
 )
 
 func TestEveryCommandHasAGroup(t *testing.T) {
-	for _, c := range newRoot().Commands() {
+	for _, c := range newRoot(unlinked).Commands() {
 		if c.GroupID == "" && !c.Hidden {
 			t.Errorf("%s is not in helpGroups", c.Name())
 		}
@@ -77,7 +77,7 @@ func TestExamplesParse(t *testing.T) {
 	check = func(c *cobra.Command) {
 		shown := c.Hidden
 		for _, args := range exampleCommands(c.Example) {
-			found, rest, err := newRoot().Find(args)
+			found, rest, err := newRoot(unlinked).Find(args)
 			if err == nil && !found.DisableFlagParsing {
 				if err = found.ParseFlags(rest); err == nil {
 					err = found.ValidateArgs(found.Flags().Args())
@@ -95,5 +95,5 @@ func TestExamplesParse(t *testing.T) {
 			check(sub)
 		}
 	}
-	check(newRoot())
+	check(newRoot(unlinked))
 }

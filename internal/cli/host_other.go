@@ -13,11 +13,11 @@ import (
 
 // This file stands in for all files that are built only for Linux, so that the client commands build elsewhere.
 
-func agentCommand() *cobra.Command   { return linuxCommand("agent") }
-func checkerCommand() *cobra.Command { return linuxCommand("checker") }
-func releaseCommand() *cobra.Command { return linuxCommand("release") }
-func setupCommand() *cobra.Command   { return linuxCommand("setup") }
-func turnCommand() *cobra.Command    { return linuxCommand("turn") }
+func agentCommand(string) *cobra.Command { return linuxCommand("agent") }
+func checkerCommand() *cobra.Command     { return linuxCommand("checker") }
+func releaseCommand() *cobra.Command     { return linuxCommand("release") }
+func setupCommand() *cobra.Command       { return linuxCommand("setup") }
+func turnCommand() *cobra.Command        { return linuxCommand("turn") }
 
 func doctorCommand(*options) *cobra.Command    { return linuxCommand("doctor") }
 func addMemberCommand(*options) *cobra.Command { return linuxCommand("add") }

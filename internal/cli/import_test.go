@@ -43,7 +43,7 @@ virtual_server 10.9.0.100 80 {
 func runImport(t *testing.T, args ...string) (out, notes string, code int) {
 	t.Helper()
 	var outBuffer, notesBuffer bytes.Buffer
-	code = run(context.Background(), append([]string{"import", "keepalived"}, args...), strings.NewReader(oldConfiguration), &outBuffer, &notesBuffer)
+	code = run(context.Background(), unlinked, append([]string{"import", "keepalived"}, args...), strings.NewReader(oldConfiguration), &outBuffer, &notesBuffer)
 	return outBuffer.String(), notesBuffer.String(), code
 }
 
@@ -105,7 +105,7 @@ func TestImportConfig(t *testing.T) {
 			t.Fatal(err)
 		}
 		var b bytes.Buffer
-		if code := run(context.Background(), []string{"agent", "--check", "--config", file}, nil, &b, &b); code != exitOK {
+		if code := run(context.Background(), unlinked, []string{"agent", "--check", "--config", file}, nil, &b, &b); code != exitOK {
 			t.Errorf("exit %d: %s\n%s", code, b.String(), text)
 		}
 	}
@@ -117,7 +117,7 @@ func TestImportIncomplete(t *testing.T) {
 	conf := oldConfiguration + "include /nonexistent/\x1b[2J.conf\n\u202eword\n"
 	for _, format := range []string{"yaml", "json"} {
 		var out, notes bytes.Buffer
-		code := run(t.Context(), []string{"import", "keepalived", "-o", format, "-"}, strings.NewReader(conf), &out, &notes)
+		code := run(t.Context(), unlinked, []string{"import", "keepalived", "-o", format, "-"}, strings.NewReader(conf), &out, &notes)
 		if code != exitFailed || !strings.Contains(out.String(), "10.9.0.21") || !strings.Contains(notes.String(), "the result is incomplete") {
 			t.Errorf("exit %d\n%s%s", code, &out, &notes)
 		}
@@ -151,7 +151,7 @@ func TestImportRefuses(t *testing.T) {
 func TestImportIpvsadmWithoutProbeServices(t *testing.T) {
 	rules := fmt.Sprintf("-A -f 1 -s rr\n-A -f %d -s rr -o\n", ipvs.FirstProbeMark)
 	var out, notes bytes.Buffer
-	code := run(t.Context(), []string{"import", "ipvsadm", "-"}, strings.NewReader(rules), &out, &notes)
+	code := run(t.Context(), unlinked, []string{"import", "ipvsadm", "-"}, strings.NewReader(rules), &out, &notes)
 	if code != exitOK || strings.Count(out.String(), "fwmark") != 1 {
 		t.Errorf("exit %d\n%s%s", code, out.String(), notes.String())
 	}
@@ -167,7 +167,7 @@ func TestImportPrintsWhatReplacesAServiceOfTheHostItself(t *testing.T) {
 		"json": `"table": "vips: [10.9.0.100]`,
 	} {
 		var out, notes strings.Builder
-		code := run(t.Context(), []string{"import", "keepalived", "-o", format, "-"}, strings.NewReader(conf), &out, &notes)
+		code := run(t.Context(), unlinked, []string{"import", "keepalived", "-o", format, "-"}, strings.NewReader(conf), &out, &notes)
 		if code != 0 || !strings.Contains(notes.String(), want) || !strings.Contains(out.String(), "10.9.0.11:80") {
 			t.Errorf("%s: exit status %d\n%s\n%s", format, code, &out, &notes)
 		}

@@ -50,7 +50,7 @@ func (h pairHost) imports(flags string, status int, says string) (table, message
 	h.t.Helper()
 	var out, errOut bytes.Buffer
 	args := append([]string{"import", "keepalived", h.conf, "--node", "n1", "--config-file", h.file()}, strings.Fields(flags)...)
-	if code := run(h.t.Context(), args, nil, &out, &errOut); code != status || !strings.Contains(errOut.String(), says) {
+	if code := run(h.t.Context(), unlinked, args, nil, &out, &errOut); code != status || !strings.Contains(errOut.String(), says) {
 		h.t.Errorf("%s: exit status %d, want %d and %q:\n%s", flags, code, status, says, &errOut)
 	}
 	return out.String(), errOut.String()

@@ -31,7 +31,7 @@ func TestASignalEndsEveryReader(t *testing.T) {
 	} {
 		ctx, interrupt := context.WithCancel(t.Context())
 		var said strings.Builder
-		status := run(ctx, strings.Fields(line), stalledInput{interrupt, t.Context().Done()}, io.Discard, &said)
+		status := run(ctx, unlinked, strings.Fields(line), stalledInput{interrupt, t.Context().Done()}, io.Discard, &said)
 		if status == exitOK || !strings.Contains(said.String(), errInterrupted.Error()) {
 			t.Errorf("%s: status %d: %s", line, status, &said)
 		}

@@ -70,7 +70,7 @@ func (o *options) ipvsadm(cmd *cobra.Command, c *ipvsadm.Command) error {
 	case ipvsadm.Help:
 		return cmd.Help()
 	case ipvsadm.Version:
-		fmt.Fprintf(cmd.OutOrStdout(), "ipvsadm v1.31 (%s)\n", versionText())
+		fmt.Fprintf(cmd.OutOrStdout(), "ipvsadm v1.31 (%s)\n", versionText(o.version))
 		return nil
 	case ipvsadm.List, ipvsadm.Save, ipvsadm.Zero:
 		return kernelCommand(cmd, c)

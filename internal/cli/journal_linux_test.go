@@ -35,7 +35,7 @@ func TestJournalPriorities(t *testing.T) {
 			log.With("level", "WARN").Info("ERROR\nb")
 			log.Warn("c")
 			log.Error("d")
-			run(t.Context(), []string{"agent", "--check", "--config", f.Name() + ".missing"}, nil, io.Discard, f)
+			run(t.Context(), unlinked, []string{"agent", "--check", "--config", f.Name() + ".missing"}, nil, io.Discard, f)
 			if got, err := os.ReadFile(f.Name()); err != nil || !regexp.MustCompile(want).Match(got) {
 				t.Errorf("%s: want %s, got %v\n%s", format, want, err, got)
 			}

@@ -28,9 +28,12 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// unlinked is the version of a program to which the linker has given none.
+const unlinked = ""
+
 func TestMain(m *testing.M) {
 	if os.Getenv(runMain) != "" {
-		Main(version)
+		Main(unlinked)
 	}
 	goleak.VerifyTestMain(m)
 }
@@ -404,7 +407,7 @@ func serveAgent(t *testing.T, agent api.Node) (socket string) {
 // run runs a command line, and returns its output and exit status.
 func (c *cli) run(in string, args ...string) (out, errOut string, code int) {
 	var stdout, stderr bytes.Buffer
-	code = run(c.t.Context(), args, strings.NewReader(in), &stdout, &stderr)
+	code = run(c.t.Context(), unlinked, args, strings.NewReader(in), &stdout, &stderr)
 	return stdout.String(), stderr.String(), code
 }
 
@@ -1126,7 +1129,7 @@ func TestEveryCommandIsDocumented(t *testing.T) {
 			check(sub)
 		}
 	}
-	check(newRoot())
+	check(newRoot(unlinked))
 }
 
 func TestManPagesAndCompletion(t *testing.T) {

@@ -65,7 +65,7 @@ func TestWatch(t *testing.T) {
 	defer cancel()
 	c.agent.status = allWell
 	out, errOut := interrupter{after: 6, interrupt: cancel}, bytes.Buffer{}
-	if code := run(ctx, []string{"status", "--watch", "-o", "name"}, strings.NewReader(""), &out, &errOut); code != exitOK || errOut.Len() > 0 {
+	if code := run(ctx, unlinked, []string{"status", "--watch", "-o", "name"}, strings.NewReader(""), &out, &errOut); code != exitOK || errOut.Len() > 0 {
 		t.Errorf("exit %d, %s", code, errOut.String())
 	}
 	c.want("status --watch", strings.Repeat("d1\ndirector2.example\nw\n", 2), out.String())

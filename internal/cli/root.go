@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/localagent"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/screen"
 	"github.com/ipvs-ha/ipvs-ha/internal/importer/ipvsadm"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/release"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -37,8 +39,8 @@ const defaultAPI = "unix:///run/ipvs-ha/api.sock"
 var thisHost = localagent.Host{Config: defaultConfig, Socket: strings.TrimPrefix(defaultAPI, "unix://")}
 
 // run executes one command line and returns the exit status.
-func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
-	root := newRoot()
+func run(ctx context.Context, version string, args []string, in io.Reader, out, errOut io.Writer) int {
+	root := newRoot(version)
 	root.SetArgs(args)
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return checkRepeated(cmd, args) }
 	root.SetIn(in)
@@ -131,11 +133,13 @@ type options struct {
 	force   bool
 	confirm ipvs.Seconds // 0: no confirmation
 
+	version  string           // of this program
 	progress *screen.Progress // nil: none is shown
 }
 
-func newRoot() *cobra.Command {
-	o := options{timeout: api.DefaultTimeout}
+func newRoot(version string) *cobra.Command {
+	version = cmp.Or(version, release.Version)
+	o := options{version: version, timeout: api.DefaultTimeout}
 	root := &cobra.Command{
 		Use:   "ipvs-ha",
 		Short: "Keep virtual addresses and IPVS load balancers highly available",
@@ -153,13 +157,13 @@ Begin with ipvs-ha setup. The packages put the manual into /usr/share/doc/ipvs-h
   ipvs-ha setup --peer 10.9.0.12 --program haproxy --initial-vip 10.9.0.100`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		Version:       versionText(),
+		Version:       versionText(version),
 		Args:          cobra.NoArgs,
 		RunE:          requireSubcommand,
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetFlagErrorFunc(flagError)
-	root.AddCommand(agentCommand(), checkerCommand(), clusterCommand(), loginCommand(), logoutCommand(), relayCommand(), importCommand(), releaseCommand(), reloadCommand(), setupCommand(), turnCommand(), versionCommand(), manCommand(root))
+	root.AddCommand(agentCommand(version), checkerCommand(), clusterCommand(), loginCommand(), logoutCommand(), relayCommand(), importCommand(), releaseCommand(), reloadCommand(), setupCommand(), turnCommand(), versionCommand(version), manCommand(root, version))
 	for _, c := range []*cobra.Command{
 		applyCommand(&o), planCommand(&o), getCommand(&o), editCommand(&o), vipCommand(&o), serviceCommand(&o), destinationCommand(&o),
 		historyCommand(&o), rollbackCommand(&o), confirmCommand(&o), backupCommand(&o), restoreCommand(&o),

@@ -230,7 +230,7 @@ func TestNoSecretInAnyOutput(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	log := outputWriter{out, "log"}
-	running.Go(func() { run(checking, []string{"checker", "--config", file}, nil, log, log) })
+	running.Go(func() { run(checking, unlinked, []string{"checker", "--config", file}, nil, log, log) })
 	running.Go(func() {
 		defer stopChecker()
 		logger := slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
@@ -240,7 +240,7 @@ func TestNoSecretInAnyOutput(t *testing.T) {
 	})
 	ha := func(socket, in string, args ...string) string {
 		var text bytes.Buffer
-		run(t.Context(), append(args, "--api", "unix://"+dir+"/"+socket), strings.NewReader(in), &text, &text)
+		run(t.Context(), unlinked, append(args, "--api", "unix://"+dir+"/"+socket), strings.NewReader(in), &text, &text)
 		return text.String()
 	}
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}

@@ -67,7 +67,7 @@ func TestSignalsDoNotEndTheAgent(t *testing.T) {
 	_ = stderr.Close() // each further log line is a write to a broken pipe
 	status := func() (string, bool) {
 		var out bytes.Buffer
-		code := run(t.Context(), []string{"status", "--api", "unix://" + socket}, nil, &out, &out)
+		code := run(t.Context(), unlinked, []string{"status", "--api", "unix://" + socket}, nil, &out, &out)
 		return out.String(), code == exitOK
 	}
 	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(10 * time.Millisecond) { // the agent opens its socket after the start message
@@ -100,7 +100,7 @@ func TestChecker(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan int)
 	var out bytes.Buffer
-	go func() { ended <- run(ctx, []string{"checker", "--config", config}, nil, &out, &out) }()
+	go func() { ended <- run(ctx, unlinked, []string{"checker", "--config", config}, nil, &out, &out) }()
 	client := command.NewClient(socket, errNoShare)
 	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(10 * time.Millisecond) { // until the checker listens
 		share, err := client.Run(ctx, "weigh", []string{"weight=20%"}, netip.AddrPort{})

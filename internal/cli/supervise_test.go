@@ -18,7 +18,7 @@ func TestSupervisorPausesWithoutConfiguration(t *testing.T) {
 	defer cancel()
 	var errOut strings.Builder
 	file := filepath.Join(t.TempDir(), "absent.yaml")
-	code := run(ctx, []string{"agent", "--supervise", "--config", file}, strings.NewReader(""), io.Discard, &errOut)
+	code := run(ctx, unlinked, []string{"agent", "--supervise", "--config", file}, strings.NewReader(""), io.Discard, &errOut)
 	if took := time.Since(start); took < untilStop || code != exitFailed || !strings.Contains(errOut.String(), file) {
 		t.Errorf("exit %d after %v: %s", code, took, &errOut)
 	}

@@ -50,7 +50,7 @@ func TestTurn(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			stdout, stderr := &strings.Builder{}, &interrupter{after: 1, interrupt: cancel} // at the first obstacle
-			code := run(ctx, []string{"turn", "--config", file, "--wait", "1m", "--", "echo", "restarted"}, strings.NewReader(""), stdout, stderr)
+			code := run(ctx, unlinked, []string{"turn", "--config", file, "--wait", "1m", "--", "echo", "restarted"}, strings.NewReader(""), stdout, stderr)
 			out, errOut := stdout.String(), stderr.String()
 			if ran := out == "restarted\n"; ran != (tt.says == "") || ran != (code == exitOK) || !strings.Contains(errOut, tt.says) {
 				t.Errorf("exit %d, output %q, %q; want %q", code, out, errOut, tt.says)

@@ -14,7 +14,7 @@ import (
 func runOffline(t *testing.T, in, line string) (out, errOut string, code int) {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
-	code = run(t.Context(), strings.Fields(line), strings.NewReader(in), &stdout, &stderr)
+	code = run(t.Context(), unlinked, strings.Fields(line), strings.NewReader(in), &stdout, &stderr)
 	return stdout.String(), stderr.String(), code
 }
 

@@ -9,23 +9,19 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
-
-	"github.com/ipvs-ha/ipvs-ha/internal/model/release"
 )
 
-func versionCommand() *cobra.Command {
+func versionCommand(version string) *cobra.Command {
 	return &cobra.Command{
 		Use:     "version",
 		Short:   "Print the version",
 		Example: "  ipvs-ha version",
 		Args:    cobra.NoArgs,
 		Run: func(cmd *cobra.Command, _ []string) {
-			fmt.Fprintln(cmd.OutOrStdout(), versionText())
+			fmt.Fprintln(cmd.OutOrStdout(), versionText(version))
 		},
 	}
 }
-
-func currentVersion() string { return cmp.Or(version, release.Version) }
 
 // versionColumn returns a function that formats a cell of the column VERSION. The column is left out
 // if no row has a version.
@@ -36,12 +32,12 @@ func versionColumn[T any](rows []T, of func(T) string) func(text string) string 
 	}
 }
 
-func versionText() string {
-	return fmt.Sprintf("ipvs-ha %s %s %s/%s", currentVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+func versionText(version string) string {
+	return fmt.Sprintf("ipvs-ha %s %s %s/%s", version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
 // manCommand generates the man pages from the help texts.
-func manCommand(root *cobra.Command) *cobra.Command {
+func manCommand(root *cobra.Command, version string) *cobra.Command {
 	return &cobra.Command{
 		Use:     "man DIRECTORY",
 		Short:   "Write the man pages to a directory",
@@ -55,7 +51,7 @@ func manCommand(root *cobra.Command) *cobra.Command {
 				return err
 			}
 			root.DisableAutoGenTag, root.Long = true, root.Long+"\n\n"+exitStatuses
-			return doc.GenManTree(root, &doc.GenManHeader{Section: "8", Source: "ipvs-ha " + currentVersion()}, args[0])
+			return doc.GenManTree(root, &doc.GenManHeader{Section: "8", Source: "ipvs-ha " + version}, args[0])
 		},
 	}
 }

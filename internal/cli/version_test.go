@@ -11,8 +11,18 @@ import (
 
 // Like go install, go test passes no version to the linker.
 func TestVersionWithoutLinker(t *testing.T) {
-	if text := versionText(); !regexp.MustCompile(`^ipvs-ha \d+\.\d+\.\d+\S* go`).MatchString(text) {
+	if text := newCLI(t).must("", "version"); !regexp.MustCompile(`^ipvs-ha \d+\.\d+\.\d+\S* go`).MatchString(text) {
 		t.Errorf("no version number in %q", text)
+	}
+}
+
+func TestLinkedVersionIsPrinted(t *testing.T) {
+	for _, line := range []string{"version", "--version", "ipvsadm --version"} {
+		var out strings.Builder
+		code := run(t.Context(), "1.2.3-own", strings.Fields(line), nil, &out, &out)
+		if code != exitOK || !strings.Contains(out.String(), "ipvs-ha 1.2.3-own go") {
+			t.Errorf("%s: exit %d: %s", line, code, &out)
+		}
 	}
 }
 
