@@ -149,7 +149,7 @@ func TestBackupFile(t *testing.T) {
 	if err := os.Symlink(path, link); err != nil || os.WriteFile(path, nil, 0o644) != nil {
 		t.Fatal(err)
 	}
-	var result saved
+	var result api.BackupInfo
 	if err := json.Unmarshal([]byte(c.must("", "backup", link, "-o", "json")), &result); err != nil || result.Services != 1 || result.Cluster != "lb" {
 		t.Errorf("%+v, %v", result, err)
 	}

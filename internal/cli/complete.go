@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -90,7 +91,8 @@ func (o *options) completeArgument(cmd *cobra.Command, args []string, typed stri
 	if at >= len(placeholders) {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	return o.completeWith(strings.NewReplacer("[", "", "]", "", "...", "").Replace(placeholders[at]), cmd, args, typed)
+	placeholder := strings.NewReplacer("[", "", "]", "", "...", "").Replace(placeholders[at])
+	return o.completeWith(cmp.Or(cmd.Annotations[completedAs], placeholder), cmd, args, typed)
 }
 
 // completeAliases returns the other names of the subcommands, which cobra does not offer.

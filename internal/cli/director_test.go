@@ -15,11 +15,12 @@ func TestDrainWithoutANameMeansThisHost(t *testing.T) {
 	c.want("drain", "d2 is drained and not active\n", c.must("", "drain"))
 	c.want("undrain", "d2 is not drained any more\n", c.must("", "undrain"))
 	c.want("requests", "configure d2 drained=true, configure d2 drained=false", strings.Join(c.agent.asked, ", "))
+}
 
-	client := api.NewClient("unix://" + c.socket)
-	defer client.Close()
+// After a login, any member may answer.
+func TestDrainInAnotherClusterNeedsAName(t *testing.T) {
 	remote := options{target: "production"}
-	if node, err := remote.namedOrOwnNode(t.Context(), client, nil); err == nil {
-		t.Errorf("after a login, the command would drain %s, which happens to answer", node)
+	if node, err := remote.namedOrOwnNode(t.Context(), nil, nil); err == nil || !strings.Contains(err.Error(), "not with the cluster production") {
+		t.Errorf("got %q, %v", node, err)
 	}
 }

@@ -60,7 +60,7 @@ If the table has persistent_clients: stay, persistent services turn away only ne
 			return o.drainServer(cmd, targets, ipvs.Drain{Reason: reason, By: caller(), Deadline: limit.deadline}, wait)
 		},
 	}
-	o.serviceFlag(cmd, &service)
+	serviceFlag(cmd, &service)
 	cmd.Flags().StringVarP(&reason, "message", "m", "", "reason, shown to other operators, at most 256 bytes")
 	cmd.Flags().Var(&limit, "deadline", "end the remaining connections after this time, such as 5m; 0: now")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the last connection has ended")
@@ -69,14 +69,9 @@ If the table has persistent_clients: stay, persistent services turn away only ne
 }
 
 // serviceFlag adds the alternative to the optional first argument. Servers are what the shell completes.
-func (o *options) serviceFlag(cmd *cobra.Command, service *string) {
+func serviceFlag(cmd *cobra.Command, service *string) {
 	cmd.Flags().StringVar(service, "service", "", "only in this virtual `service`")
-	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
-		if len(args) > 1 {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		return o.completeWith("DESTINATION", cmd, args, typed)
-	}
+	cmd.Annotations = map[string]string{completedAs: "DESTINATION"}
 }
 
 func undrainServerCommand(o *options) *cobra.Command {
@@ -95,7 +90,7 @@ func undrainServerCommand(o *options) *cobra.Command {
 		},
 	}
 	o.resultFlag(cmd.Flags())
-	o.serviceFlag(cmd, &service)
+	serviceFlag(cmd, &service)
 	return o.withReason(cmd)
 }
 

@@ -80,7 +80,10 @@ func TestImportJSON(t *testing.T) {
 	if _, err := configs.ParseTable([]byte(out), "table"); err != nil {
 		t.Error(err)
 	}
-	var notes []noteJSON
+	var notes []struct {
+		Keyword, Text, Kind string
+		Line                int
+	}
 	if err := json.Unmarshal([]byte(text), &notes); err != nil {
 		t.Fatal(err)
 	}

@@ -144,25 +144,27 @@ func (f *fake) Status(context.Context) (api.Status, error) {
 	return f.status, f.err
 }
 
-// Typical states of a cluster.
-var (
-	allWell = api.Status{
-		Cluster: "lb", Leader: "d1", Revision: 12, Services: 3, VIPCount: 2,
-		Serving: &api.Serving{Node: "d1", Seconds: 250, Cause: "succeeded d2, whose lease ended"},
-		Nodes: []api.NodeStatus{
-			{
-				Name: "d1", Role: api.RoleDirector, State: api.StateActive, Eligible: true, Preference: 70, Raft: "leader", Voter: true, AppliedRevision: 12,
-				SyncDaemons: []ipvs.Daemon{{State: ipvs.Master, Interface: "eth0", SyncID: 7}},
-				VIPs:        []netip.Addr{netip.MustParseAddr("10.9.0.1")}, VIPCount: 1, Fence: "open", Serving: &api.Serving{Node: "d1"},
-				Foreign: 1, ForeignServices: []ipvs.ServiceKey{ipvs.ServiceMarked(ipvs.IPv4, 7)}, DriftRepaired: 3,
-			},
-			{
-				Name: "director2.example", Role: api.RoleDirector, State: api.StateStandby, Eligible: true, Preference: 50, Raft: "follower", Voter: true, AppliedRevision: 12,
-				SyncDaemons: []ipvs.Daemon{{State: ipvs.Master, Interface: "eth0", SyncID: 7}, {State: ipvs.Backup, Interface: "eth0", SyncID: 7}}, Fence: "shut",
-			},
-			{Name: "w", Role: api.RoleWitness, State: api.StateWitness, Raft: "follower", Voter: true, AppliedRevision: 12},
+// allWell is the status of two directors and a witness without a fault.
+var allWell = api.Status{
+	Cluster: "lb", Leader: "d1", Revision: 12, Services: 3, VIPCount: 2,
+	Serving: &api.Serving{Node: "d1", Seconds: 250, Cause: "succeeded d2, whose lease ended"},
+	Nodes: []api.NodeStatus{
+		{
+			Name: "d1", Role: api.RoleDirector, State: api.StateActive, Eligible: true, Preference: 70, Raft: "leader", Voter: true, AppliedRevision: 12,
+			SyncDaemons: []ipvs.Daemon{{State: ipvs.Master, Interface: "eth0", SyncID: 7}},
+			VIPs:        []netip.Addr{netip.MustParseAddr("10.9.0.1")}, VIPCount: 1, Fence: "open", Serving: &api.Serving{Node: "d1"},
+			Foreign: 1, ForeignServices: []ipvs.ServiceKey{ipvs.ServiceMarked(ipvs.IPv4, 7)}, DriftRepaired: 3,
 		},
-	}
+		{
+			Name: "director2.example", Role: api.RoleDirector, State: api.StateStandby, Eligible: true, Preference: 50, Raft: "follower", Voter: true, AppliedRevision: 12,
+			SyncDaemons: []ipvs.Daemon{{State: ipvs.Master, Interface: "eth0", SyncID: 7}, {State: ipvs.Backup, Interface: "eth0", SyncID: 7}}, Fence: "shut",
+		},
+		{Name: "w", Role: api.RoleWitness, State: api.StateWitness, Raft: "follower", Voter: true, AppliedRevision: 12},
+	},
+}
+
+// Typical states of a cluster with faults.
+var (
 	degraded = api.Status{
 		Cluster: "lb", Leader: "d1", Revision: 12, Services: 3, VIPCount: 2, Serving: &api.Serving{Node: "d1", Seconds: 7300, Cause: "took over from d2: an operator asked for it"},
 		Faults: []api.Fault{

@@ -178,7 +178,7 @@ func namedServers(ctx context.Context, client *api.Client, name string, in ipvs.
 	if len(bearers) > 0 || name == "" {
 		return bearers, nil
 	}
-	// An agent that cannot list drains has no deleted servers either.
+	// If the drains cannot be listed, the name counts as unknown.
 	drains, _ := client.Drains(ctx)
 	for _, d := range drains {
 		if d.Deleted != nil && d.Deleted.Name == name {

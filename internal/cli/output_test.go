@@ -79,6 +79,7 @@ func TestWatch(t *testing.T) {
 func TestColors(t *testing.T) {
 	c := newCLI(t)
 	c.agent.status = degraded
+	const red, green, yellow, plain = "\x1b[31m", "\x1b[32m", "\x1b[33m", "\x1b[0m"
 	out := c.must("", "status", "--color", "always")
 	for _, want := range []string{"\n" + yellow + "attention:" + plain, green + "  active" + plain, red + "  unreachable" + plain} {
 		if !strings.Contains(out, want) {

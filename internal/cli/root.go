@@ -202,6 +202,10 @@ func checkArguments(c *cobra.Command) {
 	}
 }
 
+// completedAs is the key of a command's annotation that names one placeholder by which the shell completes all
+// of its arguments.
+const completedAs = "completed as"
+
 // namedArgs checks that the arguments match the names in the command's usage line, of which
 // those in brackets are optional. The last may repeat if it has "...".
 func namedArgs(cmd *cobra.Command, args []string) error {

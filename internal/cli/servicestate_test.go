@@ -12,9 +12,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-func (f *fake) Services(_ context.Context, q api.ServicesQuery) (api.ServicesReport, error) {
-	f.asked = append(f.asked, fmt.Sprintf("services %+v", q))
-	report := api.ServicesReport{Node: "d2", Revision: 128, Time: time.Now(), Total: 3, Trouble: 2, Services: []api.ServiceState{
+// threeServices returns a report in which two of three services have faults.
+func threeServices() api.ServicesReport {
+	return api.ServicesReport{Node: "d2", Revision: 128, Time: time.Now(), Total: 3, Trouble: 2, Services: []api.ServiceState{
 		{
 			Service: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.110:443")), Name: "shop", Scheduler: "wlc", Servers: 4, States: api.ServerCounts{Down: 4},
 			Fault: "all 4 servers fail their checks; no server gets new connections",
@@ -25,6 +25,11 @@ func (f *fake) Services(_ context.Context, q api.ServicesQuery) (api.ServicesRep
 		},
 		{Service: ipvs.ServiceMarked(ipvs.IPv4, 7), Scheduler: "rr", Servers: 1, Up: 1, States: api.ServerCounts{Up: 1}, Open: 2, ConnectionsPerSecond: 1, IncomingBytesPerSecond: 999},
 	}}
+}
+
+func (f *fake) Services(_ context.Context, q api.ServicesQuery) (api.ServicesReport, error) {
+	f.asked = append(f.asked, fmt.Sprintf("services %+v", q))
+	report := threeServices()
 	if q.Service != "" {
 		web := report.Services[1]
 		web.Destinations = []api.DestinationState{

@@ -35,7 +35,7 @@ services: 3, with faults: 2; most connections first
 }
 
 func TestTopKeys(t *testing.T) {
-	report, _ := (&fake{}).Services(t.Context(), api.ServicesQuery{})
+	report := threeServices()
 	v := &topView{focus: focus{order: api.OrderConnections}, sight: sight{status: allWell, services: report, servers: make([]api.DestinationState, 2)}}
 	for _, tt := range []struct {
 		key      string
@@ -67,7 +67,7 @@ func TestTopKeys(t *testing.T) {
 }
 
 func TestTopShowsWholeFaultsIn80Columns(t *testing.T) {
-	report, _ := (&fake{}).Services(t.Context(), api.ServicesQuery{})
+	report := threeServices()
 	v := &topView{focus: focus{selected: report.Services[1].Service}, sight: sight{status: allWell, services: report}}
 	_, table, selected := v.lines(time.Now(), 80)
 	const want = `  SERVICE               NAME  SERVERS       OPEN  CONN/S  IN/S    OUT/S

@@ -1,7 +1,7 @@
 package cli
 
 import (
-	"errors"
+	"context"
 	"regexp"
 	"strings"
 	"testing"
@@ -26,21 +26,31 @@ func TestLinkedVersionIsPrinted(t *testing.T) {
 	}
 }
 
+// listing is a fake with other members.
+type listing struct {
+	*fake
+	members []api.Member
+}
+
+func (l *listing) Members(context.Context) ([]api.Member, error) { return l.members, nil }
+
 func TestVersionsAreShown(t *testing.T) {
+	c := newCLI(t)
 	for other, shown := range map[string]string{"v1": "v1", "v2": "v2", "": "unknown"} {
-		var narrow, wide, members strings.Builder
-		status := api.Status{Nodes: []api.NodeStatus{{Name: "d1", Version: "v1"}, {Name: "d2", Version: other}}}
-		if err := errors.Join(printStatus(&narrow, status, false), printStatus(&wide, status, true),
-			printMembers(&members, []api.Member{{Name: "d1", Version: "v1"}, {Name: "d2", Version: other, Reachable: true}})); err != nil {
-			t.Fatal(err)
-		}
-		for _, text := range []string{narrow.String(), wide.String(), members.String()} {
+		agent := &listing{fake: &fake{}, members: []api.Member{{Name: "d1", Version: "v1"}, {Name: "d2", Version: other, Reachable: true}}}
+		agent.status = api.Status{Nodes: []api.NodeStatus{{Name: "d1", Version: "v1"}, {Name: "d2", Version: other}}}
+		address := "--api=unix://" + serveAgent(t, agent)
+		narrow := c.must("", "status", address)
+		wide := c.must("", "status", "-o", "wide", address)
+		members := c.must("", "members", address)
+
+		for _, text := range []string{narrow, wide, members} {
 			if !strings.Contains(text, "VERSION") || !strings.Contains(text, "  "+shown) {
 				t.Errorf("no version %s in\n%s", shown, text)
 			}
 		}
-		if strings.Contains(members.String(), "the versions differ") != (other == "v2") {
-			t.Errorf("the note about version %q:\n%s", other, &members)
+		if strings.Contains(members, "the versions differ") != (other == "v2") {
+			t.Errorf("the note about version %q:\n%s", other, members)
 		}
 	}
 }
