@@ -9,11 +9,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/release"
 )
 
 func TestTurn(t *testing.T) {
 	director := func(name string) api.NodeStatus {
-		return api.NodeStatus{Name: name, Role: api.RoleDirector, State: api.StateStandby, Eligible: true}
+		return api.NodeStatus{Name: name, Version: release.Version, Role: api.RoleDirector, State: api.StateStandby, Eligible: true}
 	}
 	drained, cold, lost, witness := director("d2"), director("d2"), director("d2"), api.NodeStatus{Name: "d1", Role: api.RoleWitness, State: api.StateWitness}
 	drained.Drained = true
@@ -73,7 +74,7 @@ func TestTurnGivesUp(t *testing.T) {
 
 func TestTurnOfFailingCommand(t *testing.T) {
 	c := newCLI(t)
-	c.agent.status = api.Status{Leader: "d1", Nodes: []api.NodeStatus{{Name: "d1", Role: api.RoleDirector, Eligible: true}, {Name: "d2", Role: api.RoleDirector, Eligible: true}}}
+	c.agent.status = api.Status{Leader: "d1", Nodes: []api.NodeStatus{{Name: "d1", Role: api.RoleDirector, Eligible: true}, {Name: "d2", Version: release.Version, Role: api.RoleDirector, Eligible: true}}}
 	file := c.file("node: d1\ncluster: {name: lb, address: 10.9.0.11, expect: 1}\napi: {socket: " + c.socket + "}\n")
 	missing := filepath.Join(t.TempDir(), "missing")
 	if _, errOut, code := c.run("", "turn", "--config", file, "--", missing); code != exitFailed || !strings.Contains(errOut, missing) {
