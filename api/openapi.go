@@ -1,4 +1,4 @@
-// Package api has the description of the HTTP API. The code is in internal/api.
+// Package api has the description of the HTTP API. The code is in internal/api and below.
 package api
 
 import _ "embed"

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -94,7 +95,7 @@ func newAgents(t testing.TB, config string) *lab {
 	return c
 }
 
-func (n *node) client() *api.Client { return api.NewClient("unix://" + n.socket) }
+func (n *node) client() *apiclient.Client { return apiclient.NewClient("unix://" + n.socket) }
 
 // replace replaces the table with doc, which has services. It returns how long the commit took, and
 // how long it took until all kernels had the table.
@@ -168,7 +169,7 @@ func (l *lab) changes(writers, times, services int, nodes ...*node) (took []time
 }
 
 // everywhere retries w until all kernels have it, and returns the number of retries.
-func everywhere(ctx context.Context, client *api.Client, w api.Write) (repeats int, err error) {
+func everywhere(ctx context.Context, client *apiclient.Client, w api.Write) (repeats int, err error) {
 	w.ID = api.NewID()
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

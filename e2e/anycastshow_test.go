@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -21,7 +22,7 @@ func TestAnycastFigures(t *testing.T) {
 	a := newLab(t, threeNodes, anycast(1))
 	a.startWith(services)
 	asked := a.but(a.awaitLeader())[0]
-	client := api.NewClient("unix://" + asked.socket)
+	client := apiclient.NewClient("unix://" + asked.socket)
 
 	for _, settings := range []string{"", withoutSync} {
 		a.apply(settings + services)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -138,7 +139,7 @@ func TestFarBehind(t *testing.T) {
 	var failed atomic.Int64
 	for w := range writers {
 		wg.Go(func() {
-			client := api.NewClient("unix://" + leader.socket)
+			client := apiclient.NewClient("unix://" + leader.socket)
 			for i := range each {
 				if err := persist(t.Context(), client, weightWrite(w, i)); err != nil {
 					failed.Add(1)
@@ -189,7 +190,7 @@ func (n *node) hasForgotten() error {
 
 // persist retries a write with the same id until it succeeds. On an emulated kernel, this many
 // writers may cost the leader its role.
-func persist(ctx context.Context, client *api.Client, w api.Write) error {
+func persist(ctx context.Context, client *apiclient.Client, w api.Write) error {
 	w.ID = api.NewID()
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -287,7 +288,7 @@ func (l *lab) addService(ctx context.Context, i, writer int) bool {
 		Changes: []ipvs.Change{{Op: ipvs.AddService, Key: key, Service: &ipvs.Service{Key: key, Scheduler: "rr"}}},
 	}
 	for try := 0; ctx.Err() == nil; try++ {
-		client := api.NewClient("unix://" + l.nodes[(i+writer+try)%len(l.nodes)].socket)
+		client := apiclient.NewClient("unix://" + l.nodes[(i+writer+try)%len(l.nodes)].socket)
 		once, cancel := context.WithTimeout(ctx, 3*time.Second)
 		_, err := client.Write(once, write) // the id makes retries harmless
 		cancel()

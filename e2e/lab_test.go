@@ -19,6 +19,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
@@ -188,7 +189,7 @@ func (l *lab) startAll() {
 func (n *node) status() (api.Status, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	return api.NewClient("unix://" + n.socket).Status(ctx)
+	return apiclient.NewClient("unix://" + n.socket).Status(ctx)
 }
 
 // awaitLeader waits until all running nodes report the same leader, and returns it.

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 )
 
 // atRate calls do so many times a second, with the number of the call. It catches up after a delay.
@@ -197,7 +198,7 @@ func poll(o *lab) {
 	paths := []string{"/v1/table", "/v1/services?limit=2000", "/metrics?scope=node,service,destination", "/v1/status"}
 	ctx, socket := o.lasting(6*time.Second), o.active.socket
 	client := &http.Client{Transport: &http.Transport{
-		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return api.DialSocket(ctx, socket) },
+		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return apiclient.DialSocket(ctx, socket) },
 		DisableKeepAlives: true, DisableCompression: true,
 	}}
 	var clients sync.WaitGroup

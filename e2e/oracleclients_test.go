@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
@@ -257,7 +258,7 @@ func (o *clientsOracle) rest() {
 	}
 	defer time.Sleep(200 * time.Millisecond) // for the kernel, if one has just returned
 	o.agents.awaitWithin(2*patience, "return of the servers that flap", func() error {
-		report, err := api.NewClient("unix://"+o.agents.hosts[0].socket).Health(context.Background(), api.HealthQuery{})
+		report, err := apiclient.NewClient("unix://"+o.agents.hosts[0].socket).Health(context.Background(), api.HealthQuery{})
 		for _, health := range report.Servers {
 			s := o.compared[cmp.Or(int(health.Service.FWMark), int(health.Service.Port))-o.services[0].port]
 			server := int(health.Address.Addr().As4()[3])%10 - 1

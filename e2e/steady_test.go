@@ -15,7 +15,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
@@ -51,7 +51,7 @@ func returningStandby(t *testing.T, timing option, election time.Duration) {
 		time.Sleep(election/2 + time.Duration(i)*election/time.Duration(times)) // up to more than one raft election timeout
 		mend()
 		l.await("return of "+standby.name, func() error {
-			members, err := api.NewClient("unix://" + standby.socket).Members(t.Context())
+			members, err := apiclient.NewClient("unix://" + standby.socket).Members(t.Context())
 			if err != nil {
 				return err
 			}

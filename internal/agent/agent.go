@@ -16,7 +16,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
-	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiserver"
 	"github.com/ipvs-ha/ipvs-ha/internal/dataplane/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
@@ -96,7 +96,7 @@ func runNode(ctx context.Context, settings *notify.Value[configs.Config], opts O
 	ctx = running
 
 	stalled := a.start(ctx, group, log)
-	server := api.NewServer(a.endpoints(cfg.Cluster.Name, opts.Version, authority), log.With("part", "api"))
+	server := apiserver.NewServer(a.endpoints(cfg.Cluster.Name, opts.Version, authority), log.With("part", "api"))
 	serve(ctx, cfg.API, server, remote, group)
 	group.Go(func() error {
 		notifySystemd(ctx, server.Listening(), func() { a.reporter.Own() }, log)

@@ -19,6 +19,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
 	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -50,7 +51,7 @@ type node struct {
 	address netip.Addr // of its cluster port
 	kernel  *memkernel.Kernel
 	open    *atomic.Uint32 // connections to each destination in the kernel
-	client  *api.Client
+	client  *apiclient.Client
 	socket  string // of its API
 	stop    func()
 }
@@ -120,7 +121,7 @@ func run(t testing.TB, cfg configs.Config, opts agent.Options) *node {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- agent.Run(ctx, cfg, opts) }()
-	n := &node{name: cfg.Node, address: cfg.Cluster.Address, client: api.NewClient("unix://" + cfg.API.Socket), socket: cfg.API.Socket}
+	n := &node{name: cfg.Node, address: cfg.Cluster.Address, client: apiclient.NewClient("unix://" + cfg.API.Socket), socket: cfg.API.Socket}
 	n.stop = sync.OnceFunc(func() {
 		cancel()
 		if err := <-ended; err != nil {

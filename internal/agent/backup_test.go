@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
@@ -36,7 +37,7 @@ func TestRestoreIntoRebuiltCluster(t *testing.T) {
 	must(nil, err)
 	history, err := client.History(ctx)
 	must(nil, err)
-	remote := api.NewTokenClient(credential)
+	remote := apiclient.NewTokenClient(credential)
 	defer remote.Close()
 	file, err := remote.Backup(ctx)
 	must(nil, err)
@@ -64,7 +65,7 @@ func TestRestoreIntoRebuiltCluster(t *testing.T) {
 		t.Errorf("drains: %+v, %v", drains, err)
 	}
 	credential.Addresses = []string{nodes[0].address.String() + ":17402"}
-	remote = api.NewTokenClient(credential)
+	remote = apiclient.NewTokenClient(credential)
 	defer remote.Close()
 	if status, err := remote.Status(ctx); err != nil || status.Nodes[1].Preference != 20 {
 		t.Errorf("the status, with the old token: %+v, %v", status, err)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
@@ -24,7 +25,7 @@ func TestATeamEndsOnlyItsOwnDeletedServer(t *testing.T) {
 	own := ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.65:80"))
 	credential, err := n.client.CreateToken(t.Context(), api.NewToken{Name: "shop", Role: access.Operator, Only: ipvs.Scope{{Service: own}}})
 	must(nil, err)
-	shop := api.NewTokenClient(credential)
+	shop := apiclient.NewTokenClient(credential)
 	t.Cleanup(func() { shop.Close() })
 	await(t, "the token", func(ctx context.Context) error { _, err := shop.Whoami(ctx); return err })
 

@@ -19,6 +19,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/traffic"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/servers"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiserver"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/spans"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/clients"
 )
@@ -132,7 +133,7 @@ func (e endpoints) reported(ctx context.Context) clients.Report {
 }
 
 // serve starts the listeners of the API in group.
-func serve(ctx context.Context, cfg configs.API, server *api.Server, remote *tls.Config, group *errgroup.Group) {
+func serve(ctx context.Context, cfg configs.API, server *apiserver.Server, remote *tls.Config, group *errgroup.Group) {
 	group.Go(func() error { return server.Run(ctx, cfg.Socket) })
 	group.Go(func() error { return server.RunRead(ctx, api.ReadSocket(cfg.Socket)) })
 	if cfg.Listen.IsValid() {

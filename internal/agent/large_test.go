@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
@@ -135,7 +136,7 @@ func BenchmarkOneChange(b *testing.B) {
 }
 
 // setOne edits a service that has destinations.
-func setOne(ctx context.Context, b *testing.B, client *api.Client, op ipvs.Op, key ipvs.ServiceKey, weight int32) {
+func setOne(ctx context.Context, b *testing.B, client *apiclient.Client, op ipvs.Op, key ipvs.ServiceKey, weight int32) {
 	s, revision, err := client.Service(ctx, key)
 	if err != nil {
 		b.Fatal(err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
@@ -33,12 +34,12 @@ func TestLimitedTokenStaysInItsScope(t *testing.T) {
 	scope, _ := ipvs.ParseScope("10.9.0.64/28")
 	credential, err := admin.CreateToken(ctx, api.NewToken{Name: "shop", Role: access.Operator, Only: scope})
 	must(nil, err)
-	shop := api.NewTokenClient(credential)
+	shop := apiclient.NewTokenClient(credential)
 	defer shop.Close()
 	await(t, "the token", func(ctx context.Context) error { _, err := shop.Whoami(ctx); return err })
 
 	own, server := doc.Services[0].Key, ipvs.Drain{Address: netip.MustParseAddr("10.9.0.21")}
-	addServer := func(c *api.Client, to ipvs.ServiceKey, address, name string) (api.WriteResult, error) {
+	addServer := func(c *apiclient.Client, to ipvs.ServiceKey, address, name string) (api.WriteResult, error) {
 		d := ipvs.DefaultDestination
 		d.Addr, d.Name = netip.MustParseAddrPort(address), name
 		return c.Write(ctx, api.Write{Changes: []ipvs.Change{{Op: ipvs.AddDestination, Key: to, Destination: &d}}})
@@ -89,7 +90,7 @@ func TestLimitedTokenStaysInItsScope(t *testing.T) {
 	if result, err := shop.Write(ctx, named); err != nil || !strings.Contains(fmt.Sprint(result.Warnings), "name web: already in use") {
 		t.Errorf("another team's name: %+v, %v", result, err)
 	}
-	for caller, want := range map[*api.Client]ipvs.ServiceKey{admin: web, shop: named.Changes[0].Key} {
+	for caller, want := range map[*apiclient.Client]ipvs.ServiceKey{admin: web, shop: named.Changes[0].Key} {
 		await(t, "the meaning of the name", func(ctx context.Context) error {
 			if report, err := caller.Services(ctx, api.ServicesQuery{Service: "web"}); err != nil || report.Services[0].Service != want {
 				return fmt.Errorf("%+v, %v; want %s", report, err, want)

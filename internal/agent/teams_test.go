@@ -10,6 +10,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
@@ -25,17 +26,17 @@ func TestATeamsDrainCoversItsLaterServices(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	login := func(name string, only ipvs.ScopeText) *api.Client {
+	login := func(name string, only ipvs.ScopeText) *apiclient.Client {
 		credential, err := admin.CreateToken(ctx, api.NewToken{Name: name, Role: access.Operator, Only: only.Scope()})
 		must(nil, err)
-		client := api.NewTokenClient(credential)
+		client := apiclient.NewTokenClient(credential)
 		t.Cleanup(func() { client.Close() })
 		await(t, "the token", func(ctx context.Context) error { _, err := client.Whoami(ctx); return err })
 		return client
 	}
 	d := ipvs.DefaultDestination
 	d.Addr = netip.MustParseAddrPort("10.9.0.21:80")
-	serve := func(by *api.Client, host byte) ipvs.ServiceKey {
+	serve := func(by *apiclient.Client, host byte) ipvs.ServiceKey {
 		key := ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 9, 0, host}), 80))
 		must(by.Write(ctx, api.Write{Changes: []ipvs.Change{
 			{Op: ipvs.AddService, Key: key, Service: &ipvs.Service{Key: key, NoVIP: true}}, {Op: ipvs.AddDestination, Key: key, Destination: &d},
@@ -130,7 +131,7 @@ func TestATeamsDrainCoversItsLaterServices(t *testing.T) {
 	must(shop.DrainServer(ctx, server))
 	listed, err := admin.Drains(ctx)
 	must(nil, err)
-	for _, by := range []*api.Client{admin, shop} {
+	for _, by := range []*apiclient.Client{admin, shop} {
 		must(admin.UndrainServer(ctx, server.Target()))
 		must(by.DrainServer(ctx, listed[0].Drain))
 		if now, err := admin.Drains(ctx); err != nil || len(now) != 1 || now[0].Drain.Target() != listed[0].Drain.Target() {

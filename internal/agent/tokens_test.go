@@ -14,6 +14,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
@@ -60,17 +61,17 @@ func TestTokenOnEveryNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	each := func(c access.Credential, check func(address string, client *api.Client) error) {
+	each := func(c access.Credential, check func(address string, client *apiclient.Client) error) {
 		t.Helper()
 		for _, address := range c.Addresses {
 			c.Addresses = []string{address}
-			client := api.NewTokenClient(c)
+			client := apiclient.NewTokenClient(c)
 			await(t, address, func(context.Context) error { return check(address, client) })
 			client.Close()
 		}
 	}
 	number := 64
-	each(credential, func(address string, client *api.Client) error {
+	each(credential, func(address string, client *apiclient.Client) error {
 		if who, err := client.Whoami(t.Context()); err != nil || who.Caller != "token shop" {
 			return fmt.Errorf("%s knows %+v, %w", address, who, err)
 		}
@@ -93,7 +94,7 @@ func TestTokenOnEveryNode(t *testing.T) {
 	if err := nodes[1].client.RevokeToken(t.Context(), "shop"); err != nil {
 		t.Fatal(err)
 	}
-	refused := func(address string, client *api.Client) error {
+	refused := func(address string, client *apiclient.Client) error {
 		if _, err := client.Whoami(t.Context()); api.KindOf(err) != api.Unauthenticated {
 			return errors.Join(fmt.Errorf("%s accepts the token", address), err)
 		}

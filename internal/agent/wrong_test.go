@@ -17,6 +17,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
 	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
@@ -144,7 +145,7 @@ func TestWrongRequests(t *testing.T) {
 		}
 	}()
 	await(t, "the agent", func(ctx context.Context) error {
-		client := api.NewClient("unix://" + cfg.API.Socket)
+		client := apiclient.NewClient("unix://" + cfg.API.Socket)
 		if _, err := client.CreateToken(ctx, api.NewToken{Name: "first", Role: access.Read, Addresses: []string{"d1:1"}}); err != nil && api.KindOf(err) != api.Exists { // raises the level
 			return err
 		}

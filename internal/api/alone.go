@@ -2,12 +2,6 @@ package api
 
 import "context"
 
-// headerAlone marks an answer that no leader has confirmed. It names the director that serves alone.
-const headerAlone = "Ipvs-Ha-Alone"
-
-// headerOutdated marks an answer of a director that may lack acknowledged changes.
-const headerOutdated = "Ipvs-Ha-Outdated"
-
 type (
 	aloneKey    struct{}
 	outdatedKey struct{}

@@ -1,11 +1,7 @@
 package api
 
 import (
-	"context"
 	"fmt"
-	"net/http"
-	"net/url"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -87,53 +83,4 @@ func (e Event) StepsText() string {
 		fmt.Fprintf(&b, " -> %s %d ms", s.Name, s.MS)
 	}
 	return b.String()
-}
-
-func (rs *resources) getEvents(w http.ResponseWriter, r *http.Request) error {
-	query, err := readEventQuery(r)
-	if err != nil {
-		return err
-	}
-	if text := r.URL.Query().Get("limit"); text != "" {
-		n, err := strconv.Atoi(text)
-		if err != nil || n < 1 || n > MaxEvents {
-			return NewProblem(Malformed, fmt.Sprintf("limit %q: want 1 to %d", text, MaxEvents))
-		}
-		query.Limit = n
-	}
-	events, err := rs.agent.Events(r.Context(), query)
-	if err != nil {
-		return err
-	}
-	events.Events, events.Silent = orEmpty(events.Events), orEmpty(events.Silent)
-	return writeLarge(w, r, func() any { return events })
-}
-
-// readEventQuery reads the parameters node and since.
-func readEventQuery(r *http.Request) (q EventQuery, err error) {
-	q = EventQuery{Node: r.URL.Query().Get("node"), Limit: DefaultEvents}
-	if q.Since, err = ParsePosition(r.URL.Query().Get("since")); err != nil {
-		return q, NewProblem(Malformed, "since "+err.Error())
-	}
-	return q, nil
-}
-
-// Events returns the newest events of the members.
-func (c *Client) Events(ctx context.Context, query EventQuery) (events Events, err error) {
-	parameters := url.Values{}
-	if query.Node != "" {
-		parameters.Set("node", query.Node)
-	}
-	if query.Limit != 0 {
-		parameters.Set("limit", strconv.Itoa(query.Limit))
-	}
-	if len(query.Since) > 0 {
-		parameters.Set("since", query.Since.String())
-	}
-	path := "/v1/events"
-	if len(parameters) > 0 {
-		path += "?" + parameters.Encode()
-	}
-	_, err = c.do(ctx, http.MethodGet, path, nil, nil, &events)
-	return events, err
 }

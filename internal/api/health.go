@@ -1,11 +1,7 @@
 package api
 
 import (
-	"context"
-	"fmt"
-	"net/http"
 	"net/netip"
-	"net/url"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -111,59 +107,4 @@ type ProbeResult struct {
 type ProbeStep struct {
 	AfterMS float64 `json:"after_ms"` // since the start of the probe
 	Text    string  `json:"text"`
-}
-
-func (rs *resources) getHealth(w http.ResponseWriter, r *http.Request) error {
-	var query HealthQuery
-	if text := r.URL.Query().Get("service"); text != "" {
-		key, err := ipvs.ParseServiceKey(text)
-		if err != nil {
-			return NewProblem(Malformed, "service: "+err.Error())
-		}
-		query.Service = &key
-	}
-	health, err := rs.agent.Health(r.Context(), query)
-	if err != nil {
-		return err
-	}
-	health.Servers, health.Warnings = orEmpty(health.Servers), orEmpty(health.Warnings)
-	return writeJSON(w, health)
-}
-
-// Health returns the results of the health checks.
-func (c *Client) Health(ctx context.Context, query HealthQuery) (health HealthReport, err error) {
-	path := "/v1/health"
-	if query.Service != nil {
-		path += "?service=" + url.QueryEscape(query.Service.String())
-	}
-	_, err = c.do(ctx, http.MethodGet, path, nil, nil, &health)
-	return health, err
-}
-
-func (rs *resources) postProbe(w http.ResponseWriter, r *http.Request) error {
-	var probe Probe
-	if err := readJSON(r, &probe); err != nil {
-		return err
-	}
-	if !probe.Address.IsValid() {
-		return NewProblem(Malformed, "address: is missing")
-	}
-	if probe.Definition != nil {
-		probe.Definition.Name = probe.Check
-		if err := probe.Definition.Validate(); err != nil {
-			return NewProblem(Invalid, fmt.Sprintf("check %s: %v", probe.Check, err))
-		}
-	}
-	result, err := rs.agent.Probe(r.Context(), probe)
-	if err != nil {
-		return err
-	}
-	result.Steps = orEmpty(result.Steps)
-	return writeJSON(w, result)
-}
-
-// Probe probes a real server once, from the node that receives the request. The result changes nothing.
-func (c *Client) Probe(ctx context.Context, probe Probe) (result ProbeResult, err error) {
-	_, err = c.do(ctx, http.MethodPost, "/v1/probe", nil, probe, &result)
-	return result, err
 }

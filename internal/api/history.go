@@ -1,10 +1,6 @@
 package api
 
 import (
-	"context"
-	"fmt"
-	"net/http"
-	"strconv"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -56,81 +52,4 @@ func ChangeBetween(before, after ipvs.Table) TableChange {
 		}
 	}
 	return change
-}
-
-func (rs *resources) getHistory(w http.ResponseWriter, r *http.Request) error {
-	revisions, err := rs.agent.History(r.Context())
-	if err != nil {
-		return err
-	}
-	return writeJSON(w, orEmpty(revisions))
-}
-
-// History returns the newest 100 revisions of the table, oldest first.
-func (c *Client) History(ctx context.Context) (revisions []Revision, err error) {
-	_, err = c.do(ctx, http.MethodGet, "/v1/history", nil, nil, &revisions)
-	return revisions, err
-}
-
-func (rs *resources) getRevision(w http.ResponseWriter, r *http.Request) error {
-	revision, err := pathRevision(r)
-	if err != nil {
-		return err
-	}
-	change, err := rs.agent.RevisionChange(r.Context(), revision)
-	if err != nil {
-		return err
-	}
-	change.Before.Services, change.After.Services = orEmpty(change.Before.Services), orEmpty(change.After.Services)
-	withhold(w, r, &change.Before.Checks, &change.After.Checks)
-	return writeLarge(w, r, func() any { return change })
-}
-
-// RevisionChange returns the change that produced a revision.
-func (c *Client) RevisionChange(ctx context.Context, revision uint64) (change TableChange, err error) {
-	_, err = c.do(ctx, http.MethodGet, revisionPath(revision), nil, nil, &change)
-	return change, err
-}
-
-// postRollback restores the table of a revision. The body is a Write without changes.
-func (rs *resources) postRollback(w http.ResponseWriter, r *http.Request) error {
-	revision, err := pathRevision(r)
-	if err != nil {
-		return err
-	}
-	write := Write{Rollback: &revision}
-	if err := readJSON(r, &write); err != nil {
-		return err
-	}
-	if write.Replace != nil || write.Changes != nil {
-		return NewProblem(Malformed, "a rollback has no changes")
-	}
-	return rs.write(w, r, write)
-}
-
-func (rs *resources) postConfirm(w http.ResponseWriter, r *http.Request) error {
-	revision, err := pathRevision(r)
-	if err != nil {
-		return err
-	}
-	if err := rs.checkRevision(r, revision); err != nil {
-		return err
-	}
-	return act(rs.agent, w, r, EventConfirmed, fmt.Sprintf("confirmed revision %d", revision), func(ctx context.Context) error { return rs.agent.Confirm(ctx, revision) })
-}
-
-// Confirm keeps the change with that revision, which is awaiting confirmation. It is safe to call again.
-func (c *Client) Confirm(ctx context.Context, revision uint64) error {
-	_, err := c.do(ctx, http.MethodPost, revisionPath(revision)+"/confirm", nil, struct{}{}, nil)
-	return err
-}
-
-func revisionPath(revision uint64) string { return fmt.Sprintf("/v1/history/%d", revision) }
-
-func pathRevision(r *http.Request) (uint64, error) {
-	revision, err := strconv.ParseUint(r.PathValue("revision"), 10, 64)
-	if err != nil {
-		return 0, NewProblem(Malformed, fmt.Sprintf("revision %q: want a whole number", r.PathValue("revision")))
-	}
-	return revision, nil
 }

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"net/http"
 	"net/netip"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -61,33 +60,4 @@ type Forgotten struct {
 	Known bool `json:"known"`
 	// Missed names the directors that have not answered. They forget the port when they next hear from its owner.
 	Missed []string `json:"missed,omitempty"`
-}
-
-func postForget(agent Agent) func(http.ResponseWriter, *http.Request) error {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		forgetter, ok := agent.(Forgetter)
-		if !ok {
-			return NewProblem(Refused, "this agent does not measure its clients")
-		}
-
-		var q ForgetRequest
-		if err := readJSON(r, &q); err != nil {
-			return err
-		}
-		if q.Address.Port() == 0 {
-			return NewProblem(Malformed, "address: name a VIP and a port, such as 10.9.0.100:80")
-		}
-
-		result, err := forgetter.Forget(r.Context(), q)
-		if err != nil {
-			return err
-		}
-		return writeJSON(w, result)
-	}
-}
-
-// Forget makes the cluster of c do what Forgetter describes.
-func Forget(ctx context.Context, c *Client, q ForgetRequest) (result Forgotten, err error) {
-	_, err = c.do(ctx, http.MethodPost, "/v1/forget", nil, q, &result)
-	return result, err
 }

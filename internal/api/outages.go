@@ -1,13 +1,6 @@
 package api
 
-import (
-	"cmp"
-	"context"
-	"net/http"
-	"time"
-
-	"github.com/ipvs-ha/ipvs-ha/internal/model/spans"
-)
+import "time"
 
 // Outages lists the gaps in the record of service, oldest first.
 type Outages struct {
@@ -34,32 +27,4 @@ type RecordedOutage struct {
 	Causes   []string `json:"causes"`
 	// EndedBy is the director that served afterwards, if that is known.
 	EndedBy string `json:"ended_by,omitempty"`
-}
-
-func outagesOf(record spans.Record) Outages {
-	all, periods := Outages{Now: record.Now, Outages: []RecordedOutage{}, Silent: silentOf(record)}, spans.Periods(record)
-	if len(periods) > 0 {
-		all.RecordedSince = spans.Later(periods[0].Start, record.Horizon)
-	}
-	for _, o := range spans.Outages(periods) {
-		all.Outages = append(all.Outages, RecordedOutage{
-			State: string(o.State), Start: o.Start, End: o.End, LengthMS: max(cmp.Or(o.End, record.Now).Sub(o.Start).Milliseconds(), 0),
-			Estimate: o.Estimate, AtLeast: o.AtLeast, Groups: o.Groups, Causes: orEmpty(o.Causes), EndedBy: o.EndedBy(),
-		})
-	}
-	return all
-}
-
-func (rs *resources) getOutages(w http.ResponseWriter, r *http.Request) error {
-	record, err := recordOf(r.Context(), rs.agent)
-	if err != nil {
-		return err
-	}
-	return writeLarge(w, r, func() any { return outagesOf(record) })
-}
-
-// Outages returns all recorded outages.
-func (c *Client) Outages(ctx context.Context) (all Outages, err error) {
-	_, err = c.do(ctx, http.MethodGet, "/v1/outages", nil, nil, &all)
-	return all, err
 }

@@ -2,9 +2,7 @@ package api
 
 import (
 	"context"
-	"net/http"
 	"net/netip"
-	"net/url"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -57,55 +55,4 @@ type Warning struct {
 	Code    string `json:"code"`             // later versions may add codes
 	Message string `json:"message"`          // with the objects, the cause and the remedy
 	Blocks  bool   `json:"blocks,omitempty"` // the change is refused without Write.Force
-}
-
-const postPlan = "POST /v1/plan"
-
-func (rs *resources) postPlan(w http.ResponseWriter, r *http.Request) error {
-	planner, ok := rs.agent.(Planner)
-	if !ok {
-		return NewProblem(NotFound, "this agent cannot plan changes")
-	}
-	var p Proposal
-	err := rs.readTable(r, &p)
-	if err == nil {
-		p.Only, err = readScope(r)
-	}
-	if err != nil {
-		return err
-	}
-	kinds := 0
-	for _, set := range []bool{len(p.Changes) > 0, p.Replace != nil, p.Rollback != nil, p.Drain != nil} {
-		if set {
-			kinds++
-		}
-	}
-	if kinds != 1 {
-		return NewProblem(Malformed, "want exactly one of changes, replace, rollback and drain")
-	}
-	if err := refuseWithheld(p.Replace, p.Changes); err != nil {
-		return err
-	}
-	p.Granted = callerOf(r).Grant().Only
-	plan, err := planner.Plan(r.Context(), p)
-	switch {
-	case KindOf(err) == Forbidden:
-		return refusal(r, p.Only, err)
-	case err != nil:
-		return err
-	}
-	return writeJSON(w, plan)
-}
-
-// Plan returns what a change would do to traffic, and changes nothing.
-func (c *Client) Plan(ctx context.Context, p Proposal) (plan Plan, err error) {
-	path := "/v1/plan"
-	if len(p.Only) > 0 {
-		path += "?" + url.Values{only: {p.Only.String()}}.Encode()
-	}
-	_, err = c.do(ctx, http.MethodPost, path, nil, p, &plan)
-	if KindOf(err) == Unknown { // a plan has no outcome
-		err = NewProblem(Timeout, err.Error())
-	}
-	return plan, err
 }

@@ -1,11 +1,11 @@
 package api
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	input "github.com/ipvs-ha/ipvs-ha/internal/text/source"
@@ -48,6 +48,9 @@ var httpStatus = map[Kind]int{
 	Unknown:         http.StatusGatewayTimeout,
 	Timeout:         http.StatusGatewayTimeout,
 }
+
+// Kinds returns all kinds, sorted.
+func Kinds() []Kind { return slices.Sorted(maps.Keys(httpStatus)) }
 
 // Problem is an API error (RFC 9457). The client returns the Problem that the server sent.
 type Problem struct {
@@ -94,25 +97,4 @@ func KindOf(err error) Kind {
 		return p.Kind
 	}
 	return Internal
-}
-
-// problemOf returns the Problem that clients get for err.
-func problemOf(err error) *Problem {
-	var p *Problem
-	switch {
-	case errors.As(err, &p):
-		return p
-	case errors.Is(err, context.DeadlineExceeded):
-		return NewProblem(Timeout, err.Error())
-	}
-	return NewProblem(Internal, err.Error())
-}
-
-// readProblem returns the error in a response.
-func readProblem(status int, body []byte) error {
-	var p Problem
-	if err := json.Unmarshal(body, &p); err != nil || p.Kind == "" {
-		return NewProblem(Internal, fmt.Sprintf("the agent answered with status %d", status))
-	}
-	return &p
 }

@@ -1,13 +1,7 @@
 package api
 
 import (
-	"context"
-	"fmt"
-	"net/http"
 	"net/netip"
-	"net/url"
-	"slices"
-	"strconv"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -125,64 +119,4 @@ type LastCheck struct {
 	TookMS float64 `json:"took_ms"`
 	// AtMost means that TookMS is an upper bound, because the answers to plain TCP checks are collected in batches.
 	AtMost bool `json:"at_most,omitempty"`
-}
-
-func (rs *resources) getServices(w http.ResponseWriter, r *http.Request) error {
-	query, err := readServicesQuery(r)
-	if err != nil {
-		return err
-	}
-	report, err := rs.agent.Services(r.Context(), query)
-	if KindOf(err) == Refused && query.Service != "" { // several services may have that name
-		if view, unread := rs.agent.Table(r.Context(), true); unread == nil {
-			if meant := rs.localNames().Meant(query.Service, view.Table.Bearers(query.Service, false), callerOf(r).Grant().Only); len(meant) == 1 {
-				report, err = rs.agent.Services(r.Context(), ServicesQuery{Service: meant[0].Service.String()})
-			}
-		}
-	}
-	if err != nil {
-		return err
-	}
-	report.Services = orEmpty(report.Services)
-	return writeLarge(w, r, func() any { return report })
-}
-
-// readServicesQuery reads the query that ServicesQuery.encode returned.
-func readServicesQuery(r *http.Request) (q ServicesQuery, err error) {
-	values := r.URL.Query()
-	q = ServicesQuery{Service: values.Get("service"), Match: values.Get("match"), Sort: ServicesOrder(values.Get("sort"))}
-	if q.Sort != "" && !slices.Contains(ServicesOrders(), q.Sort) {
-		return q, NewProblem(Malformed, fmt.Sprintf("sort %q: want one of %v", q.Sort, ServicesOrders()))
-	}
-	if text := values.Get("limit"); text != "" {
-		if q.Limit, err = strconv.Atoi(text); err != nil || q.Limit < 1 || q.Limit > MaxServices {
-			return q, NewProblem(Malformed, fmt.Sprintf("limit %q: want 1 to %d", text, MaxServices))
-		}
-	}
-	q.Trouble, err = boolQuery(r, "trouble")
-	return q, err
-}
-
-func (q ServicesQuery) encode() string {
-	values := url.Values{}
-	for name, text := range map[string]string{"service": q.Service, "match": q.Match, "sort": string(q.Sort)} {
-		if text != "" {
-			values.Set(name, text)
-		}
-	}
-	if q.Trouble {
-		values.Set("trouble", "true")
-	}
-	if q.Limit != 0 {
-		values.Set("limit", strconv.Itoa(q.Limit))
-	}
-	return values.Encode()
-}
-
-// Services returns virtual services with their health and traffic. The error is a Problem of kind
-// NotFound if the query names a service that the table lacks, and of kind Refused if several services
-// have that name.
-func (c *Client) Services(ctx context.Context, query ServicesQuery) (report ServicesReport, err error) {
-	_, err = c.do(ctx, http.MethodGet, "/v1/services?"+query.encode(), nil, nil, &report)
-	return report, err
 }

@@ -1,14 +1,6 @@
 package api
 
-import (
-	"context"
-	"net/http"
-	"slices"
-	"strings"
-	"time"
-
-	"github.com/ipvs-ha/ipvs-ha/internal/model/spans"
-)
+import "time"
 
 // The states of a Period.
 const (
@@ -52,50 +44,4 @@ type Period struct {
 	// Estimate and AtLeast mean the same as in RecordedOutage.
 	Estimate bool `json:"estimate,omitempty"`
 	AtLeast  bool `json:"at_least,omitempty"`
-}
-
-func timelineOf(record spans.Record) Timeline {
-	t := Timeline{Now: record.Now, Periods: []Period{}, Silent: silentOf(record)}
-	for _, found := range spans.Periods(record) {
-		p := Period{
-			State: string(found.State), Node: found.Node, Start: found.Start, End: found.End,
-			Cause: strings.Join(found.Causes, "; "), EndCause: found.EndCause,
-			EndEstimated: found.Lost, StartEstimated: found.FromProof, Estimate: found.Estimate, AtLeast: found.AtLeast,
-		}
-		if found.Group == DefaultGroup && !found.Anycast {
-			t.Periods = append(t.Periods, p)
-			continue
-		}
-		p.Group, p.OneOwner = found.Group, !found.Anycast
-		t.Groups = append(t.Groups, p)
-	}
-	t.Periods, t.Groups = t.Periods[max(0, len(t.Periods)-MaxPeriods):], newest(t.Groups)
-	return t
-}
-
-// newest drops the oldest periods beyond MaxPeriods, but those that go on last: a group that has never moved keeps its lane.
-func newest(list []Period) []Period {
-	excess := len(list) - MaxPeriods
-	list = slices.DeleteFunc(list, func(p Period) bool {
-		if excess <= 0 || p.End.IsZero() {
-			return false
-		}
-		excess--
-		return true
-	})
-	return list[max(0, excess):]
-}
-
-func (rs *resources) getTimeline(w http.ResponseWriter, r *http.Request) error {
-	record, err := recordOf(r.Context(), rs.agent)
-	if err != nil {
-		return err
-	}
-	return writeLarge(w, r, func() any { return timelineOf(record) })
-}
-
-// Timeline returns who served when.
-func (c *Client) Timeline(ctx context.Context) (t Timeline, err error) {
-	_, err = c.do(ctx, http.MethodGet, "/v1/timeline", nil, nil, &t)
-	return t, err
 }

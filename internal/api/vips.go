@@ -1,9 +1,6 @@
 package api
 
 import (
-	"context"
-	"math"
-	"net/http"
 	"net/netip"
 	"slices"
 
@@ -92,31 +89,4 @@ func (v *VIPState) findServers(s Status) {
 		g := s.Groups[i]
 		v.Holders, v.Reserve, v.Unknown = append(v.Holders, g.Serving...), append(v.Reserve, g.Reserve...), append(v.Unknown, g.Unknown...)
 	}
-}
-
-// allVIPs combines the status with the node's own table, so that it answers without a leader too.
-func allVIPs(ctx context.Context, agent Agent) ([]VIPState, error) {
-	status, err := agent.Status(ctx)
-	if err != nil {
-		return nil, err
-	}
-	view, err := agent.Table(ctx, true)
-	if err != nil {
-		return nil, err
-	}
-	return VIPStates(view.Table, status, math.MaxInt), nil
-}
-
-func (rs *resources) getVIPs(w http.ResponseWriter, r *http.Request) error {
-	vips, err := allVIPs(r.Context(), rs.agent)
-	if err != nil {
-		return err
-	}
-	return writeLarge(w, r, func() any { return vips })
-}
-
-// VIPs returns all virtual addresses of the table, sorted, and who has them.
-func (c *Client) VIPs(ctx context.Context) (vips []VIPState, err error) {
-	_, err = c.do(ctx, http.MethodGet, "/v1/vips", nil, nil, &vips)
-	return vips, err
 }

@@ -44,3 +44,26 @@ func TestVIPStates(t *testing.T) {
 		}
 	}
 }
+
+func TestHoldersOfAnOwnedGroup(t *testing.T) {
+	a, b := netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("10.0.0.3")
+	table, err := ipvs.Document{Groups: ipvs.Groups{{Name: "web", VIPs: []netip.Addr{a, b}}}}.Table()
+	if err != nil {
+		t.Fatal(err)
+	}
+	web := GroupStatus{Name: "web", OneOwner: true, Share: &GroupShare{VIPCount: 1}}
+	s := Status{
+		Groups: []GroupSummary{{Name: "web", OneOwner: true, Serving: []string{"d1"}, Owner: &Serving{Node: "d1"}, Unknown: []string{"d2"}}},
+		Nodes: []NodeStatus{
+			{Name: "d1", Role: RoleDirector, VIPs: []netip.Addr{a}, VIPCount: 1, Groups: []GroupStatus{web}},
+			{Name: "d2", Role: RoleDirector, State: StateUnreachable},
+		},
+	}
+	got := ""
+	for _, v := range VIPStates(table, s, 9) {
+		got += fmt.Sprint(v.Group, v.Holders, v.Unknown, ";")
+	}
+	if want := "web[d1] [];web[] [];"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

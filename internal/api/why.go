@@ -1,10 +1,7 @@
 package api
 
 import (
-	"context"
-	"net/http"
 	"net/netip"
-	"net/url"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -72,42 +69,3 @@ const (
 	CauseMeasured   CauseCode = "clients-fail"   // the owner has measured that the clients of the port fail
 	CauseOwnAddress CauseCode = "own-address"    // the client is a real server that has the VIP itself
 )
-
-func (rs *resources) getWhy(w http.ResponseWriter, r *http.Request) error {
-	values := r.URL.Query()
-	var query WhyQuery
-	var err error
-	if query.Client, err = netip.ParseAddr(values.Get("client")); err != nil {
-		return NewProblem(Malformed, "client: "+err.Error())
-	}
-	if err := ipvs.CheckUnicast(query.Client); err != nil {
-		return NewProblem(Malformed, "client: "+err.Error())
-	}
-	if text := values.Get("service"); text != "" {
-		key, err := ipvs.ParseServiceKey(text)
-		if err != nil {
-			return NewProblem(Malformed, err.Error())
-		}
-		query.Service = &key
-	}
-	why, err := rs.agent.Why(r.Context(), query)
-	if err != nil {
-		return err
-	}
-	why.Services = orEmpty(why.Services)
-	for i := range why.Services {
-		why.Services[i].Facts, why.Services[i].Causes = orEmpty(why.Services[i].Facts), orEmpty(why.Services[i].Causes)
-	}
-	return writeJSON(w, why)
-}
-
-// Why explains why a client's connections work or fail. It takes up to a few seconds if the active director has
-// many connections.
-func (c *Client) Why(ctx context.Context, query WhyQuery) (why Why, err error) {
-	values := url.Values{"client": {query.Client.String()}}
-	if query.Service != nil {
-		values.Set("service", query.Service.String())
-	}
-	_, err = c.do(ctx, http.MethodGet, "/v1/why?"+values.Encode(), nil, nil, &why)
-	return why, err
-}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/durable"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 )
@@ -46,7 +47,7 @@ The default timeout is 1m.`,
 				o.timeout = backupTimeout
 			}
 			var file []byte
-			err := o.withClient(cmd, func(ctx context.Context, client *api.Client) (err error) {
+			err := o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) (err error) {
 				file, err = client.Backup(ctx)
 				return err
 			})

@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiserver"
 )
 
 // archiving is a fake with backups. A restore replaces only its table.
@@ -41,7 +42,7 @@ func (a *archiving) Restore(ctx context.Context, w api.Write, r api.Restore) (ap
 func newArchivingCLI(t *testing.T) (*cli, *archiving) {
 	c := newCLI(t)
 	a, socket := &archiving{fake: c.agent}, c.socket+"2"
-	server, done := api.NewServer(a, nil), make(chan error, 1)
+	server, done := apiserver.NewServer(a, nil), make(chan error, 1)
 	go func() { done <- server.Run(t.Context(), socket) }()
 	select {
 	case <-server.Listening():

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/logins"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/nodefiles"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
@@ -20,7 +20,7 @@ import (
 
 // connect returns a client for the agent that the flags, the environment or the clusters file names, in that
 // order. It sets o.target unless the agent runs on this host.
-func (o *options) connect() (*api.Client, error) {
+func (o *options) connect() (*apiclient.Client, error) {
 	token := os.Getenv("IPVS_HA_TOKEN")
 	address, name := o.api, o.cluster
 	if address != "" && name != "" {
@@ -50,7 +50,7 @@ func (o *options) connect() (*api.Client, error) {
 		if !strings.HasPrefix(address, "unix:") {
 			o.target = address
 		}
-		return api.NewClient(address), nil
+		return apiclient.NewClient(address), nil
 	}
 	known, err := logins.Read()
 	if err != nil {
@@ -60,7 +60,7 @@ func (o *options) connect() (*api.Client, error) {
 		if o.dev == "" {
 			o.dev = thisHost.Dev()
 		}
-		return api.NewClient("unix://" + cmp.Or(o.dev, thisHost.Socket)), nil
+		return apiclient.NewClient("unix://" + cmp.Or(o.dev, thisHost.Socket)), nil
 	}
 	a, err := known.Find(o.target)
 	if err != nil {
@@ -81,7 +81,7 @@ func clusterFlags(cmd *cobra.Command) (flags string) {
 }
 
 // tokenClient returns a client for https://HOST:PORT, or several separated by commas.
-func tokenClient(address, token string) (*api.Client, error) {
+func tokenClient(address, token string) (*apiclient.Client, error) {
 	if token == "" {
 		return nil, usagef("--api %s needs a token in $IPVS_HA_TOKEN; or log in once, with: ipvs-ha login TOKEN", address)
 	}
@@ -97,7 +97,7 @@ func tokenClient(address, token string) (*api.Client, error) {
 		}
 		credential.Addresses = append(credential.Addresses, host)
 	}
-	return api.NewTokenClient(credential), nil
+	return apiclient.NewTokenClient(credential), nil
 }
 
 func loginCommand() *cobra.Command {
@@ -213,7 +213,7 @@ func explainEnvironment(cmd *cobra.Command) {
 	}
 }
 
-// relayCommand is what api.NewClient runs over ssh.
+// relayCommand is what apiclient.NewClient runs over ssh.
 func relayCommand() *cobra.Command {
 	var address string
 	cmd := &cobra.Command{
@@ -226,7 +226,7 @@ func relayCommand() *cobra.Command {
 			if !ok {
 				return usagef("--api %q: must be unix:///PATH", address)
 			}
-			return api.Relay(cmd.Context(), path, cmd.InOrStdin(), cmd.OutOrStdout())
+			return apiclient.Relay(cmd.Context(), path, cmd.InOrStdin(), cmd.OutOrStdout())
 		},
 	}
 	cmd.Flags().StringVar(&address, "api", cmp.Or(os.Getenv("IPVS_HA_API"), defaultAPI), "`address` of the agent's API socket")

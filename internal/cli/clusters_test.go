@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiserver"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/secret"
 )
@@ -35,7 +35,9 @@ func serveTokens(t *testing.T, c *cli) string {
 	c.agent.authority = authority
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { done <- api.NewServer(c.agent, nil).RunRemote(ctx, netip.MustParseAddrPort(address), config) }()
+	go func() {
+		done <- apiserver.NewServer(c.agent, nil).RunRemote(ctx, netip.MustParseAddrPort(address), config)
+	}()
 	t.Cleanup(func() {
 		cancel()
 		if err := <-done; err != nil {

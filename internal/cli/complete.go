@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -21,7 +22,7 @@ var completionLimit = 200 * time.Millisecond
 
 // A completer returns the words that complete an argument or a flag, each with an optional description after
 // a tab. args are the arguments before it, and typed is the beginning of the word.
-type completer func(ctx context.Context, client *api.Client, cmd *cobra.Command, args []string, typed string) ([]string, error)
+type completer func(ctx context.Context, client *apiclient.Client, cmd *cobra.Command, args []string, typed string) ([]string, error)
 
 // sources holds the completer for each placeholder in a usage line, such as SERVICE in "health [SERVICE]", and
 // for each placeholder of a flag's value, which is in lower case there.
@@ -118,7 +119,7 @@ func (o *options) completeWith(placeholder string, cmd *cobra.Command, args []st
 	}
 	var words []string
 	if find := sources[placeholder]; find != nil {
-		err := o.withClient(cmd, func(ctx context.Context, client *api.Client) (err error) {
+		err := o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) (err error) {
 			ctx, cancel := context.WithCancel(ctx) // the client waits longer than a deadline
 			defer cancel()
 			defer time.AfterFunc(completionLimit, cancel).Stop()
@@ -134,7 +135,7 @@ func (o *options) completeWith(placeholder string, cmd *cobra.Command, args []st
 
 // completeServices returns each service once: by its name or, if it has none or typed is a prefix of its
 // key, by its key.
-func completeServices(ctx context.Context, client *api.Client, cmd *cobra.Command, _ []string, typed string) (words []string, err error) {
+func completeServices(ctx context.Context, client *apiclient.Client, cmd *cobra.Command, _ []string, typed string) (words []string, err error) {
 	if cmd.Name() == "add" && cmd.Parent().Name() == "service" {
 		return nil, nil
 	}
@@ -151,7 +152,7 @@ func completeServices(ctx context.Context, client *api.Client, cmd *cobra.Comman
 }
 
 // completeDestinations returns the destinations of the service in args or, without one, of all services.
-func completeDestinations(ctx context.Context, client *api.Client, cmd *cobra.Command, args []string, _ string) (words []string, err error) {
+func completeDestinations(ctx context.Context, client *apiclient.Client, cmd *cobra.Command, args []string, _ string) (words []string, err error) {
 	switch cmd.Name() {
 	case "add":
 		return nil, nil
@@ -183,7 +184,7 @@ func completeDestinations(ctx context.Context, client *api.Client, cmd *cobra.Co
 	return slices.Compact(words), nil
 }
 
-func completeVIPs(ctx context.Context, client *api.Client, _ *cobra.Command, _ []string, _ string) (words []string, err error) {
+func completeVIPs(ctx context.Context, client *apiclient.Client, _ *cobra.Command, _ []string, _ string) (words []string, err error) {
 	view, err := client.Table(ctx, true)
 	for _, v := range view.Table.AllVIPs() {
 		words = append(words, v.Prefix.Addr().String())
@@ -192,7 +193,7 @@ func completeVIPs(ctx context.Context, client *api.Client, _ *cobra.Command, _ [
 }
 
 // completeGroups returns the groups of the table or, for transfer, those that it can move.
-func completeGroups(ctx context.Context, client *api.Client, cmd *cobra.Command, _ []string, _ string) (words []string, err error) {
+func completeGroups(ctx context.Context, client *apiclient.Client, cmd *cobra.Command, _ []string, _ string) (words []string, err error) {
 	view, err := client.Table(ctx, true)
 	groups := view.Table.Groups()
 	if cmd.Name() == "transfer" {
@@ -204,7 +205,7 @@ func completeGroups(ctx context.Context, client *api.Client, cmd *cobra.Command,
 	return words, err
 }
 
-func completeNodes(ctx context.Context, client *api.Client, _ *cobra.Command, _ []string, _ string) (words []string, err error) {
+func completeNodes(ctx context.Context, client *apiclient.Client, _ *cobra.Command, _ []string, _ string) (words []string, err error) {
 	members, err := client.Members(ctx)
 	for _, m := range members {
 		words = append(words, m.Name+"\t"+m.Role)
@@ -212,7 +213,7 @@ func completeNodes(ctx context.Context, client *api.Client, _ *cobra.Command, _ 
 	return words, err
 }
 
-func completeChecks(ctx context.Context, client *api.Client, _ *cobra.Command, _ []string, _ string) (words []string, err error) {
+func completeChecks(ctx context.Context, client *apiclient.Client, _ *cobra.Command, _ []string, _ string) (words []string, err error) {
 	view, err := client.Table(ctx, true)
 	for _, c := range view.Table.Checks() {
 		words = append(words, c.Name)
@@ -220,7 +221,7 @@ func completeChecks(ctx context.Context, client *api.Client, _ *cobra.Command, _
 	return append(words, "ping", "tcp"), err // these need no definition
 }
 
-func completeRevisions(ctx context.Context, client *api.Client, _ *cobra.Command, _ []string, _ string) (words []string, err error) {
+func completeRevisions(ctx context.Context, client *apiclient.Client, _ *cobra.Command, _ []string, _ string) (words []string, err error) {
 	revisions, err := client.History(ctx)
 	for _, r := range revisions {
 		words = append(words, fmt.Sprintf("%d\t%s %s", r.Revision, r.By, r.Message))

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -40,7 +41,7 @@ func destinationCommand(o *options) *cobra.Command {
 			if err := addFlags.change(cmd, &d); err != nil {
 				return err
 			}
-			return o.withClient(cmd, func(ctx context.Context, client *api.Client) (err error) {
+			return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) (err error) {
 				c := ipvs.Change{Op: ipvs.AddDestination, Destination: &d}
 				if c.Key, err = o.serviceKey(ctx, client, args[0]); err != nil {
 					return err

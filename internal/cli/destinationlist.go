@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -36,7 +37,7 @@ func listDestinationsCommand(o *options) *cobra.Command {
   ipvs-ha destination list web`,
 		Args: namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			get := func(client *api.Client, ctx context.Context) ([]listedDestination, error) {
+			get := func(client *apiclient.Client, ctx context.Context) ([]listedDestination, error) {
 				view, err := client.Table(ctx, false)
 				if err != nil {
 					return nil, suggestStale(err)

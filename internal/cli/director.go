@@ -11,6 +11,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 )
 
@@ -73,7 +74,7 @@ func undrainCommand(o *options) *cobra.Command {
 
 func (o *options) drain(cmd *cobra.Command, args []string, drained bool) error {
 	o.waitForStandby(cmd)
-	return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+	return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 		node, err := o.namedOrOwnNode(ctx, client, args)
 		if err != nil {
 			return fmt.Errorf("%s%w", commandPath(cmd), err)
@@ -104,7 +105,7 @@ func (o *options) drain(cmd *cobra.Command, args []string, drained bool) error {
 }
 
 // namedOrOwnNode returns the only argument, or else the name of this host's agent.
-func (o *options) namedOrOwnNode(ctx context.Context, client *api.Client, args []string) (string, error) {
+func (o *options) namedOrOwnNode(ctx context.Context, client *apiclient.Client, args []string) (string, error) {
 	if len(args) > 0 {
 		return args[0], nil
 	}
@@ -145,7 +146,7 @@ over. A preference moves the VIPs by itself only to a director with cluster.fail
 				return usagef("prefer: %q: %w", args[1], err)
 			}
 			preference := int(n)
-			return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+			return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 				configured, err := client.Configure(ctx, strings.ToLower(args[0]), api.MemberSettings{Preference: &preference, By: caller()})
 				if err != nil {
 					return err

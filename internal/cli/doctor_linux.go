@@ -14,6 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/bundle"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
 )
@@ -150,7 +151,7 @@ func writeBundle(ctx context.Context, path string, e agent.Examination, d diagno
 	if cfg, err := configs.Load(e.Config); err == nil {
 		e.Socket = cfg.API.Socket
 	}
-	client := api.NewClient("unix://" + e.Socket)
+	client := apiclient.NewClient("unix://" + e.Socket)
 	defer client.Close()
 	return bundle.Write(ctx, path, bundle.Sources{Version: versionText(e.Version), Findings: d, Config: e.Config, Agent: client})
 }

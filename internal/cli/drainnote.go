@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
@@ -22,7 +23,7 @@ var drainNoteDelay = 3 * time.Second
 
 // tellWhyDrainWaits prints a note if the drain that is sent with the returned context waits for another director. The
 // agent's answer only comes when it has given up. The caller must call stop before it prints anything.
-func (o *options) tellWhyDrainWaits(ctx context.Context, cmd *cobra.Command, client *api.Client, node string) (_ context.Context, stop func()) {
+func (o *options) tellWhyDrainWaits(ctx context.Context, cmd *cobra.Command, client *apiclient.Client, node string) (_ context.Context, stop func()) {
 	var direct atomic.Bool
 	var watcher sync.WaitGroup
 	watching, cancel := context.WithCancel(ctx)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -104,9 +105,9 @@ func drainedServersCommand(o *options) *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if perService {
-				return show(o, cmd, &f, (*api.Client).DrainsPerService, printDrains)
+				return show(o, cmd, &f, (*apiclient.Client).DrainsPerService, printDrains)
 			}
-			return show(o, cmd, &f, (*api.Client).Drains, printDrains)
+			return show(o, cmd, &f, (*apiclient.Client).Drains, printDrains)
 		},
 	}
 	cmd.Flags().BoolVar(&perService, "per-service", false, "list a limited token's drain once for each service, as 0.4.0 does")
@@ -192,7 +193,7 @@ func (o *options) drainServer(cmd *cobra.Command, targets []ipvs.Target, d ipvs.
 	for _, t := range targets {
 		d.Address, d.Port, d.Service = t.Address, t.Port, t.Service
 		// Each address has its own timeout, because the agent may spend all of it waiting for a kernel.
-		err := o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+		err := o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 			result, err := client.DrainServer(ctx, d)
 			if err == nil {
 				done.add(result, drainedText(t, result))
@@ -233,7 +234,7 @@ func drainedText(t ipvs.Target, r api.DrainResult) string {
 // undrainServer ends the drains of the targets. It is enough that one of them was drained.
 func (o *options) undrainServer(cmd *cobra.Command, targets []ipvs.Target) error {
 	var done drainOutcome
-	err := o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+	err := o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 		var absent []error
 		for _, t := range targets {
 			switch result, err := client.UndrainServer(ctx, t); {
@@ -258,7 +259,7 @@ func (o *options) undrainServer(cmd *cobra.Command, targets []ipvs.Target) error
 
 // drainsComment returns a line for table files that names the drained servers, whose weights in
 // the table have no effect. It is empty if there are none, or if the agent does not list them.
-func drainsComment(ctx context.Context, client *api.Client) string {
+func drainsComment(ctx context.Context, client *apiclient.Client) string {
 	drains, err := undrainable(ctx, client)
 	if err != nil || len(drains) == 0 {
 		return ""
@@ -268,7 +269,7 @@ func drainsComment(ctx context.Context, client *api.Client) string {
 }
 
 // undrainable returns the drains without the deleted servers.
-func undrainable(ctx context.Context, client *api.Client) ([]api.DrainedServer, error) {
+func undrainable(ctx context.Context, client *apiclient.Client) ([]api.DrainedServer, error) {
 	drains, err := client.Drains(ctx)
 	return slices.DeleteFunc(drains, func(d api.DrainedServer) bool { return d.Deleted != nil }), err
 }

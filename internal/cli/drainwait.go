@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -96,7 +97,7 @@ func stillDraining(cmd *cobra.Command, cause error, targets []ipvs.Target, drain
 }
 
 // countConnections adds up the counts of the targets. Node is one that still sends new connections, if any does.
-func countConnections(ctx context.Context, client *api.Client, targets []ipvs.Target) (sum api.Connections, err error) {
+func countConnections(ctx context.Context, client *apiclient.Client, targets []ipvs.Target) (sum api.Connections, err error) {
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
 	for _, t := range targets {

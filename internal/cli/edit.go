@@ -13,6 +13,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -36,7 +37,7 @@ if the table has changed in the meantime, the command names the file that holds 
 			noteWithheld(cmd.ErrOrStderr(), "ipvs-ha: ", view.Table.Checks(), notATable)
 			shown := view.Table.Document()
 			if len(args) > 0 {
-				err = o.withClient(cmd, func(ctx context.Context, client *api.Client) (err error) {
+				err = o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) (err error) {
 					shown, err = documentOf(ctx, client, view.Table, args)
 					return err
 				})

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 )
 
 // eventTime is RFC 3339 with milliseconds.
@@ -57,7 +58,7 @@ the agent restarts, and misses no events. With -o json it prints one event per l
 			if follow {
 				return o.followEvents(cmd, query, f.format, from.Location())
 			}
-			get := func(client *api.Client, ctx context.Context) (api.Events, error) {
+			get := func(client *apiclient.Client, ctx context.Context) (api.Events, error) {
 				events, err := client.Events(ctx, query)
 				events.Events = slices.DeleteFunc(events.Events, func(e api.Event) bool { return e.Time.Before(from) })
 				return events, err

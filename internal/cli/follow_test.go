@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiserver"
 )
 
 // chronicle is an agent with events.
@@ -43,7 +44,7 @@ func (c *chronicle) Status(context.Context) (api.Status, error) { return api.Sta
 // serve runs the API of c at path. stop ends it.
 func (c *chronicle) serve(t *testing.T, path string) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	server, ended := api.NewServer(c, nil), make(chan error, 1)
+	server, ended := apiserver.NewServer(c, nil), make(chan error, 1)
 	go func() { ended <- server.Run(ctx, path) }()
 	<-server.Listening()
 	return func() {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 )
 
@@ -30,7 +31,7 @@ serves a client. Deleting a service forgets its ports by itself.`,
 			if err != nil {
 				return &usageError{err}
 			}
-			return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+			return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 				return o.forget(ctx, cmd, client, address, f.format)
 			})
 		},
@@ -39,8 +40,8 @@ serves a client. Deleting a service forgets its ports by itself.`,
 	return cmd
 }
 
-func (o *options) forget(ctx context.Context, cmd *cobra.Command, client *api.Client, address netip.AddrPort, format string) error {
-	result, err := api.Forget(ctx, client, api.ForgetRequest{Address: address})
+func (o *options) forget(ctx context.Context, cmd *cobra.Command, client *apiclient.Client, address netip.AddrPort, format string) error {
+	result, err := apiclient.Forget(ctx, client, api.ForgetRequest{Address: address})
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -31,7 +32,7 @@ is the weight in the kernels, WEIGHT the one in the table.`,
   ipvs-ha health web --watch`,
 		Args: namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			get := func(client *api.Client, ctx context.Context) (report api.HealthReport, err error) {
+			get := func(client *apiclient.Client, ctx context.Context) (report api.HealthReport, err error) {
 				var query api.HealthQuery
 				if len(args) == 1 {
 					key, err := o.serviceKey(ctx, client, args[0])
@@ -108,7 +109,7 @@ try a check before you apply the file. The exit status is 1 if the check does no
 				}
 			}
 			passing := false
-			get := func(client *api.Client, ctx context.Context) (result api.ProbeResult, err error) {
+			get := func(client *apiclient.Client, ctx context.Context) (result api.ProbeResult, err error) {
 				if service != "" {
 					if probe.Service, err = o.serviceKey(ctx, client, service); err != nil {
 						return result, err

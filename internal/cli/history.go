@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/tablediff"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/withheld"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -30,13 +31,13 @@ the form of plan. After very large changes, the history is shorter.`,
 		Args: namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return show(o, cmd, &f, (*api.Client).History, printHistory)
+				return show(o, cmd, &f, (*apiclient.Client).History, printHistory)
 			}
 			revision, err := parseRevision(args[0])
 			if err != nil {
 				return err
 			}
-			get := func(client *api.Client, ctx context.Context) (api.TableChange, error) {
+			get := func(client *apiclient.Client, ctx context.Context) (api.TableChange, error) {
 				change, err := client.RevisionChange(ctx, revision)
 				checks := change.After.Checks
 				if len(withheld.Names(checks)) == 0 {
@@ -71,7 +72,7 @@ With --only, the last change is the last one to these services.`,
 			if err != nil {
 				return err
 			}
-			return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+			return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 				var w api.Write
 				var to uint64
 				var err error
@@ -115,7 +116,7 @@ func confirmCommand(o *options) *cobra.Command {
 		Example: "  ipvs-ha apply -f table.yaml --confirm 5m && ipvs-ha confirm",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+			return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 				revisions, err := client.History(ctx)
 				if err != nil {
 					return err
@@ -143,7 +144,7 @@ func parseRevision(text string) (uint64, error) {
 }
 
 // lastChange returns the revision before the last change to a service in only, and the newest revision.
-func lastChange(ctx context.Context, client *api.Client, only ipvs.Scope) (before uint64, newest *uint64, err error) {
+func lastChange(ctx context.Context, client *apiclient.Client, only ipvs.Scope) (before uint64, newest *uint64, err error) {
 	revisions, err := client.History(ctx)
 	if err != nil {
 		return 0, nil, err

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
@@ -32,8 +33,8 @@ The exit status is 1 unless all hooks have succeeded. --timeout is 10 m unless y
 			if !cmd.Flags().Changed("timeout") {
 				o.timeout = api.MaxTimeout
 			}
-			return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
-				runs, err := api.RunHooks(ctx, client, q)
+			return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
+				runs, err := apiclient.RunHooks(ctx, client, q)
 				if err != nil {
 					return err
 				}

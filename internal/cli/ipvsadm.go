@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/importer/ipvsadm"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -140,7 +141,7 @@ func kernelCommand(cmd *cobra.Command, c *ipvsadm.Command) error {
 
 // ipvsadmChange changes one service or one of its destinations.
 func (o *options) ipvsadmChange(cmd *cobra.Command, c *ipvsadm.Command) error {
-	return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+	return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 		if hasListMark(c.Service.Key) {
 			if view, err := client.Table(ctx, false); err != nil || skipsInternal(cmd, c, view.Table) {
 				return err
@@ -176,7 +177,7 @@ func (o *options) ipvsadmChange(cmd *cobra.Command, c *ipvsadm.Command) error {
 }
 
 func (o *options) ipvsadmTimeouts(cmd *cobra.Command, c *ipvsadm.Command) error {
-	return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+	return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 		for try := 1; ; try++ {
 			view, err := client.Table(ctx, false)
 			if err != nil {
@@ -196,7 +197,7 @@ func (o *options) ipvsadmTimeouts(cmd *cobra.Command, c *ipvsadm.Command) error 
 
 // writeSilently commits w and waits for all kernels. Like ipvsadm, it prints nothing on success, except
 // warnings and removed VIPs on standard error.
-func writeSilently(ctx context.Context, cmd *cobra.Command, client *api.Client, w api.Write) error {
+func writeSilently(ctx context.Context, cmd *cobra.Command, client *apiclient.Client, w api.Write) error {
 	w.Wait, w.By = api.WaitAll, caller()
 	result, err := client.Write(ctx, w)
 	if result.VIPs != nil && len(result.VIPs.Removed) > 0 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/importer/ipvsadm"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -71,7 +72,7 @@ func (o *options) ipvsadmRestore(cmd *cobra.Command) error {
 		}
 		lines = append(lines, line)
 	}
-	return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+	return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 		for try := 1; ; try++ {
 			view, err := client.Table(ctx, false)
 			if err != nil {
@@ -149,7 +150,7 @@ func (r *restoration) apply(c *ipvsadm.Command) error {
 }
 
 // commit replaces the table in view. After -C, the limit for deleted services is that of apply.
-func (r *restoration) commit(ctx context.Context, cmd *cobra.Command, client *api.Client, view api.TableView) error {
+func (r *restoration) commit(ctx context.Context, cmd *cobra.Command, client *apiclient.Client, view api.TableView) error {
 	if r.table.Equal(view.Table) {
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 )
 
@@ -22,7 +23,7 @@ func membersCommand(o *options) *cobra.Command {
   ipvs-ha members remove d3`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return show(o, cmd, &f, (*api.Client).Members, func(out io.Writer, members []api.Member) error {
+			return show(o, cmd, &f, (*apiclient.Client).Members, func(out io.Writer, members []api.Member) error {
 				if f.format == "name" {
 					return printLines(out, members, func(m api.Member) string { return m.Name })
 				}
@@ -38,7 +39,7 @@ func membersCommand(o *options) *cobra.Command {
 		list,
 		addMemberCommand(o),
 		membersRemoveCommand(o),
-		memberAction(o, "replace", "Replace a dead member with a new node of the same name that is waiting to join", "is replaced", (*api.Client).ReplaceMember),
+		memberAction(o, "replace", "Replace a dead member with a new node of the same name that is waiting to join", "is replaced", (*apiclient.Client).ReplaceMember),
 		repairCommand(o),
 	)
 	return cmd
@@ -64,7 +65,7 @@ func printMembers(out io.Writer, members []api.Member) error {
 func repairCommand(o *options) *cobra.Command {
 	var from string
 	cmd := memberAction(o, "repair", "Replace a node's copy of the table with that of another member", "is repaired",
-		func(client *api.Client, ctx context.Context, node string) error {
+		func(client *apiclient.Client, ctx context.Context, node string) error {
 			return client.RepairMember(ctx, node, from)
 		})
 	cmd.Long = `Replace the table, history, drains and tokens of NODE with those of another member. Changes
@@ -83,14 +84,14 @@ status reports different tables and no majority shows which one is right.`
 	return cmd
 }
 
-func memberAction(o *options, verb, short, done string, do func(*api.Client, context.Context, string) error) *cobra.Command {
+func memberAction(o *options, verb, short, done string, do func(*apiclient.Client, context.Context, string) error) *cobra.Command {
 	return o.withReason(&cobra.Command{
 		Use:     verb + " NODE",
 		Short:   short,
 		Example: "  ipvs-ha members " + verb + " d3",
 		Args:    namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+			return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 				err := do(client, ctx, args[0])
 				if err == nil {
 					fmt.Fprintln(cmd.OutOrStdout(), args[0], done)
@@ -119,7 +120,7 @@ func reconcileCommand(o *options) *cobra.Command {
 		Example: "  ipvs-ha reconcile",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+			return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 				err := client.Reconcile(ctx)
 				if err == nil {
 					fmt.Fprintln(cmd.OutOrStdout(), "the kernel of every reachable director matches the table")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/hostnet"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/nodefiles"
 )
@@ -85,7 +86,7 @@ The command names the other keys of this node's configuration, which you must co
 
 // memberAddresses asks the agent of cfg for the members that use the same port.
 func memberAddresses(ctx context.Context, cfg configs.Config) (addresses []string, _ error) {
-	client := api.NewClient("unix://" + cfg.API.Socket)
+	client := apiclient.NewClient("unix://" + cfg.API.Socket)
 	defer client.Close()
 	members, err := client.Members(ctx)
 	if err != nil {

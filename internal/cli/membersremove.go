@@ -8,10 +8,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 )
 
 func membersRemoveCommand(o *options) (cmd *cobra.Command) {
-	cmd = memberAction(o, "remove", "Remove a node from the cluster for good", "is removed", func(client *api.Client, ctx context.Context, node string) error {
+	cmd = memberAction(o, "remove", "Remove a node from the cluster for good", "is removed", func(client *apiclient.Client, ctx context.Context, node string) error {
 		members, _ := client.Members(ctx) // only for the note
 		err := client.RemoveMember(ctx, node)
 		if err == nil && slices.ContainsFunc(members, func(m api.Member) bool {

@@ -10,14 +10,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // serviceKey returns the key of the virtual service that text names by its key or its name. The table
 // may lack a service that is named by its key.
-func (o *options) serviceKey(ctx context.Context, client *api.Client, text string) (ipvs.ServiceKey, error) {
+func (o *options) serviceKey(ctx context.Context, client *apiclient.Client, text string) (ipvs.ServiceKey, error) {
 	if isKey(text) {
 		return parseService(text)
 	}
@@ -36,7 +36,7 @@ func (o *options) serviceKey(ctx context.Context, client *api.Client, text strin
 func isKey(text string) bool { return strings.Contains(text, "://") }
 
 // findService returns the service of the table that text names by its key or its name.
-func findService(ctx context.Context, client *api.Client, t ipvs.Table, text string) (*ipvs.Service, error) {
+func findService(ctx context.Context, client *apiclient.Client, t ipvs.Table, text string) (*ipvs.Service, error) {
 	if isKey(text) {
 		key, err := parseService(text)
 		if err != nil {
@@ -62,7 +62,7 @@ func findService(ctx context.Context, client *api.Client, t ipvs.Table, text str
 
 // meant returns the bearers of a name that the caller means. If the agent cannot tell, they are all, which is an error
 // where they differ.
-func meant(ctx context.Context, client *api.Client, name string, bearers []ipvs.Bearer) []ipvs.Bearer {
+func meant(ctx context.Context, client *apiclient.Client, name string, bearers []ipvs.Bearer) []ipvs.Bearer {
 	if len(bearers) > 1 {
 		if caller, err := client.Whoami(ctx); err == nil {
 			return caller.LocalNames.Meant(name, bearers, caller.Only)
@@ -116,7 +116,7 @@ func (o *options) drainTargets(cmd *cobra.Command, args []string, service string
 	}
 	var in ipvs.ServiceKey
 	var servers []netip.AddrPort
-	err := o.withClient(cmd, func(ctx context.Context, client *api.Client) (err error) {
+	err := o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) (err error) {
 		if service != "" {
 			if in, err = o.serviceKey(ctx, client, service); err != nil {
 				return err
@@ -140,7 +140,7 @@ func (o *options) drainTargets(cmd *cobra.Command, args []string, service string
 
 // serverAddresses returns the address that text is, or the addresses of the destinations with that name: in one service
 // or, if in is zero, in all. A name may stand for one IPv4 and one IPv6 address; more are probably different hosts.
-func serverAddresses(ctx context.Context, client *api.Client, text string, in ipvs.ServiceKey) (servers []netip.AddrPort, err error) {
+func serverAddresses(ctx context.Context, client *apiclient.Client, text string, in ipvs.ServiceKey) (servers []netip.AddrPort, err error) {
 	if addr, err := typed.Addr(text); err == nil {
 		return []netip.AddrPort{netip.AddrPortFrom(addr, 0)}, nil
 	}
@@ -168,7 +168,7 @@ func serverAddresses(ctx context.Context, client *api.Client, text string, in ip
 }
 
 // namedServers returns the destinations with that name or, if the table has none, the deleted ones within their delay.
-func namedServers(ctx context.Context, client *api.Client, name string, in ipvs.ServiceKey) ([]ipvs.Bearer, error) {
+func namedServers(ctx context.Context, client *apiclient.Client, name string, in ipvs.ServiceKey) ([]ipvs.Bearer, error) {
 	view, err := client.Table(ctx, false)
 	if err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/spans"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
@@ -42,7 +43,7 @@ means that the record cannot tell whether they were served, as when a director i
 			} else if from.IsZero() {
 				from = from.Local()
 			}
-			get := func(client *api.Client, ctx context.Context) (api.Outages, error) {
+			get := func(client *apiclient.Client, ctx context.Context) (api.Outages, error) {
 				all, err := client.Outages(ctx)
 				all.Outages = slices.DeleteFunc(all.Outages, func(o api.RecordedOutage) bool { return !o.End.IsZero() && o.End.Before(from) })
 				return all, err

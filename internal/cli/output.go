@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
-	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
@@ -40,9 +40,9 @@ func (f *output) addWatch(cmd *cobra.Command) {
 // show asks the agent for a value, and prints it in the format of f. text prints the formats other than
 // json and yaml. With --watch, show continues until the context of cmd ends. get is often a method of the
 // client.
-func show[T any](o *options, cmd *cobra.Command, f *output, get func(*api.Client, context.Context) (T, error), text func(io.Writer, T) error) error {
+func show[T any](o *options, cmd *cobra.Command, f *output, get func(*apiclient.Client, context.Context) (T, error), text func(io.Writer, T) error) error {
 	once := func(out io.Writer) error {
-		return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+		return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 			value, err := get(client, ctx)
 			if err != nil {
 				return err

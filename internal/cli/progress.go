@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/screen"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
@@ -104,7 +105,7 @@ func (r *requestProgress) end() {
 }
 
 // trackWrite shows the progress of a call that replaces the table with what, until the caller calls end.
-func (o *options) trackWrite(ctx context.Context, client *api.Client, what string) (_ context.Context, end func()) {
+func (o *options) trackWrite(ctx context.Context, client *apiclient.Client, what string) (_ context.Context, end func()) {
 	waiting := "committing " + what
 	if api.Wait(o.wait) != api.WaitNone {
 		waiting = "committing and loading " + what
@@ -120,7 +121,7 @@ func (o *options) trackWrite(ctx context.Context, client *api.Client, what strin
 }
 
 // watchKernels names the directors that lag, until ctx ends. The answer to a write only comes when none does.
-func (r *requestProgress) watchKernels(ctx context.Context, client *api.Client, otherwise string) {
+func (r *requestProgress) watchKernels(ctx context.Context, client *apiclient.Client, otherwise string) {
 	for notify.Sleep(ctx, kernelsInterval) {
 		r.mu.Lock()
 		mayAsk := r.sent && r.direct

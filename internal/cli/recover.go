@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 )
 
 func recoverCommand(o *options) *cobra.Command {
@@ -51,7 +52,7 @@ Without --yes, recover only prints what it would do.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case file == "" && len(dead) == 1 && dead[0] != "" && !o.stoppedHere(cmd):
-				return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+				return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 					return recoverPair(ctx, cmd.OutOrStdout(), client, dead[0], yes, force)
 				})
 			case len(dead) == 0 || slices.Contains(dead, ""):
@@ -95,7 +96,7 @@ this one was stopped are lost by a recovery, even if that peer returns later.
 `
 
 // recoverPair recovers the running half of a pair.
-func recoverPair(ctx context.Context, w io.Writer, client *api.Client, dead string, yes, force bool) error {
+func recoverPair(ctx context.Context, w io.Writer, client *apiclient.Client, dead string, yes, force bool) error {
 	outdated, loss, flags := false, " No acknowledged change is lost.", "--yes"
 	ctx = api.OnOutdated(ctx, func() { outdated = true })
 	if err := client.Recover(api.ForceRecovery(ctx, force), dead, !yes); err != nil {

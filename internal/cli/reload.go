@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
@@ -40,8 +41,8 @@ The agent reads the file that it was started with. --config only serves to find 
 					return unread
 				}
 			}
-			err := o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
-				result, err := api.Reload(ctx, client)
+			err := o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
+				result, err := apiclient.Reload(ctx, client)
 				if err != nil {
 					return err
 				}

@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/nodefiles"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/tablediff"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
@@ -110,7 +111,7 @@ func (o *options) openBackup(cmd *cobra.Command, path string) ([]byte, *fsm.Back
 
 // restore commits a restore, and lists its changes unless they were shown before.
 func (o *options) restore(cmd *cobra.Command, w api.Write, restore api.Restore, shown bool) error {
-	return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+	return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 		ctx, end := o.trackWrite(ctx, client, "the backup")
 		result, err := client.Restore(ctx, w, restore)
 		end()
@@ -159,7 +160,7 @@ func (o *options) planRestore(cmd *cobra.Command, restore api.Restore, want ipvs
 		return p, err
 	}
 	p = restorePlan{Revision: view.Revision, Difference: view.Table.Difference(want), TableChange: api.ChangeBetween(view.Table, want), have: view.Table, want: want}
-	err = o.withClient(cmd, func(ctx context.Context, client *api.Client) (err error) {
+	err = o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) (err error) {
 		ctx, progress := o.trackRequests(ctx, "sending the backup for a preview", previewing)
 		defer progress.end()
 		p.RestorePlan, err = client.PlanRestore(ctx, restore)

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/localagent"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/screen"
 	"github.com/ipvs-ha/ipvs-ha/internal/importer/ipvsadm"
@@ -93,7 +94,7 @@ func run(ctx context.Context, version string, args []string, in io.Reader, out, 
 
 // message returns the text of err for the user, with the next step where there is one.
 func message(err error) string {
-	var absent *api.NoAgentError
+	var absent *apiclient.NoAgentError
 	if errors.As(err, &absent) && absent.Socket == thisHost.Socket {
 		return strings.Replace(err.Error(), absent.Error(), "no agent answers at "+absent.Socket, 1) + "\n" + thisHost.Advice()
 	}
@@ -243,7 +244,7 @@ func commandPath(cmd *cobra.Command) string {
 }
 
 // client returns a client for the agent and a context that expires after --timeout.
-func (o *options) client(cmd *cobra.Command) (*api.Client, context.Context, context.CancelFunc, error) {
+func (o *options) client(cmd *cobra.Command) (*apiclient.Client, context.Context, context.CancelFunc, error) {
 	known := o.dev
 	client, err := o.connect()
 	if err != nil {
@@ -258,7 +259,7 @@ func (o *options) client(cmd *cobra.Command) (*api.Client, context.Context, cont
 }
 
 // withClient calls do with a client for the agent.
-func (o *options) withClient(cmd *cobra.Command, do func(context.Context, *api.Client) error) error {
+func (o *options) withClient(cmd *cobra.Command, do func(context.Context, *apiclient.Client) error) error {
 	client, ctx, cancel, err := o.client(cmd)
 	if err != nil {
 		return err

@@ -23,7 +23,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent"
-	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/bundle"
 	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
@@ -300,7 +300,7 @@ func TestNoSecretInAnyOutput(t *testing.T) {
 	write("config.yaml", plant(secretConfig)) // the report knows none of the secrets that were in effect
 	write("journal", out.get("log"))
 	path := filepath.Join(dir, "report.tar.gz")
-	if err := bundle.Write(t.Context(), path, bundle.Sources{Config: file, Agent: api.NewClient("unix://" + cfg.API.Socket)}); err != nil {
+	if err := bundle.Write(t.Context(), path, bundle.Sources{Config: file, Agent: apiclient.NewClient("unix://" + cfg.API.Socket)}); err != nil {
 		t.Fatal(err)
 	}
 	report := unpackReport(t, path)

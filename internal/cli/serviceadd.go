@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -43,7 +43,7 @@ list have no port, so its checks must name one, as with --check-port.
 			if s.Destinations, err = f.servers.destinations(cmd, s); err != nil {
 				return err
 			}
-			return o.rereading(cmd, func(ctx context.Context, client *api.Client) error {
+			return o.rereading(cmd, func(ctx context.Context, client *apiclient.Client) error {
 				return o.writeService(ctx, cmd, client, &f, serviceEdit{after: s})
 			})
 		},

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 )
 
 func setServiceCommand(o *options) *cobra.Command {
@@ -36,7 +36,7 @@ unless you give --checks too.
   ipvs-ha service set web --snat=off --forward droute`,
 		Args: serviceArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return o.rereading(cmd, func(ctx context.Context, client *api.Client) error {
+			return o.rereading(cmd, func(ctx context.Context, client *apiclient.Client) error {
 				before, revision, err := o.readService(ctx, client, args[0])
 				if err != nil {
 					return err

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/tablediff"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -38,7 +39,7 @@ the directors, so OUT/S is 0.`,
 		Args: namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			query.Sort, query.Match = api.ServicesOrder(order), strings.Join(args, "")
-			get := func(client *api.Client, ctx context.Context) (api.ServicesReport, error) {
+			get := func(client *apiclient.Client, ctx context.Context) (api.ServicesReport, error) {
 				return client.Services(ctx, query)
 			}
 			return show(o, cmd, &f, get, func(out io.Writer, r api.ServicesReport) error {
@@ -119,7 +120,7 @@ SERVICE is a key, such as tcp://10.9.0.100:80, or the name of a service.`,
 				fmt.Fprintln(cmd.ErrOrStderr(), "warning: SERVICE is empty, which stands for the first service of: ipvs-ha service list")
 			}
 			var settings ipvs.Service
-			get := func(client *api.Client, ctx context.Context) (api.ServicesReport, error) {
+			get := func(client *apiclient.Client, ctx context.Context) (api.ServicesReport, error) {
 				report, err := client.Services(ctx, api.ServicesQuery{Service: args[0]})
 				if err != nil {
 					return report, err

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"net/netip"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/vipedit"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -27,7 +27,7 @@ func checkCanBeVIP(key ipvs.ServiceKey) error {
 }
 
 // lacksOnlyVIPs reports whether --add-vip would make the invalid changes of s valid.
-func lacksOnlyVIPs(ctx context.Context, client *api.Client, s *ipvs.Service, changes []ipvs.Change) bool {
+func lacksOnlyVIPs(ctx context.Context, client *apiclient.Client, s *ipvs.Service, changes []ipvs.Change) bool {
 	// Only source NAT is refused without its VIP.
 	if s.SNAT.IsZero() || checkCanBeVIP(s.Key) != nil {
 		return false

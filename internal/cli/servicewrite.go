@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/vipedit"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -24,7 +25,7 @@ type serviceEdit struct {
 }
 
 // writeService commits e in one write with the check and the VIPs that f asks for.
-func (o *options) writeService(ctx context.Context, cmd *cobra.Command, client *api.Client, f *serviceFlags, e serviceEdit) error {
+func (o *options) writeService(ctx context.Context, cmd *cobra.Command, client *apiclient.Client, f *serviceFlags, e serviceEdit) error {
 	var view api.TableView
 	if f.check.isGiven() || f.addVIP {
 		var err error

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -56,11 +57,11 @@ two directors without cluster.pair, although they do not fail over.`,
 				if f.watch {
 					return usagef("status: --check and --watch are mutually exclusive")
 				}
-				return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+				return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 					return o.checkStatus(ctx, cmd, client, f.format, api.Status.NeedsAttention)
 				})
 			}
-			return show(o, cmd, &f, (*api.Client).Status, func(out io.Writer, s api.Status) error {
+			return show(o, cmd, &f, (*apiclient.Client).Status, func(out io.Writer, s api.Status) error {
 				if f.format == "name" {
 					return printLines(out, s.Nodes, func(n api.NodeStatus) string { return n.Name })
 				}
@@ -101,7 +102,7 @@ func lastingStatus(ctx context.Context, ask func(context.Context) (api.Status, e
 }
 
 // checkStatus prints the lasting faults that faultsOf finds in the status. It returns errAttention if there are any.
-func (o *options) checkStatus(ctx context.Context, cmd *cobra.Command, client *api.Client, format string, faultsOf func(api.Status) []api.Fault) error {
+func (o *options) checkStatus(ctx context.Context, cmd *cobra.Command, client *apiclient.Client, format string, faultsOf func(api.Status) []api.Fault) error {
 	status, err := lastingStatus(ctx, client.Status, faultsOf)
 	if err != nil {
 		return err

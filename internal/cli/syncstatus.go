@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -62,11 +63,11 @@ clear within 2 s.`,
 				if f.watch {
 					return usagef("status sync: --check and --watch are mutually exclusive")
 				}
-				return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+				return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 					return o.checkStatus(ctx, cmd, client, f.format, lackingStandbys)
 				})
 			}
-			get := func(client *api.Client, ctx context.Context) (syncReport, error) {
+			get := func(client *apiclient.Client, ctx context.Context) (syncReport, error) {
 				s, err := client.Status(ctx)
 				return newSyncReport(s), err
 			}

@@ -16,6 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/nodefiles"
 	"github.com/ipvs-ha/ipvs-ha/internal/importer/ipvsadm"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
@@ -104,7 +105,7 @@ func (o *options) scope(cmd *cobra.Command, only ipvs.Scope) (ipvs.Scope, error)
 	if len(only) > 0 {
 		return only, nil
 	}
-	err := o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+	err := o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 		if o.target == "" { // the socket has no limits
 			return nil
 		}
@@ -222,7 +223,7 @@ pass to commands. A note on standard error then says so, and apply refuses the o
   ipvs-ha get -o ipvsadm`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+			return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 				view, err := client.Table(ctx, stale)
 				switch {
 				case err != nil && !stale:
@@ -280,7 +281,7 @@ func noteWithheld(out io.Writer, prefix string, checks ipvs.Checks, effect strin
 }
 
 // documentOf returns the named services, without the settings of the table.
-func documentOf(ctx context.Context, client *api.Client, t ipvs.Table, names []string) (doc ipvs.Document, err error) {
+func documentOf(ctx context.Context, client *apiclient.Client, t ipvs.Table, names []string) (doc ipvs.Document, err error) {
 	for _, name := range names {
 		s, err := findService(ctx, client, t, name)
 		if err != nil {
@@ -293,7 +294,7 @@ func documentOf(ctx context.Context, client *api.Client, t ipvs.Table, names []s
 
 // table returns the table with every committed change.
 func (o *options) table(cmd *cobra.Command) (view api.TableView, err error) {
-	err = o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+	err = o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 		const fetching = "fetching the cluster's table"
 		ctx, progress := o.trackRequests(ctx, fetching, fetching)
 		defer progress.end()

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
 )
 
@@ -34,7 +35,7 @@ the command after a few minutes of normal load.`,
 		Example: "  ipvs-ha timing check",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return show(o, cmd, &f, (*api.Client).Status, func(out io.Writer, s api.Status) error { return printTiming(out, s.Nodes) })
+			return show(o, cmd, &f, (*apiclient.Client).Status, func(out io.Writer, s api.Status) error { return printTiming(out, s.Nodes) })
 		},
 	}
 	f.add(cmd, "table")

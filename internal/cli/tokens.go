@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -62,7 +63,7 @@ the directors.`,
 			if err := (access.Token{Name: t.Name, Role: t.Role, Only: t.Only}).Validate(); err != nil {
 				return &usageError{err}
 			}
-			return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+			return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 				credential, err := client.CreateToken(ctx, t)
 				if err != nil {
 					return err
@@ -90,7 +91,7 @@ func listTokensCommand(o *options) *cobra.Command {
 		Example: "  ipvs-ha token list",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return show(o, cmd, &f, (*api.Client).Tokens, func(out io.Writer, tokens []access.Token) error {
+			return show(o, cmd, &f, (*apiclient.Client).Tokens, func(out io.Writer, tokens []access.Token) error {
 				if f.format == "name" {
 					return printLines(out, tokens, func(t access.Token) string { return t.Name })
 				}
@@ -125,7 +126,7 @@ func revokeTokenCommand(o *options) *cobra.Command {
 		Example: "  ipvs-ha token revoke ci-shop",
 		Args:    namedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+			return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 				err := client.RevokeToken(ctx, args[0])
 				if err == nil {
 					fmt.Fprintf(cmd.OutOrStdout(), "token %s is revoked\n", args[0])

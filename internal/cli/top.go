@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/screen"
 )
 
@@ -60,7 +61,7 @@ Keys:
 }
 
 // look asks the agent for what top shows.
-func look(ctx context.Context, client *api.Client, c focus) sight {
+func look(ctx context.Context, client *apiclient.Client, c focus) sight {
 	s := sight{of: c}
 	if s.status, s.err = client.Status(ctx); s.err != nil {
 		return s

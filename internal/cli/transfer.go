@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -45,14 +46,16 @@ so --timeout is 30 s unless you set it. If the proof does not come in time, noth
 			if len(args) > 0 && to == "" {
 				fmt.Fprintln(cmd.ErrOrStderr(), "warning: NODE is empty, so the cluster chooses the director")
 			}
-			return o.withClient(cmd, func(ctx context.Context, client *api.Client) error { return transfer(ctx, cmd, client, group, to) })
+			return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
+				return transfer(ctx, cmd, client, group, to)
+			})
 		},
 	}
 	cmd.Flags().StringVar(&group, "group", api.DefaultGroup, "move only this `group`")
 	return o.withReason(cmd)
 }
 
-func transfer(ctx context.Context, cmd *cobra.Command, client *api.Client, group, to string) error {
+func transfer(ctx context.Context, cmd *cobra.Command, client *apiclient.Client, group, to string) error {
 	what, role := "", "leads"
 	if group != api.DefaultGroup {
 		what, role = " group "+group, "owns group "+group
@@ -145,7 +148,7 @@ func warnOfFailback(status api.Status, group string, w io.Writer) {
 // awaitServing returns the name of a group's new owner once it is serving, a few milliseconds after it has got the
 // lease. It returns "" if that takes too long, because a director without ip_vs never serves.
 // While a cloud moves the VIPs it waits until ctx ends, and also returns the last such fault of the first owner.
-func awaitServing(ctx context.Context, client *api.Client, group string) (node string, attaching *api.Fault) {
+func awaitServing(ctx context.Context, client *apiclient.Client, group string) (node string, attaching *api.Fault) {
 	const patience = 2 * time.Second
 	for began, pause := time.Now(), 20*time.Millisecond; ctx.Err() == nil && (attaching != nil || time.Since(began) < patience); time.Sleep(pause) {
 		asked, cancel := context.WithTimeout(ctx, patience)

@@ -15,7 +15,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/director/declared"
-	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/turn"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/tracked"
@@ -58,14 +58,14 @@ The status is 0 if COMMAND succeeds and the host is shutting down, as with syste
 			if absence < 0 {
 				return fmt.Errorf("--max-absence %v: want a time such as 2m, or 0 to wait for any node", absence)
 			}
-			client := api.NewClient("unix://" + cfg.API.Socket)
+			client := apiclient.NewClient("unix://" + cfg.API.Socket)
 			t := &turn.Turn{
 				Client: client, Node: cfg.Node, Address: netip.AddrPortFrom(cfg.Cluster.Address, uint16(cfg.Cluster.Port)).String(),
 				By: caller(), Timeout: moveTimeout, MaxAbsence: absence, IsLocal: host.IsLocal, Checks: declared.Own(&cfg).Checks,
 				Ask: func(ctx context.Context, at string) (tracked.Director, error) {
 					return declared.Ask(ctx, cfg.Cluster, at)
 				},
-				Hold: func(ctx context.Context, held func()) error { return api.HoldTurn(ctx, client, held) },
+				Hold: func(ctx context.Context, held func()) error { return apiclient.HoldTurn(ctx, client, held) },
 			}
 			if err := t.Await(cmd.Context(), wait, cmd.ErrOrStderr()); err != nil {
 				return fmt.Errorf("%w\nthe command did not run: %s", err, strings.Join(args, " "))

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/vipedit"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
@@ -42,7 +43,7 @@ the directors that serve the group. The list needs no leader.`,
   ipvs-ha vip list -o name`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return show(o, cmd, &f, (*api.Client).VIPs, func(out io.Writer, list []api.VIPState) error {
+			return show(o, cmd, &f, (*apiclient.Client).VIPs, func(out io.Writer, list []api.VIPState) error {
 				if f.format == "name" {
 					return printLines(out, list, func(v api.VIPState) string { return v.Address.Addr().String() })
 				}
@@ -149,7 +150,7 @@ For routes and rules, and for the settings of an anycast group, use ipvs-ha edit
 				}
 				requests = append(requests, r)
 			}
-			return o.editVIPs(cmd, func(ctx context.Context, client *api.Client, t ipvs.Table) ([]ipvs.Change, error) {
+			return o.editVIPs(cmd, func(ctx context.Context, client *apiclient.Client, t ipvs.Table) ([]ipvs.Change, error) {
 				changes, inferred, err := vipedit.AddInferring(t, requests, func(c []ipvs.Change) bool { return !o.force && nobodyTakes(ctx, client, c) })
 				if inferred {
 					fmt.Fprintf(cmd.ErrOrStderr(), "note: %s cannot be an anycast group, so --one-owner is assumed; give that flag if you add --force\n", *r.Group)
@@ -171,7 +172,7 @@ For routes and rules, and for the settings of an anycast group, use ipvs-ha edit
 }
 
 // nobodyTakes reports whether changes would be refused because no director can take a new address.
-func nobodyTakes(ctx context.Context, client *api.Client, changes []ipvs.Change) bool {
+func nobodyTakes(ctx context.Context, client *apiclient.Client, changes []ipvs.Change) bool {
 	plan, err := client.Plan(ctx, api.Proposal{Changes: changes})
 	return err == nil && slices.ContainsFunc(plan.Warnings, func(w api.Warning) bool { return w.Blocks && w.Code == impact.NoDirector })
 }
@@ -222,7 +223,7 @@ stay in the table, but no director takes their address.`,
 				}
 				addresses = append(addresses, p.Addr())
 			}
-			return o.editVIPs(cmd, func(_ context.Context, _ *api.Client, t ipvs.Table) ([]ipvs.Change, error) {
+			return o.editVIPs(cmd, func(_ context.Context, _ *apiclient.Client, t ipvs.Table) ([]ipvs.Change, error) {
 				return vipedit.Delete(t, addresses...)
 			}, func(before, after ipvs.Table) error {
 				had := before.AllVIPs()
@@ -245,8 +246,8 @@ stay in the table, but no director takes their address.`,
 }
 
 // editVIPs commits the changes that edit makes to the current table, unless guard, which may be nil, refuses them.
-func (o *options) editVIPs(cmd *cobra.Command, edit func(context.Context, *api.Client, ipvs.Table) ([]ipvs.Change, error), guard func(before, after ipvs.Table) error) error {
-	return o.rereading(cmd, func(ctx context.Context, client *api.Client) error {
+func (o *options) editVIPs(cmd *cobra.Command, edit func(context.Context, *apiclient.Client, ipvs.Table) ([]ipvs.Change, error), guard func(before, after ipvs.Table) error) error {
+	return o.rereading(cmd, func(ctx context.Context, client *apiclient.Client) error {
 		view, err := client.Table(ctx, false)
 		if err != nil {
 			return err

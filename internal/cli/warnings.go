@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -17,7 +18,7 @@ import (
 // foresee returns what a proposal, which turns have into want, would do to traffic. If the caller may not ask, it
 // returns what follows from the two tables.
 func (o *options) foresee(cmd *cobra.Command, p api.Proposal, have, want ipvs.Table) (plan api.Plan, err error) {
-	err = o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+	err = o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 		ctx, progress := o.trackRequests(ctx, "sending the table for a preview", previewing)
 		defer progress.end()
 		// An empty proposal comes first: an agent that refuses a large one hangs up before the client has sent it.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiserver"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 )
 
@@ -74,7 +75,7 @@ func TestRepeatedFlags(t *testing.T) {
 func TestReaderCanPlan(t *testing.T) {
 	c := newCLI(t)
 	socket, done := api.ReadSocket(c.socket), make(chan error, 1)
-	go func() { done <- api.NewServer(c.agent, nil).RunRead(t.Context(), socket) }()
+	go func() { done <- apiserver.NewServer(c.agent, nil).RunRead(t.Context(), socket) }()
 	t.Cleanup(func() { <-done })
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 		out, errOut, code := c.run(smallTable, "plan", "-f", "-", "--api", "unix://"+socket)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -55,7 +56,7 @@ all directors that serve its group answer.`,
 				o.timeout = whyVIPTimeout
 			}
 
-			get := func(client *api.Client, ctx context.Context) (why api.Why, err error) {
+			get := func(client *apiclient.Client, ctx context.Context) (why api.Why, err error) {
 				if vip.IsValid() {
 					return whyAt(ctx, cmd, client, query.Client, vip)
 				}

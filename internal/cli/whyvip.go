@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -19,7 +20,7 @@ import (
 const whyVIPTimeout = 40 * time.Second
 
 // whyAt explains what a client finds at an address without a port. It asks about each port.
-func whyAt(ctx context.Context, cmd *cobra.Command, client *api.Client, from, vip netip.Addr) (api.Why, error) {
+func whyAt(ctx context.Context, cmd *cobra.Command, client *apiclient.Client, from, vip netip.Addr) (api.Why, error) {
 	keys, err := portsAt(ctx, client, vip)
 	if err != nil {
 		return api.Why{}, err
@@ -50,7 +51,7 @@ func whyAt(ctx context.Context, cmd *cobra.Command, client *api.Client, from, vi
 
 // portsAt returns, sorted, the services at an address, and the ports of programs that have had clients there lately. A service
 // for a firewall mark may have taken those clients, so it counts too. It fails for an address that the table does not have.
-func portsAt(ctx context.Context, client *api.Client, vip netip.Addr) (keys []ipvs.ServiceKey, err error) {
+func portsAt(ctx context.Context, client *apiclient.Client, vip netip.Addr) (keys []ipvs.ServiceKey, err error) {
 	view, err := client.Table(ctx, false)
 	if err != nil {
 		return nil, err

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiserver"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -28,7 +30,7 @@ func (c *cli) readSocket() string {
 	path := api.ReadSocket(c.socket)
 	ctx, cancel := context.WithCancel(c.t.Context())
 	done := make(chan error, 1)
-	go func() { done <- api.NewServer(c.agent, nil).RunRead(ctx, path) }()
+	go func() { done <- apiserver.NewServer(c.agent, nil).RunRead(ctx, path) }()
 	c.t.Cleanup(func() { cancel(); <-done })
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		if _, err := os.Stat(path); err == nil {
@@ -73,7 +75,7 @@ func TestReadersTableIsNeverApplied(t *testing.T) {
 	}
 
 	// Older clients, and curl, leave the refusal to the agent.
-	client := api.NewClient("unix://" + c.socket)
+	client := apiclient.NewClient("unix://" + c.socket)
 	var parts struct{ Checks json.RawMessage }
 	_ = json.Unmarshal([]byte(text), &parts)
 	for target, body := range map[string]string{

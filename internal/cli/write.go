@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -47,12 +48,12 @@ func changeFlags(cmd *cobra.Command, o *options) {
 // write commits w and prints the outcome: detail or, if that is empty, the number of
 // changed services.
 func (o *options) write(cmd *cobra.Command, w api.Write, detail string) error {
-	return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+	return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 		return o.writeWith(ctx, cmd, client, w, detail)
 	})
 }
 
-func (o *options) writeWith(ctx context.Context, cmd *cobra.Command, client *api.Client, w api.Write, detail string) error {
+func (o *options) writeWith(ctx context.Context, cmd *cobra.Command, client *apiclient.Client, w api.Write, detail string) error {
 	result, err := o.commit(ctx, client, w)
 	if err != nil {
 		return err
@@ -74,7 +75,7 @@ func deletesUnnamed(changes []ipvs.Change) bool {
 }
 
 // commit commits w with the settings of the flags.
-func (o *options) commit(ctx context.Context, client *api.Client, w api.Write) (api.WriteResult, error) {
+func (o *options) commit(ctx context.Context, client *apiclient.Client, w api.Write) (api.WriteResult, error) {
 	w.Wait, w.By, w.Message, w.Confirm, w.Force = api.Wait(o.wait), caller(), o.message, o.confirm, o.force
 	if w.Replace != nil {
 		var end func()
@@ -162,8 +163,8 @@ func caller() string {
 const editTries = 5
 
 // rereading calls edit, which reads the table and changes it, again while another writer comes in between.
-func (o *options) rereading(cmd *cobra.Command, edit func(context.Context, *api.Client) error) error {
-	return o.withClient(cmd, func(ctx context.Context, client *api.Client) error {
+func (o *options) rereading(cmd *cobra.Command, edit func(context.Context, *apiclient.Client) error) error {
+	return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 		for try := 1; ; try++ {
 			if err := edit(ctx, client); api.KindOf(err) != api.Conflict || try == editTries {
 				return err
@@ -175,7 +176,7 @@ func (o *options) rereading(cmd *cobra.Command, edit func(context.Context, *api.
 // edit reads the service that text names, calls change for the edit, and commits the edit. If the edit
 // keeps settings that were read, edit commits it only if the table has not changed since.
 func (o *options) edit(cmd *cobra.Command, text string, change func(ipvs.Service) (ipvs.Change, error)) error {
-	return o.rereading(cmd, func(ctx context.Context, client *api.Client) error {
+	return o.rereading(cmd, func(ctx context.Context, client *apiclient.Client) error {
 		service, revision, err := o.readService(ctx, client, text)
 		if err != nil {
 			return err
@@ -193,7 +194,7 @@ func (o *options) edit(cmd *cobra.Command, text string, change func(ipvs.Service
 }
 
 // readService returns the service that text names, and the table's revision.
-func (o *options) readService(ctx context.Context, client *api.Client, text string) (ipvs.Service, uint64, error) {
+func (o *options) readService(ctx context.Context, client *apiclient.Client, text string) (ipvs.Service, uint64, error) {
 	key, err := o.serviceKey(ctx, client, text)
 	if err != nil {
 		return ipvs.Service{}, 0, err

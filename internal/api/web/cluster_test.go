@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiserver"
 	"github.com/ipvs-ha/ipvs-ha/internal/api/web"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/spans"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/clients"
@@ -352,10 +354,10 @@ func (c *cluster) link(t *testing.T) (link string) {
 	}
 	path := filepath.Join(dir, "api.sock")
 	ctx, cancel := context.WithCancel(context.Background())
-	server, ended := api.NewServer(c, nil), make(chan error, 1)
+	server, ended := apiserver.NewServer(c, nil), make(chan error, 1)
 	go func() { ended <- server.Run(ctx, path) }()
 	<-server.Listening()
-	local := web.NewLocal(passport{c, api.NewClient("unix://" + path)}, nil)
+	local := web.NewLocal(passport{c, apiclient.NewClient("unix://" + path)}, nil)
 	page := httptest.NewServer(local)
 	t.Cleanup(func() {
 		page.CloseClientConnections()

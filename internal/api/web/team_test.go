@@ -18,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -30,9 +31,9 @@ const markup = "<img src=x>&amp;"
 // team is a cluster of real agents, with kernels in memory. d1 is a witness.
 type team struct {
 	t      *testing.T
-	admin  *api.Client // of d1
-	origin string      // of d1's api.listen
-	stop   []func()    // each agent
+	admin  *apiclient.Client // of d1
+	origin string            // of d1's api.listen
+	stop   []func()          // each agent
 	first  configs.Config
 	server string // a real server that passes its checks
 }
@@ -67,7 +68,7 @@ func startTeam(t *testing.T) *team {
 	for _, cfg := range all {
 		m.stop = append(m.stop, m.run(cfg))
 	}
-	m.first, m.admin, m.origin = all[0], api.NewClient("unix://"+all[0].API.Socket), "https://"+all[0].API.Listen.String()
+	m.first, m.admin, m.origin = all[0], apiclient.NewClient("unix://"+all[0].API.Socket), "https://"+all[0].API.Listen.String()
 	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) { // between polls
 		s, err := m.admin.Status(t.Context())
 		if err == nil && s.Serving != nil && len(s.Nodes) == len(all) && !slices.ContainsFunc(s.Nodes, func(n api.NodeStatus) bool { return !n.Eligible && n.State != api.StateWitness }) {

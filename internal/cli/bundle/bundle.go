@@ -29,7 +29,7 @@ const (
 	logLines = "2000"
 )
 
-// Agent is the part of *api.Client that Write uses.
+// Agent is the part of *apiclient.Client that Write uses.
 type Agent interface {
 	Status(context.Context) (api.Status, error)
 	Members(context.Context) ([]api.Member, error)

@@ -14,7 +14,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/durable"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
@@ -29,13 +29,13 @@ type Clusters struct {
 // Account says how to reach a cluster. One field is set.
 type Account struct {
 	Token string `yaml:"token,omitempty"` // see access.Credential
-	SSH   string `yaml:"ssh,omitempty"`   // see api.NewClient
+	SSH   string `yaml:"ssh,omitempty"`   // see apiclient.NewClient
 }
 
 // Client returns a client for the cluster.
-func (a Account) Client() (*api.Client, error) {
+func (a Account) Client() (*apiclient.Client, error) {
 	if a.SSH != "" {
-		return api.NewClient(a.SSH), nil
+		return apiclient.NewClient(a.SSH), nil
 	}
 	credential, err := access.ParseCredential(a.Token)
 	if err == nil {
@@ -44,7 +44,7 @@ func (a Account) Client() (*api.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return api.NewTokenClient(credential), nil
+	return apiclient.NewTokenClient(credential), nil
 }
 
 // Addresses returns the cluster's addresses, separated by commas.

@@ -23,7 +23,7 @@ const (
 	returnTime = 2 * time.Minute // how long a restarted agent may take before it can be undrained
 )
 
-// Cluster is the part of api.Client that a Turn uses.
+// Cluster is the part of apiclient.Client that a Turn uses.
 type Cluster interface {
 	Status(context.Context) (api.Status, error)
 	Configure(ctx context.Context, node string, s api.MemberSettings) (api.MemberConfigured, error)
@@ -42,7 +42,7 @@ type Turn struct {
 	MaxAbsence time.Duration
 	// IsLocal reports whether this host has an address; nil: unknown.
 	IsLocal func(netip.Addr) bool
-	// Hold is api.HoldTurn for this node's agent.
+	// Hold is apiclient.HoldTurn for this node's agent.
 	Hold func(ctx context.Context, held func()) error
 	// Checks are those that this node's agent declares after a restart. Ask returns those of the director at an address.
 	Checks []tracked.Check

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
 	"github.com/ipvs-ha/ipvs-ha/internal/test/compat"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -65,7 +65,7 @@ func TestCompatDataDirs(t *testing.T) {
 			credential, err := access.ParseCredential(want.Token)
 			must(t, err)
 			credential.Addresses = []string{n.cfg.API.Listen.String()}
-			client := api.NewTokenClient(credential)
+			client := apiclient.NewTokenClient(credential)
 			defer client.Close()
 			await(t, "access with the release's token", func() error { _, err := client.Whoami(t.Context()); return err })
 		}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/test/compat"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -26,7 +27,7 @@ func TestCompatFactsOfJSON(t *testing.T) {
 	for _, v := range []any{api.Problem{}, api.CreatedToken{}, api.Write{}, api.Probe{}, api.NewToken{}, api.MemberSettings{}, ipvs.VIP{}} {
 		w.describe(reflect.TypeOf(v))
 	}
-	for m := range reflect.TypeFor[*api.Client]().Methods() {
+	for m := range reflect.TypeFor[*apiclient.Client]().Methods() {
 		if m.Type.NumOut() == 2 && !slices.Contains([]string{"Table", "CreateToken", "RoundTrip"}, m.Name) { // these convert the response
 			w.describe(m.Type.Out(0))
 		}

@@ -21,7 +21,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent"
-	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/kernel/memkernel"
 )
 
@@ -128,7 +128,7 @@ func (n *node) start() {
 	})
 }
 
-// open sends a request such as `POST /v1/drains {"address": "192.0.2.1"}`. It does without api.Client, which changes
+// open sends a request such as `POST /v1/drains {"address": "192.0.2.1"}`. It does without apiclient.Client, which changes
 // together with the server. header has names and values.
 func (n *node) open(request string, header ...string) (*http.Response, error) {
 	words := append(strings.SplitN(request, " ", 3), "")
@@ -139,7 +139,9 @@ func (n *node) open(request string, header ...string) (*http.Response, error) {
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 	}
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return api.DialSocket(ctx, n.cfg.API.Socket) }
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return apiclient.DialSocket(ctx, n.cfg.API.Socket)
+	}
 	return (&http.Client{Timeout: patience, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}).Do(r)
 }
 

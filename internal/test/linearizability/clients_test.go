@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -69,7 +70,7 @@ func (r *recorder) send(ctx context.Context, client int, n *node, in request) an
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if connections.Load() > 1 { // api.Client has retried after a broken connection
+	if connections.Load() > 1 { // apiclient.Client has retried after a broken connection
 		o.out = answer{outcome: unknown}
 		r.operations = append(r.operations, o)
 	}
@@ -78,7 +79,7 @@ func (r *recorder) send(ctx context.Context, client int, n *node, in request) an
 	return out
 }
 
-func call(ctx context.Context, agent *api.Client, in request) (answer, error) {
+func call(ctx context.Context, agent *apiclient.Client, in request) (answer, error) {
 	w := api.Write{ID: in.id, Wait: api.WaitNone}
 	service := ipvs.Service{Key: register, Scheduler: "rr", Comment: in.id}
 	switch in.verb {
@@ -110,7 +111,7 @@ func call(ctx context.Context, agent *api.Client, in request) (answer, error) {
 
 func (r *recorder) outcomeOf(in request, err error) outcome {
 	p, ok := errors.AsType[*api.Problem](err)
-	if !ok { // for a write that may have arrived, api.Client returns a Problem
+	if !ok { // for a write that may have arrived, apiclient.Client returns a Problem
 		return unsent
 	}
 	switch p.Kind {

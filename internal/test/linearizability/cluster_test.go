@@ -16,6 +16,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 )
 
@@ -31,7 +32,7 @@ type node struct {
 	t                                      *testing.T
 	network                                lab.Network
 	name, host, address, config, disk, log string
-	api                                    *api.Client
+	api                                    *apiclient.Client
 	agent                                  *lab.Process // nil: the test expects it to be down
 }
 
@@ -77,7 +78,7 @@ func startCluster(t *testing.T, logs string, s setup) *cluster {
 		socket := filepath.Join(dir, "api")
 		n := &node{
 			t: t, network: network, name: name, address: fmt.Sprint("10.9.0.", i), config: filepath.Join(dir, "config.yaml"), disk: t.TempDir(),
-			log: filepath.Join(logs, name+".log"), api: api.NewClient("unix://" + socket),
+			log: filepath.Join(logs, name+".log"), api: apiclient.NewClient("unix://" + socket),
 		}
 		n.host = addHost(name, n.address)
 		n.route(netlink.RouteAdd, &netlink.Route{Gw: net.ParseIP(gateway)})

@@ -20,6 +20,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/reply"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
@@ -94,7 +95,7 @@ func Run(ctx context.Context, o Options, checkFiles func(configs.Config) error) 
 		e.table = &table
 	}
 	areas := []Area{{Name: "configuration", Findings: e.readConfig(checkFiles)}}
-	client := api.NewClient("unix://" + e.Socket)
+	client := apiclient.NewClient("unix://" + e.Socket)
 	defer client.Close()
 	cluster, asked := e.askAgent(ctx, client), time.Now()
 	areas[0].Findings = append(areas[0].Findings, e.findPeers(ctx)...)
@@ -200,7 +201,7 @@ func leaves(err error) (list []error) {
 }
 
 // askAgent asks this host's agent for what the checks need.
-func (e *exam) askAgent(ctx context.Context, client *api.Client) (l findings) {
+func (e *exam) askAgent(ctx context.Context, client *apiclient.Client) (l findings) {
 	ctx, cancel := context.WithTimeout(ctx, agentTime)
 	defer cancel()
 	status, err := client.Status(ctx)
@@ -245,7 +246,7 @@ func (e *exam) askAgent(ctx context.Context, client *api.Client) (l findings) {
 }
 
 // lastingFaults returns the faults of status, except those that end at once, and those that an area has.
-func (e *exam) lastingFaults(ctx context.Context, client *api.Client, asked time.Time, areas []Area) (l findings) {
+func (e *exam) lastingFaults(ctx context.Context, client *apiclient.Client, asked time.Time, areas []Area) (l findings) {
 	faults := e.status.Faults
 	if len(e.status.NeedsAttention()) > 0 {
 		notify.Sleep(ctx, time.Until(asked.Add(recheck)))

@@ -1,0 +1,88 @@
+package apiserver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+)
+
+const (
+	postRestore     = "POST /v1/restore"
+	postRestorePlan = "POST /v1/restore/plan"
+)
+
+func (rs *resources) archiver() (api.Archiver, error) {
+	if a, ok := rs.agent.(api.Archiver); ok {
+		return a, nil
+	}
+	return nil, api.NewProblem(api.NotFound, "this agent has no backups")
+}
+
+func (rs *resources) getBackup(w http.ResponseWriter, r *http.Request) error {
+	a, err := rs.archiver()
+	if err != nil {
+		return err
+	}
+	file, err := a.Backup(r.Context())
+	if err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", api.BinaryType)
+	w.Header().Set("Cache-Control", "no-store")
+	_, _ = w.Write(file) // fails only when the client is gone
+	return nil
+}
+
+// withRestore reads the restore in r and calls do. Only a few run at a time, because each decodes a whole state.
+func (rs *resources) withRestore(r *http.Request, do func(api.Archiver, api.Restore) error) error {
+	a, err := rs.archiver()
+	if err != nil {
+		return err
+	}
+	query := r.URL.Query()
+	if query.Has(api.QueryOnly) || query.Has("confirm") {
+		return api.NewProblem(api.Malformed, "a restore replaces everything and cannot be undone automatically: it takes neither only nor confirm")
+	}
+	restore := api.Restore{FromCluster: query.Get("from_cluster")}
+	if restore.KeepTokens, err = boolQuery(r, "keep_tokens"); err != nil {
+		return err
+	}
+	select {
+	case rs.large <- struct{}{}:
+		defer func() { <-rs.large }()
+	case <-r.Context().Done():
+		return r.Context().Err()
+	}
+	var large *http.MaxBytesError
+	switch restore.File, err = io.ReadAll(r.Body); {
+	case errors.As(err, &large):
+		return api.NewProblem(api.TooLarge, fmt.Sprintf("the backup is larger than %d MiB", large.Limit>>20))
+	case err != nil:
+		return api.NewProblem(api.Malformed, "request body: "+err.Error())
+	case len(restore.File) == 0:
+		return api.NewProblem(api.Malformed, "the request body is empty")
+	}
+	return do(a, restore)
+}
+
+func (rs *resources) postRestorePlan(w http.ResponseWriter, r *http.Request) error {
+	return rs.withRestore(r, func(a api.Archiver, restore api.Restore) error {
+		plan, err := a.PlanRestore(r.Context(), restore)
+		if err != nil {
+			return err
+		}
+		return writeJSON(w, plan)
+	})
+}
+
+func (rs *resources) postRestore(w http.ResponseWriter, r *http.Request) error {
+	return rs.withRestore(r, func(a api.Archiver, restore api.Restore) error {
+		return commit(w, r, api.Write{By: r.Header.Get("From")}, func(ctx context.Context, write api.Write) (api.WriteResult, error) {
+			return a.Restore(ctx, write, restore)
+		})
+	})
+}

@@ -1,0 +1,155 @@
+package apiserver
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+)
+
+func (rs *resources) getMembers(w http.ResponseWriter, r *http.Request) error {
+	members, err := rs.agent.Members(r.Context())
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, orEmpty(members))
+}
+
+func (rs *resources) deleteMember(w http.ResponseWriter, r *http.Request) error {
+	node := r.PathValue("node")
+	return act(rs.agent, w, r, api.EventMemberRemoved, "removed the member "+node, func(ctx context.Context) error { return rs.agent.RemoveMember(ctx, node) })
+}
+
+func (rs *resources) replaceMember(w http.ResponseWriter, r *http.Request) error {
+	node := r.PathValue("node")
+	return act(rs.agent, w, r, api.EventMemberReplaced, "replaced the member "+node, func(ctx context.Context) error { return rs.agent.ReplaceMember(ctx, node) })
+}
+
+func (rs *resources) repairMember(w http.ResponseWriter, r *http.Request) error {
+	from := r.URL.Query().Get("from")
+	if from == "" {
+		return api.NewProblem(api.Malformed, "from is missing: name the member whose table is right")
+	}
+	agent, ok := rs.agent.(api.Repairer)
+	if !ok {
+		return api.NewProblem(api.Refused, "this agent cannot repair members")
+	}
+	node := r.PathValue("node")
+	return act(rs.agent, w, r, api.EventMemberRepaired, "repaired "+node+" from "+from, func(ctx context.Context) error { return agent.RepairMember(ctx, node, from) })
+}
+
+// postRecover returns the handler of a recovery, or of its plan.
+func (rs *resources) postRecover(dryRun bool) func(http.ResponseWriter, *http.Request) error {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		dead := r.URL.Query().Get("dead")
+		if dead == "" {
+			return api.NewProblem(api.Malformed, "dead is missing: name the peer")
+		}
+		force, err := boolQuery(r, "force")
+		if err != nil {
+			return err
+		}
+		agent, ok := rs.agent.(api.Recoverer)
+		if !ok {
+			return api.NewProblem(api.Refused, "this agent cannot recover a pair")
+		}
+		return done(w, perform(rs.agent, r, operation{kind: api.EventDeclaredDead, did: "declared " + dead + " dead"}, func(ctx context.Context) (bool, error) {
+			return !dryRun, agent.Recover(api.ForceRecovery(ctx, force), dead, dryRun)
+		}))
+	}
+}
+
+func (rs *resources) patchMember(w http.ResponseWriter, r *http.Request) error {
+	var settings api.MemberSettings
+	if err := readJSON(r, &settings); err != nil {
+		return err
+	}
+	if settings.Drained == nil && settings.Preference == nil {
+		return api.NewProblem(api.Malformed, "neither drained nor preference is set")
+	}
+	node := r.PathValue("node")
+	op := operationOf(settings, node)
+	settings.By = author(r, settings.By)
+	var configured api.MemberConfigured
+	err := perform(rs.agent, r, op, func(ctx context.Context) (_ bool, err error) {
+		configured, err = rs.agent.Configure(ctx, node, settings)
+		return configured.Changed, err
+	})
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, configured)
+}
+
+// operationOf describes the change of node's settings to s.
+func operationOf(s api.MemberSettings, node string) operation {
+	op := operation{kind: api.EventPreferred, by: s.By}
+	switch {
+	case s.Drained == nil:
+	case *s.Drained:
+		op.kind, op.did = api.EventDrained, "drained "+node
+	default:
+		op.kind, op.did = api.EventUndrained, "undrained "+node
+	}
+	if s.Preference != nil {
+		op.did = strings.TrimPrefix(fmt.Sprintf("%s and set the preference of %s to %d", op.did, node, *s.Preference), " and ")
+	}
+	return op
+}
+
+func (rs *resources) postTransfer(w http.ResponseWriter, r *http.Request) error {
+	to, group := r.URL.Query().Get("to"), cmp.Or(r.PathValue("group"), api.DefaultGroup)
+	if r.URL.Query().Has("group") { // ignoring it would move the default group
+		return api.NewProblem(api.Malformed, "group is no parameter: use POST /v1/groups/GROUP/transfer")
+	}
+	heir := cmp.Or(to, "the next director")
+	if group == api.DefaultGroup {
+		return act(rs.agent, w, r, api.EventTransferred, "transferred the active role to "+heir, func(ctx context.Context) error { return rs.agent.Transfer(ctx, to) })
+	}
+	agent, ok := rs.agent.(api.GroupTransferrer)
+	if !ok {
+		return api.NewProblem(api.Refused, "this agent cannot move groups")
+	}
+	op := operation{kind: api.EventTransferred, did: "transferred group " + group + " to " + heir, groups: []string{group}}
+	return done(w, perform(rs.agent, r, op, func(ctx context.Context) (bool, error) { return true, agent.TransferGroup(ctx, group, to) }))
+}
+
+func (rs *resources) postReconcile(w http.ResponseWriter, r *http.Request) error {
+	return act(rs.agent, w, r, api.EventReconciled, "had the kernels compared with the table", rs.agent.Reconcile)
+}
+
+func (rs *resources) getStatus(w http.ResponseWriter, r *http.Request) error {
+	status, err := completeStatus(r.Context(), rs.agent)
+	if err != nil {
+		return err
+	}
+	return writeLarge(w, r, func() any { return status })
+}
+
+// completeStatus returns the agent's status with no nil lists, which JSON would show as null.
+func completeStatus(ctx context.Context, agent api.Agent) (api.Status, error) {
+	status, err := agent.Status(ctx)
+	if err != nil {
+		return api.Status{}, err
+	}
+	status.Warnings, status.Nodes = orEmpty(status.Warnings), slices.Clone(orEmpty(status.Nodes))
+	status.Faults = orEmpty(status.Faults)
+	for i := range status.Nodes {
+		n := &status.Nodes[i]
+		n.VIPs, n.Obstacles, n.Faults = orEmpty(n.VIPs), orEmpty(n.Obstacles), orEmpty(n.Faults)
+		n.SyncDaemons, n.ForeignServices, n.Errors = orEmpty(n.SyncDaemons), orEmpty(n.ForeignServices), orEmpty(n.Errors)
+	}
+	return status, nil
+}
+
+// done answers a request whose response has no body. It returns err.
+func done(w http.ResponseWriter, err error) error {
+	if err == nil {
+		w.WriteHeader(http.StatusNoContent)
+	}
+	return err
+}

@@ -1,0 +1,45 @@
+package apiserver
+
+import (
+	"net/http"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+)
+
+const postPlan = "POST /v1/plan"
+
+func (rs *resources) postPlan(w http.ResponseWriter, r *http.Request) error {
+	planner, ok := rs.agent.(api.Planner)
+	if !ok {
+		return api.NewProblem(api.NotFound, "this agent cannot plan changes")
+	}
+	var p api.Proposal
+	err := rs.readTable(r, &p)
+	if err == nil {
+		p.Only, err = readScope(r)
+	}
+	if err != nil {
+		return err
+	}
+	kinds := 0
+	for _, set := range []bool{len(p.Changes) > 0, p.Replace != nil, p.Rollback != nil, p.Drain != nil} {
+		if set {
+			kinds++
+		}
+	}
+	if kinds != 1 {
+		return api.NewProblem(api.Malformed, "want exactly one of changes, replace, rollback and drain")
+	}
+	if err := refuseWithheld(p.Replace, p.Changes); err != nil {
+		return err
+	}
+	p.Granted = callerOf(r).Grant().Only
+	plan, err := planner.Plan(r.Context(), p)
+	switch {
+	case api.KindOf(err) == api.Forbidden:
+		return refusal(r, p.Only, err)
+	case err != nil:
+		return err
+	}
+	return writeJSON(w, plan)
+}

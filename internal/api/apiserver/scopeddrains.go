@@ -1,0 +1,181 @@
+package apiserver
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// A drain without a service also holds in the services that get the server later. A caller who may change only some
+// services therefore gets a drain for its scope. The stored state of older releases may have one for each of its
+// services instead, or one for all. The same request ends any of these.
+
+// A drainSplitter is an Agent that knows in which services a drain for a scope holds, even if they have lost the server.
+type drainSplitter interface {
+	DrainedIn(ipvs.Drain) []ipvs.ServiceKey
+}
+
+// perService replaces each drain for a scope with one for each service that has none of its own. history may be nil.
+func perService(ctx context.Context, drains []api.DrainedServer, history drainSplitter) ([]api.DrainedServer, error) {
+	list, parts := []api.DrainedServer{}, []api.DrainedServer{}
+	for _, one := range drains {
+		services := one.Services
+		switch {
+		case ctx.Err() != nil:
+			return nil, ctx.Err()
+		case one.Drain.Only == "":
+			list = append(list, one)
+			continue
+		case history != nil:
+			services = history.DrainedIn(one.Drain)
+		}
+		for _, k := range services {
+			part := api.DrainedServer{Drain: one.Drain}
+			part.Drain.Service, part.Drain.Only = k, ""
+			if _, has := slices.BinarySearchFunc(one.Services, k, ipvs.ServiceKey.Compare); has {
+				part.Services = []ipvs.ServiceKey{k}
+			}
+			parts = append(parts, part)
+		}
+	}
+	list = append(list, parts...)
+	slices.SortStableFunc(list, func(a, b api.DrainedServer) int {
+		return cmp.Or(a.Drain.Address.Compare(b.Drain.Address), cmp.Compare(a.Drain.Port, b.Drain.Port), a.Drain.Service.Compare(b.Drain.Service))
+	})
+	return slices.CompactFunc(list, func(a, b api.DrainedServer) bool {
+		return a.Drain.Target() == b.Drain.Target() && a.Deleted == b.Deleted
+	}), nil
+}
+
+// checkServer returns the services with a destination that t covers, or an error unless the caller of r may change
+// them all. It returns none for a caller without limits.
+func (rs *resources) checkServer(r *http.Request, t ipvs.Target) ([]ipvs.ServiceKey, error) {
+	scope := callerOf(r).Grant().Only
+	if len(scope) == 0 {
+		return nil, nil
+	}
+	view, err := rs.agent.Table(r.Context(), false)
+	if err != nil {
+		return nil, err
+	}
+	services := view.Table.Covered(t)
+	// A deleted server gives no right to end the drain of another caller.
+	if len(services) == 0 && r.Method == http.MethodPost {
+		if services, err = rs.deletedFrom(r.Context(), t, scope); err != nil {
+			return nil, err
+		}
+	}
+	if len(services) == 0 && !scope.Has(t.Service) {
+		return nil, forbidden(r, "may not drain or undrain "+t.String())
+	}
+	if other := slices.IndexFunc(services, func(k ipvs.ServiceKey) bool { return !scope.Has(k) }); other >= 0 {
+		return nil, forbidden(r, fmt.Sprintf("may not change %s, which also has the server %s; name one service", services[other], t.Address))
+	}
+	return services, nil
+}
+
+// deletedFrom returns the services in scope that keep a server of t for their delete_delay.
+func (rs *resources) deletedFrom(ctx context.Context, t ipvs.Target, scope ipvs.Scope) (services []ipvs.ServiceKey, err error) {
+	drains, err := rs.agent.Drains(ctx)
+	for _, one := range drains {
+		if k := one.Drain.Service; one.Deleted != nil && t.Covers(k, one.Deleted.Addr) && scope.Has(k) {
+			services = append(services, k)
+		}
+	}
+	slices.SortFunc(services, ipvs.ServiceKey.Compare)
+	return slices.Compact(services), err
+}
+
+// drain drains the server of d in the services from checkServer.
+func (rs *resources) drain(ctx context.Context, d ipvs.Drain, scope ipvs.Scope, services []ipvs.ServiceKey) (api.DrainResult, error) {
+	if d.Only != "" && len(services) > 0 {
+		scope, d.Only = d.Only.Scope(), ""
+	}
+	if scoped, ok := rs.agent.(api.ScopeDrainer); ok && len(services) > 0 {
+		return scoped.DrainServerWithin(ctx, d, scope, services)
+	}
+	if len(services) == 1 {
+		d.Service = services[0]
+	}
+	if len(services) <= 1 {
+		return rs.agent.DrainServer(ctx, d)
+	}
+	if batch, ok := rs.agent.(api.BatchDrainer); ok {
+		return batch.DrainServerIn(ctx, d, services)
+	}
+	return api.DrainResult{}, errNoBatch
+}
+
+var errNoBatch = api.NewProblem(api.Refused, "this agent changes one drain at a time; name one service")
+
+// undrain ends the drains from drainsMeant. A limited caller's are always a batch, for which the agent has a lower limit.
+func (rs *resources) undrain(ctx context.Context, scope ipvs.Scope, targets []ipvs.Target) (api.DrainResult, error) {
+	if batch, ok := rs.agent.(api.BatchDrainer); ok && (len(targets) > 1 || len(scope) > 0) {
+		return batch.UndrainServers(ctx, targets)
+	}
+	if len(targets) == 1 {
+		return rs.agent.UndrainServer(ctx, targets[0])
+	}
+	return api.DrainResult{}, errNoBatch
+}
+
+// drainsMeant returns the drains that the request r to undrain t ends, and warns of those that still cover the server.
+func (rs *resources) drainsMeant(r *http.Request, t ipvs.Target) (meant []ipvs.Target, stay []api.Warning, err error) {
+	scope, none := callerOf(r).Grant().Only, ipvs.ServiceKey{}
+	if len(scope) == 0 && t.Service != none {
+		return []ipvs.Target{t}, nil, nil
+	}
+	if _, err := rs.agent.Table(r.Context(), false); err != nil { // Drains answers from this node's copy
+		return nil, nil, err
+	}
+	drains, err := rs.agent.Drains(r.Context())
+	if err != nil {
+		return nil, nil, err
+	}
+	drains = slices.DeleteFunc(slices.Clone(drains), func(d api.DrainedServer) bool { return d.Deleted != nil })
+	exact := slices.ContainsFunc(drains, func(d api.DrainedServer) bool { return d.Drain.Target() == t })
+	widely := t.Service == none && (len(scope) > 0 || !exact)
+	for _, one := range drains {
+		d := one.Drain
+		if !widely || d.Address != t.Address || d.Port != t.Port || t.Only != "" && t.Only != d.Only {
+			continue
+		}
+		part := d.Service != none && scope.Has(d.Service) && strings.HasPrefix(d.By, token{}.Author(""))
+		own := d.Service == none && d.Only == "" && d.By == callerOf(r).Author("")
+		if part || own || d.Only != "" && scope.Covers(d.Only.Scope()) {
+			meant = append(meant, d.Target())
+		} else if d.Only != "" { // of a wider scope: it ends in the caller's services
+			for _, k := range slices.DeleteFunc(slices.Clone(one.Services), func(k ipvs.ServiceKey) bool { return !scope.Has(k) }) {
+				meant = append(meant, ipvs.Target{Address: t.Address, Port: t.Port, Service: k})
+			}
+		}
+	}
+	if len(meant) == 0 {
+		if _, err := rs.checkServer(r, t); err != nil {
+			return nil, nil, err
+		}
+		meant = []ipvs.Target{t}
+	}
+	for _, one := range drains {
+		d := one.Drain
+		overlaps := d.Address == t.Address && (d.Port == 0 || t.Port == 0 || d.Port == t.Port) &&
+			(d.Service == none || d.Service == t.Service || t.Service == none && scope.Has(d.Service))
+		if d.Only != "" {
+			ends := d.Port == t.Port && (t.Service != none || widely && t.Only == "")
+			overlaps = overlaps && !ends && slices.ContainsFunc(one.Services, func(k ipvs.ServiceKey) bool { return k == t.Service || t.Service == none && scope.Has(k) })
+		}
+		if overlaps && len(one.Services) > 0 && len(stay) < maxStaying && !slices.Contains(meant, d.Target()) {
+			stay = append(stay, api.Warning{Code: "drained", Message: fmt.Sprintf("another drain of %s stays; see: ipvs-ha destination drained", d.Target())})
+		}
+	}
+	return meant, stay, nil
+}
+
+// maxStaying is the number of other drains that an answer names.
+const maxStaying = 8
