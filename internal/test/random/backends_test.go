@@ -83,15 +83,7 @@ func loseServers(r *run) {
 	}
 	r.await("the service of "+group+" refuses clients", 100*time.Millisecond, func() bool { return !r.echoes(groupVIPs[group]) })
 	r.serverless[group] = yes
-	state := api.ClientsNotServed
-	if r.has("measured") {
-		// The client also visits the director's own program at that address, and the owner sees its replies.
-		state = api.ClientsPartly
-	} else if drains && r.has("track") {
-		// The service may be unused on purpose, and a tcp check does not tell on which addresses its program has clients.
-		state = api.ClientsUnknown
-	}
-	r.judgeFor(2*r.hold, rule{"only the group without a server is not served", grace, func(r *run, v *view) error { return r.onlyUnserved(group, state, v) }})
+	r.judgeFor(2*r.hold, rule{"only the group without a server is not served", grace, func(r *run, v *view) error { return r.onlyUnserved(group, v) }})
 	r.serverless[group] = perhaps
 	r.note("the server of %s returns", group)
 	if drains {
@@ -103,7 +95,7 @@ func loseServers(r *run) {
 	r.serverless = nil
 }
 
-func (r *run) onlyUnserved(group, state string, v *view) error {
+func (r *run) onlyUnserved(group string, v *view) error {
 	if v.services[groupVIPs[group]] {
 		return fmt.Errorf("the service of %s answers", group)
 	}
@@ -111,9 +103,10 @@ func (r *run) onlyUnserved(group, state string, v *view) error {
 		for _, vip := range r.visited() {
 			want := api.ClientsServed
 			if vip == groupVIPs[group] {
-				want = state
+				// The client also visits the director's own program at that address, and the owner sees its replies.
+				want = api.ClientsPartly
 			}
-			if g := verdict.groupOf(vip); r.has("group-states") && g.Clients != want {
+			if g := verdict.groupOf(vip); g.Clients != want {
 				return fmt.Errorf("%s says that %s is %q, and not %q: %s", h, g.Name, g.Clients, want, g.Why)
 			}
 		}

@@ -2,7 +2,6 @@ package random
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/test/lab"
@@ -36,26 +35,6 @@ const (
 	farmPort  = 82
 	checkPort = 90
 )
-
-func fitsDeadlines(r *run) bool {
-	if !r.has("farm") {
-		return false
-	}
-	help, _ := (&host{dir: r.dir}).ask("destination", "drain", "--help")
-	known := strings.Contains(help, "--deadline")
-	if !known {
-		r.leaveOut("--deadline", help)
-	}
-	return known
-}
-
-func fitsDeleteDelay(r *run) bool {
-	return r.has("farm") && r.knowsIn("table", "delete_delay", `services: [{service: "tcp://192.0.2.1:80", delete_delay: 20s}]`)
-}
-
-func fitsRemoveAfter(r *run) bool {
-	return hasChecks(r) && r.knowsIn("table", "remove_after", `services: [{service: "tcp://192.0.2.1:80", health: {remove_after: 20s}}]`)
-}
 
 func hasChecks(r *run) bool { return r.has("farm") && !r.has("unchecked") }
 

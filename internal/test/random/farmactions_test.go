@@ -11,7 +11,7 @@ import (
 // departures are the ways in which an operator takes a server out.
 var departures = []action{
 	onServer("server-drain", 3, with("farm"), anyServer, drainServer),
-	onServer("server-deadline", 4, with("deadlines"), anyServer, drainWithDeadline),
+	onServer("server-deadline", 4, with("farm"), anyServer, drainWithDeadline),
 	relist("server-weight-0", 2, listed, weightless),
 	relist("server-delete", 3, listed, deleted),
 }
@@ -28,7 +28,7 @@ var serverActions = slices.Concat(departures, serverFailures, []action{
 	relist("server-weight-1", 3, weightless, listed),
 	relist("server-retire", 2, weightless, deleted),
 	relist("server-add", 5, deleted, listed),
-	{"servers-fail-together", 4, false, func(r *run) bool { return hasChecks(r) && r.thisVersion() }, failTogether},
+	{"servers-fail-together", 4, false, hasChecks, failTogether},
 	{"server-rollback", 4, false, func(r *run) bool { return r.farm.undo != nil }, rollBackFarm},
 })
 

@@ -44,7 +44,7 @@ var features = []feature{
 	{name: "lan", odds: 0.25, fits: func(r *run) bool { return !r.short && !r.ipvs }, choose: func(r *run) { r.timing = object{} }},
 	{name: "cluster-network", odds: 0.5, choose: func(r *run) { r.clusterNetwork = true }},
 	{name: "gatewayless", odds: 0.35, fits: func(r *run) bool { return r.pair() && !r.short && !r.ipvs }},
-	{name: "ask-neighbors", odds: 0.7, fits: fitsNeighbors, director: func(_ *run, h *host) { h.section("cluster")["ask_neighbors"] = true }},
+	{name: "ask-neighbors", odds: 0.7, fits: with("gatewayless"), director: func(_ *run, h *host) { h.section("cluster")["ask_neighbors"] = true }},
 	{name: "nft", odds: 0.35, director: func(_ *run, h *host) { h.section("vip")["fence"] = "nft" }},
 	{name: "failback", odds: 0.4, director: func(_ *run, h *host) { h.section("cluster")["failback"] = "3s" }, check: failedBack},
 	{name: "initial", odds: 0.5, fits: func(r *run) bool { return !r.short }, director: func(_ *run, h *host) { h.section("vip")["initial"] = []string{mainVIP} }},
@@ -64,39 +64,36 @@ var features = []feature{
 	{name: "hooks", odds: 0.35, choose: needChecker, director: addHooks, check: hooksRan},
 	{name: "owner-only", odds: 0.7, fits: fitsOwnerOnly, prepare: watchOverlaps, director: followVIP, check: oneCopy, settle: settleCopies},
 	{name: "wait-for-standby", odds: 0.7, fits: with("owner-only")},
-	{name: "readiness", odds: 1, fits: func(r *run) bool { return r.has("owner-only") && r.thisVersion() }, check: standbysReported},
+	{name: "readiness", odds: 1, fits: with("owner-only"), check: standbysReported},
 	// Without either, a command checks the follower.
 	{name: "follower-unit", odds: 0.6, fits: with("owner-only")},
 	{name: "follower-process", odds: 0.5, fits: func(r *run) bool { return r.has("owner-only") && !r.has("follower-unit") }},
 	// These four change the units, or how they are tracked.
-	{name: "at-once", odds: 0.6, fits: fitsAtOnce},
-	{name: "on-crash", odds: 0.5, fits: fitsOnCrash},
+	{name: "at-once", odds: 0.6, fits: tracksUnit},
+	{name: "on-crash", odds: 0.5, fits: tracksUnit},
 	{name: "init-script", odds: 0.25, fits: tracksUnit},
 	{name: "auto-restart", odds: 0.5, fits: func(r *run) bool { return needsSystemd(r) && !r.has("init-script") }},
 	{name: "cloud", odds: 0.25, choose: needChecker, prepare: addCloud, director: attachToCloud, look: routeCloud},
 	{name: "owners", odds: 0.6, prepare: addOwners, director: trackForGroup, look: visitOwners, check: groupsOwned},
 	{name: "databases", odds: 0.6, fits: func(r *run) bool { return !r.has("primary") }, choose: chooseDatabases},
-	{name: "optional", odds: 0.5, fits: knowsOptional, choose: chooseReader},
+	{name: "optional", odds: 0.5, choose: chooseReader},
 	// What the last two have in common.
 	{name: "ties", odds: 1, fits: hasTies, prepare: addTies, director: trackTies, begin: findDrifter, look: visitTies, check: tiesHold},
-	{name: "changes-alone", odds: 0.6, fits: fitsChangesAlone, director: allowChangesAlone, check: loansReported, settle: tryChanges},
+	{name: "changes-alone", odds: 0.6, fits: (*run).pair, director: allowChangesAlone, check: loansReported, settle: tryChanges},
 	{name: "one-sided", odds: 0.2, fits: with("changes-alone")}, // d2 lacks that key
-	{name: "group-states", odds: 1, fits: (*run).thisVersion},   // see statesAreTrue
-	{name: "measured", odds: 1, fits: (*run).thisVersion},       // see unknownFault
 	// These three change the services.
 	{name: "snat", odds: 0.6, fits: func(r *run) bool { return r.ipvs }},
-	{name: "pool", odds: 0.5, fits: func(r *run) bool { return r.has("snat") && knowsOptional(r) }}, // one release brought both
+	{name: "pool", odds: 0.5, fits: with("snat")},
 	{name: "port-list", odds: 0.6, fits: func(r *run) bool { return r.ipvs }},
 	{name: "services", odds: 1, fits: func(r *run) bool { return r.ipvs }, prepare: addService, begin: holdConnections, look: visitService, check: connectionsLive},
 	{name: "group-services", odds: 1, fits: fitsBackends, prepare: addBackends, look: visitBackends, check: backendsServe},
 	{name: "farm", odds: 0.9, fits: with("services"), prepare: addFarm, check: farmServes, settle: renewCalls},
-	// These five change the farm.
+	// These four change the farm.
 	{name: "farm-in-group", odds: 0.5, fits: func(r *run) bool { return r.has("farm") && r.has("owners") }},
-	{name: "deadlines", odds: 1, fits: fitsDeadlines},
-	{name: "delete-delay", odds: 0.75, fits: fitsDeleteDelay},
+	{name: "delete-delay", odds: 0.75, fits: with("farm")},
 	// With neither checks nor a delay, the manual lets the flows of a deleted server stall.
 	{name: "unchecked", odds: 0.2, fits: with("delete-delay")},
-	{name: "remove-after", odds: 0.6, fits: fitsRemoveAfter},
+	{name: "remove-after", odds: 0.6, fits: hasChecks},
 }
 
 // draws reports whether the cluster gets a feature.
@@ -112,10 +109,6 @@ func (r *run) has(name string) bool {
 
 // with returns a test for a feature.
 func with(name string) func(*run) bool { return func(r *run) bool { return r.has(name) } }
-
-func fitsNeighbors(r *run) bool {
-	return r.has("gatewayless") && r.knows("ask_neighbors", "cluster: {ask_neighbors: true}")
-}
 
 // hasGateway reports whether the directors have a default route. Without one, a pair cannot tell which half has lost the clients.
 func hasGateway(r *run) bool { return !r.has("gatewayless") }

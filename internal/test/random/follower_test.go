@@ -70,7 +70,7 @@ func (h *host) startFailed() bool { return h.ns != "" && exists(h.file(failedFil
 func (h *host) canFollow() bool   { return !h.broken && !h.unitRemoved && !h.checkerStopped }
 
 func fitsOwnerOnly(r *run) bool {
-	return r.has("hooks") && !r.short && !r.ipvs && r.knows("owner_only", "track: [{file: /run/up, owner_only: true}]")
+	return r.has("hooks") && !r.short && !r.ipvs
 }
 
 func followVIP(r *run, h *host) {

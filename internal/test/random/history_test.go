@@ -23,7 +23,7 @@ const (
 	noticeSilence = 5 * time.Second
 )
 
-// period has the fields of api.Period that the rules need. Estimate and AtLeast are false before 0.6.0.
+// period has the fields of api.Period that the rules need.
 type period struct {
 	State, Node, Group, Cause string
 	Start, End                time.Time

@@ -10,10 +10,6 @@ import (
 
 // With cluster.changes_alone on both halves of a pair, one that stops cleanly lends its vote to the other.
 
-func fitsChangesAlone(r *run) bool {
-	return r.pair() && r.knows("changes_alone", "cluster: {changes_alone: after-stop}")
-}
-
 func (r *run) lacksKey(h *host) bool {
 	return !r.has("changes-alone") || r.has("one-sided") && h.name == "d2"
 }

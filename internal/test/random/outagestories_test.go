@@ -76,19 +76,11 @@ func movePort(r *run) {
 	}
 	toggle(false)
 	r.sleep(2 * r.hold)
-	r.awaitRules(time.Second, statesAreTrue, r.ifMeasured(checkIsStrict), r.ifMeasured(firstLineIsTrue))
+	r.awaitRules(time.Second, statesAreTrue, checkIsStrict, firstLineIsTrue)
 	toggle(true)
 }
 
 type check = func(*run, *view) error
-
-// ifMeasured returns a rule that releases before 0.8.0 need not keep.
-func (r *run) ifMeasured(rule check) check {
-	if r.has("measured") {
-		return rule
-	}
-	return func(*run, *view) error { return nil }
-}
 
 // awaitRules waits until one view keeps some rules, while a story breaks others.
 func (r *run) awaitRules(pause time.Duration, checks ...check) {

@@ -75,7 +75,7 @@ func statesAreTrue(r *run, v *view) error {
 
 // allServed keeps a status that never knows anything from passing statesAreTrue.
 func allServed(r *run, v *view) error {
-	if !r.has("group-states") || !r.mustPass() {
+	if !r.mustPass() {
 		return nil
 	}
 	for h, verdict := range v.verdicts {

@@ -34,7 +34,7 @@ var stories = []action{
 	{"flap-programs", 3, false, with("track"), flapPrograms},
 	{"graceful-stop", 8, false, programIsService, stopGracefully},
 	{"move-port", 4, false, programIsService, movePort},
-	{"unknown-fault", 8, false, with("measured"), unknownFault},
+	{"unknown-fault", 8, false, nil, unknownFault},
 	{"lose-servers", 24, false, with("group-services"), loseServers},
 	{"wake-without-program", 3, false, with("track"), wakeWithoutProgram},
 	{"drop-after-outage", 3, false, with("track"), dropAfterOutage},

@@ -1,13 +1,9 @@
 package random
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"slices"
-	"strings"
-
-	"github.com/ipvs-ha/ipvs-ha/internal/model/release"
 )
 
 // A tie is a primary or optional check with a group of its own. The model ties it to addresses, whatever the group is called.
@@ -78,39 +74,6 @@ func chooseDatabases(r *run) {
 }
 
 func chooseReader(r *run) { r.addTie("replica", readerVIP, true) }
-
-func knowsOptional(r *run) bool {
-	return r.knows("optional", "track: [{file: /run/replica, optional: true}]")
-}
-
-// knows reports whether the program accepts the key in the example of a configuration.
-func (r *run) knows(key, example string) bool { return r.knowsIn("config", key, example) }
-
-func (r *run) knowsIn(kind, key, example string) bool {
-	h := &host{dir: r.dir}
-	validate := h.command(context.Background(), "validate", "--kind", kind, "-f", "-")
-	validate.Stdin = strings.NewReader(example)
-	out, _ := validate.CombinedOutput() // other keys may be missing, so the status says nothing
-	if !strings.Contains(string(out), key+": unknown key") {
-		return true
-	}
-	r.leaveOut(key, string(out))
-	return false
-}
-
-// leaveOut notes that the program lacks a key or a flag, as its output shows. Only another version than this one may.
-func (r *run) leaveOut(name, out string) {
-	if r.thisVersion() {
-		r.t.Fatalf("version %s: %s", release.Version, out)
-	}
-	r.t.Logf("%s is not drawn, because this program does not know it", name)
-}
-
-// thisVersion reports whether the program has the version of this test.
-func (r *run) thisVersion() bool {
-	version, _ := (&host{dir: r.dir}).ask("version")
-	return strings.Contains(version, release.Version)
-}
 
 // addTies draws who passes each check, and whom its group prefers. The two may disagree.
 func addTies(r *run) {

@@ -80,14 +80,6 @@ func (r *run) unitEntry(unit string) object {
 	return entry
 }
 
-func fitsAtOnce(r *run) bool {
-	return tracksUnit(r) && r.knows("at_once", "track: [{unit: a.service, at_once: true}]")
-}
-
-func fitsOnCrash(r *run) bool {
-	return tracksUnit(r) && r.knows("on_crash", "track: [{unit: a.service, on_crash: move}]")
-}
-
 // notifyReady tells systemd that a service has started, if it waits for that.
 func notifyReady() error {
 	socket := os.Getenv("NOTIFY_SOCKET")

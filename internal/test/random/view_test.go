@@ -53,7 +53,7 @@ type status struct {
 	Faults  []faultStatus
 	Nodes   []nodeStatus
 	Groups  []groupStatus
-	Default groupStatus `json:"default_group"` // empty before 0.7.0
+	Default groupStatus `json:"default_group"`
 }
 
 type faultStatus struct {
@@ -69,7 +69,7 @@ func (s status) reports(h *host, codes ...string) bool {
 type groupStatus struct {
 	Name          string
 	Serving, VIPs []string
-	Clients, Why  string // empty before 0.7.0
+	Clients, Why  string
 }
 
 type nodeStatus struct {
@@ -79,7 +79,6 @@ type nodeStatus struct {
 	Pair                     pairStatus
 }
 
-// pairStatus is empty before 0.5.0.
 type pairStatus struct {
 	ChangesAlone bool `json:"changes_alone"`
 	Outdated     bool
