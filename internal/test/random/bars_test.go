@@ -69,7 +69,7 @@ func (r *run) checkBars() {
 			r.bars[p] = b
 			for _, a := range accepted {
 				if a.Director == h.name && !b.binding.IsZero() && a.Sent.After(b.binding) {
-					r.fail("a barred director serves: %s has accepted a packet for %s at %s, against the primary check %q", h, vip, a.Sent.Format(clock), check)
+					r.failGravely("a barred director serves: %s has accepted a packet for %s at %s, against the primary check %q", h, vip, a.Sent.Format(clock), check)
 				}
 			}
 		}

@@ -19,18 +19,22 @@
 //	backends_test.go  the feature of a service for each group with an owner, and the story in which one loses its server
 //	model_test.go     what follows from the actions so far
 //	oracle_test.go    the rules for every cluster, and when a broken rule is a finding
+//	findings_test.go  which findings are grave, and what a finding prints
 //	states_test.go    the rules for what status says that each group's clients get
 //	bars_test.go      the rule that no director serves an address from which a primary check bars it
 //	takeover_test.go  the rule that a standby takes over if status --check has passed, with its stories beside it
 //	program_test.go   the program that clients come for
 //	client_test.go    clients that try the VIPs of up to three groups all the time
 //	history_test.go   the rules by which a member's timeline and events must agree with those clients
-//	timeline_test.go  when those rules apply, and what a finding prints
+//	timeline_test.go  when those rules apply, and the evidence for a finding
 //	lasting_test.go   a cluster that lasts for the whole campaign, to show leaks
 //	random_test.go    the tests and their variables
 //
 // Two owners, two copies, a barred director that serves, a panic and an unexpected exit are findings at once. The other rules
 // describe stable states: one is broken only if it fails in every view for a long time, so a busy machine causes no finding.
+//
+// Two owners, a barred director that serves, a lost write and a crash are grave. In make test-all, only these fail the long test,
+// because the other findings depend on a timing that no seed repeats.
 //
 // Some targets depend on who serves, so a seed repeats the features and the kinds of actions, but not every outcome.
 package random

@@ -233,7 +233,7 @@ func (r *run) stop(h *host, signal syscall.Signal) {
 	r.await("the agent of "+h.name+" ends", 20*time.Millisecond, agent.Ended)
 	// The status is -1 if the signal came before the program could handle it.
 	if status := agent.ProcessState.ExitCode(); signal == syscall.SIGTERM && status > 0 && h.standing == member {
-		r.fail("%s has stopped with status %d", h, status)
+		r.failGravely("%s has stopped with status %d", h, status)
 	}
 	if signal == syscall.SIGTERM {
 		r.lend(h, began, calm && !r.watch.stopped())

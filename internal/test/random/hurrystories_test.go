@@ -72,7 +72,7 @@ func stopTogether(r *run) {
 		agent := agents[h]
 		r.await("the agent of "+h.name+" ends", 20*time.Millisecond, agent.Ended)
 		if status := agent.ProcessState.ExitCode(); status != 0 {
-			r.fail("%s has stopped with status %d", h, status)
+			r.failGravely("%s has stopped with status %d", h, status)
 		}
 	}
 	if took := time.Since(began); took > unitStopTime && !r.watch.stopped() {

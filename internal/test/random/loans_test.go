@@ -126,8 +126,11 @@ func tryChanges(r *run) {
 			if status != 0 && status != 4 {
 				return !want
 			}
-			if accepting = append(accepting, h); !want || len(accepting) > 1 {
-				r.fail("%v accept changes alone", accepting)
+			if accepting = append(accepting, h); len(accepting) > 1 {
+				r.failGravely("%v accept changes alone, so one of the writes will be lost", accepting)
+			}
+			if !want {
+				r.fail("%s accepts changes alone", h)
 			}
 			return true
 		})

@@ -1,6 +1,7 @@
 package random
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -27,12 +28,17 @@ type rule struct {
 	check func(*run, *view) error
 }
 
+// graveRules apply to every cluster, and their findings are grave.
+var graveRules = []rule{
+	{"one owner", grace, oneOwner},
+	{"one owner for each group", patience, oneOwnerEach},
+	{"no barred director serves", grace, barsHold},
+	{"no write is lost", patience, noLostWrite},
+}
+
 // rules apply to every cluster. Features add their own.
 var rules = []rule{
-	{"one owner", grace, oneOwner},
-	{"no barred director serves", grace, barsHold},
 	{"clients are served whenever they could be", patience, served},
-	{"no write is lost", patience, noLostWrite},
 	{"nothing is left on the wrong host", patience, nothingLeft},
 	{"status --check passes only if all is well", grace, checkIsStrict},
 	{"the first line says whether clients get nothing", grace, firstLineIsTrue},
@@ -49,6 +55,15 @@ func oneOwner(r *run, v *view) error {
 	return nil
 }
 
+func oneOwnerEach(r *run, v *view) error {
+	for vip, owners := range v.ownersOf {
+		if len(owners) > 1 && !r.contactLost() {
+			return fmt.Errorf("%v accept packets for %s", owners, vip)
+		}
+	}
+	return nil
+}
+
 func served(r *run, v *view) error {
 	if r.mustServe() && v.answer == "" {
 		return fmt.Errorf("the client gets nothing; owners: %v, able: %v", v.owners, r.where(r.able))
@@ -56,7 +71,8 @@ func served(r *run, v *view) error {
 	return nil
 }
 
-var frontVIP = regexp.MustCompile(`10\.77\.\d+\.\d+`)
+// errUnread breaks the rule that no write is lost, but proves no loss.
+var errUnread = errors.New("the table cannot be read")
 
 func noLostWrite(r *run, v *view) error {
 	for _, h := range v.owners {
@@ -73,10 +89,10 @@ func noLostWrite(r *run, v *view) error {
 	}
 	for _, h := range r.where((*host).answers) {
 		table, err := h.get("/v1/table?stale=true")
-		if err == nil {
-			err = r.writer.compare(frontVIP.FindAllString(string(table), -1), time.Now())
-		}
 		if err != nil {
+			return fmt.Errorf("%w on %s: %w", errUnread, h, err)
+		}
+		if err := r.writer.compareTable(table); err != nil {
 			return fmt.Errorf("the table on %s: %w", h, err)
 		}
 	}
@@ -177,17 +193,13 @@ func (r *run) judge() { r.judgeFor(r.hold) }
 func (r *run) judgeFor(hold time.Duration, extra ...rule) {
 	r.sleep(time.Second) // for writes while the cluster reacts
 	r.writer.use(nil)
-	all := slices.Concat(rules, extra)
+	all := slices.Concat(graveRules, rules, extra)
 	for _, f := range r.features {
 		if f.check != nil {
 			all = append(all, rule{"the feature " + f.name + " works", patience, f.check})
 		}
 	}
-	type streak struct {
-		since time.Duration
-		views int
-	}
-	broken := make([]streak, len(all))
+	broken := newBreaches(all)
 	began, calmSince := r.watch.read(), time.Now()
 	before, moves, printed := map[string]int{}, map[string]int{}, false
 	for _, vip := range r.watched {
@@ -203,16 +215,10 @@ func (r *run) judgeFor(hold time.Duration, extra ...rule) {
 		r.checkSafety()
 		for i, rule := range all {
 			err := rule.check(r, v)
-			if err == nil {
-				broken[i] = streak{}
-				continue
+			if err != nil {
+				good, latest = false, fmt.Errorf("%s: %w", rule.name, err)
 			}
-			good, latest = false, fmt.Errorf("%s: %w", rule.name, err)
-			if broken[i].views++; broken[i].views == 1 {
-				broken[i].since = r.watch.read()
-			} else if broken[i].views >= minViews && r.watch.read()-broken[i].since > rule.limit {
-				r.fail("broken for %s: %v", rule.limit, latest)
-			}
+			broken.see(i, err, r.watch.read())
 		}
 		for _, vip := range r.watched {
 			if history := r.history(vip); r.watch.stopped() || r.contactLost() {
@@ -221,11 +227,21 @@ func (r *run) judgeFor(hold time.Duration, extra ...rule) {
 				moves[vip], good, latest = len(since), false, fmt.Errorf("the owners of %s were %v", vip, since)
 				// Each director may try, and a failback may follow.
 				if len(since) > 2*len(r.where((*host).director))+3 {
-					r.fail("the VIPs move without end: %v", latest)
+					broken.find("the VIPs move without end: %v", latest)
 				}
 			}
 		}
+		if !good && views >= 3*minViews && r.watch.read()-began > 2*patience+hold {
+			broken.find("no stable state within %s; the last objection: %v", 2*patience, latest)
+		}
 		switch {
+		case broken.grave != "":
+			r.failGravely("%s", broken.grave)
+		case broken.other != "":
+			// A grave rule with a longer limit must not be cut short by a finding that fails nothing.
+			if !r.lenient || !broken.suspect() {
+				r.fail("%s", broken.other)
+			}
 		case good && printed && time.Since(calmSince) >= hold:
 			r.note("judged: owners %v %v, dark %v", v.owners, v.ownersOf, v.dark)
 			if !r.short && !r.intact() { // each request waits for the silent members
@@ -235,9 +251,6 @@ func (r *run) judgeFor(hold time.Duration, extra ...rule) {
 			return
 		case !good:
 			calmSince = time.Now()
-		}
-		if !good && views >= 3*minViews && r.watch.read()-began > 2*patience+hold {
-			r.fail("no stable state within %s; the last objection: %v", 2*patience, latest)
 		}
 		time.Sleep(500 * time.Millisecond)
 	}
@@ -268,19 +281,10 @@ func (r *run) settle(v *view) {
 // checkSafety fails for what must not happen even once. Every wait calls it.
 func (r *run) checkSafety() {
 	r.publish()
-	r.checkBars()
+	r.checkGrave()
 	r.checkOverlaps()
-	for _, p := range r.probes {
-		if proof := p.Proof(); proof != "" {
-			r.fail("two owners: %s", proof)
-		}
-		p.Forget() // the record would grow for hours
-	}
 	for _, h := range r.hosts {
 		r.noteDiskFailure(h)
-		if h.running() && h.agent.Ended() && !h.diskFull && (h.standing == member || h.standing == joining) {
-			r.fail("the agent of %s has exited with status %d", h, h.agent.ProcessState.ExitCode())
-		}
 	}
 	// The stopwatch may never reach a limit, and the agents add to the load.
 	if time.Since(r.began)-r.watch.read() > r.maxStalls {
@@ -289,6 +293,22 @@ func (r *run) checkSafety() {
 			r.t.Fatalf("no verdict on %s: the machine has stalled for %s", r, r.maxStalls)
 		}
 		testenv.Skip(r.t, "the machine is too busy to judge a cluster")
+	}
+}
+
+// checkGrave is the part of checkSafety whose findings are grave.
+func (r *run) checkGrave() {
+	r.checkBars()
+	for _, p := range r.probes {
+		if proof := p.Proof(); proof != "" {
+			r.failGravely("two owners: %s", proof)
+		}
+		p.Forget() // the record would grow for hours
+	}
+	for _, h := range r.hosts {
+		if h.running() && h.agent.Ended() && !h.diskFull && (h.standing == member || h.standing == joining) {
+			r.failGravely("the agent of %s has exited with status %d", h, h.agent.ProcessState.ExitCode())
+		}
 	}
 }
 
@@ -301,7 +321,7 @@ func (r *run) checkLogs() {
 		text, err := os.ReadFile(log)
 		r.must(err)
 		if found := crash.Find(text); found != nil {
-			r.fail("%s says: %s", log, found)
+			r.failGravely("%s says: %s", log, found)
 		}
 	}
 }

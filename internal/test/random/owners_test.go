@@ -64,8 +64,6 @@ func groupsOwned(r *run, v *view) error {
 		// If each director fails one of the group's checks, the owner keeps it, even without its program.
 		stuck := vip == groupVIPs["a"] && len(owners) == 1 && !r.able(owners[0]) && !r.some(func(h *host) bool { return r.able(h) && !h.failsGroup })
 		switch {
-		case len(owners) > 1 && !r.contactLost():
-			return fmt.Errorf("%v accept packets for %s", owners, vip)
 		case v.answers[vip] == "" && r.mustServe() && !stuck && (vip != roamer || r.intact()):
 			return fmt.Errorf("the client gets nothing from %s; owners: %v, able: %v", vip, owners, r.where(r.able))
 		case slices.ContainsFunc(holders, func(h *host) bool { return !slices.Contains(owners, h) }):

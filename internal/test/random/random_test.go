@@ -75,6 +75,7 @@ func campaign(t *testing.T, target, minutes string, ipvs bool) {
 	for i, size := range sizes {
 		p := plan{seed: first, episodes: 6, hold: 3 * time.Second, maxStalls: 10 * time.Minute, ipvs: ipvs, only: only, wishes: wishes}
 		p.size, _ = strconv.Atoi(size)
+		p.lenient = !testenv.Offered(testenv.Full)
 		if length > 0 {
 			p.until = time.Now().Add(length)
 		}

@@ -1,7 +1,6 @@
 package random
 
 import (
-	"cmp"
 	"fmt"
 	"hash/fnv"
 	"math/rand/v2"
@@ -27,6 +26,7 @@ type plan struct {
 	maxStalls time.Duration // in total, before the test gives up
 	short     bool          // only actions with a certain outcome
 	lasting   bool          // see forever
+	lenient   bool          // only grave findings fail the test
 	ipvs      bool
 	only      []string // names of actions and stories; empty: all
 	wishes    []string // names of features to draw if they fit, or with "no-" to leave out
@@ -285,37 +285,4 @@ func (r *run) must(err error) {
 	if err != nil {
 		r.t.Fatalf("%s\nthe lab has failed (%s): %v", strings.Join(r.trace, "\n"), r, err)
 	}
-}
-
-// fail reports a finding, with all that it takes to understand and repeat it.
-func (r *run) fail(format string, args ...any) {
-	finding := fmt.Sprintf(format, args...)
-	r.note("FINDING: %s", finding)
-	var statuses, logs strings.Builder
-	for _, h := range r.hosts {
-		if h.awake() {
-			out, _ := h.ask("status", "--timeout", "3s")
-			fmt.Fprintf(&statuses, "--- status on %s\n%s", h, out)
-		}
-		log, _ := os.ReadFile(h.file("agent.log"))
-		fmt.Fprintf(&logs, "--- the end of the log of %s\n%s", h, log[max(0, len(log)-3000):])
-	}
-	r.t.Fatalf("\n%s%s--- actions\n%s\n\ncluster: %s\nrepeat:  %s", cmp.Or(r.keepLogs(), logs.String()), &statuses, strings.Join(r.trace, "\n"), r, r.repeat)
-}
-
-// keepLogs copies the logs to where they outlast the test, and returns a line that says so, or "".
-func (r *run) keepLogs() string {
-	root := os.Getenv("IPVS_HA_LOGS")
-	dir := filepath.Join(root, fmt.Sprintf("%d-%d", r.size, r.seed))
-	if root == "" || os.MkdirAll(dir, 0o755) != nil {
-		return ""
-	}
-	logs, _ := filepath.Glob(filepath.Join(r.dir, "*", "*.log"))
-	for _, log := range logs {
-		text, _ := os.ReadFile(log)
-		if os.WriteFile(filepath.Join(dir, filepath.Base(filepath.Dir(log))+"-"+filepath.Base(log)), text, 0o644) != nil {
-			return ""
-		}
-	}
-	return "the logs are in " + dir + "\n"
 }

@@ -170,8 +170,6 @@ func tiesHold(r *run, v *view) error {
 		t, owners := r.tieOf(vip), v.ownersOf[vip]
 		holders := r.where(func(h *host) bool { return h.answers() && !h.unplugged && !h.frontLost && h.has("eth0", vip) })
 		switch {
-		case len(owners) > 1 && !r.contactLost():
-			return fmt.Errorf("%v accept packets for %s", owners, vip)
 		case v.answers[vip] == "" && r.servable(t) && (vip != drifter || !r.drift.unsure || r.intact()):
 			return fmt.Errorf("the client gets nothing from %s, which follows %v; owners: %v", vip, t, owners)
 		case slices.ContainsFunc(holders, func(h *host) bool { return !slices.Contains(owners, h) }):

@@ -37,6 +37,7 @@ func restore(r *run) {
 	r.linger(4 * time.Second)
 	r.writer.use(nil)
 	r.setDrift(drift{unsure: true})
+	r.writer.known = nil // until the restore is acknowledged, the table may be either
 	r.insist("restore", file, "--yes", "--allow-deletes", "999", "--wait", "none")
 	r.setDrift(drift{home: home})
 	r.writer.known = saved
@@ -54,7 +55,7 @@ func foreignHolder(r *run) {
 	r.trouble, r.unowned = "another program has a VIP", true
 	r.judgeFor(8*time.Second, rule{"a new VIP waits", 0, func(r *run, _ *view) error {
 		if holders := r.where(func(h *host) bool { return h.has("eth0", foreignVIP) }); len(holders) > 1 {
-			r.fail("two owners: %v have %s", holders, foreignVIP)
+			r.failGravely("two owners: %v have %s", holders, foreignVIP)
 		}
 		return nil
 	}})

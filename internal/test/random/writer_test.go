@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"sync"
 	"time"
@@ -88,4 +89,11 @@ func (w *writer) compare(addresses []string, until time.Time) error {
 		}
 	}
 	return nil
+}
+
+var frontVIP = regexp.MustCompile(`10\.77\.\d+\.\d+`)
+
+// compareTable is compare for the text of a table.
+func (w *writer) compareTable(table []byte) error {
+	return w.compare(frontVIP.FindAllString(string(table), -1), time.Now())
 }
