@@ -1,13 +1,11 @@
 package testenv
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"io/fs"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -16,10 +14,14 @@ import (
 // SharedStage is the stage whose tests are divided among several guests.
 const SharedStage = "e2e"
 
+// Shares is the number of those guests, as in tools/test.
+const Shares = 8
+
 // A Cost is what a paced guest executes for one test in make test-all.
 type Cost struct {
 	Stage, Test string
 	Billions    float64 // of instructions
+	Share       int     // from 1 to Shares in SharedStage, and else 0
 }
 
 // CostsFile is the path of the stored costs from the directory e2e. make costs writes it. It is not embedded, because
@@ -44,17 +46,41 @@ func parseCosts(text string) (costs []Cost, err error) {
 			continue
 		}
 
-		var c Cost
-		if _, err := fmt.Sscanf(line, "%s %s %f\n", &c.Stage, &c.Test, &c.Billions); err != nil {
-			return nil, fmt.Errorf("costs.txt: %q: want a stage, a test and a number: %w", line, err)
+		c, err := parseCost(line)
+		if err != nil {
+			return nil, fmt.Errorf("costs.txt: %q: want a stage, a test, a number, and in the stage %s a share: %w", line, SharedStage, err)
 		}
 		costs = append(costs, c)
 	}
 	return costs, nil
 }
 
+func parseCost(line string) (c Cost, err error) {
+	if !strings.HasPrefix(line, SharedStage+" ") {
+		_, err = fmt.Sscanf(line, "%s %s %f\n", &c.Stage, &c.Test, &c.Billions)
+		return c, err
+	}
+
+	_, err = fmt.Sscanf(line, "%s %s %f %d\n", &c.Stage, &c.Test, &c.Billions, &c.Share)
+	if err == nil && (c.Share < 1 || c.Share > Shares) {
+		err = fmt.Errorf("the shares go from 1 to %d", Shares)
+	}
+	return c, err
+}
+
+// Loads returns the billions of instructions in each share.
+func Loads(costs []Cost) []float64 {
+	loads := make([]float64, Shares)
+	for _, c := range costs {
+		if c.Share > 0 {
+			loads[c.Share-1] += c.Billions
+		}
+	}
+	return loads
+}
+
 // inShare reports whether the test belongs to the part that IPVS_HA_SHARE names, such as 3/8. That depends only on its
-// name and the stored costs, so a guest gets the same tests on any machine.
+// name and its stored share, so a guest gets the same tests on any machine.
 func inShare(t testing.TB) bool {
 	t.Helper()
 	text := os.Getenv("IPVS_HA_SHARE")
@@ -72,22 +98,16 @@ func inShare(t testing.TB) bool {
 	}
 
 	test, _, _ := strings.Cut(t.Name(), "/")
-	return shareOf(test, costs, shares) == share-1
+	return (ShareOf(test, costs)-1)%shares == share-1
 }
 
-// shareOf deals the tests out, the dearest first, each to the share that has the least so far. A test without a cost
-// gets its share by its name.
-func shareOf(test string, costs []Cost, shares int) int {
-	costs = slices.DeleteFunc(slices.Clone(costs), func(c Cost) bool { return c.Stage != SharedStage })
-	slices.SortStableFunc(costs, func(a, b Cost) int { return cmp.Compare(b.Billions, a.Billions) })
-
-	loads := make([]float64, shares)
+// ShareOf returns the share of a test of e2e, from 1 to Shares. A test without a stored share gets one by its name.
+// Neither depends on other tests, so a new cost gives no test other neighbours.
+func ShareOf(test string, costs []Cost) int {
 	for _, c := range costs {
-		lightest := slices.Index(loads, slices.Min(loads))
-		if c.Test == SharedStage+"."+test {
-			return lightest
+		if c.Stage == SharedStage && c.Test == SharedStage+"."+test {
+			return c.Share
 		}
-		loads[lightest] += c.Billions
 	}
-	return int(crc32.ChecksumIEEE([]byte(test)) % uint32(shares))
+	return 1 + int(crc32.ChecksumIEEE([]byte(test))%Shares)
 }

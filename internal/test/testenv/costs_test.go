@@ -1,6 +1,7 @@
 package testenv
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,17 +17,25 @@ func storedCosts(t *testing.T) []Cost {
 	return costs
 }
 
+// A share that is much heavier than the others would leave a processor idle at the end of the suite.
 func TestSharesAreBalanced(t *testing.T) {
-	const shares = 8
-	costs, loads := storedCosts(t), make([]float64, shares)
-	for _, c := range costs {
-		if c.Stage == SharedStage {
-			loads[shareOf(strings.TrimPrefix(c.Test, "e2e."), costs, shares)] += c.Billions
-		}
+	loads := Loads(storedCosts(t))
+	var total float64
+	for _, load := range loads {
+		total += load
 	}
 
-	if slices.Max(loads) > 1.05*slices.Min(loads) {
-		t.Errorf("the shares have %.1f billion instructions; split the dearest test", loads)
+	if slices.Max(loads) > 1.2*total/Shares {
+		t.Errorf("the shares have %.1f billion instructions; in costs.txt, move a test from the heaviest to the lightest", loads)
+	}
+}
+
+func TestStoredShareDecides(t *testing.T) {
+	for share := 1; share <= Shares; share++ {
+		costs, err := parseCosts(fmt.Sprintf("kernel e2e.TestA 1\ne2e e2e.TestAB 9 1\ne2e e2e.TestA 2 %d\n", share))
+		if got := ShareOf("TestA", costs); err != nil || got != share {
+			t.Errorf("got the share %d, want %d; error: %v", got, share, err)
+		}
 	}
 }
 
@@ -50,7 +59,7 @@ func TestCostsNameRealTests(t *testing.T) {
 }
 
 func TestDamagedCosts(t *testing.T) {
-	for _, line := range []string{"e2e e2e.TestA\n", "e2e e2e.TestA much\n", "e2e e2e.TestA 1 2\n", "<<<<<<< HEAD\n"} {
+	for _, line := range []string{"e2e e2e.TestA\n", "e2e e2e.TestA much 1\n", "e2e e2e.TestA 1\n", "e2e e2e.TestA 1 0\n", "e2e e2e.TestA 1 9\n", "kernel e2e.TestA 1 2\n", "<<<<<<< HEAD\n"} {
 		if costs, err := parseCosts("# a comment\n" + line); err == nil {
 			t.Errorf("%q is read as %v", line, costs)
 		}

@@ -15,7 +15,7 @@ import (
 )
 
 const costsHead = `# What each test executes in a paced guest of make test-all: its stage, its name, and billions of instructions.
-# make costs writes this file. The shares of the stage e2e are balanced by it.
+# In the stage e2e, the number of its share follows. make costs writes this file, and keeps the shares.
 `
 
 // shareSuffix is the number of a share in the name of its stage.
@@ -49,7 +49,7 @@ func measuredCosts(results fs.FS) (costs []testenv.Cost, err error) {
 	return costs, nil
 }
 
-// writeCosts writes the stored costs, with those of the results in their place.
+// writeCosts writes the stored costs, with those of the results in their place. A test keeps its share.
 func writeCosts(w io.Writer, stored []testenv.Cost, results fs.FS) error {
 	measured, err := measuredCosts(results)
 	if err != nil {
@@ -61,18 +61,31 @@ func writeCosts(w io.Writer, stored []testenv.Cost, results fs.FS) error {
 
 	newest := map[[2]string]testenv.Cost{}
 	for _, c := range slices.Concat(stored, measured) {
-		newest[[2]string{c.Stage, c.Test}] = c
+		key := [2]string{c.Stage, c.Test}
+		c.Share = cmp.Or(c.Share, newest[key].Share)
+		newest[key] = c
 	}
 	costs := slices.SortedFunc(maps.Values(newest), func(a, b testenv.Cost) int {
 		return cmp.Or(cmp.Compare(a.Stage, b.Stage), cmp.Compare(a.Test, b.Test))
 	})
 
+	costs = slices.DeleteFunc(costs, func(c testenv.Cost) bool { return c.Billions == 0 })
+
 	text := costsHead
-	for _, c := range costs {
-		if c.Billions > 0 {
-			text += fmt.Sprintf("%s %s %.2f\n", c.Stage, c.Test, max(c.Billions, 0.01))
+	for i, c := range costs {
+		text += fmt.Sprintf("%s %s %.2f", c.Stage, c.Test, max(c.Billions, 0.01))
+		if c.Stage == testenv.SharedStage {
+			costs[i].Share = cmp.Or(c.Share, lightest(costs))
+			text += fmt.Sprintf(" %d", costs[i].Share)
 		}
+		text += "\n"
 	}
 	_, err = io.WriteString(w, text)
 	return err
+}
+
+// lightest returns the share that a new test gets.
+func lightest(costs []testenv.Cost) int {
+	loads := testenv.Loads(costs)
+	return 1 + slices.Index(loads, slices.Min(loads))
 }

@@ -2,8 +2,10 @@
 //
 //	testsummary [-whole] test|test-all|test-full DIRECTORY SECONDS
 //	testsummary -costs DIRECTORY
+//	testsummary -share TEST
 //
-// With -costs, it prints e2e/testdata/costs.txt instead, with the costs that the results have.
+// With -costs, it prints e2e/testdata/costs.txt instead, with the costs that the results have. With -share, it prints
+// the share of a test of e2e, such as 3/8.
 //
 // The directory has these files, of which only the first must exist:
 //
@@ -35,7 +37,16 @@ func main() {
 	log.SetFlags(0)
 	whole := flag.Bool("whole", false, "fail if this machine has left out anything")
 	costs := flag.String("costs", "", "print costs.txt with the results in this directory")
+	share := flag.String("share", "", "print the share of this test")
 	flag.Parse()
+	if *share != "" {
+		stored, err := testenv.ReadCosts("e2e/" + testenv.CostsFile)
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Printf("%d/%d\n", testenv.ShareOf(*share, stored), testenv.Shares)
+		return
+	}
 	if *costs != "" {
 		stored, err := testenv.ReadCosts("e2e/" + testenv.CostsFile)
 		if err == nil {
