@@ -286,6 +286,7 @@ random-short: MINUTES =
 random-short: build guest ## a few seeded faults and commands on a pair, three and seven nodes; status must tell what clients get
 	$(call at-random,TestRandom,--native --tmpfs)
 
+# With SUITE=test-all, only two owners, a lost write and a crash fail it.
 random: MINUTES = 10
 random: SIZES = 2 3 7
 random: build systemd-programs ## the same with all actions and random features, for MINUTES; takes SEED, SIZES, LASTING, ACTIONS and FEATURES

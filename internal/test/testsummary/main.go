@@ -9,7 +9,8 @@
 //
 // The directory has these files, of which only the first must exist:
 //
-//	stages        in each line, a stage's name, its exit status, its seconds, and its arguments for make
+//	stages        in each line, a stage's name, its exit status, its seconds, and its arguments for make; the status is
+//	              "stopped" or "unstarted" if another stage has failed first
 //	left-out      in each line, what this machine could not run, and why; with -whole, that is a failure
 //	notes         lines for the summary, which fail nothing
 //	STAGE.json    the output of go test -json
@@ -75,15 +76,22 @@ func summarize(w io.Writer, results fs.FS, took time.Duration, suite string, who
 	}
 	tests := outcomes{}
 	var repeats strings.Builder // of the stages that have failed
+	cutShort := false
 	fmt.Fprintf(w, "\nmake %s took %s; some stages ran at the same time\n", suite, took)
 	for line := range strings.Lines(string(stages)) {
-		var stage string
-		var status, seconds int
+		var stage, status string
+		var seconds int
 		if _, err := fmt.Sscan(line, &stage, &status, &seconds); err != nil {
 			return fmt.Errorf("stage %q: %w", line, err)
 		}
 		word := "ok"
-		if status != 0 {
+		switch status {
+		case "0":
+		case "stopped", "unstarted": // its results would show the tests that the signal has ended as failures
+			cutShort = true
+			fmt.Fprintf(w, "  %-20s %s\n", stage, status)
+			continue
+		default:
 			word = "FAILED"
 			replay, err := optional(results, stage+".replay")
 			if err != nil {
@@ -105,6 +113,9 @@ func summarize(w io.Writer, results fs.FS, took time.Duration, suite string, who
 		return err
 	}
 	fmt.Fprintf(w, "%s", notes)
+	if cutShort {
+		tests.forgetSkipped() // a missing stage might have run them
+	}
 	tests.printCosts(w, suite == "test-all")
 	failed := tests.print(w, suite != "test")
 	fmt.Fprint(w, &repeats)
@@ -114,6 +125,8 @@ func summarize(w io.Writer, results fs.FS, took time.Duration, suite string, who
 	switch {
 	case failed > 0 || repeats.Len() > 0:
 		return errors.New("the tests have failed")
+	case cutShort:
+		return errors.New("some stages have not run to their end")
 	case len(leftOut) > 0 && whole:
 		return errors.New("nothing may be left out with CI=true or KERNELS, or in the longer suites")
 	case len(leftOut) > 0:

@@ -125,6 +125,18 @@ func TestFailureSaysHowToRepeatIt(t *testing.T) {
 	}
 }
 
+func TestStoppedStagesHaveNoVerdict(t *testing.T) {
+	files := map[string]string{
+		"stages":     "unit 0 1 unit\ne2e-1 stopped 9 e2e\nsteady unstarted 0 steady\n",
+		"unit.json":  event("TestNAT", "skip", "", "") + event("TestPlan", "pass", "", ""),
+		"e2e-1.json": event("TestFTP", "fail", "", "") + `{"Package": `,
+	}
+	const want = "  e2e-1                stopped\n  steady               unstarted\n1 passed, 0 failed, 0 skipped\n"
+	if out, err := summaryOf("test-all", true, files); err == nil || !strings.HasSuffix(out, want) {
+		t.Errorf("error %v, want %q at the end of%s", err, want, out)
+	}
+}
+
 func TestManyCasesAreCounted(t *testing.T) {
 	events := event("TestVRFs/VIPs", "attr", "excuse", "only in make test-full")
 	for i := range 5 {

@@ -93,6 +93,11 @@ func (all outcomes) read(results fs.FS, stage string) error {
 	return nil
 }
 
+// forgetSkipped removes the tests that have neither a result nor an excuse.
+func (all outcomes) forgetSkipped() {
+	maps.DeleteFunc(all, func(_ string, o outcome) bool { return !o.passed && len(o.failed) == 0 && o.excuse == "" })
+}
+
 // print names the tests that did not run or failed, counts the others, and returns the number of failures. Unless
 // every test must run, it only counts those that did not, and says where they run.
 func (all outcomes) print(w io.Writer, every bool) (failed int) {
