@@ -135,7 +135,6 @@ vet:
 lint: vet ## the linters for Go, shell, JavaScript and workflows, and whether THIRD_PARTY_LICENSES is current
 	$(STATICCHECK) ./...
 	go vet -tags record ./internal/test/compat
-	go -C tools/apidiff vet .
 	go -C tools/roots vet .
 	go -C bench vet ./...
 	tools/lint-scripts
@@ -306,12 +305,12 @@ persistence-test: build guest ## persistent clients amid drains, failed servers 
 			e2e/guest/test --guest --file $(abspath $(BIN)) -- ./e2e '-test.run=^TestPersistentClients$$' || failed+=" $$seed"; \
 	done; [ -z "$$failed" ] || { echo "failed seeds:$$failed"; exit 1; }
 
-apidiff: ## whether the exported Go API still has all that the releases had
-	go -C tools/apidiff test .
-	go -C tools/apidiff run . $(CURDIR) $(CURDIR)/internal/test/compat/testdata/*/go.txt
+apidiff: ## whether kernel and ipvs still have the Go API of the release FROM; needs the git history
+	$(if $(call commit,$(FROM))$(RESULTS),,$(error the git history lacks the release $(FROM): run git fetch --unshallow))
+	IPVS_HA_FROM=$(call commit,$(FROM)) $(call report,testname) go test -json -count=1 -vet=off -run '^TestGoAPI' ./internal/test/compat
 
-compat: apidiff ## all comparisons with the releases; they are also part of test-all
-	go test $(isolated) -run TestCompat ./internal/test/compat ./internal/cli ./internal/dataplane/reconcile ./internal/dataplane/vip
+compat: apidiff ## the stored data of all releases, and what the manual of the previous one shows; also part of test-all
+	go test $(isolated) -run TestCompat ./internal/test/compat ./internal/cli ./internal/dataplane/reconcile ./internal/dataplane/vip ./internal/health/track
 
 upgrade-test: ## the tests with a release: rolling upgrades from FROM, under traffic and under overload; needs the git history
 	$(MAKE) $(call release,$(FROM)) $(call release,$(TOO_OLD))

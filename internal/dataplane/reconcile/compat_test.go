@@ -29,6 +29,9 @@ func TestCompatRecordedOwnership(t *testing.T) {
 		if !regexp.MustCompile(`/(9b261cd|0d464c9|be7b6915|0af5f87b|070d2fbf|33ca5b21)/`).MatchString(t.Name()) { // and then delete_delay
 			want = append(want, "tcp://192.0.2.100:81")
 		}
+		if !regexp.MustCompile(`/(9b261cd|0d464c9|be7b6915|0af5f87b|070d2fbf|33ca5b21|b591a593)/`).MatchString(t.Name()) { // and then remove_after
+			want = append(want, "tcp://192.0.2.100:82")
+		}
 		slices.Sort(want)
 		if !slices.Equal(owned, want) {
 			t.Errorf("owns %v, want %v", owned, want)

@@ -293,10 +293,14 @@ func pastes(command string) step {
 	}
 }
 
-// runs requires that a released ipvs-ha has the command and its flags. No later release may remove them.
+// runs requires that the previous release has the command and its flags. make compat guards them from there on.
 func runs(line string) step {
 	return func(o *operator) {
-		recorded, err := os.ReadFile("../../test/compat/testdata/b591a593/commands.txt")
+		files, _ := filepath.Glob("../../test/compat/testdata/*/commands.txt")
+		if len(files) != 1 {
+			o.t.Fatalf("want the commands of one release, got %v", files)
+		}
+		recorded, err := os.ReadFile(files[0])
 		o.must(err)
 
 		line := o.quotes.Replace(line)

@@ -1,11 +1,11 @@
-// Package compat lets tests compare this checkout with the releases. It needs no git history.
+// Package compat lets tests compare this checkout with the releases. It guards two promises.
 //
-// A test observes a part of the interface, such as the flags, and describes it as facts: lines of text. The script
-// record runs the same tests in the source of a release, and stores their facts in testdata/RELEASE. A later checkout
-// must still have every stored fact, and may have more.
+// What any release stored opens in every later one. So testdata has a directory for each release, with its example
+// files and with data directories and backups that its binary wrote.
 //
-// Beside the facts are the release's example files, its Go API for tools/apidiff, and data directories and backups that its
-// binary wrote. Release 9b261cd has no facts and no Go API: where it differs from 0d464c9, the latter holds.
+// What the manual of the previous release shows keeps working. A test observes a part of the interface, such as the flags,
+// and describes it as facts: lines of text. The script record runs the same tests in the source of a release, and stores
+// their facts beside its data. A later checkout may have more facts, but may lose only those in [Breaks].
 package compat
 
 import (
@@ -29,13 +29,13 @@ var stored embed.FS
 // Recording returns the directory in which a release is being recorded, or "".
 func Recording() string { return os.Getenv("IPVS_HA_RECORD") }
 
-// Facts is a set of lines, each with one thing that a program may rely on.
+// Facts is a set of lines, each with one thing that a user may rely on. A fact names nothing of the Go code.
 type Facts map[string]bool
 
 // Add adds a fact.
 func (f Facts) Add(format string, args ...any) { f[fmt.Sprintf(format, args...)] = true }
 
-// Check fails the test if f lacks a fact that a release has in its file with that name.
+// Check fails the test if f lacks a fact that the previous release has in its file with that name, except for [Breaks].
 func (f Facts) Check(t *testing.T, name string) {
 	t.Helper()
 	if dir := Recording(); dir != "" {
@@ -47,8 +47,8 @@ func (f Facts) Check(t *testing.T, name string) {
 	}
 	EachFile(t, name, func(t *testing.T, data []byte) {
 		lost := slices.DeleteFunc(strings.Split(strings.TrimSpace(string(data)), "\n"), func(fact string) bool { return f[fact] })
-		if len(lost) > 0 {
-			t.Errorf("programs may rely on these facts of the release, which no longer hold; add, but do not rename or remove:\n%s", strings.Join(lost, "\n"))
+		if err := Breaks.Explain(name, lost); err != nil {
+			t.Error(err)
 		}
 	})
 }

@@ -1,8 +1,10 @@
 package compat_test
 
 import (
+	"archive/zip"
 	"encoding/json"
 	"fmt"
+	"io/fs"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -12,6 +14,8 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/feature"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/release"
 	"github.com/ipvs-ha/ipvs-ha/internal/test/compat"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -74,6 +78,29 @@ func TestCompatDataDirs(t *testing.T) {
 			t.Errorf("set aside as damaged: %v", damaged)
 		}
 	})
+}
+
+// Only the previous release has facts, and the agent must know which that is.
+func TestCompatPreviousRelease(t *testing.T) {
+	files, _ := filepath.Glob("testdata/*/commands.txt")
+	if len(files) != 1 {
+		t.Fatalf("want the facts of one release, got %v", files)
+	}
+	archive, err := zip.OpenReader(filepath.Join(filepath.Dir(files[0]), "log.zip"))
+	must(t, err)
+	defer archive.Close()
+	data, err := fs.ReadFile(archive, "members.json")
+	must(t, err)
+
+	type member struct {
+		Version string
+		Level   int
+	}
+	var got []member
+	must(t, json.Unmarshal(data, &got))
+	if want := []member{{release.Previous, feature.PreviousLevel}}; !slices.Equal(got, want) {
+		t.Errorf("the last recorded release is %v, but release.Previous and feature.PreviousLevel are %v", got, want)
+	}
 }
 
 // TestCompatBackups restores each stored backup in a new cluster.

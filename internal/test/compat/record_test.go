@@ -22,33 +22,37 @@ import (
 )
 
 // TestRecordDataDirs lets the binary of a release write two data directories: one with the table in its log, and one with
-// the table in a snapshot. A release that can restore also makes a backup of each.
+// the table in a snapshot. It also makes a backup of each.
 func TestRecordDataDirs(t *testing.T) {
 	if compat.Recording() == "" || os.Getenv("IPVS_HA_NATIVE") == "" {
 		t.Fatal("this test changes the network; run it with internal/test/compat/record")
 	}
-	ip := exec.Command("ip", "-batch", "-")
-	ip.Stdin = strings.NewReader("link add eth0 type veth peer name peer0\naddress add 192.0.2.11/24 dev eth0\nlink set eth0 up\nlink set peer0 up\n")
-	must(t, ip.Run())
 	for _, name := range []string{"log", "snapshot"} {
 		t.Run(name, func(t *testing.T) {
+			addInterface(t)
 			r := recorder{node: newNode(t), contents: contents{Answers: map[string]any{}}}
 			r.cfg = configs.Dev(filepath.Join(r.dir, "ipvs-ha-dev"))
-			r.takeVIP()
+			starts := r.takeVIP()
 			kill := r.agent("--dev") // which records its services even if this host has no ip_vs
 			r.fill(name == "snapshot")
+
 			path := filepath.Join(compat.Recording(), name)
-			if has("restore") {
-				request := "GET /v1/backup"
-				if hasTeams() {
-					request += "?scoped_drains=true" // as the release's command asks; else it gets the form of 0.4.0
-				}
-				must(t, os.WriteFile(path+".backup", r.ok(request), 0o644))
-			}
+			must(t, os.WriteFile(path+".backup", r.ok("GET /v1/backup"), 0o644))
 			kill()
+
+			// The second agent tracks no program, and so has emptied this file.
+			must(t, os.WriteFile(filepath.Join(r.cfg.DataDir, "starts.json"), starts, 0o600))
 			r.store(path)
 		})
 	}
+}
+
+// addInterface creates eth0 for one test. A killed agent leaves its VIP there, which would hold up the next.
+func addInterface(t *testing.T) {
+	ip := exec.Command("ip", "-batch", "-")
+	ip.Stdin = strings.NewReader("link add eth0 type veth peer name peer0\naddress add 192.0.2.11/24 dev eth0\nlink set eth0 up\nlink set peer0 up\n")
+	must(t, ip.Run())
+	t.Cleanup(func() { must(t, exec.Command("ip", "link", "delete", "eth0").Run()) })
 }
 
 type recorder struct {
@@ -64,65 +68,39 @@ func (r *recorder) agent(args ...string) (kill func()) {
 	return kill
 }
 
-// has reports whether the release has a command.
-func has(command string) bool {
-	out, _ := exec.Command(os.Getenv("IPVS_HA_BIN"), "--help").Output()
-	return bytes.Contains(out, []byte("\n  "+command+" "))
-}
-
-// hasSNAT reports whether the release has source NAT and port lists, and so also groups with one owner.
-func hasSNAT() bool {
-	out, _ := exec.Command(os.Getenv("IPVS_HA_BIN"), "service", "add", "--help").Output()
-	return bytes.Contains(out, []byte("--snat"))
-}
-
-// hasTeams reports whether the release has drains for a scope. No help text shows that.
-func hasTeams() bool {
-	binary, _ := os.ReadFile(os.Getenv("IPVS_HA_BIN"))
-	return bytes.Contains(binary, []byte(`json:"local_names`))
-}
-
-// hasDeadlines reports whether the release has level 9.
-func hasDeadlines() bool {
-	out, _ := exec.Command(os.Getenv("IPVS_HA_BIN"), "destination", "drain", "--help").Output()
-	return bytes.Contains(out, []byte("--deadline"))
-}
-
-func hasStay() bool {
-	out, _ := exec.Command(os.Getenv("IPVS_HA_BIN"), "destination", "drain", "--help").Output()
-	return bytes.Contains(out, []byte("persistent_clients"))
-}
-
-// recordCheck returns a further entry for a mapping of checks, if the release has level 11.
-func recordCheck() string {
-	if binary, _ := os.ReadFile(os.Getenv("IPVS_HA_BIN")); !bytes.Contains(binary, []byte(`json:"require_answer`)) {
-		return ""
-	}
-	return `, "names": {"dns": {"name": "example.org", "type": "A", "require_answer": true, "expect": "192.0.2.80"}}`
-}
-
-// takeVIP founds the cluster, and does what --dev cannot do: it takes a VIP and creates a token.
-func (r *recorder) takeVIP() {
-	r.listen()
-	listen := ""
-	if has("token") {
-		listen = fmt.Sprintf(", listen: %q", r.cfg.API.Listen)
-	}
-	must(r.t, os.MkdirAll(r.cfg.DataDir, 0o700))
-	defer r.agent("--config", r.file("config.yaml", fmt.Sprintf(
-		"{node: dev, data_dir: %q, vip: {interface: eth0}, api: {socket: %q%s}, cluster: {name: dev, address: %s, expect: 1, secret_file: %q}}",
-		r.cfg.DataDir, r.cfg.API.Socket, listen, r.cfg.Cluster.Address, r.cfg.Cluster.SecretFile)))()
-	r.ok(`PUT /v1/table?wait=none {"sync": {"enabled": false}, "vips": [{"address": "192.0.2.100"}], "services": []}`)
-	await(r.t, "the record of the VIP", func() error {
-		if data, err := os.ReadFile(filepath.Join(r.cfg.DataDir, "vips")); !bytes.Contains(data, []byte("192.0.2.100")) {
+// awaitFile returns a file of the data directory, once it contains text.
+func (r *recorder) awaitFile(name, text string) (data []byte) {
+	await(r.t, text+" in "+name, func() (err error) {
+		if data, err = os.ReadFile(filepath.Join(r.cfg.DataDir, name)); !bytes.Contains(data, []byte(text)) {
 			return fmt.Errorf("%q, %v", data, err)
 		}
 		return nil
 	})
-	if has("token") {
-		must(r.t, json.Unmarshal(r.ok(`POST /v1/tokens {"name": "ci", "role": "operator", "only": ["192.0.2.0/24"]}`), &r.contents))
-	}
+	return data
 }
+
+// takeVIP founds the cluster, and does what --dev cannot do: it takes a VIP, fails to start a program, and creates a
+// token. It returns the file that remembers the failed start.
+func (r *recorder) takeVIP() (starts []byte) {
+	r.listen()
+	must(r.t, os.MkdirAll(r.cfg.DataDir, 0o700))
+	config := r.file("config.yaml", fmt.Sprintf(
+		`{node: dev, data_dir: %q, vip: {interface: eth0}, api: {socket: %q, listen: %q}, cluster: {name: dev, address: %s, expect: 1, secret_file: %q},
+		track: [{process: never-started, owner_only: true}], hooks: {active: [/bin/true]}, checks: {socket: %q}}`,
+		r.cfg.DataDir, r.cfg.API.Socket, r.cfg.API.Listen, r.cfg.Cluster.Address, r.cfg.Cluster.SecretFile, r.cfg.Checks.Socket))
+	defer background(r.t, exec.Command(os.Getenv("IPVS_HA_BIN"), "checker", "--config", config))() // it runs the hook
+	await(r.t, "the checker", func() error { _, err := os.Stat(r.cfg.Checks.Socket); return err })
+	defer r.agent("--config", config)()
+
+	r.ok(`PUT /v1/table?wait=none {"sync": {"enabled": false}, "vips": [{"address": "192.0.2.100"}], "services": []}`)
+	r.awaitFile("vips", "192.0.2.100")
+	must(r.t, json.Unmarshal(r.ok(`POST /v1/tokens {"name": "ci", "role": "operator", "only": ["192.0.2.0/24"]}`), &r.contents))
+	return r.awaitFile("starts.json", "failed_in")
+}
+
+// newestChecks are entries for a mapping of checks that need the levels 11 and 12.
+const newestChecks = `"names": {"dns": {"name": "example.org", "type": "A", "require_answer": true, "expect": "192.0.2.80"}},
+	"load": {"exec": {"run": "load", "absolute_weight": true}}`
 
 const storedTable = `PUT /v1/table {"sync": {"id": 7}, "timeouts": {"tcp": "15m"}, "services": [
 	{"service": "tcp://192.0.2.100:80", "name": "web", "scheduler": "wrr", "persistence": {"timeout": "5m"}, "destinations": [
@@ -157,7 +135,7 @@ func (r *recorder) translate() {
 	// A verdict, a drain and a token can name a list too.
 	r.ok(`POST /v1/changes {"changes": [
 		{"op": "set-checks", "checks": {"web": {"http": {"path": "/healthz"}, "interval": "200ms", "fall": 1},
-			"rpc": {"grpc": {"host": "example.org"}, "source": "inside"}, "port": {"tcp": {}, "port": 9, "interval": "200ms", "fall": 1}` + recordCheck() + `}},
+			"rpc": {"grpc": {"host": "example.org"}, "source": "inside"}, "port": {"tcp": {}, "port": 9, "interval": "200ms", "fall": 1}, ` + newestChecks + `}},
 		{"op": "add-destination", "key": "tcp+udp://192.0.2.101:53,7000-7009", "destination": {"address": "127.77.0.3:0", "forward": "masq", "checks": ["port"]}}]}`)
 	r.await("GET /v1/events", "127.77.0.3")
 	r.ok(`POST /v1/drains {"address": "192.0.2.23", "service": "tcp+udp://192.0.2.101:53,7000-7009"}`)
@@ -181,36 +159,28 @@ func (r *recorder) fill(snapshot bool) {
 	)
 	r.ok(storedTable)
 	r.ok(early)
-	if has("health") {
-		r.ok(`POST /v1/changes?message=checks {"changes": [{"op": "set-checks", "checks": {"web": {"http": {"path": "/healthz"}, "interval": "200ms", "fall": 1}}},
-			{"op": "add-destination", "key": "tcp://192.0.2.100:80", "destination": {"address": "127.77.0.2:9", "forward": "masq", "checks": ["web"]}}]}`)
-		r.await("GET /v1/events", "127.77.0.2:9")
-		r.ok(`POST /v1/drains {"address": "192.0.2.22", "reason": "new disk"}`)
-	}
+	r.ok(`POST /v1/changes?message=checks {"changes": [{"op": "set-checks", "checks": {"web": {"http": {"path": "/healthz"}, "interval": "200ms", "fall": 1}}},
+		{"op": "add-destination", "key": "tcp://192.0.2.100:80", "destination": {"address": "127.77.0.2:9", "forward": "masq", "checks": ["web"]}}]}`)
+	r.await("GET /v1/events", "127.77.0.2:9")
+	r.ok(`POST /v1/drains {"address": "192.0.2.22", "reason": "new disk"}`)
 	r.ok(`PATCH /v1/members/dev {"drained": true, "preference": 70}`)
-	if has("restore") {
-		r.extend()
-	}
-	if hasTeams() { // levels 7 and 8
-		r.ok(`POST /v1/drains {"address": "127.77.0.1", "only": "192.0.2.0/24"}`)
-		r.ok(`POST /v1/changes {"changes": [{"op": "set-groups", "groups": {"mail": {"vips": ["192.0.2.111", "192.0.2.112"]}}},
-			{"op": "add-service", "key": "tcp://192.0.2.111:26", "service": {"service": "tcp://192.0.2.111:26", "snat": ["192.0.2.111", "192.0.2.112"]}}]}`)
-	}
-	// A running deadline or delay would pass before the record is read again. The golden files of fsm have those.
-	if hasDeadlines() {
-		r.ok(`POST /v1/drains {"address": "2001:db8::21", "deadline": "0"}`)
-		r.ok(`POST /v1/changes {"changes": [{"op": "add-service", "key": "tcp://192.0.2.100:81", "service": {"service": "tcp://192.0.2.100:81", "delete_delay": "5m"}}]}`)
-	}
-	if hasStay() {
-		r.ok(`POST /v1/changes {"changes": [{"op": "set-persistent-clients", "persistent_clients": "stay"}]}`)
-	}
-	if check := recordCheck(); check != "" {
-		r.ok(`POST /v1/changes {"changes": [{"op": "set-checks", "checks": {"web": {"http": {"path": "/healthz"}, "interval": "200ms", "fall": 1}` + check + `}}]}`)
-	}
-	if hasSNAT() {
-		r.translate()
-		r.group() // last, because raising the level makes a snapshot, and the log must have both kinds of entries
-	}
+	r.extend()
+
+	// These need the levels 7 and 8.
+	r.ok(`POST /v1/drains {"address": "127.77.0.1", "only": "192.0.2.0/24"}`)
+	r.ok(`POST /v1/changes {"changes": [{"op": "set-groups", "groups": {"mail": {"vips": ["192.0.2.111", "192.0.2.112"]}}},
+		{"op": "add-service", "key": "tcp://192.0.2.111:26", "service": {"service": "tcp://192.0.2.111:26", "snat": ["192.0.2.111", "192.0.2.112"]}}]}`)
+
+	// These need the levels 9 to 12. A running deadline or delay would pass before the record is read again. The golden
+	// files of fsm have those.
+	r.ok(`POST /v1/drains {"address": "2001:db8::21", "deadline": "0"}`)
+	r.ok(`POST /v1/changes {"changes": [{"op": "add-service", "key": "tcp://192.0.2.100:81", "service": {"service": "tcp://192.0.2.100:81", "delete_delay": "5m"}}]}`)
+	r.ok(`POST /v1/changes {"changes": [{"op": "set-persistent-clients", "persistent_clients": "stay"}]}`)
+	r.ok(`POST /v1/changes {"changes": [{"op": "set-checks", "checks": {"web": {"http": {"path": "/healthz"}, "interval": "200ms", "fall": 1}, ` + newestChecks + `}},
+		{"op": "add-service", "key": "tcp://192.0.2.100:82", "service": {"service": "tcp://192.0.2.100:82", "health": {"remove_after": "30s"}}}]}`)
+
+	r.translate()
+	r.group() // last, because raising the level makes a snapshot, and the log must have both kinds of entries
 	if snapshot {
 		for i := range 1024 { // raft's threshold
 			r.ok(fmt.Sprintf(`POST /v1/changes?wait=none {"id": "%d", "changes": [{"op": "set-timeouts", "timeouts": {"tcp": "10m"}}]}`, i))
@@ -230,18 +200,16 @@ func (r *recorder) fill(snapshot bool) {
 	r.note("GET /v1/table")
 	r.note("GET /v1/members", "id", "name", "role", "voter")
 	r.note("GET /v1/status", "cluster", "revision", "nodes", "name", "drained", "preference")
-	if has("history") {
-		for _, path := range []string{"history", "history/" + r.revision(), "drains", "tokens", "events"} {
-			r.note("GET /v1/" + path)
-		}
-		await(r.t, "the events on disk", func() error {
-			events := r.Answers["GET /v1/events"].(map[string]any)["events"].([]any)
-			if data, err := os.ReadFile(filepath.Join(r.cfg.DataDir, "events")); bytes.Count(data, []byte("\n")) < len(events) {
-				return fmt.Errorf("%q, %v", data, err)
-			}
-			return nil
-		})
+	for _, path := range []string{"history", "history/" + r.revision(), "drains", "tokens", "events"} {
+		r.note("GET /v1/" + path)
 	}
+	await(r.t, "the events on disk", func() error {
+		events := r.Answers["GET /v1/events"].(map[string]any)["events"].([]any)
+		if data, err := os.ReadFile(filepath.Join(r.cfg.DataDir, "events")); bytes.Count(data, []byte("\n")) < len(events) {
+			return fmt.Errorf("%q, %v", data, err)
+		}
+		return nil
+	})
 }
 
 // note stores the response to a request: the fields with these names, or all.
