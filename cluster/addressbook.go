@@ -142,7 +142,7 @@ func (b *addressBook) learnIndirect(list []entry) {
 			b.entries[e.ID] = e
 			b.touch()
 		} else if e.Declared > own.Declared {
-			own.Requires, own.Declares, own.Declared = e.Requires, e.Declares, e.Declared
+			own.Declares, own.Declared = e.Declares, e.Declared
 			b.entries[e.ID] = own
 			b.touch()
 		}

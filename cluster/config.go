@@ -108,11 +108,9 @@ type Config struct {
 	Version string
 	// Settings is JSON for ipvs-ha doctor on other nodes, which compares it with theirs. It may be empty.
 	Settings []byte
-	// Requires returns what this node requires of every director that serves; "": nothing. The cluster does not
+	// Declares returns what this node requires of every director that serves; "": nothing. The cluster does not
 	// interpret it. The other members read it with Node.Declarations, and see a new result within a few seconds. It must
 	// not block. Nil: nothing.
-	Requires func() string
-	// Declares is like Requires, but members of releases up to 0.4.0 do not see it.
 	Declares func() string
 	// MACs returns the hardware addresses of this host, separated by spaces. The other members see
 	// them as Member.MACs. Nil: none.

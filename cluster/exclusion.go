@@ -12,8 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/release"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
@@ -128,30 +126,35 @@ func (n *Node) dropExcluded() {
 	}
 }
 
-// refuseStart returns an error if this member must not start beside the excluded ones that run. It starts if only
-// that can bring service back.
+// CheckMembers returns the error with which Run would end at once, because a member that was below Config.PeerLevel when
+// it last answered still runs. It asks no other member, writes nothing, and must be called before Run.
+func (n *Node) CheckMembers(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, n.requests.timeout)
+	defer cancel()
+	defer n.requests.CloseIdle()
+
+	var asked sync.WaitGroup
+	for _, e := range n.book.list() {
+		if e.ID != n.id && n.excluded.covers(e) {
+			asked.Go(func() { _, _ = n.requests.hello(ctx, e.ID, e.Address) }) // the exclusion records the answer
+		}
+	}
+	asked.Wait()
+	return n.refuseStart()
+}
+
+// refuseStart returns an error if this member must not start beside the excluded ones that have answered. It starts
+// if only that can bring service back.
 func (n *Node) refuseStart() error {
 	old := n.excluded.list()
 	if len(old) == 0 {
 		return nil
 	}
 
+	outnumbered := 2*len(old) < len(n.book.list()) && !slices.ContainsFunc(old, hello.hasLeader)
 	// No majority is needed in a pair, but the replica of a database cannot take the primary's place.
-	if n.raft.paired.Load() && slices.ContainsFunc(old, hello.barredAnywhere) {
-		return nil
-	}
-
-	voters, oldVoters := 0, 0
-	for _, s := range n.raft.servers() {
-		if s.Suffrage != raft.Voter {
-			continue
-		}
-		voters++
-		if slices.ContainsFunc(old, func(h hello) bool { return h.ID == string(s.ID) }) {
-			oldVoters++
-		}
-	}
-	if outvoted := 2*oldVoters < voters; outvoted && !slices.ContainsFunc(old, hello.hasLeader) {
+	needsThisHalf := n.raft.paired.Load() && slices.ContainsFunc(old, hello.barredAnywhere)
+	if outnumbered || needsThisHalf {
 		return nil
 	}
 	return release.Refusal(old[0].Name, old[0].Version)

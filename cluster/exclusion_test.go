@@ -169,6 +169,8 @@ func TestAPairWithAHalfThatIsTooOld(t *testing.T) {
 		moves := h.watch.count()
 		d2 = h.half(tooOld(c2))
 		awaitExcluded(t, d1, d2)
+		eventually(t, "its beacons", func() bool { return d1.State().Pair.HearsPeer }, d1)
+		refuses(t, d1, release.Remedy)
 		unfit.Store(true)
 		time.Sleep(time.Minute)
 		if holder, _ := h.watch.held(); holder != "d1" || h.watch.count() != moves {

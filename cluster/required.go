@@ -12,8 +12,8 @@ import (
 
 // A Declaration is what another node has last said that it needs.
 type Declaration struct {
-	ID, Name           string
-	Requires, Declares string // see Config
+	ID, Name string
+	Declares string // see Config
 }
 
 // Declarations returns those of the other nodes that have one, sorted by id. A member counts even while it is down, also
@@ -46,8 +46,8 @@ func (n *Node) AskDeclarations(ctx context.Context) []Declaration {
 
 func (s *raftState) declarations(answers map[string]hello) (list []Declaration) {
 	add := func(e entry) {
-		if e.ID != s.self.ID && e.Requires+e.Declares != "" && !slices.ContainsFunc(list, func(d Declaration) bool { return d.ID == e.ID }) {
-			list = append(list, Declaration{e.ID, cmp.Or(e.Name, e.ID), e.Requires, e.Declares})
+		if e.ID != s.self.ID && e.Declares != "" && !slices.ContainsFunc(list, func(d Declaration) bool { return d.ID == e.ID }) {
+			list = append(list, Declaration{e.ID, cmp.Or(e.Name, e.ID), e.Declares})
 		}
 	}
 	s.book.mu.Lock()
@@ -81,13 +81,10 @@ type declarer struct {
 func (d *declarer) declare(cfg *Config, e *entry) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if cfg.Requires != nil {
-		e.Requires = cfg.Requires()
-	}
 	if cfg.Declares != nil {
 		e.Declares = cfg.Declares()
 	}
-	if e.Declared = d.last.Declared; e.Declared == 0 || e.Requires != d.last.Requires || e.Declares != d.last.Declares {
+	if e.Declared = d.last.Declared; e.Declared == 0 || e.Declares != d.last.Declares {
 		e.Declared = max(time.Now().UnixMilli(), e.Declared+1)
 	}
 	d.last = *e

@@ -43,10 +43,12 @@ func TestUpgradeThatSkipsARelease(t *testing.T) {
 			standby := l.others(owner)[0]
 			standby.kill(syscall.SIGTERM)
 			standby.program = ""
+			must(t, os.Truncate(standby.dir+".log", 0))
 			standby.start()
 			err := standby.awaitExit()
-			if log, _ := os.ReadFile(standby.dir + ".log"); err == nil || !strings.Contains(string(log), upgradeStep) {
-				t.Fatalf("the new agent has ended with %v:\n%s", err, log)
+			log, _ := os.ReadFile(standby.dir + ".log")
+			if err == nil || !strings.Contains(string(log), upgradeStep) || strings.Contains(string(log), "event=") {
+				t.Fatalf("the new agent has ended with %v, want the step and no event:\n%s", err, log)
 			}
 			p.awaitSeen(owner)
 

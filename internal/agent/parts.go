@@ -76,6 +76,10 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 	if err := a.openNode(cfg, shared, &owner, opts); err != nil {
 		return nil, err
 	}
+	// systemd repeats a refused start every few seconds, so it must come before any event, mail or hook.
+	if err := a.node.CheckMembers(ctx); err != nil {
+		return nil, errors.Join(err, a.node.Close())
+	}
 	a.asked = peers.Sharing(a.node)
 	a.file = a.events.OpenFile(cfg.DataDir)
 	a.collector = events.NewCollector(a.asked, a.events)

@@ -82,9 +82,8 @@ type Entry struct {
 	Level    int    `json:"level,omitempty"`    // see cluster.Config.Level
 	MACs     string `json:"macs,omitempty"`     // see cluster.Config.MACs
 	Version  string `json:"version,omitempty"`  // see cluster.Config.Version
-	Requires string `json:"requires,omitempty"` // see cluster.Config.Requires
 	Declares string `json:"declares,omitempty"` // see cluster.Config.Declares
-	Declared int64  `json:"declared,omitempty"` // since when the node has said both, in Unix milliseconds by its own clock
+	Declared int64  `json:"declared,omitempty"` // since when the node has said that, in Unix milliseconds by its own clock
 
 	Stretch time.Duration `json:"stretch,omitempty"` // see Profile.Stretch
 	Pair    bool          `json:"pair,omitempty"`    // see cluster.PairConfig.Wanted

@@ -11,7 +11,6 @@ import (
 )
 
 // checkBarred returns an error if a group's owner would lack another director's primary check after this node's restart.
-// No file need have changed for that: 0.4.0 compares only the names of checks, and two newer agents also their arguments.
 func (t *Turn) checkBarred(ctx context.Context, status api.Status, own api.NodeStatus) error {
 	nodes, all := []api.NodeStatus{own}, tracked.Cluster{{Name: t.Node, Checks: t.Checks}}
 	for _, n := range status.Nodes {
@@ -23,16 +22,14 @@ func (t *Turn) checkBarred(ctx context.Context, status api.Status, own api.NodeS
 	for _, g := range status.Groups {
 		groups = append(groups, g.Name)
 	}
-	ask := sync.OnceValue(func() error { return t.askChecks(ctx, status, nodes, all) })
+	ask := sync.OnceFunc(func() { t.askChecks(ctx, nodes, all) })
 	for _, group := range groups {
 		for i, n := range nodes {
 			borrows := all.Follows(group) && !all[i:i+1].Follows(group)
 			if !borrows || !mayOwn(n, group, status.Nodes) {
 				continue
 			}
-			if err := ask(); err != nil {
-				return fmt.Errorf("%s has no check with primary: true for group %s; add it there, because %w", n.Name, group, err)
-			}
+			ask()
 			b := all.Bind(all[i], group)
 			if b.Lacks == "" {
 				continue
@@ -58,18 +55,13 @@ func byNames(n api.NodeStatus) tracked.Director {
 }
 
 // askChecks replaces the checks of each other node with those that it declares. This node is the first in both lists.
-func (t *Turn) askChecks(ctx context.Context, status api.Status, nodes []api.NodeStatus, all tracked.Cluster) error {
+// A silent node keeps the checks that the status names.
+func (t *Turn) askChecks(ctx context.Context, nodes []api.NodeStatus, all tracked.Cluster) {
 	for i := 1; i < len(nodes); i++ {
-		// Agents of one release go on comparing as they do now. One that sets AnsweredBy compares arguments already.
-		mayTighten := status.AnsweredBy == "" && nodes[i].Version != nodes[0].Version
-		switch d, err := t.Ask(ctx, nodes[i].Address); {
-		case err == nil:
+		if d, err := t.Ask(ctx, nodes[i].Address); err == nil {
 			all[i] = d
-		case err != nil && mayTighten:
-			return fmt.Errorf("the checks of %s cannot be compared: %w", nodes[i].Name, err)
 		}
 	}
-	return nil
 }
 
 func serves(n api.NodeStatus, group string) bool {

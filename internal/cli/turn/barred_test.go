@@ -16,7 +16,6 @@ func TestARestartBarsNoOwner(t *testing.T) {
 		d1, d2      api.NodeStatus
 		own, theirs tracked.Check
 		silence     error
-		answeredBy  string
 	}
 	const runs, waits, refuses = "runs", "waits", "refuses"
 	for name, c := range map[string]struct {
@@ -26,12 +25,10 @@ func TestARestartBarsNoOwner(t *testing.T) {
 		"d2 serves":           {func(*world) {}, refuses},
 		"the same arguments":  {func(w *world) { w.theirs.Digests = w.own.Digests }, runs},
 		"d2 has the key":      {func(w *world) { w.d2.Track[0].Primary, w.silence = true, errors.New("silent") }, runs},
-		"no answer":           {func(w *world) { w.silence = errors.New("silent") }, waits},
-		"one silent release":  {func(w *world) { w.d2.Version, w.silence = w.d1.Version, errors.New("silent") }, runs},
+		"no answer":           {func(w *world) { w.silence = errors.New("silent") }, runs},
 		"d1 serves":           {func(w *world) { w.d1.State, w.d2.State = w.d2.State, w.d1.State }, runs},
 		"nobody is a primary": {func(w *world) { w.d2.State, w.d2.Primary = api.StateStandby, api.PrimaryNo }, runs},
 		"d2 has just started": {func(w *world) { w.d2.State = api.StateStandby }, waits},
-		"d1 runs 0.5.0":       {func(w *world) { w.answeredBy, w.silence = "10.1.0.11:7400", errors.New("silent") }, runs},
 		"its checker restarts": {func(w *world) {
 			w.d2.State, w.d2.Primary, w.d2.Track[0].State = api.StateStandby, api.PrimaryUnknown, api.TrackedUnknown
 		}, waits},
@@ -41,7 +38,7 @@ func TestARestartBarsNoOwner(t *testing.T) {
 		}, refuses},
 	} {
 		w := world{
-			d1:     api.NodeStatus{Name: "d1", Role: api.RoleDirector, State: api.StateStandby, Version: "0.4.0"},
+			d1:     api.NodeStatus{Name: "d1", Role: api.RoleDirector, State: api.StateStandby},
 			d2:     api.NodeStatus{Name: "d2", Role: api.RoleDirector, State: api.StateActive, Primary: api.PrimaryYes, Track: []api.Tracked{{Kind: "exec", Name: "check"}}},
 			own:    tracked.Check{Name: "exec check", Digests: []string{"1"}, Primary: true},
 			theirs: tracked.Check{Name: "exec check", Digests: []string{"2"}},
@@ -50,7 +47,7 @@ func TestARestartBarsNoOwner(t *testing.T) {
 		turn := Turn{Node: "d1", Checks: []tracked.Check{w.own}, Ask: func(context.Context, string) (tracked.Director, error) {
 			return tracked.Director{Name: "d2", Checks: []tracked.Check{w.theirs}}, w.silence
 		}}
-		err := turn.checkBarred(t.Context(), api.Status{AnsweredBy: w.answeredBy, Nodes: []api.NodeStatus{w.d1, w.d2}, Groups: []api.GroupSummary{{Name: "db"}}}, w.d1)
+		err := turn.checkBarred(t.Context(), api.Status{Nodes: []api.NodeStatus{w.d1, w.d2}, Groups: []api.GroupSummary{{Name: "db"}}}, w.d1)
 		if (err == nil) != (c.want == runs) || errors.As(err, new(absentError)) != (c.want == refuses) {
 			t.Errorf("%s: %v, want a turn that %s", name, err, c.want)
 		}

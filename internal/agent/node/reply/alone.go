@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/release"
 )
 
 // RestoreAddress is the remedy for a node that has lost its cluster address.
@@ -45,6 +46,8 @@ func Alone(state cluster.State) *Lone {
 	case !p.HearsPeer:
 		l.Why = p.PeerName + " does not answer on any path"
 		l.Remedy = fmt.Sprintf("start the agent on %[1]s, or repair the network; if %[1]s is off and a change cannot wait, run on %[2]s: ipvs-ha recover --dead %[1]s", p.PeerName, self)
+	case slices.ContainsFunc(state.Members, func(m cluster.Member) bool { return m.Excluded }):
+		l.Why, l.Remedy = "the release of "+p.PeerName+" is too old", release.Remedy
 	case p.PeerLacksAddress:
 		l.Why, l.Remedy = p.PeerName+" has lost the address of its cluster.address", "on "+p.PeerName+", "+RestoreAddress
 	case p.LacksAddress:

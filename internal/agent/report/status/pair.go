@@ -9,7 +9,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/reply"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
-	"github.com/ipvs-ha/ipvs-ha/internal/model/release"
 )
 
 // reportPair adds this node's half of a pair, and its faults, to the status of this node. A cloud passes only IP.
@@ -100,8 +99,6 @@ func (v view) lone() *reply.Lone {
 	case lone == nil:
 	case v.state.Pair.Rival:
 		lone.Why = "each director has become a cluster of its own"
-	case slices.ContainsFunc(v.state.Members, func(m cluster.Member) bool { return m.Excluded }):
-		lone.Why, lone.Remedy = "the release of "+peer+" is too old", release.Remedy
 	case v.rejectsPeer() && !v.state.Pair.HearsPeer:
 		lone.Why, lone.Remedy = peer+" runs but is rejected, so it probably has the VIPs too", "stop the agent on "+peer+", and "+fault.RejectedPeer.Rule().Remedy
 	}
