@@ -70,7 +70,7 @@ func startConfigured(t testing.TB, change func(*configs.Config), kernels ...*mem
 	var nodes []*node
 	for i, cfg := range configure(t, len(kernels)) {
 		change(&cfg)
-		var opts agent.Options
+		opts := agent.Options{Version: "v1"}
 		open := new(atomic.Uint32)
 		if kernels[i] == nil {
 			cfg.Role = configs.Witness
