@@ -214,7 +214,7 @@ e2e: build guest releases ## whole clusters with IPVS, in the guest
 		./e2e -test.timeout=3h $(select-in-test)
 
 e2e-share: ## the test RUN among its neighbours, in the guest that it has in CI
-	@grep -qs '^func $(RUN)(t ' e2e/*_test.go || { echo "RUN must be the whole name of one test of e2e, as in: make e2e-share RUN=TestNAT" >&2; exit 1; }
+	@grep -qsF 'func $(RUN)(t *testing.T)' e2e/*_test.go || { echo "RUN must be the whole name of one test of e2e, as in: make e2e-share RUN=TestNAT" >&2; exit 1; }
 	share=$$(go run ./internal/test/testsummary -share $(RUN)) && mkdir -p bin && \
 		$(MAKE) e2e RUN= SHARE=$$share SUITE=$(or $(SUITE),test-all) RESULTS=$(CURDIR)/bin/share.json
 	@grep -q '"Action":"pass".*"Test":"$(RUN)"' bin/share.json || { echo "$(RUN) has not run: it belongs to another stage, or needs SUITE=test-full" >&2; exit 1; }
