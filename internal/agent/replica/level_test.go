@@ -55,7 +55,7 @@ func TestAMemberThatIsDownBlocksNoLevelOfThePreviousRelease(t *testing.T) {
 	for _, lastLevel := range []int{0, levelBeforePools} {
 		r := newBeside(&cluster.Member{Level: lastLevel}, 0)
 		if _, err := r.Write(t.Context(), addPool(t)); err != nil || len(r.machine.State().History()) == 0 {
-			t.Errorf("a change beside level %d: %v, or no history", lastLevel, err)
+			t.Fatalf("a change beside level %d: %v, or no history", lastLevel, err)
 		}
 
 		service := r.machine.State().Table().Document().Services[0].Key

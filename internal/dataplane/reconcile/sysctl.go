@@ -210,12 +210,7 @@ func (l *Loop) reconcileSysctls(table ipvs.Table) {
 	l.applied.needs, l.applied.tuned, l.applied.warnings = n, tuned, faults
 }
 
-// Untuned returns a fault for each group of sysctls that a Loop would change for the table. It changes none.
-func Untuned(table ipvs.Table, kernel Sysctls) []fault.Fault {
-	return Desired{Table: table}.Untuned(kernel)
-}
-
-// Untuned is like the function Untuned, but also considers d.Deadlines.
+// Untuned returns a fault for each group of sysctls that a Loop would change for d. It changes none.
 func (d Desired) Untuned(kernel Sysctls) (faults []fault.Fault) {
 	n := (&Loop{deadlines: d.Deadlines, applied: appliedState{mayStay: true}}).needsOf(d.Table)
 	for _, t := range tunings {

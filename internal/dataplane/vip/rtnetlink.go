@@ -21,16 +21,6 @@ const (
 	maxBatch = host.MaxBatch
 )
 
-// IsLocal reports whether this host delivers packets to a locally, whichever program configured the
-// address.
-func IsLocal(a netip.Addr) (bool, error) {
-	r, err := host.RouteOf(host.Packet{To: a})
-	if err != nil {
-		return false, fmt.Errorf("look up the route to %s: %w", a, err)
-	}
-	return r.Local, nil
-}
-
 // rtnetlink is the network and the routes of the namespace that it was opened in. Each goroutine needs its own.
 type rtnetlink struct{ *host.Conn }
 
