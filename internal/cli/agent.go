@@ -3,18 +3,15 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"log/slog"
 	"os"
 	"strings"
 	"syscall"
-	"unicode"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
@@ -190,40 +187,4 @@ func lockDirectory(dir string) (lock io.Closer, err error) {
 		return nil, fmt.Errorf("%s is in use: %w", dir, err)
 	}
 	return f, nil
-}
-
-// newLogger returns a logger that writes to w, which leads to the standard error of cmd.
-func newLogger(cmd *cobra.Command, w io.Writer, level, format string) (*slog.Logger, error) {
-	var l slog.Level
-	if err := l.UnmarshalText([]byte(level)); err != nil {
-		return nil, usagef("--log-level %q: must be debug, info, warn or error", level)
-	}
-	options := &slog.HandlerOptions{Level: l}
-	if isJournal(cmd.ErrOrStderr()) { // the journal adds its own timestamps
-		w = journalWriter{w}
-		options.ReplaceAttr = func(groups []string, a slog.Attr) slog.Attr {
-			if len(groups) == 0 && a.Key == slog.TimeKey {
-				return slog.Attr{}
-			}
-			return a
-		}
-	}
-	switch strings.ToLower(format) {
-	case "text":
-		return slog.New(slog.NewTextHandler(w, options)), nil
-	case "json":
-		return slog.New(slog.NewJSONHandler(w, options)), nil
-	}
-	return nil, usagef("--log-format %q: must be text or json", format)
-}
-
-// A journalWriter gives each record its priority. Without a time, the level is the first field in both formats.
-type journalWriter struct{ w io.Writer }
-
-// Write implements io.Writer.
-func (j journalWriter) Write(record []byte) (int, error) {
-	level := record[max(0, bytes.IndexFunc(record, unicode.IsUpper)):]
-	level = level[:max(0, bytes.IndexAny(level, ` "`))]
-	_, err := j.w.Write(append([]byte(priorities[string(level)]), record...))
-	return len(record), err
 }

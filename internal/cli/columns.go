@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"io"
 	"slices"
 	"text/tabwriter"
@@ -48,4 +49,13 @@ func (c *columns) Flush() error {
 	_ = w.Flush()
 	_, err := c.out.Write(bytes.ReplaceAll(aligned.Bytes(), []byte{filler}, nil))
 	return err
+}
+
+// versionColumn returns a function that formats a cell of the column VERSION. The column is left out
+// if no row has a version.
+func versionColumn[T any](rows []T, of func(T) string) func(text string) string {
+	cell := optionalColumn(rows, of)
+	return func(text string) string {
+		return cell(cmp.Or(text, "unknown"))
+	}
 }

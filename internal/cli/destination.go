@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"net/netip"
 
@@ -202,4 +203,33 @@ func changeTexts(cmd *cobra.Command, name, comment string, toName, toComment *st
 		*t.to = t.text
 	}
 	return nil
+}
+
+// findDestination returns the destination of s that text names by ADDRESS:PORT, by its address or by its
+// name.
+func findDestination(s ipvs.Service, text string) (ipvs.Destination, error) {
+	var found []ipvs.Destination
+	for _, d := range s.Destinations {
+		if names(text, d) {
+			found = append(found, d)
+		}
+	}
+	switch len(found) {
+	case 0:
+		return ipvs.Destination{}, fmt.Errorf("%s: no destination %s", s.Key, text)
+	case 1:
+		return found[0], nil
+	}
+	return ipvs.Destination{}, fmt.Errorf("%s: %s is the name or address of %d destinations; use ADDRESS:PORT", s.Key, text, len(found))
+}
+
+// names reports whether text names d by ADDRESS:PORT, by its address or by its name.
+func names(text string, d ipvs.Destination) bool {
+	if addr, err := typed.AddrPort(text); err == nil {
+		return addr == d.Addr
+	}
+	if addr, err := typed.Addr(text); err == nil {
+		return addr == d.Addr.Addr()
+	}
+	return text != "" && text == d.Name
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -101,10 +100,6 @@ func memberAction(o *options, verb, short, done string, do func(*apiclient.Clien
 		},
 	})
 }
-
-// moveTimeout is the default of --timeout for commands that move the VIPs. It is longer than a
-// director that has just started needs to learn the connections.
-const moveTimeout = 30 * time.Second
 
 // waitForStandby sets --timeout to moveTimeout, unless the user has set it.
 func (o *options) waitForStandby(cmd *cobra.Command) {

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 
@@ -14,9 +13,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/text/withheld"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
-
-// errChanges is the result of plan --exit-code with changes. The plan has already been printed.
-var errChanges = errors.New("apply would change the table")
 
 func planCommand(o *options) *cobra.Command {
 	var f output

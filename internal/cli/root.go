@@ -6,38 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
-	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
-	"github.com/ipvs-ha/ipvs-ha/internal/cli/localagent"
-	"github.com/ipvs-ha/ipvs-ha/internal/cli/screen"
 	"github.com/ipvs-ha/ipvs-ha/internal/importer/ipvsadm"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/release"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
-	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
-
-// Exit statuses, part of the interface that scripts rely on.
-const (
-	exitOK      = 0
-	exitFailed  = 1 // refused or failed; status --check: something needs attention
-	exitUsage   = 2
-	exitUnknown = 3 // outcome unknown
-	exitPending = 4 // committed, but not yet in every kernel, or a drained director is still active, or a drained server still has connections
-	exitRemoved = 5 // agent: the node was removed, or its data directory is a copy or damaged
-	exitDisk    = 6 // agent: the disk of its data directory stalls or fails
-	exitChanges = 7 // plan --exit-code: apply would change the table; setup --exit-code: it has changed something
-)
-
-const defaultAPI = "unix:///run/ipvs-ha/api.sock"
-
-var thisHost = localagent.Host{Config: defaultConfig, Socket: strings.TrimPrefix(defaultAPI, "unix://")}
 
 // run executes one command line and returns the exit status.
 func run(ctx context.Context, version string, args []string, in io.Reader, out, errOut io.Writer) int {
@@ -90,52 +68,6 @@ func run(ctx context.Context, version string, args []string, in io.Reader, out, 
 		return exitUnknown
 	}
 	return failureStatus(err)
-}
-
-// message returns the text of err for the user, with the next step where there is one.
-func message(err error) string {
-	var absent *apiclient.NoAgentError
-	if errors.As(err, &absent) && absent.Socket == thisHost.Socket {
-		return strings.Replace(err.Error(), absent.Error(), "no agent answers at "+absent.Socket, 1) + "\n" + thisHost.Advice()
-	}
-	var p *api.Problem
-	if !errors.As(err, &p) {
-		return err.Error()
-	}
-	switch p.Kind {
-	case api.Unknown:
-		return "outcome unknown: " + p.Detail + "\nthe change may be committed, now or later; check with: ipvs-ha get"
-	case api.NoLeader:
-		return p.Detail + "\ncheck the nodes with: ipvs-ha status"
-	case api.Internal, api.Timeout:
-		return strings.ReplaceAll(string(p.Kind), "-", " ") + ": " + p.Detail
-	}
-	return p.Detail
-}
-
-// usageError reports an invalid command line.
-type usageError struct{ err error }
-
-func (e *usageError) Error() string { return e.err.Error() }
-
-func usagef(format string, args ...any) error { return &usageError{fmt.Errorf(format, args...)} }
-
-// options are the flags that client commands share.
-type options struct {
-	api     string
-	cluster string // a name in the clusters file
-	target  string // the cluster or address in use; empty: the agent of this host
-	dev     string // the socket of the --dev agent that stands in for the agent of this host
-	timeout time.Duration
-	color   string
-	wait    string
-	output  string // this and the following fields are for commands that change the table
-	message string
-	force   bool
-	confirm ipvs.Seconds // 0: no confirmation
-
-	version  string           // of this program
-	progress *screen.Progress // nil: none is shown
 }
 
 func newRoot(version string) *cobra.Command {
@@ -201,69 +133,4 @@ func checkArguments(c *cobra.Command) {
 	for _, sub := range c.Commands() {
 		checkArguments(sub)
 	}
-}
-
-// completedAs is the key of a command's annotation that names one placeholder by which the shell completes all
-// of its arguments.
-const completedAs = "completed as"
-
-// namedArgs checks that the arguments match the names in the command's usage line, of which
-// those in brackets are optional. The last may repeat if it has "...".
-func namedArgs(cmd *cobra.Command, args []string) error {
-	names := strings.Fields(cmd.Use)[1:]
-	required := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return strings.HasPrefix(name, "[") })
-	switch usage := strings.TrimSuffix(cmd.CommandPath(), cmd.Name()) + cmd.Use; {
-	case len(args) > len(names) && !strings.Contains(cmd.Use, "..."):
-		return fmt.Errorf("unexpected argument %q; usage: %s", args[len(names)], usage)
-	case len(args) < len(required):
-		return fmt.Errorf("%s is missing; usage: %s", strings.TrimSuffix(required[len(args)], "..."), usage)
-	}
-	return nil
-}
-
-// requireSubcommand is the RunE of a command that only groups subcommands.
-func requireSubcommand(cmd *cobra.Command, _ []string) error {
-	if !cmd.HasParent() {
-		return usagef("missing subcommand, such as setup, status or apply")
-	}
-	var names []string
-	for _, sub := range cmd.Commands() {
-		names = append(names, sub.Name())
-	}
-	return usagef("%smissing subcommand: %s", commandPath(cmd), anyOf(names))
-}
-
-// commandPath returns the path of cmd without the program name, as the start of an error
-// message: "service add: ".
-func commandPath(cmd *cobra.Command) string {
-	_, path, sub := strings.Cut(cmd.CommandPath(), " ")
-	if !sub {
-		return ""
-	}
-	return path + ": "
-}
-
-// client returns a client for the agent and a context that expires after --timeout.
-func (o *options) client(cmd *cobra.Command) (*apiclient.Client, context.Context, context.CancelFunc, error) {
-	known := o.dev
-	client, err := o.connect()
-	if err != nil {
-		return nil, nil, nil, err
-	}
-	if o.dev != known {
-		o.progress.Erase()
-		fmt.Fprintf(cmd.ErrOrStderr(), "note: using the --dev agent at unix://%s\n", o.dev)
-	}
-	ctx, cancel := context.WithTimeout(api.WithReason(cmd.Context(), caller(), o.message), o.timeout)
-	return client, ctx, func() { cancel(); client.Close() }, nil
-}
-
-// withClient calls do with a client for the agent.
-func (o *options) withClient(cmd *cobra.Command, do func(context.Context, *apiclient.Client) error) error {
-	client, ctx, cancel, err := o.client(cmd)
-	if err != nil {
-		return err
-	}
-	defer cancel()
-	return do(ctx, client)
 }

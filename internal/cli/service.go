@@ -36,17 +36,6 @@ func serviceCommand(o *options) *cobra.Command {
 	return cmd
 }
 
-func parseService(arg string) (ipvs.ServiceKey, error) {
-	key, err := typed.Service(arg)
-	if err != nil {
-		return key, &usageError{err}
-	}
-	if err := key.Validate(); err != nil {
-		return key, usagef("service %q: %w", arg, err)
-	}
-	return key, nil
-}
-
 const serviceForms = `SERVICE has one of these forms. Write IPv6 addresses in brackets: [2001:db8::100]:80.
   tcp://ADDRESS:PORT   udp://ADDRESS:PORT   sctp://ADDRESS:PORT
   fwmark://MARK (IPv4 packets)              fwmark6://MARK (IPv6 packets)

@@ -17,9 +17,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// freshTraffic is the age up to which traffic counters are shown without their age.
-const freshTraffic = 5 * time.Second
-
 func listServicesCommand(o *options) *cobra.Command {
 	var f output
 	var order string
@@ -81,28 +78,6 @@ func printServices(out io.Writer, r api.ServicesReport, wide bool, now time.Time
 	}
 	_, err := fmt.Fprintln(out, servicesSummary(r, now))
 	return err
-}
-
-// servicesSummary counts the services, and says how old their traffic is if it is not fresh.
-func servicesSummary(r api.ServicesReport, now time.Time) string {
-	text := fmt.Sprintf("services: %d, with faults: %d", r.Total, r.Trouble)
-	if len(r.Services) == api.DefaultServices && r.Total > len(r.Services) {
-		text += fmt.Sprintf(", shown: %d", len(r.Services))
-	}
-	if age := now.Sub(r.Time); r.Time.IsZero() {
-		text += "; the traffic is not known yet"
-	} else if age > freshTraffic {
-		text += fmt.Sprintf("; traffic as of %s ago", api.Age(int64(age.Seconds())))
-	}
-	if len(r.Unknown) > 0 {
-		text += "; " + unknownShares(r)
-	}
-	return text
-}
-
-// unknownShares names the directors whose traffic is missing in r.
-func unknownShares(r api.ServicesReport) string {
-	return "the traffic of " + strings.Join(r.Unknown, ", ") + " is unknown and not included"
 }
 
 func showServiceCommand(o *options) *cobra.Command {
@@ -188,38 +163,10 @@ func serverText(d api.DestinationState) string {
 	return fmt.Sprintf("%s (%s)", d.Address, d.Name)
 }
 
-// stateText returns the state of a destination for display. serving is its weight in the kernel.
-func stateText(state string, phase api.ServerPhase, serving int32, backup bool) string {
-	text := api.ServerStateText(state, serving)
-	if phase.Deleted {
-		text = "deleted"
-	}
-	if state == api.ServerDrained && phase.Phase == ipvs.PhaseOut {
-		text += ", connections ended"
-	}
-	if backup {
-		return text + " (backup)"
-	}
-	return text
-}
-
 // sinceText returns the time since the start of a state, which is zero if it is not known.
 func sinceText(since, now time.Time) string {
 	if since.IsZero() {
 		return "-"
 	}
 	return api.Age(int64(max(now.Sub(since), 0).Seconds()))
-}
-
-// bytesText formats a number of bytes for display: "999 B", "1.1 MB".
-func bytesText(n uint64) string {
-	units := []string{"B", "kB", "MB", "GB", "TB"}
-	v, i := float64(n), 0
-	for v >= 999.5 && i < len(units)-1 { // would be rounded to 1000
-		v, i = v/1000, i+1
-	}
-	if i > 0 && v < 9.95 {
-		return fmt.Sprintf("%.1f %s", v, units[i])
-	}
-	return fmt.Sprintf("%.0f %s", v, units[i])
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,17 +14,12 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
-	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // recheckDelay is how long status --check waits before it confirms a fault. A failover
 // takes less.
 var recheckDelay = 2 * time.Second
-
-// errAttention is the result of a status --check that found faults. They have already
-// been printed.
-var errAttention = errors.New("something needs attention")
 
 func statusCommand(o *options) *cobra.Command {
 	var f output
@@ -179,27 +173,6 @@ func printStatus(out io.Writer, s api.Status, wide bool) error {
 	return nil
 }
 
-// printFaults prints the faults that are not in the headline, each with its remedy.
-func printFaults(out io.Writer, faults []api.Fault) {
-	for _, f := range faults {
-		if f.Severity == api.Outage {
-			continue
-		}
-		fmt.Fprintf(out, "\n%s: %s\n", f.Severity, f.Cause())
-		if f.Remedy != "" {
-			printRemedy(out, f.Remedy)
-		}
-	}
-}
-
-// printRemedy prints a remedy, or a mere pointer to more information, below its fault.
-func printRemedy(out io.Writer, remedy string) {
-	if !strings.HasPrefix(remedy, "see: ") {
-		remedy = "remedy: " + remedy
-	}
-	fmt.Fprintf(out, "  %s\n", remedy)
-}
-
 // printNodes prints the table of nodes. It fits in 80 columns if a name and a version together
 // are no longer than 24 characters.
 func printNodes(w io.Writer, s api.Status) {
@@ -312,18 +285,4 @@ func printFences(w io.Writer, nodes []api.NodeStatus) {
 		}
 		fmt.Fprintf(w, "fence of %s: %s\n", strings.Join(users[choice], ", "), choice)
 	}
-}
-
-// joinFirst lists the first few of total services or addresses.
-func joinFirst[T fmt.Stringer](list []T, total int) string {
-	return shorten.List(shorten.Names(list, 8, T.String), total, ", ")
-}
-
-func orDash(s string) string { return cmp.Or(s, "-") }
-
-func yesNo(b bool) string {
-	if b {
-		return "yes"
-	}
-	return "no"
 }

@@ -137,23 +137,6 @@ func revokeTokenCommand(o *options) *cobra.Command {
 	})
 }
 
-// onlyFlag adds --only.
-func onlyFlag(cmd *cobra.Command, to *ipvs.Scope, usage string) {
-	cmd.Flags().Var((*scopeValue)(to), "only", usage)
-}
-
-// scopeValue is the value of --only.
-type scopeValue ipvs.Scope
-
-func (s *scopeValue) String() string { return ipvs.Scope(*s).String() }
-func (s *scopeValue) Type() string   { return "services" }
-
-func (s *scopeValue) Set(text string) error {
-	scope, err := ipvs.ParseScope(strings.ToLower(text))
-	*s = append(*s, scope...)
-	return err
-}
-
 // lifetimeValue is the value of --expires.
 type lifetimeValue struct {
 	length time.Duration

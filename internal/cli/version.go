@@ -1,11 +1,9 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
@@ -21,19 +19,6 @@ func versionCommand(version string) *cobra.Command {
 			fmt.Fprintln(cmd.OutOrStdout(), versionText(version))
 		},
 	}
-}
-
-// versionColumn returns a function that formats a cell of the column VERSION. The column is left out
-// if no row has a version.
-func versionColumn[T any](rows []T, of func(T) string) func(text string) string {
-	cell := optionalColumn(rows, of)
-	return func(text string) string {
-		return cell(cmp.Or(text, "unknown"))
-	}
-}
-
-func versionText(version string) string {
-	return fmt.Sprintf("ipvs-ha %s %s %s/%s", version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
 // manCommand generates the man pages from the help texts.

@@ -72,29 +72,6 @@ func printVIPs(out io.Writer, list []api.VIPState) error {
 	return w.Flush()
 }
 
-// prefixText leaves out the length of a single address.
-func prefixText(p netip.Prefix) string {
-	if p.IsSingleIP() {
-		return p.Addr().String()
-	}
-	return p.String()
-}
-
-// holders names the directors that have v, or may have it. It is empty if there are none.
-func holders(v api.VIPState) string {
-	var parts []string
-	if len(v.Holders) > 0 {
-		parts = append(parts, strings.Join(v.Holders, ", "))
-	}
-	if len(v.Reserve) > 0 {
-		parts = append(parts, "in reserve: "+strings.Join(v.Reserve, ", "))
-	}
-	if len(v.Unknown) > 0 {
-		parts = append(parts, "unknown: "+strings.Join(v.Unknown, ", "))
-	}
-	return strings.Join(parts, "; ")
-}
-
 func addVIPsCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add ADDRESS[/LENGTH]...",

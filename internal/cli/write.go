@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/netip"
 	"os"
 	"os/user"
 	"slices"
@@ -15,7 +14,6 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
-	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -161,81 +159,3 @@ func caller() string {
 // editTries is how many times an edit is tried when other writers change the table between its
 // read and its write.
 const editTries = 5
-
-// rereading calls edit, which reads the table and changes it, again while another writer comes in between.
-func (o *options) rereading(cmd *cobra.Command, edit func(context.Context, *apiclient.Client) error) error {
-	return o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
-		for try := 1; ; try++ {
-			if err := edit(ctx, client); api.KindOf(err) != api.Conflict || try == editTries {
-				return err
-			}
-		}
-	})
-}
-
-// edit reads the service that text names, calls change for the edit, and commits the edit. If the edit
-// keeps settings that were read, edit commits it only if the table has not changed since.
-func (o *options) edit(cmd *cobra.Command, text string, change func(ipvs.Service) (ipvs.Change, error)) error {
-	return o.rereading(cmd, func(ctx context.Context, client *apiclient.Client) error {
-		service, revision, err := o.readService(ctx, client, text)
-		if err != nil {
-			return err
-		}
-		c, err := change(service)
-		if err != nil {
-			return err
-		}
-		w := api.Write{Changes: []ipvs.Change{c}}
-		if c.Op == ipvs.SetDestination {
-			w.IfRevision = &revision
-		}
-		return o.writeWith(ctx, cmd, client, w, describe(c, service))
-	})
-}
-
-// readService returns the service that text names, and the table's revision.
-func (o *options) readService(ctx context.Context, client *apiclient.Client, text string) (ipvs.Service, uint64, error) {
-	key, err := o.serviceKey(ctx, client, text)
-	if err != nil {
-		return ipvs.Service{}, 0, err
-	}
-	return client.Service(ctx, key)
-}
-
-// describe returns the object of c and its changed settings. before is the service as it was
-// read for an edit.
-func describe(c ipvs.Change, before ipvs.Service) string {
-	switch c.Op {
-	case ipvs.DeleteService:
-		return deleted(before)
-	case ipvs.AddDestination:
-		return fmt.Sprintf("%s %s added", c.Key, c.Destination.Addr)
-	case ipvs.DeleteDestination:
-		return fmt.Sprintf("%s %s deleted", c.Key, c.Address)
-	case ipvs.SetDestination:
-		d, _ := before.Destination(c.Destination.Addr)
-		return fmt.Sprintf("%s %s: %s", c.Key, c.Destination.Addr, impact.ChangedFields(d, *c.Destination))
-	}
-	return c.String()
-}
-
-// deleted names a deleted service and its destinations.
-func deleted(s ipvs.Service) string {
-	text := s.Key.String()
-	if s.Name != "" {
-		text += fmt.Sprintf(" (%s)", s.Name)
-	}
-	return text + " deleted" + withDestinations(s.Destinations)
-}
-
-// withDestinations names the destinations of an added or deleted service.
-func withDestinations(list []ipvs.Destination) string {
-	if len(list) == 0 {
-		return ""
-	}
-	var addresses []netip.AddrPort
-	for _, d := range list {
-		addresses = append(addresses, d.Addr)
-	}
-	return ", with " + joinFirst(addresses, len(addresses))
-}
