@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiserver"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/clitest"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/secret"
 )
@@ -61,7 +62,7 @@ func serveTokens(t *testing.T, c *cli) string {
 func TestLogin(t *testing.T) {
 	c := newCLI(t)
 	address := serveTokens(t, c)
-	c.agent.status = allWell
+	c.agent.status = clitest.AllWell
 	c.must(smallTable, "apply", "-f", "-")
 	token := c.must("", "token", "create", "ci", "--role", "operator", "--only", "10.9.0.64/27", "--address", address)
 	home := t.TempDir()

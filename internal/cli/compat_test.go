@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 	"github.com/ipvs-ha/ipvs-ha/internal/test/compat"
 )
 
@@ -31,8 +32,8 @@ func commandFacts(facts compat.Facts, path string, c *cobra.Command) {
 		if f.Shorthand != "" {
 			facts.Add("%s --%s: also -%s", path, f.Name, f.Shorthand)
 		}
-		if v, ok := f.Value.(*choice); ok {
-			for _, word := range v.words {
+		if v, ok := f.Value.(*session.Choice); ok {
+			for _, word := range v.Words {
 				facts.Add("%s --%s=%s", path, f.Name, word)
 			}
 		}

@@ -13,6 +13,8 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/table"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -53,20 +55,22 @@ var flagWords = map[string][]string{
 
 // complete lets the shell complete the arguments and flags of c and its subcommands. Only a placeholder
 // FILE or DIRECTORY is completed with file names.
-func (o *options) complete(c *cobra.Command) {
+func complete(o *session.Options, c *cobra.Command) {
 	none := cobra.ShellCompDirectiveNoFileComp
 	if c.ValidArgsFunction == nil {
-		c.ValidArgsFunction = o.completeArgument
+		c.ValidArgsFunction = func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+			return completeArgument(o, cmd, args, typed)
+		}
 	}
 	for _, flags := range []*pflag.FlagSet{c.Flags(), c.PersistentFlags()} {
 		flags.VisitAll(func(f *pflag.Flag) {
 			placeholder, _ := pflag.UnquoteUsage(f)
 			words, listed := flagWords[f.Name]
-			if v, ok := f.Value.(*choice); ok {
-				words, listed = v.words, true
+			if v, ok := f.Value.(*session.Choice); ok {
+				words, listed = v.Words, true
 			}
 			complete := func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
-				return o.completeWith(strings.ToUpper(placeholder), cmd, args, typed)
+				return completeWith(o, strings.ToUpper(placeholder), cmd, args, typed)
 			}
 			if listed {
 				complete = cobra.FixedCompletions(words, none)
@@ -75,12 +79,12 @@ func (o *options) complete(c *cobra.Command) {
 		})
 	}
 	for _, sub := range c.Commands() {
-		o.complete(sub)
+		complete(o, sub)
 	}
 }
 
 // completeArgument completes an argument by its placeholder in the usage line.
-func (o *options) completeArgument(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+func completeArgument(o *session.Options, cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 	if !cmd.HasParent() && len(args) == 0 {
 		return completeAliases(cmd, typed), cobra.ShellCompDirectiveNoFileComp
 	}
@@ -93,7 +97,7 @@ func (o *options) completeArgument(cmd *cobra.Command, args []string, typed stri
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	placeholder := strings.NewReplacer("[", "", "]", "", "...", "").Replace(placeholders[at])
-	return o.completeWith(cmp.Or(cmd.Annotations[completedAs], placeholder), cmd, args, typed)
+	return completeWith(o, cmp.Or(cmd.Annotations[session.CompletedAs], placeholder), cmd, args, typed)
 }
 
 // completeAliases returns the other names of the subcommands, which cobra does not offer.
@@ -110,7 +114,7 @@ func completeAliases(cmd *cobra.Command, typed string) (words []string) {
 
 // completeWith completes typed with the completer of a placeholder. If there is no answer in time, it is
 // silent, because a shell prints errors into the command line.
-func (o *options) completeWith(placeholder string, cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+func completeWith(o *session.Options, placeholder string, cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 	switch placeholder {
 	case "FILE":
 		return nil, cobra.ShellCompDirectiveDefault
@@ -119,7 +123,7 @@ func (o *options) completeWith(placeholder string, cmd *cobra.Command, args []st
 	}
 	var words []string
 	if find := sources[placeholder]; find != nil {
-		err := o.withClient(cmd, func(ctx context.Context, client *apiclient.Client) (err error) {
+		err := o.WithClient(cmd, func(ctx context.Context, client *apiclient.Client) (err error) {
 			ctx, cancel := context.WithCancel(ctx) // the client waits longer than a deadline
 			defer cancel()
 			defer time.AfterFunc(completionLimit, cancel).Stop()
@@ -157,9 +161,9 @@ func completeDestinations(ctx context.Context, client *apiclient.Client, cmd *co
 	case "add":
 		return nil, nil
 	case "undrain":
-		drains, err := undrainable(ctx, client)
+		drains, err := table.Undrainable(ctx, client)
 		for _, d := range drains {
-			words = append(words, serverOf(d.Drain.Target())+"\t"+d.Drain.Reason)
+			words = append(words, table.ServerOf(d.Drain.Target())+"\t"+d.Drain.Reason)
 		}
 		return words, err
 	}
@@ -169,7 +173,7 @@ func completeDestinations(ctx context.Context, client *apiclient.Client, cmd *co
 	}
 	services := slices.Collect(view.Table.Services())
 	if len(args) > 0 && cmd.Parent().Name() == "destination" {
-		s, err := findService(ctx, client, view.Table, args[0])
+		s, err := session.FindService(ctx, client, view.Table, args[0])
 		if err != nil {
 			return nil, err
 		}

@@ -6,13 +6,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 )
 
 func TestDefaultConfig(t *testing.T) {
-	dir, before := t.TempDir(), defaultConfig
-	t.Cleanup(func() { defaultConfig = before })
+	dir, before := t.TempDir(), session.DefaultConfig
+	t.Cleanup(func() { session.DefaultConfig = before })
 	t.Setenv("IPVS_HA_API", "")
-	defaultConfig = filepath.Join(dir, "config.yaml")
+	session.DefaultConfig = filepath.Join(dir, "config.yaml")
 	expect := func(args string, want int, says string) {
 		t.Helper()
 		var out strings.Builder
@@ -22,18 +24,18 @@ func TestDefaultConfig(t *testing.T) {
 	}
 	commands := []string{"agent", "agent --check", "checker", "release", "recover --dead d2,d3"}
 	for _, args := range commands {
-		expect(args, exitUsage, "there is no "+defaultConfig)
+		expect(args, exitUsage, "there is no "+session.DefaultConfig)
 	}
 	write := func(text string) {
-		if err := os.WriteFile(defaultConfig, []byte(text), 0o600); err != nil {
+		if err := os.WriteFile(session.DefaultConfig, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	write("trak: []\n")
 	for _, args := range commands {
-		expect(args, exitFailed, defaultConfig+":1: trak")
+		expect(args, exitFailed, session.DefaultConfig+":1: trak")
 	}
 	write(fmt.Sprintf("node: w\nrole: witness\ndata_dir: %s/data\ncluster: {name: lb, address: 127.0.0.1, expect: 3}\napi: {socket: %[1]s/api.sock}\n", dir))
-	expect("agent --check", exitOK, defaultConfig+": ok")
+	expect("agent --check", exitOK, session.DefaultConfig+": ok")
 	expect("recover --dead d2", exitFailed, dir+"/data") // no agent runs, so it looks at the data
 }

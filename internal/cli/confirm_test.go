@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -206,10 +207,10 @@ func TestApplyMeetsOtherWriters(t *testing.T) {
 
 func TestLongPlanIsCut(t *testing.T) {
 	text := strings.Repeat("line\n", 12)
-	if got := firstLines(text, 12); got != text {
+	if got := session.FirstLines(text, 12); got != text {
 		t.Errorf("a text of the limit is cut:\n%s", got)
 	}
-	if got, want := firstLines(text, 2), "line\nline\n... and 10 more lines; to see all, run: ipvs-ha plan\n"; got != want {
+	if got, want := session.FirstLines(text, 2), "line\nline\n... and 10 more lines; to see all, run: ipvs-ha plan\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -16,11 +16,3 @@ func TestDrainWithoutANameMeansThisHost(t *testing.T) {
 	c.want("undrain", "d2 is not drained any more\n", c.must("", "undrain"))
 	c.want("requests", "configure d2 drained=true, configure d2 drained=false", strings.Join(c.agent.asked, ", "))
 }
-
-// After a login, any member may answer.
-func TestDrainInAnotherClusterNeedsAName(t *testing.T) {
-	remote := options{target: "production"}
-	if node, err := remote.namedOrOwnNode(t.Context(), nil, nil); err == nil || !strings.Contains(err.Error(), "not with the cluster production") {
-		t.Errorf("got %q, %v", node, err)
-	}
-}

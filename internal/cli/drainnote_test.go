@@ -8,28 +8,8 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/members"
 )
-
-func TestWhyKept(t *testing.T) {
-	drained := api.NodeStatus{Name: "d1", Role: api.RoleDirector, State: api.StateActive, Drained: true}
-	unfit := api.NodeStatus{Name: "d2", Role: api.RoleDirector, Obstacles: []string{"no process haproxy runs"}}
-	fit := api.NodeStatus{Name: "d3", Role: api.RoleDirector, Eligible: true}
-	moved, undrained := drained, drained
-	moved.State, undrained.Drained = api.StateStandby, false
-	for name, tt := range map[string]struct {
-		nodes []api.NodeStatus
-		want  string
-	}{
-		"nobody can take over": {[]api.NodeStatus{drained, unfit, {Name: "w", Role: api.RoleWitness}}, "d2: no process haproxy runs"},
-		"one can":              {[]api.NodeStatus{drained, unfit, fit}, ""},
-		"the VIPs have moved":  {[]api.NodeStatus{moved, unfit}, ""},
-		"not drained yet":      {[]api.NodeStatus{undrained, unfit}, ""},
-	} {
-		if got := strings.Join(whyKept(api.Status{Nodes: tt.nodes}, "d1"), "\n"); got != tt.want {
-			t.Errorf("%s: %q, want %q", name, got, tt.want)
-		}
-	}
-}
 
 // A stuckAgent has a drained director that no other can replace, and answers a drain only when the operator has read why.
 type stuckAgent struct {
@@ -53,8 +33,8 @@ func (a *stuckAgent) Configure(ctx context.Context, _ string, _ api.MemberSettin
 }
 
 func TestDrainSaysWhyItWaits(t *testing.T) {
-	defer func(delay time.Duration) { drainNoteDelay = delay }(drainNoteDelay)
-	drainNoteDelay = 10 * time.Millisecond
+	defer func(delay time.Duration) { members.DrainNoteDelay = delay }(members.DrainNoteDelay)
+	members.DrainNoteDelay = 10 * time.Millisecond
 	agent := &stuckAgent{read: make(chan struct{})}
 	socket := serveAgent(t, agent)
 

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/table"
 )
 
 func TestDrainServer(t *testing.T) {
@@ -40,8 +42,8 @@ func TestDrainServer(t *testing.T) {
 }
 
 func TestDrainServerWaits(t *testing.T) {
-	countInterval = time.Millisecond
-	t.Cleanup(func() { countInterval = time.Second })
+	table.CountInterval = time.Millisecond
+	t.Cleanup(func() { table.CountInterval = time.Second })
 	c := newCLI(t)
 	c.must(smallTable, "apply", "-f", "-")
 	c.agent.counts = []api.Connections{{Node: "d1", Open: 12, Receiving: 1}, {Node: "d1", Open: 12}, {Node: "d1", Open: 12}, {}, {Node: "d2", Open: 1}, {Node: "d2"}}
@@ -71,8 +73,8 @@ open connections: 0
 }
 
 func TestDrainServerWaitsForPersistentClients(t *testing.T) {
-	countInterval = time.Millisecond
-	t.Cleanup(func() { countInterval = time.Second })
+	table.CountInterval = time.Millisecond
+	t.Cleanup(func() { table.CountInterval = time.Second })
 	c := newCLI(t)
 	const table = "persistent_clients: stay\n" + smallTable
 	c.must(table, "apply", "-f", "-")
@@ -111,8 +113,8 @@ func TestDrainServerRefuses(t *testing.T) {
 }
 
 func TestANameDrainsBothFamilies(t *testing.T) {
-	countInterval = time.Millisecond
-	t.Cleanup(func() { countInterval = time.Second })
+	table.CountInterval = time.Millisecond
+	t.Cleanup(func() { table.CountInterval = time.Second })
 	c := newCLI(t)
 	c.must(`services:
   - {service: "udp://10.9.0.100:53", destinations: [{address: 10.9.0.21, name: one}, {address: 10.9.0.22, name: two}]}
@@ -126,7 +128,7 @@ func TestANameDrainsBothFamilies(t *testing.T) {
 		t.Errorf("the wait for UDP flows: exit %d, %q", code, errOut)
 	}
 	c.must("", "destination", "drain", "one", "--deadline", "5 min")
-	if out := c.must("", "destination", "drained"); strings.Count(out, zoned(time.Unix(1e9+300, 0))) != 2 {
+	if out := c.must("", "destination", "drained"); strings.Count(out, session.Zoned(time.Unix(1e9+300, 0))) != 2 {
 		t.Errorf("the list lacks a deadline:\n%s", out)
 	}
 	c.must("", "destination", "undrain", "one")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiserver"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/report"
 )
 
 // chronicle is an agent with events.
@@ -69,7 +70,7 @@ func background(t *testing.T, args ...string) (lines *bufio.Scanner, stop func()
 
 // TestFollowMissesNoEvent restarts the agent while a command follows its events.
 func TestFollowMissesNoEvent(t *testing.T) {
-	reconnectPause = time.Millisecond
+	report.ReconnectPause = time.Millisecond
 	path, agent := filepath.Join(t.TempDir(), "s"), &chronicle{}
 	agent.add(1)
 	agent.add(2)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 )
 
 // stalledInput interrupts its reader, and then blocks it until the test ends.
@@ -32,7 +34,7 @@ func TestASignalEndsEveryReader(t *testing.T) {
 		ctx, interrupt := context.WithCancel(t.Context())
 		var said strings.Builder
 		status := run(ctx, unlinked, strings.Fields(line), stalledInput{interrupt, t.Context().Done()}, io.Discard, &said)
-		if status == exitOK || !strings.Contains(said.String(), errInterrupted.Error()) {
+		if status == exitOK || !strings.Contains(said.String(), session.ErrInterrupted.Error()) {
 			t.Errorf("%s: status %d: %s", line, status, &said)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/migrate"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -157,7 +158,7 @@ func TestCommandLine(t *testing.T) {
 		{[]string{"/sbin/ipvsadm", "-L"}, []string{"ipvsadm", "-L"}},
 		{nil, nil},
 	} {
-		if got := commandLine(tt.argv); !slices.Equal(got, tt.want) {
+		if got := migrate.CommandLine(tt.argv); !slices.Equal(got, tt.want) {
 			t.Errorf("%q: %q, want %q", tt.argv, got, tt.want)
 		}
 	}

@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 )
 
 func TestJournalPriorities(t *testing.T) {
@@ -27,7 +29,7 @@ func TestJournalPriorities(t *testing.T) {
 			t.Setenv("JOURNAL_STREAM", fmt.Sprintf("%d:%d", s.Dev, s.Ino+uint64(inodeOffset)))
 			cmd := &cobra.Command{}
 			cmd.SetErr(f)
-			log, err := newLogger(cmd, f, "debug", format)
+			log, err := session.NewLogger(cmd, f, "debug", format)
 			if err != nil {
 				t.Fatal(err)
 			}

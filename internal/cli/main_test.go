@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net"
 	"net/netip"
 	"os"
@@ -19,14 +18,24 @@ import (
 	"github.com/spf13/cobra"
 	"go.uber.org/goleak"
 
-	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiserver"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/clitest"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/report"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/spans"
-	"github.com/ipvs-ha/ipvs-ha/internal/rules/clients"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
+)
+
+// The exit statuses are spelled out here, because scripts rely on their numbers.
+const (
+	exitOK      = 0
+	exitFailed  = 1
+	exitUsage   = 2
+	exitUnknown = 3
+	exitPending = 4
+	exitChanges = 7
 )
 
 // unlinked is the version of a program to which the linker has given none.
@@ -145,25 +154,6 @@ func (f *fake) Status(context.Context) (api.Status, error) {
 	return f.status, f.err
 }
 
-// allWell is the status of two directors and a witness without a fault.
-var allWell = api.Status{
-	Cluster: "lb", Leader: "d1", Revision: 12, Services: 3, VIPCount: 2,
-	Serving: &api.Serving{Node: "d1", Seconds: 250, Cause: "succeeded d2, whose lease ended"},
-	Nodes: []api.NodeStatus{
-		{
-			Name: "d1", Role: api.RoleDirector, State: api.StateActive, Eligible: true, Preference: 70, Raft: "leader", Voter: true, AppliedRevision: 12,
-			SyncDaemons: []ipvs.Daemon{{State: ipvs.Master, Interface: "eth0", SyncID: 7}},
-			VIPs:        []netip.Addr{netip.MustParseAddr("10.9.0.1")}, VIPCount: 1, Fence: "open", Serving: &api.Serving{Node: "d1"},
-			Foreign: 1, ForeignServices: []ipvs.ServiceKey{ipvs.ServiceMarked(ipvs.IPv4, 7)}, DriftRepaired: 3,
-		},
-		{
-			Name: "director2.example", Role: api.RoleDirector, State: api.StateStandby, Eligible: true, Preference: 50, Raft: "follower", Voter: true, AppliedRevision: 12,
-			SyncDaemons: []ipvs.Daemon{{State: ipvs.Master, Interface: "eth0", SyncID: 7}, {State: ipvs.Backup, Interface: "eth0", SyncID: 7}}, Fence: "shut",
-		},
-		{Name: "w", Role: api.RoleWitness, State: api.StateWitness, Raft: "follower", Voter: true, AppliedRevision: 12},
-	},
-}
-
 // Typical states of a cluster with faults.
 var (
 	degraded = api.Status{
@@ -187,40 +177,6 @@ var (
 		Nodes: []api.NodeStatus{{Name: "d1", Role: api.RoleDirector, State: api.StateActive}, {Name: "d2", Role: api.RoleDirector, State: api.StateStandby}},
 	}
 )
-
-// judged returns s with what each group's clients get, by the rules that an agent uses.
-func judged(s api.Status) api.Status {
-	groupOf := func(a netip.Addr) string {
-		if i := slices.IndexFunc(s.Groups, func(g api.GroupSummary) bool { return slices.Contains(g.VIPs, a) }); i >= 0 {
-			return s.Groups[i].Name
-		}
-		return api.DefaultGroup
-	}
-
-	s.Faults = slices.Clone(s.Faults)
-	for i, f := range s.Faults {
-		s.Faults[i].Everywhere = clients.FailsEverywhere(s, f)
-	}
-
-	all := append([]api.GroupSummary{clients.Default(s)}, s.Groups...)
-	for _, v := range s.VIPs {
-		if groupOf(v.Address.Addr()) == api.DefaultGroup {
-			all[0].VIPs = append(all[0].VIPs, v.Address.Addr())
-		}
-	}
-	for _, n := range s.Nodes {
-		all[0].VIPs = append(all[0].VIPs, n.VIPs...)
-	}
-
-	for i, g := range all {
-		facts := clients.FactsOf(s, g, groupOf)
-		facts.Services.Total = s.Services
-		verdict := clients.Judge(facts)
-		all[i].Clients, all[i].Why = verdict.State, verdict.Why()
-	}
-	s.Default, s.Groups = &all[0], all[1:]
-	return s
-}
 
 func (f *fake) Events(_ context.Context, q api.EventQuery) (api.Events, error) {
 	f.asked = append(f.asked, fmt.Sprintf("events %q %d", q.Node, q.Limit))
@@ -765,7 +721,7 @@ func TestStatus(t *testing.T) {
 		status     api.Status
 		want       string
 	}{
-		{"all well", "status", allWell, `lb: all is well
+		{"all well", "status", clitest.AllWell, `lb: all is well
 d1 has been serving for 4 min
 last move, as logged 4 min ago: succeeded d2, whose lease ended
 
@@ -779,7 +735,7 @@ w                  witness  -         12        -              -
 
 table: revision 12, services: 3, virtual addresses: 2
 `},
-		{"more columns", "status -o wide", allWell, `lb: all is well
+		{"more columns", "status -o wide", clitest.AllWell, `lb: all is well
 d1 has been serving for 4 min
 last move, as logged 4 min ago: succeeded d2, whose lease ended
 
@@ -835,7 +791,7 @@ d2    standby      no        0         -     -
 table: revision 0, services: 3, virtual addresses: 2
 `},
 	} {
-		c.agent.status = judged(tt.status)
+		c.agent.status = clitest.Judged(tt.status)
 		got := c.must("", strings.Fields(tt.args)...)
 		c.want(tt.name, tt.want, got)
 		_, table, _ := strings.Cut(got, "\nNODE")
@@ -869,9 +825,9 @@ table: revision 0, services: 3, virtual addresses: 2
 
 // TestStatusCheck checks the output for monitoring.
 func TestStatusCheck(t *testing.T) {
-	before := recheckDelay
-	t.Cleanup(func() { recheckDelay = before })
-	recheckDelay = time.Millisecond
+	before := report.RecheckDelay
+	t.Cleanup(func() { report.RecheckDelay = before })
+	report.RecheckDelay = time.Millisecond
 	c := newCLI(t)
 	for _, tt := range []struct {
 		name    string
@@ -880,8 +836,8 @@ func TestStatusCheck(t *testing.T) {
 		code    int
 		want    string
 	}{
-		{"all well", allWell, 0, exitOK, ""},
-		{"a failover passes", allWell, 1, exitOK, ""},
+		{"all well", clitest.AllWell, 0, exitOK, ""},
+		{"a failover passes", clitest.AllWell, 1, exitOK, ""},
 		{"nobody serves", outage, 0, exitFailed, "lb: NOBODY SERVES: d1, d2: the kernel has no IPVS; run modprobe ip_vs\n"},
 		{"one is lost", degraded, 0, exitFailed, "lb: d2: cannot be reached; start the agent there\nlb: d1, d3: tcp://10.9.0.1:80: no scheduler\n"},
 	} {
@@ -910,7 +866,7 @@ func TestEvents(t *testing.T) {
 
 func TestMembers(t *testing.T) {
 	c := newCLI(t)
-	c.agent.status = allWell
+	c.agent.status = clitest.AllWell
 	c.want("members", `NODE  ID  ADDRESS         ROLE      VOTER  LEADER  REACHABLE  JOIN BLOCKED BY
 d1    a1  10.9.0.11:7400  director  yes    yes     yes        -
 w     b2  10.9.0.12:7400  witness   no     no      no         for the operator
@@ -1084,40 +1040,6 @@ func TestAgentCheck(t *testing.T) {
 	_, errOut, code := c.run("", "agent", "--check", "--config", file)
 	if code != exitFailed || !strings.Contains(errOut, file+":2: role: ") {
 		t.Errorf("exit %d, %s", code, errOut)
-	}
-}
-
-func TestDevDirectory(t *testing.T) {
-	t.Setenv("TMPDIR", t.TempDir())
-	start := func() (configs.Config, io.Closer) {
-		t.Helper()
-		cfg, lock, err := devConfig()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return cfg, lock
-	}
-	first, lock := start()
-	beside, other := start()
-	if first.DataDir == beside.DataDir || first.API.Socket == beside.API.Socket || first.Cluster.Address == beside.Cluster.Address {
-		t.Errorf("two agents at a time share something: %+v and %+v", first, beside)
-	}
-	lock.Close()
-	next, lock := start()
-	if first.DataDir != next.DataDir || first.API.Socket != next.API.Socket {
-		t.Errorf("one after the other, data in %s and %s, sockets %s and %s", first.DataDir, next.DataDir, first.API.Socket, next.API.Socket)
-	}
-	lock.Close()
-	other.Close()
-	dir := filepath.Dir(first.API.Socket)
-	if err := os.Remove(dir); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Symlink(t.TempDir(), dir); err != nil {
-		t.Fatal(err)
-	}
-	if _, _, err := devConfig(); err == nil {
-		t.Error("a link laid by somebody else is followed")
 	}
 }
 

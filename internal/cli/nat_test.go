@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 )
 
 func TestSNATAndPortListsInCommands(t *testing.T) {
@@ -82,7 +84,7 @@ func TestSNATTakesWhatIsPrinted(t *testing.T) {
 func TestDurationFlagsTakeWhatIsPrinted(t *testing.T) {
 	var got time.Duration
 	var flags pflag.FlagSet
-	durationFlag(&flags, &got, "wait", 0, "")
+	session.DurationFlag(&flags, &got, "wait", 0, "")
 	for text, want := range map[string]time.Duration{"2 days": 48 * time.Hour, "5 min": 5 * time.Minute, "30": 30 * time.Second, "1m0s": time.Minute} {
 		if err := flags.Set("wait", text); err != nil || got != want {
 			t.Errorf("%s: %v, %v", text, got, err)

@@ -11,6 +11,8 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/clitest"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 )
 
 // TestReadingCommandsPrintEachFormat checks that JSON and YAML have the same content.
@@ -58,12 +60,12 @@ func (i *interrupter) Write(p []byte) (int, error) {
 }
 
 func TestWatch(t *testing.T) {
-	watchInterval = time.Millisecond
-	t.Cleanup(func() { watchInterval = 2 * time.Second })
+	session.WatchInterval = time.Millisecond
+	t.Cleanup(func() { session.WatchInterval = 2 * time.Second })
 	c := newCLI(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	c.agent.status = allWell
+	c.agent.status = clitest.AllWell
 	out, errOut := interrupter{after: 6, interrupt: cancel}, bytes.Buffer{}
 	if code := run(ctx, unlinked, []string{"status", "--watch", "-o", "name"}, strings.NewReader(""), &out, &errOut); code != exitOK || errOut.Len() > 0 {
 		t.Errorf("exit %d, %s", code, errOut.String())

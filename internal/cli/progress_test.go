@@ -8,13 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 )
 
 func TestProgressIsErasedBeforeAnyOutput(t *testing.T) {
 	t.Setenv("TERM", "xterm")
-	defer func(former time.Duration) { progressDelay = former }(progressDelay)
-	progressDelay = 0
+	defer func(former time.Duration) { session.ProgressDelay = former }(session.ProgressDelay)
+	session.ProgressDelay = 0
 	c := newCLI(t)
 	c.must("services: [{service: 'tcp://10.9.0.100:80'}]", "apply", "-f", "-")
 	file := filepath.Join(t.TempDir(), "table.yaml")
@@ -22,7 +22,7 @@ func TestProgressIsErasedBeforeAnyOutput(t *testing.T) {
 		t.Fatal(err)
 	}
 	shown, code := c.onTerminal([]func() string{func() string { return "y\n" }}, "apply", "-f", file)
-	for _, stage := range []string{"reading the table", "fetching the cluster's table", comparing, "sending 2 services"} {
+	for _, stage := range []string{"reading the table", "fetching the cluster's table", session.Comparing, "sending 2 services"} {
 		if code != exitOK || !strings.Contains(shown, "s] "+stage) {
 			t.Errorf("status %d, and no stage %q in %q", code, stage, shown)
 		}
@@ -44,24 +44,8 @@ func TestProgressIsErasedBeforeAnyOutput(t *testing.T) {
 		t.Errorf("a dumb terminal gets %q", shown)
 	}
 	t.Setenv("TERM", "xterm")
-	progressDelay = time.Hour
+	session.ProgressDelay = time.Hour
 	if shown, _ := c.onTerminal(nil, "apply", "-f", file); strings.Contains(shown, "\r") {
 		t.Errorf("a quick command shows %q", shown)
-	}
-}
-
-func TestKernelsStage(t *testing.T) {
-	s := api.Status{Revision: 7, Nodes: []api.NodeStatus{
-		{Name: "d1", Role: api.RoleDirector, AppliedRevision: 7},
-		{Name: "d2", Role: api.RoleDirector, AppliedRevision: 3},
-		{Name: "d3", Role: api.RoleDirector, State: api.StateUnreachable},
-		{Name: "w", Role: api.RoleWitness},
-	}}
-	if got, want := kernelsStage(s), "waiting for d2; revision 7 is in 1 of 2 kernels"; got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
-	s.Nodes[1].AppliedRevision = 7
-	if got := kernelsStage(s); got != "" {
-		t.Errorf("without a lag: %q", got)
 	}
 }

@@ -6,6 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 )
 
 // selectors are the flags whose repetition can only mean "both".
@@ -22,12 +24,12 @@ func checkRepeated(cmd *cobra.Command, args []string) error {
 	values := map[string]string{}
 	return flags.ParseAll(args, func(f *pflag.Flag, value string) error {
 		switch f.Value.(type) {
-		case pflag.SliceValue, *scopeValue, *fileList: // these keep all values
+		case pflag.SliceValue, *session.ScopeValue, *session.FileList: // these keep all values
 			return nil
 		}
 		if former, repeated := values[f.Name]; repeated && former != value {
 			if slices.Contains(selectors, f.Name) {
-				return usagef("%s--%s may be given only once", commandPath(cmd), f.Name)
+				return session.Usagef("%s--%s may be given only once", session.CommandPath(cmd), f.Name)
 			}
 			fmt.Fprintf(cmd.ErrOrStderr(), "ipvs-ha: warning: --%s is given more than once; only the last value counts\n", f.Name)
 		}

@@ -12,6 +12,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/members"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/migrate"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/report"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/table"
 	"github.com/ipvs-ha/ipvs-ha/internal/importer/ipvsadm"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/release"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
@@ -36,43 +42,43 @@ func run(ctx context.Context, version string, args []string, in io.Reader, out, 
 	case director != nil:
 		fmt.Fprintf(errOut, "note: %s serves alone: this has every acknowledged change, and perhaps some whose outcome was unknown\n", *director)
 	}
-	var pending *pendingError
-	var stillActive *stillActiveError
+	var pending *session.PendingError
+	var stillActive *members.StillActiveError
 	var old *ipvsadm.Error
-	var draining *drainingError
-	var usage *usageError
+	var draining *table.DrainingError
+	var usage *session.UsageError
 	switch {
 	case err == nil:
-		return exitOK
-	case errors.Is(err, errChanges):
-		return exitChanges
-	case errors.Is(err, errAttention), errors.Is(err, errProbeFailed):
-		return exitFailed
+		return session.ExitOK
+	case errors.Is(err, session.ErrChanges):
+		return session.ExitChanges
+	case errors.Is(err, session.ErrAttention), errors.Is(err, report.ErrProbeFailed):
+		return session.ExitFailed
 	case errors.As(err, &old):
 		fmt.Fprintln(errOut, source.EscapeLines(old.Text))
 		return old.Status
 	case errors.As(err, &pending), errors.As(err, &stillActive), errors.As(err, &draining):
 		fmt.Fprint(errOut, source.EscapeLines(err.Error()))
-		return exitPending
+		return session.ExitPending
 	}
-	text := "ipvs-ha: " + source.EscapeLines(message(err))
-	if p := priorities["ERROR"]; isJournal(errOut) {
+	text := "ipvs-ha: " + source.EscapeLines(session.ErrorText(err))
+	if p := session.Priorities["ERROR"]; session.IsJournal(errOut) {
 		text = p + strings.ReplaceAll(text, "\n", "\n"+p)
 	}
 	fmt.Fprintln(errOut, text)
 	switch {
 	case errors.As(err, &usage):
 		fmt.Fprintln(errOut, "run the command with --help to see its usage")
-		return exitUsage
+		return session.ExitUsage
 	case api.KindOf(err) == api.Unknown:
-		return exitUnknown
+		return session.ExitUnknown
 	}
-	return failureStatus(err)
+	return host.FailureStatus(err)
 }
 
 func newRoot(version string) *cobra.Command {
 	version = cmp.Or(version, release.Version)
-	o := options{version: version, timeout: api.DefaultTimeout}
+	o := session.Options{Version: version, Timeout: api.DefaultTimeout}
 	root := &cobra.Command{
 		Use:   "ipvs-ha",
 		Short: "Keep virtual addresses and IPVS load balancers highly available",
@@ -90,33 +96,33 @@ Begin with ipvs-ha setup. The packages put the manual into /usr/share/doc/ipvs-h
   ipvs-ha setup --peer 10.9.0.12 --program haproxy --initial-vip 10.9.0.100`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		Version:       versionText(version),
+		Version:       session.VersionText(version),
 		Args:          cobra.NoArgs,
-		RunE:          requireSubcommand,
+		RunE:          session.RequireSubcommand,
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
-	root.SetFlagErrorFunc(flagError)
-	root.AddCommand(agentCommand(version), checkerCommand(), clusterCommand(), loginCommand(), logoutCommand(), relayCommand(), importCommand(), releaseCommand(), reloadCommand(), setupCommand(), turnCommand(), versionCommand(version), manCommand(root, version))
+	root.SetFlagErrorFunc(session.FlagError)
+	root.AddCommand(host.AgentCommand(version), host.CheckerCommand(), members.ClusterCommand(), members.LoginCommand(), members.LogoutCommand(), members.RelayCommand(), migrate.ImportCommand(), host.ReleaseCommand(), host.ReloadCommand(), host.SetupCommand(), host.TurnCommand(), versionCommand(version), manCommand(root, version))
 	for _, c := range []*cobra.Command{
-		applyCommand(&o), planCommand(&o), getCommand(&o), editCommand(&o), vipCommand(&o), serviceCommand(&o), destinationCommand(&o),
-		historyCommand(&o), rollbackCommand(&o), confirmCommand(&o), backupCommand(&o), restoreCommand(&o),
-		statusCommand(&o), topCommand(&o), healthCommand(&o), checkCommand(&o), whyCommand(&o), eventsCommand(&o), outagesCommand(&o), membersCommand(&o), recoverCommand(&o), transferCommand(&o), reconcileCommand(&o), timingCommand(&o),
-		drainCommand(&o), undrainCommand(&o), preferCommand(&o), hooksCommand(&o), forgetCommand(&o), tokenCommand(&o), uiCommand(&o),
+		table.ApplyCommand(&o), table.PlanCommand(&o), table.GetCommand(&o), table.EditCommand(&o), table.VIPCommand(&o), table.ServiceCommand(&o), table.DestinationCommand(&o),
+		table.HistoryCommand(&o), table.RollbackCommand(&o), table.ConfirmCommand(&o), table.BackupCommand(&o), table.RestoreCommand(&o),
+		report.StatusCommand(&o), report.TopCommand(&o), report.HealthCommand(&o), report.CheckCommand(&o), report.WhyCommand(&o), report.EventsCommand(&o), report.OutagesCommand(&o), members.MembersCommand(&o), members.RecoverCommand(&o), members.TransferCommand(&o), members.ReconcileCommand(&o), report.TimingCommand(&o),
+		members.DrainCommand(&o), members.UndrainCommand(&o), members.PreferCommand(&o), report.HooksCommand(&o), report.ForgetCommand(&o), members.TokenCommand(&o), report.UICommand(&o),
 	} {
-		c.PersistentFlags().StringVar(&o.api, "api", "", "`address` of the agent's API: unix:///PATH, ssh://[USER@]HOST or https://HOST:PORT (default $IPVS_HA_API, the current cluster or "+defaultAPI+")")
-		c.PersistentFlags().StringVar(&o.cluster, "cluster", "", "`name` of a cluster from ipvs-ha login (default $IPVS_HA_CLUSTER or the current one)")
-		c.PersistentFlags().Var((*timeoutValue)(&o.timeout), "timeout", "time to wait for the result, at most 10m")
-		choiceFlag(c.PersistentFlags(), &o.color, "color", "", "color the output: auto (on a terminal, unless $NO_COLOR is set), always or never", "auto", "always", "never")
+		c.PersistentFlags().StringVar(&o.API, "api", "", "`address` of the agent's API: unix:///PATH, ssh://[USER@]HOST or https://HOST:PORT (default $IPVS_HA_API, the current cluster or "+session.DefaultAPI+")")
+		c.PersistentFlags().StringVar(&o.Cluster, "cluster", "", "`name` of a cluster from ipvs-ha login (default $IPVS_HA_CLUSTER or the current one)")
+		c.PersistentFlags().Var((*session.TimeoutValue)(&o.Timeout), "timeout", "time to wait for the result, at most 10m")
+		session.ChoiceFlag(c.PersistentFlags(), &o.Color, "color", "", "color the output: auto (on a terminal, unless $NO_COLOR is set), always or never", "auto", "always", "never")
 		root.AddCommand(c)
 	}
-	root.AddCommand(doctorCommand(&o))
-	root.AddCommand(ipvsadmCommand(&o))
-	root.AddCommand(validateCommand(), schemaCommand())
+	root.AddCommand(host.DoctorCommand(&o))
+	root.AddCommand(migrate.IpvsadmCommand(&o))
+	root.AddCommand(table.ValidateCommand(), table.SchemaCommand())
 	groupCommands(root)
 	checkArguments(root)
-	takeYesAndNo(root)
+	session.TakeYesAndNo(root)
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
-	o.complete(root)
+	complete(&o, root)
 	return root
 }
 
@@ -125,7 +131,7 @@ func checkArguments(c *cobra.Command) {
 	if check := c.Args; check != nil {
 		c.Args = func(cmd *cobra.Command, args []string) error {
 			if err := check(cmd, args); err != nil {
-				return usagef("%s%w%s", commandPath(cmd), err, suggestion(cmd, args))
+				return session.Usagef("%s%w%s", session.CommandPath(cmd), err, session.Suggestion(cmd, args))
 			}
 			return nil
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/localagent"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/logins"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 )
 
 func TestCheckedServiceInOneCommand(t *testing.T) {
@@ -82,13 +83,13 @@ func TestUsualForms(t *testing.T) {
 
 func TestWithoutAnAgent(t *testing.T) {
 	c := newCLI(t)
-	dir, before := t.TempDir(), thisHost
-	t.Cleanup(func() { thisHost = before })
-	thisHost = localagent.Host{Config: filepath.Join(dir, "config.yaml"), Socket: filepath.Join(dir, "api.sock")}
+	dir, before := t.TempDir(), session.ThisHost
+	t.Cleanup(func() { session.ThisHost = before })
+	session.ThisHost = localagent.Host{Config: filepath.Join(dir, "config.yaml"), Socket: filepath.Join(dir, "api.sock")}
 	t.Setenv("TMPDIR", dir)
 	t.Setenv("XDG_CONFIG_HOME", dir)
 	t.Setenv("IPVS_HA_API", "")
-	c.step("status", exitFailed, "ipvs-ha: no agent answers at "+thisHost.Socket+"\nto make this host a node, run: ipvs-ha setup\n")
+	c.step("status", exitFailed, "ipvs-ha: no agent answers at "+session.ThisHost.Socket+"\nto make this host a node, run: ipvs-ha setup\n")
 	if _, errOut, _ := c.run("", "status", "--api", "unix://"+dir+"/other.sock"); strings.Count(errOut, "other.sock") != 1 || strings.Contains(errOut, "setup") {
 		t.Errorf("another socket: %s", errOut)
 	}

@@ -9,27 +9,13 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
-	"github.com/ipvs-ha/ipvs-ha/ipvs"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/clitest"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 )
-
-// threeServices returns a report in which two of three services have faults.
-func threeServices() api.ServicesReport {
-	return api.ServicesReport{Node: "d2", Revision: 128, Time: time.Now(), Total: 3, Trouble: 2, Services: []api.ServiceState{
-		{
-			Service: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.110:443")), Name: "shop", Scheduler: "wlc", Servers: 4, States: api.ServerCounts{Down: 4},
-			Fault: "all 4 servers fail their checks; no server gets new connections",
-		},
-		{
-			Service: ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:443")), Name: "web", Scheduler: "wlc", Servers: 2, Up: 1, States: api.ServerCounts{Up: 1, Down: 1}, Open: 400,
-			ConnectionsPerSecond: 51, IncomingBytesPerSecond: 1_100_000, OutgoingBytesPerSecond: 9_740_000, Fault: "1 server is down",
-		},
-		{Service: ipvs.ServiceMarked(ipvs.IPv4, 7), Scheduler: "rr", Servers: 1, Up: 1, States: api.ServerCounts{Up: 1}, Open: 2, ConnectionsPerSecond: 1, IncomingBytesPerSecond: 999},
-	}}
-}
 
 func (f *fake) Services(_ context.Context, q api.ServicesQuery) (api.ServicesReport, error) {
 	f.asked = append(f.asked, fmt.Sprintf("services %+v", q))
-	report := threeServices()
+	report := clitest.ThreeServices()
 	if q.Service != "" {
 		web := report.Services[1]
 		web.Destinations = []api.DestinationState{
@@ -65,10 +51,10 @@ services: 3, with faults: 2
 func TestServicesSummary(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	r := api.ServicesReport{Time: now.Add(-time.Minute), Total: 20_000, Trouble: 1, Services: make([]api.ServiceState, api.DefaultServices)}
-	if got, want := servicesSummary(r, now), "services: 20000, with faults: 1, shown: 200; traffic as of 1 min ago"; got != want {
+	if got, want := session.ServicesSummary(r, now), "services: 20000, with faults: 1, shown: 200; traffic as of 1 min ago"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if got, want := servicesSummary(api.ServicesReport{}, now), "services: 0, with faults: 0; the traffic is not known yet"; got != want {
+	if got, want := session.ServicesSummary(api.ServicesReport{}, now), "services: 0, with faults: 0; the traffic is not known yet"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -98,7 +84,7 @@ SERVER        NAME  STATE  SINCE  WEIGHT  ACTIVE  INACTIVE  CONN/S  IN/S    OUT/
 
 func TestBytesText(t *testing.T) {
 	for n, want := range map[uint64]string{0: "0 B", 999: "999 B", 1000: "1.0 kB", 9949: "9.9 kB", 9950: "10 kB", 999_499: "999 kB", 999_500: "1.0 MB", 1_234_567_890: "1.2 GB", 5e15: "5000 TB"} {
-		if got := bytesText(n); got != want {
+		if got := session.BytesText(n); got != want {
 			t.Errorf("%d: got %q, want %q", n, got, want)
 		}
 	}

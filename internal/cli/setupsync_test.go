@@ -7,16 +7,17 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 func init() { // the daemons of the host must not change a test
-	runningDaemons = func(context.Context) ([]ipvs.Daemon, error) { return nil, nil }
+	host.RunningDaemons = func(context.Context) ([]ipvs.Daemon, error) { return nil, nil }
 }
 
 func TestSetupSyncInterface(t *testing.T) {
-	c, before := newCLI(t), runningDaemons
-	t.Cleanup(func() { runningDaemons = before })
+	c, before := newCLI(t), host.RunningDaemons
+	t.Cleanup(func() { host.RunningDaemons = before })
 	for _, tt := range []struct {
 		name, flag, daemon string
 		err                error
@@ -29,7 +30,7 @@ func TestSetupSyncInterface(t *testing.T) {
 		{name: "an agent's daemon", daemon: "lo"},
 		{name: "not root", err: os.ErrPermission, says: "cannot tell whether a sync daemon runs on this host: permission denied"},
 	} {
-		runningDaemons = func(context.Context) ([]ipvs.Daemon, error) {
+		host.RunningDaemons = func(context.Context) ([]ipvs.Daemon, error) {
 			if tt.daemon == "" {
 				return nil, tt.err
 			}

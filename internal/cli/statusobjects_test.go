@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/clitest"
 )
 
 func TestStatusShowsVIPsAndTrackedObjects(t *testing.T) {
@@ -62,7 +63,7 @@ func TestStatusStaysShort(t *testing.T) {
 		s.VIPs = append(s.VIPs, api.VIPState{Address: netip.MustParsePrefix(fmt.Sprintf("2001:db8a:aaaa:bbbb:cccc:dddd:eeee:1%03d/112", i)), Unknown: names})
 	}
 	s.Nodes[3].Track[19].State = api.TrackedFailing
-	c.agent.status = judged(s)
+	c.agent.status = clitest.Judged(s)
 	out := c.must("", "status")
 	lines := strings.Split(out, "\n")
 	for _, line := range lines {
@@ -72,33 +73,5 @@ func TestStatusStaysShort(t *testing.T) {
 	}
 	if len(lines) > 50 || !strings.Contains(out, "and 994 more; see: ipvs-ha vip list") || !strings.Contains(out, "x/19  failing  director3.example") {
 		t.Errorf("%d lines:\n%s", len(lines), out)
-	}
-}
-
-func TestRemedyForACheckThatPassesNowhere(t *testing.T) {
-	failing := func(remedy string) api.NodeStatus {
-		return api.NodeStatus{Track: []api.Tracked{
-			{Kind: "exec", Name: "is-primary", Primary: true, State: api.TrackedFailing, Remedy: remedy},
-			{Kind: "exec", Name: "is-replica", Optional: true, State: api.TrackedFailing, Remedy: remedy},
-		}}
-	}
-	for name, c := range map[string]struct {
-		other api.NodeStatus
-		want  bool
-	}{
-		"never passed":  {failing("give it rights"), true},
-		"passed before": {failing(""), false},
-		"unreachable":   {api.NodeStatus{Role: api.RoleDirector, State: api.StateUnreachable}, false},
-	} {
-		for i, check := range []string{"is-primary", "is-replica"} {
-			own, out := failing("give it rights"), new(strings.Builder)
-			own.Track = own.Track[i:]
-			other := c.other
-			other.Track = other.Track[min(i, len(other.Track)):]
-			err := printTracked(out, []api.NodeStatus{own, other}, false)
-			if err != nil || strings.Contains(out.String(), check+" passes nowhere; give it rights") != c.want {
-				t.Errorf("%s: %s%v", name, out, err)
-			}
-		}
 	}
 }

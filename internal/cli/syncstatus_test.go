@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/report"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -94,9 +95,9 @@ func TestStatusSyncPaths(t *testing.T) {
 }
 
 func TestStatusSyncCheck(t *testing.T) {
-	before := recheckDelay
-	t.Cleanup(func() { recheckDelay = before })
-	recheckDelay = time.Millisecond
+	before := report.RecheckDelay
+	t.Cleanup(func() { report.RecheckDelay = before })
+	report.RecheckDelay = time.Millisecond
 	c := newCLI(t)
 	for _, tt := range []struct {
 		name  string

@@ -3,6 +3,8 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 )
 
 func TestWordsAsTyped(t *testing.T) {
@@ -42,7 +44,7 @@ func TestNamesAreEscaped(t *testing.T) {
 
 func TestColumns(t *testing.T) {
 	var out strings.Builder
-	w := newColumns(&out)
+	w := session.NewColumns(&out)
 	if _, err := w.Write([]byte("商店\t1\nabc\t2\n\x1bc\t3\n")); err != nil || w.Flush() != nil {
 		t.Fatal(err)
 	}

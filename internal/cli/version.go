@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 )
 
 func versionCommand(version string) *cobra.Command {
@@ -16,7 +18,7 @@ func versionCommand(version string) *cobra.Command {
 		Example: "  ipvs-ha version",
 		Args:    cobra.NoArgs,
 		Run: func(cmd *cobra.Command, _ []string) {
-			fmt.Fprintln(cmd.OutOrStdout(), versionText(version))
+			fmt.Fprintln(cmd.OutOrStdout(), session.VersionText(version))
 		},
 	}
 }
@@ -27,7 +29,7 @@ func manCommand(root *cobra.Command, version string) *cobra.Command {
 		Use:     "man DIRECTORY",
 		Short:   "Write the man pages to a directory",
 		Example: "  ipvs-ha man /usr/local/share/man/man8",
-		Args:    namedArgs,
+		Args:    session.NamedArgs,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := os.MkdirAll(args[0], 0o755); err != nil {
 				return err

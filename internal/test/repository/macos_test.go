@@ -27,7 +27,7 @@ func (i importer) Import(path string) (*types.Package, error) { return i(path) }
 // compile the standard library and all modules again.
 func TestClientBuildsForMacOS(t *testing.T) {
 	checkTypes(t, "darwin", "arm64", "./cmd/ipvs-ha",
-		"in internal/cli, name a file that needs Linux NAME_linux.go, and add a stand-in to host_other.go")
+		"below internal/cli, name a file that needs Linux NAME_linux.go, and add a stand-in to its package's host_other.go")
 }
 
 // TestBuildsFor32Bits does the same for all packages, but not their tests, on a machine whose int has 32 bits.

@@ -1,0 +1,111 @@
+package report
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/spans"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
+)
+
+func OutagesCommand(o *session.Options) *cobra.Command {
+	var f session.Output
+	var since string
+	cmd := &cobra.Command{
+		Use:   "outages",
+		Short: "List when clients got nothing, for how long, and why",
+		Long: `List the outages of all groups of VIPs, oldest first, each with its start, its length and all
+its causes. A planned move of less than 2 s is no outage. Anycast groups are not listed.
+
+An outage counts from the last proof of service, so "at most" may be up to 2 s too long, and
+an estimate more. "at least" means that clients may have been refused for longer. "unknown"
+means that the record cannot tell whether they were served, as when a director is still down.`,
+		Example: `  ipvs-ha outages
+  ipvs-ha outages --since 03:00
+  ipvs-ha outages --since 7d -o json`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			from, ids, err := readSince(cmd, since)
+			if err != nil {
+				return err
+			}
+			if len(ids) > 0 {
+				from = time.UnixMicro(ids.Of(""))
+			} else if from.IsZero() {
+				from = from.Local()
+			}
+			get := func(client *apiclient.Client, ctx context.Context) (api.Outages, error) {
+				all, err := client.Outages(ctx)
+				all.Outages = slices.DeleteFunc(all.Outages, func(o api.RecordedOutage) bool { return !o.End.IsZero() && o.End.Before(from) })
+				return all, err
+			}
+			return session.Show(o, cmd, &f, get, func(out io.Writer, all api.Outages) error { return printOutages(out, cmd.ErrOrStderr(), all, from) })
+		},
+	}
+	f.Add(cmd, "table", "json", "yaml")
+	cmd.Flags().StringVar(&since, "since", "", "leave out what had ended by this `time`: 03:00, 2h, yesterday, 2026-12-24 or an event's id")
+	return cmd
+}
+
+// printOutages prints times in the zone of from.
+func printOutages(out, errOut io.Writer, all api.Outages, from time.Time) error {
+	zoned := func(t time.Time) string { return t.In(from.Location()).Format(session.ZonedTime) }
+	w := session.NewColumns(out)
+	switch {
+	case all.RecordedSince.IsZero():
+		fmt.Fprintln(w, "no outages: the record shows no service yet")
+	case len(all.Outages) == 0:
+		fmt.Fprintln(w, "no outages since", zoned(spans.Later(from, all.RecordedSince)))
+	default:
+		fmt.Fprintln(w, "START\tLENGTH\tGROUPS\tSERVED NEXT BY\tCAUSES")
+	}
+	for _, o := range all.Outages {
+		row := fmt.Sprintf("%s\t%s\t%s\t%s\t", zoned(o.Start), outageLength(o), strings.Join(o.Groups, ","), cmp.Or(o.EndedBy, "-"))
+		if len(o.Causes) == 0 {
+			o.Causes = []string{"not recorded"}
+		}
+		for _, cause := range o.Causes {
+			fmt.Fprintln(w, row+source.Escape(cause))
+			row = "\t\t\t\t"
+		}
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	if !from.IsZero() && from.Before(all.RecordedSince) {
+		fmt.Fprintln(errOut, "the record begins at", zoned(all.RecordedSince))
+	}
+	for _, n := range all.Silent {
+		fmt.Fprintf(errOut, "the newest record of %s may be missing: %s\n", n.Node, n.Reason)
+	}
+	return nil
+}
+
+func outageLength(o api.RecordedOutage) string {
+	length, unit := time.Duration(o.LengthMS)*time.Millisecond, time.Millisecond
+	if length > time.Minute {
+		unit = time.Second
+	} else if length > time.Second {
+		unit = 100 * time.Millisecond
+	}
+	length = (length + unit - 1).Truncate(unit)
+	switch {
+	case o.State == api.PeriodUnknown && o.End.IsZero():
+		return fmt.Sprintf("unknown (0 to %v so far)", length)
+	case o.State == api.PeriodUnknown:
+		return fmt.Sprintf("unknown (0 to %v)", length)
+	case o.End.IsZero():
+		return fmt.Sprintf("%v so far", length)
+	}
+	return spans.Doubt{Estimate: o.Estimate, AtLeast: o.AtLeast}.Length(length)
+}
