@@ -1,12 +1,15 @@
 package cluster
 
 import (
+	"context"
+	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/release"
 )
 
@@ -131,6 +134,36 @@ func TestAReturningMemberThatIsTooOldTakesNoPart(t *testing.T) {
 			awaitLeaseAmong(t, w, b.run(leader.cfg), followers[0])
 		})
 	}
+}
+
+// Raft may connect before the first hello has shown the release.
+func TestAMemberThatIsTooOldLosesItsStreams(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		b, _, nodes := watchedThree(t, current)
+		leader, followers := leaderOf(nodes...)
+		followers[0].stop()
+
+		var greets atomic.Bool
+		old := b.run(tooOld(followers[0].cfg), func(n *Node) {
+			dial, serve := n.dial, n.port.Serve
+			n.dial = func(ctx context.Context, stream, id, address string) (net.Conn, error) {
+				if !greets.Load() {
+					return nil, net.ErrClosed
+				}
+				return dial(ctx, stream, id, address)
+			}
+			n.port.Serve = func(ctx context.Context, conn net.Conn, from peer.Preface) {
+				if greets.Load() || from.Stream == peer.StreamRaft {
+					serve(ctx, conn, from)
+				}
+			}
+		})
+		eventually(t, "raft's heartbeats", func() bool { return old.State().Leader == leader.id }, old)
+
+		greets.Store(true)
+		awaitExcluded(t, leader, old)
+		eventually(t, "their end", func() bool { return old.State().Leader == "" }, old)
+	})
 }
 
 func TestNoNodeThatIsTooOldJoins(t *testing.T) {
