@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/cli/hostnet"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/nodefiles"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/setup"
@@ -23,7 +22,7 @@ func SetupCommand() *cobra.Command {
 	var serviceOnly, exitCode, yes bool
 	s := setup.Setup{Daemons: func(ctx context.Context) ([]ipvs.Daemon, error) {
 		daemons, err := RunningDaemons(ctx)
-		return hostnet.Multicasting(daemons), err
+		return session.Multicasting(daemons), err
 	}}
 	cmd := &cobra.Command{
 		Use:   "setup",

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
-	"github.com/ipvs-ha/ipvs-ha/internal/cli/hostnet"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 	"github.com/ipvs-ha/ipvs-ha/internal/importer/ipvsadm"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
@@ -150,7 +149,7 @@ func kernelRules(ctx context.Context) ([]byte, error) {
 	if timeouts != kernelTimeouts {
 		ipvsadm.WriteTimeouts(&b, timeouts)
 	}
-	for _, d := range hostnet.Multicasting(daemons) {
+	for _, d := range session.Multicasting(daemons) {
 		ipvsadm.WriteDaemon(&b, d)
 	}
 	if err := ipvsadm.Write(&b, table); err != nil {

@@ -87,7 +87,7 @@ func TestEachInstructionHasACase(t *testing.T) {
 
 func TestCasesNameRealTests(t *testing.T) {
 	var code strings.Builder
-	for _, name := range goFiles(t, "../../../e2e/*_test.go", "../../cli/*_test.go", "*_test.go") {
+	for _, name := range goFiles(t, "../../../e2e/*_test.go", "../../cli/*_test.go", "../../cli/*/*_test.go", "*_test.go") {
 		text, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
