@@ -78,7 +78,7 @@ func checkTypes(t *testing.T, system, arch, packages, remedy string) {
 			t.Fatalf("%s does not build for %s/%s; %s", p.ImportPath, system, arch, remedy)
 		}
 	}
-	if checked[module+"cmd/ipvs-ha"] == nil {
+	if checked[module+"/cmd/ipvs-ha"] == nil {
 		t.Fatal("go list did not name the program")
 	}
 }
