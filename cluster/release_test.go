@@ -127,14 +127,14 @@ func TestReleaseFreesEveryLease(t *testing.T) {
 		copied := c.leader.cfg.unowned()
 		copied.Port++
 		copied.GossipPort = 0
-		if err := ReleaseLease(t.Context(), copied); err != nil {
+		if err := (EndedRun{}).Release(t.Context(), copied); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * leaseProfile.Lease) // the watches fail if a copy has freed anything
 		for _, w := range c.leases {
 			w.shut("d1")
 		}
-		if err := ReleaseLease(t.Context(), c.leader.cfg.unowned()); err != nil {
+		if err := (EndedRun{}).Release(t.Context(), c.leader.cfg.unowned()); err != nil {
 			t.Fatal(err)
 		}
 		c.movesSoon(t)
@@ -181,7 +181,7 @@ func TestReleaseOfACopyBesideItsOriginal(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.leader.cut()
-		if err := ReleaseLease(t.Context(), copied); !errors.Is(err, syscall.EADDRINUSE) {
+		if err := (EndedRun{}).Release(t.Context(), copied); !errors.Is(err, syscall.EADDRINUSE) {
 			t.Errorf("got %v, want that the port is in use", err)
 		}
 		time.Sleep(2 * leaseProfile.Lease) // the watches fail if the copy has freed anything
@@ -199,10 +199,10 @@ func TestAStartWaitsForARelease(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		defer cancel()
 		released := make(chan error, 1)
-		go func() { released <- ReleaseLease(ctx, c.leader.cfg.unowned()) }()
+		go func() { released <- (EndedRun{}).Release(ctx, c.leader.cfg.unowned()) }()
 		time.Sleep(10 * time.Millisecond)
 		began := time.Now()
-		if err := ReleaseLease(ctx, c.leader.cfg.unowned()); !errors.Is(err, datadir.ErrInUse) || time.Since(began) != 0 {
+		if err := (EndedRun{}).Release(ctx, c.leader.cfg.unowned()); !errors.Is(err, datadir.ErrInUse) || time.Since(began) != 0 {
 			t.Errorf("a second release: %v, after %v", err, time.Since(began))
 		}
 		n, err := New(c.leader.cfg.unowned())
@@ -224,7 +224,7 @@ func TestReleaseFreesTheGroupsOfAFollower(t *testing.T) {
 		eventually(t, "the record of another leader", func() bool { return !c.leader.identity.Get().Led() })
 		c.leader.kill()
 		c.leases["a"].shut("d1")
-		if err := ReleaseLease(t.Context(), c.leader.cfg.unowned()); err != nil {
+		if err := (EndedRun{}).Release(t.Context(), c.leader.cfg.unowned()); err != nil {
 			t.Fatal(err)
 		}
 		if gap := c.leases["a"].gap("d2"); gap > leaseProfile.Lease/6 {
@@ -242,7 +242,7 @@ func TestReleaseOfALeaseThatNeverStretches(t *testing.T) {
 		leader.kill()
 		end := sinceBoot() + w.left(leader.cfg.Node)
 		w.shut(leader.cfg.Node)
-		if err := ReleaseLease(t.Context(), leader.cfg.unowned()); err != nil {
+		if err := (EndedRun{}).Release(t.Context(), leader.cfg.unowned()); err != nil {
 			t.Fatal(err)
 		}
 		if since := awaitHolder(t, w, leader.cfg.Node, nil); since >= end {

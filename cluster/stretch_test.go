@@ -149,7 +149,7 @@ func TestReleaseLease(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		_, w, nodes := stretched(t)
 		leader := nodes[0]
-		if err := ReleaseLease(t.Context(), leader.cfg.unowned()); err == nil {
+		if err := (EndedRun{}).Release(t.Context(), leader.cfg.unowned()); err == nil {
 			t.Fatal("the lease of a running node was released")
 		}
 		leader.kill()
@@ -158,14 +158,14 @@ func TestReleaseLease(t *testing.T) {
 		copied := leader.cfg.unowned()
 		copied.Port++
 		copied.GossipPort = 0
-		if err := ReleaseLease(t.Context(), copied); err != nil || nodes[1].leaseStatus().PromisedUntil < end {
+		if err := (EndedRun{}).Release(t.Context(), copied); err != nil || nodes[1].leaseStatus().PromisedUntil < end {
 			t.Fatalf("a copy at another address has released the lease; error: %v", err)
 		}
 
 		w.mu.Lock()
 		w.until[leader.cfg.Node] = 0 // its host has stopped serving
 		w.mu.Unlock()
-		if err := ReleaseLease(t.Context(), leader.cfg.unowned()); err != nil {
+		if err := (EndedRun{}).Release(t.Context(), leader.cfg.unowned()); err != nil {
 			t.Fatal(err)
 		}
 		if since := awaitHolder(t, w, leader.cfg.Node, nodes[1:]); since >= end-timing.FenceLateness {

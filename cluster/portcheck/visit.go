@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"strings"
 	"sync"
 	"time"
 
@@ -24,7 +23,6 @@ const (
 // A Result is what a visit has found out.
 type Result struct {
 	About    *About        // nil: no Host has answered
-	Old      bool          // an agent of the same cluster has answered, but it has no Host
 	Mismatch string        // how the secrets or the names of the clusters differ; empty: they do not, or it is not known
 	Ahead    time.Duration // by how much the other clock is ahead at least; negative: behind
 	Out, In  Ports         // from this node, and to it
@@ -45,7 +43,7 @@ func (h *Host) Visit(ctx context.Context, node netip.AddrPort, deadline time.Tim
 			r.In = h.confirm(ctx, back.Knocked, h.Address, in)
 		})
 	}
-	agent := r.Old || r.About != nil && !r.About.StandIn
+	agent := r.About != nil && !r.About.StandIn
 	r.Out = beside(func() State { return h.call(ctx, node) }, func() Ports { return h.knock(ctx, node, out, agent) })
 	if r.About != nil {
 		r.Out = h.confirm(ctx, r.Out, node, out)
@@ -54,7 +52,7 @@ func (h *Host) Visit(ctx context.Context, node netip.AddrPort, deadline time.Tim
 	}
 	wg.Wait()
 	if r.Out[ClusterTCP] == Refused { // it has stopped meanwhile
-		r.About, r.Old = nil, false
+		r.About = nil
 	}
 	return r
 }
@@ -68,7 +66,7 @@ func (h *Host) Knock(ctx context.Context, node netip.AddrPort) Result {
 // Taken reports whether an agent of this cluster has the cluster port.
 func (h *Host) Taken(ctx context.Context) bool {
 	r := h.greet(ctx, h.Address)
-	return r.Old || r.About != nil && !r.About.StandIn
+	return r.About != nil && !r.About.StandIn
 }
 
 // Hello returns the JSON in which the agent at a cluster address describes itself to other nodes, in every release.
@@ -91,7 +89,6 @@ func (h *Host) greet(ctx context.Context, node netip.AddrPort) (r Result) {
 		return Result{Mismatch: string(mismatch)}
 	}
 	if err != nil {
-		r.Old = errors.Is(err, peer.ErrRefused) && strings.Contains(err.Error(), "unknown stream")
 		if h.standing != nil { // the other doctor may have called first, and left
 			r.Mismatch = h.standing.Rejection(node.Addr())
 		}

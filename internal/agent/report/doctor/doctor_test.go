@@ -116,15 +116,14 @@ func TestPorts(t *testing.T) {
 		noSecret   bool
 		want, part string
 	}{
-		"open":          {result: portcheck.Result{About: there, Out: all(open), In: all(open)}},
-		"one way":       {portcheck.Result{About: there, Out: all(open), In: portcheck.Ports{open, dropped, open, dropped}}, false, "port-blocked attention", "from d2 (10.9.0.2): packets to 7000/udp, 7001/udp are dropped;"},
-		"rejected":      {portcheck.Result{About: there, Out: portcheck.Ports{open, open, refused, open}, In: all(open)}, false, "port-blocked attention", "to d2 (10.9.0.2): packets to 7001/tcp are refused;"},
-		"no agent":      {portcheck.Result{Out: all(refused)}, false, "unchecked attention", "the ports in both directions: the host refuses"},
-		"no host":       {portcheck.Result{Out: portcheck.Ports{dropped, "", dropped}}, false, "port-blocked attention, unchecked attention", "7100/tcp, 7001/tcp are dropped, or the host is down"},
-		"older release": {portcheck.Result{Old: true, Out: portcheck.Ports{open, "", open, open}}, false, "unchecked attention", "7100/udp to it, and all ports from it: its release"},
-		"other secret":  {portcheck.Result{Mismatch: "x", Out: all(open)}, false, "unchecked attention", "do not accept each other"},
-		"no secret":     {portcheck.Result{Out: all(open)}, true, "unchecked attention", "cluster.secret_file"},
-		"no way back":   {portcheck.Result{About: there, Out: all(open)}, false, "unchecked attention", "all ports from it: this host's agent"},
+		"open":         {result: portcheck.Result{About: there, Out: all(open), In: all(open)}},
+		"one way":      {portcheck.Result{About: there, Out: all(open), In: portcheck.Ports{open, dropped, open, dropped}}, false, "port-blocked attention", "from d2 (10.9.0.2): packets to 7000/udp, 7001/udp are dropped;"},
+		"rejected":     {portcheck.Result{About: there, Out: portcheck.Ports{open, open, refused, open}, In: all(open)}, false, "port-blocked attention", "to d2 (10.9.0.2): packets to 7001/tcp are refused;"},
+		"no agent":     {portcheck.Result{Out: all(refused)}, false, "unchecked attention", "the ports in both directions: the host refuses"},
+		"no host":      {portcheck.Result{Out: portcheck.Ports{dropped, "", dropped}}, false, "port-blocked attention, unchecked attention", "7100/tcp, 7001/tcp are dropped, or the host is down"},
+		"other secret": {portcheck.Result{Mismatch: "x", Out: all(open)}, false, "unchecked attention", "do not accept each other"},
+		"no secret":    {portcheck.Result{Out: all(open)}, true, "unchecked attention", "cluster.secret_file"},
+		"no way back":  {portcheck.Result{About: there, Out: all(open)}, false, "unchecked attention", "all ports from it: this host's agent"},
 	} {
 		m := member{"d2", netip.MustParseAddrPort("10.9.0.2:7100"), c.result}
 		want(t, name, director().judgePorts(m, !c.noSecret), c.want, c.part)

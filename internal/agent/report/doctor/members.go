@@ -145,8 +145,6 @@ func (m member) doubt(hasSecret bool) (why, remedy string) {
 		return "that needs the cluster's secret", "let doctor read cluster.secret_file"
 	case m.Mismatch != "":
 		return "the nodes do not accept each other", ""
-	case m.Old:
-		return "its release cannot answer doctor", "upgrade it"
 	case m.About != nil:
 		return "this host's agent does not answer doctor at its cluster port", "open that port on lo, or upgrade and restart the agent"
 	case m.Out[portcheck.ClusterTCP] != portcheck.Refused:
@@ -157,7 +155,7 @@ func (m member) doubt(hasSecret bool) (why, remedy string) {
 
 // judgePorts words the result of a visit.
 func (e *exam) judgePorts(m member, hasSecret bool) (l findings) {
-	listens := m.About != nil || m.Old
+	listens := m.About != nil
 	var unknown []string
 	wholly := 0 // unknown directions
 	for _, way := range []struct {
