@@ -9,8 +9,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/hooks"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/members"
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/members/turns"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/events"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/peers"
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/reload"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/replica"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/report/history"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/report/status"
@@ -24,7 +26,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/clients"
 )
 
-// endpoints implements api.Node: each part of an agent answers the requests for its resources.
+// endpoints implements api.Agent: each part of an agent answers the requests for its resources.
 type endpoints struct {
 	*replica.Replica
 	replica.TokenStore
@@ -34,14 +36,14 @@ type endpoints struct {
 	*members.Manager
 	*events.Collector
 	servers.Inspector
-	api.Reloader
-	api.TurnKeeper
+	reloader *reload.Reloader
+	turns    *turns.Keeper
 	node     peers.Node
 	history  *history.Keeper
 	statuses *peers.Shared[api.Status]
 }
 
-func (a *Agent) endpoints(cluster, version string, authority [32]byte) api.Node {
+func (a *Agent) endpoints(cluster, version string, authority [32]byte) api.Agent {
 	var checker *servers.Checker
 	if a.balancer != nil {
 		checker = a.balancer.checker
@@ -57,8 +59,8 @@ func (a *Agent) endpoints(cluster, version string, authority [32]byte) api.Node 
 		Manager:    manager,
 		Collector:  a.collector,
 		Inspector:  servers.NewInspector(a.asked, a.replica, checker),
-		Reloader:   a.reloader,
-		TurnKeeper: a.turns,
+		reloader:   a.reloader,
+		turns:      a.turns,
 		node:       a.asked,
 		history:    a.history,
 		statuses:   &peers.Shared[api.Status]{},
@@ -72,7 +74,7 @@ func (e endpoints) Status(ctx context.Context) (api.Status, error) {
 	return e.statuses.Ask(ctx, "", func() (api.Status, error) { return e.Reporter.Status(ctx) })
 }
 
-// ServiceRecord gives the API the input for the timeline and the outages.
+// ServiceRecord implements api.Agent.
 func (e endpoints) ServiceRecord(ctx context.Context) spans.Record { return e.history.Record(ctx) }
 
 // Services implements api.Agent.
@@ -87,12 +89,20 @@ func (e endpoints) Services(ctx context.Context, query api.ServicesQuery) (api.S
 	return report, err
 }
 
-// RunHooks implements api.HookRunner.
+// Reload implements api.Agent.
+func (e endpoints) Reload(ctx context.Context, by string) (api.Reloaded, error) {
+	return e.reloader.Reload(ctx, by)
+}
+
+// HoldTurn implements api.Agent.
+func (e endpoints) HoldTurn() (release func(), err error) { return e.turns.HoldTurn() }
+
+// RunHooks implements api.Agent.
 func (e endpoints) RunHooks(ctx context.Context, q api.HookRequest) ([]api.HookRun, error) {
 	return hooks.RunAll(ctx, e.node, q)
 }
 
-// Forget implements api.Forgetter.
+// Forget implements api.Agent.
 func (e endpoints) Forget(ctx context.Context, q api.ForgetRequest) (api.Forgotten, error) {
 	return handshakes.ForgetEverywhere(ctx, e.node, q)
 }

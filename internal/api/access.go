@@ -14,8 +14,3 @@ type Whoami struct {
 	// LocalNames and Only decide what a name with several bearers means to the caller; see ipvs.LocalNames.Meant.
 	LocalNames ipvs.LocalNames `json:"local_names,omitempty"`
 }
-
-// NameKeeper is an Agent that knows which names a limited caller has taken from others.
-type NameKeeper interface {
-	LocalNames() ipvs.LocalNames
-}

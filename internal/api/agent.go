@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"io"
 	"net/netip"
 	"time"
 
@@ -17,16 +18,30 @@ type Agent interface {
 	Table(ctx context.Context, stale bool) (TableView, error)
 	// Write commits a change to the table and waits for the kernels that w.Wait names.
 	Write(ctx context.Context, w Write) (WriteResult, error)
+	// Plan returns what a change would do to traffic, and changes nothing.
+	Plan(ctx context.Context, p Proposal) (Plan, error)
 	// History returns the newest revisions of the table, oldest first.
 	History(ctx context.Context) ([]Revision, error)
 	// RevisionChange returns the change that produced a revision.
 	RevisionChange(ctx context.Context, revision uint64) (TableChange, error)
 	// Confirm keeps the change with that revision, which is awaiting confirmation.
 	Confirm(ctx context.Context, revision uint64) error
+	// LocalNames returns the names that limited callers have taken from others.
+	LocalNames() ipvs.LocalNames
+
+	// Backup returns a backup file with all writes that were committed before the call.
+	Backup(ctx context.Context) ([]byte, error)
+	// PlanRestore returns what a restore would do, and changes nothing.
+	PlanRestore(ctx context.Context, r Restore) (RestorePlan, error)
+	// Restore commits r as one write. w has its id and conditions, but no change, Only or Confirm.
+	Restore(ctx context.Context, w Write, r Restore) (WriteResult, error)
+
 	// Status returns the state of the cluster and of each node.
 	Status(ctx context.Context) (Status, error)
 	// Events returns the newest events of the nodes.
 	Events(ctx context.Context, query EventQuery) (Events, error)
+	// Record adds the event of an operation to those of this node. It does not block.
+	Record(e Event)
 	// ServiceRecord returns the record of service, from which the timeline and the outages are derived.
 	ServiceRecord(ctx context.Context) spans.Record
 	// Health returns the results of the active director's health checks.
@@ -35,30 +50,56 @@ type Agent interface {
 	Services(ctx context.Context, query ServicesQuery) (ServicesReport, error)
 	// Probe probes a real server once, from this node.
 	Probe(ctx context.Context, probe Probe) (ProbeResult, error)
+	// Why explains why a client's connections work or fail.
+	Why(ctx context.Context, query WhyQuery) (Why, error)
+	// Forget drops all that the directors have learnt about an address and TCP port, including their verdict.
+	Forget(ctx context.Context, q ForgetRequest) (Forgotten, error)
+
 	// Members returns the members that this node knows, and the nodes waiting to join.
 	Members(ctx context.Context) ([]Member, error)
 	// RemoveMember removes a member, by name or id, permanently.
 	RemoveMember(ctx context.Context, node string) error
 	// ReplaceMember replaces a dead member, by name or id, with the waiting node of the same name.
 	ReplaceMember(ctx context.Context, node string) error
+	// RepairMember replaces the replicated state of node with that of from. Both are names or ids.
+	RepairMember(ctx context.Context, node, from string) error
+	// Recover makes this half of a pair the only member of a new cluster. dead is the name or id of its peer. With
+	// dryRun it only returns the reason why it would refuse.
+	Recover(ctx context.Context, dead string, dryRun bool) error
 	// Configure changes the settings of a director, by name or id. After a drain, it waits until
 	// the director is no longer active.
 	Configure(ctx context.Context, node string, s MemberSettings) (MemberConfigured, error)
+	// Transfer makes node the leader, by name or id. An empty node selects the best other director.
+	Transfer(ctx context.Context, node string) error
+	// TransferGroup makes node the owner of group, by name or id. An empty node selects the best other director.
+	TransferGroup(ctx context.Context, group, node string) error
+	// Reconcile compares the kernel of each reachable director with the table, and repairs it.
+	Reconcile(ctx context.Context) error
+	// RunHooks runs standby on the directors that do not own a group, waits, and then runs active on its owner.
+	RunHooks(ctx context.Context, q HookRequest) ([]HookRun, error)
+	// Reload applies the configuration file of this node, as far as that needs no restart. After an error of the kind
+	// Refused, nothing has changed. by is the caller's name, for display.
+	Reload(ctx context.Context, by string) (Reloaded, error)
+	// HoldTurn says that a drain of this director belongs to a turn, whose process lives until release is called. The
+	// agent ends the turn when that process has died.
+	HoldTurn() (release func(), err error)
+
 	// Drains returns the drained real servers.
 	Drains(ctx context.Context) ([]DrainedServer, error)
+	// DrainedIn returns the services in which a drain for a scope holds, even if they have lost the server.
+	DrainedIn(d ipvs.Drain) []ipvs.ServiceKey
 	// DrainServer stops new connections to a real server, in every table. It waits until the active
 	// director's kernel sends none.
 	DrainServer(ctx context.Context, d ipvs.Drain) (DrainResult, error)
+	// DrainServerWithin is DrainServer for the services in scope. Those that have the server now are in services.
+	DrainServerWithin(ctx context.Context, d ipvs.Drain, scope ipvs.Scope, services []ipvs.ServiceKey) (DrainResult, error)
 	// UndrainServer ends a drain: the server returns to its weight in the table.
 	UndrainServer(ctx context.Context, t ipvs.Target) (DrainResult, error)
+	// UndrainServers is UndrainServer for several drains of one server. It ends all or none.
+	UndrainServers(ctx context.Context, targets []ipvs.Target) (DrainResult, error)
 	// Connections counts the open connections of a real server on the active director.
 	Connections(ctx context.Context, t ipvs.Target) (Connections, error)
-	// Why explains why a client's connections work or fail.
-	Why(ctx context.Context, query WhyQuery) (Why, error)
-	// Transfer makes node the leader, by name or id. An empty node selects the best other director.
-	Transfer(ctx context.Context, node string) error
-	// Reconcile compares the kernel of each reachable director with the table, and repairs it.
-	Reconcile(ctx context.Context) error
+
 	// Tokens returns the API tokens sorted by name, including expired ones.
 	Tokens(ctx context.Context) ([]access.Token, error)
 	// CreateToken creates a token and returns everything a client needs to use it. The result cannot be retrieved
@@ -66,34 +107,24 @@ type Agent interface {
 	CreateToken(ctx context.Context, t NewToken) (access.Credential, error)
 	// RevokeToken invalidates the named token.
 	RevokeToken(ctx context.Context, name string) error
-}
-
-// Node is the node that a Server belongs to.
-type Node interface {
-	Agent
-	Monitor
-	// FindToken returns the token with that secret. It returns at once, and also finds tokens that have
-	// expired.
+	// FindToken returns the token with that secret. It returns at once, and also finds tokens that have expired.
 	FindToken(secret access.Secret) (access.Token, bool)
-}
+	// KnowsTokens reports whether this node has learnt the tokens since it started. Until then no token may be called
+	// revoked: the page would forget it.
+	KnowsTokens() bool
 
-// Repairer is an Agent that can repair the replicated state of a member.
-type Repairer interface {
-	// RepairMember replaces the replicated state of node with that of from. Both are names or ids.
-	RepairMember(ctx context.Context, node, from string) error
-}
+	// The rest reports on this node to monitoring systems, load balancers and other machines. These methods return at
+	// once, without asking other nodes.
 
-// Recoverer is an Agent that can go on without the other half of its pair.
-type Recoverer interface {
-	// Recover makes the agent's node the only member of a new cluster. dead is the name or id of its peer. With
-	// dryRun it only returns the reason why it would refuse.
-	Recover(ctx context.Context, dead string, dryRun bool) error
-}
-
-// GroupTransferrer is an Agent that can move a group with one owner.
-type GroupTransferrer interface {
-	// TransferGroup makes node the owner of group, by name or id. An empty node selects the best other director.
-	TransferGroup(ctx context.Context, group, node string) error
+	// Metrics writes metrics in Prometheus' text format.
+	Metrics(w io.Writer, q MetricsQuery) error
+	// Ready returns the conditions under which this node does its part in the cluster.
+	Ready() []Condition
+	// Active reports whether this node is serving: it is the active director, and no fault stops it. At most one node is.
+	Active() bool
+	// ServesGroup reports whether this node serves a group other than DefaultGroup. exists is false if its table has no
+	// such group.
+	ServesGroup(name string) (serves, exists bool)
 }
 
 // TableView is the table as one node returns it.

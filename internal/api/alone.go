@@ -36,7 +36,7 @@ func NoteOutdated(ctx context.Context) {
 	}
 }
 
-// ForceRecovery returns a context for Recoverer.Recover. Without force, a director whose table may be old refuses.
+// ForceRecovery returns a context for Agent.Recover. Without force, a director whose table may be old refuses.
 func ForceRecovery(ctx context.Context, force bool) context.Context {
 	return context.WithValue(ctx, forceKey{}, force)
 }

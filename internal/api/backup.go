@@ -1,22 +1,9 @@
 package api
 
-import (
-	"context"
-	"time"
-)
+import "time"
 
 // MaxBackup bounds a backup file, in bytes.
 const MaxBackup = 128 << 20
-
-// Archiver is an Agent that can save and restore the replicated state.
-type Archiver interface {
-	// Backup returns a backup file with all writes that were committed before the call.
-	Backup(ctx context.Context) ([]byte, error)
-	// PlanRestore changes nothing.
-	PlanRestore(ctx context.Context, r Restore) (RestorePlan, error)
-	// Restore commits r as one write. w has its id and conditions, but no change, Only or Confirm.
-	Restore(ctx context.Context, w Write, r Restore) (WriteResult, error)
-}
 
 // Restore asks to replace the replicated state with a backup.
 type Restore struct {

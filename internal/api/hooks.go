@@ -1,13 +1,5 @@
 package api
 
-import "context"
-
-// HookRunner is an Agent that can make the directors run the hooks of their present roles.
-type HookRunner interface {
-	// RunHooks runs standby on the directors that do not own a group, waits, and then runs active on its owner.
-	RunHooks(ctx context.Context, q HookRequest) ([]HookRun, error)
-}
-
 // HookRequest selects the hooks to run.
 type HookRequest struct {
 	Group string `json:"group,omitempty"` // empty: all

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"net/netip"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -41,12 +40,6 @@ type Port struct {
 
 // Key returns the key that a service for p alone would have.
 func (p Port) Key() ipvs.ServiceKey { return ipvs.ServiceAt(ipvs.TCP, p.Address) }
-
-// Forgetter is an Agent that can make the directors forget the clients of a port.
-type Forgetter interface {
-	// Forget drops all that the directors have learnt about an address and TCP port, including their verdict.
-	Forget(ctx context.Context, q ForgetRequest) (Forgotten, error)
-}
 
 // ForgetRequest names a port.
 type ForgetRequest struct {

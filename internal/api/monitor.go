@@ -1,30 +1,10 @@
 package api
 
 import (
-	"io"
 	"net/netip"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
-
-// Monitor reports on one node to monitoring systems, load balancers and other machines. Its methods return at once,
-// without asking other nodes.
-type Monitor interface {
-	// Metrics writes metrics in Prometheus' text format.
-	Metrics(w io.Writer, q MetricsQuery) error
-	// Ready returns the conditions under which this node does its part in the cluster.
-	Ready() []Condition
-	// Active reports whether this node is serving: it is the active director, and no fault stops it. At most one node
-	// is.
-	Active() bool
-}
-
-// GroupMonitor is a Monitor that reports on groups.
-type GroupMonitor interface {
-	// ServesGroup reports whether this node serves a group other than DefaultGroup. exists is false if its table has no
-	// such group.
-	ServesGroup(name string) (serves, exists bool)
-}
 
 // A Scope is a part of the metrics.
 type Scope string

@@ -24,12 +24,6 @@ const (
 	EventReconciled      = "reconciled"
 )
 
-// Recorder is an Agent that keeps an event for each operation.
-type Recorder interface {
-	// Record adds an event to those of this node. It does not block.
-	Record(e Event)
-}
-
 // WithReason returns a context with which a Client tells the agent who asks for an operation, and why. Both appear in
 // the operation's event, and may be empty. The agent accepts by only from root, and otherwise names the caller itself.
 // reason has at most 256 bytes.

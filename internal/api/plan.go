@@ -1,17 +1,10 @@
 package api
 
 import (
-	"context"
 	"net/netip"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
-
-// Planner is an Agent that can tell what a change would do to traffic.
-type Planner interface {
-	// Plan changes nothing.
-	Plan(ctx context.Context, p Proposal) (Plan, error)
-}
 
 // Proposal is a change that is not made yet. One of Changes, Replace, Rollback and Drain is set.
 type Proposal struct {

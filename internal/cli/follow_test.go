@@ -18,7 +18,7 @@ import (
 
 // chronicle is an agent with events.
 type chronicle struct {
-	api.Node
+	api.Agent
 	mu     sync.Mutex
 	events []api.Event
 }

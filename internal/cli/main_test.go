@@ -23,7 +23,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/clitest"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/report"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
-	"github.com/ipvs-ha/ipvs-ha/internal/model/spans"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -50,30 +49,30 @@ func TestMain(m *testing.M) {
 
 // fake is a cluster with one table. Its refusals are those of the table itself.
 type fake struct {
-	api.Monitor // nil: the commands do not use it
-	table       ipvs.Table
-	former      ipvs.Table // at the previous revision
-	history     []api.Revision
-	revision    uint64
-	races       int // number of writes that another writer precedes
-	pending     []api.PendingNode
-	skipped     []string
-	warnings    []api.Warning
-	vips        *api.VIPChange
-	refusal     error  // of writes only
-	still       string // reason why a drained director is still active
-	status      api.Status
-	then        *api.Status // the status after the first change of a member; nil: the same
-	passing     int         // number of status requests that return an outage first
-	looks       int         // number of status requests
-	err         error       // returned by every request
-	writes      []api.Write
-	drains      ipvs.Drains
-	counts      []api.Connections // results of Connections; the last one stays
-	counted     func()            // called for each count; may be nil
-	asked       []string
-	tokens      map[access.Secret]access.Token
-	authority   [32]byte
+	api.Agent // nil: no test reaches the other methods
+	table     ipvs.Table
+	former    ipvs.Table // at the previous revision
+	history   []api.Revision
+	revision  uint64
+	races     int // number of writes that another writer precedes
+	pending   []api.PendingNode
+	skipped   []string
+	warnings  []api.Warning
+	vips      *api.VIPChange
+	refusal   error  // of writes only
+	still     string // reason why a drained director is still active
+	status    api.Status
+	then      *api.Status // the status after the first change of a member; nil: the same
+	passing   int         // number of status requests that return an outage first
+	looks     int         // number of status requests
+	err       error       // returned by every request
+	writes    []api.Write
+	drains    ipvs.Drains
+	counts    []api.Connections // results of Connections; the last one stays
+	counted   func()            // called for each count; may be nil
+	asked     []string
+	tokens    map[access.Secret]access.Token
+	authority [32]byte
 }
 
 func (f *fake) Table(_ context.Context, stale bool) (api.TableView, error) {
@@ -192,7 +191,8 @@ func (f *fake) Events(_ context.Context, q api.EventQuery) (api.Events, error) {
 	}, f.err
 }
 
-func (f *fake) ServiceRecord(context.Context) spans.Record { return spans.Record{} }
+func (f *fake) Record(api.Event)  {}
+func (f *fake) KnowsTokens() bool { return true }
 
 func (f *fake) Health(_ context.Context, q api.HealthQuery) (api.HealthReport, error) {
 	key := ipvs.ServiceAt(ipvs.TCP, netip.MustParseAddrPort("10.9.0.100:80"))
@@ -337,7 +337,7 @@ func newCLI(t *testing.T) *cli {
 }
 
 // serveAgent serves the API of agent until the test ends, and returns the path of its socket.
-func serveAgent(t *testing.T, agent api.Node) (socket string) {
+func serveAgent(t *testing.T, agent api.Agent) (socket string) {
 	t.Helper()
 	socket = filepath.Join(t.TempDir(), "api.sock")
 	ctx, cancel := context.WithCancel(t.Context())

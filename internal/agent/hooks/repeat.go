@@ -24,7 +24,7 @@ type request struct {
 	result chan error
 }
 
-// RunAll implements api.HookRunner. The owner's hook runs only if all others have succeeded, unless q forces it.
+// RunAll implements api.Agent.RunHooks. The owner's hook runs only if all others have succeeded, unless q forces it.
 func RunAll(ctx context.Context, node peers.Node, q api.HookRequest) ([]api.HookRun, error) {
 	state := node.State()
 	groups, owners := []string{api.DefaultGroup}, map[string]string{api.DefaultGroup: state.Active}

@@ -59,7 +59,7 @@ func (ms *Manager) Members(context.Context) ([]api.Member, error) {
 	return status.Members(ms.node.State()), nil
 }
 
-// RepairMember implements api.Repairer.
+// RepairMember implements api.Agent.
 func (ms *Manager) RepairMember(ctx context.Context, node, from string) error {
 	return reply.Problem(ms.node.Repair(ctx, node, from))
 }
@@ -74,7 +74,7 @@ func (ms *Manager) ReplaceMember(ctx context.Context, node string) error {
 	return reply.Problem(ms.node.ReplaceMember(ctx, node))
 }
 
-// Recover implements api.Recoverer.
+// Recover implements api.Agent.
 func (ms *Manager) Recover(ctx context.Context, dead string, dryRun bool) error {
 	if ms.node.State().Pair.Outdated {
 		if api.NoteOutdated(ctx); !dryRun && !api.RecoveryForced(ctx) {
@@ -92,7 +92,7 @@ func (ms *Manager) Transfer(ctx context.Context, node string) error {
 	return ms.transfer(ctx, api.DefaultGroup, node, func() error { return ms.node.Transfer(ctx, node) })
 }
 
-// TransferGroup implements api.GroupTransferrer.
+// TransferGroup implements api.Agent.
 func (ms *Manager) TransferGroup(ctx context.Context, group, node string) error {
 	table := ms.replica.State().Table()
 	named := func(g ipvs.Group) bool { return g.Name == group }

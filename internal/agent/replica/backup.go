@@ -17,7 +17,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 )
 
-// Archive implements api.Archiver.
+// Archive saves and restores the replicated state.
 type Archive struct {
 	replica   *Replica
 	cluster   string // its name
@@ -42,7 +42,7 @@ func (a Archive) current(ctx context.Context) (fsm.State, error) {
 	return r.readBriefly(ctx)
 }
 
-// Backup implements api.Archiver.
+// Backup implements api.Agent.
 func (a Archive) Backup(ctx context.Context) ([]byte, error) {
 	state, err := a.current(ctx)
 	if err != nil {
@@ -54,7 +54,7 @@ func (a Archive) Backup(ctx context.Context) ([]byte, error) {
 	})
 }
 
-// PlanRestore implements api.Archiver.
+// PlanRestore implements api.Agent.
 func (a Archive) PlanRestore(ctx context.Context, restore api.Restore) (api.RestorePlan, error) {
 	b, before, plan, err := a.open(ctx, restore)
 	if err != nil {
@@ -72,7 +72,7 @@ func (a Archive) PlanRestore(ctx context.Context, restore api.Restore) (api.Rest
 	return plan, err
 }
 
-// Restore implements api.Archiver. The guard treats a restore like a new table.
+// Restore implements api.Agent. The guard treats a restore like a new table.
 func (a Archive) Restore(ctx context.Context, w api.Write, restore api.Restore) (api.WriteResult, error) {
 	b, now, plan, err := a.open(ctx, restore)
 	if err != nil {

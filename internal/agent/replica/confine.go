@@ -74,5 +74,5 @@ func foreignSource(granted ipvs.Scope, before, after ipvs.Table) string {
 	return ""
 }
 
-// LocalNames implements api.NameKeeper.
+// LocalNames implements api.Agent.
 func (r *Replica) LocalNames() ipvs.LocalNames { return r.State().LocalNames() }

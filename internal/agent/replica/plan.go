@@ -20,7 +20,7 @@ import (
 // examineTimeout is how long a director that hangs can delay a write.
 const examineTimeout = 2 * time.Second
 
-// Plan implements api.Planner.
+// Plan implements api.Agent.
 func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 	c := fsm.Command{ID: "plan", Only: p.Only, Team: p.Granted, Request: fsm.Edit(p.Changes)}
 	switch {

@@ -80,7 +80,7 @@ func (ts TokenStore) KnowsTokens() bool {
 	return ts.replica.caughtUp.Load() && !outdated
 }
 
-// FindToken implements api.Node.
+// FindToken implements api.Agent.
 func (ts TokenStore) FindToken(secret access.Secret) (access.Token, bool) {
 	sum := secret.Sum()
 	text := hex.EncodeToString(sum[:])

@@ -53,12 +53,12 @@ func (i Inspector) DrainServer(ctx context.Context, d ipvs.Drain) (api.DrainResu
 	return i.DrainServerIn(ctx, d, []ipvs.ServiceKey{d.Service})
 }
 
-// DrainServerIn implements api.BatchDrainer.
+// DrainServerIn is DrainServer for each of the services. It stores all drains or none.
 func (i Inspector) DrainServerIn(ctx context.Context, d ipvs.Drain, services []ipvs.ServiceKey) (api.DrainResult, error) {
 	return i.drain(ctx, d, services, ipvs.MaxStoredDrains)
 }
 
-// DrainServerWithin implements api.ScopeDrainer.
+// DrainServerWithin implements api.Agent.
 func (i Inspector) DrainServerWithin(ctx context.Context, d ipvs.Drain, scope ipvs.Scope, services []ipvs.ServiceKey) (api.DrainResult, error) {
 	if d.Service == (ipvs.ServiceKey{}) {
 		d.Only = ipvs.ScopeText(scope.String())
@@ -127,7 +127,7 @@ func (i Inspector) UndrainServer(ctx context.Context, t ipvs.Target) (api.DrainR
 	return i.undrain(ctx, []ipvs.Target{t}, ipvs.MaxStoredDrains)
 }
 
-// UndrainServers implements api.BatchDrainer. Only the batch of a limited caller ends a part of a drain.
+// UndrainServers implements api.Agent. Only the batch of a limited caller ends a part of a drain.
 func (i Inspector) UndrainServers(ctx context.Context, targets []ipvs.Target) (api.DrainResult, error) {
 	return i.undrain(ctx, targets, teamDrains)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 )
 
-// Forget makes the cluster of c do what Forgetter describes.
+// Forget makes the directors forget the clients of a port.
 func Forget(ctx context.Context, c *Client, q api.ForgetRequest) (result api.Forgotten, err error) {
 	_, err = c.do(ctx, http.MethodPost, "/v1/forget", nil, q, &result)
 	return result, err

@@ -27,12 +27,12 @@ func (c *Client) ReplaceMember(ctx context.Context, node string) error {
 	return c.actOn(ctx, http.MethodPost, "member", node, "/replace")
 }
 
-// RepairMember implements Repairer.
+// RepairMember replaces the replicated state of node with that of from. Both are names or ids.
 func (c *Client) RepairMember(ctx context.Context, node, from string) error {
 	return c.actOn(ctx, http.MethodPost, "member", node, "/repair?from="+url.QueryEscape(from))
 }
 
-// Recover implements Recoverer.
+// Recover makes half of a pair go on without its dead peer. See api.Agent.
 func (c *Client) Recover(ctx context.Context, dead string, dryRun bool) error {
 	path := "/v1/recover"
 	if dryRun {
@@ -57,7 +57,7 @@ func (c *Client) Configure(ctx context.Context, node string, s api.MemberSetting
 	return configured, nil
 }
 
-// TransferGroup implements GroupTransferrer. For DefaultGroup it is Transfer.
+// TransferGroup makes node the owner of group, by name or id. For DefaultGroup it is Transfer.
 func (c *Client) TransferGroup(ctx context.Context, group, node string) error {
 	if group == api.DefaultGroup {
 		return c.Transfer(ctx, node)

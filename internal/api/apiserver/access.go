@@ -99,13 +99,6 @@ func (rs *resources) checkRevision(r *http.Request, revision uint64) error {
 	return nil
 }
 
-func (rs *resources) localNames() ipvs.LocalNames {
-	if keeper, ok := rs.agent.(api.NameKeeper); ok {
-		return keeper.LocalNames()
-	}
-	return nil
-}
-
 // actions are the names in Whoami.May, with the route of each.
 var actions = []struct{ name, route string }{
 	{"drain-server", "POST /v1/drains"},
@@ -118,7 +111,7 @@ var actions = []struct{ name, route string }{
 func (rs *resources) getWhoami(w http.ResponseWriter, r *http.Request) error {
 	caller, routes := callerOf(r), rs.routes()
 	grant := caller.Grant()
-	answer := api.Whoami{Caller: caller.Author(""), Role: grant.Role, Only: orEmpty(grant.Only), May: []string{}, LocalNames: rs.localNames()}
+	answer := api.Whoami{Caller: caller.Author(""), Role: grant.Role, Only: orEmpty(grant.Only), May: []string{}, LocalNames: rs.agent.LocalNames()}
 	for _, a := range actions {
 		if routes[a.route].needs.in(grant) {
 			answer.May = append(answer.May, a.name)

@@ -15,19 +15,8 @@ const (
 	postRestorePlan = "POST /v1/restore/plan"
 )
 
-func (rs *resources) archiver() (api.Archiver, error) {
-	if a, ok := rs.agent.(api.Archiver); ok {
-		return a, nil
-	}
-	return nil, api.NewProblem(api.NotFound, "this agent has no backups")
-}
-
 func (rs *resources) getBackup(w http.ResponseWriter, r *http.Request) error {
-	a, err := rs.archiver()
-	if err != nil {
-		return err
-	}
-	file, err := a.Backup(r.Context())
+	file, err := rs.agent.Backup(r.Context())
 	if err != nil {
 		return err
 	}
@@ -38,16 +27,13 @@ func (rs *resources) getBackup(w http.ResponseWriter, r *http.Request) error {
 }
 
 // withRestore reads the restore in r and calls do. Only a few run at a time, because each decodes a whole state.
-func (rs *resources) withRestore(r *http.Request, do func(api.Archiver, api.Restore) error) error {
-	a, err := rs.archiver()
-	if err != nil {
-		return err
-	}
+func (rs *resources) withRestore(r *http.Request, do func(api.Restore) error) error {
 	query := r.URL.Query()
 	if query.Has(api.QueryOnly) || query.Has("confirm") {
 		return api.NewProblem(api.Malformed, "a restore replaces everything and cannot be undone automatically: it takes neither only nor confirm")
 	}
 	restore := api.Restore{FromCluster: query.Get("from_cluster")}
+	var err error
 	if restore.KeepTokens, err = boolQuery(r, "keep_tokens"); err != nil {
 		return err
 	}
@@ -66,12 +52,12 @@ func (rs *resources) withRestore(r *http.Request, do func(api.Archiver, api.Rest
 	case len(restore.File) == 0:
 		return api.NewProblem(api.Malformed, "the request body is empty")
 	}
-	return do(a, restore)
+	return do(restore)
 }
 
 func (rs *resources) postRestorePlan(w http.ResponseWriter, r *http.Request) error {
-	return rs.withRestore(r, func(a api.Archiver, restore api.Restore) error {
-		plan, err := a.PlanRestore(r.Context(), restore)
+	return rs.withRestore(r, func(restore api.Restore) error {
+		plan, err := rs.agent.PlanRestore(r.Context(), restore)
 		if err != nil {
 			return err
 		}
@@ -80,9 +66,9 @@ func (rs *resources) postRestorePlan(w http.ResponseWriter, r *http.Request) err
 }
 
 func (rs *resources) postRestore(w http.ResponseWriter, r *http.Request) error {
-	return rs.withRestore(r, func(a api.Archiver, restore api.Restore) error {
+	return rs.withRestore(r, func(restore api.Restore) error {
 		return commit(w, r, api.Write{By: r.Header.Get("From")}, func(ctx context.Context, write api.Write) (api.WriteResult, error) {
-			return a.Restore(ctx, write, restore)
+			return rs.agent.Restore(ctx, write, restore)
 		})
 	})
 }

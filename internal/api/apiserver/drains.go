@@ -18,8 +18,7 @@ func (rs *resources) getDrains(w http.ResponseWriter, r *http.Request) error {
 	}
 	drains, err := rs.agent.Drains(r.Context())
 	if err == nil && split {
-		history, _ := rs.agent.(drainSplitter)
-		drains, err = perService(r.Context(), drains, history)
+		drains, err = rs.perService(r.Context(), drains)
 	}
 	if err != nil {
 		return err

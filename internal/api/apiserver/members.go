@@ -34,12 +34,8 @@ func (rs *resources) repairMember(w http.ResponseWriter, r *http.Request) error 
 	if from == "" {
 		return api.NewProblem(api.Malformed, "from is missing: name the member whose table is right")
 	}
-	agent, ok := rs.agent.(api.Repairer)
-	if !ok {
-		return api.NewProblem(api.Refused, "this agent cannot repair members")
-	}
 	node := r.PathValue("node")
-	return act(rs.agent, w, r, api.EventMemberRepaired, "repaired "+node+" from "+from, func(ctx context.Context) error { return agent.RepairMember(ctx, node, from) })
+	return act(rs.agent, w, r, api.EventMemberRepaired, "repaired "+node+" from "+from, func(ctx context.Context) error { return rs.agent.RepairMember(ctx, node, from) })
 }
 
 // postRecover returns the handler of a recovery, or of its plan.
@@ -53,12 +49,8 @@ func (rs *resources) postRecover(dryRun bool) func(http.ResponseWriter, *http.Re
 		if err != nil {
 			return err
 		}
-		agent, ok := rs.agent.(api.Recoverer)
-		if !ok {
-			return api.NewProblem(api.Refused, "this agent cannot recover a pair")
-		}
 		return done(w, perform(rs.agent, r, operation{kind: api.EventDeclaredDead, did: "declared " + dead + " dead"}, func(ctx context.Context) (bool, error) {
-			return !dryRun, agent.Recover(api.ForceRecovery(ctx, force), dead, dryRun)
+			return !dryRun, rs.agent.Recover(api.ForceRecovery(ctx, force), dead, dryRun)
 		}))
 	}
 }
@@ -110,12 +102,8 @@ func (rs *resources) postTransfer(w http.ResponseWriter, r *http.Request) error 
 	if group == api.DefaultGroup {
 		return act(rs.agent, w, r, api.EventTransferred, "transferred the active role to "+heir, func(ctx context.Context) error { return rs.agent.Transfer(ctx, to) })
 	}
-	agent, ok := rs.agent.(api.GroupTransferrer)
-	if !ok {
-		return api.NewProblem(api.Refused, "this agent cannot move groups")
-	}
 	op := operation{kind: api.EventTransferred, did: "transferred group " + group + " to " + heir, groups: []string{group}}
-	return done(w, perform(rs.agent, r, op, func(ctx context.Context) (bool, error) { return true, agent.TransferGroup(ctx, group, to) }))
+	return done(w, perform(rs.agent, r, op, func(ctx context.Context) (bool, error) { return true, rs.agent.TransferGroup(ctx, group, to) }))
 }
 
 func (rs *resources) postReconcile(w http.ResponseWriter, r *http.Request) error {

@@ -44,7 +44,7 @@ const (
 	listenRetry = time.Second
 )
 
-// RunMonitor serves the requests of Monitor, and no others, over plain HTTP at address until ctx ends. It keeps
+// RunMonitor serves the metrics and the probes, and nothing else, over plain HTTP at address until ctx ends. It keeps
 // trying while it cannot listen there: a director must not stop because of a monitoring problem.
 func (s *Server) RunMonitor(ctx context.Context, address netip.AddrPort) error {
 	return s.keepServing(ctx, "metrics are", "api.metrics", address, func(l net.Listener) error {
@@ -62,13 +62,13 @@ func identifyNobody(net.Conn, *http.Request) (Caller, error) { return nobody{}, 
 
 // monitoring answers the requests that need no identified caller.
 type monitoring struct {
-	agent    api.Node
+	agent    api.Agent
 	rendered chan struct{}       // one element for each metrics response being rendered
 	unread   *semaphore.Weighted // bytes of such responses being written
 	status   recentStatus
 }
 
-func newMonitoring(agent api.Node) *monitoring {
+func newMonitoring(agent api.Agent) *monitoring {
 	return &monitoring{agent: agent, rendered: make(chan struct{}, maxRendered), unread: semaphore.NewWeighted(maxUnread)}
 }
 
@@ -182,8 +182,8 @@ func (m *monitoring) getActive(w http.ResponseWriter, r *http.Request) error {
 	query := r.URL.Query()
 	if group := query.Get("group"); !query.Has("group") || group == api.DefaultGroup {
 		serves, exists = m.agent.Active(), true
-	} else if agent, ok := m.agent.(api.GroupMonitor); ok {
-		serves, exists = agent.ServesGroup(group)
+	} else {
+		serves, exists = m.agent.ServesGroup(group)
 	}
 	if !exists {
 		return api.NewProblem(api.NotFound, fmt.Sprintf("the table has no group %q", query.Get("group")))

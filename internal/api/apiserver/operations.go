@@ -43,9 +43,7 @@ func perform(agent api.Agent, r *http.Request, op operation, do func(context.Con
 	} else if err != nil || !changed {
 		return err
 	}
-	if recorder, ok := agent.(api.Recorder); ok {
-		recorder.Record(api.Event{Time: began, Kind: op.kind, Groups: op.groups, OneOwner: op.groups != nil, By: o.By, Reason: o.Reason, Cause: o.Did(text.Escape(op.did))})
-	}
+	agent.Record(api.Event{Time: began, Kind: op.kind, Groups: op.groups, OneOwner: op.groups != nil, By: o.By, Reason: o.Reason, Cause: o.Did(text.Escape(op.did))})
 	return err
 }
 

@@ -9,10 +9,6 @@ import (
 const postPlan = "POST /v1/plan"
 
 func (rs *resources) postPlan(w http.ResponseWriter, r *http.Request) error {
-	planner, ok := rs.agent.(api.Planner)
-	if !ok {
-		return api.NewProblem(api.NotFound, "this agent cannot plan changes")
-	}
 	var p api.Proposal
 	err := rs.readTable(r, &p)
 	if err == nil {
@@ -34,7 +30,7 @@ func (rs *resources) postPlan(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	p.Granted = callerOf(r).Grant().Only
-	plan, err := planner.Plan(r.Context(), p)
+	plan, err := rs.agent.Plan(r.Context(), p)
 	switch {
 	case api.KindOf(err) == api.Forbidden:
 		return refusal(r, p.Only, err)

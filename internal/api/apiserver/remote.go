@@ -64,10 +64,6 @@ func (t token) Author(string) string { return "token " + t.Name }
 // Grant returns the rights of the token.
 func (t token) Grant() access.Grant { return access.Token(t).Grant() }
 
-// tokenStore is a Node that learns its tokens after it has started. Until then it must not call a token revoked: the
-// page would forget it.
-type tokenStore interface{ KnowsTokens() bool }
-
 // identifyToken finds the token in a request.
 func (s *Server) identifyToken(conn net.Conn, r *http.Request) (Caller, error) {
 	text, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
@@ -78,8 +74,7 @@ func (s *Server) identifyToken(conn net.Conn, r *http.Request) (Caller, error) {
 	if err != nil {
 		return nil, api.NewProblem(api.Unauthenticated, err.Error())
 	}
-	store, ok := s.agent.(tokenStore)
-	known := !ok || store.KnowsTokens() // first, because it only ever becomes true
+	known := s.agent.KnowsTokens() // first, because it only ever becomes true
 	t, found := s.agent.FindToken(credential.Secret)
 	switch {
 	case !found && !known:

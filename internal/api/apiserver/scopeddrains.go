@@ -16,26 +16,18 @@ import (
 // services therefore gets a drain for its scope. The stored state of older releases may have one for each of its
 // services instead, or one for all. The same request ends any of these.
 
-// A drainSplitter is an Agent that knows in which services a drain for a scope holds, even if they have lost the server.
-type drainSplitter interface {
-	DrainedIn(ipvs.Drain) []ipvs.ServiceKey
-}
-
-// perService replaces each drain for a scope with one for each service that has none of its own. history may be nil.
-func perService(ctx context.Context, drains []api.DrainedServer, history drainSplitter) ([]api.DrainedServer, error) {
+// perService replaces each drain for a scope with one for each service that has none of its own.
+func (rs *resources) perService(ctx context.Context, drains []api.DrainedServer) ([]api.DrainedServer, error) {
 	list, parts := []api.DrainedServer{}, []api.DrainedServer{}
 	for _, one := range drains {
-		services := one.Services
 		switch {
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
 		case one.Drain.Only == "":
 			list = append(list, one)
 			continue
-		case history != nil:
-			services = history.DrainedIn(one.Drain)
 		}
-		for _, k := range services {
+		for _, k := range rs.agent.DrainedIn(one.Drain) {
 			part := api.DrainedServer{Drain: one.Drain}
 			part.Drain.Service, part.Drain.Only = k, ""
 			if _, has := slices.BinarySearchFunc(one.Services, k, ipvs.ServiceKey.Compare); has {
@@ -94,35 +86,21 @@ func (rs *resources) deletedFrom(ctx context.Context, t ipvs.Target, scope ipvs.
 
 // drain drains the server of d in the services from checkServer.
 func (rs *resources) drain(ctx context.Context, d ipvs.Drain, scope ipvs.Scope, services []ipvs.ServiceKey) (api.DrainResult, error) {
-	if d.Only != "" && len(services) > 0 {
-		scope, d.Only = d.Only.Scope(), ""
-	}
-	if scoped, ok := rs.agent.(api.ScopeDrainer); ok && len(services) > 0 {
-		return scoped.DrainServerWithin(ctx, d, scope, services)
-	}
-	if len(services) == 1 {
-		d.Service = services[0]
-	}
-	if len(services) <= 1 {
+	if len(services) == 0 {
 		return rs.agent.DrainServer(ctx, d)
 	}
-	if batch, ok := rs.agent.(api.BatchDrainer); ok {
-		return batch.DrainServerIn(ctx, d, services)
+	if d.Only != "" {
+		scope, d.Only = d.Only.Scope(), ""
 	}
-	return api.DrainResult{}, errNoBatch
+	return rs.agent.DrainServerWithin(ctx, d, scope, services)
 }
-
-var errNoBatch = api.NewProblem(api.Refused, "this agent changes one drain at a time; name one service")
 
 // undrain ends the drains from drainsMeant. A limited caller's are always a batch, for which the agent has a lower limit.
 func (rs *resources) undrain(ctx context.Context, scope ipvs.Scope, targets []ipvs.Target) (api.DrainResult, error) {
-	if batch, ok := rs.agent.(api.BatchDrainer); ok && (len(targets) > 1 || len(scope) > 0) {
-		return batch.UndrainServers(ctx, targets)
+	if len(targets) > 1 || len(scope) > 0 {
+		return rs.agent.UndrainServers(ctx, targets)
 	}
-	if len(targets) == 1 {
-		return rs.agent.UndrainServer(ctx, targets[0])
-	}
-	return api.DrainResult{}, errNoBatch
+	return rs.agent.UndrainServer(ctx, targets[0])
 }
 
 // drainsMeant returns the drains that the request r to undrain t ends, and warns of those that still cover the server.

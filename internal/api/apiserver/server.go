@@ -20,7 +20,7 @@ import (
 
 // Server serves the API of one agent. It owns the listeners and their connections, and identifies the callers.
 type Server struct {
-	agent     api.Node // finds the tokens of callers
+	agent     api.Agent // finds the tokens of callers
 	log       *slog.Logger
 	listening chan struct{}
 
@@ -30,7 +30,7 @@ type Server struct {
 }
 
 // NewServer returns a server for agent. A nil log discards.
-func NewServer(agent api.Node, log *slog.Logger) *Server {
+func NewServer(agent api.Agent, log *slog.Logger) *Server {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}

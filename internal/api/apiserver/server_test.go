@@ -35,6 +35,8 @@ const tableJSON = `{"sync":{"enabled":true,"id":7},"timeouts":{"tcp":"15m"},"vip
 
 // fake is an agent that remembers what it was asked.
 type fake struct {
+	api.Agent // nil: no test reaches the other methods
+
 	mu     sync.Mutex
 	view   api.TableView
 	result api.WriteResult
@@ -196,9 +198,26 @@ func (f *fake) FindToken(secret access.Secret) (access.Token, bool) {
 	return t, found
 }
 
+func (f *fake) KnowsTokens() bool           { return true }
+func (f *fake) LocalNames() ipvs.LocalNames { return nil }
+func (f *fake) Record(api.Event)            {}
+
+func (f *fake) Backup(context.Context) ([]byte, error) { return nil, f.ask("backup") }
+
+func (f *fake) Reload(_ context.Context, by string) (api.Reloaded, error) {
+	return api.Reloaded{}, f.ask("reload by %s", by)
+}
+
+func (f *fake) TransferGroup(_ context.Context, group, node string) error {
+	return f.ask("transfer %s to %q", group, node)
+}
+
+// HoldTurn refuses, so that the response ends.
+func (f *fake) HoldTurn() (func(), error) { return nil, api.NewProblem(api.Refused, "too many turns") }
+
 // serve runs a server for agent on a socket and returns a client. It ends with the test, which fails if the server
 // failed.
-func serve(t *testing.T, agent api.Node) (*apiclient.Client, string) {
+func serve(t *testing.T, agent api.Agent) (*apiclient.Client, string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "run", "api.sock")
 	ctx, cancel := context.WithCancel(t.Context())

@@ -17,7 +17,7 @@ func (rs *resources) getServices(w http.ResponseWriter, r *http.Request) error {
 	report, err := rs.agent.Services(r.Context(), query)
 	if api.KindOf(err) == api.Refused && query.Service != "" { // several services may have that name
 		if view, unread := rs.agent.Table(r.Context(), true); unread == nil {
-			if meant := rs.localNames().Meant(query.Service, view.Table.Bearers(query.Service, false), callerOf(r).Grant().Only); len(meant) == 1 {
+			if meant := rs.agent.LocalNames().Meant(query.Service, view.Table.Bearers(query.Service, false), callerOf(r).Grant().Only); len(meant) == 1 {
 				report, err = rs.agent.Services(r.Context(), api.ServicesQuery{Service: meant[0].Service.String()})
 			}
 		}

@@ -21,7 +21,7 @@ import (
 
 // live is an agent whose events and status change while streams are open.
 type live struct {
-	api.Node
+	api.Agent
 	mu     sync.Mutex
 	events []api.Event
 	status api.Status

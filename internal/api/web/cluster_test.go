@@ -28,7 +28,7 @@ import (
 
 // cluster pretends to be an agent in a cluster of three directors.
 type cluster struct {
-	api.Node // nil: the page does not use the other methods
+	api.Agent // nil: the page does not use the other methods
 
 	mu       sync.Mutex
 	status   api.Status
@@ -338,6 +338,9 @@ func (c *cluster) TransferGroup(_ context.Context, group, node string) error {
 	c.ask("transfer %s to %s", group, node)
 	return nil
 }
+
+func (c *cluster) LocalNames() ipvs.LocalNames { return nil }
+func (c *cluster) Record(api.Event)            {}
 
 func (c *cluster) ask(format string, args ...any) {
 	c.mu.Lock()

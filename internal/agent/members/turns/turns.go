@@ -74,7 +74,7 @@ func New(dir string, d Director, log *slog.Logger) *Keeper {
 	return k
 }
 
-// HoldTurn implements api.TurnKeeper.
+// HoldTurn implements api.Agent.
 func (k *Keeper) HoldTurn() (release func(), err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -113,5 +113,5 @@ func (c *Collector) memberEvents(ctx context.Context, m cluster.Member, ask Requ
 	return list, err
 }
 
-// Record implements api.Recorder.
+// Record implements api.Agent.
 func (c *Collector) Record(e api.Event) { c.events.Add(e) }

@@ -96,7 +96,7 @@ type answer struct {
 // New returns a Reloader.
 func New(c Config) *Reloader { return &Reloader{c: c, requests: make(chan request)} }
 
-// Reload implements api.Reloader. A reload that has begun goes on if ctx ends.
+// Reload implements api.Agent. A reload that has begun goes on if ctx ends.
 func (r *Reloader) Reload(ctx context.Context, by string) (api.Reloaded, error) {
 	if r.c.File == "" {
 		return api.Reloaded{}, api.NewProblem(api.Refused, "this agent runs without a configuration file")

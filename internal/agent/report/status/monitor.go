@@ -23,20 +23,20 @@ func NewMonitor(r *Reporter, recorder *metrics.Recorder, version string) Monitor
 	return Monitor{r, metrics.New(id, recorder, r.sample)}
 }
 
-// Metrics implements api.Monitor.
+// Metrics implements api.Agent.
 func (m Monitor) Metrics(w io.Writer, q api.MetricsQuery) error { return m.exporter.Write(w, q) }
 
-// Active implements api.Monitor.
+// Active implements api.Agent.
 func (m Monitor) Active() bool { return m.reporter.Own().Serving != nil }
 
-// ServesGroup implements api.GroupMonitor.
+// ServesGroup implements api.Agent.
 func (m Monitor) ServesGroup(name string) (serves, exists bool) {
 	state := m.reporter.replica.State()
 	exists = state.Revision() == 0 || slices.ContainsFunc(state.Table().Groups(), func(g ipvs.Group) bool { return g.Name == name })
 	return exists && m.reporter.Own().Group(name).State == api.GroupServing, exists
 }
 
-// Ready implements api.Monitor.
+// Ready implements api.Agent.
 func (m Monitor) Ready() []api.Condition {
 	state := m.reporter.node.State()
 	conditions := []api.Condition{

@@ -189,7 +189,7 @@ func (w *Watcher) Forget(_ context.Context, q api.ForgetRequest) (known bool, _ 
 	return known, nil
 }
 
-// ForgetEverywhere implements api.Forgetter.
+// ForgetEverywhere implements api.Agent.Forget.
 func ForgetEverywhere(ctx context.Context, node peers.Node, q api.ForgetRequest) (api.Forgotten, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
