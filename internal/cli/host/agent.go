@@ -23,6 +23,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
+// AgentCommand returns the command ipvs-ha agent.
 func AgentCommand(version string) *cobra.Command {
 	var file, level, format string
 	var dev, check, testMail, supervised bool

@@ -26,6 +26,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/text/withheld"
 )
 
+// CheckerCommand returns the command ipvs-ha checker.
 func CheckerCommand() *cobra.Command {
 	var file, level, format string
 	cmd := &cobra.Command{

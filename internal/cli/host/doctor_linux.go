@@ -31,6 +31,7 @@ type diagnosis struct {
 	Areas     []agent.Area `json:"areas"`
 }
 
+// DoctorCommand returns the command ipvs-ha doctor.
 func DoctorCommand(o *session.Options) *cobra.Command {
 	var f session.Output
 	var files session.FileList

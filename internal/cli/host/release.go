@@ -12,6 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 )
 
+// ReleaseCommand returns the command ipvs-ha release.
 func ReleaseCommand() *cobra.Command {
 	var file string
 	var all bool

@@ -19,6 +19,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
+// ReloadCommand returns the command ipvs-ha reload.
 func ReloadCommand() *cobra.Command {
 	var file string
 	var format session.Output

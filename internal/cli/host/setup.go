@@ -18,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/kernel"
 )
 
+// SetupCommand returns the command ipvs-ha setup.
 func SetupCommand() *cobra.Command {
 	var serviceOnly, exitCode, yes bool
 	s := setup.Setup{Daemons: func(ctx context.Context) ([]ipvs.Daemon, error) {

@@ -22,6 +22,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/model/tracked"
 )
 
+// TurnCommand returns the command ipvs-ha turn.
 func TurnCommand() *cobra.Command {
 	var file string
 	var absence time.Duration

@@ -18,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 )
 
+// LoginCommand returns the command ipvs-ha login.
 func LoginCommand() *cobra.Command {
 	var name string
 	cmd := &cobra.Command{
@@ -91,6 +92,7 @@ func login(cmd *cobra.Command, added logins.Account, name string) error {
 	return err
 }
 
+// ClusterCommand returns the command ipvs-ha cluster.
 func ClusterCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "cluster [NAME]",

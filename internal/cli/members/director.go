@@ -33,6 +33,7 @@ func (e *StillActiveError) Error() (text string) {
 	return text
 }
 
+// DrainCommand returns the command ipvs-ha drain.
 func DrainCommand(o *session.Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "drain [NODE]",
@@ -60,6 +61,7 @@ take over, or if no other director serves one of its groups.`,
 	return o.WithReason(cmd)
 }
 
+// UndrainCommand returns the command ipvs-ha undrain.
 func UndrainCommand(o *session.Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "undrain [NODE]",
@@ -132,6 +134,7 @@ func isServer(text string) bool {
 	return err == nil || portErr == nil
 }
 
+// PreferCommand returns the command ipvs-ha prefer.
 func PreferCommand(o *session.Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "prefer NODE PREFERENCE",

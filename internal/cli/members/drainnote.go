@@ -20,6 +20,7 @@ import (
 )
 
 // DrainNoteDelay is how long the drain of a director waits before it says why. A routine one takes less.
+// Tests shorten it.
 var DrainNoteDelay = 3 * time.Second
 
 // tellWhyDrainWaits prints a note if the drain that is sent with the returned context waits for another director. The

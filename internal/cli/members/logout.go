@@ -9,6 +9,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 )
 
+// LogoutCommand returns the command ipvs-ha logout.
 func LogoutCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "logout [NAME]",

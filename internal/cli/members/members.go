@@ -16,6 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 )
 
+// MembersCommand returns the command ipvs-ha members.
 func MembersCommand(o *session.Options) *cobra.Command {
 	var f session.Output
 	cmd := &cobra.Command{
@@ -111,6 +112,7 @@ func waitForStandby(o *session.Options, cmd *cobra.Command) {
 	}
 }
 
+// ReconcileCommand returns the command ipvs-ha reconcile.
 func ReconcileCommand(o *session.Options) *cobra.Command {
 	return o.WithReason(&cobra.Command{
 		Use:     "reconcile",

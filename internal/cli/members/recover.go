@@ -17,6 +17,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 )
 
+// RecoverCommand returns the command ipvs-ha recover.
 func RecoverCommand(o *session.Options) *cobra.Command {
 	var file string
 	var dead []string

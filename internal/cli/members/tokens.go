@@ -18,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// TokenCommand returns the command ipvs-ha token.
 func TokenCommand(o *session.Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "token",

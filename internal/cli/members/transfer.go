@@ -17,6 +17,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// TransferCommand returns the command ipvs-ha transfer.
 func TransferCommand(o *session.Options) *cobra.Command {
 	var group string
 	cmd := &cobra.Command{

@@ -21,6 +21,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// ImportCommand returns the command ipvs-ha import.
 func ImportCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "import",

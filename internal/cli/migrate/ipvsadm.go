@@ -32,6 +32,7 @@ func CommandLine(argv []string) []string {
 	return argv[1:]
 }
 
+// IpvsadmCommand returns the command ipvs-ha ipvsadm.
 func IpvsadmCommand(o *session.Options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "ipvsadm [ARGUMENT]...",

@@ -16,6 +16,7 @@ import (
 // eventTime is RFC 3339 with milliseconds.
 const eventTime = "2006-01-02T15:04:05.000Z07:00"
 
+// EventsCommand returns the command ipvs-ha events.
 func EventsCommand(o *session.Options) *cobra.Command {
 	var f session.Output
 	var query api.EventQuery

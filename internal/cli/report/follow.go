@@ -14,7 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
-// ReconnectPause is the delay before events --follow reconnects to the agent.
+// ReconnectPause is the delay before events --follow reconnects to the agent. Tests shorten it.
 var ReconnectPause = time.Second
 
 // followEvents prints the events that query selects, and new ones until the command is interrupted or

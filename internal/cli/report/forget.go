@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 )
 
+// ForgetCommand returns the command ipvs-ha forget.
 func ForgetCommand(o *session.Options) *cobra.Command {
 	var f session.Output
 	cmd := &cobra.Command{

@@ -16,6 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// HealthCommand returns the command ipvs-ha health.
 func HealthCommand(o *session.Options) *cobra.Command {
 	var f session.Output
 	cmd := &cobra.Command{
@@ -83,6 +84,7 @@ func printHealth(out io.Writer, r api.HealthReport, now time.Time) error {
 // ErrProbeFailed is the result of a check that does not pass. The reason has already been printed.
 var ErrProbeFailed = errors.New("the check does not pass")
 
+// CheckCommand returns the command ipvs-ha check.
 func CheckCommand(o *session.Options) *cobra.Command {
 	var f session.Output
 	var files session.FileList

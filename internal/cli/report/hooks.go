@@ -16,6 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
+// HooksCommand returns the command ipvs-ha hooks.
 func HooksCommand(o *session.Options) *cobra.Command {
 	var q api.HookRequest
 	var format session.Output

@@ -18,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
+// OutagesCommand returns the command ipvs-ha outages.
 func OutagesCommand(o *session.Options) *cobra.Command {
 	var f session.Output
 	var since string

@@ -21,9 +21,10 @@ import (
 )
 
 // RecheckDelay is how long status --check waits before it confirms a fault. A failover
-// takes less.
+// takes less. Tests shorten it.
 var RecheckDelay = 2 * time.Second
 
+// StatusCommand returns the command ipvs-ha status.
 func StatusCommand(o *session.Options) *cobra.Command {
 	var f session.Output
 	var check bool

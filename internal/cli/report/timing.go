@@ -13,6 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
 )
 
+// TimingCommand returns the command ipvs-ha timing.
 func TimingCommand(o *session.Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "timing",

@@ -18,6 +18,7 @@ import (
 // topInterval is the time between two updates of top. The kernel updates its rates at the same interval.
 const topInterval = 2 * time.Second
 
+// TopCommand returns the command ipvs-ha top.
 func TopCommand(o *session.Options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "top",

@@ -8,6 +8,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 )
 
+// UICommand returns the command ipvs-ha ui.
 func UICommand(o *session.Options) *cobra.Command {
 	var listen string
 	var noBrowser bool

@@ -18,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// WhyCommand returns the command ipvs-ha why.
 func WhyCommand(o *session.Options) *cobra.Command {
 	var f session.Output
 	cmd := &cobra.Command{

@@ -20,6 +20,7 @@ type Columns struct {
 	text bytes.Buffer
 }
 
+// NewColumns returns Columns that print to out.
 func NewColumns(out io.Writer) *Columns { return &Columns{out: out} }
 
 // OptionalColumn returns a function that formats a cell with the tab before it. The column is left out if no row has a value.

@@ -32,6 +32,7 @@ func CanAsk(cmd *cobra.Command) bool {
 	return IsTerminal(cmd.InOrStdin()) && IsTerminal(cmd.OutOrStdout())
 }
 
+// IsTerminal reports whether an input or an output is a terminal.
 func IsTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	if !ok {

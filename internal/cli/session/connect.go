@@ -15,7 +15,7 @@ import (
 )
 
 // Connect returns a client for the agent that the flags, the environment or the clusters file names, in that
-// order. It sets o.target unless the agent runs on this host.
+// order. It sets o.Target unless the agent runs on this host.
 func (o *Options) Connect() (*apiclient.Client, error) {
 	token := os.Getenv("IPVS_HA_TOKEN")
 	address, name := o.API, o.Cluster

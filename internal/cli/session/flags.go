@@ -135,6 +135,7 @@ func (n *number[T]) Set(text string) error {
 	return nil
 }
 
+// ParseNumber reads a decimal number from low to high, without leading zeros.
 func ParseNumber(text string, low, high uint64) (uint64, error) {
 	v, err := strconv.ParseUint(text, 10, 64)
 	switch {
@@ -156,6 +157,7 @@ func (v durationValue) Set(text string) error {
 	return v.Value.Set(text)
 }
 
+// DurationFlag adds a duration flag with the default standard.
 func DurationFlag(flags *pflag.FlagSet, to *time.Duration, name string, standard time.Duration, usage string) {
 	flags.DurationVar(to, name, standard, usage)
 	f := flags.Lookup(name)

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
+// ErrInterrupted is the result of UnlessInterrupted after a signal.
 var ErrInterrupted = errors.New("interrupted while reading the input; nothing was changed")
 
 // UnlessInterrupted returns the result of read, or ErrInterrupted as soon as ctx ends. main turns SIGINT and SIGTERM into

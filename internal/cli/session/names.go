@@ -67,6 +67,7 @@ func Meant(ctx context.Context, client *apiclient.Client, name string, bearers [
 	return bearers
 }
 
+// ParseService reads the key of a service from an argument. Its errors are usage errors.
 func ParseService(arg string) (ipvs.ServiceKey, error) {
 	key, err := typed.Service(arg)
 	if err != nil {

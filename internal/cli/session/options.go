@@ -17,8 +17,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// DefaultAPI is the socket of the agent on this host.
 const DefaultAPI = "unix:///run/ipvs-ha/api.sock"
 
+// ThisHost explains why no agent answers at DefaultAPI.
 var ThisHost = localagent.Host{Config: DefaultConfig, Socket: strings.TrimPrefix(DefaultAPI, "unix://")}
 
 // MoveTimeout is the default of --timeout for commands that move the VIPs. It is longer than a

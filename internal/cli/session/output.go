@@ -17,7 +17,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
-// WatchInterval is the pause between two outputs with --watch.
+// WatchInterval is the pause between two outputs with --watch. Tests shorten it.
 var WatchInterval = 2 * time.Second
 
 // Output holds the --output and --watch flags of a command that reads something.
@@ -38,7 +38,7 @@ func (f *Output) AddWatch(cmd *cobra.Command) {
 }
 
 // Show asks the agent for a value, and prints it in the format of f. text prints the formats other than
-// json and yaml. With --watch, show continues until the context of cmd ends. get is often a method of the
+// json and yaml. With --watch, Show continues until the context of cmd ends. get is often a method of the
 // client.
 func Show[T any](o *Options, cmd *cobra.Command, f *Output, get func(*apiclient.Client, context.Context) (T, error), text func(io.Writer, T) error) error {
 	once := func(out io.Writer) error {
@@ -102,6 +102,7 @@ func watch(cmd *cobra.Command, once func(io.Writer) error) error {
 	}
 }
 
+// PrintJSON prints v with indentation, and escaped for a terminal.
 func PrintJSON(out io.Writer, v any) error {
 	data, err := json.MarshalIndent(v, "", "  ")
 	if err == nil {
@@ -120,6 +121,7 @@ func PrintLines[T any](out io.Writer, list []T, line func(T) string) error {
 	return nil
 }
 
+// ZonedTime is the layout of Zoned.
 const ZonedTime = time.DateTime + " MST"
 
 // Zoned formats a time for people: local, and with its zone.

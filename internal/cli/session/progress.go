@@ -21,7 +21,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
-// ProgressDelay is how long a command works before it shows its progress.
+// ProgressDelay is how long a command works before it shows its progress. Tests shorten it.
 var ProgressDelay = time.Second
 
 // kernelsInterval is the time between two looks at the directors' kernels.

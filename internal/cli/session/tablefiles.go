@@ -80,6 +80,8 @@ func ReadFiles(cmd *cobra.Command, files FileList) (parts []configs.TableFile, s
 	return parts, size, nil
 }
 
+// ReadFile returns a table or rules from a file, or from standard input if file is -, and a name for messages.
+// It refuses a backup.
 func ReadFile(cmd *cobra.Command, file string) (data []byte, name string, err error) {
 	if name = file; file == "-" {
 		name = "standard input"

@@ -93,8 +93,10 @@ func JoinFirst[T fmt.Stringer](list []T, total int) string {
 	return shorten.List(shorten.Names(list, 8, T.String), total, ", ")
 }
 
+// OrDash returns s, or a dash for an empty cell.
 func OrDash(s string) string { return cmp.Or(s, "-") }
 
+// YesNo returns the cell for b.
 func YesNo(b bool) string {
 	if b {
 		return "yes"
@@ -102,6 +104,7 @@ func YesNo(b bool) string {
 	return "no"
 }
 
+// VersionText returns the line that the command version prints.
 func VersionText(version string) string {
 	return fmt.Sprintf("ipvs-ha %s %s %s/%s", version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }

@@ -54,6 +54,7 @@ func Warn(cmd *cobra.Command, warnings []api.Warning) {
 	fmt.Fprint(cmd.ErrOrStderr(), WarningLines("ipvs-ha: ", warnings))
 }
 
+// NeedsForce reports whether the agent would refuse the change without --force.
 func NeedsForce(p api.Plan) bool {
 	return slices.ContainsFunc(p.Warnings, func(w api.Warning) bool { return w.Blocks })
 }

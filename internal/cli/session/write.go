@@ -51,6 +51,7 @@ func (o *Options) Write(cmd *cobra.Command, w api.Write, detail string) error {
 	})
 }
 
+// WriteWith is like Write, for a caller that has a client already.
 func (o *Options) WriteWith(ctx context.Context, cmd *cobra.Command, client *apiclient.Client, w api.Write, detail string) error {
 	result, err := o.Commit(ctx, client, w)
 	if err != nil {
@@ -112,6 +113,7 @@ func (o *Options) PrintResult(cmd *cobra.Command, v any, text string) error {
 	})
 }
 
+// UndoHint returns the end of a line that says how to undo a change.
 func UndoHint(cmd *cobra.Command) string {
 	return "; to undo this, run: ipvs-ha rollback" + ClusterFlags(cmd)
 }

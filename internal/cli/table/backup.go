@@ -21,6 +21,7 @@ import (
 
 const backupTimeout = time.Minute // the size is not known in advance
 
+// BackupCommand returns the command ipvs-ha backup.
 func BackupCommand(o *session.Options) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{

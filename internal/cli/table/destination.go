@@ -18,6 +18,7 @@ import (
 const namingDestinations = `SERVICE is the service's key or its name. DESTINATION is ADDRESS:PORT or, if only one
 destination of the service has it, an address or a name.`
 
+// DestinationCommand returns the command ipvs-ha destination.
 func DestinationCommand(o *session.Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "destination",

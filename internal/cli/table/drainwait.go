@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	// CountInterval is the time between connection counts during destination drain --wait.
+	// CountInterval is the time between connection counts during destination drain --wait. Tests shorten it.
 	CountInterval = time.Second
 	// countTimeout limits one count. The wait as a whole may have no limit.
 	countTimeout = 10 * time.Second

@@ -18,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// EditCommand returns the command ipvs-ha edit.
 func EditCommand(o *session.Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "edit [SERVICE]",

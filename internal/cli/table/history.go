@@ -20,6 +20,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// HistoryCommand returns the command ipvs-ha history.
 func HistoryCommand(o *session.Options) *cobra.Command {
 	var f session.Output
 	cmd := &cobra.Command{
@@ -54,6 +55,7 @@ the form of plan. After very large changes, the history is shorter.`,
 	return cmd
 }
 
+// RollbackCommand returns the command ipvs-ha rollback.
 func RollbackCommand(o *session.Options) *cobra.Command {
 	var only ipvs.Scope
 	var deletes int
@@ -110,6 +112,7 @@ With --only, the last change is the last one to these services.`,
 	return cmd
 }
 
+// ConfirmCommand returns the command ipvs-ha confirm.
 func ConfirmCommand(o *session.Options) *cobra.Command {
 	return o.WithReason(&cobra.Command{
 		Use:     "confirm",

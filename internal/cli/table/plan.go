@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// PlanCommand returns the command ipvs-ha plan.
 func PlanCommand(o *session.Options) *cobra.Command {
 	var f session.Output
 	var files session.FileList

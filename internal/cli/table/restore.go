@@ -26,6 +26,7 @@ import (
 // packing is roughly how much larger than its file the content of a backup is.
 const packing = 20
 
+// RestoreCommand returns the command ipvs-ha restore.
 func RestoreCommand(o *session.Options) *cobra.Command {
 	var restore api.Restore
 	var revision uint64

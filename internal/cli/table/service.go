@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// ServiceCommand returns the command ipvs-ha service.
 func ServiceCommand(o *session.Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "service",

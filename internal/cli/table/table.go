@@ -23,6 +23,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// ApplyCommand returns the command ipvs-ha apply.
 func ApplyCommand(o *session.Options) *cobra.Command {
 	var files session.FileList
 	var revision uint64
@@ -112,6 +113,7 @@ func replacedScope(o *session.Options, cmd *cobra.Command, only ipvs.Scope) (ipv
 	return only, err
 }
 
+// GetCommand returns the command ipvs-ha get.
 func GetCommand(o *session.Options) *cobra.Command {
 	var f session.Output
 	var stale bool

@@ -13,6 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
+// ValidateCommand returns the command ipvs-ha validate.
 func ValidateCommand() *cobra.Command {
 	var files session.FileList
 	var kind, format string
@@ -96,6 +97,7 @@ func printValidation(cmd *cobra.Command, report validate.Report) error {
 	return nil
 }
 
+// SchemaCommand returns the command ipvs-ha schema.
 func SchemaCommand() *cobra.Command {
 	schemas := map[string]func() []byte{validate.Table: configs.TableSchema, validate.Config: configs.ConfigSchema}
 	return &cobra.Command{

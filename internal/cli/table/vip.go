@@ -22,6 +22,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// VIPCommand returns the command ipvs-ha vip.
 func VIPCommand(o *session.Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "vip",
