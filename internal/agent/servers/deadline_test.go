@@ -117,7 +117,7 @@ func TestADrainCoversALiveAndADeletedServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := ipvs.Drain{Address: teamServer(1), Deadline: ipvs.DeadlineAfter(0)}
-	if _, err := c.inspector.DrainServerIn(t.Context(), d, c.services[1:]); err != nil {
+	if _, err := c.inspector.drain(t.Context(), d, c.services[1:], ipvs.MaxStoredDrains); err != nil {
 		t.Fatal(err)
 	}
 	delayEnd := c.machine.State().Effective().Drains().Deleted()[0].Drain().End()

@@ -50,12 +50,7 @@ func (i Inspector) DrainedIn(d ipvs.Drain) (services []ipvs.ServiceKey) {
 
 // DrainServer implements api.Agent.
 func (i Inspector) DrainServer(ctx context.Context, d ipvs.Drain) (api.DrainResult, error) {
-	return i.DrainServerIn(ctx, d, []ipvs.ServiceKey{d.Service})
-}
-
-// DrainServerIn is DrainServer for each of the services. It stores all drains or none.
-func (i Inspector) DrainServerIn(ctx context.Context, d ipvs.Drain, services []ipvs.ServiceKey) (api.DrainResult, error) {
-	return i.drain(ctx, d, services, ipvs.MaxStoredDrains)
+	return i.drain(ctx, d, []ipvs.ServiceKey{d.Service}, ipvs.MaxStoredDrains)
 }
 
 // DrainServerWithin implements api.Agent.

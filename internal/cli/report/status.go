@@ -105,6 +105,10 @@ func checkStatus(ctx context.Context, o *session.Options, cmd *cobra.Command, cl
 	if err != nil {
 		return err
 	}
+	if status.Faults == nil { // an agent without faults sends an empty list
+		return errors.New("the agent sends no list of faults, so its release is too old for this command; see docs/upgrades.md")
+	}
+
 	faults := faultsOf(status)
 	err = o.Print(cmd, cmd.OutOrStdout(), format, faults, func(out io.Writer) error {
 		return session.PrintLines(out, faults, func(f api.Fault) string {

@@ -111,7 +111,7 @@ func drainedServersCommand(o *session.Options) *cobra.Command {
 			return session.Show(o, cmd, &f, (*apiclient.Client).Drains, printDrains)
 		},
 	}
-	cmd.Flags().BoolVar(&perService, "per-service", false, "list a limited token's drain once for each service, as 0.4.0 does")
+	cmd.Flags().BoolVar(&perService, "per-service", false, "list a limited token's drain once for each service")
 	f.Add(cmd, "table", "json", "yaml")
 	f.AddWatch(cmd)
 	return cmd
