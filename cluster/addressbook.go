@@ -176,6 +176,13 @@ func (b *addressBook) retain(members map[string]bool) {
 	maps.DeleteFunc(b.committed, func(id string, _ uint64) bool { return !members[id] })
 	maps.DeleteFunc(b.further, func(id string, _ []netip.Addr) bool { return !members[id] })
 	maps.DeleteFunc(b.heard, func(id string, _ time.Time) bool { return !members[id] })
+	b.mu.Unlock()
+	b.save()
+}
+
+// save writes the book if it has changed. It must not be called concurrently.
+func (b *addressBook) save() {
+	b.mu.Lock()
 	changed := b.changed
 	b.changed = false
 	b.mu.Unlock()

@@ -92,7 +92,7 @@ func (m *membership) admit(ctx context.Context, request joinRequest) (reason str
 			return m.replaceEmptied(ctx, s, request.entry)
 		case sameAddress:
 			return fmt.Sprintf("%s is the address of member %s; if that node is gone for good, run ipvs-ha members remove %s", other.Address, other.Name, other.Name), nil
-		case sameName && m.requests.answers(ctx, other):
+		case sameName && m.requests.isAlive(ctx, other):
 			return fmt.Sprintf("the name %s belongs to the node at %s, which is alive; choose another name", other.Name, other.Address), nil
 		case sameName:
 			return fmt.Sprintf("the name %s belongs to the member at %s, which does not answer; if that node is gone for good, run ipvs-ha members replace %s", other.Name, other.Address, other.Name), nil
@@ -138,7 +138,7 @@ func (m *membership) replaceEmptied(ctx context.Context, old raft.Server, e entr
 func (m *membership) move(ctx context.Context, s raft.Server, e entry) (reason string, err error) {
 	helloCtx, cancel := context.WithTimeout(ctx, m.requests.timeout)
 	defer cancel()
-	if _, err := m.requests.hello(helloCtx, e.ID, string(s.Address)); err == nil {
+	if _, err := m.requests.hello(helloCtx, e.ID, string(s.Address)); hasAnswered(err) {
 		m.log.Error("two nodes are running with copies of one data directory; the second node must stop", "node", e.Name, "id", e.ID, "first", s.Address, "second", e.Address)
 		return "", fmt.Errorf("%w: node %s is already running at %s, so the node at %s must stop; delete its data directory", ErrCopied, e.ID, s.Address, e.Address)
 	}

@@ -243,7 +243,7 @@ func (c *copyWatch) refuse(ctx context.Context, lastIndex uint64) error {
 		}
 		asked.Go(func() {
 			h, err := c.requests.hello(limited, e.ID, e.Address)
-			if err != nil {
+			if !hasAnswered(err) {
 				return
 			}
 			c.noteAnswer(h)

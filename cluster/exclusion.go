@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/release"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
@@ -96,6 +97,11 @@ func (x *exclusion) list() (old []hello) {
 	return old
 }
 
+// runs reports whether the node with that id is excluded, and has answered lately.
+func (x *exclusion) runs(id string) bool {
+	return slices.ContainsFunc(x.list(), func(h hello) bool { return h.ID == id })
+}
+
 // exclusionOf returns what the excluded node e is told, and what its operator must do.
 func exclusionOf(e entry) string {
 	return release.TooOld(e.Name, e.Version) + "; " + release.Remedy
@@ -129,7 +135,7 @@ func (n *Node) dropExcluded() {
 // CheckMembers returns the error with which Run would end at once, because a member that was below Config.PeerLevel when
 // it last answered still runs. It asks no other member, writes nothing, and must be called before Run.
 func (n *Node) CheckMembers(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, n.requests.timeout)
+	ctx, cancel := context.WithTimeout(ctx, askTimeout) // Run asks again, with more patience
 	defer cancel()
 	defer n.requests.CloseIdle()
 
@@ -151,30 +157,43 @@ func (n *Node) refuseStart() error {
 		return nil
 	}
 
-	outnumbered := 2*len(old) < len(n.book.list()) && !slices.ContainsFunc(old, hello.hasLeader)
-	// No majority is needed in a pair, but the replica of a database cannot take the primary's place.
-	needsThisHalf := n.raft.paired.Load() && slices.ContainsFunc(old, hello.barredAnywhere)
+	// The address book does not say who votes, so the count holds only while all members do.
+	members := len(n.book.list())
+	mayElect := 2*len(old) >= members && members <= WantedVoters
+	outnumbered := !mayElect && !slices.ContainsFunc(old, hello.hasLeader)
+	needsThisHalf := n.raft.paired.Load() && slices.ContainsFunc(old, hello.failsClients)
 	if outnumbered || needsThisHalf {
 		return nil
 	}
 	return release.Refusal(old[0].Name, old[0].Version)
 }
 
-// refuseJoin is refuseStart for a node that has no cluster yet. It may join one that runs without the excluded nodes.
-func (n *Node) refuseJoin(peers []hello) error {
+// refuseJoin returns why a node without a cluster must wait beside the excluded nodes, or "". It may join a cluster that
+// runs without them.
+func (n *Node) refuseJoin(peers []hello) (waiting string) {
 	old := n.excluded.list()
 	if len(old) == 0 || n.identity.Get().ClusterID != "" {
-		return nil
+		return ""
 	}
 	if slices.ContainsFunc(peers, hello.hasLeader) && !slices.ContainsFunc(old, hello.hasLeader) {
-		return nil
+		return ""
 	}
-	return release.Refusal(old[0].Name, old[0].Version)
+
+	waiting = release.Refusal(old[0].Name, old[0].Version).Error()
+	if !strings.HasPrefix(n.joiner.waiting(), waiting) {
+		n.log.Error("not joining the cluster", "reason", waiting)
+	}
+	return waiting
 }
 
 func (h hello) hasLeader() bool { return h.Leader != nil }
 
-// barredAnywhere reports whether the sender must not serve one of the groups.
-func (h hello) barredAnywhere() bool {
-	return h.Fitness.Barred || slices.ContainsFunc(h.Groups, func(g helloGroup) bool { return g.Fitness.Barred })
+// failsClients reports whether the half of a pair that has sent h cannot serve one of the groups well, or may lack changes.
+func (h hello) failsClients() bool {
+	costsClients := func(f Fitness) bool { return f.Class&^lease.MinorClasses != 0 }
+	lender := h.Loan != nil && h.Loan.Lent != 0
+	return lender || costsClients(h.Fitness) || slices.ContainsFunc(h.Groups, func(g helloGroup) bool { return costsClients(g.Fitness) })
 }
+
+// hasAnswered reports whether a hello with that result has come from a running agent, even an excluded one.
+func hasAnswered(err error) bool { return err == nil || errors.Is(err, errExcluded) }

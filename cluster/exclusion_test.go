@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/release"
 )
@@ -81,7 +84,9 @@ func TestNoStartBesideAReleaseThatIsTooOld(t *testing.T) {
 		awaitRefusal(t, b.run(current(followers[0].cfg)))
 		newcomer := current(b.config(4, 0))
 		newcomer.Profile = leaseProfile
-		awaitRefusal(t, b.run(newcomer))
+		waits := b.run(newcomer)
+		eventually(t, "the step on a new node", func() bool { return strings.Contains(waits.State().Waiting, upgradeStep) }, waits)
+		waits.stop()
 		if holder, _ := w.held(); holder != leader.cfg.Node || w.count() != moves {
 			t.Errorf("%q has the lease after the refusals, and it has moved %d times", holder, w.count()-moves)
 		}
@@ -178,7 +183,7 @@ func TestNoNodeThatIsTooOldJoins(t *testing.T) {
 
 func TestAPairWithAHalfThatIsTooOld(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
-		var unfit, barred atomic.Bool
+		var unfit atomic.Bool
 		h := newWatchedBed(t)
 		c1, c2 := h.config(1, 2), h.config(2, 2)
 		ownerOf(&c1).fitness = func() Fitness {
@@ -187,7 +192,6 @@ func TestAPairWithAHalfThatIsTooOld(t *testing.T) {
 			}
 			return Fitness{}
 		}
-		ownerOf(&c2).fitness = func() Fitness { return Fitness{Barred: barred.Load()}.Bounded() }
 		d1, d2 := h.half(tooOld(c1)), h.half(tooOld(c2))
 		awaitPaired(t, d1, d2)
 
@@ -210,16 +214,72 @@ func TestAPairWithAHalfThatIsTooOld(t *testing.T) {
 			t.Errorf("%q serves, after %d moves", holder, h.watch.count()-moves)
 		}
 
-		// A barred half serves nothing, so a refusal would be an outage.
-		unfit.Store(false)
-		barred.Store(true)
-		time.Sleep(2 * settledInterval)
-		d1.stop()
-		eventually(t, "the end of the permit", func() bool { holder, _ := h.watch.held(); return holder == "" }, d2)
-		d1 = h.half(current(c1))
-		awaitLeaseAmong(t, h.watch, d1)
-
 		d2.stop()
 		awaitPaired(t, d1, h.half(current(c2)))
+	})
+}
+
+func TestAHalfStartsIfItsOldPeerWouldFailTheClients(t *testing.T) {
+	for name, c := range map[string]struct {
+		fitness       Fitness
+		lends, starts bool
+	}{
+		"a minor fault":  {fitness: Fitness{Class: lease.MinorClasses}},
+		"a dead program": {fitness: Fitness{Class: 8}, starts: true},
+		"a replica":      {fitness: Fitness{Barred: true}.Bounded(), starts: true},
+		"an old table":   {lends: true, starts: true},
+	} {
+		variant(t, name, func(t *testing.T) {
+			h := newWatchedBed(t)
+			c1, c2 := h.config(1, 2), h.config(2, 2)
+			for _, cfg := range []*Config{&c1, &c2} {
+				cfg.Pair.ChangesAlone = func() bool { return c.lends }
+				cfg.Pair.ReadAhead = func(uint64, func(uint64, *raft.Log) error) error { return nil }
+			}
+			ownerOf(&c2).fitness = func() Fitness { return c.fitness }
+			d1, d2 := h.half(tooOld(c1)), h.half(tooOld(c2))
+			awaitPaired(t, d1, d2)
+			propose(t, d1, "before")
+
+			d2.stop()
+			d1.stop()
+			d2 = h.half(tooOld(c2))
+			time.Sleep(2 * settledInterval)
+
+			d1 = h.half(current(c1))
+			if !c.starts {
+				awaitRefusal(t, d1)
+				return
+			}
+			awaitExcluded(t, d1, d2)
+			time.Sleep(time.Minute)
+			d1.stop() // which fails after a refusal
+		})
+	}
+}
+
+// Three old members of six look like half of them, but one has no vote.
+func TestVotersStartBesideOldMembersWithoutALeader(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		b := newBed(t, 3)
+		var nodes []*running
+		for i, expect := range []int{3, 3, 3, 0, 0, 0} {
+			nodes = append(nodes, b.run(tooOld(b.config(i+1, expect))))
+		}
+		voters, others := awaitSeats(t, nodes, WantedVoters, 6)
+		time.Sleep(2 * settledInterval)
+		for _, r := range nodes {
+			r.kill()
+		}
+
+		for _, r := range slices.Concat(voters[3:], others) {
+			b.run(r.cfg)
+		}
+		time.Sleep(2 * settledInterval)
+		var upgraded []*running
+		for _, r := range voters[:3] {
+			upgraded = append(upgraded, b.run(current(r.cfg)))
+		}
+		eventually(t, "a leader", func() bool { return upgraded[0].State().Leader != "" }, upgraded...)
 	})
 }

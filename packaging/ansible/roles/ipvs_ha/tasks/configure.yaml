@@ -44,5 +44,5 @@
 
     - name: Note whether the reload was enough
       ansible.builtin.set_fact:
-        _ipvs_ha_needs_restart: "{{ (_ipvs_ha_reload.stdout | from_json).restart is truthy }}"
+        _ipvs_ha_needs_restart: "{{ _ipvs_ha_needs_restart or (_ipvs_ha_reload.stdout | from_json).restart is truthy }}"
       when: _ipvs_ha_reload is not skipped

@@ -13,12 +13,20 @@
   failed_when: false
   check_mode: false
 
+# The package leaves the old agent running if it finds no moment for a restart, or if the upgrade skips a release.
+- name: Ask for the installed version
+  ansible.builtin.command: ipvs-ha version
+  register: _ipvs_ha_installed
+  when: _ipvs_ha_unit.status.ActiveState == 'active'
+  changed_when: false
+  check_mode: false
+
 # The active director reloads first, or a standby could rank higher for a moment. Only a primary is removed there last.
 - name: Choose the order of the nodes
   ansible.builtin.set_fact:
     _ipvs_ha_runs: "{{ _ipvs_ha_unit.status.ActiveState == 'active' }}"
     _ipvs_ha_rank: "{{ 1 if _ipvs_ha_self.state | default('') != 'active' else 2 if 'primary' in _ipvs_ha_self and not _ipvs_ha_has_primary | bool else 0 }}"
-    _ipvs_ha_needs_restart: false
+    _ipvs_ha_needs_restart: "{{ 'version' in _ipvs_ha_self and _ipvs_ha_self.version not in _ipvs_ha_installed.stdout.split() }}"
 
 - name: Note that the agent must restart for the secret
   ansible.builtin.file:
