@@ -45,6 +45,13 @@ func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (
 	if err != nil {
 		return api.WriteResult{}, err
 	}
+
+	// withOrigin recognizes a retry only if this node has applied the first attempt.
+	if r.machine.State().Level() < command.Level() {
+		if err := r.tryCatchUp(ctx); err != nil {
+			return api.WriteResult{}, reply.Problem(err)
+		}
+	}
 	command = r.withOrigin(command, message)
 	plan.Warnings = append(plan.Warnings, r.NoDowngrade(command)...)
 	result, index, err := r.Propose(ctx, command)

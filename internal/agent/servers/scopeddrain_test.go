@@ -30,6 +30,7 @@ type teams struct {
 	machine   *fsm.Machine
 	level     int
 	meanwhile func()            // runs once, before the next proposal
+	catchUp   func()            // runs once, when this node next asks the leader for its index
 	services  []ipvs.ServiceKey // of the shop
 }
 
@@ -46,6 +47,14 @@ func (c *teams) Propose(_ context.Context, entry []byte) (uint64, []byte, error)
 	}
 	index := c.machine.State().Index() + 1
 	return index, c.machine.Apply(&raft.Log{Index: index, Data: entry}).([]byte), nil
+}
+
+func (c *teams) ReadIndex(ctx context.Context) (uint64, error) {
+	if arrive := c.catchUp; arrive != nil {
+		c.catchUp = nil
+		arrive()
+	}
+	return c.Node.ReadIndex(ctx)
 }
 
 func teamServer(n int) netip.Addr { return netip.AddrFrom4([4]byte{10, 8, 0, byte(n)}) }
@@ -155,8 +164,10 @@ func TestAChangeThatIsOvertakenKeepsItsTeamAndItsLimit(t *testing.T) {
 	early := api.Write{ID: "early", Changes: []ipvs.Change{addServer(c.services[0], 29, "web29")}}
 	// Below the level of teams, 0.8.0 stores a write without its team.
 	stored := fsm.Command{ID: early.ID, Only: shop.Scope(), Request: fsm.Edit(early.Changes)}
-	if _, _, err := c.inspector.replica.Propose(t.Context(), stored); err != nil {
-		t.Fatal(err)
+	c.catchUp = func() { // the retry reaches this node before the entry does
+		if _, _, err := c.inspector.replica.Propose(t.Context(), stored); err != nil {
+			t.Error(err)
+		}
 	}
 	if result := write(early); !result.Repeated || c.machine.State().Level() != stored.Level() {
 		t.Errorf("a retry: %+v, at level %d", result, c.machine.State().Level())
