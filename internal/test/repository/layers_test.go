@@ -141,6 +141,14 @@ var importRules = []struct {
 		packages: `^/internal/cli(/|$)`, forbidden: `^/internal/agent/`, except: `^/internal/agent/director/declared$`, direct: true,
 		why: "a command reaches the agent's parts through the API, or through package agent",
 	},
+	{
+		packages: `^/internal/cli/`, forbidden: `^/internal/cli/(table|report|host|migrate|members)$`,
+		why: "the families of commands share code only through package session",
+	},
+	{
+		packages: `^/internal/api$`, forbidden: `^/api$|^/internal/api/`,
+		why: "most packages need these types, so an edit of the page or the server would rebuild them all",
+	},
 }
 
 func TestImportRules(t *testing.T) {
