@@ -3,6 +3,8 @@
 //
 // Package cluster does not interpret commands (the raft.FSM does) and does not touch the kernel.
 //
+// The package promises no stable Go API.
+//
 // # Structure
 //
 // A [Node] consists of parts. Each part answers one question:
@@ -25,6 +27,47 @@
 //	raftState    what does raft know?           raftstate.go
 //
 // Membership, seating and leadership act only on the leader, in one goroutine (leaderloop.go).
+//
+// # Membership
+//
+// Nodes bootstrap a cluster once; bootstrapvote.go explains why they form only one. Later nodes join as non-voters, and
+// are promoted when they have caught up, until five vote. After that, votes only move (moves.md). After the loss of a
+// majority, a recovery turns one node into a cluster with a new id. Every connection carries that id, so no old member
+// can take part.
+//
+// Nodes ask each other for their state in a hello. Each director declares its tracked checks there, and the others
+// remember them while it is down. Members also compare digests of their state (damage.md).
+//
+// # Serving
+//
+// Only raft's leader can get the lease of the group default. The voters lease each further group separately, without an
+// election. Only this package knows that the lease of slot 0 comes from another protocol: the director, the vip.Keeper
+// and the fence treat all slots alike. The [Owner] is told the result: prepare, hold until, leave, release. abandon.go
+// frees the leases of a process that has ended.
+//
+// Who serves need not be who leads. State.Active is the owner of the group default, and State.Leader is the node for
+// writes. They differ while a director serves without a quorum, or its lease outlives its leadership. A barred
+// director, such as a database's replica, may lead, but its Owner never gets the lease.
+//
+// Each director's [Fitness] travels in the replies to lease requests. This package only compares these values to decide
+// when the VIPs move (moves.md). The rules of a failback are in failback.go and claim.go.
+//
+// In a pair, the two directors also exchange beacons, and one that hears no owner serves alone. It refuses changes,
+// unless its peer has lent it its vote before a clean stop. Package loan has the whole state of that, and the rest of
+// this package reads one loan.View.
+//
+// # Changing the protocols
+//
+// Clusters are tested in one process, on a fake clock. A change begins with a test:
+//   - who may serve, or commit alone: the simulation of package lease, grouplease, pair or loan;
+//   - how those rules meet time, messages and the fence: the tests of package serving;
+//   - when the lease stretches: lease/stretch_test.go, and then packages leasing and carrier;
+//   - when a pair announces its VIPs: internal/pair/return_test.go, and then internal/pair/announce.go, package voice
+//     and internal/dataplane/vip/announce.go;
+//   - an owner whose program is dead: lease/plea_test.go and its twin in grouplease, and then
+//     internal/leasing/damper.go and internal/agent/director/fitnessprogram.go.
+//
+// Before you take a new version of hashicorp/raft, check what the code assumes of it (raft.md).
 //
 // # Goroutines
 //

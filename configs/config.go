@@ -2,6 +2,9 @@
 // the table file. Errors list all mistakes in a file, each with its line and key.
 //
 // The package promises no stable Go API. Only the formats of the files are stable.
+//
+// Each key of either file is one row, with its reader, its secrecy and its meaning. The kinds of secrecy are in
+// secrecy.go. Plant a new secret in internal/cli/secrets_linux_test.go, which looks for leaks.
 package configs
 
 import (

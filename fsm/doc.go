@@ -32,4 +32,13 @@
 //
 // States can still differ, after a bug or because an early release has skipped entries. Members
 // therefore compare each other's Digest, and Machine.Adopt replaces a wrong state.
+//
+// # Large tables
+//
+// A table above 256 KiB passes through the log in parts, and takes effect with the last one. Beyond four unfinished
+// tables or 64 MiB of parts, the oldest is dropped, and its write is retried.
+//
+// # A new kind of entry
+//
+// It needs a file of its own, and its place in kinds.go, digest.go and internal/model/feature/levels.go.
 package fsm

@@ -6,6 +6,8 @@
 // The package starts no goroutine: the one that writes to the kernel calls the Syncer, which says when to call again.
 //
 // The package promises no stable Go API.
+//
+// With groups, Want returns both daemons for either role, so a move changes none.
 package syncd
 
 import (

@@ -1,8 +1,3 @@
-// Package agent builds the parts of one node and connects them. The parts are the packages below it,
-// and none of them knows this one.
-//
-// parts.go builds the parts of every node, and balancer.go those that only a director has. endpoints.go says which
-// part answers an API request, and peer.go which part answers another agent.
 package agent
 
 import (

@@ -10,4 +10,8 @@
 // Every other probe has a goroutine of its own, in which a question asks the server. There is one file
 // for each kind of question. The goroutine reports the outcome first, and then ends the connection in a
 // way that leaves no error in the server's log.
+//
+// A new kind of check needs its file here and a case in definition.go. It also touches ipvs/check.go,
+// ipvs/checkkinds.go, configs/checks.go, configs/formatchecks.go, configs/hints.go and
+// internal/model/feature/levels.go.
 package health

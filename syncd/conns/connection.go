@@ -4,6 +4,8 @@
 // therefore reads the active director's whole table repeatedly, in rounds. In each round
 // it compares that table with its own kernel's, and gives its kernel the connections that
 // are missing. After such a round the standby is proven to know all connections.
+//
+// sync.md explains how the parts of connection sync work together.
 package conns
 
 import (

@@ -7,4 +7,11 @@
 //
 // The other parts report faults. fitness.go combines them into the one value by which the cluster ranks the directors,
 // and faults.go lists the same faults for status.
+//
+// The director of a restarted node writes nothing to its kernel until it has caught up with a leader. The survivor of a
+// pair cannot be elected, but changes its role like a leader: leads is true once it has the lease. A candidate already
+// gets the active role, so that its sync daemon starts during the election.
+//
+// fault.Layout says which faults concern a group. trial.go deals with moves that do not help, failback.go with
+// failback, and offer.go with when an anycast group is served.
 package director

@@ -4,6 +4,12 @@
 // Each of these has a goroutine of its own, so none delays another: the commands for the role in each group (role.go
 // and groups.go), those for servers and services (health.go), and each FIFO (fifo.go). Each compares what it has told
 // with the newest state.
+//
+// The hooks also tell the tracker which groups this director owns and has started, and checks with owner_only count
+// only then. On a standby, they filter the tracker's remarks about such a program (programs.go and checker.go).
+//
+// With wait_for_standby, a new owner asks the others whether their hook standby has ended (handover.go). In case it is
+// killed, an owner leaves that hook with the checker as a will.
 package hooks
 
 import (

@@ -8,4 +8,10 @@
 // entry is proposed as several parts, which change nothing, and a final entry, which replaces the table. The client
 // chooses the id of a write, which makes a retry harmless: the state machine remembers the results of the last 10,000
 // writes. If the leader's reply is lost, the write is reported as having an unknown outcome.
+//
+// Every node times the deadlines of drains, and the leader commits their ends (deadlines.go). confine.go keeps a
+// limited token within its services.
+//
+// Two fences must never have an address in different slots. An address that changes groups therefore waits until every
+// director has confirmed the change. fsm/slots.go begins the wait, and regroup.go ends it.
 package replica

@@ -9,4 +9,7 @@
 //   - surveyloop.go describes the servers for status and in events. Nothing waits for it.
 //
 // Every node has an Inspector, which answers the API and asks the active director where it must.
+//
+// A server without a verdict would count as healthy, so a new table reaches the converge loop only through the Checker,
+// as a Ruling. With groups, the leader judges the real servers for all directors.
 package servers

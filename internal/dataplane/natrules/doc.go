@@ -25,4 +25,6 @@
 //	postrouting  nat  the first packet gets a source address and port
 //
 // An answer gets its client back from conntrack, and its service from IPVS. answers.go corrects the service.
+//
+// A new rule or sysctl may also change which packets a service needs, in internal/agent/sensors/firewall/firewall.go.
 package natrules

@@ -30,4 +30,9 @@
 // A connection that arrives by sync before its service exists is never assigned to a destination. The
 // Loop therefore writes the table before it starts the first backup daemon. If the table fits into one
 // batch, the Loop also writes it before starting any other daemon.
+//
+// The Loop sets sysctls before it writes the table, except expire_quiescent_template=0, which waits until the servers
+// that must lose their persistent clients have left.
+//
+// A scan adds the missing servers of sh and dh in the owner's order, and never moves one that the kernel has.
 package reconcile

@@ -2,6 +2,9 @@
 // ports and files of its own host.
 //
 // Package health probes gateways and ports. This package only watches objects that need no probe.
+//
+// On a standby, a program that follows the VIPs gets only remarks, which never change eligibility (standby.go and
+// starts.go). unitstate.go says what the state of a unit means, and unitstory.go has the words for it.
 package track
 
 import (

@@ -3,6 +3,9 @@
 //
 // Real configurations have mistakes that keepalived ignores. The converted table does what
 // keepalived does, even if the author meant something else. Notes name these mistakes.
+//
+// differences.go has the notes on what clients notice after the move. A new one begins with a test in
+// e2e/oracleclientnotes_test.go.
 package keepalived
 
 import (

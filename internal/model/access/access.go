@@ -1,4 +1,7 @@
 // Package access defines what a caller of the API may do.
+//
+// It is enforced in internal/api/apiserver/access.go, internal/api/apiserver/scopeddrains.go and
+// internal/agent/replica/confine.go.
 package access
 
 import (

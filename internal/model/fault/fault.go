@@ -1,5 +1,7 @@
 // Package fault is the vocabulary of faults: each has a code, and one table says for each
 // code how serious the fault is and whether a director that has it stays eligible.
+//
+// Programs decide by a fault's Code and Subject, never by its text.
 package fault
 
 import (

@@ -3,6 +3,13 @@
 // An owner records the spans for which it has proof that it served a group, and an outage is a gap between them. The
 // other kinds of span say whether a gap is certain, and what has caused it. The package does no I/O and reads no clock.
 // outages.md lists the cases.
+//
+// One function, Periods, finds the gaps. "ipvs-ha outages", the timeline and the events of outages only show its
+// result. A gap is an outage if an owner vouches for it, or if each director's record or silence covers it. Otherwise
+// it is unknown.
+//
+// For anycast groups, and for the times before a cluster recorded spans, events.go makes spans from events. expired.go
+// finds the tenures whose first event has expired.
 package spans
 
 import (

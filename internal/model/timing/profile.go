@@ -1,4 +1,6 @@
 // Package timing defines the election and lease timings, and the rules that they must satisfy.
+//
+// A timing that an operator can set also has a key in configs/keys.go.
 package timing
 
 import (

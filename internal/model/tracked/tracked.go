@@ -1,5 +1,7 @@
 // Package tracked says which groups follow which tracked checks, in the whole cluster. Each director has its own file,
 // and declares its checks to the others. Every decision about a primary reads the same Cluster. It does no I/O.
+//
+// Its readers are the fitness, failback, a reload, the guard of writes and the automatic rollback.
 package tracked
 
 import (

@@ -10,6 +10,14 @@
 //	Everyone, but Unsure     unknown        an outage with Cause.Outage, otherwise unknown
 //	WholeVIP                 partly served  an outage with Cause.Outage, otherwise unknown
 //	SomeClients              partly served  service
+//
+// Real clients decide whether there is an outage, and the diagnoses say why. Judge makes a cause of a port whose
+// measured clients fail, and lets fresh replies overrule what it has only inferred. To change when a port counts as
+// failing, change package rule, beginning with internal/agent/sensors/handshakes/rule/port_test.go, and add no cause
+// here.
+//
+// The commands and the page have no rule of their own. why, health and "service show" begin with the status, through
+// Report.
 package clients
 
 import (

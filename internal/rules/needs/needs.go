@@ -9,6 +9,8 @@
 //
 // The sysctl backup_only is the one exception to the list. No need blocks a change, but that sysctl does, and directors
 // report it in the findings of package impact, where release 0.8.0 looks for it too. Packages impact, anycast and connsync judge it.
+//
+// A new need goes into list.go and internal/agent/sensors/hostneeds/examine.go, and gets a row in e2e/needs_test.go.
 package needs
 
 import (

@@ -6,6 +6,8 @@
 //
 // The list has one Error for each part of the file that the document does not carry over. The
 // last result is an error only when there is no document.
+//
+// Such a reader is a package in internal/importer.
 package source
 
 import (

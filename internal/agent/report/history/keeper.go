@@ -2,6 +2,19 @@
 // stores them, and records the events of outages. Package spans says what they mean.
 //
 // The record needs no raft. This package only observes, so nothing waits for it.
+//
+// Each node keeps its own spans on disk, with copies of the others'. An owner records those for which status.Prover has
+// proof of service.
+//   - A node announces a span's start or end at once, and otherwise the members copy every 10 s. An open span therefore
+//     lasts until its author was last heard, which its successor records.
+//   - If only traffic has shown an outage, the next owner learns of it from the record, and continues it until a client
+//     gets through.
+//   - A check or a port needs seconds for its verdict. hindsight.go then takes back the service that the verdict
+//     disproves, even on a former owner.
+//   - Whoever copies a span converts its times to its own clock, and moves them when that clock is set.
+//
+// The causes of an outage come from internal/agent/report/status/topics.go, and pass causes.go and
+// internal/model/spans/causes.go.
 package history
 
 import (

@@ -1,5 +1,8 @@
 // Package firewall finds other software on a director that breaks services: a firewall, Docker's forward policy, or
 // kube-proxy. It says which packets a service needs, asks package ruleset what becomes of them, and words the remedy.
+//
+// comparer.go finds the ports that only a standby's firewall closes, and internal/agent/report/status/firewalls.go says
+// when that fails the check.
 package firewall
 
 import (

@@ -5,6 +5,8 @@
 // A report takes about half a minute. It takes longer if the server gets few new clients or has many older connections,
 // with a longer reconcile.interval, or if more than maxProbes servers are broken. There is none if the connection table
 // cannot be read within readTime.
+//
+// signs.go and full.go say when a server is blamed, and package serverprobe tries it.
 package unserved
 
 import (

@@ -5,6 +5,11 @@
 //
 // A director keeps an address that it does not serve, because open connections still need it. Its own clients therefore
 // never reach another director through that address.
+//
+// Each director serves such a group while it is fit, hears a leader and is warm: it exchanges sync records with all
+// serving directors, and has copied their connections (internal/agent/connsync/warmth.go). Otherwise it keeps the group
+// in reserve, as a last resort for the routers, so that no shared fault withdraws it everywhere. A stopping agent hands
+// over, withdraws its groups, and only then stops its node.
 package anycast
 
 import (

@@ -9,6 +9,8 @@
 // has, or if no other program has the address on any of them. For a director that is silent, it
 // asks the network whether that host answers for the address. After a restart, the ownership record of package vip
 // says what had started, so a failover never waits for a question.
+//
+// carriers.go finds the director on which a group should start, and steer.go brings the group there.
 package newvips
 
 import (
