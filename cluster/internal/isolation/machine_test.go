@@ -76,7 +76,6 @@ func answering(segment string, routers ...netip.Addr) func(*world) {
 }
 
 func noTable(id string, on bool) func(*world) { return func(w *world) { w.node(id).noTable = on } }
-func passing(verdicts string) func(*world)    { return func(w *world) { w.passing = verdicts } }
 
 func TestVerdicts(t *testing.T) {
 	const a, tie, slow = "a/eth0 silence", "a/eth0 undecided, b/eth0 undecided", 7 * time.Second
@@ -181,7 +180,7 @@ func TestVerdicts(t *testing.T) {
 						limit += 3600 * time.Millisecond
 					}
 					w.run(15*time.Second, func() {
-						unexpected := func(v string) bool { return !strings.Contains(before+p.want+w.passing, v) }
+						unexpected := func(v string) bool { return !strings.Contains(before+p.want, v) }
 						if w.now >= limit && w.String() != p.want || slices.ContainsFunc(w.verdicts(), unexpected) {
 							t.Fatalf("seed %d, phase %d, %v before the limit: %q, want %q", seed, i, limit-w.now, w, p.want)
 						}

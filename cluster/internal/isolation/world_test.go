@@ -38,8 +38,7 @@ type world struct {
 	nodes    []*node
 	routers  map[string][]netip.Addr // by segment
 	table    map[string]Network
-	passing  string // verdicts that may come and go before the limit of a phase
-	noFrames bool   // as in a cloud
+	noFrames bool // as in a cloud
 	pair     bool
 	noTCP    bool // a pair's beacons still pass
 	loss     float64
