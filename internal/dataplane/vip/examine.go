@@ -46,7 +46,7 @@ func (k *Keeper) Examine(ctx context.Context, all []Address, q Inquiry) ([]Prosp
 	if err != nil {
 		return nil, err
 	}
-	hops, err := k.gateways.current()
+	hops, err := k.gateways.about(ctx, all)
 	if hops == nil {
 		return nil, cmp.Or(err, errors.New("the routes of this host have not been read yet"))
 	}

@@ -1,6 +1,8 @@
 package vip
 
 import (
+	"log/slog"
+	"net/netip"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -151,6 +153,29 @@ func TestPromotionReadsNoRoutes(t *testing.T) {
 		synctest.Wait()
 		if !h.open("10.9.0.100") || !h.has(vip4) {
 			t.Errorf("%+v", k.Status())
+		}
+	})
+}
+
+func TestARemovedRouteSpeaksAgainstNoAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hop := netip.MustParseAddr("10.9.0.77")
+		question := []Address{{Prefix: netip.PrefixFrom(hop, 32)}}
+		h := &fakeHost{}
+		h.route(hop.String())
+		g := newGateways(slog.New(slog.DiscardHandler))
+		g.routes = h
+		go g.run(t.Context())
+		synctest.Wait()
+
+		if hops, err := g.about(t.Context(), question); err != nil || !hops[hop] {
+			t.Errorf("with the route: %v, %v", hops, err)
+		}
+
+		time.Sleep(time.Millisecond)
+		h.route()
+		if hops, err := g.about(t.Context(), question); err != nil || hops[hop] {
+			t.Errorf("just after its removal: %v, %v", hops, err)
 		}
 	})
 }
