@@ -23,8 +23,7 @@ func checkRepeated(cmd *cobra.Command, args []string) error {
 	flags.AddFlagSet(cmd.Flags())
 	values := map[string]string{}
 	return flags.ParseAll(args, func(f *pflag.Flag, value string) error {
-		switch f.Value.(type) {
-		case pflag.SliceValue, *session.ScopeValue, *session.FileList: // these keep all values
+		if list, ok := f.Value.(session.ListValue); ok && list.Accumulates {
 			return nil
 		}
 		if former, repeated := values[f.Name]; repeated && former != value {

@@ -110,6 +110,7 @@ Begin with ipvs-ha setup. The packages put the manual into /usr/share/doc/ipvs-h
 		members.DrainCommand(&o), members.UndrainCommand(&o), members.PreferCommand(&o), report.HooksCommand(&o), report.ForgetCommand(&o), members.TokenCommand(&o), report.UICommand(&o),
 	} {
 		c.PersistentFlags().StringVar(&o.API, "api", "", "`address` of the agent's API: unix:///PATH, ssh://[USER@]HOST or https://HOST:PORT (default $IPVS_HA_API, the current cluster or "+session.DefaultAPI+")")
+		session.MarkCommaList(c.PersistentFlags(), "api")
 		c.PersistentFlags().StringVar(&o.Cluster, "cluster", "", "`name` of a cluster from ipvs-ha login (default $IPVS_HA_CLUSTER or the current one)")
 		c.PersistentFlags().Var((*session.TimeoutValue)(&o.Timeout), "timeout", "time to wait for the result, at most 10m")
 		session.ChoiceFlag(c.PersistentFlags(), &o.Color, "color", "", "color the output: auto (on a terminal, unless $NO_COLOR is set), always or never", "auto", "always", "never")
@@ -121,6 +122,7 @@ Begin with ipvs-ha setup. The packages put the manual into /usr/share/doc/ipvs-h
 	groupCommands(root)
 	checkArguments(root)
 	session.TakeYesAndNo(root)
+	session.TakeLines(root)
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
 	complete(&o, root)
 	return root

@@ -139,7 +139,7 @@ func TestSetupProgramMistakes(t *testing.T) {
 		{[]string{"--pair"}, `"--pair" is not the name of a program`},
 		{[]string{".service"}, `".service" is not the name of a program`},
 		{[]string{"ha*"}, `"ha*" is not the name of a program`},
-		{[]string{"a\nb"}, `"a\nb" is not the name of a program`},
+		{[]string{"a\tb"}, `"a\tb" is not the name of a program`},
 		{[]string{"openvpn@.service"}, "name its instance, as in openvpn@NAME"},
 		{[]string{strings.Repeat("x", 248)}, "has 256 bytes, but systemd allows 255"},
 		{[]string{"haproxy", "--program", "none"}, "none contradicts the other programs"},

@@ -119,6 +119,8 @@ also installs the program and its units in /usr/local, and creates the user ipvs
 	flags.BoolVar(&s.ChangesAlone, "changes-alone", false, "with --pair: accept changes while the other director is cleanly stopped")
 	flags.BoolVar(&s.Pair, "pair", false, "the cluster is two directors that fail over without a witness")
 	flags.BoolVar(&s.IsWitness, "witness", false, "this node only votes")
+	session.MarkCommaList(flags, "others", "join")
+	session.MarkYAMLList(flags, "track")
 	return cmd
 }
 

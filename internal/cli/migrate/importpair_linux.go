@@ -40,6 +40,7 @@ func withPairFlags(cmd *cobra.Command, id *string) *cobra.Command {
 	flags.StringVar(&p.checksum, "table-checksum", "", "in that line: refuse a file whose VIPs, groups and services do not have this `checksum`")
 	flags.StringVar(&p.Secret, "secret", "", "in that line: the cluster's `secret`")
 	flags.StringVar(&p.Checksum, "secret-checksum", "", "in that line: refuse a secret that does not have this `checksum`")
+	session.MarkCommaList(flags, "join")
 
 	onlyPrint := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -1,7 +1,9 @@
 package nodefiles
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"regexp"
 	"strings"
 
@@ -26,10 +28,11 @@ func (n *Node) SetTrack(texts []string) error {
 			source = fmt.Sprintf("%s: %q", m[1], m[2])
 		}
 		var doc yaml.Node
-		err := yaml.Unmarshal([]byte(source), &doc)
+		decoder := yaml.NewDecoder(strings.NewReader(source))
+		isWhole := decoder.Decode(&doc) == nil && errors.Is(decoder.Decode(new(yaml.Node)), io.EOF)
 		// The error does not quote the text, which may have a password.
 		wrong := fmt.Errorf("value %d is not an entry of track; write it like process=haproxy or '{process: haproxy, fall: 3}'", i+1)
-		if err != nil || len(doc.Content) == 0 {
+		if !isWhole || len(doc.Content) == 0 {
 			return wrong
 		}
 		entries := doc.Content

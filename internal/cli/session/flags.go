@@ -215,26 +215,21 @@ func (d *DeadlineValue) Set(text string) error {
 // HideDefaults removes the defaults from the help text of a command that leaves the
 // settings of omitted flags unchanged.
 func HideDefaults(flags *pflag.FlagSet) {
-	flags.VisitAll(func(f *pflag.Flag) {
-		f.DefValue = ""
-		if f.Value.Type() == "stringSlice" {
-			f.DefValue = "[]"
-		}
-	})
+	flags.VisitAll(func(f *pflag.Flag) { f.DefValue = "" })
 }
 
 // OnlyFlag adds --only.
 func OnlyFlag(cmd *cobra.Command, to *ipvs.Scope, usage string) {
-	cmd.Flags().Var((*ScopeValue)(to), "only", usage)
+	cmd.Flags().Var((*scopeValue)(to), "only", usage)
 }
 
-// ScopeValue is the value of --only.
-type ScopeValue ipvs.Scope
+// scopeValue is the value of --only.
+type scopeValue ipvs.Scope
 
-func (s *ScopeValue) String() string { return ipvs.Scope(*s).String() }
-func (s *ScopeValue) Type() string   { return "services" }
+func (s *scopeValue) String() string { return ipvs.Scope(*s).String() }
+func (s *scopeValue) Type() string   { return "services" }
 
-func (s *ScopeValue) Set(text string) error {
+func (s *scopeValue) Set(text string) error {
 	scope, err := ipvs.ParseScope(strings.ToLower(text))
 	*s = append(*s, scope...)
 	return err

@@ -85,6 +85,7 @@ func (f *serviceFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&f.vip, "vip", true, "let the active director own the service's address, if the table's vips are auto")
 	flags.BoolVar(&f.addVIP, "add-vip", false, "make the service's address, and those of --snat, VIPs in the same change, unless they are already")
 	flags.VarPF(&f.snat, "snat", "", "source NAT: the servers get masq, see the service's address instead of the client's, and need no preparation; also --snat=auto, --snat=off, or up to 64 VIPs as --snat=A,B").NoOptDefVal = "true"
+	session.MarkCommaList(flags, "snat")
 	flags.StringVar(&f.name, "name", "", "display name, at most 64 bytes")
 	flags.StringVar(&f.comment, "comment", "", "comment, at most 256 bytes")
 	f.servers.add(cmd)

@@ -73,12 +73,14 @@ func (f *serverFlags) destinations(cmd *cobra.Command, s ipvs.Service) ([]ipvs.D
 			list = append(list, d)
 		}
 	}
-	// An empty variable in a script must not take a service down.
+
+	// An empty variable or file in a script must not delete servers.
+	dropsBackup := slices.ContainsFunc(s.Destinations, func(d ipvs.Destination) bool { return d.Backup && !named[d.Addr] })
 	const isEmpty = "--%s is empty; to delete the last servers of %s, use ipvs-ha destination delete"
 	switch {
 	case len(s.Destinations) > 0 && given("server") && len(f.regular) == 0:
 		return nil, session.Usagef(isEmpty, "server", s.Key)
-	case len(s.Destinations) > 0 && len(list) == 0:
+	case dropsBackup && given("backup") && len(f.backups) == 0:
 		return nil, session.Usagef(isEmpty, "backup", s.Key)
 	}
 	return list, nil

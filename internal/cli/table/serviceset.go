@@ -21,10 +21,10 @@ are those of service add. What you do not name stays as it is.
 The name of a service works too.
 
 --server is the whole list of regular servers, and --backup that of the backups: a server
-that you leave out is deleted. To add or delete just one, use ipvs-ha destination. A server
-that stays keeps its port, weight, checks and drain. A new one gets the forwarding method of
-the others, and weight 1. With another port, a server counts as new. --forward changes the
-method of all servers.
+that you leave out is deleted. Commas or line ends separate the servers. To add or delete just
+one, or to delete the last, use ipvs-ha destination. A server that stays keeps its port, weight,
+checks and drain. A new one gets the forwarding method of the others, and weight 1. With another
+port, a server counts as new. --forward changes the method of all servers.
 
 --check-http and --check-port change the check that these flags have made before, or add one.
 If there is none, --check-port alone replaces the check tcp. The service's other checks stay,
