@@ -71,6 +71,10 @@ type Checker struct {
 	pinged     *pinged.Memory
 	pingedPath string        // empty without a data directory
 	pruned     atomic.Uint64 // the revision to which keepPinged has adapted pinged
+
+	takeovers     atomic.Pointer[[]ipvs.ServiceKey] // never nil; run writes it
+	tookOver      notify.Change                     // of takeovers
+	takeoversPath string                            // empty without a data directory
 }
 
 // Config holds what a Checker needs.
@@ -88,19 +92,23 @@ type Config struct {
 // NewChecker returns a Checker.
 func NewChecker(c Config) *Checker {
 	c.Probes.Logger, c.Probes.Pinged = c.Logger, &pinged.Memory{}
-	var path string
-	if c.DataDir != "" {
-		path = filepath.Join(c.DataDir, pingedFile)
-	}
-	return &Checker{
+	checker := &Checker{
 		name: c.Name, node: c.Node, replica: c.Replica, role: c.Role, log: c.Logger, prober: health.New(c.Probes), events: c.Events,
-		questions: make(chan []health.Target, 1), queries: make(chan func(*judge.Judge)), pinged: c.Probes.Pinged, pingedPath: path,
+		questions: make(chan []health.Target, 1), queries: make(chan func(*judge.Judge)), pinged: c.Probes.Pinged,
 	}
+	if c.DataDir != "" {
+		checker.pingedPath = filepath.Join(c.DataDir, pingedFile)
+		checker.takeoversPath = filepath.Join(c.DataDir, takeoversFile)
+	}
+	checker.takeovers.Store(new(checker.loadTakeovers()))
+	return checker
 }
 
 // Start starts the goroutines of c in group. The probes end with ctx. The verdicts follow the role until host ends.
 func (c *Checker) Start(ctx, host context.Context, group *errgroup.Group) {
 	stored := c.loadPinged()
+	takeovers := *c.takeovers.Load()
+	group.Go(func() error { return c.keepTakeovers(ctx, takeovers) })
 	group.Go(func() error { return c.keepPinged(ctx, stored) })
 	group.Go(func() error { return c.prober.Run(ctx) })
 	group.Go(func() error { return c.run(host) })
@@ -155,6 +163,7 @@ func (c *Checker) run(ctx context.Context) error {
 	var judged, asked bool
 	var work health.Work
 	var fresh newcomers
+	unresumed := *c.takeovers.Load()
 	due := time.NewTimer(0)
 	defer due.Stop()
 	for {
@@ -163,6 +172,8 @@ func (c *Checker) run(ctx context.Context) error {
 		if r := c.role.Get(); r.CaughtUp {
 			now, state := time.Now(), c.replica.State()
 			j.SetTable(state.Effective().Merged(), state.Effective().Drains(), now)
+			j.Resume(unresumed)
+			unresumed = nil
 			var news []health.Result
 			news, last = c.prober.Results(last)
 			j.Update(news, now)
@@ -186,6 +197,7 @@ func (c *Checker) run(ctx context.Context) error {
 			c.prober.Set(work)
 			j.Advance(now)
 			c.prober.Request(j.Requests())
+			c.noteTakeovers(j.Takeovers())
 			if judges {
 				fresh = newcomers{}
 				c.publish(state, new(j.Verdicts()), nil)

@@ -26,6 +26,7 @@ type farm struct {
 	node    *nodetest.Node
 	role    *role.Current
 	checker *Checker
+	dataDir string
 
 	// silent servers let a probe time out, instead of refusing it.
 	silent  bool
@@ -75,12 +76,14 @@ func (f *farm) start(t *testing.T, seed, table string) {
 	f.node.Apply(t, table)
 	f.role.Set(role.Role{CaughtUp: true, Active: true, Term: 1})
 	f.checker = NewChecker(Config{
-		Name: "d1", Node: f.node, Replica: f.node.Replica, Role: f.role, Logger: slog.New(slog.DiscardHandler),
+		Name: "d1", DataDir: f.dataDir, Node: f.node, Replica: f.node.Replica, Role: f.role, Logger: slog.New(slog.DiscardHandler),
 		Probes: health.Config{Seed: seed, Commands: f},
 	})
 
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
+	takeovers := *f.checker.takeovers.Load()
+	running.Go(func() { _ = f.checker.keepTakeovers(ctx, takeovers) })
 	running.Go(func() { _ = f.checker.prober.Run(ctx) })
 	running.Go(func() { _ = f.checker.run(ctx) })
 	running.Go(func() { f.follow(ctx) })

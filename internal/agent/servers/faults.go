@@ -87,10 +87,15 @@ func (w weakServices) faults() []fault.Fault {
 func checkFaults(withheld []judge.Withheld, s health.Status) []fault.Fault {
 	var list []fault.Fault
 	for _, w := range withheld {
-		list = append(list, fault.Fault{
+		f := fault.Fault{
 			Code: fault.CheckIgnored, Message: fmt.Sprintf("check %s has failed everywhere since it was changed (%s); its failures do not count", w.Check, w.Reason),
 			Remedy: "correct it; to try it: ipvs-ha check " + w.Check + " ADDRESS:PORT",
-		})
+		}
+		if w.Takeover {
+			f.Message = unpassed(w)
+			f.Remedy += "; if a command lacks rights, run on each director: ipvs-ha checker privileges root"
+		}
+		list = append(list, f)
 	}
 	for _, m := range s.Missing {
 		list = append(list, fault.Fault{Code: fault.NoCheckResult, Message: "health checks have no result: " + m.Reason, Remedy: m.Remedy})
@@ -99,6 +104,11 @@ func checkFaults(withheld []judge.Withheld, s health.Status) []fault.Fault {
 		list = append(list, fault.Fault{Code: fault.ChecksLate, Message: "this host is overloaded, and health checks run less often than configured"})
 	}
 	return list
+}
+
+// unpassed describes a check whose failures do not count because of a takeover.
+func unpassed(w judge.Withheld) string {
+	return fmt.Sprintf("check %s has not passed on this director since the takeover (%s); the servers in use stay so until one passes", w.Check, w.Reason)
 }
 
 // Trouble returns what is wrong with a service. up is the number of destinations that get new connections and are

@@ -54,6 +54,10 @@ func (c *Checker) inspect(j *judge.Judge, query api.HealthQuery, h *api.HealthRe
 		add(s)
 	}
 	for _, w := range j.Withheld() {
+		if w.Takeover {
+			h.Warnings = append(h.Warnings, unpassed(w))
+			continue
+		}
 		h.Warnings = append(h.Warnings, fmt.Sprintf("check %s has failed everywhere since it was changed %s ago (%d of %d: %s); its failures do not count until a server passes it",
 			w.Check, time.Since(w.Since).Round(time.Second), w.Failing, w.Targets, w.Reason))
 	}

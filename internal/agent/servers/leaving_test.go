@@ -5,12 +5,14 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/replica/inherited"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/role"
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
 )
 
 // scene runs a story on a farm whose servers have passed, with several phases of the probes.
@@ -151,11 +153,18 @@ func TestInheritedServers(t *testing.T) {
 			f.t.Errorf("%v have left", out)
 		}
 	})
-	scene(t, "for at most an interval and a timeout", "services: []", func(f *farm) {
-		f.set(true, 1)
-		takeOver(f, 0, farmTable(3, "fall: 100", strict))
-		f.after(2900*time.Millisecond, "1 1 1")
-		f.after(100*time.Millisecond, "1 - 1")
+	scene(t, "while the check passes nowhere", "services: []", func(f *farm) {
+		f.set(true, 0, 1, 2)
+		takeOver(f, 0, farmTable(3, "", strict))
+		f.after(time.Minute, "1 1 -")
+
+		report, err := f.checker.Health(f.t.Context(), api.HealthQuery{})
+		if err != nil || !strings.Contains(fmt.Sprint(report.Warnings), "check web has not passed on this director since the takeover") {
+			f.t.Errorf("warnings %q, %v", report.Warnings, err)
+		}
+
+		f.set(false, 2)
+		f.after(time.Minute, "- - 1")
 	})
 	scene(t, "beside a server without checks", "services: []", func(f *farm) {
 		takeOver(f, 0, farmTable(3, "", "", "{address: 10.8.0.4, checks: []}"))

@@ -16,7 +16,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/peers"
 	"github.com/ipvs-ha/ipvs-ha/internal/health"
 	"github.com/ipvs-ha/ipvs-ha/internal/health/pinged"
-	"github.com/ipvs-ha/ipvs-ha/internal/linux/durable"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -174,17 +173,7 @@ func (c *Checker) storePinged(ctx context.Context, stored *pingedRecord, revisio
 	if c.pingedPath == "" || slices.Equal(r.Heard, stored.Heard) && slices.Equal(r.Borrowed, stored.Borrowed) {
 		return nil
 	}
-	data, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	done := make(chan error, 1) // a stalled disk must not delay the agent's stop
-	go func() { done <- durable.Replace(c.pingedPath, data) }()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case err = <-done:
-	}
+	err := store(ctx, c.pingedPath, r)
 	if err == nil {
 		*stored = r
 	}

@@ -50,7 +50,7 @@ func (c *Checker) publish(state fsm.State, own *ipvs.Verdicts, amended []ipvs.Se
 const verdictLag = reportInterval + 500*time.Millisecond
 
 // newcomers are the new servers for which a director that follows the log must not assume the best. A server that the
-// log does not mention counts as healthy. It would end fail_open, or get the writes of a strict service.
+// log does not mention counts as healthy. It would end fail_open, or get the writes that are meant for a primary.
 type newcomers struct {
 	known   *ipvs.Effective // at the last update; nil = none
 	waiting []newcomer      // the oldest first
@@ -100,7 +100,7 @@ func (n *newcomers) unjudged(have, s *ipvs.Service, j *judge.Judge) (servers []n
 	}
 
 	open := have != nil && have.Standing(n.known.Verdicts().Of(s.Key), n.known.Drains()).Ignored
-	if !open && !s.Health.Strict() {
+	if !open && s.Health.FailOpen != ipvs.FailOpenNever {
 		return nil
 	}
 

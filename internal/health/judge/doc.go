@@ -35,4 +35,15 @@
 // and Adopt proves those that have no result yet. Otherwise a service whose only server dies
 // together with the active director would never use its backups. The price is that a restart of
 // the agent ends the protection from a mistake that nobody has corrected.
+//
+// # Takeovers
+//
+// A check that worked for another program may be unable to pass here, as a command in the checker's sandbox. So when the
+// table takes over a service that a kernel has (Judge.Inherit), its destinations begin as the kernel has them: those in use
+// stay, and the others wait for their first success. The failures of a check count only when a destination of that service
+// has passed it, even in a strict service. The takeover ends, and all failures count, when destinations that pass all
+// their checks are enough to keep the service up.
+//
+// Each host has its own sandbox, so each director ends the takeover for itself, and resumes it after a restart. If it
+// becomes active before that, the destinations in use are those of the log.
 package judge

@@ -25,6 +25,7 @@ type Judge struct {
 	compares  bool
 	requests  requests
 	inherited map[ipvs.ServiceKey]inheritance
+	takeovers map[*service]takeover
 
 	list  []health.Target        // the keys of targets; nil = not known
 	roles map[health.Target]bool // see Undamped; nil = not known
@@ -38,6 +39,7 @@ func (j *Judge) SetTable(t ipvs.Table, d ipvs.Drains, now time.Time) {
 	if j.services == nil {
 		j.checks, j.targets, j.services = map[string]*check{}, map[health.Target]*target{}, map[ipvs.ServiceKey]*service{}
 		j.due, j.losses = map[*service]time.Time{}, losses{probed: map[netip.Addr]int{}, fallen: map[netip.Addr]time.Time{}}
+		j.takeovers = map[*service]takeover{}
 	}
 	before := j.table
 	j.table = t
@@ -144,7 +146,7 @@ func (j *Judge) Adopt(v ipvs.Verdicts, now time.Time) {
 		}
 	}
 	for k, s := range j.services {
-		j.wanted = s.adopt(v.Of(k), j.drains, now) || j.wanted
+		j.wanted = s.adopt(j.adoptable(s, v.Of(k), now), j.drains, now) || j.wanted
 	}
 	j.decide(slices.Collect(maps.Values(j.services)), now)
 }

@@ -48,6 +48,51 @@ func TestVerdicts(t *testing.T) {
 			web 1+ 2+                                                          =>
 			service 0 checks=disk,web fail_open="never" when_down="remove" 1 2 =>
 			disk 1- 2-                                                         => down 1:0 2:0`,
+		"a takeover keeps the kernel's servers until one passes": `
+			inherit 1
+			service 0 fail_open="never" when_down="remove" 1 2 9b= => 2:0
+			after 1h                => 2:0
+			web 1- 2-               => 2:0
+			define web=/corrected   => 2:0
+			web 1- 2-               => 2:0
+			web 2+                  => 1:0
+			web 2-                  => down 1:0 2:0`,
+		"a takeover presumes nothing about the other servers": `
+			inherit
+			service 0 fail_open="never" when_down="drain" 1 2 => down 1:0 2:0
+			web 2+                                            => 1:0`,
+		"in a takeover, each check counts once it has passed": `
+			inherit 1 2
+			service 0 checks=disk,web fail_open="never" when_down="remove" 1 2 =>
+			web 1+ 2+               =>
+			disk 1- 2-              =>
+			web 1-                  => 1:0`,
+		"a takeover ends for all checks when a server passes its own": `
+			service 1 checks=new 7
+			inherit 1
+			service 0 fail_open="never" 1=disk 2 3*0=new => 2:0 3:0
+			disk 1-                 => 2:0 3:0
+			new 3+                  => 2:0
+			web 2+                  => 1:0`,
+		"a takeover moves before the log has a verdict": `
+			inherit 1
+			service 0 fail_open="never" when_down="remove" 1 2
+			adopt                   => 2:0
+			web 1- 2-               => 2:0`,
+		"a takeover moves after a switchover": `
+			inherit 1
+			service 0 fail_open="never" when_down="remove" 1 2
+			adopt 1:0               => 1:0
+			web 1- 2-               => 1:0
+			after 1m
+			adopt                   =>`,
+		"a takeover outlasts the agent": `
+			service 0 fail_open="never" when_down="remove" 1 2
+			resume
+			adopt 2:0               => 2:0
+			web 1- 2-               => 2:0
+			web 1+                  => 2:0
+			web 1-                  => down 1:0 2:0`,
 		"a new server in a running service": `
 			service 0 1 2
 			web 1+ 2+

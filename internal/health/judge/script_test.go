@@ -23,6 +23,8 @@ import (
 //	CHECK 1+ 2- 3+50     results: 1 passes, 2 fails, 3 passes with a share of 50 %
 //	former 1+ 2-         results of web under another definition
 //	adopt [down] 1:0     become active; the log has this verdict for service 0
+//	inherit N...         service 0 is about to be taken over with these servers in use
+//	resume               an earlier agent was taking service 0 over
 //	question             ask the other directors
 //	after DURATION       time passes
 //
@@ -92,6 +94,14 @@ func (s *script) run(t tester, line string) {
 		}
 		s.now = s.now.Add(d)
 		s.judge.Advance(s.now)
+	case "inherit":
+		var used []netip.AddrPort
+		for _, last := range words[1:] {
+			used = append(used, server(last))
+		}
+		s.judge.Inherit(key("0"), used, s.now)
+	case "resume":
+		s.judge.Resume([]ipvs.ServiceKey{key("0"), key("9")})
 	case "question":
 		s.question()
 	case "former":

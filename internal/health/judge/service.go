@@ -27,14 +27,13 @@ type service struct {
 
 // server is the state of a destination.
 type server struct {
-	slots     []slot    // its checks, sorted by name
-	share     int8      // the newest verdict, 0 to 100
-	allowed   int8      // share without the slow start
-	weight    int32     // that a command has last reported; 0 = the table's
-	inherited time.Time // until when it stays without a result; zero = it was in no kernel before the table
-	presumed  bool      // it gets connections before its first result
-	starting  bool      // its first results trigger no slow start: the service is new, or this director has just become active
-	returned  time.Time // start of the slow start; zero = none
+	slots    []slot    // its checks, sorted by name
+	share    int8      // the newest verdict, 0 to 100
+	allowed  int8      // share without the slow start
+	weight   int32     // that a command has last reported; 0 = the table's
+	presumed bool      // it gets connections before its first result
+	starting bool      // its first results trigger no slow start: the service is new, or this director has just become active
+	returned time.Time // start of the slow start; zero = none
 	// aside means that the operator keeps new connections away: it is drained, weightless or a backup.
 	aside bool
 	// adopted is its share in the log, at which a slow start continues after the first results; 0 = none.
@@ -112,6 +111,7 @@ func (j *Judge) slots(s *service, was *server, d ipvs.Destination, names []strin
 		}
 		if before, found := was.slot(name); found && before.target == slots[i].target {
 			slots[i].kept, slots[i].doubted = before.kept, before.doubted
+			slots[i].trust = before.trust
 			if slots[i].strict {
 				slots[i].doubted = nil
 			}
@@ -210,6 +210,7 @@ func (s *service) adopt(v ipvs.Verdict, drains ipvs.Drains, now time.Time) (lost
 // decideOn makes a new verdict for s. It reports whether the service has lost its last healthy destination.
 func (j *Judge) decideOn(s *service, now time.Time) (lost bool) {
 	s.nextStep = time.Time{}
+	j.followTakeover(s)
 	if s.source == nil || !s.source.Checked() {
 		s.verdict, s.down, s.open = ipvs.Verdict{}, false, false
 		for i := range s.servers {
@@ -219,7 +220,7 @@ func (j *Judge) decideOn(s *service, now time.Time) (lost bool) {
 	}
 
 	s.noteFailures(now)
-	shares, weights := s.shares(j.drains, now)
+	shares, weights := s.shares(j.drains)
 	if j.compares && !s.strict() {
 		comparison{s, shares, weights, j.drains, &j.requests, now}.hold()
 	}
@@ -313,9 +314,8 @@ func (s *service) decideAgain(at time.Time) {
 //
 // A new destination must not take connections from those that are known to be serving. If there are none, it
 // gets connections at once, and keeps them until its first result: a new service must not depend on
-// the order in which its destinations answer. The exception is a strict service. A destination that a kernel was
-// using before the table had the service waits in no service; see Judge.Inherit.
-func (s *service) shares(drains ipvs.Drains, now time.Time) (shares []int8, weights []int64) {
+// the order in which its destinations answer. The exception is a strict service.
+func (s *service) shares(drains ipvs.Drains) (shares []int8, weights []int64) {
 	shares, weights = make([]int8, len(s.servers)), make([]int64, len(s.servers))
 	var healthy, failing, spare bool // known destinations with a weight; spare is a healthy backup
 	for i, d := range s.source.Destinations {
@@ -334,12 +334,7 @@ func (s *service) shares(drains ipvs.Drains, now time.Time) (shares []int8, weig
 	served := healthy || spare && failing
 	for i := range s.servers {
 		one := &s.servers[i]
-		inherited := shares[i] == unknown && now.Before(one.inherited)
-		if inherited {
-			s.decideAgain(one.inherited)
-		}
-
-		one.presumed = inherited || shares[i] == unknown && !s.strict() && (one.presumed || !served)
+		one.presumed = shares[i] == unknown && !s.strict() && (one.presumed || !served)
 		if one.presumed {
 			shares[i] = 100
 		}

@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -82,38 +83,64 @@ func (c slot) describe(v *Server) {
 	}
 }
 
-// Withheld is a check that no target has passed since the check was added or changed. Destinations
+// Withheld is a check that no target has passed since the check was added or changed, or since a takeover. Destinations
 // keep the share that they had before.
 type Withheld struct {
-	Check   string
-	Since   time.Time // when the table got the definition
-	Reason  string    // the most frequent one
-	Failing int       // number of failing targets
-	Targets int       // total number of the check's targets
+	Check    string
+	Since    time.Time // when the table got the definition
+	Reason   string    // the most frequent one
+	Failing  int       // number of failing targets
+	Targets  int       // total number of the check's targets
+	Takeover bool      // it concerns a service that is being taken over
 }
 
 // Withheld returns the checks whose failures currently do not count, sorted by name.
 func (j *Judge) Withheld() []Withheld {
+	excused := j.excused()
 	var list []Withheld
 	for name, c := range j.checks {
-		one := Withheld{Check: name, Since: c.since, Targets: c.targets}
-		reasons := map[string]int{}
+		one := Withheld{Check: name, Since: c.since, Targets: c.targets, Takeover: excused[c] != nil}
+		failing := map[*target]bool{}
+		maps.Copy(failing, excused[c])
 		for t := range c.failing {
-			if !slices.ContainsFunc(t.users, func(s *service) bool { return s.withholds(t) }) {
-				continue
+			if slices.ContainsFunc(t.users, func(s *service) bool { return s.withholds(t) }) {
+				failing[t] = true
 			}
-			one.Failing++
+		}
+
+		reasons := map[string]int{}
+		for t := range failing {
 			reasons[t.answer.reason]++
 			if n, most := reasons[t.answer.reason], reasons[one.Reason]; n > most || n == most && t.answer.reason < one.Reason {
 				one.Reason = t.answer.reason
 			}
 		}
-		if one.Failing > 0 {
+		if one.Failing = len(failing); one.Failing > 0 {
 			list = append(list, one)
 		}
 	}
 	slices.SortFunc(list, func(a, b Withheld) int { return strings.Compare(a.Check, b.Check) })
 	return list
+}
+
+// excused returns the targets whose failures do not count because of a takeover, by their check.
+func (j *Judge) excused() map[*check]map[*target]bool {
+	all := map[*check]map[*target]bool{}
+	for s := range j.takeovers {
+		for _, one := range s.servers {
+			for _, c := range one.slots {
+				if c.trust != distrusted || !c.withheld() {
+					continue
+				}
+
+				if all[c.target.check] == nil {
+					all[c.target.check] = map[*target]bool{}
+				}
+				all[c.target.check][c.target] = true
+			}
+		}
+	}
+	return all
 }
 
 // withholds reports whether a failure of t does not count for a destination of s.

@@ -64,11 +64,21 @@ type answer struct {
 // unknown is the share of a new destination.
 const unknown int8 = -1
 
+// A trust is what a takeover has shown about a check. It overrules the proof of the definition.
+type trust int8
+
+const (
+	untested   trust = iota // there was no takeover
+	distrusted              // the check may be unable to pass on this director
+	trusted
+)
+
 // slot is a check of one destination.
 type slot struct {
 	target *target
 	kept   int8 // the share while the target has no result, or its failures do not count; may be unknown
-	strict bool // failures always count; see service.strict
+	strict bool // failures count without a proof; see service.strict
+	trust  trust
 	// doubted is a failure from before this director became active, which counts only when a new probe repeats it.
 	doubted *answer
 }
@@ -79,10 +89,21 @@ func (c slot) share() int8 {
 	case a == nil:
 	case a.passing:
 		return a.share
-	case c.target.check.proven || c.kept == unknown || c.strict:
+	case c.counts():
 		return 0
 	}
 	return c.kept
+}
+
+// counts reports whether a failure of the target takes the destination's share away.
+func (c slot) counts() bool {
+	switch {
+	case c.kept == unknown:
+		return true
+	case c.trust != untested:
+		return c.trust == trusted
+	}
+	return c.target.check.proven || c.strict
 }
 
 // current returns the target's answer, or nil if it has none that counts.
@@ -96,7 +117,7 @@ func (c slot) current() *answer {
 // withheld reports whether the target is failing and its failures do not count.
 func (c slot) withheld() bool {
 	a := c.target.answer
-	return a != nil && !a.passing && !c.target.check.proven && c.kept != unknown && !c.strict
+	return a != nil && !a.passing && !c.counts()
 }
 
 // least combines two shares. A failure is certain even if another check has no result yet.

@@ -1,5 +1,5 @@
 // Package inherited finds the real servers that a kernel uses in a service which the table is about to take over from
-// another program. The judge lets them keep their weight until their first result.
+// another program. The judge keeps them in use until the checks have worked.
 //
 // The kernels are read before the change is committed, because afterwards they have the table's weights. All directors
 // are asked, because the one that judges need not be the one that carries the clients.
@@ -28,6 +28,7 @@ const askTimeout = time.Second
 type Service struct {
 	Key     ipvs.ServiceKey  `json:"service"`
 	Servers []netip.AddrPort `json:"servers"`           // those with a weight
+	Resting []netip.AddrPort `json:"resting,omitempty"` // those of weight 0
 	Carries bool             `json:"carries,omitempty"` // the kernel has connections, and has forwarded packets itself
 }
 
@@ -43,7 +44,7 @@ func Announce(ctx context.Context, node peers.Node, before, after ipvs.Table) []
 	directors := peers.Directors(state)
 	asking, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	found := merge(keys, peers.AskAll[[]Service](asking, node, directors, peers.InUse, keys))
+	found := merge(after, keys, peers.AskAll[[]Service](asking, node, directors, peers.InUse, keys))
 	if len(found) == 0 {
 		return nil
 	}
@@ -74,13 +75,14 @@ func added(before, after ipvs.Table) (keys []ipvs.ServiceKey) {
 
 // merge returns the services that a kernel has. Where one carries clients, the others do not count: an idle kernel
 // may still have a weight for a database that is no longer the primary.
-func merge(keys []ipvs.ServiceKey, replies []peers.Reply[[]Service]) (list []Service) {
+func merge(t ipvs.Table, keys []ipvs.ServiceKey, replies []peers.Reply[[]Service]) (list []Service) {
 	all := map[ipvs.ServiceKey]Service{}
 	for _, reply := range replies {
 		for _, s := range reply.Result {
 			switch known := all[s.Key]; {
 			case known.Carries == s.Carries:
 				s.Servers = append(s.Servers, known.Servers...)
+				s.Resting = append(s.Resting, known.Resting...)
 				all[s.Key] = s
 			case s.Carries:
 				all[s.Key] = s
@@ -89,10 +91,23 @@ func merge(keys []ipvs.ServiceKey, replies []peers.Reply[[]Service]) (list []Ser
 	}
 
 	for _, k := range keys {
-		if s := all[k]; len(s.Servers) > 0 {
+		s, found := all[k]
+		if !found {
+			continue
+		}
+
+		// A server that the file gives weight 0 is in use too, by its sessions and persistent clients.
+		wanted := t.Service(k)
+		for _, server := range s.Resting {
+			if d, listed := wanted.Destination(server); listed && d.Weight == 0 {
+				s.Servers = append(s.Servers, server)
+			}
+		}
+
+		// The other program may refuse all clients on purpose, as while a database has no primary.
+		if len(s.Servers) > 0 || wanted.Health.FailOpen == ipvs.FailOpenNever {
 			slices.SortFunc(s.Servers, netip.AddrPort.Compare)
-			s.Servers = slices.Compact(s.Servers)
-			list = append(list, s)
+			list = append(list, Service{Key: k, Servers: slices.Compact(s.Servers)})
 		}
 	}
 	return list
@@ -102,7 +117,7 @@ func merge(keys []ipvs.ServiceKey, replies []peers.Reply[[]Service]) (list []Ser
 func unheard(active string, found []Service, t ipvs.Table) []api.Warning {
 	var names []string
 	for _, s := range found {
-		if t.Service(s.Key).Health.Strict() {
+		if len(s.Servers) > 0 && t.Service(s.Key).Health.Strict() {
 			names = append(names, s.Key.String())
 		}
 	}
@@ -151,6 +166,8 @@ func serviceOf(k ipvs.ServiceKey, destinations []ipvs.DestinationEntry) Service 
 	for _, d := range destinations {
 		if d.Weight > 0 {
 			s.Servers = append(s.Servers, d.Addr)
+		} else {
+			s.Resting = append(s.Resting, d.Addr)
 		}
 
 		connected := d.ActiveConnections > 0 || d.InactiveConnections > 0

@@ -17,7 +17,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// A kernel has one character for each of the servers 21 to 23: its weight, or c for one with clients. An empty one lacks
+// A kernel has one character for each of the servers 21 to 24: its weight, or c for one with clients. An empty one lacks
 // the service.
 type kernel string
 
@@ -42,7 +42,7 @@ func (k kernel) Destinations(context.Context, ipvs.ServiceKey) (list []ipvs.Dest
 
 func TestAnnounce(t *testing.T) {
 	const (
-		service = `services: [{service: "tcp://10.9.0.100:80", checks: [tcp], destinations: [10.8.0.21, 10.8.0.22, 10.8.0.23], health: {%s}}]`
+		service = `services: [{service: "tcp://10.9.0.100:80", checks: [tcp], destinations: [10.8.0.21, 10.8.0.22, 10.8.0.23, {address: 10.8.0.24, weight: 0}], health: {%s}}]`
 		strict  = "fail_open: never, when_down: remove"
 	)
 	for name, c := range map[string]struct {
@@ -55,6 +55,8 @@ func TestAnnounce(t *testing.T) {
 		"on two idle kernels":              {strict, map[string]kernel{"d1": "100", "d2": "110"}, "", "[10.8.0.21:80 10.8.0.22:80]", ""},
 		"one has the clients":              {strict, map[string]kernel{"d1": "100", "d2": "0c0", "d3": "001"}, "", "[10.8.0.22:80]", ""},
 		"in no kernel":                     {strict, nil, "", "", ""},
+		"all servers are out":              {"fail_open: never", map[string]kernel{"d2": "000"}, "", "[]", ""},
+		"weight 0 in the table too":        {strict, map[string]kernel{"d2": "1000"}, "", "[10.8.0.21:80 10.8.0.24:80]", ""},
 		"default keys":                     {"", map[string]kernel{"d1": "100"}, "", "[10.8.0.21:80]", ""},
 		"default keys, and a silent judge": {"", map[string]kernel{"d2": "100"}, "d1", "", ""},
 		"a silent standby":                 {strict, map[string]kernel{"d1": "100"}, "d2", "[10.8.0.21:80]", ""},
