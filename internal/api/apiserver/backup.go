@@ -45,6 +45,8 @@ func (rs *resources) withRestore(r *http.Request, do func(api.Restore) error) er
 	}
 	var large *http.MaxBytesError
 	switch restore.File, err = io.ReadAll(r.Body); {
+	case api.KindOf(err) == api.Unauthenticated:
+		return err
 	case errors.As(err, &large):
 		return api.NewProblem(api.TooLarge, fmt.Sprintf("the backup is larger than %d MiB", large.Limit>>20))
 	case err != nil:

@@ -49,6 +49,15 @@ type route struct {
 	handle func(http.ResponseWriter, *http.Request) error // answers a request, or returns an error instead
 }
 
+// answer handles r for as long as its caller has access. A restore runs to its end, because it may itself replace the
+// caller's token.
+func (o route) answer(w http.ResponseWriter, r *http.Request) error {
+	if r.Pattern == postRestore {
+		return o.handle(w, r)
+	}
+	return whileIdentified(r, func(r *http.Request) error { return o.handle(w, r) })
+}
+
 // handler returns the API's routes for callers that identify accepts.
 func (s *Server) handler(identify Identify) http.Handler { return s.identified(s.routes(), identify) }
 
@@ -59,10 +68,6 @@ func (s *Server) identified(routes map[string]route, identify Identify) http.Han
 		conn, _ := r.Context().Value(connKey{}).(net.Conn)
 		caller, err := identify(conn, r)
 		if err != nil {
-			if api.KindOf(err) == api.Unauthenticated {
-				w.Header().Set("WWW-Authenticate", "Bearer")
-				w.Header().Set("Connection", "close") // free the slot of a rejected client
-			}
 			s.fail(w, r.Method+" "+r.URL.Path, err)
 			return
 		}
@@ -87,7 +92,7 @@ func (s *Server) mux(routes map[string]route) http.Handler {
 			case getStream, postTurn:
 				begin = untilShutdown
 			}
-			r.Body = http.MaxBytesReader(w, r.Body, limit)
+			r.Body = http.MaxBytesReader(w, identifiedBody{r.Body, r}, limit)
 			ctx, cancel, err := begin(r)
 			if err == nil {
 				defer cancel()
@@ -98,7 +103,7 @@ func (s *Server) mux(routes map[string]route) http.Handler {
 				ctx = api.OnOutdated(ctx, func() { w.Header().Set(api.HeaderOutdated, "true") })
 			}
 			if err == nil {
-				err = route.handle(w, r.WithContext(lane.With(ctx)))
+				err = route.answer(w, r.WithContext(lane.With(ctx)))
 			}
 			if err != nil {
 				s.fail(w, pattern, err)
@@ -116,6 +121,10 @@ func (s *Server) fail(w http.ResponseWriter, request string, err error) {
 	p := problemOf(err)
 	if p.Kind == api.Internal && !errors.Is(err, context.Canceled) { // canceled: the client is gone
 		s.log.Warn("request failed", "request", request, "error", err)
+	}
+	if p.Kind == api.Unauthenticated {
+		w.Header().Set("WWW-Authenticate", "Bearer")
+		w.Header().Set("Connection", "close") // free the slot of a rejected client
 	}
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(p.Status)
@@ -156,12 +165,16 @@ func readJSON(r *http.Request, v any) error {
 	dec.DisallowUnknownFields()
 	err := dec.Decode(v)
 	if err == nil {
-		if _, more := dec.Token(); !errors.Is(more, io.EOF) {
+		if _, more := dec.Token(); api.KindOf(more) == api.Unauthenticated {
+			err = more
+		} else if !errors.Is(more, io.EOF) {
 			err = errors.New("more than one JSON value")
 		}
 	}
 	var large *http.MaxBytesError
 	switch {
+	case api.KindOf(err) == api.Unauthenticated:
+		return err
 	case errors.As(err, &large):
 		return api.NewProblem(api.TooLarge, fmt.Sprintf("the request is larger than %d MiB", large.Limit>>20))
 	case errors.Is(err, io.EOF):

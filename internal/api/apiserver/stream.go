@@ -22,8 +22,6 @@ const (
 	silenceLimit = 15 * time.Second
 	// readerTimeout is how long a client may take to read a message. A slower client's stream is closed.
 	readerTimeout = 10 * time.Second
-	// identityInterval is the time after which a stream checks that its caller still has access.
-	identityInterval = 500 * time.Millisecond
 )
 
 // streams answers GET /v1/stream.
@@ -74,9 +72,6 @@ func (s *streams) getStream(w http.ResponseWriter, r *http.Request) error {
 	control := http.NewResponseController(w)
 	silence := time.NewTimer(0) // the first comment sends the header
 	defer silence.Stop()
-	identify := r.Context().Value(identityKey{}).(func() error)
-	identity := time.NewTicker(identityInterval)
-	defer identity.Stop()
 	for {
 		text := []byte(":\n\n")
 		select {
@@ -85,11 +80,9 @@ func (s *streams) getStream(w http.ResponseWriter, r *http.Request) error {
 		case m := <-messages:
 			text = m.bytes()
 		case <-silence.C:
-		case <-identity.C:
-			if identify() != nil { // for example, the token was revoked
-				return nil
-			}
-			continue
+		}
+		if stillIdentified(r) != nil {
+			return nil
 		}
 		silence.Reset(silenceLimit)
 		// This replaces the server's limit for a whole response.
