@@ -27,7 +27,14 @@ func (rs *resources) getRevision(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	change.Before.Services, change.After.Services = orEmpty(change.Before.Services), orEmpty(change.After.Services)
-	withhold(w, r, &change.Before.Checks, &change.After.Checks)
+
+	var present api.TableView
+	if len(callerOf(r).Grant().Only) > 0 {
+		if present, err = rs.agent.Table(r.Context(), false); err != nil {
+			return err
+		}
+	}
+	withhold(w, r, present.Table, &change.Before.Checks, &change.After.Checks)
 	return writeLarge(w, r, func() any { return change })
 }
 

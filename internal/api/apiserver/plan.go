@@ -26,7 +26,7 @@ func (rs *resources) postPlan(w http.ResponseWriter, r *http.Request) error {
 	if kinds != 1 {
 		return api.NewProblem(api.Malformed, "want exactly one of changes, replace, rollback and drain")
 	}
-	if err := refuseWithheld(p.Replace, p.Changes); err != nil {
+	if err := rs.admitMarks(r, p.Replace, p.Changes); err != nil {
 		return err
 	}
 	p.Granted = callerOf(r).Grant().Only

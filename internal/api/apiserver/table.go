@@ -30,7 +30,7 @@ func (rs *resources) getTable(w http.ResponseWriter, r *http.Request) error {
 		w.Header().Set(api.HeaderAge, age)
 	}
 	checks := view.Table.Checks()
-	withhold(w, r, &checks)
+	withhold(w, r, view.Table, &checks)
 	return writeLarge(w, r, func() any {
 		doc := view.Table.Document()
 		doc.Checks = checks
@@ -126,7 +126,7 @@ func readConditions(w *api.Write, r *http.Request) error {
 }
 
 func (rs *resources) write(w http.ResponseWriter, r *http.Request, write api.Write) error {
-	if err := refuseWithheld(write.Replace, write.Changes); err != nil {
+	if err := rs.admitMarks(r, write.Replace, write.Changes); err != nil {
 		return err
 	}
 	write.Granted = callerOf(r).Grant().Only

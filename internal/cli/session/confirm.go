@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/screen"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/tablediff"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/withheld"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -85,7 +86,9 @@ func (o *Options) ApplyAsking(cmd *cobra.Command, w api.Write) error {
 			return err
 		}
 		o.Progress.Show(Comparing)
-		want, err := w.Only.Replace(view.Table, *w.Replace)
+		seen := *w.Replace
+		seen.Checks = withheld.AsSeen(seen.Checks, view.Table.Checks()) // a limited token's file may repeat the checks of others
+		want, err := w.Only.Replace(view.Table, seen)
 		if err != nil {
 			return fmt.Errorf("a change of only %s %w", w.Only, err)
 		}

@@ -38,8 +38,8 @@ nothing, pass that number to apply --if-revision.
 plan compares the file with the table, not with the kernels. Use status to see whether
 every kernel matches the table.
 
-A user without rights cannot see the values of health checks. plan then compares all else,
-and says so on standard error.`,
+The role read cannot see the values of health checks, nor a limited token those of other
+teams. plan then compares all else, and says so on standard error.`,
 		Example: `  ipvs-ha plan -f table.yaml
   ipvs-ha get | sed s/wlc/mh/ | ipvs-ha plan -f -`,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -3,15 +3,14 @@ package table
 import (
 	"cmp"
 	"fmt"
-	"hash/crc32"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -41,33 +40,7 @@ func (f *checkFlags) validate(cmd *cobra.Command) error {
 	return nil
 }
 
-func (f *checkFlags) definition() ipvs.Check {
-	check := ipvs.Check{Name: "tcp", Port: f.port, TCP: &ipvs.TCPCheck{}}
-	if f.path != "" {
-		check = ipvs.Check{Name: httpCheckName(f.path), Port: f.port, HTTP: &ipvs.HTTPCheck{Path: f.path}}
-	}
-	if f.port != 0 {
-		suffix := fmt.Sprint("-port-", f.port)
-		if len(check.Name+suffix) > ipvs.MaxName {
-			check.Name = fmt.Sprintf("http-%08x", crc32.ChecksumIEEE([]byte(f.path)))
-		}
-		check.Name += suffix
-	}
-	return check
-}
-
-var plainPath = regexp.MustCompile(`^(/[a-z0-9._]{1,16}){1,3}$`)
-
-// httpCheckName returns the name of the check of a path, so that services with the same path share a definition.
-func httpCheckName(path string) string {
-	switch {
-	case path == "/":
-		return "http"
-	case plainPath.MatchString(path):
-		return "http" + strings.ReplaceAll(path, "/", "-")
-	}
-	return fmt.Sprintf("http-%08x", crc32.ChecksumIEEE([]byte(path)))
-}
+func (f *checkFlags) definition() ipvs.Check { return typed.Check(f.path, f.port) }
 
 // madeByFlags returns the flags of each check of s that --check-http and --check-port could have made.
 func madeByFlags(s *ipvs.Service, defined ipvs.Checks) (list []checkFlags) {

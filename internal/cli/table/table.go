@@ -60,7 +60,7 @@ shows the progress after a second.`,
 			if err != nil {
 				return err
 			}
-			if err := withheld.Refuse(doc.Checks); err != nil {
+			if err := refuseMarks(o, cmd, doc); err != nil {
 				return err
 			}
 			if noVIPs {
@@ -92,6 +92,20 @@ shows the progress after a second.`,
 	session.OnlyFlag(cmd, &only, replaceOnly)
 	session.ChangeFlags(cmd, o)
 	return cmd
+}
+
+// refuseMarks returns an error if doc has withheld values, unless the user's token is limited and so changes no check.
+func refuseMarks(o *session.Options, cmd *cobra.Command, doc ipvs.Document) error {
+	marks := withheld.Refuse(doc.Checks)
+	if marks == nil {
+		return nil
+	}
+
+	granted, err := replacedScope(o, cmd, nil)
+	if err != nil || len(granted) > 0 {
+		return err
+	}
+	return marks
 }
 
 const replaceOnly = "replace only these services, given as comma-separated prefixes and services, and keep all else (default: all that you may change)"
@@ -133,8 +147,9 @@ settings and VIPs have no equivalent there and are left out. So are port lists a
 snat, each with a comment and a note on standard error. -o name prints the key of each
 service.
 
-A user without rights gets (withheld) in place of what the health checks send, expect and
-pass to commands. A note on standard error then says so, and apply refuses the output.`,
+The role read gets (withheld) in place of what the health checks send, expect and pass to
+commands, and so does a limited token for the checks of other teams. A note on standard
+error then says so, and apply refuses the output unless it has a limited token.`,
 		Example: `  ipvs-ha get > table.yaml
   ipvs-ha get web tcp://10.9.0.100:443
   ipvs-ha get -o ipvsadm`,
@@ -187,12 +202,12 @@ pass to commands. A note on standard error then says so, and apply refuses the o
 	return cmd
 }
 
-const notATable = "apply refuses this table"
+const notATable = "apply refuses this table, except with a limited token"
 
 // noteWithheld prints a line that names the checks with marks, if there are any, and what follows from that.
 func noteWithheld(out io.Writer, prefix string, checks ipvs.Checks, effect string) {
 	if names := withheld.Names(checks); len(names) > 0 {
-		fmt.Fprintf(out, "%sthe values of health checks are withheld (%s), so %s; run as root or as a member of group %s\n",
+		fmt.Fprintf(out, "%sthe values of health checks are withheld (%s), so %s; to see them, run as root or as a member of group %s, or use an operator's token without limits\n",
 			prefix, shorten.SomeOf(names), effect, api.Group)
 	}
 }

@@ -40,11 +40,20 @@ func OfCheck(c ipvs.Check) []string {
 	return nil
 }
 
-// Checks returns the definitions as a user without rights may see them.
-func Checks(list ipvs.Checks) ipvs.Checks {
-	marked := each(list, mark)
+// Checks returns the definitions with marks in all but those that are shown.
+func Checks(list ipvs.Checks, shown func(ipvs.Check) bool) ipvs.Checks {
+	markWith := func(change func(ipvs.Check) ipvs.Check) ipvs.Checks {
+		return each(list, func(c ipvs.Check) ipvs.Check {
+			if shown(c) {
+				return c
+			}
+			return change(c)
+		})
+	}
+
+	marked := markWith(mark)
 	if len(marked) > 0 && marked.Validate() != nil { // marks can be longer than values, and the size has a limit
-		marked = each(list, markOnce)
+		marked = markWith(markOnce)
 	}
 	return marked
 }
@@ -135,7 +144,7 @@ func Names(list ipvs.Checks) (names []string) {
 func Mistakes(list ipvs.Checks) (errs []*ipvs.FieldError) {
 	for _, name := range Names(list) {
 		errs = append(errs, &ipvs.FieldError{Path: "checks." + name, Reason: "has " + Mark +
-			" in place of its values, because a user without rights has read the table; read it again with: sudo ipvs-ha get"})
+			" in place of its values, because its reader may not see them; read the table again with the role operator for the whole cluster, as with: sudo ipvs-ha get"})
 	}
 	return errs
 }
