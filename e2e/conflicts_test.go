@@ -19,7 +19,7 @@ func TestLastingConflicts(t *testing.T) {
 	l.startAll()
 	l.awaitLeader()
 	l.net().Address(witness.ns, "eth0", "10.9.0.100/32", "2001:db8::100/128")
-	witness.mustHA("vip", "add", "10.9.0.100", "2001:db8::100")
+	witness.mustHA("vip", "add", "10.9.0.100", "2001:db8::100", "--force")
 	shows := func(code string, holds func(api.Fault) bool) {
 		t.Helper()
 		l.await("the fault "+code, func() error {

@@ -101,6 +101,50 @@ func TestNewVIPWaits(t *testing.T) {
 	holds(0, old, v4, free, v6)
 }
 
+// TestVIPOfAnotherHost mistypes VIPs as the addresses of a running host, and then takes the addresses that the rule spares.
+func TestVIPOfAnotherHost(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	alongside(t)
+	l := newLab(t, named("d1", "d2", "w3"), withoutServices, dualStack, slowly, withVIPs)
+	d1, d2, stranger := l.nodes[0], l.nodes[1], l.nodes[2].ns // a witness does not speak for its host
+	l.net().Address(stranger, "eth0", "10.9.0.50/32", "2001:db8::50/128")
+	l.startAll()
+	l.awaitLeader()
+
+	says := func(status int, text, line string) {
+		t.Helper()
+		if out, code := d1.ha(strings.Fields(line + " --wait none")...); code != status || !strings.Contains(out, text) {
+			t.Fatalf("%s: exit status %d, want %d and %q:\n%s", line, code, status, text, out)
+		}
+	}
+	const taken = "already answers for the address"
+	says(1, taken, "vip add 10.9.0.50")
+	says(1, taken, "vip add 2001:db8::50")
+	says(1, taken, "vip add 10.9.0.50 --group g --one-owner")
+	says(1, taken, "service add tcp://10.9.0.50:80")
+	says(0, "VIP 10.9.0.100 added", "vip add 10.9.0.100")
+	says(1, "--vip=false", "service add tcp://10.9.0.50:80")
+	says(0, taken, "vip add 2001:db8::50 --force")
+
+	// keepalived with use_vmac has the address on a director.
+	l.run("ip", "-n", d2.ns, "link", "add", "vrrp", "link", "eth0", "address", "00:00:5e:00:01:07", "up", "type", "macvlan")
+	l.net().Address(d2.ns, "vrrp", "10.9.0.60/32", "10.9.0.61/32")
+	says(0, "the VIP waits", "vip add 10.9.0.60")
+
+	// The network answers for every address.
+	l.run("ip", "-n", stranger, "route", "add", "local", "10.9.0.128/25", "dev", "lo")
+	says(0, "as with proxy ARP", "vip add 10.9.0.200")
+
+	// A service gets no VIP that would take its address from a director or another host.
+	const unprovided = "no director takes the address"
+	says(0, unprovided, "service add tcp://10.9.0.11:80")
+	says(0, unprovided, "service add tcp://10.9.0.61:80")
+	says(0, unprovided, "service add tcp://10.9.0.50:80 --add-vip=false")
+	says(0, unprovided, "service add tcp://10.9.0.50:443")
+	says(0, "VIP 10.9.0.201 added", "service add tcp://10.9.0.201:80")
+	says(0, taken, "vip add 10.9.0.50")
+}
+
 // TestVIPsOfSeveralGroupsWait takes over from an active/active pair. The other program still serves, so there is no outage.
 func TestVIPsOfSeveralGroupsWait(t *testing.T) {
 	testenv.Need(t, testenv.Netns)

@@ -49,7 +49,7 @@ func TestWhy(t *testing.T) {
 	l.run("ip", "-n", client, "route", "add", "blackhole", "10.9.0.105")
 	l.startAll()
 
-	apply := func(table string) { l.applyOn(nil, table) }
+	apply := func(table string) { l.applyOn(nil, table, "--force") } // the witness answers for a VIP
 	connection := func(ns, vip string) session { // stays open until the test ends
 		t.Helper()
 		conn, err := connect(ns, netip.AddrPortFrom(netip.MustParseAddr(vip), 80))

@@ -89,7 +89,7 @@ Begin with ipvs-ha setup. The packages put the manual into /usr/share/doc/ipvs-h
 		Example: `  # A load balancer on two hosts; setup prints the next steps
   ipvs-ha setup --peer 10.9.0.12
   sysctl -w net.ipv4.ip_forward=1   # on each director, for --snat
-  ipvs-ha service add tcp://10.9.0.100:80 --add-vip --snat --server 10.9.0.21,10.9.0.22 --checks tcp
+  ipvs-ha service add tcp://10.9.0.100:80 --snat --server 10.9.0.21,10.9.0.22 --checks tcp
   ipvs-ha status
 
   # A VIP for haproxy on two hosts

@@ -15,7 +15,7 @@ func TestCheckedServiceInOneCommand(t *testing.T) {
 	c := newCLI(t)
 	c.step("service add tcp://10.9.0.100:80 --name web --server web1=10.9.0.21,10.9.0.22:8080 --backup 10.9.0.29 --forward nat --checks tcp", exitOK,
 		"revision 1: tcp://10.9.0.100:80 added, with 10.9.0.21:80, 10.9.0.22:8080, 10.9.0.29:80\n")
-	c.step("destination add web 10.9.0.23 --backup --checks ping,tcp", exitOK, "10.9.0.23:80 added")
+	c.step("destination add web 10.9.0.23 --forward droute --backup --checks ping,tcp", exitOK, "10.9.0.23:80 added")
 	c.want("the destinations", `SERVICE              SERVER          NAME  FORWARD  WEIGHT  CHECKS    STATE
 tcp://10.9.0.100:80  10.9.0.21:80    web1  masq     1       tcp       down
 tcp://10.9.0.100:80  10.9.0.22:8080  -     masq     1       tcp       up

@@ -12,8 +12,9 @@ func TestServiceSetKeepsWhatIsNotNamed(t *testing.T) {
 	c := newCLI(t)
 	c.step("service add tcp://10.9.0.100:80 --name web --forward masq --server a=10.9.0.21:8080,10.9.0.22 --backup 10.9.0.29", exitOK, "added")
 	c.step("server set web a --weight 5 --checks ping", exitOK, "revision 2")
+	c.step("service set web --server 10.9.0.21,10.9.0.23", exitFailed, "do not tell the port of 10.9.0.23")
 	c.agent.races, c.agent.writes = 1, nil
-	c.step("service set web --server 10.9.0.21,10.9.0.23", exitOK, "revision 4: tcp://10.9.0.100:80: 10.9.0.23:80 added; 10.9.0.22:80 deleted; to undo")
+	c.step("service set web --server 10.9.0.21,10.9.0.23:80", exitOK, "revision 4: tcp://10.9.0.100:80: 10.9.0.23:80 added; 10.9.0.22:80 deleted; to undo")
 	if w := c.agent.writes; len(w) != 2 || len(w[1].Changes) != 3 {
 		t.Errorf("want a second try that leaves the other servers alone, got %+v", w)
 	}
@@ -85,7 +86,7 @@ func TestAddVIPKeepsAuto(t *testing.T) {
 func TestAddVIPExtendsTheList(t *testing.T) {
 	c := newCLI(t)
 	c.step("vip add 10.9.0.99/24", exitOK, "revision 1")
-	c.step("service add tcp://10.9.0.100:80 --snat", exitFailed, "with --add-vip")
+	c.step("service add tcp://10.9.0.100:80 --snat --add-vip=false", exitFailed, "with --add-vip")
 	for _, incurable := range []string{"sctp://10.9.0.100:80", "tcp://10.9.0.100:80 --vip=false"} {
 		if _, errOut, code := c.run("", strings.Fields("service add --snat "+incurable)...); code != exitFailed || strings.Contains(errOut, "--add-vip") {
 			t.Errorf("%s: a refusal that the flag does not cure: exit status %d, %s", incurable, code, errOut)
@@ -105,6 +106,61 @@ func TestAddVIPExtendsTheList(t *testing.T) {
 	}
 	c.agent.refusal = api.NewProblem(api.Forbidden, "may not change the settings of the table")
 	c.step("service add tcp://10.9.0.101:80 --add-vip", exitFailed, "operator without limits")
+}
+
+func TestServiceAddAddsAMissingVIP(t *testing.T) {
+	c := newCLI(t)
+	c.step("vip add 10.9.0.99 --group b --one-owner", exitOK, "")
+	c.step("service add tcp://10.9.0.98:80", exitOK, "added\n")
+	c.wantAutoVIPs()
+
+	c.step("vip add 10.9.0.97", exitOK, "")
+	c.step("service add tcp://10.9.0.100:80 --name web", exitOK, "added; VIP 10.9.0.100 added\n")
+	c.step("service add udp://[2001:db8::100]:53", exitOK, "added; VIP 2001:db8::100 added\n")
+	c.step("service add tcp://10.9.0.101:80 --snat=10.9.0.102", exitOK, "added; VIPs 10.9.0.101, 10.9.0.102 added\n")
+	c.step("service add tcp://10.9.0.99:80 --snat=10.9.0.103", exitOK, "added")
+	if got := c.agent.table.GroupName(netip.MustParseAddr("10.9.0.103")); got != "b" {
+		t.Errorf("the source address is in group %s, apart from its service", got)
+	}
+
+	had := len(c.agent.table.AllVIPs())
+	for _, args := range []string{"tcp://10.9.0.104:80 --add-vip=false", "tcp://10.9.0.105:80 --vip=false", "fwmark://7", "tcp://127.0.0.1:80", "tcp://10.9.0.100:443"} {
+		c.step("service add "+args, exitOK, "added\n")
+	}
+	c.step("service set tcp://10.9.0.104:80 --scheduler rr", exitOK, "")
+	if got := c.agent.table.AllVIPs(); len(got) != had {
+		t.Errorf("VIPs: %v", got)
+	}
+
+	c.step("service delete fwmark://7", exitOK, "") // it could stand for any VIP
+	if _, errOut, code := c.run("", "service", "delete", "web"); code != exitOK || errOut != "" {
+		t.Errorf("another service has the address: exit status %d, %s", code, errOut)
+	}
+	c.step("service delete tcp://10.9.0.100:443", exitOK, "10.9.0.100 stays a VIP")
+}
+
+func TestServiceAddLeavesAnEmptyListAlone(t *testing.T) {
+	c := newCLI(t)
+	c.must("{vips: [], services: []}", "apply", "--yes", "-f", "-")
+	c.step("service add tcp://10.9.0.100:80", exitOK, "no director takes the address")
+	if !c.agent.table.LeavesVIPs() {
+		t.Errorf("VIPs: %v", c.agent.table.VIPs())
+	}
+}
+
+func TestLimitedTokenAddsAServiceWithoutItsVIP(t *testing.T) {
+	c := newCLI(t)
+	address := serveTokens(t, c)
+	c.step("vip add 10.9.0.99", exitOK, "")
+	token := c.must("", "token", "create", "ci", "--role", "operator", "--only", "10.9.0.96/27", "--address", address)
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	t.Setenv("IPVS_HA_API", "")
+	t.Setenv("IPVS_HA_TOKEN", token)
+
+	c.step("service add tcp://10.9.0.100:80", exitOK, "tcp://10.9.0.100:80 added\n")
+	if got := c.agent.table.VIPs(); len(got) != 1 {
+		t.Errorf("VIPs: %v", got)
+	}
 }
 
 func TestServiceSetKeepsAHandWrittenCheck(t *testing.T) {

@@ -29,7 +29,7 @@ func TestVIPsKeepThoseOfServices(t *testing.T) {
 	c.must(smallTable, "apply", "-f", "-")
 	c.step("vip add 10.9.0.100", exitOK, "no change")
 	c.wantAutoVIPs()
-	c.step("vip add 10.1.0.1/24 --network inside", exitOK, "revision 2: VIP 10.1.0.1 added\nnote: the table now lists its VIPs")
+	c.step("vip add 10.1.0.1/24 --network inside", exitOK, "revision 2: VIP 10.1.0.1 added\n")
 	c.want("the VIPs", "10.1.0.1\n10.9.0.100\n", c.must("", "vip", "list", "-o", "name"))
 	c.step("vip add 10.1.0.1", exitOK, "no change")
 	c.step("vip add 10.1.0.1 --label eth1:gw", exitOK, "revision 3: VIP 10.1.0.1: label none -> eth1:gw\n")

@@ -1,13 +1,13 @@
 package ingress
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/dataplane/vip"
-	"github.com/ipvs-ha/ipvs-ha/internal/dataplane/vip/fence"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -37,12 +37,14 @@ func (l *Layer2) Examine(ctx context.Context, q impact.Question) (impact.Answer,
 		return nil, err
 	}
 	prospects, err := network.keeper.Examine(ctx, placed, inquiry(q, l.node.State().Members))
-	members := otherMACs(l.node.State().Members) // they speak for themselves
 	for i, p := range prospects {
 		f := impact.Finding{Obstacle: p.Obstacle, Routing: p.Routing, Present: p.Present, Own: p.Own, Subnet: p.Subnet, Diverts: p.Diverts, Absent: p.Absent}
 		f.Occupied = p.Present && occupied[placed[i].Addr()]
-		if p.Rival != nil && !slices.Contains(members, fence.MAC(p.Rival)) {
-			f.Rival = p.Rival.String()
+		f.Rival = p.Rival.String()
+		f.Proxy = p.Proxy.String()
+		if l.cfg.Attach.On() { // in a cloud, ARP does not decide who gets the packets
+			f.Proxy = cmp.Or(f.Rival, f.Proxy)
+			f.Rival = ""
 		}
 		if p.Unasked != nil {
 			f.Unasked = p.Unasked.Error()
@@ -55,7 +57,7 @@ func (l *Layer2) Examine(ctx context.Context, q impact.Question) (impact.Answer,
 }
 
 func inquiry(q impact.Question, members []cluster.Member) vip.Inquiry {
-	in := vip.Inquiry{Probe: map[netip.Addr]bool{}}
+	in := vip.Inquiry{Probe: map[netip.Addr]bool{}, MACs: otherMACs(members)}
 	for _, v := range q.Added {
 		in.Probe[v.Prefix.Addr()] = true
 	}

@@ -31,7 +31,11 @@ func DestinationCommand(o *session.Options) *cobra.Command {
 	add := &cobra.Command{
 		Use:   "add SERVICE ADDRESS[:PORT]",
 		Short: "Add a destination to a virtual service",
-		Long:  "Add a destination to a virtual service. An address without a port gets the service's port;\na warning tells you if the other servers use another.\nIn a service with snat, the default of --forward is masq.",
+		Long: `Add a destination to a virtual service. It gets the forwarding method, the tunnel options and
+the port that the other servers have, unless you give them. If those servers differ, you must.
+A regular server is compared with the regular ones, and a backup with all.
+
+The first server gets the service's port, and droute, or masq if the service has snat.`,
 		Example: `  ipvs-ha destination add tcp://10.9.0.100:80 10.9.0.21:80 --weight 2
   ipvs-ha destination add tcp://10.9.0.100:80 10.9.0.22:8080 --forward masq
   ipvs-ha destination add web 10.9.0.29 --name sorry --backup`,
@@ -44,30 +48,29 @@ func DestinationCommand(o *session.Options) *cobra.Command {
 			if err := addFlags.change(cmd, &d); err != nil {
 				return err
 			}
-			return o.WithClient(cmd, func(ctx context.Context, client *apiclient.Client) (err error) {
-				c := ipvs.Change{Op: ipvs.AddDestination, Destination: &d}
-				if c.Key, err = o.ServiceKey(ctx, client, args[0]); err != nil {
+			return o.WithClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
+				s, _, err := readService(ctx, o, client, args[0])
+				if err != nil {
 					return err
 				}
-				if d.Addr, err = parseDestination(args[1], c.Key.Port); err != nil {
+
+				if d.Addr, err = parseDestination(args[1], s.Key.Port); err != nil {
 					return err
 				}
-				add := func() error {
-					return o.WriteWith(ctx, cmd, client, api.Write{Changes: []ipvs.Change{c}}, describe(c, ipvs.Service{}))
-				}
-				if err = add(); api.KindOf(err) != api.Invalid || cmd.Flags().Changed("forward") {
+				if err := reachLikeOthers(&s, &d, args[1], cmd.Flags().Changed); err != nil {
 					return err
 				}
-				// Only a refusal costs a read of the service, which may be large.
-				if s, _, unread := client.Service(ctx, c.Key); unread == nil && s.DefaultForward() != d.Forward {
-					d.Forward = s.DefaultForward()
-					return add()
-				}
-				return err
+
+				// The write has no condition, so that many hosts can add themselves at once.
+				c := ipvs.Change{Op: ipvs.AddDestination, Key: s.Key, Destination: &d}
+				return o.WriteWith(ctx, cmd, client, api.Write{Changes: []ipvs.Change{c}}, describe(c, s))
 			})
 		},
 	}
 	addFlags.add(add)
+	for _, inherited := range []string{"forward", "tunnel-type", "tunnel-checksum"} {
+		add.Flag(inherited).DefValue = ""
+	}
 	set := &cobra.Command{
 		Use:   "set SERVICE DESTINATION",
 		Short: "Change the given settings of a destination",

@@ -26,9 +26,15 @@ func ServiceCommand(o *session.Options) *cobra.Command {
 		Example: "  ipvs-ha service delete web",
 		Args:    session.NamedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return changeTable(o, cmd, args[0], func(s ipvs.Service) (ipvs.Change, error) {
-				return ipvs.Change{Op: ipvs.DeleteService, Key: s.Key}, nil
+			var key ipvs.ServiceKey
+			err := changeTable(o, cmd, args[0], func(s ipvs.Service) (ipvs.Change, error) {
+				key = s.Key
+				return ipvs.Change{Op: ipvs.DeleteService, Key: key}, nil
 			})
+			if err == nil && key.FWMark == 0 {
+				noteUnusedVIP(o, cmd, key.Addr)
+			}
+			return err
 		},
 	}
 	for _, c := range []*cobra.Command{add, set, del} {
@@ -82,7 +88,7 @@ func (f *serviceFlags) add(cmd *cobra.Command) {
 	flags.StringSliceVar(&f.checks, "checks", nil, "health `checks` of the servers, separated by commas: tcp, ping, or names from the table's checks; empty: none")
 	flags.StringVar(&f.whenDown, "when-down", "auto", "what happens to a server that fails its checks: drain gives it weight 0, remove also ends its connections, auto chooses")
 	flags.StringVar(&f.removeAfter, "remove-after", "", "end the connections of a server that has failed its checks for this `duration`, 1s to 24h; 0 sets no limit")
-	flags.BoolVar(&f.vip, "vip", true, "let the active director own the service's address, if the table's vips are auto")
+	flags.BoolVar(&f.vip, "vip", true, "false: another program provides the service's address, so it does not become a VIP")
 	flags.BoolVar(&f.addVIP, "add-vip", false, "make the service's address, and those of --snat, VIPs in the same change, unless they are already")
 	flags.VarPF(&f.snat, "snat", "", "source NAT: the servers get masq, see the service's address instead of the client's, and need no preparation; also --snat=auto, --snat=off, or up to 64 VIPs as --snat=A,B").NoOptDefVal = "true"
 	session.MarkCommaList(flags, "snat")

@@ -26,7 +26,7 @@ list have no port, so its checks must name one, as with --check-port.
 
 ` + addVIPHelp,
 		Example: `  sysctl -w net.ipv4.ip_forward=1   # on each director, for --snat
-  ipvs-ha service add tcp://10.9.0.100:80 --name web --server 10.9.0.21,10.9.0.22 --checks tcp --snat --add-vip
+  ipvs-ha service add tcp://10.9.0.100:80 --name web --server 10.9.0.21,10.9.0.22 --checks tcp --snat
   ipvs-ha service add tcp://10.9.0.100:80 --server web1=10.1.0.21:8080 --forward masq --check-http /healthz
   ipvs-ha service add tcp://10.9.0.100:80,443 --server 10.9.0.21,10.9.0.22 --snat --check-port 80
   ipvs-ha service add udp://[2001:db8::100]:53 --flags one-packet
@@ -50,5 +50,6 @@ list have no port, so its checks must name one, as with --check-port.
 		},
 	}
 	f.add(cmd)
+	cmd.Flag("add-vip").Usage = "true: add the missing VIPs, or fail; false: leave the list of VIPs alone (default: add them if possible)"
 	return cmd
 }

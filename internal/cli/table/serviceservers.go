@@ -51,7 +51,7 @@ func (f *serverFlags) destinations(cmd *cobra.Command, s ipvs.Service) ([]ipvs.D
 	named := map[netip.AddrPort]bool{}
 	for i, text := range slices.Concat(f.regular, f.backups) {
 		backup := i >= len(f.regular)
-		d, err := listedServer(&s, text, backup, method)
+		d, err := listedServer(&s, text, backup, method, given)
 		if err != nil {
 			return nil, err
 		}
@@ -87,7 +87,7 @@ func (f *serverFlags) destinations(cmd *cobra.Command, s ipvs.Service) ([]ipvs.D
 }
 
 // listedServer returns the existing or new destination of s that [NAME=]ADDRESS[:PORT] stands for.
-func listedServer(s *ipvs.Service, text string, backup bool, method ipvs.Forward) (d ipvs.Destination, err error) {
+func listedServer(s *ipvs.Service, text string, backup bool, method ipvs.Forward, given func(flag string) bool) (d ipvs.Destination, err error) {
 	name, address, hasName := strings.Cut(text, "=")
 	if !hasName {
 		name, address = "", text
@@ -119,22 +119,12 @@ func listedServer(s *ipvs.Service, text string, backup bool, method ipvs.Forward
 	case len(meant.Destinations) > 0:
 		d, err = findDestination(meant, address)
 	default:
-		d, err = newServer(s, addr, method)
+		d = ipvs.DefaultDestination
+		d.Addr = addr
+		d.Backup = backup
+		d.Forward = method
+		err = reachLikeOthers(s, &d, address, given)
 	}
 	d.Name = cmp.Or(name, d.Name)
 	return d, err
-}
-
-// newServer returns a destination that is reached like those of s or, if s has none, by method.
-func newServer(s *ipvs.Service, addr netip.AddrPort, method ipvs.Forward) (ipvs.Destination, error) {
-	d := ipvs.DefaultDestination
-	d.Addr = addr
-	d.Forward = method
-	for i, o := range s.Destinations {
-		if i > 0 && (o.Forward != d.Forward || o.Tunnel != d.Tunnel) {
-			return d, fmt.Errorf("%s: the servers differ in their forwarding, so that of %s is unknown; add it with ipvs-ha destination add --forward METHOD", s.Key, addr)
-		}
-		d.Forward, d.Tunnel = o.Forward, o.Tunnel
-	}
-	return d, nil
 }

@@ -27,8 +27,9 @@ type serviceEdit struct {
 
 // writeService commits e in one write with the check and the VIPs that f asks for.
 func writeService(ctx context.Context, o *session.Options, cmd *cobra.Command, client *apiclient.Client, f *serviceFlags, e serviceEdit) error {
+	wantsVIP := e.before == nil && f.vip && !cmd.Flags().Changed("add-vip") && checkCanBeVIP(e.after.Key) == nil
 	var view api.TableView
-	if f.check.isGiven() || f.addVIP {
+	if f.check.isGiven() || f.addVIP || wantsVIP {
 		var err error
 		if view, err = client.Table(ctx, false); err != nil {
 			return err
@@ -47,27 +48,42 @@ func writeService(ctx context.Context, o *session.Options, cmd *cobra.Command, c
 			additions = append(additions, "check "+missing.Name+" added")
 		}
 	}
-	if f.addVIP {
-		changes, added, err := vipedit.ForService(view.Table, &e.after)
-		if err != nil {
-			return err
-		}
-		settings = append(settings, changes...)
-		// The report of a changed group names its new VIPs.
-		if len(added) > 0 && view.Table.GroupOf(e.after.Key.Addr) == nil {
-			additions = append(additions, impact.Describe(&api.VIPChange{Added: added}))
-		}
+
+	var vips []ipvs.Change
+	var added []netip.Addr
+	var err error
+	switch {
+	case f.addVIP:
+		vips, added, err = vipedit.ForService(view.Table, &e.after)
+	case wantsVIP:
+		vips, added, err = missingVIPs(ctx, client, view.Table, &e.after)
 	}
+	if err != nil {
+		return err
+	}
+	settings = append(settings, vips...)
+	// The report of a changed group names its new VIPs.
+	if len(added) > 0 && view.Table.GroupOf(e.after.Key.Addr) == nil {
+		additions = append(additions, impact.Describe(&api.VIPChange{Added: added}))
+	}
+
 	// A write that keeps nothing of that read need not fail beside other writers. The earlier of two reads guards both.
 	if f.check.isGiven() || len(settings) > 0 {
 		e.revision = cmp.Or(e.revision, &view.Revision)
 	}
 	changes, detail := e.changes(additions)
 	changes = append(settings, changes...)
-	err := o.WriteWith(ctx, cmd, client, api.Write{Changes: changes, IfRevision: e.revision}, detail)
-	mayAddVIP := f.vip && !f.addVIP
+	err = o.WriteWith(ctx, cmd, client, api.Write{Changes: changes, IfRevision: e.revision}, detail)
+
+	if err == nil && wantsVIP && view.Table.LeavesVIPs() { // the agent warns only if the table has VIPs
+		fmt.Fprintf(cmd.ErrOrStderr(), "ipvs-ha: warning: service %s: no director takes the address, because the table has vips: []; add it with ipvs-ha vip add, unless another program provides it\n", e.after.Key)
+	}
+	if api.KindOf(err) == api.Refused && wantsVIP && e.after.SNAT.IsZero() && strings.Contains(err.Error(), "VIP "+e.after.Key.Addr.String()+":") {
+		return api.NewProblem(api.Refused, session.ErrorText(err)+"\nif another program provides the address, add --vip=false instead")
+	}
+	mayAddVIP := f.vip && !f.addVIP && len(vips) == 0
 	if api.KindOf(err) == api.Invalid && mayAddVIP && lacksOnlyVIPs(ctx, client, &e.after, changes) {
-		return api.NewProblem(api.Invalid, session.ErrorText(err)+"\nto add the VIP in the same change, repeat the command with --add-vip")
+		return api.NewProblem(api.Invalid, session.ErrorText(err)+"\nto add the VIP in the same change, an operator without limits can repeat the command with --add-vip")
 	}
 	if api.KindOf(err) == api.Forbidden && len(settings) > 0 {
 		return api.NewProblem(api.Forbidden, session.ErrorText(err)+"\nthe command needs a new check or VIP, which only an operator without limits may add")

@@ -79,11 +79,11 @@ func addVIPsCommand(o *session.Options) *cobra.Command {
 		Use:   "add ADDRESS[/LENGTH]...",
 		Short: "Add VIPs, or change the given settings of existing ones",
 		Long: `Add VIPs, or change the given settings of existing ones. The active director serves a VIP, which
-is an unused address in the directors' subnet. An address that no director can take is
-refused, unless you add --force.
+is an unused address in the directors' subnet. An address that no director can take, or that
+another host answers for, is refused unless you add --force.
 
 By default, the addresses of the services are the VIPs. Another VIP turns them into a list,
-which keeps them all. From then on, a service on a new address needs service add --add-vip.
+which keeps them all. service add extends that list, and only vip delete shortens it.
 
 --group puts the address into a group, whose owner need not be the active director. If the
 address is outside the directors' subnets, or with --force, a new group is an anycast group,
@@ -250,11 +250,7 @@ func editVIPs(o *session.Options, cmd *cobra.Command, edit func(context.Context,
 		if err != nil {
 			return err
 		}
-		err = o.Report(cmd, result, session.Outcome(result, describeVIPs(before, after)))
-		if !before.ListsVIPs() && after.ListsVIPs() && len(before.VIPs()) > 0 {
-			fmt.Fprintln(cmd.ErrOrStderr(), "note: the table now lists its VIPs, so a service on a new address needs service add --add-vip")
-		}
-		return err
+		return o.Report(cmd, result, session.Outcome(result, describeVIPs(before, after)))
 	})
 }
 

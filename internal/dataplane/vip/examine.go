@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/dataplane/vip/fence"
 	"github.com/ipvs-ha/ipvs-ha/internal/dataplane/vip/internal/fib"
 	"github.com/ipvs-ha/ipvs-ha/internal/dataplane/vip/internal/neighbor"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/arplimit"
@@ -25,7 +26,8 @@ type Prospect struct {
 	Routing  string           // why it would refuse a route or a rule of the address
 	Present  bool             // another program has put the address on this host
 	Own      bool             // and the host has no other address in that subnet
-	Rival    net.HardwareAddr // of another host that answers for the address
+	Rival    net.HardwareAddr // of a host outside the cluster that has the address
+	Proxy    net.HardwareAddr // of one that answers for it on behalf of others; see Contested
 	Unasked  error            // why the neighbours could not be asked
 	Subnet   string           // what looks mistyped, given the subnets of this host
 	Diverts  string           // which route or rule would send the packets to another node elsewhere
@@ -37,10 +39,11 @@ type Inquiry struct {
 	Probe map[netip.Addr]bool // the VIPs and next hops to ask the neighbours for
 	Self  netip.Addr          // this node's address in the cluster
 	Peers []netip.Addr        // those of the other nodes
+	MACs  []fence.MAC         // of the other nodes, which are no rivals
 }
 
 // Examine returns the prospect of each address, and changes nothing. It asks the neighbours only about addresses that
-// this host could take, which takes about 100 ms.
+// this host could take, which takes about 100 ms, and as long again for each host that answers.
 func (k *Keeper) Examine(ctx context.Context, all []Address, q Inquiry) ([]Prospect, error) {
 	h, err := takeSnapshot()
 	if err != nil {
@@ -60,15 +63,18 @@ func (k *Keeper) Examine(ctx context.Context, all []Address, q Inquiry) ([]Prosp
 	for i, a := range all {
 		list[i].Routing, list[i].Diverts, list[i].Subnet = refused[a.subject()], diverting[a.subject()], cmp.Or(lacksIPv6(h.Links[a.Interface], a), oddSubnet(h, a))
 	}
-	askNeighbours(ctx, k.arp, h, all, q.Probe, list)
+	askNeighbours(ctx, k.arp, h, all, q, list)
 	return list, nil
 }
 
 // examinePatience is how long Examine waits for room in the budget. A write waits 2 s for the answer.
 const examinePatience = 1300 * time.Millisecond
 
-// askNeighbours adds to list what the neighbours answer for the addresses in probe.
-func askNeighbours(ctx context.Context, budget *arplimit.Budget, h host.Snapshot, all []Address, probe map[netip.Addr]bool, list []Prospect) {
+// maxProxyTests keeps the answer within that time if many hosts have the addresses.
+const maxProxyTests = 3
+
+// askNeighbours adds to list what the neighbours answer for the addresses in q.Probe.
+func askNeighbours(ctx context.Context, budget *arplimit.Budget, h host.Snapshot, all []Address, q Inquiry, list []Prospect) {
 	type segment struct {
 		name string
 		ipv4 bool
@@ -88,7 +94,7 @@ func askNeighbours(ctx context.Context, budget *arplimit.Budget, h host.Snapshot
 		s := segment{a.Interface, a.Addr().Is4()}
 		vips[s]++
 		for _, target := range targets {
-			if probe[target] {
+			if q.Probe[target] {
 				if asked[s] == nil {
 					asked[s] = map[netip.Addr][]int{}
 				}
@@ -100,13 +106,17 @@ func askNeighbours(ctx context.Context, budget *arplimit.Budget, h host.Snapshot
 	for s, concerned := range asked { // each VIP is in one segment
 		wg.Go(func() {
 			targets := slices.SortedFunc(maps.Keys(concerned), netip.Addr.Compare)
-			pace := paceOf(budget.For(vips[s]), h, h.Links[s.name])
+			l := belowVirtualMAC(h, h.Links[s.name])
+			pace := paceOf(budget.For(vips[s]), h, l)
 			pace.Deadline = time.Now().Add(examinePatience)
-			found, err := neighbor.WhoHas(ctx, h, h.Links[s.name], pace, targets, nil)
+			found, err := neighbor.Claimants(ctx, h, l, pace, targets)
+
+			isAsked := func(a netip.Addr) bool { return q.Probe[a] }
+			test := proxyTest{h: h, l: l, pace: pace, isVIP: isAsked, limit: maxProxyTests, known: map[[6]byte]bool{}}
 			for _, target := range targets {
 				for _, i := range concerned[target] {
 					if list[i].Unasked = err; target == all[i].Addr() {
-						list[i].Rival = found[target]
+						list[i].Rival, list[i].Proxy = strangers(ctx, test, target, found[target], q.MACs)
 					} else if err == nil && found[target] == nil {
 						list[i].Absent = target
 					}
@@ -115,6 +125,23 @@ func askNeighbours(ctx context.Context, budget *arplimit.Budget, h host.Snapshot
 		})
 	}
 	wg.Wait()
+}
+
+// strangers returns a host and a proxy among those claimants of a that are no members. Either may be nil.
+func strangers(ctx context.Context, test proxyTest, a netip.Addr, claimants []neighbor.Claimant, members []fence.MAC) (rival, proxy net.HardwareAddr) {
+	for _, c := range claimants {
+		if slices.Contains(members, fence.MAC(c.MAC)) {
+			continue
+		}
+
+		// After an error, nothing proves that it is a proxy.
+		if isProxy, _ := test.isProxy(ctx, a, c); isProxy {
+			proxy = c.MAC[:]
+		} else {
+			rival = c.MAC[:]
+		}
+	}
+	return rival, proxy
 }
 
 // prospects makes the plan that the Keeper would make once it has recorded the addresses.

@@ -132,23 +132,44 @@ func contested(ctx context.Context, budget *arplimit.Budget, all []Address, isVI
 		if err != nil {
 			return err
 		}
-		proxy := map[[6]byte]bool{}
+
+		test := proxyTest{h: h, l: l, pace: pace, isVIP: isVIP, known: map[[6]byte]bool{}}
 		for _, a := range targets {
-			for _, mac := range claimants[a] {
-				if _, known := proxy[mac]; !known {
-					answered, err := neighbor.WhoHas(ctx, h, l, pace, nearby(a, subnetBits(h, l, a), isVIP), mac[:])
-					if err != nil {
-						return err
-					}
-					proxy[mac] = 2*len(answered) > nearbyCount
+			for _, c := range claimants[a] {
+				proxy, err := test.isProxy(ctx, a, c)
+				if err != nil {
+					return err
 				}
-				if !proxy[mac] {
-					found[a] = mac[:]
+				if !proxy {
+					found[a] = c.MAC[:]
 				}
 			}
 		}
 		return nil
 	})
+}
+
+// A proxyTest tells the proxies on a link from the hosts that have an address themselves.
+type proxyTest struct {
+	h     host.Snapshot
+	l     host.Link
+	pace  neighbor.Pace
+	isVIP func(netip.Addr) bool
+	limit int              // of the hosts to ask, after which the others count as no proxies; 0: none
+	known map[[6]byte]bool // the results so far
+}
+
+// isProxy reports whether c answers for a on behalf of others. The first call for a host takes about 100 ms.
+func (p proxyTest) isProxy(ctx context.Context, a netip.Addr, c neighbor.Claimant) (bool, error) {
+	proxy, known := p.known[c.MAC]
+	isExhausted := p.limit > 0 && len(p.known) >= p.limit
+	if c.Yields || known || isExhausted {
+		return c.Yields || proxy, nil
+	}
+
+	answered, err := neighbor.WhoHas(ctx, p.h, p.l, p.pace, nearby(a, subnetBits(p.h, p.l, a), p.isVIP), c.MAC[:])
+	p.known[c.MAC] = 2*len(answered) > nearbyCount
+	return p.known[c.MAC], err
 }
 
 const nearbyCount = 3

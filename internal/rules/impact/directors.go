@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -27,11 +28,12 @@ type Question struct {
 	omitted   []ipvs.VIP   // added or changed, but beyond maxExamined
 	routed    []netip.Addr // those of Changed whose traffic depends on routes or rules so far
 	ungrouped []netip.Addr // those of Added that are in an anycast group so far
+	before    ipvs.Table
 }
 
 // Ask returns the question about the VIPs that a change adds or alters and, if all is set, about the others too.
 func Ask(before, after ipvs.Table, all bool) Question {
-	q := Question{listed: after.ListsVIPs(), Anycast: askAnycast(before, after, all), Owned: askOwned(before, after, all)}
+	q := Question{listed: after.ListsVIPs(), before: before, Anycast: askAnycast(before, after, all), Owned: askOwned(before, after, all)}
 	if !all && before.SameVIPs(after) {
 		return q
 	}
@@ -79,7 +81,8 @@ type Finding struct {
 	Present  bool       `json:"present,omitempty"`  // another program has put the address on the director
 	Occupied bool       `json:"occupied,omitempty"` // and on a VIP interface, so that a new VIP waits
 	Own      bool       `json:"own,omitempty"`      // and the director has no other address in that subnet
-	Rival    string     `json:"rival,omitempty"`    // the hardware address of another host that answers for it
+	Rival    string     `json:"rival,omitempty"`    // the hardware address of a host outside the cluster that has it
+	Proxy    string     `json:"proxy,omitempty"`    // that of a router or a cloud's network which answers for it
 	Unasked  string     `json:"unasked,omitempty"`  // why the neighbours could not be asked
 	Subnet   string     `json:"subnet,omitempty"`   // why it does not fit the director's subnets
 	Diverts  string     `json:"diverts,omitempty"`  // which route or rule would catch the cluster's packets
@@ -107,6 +110,7 @@ type Member struct {
 // Judge returns the warnings that follow from the answers to q. Only a VIP that the change adds or alters blocks it.
 func (q Question) Judge(members []Member) []api.Warning {
 	var w warnings
+	takenOver := sync.OnceValue(q.takenOver)
 	for i, v := range q.VIPs() {
 		a, fresh := v.Prefix.Addr(), i < len(q.Added)+len(q.Changed)
 		warn := func(code string, blocks bool, format string, args ...any) {
@@ -135,8 +139,14 @@ func (q Question) Judge(members []Member) []api.Warning {
 		case len(t.present) == 0:
 			warn(NoVIP, false, "no director takes the address, so another program must provide it (%s)", t.unable)
 		}
-		if t.rival != "" && t.owner == "" {
-			warn(InUse, false, "another host (%s) already answers for the address; remove it there, or choose a free address", t.rival)
+		switch {
+		case t.owner != "":
+		case t.rival != "":
+			// A director that has the address may answer from a hardware address that the others do not know.
+			isSpared := ungrouped || len(t.present) > 0 || takenOver()[a]
+			warn(InUse, !isSpared, "another host (%s) already answers for the address; remove it there, or choose a free address", t.rival)
+		case t.proxy != "":
+			warn(Unchecked, false, "not checked whether the address is free, because the network (%s) answers for it, as with proxy ARP or in a cloud", t.proxy)
 		}
 		if t.able > 0 && t.routing == 0 {
 			warn(NoRoute, slices.Contains(q.routed, a), "no director can install a route or a rule (%s)", t.unrouted)
@@ -191,7 +201,7 @@ type tally struct {
 	diverted, odd              reasons
 	absent                     []netip.Addr
 	present, occupied, away    []string
-	owner, rival               string
+	owner, rival, proxy        string
 }
 
 func count(a netip.Addr, members []Member) (t tally) {
@@ -229,7 +239,15 @@ func count(a netip.Addr, members []Member) (t tally) {
 				t.routing++
 			}
 		}
-		t.rival = cmp.Or(t.rival, f.Rival)
+		t.proxy = cmp.Or(t.proxy, f.Proxy)
+	}
+
+	// One director may take a proxy for a host, for example because it has missed an answer.
+	for _, m := range members {
+		rival := m.Answer[a].Rival
+		if !slices.ContainsFunc(members, func(o Member) bool { return o.Answer[a].Proxy == rival }) {
+			t.rival = cmp.Or(t.rival, rival)
+		}
 	}
 	return t
 }

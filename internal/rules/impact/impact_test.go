@@ -105,7 +105,6 @@ func TestJudge(t *testing.T) {
 		"silence is no yes":        {added, []Member{unable, silent}, "no-director! unchecked"},
 		"nobody answers":           {added, []Member{silent}, "unchecked"},
 		"an old mistake":           {kept, []Member{unable}, "no-director"},
-		"keepalived elsewhere":     {added, []Member{finds(Finding{Rival: "m"})}, "in-use"},
 		"keepalived here":          {added, []Member{has}, "in-use"},
 		"a director's address":     {implied, []Member{own, able}, "node-address!"},
 		"a witness's address":      {added, []Member{able, {Name: "w", Address: a}}, "node-address!"},

@@ -74,7 +74,7 @@ func (x *Index) Of(before, after State) api.Plan {
 			w.add(want.Key, api.Warning{Code: Reshuffles, Message: reshufflesInMove})
 		}
 		if unserved {
-			w.add(want.Key, api.Warning{Code: NoVIP, Message: "no director takes the address, because it is not among the table's vips; add it with ipvs-ha vip add or with --add-vip of ipvs-ha service set, unless another program provides it"})
+			w.add(want.Key, api.Warning{Code: NoVIP, Message: "no director takes the address, because it is not among the table's vips; add it with ipvs-ha vip add, unless another program provides it"})
 		}
 	}
 	edited := next.EditedLists(old)

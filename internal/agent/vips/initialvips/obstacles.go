@@ -71,7 +71,9 @@ func heldElsewhere(list []netip.Prefix, members []impact.Member) *fault.Fault {
 		for _, m := range members {
 			switch f := m.Answer[p.Addr()]; {
 			case f.Rival != "":
-				return waits(fmt.Sprintf("another host (%s) answers for %s", f.Rival, p.Addr()), joinIt+vacate+proxied+byHand(list))
+				return waits(fmt.Sprintf("another host (%s) answers for %s", f.Rival, p.Addr()), joinIt+vacate)
+			case f.Proxy != "": // or the owner of many VIPs, which looks the same
+				return waits(fmt.Sprintf("another host (%s) answers for %s", f.Proxy, p.Addr()), joinIt+vacate+proxied+byHand(list))
 			case f.Present && !f.Occupied:
 				return waits(fmt.Sprintf("another program has put %s on %s", p.Addr(), m.Name), vacate)
 			}

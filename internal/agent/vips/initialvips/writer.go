@@ -124,7 +124,8 @@ func (w *Writer) attempt(ctx context.Context, list []netip.Prefix) *fault.Fault 
 	q := impact.Ask(ipvs.Table{}, table, false)
 	members := w.c.Replica.AskDirectors(ctx, q)
 	warnings := q.Judge(members)
-	if i := slices.IndexFunc(warnings, func(w api.Warning) bool { return w.Blocks }); i >= 0 {
+	isMistake := func(w api.Warning) bool { return w.Blocks && w.Code != impact.InUse } // heldElsewhere has the remedy for that
+	if i := slices.IndexFunc(warnings, isMistake); i >= 0 {
 		return waits(warnings[i].Message, "repair that, or "+correct)
 	}
 	state := w.c.Node.State()

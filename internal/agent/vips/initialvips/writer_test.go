@@ -90,6 +90,7 @@ func (l *lab) expect(t *testing.T, after time.Duration, vips int, message string
 func TestObstacles(t *testing.T) {
 	for message, w := range map[string]world{
 		"another host (mac) answers":                    {finding: impact.Finding{Rival: "mac"}},
+		"another host (proxy) answers":                  {finding: impact.Finding{Proxy: "proxy"}},
 		"another program has put":                       {finding: impact.Finding{Present: true, Obstacle: "on lo"}},
 		"the same name runs at 10.9.0.12":               {others: []string{"10.9.0.12"}},
 		"no director can take":                          {finding: impact.Finding{Obstacle: "elsewhere"}},
@@ -163,7 +164,7 @@ func TestLaterChangesStay(t *testing.T) {
 }
 
 func TestRemedyWhereTheNetworkAnswersForAll(t *testing.T) {
-	f := newLab(world{finding: impact.Finding{Rival: "mac"}}).attempt(t.Context(), []netip.Prefix{first[0], netip.MustParsePrefix("10.9.0.101/24")})
+	f := newLab(world{finding: impact.Finding{Proxy: "mac"}}).attempt(t.Context(), []netip.Prefix{first[0], netip.MustParsePrefix("10.9.0.101/24")})
 	if f == nil || !strings.Contains(f.Remedy, "ipvs-ha vip add 10.9.0.100 10.9.0.101/24") {
 		t.Errorf("no way out of %+v", f)
 	}

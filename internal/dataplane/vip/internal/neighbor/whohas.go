@@ -68,12 +68,19 @@ func WhoHas(ctx context.Context, h host.Snapshot, l host.Link, pace Pace, addres
 	return found, ask(ctx, h, l, pace, addresses, only, func(a netip.Addr, mac net.HardwareAddr, _ []byte) { found[a] = slices.Clone(mac) })
 }
 
-// Claimants is like WhoHas, but returns up to maxClaimants hosts for each address, and none that says that it is a proxy.
-func Claimants(ctx context.Context, h host.Snapshot, l host.Link, pace Pace, addresses []netip.Addr) (map[netip.Addr][][6]byte, error) {
-	found := map[netip.Addr][][6]byte{}
+// A Claimant is a host that answers for an address.
+type Claimant struct {
+	MAC    [6]byte
+	Yields bool // it says that it is a proxy, which only neighbour discovery can
+}
+
+// Claimants is like WhoHas, but returns up to maxClaimants hosts for each address.
+func Claimants(ctx context.Context, h host.Snapshot, l host.Link, pace Pace, addresses []netip.Addr) (map[netip.Addr][]Claimant, error) {
+	found := map[netip.Addr][]Claimant{}
 	return found, ask(ctx, h, l, pace, addresses, nil, func(a netip.Addr, mac net.HardwareAddr, frame []byte) {
-		if !rawip.IsProxied(frame) && len(found[a]) < maxClaimants && !slices.Contains(found[a], [6]byte(mac)) {
-			found[a] = append(found[a], [6]byte(mac))
+		c := Claimant{MAC: [6]byte(mac), Yields: rawip.IsProxied(frame)}
+		if len(found[a]) < maxClaimants && !slices.Contains(found[a], c) {
+			found[a] = append(found[a], c)
 		}
 	})
 }
