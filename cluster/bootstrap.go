@@ -49,11 +49,14 @@ func (b *bootstrap) step(ctx context.Context, before *bootstrapVote, peers []hel
 		}
 		rec = b.identity.Get()
 	}
-	if b.cfg.Expect == 0 {
+	if abstention := b.abstention(rec); b.cfg.Expect == 0 || abstention != "" {
 		if rec.BootstrapVote != nil { // this node was a coordinator under an earlier configuration
 			if err := b.withdrawVote(*rec.BootstrapVote); err != nil {
 				return "", err
 			}
+		}
+		if abstention != "" {
+			return "no cluster answers at the join addresses, and this node forms no new one: " + abstention, nil
 		}
 		return "no cluster answers at the join addresses, and this node does not bootstrap one (expect: 0)" + b.cfg.startOthers(), nil
 	}
@@ -71,6 +74,9 @@ func (b *bootstrap) step(ctx context.Context, before *bootstrapVote, peers []hel
 		return waitingFor(others[coordinator]), nil
 	}
 	if len(others)+1 < b.cfg.Expect {
+		if reasons := abstentions(peers); reasons != "" {
+			return "waiting to bootstrap: " + reasons, nil
+		}
 		return fmt.Sprintf("waiting to bootstrap: %d of %d nodes reachable: %s",
 			len(others)+1, b.cfg.Expect, strings.Join(append(names(others), b.cfg.Node), ", ")) + b.cfg.startOthers(), nil
 	}

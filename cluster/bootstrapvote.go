@@ -66,6 +66,9 @@ func (b *bootstrap) answerVote(body []byte) error {
 	if b.cfg.Expect != request.Expect {
 		return fmt.Errorf("%w: this node expects %d nodes, the coordinator %d", ErrRefused, b.cfg.Expect, request.Expect)
 	}
+	if why := b.abstention(b.identity.Get()); why != "" {
+		return fmt.Errorf("%w: %s", ErrRefused, why)
+	}
 	if b.seen.Load() != seenNone {
 		return fmt.Errorf("%w: a peer may already have a cluster", ErrRefused)
 	}

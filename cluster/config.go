@@ -49,6 +49,11 @@ type Config struct {
 	// Secret authenticates and encrypts the cluster port and gossip. It is the same on all nodes.
 	// If nil, the node accepts every peer that can reach its ports.
 	Secret *secret.Secret
+	// Abstains returns why this node must not help to bootstrap a cluster, or "" if it may. The node can still join
+	// one. It must not block. Nil: it may.
+	Abstains func() string
+	// Solitary makes the node listen on no port, so that it stays the only member. It needs an Expect of 1.
+	Solitary bool
 	// Hold lets the leader of a cluster of exactly two voters, both directors, keep its lease after
 	// it has lost the other voter. With more voters it has no effect.
 	Hold bool
@@ -177,6 +182,9 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if c.Expect < 0 || c.Expect > limits.Expect {
 		bad("expect %d: must be 0 to %d", c.Expect, limits.Expect)
+	}
+	if c.Solitary && c.Expect != 1 {
+		bad("expect %d: must be 1 for a node without ports", c.Expect)
 	}
 	if len(c.Join) > limits.Items {
 		bad("join: %d addresses, at most %d", len(c.Join), limits.Items)

@@ -41,7 +41,8 @@ type joiner struct {
 
 // founding returns State.Founding for this node's record.
 func (j *joiner) founding(rec record) bool {
-	return rec.ClusterID == "" && j.cfg.Expect > 0 && (rec.BootstrapVote != nil || !j.found.Load())
+	takesPart := j.cfg.Expect > 0 && j.abstention(rec) == ""
+	return rec.ClusterID == "" && takesPart && (rec.BootstrapVote != nil || !j.found.Load())
 }
 
 // startOthers is appended to a reason for waiting when starting more nodes would help.

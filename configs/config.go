@@ -113,6 +113,7 @@ type Cluster struct {
 	Expect     int        // 0..7 voters that create the cluster together; 0: the node only joins
 	Profile    Profile
 	SecretFile string         // absolute path; empty: no secret
+	Open       bool           // cluster.secret_file is none; see LacksSecretKey
 	Timing     timing.Profile // non-zero values override those of Profile
 	NoStretch  bool           // cluster.timing.stretch is 0
 
@@ -290,6 +291,7 @@ func Dev(dir string) Config {
 	c.Cluster.Name = "dev"
 	c.Cluster.Address = netip.AddrFrom4([4]byte{127, byte(1 + sum%254), byte(sum >> 8), byte(sum >> 16)})
 	c.Cluster.Expect = 1
+	c.Cluster.Open = true
 	c.Sync.Interface = "lo"
 	c.Checks.Socket = filepath.Join(dir, "checker.sock")
 	c.API.Socket = filepath.Join(dir, "api.sock")

@@ -349,7 +349,7 @@ func TestStretchByDefault(t *testing.T) {
 // TestKeysSetEveryField fails when a field of Config has no key.
 func TestKeysSetEveryField(t *testing.T) {
 	var c Config
-	if fields, keys := countFields(reflect.TypeOf(c)), len(withoutSections(c.keys())); fields != keys+3 { // notify and stretch set two each, and the hooks share Then
+	if fields, keys := countFields(reflect.TypeOf(c)), len(withoutSections(c.keys())); fields != keys+4 { // notify, stretch and secret_file set two each, and the hooks share Then
 		t.Errorf("Config has %d fields, and there are %d keys", fields, keys)
 	}
 }

@@ -81,9 +81,9 @@ cluster:
   failback: off
 
   # A file with the secret that all nodes share. The secret authenticates and
-  # encrypts the cluster port and gossip. Without it (the default), the node accepts
-  # every host that can reach these ports. Only the file's owner and group may have
-  # access to it. To create a secret:
+  # encrypts the cluster port and gossip. A new cluster needs this key. With none,
+  # the node accepts every host that can reach these ports. Only the file's owner
+  # and group may have access to it. To create a secret:
   # (umask 077; head -c 32 /dev/urandom | base64 > /etc/ipvs-ha/secret)
   secret_file: /etc/ipvs-ha/secret
 

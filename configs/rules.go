@@ -34,7 +34,7 @@ func (c *Config) check(f *file) {
 		f.failf("api.certificate", "needs api.key, and api.key needs api.certificate")
 	}
 	if c.API.Listen.IsValid() && c.API.Certificate == "" && c.Cluster.SecretFile == "" {
-		f.failf("api.listen", "needs a certificate: set cluster.secret_file, from which one is derived, or api.certificate and api.key")
+		f.failf("api.listen", "needs a certificate: set cluster.secret_file to a secret, from which one is derived, or api.certificate and api.key")
 	}
 	if c.Cluster.Pair {
 		c.settlePair(f)

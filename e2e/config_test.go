@@ -27,11 +27,22 @@ func (n *node) configure() {
 	n.lab.t.Helper()
 	config := fmt.Sprintf("node: %s\ndata_dir: %s\napi: {socket: %s}\n", n.name, n.dir, n.socket)
 	if n.imported != "" {
-		config += n.imported
+		config += openly(n.imported)
 	} else {
 		config = n.merged(config)
 	}
 	must(n.lab.t, os.WriteFile(n.dir+".yaml", []byte(config), 0o644))
+}
+
+// openly spares a lab the secret that import --config asks for.
+func openly(imported string) string {
+	return strings.Replace(imported, "secret_file: /etc/ipvs-ha/secret", "secret_file: none", 1)
+}
+
+// omitsSecretKey reports whether the node goes without secret_file: none, which the earlier releases refuse.
+func (n *node) omitsSecretKey() bool {
+	program := cmp.Or(n.copyOf, n.binary())
+	return n.keyless || program == os.Getenv(newest) || program == os.Getenv(tooOld)
 }
 
 // merged adds the node's role, the keys of the lab's options, and the test's own text to a configuration.
@@ -40,6 +51,9 @@ func (n *node) merged(config string) string {
 	n.lab.t.Helper()
 	parts := []string{config, "role: director", fmt.Sprintf("cluster: {name: lb, address: %s, join: [%s], expect: %d}",
 		n.address, cmp.Or(n.join, "10.9.0.11, 10.9.0.12, 10.9.0.13"), n.expect)}
+	if !n.omitsSecretKey() {
+		parts = append(parts, "cluster: {secret_file: none}")
+	}
 	if n.isWitness() {
 		parts = append(parts, "role: witness")
 	} else if !n.lab.vipOnly && !n.noSync {

@@ -123,9 +123,7 @@ func (l *lab) awaitHealthy(nodes ...*node) {
 	for _, n := range nodes {
 		l.await("doctor without findings on "+n.name, func() error {
 			v := n.consult(0).end()
-			v.lines = slices.DeleteFunc(v.lines, func(line string) bool {
-				return strings.Contains(line, ": note: no-secret: ") || strings.Contains(line, ": note: vip-unwatched: ")
-			})
+			v.lines = slices.DeleteFunc(v.lines, func(line string) bool { return strings.Contains(line, ": note: vip-unwatched: ") })
 			return v.has(0, "!:")
 		})
 	}

@@ -115,6 +115,7 @@ func installOnDisks(o *lab) {
 			original = keepalivedPath(o.t)
 		}
 		n.program = filepath.Join(n.dir, "program")
+		n.copyOf = original
 		o.run("cp", original, n.program)
 	}
 	// A page counts for the cgroup that reads it first.

@@ -19,7 +19,6 @@ func TestJudgementOfAPair(t *testing.T) {
 		n.config += "track: [{process: judged-" + n.name + "}]\n"
 	}
 	a, b := p.startWatched()
-	a.awaitStatus("note: the cluster has no secret")
 	a.awaitCheck()
 
 	b.awaitAnswer(0, "", "drain", a.name)

@@ -31,12 +31,14 @@ type node struct {
 	keys     map[string]string // of the configuration, from the lab's options: "vip.fence" = "nft"
 	cluster  string            // the test's own keys of "cluster", each after a comma
 	noSync   bool              // the configuration has no key "sync"
+	keyless  bool              // the configuration has no cluster.secret_file, unless the test or an option sets one
 	config   string            // the test's own lines of the configuration
 	imported string            // instead of role, expect, join, keys, cluster and config: what the import has printed
 	nice     int               // negative: the agent has priority over the rest of the lab
 	uid      uint32            // 0 = root
 	witness  bool              // always true if the name starts with w
 	program  string            // empty = that of the environment
+	copyOf   string            // the file from which program was copied, if it was
 	cgroup   *os.File          // in which its processes start; nil = that of the test
 	env      []string          // added to the environment of its agent
 	cmd      *exec.Cmd

@@ -255,7 +255,7 @@ func (h *oracleHost) startAgent() {
 	h.write("/run/config.yaml", strings.NewReplacer(
 		"ADDRESS-OF-THIS-HOST", h.address, "ADDRESS-OF-THE-OTHER-HOST", strings.Join(others, ", "),
 		"expect: 3", size+unhurried, "expect: 4", "expect: 4"+unhurried, "pair: true", "pair: true"+unhurried,
-	).Replace(own)+"\n"+h.config)
+	).Replace(openly(own))+"\n"+h.config)
 	h.sh(`"$IPVS_HA_BIN" agent --check --config /run/config.yaml || exit
 [ -e /run/checker.pid ] || { "$IPVS_HA_BIN" checker --config /run/config.yaml >>/run/log 2>&1 & echo $! >/run/checker.pid; }
 "$IPVS_HA_BIN" agent --config /run/config.yaml >>/run/log 2>&1 & echo $! >/run/main.pid`)

@@ -21,7 +21,7 @@ func (n *node) awaitNoFault() {
 	n.lab.t.Helper()
 	n.lab.await("status without faults on "+n.name, func() error {
 		s, err := n.status()
-		if err == nil && slices.ContainsFunc(s.Faults, func(f api.Fault) bool { return f.Code != "no-secret" && f.Code != "vip-unwatched" }) {
+		if err == nil && slices.ContainsFunc(s.Faults, func(f api.Fault) bool { return f.Code != "vip-unwatched" }) {
 			err = fmt.Errorf("%+v", s.Faults)
 		}
 		return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/report/doctor"
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiserver"
 	"github.com/ipvs-ha/ipvs-ha/internal/dataplane/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
@@ -24,7 +25,7 @@ const stalledTimeout = 3 * time.Second
 type Options struct {
 	Logger  *slog.Logger // nil discards
 	Version string       // logged at startup, and shown in status
-	Dev     bool         // without ip_vs, use an in-memory kernel
+	Dev     bool         // listen on no port; without ip_vs, use an in-memory kernel
 
 	// File is the path of the configuration. The agent reports changes of it, and applies them when the API or an
 	// element of Reload asks for that. "": the agent never reloads.
@@ -67,8 +68,11 @@ func runNode(ctx context.Context, settings *notify.Value[configs.Config], opts O
 	if err != nil {
 		return err
 	}
-	if err := checkTick(cfg); err != nil {
+	if err := errors.Join(checkFounding(cfg), checkTick(cfg)); err != nil {
 		return err
+	}
+	for _, f := range doctor.Secret(cfg) {
+		log.Warn(f.String())
 	}
 	remote, authority, err := remoteTLS(cfg, shared)
 	if err != nil {

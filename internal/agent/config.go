@@ -24,10 +24,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// Check reads the files that a configuration refers to.
+// Check reads the files that a configuration refers to, and returns what would keep the agent from starting.
 func Check(cfg configs.Config) error {
 	_, err := readSecret(cfg)
-	return errors.Join(err, checkReceivers(cfg), checkCertificate(cfg), checkTick(cfg))
+	return errors.Join(err, checkFounding(cfg), checkReceivers(cfg), checkCertificate(cfg), checkTick(cfg))
 }
 
 // checkReceivers reads the files that notify and mail refer to.

@@ -39,8 +39,8 @@ func Examine(ctx context.Context, e Examination) ([]Area, error) {
 	return areas, err
 }
 
-// Warnings returns the interfaces, addresses and programs that cfg names and this host lacks. They are no errors:
-// they may come later, or the configuration may be for another host.
+// Warnings returns the interfaces, addresses and programs that cfg names and this host lacks, and a missing
+// cluster.secret_file. They are no errors: things may come later, or the configuration may be for another host.
 func Warnings(cfg configs.Config) []api.Fault {
-	return slices.Concat(doctor.Interfaces(cfg), doctor.Programs(cfg))
+	return slices.Concat(doctor.Interfaces(cfg), doctor.Programs(cfg), doctor.Secret(cfg))
 }

@@ -101,7 +101,7 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 	a.turns = turns.New(cfg.DataDir, turnDirector{a.replica, a, cfg.Node}, opts.Logger.With("part", "turns"))
 	a.initial = initialvips.New(initialvips.Config{Settings: settings, Node: a.node, Replica: a.replica, Logger: opts.Logger.With("part", "vip")})
 	a.reporter = status.New(status.Config{
-		Settings: cfg, Version: opts.Version, Node: a.node, Replica: a.replica, Director: reported, Tenure: a.tenure, Pace: a.pace,
+		Settings: settings.Get, Version: opts.Version, Node: a.node, Replica: a.replica, Director: reported, Tenure: a.tenure, Pace: a.pace,
 		Outbox: a.unsent, File: a.reloader.Faults, Initial: a.initial, Listeners: listeners,
 	})
 	kept := history.Config{
@@ -126,6 +126,8 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 	settings := clusterConfig(cfg, opts.Logger, machine)
 	settings.Secret, settings.Owner, settings.Version = shared, owner, opts.Version
 	settings.WatchNetworks = opts.Kernel == nil && opts.VIPs == nil && !opts.Dev // the agent uses this host's network
+	settings.Solitary = opts.Dev                                                 // even a loopback address can be reached from outside, with route_localnet
+	settings.Abstains = func() string { return abstention(a.settings.Get().Cluster) }
 	settings.Declares = func() string { return a.tracks.Declare(a.settings.Get()) }
 	settings.OnRepair = func(from string) {
 		a.events.Add(api.Event{Kind: events.Repaired, Cause: "this node's replicated state was replaced with that of " + from})

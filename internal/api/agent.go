@@ -272,6 +272,8 @@ type NodeStatus struct {
 	Stage string `json:"stage,omitempty"`
 	// Practice means that the agent runs with --dev, and keeps its table in memory. It serves no traffic, and is not meant to.
 	Practice bool `json:"practice,omitempty"`
+	// Secret is SecretSet, SecretNone or SecretOmitted; empty: an unreachable node, or one of 0.8.0.
+	Secret string `json:"secret,omitempty"`
 	// AbsentSeconds is how long an unreachable member has not answered, at least. 0: unknown.
 	AbsentSeconds int64 `json:"absent_seconds,omitempty"`
 	// WaitForStandbyMS is hooks.wait_for_standby of a director.
@@ -283,6 +285,13 @@ type NodeStatus struct {
 	// Measurement is nil for a witness and an unreachable node.
 	Measurement *Measurement `json:"measurement,omitempty"`
 }
+
+// The values of NodeStatus.Secret, which say what a node has as cluster.secret_file.
+const (
+	SecretSet     = "set"
+	SecretNone    = "none"
+	SecretOmitted = "omitted"
+)
 
 // Tracked is an entry of "track" in a director's configuration.
 type Tracked struct {

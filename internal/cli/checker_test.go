@@ -11,7 +11,7 @@ import (
 func TestCheckWarnsOfPrograms(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "config.yaml")
 	for program, want := range map[string]string{"/bin/sh": "", "/bin/sh -c true": "is missing", file: "is not executable"} {
-		text := "node: d1\ncluster: {name: lb, address: 127.0.0.1, expect: 1}\nhooks: {stop: [" + program + "]}\n"
+		text := "node: d1\ncluster: {name: lb, address: 127.0.0.1, expect: 1, secret_file: none}\nhooks: {stop: [" + program + "]}\n"
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -22,18 +22,35 @@ func TestCheckWarnsOfPrograms(t *testing.T) {
 	}
 }
 
-func TestCheckWarnsOfMissingSecret(t *testing.T) {
-	file, secret := filepath.Join(t.TempDir(), "config.yaml"), filepath.Join(t.TempDir(), "secret")
-	if err := os.WriteFile(secret, []byte("Zk3q8Jw1vXb7Rr0yTn5uLc2mHs9dPa4eGi6oVf+WxYA=\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for keys, want := range map[string]bool{"address: 10.9.0.11": true, "address: 127.0.0.1": false, "address: 10.9.0.11, secret_file: " + secret: false} {
-		if err := os.WriteFile(file, []byte("node: d1\ncluster: {name: lb, expect: 1, "+keys+"}\n"), 0o600); err != nil {
+func TestCheckAndValidateOfTheSecretKey(t *testing.T) {
+	dir, used := t.TempDir(), t.TempDir()
+	file, secret := filepath.Join(dir, "config.yaml"), filepath.Join(dir, "secret")
+	write := func(path, text string) {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, errOut, code := newCLI(t).run("", "agent", "--check", "--config", file)
-		if code != 0 || strings.Contains(errOut, "secret_file is not set") != want {
-			t.Errorf("%s: exit status %d and %q", keys, code, errOut)
+	}
+	write(secret, "Zk3q8Jw1vXb7Rr0yTn5uLc2mHs9dPa4eGi6oVf+WxYA=\n")
+	write(filepath.Join(used, "node.json"), `{"id": "0123456789abcdef", "cluster": "lb", "cluster_id": "fedcba9876543210"}`)
+
+	for _, tt := range []struct {
+		keys, data string
+		warns      bool
+		code       int
+	}{
+		{"expect: 1", dir, true, exitFailed},
+		{"expect: 1, join: [127.0.0.1]", dir, true, exitFailed},
+		{"expect: 1", used, true, exitOK},
+		{"expect: 3, join: [127.0.0.2]", dir, true, exitOK}, // it may be meant for a running cluster
+		{"expect: 1, secret_file: none", dir, false, exitOK},
+		{"expect: 1, secret_file: " + secret, dir, false, exitOK},
+	} {
+		write(file, "node: d1\ndata_dir: "+tt.data+"\ncluster: {name: lb, address: 127.0.0.1, "+tt.keys+"}\n")
+		for command, want := range map[string]int{"agent --check --config": tt.code, "validate -f": exitOK} {
+			_, errOut, code := newCLI(t).run("", append(strings.Fields(command), file)...)
+			if code != want || strings.Contains(errOut, "cluster.secret_file: is missing") != tt.warns {
+				t.Errorf("%s with %s: exit status %d and %q", command, tt.keys, code, errOut)
+			}
 		}
 	}
 }

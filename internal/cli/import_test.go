@@ -104,6 +104,7 @@ func TestImportConfig(t *testing.T) {
 	}
 	for _, text := range files {
 		file := filepath.Join(t.TempDir(), "config.yaml")
+		text = strings.Replace(text, "/etc/ipvs-ha/secret", "none", 1)
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -1034,7 +1034,7 @@ func TestAgentCheck(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	write("node: d1\ncluster: {name: lb, address: 10.9.0.11, expect: 1}\n")
+	write("node: d1\ncluster: {name: lb, address: 10.9.0.11, expect: 1, secret_file: none}\n")
 	c.want("--check", file+": ok\n", c.must("", "agent", "--check", "--config", file))
 	write("node: d1\nrole: boss\n")
 	_, errOut, code := c.run("", "agent", "--check", "--config", file)

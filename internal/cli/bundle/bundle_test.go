@@ -174,6 +174,14 @@ func TestNoSecretGetsOut(t *testing.T) {
 	}
 }
 
+func TestNoneIsNoSecret(t *testing.T) {
+	path := host(t, "cluster: {name: lb, address: 10.9.0.11, expect: 1, secret_file: none}\n", "echo none of the servers answers")
+	files := unpacked(t, Sources{Config: path, Agent: talkative{}})
+	if !strings.Contains(files["log.txt"], "none of the servers") {
+		t.Errorf("the log is %q", files["log.txt"])
+	}
+}
+
 func TestBrokenNode(t *testing.T) {
 	for name, c := range map[string]struct{ config, missing string }{
 		"unknown key":                          {config + "password: PwMisplaced\n", "status.json: no agent"},

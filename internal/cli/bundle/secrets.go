@@ -87,6 +87,10 @@ func (s *secrets) allowValue(doc document, v any, path []any) any {
 	text := fmt.Sprint(v)
 	secrecy := doc.secrecy(path...)
 
+	if secrecy == configs.SecretFile && configs.NamesNoSecret(text) {
+		return v
+	}
+
 	// The key of a file may have got the file's content by mistake.
 	namesFile := secrecy == configs.SecretFile && filepath.IsAbs(strings.TrimSpace(text))
 	if namesFile {

@@ -34,9 +34,10 @@ func AgentCommand(version string) *cobra.Command {
 sync daemons stay in the kernel when the agent stops. SIGHUP makes it apply a changed
 configuration, as "ipvs-ha reload" does.
 
---dev runs a single director without a configuration file. If ip_vs is not available, or
-you lack permission to use it, the table is kept in memory and no traffic is
-balanced. The next --dev loads the same table again from a directory under /tmp. Several
+--dev runs a single director without a configuration file. It needs no secret, because it
+listens on no port. If ip_vs is not available, or you lack permission to use it, the table
+is kept in memory and no traffic is balanced.
+The next --dev loads the same table again from a directory under /tmp. Several
 agents can run with --dev; each prints the address of its socket. With --dev, SIGHUP stops
 the agent.
 
@@ -91,9 +92,6 @@ Exit status:
 			}
 			if check {
 				warnOf(log, cfg)
-				if cfg.Cluster.SecretFile == "" && !cfg.Cluster.Address.IsLoopback() {
-					log.Warn("cluster.secret_file is not set, so any host that reaches the cluster port can join and change the table; set it on all nodes")
-				}
 				if err := agent.Check(cfg); err != nil {
 					return err
 				}

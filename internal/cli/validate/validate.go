@@ -84,6 +84,7 @@ func config(f configs.TableFile) Result {
 			r.Warnings = append(r.Warnings, api.Warning{Code: code, Message: f.Name + ": " + d.Key + ": " + d.Message + "; " + d.Remedy})
 		}
 	}
+	warn("no-secret", doubts.Secret(cfg.Cluster))
 	warn("hook-list", doubts.HookLists(cfg.Hooks, doubts.NamedLikeProgram))
 	warn("odd-unit", doubts.Units(cfg.Track))
 	return r

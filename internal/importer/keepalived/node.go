@@ -36,7 +36,7 @@ func (c *converter) nodes() []Node {
 		size, witness = "expect: 3", true
 		c.notes.add(Todo, at, "", "the file does not name the other hosts, so --config prints two directors and a witness, which runs on any third machine. With only two machines, import with --peer and the address of the other one instead, which writes this host's configuration for a pair. With three or more directors, leave the witness out")
 	}
-	c.notes.add(Todo, at, "", "give the cluster a secret; without one, whoever reaches port 7400 can take it over. Run (umask 077; head -c 32 /dev/urandom | base64 > /etc/ipvs-ha/secret), copy the file to all nodes, give it to the user ipvs-ha, and uncomment secret_file in what --config prints. For a pair, the import does all that with --peer")
+	c.notes.add(Todo, at, "", "give the cluster a secret, without which its agents do not start. Run (umask 077; head -c 32 /dev/urandom | base64 > /etc/ipvs-ha/secret), copy the file to all nodes, and give it to the user ipvs-ha. For a pair, the import does all that with --peer")
 	var list []Node
 	for i, address := range addresses {
 		title := "director " + address
@@ -89,8 +89,8 @@ func (c *converter) cluster(address string, join []string, size string) string {
 	return fmt.Sprintf("cluster: {name: %s, address: %s, join: %s, %s,\n%s  }\n", c.clusterName(), yamlText(address), yamlList(join), size, secretKey)
 }
 
-// secretKey is a comment, because an agent does not start while the file is missing.
-const secretKey = "  # secret_file: /etc/ipvs-ha/secret,   # to do: create it, and uncomment this line; see docs/reference/security.md\n"
+// secretKey names a file that the operator must create.
+const secretKey = "  secret_file: /etc/ipvs-ha/secret,   # to do: create it; see docs/reference/security.md\n"
 
 // clusterName returns a name with the virtual_router_id, which is unique on its network, too.
 func (c *converter) clusterName() string {

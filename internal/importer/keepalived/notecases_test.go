@@ -63,7 +63,7 @@ var hostCases = []noteCase{
 		note: `For a single host, set (expect: 1), and delete (join)`, file: webSite,
 		steps: does(keepsNodes(1), inConfigs("cluster", "$1", "$2: null")), effect: `Join:\[\] Expect:1`,
 	},
-	{note: `give the cluster a secret`, file: oneVIP, tests: by("TestTheSecretOnlyNeedsToBeUncommented")},
+	{note: `give the cluster a secret`, file: oneVIP, tests: by("TestEveryNodeNamesTheSecret")},
 	{
 		note: `use only two, with (pair: true)\. After a lasting loss, (ipvs-ha recover)`, file: oneVIP,
 		steps: does(keepsNodes(2), inConfigs("cluster", "expect: null", "$1"), runs("$2")), effect: `Pair:true`, tests: by("TestImportNoteOfNATInOneSubnet"),

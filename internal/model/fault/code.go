@@ -165,7 +165,7 @@ const (
 	GroupPartial      Code = "group-partial"       // no single director serves all addresses of a group
 	Behind            Code = "behind"              // a member lacks the current table
 	NoStandby         Code = "no-standby"          // no other director can take over, and no other fault explains why
-	NoSecret          Code = "no-secret"           // the cluster has no secret, so its messages are neither authenticated nor encrypted
+	NoSecret          Code = "no-secret"           // a member's configuration has neither a secret nor `secret_file: none`, so any host can control the cluster
 	PreferAbsent      Code = "prefer-absent"       // a group's `prefer` list names a host that is not a director of the cluster
 	PortUnserved      Code = "port-unserved"       // the connections of a port's clients keep failing, as [measured](clients.md) by the owner
 	NoReplies         Code = "no-replies"          // handshakes on a port complete, but [requests get no reply](clients.md#notes)

@@ -282,7 +282,7 @@ var rules = map[Code]Rule{
 	GroupPartial: {Severity: Attention, Remedy: "repair the faults that ipvs-ha status lists"},
 	Behind:       {Severity: Attention, Remedy: "check again in a moment; then look for errors in the agent's log there"},
 	NoStandby:    {Severity: Attention, Remedy: "run ipvs-ha doctor on the other directors"},
-	NoSecret:     {Severity: Note, Remedy: "set cluster.secret_file on all nodes, and restart their agents"},
+	NoSecret:     {Severity: Attention, Remedy: "give all nodes a secret: see docs/reference/security.md#giving-a-secret-to-a-cluster-that-has-none; to stay open, set cluster.secret_file: none on each, and run there: " + reload},
 	PreferAbsent: {Severity: Note, Remedy: "unless that host will join, correct the group's prefer: ipvs-ha edit"},
 	VIPUnwatched: {Severity: Note, Remedy: "name the program under track in each director's configuration, as in track: [{process: haproxy}], and run there: " + reload},
 

@@ -65,6 +65,7 @@ func startCluster(t *testing.T, logs string, s setup) *cluster {
 	if s.changesAlone {
 		settings = "changes_alone: after-stop, " + settings
 	}
+	settings = "secret_file: none, " + settings
 	network := lab.New(t, segment)
 	addHost := func(name, address string) string {
 		host := network.Prefix + name

@@ -20,6 +20,11 @@ func merge(running, file configs.Config) configs.Config {
 	running.VIP.Initial, running.Cluster.ChangesAlone = file.VIP.Initial, file.Cluster.ChangesAlone
 	running.VIP.ARPLimit = file.VIP.ARPLimit
 	running.MeasureClients = file.MeasureClients
+
+	// Only a secret that comes or goes needs a restart.
+	if running.Cluster.SecretFile == "" && file.Cluster.SecretFile == "" {
+		running.Cluster.Open = file.Cluster.Open
+	}
 	return running
 }
 
@@ -43,7 +48,10 @@ func changedKeys(a, b configs.Config) (keys []string) {
 }
 
 // renamed has the keys that are not named after their fields.
-var renamed = map[string]string{"vip.arplimit": "vip.arp_limit", "receivers": "notify", "hooks.skip_standby": "hooks.standby_first", "cluster.no_stretch": "cluster.timing.stretch"}
+var renamed = map[string]string{
+	"vip.arplimit": "vip.arp_limit", "receivers": "notify", "hooks.skip_standby": "hooks.standby_first",
+	"cluster.no_stretch": "cluster.timing.stretch", "cluster.open": "cluster.secret_file",
+}
 
 var wordStart = regexp.MustCompile(`([a-z])([A-Z])`)
 

@@ -191,3 +191,22 @@ func TestReloadAppliesTheARPLimit(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyASecretThatComesOrGoesNeedsARestart(t *testing.T) {
+	omitted, none, secret := configs.Cluster{}, configs.Cluster{Open: true}, configs.Cluster{SecretFile: "/secret"}
+	for _, tt := range []struct {
+		running, file configs.Cluster
+		want          string // the changed keys, and those that need a restart
+	}{
+		{omitted, none, "[cluster.secret_file] []"},
+		{none, omitted, "[cluster.secret_file] []"},
+		{none, secret, "[] [cluster.secret_file]"},
+		{secret, none, "[] [cluster.secret_file]"},
+	} {
+		running, file := configs.Config{Cluster: tt.running}, configs.Config{Cluster: tt.file}
+		next := merge(running, file)
+		if got := fmt.Sprint(changedKeys(running, next), changedKeys(next, file)); got != tt.want {
+			t.Errorf("from %+v to %+v: %s, want %s", tt.running, tt.file, got, tt.want)
+		}
+	}
+}

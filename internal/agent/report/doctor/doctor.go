@@ -211,6 +211,7 @@ func (e *exam) askAgent(ctx context.Context, client *apiclient.Client) (l findin
 		return l
 	case err != nil && e.unstarted:
 		l.beyond("", "the agent has not been started yet", "run systemctl enable --now ipvs-ha on each node, and then doctor again; if it does not start, see: journalctl -u ipvs-ha")
+		l = append(l, Secret(*e.cfg)...)
 		c := e.cfg.Cluster
 		needsBoth := c.Expect == 2 && !c.Pair && c.OnQuorumLoss != configs.Hold
 		if needsBoth && e.cfg.VIP.Interface != "" {

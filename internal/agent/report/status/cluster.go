@@ -35,7 +35,6 @@ type view struct {
 	// services has those of each group, by its name.
 	services map[string]clients.Services
 
-	noSecret      bool // this node has none, and so has no member
 	syncInterface bool // this node has sync.interface
 
 	// forming is the result of formation.note.

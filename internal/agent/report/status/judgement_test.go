@@ -290,7 +290,6 @@ func TestAdvice(t *testing.T) {
 		view view
 		want string // the beginning of the only fault
 	}{
-		"no secret":           {three("process").also(func(v *view) { v.noSecret = true }), "the cluster has no secret"},
 		"bare VIPs":           {three(), unwatched},
 		"only sync.interface": {three("interface").also(func(v *view) { v.syncInterface = true }), unwatched},
 		"a tracked interface": {three("interface"), ""},

@@ -56,11 +56,9 @@ func unconfirmed(s fsm.State) []api.Fault {
 	return []api.Fault{reply.Fault(fault.Unconfirmed, fmt.Sprintf("revision %d waits for its confirmation; without it, the cluster will undo the change at %s UTC", newest.Number, until))}
 }
 
-// advice returns the notes about a set-up that works, but is not safe.
+// advice returns the faults of a set-up that works, but is not safe.
 func (v view) advice() (list []api.Fault) {
-	if v.noSecret {
-		list = append(list, reply.Fault(fault.NoSecret, "the cluster has no secret, so any host that reaches the cluster port can join it and change the table"))
-	}
+	list = v.openByOmission()
 	if bare := v.unwatched(); len(bare) > 0 {
 		message := "%s has neither a service nor a tracked check, so it stays on a director whose program has died"
 		if len(bare) > 1 {

@@ -14,7 +14,6 @@ func TestPracticeChangesOnlyWords(t *testing.T) {
 		"starting": cast("d1").suffer(inMemory, "d1").headless(),
 	} {
 		v = v.with(func(n *api.NodeStatus) { n.Practice = true }, "d1")
-		v.noSecret = true
 		if got, want := told(v, 1), "lb: practice agent; it serves no traffic: the table is only in memory, so you can try any change"; name == "running" && got != want {
 			t.Errorf("%s:\n%s\nwant\n%s", name, got, want)
 		}

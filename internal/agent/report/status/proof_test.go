@@ -63,7 +63,7 @@ func proving(t *testing.T, director Director, table string) (*Prover, *nodetest.
 	var current role.Current
 	current.Set(role.Role{CaughtUp: true})
 	return &Prover{
-		Reporter: New(Config{Settings: configs.Config{Node: "d1"}, Node: node, Director: director, Replica: node.Replica, Pace: &Pace{}}), Tracker: track.New(track.Config{}), Role: &current,
+		Reporter: New(Config{Settings: func() *configs.Config { return &configs.Config{Node: "d1"} }, Node: node, Director: director, Replica: node.Replica, Pace: &Pace{}}), Tracker: track.New(track.Config{}), Role: &current,
 		Doubts: func() []cluster.Contact { return nil }, VIPs: func() vip.Status { return vip.Status{} },
 		EndedUnanswered: func(string) bool { return false },
 	}, node
@@ -251,7 +251,7 @@ func TestShutFenceEndsTheProof(t *testing.T) {
 	for lapsed, want := range map[slot.ID]bool{slot.Default: true, 1: false} {
 		node := nodetest.New(func(string, string, []byte) ([]byte, error) { return []byte("{}"), nil })
 		node.Elect("d1", "d1")
-		r := New(Config{Node: node, Director: bereft{}, Replica: node.Replica, Pace: &Pace{}})
+		r := New(Config{Settings: func() *configs.Config { return &configs.Config{} }, Node: node, Director: bereft{}, Replica: node.Replica, Pace: &Pace{}})
 		p := Prover{Reporter: r, Tracker: track.New(track.Config{}), Role: &role.Current{}, Doubts: func() []cluster.Contact { return nil }}
 		var vips vip.Status
 		vips.SlotLapses[lapsed] = vip.Lapse{From: boottime.Now() - time.Hour, To: boottime.Now()}

@@ -41,7 +41,7 @@ type Director interface {
 
 // Config holds what a Reporter needs.
 type Config struct {
-	Settings configs.Config
+	Settings func() *configs.Config // in effect
 	Version  string
 	Node     peers.Node
 	Replica  *replica.Replica
@@ -57,7 +57,8 @@ type Config struct {
 
 // A Reporter answers API requests for the status of the cluster, and judges it.
 type Reporter struct {
-	cfg      configs.Config
+	cfg      configs.Config // at the start
+	settings func() *configs.Config
 	version  string
 	node     peers.Node
 	replica  *replica.Replica
@@ -79,7 +80,7 @@ type Reporter struct {
 // New returns a Reporter.
 func New(c Config) *Reporter {
 	return &Reporter{
-		cfg: c.Settings, version: c.Version, node: c.Node, replica: c.Replica, director: c.Director, tenure: c.Tenure, pace: c.Pace,
+		cfg: *c.Settings(), settings: c.Settings, version: c.Version, node: c.Node, replica: c.Replica, director: c.Director, tenure: c.Tenure, pace: c.Pace,
 		outbox: c.Outbox, file: c.File, initial: c.Initial, sockets: why.Sockets{Tracked: c.Listeners}, started: boottime.Now(),
 	}
 }
@@ -151,7 +152,7 @@ func (r *Reporter) view(state cluster.State, replicated fsm.State, nodes []api.N
 	return view{
 		node: r.cfg.Node, hold: r.cfg.Cluster.OnQuorumLoss == configs.Hold, state: state, level: replicated.Level(), nodes: nodes,
 		groups: replicated.Table().Anycast(), owned: replicated.Table().Owned(), vips: len(table.addresses), table: table, gossipPort: int(r.cfg.Cluster.GossipPort),
-		noSecret: r.cfg.Cluster.SecretFile == "", syncInterface: r.cfg.Sync.Interface != "", services: r.services(replicated),
+		syncInterface: r.cfg.Sync.Interface != "", services: r.services(replicated),
 	}
 }
 
@@ -225,6 +226,7 @@ func (r *Reporter) Own() api.NodeStatus {
 		Role:            RoleName(r.director == nil),
 		Version:         r.version,
 		Stage:           stage(boottime.Now() - r.started),
+		Secret:          secretOf(r.settings().Cluster),
 		Raft:            state.Raft,
 		API:             remoteAddress(r.cfg),
 		State:           api.StateWitness,
