@@ -40,7 +40,7 @@ paths:
             Ipvs-Ha-Node: {description: "The node that answered.", schema: {type: string}}
             Ipvs-Ha-Outdated: {description: "true if the answer may lack changes that the other half has accepted alone. Missing otherwise.", schema: {type: string}}
             Ipvs-Ha-Alone: {description: "The half of a pair that serves alone. Missing otherwise.", schema: {type: string}}
-            Ipvs-Ha-Withheld: {description: "true if health checks have (withheld) in place of their values, as on read.sock. Writes refuse such checks.", schema: {type: string}}
+            Ipvs-Ha-Withheld: {description: "true if health checks have (withheld) in place of their values, as for the role read, and for a limited token in the checks of others. Writes refuse such checks, unless a limited token repeats them unchanged.", schema: {type: string}}
             Ipvs-Ha-Age: {description: "For a stale table, the seconds since the node last heard from a leader, or 'never'.", schema: {type: string}}
           content:
             application/json: {schema: {$ref: "#/components/schemas/Table"}}
@@ -152,7 +152,7 @@ paths:
         "200":
           description: The change.
           headers:
-            Ipvs-Ha-Withheld: {description: "true if health checks have (withheld) in place of their values, as on read.sock. Writes refuse such checks.", schema: {type: string}}
+            Ipvs-Ha-Withheld: {description: "true if health checks have (withheld) in place of their values, as for the role read, and for a limited token in the checks of others. Writes refuse such checks, unless a limited token repeats them unchanged.", schema: {type: string}}
           content:
             application/json: {schema: {$ref: "#/components/schemas/TableChange"}}
         default: {$ref: "#/components/responses/problem"}
@@ -597,7 +597,7 @@ paths:
   /v1/tokens:
     get:
       operationId: getTokens
-      summary: The tokens, with those that have expired
+      summary: The tokens, with those that have expired or lost their secret
       parameters: [{$ref: "#/components/parameters/timeout"}]
       responses:
         "200":
@@ -648,14 +648,15 @@ paths:
   /v1/restore:
     post:
       operationId: restore
-      summary: Replace the table, drains, settings of directors and tokens with a backup
-      description: The write is atomic, brings back the history, and always makes a new revision. Needs the role admin.
+      summary: Replace the table, drains and settings of directors with a backup
+      description: The write is atomic, brings back the history, and always makes a new revision. A rebuilt cluster also gets the backup's tokens. Needs the role admin.
       parameters:
         - {$ref: "#/components/parameters/id"}
         - {name: If-Match, in: header, description: "A revision in quotes. The write is refused when the table has another revision.", schema: {type: string}}
         - {name: From, in: header, description: "As for PUT /v1/table.", schema: {type: string}}
         - {name: allow_deletes, in: query, description: "As for PUT /v1/table.", schema: {type: integer, minimum: 0, maximum: 2147483647}}
         - {$ref: "#/components/parameters/keep_tokens"}
+        - {$ref: "#/components/parameters/restore_tokens"}
         - {$ref: "#/components/parameters/from_cluster"}
         - {$ref: "#/components/parameters/force"}
         - {$ref: "#/components/parameters/message"}
@@ -675,6 +676,7 @@ paths:
       description: Changes nothing. Needs the role admin.
       parameters:
         - {$ref: "#/components/parameters/keep_tokens"}
+        - {$ref: "#/components/parameters/restore_tokens"}
         - {$ref: "#/components/parameters/from_cluster"}
         - {$ref: "#/components/parameters/timeout"}
       requestBody:
@@ -742,7 +744,8 @@ paths:
 components:
   parameters:
     force: {name: force, in: query, description: "Make the change in spite of a warning that blocks it.", schema: {type: boolean}}
-    keep_tokens: {name: keep_tokens, in: query, description: "Keep the cluster's tokens, and ignore those in the backup.", schema: {type: boolean}}
+    keep_tokens: {name: keep_tokens, in: query, description: "Keep the cluster's tokens even if it was rebuilt. Any other cluster keeps them by default.", schema: {type: boolean}}
+    restore_tokens: {name: restore_tokens, in: query, description: "Replace the cluster's tokens with those in the backup, including any that were revoked since.", schema: {type: boolean}}
     from_cluster: {name: from_cluster, in: query, description: "The name of the cluster that the backup must be from. The default is this cluster's name.", schema: {type: string}}
     timeout: {name: timeout, in: query, description: "The time within which the agent must respond, such as 10s; at most 10m.", schema: {type: string, default: 10s}}
     since: {name: since, in: query, description: "Ids of events, separated by commas, at most one of each node. Only events after these are returned, as long as the nodes remember them.", schema: {type: string}}
@@ -1692,6 +1695,7 @@ components:
         expires: {type: string, format: date-time, description: "The default is never."}
         created: {type: string, format: date-time, description: "Set by the node."}
         by: {type: string, description: "The caller who created the token."}
+        secret_gone: {type: boolean, description: "The node lacks the cluster secret under which the token was created, and refuses the token. A new token may take its name."}
     NewToken:
       type: object
       additionalProperties: false

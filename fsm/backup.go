@@ -35,7 +35,8 @@ type BackupOrigin struct {
 	ClusterID string    `json:"cluster_id"`
 	Node      string    `json:"node"`
 	Time      time.Time `json:"time"`
-	// Authority is the fingerprint that the clients with tokens trust, in hexadecimal; empty if the secret sets none.
+	// Authority is that of the secret in use, in hexadecimal; see access.Credential. It is empty without a secret, and
+	// up to release 0.8.0 also with api.certificate.
 	Authority string `json:"authority,omitempty"`
 	// Unconfirmed is a revision that the backup leaves out, because it was awaiting confirmation.
 	Unconfirmed uint64 `json:"unconfirmed,omitempty"`
@@ -64,6 +65,11 @@ func (s State) Backup(origin BackupOrigin) ([]byte, error) {
 	}
 	// The cluster that restores the backup has slots of its own.
 	saved.slots = saved.newSlots(assign(nil, saved.table.Owned()), nil, 0)
+	return pack(origin, saved)
+}
+
+// pack returns the backup file with that content.
+func pack(origin BackupOrigin, saved State) ([]byte, error) {
 	var packed bytes.Buffer
 	zip := gzip.NewWriter(&packed)
 	if err := errors.Join(json.NewEncoder(zip).Encode(origin), writeSnapshot(zip, saved), zip.Close()); err != nil {

@@ -28,6 +28,8 @@
 //     makes such a snapshot the only one, so no member can return to an older release.
 //   - A node stops before an entry that is not Readable.
 //
+// The binding of a token to the cluster's secret needs no level; bindings.go says how it is stored.
+//
 // # Digests
 //
 // States can still differ, after a bug or because an early release has skipped entries. Members

@@ -15,7 +15,7 @@ import (
 // MaxTokens is the largest number of tokens, including expired ones.
 const MaxTokens = 1000
 
-// Token is an API token in the replicated state.
+// Token is an API token as the replicated state stores it. See also BoundToken.
 type Token struct {
 	access.Token
 	SHA256 string `json:"sha256"` // of its secret, hexadecimal
@@ -74,9 +74,6 @@ func (r ChangeTokens) apply(s State, _ Command, _ *Result) (State, error) {
 }
 
 func byTokenName(t Token, name string) int { return cmp.Compare(t.Name, name) }
-
-// Tokens returns the API tokens sorted by name. They must not be modified.
-func (s State) Tokens() []Token { return s.tokens }
 
 // tokensSection writes a line for each token.
 var tokensSection = section{

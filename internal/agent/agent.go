@@ -78,6 +78,10 @@ func runNode(ctx context.Context, settings *notify.Value[configs.Config], opts O
 	if err != nil {
 		return err
 	}
+	secrets, err := loadedSecrets(shared)
+	if err != nil {
+		return err
+	}
 	if err := checkCertificate(cfg); err != nil { // this must not keep a director out of the cluster
 		log.Warn("other machines cannot use the API", "error", err)
 	}
@@ -95,7 +99,8 @@ func runNode(ctx context.Context, settings *notify.Value[configs.Config], opts O
 	ctx = running
 
 	stalled := a.start(ctx, group, log)
-	server := apiserver.NewServer(a.endpoints(cfg.Cluster.Name, opts.Version, authority), log.With("part", "api"))
+	group.Go(func() error { return a.replica.BindTokens(ctx, secrets) })
+	server := apiserver.NewServer(a.endpoints(cfg.Cluster.Name, opts.Version, secrets, authority), log.With("part", "api"))
 	serve(ctx, cfg.API, server, remote, group)
 	group.Go(func() error {
 		notifySystemd(ctx, server.Listening(), func() { a.reporter.Own() }, log)

@@ -43,7 +43,7 @@ type endpoints struct {
 	statuses *peers.Shared[api.Status]
 }
 
-func (a *Agent) endpoints(cluster, version string, authority [32]byte) api.Agent {
+func (a *Agent) endpoints(cluster, version string, secrets replica.Secrets, authority [32]byte) api.Agent {
 	var checker *servers.Checker
 	if a.balancer != nil {
 		checker = a.balancer.checker
@@ -52,8 +52,8 @@ func (a *Agent) endpoints(cluster, version string, authority [32]byte) api.Agent
 	manager.Hold = a.settings.Get().Cluster.OnQuorumLoss == configs.Hold
 	return endpoints{
 		Replica:    a.replica,
-		TokenStore: replica.NewTokenStore(a.replica, a.reporter.Status, authority),
-		Archive:    replica.NewArchive(a.replica, cluster, authority),
+		TokenStore: replica.NewTokenStore(a.replica, a.reporter.Status, secrets, authority),
+		Archive:    replica.NewArchive(a.replica, cluster, secrets.Authorities...),
 		Reporter:   a.reporter,
 		Monitor:    status.NewMonitor(a.reporter, a.recorder, version),
 		Manager:    manager,

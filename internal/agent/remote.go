@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/replica"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/secret"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 )
@@ -36,6 +37,16 @@ func remoteTLS(cfg configs.Config, shared *secret.Secret) (*tls.Config, [32]byte
 		return file.get(hello)
 	}
 	return &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: choose}, [32]byte{}, nil
+}
+
+// loadedSecrets returns what binds tokens to shared, which may be nil.
+func loadedSecrets(shared *secret.Secret) (replica.Secrets, error) {
+	if shared == nil {
+		return replica.Secrets{}, nil
+	}
+
+	authorities, err := shared.Authorities()
+	return replica.Secrets{Authorities: authorities, Written: shared.Written()}, err
 }
 
 // checkCertificate returns an error if api.certificate is set and cannot be used.

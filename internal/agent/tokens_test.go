@@ -1,9 +1,13 @@
 package agent_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -104,5 +108,65 @@ func TestTokenOnEveryNode(t *testing.T) {
 	each(old, refused)
 	if tokens, err := nodes[2].client.Tokens(t.Context()); err != nil || len(tokens) != 1 || tokens[0].Name != "old" {
 		t.Errorf("the tokens are %+v, %v", tokens, err)
+	}
+}
+
+// TestNoRouteShowsTheValuesOfChecks lets a server repeat what a failing check sends, and then reads everything.
+func TestNoRouteShowsTheValuesOfChecks(t *testing.T) {
+	t.Parallel()
+	n, ctx := startRemote(t, memkernel.New())[0], t.Context()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprintln(w, r.Header.Get("Authorization"), r.URL.RawQuery)
+	}))
+	defer server.Close()
+
+	const password = "zq7xv9wk"
+	var first uint64
+	for _, version := range []string{"1", "2"} {
+		doc, err := configs.ParseTable(fmt.Appendf(nil, `{checks: {login: {interval: 200ms, fall: 1, http: {path: "/?p=%s", body: "^%[1]s-ok", headers: {Authorization: %[1]s}}}},
+			services: [{service: "%s", vip: false, checks: [login], destinations: [{address: "%s", forward: masq}]}]}`, password+version, web, server.Listener.Addr()), "table")
+		if err != nil {
+			t.Fatal(err)
+		}
+		result, err := n.client.Write(ctx, api.Write{Replace: &doc, Force: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		first = cmp.Or(first, result.Revision)
+	}
+	await(t, "the failure", func(ctx context.Context) error {
+		if health, err := n.client.Health(ctx, api.HealthQuery{Service: &web}); err != nil || !strings.Contains(fmt.Sprint(health), "does not match") {
+			return fmt.Errorf("%+v, %v", health, err)
+		}
+		return nil
+	})
+
+	shop := ipvs.ScopeText("10.9.0.64/28").Scope()
+	for _, grant := range []access.Grant{{Role: access.Read}, {Role: access.Operator, Only: shop}} {
+		credential, err := n.client.CreateToken(ctx, api.NewToken{Name: string(grant.Role), Role: grant.Role, Only: grant.Only, Addresses: []string{n.address.String() + ":17402"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		client := apiclient.NewTokenClient(credential)
+		defer client.Close()
+
+		for _, path := range []string{
+			"v1/table", "v1/table?stale=true", "v1/service?key=" + web.String(), "v1/history", fmt.Sprint("v1/history/", first), "v1/status",
+			"v1/events", "v1/timeline", "v1/outages", "v1/health", "v1/health?service=" + web.String(), "v1/services", "v1/why?client=10.9.0.50",
+			"v1/drains", "v1/backup", "metrics",
+		} {
+			request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://agent/"+path, nil)
+			response, err := client.RoundTrip(request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			body, err := io.ReadAll(response.Body)
+			response.Body.Close()
+
+			allowed := response.StatusCode == http.StatusOK
+			if err != nil || allowed == (path == "v1/backup") || strings.Contains(string(body), password) {
+				t.Errorf("%s for %s: %s, %v: %s", path, grant, response.Status, err, body)
+			}
+		}
 	}
 }

@@ -101,14 +101,15 @@ type Agent interface {
 	Connections(ctx context.Context, t ipvs.Target) (Connections, error)
 
 	// Tokens returns the API tokens sorted by name, including expired ones.
-	Tokens(ctx context.Context) ([]access.Token, error)
+	Tokens(ctx context.Context) ([]Token, error)
 	// CreateToken creates a token and returns everything a client needs to use it. The result cannot be retrieved
 	// again.
 	CreateToken(ctx context.Context, t NewToken) (access.Credential, error)
 	// RevokeToken invalidates the named token.
 	RevokeToken(ctx context.Context, name string) error
-	// FindToken returns the token with that secret. It returns at once, and also finds tokens that have expired.
-	FindToken(secret access.Secret) (access.Token, bool)
+	// FindToken returns the token of c. It returns at once, and also finds tokens that have expired or lost their
+	// cluster secret.
+	FindToken(c access.Credential) (Token, bool)
 	// KnowsTokens reports whether this node has learnt the tokens since it started. Until then no token may be called
 	// revoked: the page would forget it.
 	KnowsTokens() bool

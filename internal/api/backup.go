@@ -5,11 +5,12 @@ import "time"
 // MaxBackup bounds a backup file, in bytes.
 const MaxBackup = 128 << 20
 
-// Restore asks to replace the replicated state with a backup.
+// Restore asks to replace the replicated state with a backup. By default, only a rebuilt cluster gets the backup's tokens.
 type Restore struct {
-	File        []byte
-	KeepTokens  bool   // keep the cluster's tokens, and ignore those of the backup
-	FromCluster string // the name of the cluster that the backup must be from; empty: this cluster's name
+	File          []byte
+	KeepTokens    bool   // keep the cluster's tokens even if it was rebuilt
+	RestoreTokens bool   // replace them with those of the backup even if it was not
+	FromCluster   string // the name of the cluster that the backup must be from; empty: this cluster's name
 }
 
 // BackupInfo describes a backup file.

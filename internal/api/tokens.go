@@ -7,6 +7,12 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// Token is a token, as one agent judges it.
+type Token struct {
+	access.Token
+	SecretGone bool `json:"secret_gone,omitempty"` // the agent lacks the token's cluster secret, and so refuses the token
+}
+
 // NewToken asks for a token.
 type NewToken struct {
 	Name      string      `json:"name"`

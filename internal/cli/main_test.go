@@ -289,10 +289,10 @@ func (f *fake) ReplaceMember(_ context.Context, node string) error { return f.as
 func (f *fake) Transfer(_ context.Context, node string) error      { return f.ask("transfer", node) }
 func (f *fake) Reconcile(context.Context) error                    { return f.ask("reconcile") }
 
-func (f *fake) Tokens(context.Context) ([]access.Token, error) {
-	var list []access.Token
+func (f *fake) Tokens(context.Context) ([]api.Token, error) {
+	var list []api.Token
 	for _, t := range f.tokens {
-		list = append(list, t)
+		list = append(list, api.Token{Token: t})
 	}
 	return list, f.err
 }
@@ -305,9 +305,9 @@ func (f *fake) CreateToken(_ context.Context, t api.NewToken) (access.Credential
 
 func (f *fake) RevokeToken(_ context.Context, name string) error { return f.ask("revoke", name) }
 
-func (f *fake) FindToken(secret access.Secret) (access.Token, bool) {
-	t, found := f.tokens[secret]
-	return t, found
+func (f *fake) FindToken(c access.Credential) (api.Token, bool) {
+	t, found := f.tokens[c.Secret]
+	return api.Token{Token: t}, found
 }
 
 const smallTable = `services:

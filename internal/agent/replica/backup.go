@@ -19,18 +19,14 @@ import (
 
 // Archive saves and restores the replicated state.
 type Archive struct {
-	replica   *Replica
-	cluster   string // its name
-	authority string // see fsm.BackupOrigin
+	replica *Replica
+	cluster string // its name
+	secrets Secrets
 }
 
-// NewArchive returns the backups of r, in the cluster with that name. For authority, see access.Credential.
-func NewArchive(r *Replica, cluster string, authority [32]byte) Archive {
-	a := Archive{replica: r, cluster: cluster}
-	if authority != [32]byte{} {
-		a.authority = hex.EncodeToString(authority[:])
-	}
-	return a
+// NewArchive returns the backups of r, in the cluster with that name. For authorities, see Secrets.
+func NewArchive(r *Replica, cluster string, authorities ...[32]byte) Archive {
+	return Archive{replica: r, cluster: cluster, secrets: Secrets{Authorities: authorities}}
 }
 
 // current returns the state with all acknowledged writes, unless this node's copy is known to be wrong.
@@ -48,15 +44,19 @@ func (a Archive) Backup(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return state.Backup(fsm.BackupOrigin{
-		Cluster: a.cluster, ClusterID: a.replica.node.State().ClusterID, Authority: a.authority,
-		Node: a.replica.name, Time: time.Now().UTC().Truncate(time.Second),
-	})
+
+	origin := fsm.BackupOrigin{
+		Cluster: a.cluster, ClusterID: a.replica.node.State().ClusterID, Node: a.replica.name, Time: time.Now().UTC().Truncate(time.Second),
+	}
+	if len(a.secrets.Authorities) > 0 {
+		origin.Authority = hex.EncodeToString(a.secrets.Authorities[0][:])
+	}
+	return state.Backup(origin)
 }
 
 // PlanRestore implements api.Agent.
 func (a Archive) PlanRestore(ctx context.Context, restore api.Restore) (api.RestorePlan, error) {
-	b, before, plan, err := a.open(ctx, restore)
+	b, before, plan, err := a.open(ctx, &restore)
 	if err != nil {
 		return plan, err
 	}
@@ -74,7 +74,8 @@ func (a Archive) PlanRestore(ctx context.Context, restore api.Restore) (api.Rest
 
 // Restore implements api.Agent. The guard treats a restore like a new table.
 func (a Archive) Restore(ctx context.Context, w api.Write, restore api.Restore) (api.WriteResult, error) {
-	b, now, plan, err := a.open(ctx, restore)
+	leftOpen := !restore.KeepTokens && !restore.RestoreTokens
+	b, now, plan, err := a.open(ctx, &restore)
 	if err != nil {
 		return api.WriteResult{}, err
 	}
@@ -84,6 +85,10 @@ func (a Archive) Restore(ctx context.Context, w api.Write, restore api.Restore) 
 	w.Replace = new(b.State.Table().Document())
 	w.Message = withReason(fmt.Sprintf("restore of revision %d of cluster %s, saved %s", b.State.Revision(), b.Cluster, b.Time.UTC().Format(time.RFC3339)), w.Message)
 	result, err := a.replica.write(ctx, w, b.Restore(restore.KeepTokens))
+	if api.KindOf(err) == api.IDReused && leftOpen && restore.KeepTokens {
+		// This may be a retry in a rebuilt cluster, which the first attempt has made an ordinary one.
+		result, err = a.replica.write(ctx, w, b.Restore(false))
+	}
 	if err != nil {
 		return result, err
 	}
@@ -95,8 +100,8 @@ func (a Archive) Restore(ctx context.Context, w api.Write, restore api.Restore) 
 }
 
 // open reads a backup that this cluster can restore. It returns the current state too, and the part of the plan that
-// is not about the table.
-func (a Archive) open(ctx context.Context, restore api.Restore) (b *fsm.Backup, now fsm.State, plan api.RestorePlan, err error) {
+// is not about the table. It sets restore.KeepTokens, unless the operator wants the backup's tokens or the cluster was rebuilt.
+func (a Archive) open(ctx context.Context, restore *api.Restore) (b *fsm.Backup, now fsm.State, plan api.RestorePlan, err error) {
 	b, err = fsm.ReadBackup(restore.File)
 	switch want := cmp.Or(restore.FromCluster, a.cluster); {
 	case errors.Is(err, errors.ErrUnsupported):
@@ -111,6 +116,14 @@ func (a Archive) open(ctx context.Context, restore api.Restore) (b *fsm.Backup, 
 	if err != nil {
 		return nil, now, plan, err
 	}
+
+	if b, err = a.bind(b, now, restore.RestoreTokens); err != nil {
+		return nil, now, plan, err
+	}
+	if !restore.RestoreTokens && !a.rebuilt(b, now) {
+		restore.KeepTokens = true
+	}
+
 	members := a.replica.node.State().Members
 	level := fsm.Command{Request: b.Restore(restore.KeepTokens)}.Level()
 	if old := tooOld(members, level); len(old) > 0 && !a.replica.knownToAll(level) {
@@ -128,25 +141,4 @@ func (a Archive) open(ctx context.Context, restore api.Restore) (b *fsm.Backup, 
 		plan.Warnings = append(plan.Warnings, a.tokenWarnings(b, now)...)
 	}
 	return b, now, plan, nil
-}
-
-func (a Archive) tokenWarnings(b *fsm.Backup, now fsm.State) (warnings []api.Warning) {
-	if len(b.State.Tokens()) > 0 && b.Authority != "" && b.Authority != a.authority {
-		warnings = append(warnings, api.Warning{Code: "other-secret", Message: "the tokens in the backup trust the certificate of another cluster secret, " +
-			"so their clients cannot connect: use the former cluster.secret_file, or revoke the tokens and create new ones"})
-	}
-	var revoked []string
-	for _, t := range b.State.Tokens() {
-		if !slices.ContainsFunc(now.Tokens(), func(have fsm.Token) bool { return have.SHA256 == t.SHA256 }) {
-			revoked = append(revoked, t.Name)
-		}
-	}
-	// A rebuilt cluster lacks the tokens for another reason, until its first restore.
-	// A new id alone does not prove that: a recovered cluster has one too.
-	rebuilt := b.ClusterID != a.replica.node.State().ClusterID && b.Unrelated(now)
-	if len(revoked) > 0 && !rebuilt {
-		warnings = append(warnings, api.Warning{Code: "revoked-token", Message: "the restore brings back tokens that may have been revoked: " + strings.Join(revoked, ", ") +
-			"; revoke them again, or restore with --keep-tokens"})
-	}
-	return warnings
 }

@@ -108,9 +108,9 @@ func TestRestoreWarns(t *testing.T) {
 	propose(fsm.Configure{{Node: "d9", Drained: new(true)}})
 	file := backupOf(t, node)
 	propose(fsm.ChangeTokens{Revoke: "ci"})
-	a := replica.NewArchive(node.Replica, "lb", [32]byte{2})
-	for tokens, want := range [][]string{{"no-member"}, {"no-member", "other-secret", "revoked-token"}} {
-		got, err := a.Restore(t.Context(), api.Write{ID: api.NewID()}, api.Restore{File: file, KeepTokens: tokens == 0})
+	a := replica.NewArchive(node.Replica, "lb", [32]byte{1})
+	for tokens, want := range [][]string{{"no-member"}, {"no-member", "revoked-token"}} {
+		got, err := a.Restore(t.Context(), api.Write{ID: api.NewID()}, api.Restore{File: file, RestoreTokens: tokens == 1})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,7 +10,7 @@
 // writes. If the leader's reply is lost, the write is reported as having an unknown outcome.
 //
 // Every node times the deadlines of drains, and the leader commits their ends (deadlines.go). confine.go keeps a
-// limited token within its services.
+// limited token within its services, and bindings.go ties each token to the cluster secret under which it was created.
 //
 // Two fences must never have an address in different slots. An address that changes groups therefore waits until every
 // director has confirmed the change. fsm/slots.go begins the wait, and regroup.go ends it.

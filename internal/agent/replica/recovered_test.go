@@ -14,16 +14,15 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
 )
 
-func TestRevokedTokenInAClusterWithAnotherID(t *testing.T) {
+func TestOnlyARebuiltClusterGetsTheBackupsTokens(t *testing.T) {
 	for name, tt := range map[string]struct {
 		services, changes int  // before and after the backup
 		rebuilt, ownToken bool // or else recovered
-		want              bool
 	}{
-		"recovered":                         {services: 2, want: true},
-		"recovered with an empty table":     {want: true},
-		"recovered, and changed":            {services: 2, changes: 3, want: true},
-		"recovered, beyond the history":     {services: 2, changes: 110, want: true},
+		"recovered":                         {services: 2},
+		"recovered with an empty table":     {},
+		"recovered, and changed":            {services: 2, changes: 3},
+		"recovered, beyond the history":     {services: 2, changes: 110},
 		"rebuilt":                           {services: 2, rebuilt: true},
 		"rebuilt, with a table and a token": {services: 2, changes: 5, rebuilt: true, ownToken: true},
 	} {
@@ -50,9 +49,13 @@ func TestRevokedTokenInAClusterWithAnotherID(t *testing.T) {
 				tokens(fsm.ChangeTokens{Create: token("b")})
 			}
 			changeOften(t, node, tt.changes)
-			plan, err := replica.NewArchive(node.Replica, "lb", [32]byte{}).PlanRestore(t.Context(), api.Restore{File: file})
-			if got := slices.ContainsFunc(plan.Warnings, func(w api.Warning) bool { return w.Code == "revoked-token" }); err != nil || got != tt.want {
-				t.Errorf("%+v, %v", plan.Warnings, err)
+
+			for _, repeated := range []bool{false, true} {
+				got, err := replica.NewArchive(node.Replica, "lb").Restore(t.Context(), api.Write{ID: "restore"}, api.Restore{File: file})
+				isBack := slices.ContainsFunc(node.Replica.State().Tokens(), func(t fsm.BoundToken) bool { return t.Name == "a" })
+				if err != nil || got.Repeated != repeated || isBack != tt.rebuilt {
+					t.Errorf("%+v, %v; the token is back: %t", got, err, isBack)
+				}
 			}
 		})
 	}

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"encoding/hex"
+	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/fsm"
@@ -14,23 +15,24 @@ import (
 type TokenStore struct {
 	replica   *Replica
 	status    func(context.Context) (api.Status, error)
-	authority [32]byte // see access.Credential
+	secrets   Secrets
+	authority [32]byte // for new credentials; zero with api.certificate
 }
 
 // NewTokenStore returns the tokens in r. status tells at which addresses the members serve the API.
-func NewTokenStore(r *Replica, status func(context.Context) (api.Status, error), authority [32]byte) TokenStore {
-	return TokenStore{replica: r, status: status, authority: authority}
+func NewTokenStore(r *Replica, status func(context.Context) (api.Status, error), secrets Secrets, authority [32]byte) TokenStore {
+	return TokenStore{replica: r, status: status, secrets: secrets, authority: authority}
 }
 
 // Tokens implements api.Agent.
-func (ts TokenStore) Tokens(ctx context.Context) ([]access.Token, error) {
+func (ts TokenStore) Tokens(ctx context.Context) ([]api.Token, error) {
 	state, err := ts.replica.readBriefly(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var list []access.Token
+	var list []api.Token
 	for _, t := range state.Tokens() {
-		list = append(list, t.Token)
+		list = append(list, api.Token{Token: t.Token.Token, SecretGone: ts.secrets.lack(t)})
 	}
 	return list, nil
 }
@@ -60,11 +62,35 @@ func (ts TokenStore) CreateToken(ctx context.Context, t api.NewToken) (access.Cr
 	created := fsm.Token{SHA256: hex.EncodeToString(sum[:]), Token: access.Token{
 		Name: t.Name, Role: t.Role, Only: t.Only, Expires: t.Expires, By: t.By, Created: time.Now().UTC().Truncate(time.Second),
 	}}
-	return credential, ts.change(ctx, t.By, fsm.ChangeTokens{Create: &created})
+	if err := ts.freeName(ctx, created); err != nil {
+		return access.Credential{}, err
+	}
+
+	bound := fsm.BoundToken{Token: created, Secrets: ts.secrets.inUse()}
+	return credential, ts.change(ctx, t.By, fsm.ChangeTokens{Create: bound.Stored()})
+}
+
+// freeName revokes the token that has the name of created, if its secret is gone.
+func (ts TokenStore) freeName(ctx context.Context, created fsm.Token) error {
+	if created.Validate() != nil { // a refused request must change nothing
+		return nil
+	}
+
+	state, _, err := ts.replica.read(ctx)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(state.Tokens(), func(t fsm.BoundToken) bool { return t.Name == created.Name && ts.secrets.lack(t) }) {
+		return nil
+	}
+	return ts.change(ctx, created.By, fsm.ChangeTokens{Revoke: created.Name})
 }
 
 // RevokeToken implements api.Agent.
 func (ts TokenStore) RevokeToken(ctx context.Context, name string) error {
+	if ts.replica.State().IsBinding(name) { // revoking that would bind its tokens to the present secret
+		return api.NewProblem(api.NotFound, "no token "+name)
+	}
 	return ts.change(ctx, "", fsm.ChangeTokens{Revoke: name})
 }
 
@@ -80,14 +106,17 @@ func (ts TokenStore) KnowsTokens() bool {
 	return ts.replica.caughtUp.Load() && !outdated
 }
 
-// FindToken implements api.Agent.
-func (ts TokenStore) FindToken(secret access.Secret) (access.Token, bool) {
-	sum := secret.Sum()
+// FindToken implements api.Agent. The binding decides whether the token's secret is gone. The authority in c can only
+// add a refusal, for a token whose secret was replaced before any agent bound it.
+func (ts TokenStore) FindToken(c access.Credential) (api.Token, bool) {
+	sum := c.Secret.Sum()
 	text := hex.EncodeToString(sum[:])
+	admitsLoss := c.Authority != [32]byte{} && !slices.Contains(ts.secrets.Authorities, c.Authority)
+
 	for _, t := range ts.replica.State().Tokens() {
 		if t.SHA256 == text {
-			return t.Token, true
+			return api.Token{Token: t.Token.Token, SecretGone: ts.secrets.lack(t) || admitsLoss}, true
 		}
 	}
-	return access.Token{}, false
+	return api.Token{}, false
 }

@@ -43,7 +43,7 @@ func (c *Client) mayRestore(ctx context.Context) error {
 	return nil
 }
 
-// Restore replaces the table, the drains, the settings of directors and the tokens with those of a backup, and adds
+// Restore replaces the table, the drains and the settings of directors with those of a backup, and adds
 // its history. w has the id and the conditions, but no change, Only or Confirm. The errors are those of Write.
 func (c *Client) Restore(ctx context.Context, w api.Write, r api.Restore) (result api.WriteResult, err error) {
 	if w.Changes != nil || w.Replace != nil || w.Rollback != nil {
@@ -62,6 +62,9 @@ func (c *Client) Restore(ctx context.Context, w api.Write, r api.Restore) (resul
 func restoreQuery(r api.Restore, others url.Values) string {
 	if r.KeepTokens {
 		others.Set("keep_tokens", "true")
+	}
+	if r.RestoreTokens {
+		others.Set("restore_tokens", "true")
 	}
 	if r.FromCluster != "" {
 		others.Set("from_cluster", r.FromCluster)

@@ -9,7 +9,7 @@ import (
 )
 
 // Tokens returns the API tokens sorted by name, including expired ones.
-func (c *Client) Tokens(ctx context.Context) (tokens []access.Token, err error) {
+func (c *Client) Tokens(ctx context.Context) (tokens []api.Token, err error) {
 	_, err = c.do(ctx, http.MethodGet, "/v1/tokens", nil, nil, &tokens)
 	return tokens, err
 }

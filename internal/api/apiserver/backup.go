@@ -37,6 +37,12 @@ func (rs *resources) withRestore(r *http.Request, do func(api.Restore) error) er
 	if restore.KeepTokens, err = boolQuery(r, "keep_tokens"); err != nil {
 		return err
 	}
+	if restore.RestoreTokens, err = boolQuery(r, "restore_tokens"); err != nil {
+		return err
+	}
+	if restore.KeepTokens && restore.RestoreTokens {
+		return api.NewProblem(api.Malformed, "keep_tokens and restore_tokens contradict each other; set only one")
+	}
 	select {
 	case rs.large <- struct{}{}:
 		defer func() { <-rs.large }()

@@ -15,7 +15,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
-	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -129,7 +128,7 @@ func TestOpenAPISchemas(t *testing.T) {
 		"GroupShare":       reflect.TypeFor[api.GroupShare](),
 		"Reloaded":         reflect.TypeFor[api.Reloaded](),
 		"Whoami":           reflect.TypeFor[api.Whoami](),
-		"Token":            reflect.TypeFor[access.Token](),
+		"Token":            reflect.TypeFor[api.Token](),
 		"NewToken":         reflect.TypeFor[api.NewToken](),
 		"CreatedToken":     reflect.TypeFor[api.CreatedToken](),
 		"Why":              reflect.TypeFor[api.Why](),

@@ -75,12 +75,14 @@ func (s *Server) identifyToken(conn net.Conn, r *http.Request) (Caller, error) {
 		return nil, api.NewProblem(api.Unauthenticated, err.Error())
 	}
 	known := s.agent.KnowsTokens() // first, because it only ever becomes true
-	t, found := s.agent.FindToken(credential.Secret)
+	t, found := s.agent.FindToken(credential)
 	switch {
 	case !found && !known:
 		return nil, api.NewProblem(api.NoLeader, "this node has just started, or has an old table, and cannot check tokens until it has heard from a leader; try again, or use another node")
 	case !found:
 		return nil, api.NewProblem(api.Unauthenticated, "the token is unknown or revoked")
+	case t.SecretGone:
+		return nil, api.NewProblem(api.Unauthenticated, "token "+t.Name+" belongs to a secret that the cluster does not have; create a new token")
 	case t.Expired(time.Now()):
 		return nil, api.NewProblem(api.Unauthenticated, "token "+t.Name+" has expired")
 	}
@@ -89,7 +91,7 @@ func (s *Server) identifyToken(conn net.Conn, r *http.Request) (Caller, error) {
 			v.lobby.leave(v)
 		}
 	}
-	return token(t), nil
+	return token(t.Token), nil
 }
 
 // lobby is a listener that tracks which of its connections have not presented a valid token yet.

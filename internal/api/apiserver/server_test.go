@@ -183,8 +183,8 @@ func (f *fake) Why(_ context.Context, q api.WhyQuery) (api.Why, error) {
 func (f *fake) Transfer(_ context.Context, node string) error { return f.ask("transfer %q", node) }
 func (f *fake) Reconcile(context.Context) error               { return f.ask("reconcile") }
 
-func (f *fake) Tokens(context.Context) ([]access.Token, error) {
-	return []access.Token{{Name: "ci", Role: access.Operator, Only: shop, Created: time.Unix(1e9, 0).UTC()}}, f.ask("tokens")
+func (f *fake) Tokens(context.Context) ([]api.Token, error) {
+	return []api.Token{{Name: "ci", Role: access.Operator, Only: shop, Created: time.Unix(1e9, 0).UTC(), SecretGone: true}}, f.ask("tokens")
 }
 
 func (f *fake) CreateToken(_ context.Context, t api.NewToken) (access.Credential, error) {
@@ -193,9 +193,9 @@ func (f *fake) CreateToken(_ context.Context, t api.NewToken) (access.Credential
 
 func (f *fake) RevokeToken(_ context.Context, name string) error { return f.ask("revoke %s", name) }
 
-func (f *fake) FindToken(secret access.Secret) (access.Token, bool) {
-	t, found := f.tokens[secret]
-	return t, found
+func (f *fake) FindToken(c access.Credential) (api.Token, bool) {
+	t, found := f.tokens[c.Secret]
+	return api.Token{Token: t}, found
 }
 
 func (f *fake) KnowsTokens() bool           { return true }

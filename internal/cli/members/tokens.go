@@ -41,13 +41,16 @@ func createTokenCommand(o *session.Options) *cobra.Command {
 		Long: `Create a token and print it. It cannot be shown again.
 
 The roles:
-  read      sees everything
+  read      sees everything but the values of health checks
   operator  also makes changes that can be undone: the table, drains, transfer, rollback
   admin     also removes members, and creates and revokes tokens
 
 --only limits an operator to the services whose address is in a prefix, and to single
 services. Such an operator cannot change the settings of the table, the other services or
-the directors.`,
+the directors.
+
+A token works only while the agents have the cluster secret under which it was created. Once
+that is gone, a new token may take its name.`,
 		Example: `  ipvs-ha token create anna --role operator
   ipvs-ha token create ci-shop --role operator --only 10.9.0.64/26 --expires 90d`,
 		Args: session.NamedArgs,
@@ -93,9 +96,9 @@ func listTokensCommand(o *session.Options) *cobra.Command {
 		Example: "  ipvs-ha token list",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return session.Show(o, cmd, &f, (*apiclient.Client).Tokens, func(out io.Writer, tokens []access.Token) error {
+			return session.Show(o, cmd, &f, (*apiclient.Client).Tokens, func(out io.Writer, tokens []api.Token) error {
 				if f.Format == "name" {
-					return session.PrintLines(out, tokens, func(t access.Token) string { return t.Name })
+					return session.PrintLines(out, tokens, func(t api.Token) string { return t.Name })
 				}
 				return printTokens(out, tokens)
 			})
@@ -105,12 +108,14 @@ func listTokensCommand(o *session.Options) *cobra.Command {
 	return cmd
 }
 
-func printTokens(out io.Writer, tokens []access.Token) error {
+func printTokens(out io.Writer, tokens []api.Token) error {
 	w := session.NewColumns(out)
 	fmt.Fprintln(w, "TOKEN\tROLE\tONLY\tCREATED\tBY\tEXPIRES")
 	for _, t := range tokens {
 		expires := "-"
 		switch {
+		case t.SecretGone:
+			expires = "secret gone"
 		case t.Expired(time.Now()):
 			expires = "expired"
 		case !t.Expires.IsZero():

@@ -34,10 +34,12 @@ func RestoreCommand(o *session.Options) *cobra.Command {
 	var yes, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
-		Short: "Replace the table, drains, preferences and tokens with a backup",
-		Long: `Replace the table, drains, preferences and tokens with those of a backup, all or nothing,
-and bring back its history. It needs the role admin. If FILE is -, restore reads standard
-input.
+		Short: "Replace the table, drains and preferences with a backup",
+		Long: `Replace the table, drains and preferences with those of a backup, all or nothing, and bring
+back its history. It needs the role admin. If FILE is -, restore reads standard input.
+
+The cluster keeps its tokens, so that a revoked one stays revoked. Only a rebuilt cluster gets
+those of the backup, and they work only if it has their secret.
 
 On a terminal, restore shows the changes and asks for confirmation. Otherwise it has the
 limits of apply on removed services and new VIPs.
@@ -45,9 +47,13 @@ limits of apply on removed services and new VIPs.
 ipvs-ha rollback brings back the former table, but not the rest.`,
 		Example: `  ipvs-ha restore lb.backup --dry-run
   ipvs-ha restore lb.backup
-  ipvs-ha restore lb.backup --yes --keep-tokens --allow-deletes 12`,
+  ipvs-ha restore lb.backup --yes --allow-deletes 12`,
 		Args: session.NamedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if restore.KeepTokens && restore.RestoreTokens {
+				return session.Usagef("--keep-tokens and --restore-tokens contradict each other; give only one")
+			}
+
 			o.ShowProgress(cmd, o.Output)
 			var b *fsm.Backup
 			var err error
@@ -78,7 +84,8 @@ ipvs-ha rollback brings back the former table, but not the rest.`,
 	session.NumberFlag(flags, &deletes, "allow-deletes", "", 0, 0, math.MaxInt32, "maximum number of services and VIPs to remove (default as for apply)")
 	flags.BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	flags.BoolVar(&dryRun, "dry-run", false, "show the changes, and make none")
-	flags.BoolVar(&restore.KeepTokens, "keep-tokens", false, "keep the cluster's tokens, and ignore those in the backup")
+	flags.BoolVar(&restore.KeepTokens, "keep-tokens", false, "keep the cluster's tokens, even if it was rebuilt")
+	flags.BoolVar(&restore.RestoreTokens, "restore-tokens", false, "replace the cluster's tokens with those in the backup, including any that were revoked since")
 	flags.StringVar(&restore.FromCluster, "from-cluster", "", "accept a backup of the cluster with this other name")
 	session.WriteFlags(cmd, o)
 	return cmd

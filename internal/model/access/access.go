@@ -18,7 +18,7 @@ type Role string
 
 // The roles.
 const (
-	Read     Role = "read"     // sees everything
+	Read     Role = "read"     // sees everything but the values of health checks
 	Operator Role = "operator" // also makes changes that can be undone: the table, drains, the active director
 	Admin    Role = "admin"    // also makes changes that cannot be undone, and grants rights to others: members, tokens
 )

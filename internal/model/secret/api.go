@@ -28,7 +28,7 @@ const APIName = "api.ipvs-ha"
 // The keys use P-256, because browsers do not support Ed25519.
 func (s *Secret) API(hosts ...string) (*tls.Config, [sha256.Size]byte, error) {
 	var newest [sha256.Size]byte
-	seeds, err := s.derive("ipvs-ha 1 api authority", 48)
+	seeds, err := s.apiSeeds()
 	if err != nil {
 		return nil, newest, err
 	}
@@ -54,6 +54,25 @@ func (s *Secret) API(hosts ...string) (*tls.Config, [sha256.Size]byte, error) {
 		},
 	}, newest, nil
 }
+
+// Authorities returns the fingerprint of each secret's authority. The first is the one that API returns.
+func (s *Secret) Authorities() (fingerprints [][sha256.Size]byte, err error) {
+	seeds, err := s.apiSeeds()
+	if err != nil {
+		return nil, err
+	}
+
+	for _, seed := range seeds {
+		_, fingerprint, err := apiCertificate(seed, nil)
+		if err != nil {
+			return nil, fmt.Errorf("create the API certificate: %w", err)
+		}
+		fingerprints = append(fingerprints, fingerprint)
+	}
+	return fingerprints, nil
+}
+
+func (s *Secret) apiSeeds() ([][]byte, error) { return s.derive("ipvs-ha 1 api authority", 48) }
 
 // PinAPI returns a configuration for clients that trust only the authority with that fingerprint, regardless
 // of the server's name.

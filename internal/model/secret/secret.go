@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"time"
 	"unicode/utf8"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
@@ -30,7 +31,11 @@ const (
 // use the first and accept both.
 type Secret struct {
 	secrets [][]byte
+	written time.Time
 }
+
+// Written returns when the file of Read was last changed.
+func (s *Secret) Written() time.Time { return s.written }
 
 // Read reads the secret from a file. The file contains one or two lines of at least MinLength printable
 // ASCII characters. Read returns an error if users other than the owner and the group can read or
@@ -65,7 +70,13 @@ func read(path string) (*Secret, error) {
 	case len(text) > maxFile:
 		return nil, fmt.Errorf("longer than %d bytes", maxFile)
 	}
-	return Parse(text)
+
+	s, err := Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	s.written = info.ModTime()
+	return s, nil
 }
 
 // Parse parses the content of a secret file. See Read for the format.
