@@ -22,3 +22,19 @@ func TestBothUnitsSurviveAnOldSystemCallFilter(t *testing.T) {
 		}
 	}
 }
+
+func TestTheAgentsUnitHidesNothingThatItReads(t *testing.T) {
+	unit, err := configs.SystemFiles.ReadFile("ipvs-ha.service")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for key, hidden := range map[string]string{
+		"ProtectKernelModules": "the lists of modules", "PrivateTmp": "tracked files", "ProtectProc": "tracked processes",
+		"ProcSubset": "the sysctls", "ProtectKernelTunables": "the kernel's symbols",
+	} {
+		if strings.Contains(string(unit), "\n"+key+"=") {
+			t.Errorf("%s hides %s", key, hidden)
+		}
+	}
+}
