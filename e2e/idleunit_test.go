@@ -3,7 +3,6 @@ package e2e_test
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -219,56 +218,4 @@ func TestUnitWhoseRestartFailsAfterTheMove(t *testing.T) {
 	p.edit("owner_only: true", "owner_only: true, on_crash: move")
 	p.begin()
 	p.requireFailedRestart()
-}
-
-// TestUnitThatOnlyGroupsOthers has units like those of Debian 12's postfix and openvpn.
-func TestUnitThatOnlyGroupsOthers(t *testing.T) {
-	testenv.Need(t, testenv.Netns, testenv.Full)
-	c := newLab(t, barePair, owning(vipsOnly), slowly)
-	c.mountCgroups()
-	const wrapper = "[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/true\n"
-	for _, n := range c.nodes {
-		m := n.startManager()
-		m.write("mail.service", wrapper+"[Unit]\nWants=mail@-.service\n")
-		m.write("mail@.service", "[Unit]\nPartOf=mail.service\n[Service]\nExecStart=/bin/sleep 9999\n")
-		m.write("vpn.service", wrapper)
-		m.write("vpn@.service", "[Unit]\nPartOf=vpn.service\n[Service]\nExecStart=/bin/sleep 9999\n")
-		m.write("web.target", "[Unit]\nWants=proxy.service\n")
-		m.write("proxy.service", "[Service]\nExecStart=/bin/sleep 9999\n")
-		m.write("job.service", wrapper)
-		n.config += "track: [{unit: mail}, {unit: vpn}, {unit: web.target}, {unit: job}, {unit: proxy}]\n"
-		n.configure()
-	}
-	d1 := c.nodes[0]
-	requireWarnings := func(command, out string) {
-		t.Helper()
-		for _, member := range []string{"mail@-.service", "vpn@NAME.service", "proxy.service"} {
-			if strings.Count(out, "proves nothing about "+member) != 1 {
-				t.Errorf("%s does not name %s once:\n%s", command, member, out)
-			}
-		}
-		if strings.Count(out, "proves nothing") != 3 {
-			t.Errorf("%s warns of other units:\n%s", command, out)
-		}
-	}
-
-	t.Setenv("DBUS_SYSTEM_BUS_ADDRESS", strings.TrimPrefix(d1.env[0], "DBUS_SYSTEM_BUS_ADDRESS="))
-	file := filepath.Join(t.TempDir(), "config.yaml")
-	requireWarnings("setup", c.runIn(d1.ns, d1.binary(), "setup", "--config", file, "--node", "d1", "--peer", c.nodes[1].address,
-		"--program", "mail", "--program", "vpn", "--program", "job", "--program", "proxy", "--track", "unit=web.target"))
-	if written, _ := os.ReadFile(file); !strings.Contains(string(written), "{unit: mail.service, at_once: true, on_crash: move}") {
-		t.Errorf("setup has written:\n%s", written)
-	}
-	doctor := func() string {
-		return c.runIn(d1.ns, "sh", "-c", d1.binary()+" doctor --wait 0s --config "+d1.dir+".yaml || :")
-	}
-	requireWarnings("doctor without an agent", doctor())
-
-	for _, n := range c.nodes {
-		manager{n, n.dir + ".run"}.systemctl("start mail vpn web.target job")
-	}
-	c.start()
-	d1.awaitCheck()
-	requireWarnings("status", d1.mustHA("status"))
-	requireWarnings("doctor", doctor())
 }

@@ -8,9 +8,7 @@ import (
 
 	"github.com/godbus/dbus/v5"
 
-	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/nodefiles"
-	"github.com/ipvs-ha/ipvs-ha/internal/health/unitgroup"
 )
 
 // busTimeout keeps a bus that hangs from holding setup up.
@@ -37,24 +35,7 @@ func (s *Setup) warnOfUnit(ctx context.Context, unit string) {
 		"To track a process instead, replace --program with --track process=NAME, and add --force.\n", unit, problem)
 }
 
-// warnOfGroups warns of each tracked unit that only groups others, whether a flag or an answer has named it.
-func (s *Setup) warnOfGroups(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, busTimeout)
-	defer cancel()
-
-	cfg, _ := configs.Load(s.File) // it has just been checked and written
-	var units []string
-	for _, t := range cfg.Track {
-		if t.Unit != "" && !t.Invert {
-			units = append(units, t.Unit)
-		}
-	}
-
-	groups, _ := unitgroup.FindAll(ctx, units) // without an answer, status warns later
-	for _, g := range groups {
-		fmt.Fprintf(s.Warnings, "\nwarning: %s\nThe VIPs would stay on a host whose program has died. To prevent that, %s, and add --force.\n", g.Message(), g.Remedy())
-	}
-}
+func (*Setup) warnOfGroups(context.Context) {}
 
 // loadState returns systemd's LoadState of a unit. It asks over dbus like the agent, because systemctl works without it.
 func loadState(ctx context.Context, unit string) (state string, err error) {

@@ -8,9 +8,9 @@ import (
 )
 
 // excuseOutsider turns the death of a unit's program into a doubt if the program seems to run outside the unit. A
-// vendor's init script starts it there, if it is called without systemctl.
+// vendor's init script starts it there, if it is called without systemctl, and so does a database's own manager.
 func (t *Tracker) excuseOutsider(e *entry, s sight, ports *host.Ports) sight {
-	if s.idle != restDead {
+	if s.idle != restDead && !s.unseen {
 		return s
 	}
 

@@ -229,7 +229,7 @@ func TestInvertedUnitGetsNoNote(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			tracker := New(Config{Objects: []Object{{Unit: "a.target", Invert: invert}}})
 			tracker.look = func(Object, notify.Ping) looker {
-				return &seeingHost{sight: sight{doubt: doubt{message: "it only groups others", code: fault.UnitGroups}}}
+				return &seeingHost{sight: sight{doubt: doubt{message: "it groups too many units"}}}
 			}
 			run(t, tracker)
 			time.Sleep(time.Minute)

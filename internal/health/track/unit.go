@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -41,6 +42,13 @@ type unit struct {
 	cgroup string // empty: not known
 	// visible says that this process could see the unit's processes in cgroup.
 	visible bool
+
+	members map[string]*member // if the unit only groups others
+	room    int                // how many it may have
+}
+
+func newUnit(o Object, wake notify.Ping, past *unitPast) *unit {
+	return &unit{object: o, wake: wake, past: past, members: map[string]*member{}, room: maxMembers}
 }
 
 // A unitPast says whether a unit is known to need a process. It outlives the lookers.
@@ -48,6 +56,9 @@ type unitPast struct {
 	listened atomic.Bool
 	// lostDaemon is unitDetails.entered of the last activation whose daemon was seen to end.
 	lostDaemon atomic.Int64
+
+	members   sync.Map // a *memberPast for each name
+	memberRan atomic.Bool
 }
 
 func (p *unitPast) needsProcess(s unitState) bool {
@@ -65,15 +76,8 @@ const (
 )
 
 func (u *unit) look(ctx context.Context) (string, error) {
-	state, err := u.read(ctx)
+	err := u.update(ctx)
 	if err == nil {
-		if u.state.SubState == "running" && state.exited() && state.details.ranAsDaemon() {
-			u.past.lostDaemon.Store(int64(state.details.entered))
-		}
-		state.story = u.state.story.with(state)
-		u.state, u.answered = state, time.Now()
-		u.last = state.judge(u.object, u.past.needsProcess(state))
-		u.last.failedStart = u.last.failedStart || u.last.idle == restMissing && u.gaveUp.Load()
 		return u.last.problem, nil
 	}
 	u.close()
@@ -86,6 +90,23 @@ func (u *unit) look(ctx context.Context) (string, error) {
 		u.last.problem = u.object.String() + " has no process left"
 	}
 	return u.last.problem, nil
+}
+
+// update reads and judges the unit. After an error, the former result stands.
+func (u *unit) update(ctx context.Context) error {
+	state, err := u.read(ctx)
+	if err != nil {
+		return err
+	}
+
+	if u.state.SubState == "running" && state.exited() && state.details.ranAsDaemon() {
+		u.past.lostDaemon.Store(int64(state.details.entered))
+	}
+	state.story = u.state.story.with(state)
+	u.state, u.answered = state, time.Now()
+	u.last = state.judge(u.object, u.past.needsProcess(state))
+	u.last.failedStart = u.last.failedStart || u.last.idle == restMissing && u.gaveUp.Load()
+	return nil
 }
 
 func (u *unit) lastSight() sight { return u.last }
@@ -123,7 +144,7 @@ func (u *unit) read(ctx context.Context) (s unitState, err error) {
 	if err != nil || len(list) == 0 {
 		return s, cmp.Or(err, errors.New("it does not list the unit"))
 	}
-	s = unitState{listedUnit: list[0], details: u.state.details, group: u.state.group}
+	s = unitState{listedUnit: list[0], details: u.state.details}
 	if s.exited() {
 		var processes []listedProcess
 		if err := manager.CallWithContext(ctx, systemdManager+".GetUnitProcesses", 0, u.object.Unit).Store(&processes); err != nil {
@@ -132,33 +153,37 @@ func (u *unit) read(ctx context.Context) (s unitState, err error) {
 		s.leftover = len(processes) > 0
 	}
 	s.hadProcess = s.active() && (u.state.hadProcess || s.SubState == "running" || s.leftover)
-	if reconnects || signalled || s.listedUnit != u.state.listedUnit {
+	changed := reconnects || signalled || s.listedUnit != u.state.listedUnit || s.leftover != u.state.leftover
+	if changed {
 		if s.details, err = u.readDetails(ctx, s); err != nil {
 			return s, err
 		}
 		if s.active() {
 			u.findCgroup(ctx)
 		}
-		s.group = u.findGroup(ctx, s)
 	}
-	return s, nil
+
+	// Nothing signals that a group has a new member.
+	if changed || u.state.members != nil {
+		s.members, err = u.readMembers(ctx, s, reconnects || signalled)
+	}
+	return s, err
 }
 
-// findGroup asks only about a unit that rests without a process, so that it never delays the news of a failure. An
-// error costs only a note, and keeps the former answer.
-func (u *unit) findGroup(ctx context.Context, s unitState) *unitgroup.Group {
-	if s.ActiveState != "active" || s.hasProcess() {
-		return nil
-	}
-	if s.JobType != "" || s.hadProcess && u.past.needsProcess(s) || s.details.lostDaemon() {
-		return s.group
+// readMembers returns nil unless the unit is active, and only groups others. It asks only about a unit that may be one,
+// so that it never delays the news of a program's end.
+func (u *unit) readMembers(ctx context.Context, s unitState, signalled bool) (*sight, error) {
+	hasProgram := s.hasProcess() || s.hadProcess && u.past.needsProcess(s) || s.details.lostDaemon()
+	if !s.active() || hasProgram && u.state.members == nil {
+		return nil, nil
 	}
 
 	group, err := unitgroup.Find(ctx, u.conn, u.object.Unit)
-	if err != nil {
-		return s.group
+	if group == nil {
+		return nil, err
 	}
-	return group
+	v, err := u.judgeMembers(ctx, *group, signalled)
+	return &v, err
 }
 
 // readDetails returns the zero value unless the program of the unit has ended.
@@ -166,14 +191,19 @@ func (u *unit) readDetails(ctx context.Context, s unitState) (d unitDetails, err
 	if !s.exited() && !s.failed() && !s.ending() {
 		return d, nil
 	}
-	var all map[string]dbus.Variant
-	if err := u.conn.Object(systemd, u.path).CallWithContext(ctx, dbusProperties+".GetAll", 0, "").Store(&all); err != nil {
+	all, err := u.properties(ctx)
+	if err != nil {
 		return d, err
 	}
 	if property[string](all, "SubState") != s.SubState { // a signal follows
 		return d, nil
 	}
 	return detailsOf(all), nil
+}
+
+func (u *unit) properties(ctx context.Context) (all map[string]dbus.Variant, err error) {
+	err = u.conn.Object(systemd, u.path).CallWithContext(ctx, dbusProperties+".GetAll", 0, "").Store(&all)
+	return all, err
 }
 
 func timeOf(all map[string]dbus.Variant, event string) time.Duration {
@@ -246,14 +276,23 @@ func (u *unit) connect(ctx context.Context) error {
 	if err := manager.CallWithContext(ctx, systemdManager+".Subscribe", 0).Err; err != nil {
 		return err
 	}
-	if err := manager.CallWithContext(ctx, systemdManager+".LoadUnit", 0, u.object.Unit).Store(&u.path); err != nil {
-		return err
-	}
 	// Nothing else tells that the file of a stopped unit has changed.
 	if err := conn.AddMatchSignalContext(ctx, dbus.WithMatchInterface(systemdManager), dbus.WithMatchMember("Reloading")); err != nil {
 		return err
 	}
-	return conn.AddMatchSignalContext(ctx, dbus.WithMatchObjectPath(u.path), dbus.WithMatchInterface(dbusProperties), dbus.WithMatchMember(propertiesSignal))
+	return u.subscribe(ctx)
+}
+
+// subscribe asks the bus for the signals of the unit.
+func (u *unit) subscribe(ctx context.Context) error {
+	if err := u.conn.Object(systemd, systemdPath).CallWithContext(ctx, systemdManager+".LoadUnit", 0, u.object.Unit).Store(&u.path); err != nil {
+		return err
+	}
+	return u.conn.AddMatchSignalContext(ctx, u.changes()...)
+}
+
+func (u *unit) changes() []dbus.MatchOption {
+	return []dbus.MatchOption{dbus.WithMatchObjectPath(u.path), dbus.WithMatchInterface(dbusProperties), dbus.WithMatchMember(propertiesSignal)}
 }
 
 // DeliverSignal implements dbus.SignalHandler.
@@ -272,5 +311,6 @@ func (u *unit) close() {
 	if u.conn != nil {
 		_ = u.conn.Close()
 		u.conn = nil
+		clear(u.members)
 	}
 }

@@ -4,9 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"time"
-
-	"github.com/ipvs-ha/ipvs-ha/internal/health/unitgroup"
-	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
 )
 
 // A unitState is what systemd says about a unit.
@@ -18,8 +15,8 @@ type unitState struct {
 	// hadProcess says that a process was seen since the unit became active.
 	hadProcess bool
 	story      unitStory
-	// group is nil unless the unit is active, and only groups others.
-	group *unitgroup.Group
+	// members is what its members say. It is nil unless the unit is active, and only groups others.
+	members *sight
 }
 
 // unitDetails tell how the program of a unit has ended. The times are those of systemd's monotonic clock.
@@ -65,11 +62,11 @@ func (s unitState) judge(o Object, daemon bool) (v sight) {
 	switch {
 	case o.AtOnce && s.JobType == "stop" && s.active(): // the job may wait for other units
 		v.problem = o.Unit + " was told to stop"
+	case s.members != nil:
+		return *s.members
 	case empty && (daemon || s.details.lostDaemon()):
 		v.problem, v.remedy = "the program of "+o.String()+" has died, although systemd calls the unit active", "run: systemctl restart "+o.Unit
 		v.idle = restDead
-	case s.group != nil:
-		v.doubt = doubt{code: fault.UnitGroups, message: s.group.Message(), remedy: s.group.Remedy()}
 	case empty && s.mayNeedProcess():
 		v.doubt = doubt{
 			message: o.String() + " is active without a process, and passes although its program may have died",

@@ -47,6 +47,8 @@ type sight struct {
 	failedStart bool
 	// failed and stopped say that a unit rests in the state "failed" or "inactive".
 	failed, stopped bool
+	// grouping says that a unit passes because a member runs, and unseen that it fails although none has run or failed.
+	grouping, unseen bool
 }
 
 // rest returns the state of a program that does not run, or "".
@@ -61,13 +63,10 @@ func (s sight) rest() rest {
 func (s sight) inTransit() bool { return s.rest() == restStopped && !s.failed && !s.stopped }
 
 // A doubt says why a result may be wrong. Without a message, there is none.
-type doubt struct {
-	message, remedy string
-	code            fault.Code // empty: UnitInDoubt
-}
+type doubt struct{ message, remedy string }
 
 func (d doubt) fault() fault.Fault {
-	return fault.Fault{Code: cmp.Or(d.code, fault.UnitInDoubt), Message: d.message, Remedy: d.remedy}
+	return fault.Fault{Code: fault.UnitInDoubt, Message: d.message, Remedy: d.remedy}
 }
 
 // A seer is a looker that finds out more than a problem.
@@ -97,7 +96,7 @@ func newLooker(o Object, wake notify.Ping) looker {
 	case o.File != "" && o.Counted:
 		return polled(o.readNumber)
 	case o.Unit != "":
-		return &unit{object: o, wake: wake, past: &unitPast{}}
+		return newUnit(o, wake, &unitPast{})
 	}
 	return file{o.File, o.Absent}
 }

@@ -1,5 +1,5 @@
 // Package unitgroup recognizes systemd units that only group other units. Such a unit stays active when their programs
-// die, so tracking it proves nothing.
+// die, so only its members tell whether they run.
 package unitgroup
 
 import (
@@ -9,8 +9,6 @@ import (
 	"strings"
 
 	"github.com/godbus/dbus/v5"
-
-	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 )
 
 const (
@@ -20,26 +18,10 @@ const (
 
 // A Group is a unit that only groups others.
 type Group struct {
-	Unit string
-	// Members are the services in which the programs run. It is empty if systemd knows none.
+	// Members are the services in which the programs run, sorted. systemd forgets a stopped one that nothing wants.
 	Members []string
-}
-
-// Message says why a check of the unit is of no use.
-func (g Group) Message() string {
-	message := "unit " + g.Unit + " only groups other units, so its check proves nothing"
-	if len(g.Members) > 0 {
-		message += " about " + shorten.SomeOf(g.Members)
-	}
-	return message
-}
-
-// Remedy says what to track instead.
-func (g Group) Remedy() string {
-	if len(g.Members) == 1 {
-		return "track " + g.Members[0] + " instead"
-	}
-	return "track the service of each program that the clients need instead"
+	// Wanted are the services that a start of the unit starts.
+	Wanted []string
 }
 
 // Find asks systemd about a unit, which need not be active. It returns nil for any other kind of unit, and for one that
@@ -63,37 +45,12 @@ func Find(ctx context.Context, bus *dbus.Conn, unit string) (*Group, error) {
 	if len(members) == 0 && all.doesNothing() {
 		// Before its first instance is configured, only the template shows what the unit is for.
 		template := strings.TrimSuffix(unit, ".service") + "@.service"
-		if manager.CallWithContext(ctx, systemd+".Manager.GetUnitFileState", 0, template).Err == nil {
-			members, groups = []string{strings.Replace(template, "@", "@NAME", 1)}, true
-		}
+		groups = manager.CallWithContext(ctx, systemd+".Manager.GetUnitFileState", 0, template).Err == nil
 	}
 	if !groups {
-		return nil, nil
+		return nil, ctx.Err()
 	}
-	return &Group{Unit: unit, Members: members}, nil
-}
-
-// FindAll is Find for several units, over a connection of its own.
-func FindAll(ctx context.Context, units []string) (list []Group, err error) {
-	if len(units) == 0 {
-		return nil, nil
-	}
-	bus, err := dbus.ConnectSystemBus(dbus.WithContext(ctx))
-	if err != nil {
-		return nil, err
-	}
-	defer bus.Close()
-
-	for _, unit := range slices.Compact(slices.Sorted(slices.Values(units))) {
-		g, err := Find(ctx, bus, unit)
-		if err != nil {
-			return list, err
-		}
-		if g != nil {
-			list = append(list, *g)
-		}
-	}
-	return list, nil
+	return &Group{Members: members, Wanted: all.wanted()}, nil
 }
 
 // properties are those of a unit on the bus.
@@ -101,7 +58,7 @@ type properties map[string]dbus.Variant
 
 // members reports whether the unit only groups others, and which.
 func (p properties) members(unit string) (members []string, groups bool) {
-	parts, wanted := p.services("ConsistsOf", "BoundBy"), p.services("Wants", "Requires", "Upholds")
+	parts, wanted := p.services("ConsistsOf", "BoundBy"), p.wanted()
 	switch {
 	case p["LoadState"].Value() != "loaded":
 		return nil, false
@@ -127,6 +84,8 @@ func (p properties) members(unit string) (members []string, groups bool) {
 	emptyTarget := path.Ext(unit) == ".target" && len(p.names("BindsTo")) == 0
 	return members, len(members) > 0 || emptyTarget
 }
+
+func (p properties) wanted() []string { return p.services("Wants", "Requires", "Upholds") }
 
 // doesNothing reports whether the unit is a service that stays active, and whose start runs no real command.
 func (p properties) doesNothing() bool {

@@ -127,7 +127,7 @@ func (e *exam) hooks(ctx context.Context) findings {
 	if e.cfg == nil {
 		return withoutConfig()
 	}
-	l, programs := append(e.groupingUnits(ctx), Programs(*e.cfg)...), programsOf(*e.cfg)
+	l, programs := findings(Programs(*e.cfg)), programsOf(*e.cfg)
 	if len(programs) == 0 {
 		return l
 	}
