@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"os/exec"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
@@ -206,9 +208,9 @@ func (l *lab) repaired(n *node) int {
 	return 0
 }
 
-// withoutModule takes a module away from the guest until the test ends. Modules belong to the kernel,
-// not to a network namespace, so the test must not run in parallel.
-func (l *lab) withoutModule(name string) {
+// withoutModule takes a module away from the guest until restore is called, or the test ends. Modules belong to
+// the kernel, not to a network namespace, so the test must not run in parallel.
+func (l *lab) withoutModule(name string) (restore func()) {
 	l.t.Helper()
 	testenv.Need(l.t, testenv.Guest)
 	file := strings.TrimSpace(l.run("modinfo", "--filename", name))
@@ -216,7 +218,9 @@ func (l *lab) withoutModule(name string) {
 		return exec.Command("sh", "-c", `[ ! -e "/sys/module/$0" ] || rmmod "$0"`, name).Run()
 	})
 	l.run("mv", file, file+".away")
-	l.t.Cleanup(func() { l.run("mv", file+".away", file) })
+	restore = sync.OnceFunc(func() { l.run("mv", file+".away", file) })
+	l.t.Cleanup(restore)
+	return restore
 }
 
 // TestMissingScheduler runs on a kernel without the scheduler ovf. No other test may use that one: the host of an
@@ -224,32 +228,37 @@ func (l *lab) withoutModule(name string) {
 func TestMissingScheduler(t *testing.T) {
 	testenv.Need(t, testenv.Guest)
 	l := newLab(t, threeNodes)
-	l.withoutModule("ip_vs_ovf")
+	restore := l.withoutModule("ip_vs_ovf")
 	l.startAll()
 	leader := l.awaitLeader()
 	leader.mustApply("vips: []\n"+smallTable, "apply", "-f", "-")
 	const service = "tcp://10.9.0.200:80"
-	out, code := l.others(leader)[0].ha("service", "add", service, "--scheduler", "ovf")
-	if code != 4 {
-		t.Errorf("a service that no kernel takes: exit %d, want 4: %s", code, out)
-	}
-	s, err := leader.status()
-	must(t, err)
-	for _, n := range s.Nodes {
-		if !strings.Contains(out, n.Name+": "+service) || !strings.Contains(out, "modprobe ip_vs_ovf") {
-			t.Errorf("the answer does not name %s, the service and what to do: %s", n.Name, out)
-		}
-		if len(n.Errors) != 1 || n.Errors[0].Object != service || !strings.Contains(n.Errors[0].Message, "modprobe ip_vs_ovf") {
-			t.Errorf("the status of %s does not name the service and what to do: %+v", n.Name, n.Errors)
-		}
-	}
-	// Other changes still work.
+	add := []string{"service", "add", service, "--scheduler", "ovf"}
+	l.others(leader)[0].says(1, "no director has the scheduler ovf", add...)
+	l.others(leader)[0].says(4, "modprobe ip_vs_ovf", append(add, "--force")...)
+
+	saved := strings.Replace(smallTableSaved, "-w 2", "-w 5", 1) + "-A -t 10.9.0.200:80 -s "
 	leader.mustHA("destination", "set", "tcp://10.9.0.100:80", "10.9.0.22:80", "--weight", "5")
+	leader.mustHA("service", "set", service, "--name", "spill")
 	for _, n := range l.nodes {
-		n.awaitKernel(strings.Replace(smallTableSaved, "-w 2", "-w 5", 1))
+		n.awaitKernel(saved + "wlc\n")
+		if f := n.awaitSeverity("no-scheduler", api.Attention); f.Object != service || !strings.Contains(f.Message, "no ip_vs_ovf, and uses the scheduler wlc") {
+			t.Errorf("the status of %s does not name the service and its scheduler: %+v", n.name, f)
+		}
 	}
-	leader.mustHA("service", "set", service, "--scheduler", "rr")
+
+	booted := l.others(leader)[0]
+	booted.kill(syscall.SIGKILL)
+	booted.ipvsadm("-C")
+	booted.start()
+	booted.awaitKernel(saved + "wlc\n")
+
+	restore()
 	for _, n := range l.nodes {
-		n.awaitKernel(strings.Replace(smallTableSaved, "-w 2", "-w 5", 1) + "-A -t 10.9.0.200:80 -s rr\n")
+		n.mustHA("reconcile")
+		n.awaitKernel(saved + "ovf\n")
+		if count := l.repaired(n); count > 0 {
+			t.Errorf("%s has repaired %d objects", n.name, count)
+		}
 	}
 }

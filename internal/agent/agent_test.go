@@ -221,28 +221,27 @@ func TestWriteIsInEveryKernel(t *testing.T) {
 	}
 }
 
-// TestOneNodeLacksAScheduler checks that the other nodes apply the write, and that both its
-// result and the status name the node and the object.
+// TestOneNodeLacksAScheduler checks that all nodes serve the service, and that both the result of the write and the status
+// name the node and the object.
 func TestOneNodeLacksAScheduler(t *testing.T) {
 	t.Parallel()
-	nodes := start(t, memkernel.New(), memkernel.New(), memkernel.New(memkernel.WithoutScheduler("mh")))
+	without := memkernel.WithoutScheduler
+	nodes := start(t, memkernel.New(without("twos")), memkernel.New(without("twos")), memkernel.New(without("twos"), without("mh")))
+	if _, err := nodes[0].client.Write(t.Context(), add(web, "twos")); err == nil || !strings.Contains(err.Error(), "no director has the scheduler twos") {
+		t.Fatalf("a scheduler that all lack: %v", err)
+	}
+
 	result, err := nodes[0].client.Write(t.Context(), add(web, "mh"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(result.Pending) != 1 || result.Pending[0].Node != "d3" || !strings.Contains(result.Pending[0].Reason, web.String()) {
-		t.Fatalf("pending: %+v, want d3 with %s", result.Pending, web)
-	}
-	other := ipvs.ServiceMarked(ipvs.IPv4, 7)
-	if result, err := nodes[0].client.Write(t.Context(), add(other, "rr")); err != nil || len(result.Pending) > 0 {
-		t.Fatalf("a write that every kernel takes: %+v, %v", result, err)
+	warns := func(w api.Warning) bool { return strings.HasPrefix(w.Message, "on d3, "+web.String()) }
+	if len(result.Pending) > 0 || !slices.ContainsFunc(result.Warnings, warns) {
+		t.Fatalf("%+v, want a warning about d3 and %s", result, web)
 	}
 	for _, n := range nodes {
-		if !holds(t, n, other) {
-			t.Errorf("%s does not hold the other service", n.name)
-		}
-		if got, want := holds(t, n, web), n.name != "d3"; got != want {
-			t.Errorf("%s holds the mh service: %t, want %t", n.name, got, want)
+		if !holds(t, n, web) {
+			t.Errorf("%s does not hold the service", n.name)
 		}
 	}
 	for _, n := range nodes[1].fullStatus(t).Nodes {

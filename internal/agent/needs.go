@@ -34,11 +34,21 @@ func (b *balancer) watchNeeds(node *cluster.Node, c hostneeds.Config) {
 }
 
 // supply answers peers.Needs. A fake kernel needs nothing of its host.
-func (b *balancer) supply(_ context.Context, list []needs.Need) ([]needs.Result, error) {
-	if !b.kernel.onHost() {
-		return slices.Repeat([]needs.Result{{State: needs.Met}}, len(list)), nil
+func (b *balancer) supply(ctx context.Context, list []needs.Need) ([]needs.Result, error) {
+	supports := func(scheduler, engine string) (bool, error) { return b.kernel.ipvs.Supports(ctx, scheduler, engine) }
+	if b.kernel.onHost() {
+		e := b.examiner()
+		e.Supports = supports
+		return e.Examine(list), nil
 	}
-	return b.examiner().Examine(list), nil
+
+	results := slices.Repeat([]needs.Result{{State: needs.Met}}, len(list))
+	for i, n := range list {
+		if n.Kind == needs.Module {
+			results[i] = hostneeds.Examiner{Host: &b.linux, Supports: supports}.Examine(list[i : i+1])[0]
+		}
+	}
+	return results, nil
 }
 
 // setOwned passes on what the hooks know about the groups that this director owns.

@@ -31,6 +31,7 @@ type Kernel interface {
 	StopDaemon(ctx context.Context, role ipvs.DaemonState) error
 	Timeouts(ctx context.Context) (ipvs.Timeouts, error)
 	SetTimeouts(ctx context.Context, t ipvs.Timeouts) error
+	Supports(ctx context.Context, scheduler, engine string) (bool, error)
 	Info(ctx context.Context) (ipvs.Info, error)
 	Close() error
 }
@@ -52,6 +53,7 @@ func Run(t *testing.T, open func(t *testing.T) Kernel) {
 		{"ServicesReadBack", servicesReadBack},
 		{"Defaults", defaults},
 		{"Schedulers", schedulers},
+		{"Supports", supports},
 		{"ServicesEditedInPlace", servicesEditedInPlace},
 		{"DestinationsReadBack", destinationsReadBack},
 		{"DestinationsEditedInPlace", destinationsEditedInPlace},

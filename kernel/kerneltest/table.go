@@ -112,6 +112,27 @@ func schedulers(t *testing.T, k Kernel) {
 	}
 }
 
+func supports(t *testing.T, k Kernel) {
+	for _, c := range []struct {
+		scheduler, engine string
+		want              bool
+	}{
+		{"wlc", "", true},
+		{"mh", "sip", true},
+		{"", "sip", true},
+		{"", "", true},
+		{"nosuch", "", false},
+		{"nosuch", "sip", false},
+		{"wlc", "nosuch", false},
+		{"", "nosuch", false},
+	} {
+		if got, err := k.Supports(t.Context(), c.scheduler, c.engine); got != c.want || err != nil {
+			t.Errorf("scheduler %q, engine %q: %t, %v", c.scheduler, c.engine, got, err)
+		}
+	}
+	wantTable(t, k)
+}
+
 func servicesEditedInPlace(t *testing.T, k Kernel) {
 	ctx := t.Context()
 	bases := []ipvs.Service{

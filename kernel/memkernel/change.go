@@ -44,10 +44,7 @@ func (k *Kernel) change(r kernel.Request) syscall.Errno {
 }
 
 func (k *Kernel) setService(s *service, settings *ipvs.Service) syscall.Errno {
-	if !k.schedulers[settings.Scheduler] {
-		return syscall.ENOENT
-	}
-	if engine := settings.Persistence.Engine; engine != "" && engine != "sip" {
+	if !k.supports(settings.Scheduler, settings.Persistence.Engine) {
 		return syscall.ENOENT
 	}
 	if settings.Persistence.Prefix > 128 {

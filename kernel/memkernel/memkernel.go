@@ -1,6 +1,7 @@
 package memkernel
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -23,6 +24,7 @@ type state struct {
 	daemons    map[ipvs.DaemonState]ipvs.Daemon
 	timeouts   ipvs.Timeouts
 	schedulers map[string]bool
+	noEngine   bool
 	noTunnels  bool
 	interfaces map[string]Interface // nil: every name exists
 	refuse     func(op, object string) error
@@ -41,6 +43,11 @@ type Option func(*state)
 // WithoutScheduler removes a scheduler, as if its module were not installed.
 func WithoutScheduler(name string) Option {
 	return func(s *state) { delete(s.schedulers, name) }
+}
+
+// WithoutEngine removes the persistence engine sip.
+func WithoutEngine() Option {
+	return func(s *state) { s.noEngine = true }
 }
 
 // WithoutTunnelOptions makes the kernel ignore the type and options of tunnels, like Linux before
@@ -98,6 +105,29 @@ func (s *state) setInterfaces(interfaces []Interface) {
 	for _, i := range interfaces {
 		s.interfaces[i.Name] = i
 	}
+}
+
+// Supports reports whether the kernel has a scheduler and a persistence engine, either of which may be empty. The function
+// given to Refuse is not called for it.
+func (k *Kernel) Supports(ctx context.Context, scheduler, engine string) (bool, error) {
+	if err := ctx.Err(); err != nil {
+		return false, err
+	}
+
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.supports(cmp.Or(scheduler, "none"), engine), nil
+}
+
+func (s *state) supports(scheduler, engine string) bool {
+	return s.schedulers[scheduler] && (engine == "" || engine == "sip" && !s.noEngine)
+}
+
+// InstallScheduler undoes WithoutScheduler.
+func (k *Kernel) InstallScheduler(name string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.schedulers[name] = true
 }
 
 // Close does nothing.

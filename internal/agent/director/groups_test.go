@@ -60,7 +60,7 @@ func TestGroupWaitsForTheKernel(t *testing.T) {
 	}{
 		"an older table":        {reconcile.Status{LastFull: time.Now(), AppliedRevision: 6, Seen: 2}, true},
 		"this table":            {reconcile.Status{LastFull: time.Now(), AppliedRevision: 7, Seen: 3}, false},
-		"all but one service":   {failing(fault.NoScheduler), false},
+		"all but one service":   {failing(fault.Refused), false},
 		"a kernel that refuses": {failing(fault.NoIPVS), true},
 	} {
 		var s groupState

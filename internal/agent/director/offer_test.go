@@ -44,7 +44,7 @@ func TestAFaultCountsOnlyForItsAddresses(t *testing.T) {
 		return func(h *eligibility) { h.tracked = []fault.Fault{{Code: code, Subject: s, Message: "broken"}} }
 	}
 	refused := func(a netip.Addr) func(*eligibility) {
-		return with(fault.NoScheduler, fault.Subject{Service: serviceAt(a)})
+		return with(fault.Refused, fault.Subject{Service: serviceAt(a)})
 	}
 	unannounced := func(a netip.Addr) func(*eligibility) {
 		return func(h *eligibility) {

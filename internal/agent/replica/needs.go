@@ -15,14 +15,15 @@ import (
 
 // lacks returns the warnings about what the directors lack for a change, or with all for the whole table.
 func (r *Replica) lacks(ctx context.Context, before, after ipvs.Table, all bool) []api.Warning {
+	added := needs.Added(before, after)
+	list := added
 	if all {
-		before = ipvs.Table{}
+		list = needs.Added(ipvs.Table{}, after)
 	}
-	list := needs.Added(before, after)
 	if len(list) == 0 {
 		return nil
 	}
-	return impact.OfNeeds(list, r.askSupplies(ctx, peers.Directors(r.node.State()), list))
+	return impact.OfNeeds(list, added, r.askSupplies(ctx, peers.Directors(r.node.State()), list))
 }
 
 // OthersSupply returns the results of the other directors that answer, one for each need.

@@ -84,8 +84,9 @@ func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (
 
 // unfulfilled has the warnings which mean that no kernel will match the table.
 var unfulfilled = map[string]string{
-	impact.NoDirector: "the table has a VIP that no director can take",
-	impact.NoRoute:    "the table has a route or a rule that no director can install",
+	impact.NoDirector:  "the table has a VIP that no director can take",
+	impact.NoScheduler: "the table has a scheduler or a persistence engine that no director has",
+	impact.NoRoute:     "the table has a route or a rule that no director can install",
 }
 
 // Propose checks and commits a command, and waits until this node has applied it. A state

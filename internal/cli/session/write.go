@@ -34,7 +34,7 @@ func WriteFlags(cmd *cobra.Command, o *Options) {
 	ChoiceFlag(cmd.PersistentFlags(), &o.Wait, "wait", "", "kernels to wait for: all (of every reachable director), leader or none", string(api.WaitAll), string(api.WaitLeader), string(api.WaitNone))
 	o.ResultFlag(cmd.PersistentFlags())
 	cmd.PersistentFlags().StringVarP(&o.Message, "message", "m", "", "reason, shown in the history, at most 256 bytes")
-	cmd.PersistentFlags().BoolVar(&o.Force, "force", false, "accept a VIP or a route that no director can take, that would cut off a node, or that a replica could serve")
+	cmd.PersistentFlags().BoolVar(&o.Force, "force", false, "accept a VIP, a route or a scheduler that no director can take, that would cut off a node, or that a replica could serve")
 }
 
 // ChangeFlags adds WriteFlags, and the flag for changes that the cluster undoes unless confirmed.

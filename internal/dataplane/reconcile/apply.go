@@ -52,7 +52,7 @@ func (l *Loop) apply(ctx context.Context, d Desired, changes []ipvs.Change) appl
 	for len(changes) > 0 && ctx.Err() == nil && !a.stalled {
 		batch := changes[:min(len(changes), maxBatch)]
 		changes = changes[len(batch):]
-		l.applyBatch(ctx, d, batch, missing, &a)
+		l.applyBatch(ctx, batch, missing, &a)
 		if len(changes) > 0 {
 			l.applyNewestRole(ctx, d)
 		}
@@ -64,7 +64,7 @@ func (l *Loop) apply(ctx context.Context, d Desired, changes []ipvs.Change) appl
 }
 
 // applyBatch carries out one batch. missing lists the services that could not be added.
-func (l *Loop) applyBatch(ctx context.Context, d Desired, batch []ipvs.Change, missing map[ipvs.ServiceKey]bool, a *applyResult) {
+func (l *Loop) applyBatch(ctx context.Context, batch []ipvs.Change, missing map[ipvs.ServiceKey]bool, a *applyResult) {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	for _, stage := range [][]ipvs.Op{
@@ -83,14 +83,14 @@ func (l *Loop) applyBatch(ctx context.Context, d Desired, batch []ipvs.Change, m
 				now = append(now, c)
 			}
 		}
-		l.applyStage(ctx, d, now, missing, a)
+		l.applyStage(ctx, now, missing, a)
 	}
 	a.stalled = ctx.Err() != nil
 }
 
 // applyStage carries out changes that do not depend on each other. It edits an object that should
 // be added but exists, and treats an object that should be deleted but is missing as deleted.
-func (l *Loop) applyStage(ctx context.Context, d Desired, changes []ipvs.Change, missing map[ipvs.ServiceKey]bool, a *applyResult) {
+func (l *Loop) applyStage(ctx context.Context, changes []ipvs.Change, missing map[ipvs.ServiceKey]bool, a *applyResult) {
 	if len(changes) == 0 {
 		return
 	}
@@ -99,7 +99,7 @@ func (l *Loop) applyStage(ctx context.Context, d Desired, changes []ipvs.Change,
 	for i, c := range changes {
 		var err error
 		if errs != nil {
-			err = l.withStandIn(ctx, d, c, errs[i])
+			err = errs[i]
 		}
 		if err != nil {
 			a.unapplied = append(a.unapplied, c)
@@ -125,7 +125,7 @@ func (l *Loop) applyStage(ctx context.Context, d Desired, changes []ipvs.Change,
 	}
 	if len(again) > 0 {
 		a.conflict, a.existing = true, true
-		l.applyStage(ctx, d, again, missing, a)
+		l.applyStage(ctx, again, missing, a)
 		a.existing = false
 	}
 }

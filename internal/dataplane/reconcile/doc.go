@@ -13,6 +13,8 @@
 // it did add once they leave the table, even after a crash or a long absence. The ownership record,
 // a file in the data directory, lists them.
 //
+// A service whose scheduler the kernel lacks gets the nearest one that it has, until a scan finds the module (standins.go).
+//
 // Stopping the Loop leaves the kernel unchanged.
 //
 // # Order

@@ -16,7 +16,7 @@ func TestAListIsAMarkOnlyInTheKernel(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		k := memkernel.New(memkernel.WithoutScheduler("mh"))
-		l, stop := runLoop(t, Config{Kernel: k, Interfaces: interfaces{"eth0": 2}, DataDir: dir})
+		l, stop := runLoop(t, Config{Kernel: secretive{k}, Interfaces: interfaces{"eth0": 2}, DataDir: dir})
 		defer stop()
 		d := desired(t, 1)
 		set := func(ports, scheduler string) (ipvs.ServiceKey, error) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -25,6 +26,8 @@ type Kernel interface {
 	// Apply carries out changes to services and destinations in order and continues after a
 	// failure. It returns one error for each change, or nil if all succeeded.
 	Apply(ctx context.Context, changes []ipvs.Change) []error
+	// Supports reports whether the kernel has a scheduler and a persistence engine, either of which may be empty.
+	Supports(ctx context.Context, scheduler, engine string) (bool, error)
 	// Timeouts returns the connection timeouts.
 	Timeouts(ctx context.Context) (ipvs.Timeouts, error)
 	// SetTimeouts sets the timeouts that are not zero.
@@ -88,6 +91,7 @@ type Loop struct {
 	// deadlines is Desired.Deadlines of the current round.
 	deadlines   bool
 	anycast     grouped.TCP
+	standIns    standIns
 	weights     lastWeights
 	drifted     int // objects repaired in this round
 	restored    Restored
@@ -138,8 +142,9 @@ func New(c Config) (*Loop, error) {
 		kernel: c.Kernel, sysctls: c.Sysctls, exclusive: c.Exclusive, interval: c.DriftInterval, log: c.Logger,
 		jitter: func(d time.Duration) time.Duration { return d - rand.N(d/4+1) },
 		wake:   notify.NewPing(), ownership: record, rules: c.Rules, dataDir: c.DataDir, order: c.ServerOrder,
-		applied: appliedState{written: written{}, failing: map[ipvs.ServiceKey]bool{}, unapplied: unapplied{}},
-		syncer:  syncd.New(c.Kernel, c.Interfaces, record.starts, record.saveStarts),
+		applied:  appliedState{written: written{}, failing: map[ipvs.ServiceKey]bool{}, unapplied: unapplied{}},
+		syncer:   syncd.New(c.Kernel, c.Interfaces, record.starts, record.saveStarts),
+		standIns: standIns{services: map[ipvs.ServiceKey]*ipvs.Service{}},
 	}
 	if warning != nil {
 		l.log.Error("the ownership record is damaged", "error", warning)
@@ -175,7 +180,8 @@ func (l *Loop) Now(ctx context.Context) error {
 	l.mu.Unlock()
 	l.wake.Send()
 	return l.wait(ctx, "wait for the kernel to be reconciled", func() (bool, error) {
-		return l.scansDone >= ticket, fault.Join(l.status.Errors, MaxListed, l.status.ErrorCount)
+		s := l.status
+		return l.scansDone >= ticket, fault.Join(slices.Concat(s.Errors, s.StandIns), MaxListed, s.ErrorCount+len(s.StandIns))
 	})
 }
 

@@ -73,7 +73,7 @@ func TestWaitApplied(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		k := memkernel.New(memkernel.WithoutScheduler("mh"))
-		l, stop := runLoop(t, Config{Kernel: k, Interfaces: interfaces{"eth0": 2}, DataDir: dir})
+		l, stop := runLoop(t, Config{Kernel: secretive{k}, Interfaces: interfaces{"eth0": 2}, DataDir: dir})
 		waited := make(chan error, 1)
 		go func() { waited <- l.WaitApplied(t.Context(), 7) }()
 		l.Set(desired(t, 6, "tcp://10.9.0.1:80"))
@@ -98,7 +98,7 @@ func TestWaitApplied(t *testing.T) {
 				t.Errorf("%s of revision 9: %v", key, err)
 			}
 		}
-		if s := l.Status(); s.Errors[0].Code != fault.NoScheduler || s.Errors[0].Remedy != "run modprobe ip_vs_mh" || s.Absent != 1 {
+		if s := l.Status(); s.Errors[0].Code != fault.Refused || s.Errors[0].Remedy != "run modprobe ip_vs_mh" || s.Absent != 1 {
 			t.Errorf("%+v, %d services absent", s.Errors[0], s.Absent)
 		}
 		first := l.Status().Errors[0].Since

@@ -93,6 +93,7 @@ func (l *Loop) round(ctx context.Context, d Desired, found *scan, requested bool
 	if found != nil && found.err != nil && usesIPVS(found.desired.Table) && !usesIPVS(d.Table) {
 		found, l.scanPending = nil, true // the error may not count for d
 	}
+	d.Table = l.withStandIns(ctx, d.Table, found != nil && found.err == nil)
 	now, scanned := time.Now(), found != nil
 	want := syncd.Want(d.Role, d.Table, d.Cluster, d.Interface)
 	run := len(want) > 0

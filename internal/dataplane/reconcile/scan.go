@@ -56,7 +56,6 @@ func (l *Loop) startScan(ctx context.Context, d Desired, ticket uint64, opts ...
 			// bootstraps one does not empty its kernel.
 			s.have = have
 			s.plan = MakePlan(have, d.Table, owned, l.exclusive && d.Revision > 0)
-			s.plan.Changes = slices.DeleteFunc(s.plan.Changes, func(c ipvs.Change) bool { return d.undoesStandIn(c, have) })
 		}
 		s.took = time.Since(began)
 		s.askOrder(ctx, l.order)

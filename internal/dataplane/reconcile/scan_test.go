@@ -246,7 +246,7 @@ func TestConflictsDoNotKeepAScanFromEnding(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		k := &largeKernel{Kernel: memkernel.New(memkernel.WithoutScheduler("mh")), reads: make(chan bool, 100)}
-		l, stop := runLoop(t, Config{Kernel: k, Interfaces: interfaces{"eth0": 2}, DataDir: dir, DriftInterval: time.Hour})
+		l, stop := runLoop(t, Config{Kernel: secretive{k}, Interfaces: interfaces{"eth0": 2}, DataDir: dir, DriftInterval: time.Hour})
 		defer stop()
 		for i := range 100 {
 			l.Set(desired(t, uint64(i+1), "tcp://10.9.0.1:80,mh,10.8.0.1*"+strconv.Itoa(i+1)))

@@ -35,6 +35,12 @@ type Status struct {
 	Traffic         ipvs.Traffic      // counters of all services in the kernel at LastFull
 	Warnings        []fault.Fault     // other faults: of sysctls, prompt sync and the ownership record
 	Restored        Restored          // services that other programs deleted
+
+	// StandIns has a fault for each service that the kernel serves without its own scheduler or persistence engine, at most
+	// MaxListed. Such a service counts as applied, but not as converged.
+	StandIns []fault.Fault
+	// AnycastStandIn says that a service on an anycast address may choose other servers than on the other directors.
+	AnycastStandIn bool
 }
 
 // Restored says when the loop last added services again that another program had deleted.
@@ -49,7 +55,7 @@ func unusable(err error) bool {
 }
 
 // refusalOf returns the fault of an object. The code is replaced when err says that the kernel
-// lacks a module.
+// lacks IPVS.
 func refusalOf(code fault.Code, object string, err error) fault.Fault {
 	f := fault.Fault{Code: code, Object: object, Message: err.Error()}
 	var failed *kernel.OpError
@@ -61,12 +67,8 @@ func refusalOf(code fault.Code, object string, err error) fault.Fault {
 	} else if errors.Is(err, os.ErrPermission) && code == fault.Kernel {
 		f.Remedy = fault.Capability.Rule().Remedy
 	}
-	switch {
-	case code == fault.Sync: // the table's fault gives the cause
-	case errors.Is(err, kernel.ErrNoModule):
+	if errors.Is(err, kernel.ErrNoModule) && code != fault.Sync { // for the daemons, the table's fault gives the cause
 		f.Code = fault.NoIPVS
-	case errors.Is(err, kernel.ErrNoScheduler):
-		f.Code = fault.NoScheduler
 	}
 	return f
 }
@@ -175,9 +177,13 @@ func (l *Loop) publish(revision, number uint64, o outcome) (asked bool) {
 	for _, w := range fault.Date(s.Warnings, l.status.Warnings, now) {
 		l.log.Warn(cmp.Or(w.Object, string(w.Code)), "error", w.Message)
 	}
+	s.StandIns, s.AnycastStandIn = slices.Clone(l.standIns.faults), l.standIns.anycast
+	if fresh := fault.Date(s.StandIns, l.status.StandIns, now); len(fresh) > 0 {
+		l.log.Warn("the kernel lacks a module", "error", fault.Join(fresh, loggedObjects, len(fresh)))
+	}
 	count := s.setErrors(o.refused, l.applied.unfit, o.daemons, o.daemon)
 	fresh := fault.Date(s.Errors, l.status.Errors, now)
-	s.Converged = count == 0 && !o.conflict
+	s.Converged = count == 0 && len(s.StandIns) == 0 && !o.conflict
 	l.logErrors(fresh, s.ErrorCount, l.status.ErrorCount)
 	l.status = s
 	l.shown = o.refused

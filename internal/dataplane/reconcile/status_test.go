@@ -18,7 +18,7 @@ func TestRefusalCodes(t *testing.T) {
 		{fault.Kernel, errors.New("not permitted"), fault.Kernel},
 		{fault.Kernel, fmt.Errorf("read: %w", kernel.ErrNoModule), fault.NoIPVS},
 		{fault.Refused, errors.New("busy"), fault.Refused},
-		{fault.Refused, kernel.ErrNoScheduler, fault.NoScheduler},
+		{fault.Refused, kernel.ErrNoScheduler, fault.Refused},
 		{fault.Sync, kernel.ErrNoModule, fault.Sync},
 	} {
 		if got := refusalOf(tt.code, "object", tt.err).Code; got != tt.want {

@@ -48,7 +48,7 @@ func (l *Loop) needsOf(table ipvs.Table) needs {
 		services: true,
 		removals: table.RemovesServers() || l.deadlines,
 		groups:   len(table.Anycast()) > 0,
-		sloppy:   l.anycast.Hashed(),
+		sloppy:   l.anycast.Hashed() && !l.standIns.anycast,
 	}
 	if !stay || l.applied.mayStay {
 		n.clients = table.PersistentClients()

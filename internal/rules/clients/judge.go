@@ -293,7 +293,7 @@ func (f Facts) causesOn(d Director) []Cause {
 
 // kernel returns why d balances no traffic for some services, although it serves the other clients of its VIPs.
 func (f Facts) kernel(d Director) []Cause {
-	for _, o := range f.faultsOn(d, fault.NoIPVS, fault.NoScheduler) {
+	for _, o := range f.faultsOn(d, fault.NoIPVS) {
 		if !o.Blocks && o.Severity != api.Note && f.Services.Total > 0 {
 			return []Cause{{Kind: Blocked, Node: d.Name, Fault: o, Text: Explanation(o), Title: "on " + d.Name + ", " + Explanation(o)}}
 		}

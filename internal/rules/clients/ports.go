@@ -103,7 +103,7 @@ func PortFault(p api.Port) fault.Fault {
 // The faults that can keep clients from a port, the likeliest first.
 var (
 	ofServicePorts = []fault.Code{
-		fault.NoIPVS, fault.NoScheduler, fault.Refused, fault.Kernel, fault.KubeProxy, fault.Firewall, fault.VIPPortsClosed, fault.ServiceDNAT,
+		fault.NoIPVS, fault.Refused, fault.Kernel, fault.KubeProxy, fault.Firewall, fault.VIPPortsClosed, fault.ServiceDNAT,
 		fault.NoForwarding, fault.NoMark, fault.NATRules, fault.ConntrackFull, fault.SNATPorts,
 		fault.NoHealthyServer, fault.FewHealthyServers, fault.ServerSetup, fault.ServerSilent, fault.ServersFull,
 	}

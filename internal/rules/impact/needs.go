@@ -19,8 +19,21 @@ type Supply struct {
 	Silent   string         // why it has given no answer
 }
 
-// OfNeeds returns one warning for each lack, with the directors that have it. None blocks the change.
-func OfNeeds(list []needs.Need, supplies []Supply) (all []api.Warning) {
+// OfNeeds returns one warning for each lack in list, with the directors that have it. added has the needs that the change
+// brings. Only a module among these blocks it, if every director is known to lack it.
+func OfNeeds(list, added []needs.Need, supplies []Supply) (all []api.Warning) {
+	blocks := make([]bool, len(list))
+	for i, n := range list {
+		mayHave := func(s Supply) bool { return s.Silent != "" || !s.Results[i].Missing() }
+		if n.Kind != needs.Module || len(supplies) == 0 || slices.ContainsFunc(supplies, mayHave) {
+			continue
+		}
+		if at := slices.IndexFunc(added, func(o needs.Need) bool { return o.Key == n.Key }); at >= 0 {
+			blocks[i] = true
+			all = append(all, ofModule(added[at]))
+		}
+	}
+
 	type lack struct {
 		code                    fault.Code
 		object, message, remedy string
@@ -30,8 +43,8 @@ func OfNeeds(list []needs.Need, supplies []Supply) (all []api.Warning) {
 	directors := map[lack][]string{}
 	for _, s := range supplies {
 		silent.add(s.Director, s.Silent)
-		for _, r := range s.Results {
-			if !r.Missing() {
+		for i, r := range s.Results {
+			if !r.Missing() || blocks[i] {
 				continue
 			}
 			one := lack{r.Code, shorten.AndMore(r.Object, r.More+1), r.Message, r.Remedy}
@@ -62,4 +75,17 @@ func OfNeeds(list []needs.Need, supplies []Supply) (all []api.Warning) {
 		all = append(all, api.Warning{Code: Unchecked, Message: fmt.Sprintf("%s needs %s, which was not checked on every director (%s)", list[i].Service, what, silent)})
 	}
 	return all
+}
+
+// ofModule returns the warning for a module that no director has.
+func ofModule(n needs.Need) api.Warning {
+	scheduler, engine := n.InModule()
+	what, instead := "scheduler "+scheduler, "choose another scheduler"
+	if engine != "" {
+		what, instead = "persistence engine "+engine, "leave the engine out"
+	}
+
+	return api.Warning{Code: NoScheduler, Blocks: true, Message: fmt.Sprintf(
+		"%s: no director has the %s, because each one's kernel has no %s; %s, or install the kernel's extra modules and run modprobe %[3]s",
+		shorten.AndMore(n.Service.String(), n.Services), what, n.Name, instead)}
 }

@@ -1,6 +1,7 @@
 package impact
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
@@ -29,6 +30,38 @@ func TestOfNeeds(t *testing.T) {
 		if tt.d2 == nil {
 			supplies[0].Silent = "is away"
 		}
-		expect(t, name, OfNeeds([]needs.Need{{Key: needs.Key{Kind: tt.kind}}}, supplies), tt.want)
+		list := []needs.Need{{Key: needs.Key{Kind: tt.kind}}}
+		expect(t, name, OfNeeds(list, list, supplies), tt.want)
+	}
+}
+
+func TestOnlyAModuleThatNoDirectorHasBlocks(t *testing.T) {
+	says := func(state needs.State) Supply {
+		return Supply{Results: []needs.Result{{State: state, Code: fault.NoScheduler, Message: "it is missing"}}}
+	}
+	lacks := says(needs.Lacking)
+	for name, tt := range map[string]struct {
+		module   string
+		added    bool
+		supplies []Supply
+		want     string
+	}{
+		"a scheduler":        {"ip_vs_mh", true, []Supply{lacks, lacks}, "no director has the scheduler mh"},
+		"an engine":          {"ip_vs_pe_sip", true, []Supply{lacks}, "no director has the persistence engine sip"},
+		"in the table":       {"ip_vs_mh", false, []Supply{lacks, lacks}, ""},
+		"one has it":         {"ip_vs_mh", true, []Supply{lacks, says(needs.Met)}, ""},
+		"one cannot tell":    {"ip_vs_mh", true, []Supply{lacks, says(needs.Unknown)}, ""},
+		"one gives no reply": {"ip_vs_mh", true, []Supply{lacks, {Silent: "is away"}}, ""},
+	} {
+		list := []needs.Need{{Key: needs.Key{Kind: needs.Module, Name: tt.module}, Services: 1}}
+		var added []needs.Need
+		if tt.added {
+			added = list
+		}
+
+		got := OfNeeds(list, added, tt.supplies)
+		if len(got) != 1 || got[0].Blocks != (tt.want != "") || !strings.Contains(got[0].Message, tt.want) {
+			t.Errorf("%s: %+v", name, got)
+		}
 	}
 }

@@ -38,6 +38,7 @@ const (
 	OddGroup     = "odd-group"     // a group with one owner works badly with a setting, or with another group
 	NoMember     = "no-member"     // a name is not that of a director
 	NoForwarding = "no-forwarding" // a director lacks the IP forwarding that masq or snat needs
+	NoScheduler  = "no-scheduler"  // no director has a scheduler or a persistence engine that a service gets
 	Lacks        = "lacks"         // a director lacks something else that the table needs
 	HostWide     = "host-wide"     // the first use of a feature changes all traffic of the directors
 	NewSource    = "new-source"    // the servers of a service see another source address

@@ -3,6 +3,7 @@ package needs
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/clients"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -40,6 +41,10 @@ func Added(before, after ipvs.Table) []Need {
 		had := map[serverNeed]bool{}
 		if have != nil {
 			old.visit(have, func(k Key, server netip.Addr) { had[serverNeed{k, server}] = true })
+		} else if former := before.Service(before.WrittenKey(after.KernelKey(want.Key))); former != nil { // a list with other ports
+			for _, name := range modulesOf(former) {
+				had[serverNeed{key: Key{Kind: Module, Name: name}}] = true
+			}
 		}
 		l.visit(want, func(k Key, server netip.Addr) {
 			certain := k
@@ -71,9 +76,12 @@ func hadForHost(t ipvs.Table, k Key) bool {
 	switch k.Kind {
 	case Estimation, Conntrack:
 		return t.Len() > 0 && (!k.SNAT || t.UsesSNAT())
-	case Module:
+	case Module: // a service that names another scheduler must not get a stand-in without a word
+		if k.Name != schedulerPrefix+ipvs.DefaultScheduler {
+			return false
+		}
 		for s := range t.Services() {
-			if slices.Contains(modulesOf(s), k.Name) {
+			if s.Scheduler == ipvs.DefaultScheduler {
 				return true
 			}
 		}
@@ -232,12 +240,26 @@ func (l *list) needsFTPHelper(s *ipvs.Service) bool {
 	return l.table.Service(ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(s.Key.Addr, 0))) == nil
 }
 
+// The names of modules begin with these.
+const (
+	schedulerPrefix = "ip_vs_"
+	enginePrefix    = "ip_vs_pe_"
+)
+
 func modulesOf(s *ipvs.Service) []string {
-	names := []string{"ip_vs_" + s.Scheduler}
+	names := []string{schedulerPrefix + s.Scheduler}
 	if engine := s.Persistence.Engine; engine != "" {
-		names = append(names, "ip_vs_pe_"+engine)
+		names = append(names, enginePrefix+engine)
 	}
 	return names
+}
+
+// InModule returns what the module of a need of the kind Module has: a scheduler or a persistence engine.
+func (k Key) InModule() (scheduler, engine string) {
+	if engine, found := strings.CutPrefix(k.Name, enginePrefix); found {
+		return "", engine
+	}
+	return strings.TrimPrefix(k.Name, schedulerPrefix), ""
 }
 
 // answered has the UDP ports whose clients wait for a reply: DNS, Kerberos, NTP, SNMP, QUIC, IKE, OpenVPN, RADIUS, STUN,

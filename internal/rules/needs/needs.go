@@ -7,7 +7,7 @@
 // The table does not say where the clients are. A service with masq whose only clients run on the directors works without
 // forwarding, but still has that need, and so gets the fault no-forwarding.
 //
-// The sysctl backup_only is the one exception to the list. No need blocks a change, but that sysctl does, and directors
+// The sysctl backup_only is the one exception to the list. It can block a change, and directors
 // report it in the findings of package impact, where release 0.8.0 looks for it too. Packages impact, anycast and connsync judge it.
 //
 // A new need goes into list.go and internal/agent/sensors/hostneeds/examine.go, and gets a row in e2e/needs_test.go.

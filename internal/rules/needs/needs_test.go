@@ -94,16 +94,22 @@ func TestAdded(t *testing.T) {
 	tunnels := func(servers string) string {
 		return `{service: "tcp://10.9.0.100:80", destinations: [{address: ` + servers + `, forward: tunnel}]}`
 	}
+	hashed := func(ports, keys string) string {
+		return `{service: "tcp://10.9.0.100:` + ports + `", ` + keys + ` scheduler: mh}`
+	}
 	for name, tt := range map[string]struct{ before, after, want string }{
-		"masq":              {direct, direct + "," + web, "forwarding default 10.1.0.21"},
-		"a second one":      {web, web + "," + masq("tcp://10.9.0.100:82", ""), "forwarding default 10.1.0.21"},
-		"a server":          {web, masq("tcp://10.9.0.100:80", "}, {address: 10.1.0.22, forward: masq"), "forwarding default 10.1.0.22"},
-		"a tunnel's server": {tunnels("10.9.0.21"), tunnels("10.9.0.21, forward: tunnel}, {address: 10.9.0.11"), "tunnel default 10.9.0.11"},
-		"weight 0":          {web, masq("tcp://10.9.0.100:80", ", weight: 0"), ""},
-		"a weight":          {web, masq("tcp://10.9.0.100:80", ", weight: 5"), ""},
-		"droute":            {web, web + "," + direct, ""},
-		"a deletion":        {web + "," + direct, direct, ""},
-		"a new scheduler":   {direct, strings.Replace(direct, "destinations", "scheduler: mh, destinations", 1), "module ip_vs_mh"},
+		"masq":               {direct, direct + "," + web, "forwarding default 10.1.0.21"},
+		"a second one":       {web, web + "," + masq("tcp://10.9.0.100:82", ""), "forwarding default 10.1.0.21"},
+		"a server":           {web, masq("tcp://10.9.0.100:80", "}, {address: 10.1.0.22, forward: masq"), "forwarding default 10.1.0.22"},
+		"a tunnel's server":  {tunnels("10.9.0.21"), tunnels("10.9.0.21, forward: tunnel}, {address: 10.9.0.11"), "tunnel default 10.9.0.11"},
+		"weight 0":           {web, masq("tcp://10.9.0.100:80", ", weight: 0"), ""},
+		"a weight":           {web, masq("tcp://10.9.0.100:80", ", weight: 5"), ""},
+		"droute":             {web, web + "," + direct, ""},
+		"a deletion":         {web + "," + direct, direct, ""},
+		"a new scheduler":    {direct, strings.Replace(direct, "destinations", "scheduler: mh, destinations", 1), "module ip_vs_mh"},
+		"another mh service": {hashed("80", ""), hashed("80", "") + "," + hashed("81", ""), "module ip_vs_mh"},
+		"an edit of one":     {hashed("80", ""), hashed("80", "name: web,"), ""},
+		"a port of its list": {hashed("80,81", ""), hashed("80,81,82", ""), ""},
 	} {
 		before := table(t, "services: ["+tt.before+"]")
 		if got := describe(Added(before, before.Replace(table(t, "services: ["+tt.after+"]")))); got != tt.want {

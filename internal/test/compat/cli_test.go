@@ -91,7 +91,8 @@ func TestCompatFactsOfExitStatuses(t *testing.T) {
 		"service add tcp://192.0.2.100:80", "service delete nonsense", "transfer nonsense", "agent --check --config invalid.yaml",
 		"validate -f table.yaml", "validate -f invalid.yaml", "validate",
 		"ipvsadm --nonsense", "ipvsadm -D -f 9")
-	observe(n, "the kernel lacks a scheduler", "service add fwmark://9 --scheduler "+missingScheduler)
+	observe(n, "the kernel lacks a scheduler", "service add fwmark://9 --scheduler "+missingScheduler,
+		"service add fwmark://9 --force --scheduler "+missingScheduler)
 	n.await("GET /v1/status", `"code":"no-scheduler","severity":"attention"`) // at first it is a note
 	observe(n, "the kernel lacks a scheduler", "status --check")
 	observe(mockNode(t, func(w http.ResponseWriter, _ *http.Request) { // a real agent reports a busy machine

@@ -18,6 +18,9 @@ type Examiner struct {
 	Config configs.Config
 	Others []netip.Addr // of the other directors
 
+	// Supports is that of kernel.Client, which loads modules. If it is nil or fails, the kernel's lists of modules decide.
+	Supports func(scheduler, engine string) (bool, error)
+
 	Evictable func() int // counts the conntrack entries that the kernel would give up; nil = none
 	// Kept returns the number of conntrack entries that the agent's last eviction has left, if that is known. It may be nil.
 	Kept func() (entries int, known bool)

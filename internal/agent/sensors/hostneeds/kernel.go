@@ -15,10 +15,10 @@ import (
 )
 
 func (l *look) module(n needs.Need) needs.Result {
-	switch l.Host.Module(n.Name) {
+	switch l.moduleState(n) {
 	case Absent:
 		r := ofServices(n, needs.Lacking, fault.NoScheduler, "this kernel has no %s", n.Name)
-		r.Remedy = "choose another scheduler, or install the kernel's extra modules"
+		r.Remedy = "choose another scheduler, or install the kernel's extra modules and run modprobe " + n.Name
 		return r
 	case Unlisted:
 		return needs.Result{
@@ -27,6 +27,20 @@ func (l *look) module(n needs.Need) needs.Result {
 		}
 	}
 	return met
+}
+
+// moduleState prefers the kernel's own answer. A container may lack the lists, and a module that they name may be forbidden,
+// or may have gone with an upgrade of the kernel's package.
+func (l *look) moduleState(n needs.Need) ModuleState {
+	if l.Supports != nil {
+		switch has, err := l.Supports(n.InModule()); {
+		case err == nil && has:
+			return Loaded
+		case err == nil:
+			return Absent
+		}
+	}
+	return l.Host.Module(n.Name)
 }
 
 // ftpHelper gives only a note, because the clients may reach the servers' data ports in another way.

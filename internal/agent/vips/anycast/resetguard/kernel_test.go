@@ -167,6 +167,10 @@ func testStrays(t *testing.T, network, vip, bracketed, client, server, suffix st
 		t.Error("a new service has made the guard forget the flow")
 	}
 	expect("mh beside wlc", 25, ack, false)
+	h.keeper.cfg.StandIn = func() bool { return true }
+	h.apply(group + "services: [" + mail + "]")
+	expect("another scheduler in place of mh", 25, ack, false)
+	h.keeper.cfg.StandIn = nil
 	h.apply(table)
 	expect("a deleted service", 25, ack, true)
 

@@ -22,6 +22,9 @@ type Config struct {
 	Table   func() (t ipvs.Table, known bool) // until it is known, the guard of an earlier run stays
 	Changed func() <-chan struct{}            // closed when Table may have changed
 	Logger  *slog.Logger
+
+	// StandIn reports whether the kernel has another scheduler than the table for an anycast service. It may be nil.
+	StandIn func() bool
 }
 
 // A Keeper maintains a guard while the table needs one.
@@ -64,7 +67,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 // update makes the host's guard match the table.
 func (k *Keeper) update(table ipvs.Table) {
 	changed := k.services.Follow(table)
-	wanted := k.services.Stateful() && !table.Sync().Disabled // without sync no record will come
+	standIn := k.services.Hashed() && k.cfg.StandIn != nil && k.cfg.StandIn()
+	wanted := (k.services.Stateful() || standIn) && !table.Sync().Disabled // without sync no record will come
 	groups := len(table.Anycast()) > 0
 	if k.written && wanted == k.wanted && !(wanted && changed) && (!groups || k.guard.Check(strayTable) == nil) {
 		return
