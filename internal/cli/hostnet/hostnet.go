@@ -16,6 +16,8 @@ type Interface struct {
 	Name    string
 	Address netip.Addr
 	all     []netip.Addr
+	subnets []netip.Prefix // the same, with their lengths
+	below   string         // the interface of which this one is a macvlan or ipvlan; empty: none
 }
 
 // Addresses returns all addresses of i that other hosts may reach.
@@ -37,9 +39,13 @@ func List() (Interfaces, error) {
 	var list, loopback Interfaces
 	for _, l := range links {
 		i := Interface{Name: l.Name}
+		if below := slices.IndexFunc(links, func(p host.Link) bool { return p.Index == l.Parent }); below >= 0 && (l.Kind == "macvlan" || l.Kind == "ipvlan") {
+			i.below = links[below].Name
+		}
 		for _, a := range addresses {
 			if l.Up && a.Index == l.Index && !a.Prefix.Addr().IsLinkLocalUnicast() {
 				i.all = append(i.all, a.Prefix.Addr())
+				i.subnets = append(i.subnets, a.Prefix)
 			}
 		}
 		switch {
@@ -81,10 +87,33 @@ func (list Interfaces) towards(addresses []netip.Addr) string {
 		own := conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
 		conn.Close()
 		if i, found := list.With([]netip.Addr{own}); found {
-			return i.Name
+			return list.lasting(i)
 		}
 	}
 	return ""
+}
+
+// lasting returns the name of i, or that of the interface below it if both are in the subnet of i.Address. That is how
+// keepalived's use_vmac holds a VIP, whose route may win for as long as this host has it.
+func (list Interfaces) lasting(i Interface) string {
+	for _, below := range list {
+		if below.Name == i.below && slices.ContainsFunc(below.subnets, func(p netip.Prefix) bool { return p.Contains(i.Address) }) {
+			return below.Name
+		}
+	}
+	return i.Name
+}
+
+// Beside returns this host's addresses in the subnet of a, on any interface.
+func (list Interfaces) Beside(a netip.Addr) (own []netip.Addr) {
+	for _, i := range list {
+		for _, p := range i.subnets {
+			if p.Contains(a) {
+				own = append(own, p.Addr())
+			}
+		}
+	}
+	return own
 }
 
 // With returns the interface that has one of the addresses, with that address.

@@ -14,7 +14,7 @@ import (
 // Pair says that the file belongs to Options.Host, and that this host and Peer become a pair.
 type Pair struct {
 	Peer netip.Addr
-	Own  []netip.Addr // of the interface that leads to Peer, the best first; VIPs may be among them
+	Own  []netip.Addr // from which this host may reach Peer, the best first; VIPs may be among them
 	Node string       // the name of this node; empty: the host name
 
 	// First is nil on the first host, whose table both will use. On the second, it is the first one's Director.Shared.
@@ -80,9 +80,18 @@ func (c *converter) ownAddress(p Pair) (netip.Addr, error) {
 	source, _ := netip.ParseAddr(r.source) // the file may have none
 	isFirst := p.First == nil
 
+	// keepalived sends multicast from any address, so only with unicast_peer does the source say whose file this is.
+	if len(h.peers) == 0 {
+		maps.DeleteFunc(h.sources, func(a netip.Addr, _ string) bool { return !isOwn(a) })
+	}
+	if source.IsValid() && !isOwn(source) && len(r.peers) == 0 {
+		c.noteForeignSource(source)
+		source = netip.Addr{}
+	}
+
 	switch {
 	case source.IsValid() && !isOwn(source):
-		return source, fmt.Errorf("the file is that of the host %s, and this host does not have that address; import each host's own file there", source)
+		return source, fmt.Errorf("the file is that of the host %s, and this host does not have that address; correct unicast_src_ip or mcast_src_ip, or import each host's own file there", source)
 	case len(others) == 0 && len(r.peers) > 0:
 		return source, errors.New("unicast_peer names only this host, so the file is the other host's; import each host's own file there")
 	case len(others) > 1:
@@ -101,6 +110,19 @@ func (c *converter) ownAddress(p Pair) (netip.Addr, error) {
 		}
 	}
 	return source, fmt.Errorf("apart from VIPs, this host has no address from which it reaches %s", p.Peer)
+}
+
+// noteForeignSource notes the lines with which this host sends multicast from an address that it does not have.
+func (c *converter) noteForeignSource(source netip.Addr) {
+	for _, i := range c.router.instances {
+		s := i.Last("unicast_src_ip", "mcast_src_ip")
+		if s == nil {
+			continue
+		}
+		if a, _ := netip.ParseAddr(s.Arg(1)); a == source {
+			c.notes.add(Differs, s.Line, s.Keyword(), "this host does not have the address %s, so its agent uses one that it has", source)
+		}
+	}
 }
 
 // half returns the configuration of this host, which is one of the pair p.

@@ -59,6 +59,8 @@ func TestPairFindsItsOwnAddress(t *testing.T) {
 		{"unicast_src_ip 10.9.0.5;unicast_peer {;10.9.0.12;}", "10.9.0.12", "", "address 10.9.0.5"},
 		{"@lb1 mcast_src_ip 10.9.0.5;@lb2 mcast_src_ip 10.9.0.12", "10.9.0.12", "", "address 10.9.0.5"},
 		{"@a mcast_src_ip 10.9.0.12;@b mcast_src_ip 10.9.0.5", "10.9.0.12", "b", "address 10.9.0.5"},
+		{"mcast_src_ip 10.9.0.12", "10.9.0.12", "", "address 10.9.0.11"},
+		{"unicast_src_ip 192.0.2.1", "10.9.0.12", "", "address 10.9.0.11"},
 
 		{"", "10.9.0.100", "", "10.9.0.100 is a VIP"},
 		{"", "2001:db8::12", "", "no address from which it reaches 2001:db8::12"},
