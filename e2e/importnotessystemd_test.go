@@ -120,7 +120,8 @@ func (m *migration) enterLines(n *node, block string) {
 func (m *migration) importFiles(prefix string) {
 	m.t.Helper()
 	m.printed[m.lb1] = m.enter(m.lb1, prefix+m.block("--peer"))
-	m.printed[m.lb2] = m.enter(m.lb2, prefix+regexp.MustCompile(`ipvs-ha import .* --join .*`).FindString(m.printed[m.lb1]))
+	line := regexp.MustCompile(`echo \S+ \| ipvs-ha import .* --join .*`).FindString(m.printed[m.lb1])
+	m.printed[m.lb2] = m.enter(m.lb2, strings.Replace(line, "| ", "| "+prefix, 1))
 }
 
 // install installs the package, and reads the notes in the form that has no line breaks.

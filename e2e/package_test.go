@@ -29,7 +29,7 @@ func TestPackage(t *testing.T) {
 		n.sh("apt-get install -y /ipvs-ha_1_amd64.deb")
 		n.mustSay("enabled inactive", "echo $(systemctl is-enabled ipvs-ha; systemctl is-active ipvs-ha)")
 	})
-	next := regexp.MustCompile(`ipvs-ha setup --join .*`).FindString(l.nodes[0].sh("ipvs-ha setup --others 10.9.0.12,10.9.0.13"))
+	next := regexp.MustCompile(`echo \S+ \| ipvs-ha setup --join .*`).FindString(l.nodes[0].sh("ipvs-ha setup --others 10.9.0.12,10.9.0.13"))
 	for _, n := range l.nodes[1:] {
 		n.sh(next)
 	}
@@ -39,6 +39,8 @@ func TestPackage(t *testing.T) {
 		n.sh("systemctl start ipvs-ha && ipvs-ha status")                         // status succeeds at once
 		t.Log(n.sh("systemd-analyze security --no-pager --threshold=30 ipvs-ha | tail -n 1"))
 	})
+	l.nodes[0].mustSay("640 root ipvs-ha-config", "stat -c '%a %U %G' /etc/ipvs-ha/config.yaml")
+	l.nodes[0].sh("runuser -u nobody -- ipvs-ha status")
 	l.awaitLeader().mustApply(l.vipTable(), "apply", "-f", "-")
 	l.await("BPF fence under the unit", func() error {
 		out := l.nodes[0].sh("ipvs-ha status -o wide")

@@ -107,7 +107,7 @@ func (l *lab) paste(files string, steps []string) *node {
 			l.onEach(func(n *node) { l.run("cp", filepath.Join(files, "ipvs-ha"), n.dir+gobin[1]) })
 		case strings.Contains(where, "prints the line to run on the second"):
 			out := typed(first, command)
-			line := regexp.MustCompile(`ipvs-ha setup .*--secret \S+`).FindString(out)
+			line := regexp.MustCompile(`echo \S+ \| ipvs-ha setup .*--secret-file -`).FindString(out)
 			typed(second, line)
 			second.mustSay("no change", line)
 		case strings.HasPrefix(where, "on both"):

@@ -28,7 +28,7 @@ func TestReadmePairReboots(t *testing.T) {
 	l.realServer("r1", "10.9.0.21", "10.9.0.100")
 	l.realServer("r2", "10.9.0.22", "10.9.0.100")
 	d1, d2 := l.nodes[0], l.nodes[1]
-	d2.sh(regexp.MustCompile(`ipvs-ha setup .*--secret \S+`).FindString(d1.sh("ipvs-ha setup --yes --others 10.9.0.12 --pair --changes-alone")))
+	d2.sh(regexp.MustCompile(`echo \S+ \| ipvs-ha setup .*--secret-file -`).FindString(d1.sh("ipvs-ha setup --yes --others 10.9.0.12 --pair --changes-alone")))
 	l.onEach(func(n *node) { n.sh("systemctl enable --now ipvs-ha") })
 	d1.awaitCommand("ipvs-ha status --check")
 	d1.sh("ipvs-ha service add tcp://10.9.0.100:80 --name web --server 10.9.0.21,10.9.0.22 --checks tcp")

@@ -136,7 +136,7 @@ func (p rpmPair) fromReadme(pattern string) string {
 
 // start forms the pair. It opens ports only with the remedies that doctor prints.
 func (p rpmPair) start(setup string) {
-	p.nodes[1].sh(regexp.MustCompile(`ipvs-ha setup .*--secret \S+`).FindString(p.nodes[0].sh(setup)))
+	p.nodes[1].sh(regexp.MustCompile(`(echo \S+ \| )?ipvs-ha setup .*--secret(-file)? \S+`).FindString(p.nodes[0].sh(setup)))
 	p.onEach(func(n *node) { n.sh("systemctl enable --now ipvs-ha") })
 	remedies := regexp.MustCompile(`(on each director, )?run: (.*firewall-cmd.*)`)
 	p.awaitWithin(3*patience, "remedies that open the ports", func() error {

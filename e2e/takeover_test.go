@@ -95,7 +95,7 @@ func (k *takeover) paste(directors ...*node) {
 		own, config := k.nodes[i].dir+"/keepalived.conf", n.dir+".etc/config.yaml"
 		line = strings.NewReplacer("ipvs-ha import", n.binary()+" import", file, own+" --node "+n.name+" --config-file "+config).Replace(line)
 		printed := k.runIn(n.ns, "sh", "-ec", "exec 2>&1; cd "+k.nodes[i].dir+"; "+line)
-		line, file = regexp.MustCompile(`ipvs-ha import .* --join .*`).FindString(printed), own
+		line, file = regexp.MustCompile(`echo \S+ \| ipvs-ha import .* --join .*`).FindString(printed), own
 		n.imported = strings.Replace(fileText(k.t, config), fmt.Sprintf("node: %q\n", n.name), "", 1) // the lab adds it again
 	}
 	k.table = fileText(k.t, k.nodes[0].dir+"/table.yaml")

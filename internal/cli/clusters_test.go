@@ -101,6 +101,16 @@ func TestLogin(t *testing.T) {
 			t.Errorf("%s: exit %d, %s", tt.args, code, errOut)
 		}
 	}
+
+	// Another cluster has the same name.
+	c.must(token, "login", "-")
+	elsewhere := access.Credential{Secret: access.NewSecret(), Addresses: []string{"127.0.0.2:1"}}
+	edit(t, filepath.Join(home, "ipvs-ha", "clusters.yaml"), "", strings.TrimSpace(token), elsewhere.String())
+	if _, errOut, code := c.run(token, "login", "-"); code != exitFailed || !strings.Contains(errOut, "whose token would be lost") {
+		t.Errorf("login under the name of another cluster: exit %d, %s", code, errOut)
+	}
+	c.must(token, "login", "-", "--name", "lb")
+
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	t.Setenv("IPVS_HA_TOKEN", token)
 	c.must("", "get")

@@ -68,11 +68,17 @@ func (h pairHost) config() configs.Config {
 // secondFlags returns the flags of the printed line, with the addresses exchanged so that this host is the second.
 func (h pairHost) secondFlags(messages string) string {
 	h.t.Helper()
-	_, rest, found := strings.Cut(messages, "\n  ipvs-ha import keepalived "+h.conf)
+	line := regexp.MustCompile(`(?m)^  .* \| ipvs-ha import keepalived .*`).FindString(messages)
+	_, flags, found := strings.Cut(line, h.conf)
 	if !found {
 		h.t.Fatalf("no line for the second host in:\n%s", messages)
 	}
-	flags, _, _ := strings.Cut(rest, "\n")
+
+	piped := filepath.Join(filepath.Dir(h.conf), "piped")
+	if err := os.Rename(pipedFile(h.t, line), piped); err != nil {
+		h.t.Fatal(err)
+	}
+	flags = strings.Replace(flags, "--secret-file -", "--secret-file "+piped, 1)
 	return strings.Replace(flags, "127.0.0.1,127.0.0.2", "127.0.0.2,127.0.0.1", 1)
 }
 
@@ -161,21 +167,100 @@ func TestImportKeepsEditedHooksOn(t *testing.T) {
 	}
 }
 
-func TestImportGuardsTheArgumentsOfScripts(t *testing.T) {
-	const warning = "every local user can read"
-	h := newPairHost(t, "51", "51\nnotify_master /bin/up")
-	if _, messages := h.imports("--peer 127.0.0.2", exitOK, ""); strings.Contains(messages, warning) {
-		t.Errorf("a warning without arguments:\n%s", messages)
+func TestImportIsAsPrivateAsItsFiles(t *testing.T) {
+	// The directories of t.TempDir may be private.
+	dir, err := os.MkdirTemp("/tmp", "import")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	h := pairHost{t, t.TempDir(), dir + "/keepalived.conf"}
+	h.edit("51", "51\ninclude "+dir+"/more/hooks.conf")
+
+	for closed, want := range map[string]os.FileMode{"": 0o644, "keepalived.conf": 0o600, "more/hooks.conf": 0o600, "more": 0o600, "more/up": 0o600} {
+		h.shell("cd " + dir + `; mkdir -p more; echo true >more/up; echo "notify_master \"$PWD/more/up -pS3cret\"" >more/hooks.conf; chmod -R a+rX .`)
+		h.shell("echo '# mine' >" + h.file() + "; chmod 644 " + h.file())
+		if closed != "" {
+			h.shell("chmod o= " + dir + "/" + closed)
+		}
+
+		_, messages := h.imports("--peer 127.0.0.2 --force", exitOK, "")
+		if _, difference, found := strings.Cut(messages, "differs (- now"); !found || strings.Contains(difference, "S3cret") {
+			t.Errorf("want a difference without the password:\n%s", messages)
+		}
+		if mode := modeOf(t, h.file()); mode&^0o040 != want&^0o040 || !strings.HasPrefix(read(t, h.dir, "config.yaml"), "# mine\n") {
+			t.Errorf("with a private %q, the configuration has the mode %v, or has lost its comment", closed, mode)
+		}
+		for _, flags := range []string{"", "--config"} {
+			if mode := redirected(t, strings.Fields("import keepalived "+h.conf+" "+flags)...); mode != want {
+				t.Errorf("with a private %q, the output for %q has the mode %v", closed, flags, mode)
+			}
+		}
+	}
+}
+
+func TestImportClosesAnEarlierPublicFile(t *testing.T) {
+	h := newPairHost(t)
+	h.imports("--peer 127.0.0.2", exitOK, "")
+	h.shell("chmod 644 " + h.file())
+	if h.imports("--peer 127.0.0.2", exitOK, "wrote"); modeOf(t, h.file())&0o007 != 0 {
+		t.Errorf("the configuration has the mode %v", modeOf(t, h.file()))
+	}
+}
+
+func TestImportWithASecretFile(t *testing.T) {
+	secret := strings.Repeat("s", 43)
+	file := newCLI(t).file(secret + "\n")
+	first, second, old := newPairHost(t), newPairHost(t), newPairHost(t)
+	_, messages := first.imports("--peer 127.0.0.2 --secret-file "+file, exitOK, " --secret-file "+file+"\n")
+	_, more := second.imports("--join 127.0.0.2,127.0.0.1 --cluster lb51 --secret-file "+file, exitOK, "")
+	old.imports("--join 127.0.0.2,127.0.0.1 --cluster lb51 --secret "+secret, exitOK, "")
+
+	if strings.Contains(messages+more, secret) {
+		t.Errorf("the secret is printed:\n%s%s", messages, more)
+	}
+	for _, h := range []pairHost{first, second, old} {
+		if read(t, h.dir, "secret") != secret+"\n" {
+			t.Error("a host has another secret")
+		}
+	}
+}
+
+func TestImportKeepsTheOperatorsKeys(t *testing.T) {
+	withScripts := func(more string, names ...string) []string {
+		var scripts string
+		for _, name := range names {
+			scripts += "vrrp_script " + name + " {\nscript /bin/" + name + "\n}\n"
+		}
+		return []string{"vrrp_instance", scripts + "vrrp_instance", "51", "51\n" + more + "\ntrack_script {\n" + strings.Join(names, "\n") + "\n}"}
+	}
+	h := newPairHost(t, withScripts("notify_master /bin/up\nnotify_stop /bin/stop", "edited", "dropped")...)
+	h.imports("--peer 127.0.0.2 --cluster web", exitOK, "")
+	edit(t, h.file(), "api: {metrics: '127.0.0.1:7403'} # mine\n",
+		"[/bin/edited]", "[/bin/edited], primary: true", "track:\n", "track:\n  - {process: added}\n",
+		"allow: [", "fence: nft, allow: [10.8.0.0/24, ", "#later hooks:\n", "#later hooks:\n#later   fault: [/bin/added]\n")
+	edited := read(t, h.dir, "config.yaml")
+	h.imports("--peer 127.0.0.2", exitOK, "no change")
+
+	h.edit(withScripts("notify_master /bin/other", "edited", "new")...)
+	h.imports("--peer 127.0.0.2 --force", exitOK, "saved the former file as "+h.file()+".saved-1")
+	text := read(t, h.dir, "config.yaml")
+	for part, want := range map[string]int{
+		"web": 1, "7403'} # mine": 1, "/bin/edited": 1, "primary: true": 1, "process: added": 1, "fence: nft": 1, "10.8.0.0/24": 1, "#later   fault: [/bin/added]": 1,
+		"/bin/new": 1, "/bin/other": 1, "/bin/dropped": 0, "/bin/up": 0, "/bin/stop": 0, "checksums": 1,
+	} {
+		if strings.Count(text, part) != want {
+			t.Errorf("want %q %d times in:\n%s", part, want, text)
+		}
+	}
+	if len(h.config().Hooks.Commands()) > 0 || read(t, h.dir, "config.yaml.saved-1") != edited {
+		t.Error("the hooks do not wait, or the copy differs")
 	}
 
-	h.edit("51", "51\nnotify_master \"/bin/up -pS3cret\"")
-	_, messages := h.imports("--peer 127.0.0.2 --force", exitOK, warning)
-	if _, difference, found := strings.Cut(messages, "differs (- now"); !found || strings.Contains(difference, "S3cret") {
-		t.Errorf("want a difference without the password:\n%s", messages)
+	newCLI(t).must("", "setup", "--config", h.file(), "--peer", "127.0.0.3", "--force")
+	if now := read(t, h.dir, "config.yaml"); now != strings.Replace(text, "127.0.0.2", "127.0.0.3", 1) {
+		t.Errorf("setup has changed more than the peer:\n%s", now)
 	}
-
-	h.shell("chmod 644 " + h.conf) // a file that it includes may be private
-	h.imports("--peer 127.0.0.2", exitOK, warning)
 }
 
 func TestImportPrefersTheNodeByItsName(t *testing.T) {
@@ -232,6 +317,8 @@ func TestImportOfAPairRefusesMistakes(t *testing.T) {
 		{flags: line + " --network x", status: exitUsage, says: "neither NAME=VIP"},
 		{flags: line[:strings.Index(line, " --secret")], status: exitUsage, says: "copy the whole line"},
 		{flags: line[:len(line)-1], status: exitFailed, says: "secret"},
+		{flags: line + " --secret x", status: exitUsage, says: "mutually exclusive"},
+		{flags: "--peer 127.0.0.2 --secret-file=", status: exitUsage, says: "is empty"},
 		{flags: strings.Replace(line, "127.0.0.2,127.0.0.1", "127.0.0.1,127.0.0.2", 1), status: exitUsage, says: "is for the host 127.0.0.2"},
 		{line, "10.9.0.100", "10.9.0.101", exitFailed, "other VIPs"},
 		{line, "interface lo", "interface missing0", exitFailed, `no interface "missing0"`},

@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -25,16 +26,32 @@ func (c *cli) setUp(args ...string) (dir string, cfg configs.Config, out string)
 	return dir, cfg, out
 }
 
-// printed returns the arguments of the command line for the next nodes, or for the witness.
+// printed returns the arguments of the command line for the next nodes, or for the witness. A file stands for its pipe.
 func printed(t *testing.T, out string, witness bool) []string {
 	t.Helper()
 	for line := range strings.Lines(out) {
-		if fields := strings.Fields(line); len(fields) > 2 && fields[1] == "setup" && strings.Contains(line, "--witness") == witness {
-			return fields[2:]
+		if _, args, found := strings.Cut(line, " | ipvs-ha setup "); found && strings.Contains(line, "--witness") == witness {
+			return strings.Fields(strings.Replace(args, "--secret-file -", "--secret-file "+pipedFile(t, line), 1))
 		}
 	}
 	t.Fatalf("no line for the next nodes in:\n%s", out)
 	return nil
+}
+
+// pipedFile returns a file with what a printed line writes into its pipe. No argument of the command may have that text.
+func pipedFile(t *testing.T, line string) string {
+	t.Helper()
+	source, command, _ := strings.Cut(line, " | ")
+	secret, err := exec.Command("/bin/sh", "-c", "PATH=; "+source).Output() // only the shell itself may print it
+	if err != nil || strings.Contains(command, strings.TrimSpace(string(secret))) {
+		t.Fatalf("the secret is an argument in %q: %v", line, err)
+	}
+
+	file := filepath.Join(t.TempDir(), "piped")
+	if err := os.WriteFile(file, secret, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file
 }
 
 func TestSetupOfThreeDirectors(t *testing.T) {
@@ -154,6 +171,7 @@ func TestSetupReplacesNothing(t *testing.T) {
 	c.want("configuration", config, read(t, dir, "config.yaml"))
 	c.must("", append(again, "--force")...)
 	c.want("configuration after --force", strings.Replace(config, "n1", "n2", 1), read(t, dir, "config.yaml"))
+	c.want("saved configuration", config, read(t, dir, "config.yaml.saved-1"))
 	c.want("secret after --force", secret, read(t, dir, "secret"))
 
 	if err := os.Remove(filepath.Join(dir, "config.yaml")); err != nil {
@@ -164,6 +182,8 @@ func TestSetupReplacesNothing(t *testing.T) {
 		t.Errorf("exit %d, %s", code, errOut)
 	}
 	c.want("secret", secret, read(t, dir, "secret"))
+	c.must("", append(join, "--force")...)
+	c.want("saved secret", secret, read(t, dir, "secret.saved-1"))
 }
 
 func TestSetupMistakes(t *testing.T) {

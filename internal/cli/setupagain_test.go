@@ -1,12 +1,16 @@
 package cli
 
 import (
+	"errors"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/ipvs-ha/ipvs-ha/configs"
 )
 
 func TestSetupAgain(t *testing.T) {
@@ -62,7 +66,7 @@ func TestSetupWithSecretFile(t *testing.T) {
 
 // TestMembersAdd passes the printed line through a shell, for a secret with a checksum and one without.
 func TestMembersAdd(t *testing.T) {
-	for _, secret := range [][]string{nil, {"--secret", `an-operator's-own-secret-$(id)-"quoted"`}} {
+	for _, secret := range [][]string{nil, {"--secret", `an-operator's-own-secret-$(id)-"quoted"\n`}} {
 		c := newCLI(t)
 		dir, one, _ := c.setUp(append(secret, "--interface", "lo", "--vip", "none", "--others", "10.9.0.12,10.9.0.13", "--track", "{process: haproxy, fall: 3}")...)
 		file := c.file(read(t, dir, "config.yaml") + "api: {socket: " + dir + "/none}\n")
@@ -70,21 +74,132 @@ func TestMembersAdd(t *testing.T) {
 		if code != exitOK || !strings.Contains(notes, "add those that it needs: api\n") {
 			t.Fatalf("exit %d, %s", code, notes)
 		}
-		words, err := exec.Command("/bin/sh", "-c", `printf '%s\n' `+line).Output()
+		piped := pipedFile(t, line)
+		_, command, _ := strings.Cut(line, " | ")
+		words, err := exec.Command("/bin/sh", "-c", `printf '%s\n' `+command).Output()
 		if err != nil {
 			t.Fatal(err)
 		}
 		args := strings.Split(strings.TrimSpace(string(words)), "\n")[2:]
+		args[len(args)-1] = piped
 		next, two, _ := c.setUp(args...)
 		if two.Cluster.SecretFile = one.Cluster.SecretFile; !reflect.DeepEqual(one, two) {
 			t.Errorf("%s gives %+v, want %+v", line, two, one)
 		}
 		c.want("secret", read(t, dir, "secret"), read(t, next, "secret"))
 
-		last := &args[len(args)-1]
-		*last = (*last)[:len(*last)-2]
+		args[len(args)-1] = c.file(read(t, dir, "secret")[:len(read(t, dir, "secret"))-3])
 		if _, errOut, code := c.run("", append([]string{"setup", "--config", t.TempDir() + "/c.yaml"}, args...)...); code != exitFailed || !strings.Contains(errOut, "incomplete or mistyped") {
-			t.Errorf("a line without its end: exit %d, %s", code, errOut)
+			t.Errorf("a secret without its end: exit %d, %s", code, errOut)
 		}
+	}
+}
+
+func TestPrintedLineUnderSudo(t *testing.T) {
+	t.Setenv("SUDO_COMMAND", "/usr/bin/ipvs-ha setup --peer 10.9.0.12")
+	if _, _, out := newCLI(t).setUp("--peer", "10.9.0.12"); !strings.Contains(out, "\n  echo ") || !strings.Contains(out, " | sudo ipvs-ha setup --pair ") {
+		t.Errorf("sudo is not between the pipe and the command:\n%s", out)
+	}
+}
+
+// edit replaces texts in a file, and adds one to its end.
+func edit(t *testing.T, file, more string, replacements ...string) {
+	t.Helper()
+	if err := os.WriteFile(file, []byte(strings.NewReplacer(replacements...).Replace(read(t, file, ""))+more), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestSetupChangesOnlyWhatItsFlagsName(t *testing.T) {
+	c := newCLI(t)
+	dir, _, _ := c.setUp(strings.Fields("--interface lo --others 10.9.0.12 --pair --changes-alone --cluster web --sync-interface lo --program haproxy --initial-vip 10.9.0.10")...)
+	file, moved := filepath.Join(dir, "config.yaml"), filepath.Join(dir, "moved")
+	edit(t, file, "  - {exec: [/bin/primary, -pS3cret], primary: true} # mine\nhooks: {active: [/bin/up]}\n", dir+"/secret", moved)
+	if err := errors.Join(os.Chmod(file, 0o640), os.Rename(dir+"/secret", moved)); err != nil {
+		t.Fatal(err)
+	}
+	want, _ := configs.Load(file)
+	again := func(flags string) (configs.Config, string) {
+		t.Helper()
+		out := c.must("", strings.Fields("setup --force --others 10.9.0.12 --config "+file+" "+flags)...)
+		cfg, err := configs.Load(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return cfg, out
+	}
+
+	for _, flags := range []string{"--initial-vip 10.9.0.99", "--initial-vip 10.9.0.100 --program haproxy --keep"} {
+		got, out := again(flags)
+		want.VIP.Initial = []netip.Prefix{netip.MustParsePrefix(strings.Fields(flags)[1] + "/32")}
+		if !reflect.DeepEqual(got, want) || !strings.Contains(read(t, file, ""), "# mine") || modeOf(t, file) != 0o640 {
+			t.Errorf("after %s, the file has the mode %v and:\n%s", flags, modeOf(t, file), read(t, file, ""))
+		}
+		if line := strings.Join(printed(t, out, false), " "); !strings.Contains(line, "--program haproxy") || strings.Contains(line, "S3cret") {
+			t.Errorf("after %s, the line is %s", flags, line)
+		}
+	}
+	if got, _ := again("--program nginx"); len(got.Track) != 2 || !got.Track[0].Primary || got.Track[1].Unit != "nginx.service" {
+		t.Errorf("with another program, it tracks %+v", got.Track)
+	}
+
+	// The other node would keep what the line does not name.
+	const removals = "--pair=false --track none --initial-vip none"
+	got, out := again(removals)
+	if got.Cluster.Pair || len(got.Track)+len(got.VIP.Initial) > 0 || !strings.Contains(out, removals+" --secret-file -") {
+		t.Errorf("after the removals, it has %+v, and prints:\n%s", got, out)
+	}
+	if got, _ := again("--node n1 --interface lo --keep=false"); got.Cluster.Name != "lb" || len(got.Commands()) > 0 {
+		t.Errorf("without --keep, it has %+v", got)
+	}
+}
+
+func TestSetupKeepsAClusterWithoutASecret(t *testing.T) {
+	c := newCLI(t)
+	dir, _, _ := c.setUp("--peer", "10.9.0.12")
+	file := filepath.Join(dir, "config.yaml")
+	edit(t, file, "", dir+"/secret", "none")
+	out := c.must("", "setup", "--force", "--peer", "10.9.0.13", "--config", file)
+	if !strings.Contains(read(t, file, ""), `secret_file: "none"`) || !strings.Contains(out, "copy the file to 10.9.0.13") {
+		t.Errorf("the file has\n%safter\n%s", read(t, file, ""), out)
+	}
+}
+
+func modeOf(t *testing.T, file string) os.FileMode {
+	t.Helper()
+	info, err := os.Stat(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return info.Mode().Perm()
+}
+
+// redirected runs a command as with "> FILE" in a shell, and returns the mode of that file.
+func redirected(t *testing.T, args ...string) os.FileMode {
+	t.Helper()
+	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	if err := out.Chmod(0o644); err != nil {
+		t.Fatal(err)
+	}
+
+	var errOut strings.Builder
+	if code := run(t.Context(), unlinked, args, strings.NewReader(""), out, &errOut); code != exitOK {
+		t.Fatalf("%q: exit status %d: %s", args, code, &errOut)
+	}
+	return modeOf(t, out.Name())
+}
+
+func TestRedirectedSecretIsPrivate(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "config.yaml")
+	if mode := redirected(t, "setup", "--node", "n1", "--peer", "10.9.0.12", "--config", file); mode != 0o600 {
+		t.Errorf("the output of setup has the mode %v", mode)
+	}
+	edit(t, file, "api: {socket: "+file+".none}\n")
+	if mode := redirected(t, "members", "add", "--config", file); mode != 0o600 {
+		t.Errorf("the output of members add has the mode %v", mode)
 	}
 }

@@ -20,7 +20,7 @@ import (
 
 // SetupCommand returns the command ipvs-ha setup.
 func SetupCommand() *cobra.Command {
-	var serviceOnly, exitCode, yes bool
+	var serviceOnly, exitCode, yes, keep bool
 	s := setup.Setup{Daemons: func(ctx context.Context) ([]ipvs.Daemon, error) {
 		daemons, err := RunningDaemons(ctx)
 		return session.Multicasting(daemons), err
@@ -59,8 +59,9 @@ The secret is in the file "secret" next to the configuration. An existing secret
 unless --secret or --secret-file gives another. With --secret-file, it is never printed.
 
 You can run the command again. If nothing differs, it says "no change". Otherwise it shows
-the difference, and replaces no file unless you add --force. With --keep, keys for which
-setup has no flag, such as api.metrics, are no difference, and --force keeps them.
+the difference, and replaces no file unless you add --force. That changes only the keys
+whose flags you give, and saves the former file as FILE.saved-N. To remove a key, give its
+flag as none or false. To drop all others, add --keep=false.
 
 If systemd runs this host and has no unit for ipvs-ha, as after go install, the command
 also installs the program and its units in /usr/local, and creates the user ipvs-ha.`,
@@ -69,11 +70,15 @@ also installs the program and its units in /usr/local, and creates the user ipvs
   ipvs-ha setup
   ipvs-ha setup --interface eth0 --others lb2,lb3 --track process=haproxy
   ipvs-ha setup --join lb1,lb2,lb3 --cluster lb --secret-file ./secret --exit-code
-  ipvs-ha setup --join 10.9.0.11,10.9.0.12,10.9.0.13 --cluster lb --secret SECRET
-  ipvs-ha setup --join 10.9.0.11,10.9.0.12,10.9.0.13 --cluster lb --secret SECRET --witness`,
+  echo SECRET | ipvs-ha setup --join lb1,lb2,lb3 --cluster lb --secret-file -
+  echo SECRET | ipvs-ha setup --join lb1,lb2,lb3 --cluster lb --witness --secret-file -`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			s.In, s.Out, s.Warnings, s.CanAsk = cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr(), session.CanAsk(cmd) && !yes
+			s.Afresh = !keep
+			s.NoPair = cmd.Flags().Changed("pair") && !s.Pair
+			s.NoChangesAlone = cmd.Flags().Changed("changes-alone") && !s.ChangesAlone
+
 			write, err := s.WriteNode, checkSetupFlags(cmd, &s)
 			if serviceOnly {
 				write, err = s.WriteService, checkServiceFlags(cmd)
@@ -98,7 +103,7 @@ also installs the program and its units in /usr/local, and creates the user ipvs
 	flags.StringVar(&s.File, "config", nodefiles.DefaultConfig, "configuration `file` to write")
 	flags.BoolVar(&s.Force, "force", false, "replace existing files that differ")
 	flags.BoolVarP(&yes, "yes", "y", false, "ask nothing, and take the default answers")
-	flags.BoolVar(&s.Keep, "keep", false, "accept and keep the keys of an existing configuration for which setup has no flag")
+	flags.BoolVar(&keep, "keep", true, "keep the keys of an existing configuration that no flag names")
 	flags.BoolVar(&exitCode, "exit-code", false, "exit with status 7 if anything was changed")
 	flags.BoolVar(&serviceOnly, "service-only", false, "without a package: install or update only the program, its units and its user")
 	flags.StringVar(&s.Name, "node", "", "`name` of this node (default the host name)")
@@ -111,7 +116,7 @@ also installs the program and its units in /usr/local, and creates the user ipvs
 	flags.StringVar(&s.Others, "others", "", "on the first node: `addresses` or host names of the other nodes, separated by commas, or none")
 	flags.StringVar(&s.Witness, "witness-address", "", "on the first node of two directors: `address` or host name of the witness, or none (default none)")
 	flags.StringVar(&s.Join, "join", "", "on the other nodes: `addresses` or host names of all nodes, separated by commas")
-	flags.StringVar(&s.Secret, "secret", "", "the cluster's `secret`")
+	flags.StringVar(&s.Secret, "secret", "", "the cluster's `secret`, which other users can see here; prefer --secret-file")
 	flags.StringVar(&s.SecretFile, "secret-file", "", "read the cluster's secret from this `file`, or with - from standard input")
 	flags.StringVar(&s.Checksum, "secret-checksum", "", "refuse a secret that does not have this `checksum`, which members add prints")
 	flags.StringArrayVar(&s.Programs, "program", nil, "systemd `unit` that a director needs, such as haproxy, or none; the VIPs move at once when it stops or crashes; may be repeated")
@@ -144,7 +149,7 @@ func checkSetupFlags(cmd *cobra.Command, s *setup.Setup) error {
 	case s.Secret != "" && s.SecretFile != "":
 		return session.Usagef("setup: --secret and --secret-file are mutually exclusive")
 	case s.Join != "" && (s.Secret+s.SecretFile == "" || s.Cluster == ""):
-		return session.Usagef("setup: --join needs --cluster and --secret or --secret-file; on another node, ipvs-ha members add prints the whole line")
+		return session.Usagef("setup: --join needs --cluster and --secret-file; on another node, ipvs-ha members add prints the whole line")
 	case s.Secret == "" && cmd.Flags().Changed("secret"), s.SecretFile == "" && cmd.Flags().Changed("secret-file"):
 		return session.Usagef("setup: --secret or --secret-file is empty; leave it out to create a secret")
 	case s.Join == "" && s.IsWitness:

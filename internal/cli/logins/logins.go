@@ -56,6 +56,15 @@ func (a Account) Addresses() string {
 	return strings.Join(credential.Addresses, ",")
 }
 
+// IsForOtherCluster reports whether a and b are tokens with neither an address nor a cluster's own authority in common.
+func (a Account) IsForOtherCluster(b Account) bool {
+	x, errA := access.ParseCredential(a.Token)
+	y, errB := access.ParseCredential(b.Token)
+	sameAuthority := x.Authority == y.Authority && x.Authority != access.Credential{}.Authority
+	sharesAddress := slices.ContainsFunc(x.Addresses, func(address string) bool { return slices.Contains(y.Addresses, address) })
+	return errA == nil && errB == nil && !sameAuthority && !sharesAddress
+}
+
 func clustersFile() (string, error) {
 	dir, err := os.UserConfigDir()
 	return filepath.Join(dir, "ipvs-ha", "clusters.yaml"), err
@@ -90,6 +99,10 @@ func (c Clusters) Write() error {
 	if err != nil {
 		return err
 	}
+	if target, err := filepath.EvalSymlinks(path); err == nil { // a link stays a link
+		path = target
+	}
+
 	data, err := yaml.Marshal(c)
 	if err == nil {
 		err = os.MkdirAll(filepath.Dir(path), 0o700)

@@ -26,7 +26,7 @@ func LoginCommand() *cobra.Command {
 		Short: "Manage a cluster from this machine",
 		Long: `Manage a cluster from this machine: with a TOKEN, which ipvs-ha token create prints on a
 director, or over ssh, with an ADDRESS such as ssh://d1 or ssh://admin@d1,ssh://admin@d2.
-Instead of a TOKEN, - reads it from standard input.
+With -, it reads the token from standard input, where other users cannot see it.
 
 All commands then talk to this cluster, unless --cluster or --api names another. The file
 ~/.config/ipvs-ha/clusters.yaml stores the token.`,
@@ -69,7 +69,8 @@ func login(cmd *cobra.Command, added logins.Account, name string) error {
 	if err != nil {
 		return err
 	}
-	if name == "" {
+	isNamed := name != ""
+	if !isNamed {
 		status, err := client.Status(ctx)
 		if err != nil {
 			return err
@@ -79,6 +80,9 @@ func login(cmd *cobra.Command, added logins.Account, name string) error {
 	known, err := logins.Read()
 	if err != nil {
 		return err
+	}
+	if former := known.ByName[name]; !isNamed && former.IsForOtherCluster(added) {
+		return fmt.Errorf("%s is already the name of the cluster at %s, whose token would be lost; add --name with another name, or --name %[1]s to replace it", name, former.Addresses())
 	}
 	if known.ByName == nil {
 		known.ByName = map[string]logins.Account{}

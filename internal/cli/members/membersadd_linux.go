@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/hostnet"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/nodefiles"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/private"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 )
 
@@ -75,8 +76,11 @@ The command names the other keys of this node's configuration, which you must co
 			if len(left) > 0 {
 				fmt.Fprintf(notes, "note: the line does not pass on these keys of %s; before the new node starts, add those that it needs: %s\n", file, strings.Join(left, ", "))
 			}
-			fmt.Fprintln(notes, "Run this line as root on the new node, and start it. The line contains the cluster's secret:")
-			_, err = fmt.Fprintln(cmd.OutOrStdout(), n.JoinLine(own.Name, witness)+nodefiles.SecretFlags(text))
+			if err := private.Output(cmd.OutOrStdout()); err != nil {
+				return err
+			}
+			fmt.Fprintln(notes, "Run this line as root on the new node (sudo goes after the |), and start it. The line contains the cluster's secret:")
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), nodefiles.WithSecret(n.JoinLine(own.Name, witness), text))
 			return err
 		},
 	}

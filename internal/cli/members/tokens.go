@@ -12,6 +12,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/private"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
@@ -68,6 +69,10 @@ that is gone, a new token may take its name.`,
 			if err := (access.Token{Name: t.Name, Role: t.Role, Only: t.Only}).Validate(); err != nil {
 				return &session.UsageError{Err: err}
 			}
+			if err := private.Output(cmd.OutOrStdout()); err != nil {
+				return err
+			}
+
 			return o.WithClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 				credential, err := client.CreateToken(ctx, t)
 				if err != nil {
@@ -75,7 +80,7 @@ that is gone, a new token may take its name.`,
 				}
 				fmt.Fprintln(cmd.OutOrStdout(), credential)
 				if session.IsTerminal(cmd.OutOrStdout()) {
-					fmt.Fprintln(cmd.ErrOrStderr(), "This is shown only once. On the other machine, run: ipvs-ha login TOKEN")
+					fmt.Fprintln(cmd.ErrOrStderr(), "This is shown only once. On the other machine, run: echo TOKEN | ipvs-ha login -")
 				}
 				return nil
 			})

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/private"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 	"github.com/ipvs-ha/ipvs-ha/internal/importer/ipvsadm"
 	"github.com/ipvs-ha/ipvs-ha/internal/importer/keepalived"
@@ -49,7 +50,11 @@ For two hosts, run it as root on one of them, with --peer and the address of the
 then also writes this host's configuration and a secret, and prints to standard error the
 line to run on the other host. That line imports the other host's own file, and prints no
 table. You can run both again: they replace no configuration or secret unless you add
---force. If you have edited the table, redirect the new one to another file.
+--force, which keeps the keys that you have added, and saves the former file as FILE.saved-N.
+If you have edited the table, redirect the new one to another file.
+
+If not every user can read FILE, a file that it includes or a script, then the same holds
+for the configuration, and for a file to which you redirect the output.
 
 Without --peer, the command needs neither an agent nor root, and changes nothing. With
 --config, it prints the configuration of each agent instead of the table.
@@ -70,7 +75,7 @@ what the kernel has while all servers are healthy, to compare it with ipvsadm -S
 			if config && format == "ipvsadm" {
 				return session.Usagef("-o ipvsadm is for the table, not for --config")
 			}
-			im, name, err := readKeepalived(cmd, args[0], id, nil)
+			im, err := readKeepalived(cmd, args[0], id, nil)
 			if err != nil {
 				return err
 			}
@@ -83,7 +88,7 @@ what the kernel has while all servers are healthy, to compare it with ipvsadm -S
 				return err
 			}
 			// Last, so that a terminal shows them.
-			return cmp.Or(writeNotes(cmd.ErrOrStderr(), im, name, format), im.Incomplete)
+			return cmp.Or(writeNotes(cmd.ErrOrStderr(), im.Import, im.name, format), im.Incomplete)
 		},
 	}
 	cmd.Flags().BoolVar(&config, "config", false, "print the configuration of each agent instead of the table")
@@ -92,14 +97,27 @@ what the kernel has while all servers are healthy, to compare it with ipvsadm -S
 	return withPairFlags(session.OnlyReads(cmd), &id)
 }
 
-// readKeepalived converts a file, and returns its name for the notes. pair may be nil.
-func readKeepalived(cmd *cobra.Command, file, id string, pair *keepalived.Pair) (*keepalived.Import, string, error) {
+// A conversion is the result of reading keepalived.conf.
+type conversion struct {
+	*keepalived.Import
+	name      string // of the file, for the notes
+	isPrivate bool   // not every user can read the file, one that it includes, or a script
+}
+
+// readKeepalived converts a file, and makes the command's output as private as what it has read. pair may be nil.
+func readKeepalived(cmd *cobra.Command, file, id string, pair *keepalived.Pair) (conversion, error) {
 	data, name, err := session.ReadFile(cmd, file)
 	if err != nil {
-		return nil, "", err
+		return conversion{}, err
 	}
-	im, err := keepalived.Read(data, name, keepalived.Options{ID: id, Files: keepalived.Disk{}, Host: keepalivedHost(), Pair: pair})
-	return im, input.Escape(name), err
+
+	c := conversion{name: input.Escape(name), isPrivate: file == "-" || private.Is(file)}
+	disk := keepalived.Disk{OnRead: func(name string) { c.isPrivate = c.isPrivate || private.Is(name) }}
+	c.Import, err = keepalived.Read(data, name, keepalived.Options{ID: id, Files: disk, Host: keepalivedHost(), Pair: pair})
+	if c.isPrivate { // errors and notes quote the files too
+		err = cmp.Or(private.Output(cmd.OutOrStdout(), cmd.ErrOrStderr()), err)
+	}
+	return c, err
 }
 
 // installedKeepalived is the file that keepalived reads by default.

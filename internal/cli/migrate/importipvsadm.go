@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/private"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 	"github.com/ipvs-ha/ipvs-ha/internal/importer/ipvsadm"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
@@ -56,6 +57,12 @@ the servers of weight 0, which may only have been down.`,
 			if err != nil {
 				return err
 			}
+			if len(args) > 0 && private.Is(args[0]) {
+				if err := private.Output(cmd.OutOrStdout(), cmd.ErrOrStderr()); err != nil {
+					return err
+				}
+			}
+
 			im, err := ipvsadm.ReadImport(data, name, ipvsadm.SystemNames(cmd.Context()))
 			if im.Taken == 0 && isLdirectord(data) {
 				return fmt.Errorf("%s: %s", name, source.LdirectordAdvice)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -38,13 +37,14 @@ func withPairFlags(cmd *cobra.Command, id *string) *cobra.Command {
 	flags.StringVar(&p.Join, "join", "", "in the line for the second host: `addresses` of the first and the second host")
 	flags.StringArrayVar(&p.networks, "network", nil, "in that line: a network of the table, as `NAME=VIP`; a VIP without a name is on vip.interface")
 	flags.StringVar(&p.checksum, "table-checksum", "", "in that line: refuse a file whose VIPs, groups and services do not have this `checksum`")
-	flags.StringVar(&p.Secret, "secret", "", "in that line: the cluster's `secret`")
-	flags.StringVar(&p.Checksum, "secret-checksum", "", "in that line: refuse a secret that does not have this `checksum`")
+	flags.StringVar(&p.SecretFile, "secret-file", "", "with --peer or --join: read the cluster's secret from this `file`, or with - from standard input, and never print it")
+	flags.StringVar(&p.Secret, "secret", "", "with --join: the cluster's `secret`, which other users can see here; prefer --secret-file")
+	flags.StringVar(&p.Checksum, "secret-checksum", "", "with --join: refuse a secret that does not have this `checksum`")
 	session.MarkCommaList(flags, "join")
 
 	onlyPrint := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := p.checkFlags(cmd); err != nil {
+		if err := p.checkFlags(cmd, args[0]); err != nil {
 			return err
 		}
 		if !flags.Changed("peer") && !flags.Changed("join") {
@@ -60,10 +60,10 @@ func withPairFlags(cmd *cobra.Command, id *string) *cobra.Command {
 }
 
 // checkFlags returns an error if the flags contradict each other.
-func (p *pairImport) checkFlags(cmd *cobra.Command) error {
+func (p *pairImport) checkFlags(cmd *cobra.Command, file string) error {
 	given := cmd.Flags().Changed
 	writes := given("peer") || given("join")
-	for _, name := range []string{"force", "config-file", "node", "cluster"} {
+	for _, name := range []string{"force", "config-file", "node", "cluster", "secret-file"} {
 		if given(name) && !writes {
 			return session.Usagef("import keepalived: --%s has no effect without --peer", name)
 		}
@@ -77,8 +77,16 @@ func (p *pairImport) checkFlags(cmd *cobra.Command) error {
 	switch {
 	case given("peer") && given("join"):
 		return session.Usagef("import keepalived: --peer is for the first host, --join is for the second; there, run the printed line as it is")
-	case given("join") && (p.Join == "" || p.Cluster == "" || p.Secret == ""):
-		return session.Usagef("import keepalived: --join needs two addresses, --cluster and --secret; copy the whole line that --peer has printed")
+	case given("join") && (p.Join == "" || p.Cluster == "" || p.Secret+p.SecretFile == ""):
+		return session.Usagef("import keepalived: --join needs two addresses, --cluster and --secret-file; copy the whole line that --peer has printed")
+	case given("secret") && given("secret-file"):
+		return session.Usagef("import keepalived: --secret and --secret-file are mutually exclusive")
+	case given("secret-file") && p.SecretFile == "":
+		return session.Usagef("import keepalived: --secret-file is empty; leave it out to create a secret")
+	case p.SecretFile == "-" && (file == "-" || file == "/dev/stdin"):
+		return session.Usagef("import keepalived: standard input cannot hold both keepalived.conf and the secret; name a file for one of them")
+	case p.SecretFile == "-" && session.IsTerminal(cmd.InOrStdin()):
+		return session.Usagef("import keepalived: --secret-file - reads the secret from a pipe, but standard input is a terminal")
 	case writes && given("config"):
 		return session.Usagef("import keepalived: --config only prints configurations, and --peer writes one; to write another file, use --config-file FILE")
 	case writes && cmd.Flag("output").Value.String() != "yaml":
@@ -95,6 +103,13 @@ func (p *pairImport) run(cmd *cobra.Command, file string) error {
 		return err
 	}
 
+	if p.SecretFile != "" { // it may be a pipe
+		p.Secret, err = session.UnlessInterrupted(cmd.Context(), func() (string, error) { return nodefiles.ReadSecret(p.SecretFile, cmd.InOrStdin()) })
+		if err != nil {
+			return err
+		}
+	}
+
 	pair.Node = p.Name
 	if p.Join != "" {
 		if pair.First, err = p.shared(); err != nil {
@@ -102,11 +117,7 @@ func (p *pairImport) run(cmd *cobra.Command, file string) error {
 		}
 	}
 
-	var name string
-	im, err := session.UnlessInterrupted(cmd.Context(), func() (im *keepalived.Import, err error) {
-		im, name, err = readKeepalived(cmd, file, *p.id, &pair)
-		return im, err
-	})
+	im, err := session.UnlessInterrupted(cmd.Context(), func() (conversion, error) { return readKeepalived(cmd, file, *p.id, &pair) })
 	if err != nil {
 		return err
 	}
@@ -116,7 +127,7 @@ func (p *pairImport) run(cmd *cobra.Command, file string) error {
 			return err
 		}
 	}
-	if err := writeNotes(p.Out, im, name, "yaml"); err != nil {
+	if err := writeNotes(p.Out, im.Import, im.name, "yaml"); err != nil {
 		return err
 	}
 	fmt.Fprintln(p.Out)
@@ -124,21 +135,7 @@ func (p *pairImport) run(cmd *cobra.Command, file string) error {
 		return fmt.Errorf("%w\nNothing was written. Make a copy beside the file, correct or delete those lines in it, and import the copy", im.Incomplete)
 	}
 
-	if err := p.WriteImported(cmd.Context(), pair.Peer, im, p.lineForPeer(file, im.Director)); err != nil {
-		return err
-	}
-	p.warnOfArguments()
-	return nil
-}
-
-// warnOfArguments warns if the configuration shows every local user the arguments of scripts. The mode of
-// keepalived.conf does not tell whether they were public before: it may include other files.
-func (p *pairImport) warnOfArguments() {
-	info, err := os.Stat(p.File)
-	isPrivate := err == nil && info.Mode().Perm()&0o004 == 0
-	if !isPrivate && nodefiles.HasArguments(p.File) {
-		fmt.Fprintf(p.Out, "\nwarning: every local user can read %s, which has the arguments of your scripts. If one is a password, move it into a file that the script reads.\n", p.File)
-	}
+	return p.WriteImported(cmd.Context(), pair.Peer, im.Import, p.lineForPeer(file, im.Director), im.isPrivate)
 }
 
 // lineForPeer returns the beginning of the command for the second host.

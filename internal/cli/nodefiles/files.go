@@ -1,36 +1,40 @@
 package nodefiles
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"os/user"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/configs"
 )
 
-// agentUser is the agent's user in the systemd unit, which reads the secret.
-const agentUser = "ipvs-ha"
+type kind int
 
 const (
-	private    fs.FileMode = 0o600 // belongs to the agent's user
-	public     fs.FileMode = 0o644
-	executable fs.FileMode = 0o755
+	unitKind kind = iota // any file for systemd
+	programKind
+	secretKind
+	configKind
 )
 
 // File is a file as it should be.
 type File struct {
 	Path  string
+	kind  kind
 	text  string
-	mode  fs.FileMode
-	means func(old string) bool    // whether another text is just as good; may be nil
-	mask  func(line string) string // nil: no line has a secret
-	kept  *original                // nil: nothing of the existing file is kept
+	means func(old string) bool // whether another text is just as good; may be nil
+
+	// The rest is for a configuration.
+	before     string // the existing text in the layout of text, so that a difference shows no kept key; empty: none is kept
+	private    bool   // text has something that not every user may read
+	forService bool   // the users of the units must be able to read it
 }
 
 // Change is a file that must be written.
@@ -46,6 +50,10 @@ func Compare(files []File) (changes []Change, _ error) {
 		if info, err := os.Stat(f.Path); err == nil && !info.Mode().IsRegular() {
 			return nil, fmt.Errorf("%s is not a regular file", f.Path)
 		}
+		if _, err := f.target(); err != nil {
+			return nil, err
+		}
+
 		data, err := os.ReadFile(f.Path)
 		switch old := string(data); {
 		case errors.Is(err, fs.ErrNotExist):
@@ -55,6 +63,7 @@ func Compare(files []File) (changes []Change, _ error) {
 		case old != f.text && (f.means == nil || !f.means(old)):
 			changes = append(changes, Change{f, f.difference(textOf(old))})
 		case !f.usable():
+			f.text = old
 			changes = append(changes, Change{File: f})
 		}
 	}
@@ -63,26 +72,26 @@ func Compare(files []File) (changes []Change, _ error) {
 
 // difference never shows a secret.
 func (f File) difference(old string) string {
-	switch f.mode {
-	case private:
+	switch f.kind {
+	case secretKind:
 		return f.Path + " contains a different secret\n"
-	case executable:
+	case programKind:
 		return f.Path + " is another build of the program\n"
 	}
-	if f.kept != nil {
-		old = f.kept.text
-	}
+
+	old = cmp.Or(f.before, old)
 	text := f.Path + " differs (- now, + new):\n"
 	only := func(sign, in, notIn string) {
 		others := strings.Split(notIn, "\n")
-		for line := range strings.SplitSeq(in, "\n") {
-			if line != "" && !slices.Contains(others, line) {
-				ourComment := in == f.text && line[0] == '#' && !strings.HasPrefix(line, waitMark)
-				if f.mask != nil && !ourComment {
-					line = f.mask(line)
-				}
-				text += sign + line + "\n"
+		for line := range strings.SplitSeq(checksumLine.ReplaceAllString(in, ""), "\n") {
+			if line == "" || slices.Contains(others, line) {
+				continue
 			}
+			isOurComment := in == f.text && line[0] == '#' && !strings.HasPrefix(line, waitMark)
+			if f.kind == configKind && !isOurComment {
+				line = configs.MaskLine(line)
+			}
+			text += sign + line + "\n"
 		}
 	}
 	only("- ", old, f.text)
@@ -90,55 +99,38 @@ func (f File) difference(old string) string {
 	return text
 }
 
-// usable reports whether the permissions of the existing file suit the agent.
-func (f File) usable() bool {
-	var info unix.Stat_t
-	if unix.Stat(f.Path, &info) != nil {
-		return false
-	}
-	switch f.mode {
-	case private:
-		uid, gid, owned := agent()
-		return info.Mode&0o007 == 0 && (!owned || int(info.Uid) == uid || int(info.Gid) == gid && info.Mode&0o040 != 0)
-	case executable:
-		target, _ := filepath.EvalSymlinks(f.Path)
-		return info.Mode&0o005 == 0o005 && (target == f.Path || !hidden.MatchString(target))
-	}
-	return true
-}
-
-// agent returns the ids of the agent's user, if the host has it and this process can give it files.
-func agent() (uid, gid int, ok bool) {
-	u, err := user.Lookup(agentUser)
-	if err != nil || os.Geteuid() != 0 {
-		return 0, 0, false
-	}
-	uid, uidErr := strconv.Atoi(u.Uid)
-	gid, gidErr := strconv.Atoi(u.Gid)
-	return uid, gid, uidErr == nil && gidErr == nil
-}
-
 // Write replaces the file, all or nothing.
 func (f File) Write() error {
-	if err := makeDir(filepath.Dir(f.Path)); err != nil {
+	path, err := f.target()
+	if err != nil {
+		return err
+	}
+	if err := makeDir(filepath.Dir(path)); err != nil {
 		return asRoot(err)
 	}
-	temp, err := os.CreateTemp(filepath.Dir(f.Path), ".setup-") // has mode 0600
+	temp, err := os.CreateTemp(filepath.Dir(path), ".setup-") // has mode 0600
 	if err != nil {
 		return asRoot(err)
 	}
 	defer os.Remove(temp.Name()) // fails after the rename
+
 	_, err = temp.WriteString(f.text)
-	if uid, _, ok := agent(); err == nil && ok && f.mode == private {
-		err = temp.Chown(uid, -1)
+	if err = errors.Join(err, f.access().give(temp, path), temp.Sync(), temp.Close()); err != nil {
+		return asRoot(fmt.Errorf("write %s: %w", f.Path, err))
 	}
-	if err == nil && f.kept != nil {
-		f.mode, err = fs.FileMode(f.kept.info.Mode).Perm(), temp.Chown(int(f.kept.info.Uid), int(f.kept.info.Gid))
+	return os.Rename(temp.Name(), path)
+}
+
+// target returns the path that Write replaces. A symbolic link stays, unless it leads to a program, which may be another's.
+func (f File) target() (string, error) {
+	if info, err := os.Lstat(f.Path); err != nil || info.Mode()&fs.ModeSymlink == 0 || f.kind == programKind {
+		return f.Path, nil
 	}
-	if err = errors.Join(err, temp.Chmod(f.mode), temp.Sync(), temp.Close()); err != nil {
-		return fmt.Errorf("write %s: %w", f.Path, err)
+	path, err := filepath.EvalSymlinks(f.Path)
+	if err != nil {
+		return "", fmt.Errorf("%s is a link that leads to no file: %w; create that file, or delete the link", f.Path, err)
 	}
-	return os.Rename(temp.Name(), f.Path)
+	return path, nil
 }
 
 // makeDir creates directories that the agent can enter, whatever the umask is.

@@ -2,12 +2,9 @@ package nodefiles
 
 import (
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 	"time"
-
-	"github.com/ipvs-ha/ipvs-ha/configs"
 )
 
 // Imported is what a configuration has from keepalived.conf. It takes the place of Sync, VIP, Track and Initial.
@@ -16,6 +13,7 @@ type Imported struct {
 	Keys      string        // YAML with all keys but node, cluster and hooks
 	Hooks     string        // YAML with that key; empty: none
 	HooksWait bool          // they are comments, because they would run while keepalived still serves
+	Private   bool          // it comes from a file that not every user can read
 }
 
 // waitMark begins each line of hooks that wait.
@@ -31,17 +29,28 @@ func (i *Imported) yaml() string {
 		fmt.Fprintf(&b, "  failback: %v\n", i.Failback)
 	}
 	b.WriteString(i.Keys)
-	for line := range strings.Lines(i.Hooks) {
-		if i.HooksWait {
-			b.WriteString(waitMark)
-		}
-		b.WriteString(line)
+	if i.HooksWait {
+		return b.String() + waiting(i.Hooks)
+	}
+	return b.String() + i.Hooks
+}
+
+// waiting returns hooks as comments.
+func waiting(hooks string) string {
+	var b strings.Builder
+	for line := range strings.Lines(hooks) {
+		b.WriteString(waitMark + line)
 	}
 	return b.String()
 }
 
-// withHooks returns a configuration as it is after EnableHooksLine.
-func withHooks(config string) string { return strings.ReplaceAll(config, "\n"+waitMark, "\n") }
+// withHooks returns a configuration as it is after EnableHooksLine, unless it has other hooks.
+func withHooks(config string) string {
+	if hooksKey.MatchString(config) {
+		return config
+	}
+	return strings.ReplaceAll(config, "\n"+waitMark, "\n")
+}
 
 // EnableHooksLine returns the command that ends the wait of the hooks in a file.
 func EnableHooksLine(file string) string {
@@ -52,22 +61,4 @@ func EnableHooksLine(file string) string {
 var hooksKey = regexp.MustCompile(`(?mi)^["']?hooks["']? *:`)
 
 // HasHooks reports whether a configuration file exists, and has hooks that do not wait.
-func HasHooks(file string) bool {
-	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
-		return false
-	}
-	data, _ := os.ReadFile(file) // Compare reports an error
-	return hooksKey.MatchString(textOf(string(data)))
-}
-
-// HasArguments reports whether a command in a configuration file has arguments. Hooks that wait count too.
-func HasArguments(file string) bool {
-	data, _ := os.ReadFile(file) // a missing or invalid file has no commands
-	cfg, _ := configs.Parse([]byte(withHooks(textOf(string(data)))), file)
-	for _, command := range cfg.Commands() {
-		if len(command) > 1 {
-			return true
-		}
-	}
-	return false
-}
+func HasHooks(file string) bool { return hooksKey.MatchString(existingText(file)) }

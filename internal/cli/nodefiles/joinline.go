@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,7 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/model/secret"
 )
 
-// JoinLine returns the command that sets up another node like n, without the flags for the secret. iface is n's interface to
+// JoinLine returns the command that sets up another node like n, without the secret. iface is n's interface to
 // the other nodes.
 func (n Node) JoinLine(iface string, witness bool) string {
 	line := "ipvs-ha setup"
@@ -41,15 +42,29 @@ func (n Node) JoinLine(iface string, witness bool) string {
 	return line
 }
 
-// SecretFlags returns the end of a JoinLine for the content of a secret file. The secret comes last, so that
-// setup refuses a line that is cut short anywhere.
-func SecretFlags(text string) string {
+// WithSecret completes a command with the first secret in text. The shell itself prints the secret, so it is in no
+// program's arguments, and in no log of sudo. The flag comes last, so that a line that is cut short is refused.
+func WithSecret(command, text string) string {
 	inUse := secretLines(text)[0]
 	if secret.HasChecksum(inUse) {
-		return " --secret " + inUse
+		return "echo " + inUse + " | " + likeThisCommand(command) + " --secret-file -"
 	}
-	// The checksum cannot become a part of this secret: that would change the keys.
-	return " --secret-checksum " + secret.Checksum(inUse) + " --secret " + Quote(inUse)
+
+	// The checksum cannot become a part of this secret: that would change the keys. Some shells' echo interprets backslashes.
+	return "printf %s " + Quote(inUse) + " | " + likeThisCommand(command) + " --secret-checksum " + secret.Checksum(inUse) + " --secret-file -"
+}
+
+// WithSecretFile completes a command with the file of the secret.
+func WithSecretFile(command, file string) string {
+	return likeThisCommand(command) + " --secret-file " + Quote(file)
+}
+
+// likeThisCommand puts sudo before a command if sudo has started this program. In front of a pipe it would be in the wrong place.
+func likeThisCommand(command string) string {
+	if program, _, _ := strings.Cut(os.Getenv("SUDO_COMMAND"), " "); filepath.Base(program) == "ipvs-ha" {
+		return "sudo " + command
+	}
+	return command
 }
 
 var plainWord = regexp.MustCompile(`^[\w.,:/+=-]+$`)
@@ -62,8 +77,8 @@ func Quote(text string) string {
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
-// unneeded are the keys without a flag that other nodes do not need.
-var unneeded = []string{"data_dir", "cluster.allow_two_voters"}
+// unneeded are the other keys that a JoinLine passes on, or that other nodes do not need.
+var unneeded = []string{"data_dir", "cluster.allow_two_voters", "track"}
 
 // Load returns the node that a configuration file describes, and the keys in it that a JoinLine does not pass on.
 func Load(file string) (n Node, cfg configs.Config, left []string, err error) {
@@ -95,7 +110,7 @@ func Load(file string) (n Node, cfg configs.Config, left []string, err error) {
 			left = append(left, key)
 		}
 	}
-	left = slices.DeleteFunc(left, func(key string) bool { return isDecided(key) || slices.Contains(unneeded, key) })
+	left = slices.DeleteFunc(left, func(key string) bool { return n.decides(key) || slices.Contains(unneeded, key) })
 	if len(cfg.Track) > 0 {
 		track, err := yaml.Marshal(keys["track"])
 		if err != nil || n.SetTrack([]string{string(track)}) != nil || len(n.Track) != len(cfg.Track) {

@@ -3,13 +3,13 @@
 package nodefiles
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"net/netip"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -37,9 +37,11 @@ type Node struct {
 	VIP       string   // interface; empty: none
 	Track     []string // entries, as YAML
 	Initial   []string // addresses; they need VIP
-	Keep      bool     // the other keys of an existing file stay
 
-	ChangesAlone bool // needs Pair
+	ChangesAlone bool   // needs Pair
+	SecretFile   string // the value of that key; empty: next to the configuration
+	NoTrack      bool   // an existing file loses track; otherwise an empty Track leaves it alone
+	Afresh       bool   // an existing file loses its other keys
 
 	Imported *Imported // nil: the node is not from an import
 }
@@ -147,43 +149,59 @@ func textOf(file string) string {
 	return string(text)
 }
 
-// Files checks the configuration, and returns it as file, after the secret that is next to it.
-func (n Node) Files(file, secret string) ([]File, error) {
+// Files checks the configuration, and returns it as file, after the secret.
+func (n Node) Files(file, secret string) (files []File, _ error) {
 	file, err := filepath.Abs(file)
 	if err != nil {
 		return nil, err
 	}
-	config := n.config(SecretFile(file))
+	config := n.config(cmp.Or(n.SecretFile, SecretFile(file)))
 	cfg, err := configs.Parse([]byte(withHooks(config)), file)
 	if err != nil {
 		return nil, fmt.Errorf("nothing was written: %w", err)
 	}
-	f := File{Path: file, text: config, mode: public, means: func(old string) bool { // comments and layout do not count
+	if cfg.Cluster.SecretFile != "" {
+		files = append(files, secretAt(cfg.Cluster.SecretFile, secret))
+	}
+
+	f := File{Path: file, kind: configKind, text: config, private: slices.ContainsFunc(cfg.Track, mayHavePassword)}
+	f.means = func(old string) bool { // comments and layout do not count
 		text, err := textfile.Decode([]byte(old))
 		if err != nil {
 			return false
 		}
 		has, err := configs.Parse([]byte(withHooks(string(text))), file)
-		return err == nil && reflect.DeepEqual(has, cfg)
-	}}
-	if n.Keep {
-		f, err = f.keeping(cfg)
+		return err == nil && sameConfig(has, cfg)
 	}
-	f.mask = configs.MaskLine
-	return []File{secretNextTo(file, secret), f}, err
+	if n.Imported != nil {
+		f.text = n.withChecksums(config)
+		f.private = n.Imported.Private
+	}
+
+	if !n.Afresh {
+		f, err = n.keeping(f, cfg)
+	}
+	return append(files, f), err
 }
 
-// ExistingSecret returns the secret next to a configuration file, if there is one.
-func ExistingSecret(file string) ([]File, error) {
+// mayHavePassword is true for an entry that another node's private configuration may have passed on.
+func mayHavePassword(t configs.Tracked) bool { return t.Check.Exec != nil || t.Check.HTTP != nil }
+
+// Existing returns a configuration file and the secret next to it, if there are any, as the units need them.
+func Existing(file string) (files []File, _ error) {
+	if data, err := os.ReadFile(file); err == nil {
+		files = append(files, File{Path: file, kind: configKind, text: string(data), forService: true})
+	}
+
 	text, err := ReadSecret(SecretFile(file), nil)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
+		return files, nil
 	}
-	return []File{secretNextTo(file, text)}, err
+	return append(files, secretAt(SecretFile(file), text)), err
 }
 
-func secretNextTo(file, text string) File {
-	return File{Path: SecretFile(file), text: text + "\n", mode: private, means: func(old string) bool {
+func secretAt(path, text string) File {
+	return File{Path: path, kind: secretKind, text: text + "\n", means: func(old string) bool {
 		has, err := ParseSecret(old)
 		return err == nil && slices.Equal(secretLines(has), secretLines(text))
 	}}

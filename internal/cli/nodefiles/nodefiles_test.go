@@ -18,6 +18,7 @@ func director(name string) Node {
 
 func TestWrite(t *testing.T) {
 	defer syscall.Umask(syscall.Umask(0o077))
+	setReaders(t, "no-such-group")
 	file := filepath.Join(t.TempDir(), "new", "config.yaml")
 	files, err := director("d1").Files(file, secret.New())
 	if err != nil {

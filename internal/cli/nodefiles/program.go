@@ -92,3 +92,13 @@ func trackFlags(entries []string) (flags string) {
 	}
 	return flags
 }
+
+// plainEntry matches an entry with one key, which has no password.
+var plainEntry = regexp.MustCompile(`^\{(process|unit|interface|file|gateway|tcp): [^,*]+\}$`)
+
+// PlainEntries returns the entries that --program or a KEY=VALUE of --track can have written. The others may be one host's own.
+func PlainEntries(entries []string) []string {
+	return slices.DeleteFunc(slices.Clone(entries), func(entry string) bool {
+		return programOf(entry) == "" && !plainEntry.MatchString(entry)
+	})
+}

@@ -52,7 +52,7 @@ func ServiceFiles(witness bool) ([]File, error) {
 			return nil, fmt.Errorf("read this program: %w", err)
 		}
 		program = localProgram
-		files = append(files, File{Path: program, text: string(code), mode: executable})
+		files = append(files, File{Path: program, text: string(code), kind: programKind})
 	}
 	sources := [][2]string{
 		{"sysusers.conf", localUsers},
@@ -67,15 +67,19 @@ func ServiceFiles(witness bool) ([]File, error) {
 		if err != nil {
 			return nil, err
 		}
-		files = append(files, File{Path: source[1], text: strings.ReplaceAll(string(text), packagedProgram, program), mode: public})
+		files = append(files, File{Path: source[1], text: strings.ReplaceAll(string(text), packagedProgram, program)})
 	}
+
+	// The unit has the same line, but a downgrade replaces the unit.
+	files = append(files, File{Path: localUnits + "ipvs-ha-checker.service.d/config-group.conf", text: "[Service]\nSupplementaryGroups=" + readersGroup + "\n"})
 	return files, nil
 }
 
-// HasUser reports whether the agent's user exists.
+// HasUser reports whether the agent's user exists, and the group that reads the configuration.
 func HasUser() bool {
-	_, _, ok := agent()
-	return ok
+	_, _, hasAgent := agent()
+	_, hasReaders := readers()
+	return hasAgent && hasReaders
 }
 
 // Activate does what a package does after it has installed the ServiceFiles.

@@ -79,7 +79,7 @@ func ClusterFlags(cmd *cobra.Command) (flags string) {
 // tokenClient returns a client for https://HOST:PORT, or several separated by commas.
 func tokenClient(address, token string) (*apiclient.Client, error) {
 	if token == "" {
-		return nil, Usagef("--api %s needs a token in $IPVS_HA_TOKEN; or log in once, with: ipvs-ha login TOKEN", address)
+		return nil, Usagef("--api %s needs a token in $IPVS_HA_TOKEN; or log in once, with: echo TOKEN | ipvs-ha login -", address)
 	}
 	credential, err := access.ParseCredential(token)
 	if err != nil {

@@ -22,17 +22,17 @@ func (s *Setup) first(q *questions, hosts hostnet.Interfaces) (nodefiles.Node, e
 	var own hostnet.Interface
 	var others, witness hostnet.Peers
 	all := func() hostnet.Peers { return slices.Concat(hostnet.Peers{hostnet.At(own.Address)}, others, witness) }
-	q.ask(s.Cluster, "Name of the cluster", "lb", func(answer string) error {
+	q.ask(s.Cluster, "Name of the cluster", cmp.Or(s.former.Cluster.Name, "lb"), func(answer string) error {
 		n.Cluster = answer
 		return nodefiles.CheckNames("n", answer)
 	})
-	q.ask(s.Interface, "Network interface to the other nodes", hosts.Standard(), func(answer string) (err error) {
+	q.ask(s.Interface, "Network interface to the other nodes", cmp.Or(s.formerInterface, hosts.Standard()), func(answer string) (err error) {
 		if own, err = hosts.Named(answer); err == nil {
-			own = own.For(nil, s.former)
+			own = own.For(nil, s.former.Cluster.Address)
 		}
 		return err
 	})
-	q.ask(s.VIP, "Interface for the virtual addresses, or none", own.Name, func(answer string) (err error) {
+	q.ask(s.VIP, "Interface for the virtual addresses, or none", s.defaultVIP(own), func(answer string) (err error) {
 		if n.VIP, err = hostnet.ForVIPs(answer); err == nil && n.Pair && n.VIP == "" {
 			return errPairWithoutVIP
 		}
@@ -42,7 +42,8 @@ func (s *Setup) first(q *questions, hosts hostnet.Interfaces) (nodefiles.Node, e
 		if others, err = hostnet.ParsePeers(q.ctx, answer); err != nil {
 			return fmt.Errorf("the other nodes: %w", err)
 		}
-		own = own.For(others, s.former)
+		own = own.For(others, s.former.Cluster.Address)
+		n.Pair = s.Pair || s.staysPair(len(all()))
 		if n.Address, n.Join = own.Address, all().Hosts(); n.Pair {
 			err = checkPair(n)
 		}
@@ -65,14 +66,14 @@ func (s *Setup) first(q *questions, hosts hostnet.Interfaces) (nodefiles.Node, e
 			if witness, err = hostnet.ParsePeers(q.ctx, answer); err != nil || len(witness) > 1 {
 				return fmt.Errorf("the witness: want %s: %w", want, cmp.Or(err, errors.New("there are several")))
 			}
-			own = own.For(slices.Concat(others, witness), s.former)
+			own = own.For(slices.Concat(others, witness), s.former.Cluster.Address)
 			return cmp.Or(hosts.CheckDifferent(all()), doubt(witness, own.Address))
 		})
 	}
 	s.Interface, s.doubts = own.Name, all().Doubts(own.Address)
 	n.Address, n.Join, n.Witness = own.Address, all().Hosts(), witness.Hosts()
 	n.Expect = expected(len(n.Join), 0)
-	isTrackGiven := s.Track != nil || s.Programs != nil
+	isTrackGiven := s.Track != nil || s.Programs != nil || len(s.former.Track) > 0
 	if q.asked && n.VIP != "" && !isTrackGiven { // a command line that answers the rest has never needed a person
 		s.askTrack(q, n)
 	}
@@ -103,6 +104,7 @@ func (s *Setup) askTrack(q *questions, n nodefiles.Node) {
 			return nil
 		}
 		tried := n
+		tried.Afresh = true
 		if err := tried.SetTrack(entries); err != nil {
 			return err
 		}

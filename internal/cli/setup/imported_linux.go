@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
@@ -21,6 +23,7 @@ func (s *Setup) FindPair() (keepalived.Pair, error) {
 	if err != nil {
 		return keepalived.Pair{}, err
 	}
+	s.readFormer(hosts)
 	if s.Join != "" {
 		return secondOfPair(hosts, s.Join)
 	}
@@ -38,9 +41,10 @@ func (s *Setup) FindPair() (keepalived.Pair, error) {
 	if err != nil {
 		return keepalived.Pair{}, err
 	}
-	old, _ := configs.Load(s.File) // without one, this node has no former address
-	best := own.For(peers, old.Cluster.Address).Address
-	return keepalived.Pair{Peer: peer, Own: append([]netip.Addr{best}, own.Addresses()...)}, nil
+	best := own.For(peers, s.former.Cluster.Address).Address
+
+	// The route of this moment may belong to a VIP, on an interface that has nothing else.
+	return keepalived.Pair{Peer: peer, Own: slices.Concat([]netip.Addr{best}, own.Addresses(), hosts.Beside(peer))}, nil
 }
 
 // secondOfPair returns the pair whose first and second host are in join.
@@ -58,9 +62,9 @@ func secondOfPair(hosts hostnet.Interfaces, join string) (keepalived.Pair, error
 }
 
 // WriteImported writes the configuration and the secret of one host of an imported pair, and prints what to do next.
-// command begins the line for the second host.
-func (s *Setup) WriteImported(ctx context.Context, peer netip.Addr, im *keepalived.Import, command string) error {
-	node, err := s.importedNode(peer, im.Director)
+// command begins the line for the second host. isPrivate says that the import has read a private file.
+func (s *Setup) WriteImported(ctx context.Context, peer netip.Addr, im *keepalived.Import, command string, isPrivate bool) error {
+	node, err := s.importedNode(peer, im.Director, isPrivate)
 	if err != nil {
 		return err
 	}
@@ -70,6 +74,9 @@ func (s *Setup) WriteImported(ctx context.Context, peer netip.Addr, im *keepaliv
 	}
 	files, err := node.Files(s.File, secret)
 	if err != nil {
+		return err
+	}
+	if err := s.guardOutput(node); err != nil {
 		return err
 	}
 	if _, err := s.write(ctx, files); err != nil {
@@ -83,8 +90,8 @@ func (s *Setup) WriteImported(ctx context.Context, peer netip.Addr, im *keepaliv
 	// Also if nothing has changed, because no other command prints this line.
 	fmt.Fprintf(s.Out, "this node is %s at %s\n", node.Name, node.Address)
 	if s.Join == "" {
-		fmt.Fprintf(s.Out, "\nOn %s, run this line as root. It contains the cluster's secret:\n  %s --join %s --cluster %s%s\n",
-			peer, command, strings.Join(node.Join, ","), nodefiles.Quote(node.Cluster), nodefiles.SecretFlags(secret))
+		line, hint := s.lineFor(fmt.Sprintf("%s --join %s --cluster %s", command, strings.Join(node.Join, ","), nodefiles.Quote(node.Cluster)), secret)
+		fmt.Fprintf(s.Out, "\nOn %s, %s:\n  %s\n", peer, hint, line)
 	}
 	printPorts(s.Out, cfg.Sync.Interface)
 	s.printTakeover(cfg, node.Imported, len(im.Document.Services) > 0)
@@ -92,7 +99,10 @@ func (s *Setup) WriteImported(ctx context.Context, peer netip.Addr, im *keepaliv
 }
 
 // importedNode returns the node for d, or an error if it does not fit this host.
-func (s *Setup) importedNode(peer netip.Addr, d *keepalived.Director) (nodefiles.Node, error) {
+func (s *Setup) importedNode(peer netip.Addr, d *keepalived.Director, isPrivate bool) (nodefiles.Node, error) {
+	if !filepath.IsAbs(s.former.Cluster.SecretFile) { // the line for the second host needs a secret
+		s.former.Cluster.SecretFile = ""
+	}
 	name, err := s.nodeName()
 	if err != nil {
 		return nodefiles.Node{}, err
@@ -108,8 +118,9 @@ func (s *Setup) importedNode(peer netip.Addr, d *keepalived.Director) (nodefiles
 		join[0], join[1] = join[1], join[0]
 	}
 	return nodefiles.Node{
-		Name: name, Cluster: cmp.Or(s.Cluster, d.Cluster), Address: d.Address, Join: join, Pair: true, ChangesAlone: true,
-		Imported: &nodefiles.Imported{Failback: d.Failback, Keys: d.Keys, Hooks: d.Hooks, HooksWait: d.Hooks != "" && !nodefiles.HasHooks(s.File)},
+		Name: name, Cluster: cmp.Or(s.Cluster, s.former.Cluster.Name, d.Cluster), Address: d.Address, Join: join, Pair: true, ChangesAlone: true,
+		SecretFile: s.secretKey(),
+		Imported:   &nodefiles.Imported{Failback: d.Failback, Keys: d.Keys, Hooks: d.Hooks, HooksWait: d.Hooks != "" && !nodefiles.HasHooks(s.File), Private: isPrivate},
 	}, checkVRF(d.Address)
 }
 
@@ -130,6 +141,6 @@ func (s *Setup) printTakeover(cfg configs.Config, imported *nodefiles.Imported, 
 		fmt.Fprintf(s.Out, "\nThe hooks are switched off, so that they do not run while keepalived serves. Once it has stopped on both hosts, run:\n  %s && ipvs-ha reload\n",
 			nodefiles.EnableHooksLine(s.File))
 	case imported.Hooks != "":
-		fmt.Fprintf(s.Out, "\nThe hooks are switched on, as they were. If keepalived still serves, delete %s, and import again before you start this node.\n", s.File)
+		fmt.Fprintf(s.Out, "\nThe hooks are switched on, as they were. If keepalived still serves, move %s away, and import again before you start this node.\n", s.File)
 	}
 }

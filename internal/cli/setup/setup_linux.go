@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -33,7 +34,7 @@ only votes, runs on any machine that both directors can reach, and needs no ip_v
 type Setup struct {
 	File      string
 	Force     bool
-	Keep      bool
+	Afresh    bool // the keys of an existing configuration are dropped
 	Name      string
 	Cluster   string
 	Interface string // to the other nodes
@@ -45,7 +46,8 @@ type Setup struct {
 	Programs  []string // names of units, or none
 	Initial   []string // the first VIPs
 
-	Pair, ChangesAlone bool
+	Pair, ChangesAlone     bool
+	NoPair, NoChangesAlone bool // the flag is given as false
 
 	// Peer is the other node of a pair. It stands for Others, Pair and ChangesAlone, and nothing is asked.
 	Peer string
@@ -61,8 +63,9 @@ type Setup struct {
 	CanAsk        bool                                         // In and Out are a terminal
 	Daemons       func(context.Context) ([]ipvs.Daemon, error) // of this host, which multicast
 
-	former netip.Addr // cluster.address in the existing file
-	doubts []string   // about host names
+	former          nodefiles.Former
+	formerInterface string   // that has the former address; empty: none
+	doubts          []string // about host names
 }
 
 // FlagError reports a flag that is missing or has an invalid value.
@@ -80,8 +83,8 @@ func (s *Setup) WriteService(ctx context.Context) (changed bool, err error) {
 	case os.Geteuid() != 0:
 		return false, errors.New("only root can install the service")
 	}
-	// An existing secret may not belong to the new user yet.
-	files, err := nodefiles.ExistingSecret(s.File)
+	// The new users may not be able to read the existing files yet.
+	files, err := nodefiles.Existing(s.File)
 	if err != nil {
 		return false, err
 	}
@@ -91,6 +94,11 @@ func (s *Setup) WriteService(ctx context.Context) (changed bool, err error) {
 // WriteNode writes the configuration and the secret, and prints what to do next.
 func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	// What can fail comes before the dialogue, so that no answers are lost.
+	hosts, err := hostnet.List()
+	if err != nil {
+		return false, err
+	}
+	s.readFormer(hosts)
 	name, err := s.nodeName()
 	if err != nil {
 		return false, err
@@ -108,17 +116,17 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	}
 	old, err := configs.Load(s.File)
 	existed := err == nil
-	if existed {
-		s.former = old.Cluster.Address
-	}
-	node, err := s.node(ctx)
+	node, err := s.node(ctx, hosts)
 	if err != nil {
 		return false, err
 	}
 	if err := checkVRF(node.Address); err != nil {
 		return false, err
 	}
-	node.Name, node.Keep = name, s.Keep
+	node.Name = name
+	node.SecretFile = s.secretKey()
+	node.Afresh = s.Afresh
+	s.keepFormer(&node)
 	if node.Sync, err = s.syncInterface(ctx); err != nil {
 		return false, err
 	}
@@ -129,6 +137,7 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	for _, unit := range units {
 		node.Track = append(node.Track, nodefiles.ProgramEntry(unit))
 	}
+	isTrackNamed := s.Track != nil || s.Programs != nil
 	if slices.Equal(s.Track, []string{"none"}) {
 		s.Track = nil
 	}
@@ -137,6 +146,7 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	} else if err := node.SetTrack(s.Track); err != nil {
 		return false, flagf("--track: %w", err)
 	}
+	node.NoTrack = s.IsWitness || isTrackNamed && len(node.Track) == 0
 	if s.IsWitness && len(s.Initial) > 0 {
 		fmt.Fprintln(s.Out, "--initial-vip is left out: a witness takes no virtual addresses")
 	} else if err := node.SetInitial(s.Initial); err != nil {
@@ -148,6 +158,9 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	}
 	for _, doubt := range s.doubts {
 		fmt.Fprintf(s.Warnings, "warning: %s; the agent will keep trying\n", doubt)
+	}
+	if err := s.guardOutput(node); err != nil {
+		return false, err
 	}
 	if changed, err = s.write(ctx, files); err != nil {
 		return false, err
@@ -165,15 +178,16 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	return changed, nil
 }
 
-// readSecret returns the content of the secret file: the given secret, the existing one, or a new one.
+// readSecret returns the content of the secret file: the given secret, the existing one, or a new one. It is empty if the
+// existing configuration says that there is none.
 func (s *Setup) readSecret() (text string, err error) {
 	switch {
 	case s.Secret != "":
 		if text, err = nodefiles.ParseSecret(s.Secret); err != nil {
 			err = fmt.Errorf("the cluster's secret: %w", err)
 		}
-	default:
-		if text, err = nodefiles.ReadSecret(nodefiles.SecretFile(s.File), nil); errors.Is(err, os.ErrNotExist) {
+	case s.secretKey() == "" || filepath.IsAbs(s.secretKey()):
+		if text, err = nodefiles.ReadSecret(cmp.Or(s.secretKey(), nodefiles.SecretFile(s.File)), nil); errors.Is(err, os.ErrNotExist) {
 			text, err = secret.New(), nil
 		}
 	}
@@ -184,11 +198,7 @@ func (s *Setup) readSecret() (text string, err error) {
 }
 
 // node asks for what the flags leave open, and returns the configuration.
-func (s *Setup) node(ctx context.Context) (nodefiles.Node, error) {
-	hosts, err := hostnet.List()
-	if err != nil {
-		return nodefiles.Node{}, err
-	}
+func (s *Setup) node(ctx context.Context, hosts hostnet.Interfaces) (nodefiles.Node, error) {
 	if s.Join != "" {
 		return s.next(ctx, hosts)
 	}
@@ -272,10 +282,11 @@ func (s *Setup) next(ctx context.Context, hosts hostnet.Interfaces) (nodefiles.N
 	if err != nil {
 		return nodefiles.Node{}, flagf("--join: %w", err)
 	}
-	index, own, err := hosts.Find(join, s.Interface, s.former)
+	index, own, err := hosts.Find(join, s.Interface, s.former.Cluster.Address)
+	s.Pair = s.Pair || s.staysPair(len(join))
 	n := nodefiles.Node{Cluster: s.Cluster, Address: own.Address, Join: join.Hosts(), Expect: expected(len(join), index), IsWitness: s.IsWitness, Pair: s.Pair, ChangesAlone: s.ChangesAlone}
 	if err == nil && !n.IsWitness {
-		n.VIP, err = hostnet.ForVIPs(cmp.Or(s.VIP, own.Name))
+		n.VIP, err = hostnet.ForVIPs(cmp.Or(s.VIP, s.defaultVIP(own)))
 	}
 	if err == nil && n.Pair {
 		err = checkPair(n)

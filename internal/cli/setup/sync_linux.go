@@ -25,6 +25,8 @@ func (s *Setup) syncInterface(ctx context.Context) (string, error) {
 			return "", flagf("--sync-interface: %w", err)
 		}
 		return named.Name, nil
+	case s.former.Sync.Interface != "":
+		return s.former.Sync.Interface, nil
 	}
 	daemons, err := s.Daemons(ctx)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/nodefiles"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/private"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/source"
 )
 
@@ -67,6 +68,14 @@ func (s *Setup) write(ctx context.Context, files []nodefiles.File) (changed bool
 func writeChanged(out io.Writer, files []nodefiles.File) (bool, error) {
 	changes, err := nodefiles.Compare(files)
 	for _, c := range changes {
+		saved, err := c.Save()
+		if err != nil {
+			return false, fmt.Errorf("save %s before replacing it: %w", c.Path, err)
+		}
+		if saved != "" {
+			fmt.Fprintln(out, "saved the former file as", saved)
+		}
+
 		if err := c.Write(); err != nil {
 			return false, err
 		}
@@ -75,25 +84,55 @@ func writeChanged(out io.Writer, files []nodefiles.File) (bool, error) {
 	return len(changes) > 0, err
 }
 
+// guardOutput makes the output private if it will have the secret, or entries of track from a private file.
+func (s *Setup) guardOutput(n nodefiles.Node) error {
+	printsSecret := s.Join == "" && len(n.Join) > 1 && s.SecretFile == ""
+	if printsSecret || len(s.former.Track) > 0 && private.Is(s.File) {
+		return private.Output(s.Out)
+	}
+	return nil
+}
+
+// lineFor completes a command for another node with the secret, which is text, and says what to do with the line.
+func (s *Setup) lineFor(command, text string) (line, hint string) {
+	if s.SecretFile != "" { // whoever has the secret in a file does not want it in a log
+		return nodefiles.WithSecretFile(command, s.SecretFile), "run this line as root. It needs the same secret"
+	}
+	return nodefiles.WithSecret(command, text), "run this line as root (sudo goes after the |). It contains the cluster's secret"
+}
+
+// printJoinLines prints the commands that set up the other nodes.
+func (s *Setup) printJoinLines(out io.Writer, n nodefiles.Node, text string) {
+	where := "every other node"
+	if n.Pair {
+		where = n.Join[1]
+	}
+	if text == "" {
+		fmt.Fprintf(out, "\nThis cluster has no secret, so copy the file to %s, and change node and cluster.address there.\n", where)
+		return
+	}
+
+	n.Sync = cmp.Or(n.Sync, s.Sync) // "none" is passed on too
+	line, hint := s.lineFor(n.JoinLine(s.Interface, false)+s.removals(n, false), text)
+	fmt.Fprintf(out, "\nOn %s, %s:\n  %s\n", where, hint, line)
+	if len(n.Witness) > 0 {
+		line, _ := s.lineFor(n.JoinLine(s.Interface, true)+s.removals(n, true), text)
+		fmt.Fprintf(out, "On the witness, %s, run:\n  %s\n", n.Witness[0], line)
+	}
+}
+
 // printNext prints what to do after the files are written.
 func (s *Setup) printNext(out io.Writer, n nodefiles.Node, text string) {
 	fmt.Fprintf(out, "this node is %s at %s\n", n.Name, n.Address)
-	for _, entry := range n.Track {
+	tracked := nodefiles.ReadFormer(s.File).Entries() // with those that the file has kept
+	for _, entry := range tracked {
 		fmt.Fprintf(out, "this director tracks %s\n", entry)
 	}
 	if s.Join == "" && len(n.Join) > 1 {
-		where, hint, secret := "every other node", "It contains the cluster's secret", nodefiles.SecretFlags(text)
-		if n.Pair {
-			where = n.Join[1]
+		if len(n.Track) == 0 { // the other nodes may not have been set up yet
+			n.Track = nodefiles.PlainEntries(tracked)
 		}
-		if s.SecretFile != "" { // whoever keeps the secret out of the arguments does not want it in a log
-			hint, secret = "It needs the same secret", " --secret-file "+nodefiles.Quote(s.SecretFile)
-		}
-		n.Sync = cmp.Or(n.Sync, s.Sync) // "none" is passed on too
-		fmt.Fprintf(out, "\nOn %s, run this line as root. %s:\n  %s%s\n", where, hint, n.JoinLine(s.Interface, false), secret)
-		if len(n.Witness) > 0 {
-			fmt.Fprintf(out, "On the witness, %s, run:\n  %s%s\n", n.Witness[0], n.JoinLine(s.Interface, true), secret)
-		}
+		s.printJoinLines(out, n, text)
 	}
 	if len(n.Join) > 1 || s.Join != "" {
 		printPorts(out, n.Sync)

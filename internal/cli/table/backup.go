@@ -14,6 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/private"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/durable"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
@@ -48,6 +49,12 @@ The default timeout is 1m.`,
 			case !cmd.Flags().Changed("timeout"):
 				o.Timeout = backupTimeout
 			}
+			if path == "-" {
+				if err := private.Output(cmd.OutOrStdout()); err != nil {
+					return err
+				}
+			}
+
 			var file []byte
 			err := o.WithClient(cmd, func(ctx context.Context, client *apiclient.Client) (err error) {
 				file, err = client.Backup(ctx)

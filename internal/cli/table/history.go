@@ -2,6 +2,7 @@ package table
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,7 +47,7 @@ the form of plan. After very large changes, the history is shorter.`,
 					checks = change.Before.Checks
 				}
 				noteWithheld(cmd.ErrOrStderr(), "ipvs-ha: ", checks, "changes to them are not shown")
-				return change, err
+				return change, cmp.Or(err, guardChecks(cmd, slices.Concat(change.Before.Checks, change.After.Checks)))
 			}
 			return session.Show(o, cmd, &f, get, printChange)
 		},

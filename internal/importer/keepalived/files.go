@@ -19,14 +19,22 @@ type Files interface {
 }
 
 // Disk reads included files from the file system. With it, the import also reads the scripts that a configuration names, for its notes.
-type Disk struct{}
+type Disk struct {
+	OnRead func(name string) // learns of each file whose text the import gets; may be nil
+}
+
+func (d Disk) noteRead(name string) {
+	if d.OnRead != nil {
+		d.OnRead(name)
+	}
+}
 
 // Glob returns the names that match pattern.
 func (Disk) Glob(pattern string) ([]string, error) { return filepath.Glob(pattern) }
 
 // Read returns the content of a file. As keepalived does, it refuses directories, devices and
 // executable files.
-func (Disk) Read(name string) ([]byte, error) {
+func (d Disk) Read(name string) ([]byte, error) {
 	info, err := os.Stat(name)
 	if err != nil {
 		return nil, err
@@ -39,11 +47,12 @@ func (Disk) Read(name string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
+	d.noteRead(name)
 	return io.ReadAll(io.LimitReader(f, syntax.MaxBytes+1))
 }
 
 // script returns the text of a script, or "" for a compiled program. ok is false if it cannot be read, or only its start.
-func (Disk) script(name string) (text string, ok bool) {
+func (d Disk) script(name string) (text string, ok bool) {
 	const maxBytes = 64 << 10
 	info, err := os.Stat(name)
 	if err != nil || !info.Mode().IsRegular() {
@@ -68,5 +77,6 @@ func (Disk) script(name string) (text string, ok bool) {
 	if hasArchive := binary && bytes.HasPrefix(data, []byte("#!")); err != nil && !hasArchive {
 		return "", binary
 	}
+	d.noteRead(name)
 	return string(data), info.Size() <= maxBytes
 }

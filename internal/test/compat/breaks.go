@@ -10,6 +10,11 @@ import (
 // Breaks has all that this version deliberately breaks of the previous release. Empty it after each release.
 var Breaks = BreakList{
 	{
+		In:     "commands.txt",
+		Lost:   []string{`ipvs-ha setup --keep: bool, default "false"`},
+		Action: "`setup --force` changes only the keys whose flags you give",
+	},
+	{
 		In:     "json.txt",
 		Lost:   []string{"WriteResult.assumed: boolean"},
 		Action: "The result of a write no longer has the field `assumed`",

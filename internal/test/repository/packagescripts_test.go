@@ -87,6 +87,19 @@ func TestPackageScripts(t *testing.T) {
 			h.run("deb/prerm upgrade 2", "", "")
 			h.run("deb/postinst configure 1", "restart "+checker+", turn, restart "+agent, "")
 		},
+		"downgrade": func(t *testing.T) {
+			const unit, line = "usr/lib/systemd/system/" + checker, "SupplementaryGroups=ipvs-ha-config\n"
+			for _, script := range []string{"deb/postrm upgrade 1", "rpm/postun 1"} {
+				for installed, want := range map[string]string{line: "", "DynamicUser=yes\n": "[Service]\n" + line} {
+					h := newScriptHost(t)
+					h.write(unit, installed)
+					h.run(script, "", "")
+					if dropIn, _ := os.ReadFile(h.root + "/etc/systemd/system/" + checker + ".d/config-group.conf"); string(dropIn) != want {
+						t.Errorf("%s beside a unit with %q writes %q", script, installed, dropIn)
+					}
+				}
+			}
+		},
 		"removal and installation": func(t *testing.T) {
 			h := newScriptHost(t, agent, checker)
 			h.run("deb/prerm remove", "stop, release", "")

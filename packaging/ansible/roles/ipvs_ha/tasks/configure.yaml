@@ -3,12 +3,15 @@
   when: inventory_hostname == _ipvs_ha_node
   any_errors_fatal: true
   block:
-    # The checker has another user than the agent, and reads the file too.
+    # The inventory may have passwords. An agent of the previous version is not in the group yet, so it reads as the owner.
     - name: Write the configuration of {{ _ipvs_ha_node }}
       ansible.builtin.copy:
         content: "{{ _ipvs_ha_text }}"
         dest: "{{ _ipvs_ha_file }}"
-        mode: "0644"
+        owner: "{{ 'ipvs-ha' if _ipvs_ha_needs_restart else 'root' }}"
+        group: ipvs-ha-config
+        mode: "0640"
+        backup: "{{ ipvs_ha_force | bool }}"
       register: _ipvs_ha_written
 
     - name: Start the checker of {{ _ipvs_ha_node }}
@@ -34,7 +37,7 @@
       ansible.builtin.copy:
         content: "{{ _ipvs_ha_old_text }}"
         dest: "{{ _ipvs_ha_file }}"
-        mode: "0644"
+        mode: "0640"
       when: _ipvs_ha_reload.rc | default(0) != 0 and _ipvs_ha_old_text is truthy
 
     - name: Report why the reload has failed

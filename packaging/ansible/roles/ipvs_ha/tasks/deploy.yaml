@@ -42,6 +42,7 @@
     dest: "{{ _ipvs_ha_secret }}"
     owner: ipvs-ha
     mode: "0600"
+    backup: "{{ _ipvs_ha_secrets.rc == 1 }}"
   diff: false
   no_log: true
 
@@ -66,6 +67,12 @@
   ansible.builtin.include_tasks: restart.yaml
   loop: "{{ _ipvs_ha_order | reverse | list }}"
   loop_control: {loop_var: _ipvs_ha_node}
+
+- name: Take the configuration away from the restarted agent's user
+  ansible.builtin.file:
+    path: "{{ _ipvs_ha_file }}"
+    owner: root
+  when: _ipvs_ha_needs_restart and not ansible_check_mode
 
 - name: Wait for the cluster, and compare the table
   ansible.builtin.command: ipvs-ha plan --exit-code -f {{ _ipvs_ha_table }}

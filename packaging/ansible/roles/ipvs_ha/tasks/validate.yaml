@@ -28,7 +28,7 @@
   check_mode: false
   diff: false
   block:
-    # Of several addresses, setup keeps the one that the node has used so far.
+    # Of several addresses, setup keeps the one that the node has used so far. It keeps no key, or a removed variable would stay.
     - name: Begin with the present configuration
       ansible.builtin.command: install -D -m 600 {{ _ipvs_ha_file }} {{ _ipvs_ha_drafts }}/config.yaml
       when: _ipvs_ha_old_text is truthy
@@ -36,7 +36,7 @@
 
     - name: Let setup draft the basic keys and the secret
       ansible.builtin.command:
-        argv: "{{ ['ipvs-ha', 'setup', '--config', _ipvs_ha_drafts + '/config.yaml', '--force', '--secret-file', '-'] + _ipvs_ha_arguments }}"
+        argv: "{{ ['ipvs-ha', 'setup', '--config', _ipvs_ha_drafts + '/config.yaml', '--force', '--keep=false', '--secret-file', '-'] + _ipvs_ha_arguments }}"
         stdin: "{{ lookup('file', ipvs_ha_secret_file) }}"
       register: _ipvs_ha_setup
       changed_when: false
