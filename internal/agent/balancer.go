@@ -107,6 +107,8 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	rules := k.rules(natrules.Config{
 		DataDir: cfg.DataDir, Sysctls: cfg.Reconcile.Sysctls, Due: checkRules, Logger: log.With("part", "reconcile"),
 		Evictable: func() int { return b.connections.Evictable() },
+		Share:     func() natrules.Share { return udpShare(node.State()) },
+		Settled:   func() []netip.Addr { return b.connections.OwnedFor(natrules.SettleTime) },
 		Enlarged:  func(cause string) { e.Add(api.Event{Kind: events.ConntrackEnlarged, Cause: cause}) },
 	})
 	b.loop, err = reconcile.New(reconcile.Config{
@@ -234,6 +236,21 @@ func otherMembers(state cluster.State) (list []netip.Addr) {
 		}
 	}
 	return list
+}
+
+// udpShare ranks this node among all members. Witnesses count too, because a member's role is unknown until it has answered.
+func udpShare(state cluster.State) (s natrules.Share) {
+	own := slices.IndexFunc(state.Members, func(m cluster.Member) bool { return m.Local })
+	for _, m := range state.Members {
+		if own < 0 || m.Local || m.Waiting != "" {
+			continue
+		}
+		s.Others++
+		if m.ID < state.Members[own].ID {
+			s.Rank++
+		}
+	}
+	return s
 }
 
 // knownMembers returns what identifies the hosts of the cluster, including those that wait to join it.

@@ -74,6 +74,9 @@ func (s *Sync) flushTranslations(ctx context.Context, next string) bool {
 // Evictable returns the number of conntrack entries that count as room; see natsync.Keeper.Evictable.
 func (s *Sync) Evictable() int { return s.translations.Evictable() }
 
+// OwnedFor returns the addresses of UDP services with source NAT; see natsync.Keeper.OwnedFor.
+func (s *Sync) OwnedFor(least time.Duration) []netip.Addr { return s.translations.OwnedFor(least) }
+
 // Kept returns the number of conntrack entries after the last pass over the translations, if that has succeeded.
 func (s *Sync) Kept() (entries int, known bool) {
 	status := s.translations.Status()

@@ -30,7 +30,7 @@ type shape map[*nftables.Set]bool
 func (s shape) has(p portSet) bool { return s[p.single] || s[p.blocks] }
 
 // chains returns the chains for a shape, each after those that it names.
-func (f *family) chains(s shape, a allowance) (all []nft.Chain) {
+func (f *family) chains(s shape, a allowance, own Share) (all []nft.Chain) {
 	all = f.exemptChains(s)
 	if s.has(f.marks) {
 		all = append(all, f.listChains(s.has(f.snat))...)
@@ -41,10 +41,15 @@ func (f *family) chains(s shape, a allowance) (all []nft.Chain) {
 	if s.has(f.snat) {
 		admit := f.admitChain(a)
 		answers, local := f.answerChains(s)
-		all = slices.Concat(all, []nft.Chain{admit}, answers, f.natChains(), f.guardChains(admit, local), f.checkChains(admit), f.ownServerChains(local))
+		all = slices.Concat(all, []nft.Chain{admit}, answers, f.natChains(own), f.guardChains(admit, local), f.checkChains(admit), f.ownServerChains(local))
 	}
+	return f.matchable(all, s)
+}
+
+// matchable removes the rules that look into a set which the shape lacks.
+func (f *family) matchable(all []nft.Chain, s shape) []nft.Chain {
 	for i, ch := range all {
-		all[i].Rules = slices.DeleteFunc(slices.Clone(ch.Rules), func(r rule) bool { // they could never match
+		all[i].Rules = slices.DeleteFunc(slices.Clone(ch.Rules), func(r rule) bool {
 			return slices.ContainsFunc(r, func(e expr.Any) bool {
 				lookup, ok := e.(*expr.Lookup)
 				return ok && slices.ContainsFunc(f.sets, func(set *nftables.Set) bool { return set.Name == lookup.SetName && !s[set] })

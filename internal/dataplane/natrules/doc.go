@@ -1,7 +1,7 @@
 // Package natrules gives a director what source NAT and port lists need beside IPVS: nftables rules and sysctls. A table
 // without those keys needs nothing, except beside firewalld (firewalld.go).
 //
-// The rules are a pure function of the operator's table, apart from one limit (room.go).
+// The rules are a pure function of the operator's table, apart from one limit (room.go) and the source ports of UDP (udpports.go).
 // Services only add elements to hash sets (package natsets), and the
 // rules depend only on which sets have elements (chains.go), so a packet's cost does not grow with the services. Each
 // address family has its own nftables table, which spares the rules a test, and the other family connection tracking.

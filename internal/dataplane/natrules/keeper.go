@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"os"
 	"slices"
 	"time"
@@ -32,6 +33,11 @@ type Config struct {
 	// be quick, and may be nil.
 	Evictable func() int
 	Enlarged  func(cause string)
+
+	// Share returns this member's UDP ports. Settled returns the addresses of UDP services with SNAT that this host has owned
+	// for SettleTime. Both must be quick, and may be nil.
+	Share   func() Share
+	Settled func() []netip.Addr
 
 	Due notify.Ping // becomes Keeper.Due, so that others can ask for a check; nil = a new one
 }
@@ -63,6 +69,12 @@ type Keeper struct {
 func New(c Config) *Keeper {
 	if c.Evictable == nil {
 		c.Evictable = func() int { return 0 }
+	}
+	if c.Share == nil {
+		c.Share = func() Share { return Share{} }
+	}
+	if c.Settled == nil {
+		c.Settled = func() []netip.Addr { return nil }
 	}
 	if c.Due == nil {
 		c.Due = notify.NewPing()
@@ -97,7 +109,7 @@ func (k *Keeper) Extend(t ipvs.Table, timeouts ipvs.Timeouts) {
 		return
 	}
 	k.watch()
-	k.rulesErr = k.rules.write(false)
+	k.rulesErr = k.write(false)
 	if retune {
 		if changed := k.tune(); len(changed) > 0 {
 			k.cfg.Logger.Info("set sysctls for snat", "sysctls", changed)
@@ -106,6 +118,18 @@ func (k *Keeper) Extend(t ipvs.Table, timeouts ipvs.Timeouts) {
 	if beginsSNAT && k.rulesErr == nil {
 		k.entriesErr = k.keepRoom() // IPVS gets the services before the first check
 	}
+}
+
+// write gives the kernel the rules for the table and for this host's UDP ports. With trim, it takes away the rest.
+func (k *Keeper) write(trim bool) error {
+	var settled []netip.Addr
+	if k.rules.table.UsesSNAT() {
+		settled = k.cfg.Settled()
+	}
+
+	k.rules.settle(settled)
+	k.rules.takeShare(k.cfg.Share())
+	return k.rules.write(trim)
 }
 
 // tune sets the sysctls that the table needs, and returns those that it has changed.
@@ -141,7 +165,7 @@ func (k *Keeper) Trim() {
 	k.trimmed = true
 	k.restore()
 	if k.rulesErr == nil || !k.needsRules() {
-		k.rulesErr = k.rules.write(true)
+		k.rulesErr = k.write(true)
 	}
 	if !k.needsRules() && (errors.Is(k.rulesErr, os.ErrPermission) || nft.IsUnsupported(k.rulesErr)) {
 		k.rulesErr = nil // such a host has no rules
@@ -181,7 +205,7 @@ func (k *Keeper) Check() (repaired int, changed bool) {
 		return 0, !slices.Equal(k.allFaults(), before)
 	}
 	drift := k.rules.verify()
-	if k.rulesErr = k.rules.write(k.trimmed); drift != nil && k.rulesErr == nil {
+	if k.rulesErr = k.write(k.trimmed); drift != nil && k.rulesErr == nil {
 		k.cfg.Logger.Warn("another program changed the rules for snat, port lists or firewalld; repaired", "change", drift)
 		repaired++
 	}

@@ -67,7 +67,7 @@ func (f *family) missing(s shape) (list missingModules) {
 		return missingModules{"nf_tables (CONFIG_NF_TABLES and CONFIG_NF_TABLES" + strings.ToUpper(f.suffix()) + ")"}
 	}
 	trials := map[string]nft.Chain{}
-	for _, ch := range f.chains(s, allowance{burst: 1, perSecond: 1}) {
+	for _, ch := range f.chains(s, allowance{burst: 1, perSecond: 1}, Share{}) {
 		if ch.Type == nftables.ChainTypeNAT {
 			empty := *ch.Chain
 			empty.Table = table

@@ -15,7 +15,7 @@ func TestEachExpressionHasItsModule(t *testing.T) {
 	for _, set := range family4.sets {
 		all[set] = true
 	}
-	for _, ch := range family4.chains(all, allowance{burst: 1, perSecond: 1}) {
+	for _, ch := range family4.chains(all, allowance{burst: 1, perSecond: 1}, Share{}) {
 		for _, e := range slices.Concat(ch.Rules...) {
 			if name := strings.TrimPrefix(fmt.Sprintf("%T", e), "*expr."); family4.moduleOf(e) == "" && !slices.Contains(builtIn, name) {
 				t.Errorf("chain %s: moduleOf does not know %s", ch.Name, name)

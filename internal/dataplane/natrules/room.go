@@ -167,12 +167,7 @@ func (w *writer) flooded() (bool, error) {
 
 // allow adapts the allowance to a count of conntrack.
 func (w *writer) allow(entries, evictable, limit int) error {
-	var translating []*family
-	for f, s := range w.shapes {
-		if s.has(f.snat) {
-			translating = append(translating, f)
-		}
-	}
+	translating := w.translating()
 	next := w.allowance.follow(allowanceFor(entries, limit, len(translating)))
 
 	// A flood of SYNs is about to use the allowance up, which would drop real clients with it.

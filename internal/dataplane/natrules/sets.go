@@ -56,6 +56,10 @@ type family struct {
 	clashes *nftables.Set // see WatchClashes: client and server
 	ended   *nftables.Set // see Refuse: protocol, client and service
 
+	// See mayUseShare.
+	settled    *nftables.Set // addresses of services
+	firstFlows *nftables.Set // servers, each with a count; the kernel fills it
+
 	// These have the client and the service of each translation whose packets IPVS has not taken.
 	awaited *nftables.Set // while the sync record may still come
 	missed  *nftables.Set // for longer than TCP pauses between two attempts
@@ -116,6 +120,8 @@ func newFamily(of nftables.TableFamily, address nftables.SetDatatype, from uint3
 	f.clashes.HasTimeout = true
 	f.ended = set("ended", protocol, address, port, address, port)
 	f.ended.HasTimeout = true
+	f.settled = set("settled", address)
+	f.firstFlows = filledByKernel(set("first-flows", address, port), maxFirstFlows, SettleTime)
 	f.requests, f.replies, f.requestMarks = ports("requests"), ports("replies"), set("request-marks", nftables.TypeMark)
 	f.requestMarks.KeyByteOrder = binaryutil.NativeEndian
 	f.kinds = append([]portSet{

@@ -14,25 +14,39 @@ import (
 // The source ports. Without a range, clients whose ports are below it would share a few hundred.
 const firstPort, lastPort = 1024, 65535
 
+// A portRange has the source ports from which the kernel draws one.
+type portRange struct{ first, last uint16 }
+
 // natChains choose the source of new connections. A server on this host keeps seeing its client: a UDP socket that
 // listens on all addresses would answer the source address from that same address.
-func (f *family) natChains() []nft.Chain {
+func (f *family) natChains(s Share) []nft.Chain {
 	e := f.ends()
-	rules := slices.Concat(
+	fromShare := f.chain("translate-from-share", f.translations(unix.IPPROTO_UDP, s.ports()))
+	translate := f.hook("translate", nftables.ChainHookPostrouting, beforeOtherNAT,
 		one(fromThisHost, accept),       // a standby balances its own programs too, and must get the answers itself
 		f.snat.rules(nil, e.to, accept), // IPVS has not taken it: a standby routes it to the owner
-		forEachProtocol(f.sourceRules(rule{
-			&expr.Immediate{Register: unix.NFT_REG_2, Data: binary.BigEndian.AppendUint16(nil, firstPort)},
-			&expr.Immediate{Register: unix.NFT_REG_3, Data: binary.BigEndian.AppendUint16(nil, lastPort)},
-			&expr.NAT{
-				Type: expr.NATTypeSourceNAT, Family: uint32(f.table.Family), FullyRandom: true, Specified: true,
-				RegAddrMin: nft.Register, RegProtoMin: unix.NFT_REG_2, RegProtoMax: unix.NFT_REG_3,
-			},
-		})),
+		f.translations(unix.IPPROTO_TCP, portRange{firstPort, lastPort}),
+		f.snat.rules(transport.is(unix.IPPROTO_UDP), e.service, f.mayUseShare(s), nft.GoTo(fromShare.Chain)),
+		f.translations(unix.IPPROTO_UDP, commonPorts),
 	)
-	translate := f.hook("translate", nftables.ChainHookPostrouting, beforeOtherNAT, rules)
 	translate.Type = nftables.ChainTypeNAT
-	return []nft.Chain{translate}
+	return []nft.Chain{fromShare, translate}
+}
+
+// translations give the connections of one protocol a source address of their service, and one of the ports.
+func (f *family) translations(protocol byte, ports portRange) (all []rule) {
+	translate := rule{
+		&expr.Immediate{Register: unix.NFT_REG_2, Data: binary.BigEndian.AppendUint16(nil, ports.first)},
+		&expr.Immediate{Register: unix.NFT_REG_3, Data: binary.BigEndian.AppendUint16(nil, ports.last)},
+		&expr.NAT{
+			Type: expr.NATTypeSourceNAT, Family: uint32(f.table.Family), FullyRandom: true, Specified: true,
+			RegAddrMin: nft.Register, RegProtoMin: unix.NFT_REG_2, RegProtoMax: unix.NFT_REG_3,
+		},
+	}
+	for _, r := range f.sourceRules(translate) {
+		all = append(all, join(transport.is(protocol), r))
+	}
+	return all
 }
 
 // sourceRules load one of the source addresses of a service, each with the same chance. From the last address down, the

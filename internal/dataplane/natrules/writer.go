@@ -33,6 +33,7 @@ type writer struct {
 	shapes   map[*family]shape                   // what it has; nil: unknown, so the next write replaces the tables
 
 	allowance allowance
+	share     Share
 
 	missing   missingModules
 	explained time.Time // when they were found
@@ -80,11 +81,21 @@ func (w *writer) shape(f *family) shape {
 		}
 	}
 	if s.has(f.snat) {
-		for _, set := range []*nftables.Set{f.stale, f.full, f.flooded, f.clashes, f.ended, f.awaited, f.missed} {
+		for _, set := range []*nftables.Set{f.stale, f.full, f.flooded, f.clashes, f.ended, f.awaited, f.missed, f.settled, f.firstFlows} {
 			s[set] = true
 		}
 	}
 	return s
+}
+
+// translating returns the families for which the kernel has the rules of source NAT.
+func (w *writer) translating() (list []*family) {
+	for f, s := range w.shapes {
+		if s.has(f.snat) {
+			list = append(list, f)
+		}
+	}
+	return list
 }
 
 // write gives the kernel what the table needs, and with trim takes away the rest.
@@ -123,7 +134,7 @@ func (w *writer) commit(ed edit) error {
 			if len(want) == 0 {
 				continue
 			}
-			if err := f.reshape(c, have, want, w.allowance); err != nil {
+			if err := f.reshape(c, have, want, w.allowance, w.share); err != nil {
 				return err
 			}
 			for set := range want {
@@ -141,7 +152,7 @@ func (w *writer) commit(ed edit) error {
 }
 
 // reshape changes the sets and chains of a table, or adds it.
-func (f *family) reshape(c *nftables.Conn, have, want shape, a allowance) error {
+func (f *family) reshape(c *nftables.Conn, have, want shape, a allowance, own Share) error {
 	if maps.Equal(have, want) {
 		return nil
 	}
@@ -153,7 +164,7 @@ func (f *family) reshape(c *nftables.Conn, have, want shape, a allowance) error 
 			}
 		}
 	}
-	before, after := f.chains(have, a), f.chains(want, a)
+	before, after := f.chains(have, a, own), f.chains(want, a, own)
 	for _, ch := range after {
 		ch.Replace(c)
 	}
@@ -181,7 +192,7 @@ func (w *writer) verify() error {
 			if s := w.shapes[f]; len(s) == 0 {
 				l.Absent = append(l.Absent, f.table)
 			} else {
-				l.Tables, l.Chains = append(l.Tables, f.table), append(l.Chains, f.chains(s, w.allowance)...)
+				l.Tables, l.Chains = append(l.Tables, f.table), append(l.Chains, f.chains(s, w.allowance, w.share)...)
 			}
 		}
 		for set, values := range w.contents {

@@ -12,6 +12,9 @@ import (
 // SourcePorts is the number of ports that one source address has for each port of each server: 1024 to 65535.
 const SourcePorts = 64512
 
+// UDPSourcePorts is that number for UDP. The other eighth of the ports is kept for the first flows of a new owner.
+const UDPSourcePorts = SourcePorts * 7 / 8
+
 // Bits of an entry's status (include/uapi/linux/netfilter/nf_conntrack_common.h).
 const (
 	seenReply      = 1 << 1

@@ -16,7 +16,8 @@ const (
 	// keep usablePorts.
 	sourceRate = 750
 	// usablePorts is the part of an address's ports in which the kernel readily finds a free one.
-	usablePorts = conntrack.SourcePorts * 3 / 4
+	usablePorts    = conntrack.SourcePorts * 3 / 4
+	usableUDPPorts = conntrack.UDPSourcePorts * 3 / 4
 	// loneRate is sourceRate without a pool, where a closed connection keeps its port for two minutes.
 	loneRate = usablePorts / 120
 	// rateTime is the least time over which a rate is measured.
@@ -29,6 +30,14 @@ const (
 type target struct {
 	protocol uint8
 	server   netip.AddrPort
+}
+
+// ports returns the number of ports that each source address has for t.
+func (t target) ports() int {
+	if t.protocol == unix.IPPROTO_UDP {
+		return conntrack.UDPSourcePorts
+	}
+	return conntrack.SourcePorts
 }
 
 // A meter measures the new connections of this kernel. The ports in use would not do: they cannot exceed their limit.
@@ -62,10 +71,11 @@ func (m *meter) rates(now time.Duration) map[target]float64 {
 
 // demand returns the number of source addresses that a target fills, with so many open connections and new ones a second.
 func (s *services) demand(protocol uint8, open int, rate float64) float64 {
-	held := float64(open) / usablePorts
 	if protocol == unix.IPPROTO_UDP {
-		return max(held, rate*s.udpTimeout().Seconds()/usablePorts)
+		return max(float64(open), rate*s.udpTimeout().Seconds()) / usableUDPPorts
 	}
+
+	held := float64(open) / usablePorts
 	need := held + rate/sourceRate
 	if !s.table.UsesSNATPool() && held+rate/loneRate > 1 {
 		return max(need, math.Nextafter(1, 2)) // the smallest pool

@@ -136,16 +136,27 @@ func newView(s *services, slots *slot.Map) *view {
 type services struct {
 	table ipvs.Table
 	vips  func() map[netip.Addr]bool
+	udp   func() []netip.Addr // the addresses of the UDP services with source NAT
 }
 
 func newServices(t ipvs.Table) *services {
-	return &services{t, sync.OnceValue(func() map[netip.Addr]bool {
+	s := &services{table: t}
+	s.vips = sync.OnceValue(func() map[netip.Addr]bool {
 		vips := map[netip.Addr]bool{}
 		for _, v := range t.OwnedVIPs() {
 			vips[v.Prefix.Addr()] = true
 		}
 		return vips
-	})}
+	})
+	s.udp = sync.OnceValue(func() (list []netip.Addr) {
+		for service := range t.Services() {
+			if service.Key.Has(ipvs.UDP) && !service.SNAT.IsZero() {
+				list = append(list, service.Key.Addr)
+			}
+		}
+		return slices.Compact(list)
+	})
+	return s
 }
 
 // has reports whether t is from a service with source NAT, and not from another program's rule. Its source may be one
@@ -183,6 +194,17 @@ func (k *Keeper) Set(t ipvs.Table, slots *slot.Map, held slot.Set) {
 		k.wake.Send()
 		k.Missed() // records may have come before their service, or while this host had their lease
 	}
+}
+
+// OwnedFor returns the addresses of the UDP services with source NAT whose lease this host has had for at least that long.
+func (k *Keeper) OwnedFor(least time.Duration) (list []netip.Addr) {
+	v, now := k.view.Load(), k.now()
+	for _, a := range v.udp() {
+		if id := v.slots.Home(a); v.held.Has(id) && now-v.since[id] >= least {
+			list = append(list, a)
+		}
+	}
+	return list
 }
 
 // Missed tells k that records of another director are missing.

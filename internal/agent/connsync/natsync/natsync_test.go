@@ -213,7 +213,7 @@ func TestKernelUsage(t *testing.T) {
 	for _, limit := range []int{70, 60} {
 		d3.limit.Store(int64(limit))
 		d3.pass()
-		want := api.SNATStatus{Translations: 5, Ports: 3, PortLimit: 64512, Protocol: "udp", Source: "10.9.0.100", Server: "10.9.0.21:80", Entries: 5, EntryLimit: limit}
+		want := api.SNATStatus{Translations: 5, Ports: 3, PortLimit: 56448, Protocol: "udp", Source: "10.9.0.100", Server: "10.9.0.21:80", Entries: 5, EntryLimit: limit}
 		if got := *d3.Status(); got != want {
 			t.Errorf("%+v, want %+v", got, want)
 		}

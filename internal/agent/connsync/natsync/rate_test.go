@@ -188,7 +188,7 @@ func TestAddressesNeeded(t *testing.T) {
 			t.Errorf("%+v: %+v; %s", c, r.status.Demand, remedy)
 		}
 	}
-	if got := newServices(pooled(t, 2)).demand(unix.IPPROTO_UDP, 10, 1000); int(got) != 6 {
+	if got := newServices(pooled(t, 2)).demand(unix.IPPROTO_UDP, 10, 1000); int(got) != 7 {
 		t.Errorf("300,000 UDP flows fill %v addresses", got)
 	}
 }

@@ -41,8 +41,9 @@ func (c *census) report(v *view, f fill, rates map[target]float64) report {
 	for p, n := range c.pools {
 		s.Translations += n.all
 		open[p.target] += n.open
-		if n.all > s.Ports || n.all == s.Ports && p.compare(fullest) < 0 {
-			fullest, s.Ports = p, n.all
+		fuller := cmp.Compare(int64(n.all)*int64(s.PortLimit), int64(s.Ports)*int64(p.ports()))
+		if fuller > 0 || fuller == 0 && p.compare(fullest) < 0 {
+			fullest, s.Ports, s.PortLimit = p, n.all, p.ports()
 		}
 	}
 	if s.Ports > 0 {
