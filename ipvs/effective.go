@@ -179,30 +179,27 @@ func (s *Service) effective(v Verdict, drains Drains, clients PersistentClients)
 	}
 	plain := v.Healthy() && s.Health.SlowStart == 0
 	for _, d := range s.Destinations {
-		plain = plain && !d.Backup && !drains.Cover(s.Key, d.Addr)
+		plain = plain && d.Weight > 0 && !d.Backup && !drains.Cover(s.Key, d.Addr)
 	}
 	if plain {
 		return s
 	}
 	next := *s
 	next.Destinations = make([]Destination, 0, len(s.Destinations))
-	var leaving, byCluster bool
+	var leaving bool
 	for d, state := range s.ServerStates(v, drains, clients) {
 		if state.Phase == PhaseOut {
 			continue
 		}
-		// Weight 0 in the table refuses its clients as ipvsadm's does, unless the server also fails or a backup replaces it.
-		leaves := state.Phase == PhaseLeaving
-		leaving = leaving || leaves
-		byCluster = byCluster || leaves && (d.Weight > 0 || v.Share(d.Addr) == 0) || d.Backup && state.Weight > 0
+		leaving = leaving || state.Phase == PhaseLeaving
 		d.Weight = state.Weight
 		next.Destinations = append(next.Destinations, d)
 	}
 	if len(next.Destinations) == 0 {
 		next.Destinations = nil
 	}
-	if own, ok := schedulerBits[s.Scheduler]; ok && leaving && byCluster {
-		next.Flags |= own[0] // otherwise clients whose hash leads to a destination that is down or drained are refused
+	if own, ok := schedulerBits[s.Scheduler]; ok && leaving {
+		next.Flags |= own[0] // otherwise clients whose hash leads to a destination with weight 0 are refused
 	}
 	if next.Equal(s) {
 		return s

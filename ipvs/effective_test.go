@@ -81,7 +81,8 @@ func TestEffective(t *testing.T) {
 		{"sh", service(`,"scheduler":"sh"`, two...), down(1), "1:0 2:5 sh-fallback"},
 		{"mh", service(`,"scheduler":"mh"`, two...), down(1), "1:0 2:5 mh-fallback"},
 		{"sh, all healthy", service(`,"scheduler":"sh"`, two...), ipvs.Verdict{}, "1:5 2:5"},
-		{"sh, weight 0 beside a removed one", service(`,"scheduler":"sh","health":{"when_down":"remove"}`, d(1, 0, ""), d(2, 5, ""), d(3, 5, "")), down(3), "1:0 2:5"},
+		{"sh, weight 0 beside a removed one", service(`,"scheduler":"sh","health":{"when_down":"remove"}`, d(1, 0, ""), d(2, 5, ""), d(3, 5, "")), down(3), "1:0 2:5 sh-fallback"},
+		{"mh, weight 0 alone", service(`,"scheduler":"mh"`, d(1, 0, ""), d(2, 5, "")), ipvs.Verdict{}, "1:0 2:5 mh-fallback"},
 		{"mh, weight 0 and down", service(`,"scheduler":"mh"`, d(1, 0, ""), d(2, 5, "")), down(1), "1:0 2:5 mh-fallback"},
 		{"sh, weight 0 beside a backup that serves", service(`,"scheduler":"sh"`, d(1, 0, ""), spare[2]), ipvs.Verdict{}, "1:0 3:1 sh-fallback"},
 		{"backup idle", service("", spare...), down(1), "1:0 2:5 3:0"},
@@ -177,7 +178,7 @@ func TestEffectiveIncrementally(t *testing.T) {
 func plain(t ipvs.Table) bool {
 	for s := range t.Services() {
 		for _, d := range s.Destinations {
-			if d.Backup || s.Health.SlowStart != 0 {
+			if d.Backup || s.Health.SlowStart != 0 || d.Weight == 0 && (s.Scheduler == "sh" || s.Scheduler == "mh") {
 				return false
 			}
 		}

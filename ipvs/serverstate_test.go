@@ -23,7 +23,7 @@ func releasedEffective(s Service, v Verdict, weights []int32) Service {
 		if weights[i] > 0 && share == 0 && s.RemovesFailed() {
 			continue
 		}
-		if own, ok := schedulerBits[s.Scheduler]; ok && d.Weight == 0 && (s.Destinations[i].Weight > 0 || v.Share(d.Addr) == 0 || backups) {
+		if own, ok := schedulerBits[s.Scheduler]; ok && d.Weight == 0 {
 			next.Flags |= own[0]
 		}
 		next.Destinations = append(next.Destinations, d)
@@ -39,7 +39,7 @@ func choose[T any](combination *int, values ...T) T {
 }
 
 // TestEveryServerState compares all combinations with 0.6.0. They differ only in a server that has ended or is dead.
-// 0.6.0 also set the fallback flag only for a server that has a weight in the table.
+// The fallback flag is expected for every weight 0.
 func TestEveryServerState(t *testing.T) {
 	type kind struct {
 		key     ServiceKey

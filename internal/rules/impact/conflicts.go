@@ -58,17 +58,8 @@ func newConflicts(old, next ipvs.Table, have, want *ipvs.Service) []Conflict {
 		return nil
 	}
 	known := ownConflicts(old, have)
-	if have == nil || !slices.ContainsFunc(want.Destinations, func(d ipvs.Destination) bool {
-		before, _ := have.Destination(d.Addr)
-		return d.Weight == 0 && before.Weight > 0
-	}) {
-		known = append(known, mhLowered)
-	}
 	return slices.DeleteFunc(found, func(c Conflict) bool { return slices.Contains(known, c) })
 }
-
-// mhLowered does not concern a server that has always had weight 0, which has no slots.
-var mhLowered = Conflict{OddKeys, "mh refuses the clients of a server whose weight was lowered to 0", "add the flag mh-fallback, or drain the server instead", true}
 
 type conflicts struct {
 	*ipvs.Service
@@ -188,11 +179,8 @@ func (c *conflicts) hashing() {
 		fallback = "use lblc"
 	}
 	if c.Flags&(ipvs.SHFallback|ipvs.MHFallback) == 0 && (!c.uses("dh") || c.Key.FWMark != 0) {
-		if idle := c.servers > 0 && c.any(func(d ipvs.Destination) bool { return d.Weight == 0 }); c.uses("mh") {
-			c.fails(idle, mhLowered.Effect, mhLowered.Remedy)
-		} else {
-			c.fails(idle, c.Scheduler+" refuses the clients that it assigns to a server of weight 0", fallback+", or drain the server instead")
-		}
+		idle := c.servers > 0 && c.any(func(d ipvs.Destination) bool { return d.Weight == 0 })
+		c.fails(idle && c.uses("dh"), "dh refuses the clients that it assigns to a server of weight 0", fallback)
 		c.fails(c.servers > 1 && c.any(limited), c.Scheduler+" refuses the clients of a server that has reached upper, even if others have room", fallback)
 	}
 	c.fails(c.uses("dh") && c.Health.WhenDown == ipvs.WhenDownDrain,

@@ -44,7 +44,7 @@ func TestKeysThatDoNotWorkTogether(t *testing.T) {
 		{tcp + ", scheduler: ovf", 80, "weight: 500", "", ""},
 		{tcp + ", flags: [flag-1]", 80, "", "", "ignores flag-1"},
 		{tcp + ", scheduler: sh, flags: [flag-1]", 80, "", "weight: 0", ""},
-		{tcp + ", scheduler: sh", 80, "", "weight: 0", "sh-fallback"},
+		{tcp + ", scheduler: sh", 80, "", "weight: 0", ""},
 		{tcp + ", scheduler: mh", 80, "", "weight: 0", ""},
 		{tcp + ", scheduler: mh", 80, "", "upper: 9", "mh-fallback"},
 		{tcp + ", scheduler: sh", 80, "weight: 300", "weight: 300", "256 slots"},
@@ -94,7 +94,6 @@ func TestConflictsThatAChangeBrings(t *testing.T) {
 checks: {c: {tcp: {}}}
 services: [{service: tcp://10.9.0.100:80, scheduler: mh, checks: [c], destinations: [{address: "10.1.0.21:80", weight: 1}, {address: "10.1.0.22:80"}]}]`
 	for _, c := range []struct{ from, to, want string }{
-		{"weight: 1", "weight: 0", "mh-fallback"},
 		{"{tcp: {}}", "{udp: {}}", "does not use tcp"},
 		{`"10.1.0.21:80"`, `"127.0.0.1:80", forward: masq`, "loopback"},
 	} {
