@@ -1,8 +1,10 @@
 package servers
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -70,10 +72,13 @@ func (i Inspector) drain(ctx context.Context, d ipvs.Drain, services []ipvs.Serv
 	}
 	d.Since = time.Now().UTC().Truncate(precision)
 	d.Ended = false
+
+	// Plan catches up with the cluster, but the refusal of a port has the better remedy.
 	plan, err := i.replica.Plan(ctx, api.Proposal{Drain: &d})
-	if err != nil {
+	if err := cmp.Or(checkPort(i.replica.State().Effective(), d.Target()), err); err != nil {
 		return api.DrainResult{}, err
 	}
+
 	d.Since = beginning(d, i.replica.State())
 	request, scope := fsm.DrainServers{Limit: limit}, d.Only.Scope()
 	own := map[ipvs.Target]bool{serverOf(d.Target()): true}
@@ -104,6 +109,32 @@ func (i Inspector) drain(ctx context.Context, d ipvs.Drain, services []ipvs.Serv
 	result.Deadline, result.Ended = lastEnd(i.replica.State().Effective(), result.Services, d.Target())
 	result.Pending = i.awaitDrainApplied(ctx, d.Target(), result.Ended)
 	return result, nil
+}
+
+// checkPort refuses a new drain of a port to which a service with several ports would go on sending clients. IPVS has one
+// destination for all ports of such a service, so only a drain of the whole address covers it.
+func checkPort(e ipvs.Effective, t ipvs.Target) error {
+	if _, repeated := e.Drains().Find(t); repeated || t.Port == 0 {
+		return nil
+	}
+
+	whole, everyPort := t, netip.AddrPortFrom(t.Address, 0)
+	whole.Port = 0
+	for _, k := range e.Merged().Covered(whole) {
+		_, keepsPorts := e.Merged().Service(k).Destination(everyPort)
+		includesPort := slices.ContainsFunc(k.PortRanges(), func(r ipvs.PortRange) bool { return r.First <= t.Port && t.Port <= r.Last })
+		if !keepsPorts || !includesPort || e.Drains().Cover(k, everyPort) {
+			continue
+		}
+
+		remedy := "drain all ports of the server, or name the service that you mean: ipvs-ha server drain "
+		if t.Service == k {
+			remedy = "drain all ports of that service: ipvs-ha server drain " + k.String() + " "
+		}
+		return api.NewProblem(api.Refused, fmt.Sprintf("%s was not drained, because %s would still send clients to that port; %s%s",
+			serverOf(t), k, remedy, t.Address))
+	}
+	return nil
 }
 
 // beginning returns the Since to store for d. By that time, fsm.State.Split finds the table in which a drain for a scope
