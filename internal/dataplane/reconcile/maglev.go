@@ -54,9 +54,8 @@ func (w weighed) last(s *ipvs.Service, addr netip.AddrPort) int32 {
 		return d.Weight
 	}
 	d, _ = written.Destination(addr)
-	// The operator's former weight is not in the table. The largest one is right if all are equal. Without the
-	// fallback, the clients that it gets would be refused.
-	if d.Weight == 0 && written.Flags&ipvs.MHFallback != 0 {
+	// The operator's former weight is not in the table. The largest one is right if all are equal.
+	if d.Weight == 0 {
 		d.Weight = 1
 		for _, other := range written.Destinations {
 			d.Weight = max(d.Weight, other.Weight)

@@ -23,7 +23,7 @@ import (
 type farm struct {
 	weights  map[byte]int32
 	shares   map[byte]uint8 // the verdicts
-	strict   bool           // without mh-fallback
+	strict   bool           // the operator has not written mh-fallback
 	ordinary bool           // not in a group
 }
 
@@ -106,7 +106,7 @@ func TestLastWeights(t *testing.T) {
 			{name: "a part of its weight", farm: farm{weights: w{1: 4, 2: 3}, shares: map[byte]uint8{2: 10}}, want: "2=1"},
 			{name: "down after that", farm: farm{weights: w{1: 4, 2: 3}, shares: down}, want: "2=0 2=3! 2=0"},
 			{name: "the operator's 0", farm: farm{weights: w{1: 4, 2: 0}}, want: "2=4! 2=0"},
-			{name: "a new one without the fallback", farm: farm{weights: w{1: 4, 2: 0, 3: 0}, strict: true}, want: "3=0"},
+			{name: "a new one, and no flag in the table", farm: farm{weights: w{1: 4, 2: 0, 3: 0}, strict: true}, want: "3=0 3=4! 3=0"},
 		} {
 			k.writes = nil
 			if step.before != nil {
