@@ -81,3 +81,18 @@ func TestTokensOfARestore(t *testing.T) {
 		})
 	}
 }
+
+func TestRollbackKeepsTheTokens(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTokenCluster(t, 1)
+		c.play("start A, create a")
+		changeOften(t, c.node, 1)
+		earlier := c.node.Replica.State().Revision()
+		changeOften(t, c.node, 2)
+		c.play("revoke a, create b")
+
+		_, err := c.node.Replica.Write(t.Context(), api.Write{ID: "rollback", Rollback: &earlier})
+		c.must(err)
+		c.want("b")
+	})
+}
