@@ -173,6 +173,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	})
 	b.strays = resetguard.New(resetguard.Config{
 		Table:   func() (ipvs.Table, bool) { known := current.Get().CaughtUp; return r.Merged(), known },
+		StandIn: func() bool { return b.loop.Status().AnycastStandIn },
 		Changed: r.Changed, Logger: log.With("part", "anycast"),
 	})
 	b.watchClashes = func(ctx context.Context) error {

@@ -35,8 +35,6 @@ func (s *Setup) warnOfUnit(ctx context.Context, unit string) {
 		"To track a process instead, replace --program with --track process=NAME, and add --force.\n", unit, problem)
 }
 
-func (*Setup) warnOfGroups(context.Context) {}
-
 // loadState returns systemd's LoadState of a unit. It asks over dbus like the agent, because systemctl works without it.
 func loadState(ctx context.Context, unit string) (state string, err error) {
 	const systemd = "org.freedesktop.systemd1"

@@ -174,7 +174,6 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	for _, unit := range units {
 		s.warnOfUnit(ctx, unit)
 	}
-	s.warnOfGroups(ctx)
 	return changed, nil
 }
 
