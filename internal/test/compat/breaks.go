@@ -10,6 +10,11 @@ import (
 // Breaks has all that this version deliberately breaks of the previous release. Empty it after each release.
 var Breaks = BreakList{
 	{
+		In:     "exits.txt",
+		Lost:   []string{"the kernel lacks a scheduler: service add fwmark://9 --scheduler twos: exit status 4"},
+		Action: "A change that gives a service a scheduler or a persistence engine that no director has is refused",
+	},
+	{
 		In:     "commands.txt",
 		Lost:   []string{`ipvs-ha setup --keep: bool, default "false"`},
 		Action: "`setup --force` changes only the keys whose flags you give",
