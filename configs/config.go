@@ -198,6 +198,8 @@ type Tracked struct {
 	MoveOnCrash bool
 	// NoFaultHook means that hooks and FIFOs see a standby, and no fault, while the object fails.
 	NoFaultHook bool
+	// Required means that this director must not serve while the object fails, once it has passed here.
+	Required bool
 }
 
 // Reconcile says how the agent keeps the kernel equal to the table.

@@ -185,6 +185,7 @@ track:
   - {process: "java .*app.jar", match: command_line, min: 2}
   - {process: backup, invert: true}   # any form: fails while its test passes
   - {file: /run/replica, optional: true}   # any form: directors that pass come first; failing is no fault
+  - {file: /run/ready, required: true}   # any form: once it has passed here, this director never serves while it fails
   # Any form takes owner_only: true, for a program that hooks.active starts, and fault_hook: false,
   # with which its failure runs hooks.standby and not hooks.fault. A unit takes at_once: true, with
   # which the VIPs move without a wait when it is stopped, and on_crash: move for the same after a crash.

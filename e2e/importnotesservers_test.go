@@ -9,16 +9,22 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
+	"fmt"
 	"io"
 	"log"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // refuseChecks makes a server refuse the directors, but not the clients.
@@ -79,6 +85,49 @@ func TestImportNoteOfASorryServer(t *testing.T) {
 	mendFirst()
 	mendSecond()
 	s.tryMoves()
+}
+
+// TestImportOfACommandThatCannotPass takes over a database whose replica keepalived has taken out. Its check then passes
+// on no director, later finds a new primary, and at last none.
+func TestImportOfACommandThatCannotPass(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Paced, testenv.Full)
+	l := newLab(t, aPair)
+	check := l.writeScript("check", `test -e "$0.$1"`)
+	service := "virtual_server 10.9.0.100 80 {;protocol TCP;delay_loop 1;lb_algo rr;lb_kind DR;"
+	for _, server := range []string{"10.9.0.21", "10.9.0.22"} {
+		service += fmt.Sprintf(`real_server %s 80 {;MISC_CHECK {;misc_path "%s %[1]s";misc_timeout 10;};};`, server, check)
+	}
+	s := l.importing(pairInstance("10.9.0.100", "") + service + "};")
+	servers := s.addServers("10.9.0.1", "10.9.0.100")
+	s.onDirectors("ipvsadm -A -t 10.9.0.100:80 -s rr; ipvsadm -a -t 10.9.0.100:80 -r 10.9.0.21 -g")
+
+	servesInSpiteOfTheCheck := func(when string, owner *node) {
+		s.awaitStatus("the report of the check "+when, func(status api.Status) bool {
+			return slices.ContainsFunc(status.Faults, func(f api.Fault) bool {
+				return f.Code == "check-ignored" && slices.Contains(f.Nodes, owner.name)
+			})
+		})
+		s.awaitClients(when, servers[0])
+	}
+
+	s.launch()
+	first := s.awaitLeader()
+	second := s.otherDirector(first)
+	servesInSpiteOfTheCheck("after the takeover", first)
+
+	second.kill(syscall.SIGTERM)
+	second.start()
+	s.makeActive(second)
+	servesInSpiteOfTheCheck("after a restart and a move", second)
+
+	promotion := s.write("check.10.9.0.22", "")
+	s.awaitClients("after a promotion", servers[1])
+
+	must(t, os.Remove(promotion))
+	s.await("a service without servers", func() error {
+		rules := second.ipvsadm("-Sn")
+		return unless(!strings.Contains(rules, "-r 10.9.0.2"), "%s", rules)
+	})
 }
 
 func TestImportNoteOfAQuorumWithoutChecks(t *testing.T) {

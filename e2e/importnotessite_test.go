@@ -173,7 +173,7 @@ func (s *importedSite) startAgents() {
 	s.t.Helper()
 	for i, n := range s.nodes {
 		overlay(s.configs[i], s.parse("cluster: {"+strings.TrimPrefix(unhurried, ",")+"}"))
-		hasCommands := s.configs[i]["track"] != nil || s.inCloud && !n.isWitness()
+		hasCommands := s.configs[i]["track"] != nil || s.configs[i]["checks"] != nil || s.inCloud && !n.isWitness()
 		if hasCommands {
 			overlay(s.configs[i], s.parse("checks: {socket: "+n.dir+".checker}"))
 		}

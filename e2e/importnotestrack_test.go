@@ -30,7 +30,8 @@ func TestImportNoteOfAPrimary(t *testing.T) {
 	s.serveOnDirectors(80)
 
 	for _, config := range s.configs {
-		overlay(firstOf(config, "track"), s.parse(s.quote(`add (primary: true) to the entry in track`)))
+		delete(firstOf(config, "track"), s.quote(`replace (required): true with primary`))
+		overlay(firstOf(config, "track"), s.parse(s.quote(`with (primary: true) in the entry in track`)))
 	}
 
 	s.launch()
@@ -49,17 +50,13 @@ func TestImportNoteOfAPrimary(t *testing.T) {
 	}
 }
 
-// TestImportNoteOfWeights fails the check with a weight on the standby, and then the one without a weight on the owner.
+// TestImportNoteOfWeights fails the check with a weight on the standby, and then the one without a weight on the owner, and on both.
 func TestImportNoteOfWeights(t *testing.T) {
 	const check = `test ! -e "$own"`
 	l := newVIPLab(t)
 	weighted := strings.NewReplacer("vrrp_script check", "vrrp_script minor", "interval", "weight -20;interval").Replace(tracking(l.writeScript("minor", check)))
 	s := l.importing(weighted + tracking(l.writeScript("major", check)) + pairInstance("10.9.0.100", "track_script {;minor;check;}"))
 	s.serveOnDirectors(80)
-
-	for _, config := range s.configs {
-		overlay(firstOf(config, "track"), s.parse(s.quote(`add (optional: true) to the entries in track that had a weight`)))
-	}
 
 	s.launch()
 	owner := s.awaitHealthy()
@@ -73,6 +70,20 @@ func TestImportNoteOfWeights(t *testing.T) {
 
 	major := s.write("major."+owner.address, "")
 	s.awaitClients("after the worse failure of the owner", standby.ns)
+
+	everywhere := s.write("major."+standby.address, "")
+	s.awaitStatus("an outage with its remedy", func(status api.Status) bool {
+		return slices.ContainsFunc(status.Faults, func(f api.Fault) bool {
+			return f.Severity == api.Outage && strings.Contains(f.Message, "a required check") && strings.Contains(f.Remedy, "remove required: true")
+		})
+	})
+	s.await("no answer while the script fails everywhere", func() error {
+		err := netlab.Enter(s.near, func() error { return request(s.target, patience/60) })
+		return unless(err != nil, "a director answers")
+	})
+
+	must(t, os.Remove(everywhere))
+	s.awaitClients("after the repair", standby.ns)
 
 	must(t, os.Remove(minor))
 	must(t, os.Remove(major))

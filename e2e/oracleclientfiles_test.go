@@ -98,10 +98,8 @@ func (s *drawnService) inhibits(server int) bool {
 	return s.inhibit == "all" && server != sorryServer || s.inhibit == "first" && server == 0
 }
 
-// keepsUnused reports whether the imported service gives a failed server weight 0, although keepalived removes it.
-func (s *drawnService) keepsUnused() bool {
-	return s.inhibit == "" && !s.udp() && s.address != "fwmark"
-}
+// strict reports whether the import must give the service both fail_open: never and when_down: remove.
+func (s *drawnService) strict() bool { return s.checked && s.inhibit == "" && s.sorry != 0 }
 
 // serverAddress differs with NAT, because the answers from that address must pass the director.
 func serverAddress(server int, forward string) string {

@@ -8,13 +8,10 @@ import (
 	"strings"
 )
 
-// The keys with which the notes of the import offer keepalived's behaviour.
+// The keys that the notes of the import offer, because they have a price. The import writes keyStay if it has none.
 const (
-	keyRemove    = "when_down: remove"
-	keyRefuse    = "fail_open: never"
-	keyStay      = "persistent_clients: stay"
-	keyNoNetmask = "delete netmask"
-	keySysctls   = "reconcile: {sysctls: false}"
+	keyStay    = "persistent_clients: stay"
+	keySysctls = "reconcile: {sysctls: false}"
 )
 
 // The subjects of a sighting.
@@ -110,20 +107,15 @@ type clientDifference struct {
 }
 
 var clientDifferences = []clientDifference{
-	{"the servers get clients although all fail", `all servers .*fail.* \{fail_open: never`, []string{keyRefuse}, func(d sighting) bool {
-		return d.anyFails(false) && d.site.healthyWeight(d.drawnService) == 0 && d.sorry == noServer && d.weServe()
+	{"the failures of an edited check do not count", `edited check`, nil, func(d sighting) bool {
+		return !d.strict() && d.checked && d.site.mistyped && d.weServe()
 	}},
-	{"the failures of an edited check do not count", `edited check`, []string{keyRefuse, keyRemove}, func(d sighting) bool {
-		return d.checked && d.site.mistyped && d.weServe()
-	}},
-	{"a server that flaps returns later", `twice within ten minutes`, []string{keyRefuse, keyRemove}, func(d sighting) bool {
-		return d.subject == returnTime
-	}},
-	{"a failed or replaced server keeps its sessions", `keeps its connections .* \{when_down: remove`, []string{keyRemove}, func(d sighting) bool {
-		return d.subject == openSession && d.weKeep() && d.keepsUnused() && !d.deleted() && (d.failing() || d.replaced()) && !d.weightless()
+	{"a server that flaps returns later", `twice within ten minutes`, nil, func(d sighting) bool {
+		return !d.strict() && d.subject == returnTime
 	}},
 	{"a failed server of weight 0 keeps its sessions", `weight 0 keeps its connections when it fails`, nil, func(d sighting) bool {
-		return d.subject == openSession && d.weKeep() && !d.inhibits(d.server) && !d.deleted() && d.failing() && d.weightless()
+		stays := d.keys[keyStay] && d.persistent
+		return d.subject == openSession && d.weKeep() && !stays && !d.inhibits(d.server) && !d.deleted() && d.failing() && d.weightless()
 	}},
 	{"a server of weight 0 keeps its clients beside the sorry server", `weight 0. Here they keep their connections`, nil, func(d sighting) bool {
 		keeps := d.subject == openSession || d.subject == persistentClient && d.keys[keyStay] && !d.failing()
@@ -164,20 +156,14 @@ var clientDifferences = []clientDifference{
 		fallsBack := slices.Contains(d.flags, "mh-fallback") || d.checked && d.site.anyServer(func(w serverWorld) bool { return weightless(w) && (w.sick || w.silent) })
 		return d.scheduler == "mh" && d.site.anyServer(weightless) && (d.subject == hashedClient || refusedHere && !fallsBack)
 	}},
-	{"a failed or idle server keeps its place in the hash", `hash.* \{when_down: remove`, []string{keyRemove}, func(d sighting) bool {
-		return d.hashesAroundUnused() && d.keepsUnused()
-	}},
 	{"sh chooses other servers", `order .*another server`, nil, func(d sighting) bool {
 		// A new service gets its servers in the order of the file, or of their addresses, unless it waits for their checks.
-		sameOrder := d.step.action == "" && !d.reversed && !slices.Contains(d.flags, "alpha") && !(d.keys[keyRefuse] && d.keys[keyRemove])
+		sameOrder := d.step.action == "" && !d.reversed && !slices.Contains(d.flags, "alpha") && !d.strict()
 		lost := d.subject == persistentClient && !d.theyStay() && !d.weStay()
 		return d.scheduler == "sh" && (d.subject == hashedClient || lost) && !sameOrder
 	}},
 	{"mh chooses other servers for a few clients", `a few clients .*another server`, nil, func(d sighting) bool {
 		return d.scheduler == "mh" && d.subject == hashedClient && d.percent <= 15
-	}},
-	{"a group's persistence has a netmask", `ignores .*virtual_server_group.* delete netmask`, []string{keyNoNetmask}, func(d sighting) bool {
-		return d.subject == persistentClient && d.granular && d.address == "group"
 	}},
 	{"a real server is no sorry server", `cannot be a backup too`, nil, func(d sighting) bool {
 		keptAsSorry := d.subject == openSession && d.server == d.sorry && d.failing() && d.theyStay()

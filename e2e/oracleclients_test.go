@@ -23,7 +23,7 @@ import (
 
 // TestOracleClients plays the same failures, returns and edits to keepalived and to the import of its file, and compares
 // where new connections, open sessions and persistent clients go. They may differ only in a way that a note for that service
-// names, and not at all once the table has the key that the note gives.
+// names, and not at all once the table or the configuration has the key that the note gives.
 func TestOracleClients(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	site := &drawnSite{}
@@ -38,7 +38,6 @@ func TestOracleClients(t *testing.T) {
 	site.services[3].scheduler, site.services[3].sorry = "sh", sorryServer
 	site.services[4].inhibit = "all"
 	o := newClientsOracle(t, site)
-	o.compared[1].keys = map[string]bool{keyRemove: true, keyRefuse: true}
 	o.start()
 	for _, step := range []siteStep{{stepWeight, 0}, {stepSicken, 1}, {action: stepOutage}, {stepSicken, 2}, {stepDelete, 0}, {action: stepMistype}} {
 		o.play(step)
@@ -95,7 +94,7 @@ type clientsOracle struct {
 type comparedService struct {
 	*drawnService
 	notes    string          // those of the first import that name its lines
-	keys     map[string]bool // taken from the notes
+	keys     map[string]bool // written by the import, or taken from its notes
 	spoiled  bool            // see keepalivedErrs
 	clients  int             // so far
 	sessions map[answer][2]*netlab.Conn
@@ -108,8 +107,9 @@ func newClientsOracle(t *testing.T, site *drawnSite) *clientsOracle {
 	for i, side := range o.sides() {
 		o.networks[i] = newSiteNetwork(side, site)
 	}
+	mayStay := !slices.ContainsFunc(site.services, func(s *drawnService) bool { return s.persistent && s.inhibit != "" })
 	for _, s := range site.services {
-		o.compared = append(o.compared, &comparedService{drawnService: s, keys: map[string]bool{}, sessions: map[answer][2]*netlab.Conn{}, regulars: map[answer][2]int{}})
+		o.compared = append(o.compared, &comparedService{drawnService: s, keys: map[string]bool{keyStay: mayStay}, sessions: map[answer][2]*netlab.Conn{}, regulars: map[answer][2]int{}})
 	}
 	t.Cleanup(func() {
 		for _, s := range o.compared {
@@ -139,15 +139,10 @@ func newClientsOracle(t *testing.T, site *drawnSite) *clientsOracle {
 
 // drawKeys takes most of the keys that the notes offer.
 func (o *clientsOracle) drawKeys(r *rand.Rand) {
-	for _, key := range []string{keyRemove, keyRefuse, keyNoNetmask} {
-		for _, s := range o.compared {
-			s.keys[key] = r.IntN(4) > 0 && strings.Contains(s.notes, key)
-		}
-	}
 	for _, key := range []string{keyStay, keySysctls} { // they are for all services
 		taken := r.IntN(3) > 0 && slices.ContainsFunc(o.compared, func(s *comparedService) bool { return strings.Contains(s.notes, key) })
 		for _, s := range o.compared {
-			s.keys[key] = taken
+			s.keys[key] = s.keys[key] || taken
 		}
 	}
 }
@@ -174,24 +169,12 @@ func (o *clientsOracle) applyImport() {
 	must(o.t, json.Unmarshal([]byte(h.sh(`"$IPVS_HA_BIN" import keepalived -o json /run/keepalived.conf 2>/dev/null`)), &table))
 	for i, entry := range table["services"].([]any) {
 		s, service := o.compared[i], entry.(map[string]any)
-		health, _ := service["health"].(map[string]any)
-		if health == nil {
-			health = map[string]any{}
-		}
-		if s.keys[keyStay] && s.persistent {
+		if health, _ := service["health"].(map[string]any); s.keys[keyStay] && strings.Contains(s.notes, keyStay) {
 			table["persistent_clients"] = "stay"
-			delete(health, "when_down") // as the note says
+			if health["when_down"] == "drain" {
+				delete(health, "when_down") // as the note says
+			}
 		}
-		if s.keys[keyRemove] {
-			health["when_down"] = "remove"
-		}
-		if s.keys[keyRefuse] {
-			health["fail_open"] = "never"
-		}
-		if s.keys[keyNoNetmask] {
-			delete(service["persistence"].(map[string]any), "netmask")
-		}
-		service["health"] = health
 	}
 	text, err := json.Marshal(table)
 	must(o.t, err)
@@ -321,7 +304,7 @@ func (o *clientsOracle) compareSessions(s *comparedService) {
 // compareRegulars lets the persistent clients connect again, from another address if their network counts as one client.
 func (o *clientsOracle) compareRegulars(s *comparedService) {
 	last := 1
-	if s.granular && !s.keys[keyNoNetmask] {
+	if s.granular {
 		last = 2
 	}
 	for _, server := range slices.Sorted(maps.Keys(s.regulars)) {

@@ -49,19 +49,17 @@ func compareDrawn(t *testing.T, events int, seeds ...uint64) {
 type knownDifference struct{ kind, note string }
 
 var (
-	firstOwner       = knownDifference{"the first owner", `first owner.* ipvs-ha transfer`}
-	noMajority       = knownDifference{"no majority", `majority.* ipvs-ha recover`}
-	briefOwner       = knownDifference{"a brief owner as the majority goes or returns", `serve for a moment.* undo active`}
-	faultsEverywhere = knownDifference{"faults everywhere", `fails on all directors.* primary: true`}
-	faultOrWeight    = knownDifference{"a fault counts like a weight", `without a weight.* optional: true`}
-	sizeOfWeight     = knownDifference{"the size of a weight", `outweighs.* delete the entry`}
-	weightPreempts   = knownDifference{"a weight moves in spite of nopreempt", `with nopreempt.* delete the entry`}
-	noFailback       = knownDifference{"no failback", `move back.* failback`}
-	failbackBarred   = knownDifference{"no failback while a check fails", `no failback.* check fails.* ipvs-ha transfer`}
-	movesTogether    = knownDifference{"instances move together", `move together.* docs/groups.md`}
-	fixedPriority    = knownDifference{"the priority in the arguments", `last argument.* ipvs-ha status`}
-	backupAtStart    = knownDifference{"BACKUP before FAULT at a start", `BACKUP may come before FAULT.* any state`}
-	passingState     = knownDifference{"a state in passing", `is skipped.* any state`}
+	firstOwner     = knownDifference{"the first owner", `first owner.* ipvs-ha transfer`}
+	noMajority     = knownDifference{"no majority", `majority.* ipvs-ha recover`}
+	briefOwner     = knownDifference{"a brief owner as the majority goes or returns", `serve for a moment.* undo active`}
+	sizeOfWeight   = knownDifference{"the size of a weight", `outweighs.* delete the entry`}
+	weightPreempts = knownDifference{"a weight moves in spite of nopreempt", `with nopreempt.* delete the entry`}
+	noFailback     = knownDifference{"no failback", `move back.* failback`}
+	failbackBarred = knownDifference{"no failback while a check fails", `no failback.* check fails.* ipvs-ha transfer`}
+	movesTogether  = knownDifference{"instances move together", `move together.* docs/groups.md`}
+	fixedPriority  = knownDifference{"the priority in the arguments", `last argument.* ipvs-ha status`}
+	backupAtStart  = knownDifference{"BACKUP before FAULT at a start", `BACKUP may come before FAULT.* any state`}
+	passingState   = knownDifference{"a state in passing", `is skipped.* any state`}
 )
 
 const nobody = -1
@@ -307,13 +305,22 @@ func (o *drawnOracle) keepalivedRests(u drawnUnit, owner int) bool {
 }
 
 func (o *drawnOracle) agentsRest(u drawnUnit, owner int) bool {
-	if owner == nobody || !o.hasMajority() {
-		return owner == nobody && !o.hasMajority()
+	able := slices.DeleteFunc(presentIn(o.world), func(i int) bool { return o.barred(u, i) })
+	if !o.hasMajority() || len(able) == 0 {
+		return owner == nobody
 	}
-	return !slices.ContainsFunc(presentIn(o.world), func(i int) bool {
+	return slices.Contains(able, owner) && !slices.ContainsFunc(able, func(i int) bool {
 		failures := o.rankOf(u, i).failures
 		return failures < o.rankOf(u, owner).failures || o.failback && failures == 0 && o.priority(u, i) > o.priority(u, owner)
 	})
+}
+
+// barred reports whether keepalived would have a fault on a host in each unit that moves with u.
+func (o *drawnOracle) barred(u drawnUnit, host int) bool {
+	if o.groups {
+		return o.rankOf(u, host).fault
+	}
+	return !slices.ContainsFunc(o.units, func(other drawnUnit) bool { return !o.rankOf(other, host).fault })
 }
 
 // view looks at unit n on a side. It returns an error until the owner rests, and each host has run the scripts of its new state.
@@ -386,11 +393,14 @@ func (o *drawnOracle) compareOwners(u drawnUnit, before, now [2]unitView) {
 	switch {
 	case want == got:
 		return
-	case got == nobody:
+	case got == nobody && !o.hasMajority():
 		o.differs(noMajority)
 		return
+	case want == nobody && o.groups, got == nobody:
+		o.unknown("only one side serves %s", u.instances[0].name)
+		return
 	case want == nobody:
-		o.differs(faultsEverywhere)
+		o.differs(movesTogether)
 		return
 	}
 	theirs, ours := o.rankOf(u, want), o.rankOf(u, got)
@@ -399,7 +409,7 @@ func (o *drawnOracle) compareOwners(u drawnUnit, before, now [2]unitView) {
 	case o.rankOf(o.imported(u), want).failures != theirs.failures:
 		o.differs(movesTogether)
 	case ours.fault:
-		o.differs(faultOrWeight)
+		o.unknown("lb%d serves %s in spite of a fault", got+1, u.instances[0].name)
 	case theirs.failures > ours.failures && o.preemption == "nopreempt" && stayed(0):
 		o.differs(weightPreempts)
 	case theirs.failures > 0 && o.world[want].failing != o.world[got].failing:

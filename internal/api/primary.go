@@ -16,6 +16,11 @@ const (
 // Barred reports whether n must not serve, because it is not known to be the primary. Its first obstacle says so.
 func (n NodeStatus) Barred() bool { return n.Primary == PrimaryNo || n.Primary == PrimaryUnknown }
 
+// FailsRequired reports whether n must not serve, because of a tracked check with "required: true". Call it for one group.
+func (n NodeStatus) FailsRequired() bool {
+	return slices.ContainsFunc(n.Faults, func(f Fault) bool { return f.Blocks && f.Code == "tracked" })
+}
+
 // Fit reports whether n is eligible, or is a replica that would be eligible as the primary.
 func (n NodeStatus) Fit() bool { return n.Eligible || n.Primary == PrimaryNo && len(n.Obstacles) == 1 }
 

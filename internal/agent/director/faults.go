@@ -57,8 +57,12 @@ func (c condition) faults() []api.Fault {
 		if reply.HasFault(list, fault.VIPLink) && slices.Contains(c.vips.Down, f.Interface) {
 			continue // already listed, with what it means for the VIPs
 		}
-		f.Object = "" // the message names it
-		add(f, false)
+		f.Object = ""                                            // the message names it
+		barred := !f.Code.Rule().Bars && f.Bars(c.now, c.active) // status has one fault for all that are not the primary
+		if barred {
+			f.Message = sentence(f)
+		}
+		add(f, barred)
 	}
 	if c.leads && !c.active && c.bar() == nil {
 		add(fault.Fault{Code: fault.NoLease, Message: "this director leads, but a majority of the nodes does not grant the lease"}, true)

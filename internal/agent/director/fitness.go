@@ -231,7 +231,8 @@ func (h *eligibility) fitnessWith(faults []fault.Fault) cluster.Fitness {
 	if len(faults) == 0 {
 		return f
 	}
-	if bar := h.bar(); bar != nil {
+	bar := h.bar()
+	if bar != nil {
 		f.Barred, f.Reasons = true, []string{sentence(*bar)}
 	}
 	reasons := map[fault.Class][]string{}
@@ -247,7 +248,7 @@ func (h *eligibility) fitnessWith(faults []fault.Fault) cluster.Fitness {
 		}
 		sum := &f.Weights[bits.TrailingZeros(uint(class))]
 		*sum = uint16(min(int(*sum)+h.weight(one, faults[:i]), math.MaxUint16))
-		if !one.Code.Rule().Bars {
+		if !one.Code.Rule().Bars && (bar == nil || one != *bar) {
 			reasons[class] = append(reasons[class], sentence(one))
 		}
 	}
@@ -293,16 +294,20 @@ func (h eligibility) weight(f fault.Fault, before []fault.Fault) int {
 	return 1
 }
 
-// bars returns the faults that forbid this director to serve some group. Missing results come first.
+// bars returns the faults that forbid this director to serve some group. Missing results come first, and required
+// checks last.
 func (h eligibility) bars() (list []fault.Fault) {
+	var required []fault.Fault
 	for _, f := range h.tracked {
 		if f.Code == fault.PrimaryUnknown {
 			list = slices.Insert(list, 0, f)
 		} else if f.Code.Rule().Bars {
 			list = append(list, f)
+		} else if f.Bars(h.now, h.active) {
+			required = append(required, f)
 		}
 	}
-	return list
+	return append(list, required...)
 }
 
 // bar returns the fault that forbids this director to serve the slot, or nil.
@@ -318,6 +323,9 @@ func (h eligibility) bar() *fault.Fault {
 func sentence(f fault.Fault) string {
 	if f.OnlyRanks() {
 		return "an optional check does not pass: " + f.Message
+	}
+	if f.Required && !f.Code.Rule().Bars {
+		return "may not serve, because a required check does not pass: " + f.Message
 	}
 	switch f.Code {
 	case fault.NoIPVS, fault.Kernel:

@@ -38,7 +38,8 @@ func (d *Director) Objection(next configs.Config, tried []fault.Fault) error {
 	for _, f := range then.tracked {
 		isNew := func(group string) bool {
 			return f.CountsFor(group) && !slices.ContainsFunc(now.tracked, func(o fault.Fault) bool {
-				return o.Code == f.Code && o.Optional == f.Optional && o.Tracked == f.Tracked && o.Interface == f.Interface && o.CountsFor(group)
+				asSerious := o.Code == f.Code && o.Optional == f.Optional && (o.Required || !f.Required)
+				return asSerious && o.Tracked == f.Tracked && o.Interface == f.Interface && o.CountsFor(group)
 			})
 		}
 		if !f.Harmless() && slices.ContainsFunc(served, isNew) {

@@ -153,7 +153,7 @@ func (h eligibility) primaryState() string {
 	switch bar := h.bar(); {
 	case bar != nil && bar.Code == fault.NotPrimary:
 		return api.PrimaryNo
-	case bar != nil:
+	case bar != nil && bar.Code.Rule().Bars:
 		return api.PrimaryUnknown
 	case h.primary:
 		return api.PrimaryYes

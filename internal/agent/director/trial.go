@@ -67,7 +67,7 @@ func onset(f fault.Fault) time.Duration {
 // taken for a coincidence: the VIPs are of no use there, so a move costs nothing, and a pause would be an outage. That
 // does not hold for a program that the takeover starts.
 func mayFollowRole(f fault.Fault) bool {
-	return f.OwnerOnly || !f.Code.Rule().Bars && f.Code != fault.TrackedProcess && f.Code != fault.TrackedInterface
+	return f.OwnerOnly || !f.Code.Rule().Bars && !f.Required && f.Code != fault.TrackedProcess && f.Code != fault.TrackedInterface
 }
 
 // followsRole reports whether a fault that began with a takeover cannot be a coincidence.

@@ -148,12 +148,13 @@ func (ms *Manager) awaitDrained(ctx context.Context, m cluster.Member, owned []s
 			had := group == api.DefaultGroup || slices.Contains(owned, group)
 			mayHave := own.State == api.StateUnreachable && time.Since(doubted[group]) < vacantTime
 			serves := func(n api.NodeStatus) bool { return n.For(group).State == api.StateActive }
+			barred := own.Barred() || own.FailsRequired()
 			switch {
 			case own.Primary == api.PrimaryYes && !slices.ContainsFunc(reports(), func(n api.NodeStatus) bool { return !n.For(group).Barred() }):
 				left = append(left, group)
-			case own.State == api.StateActive, !own.Barred() && owner == m.ID:
+			case own.State == api.StateActive, !barred && owner == m.ID:
 				left, waits = append(left, group), waits || mayMove
-			case own.Barred() || owner != "" || !had && !mayHave:
+			case barred || owner != "" || !had && !mayHave:
 			case group == api.DefaultGroup || !slices.ContainsFunc(reports(), serves):
 				left, waits = append(left, group), true
 			}

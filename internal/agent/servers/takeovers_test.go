@@ -1,13 +1,31 @@
 package servers
 
 import (
+	"log/slog"
 	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/replica/inherited"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
+
+// The recorded data directories lack this file, because their agent has no IPVS.
+func TestStoredTakeoversOpen(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "takeovers.json"), []byte(`{"services":["tcp://10.9.0.100:80"]}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	got := NewChecker(Config{DataDir: dir, Logger: slog.New(slog.DiscardHandler)}).loadTakeovers()
+	if !slices.Equal(got, []ipvs.ServiceKey{farmKey}) {
+		t.Errorf("%v", got)
+	}
+}
 
 func TestATakeoverOutlastsTheAgent(t *testing.T) {
 	table := farmTable(1, "", "health: {fail_open: never, when_down: remove}")

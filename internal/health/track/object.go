@@ -52,6 +52,8 @@ type Object struct {
 	MoveOnCrash bool
 	// NoFaultHook means that hooks and FIFOs see a standby, and no fault, while the object fails.
 	NoFaultHook bool
+	// Required means that this director must not serve while the object fails, once it has passed here.
+	Required bool
 }
 
 // Default timings of objects. A gateway has its own, because the network may lose pings.

@@ -37,10 +37,12 @@ type memory struct {
 	// Presumed is the state in which the unit rests, if the agent has missed all its starts. That happens if it was
 	// already running when it was first tracked, or if an older release has started it. See Config.MayPrepare.
 	Presumed rest `json:"presumed,omitempty"`
+	// Passed is all that is stored of an object that is Required; see passKey.
+	Passed bool `json:"passed,omitempty"`
 }
 
 func (m memory) equal(o memory) bool {
-	return m.FailedIn == o.FailedIn && m.DiedYoung == o.DiedYoung && m.Presumed == o.Presumed && slices.Equal(m.StartsFrom, o.StartsFrom)
+	return m.FailedIn == o.FailedIn && m.DiedYoung == o.DiedYoung && m.Presumed == o.Presumed && m.Passed == o.Passed && slices.Equal(m.StartsFrom, o.StartsFrom)
 }
 
 func (m memory) proves(r rest) bool { return slices.Contains(m.StartsFrom, r) }

@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// startsFile is in the data directory. It has the memory of each object with OwnerOnly, by its ID.
+	// startsFile is in the data directory. It has the memory of each object with OwnerOnly, by its ID, and of
+	// each that is Required and has passed.
 	startsFile = "starts.json"
 	// maxStartsFile is the number of bytes that are read of it.
 	maxStartsFile = 1 << 20
@@ -67,7 +68,7 @@ func checkValues(data []byte) error {
 		if entry == nil {
 			return fmt.Errorf("the entry %q has no value", id)
 		}
-		for _, key := range []string{"failed_in", "died_young", "starts_from", "presumed"} {
+		for _, key := range []string{"failed_in", "died_young", "starts_from", "presumed", "passed"} {
 			value, named := entry[key]
 			list, _ := value.([]any)
 			if named && isBlank(value) || slices.ContainsFunc(list, isBlank) {
@@ -86,6 +87,7 @@ func (t *Tracker) recall(usedBefore bool) map[string]memory {
 	}
 
 	for _, e := range t.entries {
+		e.past.passed = e.Required && stored[e.passKey()].Passed
 		if !e.OwnerOnly {
 			continue
 		}
@@ -105,6 +107,9 @@ func (t *Tracker) memories() map[string]memory {
 	for _, e := range t.entries {
 		if e.OwnerOnly && all[e.ID()].FailedIn == "" { // of two entries for one program, a failure wins
 			all[e.ID()] = e.past.memory
+		}
+		if e.Required && e.past.passed {
+			all[e.passKey()] = memory{Passed: true}
 		}
 	}
 	return all

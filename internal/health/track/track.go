@@ -30,7 +30,8 @@ type Config struct {
 	Probes  health.Config // for objects with a check
 	Logger  *slog.Logger  // nil discards messages
 
-	// DataDir is where the outcomes of the starts of programs with OwnerOnly outlast the process. Empty: they do not.
+	// DataDir is where the outcomes of the starts of programs with OwnerOnly, and the passes of objects that are
+	// Required, outlast the process. Empty: they do not.
 	DataDir string
 	// UsedBefore says that an earlier agent has run with DataDir. It may have started programs without leaving such a record.
 	UsedBefore bool
@@ -138,7 +139,7 @@ func (t *Tracker) faultsOf(entries []*entry) (list []fault.Fault) {
 			case e.OwnerOnly:
 				list = append(list, t.asOwner(e, f)...)
 			default:
-				list = append(list, f)
+				list = append(list, e.asRequired(f))
 			}
 		}
 	}
@@ -221,7 +222,10 @@ func (t *Tracker) set(e *entry, problem string) {
 func (t *Tracker) record(e *entry, a attempt) {
 	starting := t.excused(e)
 	e.prove(a)
-	e.past.passed = e.past.passed || a.problem == ""
+	if a.problem == "" && !e.past.passed {
+		e.past.passed = true
+		t.learned.Send()
+	}
 	if e.OwnerOnly && !t.idle(e) { // a look may end after the hook standby has begun
 		t.learnAsOwner(e, starting)
 	}

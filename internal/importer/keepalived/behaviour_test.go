@@ -217,8 +217,35 @@ func TestTheLimitOfScriptsCountsFiles(t *testing.T) {
 func TestTheInterfaceOfAVIPIsNoOrdinaryCheck(t *testing.T) {
 	for name, want := range map[string]bool{"eth0": false, "eth1": true} {
 		im := convert(t, vrrp("A", 100, "track_interface {\n"+name+"\neth2 weight -10\n}"), nil)
-		if noted(im, keepalived.Differs, "count the same") != want || noted(im, keepalived.Differs, "primary: true") != want {
+		if strings.Contains(im.Nodes[0].YAML, "required: true") != want {
 			t.Errorf("%s:\n%s", name, render(t, im))
+		}
+	}
+}
+
+func TestWhatEndsAnInstanceIsRequired(t *testing.T) {
+	const (
+		objects = `vrrp_script s {;script /bin/check;};vrrp_script k {;script "killall -0 keepalived";};` +
+			"vrrp_track_process p {;process nginx;};track_file f {;file /run/f;};"
+		bare = "vrrp_instance B {;interface eth0;virtual_router_id 9;track_script {;s;};};"
+	)
+	for _, c := range []struct {
+		lines, other string
+		want         bool
+	}{
+		{"track_script {;s;}", "", true},
+		{"track_script {;s weight -10;}", "", false},
+		{"track_process {;p;}", "", true},
+		{"track_process {;p weight 10;}", "", false},
+		{"track_file {;f weight 0;}", "", true},
+		{"track_file {;f;}", "", false},
+		{"track_script {;k;}", "", false},
+		{"", bare, false},
+	} {
+		im := convert(t, strings.ReplaceAll(objects+vrrp("A", 100, c.lines)+c.other, ";", "\n"), nil)
+		config := im.Nodes[0].YAML
+		if !strings.Contains(config, "track:") || strings.Contains(config, "required: true") != c.want || strings.Contains(config, "primary: true") {
+			t.Errorf("%+v:\n%s", c, render(t, im))
 		}
 	}
 }

@@ -66,13 +66,18 @@ func (c *converter) noteSharedPersistence(v *virtual) {
 	}
 }
 
-// noteGroupGranularity notes a netmask that keepalived reads, but does not give to the kernel.
-func (c *converter) noteGroupGranularity(v *virtual) {
-	p := v.service.Persistence
+// dropGroupGranularity removes a netmask that keepalived reads, but does not give to the kernel.
+func (c *converter) dropGroupGranularity(v *virtual) {
+	p := &v.service.Persistence
 	ignored := p.Netmask.IsValid() && !c.marksGroups || p.Prefix != 0
-	if v.Arg(1) == "group" && ignored {
-		c.notes.add(Differs, v.Line, "persistence_granularity", "keepalived ignores it for a virtual_server_group, so each address counts as one client. "+
-			"The table has it; for keepalived's behaviour, delete netmask or prefix from persistence")
+	if v.Arg(1) != "group" || !ignored {
+		return
+	}
+
+	c.notes.add(Ignored, v.Line, "persistence_granularity", "keepalived ignores it for a virtual_server_group, so each address counts as one client, here too")
+	p.Prefix = 0
+	if !c.marksGroups {
+		p.Netmask = netip.Addr{}
 	}
 }
 

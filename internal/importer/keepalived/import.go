@@ -4,8 +4,8 @@
 // Real configurations have mistakes that keepalived ignores. The converted table does what
 // keepalived does, even if the author meant something else. Notes name these mistakes.
 //
-// differences.go has the notes on what clients notice after the move. A new one begins with a test in
-// e2e/oracleclientnotes_test.go.
+// differences.go writes the keys that keep keepalived's treatment of clients, and notes what they still notice. A new note
+// begins with a test in e2e/oracleclientnotes_test.go.
 package keepalived
 
 import (
@@ -103,6 +103,7 @@ func read(data []byte, name string, o Options) (*Import, error) {
 	c.convertHooks(routers)
 	c.weighTracked()
 	c.finish()
+	c.treatClientsAlike()
 	unwanted := map[ipvs.ServiceKey]bool{} // the first note says to delete them
 	for _, s := range c.noteSelfServices() {
 		unwanted[s.Key] = s.sure

@@ -114,7 +114,7 @@ var differences = map[string]remedy{
 	"umask":                        {Differs, oneUser},
 	"preempt_delay":                {Differs, "the VIPs do not move back by themselves"},
 	"ha_suspend":                   {Differs, "standby directors check the real servers too, so that they know them when they take over"},
-	"alpha":                        {Differs, "keepalived gives a server no connections after its own start, until the server has passed its checks. Here the results of checks outlive a restart, and the servers of a new service get connections at once"},
+	"alpha":                        {Differs, "keepalived gives a server no connections after its own start, until the server has passed its checks. Here the results of checks outlive a restart. With inhibit_on_failure, the servers of a new service get connections at once"},
 	"http_protocol":                {Differs, "checks speak HTTP/1.1"},
 }
 

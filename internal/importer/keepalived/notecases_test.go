@@ -371,27 +371,9 @@ var comparesClients = by("TestOracleClients", "TestOracleClientsMany")
 
 var clientCases = []noteCase{
 	{
-		note: `gets no new ones; to remove it, set (health: .*)`, file: web("", tcpCheck),
-		steps: does(inTable("services/0", "$1")), effect: `when_down:remove`, tests: comparesClients,
-	},
-	{
-		note: `to refuse clients, set (health: .*)`, file: web("", tcpCheck),
-		steps: does(inTable("services/0", "$1")), effect: `fail_open:never`, tests: comparesClients,
-	},
-	{
-		note: `keeps its place in the hash.* set (health: .*)`, file: web("lb_algo sh;"+twoServers, tcpCheck),
-		steps: does(inTable("services/0", "$1")), effect: `when_down:remove`, tests: comparesClients,
-	},
-	{
 		note: `add (persistent_clients: stay) to the table, and remove (when_down): drain`, file: web("persistence_timeout 60", "inhibit_on_failure;"+tcpCheck),
 		steps: does(inTable("", "$1"), inTable("services/0/health", "$2: null")), effect: `persistent_clients:stay`, tests: comparesClients,
 	},
-	{
-		note:  `delete (netmask) or prefix from (persistence)`,
-		file:  "virtual_server_group g {;10.9.0.100 80;};" + lone("group g", "persistence_timeout 60;persistence_granularity 255.255.255.0", "10.9.0.21 80", ""),
-		steps: does(inTable("services/0/$2", "$1: null")), effect: `persistence:\{timeout:\w+\}`, tests: comparesClients,
-	},
-	{note: `To prevent it always, add (flags: .*)`, file: web("lb_algo mh;"+twoServers, ""), steps: does(inTable("services/0", "$1")), effect: `mh-fallback`},
 	{note: `to end those, use (ipvs-ha .*)`, file: web(sorry, tcpCheck), steps: does(runs("$1"))},
 	{
 		note: `it has no effect without checks.* add a check`, file: web("quorum 2;"+twoServers+sorry, ""),
@@ -491,21 +473,12 @@ var trackCases = []noteCase{
 		steps: does(inConfigs("", "track: null", "track: [{$1: nginx}]")), effect: `Process:nginx`,
 	},
 	{
-		note: `add (primary: true) to the entry in track`, file: trackingScript("script /opt/s", ""),
-		steps: does(inConfigs("track/0", "$1")), effect: `Primary:true`, tests: by("TestImportNoteOfAPrimary"),
+		note: `replace (required): true with (primary: true) in the entry in track`, file: trackingScript("script /opt/s", ""),
+		steps: does(inConfigs("track/0", "$1: null", "$2")), effect: `Primary:true`, tests: by("TestImportNoteOfAPrimary"),
 	},
 	{
-		note: `add (optional: true) to the entries in track that had a weight`, file: trackingScript(weighted, "track_interface {;eth1;}"),
-		steps: does(func(o *operator) {
-			for _, config := range o.directors() {
-				for _, entry := range config["track"].([]any) {
-					if entry.(mapping)["exec"] != nil {
-						o.edit(entry.(mapping), "", []string{"$1"})
-					}
-				}
-			}
-		}),
-		effect: `Optional:true`, tests: by("TestImportNoteOfWeights"),
+		note: `looks for keepalived itself.* delete the entry from (track)`, file: trackingScript(`script "killall -0 keepalived"`, ""),
+		steps: does(inConfigs("", "$1: null")), effect: `Track:\[\]`,
 	},
 	{note: `if they should stay, delete the entry from (track)`, file: trackingScript(weighted, "nopreempt"), steps: does(inConfigs("", "$1: null")), effect: `Track:\[\]`},
 	{note: `should move nothing, delete the entry from (track)`, file: trackingScript(weighted, ""), steps: does(inConfigs("", "$1: null")), effect: `Track:\[\]`},
@@ -556,9 +529,9 @@ var hookCases = []noteCase{
 		steps: does(inConfigs("", "hooks: null", "vip: {$1: {run: [/opt/attach], verify: [/opt/verify]}}")), effect: `Run:\[/opt/attach\]`, tests: by("TestImportNoteOfACloud"),
 	},
 	{
-		note:   `also tracked.* add (owner_only: true) to its entry in track.* replace (standby_first): false with (wait_for_standby: 10s)`,
+		note:   `also tracked.* add (owner_only: true) to its entry in track in place of any (required): true.* replace (standby_first): false with (wait_for_standby: 10s)`,
 		file:   trackingScript(`script "pidof dnsmasq"`, `notify_master "systemctl start dnsmasq";notify_backup "systemctl stop dnsmasq"`),
-		steps:  does(inConfigs("track/0", "$1"), inConfigs("hooks", "$2: null", "$3")),
+		steps:  does(inConfigs("track/0", "$1", "$2: null"), inConfigs("hooks", "$3: null", "$4")),
 		effect: `OwnerOnly:true.*WaitForStandby:10s`, tests: by("TestImportNoteOfAProgramBesideTheVIP"),
 	},
 	{note: `^nft needs root.* run ipvs-ha checker privileges root`, file: notifying(`notify_master "nft -f /etc/active.nft"`), tests: givesRoot},

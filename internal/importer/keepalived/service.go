@@ -53,7 +53,7 @@ func (c *converter) virtualServer(s *statement) {
 	}
 	c.complete(v)
 	c.noteSharedPersistence(v)
-	c.noteGroupGranularity(v)
+	c.dropGroupGranularity(v)
 	for _, k := range v.keys {
 		if c.added += len(v.servers); c.added > ipvs.MaxDestinations {
 			c.notes.Omit(s.Line, "virtual_server", "this and the following virtual servers are left out, because a table has at most %d destinations", ipvs.MaxDestinations)

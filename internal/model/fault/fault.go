@@ -53,10 +53,18 @@ type Fault struct {
 	OwnerOnly, NoFaultHook bool
 	// Worked means that an entry with OwnerOnly has passed since its program was started.
 	Worked bool
+	// Required means that an entry with "required: true" forbids the director to serve; see Bars.
+	Required bool
 }
 
 // OnlyRanks reports whether f puts a director behind those without it, but leaves it eligible.
 func (f Fault) OnlyRanks() bool { return f.Optional && !f.Code.Rule().Bars }
+
+// Bars reports whether f forbids a director to serve at the given time, even if no other can. The program of a required
+// check has the usual time to restart on the active director.
+func (f Fault) Bars(now time.Time, active bool) bool {
+	return f.Code.Rule().Bars || f.Required && f.Class(now, active) != 0
+}
 
 // Harmless reports whether f is an optional check that fails, which is no fault. One without a result needs repair.
 func (f Fault) Harmless() bool { return f.OnlyRanks() && f.Code != TrackedUnknown }
