@@ -2,13 +2,24 @@
 - name: Configure one node
   when: inventory_hostname == _ipvs_ha_node
   any_errors_fatal: true
+  vars:
+    _ipvs_ha_owner: "{{ 'ipvs-ha' if _ipvs_ha_needs_restart else 'root' }}"
   block:
-    # The inventory may have passwords. An agent of the previous version is not in the group yet, so it reads as the owner.
+    # The inventory may have passwords, and both the new file and the saved one begin with the mode of this one.
+    # An agent of the previous version is not in the group yet, so it reads as the owner.
+    - name: Make the configuration private on {{ _ipvs_ha_node }}
+      ansible.builtin.file:
+        path: "{{ _ipvs_ha_file }}"
+        owner: "{{ _ipvs_ha_owner }}"
+        group: ipvs-ha-config
+        mode: "0640"
+      when: _ipvs_ha_old_text is truthy
+
     - name: Write the configuration of {{ _ipvs_ha_node }}
       ansible.builtin.copy:
         content: "{{ _ipvs_ha_text }}"
         dest: "{{ _ipvs_ha_file }}"
-        owner: "{{ 'ipvs-ha' if _ipvs_ha_needs_restart else 'root' }}"
+        owner: "{{ _ipvs_ha_owner }}"
         group: ipvs-ha-config
         mode: "0640"
         backup: "{{ ipvs_ha_force | bool }}"
