@@ -246,8 +246,10 @@ type Hooks struct {
 	// KeepalivedArguments. The hooks outside of Groups follow the default group.
 	Groups map[string]Hooks
 
-	// WaitForStandby is how long Active waits at most for the Standby of other directors. It is 0 if it does not wait.
+	// WaitForStandby is how long Active waits at most for the Standby of other directors, after any move. With 0, it may
+	// still wait after a planned one; see Config.PlannedWait.
 	WaitForStandby time.Duration
+	NoWait         bool // hooks.wait_for_standby is written as 0
 }
 
 // API says where the agent serves its API.

@@ -319,6 +319,7 @@ func TestReferenceHasEveryKey(t *testing.T) {
 	want.Checks.Sources = got.Checks.Sources
 	want.API.Listen, want.API.Metrics, want.API.Certificate, want.API.Key = got.API.Listen, got.API.Metrics, got.API.Certificate, got.API.Key
 	want.Notify, want.Hooks = got.Notify, Hooks{Active: got.Hooks.Active, Standby: got.Hooks.Standby, Timeout: want.Hooks.Timeout, KeepalivedArguments: got.Hooks.KeepalivedArguments, Fault: got.Hooks.Fault, Stop: got.Hooks.Stop}
+	want.Hooks.WaitForStandby = got.Hooks.WaitForStandby
 	standard := want.Mail
 	want.Mail = got.Mail
 	want.Mail.TLS, want.Mail.Timeout = standard.TLS, standard.Timeout
@@ -349,7 +350,7 @@ func TestStretchByDefault(t *testing.T) {
 // TestKeysSetEveryField fails when a field of Config has no key.
 func TestKeysSetEveryField(t *testing.T) {
 	var c Config
-	if fields, keys := countFields(reflect.TypeOf(c)), len(withoutSections(c.keys())); fields != keys+4 { // notify, stretch and secret_file set two each, and the hooks share Then
+	if fields, keys := countFields(reflect.TypeOf(c)), len(withoutSections(c.keys())); fields != keys+5 { // notify, stretch, secret_file and wait_for_standby set two each, and the hooks share Then
 		t.Errorf("Config has %d fields, and there are %d keys", fields, keys)
 	}
 }

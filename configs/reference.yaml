@@ -260,7 +260,9 @@ hooks:
   # With false, standby does not run before fault and stop.
   standby_first: true
   # How long active waits at most for the former owner's standby, up to 10m.
-  wait_for_standby: 0s
+  # By default, it waits only after a planned move, for 10s, and only if a tracked
+  # check has owner_only. With 0s, it never waits.
+  wait_for_standby: 10s
   # Commands for groups with one owner, with the keys active, standby, fault and
   # keepalived_arguments, such as {web: {active: [/usr/local/bin/announce, up]}}.
   groups: {}

@@ -27,7 +27,10 @@ func (l *lab) follow(group, wait string, directors ...*node) (awaitHooks func(la
 			hooks = fmt.Sprintf("groups: {%s: {%s}}", group, hooks)
 		}
 		n.config += fmt.Sprintf("track: [{file: %s.runs, owner_only: true, groups: [%s]}]\nchecks: {socket: %[1]s.checker}\n", n.dir, group)
-		n.config += fmt.Sprintf("hooks: {%s, timeout: 5m, wait_for_standby: %s}\n", hooks, wait)
+		if wait != "" {
+			hooks += ", wait_for_standby: " + wait
+		}
+		n.config += fmt.Sprintf("hooks: {%s, timeout: 5m}\n", hooks)
 		n.configure()
 		n.checker()
 	}
@@ -103,6 +106,66 @@ func TestProgramFollowsTheVIP(t *testing.T) {
 			d1.mark("broken", false)
 			d2.awaitAnswer(0, "", "hooks", "run", "--group", group)
 			d1.awaitCheck()
+		})
+	}
+}
+
+// TestPlannedMovesWaitByDefault has no wait_for_standby. Each kind of planned move waits for a slow hook, also from a
+// member of the previous release, and the failure of the program does not.
+func TestPlannedMovesWaitByDefault(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	old := released(t, newest)
+	alongside(t)
+	for _, group := range []string{"default", "dhcp"} {
+		t.Run(group, func(t *testing.T) {
+			alongside(t)
+			c := newLab(t, barePair, owning(vipsOnly), slowly)
+			d1, d2 := c.nodes[0], c.nodes[1]
+			d1.program = old
+			awaitHooks := c.follow(group, "", d1, d2)
+			c.startAll()
+			c.awaitLeader()
+			add := []string{"vip", "add", "10.9.0.100"}
+			if group != "default" {
+				add = append(add, "--group", group, "--one-owner")
+			}
+			d2.awaitSuccess(add...)
+
+			// from begins a move away from d1, whose hook standby then hangs.
+			from := func(move func()) {
+				d2.awaitCheck()
+				d2.awaitSuccess("transfer", "d1", "--group", group)
+				d2.awaitCheck()
+				d2.awaitSuccess("hooks", "run")
+				awaitHooks("d2- d1+")
+				d1.mark("slow", true)
+				move()
+			}
+			ordered := func(move func()) {
+				from(move)
+				d2.awaitStatus("the hook active waits")
+				d1.mark("slow", false)
+				awaitHooks("d1- d2+")
+			}
+			transfer := func() { d2.awaitSuccess("transfer", "d2", "--group", group) }
+
+			ordered(transfer)
+			d1.kill(syscall.SIGTERM)
+			d1.program = ""
+			d1.start()
+
+			ordered(func() { d2.awaitSuccess("drain", "d1") })
+			d2.awaitSuccess("undrain", "d1")
+			ordered(func() { must(t, d1.cmd.Process.Signal(syscall.SIGTERM)) })
+			must(t, d1.awaitExit())
+			d1.start()
+
+			from(func() { d1.mark("runs", false) })
+			awaitHooks("d2+")
+			d1.mark("slow", false)
+			if log := fileText(t, d2.dir+".log"); strings.Contains(log, "the wait for the former owner has ended") {
+				t.Errorf("a wait has lasted to its end:\n%s", log)
+			}
 		})
 	}
 }

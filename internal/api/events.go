@@ -54,6 +54,8 @@ type Event struct {
 	OneOwner bool      `json:"one_owner,omitempty"` // each of Groups has one owner; otherwise they are anycast groups
 	// Former is the previous owner, for active and serving. Without Since, it has handed over.
 	Former string `json:"former,omitempty"`
+	// Planned means that a planned move has made this node the owner. Only the agent that has added the event knows that.
+	Planned bool `json:"-"`
 	// Since is the last proof of service: when Former was last heard (without Former: when this node last served),
 	// when the previous run was last alive (started), when the lease was last granted (standby and withdrawn, if no
 	// majority has renewed it), or when the outage began (EventOutageEnded).

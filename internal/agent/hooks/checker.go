@@ -24,7 +24,7 @@ func needChecker(cfg *configs.Config, slots *slot.Map) (groups []string) {
 		needs := func(t configs.Tracked) bool {
 			return t.OwnerOnly && (t.Groups.IsZero() || t.Groups.Has(group)) && (starts(hooks) || t.Check.Exec != nil)
 		}
-		if waits(hooks) || slices.ContainsFunc(cfg.Track, needs) {
+		if alwaysWaits(hooks) || slices.ContainsFunc(cfg.Track, needs) {
 			groups = append(groups, group)
 		}
 	}

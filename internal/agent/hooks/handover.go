@@ -3,6 +3,7 @@ package hooks
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -22,7 +23,7 @@ const (
 	lostAfter, busyFor = 200 * time.Millisecond, 3 * time.Second
 )
 
-// others is what hooks.wait_for_standby knows of the other directors.
+// others is what the wait for the former owner knows of the other directors.
 type others struct {
 	node peers.Node
 	// left has the ids of those that have run their standby commands and stopped, and have not asked as an owner since.
@@ -36,15 +37,31 @@ type wait struct {
 	end func()
 }
 
+// waitAfter returns how long the active command waits at most after the event that has made this director the owner.
+func (r *roleRunner) waitAfter(rise api.Event) time.Duration {
+	// A drained owner that also has a fault may have named only that as its reason.
+	drained := func(m cluster.Member) bool { return m.Name == rise.Former && m.Drained }
+	handedOver := rise.Former != "" && rise.Since.IsZero()
+	if rise.Planned || handedOver && slices.ContainsFunc(r.others.node.State().Members, drained) {
+		return r.cfg.PlannedWait(r.group)
+	}
+	return r.cfg.Hooks.WaitForStandby
+}
+
 // held returns a channel that is closed when c may run, or nil if it need not wait.
 func (r *roleRunner) held(ctx context.Context, c call, due bool) <-chan struct{} {
-	needed := due && c.hook == onActive && waits(r.hooks())
+	var limit time.Duration
+	if due && c.hook == onActive && starts(r.hooks()) {
+		limit = r.waitAfter(c.event)
+	}
+
+	needed := limit > 0
 	if r.wait != nil && (!needed || r.wait.event != c.event.ID) {
 		r.wait.end()
 		r.wait = nil
 	}
 	if needed && r.wait == nil {
-		limited, end := context.WithTimeout(ctx, r.hooks().WaitForStandby)
+		limited, end := context.WithTimeout(ctx, limit)
 		r.wait = &wait{c.event.ID, limited, end}
 		go func(on host) { defer end(); on.awaitOthers(limited, r.group, c.event) }(r.host)
 	}
@@ -62,14 +79,14 @@ func (h host) awaitOthers(ctx context.Context, group string, rise api.Event) {
 	for _, m := range peers.Directors(state) {
 		// A director that has just started may not know who served before it. A stopping peer waits for its standby before it lends its vote.
 		lent := state.Pair.ChangesAlone && m.ID == state.Pair.Peer
-		recent := m.Reachable || !lent && time.Since(m.AbsentSince) < h.cfg.Hooks.WaitForStandby
+		recent := m.Reachable || !lent && time.Since(m.AbsentSince) < h.cfg.PlannedWait(group)
 		suspect := m.Name == rise.Former || rise.Former == "" && recent
 		if m.Local || !m.Reachable && !suspect {
 			continue
 		}
 		all.Go(func() {
 			if h.others.await(ctx, m, group, rise, suspect); errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				h.log.Warn("hooks.wait_for_standby has passed, so active runs although standby may not have ended", "on", m.Name)
+				h.log.Warn("the wait for the former owner has ended, so active runs although standby may not have ended", "on", m.Name)
 			}
 		})
 	}
@@ -119,7 +136,8 @@ func (h *Hooks) undone(group string) bool {
 // Leave keeps a stopping agent in the cluster until its standby commands have ended, and then tells the next owners.
 // They could not tell it from a killed agent otherwise. handOver gives the groups away, if anybody can take them.
 func (h *Hooks) Leave(ctx context.Context, handOver func()) {
-	limit := h.settings.Get().Hooks.WaitForStandby
+	cfg := h.settings.Get()
+	limit := cfg.LongestWait()
 	if limit == 0 || ctx.Err() != nil {
 		return
 	}
@@ -128,6 +146,9 @@ func (h *Hooks) Leave(ctx context.Context, handOver func()) {
 	defer cancel()
 	began := time.Now()
 	for _, r := range h.runners() {
+		if cfg.PlannedWait(r.group) == 0 || cfg.Hooks.SkipStandby { // nobody waits, or no standby will run
+			continue
+		}
 		for !h.undone(r.group) && !h.leases(r.group) && notify.Sleep(ctx, askPause) {
 			if h.stateOf(r.group).stuck && time.Since(began) > checkerPatience {
 				return

@@ -32,12 +32,13 @@ func (c *commands) Deposit(ctx context.Context, _ command.Will) {
 // fakeNode is the active director d1, whose peer is d2.
 type fakeNode struct {
 	peers.Node
-	answer func(ctx context.Context, id string) (bool, error)
-	lent   bool // d2 has stopped, and lent its vote
+	answer  func(ctx context.Context, id string) (bool, error)
+	lent    bool // d2 has stopped, and lent its vote
+	drained bool // d2 is
 }
 
 func (n *fakeNode) State() cluster.State {
-	d2 := cluster.Member{ID: "2", Name: "d2", Reachable: !n.lent, AbsentSince: time.Now()}
+	d2 := cluster.Member{ID: "2", Name: "d2", Reachable: !n.lent, Drained: n.drained, AbsentSince: time.Now()}
 	return cluster.State{Active: "1", Members: []cluster.Member{{ID: "1", Name: "d1", Local: true}, d2}, Pair: cluster.PairState{Peer: "2", ChangesAlone: n.lent}}
 }
 
@@ -109,6 +110,77 @@ func TestActiveWaitsForStandby(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestOwnerOnlyOrdersPlannedMoves(t *testing.T) {
+	const s, ownerOnly = time.Second, "track: [{process: dnsmasq, owner_only: true}]\n"
+	planned, handedOver := api.Event{Former: "d2", Planned: true}, api.Event{Former: "d2"}
+	for name, c := range map[string]struct {
+		keys       string
+		rise       api.Event
+		drained    bool
+		ends, want time.Duration
+	}{
+		"a planned move":        {keys: ownerOnly, rise: planned, ends: 4 * s, want: 4 * s},
+		"a command that hangs":  {keys: ownerOnly, rise: planned, ends: time.Hour, want: 10 * s},
+		"a drain and a fault":   {keys: ownerOnly, rise: handedOver, drained: true, ends: 4 * s, want: 4 * s},
+		"a fault":               {keys: ownerOnly, rise: handedOver, ends: 4 * s},
+		"a lost owner":          {keys: ownerOnly, rise: api.Event{Former: "d2", Since: time.Unix(1, 0)}, drained: true, ends: 4 * s},
+		"a written 0":           {keys: ownerOnly + "hooks: {wait_for_standby: 0}", rise: planned, ends: 4 * s},
+		"a written off":         {keys: ownerOnly + "hooks: {wait_for_standby: off}", rise: planned, ends: 4 * s},
+		"a written time":        {keys: ownerOnly + "hooks: {wait_for_standby: 2s}", rise: planned, ends: 4 * s, want: 2 * s},
+		"another group's check": {keys: "track: [{process: dnsmasq, owner_only: true, groups: [a]}]", rise: planned, ends: 4 * s},
+		"an ordinary check":     {keys: "track: [{process: dnsmasq}]", rise: planned, ends: 4 * s},
+	} {
+		written, err := configs.Parse([]byte("node: d1\ncluster: {name: lb, address: 10.9.0.11, expect: 1}\nvip: {interface: eth0}\n"+c.keys), name)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		synctest.Test(t, func(t *testing.T) {
+			h, began := newHookHost(t, t.TempDir()), time.Now()
+			h.cfg.Track, h.cfg.Hooks.WaitForStandby, h.cfg.Hooks.NoWait = written.Track, written.Hooks.WaitForStandby, written.Hooks.NoWait
+			h.node.drained = c.drained
+			h.node.answer = func(context.Context, string) (bool, error) { return time.Since(began) >= c.ends, nil }
+			h.start()
+			defer h.stop()
+			h.expect(name, "standby start")
+
+			c.rise.Kind, c.rise.Cause = events.Active, "1"
+			h.role.SetLease(slot.Default, 1<<60)
+			h.events.Add(c.rise)
+			if c.want > 0 {
+				time.Sleep(c.want - time.Millisecond)
+				if h.expect(name + ", too early"); h.hooks.waiting() == nil {
+					t.Errorf("%s: no fault tells of the wait", name)
+				}
+			}
+
+			time.Sleep(time.Millisecond)
+			if h.expect(name, "active 1"); h.hooks.waiting() != nil {
+				t.Errorf("%s: the fault stays", name)
+			}
+		})
+	}
+}
+
+// TestLeaveWithoutStandby: with standby_first: false, a stopping owner has nothing to wait for, and says so at once.
+func TestLeaveWithoutStandby(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHookHost(t, t.TempDir())
+		h.cfg.Track, h.cfg.Hooks.SkipStandby = []configs.Tracked{{Process: "dnsmasq", OwnerOnly: true}}, true
+		var told atomic.Bool
+		h.node.answer = func(context.Context, string) (bool, error) { told.Store(true); return true, nil }
+		h.start()
+		defer h.stop()
+		h.add(events.Active, "1")
+		time.Sleep(time.Minute)
+
+		began := time.Now()
+		if h.hooks.Leave(t.Context(), func() {}); time.Since(began) > 0 || !told.Load() {
+			t.Errorf("it took %v; the peer was told: %t", time.Since(began), told.Load())
+		}
+	})
 }
 
 func TestWaitEndsWithTheRole(t *testing.T) {

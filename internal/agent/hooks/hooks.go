@@ -8,8 +8,8 @@
 // The hooks also tell the tracker which groups this director owns and has started, and checks with owner_only count
 // only then. On a standby, they filter the tracker's remarks about such a program (programs.go and checker.go).
 //
-// With wait_for_standby, a new owner asks the others whether their hook standby has ended (handover.go). In case it is
-// killed, an owner leaves that hook with the checker as a will.
+// With wait_for_standby, and with owner_only after a planned move, a new owner asks the others whether their hook standby
+// has ended (handover.go). In case it is killed, an owner leaves that hook with the checker as a will.
 package hooks
 
 import (

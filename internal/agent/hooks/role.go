@@ -123,7 +123,7 @@ func (r *roleRunner) follow(ctx, recording, life context.Context) {
 	brief, end := events.Outliving(recording, outdatedGrace)
 	defer end()
 	defer context.AfterFunc(ctx, func() {
-		if r.settings.Get().Hooks.WaitForStandby > 0 { // recording then ends only after standby
+		if r.settings.Get().PlannedWait(r.group) > 0 { // recording then ends only after standby
 			time.AfterFunc(outdatedGrace, end)
 		}
 	})()

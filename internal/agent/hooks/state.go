@@ -18,6 +18,8 @@ type state struct {
 	event string
 	// cleared means that this director is the owner, and waits for no other.
 	cleared bool
+	// held means that the active command waits for another director.
+	held bool
 	// undone means that it is not the owner, and that nothing of the active command is left.
 	undone bool
 	// stuck means that the last attempt could not run its commands, and that no other is under way.
@@ -27,7 +29,7 @@ type state struct {
 
 // publish updates the state. running says that the active command is due, and held that it has to wait.
 func (r *roleRunner) publish(running, held bool) {
-	s := state{event: r.role.ID, cleared: r.owns(r.group) && !held, undone: !r.owns(r.group) && r.record.undone()}
+	s := state{event: r.role.ID, cleared: r.owns(r.group) && !held, held: held, undone: !r.owns(r.group) && r.record.undone()}
 	if r.started != r.role.ID {
 		r.started, r.start = r.role.ID, track.Start{Began: time.Now()}
 	}
@@ -61,14 +63,21 @@ func (h host) leases(group string) bool {
 	return found && slots.Usable().Has(id) && h.current.Lease(id) > 0
 }
 
-func waits(h configs.Hooks) bool { return h.WaitForStandby > 0 && len(h.Active) > 0 }
+// alwaysWaits reports whether the active command waits after any move.
+func alwaysWaits(h configs.Hooks) bool { return h.WaitForStandby > 0 && starts(h) }
 
-// waiting returns a fault for the groups whose clients wait because of hooks.wait_for_standby, or nil.
+// waiting returns a fault for the groups whose clients wait for the former owner's standby command, or nil.
 func (h *Hooks) waiting() *fault.Fault {
 	var groups []string
 	for _, r := range h.runners() {
-		held := r.state.Load() != nil && !r.state.Load().cleared
-		if held && waits(h.settings.Get().Hooks.For(r.group)) && h.leases(r.group) {
+		s := r.state.Load()
+		if s == nil || !h.leases(r.group) {
+			continue
+		}
+
+		// The runner hears of the lease a moment later.
+		willWait := !s.cleared && alwaysWaits(h.settings.Get().Hooks.For(r.group))
+		if s.held || willWait {
 			groups = append(groups, r.group)
 		}
 	}

@@ -113,7 +113,7 @@ func (r *run) sceneOf(group string) *scene {
 			unplugged: h.unplugged, silenced: h.frontLost && !h.unplugged,
 			foreign: h.standing == stranger || h.standing == retired || h.diskFull,
 		}
-		if h.extraCopy && group == defaultGroup && r.has("wait-for-standby") {
+		if h.extraCopy && group == defaultGroup {
 			s.earlyCopies = append(s.earlyCopies, h.name)
 		}
 	}
@@ -264,19 +264,18 @@ func describe(samples []sample) string {
 // TestEarlyCopy lets d2 and then d1 answer the client, each for longer than a hook waits.
 func TestEarlyCopy(t *testing.T) {
 	for name, c := range map[string]struct {
-		group, feature string
+		group          string
 		copyOnNewOwner bool
 		doubted        time.Duration
 	}{
-		"on the new owner":    {defaultGroup, "wait-for-standby", true, standbyWait},
-		"on the former owner": {defaultGroup, "wait-for-standby", false, 0},
-		"without the key":     {defaultGroup, "owner-only", true, 0},
-		"in another group":    {"b", "wait-for-standby", true, 0},
+		"on the new owner":    {defaultGroup, true, standbyWait},
+		"on the former owner": {defaultGroup, false, 0},
+		"in another group":    {"b", true, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			d1, d2 := &host{name: "d1"}, &host{name: "d2"}
 			d1.programUp, d2.programUp = true, true
-			r := &run{features: []feature{{name: c.feature}}, hosts: []*host{d1, d2}}
+			r := &run{features: []feature{{name: "owner-only"}}, hosts: []*host{d1, d2}}
 			d := &diary{}
 			serve := func(h *host) {
 				d.show(r.sceneOf(c.group))

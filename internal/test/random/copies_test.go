@@ -19,12 +19,20 @@ const (
 // overlaps watches all the time whether two copies of the follower run for longer than the manual allows.
 type overlaps struct {
 	shaken bool // since the last stable state, a new owner may have been unable to wait; only for the test's goroutine
+	// stirred means that an action has begun since then, and planned that the only one is a planned move.
+	stirred, planned bool
 
 	mu      sync.Mutex
 	bound   []*host                    // the directors whose copies the cluster controls
 	limit   time.Duration              // 0: they never overlap
 	since   map[[2]*host]time.Duration // by the stopwatch
 	finding string
+}
+
+// begin notes an action. intact says that the cluster has no fault, for which the VIPs could move on.
+func (o *overlaps) begin(a action, intact bool) {
+	o.planned = !o.stirred && intact && (a.name == "transfer" || a.name == "drain")
+	o.stirred = true
 }
 
 // unbound reports whether the cluster may be unable to stop the follower on a host.
@@ -45,7 +53,7 @@ func (r *run) publishOverlaps() {
 	defer o.mu.Unlock()
 	o.bound = r.where(func(h *host) bool { return !h.witness && !r.unbound(h) })
 	o.limit = 0
-	if o.shaken || !r.has("wait-for-standby") {
+	if waits := o.planned || r.has("wait-for-standby"); o.shaken || !waits {
 		o.limit = maxOverlap
 	}
 }
@@ -112,6 +120,7 @@ func settleCopies(r *run) {
 		h.extraCopy = h.extraCopy && h.follows() && h != r.owner
 	}
 	r.overlaps.shaken = false
+	r.overlaps.stirred, r.overlaps.planned = false, false
 }
 
 // TestOverlapRule has one word for each second, with a letter for each host whose copy runs.

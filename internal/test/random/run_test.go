@@ -228,6 +228,7 @@ func (r *run) episode(number int) {
 }
 
 func (r *run) perform(draw *rand.Rand, a action) {
+	r.overlaps.begin(a, r.intact())
 	r.note("== %s", a.name)
 	r.rand = rand.New(rand.NewPCG(draw.Uint64(), 0))
 	a.do(r)

@@ -50,7 +50,7 @@ func changedKeys(a, b configs.Config) (keys []string) {
 // renamed has the keys that are not named after their fields.
 var renamed = map[string]string{
 	"vip.arplimit": "vip.arp_limit", "receivers": "notify", "hooks.skip_standby": "hooks.standby_first",
-	"cluster.no_stretch": "cluster.timing.stretch", "cluster.open": "cluster.secret_file",
+	"cluster.no_stretch": "cluster.timing.stretch", "cluster.open": "cluster.secret_file", "hooks.no_wait": "hooks.wait_for_standby",
 }
 
 var wordStart = regexp.MustCompile(`([a-z])([A-Z])`)

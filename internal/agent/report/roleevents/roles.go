@@ -178,6 +178,7 @@ func (w *roleWatch) finish() []api.Event {
 		event.From = from.name
 		steps := []mark{{"lease ended", t.Freed}, {stood, t.Stood}, {"elected", t.Elected}, {"lease granted", t.Leased}, {"daemons ready", ready}, {"VIPs up", w.up}}
 		event.Steps, event.TotalMS = stepsSince(from, steps)
+		event.Planned = w.former == "" && cluster.IsPlanned(t)
 		switch {
 		case w.former != "":
 		case t.Rise == lease.Handover:

@@ -2,7 +2,8 @@
 _ipvs_ha_format: "{{ 'rpm' if ipvs_ha_package is search('[.]rpm$') else 'deb' }}"
 _ipvs_ha_file: /etc/ipvs-ha/config.yaml
 _ipvs_ha_usual_secret: /etc/ipvs-ha/secret
-_ipvs_ha_secret: "{{ _ipvs_ha_wanted.cluster.secret_file | default(_ipvs_ha_usual_secret, true) }}"
+# With secret_file: none, the secret waits unused in its usual place.
+_ipvs_ha_secret: "{{ _ipvs_ha_wanted.cluster.secret_file if _ipvs_ha_wanted.cluster.secret_file | default('', true) is match('/') else _ipvs_ha_usual_secret }}"
 _ipvs_ha_drafts: /run/ipvs-ha-ansible
 _ipvs_ha_table: /run/ipvs-ha-ansible-table
 # systemd deletes the directory when the agent stops, so this file lasts exactly as long as the old secret is in use.
