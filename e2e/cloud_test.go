@@ -169,6 +169,13 @@ func TestCloudMoves(t *testing.T) {
 	c := newLab(t, threeNodes, inCloud(""))
 	former, standbys := c.startInCloud()
 	former.awaitNoFault()
+
+	// A provider may answer ARP for just the addresses that it has handed out.
+	c.net().Address(c.router, "lo", "192.0.2.8/32")
+	if out, _ := former.haInput(tableOfVIPs(cloudVIP, "192.0.2.8"), "plan", "-f", "-"); !strings.Contains(out, "in a cloud") || strings.Contains(out, "another host") {
+		t.Errorf("the provider's answer counts as another host's:\n%s", out)
+	}
+
 	owner := standbys[0]
 	c.checkSlowTransfer(former, owner)
 

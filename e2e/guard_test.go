@@ -95,7 +95,7 @@ func TestMistakenVIPs(t *testing.T) {
 	await("", "events", "VIP 10.9.0.100 removed in revision")
 	serving(0, 0)
 	restored := time.Now()
-	try(taken, "apply -f -", 0, "added") // as in a migration
+	try(taken, "apply -f - --force", 0, "added")
 	l.await("a serving time without the outage", func() error {
 		if float64(serving(2, 0)) > time.Since(restored).Seconds() {
 			return errors.New("too long")
