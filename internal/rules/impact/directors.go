@@ -29,6 +29,7 @@ type Question struct {
 	routed    []netip.Addr // those of Changed whose traffic depends on routes or rules so far
 	ungrouped []netip.Addr // those of Added that are in an anycast group so far
 	before    ipvs.Table
+	checked   ipvs.Effective // see Knowing
 }
 
 // Ask returns the question about the VIPs that a change adds or alters and, if all is set, about the others too.
@@ -111,6 +112,7 @@ type Member struct {
 func (q Question) Judge(members []Member) []api.Warning {
 	var w warnings
 	takenOver := sync.OnceValue(q.takenOver)
+	unproven := sync.OnceValue(q.unproven)
 	for i, v := range q.VIPs() {
 		a, fresh := v.Prefix.Addr(), i < len(q.Added)+len(q.Changed)
 		warn := func(code string, blocks bool, format string, args ...any) {
@@ -145,6 +147,9 @@ func (q Question) Judge(members []Member) []api.Warning {
 			// A director that has the address may answer from a hardware address that the others do not know.
 			isSpared := ungrouped || len(t.present) > 0 || takenOver()[a]
 			warn(InUse, !isSpared, "another host (%s) already answers for the address; remove it there, or choose a free address", t.rival)
+			if service := cmp.Or(unproven()[a], unproven()[netip.Addr{}]); isSpared && service != (ipvs.ServiceKey{}) {
+				warn(InUse, true, "taking it over would stop %s, because no server passes its checks here; start ipvs-ha-checker, and see: ipvs-ha health", service)
+			}
 		case t.proxy != "":
 			warn(Unchecked, false, "not checked whether the address is free, because the network (%s) answers for it, as with proxy ARP or in a cloud", t.proxy)
 		}

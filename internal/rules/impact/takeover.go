@@ -32,3 +32,30 @@ func (q Question) takenOver() map[netip.Addr]bool {
 	}
 	return taken
 }
+
+// Knowing returns q with the results of the health checks before the change.
+func (q Question) Knowing(checked ipvs.Effective) Question {
+	q.checked = checked
+	return q
+}
+
+// unproven returns, by address, a service that would refuse all clients because no server passes its commands. No kernel
+// of the cluster has shown which servers the other load balancer uses, so the service cannot keep those. The zero address
+// stands for firewall marks.
+func (q Question) unproven() map[netip.Addr]ipvs.ServiceKey {
+	isCommand := func(name string) bool {
+		check, _ := q.before.Checks().Find(name)
+		return check.Exec != nil
+	}
+
+	found := map[netip.Addr]ipvs.ServiceKey{}
+	for s := range q.before.Services() {
+		standing := s.Standing(q.checked.Verdicts().Of(s.Key), q.checked.Drains())
+		refuses := standing.Servers > 0 && standing.Healthy == 0 && !standing.Ignored
+		runsCommand := func(d ipvs.Destination) bool { return slices.ContainsFunc(s.ChecksOf(d).List(), isCommand) }
+		if refuses && slices.ContainsFunc(s.Destinations, runsCommand) {
+			found[s.Key.Addr] = s.Key
+		}
+	}
+	return found
+}

@@ -1,11 +1,13 @@
 package impact
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 func TestAddressOfAnotherHost(t *testing.T) {
@@ -52,6 +54,35 @@ func TestAddressOfAnotherHost(t *testing.T) {
 		got := Ask(table(t, tt.before), table(t, tt.after), false).Judge(members)
 		if len(got) == 0 || slices.ContainsFunc(got, func(w api.Warning) bool { return w.Blocks }) != tt.refused {
 			t.Errorf("%s: %+v, want a warning, and refused = %t", name, got, tt.refused)
+		}
+	}
+}
+
+func TestATakeoverWaitsForItsCommands(t *testing.T) {
+	const service = `checks: {db: {%s}}
+services: [{service: "tcp://10.9.0.100:80", checks: [db], health: {%s}, destinations: [10.9.0.21]}]
+`
+	vip := netip.MustParseAddr("10.9.0.100")
+	failing := ipvs.Verdict{Down: true, Shares: []ipvs.Share{{Address: netip.MustParseAddrPort("10.9.0.21:80")}}}
+	for name, tt := range map[string]struct {
+		check, health string
+		verdict       ipvs.Verdict
+		rival         string
+		refused       bool
+	}{
+		"no server passes":      {"exec: {run: db}", "fail_open: never", failing, "m", true},
+		"one passes":            {"exec: {run: db}", "fail_open: never", ipvs.Verdict{}, "m", false},
+		"the checks are waived": {"exec: {run: db}", "", failing, "m", false},
+		"the servers are down":  {"tcp: {}", "fail_open: never", failing, "m", false},
+		"nobody serves it":      {"exec: {run: db}", "fail_open: never", failing, "", false},
+	} {
+		text := fmt.Sprintf(service, tt.check, tt.health)
+		before := table(t, text+"vips: []")
+		checked := ipvs.Effective{}.WithTable(before).WithVerdicts(ipvs.ServiceVerdict{Key: ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(vip, 80)), Verdict: tt.verdict})
+
+		got := Ask(before, table(t, text), false).Knowing(checked).Judge([]Member{{Name: "d", Answer: Answer{vip: {Rival: tt.rival}}}})
+		if slices.ContainsFunc(got, func(w api.Warning) bool { return w.Blocks }) != tt.refused {
+			t.Errorf("%s: %+v, want refused = %t", name, got, tt.refused)
 		}
 	}
 }

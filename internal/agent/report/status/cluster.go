@@ -321,10 +321,13 @@ func (v view) clusterFaults() (list []api.Fault) {
 			add(fault.Timings, "the timing settings of %s differ from those of %s: %s", m.Name, v.node, m.OtherTimings)
 		}
 	}
+	isBarredHere := func(n api.NodeStatus) bool {
+		return n.Name == v.node && (n.Barred() || n.For(api.DefaultGroup).FailsRequired())
+	}
 	paired := v.state.Pair.Peer != ""
 	if paired {
 		list = append(list, v.aloneFaults()...)
-	} else if v.state.Holds && slices.ContainsFunc(v.nodes, func(n api.NodeStatus) bool { return n.Name == v.node && n.Barred() }) {
+	} else if v.state.Holds && slices.ContainsFunc(v.nodes, isBarredHere) {
 		add(fault.Holding, "%s has no quorum: changes are refused, and no other director can take the VIPs", v.node)
 	} else if v.state.Holds {
 		add(fault.Holding, "%[1]s serves the VIPs without a quorum (cluster.on_quorum_loss): changes are refused, and the loss of %[1]s ends service", v.node)
