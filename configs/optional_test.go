@@ -10,9 +10,8 @@ func TestOptionalTrack(t *testing.T) {
 	if c, err := Parse([]byte(head+"[{file: /a, optional: true}]"), "c.yaml"); err != nil || !c.Track[0].Optional {
 		t.Errorf("%+v, %v", c.Track, err)
 	}
-	for _, key := range []string{"optional", "primary", "owner_only"} {
-		_, err := Parse([]byte(head+"[{file: /a, required: true, "+key+": true}]"), "c.yaml")
-		if err == nil || !strings.Contains(err.Error(), "track[0].required: cannot be combined") {
+	for key, valid := range map[string]bool{"optional": false, "primary": true, "owner_only": true} {
+		if _, err := Parse([]byte(head+"[{file: /a, required: true, "+key+": true}]"), "c.yaml"); (err == nil) != valid {
 			t.Errorf("required with %s: %v", key, err)
 		}
 	}

@@ -47,7 +47,7 @@ func (c *Config) tracked(i int) reader {
 			{name: "file", read: text(&t.File, checkPath), secrecy: Public, meaning: "The absolute path of a file that must exist."},
 			{name: "absent", read: boolean(&t.Absent), secrecy: Public, meaning: "true: the file must not exist instead."},
 			{name: "primary", read: boolean(&t.Primary), secrecy: Public, meaning: "true: only a node on which this entry passes may have the VIPs."},
-			{name: "required", read: boolean(&t.Required), secrecy: Public, meaning: "true: once this entry has passed on a director, that director never has the VIPs while it fails."},
+			{name: "required", read: boolean(&t.Required), secrecy: Public, meaning: "true: once this entry has passed on a director, that director never has the VIPs while it fails. primary and owner_only overrule it."},
 			{name: "optional", read: boolean(&t.Optional), secrecy: Public, meaning: "true: directors on which this entry passes come first. Failing it is no fault, and such a director serves if no other can."},
 			{name: "owner_only", read: boolean(&t.OwnerOnly), secrecy: Public, meaning: "true: the entry counts only on the owner of its groups, after hooks.active has started the program."},
 			{name: "at_once", read: boolean(&t.AtOnce), secrecy: Public, meaning: "true: the VIPs move without a wait when the unit is stopped, or has failed for good."},
@@ -154,8 +154,8 @@ func (t *Tracked) check(f *file, path string, n *yaml.Node) {
 		return
 	case t.Optional && t.Primary:
 		f.failf(joinPath(path, "optional"), "cannot be combined with primary: true, which forbids a director that fails the entry to serve; remove one of them")
-	case t.Required && (t.Primary || t.Optional || t.OwnerOnly):
-		f.failf(joinPath(path, "required"), "cannot be combined with primary, optional or owner_only, which also say what a failure means; keep one of them")
+	case t.Optional && t.Required:
+		f.failf(joinPath(path, "optional"), "cannot be combined with required: true, which forbids a director that fails the entry to serve; remove one of them")
 	case t.OwnerOnly && t.Primary:
 		f.failf(joinPath(path, "owner_only"), "cannot be combined with primary: true, which a director must pass before it becomes the owner; remove one of them")
 	case t.OwnerOnly && t.Optional:

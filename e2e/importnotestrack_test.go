@@ -30,8 +30,7 @@ func TestImportNoteOfAPrimary(t *testing.T) {
 	s.serveOnDirectors(80)
 
 	for _, config := range s.configs {
-		delete(firstOf(config, "track"), s.quote(`replace (required): true with primary`))
-		overlay(firstOf(config, "track"), s.parse(s.quote(`with (primary: true) in the entry in track`)))
+		overlay(firstOf(config, "track"), s.parse(s.quote(`add (primary: true) to the entry in track`)))
 	}
 
 	s.launch()

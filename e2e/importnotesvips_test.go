@@ -93,7 +93,6 @@ func TestImportNoteOfAProgramBesideTheVIP(t *testing.T) {
 
 	for _, config := range s.configs {
 		overlay(firstOf(config, "track"), s.parse(s.quote(`which is also tracked.* add (owner_only: true) to its entry in track`)))
-		delete(firstOf(config, "track"), s.quote(`in place of any (required): true`))
 		delete(config["hooks"].(mapping), s.quote(`replace (standby_first): false`))
 	}
 	s.addToDirectors("hooks: {" + s.quote(`standby_first: false with (wait_for_standby: \w+)`) + "}")

@@ -14,7 +14,7 @@ const liftBar = "to let this director serve anyway, remove required: true from t
 
 // asRequired returns f, one of the two faults of e, with what Required means for it.
 func (e *entry) asRequired(f fault.Fault) fault.Fault {
-	if !e.Required || !e.past.passed {
+	if !e.Required || e.Primary || !e.past.passed {
 		return f
 	}
 

@@ -29,7 +29,7 @@ func (c *converter) weighTracked() {
 			c.notes.add(Differs, use.at, "", "this check looks for keepalived itself, so it fails on all directors after the takeover; delete the entry from track")
 		case required(use):
 			r.tracked[n].entry = withKey(use.entry, "required: true")
-			c.notes.add(Differs, use.at, "", "a director on which this check has never passed, or has no result, may still get the VIPs if no other can. For the writer of a database, replace required: true with primary: true in the entry in track; its failure then runs standby, not fault")
+			c.notes.add(Differs, use.at, "", "a director on which this check has never passed, or has no result, may still get the VIPs if no other can. For the writer of a database, add primary: true to the entry in track; its failure then runs standby, not fault")
 		default:
 			c.notes.add(Differs, use.at, "", "if this check fails on all directors, one of them still stays active, because the VIPs of other instances depend on it")
 		}

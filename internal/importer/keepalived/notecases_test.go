@@ -473,8 +473,8 @@ var trackCases = []noteCase{
 		steps: does(inConfigs("", "track: null", "track: [{$1: nginx}]")), effect: `Process:nginx`,
 	},
 	{
-		note: `replace (required): true with (primary: true) in the entry in track`, file: trackingScript("script /opt/s", ""),
-		steps: does(inConfigs("track/0", "$1: null", "$2")), effect: `Primary:true`, tests: by("TestImportNoteOfAPrimary"),
+		note: `add (primary: true) to the entry in track`, file: trackingScript("script /opt/s", ""),
+		steps: does(inConfigs("track/0", "$1")), effect: `Primary:true`, tests: by("TestImportNoteOfAPrimary"),
 	},
 	{
 		note: `looks for keepalived itself.* delete the entry from (track)`, file: trackingScript(`script "killall -0 keepalived"`, ""),
@@ -529,9 +529,9 @@ var hookCases = []noteCase{
 		steps: does(inConfigs("", "hooks: null", "vip: {$1: {run: [/opt/attach], verify: [/opt/verify]}}")), effect: `Run:\[/opt/attach\]`, tests: by("TestImportNoteOfACloud"),
 	},
 	{
-		note:   `also tracked.* add (owner_only: true) to its entry in track in place of any (required): true.* replace (standby_first): false with (wait_for_standby: 10s)`,
+		note:   `also tracked.* add (owner_only: true) to its entry in track.* replace (standby_first): false with (wait_for_standby: 10s)`,
 		file:   trackingScript(`script "pidof dnsmasq"`, `notify_master "systemctl start dnsmasq";notify_backup "systemctl stop dnsmasq"`),
-		steps:  does(inConfigs("track/0", "$1", "$2: null"), inConfigs("hooks", "$3: null", "$4")),
+		steps:  does(inConfigs("track/0", "$1"), inConfigs("hooks", "$2: null", "$3")),
 		effect: `OwnerOnly:true.*WaitForStandby:10s`, tests: by("TestImportNoteOfAProgramBesideTheVIP"),
 	},
 	{note: `^nft needs root.* run ipvs-ha checker privileges root`, file: notifying(`notify_master "nft -f /etc/active.nft"`), tests: givesRoot},

@@ -115,7 +115,7 @@ const (
 func (c *converter) noteEffects(s *statement, args []string) {
 	const (
 		attach = "give that job to vip.attach, which verifies and repeats it, and use a witness; see docs/reference/clouds.md"
-		follow = "add owner_only: true to its entry in track in place of any required: true, or no standby is ever eligible, and replace standby_first: false with wait_for_standby: 10s; see docs/follow.md"
+		follow = "add owner_only: true to its entry in track, or no standby is ever eligible, and replace standby_first: false with wait_for_standby: 10s; see docs/follow.md"
 	)
 	e, keyword := c.effectsOf(s.Line, args), s.Keyword()
 	promotes := keyword == "notify" || keyword == "notify_master"
