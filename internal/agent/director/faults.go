@@ -231,10 +231,8 @@ func (c condition) kernelFaults(all []fault.Fault) (list []api.Fault) {
 		f.Object, f.Message = "", "the kernel has no IPVS, and balances no traffic"
 		return c.stopsServices(f)
 	}
-	groups := grouped(c.kernel.Errors, func(f fault.Fault) string {
+	groups := grouped(slices.Concat(c.kernel.Errors, c.kernel.StandIns), func(f fault.Fault) string {
 		switch of := strings.Join(c.groupsOf(f).List(), " "); f.Code {
-		case fault.NoScheduler:
-			return of + f.Remedy
 		case fault.Refused:
 			return of // one entry for all
 		default:
@@ -248,13 +246,13 @@ func (c condition) kernelFaults(all []fault.Fault) (list []api.Fault) {
 		blocks := absent
 		switch f.Code {
 		case fault.NoScheduler:
-			f.Message = "the kernel lacks the scheduler or persistence engine"
+			blocks = false
 		case fault.Refused:
 			f.Message = "refused by the kernel: " + f.Message
 		default:
 			f.Object, f.Message, blocks = "", sentence(f), f.Code == fault.Kernel && (len(unread) > 0 || absent)
 		}
-		if blocks && f.Code == fault.NoScheduler {
+		if blocks && f.Code == fault.Refused {
 			list = append(list, c.stopsServices(f)...)
 		} else {
 			list = append(list, c.listed(f, blocks))

@@ -53,6 +53,8 @@ func TestFaults(t *testing.T) {
 	}
 	mh := fault.Fault{Code: fault.NoScheduler, Object: "tcp://10.9.0.1:80", Message: "no scheduler mh", Remedy: "run modprobe ip_vs_mh"}
 	dh := fault.Fault{Code: fault.NoScheduler, Object: "tcp://10.9.0.3:80", Message: "no scheduler dh", Remedy: "run modprobe ip_vs_dh"}
+	absent := mh
+	absent.Code = fault.Refused
 	mh2 := mh
 	mh2.Object = "tcp://10.9.0.2:80"
 	disallow := func(c *condition) {
@@ -70,9 +72,9 @@ func TestFaults(t *testing.T) {
 		{"no kernel beside a program", []func(*condition){refuse(fault.Fault{Code: fault.NoIPVS, Object: "table", Remedy: "run modprobe ip_vs"}), func(c *condition) { c.otherClients = func(string) bool { return true } }}, "no-ipvs attention: the kernel has no IPVS, and balances no traffic; run modprobe ip_vs"},
 		{"a kernel in memory", []func(*condition){func(c *condition) { c.inMemory = true }}, "!no-ipvs attention: this is a practice agent, which keeps its table in memory and serves no traffic"},
 		{"an unreadable kernel", []func(*condition){refuse(fault.Fault{Code: fault.Kernel, Object: "table", Message: "not permitted"}), func(c *condition) { c.kernel.LastFull = time.Time{} }}, "!kernel attention: the kernel cannot be programmed: not permitted; see the agent's log; the agent tries again"},
-		{"missing schedulers", []func(*condition){refuse(mh, mh2, dh)}, `no-scheduler attention: tcp://10.9.0.1:80 (and 1 more): the kernel lacks the scheduler or persistence engine; run modprobe ip_vs_mh
-no-scheduler attention: tcp://10.9.0.3:80: the kernel lacks the scheduler or persistence engine; run modprobe ip_vs_dh`},
-		{"no service is in the kernel", []func(*condition){refuse(mh), func(c *condition) { c.kernel.Absent = c.services }}, "!no-scheduler attention: tcp://10.9.0.1:80: the kernel lacks the scheduler or persistence engine; run modprobe ip_vs_mh"},
+		{"missing schedulers", []func(*condition){func(c *condition) { c.kernel.StandIns = []fault.Fault{mh, mh2, dh} }}, `no-scheduler attention: tcp://10.9.0.1:80 (and 1 more): no scheduler mh; run modprobe ip_vs_mh
+no-scheduler attention: tcp://10.9.0.3:80: no scheduler dh; run modprobe ip_vs_dh`},
+		{"no service is in the kernel", []func(*condition){refuse(absent), func(c *condition) { c.kernel.Absent = c.services }}, "!refused attention: tcp://10.9.0.1:80: refused by the kernel: no scheduler mh; run modprobe ip_vs_mh"},
 		{"a moment's refusal", []func(*condition){func(c *condition) {
 			c.kernel.Errors = []fault.Fault{{Code: fault.Refused, Object: "timeouts", Message: "busy", Since: now}}
 		}}, "refused note: timeouts: refused by the kernel: busy; change it, or update the kernel; the agent tries again"},

@@ -165,6 +165,7 @@ func (h *eligibility) faults() []fault.Fault {
 	list = append(list, h.tracked...)
 	slices.SortStableFunc(list[len(list)-len(h.tracked):], func(a, b fault.Fault) int { return b.Since.Compare(a.Since) })
 	list = append(list, h.kernel.Errors...)
+	list = append(list, h.kernel.StandIns...)
 	list = append(list, h.unmet...)
 	if h.kernel.LastFull.IsZero() {
 		list = append(list, fault.Fault{Code: fault.NotProgrammed, Message: "the kernel is being programmed"})
@@ -286,8 +287,10 @@ func (h eligibility) weight(f fault.Fault, before []fault.Fault) int {
 		return 0
 	case f.Code == fault.VIPAddresses: // an owner that gets some of its addresses does better than one that gets none
 		return wholeWeight + h.lacking
-	case f.Code == fault.NotSynced: // no optional check is worth the connections
-		return 1 + h.optional
+	case f.Code == fault.NoScheduler && counts(f.Code): // all its services together are like one optional check
+		return 0
+	case f.Code == fault.NotSynced: // no optional check and no scheduler is worth the connections
+		return 2 + h.optional
 	case rule.Whole:
 		return wholeWeight
 	}
@@ -321,7 +324,7 @@ func (h eligibility) bar() *fault.Fault {
 
 // sentence describes f in one line.
 func sentence(f fault.Fault) string {
-	if f.OnlyRanks() {
+	if f.Optional && f.OnlyRanks() {
 		return "an optional check does not pass: " + f.Message
 	}
 	if f.Required && !f.Code.Rule().Bars {
@@ -336,7 +339,7 @@ func sentence(f fault.Fault) string {
 		return "cannot record the services of this cluster: " + f.Message
 	case fault.Sync:
 		return "connections are not synchronised: " + f.Message
-	case fault.NoScheduler, fault.Refused:
+	case fault.Refused:
 		return "the kernel refuses " + f.Object + ": " + f.Message
 	}
 	if f.Object == "" || f.Code.Rule().Group == fault.Tracked { // then the message names the object

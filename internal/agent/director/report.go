@@ -53,6 +53,7 @@ func (d *Director) Report(status *api.NodeStatus, state cluster.State) (serves b
 	}
 	status.Errors = append(status.Errors, objectErrors(loop.Warnings)...)
 	status.Errors = append(status.Errors, objectErrors(loop.Errors)...)
+	status.Errors = append(status.Errors, objectErrors(loop.StandIns)...)
 	status.Errors = append(status.Errors, objectErrors(h.unmet)...)
 	if !role.CaughtUp {
 		waits := "waiting for a leader"

@@ -58,7 +58,7 @@ type Fault struct {
 }
 
 // OnlyRanks reports whether f puts a director behind those without it, but leaves it eligible.
-func (f Fault) OnlyRanks() bool { return f.Optional && !f.Code.Rule().Bars }
+func (f Fault) OnlyRanks() bool { return f.Optional && !f.Code.Rule().Bars || f.Code == NoScheduler }
 
 // Bars reports whether f forbids a director to serve at the given time, even if no other can. The program of a required
 // check has the usual time to restart on the active director.
@@ -67,7 +67,7 @@ func (f Fault) Bars(now time.Time, active bool) bool {
 }
 
 // Harmless reports whether f is an optional check that fails, which is no fault. One without a result needs repair.
-func (f Fault) Harmless() bool { return f.OnlyRanks() && f.Code != TrackedUnknown }
+func (f Fault) Harmless() bool { return f.Optional && f.OnlyRanks() && f.Code != TrackedUnknown }
 
 // Severity returns the severity of f at the given time, on the active director or on a standby.
 func (f Fault) Severity(now time.Time, active bool) Severity {
