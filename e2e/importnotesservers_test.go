@@ -102,10 +102,9 @@ func TestImportOfACommandThatCannotPass(t *testing.T) {
 	s.onDirectors("ipvsadm -A -t 10.9.0.100:80 -s rr; ipvsadm -a -t 10.9.0.100:80 -r 10.9.0.21 -g")
 
 	servesInSpiteOfTheCheck := func(when string, owner *node) {
-		s.awaitStatus("the report of the check "+when, func(status api.Status) bool {
-			return slices.ContainsFunc(status.Faults, func(f api.Fault) bool {
-				return f.Code == "check-ignored" && slices.Contains(f.Nodes, owner.name)
-			})
+		s.awaitStatus("report of the check "+when, func(status api.Status) bool {
+			isReport := func(f api.Fault) bool { return f.Code == "check-ignored" }
+			return status.Serving != nil && status.Serving.Node == owner.name && slices.ContainsFunc(status.Faults, isReport)
 		})
 		s.awaitClients(when, servers[0])
 	}
