@@ -74,7 +74,7 @@ type watched struct {
 	source *ipvs.Service   // as of the last visit
 	told   map[object]bool // true: up. An object without an entry has the state that its rule assumes
 	seen   time.Time       // when it was new, or got a new server
-	grown  bool            // it got a new server, which is down until its first result
+	grown  bool            // it is strict or got a new server, so a server may be down until its first result
 	queued bool
 	due    time.Time // of the next visit
 }
@@ -283,7 +283,8 @@ func (w *watch) replace(s *watched, source *ipvs.Service, objects []object, tell
 	maps.DeleteFunc(s.told, func(o object, _ bool) bool { return !stays[o] })
 	isNew := func(d ipvs.Destination) bool { _, known := s.source.Destination(d.Addr); return !known }
 	if source != nil && (s.source == nil || slices.ContainsFunc(source.Destinations, isNew)) {
-		s.seen, s.grown = time.Now(), s.source != nil
+		s.seen = time.Now()
+		s.grown = s.source != nil || source.Health.Strict()
 	}
 	s.source = source
 	return delivered
@@ -314,13 +315,24 @@ func (s *watched) certain(c change, own map[netip.AddrPort]judge.Server, active 
 	if c.server.IsValid() {
 		return judged(c.server)
 	}
-	var weight int64
-	all := true
+
+	var weight, others int64 // of the servers that are certainly in the state of c, and of the rest
+	all, waits := true, false
 	for _, d := range s.source.Destinations {
-		if judged(d.Addr) && !d.Backup {
+		switch {
+		case d.Backup:
+		case judged(d.Addr):
 			weight += int64(d.Weight)
+		default:
+			others += int64(d.Weight)
 		}
 		all = all && judged(d.Addr)
+		waits = waits || own[d.Addr].New
+	}
+
+	// A strict service is down before its first results. Later, drains may be the cause.
+	if !c.up && s.source.Health.Strict() {
+		return !s.source.Health.IsUp(false, others) || !waits && time.Since(s.seen) >= firstResults
 	}
 	return !c.up || all || s.source.Health.IsUp(false, weight)
 }
