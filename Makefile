@@ -45,7 +45,7 @@ routing-files = --file $(CURDIR)/docs/reference/anycast.md --file $(CURDIR)/.gue
 	$(if $(DEBIAN),--file $(CURDIR)/.guest/routing-$(DEBIAN),$(if $(filter frr,$(ROUTING)),--file $(CURDIR)/.guest/frr))
 
 server-files = --file $(CURDIR)/.guest/nginx --file $(CURDIR)/.guest/vsftpd --file $(CURDIR)/internal/agent/sensors/firewall/testdata \
-	--file $(CURDIR)/.guest/postgresql/usr --file /usr/bin/nice --file /usr/bin/setpriv
+	--file $(CURDIR)/.guest/postgresql/usr --file $(CURDIR)/.guest/redis-tools --file /usr/bin/nice --file /usr/bin/setpriv
 
 # Upgrades begin with FROM, the previous release. An agent refuses to run beside TOO_OLD, the one before that.
 FROM    ?= 911022f2
@@ -310,7 +310,7 @@ apidiff: ## whether kernel and ipvs still have the Go API of the release FROM; n
 	IPVS_HA_FROM=$(call commit,$(FROM)) $(call report,testname) go test -json -count=1 -vet=off -run '^TestGoAPI' ./internal/test/compat
 
 compat: apidiff ## the stored data of all releases, and what the manual of the previous one shows; also part of test-all
-	go test $(isolated) -run TestCompat ./internal/test/compat ./internal/cli ./internal/dataplane/reconcile ./internal/dataplane/vip ./internal/health/track
+	go test $(isolated) -run TestCompat ./internal/test/compat ./internal/cli ./internal/dataplane/reconcile ./internal/dataplane/vip ./internal/health/track ./internal/agent/director/primacy
 
 upgrade-test: ## the tests with a release: rolling upgrades from FROM, under traffic and under overload; needs the git history
 	$(MAKE) $(call release,$(FROM)) $(call release,$(TOO_OLD))

@@ -503,6 +503,7 @@ paths:
       summary: Make another director the leader
       parameters:
         - {name: to, in: query, description: "Name or id of the node. The default is the best other director.", schema: {type: string}}
+        - {name: force, in: query, description: "Let that node serve although its database may be a stale primary, and bar the former owner. Needs to.", schema: {type: boolean}}
         - {$ref: "#/components/parameters/reason"}
         - {$ref: "#/components/parameters/by"}
         - {$ref: "#/components/parameters/timeout"}
@@ -517,6 +518,7 @@ paths:
       parameters:
         - {name: group, in: path, required: true, description: "Name of a group with one owner.", schema: {type: string}}
         - {name: to, in: query, description: "Name or id of the node. The default is the best other director.", schema: {type: string}}
+        - {name: force, in: query, description: "Let that node serve although its database may be a stale primary, and bar the former owner. Needs to.", schema: {type: boolean}}
         - {$ref: "#/components/parameters/reason"}
         - {$ref: "#/components/parameters/by"}
         - {$ref: "#/components/parameters/timeout"}
@@ -1497,7 +1499,7 @@ components:
         role: {type: string, enum: [director, witness]}
         version: {type: string, description: "Of the node's agent, when it last answered. Missing when not known."}
         state: {type: string, enum: [active, standby, witness, unreachable]}
-        eligible: {type: boolean, description: "Can become the active director. When no director is eligible, the healthiest one serves, unless its primary is no or unknown."}
+        eligible: {type: boolean, description: "Can become the active director. When no director is eligible, the healthiest one serves, unless its primary is no or unknown, or may be stale."}
         primary: {type: string, enum: ["yes", "no", unknown], description: "Whether the tracked checks that mark the primary pass. Absent if the director has none."}
         track:
           type: array

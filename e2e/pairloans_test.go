@@ -86,10 +86,22 @@ func TestEndlessLoanPreventsNoFailover(t *testing.T) {
 func TestOldTableLeavesThePrimaryAlone(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	alongside(t)
-	p, a, b := startTracking(t, ", primary: true")
+	p := newLab(t, aPair, echoedVIPs, changesAlone)
+	for _, n := range p.nodes {
+		n.config += fmt.Sprintf("track: [{file: %s.primary, primary: true}]\n", n.dir)
+	}
+	a, b := p.nodes[0], p.nodes[1]
+	a.mark("primary", true)
+	p.table = tableOfVIPs(p.vips...)
+	p.startAll()
+	p.awaitLeader()
+	a.awaitAnswer(0, "", "apply", "-f", p.tableFile())
+	p.probe = p.newProbe(p.vips[0])
+	a.awaitAnswer(0, "", "status", "--check")
 	b.kill(syscall.SIGTERM)
 	a.mustHA("vip", "add", "10.9.0.121")
 	a.kill(syscall.SIGKILL)
+	b.mark("primary", true)
 	b.start()
 	p.awaitServing(b)
 	p.firewall()

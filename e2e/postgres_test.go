@@ -116,7 +116,7 @@ func TestPostgreSQL(t *testing.T) {
 	for _, d := range servers {
 		d.config, d.keys["checks.socket"] = config, d.dir+".checker"
 		d.configure()
-		// A primary check that starves would give the address to the stale primary.
+		// A primary check that starves would take the address from the primary.
 		c.net().Start(d.ns, exec.Command("nice", "-n", "-10", d.binary(), "checker", "--config", d.dir+".yaml"), os.DevNull)
 	}
 	c.startAll()

@@ -198,22 +198,79 @@ func TestWriterStaysWithItsPrimary(t *testing.T) {
 			p.awaitOwner(c, "d1")
 			promoted := time.Now()
 			d1.start()
-			d2.awaitAnswer(0, "two directors claim to be the primary", "status")
+			d2.awaitAnswer(0, "d2 has served as the primary since", "status")
 			out, _ := exec.Command(os.Getenv("IPVS_HA_BIN"), "turn", "--wait", "8s", "--config", d2.dir+".yaml", "--", "true").CombinedOutput()
 			if !strings.Contains(string(out), "could not be interrupted") {
 				t.Errorf("turn: %s", out)
 			}
+			d2.awaitAnswer(1, "more than one director is the primary", "status", "--check")
+			d2.awaitAnswer(4, "may be stale", "drain", "d2")
+			d2.awaitAnswer(0, "", "undrain", "d2")
+			d2.awaitAnswer(1, "ipvs-ha transfer d1 --force", "transfer", "d1", "--group", group)
+
+			// Without its peer, d1 depends on its own disk.
+			d2.kill(syscall.SIGTERM)
+			d1.kill(syscall.SIGKILL)
+			d1.start()
+			d1.awaitAnswer(1, "d2 has served as the primary since", "status", "--check")
 			p.never(promoted, d1)
 
-			d2.awaitAnswer(0, "warning: d2 and d1 claim to be the primary", "drain", "d2")
+			d1.awaitAnswer(2, "needs NODE", "transfer", "--force")
+			d1.mustHA("transfer", "d1", "--group", group, "--force")
 			p.awaitOwner(c, "d2")
-			d2.awaitAnswer(0, "", "undrain", "d2")
-			d2.awaitAnswer(0, "warning: d1 and d2 claim to be the primary", "transfer", "d2", "--group", group)
+			forced := time.Now()
+			d2.start()
+			d1.awaitAnswer(0, "d1 has served as the primary since", "status")
+			p.never(forced, d2)
+			d1.awaitAnswer(0, "d2 serves", "transfer", "d2", "--group", group, "--force")
 			p.awaitOwner(c, "d1")
-			d2.kill(syscall.SIGTERM)
-			if log, err := os.ReadFile(d2.dir + ".log"); !strings.Contains(string(log), "is stopping, although d2 and d1 claim") {
-				t.Errorf("the stop of d2 has logged no warning: %v", err)
-			}
 		})
 	}
+}
+
+// TestStalePrimaryIsBarred has a former primary that boots while only the witness knows of its successor.
+func TestStalePrimaryIsBarred(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	alongside(t)
+	c := newLab(t, named("d1", "d2", "w1"), owning(vipsOnly), slowly)
+	d1, d2, w1 := c.nodes[0], c.nodes[1], c.nodes[2]
+	for _, n := range []*node{d1, d2} {
+		n.config += fmt.Sprintf("track: [{file: %s.primary, primary: true}]\n", n.dir)
+	}
+	d1.mark("primary", true)
+	c.startAll()
+	c.awaitLeader()
+	w1.awaitAnswer(0, "", "apply", "-f", c.tableFile())
+	p := c.newProbe("10.9.0.100")
+	p.awaitOwner(c, "nobody")
+
+	for _, from := range []*node{d1, d2} { // a switchover in which both pass, and its reversal
+		to := map[*node]*node{d1: d2, d2: d1}[from]
+		to.mark("primary", true)
+		w1.awaitAnswer(0, "more than one director is the primary", "status")
+		from.mark("primary", false)
+		p.awaitOwner(c, from.name)
+		w1.awaitAnswer(0, "", "status", "--check")
+	}
+
+	d1.kill(syscall.SIGKILL)
+	d2.mark("primary", true)
+	p.awaitOwner(c, "d1")
+	promoted := time.Now()
+	d2.kill(syscall.SIGTERM)
+	d1.start()
+	w1.awaitAnswer(1, "ipvs-ha transfer d1 --force", "status", "--check")
+	w1.awaitAnswer(1, "d2 has served as the primary since", "status", "--check")
+
+	d2.start()
+	w1.awaitAnswer(0, "\nd2 has been serving", "status")
+	d2.mark("primary", false)
+	w1.awaitAnswer(1, "no director is known to be the true primary", "status", "--check")
+	d2.mark("primary", true)
+	w1.awaitAnswer(0, "\nd2 has been serving", "status")
+	p.never(promoted, d1)
+
+	w1.awaitAnswer(0, "d1 serves", "transfer", "d1", "--force")
+	w1.awaitAnswer(1, "d1 has served as the primary since", "status", "--check")
+	p.check("a stale primary")
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
@@ -61,4 +62,37 @@ func TestUpgradeBarsNoOwner(t *testing.T) {
 	turn(d1, true)
 	track(d1, "10.1.0.11", true) // the same check needs no key on d2
 	turn(d1, false)
+}
+
+// TestUpgradeBarsAStalePrimary has a successor and a witness that keep no record of who served.
+func TestUpgradeBarsAStalePrimary(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.Full)
+	old, current := released(t, newest), os.Getenv("IPVS_HA_BIN")
+	alongside(t)
+	l := newLab(t, named("d1", "d2", "w1"), owning(vipsOnly), withSecret, slowly, withProgram(old))
+	d1, d2 := l.nodes[0], l.nodes[1]
+	for _, n := range []*node{d1, d2} {
+		n.config += fmt.Sprintf("track: [{file: %s.primary, primary: true}]\n", n.dir)
+	}
+	restart := func(n *node, serves string) {
+		n.kill(syscall.SIGTERM)
+		n.program = current
+		n.start()
+		d1.awaitAnswer(0, "\n"+serves+" has been serving", "status")
+	}
+	d1.mark("primary", true)
+	l.startAll()
+	l.awaitLeader()
+	d1.awaitAnswer(0, "", "apply", "-f", l.tableFile())
+	p := l.newProbe("10.9.0.100")
+	restart(d1, "d1")
+
+	d1.kill(syscall.SIGKILL)
+	d2.mark("primary", true)
+	p.awaitOwner(l, "d1")
+	promoted := time.Now()
+	d1.start()
+	d1.awaitAnswer(0, "d2 has served as the primary since", "status")
+	restart(d2, "d2")
+	p.never(promoted, d1)
 }

@@ -87,7 +87,7 @@ type balancer struct {
 }
 
 // openBalancer opens this host's kernel, reads what a previous run recorded, and builds each part from earlier ones.
-func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], opts Options, shared *secret.Secret, node *cluster.Node, r *replica.Replica, e *events.Log, prompter *vip.Prompter, arp *arplimit.Budget) (*balancer, error) {
+func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], opts Options, shared *secret.Secret, node *cluster.Node, r *replica.Replica, e *events.Log, prompter *vip.Prompter, arp *arplimit.Budget, primacy director.Primacy) (*balancer, error) {
 	cfg := *settings.Get()
 	seed, err := clientSeed(cfg, shared)
 	if err != nil {
@@ -202,7 +202,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	})
 	b.director = director.New(director.Config{
 		Settings: settings, InMemory: k.inMemory,
-		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker, Attach: b.attacher.Faults,
+		Node: node, Replica: r, Servers: b.checker, Tracker: b.tracker, Primacy: primacy, Attach: b.attacher.Faults,
 		Programs: func() []fault.Fault { return b.hooks.Programs(b.tracker.Remarks()) },
 		Notices:  slices.Concat(b.hooks.Notices(), []func() *fault.Fault{b.sweeper.Fault, b.strays.Fault, b.rivals.Fault}, b.connections.Notices(), b.others.Notices()),
 		Role:     current, Loop: b.loop, Path: b.path, NewVIPs: b.newVIPs, Announcer: announcer, Connections: b.connections, Events: e, Record: b.tenure.Record,

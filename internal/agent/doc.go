@@ -25,6 +25,7 @@
 //	the nftables set ended                  staleconns.Sweeper.EndOrphans
 //	the streams of sync records             livesync.Sender.Run
 //	the past and the verdict of each port   handshakes.Watcher on the port's owner; the others hold copies
+//	who served last as a primary            primacy.Keeper
 //	this node's spans                       history.Keeper.Run
 //	this director's verdicts                servers.Checker
 //

@@ -15,6 +15,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/director"
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/director/primacy"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/ingress"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/members/turns"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/events"
@@ -59,6 +60,7 @@ type Agent struct {
 	turns     *turns.Keeper
 	initial   *initialvips.Writer
 	tracks    director.Tracks
+	primacy   *primacy.Keeper
 	prompter  vip.Prompter     // from the rules of a pair to the keeper
 	arp       *arplimit.Budget // shared by the node and the keeper
 	balancer  *balancer        // nil on a witness
@@ -84,10 +86,11 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 	a.file = a.events.OpenFile(cfg.DataDir)
 	a.collector = events.NewCollector(a.asked, a.events)
 	a.copies = a.collector.OpenCopies(cfg.DataDir)
+	a.primacy = primacy.Open(primacy.Config{Node: a.node, DataDir: cfg.DataDir, Logger: opts.Logger.With("part", "track")})
 	var reported status.Director
 	var listeners func() []track.Listener
 	if cfg.Role == configs.Director {
-		b, err := openBalancer(ctx, settings, opts, shared, a.node, a.replica, a.events, &a.prompter, a.arp)
+		b, err := openBalancer(ctx, settings, opts, shared, a.node, a.replica, a.events, &a.prompter, a.arp, a.primacy)
 		if err != nil {
 			return nil, errors.Join(err, a.node.Close())
 		}
@@ -141,7 +144,7 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 	settings.Pair.ChangesAlone = func() bool { return a.settings.Get().Cluster.ChangesAlone }
 	settings.Pair.ARP = a.arp
 	settings.Pair.VIPs = vipNames(func() fsm.State { return a.replica.State() })
-	settings.Handler, settings.Stream, settings.OnChange = a.handle, a.stream, changed.Tell
+	settings.Handler, settings.Stream, settings.OnChange = a.handlePrimaries, a.stream, changed.Tell
 	settings.Pair.ReadAhead = func(last uint64, read func(uint64, *raft.Log) error) error { return a.replica.ReadAhead(last, read) }
 	settings.OnGrant = func(took time.Duration) { a.recorder.Lease(took); a.pace.Granted(took) }
 	settings.OnWrite = func(took time.Duration) { a.recorder.Disk(took); a.pace.Wrote(took) }
@@ -181,15 +184,16 @@ func (a *Agent) start(ctx context.Context, group *errgroup.Group, log *slog.Logg
 		var left context.CancelFunc
 		member, left = context.WithCancel(host)
 		context.AfterFunc(ctx, func() {
-			a.warnOfPrimaries(host, log)
 			a.balancer.director.LeaveGroups(host, a.node.Leave)
 			extendStop(ctx, func() time.Duration { return 2 * a.settings.Get().Hooks.WaitForStandby }, log)
 			a.balancer.hooks.Leave(host, a.node.Leave)
 			left()
 		})
 		a.balancer.start(ctx, host, recording, group)
+		group.Go(func() error { return a.primacy.Run(member, a.balancer.director) }) // ends with the node, which then hears nobody
 		group.Go(func() error { extendStop(recording, a.balancer.hooks.StopTime, log); return nil })
 	} else {
+		group.Go(func() error { return a.primacy.Run(member, nil) })
 		group.Go(func() error { a.replica.CatchUp(ctx); return nil }) // as a director does: until then, tokens are unknown
 	}
 	stalled := make(chan error, 1)

@@ -2,9 +2,8 @@ package agent
 
 import (
 	"context"
-	"log/slog"
-	"slices"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/director/primacy"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/peers"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/report/status"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
@@ -26,12 +25,13 @@ func (a agentTracks) AskStatus(ctx context.Context) []api.NodeStatus {
 	return status.AskReachable(ctx, a.reporter.Member, peers.Directors(a.node.State()))
 }
 
-// warnOfPrimaries tells the operator who stops this agent if that may hand an address to a stale primary.
-func (a *Agent) warnOfPrimaries(ctx context.Context, log *slog.Logger) {
-	if !slices.ContainsFunc(a.replica.Tracks(), tracked.Director.HasPrimary) {
-		return
+// handlePrimaries serves a request about the primaries of databases, and passes any other on.
+func (a *Agent) handlePrimaries(ctx context.Context, from, method string, body []byte) ([]byte, error) {
+	switch method {
+	case peers.Primaries:
+		return peers.Answer(ctx, method, body, func(_ context.Context, w primacy.Word) (primacy.Word, error) { return a.primacy.Answer(from, w), nil })
+	case peers.Trust:
+		return peers.Answer(ctx, method, body, func(_ context.Context, t primacy.Trust) (bool, error) { return a.primacy.Trust(t), nil })
 	}
-	if warning := status.Contested(ctx, a.reporter.Member, peers.Directors(a.node.State()), a.node.ID()); warning != "" {
-		log.Warn("this agent is stopping, although " + warning)
-	}
+	return a.handle(ctx, from, method, body)
 }

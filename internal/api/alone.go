@@ -36,10 +36,11 @@ func NoteOutdated(ctx context.Context) {
 	}
 }
 
-// ForceRecovery returns a context for Agent.Recover. Without force, a director whose table may be old refuses.
-func ForceRecovery(ctx context.Context, force bool) context.Context {
+// WithForce returns a context for Agent.Recover, Agent.Transfer and Agent.TransferGroup. Without force, they refuse a
+// director whose table may be old, or whose database may be stale.
+func WithForce(ctx context.Context, force bool) context.Context {
 	return context.WithValue(ctx, forceKey{}, force)
 }
 
-// RecoveryForced returns the argument of ForceRecovery, or false.
-func RecoveryForced(ctx context.Context) bool { return ctx.Value(forceKey{}) == true }
+// Forced returns the argument of WithForce, or false.
+func Forced(ctx context.Context) bool { return ctx.Value(forceKey{}) == true }

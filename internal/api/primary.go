@@ -14,7 +14,20 @@ const (
 )
 
 // Barred reports whether n must not serve, because it is not known to be the primary. Its first obstacle says so.
-func (n NodeStatus) Barred() bool { return n.Primary == PrimaryNo || n.Primary == PrimaryUnknown }
+func (n NodeStatus) Barred() bool {
+	return n.Primary == PrimaryNo || n.Primary == PrimaryUnknown || n.Doubt() != nil
+}
+
+// Doubt returns the fault that bars n although its primary check passes, or nil.
+func (n NodeStatus) Doubt() *Fault {
+	for i, f := range n.Faults {
+		doubts := f.Code == "stale-primary" || f.Code == "primary-unconfirmed"
+		if doubts && n.Primary == PrimaryYes && slices.Contains(n.Obstacles, f.Message) {
+			return &n.Faults[i]
+		}
+	}
+	return nil
+}
 
 // FailsRequired reports whether n must not serve, because of a tracked check with "required: true". Call it for one group.
 func (n NodeStatus) FailsRequired() bool {
@@ -24,7 +37,10 @@ func (n NodeStatus) FailsRequired() bool {
 // Fit reports whether n is eligible, or is a replica that would be eligible as the primary.
 func (n NodeStatus) Fit() bool { return n.Eligible || n.Primary == PrimaryNo && len(n.Obstacles) == 1 }
 
-// Contested returns a text for people if n may own a group as its primary, and another of nodes claims to be that too. A
+// mayBePrimary reports whether n passes its primary check, and nothing bars it.
+func (n NodeStatus) mayBePrimary() bool { return n.Primary == PrimaryYes && !n.Barred() }
+
+// Contested returns a text for people if n may own a group as its primary, and another of nodes could serve as that too. A
 // move could then give the group to a stale database. Otherwise it returns "". An owner is not always seen to serve, as
 // while a cloud attaches an address, so n may own each group that no other node is seen to have.
 func (n NodeStatus) Contested(nodes []NodeStatus) string {
@@ -47,11 +63,11 @@ func (n NodeStatus) Contested(nodes []NodeStatus) string {
 func (n NodeStatus) ContestedFor(group string, nodes []NodeStatus) string {
 	var rivals []string
 	for _, o := range nodes {
-		if (o.Name != n.Name || o.Address != n.Address) && o.For(group).Primary == PrimaryYes {
+		if (o.Name != n.Name || o.Address != n.Address) && o.For(group).mayBePrimary() {
 			rivals = append(rivals, o.Name)
 		}
 	}
-	if rivals == nil || n.For(group).Primary != PrimaryYes {
+	if rivals == nil || !n.For(group).mayBePrimary() {
 		return ""
 	}
 	of := " of group " + group

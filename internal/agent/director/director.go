@@ -63,6 +63,7 @@ type Config struct {
 	Replica *replica.Replica
 	Servers Servers
 	Tracker *track.Tracker
+	Primacy Primacy
 	Notices []func() *fault.Fault // of parts whose faults leave the director eligible; a result may be nil
 	Attach  func() []fault.Fault  // the faults of vip.attach; may be nil
 	// Programs returns the faults of tracked programs that leave the director eligible. It may be nil.
@@ -96,6 +97,7 @@ type Director struct {
 	replica       *replica.Replica
 	servers       Servers
 	tracker       *track.Tracker
+	primacy       Primacy
 	notices       []func() *fault.Fault
 	attach        func() []fault.Fault
 	programs      func() []fault.Fault
@@ -131,7 +133,7 @@ func New(c Config) *Director {
 	d := &Director{
 		cfg: *c.Settings.Get(), settings: c.Settings, inMemory: c.InMemory, node: c.Node, replica: c.Replica, servers: c.Servers, tracker: c.Tracker, notices: c.Notices, attach: c.Attach,
 		role: c.Role, loop: c.Loop, path: c.Path, newVIPs: c.NewVIPs, announcer: c.Announcer, connections: c.Connections, events: c.Events, started: boottime.Now(),
-		groupsChanged: c.GroupsChanged, programs: c.Programs, unserved: c.Unserved, otherClients: c.OtherClients, lacks: c.Lacks,
+		groupsChanged: c.GroupsChanged, programs: c.Programs, unserved: c.Unserved, otherClients: c.OtherClients, lacks: c.Lacks, primacy: c.Primacy,
 	}
 	if d.programs == nil {
 		d.programs = func() []fault.Fault { return nil }

@@ -13,5 +13,6 @@
 // gets the active role, so that its sync daemon starts during the election.
 //
 // fault.Layout says which faults concern a group. trial.go deals with moves that do not help, failback.go with
-// failback, and offer.go with when an anycast group is served.
+// failback, and offer.go with when an anycast group is served. primary.go and doubts.go bar a director that is not a
+// database's true primary.
 package director

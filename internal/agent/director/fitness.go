@@ -126,6 +126,7 @@ func (d *Director) hostState(r role.Role) eligibility {
 	}
 	cfg := d.settings.Get()
 	h.followPrimary(cfg, d.tracks.All(cfg, d.node.Declarations()))
+	d.doubtPrimary(&h)
 	if f := d.servers.CutOff(); f != nil {
 		h.tracked = append(slices.Clone(h.tracked), *f)
 	}

@@ -147,6 +147,9 @@ func (f *follower) update() roleState {
 	}
 	f.next.Serves, f.next.Warm = f.announce(state) // after the VIPs, for which a failover waits
 	f.role.Set(f.next)
+	if f.followsPrimary() {
+		f.primacy.Wake()
+	}
 	return s
 }
 

@@ -109,7 +109,7 @@ func (f *follower) announce(state cluster.State) (serves, warm bool) {
 func (f *follower) offer(inTouch bool, cold string) offer {
 	h := f.eligibility(f.next)
 	o := offer{
-		layout: h.layout, slots: f.next.Slots, obstacles: h.groupObstacles(), aside: f.servers.StandsAside(),
+		layout: h.layout, slots: f.next.Slots, obstacles: h.groupObstacles(), noPrimary: h.lacksPrimary(), aside: f.servers.StandsAside(),
 		active: f.next.Active, stopping: f.leaving.Load(), isolated: !inTouch, waits: f.group.waits(h.kernel), cold: cold,
 	}
 	f.servers.SetAble(o.able())

@@ -27,6 +27,7 @@ type offer struct {
 	layout    *fault.Layout
 	slots     *slot.Map
 	obstacles map[netip.Addr]obstacle
+	noPrimary map[netip.Addr]bool            // it is not known to be the primary, and so is no reserve either
 	aside     map[netip.Addr]string          // why it leaves the traffic to directors that reach more servers
 	down      map[netip.Addr]ipvs.ServiceKey // a service that is down
 	cold      string                         // why it may lack connections; "": it does not
@@ -72,6 +73,20 @@ func (h eligibility) groupObstacles() map[netip.Addr]obstacle {
 		}
 	}
 	return worst
+}
+
+// lacksPrimary returns the addresses of groups that follow a primary which this director is not known to be.
+func (h eligibility) lacksPrimary() map[netip.Addr]bool {
+	lacking := map[netip.Addr]bool{}
+	for _, f := range h.tracked {
+		if !f.Code.Rule().Bars {
+			continue
+		}
+		for _, a := range h.layout.Grouped(f) {
+			lacking[a] = true
+		}
+	}
+	return lacking
 }
 
 // able reports whether this director would serve all addresses with services, if it reached their servers.
@@ -142,7 +157,7 @@ func (o offer) wishes(groups ipvs.Groups, before handover, now time.Duration) (l
 				}
 				after[a], serve = until, true
 			}
-			list = append(list, anycast.Wish{Addr: a, Serve: serve, Reserve: !g.NoFallback, Waits: o.waits && o.layout.Balances(a)})
+			list = append(list, anycast.Wish{Addr: a, Serve: serve, Reserve: !g.NoFallback && !o.noPrimary[a], Waits: o.waits && o.layout.Balances(a)})
 		}
 	}
 	return list, after, due

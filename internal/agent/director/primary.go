@@ -20,10 +20,10 @@ const anyGroup = ""
 // begins with the checks of cfg.
 func (h *eligibility) followPrimary(cfg *configs.Config, all tracked.Cluster) {
 	h.tracks = all
-	groups := h.boundGroups()
-	if groups == nil {
+	if !slices.ContainsFunc(all[1:], tracked.Director.HasPrimary) {
 		return
 	}
+	groups := h.possibleGroups()
 	own := all[0]
 	borrowed, lacked := make([][]string, len(own.Checks)), map[[2]string][]string{}
 	var order [][2]string
@@ -70,15 +70,19 @@ func (h *eligibility) followPrimary(cfg *configs.Config, all tracked.Cluster) {
 	}
 }
 
-// boundGroups returns all groups that may exist, or nil if no other director has a primary check.
-func (h *eligibility) boundGroups() []string {
-	if !slices.ContainsFunc(h.tracks[1:], tracked.Director.HasPrimary) {
-		return nil
-	}
-	groups := append(h.layout.Names(), anyGroup, slot.DefaultName)
+// presentGroups returns the names of the groups that exist, sorted.
+func (h *eligibility) presentGroups() []string {
+	groups := append(h.layout.Names(), slot.DefaultName)
 	for id := range h.slots.InUse().All() { // the role may be behind the table
 		groups = append(groups, h.slots.Name(id))
 	}
+	slices.Sort(groups)
+	return slices.Compact(groups)
+}
+
+// possibleGroups returns the names of all groups that may exist, sorted.
+func (h *eligibility) possibleGroups() []string {
+	groups := append(h.presentGroups(), anyGroup)
 	for _, d := range h.tracks {
 		for _, c := range d.Checks {
 			if c.Primary {
@@ -91,7 +95,7 @@ func (h *eligibility) boundGroups() []string {
 }
 
 // primaryHandicap keeps failbacks away from the slots of which this director is the primary. A failback goes from one
-// eligible director to another, so both would claim to be the primary, and the one that returns is usually the stale one.
+// eligible director to another, so both checks would pass, as in a switchover. Only its end shows which database stays.
 func (h eligibility) primaryHandicap() (list []cluster.Handicap) {
 	var primary slot.Set
 	for h.slot = range h.slots.InUse().All() {

@@ -154,7 +154,7 @@ func (h eligibility) primaryState() string {
 	switch bar := h.bar(); {
 	case bar != nil && bar.Code == fault.NotPrimary:
 		return api.PrimaryNo
-	case bar != nil && bar.Code.Rule().Bars:
+	case bar != nil && bar.Code == fault.PrimaryUnknown:
 		return api.PrimaryUnknown
 	case h.primary:
 		return api.PrimaryYes

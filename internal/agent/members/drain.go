@@ -45,9 +45,7 @@ func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSetti
 		return api.MemberConfigured{}, err
 	}
 	var carried, owned []string
-	var contested string
 	if drains {
-		contested = ms.contested(ctx, m)
 		carried, owned = ms.carried(ctx, m), ms.owned(m)
 		ms.introduce(ctx, m, len(owned) > 0)
 	}
@@ -77,7 +75,7 @@ func (ms *Manager) Configure(ctx context.Context, node string, s api.MemberSetti
 		configured.StillActive = kept[api.DefaultGroup]
 		delete(kept, api.DefaultGroup)
 		configured.Unserved = strings.Trim(configured.Unserved+"\n"+describeKept(kept), "\n")
-		warnings := []string{contested, ms.awaitMajority(ctx, m.Name)}
+		warnings := []string{ms.awaitMajority(ctx, m.Name)}
 		if configured.Unserved == "" { // otherwise that says it
 			warnings = append(warnings, ms.awaitLearned(ctx, m))
 		}
@@ -150,7 +148,7 @@ func (ms *Manager) awaitDrained(ctx context.Context, m cluster.Member, owned []s
 			serves := func(n api.NodeStatus) bool { return n.For(group).State == api.StateActive }
 			barred := own.Barred() || own.FailsRequired()
 			switch {
-			case own.Primary == api.PrimaryYes && !slices.ContainsFunc(reports(), func(n api.NodeStatus) bool { return !n.For(group).Barred() }):
+			case own.Primary == api.PrimaryYes && !own.Barred() && !slices.ContainsFunc(reports(), func(n api.NodeStatus) bool { return !n.For(group).Barred() }):
 				left = append(left, group)
 			case own.State == api.StateActive, !barred && owner == m.ID:
 				left, waits = append(left, group), waits || mayMove

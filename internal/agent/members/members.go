@@ -77,7 +77,7 @@ func (ms *Manager) ReplaceMember(ctx context.Context, node string) error {
 // Recover implements api.Agent.
 func (ms *Manager) Recover(ctx context.Context, dead string, dryRun bool) error {
 	if ms.node.State().Pair.Outdated {
-		if api.NoteOutdated(ctx); !dryRun && !api.RecoveryForced(ctx) {
+		if api.NoteOutdated(ctx); !dryRun && !api.Forced(ctx) {
 			return api.NewProblem(api.Refused, "recover: nothing was changed, because the table may be old; start the other director, or add --force to lose the changes that only it has")
 		}
 	}
@@ -89,11 +89,17 @@ func (ms *Manager) Recover(ctx context.Context, dead string, dryRun bool) error 
 
 // Transfer implements api.Agent.
 func (ms *Manager) Transfer(ctx context.Context, node string) error {
-	return ms.transfer(ctx, api.DefaultGroup, node, func() error { return ms.node.Transfer(ctx, node) })
+	return ms.transferPrimary(ctx, api.DefaultGroup, node, func() error {
+		return ms.transfer(ctx, api.DefaultGroup, node, func() error { return ms.node.Transfer(ctx, node) })
+	})
 }
 
 // TransferGroup implements api.Agent.
 func (ms *Manager) TransferGroup(ctx context.Context, group, node string) error {
+	return ms.transferPrimary(ctx, group, node, func() error { return ms.transferGroup(ctx, group, node) })
+}
+
+func (ms *Manager) transferGroup(ctx context.Context, group, node string) error {
 	table := ms.replica.State().Table()
 	named := func(g ipvs.Group) bool { return g.Name == group }
 	switch {

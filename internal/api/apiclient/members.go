@@ -38,7 +38,7 @@ func (c *Client) Recover(ctx context.Context, dead string, dryRun bool) error {
 	if dryRun {
 		path += "/plan"
 	}
-	if path += "?dead=" + url.QueryEscape(dead); api.RecoveryForced(ctx) && !dryRun {
+	if path += "?dead=" + url.QueryEscape(dead); api.Forced(ctx) && !dryRun {
 		path += "&force=true"
 	}
 	return c.act(ctx, http.MethodPost, path)
@@ -66,12 +66,20 @@ func (c *Client) TransferGroup(ctx context.Context, group, node string) error {
 		return api.NewProblem(api.Malformed, "group: "+err.Error())
 	}
 	escaped := strings.ReplaceAll(group, ".", "%2E") // the name ".." would lead to /v1/transfer
-	return c.act(ctx, http.MethodPost, "/v1/groups/"+escaped+"/transfer?to="+url.QueryEscape(node))
+	return c.act(ctx, http.MethodPost, "/v1/groups/"+escaped+"/transfer"+transferQuery(ctx, node))
+}
+
+func transferQuery(ctx context.Context, node string) string {
+	query := "?to=" + url.QueryEscape(node)
+	if api.Forced(ctx) {
+		query += "&force=true"
+	}
+	return query
 }
 
 // Transfer makes node the leader, by name or id. An empty node selects the best other director.
 func (c *Client) Transfer(ctx context.Context, node string) error {
-	return c.act(ctx, http.MethodPost, "/v1/transfer?to="+url.QueryEscape(node))
+	return c.act(ctx, http.MethodPost, "/v1/transfer"+transferQuery(ctx, node))
 }
 
 // Reconcile compares the kernel of each reachable director with the table, and repairs it.

@@ -50,7 +50,7 @@ func (rs *resources) postRecover(dryRun bool) func(http.ResponseWriter, *http.Re
 			return err
 		}
 		return done(w, perform(rs.agent, r, operation{kind: api.EventDeclaredDead, did: "declared " + dead + " dead"}, func(ctx context.Context) (bool, error) {
-			return !dryRun, rs.agent.Recover(api.ForceRecovery(ctx, force), dead, dryRun)
+			return !dryRun, rs.agent.Recover(api.WithForce(ctx, force), dead, dryRun)
 		}))
 	}
 }
@@ -98,7 +98,16 @@ func (rs *resources) postTransfer(w http.ResponseWriter, r *http.Request) error 
 	if r.URL.Query().Has("group") { // ignoring it would move the default group
 		return api.NewProblem(api.Malformed, "group is no parameter: use POST /v1/groups/GROUP/transfer")
 	}
+	force, err := boolQuery(r, "force")
+	if err != nil {
+		return err
+	}
+	r = r.WithContext(api.WithForce(r.Context(), force))
+
 	heir := cmp.Or(to, "the next director")
+	if force {
+		heir += ", by force"
+	}
 	if group == api.DefaultGroup {
 		return act(rs.agent, w, r, api.EventTransferred, "transferred the active role to "+heir, func(ctx context.Context) error { return rs.agent.Transfer(ctx, to) })
 	}

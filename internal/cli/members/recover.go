@@ -101,7 +101,7 @@ this one was stopped are lost by a recovery, even if that peer returns later.
 func recoverPair(ctx context.Context, w io.Writer, client *apiclient.Client, dead string, yes, force bool) error {
 	outdated, loss, flags := false, " No acknowledged change is lost.", "--yes"
 	ctx = api.OnOutdated(ctx, func() { outdated = true })
-	if err := client.Recover(api.ForceRecovery(ctx, force), dead, !yes); err != nil {
+	if err := client.Recover(api.WithForce(ctx, force), dead, !yes); err != nil {
 		return err
 	}
 	if outdated {

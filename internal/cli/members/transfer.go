@@ -20,6 +20,7 @@ import (
 // TransferCommand returns the command ipvs-ha transfer.
 func TransferCommand(o *session.Options) *cobra.Command {
 	var group string
+	var force bool
 	cmd := &cobra.Command{
 		Use:   "transfer [NODE]",
 		Short: "Move the active role with its VIPs, or one group, to another director",
@@ -32,7 +33,11 @@ only that group moves. An anycast group cannot be moved.
 
 The VIPs move when that director has proved that it has the connections, which takes a few
 seconds after its start. The command waits for that, and in a cloud until the VIPs are attached,
-so --timeout is 30 s unless you set it. If the proof does not come in time, nothing moves.`,
+so --timeout is 30 s unless you set it. If the proof does not come in time, nothing moves.
+
+A director whose database may be a stale primary is refused. With --force, you declare that
+database the true primary: NODE gets all groups that follow it, and the former owner is barred.
+Writes that only the other database has are then lost to the clients.`,
 		Example: `  ipvs-ha transfer d2
   ipvs-ha transfer d2 --group web`,
 		Args: session.NamedArgs,
@@ -45,15 +50,19 @@ so --timeout is 30 s unless you set it. If the proof does not come in time, noth
 			if len(args) > 0 {
 				to = args[0]
 			}
+			if force && to == "" {
+				return session.Usagef("transfer: --force needs NODE, the director whose database is the true primary")
+			}
 			if len(args) > 0 && to == "" {
 				fmt.Fprintln(cmd.ErrOrStderr(), "warning: NODE is empty, so the cluster chooses the director")
 			}
 			return o.WithClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
-				return transfer(ctx, cmd, client, group, to)
+				return transfer(api.WithForce(ctx, force), cmd, client, group, to)
 			})
 		},
 	}
 	cmd.Flags().StringVar(&group, "group", api.DefaultGroup, "move only this `group`")
+	cmd.Flags().BoolVar(&force, "force", false, "let NODE serve although its database may be a stale primary")
 	return o.WithReason(cmd)
 }
 
@@ -69,12 +78,6 @@ func transfer(ctx context.Context, cmd *cobra.Command, client *apiclient.Client,
 		fmt.Fprintf(cmd.OutOrStdout(), "%s serves%s already\n", to, what)
 		return nil
 	}
-	for _, n := range before.Nodes {
-		if warning := n.ContestedFor(group, before.Nodes); warning != "" && (former == nil || n.Name == former.Node) {
-			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
-			break
-		}
-	}
 	warnOfUnready(before, group, to, cmd.ErrOrStderr())
 	if former != nil && former.VIPsWait {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning: the VIPs still wait for another program. If one director has them all, the group returns there unless you drain it")
@@ -84,6 +87,10 @@ func transfer(ctx context.Context, cmd *cobra.Command, client *apiclient.Client,
 		return err
 	}
 	took := time.Since(began).Round(time.Millisecond)
+	if slices.ContainsFunc(before.Groups, func(g api.GroupSummary) bool { return g.Name == group && !g.OneOwner }) { // only a bar was lifted
+		fmt.Fprintf(cmd.OutOrStdout(), "%s serves%s, after %s\n", to, what, took)
+		return nil
+	}
 	node, attaching := awaitServing(ctx, client, group)
 	switch {
 	case attaching != nil && node == "":

@@ -71,6 +71,12 @@ const (
 	PrimaryUnknown   Code = "primary-unknown"   // the state of such an object cannot be determined
 )
 
+// Faults that bar a director whose primary check passes, from package director.
+const (
+	StalePrimary       Code = "stale-primary"       // a director passes the check with `primary: true`, but must not serve, because [its database may be stale](tracking.md#a-stale-primary)
+	PrimaryUnconfirmed Code = "primary-unconfirmed" // a director passes the check with `primary: true`, but [waits to learn](tracking.md#a-stale-primary) whether another is the primary
+)
+
 // Faults of programs that leave a director eligible, from packages track and agent.
 const (
 	StartFailed    Code = "start-failed"    // a program that follows the VIPs failed to start when this standby last had the VIPs
@@ -214,7 +220,7 @@ const (
 	Election       Code = "election"        // the nodes are still choosing the active director
 	Unreachable    Code = "unreachable"     // a node is not responding
 	NotJoined      Code = "not-joined"      // a node is waiting to join the cluster
-	NoPrimary      Code = "no-primary"      // no director passes the check with `primary: true`, so none serves the VIPs
+	NoPrimary      Code = "no-primary"      // no director passes the check with `primary: true`, or only one that may be stale, so none serves the VIPs
 	TwoPrimaries   Code = "two-primaries"   // more than one director passes the check with `primary: true`
 	NotEligible    Code = "not-eligible"    // a director is not ready to take over, for a reason that has no code of its own
 	Failback       Code = "failback"        // a preferred director is going to take the VIPs back

@@ -182,6 +182,9 @@ var rules = map[Code]Rule{
 	NotPrimary:       {Severity: Note, Bars: true, Group: Tracked},
 	PrimaryUnknown:   {Severity: Attention, AlertAfter: brief, Class: ClassIsolated, Bars: true, Group: Tracked},
 
+	StalePrimary:       {Severity: Attention, AlertAfter: brief, Bars: true},
+	PrimaryUnconfirmed: {Severity: Attention, AlertAfter: brief, Bars: true},
+
 	StartFailed:    {Severity: Attention, Unready: true, Hinders: true, Remedy: "repair the program there, and run: ipvs-ha hooks run"},
 	UnitUnloadable: {Severity: Attention, Unready: true, Hinders: true},
 	UnitMasked:     {Severity: Attention, Unready: true, Hinders: true, Group: UnitUnloadable},

@@ -79,14 +79,14 @@ func (r *recorder) awaitFile(name, text string) (data []byte) {
 	return data
 }
 
-// takeVIP founds the cluster, and does what --dev cannot do: it takes a VIP, fails to start a program, and creates a
+// takeVIP founds the cluster, and does what --dev cannot do: it takes a VIP as a primary, fails to start a program, and creates a
 // token. It returns the file that remembers the failed start, and the pass of a required check.
 func (r *recorder) takeVIP() (starts []byte) {
 	r.listen()
 	must(r.t, os.MkdirAll(r.cfg.DataDir, 0o700))
 	config := r.file("config.yaml", fmt.Sprintf(
 		`{node: dev, data_dir: %q, vip: {interface: eth0}, api: {socket: %q, listen: %q}, cluster: {name: dev, address: %s, expect: 1, secret_file: %q},
-		track: [{process: never-started, owner_only: true}, {file: /, required: true}], hooks: {active: [/bin/true]}, checks: {socket: %q}}`,
+		track: [{file: /, primary: true}, {process: never-started, owner_only: true}, {file: /, required: true}], hooks: {active: [/bin/true]}, checks: {socket: %q}}`,
 		r.cfg.DataDir, r.cfg.API.Socket, r.cfg.API.Listen, r.cfg.Cluster.Address, r.cfg.Cluster.SecretFile, r.cfg.Checks.Socket))
 	defer background(r.t, exec.Command(os.Getenv("IPVS_HA_BIN"), "checker", "--config", config))() // it runs the hook
 	await(r.t, "the checker", func() error { _, err := os.Stat(r.cfg.Checks.Socket); return err })
@@ -94,6 +94,7 @@ func (r *recorder) takeVIP() (starts []byte) {
 
 	r.ok(`PUT /v1/table?wait=none {"sync": {"enabled": false}, "vips": [{"address": "192.0.2.100"}], "services": []}`)
 	r.awaitFile("vips", "192.0.2.100")
+	r.awaitFile("primaries.json", "deposed")
 	must(r.t, json.Unmarshal(r.ok(`POST /v1/tokens {"name": "ci", "role": "operator", "only": ["192.0.2.0/24"]}`), &r.contents))
 	r.awaitFile("starts.json", "passed")
 	return r.awaitFile("starts.json", "failed_in")

@@ -89,3 +89,30 @@ func barsHold(r *run, v *view) error {
 	}
 	return nil
 }
+
+// primaryWait is longer than a former primary waits for the director that has served last.
+const primaryWait = 18 * time.Second
+
+// overrule follows the remedy of status for a true primary that is barred. Only two may need that: a former primary, which
+// the actions promote even if nobody has seen it as a replica, and half of a pair that misses its peer.
+func (r *run) overrule(v *view) {
+	missesPeer := r.pair() && (!r.connected() || r.some(func(h *host) bool { return h.standing != retired && !h.answers() }))
+	force := func(h *host, group string) {
+		mayBar := func(f faultStatus) bool {
+			excused := h.demoted && f.Code == "stale-primary" || missesPeer && f.Code == "primary-unconfirmed"
+			return excused && slices.Contains(f.Nodes, h.name) && (f.Groups == nil || slices.Contains(f.Groups, group))
+		}
+		if slices.ContainsFunc(v.verdicts[h].Faults, mayBar) {
+			r.operate(h, "transfer", h.name, "--force", "--group", group, "--timeout", "4s")
+		}
+	}
+
+	if r.primary != nil {
+		force(r.primary, defaultGroup)
+	}
+	for _, t := range r.databases() {
+		for _, h := range r.where(func(h *host) bool { return t.passes[h] && t.deposed != h }) {
+			force(h, t.group)
+		}
+	}
+}

@@ -152,6 +152,7 @@ func (r *run) promote(h *host) {
 	r.note("%s is the primary", h)
 	if r.primary != nil {
 		r.must(os.Remove(r.primary.file("primary")))
+		r.primary.demoted = true
 	}
 	r.rebind(func() { r.primary = h })
 	r.write(h.file("primary"), "")

@@ -24,6 +24,8 @@ type object = map[string]any
 
 // host is a machine with an agent.
 type host struct {
+	demoted bool // one of its primary checks has ceased to pass
+
 	name    string
 	number  int // the last byte of its addresses
 	witness bool

@@ -59,6 +59,7 @@ type situation struct {
 	cuts     []cut
 	primary  *host // nil: the VIPs follow no primary
 	stale    *host // a former primary that still takes itself for one
+	deposed  *host // stale, once it must be barred
 	drift    drift
 	calm     bool   // it was intact after the last step, and nothing was done since
 	promised bool   // status --check has promised a takeover after the last step, and nothing was done since
@@ -122,8 +123,10 @@ func (r *run) works(h *host) bool {
 	return h.director() && r.present(h) && !h.frontLost && h.programUp && r.mayServe(h)
 }
 
-// mayServe reports whether a director passes the primary check for all addresses, if there is one.
-func (r *run) mayServe(h *host) bool { return r.primary == nil || r.primary == h || r.stale == h }
+// mayServe reports whether a director may serve as the primary of all addresses, if they have one.
+func (r *run) mayServe(h *host) bool {
+	return r.primary == nil || r.primary == h || r.stale == h && r.deposed != h
+}
 
 // able reports whether clients would be served if this director had the VIPs.
 func (r *run) able(h *host) bool { return r.works(h) && !h.denied && h.canFollow() }

@@ -212,6 +212,9 @@ func (r *run) judgeFor(hold time.Duration, extra ...rule) {
 			ask = (*host).printedVerdict
 		}
 		v, good := r.look(ask), true
+		if r.watch.read()-began > primaryWait {
+			r.overrule(v)
+		}
 		r.checkSafety()
 		for i, rule := range all {
 			err := rule.check(r, v)

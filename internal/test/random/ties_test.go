@@ -14,6 +14,7 @@ type tie struct {
 	group    string
 	alias    string         // a second name in the check's groups, during a rename
 	loose    bool           // the operator has forced the address out of the group
+	deposed  *host          // it passes, but is a stale primary
 	passes   map[*host]bool // it has the file
 	lacks    map[*host]bool // its configuration lacks the check
 	backups  []string       // in which the address is outside the group
@@ -22,7 +23,9 @@ type tie struct {
 func (t *tie) String() string { return t.file }
 
 // allows reports whether a director may serve the addresses of t.
-func (t *tie) allows(h *host) bool { return t.optional || t.loose || t.passes[h] && !t.lacks[h] }
+func (t *tie) allows(h *host) bool {
+	return t.optional || t.loose || t.passes[h] && !t.lacks[h] && t.deposed != h
+}
 
 const (
 	ordersVIP = "10.77.0.104"
@@ -127,6 +130,7 @@ func (r *run) pass(t *tie, h *host, passes bool) {
 		r.write(h.file(t.file), "")
 	} else {
 		r.must(os.Remove(h.file(t.file)))
+		h.demoted = h.demoted || !t.optional
 	}
 }
 

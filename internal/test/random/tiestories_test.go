@@ -157,11 +157,12 @@ func unconfirmedMove(r *run) {
 // stalePrimary promotes a director while the primary is off. That one then boots, and still takes itself for the primary.
 func stalePrimary(r *run) {
 	old, vips, group := r.primary, r.watched, defaultGroup
-	claim := r.claim
+	claim, deposed := r.claim, &r.deposed
 	if old == nil {
 		t := oneOf(r, r.databases()...)
 		old, vips, group = r.pick(r.where(func(h *host) bool { return t.passes[h] })), []string{t.vip}, t.group
 		claim = func(h *host, primary bool) { r.pass(t, h, primary) }
+		deposed = &t.deposed
 		if r.rand.IntN(3) > 0 {
 			r.edit(group+" fails back to "+old.name, func(d *draft) {
 				maps.Copy(d.lists()[group], object{"prefer": []string{old.name}, "failback": "3s"})
@@ -174,11 +175,23 @@ func stalePrimary(r *run) {
 	r.powerOff(old)
 	claim(promoted, true)
 	r.judge()
+	r.rebind(func() { *deposed = old })
 	stays := r.staysOn(promoted, vips)
 	r.start(old)
 	r.trouble = "two directors are the primary"
 	r.judgeFor(10*time.Second, stays)
-	switch oneOf(r, "turn", "transfer", "") {
+	switch oneOf(r, "turn", "transfer", "restart", "drain") {
+	case "restart":
+		r.stop(promoted, oneOf(r, syscall.SIGTERM, syscall.SIGKILL))
+		r.sleep(5 * time.Second)
+		r.start(promoted)
+		r.judge()
+	case "drain":
+		r.insist("drain", promoted.name, "--timeout", "4s")
+		r.sleep(2 * time.Second)
+		r.insist("undrain", promoted.name)
+		promoted.drained = no
+		r.judge()
 	case "turn":
 		r.note("%s asks for a turn", promoted)
 		owns := slices.Contains(r.owners(vips[0]), promoted)
@@ -188,14 +201,19 @@ func stalePrimary(r *run) {
 		}
 		r.judgeFor(r.hold, stays)
 	case "transfer":
-		args := []string{"transfer", old.name}
-		if group != defaultGroup {
-			args = append(args, "--group", group)
+		args := []string{"transfer", old.name, "--group", group}
+		if r.try(args...) == 0 {
+			r.fail("a transfer without --force has accepted the stale primary %s", old)
 		}
-		r.await("the operator moves "+vips[0], time.Second, func() bool { r.try(args...); return slices.Contains(r.owners(vips[0]), old) })
+		r.rebind(func() { *deposed = nil })
+		r.await("the operator moves "+vips[0], time.Second, func() bool {
+			r.try(append(args, "--force")...)
+			return slices.Contains(r.owners(vips[0]), old)
+		})
 		old = promoted
 	}
 	claim(old, false)
+	r.rebind(func() { *deposed = nil })
 	r.trouble = ""
 }
 
@@ -208,6 +226,7 @@ func (r *run) claim(h *host, primary bool) {
 		return
 	}
 	r.must(os.Remove(h.file("primary")))
+	h.demoted = true
 	r.rebind(func() {
 		if h == r.primary {
 			r.primary = r.stale

@@ -58,7 +58,7 @@ type status struct {
 
 type faultStatus struct {
 	Code, Severity, Message string
-	Nodes                   []string
+	Nodes, Groups           []string
 }
 
 // reports reports whether h has a fault with any of the codes.

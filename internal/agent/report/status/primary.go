@@ -1,8 +1,8 @@
 package status
 
 import (
+	"cmp"
 	"context"
-	"slices"
 	"sync"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
@@ -12,29 +12,46 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 )
 
-// primaryFaults returns a fault if the VIPs follow a primary, and there is not exactly one.
-func (v view) primaryFaults(serving *api.Serving) []api.Fault {
-	var primaries []string
-	var barred []api.Fault
-	message := "no director is the primary"
+// primaryFaults returns faults if the VIPs follow a primary, and there is not exactly one that may serve.
+func (v view) primaryFaults(serving *api.Serving) (list []api.Fault) {
+	var passing []string
 	for _, n := range v.nodes {
-		switch {
-		case n.Primary == api.PrimaryYes:
-			primaries = append(primaries, n.Name)
-		case n.Barred() && len(n.Obstacles) > 0:
-			barred = join(barred, api.Fault{Nodes: []string{n.Name}, Message: n.Obstacles[0]})
-		case n.Role == api.RoleDirector && n.State == api.StateUnreachable:
-			message = "no reachable director is the primary"
+		if n.Primary == api.PrimaryYes {
+			passing = append(passing, n.Name)
 		}
 	}
-	if len(primaries) > 1 {
+	if len(passing) > 1 {
 		f := reply.Fault(fault.TwoPrimaries, "more than one director is the primary; only one of them has the VIPs")
-		f.Nodes = primaries
-		return []api.Fault{f}
+		f.Nodes = passing
+		list = append(list, f)
 	}
-	if len(primaries) == 1 || len(barred) == 0 || serving != nil || v.undecided() {
+
+	if serving != nil || v.undecided() {
+		return list
+	}
+	return append(v.noPrimary(), list...)
+}
+
+// noPrimary returns an outage if primary checks bar all directors that answer.
+func (v view) noPrimary() []api.Fault {
+	var barred []api.Fault
+	var doubt *api.Fault
+	who := "no director"
+	for _, n := range v.nodes {
+		switch {
+		case n.Barred() && len(n.Obstacles) > 0:
+			barred = join(barred, api.Fault{Nodes: []string{n.Name}, Message: n.Obstacles[0]})
+			doubt = cmp.Or(doubt, n.Doubt())
+		case n.Primary == api.PrimaryYes:
+			return nil
+		case n.Role == api.RoleDirector && n.State == api.StateUnreachable:
+			who = "no reachable director"
+		}
+	}
+	if len(barred) == 0 {
 		return nil
 	}
+
 	for _, n := range v.nodes {
 		if v.named() && n.State == api.StateStandby && n.Group(v.group).Share == nil { // it does not know the group, and may well be its primary
 			f := reply.Fault(fault.CatchingUp, "the agent has not caught up with the leader, and no other director is the primary")
@@ -43,18 +60,15 @@ func (v view) primaryFaults(serving *api.Serving) []api.Fault {
 			return []api.Fault{f}
 		}
 	}
-	f := reply.Fault(fault.NoPrimary, message+" ("+shorten.Join(barred, "; ", api.Fault.Cause)+")")
+
+	causes := " (" + shorten.Join(barred, "; ", api.Fault.Cause) + ")"
+	f := reply.Fault(fault.NoPrimary, who+" is the primary"+causes)
+	if doubt != nil {
+		f.Message = who + " is known to be the true primary" + causes
+		f.Remedy = doubt.Remedy
+	}
 	f.Severity, f.Blocks = api.Outage, true
 	return []api.Fault{f}
-}
-
-// Contested asks the directors that are reachable, and returns api.NodeStatus.Contested of the one with that id.
-func Contested(ctx context.Context, ask func(context.Context, cluster.Member) api.NodeStatus, directors []cluster.Member, id string) string {
-	list := AskReachable(ctx, ask, directors)
-	if i := slices.IndexFunc(directors, func(m cluster.Member) bool { return m.ID == id }); i >= 0 {
-		return list[i].Contested(list)
-	}
-	return ""
 }
 
 // AskReachable returns a report for each director, which is empty for one that is not reachable.

@@ -78,6 +78,9 @@ function results(n, name) {
   if (!own) return [line("warn", "unknown")];
   if (own.length === 0) return [line("warn", "does not track it")];
   return own.map((t) => {
+    if (t.state === "passing" && t.primary && n.faults?.some((f) => f.code === "stale-primary" && (f.groups?.some((g) => t.groups?.includes(g) ?? true) ?? true))) {
+      return line("bad", "may be a stale primary");
+    }
     if (t.state === "passing") return line("good", t.primary ? "is the primary" : "passes");
     if (t.unready) return line("bad", "not ready");
     if (t.second_copy) return line("warn", "second copy");
