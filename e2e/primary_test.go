@@ -216,7 +216,7 @@ func TestWriterStaysWithItsPrimary(t *testing.T) {
 			p.never(promoted, d1)
 
 			d1.awaitAnswer(2, "needs NODE", "transfer", "--force")
-			d1.mustHA("transfer", "d1", "--group", group, "--force")
+			must(t, unless(strings.Contains(d1.mustHA("transfer", "d1", "--group", group, "--force"), "d1 serves"), "no word of the new owner"))
 			p.awaitOwner(c, "d2")
 			forced := time.Now()
 			d2.start()

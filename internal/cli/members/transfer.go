@@ -167,7 +167,7 @@ func awaitServing(ctx context.Context, client *apiclient.Client, group string) (
 			continue
 		}
 		mayOwn := func(node string) bool { return group != api.DefaultGroup || node == status.Leader }
-		if s := status.Owner(group); s != nil && mayOwn(s.Node) {
+		if s := status.Owner(group); s != nil && (s.Alone || mayOwn(s.Node)) {
 			return s.Node, attaching
 		}
 		for _, f := range status.Faults {
