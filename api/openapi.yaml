@@ -60,6 +60,8 @@ paths:
             destination, and services whose address stops being a virtual address. The write is refused when there are more. The default
             is 3 services or 20 % of the services, whichever is more, and 0 when no service of the new table has a destination.
             A removed virtual address without services counts as one service.
+            By default, the write is also refused if it takes a service or a port away from clients of the last minute, or removes
+            groups, routes or virtual addresses without services by lacking the key groups or vips. The refusal names the value that it needs.
           schema: {type: integer, minimum: 0, maximum: 2147483647}
         - {$ref: "#/components/parameters/only"}
         - {$ref: "#/components/parameters/force"}
@@ -1199,7 +1201,7 @@ components:
       description: A way in which a change may stop traffic.
       required: [code, message]
       properties:
-        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, drained, shared-name, passed-name, no-server, mixed-forward, mixed-port, odd-check, odd-keys, ftp, odd-sync, no-anycast, odd-anycast, no-group, odd-group, no-member, lost-primary, lost-check, two-primaries, no-forwarding, lacks, host-wide, new-source, new-service, no-downgrade or silent. Later versions may add codes."}
+        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, drained, shared-name, passed-name, no-server, mixed-forward, mixed-port, odd-check, odd-keys, ftp, odd-sync, no-anycast, odd-anycast, no-group, odd-group, no-member, lost-primary, lost-check, two-primaries, no-forwarding, lacks, host-wide, new-source, new-service, no-downgrade, has-clients, missing-key or silent. Later versions may add codes."}
         message: {type: string}
         blocks: {type: boolean, description: "The change is refused without force."}
     Difference:

@@ -16,6 +16,7 @@ import (
 // groups reads the groups of addresses, a mapping with their names as keys.
 func groups(to *ipvs.Groups) reader {
 	return func(f *file, path string, n *yaml.Node) {
+		*to = ipvs.Groups{} // unlike nil, this says that the file has the key
 		entries(func(name string) reader {
 			return func(f *file, path string, n *yaml.Node) { *to = append(*to, f.group(n, path, name)) }
 		})(f, path, n)

@@ -14,7 +14,7 @@ var required = map[string]string{
 	"services[].persistence.timeout":    "want the time that a client stays with its destination, such as 5m",
 	"services[].destinations[].address": `want an address such as "10.9.0.21:80"`,
 	"vips[].address":                    "want an address such as 10.9.0.100",
-	"groups":                            "omit the key if there are no groups",
+	"groups":                            "write {} if there are no groups",
 	"groups.NAME":                       "want a group such as {vips: [192.0.2.6], everywhere: true}",
 	"groups.NAME.vips":                  "want a list of addresses such as [192.0.2.6]",
 	"groups.NAME.everywhere":            "want true or false",

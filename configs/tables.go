@@ -95,6 +95,9 @@ func (m *merger) read(f *file) {
 		}
 	}
 	slices.SortFunc(m.doc.Checks, func(a, b ipvs.Check) int { return strings.Compare(a.Name, b.Name) })
+	if doc.Groups != nil && m.doc.Groups == nil {
+		m.doc.Groups = ipvs.Groups{}
+	}
 	for _, g := range doc.Groups {
 		if m.setting(f, "groups."+g.Name, func() bool { return slices.ContainsFunc(m.doc.Groups, g.Equal) }) {
 			m.doc.Groups = append(m.doc.Groups, g)

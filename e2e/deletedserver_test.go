@@ -19,6 +19,7 @@ func TestDeletedServerLeaves(t *testing.T) {
 	l.startWith(natTable)
 	l.checkDeleteDelay()
 	l.checkDeletionWarns()
+	l.checkClientsStopApply()
 }
 
 func TestDeletedServerLeavesAfterAFailover(t *testing.T) {

@@ -78,10 +78,10 @@ func (l *lab) startEarly(table string) {
 	l.applyOn(l.node("d1"), table+l.groupKeys)
 }
 
-// mustTake applies a table, and waits until all nodes have it.
+// mustTake applies a table in place of whatever was there, and waits until all nodes have it.
 func (l *lab) mustTake(table string) {
 	l.t.Helper()
-	l.applyOn(nil, table, "--wait", "all")
+	l.applyOn(nil, table, "--wait", "all", "--allow-deletes", "1000")
 }
 
 // applyOn applies a table on n, or on the leader if n is nil. A new cluster may change its leader at first.

@@ -274,7 +274,7 @@ func (l *lab) checkWalled(targets []string) {
 // checkWalledSNAT requires that snat needs only the open port, and that why names a DNAT rule in front of it.
 func (l *lab) checkWalledSNAT() {
 	d1 := l.nodes[0]
-	l.applyOn(d1, walledVIPs+`services: [{service: "tcp://10.9.0.100:80", snat: auto, destinations: [{address: 10.9.0.21}]}]`, "--force", "--wait", "all")
+	l.applyOn(d1, walledVIPs+`services: [{service: "tcp://10.9.0.100:80", snat: auto, destinations: [{address: 10.9.0.21}]}]`, "--force", "--wait", "all", "--allow-deletes", "100")
 	l.awaitConnection(l.client, "", "10.9.0.100:80")
 	l.runIn(d1.ns, "nft", "table ip own { chain c { type nat hook prerouting priority -100; tcp dport 8000 dnat to 10.9.0.100:80; }; }")
 	l.refuses("10.9.0.100:8000")

@@ -186,7 +186,7 @@ func loseHost(o *lab) {
 
 // applyLargeTable commits 10,000 real servers. The kernels need not accept them.
 func applyLargeTable(o *lab) {
-	if _, err := o.active.client().Write(o.lasting(patience), api.Write{Replace: sizedTable(1000, 10), Wait: api.WaitNone}); err != nil {
+	if _, err := o.active.client().Write(o.lasting(patience), api.Write{Replace: sizedTable(1000, 10), Wait: api.WaitNone, AllowDeletes: new(100)}); err != nil {
 		o.t.Fatal(err)
 	}
 	time.Sleep(4 * time.Second)

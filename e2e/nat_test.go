@@ -512,7 +512,7 @@ func TestNATPortLists(t *testing.T) {
 			s.awaitOwners(api.DefaultGroup)
 			visit("transfer", 62, 64, 61, 63)
 
-			t.Log(heir.mustApply(table("83,7000-7010"), "apply", "-f", "-", "--wait", "all"))
+			t.Log(heir.mustApply(table("83,7000-7010"), "apply", "-f", "-", "--wait", "all", "--allow-deletes", "100"))
 			s.ports, held = []uint16{83, 7000, 7010}, slices.DeleteFunc(held, func(f session) bool { return f.To.Port() == 82 })
 			visit("new list", 62, 64, 61, 63)
 			closed("tcp", 82)

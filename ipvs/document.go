@@ -13,7 +13,7 @@ type Document struct {
 	Sync     *Sync     `json:"sync,omitempty"`
 	Timeouts *Timeouts `json:"timeouts,omitempty"`
 	VIPs     *VIPs     `json:"vips,omitempty"`
-	Groups   Groups    `json:"groups,omitempty"`
+	Groups   Groups    `json:"groups,omitzero"` // nil: the document lacks the key
 	Checks   Checks    `json:"checks,omitempty"`
 	Services []Service `json:"services"`
 
@@ -46,7 +46,10 @@ func (t Table) Settings() Document {
 	if t.vips.Listed {
 		doc.VIPs = &t.vips
 	}
-	doc.Groups, doc.Checks = t.groups, t.checks
+	if len(t.groups) > 0 {
+		doc.Groups = t.groups
+	}
+	doc.Checks = t.checks
 	return doc
 }
 

@@ -132,6 +132,9 @@ func (g *Groups) UnmarshalJSON(b []byte) error {
 	if err := json.Unmarshal(b, &byName); err != nil {
 		return errors.New("groups: must be an object with the names as keys")
 	}
+	if byName == nil { // null is like no key
+		return nil
+	}
 	list := make(Groups, 0, len(byName))
 	for _, name := range sortedKeys(byName) {
 		var doc struct {

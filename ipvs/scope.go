@@ -177,7 +177,7 @@ func (s Scope) complete(d Document, t Table) Document {
 	if d.VIPs == nil {
 		d.VIPs = settings.VIPs
 	}
-	if d.Groups == nil {
+	if len(d.Groups) == 0 {
 		d.Groups = settings.Groups
 	}
 	if d.Checks == nil {

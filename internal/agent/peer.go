@@ -41,6 +41,10 @@ func (a *Agent) handle(ctx context.Context, from, method string, body []byte) ([
 			a.prover.Report(&own)
 		}
 		return json.Marshal(own)
+	case peers.Clients:
+		if a.recent != nil {
+			return peers.Answer(ctx, method, body, a.recent.Answer)
+		}
 	case peers.Events:
 		return peers.Answer(ctx, method, body, a.collector.Own)
 	case peers.Spans:

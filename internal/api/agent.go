@@ -164,7 +164,8 @@ type Write struct {
 	Only    ipvs.Scope   `json:"-"` // the part of the table that the write may change; Replace and Rollback keep the rest; query parameter
 	// AllowDeletes is the maximum number of services that Replace may take away from clients; see ipvs.Losses. It
 	// is 0 or more. nil means 3 services or 20 % of them, whichever is more, and 0 if no service of the new table
-	// has a destination. A removed VIP without services counts as one service.
+	// has a destination. A removed VIP without services counts as one service. With nil, Replace may also take away
+	// no service that had clients in the last minute, and no group or such VIP whose whole key it lacks.
 	AllowDeletes *int `json:"-"` // query parameter
 	Force        bool `json:"-"` // make the change in spite of a Warning that blocks it; query parameter
 	// Granted is all that the caller may change; empty: no limit. The Server sets it.

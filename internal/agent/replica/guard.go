@@ -3,7 +3,6 @@ package replica
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -48,7 +47,7 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 		return api.Plan{}, nil, err
 	}
 	plan := r.foresee(ctx, before, after, w.Replace != nil && len(w.Only) == 0 && w.Wait == api.WaitAll)
-	plan.Warnings = slices.Concat(ofRules, plan.Warnings, lostInitial(c, before, plan.VIPs))
+	plan.Warnings = slices.Concat(ofRules, plan.Warnings)
 	if w.Confirm != 0 {
 		if why := r.unsafe(ctx, after, before); why != "" {
 			plan.Warnings = append(plan.Warnings, api.Warning{Code: impact.LostPrimary, Message: "the automatic rollback will wait, so confirm or undo the change yourself; after it, " + why})
@@ -66,7 +65,10 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 	if len(blocks) > 0 {
 		return plan, nil, api.NewProblem(api.Refused, strings.Join(blocks, "\n")+"\nnothing was changed; "+impact.ForceHint)
 	}
-	if plan.VIPs != nil && len(plan.VIPs.Removed) > 0 {
+	if _, isFile := c.Request.(fsm.Replace); isFile { // a restore has w.Replace too
+		err = r.refuseUnasked(ctx, w, before.Table(), after.Table())
+	}
+	if err == nil && plan.VIPs != nil && len(plan.VIPs.Removed) > 0 {
 		err = limitVIPs(w, before.Table(), after.Table())
 	}
 	if err == nil && w.Rollback != nil {
@@ -78,31 +80,4 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 	plan.Warnings = append(plan.Warnings, r.Breaks(ctx, before, after, plan.VIPs, w.Granted)...)
 	plan.Warnings = append(plan.Warnings, inherited.Announce(ctx, r.node, before.Table(), after.Table())...)
 	return plan, after.Regrouped(before), nil
-}
-
-// limitVIPs applies the limit on deletions to a write that removes VIPs. fsm counts only services, and only in a new
-// table, and its refusal names no address. The check precedes the proposal, so it misses a VIP that is added meanwhile.
-func limitVIPs(w api.Write, before, after ipvs.Table) error {
-	lost, services := impact.Deleted(before, after), w.Only.Count(before)
-	var limit fsm.LossLimit
-	switch {
-	case w.AllowDeletes != nil:
-		limit.Services = *w.AllowDeletes
-	case w.Rollback != nil && (len(after.AllVIPs()) == 0 || after.Len() == 0 && before.Len() > 0): // may take nothing away
-	case w.Rollback != nil, w.Replace == nil:
-		return nil
-	default:
-		limit = lost.DefaultLimit(*w.Replace)
-	}
-	switch {
-	case !lost.Exceed(limit, services):
-		return nil
-	case len(lost.VIPs) > 0:
-	case w.Rollback != nil && after.Len() == 0:
-		return nil // CheckRollback refuses it
-	case w.Rollback == nil:
-		return api.NewProblem(api.Refused, fmt.Sprintf("%v\n%s", limit.Refusal(before, after, w.Only), impact.Threatened(lost.Used)))
-	}
-	return api.NewProblem(api.Refused, fmt.Sprintf("the new table would remove %s, so nothing was changed; if that is intended, add --allow-deletes %d (API: allow_deletes=%[2]d)",
-		lost.Of(services), lost.Total()))
 }

@@ -25,7 +25,7 @@ func TestGuard(t *testing.T) {
 		return &doc
 	}
 	const web = `services: [{service: "tcp://10.9.0.100:80", destinations: [{address: "10.9.0.21:80"}]}]`
-	empty, auto := table("services: []"), table(web)
+	empty, auto := table("services: []\nvips: auto"), table(web+"\nvips: auto")
 	bare, gateway := table("services: []\nvips: [{address: 10.9.0.100}]"), table(web+"\nvips: [{address: 10.9.0.100}, {address: 10.9.0.1}]")
 	mistyped := table(strings.Replace(web, "10.9.0.100", typo.String(), 1))
 	add := ipvs.Change{Op: ipvs.AddService, Key: mistyped.Services[0].Key, Service: &ipvs.Service{Key: mistyped.Services[0].Key}}
@@ -50,7 +50,9 @@ func TestGuard(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			node := nodetest.New(func(id, method string, _ []byte) ([]byte, error) {
-				if method != peers.Examine {
+				if method == peers.Clients {
+					return []byte("{}"), nil
+				} else if method != peers.Examine {
 					return nil, nil
 				} else if id == "d3" {
 					return nil, errors.New("no contact")

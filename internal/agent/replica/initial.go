@@ -2,14 +2,9 @@ package replica
 
 import (
 	"context"
-	"fmt"
-	"net/netip"
-	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
-	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
-	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -36,29 +31,4 @@ func (r *Replica) Initialize(ctx context.Context, vips ipvs.VIPs) error {
 func onlyInitialized(s fsm.State) bool {
 	h := s.History()
 	return len(h) == 2 && h[0].Number == 0 && h[1].By == initialAuthor && s.Table().Len() == 0
-}
-
-// lostInitial warns of a table file that removes initial VIPs by having no vips. Its author may believe that the
-// configuration keeps them.
-func lostInitial(c fsm.Command, before fsm.State, change *api.VIPChange) []api.Warning {
-	if file, ok := c.Request.(fsm.Replace); !ok || file.VIPs != nil || change == nil || !before.Table().ListsVIPs() {
-		return nil
-	}
-	for _, r := range slices.Backward(before.History()) {
-		if r.By != initialAuthor {
-			continue
-		}
-		var lost []netip.Addr
-		for _, v := range r.Table.VIPs() {
-			if slices.Contains(change.Removed, v.Prefix.Addr()) {
-				lost = append(lost, v.Prefix.Addr())
-			}
-		}
-		if len(lost) > 0 {
-			return []api.Warning{{Code: impact.NoVIP, Message: fmt.Sprintf(
-				"VIP %s: removed, because the file has no vips and vip.initial applies only once; to keep an address, list all VIPs under vips",
-				shorten.AndMore(lost[0].String(), len(lost)))}}
-		}
-	}
-	return nil
 }

@@ -51,7 +51,7 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 		return api.Plan{}, err
 	}
 	plan := r.rehearse(ctx, before, after, p.Replace != nil && len(p.Only) == 0)
-	plan.Warnings = slices.Concat(ofRules, plan.Warnings, lostInitial(c, before, plan.VIPs))
+	plan.Warnings = slices.Concat(ofRules, plan.Warnings)
 	if p.Drain == nil { // its level depends on the form in which it is stored
 		plan.Warnings = append(plan.Warnings, r.NoDowngrade(c)...)
 	} else {
@@ -64,6 +64,10 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 	if clash := overreach(p.Granted, before.Table(), after.Table()); clash != "" {
 		// Clients take Forbidden for a caller who may not plan at all, and then plan by themselves.
 		return api.Plan{}, api.NewProblem(api.Refused, "a limited token "+clash)
+	}
+	if p.Replace != nil {
+		old, next := before.Table(), after.Table()
+		plan.Warnings = slices.Concat(plan.Warnings, impact.MissingKeys(old, next, *p.Replace), r.lostClients(ctx, old, impact.Cutoffs(old, next)))
 	}
 	plan.Warnings = append(plan.Warnings, r.Breaks(ctx, before, after, plan.VIPs, p.Granted)...)
 	return plan, nil

@@ -65,7 +65,7 @@ func changeOften(t *testing.T, node *nodetest.Node, count int) {
 	for i := range count {
 		doc, err := configs.ParseTable(fmt.Appendf(nil, "services: [{service: 'tcp://10.9.0.100:80', destinations: [{address: '10.9.0.22:80', weight: %d}]}]", i+1), "table")
 		if err == nil {
-			_, err = node.Replica.Write(t.Context(), api.Write{ID: api.NewID(), Replace: &doc})
+			_, err = node.Replica.Write(t.Context(), api.Write{ID: api.NewID(), Replace: &doc, AllowDeletes: new(1)})
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 	"github.com/ipvs-ha/ipvs-ha/internal/importer/ipvsadm"
+	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/textfile"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -150,15 +152,24 @@ func (r *restoration) apply(c *ipvsadm.Command) error {
 	return err
 }
 
-// commit replaces the table in view. After -C, the limit for deleted services is that of apply.
+// commit replaces the table in view. After -C, the limits for deleted services are those of apply.
 func (r *restoration) commit(ctx context.Context, cmd *cobra.Command, client *apiclient.Client, view api.TableView) error {
 	if r.table.Equal(view.Table) {
 		return nil
 	}
 	doc := r.table.Document()
-	lost := view.Table.Losses(r.table).Total()
-	if r.cleared && !fsm.DefaultLossLimit(doc).Allows(view.Table, r.table, nil) {
-		return tooManyLost(lost, view.Table.Len())
+	w := api.Write{Replace: &doc, IfRevision: &view.Revision}
+	allowance := impact.Allowance(view.Table, r.table, doc)
+	switch {
+	case !r.cleared: // each deletion has its own line
+		w.AllowDeletes = &allowance
+	case !fsm.DefaultLossLimit(doc).Allows(view.Table, r.table, nil):
+		return tooManyLost(view.Table.Losses(r.table).Total(), view.Table.Len())
 	}
-	return writeSilently(ctx, cmd, client, api.Write{Replace: &doc, IfRevision: &view.Revision, AllowDeletes: &lost})
+
+	err := writeSilently(ctx, cmd, client, w)
+	if refusal, ok := errors.AsType[*ipvsadm.Error](err); ok { // ipvsadm has no --allow-deletes
+		refusal.Text = strings.Replace(refusal.Text, impact.AllowanceHint(allowance), "if that is intended, first run ipvs-ha service delete", 1)
+	}
+	return err
 }

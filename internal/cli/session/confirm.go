@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -105,9 +104,13 @@ func (o *Options) ApplyAsking(cmd *cobra.Command, w api.Write) error {
 		}
 		o.Progress.Show(Comparing)
 		deleted := impact.Deleted(view.Table, want)
-		lost := deleted.Total()
+		lost, allowance := deleted.Total(), impact.Allowance(view.Table, want, *w.Replace)
+		isAllowed := w.AllowDeletes != nil && *w.AllowDeletes >= allowance
+		if missing := impact.MissingKeys(view.Table, want, *w.Replace); len(missing) > 0 && !isAllowed {
+			return impact.NeedsAllowance(missing, allowance)
+		}
 		if w.AllowDeletes == nil {
-			shown.AllowDeletes = &lost
+			shown.AllowDeletes = &allowance
 		}
 		// Do not ask about a table that the agent will refuse.
 		if *shown.IfRevision == view.Revision && *shown.AllowDeletes >= lost {
@@ -138,8 +141,7 @@ func (o *Options) ApplyAsking(cmd *cobra.Command, w api.Write) error {
 // asks for confirmation. The plan is empty if no confirmation is needed: nothing changes,
 // or the current table is empty and no other host has a VIP.
 func planQuestion(view api.TableView, want ipvs.Table, lost impact.Deletions, foreseen api.Plan) (plan, question string) {
-	inUse := slices.ContainsFunc(foreseen.Warnings, func(w api.Warning) bool { return w.Code == impact.InUse })
-	if view.Table.Equal(ipvs.Table{}) && !inUse {
+	if view.Table.Equal(ipvs.Table{}) && !WarnsOf(foreseen, impact.InUse) {
 		return "", ""
 	}
 	var b strings.Builder

@@ -36,6 +36,11 @@ func (o *Options) Foresee(cmd *cobra.Command, p api.Proposal, have, want ipvs.Ta
 	if !have.Equal(want) && have.Checked() || !impact.Ask(have, want, false).Empty() {
 		plan.Warnings = append(plan.Warnings, api.Warning{Code: impact.Unchecked, Message: "new VIPs and the health of servers were not checked: " + reason})
 	}
+	if p.Replace != nil {
+		cutoffs := impact.Cutoffs(have, want)
+		found := slices.Repeat([]impact.Seen{{Unknown: reason}}, len(cutoffs))
+		plan.Warnings = slices.Concat(plan.Warnings, impact.MissingKeys(have, want, *p.Replace), impact.LostClients(cutoffs, found))
+	}
 	plan.Warnings = append(plan.Warnings, impact.Uncounted(have, want, reason)...)
 	return plan, nil
 }
@@ -57,6 +62,11 @@ func Warn(cmd *cobra.Command, warnings []api.Warning) {
 // NeedsForce reports whether the agent would refuse the change without --force.
 func NeedsForce(p api.Plan) bool {
 	return slices.ContainsFunc(p.Warnings, func(w api.Warning) bool { return w.Blocks })
+}
+
+// WarnsOf reports whether p has a warning with that code.
+func WarnsOf(p api.Plan, code string) bool {
+	return slices.ContainsFunc(p.Warnings, func(w api.Warning) bool { return w.Code == code })
 }
 
 // WithVIPs adds the VIPs to the summary of a change. An added VIP is named only if no service explains it, or if

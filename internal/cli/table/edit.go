@@ -65,6 +65,9 @@ if the table has changed in the meantime, the command names the file that holds 
 				if len(args) > 0 {
 					doc = merge(view.Table, shown.Services[0].Key, doc)
 				}
+				// The text had all keys, so one that is missing was deleted on purpose.
+				doc.VIPs = cmp.Or(doc.VIPs, &ipvs.VIPs{})
+				doc.Groups = append(ipvs.Groups{}, doc.Groups...)
 				err = o.ApplyAsking(cmd, api.Write{Replace: &doc, IfRevision: &view.Revision})
 			}
 			if err != nil {

@@ -30,7 +30,7 @@ status is 7 if there are changes.
 
 plan warns of changes that may stop traffic, such as a VIP that no director can take or
 that another host answers for, and a service that loses its last healthy server. It also
-names the open connections that the change would break.
+names the open connections that the change would break, and says if apply would refuse it.
 
 The last line shows the current revision of the table. To apply exactly this plan or
 nothing, pass that number to apply --if-revision.
@@ -91,7 +91,12 @@ teams. plan then compares all else, and says so on standard error.`,
 				if session.NeedsForce(p.Plan) {
 					fmt.Fprintln(out, "# apply refuses this, unless you add --force")
 				}
-				if lost := impact.Deleted(view.Table, want); lost.Exceed(lost.DefaultLimit(doc), only.Count(view.Table)) {
+				switch lost := impact.Deleted(view.Table, want); {
+				case session.WarnsOf(p.Plan, impact.MissingKey):
+					fmt.Fprintf(out, "# apply refuses this, unless you add --allow-deletes %d\n", impact.Allowance(view.Table, want, doc))
+				case session.WarnsOf(p.Plan, impact.HasClients):
+					fmt.Fprintf(out, "# apply refuses this in a script, unless you add --allow-deletes %d\n", impact.Allowance(view.Table, want, doc))
+				case lost.Exceed(lost.DefaultLimit(doc), only.Count(view.Table)):
 					fmt.Fprintf(out, "# apply refuses this in a script, unless you add --allow-deletes %d\n", lost.Total())
 				}
 				_, err := fmt.Fprintf(out, "# revision %d: %s\n", view.Revision, cmp.Or(session.WithVIPs(session.Summary(p.Difference), &p.Difference, p.VIPs), "no changes"))

@@ -18,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 	"github.com/ipvs-ha/ipvs-ha/internal/importer/ipvsadm"
+	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/withheld"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -38,11 +39,15 @@ func ApplyCommand(o *session.Options) *cobra.Command {
 On a terminal, apply shows the changes, as plan does, and asks for confirmation.
 
 With --yes, or if standard input or output is not a terminal, apply does not ask. It then
-refuses a table that removes more than 3 services and more than 20 % of them, and a table
-without any service or destination that removes even one. Use --allow-deletes to set
-a different limit. A service counts as removed if the new table lacks it, if it loses its last
+refuses a table that removes a service or a port which had clients in the last minute. It also
+refuses one that removes more than 3 services and more than 20 % of them, and a table without
+any service or destination that removes even one. --allow-deletes sets a limit in place of
+these. A service counts as removed if the new table lacks it, if it loses its last
 destination, or if its address is no longer a VIP. A removed VIP without services counts as
 one service.
+
+A file without the key groups removes no group, and one without the key vips removes no route,
+and no VIP that has no services. apply refuses it, unless you add --allow-deletes.
 
 A new VIP that no director can take is refused, unless you add --force.
 
@@ -65,7 +70,7 @@ shows the progress after a second.`,
 			}
 			if noVIPs {
 				doc.VIPs = &ipvs.VIPs{Listed: true}
-				doc.Groups = slices.DeleteFunc(doc.Groups, func(g ipvs.Group) bool { return !g.Everywhere })
+				doc.Groups = slices.DeleteFunc(append(ipvs.Groups{}, doc.Groups...), func(g ipvs.Group) bool { return !g.Everywhere })
 			}
 			w := api.Write{Replace: &doc}
 			if cmd.Flags().Changed("if-revision") {
@@ -81,12 +86,17 @@ shows the progress after a second.`,
 				}
 				return o.ApplyAsking(cmd, w)
 			}
+			if noVIPs && w.AllowDeletes == nil {
+				if w.AllowDeletes, err = allowanceWithoutVIPs(o, cmd, w); err != nil {
+					return err
+				}
+			}
 			return o.Write(cmd, w, "")
 		},
 	}
 	session.FileFlag(cmd, &files)
 	session.NumberFlag(cmd.Flags(), &revision, "if-revision", "", 0, 0, math.MaxUint64, "apply only if the table is at this revision")
-	session.NumberFlag(cmd.Flags(), &deletes, "allow-deletes", "", 0, 0, math.MaxInt32, "maximum number of services and VIPs to remove (default 3 or 20 %, whichever is more; with confirmation, as many as shown)")
+	session.NumberFlag(cmd.Flags(), &deletes, "allow-deletes", "", 0, 0, math.MaxInt32, "maximum number of services and VIPs to remove (default 3 or 20 %, whichever is more, but none with clients; with confirmation, as many as shown)")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&noVIPs, "no-vips", false, "apply the table with vips: [] and no groups other than anycast groups, while another load balancer has the addresses")
 	session.OnlyFlag(cmd, &only, replaceOnly)
@@ -106,6 +116,25 @@ func refuseMarks(o *session.Options, cmd *cobra.Command, doc ipvs.Document) erro
 		return err
 	}
 	return marks
+}
+
+// allowanceWithoutVIPs returns the allowance with which only the usual limit applies to w, or nil if it needs none. The
+// clients that the directors know of are those of the load balancer that has the addresses.
+func allowanceWithoutVIPs(o *session.Options, cmd *cobra.Command, w api.Write) (*int, error) {
+	view, err := o.FetchTable(cmd)
+	if err != nil {
+		return nil, err
+	}
+	want, err := w.Only.Replace(view.Table, *w.Replace)
+	if err != nil {
+		return nil, err
+	}
+
+	lost := impact.Deleted(view.Table, want)
+	if len(impact.Cutoffs(view.Table, want)) == 0 || lost.Exceed(lost.DefaultLimit(*w.Replace), w.Only.Count(view.Table)) {
+		return nil, nil
+	}
+	return new(impact.Allowance(view.Table, want, *w.Replace)), nil
 }
 
 const replaceOnly = "replace only these services, given as comma-separated prefixes and services, and keep all else (default: all that you may change)"

@@ -56,6 +56,9 @@ const (
 
 	// BreaksConnections names open connections that a change breaks, or says that they could not be counted.
 	BreaksConnections = "breaks-connections"
+	// MissingKey and HasClients mean that a table file is refused without an Allowance.
+	MissingKey = "missing-key"
+	HasClients = "has-clients"
 	// Reshuffles means that the end of a drain, or a move, may give the clients of healthy servers another one.
 	Reshuffles = "reshuffles"
 )

@@ -30,6 +30,7 @@ const (
 	OwnConnections = "own-connections" // ipvs.Target -> census.Counts
 	Census         = "census"          // []ipvs.Target, each with a service -> []census.Counts
 	Sockets        = "sockets"         // the same for the director's own programs; see impact.OwnPrograms
+	Clients        = "clients"         // []impact.Cutoff -> census.Clients
 	OwnWhy         = "own-why"         // api.WhyQuery -> why.Opinion
 	Shortfall      = "shortfall"       // nothing -> servers.Shortfall
 

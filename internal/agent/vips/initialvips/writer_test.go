@@ -5,7 +5,6 @@ import (
 	"io"
 	"log/slog"
 	"net/netip"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -167,29 +166,5 @@ func TestRemedyWhereTheNetworkAnswersForAll(t *testing.T) {
 	f := newLab(world{finding: impact.Finding{Proxy: "mac"}}).attempt(t.Context(), []netip.Prefix{first[0], netip.MustParsePrefix("10.9.0.101/24")})
 	if f == nil || !strings.Contains(f.Remedy, "ipvs-ha vip add 10.9.0.100 10.9.0.101/24") {
 		t.Errorf("no way out of %+v", f)
-	}
-}
-
-func TestApplyWarnsOfALostInitialVIP(t *testing.T) {
-	for table, want := range map[string]bool{
-		`services: [{service: "tcp://10.9.0.101:80"}]`: true,
-		`services: [{service: "tcp://10.9.0.100:80"}]`: false,
-		`{vips: [10.9.0.101], services: []}`:           false,
-	} {
-		l := newLab(world{})
-		l.run(t)
-		doc, err := configs.ParseTable([]byte(table), "table")
-		if err != nil {
-			t.Fatal(err)
-		}
-		warns := func(list []api.Warning) bool {
-			return slices.ContainsFunc(list, func(w api.Warning) bool { return strings.Contains(w.Message, "vip.initial") })
-		}
-		if plan, err := l.c.Replica.Plan(t.Context(), api.Proposal{Replace: &doc}); err != nil || warns(plan.Warnings) != want {
-			t.Errorf("plan of %s: %v, %v", table, plan.Warnings, err)
-		}
-		if result, err := l.c.Replica.Write(t.Context(), api.Write{ID: "apply", Wait: api.WaitNone, Replace: &doc}); err != nil || warns(result.Warnings) != want {
-			t.Errorf("apply of %s: %v, %v", table, result.Warnings, err)
-		}
 	}
 }

@@ -18,7 +18,7 @@ ipvs_ha_secret_file: secret
 ipvs_ha_table: table.yaml
 # The file with the public key of a signed rpm. With it, or under dnf's localpkg_gpgcheck, an unsigned rpm is refused.
 ipvs_ha_rpm_key: ""
-# More flags of ipvs-ha apply, such as [--allow-deletes, 10].
+# More flags of ipvs-ha apply, such as [--allow-deletes, 10] to delete services that have clients.
 ipvs_ha_apply_flags: []
 
 # Accept another secret or other arguments of setup, and replace a configuration that was edited on the node.
