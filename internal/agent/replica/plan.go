@@ -92,7 +92,7 @@ func (r *Replica) foresee(ctx context.Context, before, after fsm.State, all bool
 	plan := r.servers.Of(before, after)
 	plan.Warnings = append(plan.Warnings, impact.OfDirectors(before.Table(), after.Table(), r.DirectorTest(before.Table(), after.Table()))...)
 	if q := impact.Ask(before.Table(), after.Table(), all); !q.Empty() {
-		plan.Warnings = append(q.Judge(r.AskDirectors(ctx, q)), plan.Warnings...)
+		plan.Warnings = append(q.Knowing(before.Effective()).Judge(r.AskDirectors(ctx, q)), plan.Warnings...)
 	}
 	plan.Warnings = slices.Concat(r.untracked(ctx, before, after), <-lacks, plan.Warnings)
 	return plan
