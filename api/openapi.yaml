@@ -20,7 +20,7 @@ info:
 
     Other machines reach the API over TLS at the address in api.listen, with a token:
 
-        curl --cacert api.pem -H 'Authorization: Bearer iha1_...' https://10.9.0.11:7402/v1/table
+        echo 'Authorization: Bearer iha1_...' | curl --cacert api.pem -H @- https://10.9.0.11:7402/v1/table
 servers:
   - url: http://agent
 paths:

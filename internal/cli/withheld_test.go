@@ -108,3 +108,18 @@ func TestReadersTableIsNeverApplied(t *testing.T) {
 		t.Errorf("history: %s%s", out, errOut)
 	}
 }
+
+func TestRedirectedValuesArePrivate(t *testing.T) {
+	c := newCLI(t)
+	c.must(smallTable, "apply", "-f", "-")
+	if mode := redirected(t, "get"); mode != 0o644 {
+		t.Errorf("a table without private values has the mode %v", mode)
+	}
+
+	c.must(tableWithValues, "apply", "--yes", "-f", "-")
+	for _, command := range []string{"get", "plan -f " + c.file(smallTable), "token create ci --role read --address 127.0.0.1:1"} {
+		if mode := redirected(t, strings.Fields(command)...); mode != 0o600 {
+			t.Errorf("the output of %s has the mode %v", command, mode)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package table
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 
@@ -65,6 +66,10 @@ teams. plan then compares all else, and says so on standard error.`,
 			}
 			doc.Checks = withheld.AsSeen(doc.Checks, view.Table.Checks())
 			noteWithheld(cmd.ErrOrStderr(), "ipvs-ha: ", view.Table.Checks(), "plan cannot compare them")
+			if err := errors.Join(guardChecks(cmd, view.Table.Checks()), guardChecks(cmd, doc.Checks)); err != nil {
+				return err
+			}
+
 			o.Progress.Show(session.Comparing)
 			want, err := only.Replace(view.Table, doc)
 			if err != nil {

@@ -202,6 +202,10 @@ error then says so, and apply refuses the output unless it has a limited token.`
 					}
 					only = fmt.Sprintf(", %d of %d services", len(doc.Services), view.Table.Len())
 				}
+				if err := guardChecks(cmd, doc.Checks); err != nil {
+					return err
+				}
+
 				out := cmd.OutOrStdout()
 				switch f.Format {
 				case "name":
