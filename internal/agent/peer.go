@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/director/primacy"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/connsync"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/peers"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/replica"
@@ -45,6 +46,10 @@ func (a *Agent) handle(ctx context.Context, from, method string, body []byte) ([
 		if a.recent != nil {
 			return peers.Answer(ctx, method, body, a.recent.Answer)
 		}
+	case peers.Primaries:
+		return peers.Answer(ctx, method, body, func(_ context.Context, w primacy.Word) (primacy.Word, error) { return a.primacy.Answer(from, w), nil })
+	case peers.Trust:
+		return peers.Answer(ctx, method, body, func(_ context.Context, t primacy.Trust) (bool, error) { return a.primacy.Trust(t), nil })
 	case peers.Events:
 		return peers.Answer(ctx, method, body, a.collector.Own)
 	case peers.Spans:

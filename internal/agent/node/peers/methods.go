@@ -47,6 +47,9 @@ const (
 	InUse   = "in-use"  // []ipvs.ServiceKey -> []inherited.Service; before the table takes these services
 	Inherit = "inherit" // []inherited.Service -> nothing: what all directors have answered
 
+	Primaries = "primaries" // primacy.Word -> primacy.Word; also to a witness
+	Trust     = "trust"     // primacy.Trust -> bool: has that lifted a bar?
+
 	SyncAddresses = "sync-addresses" // nothing -> []netip.Addr: of the director's sync interface
 	ServerOrder   = "server-order"   // []ipvs.ServiceKey -> []serverorder.Order
 )
