@@ -142,6 +142,7 @@ func TestVIPOfAnotherHost(t *testing.T) {
 	says(0, unprovided, "service add tcp://10.9.0.50:80 --add-vip=false")
 	says(0, unprovided, "service add tcp://10.9.0.50:443")
 	says(0, "VIP 10.9.0.201 added", "service add tcp://10.9.0.201:80")
+	d1.awaitStatus("no director takes the address of tcp://10.9.0.50:80")
 	says(0, taken, "vip add 10.9.0.50")
 }
 

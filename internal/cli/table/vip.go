@@ -83,7 +83,7 @@ is an unused address in the directors' subnet. An address that no director can t
 another host answers for, is refused unless you add --force.
 
 By default, the addresses of the services are the VIPs. Another VIP turns them into a list,
-which keeps them all. service add extends that list, and only vip delete shortens it.
+which keeps them all. service add extends that list, but service delete leaves it alone.
 
 --group puts the address into a group, whose owner need not be the active director. If the
 address is outside the directors' subnets, or with --force, a new group is an anycast group,

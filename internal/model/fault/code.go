@@ -182,6 +182,7 @@ const (
 
 	VIPNoListener Code = "vip-no-listener" // the tracked program on the owner listens on some other address, but not on a VIP
 	DrainedLong   Code = "drained-long"    // a director has been drained for more than an hour
+	NoVIP         Code = "no-vip"          // the address of a service is not among the table's VIPs, so no director takes it
 	VIPUnwatched  Code = "vip-unwatched"   // a VIP has neither a service nor a tracked check, so it would not move if the program behind it failed
 )
 

@@ -287,6 +287,7 @@ var rules = map[Code]Rule{
 	NoStandby:    {Severity: Attention, Remedy: "run ipvs-ha doctor on the other directors"},
 	NoSecret:     {Severity: Attention, Remedy: "give all nodes a secret: see docs/reference/security.md#giving-a-secret-to-a-cluster-that-has-none; to stay open, set cluster.secret_file: none on each, and run there: " + reload},
 	PreferAbsent: {Severity: Note, Remedy: "unless that host will join, correct the group's prefer: ipvs-ha edit"},
+	NoVIP:        {Severity: Note},
 	VIPUnwatched: {Severity: Note, Remedy: "name the program under track in each director's configuration, as in track: [{process: haproxy}], and run there: " + reload},
 
 	// None of these has a class or hinders: packets from outside must not move a VIP, and neither does a closed port.

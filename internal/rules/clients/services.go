@@ -20,6 +20,9 @@ type Services struct {
 	// Bare has the VIPs without a service, and Gateways those of them that are in the network of masq servers. Inner has
 	// each gateway that is the only VIP there, so that the servers can have no other.
 	Bare, Gateways, Inner []netip.Addr
+	// WithoutVIP has the services whose address is missing from the table's VIPs, although they have not waived one.
+	// They all count for the default group. A table without any VIPs leaves the addresses to another program.
+	WithoutVIP []ipvs.ServiceKey
 
 	// In these, no server takes new connections. Too few pass their checks in Dead, all are drained or have weight 0 in
 	// Closed, and Empty has none.
@@ -102,6 +105,9 @@ func Survey(table ipvs.Table, effective ipvs.Effective) map[string]Services {
 		for _, name := range groupsOf(s.Key) {
 			own := groups[name]
 			own.add(s.Key, s.Name, conditionOf(s, effective))
+			if lacksVIP(s, table, all) {
+				own.WithoutVIP = append(own.WithoutVIP, s.Key)
+			}
 			groups[name] = own
 		}
 		used[s.Key.Addr] = true
@@ -133,6 +139,16 @@ func Survey(table ipvs.Table, effective ipvs.Effective) map[string]Services {
 		groups[name] = own
 	}
 	return groups
+}
+
+// lacksVIP reports whether s belongs into Services.WithoutVIP. vips are all those of the table, sorted.
+func lacksVIP(s *ipvs.Service, table ipvs.Table, vips []ipvs.VIP) bool {
+	if !table.ListsVIPs() || len(vips) == 0 || s.Key.FWMark != 0 || bool(s.NoVIP) {
+		return false
+	}
+
+	_, found := slices.BinarySearchFunc(vips, s.Key.Addr, func(v ipvs.VIP, a netip.Addr) int { return v.Prefix.Addr().Compare(a) })
+	return !found
 }
 
 // isAlone reports whether one of the sorted VIPs is the only one in its network.

@@ -68,10 +68,34 @@ func (v view) advice() (list []api.Fault) {
 		f.Address, f.More = bare[0], len(bare)-1
 		list = append(list, f)
 	}
+	list = append(list, v.withoutVIP()...)
 	if absent := v.absentPreferred(); len(absent) > 0 {
 		list = append(list, reply.Fault(fault.PreferAbsent, shorten.AndMore(absent[0], len(absent))))
 	}
 	return list
+}
+
+// withoutVIP returns a note if there are services whose address is neither a VIP nor that of a member.
+func (v view) withoutVIP() []api.Fault {
+	provided := map[netip.Addr]bool{}
+	for _, m := range v.state.Members {
+		address, _ := netip.ParseAddrPort(m.Address)
+		provided[address.Addr()] = true
+	}
+
+	keys := slices.DeleteFunc(slices.Clone(v.services[api.DefaultGroup].WithoutVIP), func(k ipvs.ServiceKey) bool {
+		return provided[k.Addr] || k.Addr.IsLoopback()
+	})
+	if len(keys) == 0 {
+		return nil
+	}
+
+	first := keys[0]
+	f := reply.Fault(fault.NoVIP, "no director takes the address of "+shorten.AndMore(first.String(), len(keys))+", because it is not a VIP")
+	f.Service = first
+	f.More = len(keys) - 1
+	f.Remedy = fmt.Sprintf("ipvs-ha vip add %s; or, if another program provides the address: ipvs-ha service set %s --vip=false", first.Addr, first)
+	return []api.Fault{f}
 }
 
 // absentPreferred describes the entries of the groups' prefer that name no director, as after a host has been replaced.
