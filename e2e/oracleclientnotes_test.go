@@ -150,11 +150,8 @@ var clientDifferences = []clientDifference{
 		return d.hashes() && d.subject != openSession && d.theirs == answerMissing && d.ours >= 0
 	}},
 	{"mh remembers the former weight of a server", `former weight`, nil, func(d sighting) bool {
-		refusedHere := d.subject == persistentClient && d.ours == answerMissing && !d.theyStay() ||
-			d.subject == newClients && slices.Equal(d.answers[1], append([]answer{answerMissing}, d.answers[0]...))
 		weightless := func(w serverWorld) bool { return w.weightless && !w.deleted }
-		fallsBack := slices.Contains(d.flags, "mh-fallback") || d.checked && d.site.anyServer(func(w serverWorld) bool { return weightless(w) && (w.sick || w.silent) })
-		return d.scheduler == "mh" && d.site.anyServer(weightless) && (d.subject == hashedClient || refusedHere && !fallsBack)
+		return d.scheduler == "mh" && d.site.anyServer(weightless) && d.subject == hashedClient
 	}},
 	{"sh chooses other servers", `order .*another server`, nil, func(d sighting) bool {
 		// A new service gets its servers in the order of the file, or of their addresses, unless it waits for their checks.
