@@ -7,8 +7,8 @@ import (
 	"io"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
-	"github.com/ipvs-ha/ipvs-ha/internal/agent/director/primacy"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/connsync"
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/director/primacy"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/peers"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/replica"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/report/history"
