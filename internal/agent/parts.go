@@ -188,7 +188,7 @@ func (a *Agent) start(ctx context.Context, group *errgroup.Group, log *slog.Logg
 		member, left = context.WithCancel(host)
 		context.AfterFunc(ctx, func() {
 			a.balancer.director.LeaveGroups(host, a.node.Leave)
-			extendStop(ctx, func() time.Duration { return 2 * a.settings.Get().Hooks.WaitForStandby }, log)
+			extendStop(ctx, func() time.Duration { return 2 * a.settings.Get().LongestWait() }, log)
 			a.balancer.hooks.Leave(host, a.node.Leave)
 			left()
 		})
