@@ -8,7 +8,7 @@ type Code string
 const (
 	NoIPVS      Code = "no-ipvs"      // the kernel has no IPVS, so this director balances nothing
 	Kernel      Code = "kernel"       // the agent cannot read or change the kernel's IPVS services
-	NoScheduler Code = "no-scheduler" // the kernel lacks a scheduler or a persistence engine that a service uses
+	NoScheduler Code = "no-scheduler" // the kernel lacks a scheduler or a persistence engine, so a service [uses another](forwarding.md#a-missing-scheduler)
 	Refused     Code = "refused"      // the kernel refuses a part of the table
 	Sync        Code = "sync"         // one of the kernel's connection sync daemons is not running as it should
 	Sysctl      Code = "sysctl"       // the agent cannot set a sysctl that it needs
@@ -87,7 +87,6 @@ const (
 	NoChecker      Code = "no-checker"      // commands such as hooks cannot run, because the checker is stopped
 	SecondCopy     Code = "second-copy"     // a program that should run only on the owner of the VIPs is running on a standby
 	IdleUnit       Code = "idle-unit"       // the systemd unit of a program that follows the VIPs is failed, masked or missing on a standby, which still counts as ready
-	UnitGroups     Code = "unit-groups"     // a tracked systemd unit only groups other units, so its check can pass while your program is dead
 	UnitInDoubt    Code = "unit-in-doubt"   // the state of a tracked systemd unit may not show whether its program runs
 )
 

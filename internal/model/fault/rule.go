@@ -121,7 +121,7 @@ const (
 var rules = map[Code]Rule{
 	NoIPVS:      {Severity: Attention, Scope: OfServices, Class: ClassNotServing, CountsAfter: brief, Remedy: "run modprobe ip_vs"},
 	Kernel:      {Severity: Attention, Scope: OfServices, AlertAfter: brief, Class: ClassNotServing, CountsAfter: brief, Remedy: "see the agent's log; the agent tries again"},
-	NoScheduler: {Severity: Attention, Scope: OfServices, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief, Remedy: "load the kernel module"},
+	NoScheduler: {Severity: Attention, Scope: OfServices, AlertAfter: brief, Class: ClassNotSynced, CountsAfter: brief, Remedy: "load the kernel module"},
 	Refused:     {Severity: Attention, Scope: OfServices, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief, Remedy: "change it, or update the kernel; the agent tries again"},
 	Sync:        {Severity: Attention, Scope: OfServices, AsOwner: true, AlertAfter: brief, Class: ClassIsolated, CountsAfter: brief, Remedy: "correct sync.interface, or repair the interface"},
 	Disk:        {Severity: Attention, Scope: OfServices, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief, Remedy: "make room on the disk of the data directory, or repair the disk"},
@@ -193,7 +193,6 @@ var rules = map[Code]Rule{
 	NoChecker:      {Severity: Attention, Unready: true, Hinders: true, AlertAfter: restart, Remedy: "run: systemctl enable --now ipvs-ha-checker"},
 	SecondCopy:     {Severity: Note, Told: true, Remedy: "to stop it: ipvs-ha hooks run; if it may run everywhere, remove owner_only"},
 	IdleUnit:       {Severity: Note},
-	UnitGroups:     {Severity: Note},
 	UnitInDoubt:    {Severity: Note},
 
 	CatchingUp:         {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Class: ClassNotServing, Remedy: "after a minute, look for errors in the agent's log"},
