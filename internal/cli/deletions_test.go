@@ -59,7 +59,12 @@ func TestApplyAsksBeforeItLosesClients(t *testing.T) {
 	c.step("plan -f "+typo, exitOK, "# apply refuses this in a script, unless you add --allow-deletes 1\n")
 	c.step("apply --yes -f "+typo, exitFailed, "service tcp://10.9.0.100:80,443: the new table would take a port away")
 
-	screen, code := c.onTerminal([]func() string{say("y\n")}, "apply", "-f", typo)
+	screen, code := c.onTerminal(nil, "apply", "-f", typo, "--allow-deletes", "0")
+	if code != exitFailed || !strings.Contains(screen, "--allow-deletes 1") || strings.Contains(screen, "Apply?") {
+		t.Errorf("on a terminal, with a limit: exit status %d\n%s", code, screen)
+	}
+
+	screen, code = c.onTerminal([]func() string{say("y\n")}, "apply", "-f", typo)
 	if code != exitOK || !strings.Contains(screen, "warning: service tcp://10.9.0.100:80,443: ") {
 		t.Errorf("on a terminal: exit status %d\n%s", code, screen)
 	}
@@ -86,6 +91,13 @@ func TestApplyRefusesAFileWithoutAKey(t *testing.T) {
 
 	c.must(keys+web, "apply", "-f", "-")
 	c.step("apply --no-vips -f "+c.file(serviceAt("tcp://10.9.0.100:81")), exitOK, "1 deleted")
+}
+
+func TestOnlyTheFlagHandsBusyVIPsOver(t *testing.T) {
+	web := serviceAt("tcp://10.9.0.100:80")
+	c := newBusyCLI(t, web)
+	c.step("apply -f "+c.file("vips: []\n"+web), exitFailed, "away from its clients")
+	c.step("apply --no-vips -f "+c.file(web), exitOK, "settings changed")
 }
 
 func TestIpvsadmRestoreSparesClients(t *testing.T) {

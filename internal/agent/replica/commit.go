@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -24,20 +25,37 @@ const (
 // proposing an entry twice is harmless, so commit retries until ctx ends when the leader
 // changes.
 func (r *Replica) commit(ctx context.Context, c fsm.Command) (index uint64, result fsm.Result, err error) {
+	return r.commitIf(ctx, c, func() error { return nil })
+}
+
+// commitIf is commit, unless condition fails just before the last entry is first proposed.
+func (r *Replica) commitIf(ctx context.Context, c fsm.Command, condition func() error) (index uint64, result fsm.Result, err error) {
 	entries, err := c.Entries()
 	if err != nil {
 		return 0, fsm.Result{}, err
 	}
-	if len(entries) == 1 {
-		return r.proposeEntry(ctx, entries[0])
+
+	isMet := false
+	propose := func(ctx context.Context, entry []byte) (uint64, fsm.Result, error) {
+		if !isMet && bytes.Equal(entry, entries[len(entries)-1]) {
+			if err := condition(); err != nil {
+				return 0, fsm.Result{}, err
+			}
+			isMet = true
+		}
+		return r.proposeEntry(ctx, entry)
 	}
+	if len(entries) == 1 {
+		return propose(ctx, entries[0])
+	}
+
 	select {
 	case r.staging <- struct{}{}:
 		defer func() { <-r.staging }()
 	case <-ctx.Done():
 		return 0, fsm.Result{}, fmt.Errorf("wait for another large write: %w", ctx.Err())
 	}
-	return commitParts(ctx, entries, r.machine.State().Answered(c.ID), r.proposeEntry)
+	return commitParts(ctx, entries, r.machine.State().Answered(c.ID), propose)
 }
 
 // commitParts proposes the entries of one command in order. done means that the last entry has already been

@@ -11,9 +11,37 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// refuseUnasked refuses a table file that removes what its author may not have thought of, unless w allows that.
-func (r *Replica) refuseUnasked(ctx context.Context, w api.Write, before, after ipvs.Table) error {
-	missing, cutoffs := impact.MissingKeys(before, after, *w.Replace), impact.Cutoffs(before, after)
+// limitAgain repeats the limits on removed VIPs for c, the command of w, if another write has changed the VIPs of the table
+// that guard has seen. Asking the directors and staging a large table can take seconds.
+func (r *Replica) limitAgain(ctx context.Context, w api.Write, c fsm.Command, guarded ipvs.Table) error {
+	if len(w.Changes) > 0 || w.IfRevision != nil { // an edit names what it removes, and fsm checks the revision
+		return nil
+	}
+	if err := r.awaitCommitted(ctx); err != nil {
+		return err
+	}
+
+	before := r.machine.State()
+	if before.Table().SameVIPs(guarded) || before.Answered(c.ID) {
+		return nil
+	}
+	after, err := before.Preview(c)
+	if err != nil {
+		return err
+	}
+
+	if _, isFile := c.Request.(fsm.Replace); isFile {
+		if err := r.refuseUnasked(ctx, w, before.Table(), after.Table(), nil); err != nil {
+			return err
+		}
+	}
+	return limitVIPs(w, before.Table(), after.Table())
+}
+
+// refuseUnasked refuses a table file that removes what its author may not have thought of, unless w allows that. It
+// asks the directors for the clients of cutoffs.
+func (r *Replica) refuseUnasked(ctx context.Context, w api.Write, before, after ipvs.Table, cutoffs []impact.Cutoff) error {
+	missing := impact.MissingKeys(before, after, *w.Replace)
 	if len(missing)+len(cutoffs) == 0 {
 		return nil
 	}
@@ -37,8 +65,12 @@ func (r *Replica) lostClients(ctx context.Context, table ipvs.Table, cutoffs []i
 }
 
 // limitVIPs applies the limit on deletions to a write that removes VIPs. fsm counts only services, and only in a new
-// table, and its refusal names no address. The check precedes the proposal, so it misses a VIP that is added meanwhile.
+// table, and its refusal names no address.
 func limitVIPs(w api.Write, before, after ipvs.Table) error {
+	if change := impact.VIPs(before, after); change == nil || len(change.Removed) == 0 {
+		return nil
+	}
+
 	lost, services := impact.Deleted(before, after), w.Only.Count(before)
 	var limit fsm.LossLimit
 	switch {

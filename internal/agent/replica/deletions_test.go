@@ -6,9 +6,11 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/peers"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/replica"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/replica/census"
@@ -156,13 +158,62 @@ func TestFileThatLosesClients(t *testing.T) {
 		"a list takes it":     {web, servicesAt(list), ""},
 		"services take ports": {servicesAt(list), servicesAt(busyWeb, "tcp://10.9.0.100:443"), ""},
 		"a list grows":        {servicesAt(list), servicesAt("tcp+udp://10.9.0.100:70-90,443"), ""},
-		"no VIPs":             {web, "vips: []\n" + web, ""},
+		"all VIPs":            {web, "vips: []\n" + web, busyWeb + takes},
 	} {
 		t.Run(name, func(t *testing.T) {
 			wantRefusal(t, askedCluster(t, tt.before, map[string]askedDirector{"d2": {carries: true, clients: true}}), tt.says, 1, tt.after)
 			wantRefusal(t, askedCluster(t, tt.before, map[string]askedDirector{"d2": {carries: true}}), "", 0, tt.after)
 		})
 	}
+}
+
+func TestVIPThatIsAddedDuringAnApply(t *testing.T) {
+	var many []string
+	for port := range 3000 { // several log entries
+		many = append(many, fmt.Sprint("tcp://10.9.0.100:", 80+port))
+	}
+	added := parseTable(t, "vips: [10.9.0.99, 10.9.0.100]\nservices: []").VIPs
+
+	for name, tt := range map[string]struct {
+		file    string
+		allowed *int
+		refused bool
+	}{
+		"no key":           {servicesAt(busyWeb), nil, true},
+		"a large table":    {servicesAt(many...), nil, true},
+		"no deletions":     {"vips: auto\n" + servicesAt(busyWeb), new(0), true},
+		"within the limit": {servicesAt(busyWeb), new(1), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var node *nodetest.Node
+			var interrupts atomic.Bool
+			node = nodetest.New(func(_, method string, _ []byte) ([]byte, error) {
+				if method == peers.Examine && interrupts.Swap(false) {
+					edit := fsm.Command{ID: "vip", Request: fsm.Edit{{Op: ipvs.SetVIPs, VIPs: added}}}
+					if _, _, err := node.Replica.Propose(t.Context(), edit); err != nil {
+						t.Error(err)
+					}
+				}
+				return []byte("{}"), nil
+			})
+			node.Elect("d1", "d2")
+
+			interrupts.Store(true)
+			_, err := node.Replica.Write(t.Context(), api.Write{ID: "file", Replace: parseTable(t, tt.file), Wait: api.WaitNone, AllowDeletes: tt.allowed})
+			isRefused := api.KindOf(err) == api.Refused && strings.Contains(err.Error(), "10.9.0.99")
+			if isKept := node.Replica.State().Table().ListsVIPs(); isRefused != tt.refused || isKept != tt.refused {
+				t.Errorf("%v; the VIP is kept: %t", err, isKept)
+			}
+		})
+	}
+}
+
+func parseTable(t *testing.T, text string) *ipvs.Document {
+	doc, err := configs.ParseTable([]byte(text), "table")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &doc
 }
 
 func TestWhoKnowsOfClients(t *testing.T) {

@@ -66,9 +66,9 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 		return plan, nil, api.NewProblem(api.Refused, strings.Join(blocks, "\n")+"\nnothing was changed; "+impact.ForceHint)
 	}
 	if _, isFile := c.Request.(fsm.Replace); isFile { // a restore has w.Replace too
-		err = r.refuseUnasked(ctx, w, before.Table(), after.Table())
+		err = r.refuseUnasked(ctx, w, before.Table(), after.Table(), impact.Cutoffs(before.Table(), after.Table()))
 	}
-	if err == nil && plan.VIPs != nil && len(plan.VIPs.Removed) > 0 {
+	if err == nil {
 		err = limitVIPs(w, before.Table(), after.Table())
 	}
 	if err == nil && w.Rollback != nil {

@@ -41,6 +41,8 @@ func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (
 		}
 		command.Limit = &limit
 	}
+
+	guarded := r.machine.State().Table() // the guard sees this table, or a newer one
 	plan, moved, err := r.guard(ctx, w, command)
 	if err != nil {
 		return api.WriteResult{}, err
@@ -54,7 +56,7 @@ func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (
 	}
 	command = r.withOrigin(command, message)
 	plan.Warnings = append(plan.Warnings, r.NoDowngrade(command)...)
-	result, index, err := r.Propose(ctx, command)
+	result, index, err := r.proposeIf(ctx, command, func() error { return r.limitAgain(ctx, w, command, guarded) })
 	if err != nil {
 		return api.WriteResult{}, err
 	}
@@ -92,6 +94,11 @@ var unfulfilled = map[string]string{
 // Propose checks and commits a command, and waits until this node has applied it. A state
 // machine that has reached index holds the result.
 func (r *Replica) Propose(ctx context.Context, command fsm.Command) (result fsm.Result, index uint64, err error) {
+	return r.proposeIf(ctx, command, func() error { return nil })
+}
+
+// proposeIf is Propose with a condition; see commitIf.
+func (r *Replica) proposeIf(ctx context.Context, command fsm.Command, condition func() error) (result fsm.Result, index uint64, err error) {
 	if err := r.refuseAlone(); err != nil {
 		return fsm.Result{}, 0, err
 	}
@@ -103,7 +110,7 @@ func (r *Replica) Propose(ctx context.Context, command fsm.Command) (result fsm.
 	} else if unchanged != nil {
 		return *unchanged, r.machine.State().Index(), nil
 	}
-	index, result, err = r.commit(ctx, command)
+	index, result, err = r.commitIf(ctx, command, condition)
 	if err != nil {
 		return fsm.Result{}, 0, reply.Problem(err)
 	}

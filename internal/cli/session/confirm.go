@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -108,6 +109,10 @@ func (o *Options) ApplyAsking(cmd *cobra.Command, w api.Write) error {
 		isAllowed := w.AllowDeletes != nil && *w.AllowDeletes >= allowance
 		if missing := impact.MissingKeys(view.Table, want, *w.Replace); len(missing) > 0 && !isAllowed {
 			return impact.NeedsAllowance(missing, allowance)
+		}
+		if w.AllowDeletes != nil && !isAllowed && WarnsOf(foreseen, impact.HasClients) { // a given limit also binds the answer
+			isOther := func(w api.Warning) bool { return w.Code != impact.HasClients }
+			return impact.NeedsAllowance(slices.DeleteFunc(foreseen.Warnings, isOther), allowance)
 		}
 		if w.AllowDeletes == nil {
 			shown.AllowDeletes = &allowance

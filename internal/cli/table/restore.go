@@ -41,8 +41,8 @@ back its history. It needs the role admin. If FILE is -, restore reads standard 
 The cluster keeps its tokens, so that a revoked one stays revoked. Only a rebuilt cluster gets
 those of the backup, and they work only if it has their secret.
 
-On a terminal, restore shows the changes and asks for confirmation. Otherwise it has the
-limits of apply on removed services and new VIPs.
+On a terminal, restore shows the changes and asks for confirmation. Otherwise it limits the
+number of removed services, as apply does. It also refuses the same new VIPs and schedulers.
 
 ipvs-ha rollback brings back the former table, but not the rest.`,
 		Example: `  ipvs-ha restore lb.backup --dry-run
@@ -81,7 +81,7 @@ ipvs-ha rollback brings back the former table, but not the rest.`,
 	}
 	flags := cmd.Flags()
 	session.NumberFlag(flags, &revision, "if-revision", "", 0, 0, math.MaxUint64, "restore only if the table is at this revision")
-	session.NumberFlag(flags, &deletes, "allow-deletes", "", 0, 0, math.MaxInt32, "maximum number of services and VIPs to remove (default as for apply)")
+	session.NumberFlag(flags, &deletes, "allow-deletes", "", 0, 0, math.MaxInt32, "maximum number of services and VIPs to remove (default 3 or 20 %, whichever is more)")
 	flags.BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	flags.BoolVar(&dryRun, "dry-run", false, "show the changes, and make none")
 	flags.BoolVar(&restore.KeepTokens, "keep-tokens", false, "keep the cluster's tokens, even if it was rebuilt")

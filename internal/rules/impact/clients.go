@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// ClientMemory is how long after its last client a service counts as in seen.
+	// ClientMemory is how long after its last client a service counts as in use.
 	ClientMemory = time.Minute
 	// MaxTakers limits Cutoff.Takers. The clients of any further one count as lost.
 	MaxTakers = 64
@@ -88,18 +88,16 @@ func Cutoffs(before, after ipvs.Table) (list []Cutoff) {
 	return list
 }
 
-// releasedAddresses returns the VIPs that after lacks. A table with an empty list and no owner for any address leaves
-// them to another load balancer, so only its anycast addresses count.
+// releasedAddresses returns the VIPs that after lacks.
 func releasedAddresses(before, after ipvs.Table) map[netip.Addr]bool {
 	change := VIPs(before, after)
 	if change == nil {
 		return nil
 	}
 
-	handsOver := after.ListsVIPs() && len(after.OwnedVIPs()) == 0
 	released := map[netip.Addr]bool{}
 	for _, a := range change.Removed {
-		released[a] = !handsOver || before.AnycastOf(a) != nil
+		released[a] = true
 	}
 	return released
 }
@@ -110,7 +108,9 @@ func takersOf(k ipvs.ServiceKey, others []ipvs.ServiceKey) (takers []ipvs.Servic
 	for _, p := range k.Protocols() {
 		open := k.PortRanges()
 		for _, other := range others {
-			if !other.Has(p) {
+			// The comparison of single ports keeps this quick for thousands of services at one address.
+			isOtherPort := k.Port != 0 && other.Port != 0 && other.Port != k.Port
+			if isOtherPort || !other.Has(p) {
 				continue
 			}
 

@@ -26,13 +26,13 @@ import (
 // readTime limits the reading of the connection table, so that the answer arrives in time.
 const readTime = time.Second
 
-// Kernel is the part of *kernel.Client that a Watcher found.
+// Kernel is the part of *kernel.Client that a Watcher uses.
 type Kernel interface {
 	Service(ctx context.Context, key ipvs.ServiceKey) (ipvs.ServiceEntry, error)
 	Destinations(ctx context.Context, key ipvs.ServiceKey) ([]ipvs.DestinationEntry, error)
 }
 
-// Scans is the part of *reconcile.Loop that a Watcher found.
+// Scans is the part of *reconcile.Loop that a Watcher uses.
 type Scans interface {
 	Status() reconcile.Status
 	Changed() <-chan struct{}
@@ -52,7 +52,7 @@ type Config struct {
 	IsDirector func(netip.Addr) bool
 }
 
-// A Watcher remembers when the services last had a packet. Its methods are safe for concurrent seen.
+// A Watcher remembers when the services last had a packet. Its methods are safe for concurrent use.
 type Watcher struct {
 	cfg      Config
 	counters atomic.Pointer[counters] // written by Run
