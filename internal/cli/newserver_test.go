@@ -54,6 +54,13 @@ func TestNewServerIsReachedLikeTheOthers(t *testing.T) {
 	}
 }
 
+func TestServiceAddOutlastsOtherWriters(t *testing.T) {
+	c := newCLI(t)
+	c.step("vip add 10.9.0.99", exitOK, "added")
+	c.agent.races = 20
+	c.step("service add tcp://10.9.0.100:80", exitOK, "VIP 10.9.0.100 added")
+}
+
 func TestListedServersGetThePortOfTheOthers(t *testing.T) {
 	c := newCLI(t)
 	c.step("service add tcp://10.9.0.100:80 --name web --forward masq --server 10.9.0.21:8080", exitOK, "added")

@@ -14,11 +14,14 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
+// maxReads is high because many commands may run at once, and only one of them wins each round.
+const maxReads = 100
+
 // rereading calls edit, which reads the table and changes it, again while another writer comes in between.
 func rereading(o *session.Options, cmd *cobra.Command, edit func(context.Context, *apiclient.Client) error) error {
 	return o.WithClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 		for try := 1; ; try++ {
-			if err := edit(ctx, client); api.KindOf(err) != api.Conflict || try == session.EditTries {
+			if err := edit(ctx, client); api.KindOf(err) != api.Conflict || try == maxReads {
 				return err
 			}
 		}
