@@ -757,10 +757,8 @@ d1: services not in the table: fwmark://7
 d1 has been serving for 2 h
 last move, as logged 2 h ago: took over from d2: an operator asked for it
 
-GROUP    VIPS  STATE          OWNER  FOR  STANDBY
-default  2     partly served  d1     0 s  -
-
-group default: partly served: tcp://10.9.0.1:80: no scheduler
+GROUP    VIPS  STATE   OWNER  FOR  STANDBY
+default  2     served  d1     0 s  -
 
 attention: d2: cannot be reached
   remedy: start the agent there
