@@ -165,6 +165,48 @@ func TestSetupKeepsAClusterWithoutASecret(t *testing.T) {
 	}
 }
 
+func TestSetupCorrectsOneFlag(t *testing.T) {
+	for name, keys := range map[string]string{
+		"a single node":     "cluster: {name: web, address: 127.0.0.1, expect: 1, secret_file: none}",
+		"the second of two": "cluster: {name: web, address: 127.0.0.1, join: [10.9.0.11, 127.0.0.1], pair: true, secret_file: none}\nvip: {interface: lo}",
+		"only the peer":     "cluster: {name: web, address: 127.0.0.1, join: [10.9.0.11], pair: true, secret_file: none}\nvip: {interface: lo}",
+		"a node that joins": "cluster: {name: web, address: 127.0.0.1, join: [10.9.0.11, 10.9.0.12], secret_file: none}",
+		"a witness":         "cluster: {name: web, address: 127.0.0.1, join: [10.9.0.11, 10.9.0.12, 127.0.0.1], expect: 3, secret_file: none}\nrole: witness",
+		"an open member":    "cluster: {name: web, address: 127.0.0.1, join: [127.0.0.1, 10.9.0.12, 10.9.0.13], expect: 3}",
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCLI(t)
+			data := t.TempDir()
+			if err := os.WriteFile(data+"/node.json", []byte(`{"id": "1", "cluster_id": "2"}`), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			file := c.file("node: typo\ndata_dir: " + data + "\n" + keys + "\n")
+			want, err := configs.Load(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			c.must("", "setup", "--force", "--config", file, "--node", "n1")
+			want.Node = "n1"
+			if got, _ := configs.Load(file); !reflect.DeepEqual(got, want) {
+				t.Errorf("the file has:\n%s", read(t, file, ""))
+			}
+		})
+	}
+}
+
+func TestSetupKeepsAWitness(t *testing.T) {
+	c := newCLI(t)
+	join := []string{"--join", "10.9.0.11,10.9.0.12,127.0.0.1", "--cluster", "lb", "--secret-file", c.file(strings.Repeat("s", 32))}
+	dir, _, _ := c.setUp(append(join, "--witness")...)
+	again := append([]string{"setup", "--force", "--config", dir + "/config.yaml"}, join...)
+
+	c.want("without the flag", "no change\n", c.must("", again...))
+	if out := c.must("", append(again, "--witness=false")...); !strings.Contains(out, "- role: witness") {
+		t.Errorf("with the flag as false:\n%s", out)
+	}
+}
+
 func modeOf(t *testing.T, file string) os.FileMode {
 	t.Helper()
 	info, err := os.Stat(file)

@@ -36,7 +36,7 @@ func TestSetupSyncInterface(t *testing.T) {
 			}
 			return []ipvs.Daemon{{State: ipvs.Backup, Interface: tt.daemon}}, nil
 		}
-		_, one, out := c.setUp("--interface", "lo", "--others", "10.9.0.12,10.9.0.13", "--sync-interface", tt.flag)
+		dir, one, out := c.setUp("--interface", "lo", "--others", "10.9.0.12,10.9.0.13", "--sync-interface", tt.flag)
 		line, passed := printed(t, out, false), ""
 		if i := slices.Index(line, "--sync-interface"); i >= 0 {
 			passed = line[i+1]
@@ -44,6 +44,7 @@ func TestSetupSyncInterface(t *testing.T) {
 		if one.Sync.Interface != tt.want || passed != tt.passed || slices.Contains(line, "--vip") || !strings.Contains(out, tt.says) || strings.Contains(out, "8848") != (tt.want != "") {
 			t.Errorf("%s: sync.interface %q, want %q; output:\n%s", tt.name, one.Sync.Interface, tt.want, out)
 		}
+		c.want(tt.name+", again", "no change\n", c.must("", "setup", "--force", "--config", dir+"/config.yaml"))
 		if _, witness, _ := c.setUp(append(line, "--witness")...); witness.Sync.Interface != "" {
 			t.Errorf("%s: a witness has sync.interface %s", tt.name, witness.Sync.Interface)
 		}

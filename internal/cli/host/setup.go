@@ -38,7 +38,7 @@ while the other is cleanly stopped, as during a reboot.
 
 Without --peer, the command asks at most six questions on the first node, and then prints
 the line for the other nodes. Each flag answers a question. With --yes, or without a
-terminal, --others is required, and the other questions get their default answers.
+terminal, a new node needs --others, and the other questions get their default answers.
 
 --initial-vip gives a new cluster its first VIP, so that you need not run "ipvs-ha vip add".
 It has no effect on a cluster that has already had VIPs or services, even with --force: use
@@ -78,6 +78,7 @@ also installs the program and its units in /usr/local, and creates the user ipvs
 			s.Afresh = !keep
 			s.NoPair = cmd.Flags().Changed("pair") && !s.Pair
 			s.NoChangesAlone = cmd.Flags().Changed("changes-alone") && !s.ChangesAlone
+			s.NoWitness = cmd.Flags().Changed("witness") && !s.IsWitness
 
 			write, err := s.WriteNode, checkSetupFlags(cmd, &s)
 			if serviceOnly {

@@ -15,6 +15,8 @@ type Former struct {
 	Cluster struct {
 		Name         string
 		Address      netip.Addr
+		Join         []string
+		Expect       int
 		Pair         bool
 		ChangesAlone string `yaml:"changes_alone"`
 		SecretFile   string `yaml:"secret_file"`

@@ -40,6 +40,7 @@ type Node struct {
 
 	ChangesAlone bool   // needs Pair
 	SecretFile   string // the value of that key; empty: next to the configuration
+	NoSecretKey  bool   // the configuration lacks that key
 	NoTrack      bool   // an existing file loses track; otherwise an empty Track leaves it alone
 	Afresh       bool   // an existing file loses its other keys
 
@@ -59,7 +60,7 @@ func (n Node) config(secretFile string) string {
 		b.WriteString("role: witness\n")
 	}
 	fmt.Fprintf(&b, "cluster:\n  name: %q\n  address: %q\n", n.Cluster, n.Address)
-	if len(n.Join) > 1 || n.Expect == 0 {
+	if len(n.Join) > 1 || len(n.Join) == 1 && n.Expect != 1 {
 		fmt.Fprintf(&b, "  join: [\"%s\"]\n", strings.Join(n.Join, `", "`))
 	}
 	switch {
@@ -73,7 +74,9 @@ func (n Node) config(secretFile string) string {
 	if n.ChangesAlone {
 		b.WriteString("  changes_alone: after-stop\n")
 	}
-	fmt.Fprintf(&b, "  secret_file: %q\n", secretFile)
+	if !n.NoSecretKey {
+		fmt.Fprintf(&b, "  secret_file: %q\n", secretFile)
+	}
 	b.WriteString(n.Imported.yaml())
 	if n.Sync != "" {
 		fmt.Fprintf(&b, "sync: {interface: %q}\n", n.Sync)

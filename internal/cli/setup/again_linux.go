@@ -2,8 +2,10 @@ package setup
 
 import (
 	"cmp"
+	"context"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
@@ -29,10 +31,49 @@ func (s *Setup) readFormer(hosts hostnet.Interfaces) {
 	}
 }
 
+func (s *Setup) wasWitness() bool { return strings.EqualFold(s.former.Role, string(configs.Witness)) }
+
+// keepWitness lets a witness stay one, unless a flag that only a director has is given.
+func (s *Setup) keepWitness() {
+	isDirector := s.NoWitness || s.Pair || s.Others+s.Peer+s.Witness+s.VIP != ""
+	if isDirector || !s.wasWitness() {
+		return
+	}
+
+	s.IsWitness = true
+	s.Join = cmp.Or(s.Join, strings.Join(s.former.Cluster.Join, ","))
+	s.Cluster = cmp.Or(s.Cluster, s.former.Cluster.Name)
+}
+
+// formerOthers returns the entries of the existing cluster.join that are not this host.
+func (s *Setup) formerOthers(ctx context.Context, hosts hostnet.Interfaces) []string {
+	return slices.DeleteFunc(slices.Clone(s.former.Cluster.Join), func(entry string) bool {
+		peers, _ := hostnet.ParsePeers(ctx, entry)
+		return slices.ContainsFunc(peers, hosts.IsLocal)
+	})
+}
+
+// defaultOthers returns the answer for --others.
+func (s *Setup) defaultOthers(ctx context.Context, hosts hostnet.Interfaces) string {
+	if s.Others != "" { // spares the lookups
+		return s.Others
+	}
+	return cmp.Or(strings.Join(s.formerOthers(ctx, hosts), ","), "none")
+}
+
+// hasFormerNodes reports whether n has got its list of nodes from the existing configuration.
+func (s *Setup) hasFormerNodes(ctx context.Context, hosts hostnet.Interfaces, n nodefiles.Node) bool {
+	former := s.former.Cluster
+	if n.Address != former.Address || n.Pair != former.Pair {
+		return false
+	}
+	return n.IsWitness || slices.EqualFunc(n.Join[1:], s.formerOthers(ctx, hosts), strings.EqualFold)
+}
+
 // defaultVIP returns the answer for --vip on a node at own. VIPs that were on the node's own interface move with it.
 func (s *Setup) defaultVIP(own hostnet.Interface) string {
 	former := s.former.VIP.Interface
-	wasDirector := s.formerInterface != "" && !strings.EqualFold(s.former.Role, string(configs.Witness))
+	wasDirector := s.formerInterface != "" && !s.wasWitness()
 	_, missing := hostnet.ForVIPs(former)
 
 	switch {

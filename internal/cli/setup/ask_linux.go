@@ -38,7 +38,7 @@ func (s *Setup) first(q *questions, hosts hostnet.Interfaces) (nodefiles.Node, e
 		}
 		return err
 	})
-	q.ask(s.Others, "This node is "+own.Address.String()+". Addresses or names of the other nodes, or none", "none", func(answer string) (err error) {
+	q.ask(s.Others, "This node is "+own.Address.String()+". Addresses or names of the other nodes, or none", s.defaultOthers(q.ctx, hosts), func(answer string) (err error) {
 		if others, err = hostnet.ParsePeers(q.ctx, answer); err != nil {
 			return fmt.Errorf("the other nodes: %w", err)
 		}

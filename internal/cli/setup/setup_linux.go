@@ -46,8 +46,8 @@ type Setup struct {
 	Programs  []string // names of units, or none
 	Initial   []string // the first VIPs
 
-	Pair, ChangesAlone     bool
-	NoPair, NoChangesAlone bool // the flag is given as false
+	Pair, ChangesAlone                bool
+	NoPair, NoChangesAlone, NoWitness bool // the flag is given as false
 
 	// Peer is the other node of a pair. It stands for Others, Pair and ChangesAlone, and nothing is asked.
 	Peer string
@@ -99,6 +99,9 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 		return false, err
 	}
 	s.readFormer(hosts)
+	namesNodes := s.Join+s.Others+s.Peer+s.Witness != ""
+	s.keepWitness()
+
 	name, err := s.nodeName()
 	if err != nil {
 		return false, err
@@ -116,6 +119,13 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	}
 	old, err := configs.Load(s.File)
 	existed := err == nil
+
+	// A secret of its own would cut a member off from a cluster that has none.
+	staysOpen := existed && old.Cluster.LacksSecretKey() && s.Secret == "" && !s.Afresh && !cluster.IsNew(old.DataDir)
+	if staysOpen {
+		text = ""
+	}
+
 	node, err := s.node(ctx, hosts)
 	if err != nil {
 		return false, err
@@ -125,6 +135,7 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	}
 	node.Name = name
 	node.SecretFile = s.secretKey()
+	node.NoSecretKey = staysOpen
 	node.Afresh = s.Afresh
 	s.keepFormer(&node)
 	if node.Sync, err = s.syncInterface(ctx); err != nil {
@@ -152,7 +163,12 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	} else if err := node.SetInitial(s.Initial); err != nil {
 		return false, flagf("--initial-vip: %w", err)
 	}
-	files, err := node.Files(s.File, text)
+
+	stored := node
+	if !namesNodes && s.hasFormerNodes(ctx, hosts, node) {
+		stored.Join, stored.Expect = s.former.Cluster.Join, s.former.Cluster.Expect
+	}
+	files, err := stored.Files(s.File, text)
 	if err != nil {
 		return false, err
 	}
@@ -221,7 +237,7 @@ func (s *Setup) node(ctx context.Context, hosts hostnet.Interfaces) (nodefiles.N
 			fmt.Fprintf(q.out, "%s exists. Without --force, your answers are only compared with it.\n", s.File)
 		}
 		q.in = bufio.NewReader(s.In)
-	} else if s.Others == "" {
+	} else if s.Others == "" && s.formerInterface == "" {
 		return nodefiles.Node{}, flagf("with --yes or without a terminal, --others is required: the addresses of the other nodes, or none; for two hosts, use --peer ADDRESS")
 	}
 	return s.first(&q, hosts)

@@ -25,7 +25,7 @@ func (s *Setup) syncInterface(ctx context.Context) (string, error) {
 			return "", flagf("--sync-interface: %w", err)
 		}
 		return named.Name, nil
-	case s.former.Sync.Interface != "":
+	case s.former.Sync.Interface != "", s.formerInterface != "": // a node that is set up has made its choice
 		return s.former.Sync.Interface, nil
 	}
 	daemons, err := s.Daemons(ctx)
