@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 )
 
 const (
@@ -31,7 +33,7 @@ type Failback struct {
 
 // reason returns the reason of the move, for people.
 func (f Failback) reason() string {
-	return fmt.Sprintf("failback: %s is preferred, and has been eligible for %v", f.Name, f.After)
+	return fmt.Sprintf("%s: %s is preferred, and has been eligible for %v", lease.FailsBack, f.Name, f.After)
 }
 
 // A claimant is another director as the leader sees it when it decides on a failback.

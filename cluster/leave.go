@@ -186,7 +186,7 @@ func (l *leadership) leave() {
 			return struct{}{}, nil
 		}
 		heir, _ := l.gate.choose(slot.Default, fittest(voters)) // it is open for a node that leaves
-		return struct{}{}, l.transferTo(l.entryOf(heir), "the agent on "+l.cfg.Node+" was shutting down")
+		return struct{}{}, l.transferTo(l.entryOf(heir), "the agent on "+l.cfg.Node+" "+lease.WasShuttingDown)
 	})
 	if err != nil && l.raft.isLeader() {
 		l.log.Warn("the handover failed; this node stops anyway", "error", err)

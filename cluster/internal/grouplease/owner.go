@@ -248,7 +248,7 @@ func (m *Machine) request(g *group) {
 // abdicate stops serving g at once, and names an heir if there is one.
 func (m *Machine) abdicate(g *group, how lease.Tenure) {
 	if g.move.Heir == "" && g.serves(m.now) && m.known.Has(g.Slot) && g.Usable {
-		m.name(g, m.bestOf(g, anyone), cmp.Or(how.Why, "its agent stops"))
+		m.name(g, m.bestOf(g, anyone), cmp.Or(how.Why, lease.AgentStops))
 	}
 	m.release(g, how)
 }

@@ -11,8 +11,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/model/origin"
 )
 
-const drainedByOperator = "drained by the operator"
-
 // drainerTime is how long a drain may take to move the VIPs and still be attributed to its caller.
 const drainerTime = time.Minute
 
@@ -32,8 +30,8 @@ func (d *Director) ExpectDrain(_ context.Context, o origin.Origin) (struct{}, er
 // cause of a move from them. A last resort has the lowest preference.
 func (d *Director) explainedFitness(h *eligibility) cluster.Fitness {
 	f, by, now := d.triedFitness(h), d.drainer.Load(), d.started+h.running
-	if i := slices.Index(f.Reasons, drainedByOperator); i >= 0 && by != nil && now-by.at < drainerTime && h.active {
-		f.Reasons[i] = by.Did("drained it")
+	if i := slices.Index(f.Reasons, lease.DrainedByOperator); i >= 0 && by != nil && now-by.at < drainerTime && h.active {
+		f.Reasons[i] = by.Did(lease.DrainedIt)
 	}
 	if h.isLastResort(d.programs()) || f.Failed != nil && !h.active {
 		f.Preference = 0

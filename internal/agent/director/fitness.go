@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/ingress"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/role"
@@ -182,7 +183,7 @@ func (h *eligibility) faults() []fault.Fault {
 	list = append(list, h.attach...)
 	list = append(list, h.anycast...)
 	if h.set.Drained {
-		list = append(list, fault.Fault{Code: fault.Drained, Message: drainedByOperator})
+		list = append(list, fault.Fault{Code: fault.Drained, Message: lease.DrainedByOperator})
 	}
 	// The active director's kernel has all connections. A kernel that cannot be programmed gets none, and directors that
 	// share such a fault must rank alike.

@@ -4,6 +4,7 @@ package origin
 import (
 	"cmp"
 	"context"
+	"strings"
 )
 
 // An Origin is text for people. It grants nothing.
@@ -23,9 +24,9 @@ func Of(ctx context.Context) Origin {
 	return o
 }
 
-// Did returns a sentence such as "anna drained d1: new kernel".
+// Did returns a sentence such as "anna drained d1: new kernel". Only the reason follows a colon.
 func (o Origin) Did(what string) string {
-	who := cmp.Or(o.By, "an operator")
+	who := strings.ReplaceAll(cmp.Or(o.By, "an operator"), ": ", " ")
 	if o.Reason != "" {
 		what += ": " + o.Reason
 	}
