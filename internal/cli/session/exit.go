@@ -3,6 +3,7 @@ package session
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
@@ -34,6 +35,13 @@ func ErrorText(err error) string {
 	if errors.As(err, &absent) && absent.Socket == ThisHost.Socket {
 		return strings.Replace(err.Error(), absent.Error(), "no agent answers at "+absent.Socket, 1) + "\n" + ThisHost.Advice()
 	}
+
+	var file *fs.PathError
+	closedConfig := errors.As(err, &file) && file.Path == DefaultConfig && errors.Is(file, fs.ErrPermission)
+	if closedConfig && !strings.Contains(err.Error(), "as root") {
+		return err.Error() + "\nto read it, run as root or as a member of the file's group"
+	}
+
 	var p *api.Problem
 	if !errors.As(err, &p) {
 		return err.Error()
