@@ -110,7 +110,17 @@ func (m *Machine) learn(group string, l Lineage) {
 }
 
 // Answered takes the answer to a question that was sent at the time asked. w is nil if the member has given none.
+// The machine keeps w.
 func (m *Machine) Answered(member string, asked time.Duration, w Word) {
+	// A member of 0.8.0 does not say for how long its check has failed, so that counts from its first such answer.
+	last := m.answers[member]
+	for group, r := range w {
+		if before := last.word[group]; r.Stance == Fails && r.FailsFor == 0 && before.Stance == Fails {
+			r.FailsFor = before.FailsFor + asked - last.asked
+			w[group] = r
+		}
+	}
+
 	m.answers[member] = answer{asked, w}
 	m.Hear(w)
 }

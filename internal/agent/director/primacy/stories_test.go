@@ -217,6 +217,12 @@ var stories = map[string]story{
 		w.switchOver(b, a, 30*second, patience+promptly)
 		w.switchOver(a, b, 30*second, promptly)
 	},
+	"a switchover to a director of 0.8.0, and back": func(w *world, a, b *host) {
+		b.old = true
+		w.switchOver(a, b, 0, promptly)
+		w.run(3 * minute)
+		w.switchOver(b, a, second, patience+promptly)
+	},
 	"a slow switchover": func(w *world, a, b *host) {
 		w.switchOver(a, b, 3*minute, patience+promptly)
 	},

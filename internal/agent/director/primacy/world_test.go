@@ -25,6 +25,7 @@ type host struct {
 
 	readOnly, drained bool
 	cut, unplugged    bool // it reaches nobody; if unplugged, it knows that
+	old               bool // like 0.8.0, it does not say for how long its check has failed
 
 	passes   bool
 	failed   time.Duration // when the check began to fail, or the agent started
@@ -191,6 +192,12 @@ func (w *world) ask(h *host) {
 			o.machine.Hear(h.machine.Tell(h.groups, w.now))
 			w.step(o)
 			answer = o.machine.Tell(h.groups, w.now)
+		}
+		for group, r := range answer {
+			if o.old {
+				r.FailsFor = 0
+				answer[group] = r
+			}
 		}
 		h.machine.Answered(o.name, w.now, answer)
 		w.step(h)
