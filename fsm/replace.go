@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -11,6 +12,14 @@ import (
 // Replace is a Request that replaces the operator's table, all services and settings.
 // Command.Only keeps a part of them.
 type Replace ipvs.Document
+
+// MarshalJSON leaves an empty list of groups out, because entries below level 4 have no such key.
+func (r Replace) MarshalJSON() ([]byte, error) {
+	if len(r.Groups) == 0 {
+		r.Groups = nil
+	}
+	return json.Marshal(ipvs.Document(r))
+}
 
 func (r Replace) check(Command) error { return nil }
 

@@ -97,9 +97,6 @@ func (r *Replica) replacement(doc ipvs.Document, only ipvs.Scope) fsm.Replace {
 	if doc.PersistentClients == ipvs.ClientsMove && !omittedStays {
 		doc.PersistentClients = ""
 	}
-	if len(doc.Groups) == 0 { // an empty key matters only to the guard
-		doc.Groups = nil
-	}
 	return fsm.Replace(doc)
 }
 
