@@ -16,7 +16,7 @@ func TestRootDropInLiftsEveryRestriction(t *testing.T) {
 		t.Fatal(err)
 	}
 	harmless := strings.Fields(`Description Documentation Before After StartLimitIntervalSec ConditionPathExists WantedBy
-		ExecStart Restart RestartSec OOMPolicy RuntimeDirectory RuntimeDirectoryMode CacheDirectory CacheDirectoryMode`)
+		ExecStart Restart RestartSec OOMPolicy RuntimeDirectory RuntimeDirectoryMode CacheDirectory CacheDirectoryMode SupplementaryGroups`)
 	lifted := map[string]string{
 		"User": "root", "CapabilityBoundingSet": "~", "ProtectSystem": "no", "ProtectProc": "default",
 		"UMask": "0022", "KillMode": "process", "Nice": "0", "OOMScoreAdjust": "0",
