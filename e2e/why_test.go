@@ -50,6 +50,7 @@ func TestWhy(t *testing.T) {
 	l.startAll()
 
 	apply := func(table string) { l.applyOn(nil, table, "--force") } // the witness answers for a VIP
+
 	connection := func(ns, vip string) session { // stays open until the test ends
 		t.Helper()
 		conn, err := connect(ns, netip.AddrPortFrom(netip.MustParseAddr(vip), 80))
