@@ -25,8 +25,9 @@ func TestGuideShowsRealOutput(t *testing.T) {
 	noBus := "DBUS_SYSTEM_BUS_ADDRESS=unix:path=" + l.dir + "/none" // keeps setup from asking this machine's systemd
 	for _, n := range l.nodes {
 		etc := n.dir + ".etc"
-		file, command := etc+"/config.yaml", regexp.MustCompile(`setup --.*`).FindString(instructions)
-		instructions = l.runIn(n.ns, "sh", "-c", fmt.Sprintf("%s %s %s --node %s --config %s", noBus, n.binary(), command, n.name, file))
+		file := etc + "/config.yaml"
+		line := regexp.MustCompile(`(echo \S+ \| )?ipvs-ha (setup --.*)`).FindStringSubmatch(instructions)
+		instructions = l.runIn(n.ns, "sh", "-c", fmt.Sprintf("%s%s %s %s --node %s --config %s", line[1], noBus, n.binary(), line[2], n.name, file))
 		config := fileText(t, file) + "\n"
 		if written := strings.ReplaceAll(config, etc, "/etc/ipvs-ha"); n == lb1 && written != l.blocks("../docs/haproxy.md", "yaml")[0] {
 			t.Errorf("haproxy.md does not show the file that setup writes:\n%s", written)
