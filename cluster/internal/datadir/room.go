@@ -22,6 +22,20 @@ func unwritable(err error) bool {
 	return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) || errors.Is(err, unix.EROFS)
 }
 
+// Free returns the bytes that this process can still allocate in dir, or -1 if the file system does not tell.
+func Free(dir string) int64 {
+	var stat unix.Statfs_t
+	if unix.Statfs(dir, &stat) != nil || stat.Blocks == 0 {
+		return -1
+	}
+
+	blocks := stat.Bavail
+	if os.Geteuid() == 0 {
+		blocks = stat.Bfree
+	}
+	return int64(blocks) * int64(stat.Bsize)
+}
+
 // CheckRoom returns an error unless the data directory can grow. It allocates the room and frees it
 // again, because statfs knows nothing of most quotas.
 func CheckRoom(dir string) (err error) {
@@ -31,15 +45,8 @@ func CheckRoom(dir string) (err error) {
 	}
 	size := spareBytes + largestSnapshot(dir)
 	// A failing allocation would take the last blocks from other programs for a moment.
-	var stat unix.Statfs_t
-	if unix.Statfs(dir, &stat) == nil && stat.Blocks > 0 {
-		free := stat.Bavail
-		if os.Geteuid() == 0 {
-			free = stat.Bfree
-		}
-		if free *= uint64(stat.Bsize); free < uint64(size) {
-			return fmt.Errorf("%w: %d KiB are free, %d KiB are needed", unix.ENOSPC, free>>10, size>>10)
-		}
+	if free := Free(dir); free >= 0 && free < size {
+		return fmt.Errorf("%w: %d KiB are free, %d KiB are needed", unix.ENOSPC, free>>10, size>>10)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(trial)) }()
 	err = os.Mkdir(trial, 0o700)
