@@ -278,7 +278,7 @@ linearizability-long: build guest ## the same in ROUNDS longer rounds, of over a
 # Another build can be judged too: make random BIN=/usr/bin/ipvs-ha
 BIN = $(CURDIR)/bin/ipvs-ha
 # $(call at-random,TEST,OPTIONS OF THE GUEST). The last cluster may take a quarter of an hour more than MINUTES.
-at-random = IPVS_HA_BIN=$(abspath $(BIN)) IPVS_HA_LOGS=$(if $(findstring --native,$(2)),$(CURDIR)/bin/random) IPVS_HA_TRACE=$(TRACE) \
+at-random = IPVS_HA_BIN=$(abspath $(BIN)) $(if $(filter old-member,$(FEATURES)),IPVS_HA_OLD_BIN=$(call built,FROM)) IPVS_HA_LOGS=$(if $(findstring --native,$(2)),$(CURDIR)/bin/random) IPVS_HA_TRACE=$(TRACE) \
 	IPVS_HA_MINUTES=$(MINUTES) IPVS_HA_SIZES='$(SIZES)' IPVS_HA_LASTING='$(LASTING)' IPVS_HA_ACTIONS='$(ACTIONS)' IPVS_HA_FEATURES='$(FEATURES)' \
 	$(call report,$(if $(MINUTES),standard-verbose,testname)) e2e/guest/test $(2) --timeout $$((($(or $(MINUTES),0) + 15) * 60)) -- ./internal/test/random -test.run=$(1)
 random-short: MINUTES =
@@ -288,7 +288,7 @@ random-short: build guest ## a few seeded faults and commands on a pair, three a
 # With SUITE=test-all, only two owners, a lost write and a crash fail it.
 random: MINUTES = 10
 random: SIZES = 2 3 7
-random: build systemd-programs ## the same with all actions and random features, for MINUTES; takes SEED, SIZES, LASTING, ACTIONS and FEATURES
+random: build systemd-programs $(if $(filter old-member,$(FEATURES)),releases) ## the same with all actions and random features, for MINUTES; takes SEED, SIZES, LASTING, ACTIONS and FEATURES
 	$(call at-random,TestRandomLong,--native --tmpfs)
 
 random-ipvs: MINUTES = 5

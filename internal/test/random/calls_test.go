@@ -27,6 +27,8 @@ type callers struct {
 	dialed int
 	// informed has the boot in which each director has learned the calls.
 	informed map[*host]int
+	// unfit has the directors that were lost, or had a fault, at some time since then. Their successor passes no gate.
+	unfit map[*host]bool
 	// owners is how much of the VIP's history exposeCalls has seen.
 	owners int
 }
@@ -107,7 +109,7 @@ func renewCalls(r *run) {
 			conns = append(conns, c.Conn)
 		}
 	}
-	f.informed = map[*host]int{}
+	f.informed, f.unfit = map[*host]int{}, map[*host]bool{}
 	for _, h := range r.where((*host).director) {
 		r.await(h.name+" knows the farm's clients", 300*time.Millisecond, func() bool { return r.synced(h, conns) })
 		f.informed[h] = h.boots
@@ -160,6 +162,18 @@ func (r *run) addCalls(at *seat) {
 	})
 }
 
+// noteUnfit must precede each repair.
+func (r *run) noteUnfit() {
+	if r.farm.unfit == nil { // no calls yet
+		return
+	}
+
+	shaken := !r.connected() || r.unwell || r.trouble != "" || r.watch.stopped()
+	for _, h := range r.where((*host).director) {
+		r.farm.unfit[h] = r.farm.unfit[h] || shaken || r.faulty(h) || !r.able(h) || !r.quorate(h)
+	}
+}
+
 // exposeCalls stops sparing the calls that may have lost their server by now. It must precede each change of the model
 // that brings a server back. seen are owners that the history may not have yet.
 func (r *run) exposeCalls(seen ...*host) {
@@ -170,8 +184,20 @@ func (r *run) exposeCalls(seen ...*host) {
 	if r.contactLost() { // the history has only single owners
 		owners = append(owners, r.where((*host).running)...)
 	}
-	// A director that has booted may be the last resort before it can learn the calls.
-	forgotten := slices.ContainsFunc(owners, func(h *host) bool { return f.informed[h] != h.boots })
+
+	// A director that has booted may be the last resort before it can learn the calls. In a planned move, it must learn them.
+	r.noteUnfit()
+	forgotten := false
+	for i, h := range owners {
+		switch planned := i > 0 && f.unfit != nil && !f.unfit[owners[i-1]]; {
+		case f.informed[h] == h.boots:
+		case planned && !forgotten:
+			f.informed[h] = h.boots
+		default:
+			forgotten = true
+		}
+	}
+
 	for _, c := range f.calls {
 		c.spared = c.spared && !forgotten && !f.mayBeOut(c.home)
 	}

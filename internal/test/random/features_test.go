@@ -42,6 +42,7 @@ var features = []feature{
 	{name: "witnesses", odds: 0.4, fits: func(r *run) bool { return !r.pair() }, choose: func(r *run) { r.witnesses = 1 + r.rand.IntN(r.size/3) }},
 	// The others have longer timings, which a busy machine can keep.
 	{name: "lan", odds: 0.25, fits: func(r *run) bool { return !r.short && !r.ipvs }, choose: func(r *run) { r.timing = object{} }},
+	{name: "old-member", prepare: func(r *run) { r.pick(r.hosts).old = true }}, // only on request, because it needs the git history
 	{name: "cluster-network", odds: 0.5, choose: func(r *run) { r.clusterNetwork = true }},
 	{name: "gatewayless", odds: 0.35, fits: func(r *run) bool { return r.pair() && !r.short && !r.ipvs }},
 	{name: "ask-neighbors", odds: 0.7, fits: with("gatewayless"), director: func(_ *run, h *host) { h.section("cluster")["ask_neighbors"] = true }},

@@ -30,6 +30,7 @@ type host struct {
 	number  int // the last byte of its addresses
 	witness bool
 	spared  bool // its agent runs to the end
+	old     bool // it has the previous release
 	dir     string
 	config  object
 	boots   int
@@ -63,7 +64,12 @@ func (h *host) track(entry object) {
 
 // command returns ipvs-ha with an environment that leads only to this host's agent.
 func (h *host) command(ctx context.Context, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, os.Getenv("IPVS_HA_BIN"), args...)
+	program := os.Getenv("IPVS_HA_BIN")
+	if h.old {
+		program = os.Getenv("IPVS_HA_OLD_BIN")
+	}
+
+	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + h.dir, "IPVS_HA_API=unix://" + h.socket(), h.systemd().BusVariable()}
 	return cmd
 }

@@ -48,7 +48,12 @@ func stopAfterBoot(r *run) {
 	r.await("the agent of "+standby.name+" has started", 10*time.Millisecond, func() bool { return exists(standby.socket()) })
 	r.sleep(oneOf(r, 0, 100*time.Millisecond, 500*time.Millisecond, 2*time.Second))
 
-	standby.cold = false // the owner waits for it
+	// The owner waits for it.
+	standby.cold = false
+	if r.farm.informed != nil {
+		r.farm.informed[standby] = standby.boots
+	}
+
 	r.stop(owner, syscall.SIGTERM)
 	r.linger(2 * time.Second)
 	r.start(owner)

@@ -271,6 +271,7 @@ func (r *run) every(pause time.Duration, do func()) {
 // note adds to the trace. Every action does, so any line but a heading ends the calm.
 func (r *run) note(format string, args ...any) {
 	r.publish()
+	r.noteUnfit()
 	if !strings.HasPrefix(format, "==") {
 		r.calm, r.promised = false, false
 	}
