@@ -1,6 +1,7 @@
 package configs
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -270,6 +271,26 @@ func (h Hooks) Of(hook string) [][]string {
 		return nil
 	}
 	return append([][]string{first}, h.Then[hook]...)
+}
+
+// ActsOnRise reports whether a program on this host is told when the host becomes the owner of a group: its hook active, or
+// the reader of a FIFO. That program may prepare what a standby lacks.
+func (h Hooks) ActsOnRise(group string) bool {
+	follows := func(one Instance) bool { return cmp.Or(one.Follows, slot.DefaultName) == group }
+	return len(h.For(group).Active) > 0 || slices.ContainsFunc(h.FIFOs, func(p FIFO) bool { return slices.ContainsFunc(p.Instances, follows) })
+}
+
+// NamedGroups returns the group default, and those that have hooks or that a FIFO follows, each once.
+func (h Hooks) NamedGroups() []string {
+	groups := slices.AppendSeq([]string{slot.DefaultName}, maps.Keys(h.Groups))
+	for _, p := range h.FIFOs {
+		for _, one := range p.Instances {
+			groups = append(groups, cmp.Or(one.Follows, slot.DefaultName))
+		}
+	}
+
+	slices.Sort(groups)
+	return slices.Compact(groups)
 }
 
 // Commands returns the commands that are set.

@@ -2,7 +2,6 @@ package director
 
 import (
 	"cmp"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -145,8 +144,7 @@ func (d *Director) tracked(programs []fault.Fault) []api.Tracked {
 
 // startsProgram reports whether one of the groups of t has a hook active.
 func startsProgram(hooks configs.Hooks, t api.Tracked) bool {
-	groups := append(slices.Collect(maps.Keys(hooks.Groups)), api.DefaultGroup)
-	return slices.ContainsFunc(groups, func(group string) bool { return t.Concerns(group) && len(hooks.For(group).Active) > 0 })
+	return slices.ContainsFunc(hooks.NamedGroups(), func(group string) bool { return t.Concerns(group) && hooks.ActsOnRise(group) })
 }
 
 // primaryState returns the value of api.NodeStatus.Primary.

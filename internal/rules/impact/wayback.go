@@ -34,7 +34,7 @@ func WayBack(s *ipvs.Service, server ipvs.Destination, client string) string {
 	case ipvs.Tunnel:
 		filter := "" // the kernel uses the higher of the two values
 		if s.Key.Family == ipvs.IPv4 {
-			filter = " with rp_filter=0, also set net.ipv4.conf.all.rp_filter=0"
+			filter = " with rp_filter=0 and net.ipv4.conf.all.rp_filter=0, both from a file in /etc/sysctl.d"
 		}
 		return fmt.Sprintf("on %s, %sset up the tunnel interface%s, add %s to it or to lo, and check the route to %s", host, hide, filter, virtual, client)
 	}

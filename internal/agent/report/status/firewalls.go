@@ -152,7 +152,7 @@ func closedPort(name string, c firewall.Closure, owner string, use firewall.Use)
 		f.Severity = api.Note
 	}
 	if c.Hooked {
-		f.Message += "; that does no harm if the hook active opens it"
+		f.Message += "; that does no harm if the hook active or the reader of a FIFO opens it"
 		f.Severity = api.Note
 	}
 

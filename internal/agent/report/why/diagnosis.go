@@ -338,7 +338,10 @@ func (d diagnosis) judgeDeleted(f *findings, one flow) {
 // wayBack describes how a real server's replies reach the client.
 func (d diagnosis) wayBack(s *ipvs.Service, server ipvs.Destination, health api.ServerHealth) string {
 	if server.Forward == ipvs.Masq && !d.sysctls.forwards {
-		return "run on each director: sysctl -w " + forwarding.Sysctl(ipvs.FamilyOf(server.Addr.Addr())) + "=1"
+		if server.Addr.Addr().Is6() { // alone, that sysctl can cost a host its default route
+			return "set " + forwarding.Sysctl(ipvs.IPv6) + " on each director, with the command that ipvs-ha doctor prints there"
+		}
+		return "run on each director: sysctl -w " + forwarding.Sysctl(ipvs.IPv4) + "=1"
 	}
 	remedy := impact.WayBack(s, server, d.client.String())
 	if a := server.Addr.Addr(); s.SNAT.IsZero() && a != d.ownServer && slices.Contains(d.directors, a) {

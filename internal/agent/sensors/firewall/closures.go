@@ -18,7 +18,7 @@ type Closure struct {
 	Ports   ipvs.ServiceKey `json:"ports"`
 	Message string          `json:"message"`
 	Remedy  string          `json:"remedy"`
-	// Hooked means that the address's group has a hook active here, which may open the ports.
+	// Hooked means that the address's group has a hook active or a FIFO here, which may open the ports.
 	Hooked bool `json:"hooked,omitempty"`
 }
 
@@ -160,7 +160,7 @@ func closure(first ipvs.ServiceKey, last uint16, s *ipvs.Service, at ruleset.Pla
 func (c *Comparer) Closures() (list []Closure) {
 	table, hooks := c.watcher.cfg.Table(), c.cfg.Settings().Hooks
 	for _, f := range c.closed.Notes() {
-		hooked := len(hooks.For(table.GroupName(f.Service.Addr)).Active) > 0
+		hooked := hooks.ActsOnRise(table.GroupName(f.Service.Addr))
 		list = append(list, Closure{Ports: f.Service, Message: f.Message, Remedy: f.Remedy, Hooked: hooked})
 	}
 	return list

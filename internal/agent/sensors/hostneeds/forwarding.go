@@ -1,6 +1,7 @@
 package hostneeds
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -44,14 +45,14 @@ func (l *look) forwarding(n needs.Need) needs.Result {
 	case len(lost) == 0 && (!unrouted || isOn(global)):
 		return met
 	case global == "":
-		return offResult(n, needs.Noted, name, "cannot be read: this director may drop")
+		return l.offResult(n, needs.Noted, name, "cannot be read: this director may drop")
 	case !n.SNAT && (len(lost) == 0 || l.mayBeDirectors(n, lost)):
-		return offResult(n, needs.Noted, name, "is off: this director may drop")
+		return l.offResult(n, needs.Noted, name, "is off: this director may drop")
 	case len(lost) > 0 && isOn(global):
 		name = sysctlName(interfacePath(n.Family, closed))
 	}
 
-	r := offResult(n, needs.Lacking, name, "is off: this director drops")
+	r := l.offResult(n, needs.Lacking, name, "is off: this director drops")
 	if len(lost) > 0 && len(lost) < len(n.Servers) {
 		services := slices.CompactFunc(lost, func(a, b needs.Server) bool { return a.Service == b.Service })
 		r.Service = services[0].Service
@@ -68,7 +69,7 @@ func (l *look) mayBeDirectors(n needs.Need, lost []needs.Server) bool {
 	return len(lost) <= len(l.Others) && slices.ContainsFunc(n.Servers, isOwn)
 }
 
-func offResult(n needs.Need, state needs.State, sysctl, effect string) needs.Result {
+func (l *look) offResult(n needs.Need, state needs.State, sysctl, effect string) needs.Result {
 	method := "masq"
 	if n.SNAT {
 		method = "snat"
@@ -76,9 +77,41 @@ func offResult(n needs.Need, state needs.State, sysctl, effect string) needs.Res
 
 	r := ofServices(n, state, fault.NoForwarding, "%s needs %s, which %s the servers' answers", method, sysctl, effect)
 	r.Sysctl = sysctl
-	r.Remedy = "run sysctl -w " + sysctl + "=1 on each director, and add it to a file in /etc/sysctl.d"
+
+	assignments := sysctl + "=1"
+	if sysctl == forwarding.Sysctl(ipvs.IPv6) {
+		assignments = l.keepAdvertisements() + assignments
+	}
+	r.Remedy = "run sysctl -w " + assignments + " on each director, and add it to a file in /etc/sysctl.d"
 	return r
 }
+
+// keepAdvertisements returns the assignments that must precede IPv6 forwarding, each followed by a space. A kernel that
+// forwards drops the routes from router advertisements, and lets their addresses expire, unless accept_ra is 2.
+func (l *look) keepAdvertisements() (assignments string) {
+	var links []host.Link
+	if uplink := l.route(remoteClient6); uplink.Gateway.IsLinkLocalUnicast() { // as that of each advertisement is
+		links = append(links, l.link(uplink.Index))
+	}
+
+	s, _ := l.snapshot() // without it, the default route is still kept
+	for _, a := range s.Addresses {
+		if addr := a.Prefix.Addr(); addr.Is6() && addr.IsGlobalUnicast() && a.Lifetime != host.Forever {
+			links = append(links, l.link(a.Index))
+		}
+	}
+
+	for _, link := range links {
+		path := "net/ipv6/conf/" + link.Name + "/accept_ra"
+		if assignment := sysctlName(path) + "=2 "; link.Name != "" && l.sysctl(path) == "1" && !strings.Contains(assignments, assignment) {
+			assignments += assignment
+		}
+	}
+	return assignments
+}
+
+// remoteClient6 is remoteClient for IPv6.
+var remoteClient6 = netip.MustParseAddr("2001:db8:ffff::201")
 
 // arrival returns the interface on which the replies of s most likely reach the owner, or the zero Link. The kernel
 // forwards a packet if the interface of its arrival does, so any that they could take is enough.

@@ -1,10 +1,10 @@
 package hostneeds
 
 import (
-	"maps"
 	"slices"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/health/track"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/needs"
@@ -43,19 +43,20 @@ func (h *hookRecord) cameWith(hook track.Start) bool {
 	return h.appeared.After(hook.Began) && h.missed.Before(hook.Ended.Add(earlyTime))
 }
 
-// hooksFor returns the groups whose hook active may serve the clients of n. Those of a mark may belong to any group.
+// hooksFor returns the groups whose hook active, or the reader of whose FIFO, may serve the clients of n. Those of a mark
+// may belong to any group.
 func (e Examiner) hooksFor(n needs.Need) []string {
 	groups := []string{n.Group}
 	if n.Marked {
-		groups = slices.AppendSeq([]string{api.DefaultGroup}, maps.Keys(e.Config.Hooks.Groups))
+		groups = e.Config.Hooks.NamedGroups()
 	}
-	return slices.DeleteFunc(groups, func(group string) bool { return len(e.Config.Hooks.For(group).Active) == 0 })
+	return slices.DeleteFunc(groups, func(group string) bool { return !e.Config.Hooks.ActsOnRise(group) })
 }
 
 func leftToHook(r needs.Result) needs.Result {
 	if r.State == needs.Lacking {
 		r.State = needs.Noted
-		r.Message += ", unless the hook active changes that"
+		r.Message += ", unless the hook active or the reader of a FIFO changes that"
 	}
 	return r
 }
@@ -63,6 +64,7 @@ func leftToHook(r needs.Result) needs.Result {
 // considerHooks leaves to the hooks active what any of them may still supply. Hooks that have failed to do so excuse
 // nothing on a standby either, or the VIPs would circle among directors that all lack the need.
 func (w *Watcher) considerHooks(e Examiner, started map[string]track.Start, results []needs.Result, now time.Time) {
+	started = w.awaitReaders(e.Config.Hooks, started, now)
 	records := map[needs.Key]hookRecord{}
 	for i, n := range w.list {
 		if !n.Kind.HookMaySupply() {
@@ -89,6 +91,23 @@ func (w *Watcher) considerHooks(e Examiner, started map[string]track.Start, resu
 		}
 	}
 	w.hooks = records
+}
+
+// awaitReaders treats the reader of a FIFO as a hook that takes earlyTime, because nothing tells when it has finished. It
+// returns the starts that have ended, and asks for a look when another does.
+func (w *Watcher) awaitReaders(hooks configs.Hooks, started map[string]track.Start, now time.Time) map[string]track.Start {
+	ended := map[string]track.Start{}
+	for group, s := range started {
+		if onlyReader := hooks.ActsOnRise(group) && len(hooks.For(group).Active) == 0; onlyReader {
+			s.Ended = s.Ended.Add(earlyTime)
+			if left := s.Ended.Sub(now); left > 0 {
+				time.AfterFunc(left, w.wake.Send)
+				continue
+			}
+		}
+		ended[group] = s
+	}
+	return ended
 }
 
 // lacksGroup reports whether a name in the configuration is not in the table, so that its hook never runs.

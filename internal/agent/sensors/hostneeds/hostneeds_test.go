@@ -228,7 +228,7 @@ func TestFilterOfTheOwnTunnel(t *testing.T) {
 
 		results := e.Examine(list)
 		noted := slices.ContainsFunc(results, func(r needs.Result) bool {
-			return r.State == needs.Noted && strings.HasPrefix(r.Remedy, "run there: sysctl -w net/ipv4/conf/all/rp_filter=0 net/ipv4/conf/tunl0/rp_filter=0;")
+			return r.State == needs.Noted && strings.HasPrefix(r.Remedy, `run there: printf 'net/ipv4/conf/%s/rp_filter=0\n' all tunl0 >/etc/sysctl.d/90-tunl0.conf && sysctl -p /etc/sysctl.d/90-tunl0.conf;`)
 		})
 		if noted != c.drops {
 			t.Errorf("%s: want a note: %t, got %+v", name, c.drops, results)

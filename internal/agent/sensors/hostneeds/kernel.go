@@ -94,8 +94,11 @@ func (l *look) tunnel(n needs.Need) needs.Result {
 		steps = []string{"modprobe ipip", "ip link set tunl0 up"}
 	}
 
+	// The file comes first, because udev applies the distribution's rp_filter to a new interface unless a file names it.
 	if n.Family != ipvs.IPv6 {
-		steps = append(steps, "sysctl -w net/ipv4/conf/all/rp_filter=0 net/ipv4/conf/"+unwrapper+"/rp_filter=0")
+		file := "/etc/sysctl.d/90-" + unwrapper + ".conf"
+		write := `printf 'net/ipv4/conf/%s/rp_filter=0\n' all ` + unwrapper + " >" + file
+		steps = slices.Concat([]string{write}, steps, []string{"sysctl -p " + file})
 	}
 	return needs.Result{
 		State: needs.Noted, Code: fault.NoHelper, Service: server.Service, Object: server.Service.String(),

@@ -65,6 +65,26 @@ func TestEachDirectorMayHaveItsOwnMark(t *testing.T) {
 	b.expect("the own mark has no service", 1, 0)
 }
 
+func TestTheReaderOfAFIFOMaySupplyANeed(t *testing.T) {
+	b := newBench(t, masq("tcp://10.9.0.100:80", "", "10.9.0.21"))
+	fifo := func(one ...configs.Instance) { b.examiner.Config.Hooks.FIFOs = []configs.FIFO{{Instances: one}} }
+
+	fifo()
+	b.expect("a FIFO without roles", 1, 0)
+	fifo(configs.Instance{Follows: "db"})
+	b.expect("a FIFO for another group", 1, 0)
+	fifo(configs.Instance{})
+	b.expect("a standby", 0, 1)
+
+	b.own(track.Start{Began: b.now, Ended: b.now})
+	b.update(t.Context(), b.now.Add(earlyTime/2), true)
+	if faults, _ := b.Lacks(); len(faults) > 0 {
+		t.Errorf("the reader has had no time, but the owner has %+v", faults)
+	}
+	b.now = b.now.Add(earlyTime)
+	b.expect("the reader has done nothing", 1, 0)
+}
+
 func TestAHookThatCouldNotRunHasNotFailed(t *testing.T) {
 	b := newBench(t, masq("tcp://10.9.0.100:80", "", "10.9.0.21"))
 	b.examiner.Config.Hooks.Active = aHook
