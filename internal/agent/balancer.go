@@ -28,6 +28,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/firewall"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/handshakes"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/hostneeds"
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/recent"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/traffic"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/unserved"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/servers"
@@ -74,6 +75,7 @@ type balancer struct {
 	checker     *servers.Checker
 	connections *connsync.Sync
 	unserved    *unserved.Watcher
+	recent      *recent.Watcher
 	clients     *handshakes.Watcher
 	director    *director.Director
 	meter       *traffic.Meter
@@ -184,12 +186,16 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		b.announcer = anycast.New(cfg.VIP.Allow, log.With("part", "anycast"))
 		announcer = b.announcer
 	}
+	isDirector := func(a netip.Addr) bool { return host.IsLocal(a) || slices.Contains(otherMembers(node.State()), a) }
+	carries := func(t ipvs.Table, service ipvs.ServiceKey) bool { return b.director.Carries(t, service) }
+	services, _ := k.ipvs.(recent.Kernel)
+	b.recent = recent.New(recent.Config{
+		Kernel: services, Scans: b.loop, Connections: b.connections.Peek, OffHost: !k.onHost(), Carries: carries, IsDirector: isDirector,
+		Table: func() ipvs.Effective { return r.State().Effective() },
+	})
 	b.unserved = unserved.New(unserved.Config{
 		Scans: b.loop, Table: func() ipvs.Effective { return b.checker.Effective(r.State()) }, Connections: b.connections.Peek,
-		Carries:    func(t ipvs.Table, service ipvs.ServiceKey) bool { return b.director.Carries(t, service) },
-		IsDirector: func(a netip.Addr) bool { return host.IsLocal(a) || slices.Contains(otherMembers(node.State()), a) },
-		Measured:   b.clients.Services,
-		Logger:     log.With("part", "health"),
+		Carries: carries, IsDirector: isDirector, Measured: b.clients.Services, Logger: log.With("part", "health"),
 	})
 	b.watchNeeds(node, hostneeds.Config{
 		Table: func() (ipvs.Table, ipvs.Drains, bool) {
@@ -284,6 +290,7 @@ func (b *balancer) closedPorts() (list []api.Fault) {
 func (b *balancer) start(ctx, host, recording context.Context, group *errgroup.Group) {
 	group.Go(func() error { return b.loop.Run(host) })
 	group.Go(func() error { return b.tracker.Run(ctx) })
+	group.Go(func() error { return b.recent.Run(ctx) })
 	group.Go(func() error { return b.director.Run(host) })
 	b.checker.Start(ctx, host, group)
 	b.connections.Start(ctx, host, group)

@@ -29,7 +29,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/report/outbox/webhook"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/report/roleevents"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/report/status"
-	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/recent"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/vips/initialvips"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/dataplane/vip"
@@ -57,8 +56,7 @@ type Agent struct {
 	unsent    *outbox.Faults
 	tenure    *roleevents.Watcher
 	reporter  *status.Reporter
-	prover    *status.Prover  // nil on a witness
-	recent    *recent.Watcher // likewise
+	prover    *status.Prover // nil on a witness
 	turns     *turns.Keeper
 	initial   *initialvips.Writer
 	tracks    director.Tracks
@@ -97,7 +95,6 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 			return nil, errors.Join(err, a.node.Close())
 		}
 		a.balancer, a.tenure, reported, listeners = b, b.tenure, b.director, b.tracker.Listeners
-		a.recent = a.watchRecent(b)
 		owner.Owner = b.director.Owner()
 	} else {
 		a.tenure = roleevents.OfWitness(a.events)
@@ -193,7 +190,6 @@ func (a *Agent) start(ctx context.Context, group *errgroup.Group, log *slog.Logg
 			left()
 		})
 		a.balancer.start(ctx, host, recording, group)
-		group.Go(func() error { return a.recent.Run(ctx) })
 		group.Go(func() error { return a.primacy.Run(member, a.balancer.director) }) // ends with the node, which then hears nobody
 		group.Go(func() error { extendStop(recording, a.balancer.hooks.StopTime, log); return nil })
 	} else {

@@ -43,8 +43,8 @@ func (a *Agent) handle(ctx context.Context, from, method string, body []byte) ([
 		}
 		return json.Marshal(own)
 	case peers.Clients:
-		if a.recent != nil {
-			return peers.Answer(ctx, method, body, a.recent.Answer)
+		if a.balancer != nil {
+			return peers.Answer(ctx, method, body, a.balancer.recent.Answer)
 		}
 	case peers.Primaries:
 		return peers.Answer(ctx, method, body, func(_ context.Context, w primacy.Word) (primacy.Word, error) { return a.primacy.Answer(from, w), nil })
