@@ -260,6 +260,14 @@ func CommandName(command []string) string {
 	return string(name)
 }
 
+// Command returns the path and the arguments of an entry with exec, or nil.
+func (t Tracked) Command() (command []string) {
+	if t.Check.Exec != nil {
+		_ = json.Unmarshal([]byte(t.Check.Exec.Run), &command) // see CommandName
+	}
+	return command
+}
+
 // Commands returns the commands that the checker of this host runs, by the names that the agent asks for.
 func (c Config) Commands() map[string][]string {
 	all := maps.Clone(c.Checks.Commands)
@@ -268,9 +276,7 @@ func (c Config) Commands() map[string][]string {
 	}
 	for _, t := range c.Track {
 		if t.Check.Exec != nil {
-			var command []string
-			_ = json.Unmarshal([]byte(t.Check.Exec.Run), &command) // see CommandName
-			all[t.Check.Exec.Run] = command
+			all[t.Check.Exec.Run] = t.Command()
 		}
 	}
 	for _, command := range c.Hooks.Commands() {

@@ -95,6 +95,22 @@ func TestMembersAdd(t *testing.T) {
 	}
 }
 
+func TestMembersAddPassesOnNoPassword(t *testing.T) {
+	for entry, passed := range map[string]bool{
+		`{exec: [/usr/bin/mysqladmin, -phunter2, ping]}`:  false,
+		`{http: "http://127.0.0.1/health?token=hunter2"}`: false,
+		`{exec: [/usr/local/bin/check]}`:                  true,
+		`{http: "http://127.0.0.1:8008/primary"}`:         true,
+	} {
+		c := newCLI(t)
+		dir, _, _ := c.setUp("--interface", "lo", "--vip", "none", "--others", "10.9.0.12,10.9.0.13", "--track", entry)
+		line, notes, code := c.run("", "members", "add", "--config", c.file(read(t, dir, "config.yaml")+"api: {socket: "+dir+"/none}\n"))
+		if code != exitOK || strings.Contains(line, "--track") != passed || strings.Contains(notes, "api, track\n") == passed {
+			t.Errorf("%s: exit %d, %s%s", entry, code, line, notes)
+		}
+	}
+}
+
 func TestPrintedLineUnderSudo(t *testing.T) {
 	t.Setenv("SUDO_COMMAND", "/usr/bin/ipvs-ha setup --peer 10.9.0.12")
 	if _, _, out := newCLI(t).setUp("--peer", "10.9.0.12"); !strings.Contains(out, "\n  echo ") || !strings.Contains(out, " | sudo ipvs-ha setup --pair ") {

@@ -112,8 +112,10 @@ func Load(file string) (n Node, cfg configs.Config, left []string, err error) {
 	}
 	left = slices.DeleteFunc(left, func(key string) bool { return n.decides(key) || slices.Contains(unneeded, key) })
 	if len(cfg.Track) > 0 {
+		// The line's arguments reach the process list and the log of sudo.
+		private := slices.ContainsFunc(cfg.Track, mayHavePassword)
 		track, err := yaml.Marshal(keys["track"])
-		if err != nil || n.SetTrack([]string{string(track)}) != nil || len(n.Track) != len(cfg.Track) {
+		if private || err != nil || n.SetTrack([]string{string(track)}) != nil || len(n.Track) != len(cfg.Track) {
 			n.Track, left = nil, append(left, "track")
 		}
 	}

@@ -187,8 +187,11 @@ func (n Node) Files(file, secret string) (files []File, _ error) {
 	return append(files, f), err
 }
 
-// mayHavePassword is true for an entry that another node's private configuration may have passed on.
-func mayHavePassword(t configs.Tracked) bool { return t.Check.Exec != nil || t.Check.HTTP != nil }
+// mayHavePassword reports whether an entry has a command's arguments, or a request's headers or query.
+func mayHavePassword(t configs.Tracked) bool {
+	request := t.Check.HTTP
+	return len(t.Command()) > 1 || request != nil && (len(request.Headers) > 0 || strings.Contains(request.Path, "?"))
+}
 
 // Existing returns a configuration file and the secret next to it, if there are any, as the units need them.
 func Existing(file string) (files []File, _ error) {
