@@ -13,6 +13,7 @@
 //  7. A holder does not use the vote while it has heard the lender's beacons for 3 s, nor without changes_alone,
 //     nor on what may be a copy.
 //  8. A lender ranks lower, unless its peer's beacons show that their logs are equally long.
+//  9. A director whose disk was set back becomes a lender, unless it held a loan then, or its peer has one open.
 //
 // Every quorum thus contains the holder, and a director that is no lender has every committed entry. A [Watch] takes the
 // steps, and its [View] is all that the rest of the director needs.
@@ -67,6 +68,15 @@ func (p Party) Takes() bool { return p.Wants && !p.Leaves && (p.Lent == 0 || p.w
 // Restored reports whether the director holds a loan that it has once returned, so its disk must be an older copy. It
 // must then stop: the entries that it has committed since could overwrite the peer's.
 func (p Party) Restored(peer *Party) bool { return p.Held != 0 && peer != nil && peer.Ended >= p.Held }
+
+// SetBack returns the State of a director whose disk is an older copy, with a log that is a prefix of its peer's. It
+// returns false if the director must not run: it may have forgotten entries that only it had.
+func (s State) SetBack(peer State) (State, bool) {
+	if s.Held != 0 || peer.Open() {
+		return s, false
+	}
+	return State{Lent: max(peer.Returned, s.Ended) + 1, Ended: s.Ended, Returned: max(s.Returned, peer.Ended)}, true
+}
 
 // Next returns the director's next State. peer is nil if it does not answer.
 func (p Party) Next(peer *Party) State {

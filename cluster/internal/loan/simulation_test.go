@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -15,6 +16,8 @@ import (
 type fault struct {
 	without                                                      rule
 	lenderAsks, indexFirst, tellsFirst, standInGrants, hidesLoan bool
+	// ignoresLoan lets a director with an older disk run although its peer has a loan open. keepsState skips State.SetBack.
+	ignoresLoan, keepsState bool
 }
 
 // A world interleaves the steps of two directors. A schedule is a storm of faults, and then a calm that must make progress.
@@ -46,6 +49,7 @@ type director struct {
 	blind, diskFull bool
 	class           uint8
 	started         time.Duration
+	snapshot        disk
 	fence           [slots]time.Duration
 }
 
@@ -262,6 +266,64 @@ func (d *director) disturb(kinds uint64) {
 	}
 }
 
+// A disk is what a snapshot of a director's disk has.
+type disk struct {
+	stored State
+	log    []entry
+	term   int
+	vote   *director
+}
+
+// setBack replaces the disk of a director with its snapshot, if the peer notices that and lets it run.
+func (d *director) setBack() {
+	old, p := d.snapshot, d.peer
+	if old.log == nil || !d.connected() || d.older || p.older || d.forgot || len(old.log) >= len(d.acked) || !has(p.log, old.log) {
+		return
+	}
+
+	peer := p.stored
+	if d.ignoresLoan {
+		peer.Lent, peer.Held = 0, 0
+	}
+	next, ok := old.stored.SetBack(peer)
+	if !ok {
+		return
+	}
+	if d.keepsState {
+		next = old.stored
+	}
+
+	d.end("is set back")
+	d.stored, d.log, d.term, d.vote = next, slices.Clone(old.log), old.term, old.vote
+	d.hadKey, p.hadKey = true, true // this loan needs no key
+}
+
+// playSetBacks is a storm in which disks are copied and set back.
+func playSetBacks(seed uint64, seeded fault) string {
+	w := &world{fault: seeded, now: time.Hour, acked: []entry{{}}}
+	w.rng.Seed(seed, 2)
+	for i, name := range []string{"a", "b"} {
+		key := !w.oneIn(4)
+		w.pair[i] = director{world: w, name: name, peer: &w.pair[1-i], log: make([]entry, 1, 64), key: key, hadKey: key}
+	}
+	w.heal()
+
+	const downgrades = 1 << 15
+	w.storm = true
+	for kinds, pace := w.rng.Uint64()&^downgrades, 8<<w.draw(4); w.steps < 3000; w.pass(w.draw(pace)) {
+		switch d := &w.pair[w.draw(2)]; w.draw(12) {
+		case 0:
+			d.snapshot = disk{d.stored, slices.Clone(d.log), d.term, d.vote}
+		case 1:
+			d.setBack()
+		default:
+			d.disturb(kinds)
+		}
+	}
+	w.heal()
+	return w.failure
+}
+
 // install changes the release of a stopped director.
 func (d *director) install(older bool) {
 	d.forgot = d.forgot || d.stored.Lent != 0
@@ -375,6 +437,27 @@ func TestSimulation(t *testing.T) {
 		if failure := play(seed, fault{}, trace); failure != "" {
 			failed++
 			t.Errorf("LOAN_SEED=%d LOAN_SCHEDULES=1: %s", seed, failure)
+		}
+	}
+}
+
+func TestSimulationOfSetBackDisks(t *testing.T) {
+	testenv.Need(t, testenv.Slow)
+	fails := func(seeded fault) string {
+		for seed := range env("LOAN_SCHEDULES", 3000) {
+			if failure := playSetBacks(seed, seeded); failure != "" {
+				return fmt.Sprintf("seed %d: %s", seed, failure)
+			}
+		}
+		return ""
+	}
+
+	if failure := fails(fault{}); failure != "" {
+		t.Error(failure)
+	}
+	for _, seeded := range []fault{{ignoresLoan: true}, {keepsState: true}} {
+		if fails(seeded) == "" {
+			t.Errorf("no schedule fails with %+v", seeded)
 		}
 	}
 }
