@@ -68,6 +68,16 @@ func TestStandbyClosesAPort(t *testing.T) {
 	a.awaitAnswer(1, "port 80 is open on "+a.name, "status", "--check")
 	a.mustHA("prefer", b.name, "70")
 	p.awaitServing(b)
+
+	// The reader of a FIFO may open the port at a takeover.
+	p.runIn(b.ns, "nft", "delete table inet wall")
+	closeOn(a)
+	b.awaitAnswer(1, "port 80 is open on "+b.name, "status", "--check")
+	a.config += "hooks: {fifos: [{path: " + a.dir + ".fifo, instances: [{name: VI_1}]}]}\n"
+	a.configure()
+	a.mustHA("reload")
+	b.awaitAnswer(0, "the reader of a FIFO opens it", "status", "-o", "wide")
+	b.awaitCheck()
 }
 
 // TestStandbyClosesPortsOfServices has a UDP port list and a TCP service, in two groups with different owners. The
