@@ -39,7 +39,7 @@ func TestTurnWithOwnedGroups(t *testing.T) {
 		if err := (&Turn{Node: "d1"}).othersAreHealthy(tt.status); (err != nil) != tt.waits {
 			t.Errorf("%s: %v", name, err)
 		}
-		if got := onlyPrimaryStays(tt.status.Nodes[0], tt.status); got != tt.stay {
+		if got := mayStayUnserved(tt.status.Nodes[0], tt.status); got != tt.stay {
 			t.Errorf("%s: may stay: %v", name, got)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/tracked"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
@@ -65,7 +66,7 @@ func (t *Turn) Await(parent context.Context, wait time.Duration, progress io.Wri
 		if err := t.End(parent); err != nil {
 			return err
 		}
-		if errors.As(obstacle, new(absentError)) {
+		if errors.As(obstacle, new(absentError)) || api.KindOf(obstacle) == api.Forbidden {
 			return fmt.Errorf("%s cannot be interrupted: %w", t.Node, obstacle)
 		}
 		if ctx.Err() == nil && obstacle.Error() != said {
@@ -79,8 +80,8 @@ func (t *Turn) Await(parent context.Context, wait time.Duration, progress io.Wri
 }
 
 // take tries to take the turn. The error says why this node does not have it; it may be drained then.
-func (t *Turn) take(ctx context.Context, progress io.Writer) error {
-	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+func (t *Turn) take(parent context.Context, progress io.Writer) error {
+	ctx, cancel := context.WithTimeout(parent, t.Timeout)
 	defer cancel()
 	status, err := t.Client.Status(ctx)
 	if err != nil {
@@ -104,21 +105,23 @@ func (t *Turn) take(ctx context.Context, progress io.Writer) error {
 	if err := t.checkBarred(ctx, status, status.Nodes[own]); err != nil || status.Nodes[own].Drained {
 		return err
 	}
-	t.hold = startHold(ctx, t.Hold) // before the drain, whose answer may be lost
-	drained := true
 	// A drained director leaves its groups at once, so not even for a moment may all be drained.
-	configured, err := t.Client.Configure(ctx, t.Node, api.MemberSettings{Drained: &drained, By: t.By, Exclusive: len(status.Groups) > 0})
+	configured, err := t.drain(ctx, len(status.Groups) > 0)
 	if err != nil {
 		return err
 	}
 	if configured.StillActive != "" && status.Nodes[own].Primary != api.PrimaryYes { // no replica may take over from a primary
 		return errors.New("no other director can take over: " + configured.StillActive)
 	}
+
+	// A drain uses up all its time if it waits for an anycast group that every director has only in reserve.
+	ctx, cancel = context.WithTimeout(parent, t.Timeout)
+	defer cancel()
 	before := status.Nodes[own]
 	if status, err = t.statusAfterStarts(ctx, before); err != nil {
 		return err
 	}
-	if configured.Unserved != "" && !onlyPrimaryStays(before, status) {
+	if configured.Unserved != "" && !mayStayUnserved(before, status) {
 		return errors.New("no other director has taken over: " + configured.Unserved)
 	}
 	if err = t.othersAreHealthy(status); err == nil && configured.Warning != "" {
@@ -127,15 +130,29 @@ func (t *Turn) take(ctx context.Context, progress io.Writer) error {
 	return err
 }
 
-// onlyPrimaryStays reports whether the groups that a drain has not moved follow a primary, which own is.
-func onlyPrimaryStays(own api.NodeStatus, status api.Status) (some bool) {
+// drain drains this node. End undoes that, unless the agent says that nothing has changed.
+func (t *Turn) drain(ctx context.Context, exclusive bool) (api.MemberConfigured, error) {
+	t.hold = startHold(ctx, t.Hold) // before the drain, whose answer may be lost
+	configured, err := t.Client.Configure(ctx, t.Node, api.MemberSettings{Drained: new(true), By: t.By, Exclusive: exclusive})
+
+	if slices.Contains([]api.Kind{api.Forbidden, api.Refused, api.NoLeader}, api.KindOf(err)) {
+		t.hold.stop()
+		t.hold = nil
+	}
+	return configured, err
+}
+
+// mayStayUnserved reports whether the groups that a drain has not moved follow a primary, which own is, or are in reserve
+// on another director, as they were on own.
+func mayStayUnserved(own api.NodeStatus, status api.Status) (some bool) {
 	for _, g := range status.Groups {
 		primary, had := own.Primary, own.Group(g.Name).State != api.GroupWithdrawn
 		if g.OneOwner {
 			primary = own.For(g.Name).Primary
 		}
+		otherReserve := slices.ContainsFunc(g.Reserve, func(name string) bool { return name != own.Name })
 		switch {
-		case primary == api.PrimaryYes:
+		case primary == api.PrimaryYes, own.Group(g.Name).State == api.GroupReserve && len(g.Serving) == 0 && otherReserve:
 			some = true
 		case slices.Contains(g.Serving, own.Name), had && len(g.Serving) == 0:
 			return false
@@ -145,7 +162,7 @@ func onlyPrimaryStays(own api.NodeStatus, status api.Status) (some bool) {
 }
 
 // othersAreHealthy returns an error that names a node that cannot be reached, or is not eligible or not ready.
-// Being a replica is no obstacle.
+// Being a replica is no obstacle, and neither is a lack that this node shares.
 func (t *Turn) othersAreHealthy(status api.Status) error {
 	if s := status.Serving; s != nil && s.Alone {
 		return fmt.Errorf("%s serves alone: %s", s.Node, s.Cause)
@@ -153,6 +170,8 @@ func (t *Turn) othersAreHealthy(status api.Status) error {
 	if status.Leader == "" {
 		return errors.New("the cluster has no leader")
 	}
+
+	own := t.own(status)
 	for _, n := range status.Nodes {
 		switch {
 		case n.Name == t.Node:
@@ -163,30 +182,44 @@ func (t *Turn) othersAreHealthy(status api.Status) error {
 			return fmt.Errorf("%s cannot be reached", n.Name)
 		case n.Drained:
 			return fmt.Errorf("%s is drained", n.Name)
-		case n.Role == api.RoleDirector && !n.Fit():
+		case n.Role == api.RoleWitness && faultOf(n, fault.Disk) != nil && faultOf(own, fault.Disk) == nil: // it may be unable to vote
+			return fmt.Errorf("on %s, %s", n.Name, faultOf(n, fault.Disk).Cause())
+		case n.Role == api.RoleDirector && !mayStandIn(n, own, api.DefaultGroup):
 			return fmt.Errorf("%s is not eligible: %s", n.Name, strings.Join(n.Obstacles, "; "))
 		}
 	}
 	return cmp.Or(t.othersServe(status), t.othersCanStart(status), t.othersHaveStarted(status))
 }
 
+// own returns the report of this node, or the zero value.
+func (t *Turn) own(status api.Status) api.NodeStatus {
+	if i := slices.IndexFunc(status.Nodes, func(n api.NodeStatus) bool { return n.Name == t.Node }); i >= 0 {
+		return status.Nodes[i]
+	}
+	return api.NodeStatus{}
+}
+
 // othersServe returns an error that names a director that should serve an anycast group, but does not, or that is not
 // eligible for a group with one owner. A director that has had its turn is eligible a little before it serves again.
 func (t *Turn) othersServe(status api.Status) error {
+	own := t.own(status)
 	for _, g := range status.Groups {
 		if g.ServeOne && len(g.Serving) > 0 || len(g.Serving)+len(g.Reserve)+len(g.Unknown) == 0 { // or there is nothing to lose
 			continue
 		}
 		for _, n := range status.Nodes {
-			switch own := n.Group(g.Name); {
+			switch part := n.Group(g.Name); {
 			case n.Name == t.Node || n.Role != api.RoleDirector:
 			case g.OneOwner:
 				// A director that is never eligible, like a primary for the readers' VIP, must not hold up every turn.
-				if n = n.For(g.Name); !n.Fit() && slices.Contains(g.Serving, t.Node) && len(g.Standby) == 0 {
+				standsIn := func(o api.NodeStatus) bool { return o.Name != t.Node && sharesLacks(o.For(g.Name), own.For(g.Name)) }
+				lacksHeir := slices.Contains(g.Serving, t.Node) && len(g.Standby) == 0 && !slices.ContainsFunc(status.Nodes, standsIn)
+				if n = n.For(g.Name); !n.Fit() && lacksHeir {
 					return fmt.Errorf("%s is not eligible for group %s: %s", n.Name, g.Name, strings.Join(n.Obstacles, "; "))
 				}
-			case !n.Barred() && own.State != api.GroupServing:
-				return fmt.Errorf("%s does not serve group %s: %s", n.Name, g.Name, cmp.Or(own.Reason, "it does not know the group yet"))
+			case n.Barred() || part.State == api.GroupServing:
+			case offersLess(part, own.Group(g.Name)) || !sharesLacks(n, own):
+				return fmt.Errorf("%s does not serve group %s: %s", n.Name, g.Name, cmp.Or(part.Reason, "it does not know the group yet"))
 			}
 		}
 	}

@@ -227,3 +227,26 @@ func TestFinishDuringShutdown(t *testing.T) {
 		})
 	}
 }
+
+// refusing is a Cluster that changes nothing.
+type refusing struct {
+	*directors
+	kind api.Kind
+}
+
+func (r refusing) Configure(context.Context, string, api.MemberSettings) (api.MemberConfigured, error) {
+	return api.MemberConfigured{}, api.NewProblem(r.kind, "not now")
+}
+
+func TestARefusedDrainNeedsNoUndrain(t *testing.T) {
+	const wait = 10 * time.Second
+	for kind, want := range map[api.Kind]time.Duration{api.Forbidden: 0, api.Refused: wait, api.NoLeader: wait} {
+		synctest.Test(t, func(t *testing.T) {
+			turn, began := Turn{Client: refusing{newDirectors("d1", "d2"), kind}, Node: "d1", Timeout: time.Second, Hold: noHold}, time.Now()
+			err := turn.Await(t.Context(), wait, io.Discard)
+			if took := time.Since(began); api.KindOf(err) != kind || took != want || strings.Contains(err.Error(), "still drained") {
+				t.Errorf("%s: after %v: %v", kind, took, err)
+			}
+		})
+	}
+}

@@ -1,0 +1,101 @@
+package turn
+
+import (
+	"slices"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
+)
+
+// mayStandIn reports whether the director other is fit to own a group, or no worse at that than own.
+func mayStandIn(other, own api.NodeStatus, group string) bool {
+	other, own = other.For(group), own.For(group)
+	return other.Fit() || sharesLacks(other, own)
+}
+
+// sharesLacks reports whether other has lasting faults that rank it, all of which own has too, and nothing else against
+// it. No wait would end such a lack.
+func sharesLacks(other, own api.NodeStatus) bool {
+	// The connections that a director lacks are among its obstacles, but no fault of their own beside another lack.
+	unsettled := other.Stage == api.StageStarting || other.Doubt() != nil || unplanned(other) > unplanned(own)
+	if unsettled || slices.ContainsFunc(other.Faults, isBehind) || !sharesFailures(other.Track, own.Track) {
+		return false
+	}
+
+	theirs, ours := lacksOf(other), lacksOf(own)
+	for _, f := range theirs {
+		i := slices.IndexFunc(ours, func(o api.Fault) bool { return covers(o, f) })
+		if i < 0 {
+			return false
+		}
+		ours = slices.Delete(ours, i, i+1)
+	}
+	return len(theirs) > 0
+}
+
+// unplanned returns the number of obstacles of n, without its drain and without being a replica.
+func unplanned(n api.NodeStatus) int {
+	count := len(n.Obstacles)
+	if n.Drained {
+		count--
+	}
+	if n.Primary == api.PrimaryNo {
+		count--
+	}
+	return count
+}
+
+// isBehind reports whether f says that a director may lack the table or the connections. That is never shared, because
+// each director lacks other parts.
+func isBehind(f api.Fault) bool {
+	return slices.Contains([]fault.Code{fault.CatchingUp, fault.NotSynced, fault.OldTable, fault.Diverged}, fault.Code(f.Code))
+}
+
+// lacksOf returns the faults of n that need attention, and can make it ineligible.
+func lacksOf(n api.NodeStatus) []api.Fault {
+	return slices.DeleteFunc(slices.Clone(n.Faults), func(f api.Fault) bool {
+		return f.Severity == api.Note || !fault.Code(f.Code).Ranks()
+	})
+}
+
+// covers reports whether a director with the fault ours lacks at least as much as one with theirs.
+func covers(ours, theirs api.Fault) bool {
+	switch {
+	case ours.Code != theirs.Code:
+		return false
+	case ours.More != theirs.More: // a fault names only its first subject
+		return ours.More > theirs.More
+	case theirs.Address.IsValid(): // the hosts may have different names for its interface
+		return ours.Address == theirs.Address && ours.Service == theirs.Service
+	}
+	return ours.Service == theirs.Service && ours.Interface == theirs.Interface
+}
+
+// sharesFailures reports whether each tracked check that counts against another director counts against this one too.
+func sharesFailures(theirs, ours []api.Tracked) bool {
+	counts := func(t api.Tracked) bool {
+		fails := t.State == api.TrackedFailing && !t.Primary
+		return !t.Optional && (fails || t.State == api.TrackedUnknown)
+	}
+	for _, t := range theirs {
+		shared := func(o api.Tracked) bool { return o.Kind == t.Kind && o.Name == t.Name && counts(o) }
+		if counts(t) && !slices.ContainsFunc(ours, shared) {
+			return false
+		}
+	}
+	return true
+}
+
+// offersLess reports whether the routers would prefer ours to theirs, which are parts in the same anycast group.
+func offersLess(theirs, ours api.GroupStatus) bool {
+	order := []string{api.GroupWithdrawn, api.GroupReserve, api.GroupServing}
+	return slices.Index(order, theirs.State) < slices.Index(order, ours.State)
+}
+
+// faultOf returns the first fault of n with that code, or nil.
+func faultOf(n api.NodeStatus, code fault.Code) *api.Fault {
+	if i := slices.IndexFunc(n.Faults, func(f api.Fault) bool { return f.Code == string(code) }); i >= 0 {
+		return &n.Faults[i]
+	}
+	return nil
+}
