@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -19,6 +20,9 @@ import (
 // callLife is how long a node's request proves that its agent runs. It covers a few rounds of hellos.
 const callLife = 5 * time.Second
 
+// MuteRemedy is the advice for a node that does not answer on an open connection.
+const MuteRemedy = "check that its agent does not hang, and that the path's MTU is at least 1280: ipvs-ha doctor"
+
 // A blockWatch finds nodes that do not answer although their agents run, as behind a firewall that drops only incoming
 // connections. Such a node has sent a request between two rounds of hellos that it did not answer, which a node that
 // starts or stops does not do.
@@ -30,6 +34,7 @@ type blockWatch struct {
 type silence struct {
 	called  time.Time // its last request during the silence; zero: none
 	blocked bool
+	mute    bool // the connection was open, so no firewall has shut the port
 }
 
 // called notes a request of the node at address.
@@ -49,17 +54,18 @@ func (w *blockWatch) calls(address string) bool {
 	return time.Since(w.silent[address].called) < callLife
 }
 
-// begin is called before a round of hellos. The result takes the addresses that have not answered.
-func (w *blockWatch) begin(now time.Time) (end func(silent []string)) {
+// begin is called before a round of hellos. The result takes the errors of those that have not answered, by address.
+func (w *blockWatch) begin(now time.Time) (end func(silent map[string]error)) {
 	w.mu.Lock()
 	before := maps.Clone(w.silent)
 	w.mu.Unlock()
-	return func(silent []string) {
+	return func(silent map[string]error) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		next := make(map[string]silence, len(silent))
-		for _, address := range silent {
-			next[address] = silence{called: w.silent[address].called, blocked: now.Sub(before[address].called) < callLife}
+		for address, err := range silent {
+			runs, mute := now.Sub(before[address].called) < callLife, hasConnected(err)
+			next[address] = silence{called: w.silent[address].called, blocked: runs && !mute, mute: mute}
 		}
 		w.silent = next
 	}
@@ -78,8 +84,21 @@ func (w *blockWatch) list() (silent, blocked []string) {
 	return silent, blocked
 }
 
-// isUnconnected reports whether err may be the work of a firewall. A node that refuses this one is not blocked.
-func isUnconnected(err error) bool {
+// isMute reports whether the node at address has left the last round unanswered on an open connection.
+func (w *blockWatch) isMute(address string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.silent[address].mute
+}
+
+// hasConnected reports whether a request has failed after TCP's handshake.
+func hasConnected(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return !ok || op.Op != "dial"
+}
+
+// isSilence reports whether err means that no answer has come. A node that refuses this one has answered.
+func isSilence(err error) bool {
 	for _, sign := range []error{context.DeadlineExceeded, os.ErrDeadlineExceeded, syscall.ECONNREFUSED, syscall.EHOSTUNREACH, syscall.ENETUNREACH, syscall.EPERM, syscall.EACCES} {
 		if errors.Is(err, sign) {
 			return true
@@ -121,11 +140,14 @@ func (p *peerMonitor) explainSilence(waiting string, answers map[string]hello) s
 	}
 	slices.Sort(shutOut)
 	reason, lacksNodes := strings.CutSuffix(waiting, p.cfg.startOthers())
-	switch silent, blocked := p.blocks.list(); {
+	silent, blocked := p.blocks.list()
+	switch mute := slices.IndexFunc(silent, p.blocks.isMute); {
 	case len(shutOut) > 0:
 		return fmt.Sprintf("%s; connections from %s to this node at %s are blocked, but the other direction works%s", reason, strings.Join(shutOut, ", "), p.cfg.advertised(), open)
 	case len(blocked) > 0:
 		return fmt.Sprintf("%s; connections from this node to %s are blocked, but the other direction works%s there", reason, strings.Join(blocked, ", "), open)
+	case mute >= 0:
+		return fmt.Sprintf("%s; %s accepts connections, but does not answer; %s", reason, silent[mute], MuteRemedy)
 	case lacksNodes && len(silent) > 0:
 		return fmt.Sprintf("%s; no answer from %s%s", reason, strings.Join(silent[:min(len(silent), WantedVoters)], ", "), p.cfg.startOthers())
 	}

@@ -111,7 +111,7 @@ func syncKeys(s *ipvs.Sync, enabled *bool) []key {
 		{name: "group6", read: address(&s.Group6, nil), secrecy: Public, meaning: "An IPv6 multicast address to which sync messages are sent, instead of the IPv4 address in `sync.group`."},
 		{name: "port", read: number(&s.Port, 1, 65535), secrecy: Public, meaning: "The UDP port of multicast sync messages. Default: 8848."},
 		{name: "ttl", read: number(&s.TTL, 1, 255), secrecy: Public, meaning: "The TTL or hop limit of multicast sync messages. Default: 1."},
-		{name: "maxlen", read: number(&s.MaxLen, 0, math.MaxInt32), secrecy: Public, meaning: "The maximum size of a sync message, from 1024 to 9188 bytes. Default: the kernel's."},
+		{name: "maxlen", read: number(&s.MaxLen, 0, math.MaxInt32), secrecy: Public, meaning: "The maximum size of a sync message, from 1024 to 9188 bytes. Default: 1232 for multicast, which fits an MTU of 1280."},
 		{name: "transport", read: unmarshal(&s.Transport), secrecy: Public, meaning: "How sync messages reach the standbys: over the cluster port (`cluster`) or by `multicast`. With `auto`, directors use multicast if their configuration has `sync.interface` and the multicast arrives. Default: auto."},
 		{name: "prompt", read: negated((*ipvs.Negated)(&s.NoPrompt)), secrecy: Public, meaning: "With `true`, new connections reach the standbys at once. With `false`, they may take up to 3 s, and a failover in that time breaks them. Default: true."},
 	}

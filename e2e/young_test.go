@@ -37,9 +37,11 @@ func TestSyncWithoutSettings(t *testing.T) {
 }
 
 // TestSyncTransports changes the network and the table under directors that have sync.interface and a secret.
+// Multicast must cross a switch with the smallest MTU.
 func TestSyncTransports(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	s := newLab(t, threeNodes, owning(youngTable), youngServers, withSecret)
+	s.narrow(1280)
 	s.start()
 	active := s.awaitSynced()
 	s.awaitPaths(active, "multicast")

@@ -55,7 +55,7 @@ type Sync struct {
 	Group6   netip.Addr // IPv6 multicast group; excludes Group
 	Port     int        // 1..65535; 0 = 8848
 	TTL      int        // 1..255; 0 = 1
-	MaxLen   int        // bytes, 1024..MaxSyncMaxLen; 0 = the kernel's default
+	MaxLen   int        // bytes, 1024..MaxSyncMaxLen; 0 = the default
 
 	Transport SyncTransport
 	NoPrompt  bool // the master daemon may hold records back for up to 3 s; see NudgeAddress

@@ -36,7 +36,7 @@ func table(t *testing.T, sync ipvs.Sync, vips *ipvs.VIPs) ipvs.Table {
 func TestWant(t *testing.T) {
 	group, group6 := netip.MustParseAddr("224.0.0.90"), netip.MustParseAddr("ff02::90")
 	backup := ipvs.Daemon{State: ipvs.Backup, Interface: "eth0", SyncID: 141, MaxLen: 9188}
-	master := ipvs.Daemon{State: ipvs.Master, Interface: "eth0", SyncID: 141}
+	master := ipvs.Daemon{State: ipvs.Master, Interface: "eth0", SyncID: 141, MaxLen: 1232}
 	noVIPs := &ipvs.VIPs{Listed: true}
 	for _, tc := range []struct {
 		name string

@@ -14,6 +14,7 @@ import (
 	"hash/fnv"
 	"net/netip"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/rawip"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd/conns"
 )
@@ -60,8 +61,8 @@ func Interface(t ipvs.Table, configured string) string {
 }
 
 // Want returns the daemons that must run on iface in a role, a master first. Settings that are zero in
-// the table's sync stay zero, and the kernel chooses them. A backup accepts the large messages of this
-// host's agent (see Injector), whatever the size of those that masters send.
+// the table's sync stay zero, and the kernel chooses them, except that messages on a network fit rawip.MinMTU.
+// A backup accepts the large messages of this host's agent (see Injector), whatever the size of those that masters send.
 //
 // The active director also runs the backup daemon if the table lists no VIPs. Another load balancer,
 // such as keepalived, may then hold the addresses, and may send its connections. With groups, every director
@@ -85,6 +86,8 @@ func Want(role Role, t ipvs.Table, cluster, iface string) []ipvs.Daemon {
 	master.State = ipvs.Master
 	if iface == Loopback { // it has no IPv6 multicast
 		master.Group, d.Group = loopbackGroup, netip.Addr{}
+	} else if master.MaxLen == 0 {
+		master.MaxLen = rawip.MaxDatagram
 	}
 	d.MaxLen = max(d.MaxLen, conns.MaxMessage)
 	if len(t.Groups()) > 0 || role == Active && t.LeavesVIPs() {

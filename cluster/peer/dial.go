@@ -24,7 +24,7 @@ type Target struct {
 func (p *Port) Dial(ctx context.Context, stream, id, address string) (_ net.Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: p.Address.Addr().AsSlice(), Zone: p.Address.Addr().Zone()}, Control: opensAs(classOf(stream))}
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: p.Address.Addr().AsSlice(), Zone: p.Address.Addr().Zone()}, Control: p.opensAs(classOf(stream))}
 	dial := dialer.DialContext
 	if p.dial != nil {
 		dial = p.dial

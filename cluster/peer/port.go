@@ -28,7 +28,7 @@ const (
 
 // A Port accepts connections from other nodes and opens connections to them.
 //
-// Set the exported fields before the first call and do not change them later. All but TLS
+// Set the exported fields before the first call and do not change them later. All but TLS, Datagrams and Segment
 // are required; a port that never runs needs no Refuse, Known or Serve. The functions are
 // called from several goroutines at once.
 type Port struct {
@@ -53,6 +53,8 @@ type Port struct {
 	Logger *slog.Logger
 	// Datagrams has the same address. The port listens, receives and closes on its behalf. Nil: none.
 	Datagrams *Datagrams
+	// Segment is the size in bytes of the largest TCP segment, in both directions. 0: rawip.MaxSegment.
+	Segment int
 
 	// The tests of package cluster set these to a network in memory. Nil: the kernel's.
 	listen func(ctx context.Context, network, address string) (net.Listener, error)
@@ -102,7 +104,7 @@ func (p *Port) Probe() error {
 }
 
 func (p *Port) bind() (net.Listener, error) {
-	config := net.ListenConfig{Control: opensAs(rawip.Control)}
+	config := net.ListenConfig{Control: p.opensAs(rawip.Control)}
 	config.SetMultipathTCP(false) // no peer dials with it, and such a socket refuses the class in IPv6
 	listen := config.Listen
 	if p.listen != nil {

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"net"
 	"syscall"
 
@@ -16,9 +17,15 @@ func classOf(stream string) rawip.Class {
 	return rawip.Ordinary
 }
 
-// opensAs returns the Control function of a dialer or listener, so that the TCP handshake has the class too.
-func opensAs(class rawip.Class) func(_, _ string, c syscall.RawConn) error {
-	return func(_, _ string, c syscall.RawConn) error { return c.Control(class.Set) }
+// opensAs returns the Control function of a dialer or listener, so that the TCP handshake has the class too, and states
+// the size of the segments.
+func (p *Port) opensAs(class rawip.Class) func(_, _ string, c syscall.RawConn) error {
+	return func(_, _ string, c syscall.RawConn) error {
+		return c.Control(func(fd uintptr) {
+			class.Set(fd)
+			rawip.LimitSegments(fd, cmp.Or(p.Segment, rawip.MaxSegment))
+		})
+	}
 }
 
 // setClass changes the class of an open connection.

@@ -1,4 +1,4 @@
-// Package portcheck tries the ports between two nodes, in both directions, before or after their agents have started.
+// Package portcheck tries the ports and the MTU between two nodes, in both directions, before or after their agents have started.
 //
 // A visitor opens a stream to the other node's cluster port. The [Host] there describes its node, tries the visitor's
 // ports on request, and says which datagrams have arrived. A Host is part of each agent. Where no agent runs, it can
@@ -10,6 +10,7 @@ package portcheck
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"io"
 	"log/slog"
@@ -29,7 +30,8 @@ const Stream = "visit"
 
 const (
 	tokenPrefix = "IHV1"
-	maxToken    = 48       // bytes of a datagram
+	sizeMark    = "\x00"   // follows the token of a probe, and precedes its size
+	maxToken    = 48       // bytes of a datagram, without a probe's padding
 	maxTokens   = 256      // that a Host remembers
 	maxKnocking = 16       // visitors whose ports a Host tries at the same time
 	maxMessage  = 64 << 10 // bytes of a question or an answer
@@ -60,6 +62,8 @@ type answer struct {
 	About   About `json:"about"`
 	Knocked Ports `json:"knocked"`
 	Seen    Ports `json:"seen"`    // Open where the token has arrived
+	MTU     MTU   `json:"mtu"`     // of the way to the visitor, after a knock
+	Largest int   `json:"largest"` // size of a probe with the token; 0: none has arrived
 	Expects bool  `json:"expects"` // the Host has yet to visit the visitor
 }
 
@@ -73,30 +77,52 @@ type Host struct {
 	standing *peer.Port // nil: the Host is not standing in
 
 	mu       sync.Mutex
-	tokens   []string
+	tokens   []arrival
 	knocking int
 	expected map[netip.AddrPort]bool
 }
 
+// An arrival stands for all datagrams with one text.
+type arrival struct {
+	text    string
+	largest int // of the probes among them
+}
+
 // Note remembers a datagram that has arrived at one of the node's ports, if it is a visitor's.
 func (h *Host) Note(packet []byte) {
+	packet, size, _ := bytes.Cut(packet, []byte(sizeMark))
 	if len(packet) > maxToken || !bytes.HasPrefix(packet, []byte(tokenPrefix)) {
 		return
 	}
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.tokens = append(h.tokens[max(0, len(h.tokens)+1-maxTokens):], string(packet))
+	i := h.find(string(packet))
+	if i < 0 {
+		h.tokens = append(h.tokens[max(0, len(h.tokens)+1-maxTokens):], arrival{text: string(packet)})
+		i = len(h.tokens) - 1
+	}
+	if len(size) >= 2 {
+		h.tokens[i].largest = max(h.tokens[i].largest, int(binary.BigEndian.Uint16(size)))
+	}
 }
 
-func (h *Host) seen(token string) (p Ports) {
+// find returns the index of a text in h.tokens, or -1. The caller must hold mu.
+func (h *Host) find(text string) int {
+	return slices.IndexFunc(h.tokens, func(a arrival) bool { return a.text == text })
+}
+
+// seen returns what has arrived with a token.
+func (h *Host) seen(token string) (a answer) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for port := range p {
-		if slices.Contains(h.tokens, datagram(token, Port(port))) {
-			p[port] = Open
+	for port := range a.Seen {
+		if i := h.find(datagram(token, Port(port))); i >= 0 {
+			a.Seen[port] = Open
+			a.Largest = max(a.Largest, h.tokens[i].largest)
 		}
 	}
-	return p
+	return a
 }
 
 // Serve answers the question on a stream of type Stream.
@@ -108,7 +134,8 @@ func (h *Host) Serve(ctx context.Context, conn net.Conn, from peer.Preface) {
 	}
 	visitor, _ := netip.ParseAddrPort(from.Address)
 	remote, _ := netip.ParseAddrPort(conn.RemoteAddr().String())
-	a := answer{About: h.About, Seen: h.seen(q.Seen)}
+	a := h.seen(q.Seen)
+	a.About = h.About
 	a.About.Time = time.Now()
 	h.mu.Lock()
 	a.Expects = h.expected[visitor]
@@ -120,7 +147,11 @@ func (h *Host) Serve(ctx context.Context, conn net.Conn, from peer.Preface) {
 	h.mu.Unlock()
 	if knocks {
 		back := netip.AddrPortFrom(remote.Addr().Unmap(), visitor.Port())
+		var measuring sync.WaitGroup
+		measuring.Go(func() { a.MTU = h.measure(ctx, back) })
 		a.Knocked = beside(func() State { return h.call(ctx, back) }, func() Ports { return h.knock(ctx, back, q.Knock, !q.StandIn) })
+		measuring.Wait()
+
 		h.mu.Lock()
 		h.knocking--
 		h.mu.Unlock()
@@ -131,7 +162,7 @@ func (h *Host) Serve(ctx context.Context, conn net.Conn, from peer.Preface) {
 // port returns a cluster port that admits only visitors.
 func (h *Host) port() (*peer.Port, error) {
 	p := &peer.Port{
-		Address: h.Address, Logger: slog.New(slog.DiscardHandler), Serve: h.Serve,
+		Address: h.Address, Logger: slog.New(slog.DiscardHandler), Serve: h.Serve, Segment: visitSegment,
 		Self:  func() peer.Preface { return peer.Preface{Cluster: h.Cluster, ID: Stream, Address: h.Address.String()} },
 		Known: func(netip.Addr) bool { return false },
 		Refuse: func(from peer.Preface) string {

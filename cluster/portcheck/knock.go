@@ -113,8 +113,12 @@ func (h *Host) connect(ctx context.Context, to netip.AddrPort) State {
 	return StateOf(err)
 }
 
+func (h *Host) dialUDP(to netip.AddrPort) (*net.UDPConn, error) {
+	return net.DialUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(h.Address.Addr(), 0)), net.UDPAddrFromAddrPort(to))
+}
+
 func (h *Host) send(to netip.AddrPort, packet string) State {
-	conn, err := net.DialUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(h.Address.Addr(), 0)), net.UDPAddrFromAddrPort(to))
+	conn, err := h.dialUDP(to)
 	if err != nil {
 		return StateOf(err)
 	}

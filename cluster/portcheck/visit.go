@@ -26,6 +26,8 @@ type Result struct {
 	Mismatch string        // how the secrets or the names of the clusters differ; empty: they do not, or it is not known
 	Ahead    time.Duration // by how much the other clock is ahead at least; negative: behind
 	Out, In  Ports         // from this node, and to it
+
+	OutMTU, InMTU MTU
 }
 
 // Visit tries the ports between this node and the one with that cluster address. It waits for a node to answer there
@@ -41,7 +43,9 @@ func (h *Host) Visit(ctx context.Context, node netip.AddrPort, deadline time.Tim
 		wg.Go(func() {
 			back, _ := h.ask(ctx, node, question{Knock: in, StandIn: h.About.StandIn}) // otherwise all is Unknown
 			r.In = h.confirm(ctx, back.Knocked, h.Address, in)
+			r.InMTU = back.MTU
 		})
+		wg.Go(func() { r.OutMTU = h.measure(ctx, node) })
 	}
 	agent := r.About != nil && !r.About.StandIn
 	r.Out = beside(func() State { return h.call(ctx, node) }, func() Ports { return h.knock(ctx, node, out, agent) })
@@ -108,7 +112,7 @@ func (h *Host) confirm(ctx context.Context, p Ports, node netip.AddrPort, token 
 		if i == 2*attempts {
 			return p.settle(Dropped)
 		}
-		a, err := answer{Seen: h.seen(token)}, error(nil)
+		a, err := h.seen(token), error(nil)
 		if node != h.Address || !h.About.StandIn {
 			a, err = h.ask(ctx, node, question{Seen: token})
 		}

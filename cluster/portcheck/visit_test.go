@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net"
 	"net/netip"
+	"strconv"
 	"testing"
 	"time"
 
@@ -61,16 +62,36 @@ func TestClocks(t *testing.T) {
 	}
 }
 
+func TestSearchFindsTheMTU(t *testing.T) {
+	for _, want := range []MTU{{1500, 1500}, {1500, 1499}, {1500, 1280}, {1500, 576}, {9000, 1500}, {9000, 8999}, {}} {
+		for _, lostRounds := range []int{0, 1, 2} { // of each three
+			h, rounds := &Host{}, 0
+			got := search(func() int { return max(want.Route, 1500) }, func(sizes []int, _ bool) (int, error) {
+				for _, size := range sizes {
+					if packet := probe("token", size, netip.IPv6Loopback()); 48+len(packet) <= want.Passes && rounds%3 >= lostRounds {
+						h.Note(packet[:maxToken+1])
+					}
+				}
+				rounds++
+				return h.seen("token").Largest, nil
+			})
+			if got != want {
+				t.Errorf("with %d of 3 rounds lost: got %+v, want %+v", lostRounds, got, want)
+			}
+		}
+	}
+}
+
 func TestTokensAreLimited(t *testing.T) {
 	h := &Host{}
 	h.Note([]byte(datagram("first", GossipUDP)))
-	if got := h.seen("first"); got != (Ports{GossipUDP: Open}) {
+	if got := h.seen("first").Seen; got != (Ports{GossipUDP: Open}) {
 		t.Errorf("seen: %q", got)
 	}
-	for range maxTokens {
-		h.Note([]byte(datagram("other", ClusterUDP)))
+	for i := range maxTokens {
+		h.Note([]byte(datagram(strconv.Itoa(i), ClusterUDP)))
 	}
-	if h.seen("first") != (Ports{}) || len(h.tokens) != maxTokens {
+	if h.seen("first").Seen != (Ports{}) || len(h.tokens) != maxTokens {
 		t.Errorf("%d tokens are kept", len(h.tokens))
 	}
 }

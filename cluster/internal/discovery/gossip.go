@@ -77,10 +77,18 @@ func (g *Gossip) Run(ctx context.Context) error {
 	config.GossipInterval, config.ProbeInterval, config.EnableCompression = time.Second, 3*time.Second, false
 	config.Delegate, config.Events = metaDelegate(meta), g
 	config.Logger = log.New(g.Log, "", 0)
-	list, err := memberlist.Create(config)
+
+	sockets, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{config.BindAddr}, BindPort: g.Port, Logger: config.Logger})
 	if err != nil {
 		return fmt.Errorf("gossip port: %w", err)
 	}
+	config.Transport, config.UDPBufferSize = transport{sockets}, maxPacket
+	list, err := memberlist.Create(config)
+	if err != nil {
+		_ = sockets.Shutdown() // it returns nil
+		return fmt.Errorf("gossip: %w", err)
+	}
+
 	for {
 		known := map[string]bool{}
 		for _, node := range list.Members() {

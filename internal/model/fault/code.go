@@ -192,6 +192,7 @@ const (
 	NoAddress     Code = "no-address"     // the configuration names an address that this host does not have
 	PortTaken     Code = "port-taken"     // another program is using a port that the agent needs
 	PortBlocked   Code = "port-blocked"   // packets do not get through to one of [the cluster's ports](firewall.md#ports) on a member
+	PathMTU       Code = "path-mtu"       // the network between two members drops packets that are above [a certain size](firewall.md#the-mtu)
 	Capability    Code = "capability"     // the agent lacks a Linux capability that it needs
 	Memory        Code = "memory"         // the agent is not protected from paging or from the OOM killer
 	Differs       Code = "differs"        // two nodes disagree on a setting that must be the same on both

@@ -312,6 +312,7 @@ var rules = map[Code]Rule{
 	NoAddress:     {Severity: Attention, Remedy: "correct the configuration; this host's addresses: ip -brief address"},
 	PortTaken:     {Severity: Attention, Remedy: "stop that program (see ss -tulpn), or choose another port in the configuration"},
 	PortBlocked:   {Severity: Attention, Remedy: "allow these ports between all members, in the firewalls of both hosts and of the network"},
+	PathMTU:       {Severity: Attention, Remedy: "raise the MTU of the switches and tunnels on that path"},
 	Capability:    {Severity: Attention, Remedy: "start the agent with its systemd unit, or give its container these capabilities"},
 	Memory:        {Severity: Note},
 	Differs:       {Severity: Attention, Remedy: "set it the same on all nodes, and restart their agents"},

@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/portcheck"
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/host"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/rawip"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/secret"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
@@ -128,6 +130,7 @@ func (e *exam) visitMembers(ctx context.Context) (ports, differences findings) {
 	wg.Wait()
 	for _, m := range members {
 		ports = append(ports, e.judgePorts(m, unread == nil)...)
+		ports = append(ports, judgeMTU(m)...)
 		if m.About == nil && m.Mismatch == "" {
 			differences.unchecked(m.String(), "doctor has no answer from it", "")
 		}
@@ -147,10 +150,35 @@ func (m member) doubt(hasSecret bool) (why, remedy string) {
 		return "the nodes do not accept each other", ""
 	case m.About != nil:
 		return "this host's agent does not answer doctor at its cluster port", "open that port on lo, or upgrade and restart the agent"
+	case m.Out[portcheck.ClusterTCP] == portcheck.Open:
+		return "it accepts connections to its cluster port, but does not answer", "check that its agent does not hang"
 	case m.Out[portcheck.ClusterTCP] != portcheck.Refused:
 		return "its cluster port does not answer", ""
 	}
 	return "the host refuses connections: neither an agent nor doctor listens there, or a firewall rejects them", "start its agent, or run ipvs-ha doctor --wait 2m on both hosts"
+}
+
+// judgeMTU names each direction that drops packets which its sender's kernel allows.
+func judgeMTU(m member) (l findings) {
+	for _, way := range []struct {
+		word  string
+		ports portcheck.Ports
+		portcheck.MTU
+	}{{"to", m.Out, m.OutMTU}, {"from", m.In, m.InMTU}} {
+		object := way.word + " " + m.String()
+		switch {
+		case way.Passes == 0 && way.ports[portcheck.ClusterUDP] == portcheck.Open:
+			l.beyond(object, "the path's MTU: the probes were not confirmed", "run doctor again when both nodes have this release")
+		case way.Passes >= way.Route:
+		case way.Passes < rawip.MinMTU:
+			l.add(fault.PathMTU, object, "the path's MTU is %d: larger packets are dropped, and the cluster needs %d", way.Passes, rawip.MinMTU)
+		default:
+			f := l.add(fault.PathMTU, object, "the path's MTU is %d, but the sender's is %d: the cluster works, but larger packets of other traffic are dropped", way.Passes, way.Route)
+			f.Severity = api.Note
+			f.Remedy += fmt.Sprintf(", or lower that of the sender's interface to %d", way.Passes)
+		}
+	}
+	return l
 }
 
 // judgePorts words the result of a visit.

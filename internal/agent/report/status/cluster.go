@@ -233,6 +233,9 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 			f.Message, f.Remedy = "is in another cluster", ""
 		} else if p := v.state.Pair; m.ID == p.Peer && p.HearsPeer {
 			f.Message, f.Remedy = "cannot be reached, but its heartbeats are heard", "repair the network, or open "+reply.ClusterPort(v.state)+", TCP and UDP"
+			if m.Mute {
+				f.Remedy = cluster.MuteRemedy
+			}
 		} else if m.ID == p.Peer && p.ChangesAlone {
 			f.Message, f.Remedy = "has stopped", "start its agent"
 		}
