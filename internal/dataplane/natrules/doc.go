@@ -19,12 +19,16 @@
 //	input       -140  packets that cannot be translated are dropped
 //	input          9  beside firewalld, invalid packets become untracked
 //	input         97  a port list sets its mark, after the host's routing and firewall have seen their own
+//	input         98  the anchor drops a SYN that lacks this mark
 //	input         99  IPVS chooses a server
 //	output      -500  the mark is cleared
 //	output      -140  the translation must name the same server as IPVS
-//	postrouting  nat  the first packet gets a source address and port
+//	postrouting  nat  the first packet gets a source address and port, or else the anchor drops it
 //
 // An answer gets its client back from conntrack, and its service from IPVS. answers.go corrects the service.
+//
+// Another program may flush the ruleset, or load a saved copy of it. The Keeper restores the rules at once, and anchor.go
+// protects the connections until then.
 //
 // A new rule or sysctl may also change which packets a service needs, in internal/agent/sensors/firewall/firewall.go.
 package natrules

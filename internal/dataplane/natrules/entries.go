@@ -19,6 +19,12 @@ func (w *writer) forgetStale() (failed error) {
 			continue
 		}
 		keys, err := w.keys(f.stale)
+
+		// The rules of a saved ruleset find good entries wrong, if their server was added since.
+		if len(keys) > 0 && w.verify() != nil {
+			return failed
+		}
+
 		for _, key := range keys {
 			err = errors.Join(err, conntrack.Forget(key[0], f.addrPort(key[4:]), f.addrPort(key[8+f.addressLen:])))
 		}

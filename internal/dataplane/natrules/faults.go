@@ -36,6 +36,10 @@ func (k *Keeper) Faults() (refused, unfit, warnings []fault.Fault) {
 			})
 		}
 	}
+	if k.anchorErr != nil {
+		warn(fmt.Errorf("a reload of the firewall can break connections, because the agent cannot add the nftables tables %s: %w", anchorName, k.anchorErr),
+			"stop any other agent on this host; the agent tries again")
+	}
 	warnings = append(warnings, k.firewalldFaults()...)
 	if !k.needsRules() && k.rulesErr != nil {
 		warn(fmt.Errorf("remove the nftables tables %s: %w", TableName, k.rulesErr), "")

@@ -50,6 +50,7 @@ type Keeper struct {
 	count func() (entries, limit int, err error) // of conntrack
 
 	rules    writer
+	anchor   anchor
 	timeouts ipvs.Timeouts
 	used     bool      // this process has wanted rules, and has not yet undone all of it
 	trimmed  bool      // since the table has changed
@@ -61,8 +62,8 @@ type Keeper struct {
 	timer     *time.Timer // nil while nothing needs a check
 	stopWatch func()
 
-	rulesErr, entriesErr, restoreErr error
-	lacking                          tuning
+	rulesErr, anchorErr, entriesErr, restoreErr error
+	lacking                                     tuning
 }
 
 // New returns a Keeper. It does not touch the host.
@@ -129,7 +130,12 @@ func (k *Keeper) write(trim bool) error {
 
 	k.rules.settle(settled)
 	k.rules.takeShare(k.cfg.Share())
-	return k.rules.write(trim)
+	if err := k.rules.write(trim); err != nil {
+		return err
+	}
+
+	k.anchorErr = k.anchor.follow(&k.rules)
+	return nil
 }
 
 // tune sets the sysctls that the table needs, and returns those that it has changed.
@@ -163,6 +169,7 @@ func (k *Keeper) Trim() {
 		return
 	}
 	k.trimmed = true
+	k.listen()
 	k.restore()
 	if k.rulesErr == nil || !k.needsRules() {
 		k.rulesErr = k.write(true)
@@ -173,42 +180,52 @@ func (k *Keeper) Trim() {
 	if k.needsRules() || k.rulesErr != nil || k.restoreErr != nil {
 		k.watch()
 	} else {
-		k.Close()
+		k.rest()
 	}
 }
 
-// watch makes Due fire until Close.
+// listen makes Due fire when another program changes the tables. A saved ruleset can bring them back at any time.
+func (k *Keeper) listen() {
+	if k.stopWatch == nil {
+		k.stopWatch, _ = nft.Watch(TableName, k.due.Send) // if it fails, the timer finds what concerns the table's services
+	}
+}
+
+// watch makes Due fire regularly.
 func (k *Keeper) watch() {
 	if k.used {
 		return
 	}
 	k.used, k.timer = true, time.AfterFunc(interval, k.due.Send)
-	k.stopWatch, _ = nft.Watch(TableName, k.due.Send) // if it fails, the timer finds the same
+	k.listen()
 }
 
-// Due receives a value when Check should be called. It never does while the table needs nothing.
+// Due receives a value when Check should be called. While the table needs nothing, only a change of the ruleset causes that.
 func (k *Keeper) Due() <-chan struct{} { return k.due }
 
 // Check repairs what other programs have changed, and tries again what has failed. It returns the number of repairs, and
 // whether Faults has another result.
 func (k *Keeper) Check() (repaired int, changed bool) {
-	if !k.used {
-		return 0, false
-	}
 	before := k.allFaults()
-	k.timer.Reset(quiet.UntilBeat(interval))
-	if !k.needsRules() {
-		if k.trimmed { // in vain
-			k.trimmed = false
-			k.Trim()
-		}
-		return 0, !slices.Equal(k.allFaults(), before)
+	if k.used {
+		k.timer.Reset(quiet.UntilBeat(interval))
 	}
+
 	drift := k.rules.verify()
-	if k.rulesErr = k.write(k.trimmed); drift != nil && k.rulesErr == nil {
+	if k.needsRules() {
+		k.rulesErr = k.write(k.trimmed)
+	} else if k.trimmed { // in vain, or the tables are back
+		k.trimmed = false
+		k.Trim()
+	}
+	if drift != nil && k.rulesErr == nil {
 		k.cfg.Logger.Warn("another program changed the rules for snat, port lists or firewalld; repaired", "change", drift)
 		repaired++
 	}
+	if !k.needsRules() {
+		return repaired, !slices.Equal(k.allFaults(), before)
+	}
+
 	if k.trimmed && k.restoreErr != nil {
 		k.restore()
 	}
@@ -226,16 +243,25 @@ func (k *Keeper) Check() (repaired int, changed bool) {
 
 func (k *Keeper) allFaults() []fault.Fault { return slices.Concat(k.Faults()) }
 
-// Close ends the checks, and leaves the rules and sysctls. The Keeper can still be used.
-func (k *Keeper) Close() {
+// rest ends the regular checks, and removes the anchor.
+func (k *Keeper) rest() {
 	if k.used {
 		k.timer.Stop()
 	}
+	k.used = false
+
+	k.rules.nft.Close()
+	k.anchor.close()
+	k.anchorErr = nil
+}
+
+// Close ends all checks, and leaves the rules and sysctls. The Keeper can still be used.
+func (k *Keeper) Close() {
 	if k.stopWatch != nil {
 		k.stopWatch()
+		k.stopWatch = nil
 	}
-	k.used, k.stopWatch = false, nil
-	k.rules.nft.Close()
+	k.rest()
 }
 
 // Remove removes the rules and their conntrack entries from this host, and restores the sysctls that are noted in dataDir.

@@ -229,8 +229,9 @@ func TestKernelRepairs(t *testing.T) {
 			t.Errorf("after %s: %d repairs, and\n%s", damage, repaired, ruleset(t))
 		}
 	}
-	k.Close()
-	if ruleset(t) != want {
+	listRules := "nft list table ip ipvs-ha-nat; nft list table ip6 ipvs-ha-nat"
+	running := shell(t, listRules)
+	if k.Close(); shell(t, listRules) != running {
 		t.Error("a stop changes the rules")
 	}
 	if err := Remove(t.TempDir()); err != nil || ruleset(t) != "" {
@@ -305,6 +306,7 @@ func TestKernelRefusesHugeRules(t *testing.T) {
 	before := ruleset(t)
 	for _, when := range []string{"after a change", "after a reboot"} {
 		if when == "after a reboot" {
+			k.Close()
 			shell(t, "nft flush ruleset")
 			k = newKeeper(t, t.TempDir(), defaultSysctls())
 		}

@@ -228,6 +228,7 @@ func TestKernelPackets(t *testing.T) {
 			l.testStrays(dns)
 			l.testLostEntry()
 			l.testICMP()
+			l.testReload(dns)
 			l.testFullTable(dns)
 		})
 	}

@@ -28,6 +28,7 @@ type family struct {
 	from, to, addressLen uint32 // of the addresses in a header
 	sets                 []*nftables.Set
 	kinds                []portSet // by natsets.Kind
+	anchor               anchorSets
 
 	marks   portSet   // port lists, each with its mark
 	snat    portSet   // services with SNAT
@@ -130,6 +131,7 @@ func newFamily(of nftables.TableFamily, address nftables.SetDatatype, from uint3
 		natsets.SamePort: {single: f.samePort}, natsets.SameHost: {single: f.sameHost},
 		natsets.Requests: f.requests, natsets.RequestMarks: {single: f.requestMarks}, natsets.Replies: f.replies,
 	}, f.sources...)
+	f.anchor = newAnchorSets(f)
 	return f
 }
 

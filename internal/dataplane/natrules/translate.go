@@ -23,14 +23,21 @@ func (f *family) natChains(s Share) []nft.Chain {
 	e := f.ends()
 	fromShare := f.chain("translate-from-share", f.translations(unix.IPPROTO_UDP, s.ports()))
 	translate := f.hook("translate", nftables.ChainHookPostrouting, beforeOtherNAT,
-		one(fromThisHost, accept),       // a standby balances its own programs too, and must get the answers itself
-		f.snat.rules(nil, e.to, accept), // IPVS has not taken it: a standby routes it to the owner
+		f.leftAsTheyAre(f.snat),
 		f.translations(unix.IPPROTO_TCP, portRange{firstPort, lastPort}),
 		f.snat.rules(transport.is(unix.IPPROTO_UDP), e.service, f.mayUseShare(s), nft.GoTo(fromShare.Chain)),
 		f.translations(unix.IPPROTO_UDP, commonPorts),
 	)
 	translate.Type = nftables.ChainTypeNAT
 	return []nft.Chain{fromShare, translate}
+}
+
+// leftAsTheyAre passes the new connections that keep their source, although they are for one of the services.
+func (f *family) leftAsTheyAre(services portSet) []rule {
+	return slices.Concat(
+		one(fromThisHost, accept),                // a standby balances its own programs too, and must get the answers itself
+		services.rules(nil, f.ends().to, accept), // IPVS has not taken it: a standby routes it to the owner
+	)
 }
 
 // translations give the connections of one protocol a source address of their service, and one of the ports.

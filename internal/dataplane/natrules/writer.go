@@ -30,6 +30,7 @@ type writer struct {
 	searched  time.Time
 
 	contents map[*nftables.Set]map[string]string // what the kernel should have, by key; no set is empty
+	version  uint64                              // counts the changes of contents
 	shapes   map[*family]shape                   // what it has; nil: unknown, so the next write replaces the tables
 
 	allowance allowance
@@ -56,6 +57,7 @@ func (w *writer) plan(trim bool) edit {
 		if needed == (there && value == e.value) {
 			continue
 		}
+		w.version++
 		if there {
 			ed.remove[e.set] = append(ed.remove[e.set], nftables.SetElement{Key: []byte(e.key)})
 			delete(w.contents[e.set], e.key)

@@ -22,6 +22,8 @@ func (f *Client) CommitCorrected(fill func(*nftables.Conn) error) error {
 			}
 			for _, m := range batch {
 				switch m.Header.Type {
+				case unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_NEWTABLE:
+					correctOwner(m.Data)
 				case unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_NEWRULE:
 					correctTuples(m.Data)
 					correctChecksums(m.Data)

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Watch calls hint, in a goroutine of its own, when any program may have deleted a table with that name, or one of its
-// rules. It watches the network namespace of the calling thread until stop is called.
+// Watch calls hint, in a goroutine of its own, when any program may have added or deleted a table with that name, or
+// deleted one of its rules. It watches the network namespace of the calling thread until stop is called.
 func Watch(name string, hint func()) (stop func(), err error) {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, &netlink.Config{Groups: 1 << (unix.NFNLGRP_NFTABLES - 1)})
 	if err != nil {
@@ -26,8 +26,11 @@ func Watch(name string, hint func()) (stop func(), err error) {
 				return
 			}
 			for _, m := range messages {
-				if kind := m.Header.Type & 0xff; (kind == unix.NFT_MSG_DELTABLE || kind == unix.NFT_MSG_DELRULE) && bytes.Contains(m.Data, []byte(name+"\x00")) {
-					hint()
+				switch m.Header.Type & 0xff {
+				case unix.NFT_MSG_NEWTABLE, unix.NFT_MSG_DELTABLE, unix.NFT_MSG_DELRULE:
+					if bytes.Contains(m.Data, []byte(name+"\x00")) {
+						hint()
+					}
 				}
 			}
 		}
