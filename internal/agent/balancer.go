@@ -155,6 +155,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	})
 	b.others = firewall.New(firewall.Config{
 		Table: r.Merged, Restored: func() reconcile.Restored { return b.loop.Status().Restored },
+		Foreign: func() []ipvs.ServiceKey { return b.loop.Status().Foreign },
 		Members: func() firewall.Members { return knownMembers(node) },
 		VIPs:    func() []vip.Address { return cmp.Or(current.Get().VIPs, &ingress.Placement{}).Addresses }, Logger: log.With("part", "firewall"),
 	})
@@ -214,6 +215,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 		Role:     current, Loop: b.loop, Path: b.path, NewVIPs: b.newVIPs, Announcer: announcer, Connections: b.connections, Events: e, Record: b.tenure.Record,
 		GroupsChanged: node.GroupsChanged, Unserved: b.unservedClients,
 		Lacks:        b.needs.Lacks,
+		OnVIP:        b.others.OnVIP,
 		OtherClients: func(group string) bool { return b.hasOtherClients(r.State(), group) },
 	})
 	b.meter = traffic.New(traffic.Config{

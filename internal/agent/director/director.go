@@ -74,6 +74,8 @@ type Config struct {
 	Lacks func() (faults, notes []fault.Fault)
 	// OtherClients reports whether a group may have clients that need no IPVS. It may be nil.
 	OtherClients func(group string) bool
+	// OnVIP returns a function that reports whether a foreign service gets packets for a VIP. It may be nil.
+	OnVIP func() func(ipvs.ServiceKey) bool
 
 	// The Director drives these.
 	Role          *role.Current
@@ -104,6 +106,7 @@ type Director struct {
 	unserved      func() ([]fault.Fault, []api.Unserved)
 	lacks         func() (faults, notes []fault.Fault)
 	otherClients  func(group string) bool
+	onVIP         func() func(ipvs.ServiceKey) bool
 	role          *role.Current // Run writes it
 	loop          *reconcile.Loop
 	path          ingress.Path
@@ -133,7 +136,7 @@ func New(c Config) *Director {
 	d := &Director{
 		cfg: *c.Settings.Get(), settings: c.Settings, inMemory: c.InMemory, node: c.Node, replica: c.Replica, servers: c.Servers, tracker: c.Tracker, notices: c.Notices, attach: c.Attach,
 		role: c.Role, loop: c.Loop, path: c.Path, newVIPs: c.NewVIPs, announcer: c.Announcer, connections: c.Connections, events: c.Events, started: boottime.Now(),
-		groupsChanged: c.GroupsChanged, programs: c.Programs, unserved: c.Unserved, otherClients: c.OtherClients, lacks: c.Lacks, primacy: c.Primacy,
+		groupsChanged: c.GroupsChanged, programs: c.Programs, unserved: c.Unserved, otherClients: c.OtherClients, onVIP: c.OnVIP, lacks: c.Lacks, primacy: c.Primacy,
 	}
 	if d.programs == nil {
 		d.programs = func() []fault.Fault { return nil }

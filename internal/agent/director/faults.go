@@ -31,6 +31,8 @@ type condition struct {
 
 	// otherClients is Config.OtherClients.
 	otherClients func(group string) bool
+	// onVIP is the result of Config.OnVIP; nil: no foreign service is.
+	onVIP func(ipvs.ServiceKey) bool
 }
 
 // faults lists the faults of a director for status. If the director is not serving, the first blocking
@@ -74,8 +76,8 @@ func (c condition) faults() []api.Fault {
 	if list = append(list, cold...); len(cold) == 0 && c.unproven != nil {
 		add(*c.unproven, false)
 	}
-	if foreign := c.kernel.Foreign; len(foreign) > 0 && (c.services > 0 || c.wanted+len(c.groups) == 0) { // otherwise the cluster does not use IPVS
-		add(fault.Fault{Code: fault.Foreign, Subject: fault.Subject{Service: foreign[0]}, Object: foreign[0].String(), More: c.kernel.ForeignCount - 1, Message: "in the kernel, but not in the table"}, false)
+	for _, f := range c.foreignFaults() {
+		add(f, false)
 	}
 	if c.master != nil {
 		add(*c.master, false)

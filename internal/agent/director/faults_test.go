@@ -62,6 +62,12 @@ func TestFaults(t *testing.T) {
 			c.vips.Errors = append(c.vips.Errors, fault.Fault{Code: fault.VIP, Object: a, Message: "not allowed", Since: long})
 		}
 	}
+	foreign := func(c *condition) {
+		c.kernel.Foreign = []ipvs.ServiceKey{ipvs.ServiceMarked(ipvs.IPv4, 7), ipvs.ServiceMarked(ipvs.IPv6, 8)}
+		c.onVIP = func(k ipvs.ServiceKey) bool { return k.FWMark == 8 }
+	}
+	const onVIP = "foreign-on-vip attention: fwmark6://8: on a VIP in this kernel, but not in the table, so clients get it whenever this director has the VIP; " +
+		"add it to the table, or run there: ipvsadm -D -f 8 -6 && ipvs-ha reconcile"
 	for _, tt := range []struct {
 		name  string
 		spoil []func(*condition)
@@ -133,8 +139,10 @@ no-scheduler attention: tcp://10.9.0.3:80: no scheduler dh; run modprobe ip_vs_d
 			c.kernel.Warnings = []fault.Fault{{Code: fault.Sysctl, Object: "sysctl x", Message: "read-only", Remedy: "make it writable", Since: long}}
 		}}, "sysctl attention: sysctl x: read-only; make it writable"},
 		{"foreign services", []func(*condition){func(c *condition) {
-			c.kernel.Foreign, c.kernel.ForeignCount = []ipvs.ServiceKey{ipvs.ServiceMarked(ipvs.IPv4, 7)}, 2
+			c.kernel.Foreign = []ipvs.ServiceKey{ipvs.ServiceMarked(ipvs.IPv4, 7), ipvs.ServiceMarked(ipvs.IPv4, 8)}
 		}}, "foreign-services note: fwmark://7 (and 1 more): in the kernel, but not in the table"},
+		{"a foreign service on a VIP", []func(*condition){foreign}, onVIP + "\nforeign-services note: fwmark://7: in the kernel, but not in the table"},
+		{"a foreign service on a VIP without services", []func(*condition){foreign, func(c *condition) { c.services = 0 }}, onVIP},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			c := condition{

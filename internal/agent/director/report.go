@@ -13,6 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/metrics"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/role"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/dataplane/reconcile"
 	"github.com/ipvs-ha/ipvs-ha/internal/dataplane/vip"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
@@ -42,8 +43,8 @@ func (d *Director) Report(status *api.NodeStatus, state cluster.State) (serves b
 	loop := d.loop.Status()
 	status.AppliedRevision = loop.AppliedRevision
 	status.SyncDaemons = append(status.SyncDaemons, loop.Daemons...)
-	status.Foreign = loop.ForeignCount
-	status.ForeignServices = loop.Foreign
+	status.Foreign = len(loop.Foreign)
+	status.ForeignServices = loop.Foreign[:min(len(loop.Foreign), reconcile.MaxListed)]
 	status.DriftRepaired = loop.DriftRepaired
 	d.vipStatus(status, role.VIPs, role.Slots)
 	status.Practice = d.inMemory
@@ -180,6 +181,9 @@ func (d *Director) condition(shares []eligibility, role role.Role, state cluster
 	c := d.slotCondition(shares[0], role.Active, table.VIPs())
 	c.follows, c.services = state.Leader != "", table.Len()
 	c.otherClients = d.otherClients
+	if len(c.kernel.Foreign) > 0 && d.onVIP != nil {
+		c.onVIP = d.onVIP()
+	}
 	for _, h := range shares[1:] {
 		var vips []ipvs.VIP
 		if i := slices.IndexFunc(table.Groups(), func(g ipvs.Group) bool { return g.Name == h.group() }); i >= 0 {

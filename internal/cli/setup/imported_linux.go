@@ -79,9 +79,11 @@ func (s *Setup) WriteImported(ctx context.Context, peer netip.Addr, im *keepaliv
 	if err := s.guardOutput(node); err != nil {
 		return err
 	}
-	if _, err := s.write(ctx, files); err != nil {
+	changed, err := s.write(ctx, files)
+	if err != nil {
 		return err
 	}
+	s.nameIPVSAdm(changed)
 	cfg, err := configs.Load(s.File)
 	if err != nil {
 		return err

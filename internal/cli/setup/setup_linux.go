@@ -181,6 +181,7 @@ func (s *Setup) WriteNode(ctx context.Context) (changed bool, err error) {
 	if changed, err = s.write(ctx, files); err != nil {
 		return false, err
 	}
+	s.nameIPVSAdm(changed)
 	if changed {
 		s.printNext(s.Out, node, text)
 	}

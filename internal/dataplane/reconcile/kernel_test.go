@@ -74,8 +74,8 @@ func TestRealKernel(t *testing.T) {
 	shell(t, "ipvsadm -e -t 10.9.0.1:80 -r 10.8.0.1:80 -m -w 9; ipvsadm -a -t 10.9.0.1:80 -r 10.8.0.9:80 -m; ipvsadm -D -f 7 -6; ipvsadm -A -t 10.9.0.9:80; ipvsadm --stop-daemon backup; echo 3 50 >"+sysctlDir+"/sync_threshold")
 	now()
 	expect("edits by hand", 5, ipvs.Backup)
-	if s := l.Status(); s.ForeignCount != 1 {
-		t.Errorf("%d foreign services, want 1", s.ForeignCount)
+	if s := l.Status(); len(s.Foreign) != 1 {
+		t.Errorf("%d foreign services, want 1", len(s.Foreign))
 	}
 	shell(t, "ipvsadm -C")
 	now()

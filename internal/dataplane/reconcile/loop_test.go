@@ -372,7 +372,7 @@ func TestConvergesFromAnything(t *testing.T) {
 					rt.Fatalf("%s is %+v, want %+v", service.Key, got, service)
 				}
 			}
-			if !s.Converged || have.Len() != d.Table.Len()+s.ForeignCount || c.Exclusive && s.ForeignCount > 0 {
+			if !s.Converged || have.Len() != d.Table.Len()+len(s.Foreign) || c.Exclusive && len(s.Foreign) > 0 {
 				rt.Fatalf("%d services in the kernel, %d desired, status %+v", have.Len(), d.Table.Len(), s)
 			}
 		}

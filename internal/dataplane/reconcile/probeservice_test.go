@@ -49,7 +49,7 @@ func TestProbeServices(t *testing.T) {
 		if err := l.Now(t.Context()); err != nil {
 			t.Error(err)
 		}
-		if s := l.Status(); s.ForeignCount != 0 || !s.Converged {
+		if s := l.Status(); len(s.Foreign) != 0 || !s.Converged {
 			t.Errorf("status %+v", s)
 		}
 	})

@@ -101,8 +101,8 @@ func TestChangesDoNotWaitForAScan(t *testing.T) {
 				t.Errorf("Now returned after %v, before the end of the scan", took)
 			}
 			checkTable(t, k.Kernel, last.Table)
-			if s := l.Status(); s.DriftRepaired != 1 || s.ForeignCount != 0 || !s.Converged {
-				t.Errorf("%d repairs, want 1; %d foreign services; converged %v", s.DriftRepaired, s.ForeignCount, s.Converged)
+			if s := l.Status(); s.DriftRepaired != 1 || len(s.Foreign) != 0 || !s.Converged {
+				t.Errorf("%d repairs, want 1; %d foreign services; converged %v", s.DriftRepaired, len(s.Foreign), s.Converged)
 			}
 			// The next scan finds the drift of the services that were written.
 			mine := parseService(t, "tcp://10.9.0.1:80,10.8.0.1*5").Destinations[0]

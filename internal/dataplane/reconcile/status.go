@@ -25,8 +25,7 @@ type Status struct {
 	Seen            uint64            // number, from Set, of the newest value whose role was applied
 	Converged       bool              // the kernel matches the desired state, sync daemons included
 	Daemons         []ipvs.Daemon     // sync daemons that the kernel listed last
-	Foreign         []ipvs.ServiceKey // foreign services; at most MaxListed
-	ForeignCount    int               // all foreign services
+	Foreign         []ipvs.ServiceKey // foreign services
 	DriftRepaired   uint64            // objects that other programs changed and the loop restored, since startup
 	Errors          []fault.Fault     // faults of the table, its rules and the sync daemons; at most MaxListed
 	ErrorCount      int               // all faults
@@ -169,7 +168,7 @@ func (l *Loop) publish(revision, number uint64, o outcome) (asked bool) {
 	if len(o.refused) == 0 && !o.conflict {
 		s.AppliedRevision = revision
 	}
-	s.Foreign, s.ForeignCount = o.foreign[:min(len(o.foreign), MaxListed)], len(o.foreign)
+	s.Foreign = o.foreign
 	s.LastFull, s.Traffic, s.Absent = o.read, o.traffic, o.absent
 	s.DriftRepaired += uint64(o.drift)
 	s.Restored = l.restored

@@ -194,8 +194,8 @@ func (l *lister) saved(s ipvs.ServiceEntry, servers []ipvs.DestinationEntry) {
 
 func (l *lister) savedKey(k ipvs.ServiceKey) string {
 	if k.FWMark != 0 {
-		return strings.Replace(keyOption(k), fmt.Sprint(k.FWMark), fmt.Sprint(int32(k.FWMark)), 1)
+		return strings.Replace(KeyOption(k), fmt.Sprint(k.FWMark), fmt.Sprint(int32(k.FWMark)), 1)
 	}
-	option, _, _ := strings.Cut(keyOption(k), " ")
+	option, _, _ := strings.Cut(KeyOption(k), " ")
 	return option + " " + l.address(serviceAddr(k), k.Protocol)
 }

@@ -32,7 +32,7 @@ func Write(w io.Writer, t ipvs.Table) error {
 		if s.Key.IsList() {
 			continue
 		}
-		key := keyOption(s.Key)
+		key := KeyOption(s.Key)
 		fmt.Fprintf(b, "-A %s%s", key, serviceOptions(s))
 		if flags := s.Flags &^ ipvs.OnePacket; flags != 0 {
 			fmt.Fprintf(b, " -b %s", flags)
@@ -61,7 +61,8 @@ func Omission(s *ipvs.Service) string {
 	return ""
 }
 
-func keyOption(k ipvs.ServiceKey) string {
+// KeyOption returns the option of ipvsadm that names a service, such as "-t 10.9.0.100:80".
+func KeyOption(k ipvs.ServiceKey) string {
 	if k.FWMark != 0 {
 		option := fmt.Sprintf("-f %d", k.FWMark)
 		if k.Family == ipvs.IPv6 {

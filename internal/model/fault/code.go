@@ -16,7 +16,7 @@ const (
 	Record      Code = "record"       // the agent has replaced a damaged file that lists its IPVS services or VIPs
 
 	NATRules  Code = "nat-rules"  // the agent cannot set up the nftables rules or sysctls for `snat` or a port list
-	NATUpkeep Code = "nat-upkeep" // the agent cannot remove nftables rules or conntrack entries, or restore sysctls, that `snat` or a port list no longer needs
+	NATUpkeep Code = "nat-upkeep" // the agent cannot protect `snat` or a port list from [a reload of the firewall](firewall.md#the-agents-nftables-tables), or cannot remove rules, conntrack entries or sysctls that they no longer need
 	NATTuning Code = "nat-tuning" // the agent cannot set or restore an optional sysctl for source NAT
 
 	NoPromptSync Code = "no-prompt-sync" // the agent cannot speed up connection sync, so new connections reach the standbys later
@@ -105,6 +105,7 @@ const (
 	SyncPath           Code = "sync-path"            // this director's sync messages do not reach another director, so a failover may break connections
 	SyncID             Code = "sync-id"              // another cluster on the network has the same `sync.id`
 	Foreign            Code = "foreign-services"     // the kernel has services that are not in the table
+	ForeignOnVIP       Code = "foreign-on-vip"       // a director's kernel has a service on a VIP [that is not in the table](table.md#services-that-the-cluster-owns)
 	Stranded           Code = "stranded-connections" // a VIP's former owner could not close its own programs' connections on that VIP, so those programs wait until TCP gives up
 	Hook               Code = "hook"                 // a hook has failed, waits too long behind other hooks, or names a server or service that is not in the table
 	HooksDiffer        Code = "hooks-differ"         // one director lacks the `active` hook or `hooks.wait_for_standby`, so a program that follows the VIPs may not start there, or may run twice
@@ -187,17 +188,18 @@ const (
 
 // Faults that only doctor finds.
 const (
-	Unchecked     Code = "unchecked"      // `doctor` could not carry out one of its checks
-	NoAgent       Code = "no-agent"       // no agent answers on this host
-	NoAddress     Code = "no-address"     // the configuration names an address that this host does not have
-	PortTaken     Code = "port-taken"     // another program is using a port that the agent needs
-	PortBlocked   Code = "port-blocked"   // packets do not get through to one of [the cluster's ports](firewall.md#ports) on a member
-	PathMTU       Code = "path-mtu"       // the network between two members drops packets that are above [a certain size](firewall.md#the-mtu)
-	Capability    Code = "capability"     // the agent lacks a Linux capability that it needs
-	Memory        Code = "memory"         // the agent is not protected from paging or from the OOM killer
-	Differs       Code = "differs"        // two nodes disagree on a setting that must be the same on both
-	Clock         Code = "clock"          // the clocks of two nodes differ
-	ServerAnswers Code = "server-answers" // [a real server](../real-servers.md) answers ARP for a VIP, so clients may bypass the director
+	Unchecked      Code = "unchecked"       // `doctor` could not carry out one of its checks
+	NoAgent        Code = "no-agent"        // no agent answers on this host
+	NoAddress      Code = "no-address"      // the configuration names an address that this host does not have
+	PortTaken      Code = "port-taken"      // another program is using a port that the agent needs
+	PortBlocked    Code = "port-blocked"    // packets do not get through to one of [the cluster's ports](firewall.md#ports) on a member
+	PathMTU        Code = "path-mtu"        // the network between two members drops packets that are above [a certain size](firewall.md#the-mtu)
+	Capability     Code = "capability"      // the agent lacks a Linux capability that it needs
+	Memory         Code = "memory"          // the agent is not protected from paging or from the OOM killer
+	Differs        Code = "differs"         // two nodes disagree on a setting that must be the same on both
+	Clock          Code = "clock"           // the clocks of two nodes differ
+	IPVSAdmService Code = "ipvsadm-service" // [the service of ipvsadm](ipvsadm.md#the-service-of-ipvsadm) is enabled, and changes the kernel's IPVS
+	ServerAnswers  Code = "server-answers"  // [a real server](../real-servers.md) answers ARP for a VIP, so clients may bypass the director
 )
 
 // Real server and health check faults, from package agent.

@@ -107,7 +107,7 @@ func ofDirector() []metric {
 		series(gauge, "kernel_converged", "1 if IPVS in the kernel is set up as the table and this director's role (active or standby) require.", func(s *Sample) bool { return s.Director.Kernel.Converged }),
 		series(gauge, "kernel_errors", "Number of objects, such as services, that the kernel refuses.", func(s *Sample) int { return s.Director.Kernel.ErrorCount }),
 		series(counter, "kernel_repairs_total", "IPVS objects that another program changed and the agent restored.", func(s *Sample) uint64 { return s.Director.Kernel.DriftRepaired }),
-		series(gauge, "kernel_foreign_services", "Number of IPVS services in the kernel that are not in the table.", func(s *Sample) int { return s.Director.Kernel.ForeignCount }),
+		series(gauge, "kernel_foreign_services", "Number of IPVS services in the kernel that are not in the table.", func(s *Sample) int { return len(s.Director.Kernel.Foreign) }),
 		series(gauge, "kernel_read_timestamp_seconds", "Unix time at which the agent last read the kernel's IPVS services and counters, or 0 before the first reading.", func(s *Sample) float64 {
 			if s.Director.Kernel.LastFull.IsZero() {
 				return 0

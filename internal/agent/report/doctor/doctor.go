@@ -134,6 +134,9 @@ func Run(ctx context.Context, o Options, checkFiles func(configs.Config) error) 
 			areas = append(areas, Area{Name: c.name, Findings: slices.Concat(found[i], lacks[c.name], visited[c.name])})
 		}
 	}
+	if !e.witness() {
+		areas = append(areas, ipvsadmArea(os.DirFS("/"))...)
+	}
 	if e.status != nil {
 		cluster = append(cluster, e.lastingFaults(ctx, client, asked, areas)...)
 		if !e.witness() {

@@ -36,7 +36,8 @@ type Config struct {
 	VIPs     func() []vip.Address // with their interfaces on this host
 	Members  func() Members       // nil: none are known
 	Restored func() reconcile.Restored
-	Who      string // the program that looks, for messages; empty: the agent
+	Foreign  func() []ipvs.ServiceKey // the kernel's services that are not in the table; only Run needs it
+	Who      string                   // the program that looks, for messages; empty: the agent
 	Logger   *slog.Logger
 }
 
@@ -47,6 +48,8 @@ type Watcher struct {
 	// undecided is true while Run has not judged a service yet, or has found a fault only once.
 	undecided atomic.Bool
 	kubeTable atomic.Bool // the last reading found that of kube-proxy
+
+	vipMarks atomic.Pointer[map[ipvs.ServiceKey]bool] // see lookAtMarks
 
 	mu     sync.Mutex
 	reader ruleset.Reader
@@ -147,6 +150,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 		start := time.Now()
 		next, err := w.look(last)
 		w.publish(last.faults, next.faults)
+		w.lookAtMarks()
 		w.undecided.Store(next.table.Len() == 0 || next.faults.unconfirmed(last.faults))
 		last, pause = next, min(max(interval, restShare*time.Since(start)), maxPause)
 		if err != nil {

@@ -47,7 +47,7 @@ type Meter struct {
 // all returns the counters of all services in this kernel, and the time at which they were read.
 func (m *Meter) all(ctx context.Context, t ipvs.Table) (ipvs.Traffic, time.Time) {
 	scan := m.loop.Status()
-	return m.sampler.all(ctx, t.Len()+t.Destinations()+scan.ForeignCount, scan)
+	return m.sampler.all(ctx, t.Len()+t.Destinations()+len(scan.Foreign), scan)
 }
 
 // New returns a Meter.

@@ -16,10 +16,16 @@ func opaque(w *walk) truth {
 	return maybe
 }
 
-func marks(w *walk) truth {
+// mark gives the packet a mark. value is nil unless it is known.
+func (w *walk) mark(value []byte) truth {
 	w.Marked = true
+	if value != nil {
+		w.marks = append(w.marks, binary.NativeEndian.Uint32(value))
+	}
 	return yes
 }
+
+func marks(w *walk) truth { return w.mark(nil) }
 
 func gives(v verdict) step {
 	verdicts := []verdict{v}
@@ -145,7 +151,9 @@ func payload(a attributes) step {
 
 func meta(a attributes) step {
 	key, at := a.number(unix.NFTA_META_KEY), register(a.number(unix.NFTA_META_DREG), 4)
-	switch {
+	switch from := register(a.number(unix.NFTA_META_SREG), 4); {
+	case from >= 0 && key == unix.NFT_META_MARK:
+		return func(w *walk) truth { return w.mark(w.registers.get(from, 4)) }
 	case at < 0 && key == unix.NFT_META_MARK:
 		return marks
 	case at < 0:

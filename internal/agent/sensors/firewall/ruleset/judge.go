@@ -109,6 +109,7 @@ type walk struct {
 	work               int
 	dropped, diverted  Place // the last rule that may do so
 	translations       []Translation
+	marks              []uint32 // that rules name, and may give the packet
 
 	// Of the current rule.
 	registers bits

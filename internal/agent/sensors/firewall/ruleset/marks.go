@@ -39,6 +39,17 @@ func (m *Marks) Sets(mark uint32, ipv6 bool) (named, possible bool) {
 	return named, possible
 }
 
+// MarksOf returns the marks that rules name and may give p before it reaches IPVS. work is as in a Judgement.
+func (r *Ruleset) MarksOf(p Packet) (found []uint32, work int) {
+	w := newWalk(p)
+	for _, w.base = range r.bases {
+		if w.meets(w.base) {
+			w.chain(w.base, true, 0)
+		}
+	}
+	return w.marks, w.work
+}
+
 // A MarkReader is like a Reader for Marks.
 type MarkReader struct{ cached[Marks] }
 

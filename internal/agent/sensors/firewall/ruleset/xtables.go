@@ -118,7 +118,12 @@ func xtTarget(name string, info []byte) step {
 		return gives(verdict{code: drop})
 	case "LOG", "NFLOG", "TRACE", "AUDIT", "TCPMSS", "CHECKSUM", "CLASSIFY", "DSCP", "TOS", "SET", "RATEEST", "IDLETIMER", "LED":
 		return passes
-	case "MARK", "CONNMARK", "HMARK":
+	case "MARK":
+		if len(info) >= 4 {
+			return func(w *walk) truth { return w.mark(info[:4]) }
+		}
+		return marks
+	case "CONNMARK", "HMARK":
 		return marks
 	case "DNAT", "REDIRECT":
 		return xtInfo(info).nat
