@@ -1,5 +1,5 @@
 # The benchmarks and campaigns. The Makefile includes this file.
-.PHONY: bench bench-failover bench-native bench-pair bench-overload bench-packets bench-connections bench-templates bench-measuring bench-idle-vips bench-groups bench-vips bench-order bench-join bench-sync bench-nat bench-deploy bench-persistence bench-anycast bench-agent bench-health campaign campaign-native
+.PHONY: bench bench-failover bench-native bench-pair bench-overload bench-symptoms bench-packets bench-connections bench-templates bench-measuring bench-idle-vips bench-groups bench-vips bench-order bench-join bench-sync bench-nat bench-deploy bench-persistence bench-anycast bench-agent bench-health campaign campaign-native
 
 BENCHSTAT := go tool -modfile=tools/benchstat/go.mod benchstat
 
@@ -28,7 +28,7 @@ bench-failover: build ## ipvs-ha compared with keepalived, which can take hours 
 	$(on-lab) -run '^$$' -bench 'BenchmarkFailover$(if $(EVENT),/$(EVENT))' -benchtime $(RUNS)x -timeout 5h \
 		-exec "$(GUEST) --timeout 1800 $(lab-files) $(keepalived-files) --" ./e2e
 
-# A release that bench-native, bench-overload, bench-packets and bench-persistence measure in the same run: OLD=911022f2
+# A release that bench-native, bench-overload, bench-symptoms, bench-packets and bench-persistence measure in the same run: OLD=911022f2
 OLD ?=
 with-old = $(if $(OLD),IPVS_HA_OLD=$(OLD) IPVS_HA_OLD_BIN=$(call release,$(OLD)))
 # $(call given,NAME...) is NAME=VALUE for each of these variables that has a value, each after a space.
@@ -67,6 +67,14 @@ bench-overload: build guest ## time without service under overload, for three no
 	$(if $(filter native,$(PART)),,{ IPVS_HA_PACE=0 $(overload) -exec "$(GUEST) --boot ip_vs.conn_tab_bits=18 --timeout 720 \
 		--file $(CURDIR)/bin/ipvs-ha $(if $(OLD),--file $(call release,$(OLD))) $(keepalived-files) --" ./e2e || failed=1; } &&) \
 	exit $$failed
+
+# EVENT is a pattern for the rows, with _ for a space: make bench-symptoms EVENT=stalls
+bench-symptoms: RUNS = 5
+bench-symptoms: build ## the failover of a host that sickens first, for three nodes and a pair beside keepalived; needs no ip_vs; prints a table
+	$(if $(OLD),$(MAKE) $(call release,$(OLD)))
+	$(with-keepalived) && \
+	IPVS_HA_BENCH_COMMAND='make bench-symptoms$(call given,RUNS EVENT OLD)' IPVS_HA_BENCH_HOST="$(host)" IPVS_HA_RUNS=$(RUNS) $(with-old) \
+	$(on-lab) -vet=off -v -parallel 5 -timeout 2h -run '^TestBenchSymptoms$$/$(EVENT)' -exec "$(GUEST) --native --tmpfs --timeout 7200 --" ./e2e
 
 # FENCE: default or nft. VIPS: 1, or 1000, which includes the rows with groups. PART: droute, masq, tunnel, packet, connection, or one column. For tuning:
 # make bench-packets FENCE=default VIPS=1 PART=droute_packet

@@ -89,8 +89,7 @@ func newStretchedCluster(t *testing.T, size int, tweak func(*Config)) *stretched
 	eventually(t, "a transfer to d1", func() bool { return c.leader.Transfer(t.Context(), "d1") == nil && w.left("d1") > 0 }, nodes...)
 	e.move("a", c.leader, c.leader)
 	time.Sleep(4 * time.Second) // until all are known to be fit
-	strain(t, c.leader, c.others...)
-	time.Sleep(leaseProfile.Lease)
+	overload(c.leader)
 	for name, w := range c.leases {
 		if left := w.left("d1"); left < timing.MaxLease*9/10 {
 			t.Fatalf("the lease of %s lasts for %v", name, left)

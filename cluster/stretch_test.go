@@ -27,23 +27,28 @@ func strain(t *testing.T, leader *running, voters ...*running) {
 	}
 }
 
+// overload stalls the leader several times, each time for as long as its leases bear, until they have the longest length.
+func overload(leader *running) {
+	for d := leaseProfile.Lease * 2 / 3; d < timing.MaxLease/2; d *= 2 {
+		hear, wake := leader.deaf.begin(), leader.late.begin()
+		time.Sleep(d)
+		wake()
+		hear()
+		time.Sleep(leaseProfile.Lease)
+	}
+}
+
 // stretched returns a cluster of three whose lease is stretched, the leader first.
 func stretched(t *testing.T) (*bed, *watch, []*running) {
 	t.Helper()
 	b, w, nodes := leased(t, stretching)
-	time.Sleep(2 * settledInterval) // the strain lasts only if hellos have named the voters' runs before
-	strain(t, nodes[0], nodes[1:]...)
-	// The voters answer the delayed requests in any order, and act on the last one, which may be for a short lease.
-	answered := sinceBoot() + pollInterval
+	overload(nodes[0])
 	var leader *running
 	var followers []*running
 	eventually(t, "a stretched lease that all have recorded", func() bool {
 		leader, followers = leaderOf(nodes...)
 		for _, n := range nodes {
 			if n.identity.Get().Binding.Leader != leader.id || n.leaseStatus().PromisedUntil-sinceBoot() < timing.MaxLease*9/10 {
-				return false
-			}
-			if leader.leaseStatus().Granted[n.id] < answered {
 				return false
 			}
 		}
@@ -186,30 +191,4 @@ func (r *running) depose(term uint64) {
 	request := &raft.RequestVoteRequest{RPCHeader: r.transport.Header, Term: term, LeadershipTransfer: true}
 	request.ID, request.Addr = []byte(others[0].ID), []byte(others[0].Address)
 	r.transport.Inject(r.t.Context(), request)
-}
-
-func TestAPlannedRestartExplainsTheStretchOfAGroup(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
-		e, h := newEstate(t), newWatchedBed(t)
-		start := func(c Config) *running {
-			e.give(&c)
-			h.watch.see(&c)
-			c.Profile.Stretch, c.Pair.Wanted, c.Pair.Interfaces = 8*leaseProfile.Lease, true, []string{"lo"}
-			c.Pair.VIPs = func() []string { return []string{"192.0.2.1"} }
-			return h.run(c)
-		}
-		c2 := h.config(2, 2)
-		d1, d2 := start(h.config(1, 2)), start(c2)
-		awaitPaired(t, d1, d2)
-		e.move("a", d2, d1)
-		time.Sleep(time.Minute) // until the trouble of the start is forgotten
-		d2.stop()
-		time.Sleep(leaseProfile.Lease)
-		d2 = start(c2)
-		var s Stretch
-		eventually(t, "a stretched lease", func() bool { s = d1.mover.state("a").Stretch; return s.Length != 0 }, d1, d2)
-		if !s.Restart {
-			t.Errorf("the restart is not named: %+v", s)
-		}
-	})
 }

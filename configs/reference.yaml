@@ -94,7 +94,7 @@ cluster:
     # The length of a lease, which the leader renews three to six times per period.
     # 20ms to 10s, and at least 6 kernel ticks.
     lease: 300ms
-    # The length of a lease under overload, from lease to 10s; 0 switches stretching
+    # The longest lease under overload, from lease to 10s; 0 switches stretching
     # off. 2.5s with lan, and 6s with wan. It is off with fast, rack, or a lease of
     # your own. The shortest value among the voters counts.
     stretch: 2.5s

@@ -134,10 +134,14 @@ func (l *lab) framesTo(n *node) string {
 	return fmt.Sprintf("oifname %s iifname != %sc1", n.ns, l.prefix)
 }
 
-// loseFrames drops 40 % of the frames to and from the active director, for 40 s.
+// loseShare drops that many percent of the frames to and from the active director.
+func (l *lab) loseShare(percent int) (mend func()) {
+	some := fmt.Sprint(" numgen random mod 100 < ", percent)
+	return l.drop(l.framesFrom(l.active)+some, l.framesTo(l.active)+some)
+}
+
 func loseFrames(o *lab) {
-	const some = " numgen random mod 100 < 40"
-	defer o.drop(o.framesFrom(o.active)+some, o.framesTo(o.active)+some)()
+	defer o.loseShare(40)()
 	time.Sleep(40 * time.Second)
 }
 

@@ -100,12 +100,18 @@ func TestBenchOverload(t *testing.T) {
 	if rows.Len() == 0 {
 		return
 	}
+	printHeading(t)
+	printColumns("seconds without service (moves)", all)
+	fmt.Println(&rows)
+}
+
+// printColumns prints the head of a table.
+func printColumns(corner string, all []entrant) {
 	var titles []string
 	for _, e := range all {
 		titles = append(titles, e.title)
 	}
-	printHeading(t)
-	fmt.Printf("| seconds without service (moves) | %s |\n|---%s|\n%s\n", strings.Join(titles, " | "), strings.Repeat("|---", len(all)), &rows)
+	fmt.Printf("| %s | %s |\n|---%s|\n", corner, strings.Join(titles, " | "), strings.Repeat("|---", len(all)))
 }
 
 // run returns the harm for each row.

@@ -26,10 +26,11 @@ func releaseFreesAGroup(t *testing.T, f formation) {
 	g.watchGroups(groupProbeInterval)
 	var owner *node
 	g.await("a stretched lease of the group", func() error {
-		g.stall(allNodes, 500*time.Millisecond)
+		g.stall(allNodes, 2700*time.Millisecond)
 		owner = g.arrange("a", "b", false)["a"]
 		own, err := owner.sees(owner)
-		return errors.Join(err, unless(own.For("a").Stretch != nil, "%s reports none", owner.name))
+		stretch := own.For("a").Stretch
+		return errors.Join(err, unless(stretch != nil && stretch.Lease > 9e6, "%s reports %+v", owner.name, stretch))
 	})
 	began := time.Now()
 	g.strike(kill9, owner)

@@ -51,10 +51,10 @@ func (l *lab) shortLease() error {
 }
 
 // stretchLease stalls all directors, which may move the VIP. It returns when the active one reports a stretched
-// lease, and its kernel has a permit for at least so long.
+// lease, and its kernel has a permit for at least so long. The lease is about four times as long as the stall.
 func (l *lab) stretchLease(least time.Duration) {
 	l.t.Helper()
-	l.stall(allNodes, 500*time.Millisecond)
+	l.stall(allNodes, least/2)
 	l.await("stretched lease", func() error {
 		l.awaitActive()
 		if stretch, err := l.active.stretch(); err != nil || stretch == nil {

@@ -92,9 +92,9 @@ func (k knownVoters) backedSince(members []Voter) time.Duration {
 	return k.ofMajority(members, func(v *voter) time.Duration { return v.granted })
 }
 
-// answeredProbes reports whether a majority of members has answered a probe sent no earlier than since.
-func (k knownVoters) answeredProbes(members []Voter, since time.Duration) bool {
-	return k.ofMajority(members, func(v *voter) time.Duration { return v.probed }) >= since
+// probedSince returns the send time of the newest probe that a majority of members has answered, or 0.
+func (k knownVoters) probedSince(members []Voter) time.Duration {
+	return k.ofMajority(members, func(v *voter) time.Duration { return v.probed })
 }
 
 // forgetGrants makes the grants so far count for no lease.

@@ -75,14 +75,15 @@ func (m *Machine) beginTerm(now time.Duration, term uint64) {
 		m.tenures.current.Term = term
 		return
 	}
-	m.phase, m.until, m.renewal.Backed, m.renewal.AskedUntil, m.probes = Requesting, 0, 0, 0, probes{}
+	m.phase, m.until, m.probes = Requesting, 0, probes{}
+	m.renewal.Asked, m.renewal.Backed, m.renewal.AskedUntil = 0, 0, 0
 	m.leaveUntil = now + m.cfg.Timing.Lease
 	m.tenures.elected(term, now, 2*m.cfg.Timing.Election)
 	// A promise to the former leader means that the former leader may still be serving. Its lease can be
 	// shorter than this node's.
 	left := m.promise.binds(now, m.cfg.ID)
 	if left > m.cfg.Timing.Lease && m.grantedLong {
-		m.renewal.NoteInheritance(now)
+		m.renewal.NoteInheritance(now, left)
 	}
 	if left > timing.FenceLateness && !m.fitness.now.Barred {
 		m.phase = Preparing
@@ -155,6 +156,7 @@ func (h *holder) count(v *voter, r Request) {
 func (m *Machine) Granted(id string, r Request, report Report, err error) {
 	now := m.cfg.Now()
 	if err == nil {
+		m.renewal.Heard(now, id)
 		report.Fitness = report.Bounded()
 		if report.HandedOver {
 			m.tenures.freed(m.cfg.Node.Name(id), bounded(report.Why), now)
@@ -212,6 +214,7 @@ func (m *Machine) renew(now time.Duration) {
 	}
 	voters := m.cfg.Raft.Voters()
 	since := m.voters.backedSince(voters)
+	m.renewal.Answered(now, since)
 	if now < m.until {
 		m.renewal.Backed = max(m.renewal.Backed, since)
 	}

@@ -156,7 +156,8 @@ type core struct {
 	fitness     damper
 	tenures     tenures
 	renewal     leasing.Renewal
-	grantedLong bool               // the last request of another node that this node has granted was stretched
+	granted     time.Duration      // when this node last granted another node's request
+	grantedLong bool               // that request was stretched
 	next        time.Duration      // see Machine.Next
 	due         time.Duration      // next, as Advance has left it
 	others      map[string]Fitness // of the other directors by id, as reported by the leader
@@ -171,6 +172,7 @@ type releasedBy struct {
 // New returns the machine of a node that has just started.
 func New(cfg Config) *Machine {
 	c := &core{cfg: cfg, promise: promise{notBefore: cfg.NotBefore}, tenures: tenures{tell: cfg.Node.Tenure}, renewal: leasing.Renewal{Timing: cfg.Timing}}
+	c.renewal.HasPermit = c.servesAlone
 	return &Machine{
 		core: c, grantor: grantor{core: c}, successor: successor{core: c}, started: cfg.Now(),
 		holder: holder{core: c, phase: Idle, voters: newKnownVoters(cfg.ID)},

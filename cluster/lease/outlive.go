@@ -1,10 +1,6 @@
 package lease
 
-import (
-	"time"
-
-	"github.com/ipvs-ha/ipvs-ha/cluster/internal/leasing"
-)
+import "time"
 
 // Raft ends a leadership after a stall or a few lost TCP segments, long before a stretched lease ends. The lease
 // needs no leadership, only a term in which no other node was elected: the voters treat its holder like a leader
@@ -53,7 +49,7 @@ func (m *Machine) outlive(now time.Duration) bool {
 	}
 	if m.deposed == 0 {
 		m.deposed = now
-		m.renewal.Note(leasing.NoLeader, now, leasing.BriefStrain)
+		m.renewal.NoteDeposal(now)
 	}
 	if now >= m.served { // a deposed transfer target must stop taking relayed packets
 		m.hold(0)

@@ -57,7 +57,9 @@ func (m *Machine) probe(now time.Duration) {
 // probed handles a voter's answer to a probe that was sent at that time.
 func (h *holder) probed(now time.Duration, v *voter, sent time.Duration) {
 	v.probed = max(v.probed, sent)
-	if !h.probes.on || !h.voters.answeredProbes(h.cfg.Raft.Voters(), h.probes.began) {
+	answered := h.voters.probedSince(h.cfg.Raft.Voters())
+	h.renewal.Answered(now, answered)
+	if !h.probes.on || answered < h.probes.began {
 		return
 	}
 	h.probes.on, h.round = false, now

@@ -15,8 +15,10 @@ func TestSimulationRepeatsARelease(t *testing.T) {
 		w := scenario{nodes: 3, voters: 3, without: without}.start(seed, "", nil)
 		owner := w.strain()
 		next := w.others(owner)[0]
-		w.stuck, w.jammed = true, w.now+500*ms
+		w.jammed = w.now + 500*ms
 		owner.do(func() { owner.raft.transfer(next.id) })
+		w.awaitElection(next)
+		w.stuck = true // only now, because it also ends some leaderships at once
 		w.run(w.jammed)
 		w.stuck = false
 		if w.run(w.now + 200*ms); len(w.bad) > 0 {

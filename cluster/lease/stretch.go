@@ -21,11 +21,20 @@ const (
 
 // A Stretch describes a lease that is longer than usual. Times are since boot.
 type Stretch struct {
-	Length  time.Duration // of the newest request; 0: the lease is not stretched
-	Cause   Cause         // of the trouble that keeps it stretched for longest
-	Since   time.Duration
-	Until   time.Duration // it begins to shrink then, unless there is more trouble
-	Restart bool          // the trouble was a planned restart of a pair's peer; set by package cluster
+	Length time.Duration // of the newest request; 0: the lease is not stretched
+	Cause  Cause         // of the trouble that has called for that length
+	Since  time.Duration
+	Until  time.Duration // it begins to shrink then, unless there is more trouble
+}
+
+// StretchOf describes the running lease that r renews.
+func StretchOf(r *leasing.Renewal, now time.Duration) Stretch {
+	if r.Stretched == 0 {
+		return Stretch{}
+	}
+
+	strain := r.Strain(now)
+	return Stretch{Length: r.Length, Cause: Cause(strain.Cause), Since: r.Stretched, Until: strain.Until}
 }
 
 // Strained reports whether this node has seen trouble recently, whether or not its lease may stretch.
@@ -50,14 +59,13 @@ func (h *holder) lastGranted(id string) (sent time.Duration, votes bool) {
 
 // Stretch describes this node's lease.
 func (h *holder) Stretch() Stretch {
-	r := &h.renewal
-	if h.phase != Held || h.cfg.Now() >= h.until || r.Stretched == 0 {
-		return Stretch{}
+	if now := h.cfg.Now(); h.phase == Held && now < h.until {
+		return StretchOf(&h.renewal, now)
 	}
-	return Stretch{Length: r.Length, Cause: Cause(r.Strain.Cause), Since: r.Stretched, Until: r.Strain.Until}
+	return Stretch{}
 }
 
-// longest returns the lease to ask for under strain.
+// longest returns the limit of a stretched lease.
 func (h *holder) longest() time.Duration {
 	voters := len(h.cfg.Raft.Voters())
 	if voters == 2 && h.cfg.Hold { // such a leader needs no answers

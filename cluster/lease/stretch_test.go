@@ -42,11 +42,11 @@ func (w *world) stays() error {
 	return nil
 }
 
-// strain gives the owner lasting strain, and waits until all is calm but for that.
+// strain gives the owner the longest lease for a long time, and waits until all is calm but for that.
 func (w *world) strain() *host {
 	owner := w.owner()
-	w.stop(400*ms, w.others(owner)...)
-	w.run(w.now + 1500*ms)
+	w.stop(800*ms, w.others(owner)...)
+	w.run(w.now + 1900*ms)
 	return w.owner()
 }
 
@@ -123,7 +123,72 @@ var overloads = []struct {
 		w.powerOff(owner)
 		return errors.Join(err, w.loses("a host loss", 4*second, 310*ms))
 	}},
-	{"a lost message", func(w *world) error {
+	{"a queue that fills as fast as time passes", func(w *world) (err error) {
+		owner := w.owner()
+		for began := w.now; w.now < began+400*ms; {
+			w.slow[owner.id] = delay{w.now - began, w.now + 3*second}
+			err = errors.Join(err, w.loses("a growing queue", 2*ms, 0))
+		}
+		return errors.Join(err, w.loses("a full queue", 2*second, 0), w.stays())
+	}},
+	{"a lost request", func(w *world) error {
+		owner := w.owner()
+		for _, h := range w.others(owner) {
+			w.lost[[2]string{owner.id, h.id}] = w.now + owner.machine.round - owner.clock() + 10*ms
+		}
+		for range 50 {
+			if err := w.shortAfter(10 * ms); err != nil {
+				return err
+			}
+		}
+		return nil
+	}},
+	{"a host loss after short stalls", func(w *world) (err error) {
+		for range 10 {
+			w.stop(150*ms, w.owner())
+			err = errors.Join(err, w.loses("a short stall", 400*ms+w.upTo(100*ms), 0))
+		}
+		w.powerOff(w.owner())
+		return errors.Join(err, w.loses("a host loss", 4*second, 610*ms))
+	}},
+	{"stalls that grow", func(w *world) (err error) {
+		for _, d := range []time.Duration{160 * ms, 400 * ms, 900 * ms, 2000 * ms} {
+			w.run(w.owner().trueTime(w.owner().machine.renewal.Asked) + 195*ms) // just before a round
+			w.stop(d, w.nodes...)
+			err = errors.Join(err, w.loses("a stall", 5*second, 0))
+		}
+		return errors.Join(err, w.stays())
+	}},
+	{"hosts that are short of processor time", func(w *world) (err error) {
+		owner := w.owner()
+		for _, h := range w.nodes {
+			w.slow[h.id] = delay{20 * ms, w.now + 10*second}
+		}
+		for _, d := range []time.Duration{0, 110 * ms, 110 * ms, 110 * ms, 110 * ms, 1500 * ms} {
+			w.run(owner.trueTime(owner.machine.round) - ms)
+			w.stop(d, owner)
+			err = errors.Join(err, w.loses("a stall", d+60*ms, 0))
+		}
+		return errors.Join(err, w.stays())
+	}},
+	{"a planned move under slight strain", func(w *world) error {
+		owner := w.owner()
+		next := w.others(owner)[0]
+		w.stop(160*ms, owner)
+		w.run(w.now + second)
+		owner.do(func() { owner.raft.transfer(next.id) })
+		if w.run(w.now + second); w.owner() != next || next.machine.Stretch().Length != 2*length {
+			return fmt.Errorf("%s reports %+v", next.id, next.machine.Stretch())
+		}
+		return nil
+	}},
+	{"a failover after a stall that was hardly too long", func(w *world) error {
+		w.stop(350*ms, w.owner())
+		w.run(w.now + 10*second)
+		w.powerOff(w.owner())
+		return w.loses("a host loss", 4*second, 1810*ms)
+	}},
+	{"a hiccup", func(w *world) error {
 		w.stop(120*ms, w.others(w.owner())...)
 		err := w.loses("a hiccup", leasing.BriefStrain+3*second, 0)
 		w.powerOff(w.owner())
@@ -261,7 +326,8 @@ func TestSimulationBearsOverload(t *testing.T) {
 // sharedRules protect the leases of groups too.
 var sharedRules = []rule{
 	leasing.StretchEarly, leasing.Remember, leasing.AfterFailover, leasing.Inherit, leasing.Taper, leasing.Withdraw,
-	leasing.AdaptPatience, leasing.ExcuseStall,
+	leasing.AdaptPatience, leasing.ExcuseStall, leasing.Grade, leasing.AwaitRepeat, leasing.HeedSlowing, leasing.MeasureSilence,
+	leasing.HeedStarvation,
 }
 
 // TestSimulationNeedsEachRule switches each rule of stretching off.
@@ -303,12 +369,12 @@ func TestSimulationNeedsEachRule(t *testing.T) {
 func TestStretchReportsWhatIsGranted(t *testing.T) {
 	w := scenario{nodes: 3, voters: 3}.start(1, "", nil)
 	owner := w.owner()
-	w.stop(400*ms, w.others(owner)...)
-	if w.run(w.now + 190*ms); owner.machine.renewal.Length <= length || owner.machine.Stretch().Length != 0 {
+	w.stop(800*ms, w.others(owner)...)
+	if w.run(owner.trueTime(owner.machine.renewal.Asked) + 210*ms); owner.machine.renewal.Length <= length || owner.machine.Stretch().Length != 0 {
 		t.Errorf("it asks for %v, and reports %+v", owner.machine.renewal.Length, owner.machine.Stretch())
 	}
-	w.run(w.now + second)
-	if s := owner.machine.Stretch(); s.Length != owner.profile.Stretch || s.Cause != SlowVoters || s.Since < owner.clock()-second {
+	w.run(w.now + 2*second)
+	if s := owner.machine.Stretch(); s.Length != owner.profile.Stretch || s.Cause != SlowVoters || s.Since < owner.clock()-1500*ms {
 		t.Errorf("at %v it reports %+v", owner.clock(), s)
 	}
 }

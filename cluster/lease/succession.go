@@ -78,7 +78,7 @@ func (s *successor) follow(now time.Duration) {
 		s.stayFollower()
 	case now >= leaseEnd(p.until) && s.noted != p.until:
 		s.noted = p.until
-		s.renewal.NoteFailover(p.leader, p.until)
+		s.renewal.NoteFailover(p.leader, s.granted, p.until)
 	}
 }
 

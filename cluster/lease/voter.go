@@ -19,7 +19,6 @@ type grantor struct {
 	votes      []vote    // vote requests waiting for a promise to end
 	asks       []waiting // lease requests waiting for one
 	releasedBy releasedBy
-	granted    time.Duration // when this node last granted another node's request
 	closed     bool
 }
 
@@ -40,6 +39,7 @@ type waiting struct {
 // once, possibly before it returns; answer must not block. Errors match ErrRefused.
 func (m *Machine) HandleRequest(from string, r Request, deadline time.Duration, answer func(Report, error)) {
 	now := m.cfg.Now()
+	m.renewal.Heard(now, from)
 	if r.Length == 0 {
 		answer(Report{}, m.answerProbe(now, from, r))
 		return

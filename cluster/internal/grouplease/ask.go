@@ -59,6 +59,8 @@ func (m *Machine) count(from string, a Answer) {
 	if a.Sent >= v.Sent { // answers may arrive out of order
 		m.newEcho = m.newEcho || a.Token != v.Token
 		v.contact = contact{a, m.now}
+		m.renewal.Heard(m.now, from)
+		m.renewal.Answered(m.now, m.answered())
 	}
 	m.granted |= a.Granted
 	for id := range (a.Granted & m.said.Wants).All() {

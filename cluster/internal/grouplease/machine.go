@@ -56,6 +56,7 @@ func New(cfg Config) *Machine {
 	for i := range m.groups {
 		m.groups[i] = group{Group: Group{Slot: slot.ID(i)}, phase: lease.Idle}
 	}
+	m.renewal.HasPermit = m.hasPermits
 	m.recall()
 	return m
 }
@@ -143,14 +144,12 @@ func (m *Machine) Wants() slot.Set { return m.said.Wants }
 
 // Status returns this node's view of a slot.
 func (m *Machine) Status(id slot.ID) Status {
-	now, g, r := m.cfg.Now(), &m.groups[id], &m.renewal
+	now, g := m.cfg.Now(), &m.groups[id]
 	s := Status{Phase: g.phase, Heir: g.move.Heir}
 	switch o := &m.owners[id]; {
 	case g.serves(now):
 		s.Until, s.Owner = g.until, m.cfg.ID
-		if r.Stretched != 0 {
-			s.Stretch = lease.Stretch{Length: r.Length, Cause: lease.Cause(r.Strain.Cause), Since: r.Stretched, Until: r.Strain.Until}
-		}
+		s.Stretch = lease.StretchOf(&m.renewal, now)
 	case now < o.until:
 		s.Owner = o.id
 	case now < o.until+m.cfg.Timing.Lease:

@@ -141,7 +141,7 @@ func (m *Machine) named(g *group) bool { return m.heir(g.Slot) == m.cfg.ID }
 func (m *Machine) inherit(g *group) {
 	o := &m.owners[g.Slot]
 	if o.long {
-		m.renewal.NoteInheritance(m.now)
+		m.renewal.NoteInheritance(m.now, o.until-m.now)
 	}
 	limit := m.cfg.Timing.Lease * 2 / 3
 	g.tenure = lease.Tenure{Rise: lease.Handover, Former: m.cfg.Node.Name(o.id), Reason: o.why, Stood: m.now}

@@ -82,7 +82,7 @@ func (m *Machine) direct() {
 	}
 }
 
-// watch looks for strain, for as long as this node has a lease or hopes to renew one.
+// watch looks for strain, for as long as this node wants a lease.
 func (m *Machine) watch() {
 	r, until := &m.renewal, Never
 	for id := range m.said.Wants.All() {
@@ -92,6 +92,9 @@ func (m *Machine) watch() {
 	}
 	if until == Never {
 		r.Backed, r.Stretched = 0, 0
+		if m.said.Wants != 0 {
+			r.Watch(m.now, 0, m.lastAnswered)
+		}
 		return
 	}
 	if m.now >= until { // late answers do not hide it

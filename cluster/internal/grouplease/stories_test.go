@@ -48,10 +48,10 @@ func (w *world) expect(id slot.ID, owners ...string) {
 	}
 }
 
-// strain gives d1 lasting strain.
+// strain gives d1 the longest lease for a long time.
 func (w *world) strain() {
-	w.stop(350*ms, w.hosts...)
-	w.run(second)
+	w.stop(750*ms, w.hosts...)
+	w.run(1400 * ms)
 	w.expect(1, "d1")
 }
 
@@ -316,7 +316,31 @@ var stories = []story{
 		d1.powerOff()
 		w.loses(2*second, 340*ms)
 	}},
-	{"a lost message", three, "", func(w *world, d1, _, _ *host) {
+	{"a host loss after short stalls", three, leasing.Grade, func(w *world, d1, _, _ *host) {
+		for range 10 {
+			w.stop(150*ms, d1)
+			w.loses(400*ms+w.upTo(100*ms), 0)
+		}
+		d1.powerOff()
+		w.loses(2*second, 640*ms)
+	}},
+	{"a transfer under slight strain", three, leasing.Grade, func(w *world, d1, _, d3 *host) {
+		w.stop(160*ms, d1)
+		w.run(second)
+		d1.give(1, d3)
+		if w.loses(second, 5*ms); d3.machine.Status(1).Stretch.Length != 2*d3.profile.Lease {
+			w.fail("d3 reports %+v", d3.machine.Status(1).Stretch)
+		}
+	}},
+	{"a host loss after a stall of the standby", couple, leasing.SpareStandby, func(w *world, d1, d2, _ *host) {
+		d2.give(2, d1)
+		w.run(second)
+		w.stop(300*ms+w.upTo(second), d2)
+		w.loses(2*second, 0)
+		d1.powerOff()
+		w.loses(2*second, 700*ms)
+	}},
+	{"a hiccup", three, "", func(w *world, d1, _, _ *host) {
 		w.stop(120*ms, w.others(d1)...)
 		w.loses(leasing.BriefStrain+3*second, 0)
 		d1.powerOff()
@@ -397,8 +421,8 @@ var traps = []story{
 		w.run(second)
 		d2.give(2, d1)
 		w.run(100 * ms)
-		w.stop(350*ms, w.hosts...)
-		w.run(second)
+		w.stop(750*ms, w.hosts...)
+		w.run(1400 * ms)
 		w.isolate(forever, d1)
 		w.run(200 * ms)
 		for _, h := range w.others(d1) {
@@ -414,8 +438,8 @@ var traps = []story{
 		w.run(3 * second)
 		d2.give(1, d1)
 		w.run(second)
-		w.stop(240*ms, d1) // it asks for long leases from now on
-		w.run(second)
+		w.stop(750*ms, w.hosts...) // it asks for long leases from now on
+		w.run(1400 * ms)
 		w.cutOff(forever, d1, d2)
 		w.run(3 * second)
 		w.isolate(forever, d1)

@@ -112,7 +112,7 @@ func (m *Machine) succession(g *group) lease.Tenure {
 			t.Reason = "it no longer served"
 		}
 		if !o.meant {
-			m.renewal.NoteFailover(o.id, t.Freed)
+			m.renewal.NoteFailover(o.id, o.heard, t.Freed)
 		}
 	}
 	return t

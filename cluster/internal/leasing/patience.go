@@ -45,7 +45,7 @@ func (r *Renewal) Probed(p *Patience, now, took, longest time.Duration) {
 		wait = min(wait+2*took, longest)
 	}
 	p.end = now + wait
-	r.Note(SlowVoters, now, BriefStrain)
+	r.noteSilence(SlowVoters, now, took)
 }
 
 // An Excuse gives the owner of a lease time to be heard by a voter that has not run for a while.

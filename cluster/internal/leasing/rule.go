@@ -8,6 +8,13 @@ type Rule string
 // Without one of these, nobody serves for too long, or the VIPs move without need.
 const (
 	StretchEarly   Rule = "a missing answer stretches the lease before it lapses"
+	Grade          Rule = "the lease stretches only as far as the lateness calls for"
+	AwaitRepeat    Rule = "a single lost message stretches nothing"
+	HeedSlowing    Rule = "a missing answer after a slow one is no lost message"
+	SpareStandby   Rule = "the silence of a pair's standby stretches nothing"
+	HeedSlowPeer   Rule = "a pair stretches while all answers are late"
+	HeedStarvation Rule = "stalls without a prompt answer in between count as one"
+	MeasureSilence Rule = "a stall counts for its whole length, also beyond the lease"
 	Remember       Rule = "the lease stays long after serious trouble"
 	AfterFailover  Rule = "a successor begins with a long lease"
 	Inherit        Rule = "an heir takes over a long lease"

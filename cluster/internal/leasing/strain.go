@@ -3,6 +3,7 @@ package leasing
 import (
 	"cmp"
 	"maps"
+	"slices"
 	"time"
 )
 
@@ -22,27 +23,34 @@ type process struct {
 	run       uint64
 	met       time.Duration // when it was last heard
 	starts    time.Duration // until then it may be waiting for the promises of its earlier run to end, or reconnecting
-	suspected Strain        // its silence
-	proven    Strain        // the silence that it has survived
-	// silent is when the silence that is suspected, but not proven, began; 0: there is none.
-	silent time.Duration
+	suspected Strain        // its silence, until that is proven to be a stall
+	silent    time.Duration // when that began; 0: there is none
+	unheard   time.Duration // the same, but 0 as soon as it is heard again
 }
 
-// Note records trouble that counts for that long, whatever becomes of the other nodes.
-func (r *Renewal) Note(cause string, at, memory time.Duration) {
-	r.certain.extend(Strain{at + memory, cause})
-	r.Strain.extend(r.certain)
-}
+// acquit forgets the silence that is suspected.
+func (p *process) acquit() { p.suspected, p.silent, p.unheard = Strain{}, 0, 0 }
 
-// suspect records that the silence of the node with that id has caused serious trouble.
-func (r *Renewal) suspect(id, cause string, at time.Duration) {
+// suspect records that the node with that id, which has been silent since then, has caused serious trouble at that time.
+func (r *Renewal) suspect(id, cause string, since, at time.Duration) {
+	s := Strain{Length: r.grade(at - since), Until: at + LastingStrain, Cause: cause}
 	if !r.Without.Keeps(AwaitProof) {
-		r.Note(cause, at, LastingStrain)
+		r.note(s)
 	}
-	r.unsettled = max(r.unsettled, at+LastingStrain)
+	r.unsettled = max(r.unsettled, s.Until)
+
 	if p := r.processes[id]; p != nil && (at >= p.starts || !r.Without.Keeps(ExcuseStart)) {
-		p.suspected.extend(Strain{at + LastingStrain, cause})
-		p.silent = cmp.Or(p.silent, at-r.Timing.Lease)
+		p.suspected = Strain{max(s.Length, p.suspected.Length), max(s.Until, p.suspected.Until), cause, id}
+		p.silent = cmp.Or(p.silent, since)
+		p.unheard = cmp.Or(p.unheard, since)
+	}
+}
+
+// Heard records a message from the node with that id, which tells how long its silence was.
+func (r *Renewal) Heard(now time.Duration, id string) {
+	if p := r.processes[id]; p != nil && p.unheard != 0 && r.Without.Keeps(MeasureSilence) {
+		p.suspected.Length = max(p.suspected.Length, r.grade(now-p.unheard))
+		p.unheard = 0
 	}
 }
 
@@ -56,12 +64,15 @@ func (r *Renewal) Unplugged(now, age time.Duration, id string, began, ended time
 	coversStart := began <= p.silent+noticeTime && p.silent <= ended
 	coversEnd := now-age <= ended+reconnectTime
 	if coversStart && coversEnd || !r.Without.Keeps(CoverSilence) {
-		p.suspected, p.silent, p.starts = p.proven, 0, max(p.starts, ended+reconnectTime)
+		p.acquit()
+		p.starts = max(p.starts, ended+reconnectTime)
 	}
 }
 
 // Met records that the node with that id has answered within the last age, and which of its runs that was.
 func (r *Renewal) Met(now, age time.Duration, id string, run uint64) {
+	r.strains = slices.DeleteFunc(r.strains, func(s Strain) bool { return now >= s.Until })
+
 	switch p := r.processes[id]; {
 	case p == nil:
 		if r.processes == nil {
@@ -71,24 +82,24 @@ func (r *Renewal) Met(now, age time.Duration, id string, run uint64) {
 		r.processes[id] = &process{run: run, met: now}
 	case p.run != run && r.Without.Keeps(ForgetRun):
 		*p = process{run: run, met: now, starts: now + r.Timing.Stretch}
-	case p.suspected.Until-LastingStrain > now-age: // the answer may be older than the silence
+		r.strains = slices.DeleteFunc(r.strains, func(s Strain) bool { return s.by == id })
+	case p.suspected.Until == 0, p.suspected.Until-LastingStrain > now-age: // the answer may be older than the silence
 		p.met = now
 	case r.Without.Keeps(ProveStall):
-		p.met, p.proven, p.silent = now, p.suspected, 0
-	}
-	r.Strain = r.certain
-	for _, p := range r.processes {
-		r.Strain.extend(p.proven)
+		p.met = now
+		r.Heard(now, id)
+		r.note(p.suspected)
+		p.acquit()
 	}
 }
 
 // Forget drops all trouble so far.
 func (r *Renewal) Forget() {
-	r.Strain, r.certain, r.unsettled = Strain{}, Strain{}, 0
+	r.strains, r.unsettled = nil, 0
 	for _, p := range r.processes {
-		p.suspected, p.proven, p.silent = Strain{}, Strain{}, 0
+		p.acquit()
 	}
 }
 
 // Troubled is like Strained, but also counts a silence for which the lease does not stretch.
-func (r *Renewal) Troubled(now time.Duration) bool { return now < max(r.Strain.Until, r.unsettled) }
+func (r *Renewal) Troubled(now time.Duration) bool { return now < r.unsettled || r.Strained(now) }

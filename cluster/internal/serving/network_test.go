@@ -15,7 +15,13 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
-func (w *world) latency() time.Duration { return w.between(50*time.Microsecond, 2*time.Millisecond) }
+func (w *world) latency() time.Duration {
+	return w.between(50*time.Microsecond, 2*time.Millisecond) + locked(w, func() time.Duration { return w.delay })
+}
+
+func (w *world) loses() bool {
+	return locked(w, func() bool { return w.loss > 0 && w.dice.IntN(100) < w.loss })
+}
 
 // reach returns the agent that a packet to the cluster port of h would reach, or nil.
 func (a *agent) reach(h *host) *agent {
@@ -29,7 +35,7 @@ func (a *agent) reach(h *host) *agent {
 }
 
 func (a *agent) sendDatagram(id string, message []byte) bool {
-	if to, b := a.reach(a.w.host(id)), slices.Clone(message); to != nil {
+	if to, b := a.reach(a.w.host(id)), slices.Clone(message); to != nil && !a.w.loses() {
 		time.AfterFunc(a.w.latency(), func() {
 			if to.awake() {
 				to.Hear(a.host.id, b)

@@ -11,34 +11,27 @@ import (
 func TestStretchEvents(t *testing.T) {
 	var w stretchWatch
 	for _, step := range []struct {
-		second            time.Duration
-		stretched, leased bool
-		want              string
+		second, length time.Duration // the length is in milliseconds
+		leased         bool
+		want           string
 	}{
-		{1, false, true, ""},
-		{2, true, true, events.Stretched},
-		{3, true, true, ""},
-		{8, false, true, events.StretchEnded},
-		{9, true, true, ""}, // too soon
-		{15, false, true, ""},
-		{50, true, true, ""},
-		{62, true, true, events.Stretched},
-		{63, false, false, ""},
+		{1, 0, true, ""},
+		{2, 600, true, events.Stretched},
+		{3, 600, true, ""},
+		{4, 900, true, events.Stretched},
+		{7, 700, true, ""},
+		{8, 0, true, events.StretchEnded},
+		{9, 900, true, ""}, // too soon
+		{10, 2500, true, events.Stretched},
+		{15, 0, true, events.StretchEnded},
+		{50, 600, true, ""},
+		{70, 600, true, events.Stretched},
+		{71, 0, false, ""},
 	} {
-		state := cluster.State{IsLeader: true}
-		if step.stretched {
-			state.Stretch.Length = time.Second
-		}
+		state := cluster.State{IsLeader: true, Stretch: cluster.Stretch{Length: step.length * time.Millisecond}}
 		e, ok := w.look(state, step.leased, step.second*time.Second)
 		if ok != (step.want != "") || ok && e.Kind != step.want {
 			t.Errorf("second %d: event %q (%t), want %q", step.second, e.Kind, ok, step.want)
 		}
-	}
-}
-
-func TestPlannedRestartIsNoStretchEvent(t *testing.T) {
-	state := cluster.State{IsLeader: true, Stretch: cluster.Stretch{Length: time.Second, Restart: true}}
-	if e, ok := new(stretchWatch).look(state, true, time.Second); ok {
-		t.Errorf("event: %s", e.Cause)
 	}
 }

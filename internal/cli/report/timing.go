@@ -10,6 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
 )
 
@@ -72,6 +73,14 @@ func printTiming(out io.Writer, nodes []api.NodeStatus) error {
 		}
 		p := paceOf(*n.Pace)
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", n.Name, p.Tick, measured(p.Timers), measured(p.Grants), measured(p.Write))
+	}
+
+	for _, n := range nodes {
+		for _, f := range n.Faults {
+			if f.Code == string(fault.Stretched) {
+				fmt.Fprintf(w, "\nOn %s, %s.\n", n.Name, f.Message)
+			}
+		}
 	}
 	return w.Flush()
 }

@@ -11,7 +11,7 @@ func TestPrintTiming(t *testing.T) {
 	var out strings.Builder
 	err := printTiming(&out, []api.NodeStatus{
 		{Name: "d1", Pace: &api.Pace{Lease: 300_000, Tick: 4000, Timers: 1200, Grants: 900, Write: 1500}},
-		{Name: "d2", Pace: &api.Pace{Lease: 300_000, Tick: 4000, Timers: 41_000, Write: 1500}},
+		{Name: "d2", Pace: &api.Pace{Lease: 300_000, Tick: 4000, Timers: 41_000, Write: 1500}, Faults: []api.Fault{{Code: "stretched", Message: "the lease is extended to 600ms"}}},
 		{Name: "d3"}, // unreachable
 	})
 	if err != nil {
@@ -27,6 +27,8 @@ NODE  TICK  LATE TIMER  RENEWAL  DISK WRITE
 d1    4ms   1.2ms       900µs    1.5ms
 d2    4ms   41ms        -        1.5ms
 d3    -     -           -        -
+
+On d2, the lease is extended to 600ms.
 `
 	if out.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", &out, want)

@@ -65,7 +65,7 @@ type Profile struct {
 	// random intervals of one to two times Commit. Followers learn of each commit at once, so resending matters
 	// only if that message is lost.
 	Commit time.Duration `json:"commit"`
-	// Stretch is the length of a lease under strain. Up to Lease, it has no effect. Members may differ in it: the shortest counts.
+	// Stretch is the longest lease under strain. Up to Lease, it has no effect. Members may differ in it: the shortest counts.
 	Stretch time.Duration `json:"-"`
 }
 

@@ -18,9 +18,5 @@ var stretchCauses = map[lease.Cause]string{
 
 // Stretched says how far the lease is stretched, and why.
 func Stretched(s cluster.Stretch) string {
-	cause := stretchCauses[s.Cause]
-	if s.Restart {
-		cause = "the peer has just restarted"
-	}
-	return fmt.Sprintf("the lease is extended to %s, because %s", s.Length.Round(10*time.Millisecond), cause)
+	return fmt.Sprintf("the lease is extended to %s, because %s", s.Length.Round(10*time.Millisecond), stretchCauses[s.Cause])
 }
