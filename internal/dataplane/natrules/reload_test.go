@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
 // saveRuleset returns a command that loads the present ruleset, as Debian's nftables.service does.
@@ -124,7 +126,8 @@ func TestKernelSavedRuleset(t *testing.T) {
 
 // Saved rules lack the newer servers, and must not cost their connections the conntrack entries.
 func TestKernelDistrustsSavedRules(t *testing.T) {
-	isolate(t)
+	testenv.Need(t, testenv.Netns)
+	testenv.Isolate(t)
 	k := newKeeper(t, t.TempDir(), defaultSysctls())
 	k.apply(t, tableOf(examples[0]))
 	shell(t, saveRuleset(t)+"; nft 'add element ip ipvs-ha-nat stale { tcp . 10.9.0.2 . 5000 . 10.9.0.100 . 80 }'")
@@ -135,7 +138,8 @@ func TestKernelDistrustsSavedRules(t *testing.T) {
 }
 
 func TestKernelReportsMissingAnchor(t *testing.T) {
-	isolate(t)
+	testenv.Need(t, testenv.Netns)
+	testenv.Isolate(t)
 	other, k := newKeeper(t, t.TempDir(), defaultSysctls()), newKeeper(t, t.TempDir(), defaultSysctls())
 	other.apply(t, tableOf(examples[3]))
 

@@ -81,6 +81,7 @@ func TestKernelCrowdedTableGrows(t *testing.T) {
 		host.expect(t, c.count+" entries", "max", c.want, "buckets", c.want, "tcp_timeout_time_wait", "120")
 	}
 
+	k.Close()
 	k = start()
 	host.expect(t, "a restart", "max", size)
 	if len(events) != 1 || !strings.Contains(events[0], "from 1000 to "+size) {
@@ -123,7 +124,10 @@ func TestKernelOptionalSysctls(t *testing.T) {
 	isolate(t)
 	for _, readOnly := range []bool{true, false} {
 		host := defaultSysctls()
-		newKeeper(t, t.TempDir(), host).apply(t, tableOf(examples[0]))
+		former := newKeeper(t, t.TempDir(), host)
+		former.apply(t, tableOf(examples[0]))
+		former.Close()
+
 		host.values["tcp_timeout_unacknowledged"], host.readOnly = "300", readOnly
 		k := newKeeper(t, t.TempDir(), host)
 		k.cfg.Sysctls = readOnly
@@ -141,6 +145,7 @@ func TestKernelOptionalSysctls(t *testing.T) {
 		if k.Check(); len(k.allFaults()) > 0 {
 			t.Errorf("after the remedy: %+v", k.allFaults())
 		}
+		k.Close()
 	}
 }
 
