@@ -369,6 +369,19 @@ func TestDoctorWithServices(t *testing.T) {
 	standby := c.others(active)[0]
 	c.awaitHealthy(active, standby)
 
+	// The standby has old services, of which one is on the VIP.
+	standby.ipvsadm("-A", "-t", "10.9.0.100:81", "-s", "rr")
+	standby.ipvsadm("-A", "-t", "10.9.0.200:81", "-s", "rr")
+	standby.mustHA("reconcile")
+	active.awaitAnswer(1, "ipvsadm -D -t 10.9.0.100:81 && ipvs-ha reconcile", "status", "--check")
+	for _, n := range inFull(0, active) {
+		c.runIn(n.ns, n.binary(), "turn", "--wait", "1m", "--config", n.dir+".yaml", "--", "true")
+		n.mustHA("transfer", n.name)
+	}
+	standby.ipvsadm("-D", "-t", "10.9.0.100:81")
+	standby.mustHA("reconcile")
+	active.awaitCheck()
+
 	c.net().Sysctl(r2.ns, "net.ipv4.conf.all.arp_ignore=0")
 	standby.awaitDiagnosis("server-answers: 10.9.0.22", "!10.9.0.21")
 	c.runIn(r2.ns, "ip", "address", "del", "10.9.0.100/32", "dev", "lo")

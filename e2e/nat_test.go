@@ -5,9 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -172,6 +175,9 @@ func joinAmong(t *testing.T, flows int) {
 // syncRules guard the sync daemons, with any table.
 var syncRules = regexp.MustCompile(`(?ms)^table inet ipvs-ha-sync \{.*?^\}\n`)
 
+// anchors end with their agent.
+var anchors = regexp.MustCompile(`(?ms)^table ip6? ipvs-ha-anchor .*?^\}\n`)
+
 // expiring matches the elements of sets with timeouts. They come with a move or with traffic, and the kernel removes them.
 var expiring = regexp.MustCompile(`(flags \S*timeout\n(?:\s*timeout \S+\n)?)\s*elements = \{[^}]*\}\n`)
 
@@ -240,7 +246,7 @@ func TestNATLeavesNothing(t *testing.T) {
 	use()
 	// The standby takes over before it stops. It ends the connections of the deleted services, and no others.
 	for _, n := range append([]*node{active}, s.others(active)...) {
-		used := n.natState()
+		used := anchors.ReplaceAllString(n.natState(), "")
 		s.mustWork("before the stop of "+n.name, flows)
 		n.kill(syscall.SIGTERM)
 		s.runIn(n.ns, n.binary(), "release", "--config", n.dir+".yaml")
@@ -255,7 +261,31 @@ func TestNATLeavesNothing(t *testing.T) {
 	}
 }
 
-// TestNATRepairs: flows survive flushed rulesets, and restarts of the agents.
+// reloadFirewall loads a ruleset while the flows are busy, and waits for the agent's rules.
+func (n *node) reloadFirewall(flows []session, ruleset string) {
+	l, file := n.lab, n.dir+".nft"
+	l.t.Helper()
+	must(l.t, os.WriteFile(file, []byte(ruleset), 0o600))
+
+	var busy sync.WaitGroup
+	var loaded atomic.Bool
+	busy.Go(func() {
+		for i := 0; !loaded.Load(); i++ {
+			_ = flows[i%len(flows)].Send(deadAfter) // mustWork finds a flow that has ended
+			time.Sleep(time.Millisecond)
+		}
+	})
+	defer busy.Wait()
+	defer loaded.Store(true)
+
+	l.runIn(n.ns, "nft", "-f", file)
+	l.await("rules on "+n.name, func() error {
+		tables := l.runIn(n.ns, "nft", "list", "tables")
+		return unless(strings.Contains(tables, "ipvs-ha-nat"), "%s", tables)
+	})
+}
+
+// TestNATRepairs: flows survive reloads of the firewall, even while their servers send, and restarts of the agents.
 func TestNATRepairs(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	for _, fence := range []string{"bpf", "nft"} {
@@ -265,18 +295,13 @@ func TestNATRepairs(t *testing.T) {
 			s.startWith(natTable)
 			held := s.openFlows(natHeld)
 			for _, n := range s.nodes {
-				s.runIn(n.ns, "nft", "flush ruleset")
+				n.reloadFirewall(held[:32], "flush ruleset")
 			}
-			flushed := time.Now()
-			for _, n := range s.nodes {
-				s.await("rules on "+n.name, func() error {
-					if rules := n.ruleset(); !strings.Contains(rules, "snat") {
-						return errors.New(rules)
-					}
-					return nil
-				})
+			if testenv.Offered(testenv.Full) {
+				owner := s.awaitOwners(api.DefaultGroup)[api.DefaultGroup]
+				owner.reloadFirewall(held[:32], "flush ruleset\n"+owner.ruleset())
 			}
-			t.Logf("the rules are back after %v", time.Since(flushed).Round(time.Millisecond))
+
 			whole := func(when string) *node {
 				active := s.awaitOwners(api.DefaultGroup)[api.DefaultGroup]
 				s.awaitTranslated()

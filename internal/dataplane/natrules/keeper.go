@@ -214,7 +214,7 @@ func (k *Keeper) Check() (repaired int, changed bool) {
 	drift := k.rules.verify()
 	if k.needsRules() {
 		k.rulesErr = k.write(k.trimmed)
-	} else if k.trimmed { // in vain, or the tables are back
+	} else if k.trimmed && (k.used || drift != nil) { // in vain, or the tables are back
 		k.trimmed = false
 		k.Trim()
 	}
