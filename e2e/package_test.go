@@ -47,6 +47,9 @@ func TestPackage(t *testing.T) {
 		return unless(strings.Contains(out, "fence of d1, d2, d3: bpf"), "%s", out)
 	})
 
+	l.run("modprobe", "ipip")
+	l.checkNeedsUnderTheUnit()
+
 	client := l.prefix + "c1"
 	l.host(client, "10.9.0.50")
 	clients := l.newcomers(client, 10*time.Millisecond, netip.MustParseAddrPort("10.9.0.100:80"))
@@ -121,6 +124,37 @@ func TestPackage(t *testing.T) {
 	if now := removed.ipvsadm("-Sn"); now != table {
 		t.Errorf("%s's kernel has, after the purge:\n%sbefore:\n%s", removed.name, now, table)
 	}
+}
+
+// checkNeedsUnderTheUnit asks the agents, from within their sandbox, about each kind of thing that a table can need.
+func (l *lab) checkNeedsUnderTheUnit() {
+	l.t.Helper()
+	const table = `services:
+  - {service: "tcp://10.9.0.100:81", destinations: [{address: 10.9.0.21, forward: masq}]}
+  - {service: "fwmark://7", destinations: [10.9.0.21]}
+  - {service: "tcp://10.9.0.100:82", destinations: [{address: 10.9.0.11, forward: tunnel}, {address: 10.9.0.12, forward: tunnel}]}
+  - {service: "tcp://10.9.0.100:83", scheduler: lblcr, destinations: [10.9.0.21]}
+`
+	lacks := []string{"net.ipv4.ip_forward", "the mark 7", "no tunnel interface"}
+	plan := func() string { return l.nodes[0].sh("ipvs-ha plan -f - 2>&1 <<'END' || true\n" + table + "END") }
+
+	before := plan()
+	l.onEach(func(n *node) {
+		n.sh("sysctl -w net.ipv4.ip_forward=1 && ip link set tunl0 up && sysctl -w net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.tunl0.rp_filter=0")
+		l.runIn(n.ns, "nft", "table ip marks { chain early { type filter hook prerouting priority -150; tcp dport 84 meta mark set 7; }; }")
+	})
+	after := plan()
+
+	for _, lack := range lacks {
+		if !strings.Contains(before, lack) || strings.Contains(after, lack) {
+			l.t.Errorf("%q must be in the first plan only:\n%s\n%s", lack, before, after)
+		}
+	}
+	if strings.Contains(after, "lblcr,") || strings.Contains(after, "cannot") {
+		l.t.Errorf("the sandbox hides something:\n%s", after)
+	}
+	l.t.Log(before, after, l.nodes[0].sh("ipvs-ha doctor || true"))
+	l.nodes[0].awaitCheck()
 }
 
 // onEach calls do for all nodes at the same time.
