@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/durable"
 	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
@@ -233,6 +234,13 @@ func TestDamagedSector(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
+		// The reserve holds nothing, and would only be copied for each sector.
+		page := os.Getpagesize()
+		good = good[:(len(bytes.TrimRight(good, "\x00"))+page-1)/page*page]
+		succeed(t, os.Truncate(filepath.Join(cfg.DataDir, datadir.LogName), int64(len(good))))
+		succeed(t, os.RemoveAll(filepath.Join(cfg.DataDir, durable.ReserveName)))
+
 		const sector = 512
 		refused := 0
 		for at := 0; at < len(good); at += sector {

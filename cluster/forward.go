@@ -30,10 +30,13 @@ func (f *forwarder) do(ctx context.Context, method string, body []byte, repeatab
 		if err := f.alone(); err != nil {
 			return nil, err
 		}
-		leader := f.raft.leader()
+		if refusal := f.diskRefusal(); refusal != nil && method == methodPropose {
+			return nil, refusal
+		}
+		leader := f.knownLeader()
 		answer, err := f.try(ctx, leader, method, body)
 		// Each new leader gets the whole time, also one that was elected during the attempt.
-		if next := f.raft.leader().ID; next != asked || leader.ID != asked {
+		if next := f.knownLeader().ID; next != asked || leader.ID != asked {
 			deadline, asked = time.Now().Add(f.leaderTimeout()), next
 		}
 		certain := errors.Is(err, errAgain) || errors.Is(err, peer.ErrNotSent) || errors.Is(err, ErrNoLeader)
@@ -98,7 +101,7 @@ func (f *forwarder) whileLeads(ctx context.Context, id string, late time.Duratio
 				return
 			case <-tick.C:
 			}
-			if f.raft.leader().ID == id {
+			if f.knownLeader().ID == id {
 				gone = 0
 			} else {
 				gone += lateAnswer / 2

@@ -125,7 +125,7 @@ func (j *joiner) join(ctx context.Context, rec record, peers []hello) (waiting s
 	switch {
 	case errors.Is(err, ErrRemoved):
 		_, saveErr := j.identity.Update(func(r *record) error { r.Removed = true; return nil })
-		return "", cmp.Or(saveErr, fmt.Errorf("cluster %s: %w; to join again as a new node, run ipvsadm -C and delete the data directory %s", j.cfg.Cluster, ErrRemoved, j.cfg.DataDir))
+		return "", errors.Join(fmt.Errorf("cluster %s: %w; to join again as a new node, run ipvsadm -C and delete the data directory %s", j.cfg.Cluster, ErrRemoved, j.cfg.DataDir), saveErr)
 	case errors.Is(err, ErrCopied):
 		_, saveErr := j.identity.Update(func(r *record) error { r.Copied = true; return nil })
 		return "", errors.Join(fmt.Errorf("cluster %s: %w", j.cfg.Cluster, err), saveErr)

@@ -29,8 +29,7 @@ func TestCheckPace(t *testing.T) {
 		_, err = identity.Update(func(r *record) error { r.Member = tt.member; return nil })
 		succeed(t, err)
 		n := &Node{
-			base: &base{cfg: Config{Profile: profile}, log: slog.New(slog.DiscardHandler), identity: identity},
-			disk: disk,
+			base: &base{disk: disk, cfg: Config{Profile: profile}, log: slog.New(slog.DiscardHandler), identity: identity},
 		}
 		if err := n.checkPace(); (err != nil) != tt.refused {
 			t.Errorf("%+v: %v", tt, err)

@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 const (
@@ -64,12 +67,24 @@ func (p *proposer) propose(ctx context.Context, cmd []byte) (index uint64, respo
 	if d := p.divergence(); d != nil && d.Wrong { // its answer might not be what the other members do
 		return 0, nil, fmt.Errorf("%w: %s leads, but its table is wrong; see ipvs-ha status", ErrNoLeader, p.cfg.Node)
 	}
+
+	// Once raft has the command, it cannot be refused any more.
+	p.disk.Glance(ctx)
+	if refusal := p.diskRefusal(); refusal != nil {
+		return 0, nil, refusal
+	}
+
 	r := p.raft.Load()
+	ctx, stop := p.untilFrozen(ctx)
+	defer stop()
 	future, err := await(ctx, func() (raft.ApplyFuture, error) {
 		future := r.Apply(cmd, enqueueTimeout)
 		return future, future.Error()
 	})
 	p.noteBlocked(err)
+	if disk, ok := errors.AsType[*DiskError](context.Cause(ctx)); ok && errors.Is(err, ErrUnknown) {
+		return 0, nil, fmt.Errorf("%w: %s, so the change may take effect later; %s", ErrUnknown, disk.Reason(), DiskRemedy(disk.Node))
+	}
 	if err != nil {
 		return 0, nil, classify(err)
 	}
@@ -79,6 +94,19 @@ func (p *proposer) propose(ctx context.Context, cmd []byte) (index uint64, respo
 		return 0, nil, fmt.Errorf("command %d is committed, but the state machine returned %T", future.Index(), future.Response())
 	}
 	return future.Index(), response, nil
+}
+
+// untilFrozen returns a context that ends, with a *DiskError as its cause, when it is useless to wait for a commit.
+func (p *proposer) untilFrozen(ctx context.Context) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	timer := time.AfterFunc(settledInterval, func() {
+		for ok := true; ok; ok = notify.Sleep(ctx, unsettledInterval) {
+			if disk := p.Frozen(); disk != nil {
+				cancel(disk)
+			}
+		}
+	})
+	return ctx, func() { timer.Stop(); cancel(nil) }
 }
 
 // noteBlocked updates blockedSince; err is raft's answer to a write.
@@ -110,7 +138,9 @@ func (p *proposer) readIndex(ctx context.Context) (uint64, error) {
 	if !ok {
 		return 0, errAgain
 	}
-	if p.barrierTerm.Load() != term {
+	// A leader that has applied all its commands needs no barrier, which is a write.
+	needless := p.Frozen() != nil && p.raft.store.LastCommand.Load() <= p.cfg.Applied()
+	if p.barrierTerm.Load() != term && !needless {
 		if err := p.commitAll(ctx); err != nil {
 			return 0, err
 		}
@@ -129,6 +159,9 @@ func (p *proposer) readIndex(ctx context.Context) (uint64, error) {
 // commitAll returns once all entries of this leader's log are committed and applied here,
 // including the newest configuration. Errors match errAgain.
 func (p *proposer) commitAll(ctx context.Context) error {
+	if datadir.Refuses(p.disk.Trouble()) {
+		return fmt.Errorf("%w: %v", errAgain, p.diskRefusal())
+	}
 	_, err := await(ctx, func() (struct{}, error) { return struct{}{}, p.raft.Load().Barrier(enqueueTimeout).Error() })
 	p.noteBlocked(err)
 	if err != nil {

@@ -9,15 +9,17 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/durable"
 	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
-const smallDiskSize = 4 << 20
+const smallDiskSize = 8 << 20
 
 // withMounts reports whether the test may mount. If not, it runs the test in a process with namespaces of its own.
 func withMounts(t *testing.T) bool {
@@ -62,7 +64,7 @@ func succeed(t *testing.T, err error) {
 
 func smallDisk(t *testing.T) string {
 	dir := t.TempDir()
-	if err := unix.Mount("disk", dir, "tmpfs", 0, "nr_inodes=64,size="+strconv.Itoa(smallDiskSize)); err != nil {
+	if err := unix.Mount("disk", dir, "tmpfs", 0, "nr_inodes=128,size="+strconv.Itoa(smallDiskSize)); err != nil {
 		t.Skipf("needs to mount a tmpfs: %v", err)
 	}
 	t.Cleanup(func() { succeed(t, unix.Unmount(dir, unix.MNT_DETACH)) })
@@ -79,7 +81,7 @@ func fill(t *testing.T, path string, free int64) {
 	succeed(t, os.Truncate(path, info.Size()-free))
 }
 
-func TestNodeWaitsForRoom(t *testing.T) {
+func TestNewNodeWaitsForRoom(t *testing.T) {
 	if !withMounts(t) {
 		return
 	}
@@ -102,24 +104,17 @@ func TestNodeWaitsForRoom(t *testing.T) {
 				disk, b := smallDisk(t), newBed(t, 1)
 				cfg, ballast := b.config(1, 1), filepath.Join(disk, "ballast")
 				cfg.DataDir = filepath.Join(disk, "data")
-				ids := map[string]bool{}
-				for _, start := range []string{"first start", "restart"} {
-					succeed(t, os.Mkdir(ballast, 0o700))
-					tc.spoil(t, ballast)
-					r := b.run(cfg)
-					eventually(t, "the reason for waiting at the "+start, func() bool { return strings.Contains(r.State().Waiting, tc.reason) }, r)
-					if r.listens() {
-						t.Errorf("%s: the cluster port is open", start)
-					}
-					succeed(t, unix.Mount("", disk, "", unix.MS_REMOUNT, ""))
-					succeed(t, os.RemoveAll(ballast))
-					formed(t, r)
-					ids[r.ID()] = true
-					r.stop()
+				succeed(t, os.Mkdir(ballast, 0o700))
+				tc.spoil(t, ballast)
+				r := b.run(cfg)
+				eventually(t, "the reason for waiting", func() bool { return strings.Contains(r.State().Waiting, tc.reason) }, r)
+				if r.listens() {
+					t.Error("the cluster port is open")
 				}
-				if len(ids) != 1 {
-					t.Errorf("the id has changed: %v", ids)
-				}
+
+				succeed(t, unix.Mount("", disk, "", unix.MS_REMOUNT, ""))
+				succeed(t, os.RemoveAll(ballast))
+				formed(t, r)
 			})
 		})
 	}
@@ -143,7 +138,9 @@ func TestFailedSnapshotFreesItsRoom(t *testing.T) {
 			t.Fatalf("the disk is not full: %v", err)
 		}
 		_ = sink.Cancel()
-		succeed(t, datadir.CheckRoom(cfg.DataDir))
+		if room := CheckRoom(cfg.DataDir); room.Free < smallDiskSize/4 || room.Lack != nil {
+			t.Errorf("after a failed snapshot: %+v", room)
+		}
 
 		crashed := filepath.Join(cfg.DataDir, datadir.SnapshotsName, "1-2-3.tmp")
 		succeed(t, os.Mkdir(crashed, 0o700))
@@ -154,4 +151,136 @@ func TestFailedSnapshotFreesItsRoom(t *testing.T) {
 		}
 		formed(t, b.run(cfg))
 	})
+}
+
+// exhaust takes all blocks and inodes of the node's disk.
+func (r *running) exhaust() (makeRoom func()) {
+	t, ballast := r.t, filepath.Join(r.cfg.DataDir, "ballast")
+	succeed(t, os.MkdirAll(ballast, 0o700))
+	fill(t, filepath.Join(ballast, "blocks"), 0)
+	for i := 0; os.WriteFile(filepath.Join(ballast, strconv.Itoa(i)), nil, 0o600) == nil; i++ {
+	}
+	return func() { succeed(t, os.RemoveAll(ballast)) }
+}
+
+// useUp proposes large commands until done is true, or one fails.
+func (r *running) useUp(done func() bool) (err error) {
+	for range 1000 {
+		if _, _, err = r.Propose(r.t.Context(), make([]byte, 32<<10)); err != nil || done() {
+			return err
+		}
+	}
+	r.t.Fatal("a full disk takes any number of commands")
+	return nil
+}
+
+// TestOneFullDiskStillVotes: the others go on with changes, which must not take the room that an election needs.
+func TestOneFullDiskStillVotes(t *testing.T) {
+	if !withMounts(t) {
+		return
+	}
+	bubble(t, func(t *testing.T) {
+		resize := func(dir string, size int) {
+			succeed(t, unix.Mount("", dir, "", unix.MS_REMOUNT, "size="+strconv.Itoa(size)))
+		}
+		_, nodes := three(t, func(c *Config) { c.DataDir = smallDisk(t); resize(c.DataDir, 8*smallDiskSize) })
+		leader, followers := leaderOf(nodes...)
+		full, other := followers[0], followers[1]
+		resize(full.cfg.DataDir, smallDiskSize)
+		full.exhaust()
+
+		succeed(t, leader.useUp(func() bool { return leader.raft.Load().LastIndex() > 200 }))
+		if trouble := full.DiskTrouble(); trouble == nil || trouble.Refuses {
+			t.Fatalf("the full node has the trouble %+v, want one with which it votes", trouble)
+		}
+		_, _, err := full.Propose(t.Context(), []byte("x"))
+		if disk, ok := errors.AsType[*DiskError](err); !ok || disk.Node != full.cfg.Node {
+			t.Errorf("a change on the full node: %v", err)
+		}
+
+		leader.stop()
+		eventually(t, "a leader by the vote of the full node", func() bool { return other.State().IsLeader }, other, full)
+		resize(full.cfg.DataDir, 8*smallDiskSize)
+		eventually(t, "the end of the trouble", func() bool { return full.DiskTrouble() == nil && other.Frozen() == nil }, full)
+		propose(t, other, "goes on")
+	})
+}
+
+// TestStartWithoutAReserve has a directory as an earlier release leaves it, on a disk that is full.
+func TestStartWithoutAReserve(t *testing.T) {
+	if !withMounts(t) {
+		return
+	}
+	bubble(t, func(t *testing.T) {
+		b := newBed(t, 1)
+		cfg := b.config(1, 1)
+		cfg.DataDir = smallDisk(t)
+		r := b.run(cfg)
+		formed(t, r)
+		propose(t, r, "first")
+		r.stop()
+
+		log := filepath.Join(cfg.DataDir, datadir.LogName)
+		succeed(t, os.Truncate(log, 64<<10))
+		succeed(t, os.RemoveAll(filepath.Join(cfg.DataDir, durable.ReserveName)))
+		makeRoom := r.exhaust()
+		if room := CheckRoom(cfg.DataDir); !errors.Is(room.Lack, unix.ENOSPC) {
+			t.Errorf("without a reserve: %+v", room)
+		}
+
+		r = b.run(cfg)
+		eventually(t, "an election in free pages", func() bool { return r.State().IsLeader }, r)
+		if _, _, err := r.Propose(t.Context(), []byte("x")); !errors.Is(err, ErrNoLeader) || !strings.Contains(err.Error(), "no space left") {
+			t.Errorf("a change: %v", err)
+		}
+
+		makeRoom()
+		eventually(t, "the end of the trouble", func() bool { return r.DiskTrouble() == nil }, r)
+		r.exhaust()
+		succeed(t, CheckRoom(cfg.DataDir).Lack)
+		propose(t, r, "into the new reserve")
+		for range 100 {
+			_, err := r.identity.Update(func(*record) error { return nil })
+			succeed(t, err)
+			r.exhaust()
+		}
+	})
+}
+
+// TestRefusedWriteIsRepeated takes the reserve from under a leader, as a file system that copies on write does.
+func TestRefusedWriteIsRepeated(t *testing.T) {
+	if !withMounts(t) {
+		return
+	}
+	for _, size := range []int{1, 3} {
+		t.Run(strconv.Itoa(size), func(t *testing.T) {
+			onFakeClock(t, func(t *testing.T) {
+				b := newBed(t, size)
+				var nodes []*running
+				for i := range size {
+					cfg := b.config(i+1, size)
+					cfg.DataDir, cfg.writeLimit = smallDisk(t), datadir.WriteLimit
+					nodes = append(nodes, b.run(cfg))
+				}
+				formed(t, nodes...)
+				leader, _ := leaderOf(nodes...)
+				succeed(t, os.Truncate(filepath.Join(leader.cfg.DataDir, datadir.LogName), 64<<10))
+				makeRoom := leader.exhaust()
+
+				err := leader.useUp(func() bool { return false })
+				if !errors.Is(err, ErrUnknown) || !strings.Contains(err.Error(), "no space left") {
+					t.Errorf("the change that finds no room: %v", err)
+				}
+				if size > 1 {
+					leader.ended()
+					return
+				}
+
+				time.Sleep(10 * datadir.WriteLimit)
+				makeRoom()
+				eventually(t, "the end of the trouble", func() bool { return leader.DiskTrouble() == nil }, leader)
+				propose(t, leader, "goes on")
+			})
+		})
+	}
 }

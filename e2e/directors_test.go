@@ -246,7 +246,7 @@ func (n *node) ownDisk() {
 	mounting.Lock()
 	defer mounting.Unlock()
 	n.lab.run("sh", "-c", fmt.Sprintf(
-		"truncate -s 64M %[1]s && mke2fs -F %[1]s && mkdir -p %[2]s && mount -t ext4 -o loop %[1]s %[2]s", image, n.dir))
+		"truncate -s 64M %[1]s && mke2fs -F -t ext4 -N 512 %[1]s && mkdir -p %[2]s && mount -t ext4 -o loop %[1]s %[2]s", image, n.dir))
 	n.lab.t.Cleanup(func() {
 		n.kill(syscall.SIGKILL)
 		n.lab.run("umount", "-l", n.dir)

@@ -19,29 +19,15 @@ func checkBolt(path string) error {
 		return err
 	}
 	defer file.Close()
-	const head = 16 // size of a page header: id, flags, count, overflow
-	var newest []byte
-	var size int64 // page size, from the first meta page
-	for page := range int64(2) {
-		meta := make([]byte, 64)
-		if _, err := file.ReadAt(meta, page*size+head); err != nil {
-			return fmt.Errorf("meta page %d: %w", page, err)
-		}
-		sum := fnv.New64a()
-		sum.Write(meta[:56])
-		if binary.NativeEndian.Uint64(meta[56:]) != sum.Sum64() {
-			return fmt.Errorf("meta page %d: wrong checksum", page)
-		}
-		size = int64(binary.NativeEndian.Uint32(meta[8:]))
-		if newest == nil || binary.NativeEndian.Uint64(meta[48:]) > binary.NativeEndian.Uint64(newest[48:]) {
-			newest = meta
-		}
+	meta, err := readBoltMeta(file)
+	if err != nil {
+		return err
 	}
-	free, end := binary.NativeEndian.Uint64(newest[32:]), binary.NativeEndian.Uint64(newest[40:])
+	free, end, size := meta.freelist, meta.end, meta.pageSize
 	if info, err := file.Stat(); err != nil {
 		return err
-	} else if info.Size() < int64(end)*size {
-		return fmt.Errorf("truncated from %d to %d bytes", int64(end)*size, info.Size())
+	} else if info.Size() < meta.bytes() {
+		return fmt.Errorf("truncated from %d to %d bytes", meta.bytes(), info.Size())
 	}
 	list := io.NewSectionReader(file, int64(free)*size, int64(end-free)*size)
 	var page struct {
@@ -73,4 +59,36 @@ func checkBolt(path string) error {
 		last = id
 	}
 	return nil
+}
+
+// A boltMeta is a part of the newest meta page.
+type boltMeta struct {
+	pageSize int64
+	freelist uint64 // its page
+	end      uint64 // the number of pages that have been in use
+}
+
+func (m boltMeta) bytes() int64 { return int64(m.end) * m.pageSize }
+
+// readBoltMeta fails unless both meta pages are intact.
+func readBoltMeta(file *os.File) (boltMeta, error) {
+	const head = 16 // size of a page header: id, flags, count, overflow
+	var newest []byte
+	var size int64 // page size, from the first meta page
+	for page := range int64(2) {
+		meta := make([]byte, 64)
+		if _, err := file.ReadAt(meta, page*size+head); err != nil {
+			return boltMeta{}, fmt.Errorf("meta page %d: %w", page, err)
+		}
+		sum := fnv.New64a()
+		sum.Write(meta[:56])
+		if binary.NativeEndian.Uint64(meta[56:]) != sum.Sum64() {
+			return boltMeta{}, fmt.Errorf("meta page %d: wrong checksum", page)
+		}
+		size = int64(binary.NativeEndian.Uint32(meta[8:]))
+		if newest == nil || binary.NativeEndian.Uint64(meta[48:]) > binary.NativeEndian.Uint64(newest[48:]) {
+			newest = meta
+		}
+	}
+	return boltMeta{pageSize: size, freelist: binary.NativeEndian.Uint64(newest[32:]), end: binary.NativeEndian.Uint64(newest[40:])}, nil
 }

@@ -1,13 +1,16 @@
 package datadir
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/singleflight"
@@ -35,8 +38,8 @@ const (
 
 // A Disk monitors the writes to the data directory. Raft's main loop waits for these writes: a
 // leader whose disk hangs would keep sending heartbeats, but commit nothing and never step down.
-// Therefore the node stops when one of raft's writes fails, or when any write takes too long and the
-// other nodes can go on without it. See raft.md: hanging-disk.
+// Therefore the node stops when a write takes too long and the other nodes can go on without it. One of raft's writes
+// that the disk refuses is repeated, and so takes long. See raft.md: hanging-disk.
 type Disk struct {
 	Dir   string
 	Limit time.Duration
@@ -49,6 +52,11 @@ type Disk struct {
 	err    error         // the first failure; set before Failed is closed
 	once   sync.Once
 
+	// Troubled wakes one reader when the result of Trouble has changed.
+	Troubled  notify.Ping
+	trouble   atomic.Pointer[Trouble]
+	abandoned chan struct{} // see Abandon
+
 	Commit time.Duration // the median time of one commit in the test
 
 	probing singleflight.Group // see Works
@@ -56,6 +64,9 @@ type Disk struct {
 	mu     sync.Mutex
 	writes map[*write]bool // in progress
 	begun  notify.Ping     // wakes Run when a write begins
+
+	probed   error // the refusal of the last test write; guarded by mu
+	shortage error // why the reserve of raft.db stays below changeFloor; guarded by mu
 }
 
 // A write is one write in progress. Its time is counted in ticks: if the whole process was
@@ -64,12 +75,15 @@ type write struct {
 	what  string // for the error message
 	left  int    // ticks until the write is late
 	began time.Time
+
+	refusal error // of the last attempt; see Disk.insist
 }
 
 func NewDisk(dir string, limit time.Duration) *Disk {
 	return &Disk{
 		Dir: dir, Limit: limit, Wrote: func(time.Duration) {}, Dispensable: func(context.Context) bool { return true },
 		Stall: func() {}, Failed: make(chan struct{}), writes: map[*write]bool{}, begun: notify.NewPing(),
+		Troubled: notify.NewPing(), abandoned: make(chan struct{}),
 	}
 }
 
@@ -98,23 +112,33 @@ func (d *Disk) Failure() error {
 
 // watch calls do, which writes about size bytes, while Run monitors how long it takes.
 func (d *Disk) watch(what string, size int, do func() error) error {
+	defer d.end(d.begin(what, size))
+	return do()
+}
+
+func (d *Disk) begin(what string, size int) *write {
 	w := &write{what: what, began: time.Now(), left: writeTicks + writeTicks*size/int(peer.MinRate*d.Limit.Seconds()+1)}
 	d.mu.Lock()
 	d.writes[w] = true
 	d.mu.Unlock()
 	d.begun.Send()
-	defer func() {
-		d.mu.Lock()
-		delete(d.writes, w)
-		d.mu.Unlock()
+	return w
+}
+
+func (d *Disk) end(w *write) {
+	d.note(func() { delete(d.writes, w) })
+	if w.refusal == nil {
 		d.Wrote(time.Since(w.began))
-	}()
-	return do()
+	}
 }
 
 // Replace durably replaces the content of the file at path.
 func (d *Disk) Replace(path string, data []byte) error {
-	return d.watch("write "+filepath.Base(path), 0, func() error { return durable.Replace(path, data) })
+	err := d.watch("write "+filepath.Base(path), 0, func() error { return durable.Replace(path, data) })
+	if errors.Is(err, unix.EROFS) { // on a full disk, only this file may lack room
+		d.note(func() { d.probed = err })
+	}
+	return err
 }
 
 // Run checks the writes in progress until ctx ends. If there are none, it waits for the next one.
@@ -153,7 +177,7 @@ func (d *Disk) age(ctx context.Context) bool {
 		if w.left <= askTicks && !counts {
 			w.left = askTicks
 		} else if w.left--; w.left < 0 {
-			d.fail(w.what, fmt.Errorf("not finished within %s", d.Limit))
+			d.fail(w.what, cmp.Or(w.refusal, fmt.Errorf("not finished within %s", d.Limit)))
 		}
 	}
 	return len(d.writes) > 0
@@ -173,7 +197,7 @@ func (d *Disk) oldest(selected func(*write) bool) (began time.Time) {
 
 // StalledSince returns the start of the oldest write that should have ended by now, or the zero time.
 func (d *Disk) StalledSince() time.Time {
-	return d.oldest(func(w *write) bool { return w.left <= askTicks && time.Since(w.began) > d.Limit })
+	return d.oldest(func(w *write) bool { return w.refusal == nil && w.left <= askTicks && time.Since(w.began) > d.Limit })
 }
 
 // Works returns nil when a test write has succeeded. Callers share one, so a disk that hangs blocks only one thread.
@@ -181,29 +205,53 @@ func (d *Disk) Works(ctx context.Context) error {
 	if !d.StalledSince().IsZero() {
 		return ErrDiskStalled
 	}
+	if err := d.test(ctx, true); err != nil {
+		return err
+	}
+
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.waitingLocked()
+}
+
+// Glance is a test write that waits for no sync. It can only show that the disk refuses writes, which Trouble then tells.
+func (d *Disk) Glance(ctx context.Context) { _ = d.test(ctx, false) }
+
+func (d *Disk) test(ctx context.Context, sync bool) error {
+	write := func() (any, error) {
+		w := d.begin("write a test file", 0)
+		err := probe(d.probePath(), sync)
+		d.note(func() {
+			if durable.Refused(err) || err == nil && sync {
+				d.probed = err
+			}
+			delete(d.writes, w)
+		})
+		return nil, err
+	}
+
 	select {
-	case result := <-d.probing.DoChan("", func() (any, error) {
-		return nil, d.watch("write a test file", 0, func() error { return probe(filepath.Join(d.Dir, ProbeName)) })
-	}):
+	case result := <-d.probing.DoChan(strconv.FormatBool(sync), write):
 		return result.Err
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
+func (d *Disk) probePath() string { return filepath.Join(d.Dir, ProbeName) }
+
 // Test returns once prepare has succeeded and the disk has then completed a few writes in a row, each within the limit. It
 // estimates how long an election takes on this disk from the median write. After each
 // failure it calls waiting with the reason and tries again. If ctx ends first, it returns ctx's
-// error.
-func (d *Disk) Test(ctx context.Context, prepare func() error, waiting func(error)) (election time.Duration, err error) {
-	path := filepath.Join(d.Dir, ProbeName)
+// error. With mayRefuse, a refused write ends the test too, and Trouble tells of it.
+func (d *Disk) Test(ctx context.Context, mayRefuse bool, prepare func() error, waiting func(error)) (election time.Duration, err error) {
 	result := make(chan error, 1)
 	retry := probeRetry
 	var took []time.Duration // of prepare and the writes that succeeded since the last failure
 	for len(took) <= probes {
 		began, step := time.Now(), prepare
 		if len(took) > 0 {
-			step = func() error { return probe(path) }
+			step = func() error { return probe(d.probePath(), true) }
 		}
 		go func() { result <- step() }()
 		late := time.NewTimer(d.Limit)
@@ -230,6 +278,10 @@ func (d *Disk) Test(ctx context.Context, prepare func() error, waiting func(erro
 			took = append(took, time.Since(began))
 			continue
 		}
+		if mayRefuse && durable.Refused(err) {
+			d.note(func() { d.probed = err })
+			return 0, nil
+		}
 		took = nil
 		waiting(err)
 		select {
@@ -247,8 +299,8 @@ func (d *Disk) Test(ctx context.Context, prepare func() error, waiting func(erro
 	return electionProbes * d.Commit, nil
 }
 
-// probe makes the same disk writes as one commit to raft's log: two, each followed by a sync.
-func probe(path string) error {
+// probe makes the same disk writes as one commit to raft's log: two, each followed by a sync unless sync is false.
+func probe(path string, sync bool) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
@@ -256,7 +308,9 @@ func probe(path string) error {
 	page := make([]byte, os.Getpagesize())
 	for range 2 {
 		_, werr := f.WriteAt(page, 0)
-		err = errors.Join(err, werr, unix.Fdatasync(int(f.Fd())))
+		if err = cmp.Or(err, werr); err == nil && sync {
+			err = unix.Fdatasync(int(f.Fd()))
+		}
 	}
 	return errors.Join(err, f.Close())
 }

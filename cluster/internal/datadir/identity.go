@@ -15,6 +15,8 @@ import (
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/durable"
 )
 
 // StampKey is the key of the stamp in raft.db.
@@ -37,10 +39,11 @@ type Identity struct {
 	unsaved bool                    // the record is new, and not on disk yet; see create
 	log     *Store                  // raft.db, which holds the stamp; nil until Bind
 
-	writing sync.Mutex // guards sum; Update holds it while it writes
-	sum     uint32     // of node.json
-	mu      sync.Mutex // guards rec; not held during writes
-	rec     Record
+	writing   sync.Mutex // guards sum and unstamped; Update holds it while it writes
+	sum       uint32     // of node.json
+	unstamped bool       // raft.db lacks the stamp of rec
+	mu        sync.Mutex // guards rec; not held during writes
+	rec       Record
 }
 
 // OpenIdentity locks the disk's directory and reads its record. For an empty directory it
@@ -57,7 +60,7 @@ func OpenIdentity(disk *Disk, cluster string) (_ *Identity, err error) {
 	}()
 	unlocked := i.takeLock()
 	data, err := os.ReadFile(i.path())
-	if unlocked != nil && (!unwritable(unlocked) || !errors.Is(err, fs.ErrNotExist)) {
+	if unlocked != nil && (!durable.Refused(unlocked) || !errors.Is(err, fs.ErrNotExist)) {
 		return nil, unlocked
 	}
 	switch {
@@ -67,7 +70,7 @@ func OpenIdentity(disk *Disk, cluster string) (_ *Identity, err error) {
 			return nil, Damaged(dir, IdentityName, "is missing")
 		}
 		i.rec, i.unsaved = Record{ID: RandomID(), Cluster: cluster}, true
-		if err := i.create(); err != nil && !unwritable(err) { // Node.Run waits for the disk
+		if err := i.create(); err != nil && !durable.Refused(err) { // Node.Run waits for the disk
 			return nil, err
 		}
 	case err != nil:
@@ -161,8 +164,8 @@ func HasLog(dir string) bool {
 }
 
 // Update changes the record with f and returns the new record once it is on disk. If f or writing
-// node.json fails, the record is unchanged. If only writing the stamp fails,
-// the node stops: the disk has failed.
+// node.json fails, the record is unchanged. If the disk refuses only the stamp, the next update
+// begins with that. If the stamp fails otherwise, the node stops: the disk has failed.
 func (i *Identity) Update(f func(*Record) error) (Record, error) {
 	i.writing.Lock()
 	defer i.writing.Unlock()
@@ -171,12 +174,16 @@ func (i *Identity) Update(f func(*Record) error) (Record, error) {
 	if err := f(&next); err != nil {
 		return before, err
 	}
+	if err := i.stamp(); err != nil { // node.json may be only one revision ahead
+		return before, err
+	}
 	if i.log != nil || next.Revision > 0 {
 		next.Revision++
 	}
 	if err := i.save(next); err != nil {
 		return before, err
 	}
+	i.unstamped = i.log != nil
 	return next, i.WriteStamp()
 }
 
@@ -203,7 +210,7 @@ func (i *Identity) save(r Record) error {
 func (i *Identity) Bind(log *Store) error {
 	rec := i.Get()
 	var s stamp
-	err := safely(func() error {
+	err := log.view(func() error {
 		data, err := log.BoltStore.Get(StampKey)
 		if err != nil {
 			return err
@@ -227,26 +234,37 @@ func (i *Identity) Bind(log *Store) error {
 		return Damaged(i.dir, IdentityName, "was changed: its checksum is wrong")
 	}
 	i.log = log
+	i.unstamped = s != stamp{ID: rec.ID, Revision: rec.Revision, Sum: i.sum}
 	return nil
 }
 
-// WriteStamp writes the record's stamp to raft.db. Before Bind it does nothing.
+// WriteStamp writes the record's stamp to raft.db, unless the disk refuses that. Before Bind it does nothing.
 func (i *Identity) WriteStamp() error {
-	if i.log == nil {
+	if err := i.stamp(); !durable.Refused(err) {
+		return err
+	}
+	return nil
+}
+
+func (i *Identity) stamp() error {
+	if !i.unstamped {
 		return nil
 	}
 	rec := i.Get()
 	data, err := json.Marshal(stamp{ID: rec.ID, Revision: rec.Revision, Sum: i.sum})
 	if err == nil {
 		err = i.disk.watch("write "+LogName, 0, func() error {
-			return safely(func() error { return i.log.BoltStore.Set(StampKey, data) })
+			return i.log.update(0, func() error { return i.log.BoltStore.Set(StampKey, data) })
 		})
 	}
-	if err != nil {
-		i.disk.fail("write "+LogName, err)
-		return fmt.Errorf("identity: %w", err)
+	if err == nil {
+		i.unstamped = false
+		return nil
 	}
-	return nil
+	if !durable.Refused(err) {
+		i.disk.fail("write "+LogName, err)
+	}
+	return fmt.Errorf("identity: %w", err)
 }
 
 func (i *Identity) Close() error {

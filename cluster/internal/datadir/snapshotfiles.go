@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 )
 
@@ -20,6 +22,28 @@ const (
 type TidySnapshots struct {
 	raft.SnapshotStore
 	Dir string // the data directory
+}
+
+// OpenSnapshots returns the snapshots in the data directory dir, of which raft keeps two. It needs no write.
+func OpenSnapshots(dir string, log hclog.Logger) (TidySnapshots, error) {
+	const retain = 2
+	files, err := raft.NewFileSnapshotStoreWithLogger(dir, retain, log)
+	if err == nil {
+		return TidySnapshots{SnapshotStore: files, Dir: dir}, nil
+	}
+
+	path := filepath.Join(dir, SnapshotsName)
+	if _, unreadable := os.ReadDir(path); unreadable != nil {
+		return TidySnapshots{}, fmt.Errorf("raft snapshots: %w", err)
+	}
+
+	// Only raft's test file has failed. See raft.md: snapshot-test-file.
+	files = new(raft.FileSnapshotStore)
+	for name, value := range map[string]any{"path": path, "retain": retain, "logger": log} {
+		field := reflect.ValueOf(files).Elem().FieldByName(name)
+		reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem().Set(reflect.ValueOf(value))
+	}
+	return TidySnapshots{SnapshotStore: files, Dir: dir}, nil
 }
 
 // Create implements raft.SnapshotStore.
@@ -59,15 +83,4 @@ func deleteUnfinished(dir, prefix string) (err error) {
 		}
 	}
 	return err
-}
-
-// largestSnapshot returns a size in bytes, or 0 without snapshots.
-func largestSnapshot(dir string) (size int64) {
-	list, _ := os.ReadDir(filepath.Join(dir, SnapshotsName))
-	for _, e := range list {
-		if info, err := os.Stat(filepath.Join(dir, SnapshotsName, e.Name(), SnapshotContent)); err == nil {
-			size = max(size, info.Size())
-		}
-	}
-	return size
 }

@@ -5,18 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
+	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-	"go.etcd.io/bbolt"
-	bolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/durable"
 )
 
 // A Store implements raft.LogStore and raft.StableStore on a monitored disk. Each entry has a
@@ -24,7 +23,7 @@ import (
 //
 // Raft panics when its store cannot return an entry or store a term. When the store cannot store
 // entries, raft continues with an incomplete log. Therefore the methods that raft calls do not
-// return after a failure. They report the failure to disk, which stops the node, and end raft's
+// return after a failure. They repeat a write that the disk has refused. Otherwise they stop the node, and end raft's
 // goroutine with runtime.Goexit before raft can acknowledge anything that is not on disk.
 // See raft.md: store-errors.
 type Store struct {
@@ -38,6 +37,15 @@ type Store struct {
 	LastConfiguration atomic.Uint64
 
 	term atomic.Uint64 // known to be durable; bbolt shows a value earlier
+
+	opening sync.RWMutex // guards BoltStore, which changes when a disk that was read-only accepts writes
+	left    atomic.Int64 // bytes of the reserve, if they are fewer than changeFloor
+
+	writing   sync.Mutex  // guards the rest
+	file      os.FileInfo // what was opened first
+	readOnly  bool
+	refused   bool  // the last write
+	allocated int64 // the file has blocks up to here
 }
 
 var (
@@ -58,18 +66,36 @@ func safely(do func() error) (err error) {
 	return do()
 }
 
-// persist calls do, which writes about size bytes. If do fails, persist does not return.
-func (s *Store) persist(what string, size int, do func() error) error {
-	if err := s.disk.watch(what, size, func() error { s.disk.Stall(); return safely(do) }); err != nil {
-		s.disk.fail(what, err)
-		runtime.Goexit()
+// view calls do, which reads.
+func (s *Store) view(do func() error) error {
+	s.opening.RLock()
+	defer s.opening.RUnlock()
+	return safely(do)
+}
+
+// update calls do, which writes about size bytes. It may be repeated if the disk has refused the write.
+func (s *Store) update(size int, do func() error) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	if err := s.resume(); err != nil {
+		return err
 	}
+
+	s.replenish(size)
+	err := safely(do)
+	s.refused = durable.Refused(err)
+	return err
+}
+
+// persist is update for raft. It returns only when do has succeeded.
+func (s *Store) persist(what string, size int, do func() error) error {
+	s.disk.insist(what, size, func() error { s.disk.Stall(); return s.update(size, do) })
 	return nil
 }
 
 // Read reads the entry at index into log. The error is raft.ErrLogNotFound when there is none.
 func (s *Store) Read(index uint64, log *raft.Log) error {
-	if err := safely(func() error { return s.BoltStore.GetLog(index, log) }); err != nil {
+	if err := s.view(func() error { return s.BoltStore.GetLog(index, log) }); err != nil {
 		return err
 	}
 	if len(log.Extensions) > 0 && string(log.Extensions) != string(checksum(log)) {
@@ -102,7 +128,7 @@ func checksum(log *raft.Log) []byte {
 // mustRead calls do, a read by raft. If do fails because the file is damaged, mustRead does not
 // return.
 func (s *Store) mustRead(what string, do func() error) error {
-	err := safely(do)
+	err := s.view(do)
 	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		s.disk.fail(fmt.Sprintf("read %s of %s", what, LogName), err)
 		runtime.Goexit()
@@ -139,14 +165,14 @@ var termKey = []byte("CurrentTerm")
 
 // Term returns raft's stored term, before raft runs. It is an error if there is none.
 func (s *Store) Term() (term uint64, err error) {
-	err = safely(func() (err error) { term, err = s.BoltStore.GetUint64(termKey); return err })
+	err = s.view(func() (err error) { term, err = s.BoltStore.GetUint64(termKey); return err })
 	return term, err
 }
 
 // ResetTerm lets raft bootstrap again.
 func (s *Store) ResetTerm() error {
 	s.term.Store(0)
-	return s.BoltStore.SetUint64(termKey, 0)
+	return s.update(0, func() error { return s.BoltStore.SetUint64(termKey, 0) })
 }
 
 // GetLog implements raft.LogStore.
@@ -226,48 +252,6 @@ func (s *Store) SetUint64(key []byte, value uint64) error {
 	return err
 }
 
-// OpenStore opens raft.db in the disk's directory, and creates the file if isNew is true. Errors
-// match ErrDamaged when the file is missing or damaged.
-func OpenStore(disk *Disk, isNew bool) (*Store, error) {
-	path := filepath.Join(disk.Dir, LogName)
-	info, err := os.Stat(path)
-	exists := !errors.Is(err, fs.ErrNotExist)
-	switch {
-	case !exists && !isNew:
-		return nil, Damaged(disk.Dir, LogName, "is missing")
-	case exists && err != nil:
-		return nil, fmt.Errorf("raft log: %w", err)
-	case exists && info.Size() == 0 && !isNew:
-		return nil, Damaged(disk.Dir, LogName, "is empty")
-	}
-	s := &Store{disk: disk}
-	err = disk.watch("open raft's log", 0, func() error {
-		return safely(func() (err error) {
-			if exists && info.Size() > 0 {
-				if err := checkBolt(path); err != nil {
-					return err
-				}
-			}
-			s.BoltStore, err = raftboltdb.New(raftboltdb.Options{
-				Path:                    path,
-				BoltOptions:             &bbolt.Options{Timeout: time.Second},
-				MsgpackUseNewTimeFormat: true,
-			})
-			return err
-		})
-	})
-	var failed *fs.PathError
-	switch {
-	case err == nil:
-		return s, nil
-	case errors.Is(err, bolterrors.ErrTimeout):
-		return nil, inUse(disk.Dir)
-	case errors.As(err, &failed):
-		return nil, fmt.Errorf("raft log: %w", err)
-	}
-	return nil, Damaged(disk.Dir, LogName, "is damaged: "+err.Error())
-}
-
 // Check reads the whole log, which follows snapshot if that is not nil, and returns the index of the
 // newest entry. Errors match ErrDamaged when an entry is missing or damaged, or when the log ends
 // before reached.
@@ -277,14 +261,14 @@ func (s *Store) Check(snapshot *raft.SnapshotMeta, reached Position) (lastIndex 
 		base = Position{Term: snapshot.Term, Index: snapshot.Index}
 	}
 	var first, last, term uint64
-	err = safely(func() (err error) {
+	err = s.view(func() (err error) {
 		if first, err = s.BoltStore.FirstIndex(); err != nil {
 			return err
 		}
 		if last, err = s.BoltStore.LastIndex(); err != nil {
 			return err
 		}
-		if term, err = s.Term(); errors.Is(err, raftboltdb.ErrKeyNotFound) {
+		if term, err = s.BoltStore.GetUint64(termKey); errors.Is(err, raftboltdb.ErrKeyNotFound) {
 			return nil
 		}
 		return err
@@ -311,6 +295,7 @@ func (s *Store) Check(snapshot *raft.SnapshotMeta, reached Position) (lastIndex 
 			s.noteStored(&entry)
 		}
 	}
+	s.term.Store(term) // raft stores it again at its start, which must not need the disk
 	s.Restored, last = base.Index, max(last, base.Index)
 	if had := max(reached.Term, base.Term); term < had {
 		return 0, Damaged(s.disk.Dir, LogName, fmt.Sprintf("is an older copy: its term is %d and was %d before", term, had))

@@ -10,7 +10,13 @@ import (
 // SetHeartbeatHandler implements raft.Transport.
 func (t *Transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.heard.handle.Store(&handle)
-	t.NetworkTransport.SetHeartbeatHandler(handle)
+	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
+		if err := t.unstorable(rpc.Command); err != nil {
+			rpc.Respond(nil, err)
+			return
+		}
+		handle(rpc)
+	})
 }
 
 // leaderContact is the state of Heard, which passes granted lease requests to this

@@ -34,6 +34,8 @@ type Config struct {
 	StandsIn func(id string) bool
 	// InLoan reports whether this node must ask its peer for no votes. See package loan.
 	InLoan func() bool
+	// MayStore returns an error if the disk takes no message with so many bytes of commands. It must not block.
+	MayStore func(commands int) error
 }
 
 // A Transport is a raft.Transport. It embeds *raft.NetworkTransport because raft uses type assertions to find the
@@ -144,6 +146,9 @@ func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	if t.MayStore(0) != nil { // it could not store its own vote
+		return nil
+	}
 	if t.StandsIn(string(id)) {
 		resp.Term, resp.Granted = args.Term, true
 		return nil

@@ -74,13 +74,3 @@ func (t *Transport) forwardVote(ctx context.Context, rpc raft.RPC, request *raft
 		rpc.RespChan <- answer
 	}
 }
-
-// toRaft hands a request to raft. It returns false when ctx ends first.
-func (t *Transport) toRaft(ctx context.Context, rpc raft.RPC) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case t.allowed <- rpc:
-		return true
-	}
-}

@@ -47,6 +47,8 @@ type eligibility struct {
 	primary  bool // the slot's VIPs follow a primary
 	tracks   tracked.Cluster
 	replica  *fault.Fault // nil: none
+	disk     *fault.Fault // nil: none
+	bypassed bool         // the others commit changes that this node cannot store
 }
 
 // KnowsConnections reports whether a planned move to this director would lose no connection. Unlike Fitness,
@@ -120,6 +122,7 @@ func (d *Director) hostState(r role.Role) eligibility {
 		replica:  d.replica.RankedFault(),
 		optional: d.tracker.Optional(),
 	}
+	h.disk, h.bypassed = d.replica.DiskFault()
 	h.layout = d.layout.Load().For(state.Table())
 	d.layout.Store(h.layout)
 	if d.announcer != nil {
@@ -162,6 +165,9 @@ func (h *eligibility) faults() []fault.Fault {
 	}
 	if h.replica != nil {
 		list = append(list, *h.replica)
+	}
+	if h.disk != nil {
+		list = append(list, *h.disk)
 	}
 	// The newest first: it explains a move, and an older one is probably shared.
 	list = append(list, h.tracked...)
@@ -338,7 +344,9 @@ func sentence(f fault.Fault) string {
 	case fault.NotPrimary:
 		return "not the primary: " + f.Message
 	case fault.Disk:
-		return "cannot record the services of this cluster: " + f.Message
+		if f.Object != "" {
+			return "cannot record the services of this cluster: " + f.Message
+		}
 	case fault.Sync:
 		return "connections are not synchronised: " + f.Message
 	case fault.Refused:

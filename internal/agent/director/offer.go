@@ -68,6 +68,9 @@ func (h eligibility) groupObstacles() map[netip.Addr]obstacle {
 		if f.Code.Rule().OfLoad { // the load would move on, and withdraw one director after the other
 			continue
 		}
+		if h.disk != nil && f == *h.disk && !h.bypassed { // serving needs no disk, and the others may have none either
+			continue
+		}
 		if class := f.Class(h.now, h.active); class != 0 && f.Code != fault.Anycast { // the announcer must keep trying
 			add(f, class)
 		}

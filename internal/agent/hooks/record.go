@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
 )
@@ -44,6 +45,9 @@ func openRecord(dir, group string, log *slog.Logger) record {
 	}
 	var h handled
 	data, err := os.ReadFile(r.path)
+	if err == nil { // a file on a read-only disk could not be removed when it became wrong
+		err = os.Chtimes(r.path, time.Now(), time.Time{})
+	}
 	if err == nil {
 		err = json.Unmarshal(data, &h)
 	}

@@ -68,10 +68,13 @@ func commitParts(ctx context.Context, entries [][]byte, done bool, propose func(
 	for lost, inDoubt := 0, false; ; {
 		index, result, err = propose(ctx, entries[next])
 		_, alone := errors.AsType[*cluster.AloneError](err)
+		disk, unwritable := errors.AsType[*cluster.DiskError](err)
 		switch {
+		case unwritable && inDoubt:
+			return 0, fsm.Result{}, fmt.Errorf("commit the new table: %w: %s", cluster.ErrUnknown, disk.Reason())
 		case alone && inDoubt:
 			return 0, fsm.Result{}, fmt.Errorf("commit the new table: %w: the other director was lost meanwhile", cluster.ErrUnknown)
-		case alone:
+		case alone, unwritable:
 			return 0, fsm.Result{}, err
 		case errors.Is(err, fsm.ErrNotStaged) && lost < maxRestages:
 			lost++

@@ -32,6 +32,21 @@ func (r *Replica) RankedFault() *fault.Fault {
 	return f
 }
 
+// DiskFault returns nil unless this node's data directory takes no changes. bypassed means that its copy of the state
+// falls behind, because the others go on. It is cheap.
+func (r *Replica) DiskFault() (f *fault.Fault, bypassed bool) {
+	t := r.node.DiskTrouble()
+	if t == nil {
+		return nil, false
+	}
+
+	f = &fault.Fault{Code: fault.Disk, Since: t.Since, Message: "the data directory takes no changes (" + t.Cause + "); the rest of its reserve is for elections"}
+	if t.Refuses {
+		f.Message = "the data directory cannot be written (" + t.Cause + "), so this node stores no change and no vote"
+	}
+	return f, t.Refuses && r.node.Frozen() == nil
+}
+
 // Fault returns nil unless this node's copy of the state is wrong or in doubt. It is cheap.
 func (r *Replica) Fault() *fault.Fault {
 	d := r.node.Divergence()

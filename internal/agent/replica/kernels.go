@@ -42,7 +42,7 @@ func (r *Replica) awaitKernels(ctx context.Context, wait api.Wait, request appli
 	)
 	asked := 0
 	for _, m := range r.node.State().Members {
-		if m.Witness || m.Waiting != "" || !m.Reachable || wait == api.WaitLeader && !m.Leader {
+		if m.Witness || m.Waiting != "" || !m.Reachable || m.Unwritable || wait == api.WaitLeader && !m.Leader {
 			continue
 		}
 		asked++
@@ -82,7 +82,7 @@ func (r *Replica) Applied(ctx context.Context, body []byte, loop *reconcile.Loop
 	if err := json.Unmarshal(body, &request); err != nil {
 		return nil, fmt.Errorf("request %s: %w", peers.Applied, err)
 	}
-	if err := r.machine.Wait(ctx, request.Index); err != nil {
+	if err := r.awaitIndex(ctx, request.Index); err != nil {
 		return nil, err
 	}
 	if loop == nil {

@@ -39,6 +39,8 @@ type Node interface {
 	Alone() error
 	Outdated() (contact time.Time, outdated bool)
 	Lags() bool
+	DiskTrouble() *cluster.DiskTrouble
+	Frozen() *cluster.DiskError
 	ReadAhead() error
 }
 
@@ -180,10 +182,27 @@ func (r *Replica) readIndex(ctx context.Context) (uint64, error) {
 func (r *Replica) awaitCommitted(ctx context.Context) error {
 	index, err := r.readIndex(ctx)
 	if err == nil {
-		err = r.machine.Wait(ctx, index)
+		err = r.awaitIndex(ctx, index)
 	}
 	if err == nil {
 		r.caughtUp.Store(true)
 	}
 	return err
+}
+
+// awaitIndex waits until the state has reached index. It gives up if this node's disk keeps it from getting there.
+func (r *Replica) awaitIndex(ctx context.Context, index uint64) error {
+	for {
+		limited, cancel := context.WithTimeout(ctx, catchUpRetry)
+		err := r.machine.Wait(limited, index)
+		cancel()
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+
+		if t := r.node.DiskTrouble(); t != nil && t.Refuses {
+			disk := cluster.DiskError{Node: r.name, Cause: t.Cause}
+			return api.NewProblem(api.NoLeader, disk.Reason()+", so it lacks the newest changes; "+cluster.DiskRemedy(r.name))
+		}
+	}
 }

@@ -67,7 +67,7 @@ func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (
 	}
 	if w.Wait != api.WaitNone && w.Wait != api.WaitLeader {
 		for _, m := range r.node.State().Members {
-			if !m.Witness && m.Waiting == "" && !m.Reachable {
+			if !m.Witness && m.Waiting == "" && (!m.Reachable || m.Unwritable) {
 				written.Skipped = append(written.Skipped, m.Name)
 			}
 		}

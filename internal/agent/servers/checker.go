@@ -178,7 +178,7 @@ func (c *Checker) run(ctx context.Context) error {
 			news, last = c.prober.Results(last)
 			j.Update(news, now)
 			owned := state.Slots().InUse().Groups() != 0
-			if c.deputy.update(owned && !r.Active && leaderless(c.node.State()), c.role, now) {
+			if c.deputy.update(c.unheard(r, owned), r.Serves || ownsGroup(c.role), now) {
 				again = time.After(deputyPoll)
 			}
 			// Any director may own a group, or be the next to, so each must find out whether it is cut off.

@@ -29,13 +29,28 @@ func leaderless(s cluster.State) bool {
 	return s.Leader == "" || s.Active == "" || s.Pair.ChangesAlone && !s.Pair.Alone
 }
 
+// unwritten reports whether a disk that is full or read-only keeps verdicts out of this node's log.
+func unwritten(s cluster.State) bool { return s.Disk != nil || s.Frozen != nil }
+
+// unheard reports whether this director, in role r, may have to judge in place of the active one. owned means that
+// there are groups with one owner.
+func (c *Checker) unheard(r role.Role, owned bool) bool {
+	if r.Active || !owned && !r.Serves {
+		return false
+	}
+	s := c.node.State()
+	return unwritten(s) || owned && leaderless(s)
+}
+
+func ownsGroup(leases role.Reader) bool { return role.Owned(leases, boottime.Now()).Groups() != 0 }
+
 // update reports whether it must be called again after deputyPoll.
-func (d *deputy) update(unheard bool, leases role.Reader, now time.Time) (again bool) {
+func (d *deputy) update(unheard, serves bool, now time.Time) (again bool) {
 	if !unheard {
 		d.since = time.Time{}
 	} else if d.since.IsZero() {
 		d.since = now
 	}
-	d.judges.Store(unheard && now.Sub(d.since) >= deputyAfter && role.Owned(leases, boottime.Now()).Groups() != 0)
+	d.judges.Store(unheard && now.Sub(d.since) >= deputyAfter && serves)
 	return unheard
 }

@@ -126,7 +126,7 @@ func checksum(text string) string {
 	return fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(text)))
 }
 
-// add records keys as owned. After it returns nil, they are on disk. After an error, owned is
+// add records keys as owned. After it returns nil, they are on disk, unless that is full or read-only. After an error, owned is
 // unchanged.
 func (r *ownershipRecord) add(keys []ipvs.ServiceKey) error {
 	var added []ipvs.ServiceKey
@@ -179,7 +179,7 @@ func startsLine(starts syncd.Starts) (string, error) {
 }
 
 // write appends lines or, if that is not possible, rewrites the file.
-func (r *ownershipRecord) write(lines []string, durable bool) error {
+func (r *ownershipRecord) write(lines []string, sync bool) error {
 	if len(lines) == 0 {
 		return nil
 	}
@@ -187,16 +187,25 @@ func (r *ownershipRecord) write(lines []string, durable bool) error {
 		return r.rewrite()
 	}
 	_, err := r.file.Write(encodeLines(lines))
-	if err == nil && durable {
+	if err == nil && sync {
 		err = r.file.Sync()
 	}
 	if err != nil {
 		r.close() // the content of the file is unknown
 		r.unsaved = true
-		return fmt.Errorf("write the ownership record: %w", err)
+		return unlessRefused(err)
 	}
 	r.lines += len(lines)
 	return nil
+}
+
+// unlessRefused returns the error of a write, or nil if the disk is full or read-only. All directors may share that fault,
+// so it must keep no service out of the kernel. flush catches up later.
+func unlessRefused(err error) error {
+	if durable.Refused(err) {
+		return nil
+	}
+	return fmt.Errorf("write the ownership record: %w", err)
 }
 
 // flush writes the changes that could not be written before.
@@ -232,7 +241,7 @@ func (r *ownershipRecord) rewrite() error {
 	}
 	err := durable.Replace(r.path, append([]byte(recordHead+"\n"), encodeLines(lines)...))
 	if err != nil {
-		return fmt.Errorf("write the ownership record: %w", err)
+		return unlessRefused(err)
 	}
 	file, err := os.OpenFile(r.path, os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {

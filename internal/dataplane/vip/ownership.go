@@ -26,16 +26,18 @@ const recordRetry = time.Second
 // recorder writes the ownership record, the list of addresses that ipvs-ha may have added to this
 // host. The Keeper adds an address only after it is in the record on disk. A disk can hang, so a
 // dedicated goroutine writes the record, and it records VIPs as soon as they are known, long
-// before this host becomes the owner.
+// before this host becomes the owner. A disk that is full or read-only keeps no address from being added, because all
+// directors may share that fault. The next process then finds it as it does after the loss of the record.
 type recorder struct {
 	save    func(map[Address]bool) error
 	log     *slog.Logger
 	wake    notify.Ping
 	changed func() // called when recorded or failure changes; must not block
+	unsaved bool   // the disk has refused recorded; only update uses it
 
 	mu       sync.Mutex
 	wanted   map[Address]bool // addresses to have in the record, and no others
-	recorded map[Address]bool // addresses on disk; replaced, never modified
+	recorded map[Address]bool // addresses on disk, unless unsaved; replaced, never modified
 	failure  string           // error of the last write
 }
 
@@ -88,18 +90,27 @@ func (c *recorder) update() error {
 	wanted, before := c.wanted, c.recorded
 	c.mu.Unlock()
 	var err error
-	if !maps.Equal(wanted, before) {
-		if err = c.save(wanted); err != nil {
-			wanted = before
-		}
+	if !maps.Equal(wanted, before) || c.unsaved {
+		err = c.save(wanted)
 	}
+
+	refused := durable.Refused(err)
+	if refused && !c.unsaved {
+		c.log.Warn("cannot store the ownership record of VIPs; after a crash, the newest ones stay until they expire", "error", err)
+	}
+	if err != nil && !refused {
+		wanted = before
+	} else {
+		c.unsaved = refused
+	}
+
 	c.mu.Lock()
 	c.recorded, c.failure = wanted, ""
-	if err != nil {
+	if err != nil && !refused {
 		c.failure = err.Error()
 	}
 	c.mu.Unlock()
-	if err != nil {
+	if err != nil && !refused {
 		c.log.Error("update the ownership record of VIPs", "error", err)
 	}
 	c.changed()

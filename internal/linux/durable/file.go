@@ -6,18 +6,29 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"syscall"
 )
 
 // Replace replaces the content of the file at path. After a crash the file has either the old or
 // the new content, and after Replace returns nil it has the new one. Replace writes to path.new
-// first. Only one goroutine at a time may replace a file. Errors are those of package os.
+// first. On a full disk it uses the directory's reserve, if that has one. Only one goroutine at a time may
+// replace a file. Errors are those of package os.
 func Replace(path string, data []byte) error {
 	file, err := os.OpenFile(path+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
+	if err == nil {
+		err = finish(file, path, data, false)
 	}
-	return finish(file, path, data, false)
+	if noRoom(err) {
+		return replaceFromReserve(path, data, err)
+	}
+	return err
 }
+
+// Refused reports whether err says that a file system is full, over its quota, or read-only. Such a write has damaged
+// nothing, and may succeed later.
+func Refused(err error) bool { return noRoom(err) || errors.Is(err, syscall.EROFS) }
+
+func noRoom(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
 
 // ReplaceShared is Replace for a directory that others write to. Its temporary file is always a new one, so the
 // result has mode 0600, but a crash may leave that file behind. It reads the file back before it replaces path.

@@ -51,13 +51,14 @@ func (n Notes) Original(name string) (now, original string, err error) {
 	return now, original, err
 }
 
-// SetSysctl writes the note before it changes the sysctl.
+// SetSysctl writes the note before it changes the sysctl. Clients need the sysctl more than the note, so a disk that is full
+// or read-only is no error. The value then stays until the next boot.
 func (n Notes) SetSysctl(name, value string) error {
 	now, original, err := n.Original(name)
 	if err != nil {
 		return err
 	}
-	if err := n.write(name, original, value); err != nil {
+	if err := n.write(name, original, value); err != nil && !durable.Refused(err) {
 		return fmt.Errorf("note it in the data directory: %w", err)
 	}
 	if err := n.Sysctls.SetSysctl(name, value); err != nil { // the operator may now set it
@@ -90,5 +91,8 @@ func (n Notes) Restore(name string) (changed bool, err error) {
 			return false, fmt.Errorf("cannot set %q: %w", original, err)
 		}
 	}
-	return now != original, os.Remove(n.file(name))
+	if err := os.Remove(n.file(name)); !durable.Refused(err) {
+		return now != original, err
+	}
+	return now != original, nil // the note does not apply to the original value
 }

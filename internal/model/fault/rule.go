@@ -124,7 +124,7 @@ var rules = map[Code]Rule{
 	NoScheduler: {Severity: Attention, Scope: OfServices, AlertAfter: brief, Class: ClassNotSynced, CountsAfter: brief, Remedy: "load the kernel module"},
 	Refused:     {Severity: Attention, Scope: OfServices, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief, Remedy: "change it, or update the kernel; the agent tries again"},
 	Sync:        {Severity: Attention, Scope: OfServices, AsOwner: true, AlertAfter: brief, Class: ClassIsolated, CountsAfter: brief, Remedy: "correct sync.interface, or repair the interface"},
-	Disk:        {Severity: Attention, Scope: OfServices, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief, Remedy: "make room on the disk of the data directory, or repair the disk"},
+	Disk:        {Severity: Attention, AlertAfter: brief, Class: ClassIncomplete, CountsAfter: brief, Remedy: "make room on the disk of the data directory, or repair the disk"},
 	Sysctl:      {Severity: Attention, Hinders: true, Scope: OfServices, AlertAfter: brief},
 	Record:      {Severity: Note},
 

@@ -60,6 +60,8 @@ func Alone(state cluster.State) *Lone {
 		l.Remedy = fmt.Sprintf("repair the network from %s to %s", self, p.PeerName)
 	case slices.ContainsFunc(state.Members, func(m cluster.Member) bool { return m.Mute }):
 		l.Why, l.Remedy = p.PeerName+" is heard, but does not answer on an open connection", cluster.MuteRemedy
+	case state.Frozen != nil:
+		l.Why, l.Remedy = state.Frozen.Reason(), cluster.DiskRemedy(state.Frozen.Node)
 	case !PeerAnswers(state), slices.ContainsFunc(state.Members, func(m cluster.Member) bool { return m.BlockedHere }):
 		l.Why = l.Other + " is heard, but the two cannot connect on the cluster port"
 		l.Remedy = fmt.Sprintf("allow TCP and UDP to %s between %s and %s, in both directions", ClusterPort(state), l.Node, l.Other)

@@ -168,6 +168,12 @@ func (n *Node) Rewound() bool { return false }
 // Lags implements replica.Node.
 func (n *Node) Lags() bool { return false }
 
+// DiskTrouble implements replica.Node.
+func (n *Node) DiskTrouble() *cluster.DiskTrouble { return nil }
+
+// Frozen implements replica.Node.
+func (n *Node) Frozen() *cluster.DiskError { return nil }
+
 // Outdated implements replica.Node.
 func (n *Node) Outdated() (time.Time, bool) { return time.Time{}, false }
 

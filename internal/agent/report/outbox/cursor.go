@@ -12,6 +12,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/events"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/durable"
 )
 
 // A cursor is the last event that a receiver has got. A file in the data directory keeps its id for the next run.
@@ -89,6 +90,10 @@ func (c cursor) save(id string) {
 	err := os.WriteFile(c.path+".new", []byte(id+"\n"), 0o600)
 	if err == nil {
 		err = os.Rename(c.path+".new", c.path)
+	}
+	if durable.Refused(err) { // only that can use the directory's reserve
+		_ = os.Remove(c.path + ".new")
+		err = durable.Replace(c.path, []byte(id+"\n"))
 	}
 	if err != nil {
 		c.log.Warn("cannot record that an event was sent; the next run of the agent may repeat it", "file", c.path, "error", err)

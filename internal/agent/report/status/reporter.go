@@ -266,6 +266,9 @@ func (r *Reporter) Own() api.NodeStatus {
 			Remedy: "repair the storage; the node stays as it is until the other members can go on without it",
 		})
 	}
+	if f, _ := r.replica.DiskFault(); f != nil {
+		own = append(own, *f)
+	}
 	for _, f := range own {
 		status.Faults = append(status.Faults, reply.Lasting(f, time.Now(), servesAny(status)))
 	}
