@@ -34,6 +34,7 @@ type Config struct {
 	Cluster string // the cluster's name, 1 to 63 bytes; the same on all members
 	Node    string // this node's name, 1 to 63 bytes, unique in the cluster
 	Witness bool   // votes and stores the log, but is never the active director
+	File    string // the operator's configuration, for commands in messages; "": the default one
 	DataDir string // created with mode 0700 if missing; used by one process at a time
 
 	Address    netip.Addr // unicast; the node listens here, and other nodes connect to it
@@ -156,6 +157,8 @@ type Config struct {
 
 	newAlarm func() (quiet.Alarm, error) // nil: quiet.NewAlarm
 	adapt    func(*Node)                 // lets tests replace the sockets of each node that New returns; nil otherwise
+	// adaptPort does the same for the port of a node that cannot start.
+	adaptPort func(*peer.Port)
 }
 
 // withDefaults validates c and returns it with defaults filled in.

@@ -14,7 +14,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/twin"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/quiet"
@@ -228,12 +227,12 @@ func presumedRun(own twin.Run, byMember bool) twin.Run {
 }
 
 // refuse runs before raft starts. It returns an error that matches ErrCopied if this node is a copy of one that runs.
-// It returns an error that matches ErrDamaged if this node previously reported a commit index that its log, which ends
-// at lastIndex, does not reach: the directory is then an older copy.
-func (c *copyWatch) refuse(ctx context.Context, lastIndex uint64) error {
+// It returns the hello of a member that knows a commit index of this node which its log, ending at lastIndex, does not
+// reach: the directory is then an older copy. Otherwise the hello is empty.
+func (c *copyWatch) refuse(ctx context.Context, lastIndex uint64) (informant hello, err error) {
 	c.book.learn(c.self)
 	members := c.book.list()
-	older := make(chan error, len(members))
+	older := make(chan hello, len(members))
 	limited, cancel := context.WithTimeout(ctx, c.requests.timeout)
 	defer cancel()
 	var asked sync.WaitGroup
@@ -247,23 +246,15 @@ func (c *copyWatch) refuse(ctx context.Context, lastIndex uint64) error {
 				return
 			}
 			c.noteAnswer(h)
-			if had := h.MemberCommitted[c.id]; had > lastIndex {
-				older <- datadir.Damaged(c.cfg.DataDir, datadir.LogName,
-					fmt.Sprintf("is an older copy: it ends at entry %d, and %s knows that this node has had entry %d", lastIndex, h.Name, had))
+			if h.MemberCommitted[c.id] > lastIndex {
+				older <- h
 			}
 		})
 	}
 	asked.Wait()
-	if _, err := c.ask(ctx, true); err != nil { // with a deadline of its own: a dead member has used up the first
-		return err
-	}
-	select {
-	case err := <-older:
-		return err
-	default:
-		c.record()
-		return nil
-	}
+	close(older)
+	_, err = c.ask(ctx, true) // with a deadline of its own: a dead member has used up the first
+	return <-older, err
 }
 
 // watch returns an error that matches ErrCopied as soon as this node is known to be the copy. It does not wake a node

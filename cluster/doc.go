@@ -9,7 +9,7 @@
 //
 // A [Node] consists of parts. Each part answers one question:
 //
-//	peerMonitor  which nodes answer?            peers.go
+//	peerMonitor  which nodes answer?            peers.go; losses.go has those without their data
 //	exclusion    which are too old to count?    exclusion.go
 //	joiner       is this node a member?         join.go
 //	bootstrap    which nodes form a cluster?    bootstrap.go, bootstrapvote.go
@@ -90,7 +90,7 @@
 // The data directory (internal/datadir) holds the node's random id, the cluster's id, the address book, and raft's
 // log and snapshots. It is the node's identity: with an empty directory the node is a new one, and
 // a directory must never be copied. A node that finds a file missing, damaged or older than the others stops with
-// [ErrDamaged], and can join as a new node.
+// [ErrDamaged], and can join as a new node. Half of a pair may catch up with an older copy of the whole directory (setback.go).
 //
 // A node stops with [ErrTooOld] when node.json, a log entry or another member shows that the cluster has
 // a level that this release does not support.

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -111,10 +110,7 @@ func (j *joiner) join(ctx context.Context, rec record, peers []hello) (waiting s
 		}
 	}
 	if leader.ID == "" {
-		if i := slices.IndexFunc(peers, func(h hello) bool { return h.Paired }); i >= 0 && !rec.Member {
-			return fmt.Sprintf("%s belongs to a pair, and cannot admit a node without its peer; if this node replaces that peer, run on %[1]s: ipvs-ha recover --dead PEER", peers[i].Name), nil
-		}
-		return fmt.Sprintf("no reachable member of cluster %s knows a leader", j.cfg.Cluster) + j.cfg.startOthers(), nil
+		return j.explainLeaderless(rec, peers), nil
 	}
 	if leader.ID == j.id {
 		return "", nil

@@ -55,15 +55,25 @@ func (a *readAhead) read() error {
 	if a.cfg.Pair.ReadAhead == nil || a.next.Load() > last {
 		return nil
 	}
-	err := a.cfg.Pair.ReadAhead(last, func(index uint64, entry *raft.Log) error {
-		if index <= a.raft.store.Restored { // what is left of an older log; see raft.md: snapshot-gap
-			return raft.ErrLogNotFound
-		}
-		return a.raft.store.Read(index, entry)
-	})
-	if err != nil {
+	if err := a.cfg.Pair.ReadAhead(last, a.readEntry); err != nil {
 		return fmt.Errorf("apply the log in %s without the peer: %w", a.cfg.DataDir, err)
 	}
 	a.next.Store(last + 1)
 	return nil
+}
+
+func (b *base) readEntry(index uint64, entry *raft.Log) error {
+	if index <= b.raft.store.Restored { // what is left of an older log; see raft.md: snapshot-gap
+		return raft.ErrLogNotFound
+	}
+	return b.raft.store.Read(index, entry)
+}
+
+// Log returns the index of the last command in this node's log, and the means to read the entries. Any that raft has not
+// applied may still be overwritten. read is nil until raft runs.
+func (n *Node) Log() (last uint64, read func(index uint64, entry *raft.Log) error) {
+	if n.raft.Load() == nil {
+		return 0, nil
+	}
+	return n.raft.store.LastCommand.Load(), n.readEntry
 }

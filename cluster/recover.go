@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 )
 
 // A Recovery makes a stopped node the only member of a new cluster, after the old cluster has
@@ -63,10 +65,11 @@ func (r *Recovery) Close() error { return r.node.Close() }
 // checkDead finds the dead members in the newest configuration and sets r's lists of members.
 // Raft uses the newest configuration whether it is committed or not.
 func (r *Recovery) checkDead(dead []string) error {
-	servers, err := r.read()
+	servers, end, err := r.node.readLog()
 	if err != nil {
 		return err
 	}
+	r.LastIndex, r.LastTerm = end.Index, end.Term
 	for _, s := range servers {
 		e := r.node.raft.member(s)
 		r.Members = append(r.Members, Member{
@@ -134,32 +137,30 @@ func (r *Recovery) find(nameOrID string) (Member, error) {
 	return Member{}, fmt.Errorf("%w: %d members are named %s; use the id", ErrRefused, len(found), nameOrID)
 }
 
-// read returns the newest configuration in the snapshots and the log, and sets LastIndex and
-// LastTerm.
-func (r *Recovery) read() (servers []raft.Server, err error) {
-	snapshots, err := r.node.snaps.List() // newest first
+// readLog returns the newest configuration in the snapshots and the log, and their last entry. Raft must not run.
+func (n *Node) readLog() (servers []raft.Server, end datadir.Mark, err error) {
+	snapshots, err := n.snaps.List() // newest first
 	if err != nil {
-		return nil, fmt.Errorf("raft snapshots: %w", err)
+		return nil, end, fmt.Errorf("raft snapshots: %w", err)
 	}
 	if len(snapshots) > 0 {
 		s := snapshots[0]
-		servers, r.LastIndex, r.LastTerm = s.Configuration.Servers, s.Index, s.Term
+		servers, end = s.Configuration.Servers, datadir.Mark{Index: s.Index, Term: s.Term}
 	}
-	last, err := r.node.raft.store.LastIndex()
-	if err != nil {
-		return nil, fmt.Errorf("raft log: %w", err)
-	}
-	for i := r.LastIndex + 1; i <= last; i++ {
+
+	for i := end.Index + 1; i <= n.lastIndex; i++ {
 		var entry raft.Log
-		if err := r.node.raft.store.GetLog(i, &entry); err != nil {
-			return nil, fmt.Errorf("raft log, entry %d: %w", i, err)
+		if err := n.raft.store.Read(i, &entry); err != nil {
+			return nil, end, fmt.Errorf("raft log, entry %d: %w", i, err)
 		}
 		if entry.Type == raft.LogConfiguration {
 			servers = raft.DecodeConfiguration(entry.Data).Servers
 		}
-		r.LastIndex, r.LastTerm = entry.Index, entry.Term
 	}
-	return servers, nil
+	if last, ok := n.raft.store.Mark(n.lastIndex); ok && last.Term >= end.Term {
+		end = last
+	}
+	return servers, end, nil
 }
 
 // Run makes this node the only member of a new cluster and returns the cluster's id. All entries

@@ -41,6 +41,17 @@ func inUse(dir string) error {
 // Damaged returns an error that matches ErrDamaged and contains the remedy. problem is a phrase
 // about file, which is in the data directory dir.
 func Damaged(dir, file, problem string) error {
-	return fmt.Errorf("%w: %s %s; to rejoin the cluster as a new node, delete %s and start the agent again",
-		ErrDamaged, filepath.Join(dir, file), problem, dir)
+	return &DamageError{
+		Problem: filepath.Join(dir, file) + " " + problem,
+		Remedy:  "to rejoin the cluster as a new node, delete " + dir + " and start the agent again",
+	}
 }
+
+// A DamageError matches ErrDamaged.
+type DamageError struct{ Problem, Remedy string }
+
+func (e *DamageError) Error() string {
+	return fmt.Sprintf("%v: %s; %s", ErrDamaged, e.Problem, e.Remedy)
+}
+
+func (*DamageError) Unwrap() error { return ErrDamaged }

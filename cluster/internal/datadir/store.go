@@ -227,6 +227,7 @@ func (s *Store) noteStored(logs ...*raft.Log) {
 
 // DeleteRange implements raft.LogStore.
 func (s *Store) DeleteRange(first, last uint64) error {
+	s.noteDropped(first, last)
 	return s.persist("truncate raft's log", 0, func() error { return s.BoltStore.DeleteRange(first, last) })
 }
 
