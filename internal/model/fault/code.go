@@ -128,10 +128,18 @@ const (
 
 // Faults of the configuration file, from package agent.
 const (
-	ConfigInvalid   Code = "config-invalid"   // the configuration file has a mistake, or `ipvs-ha reload` has refused the file
+	ConfigInvalid   Code = "config-invalid"   // the configuration file has a mistake, names a file that cannot be used, or was refused by `ipvs-ha reload`
 	CheckerCommands Code = "checker-commands" // you have edited the configuration's hooks or checks without a reload, and a restarted checker cannot run the old ones
 	ConfigChanged   Code = "config-changed"   // the configuration file has edits that wait for `ipvs-ha reload`
-	RestartNeeded   Code = "restart-needed"   // the configuration file has edits that wait for a restart
+	RestartNeeded   Code = "restart-needed"   // the configuration file or the secret's file has edits that wait for a restart; only those of the secret need attention
+)
+
+// What a start needs and lacks, from packages nextstart and agent.
+const (
+	RestartFails  Code = "restart-fails"  // the agent runs, but [would not return after a restart](members.md#what-a-restart-needs)
+	SecretChanged Code = "secret-changed" // the secret's file differs from the secrets that the agent has loaded
+	DiskLow       Code = "disk-low"       // the disk of the data directory is [nearly full](members.md#what-a-restart-needs)
+	CannotListen  Code = "cannot-listen"  // the agent cannot listen on one of its addresses, such as `api.listen`; it keeps trying
 )
 
 // Faults of vip.attach, from package agent.

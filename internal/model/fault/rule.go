@@ -57,6 +57,9 @@ var restart = Grace{Standby: 3 * time.Second, Active: 3 * time.Second}
 // firewallReload is the grace period for a firewall rule, which is missing while the rules are loaded again.
 var firewallReload = Grace{Standby: 3 * time.Second, Active: 5 * time.Second}
 
+// editing is the grace period for a file on which someone may still be working.
+var editing = Grace{Standby: 30 * time.Second, Active: 30 * time.Second}
+
 // catchUp is the time that half of a pair has to fetch the changes of a peer that it hears.
 const catchUp = 10 * time.Second
 
@@ -111,6 +114,7 @@ const (
 	repairServers = "repair the network between this director and the servers"
 	repairAttach  = "check the commands of vip.attach, their credentials and the provider"
 	reload        = "ipvs-ha reload"
+	restartInTurn = "run there: ipvs-ha turn -- systemctl restart ipvs-ha"
 	seeHealth     = "see: ipvs-ha health"
 	repairLocal   = "repair it, or correct track in the configuration"
 	chooseState   = "compare ipvs-ha get --stale on these nodes, then: ipvs-ha members repair WRONG --from RIGHT"
@@ -225,10 +229,15 @@ var rules = map[Code]Rule{
 	SNATSync:  {Severity: Attention, Hinders: true, Scope: OfServices, Remedy: "repair that; the agent tries again"},
 	SNATPorts: {Severity: Attention, Scope: OfServices, Remedy: "give the service a pool with that many addresses, as in snat: [A, B], or add servers"},
 
-	ConfigInvalid:   {Severity: Attention, AlertAfter: Grace{time.Minute, time.Minute}, Remedy: "correct the file, and run there: " + reload},
+	ConfigInvalid:   {Severity: Attention, AlertAfter: editing, Remedy: "correct the file, and run there: " + reload},
 	CheckerCommands: {Severity: Attention},
 	ConfigChanged:   {Severity: Note, Remedy: "run there: " + reload},
-	RestartNeeded:   {Severity: Note, Remedy: "run there: ipvs-ha turn -- systemctl restart ipvs-ha"},
+	RestartNeeded:   {Severity: Note, Remedy: restartInTurn},
+
+	RestartFails:  {Severity: Attention, AlertAfter: brief, Remedy: "repair that before the agent or its host restarts"},
+	SecretChanged: {Severity: Attention, AlertAfter: editing, Group: RestartNeeded, Remedy: "undo the change, or " + restartInTurn},
+	DiskLow:       {Severity: Attention, Remedy: "delete files outside the data directory, or enlarge the disk"},
+	CannotListen:  {Severity: Attention, Remedy: "stop the program that has the port (see ss -tulpn), or correct the key and restart the agent"},
 
 	// Backups are the last resort, or a sorry page: clients already notice, or the next
 	// failure is an outage. So a service that needs them is worth paging someone at night.

@@ -84,7 +84,7 @@ func TestConcernedAddresses(t *testing.T) {
 
 // A code that counts, and whose rule forgets the scope, would withdraw all groups.
 func TestOnlyFaultsOfTheHostConcernAllAddresses(t *testing.T) {
-	ofHost := map[Code]bool{CatchingUp: true, Drained: true, Diverged: true, OldTable: true}
+	ofHost := map[Code]bool{CatchingUp: true, Drained: true, Disk: true, Diverged: true, OldTable: true}
 	for code, rule := range rules {
 		if rule.Class != 0 && rule.Scope == OfHost && rule.Group != Tracked && !ofHost[code] {
 			t.Errorf("%s concerns all addresses: give its rule a Scope, or list it here", code)
