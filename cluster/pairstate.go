@@ -17,6 +17,9 @@ type PairState struct {
 	Starting bool
 	// RejectsBeacons means that the peer is not heard, but beacons with another secret arrive.
 	RejectsBeacons bool
+	// Occupied means that this node does not understand the peer, and leaves it the VIPs of some group because its host
+	// answers for them. PeerServes and PeerAlone count that like a beacon.
+	Occupied bool
 	// LacksAddress means that this host has lost its cluster address. The peer's beacons say the same of its host.
 	LacksAddress, PeerLacksAddress bool
 
@@ -67,7 +70,7 @@ func pairStateOf(b serving.PairState) PairState {
 		Peer: b.Peer, PeerName: b.PeerName, Rival: b.Rival, Starting: b.Starting, RejectsBeacons: b.RejectsBeacons,
 		LacksAddress: b.LacksAddress, PeerLacksAddress: b.PeerLacksAddress, Alone: b.Alone, PeerAlone: b.PeerAlone,
 		PeerServes: b.PeerServes, HearsPeer: b.HearsPeer, HeardByPeer: b.HeardByPeer, HearsGateway: b.HearsGateway, NoGateway: b.NoGateway,
-		AsksNeighbors: b.AsksNeighbors, StandIn: b.StandIn,
+		AsksNeighbors: b.AsksNeighbors, StandIn: b.StandIn, Occupied: b.Occupied,
 	}
 	for _, o := range b.Others {
 		s.Others = append(s.Others, OtherDirector(o))

@@ -144,6 +144,7 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 	settings.Pair.ChangesAlone = func() bool { return a.settings.Get().Cluster.ChangesAlone }
 	settings.Pair.ARP = a.arp
 	settings.Pair.VIPs = vipNames(func() fsm.State { return a.replica.State() })
+	settings.Pair.VIPsOf = vipsOfSlots(func() fsm.State { return a.replica.State() })
 	settings.Handler, settings.Stream, settings.OnChange = a.handle, a.stream, changed.Tell
 	settings.Pair.ReadAhead = func(last uint64, read func(uint64, *raft.Log) error) error { return a.replica.ReadAhead(last, read) }
 	settings.OnGrant = func(took time.Duration) { a.recorder.Lease(took); a.pace.Granted(took) }

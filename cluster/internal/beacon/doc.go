@@ -9,6 +9,9 @@
 //
 // Each beacon tells on which paths its sender hears the receiver, so both know both directions.
 //
+// Until a run has heard its peer, a lookout on the VIP interfaces finds out who sends from the peer's address, and whether
+// that host has the VIPs. See [Paths.Overhear].
+//
 // A Watch uses the same interfaces and gateways for package isolation, in a cluster of any size. Its frames are
 // authenticated like beacons, but have no numbers: replaying them can only hide the loss of a network.
 //

@@ -39,6 +39,8 @@ var faraway = [...]netip.Addr{
 type device struct {
 	index     int
 	mac       mac
+	virtual   mac        // its address, if all directors share that
+	source6   netip.Addr // the sender of questions for IPv6 VIPs; may be zero
 	carrier   bool
 	skipped   bool       // an earlier slot has the same interface, or it has a virtual MAC
 	problem   string     // why no frame can pass
@@ -159,7 +161,10 @@ func (h *scanner) scan() ([]device, error) {
 			return nil, fmt.Errorf("read interface %s: %w", name, err)
 		}
 		d.index, d.carrier = l.Index, l.Up && l.LowerUp
-		d.skipped = slices.ContainsFunc(devices[:i], func(o device) bool { return o.index == d.index }) || l.Ethernet && rawip.IsVirtualMAC(l.MAC)
+		if l.Ethernet && rawip.IsVirtualMAC(l.MAC) {
+			d.virtual = mac(l.MAC)
+		}
+		d.skipped = slices.ContainsFunc(devices[:i], func(o device) bool { return o.index == d.index }) || d.virtual != mac{}
 		switch {
 		case !l.Up:
 			d.problem = "the interface is down"
@@ -171,6 +176,7 @@ func (h *scanner) scan() ([]device, error) {
 			d.problem = fmt.Sprintf("heartbeats use only the first %d VIP interfaces", maxSlots)
 		default:
 			d.mac = mac(l.MAC)
+			d.source6 = h.source(d.index, netip.IPv6Unspecified(), h.sources)
 			h.findGateway(d, addresses)
 		}
 	}

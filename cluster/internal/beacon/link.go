@@ -32,6 +32,8 @@ type link struct {
 	peerMAC  mac
 	frameErr error // of the last beacon
 	router   router
+
+	overheard []overheard // see lookout
 }
 
 // A router is what a gateway, or its stand-in, has answered.

@@ -62,8 +62,8 @@ type Config struct {
 	Await        func(ctx context.Context, limit time.Duration) // lets tests with a fake clock replace the wait for a changed interface
 }
 
-// Paths sends and receives beacons. One goroutine calls Drain, Send, AskGateway and SetPeer, none of which
-// waits. Any may call Link and Status. Times are durations since boot.
+// Paths sends and receives beacons. One goroutine calls Drain, Send, AskGateway, Overhear, Probe and SetPeer, none of
+// which waits. Any may call Link and Status. Times are durations since boot.
 type Paths struct {
 	cfg     Config
 	address string // cfg.Address
@@ -78,6 +78,7 @@ type Paths struct {
 	buffer                      []byte
 	frames, arp, advertisements socket
 	links                       []*link
+	lookout                     lookout
 	number                      uint64 // the last one sent
 	senders                     senders
 	peerAddress                 netip.AddrPort
@@ -177,6 +178,7 @@ func (p *Paths) Close() {
 		for _, l := range p.links {
 			sockets = append(sockets, l.out.detach())
 		}
+		p.lookout.follow(netip.AddrPort{})
 		p.mu.Unlock()
 		var all sync.WaitGroup
 		for _, s := range sockets {
@@ -185,6 +187,7 @@ func (p *Paths) Close() {
 		p.host.close()
 		p.file.save(p.numbers)
 		all.Wait()
+		p.lookout.closing.Wait()
 	})
 }
 

@@ -1,6 +1,7 @@
 package beacon
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 
@@ -32,21 +33,28 @@ func (p *Paths) Drain(now time.Duration) (heard []Message, gateway bool) {
 	return heard, gateway
 }
 
-// readAnswers empties the sockets for the gateways' answers. That is not urgent while no question is open.
+// readAnswers empties the sockets for the answers of gateways and to probes. That is not urgent while no question is open.
 func (p *Paths) readAnswers(now time.Duration) {
 	p.answersRead = now
+	note := func(slot int, who netip.Addr, at mac, ok bool) {
+		if ok {
+			p.noteAnswer(p.links[slot], who, at)
+			p.answered = p.links[slot].answer(who, at) || p.answered
+		}
+	}
+
 	p.arp.drainFrames(p.buffer, func(index int, _ mac, body []byte) {
 		p.count()
 		if slot := p.slotOf(index); slot != noSlot {
 			who, at, ok := rawip.ParseARPReply(body, p.links[slot].mac)
-			p.answered = ok && p.links[slot].answer(who, at) || p.answered
+			note(slot, who, at, ok)
 		}
 	})
 	p.advertisements.drainICMP(p.buffer, func(index int, message []byte) {
 		p.count()
 		if slot := p.slotOf(index); slot != noSlot {
 			who, at, ok := rawip.ParseSolicited(message)
-			p.answered = ok && p.links[slot].answer(who, at) || p.answered
+			note(slot, who, at, ok)
 		}
 	})
 }

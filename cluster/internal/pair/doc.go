@@ -48,6 +48,8 @@
 //     repeat nothing in the first 35 s of a return. When a restraint ends, announce again. Otherwise answer the peer's
 //     announcements. A majority lease lifts both restraints.
 //  20. Without a gateway, a neighbour may stand in for it, but only while the peer is silent.
+//  21. Until you first hear the peer or agree with it on a lease, and unless you serve, ask whoever sends from its address
+//     for your VIPs, one after the other. Do not claim while it sends, until several probes in a row are unanswered.
 //
 // If the owner's beacons arrive, the standby does not claim. If the standby's arrive, the owner
 // stops extending, and its fence shuts before the wait is over. So the two never both serve if,

@@ -48,7 +48,8 @@ type Machine struct {
 	hadStandIn bool
 
 	// contact is when this run first heard the peer.
-	contact time.Duration
+	contact    time.Duration
+	unverified unverified
 
 	promised time.Duration // the end of its promises to the peer
 	granted  time.Duration // the last of them, or the start of this run
@@ -84,11 +85,12 @@ type Machine struct {
 // lease until that has ended.
 func New(lease time.Duration, first bool, now time.Duration, number uint64) *Machine {
 	return &Machine{
-		first:   first,
-		leases:  leases{own: lease},
-		gateway: gateway{asked: never, answered: never, counted: never, trusted: never},
-		own:     Beacon{Number: number, Class: NotReady, Lease: lease},
-		until:   never, unsent: never, released: never, heard: never, mutual: never, cut: never, quiet: never, promised: never,
+		first:      first,
+		leases:     leases{own: lease},
+		gateway:    gateway{asked: never, answered: never, counted: never, trusted: never},
+		unverified: unverified{heard: never, probed: never},
+		own:        Beacon{Number: number, Class: NotReady, Lease: lease},
+		until:      never, unsent: never, released: never, heard: never, mutual: never, cut: never, quiet: never, promised: never,
 		aside: never, contested: never, vacated: never, contact: forever, isolated: forever,
 		ticked: now, connected: now, granted: now, unheard: now, lonely: now, returned: now, spoke: now,
 	}
@@ -153,7 +155,7 @@ func (m *Machine) Tick(now time.Duration, class uint8, backed bool) Beacon {
 	if stalled && m.applies(restartOnStall) || changed && m.applies(restartOnChange) { // rule 2
 		m.startWait(now)
 	}
-	yields := m.own.Class == NotReady || m.yields(backed)
+	yields := m.own.Class == NotReady || m.yields(backed) || m.holdsBack(now)
 	m.decide(now, yields, backed)
 	m.followReturn(now)
 	m.planAnnouncements(now, m.chooseVoice(now, yields, backed), m.own.HearsPeer && !heardPeer)
@@ -223,6 +225,7 @@ func (m *Machine) hearsPeer(now time.Duration) bool { return now-m.heard < m.Lon
 // the lease, the permit has the usual length: the peer's promise can end early.
 func (m *Machine) Majority(now, until time.Duration) {
 	if now < until && !m.Suspended(now) {
+		m.unverified.leased = true
 		until = min(until, now+m.leases.own)
 		m.own.State, m.until, m.unsent = Serving, max(m.until, until), max(m.unsent, until)
 	}
@@ -243,6 +246,7 @@ func (m *Machine) MayGrant(now time.Duration) bool {
 
 // Granted reports that this director has granted its peer a lease. That ends its claim (rule 10).
 func (m *Machine) Granted(now time.Duration) {
+	m.unverified.leased = true
 	if m.granted = now; m.applies(grantEndsClaim) {
 		m.own.State, m.quiet = Standby, max(m.quiet, now+m.Longest()/2)
 	}

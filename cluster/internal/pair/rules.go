@@ -56,6 +56,10 @@ const (
 	announceWhenFreed // rule 19
 	answerFirmly      // rule 19
 	standInForSilence // rule 20
+	lookOut           // rule 21
+	onlyBeforeContact // rule 21
+	needAnswers       // rule 21
+	secondWaitsLonger // rule 21
 )
 
 func (m *Machine) applies(r rule) bool {

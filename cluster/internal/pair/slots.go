@@ -52,6 +52,7 @@ func (s *Slots) Of(id slot.ID) *Machine {
 		m.own.State, m.own.Class, m.peer.State, m.peer.Class = Standby, NotReady, Standby, NotReady
 		m.until, m.unsent, m.released, m.quiet, m.promised, m.vacated = never, never, never, never, never, never
 		m.challenged, m.rival, m.announce, m.ofGroup = false, false, false, true
+		m.unverified = unverified{heard: m.unverified.heard, probed: never}
 		s.used, s.machines[id] = s.used.With(id, true), &m
 	}
 	return s.machines[id]
@@ -83,6 +84,19 @@ func (s *Slots) SetLink(l Link) { s.each(func(m *Machine) { m.SetLink(l) }) }
 
 // Gateway is Machine.Gateway.
 func (s *Slots) Gateway(now time.Duration) { s.each(func(m *Machine) { m.Gateway(now) }) }
+
+// LooksOut reports whether any machine does. A lease in one slot verifies the peer for all.
+func (s *Slots) LooksOut() bool {
+	var looks, leased bool
+	s.each(func(m *Machine) {
+		looks = looks || m.LooksOut()
+		leased = leased || m.unverified.leased
+	})
+	return looks && !leased
+}
+
+// Overhear is Machine.Overhear.
+func (s *Slots) Overhear(now time.Duration) { s.each(func(m *Machine) { m.Overhear(now) }) }
 
 // Recall is Machine.Recall.
 func (s *Slots) Recall(lease time.Duration) { s.each(func(m *Machine) { m.Recall(lease) }) }

@@ -55,8 +55,16 @@ const (
 // An arrival waits in a host's sockets from a true time on.
 type arrival struct {
 	at     time.Duration
+	kind   int
 	beacon Beacon // without a number, it is the gateway's answer
 }
+
+// The kinds of arrivals.
+const (
+	understood = iota
+	overheard
+	probeAnswer
+)
 
 // A leaseMessage is a request for the majority lease, its grant, or a step of a Notice.
 type leaseMessage struct {
@@ -93,7 +101,10 @@ type host struct {
 	standIn      bool // without a gateway, a neighbour answers while gatewayWorks
 	wary         bool // it has the rules that came after 0.6.0, unless it is older
 	keeper       keeper
-	breaks       int // how often it has stopped serving
+	breaks       int  // how often it has stopped serving
+	rejects      bool // it does not understand its peer's beacons
+	forger       forger
+	losesProbes  int // of its next ones
 
 	run    uint64
 	dead   bool
@@ -177,6 +188,7 @@ func (w *world) start(h *host) {
 	h.run++
 	h.Machine = New(h.lease, h.id == 0, now, h.run<<32)
 	h.without, h.keeper = w.seeded.without, keeper{}
+	h.self.ID, h.self.Peer = fmt.Sprint(h.id), fmt.Sprint(h.peer.id)
 	if h.older || !h.wary {
 		h.lacksFrom = shutUnheard
 	}
@@ -317,6 +329,7 @@ func (w *world) tick(h *host) {
 			}
 		case send:
 			w.send(h)
+			w.lookOut(h)
 		case extend:
 			waiting := h.waiting
 			if h.Sent(h.clock(w.now)); h.older {
@@ -364,6 +377,10 @@ func (w *world) drain(h *host) {
 		case a.at > w.now:
 			h.inbox[kept] = *a
 			kept++
+		case a.kind == probeAnswer:
+			h.Answered()
+		case a.kind == overheard, h.rejects && a.beacon.Number != 0:
+			h.Overhear(h.read)
 		case a.beacon.Number == 0:
 			h.Gateway(h.read)
 		case w.exact && !h.older:
@@ -398,7 +415,7 @@ func (h *host) routes() bool { return h.gatewayWorks && !h.link.NoGateway }
 
 func (h *host) receive(at time.Duration, b Beacon) {
 	if at != forever && !(h.dead && at < h.next) {
-		h.inbox = append(h.inbox, arrival{at, b})
+		h.inbox = append(h.inbox, arrival{at: at, beacon: b})
 	}
 }
 

@@ -269,8 +269,12 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 // rejection returns why this node does not accept the connections or the beacons of m, or "". No planned work explains
 // that: the member runs, and cannot be heard.
 func (v view) rejection(m cluster.Member) string {
-	if p := v.state.Pair; m.Rejection == "" && m.ID == p.Peer && p.RejectsBeacons {
+	switch p := v.state.Pair; {
+	case m.Rejection != "" || m.ID != p.Peer:
+	case p.RejectsBeacons:
 		return "its heartbeats have a different cluster secret (cluster.secret_file)"
+	case p.Occupied:
+		return "its heartbeats reach this host, but are blocked here, or are those of another cluster or release"
 	}
 	return m.Rejection
 }

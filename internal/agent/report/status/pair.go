@@ -99,10 +99,21 @@ func (v view) lone() *reply.Lone {
 	case lone == nil:
 	case v.state.Pair.Rival:
 		lone.Why = "each director has become a cluster of its own"
+	case v.state.Pair.Occupied:
+		lone.Why = fmt.Sprintf("%s does not understand the heartbeats of %s, and leaves it the VIPs that it has", v.node, peer)
+		lone.Remedy = matchOwner(v.node, peer)
+		if !v.state.Pair.RejectsBeacons {
+			lone.Remedy += "; if they are the same, open " + reply.ClusterPort(v.state) + " there"
+		}
 	case v.rejectsPeer() && !v.state.Pair.HearsPeer:
-		lone.Why, lone.Remedy = peer+" runs but is rejected, so it probably has the VIPs too", "stop the agent on "+peer+", and "+fault.RejectedPeer.Rule().Remedy
+		lone.Why, lone.Remedy = peer+" runs but is rejected", matchOwner(peer, v.node)
 	}
 	return lone
+}
+
+// matchOwner returns the remedy for two directors that do not understand each other. It leaves the owner running.
+func matchOwner(standby, owner string) string {
+	return fmt.Sprintf("give %[1]s the cluster.name and the secret with which the agent on %[2]s runs, and restart the agent on %[1]s", standby, owner)
 }
 
 // rejectsPeer reports whether the other half of a pair runs, but is not accepted.

@@ -60,6 +60,12 @@ attention: d2: cannot be reached; start the agent there, or repair the network`}
 attention: d2 serves alone: d1 hears d2, but is not heard by it; changes are refused; repair the network from d1 to d2
 attention: d2: cannot be reached, but its heartbeats are heard; repair the network, or open port 7400, TCP and UDP`,
 		},
+		"an owner that is not understood": {
+			cast("d2", "d1").lose("d2").headless().paired(cluster.PairState{PeerAlone: true, PeerServes: true, Occupied: true}),
+			`lb: d2 serves alone: d1 does not understand the heartbeats of d2, and leaves it the VIPs that it has
+attention: d2 serves alone: d1 does not understand the heartbeats of d2, and leaves it the VIPs that it has; changes are refused; give d1 the cluster.name and the secret with which the agent on d2 runs, and restart the agent on d1; if they are the same, open port 7400 there
+attention: d2: runs, but d1 rejects it: its heartbeats reach this host, but are blocked here, or are those of another cluster or release; compare cluster.name and cluster.secret_file on both nodes`,
+		},
 		"the rest of the peer's lease": {
 			cast("d2", "d1").lose("d2").headless().paired(cluster.PairState{PeerServes: true, HearsPeer: true}),
 			`lb: d2 serves: its heartbeats say so; no status report in time
