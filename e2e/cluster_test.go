@@ -194,8 +194,8 @@ func TestRestartDoesNotRollBack(t *testing.T) {
 		}
 		return fmt.Errorf("%+v", s)
 	})
-	if out, code := n.ha("get", "--stale"); code != 1 || !strings.Contains(out, "has no table yet") {
-		t.Errorf("get --stale before it has caught up: exit %d, not an empty table: %s", code, out)
+	if out, code := n.ha("get", "--stale"); code != 0 || !strings.Contains(out, "10.9.0.100:80") || !strings.Contains(out, "this may be old") {
+		t.Errorf("get --stale before it has caught up: exit %d, not its own table with a warning: %s", code, out)
 	}
 	if out, code := n.ha("get", "--timeout", "3s"); code != 1 {
 		t.Errorf("get without a leader: exit %d: %s", code, out)

@@ -33,6 +33,13 @@ func (m *Machine) ReadAhead(last uint64, read func(index uint64, entry *raft.Log
 	return nil
 }
 
+// Foresee returns the state that the log up to index last would give, and changes nothing. For read, see ReadAhead.
+func (m *Machine) Foresee(last uint64, read func(index uint64, entry *raft.Log) error) (State, error) {
+	m.applying.Lock()
+	defer m.applying.Unlock()
+	return m.Newest().following(last, read)
+}
+
 // following returns the state after the entries up to last. s may still get another successor.
 func (s State) following(last uint64, read func(index uint64, entry *raft.Log) error) (State, error) {
 	if s.index >= last {

@@ -24,7 +24,8 @@ func NoteAlone(ctx context.Context, director string) {
 }
 
 // OnOutdated is like OnAlone, for reads and recoveries on a director whose table may be old: its peer may have accepted
-// changes while it was stopped. That needs cluster.changes_alone.
+// changes while it was stopped. It also marks what a member without a leader reads from its whole log, which may have a
+// change that is never committed.
 func OnOutdated(ctx context.Context, note func()) context.Context {
 	return context.WithValue(ctx, outdatedKey{}, note)
 }

@@ -38,7 +38,7 @@ func run(ctx context.Context, version string, args []string, in io.Reader, out, 
 	switch director := alone.Load(); {
 	case api.KindOf(err) == api.NoLeader: // that error says it already
 	case outdated.Load():
-		fmt.Fprintln(errOut, "warning: this may be old: the director that has answered lacks any change that was accepted while it was stopped")
+		fmt.Fprintln(errOut, "warning: this may be old: the node that has answered lacks any change that was accepted without it, and may have some whose outcome was unknown")
 	case director != nil:
 		fmt.Fprintf(errOut, "note: %s serves alone: this has every acknowledged change, and perhaps some whose outcome was unknown\n", *director)
 	}

@@ -31,16 +31,25 @@ func NewArchive(r *Replica, cluster string, authorities ...[32]byte) Archive {
 
 // current returns the state with all acknowledged writes, unless this node's copy is known to be wrong.
 func (a Archive) current(ctx context.Context) (fsm.State, error) {
-	r := a.replica
-	if d := r.node.Divergence(); d != nil && d.Wrong {
-		return fsm.State{}, api.NewProblem(api.Refused, "the table on "+r.name+" is wrong: ask another node, and see ipvs-ha status")
+	return a.unlessWrong(ctx, a.replica.readBriefly)
+}
+
+func (a Archive) unlessWrong(ctx context.Context, read func(context.Context) (fsm.State, error)) (fsm.State, error) {
+	if d := a.replica.node.Divergence(); d != nil && d.Wrong {
+		return fsm.State{}, api.NewProblem(api.Refused, "the table on "+a.replica.name+" is wrong: ask another node, and see ipvs-ha status")
 	}
-	return r.readBriefly(ctx)
+	return read(ctx)
 }
 
 // Backup implements api.Agent.
 func (a Archive) Backup(ctx context.Context) ([]byte, error) {
-	state, err := a.current(ctx)
+	// The survivor among reinstalled hosts has the last copy, and no leader will ever confirm it. Any other node without
+	// a leader must fail, or a regular backup could be old unnoticed.
+	read := a.replica.readBriefly
+	if node := a.replica.node; node.State().Recovery != "" && node.Alone() == nil {
+		read = a.replica.readStored
+	}
+	state, err := a.unlessWrong(ctx, read)
 	if err != nil {
 		return nil, err
 	}

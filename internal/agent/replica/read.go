@@ -56,13 +56,16 @@ func (r *Replica) readOwn(ctx context.Context) (state fsm.State, alone string, e
 	if err := r.node.Alone(); err != nil {
 		return r.readAlone(ctx, err)
 	}
+	if r.OnlyStored(r.node.State()) {
+		state, err = r.readStored(ctx)
+		return state, "", err
+	}
+
 	if _, outdated := r.node.Outdated(); outdated {
 		api.NoteOutdated(ctx)
 	}
 	if state = r.State(); state.Index() == 0 {
-		// The table is unknown, not empty: only a leader can tell which entries of this
-		// node's log are committed.
-		err = api.NewProblem(api.NoLeader, "this node has no table yet: it has not caught up with a leader since it started, or nothing was ever written")
+		err = errNoTable()
 	}
 	return state, "", err
 }

@@ -42,6 +42,7 @@ type Node interface {
 	DiskTrouble() *cluster.DiskTrouble
 	Frozen() *cluster.DiskError
 	ReadAhead() error
+	Log() (last uint64, read func(index uint64, entry *raft.Log) error)
 }
 
 // Tracks gives the tracked checks of all directors.
@@ -86,6 +87,7 @@ type Replica struct {
 	setWhole context.CancelFunc
 	started  time.Time
 	changes  changeHistory
+	stored   storedState
 	indexes  peers.Shared[uint64] // of the leader
 	tracks   Tracks
 	delayed  atomic.Pointer[api.Fault] // UndoUnconfirmed writes it

@@ -60,11 +60,14 @@ func (r *recorder) send(ctx context.Context, client int, n *node, in request) an
 	o := operation{client: client, node: n.name, in: in, begin: r.now()}
 	out, err := call(ctx, n.api, in)
 	o.end = r.now()
-	if out.outdated && !r.changesAlone {
+	fromLog := out.outdated && in.verb == staleRead && out.alone == ""
+	if out.outdated && !fromLog && !r.changesAlone {
 		r.t.Errorf("%s marks a read as outdated, without cluster.changes_alone", n.name)
 	}
 	if err != nil {
 		out = answer{outcome: r.outcomeOf(in, err)}
+	} else if fromLog && !r.pair { // its mark says that it may never be committed
+		out = answer{outcome: refused}
 	} else if r.pair && (in.verb == staleRead || out.alone != "") {
 		o.in.verb, out.ahead = staleRead, true
 	}

@@ -183,5 +183,8 @@ func (n *Node) Alone() error { return nil }
 // GroupVacant reports that no group is known to be without an owner.
 func (n *Node) GroupVacant(string) bool { return false }
 
+// Log implements replica.Node.
+func (n *Node) Log() (uint64, func(uint64, *raft.Log) error) { return 0, nil }
+
 // ReadAhead implements replica.Node.
 func (n *Node) ReadAhead() error { return nil }

@@ -1,0 +1,65 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/ipvs-ha/ipvs-ha/cluster"
+	"github.com/ipvs-ha/ipvs-ha/fsm"
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
+)
+
+// storedState keeps the last result of Replica.Stored, because a log may have thousands of entries to apply.
+type storedState struct {
+	mu         sync.Mutex
+	last, term uint64 // of the log when it was read; within a term, no entry is overwritten
+	state      fsm.State
+}
+
+// OnlyStored reports whether a member in that state has no better table than Stored: no leader has told this run what is
+// committed, or none ever will.
+func (r *Replica) OnlyStored(state cluster.State) bool {
+	return state.ClusterID != "" && state.Leader == "" && (!r.caughtUp.Load() || state.Recovery != "")
+}
+
+// Stored returns the state after this node's whole log, which is what a recovery would keep. It has every change that
+// this node has acknowledged, and perhaps some that will never be committed, so it is only for the operator's eyes.
+// It is empty until the node has opened its log.
+func (r *Replica) Stored() (fsm.State, error) {
+	s := &r.stored
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	term := r.node.State().Term
+	last, read := r.node.Log()
+	if read == nil || last == s.last && term == s.term {
+		return s.state, nil
+	}
+
+	state, err := r.machine.Foresee(last, read)
+	if err != nil {
+		return fsm.State{}, fmt.Errorf("read the table from the log of %s: %w", r.name, err)
+	}
+	s.last, s.term, s.state = last, term, state
+	return state, nil
+}
+
+// readStored returns Stored, and marks the answer to the request in ctx.
+func (r *Replica) readStored(ctx context.Context) (fsm.State, error) {
+	state, err := r.Stored()
+	if err != nil {
+		return state, err
+	}
+	if state.Index() == 0 {
+		return state, errNoTable()
+	}
+
+	api.NoteOutdated(ctx)
+	return state, nil
+}
+
+// errNoTable says that the table is unknown, which is not the same as empty.
+func errNoTable() error {
+	return api.NewProblem(api.NoLeader, "this node has no table yet: it has not read one from its disk or from a leader since it started, or nothing was ever written")
+}
