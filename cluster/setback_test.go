@@ -248,7 +248,7 @@ func TestAdviceForADamagedHalf(t *testing.T) {
 
 // The disk is empty, or from a time when the agent had started but the pair had not formed.
 func TestAdviceForAnEmptiedHalf(t *testing.T) {
-	for _, keepsID := range []bool{false} {
+	for _, keepsID := range []bool{false, true} {
 		variant(t, keepsID, func(t *testing.T) {
 			h := newWatchedBed(t)
 			c1, c2 := h.config(1, 2), h.config(2, 2)
