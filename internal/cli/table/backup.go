@@ -29,8 +29,9 @@ func BackupCommand(o *session.Options) *cobra.Command {
 		Use:   "backup FILE",
 		Short: "Save the table, its history, drains, preferences and tokens",
 		Long: `Save the table, its history, drains, preferences and tokens in a file for restore. It needs
-the role admin, and either a majority of the nodes or a director of a pair that serves alone.
-The file has mode 0600, and is written completely or not at all.
+the role admin, and a majority of the nodes, a director of a pair that serves alone, or the
+survivor among reinstalled hosts. The file has mode 0600, and is written completely or not
+at all.
 
 Without --force, backup replaces only an earlier backup of the same cluster, and never
 replaces a table with an empty one. If FILE is -, the backup goes to standard output.
