@@ -20,6 +20,11 @@ func saveRuleset(t *testing.T) (load string) {
 
 // testReload lets the sessions go on while the Keeper has not noticed a reload, and afterwards.
 func (l *lab) testReload(dns *net.UDPConn) {
+	inFull := testenv.Offered(testenv.Full)
+	if l.ipv6 && !inFull {
+		return
+	}
+
 	var sessions []func()
 	for service, server := range map[string]string{"@9.100:80": "@9.21:8080", "@9.100:7200": "@9.21:7200"} {
 		near, far := l.connect("client", service, "server", server)
@@ -40,8 +45,10 @@ func (l *lab) testReload(dns *net.UDPConn) {
 		}
 	}
 
-	shell(l.T, saveRuleset(l.T))
-	useAll()
+	if inFull {
+		shell(l.T, saveRuleset(l.T))
+		useAll()
+	}
 	l.sh("nft flush ruleset")
 	useAll()
 	l.openWithoutRules()
@@ -86,7 +93,8 @@ func (l *lab) openWithoutRules() {
 
 // A ruleset that was saved beside the agent loads there and after a boot, and leaves no copy of the anchor.
 func TestKernelSavedRuleset(t *testing.T) {
-	isolate(t)
+	testenv.Need(t, testenv.Netns)
+	testenv.Isolate(t)
 	k := newKeeper(t, t.TempDir(), defaultSysctls())
 	expect := func(when string, rules, anchors int) {
 		t.Helper()
