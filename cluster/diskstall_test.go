@@ -61,3 +61,19 @@ func TestWhoMayStopForItsDisk(t *testing.T) {
 		})
 	})
 }
+
+// TestNoMoveWithoutAnElection: the heir could store its term, and would depose a leader that nobody can replace.
+func TestNoMoveWithoutAnElection(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		_, nodes := three(t, nil)
+		leader, followers := leaderOf(nodes...)
+		heir := followers[0]
+		followers[1].spoil()
+		succeed(t, leader.checkElection(t.Context(), heir.ID()))
+
+		leader.spoil()
+		if err := leader.leadership.transferTo(heir.self, "a test"); !errors.Is(err, errNoElection) || !leader.State().IsLeader {
+			t.Errorf("a transfer while two of three cannot write: %v", err)
+		}
+	})
+}

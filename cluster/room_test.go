@@ -284,3 +284,30 @@ func TestRefusedWriteIsRepeated(t *testing.T) {
 		})
 	}
 }
+
+// TestReadOnlyVoterKeepsToItsRecord: a clean stop has recorded that only short promises are left.
+func TestReadOnlyVoterKeepsToItsRecord(t *testing.T) {
+	if !withMounts(t) {
+		return
+	}
+	bubble(t, func(t *testing.T) {
+		const stretch = 5 * time.Second
+		b, _, nodes := leased(t, func(c *Config) { c.DataDir, c.Profile.Stretch = smallDisk(t), stretch })
+		time.Sleep(time.Minute)
+		_, followers := leaderOf(nodes...)
+		r := followers[0]
+		r.stop()
+		succeed(t, unix.Mount("", r.cfg.DataDir, "", unix.MS_REMOUNT|unix.MS_RDONLY, ""))
+
+		r = b.run(r.cfg)
+		eventually(t, "a start without a write", func() bool { return r.State().Leader != "" }, r)
+		longest := servingRaft{leaseRaft{r.raft}, r.transport, r.identity}.Longest
+		if got, stored := longest(), r.identity.Get().Promised; got > stored || stored >= stretch {
+			t.Errorf("it may promise itself %v, and has recorded %v", got, stored)
+		}
+
+		succeed(t, unix.Mount("", r.cfg.DataDir, "", unix.MS_REMOUNT, ""))
+		eventually(t, "long promises", func() bool { return longest() == stretch && r.DiskTrouble() == nil }, r)
+		propose(t, r, "goes on")
+	})
+}

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
@@ -101,13 +102,18 @@ func (l *lab) rebootAll(signal syscall.Signal, meanwhile func(*node)) {
 // useUpReserve makes large changes through n until they are refused for lack of room.
 func (l *lab) useUpReserve(n *node) {
 	l.t.Helper()
+	base := l.table
+	if !strings.Contains(base, "checks: {") {
+		base += "checks: {}\n"
+	}
+
 	for round := range 200 {
-		var table strings.Builder
-		table.WriteString(l.table + "checks:\n")
+		var checks strings.Builder
 		for i := range 200 {
-			fmt.Fprintf(&table, "  c%d: {http: {path: /%d-%s}}\n", i, round, strings.Repeat("x", 400))
+			fmt.Fprintf(&checks, "c%d: {http: {path: /%d-%s}}, ", i, round, strings.Repeat("x", 400))
 		}
-		if out, code := n.haInput(table.String(), "apply", "-f", "-", "--wait", "none"); code != 0 {
+		table := strings.Replace(base, "checks: {", "checks: {"+checks.String(), 1)
+		if out, code := n.haInput(table, "apply", "-f", "-", "--wait", "none"); code != 0 {
 			if !strings.Contains(out, "cannot write to its data directory (no space left on device)") {
 				l.t.Fatalf("exit status %d: %s", code, out)
 			}
@@ -244,4 +250,51 @@ func TestPairBootsReadOnly(t *testing.T) {
 	a.awaitAnswer(0, "", "vip", "add", "10.9.0.121")
 	a.awaitAnswer(0, "", "status", "--check")
 	p.checkOneOwner(time.Time{}, time.Now())
+}
+
+// TestServicesNeedNoDisk has an owner whose kernel gets the table, and loses a dead server, without any write.
+func TestServicesNeedNoDisk(t *testing.T) {
+	testenv.Need(t, testenv.IPVS, testenv.Full)
+	for name, nodes := range map[string]option{"pair": aPair, "three": threeNodes} {
+		t.Run(name, func(t *testing.T) {
+			l := newLab(t, nodes, owning(checkedTable), withProfile("wan"), checkedServers(pairVIP), separateDisks).begin()
+			reboot := func(meanwhile func(*node)) (owner *node) {
+				l.rebootAll(syscall.SIGTERM, func(n *node) { meanwhile(n); n.ipvsadm("-C") })
+				l.come.awaitServed(l, time.Now())
+				l.await("an owner", func() error {
+					s, err := l.nodes[0].status()
+					if err == nil && s.Owner(api.DefaultGroup) != nil {
+						owner = l.node(s.Owner(api.DefaultGroup).Node)
+					}
+					return errors.Join(err, unless(owner != nil, "there is none"))
+				})
+				return owner
+			}
+			loseServer := func(owner *node) {
+				l.awaitChecked(owner)
+				killedServer.strike(l.servers[0].backend)
+				l.awaitWeights(l.without(l.servers[0]), owner)
+				killedServer.heal(l.servers[0].backend)
+				l.awaitWeights(l.without(nil), owner)
+			}
+
+			var writers []func()
+			for _, n := range l.nodes {
+				writers = append(writers, n.keepFull())
+			}
+			l.useUpReserve(l.owner())
+			loseServer(reboot(func(*node) {}))
+
+			if l.formation == aPair {
+				for _, stop := range writers {
+					stop()
+				}
+				loseServer(reboot(func(n *node) {
+					must(t, os.Remove(filepath.Join(n.dir, "ownership"))) // as if the table were newer than the records
+					must(t, os.Remove(filepath.Join(n.dir, "vips")))
+					n.remount("ro")
+				}))
+			}
+		})
+	}
 }

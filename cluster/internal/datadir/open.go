@@ -37,7 +37,7 @@ func OpenStore(disk *Disk, isNew bool) (*Store, error) {
 					return err
 				}
 			}
-			if err := s.open(); err != nil && (s.BoltStore == nil || !s.readOnly) {
+			if err := s.open(); err != nil && !s.readOnly {
 				return err
 			}
 			s.file, err = os.Stat(path)

@@ -2,7 +2,7 @@
 //
 // TestUnderFaults runs three agents, each in a network namespace. Clients on all nodes read, write,
 // compare-and-set, roll back, hang up early and repeat request ids, while nodes are killed, stopped and cut off,
-// leadership is transferred, and a disk fills up. Porcupine then looks for an order of the operations that
+// leadership is transferred, and disks fill up or are read-only. Porcupine then looks for an order of the operations that
 // keeps these promises:
 //
 //   - A read or write takes effect at one moment between its request and its answer.

@@ -13,9 +13,6 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// exitDisk is the exit status of an agent whose disk fails.
-const exitDisk = 6
-
 // Each fault starts with a whole cluster, waits for evidence that it has struck, and then removes its cause.
 type fault struct {
 	name   string
@@ -65,21 +62,44 @@ var faults = []fault{
 		r.isolate("off", leader, a)
 	}},
 	{"transfer to each node", func(r *round, leader, a, b *node) { r.transfer(a, b, leader) }},
-	{"fill the leader's disk", func(r *round, leader, a, _ *node) {
-		ballast := filepath.Join(leader.disk, "ballast")
-		if err := os.WriteFile(ballast, make([]byte, diskSize), 0o600); !errors.Is(err, syscall.ENOSPC) {
+	{"fill all disks, and kill all", fillAndKill},
+	{"boot the leader read-only", func(r *round, leader, a, _ *node) {
+		kill(leader)
+		leader.remount(syscall.MS_RDONLY)
+		leader.start()
+		r.write(a)
+		r.await(leader.name+" to tell of its disk", func() bool {
+			status, err := leader.api.Status(r.t.Context())
+			return err == nil && strings.Contains(fmt.Sprint(status.Faults), "read-only file system")
+		})
+		r.try(leader, request{verb: read})
+		r.try(leader, request{verb: edit, id: r.clients.newID()})
+		leader.remount(0)
+	}},
+}
+
+// fillAndKill makes all nodes start, elect a leader and commit changes with nothing but their reserves.
+func fillAndKill(r *round, leader, _, _ *node) {
+	for _, n := range r.nodes {
+		if err := os.WriteFile(filepath.Join(n.disk, "ballast"), make([]byte, diskSize), 0o600); !errors.Is(err, syscall.ENOSPC) {
 			r.t.Fatalf("the disk is not full: %v", err)
 		}
-		leader.awaitExit(exitDisk)
-		r.write(a)
-		leader.start()
-		r.await(leader.name+" to wait for its disk", func() bool {
-			status, err := leader.api.Status(r.t.Context())
-			return err == nil && strings.Contains(fmt.Sprint(status.Faults), "does not accept writes")
-		})
-		r.write(a)
-		must(r.t, os.Remove(ballast))
-	}},
+	}
+
+	kill(r.nodes...)
+	for _, n := range r.nodes {
+		n.start()
+	}
+	r.write(leader)
+
+	for _, n := range r.nodes {
+		must(r.t, os.Remove(filepath.Join(n.disk, "ballast")))
+	}
+}
+
+func (n *node) remount(flags uintptr) {
+	n.t.Helper()
+	must(n.t, syscall.Mount("", n.disk, "", syscall.MS_REMOUNT|flags, ""))
 }
 
 // cutOff disconnects n, and reads from it when it has certainly missed a write.

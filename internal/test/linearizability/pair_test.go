@@ -35,6 +35,14 @@ var pairFaults = []fault{
 		r.awaitAlone(a, leader, a)
 		a.route(netlink.RouteDel, route)
 	}},
+	{"fill both disks, and kill both", fillAndKill},
+	{"boot the follower read-only, and kill the leader", func(r *round, leader, a, _ *node) {
+		kill(a)
+		a.remount(syscall.MS_RDONLY)
+		a.start()
+		r.survive(a, leader)
+		a.remount(0)
+	}},
 	{"transfer to each node", func(r *round, leader, a, _ *node) { r.transfer(a, leader) }},
 }
 

@@ -111,7 +111,7 @@ func (r *run) sceneOf(group string) *scene {
 			off: h.ns == "", awake: h.awake(), impaired: r.impaired(h),
 			failing:   !h.programUp || !r.mayServe(h) || r.serverless[group] == yes,
 			unplugged: h.unplugged, silenced: h.frontLost && !h.unplugged,
-			foreign: h.standing == stranger || h.standing == retired || h.diskFull,
+			foreign: h.standing == stranger || h.standing == retired,
 		}
 		if h.extraCopy && group == defaultGroup {
 			s.earlyCopies = append(s.earlyCopies, h.name)

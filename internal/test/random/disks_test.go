@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Each host has a file system of its own for its data directory, so that a story can fill it.
+// Each host has a file system of its own for its data directory, so that a story can fill it, or make it read-only.
 
 const diskSize = "size=512m"
 
@@ -21,50 +21,78 @@ func (r *run) addDisk(h *host) {
 	r.t.Cleanup(func() { r.must(unix.Unmount(disk, unix.MNT_DETACH)) })
 }
 
-// fill shrinks the disk of h to what is in use, and returns the repair. A director takes no new VIP that it cannot record.
-func (r *run) fill(h *host) (makeRoom func()) {
+// fill shrinks the disk of h to what is in use.
+func (r *run) fill(h *host) {
 	r.note("the disk of %s is full", h)
-	resize := func(size string) error { return unix.Mount("", h.file("disk"), "", unix.MS_REMOUNT, size) }
 	r.await("a full disk", 10*time.Millisecond, func() bool { // the agent may write in between
 		var s unix.Statfs_t
 		r.must(unix.Statfs(h.file("disk"), &s))
-		return resize(fmt.Sprint("nr_blocks=", s.Blocks-s.Bfree)) == nil
+		return h.remount(0, fmt.Sprint("nr_blocks=", s.Blocks-s.Bfree)) == nil
 	})
-	h.diskFull, r.unwell, r.unowned = true, true, true
-	return func() {
-		r.note("%s has room again", h)
-		r.must(resize(diskSize))
-		// A write that has just failed may still end the agent.
-		for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-			r.checkSafety()
-		}
-		h.diskFull, r.unwell, r.unowned = false, false, false
-	}
+	r.unwell = true
 }
 
-// noteDiskFailure accepts that an agent ends if it cannot write, and cleans up as its unit does.
-func (r *run) noteDiskFailure(h *host) {
-	if h.diskFull && h.running() && h.agent.Ended() {
-		r.note("the agent of %s has ended with status %d", h, h.agent.ProcessState.ExitCode())
-		h.agent = nil
-		if !h.witness {
-			r.release(h)
-		}
-	}
+func (h *host) remount(flags uintptr, options string) error {
+	return unix.Mount("", h.file("disk"), "", unix.MS_REMOUNT|flags, options)
 }
 
-// fullDisk fills a disk, and then lets the owner fail. In a pair, that may keep a loan from ending.
+func (r *run) repairDisks(hosts []*host) {
+	for _, h := range hosts {
+		r.note("the disk of %s is repaired", h)
+		r.must(h.remount(0, diskSize))
+		h.readOnly = false
+	}
+	r.unwell, r.trouble = false, ""
+}
+
+// fullDisk fills one disk or all, may cut the power of their hosts, and then lets the owner fail.
 func fullDisk(r *run) {
-	if r.rand.IntN(3) > 0 { // an idle agent runs on
-		r.freezeTable()
-	}
-	if r.pair() && r.rand.IntN(4) > 0 {
+	if r.pair() && r.rand.IntN(2) > 0 {
 		r.restartBehind(r.bothWays())
 	}
-	makeRoom := r.fill(r.target(anyHost))
+	hosts := []*host{r.target(anyHost)}
+	if r.rand.IntN(2) > 0 {
+		hosts = r.where((*host).answers)
+	}
+	for _, h := range hosts {
+		r.fill(h)
+	}
 	r.mendNetwork()
 	r.judge()
+
+	if r.rand.IntN(2) > 0 {
+		for _, h := range hosts {
+			r.powerOff(h)
+		}
+		for _, h := range hosts {
+			r.start(h)
+		}
+		r.judge()
+	}
+
 	r.failOwner()
-	makeRoom()
-	r.frozen = false
+	r.repairDisks(hosts)
+}
+
+// readOnlyBoot cuts the power of one half of a pair or of both, boots them with read-only disks, and then lets the owner fail.
+func readOnlyBoot(r *run) {
+	hosts := []*host{r.target(anyHost)}
+	if r.rand.IntN(2) > 0 {
+		hosts = r.where((*host).answers)
+	}
+	for _, h := range hosts {
+		r.powerOff(h)
+	}
+
+	r.unwell, r.trouble = true, "a disk is read-only"
+	for _, h := range hosts {
+		r.note("the disk of %s is read-only", h)
+		r.await("a read-only disk", 10*time.Millisecond, func() bool { return h.remount(unix.MS_RDONLY, "") == nil })
+		h.readOnly = true
+		r.start(h)
+	}
+	r.judge()
+
+	r.failOwner()
+	r.repairDisks(hosts)
 }

@@ -13,7 +13,7 @@
 //	ties_test.go      the features of primary and optional checks for groups
 //	actions_test.go   faults and commands that may come in any order
 //	stories_test.go   procedures of several steps, about pairs, members, VIPs, ties and outages
-//	disks_test.go     the story of a full disk
+//	disks_test.go     the stories of full and read-only disks
 //	farm_test.go      the feature of real servers that leave and return, with its own actions and model beside it
 //	calls_test.go     the farm's TCP sessions and UDP flows, and the rules for what they get
 //	backends_test.go  the feature of a service for each group with an owner, and the story in which one loses its server

@@ -39,7 +39,7 @@ func (r *run) apart(a, b *host) bool {
 
 // together reports whether both halves of a pair run, can write, and reach each other.
 func (r *run) together() bool {
-	return r.connected() && !r.rivals && len(r.where(func(h *host) bool { return r.present(h) && !h.diskFull })) == 2
+	return r.connected() && !r.rivals && len(r.where(func(h *host) bool { return r.present(h) && !h.readOnly })) == 2
 }
 
 // lend records a clean stop that began at the given time.

@@ -38,7 +38,7 @@ type condition struct {
 	denied     bool // the cloud refuses its requests
 	barred     bool // its vip.allow lacks the group
 	failsGroup bool // what only the group a tracks has failed
-	diskFull   bool
+	readOnly   bool // its disk
 	spare      bool // it has given up its vote
 	settled    bool // its agent has seen the whole network work
 	cold       bool // it has booted since the held connections were opened

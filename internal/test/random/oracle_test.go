@@ -80,7 +80,7 @@ func noLostWrite(r *run, v *view) error {
 		if v.outdated(h) {
 			until = h.lentAt
 		}
-		if err := r.writer.compare(h.vips(), until); err != nil && h.standing != stranger && !h.diskFull {
+		if err := r.writer.compare(h.vips(), until); err != nil && h.standing != stranger {
 			return fmt.Errorf("the owner %s %w", h, err)
 		}
 	}
@@ -286,9 +286,6 @@ func (r *run) checkSafety() {
 	r.publish()
 	r.checkGrave()
 	r.checkOverlaps()
-	for _, h := range r.hosts {
-		r.noteDiskFailure(h)
-	}
 	// The stopwatch may never reach a limit, and the agents add to the load.
 	if time.Since(r.began)-r.watch.read() > r.maxStalls {
 		r.checkLogs()
@@ -309,7 +306,7 @@ func (r *run) checkGrave() {
 		p.Forget() // the record would grow for hours
 	}
 	for _, h := range r.hosts {
-		if h.running() && h.agent.Ended() && !h.diskFull && (h.standing == member || h.standing == joining) {
+		if h.running() && h.agent.Ended() && (h.standing == member || h.standing == joining) {
 			r.failGravely("the agent of %s has exited with status %d", h, h.agent.ProcessState.ExitCode())
 		}
 	}

@@ -73,7 +73,6 @@ func (r *run) checkHistory(healed bool) {
 				err = r.judgeGroups(h, records[i], samples, healed)
 			}
 			switch {
-			case !h.answers(): // a full disk has ended it
 			case err == nil:
 				r.audit.shown[h] = records[i]
 				for group := range samples {
