@@ -1441,6 +1441,7 @@ components:
         address: {type: string, description: "HOST:PORT in the cluster."}
         practice: {type: boolean, description: "The agent runs with --dev, and keeps its table in memory. It serves no traffic, and is not meant to. Absent when false."}
         secret: {type: string, description: "What the node has as cluster.secret_file: set, for a file; none; or omitted. Absent for a node that cannot be reached, or runs 0.8.0."}
+        secrets: {type: array, maxItems: 2, items: {type: string}, description: "The fingerprints of the secrets that its agent has loaded, the one in use first. Absent for the role read, for limited tokens, and in the stream."}
         stage: {type: string, description: "How long its agent has run: starting, under 10 s; warming, under a minute; or running."}
         unserved:
           type: array

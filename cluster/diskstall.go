@@ -16,7 +16,6 @@ type Room struct {
 }
 
 // CheckRoom examines the data directory of a running node. It may write to the disk, and hangs if that hangs.
-// Only one goroutine at a time may call it.
 func CheckRoom(dir string) Room {
 	return Room{Free: datadir.Free(dir), Lack: datadir.CheckRoom(dir)}
 }

@@ -55,11 +55,11 @@ func TestAnsible(t *testing.T) {
 			t.Errorf("lb3 is not a witness that votes:\n%s", out)
 		}
 
-		// Only a start shows that the unit forbids this directory. The witness restarts first.
+		// The agents would not return with this directory.
 		agents := a.agents()
 		out, err := a.play("-e", `{"ipvs_ha_config": {"data_dir": "/usr/ipvs-ha"}}`)
-		if now := a.agents(); err == nil || now[2] == agents[2] || !slices.Equal(now[:2], agents[:2]) {
-			t.Fatalf("a failed restart must spare the directors: %v, the agents %q have become %q\n%s", err, agents, now, out[max(0, len(out)-8000):])
+		if now := a.agents(); err == nil || !slices.Equal(now, agents) {
+			t.Fatalf("a restart that would fail must be refused: %v, the agents %q have become %q\n%s", err, agents, now, out[max(0, len(out)-8000):])
 		}
 		a.mustPlay("[1-3]", "-e", ansibleMetrics, "-e", `{"ipvs_ha_table": {"vips": [{"address": "10.9.0.100"}, {"address": "10.9.0.101"}], "services": []}}`)
 		a.mustServeMetrics()
@@ -67,7 +67,10 @@ func TestAnsible(t *testing.T) {
 
 		a.run("sh", "-c", "head -c 32 /dev/urandom | base64 >>"+a.example+"/secret")
 		a.mustStop([]string{"contains a different secret"}, "-e", ansibleMetrics)
-		a.mustPlay("3", "-e", ansibleMetrics, "-e", "ipvs_ha_force=true ipvs_ha_table= ipvs_ha_package=") // the note, the secret and the restart
+		for _, step := range []string{"", "1{h;d};2G", "2d"} { // add a line, swap the two, and delete the old one
+			a.run("sed", "-i", step, a.example+"/secret")
+			a.mustPlay("2", "-e", ansibleMetrics, "-e", "ipvs_ha_force=true ipvs_ha_table= ipvs_ha_package=") // the secret and the restart
+		}
 
 		a.nodes[0].sh("ipvs-ha members remove lb3")
 		a.await("the end of the removed agent", func() error {

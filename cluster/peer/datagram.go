@@ -23,6 +23,7 @@ import (
 
 const (
 	helloInterval = 5 * time.Second  // between checks that datagrams get through in both directions
+	listenRetry   = time.Second      // between attempts to bind the address
 	silenceLimit  = 10 * time.Second // without a reply to a hello; after that, Send sends nothing
 )
 
@@ -53,6 +54,7 @@ type Datagrams struct {
 
 	mu        sync.Mutex
 	conn      net.Conn        // nil: not listening
+	listenErr error           // of the last attempt
 	raw       syscall.RawConn // of conn
 	fd        int             // the same; valid until closed is set
 	beacons   session         // only has the address of the last beacon
@@ -155,7 +157,13 @@ func (d *Datagrams) Silent(peer string) time.Duration {
 }
 
 // listen binds the address.
-func (d *Datagrams) listen() error {
+func (d *Datagrams) listen() (err error) {
+	defer func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.listenErr = err
+	}()
+
 	conn, err := d.bind(d.address)
 	if err != nil {
 		return err
@@ -176,8 +184,19 @@ func (d *Datagrams) listen() error {
 	return raw.Control(func(fd uintptr) { d.fd = int(fd) })
 }
 
-// receive receives datagrams until ctx ends or close is called.
+// ListenError returns why the address could not be bound so far, or nil.
+func (d *Datagrams) ListenError() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.listenErr
+}
+
+// receive receives datagrams until ctx ends or close is called. If listen has failed, it keeps trying that.
 func (d *Datagrams) receive(ctx context.Context) {
+	for d.ListenError() != nil && !d.isClosed() && notify.Sleep(ctx, listenRetry) {
+		_ = d.listen() // ListenError has the result
+	}
+
 	d.mu.Lock()
 	conn, raw := d.conn, d.raw
 	d.mu.Unlock()
@@ -211,6 +230,12 @@ func (d *Datagrams) receive(ctx context.Context) {
 			d.deliver(d.packet[:n])
 		}
 	}
+}
+
+func (d *Datagrams) isClosed() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.closed
 }
 
 // close ends receive. After that nothing is sent.

@@ -64,11 +64,8 @@ func Run(ctx context.Context, cfg configs.Config, opts Options) error {
 // runNode runs the agent for as long as its node keeps its id. All parts depend on that, and on the node's log.
 func runNode(ctx context.Context, settings *notify.Value[configs.Config], opts Options) error {
 	cfg, log := *settings.Get(), opts.Logger
-	shared, err := readSecret(cfg)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(checkFounding(cfg), checkTick(cfg)); err != nil {
+	shared, err := prepare(cfg)
+	if err := errors.Join(err, checkFounding(cfg)); err != nil {
 		return err
 	}
 	for _, f := range doctor.Secret(cfg) {
@@ -98,9 +95,10 @@ func runNode(ctx context.Context, settings *notify.Value[configs.Config], opts O
 	defer context.AfterFunc(ctx, func() { a.node.AwaitHeirs(running); stop() })()
 	ctx = running
 
+	server := apiserver.NewServer(a.endpoints(cfg.Cluster.Name, opts.Version, secrets, authority), log.With("part", "api"))
+	a.server = server
 	stalled := a.start(ctx, group, log)
 	group.Go(func() error { return a.replica.BindTokens(ctx, secrets) })
-	server := apiserver.NewServer(a.endpoints(cfg.Cluster.Name, opts.Version, secrets, authority), log.With("part", "api"))
 	serve(ctx, cfg.API, server, remote, group)
 	group.Go(func() error {
 		notifySystemd(ctx, server.Listening(), func() { a.reporter.Own() }, log)

@@ -24,10 +24,25 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// Check reads the files that a configuration refers to, and returns what would keep the agent from starting.
+// Check reads the files that a configuration refers to, and returns what would keep the agent from starting, or from
+// using them.
 func Check(cfg configs.Config) error {
-	_, err := readSecret(cfg)
-	return errors.Join(err, checkFounding(cfg), checkReceivers(cfg), checkCertificate(cfg), checkTick(cfg))
+	_, err := prepare(cfg)
+	return errors.Join(err, checkFounding(cfg), errors.Join(checkOptionalFiles(cfg)...))
+}
+
+// prepare implements nextstart.Prepare.
+func prepare(cfg configs.Config) (*secret.Secret, error) {
+	shared, err := readSecret(cfg)
+	if err = errors.Join(err, checkTick(cfg)); err != nil {
+		return nil, err
+	}
+	return shared, nil
+}
+
+// checkOptionalFiles returns the errors of the files without which the agent starts all the same.
+func checkOptionalFiles(cfg configs.Config) []error {
+	return slices.DeleteFunc([]error{checkReceivers(cfg), checkCertificate(cfg)}, func(err error) bool { return err == nil })
 }
 
 // checkReceivers reads the files that notify and mail refer to.

@@ -20,6 +20,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/members/turns"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/events"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/metrics"
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/nextstart"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/peers"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/reload"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/replica"
@@ -31,6 +32,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/report/status"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/vips/initialvips"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/api/apiserver"
 	"github.com/ipvs-ha/ipvs-ha/internal/dataplane/vip"
 	"github.com/ipvs-ha/ipvs-ha/internal/health/track"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/arplimit"
@@ -43,6 +45,8 @@ import (
 type Agent struct {
 	settings  *notify.Value[configs.Config] // in effect; reloader writes it
 	reloader  *reload.Reloader
+	nextStart *nextstart.Watcher
+	server    *apiserver.Server // set before the parts start
 	recorder  *metrics.Recorder
 	pace      *status.Pace
 	node      *cluster.Node
@@ -69,6 +73,11 @@ type Agent struct {
 // open builds the parts of the agent that settings describes. It starts nothing.
 func open(ctx context.Context, settings *notify.Value[configs.Config], opts Options, shared *secret.Secret) (*Agent, error) {
 	cfg := *settings.Get()
+	fingerprints, err := nextstart.Fingerprints(shared)
+	if err != nil {
+		return nil, err
+	}
+
 	a := &Agent{settings: settings, recorder: metrics.NewRecorder(), pace: &status.Pace{}, unsent: &outbox.Faults{}}
 	a.events = events.NewLog(cfg.Node, a.recorder, opts.Logger.With("part", "events"))
 	a.arp = arplimit.New(func() int { return settings.Get().VIP.ARPLimit })
@@ -100,12 +109,13 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 		a.tenure = roleevents.OfWitness(a.events)
 		owner.Owner = witness{a.tenure}
 	}
-	a.reloader = a.newReloader(opts)
+	a.nextStart = a.watchStart(shared)
+	a.reloader = a.newReloader(opts, shared)
 	a.turns = turns.New(cfg.DataDir, turnDirector{a.replica, a, cfg.Node}, opts.Logger.With("part", "turns"))
 	a.initial = initialvips.New(initialvips.Config{Settings: settings, Node: a.node, Replica: a.replica, Logger: opts.Logger.With("part", "vip")})
 	a.reporter = status.New(status.Config{
 		Settings: settings.Get, Version: opts.Version, Node: a.node, Replica: a.replica, Director: reported, Tenure: a.tenure, Pace: a.pace,
-		Outbox: a.unsent, File: a.reloader.Faults, Initial: a.initial, Listeners: listeners,
+		Outbox: a.unsent, Start: a.startFaults, Space: a.nextStart.Space, Secrets: fingerprints, Initial: a.initial, Listeners: listeners,
 	})
 	kept := history.Config{
 		Name: cfg.Node, DataDir: cfg.DataDir, Node: a.node, Events: a.events, Collector: a.collector, Changed: a.replica.Changed,
@@ -219,6 +229,7 @@ func (a *Agent) start(ctx context.Context, group *errgroup.Group, log *slog.Logg
 	group.Go(func() error { return a.pace.Run(ctx) })
 	group.Go(func() error { return a.reporter.Run(ctx) })
 	group.Go(func() error { return a.turns.Run(ctx) })
+	group.Go(func() error { return a.nextStart.Run(ctx) })
 	group.Go(func() error { return a.initial.Run(ctx) })
 	group.Go(func() error { return a.replica.UndoUnconfirmed(ctx, a.events) })
 	group.Go(func() error { return a.replica.EndDeadlines(ctx) })

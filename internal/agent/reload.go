@@ -15,17 +15,22 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/health"
 	"github.com/ipvs-ha/ipvs-ha/internal/health/command"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/secret"
 )
 
 // trialTime is how long a reload waits for the first results of new entries of track.
 const trialTime = 30 * time.Second
 
-// newReloader returns the part that replaces a.settings.
-func (a *Agent) newReloader(opts Options) *reload.Reloader {
+// newReloader returns the part that replaces a.settings. The agent has loaded shared.
+func (a *Agent) newReloader(opts Options, shared *secret.Secret) *reload.Reloader {
 	log := opts.Logger.With("part", "reload")
 	c := reload.Config{
 		File: opts.File, Settings: a.settings, Signals: opts.Reload, Files: checkReceivers, Programs: doctor.Programs,
-		Busy: func(busy bool) { tellReloading(busy, log) }, Events: a.events, Logger: log,
+		Busy: func(busy bool) { tellReloading(busy, log) }, Events: a.events, Logger: log, Edited: a.nextStart.Wake,
+		SecretDiffers: func(file configs.Config) (bool, error) {
+			next, err := readSecret(file)
+			return err == nil && !next.Equal(shared), err
+		},
 	}
 	if a.balancer != nil {
 		c.Checker, c.Host = command.NewClient(a.settings.Get().Checks.Socket, health.ErrNoResult), reloadHost{a}

@@ -276,6 +276,9 @@ type NodeStatus struct {
 	Practice bool `json:"practice,omitempty"`
 	// Secret is SecretSet, SecretNone or SecretOmitted; empty: an unreachable node, or one of 0.8.0.
 	Secret string `json:"secret,omitempty"`
+	// Secrets has the fingerprints of the secrets that the agent has loaded, the one in use first; see fsm.SecretOf. Only
+	// callers who may operate the whole cluster get them.
+	Secrets []string `json:"secrets,omitempty"`
 	// AbsentSeconds is how long an unreachable member has not answered, at least. 0: unknown.
 	AbsentSeconds int64 `json:"absent_seconds,omitempty"`
 	// WaitForStandbyMS is hooks.wait_for_standby of a director.

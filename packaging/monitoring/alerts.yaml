@@ -245,6 +245,14 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}: the disk of {{ $labels.node }} is slow"
           description: "Some writes to the data directory take {{ $value | humanizeDuration }}. Give the agent a faster disk, or remove other load from it."
+      - alert: IpvsHaDiskNearlyFull
+        # The rule of the fault disk-low. A small disk passes while a tenth of it is free.
+        expr: ipvs_ha_disk_free_bytes < 256 * 1024 * 1024 and ipvs_ha_disk_free_bytes < ipvs_ha_disk_size_bytes / 10
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.cluster }}: the disk of {{ $labels.node }} is nearly full"
+          description: "Only {{ $value | humanize1024 }}B are free for the data directory. Delete other files there, or enlarge the disk."
       - alert: IpvsHaVIPConflict
         expr: increase(ipvs_ha_vip_conflicts_total[10m]) > 0
         labels: {severity: ticket}

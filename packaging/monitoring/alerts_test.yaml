@@ -41,6 +41,24 @@ tests:
               summary: "lb: requests to 10.9.0.100:81 get no reply"
               description: "Handshakes complete, so the program or the real servers probably hang. Long polls look the same."
 
+  - name: one disk is nearly full, and a small one and a large one are not
+    interval: 1m
+    input_series:
+      - {series: 'ipvs_ha_disk_free_bytes{cluster="lb",node="d1"}', values: '104857600x10'}
+      - {series: 'ipvs_ha_disk_size_bytes{cluster="lb",node="d1"}', values: '10000000000x10'}
+      - {series: 'ipvs_ha_disk_free_bytes{cluster="lb",node="d2"}', values: '10000000x10'}
+      - {series: 'ipvs_ha_disk_size_bytes{cluster="lb",node="d2"}', values: '16000000x10'}
+      - {series: 'ipvs_ha_disk_free_bytes{cluster="lb",node="d3"}', values: '5000000000x10'}
+      - {series: 'ipvs_ha_disk_size_bytes{cluster="lb",node="d3"}', values: '100000000000x10'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: IpvsHaDiskNearlyFull
+        exp_alerts:
+          - exp_labels: {cluster: lb, node: d1, severity: ticket}
+            exp_annotations:
+              summary: "lb: the disk of d1 is nearly full"
+              description: "Only 100MiB are free for the data directory. Delete other files there, or enlarge the disk."
+
   - name: no director serves
     interval: 15s
     input_series:

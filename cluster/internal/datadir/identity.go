@@ -76,16 +76,13 @@ func OpenIdentity(disk *Disk, cluster string) (_ *Identity, err error) {
 	case err != nil:
 		return nil, fmt.Errorf("identity: %w", err)
 	default:
-		if err := json.Unmarshal(data, &i.rec); err != nil {
-			return nil, Damaged(dir, IdentityName, "is damaged: "+err.Error())
-		}
-		if i.rec.ID == "" || i.rec.Cluster == "" {
-			return nil, Damaged(dir, IdentityName, "is damaged: the node's id or the cluster's name is missing")
+		if err := i.decode(data); err != nil {
+			return nil, err
 		}
 		i.sum = crc32.ChecksumIEEE(data)
 	}
-	if i.rec.Cluster != cluster {
-		return nil, fmt.Errorf("data directory %s belongs to cluster %q, not %q: correct cluster.name or, to start as a new node without its table, delete the directory", dir, i.rec.Cluster, cluster)
+	if err := i.checkCluster(cluster); err != nil {
+		return nil, err
 	}
 	if i.rec.Superseded {
 		if err := i.setAside(data); err != nil {

@@ -45,8 +45,9 @@ type Gossip struct {
 	Log               io.Writer       // for memberlist's lines
 	Peers             func() []string // returns the cluster addresses of the nodes to contact
 
-	mu    sync.Mutex
-	metas map[string]string // gossipMeta of each node, by id
+	mu        sync.Mutex
+	metas     map[string]string // gossipMeta of each node, by id
+	listenErr error
 }
 
 // Run gossips until ctx ends. Without a gossip port it does nothing.
@@ -78,9 +79,9 @@ func (g *Gossip) Run(ctx context.Context) error {
 	config.Delegate, config.Events = metaDelegate(meta), g
 	config.Logger = log.New(g.Log, "", 0)
 
-	sockets, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{config.BindAddr}, BindPort: g.Port, Logger: config.Logger})
-	if err != nil {
-		return fmt.Errorf("gossip port: %w", err)
+	sockets := g.listen(ctx, config)
+	if sockets == nil {
+		return nil
 	}
 	config.Transport, config.UDPBufferSize = transport{sockets}, maxPacket
 	list, err := memberlist.Create(config)
@@ -111,6 +112,27 @@ func (g *Gossip) Run(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// listen binds the gossip port, and returns nil if ctx ends first. It keeps trying, because a member needs no gossip to serve.
+func (g *Gossip) listen(ctx context.Context, config *memberlist.Config) *memberlist.NetTransport {
+	for {
+		sockets, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{config.BindAddr}, BindPort: g.Port, Logger: config.Logger})
+		g.mu.Lock()
+		g.listenErr = err
+		g.mu.Unlock()
+
+		if err == nil || !notify.Sleep(ctx, gossipLoneInterval) {
+			return sockets
+		}
+	}
+}
+
+// ListenError returns why Run has not got the gossip port yet, or nil.
+func (g *Gossip) ListenError() error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.listenErr
 }
 
 // Addresses returns the cluster addresses of the nodes found by gossip.

@@ -353,6 +353,30 @@ func TestStrangersDoNotKeepOthersOut(t *testing.T) {
 	}
 }
 
+// withSecrets is an agent whose status has the fingerprint of a secret.
+type withSecrets struct{ *fake }
+
+func (withSecrets) Status(context.Context) (api.Status, error) {
+	return api.Status{Nodes: []api.NodeStatus{{Name: "d1", Secrets: []string{"3fa9c1d07be2a644"}}}}, nil
+}
+
+func TestOnlyOperatorsSeeFingerprints(t *testing.T) {
+	agent := newFake(t)
+	s := NewServer(withSecrets{agent}, nil)
+	credentials := remote(t, s, agent)
+	for name, sees := range map[string]bool{"read": false, "shop": false, "anna": true, "admin": true} {
+		client := apiclient.NewTokenClient(credentials[name])
+		defer client.Close()
+		if status, err := client.Status(t.Context()); err != nil || (len(status.Nodes[0].Secrets) > 0) != sees {
+			t.Errorf("%s gets %+v, %v", name, status.Nodes, err)
+		}
+	}
+
+	if streamed := fmt.Sprintf("%s", s.streams.statusSource()(t.Context())); !strings.Contains(streamed, "d1") || strings.Contains(streamed, "3fa9") {
+		t.Errorf("the stream has %s", streamed)
+	}
+}
+
 // TestClientTriesTheNextNode uses a node that is not listening and one from a different cluster.
 func TestClientTriesTheNextNode(t *testing.T) {
 	agent := newFake(t)

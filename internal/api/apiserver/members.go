@@ -120,15 +120,16 @@ func (rs *resources) postReconcile(w http.ResponseWriter, r *http.Request) error
 }
 
 func (rs *resources) getStatus(w http.ResponseWriter, r *http.Request) error {
-	status, err := completeStatus(r.Context(), rs.agent)
+	status, err := completeStatus(r.Context(), rs.agent, operate.in(callerOf(r).Grant()))
 	if err != nil {
 		return err
 	}
 	return writeLarge(w, r, func() any { return status })
 }
 
-// completeStatus returns the agent's status with no nil lists, which JSON would show as null.
-func completeStatus(ctx context.Context, agent api.Agent) (api.Status, error) {
+// completeStatus returns the agent's status with no nil lists, which JSON would show as null. Without
+// fingerprints it lacks those of the secrets, against which a caller could try out guesses.
+func completeStatus(ctx context.Context, agent api.Agent, fingerprints bool) (api.Status, error) {
 	status, err := agent.Status(ctx)
 	if err != nil {
 		return api.Status{}, err
@@ -139,6 +140,9 @@ func completeStatus(ctx context.Context, agent api.Agent) (api.Status, error) {
 		n := &status.Nodes[i]
 		n.VIPs, n.Obstacles, n.Faults = orEmpty(n.VIPs), orEmpty(n.Obstacles), orEmpty(n.Faults)
 		n.SyncDaemons, n.ForeignServices, n.Errors = orEmpty(n.SyncDaemons), orEmpty(n.ForeignServices), orEmpty(n.Errors)
+		if !fingerprints {
+			n.Secrets = nil
+		}
 	}
 	return status, nil
 }

@@ -40,14 +40,14 @@ const (
 	maxUnread = 64 << 20
 	// monitorTimeout is the longest time to write a response to a machine that need not identify itself.
 	monitorTimeout = 30 * time.Second
-	// listenRetry is the time between attempts to listen on the metrics address.
+	// listenRetry is the time between attempts to listen.
 	listenRetry = time.Second
 )
 
 // RunMonitor serves the metrics and the probes, and nothing else, over plain HTTP at address until ctx ends. It keeps
 // trying while it cannot listen there: a director must not stop because of a monitoring problem.
 func (s *Server) RunMonitor(ctx context.Context, address netip.AddrPort) error {
-	return s.keepServing(ctx, "metrics are", "api.metrics", address, func(l net.Listener) error {
+	return s.keepServing(ctx, "metrics are", "api.metrics", listenTCP(address), func(l net.Listener) error {
 		return s.serve(ctx, l, s.identified(s.monitoring.routes(), identifyNobody), maxConnections, monitorTimeout)
 	})
 }

@@ -25,34 +25,52 @@ const maxWaiting = 128
 func (s *Server) RunRemote(ctx context.Context, address netip.AddrPort, config *tls.Config) error {
 	config = config.Clone()
 	config.NextProtos = []string{"h2", "http/1.1"}
-	return s.keepServing(ctx, "the API is", "api.listen", address, func(l net.Listener) error {
+	return s.keepServing(ctx, "the API is", "api.listen", listenTCP(address), func(l net.Listener) error {
 		return s.serve(ctx, tls.NewListener(&lobby{Listener: l}, config), web.WithPage(s.handler(s.identifyToken)), maxConnections, writeTimeout)
 	})
 }
 
-// keepServing listens at address and calls serve with the listener, until ctx ends. It retries while it cannot
-// listen there, because a director must not stop for that. what and key are for the log: "metrics are" and the
-// configuration key.
-func (s *Server) keepServing(ctx context.Context, what, key string, address netip.AddrPort, serve func(net.Listener) error) error {
+func listenTCP(address netip.AddrPort) func() (net.Listener, error) {
+	return func() (net.Listener, error) { return net.Listen("tcp", address.String()) }
+}
+
+// keepServing calls serve with the result of listen, until ctx ends. It retries while it cannot listen, because a director
+// must not stop for that. what is for the log, such as "metrics are", and key is that of the configuration.
+func (s *Server) keepServing(ctx context.Context, what, key string, listen func() (net.Listener, error), serve func(net.Listener) error) error {
 	retry := time.NewTicker(listenRetry)
 	defer retry.Stop()
 	for failing := false; ctx.Err() == nil; {
-		l, err := net.Listen("tcp", address.String())
+		l, err := listen()
 		if err == nil {
-			s.log.Info(what+" served", "address", address)
+			s.log.Info(what+" served", "address", l.Addr())
+			s.listenErrors.Delete(key)
 			failing = false
 			err = serve(l)
 		}
+
+		if err != nil {
+			s.listenErrors.Store(key, err)
+		}
 		if err != nil && !failing {
-			s.log.Warn(what+" not served ("+key+"); trying again", "address", address, "error", err)
+			s.log.Warn(what+" not served ("+key+"); trying again", "error", err)
 			failing = true
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-retry.C:
 		}
 	}
 	return nil
+}
+
+// ListenErrors returns why listeners do not listen at present, by their keys in the configuration. The map is the caller's.
+func (s *Server) ListenErrors() map[string]error {
+	found := map[string]error{}
+	for key, err := range s.listenErrors.Range {
+		found[key.(string)] = err.(error)
+	}
+	return found
 }
 
 // token is a caller with a valid token.

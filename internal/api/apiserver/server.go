@@ -11,6 +11,7 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
@@ -23,6 +24,8 @@ type Server struct {
 	agent     api.Agent // finds the tokens of callers
 	log       *slog.Logger
 	listening chan struct{}
+	// listenErrors has the error of each listener that keeps trying, by its key.
+	listenErrors sync.Map
 
 	resources  *resources
 	streams    *streams

@@ -44,16 +44,18 @@ func (s *Server) Run(ctx context.Context, path string) error {
 }
 
 // RunRead serves the API on a unix socket at path that every user of the host may open, for reading only. It
-// returns when ctx ends. An error is only logged, because a director must not stop for its readers. See Run.
+// returns when ctx ends. It keeps trying after an error, because a director must not stop for its readers. See Run.
 func (s *Server) RunRead(ctx context.Context, path string) error {
-	l, err := listen(path, readMode, s.log)
-	if err == nil {
-		err = s.serve(ctx, l, s.handler(identifyReader), maxReaders, monitorTimeout)
+	open := func() (net.Listener, error) {
+		l, err := listen(path, readMode, s.log)
+		if err != nil {
+			return nil, fmt.Errorf("read-only socket %s: %w", path, err)
+		}
+		return l, nil
 	}
-	if err != nil {
-		s.log.Warn("only root and the group "+api.Group+" can read the status: the read-only API socket is not served", "path", path, "error", err)
-	}
-	return nil
+	return s.keepServing(ctx, "readers are", "api.socket", open, func(l net.Listener) error {
+		return s.serve(ctx, l, s.handler(identifyReader), maxReaders, monitorTimeout)
+	})
 }
 
 // socket is a unix listener that removes its file when it is closed.
@@ -61,6 +63,9 @@ type socket struct {
 	*net.UnixListener
 	path string
 }
+
+// Addr implements net.Listener.
+func (s *socket) Addr() net.Addr { return &net.UnixAddr{Name: s.path, Net: "unix"} }
 
 // Close implements net.Listener.
 func (s *socket) Close() error {

@@ -46,7 +46,7 @@ func (s *streams) eventSource(query api.EventQuery) func(context.Context) []mess
 func (s *streams) statusSource() func(context.Context) []message {
 	var last []byte
 	return func(ctx context.Context) []message {
-		status, err := completeStatus(ctx, s.agent)
+		status, err := completeStatus(ctx, s.agent, false) // all callers share the messages
 		if err != nil {
 			return nil
 		}

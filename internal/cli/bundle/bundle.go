@@ -94,6 +94,9 @@ func collect(ctx context.Context, s Sources) []file {
 	r.value("table.json", table, noTable)
 
 	status, err := within(ctx, s.Agent.Status)
+	for i := range status.Nodes {
+		status.Nodes[i].Secrets = nil // they would let a reader try out guesses
+	}
 	r.value("status.json", r.scrubTree(tree(status), ""), err)
 	members, err := within(ctx, s.Agent.Members)
 	r.value("members.json", tree(members), err)

@@ -59,7 +59,7 @@ type talkative struct {
 }
 
 func (a talkative) Status(context.Context) (api.Status, error) {
-	return api.Status{Faults: []api.Fault{{Code: "hook", Message: a.text}}, Nodes: []api.NodeStatus{{Name: "d1", State: "active", Obstacles: []string{a.text}}}}, a.err
+	return api.Status{Faults: []api.Fault{{Code: "hook", Message: a.text}}, Nodes: []api.NodeStatus{{Name: "d1", State: "active", Obstacles: []string{a.text}, Secrets: []string{"PwFingerprint"}}}}, a.err
 }
 
 func (a talkative) Members(context.Context) ([]api.Member, error) { return nil, a.err }

@@ -29,8 +29,8 @@ func ReloadCommand() *cobra.Command {
 		Short: "Apply the changed configuration file of this host's agent",
 		Long: `Make this host's agent and its checker apply track, hooks, notify, mail, checks,
 vip.initial, vip.arp_limit and cluster.changes_alone of the configuration file, and wait
-for the outcome. No VIP moves. Other keys need a restart, and the output names them.
-"systemctl reload ipvs-ha" runs this command.
+for the outcome. No VIP moves. Other keys and a changed secret need a restart, and the
+output names them. "systemctl reload ipvs-ha" runs this command.
 
 A file with a mistake changes nothing, and the exit status is 1. So does a new entry of
 track that fails on a director that serves.
@@ -86,10 +86,14 @@ func localAPI(cmd *cobra.Command, file string) (address string, unread error) {
 }
 
 func printReloaded(w io.Writer, r api.Reloaded) error {
-	text := fmt.Sprintf("%s has reloaded %s: no setting has changed\n", r.Node, r.File)
+	text := fmt.Sprintf("%s has reloaded %s", r.Node, r.File)
 	if len(r.Changed) > 0 {
-		text = fmt.Sprintf("%s has reloaded %s: changed %s\n", r.Node, r.File, strings.Join(r.Changed, ", "))
+		text += ": changed " + strings.Join(r.Changed, ", ")
+	} else if len(r.Restart)+len(r.Warnings) == 0 {
+		text += ": no setting has changed"
 	}
+	text += "\n"
+
 	if len(r.Restart) > 0 {
 		text += "not in effect until the agent restarts: " + strings.Join(r.Restart, ", ") + "\n"
 	}

@@ -14,7 +14,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/agent"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/director/declared"
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/turn"
@@ -26,13 +28,14 @@ import (
 func TurnCommand() *cobra.Command {
 	var file string
 	var absence time.Duration
+	var force bool
 	wait := 5 * time.Minute
 	cmd := &cobra.Command{
-		Use:   "turn [--wait TIME] [--max-absence TIME] -- COMMAND [ARGUMENT...]",
+		Use:   "turn [--wait TIME] [--max-absence TIME] [--force] -- COMMAND [ARGUMENT...]",
 		Short: "Run a command that interrupts this node while all other nodes are healthy",
 		Long: `Run a command that interrupts this node, such as a restart, while all other nodes are healthy.
 If several nodes run this command at the same time, they take turns. The packages restart
-the agent in this way after an upgrade.
+the agent in this way after an upgrade. A fault that this node shares is no reason to wait.
 
 A director is drained first, so that another one has the VIPs, and undrained afterwards.
 If this process dies, as in a reboot, the agent undrains the director when it is healthy again.
@@ -41,7 +44,8 @@ other group, another director must be eligible. If a program follows the VIPs, i
 until the standbys are ready to start it, and COMMAND runs only when it has come up there.
 VIPs that follow a primary stay with it: nobody has them while its agent is stopped.
 The exit status is 1 if the others are not ready in time, and then COMMAND does not run.
-The same holds if a restart would leave an owner without the primary check of another director.
+The same holds if a restart would leave an owner without the primary check of another director,
+or if the agent would not return, as with a read-only disk or a secret that the others lack.
 The status is 0 if COMMAND succeeds and the host is shutting down, as with systemctl reboot.`,
 		Example: `  ipvs-ha turn -- systemctl restart ipvs-ha
   ipvs-ha turn --wait 1h -- sh -c "apt upgrade -y && systemctl restart ipvs-ha"`,
@@ -69,6 +73,9 @@ The status is 0 if COMMAND succeeds and the host is shutting down, as with syste
 				},
 				Hold: func(ctx context.Context, held func()) error { return apiclient.HoldTurn(ctx, client, held) },
 			}
+			if !force {
+				t.CheckRestart = func(ctx context.Context, status api.Status) error { return agent.CheckRestart(ctx, file, cfg, status) }
+			}
 			if err := t.Await(cmd.Context(), wait, cmd.ErrOrStderr()); err != nil {
 				return fmt.Errorf("%w\nthe command did not run: %s", err, strings.Join(args, " "))
 			}
@@ -84,6 +91,7 @@ The status is 0 if COMMAND succeeds and the host is shutting down, as with syste
 	cmd.Flags().StringVar(&file, "config", session.DefaultConfig, "configuration `file` of the agent")
 	session.DurationFlag(cmd.Flags(), &wait, "wait", wait, "how long to wait until the other nodes are ready")
 	session.DurationFlag(cmd.Flags(), &absence, "max-absence", 0, "give up at once when another node has been gone for this long; 0: never")
+	cmd.Flags().BoolVar(&force, "force", false, "go ahead even if the agent would not return after a restart, for a command that repairs that")
 	return cmd
 }
 

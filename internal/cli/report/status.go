@@ -38,7 +38,8 @@ what was logged at the last move, or give the cause and the remedy of an outage.
 then has a row with what its clients get (served, partly served, not served or unknown), its
 owner and for how long it has been that, and its standbys. An anycast group lists who serves
 and who is in reserve, with their packet rates. The other faults follow, each with its
-remedy, and then the nodes, further VIPs, and the tracked checks.
+remedy, and then the nodes, further VIPs, and the tracked checks. Unless you may only read,
+the last lines have the fingerprints of the secrets that the agents have loaded.
 
 --check is for monitoring: it prints only the faults that need attention, one per line,
 and exits with status 1 if there are any. Status 0 means that every VIP has one owner,
@@ -160,6 +161,7 @@ func printStatus(out io.Writer, s api.Status, wide bool) error {
 	}
 	newSyncReport(s).printDemand(out, 2)
 	fmt.Fprintf(out, "\ntable: revision %d, services: %d, virtual addresses: %d\n", s.Revision, s.Services, addresses)
+	printSecrets(out, s.Nodes)
 	if !wide {
 		return nil
 	}
@@ -275,22 +277,36 @@ func vips(n api.NodeStatus) string {
 
 // printFences says which nodes use which kind of fence, and why.
 func printFences(w io.Writer, nodes []api.NodeStatus) {
-	var choices []string
+	lines := whoHas(nodes, "fence", func(n api.NodeStatus) string {
+		if n.FenceKind == "" {
+			return ""
+		}
+		return fmt.Sprintf("%s (%s)", n.FenceKind, n.FenceReason)
+	})
+	if lines != "" {
+		fmt.Fprint(w, "\n", lines)
+	}
+}
+
+// printSecrets says which nodes have loaded which secrets.
+func printSecrets(w io.Writer, nodes []api.NodeStatus) {
+	fmt.Fprint(w, whoHas(nodes, "secret", func(n api.NodeStatus) string { return strings.Join(n.Secrets, ", also accepts ") }))
+}
+
+// whoHas returns a line for each result of describe except "", with the nodes that have it.
+func whoHas(nodes []api.NodeStatus, what string, describe func(api.NodeStatus) string) (lines string) {
+	var texts []string
 	users := map[string][]string{}
 	for _, n := range nodes {
-		if n.FenceKind == "" {
-			continue
+		text := describe(n)
+		if text != "" && users[text] == nil {
+			texts = append(texts, text)
 		}
-		choice := fmt.Sprintf("%s (%s)", n.FenceKind, n.FenceReason)
-		if users[choice] == nil {
-			choices = append(choices, choice)
-		}
-		users[choice] = append(users[choice], n.Name)
+		users[text] = append(users[text], n.Name)
 	}
-	for i, choice := range choices {
-		if i == 0 {
-			fmt.Fprintln(w)
-		}
-		fmt.Fprintf(w, "fence of %s: %s\n", strings.Join(users[choice], ", "), choice)
+
+	for _, text := range texts {
+		lines += fmt.Sprintf("%s of %s: %s\n", what, strings.Join(users[text], ", "), text)
 	}
+	return lines
 }

@@ -48,6 +48,8 @@ type Turn struct {
 	// Checks are those that this node's agent declares after a restart. Ask returns those of the director at an address.
 	Checks []tracked.Check
 	Ask    func(ctx context.Context, address string) (tracked.Director, error)
+	// CheckRestart returns an error if the agent that has sent the status would not return after a restart; nil: go ahead anyway.
+	CheckRestart func(context.Context, api.Status) error
 
 	hold   *hold                // not nil: this process has drained the node
 	missed map[string]time.Time // since when other nodes are gone
@@ -90,9 +92,13 @@ func (t *Turn) take(parent context.Context, progress io.Writer) error {
 	if len(status.Nodes) == 1 && !status.Nodes[0].Voter && status.Serving == nil {
 		return nil // this node is in no cluster, so it interrupts nothing
 	}
-	if err := cmp.Or(t.checkName(status), t.checkReleases(status), t.checkAbsent(status), t.othersAreHealthy(status)); err != nil {
+	if err := cmp.Or(t.checkName(status), t.checkReleases(status), t.checkAbsent(status)); err != nil {
 		return err
 	}
+	if err := cmp.Or(t.checkRestart(ctx, status), t.othersAreHealthy(status)); err != nil {
+		return err
+	}
+
 	own := slices.IndexFunc(status.Nodes, func(n api.NodeStatus) bool { return n.Name == t.Node })
 	if own < 0 {
 		return fmt.Errorf("the cluster does not know %s", t.Node)

@@ -63,6 +63,8 @@ func ofNode() []metric {
 		series(gauge, "faults", "Number of this node's own faults in ipvs-ha status, by severity: attention or note.", func(s *Sample) int { return s.faults(api.Note) }, "severity", string(api.Note)),
 		stretched(lease.SlowVoters), stretched(lease.SlowLeader), stretched(lease.NoLeader), stretched(lease.Failover), stretched(lease.Inherited),
 		series(gauge, "directors_drained", "Number of drained directors in the cluster, whether they are running or not.", func(s *Sample) int { return s.Drained }),
+		series(gauge, "disk_free_bytes", "Bytes that are free on the disk of the data directory, besides the agent's reserve.", func(s *Sample) float64 { return float64(s.DiskFree) }),
+		series(gauge, "disk_size_bytes", "Size of the disk of the data directory, or 0 if that is unknown. The free bytes are then 0 too.", func(s *Sample) float64 { return float64(s.DiskSize) }),
 		series(gauge, "table_revision", "Revision of the table on this node.", func(s *Sample) uint64 { return s.Revision }),
 		series(gauge, "table_services", "Number of services in the table.", func(s *Sample) int { return s.Table.Len() }),
 		series(gauge, "table_destinations", "Number of real servers in the table.", func(s *Sample) int { return s.Table.Destinations() }),

@@ -17,6 +17,9 @@ type Sample struct {
 	Revision uint64     // of Table
 	Drained  int        // members that an operator has drained
 	Director *Director  // nil on a witness
+
+	// DiskFree and DiskSize describe the file system of the data directory, in bytes. A size of 0 means unknown.
+	DiskFree, DiskSize int64
 }
 
 // Director is the part of a Sample that only directors have.

@@ -39,6 +39,13 @@ func (r *Reloader) report(file configs.Config, unread error) {
 		list = append(list, *f)
 	}
 	r.faults.Store(&list)
+
+	if unread == nil {
+		r.file.Store(&file)
+	} else {
+		r.file.Store(nil)
+	}
+	r.c.Edited()
 }
 
 // A stamp changes when a file or a socket is written, replaced or removed, or gets other permissions.

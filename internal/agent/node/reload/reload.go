@@ -9,6 +9,7 @@
 package reload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,6 +36,8 @@ const (
 	lookEvery = time.Second
 	// checkerTimeout limits a request to the checker.
 	checkerTimeout = 5 * time.Second
+
+	secretKey = "cluster.secret_file"
 )
 
 // Checker is the part of *command.Client that a Reloader uses.
@@ -64,6 +67,10 @@ type Config struct {
 	Files func(configs.Config) error
 	// Programs names the programs that cannot start. That is no error, because they may be installed later.
 	Programs func(configs.Config) []api.Fault
+	// SecretDiffers reports whether a start with these settings would load other secrets than the agent has, or why it could not.
+	SecretDiffers func(configs.Config) (bool, error)
+	// Edited is called when Next or the secret's file may have changed. It must not block.
+	Edited func()
 	// Busy is called with true before a reload, and with false before its outcome is returned.
 	Busy func(bool)
 
@@ -76,8 +83,10 @@ type Reloader struct {
 	c        Config
 	requests chan request
 	faults   atomic.Pointer[[]fault.Fault]
+	file     atomic.Pointer[configs.Config] // nil: not read yet, or it has a mistake
 
 	seen    stamp     // of the file at the last look
+	secret  stamp     // likewise, of the secret's file
 	edited  time.Time // when a look last found it changed
 	refusal error     // of the last reload; nil if the file has changed since
 	checker checkerWatch
@@ -95,6 +104,9 @@ type answer struct {
 
 // New returns a Reloader.
 func New(c Config) *Reloader { return &Reloader{c: c, requests: make(chan request)} }
+
+// Next returns the settings of the file, or those in effect while it has a mistake. It does not block.
+func (r *Reloader) Next() configs.Config { return *cmp.Or(r.file.Load(), r.c.Settings.Get()) }
 
 // Reload implements api.Agent. A reload that has begun goes on if ctx ends.
 func (r *Reloader) Reload(ctx context.Context, by string) (api.Reloaded, error) {
@@ -140,6 +152,10 @@ func (r *Reloader) Run(ctx context.Context) error {
 			}
 			if r.confirm(ctx, edited) || edited {
 				r.report(r.read())
+			}
+			if now := stampOf(r.Next().Cluster.SecretFile); now != r.secret {
+				r.secret = now
+				r.c.Edited()
 			}
 		case <-r.c.Signals:
 			r.reload(ctx, "SIGHUP")
@@ -201,13 +217,22 @@ func (r *Reloader) apply(ctx context.Context, file configs.Config, by string) (a
 		}
 	}
 
-	cause := "no setting has changed"
+	var outcome []string
 	if len(result.Changed) > 0 {
-		cause = "changed " + describe(result.Changed, running, next)
+		outcome = append(outcome, "changed "+describe(result.Changed, running, next))
+	}
+	switch differs, err := r.c.SecretDiffers(file); {
+	case err != nil:
+		outcome = append(outcome, "a restart would fail: "+err.Error())
+		result.Warnings = append(result.Warnings, outcome[len(outcome)-1])
+	case differs && !slices.Contains(result.Restart, secretKey):
+		result.Restart = append(result.Restart, secretKey)
 	}
 	if len(result.Restart) > 0 {
-		cause += "; a restart is needed for " + strings.Join(result.Restart, ", ")
+		outcome = append(outcome, "a restart is needed for "+strings.Join(result.Restart, ", "))
 	}
+
+	cause := cmp.Or(strings.Join(outcome, "; "), "no setting has changed")
 	r.c.Events.Add(api.Event{Kind: events.Reloaded, By: by, Cause: "asked by " + by + ": " + cause}) // new receivers begin with it
 	if r.c.Host != nil {
 		r.c.Host.Use(next)

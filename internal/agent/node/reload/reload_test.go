@@ -31,6 +31,10 @@ type site struct {
 	calls []string
 	fails string // the call that returns an error
 
+	newSecret bool
+	noSecret  error
+	edits     atomic.Int32
+
 	answer    atomic.Value // the command.Confirmation of the checker
 	confirmed atomic.Int32
 }
@@ -58,6 +62,7 @@ func inSite(t *testing.T, first string, test func(*testing.T, *site)) {
 		s.Reloader = New(Config{
 			File: filepath.Join(t.TempDir(), "config.yaml"), Checker: s, Host: s, Events: events.NewLog("d1", nil, log), Logger: log,
 			Files: func(configs.Config) error { return s.call("files") }, Busy: func(bool) {},
+			SecretDiffers: func(configs.Config) (bool, error) { return s.newSecret, s.noSecret }, Edited: func() { s.edits.Add(1) },
 			Programs: func(configs.Config) []api.Fault { return []api.Fault{{Message: "no /s"}} },
 		})
 		s.write(first)
@@ -155,11 +160,37 @@ func TestARefusedReloadChangesNothing(t *testing.T) {
 	}
 }
 
+func TestReloadTellsOfTheSecret(t *testing.T) {
+	inSite(t, "", func(t *testing.T, s *site) {
+		for _, tt := range []struct {
+			differs bool
+			unread  error
+			restart []string
+			event   string
+		}{
+			{event: "no setting has changed"},
+			{differs: true, restart: []string{secretKey}, event: "a restart is needed for cluster.secret_file"},
+			{unread: errors.New("no file"), event: "a restart would fail: no file"},
+		} {
+			s.newSecret, s.noSecret = tt.differs, tt.unread
+			edits := s.edits.Load()
+			result, err := s.Reload(t.Context(), "ann")
+			warns := slices.Contains(result.Warnings, tt.event)
+			if err != nil || !slices.Equal(result.Restart, tt.restart) || warns != (tt.unread != nil) || !strings.HasSuffix(s.lastEvent(), "ann: "+tt.event) {
+				t.Errorf("%+v, %v; event %q, want %q", result, err, s.lastEvent(), tt.event)
+			}
+			if s.edits.Load() == edits {
+				t.Error("the reload has not asked for a look at what a start needs")
+			}
+		}
+	})
+}
+
 func TestABrokenFileIsNoticed(t *testing.T) {
 	inSite(t, "", func(t *testing.T, s *site) {
 		s.write("track: [\n")
 		s.reports("note config-invalid: the agent would not start again: FILE:")
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute / 2)
 		s.reports("attention config-invalid")
 		if err := os.Remove(s.c.File); err != nil {
 			t.Fatal(err)

@@ -6,13 +6,10 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"net"
 	"net/netip"
 	"os"
 	"slices"
 	"syscall"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
@@ -131,7 +128,7 @@ func (e *exam) hooks(ctx context.Context) findings {
 	if len(programs) == 0 {
 		return l
 	}
-	checker, err := listenerOf(ctx, e.cfg.Checks.Socket)
+	checker, err := host.ListenerOf(ctx, e.cfg.Checks.Socket)
 	switch {
 	case errors.Is(err, fs.ErrPermission):
 		l.unchecked("checker", "you may not use its socket "+e.cfg.Checks.Socket, asRoot)
@@ -158,20 +155,4 @@ func (e *exam) hooks(ctx context.Context) findings {
 		}
 	}
 	return l
-}
-
-// listenerOf returns the process that listens on a unix socket.
-func listenerOf(ctx context.Context, path string) (*unix.Ucred, error) {
-	conn, err := (&net.Dialer{Timeout: agentTime}).DialContext(ctx, "unix", path)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	raw, err := conn.(*net.UnixConn).SyscallConn()
-	if err != nil {
-		return nil, err
-	}
-	var process *unix.Ucred
-	failed := raw.Control(func(fd uintptr) { process, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
-	return process, errors.Join(failed, err)
 }

@@ -46,9 +46,9 @@ func may(capability uint) bool {
 
 // agentProcess returns the id of the agent's process, or 0 if doctor cannot see it.
 func (e *exam) agentProcess(ctx context.Context) int32 {
-	agent, err := listenerOf(ctx, e.Socket)
+	agent, err := host.ListenerOf(ctx, e.Socket)
 	if errors.Is(err, fs.ErrPermission) {
-		agent, err = listenerOf(ctx, api.ReadSocket(e.Socket))
+		agent, err = host.ListenerOf(ctx, api.ReadSocket(e.Socket))
 	}
 	if err != nil {
 		return 0

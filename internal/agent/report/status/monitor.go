@@ -60,6 +60,10 @@ func (r *Reporter) sample() metrics.Sample {
 			s.Drained++
 		}
 	}
+	if r.space != nil {
+		space := r.space()
+		s.DiskFree, s.DiskSize = space.FreeBytes, space.Bytes
+	}
 	if r.director != nil {
 		s.Director = r.director.Sample(state, s.Status.Serving != nil)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/configs"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/metrics"
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/nextstart"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/peers"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/reply"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/replica"
@@ -49,8 +50,10 @@ type Config struct {
 	Tenure   *roleevents.Watcher
 	Pace     *Pace
 	Outbox   *outbox.Faults
-	File     func() []fault.Fault // of the configuration file; may be nil
-	Initial  *initialvips.Writer  // may be nil
+	Start    func() []fault.Fault   // of what a start needs, such as the configuration file; may be nil
+	Space    func() nextstart.Space // may be nil
+	Secrets  []string               // see api.NodeStatus
+	Initial  *initialvips.Writer    // may be nil
 
 	Listeners func() []track.Listener // nil on a witness
 }
@@ -66,7 +69,9 @@ type Reporter struct {
 	tenure   *roleevents.Watcher
 	pace     *Pace
 	outbox   *outbox.Faults
-	file     func() []fault.Fault
+	start    func() []fault.Fault
+	space    func() nextstart.Space
+	secrets  []string
 	initial  *initialvips.Writer
 	past     past
 	worked   sync.Map
@@ -81,7 +86,7 @@ type Reporter struct {
 func New(c Config) *Reporter {
 	return &Reporter{
 		cfg: *c.Settings(), settings: c.Settings, version: c.Version, node: c.Node, replica: c.Replica, director: c.Director, tenure: c.Tenure, pace: c.Pace,
-		outbox: c.Outbox, file: c.File, initial: c.Initial, sockets: why.Sockets{Tracked: c.Listeners}, started: boottime.Now(),
+		outbox: c.Outbox, start: c.Start, space: c.Space, secrets: c.Secrets, initial: c.Initial, sockets: why.Sockets{Tracked: c.Listeners}, started: boottime.Now(),
 	}
 }
 
@@ -227,6 +232,7 @@ func (r *Reporter) Own() api.NodeStatus {
 		Version:         r.version,
 		Stage:           stage(boottime.Now() - r.started),
 		Secret:          secretOf(r.settings().Cluster),
+		Secrets:         r.secrets,
 		Raft:            state.Raft,
 		API:             remoteAddress(r.cfg),
 		State:           api.StateWitness,
@@ -254,8 +260,8 @@ func (r *Reporter) Own() api.NodeStatus {
 		status.Faults = append(status.Faults, *f)
 	}
 	own := r.outbox.List()
-	if r.file != nil {
-		own = append(own, r.file()...)
+	if r.start != nil {
+		own = append(own, r.start()...)
 	}
 	if r.initial != nil {
 		status.InitialVIPs, own = r.initial.List(), append(own, r.initial.Faults()...)

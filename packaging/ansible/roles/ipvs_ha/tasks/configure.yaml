@@ -38,8 +38,8 @@
       when:
         - _ipvs_ha_runs and not ansible_check_mode
         - >-
-          _ipvs_ha_written is changed or not _ipvs_ha_self
-          or _ipvs_ha_self.faults | selectattr('code', 'in', ['config-changed', 'config-invalid', 'restart-needed']) | list is truthy
+          _ipvs_ha_written is changed or _ipvs_ha_secrets.rc != 0 or not _ipvs_ha_self
+          or _ipvs_ha_self.faults | selectattr('code', 'in', ['config-changed', 'config-invalid', 'restart-needed', 'restart-fails']) | list is truthy
       changed_when: _ipvs_ha_reload.rc == 0 and (_ipvs_ha_reload.stdout | from_json).changed is truthy
       failed_when: false
 

@@ -28,14 +28,6 @@
     _ipvs_ha_rank: "{{ 1 if _ipvs_ha_self.state | default('') != 'active' else 2 if 'primary' in _ipvs_ha_self and not _ipvs_ha_has_primary | bool else 0 }}"
     _ipvs_ha_needs_restart: "{{ 'version' in _ipvs_ha_self and _ipvs_ha_self.version not in _ipvs_ha_installed.stdout.split() }}"
 
-- name: Note that the agent must restart for the secret
-  ansible.builtin.file:
-    path: "{{ _ipvs_ha_new_secret }}"
-    state: touch
-    follow: false
-    mode: "0600"
-  when: _ipvs_ha_runs and _ipvs_ha_secrets.rc != 0
-
 - name: Write the secret
   ansible.builtin.copy:
     content: "{{ lookup('file', ipvs_ha_secret_file) }}\n"
@@ -56,11 +48,6 @@
     name: ipvs-ha
     state: started
   when: not _ipvs_ha_runs
-
-- name: See whether the agent has an old secret
-  ansible.builtin.stat:
-    path: "{{ _ipvs_ha_new_secret }}"
-  register: _ipvs_ha_note
 
 # With throttle, the other nodes would go on after a failure.
 - name: Restart one node at a time

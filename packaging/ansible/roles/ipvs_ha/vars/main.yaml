@@ -6,8 +6,6 @@ _ipvs_ha_usual_secret: /etc/ipvs-ha/secret
 _ipvs_ha_secret: "{{ _ipvs_ha_wanted.cluster.secret_file if _ipvs_ha_wanted.cluster.secret_file | default('', true) is match('/') else _ipvs_ha_usual_secret }}"
 _ipvs_ha_drafts: /run/ipvs-ha-ansible
 _ipvs_ha_table: /run/ipvs-ha-ansible-table
-# systemd deletes the directory when the agent stops, so this file lasts exactly as long as the old secret is in use.
-_ipvs_ha_new_secret: /run/ipvs-ha/new-secret
 
 _ipvs_ha_nodes: >-
   {% for host in groups[ipvs_ha_group] %}{{ hostvars[host].ipvs_ha_address | default(host) }}{{ '' if loop.last else ',' }}{% endfor %}
