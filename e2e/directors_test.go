@@ -242,11 +242,15 @@ var mounting sync.Mutex
 // ownDisk creates a separate file system for the node's files.
 func (n *node) ownDisk() {
 	n.lab.t.Helper()
-	image := n.dir + ".img"
+	image, kind := n.dir+".img", ""
+	if native { // the guest's mke2fs makes only ext2
+		kind = "-t ext4"
+	}
+
 	mounting.Lock()
 	defer mounting.Unlock()
 	n.lab.run("sh", "-c", fmt.Sprintf(
-		"truncate -s 64M %[1]s && mke2fs -F -t ext4 -N 512 %[1]s && mkdir -p %[2]s && mount -t ext4 -o loop %[1]s %[2]s", image, n.dir))
+		"truncate -s 64M %[1]s && mke2fs -F -i 131072 %[3]s %[1]s && mkdir -p %[2]s && mount -t ext4 -o loop %[1]s %[2]s", image, n.dir, kind))
 	n.lab.t.Cleanup(func() {
 		n.kill(syscall.SIGKILL)
 		n.lab.run("umount", "-l", n.dir)
