@@ -18,6 +18,9 @@ info:
     may lack acknowledged changes. Its answers to the reads above, to stale reads and to a recovery or its plan then have the header
     Ipvs-Ha-Outdated. Such a recovery loses those changes, and needs force.
 
+    A member that has had no leader since its start answers stale reads from its whole log, with the same header. So does the survivor
+    among reinstalled hosts, which also makes backups. Such an answer may have a change that is never committed.
+
     Other machines reach the API over TLS at the address in api.listen, with a token:
 
         echo 'Authorization: Bearer iha1_...' | curl --cacert api.pem -H @- https://10.9.0.11:7402/v1/table
@@ -38,7 +41,7 @@ paths:
           headers:
             ETag: {description: "The revision in quotes.", schema: {type: string}}
             Ipvs-Ha-Node: {description: "The node that answered.", schema: {type: string}}
-            Ipvs-Ha-Outdated: {description: "true if the answer may lack changes that the other half has accepted alone. Missing otherwise.", schema: {type: string}}
+            Ipvs-Ha-Outdated: {description: "true if the answer may lack changes that were accepted without this node. Missing otherwise.", schema: {type: string}}
             Ipvs-Ha-Alone: {description: "The half of a pair that serves alone. Missing otherwise.", schema: {type: string}}
             Ipvs-Ha-Withheld: {description: "true if health checks have (withheld) in place of their values, as for the role read, and for a limited token in the checks of others. Writes refuse such checks, unless a limited token repeats them unchanged.", schema: {type: string}}
             Ipvs-Ha-Age: {description: "For a stale table, the seconds since the node last heard from a leader, or 'never'.", schema: {type: string}}
@@ -1237,6 +1240,7 @@ components:
         vips: {type: array, maxItems: 100, items: {$ref: "#/components/schemas/VIPState"}, description: "The first addresses, including those of groups. /v1/vips has all."}
         judgement: {$ref: "#/components/schemas/Judgement"}
         answered_by: {type: string, description: "The address in nodes of the agent that was asked. Missing before the node is a member."}
+        unconfirmed: {type: boolean, description: "The table comes from the log of the member that was asked, which has no leader. A revision of 0 is then unknown. Absent when false."}
     Judgement:
       type: object
       description: How the cluster is doing. The first line of status, its exit status, the metrics and the page show it.

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"path/filepath"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -140,6 +141,9 @@ func (a *Agent) openNode(cfg configs.Config, shared *secret.Secret, owner cluste
 	settings.Secret, settings.Owner, settings.Version = shared, owner, opts.Version
 	settings.WatchNetworks = opts.Kernel == nil && opts.VIPs == nil && !opts.Dev // the agent uses this host's network
 	settings.Solitary = opts.Dev                                                 // even a loopback address can be reached from outside, with route_localnet
+	if opts.File != "" {
+		settings.File, _ = filepath.Abs(opts.File) // without it, advice names the default file
+	}
 	settings.Abstains = func() string { return abstention(a.settings.Get().Cluster) }
 	settings.Declares = func() string { return a.tracks.Declare(a.settings.Get()) }
 	settings.OnRepair = func(from string) {

@@ -222,6 +222,9 @@ type Status struct {
 	Judgement *Judgement `json:"judgement,omitempty"`
 	// AnsweredBy is the NodeStatus.Address of the agent that was asked; empty: no member yet.
 	AnsweredBy string `json:"answered_by,omitempty"`
+	// Unconfirmed means that the table comes from the log of the member that was asked, which has no
+	// leader. A Revision of 0 is then unknown.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
 }
 
 // NodeStatus is the state of one node. State, Serving, Eligible, Obstacles, Primary, Fence and Stretch concern the default

@@ -160,7 +160,7 @@ func printStatus(out io.Writer, s api.Status, wide bool) error {
 		}
 	}
 	newSyncReport(s).printDemand(out, 2)
-	fmt.Fprintf(out, "\ntable: revision %d, services: %d, virtual addresses: %d\n", s.Revision, s.Services, addresses)
+	fmt.Fprintf(out, "\ntable: %s\n", tableText(s, addresses))
 	printSecrets(out, s.Nodes)
 	if !wide {
 		return nil
@@ -183,6 +183,25 @@ func printStatus(out io.Writer, s api.Status, wide bool) error {
 	return nil
 }
 
+// tableText describes the table, which has that many addresses.
+func tableText(s api.Status, addresses int) string {
+	switch {
+	case s.Unconfirmed && s.Revision == 0:
+		return "unknown until this node has a leader"
+	case s.Unconfirmed:
+		return fmt.Sprintf("revision %d, services: %d, virtual addresses: %d (from this node's disk; no leader has confirmed it)", s.Revision, s.Services, addresses)
+	}
+	return fmt.Sprintf("revision %d, services: %d, virtual addresses: %d", s.Revision, s.Services, addresses)
+}
+
+// revisionOf returns the revision that n has applied, or "-" if that says nothing about its table.
+func revisionOf(s api.Status, n api.NodeStatus) string {
+	if n.State == api.StateUnreachable || s.Unconfirmed && n.AppliedRevision == 0 {
+		return "-"
+	}
+	return fmt.Sprint(n.AppliedRevision)
+}
+
 // printNodes prints the table of nodes. It fits in 80 columns if a name and a version together
 // are no longer than 24 characters.
 func printNodes(w io.Writer, s api.Status) {
@@ -193,10 +212,7 @@ func printNodes(w io.Writer, s api.Status) {
 		for _, d := range n.SyncDaemons {
 			daemons = append(daemons, d.State.String())
 		}
-		revision, addresses := fmt.Sprint(n.AppliedRevision), fmt.Sprint(n.VIPCount)
-		if n.State == api.StateUnreachable {
-			revision = "-"
-		}
+		revision, addresses := revisionOf(s, n), fmt.Sprint(n.VIPCount)
 		if n.Fence == "" {
 			addresses = "-"
 		}
@@ -213,8 +229,8 @@ func printWide(w io.Writer, s api.Status) {
 		if n.Role == api.RoleWitness {
 			preference = "-"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\t%d\t%d%s\n", n.Name, n.Role, stateIn(s, n), eligible(n), preference, session.OrDash(n.Raft), session.YesNo(n.Voter),
-			n.AppliedRevision, session.OrDash(daemonsText(n.SyncDaemons)), vips(n), n.Foreign, n.DriftRepaired, version(n.Version))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d%s\n", n.Name, n.Role, stateIn(s, n), eligible(n), preference, session.OrDash(n.Raft), session.YesNo(n.Voter),
+			revisionOf(s, n), session.OrDash(daemonsText(n.SyncDaemons)), vips(n), n.Foreign, n.DriftRepaired, version(n.Version))
 	}
 	printFences(w, s.Nodes)
 }

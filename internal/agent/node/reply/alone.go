@@ -40,7 +40,15 @@ func Alone(state cluster.State) *Lone {
 	} else if p.Outdated {
 		l.Changes = fmt.Sprintf("the table on %s may be old, and changes are refused there", self)
 	}
+	var peer cluster.Member
+	if i := slices.IndexFunc(state.Members, func(m cluster.Member) bool { return m.ID == p.Peer }); i >= 0 {
+		peer = state.Members[i]
+	}
 	switch {
+	case peer.Damaged:
+		l.Why, l.Remedy = p.PeerName+" "+Loss(peer), Replace(state, p.PeerName)
+	case peer.Reinstalled:
+		l.Why, l.Remedy = p.PeerName+" "+Loss(peer), state.Recovery
 	case !p.HearsPeer && p.ChangesAlone:
 		l.Why, l.Remedy = p.PeerName+" has stopped cleanly", "start the agent on "+p.PeerName+"; if it runs, repair the network"
 	case !p.HearsPeer:
@@ -70,6 +78,22 @@ func Alone(state cluster.State) *Lone {
 		l.Remedy = "check again in a moment; then look for a firewall on " + ClusterPort(state) + ", and for errors in the logs of both agents"
 	}
 	return l
+}
+
+// Loss says how m has lost its data, as a predicate, or returns "".
+func Loss(m cluster.Member) string {
+	switch {
+	case m.Damaged:
+		return "cannot start, because its data directory is damaged or an older copy"
+	case m.Reinstalled:
+		return "was reinstalled"
+	}
+	return ""
+}
+
+// Replace returns the remedy for the peer with that name, which is damaged.
+func Replace(state cluster.State, peer string) string {
+	return state.Recovery + "; then delete the data directory on " + peer + ", and start its agent"
 }
 
 // OneDisk says what becomes of changes while p.ChangesAlone is set.

@@ -58,7 +58,7 @@ func (v view) reported() (*api.Serving, []api.Fault) {
 			if fault.Code(f.Code).Rule().Shared {
 				f.Nodes = nil
 			}
-			if f.Code == string(fault.Unreachable) && len(list) > 0 && list[0].Severity == api.Outage && slices.Contains(list[0].Nodes, n.Name) {
+			if f.Code == string(fault.Unreachable) && len(list) > 0 && list[0].Severity == api.Outage && slices.Contains(list[0].Nodes, n.Name) && !v.isUnnamedLoss(i) {
 				continue // the outage already names it
 			}
 			list = join(list, f)
@@ -138,9 +138,15 @@ func (v view) leaderless() []api.Fault {
 	var details []api.Fault
 	voters, missing := v.quorum()
 	switch {
+	case v.state.Recovery != "":
+		f = survival(v.state, v.node, v.table.revision)
 	case v.state.Waiting != "" || voters == 0:
-		f = reply.Fault(fault.CutOff, "not in a cluster yet")
-		f.Nodes, f.Reason, f.Remedy = []string{v.node}, v.node+" is not in a cluster yet", ""
+		what := "not in a cluster yet"
+		if v.state.ClusterID != "" {
+			what = "a member that cannot take part in its cluster"
+		}
+		f = reply.Fault(fault.CutOff, what)
+		f.Nodes, f.Reason, f.Remedy = []string{v.node}, v.node+" is "+what, ""
 		if v.state.Waiting != "" { // too long for the first line; it includes the remedy
 			details = append(details, reply.Fault(fault.NotJoined, v.state.Waiting))
 		}
@@ -211,6 +217,8 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 		f := reply.Fault(fault.NotJoined, "is waiting to join: "+m.Waiting)
 		f.Blocks = true
 		return []api.Fault{f}
+	case m.Damaged, m.Reinstalled && (v.state.Recovery != "" || !n.Drained):
+		return []api.Fault{v.lossOf(m)}
 	case n.State == api.StateUnreachable && v.rejection(m) != "":
 		f := reply.Fault(fault.Unreachable, fmt.Sprintf("runs, but %s rejects it: %s", v.node, v.rejection(m)))
 		f.Blocks, f.Remedy = n.Role == api.RoleDirector, fault.RejectedPeer.Rule().Remedy

@@ -48,7 +48,14 @@ func (r *Reporter) ReportFaults(ctx context.Context, log *events.Log, tracked fu
 				faults = append(faults, f)
 			}
 		}
+		if state.Recovery != "" {
+			shown, _ := r.shown(state)
+			faults = append(faults, survival(state, r.cfg.Node, shown.Revision()))
+		}
 		speaks := func(code fault.Code) bool {
+			if code == fault.NoMajority {
+				return true
+			}
 			if code == fault.Unreachable {
 				return state.IsLeader
 			}

@@ -55,6 +55,9 @@ func (m Monitor) Ready() []api.Condition {
 func (r *Reporter) sample() metrics.Sample {
 	state := r.replica.State()
 	s := metrics.Sample{Status: r.Own(), Cluster: r.node.State(), Table: state.Table(), Revision: state.Revision()}
+	if shown, unconfirmed := r.shown(s.Cluster); unconfirmed {
+		s.Revision = shown.Revision()
+	}
 	for _, m := range s.Cluster.Members {
 		if state.Director(m.Name).Drained {
 			s.Drained++

@@ -146,7 +146,7 @@ func (v view) aloneFaults() []api.Fault {
 	planned := func(n api.NodeStatus) bool { // it is down, or has just come back
 		return n.Name == lone.Other && n.Drained && (!v.state.Pair.HearsPeer || n.Stage == api.StageStarting)
 	}
-	if !v.rejectsPeer() && !v.state.Pair.Outdated && len(others) == 0 && slices.ContainsFunc(v.nodes, planned) {
+	if !v.rejectsPeer() && !v.state.Pair.Outdated && v.state.Recovery == "" && len(others) == 0 && slices.ContainsFunc(v.nodes, planned) {
 		f.Severity, f.Remedy = api.Note, "" // the note about the drain has it
 	}
 	return []api.Fault{f}
