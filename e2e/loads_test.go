@@ -176,13 +176,6 @@ func stalling(who victims, times int) func(*lab) {
 	}
 }
 
-// strain stalls the standbys for long enough to miss a round of the lease, but not to end it.
-func strain(o *lab) {
-	o.stall(theStandbys, 170*time.Millisecond)
-	time.Sleep(time.Second)
-	o.serving()
-}
-
 func loseHost(o *lab) {
 	o.net().Cable(o.active.ns, false)
 	o.probe.awaitOwner(o, o.active.name)

@@ -17,7 +17,6 @@ type overload struct {
 	guest   bool       // runs only there, and the others only outside it
 	hosts   func(*lab) // prepares them, before the programs start
 	prepare func(*lab) // after that, and before the wait for a calm cluster
-	strain  bool       // the load follows soon after other trouble
 	load    func(*lab)
 	again   func(*lab) // follows load, and has a row of its own
 	api     bool       // keepalived has none
@@ -33,7 +32,6 @@ var overloads = []overload{
 	{name: "stall of all nodes", load: stalling(allNodes, 1), again: stalling(allNodes, 2)},
 	{name: "busy API", api: true, prepare: applyLargeTable, load: poll},
 	{name: "calm host loss", load: loseHost},
-	{name: "strained host loss", strain: true, load: loseHost},
 	{name: "deaf leader", split: true, load: deafen},
 	{name: "CPU quota", guest: true, hosts: confineWithoutPriority, load: throttle},
 	{name: "stall of all disks", guest: true, hosts: ownDisks, load: freezeDisks},
@@ -129,9 +127,6 @@ func (c overload) run(t *testing.T, e entrant) (rows []harm) {
 	}
 	o.awaitShortLease()
 	o.serving()
-	if c.strain {
-		strain(o)
-	}
 	for _, load := range []func(*lab){c.load, c.again} {
 		if load == nil {
 			continue

@@ -38,7 +38,7 @@ func (r *Renewal) Answered(now, sent time.Duration) {
 
 	// A pair stretches when one answer after the other is late, or its owner would serve alone for as long as the network is slow.
 	staysSlow := took >= interval && t.took >= interval/2 && now-t.at < r.Timing.Lease
-	if staysSlow && r.spares() && r.Without.Keeps(HeedSlowPeer) {
+	if staysSlow && r.spares() {
 		r.note(Strain{Length: r.grade(min(took, t.took)), Until: now + BriefStrain, Cause: SlowVoters})
 	}
 	t.at, t.took = now, took

@@ -12,7 +12,6 @@ const (
 	AwaitRepeat    Rule = "a single lost message stretches nothing"
 	HeedSlowing    Rule = "a missing answer after a slow one is no lost message"
 	SpareStandby   Rule = "the silence of a pair's standby stretches nothing"
-	HeedSlowPeer   Rule = "a pair stretches while all answers are late"
 	HeedStarvation Rule = "stalls without a prompt answer in between count as one"
 	MeasureSilence Rule = "a stall counts for its whole length, also beyond the lease"
 	Remember       Rule = "the lease stays long after serious trouble"

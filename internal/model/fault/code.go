@@ -237,7 +237,7 @@ const (
 	Failback       Code = "failback"        // a preferred director is going to take the VIPs back
 	MoveWaits      Code = "move-waits"      // [a planned move](connections.md#planned-moves) waits until the agents have verified that the next owner has the IPVS connections
 	MovePaused     Code = "move-paused"     // the VIPs stay on a less healthy owner, because [earlier moves did not help](failover.md#moves-that-do-not-help)
-	Stretched      Code = "stretched"       // the lease is extended after an overload, a fault or a restart, so a failover takes longer
+	Stretched      Code = "stretched"       // the lease is extended after an overload or a failover, so a failover takes longer
 	StretchLimited Code = "stretch-limited" // a node's version or `cluster.timing` limits how far the lease can be extended under overload
 	Timings        Code = "timings"         // two nodes have different timers
 	TrackDiffers   Code = "track-differs"   // two directors have different tracked checks
