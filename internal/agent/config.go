@@ -93,7 +93,7 @@ func clusterConfig(cfg configs.Config, log *slog.Logger, machine *fsm.Machine) c
 		Expect:     cfg.Cluster.Expect,
 		Profile:    cfg.Cluster.Timings(),
 		Hold:       cfg.Cluster.OnQuorumLoss == configs.Hold,
-		Pair:       cluster.PairConfig{Wanted: cfg.Cluster.Pair, Interfaces: vipInterfaces(cfg.VIP), AskNeighbors: cfg.Cluster.AskNeighbors},
+		Pair:       cluster.PairConfig{Wanted: cfg.Cluster.Pair, Interfaces: vipInterfaces(cfg.VIP), AskNeighbors: cfg.Cluster.AskNeighbors, InCloud: cfg.VIP.Attach.On()},
 		FSM:        machine,
 		Replica:    replica.Compared{Machine: machine},
 		MaxCommand: fsm.MaxCommandSize,

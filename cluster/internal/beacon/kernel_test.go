@@ -120,6 +120,39 @@ func TestKernelSeveralInterfaces(t *testing.T) {
 	b.awaitStatus(b.a, "cluster port", "link eth0", "link eth1: "+problemBoth, "gateway 10.9.0.1", "gateway 10.7.0.1: "+problemNoAnswer, "unheard eth1")
 }
 
+// Only the peer's host may be asked for the VIPs. What passes its datagrams on may answer for every address.
+func TestKernelLookoutIgnoresProxies(t *testing.T) {
+	const routed = `for f in /proc/sys/net/ipv[46]/conf/*/accept_redirects; do echo 0 >$f; done
+		ip route add 10.9.0.12 via 10.9.0.1; ip route add 2001:db8::12 via 2001:db8::1`
+
+	for name, c := range map[string]struct {
+		network, routes string
+		inCloud, want   bool
+	}{
+		"IPv4":        {network: "10.9.0.", want: true},
+		"IPv6":        {network: "2001:db8::", want: true},
+		"routed IPv4": {network: "10.9.0.", routes: routed},
+		"routed IPv6": {network: "2001:db8::", routes: routed},
+		"a cloud":     {network: "10.9.0.", inCloud: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBench(t)
+			b.in("a", c.routes)
+			b.a = b.open("a", netip.AddrPortFrom(netip.MustParseAddr(c.network+"11"), 7400), nil) // it sends no frames
+			b.b = b.open("b", netip.AddrPortFrom(netip.MustParseAddr(c.network+"12"), 7400), []string{"eth0"})
+			b.a.SetPeer(b.b.cfg.Address)
+			b.b.SetPeer(b.a.cfg.Address)
+			b.b.cfg.InCloud = c.inCloud
+
+			b.inside("b", func() error { b.b.Overhear(b.now, lease, true); return nil }) // opens the sockets
+			b.await("true", func() string { return fmt.Sprint(len(b.b.heard) > 0) })
+			if heard, _ := b.b.Overhear(b.now, lease, true); heard != c.want {
+				t.Errorf("the sender counts as the peer's host: %t", heard)
+			}
+		})
+	}
+}
+
 func TestKernelVIPIsNoGateway(t *testing.T) {
 	b := newBench(t)
 	b.both("ip route add default via 10.9.0.100")

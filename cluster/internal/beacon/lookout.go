@@ -53,14 +53,15 @@ func (o *lookout) follow(peer netip.AddrPort) {
 	}
 }
 
-// datagramsFrom returns a filter for the IP packets of a UDP socket.
+// datagramsFrom returns a filter for the IP packets of a UDP socket that have passed no router. A router may answer
+// for the VIPs by proxy, whoever has them.
 func datagramsFrom(from netip.AddrPort) (program []bpf.Instruction) {
 	require := func(load bpf.Instruction, value uint32) {
 		program = append(program, load, bpf.JumpIf{Cond: bpf.JumpEqual, Val: value, SkipTrue: 1}, bpf.RetConstant{})
 	}
-	protocol, source, port := uint32(9), uint32(12), uint32(20)
+	hops, protocol, source, port := uint32(8), uint32(9), uint32(12), uint32(20)
 	if from.Addr().Is6() {
-		protocol, source, port = 6, 8, rawip.IPv6Size
+		hops, protocol, source, port = 7, 6, 8, rawip.IPv6Size
 	}
 
 	for word := range slices.Chunk(from.Addr().AsSlice(), 4) {
@@ -69,7 +70,16 @@ func datagramsFrom(from netip.AddrPort) (program []bpf.Instruction) {
 	}
 	require(bpf.LoadAbsolute{Off: protocol, Size: 1}, unix.IPPROTO_UDP)
 	require(bpf.LoadAbsolute{Off: port, Size: 2}, uint32(from.Port()))
-	return append(program, bpf.RetConstant{Val: 1})
+
+	// These are the hop limits with which hosts send.
+	return append(program,
+		bpf.LoadAbsolute{Off: hops, Size: 1},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: 64, SkipTrue: 3},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: 128, SkipTrue: 2},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: 255, SkipTrue: 1},
+		bpf.RetConstant{},
+		bpf.RetConstant{Val: 1},
+	)
 }
 
 // Overhear reports whether a VIP interface has received anything from the peer's address since the last call: a datagram
@@ -94,8 +104,8 @@ func (p *Paths) Overhear(now, within time.Duration, wanted bool) (heard bool, an
 		}
 	})
 	o.packets.drainFrames(p.buffer, func(index int, from mac, _ []byte) {
-		// A gateway only passes the datagrams on, and may answer for any address.
-		if slot := p.slotOf(index); slot != noSlot && from != p.links[slot].router.mac {
+		// A cloud's network need not count as a hop, and answers for any address, often as the gateway.
+		if slot := p.slotOf(index); slot != noSlot && !p.cfg.InCloud && from != p.links[slot].router.mac {
 			heard = p.links[slot].overhear(now, from) || heard
 		}
 	})

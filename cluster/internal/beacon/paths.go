@@ -55,6 +55,7 @@ type Config struct {
 	Interfaces []string // of the VIPs
 	// AskNeighbors lets a neighbour stand in for the gateway, if none of the interfaces has one.
 	AskNeighbors bool
+	InCloud      bool             // the network answers for the VIPs, whichever director serves
 	ARP          *arplimit.Budget // for the questions; nil: no limit
 	Port         Port
 	Logger       *slog.Logger
