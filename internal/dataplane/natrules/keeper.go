@@ -163,13 +163,17 @@ func (k *Keeper) restore() {
 	}
 }
 
-// Trim takes away what the table of the last Extend does not need, also what an earlier process has left.
+// Trim takes away what the table of the last Extend does not need, also what an earlier process or a saved ruleset has left.
 func (k *Keeper) Trim() {
+	if !k.used && k.rules.findStrays() {
+		k.trimmed = false
+		k.listen()
+	}
 	if k.trimmed {
 		return
 	}
+
 	k.trimmed = true
-	k.listen()
 	k.restore()
 	if k.rulesErr == nil || !k.needsRules() {
 		k.rulesErr = k.write(true)
@@ -184,7 +188,8 @@ func (k *Keeper) Trim() {
 	}
 }
 
-// listen makes Due fire when another program changes the tables. A saved ruleset can bring them back at any time.
+// listen makes Due fire when another program changes the tables, until Close, because a saved ruleset can bring them back
+// at any time. Each transaction on the host then wakes the process, so a Keeper that has never seen the tables does not listen.
 func (k *Keeper) listen() {
 	if k.stopWatch == nil {
 		k.stopWatch, _ = nft.Watch(TableName, k.due.Send) // if it fails, the timer finds what concerns the table's services
@@ -200,7 +205,7 @@ func (k *Keeper) watch() {
 	k.listen()
 }
 
-// Due receives a value when Check should be called. While the table needs nothing, only a change of the ruleset causes that.
+// Due receives a value when Check should be called. While the table needs nothing, only the tables' return can cause that.
 func (k *Keeper) Due() <-chan struct{} { return k.due }
 
 // Check repairs what other programs have changed, and tries again what has failed. It returns the number of repairs, and

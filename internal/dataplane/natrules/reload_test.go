@@ -114,8 +114,14 @@ func TestKernelSavedRuleset(t *testing.T) {
 	shell(t, "nft flush ruleset; "+load)
 	expect("after a boot", 2, 0)
 
-	// The saved rules would translate a service that needs none.
+	shell(t, "nft flush ruleset")
 	k = newKeeper(t, t.TempDir(), defaultSysctls())
+	if k.apply(t, tableOf(examples[5])); k.stopWatch != nil {
+		t.Error("each transaction wakes a Keeper that needs no rules")
+	}
+
+	// The saved rules would translate a service that needs none. The next round finds them, and later copies go at once.
+	shell(t, load)
 	k.apply(t, tableOf(examples[5]))
 	expect("without snat", 0, 0)
 	<-k.Due() // for its own transaction

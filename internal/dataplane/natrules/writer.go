@@ -183,6 +183,17 @@ func (f *family) reshape(c *nftables.Conn, have, want shape, a allowance, own Sh
 	return nil
 }
 
+// findStrays reports whether the kernel has one of the tables, for a writer that wants none. The next write removes it.
+func (w *writer) findStrays() bool {
+	for _, f := range families {
+		if exists, _ := w.nft.Exists(f.table); exists { // after an error, the next round asks again
+			w.shapes = nil
+			return true
+		}
+	}
+	return false
+}
+
 // verify returns how another program has changed the tables, which the next write then replaces.
 func (w *writer) verify() error {
 	if w.shapes == nil {
