@@ -86,7 +86,7 @@ func (c *converter) syncDaemon(s *statement, in *instance) {
 	}
 	c.router.sync = c.interfaceName(s, 1)
 	if sync.MaxLen != 0 && (ipvs.Sync{MaxLen: sync.MaxLen}).Validate() != nil {
-		c.notes.add(Differs, s.Line, s.Keyword(), "maxlen %d is out of range here, so the kernel's default is used", sync.MaxLen)
+		c.notes.add(Differs, s.Line, s.Keyword(), "maxlen %d is out of range here, so the default is used", sync.MaxLen)
 		sync.MaxLen = 0
 	}
 	if err := sync.Validate(); err != nil {
