@@ -196,7 +196,9 @@ func (b *addressBook) save() {
 		err = b.disk.Replace(b.path, data)
 	}
 	if err != nil {
-		b.log.Warn("the address book was not saved", "file", b.path, "error", err)
+		if !datadir.Refuses(b.disk.Trouble()) { // the node reports that, and each round tries again
+			b.log.Warn("the address book was not saved", "file", b.path, "error", err)
+		}
 		b.mu.Lock()
 		b.changed = true
 		b.mu.Unlock()

@@ -110,7 +110,7 @@ func (l *lab) useUpReserve(n *node) {
 	for round := range 200 {
 		var checks strings.Builder
 		for i := range 200 {
-			fmt.Fprintf(&checks, "c%d: {http: {path: /%d-%s}}, ", i, round, strings.Repeat("x", 400))
+			fmt.Fprintf(&checks, "c%d: {http: {path: /%d-%s}}, ", i, round, strings.Repeat("x", 560))
 		}
 		table := strings.Replace(base, "checks: {", "checks: {"+checks.String(), 1)
 		if out, code := n.haInput(table, "apply", "-f", "-", "--wait", "none"); code != 0 {
@@ -214,7 +214,7 @@ func TestOwnersDiskTurnsReadOnly(t *testing.T) {
 			other.awaitAnswer(0, "", "vip", "add", "10.9.0.121")
 		}
 		for _, n := range []*node{owner, other} {
-			n.awaitWords("status", "cannot be written (read-only file system)")
+			n.awaitAnswer(1, "read-only", "status", "--check")
 		}
 	})
 }

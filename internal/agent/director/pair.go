@@ -12,7 +12,8 @@ import (
 // noteAlone adds an event when this half of a pair starts or stops serving alone. The moment without a majority in a
 // planned move does not count.
 func (f *follower) noteAlone(state cluster.State) {
-	alone := state.Pair.Alone && (f.alone || !state.Passes)
+	unelected := f.alone && state.Outlives && state.Frozen != nil // its peer grants the lease, but cannot vote
+	alone := unelected || state.Pair.Alone && (f.alone || !state.Passes)
 	if alone == f.alone {
 		return
 	}

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/replica/census"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/replica/nodetest"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/role"
@@ -94,6 +95,21 @@ func TestAnOwnerJudgesWithoutALeader(t *testing.T) {
 			time.Sleep(step.lasts)
 			if synctest.Wait(); (c.Verdicts() != nil) != step.want || c.reported() != nil {
 				t.Errorf("%s: own verdicts %v, and for the log %v", step.name, c.Verdicts(), c.reported())
+			}
+		}
+	})
+}
+
+func TestAnOwnerJudgesWhileTheDisksAreFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, node, current := runStandby(t, ownedTable)
+		current.SetLease(1, boottime.Now()+time.Hour)
+		node.Elect("d2", "d2")
+		for _, cause := range []*cluster.DiskError{{Node: "d2"}, nil} {
+			node.Freeze(cause)
+			time.Sleep(2 * deputyAfter)
+			if synctest.Wait(); (c.Verdicts() != nil) != (cause != nil) {
+				t.Errorf("with the cause %v: own verdicts %v", cause, c.Verdicts())
 			}
 		}
 	})

@@ -75,6 +75,14 @@ func (n *Node) Elect(leader, active string) {
 	n.state.Active, n.state.ActiveName = active, active
 }
 
+// Freeze sets State.Frozen.
+func (n *Node) Freeze(cause *cluster.DiskError) {
+	defer n.changed.Tell()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.state.Frozen = cause
+}
+
 // SetAddresses gives the first members the addresses of their cluster ports.
 func (n *Node) SetAddresses(list ...string) {
 	n.mu.Lock()
