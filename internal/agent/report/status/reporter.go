@@ -93,7 +93,7 @@ func New(c Config) *Reporter {
 // Status implements api.Agent. It asks every member for its status.
 func (r *Reporter) Status(parent context.Context) (api.Status, error) {
 	state := r.node.State()
-	replicated := r.replica.State()
+	replicated, onlyStored := r.shown(state)
 	status := api.Status{
 		Cluster:  r.cfg.Cluster.Name,
 		Leader:   state.LeaderName,
@@ -101,6 +101,8 @@ func (r *Reporter) Status(parent context.Context) (api.Status, error) {
 		Services: replicated.Table().Len(),
 		VIPCount: len(replicated.Table().VIPs()),
 		Nodes:    make([]api.NodeStatus, len(state.Members)),
+
+		Unconfirmed: onlyStored,
 	}
 	ctx, cancel := context.WithTimeout(parent, Timeout)
 	defer cancel()
