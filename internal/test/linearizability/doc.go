@@ -6,7 +6,7 @@
 // keeps these promises:
 //
 //   - A read or write takes effect at one moment between its request and its answer.
-//   - A stale read may be old, but shows a table that was committed.
+//   - A stale read may be old, but shows a table that was committed, unless api.OnOutdated marks it.
 //   - A write that is refused, also with no-leader or timeout, has no effect.
 //   - A write with an unknown outcome takes effect at any time after its request, or never.
 //   - A request id takes effect once, and a repetition gets the first result.
