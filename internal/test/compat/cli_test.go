@@ -119,7 +119,8 @@ func TestCompatFactsOfExitStatuses(t *testing.T) {
 	}
 	stop("SIGTERM", func(pid int) { must(t, unix.Kill(pid, unix.SIGTERM)) })
 	stop("the disk fails", func(pid int) {
-		must(t, unix.Prlimit(pid, unix.RLIMIT_FSIZE, &unix.Rlimit{}, nil))
+		page := uint64(os.Getpagesize()) // raft's write fails, but a test write succeeds, so a restart may help
+		must(t, unix.Prlimit(pid, unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: page, Max: page}, nil))
 		n.send(`POST /v1/changes?wait=none {"changes": [{"op": "delete-service", "key": "fwmark://9"}]}`)
 	})
 	must(t, os.Truncate(filepath.Join(w.cfg.DataDir, "node.json"), 1))
