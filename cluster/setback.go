@@ -10,7 +10,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
+	"github.com/ipvs-ha/ipvs-ha/cluster/internal/grouplease"
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/loan"
+	"github.com/ipvs-ha/ipvs-ha/cluster/lease"
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/timing"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
@@ -93,15 +95,28 @@ func (n *Node) resume(from hello) error {
 	if !ok {
 		return older(", and one of the two may have accepted changes alone")
 	}
-	if _, err := n.identity.Update(func(r *record) error { r.Loan = lender; return nil }); err != nil {
+
+	// The next start may not reach the peer. The copy's notes of who has its long promises would shorten its wait.
+	promised := min(answer.Promised, timing.MaxLease)
+	if _, err := n.identity.Update(func(r *record) error {
+		r.Loan = lender
+		r.FormerPromised = max(r.FormerPromised, promised)
+		r.Binding, r.GroupNote = lease.Binding{}, grouplease.Note{}
+		return nil
+	}); err != nil {
 		return fmt.Errorf("record that the data directory is an older copy: %w", err)
 	}
 
 	// The forgotten promises end meanwhile, and so do the beacons of this node's last run.
 	n.log.Warn("the data directory is an older copy; this node catches up from its peer", "directory", n.cfg.DataDir, "peer", from.Name)
 	n.joiner.setWaiting("its data directory is an older copy; it catches up from " + from.Name + " in a moment")
-	notify.Sleep(n.work, timing.Outlast(max(answer.Promised, 2*n.cfg.Profile.Lease)))
-	if again, err := n.askSetBack(from.entry, end); err == nil && again.Heard {
+	notify.Sleep(n.work, timing.Outlast(max(promised, 2*n.cfg.Profile.Lease)))
+
+	// A clone and its original compete for one address, so the lack of a second answer does not refute the first.
+	if again, err := n.askSetBack(from.entry, end); err == nil {
+		answer = again
+	}
+	if answer.Heard {
 		return fmt.Errorf("node %s (%s) is already running, and %s hears it: %w, and this one is a copy; delete it (%s)", n.id, n.cfg.Node, from.Name, ErrCopied, n.cfg.DataDir)
 	}
 	return nil

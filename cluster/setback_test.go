@@ -125,11 +125,21 @@ func TestSetBackHalfKeepsItsPromisesAndKnowsThatItLags(t *testing.T) {
 
 		began, back := time.Now(), h.half(old)
 		eventually(t, "a lender", func() bool { return back.loan().Lender }, back)
+		waiting := copied(t, old)
 		d1.kill()
-		refuses(t, back, "may be old")
-		if took := time.Since(began); took < promised {
-			t.Errorf("it serves after %v, within a promise of %v", took, promised)
+		servesLate := func() {
+			t.Helper()
+			refuses(t, back, "may be old")
+			if took := time.Since(began); took < promised {
+				t.Errorf("it serves after %v, within a promise of %v", took, promised)
+			}
 		}
+		servesLate()
+
+		// After a power cut during that wait, nobody can tell it again.
+		back.kill()
+		began, back = time.Now(), h.half(bootingAlone(waiting))
+		servesLate()
 	})
 }
 
@@ -144,17 +154,23 @@ func TestOlderCloneBesideItsOriginalStops(t *testing.T) {
 
 		awaitFailure(t, h.half(old), ErrCopied)
 		// A clone that has its original's address cannot ask there.
-		clone := h.half(old, func(n *Node) {
-			dial := n.dial
-			n.dial = func(ctx context.Context, stream, id, address string) (net.Conn, error) {
-				if id == n.id {
-					return nil, errors.New("cut off")
+		for _, losesPeer := range []bool{true, false} {
+			clone := h.half(old, func(n *Node) {
+				dial := n.dial
+				n.dial = func(ctx context.Context, stream, id, address string) (net.Conn, error) {
+					if id == n.id {
+						return nil, errors.New("cut off")
+					}
+					return dial(ctx, stream, id, address)
 				}
-				return dial(ctx, stream, id, address)
+			})
+			if losesPeer { // the original wins the address back
+				eventually(t, "the peer's first answer", func() bool { return clone.loan().Lender }, clone)
+				clone.cut()
 			}
-		})
-		if awaitFailure(t, clone, ErrCopied); clone.raft.Load() != nil {
-			t.Error("the clone has taken part")
+			if awaitFailure(t, clone, ErrCopied); clone.raft.Load() != nil {
+				t.Error("the clone has taken part")
+			}
 		}
 		commitOnBoth(t, "after", d1, d2)
 	})
