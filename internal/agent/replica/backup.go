@@ -46,7 +46,7 @@ func (a Archive) Backup(ctx context.Context) ([]byte, error) {
 	// The survivor among reinstalled hosts has the last copy, and no leader will ever confirm it. Any other node without
 	// a leader must fail, or a regular backup could be old unnoticed.
 	read := a.replica.readBriefly
-	if node := a.replica.node; node.State().Recovery != "" && node.Alone() == nil {
+	if s := a.replica.node.State(); s.Recovery != "" && s.Leader == "" && a.replica.node.Alone() == nil {
 		read = a.replica.readStored
 	}
 	state, err := a.unlessWrong(ctx, read)

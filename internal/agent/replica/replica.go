@@ -137,7 +137,7 @@ func (r *Replica) ReadAhead(last uint64, read func(index uint64, entry *raft.Log
 	if err := r.machine.ReadAhead(last, read); err != nil {
 		return err
 	}
-	r.caughtUp.Store(true)
+	r.noteCaughtUp()
 	r.setWhole()
 	return nil
 }
@@ -187,7 +187,7 @@ func (r *Replica) awaitCommitted(ctx context.Context) error {
 		err = r.awaitIndex(ctx, index)
 	}
 	if err == nil {
-		r.caughtUp.Store(true)
+		r.noteCaughtUp()
 	}
 	return err
 }

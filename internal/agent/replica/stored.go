@@ -4,6 +4,9 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
@@ -12,9 +15,20 @@ import (
 
 // storedState keeps the last result of Replica.Stored, because a log may have thousands of entries to apply.
 type storedState struct {
-	mu         sync.Mutex
-	last, term uint64 // of the log when it was read; within a term, no entry is overwritten
-	state      fsm.State
+	reading sync.Mutex // lets callers share that work
+	last    atomic.Pointer[foreseen]
+}
+
+// foreseen is the state after a log whose last command has that index and term.
+type foreseen struct {
+	index, term uint64
+	state       fsm.State
+}
+
+// noteCaughtUp records that State is worth showing, and frees the second copy of the table that Stored has made.
+func (r *Replica) noteCaughtUp() {
+	r.caughtUp.Store(true)
+	r.stored.last.Store(nil)
 }
 
 // OnlyStored reports whether a member in that state has no better table than Stored: no leader has told this run what is
@@ -27,21 +41,25 @@ func (r *Replica) OnlyStored(state cluster.State) bool {
 // this node has acknowledged, and perhaps some that will never be committed, so it is only for the operator's eyes.
 // It is empty until the node has opened its log.
 func (r *Replica) Stored() (fsm.State, error) {
-	s := &r.stored
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	r.stored.reading.Lock()
+	defer r.stored.reading.Unlock()
 
-	term := r.node.State().Term
 	last, read := r.node.Log()
-	if read == nil || last == s.last && term == s.term {
-		return s.state, nil
+	if read == nil {
+		return fsm.State{}, nil
+	}
+
+	// A leader may overwrite the entry, and a snapshot may replace it.
+	var end raft.Log
+	if f := r.stored.last.Load(); read(last, &end) == nil && f != nil && f.index == last && f.term == end.Term {
+		return f.state, nil
 	}
 
 	state, err := r.machine.Foresee(last, read)
 	if err != nil {
 		return fsm.State{}, fmt.Errorf("read the table from the log of %s: %w", r.name, err)
 	}
-	s.last, s.term, s.state = last, term, state
+	r.stored.last.Store(&foreseen{last, end.Term, state})
 	return state, nil
 }
 

@@ -16,11 +16,13 @@ import (
 type leaderless struct {
 	rewound
 	commands [][]byte
+	term     uint64 // of all commands
 	recovery string
+	leader   string
 }
 
 func (n *leaderless) State() cluster.State {
-	return cluster.State{ClusterID: "c", Recovery: n.recovery}
+	return cluster.State{ClusterID: "c", Recovery: n.recovery, Leader: n.leader}
 }
 
 func (*leaderless) Divergence() *cluster.Divergence { return nil }
@@ -29,7 +31,7 @@ func (*leaderless) ReadIndex(context.Context) (uint64, error) { return 0, cluste
 
 func (n *leaderless) Log() (uint64, func(uint64, *raft.Log) error) {
 	return uint64(len(n.commands)), func(index uint64, entry *raft.Log) error {
-		*entry = raft.Log{Index: index, Type: raft.LogCommand, Data: n.commands[index-1]}
+		*entry = raft.Log{Index: index, Term: n.term, Type: raft.LogCommand, Data: n.commands[index-1]}
 		return nil
 	}
 }
@@ -74,5 +76,21 @@ func TestMemberWithoutALeaderShowsItsWholeLog(t *testing.T) {
 	}
 	if b, err := fsm.ReadBackup(file); err != nil || b.State.Table().Len() != 1 {
 		t.Errorf("the survivor's backup: %v", err)
+	}
+	node.leader = "d1"
+	if _, err := archive.Backup(t.Context()); err == nil {
+		t.Error("a backup from the log, although a leader can tell what is committed")
+	}
+
+	// A leader overwrites the entry, in the term that this node has had since its vote.
+	node.commands, node.term = nil, 2
+	machine = fsm.New(nil)
+	before = New(Config{Node: proposals{rewound{beside{machine: machine, d2: &cluster.Member{}}}, &node.commands}, Machine: machine})
+	table.Services = append(table.Services, ipvs.Service{Key: ipvs.ServiceMarked(ipvs.IPv4, 8)})
+	if _, err := before.Write(t.Context(), api.Write{ID: "b", Wait: api.WaitNone, Replace: table}); err != nil {
+		t.Fatal(err)
+	}
+	if state, err := r.Stored(); err != nil || state.Table().Len() != 2 {
+		t.Errorf("after the entry was overwritten: %d services, %v", state.Table().Len(), err)
 	}
 }
