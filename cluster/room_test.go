@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -193,6 +194,9 @@ func TestOneFullDiskStillVotes(t *testing.T) {
 		if trouble := full.DiskTrouble(); trouble == nil || trouble.Refuses {
 			t.Fatalf("the full node has the trouble %+v, want one with which it votes", trouble)
 		}
+		eventually(t, "a leader that does not count on the full node", func() bool {
+			return slices.ContainsFunc(leader.State().Members, func(m Member) bool { return m.Unwritable })
+		}, leader)
 		_, _, err := full.Propose(t.Context(), []byte("x"))
 		if disk, ok := errors.AsType[*DiskError](err); !ok || disk.Node != full.cfg.Node {
 			t.Errorf("a change on the full node: %v", err)
@@ -309,5 +313,32 @@ func TestReadOnlyVoterKeepsToItsRecord(t *testing.T) {
 		succeed(t, unix.Mount("", r.cfg.DataDir, "", unix.MS_REMOUNT, ""))
 		eventually(t, "long promises", func() bool { return longest() == stretch && r.DiskTrouble() == nil }, r)
 		propose(t, r, "goes on")
+	})
+}
+
+// TestNoStretchBeyondANeededVoter: the only other voter cannot store what a long promise needs.
+func TestNoStretchBeyondANeededVoter(t *testing.T) {
+	if !withMounts(t) {
+		return
+	}
+	bubble(t, func(t *testing.T) {
+		b, _, nodes := leased(t, func(c *Config) { stretching(c); c.DataDir = smallDisk(t) })
+		time.Sleep(time.Minute)
+		leader, voter := nodes[0], nodes[1]
+		voter.stop()
+		succeed(t, unix.Mount("", voter.cfg.DataDir, "", unix.MS_REMOUNT|unix.MS_RDONLY, ""))
+		voter = b.run(voter.cfg)
+		time.Sleep(time.Minute)
+		nodes[2].stop()
+		time.Sleep(time.Minute)
+
+		strain(t, leader, voter)
+		time.Sleep(2 * leaseProfile.Lease)
+		for range 100 {
+			if s := leader.leaseStatus(); s.Until <= sinceBoot() {
+				t.Fatalf("the lease has ended: %+v", s)
+			}
+			time.Sleep(leaseProfile.Lease / 2)
+		}
 	})
 }

@@ -67,6 +67,7 @@ type Disk struct {
 
 	probed   error // the refusal of the last test write; guarded by mu
 	shortage error // why the reserve of raft.db stays below changeFloor; guarded by mu
+	declined bool  // Store.MayStore has kept commands from raft during that shortage; guarded by mu
 }
 
 // A write is one write in progress. Its time is counted in ticks: if the whole process was

@@ -76,7 +76,12 @@ func (s *Store) Replenish() {
 // has so many bytes of commands that no election could follow. It does not wait.
 func (s *Store) MayStore(commands int) error {
 	t := s.disk.Trouble()
-	if Refuses(t) || t != nil && commands > 0 && s.left.Load()-int64(commands) < electionFloor {
+	tooLarge := t != nil && commands > 0 && s.left.Load()-int64(commands) < electionFloor
+	if tooLarge {
+		s.disk.note(func() { s.disk.declined = true })
+	}
+
+	if tooLarge || Refuses(t) {
 		return errors.New("the data directory takes no more: " + t.Cause)
 	}
 	return nil

@@ -18,8 +18,10 @@ type Trouble struct {
 	// Cause is the system's text for the error, such as "read-only file system".
 	Cause string `json:"cause"`
 	// Refuses means that the node cannot even store a vote. Otherwise it keeps the rest of its reserve for elections.
-	Refuses bool      `json:"refuses,omitempty"`
-	Since   time.Time `json:"-"`
+	Refuses bool `json:"refuses,omitempty"`
+	// Lags means that the node takes no commands from a leader. Refuses implies it.
+	Lags  bool      `json:"lags,omitempty"`
+	Since time.Time `json:"-"`
 }
 
 // Trouble returns nil while the directory takes changes. It does not wait.
@@ -28,6 +30,9 @@ func (d *Disk) Trouble() *Trouble { return d.trouble.Load() }
 // Refuses reports whether t, which may be nil, keeps its node from storing anything.
 func Refuses(t *Trouble) bool { return t != nil && t.Refuses }
 
+// Lags reports whether t, which may be nil, keeps the changes of the others from its node.
+func Lags(t *Trouble) bool { return t != nil && t.Lags }
+
 // note calls change, which sets one of the errors from which Trouble follows.
 func (d *Disk) note(change func()) {
 	d.mu.Lock()
@@ -35,9 +40,10 @@ func (d *Disk) note(change func()) {
 	change()
 
 	refusal := cmp.Or(d.waitingLocked(), d.probed)
+	d.declined = d.declined && d.shortage != nil
 	var next *Trouble
 	if err := cmp.Or(refusal, d.shortage); err != nil {
-		next = &Trouble{Cause: err.Error(), Refuses: refusal != nil, Since: time.Now()}
+		next = &Trouble{Cause: err.Error(), Refuses: refusal != nil, Lags: refusal != nil || d.declined, Since: time.Now()}
 		if errno, ok := errors.AsType[syscall.Errno](err); ok {
 			next.Cause = errno.Error()
 		}

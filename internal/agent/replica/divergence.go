@@ -44,7 +44,7 @@ func (r *Replica) DiskFault() (f *fault.Fault, bypassed bool) {
 	if t.Refuses {
 		f.Message = "the data directory cannot be written (" + t.Cause + "), so this node stores no change and no vote"
 	}
-	return f, t.Refuses && r.node.Frozen() == nil
+	return f, t.Lags && r.node.Frozen() == nil
 }
 
 // Fault returns nil unless this node's copy of the state is wrong or in doubt. It is cheap.
