@@ -62,10 +62,10 @@ func TestWhatARestartNeeds(t *testing.T) {
 	}
 	restart(d1)
 	restart(d2)
+	restart(witness)
 	for _, n := range []*node{d1, d2} {
 		l.runIn(n.ns, "ip", "link", "set", "eth1", "arp", "on")
 	}
-	restart(witness)
 	d1.awaitCheck()
 	d1.awaitWords("status", "secret of d1, d2, "+witness.name+": ")
 

@@ -7,6 +7,20 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
 )
 
+// standard returns the report with which the other directors are compared. That is this node's. A witness has no lacks of a
+// director, so it takes those of the best one, except for a disk that may be unable to vote.
+func (t *Turn) standard(status api.Status) api.NodeStatus {
+	own := t.own(status)
+	directors := slices.DeleteFunc(slices.Clone(status.Nodes), func(n api.NodeStatus) bool { return n.Role != api.RoleDirector })
+	if own.Role != api.RoleWitness || len(directors) == 0 {
+		return own
+	}
+
+	best := slices.MinFunc(directors, func(a, b api.NodeStatus) int { return unplanned(a) - unplanned(b) })
+	best.Faults = slices.DeleteFunc(slices.Clone(best.Faults), func(f api.Fault) bool { return f.Code == string(fault.Disk) })
+	return best
+}
+
 // mayStandIn reports whether the director other is fit to own a group, or no worse at that than own.
 func mayStandIn(other, own api.NodeStatus, group string) bool {
 	other, own = other.For(group), own.For(group)
@@ -72,13 +86,16 @@ func covers(ours, theirs api.Fault) bool {
 }
 
 // sharesFailures reports whether each tracked check that counts against another director counts against this one too.
+// A program without a result may be serving, so it does not make up for one that fails.
 func sharesFailures(theirs, ours []api.Tracked) bool {
 	counts := func(t api.Tracked) bool {
 		fails := t.State == api.TrackedFailing && !t.Primary
 		return !t.Optional && (fails || t.State == api.TrackedUnknown)
 	}
 	for _, t := range theirs {
-		shared := func(o api.Tracked) bool { return o.Kind == t.Kind && o.Name == t.Name && counts(o) }
+		shared := func(o api.Tracked) bool {
+			return o.Kind == t.Kind && o.Name == t.Name && counts(o) && (o.State == t.State || o.State == api.TrackedFailing)
+		}
 		if counts(t) && !slices.ContainsFunc(ours, shared) {
 			return false
 		}

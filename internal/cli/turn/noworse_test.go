@@ -46,6 +46,7 @@ func TestTurnGoesAheadIfTheOthersAreNoWorse(t *testing.T) {
 	behind := lacking(api.Fault{Code: string(fault.CatchingUp)})
 	drained := func(n *api.NodeStatus) { n.Drained, n.Obstacles = true, append(n.Obstacles, "drained") }
 	replica := func(n *api.NodeStatus) { n.Primary, n.Obstacles = api.PrimaryNo, append(n.Obstacles, "replica") }
+	unknown := func(n *api.NodeStatus) { n.Track[0].State = api.TrackedUnknown }
 	started := func(n *api.NodeStatus) { n.Stage = api.StageStarting }
 	unranked := func(n *api.NodeStatus) {
 		n.Faults = append(n.Faults, api.Fault{Code: string(fault.Notify), Severity: api.Attention})
@@ -68,6 +69,7 @@ func TestTurnGoesAheadIfTheOthersAreNoWorse(t *testing.T) {
 		"another address":          {own: []change{shared}, other: []change{unannounced("10.9.0.101", "vip0")}, waits: true},
 		"another link":             {own: []change{link("eth0")}, other: []change{link("eth1")}, waits: true},
 		"another check":            {own: []change{failing("a")}, other: []change{failing("b")}, waits: true},
+		"this check may pass":      {own: []change{failing("a"), unknown}, other: []change{failing("a")}, waits: true},
 		"more objects":             {own: []change{marks(0)}, other: []change{marks(1)}, waits: true},
 		"no connections":           {own: []change{shared}, other: []change{shared, cold}, waits: true},
 		"no connections, drained":  {own: []change{shared, drained}, other: []change{shared, cold}, waits: true},
@@ -144,13 +146,29 @@ func TestALackThatKeepsAllInReserve(t *testing.T) {
 	}
 }
 
-func TestTurnWaitsForAWitnessWithAWorseDisk(t *testing.T) {
-	disk := []api.Fault{{Code: string(fault.Disk), Severity: api.Attention}}
-	for _, own := range [][]api.Fault{nil, disk} {
-		status := api.Status{Leader: "d1", Nodes: append(newDirectors("d1", "d2").nodes, api.NodeStatus{Name: "w", Role: api.RoleWitness, Faults: disk})}
-		status.Nodes[0].Faults = own
-		if err := (&Turn{Node: "d1"}).othersAreHealthy(status); (err != nil) != (own == nil) {
-			t.Errorf("this node has %v: %v", own, err)
+func TestTurnsBesideAWitness(t *testing.T) {
+	shared, disk := unannounced("10.9.0.100", "vip0"), lacking(api.Fault{Code: string(fault.Disk)})
+
+	for name, tt := range map[string]struct {
+		turn      string
+		d1, d2, w []change
+		waits     bool
+	}{
+		"the directors share a lack": {turn: "w", d1: []change{shared}, d2: []change{shared}},
+		"one director has it":        {turn: "w", d2: []change{shared}, waits: true},
+		"they share a disk":          {turn: "w", d1: []change{disk}, d2: []change{disk}, waits: true},
+
+		"the witness has a worse disk": {turn: "d1", w: []change{disk}, waits: true},
+		"it may be worse":              {turn: "d1", d1: []change{disk}, w: []change{disk}, waits: true},
+	} {
+		status := api.Status{Leader: "d1", Nodes: append(newDirectors("d1", "d2").nodes, api.NodeStatus{Name: "w", Role: api.RoleWitness})}
+		for i, changes := range [][]change{tt.d1, tt.d2, tt.w} {
+			for _, apply := range changes {
+				apply(&status.Nodes[i])
+			}
+		}
+		if err := (&Turn{Node: tt.turn}).othersAreHealthy(status); (err != nil) != tt.waits {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

@@ -177,7 +177,7 @@ func (t *Turn) othersAreHealthy(status api.Status) error {
 		return errors.New("the cluster has no leader")
 	}
 
-	own := t.own(status)
+	standard := t.standard(status)
 	for _, n := range status.Nodes {
 		switch {
 		case n.Name == t.Node:
@@ -188,9 +188,9 @@ func (t *Turn) othersAreHealthy(status api.Status) error {
 			return fmt.Errorf("%s cannot be reached", n.Name)
 		case n.Drained:
 			return fmt.Errorf("%s is drained", n.Name)
-		case n.Role == api.RoleWitness && faultOf(n, fault.Disk) != nil && faultOf(own, fault.Disk) == nil: // it may be unable to vote
+		case n.Role == api.RoleWitness && faultOf(n, fault.Disk) != nil: // it may be unable to vote
 			return fmt.Errorf("on %s, %s", n.Name, faultOf(n, fault.Disk).Cause())
-		case n.Role == api.RoleDirector && !mayStandIn(n, own, api.DefaultGroup):
+		case n.Role == api.RoleDirector && !mayStandIn(n, standard, api.DefaultGroup):
 			return fmt.Errorf("%s is not eligible: %s", n.Name, strings.Join(n.Obstacles, "; "))
 		}
 	}
@@ -208,7 +208,7 @@ func (t *Turn) own(status api.Status) api.NodeStatus {
 // othersServe returns an error that names a director that should serve an anycast group, but does not, or that is not
 // eligible for a group with one owner. A director that has had its turn is eligible a little before it serves again.
 func (t *Turn) othersServe(status api.Status) error {
-	own := t.own(status)
+	own := t.standard(status)
 	for _, g := range status.Groups {
 		if g.ServeOne && len(g.Serving) > 0 || len(g.Serving)+len(g.Reserve)+len(g.Unknown) == 0 { // or there is nothing to lose
 			continue
