@@ -132,8 +132,8 @@ func TestTheAgentAndTurnAgree(t *testing.T) {
 		"empty secret":     {func(s *site) { s.write("secret", nil) }, "restart-fails"},
 		"open secret":      {func(s *site) { must(s.t, os.Chmod(s.path("secret"), 0o644)) }, "restart-fails"},
 		"certificate":      {func(s *site) { s.optional = []error{errors.New("no key")} }, "config-invalid"},
-		"no directory":     {func(s *site) { must(s.t, os.RemoveAll(s.path("data"))) }, "disk restart-fails"},
-		"no log":           {func(s *site) { must(s.t, os.Remove(s.path("data/raft.db"))) }, "disk restart-fails"},
+		"no directory":     {func(s *site) { must(s.t, os.RemoveAll(s.path("data"))) }, "disk"},
+		"no log":           {func(s *site) { must(s.t, os.Remove(s.path("data/raft.db"))) }, "disk"},
 		"damaged record":   {func(s *site) { s.write("data/node.json", nil) }, "restart-fails"},
 		"other directory":  {func(s *site) { s.next.DataDir = s.path("other") }, "restart-fails"},
 		"other cluster":    {func(s *site) { s.next.Cluster.Name = "other" }, "restart-fails"},
@@ -145,7 +145,7 @@ func TestTheAgentAndTurnAgree(t *testing.T) {
 			if got := s.codes(); got != tt.codes {
 				t.Errorf("faults %q, want %q", got, tt.codes)
 			}
-			if err := s.check(uint32(os.Geteuid()), "a"); (err != nil) != strings.Contains(tt.codes, "restart-fails") {
+			if err := s.check(uint32(os.Geteuid()), "a"); (err != nil) != (tt.codes == "restart-fails" || tt.codes == "disk") {
 				t.Errorf("Check: %v", err)
 			}
 		})

@@ -140,11 +140,14 @@ func (w *Watcher) lookAtDirectory(next configs.Config, space Space) []fault.Faul
 		list = []fault.Fault{f}
 	}
 
+	ofNext := unusable
 	if next.DataDir != dir {
-		unusable = checkDirectory(next.DataDir)
+		ofNext = checkDirectory(next.DataDir)
 	}
-	for _, err := range r.obstacles(next, unusable) {
-		list = append(list, restartFails(err))
+	for _, err := range r.obstacles(next, ofNext) {
+		if !errors.Is(err, unusable) { // that has its fault
+			list = append(list, restartFails(err))
+		}
 	}
 	return list
 }

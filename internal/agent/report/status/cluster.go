@@ -58,7 +58,7 @@ func (v view) reported() (*api.Serving, []api.Fault) {
 			if fault.Code(f.Code).Rule().Shared {
 				f.Nodes = nil
 			}
-			if f.Code == string(fault.Unreachable) && len(list) > 0 && list[0].Severity == api.Outage && slices.Contains(list[0].Nodes, n.Name) && !v.isUnnamedLoss(i) {
+			if f.Code == string(fault.Unreachable) && len(list) > 0 && list[0].Severity == api.Outage && slices.Contains(list[0].Nodes, n.Name) && !v.hasUnnamedCause(i) {
 				continue // the outage already names it
 			}
 			list = join(list, f)
@@ -132,11 +132,22 @@ func (v view) quorum() (voters int, missing []string) {
 	return voters, missing
 }
 
+// unwritable returns the names of the voters that answer, but whose disks are full or read-only.
+func (v view) unwritable() (names []string) {
+	for _, m := range v.state.Members {
+		if m.Voter && (m.Unwritable || m.Local && v.state.Disk != nil && v.state.Disk.Refuses) {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
 // leaderless returns the reason why there is no leader.
 func (v view) leaderless() []api.Fault {
 	var f api.Fault
 	var details []api.Fault
 	voters, missing := v.quorum()
+	unwritable := v.unwritable()
 	switch {
 	case v.state.Recovery != "":
 		f = survival(v.state, v.node, v.table.revision)
@@ -159,6 +170,9 @@ func (v view) leaderless() []api.Fault {
 	case 2*len(missing) == voters:
 		f = reply.Fault(fault.NoMajority, fmt.Sprintf("cannot be reached; without a majority of the %d voting nodes no director may serve, and changes are refused", voters))
 		f.Nodes = missing
+	case len(unwritable) > 0 && 2*(len(missing)+len(unwritable)) >= voters && v.state.Pair.Peer == "":
+		f = reply.Fault(fault.Disk, "the data directory cannot be written, and an election needs a majority that can store its votes")
+		f.Nodes = unwritable
 	default:
 		f = reply.Fault(fault.Election, "the nodes are choosing a director")
 	}

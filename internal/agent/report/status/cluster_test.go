@@ -175,6 +175,15 @@ attention: d1 serves the VIPs without a quorum (cluster.on_quorum_loss): changes
 attention: d2: cannot be reached; start the agent there, or repair the network
 note: not highly available: with two voting nodes the loss of either ends changes and failover; set cluster.pair: true on both directors and restart their agents, or add a witness`},
 		{"an election", cast("d1", "d2", "d3").headless(), 1, "lb: NOBODY SERVES: the nodes are choosing a director; check again in a moment"},
+		{
+			"two cannot write", cast("d1", "d2", "d3").headless().also(func(v *view) { v.state.Members[1].Unwritable, v.state.Members[2].Unwritable = true, true }), 1,
+			"lb: NOBODY SERVES: d2, d3: the data directory cannot be written, and an election needs a majority that can store its votes; make room on the disk of the data directory, or repair the disk",
+		},
+		{
+			"the others are rejected", cast("d1", "d2", "d3").lose("d2", "d3").headless().also(func(v *view) { v.state.Members[1].Rejection, v.state.Members[2].Rejection = "x", "x" }), 1,
+			"lb: NOBODY SERVES as far as this node can see: d2, d3 cannot be reached from d1; if they are running, they may be serving without it; start the agent there, or repair the network; when a majority is lost for good, see: ipvs-ha recover --help\n" +
+				"attention: d2, d3: runs, but d1 rejects it: x; compare cluster.name and cluster.secret_file on both nodes",
+		},
 		{"witnesses only", cast("w1", "w2", "w3", "d1", "d2").lose("d1", "d2"), 1, "lb: NOBODY SERVES: d1, d2 cannot be reached; start the agent there, or repair the network"},
 		{"a witness leads for a moment", cast("w1", "d1", "d2"), 1, "lb: NOBODY SERVES: a director is taking over; check again in a moment"},
 		{"not in a cluster", view{node: "d1", state: cluster.State{Waiting: "1 of 3 nodes are reachable"}, nodes: []api.NodeStatus{{Name: "d1", Role: api.RoleDirector, State: api.StateStandby}}}, 0, "lb: NOBODY SERVES as far as this node can see: d1 is not in a cluster yet\nattention: 1 of 3 nodes are reachable"},

@@ -58,7 +58,11 @@ func (v view) lossOf(m cluster.Member) api.Fault {
 	return f
 }
 
-// isUnnamedLoss reports whether node i was reinstalled, although the outage says only that it cannot be reached.
-func (v view) isUnnamedLoss(i int) bool {
-	return v.state.Recovery == "" && i < len(v.state.Members) && v.state.Members[i].Reinstalled
+// hasUnnamedCause reports whether node i is rejected or was reinstalled, although the outage says only that it cannot be reached.
+func (v view) hasUnnamedCause(i int) bool {
+	if i >= len(v.state.Members) {
+		return false
+	}
+	m := v.state.Members[i]
+	return m.Rejection != "" || m.Reinstalled && v.state.Recovery == ""
 }

@@ -274,9 +274,7 @@ func (r *Reporter) Own() api.NodeStatus {
 			Remedy: "repair the storage; the node stays as it is until the other members can go on without it",
 		})
 	}
-	// The watch of the next start tells of a read-only disk too, but not that a full one refuses changes.
-	isTold := state.Disk != nil && state.Disk.Refuses && slices.ContainsFunc(own, func(f fault.Fault) bool { return f.Code == fault.Disk })
-	if f, _ := r.replica.DiskFault(); f != nil && !isTold {
+	if f, _ := r.replica.DiskFault(); f != nil {
 		own = append(own, *f)
 	}
 	for _, f := range own {
