@@ -18,6 +18,16 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
+// smallDisks gives each node a file system that an emulated processor fills quickly.
+var smallDisks = feature{name: "smallDisks", stage: equipping, build: onNodes(func(n *node) {
+	must(n.lab.t, os.MkdirAll(n.dir, 0o700))
+	must(n.lab.t, unix.Mount("disk", n.dir, "tmpfs", 0, "size=8m,nr_inodes=128"))
+	n.lab.t.Cleanup(func() {
+		n.kill(syscall.SIGKILL)
+		must(n.lab.t, unix.Unmount(n.dir, unix.MNT_DETACH))
+	})
+})}
+
 func (n *node) runaway() string { return filepath.Join(n.dir, "runaway") }
 
 // keepFull lets a writer take each block and each inode that is free on the node's disk, now or later.
@@ -42,7 +52,9 @@ func (n *node) keepFull() (stop func()) {
 		}
 		return err
 	}
-	must(t, errors.Join(take(), log.Sync(), take()))
+	must(t, take())
+	_ = log.Sync() // gives back what was only set aside, and may fail for lack of room
+	must(t, take())
 
 	done := make(chan struct{})
 	var writer sync.WaitGroup
@@ -51,7 +63,7 @@ func (n *node) keepFull() (stop func()) {
 			select {
 			case <-done:
 				return
-			case <-time.After(10 * time.Millisecond):
+			case <-time.After(50 * time.Millisecond):
 				_ = take()
 			}
 		}
@@ -102,17 +114,12 @@ func (l *lab) rebootAll(signal syscall.Signal, meanwhile func(*node)) {
 // useUpReserve makes large changes through n until they are refused for lack of room.
 func (l *lab) useUpReserve(n *node) {
 	l.t.Helper()
-	base := l.table
-	if !strings.Contains(base, "checks: {") {
-		base += "checks: {}\n"
-	}
-
 	for round := range 200 {
 		var checks strings.Builder
 		for i := range 200 {
 			fmt.Fprintf(&checks, "c%d: {http: {path: /%d-%s}}, ", i, round, strings.Repeat("x", 560))
 		}
-		table := strings.Replace(base, "checks: {", "checks: {"+checks.String(), 1)
+		table := l.table + "checks: {" + checks.String() + "}\n"
 		if out, code := n.haInput(table, "apply", "-f", "-", "--wait", "none"); code != 0 {
 			if !strings.Contains(out, "cannot write to its data directory (no space left on device)") {
 				l.t.Fatalf("exit status %d: %s", code, out)
@@ -257,7 +264,7 @@ func TestServicesNeedNoDisk(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Full)
 	for name, nodes := range map[string]option{"pair": aPair, "three": threeNodes} {
 		t.Run(name, func(t *testing.T) {
-			l := newLab(t, nodes, owning(checkedTable), withProfile("wan"), checkedServers(pairVIP), separateDisks).begin()
+			l := newLab(t, nodes, owning(checkedTable), withProfile("wan"), checkedServers(pairVIP), smallDisks).begin()
 			reboot := func(meanwhile func(*node)) (owner *node) {
 				l.rebootAll(syscall.SIGTERM, func(n *node) { meanwhile(n); n.ipvsadm("-C") })
 				l.come.awaitServed(l, time.Now())
@@ -279,11 +286,12 @@ func TestServicesNeedNoDisk(t *testing.T) {
 			}
 
 			var writers []func()
-			for _, n := range l.nodes {
+			owner := reboot(func(n *node) {
+				must(t, os.Truncate(filepath.Join(n.dir, "raft.db"), 1<<20)) // as if changes had used up their part of the reserve
 				writers = append(writers, n.keepFull())
-			}
-			l.useUpReserve(l.owner())
-			loseServer(reboot(func(*node) {}))
+			})
+			owner.awaitAnswer(1, "no space left on device", "vip", "add", "10.9.0.121")
+			loseServer(owner)
 
 			if l.formation == aPair {
 				for _, stop := range writers {
