@@ -202,7 +202,7 @@ func (r *Replica) awaitIndex(ctx context.Context, index uint64) error {
 			return err
 		}
 
-		if t := r.node.DiskTrouble(); t != nil && t.Refuses {
+		if t := r.node.DiskTrouble(); t != nil && t.Lags {
 			disk := cluster.DiskError{Node: r.name, Cause: t.Cause}
 			return api.NewProblem(api.NoLeader, disk.Reason()+", so it lacks the newest changes; "+cluster.DiskRemedy(r.name))
 		}
