@@ -6,20 +6,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/internal/datadir"
 )
 
-// A Room describes the file system of a data directory.
-type Room struct {
-	// Free is the number of bytes that are free outside the agent's reserve, or -1 if the file system does not tell.
-	Free int64
-	// Lack says why a node that started here could not store its votes, or is nil. It matches unix.EROFS, unix.ENOSPC or
-	// unix.EDQUOT if the file system refuses writes. A full disk is no lack while the directory has its reserve.
-	Lack error
-}
-
-// CheckRoom examines the data directory of a running node. It may write to the disk, and hangs if that hangs.
-func CheckRoom(dir string) Room {
-	return Room{Free: datadir.Free(dir), Lack: datadir.CheckRoom(dir)}
-}
-
 // dispensable reports whether this node may stop because a write has stalled. If the others cannot write either,
 // as on shared storage, stopping would only take the VIPs away. A disk that refuses a write ends only a leader, which cannot
 // hand over while it waits. It can start again on that disk.

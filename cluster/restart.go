@@ -7,11 +7,18 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/cluster/peer"
 )
 
-// These functions repeat checks of a start for a member that is running. They take no lock, and change nothing.
+// These functions repeat checks of a start for a member that is running. They take no lock, and only CheckWrite writes.
 
 // CheckFiles returns an error if dir lacks the files of a member, or if the caller could not write them. The error
 // matches fs.ErrNotExist, fs.ErrPermission or unix.EROFS if that is the cause.
 func CheckFiles(dir string) error { return datadir.CheckFiles(dir) }
+
+// CheckRoom returns an error if a node that started in dir could not store its votes. A full disk is no such cause while
+// the directory has its reserve.
+func CheckRoom(dir string) error { return datadir.CheckRoom(dir) }
+
+// CheckWrite returns the error of a test write to dir, which also shows a broken disk that nothing has used yet.
+func CheckWrite(dir string) error { return datadir.CheckWrite(dir) }
 
 // CheckRecord returns the error with which New would refuse dir, for that Config.Cluster and Config.Level.
 func CheckRecord(dir, cluster string, level int) error {

@@ -139,8 +139,8 @@ func TestFailedSnapshotFreesItsRoom(t *testing.T) {
 			t.Fatalf("the disk is not full: %v", err)
 		}
 		_ = sink.Cancel()
-		if room := CheckRoom(cfg.DataDir); room.Free < smallDiskSize/4 || room.Lack != nil {
-			t.Errorf("after a failed snapshot: %+v", room)
+		if free, err := datadir.Free(cfg.DataDir), CheckRoom(cfg.DataDir); free < smallDiskSize/4 || err != nil {
+			t.Errorf("after a failed snapshot, %d bytes are free: %v", free, err)
 		}
 
 		crashed := filepath.Join(cfg.DataDir, datadir.SnapshotsName, "1-2-3.tmp")
@@ -228,8 +228,8 @@ func TestStartWithoutAReserve(t *testing.T) {
 		succeed(t, os.Truncate(log, 64<<10))
 		succeed(t, os.RemoveAll(filepath.Join(cfg.DataDir, durable.ReserveName)))
 		makeRoom := r.exhaust()
-		if room := CheckRoom(cfg.DataDir); !errors.Is(room.Lack, unix.ENOSPC) {
-			t.Errorf("without a reserve: %+v", room)
+		if err := CheckRoom(cfg.DataDir); !errors.Is(err, unix.ENOSPC) {
+			t.Errorf("without a reserve: %v", err)
 		}
 
 		r = b.run(cfg)
@@ -241,7 +241,7 @@ func TestStartWithoutAReserve(t *testing.T) {
 		makeRoom()
 		eventually(t, "the end of the trouble", func() bool { return r.DiskTrouble() == nil }, r)
 		r.exhaust()
-		succeed(t, CheckRoom(cfg.DataDir).Lack)
+		succeed(t, CheckRoom(cfg.DataDir))
 		propose(t, r, "into the new reserve")
 		for range 100 {
 			_, err := r.identity.Update(func(*record) error { return nil })

@@ -101,26 +101,26 @@ func Free(dir string) int64 {
 	return int64(blocks) * int64(stat.Bsize)
 }
 
-// CheckRoom returns an error if a member that started in dir could not store its votes.
+// CheckRoom returns an error if a member that started in dir could not store its votes. It writes nothing.
 func CheckRoom(dir string) error {
-	if err := probe(filepath.Join(dir, ProbeName), true); err != nil {
+	// After an error, ext4 may refuse this although its mount still counts as writable.
+	file, err := os.OpenFile(filepath.Join(dir, LogName), os.O_RDWR, 0)
+	if err != nil {
 		return err
 	}
+	defer file.Close()
 
-	if free := Free(dir); free >= 0 && free+unused(filepath.Join(dir, LogName)) < reserveStep {
+	if free := Free(dir); free >= 0 && free+unused(file) < reserveStep {
 		return fmt.Errorf("%w, and the reserve in %s is used up", unix.ENOSPC, LogName)
 	}
 	return nil
 }
 
-// unused returns about how many bytes of the bbolt file at path are allocated behind its last page.
-func unused(path string) int64 {
-	file, err := os.Open(path)
-	if err != nil {
-		return 0
-	}
-	defer file.Close()
+// CheckWrite returns the error of a test write to dir.
+func CheckWrite(dir string) error { return probe(filepath.Join(dir, ProbeName), true) }
 
+// unused returns about how many bytes of a bbolt file are allocated behind its last page.
+func unused(file *os.File) int64 {
 	var stat unix.Stat_t
 	meta, err := readBoltMeta(file)
 	if err != nil || unix.Fstat(int(file.Fd()), &stat) != nil {

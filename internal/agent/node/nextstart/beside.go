@@ -37,7 +37,7 @@ func Check(ctx context.Context, path string, cfg configs.Config, prepare Prepare
 	check := func() error {
 		var unprepared error
 		shared, unprepared = prepare(cfg)
-		list := append([]error{checkReadable(path), unprepared}, r.obstacles(cfg, checkDirectory(cfg.DataDir))...)
+		list := append([]error{checkReadable(path), unprepared}, r.obstacles(cfg, checkDirectory(cfg.DataDir, true))...)
 		if os.Geteuid() != int(agent.Uid) {
 			list = slices.DeleteFunc(list, func(err error) bool { return errors.Is(err, fs.ErrPermission) })
 		}

@@ -31,12 +31,17 @@ type running struct {
 	environment []string
 }
 
-// checkDirectory returns an error if a member could not use its files in dir.
-func checkDirectory(dir string) error {
+// checkDirectory returns an error if a member could not use its files in dir. Without testWrite, it leaves an idle disk at rest.
+func checkDirectory(dir string, testWrite bool) error {
 	if err := cluster.CheckFiles(dir); err != nil {
 		return err
 	}
-	if lack := cluster.CheckRoom(dir).Lack; lack != nil {
+
+	lack := cluster.CheckRoom(dir)
+	if lack == nil && testWrite {
+		lack = cluster.CheckWrite(dir)
+	}
+	if lack != nil {
 		return fmt.Errorf("data directory %s cannot be written: %w", dir, lack)
 	}
 	return nil

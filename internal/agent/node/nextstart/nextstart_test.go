@@ -152,6 +152,14 @@ func TestTheAgentAndTurnAgree(t *testing.T) {
 	}
 }
 
+func TestALookWritesNothing(t *testing.T) {
+	s := newSite(t)
+	s.codes()
+	if files, err := os.ReadDir(s.path("data")); len(files) != 2 {
+		t.Errorf("the data directory has %v: %v", files, err)
+	}
+}
+
 func TestANodeWithoutOthersMayGetAnySecret(t *testing.T) {
 	s := newSite(t)
 	s.alone = true
@@ -194,7 +202,7 @@ func TestRootChecksWithTheRightsOfTheAgent(t *testing.T) {
 		// systemd gives the directory back, but no file in it.
 		_ = host.AsUserOf(&unix.Ucred{Uid: user, Gid: user}, func() error {
 			managed := running{environment: []string{"STATE_DIRECTORY=" + s.next.DataDir}}
-			if got := managed.obstacles(s.next, checkDirectory(s.next.DataDir)); (len(got) > 0) != strings.HasPrefix(name, "data/") {
+			if got := managed.obstacles(s.next, checkDirectory(s.next.DataDir, true)); (len(got) > 0) != strings.HasPrefix(name, "data/") {
 				t.Errorf("%s belongs to root, under systemd: %v", name, got)
 			}
 			return nil

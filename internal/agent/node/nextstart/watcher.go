@@ -128,7 +128,7 @@ func (w *Watcher) look() (found findings) {
 func (w *Watcher) lookAtDirectory(next configs.Config, space Space) []fault.Fault {
 	r, dir := running{address: clusterAddress(w.c.Started), environment: os.Environ()}, w.c.Started.DataDir
 
-	list, unusable := space.faults(dir), checkDirectory(dir)
+	list, unusable := space.faults(dir), checkDirectory(dir, false)
 	if unusable != nil {
 		f := fault.Fault{Code: fault.Disk, Message: unusable.Error()}
 		switch {
@@ -142,7 +142,7 @@ func (w *Watcher) lookAtDirectory(next configs.Config, space Space) []fault.Faul
 
 	ofNext := unusable
 	if next.DataDir != dir {
-		ofNext = checkDirectory(next.DataDir)
+		ofNext = checkDirectory(next.DataDir, false)
 	}
 	for _, err := range r.obstacles(next, ofNext) {
 		if !errors.Is(err, unusable) { // that has its fault
