@@ -62,14 +62,15 @@ func (s *Store) replenish(size int) {
 
 // Replenish completes the reserves of the directory, as far as the disk allows. Only one goroutine at a time may call it.
 func (s *Store) Replenish() {
-	_ = s.disk.watch("allocate the reserve", 0, func() error {
-		_ = durable.Stock(s.disk.Dir, IdentityName) // the files that need a spare report their own errors
+	// It mostly writes nothing, so its duration must not count as that of a write.
+	w := s.disk.begin("allocate the reserve", 0)
+	defer s.disk.note(func() { delete(s.disk.writes, w) })
 
-		s.writing.Lock()
-		defer s.writing.Unlock()
-		s.replenish(0)
-		return nil
-	})
+	_ = durable.Stock(s.disk.Dir, IdentityName) // the files that need a spare report their own errors
+
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	s.replenish(0)
 }
 
 // MayStore returns an error if a message must be kept from raft, because the disk refuses writes, or because the message

@@ -2,6 +2,7 @@ package datadir
 
 import (
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -21,4 +22,17 @@ func TestStoreKnowsItsLastConfiguration(t *testing.T) {
 			t.Errorf("after %v at %d: %d, want %d", step.entry.Type, step.entry.Index, s.LastConfiguration.Load(), step.want)
 		}
 	}
+}
+
+// TestReplenishIsNoSample: on an idle node, it would make a slow disk seem fast.
+func TestReplenishIsNoSample(t *testing.T) {
+	disk := NewDisk(t.TempDir(), WriteLimit)
+	store, err := OpenStore(disk, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer store.Close()
+
+	disk.Wrote = func(took time.Duration) { t.Errorf("a write of %v is reported", took) }
+	store.Replenish()
 }
