@@ -71,7 +71,7 @@ func steadyText(status string) string {
 		{`process ` + guideProgram, "unit haproxy.service"},
 		{`\b\d+ (s|min|h)\b`, "AGE"},
 		{`revision \d+`, "REVISION"},
-		{`\b[0-9a-f]{16}\b`, "FINGERPRINT"},
+		{`(?m)^(secret of .*: )[0-9a-f]{16}$`, "${1}FINGERPRINT"},
 		{`(yes|no) \d+ \S+`, "$1 REVISION SYNC"}, // the machine may have IPVS
 		{`(?m)^(lb\d \w+ (?:yes|no) .*) \S+$`, "$1 VERSION"},
 		{`lb1 has been serving.*(\nlast move.*)?`, "lb1 has been serving"}, // either director may have served first
