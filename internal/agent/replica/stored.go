@@ -5,13 +5,18 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
+
+// logPoll is the pause between two looks at a log that is not open yet.
+const logPoll = 50 * time.Millisecond
 
 // storedState keeps the last result of Replica.Stored, because a log may have thousands of entries to apply.
 type storedState struct {
@@ -65,6 +70,7 @@ func (r *Replica) Stored() (fsm.State, error) {
 
 // readStored returns Stored, and marks the answer to the request in ctx.
 func (r *Replica) readStored(ctx context.Context) (fsm.State, error) {
+	r.awaitLog(ctx)
 	state, err := r.Stored()
 	if err != nil {
 		return state, err
@@ -75,6 +81,18 @@ func (r *Replica) readStored(ctx context.Context) (fsm.State, error) {
 
 	api.NoteOutdated(ctx)
 	return state, nil
+}
+
+// awaitLog waits briefly for a node that is starting. It opens its log only when the others have answered, or have had their time.
+func (r *Replica) awaitLog(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+
+	for {
+		if _, read := r.node.Log(); read != nil || !notify.Sleep(ctx, logPoll) {
+			return
+		}
+	}
 }
 
 // errNoTable says that the table is unknown, which is not the same as empty.
