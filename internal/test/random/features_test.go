@@ -114,6 +114,9 @@ func with(name string) func(*run) bool { return func(r *run) bool { return r.has
 // hasGateway reports whether the directors have a default route. Without one, a pair cannot tell which half has lost the clients.
 func hasGateway(r *run) bool { return !r.has("gatewayless") }
 
+// allUpgraded is false if a member has the previous release, which does not start on a disk that it cannot write.
+func allUpgraded(r *run) bool { return !r.has("old-member") }
+
 func needChecker(r *run) { r.needsChecker = true }
 
 func failedBack(r *run, v *view) error {
