@@ -235,7 +235,8 @@ func groupAnnounced(r *run, v *view) error {
 	if r.serve == "one" && !slices.ContainsFunc(fit, r.able) {
 		return nil
 	}
-	missing := slices.ContainsFunc(fit, func(h *host) bool { return !slices.Contains(serving, h) })
+	// A director that cannot write ranks last, and serves only if the group would otherwise be dark.
+	missing := slices.ContainsFunc(fit, func(h *host) bool { return !h.readOnly && !slices.Contains(serving, h) })
 	unfit := slices.ContainsFunc(serving, func(h *host) bool { return h.drained == yes || !h.programUp })
 	if unfit || r.serve == "all" && missing || r.serve == "one" && len(serving) != 1 || slices.Contains(v.dark, groupVIP) {
 		return fmt.Errorf("serve: %s; serving: %v, fit: %v, dark: %v", r.serve, serving, fit, v.dark)
