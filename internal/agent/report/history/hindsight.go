@@ -62,6 +62,7 @@ func (t *tenure) backdate(b *book, p Proof) {
 	}
 
 	for _, s := range t.takeBack(b, b.at(p.Witnessed), b.present) {
+		s.Add(p.Doubt)
 		e := b.add(s)
 		for _, cause := range p.Lacks {
 			b.revise(e, cause, p.Topics[cause], true)

@@ -42,7 +42,8 @@ type Proof struct {
 	// Lacks says why they are not. Until is then the last time at which all conditions held, or zero if they never have.
 	Lacks []string
 	Until time.Time
-	// Witnessed is Until for those Lacks that a check or the clients have dated without an estimate. It may be zero.
+	// Witnessed is Until for those Lacks that a check or the clients have dated without an estimate, or the network by its
+	// last frame. It may be zero.
 	Witnessed time.Time
 	// Doubts says why the clients of a whole VIP may get nothing, although that is no outage of the group. Until is then
 	// the last time without such a doubt.

@@ -226,7 +226,7 @@ func (g *groupProof) prove(own api.NodeStatus, services clients.Services) bool {
 			// New servers may still be having their first check.
 		case c.Outage:
 			g.lose(until, text, doubt)
-			g.witness(c, until, doubt)
+			g.witness(c, d, until, doubt)
 			datesItsEnd := c.Kind == clients.Program || c.Kind == clients.Measured || isFoundByTraffic(c) && g.last.measured
 			amiss = amiss || !datesItsEnd
 			g.CutOff = g.CutOff || c.Kind == clients.CutOff || c.Fault.Code == string(fault.VIPLink)
@@ -317,9 +317,14 @@ func (g *groupProof) lose(until time.Time, cause string, doubt spans.Doubt) {
 
 // witness updates Witnessed. The other causes are dated by the longest time that finding them can take, which must not
 // lengthen an outage whose start is known.
-func (g *groupProof) witness(c clients.Cause, until time.Time, doubt spans.Doubt) {
-	tried := c.Kind == clients.Program || c.Kind == clients.Measured
-	if tried && !doubt.Estimate && !until.IsZero() {
+func (g *groupProof) witness(c clients.Cause, d clients.Director, until time.Time, doubt spans.Doubt) {
+	tried := (c.Kind == clients.Program || c.Kind == clients.Measured) && !doubt.Estimate
+
+	// A silent network is dated by its last frame. A lost carrier has a better date of its own.
+	lostCarrier := slices.ContainsFunc(d.Faults, func(f api.Fault) bool { return f.Code == string(fault.VIPLink) })
+	lastHeard := c.Kind == clients.CutOff && !lostCarrier && until.After(g.looked.Add(-isolationDelay))
+
+	if (tried || lastHeard) && !until.IsZero() {
 		g.Witnessed = spans.Earlier(cmp.Or(g.Witnessed, until), until)
 	}
 }

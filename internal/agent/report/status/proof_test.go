@@ -247,6 +247,22 @@ func TestProofHasWhatCorrectsEarlierSpans(t *testing.T) {
 	}
 }
 
+func TestSilentNetworkCorrectsEarlierSpans(t *testing.T) {
+	for silence, witnessed := range map[time.Duration]bool{3 * time.Second: true, 2 * isolationDelay: false} {
+		p, node := proving(t, healthy{}, `{vips: [10.9.0.100], services: []}`)
+		p.Role.Set(role.Role{CaughtUp: true, Slots: node.Replica.State().Slots()})
+		p.Look([]string{api.DefaultGroup}, time.Now())
+		p.Doubts = func() []cluster.Contact {
+			return []cluster.Contact{{Link: "eth0", Last: boottime.Now() - silence, Lost: true}}
+		}
+
+		proof := p.Look([]string{api.DefaultGroup}, time.Now()).Proofs[api.DefaultGroup]
+		if !proof.CutOff || !proof.Estimate || proof.Witnessed.Equal(proof.Until) != witnessed {
+			t.Errorf("after %v of silence: %+v", silence, proof)
+		}
+	}
+}
+
 func TestShutFenceEndsTheProof(t *testing.T) {
 	for lapsed, want := range map[slot.ID]bool{slot.Default: true, 1: false} {
 		node := nodetest.New(func(string, string, []byte) ([]byte, error) { return []byte("{}"), nil })
