@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/reply"
@@ -104,7 +105,7 @@ func (v view) serving() *api.Serving {
 		active := n.Name == v.state.ActiveName
 		if n.State == api.StateUnreachable && v.state.Pair.Peer != "" { // the beacons know better than raft
 			s = v.peerServing()
-		} else if s == nil && active && n.State == api.StateUnreachable && n.Role == api.RoleDirector && (v.state.Members[i].Reachable || v.state.Members[i].Blocked) {
+		} else if s == nil && active && n.State == api.StateUnreachable && n.Role == api.RoleDirector && v.hears(v.state.Members[i]) {
 			s = &api.Serving{Node: n.Name, Cause: "no status report in time, so this is not certain"}
 		} else if active && n.State == api.StateUnreachable && v.afar() {
 			s = &api.Serving{Node: n.Name, Cause: "heard only through another node, so this is not certain"}
@@ -117,6 +118,15 @@ func (v view) serving() *api.Serving {
 		return v.rivalServing()
 	}
 	return found
+}
+
+// leaderSilence is how long a leader may be silent before that says more than its last message. It sends several a second.
+const leaderSilence = 2 * time.Second
+
+// hears reports whether anything arrives from a member. A leader's datagrams may pass a firewall that blocks all connections.
+func (v view) hears(m cluster.Member) bool {
+	leadsNow := m.ID == v.state.Leader && v.state.LeaderAge > 0 && v.state.LeaderAge < leaderSilence
+	return m.Reachable || m.Blocked || leadsNow
 }
 
 // quorum returns the number of voters, and the names of the voters that cannot be reached.

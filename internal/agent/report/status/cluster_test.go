@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -231,6 +232,21 @@ func TestABusyLeaderIsNoOutage(t *testing.T) {
 	v.state.Members[0].Reachable = true
 	if got := told(v, 1); !strings.HasPrefix(got, "lb: d2 serves: no status report in time, so this is not certain\n") {
 		t.Error(got)
+	}
+}
+
+// TestALeaderThatIsHeardIsNoOutage: a firewall passes the datagrams of the lease, but no connection in either direction.
+func TestALeaderThatIsHeardIsNoOutage(t *testing.T) {
+	for age, want := range map[time.Duration]string{
+		100 * time.Millisecond: "lb: d2 serves: no status report in time, so this is not certain\n",
+		5 * time.Second:        "lb: NOBODY SERVES",
+		-1:                     "lb: NOBODY SERVES",
+	} {
+		v := cast("d2", "d1", "d3").lose("d2", "d3")
+		v.state.LeaderAge = age
+		if got := told(v, 1); !strings.HasPrefix(got, want) {
+			t.Errorf("%v after the leader's last message: %s", age, got)
+		}
 	}
 }
 
