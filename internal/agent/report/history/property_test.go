@@ -136,12 +136,26 @@ func (h *host) compare(healed bool, counts map[string]int) error {
 	return nil
 }
 
-// hasEvents reports whether some host has recorded the end of an outage that overlaps p.
+// hasEvents reports whether the hosts have recorded the end of an outage that overlaps p, and its start.
 func (h *host) hasEvents(p spans.Period) bool {
-	return slices.ContainsFunc(h.hosts, func(o *host) bool {
+	var starts []time.Duration
+	var ended [][2]time.Duration
+	for _, o := range h.hosts {
 		list, _ := o.log.Since(0)
-		return slices.ContainsFunc(list, func(e api.Event) bool {
-			return e.Kind == api.EventOutageEnded && o.since(e.Since) <= h.since(p.End) && o.since(e.Time) >= h.since(p.Start)
+		for _, e := range list {
+			if e.Kind == api.EventOutage {
+				starts = append(starts, o.since(e.Time))
+			} else if e.Kind == api.EventOutageEnded {
+				ended = append(ended, [2]time.Duration{o.since(e.Since), o.since(e.Time)})
+			}
+		}
+	}
+
+	return slices.ContainsFunc(ended, func(told [2]time.Duration) bool {
+		from, to := told[0], told[1]
+		overlaps := from <= h.since(p.End) && to >= h.since(p.Start)
+		return overlaps && slices.ContainsFunc(starts, func(at time.Duration) bool {
+			return at <= to && at >= min(from, h.since(p.Start))-spans.Accuracy
 		})
 	})
 }
