@@ -176,6 +176,9 @@ func (t *Turn) othersAreHealthy(status api.Status) error {
 	if status.Leader == "" {
 		return errors.New("the cluster has no leader")
 	}
+	if i := slices.IndexFunc(status.Faults, func(f api.Fault) bool { return f.Code == string(fault.Apart) }); i >= 0 {
+		return errors.New(status.Faults[i].Message)
+	}
 
 	standard := t.standard(status)
 	for _, n := range status.Nodes {

@@ -230,6 +230,7 @@ const (
 	NoMajority     Code = "no-majority"     // [too few voting nodes](../troubleshooting.md#a-lost-majority) can be reached
 	Election       Code = "election"        // the nodes are still choosing the active director
 	Unreachable    Code = "unreachable"     // a node is not responding
+	Apart          Code = "apart"           // two nodes answer this one, but not each other
 	NotJoined      Code = "not-joined"      // a node is waiting to join the cluster
 	NoPrimary      Code = "no-primary"      // no director passes the check with `primary: true`, or only one that may be stale, so none serves the VIPs
 	TwoPrimaries   Code = "two-primaries"   // more than one director passes the check with `primary: true`

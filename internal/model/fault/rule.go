@@ -279,6 +279,7 @@ var rules = map[Code]Rule{
 	Copied:         {Severity: Attention, Remedy: "there, stop the agent, run ipvsadm -C, and delete the data directory; it then joins as a new node"},
 	SameName:       {Severity: Attention, Shared: true, Remedy: "give one of them another name with the key node, and restart its agent; if one is gone for good: ipvs-ha members remove ID"},
 	NoDatagrams:    {Severity: Note},
+	Apart:          {Severity: Attention, Remedy: "repair the network between them, or open the cluster port; see: ipvs-ha doctor on one of them"},
 	Diverged:       {Severity: Attention, Class: ClassIncomplete, Whole: true, Remedy: chooseState},
 	Disputed:       {Severity: Attention, Remedy: chooseState},
 	Versions:       {Severity: Note, Remedy: "finish the upgrade, one node at a time"},

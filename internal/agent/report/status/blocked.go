@@ -11,6 +11,20 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
 )
 
+// apartNodes returns a fault if members that both answer this node do not reach each other.
+func (v view) apartNodes() []api.Fault {
+	apart := v.state.Apart
+	if len(apart) == 0 {
+		return nil
+	}
+
+	message := fmt.Sprintf("%s and %s do not reach each other", apart[0][0], apart[0][1])
+	if len(apart) > 1 {
+		message += fmt.Sprintf(" (and %d more)", len(apart)-1)
+	}
+	return []api.Fault{reply.Fault(fault.Apart, message+", so the loss of another node may stop traffic")}
+}
+
 // blockedPorts returns a fault for each node whose cluster port is blocked in one direction.
 func (v view) blockedPorts() (list []api.Fault) {
 	add := func(to cluster.Member, from ...string) {

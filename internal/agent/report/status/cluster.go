@@ -52,6 +52,7 @@ func (v view) reported() (*api.Serving, []api.Fault) {
 	}
 	list = append(list, v.primaryFaults(serving)...)
 	list = append(list, v.blockedPorts()...)
+	list = append(list, v.apartNodes()...)
 	list = append(list, v.clusterFaults()...)
 	for i, n := range v.nodes {
 		for _, f := range v.faultsOf(i, serving) {

@@ -147,6 +147,8 @@ attention: d2: cannot be reached; with 2 of 3 voting nodes left, losing one more
 			return v
 		}(), 1, `lb: d1 has been serving for 4 min
 attention: d1: connections from d2, d3 to 10.9.0.11:7400 are blocked, but the other direction works; on d1, allow incoming TCP and UDP to port 7400 and port 7401`},
+		{"the standbys do not reach each other", cast("d1", "d2", "d3").also(func(v *view) { v.state.Apart = [][2]string{{"d2", "d3"}} }), 1, `lb: d1 has been serving for 4 min
+attention: d2 and d3 do not reach each other, so the loss of another node may stop traffic; repair the network between them, or open the cluster port; see: ipvs-ha doctor on one of them`},
 		{"a dead server is no fault of the director", func() view {
 			v := cast("d1", "d2", "d3")
 			v.nodes[0].Faults = append(v.nodes[0].Faults, deadServer)
