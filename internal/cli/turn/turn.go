@@ -167,7 +167,7 @@ func mayStayUnserved(own api.NodeStatus, status api.Status) (some bool) {
 	return some
 }
 
-// othersAreHealthy returns an error that names a node that cannot be reached, or is not eligible or not ready.
+// othersAreHealthy returns an error that names a node that cannot be reached, also by another, or is not eligible or not ready.
 // Being a replica is no obstacle, and neither is a lack that this node shares.
 func (t *Turn) othersAreHealthy(status api.Status) error {
 	if s := status.Serving; s != nil && s.Alone {

@@ -126,6 +126,14 @@ func TestNoTurnWhileAlone(t *testing.T) {
 	}
 }
 
+func TestNoTurnWhileTheOthersAreApart(t *testing.T) {
+	apart := api.Fault{Code: "apart", Severity: api.Attention, Message: "d2 and d3 do not reach each other"}
+	status := api.Status{Leader: "d1", Nodes: newDirectors("d1", "d2", "d3").nodes, Faults: []api.Fault{apart}}
+	if err := (&Turn{Node: "d1"}).othersAreHealthy(status); err == nil || err.Error() != apart.Message {
+		t.Errorf("obstacle: %v", err)
+	}
+}
+
 func TestAShutdownDoesNotWaitForARecordedTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDirectors("d1", "d2")

@@ -47,7 +47,7 @@ func TestCodesOfStatus(t *testing.T) {
 		TrackedProcess: "tracked", TrackedFile: "tracked", TrackedCheck: "tracked", TrackedUnknown: "tracked",
 		CatchingUp: "catching-up", NoVIPInterface: "no-vip-interface", NoLease: "no-lease", Takeover: "takeover", Drained: "drained",
 		NotSynced: "cold", Unproven: "unproven", Foreign: "foreign-services", Hook: "hook", Stranded: "stranded-connections", CutOff: "cut-off", NoMajority: "no-majority", Election: "election",
-		Unreachable: "unreachable", NotJoined: "not-joined", NotEligible: "not-eligible", Timings: "timings", Unpunctual: "unpunctual", Holding: "holding",
+		Unreachable: "unreachable", Apart: "apart", NotJoined: "not-joined", NotEligible: "not-eligible", Timings: "timings", Unpunctual: "unpunctual", Holding: "holding",
 		OneDirector: "one-director", TwoVoters: "two-voters", HoldIgnored: "hold-ignored", RejectedPeer: "rejected-peer",
 		Diverged: "diverged", Disputed: "disputed", Versions: "versions",
 		OldRelease: "old-release", NoDatagrams: "no-datagrams", PortBlocked: "port-blocked", DrainedServers: "drained-servers", DeadlineWaits: "deadline-waits", Firewall: "firewall", KubeProxy: "kube-proxy",
