@@ -7,9 +7,6 @@ import (
 	"time"
 )
 
-// apartTime outlasts the rounds of hellos in which one member has not yet noticed that another is back.
-const apartTime = 5 * time.Second
-
 // An apartWatch finds members that both answer this node, but not each other. This node may be all that joins them to a
 // majority, and nothing else would show it here.
 type apartWatch struct {
@@ -17,8 +14,8 @@ type apartWatch struct {
 	lasting atomic.Pointer[[][2]string]
 }
 
-// note takes the answers to a round of hellos.
-func (w *apartWatch) note(now time.Time, answers map[string]hello) {
+// note takes the answers to a round of hellos, each of which may take as long as timeout.
+func (w *apartWatch) note(now time.Time, timeout time.Duration, answers map[string]hello) {
 	since := map[[2]string]time.Time{}
 	for _, h := range answers {
 		for _, other := range answers {
@@ -35,7 +32,9 @@ func (w *apartWatch) note(now time.Time, answers map[string]hello) {
 	}
 	w.since = since
 
-	lasting := slices.DeleteFunc(slices.Collect(maps.Keys(since)), func(ids [2]string) bool { return now.Sub(since[ids]) < apartTime })
+	// A member notices that another is back only when its running round has ended, and the next one has begun.
+	patience := timeout + settledInterval*3/2
+	lasting := slices.DeleteFunc(slices.Collect(maps.Keys(since)), func(ids [2]string) bool { return now.Sub(since[ids]) < patience })
 	w.lasting.Store(&lasting)
 }
 

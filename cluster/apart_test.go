@@ -13,12 +13,12 @@ func TestApartWatch(t *testing.T) {
 		drained bool
 		want    string
 	}{
-		{story: "abbbbbb", want: "[[d1 d2]]"},
+		{story: "abbbbb", want: "[[d1 d2]]"},
 		{story: "aoobboo", want: "[[d1 d2]]"},
 		{story: "abbbbbb", drained: true, want: "[]"},
 		{story: "bbbbbbba", want: "[]"},
 		{story: "ddddddd", want: "[]"},
-		{story: "dddddddooo", want: "[]"}, // d1 has not yet noticed that d2 is back
+		{story: "dddddddoooo", want: "[]"}, // d1 has not yet noticed that d2 is back
 		{story: "bbbbdbbbb", want: "[]"},
 	} {
 		var w apartWatch
@@ -37,7 +37,7 @@ func TestApartWatch(t *testing.T) {
 				delete(answers, d2.ID)
 			}
 			now = now.Add(time.Second)
-			w.note(now, answers)
+			w.note(now, 2*time.Second, answers)
 		}
 
 		members := []Member{{ID: "9", Name: "d1"}, {ID: "3", Name: "d2", Drained: tt.drained}, {ID: "5", Name: "d3", Local: true}}
