@@ -34,3 +34,23 @@ func TestStatusOfABlockedPort(t *testing.T) {
 		})
 	}
 }
+
+// TestStatusOfMembersThatAreApart asks the only node that still reaches both others.
+func TestStatusOfMembersThatAreApart(t *testing.T) {
+	testenv.Need(t, testenv.Netns)
+	t.Parallel()
+	l := newLab(t, threeNodes, slowly)
+	l.startAll()
+	l.awaitLeader()
+
+	const fault = "d1 and d2 do not reach each other"
+	d1, d3 := l.node("d1"), l.node("d3")
+	l.runIn(d1.ns, "nft", "table inet apart { chain input { type filter hook input priority 0; ip saddr 10.9.0.12 drop; }; }")
+	d3.awaitWords("status", fault)
+
+	l.runIn(d1.ns, "nft", "delete table inet apart")
+	l.await("the end of the fault", func() error {
+		out, _ := d3.ha("status")
+		return unless(!strings.Contains(out, fault), "%s", out)
+	})
+}
