@@ -19,10 +19,11 @@ func (r *run) checkPromises() bool {
 	return r.primary == nil && !hidden && !r.some(excused)
 }
 
-// checkPassed reports whether status --check has passed on any member.
+// checkPassed reports whether status --check passes on any member. It asks again, because a view waits for the members
+// that are slow to answer, so the other verdicts may be from the first seconds of a fault.
 func (v *view) checkPassed() bool {
-	for _, verdict := range v.verdicts {
-		if verdict.passes {
+	for h, verdict := range v.verdicts {
+		if verdict.passes && h.verdict().passes {
 			return true
 		}
 	}
