@@ -109,10 +109,10 @@ func offersLess(theirs, ours api.GroupStatus) bool {
 	return slices.Index(order, theirs.State) < slices.Index(order, ours.State)
 }
 
-// faultOf returns the first fault of n with that code, or nil.
-func faultOf(n api.NodeStatus, code fault.Code) *api.Fault {
-	if i := slices.IndexFunc(n.Faults, func(f api.Fault) bool { return f.Code == string(code) }); i >= 0 {
-		return &n.Faults[i]
+// faultOf returns the first of the faults with that code, or nil.
+func faultOf(faults []api.Fault, code fault.Code) *api.Fault {
+	if i := slices.IndexFunc(faults, func(f api.Fault) bool { return f.Code == string(code) }); i >= 0 {
+		return &faults[i]
 	}
 	return nil
 }

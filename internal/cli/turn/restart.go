@@ -20,7 +20,7 @@ func (t *Turn) checkRestart(ctx context.Context, status api.Status) error {
 	}
 
 	// Only the agent sees into its sandbox. It may not have noticed a repair yet, so this is worth waiting for.
-	if f := faultOf(t.own(status), fault.RestartFails); f != nil {
+	if f := faultOf(t.own(status).Faults, fault.RestartFails); f != nil {
 		return fmt.Errorf("its agent says that %s; %s", f.Message, forceAdvice)
 	}
 	return nil

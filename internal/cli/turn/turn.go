@@ -176,8 +176,8 @@ func (t *Turn) othersAreHealthy(status api.Status) error {
 	if status.Leader == "" {
 		return errors.New("the cluster has no leader")
 	}
-	if i := slices.IndexFunc(status.Faults, func(f api.Fault) bool { return f.Code == string(fault.Apart) }); i >= 0 {
-		return errors.New(status.Faults[i].Message)
+	if f := faultOf(status.Faults, fault.Apart); f != nil {
+		return errors.New(f.Message)
 	}
 
 	standard := t.standard(status)
@@ -191,8 +191,8 @@ func (t *Turn) othersAreHealthy(status api.Status) error {
 			return fmt.Errorf("%s cannot be reached", n.Name)
 		case n.Drained:
 			return fmt.Errorf("%s is drained", n.Name)
-		case n.Role == api.RoleWitness && faultOf(n, fault.Disk) != nil: // it may be unable to vote
-			return fmt.Errorf("on %s, %s", n.Name, faultOf(n, fault.Disk).Cause())
+		case n.Role == api.RoleWitness && faultOf(n.Faults, fault.Disk) != nil: // it may be unable to vote
+			return fmt.Errorf("on %s, %s", n.Name, faultOf(n.Faults, fault.Disk).Cause())
 		case n.Role == api.RoleDirector && !mayStandIn(n, standard, api.DefaultGroup):
 			return fmt.Errorf("%s is not eligible: %s", n.Name, strings.Join(n.Obstacles, "; "))
 		}
