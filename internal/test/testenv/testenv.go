@@ -6,6 +6,8 @@ package testenv
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -90,6 +92,9 @@ func Need(t testing.TB, needs ...Requirement) {
 		if r == Root {
 			Skip(t, "needs root")
 		}
+		if r != Slow && !selectedWithKernel(t) {
+			t.Fatalf("no stage with %s selects this test: begin its name with TestKernel or TestReal", r)
+		}
 		t.Skipf("needs %s; see CONTRIBUTING.md", r)
 	}
 	if !inShare(t) {
@@ -113,6 +118,15 @@ func Need(t testing.TB, needs ...Requirement) {
 		Skip(t, OnlyInFull)
 	}
 }
+
+// selectedWithKernel reports whether a stage that offers a kernel would select the test by its name; see e2e/guest/test.
+func selectedWithKernel(t testing.TB) bool {
+	dir, _ := os.Getwd()
+	ownTarget := slices.Contains([]string{"e2e", "linearizability", "random"}, filepath.Base(dir))
+	return ownTarget || kernelNames.MatchString(t.Name())
+}
+
+var kernelNames = regexp.MustCompile(`^(TestKernel|TestReal|Benchmark)`)
 
 // Program returns the path of the first of these programs that is installed. Without any, the test fails under make, and
 // is skipped otherwise.

@@ -19,7 +19,7 @@ func (r *recorder) Skipf(string, ...any)  { r.end = "skip"; runtime.Goexit() }
 func (r *recorder) Fatalf(string, ...any) { r.end = "fail"; runtime.Goexit() }
 
 func try(t *testing.T, name string, test func(testing.TB)) *recorder {
-	r, done := &recorder{TB: t, name: t.Name() + name, end: "pass"}, make(chan struct{})
+	r, done := &recorder{TB: t, name: "TestKernel" + name, end: "pass"}, make(chan struct{})
 	go func() {
 		defer close(done)
 		test(r)
@@ -60,6 +60,18 @@ func TestEachStageRunsItsTests(t *testing.T) {
 		if strings.Join(got, " ") != want {
 			t.Errorf("with %q: %v, want %s", variables, got, want)
 		}
+	}
+}
+
+// Otherwise only the summary of make test-all would notice, after an hour.
+func TestANameThatNoStageSelectsFailsAtOnce(t *testing.T) {
+	stage(t, "")
+	r := try(t, "", func(t testing.TB) {
+		t.(*recorder).name = "TestAsRoot"
+		Need(t, Netns)
+	})
+	if r.end != "fail" {
+		t.Errorf("it ends with %s", r.end)
 	}
 }
 

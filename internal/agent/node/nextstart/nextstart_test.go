@@ -182,7 +182,7 @@ func TestNoStepOfReplacingTheSecretIsSkipped(t *testing.T) {
 	}
 }
 
-func TestRootChecksWithTheRightsOfTheAgent(t *testing.T) {
+func TestKernelRootChecksWithTheRightsOfTheAgent(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
 	const user = 54321
 	names := []string{"", "config", "secret", "data", "data/node.json", "data/raft.db"}
