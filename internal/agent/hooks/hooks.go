@@ -177,7 +177,7 @@ func (h *Hooks) Run(ctx, recording context.Context, standing Standing) error {
 
 // execute runs a command for at most hooks.timeout.
 func (h host) execute(ctx context.Context, program, args []string, env ...string) error {
-	limited, cancel := context.WithTimeout(ctx, h.cfg.Hooks.Timeout)
+	limited, cancel := command.WithTimeout(ctx, h.cfg.Hooks.Timeout)
 	defer cancel()
 	err := h.checker.Tell(limited, configs.CommandName(program), args, h.environment(env...))
 	if errors.Is(err, context.DeadlineExceeded) {

@@ -66,7 +66,7 @@ func (c *Checker) keepWill(running context.Context, w http.ResponseWriter, r *ht
 			c.log.Error("the agent was killed, and its hook cannot run: " + noCommand(name))
 			continue
 		}
-		ctx, cancel := context.WithTimeout(running, min(will.Timeout, maxTime))
+		ctx, cancel := WithTimeout(running, min(will.Timeout, maxTime))
 		p, err := start(slices.Concat(command, will.Args), q.environment())
 		worked := err == nil && p.wait(ctx, c.detach).failure(maxHookQuote) == nil
 		cancel()

@@ -209,7 +209,7 @@ func (a *Attacher) execute(ctx context.Context, j job) result {
 	if j.verb == verify {
 		program, limit = settings.Verify, min(limit, maxVerify)
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := command.WithTimeout(ctx, limit)
 	defer cancel()
 	env := []string{"IPVS_HA_VIP=" + j.vip.String(), "IPVS_HA_NODE=" + a.cfg.Node, "IPVS_HA_CLUSTER=" + a.cfg.Cluster.Name}
 	if j.slot == slot.Default { // a group changes owners within a term
