@@ -92,6 +92,13 @@ func (h history) extend(s *Span) {
 		s.EndCause = s.Node + stoppedAnswering
 	}
 	limit = Earlier(limit, s.End.Add(copyAge))
+
+	// A sign of life after a takeover may come from a new run that has passed nothing on.
+	takesOver := func(next *Span) bool { return next.Other == s.Node && next.Start.After(s.End) }
+	if i := slices.IndexFunc(h.owned[s.Group], takesOver); i >= 0 && s.owns() {
+		limit = Earlier(limit, h.owned[s.Group][i].Start)
+	}
+
 	for _, silence := range h.absences[s.Node] {
 		if silence.Heard.Before(limit) {
 			s.End = Later(s.End, silence.Heard)

@@ -89,6 +89,21 @@ func TestSecondTakeoverDoesNotExtendTheFirstOwner(t *testing.T) {
 	}
 }
 
+// d1 loses its power, returns with an empty disk, and is lost again before anybody has a copy of its new run.
+func TestBriefReturnDoesNotHideAnOutage(t *testing.T) {
+	r := Record{Now: second(100), Members: []Member{{Name: "d1", Silent: "down"}, {Name: "d2"}, {Name: "d3"}}, Groups: []string{"a"}, Spans: []Span{
+		{ID: "1", Kind: Run, Node: "d1", Start: second(1), End: second(35)},
+		{ID: "2", Kind: Run, Node: "d2", Start: second(1), End: second(100)},
+		{ID: "3", Kind: Run, Node: "d3", Start: second(1), End: second(100)},
+		{ID: "4", Kind: Serving, Node: "d1", Group: "a", Start: second(5), End: second(35)},
+		{ID: "5", Kind: Serving, Node: "d2", Group: "a", Start: second(40), End: second(100), Other: "d1", Heard: second(39)},
+		{ID: "6", Kind: Silence, Node: "d2", Other: "d1", Start: second(42), End: second(100), Heard: second(42)},
+	}}
+	if list := Outages(Periods(r)); len(list) != 1 || !list[0].Start.Equal(second(39)) || !list[0].End.Equal(second(40)) {
+		t.Errorf("want one outage from 39 to 40: %+v", list)
+	}
+}
+
 func TestTakeoverInASplitLeavesTheLaterOneItsSay(t *testing.T) {
 	for _, lastProof := range []int64{92, 103} {
 		r := Record{Now: second(200), Members: []Member{{Name: "d1"}, {Name: "d2"}}, Groups: []string{"a"}, Spans: []Span{
