@@ -357,7 +357,8 @@ func (g *groupProof) date(c clients.Cause, d clients.Director) (time.Time, spans
 		return until, spans.Doubt{Estimate: true}
 	case clients.Program:
 		p := g.checks[c.Check]
-		return cmp.Or(p.Until, g.last.checked), spans.Doubt{Estimate: p.Coarse, AtLeast: p.PortUnknown}
+		// A program that could be neither started nor checked may still run from an earlier tenure.
+		return cmp.Or(p.Until, g.last.checked), spans.Doubt{Estimate: p.Coarse || p.Unstarted, AtLeast: p.PortUnknown}
 	case clients.Servers:
 		return g.serversWorked(c, d)
 	case clients.Suspicion:

@@ -21,6 +21,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/health/track"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/slot"
+	"github.com/ipvs-ha/ipvs-ha/internal/rules/clients"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -85,6 +86,15 @@ func TestNoRealServerLeftIsAnOutage(t *testing.T) {
 		proof := look.Proofs[api.DefaultGroup]
 		if look.InUse[api.DefaultGroup] != want || len(proof.Lacks) != 1 || !proof.Estimate || looked.Sub(proof.Until) != 5*time.Second+verdictDelay {
 			t.Errorf("vip: %s: %+v, want an outage: %t", hasVIP, look, want)
+		}
+	}
+}
+
+func TestOutageOfAProgramThatMayRunIsAnEstimate(t *testing.T) {
+	for _, unstarted := range []bool{false, true} {
+		g := groupProof{checks: []track.Proof{{Failure: "no answer", Unstarted: unstarted}}}
+		if _, doubt := g.date(clients.Cause{Kind: clients.Program}, clients.Director{}); doubt.Estimate != unstarted {
+			t.Errorf("neither started nor checked: %t: %+v", unstarted, doubt)
 		}
 	}
 }
