@@ -1127,7 +1127,7 @@ components:
           type: array
           description: Directors whose kernels do not hold the write yet.
           items: {$ref: "#/components/schemas/PendingNode"}
-        skipped: {type: array, items: {type: string}, description: "Unreachable directors, which the write did not wait for."}
+        skipped: {type: array, items: {type: string}, description: "Directors that are unreachable or whose disks refuse writes. The write did not wait for them."}
         vips: {$ref: "#/components/schemas/VIPChange"}
         warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}}
         restored: {$ref: "#/components/schemas/Restored"}

@@ -179,7 +179,7 @@ type WriteResult struct {
 	Difference *ipvs.Difference `json:"difference,omitempty"` // nil when nothing has changed, and when Repeated is set
 	Repeated   bool             `json:"repeated,omitempty"`   // the result is that of an earlier write with this id
 	Pending    []PendingNode    `json:"pending"`              // directors whose kernels do not hold the write yet
-	Skipped    []string         `json:"skipped,omitempty"`    // unreachable directors, which the write did not wait for
+	Skipped    []string         `json:"skipped,omitempty"`    // directors that are unreachable or cannot write, which the write did not wait for
 	VIPs       *VIPChange       `json:"vips,omitempty"`       // nil when the addresses stay the same, and when Repeated is set
 	Warnings   []Warning        `json:"warnings,omitempty"`
 	Restored   *Restored        `json:"restored,omitempty"` // only for a restore

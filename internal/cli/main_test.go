@@ -708,7 +708,7 @@ func TestPendingKernels(t *testing.T) {
 	c.want("stderr", "ipvs-ha: revision 1 is committed, but not yet in every kernel:\n  d2: no scheduler mh\n  d3: not in time\n", errOut)
 	c.agent.pending, c.agent.skipped = nil, []string{"d3"}
 	_, errOut, code = c.run(smallTable, "apply", "-f", "-")
-	c.want("stderr", "ipvs-ha: did not wait for unreachable directors: d3\n", errOut)
+	c.want("stderr", "ipvs-ha: did not wait for directors that are unreachable or cannot write: d3\n", errOut)
 	if code != exitOK {
 		t.Errorf("exit %d with a director that cannot be reached, want %d", code, exitOK)
 	}

@@ -92,7 +92,7 @@ func (o *Options) Report(cmd *cobra.Command, result api.WriteResult, text string
 	err := o.PrintResult(cmd, result, text)
 	Warn(cmd, result.Warnings)
 	if len(result.Skipped) > 0 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "ipvs-ha: did not wait for unreachable directors: %s\n", strings.Join(result.Skipped, ", "))
+		fmt.Fprintf(cmd.ErrOrStderr(), "ipvs-ha: did not wait for directors that are unreachable or cannot write: %s\n", strings.Join(result.Skipped, ", "))
 	}
 	if len(result.Pending) > 0 {
 		return &PendingError{result}
