@@ -30,6 +30,8 @@ func mayStandIn(other, own api.NodeStatus, group string) bool {
 // sharesLacks reports whether other has lasting faults that rank it, all of which own has too, and nothing else against
 // it. No wait would end such a lack.
 func sharesLacks(other, own api.NodeStatus) bool {
+	own = withFailedStarts(own, other)
+
 	// The connections that a director lacks are among its obstacles, but no fault of their own beside another lack.
 	unsettled := other.Stage == api.StageStarting || other.Doubt() != nil || unplanned(other) > unplanned(own)
 	if unsettled || slices.ContainsFunc(other.Faults, isBehind) || !sharesFailures(other.Track, own.Track) {
@@ -45,6 +47,23 @@ func sharesLacks(other, own api.NodeStatus) bool {
 		ours = slices.Delete(ours, i, i+1)
 	}
 	return len(theirs) > 0
+}
+
+// withFailedStarts returns own with the failures of other's programs that own could not start either. A program that
+// follows the VIPs fails only on their owner, so the reports of two directors never show that they share its failure.
+func withFailedStarts(own, other api.NodeStatus) api.NodeStatus {
+	for _, theirs := range other.Track {
+		unready := func(t api.Tracked) bool { return t.Unready && t.Kind == theirs.Kind && t.Name == theirs.Name }
+		i := slices.IndexFunc(other.Faults, func(f api.Fault) bool { return f.Message == theirs.Cause })
+		if theirs.State != api.TrackedFailing || i < 0 || !slices.ContainsFunc(own.Track, unready) {
+			continue
+		}
+
+		own.Track = append(slices.Clip(own.Track), theirs)
+		own.Faults = append(slices.Clip(own.Faults), other.Faults[i])
+		own.Obstacles = append(slices.Clip(own.Obstacles), theirs.Cause)
+	}
+	return own
 }
 
 // unplanned returns the number of obstacles of n, without its drain and without being a replica.

@@ -48,6 +48,15 @@ func TestTurnGoesAheadIfTheOthersAreNoWorse(t *testing.T) {
 	replica := func(n *api.NodeStatus) { n.Primary, n.Obstacles = api.PrimaryNo, append(n.Obstacles, "replica") }
 	unknown := func(n *api.NodeStatus) { n.Track[0].State = api.TrackedUnknown }
 	started := func(n *api.NodeStatus) { n.Stage = api.StageStarting }
+	down := func(n *api.NodeStatus) {
+		failing("a")(n)
+		n.Track[0].OwnerOnly, n.Track[0].Cause = true, n.Faults[0].Message
+	}
+	idle := func(name string, unready bool) change {
+		return func(n *api.NodeStatus) {
+			n.Track = append(n.Track, api.Tracked{Kind: "process", Name: name, OwnerOnly: true, State: api.TrackedIdle, Unready: unready})
+		}
+	}
 	unranked := func(n *api.NodeStatus) {
 		n.Faults = append(n.Faults, api.Fault{Code: string(fault.Notify), Severity: api.Attention})
 	}
@@ -63,6 +72,7 @@ func TestTurnGoesAheadIfTheOthersAreNoWorse(t *testing.T) {
 		"this node lacks more":          {own: []change{shared, marks(1)}, other: []change{marks(0)}},
 		"a fault that ranks nobody":     {own: []change{shared}, other: []change{shared, unranked}},
 		"a replica":                     {own: []change{shared}, other: []change{shared, replica}},
+		"a program that starts nowhere": {own: []change{idle("a", true)}, other: []change{down}},
 
 		"only the other lacks it":  {other: []change{shared}, waits: true},
 		"another need":             {own: []change{forwarding}, other: []change{shared}, waits: true},
@@ -77,6 +87,9 @@ func TestTurnGoesAheadIfTheOthersAreNoWorse(t *testing.T) {
 		"both without the table":   {own: []change{behind}, other: []change{behind}, waits: true},
 		"a fault that may pass":    {own: []change{young}, other: []change{young}, waits: true},
 		"it has just started":      {own: []change{shared}, other: []change{shared, started}, waits: true},
+		"it may start here":        {own: []change{idle("a", false)}, other: []change{down}, waits: true},
+		"another program":          {own: []change{idle("b", true)}, other: []change{down}, waits: true},
+		"a program, and more":      {own: []change{idle("a", true)}, other: []change{down, shared}, waits: true},
 	} {
 		// The third director is like this one.
 		for _, names := range [][]string{{"d1", "d2"}, {"d1", "d2", "d3"}} {
