@@ -219,3 +219,43 @@ func TestUnitWhoseRestartFailsAfterTheMove(t *testing.T) {
 	p.begin()
 	p.requireFailedRestart()
 }
+
+// TestUnitThatStartsNowhereStopsNoTurn: an upgrade must be able to restart both directors.
+func TestUnitThatStartsNowhereStopsNoTurn(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.Full)
+	p := newUnitPair(t, appUnit, startApp, stopApp)
+	p.begin()
+
+	for _, n := range p.nodes {
+		must(t, os.WriteFile(n.dir+".broken", nil, 0o600))
+	}
+	p.d1.awaitAnswer(0, "", "transfer", "d2")
+	p.d2.awaitFault("start-failed")
+	p.turn(p.d2)
+	p.turn(p.d1)
+}
+
+// TestHooksRunJustBeforeAMove has a program that the owner does not see come up before it leaves.
+func TestHooksRunJustBeforeAMove(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.Full)
+	c := newLab(t, barePair, owning(vipsOnly), slowly, withChecker)
+	d1, d2 := c.nodes[0], c.nodes[1]
+	for _, n := range c.nodes {
+		n.config += fmt.Sprintf("track: [{file: %s.up, owner_only: true, interval: 10s}]\nhooks: {active: [/bin/true], standby: [/bin/true]}\n", n.dir)
+		n.configure()
+		n.checker()
+	}
+	must(t, os.WriteFile(d2.dir+".up", nil, 0o600))
+	c.start()
+	d1.awaitAnswer(0, "", "transfer", "d1")
+	d1.mustHA("drain", "d2")
+	c.await("the stored failure of the start", func() error {
+		stored, err := os.ReadFile(d1.dir + "/starts.json")
+		return unless(strings.Contains(string(stored), "failed_in"), "%s, %v", stored, err)
+	})
+
+	d1.mustHA("hooks", "run")
+	d1.mustHA("undrain", "d2")
+	d1.awaitAnswer(0, "", "transfer", "d2")
+	d1.awaitCheck()
+}

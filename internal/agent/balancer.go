@@ -229,10 +229,11 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	return b, nil
 }
 
-// repeatHook answers peers.RunHook. An operator who runs the hooks again has repaired the program.
+// repeatHook answers peers.RunHook. An operator who runs the hooks again has repaired the program. That also
+// holds on the owner, which may lose the group before it sees the program come up.
 func (b *balancer) repeatHook(ctx context.Context, q hooks.Repetition) (bool, error) {
 	hooked, err := b.hooks.Repeat(ctx, q)
-	if hooked && err == nil && q.Hook == api.StateStandby {
+	if hooked && err == nil && q.Hook != "" {
 		b.tracker.ForgetFailedStarts(q.Group)
 	}
 	return hooked, err
