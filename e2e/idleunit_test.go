@@ -248,14 +248,18 @@ func TestHooksRunJustBeforeAMove(t *testing.T) {
 	must(t, os.WriteFile(d2.dir+".up", nil, 0o600))
 	c.start()
 	d1.awaitAnswer(0, "", "transfer", "d1")
-	d1.mustHA("drain", "d2")
-	c.await("the stored failure of the start", func() error {
-		stored, err := os.ReadFile(d1.dir + "/starts.json")
-		return unless(strings.Contains(string(stored), "failed_in"), "%s, %v", stored, err)
-	})
+	d2.kill(syscall.SIGTERM)
+	awaitMemory := func(failed bool) {
+		c.await(fmt.Sprint("record with a failed start: ", failed), func() error {
+			stored, err := os.ReadFile(d1.dir + "/starts.json")
+			return unless(strings.Contains(string(stored), "failed_in") == failed, "%s, %v", stored, err)
+		})
+	}
+	awaitMemory(true)
 
-	d1.mustHA("hooks", "run")
-	d1.mustHA("undrain", "d2")
+	d1.awaitAnswer(1, "d1: active of group default: done", "hooks", "run", "--force")
+	d2.start()
 	d1.awaitAnswer(0, "", "transfer", "d2")
+	awaitMemory(false)
 	d1.awaitCheck()
 }

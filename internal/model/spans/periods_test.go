@@ -96,11 +96,12 @@ func TestBriefReturnDoesNotHideAnOutage(t *testing.T) {
 		{ID: "2", Kind: Run, Node: "d2", Start: second(1), End: second(100)},
 		{ID: "3", Kind: Run, Node: "d3", Start: second(1), End: second(100)},
 		{ID: "4", Kind: Serving, Node: "d1", Group: "a", Start: second(5), End: second(35)},
-		{ID: "5", Kind: Serving, Node: "d2", Group: "a", Start: second(40), End: second(100), Other: "d1", Heard: second(39)},
-		{ID: "6", Kind: Silence, Node: "d2", Other: "d1", Start: second(42), End: second(100), Heard: second(42)},
+		{ID: "5", Kind: Unable, Node: "d2", Group: "a", Start: second(40), End: second(41), Ending: Closed, Other: "d1", Heard: second(39)},
+		{ID: "6", Kind: Serving, Node: "d2", Group: "a", Start: second(41), End: second(100)},
+		{ID: "7", Kind: Silence, Node: "d2", Other: "d1", Start: second(42), End: second(100), Heard: second(42)},
 	}}
-	if list := Outages(Periods(r)); len(list) != 1 || !list[0].Start.Equal(second(39)) || !list[0].End.Equal(second(40)) {
-		t.Errorf("want one outage from 39 to 40: %+v", list)
+	if list := Outages(Periods(r)); len(list) != 1 || list[0].State != Nobody || !list[0].Start.Equal(second(39)) || !list[0].End.Equal(second(41)) {
+		t.Errorf("want one outage from 39 to 41: %+v", list)
 	}
 }
 
