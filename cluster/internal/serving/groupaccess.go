@@ -67,6 +67,14 @@ func (g *Groups) ServesAfar(director string, id slot.ID) bool {
 	return readLease(g.Runner, func(*lease.Machine) bool { return g.leases.Via(director) != "" && g.leases.Serves(director, id) })
 }
 
+// HeardServing reports whether a director has said within half a lease that it serves a slot.
+func (g *Groups) HeardServing(director string, id slot.ID) bool {
+	return readLease(g.Runner, func(*lease.Machine) bool {
+		_, fresh := g.leases.Heard(director, id)
+		return fresh && g.leases.Serves(director, id)
+	})
+}
+
 // Give names the heir of a slot, if the heir is able to get a lease. phase is that of this node's lease.
 func (g *Groups) Give(id slot.ID, heir, why string) (given, able bool, phase lease.Phase) {
 	g.step(func() {

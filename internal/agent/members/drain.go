@@ -96,7 +96,12 @@ func (ms *Manager) introduce(ctx context.Context, m cluster.Member, owns bool) {
 
 // director returns the director with this name or id.
 func (ms *Manager) director(node string) (cluster.Member, error) {
-	for _, m := range ms.node.State().Members {
+	members := ms.node.State().Members
+	if len(members) == 0 {
+		return cluster.Member{}, api.NewProblem(api.NoLeader, "this agent does not know the members of its cluster yet; try again, or see: ipvs-ha status")
+	}
+
+	for _, m := range members {
 		if m.Waiting != "" || m.Name != node && m.ID != node {
 			continue
 		}

@@ -19,6 +19,19 @@ func (c copiedName) State() cluster.State {
 	return state
 }
 
+// justStarted is a node whose raft does not run yet.
+type justStarted struct{ fakeCluster }
+
+func (justStarted) State() cluster.State { return cluster.State{} }
+
+func TestAnAgentThatHasJustStartedCallsNoNameWrong(t *testing.T) {
+	c := justStarted{fakeCluster{Node: nodetest.New(nil)}}
+	_, err := New(c, c.Replica, c).Configure(t.Context(), "d1", api.MemberSettings{Drained: new(false)})
+	if api.KindOf(err) != api.NoLeader {
+		t.Errorf("undrain: %v", err)
+	}
+}
+
 func TestConfigureDoesNotGuess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := copiedName{fakeCluster{Node: nodetest.New(nil)}}

@@ -49,19 +49,21 @@ func sharesLacks(other, own api.NodeStatus) bool {
 	return len(theirs) > 0
 }
 
-// withFailedStarts returns own with the failures of other's programs that own could not start either. A program that
+// withFailedStarts returns own with the failures of other's programs, if own could not start its program either. One that
 // follows the VIPs fails only on their owner, so the reports of two directors never show that they share its failure.
 func withFailedStarts(own, other api.NodeStatus) api.NodeStatus {
-	for _, theirs := range other.Track {
-		unready := func(t api.Tracked) bool { return t.Unready && t.Kind == theirs.Kind && t.Name == theirs.Name }
-		i := slices.IndexFunc(other.Faults, func(f api.Fault) bool { return f.Message == theirs.Cause })
-		if theirs.State != api.TrackedFailing || i < 0 || !slices.ContainsFunc(own.Track, unready) {
-			continue
-		}
+	cannotStart := func(f api.Fault) bool { return f.Unready && f.Code != string(fault.ProgramUnknown) }
+	if !slices.ContainsFunc(own.Faults, cannotStart) {
+		return own
+	}
 
-		own.Track = append(slices.Clip(own.Track), theirs)
-		own.Faults = append(slices.Clip(own.Faults), other.Faults[i])
-		own.Obstacles = append(slices.Clip(own.Obstacles), theirs.Cause)
+	for _, theirs := range other.Track {
+		i := slices.IndexFunc(other.Faults, func(f api.Fault) bool { return f.Message == theirs.Cause })
+		if theirs.OwnerOnly && i >= 0 {
+			own.Track = append(slices.Clip(own.Track), theirs)
+			own.Faults = append(slices.Clip(own.Faults), other.Faults[i])
+			own.Obstacles = append(slices.Clip(own.Obstacles), theirs.Cause)
+		}
 	}
 	return own
 }

@@ -52,10 +52,8 @@ func TestTurnGoesAheadIfTheOthersAreNoWorse(t *testing.T) {
 		failing("a")(n)
 		n.Track[0].OwnerOnly, n.Track[0].Cause = true, n.Faults[0].Message
 	}
-	idle := func(name string, unready bool) change {
-		return func(n *api.NodeStatus) {
-			n.Track = append(n.Track, api.Tracked{Kind: "process", Name: name, OwnerOnly: true, State: api.TrackedIdle, Unready: unready})
-		}
+	unready := func(code fault.Code) change {
+		return func(n *api.NodeStatus) { n.Faults = append(n.Faults, api.Fault{Code: string(code), Unready: true}) }
 	}
 	unranked := func(n *api.NodeStatus) {
 		n.Faults = append(n.Faults, api.Fault{Code: string(fault.Notify), Severity: api.Attention})
@@ -72,24 +70,25 @@ func TestTurnGoesAheadIfTheOthersAreNoWorse(t *testing.T) {
 		"this node lacks more":          {own: []change{shared, marks(1)}, other: []change{marks(0)}},
 		"a fault that ranks nobody":     {own: []change{shared}, other: []change{shared, unranked}},
 		"a replica":                     {own: []change{shared}, other: []change{shared, replica}},
-		"a program that starts nowhere": {own: []change{idle("a", true)}, other: []change{down}},
+		"a program that starts nowhere": {own: []change{unready(fault.StartFailed)}, other: []change{down}},
 
-		"only the other lacks it":  {other: []change{shared}, waits: true},
-		"another need":             {own: []change{forwarding}, other: []change{shared}, waits: true},
-		"another address":          {own: []change{shared}, other: []change{unannounced("10.9.0.101", "vip0")}, waits: true},
-		"another link":             {own: []change{link("eth0")}, other: []change{link("eth1")}, waits: true},
-		"another check":            {own: []change{failing("a")}, other: []change{failing("b")}, waits: true},
-		"this check may pass":      {own: []change{failing("a"), unknown}, other: []change{failing("a")}, waits: true},
-		"more objects":             {own: []change{marks(0)}, other: []change{marks(1)}, waits: true},
-		"no connections":           {own: []change{shared}, other: []change{shared, cold}, waits: true},
-		"no connections, drained":  {own: []change{shared, drained}, other: []change{shared, cold}, waits: true},
-		"both without connections": {own: []change{cold}, other: []change{cold}, waits: true},
-		"both without the table":   {own: []change{behind}, other: []change{behind}, waits: true},
-		"a fault that may pass":    {own: []change{young}, other: []change{young}, waits: true},
-		"it has just started":      {own: []change{shared}, other: []change{shared, started}, waits: true},
-		"it may start here":        {own: []change{idle("a", false)}, other: []change{down}, waits: true},
-		"another program":          {own: []change{idle("b", true)}, other: []change{down}, waits: true},
-		"a program, and more":      {own: []change{idle("a", true)}, other: []change{down, shared}, waits: true},
+		"only the other lacks it":   {other: []change{shared}, waits: true},
+		"another need":              {own: []change{forwarding}, other: []change{shared}, waits: true},
+		"another address":           {own: []change{shared}, other: []change{unannounced("10.9.0.101", "vip0")}, waits: true},
+		"another link":              {own: []change{link("eth0")}, other: []change{link("eth1")}, waits: true},
+		"another check":             {own: []change{failing("a")}, other: []change{failing("b")}, waits: true},
+		"this check may pass":       {own: []change{failing("a"), unknown}, other: []change{failing("a")}, waits: true},
+		"more objects":              {own: []change{marks(0)}, other: []change{marks(1)}, waits: true},
+		"no connections":            {own: []change{shared}, other: []change{shared, cold}, waits: true},
+		"no connections, drained":   {own: []change{shared, drained}, other: []change{shared, cold}, waits: true},
+		"both without connections":  {own: []change{cold}, other: []change{cold}, waits: true},
+		"both without the table":    {own: []change{behind}, other: []change{behind}, waits: true},
+		"a fault that may pass":     {own: []change{young}, other: []change{young}, waits: true},
+		"it has just started":       {own: []change{shared}, other: []change{shared, started}, waits: true},
+		"it may start here":         {other: []change{down}, waits: true},
+		"unknown whether it can":    {own: []change{unready(fault.ProgramUnknown)}, other: []change{down}, waits: true},
+		"a check for all directors": {own: []change{unready(fault.StartFailed)}, other: []change{failing("a")}, waits: true},
+		"a program, and more":       {own: []change{unready(fault.StartFailed)}, other: []change{down, shared}, waits: true},
 	} {
 		// The third director is like this one.
 		for _, names := range [][]string{{"d1", "d2"}, {"d1", "d2", "d3"}} {

@@ -144,7 +144,7 @@ func (c *Checker) serve(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, noCommand(q.Run), http.StatusNotFound)
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), maxTime)
+	ctx, cancel := WithTimeout(r.Context(), maxTime)
 	defer cancel()
 	slots := c.running
 	switch {

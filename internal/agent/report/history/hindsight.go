@@ -55,6 +55,18 @@ func (b *book) cut(s *entry, at time.Time) {
 	b.end(s, at, s.Ending)
 }
 
+// endBefore takes back the service since the time to which the tenure's end is dated back. A lapse of the fence, or a look
+// after a stall, may have closed spans in between.
+func (t *tenure) endBefore(b *book, lost time.Time) {
+	for _, s := range t.served {
+		if s.End.After(lost) {
+			s.Ending, s.EndCause = spans.Failed, t.span.EndCause
+			s.Add(t.span.Doubt)
+			b.cut(s, lost)
+		}
+	}
+}
+
 // backdate lets an outage begin with its oldest cause, even if a newer one was found first.
 func (t *tenure) backdate(b *book, p Proof) {
 	if p.Witnessed.IsZero() {

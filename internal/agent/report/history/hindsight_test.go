@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/events"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/spans"
 )
 
@@ -99,6 +100,25 @@ func TestLapsesOfFenceAndLeaseAreOneOutage(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The fence shuts a moment before the lease of an owner that is cut off ends.
+func TestLapseAtTheEndOfALeaseHidesNoOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 0, 0, 0)
+		h, answered := w.hosts[0], time.Now()
+		w.run(time.Second)
+
+		h.amend = func(p *Proof) { p.Lapsed, p.Renewed = time.Now().Add(-2*time.Millisecond), time.Now() }
+		h.observe(false)
+		h.amend, h.owner, h.apart = nil, false, true
+		h.event(spans.Event{Kind: events.Standby, Since: answered, Cause: "lease not renewed"})
+		w.run(tick)
+
+		if first := h.periods()[0]; !first.End.Equal(answered) || first.EndCause != "lease not renewed" {
+			t.Errorf("the last answer came at 20: %s", h.timeline())
+		}
+	})
 }
 
 func TestLapseProlongsAnOutageThatHasJustEnded(t *testing.T) {

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -197,10 +198,7 @@ func (w *writer) follow(b *book, e spans.Event, look Look) {
 				t.span.End = t.lastProof(b, t.span.End)
 			}
 			b.end(t.span, t.span.End, t.span.Ending)
-			// After a stall, looks may come before the event, which is dated back to the end of the lease.
-			if n := len(t.served); n > 0 && t.served[n-1].End.After(e.Time) {
-				b.end(t.served[n-1], e.Time, spans.Failed)
-			}
+			t.endBefore(b, cmp.Or(e.Since, e.Time))
 			w.part(b, t.span, look.Proofs[group])
 			w.untold[group] = t.span
 			delete(w.tenures, group)

@@ -31,6 +31,16 @@ func TestAPrimaryOutOfReachIsNotMissing(t *testing.T) {
 	}
 }
 
+// TestAnOwnerThatIsHeardServes: a firewall passes the datagrams of a group's lease, but no connection.
+func TestAnOwnerThatIsHeardServes(t *testing.T) {
+	var s api.Status
+	v := serve("d1", "d2", "d3").lose("d2").owning("b", "d2")
+	v.state.Groups[0].Heard = true
+	if v.judge(&s); strings.Contains(s.Headline(), "NOBODY SERVES") || s.Owner("b") == nil {
+		t.Errorf("%s; the owner is %+v", s.Headline(), s.Owner("b"))
+	}
+}
+
 // TestALostOwnerDoesNotServe: after a power cut, its lease may run on for seconds.
 func TestALostOwnerDoesNotServe(t *testing.T) {
 	var s api.Status

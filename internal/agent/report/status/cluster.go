@@ -124,10 +124,11 @@ func (v view) serving() *api.Serving {
 // leaderSilence is how long a leader may be silent before that says more than its last message. It sends several a second.
 const leaderSilence = 2 * time.Second
 
-// hears reports whether anything arrives from a member. A leader's datagrams may pass a firewall that blocks all connections.
+// hears reports whether anything arrives from a member. The datagrams of a lease may pass a firewall that blocks all connections.
 func (v view) hears(m cluster.Member) bool {
 	leadsNow := m.ID == v.state.Leader && v.state.LeaderAge > 0 && v.state.LeaderAge < leaderSilence
-	return m.Reachable || m.Blocked || leadsNow
+	servesNow := func(g cluster.GroupState) bool { return g.Owner == m.ID && g.Heard }
+	return m.Reachable || m.Blocked || leadsNow || slices.ContainsFunc(v.state.Groups, servesNow)
 }
 
 // quorum returns the number of voters, and the names of the voters that cannot be reached.
