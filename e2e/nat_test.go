@@ -359,7 +359,9 @@ func TestNATFullTable(t *testing.T) {
 	restore()
 	active = s.awaitOwners(api.DefaultGroup)[api.DefaultGroup]
 	active.awaitCheck()
-	s.cutPower(active, held)
+	if testenv.Offered(testenv.Full) { // TestNATCrowdedTable loses the owner too
+		s.cutPower(active, held)
+	}
 }
 
 // TestNATNeedsForwarding: plan, service add and status name a director that does not forward.

@@ -205,6 +205,10 @@ func TestKernelPackets(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.EachKernel)
 	for name, ipv6 := range map[string]bool{"IPv4": false, "IPv6": true} {
 		t.Run(name, func(t *testing.T) {
+			if kernel := os.Getenv("IPVS_HA_KERNEL"); ipv6 && kernel != "" && kernel != "default" {
+				testenv.Need(t, testenv.Full) // make test-all has IPv6 on the default kernel
+			}
+
 			l := newLab(t, ipv6)
 			older := must(l.dial("client", "udp", "", "@9.100:53"))
 			l.count("older", "input priority 0", "ct state new")
