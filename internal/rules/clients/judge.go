@@ -405,8 +405,8 @@ func (f Facts) programs(d Director, serviceWorks bool) (list []Cause) {
 		c.Reach = WholeVIP
 	}
 	for i, check := range d.Checks {
-		// Services or another program may have replaced one that has given up its port.
-		replaced := check.Reconfigured && (len(f.Services.Bare) == 0 || d.Listens)
+		// Services have replaced a program that has given up its port, if each VIP has one.
+		replaced := check.Reconfigured && len(f.Services.Bare) == 0
 		if check.Failure == "" || !IsProgram(check.Kind) && !check.Primary || replaced {
 			continue
 		}
@@ -419,6 +419,10 @@ func (f Facts) programs(d Director, serviceWorks bool) (list []Cause) {
 		own.untried = (check.Kind == "process" || check.Kind == "unit") && !check.Primary
 		if check.PortClosed && d.Listens {
 			own.Reach = WholeVIP
+		}
+		if check.Reconfigured && d.Listens {
+			// A program on another port may have replaced this one, or may have other clients.
+			own.Unsure, own.Outage, own.StaysClosed = true, false, false
 		}
 		if check.Reconfigured {
 			own.Title += "; if that is on purpose, restart the agent there"

@@ -107,7 +107,7 @@ func TestJudge(t *testing.T) {
 		"a file for the primary":                {[]change{bare, check(Check{Kind: "file", Primary: true, Failure: "replica"})}, api.ClientsNotServed, outage, "replica"},
 		"a program that has moved":              {[]change{bare, moved}, api.ClientsNotServed, outage, "moved"},
 		"a service has replaced it":             {[]change{moved, services(vipA, works)}, api.ClientsServed, service, ""},
-		"another program listens":               {[]change{bare, moved, listens}, api.ClientsServed, service, ""},
+		"another program listens":               {[]change{bare, moved, listens}, api.ClientsPartly, doubt, "moved"},
 		"unused beside a check":                 {[]change{check(Check{Kind: "http"}), services(vipA, empty)}, api.ClientsUnknown, doubt, "no server in tcp://10.9.0.100:80"},
 		"dead beside a check":                   {[]change{check(Check{Kind: "http"}), services(vipA, dead)}, api.ClientsNotServed, outage, "no healthy server in tcp://10.9.0.100:80"},
 		"its lowest port is elsewhere":          {[]change{bare, listens, having(fault.VIPNoListener, api.Note, "d1")}, api.ClientsPartly, doubt, "vip-no-listener"},
