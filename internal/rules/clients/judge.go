@@ -422,7 +422,7 @@ func (f Facts) programs(d Director, serviceWorks bool) (list []Cause) {
 		}
 		if check.Reconfigured && d.Listens {
 			// A program on another port may have replaced this one, or may have other clients.
-			own.Unsure, own.Outage, own.StaysClosed = true, false, false
+			own.Unsure, own.Outage = true, false
 		}
 		if check.Reconfigured {
 			own.Title += "; if that is on purpose, restart the agent there"
