@@ -68,6 +68,7 @@ paths:
           schema: {type: integer, minimum: 0, maximum: 2147483647}
         - {$ref: "#/components/parameters/only"}
         - {$ref: "#/components/parameters/force"}
+        - {$ref: "#/components/parameters/now"}
         - {$ref: "#/components/parameters/message"}
         - {$ref: "#/components/parameters/confirm"}
         - {$ref: "#/components/parameters/wait"}
@@ -105,6 +106,7 @@ paths:
         - {name: If-Match, in: header, description: "A revision in quotes, with the meaning of if_revision in the body.", schema: {type: string}}
         - {$ref: "#/components/parameters/only"}
         - {$ref: "#/components/parameters/force"}
+        - {$ref: "#/components/parameters/now"}
         - {$ref: "#/components/parameters/message"}
         - {$ref: "#/components/parameters/confirm"}
         - {$ref: "#/components/parameters/wait"}
@@ -123,6 +125,7 @@ paths:
       description: Changes nothing. The directors ask their neighbours for new virtual addresses, so this needs the role operator.
       parameters:
         - {$ref: "#/components/parameters/only"}
+        - {$ref: "#/components/parameters/now"}
         - {$ref: "#/components/parameters/timeout"}
       requestBody:
         required: true
@@ -174,6 +177,7 @@ paths:
           schema: {type: integer, minimum: 0, maximum: 2147483647}
         - {$ref: "#/components/parameters/only"}
         - {$ref: "#/components/parameters/force"}
+        - {$ref: "#/components/parameters/now"}
         - {$ref: "#/components/parameters/message"}
         - {$ref: "#/components/parameters/wait"}
         - {$ref: "#/components/parameters/timeout"}
@@ -666,6 +670,7 @@ paths:
         - {$ref: "#/components/parameters/restore_tokens"}
         - {$ref: "#/components/parameters/from_cluster"}
         - {$ref: "#/components/parameters/force"}
+        - {$ref: "#/components/parameters/now"}
         - {$ref: "#/components/parameters/message"}
         - {$ref: "#/components/parameters/wait"}
         - {$ref: "#/components/parameters/timeout"}
@@ -750,6 +755,7 @@ paths:
         default: {$ref: "#/components/responses/problem"}
 components:
   parameters:
+    now: {name: now, in: query, description: "With true, the connections of the servers that the change deletes end at once. With unless-written, they do so unless the service has a delete_delay.", schema: {type: string, enum: ["true", "false", unless-written]}}
     force: {name: force, in: query, description: "Make the change in spite of a warning that blocks it.", schema: {type: boolean}}
     keep_tokens: {name: keep_tokens, in: query, description: "Keep the cluster's tokens even if it was rebuilt. Any other cluster keeps them by default.", schema: {type: boolean}}
     restore_tokens: {name: restore_tokens, in: query, description: "Replace the cluster's tokens with those in the backup, including any that were revoked since.", schema: {type: boolean}}
@@ -884,7 +890,7 @@ components:
         flags: {type: array, items: {type: string, enum: [one-packet, sh-fallback, sh-port, mh-fallback, mh-port, flag-1, flag-2, flag-3]}}
         checks: {type: array, maxItems: 8, items: {$ref: "#/components/schemas/CheckName"}, description: "The health checks of each destination that has no list of its own."}
         health: {$ref: "#/components/schemas/Health"}
-        delete_delay: {$ref: "#/components/schemas/Seconds", description: "How long a deleted destination keeps its open connections, at most 31 days. Not with the scheduler dh."}
+        delete_delay: {$ref: "#/components/schemas/Seconds", description: "How long a deleted destination keeps its open connections, at most 31 days. 0 ends them at once, and is the only value for the scheduler dh. If it is missing, TCP connections get 5 minutes, unless the server fails its checks, when_down is remove, or only newer servers remain."}
         destinations: {type: array, items: {$ref: "#/components/schemas/Destination"}}
     Persistence:
       type: object
@@ -1131,6 +1137,14 @@ components:
         vips: {$ref: "#/components/schemas/VIPChange"}
         warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}}
         restored: {$ref: "#/components/schemas/Restored"}
+        leaving: {type: array, items: {$ref: "#/components/schemas/LeavingServer"}}
+    LeavingServer:
+      type: object
+      description: A real server that keeps its open connections for a time after the change has deleted it.
+      required: [address, delay]
+      properties:
+        address: {type: string, description: "ADDRESS:PORT"}
+        delay: {$ref: "#/components/schemas/Seconds"}
     BackupInfo:
       type: object
       required: [cluster, node, time, revision, services, vip_count, drains, tokens]
@@ -1183,6 +1197,7 @@ components:
         vips: {$ref: "#/components/schemas/VIPChange"}
         warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}}
         changes: {$ref: "#/components/schemas/ChangeLines", description: "What a rollback would change. Missing for other proposals."}
+        leaving: {type: array, items: {$ref: "#/components/schemas/LeavingServer"}}
     VIPChange:
       type: object
       description: The virtual addresses that a change adds, removes and moves, and the groups that it affects. Missing when there are none.

@@ -1,6 +1,7 @@
 package configs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -180,11 +181,20 @@ func serviceKeys(s *ipvs.Service) []key {
 		{name: "checks", read: checkNames(&s.Checks), secrecy: Public, meaning: "The names of the health checks that each real server must pass. You can use `tcp` and `ping` without defining them."},
 	}
 	keys = append(keys, healthKeys(&s.Health)...)
-	keys = append(keys, key{name: "delete_delay", read: orOff(unmarshal(&s.DeleteDelay), "5m"), secrecy: Public, meaning: "How long a real server keeps its open connections after you have deleted it, up to 31 days. You cannot use this key with the scheduler dh. Default: 0."})
+	keys = append(keys, key{name: "delete_delay", read: deleteDelay(&s.DeleteDelay), secrecy: Public, meaning: "How long a real server keeps its open connections after you have deleted it, up to 31 days. 0 cuts them at once, and is the only value for the scheduler dh. Default: 5m for TCP connections, [with exceptions](servers.md#deleted-servers)."})
 	ofService := func(d *ipvs.Destination) []key { return destinationKeys(d, &s.Key) }
 	fresh := ipvs.DefaultDestination
 	fresh.Forward = unwritten
 	return append(keys, key{name: "destinations", read: mappings(&s.Destinations, fresh, "address", ofService), secrecy: Public, meaning: "The list of real servers, each as an address or as a mapping of keys."})
+}
+
+// deleteDelay reads a duration, or a word for false. A zero that is spelled out becomes ipvs.NoDelay.
+func deleteDelay(to *ipvs.Seconds) reader {
+	read := orOff(unmarshal(to), "5m")
+	return func(f *file, path string, n *yaml.Node) {
+		read(f, path, n)
+		*to = cmp.Or(*to, ipvs.NoDelay)
+	}
 }
 
 // snat reads a list of addresses, or a single value of typed.SNAT.

@@ -47,6 +47,9 @@ type Command struct {
 	// Team is the scope of a limited caller. The names that its change takes from others become local; see
 	// ipvs.LocalName. It needs levelTeams.
 	Team ipvs.Scope
+	// Spared has the servers to which a change of the table gives the default delay. The agent chooses them, because that
+	// takes a clock and the kernels' counters. It needs feature.Servers, and a retry may differ in it.
+	Spared ipvs.Spared
 
 	size int // bytes of the log entry; set by decode
 }
@@ -70,6 +73,7 @@ func (c Command) marshal(limit int) ([]byte, error) {
 	e := envelope{
 		V: c.V, ID: c.ID, By: portable(c.By), IfRevision: c.IfRevision, Limit: c.Limit,
 		Time: c.Time, Node: portable(c.Node), Message: portable(c.Message), Confirm: c.Confirm, Only: c.Only, Team: c.Team,
+		Spared: c.Spared,
 	}
 	request, err := json.Marshal(c.Request)
 	if err != nil {
@@ -112,7 +116,7 @@ func decode(data []byte) (Command, digest, error) {
 	}
 	c := Command{
 		V: e.V, ID: e.ID, By: e.By, IfRevision: e.IfRevision, Limit: e.Limit,
-		Time: e.Time, Node: e.Node, Message: e.Message, Confirm: e.Confirm, Only: e.Only, Team: e.Team, size: len(data),
+		Time: e.Time, Node: e.Node, Message: e.Message, Confirm: e.Confirm, Only: e.Only, Team: e.Team, Spared: e.Spared, size: len(data),
 	}
 	if c.V != Version {
 		return Command{}, digest{}, unsupported(c.V)

@@ -48,5 +48,5 @@ func (e Edit) apply(s State, c Command, _ *Result) (State, error) {
 	if err := c.Only.Check(s.table, table); err != nil {
 		return s, err
 	}
-	return s.withTable(table, c.Time), nil
+	return s.withTable(table, c), nil
 }

@@ -1,10 +1,6 @@
 package fsm
 
-import (
-	"time"
-
-	"github.com/ipvs-ha/ipvs-ha/ipvs"
-)
+import "github.com/ipvs-ha/ipvs-ha/ipvs"
 
 // Table returns the operator's table, as users have written it. Users read and edit this
 // table, and Revision counts its changes.
@@ -18,12 +14,12 @@ func (s State) Effective() ipvs.Effective { return s.effective }
 // withTable returns s with table as the operator's table, and makes the same edit to the
 // effective table. The effective table is edited, never built from scratch: it must know
 // its history and share the services that did not change, or ipvs.Unshared, with which each
-// director finds the changes for its kernel, has to compare all services. at is the time of the change.
-func (s State) withTable(table ipvs.Table, at time.Time) State {
+// director finds the changes for its kernel, has to compare all services. c is the change.
+func (s State) withTable(table ipvs.Table, c Command) State {
 	if table.Same(s.table) {
 		return s
 	}
 	before := s
-	s.table, s.effective, s.revision = table, s.effective.WithTableAt(table, at), s.index+s.ahead
+	s.table, s.effective, s.revision = table, s.effective.WithTableSparing(table, c.Time, c.Spared), s.index+s.ahead
 	return s.withSlots(before)
 }

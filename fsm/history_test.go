@@ -157,12 +157,12 @@ func TestHistoryIsBounded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := m.State().withTable(table, time.Time{})
+	s := m.State().withTable(table, Command{})
 	s.index, s.revision = 200, 200
 	for _, next := range []ipvs.Table{{}, table, {}, table, {}} {
 		former := s
 		s.index++
-		s = s.withTable(next, time.Time{}).record(former, Command{}, ipvs.Difference{})
+		s = s.withTable(next, Command{}).record(former, Command{}, ipvs.Difference{})
 	}
 	if have := numbers(s); !slices.Equal(have, []uint64{203, 204, 205}) {
 		t.Errorf("the history has %v, want only one of the largest tables", have)

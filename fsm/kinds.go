@@ -112,4 +112,5 @@ type envelope struct {
 	Confirm ipvs.Seconds `json:"confirm,omitempty"`
 	Only    ipvs.Scope   `json:"only,omitempty"`
 	Team    ipvs.Scope   `json:"team,omitempty"`
+	Spared  ipvs.Spared  `json:"spared,omitempty"`
 }

@@ -63,6 +63,9 @@ func (s State) Level() int { return s.level }
 
 // Level returns the level that the cluster must have before it accepts c.
 func (c Command) Level() int {
+	if len(c.Spared) > 0 {
+		return max(feature.Servers, c.Request.level())
+	}
 	if len(c.Team) > 0 {
 		return max(levelTeams, c.Request.level())
 	}

@@ -24,6 +24,9 @@ func (s State) Preview(c Command) (State, error) {
 	return next, nil
 }
 
+// PreviewConfirmed is Preview after the confirmation of a change that awaits one.
+func (s State) PreviewConfirmed(c Command) (State, error) { return s.confirmed().Preview(c) }
+
 // Unchanged reports whether c is a valid request of an operator that would change nothing, and returns the answer to it.
 func (s State) Unchanged(c Command) (Result, bool) {
 	next, err := s.Preview(c)

@@ -50,7 +50,7 @@ func (r Replace) apply(s State, c Command, _ *Result) (State, error) {
 	if rejection := c.Limit.refuse(s.table, table, c.Only); rejection != nil {
 		return s, rejection
 	}
-	return s.withTable(table, c.Time), nil
+	return s.withTable(table, c), nil
 }
 
 // LossLimit is the number of services that a new table may take away from clients (see

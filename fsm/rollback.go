@@ -51,7 +51,7 @@ func (r Rollback) apply(s State, c Command, _ *Result) (State, error) {
 	if err != nil {
 		return s, err
 	}
-	return s.confirmed().withTable(table, c.Time), nil
+	return s.confirmed().withTable(table, c), nil
 }
 
 // Confirm is a Request that keeps the change with that revision, which is awaiting confirmation. Confirming the

@@ -10,7 +10,6 @@ import (
 	"hash"
 	"io"
 	"iter"
-	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -153,7 +152,7 @@ func readSnapshot(r io.Reader) (State, error) {
 		state.answers = append(state.answers, a)
 	}
 	table, invalid := doc.Table() // a wrong checksum is reported first, because it is the cause
-	state = state.withTable(table, time.Time{})
+	state = state.withTable(table, Command{})
 	for _, section := range sections {
 		if err := section.read(&state, head, &lines); err != nil {
 			return State{}, err

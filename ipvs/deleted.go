@@ -8,8 +8,20 @@ import (
 	"time"
 )
 
+// DefaultDeleteDelay is the delay of a server that is Spared. Log entries imply it, so it must not change.
+const DefaultDeleteDelay Seconds = 300
+
+// Spared names the servers that a change deletes with DefaultDeleteDelay, if their service has no DeleteDelay. It has
+// the sorted services of each, under their keys from before the change.
+type Spared map[netip.AddrPort][]ServiceKey
+
+func (s Spared) has(k ServiceKey, server netip.AddrPort) bool {
+	_, found := slices.BinarySearchFunc(s[server], k, ServiceKey.Compare)
+	return found
+}
+
 // DeletedServer is a destination that has left the operator's table, and stays in the kernels with weight 0 for the
-// DeleteDelay of its service. It is comparable.
+// DeleteDelay of its service, or for DefaultDeleteDelay. It is comparable.
 //
 // The delay is fixed at the deletion, so a later edit of delete_delay does not change it. For ipvs-ha get, the history,
 // hooks, metrics and backups, the server is already gone.
@@ -30,8 +42,11 @@ func (s DeletedServer) compare(o DeletedServer) int {
 	return cmp.Or(compareAddrPort(s.Destination.Addr, o.Destination.Addr), s.Service.Compare(o.Service))
 }
 
-// UsesDeleteDelay reports whether a service of t has a DeleteDelay.
+// UsesDeleteDelay reports whether a service of t has a DeleteDelay other than NoDelay.
 func (t Table) UsesDeleteDelay() bool { return t.counts.delayed > 0 }
+
+// UsesNoDelay reports whether a service of t has the DeleteDelay NoDelay.
+func (t Table) UsesNoDelay() bool { return t.counts.undelayed > 0 }
 
 // Deleted returns the deleted servers, sorted by address and service.
 func (d Drains) Deleted() []DeletedServer { return d.deleted.list() }
@@ -110,8 +125,8 @@ func (m deletedServers) differences(o deletedServers) (keys []ServiceKey) {
 
 // following returns m after a change of the operator's table at that time, and the services to merge again. edited has
 // the new keys of port lists. The result is replicated, so it must not change within a feature level.
-func (m deletedServers) following(before, after Table, edited map[ServiceKey]ServiceKey, at time.Time) (deletedServers, []ServiceKey) {
-	if len(m) == 0 && !before.UsesDeleteDelay() && !after.UsesDeleteDelay() {
+func (m deletedServers) following(before, after Table, edited map[ServiceKey]ServiceKey, at time.Time, spared Spared) (deletedServers, []ServiceKey) {
+	if len(m)+len(spared) == 0 && !before.UsesDeleteDelay() && !after.UsesDeleteDelay() {
 		return nil, nil
 	}
 	var keys []ServiceKey
@@ -127,7 +142,7 @@ func (m deletedServers) following(before, after Table, edited map[ServiceKey]Ser
 		if have == nil {
 			continue
 		}
-		servers := slices.Concat(m[k], newlyDeleted(have, after.Service(heir), at))
+		servers := slices.Concat(m[k], newlyDeleted(have, after.Service(heir), at, spared))
 		for i := range servers {
 			servers[i].Service = heir
 		}
@@ -150,13 +165,17 @@ func (m deletedServers) following(before, after Table, edited map[ServiceKey]Ser
 }
 
 // newlyDeleted returns the destinations that a service loses with a delay. want may be nil.
-func newlyDeleted(have, want *Service, at time.Time) (list []DeletedServer) {
+func newlyDeleted(have, want *Service, at time.Time, spared Spared) (list []DeletedServer) {
 	if want == nil {
 		return nil
 	}
 	// A rollback may take away the key together with a server.
-	delay := cmp.Or(want.DeleteDelay, have.DeleteDelay)
+	written := cmp.Or(want.DeleteDelay, have.DeleteDelay)
 	for _, d := range have.Destinations {
+		delay := written.length()
+		if written == 0 && spared.has(have.Key, d.Addr) {
+			delay = DefaultDeleteDelay
+		}
 		if _, stays := want.find(d.Addr); !stays && delay != 0 {
 			list = append(list, DeletedServer{Service: want.Key, Destination: d, Since: at.UTC(), Delay: delay})
 		}

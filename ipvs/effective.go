@@ -44,12 +44,17 @@ func (e Effective) ProbeMark(service ServiceKey, destination netip.AddrPort) uin
 // WithTable is WithTableAt for a change whose time is unknown.
 func (e Effective) WithTable(t Table) Effective { return e.WithTableAt(t, time.Time{}) }
 
-// WithTableAt returns e with the operator's table replaced at that time. Destinations that the table has lost stay if
-// their service has a DeleteDelay. Verdicts for other lost destinations, and for those without checks, are dropped. A
-// port list whose ports are edited keeps its verdict, its drains and its deleted servers.
+// WithTableAt is WithTableSparing for a change that spares no server.
 func (e Effective) WithTableAt(t Table, at time.Time) Effective {
+	return e.WithTableSparing(t, at, nil)
+}
+
+// WithTableSparing returns e with the operator's table replaced at that time. Destinations that the table has lost stay if
+// their service has a DeleteDelay, or if they are spared. Verdicts for other lost destinations, and for those without checks,
+// are dropped. A port list whose ports are edited keeps its verdict, its drains and its deleted servers.
+func (e Effective) WithTableSparing(t Table, at time.Time, spared Spared) Effective {
 	edited := t.EditedLists(e.written)
-	deleted, keys := e.drains.deleted.following(e.written, t, edited, at)
+	deleted, keys := e.drains.deleted.following(e.written, t, edited, at, spared)
 	e.drains = e.drains.following(edited)
 	e.drains.deleted = deleted
 	e.written = t

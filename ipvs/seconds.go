@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"strconv"
 	"time"
 )
@@ -21,12 +22,23 @@ const MaxTimeout Seconds = 31 * 24 * 3600
 // refuses timeouts above 2^31 ticks, and some kernels have 1000 ticks per second.
 const MaxConnectionTimeout Seconds = 24 * 24 * 3600
 
+// NoDelay is a Service.DeleteDelay of 0 that is spelled out, and so differs from the default. Its text form is "0s".
+const NoDelay Seconds = math.MaxUint32
+
+// length returns s, or 0 for NoDelay.
+func (s Seconds) length() Seconds {
+	if s == NoDelay {
+		return 0
+	}
+	return s
+}
+
 // Duration returns s as a time.Duration.
-func (s Seconds) Duration() time.Duration { return time.Duration(s) * time.Second }
+func (s Seconds) Duration() time.Duration { return time.Duration(s.length()) * time.Second }
 
 // String returns s in the largest unit that divides it: "2h", "15m", "90s".
 func (s Seconds) String() string {
-	switch {
+	switch s = s.length(); {
 	case s != 0 && s%3600 == 0:
 		return fmt.Sprintf("%dh", s/3600)
 	case s != 0 && s%60 == 0:
@@ -39,9 +51,9 @@ func (s Seconds) String() string {
 func ParseSeconds(text string) (Seconds, error) {
 	n, err := strconv.ParseUint(text, 10, 32)
 	switch {
-	case err == nil:
+	case err == nil && Seconds(n) != NoDelay:
 		return Seconds(n), nil
-	case errors.Is(err, strconv.ErrRange):
+	case err == nil, errors.Is(err, strconv.ErrRange):
 		return 0, fmt.Errorf("duration %q is longer than %s", text, MaxTimeout)
 	}
 	d, err := time.ParseDuration(text)
@@ -52,7 +64,7 @@ func ParseSeconds(text string) (Seconds, error) {
 		return 0, fmt.Errorf("duration %q is negative", text)
 	case d%time.Second != 0:
 		return 0, fmt.Errorf("duration %q is not a whole number of seconds, the kernel's unit", text)
-	case d/time.Second > 1<<32-1:
+	case d/time.Second >= time.Duration(NoDelay):
 		return 0, fmt.Errorf("duration %q is longer than %s", text, MaxTimeout)
 	}
 	return Seconds(d / time.Second), nil

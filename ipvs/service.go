@@ -1,6 +1,9 @@
 package ipvs
 
 import (
+	"cmp"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"net/netip"
 	"slices"
 )
@@ -18,8 +21,25 @@ type Service struct {
 	SNAT         SNAT          `json:"snat,omitzero"`          // not in the kernel's IPVS table
 	Checks       CheckNames    `json:"checks,omitzero"`        // of each destination that has no list of its own; not in the kernel
 	Health       Health        `json:"health,omitzero"`        // not in the kernel
-	DeleteDelay  Seconds       `json:"delete_delay,omitzero"`  // 0 = a deleted destination leaves the kernel at once
+	DeleteDelay  Seconds       `json:"delete_delay,omitzero"`  // how long a deleted destination keeps its connections; 0 = see DefaultDeleteDelay; may be NoDelay
 	Destinations []Destination `json:"destinations,omitempty"` // sorted by address, without duplicates
+}
+
+// UnmarshalJSONFrom reads a service. A delete_delay of 0 becomes NoDelay.
+func (s *Service) UnmarshalJSONFrom(dec *jsontext.Decoder) error {
+	type plain Service
+	read := struct {
+		*plain
+		DeleteDelay *Seconds `json:"delete_delay"`
+	}{plain: (*plain)(s)}
+	if err := json.UnmarshalDecode(dec, &read); err != nil {
+		return err
+	}
+
+	if read.DeleteDelay != nil {
+		s.DeleteDelay = cmp.Or(*read.DeleteDelay, NoDelay)
+	}
+	return nil
 }
 
 // Persistence sends all connections of a client to the same destination. The zero value

@@ -33,7 +33,8 @@ type counts struct {
 	snat         int // services with SNAT
 	pools        int // those with several addresses
 	lists        int // port lists
-	delayed      int // services with a DeleteDelay
+	delayed      int // services with a DeleteDelay other than NoDelay
+	undelayed    int // those with NoDelay
 	removing     int // services with a Health.RemoveAfter
 	persistent   int
 }
@@ -62,8 +63,11 @@ func (c *counts) add(s *Service, n int) {
 	if s.Health.RemoveAfter != 0 {
 		c.removing += n
 	}
-	if s.DeleteDelay != 0 {
+	if s.DeleteDelay.length() != 0 {
 		c.delayed += n
+	}
+	if s.DeleteDelay == NoDelay {
+		c.undelayed += n
 	}
 	if s.Persistence.Timeout != 0 {
 		c.persistent += n

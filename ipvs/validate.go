@@ -93,8 +93,8 @@ func (s *Service) Validate() error {
 	f.add("snat", s.checkSNAT())
 	f.addAll("persistence", s.Persistence.validateIn(s))
 	f.addAll("health", s.Health.validateIn(s))
-	f.add("delete_delay", s.DeleteDelay.check(MaxTimeout))
-	if s.DeleteDelay != 0 && s.Scheduler == "dh" {
+	f.add("delete_delay", s.DeleteDelay.length().check(MaxTimeout))
+	if s.DeleteDelay.length() != 0 && s.Scheduler == "dh" {
 		f.addf("delete_delay", "is not possible with the scheduler dh, which would refuse the clients of a deleted server meanwhile; remove the key, or use another scheduler")
 	}
 	if s.Key.FWMark == 0 && s.Key.Port == 0 && !s.Key.IsList() && s.Persistence.Timeout == 0 {

@@ -237,6 +237,7 @@ func (a *Agent) start(ctx context.Context, group *errgroup.Group, log *slog.Logg
 	group.Go(func() error { return a.initial.Run(ctx) })
 	group.Go(func() error { return a.replica.UndoUnconfirmed(ctx, a.events) })
 	group.Go(func() error { return a.replica.EndDeadlines(ctx) })
+	group.Go(func() error { return a.replica.WatchServers(ctx) })
 	group.Go(func() error { return a.replica.EndWaits(ctx) })
 	group.Go(func() error { return a.replica.ReportVIPs(ctx, a.events) })
 	group.Go(func() error {

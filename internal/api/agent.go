@@ -168,6 +168,7 @@ type Write struct {
 	// no service that had clients in the last minute, and no group or such VIP whose whole key it lacks.
 	AllowDeletes *int `json:"-"` // query parameter
 	Force        bool `json:"-"` // make the change in spite of a Warning that blocks it; query parameter
+	Cut          Cut  `json:"-"` // query parameter
 	// Granted is all that the caller may change; empty: no limit. The Server sets it.
 	Granted ipvs.Scope `json:"-"`
 }
@@ -182,6 +183,7 @@ type WriteResult struct {
 	Skipped    []string         `json:"skipped,omitempty"`    // directors that are unreachable or cannot write, which the write did not wait for
 	VIPs       *VIPChange       `json:"vips,omitempty"`       // nil when the addresses stay the same, and when Repeated is set
 	Warnings   []Warning        `json:"warnings,omitempty"`
+	Leaving    []LeavingServer  `json:"leaving,omitempty"`  // as in Plan; nil when Repeated is set
 	Restored   *Restored        `json:"restored,omitempty"` // only for a restore
 }
 

@@ -14,6 +14,26 @@ type Proposal struct {
 	Drain    *ipvs.Drain    `json:"drain,omitempty"`
 	Only     ipvs.Scope     `json:"-"` // as in Write; query parameter
 	Granted  ipvs.Scope     `json:"-"` // as in Write
+	Cut      Cut            `json:"-"` // as in Write; query parameter
+}
+
+// QueryNow is the query parameter for a Cut.
+const QueryNow = "now"
+
+// Cut says when the connections of the servers that a change deletes end.
+type Cut string
+
+// The values of Cut.
+const (
+	CutLater         Cut = ""               // after the service's delete_delay, or the default delay
+	CutNow           Cut = "true"           // at once
+	CutUnlessWritten Cut = "unless-written" // at once, unless the service has a delete_delay
+)
+
+// LeavingServer is a server that keeps its open connections for a time after a change has deleted it.
+type LeavingServer struct {
+	Address netip.AddrPort `json:"address"`
+	Delay   ipvs.Seconds   `json:"delay"`
 }
 
 // Plan is what a change would do to traffic.
@@ -23,6 +43,8 @@ type Plan struct {
 	Alone    string     `json:"alone,omitempty"` // the half of a pair that serves alone; see OnAlone
 	// Changes says what a Rollback would change. nil: another kind of proposal.
 	Changes *ChangeLines `json:"changes,omitempty"`
+	// Leaving has the deleted servers that keep their connections for a time.
+	Leaving []LeavingServer `json:"leaving,omitempty"`
 }
 
 // VIPChange lists the virtual addresses that a change adds, removes and moves, sorted, and the groups that it affects.

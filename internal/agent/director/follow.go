@@ -170,7 +170,7 @@ func (f *follower) noteHold() {
 // check is cheap: no service is compared.
 func differ(d, given reconcile.Desired) bool {
 	sameTables := d.Table.Same(given.Table) && d.Written.Same(given.Written)
-	return !sameTables || d.Revision != given.Revision || d.Role != given.Role || d.Deadlines != given.Deadlines
+	return !sameTables || d.Revision != given.Revision || d.Role != given.Role
 }
 
 // localState returns what leads must know about this director.
@@ -193,7 +193,6 @@ func (f *follower) desired(newest fsm.State, role syncd.Role) reconcile.Desired 
 	return reconcile.Desired{
 		Table:     f.withInternal(r.Table),
 		Written:   state.Effective().Merged(),
-		Deadlines: state.Effective().Drains().Timed(),
 		Revision:  state.Revision(),
 		Role:      role,
 		Interface: syncd.Interface(state.Table(), f.cfg.Sync.Interface),

@@ -17,14 +17,18 @@ const countTimeout = time.Second
 // Breaks names the open connections in the granted services that the step between two states breaks. vips is what the
 // step does to the addresses. Call it before the commit, because a kernel reports no counts for a deleted server.
 func (r *Replica) Breaks(ctx context.Context, before, after fsm.State, vips *api.VIPChange, granted ipvs.Scope) []api.Warning {
-	risks := impact.AtRisk(before, after, vips, granted)
+	return r.breaks(ctx, rehearsal{before: before, after: after}, vips, granted)
+}
+
+func (r *Replica) breaks(ctx context.Context, h rehearsal, vips *api.VIPChange, granted ipvs.Scope) []api.Warning {
+	risks := impact.AtRisk(h.before, h.after, vips, granted)
 	targets := risks.Targets()
 	if len(targets) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, countLimit(ctx))
 	defer cancel()
-	return risks.Warnings(census.Each(ctx, r.node, before, targets))
+	return risks.Warnings(census.Each(ctx, r.node, h.before, targets), h.denied)
 }
 
 // countLimit leaves a write nearly all of its time.

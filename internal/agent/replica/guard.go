@@ -15,19 +15,22 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// guard returns what c, the command of w, does to traffic, and the addresses that will wait, or refuses it. It runs
-// before the proposal, because it asks the directors, and because log entries must keep the meaning that they have in older releases.
-func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Plan, []netip.Addr, error) {
+// guard returns what c, the command of w, does to traffic, and the addresses that will wait, or refuses it. It also sets
+// c.Spared. It runs before the proposal, because it asks the directors, and because log entries must keep the meaning
+// that they have in older releases.
+func (r *Replica) guard(ctx context.Context, w api.Write, c *fsm.Command) (api.Plan, []netip.Addr, error) {
 	before := r.machine.State()
-	after, err := before.Preview(c)
+	after, err := before.Preview(*c)
 	// Most writes are edits that leave the VIPs alone. They need not ask the leader.
-	if err != nil || len(w.Changes) == 0 || !before.Table().SameVIPs(after.Table()) {
+	// A deletion must know the newest servers of its service.
+	isDeletion := func(c ipvs.Change) bool { return c.Op == ipvs.DeleteDestination }
+	if err != nil || len(w.Changes) == 0 || slices.ContainsFunc(w.Changes, isDeletion) || !before.Table().SameVIPs(after.Table()) {
 		if behind := r.awaitCommitted(ctx); behind != nil && !errors.Is(err, ipvs.ErrInvalid) {
 			return api.Plan{}, nil, reply.Problem(behind)
 		}
 		if now := r.machine.State(); now.Index() != before.Index() {
 			before = now
-			after, err = before.Preview(c)
+			after, err = before.Preview(*c)
 		}
 	}
 	if before.Answered(c.ID) { // a retry gets the first result
@@ -39,10 +42,12 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 	if err := r.admit(ctx, after); err != nil {
 		return api.Plan{}, nil, err
 	}
+	rehearsed := r.spare(ctx, *c, before, after, w.Cut, true)
+	c.Spared, after = rehearsed.command.Spared, rehearsed.after
 	if silent := r.checkDirectors(ctx, before, after); silent != "" {
 		return api.Plan{}, nil, api.NewProblem(api.Refused, "nothing was changed: "+silent)
 	}
-	ofRules, err := r.checkRules(ctx, c, before.Effective().Merged(), after.Effective().Merged())
+	ofRules, err := r.checkRules(ctx, *c, before.Effective().Merged(), after.Effective().Merged())
 	if err != nil {
 		return api.Plan{}, nil, err
 	}
@@ -77,7 +82,8 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c fsm.Command) (api.Pl
 	if err != nil {
 		return plan, nil, err
 	}
-	plan.Warnings = append(plan.Warnings, r.Breaks(ctx, before, after, plan.VIPs, w.Granted)...)
+	plan.Leaving = rehearsed.leaving()
+	plan.Warnings = append(plan.Warnings, r.breaks(ctx, rehearsed, plan.VIPs, w.Granted)...)
 	plan.Warnings = append(plan.Warnings, inherited.Announce(ctx, r.node, before.Table(), after.Table())...)
 	return plan, after.Regrouped(before), nil
 }

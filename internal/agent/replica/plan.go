@@ -22,6 +22,7 @@ const examineTimeout = 2 * time.Second
 
 // Plan implements api.Agent.
 func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
+	dropped := r.dropNoDelay(ctx, &p.Replace, &p.Changes)
 	c := fsm.Command{ID: "plan", Only: p.Only, Team: p.Granted, Request: fsm.Edit(p.Changes)}
 	switch {
 	case p.Replace != nil:
@@ -36,22 +37,22 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 		return api.Plan{}, err
 	}
 	// One may plan the next change while the last awaits confirmation.
-	after, err := before.Preview(fsm.Command{ID: c.ID, Request: fsm.Confirm(before.Revision())})
-	if err == nil {
-		after, err = after.Preview(c)
-	}
+	after, err := before.PreviewConfirmed(c)
 	if err != nil {
 		return api.Plan{}, reply.Problem(err)
 	}
 	if err := r.admit(ctx, after); err != nil {
 		return api.Plan{}, err
 	}
+	rehearsed := r.spare(ctx, c, before, after, p.Cut, true)
+	c, after = rehearsed.command, rehearsed.after
 	ofRules, err := r.checkRules(ctx, c, before.Effective().Merged(), after.Effective().Merged())
 	if err != nil {
 		return api.Plan{}, err
 	}
 	plan := r.rehearse(ctx, before, after, p.Replace != nil && len(p.Only) == 0)
-	plan.Warnings = slices.Concat(ofRules, plan.Warnings)
+	plan.Warnings = slices.Concat(ofRules, plan.Warnings, dropped)
+	plan.Leaving = rehearsed.leaving()
 	if p.Drain == nil { // its level depends on the form in which it is stored
 		plan.Warnings = append(plan.Warnings, r.NoDowngrade(c)...)
 	} else {
@@ -69,7 +70,7 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 		old, next := before.Table(), after.Table()
 		plan.Warnings = slices.Concat(plan.Warnings, impact.MissingKeys(old, next, *p.Replace), r.lostClients(ctx, old, impact.Cutoffs(old, next)))
 	}
-	plan.Warnings = append(plan.Warnings, r.Breaks(ctx, before, after, plan.VIPs, p.Granted)...)
+	plan.Warnings = append(plan.Warnings, r.breaks(ctx, rehearsed, plan.VIPs, p.Granted)...)
 	return plan, nil
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/events"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/metrics"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/peers"
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/replica/departure"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/feature"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/natsets"
@@ -99,6 +100,7 @@ type Replica struct {
 	tallying   sync.Mutex
 	tally      natsets.Tally // of the table that checkRules saw last
 	servers    impact.Index
+	arrivals   departure.Watch
 
 	previousLevel int
 }

@@ -120,11 +120,16 @@ func (r *Replica) undo(ctx context.Context, s fsm.State, log *events.Log) {
 	history := s.History()
 	newest, former := history[len(history)-1], history[len(history)-2].Number
 	reason := fmt.Sprintf("revision %d was not confirmed within %s", newest.Number, newest.Confirm)
-	index, _, err := r.commit(ctx, r.withOrigin(fsm.Command{
+	c := fsm.Command{
 		ID:         fmt.Sprintf("undo-%d", newest.Number), // an attempt whose answer was lost still counts
 		IfRevision: &newest.Number,
 		Request:    fsm.Rollback{To: former, Unconfirmed: true},
-	}, rollbackMessage(former, reason)))
+	}
+	if after, err := s.Preview(c); err == nil {
+		c = r.spare(ctx, c, s, after, api.CutLater, false).command
+	}
+
+	index, _, err := r.commit(ctx, r.withOrigin(c, rollbackMessage(former, reason)))
 	if errors.Is(err, fsm.ErrConflict) { // the operator acted first
 		return
 	}

@@ -25,6 +25,10 @@ func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (
 	if err := r.refuseAlone(); err != nil {
 		return api.WriteResult{}, err
 	}
+	var dropped []api.Warning
+	if restore == nil {
+		dropped = r.dropNoDelay(ctx, &w.Replace, &w.Changes)
+	}
 	command := fsm.Command{V: fsm.Version, ID: w.ID, By: w.By, IfRevision: w.IfRevision, Confirm: w.Confirm, Only: w.Only, Team: w.Granted, Request: fsm.Edit(w.Changes)}
 	message := w.Message
 	switch {
@@ -43,7 +47,7 @@ func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (
 	}
 
 	guarded := r.machine.State().Table() // the guard sees this table, or a newer one
-	plan, moved, err := r.guard(ctx, w, command)
+	plan, moved, err := r.guard(ctx, w, &command)
 	if err != nil {
 		return api.WriteResult{}, err
 	}
@@ -55,15 +59,20 @@ func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (
 		}
 	}
 	command = r.withOrigin(command, message)
-	plan.Warnings = append(plan.Warnings, r.NoDowngrade(command)...)
+	plan.Warnings = slices.Concat(plan.Warnings, dropped, r.NoDowngrade(command))
 	result, index, err := r.proposeIf(ctx, command, func() error { return r.limitAgain(ctx, w, command, guarded) })
 	if err != nil {
 		return api.WriteResult{}, err
 	}
+	if w.Cut == api.CutNow && result.Changed() {
+		if index, err = r.endDelays(ctx, result.Revision, index); err != nil {
+			return api.WriteResult{}, err
+		}
+	}
 	written = api.WriteResult{Revision: result.Revision, Changed: result.Changed(), Difference: result.Difference, Repeated: result.Repeated}
 	written.Warnings = plan.Warnings
 	if result.Difference != nil {
-		written.VIPs = plan.VIPs
+		written.VIPs, written.Leaving = plan.VIPs, plan.Leaving
 	}
 	if w.Wait != api.WaitNone && w.Wait != api.WaitLeader {
 		for _, m := range r.node.State().Members {

@@ -3,7 +3,6 @@ package apiclient
 import (
 	"context"
 	"net/http"
-	"net/url"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 )
@@ -11,8 +10,8 @@ import (
 // Plan returns what a change would do to traffic, and changes nothing.
 func (c *Client) Plan(ctx context.Context, p api.Proposal) (plan api.Plan, err error) {
 	path := "/v1/plan"
-	if len(p.Only) > 0 {
-		path += "?" + url.Values{api.QueryOnly: {p.Only.String()}}.Encode()
+	if query := writeQuery(api.Write{Only: p.Only, Cut: p.Cut}); len(query) > 0 {
+		path += "?" + query.Encode()
 	}
 	_, err = c.do(ctx, http.MethodPost, path, nil, p, &plan)
 	if api.KindOf(err) == api.Unknown { // a plan has no outcome

@@ -94,6 +94,9 @@ func writeQuery(w api.Write) url.Values {
 	if w.Force {
 		query.Set("force", "true")
 	}
+	if w.Cut != api.CutLater {
+		query.Set(api.QueryNow, string(w.Cut))
+	}
 	return query
 }
 

@@ -8,11 +8,27 @@ import (
 
 const postPlan = "POST /v1/plan"
 
+// readCut reads the query parameter api.QueryNow.
+func readCut(r *http.Request) (api.Cut, error) {
+	if api.Cut(r.URL.Query().Get(api.QueryNow)) == api.CutUnlessWritten {
+		return api.CutUnlessWritten, nil
+	}
+
+	now, err := boolQuery(r, api.QueryNow)
+	if now {
+		return api.CutNow, err
+	}
+	return api.CutLater, err
+}
+
 func (rs *resources) postPlan(w http.ResponseWriter, r *http.Request) error {
 	var p api.Proposal
 	err := rs.readTable(r, &p)
 	if err == nil {
 		p.Only, err = readScope(r)
+	}
+	if err == nil {
+		p.Cut, err = readCut(r)
 	}
 	if err != nil {
 		return err

@@ -156,6 +156,9 @@ func commit(w http.ResponseWriter, r *http.Request, write api.Write, do func(con
 	if write.Force, err = boolQuery(r, "force"); err != nil {
 		return err
 	}
+	if write.Cut, err = readCut(r); err != nil {
+		return err
+	}
 	if text := query.Get(api.QueryAllowDeletes); text != "" {
 		n, err := strconv.ParseUint(text, 10, 31)
 		if err != nil {

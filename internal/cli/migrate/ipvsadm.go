@@ -201,6 +201,7 @@ func ipvsadmTimeouts(o *session.Options, cmd *cobra.Command, c *ipvsadm.Command)
 // warnings and removed VIPs on standard error.
 func writeSilently(ctx context.Context, cmd *cobra.Command, client *apiclient.Client, w api.Write) error {
 	w.Wait, w.By = api.WaitAll, session.Caller()
+	w.Cut = api.CutUnlessWritten // ipvsadm knows no delay
 	result, err := client.Write(ctx, w)
 	if result.VIPs != nil && len(result.VIPs.Removed) > 0 {
 		fmt.Fprintln(cmd.ErrOrStderr(), "ipvs-ha: "+impact.Describe(result.VIPs)+session.UndoHint(cmd))

@@ -39,6 +39,7 @@ type Options struct {
 	Output  string // this and the following fields are for commands that change the table
 	Message string
 	Force   bool
+	now     bool
 	confirm ipvs.Seconds // 0: no confirmation
 
 	Version  string           // of this program

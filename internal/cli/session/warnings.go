@@ -18,6 +18,7 @@ import (
 // Foresee returns what a proposal, which turns have into want, would do to traffic. If the caller may not ask, it
 // returns what follows from the two tables.
 func (o *Options) Foresee(cmd *cobra.Command, p api.Proposal, have, want ipvs.Table) (plan api.Plan, err error) {
+	p.Cut = o.Cut()
 	err = o.WithClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 		ctx, progress := o.TrackRequests(ctx, "sending the table for a preview", Previewing)
 		defer progress.End()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
+	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -41,6 +42,19 @@ func WriteFlags(cmd *cobra.Command, o *Options) {
 func ChangeFlags(cmd *cobra.Command, o *Options) {
 	WriteFlags(cmd, o)
 	cmd.PersistentFlags().Var((*confirmValue)(&o.confirm), "confirm", "undo the change after this time, unless you run ipvs-ha confirm; 1s to 24h")
+}
+
+// NowFlag adds --now to a command that can delete real servers.
+func NowFlag(cmd *cobra.Command, o *Options) {
+	cmd.Flags().BoolVar(&o.now, "now", false, "end the connections of deleted servers at once, without a delay")
+}
+
+// Cut returns what --now asks for.
+func (o *Options) Cut() api.Cut {
+	if o.now {
+		return api.CutNow
+	}
+	return api.CutLater
 }
 
 // Write commits w and prints the outcome: detail or, if that is empty, the number of
@@ -76,6 +90,7 @@ func deletesUnnamed(changes []ipvs.Change) bool {
 // Commit commits w with the settings of the flags.
 func (o *Options) Commit(ctx context.Context, client *apiclient.Client, w api.Write) (api.WriteResult, error) {
 	w.Wait, w.By, w.Message, w.Confirm, w.Force = api.Wait(o.Wait), Caller(), o.Message, o.confirm, o.Force
+	w.Cut = o.Cut()
 	if w.Replace != nil {
 		var end func()
 		ctx, end = o.TrackWrite(ctx, client, servicesText(len(w.Replace.Services)))
@@ -86,6 +101,9 @@ func (o *Options) Commit(ctx context.Context, client *apiclient.Client, w api.Wr
 
 // Report prints text, which is the outcome of a committed write, and its warnings.
 func (o *Options) Report(cmd *cobra.Command, result api.WriteResult, text string) error {
+	if len(result.Leaving) > 0 {
+		text += "\n" + LeavingText(result.Leaving) + "; see: ipvs-ha server drained" + ClusterFlags(cmd)
+	}
 	if result.Changed && o.confirm != 0 {
 		text += fmt.Sprintf("\nthe change will be undone in %s, unless you run: ipvs-ha confirm%s", o.confirm, ClusterFlags(cmd))
 	}
@@ -98,6 +116,12 @@ func (o *Options) Report(cmd *cobra.Command, result api.WriteResult, text string
 		return &PendingError{result}
 	}
 	return err
+}
+
+// LeavingText says how long deleted servers keep their connections.
+func LeavingText(servers []api.LeavingServer) string {
+	each := func(s api.LeavingServer) string { return fmt.Sprintf("%s for %s", s.Address, s.Delay) }
+	return "open connections continue to " + shorten.Sentence(servers, 4, each)
 }
 
 // ResultFlag adds --output to the flags of a command that changes something.

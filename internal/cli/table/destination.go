@@ -18,6 +18,11 @@ import (
 const namingDestinations = `SERVICE is the service's key or its name. DESTINATION is ADDRESS:PORT or, if only one
 destination of the service has it, an address or a name.`
 
+const deletingDestinations = `Delete a destination. Its TCP connections continue for five minutes, or for the service's
+delete_delay. They get no such default if the server fails its checks, if the service has
+when_down: remove, or if only newer servers remain, as after the switchover of a database.
+A warning counts the connections that break.`
+
 // DestinationCommand returns the command ipvs-ha destination.
 func DestinationCommand(o *session.Options) *cobra.Command {
 	cmd := &cobra.Command{
@@ -93,7 +98,7 @@ The first server gets the service's port, and droute, or masq if the service has
 	del := &cobra.Command{
 		Use:     "delete SERVICE DESTINATION",
 		Short:   "Delete a destination",
-		Long:    "Delete a destination. That breaks its open connections, and a warning counts them. To\nspare them, run destination drain --wait first, or give the service a delete_delay.\n\n" + namingDestinations,
+		Long:    deletingDestinations + "\n\n" + namingDestinations,
 		Example: "  ipvs-ha destination delete web 10.9.0.21",
 		Args:    session.NamedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -106,6 +111,7 @@ The first server gets the service's port, and droute, or masq if the service has
 	for _, c := range []*cobra.Command{add, set, del} {
 		session.ChangeFlags(c, o)
 	}
+	session.NowFlag(del, o)
 	cmd.AddCommand(listDestinationsCommand(o), add, set, del, drainServerCommand(o), undrainServerCommand(o), drainedServersCommand(o))
 	return cmd
 }

@@ -79,6 +79,7 @@ if the table has changed in the meantime, the command names the file that holds 
 		},
 	}
 	session.ChangeFlags(cmd, o)
+	session.NowFlag(cmd, o)
 	return cmd
 }
 

@@ -110,6 +110,7 @@ With --only, the last change is the last one to these services.`,
 	session.OnlyFlag(cmd, &only, "restore only these services, given as comma-separated prefixes and services (default: all that you may change)")
 	session.NumberFlag(cmd.Flags(), &deletes, "allow-deletes", "", 0, 0, math.MaxInt32, "number of services and VIPs that a rollback may delete, if it deletes all of either")
 	session.WriteFlags(cmd, o)
+	session.NowFlag(cmd, o)
 	return cmd
 }
 

@@ -93,6 +93,9 @@ teams. plan then compares all else, and says so on standard error.`,
 				} else {
 					fmt.Fprint(out, session.WarningLines("# ", p.Warnings))
 				}
+				if len(p.Leaving) > 0 && !short {
+					fmt.Fprintln(out, "# "+session.LeavingText(p.Leaving))
+				}
 				if session.NeedsForce(p.Plan) {
 					fmt.Fprintln(out, "# apply refuses this, unless you add --force")
 				}

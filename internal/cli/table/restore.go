@@ -63,7 +63,7 @@ ipvs-ha rollback brings back the former table, but not the rest.`,
 			if !cmd.Flags().Changed("timeout") {
 				o.Timeout += time.Duration(packing*len(restore.File)>>20) * session.TimeoutPerMiB
 			}
-			w := api.Write{Wait: api.Wait(o.Wait), By: session.Caller(), Message: o.Message, Force: o.Force}
+			w := api.Write{Wait: api.Wait(o.Wait), By: session.Caller(), Message: o.Message, Force: o.Force, Cut: o.Cut()}
 			if cmd.Flags().Changed("if-revision") {
 				w.IfRevision = &revision
 			}
@@ -88,6 +88,7 @@ ipvs-ha rollback brings back the former table, but not the rest.`,
 	flags.BoolVar(&restore.RestoreTokens, "restore-tokens", false, "replace the cluster's tokens with those in the backup, including any that were revoked since")
 	flags.StringVar(&restore.FromCluster, "from-cluster", "", "accept a backup of the cluster with this other name")
 	session.WriteFlags(cmd, o)
+	session.NowFlag(cmd, o)
 	return cmd
 }
 

@@ -40,6 +40,7 @@ func ServiceCommand(o *session.Options) *cobra.Command {
 	for _, c := range []*cobra.Command{add, set, del} {
 		session.ChangeFlags(c, o)
 	}
+	session.NowFlag(set, o)
 	cmd.AddCommand(listServicesCommand(o), showServiceCommand(o), add, set, del)
 	return cmd
 }

@@ -101,6 +101,7 @@ shows the progress after a second.`,
 	cmd.Flags().BoolVar(&noVIPs, "no-vips", false, "apply the table with vips: [] and no groups other than anycast groups, while another load balancer has the addresses")
 	session.OnlyFlag(cmd, &only, replaceOnly)
 	session.ChangeFlags(cmd, o)
+	session.NowFlag(cmd, o)
 	return cmd
 }
 

@@ -43,8 +43,6 @@ type Desired struct {
 	Role      syncd.Role
 	Interface string // for the sync daemons; an empty name is an error while sync is enabled
 	Cluster   string // name of the cluster, which determines the default sync id
-	// Deadlines means that servers leave the table after a time, and their connections must then end; see ipvs.Drains.Timed.
-	Deadlines bool
 }
 
 // usesIPVS reports whether the table has services. Without them nothing needs the sync daemons, timeouts
@@ -83,13 +81,11 @@ type Loop struct {
 	wake      notify.Ping
 
 	// The fields up to mu belong to Run.
-	ownership *ownershipRecord
-	damaged   []fault.Fault // warning about a damaged ownership record, or none
-	syncer    *syncd.Syncer
-	schedule  schedule
-	applied   appliedState
-	// deadlines is Desired.Deadlines of the current round.
-	deadlines   bool
+	ownership   *ownershipRecord
+	damaged     []fault.Fault // warning about a damaged ownership record, or none
+	syncer      *syncd.Syncer
+	schedule    schedule
+	applied     appliedState
 	anycast     grouped.TCP
 	standIns    standIns
 	weights     lastWeights

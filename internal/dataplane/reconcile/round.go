@@ -105,7 +105,6 @@ func (l *Loop) round(ctx context.Context, d Desired, found *scan, requested bool
 	}
 	firstBackup := !l.applied.known && !scanned && !l.applied.daemonsTried && d.Role == syncd.Standby // see applyNewestRole
 	var o outcome
-	l.deadlines = d.Deadlines
 	l.extendRules(ctx, d)
 	if daemons && !run {
 		l.reconcileDaemons(ctx, d)

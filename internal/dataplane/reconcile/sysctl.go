@@ -29,8 +29,6 @@ type sysctl struct{ name, value string }
 // needs are the properties of a table that decide which sysctls the loop sets.
 type needs struct {
 	services bool
-	// removals means that the cluster removes servers by itself, because of the table or of a deadline.
-	removals bool
 	groups   bool // and anycast addresses
 	sloppy   bool // see grouped.TCP.Hashed
 	// clients is empty while expire_quiescent_template must keep whichever value it has.
@@ -46,7 +44,6 @@ func (l *Loop) needsOf(table ipvs.Table) needs {
 	stay := table.PersistentClients() == ipvs.ClientsStay
 	n := needs{
 		services: true,
-		removals: table.RemovesServers() || l.deadlines,
 		groups:   len(table.Anycast()) > 0,
 		sloppy:   l.anycast.Hashed() && !l.standIns.anycast,
 	}
@@ -115,7 +112,7 @@ var tunings = []struct {
 	},
 	{
 		[]sysctl{{"expire_nodest_conn", "1"}},
-		"clients of a server that has failed or reached its deadline do not get another one", func(n needs) bool { return n.removals },
+		"clients of a server that is deleted or removed hang, and get no other one", func(n needs) bool { return n.services },
 	},
 	{
 		[]sysctl{{"schedule_icmp", "1"}},
@@ -212,7 +209,7 @@ func (l *Loop) reconcileSysctls(table ipvs.Table) {
 
 // Untuned returns a fault for each group of sysctls that a Loop would change for d. It changes none.
 func (d Desired) Untuned(kernel Sysctls) (faults []fault.Fault) {
-	n := (&Loop{deadlines: d.Deadlines, applied: appliedState{mayStay: true}}).needsOf(d.Table)
+	n := (&Loop{applied: appliedState{mayStay: true}}).needsOf(d.Table)
 	for _, t := range tunings {
 		if t.needed(n) && slices.ContainsFunc(t.sysctls, func(s sysctl) bool {
 			have, _ := kernel.Sysctl(s.name) // one that cannot be read differs

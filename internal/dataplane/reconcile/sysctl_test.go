@@ -138,39 +138,23 @@ func TestSysctlOfHealthChecks(t *testing.T) {
 	})
 }
 
-func TestSysctlOfDeadlinesComesFirst(t *testing.T) {
+// Without the sysctl, the clients of a deleted server hang.
+func TestAnyServiceMakesConnectionsEndWithTheirServer(t *testing.T) {
 	const name = "expire_nodest_conn"
-	for _, delay := range []ipvs.Seconds{0, 300} {
-		dir := t.TempDir()
-		synctest.Test(t, func(t *testing.T) {
-			f := &fakeSysctls{values: map[string]string{name: "0"}}
-			k := memkernel.New()
-			atRemoval := ""
-			k.Refuse(func(op, _ string) error {
-				if op == kernel.OpDeleteDestination {
-					atRemoval = f.values[name]
-				}
-				return nil
-			})
-			l, stop := runLoop(t, Config{Kernel: k, Interfaces: interfaces{"eth0": 2}, Sysctls: f, DataDir: dir})
-			defer stop()
-			service := parseService(t, "udp://10.9.0.1:53,wrr,10.8.0.1")
-			d := desired(t, 1)
-			d.Table = ipvs.TableOf(service)
-			l.Set(d)
-			synctest.Wait()
-			before := f.values[name]
-			service.Destinations = nil
-			service.DeleteDelay = delay
-			d.Table = ipvs.TableOf(service)
-			d.Deadlines = delay == 0
-			l.Set(d)
-			synctest.Wait()
-			if before != "0" || atRemoval != "1" {
-				t.Errorf("delete_delay %s: %s is %q at first and %q at the removal", delay, name, before, atRemoval)
-			}
-		})
-	}
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		f := &fakeSysctls{values: map[string]string{name: "0"}}
+		l, stop := runLoop(t, Config{Kernel: memkernel.New(), Interfaces: interfaces{"eth0": 2}, Sysctls: f, DataDir: dir})
+		defer stop()
+
+		d := desired(t, 1)
+		d.Table = ipvs.TableOf(parseService(t, "udp://10.9.0.1:53,wrr,10.8.0.1"))
+		l.Set(d)
+		synctest.Wait()
+		if f.values[name] != "1" {
+			t.Errorf("%s is %q in a table without checks", name, f.values[name])
+		}
+	})
 }
 
 // TestNoClientStaysWithAFailedServer switches the key while an idle backup, like a failed server, has weight 0.

@@ -13,16 +13,25 @@ const Deadlines = 9
 // Weights is the level of remove_after, of absolute_weight, and of verdicts with a weight.
 const Weights = 12
 
+// Servers is the level of the default delay of deleted servers, of delete_delay: 0, and of drains by name.
+const Servers = 13
+
 // PreviousLevel is the MaxLevel of release.Previous. A member with a lower one takes no part in the cluster.
 // A rise beyond it rules out a downgrade, so it needs an operator's change, and the support of every member.
 const PreviousLevel = 12
 
 // MaxLevel is the level of the first row of levels.
-const MaxLevel = 12
+const MaxLevel = 13
 
 // levels has one row for each level from 8 on, the newest first. Replicas must agree with the releases, so the rules of
 // a released row never change.
 var levels = []Feature{
+	{
+		Level:      Servers,
+		Name:       "delete_delay: 0 or drains by name",
+		inDocument: inAService(func(s ipvs.Service) bool { return s.DeleteDelay == ipvs.NoDelay }),
+		inTable:    ipvs.Table.UsesNoDelay,
+	},
 	{
 		Level: Weights,
 		Name:  "health.remove_after or exec checks with absolute_weight",

@@ -14,6 +14,8 @@ import (
 // A Count is the number of open connections of a destination.
 type Count struct {
 	Open uint64
+	// Established means that one of them is no UDP flow.
+	Established bool
 	// Unknown says why there may be more, or is empty.
 	Unknown string
 }
@@ -82,10 +84,11 @@ type topic struct {
 	harm    harm
 	traffic traffic
 	unknown string
+	denied  string // why a deleted server gets no default delay
 }
 
 func (t topic) compare(o topic) int {
-	return cmp.Or(cmp.Compare(t.harm, o.harm), cmp.Compare(t.traffic, o.traffic), cmp.Compare(t.unknown, o.unknown))
+	return cmp.Or(cmp.Compare(t.harm, o.harm), cmp.Compare(t.traffic, o.traffic), cmp.Compare(t.unknown, o.unknown), cmp.Compare(t.denied, o.denied))
 }
 
 // A victim is a destination or, without an address, a whole service.
@@ -104,14 +107,15 @@ func (v victim) name(h harm) string {
 	return v.target.Service.String()
 }
 
-// Warnings names the connections that break. counts has an element for each of r.Targets.
-func (r Risks) Warnings(counts []Count) (list []api.Warning) {
+// Warnings names the connections that break. counts has an element for each of r.Targets. denied says why deleted servers
+// get no default delay.
+func (r Risks) Warnings(counts []Count, denied map[ipvs.Target]string) (list []api.Warning) {
 	topics := map[topic][]victim{}
 	for i, one := range r.list {
 		if counts[i] == (Count{}) {
 			continue
 		}
-		t := topic{one.harm, trafficOf(one.target.Service), counts[i].Unknown}
+		t := topic{one.harm, trafficOf(one.target.Service), counts[i].Unknown, denied[one.target]}
 		target := one.target
 		if !wordings[t.harm].perServer {
 			target = ipvs.Target{Service: target.Service}
@@ -122,7 +126,7 @@ func (r Risks) Warnings(counts []Count) (list []api.Warning) {
 		topics[t][len(topics[t])-1].open += counts[i].Open
 	}
 	for _, t := range slices.SortedFunc(maps.Keys(topics), topic.compare) {
-		list = append(list, api.Warning{Code: BreaksConnections, Message: t.describe(topics[t], r.expires)})
+		list = append(list, api.Warning{Code: BreaksConnections, Message: t.describe(topics[t])})
 	}
 	if r.beyond > 0 {
 		list = append(list, api.Warning{Code: BreaksConnections, Message: fmt.Sprintf(
@@ -135,7 +139,14 @@ func (r Risks) Warnings(counts []Count) (list []api.Warning) {
 func Uncounted(old, next ipvs.Table, reason string) []api.Warning {
 	before := assumed{old, ipvs.Effective{}.WithTable(old)}
 	r := AtRisk(before, assumed{next, before.effective.WithTable(next)}, VIPs(old, next), nil)
-	return r.Warnings(slices.Repeat([]Count{{Unknown: reason}}, len(r.list)))
+
+	denied := map[ipvs.Target]string{}
+	for _, one := range r.list {
+		if one.harm == serverDeleted && trafficOf(one.target.Service) != flows {
+			denied[one.target] = "it fails its checks, or only newer servers remain, which was not checked"
+		}
+	}
+	return r.Warnings(slices.Repeat([]Count{{Unknown: reason}}, len(r.list)), denied)
 }
 
 // assumed is a State in which all servers are healthy, and none is drained.
@@ -148,7 +159,7 @@ func (s assumed) Table() ipvs.Table         { return s.table }
 func (s assumed) Effective() ipvs.Effective { return s.effective }
 
 // describe returns the text of a warning. It names the busiest victims.
-func (t topic) describe(victims []victim, expires bool) string {
+func (t topic) describe(victims []victim) string {
 	var total uint64
 	for _, v := range victims {
 		total += v.open
@@ -169,12 +180,11 @@ func (t topic) describe(victims []victim, expires bool) string {
 	default:
 		text += "; there may be more (" + t.unknown + ")"
 	}
-	switch {
-	case t.traffic == connections || !w.orphans:
-	case expires:
+	if t.traffic != connections && w.orphans {
 		text += "; a flow moves to another server, if one is left, and may lose the packets that are on their way"
-	default:
-		text += "; a flow may lose all its packets for timeouts.udp, and then moves to another server"
+	}
+	if t.denied != "" {
+		text += "; a deleted server gets no delay if " + t.denied
 	}
 
 	text += "; " + w.remedy

@@ -48,16 +48,13 @@ type Risks struct {
 	list []risk
 	// beyond counts those that did not fit into list.
 	beyond int
-	// expires says that the kernels will forget the connections of a missing server.
-	expires bool
 }
 
 // AtRisk compares what the kernels have before and after a change, in the granted services. vips is the result of VIPs.
 // It visits only the changed services, unless a VIP or the sync goes.
 func AtRisk(before, after State, vips *api.VIPChange, granted ipvs.Scope) Risks {
 	c := stepOf(before, after, vips)
-	// The sysctl expire_nodest_conn stays once it is set.
-	r := Risks{expires: expires(before) || expires(after)}
+	var r Risks
 	for have := range c.suspects() {
 		if have.Key.IsInternal() || !granted.Has(have.Key) {
 			continue
@@ -74,11 +71,6 @@ func AtRisk(before, after State, vips *api.VIPChange, granted ipvs.Scope) Risks 
 		}
 	}
 	return r
-}
-
-// expires reports whether the directors set expire_nodest_conn for s.
-func expires(s State) bool {
-	return s.Table().RemovesServers() || s.Effective().Drains().Timed()
 }
 
 // OwnPrograms reports whether t stands for no server, but for the directors' own programs at the address of its service.
@@ -240,7 +232,7 @@ func (c *step) whyGone(had, has ipvs.ServiceKey, server netip.AddrPort) harm {
 		return droppedForStay
 	case is:
 		return serverDropped
-	case !was || c.after.Table().Service(has).DeleteDelay != 0:
+	case !was || c.after.Table().Service(has).DeleteDelay.Duration() != 0:
 		return delayCut
 	}
 	return serverDeleted

@@ -59,6 +59,10 @@ const (
 	// MissingKey and HasClients mean that a table file is refused without an Allowance.
 	MissingKey = "missing-key"
 	HasClients = "has-clients"
+	// ServerSetup names a new real server that does not answer its service's clients.
+	ServerSetup = "server-setup"
+	// DropsSettings means that a change takes health checks or persistence from a service.
+	DropsSettings = "drops-settings"
 	// Reshuffles means that the end of a drain, or a move, may give the clients of healthy servers another one.
 	Reshuffles = "reshuffles"
 )

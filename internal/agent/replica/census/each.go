@@ -50,10 +50,13 @@ func total(state fsm.State, active string, t ipvs.Target, replies []peers.Reply[
 			open += r.Result.Spread.Open
 		}
 	}
+
+	count := impact.Count{Open: open}
+	count.Established = open > 0 && slices.ContainsFunc(replies, func(r peers.Reply[Counts]) bool { return r.Result.Established })
 	if missing != nil {
-		return impact.Count{Open: open, Unknown: missing.String()}
+		count.Unknown = missing.String()
 	}
-	return impact.Count{Open: open}
+	return count
 }
 
 // column returns what each director says of the target with that index.

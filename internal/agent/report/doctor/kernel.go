@@ -126,8 +126,7 @@ func (e *exam) sysctls(context.Context) (l findings) {
 		return l
 	}
 	if e.cfg != nil && !e.cfg.Reconcile.Sysctls && hasIPVS() { // otherwise the agent sets them, or says why not
-		deadlines := slices.ContainsFunc(e.drains, func(d api.DrainedServer) bool { return d.Drain.Deadline.Set })
-		wanted := reconcile.Desired{Table: *e.table, Deadlines: deadlines}
+		wanted := reconcile.Desired{Table: *e.table}
 		for _, untuned := range wanted.Untuned(reconcile.HostSysctls{}) {
 			f := l.add(untuned.Code, untuned.Object, "reconcile.sysctls is off, and so %s", untuned.Message)
 			f.Severity, f.Remedy = api.Note, untuned.Remedy

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/peers"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/replica/census"
@@ -62,6 +63,7 @@ func (m *Meter) Census(ctx context.Context, targets []ipvs.Target) (list []censu
 		}
 		counts := m.noCounts()
 		counts.Add(state, t.Service, connectionsOf(state.Table(), t, t.Service, entries))
+		counts.Established = slices.ContainsFunc(entries, func(e ipvs.DestinationEntry) bool { return t.Covers(t.Service, e.Addr) && e.ActiveConnections > 0 })
 		list = append(list, counts)
 	}
 	return list, nil
