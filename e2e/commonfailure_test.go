@@ -121,7 +121,6 @@ func (s *commonSite) failAll(silently bool) (mend func()) {
 	}
 }
 
-// TestClientsOfADeadHostAreTold follows the remedy of why.
 func TestClientsOfADeadHostAreTold(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Campaign, testenv.Full)
 	s := startCommonSite(t, commonTable)
@@ -138,11 +137,9 @@ func TestClientsOfADeadHostAreTold(t *testing.T) {
 
 	dead.silence()
 	s.awaitWeights("0 1 1 1 1", owner)
-	remedy := "service set tcp://" + commonService.String() + " --remove-after 30s"
-	if out, _ := owner.ha("why", client, "tcp://"+commonService.String()); !strings.Contains(out, "ipvs-ha "+remedy) {
-		t.Fatalf("why does not name the key:\n%s", out)
+	if out, _ := owner.ha("why", client, "tcp://"+commonService.String()); !strings.Contains(out, "answered no probe at all for 30s") {
+		t.Fatalf("why does not say when the connections end:\n%s", out)
 	}
-	owner.mustHA(strings.Fields(remedy)...)
 
 	s.awaitWithin(patience+30*time.Second, "the removal", func() error {
 		got := owner.weights(s.vip)

@@ -76,7 +76,6 @@ func (l *lab) checkDeleteDelay() {
 		d1.mustHA("destination", "drain", natAddress(family, 21).String(), "--deadline", "0")
 	}
 	l.awaitLeaver(leaverIsOut, l.nodes...)
-	l.mustExpireNodest("1")
 	flows.mustHaveLeft("after the deadline")
 }
 

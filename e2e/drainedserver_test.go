@@ -11,12 +11,10 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
-// TestDrainedServerLeaves has three nodes, because a deadline needs a quorum after the loss of a host.
 func TestDrainedServerLeaves(t *testing.T) {
 	testenv.Need(t, testenv.IPVS, testenv.Paced)
 	l := newLab(t, threeNodes, sourceNAT, slowly)
 	l.startWith(nameLeaver(natTable))
-	l.checkDrainKeepsSysctl()
 	l.checkDeadline()
 	l.checkDeadUDPServer()
 	l.checkRampAfterUndrain()
@@ -29,14 +27,6 @@ func TestDrainedServerLeavesInGroups(t *testing.T) {
 	l.checkDeadline()
 	l.checkDeadUDPServer()
 	l.checkRampAfterUndrain()
-}
-
-func (l *lab) checkDrainKeepsSysctl() {
-	l.nodes[0].mustHA("destination", "drain", "leaver")
-	l.awaitLeaver(leaverLeaves, l.nodes...)
-	l.nodes[0].mustHA("destination", "undrain", "leaver")
-	l.awaitLeaver(leaverServes, l.nodes...)
-	l.mustExpireNodest("0")
 }
 
 // checkDeadline loses the leader between a drain and its deadline, while a command waits for the drain's end.
@@ -62,7 +52,6 @@ func (l *lab) checkDeadline() {
 
 	boot()
 	l.awaitLeaver(leaverIsOut, l.nodes...)
-	l.mustExpireNodest("1")
 	l.awaitWhole()
 	asked.mustHA("destination", "undrain", "leaver")
 	l.awaitLeaver(leaverServes, l.nodes...)

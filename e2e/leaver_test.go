@@ -50,12 +50,3 @@ func (l *lab) edit(table string) string {
 	l.t.Helper()
 	return l.nodes[0].mustApply(table+l.groupKeys, "apply", "-f", "-", "--wait", "all", "--allow-deletes", "100")
 }
-
-func (l *lab) mustExpireNodest(want string) {
-	l.t.Helper()
-	for _, n := range l.nodes {
-		if got := n.setting("net/ipv4/vs/expire_nodest_conn"); got != want {
-			l.fail("%s has expire_nodest_conn=%s, want %s", n.name, got, want)
-		}
-	}
-}

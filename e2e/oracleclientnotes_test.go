@@ -134,6 +134,11 @@ var clientDifferences = []clientDifference{
 		backSoon := d.step.action == stepBlip || d.server == d.sorry && d.failing()
 		return (ended || d.hasServer() && backSoon && d.theyStay()) && d.removed()
 	}},
+	{"a deleted server keeps its sessions", `five minutes.* delete_delay: 0`, nil, func(d sighting) bool {
+		keeps := d.hasServer() && d.weKeep() && d.deleted()
+		staysInHash := d.hashes() && d.subject == hashedClient && d.site.anyServer(func(w serverWorld) bool { return w.deleted })
+		return keeps || staysInHash
+	}},
 	{"persistent clients leave a server of weight 0", `weight 0.* persistent_clients: stay`, []string{keyStay}, func(d sighting) bool {
 		return d.subject == persistentClient && d.theyKeep() && d.weightless()
 	}},

@@ -16,7 +16,8 @@ type Health struct {
 	FailOpen   FailOpen `json:"fail_open,omitzero"`
 	SlowStart  Seconds  `json:"slow_start,omitzero"` // how long a destination that comes back gets less than its weight; at most 1 h
 	WhenDown   WhenDown `json:"when_down,omitzero"`
-	// RemoveAfter is how long a failing destination may stay in the kernel with weight 0, at most 24 h; 0 = for ever.
+	// RemoveAfter is how long a failing destination may stay in the kernel with weight 0, at most 24 h. With 0, only one
+	// that answers nothing for DeadAfter is removed, and none with WhenDownDrain.
 	RemoveAfter Seconds `json:"remove_after,omitzero"`
 }
 

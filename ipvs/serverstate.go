@@ -52,7 +52,7 @@ func (s *Service) ServerStates(v Verdict, drains Drains, clients PersistentClien
 			switch {
 			case state.Drained && drains.ended(s.Key, d.Addr):
 				state.Phase = PhaseOut
-			case dead && (s.Health.RemoveAfter != 0 || resting && s.RemovesDead()):
+			case dead && (s.Health.RemoveAfter != 0 || s.Health.WhenDown != WhenDownDrain):
 				state.Phase = PhaseOut
 			case unwanted && stay:
 				state.Phase = PhaseOut
@@ -128,7 +128,7 @@ func (s *Service) RemovesFailed() bool {
 	return s.Key.FWMark != 0 || s.Key.Has(UDP) || s.Scheduler == "dh"
 }
 
-// RemovesDead reports whether a drained or weightless destination leaves the kernel once it is dead; see Share.Dead.
+// RemovesDead reports whether a drained or weightless destination is dead once it has failed its checks for DeadAfter.
 // Services that may carry TCP keep it unless they are strict, because a program that shuts down gracefully fails its
 // checks while it finishes its requests.
 func (s *Service) RemovesDead() bool {

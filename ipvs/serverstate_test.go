@@ -6,8 +6,9 @@ import (
 	"testing"
 )
 
-// releasedEffective is the rule of 0.6.0, for a service in which the destinations have these weights after drains.
-func releasedEffective(s Service, v Verdict, weights []int32) Service {
+// releasedEffective is the rule of 0.6.0, for a service in which the destinations have these weights after drains. It
+// leaves out those that are removed.
+func releasedEffective(s Service, v Verdict, weights []int32, removed ...netip.AddrPort) Service {
 	next := s
 	next.Destinations = nil
 	backups, _, open := s.serving(v, weights)
@@ -20,7 +21,7 @@ func releasedEffective(s Service, v Verdict, weights []int32) Service {
 			share = 0
 		}
 		d.Weight = s.scaled(weights[i], share)
-		if weights[i] > 0 && share == 0 && s.RemovesFailed() {
+		if weights[i] > 0 && share == 0 && s.RemovesFailed() || slices.Contains(removed, d.Addr) {
 			continue
 		}
 		if own, ok := schedulerBits[s.Scheduler]; ok && d.Weight == 0 {
@@ -41,17 +42,13 @@ func choose[T any](combination *int, values ...T) T {
 // TestEveryServerState compares all combinations with 0.6.0. They differ only in a server that has ended or is dead.
 // The fallback flag is expected for every weight 0.
 func TestEveryServerState(t *testing.T) {
-	type kind struct {
-		key     ServiceKey
-		onlyUDP bool
-	}
-	var kinds []kind
+	var keys []ServiceKey
 	for _, text := range []string{"udp://10.9.0.1:53", "udp://10.9.0.1:53,55", "tcp://10.9.0.1:53", "sctp://10.9.0.1:53", "tcp+udp://10.9.0.1:53", "fwmark://1"} {
 		key, err := ParseServiceKey(text)
 		if err != nil {
 			t.Fatal(err)
 		}
-		kinds = append(kinds, kind{key, len(kinds) < 2})
+		keys = append(keys, key)
 	}
 	own, other := netip.MustParseAddrPort("10.8.0.1:53"), netip.MustParseAddrPort("10.8.0.2:53")
 	ways := map[string]Drains{}
@@ -59,16 +56,16 @@ func TestEveryServerState(t *testing.T) {
 	ways["deadline"], _ = DrainsOf(Drain{Address: own.Addr(), Deadline: DeadlineAfter(5)})
 	ways["ended"], _ = DrainsOf(Drain{Address: own.Addr()}, Drain{Address: own.Addr(), Port: 53, Deadline: DeadlineAfter(5), Ended: true})
 	deleted := deletedServers{}
-	for _, k := range kinds {
-		deleted[k.key] = []DeletedServer{{Destination: Destination{Addr: own}}}
+	for _, k := range keys {
+		deleted[k] = []DeletedServer{{Destination: Destination{Addr: own}}}
 	}
 	ways["deleted"] = Drains{deleted: deleted}
 
 	for combination := 0; ; combination++ {
 		n := combination
-		k, way := choose(&n, kinds...), choose(&n, "", "drained", "deadline", "ended", "deleted")
+		k, way := choose(&n, keys...), choose(&n, "", "drained", "deadline", "ended", "deleted")
 		s := choose(&n, Service{Scheduler: "wlc"}, Service{Scheduler: "wlc", Health: Health{SlowStart: 30}}, Service{Scheduler: "sh"}, Service{Scheduler: "dh"})
-		s.Key = k.key
+		s.Key = k
 		s.Health.WhenDown = choose(&n, WhenDownAuto, WhenDownDrain, WhenDownRemove)
 		s.Health.FailOpen = choose(&n, 0, 100, FailOpenNever)
 		s.Destinations = []Destination{
@@ -88,13 +85,11 @@ func TestEveryServerState(t *testing.T) {
 		if way != "" {
 			weights[0] = 0
 		}
-		otherServes := v.Share(other) > 0 && (s.Destinations[1].Backup || s.Health.FailOpen < 100)
-		checksCount := otherServes || s.Health.FailOpen == FailOpenNever
-		strict := s.Health.WhenDown == WhenDownRemove && s.Health.FailOpen == FailOpenNever
-		movesFlows := strict || k.onlyUDP && s.Health.WhenDown != WhenDownDrain
+		_, _, open := s.serving(v, weights)
+		isRemoved := v.Dead(own) && !open && s.Health.WhenDown != WhenDownDrain
 		want := releasedEffective(s, v, weights)
-		if way == "ended" || weights[0] == 0 && v.Dead(own) && checksCount && movesFlows {
-			want = releasedEffective(*s.withOnly(s.Destinations[1]), v, weights[1:])
+		if way == "ended" || isRemoved {
+			want = releasedEffective(s, v, weights, own)
 		}
 		if got := s.effective(v, ways[way], ClientsMove); !got.Equal(&want) {
 			t.Fatalf("%+v, %q, %+v:\n got %+v\nwant %+v", s, way, v, got, want)

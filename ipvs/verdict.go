@@ -20,8 +20,8 @@ type Verdict struct {
 type Share struct {
 	Address netip.AddrPort `json:"address"`
 	Percent uint8          `json:"share"` // 0 to 99, or to 100 with a Weight; 0 = the destination fails its checks
-	// Dead means that the destination has failed its checks for Health.RemoveAfter, or that a drained or weightless one
-	// has failed them for DeadAfter. See Service.RemovesDead.
+	// Dead means that the destination has failed its checks for Health.RemoveAfter or, without that, has answered no
+	// probe at all for DeadAfter. For a drained or weightless one, see also Service.RemovesDead.
 	Dead bool `json:"dead,omitzero"`
 	// Weight is what a command has reported instead of the weight in the table; 0 = nothing. Percent applies to it.
 	Weight int32 `json:"weight,omitzero"`
@@ -31,6 +31,7 @@ type Share struct {
 const MaxReportedWeight = 65535
 
 // DeadAfter is the time that a drained destination gets for a graceful shutdown, during which it fails its checks.
+// A destination that answers nothing gets as long.
 const DeadAfter = 30 * time.Second
 
 // Healthy reports whether v is the zero value.

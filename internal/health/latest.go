@@ -15,6 +15,8 @@ type Outcome struct {
 	Reason string
 	Ended  time.Time
 	Took   time.Duration
+
+	heard hearing
 }
 
 // Latest returns the outcome of the newest probe of each of these targets that has one. It waits for Run, so that

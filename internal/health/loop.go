@@ -82,6 +82,8 @@ type answer struct {
 	probe *probe
 	grant grant
 	err   error
+	// connected means that the server has accepted a TCP connection.
+	connected bool
 }
 
 // gate limits how many attempts of one kind run at once. The others wait in order: they are
@@ -182,18 +184,18 @@ func (l *loop) turn(ctx context.Context) {
 	now := l.now()
 	l.connector.poll(func(p *probe, err error) {
 		l.connecting.remove(p)
-		l.finish(p, full, err)
+		l.finish(answer{probe: p, grant: full, err: err})
 	})
 	l.answers.Lock()
 	answers := l.answers.new
 	l.answers.new = nil
 	l.answers.Unlock()
 	for _, a := range answers {
-		l.finish(a.probe, a.grant, a.err)
+		l.finish(a)
 	}
 	for p := l.connecting.due(now); p != nil; p = l.connecting.due(now) {
 		l.connector.abort(p)
-		l.finish(p, grant{}, context.DeadlineExceeded)
+		l.finish(answer{probe: p, err: context.DeadlineExceeded})
 	}
 	l.behind = true
 	for range maxStarts {
@@ -250,7 +252,7 @@ func (l *loop) start(ctx context.Context, p *probe) {
 			defer l.prober.hangUp(ctx, a, &def.check)
 			err := l.prober.ask(ctx, def, a, timeout+patience)
 			l.answers.Lock()
-			l.answers.new = append(l.answers.new, answer{p, a.grant, err})
+			l.answers.new = append(l.answers.new, answer{p, a.grant, err, a.conn != nil})
 			l.answers.Unlock()
 			l.prober.wake.Send()
 		})
@@ -261,14 +263,15 @@ func (l *loop) start(ctx context.Context, p *probe) {
 		err = l.connector.connect(p, &r)
 	}
 	if err != nil {
-		l.finish(p, grant{}, err)
+		l.finish(answer{probe: p, err: err})
 		return
 	}
 	l.connecting.add(p, p.began+timeout)
 }
 
 // finish counts the outcome of an attempt and schedules the next one.
-func (l *loop) finish(p *probe, granted grant, err error) {
+func (l *loop) finish(a answer) {
+	p := a.probe
 	l.ended++
 	g := l.gateOf(p.asked)
 	g.running--
@@ -281,7 +284,8 @@ func (l *loop) finish(p *probe, granted grant, err error) {
 		l.release(next, now)
 		started = next.index >= 0 // otherwise it was removed, and the one behind it must not wait forever
 	}
-	switch err = l.prober.outcome(&p.asked.check, p.target, err); {
+	a.err = l.prober.outcome(&p.asked.check, p.target, a.err)
+	switch err := a.err; {
 	case p.gone, l.rests(p.def):
 	case p.asked.version != p.def.version: // the answer to an old question
 		l.release(p, l.soon(p, now))
@@ -293,7 +297,7 @@ func (l *loop) finish(p *probe, granted grant, err error) {
 		l.setMissing(p, reasonOf(err, 0), command.Remedy(err))
 	default:
 		l.setMissing(p, "", "")
-		l.count(p, granted, err, now)
+		l.count(a, now)
 	}
 	l.release(p, l.hurried(p, l.next(p, now), now))
 }
@@ -319,8 +323,10 @@ func (l *loop) setMissing(p *probe, reason, remedy string) {
 }
 
 // count publishes the outcome of an attempt if it changes the result of its target.
-func (l *loop) count(p *probe, granted grant, err error, now time.Duration) {
+func (l *loop) count(a answer, now time.Duration) {
+	p, granted, err := a.probe, a.grant, a.err
 	p.latest = Outcome{Passed: err == nil, AtMost: p.def.halfOpen, Ended: l.epoch.Add(now), Took: now - p.began}
+	p.latest.heard = hearingOf(err, a.connected, p.latest.Took)
 	if err != nil {
 		p.latest.Reason = p.def.reason(err)
 	}
@@ -360,7 +366,7 @@ func (l *loop) count(p *probe, granted grant, err error, now time.Duration) {
 	}
 
 	// New evidence for each probe would wake the judge all the time.
-	turned := p.evidence.Failed != result.Evidence.Failed
+	turned := p.evidence.Failed != result.Evidence.Failed || p.evidence.SilentSince != result.Evidence.SilentSince
 	isNews := changed || turned || p.repeats || p.counter.suspicious() || p.answersRequest()
 	if isNews && l.work.Evidence {
 		result.Evidence = p.evidence

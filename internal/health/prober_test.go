@@ -327,7 +327,7 @@ func TestWaitingBehindRemovedTargets(t *testing.T) {
 	}
 	l.commands.running = 1
 	l.apply(Work{Checks: ipvs.Checks{check}, Targets: list[2:]})
-	l.finish(first, full, nil)
+	l.finish(answer{probe: first, grant: full})
 	if last := l.probes[list[2]]; last.busy || last.index < 0 {
 		t.Error("the last target waits for ever")
 	}

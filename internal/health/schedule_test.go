@@ -125,16 +125,16 @@ func TestRepeatedResult(t *testing.T) {
 	prober := New(Config{})
 	l := &loop{prober: prober, load: load{stretch: 1}, work: Work{Pace: 1}}
 	p := &probe{def: prober.define(ipvs.Check{TCP: &ipvs.TCPCheck{}, Fall: 3})}
-	l.count(p, full, nil, 0)
+	l.count(answer{probe: p, grant: full}, 0)
 	_, last := prober.Results(0)
 	p.repeats = true
 	for i := range 2 {
-		l.count(p, grant{}, context.DeadlineExceeded, time.Duration(i+1)*time.Second)
+		l.count(answer{probe: p, err: context.DeadlineExceeded}, time.Duration(i+1)*time.Second)
 		if list, _ := prober.Results(last); len(list) > 0 {
 			t.Fatalf("failure %d reports %+v", i+1, list)
 		}
 	}
-	l.count(p, grant{}, context.DeadlineExceeded, 3*time.Second)
+	l.count(answer{probe: p, err: context.DeadlineExceeded}, 3*time.Second)
 	if list, _ := prober.Results(last); len(list) != 1 || list[0].Passing {
 		t.Errorf("the last failure reports %+v", list)
 	}

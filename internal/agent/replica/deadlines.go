@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -17,12 +18,12 @@ import (
 const (
 	expireTimeout = 2 * time.Second
 	expireRetry   = 250 * time.Millisecond
-	// overdueAfter outlasts an election, so that status does not report an end that is merely on its way.
+	// overdueAfter outlasts an election, so that no director acts alone on an end that is merely on its way.
 	overdueAfter = 3 * time.Second
 )
 
 // EndDeadlines ends the deadlines of drains and the delays of deleted servers. The leader does that through the log.
-// No director may act alone: one that has removed a server early still gets copies of its connections, and would
+// A standby must not act alone: one that has removed a server early still gets copies of its connections, and would
 // send them there after a move.
 func (r *Replica) EndDeadlines(ctx context.Context) error {
 	if !r.CatchUp(ctx) {
@@ -34,7 +35,11 @@ func (r *Replica) EndDeadlines(ctx context.Context) error {
 	for {
 		changed := r.changed.Next()
 		due, overdue, wait := watch.due(r.State().Effective().Drains().Countdowns(), time.Now())
-		r.overdue.Store(overdueFault(overdue))
+		slices.SortFunc(overdue, func(a, b ipvs.Countdown) int { return cmp.Or(a.Server.Compare(b.Server), a.Since.Compare(b.Since)) })
+		if !slices.Equal(overdue, r.Overdue()) {
+			r.overdue.Store(&overdue)
+			r.changed.Tell()
+		}
 		if len(due) > 0 && r.node.State().IsLeader {
 			r.expire(ctx, due[:min(len(due), fsm.MaxExpire)])
 		}
@@ -48,8 +53,23 @@ func (r *Replica) EndDeadlines(ctx context.Context) error {
 	}
 }
 
-// OverdueDeadlines returns a fault if a deadline or a delay has passed and the cluster cannot end it, otherwise nil.
-func (r *Replica) OverdueDeadlines() *api.Fault { return r.overdue.Load() }
+// Overdue returns the deadlines and delays that have passed, and that the cluster cannot end. A director that serves
+// ends them in its own kernel. Changed tells of a new result, which must not be modified.
+func (r *Replica) Overdue() []ipvs.Countdown {
+	if list := r.overdue.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+// OverdueDeadlines returns a fault that names the servers of Overdue, or nil.
+func (r *Replica) OverdueDeadlines() *api.Fault {
+	overdue := r.Overdue()
+	if len(overdue) == 0 {
+		return nil
+	}
+	return new(reply.Fault(fault.DeadlineWaits, "the deadline or delete_delay of "+serversOf(overdue)+" has passed, and has ended only on the directors that serve, because the cluster accepts no changes"))
+}
 
 // beginning identifies a countdown even after a repeated drain has shortened it.
 type beginning struct {
@@ -89,13 +109,6 @@ func (r *Replica) expire(ctx context.Context, due []ipvs.Countdown) {
 		return
 	}
 	r.log.Info("the deadline or delete_delay of real servers has passed; their remaining connections end", "servers", serversOf(due))
-}
-
-func overdueFault(overdue []ipvs.Countdown) *api.Fault {
-	if len(overdue) == 0 {
-		return nil
-	}
-	return new(reply.Fault(fault.DeadlineWaits, "the deadline or delete_delay of "+serversOf(overdue)+" has passed, but the connections continue until the cluster accepts changes"))
 }
 
 func serversOf(countdowns []ipvs.Countdown) string {

@@ -23,6 +23,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/model/tracked"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 const (
@@ -91,9 +92,9 @@ type Replica struct {
 	stored   storedState
 	indexes  peers.Shared[uint64] // of the leader
 	tracks   Tracks
-	delayed  atomic.Pointer[api.Fault] // UndoUnconfirmed writes it
-	overdue  atomic.Pointer[api.Fault] // EndDeadlines writes it
-	awaited  atomic.Pointer[[]silence] // EndWaits writes it
+	delayed  atomic.Pointer[api.Fault]        // UndoUnconfirmed writes it
+	overdue  atomic.Pointer[[]ipvs.Countdown] // EndDeadlines writes it
+	awaited  atomic.Pointer[[]silence]        // EndWaits writes it
 
 	gossipPort uint16
 	api        netip.AddrPort

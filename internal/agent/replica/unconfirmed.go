@@ -125,8 +125,9 @@ func (r *Replica) undo(ctx context.Context, s fsm.State, log *events.Log) {
 		IfRevision: &newest.Number,
 		Request:    fsm.Rollback{To: former, Unconfirmed: true},
 	}
-	if after, err := s.Preview(c); err == nil {
-		c = r.spare(ctx, c, s, after, api.CutLater, false).command
+	planned := fsm.Command{ID: "plan", Request: fsm.Rollback{To: former}}
+	if after, err := s.Preview(planned); err == nil {
+		c.Spared = r.spare(ctx, planned, s, after, api.CutLater, false).command.Spared
 	}
 
 	index, _, err := r.commit(ctx, r.withOrigin(c, rollbackMessage(former, reason)))

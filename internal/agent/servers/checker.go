@@ -147,11 +147,14 @@ func (c *Checker) Faults(active bool) []fault.Fault {
 }
 
 // Effective returns the table with the verdicts that this director follows: its own if it has any, otherwise
-// those in the log.
+// those in the log. It lacks the servers whose deadline this director has ended by itself.
 func (c *Checker) Effective(state fsm.State) ipvs.Effective {
-	e := state.Effective()
-	if own := c.Verdicts(); own != nil {
-		return e.WithVerdicts(e.Verdicts().Difference(*own)...)
+	e, r := state.Effective(), c.ruling.Load()
+	if r != nil && r.own != nil {
+		e = e.WithVerdicts(e.Verdicts().Difference(*r.own)...)
+	}
+	if r != nil && len(r.ended) > 0 {
+		e = e.WithEnded(r.ended...)
 	}
 	return e
 }
@@ -178,7 +181,8 @@ func (c *Checker) run(ctx context.Context) error {
 			news, last = c.prober.Results(last)
 			j.Update(news, now)
 			owned := state.Slots().InUse().Groups() != 0
-			if c.deputy.update(c.unheard(r, owned), r.Serves || ownsGroup(c.role), now) {
+			serves := r.Serves || ownsGroup(c.role)
+			if c.deputy.update(c.unheard(r, owned), serves, now) {
 				again = time.After(deputyPoll)
 			}
 			// Any director may own a group, or be the next to, so each must find out whether it is cut off.
@@ -198,11 +202,15 @@ func (c *Checker) run(ctx context.Context) error {
 			j.Advance(now)
 			c.prober.Request(j.Requests())
 			c.noteTakeovers(j.Takeovers())
+			var ended []ipvs.Countdown
+			if r.Active || serves {
+				ended = c.replica.Overdue()
+			}
 			if judges {
 				fresh = newcomers{}
-				c.publish(state, new(j.Verdicts()), nil)
+				c.publish(state, new(j.Verdicts()), nil, ended)
 			} else {
-				c.publish(state, nil, fresh.update(state, &j, now))
+				c.publish(state, nil, fresh.update(state, &j, now), ended)
 			}
 			if question := j.Question(now); asks && question != nil {
 				select {

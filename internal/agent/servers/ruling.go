@@ -19,10 +19,11 @@ type Ruling struct {
 
 	own     *ipvs.Verdicts        // nil = the log's
 	amended []ipvs.ServiceVerdict // replace those in the log; see newcomers
+	ended   []ipvs.Countdown      // although the log lacks their end; see replica.Replica.Overdue
 }
 
 // publish sets the Ruling. Its table stays the same object until something changes.
-func (c *Checker) publish(state fsm.State, own *ipvs.Verdicts, amended []ipvs.ServiceVerdict) {
+func (c *Checker) publish(state fsm.State, own *ipvs.Verdicts, amended []ipvs.ServiceVerdict, ended []ipvs.Countdown) {
 	before := c.ruling.Load()
 	if before != nil && before.own != nil && own != nil && before.own.Same(*own) {
 		own = before.own
@@ -31,7 +32,7 @@ func (c *Checker) publish(state fsm.State, own *ipvs.Verdicts, amended []ipvs.Se
 	// A repair replaces the table at the same index.
 	sameState := before != nil && before.State.Index() == state.Index() && before.State.Table().Same(state.Table())
 	sameVerdict := func(a, b ipvs.ServiceVerdict) bool { return a.Key == b.Key && a.Equal(b.Verdict) }
-	if sameState && before.own == own && slices.EqualFunc(before.amended, amended, sameVerdict) {
+	if sameState && before.own == own && slices.EqualFunc(before.amended, amended, sameVerdict) && slices.Equal(before.ended, ended) {
 		return
 	}
 
@@ -42,7 +43,10 @@ func (c *Checker) publish(state fsm.State, own *ipvs.Verdicts, amended []ipvs.Se
 	if len(changes) > 0 {
 		e = e.WithVerdicts(changes...)
 	}
-	c.ruling.Store(&Ruling{State: state, Table: e.Table(), own: own, amended: amended})
+	if len(ended) > 0 {
+		e = e.WithEnded(ended...)
+	}
+	c.ruling.Store(&Ruling{State: state, Table: e.Table(), own: own, amended: amended, ended: ended})
 	c.changed.Tell()
 }
 

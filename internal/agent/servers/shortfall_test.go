@@ -126,9 +126,9 @@ func TestMissedInGroups(t *testing.T) {
 			return slices.Repeat([][]judge.Server{{{Address: server, Check: "tcp"}}}, len(keys))
 		})
 		checker.newest.Store(s)
-		checker.publish(node.Replica.State(), nil, nil)
+		checker.publish(node.Replica.State(), nil, nil, nil)
 		if c.active == "d1" {
-			checker.publish(node.Replica.State(), &s.verdicts, nil)
+			checker.publish(node.Replica.State(), &s.verdicts, nil, nil)
 		}
 		checker.blind.Store(c.blind)
 		for _, checker.node = range []peers.Node{node, namesakes{node}} {

@@ -43,6 +43,7 @@ func TestSysctlsOfGroups(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeSysctls{values: map[string]string{
+			"expire_nodest_conn":  "1",
 			"sync_refresh_period": "10", "sync_threshold": "3 0", "expire_quiescent_template": "1", "schedule_icmp": "0", "sloppy_tcp": "0",
 		}}
 		config := Config{Kernel: memkernel.New(), Interfaces: interfaces{"eth0": 2}, Sysctls: f, DataDir: dir}

@@ -38,8 +38,8 @@ func (f *fakeSysctls) SetSysctl(name, value string) error {
 }
 
 func TestSysctls(t *testing.T) {
-	defaults := map[string]string{"sync_refresh_period": "0", "sync_threshold": "3 50", "expire_quiescent_template": "0"}
-	wanted := map[string]string{"sync_refresh_period": "10", "sync_threshold": "3 0", "expire_quiescent_template": "1"}
+	defaults := map[string]string{"sync_refresh_period": "0", "sync_threshold": "3 50", "expire_quiescent_template": "0", "expire_nodest_conn": "0"}
+	wanted := map[string]string{"sync_refresh_period": "10", "sync_threshold": "3 0", "expire_quiescent_template": "1", "expire_nodest_conn": "1"}
 	for _, tc := range []struct {
 		name     string
 		change   func(*fakeSysctls) // before the start
@@ -47,12 +47,12 @@ func TestSysctls(t *testing.T) {
 		warnings []string
 	}{
 		{name: "defaults", want: wanted},
-		{"read-only", func(f *fakeSysctls) { f.readOnly = true }, defaults, []string{"sync_refresh_period", "expire_quiescent_template"}},
+		{"read-only", func(f *fakeSysctls) { f.readOnly = true }, defaults, []string{"sync_refresh_period", "expire_quiescent_template", "expire_nodest_conn"}},
 		{"read-only, and as wanted", func(f *fakeSysctls) { f.values, f.readOnly = maps.Clone(wanted), true }, wanted, nil},
 		{
 			"no refresh period", // otherwise "3 0" would send each connection only once
 			func(f *fakeSysctls) { delete(f.values, "sync_refresh_period") },
-			map[string]string{"sync_threshold": "3 50", "expire_quiescent_template": "1"},
+			map[string]string{"sync_threshold": "3 50", "expire_quiescent_template": "1", "expire_nodest_conn": "1"},
 			[]string{"sync_refresh_period"},
 		},
 	} {
@@ -92,69 +92,6 @@ func TestSysctls(t *testing.T) {
 			})
 		})
 	}
-}
-
-// TestSysctlOfHealthChecks sets the sysctl with the first table that has checks, and leaves it alone
-// without them.
-func TestSysctlOfHealthChecks(t *testing.T) {
-	const name = "expire_nodest_conn"
-	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
-		f := &fakeSysctls{values: map[string]string{"sync_refresh_period": "10", "sync_threshold": "3 0", "expire_quiescent_template": "1", name: "0"}}
-		l, stop := runLoop(t, Config{Kernel: memkernel.New(), Interfaces: interfaces{"eth0": 2}, Sysctls: f, DataDir: dir})
-		defer stop()
-		set := func(table ipvs.Table, value string, drifted uint64) {
-			t.Helper()
-			d := desired(t, 1)
-			d.Table = table
-			l.Set(d)
-			synctest.Wait()
-			if s := l.Status(); f.values[name] != value || s.DriftRepaired != drifted {
-				t.Errorf("%s is %s, %d repaired; want %s, %d", name, f.values[name], s.DriftRepaired, value, drifted)
-			}
-		}
-		service := parseService(t, "tcp://10.9.0.1:80,wrr,10.8.0.1")
-		plain := ipvs.TableOf(service)
-		service.Checks = ipvs.CheckNamesOf("tcp")
-		checked := ipvs.TableOf(service)
-		set(plain, "0", 0)
-		set(checked, "1", 0)
-		f.values[name] = "0" // by hand
-		if err := l.Now(t.Context()); err != nil {
-			t.Error(err)
-		}
-		set(checked, "1", 1)
-		set(plain, "1", 1)
-		f.values[name] = "0"
-		if err := l.Now(t.Context()); err != nil {
-			t.Error(err)
-		}
-		set(plain, "0", 1)
-		f.readOnly = true
-		set(checked, "0", 1)
-		if w := l.Status().Warnings; len(w) != 1 || !strings.Contains(w[0].Message, "do not get another one") {
-			t.Errorf("warnings %+v", w)
-		}
-	})
-}
-
-// Without the sysctl, the clients of a deleted server hang.
-func TestAnyServiceMakesConnectionsEndWithTheirServer(t *testing.T) {
-	const name = "expire_nodest_conn"
-	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
-		f := &fakeSysctls{values: map[string]string{name: "0"}}
-		l, stop := runLoop(t, Config{Kernel: memkernel.New(), Interfaces: interfaces{"eth0": 2}, Sysctls: f, DataDir: dir})
-		defer stop()
-
-		d := desired(t, 1)
-		d.Table = ipvs.TableOf(parseService(t, "udp://10.9.0.1:53,wrr,10.8.0.1"))
-		l.Set(d)
-		synctest.Wait()
-		if f.values[name] != "1" {
-			t.Errorf("%s is %q in a table without checks", name, f.values[name])
-		}
-	})
 }
 
 // TestNoClientStaysWithAFailedServer switches the key while an idle backup, like a failed server, has weight 0.

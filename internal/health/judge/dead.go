@@ -29,30 +29,59 @@ func (s *service) noteFailures(now time.Time) {
 			one.failure.excused += now.Sub(s.decided)
 		}
 	}
+	if s.open {
+		s.ignored = now
+	}
 	s.decided = now
 }
 
-// dead reports whether a destination has failed for long enough to be removed. resting means that it is drained or
-// weightless. It is false where that has no effect.
-func (s *service) dead(one *server, resting bool, now time.Time) bool {
+// dead reports whether a destination has failed for long enough to be removed. resting means that it is drained,
+// weightless or deleted. It is false where that has no effect.
+func (s *service) dead(one *server, resting, deleted bool, now time.Time) bool {
 	f, limit := one.failure, s.source.Health.RemoveAfter.Duration()
 	if f.since.IsZero() || one.allowed > 0 {
 		return false
 	}
 
-	if resting && s.source.RemovesDead() && s.reached(f.since.Add(ipvs.DeadAfter), now) {
+	// The default delay is for TCP connections, and must not keep UDP flows with a program that has stopped.
+	holdsFlows := deleted && s.source.DeleteDelay == 0 && s.source.RemovesFailed()
+	if (resting && s.source.RemovesDead() || holdsFlows) && s.reached(f.since.Add(ipvs.DeadAfter), now) {
 		return true
 	}
 
+	isOut := !resting && s.source.RemovesFailed()
 	switch {
-	case limit == 0:
+	case limit == 0 && (isOut || s.source.Health.WhenDown == ipvs.WhenDownDrain):
 		return false
 	case f.dead:
 		return true
 	case f.paused:
 		return false
+	case limit == 0:
+		since, silent := one.silentSince(s.ignored)
+		return silent && s.reached(since.Add(ipvs.DeadAfter), now)
 	}
 	return s.reached(f.since.Add(f.excused+limit), now)
+}
+
+// silentSince returns since when no probe of the destination has had an answer, but no time before earliest. A command
+// that fails does not tell whether it got one, and leaves that to the other checks.
+func (v *server) silentSince(earliest time.Time) (since time.Time, silent bool) {
+	since = earliest
+	for _, c := range v.slots {
+		switch a := c.current(); {
+		case a == nil || a.passing:
+			return since, false
+		case c.target.check.definition.Exec != nil:
+		case a.evidence.SilentSince.IsZero():
+			return since, false
+		case a.evidence.SilentSince.After(since):
+			since, silent = a.evidence.SilentSince, true
+		default:
+			silent = true
+		}
+	}
+	return since, silent
 }
 
 // recovering reports whether each failing check has passed its newest probe. Such a server may only be waiting because

@@ -21,6 +21,7 @@ import (
 //	define CHECK=PATH    change the definition of a check; all have the path / at first
 //	drain N...           the drained servers
 //	CHECK 1+ 2- 3+50     results: 1 passes, 2 fails, 3 passes with a share of 50 %
+//	CHECK 1-~            1 fails without any answer, from now on
 //	former 1+ 2-         results of web under another definition
 //	adopt [down] 1:0     become active; the log has this verdict for service 0
 //	inherit N...         service 0 is about to be taken over with these servers in use
@@ -138,6 +139,9 @@ func (s *script) results(name string, words []string) []health.Result {
 			}
 		} else {
 			r.Reason = "404"
+		}
+		if strings.HasSuffix(word, "~") {
+			r.Evidence = health.Evidence{Failed: true, SilentSince: s.now}
 		}
 		results = append(results, r)
 	}

@@ -19,6 +19,7 @@ type service struct {
 	closed bool
 	// open means that the verdict has too few healthy destinations, so that kernels ignore it; see ipvs.FailOpen.
 	open     bool
+	ignored  time.Time // the last time at which a verdict was open; zero = never
 	decided  time.Time // of the newest verdict
 	reopened time.Time // when closed ended; zero = never
 	nextStep time.Time // zero = no verdict changes with time alone
@@ -234,7 +235,8 @@ func (j *Judge) decideOn(s *service, now time.Time) (lost bool) {
 		one.share, one.allowed = s.ramp(one, d, resting, shares[i], healthy, now), shares[i]
 		one.noteWeight()
 		one.failure.paused = s.open || one.allowed > 0 || one.recovering()
-		one.failure.dead = s.dead(one, resting, now)
+		_, deleted := j.drains.DeletedAt(s.key, d.Addr)
+		one.failure.dead = s.dead(one, resting, deleted, now)
 
 		share := ipvs.Share{Address: d.Addr, Percent: uint8(one.share), Dead: one.failure.dead}
 		if !share.Dead { // fail_open uses it too

@@ -35,21 +35,28 @@ func (c *converter) treatClientsAlike() {
 // noteDifferences notes for each wanted service where its clients fare differently than with keepalived, in spite of those
 // keys. TestOracleClients in e2e looks for further cases.
 func (c *converter) noteDifferences(unwanted map[ipvs.ServiceKey]bool) {
-	checked := slices.ContainsFunc(c.doc.Services, func(s ipvs.Service) bool { return s.Checked() })
 	for i := range c.doc.Services {
 		s := importedService{&c.doc.Services[i], c}
 		if unwanted[s.Key] {
 			continue
 		}
 
-		if checked { // the sysctl holds for all services
-			s.note("real_server", "the connections and UDP flows of a removed server normally hang with keepalived, and go on if it returns soon. Here they end at once (expire_nodest_conn). "+
-				"Changing that takes reconcile: {sysctls: false} and further steps"+seeClients)
-		}
+		s.noteRemovals()
 		s.noteFailures()
 		s.noteBackup()
 		s.notePersistence()
 		s.noteHashes()
+	}
+}
+
+// noteRemovals notes what happens to the clients of a server that leaves.
+func (s importedService) noteRemovals() {
+	s.note("real_server", "the connections and UDP flows of a removed server normally hang with keepalived, and go on if it returns soon. Here they end at once (expire_nodest_conn). "+
+		"Changing that takes reconcile: {sysctls: false} and further steps"+seeClients)
+
+	onlyUDP := s.Key.FWMark == 0 && s.Key.Protocol == ipvs.UDP
+	if !onlyUDP && s.Health.WhenDown != ipvs.WhenDownRemove {
+		s.note("real_server", "a server that you delete keeps its TCP connections for five minutes here, if an older one remains. To cut them at once, add delete_delay: 0"+seeClients)
 	}
 }
 

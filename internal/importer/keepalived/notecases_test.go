@@ -374,6 +374,7 @@ var clientCases = []noteCase{
 		note: `add (persistent_clients: stay) to the table, and remove (when_down): drain`, file: web("persistence_timeout 60", "inhibit_on_failure;"+tcpCheck),
 		steps: does(inTable("", "$1"), inTable("services/0/health", "$2: null")), effect: `persistent_clients:stay`, tests: comparesClients,
 	},
+	{note: `To cut them at once, add (delete_delay: 0)`, file: web(twoServers, ""), steps: does(inTable("services/0", "$1")), effect: `delete_delay:0s`},
 	{note: `to end those, use (ipvs-ha .*)`, file: web(sorry, tcpCheck), steps: does(runs("$1"))},
 	{
 		note: `it has no effect without checks.* add a check`, file: web("quorum 2;"+twoServers+sorry, ""),

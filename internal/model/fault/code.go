@@ -259,7 +259,7 @@ const (
 	Versions       Code = "versions"        // nodes run different versions
 
 	DrainedServers Code = "drained-servers" // an operator drained real servers
-	DeadlineWaits  Code = "deadline-waits"  // a drain's deadline or a `delete_delay` has passed, but the server keeps its connections until the cluster accepts changes again
+	DeadlineWaits  Code = "deadline-waits"  // a drain's deadline or a `delete_delay` has passed, but the cluster accepts no changes, so only the directors that serve have removed the server
 	Unconfirmed    Code = "unconfirmed"     // a change is waiting for `ipvs-ha confirm`
 	RollbackWaits  Code = "rollback-waits"  // the [automatic rollback](table.md#the-automatic-rollback) of an unconfirmed change is postponed, because it could hurt clients
 

@@ -331,7 +331,7 @@ var rules = map[Code]Rule{
 	IPVSAdmService: {Severity: Attention},
 	ServerAnswers:  {Severity: Attention},
 
-	DeadlineWaits:  {Severity: Note, Scope: OfServices, Remedy: "bring back the missing members; the connections then end by themselves"},
+	DeadlineWaits:  {Severity: Note, Scope: OfServices, Remedy: "bring back the missing members; all directors then remove the server"},
 	DrainedServers: {Severity: Note, Scope: OfServices, Remedy: "when the work is done: ipvs-ha destination undrain ADDRESS; the list: ipvs-ha destination drained"},
 	Unconfirmed:    {Severity: Note, Remedy: "to keep it: ipvs-ha confirm; to undo it now: ipvs-ha rollback"},
 	RollbackWaits:  {Severity: Attention, Remedy: "to keep the change: ipvs-ha confirm"},

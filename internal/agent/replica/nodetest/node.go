@@ -92,6 +92,14 @@ func (n *Node) SetAddresses(list ...string) {
 	}
 }
 
+// SetLevel says up to which level a member supports the features.
+func (n *Node) SetLevel(name string, level int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	at := slices.IndexFunc(n.state.Members, func(m cluster.Member) bool { return m.Name == name })
+	n.state.Members[at].Level = level
+}
+
 // SetPair makes this node half of a pair.
 func (n *Node) SetPair(p cluster.PairState) {
 	defer n.changed.Tell()

@@ -103,7 +103,7 @@ func TestDiagnosis(t *testing.T) {
 		{
 			name: "a drained server fails", table: table, flows: []flow{inState("10.1.0.22:443", "UDP", 1)},
 			change: drained(api.ServerPhase{Phase: ipvs.PhaseLeaving, Failing: true}),
-			facts:  []string{open}, causes: []api.CauseCode{api.CauseDown}, message: "is drained and fails its checks", remedy: "drain 10.1.0.22 --deadline 0",
+			facts:  []string{open, "the connections to 10.1.0.22:443 end only when it has answered no probe at all for 30s"}, causes: []api.CauseCode{api.CauseDown}, message: "is drained and fails its checks", remedy: "drain 10.1.0.22 --deadline 0",
 		},
 		{
 			name: "a deadline has passed", table: table, flows: []flow{inState("10.1.0.22:443", "ESTABLISHED", 1)},
@@ -260,7 +260,7 @@ func TestDiagnosis(t *testing.T) {
 				d.health = []api.ServerHealth{{Address: d.servers[0].Addr, State: api.ServerDown, Check: "tcp", Reason: "timeout"}}
 				d.health[0].Phase = ipvs.PhaseLeaving
 			},
-			facts: []string{open}, causes: []api.CauseCode{api.CauseDown}, message: "the client has connections to it", remedy: ":443 --remove-after 30s",
+			facts: []string{open, "the connections to 10.1.0.21:443 end only when it has answered no probe at all for 30s"}, causes: []api.CauseCode{api.CauseDown}, message: "the client has connections to it", remedy: ":443 --remove-after 30s",
 		},
 		{
 			name: "a client hangs until remove_after", table: shop(func(s *ipvs.Service) { s.Checks, s.Health.RemoveAfter = "tcp", 60 }),

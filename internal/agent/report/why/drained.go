@@ -32,6 +32,9 @@ func (d diagnosis) endLater(f *findings, s *ipvs.Service, h api.ServerHealth) (r
 	case s.Health.RemoveAfter != 0:
 		f.fact("the connections to %s end when it has failed for %s (health.remove_after)", h.Address, s.Health.RemoveAfter)
 	case h.State != api.ServerDrained || !s.RemovesDead():
+		if s.Health.WhenDown != ipvs.WhenDownDrain {
+			f.fact("the connections to %s end only when it has answered no probe at all for %s", h.Address, ipvs.DeadAfter)
+		}
 		return fmt.Sprintf("; so that the clients of a failed server do not hang, set health.remove_after: ipvs-ha service set %s --remove-after 30s", s.Key)
 	}
 	return ""
