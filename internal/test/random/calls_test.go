@@ -95,7 +95,7 @@ func renewCalls(r *run) {
 	f.lagging = false
 	for _, at := range f.seats {
 		if at.serving() {
-			at.suspected, at.unbroken = time.Time{}, time.Time{}
+			at.suspected, at.unbroken, at.unheard = time.Time{}, time.Time{}, time.Time{}
 		}
 	}
 	f.sortCalls()
@@ -257,6 +257,11 @@ func (r *run) judgeFlow(c *call, current bool) error {
 }
 
 func (r *run) judgeSession(c *call, current bool) error {
+	// A message to a host without a cable would make TCP back off.
+	if !c.home.silenced.IsZero() && (!current || !c.home.mustBeOut()) {
+		return nil
+	}
+
 	switch err := c.Ping(answerTime); {
 	case errors.Is(err, lab.ErrNoAnswer):
 		return fmt.Errorf("%s hangs; its server: %s\n%s", c, c.home, r.entriesOf(c))

@@ -18,6 +18,7 @@ var departures = []action{
 
 var serverFailures = []action{
 	onServer("server-dies", 3, hasChecks, func(s *server) bool { return s.listens }, killServer),
+	onServer("server-falls-silent", 3, hasChecks, func(s *server) bool { return s.silenced.IsZero() }, silenceServer),
 	onServer("server-fails-check", 2, hasChecks, func(s *server) bool { return !s.failing() }, failCheck),
 }
 
@@ -117,11 +118,27 @@ func killServer(r *run, s *server) {
 	s.close()
 }
 
+func silenceServer(r *run, s *server) {
+	r.note("%s loses its cable", s.address)
+	r.farm.tally["silence"]++
+	s.silenced = time.Now()
+	s.unheard = sooner(s.unheard, s.silenced)
+	r.network.Cable(s.program.Host, false)
+	if !s.failing() {
+		failCheck(r, s)
+	}
+}
+
 func recoverServer(r *run, s *server) {
 	r.note("%s works again", s.address)
 	r.farm.tally["recovery"]++
 	s.failed = time.Time{}
 	r.listen(s)
+
+	if !s.silenced.IsZero() {
+		r.network.Cable(s.program.Host, true)
+		s.silenced = time.Time{}
+	}
 }
 
 // stored takes the exit status of a command about a server, and reports whether the model must follow it.
@@ -192,12 +209,16 @@ func (r *run) relistByCommand(at *seat, to listing) {
 	verb, flags := "set", []string{"--weight", fmt.Sprint(to.weight())}
 	switch {
 	case to == deleted:
-		verb, flags = "delete", nil
+		verb, flags = "delete", oneOf(r, nil, nil, nil, []string{"--now"})
 	case at.listing == deleted:
 		verb = "add"
 	}
 	args := append([]string{"destination", verb, r.farm.service(at.protocol), at.address}, flags...)
-	r.revise("command", []*seat{at}, to, func() int { return r.try(args...) })
+	route := "command"
+	if slices.Contains(flags, "--now") {
+		route = atOnce
+	}
+	r.revise(route, []*seat{at}, to, func() int { return r.try(args...) })
 }
 
 func (r *run) relistByFile(seats []*seat, to listing) {
@@ -231,6 +252,9 @@ func rollBackFarm(r *run) {
 	}
 }
 
+// atOnce is the route of a deletion with --now.
+const atOnce = "command-now"
+
 // revise runs a command that gives some seats another listing. They must share their server and their present listing.
 func (r *run) revise(route string, seats []*seat, to listing, command func() (status int)) {
 	f := &r.farm
@@ -243,7 +267,7 @@ func (r *run) revise(route string, seats []*seat, to listing, command func() (st
 	for _, at := range seats {
 		at.listing, at.delay = to, timer{}
 		if to == deleted {
-			at.delay.start(began, f.delay)
+			at.delay = r.delayOf(at, began, route == atOnce)
 		}
 	}
 }

@@ -11,6 +11,12 @@ import (
 // shutdownTime is how long a server that is leaving may fail its check, and still keep its flows.
 const shutdownTime = 30 * time.Second
 
+// silenceTime is how long a server may answer no probe, and still keep its sessions.
+const silenceTime = 30 * time.Second
+
+// defaultDelay is how long a deleted server keeps its sessions if the service has no delete_delay.
+const defaultDelay = 5 * time.Minute
+
 // riseTime is how long the default checks may need to notice a recovery.
 const riseTime = 3 * time.Second
 
@@ -27,6 +33,8 @@ type server struct {
 	failed time.Time
 	// suspected is like failed, but lasts until clients show that the directors have seen the recovery.
 	suspected time.Time
+	// silenced is when it lost its cable, or zero while it has one. unheard is to silenced as suspected is to failed.
+	silenced, unheard time.Time
 	// common is the last failure of all servers. unbroken is its beginning, if the server has failed again too soon for the
 	// checks to notice that it had recovered.
 	common   struct{ began, ended time.Time }
@@ -97,8 +105,8 @@ func (s *server) keepsDrain() bool {
 }
 
 func (s *seat) String() string {
-	return fmt.Sprintf("%s %s (%s, drained: %t, failing since %s, deadline %s, end of the delay %s)",
-		s.protocol, s.address, s.listing, s.drained, stamp(s.failed), stamp(s.deadline.earliest), stamp(s.delay.earliest))
+	return fmt.Sprintf("%s %s (%s, drained: %t, failing since %s, silent since %s, deadline %s, end of the delay %s)",
+		s.protocol, s.address, s.listing, s.drained, stamp(s.failed), stamp(s.silenced), stamp(s.deadline.earliest), stamp(s.delay.earliest))
 }
 
 func (s *seat) leaving() bool { return s.drained || s.listing != listed }
@@ -117,24 +125,48 @@ func (s *seat) failureRemoves(began time.Time, leaving bool) bool {
 	return s.protocol == "udp" && passed(began, 0)
 }
 
+// silenceRemoves reports whether a silence that began at this time takes the seat's clients away by now.
+func (s *seat) silenceRemoves(began time.Time) bool {
+	return s.removeAfter == 0 && passed(began, silenceTime)
+}
+
+// delayOf returns the delay of a seat that a command has just deleted.
+func (r *run) delayOf(s *seat, commandBegan time.Time, now bool) (delay timer) {
+	f := &r.farm
+	switch {
+	case now:
+		delay.start(commandBegan, 0)
+	case f.delay > 0 || s.protocol == "udp" || r.has("old-member"):
+		delay.start(commandBegan, f.delay)
+	default:
+		// The first server is as old as any. The default also needs verdicts that pass, and a count of the sessions.
+		delay.start(commandBegan, defaultDelay)
+		mayFail := !s.suspected.IsZero() || time.Since(f.servers[0].common.ended) < 3*riseTime
+		if mayFail || f.lagging {
+			delay.earliest = commandBegan
+		}
+	}
+	return delay
+}
+
 // mayBeOut reports whether a seat may lose its clients now.
 func (f *farm) mayBeOut(s *seat) bool {
 	ended := passed(s.deadline.earliest, 0) || passed(s.delay.earliest, 0)
 	shutDown := s.protocol == "udp" && s.leaving() && passed(s.unbroken, shutdownTime)
-	return s.unsure || ended || shutDown || s.failureRemoves(s.suspected, s.leaving() && !f.lagging)
+	return s.unsure || ended || shutDown || s.silenceRemoves(s.unheard) || s.failureRemoves(s.suspected, s.leaving() && !f.lagging)
 }
 
 // mustBeOut reports whether a seat must lose its clients, if the cluster accepts changes.
 func (s *seat) mustBeOut() bool {
 	ended := passed(s.deadline.latest, 0) || passed(s.delay.latest, 0)
-	return !s.unsure && (ended || s.failureRemoves(s.failed, s.leaving()))
+	return !s.unsure && (ended || s.silenceRemoves(s.silenced) || s.failureRemoves(s.failed, s.leaving()))
 }
 
 // endsSoon reports whether time alone will take a seat out, and an episode can wait for that.
 func (s *seat) endsSoon() bool {
 	const most = time.Minute
 	due := passed(s.deadline.latest, -most) || passed(s.delay.latest, -most) || s.failureRemoves(s.failed, false) ||
-		s.failing() && s.removeAfter > 0 && s.removeAfter < most
+		s.failing() && s.removeAfter > 0 && s.removeAfter < most || !s.silenced.IsZero() && s.removeAfter == 0
 	return due && !s.unsure && !s.mustBeOut()
 }
 

@@ -91,10 +91,9 @@ var features = []feature{
 	{name: "farm", odds: 0.9, fits: with("services"), prepare: addFarm, check: farmServes, settle: renewCalls},
 	// These four change the farm.
 	{name: "farm-in-group", odds: 0.5, fits: func(r *run) bool { return r.has("farm") && r.has("owners") }},
-	{name: "delete-delay", odds: 0.75, fits: with("farm")},
-	// With neither checks nor a delay, the manual lets the flows of a deleted server stall.
-	{name: "unchecked", odds: 0.2, fits: with("delete-delay")},
-	{name: "remove-after", odds: 0.6, fits: hasChecks},
+	{name: "delete-delay", odds: 0.4, fits: with("farm")},
+	{name: "unchecked", odds: 0.2, fits: with("farm")},
+	{name: "remove-after", odds: 0.4, fits: hasChecks},
 }
 
 // draws reports whether the cluster gets a feature.
