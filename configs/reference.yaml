@@ -214,13 +214,11 @@ reconcile:
   interval: 10s
 
   # true:  the agent keeps the sysctls net.ipv4.vs.sync_refresh_period (10),
-  #        sync_threshold (3 0), expire_quiescent_template (1) and, while the table
-  #        has health checks or delete_delay, or a drain has a deadline,
+  #        sync_threshold (3 0), expire_quiescent_template (1) and
   #        expire_nodest_conn (1) at these values. Standbys then
   #        know slow connections too, weight 0 drains a service with persistence, and
-  #        clients leave a server that fails.
-  #        persistent_clients: stay in the table makes expire_quiescent_template 0,
-  #        and needs expire_nodest_conn too.
+  #        clients leave a server that fails or is deleted.
+  #        persistent_clients: stay in the table makes expire_quiescent_template 0.
   # false: it does not change them.
   sysctls: true
 

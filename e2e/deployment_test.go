@@ -55,20 +55,17 @@ func (d *deployment) serverAddresses() (list []string) {
 	return list
 }
 
-// file returns the table with the current servers. A delay of 0 leaves out that key.
+// file returns the table with the current servers.
 func (d *deployment) file(deleteDelay time.Duration) string {
-	table := fmt.Sprintf(`
+	return fmt.Sprintf(`
 checks: {port: {tcp: {}, interval: 1s, timeout: 1s}}
 services:
   - service: %s
     scheduler: rr
     checks: [port]
+    delete_delay: %s
     destinations: [%s]
-`, webService, strings.Join(d.serverAddresses(), ", "))
-	if deleteDelay > 0 {
-		table += fmt.Sprintf("    delete_delay: %s\n", deleteDelay)
-	}
-	return table
+`, webService, deleteDelay, strings.Join(d.serverAddresses(), ", "))
 }
 
 // replaceAll replaces each server in turn under load. It calls midway when the second one has begun to leave.

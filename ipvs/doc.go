@@ -22,7 +22,7 @@
 // reports. With persistent_clients: stay, weight 0 keeps clients, so that function takes out every server that must
 // lose them.
 //
-// A server that is deleted with delete_delay stays beside the table, and counts as drained with a deadline
+// A server that is deleted with a delay stays beside the table, and counts as drained with a deadline
 // (deleted.go). Whatever acts on a host therefore reads the merged table, [Effective.Merged], instead of the
 // operator's.
 //
