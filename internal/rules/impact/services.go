@@ -57,6 +57,9 @@ func (x *Index) Of(before, after State) api.Plan {
 			if text := otherSource(have, want); text != "" {
 				w.add(want.Key, api.Warning{Code: NewSource, Message: text})
 			}
+			for _, text := range droppedSettings(have, want) {
+				w.add(want.Key, api.Warning{Code: DropsSettings, Message: text})
+			}
 			if plan.VIPs != nil {
 				_, unserved = slices.BinarySearchFunc(plan.VIPs.Removed, want.Key.Addr, netip.Addr.Compare)
 			}
