@@ -3,12 +3,56 @@ info:
   title: ipvs-ha
   version: "1"
   description: |
-    The API of an ipvs-ha agent, on a unix socket:
+    The API of an ipvs-ha agent. Any node answers any request.
+
+    ## Connecting
+
+    On a node, use the unix socket, which needs no token. Root and the members of the group ipvs-ha can open it, and have the role admin.
+    On the socket read.sock beside it, every user of the host has the role read.
 
         curl --unix-socket /run/ipvs-ha/api.sock http://agent/v1/table
 
-    Any node answers any request. Each user who can open this socket can make every request. On the socket read.sock beside it, every
-    user of the host can make the requests with GET, except those for tokens and backups.
+    Other machines reach the API over TLS at the address in api.listen, if the node's configuration has that key. They need a token, and
+    the certificate of the cluster's authority. Run the first two commands on the node 10.9.0.11, and copy their results to the client:
+
+        ipvs-ha token create deploy --role operator
+        openssl s_client -connect 10.9.0.11:7402 -showcerts </dev/null 2>/dev/null | awk '/BEGIN/ {n++} n == 2 {print} /END/ && n == 2 {exit}' > api.pem
+        echo 'Authorization: Bearer iha1_...' | curl --cacert api.pem -H @- https://10.9.0.11:7402/v1/table
+
+    ## Reading an operation
+
+    Each operation below, and each kind of Change, has these keys:
+
+    - `x-role` is the lowest role that may use it: read, operator or admin. Each role includes those before it. Other callers get status 403.
+    - `x-limited-token` comes with the role operator. It says whether a token that has a scope in `only` may use the operation, for the
+      services in that scope. Such a token may use all operations of the role read.
+    - `x-effect` says what happens to stored settings:
+      - `none`: the operation stores nothing.
+      - `adds` and `deletes`: it creates or removes an object, and keeps all others.
+      - `replaces`: the request is the whole new object, so **each field that you leave out gets its default**. To change one field, read the
+        object, edit it, and send it back with the ETag of that read in the header If-Match.
+      - `merges`: the fields that you leave out keep their values.
+      - `per-change`: each Change in the request has its own effect.
+      - `acts`: the cluster does something once.
+    - `x-example` is the method and the target of a request, whose body is the `example` under requestBody. A kind of Change has `examples`.
+      All examples fit the table in the example of PUT /v1/table. In a query, write the + of tcp+udp as %2B.
+
+    This request adds a real server:
+
+        curl --fail-with-body --unix-socket /run/ipvs-ha/api.sock http://agent/v1/changes -H 'Content-Type: application/json' \
+          -d '{"changes": [{"op": "add-destination", "key": "tcp://10.9.0.100:80", "destination": {"address": "10.9.0.23:80"}}]}'
+
+    ## Errors and warnings
+
+    An error is a Problem. A request that lacks a required field or parameter gets status 400 and changes nothing. The list `errors` then has
+    the first 20 missing names, such as changes[0].key. A required field that is null or "" counts as missing. Unknown fields get 400 too.
+    A value that breaks a rule gets 422, also if it needs another field, as a default route needs via.
+
+    Status 200 means that a write is committed, but a script should still read two lists in the answer. `pending` has the directors whose
+    kernels lack the write. `warnings` says how the write may harm clients: its code drops-settings, for example, means that a service or a
+    server has lost its health checks or its persistence. POST /v1/plan returns the warnings without making the change.
+
+    ## Without a majority
 
     While half of a pair serves alone, changes are refused with no-leader. A read of the table, the services, the history, a plan, the
     tokens or a backup then has the header Ipvs-Ha-Alone, with the name of that director. It has every acknowledged change, but is not
@@ -20,17 +64,25 @@ info:
 
     A member that has had no leader since its start answers stale reads from its whole log, with the same header. So does the survivor
     among reinstalled hosts, which also makes backups. Such an answer may have a change that is never committed.
-
-    Other machines reach the API over TLS at the address in api.listen, with a token:
-
-        echo 'Authorization: Bearer iha1_...' | curl --cacert api.pem -H @- https://10.9.0.11:7402/v1/table
 servers:
   - url: http://agent
+    description: The unix socket /run/ipvs-ha/api.sock, or read.sock beside it. The host name does not matter.
+  - url: https://{node}:{port}
+    description: The address in api.listen. The certificate is valid for the node's name and own addresses, not for the VIPs.
+    variables:
+      node: {default: 10.9.0.11}
+      port: {default: "7402"}
+security:
+  - token: []
+  - {} # on the unix sockets, and at the address in api.metrics
 paths:
   /v1/table:
     get:
       operationId: getTable
       summary: The table
+      x-role: read
+      x-effect: none
+      x-example: GET /v1/table
       description: The table has all writes that were committed before the request, unless stale is set.
       parameters:
         - {name: stale, in: query, description: "Return this node's own copy, which may lack the newest writes. Works without a leader.", schema: {type: boolean, default: false}}
@@ -51,7 +103,14 @@ paths:
     put:
       operationId: putTable
       summary: Replace the whole table
-      description: The write is atomic. The document has at most 64 MiB; other requests have at most 1 MiB.
+      x-role: operator
+      x-limited-token: true
+      x-effect: replaces
+      x-example: PUT /v1/table?message=first+table
+      description: |
+        The write is atomic. It deletes the services and destinations that the document lacks, and each setting that it lacks gets its
+        default. With only, or with a limited token, it replaces just that part of the table. Drains stay as they are.
+        The document has at most 64 MiB; other requests have at most 1 MiB.
       parameters:
         - {$ref: "#/components/parameters/id"}
         - {name: If-Match, in: header, description: "A revision in quotes. The write is refused when the table has another revision.", schema: {type: string}}
@@ -76,7 +135,17 @@ paths:
       requestBody:
         required: true
         content:
-          application/json: {schema: {$ref: "#/components/schemas/Table"}}
+          application/json:
+            schema: {$ref: "#/components/schemas/Table"}
+            example:
+              {
+                "checks": {"web": {"http": {"path": "/healthz"}}},
+                "groups": {"mail": {"vips": ["10.9.0.110"]}},
+                "services": [{
+                  "service": "tcp://10.9.0.100:80", "name": "web", "persistence": {"timeout": "5m"}, "checks": ["web"],
+                  "destinations": [{"address": "10.9.0.21:80"}, {"address": "10.9.0.22:80", "weight": 2}]
+                }]
+              }
       responses:
         "200": {$ref: "#/components/responses/written"}
         default: {$ref: "#/components/responses/problem"}
@@ -84,7 +153,10 @@ paths:
     get:
       operationId: getService
       summary: One virtual service of the table
-      description: The service has all writes that were committed before the request.
+      x-role: read
+      x-effect: none
+      x-example: GET /v1/service?key=tcp://10.9.0.100:80
+      description: The service has all writes that were committed before the request. Without its field destinations, it is what set-service takes.
       parameters:
         - {name: key, in: query, required: true, description: "Such as tcp://10.9.0.100:80.", schema: {type: string}}
         - {$ref: "#/components/parameters/timeout"}
@@ -100,7 +172,14 @@ paths:
     post:
       operationId: postChanges
       summary: Change the table atomically
-      description: The changes have at most 256 KiB as a log entry, which is about the size of the request.
+      x-role: operator
+      x-limited-token: true
+      x-effect: per-change
+      x-example: POST /v1/changes?message=new+server
+      description: |
+        The changes are made in their order, all or none, and give one revision. Objects that they do not name stay as they are. No kind of
+        Change merges: set-service and set-destination replace all settings, unlike the commands service set and server set.
+        The changes have at most 256 KiB as a log entry, which is about the size of the request.
       parameters:
         - {$ref: "#/components/parameters/id"}
         - {name: If-Match, in: header, description: "A revision in quotes, with the meaning of if_revision in the body.", schema: {type: string}}
@@ -114,7 +193,13 @@ paths:
       requestBody:
         required: true
         content:
-          application/json: {schema: {$ref: "#/components/schemas/Write"}}
+          application/json:
+            schema: {$ref: "#/components/schemas/Write"}
+            example:
+              {"changes": [
+                {"op": "add-destination", "key": "tcp://10.9.0.100:80", "destination": {"address": "10.9.0.23:80"}},
+                {"op": "delete-destination", "key": "tcp://10.9.0.100:80", "address": "10.9.0.21:80"}
+              ]}
       responses:
         "200": {$ref: "#/components/responses/written"}
         default: {$ref: "#/components/responses/problem"}
@@ -122,6 +207,10 @@ paths:
     post:
       operationId: plan
       summary: What a change would do to traffic
+      x-role: operator
+      x-limited-token: true
+      x-effect: none
+      x-example: POST /v1/plan
       description: Changes nothing. The directors ask their neighbours for new virtual addresses, so this needs the role operator.
       parameters:
         - {$ref: "#/components/parameters/only"}
@@ -130,7 +219,9 @@ paths:
       requestBody:
         required: true
         content:
-          application/json: {schema: {$ref: "#/components/schemas/Proposal"}}
+          application/json:
+            schema: {$ref: "#/components/schemas/Proposal"}
+            example: {"changes": [{"op": "delete-destination", "key": "tcp://10.9.0.100:80", "address": "10.9.0.21:80"}]}
       responses:
         "200":
           description: The plan.
@@ -141,6 +232,9 @@ paths:
     get:
       operationId: getHistory
       summary: The newest 100 revisions of the table, oldest first
+      x-role: read
+      x-effect: none
+      x-example: GET /v1/history
       description: Very large changes make the history shorter. The last revision is the current table.
       parameters: [{$ref: "#/components/parameters/timeout"}]
       responses:
@@ -153,6 +247,9 @@ paths:
     get:
       operationId: getRevision
       summary: The change that made a revision
+      x-role: read
+      x-effect: none
+      x-example: GET /v1/history/12
       parameters:
         - {$ref: "#/components/parameters/revision"}
         - {$ref: "#/components/parameters/timeout"}
@@ -168,7 +265,11 @@ paths:
     post:
       operationId: rollback
       summary: Restore the table of a revision
-      description: This also takes back a change that waits for its confirmation.
+      x-role: operator
+      x-limited-token: true
+      x-effect: replaces
+      x-example: POST /v1/history/12/rollback
+      description: The table of that revision replaces the present one. This also takes back a change that waits for its confirmation. The body has no required field, but must be at least {}.
       parameters:
         - {$ref: "#/components/parameters/revision"}
         - name: allow_deletes
@@ -184,7 +285,9 @@ paths:
       requestBody:
         required: true
         content:
-          application/json: {schema: {$ref: "#/components/schemas/Rollback"}}
+          application/json:
+            schema: {$ref: "#/components/schemas/Rollback"}
+            example: {}
       responses:
         "200": {$ref: "#/components/responses/written"}
         default: {$ref: "#/components/responses/problem"}
@@ -192,6 +295,10 @@ paths:
     post:
       operationId: confirm
       summary: Keep a change that waits for its confirmation
+      x-role: operator
+      x-limited-token: true
+      x-effect: acts
+      x-example: POST /v1/history/12/confirm
       parameters:
         - {$ref: "#/components/parameters/revision"}
         - {$ref: "#/components/parameters/reason"}
@@ -204,6 +311,9 @@ paths:
     get:
       operationId: getStatus
       summary: The state of the cluster and of each node
+      x-role: read
+      x-effect: none
+      x-example: GET /v1/status
       parameters: [{$ref: "#/components/parameters/timeout"}]
       responses:
         "200":
@@ -215,6 +325,9 @@ paths:
     get:
       operationId: getVIPs
       summary: All virtual addresses of this node's table, sorted, and who has them
+      x-role: read
+      x-effect: none
+      x-example: GET /v1/vips
       parameters:
         - {$ref: "#/components/parameters/timeout"}
       responses:
@@ -227,6 +340,9 @@ paths:
     get:
       operationId: getTimeline
       summary: Who served when, as far back as the record of service reaches
+      x-role: read
+      x-effect: none
+      x-example: GET /v1/timeline
       parameters:
         - {$ref: "#/components/parameters/timeout"}
       responses:
@@ -239,6 +355,9 @@ paths:
     get:
       operationId: getOutages
       summary: The gaps in the record of service, oldest first
+      x-role: read
+      x-effect: none
+      x-example: GET /v1/outages
       parameters:
         - {$ref: "#/components/parameters/timeout"}
       responses:
@@ -251,6 +370,9 @@ paths:
     get:
       operationId: getEvents
       summary: The newest events of the nodes, oldest first
+      x-role: read
+      x-effect: none
+      x-example: GET /v1/events?node=d1&limit=20
       parameters:
         - {name: node, in: query, description: "Name or id of a member. The default is all reachable members.", schema: {type: string}}
         - {name: limit, in: query, description: "The largest number of events. It has no effect with since.", schema: {type: integer, minimum: 1, maximum: 2000, default: 100}}
@@ -266,6 +388,9 @@ paths:
     get:
       operationId: getStream
       summary: Events, the status and services as they change
+      x-role: read
+      x-effect: none
+      x-example: GET /v1/stream?only=event
       description: |
         Server-sent events, until the client closes the connection. The data of each message is JSON:
 
@@ -295,6 +420,9 @@ paths:
     get:
       operationId: getHealth
       summary: The results of the active director's health checks
+      x-role: read
+      x-effect: none
+      x-example: GET /v1/health?service=tcp://10.9.0.100:80
       parameters:
         - {name: service, in: query, description: "All servers of this service. The default is the servers that are not up, of all services, at most 500.", schema: {type: string}}
         - {$ref: "#/components/parameters/timeout"}
@@ -308,6 +436,9 @@ paths:
     get:
       operationId: getServices
       summary: Virtual services with their health and traffic, as the active director sees them
+      x-role: read
+      x-effect: none
+      x-example: GET /v1/services?service=web
       description: The counters of a small table are at most a few seconds old. Those of a table with more than 2,000 services and destinations are from the active director's last comparison of its kernel with the table, unless the query names a service.
       parameters:
         - {name: service, in: query, description: "The key or the name of one service. Only this service then is in the response, with its destinations.", schema: {type: string}}
@@ -326,11 +457,17 @@ paths:
     post:
       operationId: probe
       summary: Probe a real server once, from the node that is asked
+      x-role: operator
+      x-limited-token: false
+      x-effect: none
+      x-example: POST /v1/probe
       parameters: [{$ref: "#/components/parameters/timeout"}]
       requestBody:
         required: true
         content:
-          application/json: {schema: {$ref: "#/components/schemas/Probe"}}
+          application/json:
+            schema: {$ref: "#/components/schemas/Probe"}
+            example: {"check": "web", "address": "10.9.0.21:80"}
       responses:
         "200":
           description: The result. It changes nothing.
@@ -341,6 +478,9 @@ paths:
     get:
       operationId: getMembers
       summary: The members of the cluster, and the nodes that wait to join
+      x-role: read
+      x-effect: none
+      x-example: GET /v1/members
       parameters: [{$ref: "#/components/parameters/timeout"}]
       responses:
         "200":
@@ -352,6 +492,9 @@ paths:
     delete:
       operationId: removeMember
       summary: Remove a node permanently
+      x-role: admin
+      x-effect: deletes
+      x-example: DELETE /v1/members/d2
       parameters:
         - {$ref: "#/components/parameters/node"}
         - {$ref: "#/components/parameters/reason"}
@@ -363,7 +506,11 @@ paths:
     patch:
       operationId: configureMember
       summary: Change the settings of a director
-      description: After a drain, the response comes when the director is no longer active, or at the timeout. The settings stay in both cases.
+      x-role: operator
+      x-limited-token: false
+      x-effect: merges
+      x-example: PATCH /v1/members/d2?message=new+kernel
+      description: A setting that the request lacks keeps its value. After a drain, the response comes when the director is no longer active, or at the timeout. The settings stay in both cases.
       parameters:
         - {$ref: "#/components/parameters/node"}
         - {$ref: "#/components/parameters/reason"}
@@ -372,7 +519,9 @@ paths:
       requestBody:
         required: true
         content:
-          application/json: {schema: {$ref: "#/components/schemas/MemberSettings"}}
+          application/json:
+            schema: {$ref: "#/components/schemas/MemberSettings"}
+            example: {"drained": true}
       responses:
         "200":
           description: Committed.
@@ -383,6 +532,9 @@ paths:
     post:
       operationId: replaceMember
       summary: Replace a dead node with the waiting node of the same name
+      x-role: admin
+      x-effect: acts
+      x-example: POST /v1/members/d2/replace
       parameters:
         - {$ref: "#/components/parameters/node"}
         - {$ref: "#/components/parameters/reason"}
@@ -395,6 +547,9 @@ paths:
     post:
       operationId: repairMember
       summary: Replace the replicated state of a node with that of another member
+      x-role: admin
+      x-effect: replaces
+      x-example: POST /v1/members/d2/repair?from=d1
       description: For the faults diverged and disputed. Changes that only the repaired node has are lost.
       parameters:
         - {$ref: "#/components/parameters/node"}
@@ -409,6 +564,9 @@ paths:
     post:
       operationId: recover
       summary: Make this half of a pair the only member of a new cluster
+      x-role: admin
+      x-effect: acts
+      x-example: POST /v1/recover?dead=d2
       description: It keeps serving, and accepts changes again. Refused while the other half answers or its beacons arrive.
       parameters:
         - {name: dead, in: query, required: true, schema: {type: string}, description: "Name or id of the other half."}
@@ -423,6 +581,9 @@ paths:
     post:
       operationId: planRecovery
       summary: Check whether this half of a pair could recover
+      x-role: admin
+      x-effect: none
+      x-example: POST /v1/recover/plan?dead=d2
       description: Changes nothing.
       parameters:
         - {name: dead, in: query, required: true, schema: {type: string}, description: "Name or id of the other half."}
@@ -434,6 +595,9 @@ paths:
     get:
       operationId: getDrains
       summary: The drained real servers
+      x-role: read
+      x-effect: none
+      x-example: GET /v1/drains
       parameters:
         - {name: per_service, in: query, description: "List a drain for a scope once for each of its services, with service instead of only.", schema: {type: boolean}}
         - {$ref: "#/components/parameters/timeout"}
@@ -446,12 +610,18 @@ paths:
     post:
       operationId: drainServer
       summary: Stop new connections to a real server
-      description: The table stays as it is, and a new table does not end the drain. The response comes when the active director sends no new connections, or at the timeout. The drain stays in both cases. Open connections continue, until the deadline if there is one. Without a service, a limited token gets one drain for its scope.
+      x-role: operator
+      x-limited-token: true
+      x-effect: adds
+      x-example: POST /v1/drains
+      description: The table stays as it is, and a new table does not end the drain. The response comes when the active director sends no new connections, or at the timeout. The drain stays in both cases. Open connections continue, until the deadline if there is one. Without a service, a limited token gets one drain for its scope. If a service outside that scope has the server too, the token must set service or only, or it gets status 403.
       parameters: [{$ref: "#/components/parameters/reason"}, {$ref: "#/components/parameters/by"}, {$ref: "#/components/parameters/timeout"}]
       requestBody:
         required: true
         content:
-          application/json: {schema: {$ref: "#/components/schemas/Drain"}}
+          application/json:
+            schema: {$ref: "#/components/schemas/Drain"}
+            example: {"address": "10.9.0.21", "reason": "new disk", "deadline": "10m"}
       responses:
         "200":
           description: Committed.
@@ -461,6 +631,10 @@ paths:
     delete:
       operationId: undrainServer
       summary: End a drain
+      x-role: operator
+      x-limited-token: true
+      x-effect: deletes
+      x-example: DELETE /v1/drains?address=10.9.0.21
       description: Without a service, it also ends the drains that a limited token got for its services. A caller without limits first ends a drain for all services. With a service, a drain for a scope becomes one for each of its other services.
       parameters:
         - {name: only, in: query, description: "Ends only the drain with this value of only.", schema: {type: string}}
@@ -480,6 +654,9 @@ paths:
     get:
       operationId: getConnections
       summary: The number of open connections of a real server, on the active director
+      x-role: read
+      x-effect: none
+      x-example: GET /v1/drains/connections?address=10.9.0.21&port=80
       parameters:
         - {$ref: "#/components/parameters/server"}
         - {$ref: "#/components/parameters/port"}
@@ -495,6 +672,9 @@ paths:
     get:
       operationId: getWhy
       summary: Why the connections of a client work or fail
+      x-role: read
+      x-effect: none
+      x-example: GET /v1/why?client=10.9.0.51&service=tcp://10.9.0.100:80
       description: The active director answers. It reads its kernel's connections for at most 3 seconds.
       parameters:
         - {name: client, in: query, required: true, description: "IP address of the client, as the directors see it.", schema: {type: string}}
@@ -510,6 +690,10 @@ paths:
     post:
       operationId: transfer
       summary: Make another director the leader
+      x-role: operator
+      x-limited-token: false
+      x-effect: acts
+      x-example: POST /v1/transfer?to=d2
       parameters:
         - {name: to, in: query, description: "Name or id of the node. The default is the best other director.", schema: {type: string}}
         - {name: force, in: query, description: "Let that node serve although its database may be a stale primary, and bar the former owner. Needs to.", schema: {type: boolean}}
@@ -523,6 +707,10 @@ paths:
     post:
       operationId: transferGroup
       summary: Make another director the owner of a group
+      x-role: operator
+      x-limited-token: false
+      x-effect: acts
+      x-example: POST /v1/groups/mail/transfer?to=d2
       description: For the group default, it is the same as /v1/transfer. An anycast group is refused.
       parameters:
         - {name: group, in: path, required: true, description: "Name of a group with one owner.", schema: {type: string}}
@@ -538,6 +726,10 @@ paths:
     post:
       operationId: reconcile
       summary: Compare the kernel of each reachable director with the table, and repair it
+      x-role: operator
+      x-limited-token: false
+      x-effect: acts
+      x-example: POST /v1/reconcile
       parameters: [{$ref: "#/components/parameters/reason"}, {$ref: "#/components/parameters/by"}, {$ref: "#/components/parameters/timeout"}]
       responses:
         "204": {description: "Done."}
@@ -546,11 +738,18 @@ paths:
     post:
       operationId: runHooks
       summary: Run the hook standby on the directors that do not own a group, and then active on its owner
+      x-role: operator
+      x-limited-token: false
+      x-effect: acts
+      x-example: POST /v1/hooks/run
+      description: The body has no required field, but must be at least {}.
       parameters: [{$ref: "#/components/parameters/timeout"}]
       requestBody:
         required: true
         content:
-          application/json: {schema: {$ref: "#/components/schemas/HookRequest"}}
+          application/json:
+            schema: {$ref: "#/components/schemas/HookRequest"}
+            example: {"group": "mail"}
       responses:
         "200":
           description: One entry for each director and each group that has hooks, including failures.
@@ -561,11 +760,17 @@ paths:
     post:
       operationId: forget
       summary: Make all directors forget the clients of a TCP port, and their verdict on it
+      x-role: operator
+      x-limited-token: false
+      x-effect: acts
+      x-example: POST /v1/forget
       parameters: [{$ref: "#/components/parameters/timeout"}]
       requestBody:
         required: true
         content:
-          application/json: {schema: {$ref: "#/components/schemas/ForgetRequest"}}
+          application/json:
+            schema: {$ref: "#/components/schemas/ForgetRequest"}
+            example: {"address": "10.9.0.100:8080"}
       responses:
         "200":
           description: The directors that have answered know nothing of the port.
@@ -576,6 +781,10 @@ paths:
     post:
       operationId: reload
       summary: Apply the configuration file of the node that answers, as far as that needs no restart
+      x-role: operator
+      x-limited-token: false
+      x-effect: acts
+      x-example: POST /v1/reload
       description: A refusal has changed nothing. New entries of track may delay the answer by 30 s.
       parameters: [{$ref: "#/components/parameters/timeout"}]
       responses:
@@ -588,6 +797,10 @@ paths:
     post:
       operationId: holdTurn
       summary: Say that a drain of the director that answers belongs to a turn of the caller
+      x-role: operator
+      x-limited-token: false
+      x-effect: acts
+      x-example: POST /v1/turn
       description: >-
         The header comes when the agent has recorded the turn, and the response lasts while the caller stays connected. If the
         caller is gone and does not return within 5 s, the director undrains itself once it is healthy.
@@ -598,6 +811,9 @@ paths:
     get:
       operationId: whoami
       summary: The name and the rights of the caller
+      x-role: read
+      x-effect: none
+      x-example: GET /v1/whoami
       parameters: [{$ref: "#/components/parameters/timeout"}]
       responses:
         "200":
@@ -609,6 +825,9 @@ paths:
     get:
       operationId: getTokens
       summary: The tokens, with those that have expired or lost their secret
+      x-role: admin
+      x-effect: none
+      x-example: GET /v1/tokens
       parameters: [{$ref: "#/components/parameters/timeout"}]
       responses:
         "200":
@@ -619,11 +838,16 @@ paths:
     post:
       operationId: createToken
       summary: Create a token
+      x-role: admin
+      x-effect: adds
+      x-example: POST /v1/tokens
       parameters: [{$ref: "#/components/parameters/reason"}, {$ref: "#/components/parameters/by"}, {$ref: "#/components/parameters/timeout"}]
       requestBody:
         required: true
         content:
-          application/json: {schema: {$ref: "#/components/schemas/NewToken"}}
+          application/json:
+            schema: {$ref: "#/components/schemas/NewToken"}
+            example: {"name": "deploy", "role": "operator", "only": ["10.9.0.96/28"]}
       responses:
         "200":
           description: The token. Nobody can read it again.
@@ -634,6 +858,9 @@ paths:
     delete:
       operationId: revokeToken
       summary: Make a token invalid
+      x-role: admin
+      x-effect: deletes
+      x-example: DELETE /v1/tokens/deploy
       parameters:
         - {name: name, in: path, required: true, description: "The name of the token.", schema: {type: string}}
         - {$ref: "#/components/parameters/reason"}
@@ -646,7 +873,10 @@ paths:
     get:
       operationId: getBackup
       summary: A backup of the table, its history, drains, settings of directors and tokens
-      description: It has all writes that were committed before the request, except a change that waits for its confirmation. Needs the role admin.
+      x-role: admin
+      x-effect: none
+      x-example: GET /v1/backup
+      description: It has all writes that were committed before the request, except a change that waits for its confirmation.
       parameters:
         - {$ref: "#/components/parameters/timeout"}
         - {name: scoped_drains, in: query, description: "Has no effect: each drain for a scope stays as it is. An agent of 0.8.0 needs true for that.", schema: {type: boolean}}
@@ -660,7 +890,10 @@ paths:
     post:
       operationId: restore
       summary: Replace the table, drains and settings of directors with a backup
-      description: The write is atomic, brings back the history, and always makes a new revision. A rebuilt cluster also gets the backup's tokens. Needs the role admin.
+      x-role: admin
+      x-effect: replaces
+      x-example: POST /v1/restore
+      description: The write is atomic, brings back the history, and always makes a new revision. A rebuilt cluster also gets the backup's tokens.
       parameters:
         - {$ref: "#/components/parameters/id"}
         - {name: If-Match, in: header, description: "A revision in quotes. The write is refused when the table has another revision.", schema: {type: string}}
@@ -675,6 +908,7 @@ paths:
         - {$ref: "#/components/parameters/wait"}
         - {$ref: "#/components/parameters/timeout"}
       requestBody:
+        description: A file from GET /v1/backup, as sent by curl --data-binary @FILE.
         required: true
         content:
           application/octet-stream: {schema: {type: string, format: binary}}
@@ -685,13 +919,17 @@ paths:
     post:
       operationId: planRestore
       summary: What a restore would do
-      description: Changes nothing. Needs the role admin.
+      x-role: admin
+      x-effect: none
+      x-example: POST /v1/restore/plan
+      description: Changes nothing.
       parameters:
         - {$ref: "#/components/parameters/keep_tokens"}
         - {$ref: "#/components/parameters/restore_tokens"}
         - {$ref: "#/components/parameters/from_cluster"}
         - {$ref: "#/components/parameters/timeout"}
       requestBody:
+        description: A file from GET /v1/backup, as sent by curl --data-binary @FILE.
         required: true
         content:
           application/octet-stream: {schema: {type: string, format: binary}}
@@ -705,6 +943,9 @@ paths:
     get:
       operationId: getOpenAPI
       summary: This document
+      x-role: read
+      x-effect: none
+      x-example: GET /v1/openapi.yaml
       parameters: [{$ref: "#/components/parameters/timeout"}]
       responses:
         "200":
@@ -716,6 +957,9 @@ paths:
     get:
       operationId: getMetrics
       summary: Metrics of this node
+      x-role: read
+      x-effect: none
+      x-example: GET /metrics?scope=node,service
       description: This and the following paths are also served in plain HTTP at the address in api.metrics.
       parameters:
         - {name: scope, in: query, description: "A list with commas of node, service and destination. By default all, but without the series of services if there are more than 2,000, and of destinations if there are more than 1,000.", schema: {type: string}}
@@ -731,12 +975,18 @@ paths:
     get:
       operationId: getLive
       summary: Does the agent respond?
+      x-role: read
+      x-effect: none
+      x-example: GET /livez
       responses:
         "200": {$ref: "#/components/responses/yes"}
   /readyz:
     get:
       operationId: getReady
       summary: Is this node a member of the cluster that knows a leader and, if it is a director, can be the active one?
+      x-role: read
+      x-effect: none
+      x-example: GET /readyz
       parameters:
         - {name: verbose, in: query, description: "Also list the conditions if all are met.", allowEmptyValue: true, schema: {type: string}}
       responses:
@@ -746,6 +996,9 @@ paths:
     get:
       operationId: getActive
       summary: Is this node the active director?
+      x-role: read
+      x-effect: none
+      x-example: GET /active
       description: At most one node of a cluster answers with status 200, except for an anycast group.
       parameters:
         - {name: group, in: query, description: "Ask whether this node serves that group instead. A group that the table does not have is not found.", schema: {type: string}}
@@ -754,6 +1007,11 @@ paths:
         "503": {$ref: "#/components/responses/no"}
         default: {$ref: "#/components/responses/problem"}
 components:
+  securitySchemes:
+    token:
+      type: http
+      scheme: bearer
+      description: A token from ipvs-ha token create or POST /v1/tokens, which begins with iha1_. Each request over TLS needs one, or gets status 401.
   parameters:
     now: {name: now, in: query, description: "With true, the connections of the servers that the change deletes end at once. With unless-written, they do so unless the service has a delete_delay.", schema: {type: string, enum: ["true", "false", unless-written]}}
     force: {name: force, in: query, description: "Make the change in spite of a warning that blocks it.", schema: {type: boolean}}
@@ -854,7 +1112,7 @@ components:
       required: [to]
       properties:
         to: {type: string, description: "default, ADDRESS or ADDRESS/LENGTH."}
-        via: {type: string, description: "The next hop. Without it, the destination is on the link."}
+        via: {type: string, description: "The next hop, which a default route needs. Without it, the destination is on the link."}
         metric: {type: integer, format: int64, minimum: 0, maximum: 4294967295}
         table: {type: integer, format: int64, minimum: 0, maximum: 4294967295, description: "The default is the main table, 254."}
         source: {type: string, description: "A VIP, the source of connections that the director opens."}
@@ -863,6 +1121,7 @@ components:
       description: A policy routing rule that moves with its VIP. It needs from, to or fwmark.
       additionalProperties: false
       required: [table]
+      anyOf: [{required: [from]}, {required: [to]}, {required: [fwmark]}]
       properties:
         from: {type: string, description: "all, ADDRESS or ADDRESS/LENGTH."}
         to: {type: string, description: "all, ADDRESS or ADDRESS/LENGTH."}
@@ -894,6 +1153,7 @@ components:
         destinations: {type: array, items: {$ref: "#/components/schemas/Destination"}}
     Persistence:
       type: object
+      description: Sends all connections of a client to the same destination. A service without this field, or with {}, has no persistence.
       additionalProperties: false
       required: [timeout]
       properties:
@@ -914,7 +1174,7 @@ components:
         upper: {type: integer, minimum: 0, maximum: 2147483647}
         lower: {type: integer, minimum: 0, maximum: 2147483647}
         tunnel: {$ref: "#/components/schemas/Tunnel"}
-        checks: {type: array, maxItems: 8, items: {$ref: "#/components/schemas/CheckName"}, description: "Instead of those of the service."}
+        checks: {type: array, maxItems: 8, items: {$ref: "#/components/schemas/CheckName"}, description: "Instead of those of the service. With an empty list, the destination is not checked."}
         backup: {type: boolean, default: false, description: "Serves only while the service is below its quorum, or no other destination is healthy."}
     Groups:
       type: object
@@ -949,6 +1209,7 @@ components:
       type: object
       description: Has exactly one of tcp, tls, http, grpc, dns, udp, ping, smtp and exec.
       additionalProperties: false
+      anyOf: [{required: [tcp]}, {required: [tls]}, {required: [http]}, {required: [grpc]}, {required: [dns]}, {required: [udp]}, {required: [ping]}, {required: [smtp]}, {required: [exec]}]
       properties:
         tcp: {$ref: "#/components/schemas/TCPCheck"}
         tls: {$ref: "#/components/schemas/TLSCheck"}
@@ -1060,7 +1321,7 @@ components:
       additionalProperties: false
       properties:
         type: {type: string, enum: [ipip, gue, gre], default: ipip}
-        port: {type: integer, minimum: 1, maximum: 65535, description: "UDP port of gue."}
+        port: {type: integer, minimum: 1, maximum: 65535, description: "The UDP port, which gue needs."}
         checksum: {type: string, enum: [nocsum, csum, remcsum], default: nocsum}
     Write:
       type: object
@@ -1107,20 +1368,163 @@ components:
         after: {$ref: "#/components/schemas/Table"}
     Change:
       type: object
+      description: One edit of the table. The schemas in oneOf say what each value of op does, and which fields it needs. It ignores the other fields. To set or delete an object that does not exist gives status 404.
       additionalProperties: false
       required: [op]
+      oneOf:
+        - {$ref: "#/components/schemas/AddService"}
+        - {$ref: "#/components/schemas/SetService"}
+        - {$ref: "#/components/schemas/DeleteService"}
+        - {$ref: "#/components/schemas/AddDestination"}
+        - {$ref: "#/components/schemas/SetDestination"}
+        - {$ref: "#/components/schemas/DeleteDestination"}
+        - {$ref: "#/components/schemas/SetSync"}
+        - {$ref: "#/components/schemas/SetTimeouts"}
+        - {$ref: "#/components/schemas/SetVIPs"}
+        - {$ref: "#/components/schemas/SetChecks"}
+        - {$ref: "#/components/schemas/SetGroups"}
+        - {$ref: "#/components/schemas/SetPersistentClients"}
       properties:
         op: {type: string, enum: [add-service, set-service, delete-service, add-destination, set-destination, delete-destination, set-sync, set-timeouts, set-vips, set-checks, set-groups, set-persistent-clients]}
-        key: {$ref: "#/components/schemas/ServiceKey"}
-        service: {$ref: "#/components/schemas/Service"}
+        key: {$ref: "#/components/schemas/ServiceKey", description: "The service that the change concerns. Its name does not work here."}
+        service: {$ref: "#/components/schemas/Service", description: "The settings, without destinations. Its field service must equal key."}
         destination: {$ref: "#/components/schemas/Destination"}
-        address: {type: string, description: "The destination to delete."}
+        address: {type: string, description: "The destination to delete, as ADDRESS:PORT or [IPv6]:PORT."}
         sync: {$ref: "#/components/schemas/Sync"}
         timeouts: {$ref: "#/components/schemas/Timeouts"}
         vips: {$ref: "#/components/schemas/VIPs"}
         groups: {$ref: "#/components/schemas/Groups"}
         checks: {$ref: "#/components/schemas/Checks"}
         persistent_clients: {$ref: "#/components/schemas/PersistentClients"}
+    AddService:
+      description: >-
+        Adds a service without destinations. Add those with add-destination, in the same request if you like. Status 409 means that the
+        service exists.
+      x-role: operator
+      x-limited-token: true
+      x-effect: adds
+      required: [op, key, service]
+      properties: {op: {enum: [add-service]}}
+      examples:
+        - {"op": "add-service", "key": "tcp://10.9.0.100:443", "service": {"service": "tcp://10.9.0.100:443", "name": "secure", "checks": ["tcp"]}}
+    SetService:
+      description: >-
+        Replaces all settings of a service, and keeps its destinations. A name, persistence, checks or any other field that you leave out is
+        removed, or gets its default. So start from the answer of GET /v1/service, without its destinations. The loss of checks or
+        persistence gives the warning drops-settings.
+      x-role: operator
+      x-limited-token: true
+      x-effect: replaces
+      required: [op, key, service]
+      properties: {op: {enum: [set-service]}}
+      examples:
+        - {"op": "set-service", "key": "tcp://10.9.0.100:80",
+           "service": {"service": "tcp://10.9.0.100:80", "name": "web", "scheduler": "wrr", "persistence": {"timeout": "5m", "netmask": "255.255.255.0"}, "checks": ["web"]}}
+    DeleteService:
+      description: >-
+        Deletes a service with its destinations.
+      x-role: operator
+      x-limited-token: true
+      x-effect: deletes
+      required: [op, key]
+      properties: {op: {enum: [delete-service]}}
+      examples:
+        - {"op": "delete-service", "key": "tcp://10.9.0.100:80"}
+    AddDestination:
+      description: >-
+        Adds a real server to a service. It takes no setting from the other servers, so set forward unless they use droute. Status 409 means
+        that the service has the server.
+      x-role: operator
+      x-limited-token: true
+      x-effect: adds
+      required: [op, key, destination]
+      properties: {op: {enum: [add-destination]}}
+      examples:
+        - {"op": "add-destination", "key": "tcp://10.9.0.100:80", "destination": {"address": "10.9.0.23:80", "name": "web3", "forward": "droute"}}
+    SetDestination:
+      description: >-
+        Replaces all settings of the real server at destination.address. Each field that you leave out is removed, or gets its default:
+        weight becomes 1, forward becomes droute, and the service's checks apply. So start from the server's entry in the answer of GET
+        /v1/service. The loss of checks gives the warning drops-settings.
+      x-role: operator
+      x-limited-token: true
+      x-effect: replaces
+      required: [op, key, destination]
+      properties: {op: {enum: [set-destination]}}
+      examples:
+        - {"op": "set-destination", "key": "tcp://10.9.0.100:80", "destination": {"address": "10.9.0.22:80", "forward": "droute", "weight": 5}}
+    DeleteDestination:
+      description: >-
+        Deletes a real server from a service. The service's delete_delay and the parameter now say when its connections end.
+      x-role: operator
+      x-limited-token: true
+      x-effect: deletes
+      required: [op, key, address]
+      properties: {op: {enum: [delete-destination]}}
+      examples:
+        - {"op": "delete-destination", "key": "tcp://10.9.0.100:80", "address": "10.9.0.22:80"}
+    SetSync:
+      description: >-
+        Replaces all settings of the connection sync. Each field that you leave out gets its default.
+      x-role: operator
+      x-limited-token: false
+      x-effect: replaces
+      required: [op, sync]
+      properties: {op: {enum: [set-sync]}}
+      examples:
+        - {"op": "set-sync", "sync": {"id": 7, "transport": "cluster"}}
+    SetTimeouts:
+      description: >-
+        Replaces all three timeouts. The table no longer sets one that you leave out, and each kernel keeps the value that it has.
+      x-role: operator
+      x-limited-token: false
+      x-effect: replaces
+      required: [op, timeouts]
+      properties: {op: {enum: [set-timeouts]}}
+      examples:
+        - {"op": "set-timeouts", "timeouts": {"tcp": "1h", "udp": "2m"}}
+    SetVIPs:
+      description: >-
+        Replaces the whole list of virtual addresses outside groups, with their routes and rules. An address that you leave out is removed.
+      x-role: operator
+      x-limited-token: false
+      x-effect: replaces
+      required: [op, vips]
+      properties: {op: {enum: [set-vips]}}
+      examples:
+        - {"op": "set-vips", "vips": [{"address": "10.9.0.100/24",
+           "routes": [{"to": "default", "via": "10.9.0.1", "table": 7}], "rules": [{"from": "10.9.0.100", "table": 7}]}]}
+    SetChecks:
+      description: >-
+        Replaces all definitions of health checks. A definition that you leave out is deleted, which is refused while a service or a server
+        uses it.
+      x-role: operator
+      x-limited-token: false
+      x-effect: replaces
+      required: [op, checks]
+      properties: {op: {enum: [set-checks]}}
+      examples:
+        - {"op": "set-checks", "checks": {"web": {"http": {"path": "/healthz"}, "interval": "5s"}, "replica": {"exec": {"run": "replica-lag"}}}}
+    SetGroups:
+      description: >-
+        Replaces all groups. A group that you leave out is deleted.
+      x-role: operator
+      x-limited-token: false
+      x-effect: replaces
+      required: [op, groups]
+      properties: {op: {enum: [set-groups]}}
+      examples:
+        - {"op": "set-groups", "groups": {"mail": {"vips": ["10.9.0.110", {"address": "10.9.0.111/24"}], "prefer": ["d2"]}}}
+    SetPersistentClients:
+      description: >-
+        Replaces the setting persistent_clients of the table.
+      x-role: operator
+      x-limited-token: false
+      x-effect: replaces
+      required: [op, persistent_clients]
+      properties: {op: {enum: [set-persistent-clients]}}
+      examples:
+        - {"op": "set-persistent-clients", "persistent_clients": "stay"}
     WriteResult:
       type: object
       required: [revision, changed, pending]
@@ -1182,11 +1586,12 @@ components:
         warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}}
     Proposal:
       type: object
+      description: Has exactly one of its fields, each of which stands for the operation with that body. In replace, a table without the key services counts as one with none.
       additionalProperties: false
       minProperties: 1
       maxProperties: 1
       properties:
-        changes: {type: array, items: {$ref: "#/components/schemas/Change"}}
+        changes: {type: array, minItems: 1, items: {$ref: "#/components/schemas/Change"}}
         replace: {$ref: "#/components/schemas/Table"}
         rollback: {type: integer, description: "A revision in the history."}
         drain: {$ref: "#/components/schemas/Drain"}
@@ -1219,7 +1624,7 @@ components:
       description: A way in which a change may stop traffic.
       required: [code, message]
       properties:
-        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, drained, shared-name, passed-name, no-server, mixed-forward, mixed-port, odd-check, odd-keys, ftp, odd-sync, no-anycast, odd-anycast, no-group, odd-group, no-member, lost-primary, lost-check, two-primaries, no-forwarding, no-scheduler, lacks, host-wide, new-source, new-service, no-downgrade, has-clients, missing-key or silent. Later versions may add codes."}
+        code: {type: string, description: "no-director, node-address, few-directors, in-use, subnet, routing, no-route, lost-route, no-gateway, diverts, unchecked, no-vip, drained, shared-name, passed-name, no-server, mixed-forward, mixed-port, odd-check, odd-keys, ftp, odd-sync, no-anycast, odd-anycast, no-group, odd-group, no-member, lost-primary, lost-check, two-primaries, no-forwarding, no-scheduler, lacks, host-wide, new-source, new-service, no-downgrade, has-clients, missing-key, silent, drops-settings, breaks-connections, reshuffles, server-setup, snat-protocol, shared-port or director-server. Later versions may add codes."}
         message: {type: string}
         blocks: {type: boolean, description: "The change is refused without force."}
     Difference:
@@ -1659,9 +2064,10 @@ components:
     Scope: {type: array, items: {type: string}, description: "Prefixes of addresses, such as 10.9.0.64/26, and services."}
     ForgetRequest:
       type: object
+      additionalProperties: false
       required: [address]
       properties:
-        address: {type: string, example: "10.9.0.100:8080"}
+        address: {type: string, description: "A VIP and a port, as ADDRESS:PORT."}
     Forgotten:
       type: object
       required: [address, known]
@@ -1671,6 +2077,7 @@ components:
         missed: {type: array, items: {type: string}, description: "The directors that have not answered."}
     HookRequest:
       type: object
+      additionalProperties: false
       properties:
         group: {type: string, description: "Missing: all groups with one owner."}
         force: {type: boolean, description: "Run active even if standby has not succeeded on every other director."}
@@ -1739,6 +2146,7 @@ components:
     MemberSettings:
       type: object
       additionalProperties: false
+      anyOf: [{required: [drained]}, {required: [preference]}]
       properties:
         drained: {type: boolean, description: "The director is active only while no other director can be."}
         preference: {type: integer, minimum: 0, maximum: 100, description: "Among equally healthy directors, the one with the highest preference takes over. The default is 50. A change causes no failover."}
@@ -1916,7 +2324,7 @@ components:
         reason: {type: string, maxLength: 256}
         by: {type: string, description: "The author's name. Only root may set it; for other callers it is the name of their user."}
         since: {type: string, format: date-time, description: "Set by the agent."}
-        only: {type: string, description: "A scope, with commas between its parts. The drain covers only the services in it. The default is the scope of the caller, which must cover it. Not together with service."}
+        only: {type: string, description: "A scope, with commas between its parts. The drain covers only the services in it, also later ones. The caller's scope must cover it. Not together with service. Without both fields, a drain takes the server out of all services, so it is refused if one of them is outside the scope of a limited token. Otherwise that token's scope is stored here."}
         deadline: {$ref: "#/components/schemas/Seconds", description: "The time after since at which the remaining connections end, at most 31 days. 0 means now; without the field they never do. A repeated drain keeps since, and can only bring the end forward."}
         ended: {type: boolean, description: "The deadline has passed, and the kernels lack the server until the drain ends. Set by the agent."}
     DrainedServer:
@@ -2026,17 +2434,20 @@ components:
         groups: {type: array, items: {type: string}, description: "The groups with one owner that it has, as far as the answering node knows."}
     Problem:
       type: object
-      description: RFC 9457.
+      description: |
+        RFC 9457. The types have these statuses: malformed 400, unauthenticated 401, forbidden 403, not-found 404, exists and id-reused 409,
+        conflict 412, too-large 413, invalid and refused 422, internal 500, no-leader 503, timeout and unknown-outcome 504. After conflict,
+        read the table again. After unknown-outcome, a write may be committed, so repeat it with the same Idempotency-Key.
       required: [type, title, status, detail]
       properties:
         type: {type: string, enum: [malformed, unauthenticated, forbidden, not-found, exists, id-reused, conflict, too-large, invalid, refused, internal, no-leader, unknown-outcome, timeout]}
         title: {type: string}
         status: {type: integer}
         detail: {type: string}
-        errors: {type: array, items: {$ref: "#/components/schemas/FieldError"}, description: "One for each broken rule."}
+        errors: {type: array, items: {$ref: "#/components/schemas/FieldError"}, description: "One for each broken rule, or for each missing field or parameter."}
     FieldError:
       type: object
       required: [field, reason]
       properties:
-        field: {type: string, description: "Such as services[2].destinations[0].weight."}
+        field: {type: string, description: "Such as services[2].destinations[0].weight. If one of several fields is required, it names them all, as in drained or preference."}
         reason: {type: string}

@@ -2,9 +2,6 @@ package apiserver
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"io"
 	"net/http"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
@@ -49,16 +46,12 @@ func (rs *resources) withRestore(r *http.Request, do func(api.Restore) error) er
 	case <-r.Context().Done():
 		return r.Context().Err()
 	}
-	var large *http.MaxBytesError
-	switch restore.File, err = io.ReadAll(r.Body); {
-	case api.KindOf(err) == api.Unauthenticated:
+
+	if restore.File, err = readBody(r, "backup"); err != nil {
 		return err
-	case errors.As(err, &large):
-		return api.NewProblem(api.TooLarge, fmt.Sprintf("the backup is larger than %d MiB", large.Limit>>20))
-	case err != nil:
-		return api.NewProblem(api.Malformed, "request body: "+err.Error())
-	case len(restore.File) == 0:
-		return api.NewProblem(api.Malformed, "the request body is empty")
+	}
+	if len(restore.File) == 0 {
+		return api.NewProblem(api.Malformed, emptyBody)
 	}
 	return do(restore)
 }

@@ -30,11 +30,7 @@ func (rs *resources) replaceMember(w http.ResponseWriter, r *http.Request) error
 }
 
 func (rs *resources) repairMember(w http.ResponseWriter, r *http.Request) error {
-	from := r.URL.Query().Get("from")
-	if from == "" {
-		return api.NewProblem(api.Malformed, "from is missing: name the member whose table is right")
-	}
-	node := r.PathValue("node")
+	node, from := r.PathValue("node"), r.URL.Query().Get("from")
 	return act(rs.agent, w, r, api.EventMemberRepaired, "repaired "+node+" from "+from, func(ctx context.Context) error { return rs.agent.RepairMember(ctx, node, from) })
 }
 
@@ -42,9 +38,6 @@ func (rs *resources) repairMember(w http.ResponseWriter, r *http.Request) error 
 func (rs *resources) postRecover(dryRun bool) func(http.ResponseWriter, *http.Request) error {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		dead := r.URL.Query().Get("dead")
-		if dead == "" {
-			return api.NewProblem(api.Malformed, "dead is missing: name the peer")
-		}
 		force, err := boolQuery(r, "force")
 		if err != nil {
 			return err
@@ -59,9 +52,6 @@ func (rs *resources) patchMember(w http.ResponseWriter, r *http.Request) error {
 	var settings api.MemberSettings
 	if err := readJSON(r, &settings); err != nil {
 		return err
-	}
-	if settings.Drained == nil && settings.Preference == nil {
-		return api.NewProblem(api.Malformed, "neither drained nor preference is set")
 	}
 	node := r.PathValue("node")
 	op := operationOf(settings, node)

@@ -1,12 +1,10 @@
 package apiserver
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"maps"
 	"net"
@@ -101,6 +99,9 @@ func (s *Server) mux(routes map[string]route) http.Handler {
 				defer cancel()
 				err = route.needs.check(r)
 			}
+			if err == nil {
+				err = requireQuery(r)
+			}
 			if err == nil && pattern != getStream { // its parts are read after the header was sent
 				ctx = api.OnAlone(ctx, func(director string) { w.Header().Set(api.HeaderAlone, director) })
 				ctx = api.OnOutdated(ctx, func() { w.Header().Set(api.HeaderOutdated, "true") })
@@ -155,37 +156,6 @@ func withTimeout(r *http.Request) (context.Context, context.CancelFunc, error) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	return ctx, cancel, nil
-}
-
-// readJSON decodes the body of a request into v. Unknown fields are errors.
-func readJSON(r *http.Request, v any) error {
-	var body io.Reader = r.Body
-	var read bytes.Buffer
-	if r.ContentLength >= 0 && r.ContentLength <= api.MaxRequest {
-		body = io.TeeReader(body, &read)
-	}
-	dec := json.NewDecoder(body)
-	dec.DisallowUnknownFields()
-	err := dec.Decode(v)
-	if err == nil {
-		if _, more := dec.Token(); api.KindOf(more) == api.Unauthenticated {
-			err = more
-		} else if !errors.Is(more, io.EOF) {
-			err = errors.New("more than one JSON value")
-		}
-	}
-	var large *http.MaxBytesError
-	switch {
-	case api.KindOf(err) == api.Unauthenticated:
-		return err
-	case errors.As(err, &large):
-		return api.NewProblem(api.TooLarge, fmt.Sprintf("the request is larger than %d MiB", large.Limit>>20))
-	case errors.Is(err, io.EOF):
-		return api.NewProblem(api.Malformed, "the request body is empty")
-	case err != nil:
-		return api.NewProblem(api.Malformed, "request body: "+place(v, read.Bytes())+err.Error())
-	}
-	return nil
 }
 
 func writeJSON(w http.ResponseWriter, v any) error {

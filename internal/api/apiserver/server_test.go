@@ -538,7 +538,7 @@ func TestServerRefuses(t *testing.T) {
 		{name: "no changes", method: "POST", path: "/v1/changes", body: `{}`, want: api.Malformed, says: "changes is missing"},
 		{name: "replace in changes", method: "POST", path: "/v1/changes", body: `{"replace":{"services":[]}}`, want: api.Malformed, says: "PUT /v1/table"},
 		{name: "drain without address", method: "POST", path: "/v1/drains", body: `{"port":80}`, want: api.Malformed, says: "address is missing"},
-		{name: "undrain without address", method: "DELETE", path: "/v1/drains", want: api.Malformed, says: "address: "},
+		{name: "undrain without address", method: "DELETE", path: "/v1/drains", want: api.Malformed, says: "address is missing"},
 		{name: "undrain port", method: "DELETE", path: "/v1/drains?address=10.9.0.1&port=65536", want: api.Malformed, says: `port "65536"`},
 		{name: "undrain service", method: "DELETE", path: "/v1/drains?address=10.9.0.1&service=web", want: api.Malformed, says: `service "web"`},
 		{name: "too large", method: "PUT", path: "/v1/table", body: `{"services":[` + strings.Repeat(" ", ipvs.MaxDocument) + `]}`, want: api.TooLarge, says: "larger than 64 MiB"},

@@ -68,9 +68,6 @@ func (rs *resources) putTable(w http.ResponseWriter, r *http.Request) error {
 	if err := rs.readTable(r, write.Replace); err != nil {
 		return err
 	}
-	if write.Replace.Services == nil { // a mistake must not delete all services
-		return api.NewProblem(api.Malformed, "services is missing; [] means none")
-	}
 	return rs.write(w, r, write)
 }
 
@@ -96,7 +93,7 @@ func (rs *resources) postChanges(w http.ResponseWriter, r *http.Request) error {
 	case write.Replace != nil:
 		return api.NewProblem(api.Malformed, "replace: use PUT /v1/table")
 	case len(write.Changes) == 0:
-		return api.NewProblem(api.Malformed, "changes is missing or empty")
+		return api.NewProblem(api.Malformed, "changes is empty: send at least one change")
 	}
 	return rs.write(w, r, write)
 }
