@@ -461,6 +461,7 @@ services:
 +      - {address: "10.9.0.21:53", forward: droute, weight: 1}
 -  - service: fwmark://7
 -    scheduler: wlc
+# warning: service tcp://10.9.0.100:80: the change removes the persistence, so a client's connections may go to different servers; if that is a mistake, include persistence, because settings that are left out are not kept
 # revision 1: settings changed, 1 service added, 1 changed, 1 deleted
 `)
 	c.must(next, "apply", "-f", "-", "--if-revision", "1")
@@ -519,6 +520,7 @@ services:
 +    checks: [ping, web]
 +    health: {quorum: 1}
 +      - {address: "10.9.0.22:80", forward: droute, weight: 1, checks: [], backup: true}
+# warning: service tcp://10.9.0.100:80: the change removes the health checks of the server 10.9.0.22:80, so a failure there goes unnoticed; if that is a mistake, include the server's checks, because settings that are left out are not kept
 # revision 1: settings changed, 0 services added, 1 changed, 0 deleted
 `, out)
 	if code != exitChanges {

@@ -42,7 +42,7 @@ type described struct {
 func newDescribed(t *testing.T) described {
 	d := described{T: t, doc: loadOpenAPI(t), agent: &tableAgent{fake: newFake(t)}}
 	d.server = NewServer(d.agent, nil)
-	d.convert(d.operation(putTable).RequestBody.Value.Content["application/json"].Example, &d.agent.view.Table)
+	d.convert(d.content(putTable).Example, &d.agent.view.Table)
 	return d
 }
 
@@ -61,6 +61,11 @@ func (d described) convert(from, to any) {
 func (d described) operation(pattern string) *openapi3.Operation {
 	method, path, _ := strings.Cut(pattern, " ")
 	return d.doc.Paths.Value(path).GetOperation(method)
+}
+
+// content returns the description of a route's body, or nil if that is not JSON.
+func (d described) content(pattern string) *openapi3.MediaType {
+	return d.operation(pattern).RequestBody.Value.Content["application/json"]
 }
 
 // kinds returns the schemas of the kinds of Change, by their op.
@@ -90,7 +95,7 @@ func (d described) examples() (list []example) {
 		e := example{name: pattern, pattern: pattern, target: target}
 		if op.RequestBody != nil {
 			e.body = []byte("a backup")
-			if content := op.RequestBody.Value.Content["application/json"]; content != nil {
+			if content := d.content(pattern); content != nil {
 				e.body = content.Example
 			}
 		}

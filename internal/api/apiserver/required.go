@@ -1,6 +1,7 @@
 package apiserver
 
 import (
+	"encoding/json"
 	"net/http"
 	"slices"
 	"strings"
@@ -70,7 +71,7 @@ var (
 
 	serviceShape = &shape{needs: []need{anyOf("service", "write the service's key, such as tcp://10.9.0.100:80")}, inner: shapes{
 		"destinations": destinationShape,
-		"persistence":  {needs: []need{anyOf("timeout", "write a time, such as 5m")}, mayBeEmpty: true}, // 0.8.0 takes {} for none
+		"persistence":  {needs: []need{anyOf("timeout", "write a time, such as 5m")}, unmetBy: lacksTimeout},
 	}}
 	destinationShape = &shape{needs: []need{needEndpoint}}
 	drainShape       = &shape{needs: []need{needServer}}
@@ -109,6 +110,19 @@ var (
 		},
 	}
 )
+
+// lacksTimeout reports whether a persistence has other settings, but no timeout. One with nothing but defaults has always
+// meant that there is none.
+func lacksTimeout(value []byte) bool {
+	var read struct {
+		ipvs.Persistence
+		Timeout any `json:"timeout"`
+	}
+	if json.Unmarshal(value, &read) != nil || read.Timeout != nil && read.Timeout != "" {
+		return false
+	}
+	return ipvs.Service{Persistence: read.Persistence}.Normalize().Persistence != ipvs.Persistence{}
+}
 
 // requireQuery returns a Problem if r lacks a parameter that its route needs.
 func requireQuery(r *http.Request) error {

@@ -53,11 +53,11 @@ func names(p api.Problem, path string) bool {
 // openapi.yaml requires.
 func TestOpenAPIRequiredFields(t *testing.T) {
 	d := newDescribed(t)
-	check := func(path string, e example) {
+	check := func(path string, e example, refusal error) {
 		d.agent.asked = nil
 		w, p := d.send(admin, e)
 
-		switch refusal := d.validate(e); {
+		switch {
 		case path == "replace.services": // see TestFormerRequestsStillSucceed
 		case strings.HasSuffix(path, ".persistence.timeout") && w.Code == http.StatusOK: // the same
 		case refusal != nil && (w.Code != http.StatusBadRequest || !names(p, path) || len(d.agent.asked) > 0):
@@ -70,7 +70,7 @@ func TestOpenAPIRequiredFields(t *testing.T) {
 
 	for _, e := range d.examples() {
 		for path, body := range without(e.body) {
-			check(path[1:], example{e.name, e.pattern, e.target, body})
+			check(path[1:], example{e.name, e.pattern, e.target, body}, d.content(e.pattern).Schema.Value.VisitJSON(body))
 		}
 
 		path, text, _ := strings.Cut(e.target, "?")
@@ -78,7 +78,8 @@ func TestOpenAPIRequiredFields(t *testing.T) {
 		for name := range query {
 			rest := maps.Clone(query)
 			rest.Del(name)
-			check(name, example{e.name, e.pattern, path + "?" + rest.Encode(), e.body})
+			less := example{e.name, e.pattern, path + "?" + rest.Encode(), e.body}
+			check(name, less, d.validate(less))
 		}
 	}
 }
@@ -118,7 +119,7 @@ func TestExamplesHaveEveryRequirement(t *testing.T) {
 	}
 	for _, e := range d.examples() {
 		if _, isJSON := e.body.(map[string]any); isJSON {
-			visit(e.pattern+" ", d.operation(e.pattern).RequestBody.Value.Content["application/json"].Schema, e.body)
+			visit(e.pattern+" ", d.content(e.pattern).Schema, e.body)
 		}
 	}
 
@@ -137,6 +138,7 @@ func TestFormerRequestsStillSucceed(t *testing.T) {
 		{putTable, `{"Services": [{"SERVICE": "fwmark://7", "persistence": {}, "destinations": null}], "vips": null, "groups": null}`},
 		{"POST /v1/changes", `{"changes": [{"service": {}, "destination": {}, "Op": "delete-service", "key": "tcp://10.9.0.100:80"}]}`},
 		{"POST /v1/changes", `{"changes": [{"op": "set-groups", "groups": {}}, {"op": "set-sync", "sync": {}}, {"op": "set-vips", "vips": []}]}`},
+		{putTable, `{"services": [{"service": "fwmark://7", "persistence": {"netmask": "255.255.255.255", "prefix": 0}}]}`},
 		{"PATCH /v1/members/{node}", `{"drained": false}`},
 		{"PATCH /v1/members/{node}", `{"drained": null, "preference": 0}`},
 	} {
@@ -154,8 +156,8 @@ func TestMissingFields(t *testing.T) {
 		count int
 		says  string
 	}{
-		``: {1, "changes is missing"},
-		`{"changes": [{"op": "set-service"}]}`:                    {2, "changes[0].service is missing"},
+		``:                                     {1, "changes is missing"},
+		`{"changes": [{"op": "set-service"}]}`: {2, "changes[0].service is missing"},
 		`{"changes": [{"op": "set-sync", "sync": null}]}`:         {1, "changes[0].sync is missing"},
 		`{"changes": [{"op": "", "key": "fwmark://7"}]}`:          {1, "changes[0].op is missing"},
 		`{"changes": [{"op": "delete-service", "key": ""}]}`:      {1, "changes[0].key is missing"},

@@ -15,11 +15,11 @@ import (
 // A shape says which fields a JSON object needs. It applies to each object of a list too. A field with null or "" counts
 // as missing.
 type shape struct {
-	needs      []need
-	byOp       map[ipvs.Op][]need // further needs, by the value of the field op, which ignores all other fields
-	mayBeEmpty bool               // an object without fields needs nothing
-	inner      shapes
-	each       *shape // of all fields, in an object whose keys are names
+	needs   []need
+	byOp    map[ipvs.Op][]need      // further needs, by the value of the field op, which ignores all other fields
+	unmetBy func(value []byte) bool // if set, it judges the only need, in place of the fields' presence
+	inner   shapes
+	each    *shape // of all fields, in an object whose keys are names
 }
 
 // shapes has the shapes of fields, by their names.
@@ -50,16 +50,20 @@ func (s *shape) missingIn(data []byte) []api.FieldError {
 // scan reads the next value. It returns what the value lacks, with paths from there, and whether it counts as present.
 func (s *shape) scan(dec *jsontext.Decoder) (missing []api.FieldError, present bool, err error) {
 	switch kind := dec.PeekKind(); {
-	case s != nil && kind == '{':
+	case s == nil || s.unmetBy != nil:
+	case kind == '{':
 		missing, err = s.scanObject(dec)
 		return missing, true, err
-	case s != nil && kind == '[' && dec.StackDepth() < maxDepth:
+	case kind == '[' && dec.StackDepth() < maxDepth:
 		missing, err = s.scanList(dec)
 		return missing, true, err
 	}
 
 	value, err := dec.ReadValue()
-	return nil, string(value) != "null" && string(value) != `""`, err
+	if s != nil && s.unmetBy != nil && s.unmetBy(value) {
+		missing = []api.FieldError{s.needs[0].unmet(".")}
+	}
+	return missing, string(value) != "null" && string(value) != `""`, err
 }
 
 // maxDepth is beyond that of any valid request. It keeps the paths in lists of lists short.
@@ -132,10 +136,6 @@ func (s *shape) scanObject(dec *jsontext.Decoder) (missing []api.FieldError, err
 
 // judge returns what an object with the fields in has lacks. inside is what the values of those fields lack.
 func (s *shape) judge(op ipvs.Op, has []string, inside []api.FieldError) (missing []api.FieldError) {
-	if s.mayBeEmpty && len(has) == 0 {
-		return nil
-	}
-
 	needs := s.needs
 	if s.byOp != nil {
 		needs = slices.Concat(needs, s.byOp[op])
