@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"reflect"
+	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 )
@@ -47,13 +49,22 @@ func decode(data []byte, v any) error {
 	case errors.Is(err, io.EOF):
 		return errors.New(emptyBody)
 	case err != nil && len(data) <= api.MaxRequest: // place decodes its data several times
-		return fmt.Errorf("request body: %s%w", place(v, data), err)
+		return errors.New("request body: " + place(v, data) + withoutStructs(err))
 	case err != nil:
-		return fmt.Errorf("request body: %w", err)
+		return errors.New("request body: " + withoutStructs(err))
 	}
 
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
 		return errors.New("request body: more than one JSON value")
 	}
 	return nil
+}
+
+// withoutStructs returns the text of a decoder's error, which would otherwise show the declaration of a Go struct.
+func withoutStructs(err error) string {
+	e, ok := errors.AsType[*json.UnmarshalTypeError](err)
+	if !ok || e.Type.Kind() != reflect.Struct || e.Type.Name() != "" {
+		return err.Error()
+	}
+	return strings.Replace(err.Error(), e.Type.String(), "object", 1)
 }

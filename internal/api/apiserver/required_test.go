@@ -163,6 +163,7 @@ func TestMissingFields(t *testing.T) {
 		`{"changes": [{"op": "delete-service", "key": ""}]}`:      {1, "changes[0].key is missing"},
 		`{"changes": [{"op": "delete-service", "kye": "x"}]}`:     {1, `unknown field "kye"`},
 		`{"changes": [{"op": "set-groups", "groups": {"A":{}}}]}`: {1, "changes[0].groups.A.vips is missing"},
+		`{"changes": [{"op": "set-service", "service": "web"}]}`:  {1, "changes.0.service of type object"},
 		`{"changes": [{"op": "delete-service"`:                    {0, "unexpected EOF"},
 		`{"changes": ` + strings.Repeat("[", 20000):               {0, "request body"},
 		many: {maxMissing, "changes[19].op is missing"},
