@@ -26,6 +26,24 @@ func TestEveryWriteShowsWarnings(t *testing.T) {
 	}
 }
 
+func TestOnlyUnaskedLossesOfSettingsAreShown(t *testing.T) {
+	c := newCLI(t)
+	c.agent.warnings = []api.Warning{{Code: impact.DropsSettings, Message: "it is gone"}}
+	for _, tt := range []struct {
+		line  string
+		warns bool
+	}{
+		{"apply -f -", true},
+		{"service set tcp://10.9.0.100:80 --checks= --persistence-timeout 0", false},
+		{"server set tcp://10.9.0.100:80 10.9.0.21 --checks=", false},
+		{"ipvsadm -E -t 10.9.0.100:80 -s rr", true},
+	} {
+		if _, errOut, code := c.run(smallTable, strings.Fields(tt.line)...); code != exitOK || strings.Contains(errOut, "it is gone") != tt.warns {
+			t.Errorf("%s: exit %d, %q", tt.line, code, errOut)
+		}
+	}
+}
+
 func TestIPVSAdmAndVIPs(t *testing.T) {
 	c := newCLI(t)
 	c.must(smallTable, "apply", "-f", "-")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
+	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -70,6 +71,10 @@ func (o *Options) WriteWith(ctx context.Context, cmd *cobra.Command, client *api
 	result, err := o.Commit(ctx, client, w)
 	if err != nil {
 		return err
+	}
+
+	if len(w.Changes) > 0 { // commands that edit keep what the operator has not named, so such a loss was asked for
+		result.Warnings = slices.DeleteFunc(result.Warnings, func(w api.Warning) bool { return w.Code == impact.DropsSettings })
 	}
 
 	text := Outcome(result, detail)
