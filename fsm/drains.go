@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/model/feature"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/machine"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -42,6 +43,9 @@ func (r DrainServers) check(Command) error {
 }
 
 func (r DrainServers) level() int {
+	if slices.ContainsFunc(r.Add, func(d ipvs.Drain) bool { return d.Name != "" }) {
+		return feature.Servers
+	}
 	if slices.ContainsFunc(r.Add, func(d ipvs.Drain) bool { return d.Deadline.Set }) {
 		return feature.Deadlines
 	}
@@ -56,13 +60,14 @@ func (r DrainServers) level() int {
 
 func (r DrainServers) apply(s State, _ Command, _ *Result) (State, error) {
 	have := s.effective.Drains()
-	list := slices.Clone(have.List())
+	removed := map[ipvs.Target]bool{}
 	for _, t := range r.Remove {
 		if _, drained := have.Find(t); !drained {
 			return s, reject(NotFound, notDrained(t, have))
 		}
-		list = slices.DeleteFunc(list, func(d ipvs.Drain) bool { return d.Target() == t })
+		removed[t] = true
 	}
+	list := slices.DeleteFunc(slices.Clone(have.List()), func(d ipvs.Drain) bool { return removed[d.Target()] })
 	effective := s.effective
 	for _, d := range r.Add {
 		includes := func(t ipvs.Target) bool {
@@ -82,6 +87,22 @@ func (r DrainServers) apply(s State, _ Command, _ *Result) (State, error) {
 		return s, err
 	}
 	s.effective = effective.WithDrains(drains)
+	return s, nil
+}
+
+// withNamesDrained extends the drains of names to the destinations that c has added to the table before.
+func (s State) withNamesDrained(before ipvs.Table, c Command) (State, error) {
+	have := s.effective.Drains()
+	added := machine.View{Table: s.table, Names: s.names, Caller: c.Team}.Following(before, have)
+	if len(added) == 0 {
+		return s, nil
+	}
+
+	drains, err := ipvs.DrainsUpTo(ipvs.MaxStoredDrains, slices.Concat(have.List(), added)...)
+	if err != nil {
+		return s, fmt.Errorf("extend the drain of %s to %s: %w", added[0].Name, added[0].Target(), err)
+	}
+	s.effective = s.effective.WithDrains(drains)
 	return s, nil
 }
 

@@ -86,6 +86,10 @@ func (s State) after(c Command, result *Result) (State, error) {
 		if next.names = s.namesAfter(c, next.table); len(next.names) > max(maxLocalNames, len(s.names)) {
 			return s, fmt.Errorf("teams would share %d names, the limit is %d: choose names that no other team has", len(next.names), maxLocalNames)
 		}
+		var full error
+		if next, full = next.withNamesDrained(s.table, c); full != nil {
+			return s, full
+		}
 	}
 	return next, err
 }

@@ -1,6 +1,7 @@
 package ipvs
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/netip"
 	"slices"
@@ -52,8 +53,10 @@ func (d Drain) endsBefore(o Drain) bool {
 }
 
 // Replacing returns what to store for the request d in place of former, which is zero if the server was not drained.
-// A drain with a deadline keeps its beginning and can only get shorter, so no clock can postpone its end.
+// A drain with a deadline keeps its beginning and can only get shorter, so no clock can postpone its end. A request without a name
+// keeps the former one.
 func (d Drain) Replacing(former Drain) Drain {
+	d.Name = cmp.Or(d.Name, former.Name)
 	d.Ended = d.Ended || former.Ended || d.Deadline == DeadlineAfter(0)
 	if !former.Deadline.Set {
 		return d

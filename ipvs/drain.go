@@ -3,6 +3,7 @@ package ipvs
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"net/netip"
 	"slices"
 	"time"
@@ -19,6 +20,10 @@ type Drain struct {
 	By      string     `json:"by,omitempty"`     // who asked, for people; at most 128 bytes
 	Since   time.Time  `json:"since,omitzero"`   // when the operator asked
 	Only    ScopeText  `json:"only,omitempty"`   // only the services in this scope, also later ones; empty = no limit
+
+	// Name is that of the machine whose drain this is a part of, at most MaxName bytes. The parts end together, and the
+	// cluster adds one for each address that the name gains.
+	Name string `json:"name,omitempty"`
 
 	// Deadline is the time after Since at which the server's connections end.
 	Deadline Deadline `json:"deadline,omitzero"`
@@ -59,12 +64,17 @@ func (t Target) Covers(k ServiceKey, addr netip.AddrPort) bool {
 }
 
 // Covered returns the services of t with a destination that target includes, in key
-// order. It visits all services.
+// order. It visits all services, unless target names one.
 func (t Table) Covered(target Target) []ServiceKey {
+	services := t.Services()
+	if target.Service != (ServiceKey{}) {
+		services = slices.Values([]*Service{t.Service(target.Service)})
+	}
+
 	var keys []ServiceKey
 	r := reachOf(target)
-	for s := range t.Services() {
-		if slices.ContainsFunc(s.Destinations, func(d Destination) bool { return r.covers(s.Key, d.Addr) }) {
+	for s := range services {
+		if s != nil && slices.ContainsFunc(s.Destinations, func(d Destination) bool { return r.covers(s.Key, d.Addr) }) {
 			keys = append(keys, s.Key)
 		}
 	}
@@ -104,6 +114,7 @@ func (d Drain) Validate() error {
 		_, err := ParseScope(string(d.Only))
 		f.add("only", err)
 	}
+	f.add("name", CheckText(d.Name, MaxName))
 	f.add("reason", CheckText(d.Reason, MaxComment))
 	f.add("by", CheckText(d.By, 128))
 	f.add("deadline", d.Deadline.After.check(MaxTimeout))
@@ -117,7 +128,9 @@ func (d Drain) Validate() error {
 // Those of an Effective also cover its deleted servers, which List and Find leave out.
 type Drains struct {
 	list      []Drain // sorted by target
-	byAddress map[netip.Addr][]reach
+	addresses map[netip.Addr]bool
+	reaches   map[Target][]reach // by their target without Only
+	named     bool
 	deleted   deletedServers
 }
 
@@ -143,12 +156,13 @@ func DrainsUpTo(limit int, list ...Drain) (Drains, error) {
 		return Drains{}, invalidf("%d drained servers, the limit is %d: undrain those that are back", len(d.list), limit)
 	}
 	if len(d.list) > 0 {
-		d.byAddress = map[netip.Addr][]reach{}
+		d.addresses, d.reaches = map[netip.Addr]bool{}, map[Target][]reach{}
 	}
 	for _, one := range d.list {
-		r := reachOf(one.Target())
+		r, unscoped := reachOf(one.Target()), Target{Address: one.Address, Port: one.Port, Service: one.Service}
 		r.ended = one.Ended
-		d.byAddress[one.Address] = append(d.byAddress[one.Address], r)
+		d.addresses[one.Address], d.reaches[unscoped] = true, append(d.reaches[unscoped], r)
+		d.named = d.named || one.Name != ""
 	}
 	return d, nil
 }
@@ -192,16 +206,61 @@ func (d Drains) Cover(k ServiceKey, addr netip.AddrPort) bool {
 	if _, deleted := d.DeletedAt(k, addr); deleted {
 		return true
 	}
-	if d.byAddress == nil {
-		return false
+	for range d.covering(k, addr) {
+		return true
 	}
-	return slices.ContainsFunc(d.byAddress[addr.Addr()], func(r reach) bool { return r.covers(k, addr) })
+	return false
+}
+
+// covering yields the drains that cover a destination, in their order. Its time does not grow with the server's drains in
+// other services or on other ports.
+func (d Drains) covering(k ServiceKey, addr netip.AddrPort) iter.Seq[reach] {
+	return func(yield func(reach) bool) {
+		if !d.addresses[addr.Addr()] {
+			return
+		}
+		for _, port := range slices.Compact([]uint16{0, addr.Port()}) {
+			for _, service := range [...]ServiceKey{{}, k} {
+				for _, r := range d.reaches[Target{Address: addr.Addr(), Port: port, Service: service}] {
+					if r.scope.Has(k) && !yield(r) {
+						return
+					}
+				}
+			}
+		}
+	}
 }
 
 // ended reports whether the deadline of a drain of the destination has passed.
 func (d Drains) ended(k ServiceKey, addr netip.AddrPort) bool {
-	return slices.ContainsFunc(d.byAddress[addr.Addr()], func(r reach) bool { return r.ended && r.covers(k, addr) })
+	for r := range d.covering(k, addr) {
+		if r.ended {
+			return true
+		}
+	}
+	return false
 }
+
+// Covered returns what Table.Covered does for each drain, in one visit to all services.
+func (d Drains) Covered(t Table) map[Target][]ServiceKey {
+	covered := map[Target][]ServiceKey{}
+	if len(d.list) == 0 {
+		return covered
+	}
+	for s := range t.Services() {
+		for _, one := range s.Destinations {
+			for r := range d.covering(s.Key, one.Addr) {
+				if keys := covered[r.Target]; len(keys) == 0 || keys[len(keys)-1] != s.Key {
+					covered[r.Target] = append(keys, s.Key)
+				}
+			}
+		}
+	}
+	return covered
+}
+
+// Named reports whether a drain has a Name.
+func (d Drains) Named() bool { return d.named }
 
 // Covering returns a drain that covers the destination addr of the service k: the one that ends soonest, or the first
 // if none has a deadline.
@@ -209,10 +268,7 @@ func (d Drains) Covering(k ServiceKey, addr netip.AddrPort) (drain Drain, found 
 	if server, deleted := d.DeletedAt(k, addr); deleted {
 		drain, found = server.Drain(), true
 	}
-	for _, r := range d.byAddress[addr.Addr()] {
-		if !r.covers(k, addr) {
-			continue
-		}
+	for r := range d.covering(k, addr) {
 		if one, _ := d.Find(r.Target); !found || one.endsBefore(drain) {
 			drain, found = one, true
 		}

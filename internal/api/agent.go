@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/machine"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/spans"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -91,11 +92,13 @@ type Agent interface {
 	// DrainServer stops new connections to a real server, in every table. It waits until the active
 	// director's kernel sends none.
 	DrainServer(ctx context.Context, d ipvs.Drain) (DrainResult, error)
-	// DrainServerWithin is DrainServer for the services in scope. Those that have the server now are in services.
-	DrainServerWithin(ctx context.Context, d ipvs.Drain, scope ipvs.Scope, services []ipvs.ServiceKey) (DrainResult, error)
+	// DrainServers is DrainServer for all servers of a machine, in one write. A limited caller has room for fewer drains.
+	DrainServers(ctx context.Context, d ipvs.Drain, servers machine.Servers, limited bool) (DrainResult, error)
+	// KeepsNames reports whether every member can store the name of a drain.
+	KeepsNames() bool
 	// UndrainServer ends a drain: the server returns to its weight in the table.
 	UndrainServer(ctx context.Context, t ipvs.Target) (DrainResult, error)
-	// UndrainServers is UndrainServer for several drains of one server. It ends all or none.
+	// UndrainServers is UndrainServer for several drains of one machine. It ends all or none.
 	UndrainServers(ctx context.Context, targets []ipvs.Target) (DrainResult, error)
 	// Connections counts the open connections of a real server on the active director.
 	Connections(ctx context.Context, t ipvs.Target) (Connections, error)

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"net/netip"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -14,12 +15,27 @@ type DrainedServer struct {
 	Deleted *ipvs.Destination `json:"deleted,omitempty"`
 }
 
+// SplitDrains separates the drains from the entries that stand for deleted servers.
+func SplitDrains(all []DrainedServer) (drains []DrainedServer, deleted []ipvs.DeletedServer) {
+	for _, one := range all {
+		if d := one.Drain; one.Deleted != nil {
+			deleted = append(deleted, ipvs.DeletedServer{Service: d.Service, Destination: *one.Deleted, Since: d.Since, Delay: d.Deadline.After})
+		} else {
+			drains = append(drains, one)
+		}
+	}
+	return drains, deleted
+}
+
 // DrainResult is the result of a committed drain or undrain.
 type DrainResult struct {
 	Changed  bool              `json:"changed"`           // false: the server was already drained, with no later deadline
 	Services []ipvs.ServiceKey `json:"services"`          // in the table, with a destination that the drain covers
 	Pending  string            `json:"pending,omitempty"` // why the active director may still send new connections; empty: it sends none
 	Warnings []Warning         `json:"warnings,omitempty"`
+
+	// Servers are the addresses that the request has drained or undrained. Port 0 stands for all ports.
+	Servers []netip.AddrPort `json:"servers,omitempty"`
 
 	// Deadline is when the server's connections end; zero: never. An earlier drain may have set it.
 	Deadline time.Time `json:"deadline,omitzero"`

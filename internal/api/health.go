@@ -2,14 +2,54 @@ package api
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/model/machine"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // HealthQuery selects services.
 type HealthQuery struct {
 	Service *ipvs.ServiceKey // only this service, with all its servers; nil: the servers that are not up, of all services
+
+	// Services are several services, instead of Service.
+	Services []ipvs.ServiceKey `json:",omitempty"`
+	// Servers limits those to the destinations of one machine.
+	Servers machine.Servers `json:",omitempty"`
+}
+
+// Has reports whether a destination in one of the services of q is asked for.
+func (q HealthQuery) Has(addr netip.AddrPort) bool { return len(q.Servers) == 0 || q.Servers.Has(addr) }
+
+// InBatches answers a query for Services with one question for each batch of them. Release 0.8.0 understands only the
+// size 1, and is asked in that way if it ignores a larger question.
+func (q HealthQuery) InBatches(size int, ask func(HealthQuery) (HealthReport, error)) (HealthReport, error) {
+	all := HealthReport{Selected: true, Servers: []ServerHealth{}, Warnings: []string{}}
+	for batch := range slices.Chunk(q.Services, size) {
+		part := HealthQuery{Services: batch, Servers: q.Servers}
+		if size == 1 {
+			part = HealthQuery{Service: &batch[0]}
+		}
+		one, err := ask(part)
+		switch {
+		case err != nil:
+			return HealthReport{}, err
+		case size > 1 && !one.Selected:
+			return q.InBatches(1, ask)
+		}
+
+		all.Node = one.Node
+		all.Count.Services += len(batch)
+		for _, s := range one.Servers {
+			if q.Has(s.Address) {
+				all.Count.Add(s)
+				all.Servers = append(all.Servers, s)
+			}
+		}
+		all.Warnings = append(all.Warnings, slices.DeleteFunc(one.Warnings, func(w string) bool { return slices.Contains(all.Warnings, w) })...)
+	}
+	return all, nil
 }
 
 // MaxUnhealthy is the maximum number of servers in a HealthReport without a service in the query.
@@ -22,6 +62,8 @@ type HealthReport struct {
 	Servers  []ServerHealth `json:"servers"`  // in the order of services and addresses
 	Count    HealthCount    `json:"count"`    // of all services, or of the one in the query
 	Warnings []string       `json:"warnings"` // why results are missing, or do not count
+	// Selected confirms that the report is for several services, or for a machine. Release 0.8.0 ignores such a query.
+	Selected bool `json:"selected,omitempty"`
 }
 
 // HealthCount counts the destinations of services.
@@ -32,6 +74,23 @@ type HealthCount struct {
 	Other    int `json:"other"` // drained, new, or without checks
 	// States counts in more detail, and includes the services without checks.
 	States ServerCounts `json:"states,omitzero"`
+}
+
+// Add counts a server, unless it is deleted.
+func (c *HealthCount) Add(one ServerHealth) {
+	if one.Deleted {
+		return
+	}
+
+	c.States.Add(one.State, one.Serving)
+	switch one.State {
+	case ServerUp, ServerStarting:
+		c.Up++
+	case ServerDown:
+		c.Down++
+	default:
+		c.Other++
+	}
 }
 
 // The states of a server.

@@ -26,19 +26,21 @@ var completionLimit = 200 * time.Millisecond
 // a tab. args are the arguments before it, and typed is the beginning of the word.
 type completer func(ctx context.Context, client *apiclient.Client, cmd *cobra.Command, args []string, typed string) ([]string, error)
 
-// sources holds the completer for each placeholder in a usage line, such as SERVICE in "health [SERVICE]", and
+// sources holds the completer for each placeholder in a usage line, such as SERVICE in "get [SERVICE...]", and
 // for each placeholder of a flag's value, which is in lower case there.
 var sources = map[string]completer{
-	"SERVICE":      completeServices,
-	"DESTINATION":  completeDestinations,
-	"ADDRESS:PORT": completeDestinations,
-	"VIP":          completeVIPs,
-	"DIRECTORS":    completeNodes,
-	"GROUP":        completeGroups,
-	"NODE":         completeNodes,
-	"CHECK":        completeChecks,
-	"CHECKS":       completeChecks,
-	"REVISION":     completeRevisions,
+	"SERVICE":        completeServices,
+	"SERVER":         completeMachines,
+	"SERVICE|SERVER": completeServicesAndMachines,
+	"DESTINATION":    completeDestinations,
+	"ADDRESS:PORT":   completeDestinations,
+	"VIP":            completeVIPs,
+	"DIRECTORS":      completeNodes,
+	"GROUP":          completeGroups,
+	"NODE":           completeNodes,
+	"CHECK":          completeChecks,
+	"CHECKS":         completeChecks,
+	"REVISION":       completeRevisions,
 }
 
 // flagWords holds the completions for flags whose values are checked later. Flags of type choice have their own.
@@ -93,10 +95,13 @@ func completeArgument(o *session.Options, cmd *cobra.Command, args []string, typ
 	if last := len(placeholders) - 1; at > last && last >= 0 && strings.Contains(placeholders[last], "...") {
 		at = last
 	}
-	if at >= len(placeholders) {
+	if at >= len(placeholders) || cmd.Flags().Changed("like") { // the arguments are then new addresses
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	placeholder := strings.NewReplacer("[", "", "]", "", "...", "").Replace(placeholders[at])
+	if cmd.Use == "delete [SERVICE] DESTINATION" && at == 0 {
+		placeholder = "SERVICE|SERVER"
+	}
 	return completeWith(o, cmp.Or(cmd.Annotations[session.CompletedAs], placeholder), cmd, args, typed)
 }
 
@@ -155,6 +160,27 @@ func completeServices(ctx context.Context, client *apiclient.Client, cmd *cobra.
 	return words, err
 }
 
+// completeMachines returns the name of each real server, or its address if it has none.
+func completeMachines(ctx context.Context, client *apiclient.Client, _ *cobra.Command, _ []string, _ string) (words []string, err error) {
+	view, err := client.Table(ctx, true)
+	for s := range view.Table.Services() {
+		for _, d := range s.Destinations {
+			words = append(words, cmp.Or(d.Name, d.Addr.Addr().String()))
+		}
+	}
+	slices.Sort(words)
+	return slices.Compact(words), err
+}
+
+// completeServicesAndMachines offers machines only if no service fits, because there are many more.
+func completeServicesAndMachines(ctx context.Context, client *apiclient.Client, cmd *cobra.Command, args []string, typed string) ([]string, error) {
+	words, err := completeServices(ctx, client, cmd, args, typed)
+	if err != nil || slices.ContainsFunc(words, func(w string) bool { return strings.HasPrefix(w, typed) }) {
+		return words, err
+	}
+	return completeMachines(ctx, client, cmd, args, typed)
+}
+
 // completeDestinations returns the destinations of the service in args or, without one, of all services.
 func completeDestinations(ctx context.Context, client *apiclient.Client, cmd *cobra.Command, args []string, _ string) (words []string, err error) {
 	switch cmd.Name() {
@@ -164,8 +190,12 @@ func completeDestinations(ctx context.Context, client *apiclient.Client, cmd *co
 		drains, err := table.Undrainable(ctx, client)
 		for _, d := range drains {
 			words = append(words, table.ServerOf(d.Drain.Target())+"\t"+d.Drain.Reason)
+			if d.Drain.Name != "" {
+				words = append(words, d.Drain.Name+"\t"+d.Drain.Reason)
+			}
 		}
-		return words, err
+		slices.Sort(words)
+		return slices.Compact(words), err
 	}
 	view, err := client.Table(ctx, true)
 	if err != nil {
@@ -182,6 +212,9 @@ func completeDestinations(ctx context.Context, client *apiclient.Client, cmd *co
 	for _, s := range services {
 		for _, d := range s.Destinations {
 			words = append(words, d.Addr.String()+"\t"+d.Name)
+			if cmd.Name() == "drain" && d.Name != "" {
+				words = append(words, d.Name)
+			}
 		}
 	}
 	slices.Sort(words)

@@ -94,7 +94,7 @@ open connections: 0
 func TestDrainServerRefuses(t *testing.T) {
 	c := newCLI(t)
 	for args, says := range map[string]string{
-		"drain":                               "ADDRESS[:PORT] is missing",
+		"drain":                               "SERVER is missing",
 		"drain web1":                          `"web1" is neither an IP address nor ADDRESS:PORT, and no destination has that name`,
 		"drain 224.0.0.1":                     "not a unicast address",
 		"drain 10.9.0.21 --service web://1":   "must be tcp, udp",
@@ -123,7 +123,7 @@ func TestANameDrainsBothFamilies(t *testing.T) {
 `, "apply", "-f", "-")
 	c.agent.counts = []api.Connections{{Node: "d1"}, {Node: "d1", Open: 2}, {Node: "d1"}}
 	out, errOut, code := c.run("", "destination", "drain", "one", "--wait")
-	c.want("drain", "10.9.0.21:53 is drained: udp://10.9.0.100:53\n[fd00::21]:53 is drained: udp://[fd00::100]:53\nopen connections: 2\nopen connections: 0\n", out)
+	c.want("drain", "one (10.9.0.21, fd00::21) is drained: udp://10.9.0.100:53, udp://[fd00::100]:53\nopen connections: 2\nopen connections: 0\n", out)
 	if code != 0 || !strings.Contains(errOut, "--deadline") {
 		t.Errorf("the wait for UDP flows: exit %d, %q", code, errOut)
 	}

@@ -19,8 +19,8 @@ func TestNamesThatATeamHasTaken(t *testing.T) {
 `
 	c.must(first, "apply", "-f", "-")
 	c.must(first+`  - {service: "tcp://10.77.0.1:80", name: web, destinations: [{address: "10.9.0.31:80", name: web1}]}`, "apply", "-f", "-")
-	c.want("a server", "10.9.0.21:80 is drained: tcp://10.99.0.1:80\n", c.must("", "destination", "drain", "web1"))
-	c.want("a server in a service", "10.9.0.31:80 in tcp://10.77.0.1:80 is drained\n", c.must("", "destination", "drain", "tcp://10.77.0.1:80", "web1"))
+	c.want("a server", "web1 (10.9.0.21) is drained: tcp://10.99.0.1:80\n", c.must("", "destination", "drain", "web1"))
+	c.want("a server in a service", "web1 (10.9.0.31) in tcp://10.77.0.1:80 is drained\n", c.must("", "destination", "drain", "tcp://10.77.0.1:80", "web1"))
 	if out := c.must("", "get", "web"); !strings.Contains(out, "service: tcp://10.99.0.1:80") {
 		t.Errorf("a service: %s", out)
 	}

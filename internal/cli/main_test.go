@@ -23,6 +23,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/clitest"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/report"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/machine"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -252,6 +253,28 @@ func (f *fake) DrainServer(_ context.Context, d ipvs.Drain) (api.DrainResult, er
 	d.Since, d.By = time.Unix(1e9, 0), "ann"
 	f.drains, _ = ipvs.DrainsOf(append(f.drains.List(), d)...)
 	return api.DrainResult{Services: f.table.Covered(d.Target()), Pending: f.still, Warnings: f.warnings}, f.err
+}
+
+func (f *fake) KeepsNames() bool { return true }
+
+func (f *fake) DrainServers(ctx context.Context, d ipvs.Drain, servers machine.Servers, _ bool) (api.DrainResult, error) {
+	for _, s := range servers {
+		d.Address, d.Port = s.Addr(), s.Port()
+		_, _ = f.DrainServer(ctx, d)
+	}
+	services := servers.Services(f.table)
+	if d.Service != (ipvs.ServiceKey{}) {
+		services = []ipvs.ServiceKey{d.Service}
+	}
+	return api.DrainResult{Services: services, Servers: servers}, f.err
+}
+
+func (f *fake) UndrainServers(ctx context.Context, targets []ipvs.Target) (all api.DrainResult, _ error) {
+	for _, t := range targets {
+		one, _ := f.UndrainServer(ctx, t)
+		all.Services, all.Servers = append(all.Services, one.Services...), append(all.Servers, netip.AddrPortFrom(t.Address, t.Port))
+	}
+	return all, f.err
 }
 
 func (f *fake) UndrainServer(_ context.Context, t ipvs.Target) (api.DrainResult, error) {

@@ -35,10 +35,10 @@ func TestNames(t *testing.T) {
 		{"destination set web 10.9.0.22 -w 6", "revision 4: " + web + " 10.9.0.22:80: weight 5 -> 6"},
 		{"destination add web 10.9.0.22:81 --forward masq", "revision 5: " + web + " 10.9.0.22:81 added"},
 		{"destination delete web 10.9.0.22:81", "revision 6: " + web + " 10.9.0.22:81 deleted"},
-		{"destination drain a", "10.9.0.21:80 is drained: " + web + ", tcp://10.9.0.101:80"},
-		{"destination drain b --service web", "10.9.0.22:80 in " + web + " is drained"},
+		{"destination drain a", "a (10.9.0.21) is drained: " + web + ", tcp://10.9.0.101:80"},
+		{"destination drain b --service web", "b (10.9.0.22) in " + web + " is drained"},
 		{"get web " + web + " -o name", web + "\n" + web},
-		{"get udp://10.9.0.101:53", "# revision 6, 1 of 3 services\n# drained: 10.9.0.21:80, 10.9.0.22:80 in " + web + "; see: ipvs-ha destination drained\nservices:\n  - service: udp://10.9.0.101:53\n    name: \"shop\"\n    scheduler: wlc"},
+		{"get udp://10.9.0.101:53", "# revision 6, 1 of 3 services\n# drained: 10.9.0.21, 10.9.0.22 in " + web + "; see: ipvs-ha destination drained\nservices:\n  - service: udp://10.9.0.101:53\n    name: \"shop\"\n    scheduler: wlc"},
 		{"service delete web", "revision 7: " + web + " (web) deleted, with 10.9.0.21:80, 10.9.0.22:80; to undo this, run: ipvs-ha rollback"},
 	} {
 		c.want(step.args, step.says+"\n", c.must("", strings.Fields(step.args)...))

@@ -73,7 +73,7 @@ func TestUsualForms(t *testing.T) {
 	c.step("destination undrain web 10.9.0.22", exitOK, "10.9.0.22 in tcp://10.9.0.100:80 is not drained")
 	c.step("destination drain 10.9.0.21 10.9.0.22", exitUsage, "takes one server")
 	c.step("destination drain web 10.9.0.22 --service web", exitUsage, "either SERVICE or --service")
-	c.step("destination drain", exitUsage, "ADDRESS[:PORT] is missing")
+	c.step("destination drain", exitUsage, "SERVER is missing")
 	c.step("check tcp", exitUsage, "ADDRESS:PORT is missing")
 	c.step("vip", exitUsage, "missing subcommand: list, add or delete")
 

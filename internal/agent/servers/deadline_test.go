@@ -74,7 +74,8 @@ func TestADeletedServerIsListedAndEnded(t *testing.T) {
 func TestATeamsDeadlineSurvivesASplitAndAJoin(t *testing.T) {
 	c := newTeams(t, fsm.MaxLevel)
 	d := ipvs.Drain{Address: teamServer(1), By: "token shop", Deadline: ipvs.DeadlineAfter(300)}
-	if _, err := c.inspector.DrainServerWithin(t.Context(), d, shop.Scope(), c.services); err != nil {
+	d.Only = shop
+	if _, err := c.drainLimited(t, d); err != nil {
 		t.Fatal(err)
 	}
 	if r, err := c.inspector.DrainServer(t.Context(), ipvs.Drain{Address: d.Address, Service: c.services[1]}); err != nil || r.Deadline.IsZero() {

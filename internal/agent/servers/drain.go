@@ -8,9 +8,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/cluster"
 	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/reply"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/feature"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/machine"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -25,10 +28,11 @@ const (
 // Drains implements api.Agent.
 func (i Inspector) Drains(context.Context) ([]api.DrainedServer, error) {
 	state := i.replica.State()
+	covered := state.Effective().Drains().Covered(state.Effective().Merged())
 	var drains []api.DrainedServer
 	for _, d := range state.Effective().Drains().List() {
 		d.Since = d.Since.Truncate(time.Second) // see beginning
-		drains = append(drains, api.DrainedServer{Drain: d, Services: state.Effective().Merged().Covered(d.Target())})
+		drains = append(drains, api.DrainedServer{Drain: d, Services: covered[d.Target()]})
 	}
 	for _, server := range state.Effective().Drains().Deleted() {
 		d := server.Drain()
@@ -52,20 +56,17 @@ func (i Inspector) DrainedIn(d ipvs.Drain) (services []ipvs.ServiceKey) {
 
 // DrainServer implements api.Agent.
 func (i Inspector) DrainServer(ctx context.Context, d ipvs.Drain) (api.DrainResult, error) {
-	return i.drain(ctx, d, []ipvs.ServiceKey{d.Service}, ipvs.MaxStoredDrains)
+	return i.DrainServers(ctx, d, machine.Servers{netip.AddrPortFrom(d.Address, d.Port)}, false)
 }
 
-// DrainServerWithin implements api.Agent.
-func (i Inspector) DrainServerWithin(ctx context.Context, d ipvs.Drain, scope ipvs.Scope, services []ipvs.ServiceKey) (api.DrainResult, error) {
-	if d.Service == (ipvs.ServiceKey{}) {
-		d.Only = ipvs.ScopeText(scope.String())
-		services = []ipvs.ServiceKey{{}}
-	}
-	return i.drain(ctx, d, services, teamDrains)
+// KeepsNames implements api.Agent.
+func (i Inspector) KeepsNames() bool {
+	isOlder := func(m cluster.Member) bool { return m.Waiting == "" && m.Level < feature.Servers }
+	return i.replica.State().Level() >= feature.Servers || !slices.ContainsFunc(i.node.State().Members, isOlder)
 }
 
-// drain adds d for each of the services, while the cluster has at most limit drains.
-func (i Inspector) drain(ctx context.Context, d ipvs.Drain, services []ipvs.ServiceKey, limit int) (api.DrainResult, error) {
+// DrainServers implements api.Agent.
+func (i Inspector) DrainServers(ctx context.Context, d ipvs.Drain, servers machine.Servers, limited bool) (api.DrainResult, error) {
 	precision := time.Second
 	if d.Deadline.Set {
 		precision = time.Millisecond
@@ -73,42 +74,88 @@ func (i Inspector) drain(ctx context.Context, d ipvs.Drain, services []ipvs.Serv
 	d.Since = time.Now().UTC().Truncate(precision)
 	d.Ended = false
 
-	// Plan catches up with the cluster, but the refusal of a port has the better remedy.
-	plan, err := i.replica.Plan(ctx, api.Proposal{Drain: &d})
-	if err := cmp.Or(checkPort(i.replica.State().Effective(), d.Target()), err); err != nil {
-		return api.DrainResult{}, err
+	targets := servers.Targets(d.Target())
+	var warnings []api.Warning
+	for _, t := range targets {
+		// Plan catches up with the cluster, but the refusal of a port has the better remedy.
+		plan, err := i.replica.Plan(ctx, api.Proposal{Drain: new(drainOf(d, t))})
+		if d.Name == "" && !servers.Has(netip.AddrPortFrom(t.Address, 0)) {
+			err = cmp.Or(checkPort(i.replica.State().Effective(), t), err)
+		}
+		if err != nil {
+			return api.DrainResult{}, err
+		}
+		warnings = append(warnings, plan.Warnings...)
 	}
 
-	d.Since = beginning(d, i.replica.State())
-	request, scope := fsm.DrainServers{Limit: limit}, d.Only.Scope()
-	own := map[ipvs.Target]bool{serverOf(d.Target()): true}
-	for _, o := range i.replica.State().Effective().Drains().List() {
-		if o.By != d.By {
-			continue
-		}
-		own[serverOf(o.Target())] = true
-		included := d.Only != "" && serverOf(o.Target()) == serverOf(d.Target()) && o.Service != (ipvs.ServiceKey{}) && scope.Has(o.Service)
-		if included && !o.Deadline.Set && len(request.Remove) < ipvs.MaxDrains-1 {
-			request.Remove = append(request.Remove, o.Target()) // d takes its place
-		}
-	}
-	if len(own) > ipvs.MaxDrains {
-		return api.DrainResult{}, api.NewProblem(api.Invalid, fmt.Sprintf("%d drained servers, the limit is %d: undrain those that are back", len(own), ipvs.MaxDrains))
-	}
-	var targets []ipvs.Target
-	for _, service := range services {
-		one := d
-		one.Service = service
-		request.Add, targets = append(request.Add, one), append(targets, one.Target())
+	state := i.replica.State()
+	d.Since = beginning(d, state)
+	request, err := drainRequest(state.Effective().Drains(), d, targets, limited)
+	if err != nil {
+		return api.DrainResult{}, err
 	}
 	result, err := i.changeDrains(ctx, d.By, targets, request)
 	if err != nil {
 		return result, err
 	}
-	result.Warnings = append(plan.Warnings, result.Warnings...)
-	result.Deadline, result.Ended = lastEnd(i.replica.State().Effective(), result.Services, d.Target())
-	result.Pending = i.awaitDrainApplied(ctx, d.Target(), result.Ended)
+
+	result.Warnings = slices.Concat(warnings, takenOver(state.Effective().Drains(), d, targets), result.Warnings)
+	result.Deadline, result.Ended = lastEnd(i.replica.State().Effective(), result.Services, servers)
+	ctx, cancel := reply.InTime(ctx)
+	defer cancel()
+	for _, t := range targets {
+		if result.Pending = i.awaitDrainApplied(ctx, t, result.Ended); result.Pending != "" {
+			break
+		}
+	}
 	return result, nil
+}
+
+// drainOf returns d for the server of t.
+func drainOf(d ipvs.Drain, t ipvs.Target) ipvs.Drain {
+	d.Address, d.Port = t.Address, t.Port
+	return d
+}
+
+// drainRequest returns the request that adds d for each of the targets.
+func drainRequest(have ipvs.Drains, d ipvs.Drain, targets []ipvs.Target, limited bool) (fsm.DrainServers, error) {
+	request, scope := fsm.DrainServers{Limit: ipvs.MaxStoredDrains}, d.Only.Scope()
+	if limited {
+		request.Limit = teamDrains
+	}
+	for _, t := range targets {
+		request.Add = append(request.Add, drainOf(d, t))
+	}
+
+	asked, own := serversOf(targets), serversOf(targets)
+	for _, o := range have.List() {
+		if o.By != d.By {
+			continue
+		}
+		own[serverOf(o.Target())] = true
+		included := d.Only != "" && asked[serverOf(o.Target())] && o.Service != (ipvs.ServiceKey{}) && scope.Has(o.Service)
+		if included && !o.Deadline.Set && len(request.Remove) < ipvs.MaxDrains-1 {
+			request.Remove = append(request.Remove, o.Target()) // d takes its place
+		}
+	}
+	if len(own) > ipvs.MaxDrains {
+		return request, api.NewProblem(api.Invalid, fmt.Sprintf("%d drained servers, the limit is %d: undrain those that are back", len(own), ipvs.MaxDrains))
+	}
+	return request, nil
+}
+
+// takenOver warns of the drains of other authors that become a part of d, if that is the drain of a name.
+func takenOver(have ipvs.Drains, d ipvs.Drain, targets []ipvs.Target) (warnings []api.Warning) {
+	for _, t := range targets {
+		if o, drained := have.Find(t); drained && d.Name != "" && o.By != d.By {
+			author := cmp.Or(o.By, "somebody else")
+			if o.Reason != "" {
+				author += " (" + o.Reason + ")"
+			}
+			warnings = append(warnings, api.Warning{Code: impact.Drained, Message: fmt.Sprintf("%s was already drained by %s; ask before you undrain %s, which ends that too", t, author, d.Name)})
+		}
+	}
+	return warnings
 }
 
 // checkPort refuses a new drain of a port to which a service with several ports would go on sending clients. IPVS has one
@@ -169,8 +216,9 @@ func (i Inspector) undrain(ctx context.Context, targets []ipvs.Target, limit int
 	for _, t := range targets {
 		ends[t] = true
 	}
+	servers := serversOf(targets)
 	for _, d := range have.List() {
-		if d.Only == "" || serverOf(d.Target()) != serverOf(targets[0]) || ends[d.Target()] {
+		if d.Only == "" || !servers[serverOf(d.Target())] || ends[d.Target()] {
 			continue
 		}
 		var rest []ipvs.Drain
@@ -206,7 +254,16 @@ func (i Inspector) undrain(ctx context.Context, targets []ipvs.Target, limit int
 // serverOf returns t for all services.
 func serverOf(t ipvs.Target) ipvs.Target { return ipvs.Target{Address: t.Address, Port: t.Port} }
 
-// changeDrains commits a request for targets, which concern one server.
+// serversOf returns the set of serverOf each target.
+func serversOf(targets []ipvs.Target) map[ipvs.Target]bool {
+	servers := map[ipvs.Target]bool{}
+	for _, t := range targets {
+		servers[serverOf(t)] = true
+	}
+	return servers
+}
+
+// changeDrains commits a request for targets, which concern one machine.
 func (i Inspector) changeDrains(ctx context.Context, by string, targets []ipvs.Target, request fsm.DrainServers) (api.DrainResult, error) {
 	former := i.replica.State().Effective()
 	command := fsm.Command{V: fsm.Version, ID: api.NewID(), By: by, Request: request}
@@ -214,15 +271,20 @@ func (i Inspector) changeDrains(ctx context.Context, by string, targets []ipvs.T
 	if _, _, err := i.replica.Propose(ctx, command); err != nil {
 		return api.DrainResult{}, err
 	}
-	servicesIn := func(table ipvs.Table) []ipvs.ServiceKey {
-		return slices.DeleteFunc(table.Covered(serverOf(targets[0])), func(k ipvs.ServiceKey) bool {
-			return !slices.ContainsFunc(targets, func(t ipvs.Target) bool {
-				return t.Service == k || t.Service == ipvs.ServiceKey{} && t.Only.Scope().Has(k)
-			})
-		})
+	servicesIn := func(table ipvs.Table) (keys []ipvs.ServiceKey) {
+		for _, t := range targets {
+			keys = append(keys, table.Covered(t)...)
+		}
+		slices.SortFunc(keys, ipvs.ServiceKey.Compare)
+		return slices.Compact(keys)
 	}
 	state := i.replica.State()
 	result := api.DrainResult{Services: servicesIn(state.Table()), Warnings: warnings}
+	for _, t := range targets {
+		result.Servers = append(result.Servers, netip.AddrPortFrom(t.Address, t.Port))
+	}
+	result.Servers = machine.Sorted(result.Servers)
+
 	// An undrain adds drains too if it splits one, but none for its own targets.
 	drains := len(request.Add) > 0 && request.Add[0].Target() == targets[0]
 	if drains {
@@ -239,8 +301,6 @@ func (i Inspector) changeDrains(ctx context.Context, by string, targets []ipvs.T
 // awaitDrainApplied waits until the directors send no new connections to t and, if its deadline has ended, have none.
 // If ctx ends first, it returns the reason. It asks the kernel, because a drain does not change the table's revision.
 func (i Inspector) awaitDrainApplied(ctx context.Context, t ipvs.Target, ended bool) (reason string) {
-	ctx, cancel := reply.InTime(ctx)
-	defer cancel()
 	for {
 		c, err := i.Connections(ctx, t)
 		// A socket notices the timeout a moment before ctx does, and its error must not replace a known reason.

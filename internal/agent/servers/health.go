@@ -28,9 +28,14 @@ func (c *Checker) inspect(j *judge.Judge, query api.HealthQuery, h *api.HealthRe
 	state := c.replica.State()
 	table, effective := state.Effective().Merged(), state.Effective()
 	effective = effective.WithVerdicts(effective.Verdicts().Difference(j.Verdicts())...)
+	h.Selected = len(query.Services) > 0
+	keys := query.Services
+	if query.Service != nil {
+		keys = []ipvs.ServiceKey{*query.Service}
+	}
 	add := func(s *ipvs.Service) {
 		now := effective.Table().Service(s.Key)
-		if query.Service == nil && !s.Checked() && now == s { // nothing to report
+		if len(keys) == 0 && !s.Checked() && now == s { // nothing to report
 			for _, d := range s.Destinations {
 				h.Count.States.Add(api.ServerUnchecked, d.Weight)
 			}
@@ -38,20 +43,24 @@ func (c *Checker) inspect(j *judge.Judge, query api.HealthQuery, h *api.HealthRe
 		}
 		h.Count.Services++
 		for one := range healthOf(s, j.Service(s.Key), effective) {
-			if !one.Deleted {
-				countServer(&h.Count, one)
+			if !query.Has(one.Address) {
+				continue
 			}
-			if query.Service != nil || one.State != api.ServerUp && one.State != api.ServerUnchecked && len(h.Servers) < api.MaxUnhealthy {
+			h.Count.Add(one)
+			if len(keys) > 0 || one.State != api.ServerUp && one.State != api.ServerUnchecked && len(h.Servers) < api.MaxUnhealthy {
 				h.Servers = append(h.Servers, one)
 			}
 		}
 	}
-	if query.Service == nil {
+	if len(keys) == 0 {
 		for s := range table.Services() {
 			add(s)
 		}
-	} else if s := table.Service(*query.Service); s != nil {
-		add(s)
+	}
+	for _, k := range keys {
+		if s := table.Service(k); s != nil {
+			add(s)
+		}
 	}
 	for _, w := range j.Withheld() {
 		if w.Takeover {
@@ -68,18 +77,6 @@ func (c *Checker) inspect(j *judge.Judge, query api.HealthQuery, h *api.HealthRe
 	}
 	if status.Stretch > 1 {
 		h.Warnings = append(h.Warnings, fmt.Sprintf("this director is overloaded: health checks run %.1f times less often than configured", status.Stretch))
-	}
-}
-
-func countServer(c *api.HealthCount, one api.ServerHealth) {
-	c.States.Add(one.State, one.Serving)
-	switch one.State {
-	case api.ServerUp, api.ServerStarting:
-		c.Up++
-	case api.ServerDown:
-		c.Down++
-	default:
-		c.Other++
 	}
 }
 

@@ -11,6 +11,9 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/health"
 )
 
+// healthBatch is the number of services in one question, which must fit into a message and not hold up the checks.
+const healthBatch = 500
+
 // An Inspector answers API requests about real servers: their health, and their drains.
 type Inspector struct {
 	node    peers.Node
@@ -28,6 +31,13 @@ func (i Inspector) Health(ctx context.Context, query api.HealthQuery) (h api.Hea
 	if query.Service != nil && i.replica.State().Table().Service(*query.Service) == nil {
 		return h, api.NewProblem(api.NotFound, fmt.Sprintf("no virtual service %s", *query.Service))
 	}
+	if len(query.Services) > 0 {
+		return query.InBatches(healthBatch, func(part api.HealthQuery) (api.HealthReport, error) { return i.askHealth(ctx, part) })
+	}
+	return i.askHealth(ctx, query)
+}
+
+func (i Inspector) askHealth(ctx context.Context, query api.HealthQuery) (h api.HealthReport, err error) {
 	if i.checker != nil && i.checker.deputy.judges.Load() {
 		return i.checker.Health(ctx, query)
 	}

@@ -84,7 +84,11 @@ func newTeams(t *testing.T, level int) *teams {
 }
 
 func (c *teams) drainAsShop(t *testing.T, n int) (api.DrainResult, error) {
-	return c.inspector.DrainServerWithin(t.Context(), ipvs.Drain{Address: teamServer(n), By: "token shop"}, shop.Scope(), c.services)
+	return c.drainLimited(t, ipvs.Drain{Address: teamServer(n), By: "token shop", Only: shop})
+}
+
+func (c *teams) drainLimited(t *testing.T, d ipvs.Drain) (api.DrainResult, error) {
+	return c.inspector.DrainServers(t.Context(), d, []netip.AddrPort{netip.AddrPortFrom(d.Address, d.Port)}, true)
 }
 
 func (c *teams) want(t *testing.T, drains int) {
@@ -97,7 +101,7 @@ func (c *teams) want(t *testing.T, drains int) {
 func TestATeamsDrainCountsOnce(t *testing.T) {
 	c := newTeams(t, fsm.MaxLevel)
 	one := ipvs.Drain{Address: teamServer(1), Service: c.services[0], By: "token shop"}
-	if _, err := c.inspector.DrainServerWithin(t.Context(), one, shop.Scope(), c.services[:1]); err != nil {
+	if _, err := c.drainLimited(t, one); err != nil {
 		t.Fatal(err)
 	}
 	c.want(t, 1)

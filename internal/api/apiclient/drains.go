@@ -23,7 +23,7 @@ func (c *Client) DrainsPerService(ctx context.Context) (drains []api.DrainedServ
 }
 
 // DrainServer stops new connections to a real server. It returns when the active director sends
-// none, or when the request times out. The agent sets d.Since and d.Ended.
+// none, or when the request times out. The agent sets d.Since and d.Ended. d has either an address or a name.
 func (c *Client) DrainServer(ctx context.Context, d ipvs.Drain) (result api.DrainResult, err error) {
 	_, err = c.do(ctx, http.MethodPost, "/v1/drains", nil, d, &result)
 	return result, err
@@ -32,6 +32,16 @@ func (c *Client) DrainServer(ctx context.Context, d ipvs.Drain) (result api.Drai
 // UndrainServer ends the drain with that target.
 func (c *Client) UndrainServer(ctx context.Context, t ipvs.Target) (result api.DrainResult, err error) {
 	_, err = c.do(ctx, http.MethodDelete, "/v1/drains?"+targetQuery(t), nil, nil, &result)
+	return result, err
+}
+
+// UndrainMachine ends the drain of the machine with that name, in one service or, if that is zero, in all.
+func (c *Client) UndrainMachine(ctx context.Context, name string, service ipvs.ServiceKey) (result api.DrainResult, err error) {
+	query := url.Values{"name": {name}}
+	if service != (ipvs.ServiceKey{}) {
+		query.Set("service", service.String())
+	}
+	_, err = c.do(ctx, http.MethodDelete, "/v1/drains?"+query.Encode(), nil, nil, &result)
 	return result, err
 }
 

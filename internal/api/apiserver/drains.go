@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/machine"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -35,8 +36,13 @@ func (rs *resources) postDrain(w http.ResponseWriter, r *http.Request) error {
 	if err := readJSON(r, &d); err != nil {
 		return err
 	}
-	if !d.Address.IsValid() {
-		return api.NewProblem(api.Malformed, "address is missing")
+	switch {
+	case d.Name == "" && !d.Address.IsValid():
+		return api.NewProblem(api.Malformed, "address is missing; give it, or the name of a machine")
+	case d.Address.IsValid():
+		d.Name = "" // a listed drain may be repeated, and then keeps its name
+	case d.Port != 0:
+		return api.NewProblem(api.Malformed, "port: a name stands for all its ports; give the address instead")
 	}
 	if d.Only != "" {
 		scope, err := ipvs.ParseScope(string(d.Only))
@@ -44,37 +50,60 @@ func (rs *resources) postDrain(w http.ResponseWriter, r *http.Request) error {
 			return api.NewProblem(api.Malformed, "only: want prefixes or keys of services, with commas between them, in a drain without a service")
 		}
 		if d.Only = ipvs.ScopeText(scope.String()); !callerOf(r).Grant().Only.Covers(scope) {
-			return forbidden(r, "may not drain "+d.Target().String())
+			return forbidden(r, "may not drain "+machine.Describe(d.Name, d.Target()))
 		}
 	}
-	services, err := rs.checkServer(r, d.Target())
+	prepare := rs.addressDrain
+	if d.Name != "" {
+		prepare = rs.machineDrain
+	}
+	drain, err := prepare(r, d)
 	if err != nil {
 		return err
 	}
-	op := operation{kind: api.EventServerDrained, did: "drained the server " + d.Target().String(), by: d.By, reason: d.Reason}
+	op := operation{kind: api.EventServerDrained, did: "drained the server " + machine.Describe(d.Name, d.Target()), by: d.By, reason: d.Reason}
 	if d.Deadline.Set {
 		op.did += " with a deadline of " + d.Deadline.After.String()
 	}
 	d.By, d.Reason = author(r, d.By), cmp.Or(d.Reason, r.URL.Query().Get("message"))
 	return answerDrain(rs.agent, w, r, op, func(ctx context.Context) (api.DrainResult, error) {
-		return rs.drain(ctx, d, callerOf(r).Grant().Only, services)
+		return drain(ctx, d)
 	})
 }
 
 func (rs *resources) deleteDrain(w http.ResponseWriter, r *http.Request) error {
-	t, err := readTarget(r)
+	query, read := r.URL.Query(), readTarget
+	name := query.Get("name")
+	if name != "" {
+		if query.Has("address") || query.Has("port") {
+			return api.NewProblem(api.Malformed, "name: give either this, or an address and perhaps a port")
+		}
+		read = readReach
+	}
+	t, err := read(r)
 	if err != nil {
 		return err
 	}
-	meant, stay, err := rs.drainsMeant(r, t)
-	if err != nil {
+
+	u := undrain{rs: rs, r: r}
+	if u.view, u.drains, err = rs.machines(r, t.Service); err != nil {
 		return err
 	}
-	op := operation{kind: api.EventServerUndrained, did: "undrained the server " + t.String()}
+	if name != "" {
+		err = u.byName(name, t)
+	} else {
+		err = u.byAddress(t)
+	}
+	stay := u.staying(t)
+	if err != nil {
+		return withStaying(err, stay)
+	}
+
+	op := operation{kind: api.EventServerUndrained, did: "undrained the server " + machine.Describe(name, t)}
 	return answerDrain(rs.agent, w, r, op, func(ctx context.Context) (api.DrainResult, error) {
-		result, err := rs.undrain(ctx, callerOf(r).Grant().Only, meant)
+		result, err := rs.undrain(ctx, u.view.Caller, u.ends)
 		result.Warnings = append(result.Warnings, stay...)
-		return result, err
+		return result, withStaying(err, stay)
 	})
 }
 
@@ -105,6 +134,9 @@ func answerDrain(agent api.Agent, w http.ResponseWriter, r *http.Request, op ope
 
 // readTarget reads the server that the query of r names.
 func readTarget(r *http.Request) (t ipvs.Target, err error) {
+	if t, err = readReach(r); err != nil {
+		return t, err
+	}
 	query := r.URL.Query()
 	if t.Address, err = netip.ParseAddr(query.Get("address")); err != nil {
 		return t, api.NewProblem(api.Malformed, "address: "+err.Error())
@@ -116,6 +148,12 @@ func readTarget(r *http.Request) (t ipvs.Target, err error) {
 		}
 		t.Port = uint16(port)
 	}
+	return t, nil
+}
+
+// readReach reads the service and the scope in the query of r.
+func readReach(r *http.Request) (t ipvs.Target, err error) {
+	query := r.URL.Query()
 	if text := query.Get("service"); text != "" {
 		if t.Service, err = ipvs.ParseServiceKey(text); err != nil {
 			return t, api.NewProblem(api.Malformed, err.Error())

@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/machine"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -84,15 +86,16 @@ func (rs *resources) deletedFrom(ctx context.Context, t ipvs.Target, scope ipvs.
 	return slices.Compact(services), err
 }
 
-// drain drains the server of d in the services from checkServer.
-func (rs *resources) drain(ctx context.Context, d ipvs.Drain, scope ipvs.Scope, services []ipvs.ServiceKey) (api.DrainResult, error) {
+// addressDrain checks the request r to drain d.Address, and returns the function that carries it out.
+func (rs *resources) addressDrain(r *http.Request, d ipvs.Drain) (func(context.Context, ipvs.Drain) (api.DrainResult, error), error) {
+	services, err := rs.checkServer(r, d.Target())
 	if len(services) == 0 {
-		return rs.agent.DrainServer(ctx, d)
+		return rs.agent.DrainServer, err
 	}
-	if d.Only != "" {
-		scope, d.Only = d.Only.Scope(), ""
-	}
-	return rs.agent.DrainServerWithin(ctx, d, scope, services)
+	return func(ctx context.Context, d ipvs.Drain) (api.DrainResult, error) {
+		d.Only = reachOf(d.Target(), callerOf(r).Grant().Only).Only
+		return rs.agent.DrainServers(ctx, d, machine.Servers{netip.AddrPortFrom(d.Address, d.Port)}, true)
+	}, nil
 }
 
 // undrain ends the drains from drainsMeant. A limited caller's are always a batch, for which the agent has a lower limit.
@@ -103,20 +106,12 @@ func (rs *resources) undrain(ctx context.Context, scope ipvs.Scope, targets []ip
 	return rs.agent.UndrainServer(ctx, targets[0])
 }
 
-// drainsMeant returns the drains that the request r to undrain t ends, and warns of those that still cover the server.
-func (rs *resources) drainsMeant(r *http.Request, t ipvs.Target) (meant []ipvs.Target, stay []api.Warning, err error) {
+// drainsMeant returns those of the drains that the request r to undrain t ends. If there are none, it returns t.
+func (rs *resources) drainsMeant(r *http.Request, drains []api.DrainedServer, t ipvs.Target) (meant []ipvs.Target, err error) {
 	scope, none := callerOf(r).Grant().Only, ipvs.ServiceKey{}
 	if len(scope) == 0 && t.Service != none {
-		return []ipvs.Target{t}, nil, nil
+		return []ipvs.Target{t}, nil
 	}
-	if _, err := rs.agent.Table(r.Context(), false); err != nil { // Drains answers from this node's copy
-		return nil, nil, err
-	}
-	drains, err := rs.agent.Drains(r.Context())
-	if err != nil {
-		return nil, nil, err
-	}
-	drains = slices.DeleteFunc(slices.Clone(drains), func(d api.DrainedServer) bool { return d.Deleted != nil })
 	exact := slices.ContainsFunc(drains, func(d api.DrainedServer) bool { return d.Drain.Target() == t })
 	widely := t.Service == none && (len(scope) > 0 || !exact)
 	for _, one := range drains {
@@ -136,24 +131,9 @@ func (rs *resources) drainsMeant(r *http.Request, t ipvs.Target) (meant []ipvs.T
 	}
 	if len(meant) == 0 {
 		if _, err := rs.checkServer(r, t); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		meant = []ipvs.Target{t}
 	}
-	for _, one := range drains {
-		d := one.Drain
-		overlaps := d.Address == t.Address && (d.Port == 0 || t.Port == 0 || d.Port == t.Port) &&
-			(d.Service == none || d.Service == t.Service || t.Service == none && scope.Has(d.Service))
-		if d.Only != "" {
-			ends := d.Port == t.Port && (t.Service != none || widely && t.Only == "")
-			overlaps = overlaps && !ends && slices.ContainsFunc(one.Services, func(k ipvs.ServiceKey) bool { return k == t.Service || t.Service == none && scope.Has(k) })
-		}
-		if overlaps && len(one.Services) > 0 && len(stay) < maxStaying && !slices.Contains(meant, d.Target()) {
-			stay = append(stay, api.Warning{Code: "drained", Message: fmt.Sprintf("another drain of %s stays; see: ipvs-ha destination drained", d.Target())})
-		}
-	}
-	return meant, stay, nil
+	return meant, nil
 }
-
-// maxStaying is the number of other drains that an answer names.
-const maxStaying = 8

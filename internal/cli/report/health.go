@@ -20,30 +20,27 @@ import (
 func HealthCommand(o *session.Options) *cobra.Command {
 	var f session.Output
 	cmd := &cobra.Command{
-		Use:   "health [SERVICE]",
+		Use:   "health [SERVICE|SERVER]",
 		Short: "Show which real servers pass their health checks",
 		Long: `Show which real servers pass their health checks.
 
-Without SERVICE, health lists the servers that are not up: down, not checked yet, drained, or
-back and still in slow start. With SERVICE, it lists all servers of that service. A server
-that is "failing, ignored" still gets connections, for example because all others fail too.
+Without an argument, health lists the servers that are not up: down, not checked yet, drained, or
+back and still in slow start. With SERVICE, it lists all servers of the services with that key
+or name. With the name or the address of a real server, it lists that machine in all services.
+A server that is "failing, ignored" still gets connections, for example because all others fail too.
 
 The results are those of the active director, which decide who gets new connections. SERVING
 is the weight in the kernels, WEIGHT the one in the table.`,
 		Example: `  ipvs-ha health
-  ipvs-ha health web --watch`,
+  ipvs-ha health web --watch
+  ipvs-ha health rs1`,
 		Args: session.NamedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			get := func(client *apiclient.Client, ctx context.Context) (report api.HealthReport, err error) {
-				var query api.HealthQuery
+			get := func(client *apiclient.Client, ctx context.Context) (api.HealthReport, error) {
 				if len(args) == 1 {
-					key, err := o.ServiceKey(ctx, client, args[0])
-					if err != nil {
-						return report, err
-					}
-					query.Service = &key
+					return session.HealthOf(ctx, client, args[0])
 				}
-				return client.Health(ctx, query)
+				return client.Health(ctx, api.HealthQuery{})
 			}
 			return session.Show(o, cmd, &f, get, func(out io.Writer, r api.HealthReport) error {
 				if f.Format == "name" {

@@ -2,6 +2,7 @@ package table
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"net/netip"
@@ -23,6 +24,9 @@ delete_delay. They get no such default if the server fails its checks, if the se
 when_down: remove, or if only newer servers remain, as after the switchover of a database.
 A warning counts the connections that break.`
 
+const deletingMachines = `Without SERVICE, a name or an address stands for what a drain of it would cover. The command
+deletes that from all services in one revision, unless a service would be left empty.`
+
 // DestinationCommand returns the command ipvs-ha destination.
 func DestinationCommand(o *session.Options) *cobra.Command {
 	cmd := &cobra.Command{
@@ -33,19 +37,37 @@ func DestinationCommand(o *session.Options) *cobra.Command {
 		RunE:    session.RequireSubcommand,
 	}
 	var addFlags, setFlags destinationFlags
+	var like string
 	add := &cobra.Command{
 		Use:   "add SERVICE ADDRESS[:PORT]",
-		Short: "Add a destination to a virtual service",
+		Short: "Add a destination to a virtual service, or a machine to all services of another",
 		Long: `Add a destination to a virtual service. It gets the forwarding method, the tunnel options and
 the port that the other servers have, unless you give them. If those servers differ, you must.
 A regular server is compared with the regular ones, and a backup with all.
 
-The first server gets the service's port, and droute, or masq if the service has snat.`,
+The first server gets the service's port, and droute, or masq if the service has snat.
+
+With --like, the arguments are instead the addresses of a new machine, one for each family that
+the model has. In one revision, each service of the model gets the new machine, with the model's
+port and settings, but without its name and comment. Other flags change those settings.`,
 		Example: `  ipvs-ha destination add tcp://10.9.0.100:80 10.9.0.21:80 --weight 2
   ipvs-ha destination add tcp://10.9.0.100:80 10.9.0.22:8080 --forward masq
-  ipvs-ha destination add web 10.9.0.29 --name sorry --backup`,
-		Args: session.NamedArgs,
+  ipvs-ha destination add web 10.9.0.29 --name sorry --backup
+  ipvs-ha destination add --like rs1 --name rs3 10.9.0.23 2001:db8::23`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case !cmd.Flags().Changed("like"):
+				return session.NamedArgs(cmd, args)
+			case len(args) == 0:
+				return errors.New("ADDRESS is missing; usage: ipvs-ha destination add --like SERVER ADDRESS [ADDRESS]")
+			}
+			return nil
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("like") {
+				return addMachine(o, cmd, like, args, &addFlags)
+			}
+
 			d := ipvs.DefaultDestination
 			if _, err := parseDestination(args[1], 0); err != nil {
 				return err
@@ -73,6 +95,7 @@ The first server gets the service's port, and droute, or masq if the service has
 		},
 	}
 	addFlags.add(add)
+	add.Flags().StringVar(&like, "like", "", "add a machine to all services of this `server`, by its name or address")
 	for _, inherited := range []string{"forward", "tunnel-type", "tunnel-checksum"} {
 		add.Flag(inherited).DefValue = ""
 	}
@@ -96,12 +119,16 @@ The first server gets the service's port, and droute, or masq if the service has
 	setFlags.add(set)
 	session.HideDefaults(set.Flags())
 	del := &cobra.Command{
-		Use:     "delete SERVICE DESTINATION",
-		Short:   "Delete a destination",
-		Long:    deletingDestinations + "\n\n" + namingDestinations,
-		Example: "  ipvs-ha destination delete web 10.9.0.21",
-		Args:    session.NamedArgs,
+		Use:   "delete [SERVICE] DESTINATION",
+		Short: "Delete a destination, or a machine from all services",
+		Long:  deletingDestinations + "\n\n" + namingDestinations + "\n\n" + deletingMachines,
+		Example: `  ipvs-ha destination delete web 10.9.0.21
+  ipvs-ha destination delete rs1`,
+		Args: session.NamedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 {
+				return deleteMachine(o, cmd, args[0])
+			}
 			return changeTable(o, cmd, args[0], func(s ipvs.Service) (ipvs.Change, error) {
 				d, err := findDestination(s, args[1])
 				return ipvs.Change{Op: ipvs.DeleteDestination, Key: s.Key, Address: d.Addr}, err
@@ -148,7 +175,7 @@ func (f *destinationFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.tunnelChecksum, "tunnel-checksum", "nocsum", "tunnel checksum: nocsum, csum (gue, gre) or remcsum (gue)")
 	flags.BoolVar(&f.backup, "backup", false, "use this server only if the others are down")
 	flags.StringSliceVar(&f.checks, "checks", nil, "health `checks`, separated by commas: tcp, ping, or names from the table's checks; empty: those of the service")
-	flags.StringVar(&f.name, "name", "", "display name, at most 64 bytes")
+	flags.StringVar(&f.name, "name", "", "name of the machine, at most 64 bytes")
 	flags.StringVar(&f.comment, "comment", "", "comment, at most 256 bytes")
 }
 

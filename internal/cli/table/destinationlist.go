@@ -32,10 +32,15 @@ type listedDestination struct {
 func listDestinationsCommand(o *session.Options) *cobra.Command {
 	var f session.Output
 	cmd := &cobra.Command{
-		Use:   "list [SERVICE]",
-		Short: "List the destinations of one service or of all, with their settings and state",
+		Use:   "list [SERVICE|SERVER]",
+		Short: "List the destinations of a service, of a machine or all, with their settings and state",
+		Long: `List the destinations of a service, of a machine or all, with their settings and state.
+
+A name stands for all services that have it or, if none has, for the real server of that name.
+SERVER may also be ADDRESS or ADDRESS:PORT.`,
 		Example: `  ipvs-ha destination list
-  ipvs-ha destination list web`,
+  ipvs-ha destination list web
+  ipvs-ha destination list rs1`,
 		Args: session.NamedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			get := func(client *apiclient.Client, ctx context.Context) ([]listedDestination, error) {
@@ -43,20 +48,21 @@ func listDestinationsCommand(o *session.Options) *cobra.Command {
 				if err != nil {
 					return nil, suggestStale(err)
 				}
-				services := slices.Collect(view.Table.Services())
-				var query api.HealthQuery
-				if len(args) > 0 {
-					s, err := session.FindService(ctx, client, view.Table, args[0])
-					if err != nil {
+
+				var selected session.Selection
+				var health api.HealthReport
+				if len(args) == 0 {
+					health, err = client.Health(ctx, api.HealthQuery{})
+				} else {
+					if selected, err = session.Select(ctx, client, view.Table, args[0]); err != nil {
 						return nil, err
 					}
-					services, query.Service = []*ipvs.Service{s}, &s.Key
+					health, err = selected.Health(ctx, client)
 				}
-				health, err := client.Health(ctx, query)
 				if err != nil {
 					fmt.Fprintf(cmd.ErrOrStderr(), "note: the state of the servers is unknown: %s\n", o.Paint(cmd, err.Error()))
 				}
-				return listDestinations(services, health.Servers, err == nil && len(args) == 0 && len(health.Servers) < api.MaxUnhealthy), nil
+				return listDestinations(view.Table, selected.HealthQuery, health.Servers, err == nil && len(args) == 0 && len(health.Servers) < api.MaxUnhealthy), nil
 			}
 			return session.Show(o, cmd, &f, get, func(out io.Writer, list []listedDestination) error {
 				if f.Format == "name" {
@@ -71,9 +77,9 @@ func listDestinationsCommand(o *session.Options) *cobra.Command {
 	return cmd
 }
 
-// listDestinations joins the destinations of services with their health. restIsFine means that health lacks only
+// listDestinations joins the selected destinations of t with their health. restIsFine means that health lacks only
 // those that are up or unchecked.
-func listDestinations(services []*ipvs.Service, health []api.ServerHealth, restIsFine bool) []listedDestination {
+func listDestinations(t ipvs.Table, selected api.HealthQuery, health []api.ServerHealth, restIsFine bool) []listedDestination {
 	type id struct {
 		service ipvs.ServiceKey
 		address netip.AddrPort
@@ -83,8 +89,14 @@ func listDestinations(services []*ipvs.Service, health []api.ServerHealth, restI
 		known[id{h.Service, h.Address}] = h
 	}
 	list := []listedDestination{}
-	for _, s := range services {
+	for s := range t.Services() {
+		if _, found := slices.BinarySearchFunc(selected.Services, s.Key, ipvs.ServiceKey.Compare); !found && len(selected.Services) > 0 {
+			continue
+		}
 		for _, d := range s.Destinations {
+			if !selected.Has(d.Addr) {
+				continue
+			}
 			row := listedDestination{Service: s.Key, Address: d.Addr, Name: d.Name, Forward: d.Forward, Weight: d.Weight, Backup: d.Backup, Checks: s.ChecksOf(d)}
 			switch h, found := known[id{s.Key, d.Addr}]; {
 			case found:

@@ -2,102 +2,106 @@ package table
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"net/netip"
-	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
-	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/machine"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// drainTargets returns the addresses of the real server that the last argument names by ADDRESS, by ADDRESS:PORT or by the name of a
-// destination. The first of two arguments, or service, limits it to one service.
-func drainTargets(o *session.Options, cmd *cobra.Command, args []string, service string) ([]ipvs.Target, error) {
-	text := args[len(args)-1]
+// A drainSubject is what the arguments of drain and undrain name.
+type drainSubject struct {
+	name string // empty if the target has an address
+	ipvs.Target
+}
+
+// readSubject reads the last argument as ADDRESS, ADDRESS:PORT or a name. The first of two arguments, or service, limits it
+// to one service.
+func readSubject(o *session.Options, cmd *cobra.Command, args []string, service string) (s drainSubject, err error) {
 	if len(args) == 2 {
 		if service != "" {
-			return nil, session.Usagef("%sgive either SERVICE or --service", session.CommandPath(cmd))
+			return s, session.Usagef("%sgive either SERVICE or --service", session.CommandPath(cmd))
 		}
 		// An empty variable in a script must not widen the drain to all services.
 		if _, err := parseDestination(args[0], 0); err == nil || args[0] == "" {
-			return nil, session.Usagef("%s%q is not a service; the command takes one server, and perhaps a service before it", session.CommandPath(cmd), args[0])
+			return s, session.Usagef("%s%q is not a service; the command takes one server, and perhaps a service before it", session.CommandPath(cmd), args[0])
 		}
 		service = args[0]
 	}
-	var in ipvs.ServiceKey
-	var servers []netip.AddrPort
-	err := o.WithClient(cmd, func(ctx context.Context, client *apiclient.Client) (err error) {
-		if service != "" {
-			if in, err = o.ServiceKey(ctx, client, service); err != nil {
-				return err
-			}
+
+	text := args[len(args)-1]
+	switch server, isAddress := machine.Address(text); {
+	case text == "":
+		return s, unknownServer(text)
+	case !isAddress:
+		s.name = text
+	default:
+		if err := ipvs.CheckUnicast(server.Addr()); err != nil {
+			return s, session.Usagef("%q: %w", text, err)
 		}
-		servers, err = serverAddresses(ctx, client, text, in)
+		s.Address, s.Port = server.Addr(), server.Port()
+	}
+
+	if service != "" {
+		err = o.WithClient(cmd, func(ctx context.Context, client *apiclient.Client) (err error) {
+			s.Service, err = o.ServiceKey(ctx, client, service)
+			return err
+		})
+	}
+	return s, err
+}
+
+func unknownServer(text string) error { return session.Usagef("%q %w", text, machine.ErrUnknown) }
+
+// askByName makes a request with the name of s. If s has none, or the agent is of release 0.8.0 and takes no names, it
+// returns the targets to ask for instead.
+func (s drainSubject) askByName(o *session.Options, cmd *cobra.Command, ask func(context.Context, *apiclient.Client) error) (instead []ipvs.Target, err error) {
+	if s.name == "" {
+		return []ipvs.Target{s.Target}, nil
+	}
+
+	err = o.WithClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
+		err := ask(ctx, client)
+		if api.KindOf(err) == api.Malformed {
+			instead, err = s.expand(ctx, client)
+		}
+		if err != nil && strings.HasSuffix(err.Error(), machine.ErrUnknown.Error()) {
+			return unknownServer(s.name)
+		}
 		return err
 	})
-	if err != nil {
-		return nil, err
-	}
-	var targets []ipvs.Target
-	for _, server := range servers {
-		if err := ipvs.CheckUnicast(server.Addr()); err != nil {
-			return nil, session.Usagef("%q: %w", text, err)
-		}
-		targets = append(targets, ipvs.Target{Address: server.Addr(), Port: server.Port(), Service: in})
-	}
-	return targets, nil
+	return instead, err
 }
 
-// serverAddresses returns the address that text is, or the addresses of the destinations with that name: in one service
-// or, if in is zero, in all. A name may stand for one IPv4 and one IPv6 address; more are probably different hosts.
-func serverAddresses(ctx context.Context, client *apiclient.Client, text string, in ipvs.ServiceKey) (servers []netip.AddrPort, err error) {
-	if addr, err := typed.Addr(text); err == nil {
-		return []netip.AddrPort{netip.AddrPortFrom(addr, 0)}, nil
-	}
-	if addr, err := typed.AddrPort(text); err == nil {
-		return []netip.AddrPort{addr}, nil
-	}
-	bearers, err := namedServers(ctx, client, text, in)
+// expand returns the destinations with the name of s.
+func (s drainSubject) expand(ctx context.Context, client *apiclient.Client) ([]ipvs.Target, error) {
+	table, err := client.Table(ctx, false)
 	if err != nil {
 		return nil, err
 	}
-	for _, b := range session.Meant(ctx, client, text, bearers) {
-		servers = append(servers, b.Server)
-	}
-	if len(servers) == 0 {
-		return nil, session.Usagef("%q is neither an IP address nor ADDRESS:PORT, and no destination has that name", text)
-	}
-	slices.SortFunc(servers, netip.AddrPort.Compare)
-	servers = slices.Compact(servers)
-	for i := 1; i < len(servers); i++ {
-		if a, b := servers[i-1].Addr(), servers[i].Addr(); a != b && a.Is4() == b.Is4() {
-			return nil, fmt.Errorf("several destinations have the name %q, such as %s and %s; use the address", text, servers[i-1], servers[i])
-		}
-	}
-	return servers, nil
+
+	view := session.MachinesWithDeleted(ctx, client, table.Table)
+	view.Service = s.Service
+	m, err := view.Named(s.name)
+	return m.Bearers.Targets(s.Target), errors.Join(err, m.CheckOne())
 }
 
-// namedServers returns the destinations with that name or, if the table has none, the deleted ones within their delay.
-func namedServers(ctx context.Context, client *apiclient.Client, name string, in ipvs.ServiceKey) ([]ipvs.Bearer, error) {
-	view, err := client.Table(ctx, false)
-	if err != nil {
-		return nil, err
+// describe names the machine of s with the servers that the agent has found.
+func (s drainSubject) describe(servers []netip.AddrPort) string {
+	text := s.name + " (" + serversText(servers) + ")"
+	if s.Service != (ipvs.ServiceKey{}) {
+		text += " in " + s.Service.String()
 	}
-	elsewhere := func(b ipvs.Bearer) bool { return in != ipvs.ServiceKey{} && b.Service != in }
-	bearers := slices.DeleteFunc(view.Table.Bearers(name, true), elsewhere)
-	if len(bearers) > 0 || name == "" {
-		return bearers, nil
-	}
-	// If the drains cannot be listed, the name counts as unknown.
-	drains, _ := client.Drains(ctx)
-	for _, d := range drains {
-		if d.Deleted != nil && d.Deleted.Name == name {
-			bearers = append(bearers, ipvs.Bearer{Service: d.Drain.Service, Server: d.Deleted.Addr})
-		}
-	}
-	return slices.DeleteFunc(bearers, elsewhere), nil
+	return text
+}
+
+// serversText lists servers without the port 0.
+func serversText(servers machine.Servers) string {
+	return session.JoinFirst(servers.Targets(ipvs.Target{}), len(servers))
 }

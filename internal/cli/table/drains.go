@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/machine"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -29,14 +29,17 @@ func drainServerCommand(o *session.Options) *cobra.Command {
 	var wait bool
 	var limit session.DeadlineValue
 	cmd := &cobra.Command{
-		Use:   "drain [SERVICE] ADDRESS[:PORT]",
+		Use:   "drain [SERVICE] SERVER",
 		Short: "Send no new connections to a real server, for maintenance",
 		Long: `Send no new connections to a real server, for maintenance. Open connections continue.
 
-Without a port, the drain applies to every port of the server, and without a SERVICE, to
-every virtual service. The name of a destination works too, and covers its IPv4 and IPv6
-addresses. The table stays as it is, and a new table does not end the drain: only undrain
-does. The command warns if a service is left without a healthy server.
+SERVER is a name, ADDRESS or ADDRESS:PORT. A name stands for the machine, with its IPv4 and
+IPv6 addresses, even those that it gets later. Without a port, the drain applies to every
+port, and without a SERVICE, to every virtual service. Where several names share an address,
+each stands only for its own ports.
+
+The table stays as it is, and a new table does not end the drain: only undrain does. The
+command warns if a service is left without a healthy server.
 
 --deadline ends the connections that are still open after that time; 0 means now. UDP flows
 then move to other servers, and TCP connections break. Repeating the command can bring the
@@ -48,18 +51,18 @@ interrupt the command.
 
 If the table has persistent_clients: stay, persistent services turn away only new clients.
 --wait then also waits until the others' persistence has expired, and --deadline moves them.`,
-		Example: `  ipvs-ha destination drain 10.9.0.21 --wait -m "new disk"
+		Example: `  ipvs-ha destination drain rs1 --wait -m "new disk"
   ipvs-ha destination drain web 10.9.0.21 --deadline 5m --wait`,
 		Args: session.NamedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := ipvs.CheckText(reason, ipvs.MaxComment); err != nil {
 				return session.Usagef("--message %w", err)
 			}
-			targets, err := drainTargets(o, cmd, args, service)
+			subject, err := readSubject(o, cmd, args, service)
 			if err != nil {
 				return err
 			}
-			return drainServer(o, cmd, targets, ipvs.Drain{Reason: reason, By: session.Caller(), Deadline: limit.Deadline}, wait)
+			return drainServer(o, cmd, subject, ipvs.Drain{Reason: reason, By: session.Caller(), Deadline: limit.Deadline}, wait)
 		},
 	}
 	serviceFlag(cmd, &service)
@@ -79,16 +82,22 @@ func serviceFlag(cmd *cobra.Command, service *string) {
 func undrainServerCommand(o *session.Options) *cobra.Command {
 	var service string
 	cmd := &cobra.Command{
-		Use:     "undrain [SERVICE] ADDRESS[:PORT]",
-		Short:   "Restore the weight of a drained real server",
-		Example: "  ipvs-ha destination undrain 10.9.0.21",
-		Args:    session.NamedArgs,
+		Use:   "undrain [SERVICE] SERVER",
+		Short: "Restore the weight of a drained real server",
+		Long: `Restore the weight of a drained real server. SERVER is a name, ADDRESS or ADDRESS:PORT.
+
+The name or an address of a machine ends the drain of that machine, even after you have
+deleted it. Drains of a single port or service stay, because they may be a colleague's. The
+command lists them, each with the command that ends it.`,
+		Example: `  ipvs-ha destination undrain rs1
+  ipvs-ha destination undrain web 10.9.0.21:80`,
+		Args: session.NamedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			targets, err := drainTargets(o, cmd, args, service)
+			subject, err := readSubject(o, cmd, args, service)
 			if err != nil {
 				return err
 			}
-			return undrainServer(o, cmd, targets)
+			return undrainServer(o, cmd, subject)
 		},
 	}
 	o.ResultFlag(cmd.Flags())
@@ -120,12 +129,20 @@ func drainedServersCommand(o *session.Options) *cobra.Command {
 func printDrains(out io.Writer, drains []api.DrainedServer) error {
 	w := session.NewColumns(out)
 	deadline := session.OptionalColumn(drains, deadlineOf)
-	fmt.Fprintf(w, "SERVER\tSINCE%s\tBY\tREASON\tSERVICES\n", deadline("DEADLINE"))
+	name := session.OptionalColumn(drains, nameOf)
+	fmt.Fprintf(w, "SERVER%s\tSINCE%s\tBY\tREASON\tSERVICES\n", name("NAME"), deadline("DEADLINE"))
 	for _, d := range drains {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", d.Drain.Target(), session.Zoned(d.Drain.Since)+deadline(deadlineOf(d)),
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", d.Drain.Target().String()+name(nameOf(d)), session.Zoned(d.Drain.Since)+deadline(deadlineOf(d)),
 			session.OrDash(d.Drain.By), session.OrDash(d.Drain.Reason), session.OrDash(session.JoinFirst(d.Services, len(d.Services))))
 	}
 	return w.Flush()
+}
+
+func nameOf(d api.DrainedServer) string {
+	if d.Deleted != nil {
+		return d.Deleted.Name
+	}
+	return d.Drain.Name
 }
 
 func deadlineOf(d api.DrainedServer) string {
@@ -166,6 +183,7 @@ func (o *drainOutcome) add(r api.DrainResult, line string) {
 	all.Ended = all.Ended && r.Ended
 	all.Deleted = all.Deleted && r.Deleted
 	all.Services = append(all.Services, r.Services...)
+	all.Servers = append(all.Servers, r.Servers...)
 	all.Warnings = append(all.Warnings, r.Warnings...)
 	all.Pending = cmp.Or(all.Pending, r.Pending)
 	all.Deadline = laterDeadline(all.Deadline, r.Deadline)
@@ -188,16 +206,29 @@ func printOutcome(o *session.Options, cmd *cobra.Command, done drainOutcome, fai
 	return cmp.Or(failed, o.PrintResult(cmd, done.result, strings.Join(done.lines, "\n")))
 }
 
-// drainServer commits d for each of the targets, and prints the services that it affects.
-func drainServer(o *session.Options, cmd *cobra.Command, targets []ipvs.Target, d ipvs.Drain, wait bool) error {
+// drainServer commits d for s, and prints the services that it affects.
+func drainServer(o *session.Options, cmd *cobra.Command, s drainSubject, d ipvs.Drain, wait bool) error {
 	var done drainOutcome
+	targets, err := s.askByName(o, cmd, func(ctx context.Context, client *apiclient.Client) error {
+		named := d
+		named.Name, named.Service = s.name, s.Service
+		result, err := client.DrainServer(ctx, named)
+		if err == nil {
+			done.add(result, drainedText(s.describe(result.Servers), s.Target, result))
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+
 	for _, t := range targets {
 		d.Address, d.Port, d.Service = t.Address, t.Port, t.Service
 		// Each address has its own timeout, because the agent may spend all of it waiting for a kernel.
 		err := o.WithClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 			result, err := client.DrainServer(ctx, d)
 			if err == nil {
-				done.add(result, drainedText(t, result))
+				done.add(result, drainedText(t.String(), t, result))
 			}
 			return err
 		})
@@ -208,8 +239,12 @@ func drainServer(o *session.Options, cmd *cobra.Command, targets []ipvs.Target, 
 	if err := printOutcome(o, cmd, done, nil); err != nil {
 		return err
 	}
+
+	if targets == nil {
+		targets = machine.Servers(done.result.Servers).Targets(s.Target)
+	}
 	if wait {
-		return awaitNoConnections(o, cmd, targets, done.result)
+		return awaitNoConnections(o, cmd, s.name, targets, done.result)
 	}
 	if pending := done.result.Pending; pending != "" {
 		return &DrainingError{fmt.Sprintf("%s may still get new connections: %s", session.JoinFirst(targets, len(targets)), pending)}
@@ -217,12 +252,12 @@ func drainServer(o *session.Options, cmd *cobra.Command, targets []ipvs.Target, 
 	return nil
 }
 
-func drainedText(t ipvs.Target, r api.DrainResult) string {
+func drainedText(server string, t ipvs.Target, r api.DrainResult) string {
 	state := "is drained"
 	if r.Deleted {
 		state = "is deleted, and stays out only until it is added again"
 	}
-	text := fmt.Sprintf("%s %s%s", t, state, inServices(t, r.Services))
+	text := fmt.Sprintf("%s %s%s", server, state, inServices(t, r.Services))
 	switch {
 	case r.Ended:
 		return text + "; its connections are ended"
@@ -232,15 +267,31 @@ func drainedText(t ipvs.Target, r api.DrainResult) string {
 	return text
 }
 
-// undrainServer ends the drains of the targets. It is enough that one of them was drained.
-func undrainServer(o *session.Options, cmd *cobra.Command, targets []ipvs.Target) error {
+// undrainServer ends the drain of s. If that has several targets, it is enough that one of them was drained.
+func undrainServer(o *session.Options, cmd *cobra.Command, s drainSubject) error {
 	var done drainOutcome
-	err := o.WithClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
+	add := func(server string, r api.DrainResult) {
+		done.add(r, server+" is not drained any more"+inServices(s.Target, r.Services))
+	}
+	targets, err := s.askByName(o, cmd, func(ctx context.Context, client *apiclient.Client) error {
+		result, err := client.UndrainMachine(ctx, s.name, s.Service)
+		if err == nil {
+			add(s.describe(result.Servers), result)
+		}
+		return err
+	})
+	if err != nil || len(targets) == 0 {
+		return printOutcome(o, cmd, done, err)
+	}
+
+	err = o.WithClient(cmd, func(ctx context.Context, client *apiclient.Client) error {
 		var absent []error
 		for _, t := range targets {
 			switch result, err := client.UndrainServer(ctx, t); {
+			case err == nil && len(result.Servers) > 1:
+				add(machine.Describe("the machine at "+serversText(result.Servers), t), result)
 			case err == nil:
-				done.add(result, fmt.Sprintf("%s is not drained any more%s", t, inServices(t, result.Services)))
+				add(t.String(), result)
 			case api.KindOf(err) == api.NotFound:
 				absent = append(absent, err)
 			default:
@@ -272,7 +323,8 @@ func drainsComment(ctx context.Context, client *apiclient.Client) string {
 // Undrainable returns the drains without the deleted servers.
 func Undrainable(ctx context.Context, client *apiclient.Client) ([]api.DrainedServer, error) {
 	drains, err := client.Drains(ctx)
-	return slices.DeleteFunc(drains, func(d api.DrainedServer) bool { return d.Deleted != nil }), err
+	drains, _ = api.SplitDrains(drains)
+	return drains, err
 }
 
 // ServerOf returns t without its service, as an argument.

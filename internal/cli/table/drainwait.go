@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/api/apiclient"
+	"github.com/ipvs-ha/ipvs-ha/internal/cli/nodefiles"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/session"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -27,7 +27,7 @@ var (
 // awaitNoConnections prints the number of open connections of a drained server whenever it
 // changes, and returns when there are none and no client can return. A failed count is retried, because
 // a failover may be the reason.
-func awaitNoConnections(o *session.Options, cmd *cobra.Command, targets []ipvs.Target, drain api.DrainResult) error {
+func awaitNoConnections(o *session.Options, cmd *cobra.Command, name string, targets []ipvs.Target, drain api.DrainResult) error {
 	client, ctx, cancel, err := o.Client(cmd)
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func awaitNoConnections(o *session.Options, cmd *cobra.Command, targets []ipvs.T
 			suggestDeadline = false
 		}
 		if !notify.Sleep(ctx, CountInterval) {
-			return stillDraining(cmd, ctx.Err(), targets, drain)
+			return stillDraining(cmd, ctx.Err(), name, targets, drain)
 		}
 	}
 }
@@ -77,7 +77,7 @@ func deadlineNote(left api.Connections, services []ipvs.ServiceKey) string {
 func mayCarryUDP(k ipvs.ServiceKey) bool { return k.FWMark != 0 || k.Has(ipvs.UDP) }
 
 // stillDraining returns the error of a wait that cause has ended early.
-func stillDraining(cmd *cobra.Command, cause error, targets []ipvs.Target, drain api.DrainResult) error {
+func stillDraining(cmd *cobra.Command, cause error, name string, targets []ipvs.Target, drain api.DrainResult) error {
 	reason := "interrupted"
 	if errors.Is(cause, context.DeadlineExceeded) {
 		reason = "timed out"
@@ -86,15 +86,14 @@ func stillDraining(cmd *cobra.Command, cause error, targets []ipvs.Target, drain
 	if drain.Deleted {
 		return &DrainingError{fmt.Sprintf("%s; %s may keep connections until its delete_delay ends", reason, server)}
 	}
-	var undo []string
-	for _, t := range targets {
-		command := "ipvs-ha destination undrain " + ServerOf(t)
-		if t.Service != (ipvs.ServiceKey{}) {
-			command += " --service " + t.Service.String()
-		}
-		undo = append(undo, command+session.ClusterFlags(cmd))
+	undo := ServerOf(targets[0])
+	if name != "" {
+		undo = nodefiles.Quote(name)
 	}
-	return &DrainingError{fmt.Sprintf("%s; %s stays drained; to end the drain, run: %s", reason, server, strings.Join(undo, " && "))}
+	if service := targets[0].Service; service != (ipvs.ServiceKey{}) {
+		undo += " --service " + service.String()
+	}
+	return &DrainingError{fmt.Sprintf("%s; %s stays drained; to end the drain, run: ipvs-ha destination undrain %s%s", reason, server, undo, session.ClusterFlags(cmd))}
 }
 
 // countConnections adds up the counts of the targets. Node is one that still sends new connections, if any does.

@@ -31,6 +31,7 @@ var levels = []Feature{
 		Name:       "delete_delay: 0 or drains by name",
 		inDocument: inAService(func(s ipvs.Service) bool { return s.DeleteDelay == ipvs.NoDelay }),
 		inTable:    ipvs.Table.UsesNoDelay,
+		inDrains:   ipvs.Drains.Named,
 	},
 	{
 		Level: Weights,

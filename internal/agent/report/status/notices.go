@@ -11,6 +11,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/reply"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/machine"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -19,13 +20,20 @@ import (
 func drainedServers(drains ipvs.Drains) []api.Fault {
 	servers, reasons := map[string][]string{}, []string{}
 	counts := map[ipvs.Drain]int{} // by server and reason
+	byReason, machines := map[string][]ipvs.Drain{}, map[machine.Group]bool{}
 	for _, d := range drains.List() {
+		if machines[machine.GroupOf(d)] { // a machine counts once
+			continue
+		}
+		machines[machine.GroupOf(d)] = d.Name != ""
 		if servers[d.Reason] == nil {
 			reasons = append(reasons, d.Reason)
 		}
+		byReason[d.Reason] = append(byReason[d.Reason], d)
+
 		server, names := ipvs.Drain{Address: d.Address, Port: d.Port, Reason: d.Reason}, servers[d.Reason]
 		if counts[server]++; counts[server] == 1 {
-			servers[d.Reason] = append(names, d.Target().String())
+			servers[d.Reason] = append(names, machine.Describe(d.Name, d.Target()))
 		} else { // the drains of a server are neighbours
 			names[len(names)-1] = fmt.Sprintf("%s with %d drains", server.Target(), counts[server])
 		}
@@ -41,7 +49,9 @@ func drainedServers(drains ipvs.Drains) []api.Fault {
 		if reason != "" {
 			message += " (" + reason + ")"
 		}
-		list = append(list, reply.Fault(fault.DrainedServers, message))
+		f := reply.Fault(fault.DrainedServers, message)
+		f.Remedy = "the list: ipvs-ha server drained; when the work is done: " + machine.UndrainCommands(byReason[reason], "")
+		list = append(list, f)
 	}
 	return list
 }

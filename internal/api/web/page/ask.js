@@ -11,7 +11,7 @@ const moveEffect = ({ services }) => (services > 0 ? "Open connections to servic
 
 const deadlineEffect = "At a deadline, TCP connections break and UDP flows move to other servers.";
 
-/** @typedef {{address: string, port?: number, service?: string, only?: string, reason?: string}} Drain */
+/** @typedef {{address: string, port?: number, service?: string, only?: string, name?: string, reason?: string}} Drain */
 
 /**
  * @param {string} service
@@ -31,6 +31,16 @@ function serverIn(service, address) {
 async function drainsOf({ address, port, service }, request) {
   const drains = (await request("GET", "drains")).filter((d) => !d.deleted && (!d.drain.only || d.services.includes(service))).map((d) => d.drain);
   return drains.filter((d) => d.address === address && (!d.port || d.port === port) && (!d.service || d.service === service));
+}
+
+/**
+ * @param {Drain} drain
+ * @param {Function} request
+ * @returns {Promise<Drain[]>} the drains of the other addresses of its machine
+ */
+async function siblingsOf({ name, address, port, service, only }, request) {
+  const drains = name ? (await request("GET", "drains")).filter((d) => d.services.length > 0).map((d) => d.drain) : [];
+  return drains.filter((d) => d.name === name && d.service === service && d.only === only && (d.address !== address || d.port !== port));
 }
 
 /**
@@ -102,11 +112,15 @@ const changes = {
       title: `Set a deadline for ${address}?`, verb: "Set deadline", deadline: "5m",
       text: `The deadline holds in all services that this drain covers. ${deadlineEffect} An earlier deadline stays.`,
       proposal: async (answers) => ({ drain: await drain(answers) }),
-      run: async (answers) => `${address} has a deadline.` + drainEffect(await request("POST", "drains", { body: await drain(answers) })),
+      async run(answers) {
+        const body = await drain(answers), result = await request("POST", "drains", { body });
+        for (const d of await siblingsOf(body, request)) await request("POST", "drains", { body: { ...d, by: undefined, deadline: body.deadline } });
+        return `${address} has a deadline.` + drainEffect(result);
+      },
     };
   },
   "undrain-server": ({ service, address }, _, request) => ({
-    title: `Undrain ${address}?`, text: "The server gets new connections again, according to its weight. If it was drained in other services too, that ends as well.", verb: "Undrain",
+    title: `Undrain ${address}?`, text: "The server gets new connections again, according to its weight. If it was drained in other services too, or by its name, that ends as well.", verb: "Undrain",
     async run() {
       for (const d of await drainsOf(serverIn(service, address), request)) {
         const target = new URLSearchParams({ address: d.address });
