@@ -23,7 +23,6 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/clitest"
 	"github.com/ipvs-ha/ipvs-ha/internal/cli/report"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
-	"github.com/ipvs-ha/ipvs-ha/internal/model/machine"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -55,7 +54,9 @@ type fake struct {
 	former    ipvs.Table // at the previous revision
 	history   []api.Revision
 	revision  uint64
-	races     int // number of writes that another writer precedes
+	small     bool // a log entry holds only one change
+	nameless  bool // drains take no name, as in release 0.8.0
+	races     int  // number of writes that another writer precedes
 	pending   []api.PendingNode
 	skipped   []string
 	warnings  []api.Warning
@@ -86,6 +87,9 @@ func (f *fake) Table(_ context.Context, stale bool) (api.TableView, error) {
 
 func (f *fake) Write(_ context.Context, w api.Write) (api.WriteResult, error) {
 	f.writes = append(f.writes, w)
+	if f.small && len(w.Changes) > 1 {
+		return api.WriteResult{}, api.NewProblem(api.TooLarge, "too large")
+	}
 	if f.races > 0 {
 		f.races--
 		f.revision++
@@ -253,28 +257,6 @@ func (f *fake) DrainServer(_ context.Context, d ipvs.Drain) (api.DrainResult, er
 	d.Since, d.By = time.Unix(1e9, 0), "ann"
 	f.drains, _ = ipvs.DrainsOf(append(f.drains.List(), d)...)
 	return api.DrainResult{Services: f.table.Covered(d.Target()), Pending: f.still, Warnings: f.warnings}, f.err
-}
-
-func (f *fake) KeepsNames() bool { return true }
-
-func (f *fake) DrainServers(ctx context.Context, d ipvs.Drain, servers machine.Servers, _ bool) (api.DrainResult, error) {
-	for _, s := range servers {
-		d.Address, d.Port = s.Addr(), s.Port()
-		_, _ = f.DrainServer(ctx, d)
-	}
-	services := servers.Services(f.table)
-	if d.Service != (ipvs.ServiceKey{}) {
-		services = []ipvs.ServiceKey{d.Service}
-	}
-	return api.DrainResult{Services: services, Servers: servers}, f.err
-}
-
-func (f *fake) UndrainServers(ctx context.Context, targets []ipvs.Target) (all api.DrainResult, _ error) {
-	for _, t := range targets {
-		one, _ := f.UndrainServer(ctx, t)
-		all.Services, all.Servers = append(all.Services, one.Services...), append(all.Servers, netip.AddrPortFrom(t.Address, t.Port))
-	}
-	return all, f.err
 }
 
 func (f *fake) UndrainServer(_ context.Context, t ipvs.Target) (api.DrainResult, error) {

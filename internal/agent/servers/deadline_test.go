@@ -118,8 +118,12 @@ func TestADrainCoversALiveAndADeletedServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := ipvs.Drain{Address: teamServer(1), Deadline: ipvs.DeadlineAfter(0)}
-	if _, err := c.inspector.drain(t.Context(), d, c.services[1:], ipvs.MaxStoredDrains); err != nil {
-		t.Fatal(err)
+	for _, k := range c.services[1:] {
+		one := d
+		one.Service = k
+		if _, err := c.inspector.DrainServer(t.Context(), one); err != nil {
+			t.Fatal(err)
+		}
 	}
 	delayEnd := c.machine.State().Effective().Drains().Deleted()[0].Drain().End()
 	r, err := c.inspector.DrainServer(t.Context(), ipvs.Drain{Address: d.Address})

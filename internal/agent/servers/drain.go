@@ -74,23 +74,25 @@ func (i Inspector) DrainServers(ctx context.Context, d ipvs.Drain, servers machi
 	d.Since = time.Now().UTC().Truncate(precision)
 	d.Ended = false
 
-	targets := servers.Targets(d.Target())
-	var warnings []api.Warning
-	for _, t := range targets {
-		// Plan catches up with the cluster, but the refusal of a port has the better remedy.
-		plan, err := i.replica.Plan(ctx, api.Proposal{Drain: new(drainOf(d, t))})
-		if d.Name == "" && !servers.Has(netip.AddrPortFrom(t.Address, 0)) {
-			err = cmp.Or(checkPort(i.replica.State().Effective(), t), err)
-		}
-		if err != nil {
-			return api.DrainResult{}, err
-		}
-		warnings = append(warnings, plan.Warnings...)
+	if _, err := i.replica.Table(ctx, false); err != nil { // to catch up
+		return api.DrainResult{}, err
 	}
-
-	state := i.replica.State()
+	state, targets := i.replica.State(), servers.Targets(d.Target())
 	d.Since = beginning(d, state)
 	request, err := drainRequest(state.Effective().Drains(), d, targets, limited)
+	if err != nil {
+		return api.DrainResult{}, err
+	}
+	for _, t := range targets {
+		// A name leaves the other ports of its address to other names.
+		if d.Name == "" && !servers.Has(netip.AddrPortFrom(t.Address, 0)) {
+			if err := checkPort(state.Effective(), t); err != nil {
+				return api.DrainResult{}, err
+			}
+		}
+	}
+
+	warnings, err := i.foresee(ctx, state, request.Add)
 	if err != nil {
 		return api.DrainResult{}, err
 	}
@@ -111,10 +113,18 @@ func (i Inspector) DrainServers(ctx context.Context, d ipvs.Drain, servers machi
 	return result, nil
 }
 
-// drainOf returns d for the server of t.
-func drainOf(d ipvs.Drain, t ipvs.Target) ipvs.Drain {
-	d.Address, d.Port = t.Address, t.Port
-	return d
+// foresee returns what the drains together do to traffic.
+func (i Inspector) foresee(ctx context.Context, before fsm.State, drains []ipvs.Drain) ([]api.Warning, error) {
+	after, err := before.PreviewConfirmed(fsm.Command{ID: "plan", Request: fsm.DrainServers{Add: drains}})
+	if err != nil {
+		return nil, reply.Problem(err)
+	}
+
+	warnings := impact.Of(before, after).Warnings
+	for _, d := range drains {
+		warnings = append(warnings, impact.OfDeadline(before, d, nil)...)
+	}
+	return append(warnings, i.replica.Breaks(ctx, before, after, nil, nil)...), nil
 }
 
 // drainRequest returns the request that adds d for each of the targets.
@@ -124,7 +134,8 @@ func drainRequest(have ipvs.Drains, d ipvs.Drain, targets []ipvs.Target, limited
 		request.Limit = teamDrains
 	}
 	for _, t := range targets {
-		request.Add = append(request.Add, drainOf(d, t))
+		d.Address, d.Port = t.Address, t.Port
+		request.Add = append(request.Add, d)
 	}
 
 	asked, own := serversOf(targets), serversOf(targets)

@@ -478,7 +478,7 @@ func TestClientDrains(t *testing.T) {
 	if have, err := client.Connections(ctx, ipvs.Target{Address: server.Address}); err != nil || have != (api.Connections{Node: "d1", Open: 7, Receiving: 1}) {
 		t.Errorf("connections: %+v, %v", have, err)
 	}
-	asked := []string{"drains", `drain [2001:db8::1]:80 in fwmark6://7 "disk & fan"`, "undrain [2001:db8::1]:80 in fwmark6://7", "connections of 2001:db8::1"}
+	asked := []string{"drains", `drain [2001:db8::1]:80 in fwmark6://7 "disk & fan"`, "table stale=false", "drains", "undrain [2001:db8::1]:80 in fwmark6://7", "connections of 2001:db8::1"}
 	if diff := cmp.Diff(asked, agent.asked); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
