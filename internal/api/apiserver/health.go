@@ -49,7 +49,7 @@ func (rs *resources) readHealthQuery(r *http.Request) (query api.HealthQuery, er
 		return query, nil
 	}
 
-	m, err := view.Find(server)
+	m, err := api.FindMachine(view, server)
 	if err != nil {
 		return query, api.NewProblem(api.NotFound, err.Error())
 	}

@@ -49,7 +49,7 @@ func Select(ctx context.Context, client *apiclient.Client, t ipvs.Table, text st
 		return Selection{api.HealthQuery{Services: keys}, "name", text}, nil
 	}
 
-	m, err := view.Find(text)
+	m, err := api.FindMachine(view, text)
 	if errors.Is(err, machine.ErrUnknown) {
 		err = fmt.Errorf("no virtual service has the name %q, nor has a real server; see: ipvs-ha server list", text)
 	} else if err != nil {

@@ -36,7 +36,7 @@ func readSubject(o *session.Options, cmd *cobra.Command, args []string, service 
 	}
 
 	text := args[len(args)-1]
-	switch server, isAddress := machine.Address(text); {
+	switch server, isAddress := api.ServerAddress(text); {
 	case text == "":
 		return s, unknownServer(text)
 	case !isAddress:

@@ -33,7 +33,7 @@ func findMachine(ctx context.Context, client *apiclient.Client, text string) (fo
 	}
 
 	m := foundMachine{view: session.Machines(ctx, client, table.Table), revision: table.Revision}
-	if m.Machine, err = m.view.Find(text); err != nil {
+	if m.Machine, err = api.FindMachine(m.view, text); err != nil {
 		if len(m.view.ServicesNamed(text)) > 0 {
 			return m, session.Usagef("%q is the name of a service, not of a real server; its servers: ipvs-ha server list %s", text, nodefiles.Quote(text))
 		}

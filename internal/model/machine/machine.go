@@ -11,7 +11,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/ipvs-ha/ipvs-ha/internal/text/typed"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -69,29 +68,6 @@ type View struct {
 	Names   ipvs.LocalNames
 	Caller  ipvs.Scope
 	Service ipvs.ServiceKey // the zero value = every service
-}
-
-// Address reads ADDRESS or ADDRESS:PORT. It reports false for any other text, which is a name.
-func Address(text string) (netip.AddrPort, bool) {
-	if addr, err := typed.Addr(text); err == nil {
-		return netip.AddrPortFrom(addr, 0), true
-	}
-	addr, err := typed.AddrPort(text)
-	return addr, err == nil
-}
-
-// Find returns the machine that text names by ADDRESS, by ADDRESS:PORT or by its name.
-func (v View) Find(text string) (Machine, error) {
-	server, isAddress := Address(text)
-	if !isAddress {
-		return v.Named(text)
-	}
-
-	m := Machine{Servers: Servers{server}}
-	if len(v.ServicesOf(m)) == 0 {
-		return m, fmt.Errorf("no service has the server %s; see: ipvs-ha server list", text)
-	}
-	return m, nil
 }
 
 // ServicesOf returns the services that have m, even as a deleted server, in key order.

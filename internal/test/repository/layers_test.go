@@ -110,7 +110,7 @@ var importRules = []struct {
 		why: "it is a library, independent of the cluster",
 	},
 	{
-		packages: `^/fsm(/|$)`, forbidden: `^/`, except: `^/(fsm|ipvs|internal/model/(access|feature|slot))(/|$)`,
+		packages: `^/fsm(/|$)`, forbidden: `^/`, except: `^/(fsm|ipvs|internal/model/(access|feature|machine|slot))(/|$)`,
 		why: "every member must apply an entry in the same way, whatever its host",
 	},
 	{
