@@ -425,6 +425,8 @@ paths:
       x-example: GET /v1/health?service=tcp://10.9.0.100:80
       parameters:
         - {name: service, in: query, description: "All servers of this service. The default is the servers that are not up, of all services, at most 500.", schema: {type: string}}
+        - {name: name, in: query, description: "All servers of all services with this name. Not together with service or server.", schema: {type: string}}
+        - {name: server, in: query, description: "One real server in all services, by its name, by ADDRESS or by ADDRESS:PORT. Not together with service or name.", schema: {type: string}}
         - {$ref: "#/components/parameters/timeout"}
       responses:
         "200":
@@ -620,7 +622,7 @@ paths:
         required: true
         content:
           application/json:
-            schema: {$ref: "#/components/schemas/Drain"}
+            schema: {$ref: "#/components/schemas/DrainRequest"}
             example: {"address": "10.9.0.21", "reason": "new disk", "deadline": "10m"}
       responses:
         "200":
@@ -638,7 +640,8 @@ paths:
       description: Without a service, it also ends the drains that a limited token got for its services. A caller without limits first ends a drain for all services. With a service, a drain for a scope becomes one for each of its other services.
       parameters:
         - {name: only, in: query, description: "Ends only the drain with this value of only.", schema: {type: string}}
-        - {$ref: "#/components/parameters/server"}
+        - {name: address, in: query, description: "IP address of the real server. If it was drained by its name, the drain ends at its other addresses too. Give either address or name.", schema: {type: string}}
+        - {name: name, in: query, description: "Name of the machine, even of a deleted one. Drains of single ports or services stay, and the warnings list them.", schema: {type: string}}
         - {$ref: "#/components/parameters/port"}
         - {$ref: "#/components/parameters/service"}
         - {$ref: "#/components/parameters/reason"}
@@ -2169,6 +2172,7 @@ components:
         servers: {type: array, items: {$ref: "#/components/schemas/ServerHealth"}}
         count: {$ref: "#/components/schemas/HealthCount"}
         warnings: {type: array, items: {type: string}, description: "Why results are missing, or do not count."}
+        selected: {type: boolean, description: "True in the answer to a query with name or server."}
     HealthCount:
       type: object
       required: [services, up, down, other]
@@ -2317,8 +2321,9 @@ components:
       type: object
       additionalProperties: false
       required: [address]
-      properties:
+      properties: &drain
         address: {type: string, description: "IP address of the real server."}
+        name: {type: string, maxLength: 64, description: "The name of destinations. Without address and port, the request drains that machine, with all its addresses and ports, even later ones. The list then has one drain with the name for each address. Beside address, a request's name is ignored."}
         port: {type: integer, minimum: 0, maximum: 65535, default: 0, description: "0 means every port."}
         service: {$ref: "#/components/schemas/ServiceKey"}
         reason: {type: string, maxLength: 256}
@@ -2327,6 +2332,11 @@ components:
         only: {type: string, description: "A scope, with commas between its parts. The drain covers only the services in it, also later ones. The caller's scope must cover it. Not together with service. Without both fields, a drain takes the server out of all services, so it is refused if one of them is outside the scope of a limited token. Otherwise that token's scope is stored here."}
         deadline: {$ref: "#/components/schemas/Seconds", description: "The time after since at which the remaining connections end, at most 31 days. 0 means now; without the field they never do. A repeated drain keeps since, and can only bring the end forward."}
         ended: {type: boolean, description: "The deadline has passed, and the kernels lack the server until the drain ends. Set by the agent."}
+    DrainRequest:
+      type: object
+      additionalProperties: false
+      anyOf: [{required: [address]}, {required: [name]}]
+      properties: *drain
     DrainedServer:
       type: object
       required: [drain, services]
@@ -2342,6 +2352,7 @@ components:
         services: {type: array, items: {$ref: "#/components/schemas/ServiceKey"}, description: "The services that have the server as a destination. A drain also lists those that keep it for their delete_delay."}
         pending: {type: string, description: "Why the active director may still send new connections. Missing when it sends none."}
         warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}}
+        servers: {type: array, items: {type: string}, description: "What was drained or undrained, as ADDRESS:PORT. Port 0 stands for all ports."}
         deadline: {type: string, format: date-time, description: "When the server's connections end. An earlier drain may have set it."}
         ended: {type: boolean, description: "The deadline has passed."}
         deleted: {type: boolean, description: "The services had the server only for their delete_delay, so no new drain was stored."}

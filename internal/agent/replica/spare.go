@@ -87,11 +87,14 @@ func (r *Replica) spare(ctx context.Context, c fsm.Command, before, after fsm.St
 // withConnections returns those of the servers that need a delay. They are sorted by service.
 //
 // A connection may begin after the count, so all servers of TCP services get a delay once the cluster has the level.
-// Only an open connection justifies a rise. Where a delay also holds UDP flows back, each server needs its own.
+// Only an open connection justifies a rise. Where a delay also holds UDP flows back, or there is no room for all
+// servers, each needs its own.
 func (r *Replica) withConnections(ctx context.Context, s fsm.State, servers []ipvs.Target, hasLevel bool) ipvs.Spared {
-	hasFlows := func(t ipvs.Target) bool { return t.Service.FWMark != 0 || t.Service.Has(ipvs.UDP) }
+	hasPrice := func(t ipvs.Target) bool {
+		return t.Service.FWMark != 0 || t.Service.Has(ipvs.UDP) || len(servers) > ipvs.MaxDeletedServers
+	}
 	counts := make([]impact.Count, len(servers))
-	if !hasLevel || slices.ContainsFunc(servers, hasFlows) {
+	if !hasLevel || slices.ContainsFunc(servers, hasPrice) {
 		ctx, cancel := context.WithTimeout(ctx, countLimit(ctx))
 		defer cancel()
 		counts = census.Each(ctx, r.node, s, servers)
@@ -100,9 +103,10 @@ func (r *Replica) withConnections(ctx context.Context, s fsm.State, servers []ip
 		return nil
 	}
 
-	spared := ipvs.Spared{}
+	spared, room := ipvs.Spared{}, ipvs.MaxDeletedServers
 	for i, t := range servers {
-		if !hasFlows(t) || counts[i].Established || counts[i].Unknown != "" {
+		if needsDelay := !hasPrice(t) || counts[i].Established || counts[i].Unknown != ""; needsDelay && room > 0 {
+			room--
 			server := netip.AddrPortFrom(t.Address, t.Port)
 			spared[server] = append(spared[server], t.Service)
 		}

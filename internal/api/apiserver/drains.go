@@ -37,8 +37,6 @@ func (rs *resources) postDrain(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	switch {
-	case d.Name == "" && !d.Address.IsValid():
-		return api.NewProblem(api.Malformed, "address is missing; give it, or the name of a machine")
 	case d.Address.IsValid():
 		d.Name = "" // a listed drain may be repeated, and then keeps its name
 	case d.Port != 0:

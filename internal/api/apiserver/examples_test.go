@@ -19,6 +19,7 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/access"
+	"github.com/ipvs-ha/ipvs-ha/internal/model/machine"
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -301,7 +302,7 @@ func (a *tableAgent) DrainServer(ctx context.Context, d ipvs.Drain) (api.DrainRe
 	return api.DrainResult{}, err
 }
 
-func (a *tableAgent) DrainServerWithin(ctx context.Context, d ipvs.Drain, _ ipvs.Scope, _ []ipvs.ServiceKey) (api.DrainResult, error) {
+func (a *tableAgent) DrainServers(ctx context.Context, d ipvs.Drain, _ machine.Servers, _ bool) (api.DrainResult, error) {
 	return a.DrainServer(ctx, d)
 }
 

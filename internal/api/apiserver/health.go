@@ -61,9 +61,6 @@ func (rs *resources) postProbe(w http.ResponseWriter, r *http.Request) error {
 	if err := readJSON(r, &probe); err != nil {
 		return err
 	}
-	if !probe.Address.IsValid() {
-		return api.NewProblem(api.Malformed, "address: is missing")
-	}
 	if probe.Definition != nil {
 		probe.Definition.Name = probe.Check
 		if err := probe.Definition.Validate(); err != nil {

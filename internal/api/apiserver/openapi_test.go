@@ -121,6 +121,7 @@ func TestOpenAPISchemas(t *testing.T) {
 		"MemberSettings":   reflect.TypeFor[api.MemberSettings](),
 		"MemberConfigured": reflect.TypeFor[api.MemberConfigured](),
 		"Drain":            reflect.TypeFor[ipvs.Drain](),
+		"DrainRequest":     reflect.TypeFor[ipvs.Drain](),
 		"DrainedServer":    reflect.TypeFor[api.DrainedServer](),
 		"DrainResult":      reflect.TypeFor[api.DrainResult](),
 		"Connections":      reflect.TypeFor[api.Connections](),

@@ -30,6 +30,7 @@ func (n need) unmet(path string) api.FieldError {
 var (
 	needKey      = anyOf("key", "name the service, such as tcp://10.9.0.100:80")
 	needServer   = anyOf("address", "name the real server, such as 10.9.0.21")
+	needMachine  = anyOf("address name", "name the real server, such as 10.9.0.21 or rs1")
 	needEndpoint = anyOf("address", "name the real server and its port, such as 10.9.0.21:80")
 	needPeer     = anyOf("dead", "name the peer")
 )
@@ -40,7 +41,7 @@ var requiredQueries = map[string][]need{
 	"POST /v1/members/{node}/repair": {anyOf("from", "name the member whose table is right")},
 	"POST /v1/recover":               {needPeer},
 	"POST /v1/recover/plan":          {needPeer},
-	"DELETE /v1/drains":              {needServer},
+	"DELETE /v1/drains":              {needMachine},
 	"GET /v1/drains/connections":     {needServer},
 	"GET /v1/why":                    {anyOf("client", "give the client's IP address")},
 }
@@ -54,9 +55,9 @@ var requiredBodies = map[string]*shape{
 	},
 	postPlan: {
 		needs: []need{anyOf("changes replace rollback drain", "send exactly one of them")},
-		inner: shapes{"changes": changeShape, "replace": {inner: inTable}, "drain": drainShape}, // 0.8.0 plans a table without services
+		inner: shapes{"changes": changeShape, "replace": {inner: inTable}, "drain": {needs: []need{needServer}}}, // 0.8.0 plans a table without services
 	},
-	"POST /v1/drains": drainShape,
+	"POST /v1/drains": {needs: []need{needMachine}},
 	"POST /v1/probe": {
 		needs: []need{anyOf("check", "name a check of the table, or give the definition a name"), needEndpoint},
 		inner: shapes{"definition": checkShape},
@@ -74,7 +75,6 @@ var (
 		"persistence":  {needs: []need{anyOf("timeout", "write a time, such as 5m")}, unmetBy: lacksTimeout},
 	}}
 	destinationShape = &shape{needs: []need{needEndpoint}}
-	drainShape       = &shape{needs: []need{needServer}}
 
 	vipShape = &shape{needs: []need{anyOf("address", "write the VIP, such as 10.9.0.100")}, inner: shapes{
 		"routes": {needs: []need{anyOf("to", "write default or a subnet")}},

@@ -181,8 +181,10 @@ func (r *recorder) fill(snapshot bool) {
 	r.ok(`POST /v1/changes {"changes": [{"op": "set-checks", "checks": {"web": {"http": {"path": "/healthz"}, "interval": "200ms", "fall": 1}, ` + newestChecks + `}},
 		{"op": "add-service", "key": "tcp://192.0.2.100:82", "service": {"service": "tcp://192.0.2.100:82", "health": {"remove_after": "30s"}}}]}`)
 
-	// This needs the level 13.
-	r.ok(`POST /v1/changes {"changes": [{"op": "add-service", "key": "tcp://192.0.2.100:83", "service": {"service": "tcp://192.0.2.100:83", "delete_delay": 0}}]}`)
+	// These need the level 13.
+	r.ok(`POST /v1/changes {"changes": [{"op": "add-service", "key": "tcp://192.0.2.100:83", "service": {"service": "tcp://192.0.2.100:83", "delete_delay": 0}},
+		{"op": "add-destination", "key": "tcp://192.0.2.100:83", "destination": {"address": "192.0.2.23:83", "name": "rs3"}}]}`)
+	r.ok(`POST /v1/drains {"name": "rs3"}`)
 
 	r.translate()
 	r.group() // last, because raising the level makes a snapshot, and the log must have both kinds of entries
