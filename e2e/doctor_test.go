@@ -227,11 +227,21 @@ func TestDoctorAndRealServers(t *testing.T) {
 	l.defaultRoutes(l.prefix+"has", "10.9.0.11")
 	l.realServer("far", "10.9.0.27")
 	l.defaultRoutes(l.prefix+"far", "10.9.0.22")
+	l.realServer("rej", "10.9.0.30", "10.9.0.100")
+	l.runIn(l.prefix+"rej", "nft", "table ip wall { chain in { type filter hook input priority 0; ip protocol tcp reject; }; }")
+	l.realServer("few", "10.9.0.31", "10.9.0.100") // as if it had no ICMP errors left after the first
+	l.runIn(l.prefix+"few", "nft", "table ip wall { chain in { type filter hook input priority 0; ip daddr 10.9.0.100 drop; ip protocol tcp reject; }; }")
+	l.realServer("box", "10.9.0.32") // passes its clients on, as to a container
+	l.net().Sysctl(l.prefix+"box", "net.ipv4.ip_forward=1")
+	l.runIn(l.prefix+"box", "nft", `table ip box {
+		chain pre { type nat hook prerouting priority -100; ip daddr 10.9.0.100 dnat to 10.9.0.21; }
+		chain post { type nat hook postrouting priority 100; ip daddr 10.9.0.21 masquerade; }
+	}`)
 	l.net().Sysctl(d1.ns, "net.ipv4.ip_forward=0")
 	table := l.write("table.yaml", `services:
-  - {service: "tcp://10.9.0.100:80", destinations: [{address: "10.9.0.21:80"}, {address: "10.9.0.22:80"}, {address: "10.9.0.23:80"}, {address: "10.9.0.24:80"}, {address: "10.9.0.25:80"}]}
-  - {service: "udp://10.9.0.100:53", destinations: [{address: "10.9.0.21:53"}, {address: "10.9.0.22:53"}]}
-  - {service: "tcp://[2001:db8::100]:80", destinations: [{address: "[2001:db8::21]:80"}, {address: "[2001:db8::22]:80"}]}
+  - {service: "tcp://10.9.0.100:80", destinations: [{address: "10.9.0.21:80"}, {address: "10.9.0.22:80"}, {address: "10.9.0.23:80"}, {address: "10.9.0.24:80"}, {address: "10.9.0.25:80"}, 10.9.0.32]}
+  - {service: "udp://10.9.0.100:53", destinations: [{address: "10.9.0.21:53"}, {address: "10.9.0.22:53", name: rs2}, 10.9.0.30, 10.9.0.31]}
+  - {service: "tcp://[2001:db8::100]:80", destinations: [{address: "[2001:db8::21]:80"}, {address: "[2001:db8::22]:80", name: rs2}]}
   - {service: "tcp://192.0.2.1:80", destinations: [{address: "10.9.0.26:80", forward: masq}, {address: "10.9.0.27:80", forward: masq}]}
   - {service: "fwmark://7", destinations: [{address: "10.9.0.28:0"}]}
   - {service: "tcp://192.0.2.1:81", snat: auto, destinations: ["10.9.0.26:80", "10.9.0.27:80"]}
@@ -239,13 +249,14 @@ func TestDoctorAndRealServers(t *testing.T) {
   - {service: "tcp://10.9.0.101:80,443", destinations: [10.9.0.22]}
 `)
 	want := []string{
-		"10.9.0.27:80*but not 192.0.2.1, from which the clients of tcp://192.0.2.1:81 come", "not at 10.9.0.101:80 by droute",
+		"10.9.0.27:80*but not 192.0.2.1, from which the clients of tcp://192.0.2.1:81 come", "not at*10.9.0.101:80*by droute",
 		"10.9.0.29:80*but not 192.0.2.2, from which",
 		"!10.9.0.21", "!2001:db8::21", "!real servers*10.9.0.26",
-		"server-setup: 10.9.0.22:80*add 10.9.0.100 to lo", "server-setup: 10.9.0.22:53", "server-setup: [2001:db8::22]:80",
+		"server-setup: rs2 (10.9.0.22:80*10.9.0.22:53*[2001:db8::22]:80)*add 10.9.0.100, 10.9.0.101 to lo*add 2001:db8::100 to lo",
+		"!server-setup: 10.9.0.22", "!10.9.0.30", "note: unchecked: 10.9.0.31:53: it drops TCP", "!10.9.0.32",
 		"server-answers: 10.9.0.23*ARP for 10.9.0.100*arp_ignore=1", "!server-setup: 10.9.0.23",
 		"10.9.0.24:80*listens only on the server's own address", "server-silent: 10.9.0.25:80",
-		"10.9.0.27:80*do not come back*route packets", "sysctl: net.ipv4.ip_forward", "unchecked: 10.9.0.28:0",
+		"10.9.0.27:80: its replies*do not come back*route packets", "sysctl: net.ipv4.ip_forward", "unchecked: 10.9.0.28:0",
 	}
 	if _, err := os.Stat("/proc/net/ip_vs"); err != nil {
 		want = append(want, "modules: attention: no-ipvs")
@@ -361,8 +372,8 @@ func TestDoctorWithServices(t *testing.T) {
 	testenv.Need(t, testenv.IPVS)
 	c := newLab(t, threeNodes, owning(`services:
   - {service: "tcp://10.9.0.100:80", checks: [tcp], destinations: [{address: "10.9.0.21:80"}, {address: "10.9.0.22:80"}]}
-`), withProfile("wan"))
-	c.realServer("r1", "10.9.0.21", "10.9.0.100")
+`), dualStack, withProfile("wan"))
+	r1 := c.realServer("r1", "10.9.0.21", "10.9.0.100", "10.9.0.101")
 	r2 := c.realServer("r2", "10.9.0.22", "10.9.0.100")
 	c.start()
 	active := c.awaitLeader()
@@ -387,4 +398,36 @@ func TestDoctorWithServices(t *testing.T) {
 	c.runIn(r2.ns, "ip", "address", "del", "10.9.0.100/32", "dev", "lo")
 	active.block("tcp dport 80 drop")
 	active.awaitDiagnosis("server-setup: 10.9.0.22:80*add 10.9.0.100 to lo", "!10.9.0.21", "firewall*drops new connections to tcp://10.9.0.100:80")
+
+	checkNewServersAreTried(standby, r1.ns, r2.ns)
+}
+
+// checkNewServersAreTried adds services with new VIPs on two machines that pass their checks. Only good has these VIPs.
+func checkNewServersAreTried(n *node, good, bad string) {
+	l := n.lab
+	l.t.Helper()
+	l.net().Address(good, "eth0", "2001:db8::21/64")
+	l.net().Address(good, "lo", "2001:db8::101/128")
+	l.net().Address(bad, "eth0", "2001:db8::22/64")
+	l.ip(good, "link set tunl0 up")
+	l.net().Address(good, "tunl0", "10.9.0.101/32")
+	l.net().Sysctl(good, "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.tunl0.rp_filter=0")
+
+	warns := func(out string, count int, patterns ...string) {
+		l.t.Helper()
+		err := verdict{lines: strings.Split(out, "\n")}.has(0, append(patterns, "!warning: server*10.9.0.21", "!warning: server*db8::21")...)
+		if got := strings.Count(out, "warning: server "); err != nil || got != count {
+			l.t.Errorf("%d warnings of servers, want %d: %v\n%s", got, count, err, out)
+		}
+		l.t.Log(out)
+	}
+	table := `services:
+  - {service: "tcp://10.9.0.100:80", checks: [tcp], destinations: [10.9.0.21, 10.9.0.22]}
+  - {service: "tcp://10.9.0.101:80", checks: [tcp], destinations: [10.9.0.21, {address: 10.9.0.22, name: rs2}, 10.9.0.12, 10.9.0.25]}
+  - {service: "udp://10.9.0.101:53", destinations: [10.9.0.21, 10.9.0.22]}
+  - {service: "tcp://[2001:db8::101]:80", checks: [tcp], destinations: ["2001:db8::21", {address: "2001:db8::22", name: rs2}]}
+`
+	warns(n.mustApply(table, "apply", "-f", "-"), 1, "warning: server rs2 (*but not at*[2001:db8::101]:80*10.9.0.101:53 by droute*add 10.9.0.101 to lo*add 2001:db8::101 to lo")
+	warns(n.mustHA("service", "set", "udp://10.9.0.101:53", "--forward", "tunnel"), 1, "warning: server 10.9.0.22:53*lacks the tunnel")
+	warns(n.mustHA("server", "add", "udp://10.9.0.101:53", "10.9.0.26"), 1, "warning: server 10.9.0.26:53: no host on eth0")
 }

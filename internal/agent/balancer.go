@@ -29,6 +29,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/handshakes"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/hostneeds"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/recent"
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/serverprobe"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/traffic"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/unserved"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/servers"
@@ -75,6 +76,7 @@ type balancer struct {
 	checker     *servers.Checker
 	connections *connsync.Sync
 	unserved    *unserved.Watcher
+	trier       *serverprobe.Trier // nil: the agent does not own this host's network
 	recent      *recent.Watcher
 	clients     *handshakes.Watcher
 	director    *director.Director
@@ -186,6 +188,7 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 	if k.onHost() && !opts.Dev {
 		b.announcer = anycast.New(cfg.VIP.Allow, log.With("part", "anycast"))
 		announcer = b.announcer
+		b.trier = serverprobe.NewTrier(func() []netip.Addr { return otherDirectors(node) })
 	}
 	isDirector := func(a netip.Addr) bool { return host.IsLocal(a) || slices.Contains(otherMembers(node.State()), a) }
 	carries := func(t ipvs.Table, service ipvs.ServiceKey) bool { return b.director.Carries(t, service) }

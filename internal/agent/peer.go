@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 
@@ -88,6 +89,8 @@ func (b *balancer) handle(ctx context.Context, from, method string, body []byte)
 		return peers.Answer(ctx, method, body, b.examine)
 	case peers.Needs:
 		return peers.Answer(ctx, method, body, b.supply)
+	case peers.TryServers:
+		return peers.Answer(ctx, method, body, b.tryServers)
 	case peers.NewVIPs:
 		return peers.Answer(ctx, method, body, b.newVIPs.Answer)
 	case peers.Reach:
@@ -158,6 +161,17 @@ func (b *balancer) examine(ctx context.Context, q impact.Question) (impact.Answe
 		q.Owned.Examine(impact.Settings{BackupOnly: b.kernel.onHost() && host.BackupOnly(), Holds: cfg.Cluster.OnQuorumLoss == configs.Hold, Sources: cfg.Checks.Sources}, answer)
 	}
 	return answer, err
+}
+
+// tryServers answers peers.TryServers. Only a director that can forward clients sends packets to their servers.
+func (b *balancer) tryServers(ctx context.Context, trials []impact.Trial) ([]impact.Outcome, error) {
+	if b.trier == nil {
+		return nil, errors.New("this agent serves no traffic")
+	}
+	if _, err := b.kernel.client.Info(ctx); err != nil {
+		return nil, err
+	}
+	return b.trier.Try(ctx, trials)
 }
 
 // stream answers another agent's request for a stream.

@@ -15,10 +15,16 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// guard returns what c, the command of w, does to traffic, and the addresses that will wait, or refuses it. It also sets
+// A sequel is what a write looks after when its command is committed.
+type sequel struct {
+	moved   []netip.Addr // the addresses that will wait
+	servers impact.NewServers
+}
+
+// guard returns what c, the command of w, does to traffic, and its sequel, or refuses it. It also sets
 // c.Spared. It runs before the proposal, because it asks the directors, and because log entries must keep the meaning
 // that they have in older releases.
-func (r *Replica) guard(ctx context.Context, w api.Write, c *fsm.Command) (api.Plan, []netip.Addr, error) {
+func (r *Replica) guard(ctx context.Context, w api.Write, c *fsm.Command) (api.Plan, sequel, error) {
 	before := r.machine.State()
 	after, err := before.Preview(*c)
 	// Most writes are edits that leave the VIPs alone. They need not ask the leader.
@@ -26,7 +32,7 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c *fsm.Command) (api.P
 	isDeletion := func(c ipvs.Change) bool { return c.Op == ipvs.DeleteDestination }
 	if err != nil || len(w.Changes) == 0 || slices.ContainsFunc(w.Changes, isDeletion) || !before.Table().SameVIPs(after.Table()) {
 		if behind := r.awaitCommitted(ctx); behind != nil && !errors.Is(err, ipvs.ErrInvalid) {
-			return api.Plan{}, nil, reply.Problem(behind)
+			return api.Plan{}, sequel{}, reply.Problem(behind)
 		}
 		if now := r.machine.State(); now.Index() != before.Index() {
 			before = now
@@ -34,22 +40,22 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c *fsm.Command) (api.P
 		}
 	}
 	if before.Answered(c.ID) { // a retry gets the first result
-		return api.Plan{}, nil, nil
+		return api.Plan{}, sequel{}, nil
 	}
 	if err != nil {
-		return api.Plan{}, nil, reply.Problem(err)
+		return api.Plan{}, sequel{}, reply.Problem(err)
 	}
 	if err := r.admit(ctx, after); err != nil {
-		return api.Plan{}, nil, err
+		return api.Plan{}, sequel{}, err
 	}
 	rehearsed := r.spare(ctx, *c, before, after, w.Cut, true)
 	c.Spared, after = rehearsed.command.Spared, rehearsed.after
 	if silent := r.checkDirectors(ctx, before, after); silent != "" {
-		return api.Plan{}, nil, api.NewProblem(api.Refused, "nothing was changed: "+silent)
+		return api.Plan{}, sequel{}, api.NewProblem(api.Refused, "nothing was changed: "+silent)
 	}
 	ofRules, err := r.checkRules(ctx, *c, before.Effective().Merged(), after.Effective().Merged())
 	if err != nil {
-		return api.Plan{}, nil, err
+		return api.Plan{}, sequel{}, err
 	}
 	plan := r.foresee(ctx, before, after, w.Replace != nil && len(w.Only) == 0 && w.Wait == api.WaitAll)
 	plan.Warnings = slices.Concat(ofRules, plan.Warnings)
@@ -59,7 +65,7 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c *fsm.Command) (api.P
 		}
 	}
 	if err := confine(w.Granted, before.Table(), after.Table(), plan); err != nil {
-		return plan, nil, err
+		return plan, sequel{}, err
 	}
 	var blocks []string
 	for _, warning := range plan.Warnings {
@@ -68,7 +74,7 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c *fsm.Command) (api.P
 		}
 	}
 	if len(blocks) > 0 {
-		return plan, nil, api.NewProblem(api.Refused, strings.Join(blocks, "\n")+"\nnothing was changed; "+impact.ForceHint)
+		return plan, sequel{}, api.NewProblem(api.Refused, strings.Join(blocks, "\n")+"\nnothing was changed; "+impact.ForceHint)
 	}
 	if _, isFile := c.Request.(fsm.Replace); isFile { // a restore has w.Replace too
 		err = r.refuseUnasked(ctx, w, before.Table(), after.Table(), impact.Cutoffs(before.Table(), after.Table()))
@@ -80,10 +86,10 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c *fsm.Command) (api.P
 		err = reply.Problem(before.CheckRollback(*w.Rollback, w.AllowDeletes))
 	}
 	if err != nil {
-		return plan, nil, err
+		return plan, sequel{}, err
 	}
 	plan.Leaving = rehearsed.leaving()
 	plan.Warnings = append(plan.Warnings, r.breaks(ctx, rehearsed, plan.VIPs, w.Granted)...)
 	plan.Warnings = append(plan.Warnings, inherited.Announce(ctx, r.node, before.Table(), after.Table())...)
-	return plan, after.Regrouped(before), nil
+	return plan, sequel{after.Regrouped(before), impact.FindNewServers(before.Table(), after.Effective())}, nil
 }

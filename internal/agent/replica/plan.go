@@ -50,8 +50,18 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 	if err != nil {
 		return api.Plan{}, err
 	}
+
+	// Commands plan an edit only on the way to its write. A limited token must not try hosts without leaving a revision.
+	var unfit []api.Warning
+	var trying sync.WaitGroup
+	if p.Replace != nil && len(p.Granted) == 0 {
+		servers := impact.FindNewServers(before.Table(), after.Effective())
+		trying.Go(func() { unfit = r.tryServers(ctx, servers) })
+	}
 	plan := r.rehearse(ctx, before, after, p.Replace != nil && len(p.Only) == 0)
-	plan.Warnings = slices.Concat(ofRules, plan.Warnings, dropped)
+	trying.Wait()
+
+	plan.Warnings = slices.Concat(ofRules, plan.Warnings, dropped, unfit)
 	plan.Leaving = rehearsed.leaving()
 	if p.Drain == nil { // its level depends on the form in which it is stored
 		plan.Warnings = append(plan.Warnings, r.NoDowngrade(c)...)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/fsm"
@@ -47,7 +48,7 @@ func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (
 	}
 
 	guarded := r.machine.State().Table() // the guard sees this table, or a newer one
-	plan, moved, err := r.guard(ctx, w, &command)
+	plan, next, err := r.guard(ctx, w, &command)
 	if err != nil {
 		return api.WriteResult{}, err
 	}
@@ -81,12 +82,22 @@ func (r *Replica) write(ctx context.Context, w api.Write, restore fsm.Request) (
 			}
 		}
 	}
+
+	// Servers are tried after the commit, so that they never delay it, and a refused change sends them nothing.
+	var unfit []api.Warning
+	var trying sync.WaitGroup
+	if w.Wait != api.WaitNone && !result.Repeated {
+		trying.Go(func() { unfit = r.tryServers(ctx, next.servers) })
+	}
 	written.Pending = r.awaitKernels(ctx, w.Wait, appliedRequest{
 		Index: index, Revision: result.Revision, Services: touched(w.Changes),
 	})
 	if w.Wait != api.WaitNone {
-		written.Pending = append(written.Pending, r.awaitServed(ctx, moved)...)
+		written.Pending = append(written.Pending, r.awaitServed(ctx, next.moved)...)
 	}
+	trying.Wait()
+	written.Warnings = append(written.Warnings, unfit...)
+
 	if i := slices.IndexFunc(plan.Warnings, func(w api.Warning) bool { return unfulfilled[w.Code] != "" }); i >= 0 && w.Wait != api.WaitNone {
 		written.Pending = append(written.Pending, api.PendingNode{Node: r.name, Reason: unfulfilled[plan.Warnings[i].Code]})
 	}

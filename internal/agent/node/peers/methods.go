@@ -18,6 +18,7 @@ const (
 	Drainer     = "drainer"     // origin.Origin -> nothing; to the active director, before it is drained
 	Examine     = "examine"     // impact.Question -> impact.Answer: could the director take these VIPs?
 	Needs       = "needs"       // []needs.Need -> []needs.Result, one for each: does the director meet them?
+	TryServers  = "try-servers" // []impact.Trial -> []impact.Outcome, one for each: do these new real servers work?
 	NewVIPs     = "new-vips"    // newvips.Question -> newvips.Answer: have these VIPs started, or does another program have them?
 	Placed      = "placed"      // replica.PlacedRequest -> nothing, once the director has let go of the addresses that change groups
 	Prove       = "prove"       // slot.Set -> connsync.Proof; from the owner of these slots, before a planned move

@@ -271,8 +271,9 @@ func (e *exam) lastingFaults(ctx context.Context, client *apiclient.Client, aske
 // better remedy.
 func repeats(f, finding api.Fault) bool {
 	if f.Interface == "" || f.Code != string(fault.Tracked) && f.Code != string(fault.VIPLink) {
-		sameCheck := []fault.Code{fault.NoChecker, fault.ServerSetup, fault.ServerSilent}
-		sameProblem := finding.Code == f.Code && slices.Contains(sameCheck, fault.Code(f.Code))
+		// The finding about a machine has only one of its codes.
+		ofProbe := func(code string) bool { return code == string(fault.ServerSetup) || code == string(fault.ServerSilent) }
+		sameProblem := finding.Code == f.Code && f.Code == string(fault.NoChecker) || ofProbe(finding.Code) && ofProbe(f.Code)
 		milder := finding.Severity == api.Note && f.Severity != api.Note // and perhaps about another server
 		return f.Message == finding.Message || sameProblem && !milder
 	}

@@ -212,7 +212,7 @@ func TestDirectorsAreTriedOnlyForSNAT(t *testing.T) {
 		e := director()
 		e.status, e.peers = &api.Status{}, []member{{address: peer}}
 		u := use{&ipvs.Service{SNAT: ipvs.SNAT{Auto: c.snat}}, ipvs.Destination{Addr: c.server, Forward: ipvs.Masq}}
-		found, _ := e.server(t.Context(), c.server.Addr(), []use{u}, time.Time{}) // too late to send a packet
+		found, _ := e.server(t.Context(), c.server.Addr(), []use{u}, newRound(time.Time{})) // too late to send a packet
 		want(t, name, found, c.want, c.part)
 	}
 }

@@ -17,7 +17,7 @@ func TestMasqOnADirectorLeadsToSNAT(t *testing.T) {
 		e := director()
 		e.status, e.peers, e.table = &api.Status{}, []member{{address: server}}, &ipvs.Table{}
 		e.members = []api.Member{{Address: "192.0.2.11:7400"}, {Address: "192.0.2.12:7400", Role: role}, {Address: "192.0.2.13:7400"}}
-		got, _ := e.server(t.Context(), server.Addr(), []use{u}, time.Time{}) // too late to send a packet
+		got, _ := e.server(t.Context(), server.Addr(), []use{u}, newRound(time.Time{})) // too late to send a packet
 		if len(got) != count || count > 0 && (!strings.Contains(got[0].Remedy, "--snat") || got[0].Severity != api.Note) {
 			t.Errorf("%s: %+v", role, got)
 		}

@@ -7,18 +7,21 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"github.com/ipvs-ha/ipvs-ha/configs"
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/reply"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/serverprobe"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/unserved"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/dataplane/vip"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
+	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 	"github.com/ipvs-ha/ipvs-ha/internal/text/shorten"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 	"github.com/ipvs-ha/ipvs-ha/syncd/conns"
@@ -26,7 +29,7 @@ import (
 
 const (
 	maxProbed  = 1000 // destinations
-	maxProbing = 32   // servers at the same time
+	maxProbing = 64   // hosts at the same time, and also destinations
 	serverTime = 30 * time.Second
 )
 
@@ -36,8 +39,13 @@ type use struct {
 	ipvs.Destination
 }
 
-// failedProbes has the probes that a host has failed, by the index of their findings.
-type failedProbes map[int]serverprobe.Probe
+// A round is what the probes of one run share.
+type round struct {
+	deadline time.Time
+	running  chan struct{} // has an element for each probe under way
+}
+
+func newRound(deadline time.Time) round { return round{deadline, make(chan struct{}, maxProbing)} }
 
 // servers sends each real server a first packet as a client's would arrive, and looks at the answer.
 func (e *exam) servers(ctx context.Context) (l findings) {
@@ -51,9 +59,11 @@ func (e *exam) servers(ctx context.Context) (l findings) {
 		l.unchecked("", "sending packets as a director does needs CAP_NET_RAW", asRoot)
 		return l
 	}
-	uses, left := map[netip.Addr][]use{}, maxProbed
+
+	uses, machines, left := map[netip.Addr][]use{}, impact.Machines{}, maxProbed
 	for s := range e.table.Services() {
 		for _, d := range s.Destinations {
+			machines.Add(d)
 			if left--; left >= 0 {
 				uses[d.Addr.Addr()] = append(uses[d.Addr.Addr()], use{s, d})
 			}
@@ -62,21 +72,23 @@ func (e *exam) servers(ctx context.Context) (l findings) {
 	if left < 0 {
 		l.beyond("", fmt.Sprintf("%d destinations after the first %d", -left, maxProbed), "name a table with the others with -f FILE")
 	}
+
 	hosts := slices.SortedFunc(maps.Keys(uses), netip.Addr.Compare)
-	found, deadline := make([]findings, len(hosts)), time.Now().Add(serverTime)
-	failed := make([]failedProbes, len(hosts))
+	found, flaws := make([]findings, len(hosts)), make([][]flaw, len(hosts))
+	r := newRound(time.Now().Add(serverTime))
 	var group errgroup.Group
 	group.SetLimit(maxProbing)
 	for i, address := range hosts {
 		group.Go(func() error {
-			found[i], failed[i] = e.server(ctx, address, uses[address], deadline)
+			found[i], flaws[i] = e.server(ctx, address, uses[address], r)
 			return nil
 		})
 	}
 	_ = group.Wait() // none fails
 
-	e.excuse(ctx, found, failed)
-	return alike(slices.Concat(l, slices.Concat(found...)))
+	all := slices.Concat(flaws...)
+	e.excuse(ctx, all)
+	return slices.Concat(byMachine(machines, all), alike(slices.Concat(l, slices.Concat(found...))))
 }
 
 // alike joins the checks that were left out for one reason.
@@ -108,8 +120,8 @@ func (e *exam) runOnOwner(a netip.Addr) string {
 	return "run doctor on the active director"
 }
 
-// server checks one host for all its services.
-func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadline time.Time) (l findings, failed failedProbes) {
+// server checks one host for all its services. It returns the checks that it has left out, and what is wrong.
+func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, r round) (l findings, flaws []flaw) {
 	if local := host.IsLocal(address); local || slices.ContainsFunc(e.peers, func(m member) bool { return m.address.Addr() == address }) {
 		l = e.masqOnDirector(address, local, uses)
 		// Like any server, another director must be able to answer to the source address of snat.
@@ -122,39 +134,68 @@ func (e *exam) server(ctx context.Context, address netip.Addr, uses []use, deadl
 		}
 	}
 
-	failed = failedProbes{}
+	probes, results := make([]serverprobe.Probe, len(uses)), make([]findings, len(uses))
+	var wg sync.WaitGroup
+	for i, u := range uses {
+		r.running <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-r.running }()
+			if ctx.Err() != nil || time.Now().After(r.deadline) {
+				results[i].unchecked(u.Addr.String(), fmt.Sprint("the other servers have used up the ", serverTime), "repair those, or name a smaller table with -f FILE")
+				return
+			}
+			probes[i] = serverprobe.Probe{
+				Service: u.service, Destination: u.Destination, UsesSNAT: e.table.UsesSNAT(), OnOwner: e.runOnOwner(u.service.Key.Addr), Deadline: r.deadline,
+			}
+			results[i] = e.probed(u, probes[i].Run(ctx))
+		})
+	}
+	wg.Wait()
+
 	var hidden []netip.Addr // the VIPs for which it must not answer
-	for _, u := range uses {
-		if ctx.Err() != nil || time.Now().After(deadline) {
-			l.unchecked(u.Addr.String(), fmt.Sprint("the other servers have used up the ", serverTime), "repair those, or name a smaller table with -f FILE")
+	for i, u := range uses {
+		for _, f := range results[i] {
+			if f.Code == string(fault.Unchecked) {
+				l = append(l, f)
+				continue
+			}
+			at, _ := probes[i].Ports()
+			flaws = append(flaws, flaw{Fault: f, server: u.Addr, at: at, probe: probes[i], excusable: excusable(f, u)})
+		}
+		if probes[i].Service == nil { // there was no time
 			continue
 		}
-		probe := serverprobe.Probe{
-			Service: u.service, Destination: u.Destination, UsesSNAT: e.table.UsesSNAT(), OnOwner: e.runOnOwner(u.service.Key.Addr), Deadline: deadline,
-		}
-		found := e.probed(u, probe.Run(ctx))
-		if len(found) > 0 && excusable(found[0], u) {
-			failed[len(l)] = probe
-		}
-		l = append(l, found...)
 		if a := u.service.Key.Addr; u.Forward != ipvs.Masq && a.IsValid() && a.Is4() == address.Is4() && a != address && !slices.Contains(hidden, a) {
 			hidden = append(hidden, a)
 		}
 	}
-	if device, mac := serverprobe.Neighbour(address); mac != nil {
-		answered, err := vip.AnsweredBy(ctx, device, mac, hidden)
-		if err != nil {
-			l.unchecked(address.String(), err.Error(), "")
-		}
-		for _, a := range answered {
-			protocol, remedy := "ARP", "on %s, run sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2, and have %s only on lo"
-			if a.Is6() {
-				protocol, remedy = "neighbour discovery", "on %s, have %s only on lo"
-			}
-			l.add(fault.ServerAnswers, address.String(), "it answers %s for %s, so clients may bypass the directors", protocol, a).Remedy = fmt.Sprintf(remedy, address, a)
-		}
+
+	answers, err := answersFor(ctx, address, hidden)
+	if err != nil {
+		l.unchecked(address.String(), err.Error(), "")
 	}
-	return l, failed
+	return l, append(flaws, answers...)
+}
+
+// answersFor returns a flaw if a neighbour claims any of the hidden VIPs on the network.
+func answersFor(ctx context.Context, address netip.Addr, hidden []netip.Addr) (flaws []flaw, err error) {
+	device, mac := serverprobe.Neighbour(address)
+	if mac == nil {
+		return nil, nil
+	}
+	answered, err := vip.AnsweredBy(ctx, device, mac, hidden)
+	if len(answered) == 0 {
+		return nil, err
+	}
+
+	protocol, remedy := "ARP", "on %s, run sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2, and have %s only on lo"
+	if address.Is6() {
+		protocol, remedy = "neighbour discovery", "on %s, have %s only on lo"
+	}
+	vips := shorten.SomeOf(answered)
+	f := reply.Fault(fault.ServerAnswers, fmt.Sprintf("it answers %s for %s, so clients may bypass the directors", protocol, vips))
+	f.Remedy = fmt.Sprintf(remedy, address, vips)
+	return []flaw{{Fault: f, server: netip.AddrPortFrom(address, 0)}}, err
 }
 
 // excusable reports whether a firewall that admits only clients could explain a finding. With a pool of source
@@ -165,13 +206,13 @@ func excusable(f api.Fault, u use) bool {
 
 // excuse makes a note of each failed probe whose server gets a client through its handshake while doctor watches.
 // Counters and a sample of the service prove nothing about one server: wlc sends a broken one hardly any clients.
-func (e *exam) excuse(ctx context.Context, found []findings, failed []failedProbes) {
+func (e *exam) excuse(ctx context.Context, flaws []flaw) {
 	var faults []*api.Fault
 	var probes []serverprobe.Probe
-	for i := range found {
-		for j, probe := range failed[i] {
-			faults = append(faults, &found[i][j])
-			probes = append(probes, probe)
+	for i, f := range flaws {
+		if f.excusable {
+			faults = append(faults, &flaws[i].Fault)
+			probes = append(probes, f.probe)
 		}
 	}
 

@@ -35,6 +35,8 @@ type Probe struct {
 	OnOwner string
 	// Deadline is the time after which no further address of a pool is tried.
 	Deadline time.Time
+
+	wait time.Duration // after each SYN; zero: synWait
 }
 
 // A Finding is the result of a probe. The zero value means that the server works.
@@ -96,7 +98,7 @@ func (t Probe) Run(ctx context.Context) Finding {
 	if f := t.Obstacle(); f.Code != "" {
 		return f
 	}
-	return t.asClient(ctx, t.dial(ctx))
+	return t.asClient(ctx, t.dial(ctx, dialTime))
 }
 
 // RunGently is like Run, but connects only to a server that has not passed. The program of a working server then sees
@@ -109,7 +111,7 @@ func (t Probe) RunGently(ctx context.Context) Finding {
 	if f.Code == "" {
 		return f
 	}
-	dialErr := t.dial(ctx)
+	dialErr := t.dial(ctx, dialTime)
 	if dialErr == nil && f.Code != fault.ServerSilent { // a silent server's hardware address may be known now
 		return f
 	}
@@ -117,37 +119,49 @@ func (t Probe) RunGently(ctx context.Context) Finding {
 }
 
 // dial connects to the server's own address.
-func (t Probe) dial(ctx context.Context) error {
+func (t Probe) dial(ctx context.Context, limit time.Duration) error {
 	_, back := t.Ports()
-	conn, err := (&net.Dialer{Timeout: dialTime}).DialContext(ctx, "tcp", back.String())
+	conn, err := (&net.Dialer{Timeout: limit}).DialContext(ctx, "tcp", back.String())
 	if err == nil {
 		conn.Close()
 	}
 	return err
 }
 
+// route returns the way to the server, or why this host has none for its forwarding method.
+func (t Probe) route() (way, Finding) {
+	way, err := wayTo(t.Addr.Addr())
+	switch {
+	case err != nil:
+		return way, silent("%v", err)
+	case t.Forward == ipvs.DRoute && !way.direct:
+		return way, unprepared("use forward: tunnel or masq, or connect the directors to its network", "droute needs it in a network of this director, but it is behind a router")
+	}
+	return way, Finding{}
+}
+
 // asClient tries the way of a client. dialErr is the result of dial.
 func (t Probe) asClient(ctx context.Context, dialErr error) Finding {
 	address, virtual, own := t.Addr.Addr(), t.Service.Key.Addr, portcheck.StateOf(dialErr)
 	front, back := t.Ports()
-	way, unrouted := wayTo(address)
+	way, unrouted := t.route()
 	switch {
-	case unrouted != nil:
-		return silent("%v", unrouted)
-	case t.Forward == ipvs.DRoute && !way.direct:
-		return unprepared("use forward: tunnel or masq, or connect the directors to its network", "droute needs it in a network of this director, but it is behind a router")
-	case way.direct && way.mac == nil && !way.noARP:
+	case unrouted.Code != "":
+		return unrouted
+	case way.vacant():
 		return silent("no host on %s answers for this address", way.device)
 	}
 
-	// A masq server gets packets from the client's address. The VIP stands for that, if it is this host's.
-	p := syn{from: way.source, to: front, hops: 1}
+	// A firewall may reject TCP at a port that needs none, which shows as well that the server has the address.
+	wait := cmp.Or(t.wait, synWait)
+	p := syn{from: way.source, to: front, hops: 1, rejection: !t.listens(), wait: wait}
 	if t.Forward == ipvs.Masq {
+		// It gets packets from the client's address. The VIP stands for that, if it is this host's.
 		source, translated := t.Service.SourceAddress()
-		switch p = (syn{from: cmp.Or(source, virtual), to: back, hops: 64, lowPort: translated}); {
+		switch p = (syn{from: cmp.Or(source, virtual), to: back, hops: 64, lowPort: translated, wait: wait}); {
 		case t.listens() && own != portcheck.Open:
 			return silent("it does not accept connections: %v", dialErr)
-		case t.Service.SNAT.IsPool() && (own == portcheck.Open || own == portcheck.Refused) && slices.ContainsFunc(t.Service.SourceAddresses(), host.IsLocal):
+		case t.Service.SNAT.IsPool() && answers(own) && slices.ContainsFunc(t.Service.SourceAddresses(), host.IsLocal):
 			return t.pool(ctx, way, p)
 		case !host.IsLocal(p.from):
 			return impossible("only the director that has the VIP sees the route back", t.OnOwner)
@@ -158,15 +172,26 @@ func (t Probe) asClient(ctx context.Context, dialErr error) Finding {
 	if t.Forward == ipvs.Tunnel {
 		p.tunnel = address
 	}
-	got, err := p.send(ctx, way)
-	if got == nil && err == nil && t.Forward != ipvs.Masq && (own == portcheck.Open || own == portcheck.Refused) {
-		got, err = p.sendFurther(ctx, way)
+	send := p.send
+	if t.Forward != ipvs.Masq && answers(own) {
+		send = p.sendBoth
+	}
+	got, err := send(ctx, way)
+	if got == nil && err == nil && p.rejection && own == portcheck.Refused {
+		// A firewall sends few ICMP errors, and may have spent its last on dial. Only a reset shows that TCP gets in.
+		var reset *echo
+		if reset, err = (syn{from: way.source, to: back, hops: 64, wait: wait}).send(ctx, way); reset == nil {
+			own = portcheck.Dropped
+		}
 	}
 	if err != nil {
 		return failed(err)
 	}
 	return t.judgeEcho(way, p.to, got, own)
 }
+
+// answers reports whether a port in that state shows a running host.
+func answers(own portcheck.State) bool { return own == portcheck.Open || own == portcheck.Refused }
 
 // NoWayBack is the finding for a masq server whose replies bypass this director.
 func (t Probe) NoWayBack() Finding {
@@ -199,9 +224,9 @@ func (t Probe) judgeEcho(way way, to netip.AddrPort, got *echo, own portcheck.St
 	source, translated := t.Service.SourceAddress()
 	tracks, _ := host.Sysctl("net/ipv4/vs/conntrack")
 	switch {
-	case got == nil && own != portcheck.Open && own != portcheck.Refused && tcp:
+	case got == nil && !answers(own) && tcp:
 		return silent("it answers neither at its own address nor at %s", to)
-	case got == nil && own != portcheck.Open && own != portcheck.Refused:
+	case got == nil && !answers(own):
 		return impossible("it drops TCP, with which doctor tries a server", tryClient)
 	case translated && got == nil:
 		return unprepared(remedy, "it answers this director's own address, but not %s, from which the clients of %s come", source, t.Service.Key)
@@ -212,11 +237,11 @@ func (t Probe) judgeEcho(way way, to netip.AddrPort, got *echo, own portcheck.St
 	case t.Forward == ipvs.Masq:
 		return t.NoWayBack()
 	case got == nil && t.Forward == ipvs.Tunnel && virtual.Is4():
-		return unprepared(remedy, "it answers at its own address, but not at %s by tunnel, so it probably lacks the tunnel or that address, or its rp_filter drops the packets", to)
+		return unprepared(remedy, "it answers at its own address, but not at %s by tunnel, so it probably lacks the tunnel or the VIP, or its rp_filter drops the packets", to)
 	case got == nil && t.Forward == ipvs.Tunnel:
-		return unprepared(remedy, "it answers at its own address, but not at %s by tunnel, so it probably lacks the tunnel or that address", to)
+		return unprepared(remedy, "it answers at its own address, but not at %s by tunnel, so it probably lacks the tunnel or the VIP", to)
 	case got == nil:
-		return unprepared(remedy, "it answers at its own address, but not at %s by %s, so it probably lacks that address", to, t.Forward)
+		return unprepared(remedy, "it answers at its own address, but not at %s by %s, so it probably lacks the VIP", to, t.Forward)
 	case got.reset && tcp && own == portcheck.Open:
 		refuses := unprepared("make it listen on all addresses, or also on "+virtual.String(), "its program listens only on the server's own address, and refuses %s", to)
 		refuses.OnePort = true

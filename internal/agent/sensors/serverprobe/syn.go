@@ -17,12 +17,16 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/rawip"
+	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
 const (
 	synRounds = 3
 	synWait   = 700 * time.Millisecond // after each round
+	headStart = 50 * time.Millisecond  // of the packet that a server cannot pass on
+	pollTime  = 50 * time.Millisecond  // how late a wait may end
 	tcpSize   = 20
+	icmpSize  = 8
 	flagSYN   = 0x02
 	flagRST   = 0x04
 )
@@ -53,6 +57,9 @@ func wayTo(server netip.Addr) (way, error) {
 	}, nil
 }
 
+// vacant reports whether the server should be a neighbour, but has not told its hardware address.
+func (w way) vacant() bool { return w.direct && w.mac == nil && !w.noARP }
+
 // Neighbour returns the interface and the hardware address of a server in one of this host's networks. The address is
 // nil for any other server, and until a packet has gone there.
 func Neighbour(server netip.Addr) (device string, mac net.HardwareAddr) {
@@ -78,6 +85,9 @@ type syn struct {
 	tunnel netip.Addr // its far end; invalid: none
 	// lowPort makes it come from a port below 1024. Source NAT gives the others to clients, whose connections it would disturb.
 	lowPort bool
+	// rejection makes an ICMP error from the address in to count as a reset.
+	rejection bool
+	wait      time.Duration // after each round
 }
 
 // An echo is the answer to a syn.
@@ -105,7 +115,7 @@ func (p syn) send(ctx context.Context, w way) (*echo, error) {
 	if p.from.Is6() {
 		header = 40
 	}
-	fd, err := listenForSegments(protocol, header, sequence+1)
+	fd, err := listenForAnswers(protocol, header, sequence)
 	if err != nil {
 		return nil, fmt.Errorf("open a packet socket: %w", err)
 	}
@@ -115,23 +125,81 @@ func (p syn) send(ctx context.Context, w way) (*echo, error) {
 		if err := rawip.Send(fd, w.index, w.mac, protocol, p.packet(port, sequence, flagSYN)); err != nil {
 			return nil, fmt.Errorf("send on %s: %w", w.device, err)
 		}
-		for end := time.Now().Add(synWait); time.Now().Before(end) && ctx.Err() == nil; {
+		// Only an empty socket after the end means silence: this process may have stalled while the answer came.
+		for end := time.Now().Add(p.wait); ctx.Err() == nil; {
+			late := time.Now().After(end)
 			n, source, err := unix.Recvfrom(fd, buffer, 0)
 			if err != nil && !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EINTR) {
 				return nil, err
 			}
-			from, ok := source.(*unix.SockaddrLinklayer)
-			if !ok || n < len(buffer) || from.Pkttype != unix.PACKET_HOST || binary.BigEndian.Uint16(buffer[header+2:]) != port {
-				continue
+			if got := p.echoIn(buffer[:max(n, 0)], source, header, port); got != nil {
+				if !got.reset {
+					_ = rawip.Send(fd, w.index, w.mac, protocol, p.packet(port, sequence+1, flagRST)) // otherwise the server gives up later
+				}
+				return got, nil
 			}
-			got := &echo{reset: buffer[header+13]&flagRST != 0, index: from.Ifindex, mac: from.Addr[:min(from.Halen, 8)]}
-			if !got.reset {
-				_ = rawip.Send(fd, w.index, w.mac, protocol, p.packet(port, sequence+1, flagRST)) // otherwise the server gives up later
+			if late && (errors.Is(err, unix.EAGAIN) || time.Since(end) > p.wait) {
+				break
 			}
-			return got, nil
+		}
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
 		}
 	}
-	return nil, ctx.Err()
+	return nil, nil
+}
+
+// echoIn returns the answer to p from port that a packet of listenForAnswers is, or nil.
+func (p syn) echoIn(packet []byte, source unix.Sockaddr, header int, port uint16) *echo {
+	from, ok := source.(*unix.SockaddrLinklayer)
+	if !ok || len(packet) < header+tcpSize || from.Pkttype != unix.PACKET_HOST {
+		return nil
+	}
+
+	protocol, sender := packet[9], packet[12:16]
+	if p.from.Is6() {
+		protocol, sender = packet[6], packet[8:24]
+	}
+	got := &echo{reset: true, index: from.Ifindex, mac: from.Addr[:min(from.Halen, 8)]}
+	switch {
+	case protocol == unix.IPPROTO_TCP && binary.BigEndian.Uint16(packet[header+2:]) == port:
+		got.reset = packet[header+13]&flagRST != 0
+		return got
+	case protocol != unix.IPPROTO_TCP && p.rejection && slices.Equal(sender, p.to.Addr().AsSlice()):
+		return got
+	}
+	return nil
+}
+
+// sendBoth is send, and also sendFurther unless an answer comes at once. It returns the first answer.
+func (p syn) sendBoth(ctx context.Context, w way) (*echo, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	type result struct {
+		got *echo
+		err error
+	}
+	results := make(chan result, 2)
+	go func() {
+		got, err := p.send(ctx, w)
+		results <- result{got, err}
+	}()
+	go func() {
+		if !notify.Sleep(ctx, headStart) {
+			results <- result{nil, ctx.Err()}
+			return
+		}
+		got, err := p.sendFurther(ctx, w)
+		results <- result{got, err}
+	}()
+
+	first := <-results
+	if first.got != nil || first.err != nil {
+		return first.got, first.err
+	}
+	second := <-results
+	return second.got, second.err
 }
 
 // sendFurther is send for a server that passes its clients on, as to a container. One that lacks the address may pass the
@@ -151,12 +219,14 @@ func (p syn) sendFurther(ctx context.Context, w way) (*echo, error) {
 	return got, err
 }
 
-// listenForSegments opens a socket that gets the TCP segments with one acknowledgement number from all interfaces,
-// before a firewall or the routing sees them.
-func listenForSegments(protocol uint16, header int, ack uint32) (int, error) {
+// listenForAnswers opens a socket that gets the TCP segments that acknowledge a sequence number, and the ICMP errors that
+// quote it. It gets them from all interfaces, before a firewall or the routing sees them.
+func listenForAnswers(protocol uint16, header int, sequence uint32) (int, error) {
 	filter := []bpf.Instruction{
 		bpf.LoadAbsolute{Off: uint32(header) + 8, Size: 4},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: ack, SkipFalse: 1},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: sequence + 1, SkipTrue: 2},
+		bpf.LoadAbsolute{Off: uint32(header+icmpSize+header) + 4, Size: 4},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: sequence, SkipFalse: 1},
 		bpf.RetConstant{Val: uint32(header) + tcpSize},
 		bpf.RetConstant{},
 	}
@@ -165,7 +235,7 @@ func listenForSegments(protocol uint16, header int, ack uint32) (int, error) {
 		return 0, err
 	}
 	err = errors.Join(
-		unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, new(unix.NsecToTimeval(int64(synWait/7)))),
+		unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, new(unix.NsecToTimeval(int64(pollTime)))),
 		rawip.Receive(fd, protocol, filter),
 	)
 	if err != nil {
