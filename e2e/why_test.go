@@ -89,7 +89,7 @@ func TestWhy(t *testing.T) {
 	explained("it works", "10.9.0.100", "")
 	apply(strings.Replace(brokenTable, "10.9.0.21", "10.9.0.22", 1))
 	served() // by the other server, although persistence had assigned the client to the deleted one
-	explained("connection with a deleted server, and persistence", "10.9.0.100", api.CauseDeleted)
+	explained("a deleted server has left no connection and no template", "10.9.0.100", "")
 	must(t, connection(client, "10.9.0.106").Ping(patience))
 	explained("a port list works", "10.9.0.106", "")
 	explained("weight 0", "10.9.0.101", api.CauseWeight)

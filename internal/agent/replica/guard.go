@@ -27,10 +27,12 @@ type sequel struct {
 func (r *Replica) guard(ctx context.Context, w api.Write, c *fsm.Command) (api.Plan, sequel, error) {
 	before := r.machine.State()
 	after, err := before.Preview(*c)
-	// Most writes are edits that leave the VIPs alone. They need not ask the leader.
-	// A deletion must know the newest servers of its service.
+
+	// Most writes are edits that leave the VIPs alone. They need not ask the leader, unless they delete a server, whose
+	// delay depends on the newest servers of its service.
 	isDeletion := func(c ipvs.Change) bool { return c.Op == ipvs.DeleteDestination }
-	if err != nil || len(w.Changes) == 0 || slices.ContainsFunc(w.Changes, isDeletion) || !before.Table().SameVIPs(after.Table()) {
+	isPlainEdit := len(w.Changes) > 0 && !slices.ContainsFunc(w.Changes, isDeletion)
+	if err != nil || !isPlainEdit || !before.Table().SameVIPs(after.Table()) {
 		if behind := r.awaitCommitted(ctx); behind != nil && !errors.Is(err, ipvs.ErrInvalid) {
 			return api.Plan{}, sequel{}, reply.Problem(behind)
 		}
