@@ -98,7 +98,11 @@ func (s State) withNamesDrained(before ipvs.Table, c Command) (State, error) {
 		return s, nil
 	}
 
-	drains, err := ipvs.DrainsUpTo(ipvs.MaxStoredDrains, slices.Concat(have.List(), added)...)
+	limit := ipvs.MaxStoredDrains
+	if len(c.Team) > 0 { // limited callers leave room for the others
+		limit -= ipvs.MaxDrains
+	}
+	drains, err := ipvs.DrainsUpTo(limit, slices.Concat(have.List(), added)...)
 	if err != nil {
 		return s, fmt.Errorf("extend the drain of %s to %s: %w", added[0].Name, added[0].Target(), err)
 	}

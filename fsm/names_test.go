@@ -107,6 +107,22 @@ func TestATeamCannotDrainAForeignServerByNamingIt(t *testing.T) {
 	}
 }
 
+func TestATeamLeavesRoomForTheDrainsOfOthers(t *testing.T) {
+	r, team := drainOfName(), ipvs.ScopeText("10.9.0.0/16")
+	r.Add[0].Only = team
+	m := machineWith(t, 1, Raise(feature.Servers), namedServers("rs1 10.8.0.1:80"), r)
+
+	many := namedServers("rs1 10.8.0.1:80")
+	for n := range ipvs.MaxStoredDrains - ipvs.MaxDrains {
+		d := many.Services[0].Destinations[0]
+		d.Addr = netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 7, byte(n >> 8), byte(n)}), 80)
+		many.Services[0].Destinations = append(many.Services[0].Destinations, d)
+	}
+	if result := submit(t, m, Command{ID: "x", Team: team.Scope(), Request: many}); result.Rejected == nil || !strings.Contains(result.Rejected.Message, "the limit is 2000") {
+		t.Errorf("%v, with %d drains", result.Rejected, len(m.State().Effective().Drains().List()))
+	}
+}
+
 func TestALaterAddressGetsTheDeadlineOfItsName(t *testing.T) {
 	r := drainOfName()
 	r.Add[0].Deadline = ipvs.DeadlineAfter(60)

@@ -79,6 +79,29 @@ func TestAMachineIsAddedAndDeletedInOneRevision(t *testing.T) {
 	c.want("a shared name", "10.9.0.22:80\n10.9.0.23:80\n[fd00::23]:80\n", c.must("", "server", "list", "web", "-o", "name"))
 }
 
+func TestANameSparesItsNeighbours(t *testing.T) {
+	const table = `services:
+  - {service: "tcp://10.9.0.100:80,443", destinations: [{address: 10.9.0.21, name: rs1}, {address: 10.9.0.22, name: app}]}
+  - {service: "tcp://10.9.0.100:8080", name: app, destinations: [{address: 10.9.0.21, name: c2}, 10.9.0.23]}
+`
+	c := newCLI(t)
+	c.must(table, "apply", "-f", "-")
+	for args, says := range map[string]string{
+		"delete rs1":               `would include "c2"`,
+		"drain rs1":                `would include "c2"`,
+		"add --like rs1 10.9.0.24": `would include "c2"`,
+		"delete app":               "the name of a service",
+	} {
+		if _, errOut, code := c.run("", strings.Fields("server "+args)...); code == exitOK || !strings.Contains(errOut, says) || c.agent.revision != 1 {
+			t.Errorf("%s: exit %d, %q, revision %d; want %q", args, code, errOut, c.agent.revision, says)
+		}
+	}
+
+	c.must("", "server", "drain", "tcp://10.9.0.100:80,443", "rs1")
+	c.must("", "server", "delete", "c2")
+	c.want("the rest", "10.9.0.21:0\n", c.must("", "server", "list", "10.9.0.21", "-o", "name"))
+}
+
 func TestHealthOfAMachine(t *testing.T) {
 	c := newCLI(t)
 	c.must(siteTable, "apply", "-f", "-")

@@ -93,5 +93,5 @@ func (r *Replica) guard(ctx context.Context, w api.Write, c *fsm.Command) (api.P
 	plan.Leaving = rehearsed.leaving()
 	plan.Warnings = append(plan.Warnings, r.breaks(ctx, rehearsed, plan.VIPs, w.Granted)...)
 	plan.Warnings = append(plan.Warnings, inherited.Announce(ctx, r.node, before.Table(), after.Table())...)
-	return plan, sequel{after.Regrouped(before), impact.FindNewServers(before.Table(), after.Effective())}, nil
+	return plan, sequel{after.Regrouped(before), impact.FindNewServers(before.Table(), after)}, nil
 }

@@ -55,7 +55,7 @@ func (r *Replica) Plan(ctx context.Context, p api.Proposal) (api.Plan, error) {
 	var unfit []api.Warning
 	var trying sync.WaitGroup
 	if p.Replace != nil && len(p.Granted) == 0 {
-		servers := impact.FindNewServers(before.Table(), after.Effective())
+		servers := impact.FindNewServers(before.Table(), after)
 		trying.Go(func() { unfit = r.tryServers(ctx, servers) })
 	}
 	plan := r.rehearse(ctx, before, after, p.Replace != nil && len(p.Only) == 0)

@@ -41,7 +41,7 @@ func (rs *resources) machineDrain(r *http.Request, d ipvs.Drain) (func(context.C
 	drained := serversOf(drains, func(o ipvs.Drain) bool {
 		return machine.GroupOf(o) == machine.Group{Name: d.Name, Service: d.Service, Only: only}
 	})
-	if err := m.CheckOne(); err != nil && slices.ContainsFunc(m.Bearers, func(b netip.AddrPort) bool { return !drained.Has(b) }) {
+	if err := m.CheckAlone(); err != nil && slices.ContainsFunc(m.Bearers, func(b netip.AddrPort) bool { return !drained.Has(b) }) {
 		return nil, api.NewProblem(api.Refused, err.Error())
 	}
 	if err := checkMachine(r, view, m, d.Target()); err != nil {

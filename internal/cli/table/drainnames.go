@@ -89,7 +89,7 @@ func (s drainSubject) expand(ctx context.Context, client *apiclient.Client) ([]i
 	view := session.MachinesWithDeleted(ctx, client, table.Table)
 	view.Service = s.Service
 	m, err := view.Named(s.name)
-	return m.Bearers.Targets(s.Target), errors.Join(err, m.CheckOne())
+	return m.Bearers.Targets(s.Target), errors.Join(err, m.CheckAlone())
 }
 
 // describe names the machine of s with the servers that the agent has found.

@@ -33,10 +33,10 @@ func findMachine(ctx context.Context, client *apiclient.Client, text string) (fo
 	}
 
 	m := foundMachine{view: session.Machines(ctx, client, table.Table), revision: table.Revision}
+	if len(m.view.ServicesNamed(text)) > 0 { // even if a server has that name too: an argument may have been forgotten
+		return m, session.Usagef("%q is the name of a service; name one of its servers: ipvs-ha server list %s", text, nodefiles.Quote(text))
+	}
 	if m.Machine, err = api.FindMachine(m.view, text); err != nil {
-		if len(m.view.ServicesNamed(text)) > 0 {
-			return m, session.Usagef("%q is the name of a service, not of a real server; its servers: ipvs-ha server list %s", text, nodefiles.Quote(text))
-		}
 		return m, err
 	}
 
@@ -48,7 +48,7 @@ func findMachine(ctx context.Context, client *apiclient.Client, text string) (fo
 	if len(m.services) == 0 {
 		return m, fmt.Errorf("%s is in none of the services that you may change (%s)", text, m.view.Caller)
 	}
-	return m, m.CheckOne()
+	return m, m.CheckAlone()
 }
 
 // write commits changes of the table that m was found in, as one revision.

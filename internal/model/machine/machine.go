@@ -59,6 +59,9 @@ type Machine struct {
 	Servers Servers
 	// Bearers are the destinations that have the name themselves.
 	Bearers Servers
+
+	// rival is a destination with another name that Servers include, because a bearer has all ports of its address.
+	rival ipvs.Destination
 }
 
 // A View is a table as one caller sees it.
@@ -117,6 +120,7 @@ func (v View) Named(name string) (Machine, error) {
 	}
 	m.Bearers = Sorted(m.Bearers)
 	m.Servers = m.widened(v.Table)
+	m.rival = v.rivalOf(m)
 	return m, nil
 }
 
@@ -138,6 +142,30 @@ func (m Machine) widened(t ipvs.Table) (servers Servers) {
 		servers = append(servers, b)
 	}
 	return slices.Compact(servers)
+}
+
+// rivalOf returns a destination with another name at an address of which m has all ports, or the zero value.
+func (v View) rivalOf(m Machine) ipvs.Destination {
+	for s := range v.Table.Services() {
+		if !v.Caller.Has(s.Key) || v.Service != (ipvs.ServiceKey{}) && v.Service != s.Key {
+			continue
+		}
+		for _, d := range s.Destinations {
+			if d.Name != "" && d.Name != m.Name && m.Bearers.Has(netip.AddrPortFrom(d.Addr.Addr(), 0)) {
+				return d
+			}
+		}
+	}
+	return ipvs.Destination{}
+}
+
+// CheckAlone is CheckOne for a change that must also spare the other names at the addresses of m.
+func (m Machine) CheckAlone() error {
+	if m.rival.Name != "" {
+		return fmt.Errorf("%q has all ports of %s in a service with several ports, and so would include %q; name the service too, or use the address",
+			m.Name, m.rival.Addr.Addr(), m.rival.Name)
+	}
+	return m.CheckOne()
 }
 
 // CheckOne returns an error if the name has two addresses of one family. These are probably different hosts, such as the

@@ -7,7 +7,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// droppedSettings describes the health checks and the persistence that a service and its remaining servers lose. A table,
+// droppedSettings describes the health checks, the persistence and the like that a service and its remaining servers lose. A table,
 // set-service and set-destination replace all settings, so a key that the author forgot is enough for that.
 func droppedSettings(have, want *ipvs.Service) (texts []string) {
 	if have == want {
@@ -19,6 +19,10 @@ func droppedSettings(have, want *ipvs.Service) (texts []string) {
 
 	if have.Persistence.Timeout != 0 && want.Persistence.Timeout == 0 {
 		add("the persistence, so a client's connections may go to different servers", "persistence")
+	}
+
+	if have.DeleteDelay == ipvs.NoDelay && want.DeleteDelay == 0 {
+		add("delete_delay: 0, so a deleted server keeps its connections for "+ipvs.DefaultDeleteDelay.String(), "delete_delay")
 	}
 
 	inherits := func(d ipvs.Destination) bool { return d.Checks == "" }

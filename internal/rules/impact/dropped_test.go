@@ -22,6 +22,7 @@ func TestDroppedSettings(t *testing.T) {
 		want          []string
 	}{
 		"all settings":            {checked + sticky + plain, plain, []string{"the persistence", "the health checks, so"}},
+		"no delay":                {"delete_delay: 0, " + plain, plain, []string{"delete_delay: 0, so"}},
 		"without servers":         {checked, "", []string{"the health checks, so"}},
 		"a server's only checks":  {own, plain, []string{"the health checks of the server 10.9.0.21:80"}},
 		"a server's own checks":   {checked + own, checked + plain, []string{"the separate health checks of the server 10.9.0.21:80"}},

@@ -43,12 +43,12 @@ type NewServers struct {
 	// Trials has at most MaxTrials. First comes one for each address, and then one for each of its VIPs.
 	Trials []Trial
 
-	after    ipvs.Effective
+	after    State
 	machines Machines
 }
 
 // FindNewServers compares the operator's tables before and after a change.
-func FindNewServers(before ipvs.Table, after ipvs.Effective) NewServers {
+func FindNewServers(before ipvs.Table, after State) NewServers {
 	type path struct {
 		server, vip netip.Addr
 		forward     ipvs.Forward
@@ -138,7 +138,7 @@ func (n NewServers) matters(t Trial, kind OutcomeKind) bool {
 	case Closed, Vacant: // a server may be added before it is started, if something keeps the clients away
 		s := n.after.Table().Service(t.Service)
 		d, _ := s.Destination(t.Server)
-		getsClients := d.Weight > 0 && s.ChecksOf(d) == "" && !n.after.Drains().Cover(t.Service, t.Server)
+		getsClients := d.Weight > 0 && s.ChecksOf(d) == "" && !n.after.Effective().Drains().Cover(t.Service, t.Server)
 		return getsClients && !IsVIP(n.after.Table(), t.Server.Addr()) // which may not have started yet
 	}
 	return false

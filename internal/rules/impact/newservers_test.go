@@ -27,7 +27,7 @@ func parsedTable(t *testing.T, text string) ipvs.Table {
 
 func allNew(t *testing.T, text string) impact.NewServers {
 	t.Helper()
-	return impact.FindNewServers(ipvs.Table{}, ipvs.Effective{}.WithTable(parsedTable(t, text)))
+	return impact.FindNewServers(ipvs.Table{}, impact.TableOnly(parsedTable(t, text)))
 }
 
 // failAll gives each trial an outcome of that kind, and returns the warnings as lines.
@@ -43,6 +43,29 @@ func failAll(n impact.NewServers, kind impact.OutcomeKind) (lines []string) {
 	return lines
 }
 
+// twoTables is a state whose kernels may differ from the operator's table.
+type twoTables struct {
+	written   ipvs.Table
+	effective ipvs.Effective
+}
+
+func (s twoTables) Table() ipvs.Table         { return s.written }
+func (s twoTables) Effective() ipvs.Effective { return s.effective }
+
+// The kernels have a deleted server within its delay, and lack an idle backup of a UDP service.
+func TestTheOperatorsTableSaysWhatIsNew(t *testing.T) {
+	with := func(servers string) ipvs.Table {
+		return parsedTable(t, `services: [{service: "udp://10.9.0.100:53", delete_delay: 5m, destinations: [`+servers+`]}]`)
+	}
+	before, after := with("10.9.0.1"), with("10.9.0.1, {address: 10.9.0.3, backup: true}")
+	effective := ipvs.Effective{}.WithTable(with("10.9.0.1, 10.9.0.2")).WithTable(before).WithTable(after)
+
+	got := fmt.Sprint(impact.FindNewServers(before, twoTables{after, effective}).Trials)
+	if want := "[{udp://10.9.0.100:53 10.9.0.3:53 droute}]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestWhichServersAreNew(t *testing.T) {
 	before := parsedTable(t, `services:
   - {service: "tcp://10.9.0.100:80", destinations: [10.9.0.1, 10.9.0.2, {address: 10.9.0.3, forward: masq}]}
@@ -52,7 +75,7 @@ func TestWhichServersAreNew(t *testing.T) {
   - {service: "tcp://10.9.0.101:80,443,444", destinations: [10.9.0.1]}
   - {service: "fwmark://7", destinations: ["10.9.0.6:0"]}`)
 
-	got := fmt.Sprint(impact.FindNewServers(before, ipvs.Effective{}.WithTable(after)).Trials)
+	got := fmt.Sprint(impact.FindNewServers(before, impact.TableOnly(after)).Trials)
 	if want := "[{tcp://10.9.0.100:80 10.9.0.2:80 tunnel} {tcp://10.9.0.100:80 10.9.0.3:80 droute} {tcp://10.9.0.100:80 10.9.0.4:80 droute}]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -126,7 +149,8 @@ func TestWhichOutcomesGetAWarning(t *testing.T) {
 		"in a VIP's subnet":      {"vips: [10.9.0.100, 10.8.0.1/24]\n" + plain, false, impact.Unrouted, ""},
 		"a VIP has routes":       {"vips: [{address: 10.9.0.100, routes: [{to: 10.8.0.0/24}]}]\n" + plain, false, impact.Unrouted, ""},
 	} {
-		after := ipvs.Effective{}.WithTable(parsedTable(t, c.table))
+		table := parsedTable(t, c.table)
+		after := ipvs.Effective{}.WithTable(table)
 		if c.drained {
 			drains, err := ipvs.DrainsOf(ipvs.Drain{Address: netip.MustParseAddr("10.8.0.21")})
 			if err != nil {
@@ -134,7 +158,7 @@ func TestWhichOutcomesGetAWarning(t *testing.T) {
 			}
 			after = after.WithDrains(drains)
 		}
-		lines := failAll(impact.FindNewServers(ipvs.Table{}, after), c.kind)
+		lines := failAll(impact.FindNewServers(ipvs.Table{}, twoTables{table, after}), c.kind)
 		if code, _, _ := strings.Cut(strings.Join(lines, ""), ":"); code != c.code {
 			t.Errorf("%s: got %q, want the code %q", name, lines, c.code)
 		}

@@ -85,6 +85,9 @@ func TestCensusAsksTheCarriers(t *testing.T) {
 		"a silent standby": {"d1", "d3", []impact.Count{{Open: 1}, {Open: 102}, {Open: 2, Unknown: "d3: EOF"}}},
 		"a silent owner":   {"d1", "d2", []impact.Count{{Open: 1}, {Open: 103, Unknown: "d2: EOF"}, {Open: 3, Unknown: "d2: EOF"}}},
 	} {
+		for i := range tt.want {
+			tt.want[i].Established = true
+		}
 		node := countingCluster(t, tt.silent)
 		state := node.Apply(t, countedTable)
 		node.Elect("d1", tt.active)
