@@ -127,7 +127,7 @@ func (s defaultsSite) checkDeletionOutlastsTheOwner(delay time.Duration) {
 	heir := s.others(former)[0]
 
 	deleted := time.Now()
-	heir.says(0, "open connections continue to 10.9.0.21:80 for 5m", "server", "delete", "tcp://10.9.0.100:80", "10.9.0.21")
+	heir.says(0, "open connections continue to 10.9.0.21 for 5m", "server", "delete", "tcp://10.9.0.100:80", "10.9.0.21")
 	heir.mustHA("server", "delete", "udp://10.9.0.100:80", "10.9.0.21")
 	if delay < defaultDelay {
 		heir.mustHA("server", "drain", "10.9.0.21", "--deadline", delay.String())

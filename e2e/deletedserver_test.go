@@ -42,7 +42,7 @@ func (l *lab) checkDeleteDelay() {
 	d1, d2 := l.nodes[0], l.nodes[1]
 	l.edit(table)
 	flows := l.openLeavingFlows()
-	if out := l.edit(deleteLeaver(table)); strings.Contains(out, "open connection") {
+	if out := l.edit(deleteLeaver(table)); strings.Contains(out, "breaks") {
 		l.t.Errorf("a deletion with a delay warns:\n%s", out)
 	}
 	l.awaitLeaver(leaverLeaves, l.nodes...)

@@ -125,8 +125,13 @@ func (o *Options) Report(cmd *cobra.Command, result api.WriteResult, text string
 
 // LeavingText says how long deleted servers keep their connections.
 func LeavingText(servers []api.LeavingServer) string {
-	each := func(s api.LeavingServer) string { return fmt.Sprintf("%s for %s", s.Address, s.Delay) }
-	return "open connections continue to " + shorten.Sentence(servers, 4, each)
+	var texts []string
+	for _, s := range servers {
+		texts = append(texts, fmt.Sprintf("%s for %s", s.Address.Addr(), s.Delay))
+	}
+
+	slices.Sort(texts)
+	return "open connections continue to " + shorten.Sentence(slices.Compact(texts), 4, shorten.Of)
 }
 
 // ResultFlag adds --output to the flags of a command that changes something.
