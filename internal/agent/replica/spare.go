@@ -84,31 +84,22 @@ func (r *Replica) spare(ctx context.Context, c fsm.Command, before, after fsm.St
 	return rehearsal{command: c, before: before, after: spared, denied: plain.denied}
 }
 
-// withConnections returns those of the servers that need a delay. They are sorted by service.
-//
-// A connection may begin after the count, so all servers of TCP services get a delay once the cluster has the level.
-// Only an open connection justifies a rise. Where a delay also holds UDP flows back, or there is no room for all
-// servers, each needs its own.
+// withConnections returns those of the servers that need a delay, as far as the state has room. They are sorted by service.
+// A server that is in use may get a connection after the count, but only an open one justifies a rise of the level.
 func (r *Replica) withConnections(ctx context.Context, s fsm.State, servers []ipvs.Target, hasLevel bool) ipvs.Spared {
-	hasPrice := func(t ipvs.Target) bool {
-		return t.Service.FWMark != 0 || t.Service.Has(ipvs.UDP) || len(servers) > ipvs.MaxDeletedServers
-	}
-	counts := make([]impact.Count, len(servers))
-	if !hasLevel || slices.ContainsFunc(servers, hasPrice) {
-		ctx, cancel := context.WithTimeout(ctx, countLimit(ctx))
-		defer cancel()
-		counts = census.Each(ctx, r.node, s, servers)
-	}
+	ctx, cancel := context.WithTimeout(ctx, countLimit(ctx))
+	defer cancel()
+	counts := census.Each(ctx, r.node, s, servers)
 	if !hasLevel && !slices.ContainsFunc(counts, func(c impact.Count) bool { return c.Established }) {
 		return nil
 	}
 
 	spared, room := ipvs.Spared{}, ipvs.MaxDeletedServers
 	for i, t := range servers {
-		if needsDelay := !hasPrice(t) || counts[i].Established || counts[i].Unknown != ""; needsDelay && room > 0 {
-			room--
+		if c := counts[i]; (c.Established || c.Expected || c.Unknown != "") && room > 0 {
 			server := netip.AddrPortFrom(t.Address, t.Port)
 			spared[server] = append(spared[server], t.Service)
+			room--
 		}
 	}
 	return spared

@@ -20,13 +20,13 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
-// A site has one checked service. Each of its servers has four connections, unless it is idle or has only flows.
+// A site has one checked service.
 type site struct {
 	*nodetest.Node
-	t               *testing.T
-	key, keys       string
-	idle, onlyFlows bool
-	result          api.WriteResult // of the last table
+	t         *testing.T
+	key, keys string
+	count     census.Counts   // of each server
+	result    api.WriteResult // of the last table
 }
 
 // onSite runs steps, which are separated by commas, and returns the site. The steps are:
@@ -37,11 +37,12 @@ type site struct {
 //	key K, keys K the service's key, and its further settings, in the next tables
 //	fail 1 2      the servers that fail their checks
 //	drain 1, undrain 1, rollback, wait 5m
-//	idle, flows   no server has a connection, or a TCP connection
+//	idle, brief, flows
+//	              in place of four open connections, each server has none, only closed ones, or four UDP flows
 //	old, upgraded d3 runs the previous release, or this one
 //	watch         the agent notes when servers arrive; without this step, it has just started
 func onSite(t *testing.T, steps string) *site {
-	s := &site{t: t, key: busyWeb}
+	s := &site{t: t, key: busyWeb, count: census.Counts{Ordinary: api.Connections{Open: 4}, Established: true}}
 	s.Node = nodetest.New(s.answer)
 	s.Elect("d1", "d1")
 	for step := range strings.SplitSeq(steps, ",") {
@@ -60,11 +61,7 @@ func (s *site) answer(_, method string, body []byte) ([]byte, error) {
 	if err := json.Unmarshal(body, &targets); err != nil {
 		return nil, err
 	}
-	count := census.Counts{Ordinary: api.Connections{Open: 4}, Established: !s.onlyFlows}
-	if s.idle {
-		count = census.Counts{}
-	}
-	return json.Marshal(slices.Repeat([]census.Counts{count}, len(targets)))
+	return json.Marshal(slices.Repeat([]census.Counts{s.count}, len(targets)))
 }
 
 func serverAt(last string) netip.AddrPort { return netip.MustParseAddrPort("10.8.0." + last + ":80") }
@@ -77,9 +74,11 @@ func (s *site) run(step string) {
 	case "keys":
 		s.keys = rest
 	case "idle":
-		s.idle = true
+		s.count = census.Counts{}
+	case "brief":
+		s.count = census.Counts{Expected: true}
 	case "flows":
-		s.onlyFlows = true
+		s.count.Established = false
 	case "old":
 		s.SetLevel("d3", feature.PreviousLevel)
 	case "upgraded":
@@ -234,7 +233,9 @@ func TestDefaultDelayRaisesTheLevelOnlyForConnections(t *testing.T) {
 		"1, 2":         {"", false},
 		"old, 1 2, 1":  {"", false},
 		"key tcp+udp://10.9.0.100:80, 1 2, flows, 1": {"", false},
-		"1 2 3, 1 2, idle, 1":                        {"2:5m 3:5m", true},
+		"1 2 3, 1 2, idle, 1":                        {"3:5m", true},
+		"1 2 3, 1 2, brief, 1":                       {"2:5m 3:5m", true},
+		"1 2, brief, 1":                              {"", false},
 		"1, confirm 1 2, wait 2m":                    {"", false},
 		"1 3, 1, confirm 1 2, wait 2m":               {"2:5m 3:5m", true},
 	} {

@@ -16,6 +16,8 @@ type Count struct {
 	Open uint64
 	// Established means that one of them is no UDP flow.
 	Established bool
+	// Expected means that such a connection may begin at any moment: one has ended lately, and the server still gets new ones.
+	Expected bool
 	// Unknown says why there may be more, or is empty.
 	Unknown string
 }

@@ -20,8 +20,9 @@ type Counts struct {
 	Spread api.Connections `json:"spread,omitzero"`
 	// Groups are those in the services of groups with one owner.
 	Groups map[slot.ID]api.Connections `json:"groups,omitempty"`
-	// Established means that a connection is no UDP flow, and has not ended. Only peers.Census sets it.
+	// Established and Expected are as in impact.Count. Only peers.Census sets them.
 	Established bool `json:"established,omitempty"`
+	Expected    bool `json:"expected,omitempty"`
 	// Owns has the groups that this director owns.
 	Owns slot.Set `json:"owns,omitempty"`
 }

@@ -52,7 +52,10 @@ func total(state fsm.State, active string, t ipvs.Target, replies []peers.Reply[
 	}
 
 	count := impact.Count{Open: open}
-	count.Established = open > 0 && slices.ContainsFunc(replies, func(r peers.Reply[Counts]) bool { return r.Result.Established })
+	for _, r := range replies {
+		count.Established = count.Established || open > 0 && r.Result.Established
+		count.Expected = count.Expected || r.Result.Expected
+	}
 	if missing != nil {
 		count.Unknown = missing.String()
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/peers"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/replica/census"
@@ -63,7 +62,7 @@ func (m *Meter) Census(ctx context.Context, targets []ipvs.Target) (list []censu
 		}
 		counts := m.noCounts()
 		counts.Add(state, t.Service, connectionsOf(state.Table(), t, t.Service, entries))
-		counts.Established = slices.ContainsFunc(entries, func(e ipvs.DestinationEntry) bool { return t.Covers(t.Service, e.Addr) && e.ActiveConnections > 0 })
+		counts.Established, counts.Expected = streamsOf(state.Table(), t, entries)
 		list = append(list, counts)
 	}
 	return list, nil
@@ -96,6 +95,19 @@ func connectionsOf(table ipvs.Table, t ipvs.Target, key ipvs.ServiceKey, entries
 		}
 	}
 	return c
+}
+
+// streamsOf reports whether a destination that t covers has an established connection, and whether it may get one at any moment.
+func streamsOf(table ipvs.Table, t ipvs.Target, entries []ipvs.DestinationEntry) (established, expected bool) {
+	for i := range entries {
+		if e := &entries[i]; t.Covers(t.Service, e.Addr) {
+			hasClosed := openConnections(t.Service, 0, e.InactiveConnections) < uint64(e.InactiveConnections)
+			receives := e.Weight > 0 || stayingClients(table, t.Service, e.PersistentConnections) > 0
+			established = established || e.ActiveConnections > 0
+			expected = expected || hasClosed && receives
+		}
+	}
+	return established, expected
 }
 
 // stayingClients returns the number of clients that a destination keeps at weight 0. Where clients move, the kernel

@@ -87,6 +87,7 @@ func TestCensusAsksTheCarriers(t *testing.T) {
 	} {
 		for i := range tt.want {
 			tt.want[i].Established = true
+			tt.want[i].Expected = i != 1 // the second service carries UDP
 		}
 		node := countingCluster(t, tt.silent)
 		state := node.Apply(t, countedTable)
@@ -182,4 +183,31 @@ func TestCensusGivesUpOnALostOwner(t *testing.T) {
 			t.Errorf("a drain has no time left to ask the next owner: %v", err)
 		}
 	})
+}
+
+func TestWhichServersHaveOrExpectStreams(t *testing.T) {
+	for name, tt := range map[string]struct {
+		service               string
+		weight                int32
+		active, inactive      uint32
+		established, expected bool
+	}{
+		"a session":         {"tcp://10.9.0.100:80", 0, 1, 0, true, false},
+		"short requests":    {"tcp://10.9.0.100:80", 1, 0, 9, false, true},
+		"after a drain":     {"tcp://10.9.0.100:80", 0, 0, 9, false, false},
+		"idle":              {"tcp://10.9.0.100:80", 1, 0, 0, false, false},
+		"perhaps UDP flows": {"tcp+udp://10.9.0.100:80", 1, 0, 9, false, false},
+	} {
+		key, err := ipvs.ParseServiceKey(tt.service)
+		if err != nil {
+			t.Fatal(err)
+		}
+		entry := ipvs.DestinationEntry{ActiveConnections: tt.active, InactiveConnections: tt.inactive}
+		entry.Addr, entry.Weight = netip.AddrPortFrom(countedServer, 80), tt.weight
+
+		established, expected := streamsOf(ipvs.Table{}, ipvs.Target{Address: countedServer, Service: key}, []ipvs.DestinationEntry{entry})
+		if established != tt.established || expected != tt.expected {
+			t.Errorf("%s: established %v, expected %v", name, established, expected)
+		}
+	}
 }
