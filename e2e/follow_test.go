@@ -45,6 +45,16 @@ func (l *lab) follow(group, wait string, directors ...*node) (awaitHooks func(la
 	}
 }
 
+// awaitActiveHook waits until n has run the hook active since the last awaitHooks. A short wait for the former owner fails
+// no check, so a command could otherwise repeat the hooks before they have run once.
+func (n *node) awaitActiveHook() {
+	n.lab.t.Helper()
+	n.lab.await("the hook active of "+n.name, func() error {
+		ran, _ := os.ReadFile(n.lab.dir + "/follow.log")
+		return unless(strings.Contains(string(ran), n.name+"+"), "%s", ran)
+	})
+}
+
 // TestProgramFollowsTheVIP has a wait that is longer than the test's patience, so each one must end for a reason.
 func TestProgramFollowsTheVIP(t *testing.T) {
 	testenv.Need(t, testenv.Netns)
@@ -67,6 +77,7 @@ func TestProgramFollowsTheVIP(t *testing.T) {
 				to.awaitAnswer(0, "", "transfer", to.name, "--group", group)
 			}
 			transfer(d1)
+			d1.awaitActiveHook()
 			d2.awaitCheck()
 			d1.awaitAnswer(0, "idle (owner only)  d2", "status")
 			d2.awaitAnswer(0, "d1: active of group "+group+": done", "hooks", "run")
@@ -135,6 +146,7 @@ func TestPlannedMovesWaitByDefault(t *testing.T) {
 			from := func(move func()) {
 				d2.awaitCheck()
 				d2.awaitSuccess("transfer", "d1", "--group", group)
+				d1.awaitActiveHook()
 				d2.awaitCheck()
 				d2.awaitSuccess("hooks", "run")
 				awaitHooks("d2- d1+")
@@ -193,6 +205,7 @@ func TestProgramFollowsBesideARelease(t *testing.T) {
 	d1.awaitAnswer(0, "", "vip", "add", "10.9.0.100")
 	d1.awaitCheck()
 	d1.awaitAnswer(0, "", "transfer", "d1")
+	d1.awaitActiveHook()
 	d2.awaitCheck()
 	d2.awaitAnswer(0, "d1: active of group default: done", "hooks", "run")
 	awaitHooks("d2- d1+")
