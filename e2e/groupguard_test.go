@@ -24,7 +24,7 @@ func TestMistakenGroups(t *testing.T) {
 	table := func(vip, server string) string {
 		services := ""
 		if server != "" {
-			services = fmt.Sprintf(`{service: "tcp://%s:80", scheduler: mh, destinations: [{address: "%s:80", forward: tunnel}]}`, vip, server)
+			services = fmt.Sprintf(`{service: "tcp://%s:80", scheduler: mh, checks: [tcp], destinations: [{address: "%s:80", forward: tunnel}]}`, vip, server)
 		}
 		return fmt.Sprintf("groups: {edge: {vips: [%q], everywhere: true}}\nservices: [%s]", vip, services)
 	}
@@ -57,7 +57,7 @@ func TestMistakenGroups(t *testing.T) {
 	if out, code := n.haInput(table("10.9.0.13", ""), "apply", "-f", "-"); code != 1 || !strings.Contains(out, "the own address of d3") {
 		t.Errorf("apply: exit %d:\n%s", code, out)
 	}
-	if out := await(table("192.0.2.6", "10.8.0.1"), "192.0.2.6"); strings.Contains(out, "warning") {
+	if out := await(table("192.0.2.6", "10.9.0.21"), "192.0.2.6"); strings.Contains(out, "warning") {
 		t.Errorf("a correct table:\n%s", out)
 	}
 	if !l.vipOnly {
