@@ -15,8 +15,11 @@ func TestDeployWithoutAFailedRequest(t *testing.T) {
 	d.startWith(d.file(0))
 	d.mustReplaceAll("drains", d.byDrain)
 
-	d.mustTake(d.file(gracePeriod))
-	d.mustReplaceAll("apply", d.byApply(gracePeriod))
+	// In make test-all, TestDeletedServerLeaves has the sessions that a file with a delete_delay spares through a move.
+	if testenv.Offered(testenv.Full) {
+		d.mustTake(d.file(gracePeriod))
+		d.mustReplaceAll("apply", d.byApply(gracePeriod))
+	}
 }
 
 func (d *deployment) mustReplaceAll(how string, replace replacement) {
