@@ -294,8 +294,8 @@ random: build systemd-programs $(if $(filter old-member,$(FEATURES)),releases) #
 random-ipvs: MINUTES = 5
 random-ipvs: SIZES = 2 3
 random-ipvs: PACE = 1
-random-ipvs: build guest ## the same in the guest, with a service and held connections
-	$(call at-random,TestRandomWithIPVS,--guest --file $(abspath $(BIN)))
+random-ipvs: build guest $(if $(filter old-member,$(FEATURES)),releases) ## the same in the guest, with a service and held connections
+	$(call at-random,TestRandomWithIPVS,--guest --file $(abspath $(BIN)) $(if $(filter old-member,$(FEATURES)),--file $(call built,FROM)))
 
 persistence-test: SEEDS = $(or $(SEED),$(shell seq 2 21))
 persistence-test: override PACE = 1
