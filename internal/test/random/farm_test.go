@@ -113,7 +113,7 @@ func (r *run) addFarmService(protocol string) {
 	f := &r.farm
 	var destinations []object
 	for _, s := range f.servers {
-		at := &seat{server: s, protocol: protocol, removeAfter: f.removeAfter}
+		at := &seat{server: s, protocol: protocol, removeAfter: f.removeAfter, mayHang: !allUpgraded(r)}
 		s.seats = append(s.seats, at)
 		f.seats = append(f.seats, at)
 		destinations = append(destinations, r.destination(s, listed))

@@ -51,6 +51,8 @@ type seat struct {
 	delay    timer
 	// removeAfter is that of its service; 0 = none.
 	removeAfter time.Duration
+	// mayHang means that a director of the previous release may judge the seat, and so keep it however long it is silent.
+	mayHang bool
 }
 
 // A listing is what the table says about a seat.
@@ -159,14 +161,14 @@ func (f *farm) mayBeOut(s *seat) bool {
 // mustBeOut reports whether a seat must lose its clients, if the cluster accepts changes.
 func (s *seat) mustBeOut() bool {
 	ended := passed(s.deadline.latest, 0) || passed(s.delay.latest, 0)
-	return !s.unsure && (ended || s.silenceRemoves(s.silenced) || s.failureRemoves(s.failed, s.leaving()))
+	return !s.unsure && (ended || !s.mayHang && s.silenceRemoves(s.silenced) || s.failureRemoves(s.failed, s.leaving()))
 }
 
 // endsSoon reports whether time alone will take a seat out, and an episode can wait for that.
 func (s *seat) endsSoon() bool {
 	const most = time.Minute
 	due := passed(s.deadline.latest, -most) || passed(s.delay.latest, -most) || s.failureRemoves(s.failed, false) ||
-		s.failing() && s.removeAfter > 0 && s.removeAfter < most || !s.silenced.IsZero() && s.removeAfter == 0
+		s.failing() && s.removeAfter > 0 && s.removeAfter < most || !s.silenced.IsZero() && s.removeAfter == 0 && !s.mayHang
 	return due && !s.unsure && !s.mustBeOut()
 }
 
