@@ -1922,6 +1922,7 @@ components:
                   failed: {type: integer}
                   sampled: {type: integer, description: "The number of connections on which the state rests."}
                   cause: {type: string, description: "What was seen, as text. Missing for a port that is served."}
+                  drained: {type: boolean, description: "The port is not served because an operator has taken out all servers of its service. Absent when false."}
         gateway_lost: {type: boolean, description: "The director hears nothing on a VIP interface, not even a gateway that used to answer."}
         initial_vips: {type: array, items: {type: string}, description: "vip.initial of the node's configuration, sorted, as ADDRESS/LENGTH."}
         occupied_vips: {type: array, items: {type: string}, description: "The first virtual addresses that the active director has not added, because another program has them on its host."}

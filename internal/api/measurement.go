@@ -36,6 +36,8 @@ type Port struct {
 	Sampled int `json:"sampled"`
 	// Cause says for people what was seen, unless the port is served. It does not name the port.
 	Cause string `json:"cause,omitempty"`
+	// Drained means that the port is not served because an operator has taken out all servers of its service.
+	Drained bool `json:"drained,omitempty"`
 }
 
 // Key returns the key that a service for p alone would have.

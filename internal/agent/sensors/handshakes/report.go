@@ -39,9 +39,12 @@ type sight struct {
 type Port struct {
 	rule.Verdict
 	Address netip.AddrPort
+	// Service is zero for the port of a program, or of a service for a firewall mark.
+	Service ipvs.ServiceKey
+	// Ending is the end of its last outage.
+	Ending rule.Ending
 
 	group     string
-	service   ipvs.ServiceKey
 	completed time.Time
 	// ofProgram means that it has had clients, and that no service can have them.
 	ofProgram bool
@@ -52,6 +55,8 @@ type Port struct {
 type Group struct {
 	// Troubled has the ports whose clients fail, the worst first.
 	Troubled []Port
+	// Ended has the ports that have had an outage, which is over.
+	Ended []Port
 	// Ending is the last end of an outage.
 	Ending rule.Ending
 	// Served is the last handshake on a port that is served, at least partly.
@@ -82,7 +87,7 @@ func (w *Watcher) publish(obstacle string) (troubled bool) {
 			continue
 		}
 		balanced := p.service != ipvs.ServiceKey{} || len(w.layout.marks[ipvs.FamilyOf(at.Addr())]) > 0
-		one := Port{p.verdict, at, p.group, p.service, p.Completed(), !balanced && len(p.Clients()) > 0, p.lost}
+		one := Port{p.verdict, at, p.service, p.Ending(), p.group, p.Completed(), !balanced && len(p.Clients()) > 0, p.lost}
 		s.ports = append(s.ports, one)
 		s.groups[p.group] = s.groups[p.group].with(one, p, balanced)
 	}
@@ -132,6 +137,10 @@ func (g Group) with(one Port, p *port, balanced bool) Group {
 		later(&g.ProgramReplied, p.answered)
 	}
 
+	if !one.Ending.At.IsZero() && !one.State.IsOutage() {
+		g.Ended = append(g.Ended, one)
+	}
+
 	g.HasProgram = g.HasProgram || one.ofProgram
 	if e := p.Ending(); e.At.After(g.Ending.At) || e.Lapsed.After(g.Ending.At) && e.Lapsed.After(g.Ending.Lapsed) {
 		g.Ending = e
@@ -171,7 +180,7 @@ func (w *Watcher) Measurement() *api.Measurement {
 
 // Public returns p as the API has it.
 func (p Port) Public() api.Port {
-	public := api.Port{Address: p.Address, Group: p.group, Service: p.service, State: api.ClientsServed, Failed: p.Failed, Sampled: p.Sampled}
+	public := api.Port{Address: p.Address, Group: p.group, Service: p.Service, State: api.ClientsServed, Failed: p.Failed, Sampled: p.Sampled}
 	switch p.State {
 	case rule.NoAnswer:
 		public.State = api.ClientsNotServed
@@ -234,7 +243,7 @@ func (w *Watcher) Services() map[ipvs.ServiceKey]Service {
 	s, now := w.sight.Load(), time.Now()
 	services := map[ipvs.ServiceKey]Service{}
 	for _, p := range s.ports {
-		one := services[p.service]
+		one := services[p.Service]
 		one.Fails = one.Fails || p.State.IsOutage() || p.State == rule.Partly
 		if p.completed.After(one.Completed) {
 			one.Completed = p.completed
@@ -245,7 +254,7 @@ func (w *Watcher) Services() map[ipvs.ServiceKey]Service {
 				one.Lost = append(one.Lost, c.address)
 			}
 		}
-		services[p.service] = one
+		services[p.Service] = one
 	}
 	return services
 }
