@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	netlab "github.com/ipvs-ha/ipvs-ha/internal/test/lab"
 	"github.com/ipvs-ha/ipvs-ha/internal/test/testenv"
 )
 
@@ -32,7 +33,9 @@ func (n *node) awaitPorts(state string, ports ...netip.AddrPort) {
 		}
 
 		differs := func(at netip.AddrPort) bool {
-			return !slices.ContainsFunc(measured, func(p api.Port) bool { return p.Address == at && p.State == state })
+			return !slices.ContainsFunc(measured, func(p api.Port) bool {
+				return p.Address == at && p.State == state && p.Sampled >= netlab.CrowdSize
+			})
 		}
 		return unless(!slices.ContainsFunc(ports, differs), "%+v, %v", measured, err)
 	})
@@ -51,6 +54,8 @@ func TestClientsDecide(t *testing.T) {
 	}
 	connect := func() *newcomers { return p.newcomersWithin(time.Second, p.far, 250*time.Millisecond, echoedPorts...) }
 	a, b := p.startWatched()
+	p.net().Crowd(p.far, "eth0", "10.8.0.60/24")
+	p.net().Crowd(p.far, "eth0", "2001:db8:8::60/64")
 
 	clients := connect()
 	b.awaitPorts(api.ClientsServed, echoedPorts...)
@@ -116,6 +121,8 @@ func TestClientsOfEachServiceAreMeasured(t *testing.T) {
 	c.start()
 	n := c.nodes[0]
 
+	c.net().Crowd(c.client, "eth0", "10.9.0.51/24")
+	c.net().Crowd(c.client, "eth0", "fd09::51/64")
 	c.newcomersWithin(time.Second, c.client, 100*time.Millisecond, ports...)
 	n.awaitPorts(api.ClientsServed, ports...)
 	onServers(lostReplies)

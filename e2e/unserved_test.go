@@ -80,7 +80,6 @@ func TestStatusNamesUnservedClients(t *testing.T) {
 	}
 	p.await("the four mistakes", func() error {
 		return reports(
-			"port-unserved tcp://10.9.0.100:80 [default]", "port-unserved tcp://10.9.0.103:80 [b]",
 			"server-setup tcp://10.9.0.100:80 [default]", "server-setup tcp://10.9.0.101:80 [default]",
 			"server-silent tcp://10.9.0.100:81 [default]", "servers-full tcp://10.9.0.103:80 [b]",
 			"tcp://10.9.0.100:80 all: false", "tcp://10.9.0.100:81 all: true", "tcp://10.9.0.101:80 all: true", "tcp://10.9.0.103:80 all: true",

@@ -170,6 +170,11 @@ func openBalancer(ctx context.Context, settings *notify.Value[configs.Config], o
 			return state.Table(), state.Effective(), caughtUp
 		},
 		Draws: func(t ipvs.Table, a netip.Addr) bool { return b.director.Draws(t, a) },
+		Admission: func(port netip.AddrPort, failing []netip.Addr) (bool, []netip.Addr) {
+			a := b.others.Admission(port, failing)
+			return a.Closed, a.Named
+		},
+		Listening: host.Listening,
 	})
 	b.ports = b.others.Ports(settings.Get, func() []netip.Addr { return otherMembers(node.State()) }, b.tracker.Listeners, b.clients.ProgramPorts)
 	b.comparer = b.others.Comparer(firewall.ComparerConfig{

@@ -23,10 +23,10 @@ groups:
           summary: "{{ $labels.cluster }}: the connections to {{ $labels.port }} keep failing"
           description: "ipvs-ha status has the counts, and the cause if it is known."
       - alert: IpvsHaNoReplies
-        # Exclude the ports whose clients use long polls.
+        # Long polls look the same. If the clients give up, IpvsHaClientsFail pages.
         expr: max by (cluster, port) (ipvs_ha_port_clients{state="no replies"})
         for: 1m
-        labels: {severity: page}
+        labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.cluster }}: requests to {{ $labels.port }} get no reply"
           description: "Handshakes complete, so the program or the real servers probably hang. Long polls look the same."

@@ -36,7 +36,7 @@ tests:
       - eval_time: 2m
         alertname: IpvsHaNoReplies
         exp_alerts:
-          - exp_labels: {cluster: lb, port: "10.9.0.100:81", severity: page}
+          - exp_labels: {cluster: lb, port: "10.9.0.100:81", severity: ticket}
             exp_annotations:
               summary: "lb: requests to 10.9.0.100:81 get no reply"
               description: "Handshakes complete, so the program or the real servers probably hang. Long polls look the same."

@@ -23,9 +23,9 @@ func ForgetCommand(o *session.Options) *cobra.Command {
 		Short: "Forget the clients of a port that you have retired",
 		Long: `Make all directors forget the clients of a TCP port.
 
-The owner of a VIP reports a port on which its known clients keep failing. If you have closed
-that port on purpose, this command ends the report. The port is measured again as soon as it
-serves a client. Deleting a service forgets its ports by itself.`,
+The owner of a VIP reports a port on which its clients keep failing, also if you have drained or
+deleted its service. If you have closed that port on purpose, this command ends the report. The
+port is measured again as soon as it serves a client.`,
 		Example: "  ipvs-ha forget 10.9.0.100:8080",
 		Args:    session.NamedArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -183,7 +183,7 @@ const (
 	PreferAbsent      Code = "prefer-absent"       // a group's `prefer` list names a host that is not a director of the cluster
 	PortUnserved      Code = "port-unserved"       // the connections of a port's clients keep failing, as [measured](clients.md) by the owner
 	NoReplies         Code = "no-replies"          // handshakes on a port complete, but [requests get no reply](clients.md#notes)
-	PortInDoubt       Code = "port-in-doubt"       // no connection to a port succeeds, but [that may be harmless](clients.md#notes), because none comes from an address that was served before
+	PortInDoubt       Code = "port-in-doubt"       // connections to a port keep failing, but [that may be harmless](clients.md#notes), or its service was deleted
 	NotListening      Code = "not-listening"       // the tracked program on the owner runs, but no longer listens for the VIPs
 	ServedPortClosed  Code = "served-port-closed"  // the owner's firewall drops all new connections to a program's port that has had clients
 	StandbyPortClosed Code = "standby-port-closed" // a standby's firewall closes a port that clients use on the owner, so a move would lock them out

@@ -302,8 +302,8 @@ var rules = map[Code]Rule{
 
 	// None of these has a class or hinders: packets from outside must not move a VIP, and neither does a closed port.
 	PortUnserved:      {Severity: Attention},
-	NoReplies:         {Severity: Note, Remedy: "unless these are long polls, check whether the program or the real servers hang"},
-	PortInDoubt:       {Severity: Note, Remedy: "none is needed for a flood, or for outsiders at a firewall; otherwise try the port from a client"},
+	NoReplies:         {Severity: Note, Remedy: "unless these are long polls, check whether the program or the real servers hang, or reset the connections"},
+	PortInDoubt:       {Severity: Note, Remedy: "none is needed for scans, a flood or banned clients; otherwise try the port from a client"},
 	NotListening:      {Severity: Attention, Remedy: "restart the program there, or move the VIPs with ipvs-ha transfer; they move by themselves if track has a tcp check for that port"},
 	ServedPortClosed:  {Severity: Attention, Group: VIPPortsClosed},
 	StandbyPortClosed: {Severity: Attention},

@@ -84,11 +84,13 @@ func (c Cause) IsGuess() bool { return c.Kind == Suspicion || c.Kind == CutOff |
 // PortFault returns the fault of a port that is not served.
 func PortFault(p api.Port) fault.Fault {
 	f := fault.Fault{Code: fault.PortUnserved, Subject: fault.Subject{Service: p.Key()}, Object: p.Key().String(), Message: p.Cause}
-	switch p.State {
-	case api.PortNoReplies:
+	switch {
+	case p.State == api.PortNoReplies:
 		f.Code = fault.NoReplies
-	case api.ClientsUnknown:
+	case p.State == api.ClientsUnknown:
 		f.Code = fault.PortInDoubt
+	case p.Drained:
+		f.Remedy = "undrain a server, or give one a weight; if the port is retired, run: ipvs-ha forget " + p.Address.String()
 	default:
 		suspects := "the program and the firewall"
 		if p.Service != (ipvs.ServiceKey{}) {

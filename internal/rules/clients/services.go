@@ -163,6 +163,12 @@ func IsClosed(s *ipvs.Service, effective ipvs.Effective) bool {
 	return c == closed || c == empty
 }
 
+// IsDead reports whether all servers of a service fail their checks, and it has no backups.
+func IsDead(s *ipvs.Service, effective ipvs.Effective) bool {
+	c := conditionOf(s, effective)
+	return c == dead || c == ignored
+}
+
 func conditionOf(s *ipvs.Service, effective ipvs.Effective) condition {
 	if len(s.Destinations) == 0 {
 		return empty

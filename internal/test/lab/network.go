@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"slices"
 	"strings"
@@ -103,6 +104,27 @@ func (n Network) Address(host, device string, addresses ...string) {
 			return netlink.AddrAdd(link, &netlink.Addr{IPNet: prefix, Flags: unix.IFA_F_NODAD})
 		})
 	}
+}
+
+// CrowdSize is the number of addresses in a Crowd.
+const CrowdSize = 5
+
+// Crowd has the new connections of a host to the ports 80 and 81 come from several addresses in turn, because the failures
+// of one client prove no outage. first is the first of them with its prefix length. Deleting the table crowd ends that.
+func (n Network) Crowd(host, device, first string) {
+	n.T.Helper()
+	prefix := netip.MustParsePrefix(first)
+	var turns []string
+	for i, a := 0, prefix.Addr(); i < CrowdSize; i, a = i+1, a.Next() {
+		if !slices.Contains(Addresses(host, device, netlink.FAMILY_ALL), a.String()) {
+			n.Address(host, device, netip.PrefixFrom(a, prefix.Bits()).String())
+		}
+		turns = append(turns, fmt.Sprintf("%d: %s", i, a))
+	}
+
+	family := map[bool]string{true: "ip", false: "ip6"}[prefix.Addr().Is4()]
+	n.Run(host, "nft", fmt.Sprintf(`table %s crowd { chain out { type nat hook postrouting priority 0
+		tcp dport { 80, 81 } tcp flags syn snat to numgen inc mod %d map { %s }; }; }`, family, CrowdSize, strings.Join(turns, ", ")))
 }
 
 // Addresses returns the addresses of a family on a device, such as 10.9.0.11. A missing host or device has none, and

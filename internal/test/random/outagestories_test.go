@@ -123,7 +123,9 @@ func unknownFault(r *run) {
 		}
 	}
 
-	// A port needs a client before it can lose one.
+	// A port needs several clients before it can prove that it has lost them.
+	r.network.Crowd(r.client, "eth0", frontAddress(clientNumber)+"/23")
+	defer r.network.Run(r.client, "nft", "delete table ip crowd")
 	r.sleep(2 * time.Second)
 	run(commands[0], false)
 	r.awaitRules(time.Second, statesAreTrue, checkIsStrict, firstLineIsTrue)

@@ -170,8 +170,6 @@ func (l *ledger) adopt(c PortCopy, then, now time.Time) {
 		return
 	}
 
-	// Its owner has seen more of the port since the operator's change.
-	delete(l.fresh, c.Address)
 	p.Port = rule.Inherit(c.Past, then)
 	p.verdict = p.Verdict(now)
 	p.confirmed = now
@@ -184,7 +182,7 @@ func (w *Watcher) Forget(_ context.Context, q api.ForgetRequest) (known bool, _ 
 	defer w.mu.Unlock()
 
 	now := time.Now()
-	known = w.forget(netip.AddrPortFrom(q.Address.Addr().Unmap(), q.Address.Port()), now)
+	known = w.forget(netip.AddrPortFrom(q.Address.Addr().Unmap(), q.Address.Port()), false, now)
 	w.republish()
 	return known, nil
 }

@@ -2,6 +2,7 @@ package handshakes
 
 import (
 	"net/netip"
+	"slices"
 
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -60,15 +61,18 @@ func (l layout) serviceFor(at netip.AddrPort) ipvs.ServiceKey {
 	return ipvs.ServiceKey{}
 }
 
-// namedPorts returns the TCP ports that a service names one by one. Most ports of a range may be closed by design.
-func namedPorts(k ipvs.ServiceKey) (list []netip.AddrPort) {
-	if k.FWMark != 0 || !k.Has(ipvs.TCP) {
-		return nil
+// names reports whether a service names a port by itself. Most ports of a range may be closed by design.
+func names(k ipvs.ServiceKey, at netip.AddrPort) bool {
+	return k != ipvs.ServiceKey{} && slices.ContainsFunc(k.PortRanges(), func(r ipvs.PortRange) bool { return r.First == at.Port() && r.Last == r.First })
+}
+
+// servicesFor returns the services that may get the clients of a port: the one that has it, or those of all marks.
+func (l layout) servicesFor(at netip.AddrPort) (list []*ipvs.Service) {
+	if s := l.table.ServiceFor(ipvs.TCP, at); s != nil {
+		return []*ipvs.Service{s}
 	}
-	for _, r := range k.PortRanges() {
-		if r.First == r.Last && r.First != 0 {
-			list = append(list, netip.AddrPortFrom(k.Addr, r.First))
-		}
+	for _, k := range l.marks[ipvs.FamilyOf(at.Addr())] {
+		list = append(list, l.table.Service(k))
 	}
 	return list
 }

@@ -19,8 +19,6 @@ const (
 	maxPorts = 2048
 	maxLost  = 16
 
-	// expectTime is how long after a change of its service a director may get a port, and still know that nobody was served.
-	expectTime = time.Minute
 	// An owner repeats a verdict so often that the others can tell when it has stopped measuring.
 	repeatVerdict, confirmTime = 5 * time.Second, 15 * time.Second
 	// repeatClients limits the copies of a port whose clients change all the time.
@@ -39,6 +37,11 @@ type port struct {
 	verdict rule.Verdict
 	group   string
 	service ipvs.ServiceKey
+	// listener is the inode of a program's socket at the time sought.
+	listener uint32
+	sought   time.Time
+	// drained means that an operator had taken out all its servers at the last rule.Showing.
+	drained bool
 
 	// used is its last client, and answered that of the last sampled connection with a reply.
 	used, answered time.Time
@@ -64,7 +67,7 @@ type lostClient struct {
 
 // note keeps what the rule does not need of a sample.
 func (p *port) note(s tap.Sample) {
-	isMissed := s.Outcome == rule.Lost && p.Counts(s.Sample) && s.At.After(p.Completed())
+	isMissed := s.Outcome == rule.Lost && p.Suspects(s.Sample) && s.At.After(p.Completed())
 	if isMissed && (!p.missed.After(p.Completed()) || s.At.Before(p.missed)) {
 		p.missed = s.At
 	}
@@ -89,8 +92,6 @@ type ledger struct {
 	ports map[netip.AddrPort]*port
 	// carried has the groups whose packets come here, and explained those that have an outage with a known cause.
 	carried, explained map[string]bool
-	// fresh says when an operator has added or changed the service of a port.
-	fresh map[netip.AddrPort]time.Time
 
 	// unprogrammed has what the tap has yet to learn.
 	unprogrammed map[netip.AddrPort]bool
@@ -103,7 +104,7 @@ type ledger struct {
 
 func newLedger() ledger {
 	return ledger{
-		ports: map[netip.AddrPort]*port{}, fresh: map[netip.AddrPort]time.Time{}, greeted: map[string]bool{},
+		ports: map[netip.AddrPort]*port{}, greeted: map[string]bool{},
 		unprogrammed: map[netip.AddrPort]bool{}, unshared: map[netip.AddrPort]bool{}, toShare: notify.NewPing(), toSave: notify.NewPing(),
 	}
 }
@@ -137,20 +138,20 @@ func (l *ledger) remove(at netip.AddrPort) {
 }
 
 // forget leaves an empty port, whose copy makes a director forget that was away. It reports whether there was anything.
-func (l *ledger) forget(at netip.AddrPort, now time.Time) bool {
-	delete(l.fresh, at)
+// With deleted, a port that has had clients tells of those that still come.
+func (l *ledger) forget(at netip.AddrPort, deleted bool, now time.Time) bool {
 	p := l.ports[at]
 	if p == nil || l.summaryOf(p, now) == (summary{}) && !p.verdict.State.IsTrouble() {
 		return false
 	}
 
-	*p = port{Port: rule.Retired(now.Add(retireTime)), group: p.group, service: p.service, used: p.used}
+	*p = port{Port: rule.Retired(now.Add(retireTime), deleted && len(p.Clients()) > 0), group: p.group, service: p.service, used: p.used}
 	l.unprogrammed[at] = true
 	l.tell(at, p, now)
 	return true
 }
 
-// follow takes the operator's table. What differs from the first one of this run is an operator's change.
+// follow takes the operator's table.
 func (l *ledger) follow(t ipvs.Table, now time.Time) {
 	before := l.layout
 	if l.known && t.Same(before.table) {
@@ -164,9 +165,6 @@ func (l *ledger) follow(t ipvs.Table, now time.Time) {
 		if s == nil && old.Key.FWMark != 0 {
 			lostMarks[old.Key.Family] = true
 		}
-		if l.known && s != nil && (old == nil || !old.Equal(s)) {
-			l.noteChange(s.Key, now)
-		}
 	}
 
 	l.known = true
@@ -174,14 +172,6 @@ func (l *ledger) follow(t ipvs.Table, now time.Time) {
 	if reshaped {
 		l.layout = layoutOf(t)
 		l.rearrange(before, lostMarks, now)
-	}
-}
-
-func (l *ledger) noteChange(service ipvs.ServiceKey, now time.Time) {
-	for _, at := range namedPorts(service) {
-		if len(l.fresh) < maxPorts {
-			l.fresh[at] = now
-		}
 	}
 }
 
@@ -206,8 +196,11 @@ func (l *ledger) rearrange(before layout, lostMarks map[ipvs.Family]bool, now ti
 		hadService := p.service != none || lostMarks[ipvs.FamilyOf(at.Addr())]
 		p.group = group
 		p.service = l.layout.serviceFor(at)
-		if hadService && p.service == none {
-			l.forget(at, now)
+		switch {
+		case hadService && p.service == none:
+			l.forget(at, true, now)
+		case !hadService && p.service != none && len(p.Clients()) == 0:
+			l.forget(at, false, now)
 		}
 	}
 }
@@ -228,27 +221,6 @@ func (l *ledger) carry(draws func(netip.Addr) bool) bool {
 	clear(l.greeted)
 	l.toShare.Send()
 	return true
-}
-
-// expect marks the ports that an operator has just set up. Only their owner knows that nobody has been served.
-func (l *ledger) expect(now time.Time) {
-	for at, changed := range l.fresh {
-		group, watched := l.layout.addresses[at.Addr()]
-		current := watched && now.Sub(changed) < expectTime && l.layout.serviceFor(at) != ipvs.ServiceKey{}
-		if current && !l.carried[group] {
-			continue
-		}
-
-		delete(l.fresh, at)
-		p := l.ports[at]
-		if current && p == nil && len(l.ports) < maxPorts {
-			p = l.add(at)
-		}
-		if current && p != nil {
-			p.Expect()
-			l.noteNews(at, p, now)
-		}
-	}
 }
 
 // explain takes the groups whose outage has a known cause. When that ends, their clients' failures are explained, and a
@@ -283,7 +255,7 @@ func (l *ledger) dropUnconfirmed(state cluster.State, self string, now time.Time
 		case l.carried[p.group], owner == self, owner == "" && !l.isAnycast(p.group), p.confirmed.IsZero():
 			p.confirmed = now
 		case p.verdict.State.IsTrouble() && now.Sub(p.confirmed) > confirmTime:
-			p.Close(now)
+			p.Excuse(now)
 			p.verdict = p.Verdict(now)
 			l.toSave.Send()
 		}
@@ -294,7 +266,7 @@ func (l *ledger) dropUnconfirmed(state cluster.State, self string, now time.Time
 func (l *ledger) dropVerdicts(now time.Time) {
 	for _, p := range l.ports {
 		if p.verdict.State.IsTrouble() {
-			p.Close(now)
+			p.Excuse(now)
 			p.verdict = p.Verdict(now)
 			l.toSave.Send()
 		}
@@ -308,8 +280,8 @@ func (l *ledger) isAnycast(group string) bool {
 
 // A summary has the parts of a port's past whose changes cannot wait.
 type summary struct {
-	state          rule.State
-	expected, open bool
+	state                  rule.State
+	lasting, deleted, open bool
 	// standings sums up those of the clients, and so grows with each new one until their list is full.
 	standings int
 }
@@ -319,7 +291,7 @@ type summary struct {
 func (l *ledger) pastOf(p *port, now time.Time) rule.Past {
 	past := p.Past(now)
 	isExplained := l.explained[p.group] && !p.predates
-	if past.Trouble.State != rule.Idle && (isExplained || l.isAnycast(p.group) || past.Trouble.State == rule.OnlyStrangers) {
+	if isExplained || l.isAnycast(p.group) {
 		past.Trouble = rule.Trouble{}
 	}
 	return past
@@ -327,7 +299,7 @@ func (l *ledger) pastOf(p *port, now time.Time) rule.Past {
 
 func (l *ledger) summaryOf(p *port, now time.Time) summary {
 	past := l.pastOf(p, now)
-	s := summary{state: past.Trouble.State, expected: past.Expected, open: past.Open}
+	s := summary{state: past.Trouble.State, lasting: past.Lasting, deleted: past.Deleted, open: past.Open}
 	for _, c := range past.Clients {
 		s.standings += int(c.Standing)
 	}
@@ -337,7 +309,8 @@ func (l *ledger) summaryOf(p *port, now time.Time) summary {
 // noteNews has a port shared and saved, if that is due.
 func (l *ledger) noteNews(at netip.AddrPort, p *port, now time.Time) {
 	s, age := l.summaryOf(p, now), now.Sub(p.toldTime)
-	changed := s.state != p.told.state || s.expected != p.told.expected || s.open && !p.told.open || s.standings > p.told.standings
+	learnt := s.lasting != p.told.lasting || s.open && !p.told.open || s.standings > p.told.standings
+	changed := learnt || s.state != p.told.state || s.deleted != p.told.deleted
 	repeats := s.state != rule.Idle && age >= repeatVerdict || p.used.After(p.toldTime) && age >= repeatClients
 	if changed || repeats {
 		l.tell(at, p, now)

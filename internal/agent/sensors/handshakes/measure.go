@@ -7,12 +7,11 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/handshakes/rule"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/handshakes/tap"
-	"github.com/ipvs-ha/ipvs-ha/internal/rules/clients"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 // measure gives each port its samples, and reports whether there were any. The caller has the lock.
-func (w *Watcher) measure(effective ipvs.Effective, now time.Time) (sampled bool) {
+func (w *Watcher) measure(now time.Time) (sampled bool) {
 	w.program()
 
 	samples := map[netip.AddrPort][]rule.Sample{}
@@ -32,23 +31,25 @@ func (w *Watcher) measure(effective ipvs.Effective, now time.Time) (sampled bool
 	w.program()
 
 	for at, p := range w.ports {
-		if len(samples[at]) == 0 && !p.verdict.State.IsTrouble() {
+		if len(samples[at]) == 0 && !p.verdict.State.IsTrouble() && !w.shown[at] {
 			continue
 		}
-		o := rule.Observation{Now: now, Samples: samples[at], Blind: w.rest.blind(now)}
+		o := rule.Observation{Now: now, Samples: samples[at], Watched: w.watched, Blind: w.rest.blind(now)}
 		if w.carried[p.group] {
-			o.Completed, o.Replied = w.tap.Served(at)
+			o.Totals = w.tap.Totals(at)
 		}
-		w.step(at, p, o, effective)
+		w.step(at, p, o)
 	}
 
 	if w.tap.Listens() {
 		w.rest.decide(w.tap, w.ports, now)
+		w.watchAnswers(now)
 	}
 	return sampled
 }
 
-// portOf returns the port that a sample counts for, or nil. A port is learnt from its first client.
+// portOf returns the port that a sample counts for, or nil. A port is learnt from its first client, or from
+// the first attempt if a service names it.
 func (w *Watcher) portOf(s tap.Sample, now time.Time) *port {
 	group, watched := w.layout.addresses[s.To.Addr()]
 	if !watched || !w.carried[group] {
@@ -56,8 +57,8 @@ func (w *Watcher) portOf(s tap.Sample, now time.Time) *port {
 	}
 
 	p := w.ports[s.To]
-	served := !s.Pending && (s.Outcome == rule.Connected || s.Outcome == rule.Replied)
-	if p == nil && served && !w.isHostsOwn(s.To) {
+	served := s.Outcome != rule.Lost && s.Outcome != rule.Probed
+	if p == nil && (served && !w.isHostsOwn(s.To) || names(w.layout.serviceFor(s.To), s.To)) {
 		p = w.add(s.To)
 	}
 	if p != nil && served {
@@ -76,12 +77,11 @@ func (w *Watcher) isHostsOwn(at netip.AddrPort) bool {
 }
 
 // step judges one port, and has its news passed on.
-func (w *Watcher) step(at netip.AddrPort, p *port, o rule.Observation, effective ipvs.Effective) {
-	failing := p.verdict.State.IsTrouble() || slices.ContainsFunc(o.Samples, func(s rule.Sample) bool { return s.Outcome >= rule.Lost })
-	if failing && w.isClosed(at, effective) {
-		p.Close(o.Now)
-		p.lost = nil
-	}
+func (w *Watcher) step(at netip.AddrPort, p *port, o rule.Observation) {
+	p.Lasting = p.Lasting || names(p.service, at)
+	o.Direct = slices.ContainsFunc(w.balancers(at, p), func(s *ipvs.Service) bool {
+		return slices.ContainsFunc(s.Destinations, func(d ipvs.Destination) bool { return d.Forward != ipvs.Masq })
+	})
 	p.Step(o)
 
 	p.verdict = p.Verdict(o.Now)
@@ -89,18 +89,6 @@ func (w *Watcher) step(at netip.AddrPort, p *port, o rule.Observation, effective
 	if w.carried[p.group] {
 		w.noteNews(at, p, o.Now)
 	}
-}
-
-// isClosed reports whether an operator has taken out all servers that could get the clients of a port.
-func (w *Watcher) isClosed(at netip.AddrPort, effective ipvs.Effective) bool {
-	table := w.layout.table
-	if s := table.ServiceFor(ipvs.TCP, at); s != nil {
-		return clients.IsClosed(s, effective)
-	}
-
-	// Any of these may be the one for the port.
-	marks := w.layout.marks[ipvs.FamilyOf(at.Addr())]
-	return slices.ContainsFunc(marks, func(k ipvs.ServiceKey) bool { return clients.IsClosed(table.Service(k), effective) })
 }
 
 // program tells the tap of the addresses, ports and clients that have changed.

@@ -48,6 +48,7 @@ type Port struct {
 	completed time.Time
 	// ofProgram means that it has had clients, and that no service can have them.
 	ofProgram bool
+	drained   bool
 	lost      []lostClient
 }
 
@@ -72,7 +73,7 @@ type Group struct {
 }
 
 // worstFirst orders the states.
-var worstFirst = []rule.State{rule.NoAnswer, rule.BreaksOff, rule.Partly, rule.NoReplies, rule.OnlyStrangers, rule.Served, rule.Idle}
+var worstFirst = []rule.State{rule.NoAnswer, rule.BreaksOff, rule.Partly, rule.NoReplies, rule.Deleted, rule.InDoubt, rule.Served, rule.Idle}
 
 // publish makes a new sight, and reports whether it has trouble. The caller has the lock.
 func (w *Watcher) publish(obstacle string) (troubled bool) {
@@ -87,7 +88,7 @@ func (w *Watcher) publish(obstacle string) (troubled bool) {
 			continue
 		}
 		balanced := p.service != ipvs.ServiceKey{} || len(w.layout.marks[ipvs.FamilyOf(at.Addr())]) > 0
-		one := Port{p.verdict, at, p.service, p.Ending(), p.group, p.Completed(), !balanced && len(p.Clients()) > 0, p.lost}
+		one := Port{p.verdict, at, p.service, p.Ending(), p.group, p.Completed(), !balanced && len(p.Clients()) > 0, p.drained, p.lost}
 		s.ports = append(s.ports, one)
 		s.groups[p.group] = s.groups[p.group].with(one, p, balanced)
 	}
@@ -194,9 +195,16 @@ func (p Port) Public() api.Port {
 	case rule.NoReplies:
 		public.State = api.PortNoReplies
 		public.Cause = fmt.Sprintf("%d sampled requests in a row got no reply within %s, although their handshakes completed", p.Failed, api.Age(int64(rule.ReplyPatience.Seconds())))
-	case rule.OnlyStrangers:
+	case rule.InDoubt:
 		public.State = api.ClientsUnknown
-		public.Cause = fmt.Sprintf("%d sampled connections in a row failed, all from addresses that have not been served there", p.Failed)
+		public.Cause = fmt.Sprintf("%d of the last %d sampled connections failed, but they may be scans or banned clients", p.Failed, p.Sampled)
+	case rule.Deleted:
+		public.State = api.ClientsUnknown
+		public.Cause = fmt.Sprintf("its service was deleted, but clients keep coming: %d sampled connections failed", p.Failed)
+	}
+
+	if public.Drained = p.drained && p.State.IsOutage(); public.Drained {
+		public.Cause += ", because all servers of its service are drained or have no weight"
 	}
 	return public
 }
@@ -214,6 +222,9 @@ func (w *Watcher) Faults() (list []fault.Fault) {
 		}
 
 		f := clients.PortFault(p.Public())
+		if p.State == rule.Deleted {
+			f.Remedy = "bring the service back, as with ipvs-ha rollback; if the port is retired, run: ipvs-ha forget " + p.Address.String()
+		}
 		k := kind{p.group, f.Code}
 		if counts[k]++; counts[k] > maxFaults {
 			list[last[k]].More++

@@ -66,7 +66,7 @@ func (r *rest) count(s tap.Sample, p *port, now time.Time) {
 	polls := s.Outcome == rule.Waiting && (p.Replied().After(s.At) || p.verdict.State == rule.NoReplies)
 	// A stranger repeats its SYN only after a second.
 	s.Repeated = s.Repeated || s.Pending
-	if failed && (young || polls || !p.Counts(s.Sample)) {
+	if failed && (young || polls || !p.Suspects(s.Sample)) {
 		return
 	}
 

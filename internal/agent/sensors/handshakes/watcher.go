@@ -18,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/peers"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/handshakes/rule"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/handshakes/tap"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/quiet"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
@@ -47,6 +48,10 @@ type Config struct {
 	Table func() (ipvs.Table, ipvs.Effective, bool)
 	// Draws reports whether the packets for an address come to this director.
 	Draws func(ipvs.Table, netip.Addr) bool
+	// Admission says whether the firewall closes a port to all, and which of the failing addresses it turns away. It may block.
+	Admission func(port netip.AddrPort, failing []netip.Addr) (closed bool, named []netip.Addr)
+	// Listening is host.Listening.
+	Listening func() ([]host.Socket, error)
 	// These signal the next change of the cluster or its table, and the next event, such as the start of a tenure.
 	Changed, Events func() <-chan struct{}
 	Logger          *slog.Logger
@@ -64,7 +69,8 @@ type source interface {
 	Unwatch(netip.AddrPort)
 	Know([]rule.Client)
 	Collect(time.Time, func(tap.Sample))
-	Served(netip.AddrPort) (completed, replied time.Time)
+	Totals(netip.AddrPort) rule.Totals
+	WatchAnswers(bool) error
 }
 
 // A Watcher measures the clients of one director. Its methods are safe for concurrent use.
@@ -84,6 +90,12 @@ type Watcher struct {
 	deafSince     time.Time
 	rest          rest
 	lastNews      time.Time
+	// watched is rule.Observation.Watched at the time looked.
+	watched time.Duration
+	looked  time.Time
+	answers answerTime
+	// shown has the ports that have got a rule.Showing in this look.
+	shown map[netip.AddrPort]bool
 }
 
 // New returns a Watcher that knows what the data directory has.
@@ -142,7 +154,7 @@ func (w *Watcher) look(now time.Time) time.Duration {
 		return quiet.UntilBeat(interval)
 	}
 
-	// What may take long runs without the lock: the verifier, and the closing of a socket.
+	// What may take long runs without the lock: the verifier, the closing of a socket, and the questions to the host.
 	w.mu.Lock()
 	w.follow(table, now)
 	moved := w.carry(func(a netip.Addr) bool { return w.cfg.Draws(table, a) })
@@ -153,7 +165,12 @@ func (w *Watcher) look(now time.Time) time.Duration {
 		w.rest = rest{}
 		w.rest.open(now)
 	}
+	if w.tap != nil && w.tap.Listens() {
+		w.watched += now.Sub(w.looked)
+	}
+	w.looked = now
 	w.prepare(hasAddresses, carries, now)
+	w.examine(effective, now)
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -163,8 +180,7 @@ func (w *Watcher) look(now time.Time) time.Duration {
 		return w.retryTime()
 	}
 
-	w.expect(now)
-	pending := w.tap != nil && w.measure(effective, now)
+	pending := w.tap != nil && w.measure(now)
 	w.dropUnconfirmed(w.cfg.Node.State(), w.cfg.Node.ID(), now)
 	troubled := w.publish("")
 	if pending {
@@ -175,7 +191,7 @@ func (w *Watcher) look(now time.Time) time.Duration {
 	switch {
 	case listens && w.rest.lasts(now):
 		return time.Nanosecond // the next look closes the socket
-	case troubled, now.Sub(w.lastNews) < linger, w.rest.lasts(now), listens && !w.tap.Sleep():
+	case troubled, len(w.shown) > 0, now.Sub(w.lastNews) < linger, w.rest.lasts(now), listens && !w.tap.Sleep():
 		return quiet.UntilBeat(interval)
 	}
 	return 0

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/handshakes/rule"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/handshakes/tap"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/host"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
@@ -29,6 +31,7 @@ var (
 // fakeTap hands over the samples that a test gives it.
 type fakeTap struct {
 	listens bool
+	answers bool
 	packets int
 	watched map[netip.AddrPort]bool
 	samples []tap.Sample
@@ -45,7 +48,8 @@ func (f *fakeTap) Know([]rule.Client)  {}
 func (f *fakeTap) Watch(at netip.AddrPort) error { f.watched[at] = true; return nil }
 func (f *fakeTap) Unwatch(at netip.AddrPort)     { delete(f.watched, at) }
 
-func (f *fakeTap) Served(netip.AddrPort) (_, _ time.Time) { return time.Time{}, time.Time{} }
+func (f *fakeTap) Totals(netip.AddrPort) rule.Totals { return rule.Totals{} }
+func (f *fakeTap) WatchAnswers(on bool) error        { f.answers = on; return nil }
 
 func (f *fakeTap) Collect(_ time.Time, visit func(tap.Sample)) {
 	for _, s := range f.samples {
@@ -63,8 +67,12 @@ type director struct {
 	owner string
 	now   time.Time
 	flows uint32
-	// standing is what the kernel knows of the client.
-	standing rule.Standing
+	// addresses is the number of clients that take turns, and standing is what the kernel knows of them.
+	addresses uint32
+	standing  rule.Standing
+	// These are what the host shows.
+	sockets         []host.Socket
+	closed, bansAll bool
 }
 
 func (d *director) ID() string           { return "self" }
@@ -72,6 +80,8 @@ func (d *director) State() cluster.State { return cluster.State{Active: d.owner}
 
 func newDirector(t *testing.T, dir, owner, services string) *director {
 	d := &director{t: t, fake: &fakeTap{watched: map[netip.AddrPort]bool{}}, owner: owner, now: time.Now()}
+	d.addresses = 3
+	d.sockets = []host.Socket{{Protocol: uint8(ipvs.TCP), Local: netip.MustParseAddrPort("0.0.0.0:80"), Inode: 1}}
 	d.setServices(services)
 
 	settings := &notify.Value[configs.Config]{}
@@ -80,6 +90,13 @@ func newDirector(t *testing.T, dir, owner, services string) *director {
 		Settings: settings, Node: d, Logger: slog.New(slog.DiscardHandler),
 		Table: func() (ipvs.Table, ipvs.Effective, bool) { return d.table, ipvs.Effective{}.WithTable(d.table), true },
 		Draws: func(ipvs.Table, netip.Addr) bool { return d.owner == "self" },
+		Admission: func(_ netip.AddrPort, failing []netip.Addr) (closed bool, named []netip.Addr) {
+			if d.bansAll {
+				named = failing
+			}
+			return d.closed, named
+		},
+		Listening: func() ([]host.Socket, error) { return d.sockets, nil },
 	})
 	d.load = func(uint64) (source, error) { return d.fake, nil }
 	d.look(d.now)
@@ -112,7 +129,10 @@ func (d *director) pass(seconds int, outcome rule.Outcome, ports ...netip.AddrPo
 		d.fake.samples = nil
 		for _, to := range ports {
 			d.flows++
-			s := rule.Sample{Client: 1, Standing: d.standing, Flow: d.flows, Outcome: outcome, At: d.now, Repeated: outcome == rule.Lost}
+			s := rule.Sample{
+				Client: rule.ClientID(d.flows % d.addresses), Address: client.Addr(), Standing: d.standing, Flow: d.flows,
+				Outcome: outcome, At: d.now, Repeated: outcome == rule.Lost, Asked: outcome != rule.Lost,
+			}
 			if outcome == rule.Replied {
 				d.standing = rule.HadReplies
 			}
@@ -136,11 +156,11 @@ func (d *director) expectFaults(when, want string) {
 
 const unserved = "port-unserved tcp://10.9.0.100:80"
 
-// failing returns an owner whose port has lost its client.
+// failing returns an owner whose port has lost its clients.
 func failing(t *testing.T, dir, services string) *director {
 	d := newDirector(t, dir, "self", services)
 	d.pass(3, rule.Replied, web)
-	d.pass(15, rule.Lost, web)
+	d.pass(16, rule.Lost, web)
 	d.expectFaults("at first", unserved)
 	return d
 }
@@ -161,36 +181,126 @@ func TestFirstMissedClientIsKnownBeforeAnyVerdict(t *testing.T) {
 	}
 }
 
-func TestOnlyAnOperatorsChangeMakesStrangersCount(t *testing.T) {
-	d := newDirector(t, t.TempDir(), "self", service(80, 1))
-	d.pass(40, rule.Lost, web)
-	d.expectFaults("after an upgrade", "")
+const inDoubt = "port-in-doubt tcp://10.9.0.100:80"
 
-	d.setServices(service(80, 2))
-	d.pass(15, rule.Lost, web)
-	d.expectFaults("after a change", unserved)
+func (d *director) forgetWeb() {
+	d.t.Helper()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.forget(web, false, d.now) {
+		d.t.Error("the port was not known")
+	}
 }
 
-func TestRetiredPortsAreForgotten(t *testing.T) {
-	for name, retire := range map[string]func(*director){
-		"deleted": func(d *director) {
-			d.setServices("")
-			d.pass(2, rule.Replied, web) // the kernel lags behind
-		},
-		"drained": func(d *director) { d.setServices(service(80, 0)) },
-		"forget": func(d *director) {
-			if known, _ := d.Forget(t.Context(), api.ForgetRequest{Address: web}); !known {
-				t.Error("the port was not known")
-			}
-		},
-	} {
-		d := failing(t, t.TempDir(), service(80, 1))
-		retire(d)
-		d.pass(9, rule.Lost, web)
-		d.expectFaults(name, "")
+func TestServiceThatHasNeverServedIsANote(t *testing.T) {
+	d := newDirector(t, t.TempDir(), "self", service(80, 1))
+	d.pass(40, rule.Lost, web)
+	d.expectFaults("after 40 s", inDoubt)
+}
 
-		d.pass(60, rule.Lost, web)
-		d.expectFaults(name+", a minute later", "")
+func TestDeletedPortIsANoteUntilItIsForgotten(t *testing.T) {
+	dir := t.TempDir()
+	d := failing(t, dir, service(80, 1))
+	d.setServices("")
+	d.pass(2, rule.Replied, web) // the kernel lags behind
+	d.pass(1200, rule.Lost, web)
+	d.expectFaults("after 20 minutes", inDoubt)
+	if f := d.Faults()[0]; !strings.Contains(f.Message, "was deleted") || !strings.Contains(f.Remedy, "ipvs-ha forget 10.9.0.100:80") {
+		t.Errorf("the note is %+v", f)
+	}
+
+	if _, err := d.writeFile(); err != nil {
+		t.Fatal(err)
+	}
+	d = newDirector(t, dir, "self", "")
+	d.pass(16, rule.Lost, web)
+	d.expectFaults("after a restart", inDoubt)
+
+	d.forgetWeb()
+	d.pass(60, rule.Lost, web)
+	d.expectFaults("after forget", "")
+}
+
+func TestDrainedServiceFailsWhileItRefusesClients(t *testing.T) {
+	for name, end := range map[string]func(*director){
+		"a weight": func(d *director) { d.setServices(service(80, 1)) },
+		"forget":   (*director).forgetWeb,
+	} {
+		d := newDirector(t, t.TempDir(), "self", service(80, 1))
+		d.addresses = 1
+		d.pass(3, rule.Replied, web)
+		d.setServices(service(80, 0))
+		d.pass(60, rule.Lost)
+		d.expectFaults("without clients", "")
+
+		d.pass(16, rule.Lost, web)
+		d.expectFaults("with a client", unserved)
+		if p := d.Measurement().Ports[0]; !p.Drained || p.State != api.ClientsNotServed {
+			t.Errorf("the port is %+v", p)
+		}
+
+		end(d)
+		d.pass(1, rule.Lost)
+		d.expectFaults("after "+name, "")
+	}
+}
+
+func TestHostProvesTheFailureOfOneClient(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*director)
+		want   string
+	}{
+		"nothing":         {func(*director) {}, inDoubt},
+		"a firewall":      {func(d *director) { d.closed = true }, unserved},
+		"no listener":     {func(d *director) { d.sockets = nil }, unserved},
+		"a stopped one":   {func(d *director) { d.sockets[0].Queued = minQueued }, unserved},
+		"another address": {func(d *director) { d.sockets[0].Local = netip.MustParseAddrPort("127.0.0.1:80") }, unserved},
+	} {
+		d := newDirector(t, t.TempDir(), "self", "")
+		d.addresses = 1
+		d.pass(3, rule.Replied, web)
+		c.change(d)
+		d.pass(16, rule.Lost, web)
+		d.expectFaults(name, c.want)
+	}
+}
+
+func TestPortWhoseListenerComesAndGoesNeedsNone(t *testing.T) {
+	d := newDirector(t, t.TempDir(), "self", "")
+	d.addresses = 1
+	for range 10 {
+		d.sockets[0].Inode++
+		d.pass(1, rule.Replied, web)
+	}
+	d.sockets = nil
+	d.pass(30, rule.Lost, web)
+	d.expectFaults("between transfers", inDoubt)
+}
+
+func TestBansAtTheFirewallAreANote(t *testing.T) {
+	d := newDirector(t, t.TempDir(), "self", "")
+	d.pass(3, rule.Replied, web)
+	d.bansAll = true
+	d.pass(60, rule.Lost, web)
+	d.expectFaults("three bans", inDoubt)
+}
+
+func TestAnswersAreWatchedForAThirdOfTheTimeAtMost(t *testing.T) {
+	d := newDirector(t, t.TempDir(), "self", "")
+	watching := func(outcome rule.Outcome) (most int) {
+		var minute []bool
+		for range 300 {
+			d.pass(1, outcome, web)
+			minute = append(minute[max(len(minute)-59, 0):], d.fake.answers)
+			most = max(most, len(slices.DeleteFunc(slices.Clone(minute), func(on bool) bool { return !on })))
+		}
+		return most
+	}
+	if seconds := watching(rule.Replied); seconds > 0 {
+		t.Errorf("without a doubt, they are watched for %d s", seconds)
+	}
+	if seconds := watching(rule.Lost); seconds < 10 || seconds > 20 {
+		t.Errorf("in doubt, they are watched for up to %d s in a minute", seconds)
 	}
 }
 
@@ -207,7 +317,7 @@ func TestKnownCauseExplainsOnlyLaterFailures(t *testing.T) {
 
 	d.pass(3, rule.Replied, web)
 	explain(d, true)
-	d.pass(15, rule.Lost, web)
+	d.pass(16, rule.Lost, web)
 	explain(d, false)
 	d.expectFaults("after an earlier cause", "")
 }
@@ -216,7 +326,7 @@ func TestKnownCauseExplainsOnlyLaterFailures(t *testing.T) {
 func TestBriefCausesHideNoOtherFault(t *testing.T) {
 	d := newDirector(t, t.TempDir(), "self", "")
 	d.pass(3, rule.Replied, web)
-	for range 15 {
+	for range 16 {
 		d.explain(map[string]bool{api.DefaultGroup: true}, d.now)
 		d.explain(nil, d.now.Add(time.Second/2))
 		d.pass(1, rule.Lost, web)
@@ -240,7 +350,7 @@ func TestIdlePortCountsUntilItMissesAClient(t *testing.T) {
 	d.pass(3, rule.Replied, web, side)
 	used := d.now
 
-	d.pass(15, rule.Lost, side)
+	d.pass(16, rule.Lost, side)
 	if got := d.Of(api.DefaultGroup).Untouched; !got.Equal(used) {
 		t.Errorf("beside a dead port, the other was last used at %v, want %v", got, used)
 	}
@@ -258,7 +368,7 @@ func TestMeasuringGoesOnWhileAnotherGroupMoves(t *testing.T) {
 	d.cfg.Draws = func(_ ipvs.Table, a netip.Addr) bool { return a == web.Addr() || hasOther }
 	d.pass(3, rule.Replied, web)
 
-	for range 15 {
+	for range 16 {
 		hasOther = !hasOther
 		d.pass(1, rule.Lost, web)
 	}

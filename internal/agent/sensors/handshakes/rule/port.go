@@ -1,13 +1,14 @@
 // Package rule decides from a sample of TCP connections whether the clients of one port are served. It does no I/O and
 // reads no clock.
 //
-// A failed connection alone says little, because scans, floods and outsiders at a firewall fail too. What sets clients
-// apart is that their address has been served on this port before. A stranger's failure counts only if it has repeated
-// its SYN, and the port either has never served anyone although an operator has just set it up, or is open: its
-// clients are usually new, and it turns none away while it serves others.
+// A failed connection alone says little, because scans, floods and banned clients fail too, and an alarm for a healthy
+// site is worse than a miss. weigh.go says what each connection is worth, and proof.go when they make an alarm. All
+// other failures are only counted, or make a note.
 package rule
 
 import (
+	"cmp"
+	"net/netip"
 	"slices"
 	"time"
 )
@@ -22,93 +23,44 @@ const (
 
 	// span is the least time from the first to the last failure of a verdict. A failover or a restart takes less.
 	span = 10 * time.Second
-	// enough is the least number of failures in a row for a verdict.
+	// enough is the least number of failures for a note or a verdict, unless the host shows the cause.
 	enough = 5
 
-	maxClients = 16
-	maxFlows   = 32
+	maxClients  = 16
+	maxBans     = 32
+	maxExamined = 32
+	// maxResults covers 16 s of a port whose regulars and newcomers both use up their budgets.
+	maxResults = 128
 )
-
-// A ClientID stands for a client's address on one port. It is a keyed hash of 48 bits.
-type ClientID uint64
-
-// A Standing says what a client has got from a port before.
-type Standing uint8
-
-// The standings, from least to most.
-const (
-	Stranger Standing = iota
-	// Known means that it has completed a handshake.
-	Known
-	// HadReplies means that it has also received data.
-	HadReplies
-)
-
-// An Outcome is what a connection has got.
-type Outcome uint8
-
-// The outcomes. Only Lost, Broken and Waiting are failures.
-const (
-	// Probed means that the client has reset the connection at its answer, as scans and some health checks do.
-	Probed Outcome = iota
-	Connected
-	Replied
-	// Lost means that the client has got no answer to its SYN, or a refusal.
-	Lost
-	// Broken means that its request went unacknowledged, or that the other side has hung up without sending anything.
-	Broken
-	// Waiting means that its request has had no reply. The connection was reported as Connected before.
-	Waiting
-)
-
-// A Sample is one connection.
-type Sample struct {
-	Client   ClientID
-	Standing Standing
-	// Flow is the same for all SYNs of a connection.
-	Flow    uint32
-	Outcome Outcome
-	// At is the time of the answer, or of the SYN if there was none.
-	At time.Time
-	// Repeated means that the client has sent its SYN again.
-	Repeated bool
-}
-
-// An Observation is what has happened on a port since the previous one.
-type Observation struct {
-	Now     time.Time
-	Samples []Sample
-	// Completed and Replied are the times of the last handshake and the last first reply, whether sampled or not.
-	Completed, Replied time.Time
-	// Blind is for how long the port was not watched before these samples.
-	Blind time.Duration
-}
 
 // A Port has all that is known of one address and port. The zero value knows nothing.
 type Port struct {
+	// Lasting means that something always waits for clients there. The data ports of FTP are closed between transfers.
+	Lasting bool
+
 	// clients has those that were served last, the newest at the end.
 	clients []Client
-	// expected means that an operator has set the port up, and that nobody has been served since.
-	expected bool
-	// newcomers counts the strangers that were served since one was turned away amid them.
-	newcomers         int
-	welcomed, knocked time.Time
+	// bans has those that were turned away on purpose, since their own last success.
+	bans     []ClientID
+	habits   habits
+	arrivals arrivals
 
+	// results is sorted by time.
+	results            []result
 	completed, replied time.Time
-	// newest is the last sampled success of a client that is not banned.
-	newest Sample
+	direct             bool
+	// closedSince and closedUntil are the first and the last of the showings in a row that were Closed.
+	closedSince, closedUntil time.Time
+
 	// excused is the time before which failures have a cause that has ended.
 	excused time.Time
-	// retired is the time before which no connection counts.
+	// retired is the time before which no connection counts. With deleted, the port's service has left the table.
 	retired time.Time
+	deleted bool
 
-	// A handshake ends the first two of these streaks, and a reply the others.
-	lost, strangers, broken, waiting streak
-
-	mix       mix
-	bans      bans
-	lostFlows []uint32
-	ending    Ending
+	// proven is the verdict that has a proof, or zero.
+	proven Verdict
+	ending Ending
 }
 
 // A Client is one that has been served.
@@ -117,98 +69,115 @@ type Client struct {
 	Standing Standing `json:"standing"`
 }
 
-// Retired returns a port that knows nothing, and learns nothing from the connections until that time.
-func Retired(until time.Time) *Port { return &Port{retired: until} }
+// A result is a sample with what the port knows about it.
+type result struct {
+	Sample
+	blind time.Duration
+	// regular means that the address had been served before. The others are newcomers.
+	regular bool
+	// examined means that a Showing has had the address.
+	examined, named bool
+	weight          weight
+}
 
-// Expect notes that an operator has added or changed the port's service, so that its first clients can count on an answer.
-func (p *Port) Expect() { p.expected = len(p.clients) == 0 }
+// Retired returns a port that knows nothing, and learns nothing from the connections until that time. With deleted, the
+// clients that still come make a note.
+func Retired(until time.Time, deleted bool) *Port { return &Port{retired: until, deleted: deleted} }
 
-// Excuse withdraws a verdict whose known cause has ended at that time. One later failure brings it back.
+// Excuse withdraws the verdict, because the cause of the failures has ended at that time. A new one needs a new proof.
 func (p *Port) Excuse(until time.Time) {
 	p.excused = until
-	p.mix = mix{}
-	for _, s := range []*streak{&p.lost, &p.broken, &p.waiting} {
-		s.suspend()
-	}
-}
-
-// Close forgets all failures until that time, because an operator has taken the port's servers out.
-func (p *Port) Close(until time.Time) {
-	p.excused = until
-	p.dropVerdict()
-}
-
-func (p *Port) dropVerdict() {
-	p.mix = mix{}
-	for _, s := range []*streak{&p.lost, &p.strangers, &p.broken, &p.waiting} {
-		*s = streak{}
-	}
+	p.proven = Verdict{}
 }
 
 // Step takes the next observation.
 func (p *Port) Step(o Observation) {
 	// A port without trouble gets no steps between its samples, so its failures may be days old.
 	p.expire(o.Now)
+	p.direct = o.Direct
 
-	o.Samples = slices.DeleteFunc(o.Samples, func(s Sample) bool { return s.At.Before(p.retired) })
+	// The oldest success dates the end of an outage.
 	slices.SortStableFunc(o.Samples, func(a, b Sample) int { return a.At.Compare(b.At) })
-
-	// Successes come first, and the oldest of them dates the end of an outage.
+	failedNewcomers := 0
 	for _, s := range o.Samples {
-		if s.Outcome < Lost {
-			p.succeed(s)
+		r := result{Sample: s, blind: o.Blind, regular: p.isRegular(s)}
+		if p.add(r) && s.Outcome >= Lost && !r.regular && (s.Outcome != Lost || s.Repeated) {
+			failedNewcomers++
 		}
 	}
 	p.complete(o.Completed)
 	p.reply(o.Replied)
 
-	for _, s := range o.Samples {
-		switch {
-		case s.Outcome < Lost:
-		case s.At.After(p.excused):
-			p.fail(s, o.Blind)
-		default:
-			p.failExcused(s, o.Blind)
-		}
+	welcomed := o.NewlyCompleted
+	if p.givesReplies() {
+		welcomed = o.NewlyReplied
 	}
+	p.arrivals.add(o, welcomed, failedNewcomers)
 
-	p.mix.judge(o.Now)
+	p.weighAll(o.Now)
+	p.judge(o.Now)
 }
 
-func (p *Port) succeed(s Sample) {
-	standing := p.standing(s)
-	p.complete(s.At)
-	if s.Outcome == Replied {
-		p.reply(s.At)
+// add learns from a result, and reports whether it is a new one.
+func (p *Port) add(r result) bool {
+	// The later SYNs of a connection are sampled again.
+	again := r.Outcome == Lost && slices.ContainsFunc(p.results, func(o result) bool { return o.Flow == r.Flow })
+	// The last failures of an outage are reported after its end.
+	if again || r.At.Before(p.retired) || r.Outcome >= Lost && r.At.Before(p.ending.At) {
+		return false
 	}
 
-	// A client that is hung up on still completes handshakes.
-	if s.Outcome == Replied || standing != HadReplies || !p.bans.of(s.Client).hungUp {
-		p.bans.lift(s.Client)
+	if r.Outcome != Lost {
+		p.complete(r.At)
 	}
-	if s.At.After(p.newest.At) && !p.bans.has(s.Client) {
-		p.newest = s
-	}
-	if standing != Stranger {
-		p.mix.add(s, false)
-	}
-	if s.Outcome == Probed {
-		return
+	switch r.weight = p.weigh(r, r.Answer); {
+	case r.weight == served:
+		p.serve(r)
+	case r.Outcome == Connected && r.Asked:
+		// The port may be one that never replies, except to an odd request.
+		p.remember(Client{r.Client, max(p.standing(r.Sample), Known)})
+	case r.Outcome >= Lost && p.proven.State != Idle:
+		p.proven.Failed++
+		p.proven.Sampled++
 	}
 
-	if standing == Stranger {
-		p.newcomers = min(p.newcomers+1, enough)
-		p.welcomed = s.At
+	i, _ := slices.BinarySearchFunc(p.results, r.At, func(o result, at time.Time) int { return o.At.Compare(at) })
+	p.results = slices.Insert(p.results, i, r)
+	if r.regular && r.Outcome >= Lost && isSingledOut(p.results[:i+1]) {
+		p.ban(r.Client)
 	}
-	if s.Outcome == Replied {
+
+	// A flood of newcomers must not displace the regulars, nor the reverse.
+	if len(p.results) > maxResults {
+		regulars := 2*count(p.results, isRegular) > maxResults
+		oldest := slices.IndexFunc(p.results, func(o result) bool { return o.regular == regulars })
+		p.results = slices.Delete(p.results, oldest, oldest+1)
+	}
+	return true
+}
+
+func (p *Port) serve(r result) {
+	standing := max(p.standing(r.Sample), Known)
+	if r.Outcome == Replied || r.Answer == Finished {
 		standing = HadReplies
+		p.reply(r.At)
 	}
-	p.remember(Client{s.Client, max(standing, Known)})
+
+	p.remember(Client{r.Client, standing})
+	p.habits.learn(r, p.results)
+	p.bans = slices.DeleteFunc(p.bans, func(c ClientID) bool { return c == r.Client })
+	p.deleted = false
 }
 
 func (p *Port) remember(c Client) {
 	p.clients = slices.DeleteFunc(p.clients, func(o Client) bool { return o.ID == c.ID })
 	p.clients = appendLast(p.clients, c, maxClients)
+}
+
+func (p *Port) ban(c ClientID) {
+	if !slices.Contains(p.bans, c) {
+		p.bans = appendLast(p.bans, c, maxBans)
+	}
 }
 
 // standing also asks the port's own list, because the clients of a busier port can displace those in the kernel's.
@@ -223,154 +192,127 @@ func (p *Port) standing(s Sample) Standing {
 	return s.Standing
 }
 
+// isRegular takes a handshake for service only where clients get no more than that, because scans complete them too.
+func (p *Port) isRegular(s Sample) bool {
+	standing := p.standing(s)
+	return standing == HadReplies || standing == Known && !p.givesReplies()
+}
+
+func (p *Port) givesReplies() bool {
+	n := count(p.clients, func(c Client) bool { return c.Standing == HadReplies })
+	return n > 0 && 3*n >= len(p.clients)
+}
+
 func (p *Port) complete(at time.Time) {
 	if !at.After(p.completed) || at.Before(p.retired) {
 		return
 	}
-	if p.knocked.After(p.completed) {
-		p.newcomers = 0
-	}
 	p.completed = at
-	p.expected = false
-
-	p.end(&p.lost, at)
-	p.strangers = streak{}
+	if p.proven.State == NoAnswer && at.After(p.proven.Last) {
+		p.end(at)
+	}
 }
 
 func (p *Port) reply(at time.Time) {
-	if !at.After(p.replied) {
+	if !at.After(p.replied) || at.Before(p.retired) {
 		return
 	}
 	p.replied = at
-
-	p.end(&p.broken, at)
-	if at.After(p.waiting.last) {
-		p.waiting = streak{}
+	p.closedSince = time.Time{}
+	if p.proven.State != Idle && p.proven.State != Partly && at.After(p.proven.Last) {
+		p.end(at)
 	}
 }
 
-// end ends a streak of an outage, because a client was served at that time.
-func (p *Port) end(s *streak, at time.Time) {
-	if !at.After(s.first) {
-		return
+// end ends the verdict. Its failures must not make another.
+func (p *Port) end(at time.Time) {
+	if p.proven.State.IsOutage() {
+		p.ending = Ending{At: at, Failed: p.proven.Last}
 	}
-	if s.proven {
-		p.ending = Ending{At: at, Failed: s.last}
-		p.mix = mix{}
-	}
-
-	// Unless they get through soon, these few were turned away on purpose.
-	if len(s.clients) <= maxBanned {
-		for _, c := range s.clients {
-			p.bans.strike(c, s.count/len(s.clients), at, s == &p.broken)
-		}
-	}
-	*s = streak{}
+	p.proven = Verdict{}
+	p.results = slices.DeleteFunc(p.results, func(r result) bool { return r.At.Before(at) })
+	p.arrivals.dropFailures()
 }
 
-// Counts reports whether a failure of s would count against the port, if the client has tried hard enough.
-func (p *Port) Counts(s Sample) bool {
-	switch standing := p.standing(s); {
-	case p.isBanned(s.Client):
-		return false
-	case s.Outcome != Lost:
-		return standing == HadReplies
-	case standing != Stranger:
-		return true
-	}
-	open := p.newcomers == enough && s.At.Sub(p.welcomed) < Lapse
-	return s.Repeated && (p.expected || open)
-}
-
-// isBanned needs another client that has been served. A few handshakes outside the sample may have been the client's own.
-func (p *Port) isBanned(c ClientID) bool {
-	return p.bans.has(c) && (p.newest.Client != c || p.bans.of(c).lasts())
-}
-
-func (p *Port) fail(s Sample, blind time.Duration) {
-	standing := p.standing(s)
-	switch {
-	case s.Outcome == Waiting:
-		if p.Counts(s) && s.At.After(p.replied) {
-			p.waiting.add(s, p.replied, blind)
-		}
-	case s.Outcome == Broken && standing != HadReplies:
-		// This client may never get data here.
-		s.Outcome = Connected
-		p.succeed(s)
-	case s.Outcome == Broken:
-		p.failKnown(s, &p.broken, p.replied, blind)
-	case slices.Contains(p.lostFlows, s.Flow):
-		// The later SYNs of a connection are sampled again.
-	case standing == Stranger:
-		p.failStranger(s, blind)
-	default:
-		p.lostFlows = appendLast(p.lostFlows, s.Flow, maxFlows)
-		p.failKnown(s, &p.lost, p.completed, blind)
-	}
-}
-
-// failExcused notes a failure that counts for no verdict, but may date one.
-func (p *Port) failExcused(s Sample, blind time.Duration) {
-	switch {
-	case !p.Counts(s):
-	case s.Outcome == Lost && s.At.After(p.completed):
-		p.lost.addExcused(s, p.completed, blind)
-	case s.Outcome == Broken && s.At.After(p.replied):
-		p.broken.addExcused(s, p.replied, blind)
-	}
-}
-
-// failKnown adds the failure of a known client. served is the last success that speaks against it.
-func (p *Port) failKnown(s Sample, to *streak, served time.Time, blind time.Duration) {
-	// The last failures of an outage are reported after its end.
-	if s.At.After(p.ending.At) {
-		p.mix.add(s, true)
-	}
-
-	switch {
-	case s.At.After(served) && p.Counts(s):
-		to.add(s, served, blind)
-	case !s.At.After(served) && !p.mix.hasServed(s.Client, s.At):
-		p.bans.strike(s.Client, 1, served, s.Outcome == Broken)
-	}
-}
-
-func (p *Port) failStranger(s Sample, blind time.Duration) {
-	if s.Repeated {
-		p.lostFlows = appendLast(p.lostFlows, s.Flow, maxFlows)
-		p.knocked = s.At
-	}
-	if !s.At.After(p.completed) {
-		if s.Repeated {
-			p.newcomers = 0
-		}
-		return
-	}
-
-	p.strangers.add(s, p.completed, blind)
-
-	// On an open port, one outsider counts once, however often it tries.
-	if p.Counts(s) && (p.expected || !slices.Contains(p.lost.clients, s.Client)) {
-		p.lost.add(s, p.completed, blind)
-	}
-}
-
-// expire drops the streaks that no connection has continued.
 func (p *Port) expire(now time.Time) {
-	for _, s := range []*streak{&p.lost, &p.broken} {
-		if s.proven && now.Sub(s.last) > Lapse {
-			p.ending = Ending{At: s.last, Lapsed: now, Failed: s.last}
+	p.results = slices.DeleteFunc(p.results, func(r result) bool { return now.Sub(r.At) > Lapse })
+	if now.Sub(p.closedUntil) > window {
+		p.closedSince = time.Time{}
+	}
+
+	if last := p.proven.Last; p.proven.State != Idle && now.Sub(last) > Lapse {
+		if p.proven.State.IsOutage() {
+			p.ending = Ending{At: last, Lapsed: now, Failed: last}
+		}
+		p.proven = Verdict{}
+	}
+}
+
+// Question reports whether the port needs a Showing, and returns the failing addresses that none has had yet.
+func (p *Port) Question(now time.Time) (failing []netip.Addr, asks bool) {
+	doubts := p.doubts(now)
+	for _, r := range slices.Backward(doubts) {
+		if !r.examined && len(failing) < maxExamined && !slices.Contains(failing, r.Address) {
+			failing = append(failing, r.Address)
 		}
 	}
-	for _, s := range []*streak{&p.lost, &p.broken, &p.waiting} {
-		if now.Sub(s.last) > Lapse {
-			*s = streak{}
+	return failing, len(doubts) > 0 || p.proven.State.IsOutage()
+}
+
+// Show takes the host's word. The next Step uses it.
+func (p *Port) Show(s Showing, now time.Time) {
+	for i := range p.results {
+		r := &p.results[i]
+		if r.Outcome < Lost || r.examined || !slices.Contains(s.Examined, r.Address) {
+			continue
+		}
+		r.examined = true
+		if r.named = slices.Contains(s.Named, r.Address); r.named && r.regular {
+			p.ban(r.Client)
 		}
 	}
-	if now.Sub(p.strangers.last) > window {
-		p.strangers = streak{}
+
+	if s.Closed {
+		p.closedSince = cmp.Or(p.closedSince, now)
+		p.closedUntil = now
+		return
 	}
+
+	// The next client of a quiet port may come much later.
+	if p.staysClosed() {
+		p.end(now)
+		p.excused = now
+	}
+	p.closedSince = time.Time{}
+}
+
+// staysClosed reports whether the host has shown that for longer than a restart takes.
+func (p *Port) staysClosed() bool {
+	return !p.closedSince.IsZero() && p.closedUntil.Sub(p.closedSince) >= span
+}
+
+func isRegular(r result) bool { return r.regular }
+
+func count[T any](list []T, test func(T) bool) (n int) {
+	for _, element := range list {
+		if test(element) {
+			n++
+		}
+	}
+	return n
+}
+
+func filter(list []result, test func(result) bool) (passed []result) {
+	for i, r := range list {
+		if !test(r) {
+			continue
+		}
+		if passed == nil {
+			passed = make([]result, 0, len(list)-i)
+		}
+		passed = append(passed, r)
+	}
+	return passed
 }
 
 // appendLast appends to a list that keeps only its last elements.

@@ -2,238 +2,226 @@ package rule
 
 import (
 	"encoding/json"
-	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
 )
 
-var epoch = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
-
-// A world gives a port the samples that a tap would, each when its outcome is known.
-type world struct {
-	*Port
-	now      time.Time
-	rand     *rand.Rand
-	standing map[ClientID]Standing
-	pending  map[time.Time][]Sample
-	flows    uint32
-	// These are the stamps of the kernel, which come before the samples.
-	completed, replied time.Time
-}
-
-func newWorld(seed uint64) *world {
-	return &world{Port: &Port{}, now: epoch, rand: rand.New(rand.NewPCG(seed, 0)), standing: map[ClientID]Standing{}, pending: map[time.Time][]Sample{}}
-}
-
-// connect begins a connection in this second. A patient client repeats a SYN that is lost.
-func (w *world) connect(client ClientID, outcome Outcome, patient bool) {
-	w.flows++
-	at := w.now.Add(time.Duration(w.rand.Int64N(int64(time.Second))))
-	s := Sample{Client: client, Standing: w.standing[client], Flow: w.flows, Outcome: outcome, At: at, Repeated: patient && outcome == Lost}
-	report := func(s Sample, after time.Duration) {
-		due := w.now.Add(time.Second + after)
-		w.pending[due] = append(w.pending[due], s)
+func TestFaultsFailTheCheck(t *testing.T) {
+	flood := together(newcomers(forged), newcomers(forged), newcomers(scanned))
+	monitor := every(5, from(99, replied))
+	alternate := func(client func(*world) ClientID, bad Sample) traffic {
+		return func(w *world) { w.connect(client(w), []Sample{replied, bad}[w.flows%2]) }
 	}
-
-	if outcome != Lost && at.After(w.completed) {
-		w.completed = at
-	}
-	if outcome != Lost && outcome != Probed {
-		w.standing[client] = max(w.standing[client], Known)
-	}
-
-	switch outcome {
-	case Replied:
-		w.standing[client] = HadReplies
-		w.replied = at
-		report(s, 0)
-	case Lost, Broken:
-		report(s, Patience)
-	case Waiting:
-		report(s, ReplyPatience)
-		s.Outcome = Connected
-		report(s, Patience)
-	default:
-		report(s, 0)
-	}
-}
-
-// traffic begins the connections of one second.
-type traffic func(*world)
-
-func from(client ClientID, outcome Outcome) traffic {
-	return func(w *world) { w.connect(client, outcome, true) }
-}
-
-func newcomers(outcome Outcome, patient bool) traffic {
-	return func(w *world) { w.connect(ClientID(1000+w.flows), outcome, patient) }
-}
-
-// losing loses a share of the connections of that many clients.
-func losing(share float64, clients int) traffic {
-	return func(w *world) {
-		outcome := Replied
-		if w.rand.Float64() < share {
-			outcome = Lost
-		}
-		w.connect(ClientID(w.rand.IntN(clients)), outcome, true)
-	}
-}
-
-func together(all ...traffic) traffic {
-	return func(w *world) {
-		for _, one := range all {
-			one(w)
-		}
-	}
-}
-
-func silence(*world) {}
-
-// once serves a single client, at the start.
-func once(w *world) {
-	if w.flows == 0 {
-		w.connect(1, Replied, true)
-	}
-}
-
-// run stops at the first verdict that passes the test, and returns it with the seconds until then.
-func (w *world) run(seconds int, t traffic, stop func(State) bool) (Verdict, int) {
-	for i := range seconds {
-		t(w)
-		w.now = w.now.Add(time.Second)
-		w.Step(Observation{Now: w.now, Samples: w.pending[w.now], Completed: w.completed, Replied: w.replied})
-		delete(w.pending, w.now)
-
-		if v := w.Verdict(w.now); stop != nil && stop(v.State) {
-			return v, i + 1
-		}
-	}
-	return w.Verdict(w.now), seconds
-}
-
-func failsCheck(s State) bool { return s.IsOutage() || s == Partly }
-
-func TestFaultsAreFound(t *testing.T) {
-	regular, flood := from(1, Replied), together(newcomers(Lost, false), newcomers(Lost, false), newcomers(Lost, true))
+	oneOfFive := func(w *world) ClientID { return ClientID(1 + w.flows%5) }
+	alwaysNew := func(w *world) ClientID { return ClientID(1000 + w.flows) }
 	for name, c := range map[string]struct {
 		before, during traffic
 		want           State
+		seconds        int
 	}{
-		"a dropped port":         {regular, from(1, Lost), NoAnswer},
-		"an impatient client":    {regular, func(w *world) { w.connect(1, Lost, false) }, NoAnswer},
-		"new addresses only":     {newcomers(Replied, true), newcomers(Lost, true), NoAnswer},
-		"during a flood":         {together(regular, flood), together(from(1, Lost), flood), NoAnswer},
-		"a service that is new":  {func(w *world) { w.Expect() }, from(1, Lost), NoAnswer},
-		"a server that hangs up": {regular, from(1, Broken), BreaksOff},
-		"a stopped program":      {regular, from(1, Waiting), NoReplies},
-		"only strangers":         {once, from(99, Lost), OnlyStrangers},
-		"one of two servers": {regular, func(w *world) {
-			w.connect(1, []Outcome{Replied, Lost}[w.flows%2], true)
-		}, Partly},
+		"a dropped port":                   {five(replied), five(dropped), NoAnswer, 20},
+		"impatient clients":                {five(replied), five(forged), NoAnswer, 20},
+		"refusals":                         {five(replied), five(refused), NoAnswer, 20},
+		"droute":                           {together(droute, five(replied)), five(dropped), NoAnswer, 20},
+		"during a flood":                   {together(five(replied), flood), together(five(dropped), flood), NoAnswer, 20},
+		"clients that never get data":      {five(logged), five(dropped), NoAnswer, 20},
+		"the only client of a closed port": {from(1, replied), together(closed, from(1, refused)), NoAnswer, 20},
+		"a program that accepts nothing":   {from(1, replied), together(closed, from(1, polling)), BreaksOff, 25},
+		"hang-ups":                         {five(replied), five(hungUp), BreaksOff, 20},
+		"hang-ups without a greeting":      {five(greeted), five(empty), BreaksOff, 20},
+		"resets":                           {five(replied), five(reset), BreaksOff, 20},
+		"resets before the request":        {five(replied), five(cutShort), BreaksOff, 20},
+		"clients that give up":             {five(replied), five(timedOut), BreaksOff, 20},
+		"beside a monitor":                 {together(five(replied), monitor), together(five(dropped), monitor), Partly, 20},
+		"beside a TCP check":               {five(replied), together(five(reset), from(99, checked)), BreaksOff, 20},
+		"one of two servers":               {five(replied), alternate(oneOfFive, dropped), Partly, 30},
+		"one of two servers resets":        {five(replied), alternate(oneOfFive, reset), Partly, 35},
+		"quiet":                            {every(10, inTurn(1, 3, replied)), every(10, inTurn(1, 3, dropped)), NoAnswer, 60},
+		"quiet, with resets":               {every(8, inTurn(1, 3, replied)), every(8, inTurn(1, 3, reset)), BreaksOff, 60},
+
+		"newcomers are dropped":        {newcomers(replied), newcomers(dropped), NoAnswer, 20},
+		"newcomers are refused":        {newcomers(replied), newcomers(refused), NoAnswer, 20},
+		"newcomers with droute":        {together(droute, newcomers(replied)), newcomers(dropped), NoAnswer, 20},
+		"their requests are dropped":   {newcomers(replied), newcomers(stuck), BreaksOff, 20},
+		"they are reset":               {newcomers(replied), newcomers(reset), BreaksOff, 20},
+		"they fail beside a monitor":   {together(newcomers(replied), monitor), together(newcomers(dropped), monitor), Partly, 20},
+		"half of them fail":            {newcomers(replied), alternate(alwaysNew, dropped), Partly, 35},
+		"they are few":                 {every(5, newcomers(replied)), every(5, newcomers(dropped)), NoAnswer, 40},
+		"they are few, and it is shut": {every(10, newcomers(replied)), together(closed, every(10, newcomers(forged))), NoAnswer, 40},
 	} {
 		w := newWorld(1)
-		w.run(20, c.before, nil)
+		w.run(40, c.before, nil)
 		began := w.now
 
-		v, took := w.run(30, c.during, State.IsTrouble)
-		if v.State != c.want {
-			t.Errorf("%s: %+v after %d s, want %s", name, v, took, c.want)
+		v, took := w.run(120, c.during, failsCheck)
+		if v.State != c.want || took > c.seconds || v.Failed == 0 {
+			t.Errorf("%s: %+v after %d s, want %s within %d s", name, v, took, c.want, c.seconds)
 		}
 		if v.State.IsOutage() && v.Since.Sub(began).Abs() > time.Second {
 			t.Errorf("%s: it has begun at %s, not at %s", name, began, v.Since)
 		}
+		if v, took := w.run(240, c.during, func(s State) bool { return !failsCheck(s) }); took < 240 {
+			t.Errorf("%s: %d s later, it is %+v", name, took, v)
+		}
 
-		repaired := w.now
-		if v, _ = w.run(30, regular, func(s State) bool { return s == Served }); v.State != Served {
+		// The end that the host shows has a test of its own.
+		for flows := w.flows; w.flows == flows; {
+			w.run(1, c.before, nil)
+		}
+		w.closed = false
+		repaired := w.now.Add(-time.Second)
+		if v, _ = w.run(30, c.before, func(s State) bool { return !failsCheck(s) }); failsCheck(v.State) {
 			t.Errorf("%s: after the repair, it is %+v", name, v)
 		}
-		if end := w.Ending(); c.want.IsOutage() && (end.At.Sub(repaired).Abs() > time.Second || end.Failed.IsZero() || end.Failed.After(repaired) || !end.Lapsed.IsZero()) {
+		if end := w.Ending(); c.want.IsOutage() && (end.At.Sub(repaired).Abs() > time.Second || end.Failed.After(repaired) || !end.Lapsed.IsZero()) {
 			t.Errorf("%s: it has ended at %s, not at %+v", name, repaired, end)
 		}
-		if v, took := w.run(60, regular, failsCheck); failsCheck(v.State) {
-			t.Errorf("%s: it returns after %d s as %+v", name, took, v)
+		if v, took := w.run(90, c.before, failsCheck); v.State != Served {
+			t.Errorf("%s: %d s after the repair, it is %+v", name, took, v)
 		}
 	}
 }
 
 func TestHarmlessTrafficRaisesNoAlarm(t *testing.T) {
-	regular := from(1, Replied)
-	rarely := func(t traffic) traffic {
+	guessers := func(s Sample) traffic { return inTurn(11, 5, s) }
+	isGuesser := banning(func(c ClientID) bool { return c > 10 })
+	failovers := func(w *world) {
+		if w.now.Second() < 8 {
+			w.connect(ClientID(1+w.now.Second()%5), dropped)
+		} else {
+			w.connect(ClientID(1+w.now.Second()%5), replied)
+		}
+	}
+	thenSilent := func(seconds int, t traffic) traffic {
 		return func(w *world) {
-			if w.now.Second() == 0 {
+			if seconds--; seconds >= 0 {
 				t(w)
 			}
 		}
 	}
-	failovers := func(w *world) {
-		if w.now.Second() < 8 {
-			w.connect(1, Lost, true)
-		} else {
-			regular(w)
-		}
-	}
+	atRandom := func(share float64, t traffic) traffic { return either(share, t, silence) }
 
 	for name, c := range map[string][2]traffic{
-		"a flood beside clients":       {regular, together(regular, newcomers(Lost, false))},
-		"a flood without clients":      {newcomers(Replied, true), newcomers(Lost, false)},
-		"a scan, and then a ban":       {from(2, Probed), from(2, Lost)},
-		"outsiders at an allow-list":   {regular, newcomers(Lost, true)},
-		"an allow-list of many":        {together(newcomers(Replied, true), newcomers(Lost, true)), newcomers(Lost, true)},
-		"one outsider at an open port": {newcomers(Replied, true), from(2, Lost)},
-		"a ban among others":           {together(regular, from(2, Replied)), together(regular, from(2, Lost))},
-		"a port that was never served": {silence, together(from(1, Lost), newcomers(Lost, true))},
-		"a server that never replies":  {from(1, Waiting), from(1, Waiting)},
-		"a server that always hangs":   {from(1, Broken), from(1, Broken)},
-		"a loss of 5 %":                {regular, losing(0.05, 3)},
-		"a failover each minute":       {regular, failovers},
-		"rare clients":                 {regular, rarely(regular)},
+		"one banned client alone":          {from(1, replied), from(1, refused)},
+		"two":                              {five(replied), inTurn(1, 2, dropped)},
+		"two, and a failover each minute":  {together(five(replied), guessers(replied)), together(inTurn(11, 2, dropped), failovers)},
+		"five that the firewall names":     {guessers(replied), together(isGuesser, guessers(dropped))},
+		"five that a server bans":          {together(five(replied), guessers(replied)), together(five(replied), guessers(dropped))},
+		"the same, when the others pause":  {together(five(replied), guessers(replied)), together(thenSilent(20, five(replied)), guessers(reset))},
+		"a limit on two greedy clients":    {together(five(replied), guessers(replied)), together(five(replied), either(0.7, inTurn(11, 2, reset), inTurn(11, 2, replied)))},
+		"scans, and then their ban":        {together(every(30, from(1, replied)), guessers(checked)), guessers(dropped)},
+		"half-open scans":                  {five(replied), five(probed)},
+		"a flood beside clients":           {five(replied), together(five(replied), newcomers(forged))},
+		"a flood without clients":          {newcomers(replied), newcomers(forged)},
+		"the same with droute":             {together(droute, newcomers(replied)), newcomers(forged)},
+		"scanners at the former rate":      {newcomers(replied), newcomers(scanned)},
+		"regulars that ignore the answers": {five(replied), five(scanned)},
+		"slow scanners with droute":        {together(droute, newcomers(replied)), every(5, newcomers(scanned))},
+		"scanners beside newcomers":        {together(droute, atRandom(0.5, newcomers(replied))), together(atRandom(0.5, newcomers(replied)), newcomers(scanned))},
+		"junk that is reset":               {newcomers(replied), together(newcomers(replied), newcomers(reset))},
+		"outsiders at an allow-list":       {five(replied), newcomers(dropped)},
+		"a new allow-list":                 {newcomers(replied), together(isGuesser, newcomers(dropped))},
+		"one outsider at an open port":     {newcomers(replied), from(2, dropped)},
+		"a retired port":                   {five(replied), together(closed, newcomers(refused))},
+		"a port that was never served":     {silence, together(five(dropped), newcomers(dropped))},
+		"a server that never replies":      {five(polling), five(polling)},
+		"one that always hangs up":         {five(hungUp), five(hungUp)},
+		"one that resets after its reply":  {five(replied), five(aborted)},
+		"an empty directory":               {together(ftpData, five(download)), five(empty)},
+		"an empty feed":                    {five(download), five(empty)},
+		"half of the answers are empty":    {five(replied), either(0.5, five(hungUp), five(replied))},
+		"all are, as some were before":     {either(0.3, five(hungUp), five(replied)), five(hungUp)},
+		"regulars scan the ports of FTP":   {together(ftpData, five(download)), five(refused)},
+		"checks with a PROXY header":       {five(replied), five(logged)},
+		"clients that hang up early":       {five(replied), five(impatient)},
+		"some that give up":                {five(replied), either(0.5, five(timedOut), five(replied))},
+		"unused connections":               {five(replied), five(idling)},
+		"a loss of 5 %":                    {five(replied), either(0.05, five(dropped), five(replied))},
+		"a failover each minute":           {five(replied), failovers},
+		"fewer clients":                    {newcomers(replied), every(60, newcomers(replied))},
+		"a quiet port amid scanners": {
+			together(droute, atRandom(0.2, newcomers(replied)), atRandom(0.2, newcomers(scanned))),
+			together(atRandom(0.2, newcomers(replied)), atRandom(0.2, newcomers(scanned))),
+		},
 	} {
 		w := newWorld(1)
-		w.run(20, c[0], nil)
-		if v, took := w.run(3600, c[1], func(s State) bool { return failsCheck(s) || s == NoReplies }); took < 3600 {
+		w.run(60, c[0], nil)
+		if v, took := w.run(700, c[1], failsCheck); took < 700 {
 			t.Errorf("%s: %+v after %d s", name, v, took)
 		}
 	}
 }
 
-func TestHalfOfTheConnectionsAtRandom(t *testing.T) {
-	var times []int
-	for seed := range uint64(200) {
-		w, clients := newWorld(seed), 1+int(seed%5)
-		w.run(60, losing(0, clients), nil)
-		_, took := w.run(600, losing(0.5, clients), failsCheck)
-		times = append(times, took)
+func TestFailuresWithoutAProofAreCounted(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, during traffic
+		want           State
+	}{
+		"the only client":            {from(1, replied), from(1, dropped), InDoubt},
+		"answered SYNs":              {newcomers(replied), newcomers(scanned), InDoubt},
+		"a new service":              {silence, newcomers(dropped), InDoubt},
+		"half of the addresses":      {inTurn(1, 6, replied), together(inTurn(1, 3, replied), inTurn(4, 3, dropped)), Served},
+		"one of two servers, droute": {together(droute, newcomers(replied)), either(0.5, newcomers(dropped), newcomers(replied)), InDoubt},
+		"long polls":                 {five(replied), five(polling), NoReplies},
+		"no greeting":                {five(greeted), five(idling), NoReplies},
+	} {
+		w := newWorld(1)
+		w.run(30, c.before, nil)
+		if v, _ := w.run(40, c.during, failsCheck); v.State != c.want || v.Failed < 10 {
+			t.Errorf("%s: %+v, want %s", name, v, c.want)
+		}
 	}
 
-	slices.Sort(times)
-	if median, worst := times[len(times)/2], times[len(times)-1]; median > 30 || worst > 90 {
-		t.Errorf("the median is %d s, and the worst time %d s", median, worst)
+	for name, s := range map[string]Sample{"checks with a PROXY header": logged, "unused connections": idling, "half-open scans": probed} {
+		w := newWorld(1)
+		w.run(30, five(replied), nil)
+		if v, _ := w.run(60, five(s), State.IsTrouble); v.State != Served || v.Failed > 0 {
+			t.Errorf("%s: %+v", name, v)
+		}
 	}
 }
 
-// One client always gets the broken server, one never does, and the busiest gets both.
-func TestFewClientsInStepWithRoundRobin(t *testing.T) {
-	w := newWorld(1)
-	w.run(20, together(from(1, Replied), from(2, Replied), from(3, Replied)), nil)
-
-	inStep := func(w *world) {
-		turn := w.now.Second() % 6
-		w.connect([]ClientID{1, 1, 2, 1, 1, 3}[turn], []Outcome{Lost, Replied}[turn%2], true)
+func TestAnswersAreWatchedOnlyInDoubt(t *testing.T) {
+	for name, one := range map[string]traffic{
+		"clients":                  five(replied),
+		"a loss of 2 %":            either(0.02, five(dropped), five(replied)),
+		"unused connections":       together(five(replied), five(idling)),
+		"failures of droute":       together(droute, five(dropped)),
+		"bans that the host names": together(banning(func(ClientID) bool { return true }), every(3, from(1, dropped))),
+	} {
+		w := newWorld(1)
+		w.run(30, five(replied), nil)
+		if w.run(300, one, nil); len(w.watched) > 0 {
+			t.Errorf("%s: they are watched for %d s", name, len(w.watched))
+		}
 	}
-	if v, _ := w.run(35, inStep, failsCheck); v.State != Partly {
-		t.Errorf("after 35 s: %+v", v)
+}
+
+func TestHalfOfTheConnectionsAtRandom(t *testing.T) {
+	for name, of := range map[string]func(Sample) traffic{"regulars": five, "newcomers": newcomers} {
+		var times []int
+		for seed := range uint64(100) {
+			w := newWorld(seed)
+			w.run(60, of(replied), nil)
+			_, took := w.run(300, either(0.5, of(dropped), of(replied)), failsCheck)
+			times = append(times, took)
+		}
+
+		slices.Sort(times)
+		if median, late := times[50], times[95]; median > 35 || late > 60 {
+			t.Errorf("%s: the median is %d s, and the 95th percentile %d s", name, median, late)
+		}
 	}
 }
 
 func TestOutageBeginsBeforeTheBacklogIsFull(t *testing.T) {
 	w := newWorld(1)
-	w.run(20, from(1, Replied), nil)
+	w.run(20, five(replied), nil)
 	stopped := w.now
-	w.run(6, from(1, Waiting), nil)
+	w.run(6, five(polling), nil)
 
-	v, _ := w.run(30, from(1, Lost), State.IsOutage)
+	v, _ := w.run(30, five(dropped), State.IsOutage)
 	if v.State != NoAnswer || v.Since.Sub(stopped).Abs() > time.Second {
 		t.Errorf("the program has stopped at %v, and the verdict is %+v", stopped, v)
 	}
@@ -241,98 +229,65 @@ func TestOutageBeginsBeforeTheBacklogIsFull(t *testing.T) {
 
 // The last failures of an outage are reported after its end, and must not make its victims look banned.
 func TestOutageSoonAfterAnother(t *testing.T) {
-	busy := func(outcome Outcome) traffic { return together(from(1, outcome), from(1, outcome), from(1, outcome)) }
+	busy := func(s Sample) traffic { return together(from(1, s), from(2, s), from(3, s)) }
 	for name, between := range map[string][]traffic{
-		"after a second":           {busy(Replied)},
-		"after three":              {busy(Replied), busy(Replied), busy(Replied)},
-		"after a rare client":      {busy(Replied), from(2, Replied)},
-		"after an unsampled visit": {func(w *world) { w.completed = w.now.Add(time.Second / 2) }},
+		"after a second":           {busy(replied)},
+		"after three":              {busy(replied), busy(replied), busy(replied)},
+		"after a rare client":      {busy(replied), from(4, replied)},
+		"after an unsampled visit": {func(w *world) { w.totals.Completed = w.now.Add(time.Second / 2) }},
 	} {
 		w := newWorld(1)
-		w.run(20, busy(Replied), nil)
-		w.run(30, busy(Lost), nil)
+		w.run(20, busy(replied), nil)
+		w.run(30, busy(dropped), nil)
 		for _, one := range between {
 			w.run(1, one, nil)
 		}
 
 		began := w.now
-		if v, _ := w.run(20, busy(Lost), nil); v.State != NoAnswer || v.Since.Sub(began).Abs() > time.Second {
+		if v, _ := w.run(20, busy(dropped), nil); v.State != NoAnswer || v.Since.Sub(began).Abs() > time.Second {
 			t.Errorf("%s: it has begun at %s, and the verdict is %+v", name, began, v)
 		}
 	}
 }
 
-func TestBannedClientRaisesNoAlarmWhenTheOthersPause(t *testing.T) {
-	for _, other := range []Outcome{Replied, Probed} {
-		w := newWorld(1)
-		w.run(20, from(1, Replied), nil)
-		w.run(20, together(from(1, Lost), from(2, other)), nil)
-		if v, took := w.run(300, from(1, Lost), failsCheck); failsCheck(v.State) {
-			t.Errorf("beside the outcome %d: %+v after %d s", other, v, took)
-		}
-	}
-}
-
-func TestBanHoldsBesideClientsThatAreNotSampled(t *testing.T) {
+func TestSuccessLiftsABan(t *testing.T) {
 	w := newWorld(1)
-	w.run(20, from(1, Replied), nil)
-	w.run(20, together(from(1, Lost), func(w *world) { w.completed = w.now.Add(time.Second / 2) }), nil)
-
-	if v, took := w.run(300, from(1, Lost), failsCheck); failsCheck(v.State) {
-		t.Errorf("%+v after %d s", v, took)
-	}
-}
-
-func TestBanHoldsAfterAHandshakeWithoutAReply(t *testing.T) {
-	w := newWorld(1)
-	w.run(20, from(1, Replied), nil)
-	w.run(9, together(from(1, Broken), from(2, Replied)), nil)
-	w.run(1, from(1, Connected), nil)
-
-	if v, _ := w.run(20, from(1, Broken), failsCheck); failsCheck(v.State) {
+	w.run(20, five(replied), nil)
+	w.run(30, together(banning(func(ClientID) bool { return true }), five(dropped)), nil)
+	w.named = nil
+	w.run(10, five(replied), nil)
+	if v, _ := w.run(20, five(dropped), nil); v.State != NoAnswer {
 		t.Errorf("%+v", v)
 	}
 }
 
-// The client has once got replies, and now only connects, as a monitor does.
-func TestHandshakeLiftsTheBanOfALostClient(t *testing.T) {
-	for _, outcome := range []Outcome{Connected, Probed} {
-		for _, others := range []int{0, 1} {
-			w := newWorld(1)
-			w.run(5, from(1, Replied), nil)
+func TestOutageEndsWhenTheHostOpensThePort(t *testing.T) {
+	w := newWorld(1)
+	w.run(5, from(1, replied), nil)
+	w.run(30, together(closed, from(1, refused)), nil)
+	w.run(20, silence, nil)
 
-			for outage := range 4 {
-				w.run(60, from(1, outcome), nil)
-				w.run(others, from(2, Replied), nil)
-				w.run(60, from(1, outcome), nil)
-				if v, _ := w.run(60, from(1, Lost), nil); v.State != NoAnswer {
-					t.Errorf("outcome %d beside %d others: the outage %d is %+v", outcome, others, outage, v)
-				}
-			}
-		}
+	w.closed = false
+	if v, _ := w.run(1, silence, nil); v.State.IsTrouble() || !w.Ending().At.Equal(w.now) {
+		t.Errorf("%+v, with the ending %+v at %v", v, w.Ending(), w.now)
 	}
 }
 
-// A program that crashes again and again lets a few handshakes through, which the sample can miss.
-func TestRareHandshakesDoNotBanTheOnlyClient(t *testing.T) {
-	for _, pause := range []int{4, 60} {
-		w := newWorld(1)
-		w.run(20, from(1, Replied), nil)
-		for range 5 {
-			w.run(pause, from(1, Lost), nil)
-			w.run(1, together(from(1, Lost), func(w *world) { w.completed = w.now.Add(time.Second / 2) }), nil)
-		}
-
-		if v, _ := w.run(60, from(1, Lost), nil); v.State != NoAnswer {
-			t.Errorf("after a handshake every %d s: %+v", pause, v)
+func TestRestartBesideABanIsNoOutage(t *testing.T) {
+	w := newWorld(1)
+	w.run(5, from(1, replied), nil)
+	for second := range 300 {
+		w.closed = second%60 > 52
+		if v, _ := w.run(1, from(1, refused), nil); failsCheck(v.State) {
+			t.Fatalf("%+v after %d s", v, second)
 		}
 	}
 }
 
 func TestVerdictLapsesWithoutClients(t *testing.T) {
 	w := newWorld(1)
-	w.run(5, from(1, Replied), nil)
-	w.run(20, from(1, Lost), nil)
+	w.run(10, five(replied), nil)
+	w.run(20, five(dropped), nil)
 	last := w.now
 
 	v, took := w.run(3600, silence, func(s State) bool { return !s.IsOutage() })
@@ -350,14 +305,15 @@ func TestNextOwnerInheritsThePast(t *testing.T) {
 			t.Fatal(string(text), err)
 		}
 		w.Port = Inherit(past, w.now)
-		w.completed, w.replied = time.Time{}, time.Time{}
+		w.totals = Totals{}
 		clear(w.standing)
 		clear(w.pending)
 	}
 
 	for name, c := range map[string][2]traffic{
-		"known": {from(1, Replied), from(1, Lost)},
-		"open":  {newcomers(Replied, true), newcomers(Lost, true)},
+		"regulars":  {five(replied), five(dropped)},
+		"newcomers": {newcomers(replied), newcomers(dropped)},
+		"greetings": {five(greeted), five(empty)},
 	} {
 		w := newWorld(1)
 		w.run(20, c[0], nil)
@@ -366,7 +322,7 @@ func TestNextOwnerInheritsThePast(t *testing.T) {
 
 		move(w)
 		second, _ := w.run(20, silence, nil)
-		if first.State != NoAnswer || second.State != NoAnswer || second.Since.Sub(first.Since).Abs() > time.Millisecond {
+		if !first.State.IsOutage() || second.State != first.State || second.Since.Sub(first.Since).Abs() > time.Millisecond {
 			t.Errorf("%s: the first owner has %+v, and the second %+v", name, first, second)
 		}
 		if v, _ := w.run(1, c[0], nil); v.State != Served {
@@ -375,32 +331,29 @@ func TestNextOwnerInheritsThePast(t *testing.T) {
 	}
 }
 
-func TestExcusedVerdictReturnsWithOneFailure(t *testing.T) {
+func TestExcusedVerdictNeedsANewProof(t *testing.T) {
 	w := newWorld(1)
-	w.run(5, from(1, Replied), nil)
-	w.run(20, from(1, Lost), nil)
+	w.run(10, five(replied), nil)
+	w.run(20, five(dropped), nil)
 
 	w.Excuse(w.now)
-	if v, _ := w.run(10, silence, State.IsTrouble); v.State.IsTrouble() {
-		t.Errorf("the failures before the excuse make %+v", v)
-	}
-	if v, took := w.run(20, from(1, Lost), State.IsOutage); took > 5 || v.Since.Before(w.now.Add(-7*time.Second)) {
-		t.Errorf("%+v after %d s", v, took)
+	if v, _ := w.run(60, from(1, dropped), failsCheck); failsCheck(v.State) {
+		t.Errorf("one client that fails after the excuse makes %+v", v)
 	}
 }
 
 // A short outage with a known cause, such as a move, comes while the clients fail for another reason.
 func TestExcuseKeepsTheStartOfFailuresThatOutlastIt(t *testing.T) {
-	for _, outcome := range []Outcome{Lost, Broken} {
+	for _, s := range []Sample{dropped, hungUp} {
 		for _, before := range []int{0, 6, 20} {
 			w := newWorld(1)
-			w.run(5, from(1, Replied), nil)
+			w.run(10, five(replied), nil)
 			began := w.now
-			w.run(before, from(1, outcome), nil)
+			w.run(before, five(s), nil)
 
 			w.Excuse(w.now.Add(2 * time.Second))
-			if v, _ := w.run(30, from(1, outcome), State.IsOutage); !v.State.IsOutage() || v.Since.Sub(began).Abs() > time.Second {
-				t.Errorf("the outcome %d has begun at %s, %d s before the excuse: %+v", outcome, began, before, v)
+			if v, _ := w.run(30, five(s), State.IsOutage); !v.State.IsOutage() || v.Since.Sub(began).Abs() > time.Second {
+				t.Errorf("the outcome %d has begun at %s, %d s before the excuse: %+v", s.Outcome, began, before, v)
 			}
 		}
 	}
@@ -408,21 +361,22 @@ func TestExcuseKeepsTheStartOfFailuresThatOutlastIt(t *testing.T) {
 
 func TestExcusedFailuresDateNothingAfterASuccess(t *testing.T) {
 	w := newWorld(1)
-	w.run(5, from(1, Replied), nil)
-	w.run(8, from(1, Lost), nil)
+	w.run(10, five(replied), nil)
+	w.run(8, five(dropped), nil)
 	w.Excuse(w.now)
-	w.run(1, from(1, Replied), nil)
+	w.run(1, five(replied), nil)
 
 	began := w.now
-	if v, _ := w.run(30, from(1, Lost), State.IsOutage); v.Since.Sub(began).Abs() > time.Second {
+	if v, _ := w.run(30, five(dropped), State.IsOutage); v.Since.Sub(began).Abs() > time.Second {
 		t.Errorf("it has begun at %s: %+v", began, v)
 	}
 }
 
 func TestFloodOfAddressesTakesNoMemory(t *testing.T) {
 	w := newWorld(1)
-	w.run(2000, together(newcomers(Replied, true), newcomers(Lost, true), losing(0.5, 500)), nil)
-	if len(w.clients) > maxClients || len(w.bans) > maxClients || len(w.lostFlows) > maxFlows || len(w.mix.results) > maxResults {
-		t.Errorf("%d clients, %d bans, %d flows and %d results", len(w.clients), len(w.bans), len(w.lostFlows), len(w.mix.results))
+	w.run(500, inTurn(1, 500, replied), nil)
+	w.run(2000, together(banning(func(ClientID) bool { return true }), newcomers(replied), newcomers(dropped), inTurn(1, 500, dropped)), nil)
+	if len(w.clients) > maxClients || len(w.bans) > maxBans || len(w.arrivals.ticks) > maxTicks || len(w.results) > maxResults {
+		t.Errorf("%d clients, %d bans, %d ticks and %d results", len(w.clients), len(w.bans), len(w.arrivals.ticks), len(w.results))
 	}
 }

@@ -1,6 +1,7 @@
 package rule
 
 import (
+	"math"
 	"slices"
 	"time"
 )
@@ -19,8 +20,10 @@ const (
 	Partly    State = "partly"
 	// NoReplies may also be long polls.
 	NoReplies State = "no-replies"
-	// OnlyStrangers means that only strangers come, and none gets through. That may be a flood, or an allow-list at work.
-	OnlyStrangers State = "only-strangers"
+	// InDoubt means that many connections fail, but without a proof. They may be scans, floods or banned clients.
+	InDoubt State = "in-doubt"
+	// Deleted means that they come for a service that has left the table.
+	Deleted State = "deleted"
 )
 
 // IsOutage reports whether no client is served.
@@ -40,8 +43,8 @@ type Verdict struct {
 	Estimate bool
 }
 
-// An Ending says when an outage has ended. Lapsed is zero if a client has got through. Otherwise At is the last failure,
-// and nothing is known from then until Lapsed.
+// An Ending says when an outage has ended. Lapsed is zero if a client has got through, or the host has opened the port.
+// Otherwise At is the last failure, and nothing is known from then until Lapsed.
 type Ending struct {
 	At, Lapsed time.Time
 	// Failed is the last failure.
@@ -50,33 +53,32 @@ type Ending struct {
 
 // Verdict returns the result of the last Step.
 func (p *Port) Verdict(now time.Time) Verdict {
-	isInUse := len(p.clients) > 0 || p.expected
-	switch {
-	case p.lost.proven:
-		return p.lost.verdict(NoAnswer).after(p.waiting)
-	case p.broken.proven:
-		return p.broken.verdict(BreaksOff)
-	case p.mix.failed > 0:
-		return Verdict{State: Partly, Failed: p.mix.failed, Sampled: p.mix.sampled, Since: p.mix.first, Last: p.mix.last}
-	case p.waiting.proven:
-		return p.waiting.verdict(NoReplies)
-	case p.strangers.proven && isInUse && p.strangers.last.Sub(p.completed) > window:
-		return p.strangers.verdict(OnlyStrangers)
+	if p.proven.State != Idle {
+		return p.proven
+	}
+
+	all := p.recent(now.Add(Patience))
+	failures := filter(all, func(r result) bool { return r.weight >= harmless })
+	v := Verdict{State: Served, Failed: len(failures), Sampled: len(all)}
+
+	// Beside clients that are served, floods, bans and long polls are too common for a note.
+	noted := filter(failures, p.isUnrefuted)
+	unexplained := filter(failures, func(r result) bool { return r.weight >= unserved })
+	if toBegin.isReached(len(unexplained), len(all)) && bursts(all) >= minBursts {
+		noted = unexplained
+	}
+	if len(noted) >= enough && outlasts(noted, 0) {
+		v.Since = noted[0].At
+		v.Last = noted[len(noted)-1].At
+	}
+
+	switch isInUse := len(p.clients) > 0 || p.Lasting; {
+	case p.deleted && !v.Last.IsZero():
+		v.State = Deleted
+	case isInUse && now.Sub(v.Last) < testimonyTime:
+		v.State = InDoubt
 	case p.completed.IsZero() || now.Sub(p.completed) > Lapse:
 		return Verdict{}
-	}
-	settled := p.mix.settled(now)
-	return Verdict{State: Served, Failed: count(settled), Sampled: len(settled)}
-}
-
-func (k *streak) verdict(state State) Verdict {
-	return Verdict{State: state, Failed: k.count, Sampled: k.count, Since: k.since, Last: k.last, Estimate: k.estimate}
-}
-
-// after adds the short hang that has led to v: a stopped program completes handshakes until its backlog is full.
-func (v Verdict) after(hang streak) Verdict {
-	if lead := v.Since.Sub(hang.since); lead > 0 && lead < span+Patience {
-		v.Since = hang.since
 	}
 	return v
 }
@@ -96,16 +98,19 @@ func (p *Port) Clients() []Client { return p.clients }
 // A Past is what the next owner must inherit. Its JSON form is stored, and sent to other releases. It has ages in
 // milliseconds instead of times, because the clocks of two directors differ.
 type Past struct {
-	Clients  []Client `json:"clients,omitempty"`
-	Expected bool     `json:"expected,omitempty"`
-	// Open goes with the age of the last new client.
+	Clients []Client `json:"clients,omitempty"`
+	Lasting bool     `json:"lasting,omitempty"`
+	Deleted bool     `json:"deleted,omitempty"`
+	Opening uint8    `json:"opening,omitempty"`
+	// Open goes with the age of the last newcomer, and with their usual number in an hour.
 	Open       bool  `json:"open,omitempty"`
 	WelcomedMS int64 `json:"welcomed_ms,omitempty"`
+	Hourly     int64 `json:"hourly,omitempty"`
 
 	Trouble Trouble `json:"trouble,omitzero"`
 }
 
-// A Trouble is the Verdict in a Past.
+// A Trouble is the proven Verdict in a Past.
 type Trouble struct {
 	State   State `json:"state"`
 	Failed  int   `json:"failed"`
@@ -116,13 +121,15 @@ type Trouble struct {
 
 // Past returns the port's past as of now.
 func (p *Port) Past(now time.Time) Past {
-	past := Past{Clients: slices.Clone(p.clients), Expected: p.expected}
-	if p.newcomers == enough {
+	past := Past{Clients: slices.Clone(p.clients), Lasting: p.Lasting, Deleted: p.deleted, Opening: uint8(p.habits.opening)}
+	if p.habits.isOpen() {
+		usual, _ := p.arrivals.around(p.arrivals.welcomed)
 		past.Open = true
-		past.WelcomedMS = now.Sub(p.welcomed).Milliseconds()
+		past.WelcomedMS = now.Sub(p.arrivals.welcomed).Milliseconds()
+		past.Hourly = int64(usual.served * time.Hour.Seconds())
 	}
 
-	if v := p.Verdict(now); v.State.IsTrouble() {
+	if v := p.proven; v.State != Idle {
 		past.Trouble = Trouble{v.State, v.Failed, v.Sampled, now.Sub(v.Since).Milliseconds(), now.Sub(v.Last).Milliseconds()}
 	}
 	return past
@@ -135,26 +142,15 @@ func Inherit(past Past, then time.Time) *Port {
 		return then.Add(-time.Duration(min(max(ms, 0), year.Milliseconds())) * time.Millisecond)
 	}
 
-	p := &Port{expected: past.Expected}
+	p := &Port{Lasting: past.Lasting, deleted: past.Deleted, habits: habits{opening: min(opening(past.Opening), greeting)}}
 	p.Meet(past.Clients)
 	if past.Open {
-		p.newcomers = enough
-		p.welcomed = ago(past.WelcomedMS)
+		p.habits.newcomers = math.MaxUint16
+		p.arrivals = arrivals{welcomed: ago(past.WelcomedMS), inherited: float64(past.Hourly) / time.Hour.Seconds()}
 	}
 
-	t := past.Trouble
-	since, last := ago(t.SinceMS), ago(t.LastMS)
-	// A handshake on this director refutes the verdict only if it is newer than all of the failures.
-	inherited := streak{count: t.Failed, first: last, last: last, since: since, proven: true}
-	switch t.State {
-	case NoAnswer:
-		p.lost = inherited
-	case BreaksOff:
-		p.broken = inherited
-	case NoReplies:
-		p.waiting = inherited
-	case Partly:
-		p.mix = mix{failed: t.Failed, sampled: t.Sampled, first: since, last: last}
+	if t := past.Trouble; t.State.IsOutage() || t.State == Partly || t.State == NoReplies {
+		p.proven = Verdict{State: t.State, Failed: t.Failed, Sampled: t.Sampled, Since: ago(t.SinceMS), Last: ago(t.LastMS)}
 	}
 	return p
 }
@@ -164,6 +160,5 @@ func (p *Port) Meet(clients []Client) {
 	for _, c := range clients {
 		c.Standing = min(max(p.standing(Sample{Client: c.ID}), c.Standing, Known), HadReplies)
 		p.remember(c)
-		p.expected = false
 	}
 }

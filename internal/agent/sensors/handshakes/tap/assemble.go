@@ -68,12 +68,20 @@ func local(to asm.Register, place int16, size asm.Size) asm.Instruction {
 	return asm.LoadMem(to, stack, place, size)
 }
 
+func load8(to, base asm.Register, field uintptr) asm.Instruction {
+	return asm.LoadMem(to, base, int16(field), asm.Byte)
+}
+
 func load32(to, base asm.Register, field uintptr) asm.Instruction {
 	return asm.LoadMem(to, base, int16(field), asm.Word)
 }
 
 func load64(to, base asm.Register, field uintptr) asm.Instruction {
 	return asm.LoadMem(to, base, int16(field), asm.DWord)
+}
+
+func store8(base asm.Register, field uintptr, from asm.Register) asm.Instruction {
+	return asm.StoreMem(base, int16(field), from, asm.Byte)
 }
 
 func store32(base asm.Register, field uintptr, from asm.Register) asm.Instruction {

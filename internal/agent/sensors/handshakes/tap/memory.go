@@ -1,6 +1,10 @@
 package tap
 
-import "time"
+import (
+	"time"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/handshakes/rule"
+)
 
 // The sizes of the tables are powers of two, because the top bits of a hash choose an entry.
 const (
@@ -38,6 +42,9 @@ type entry struct {
 	// due is the time of the next sample: of a stranger, and of a known client.
 	due                [2]time.Duration
 	completed, replied time.Duration
+	// These count the clients' first handshakes and first replies, until the reader takes them.
+	newlyCompleted, newlyReplied uint32
+	_                            [24]byte // up to a power of two
 }
 
 type flow struct {
@@ -61,30 +68,31 @@ const (
 	inUse      = 2
 )
 
-// A slot has what a client has sent on one connection.
+// A slot has what a client has sent on one connection, and what the director has answered while that was watched.
 type slot struct {
 	tag uint32 // 0: the slot is free
 	// next is the sequence number after the SYN.
 	next uint32
-	// client is the hash of its address and of the port, and standing is its rule.Standing at the SYN.
-	client   uint64
-	standing uint64
+	// client is the hash of its address and of the port.
+	client uint64
 
 	// began and retried are the times of the first SYN and of the last.
 	began, retried time.Duration
 	answered       time.Duration
-	// asked and askedAgain are the times of the first and the last copy of the first data.
-	asked, askedAgain time.Duration
+	// asked and askedAgain are the times of the first and the last copy of the first data, and spoke that of any data.
+	asked, askedAgain, spoke time.Duration
+	closed                   time.Duration
 
 	// firstFlags are those of the first segment after the SYN, and closeFlags those of the first with FIN or RST.
-	firstFlags, closeFlags uint32
-	// These are the acknowledgements of the first segment, of the closing one, and of the last.
-	firstAck, closeAck, lastAck uint32
-	// told is the reader's, and means that it has reported the handshake.
-	told uint32
+	firstFlags, closeFlags uint8
+	// answers has flagSYN, flagRST and flagData, if the director has sent such a segment.
+	answers uint8
+	// standing is the client's at the SYN.
+	standing rule.Standing
+	// These are the acknowledgements of the first segment, of the first data, of the closing one, and of the last.
+	firstAck, askAck, closeAck, lastAck uint32
 
 	sourcePort, port [2]byte
-	_                [4]byte
 	source, address  [16]byte
 }
 

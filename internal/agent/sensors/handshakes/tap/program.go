@@ -12,7 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/handshakes/rule"
 )
 
-// The program only records what clients send; sample.go says what that means. It uses only what the kernel allows
+// The program only records what is sent; sample.go says what that means. It uses only what the kernel allows
 // without CAP_PERFMON, and so copies the headers instead of pointing into the packet.
 
 type code = asm.Instructions
@@ -36,6 +36,7 @@ const skbType, skbProtocol, skbArrivedOn = 4, 16, 36
 const (
 	tcp, tcpCopied = -16, 16
 	header4        = tcp - 20
+	addresses4     = tcp - 8
 	header6        = tcp - 40
 	// source and destination are those of IPv6. For a SYN, those of IPv4 are moved there.
 	source, destination = tcp - 32, tcp - 16
@@ -52,6 +53,8 @@ const (
 	tcpPort, tcpSequence, tcpAck, tcpOffset, tcpFlags = tcp + 2, tcp + 4, tcp + 8, tcp + 12, tcp + 13
 
 	flagFIN, flagSYN, flagRST, flagACK = 0x01, 0x02, 0x04, 0x10
+	// flagData is ours.
+	flagData = 0x80
 )
 
 const (
@@ -84,10 +87,10 @@ type assembler struct {
 }
 
 func (a assembler) program() code {
-	return slices.Concat(a.arrival(), a.ipv4(), a.ipv6(), a.followSample(), a.followFlow(), a.syn(), a.sample(), a.wake())
+	return slices.Concat(a.arrival(), a.fromClient(), a.toClient(), a.followSample(), a.followFlow(), a.syn(), a.sample(), a.wake())
 }
 
-// arrival counts the packet, and chooses its family.
+// arrival counts the packet, and chooses its direction.
 func (a assembler) arrival() code {
 	packets := unsafe.Offsetof(inMemory.packets)
 	return slices.Concat(
@@ -104,20 +107,16 @@ func (a assembler) arrival() code {
 		label("counted"),
 		code{
 			load32(r0, packet, skbType),
-			asm.JNE.Imm(r0, unix.PACKET_HOST, "done"),
+			asm.JNE.Imm(r0, unix.PACKET_HOST, "to client"),
 			// The host's own checks are no clients.
 			load32(r0, packet, skbArrivedOn),
 			asm.JEq.Imm(r0, loopback, "done"),
-			load32(r0, packet, skbProtocol),
-			asm.JEq.Imm(r0, network(unix.ETH_P_IPV6), "ipv6"),
-			asm.JNE.Imm(r0, network(unix.ETH_P_IP), "done"),
 		},
 	)
 }
 
-// ipv4 ignores packets with options, and fragments after the first.
-func (a assembler) ipv4() code {
-	const version, total, fragment, protocol, addresses = header4, header4 + 2, header4 + 6, header4 + 9, header4 + 12
+// fromClient sorts a packet that has arrived into SYNs and later segments.
+func (a assembler) fromClient() code {
 	mapped := func(to int16, from asm.Register) code {
 		return code{
 			asm.StoreImm(stack, to, 0, asm.Word),
@@ -127,7 +126,91 @@ func (a assembler) ipv4() code {
 			asm.StoreMem(stack, to+12, from, asm.Word),
 		}
 	}
+	onlySYN := code{
+		local(r0, tcpFlags, asm.Byte),
+		asm.And.Imm(r0, flagSYN|flagACK|flagRST),
+		asm.JLT.Imm(r0, flagSYN, "done"),
+		asm.Xor.Imm(r0, flagSYN),
+		asm.JSet.Imm(r0, flagSYN, "segment"),
+		asm.JNE.Imm(r0, 0, "done"),
+	}
 	return slices.Concat(
+		ipv4("ipv6 from client"),
+		a.hash(addresses4),
+		onlySYN,
+		code{local(r2, addresses4, asm.Word), local(r3, addresses4+4, asm.Word)},
+		mapped(source, r2),
+		mapped(destination, r3),
+		jump("syn"),
+
+		label("ipv6 from client"),
+		ipv6(),
+		a.hash(source),
+		onlySYN,
+		jump("syn"),
+	)
+}
+
+// toClient notes what the director sends on a sampled connection. The socket gets such packets only during WatchAnswers.
+func (a assembler) toClient() code {
+	answers := unsafe.Offsetof(inSlot.answers)
+	swap := func(one, other int16, size asm.Size) code {
+		return code{local(r0, one, size), local(r1, other, size), asm.StoreMem(stack, one, r1, size), asm.StoreMem(stack, other, r0, size)}
+	}
+	return slices.Concat(
+		label("to client"),
+		code{asm.JNE.Imm(r0, unix.PACKET_OUTGOING, "done")},
+		ipv4("ipv6 to client"),
+		swap(addresses4, addresses4+4, asm.Word),
+		swap(tcp, tcpPort, asm.Half),
+		a.hash(addresses4),
+		jump("answer"),
+
+		label("ipv6 to client"),
+		ipv6(),
+		swap(source, destination, asm.DWord),
+		swap(source+8, destination+8, asm.DWord),
+		swap(tcp, tcpPort, asm.Half),
+		a.hash(source),
+
+		label("answer"),
+		tag(r2, flowHash),
+		code{
+			load32(r1, slotAt, unsafe.Offsetof(inSlot.tag)),
+			asm.JNE.Reg(r1, r2, "done"),
+			local(r2, tcpFlags, asm.Byte),
+			asm.And.Imm(r2, flagSYN|flagRST),
+			asm.JSet.Imm(r2, flagRST, "answered"),
+			asm.JEq.Imm(r2, 0, "reply"),
+		},
+		// A client refuses an answer that does not fit its SYN.
+		number(r1, tcpAck),
+		code{load32(r3, slotAt, unsafe.Offsetof(inSlot.next)), asm.Sub.Reg32(r1, r3), asm.JLE.Imm(r1, firstWindow, "answered")},
+		jump("done"),
+
+		label("reply"),
+		unlessData("done"),
+		code{asm.Mov.Imm(r2, flagData)},
+		label("answered"),
+		code{load8(r1, slotAt, answers), asm.Or.Reg(r1, r2), store8(slotAt, answers, r1)},
+		jump("done"),
+	)
+}
+
+// unlessData jumps if the segment is empty. It destroys r1.
+func unlessData(to string) code {
+	return code{local(r1, tcpOffset, asm.Byte), asm.RSh.Imm(r1, 4), asm.LSh.Imm(r1, 2), asm.JLE.Reg(length, r1, to)}
+}
+
+// ipv4 copies the headers and sets length, or jumps for IPv6. It ignores packets with options, and later fragments.
+func ipv4(otherFamily string) code {
+	const version, total, fragment, protocol = header4, header4 + 2, header4 + 6, header4 + 9
+	return slices.Concat(
+		code{
+			load32(r0, packet, skbProtocol),
+			asm.JEq.Imm(r0, network(unix.ETH_P_IPV6), otherFamily),
+			asm.JNE.Imm(r0, network(unix.ETH_P_IP), "done"),
+		},
 		copyHeaders(header4),
 		code{
 			local(r0, protocol, asm.Byte),
@@ -140,19 +223,13 @@ func (a assembler) ipv4() code {
 			asm.HostTo(asm.BE, length, asm.Half),
 			asm.Sub.Imm32(length, tcp-header4),
 		},
-		a.hash(addresses),
-		code{local(r2, addresses, asm.Word), local(r3, addresses+4, asm.Word)},
-		mapped(source, r2),
-		mapped(destination, r3),
-		jump("syn"),
 	)
 }
 
-// ipv6 ignores packets with extension headers.
-func (a assembler) ipv6() code {
+// ipv6 is like ipv4. It ignores packets with extension headers.
+func ipv6() code {
 	const payload, nextHeader = header6 + 4, header6 + 6
 	return slices.Concat(
-		label("ipv6"),
 		copyHeaders(header6),
 		code{
 			local(r0, nextHeader, asm.Byte),
@@ -160,8 +237,6 @@ func (a assembler) ipv6() code {
 			local(length, payload, asm.Half),
 			asm.HostTo(asm.BE, length, asm.Half),
 		},
-		a.hash(source),
-		jump("syn"),
 	)
 }
 
@@ -182,7 +257,7 @@ func copyHeaders(to int32) (c code) {
 	)
 }
 
-// hash sets both hashes and slotAt. Only a client's SYN goes on after it.
+// hash sets both hashes and slotAt.
 func (a assembler) hash(addresses int16) code {
 	c := code{asm.LoadImm(r2, golden, asm.DWord), asm.LoadImm(clientHash, int64(a.seed), asm.DWord)}
 	mix := func(into asm.Register, place int16, size asm.Size) {
@@ -198,20 +273,7 @@ func (a assembler) hash(addresses int16) code {
 	// A client's hash is stored. Without this round, one known address would give away the seed, and so the others.
 	fold := code{asm.Mov.Reg(r0, clientHash), asm.RSh.Imm(r0, 32), asm.Xor.Reg(clientHash, r0), asm.Mul.Reg(clientHash, r2)}
 	rekey := code{asm.LoadImm(r0, int64(bits.Reverse64(a.seed)), asm.DWord), asm.Add.Reg(clientHash, r0)}
-	c = slices.Concat(c, fold, rekey, fold)
-
-	return slices.Concat(
-		c,
-		a.element(slotAt, flowHash, slotBits, unsafe.Offsetof(inMemory.slots), unsafe.Sizeof(slot{})),
-		code{
-			local(r0, tcpFlags, asm.Byte),
-			asm.And.Imm(r0, flagSYN|flagACK|flagRST),
-			asm.JLT.Imm(r0, flagSYN, "done"),
-			asm.Xor.Imm(r0, flagSYN),
-			asm.JSet.Imm(r0, flagSYN, "segment"),
-			asm.JNE.Imm(r0, 0, "done"),
-		},
-	)
+	return slices.Concat(c, fold, rekey, fold, a.element(slotAt, flowHash, slotBits, unsafe.Offsetof(inMemory.slots), unsafe.Sizeof(slot{})))
 }
 
 // followSample records a later segment of a sampled connection. An ACK or a RST after the SYN's sequence number shows
@@ -234,7 +296,7 @@ func (a assembler) followSample() code {
 		ahead(r1),
 		code{
 			asm.JGT.Imm(r1, firstWindow, "flow"),
-			store32(slotAt, unsafe.Offsetof(inSlot.firstFlags), flags),
+			store8(slotAt, unsafe.Offsetof(inSlot.firstFlags), flags),
 			store32(slotAt, unsafe.Offsetof(inSlot.firstAck), ack),
 			store32(slotAt, lastAck, ack),
 			store64(slotAt, answered, now),
@@ -245,20 +307,23 @@ func (a assembler) followSample() code {
 		code{
 			asm.And.Imm(flags, flagFIN|flagRST),
 			asm.JEq.Imm(flags, 0, "data"),
-			load32(r1, slotAt, closeFlags),
+			load8(r1, slotAt, closeFlags),
 			asm.JNE.Imm(r1, 0, "data"),
 			load32(r1, slotAt, lastAck),
 			store32(slotAt, unsafe.Offsetof(inSlot.closeAck), r1),
-			store32(slotAt, closeFlags, flags),
+			store64(slotAt, unsafe.Offsetof(inSlot.closed), now),
+			store8(slotAt, closeFlags, flags),
 		},
 		label("data"),
-		code{local(r1, tcpOffset, asm.Byte), asm.RSh.Imm(r1, 4), asm.LSh.Imm(r1, 2), asm.JLE.Reg(length, r1, "flow")},
+		unlessData("flow"),
+		code{store64(slotAt, unsafe.Offsetof(inSlot.spoke), now)},
 		ahead(r1),
 		code{
 			asm.JNE.Imm(r1, 0, "flow"),
 			store64(slotAt, unsafe.Offsetof(inSlot.askedAgain), now),
 			load64(r1, slotAt, asked),
 			asm.JNE.Imm(r1, 0, "flow"),
+			store32(slotAt, unsafe.Offsetof(inSlot.askAck), ack),
 			store64(slotAt, asked, now),
 		},
 	)
@@ -275,6 +340,9 @@ func (a assembler) followFlow() code {
 			a.entry(r1),
 			code{asm.FnKtimeGetNs.Call(), store64(entryAt, field, r0)},
 		)
+	}
+	count := func(field uintptr) code {
+		return code{asm.Mov.Imm(r1, 1), asm.Add.Imm(entryAt, int32(field)), asm.StoreXAdd(entryAt, r1, asm.Word)}
 	}
 	return slices.Concat(
 		label("flow"),
@@ -301,6 +369,7 @@ func (a assembler) followFlow() code {
 			asm.JLE.Imm(r1, hadReplies, "done"),
 			store32(r3, clientTag, r2),
 		},
+		count(unsafe.Offsetof(inEntry.newlyCompleted)),
 		jump("done"),
 
 		// A FIN alone advances the acknowledgement by one.
@@ -310,7 +379,8 @@ func (a assembler) followFlow() code {
 		code{asm.Sub.Reg32(r1, r2), asm.Sub.Imm32(r1, 2), asm.JGT.Imm(r1, near, "done")},
 		stamp(unsafe.Offsetof(inEntry.replied)),
 		a.client(r3, r2),
-		code{asm.Or.Imm32(r2, hadReplies), store32(r3, clientTag, r2)},
+		code{asm.Or.Imm32(r2, hadReplies), load32(r1, r3, clientTag), asm.JEq.Reg(r1, r2, "forget"), store32(r3, clientTag, r2)},
+		count(unsafe.Offsetof(inEntry.newlyReplied)),
 		label("forget"),
 		code{set32(flowAt, flowTag, 0)},
 		jump("done"),
@@ -428,7 +498,7 @@ func (a assembler) sample() code {
 		code{
 			local(r1, savedPorts, asm.Word), store32(slotAt, unsafe.Offsetof(inSlot.sourcePort), r1),
 			local(r1, savedNext, asm.Word), store32(slotAt, unsafe.Offsetof(inSlot.next), r1),
-			local(r1, savedStanding, asm.Word), store64(slotAt, unsafe.Offsetof(inSlot.standing), r1),
+			local(r1, savedStanding, asm.Word), store8(slotAt, unsafe.Offsetof(inSlot.standing), r1),
 			store64(slotAt, unsafe.Offsetof(inSlot.client), clientHash),
 			store64(slotAt, unsafe.Offsetof(inSlot.began), now),
 		},

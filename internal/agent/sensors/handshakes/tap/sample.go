@@ -19,6 +19,9 @@ const (
 	stuckAfter = time.Second
 	// A reset that comes later than maxProbe after the last SYN is for an answer that the server has repeated after a second.
 	maxProbe = 900 * time.Millisecond
+	// A client that closes its connection within minWait of its last data has not waited for a reply. The timeouts of
+	// real clients are longer than minGiveUp.
+	minWait, minGiveUp = 400 * time.Millisecond, 1500 * time.Millisecond
 )
 
 // A Sample is a connection to a port.
@@ -37,16 +40,12 @@ func (t *Tap) Collect(now time.Time, visit func(Sample)) {
 		if atomic.LoadUint32(&shared.tag) == 0 {
 			continue
 		}
-		s := *shared
-		used[min(s.standing, 1)]++
+		s := t.sampleOf(*shared, now.Sub(t.zero))
+		used[min(s.Standing, 1)]++
 
-		outcome, pending, last := s.judge(now.Sub(t.zero))
-		visit(t.sampleOf(s, outcome, pending))
-
-		if last {
+		visit(s)
+		if !s.Pending {
 			atomic.StoreUint32(&shared.tag, 0)
-		} else if !pending {
-			shared.told = 1
 		}
 	}
 
@@ -68,54 +67,97 @@ func (t *Tap) space(kind, used int) {
 	atomic.StoreUint64(&t.memory.spacing[kind], spacing)
 }
 
-// judge returns what the connection has got. With last, nothing more is to be learnt from it.
-func (s slot) judge(now time.Duration) (outcome rule.Outcome, pending, last bool) {
+// judge returns what the client's packets say, and whether more is to be learnt from the connection.
+func (s slot) judge(now time.Duration) (outcome rule.Outcome, pending bool) {
 	reset := s.firstFlags&flagRST != 0
 	gaveUp := reset && s.answered-max(s.began, s.retried) > maxProbe
 	if s.answered == 0 || gaveUp {
-		overdue := now-s.began >= rule.Patience
-		return rule.Lost, !overdue, overdue
+		return rule.Lost, now-s.began < rule.Patience
 	}
 
 	// The other side's FIN counts like one byte.
 	received := s.lastAck - s.firstAck
 	hungUp := received == 1 && s.closeFlags == flagFIN && s.closeAck != s.firstAck
-	stuck := s.askedAgain-s.asked >= stuckAfter
-	overdue := now-s.answered >= rule.Patience
+	young := now-s.answered < rule.Patience
+	// A client that is still sending, as for an upload, waits for nothing.
+	since := max(s.answered, s.spoke)
 
 	switch {
 	case reset:
-		return rule.Probed, false, true
-	case received >= 2 && received < near:
-		return rule.Replied, false, true
-	case s.told != 0:
-		overdue = now-s.asked >= rule.ReplyPatience
-		return rule.Waiting, !overdue, overdue
-	case hungUp || stuck:
-		return rule.Broken, !overdue, overdue
-	case s.asked == 0:
-		settled := overdue || s.closeFlags != 0
-		return rule.Connected, !settled, settled
-	case overdue:
-		return rule.Connected, false, false
+		return rule.Probed, false
+	case isData(received):
+		return rule.Replied, false
+	case s.closeFlags == 0 && s.answers&flagRST != 0:
+		return rule.Waiting, false
+	case hungUp:
+		return rule.HungUp, young
+	case s.askedAgain-s.asked >= stuckAfter:
+		return rule.Stuck, young
+	case s.closeFlags == 0 && (since-s.answered < rule.Patience || now-s.answered < rule.ReplyPatience):
+		return rule.Waiting, now-s.answered < rule.ReplyPatience
+	case s.closeFlags != 0 && s.closed-since >= minGiveUp:
+		return rule.GaveUp, young
+	case s.closeFlags != 0 && s.closed-since >= minWait:
+		return rule.Left, young
 	}
-	return rule.Waiting, true, false
+	// A client may close its own direction, and still get a reply.
+	return rule.Connected, young && s.asked != 0
 }
 
-func (t *Tap) sampleOf(s slot, outcome rule.Outcome, pending bool) Sample {
+// isData reports whether a difference of acknowledgements is more than a FIN.
+func isData(received uint32) bool { return received >= 2 && received < near }
+
+// answer returns what the director has sent to a client that has the outcome Lost, Stuck or Waiting.
+func (s slot) answer(outcome rule.Outcome, watch interval) rule.Answer {
+	asked, awaited := s.answered, uint8(flagData)
+	watched := watch.from <= asked && asked+rule.Patience <= watch.until
+	if outcome == rule.Lost {
+		// Each SYN is answered anew.
+		awaited = flagSYN
+		watched = watch.covers(s.began) || watch.covers(s.retried)
+	}
+
+	sent, reset := s.answers&awaited != 0, s.answers&flagRST != 0
+	switch {
+	case outcome != rule.Lost && outcome != rule.Stuck && outcome != rule.Waiting:
+		return rule.Unseen
+	case sent && reset && outcome == rule.Waiting:
+		return rule.Finished
+	case sent:
+		return rule.Sent
+	case reset && (outcome == rule.Lost || watch.from <= asked):
+		return rule.Reset
+	case watched:
+		return rule.Missing
+	}
+	return rule.Unseen
+}
+
+// An interval is by the program's clock.
+type interval struct{ from, until time.Duration }
+
+// covers reports whether the answer to a SYN at that time would be within the interval.
+func (i interval) covers(syn time.Duration) bool {
+	return i.from <= syn && syn+maxProbe <= i.until && syn != 0
+}
+
+func (t *Tap) sampleOf(s slot, now time.Duration) Sample {
 	endpoint := func(address [16]byte, port [2]byte) netip.AddrPort {
 		return netip.AddrPortFrom(netip.AddrFrom16(address).Unmap(), binary.BigEndian.Uint16(port[:]))
 	}
+	from := endpoint(s.source, s.sourcePort)
 
+	outcome, pending := s.judge(now)
 	at := s.answered
 	if outcome == rule.Lost {
 		at = s.began
 	}
 	return Sample{
 		Sample: rule.Sample{
-			Client: rule.ClientID(s.client >> tagShift), Standing: rule.Standing(s.standing), Flow: s.tag ^ s.next,
-			Outcome: outcome, At: t.timeOf(at), Repeated: s.retried-s.began >= minRetry,
+			Client: rule.ClientID(s.client >> tagShift), Address: from.Addr(), Standing: s.standing, Flow: s.tag ^ s.next,
+			Outcome: outcome, Answer: s.answer(outcome, interval{t.answers.from, min(t.answers.until, now)}), At: t.timeOf(at),
+			Repeated: s.retried-s.began >= minRetry, Asked: s.asked != 0, Greeted: s.asked != 0 && isData(s.askAck-s.firstAck),
 		},
-		From: endpoint(s.source, s.sourcePort), To: endpoint(s.address, s.port), Pending: pending,
+		From: from, To: endpoint(s.address, s.port), Pending: pending,
 	}
 }

@@ -1,13 +1,15 @@
 // Package tap samples the TCP connections that clients open to some addresses, and follows each until its first reply.
 //
 // It is a filter on a packet socket, so it can neither drop nor change a packet, ends with the process, and works beside
-// either fence. It sees the packets before the firewall and IPVS do, and only those that arrive: with direct routing,
-// the replies take another way. What a client has got shows in what it acknowledges.
+// either fence. It sees the packets before the firewall and IPVS do, and usually only those that arrive. What a client
+// has got shows in what it acknowledges. Only the director's answers tell a reset from a wait, or a scan from a lost
+// route, but they cost five times as much to watch, and with direct routing they take another way.
 package tap
 
 import (
 	"errors"
 	"fmt"
+	"math"
 	"net/netip"
 	"os"
 	"strconv"
@@ -40,6 +42,8 @@ type Tap struct {
 	free    []uint32
 	// zero is the time at which the program's clock showed 0.
 	zero time.Time
+	// answers is the last time during which they were watched.
+	answers interval
 }
 
 // Load loads the program. Directors with the same seed give a client the same id.
@@ -148,6 +152,34 @@ func (t *Tap) Listen(wake func()) error {
 	return nil
 }
 
+// WatchAnswers begins or ends to look at the packets that leave too. The Tap must listen.
+func (t *Tap) WatchAnswers(watch bool) error {
+	const open = time.Duration(math.MaxInt64)
+	if watch == (t.answers.until == open) {
+		return nil
+	}
+
+	ignore := 1
+	if watch {
+		ignore = 0
+	}
+	t.answers.until = min(t.answers.until, time.Since(t.zero))
+	raw, err := t.socket.SyscallConn()
+	if err == nil {
+		_ = raw.Control(func(fd uintptr) {
+			err = unix.SetsockoptInt(int(fd), unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, ignore)
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("set PACKET_IGNORE_OUTGOING on the packet socket: %w", err)
+	}
+
+	if watch {
+		t.answers = interval{time.Since(t.zero), open}
+	}
+	return nil
+}
+
 // Listens reports whether t is between Listen and Stop.
 func (t *Tap) Listens() bool { return t.socket != nil }
 
@@ -158,6 +190,7 @@ func (t *Tap) Stop() {
 	}
 	_ = t.socket.Close()
 	t.socket = nil
+	t.answers = interval{}
 
 	for i := range t.memory.slots {
 		atomic.StoreUint32(&t.memory.slots[i].tag, 0)
@@ -215,14 +248,17 @@ func keyOf(port netip.AddrPort) key {
 	return key{Address: port.Addr().As16(), Port: [2]byte{byte(port.Port() >> 8), byte(port.Port())}}
 }
 
-// Served returns the times of a port's last handshake and last first reply. They are zero if there was none.
-func (t *Tap) Served(port netip.AddrPort) (completed, replied time.Time) {
+// Totals returns those of a port, and begins its counts anew.
+func (t *Tap) Totals(port netip.AddrPort) rule.Totals {
 	index, watched := t.indexes[port]
 	if !watched {
-		return time.Time{}, time.Time{}
+		return rule.Totals{}
 	}
 	e := &t.memory.entries[index]
-	return t.timeOf(e.completed), t.timeOf(e.replied)
+	return rule.Totals{
+		Completed: t.timeOf(e.completed), Replied: t.timeOf(e.replied),
+		NewlyCompleted: int(atomic.SwapUint32(&e.newlyCompleted, 0)), NewlyReplied: int(atomic.SwapUint32(&e.newlyReplied, 0)),
+	}
 }
 
 func (t *Tap) timeOf(stamp time.Duration) time.Time {

@@ -128,8 +128,8 @@ func (b *bench) expect(outcome rule.Outcome) Sample {
 	var got rule.Outcome
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		for _, s := range b.tap.memory.slots {
-			if got, _, _ = s.judge(s.began); s.tag != 0 && got == outcome {
-				list := append(b.collect(time.Minute), b.collect(time.Minute)...)
+			if got, _ = s.judge(s.began); s.tag != 0 && got == outcome {
+				list := b.collect(time.Minute)
 				if last := list[len(list)-1]; last.Outcome != outcome || last.Pending || len(b.collect(time.Minute)) > 0 {
 					b.t.Fatalf("samples %+v, want the outcome %d", list, outcome)
 				}
@@ -152,7 +152,11 @@ func TestKernelOutcomes(t *testing.T) {
 		b.serve(port(80), answer)
 		b.ask(b.client, port(80))
 		s := b.expect(rule.Replied)
-		completed, replied := b.tap.Served(port(80))
+		totals := b.tap.Totals(port(80))
+		completed, replied := totals.Completed, totals.Replied
+		if totals.NewlyCompleted != 1 || totals.NewlyReplied != 1 || !s.Asked || s.Greeted {
+			t.Errorf("the first client is %+v, and the totals are %+v", s, totals)
+		}
 		if s.To != port(80) || s.From.Addr().String() != family[1] || s.Standing != rule.Stranger {
 			t.Errorf("the first client is %+v", s)
 		}
@@ -163,6 +167,9 @@ func TestKernelOutcomes(t *testing.T) {
 		b.ask(b.client, port(80))
 		if again := b.expect(rule.Replied); again.Standing != rule.HadReplies || again.Client != s.Client {
 			t.Errorf("its second connection is %+v", again)
+		}
+		if totals := b.tap.Totals(port(80)); totals.NewlyCompleted+totals.NewlyReplied > 0 {
+			t.Errorf("it counts as new: %+v", totals)
 		}
 
 		// Nobody has said that this port exists.
@@ -175,7 +182,7 @@ func TestKernelOutcomes(t *testing.T) {
 
 		b.serve(port(82), func(conn net.Conn) { _, _ = conn.Read(make([]byte, 100)) })
 		b.ask(b.client, port(82))
-		b.expect(rule.Broken)
+		b.expect(rule.HungUp)
 
 		b.serve(port(83), func(conn net.Conn) { _, _ = io.ReadAll(conn) })
 		_, err := b.dial(b.client, port(83)).Write([]byte("hello"))
@@ -183,8 +190,63 @@ func TestKernelOutcomes(t *testing.T) {
 		b.expect(rule.Waiting)
 
 		b.serve(port(84), func(conn net.Conn) { _, _ = io.ReadAll(conn) })
-		b.dial(b.client, port(84))
+		b.dial(b.client, port(84)).Close()
 		b.expect(rule.Connected)
+
+		b.serve(port(85), func(conn net.Conn) { _, _ = conn.Write([]byte("welcome")); answer(conn) })
+		conn := b.dial(b.client, port(85))
+		_, err = conn.Read(make([]byte, 100))
+		b.must(err)
+		_, err = conn.Write([]byte("hello"))
+		b.must(err)
+		_, _ = io.ReadAll(conn)
+		if s := b.expect(rule.Replied); !s.Greeted {
+			t.Errorf("the greeted connection is %+v", s)
+		}
+	}
+}
+
+func TestKernelAnswers(t *testing.T) {
+	testenv.Need(t, testenv.Netns, testenv.EachKernel)
+	b := newBench(t)
+	b.Run(b.server, "nft", `table inet odd { chain out { type filter hook postrouting priority 0; tcp sport 82 drop; tcp sport 85 tcp ackseq set 1; }; }`)
+	b.Run(b.client, "nft", `table inet odd { chain in { type filter hook input priority 0; tcp sport 83 drop; tcp sport 84 tcp flags psh drop; }; }`)
+	abort := func(conn net.Conn) {
+		_, _ = conn.Read(make([]byte, 100))
+		_ = conn.(*net.TCPConn).SetLinger(0)
+	}
+
+	for _, address := range []string{"10.9.0.100", "2001:db8::100"} {
+		port := func(n uint16) netip.AddrPort { return netip.AddrPortFrom(netip.MustParseAddr(address), n) }
+		b.must(b.tap.Watch(port(0)))
+		b.serve(port(80), abort)
+		b.serve(port(82), answer)
+		b.serve(port(83), answer)
+		b.serve(port(85), answer)
+		b.serve(port(84), func(conn net.Conn) { abort(conn); _, _ = conn.Write([]byte("welcome")) })
+
+		for _, c := range []struct {
+			port    uint16
+			watched bool
+			outcome rule.Outcome
+			want    rule.Answer
+		}{
+			{80, false, rule.Waiting, rule.Unseen}, {81, false, rule.Lost, rule.Unseen},
+			{80, true, rule.Waiting, rule.Reset}, {81, true, rule.Lost, rule.Reset},
+			{82, true, rule.Lost, rule.Missing}, {83, true, rule.Lost, rule.Sent}, {84, true, rule.Waiting, rule.Finished},
+			{85, true, rule.Lost, rule.Missing},
+		} {
+			b.must(b.tap.WatchAnswers(c.watched))
+			if c.outcome == rule.Waiting {
+				// The reset ends the read, so all answers have been sent.
+				b.ask(b.client, port(c.port))
+			} else if _, err := lab.Dial(b.client, net.Dialer{Timeout: 500 * time.Millisecond}, port(c.port).String()); err == nil {
+				t.Fatalf("%s accepts connections", port(c.port))
+			}
+			if s := b.expect(c.outcome); s.Answer != c.want {
+				t.Errorf("%s, watched: %t: the answer is %d, want %d", port(c.port), c.watched, s.Answer, c.want)
+			}
+		}
 	}
 }
 
@@ -222,7 +284,7 @@ func TestKernelResetOfALateAnswerIsNoHandshake(t *testing.T) {
 		}
 	}
 
-	if completed, _ := b.tap.Served(at); !completed.IsZero() {
+	if !b.tap.Totals(at).Completed.IsZero() {
 		t.Error("the reset counts as a handshake")
 	}
 	if list := b.collect(time.Minute); len(list) != 1 || list[0].Outcome != rule.Lost {
@@ -243,7 +305,7 @@ func TestKernelOnlyClientsCount(t *testing.T) {
 
 	b.ask(b.server, watched)
 	b.ask(b.client, other)
-	if completed, _ := b.tap.Served(watched); !completed.IsZero() || len(b.collect(0)) > 0 || len(b.woken) > 0 {
+	if !b.tap.Totals(watched).Completed.IsZero() || len(b.collect(0)) > 0 || len(b.woken) > 0 {
 		t.Error("the host's own connection, or one to another address, has counted")
 	}
 
