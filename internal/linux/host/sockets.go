@@ -22,6 +22,8 @@ type Socket struct {
 	DualStack bool
 	Inode     uint32
 	Cgroup    uint64 // 0 before Linux 5.8
+	// Queued is the number of connections that a TCP listener's program has yet to accept.
+	Queued uint32
 
 	family uint8
 	states uint32
@@ -47,6 +49,7 @@ func (s Socket) with(data []byte) Socket {
 	}
 	s.Local = netip.AddrPortFrom(Addr(s.id[4:4+size]), binary.BigEndian.Uint16(s.id[0:]))
 	s.Remote = netip.AddrPortFrom(Addr(s.id[20:20+size]), binary.BigEndian.Uint16(s.id[2:]))
+	s.Queued = binary.NativeEndian.Uint32(data[diagSize-16:])
 	s.Inode = binary.NativeEndian.Uint32(data[diagSize-4:])
 	if s.Remote.Port() != 0 { // there may be a million connections, and nobody needs their attributes
 		return s

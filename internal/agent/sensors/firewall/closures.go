@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"sync"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/firewall/ruleset"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
@@ -29,14 +30,15 @@ type door struct {
 	network  *network
 	outer    []ruleset.Link
 	own      func(netip.Addr) ruleset.Link
-	audience audience
+	audience func() audience
 	// marked has the families with a service for a mark, which may have any port.
 	marked map[ipvs.Family]bool
 }
 
 func (w *Watcher) door(h *filter) door {
 	n := h.complete()
-	d := door{filter: h, table: w.cfg.Table(), network: n, outer: n.outer(), own: w.vipLinks(), audience: w.audience(n), marked: map[ipvs.Family]bool{}}
+	d := door{filter: h, table: w.cfg.Table(), network: n, outer: n.outer(), own: w.vipLinks(), marked: map[ipvs.Family]bool{}}
+	d.audience = sync.OnceValue(func() audience { return w.audience(n) })
 	for s := range d.table.Services() {
 		if s.Key.FWMark != 0 {
 			d.marked[s.Key.Family] = true
@@ -50,19 +52,30 @@ func (d door) serviceOf(port ipvs.ServiceKey) *ipvs.Service {
 	return d.table.ServiceFor(port.Protocol, netip.AddrPortFrom(port.Addr, port.Port))
 }
 
-// knock judges a new connection to a port, which s has unless it is nil. Port 0 stands for an unknown one.
-func (d door) knock(port ipvs.ServiceKey, s *ipvs.Service) ruleset.Judgement {
+// first returns the first packet of a connection to a port, which s has unless it is nil. Port 0 stands for an unknown one.
+func (d door) first(port ipvs.ServiceKey, s *ipvs.Service) ruleset.Packet {
 	p := d.opening(s, port.Protocol, netip.AddrPortFrom(port.Addr, port.Port))
+	if s == nil && !d.marked[port.Family] {
+		p.Way = ruleset.ToProgram
+	}
+	return p
+}
+
+// shut judges p for every host, because the clients of a port may be members, or this host's containers.
+func (d door) shut(p ruleset.Packet) ruleset.Judgement {
+	return d.judgeOn(p, entrances(d.own(p.To), d.network.addressed(func(ruleset.Link) bool { return false })))
+}
+
+// knock judges the first packet of the clients of a port.
+func (d door) knock(port ipvs.ServiceKey, s *ipvs.Service) ruleset.Judgement {
 	var servers []ipvs.Destination
 	if s != nil {
 		servers = s.Destinations
-	} else if !d.marked[port.Family] {
-		p.Way = ruleset.ToProgram
 	}
 
 	own := d.own(port.Addr)
-	d.clients = d.audience.of(port.Addr, own, servers)
-	return d.judge(p, entrances(own, d.outer))
+	d.clients = d.audience().of(port.Addr, own, servers)
+	return d.judge(d.first(port, s), entrances(own, d.outer))
 }
 
 // closures returns a fault for each Closure among the ports that have had clients, those of the tracked programs, and

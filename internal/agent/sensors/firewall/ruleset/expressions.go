@@ -3,6 +3,7 @@ package ruleset
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 	"sort"
 
 	"golang.org/x/sys/unix"
@@ -16,9 +17,18 @@ func opaque(w *walk) truth {
 	return maybe
 }
 
+// bySource notes that the result of s depends on the packet's source.
+func bySource(s step) step {
+	return func(w *walk) truth {
+		w.source.reads = true
+		return s(w)
+	}
+}
+
 // mark gives the packet a mark. value is nil unless it is known.
 func (w *walk) mark(value []byte) truth {
 	w.Marked = true
+	w.source.marked = w.source.marked || w.source.reads
 	if value != nil {
 		w.marks = append(w.marks, binary.NativeEndian.Uint32(value))
 	}
@@ -91,7 +101,11 @@ func (l *loader) expression(t *table, name string, a attributes) (s step) {
 		return nat(0, a.number(unix.NFTA_REDIR_REG_PROTO_MIN))
 	case "match":
 		t.xtables = true
-		return xtMatch(a.text(unix.NFTA_MATCH_NAME), a.number(unix.NFTA_MATCH_REV), a.get(unix.NFTA_MATCH_INFO))
+		match := a.text(unix.NFTA_MATCH_NAME)
+		s = xtMatch(match, a.number(unix.NFTA_MATCH_REV), a.get(unix.NFTA_MATCH_INFO))
+		if slices.Contains(sourceMatches, match) {
+			return bySource(s)
+		}
 	case "target":
 		t.xtables = true
 		return xtTarget(a.text(unix.NFTA_TARGET_NAME), a.get(unix.NFTA_TARGET_INFO))
@@ -132,13 +146,15 @@ func (l *loader) expression(t *table, name string, a attributes) (s step) {
 func payload(a attributes) step {
 	base, from, n := a.number(unix.NFTA_PAYLOAD_BASE), int(a.number(unix.NFTA_PAYLOAD_OFFSET)), int(a.number(unix.NFTA_PAYLOAD_LEN))
 	at := register(a.number(unix.NFTA_PAYLOAD_DREG), n)
-	switch {
-	case at < 0: // it writes to the packet
+	if at < 0 { // it writes to the packet
 		return nil
-	case base != unix.NFT_PAYLOAD_NETWORK_HEADER && base != unix.NFT_PAYLOAD_TRANSPORT_HEADER, from+n > len(bits{}.value):
-		return func(w *walk) truth { return w.forget(at) }
 	}
+	unknown := base != unix.NFT_PAYLOAD_NETWORK_HEADER && base != unix.NFT_PAYLOAD_TRANSPORT_HEADER || from+n > len(bits{}.value)
 	return func(w *walk) truth {
+		w.source.reads = w.source.reads || w.readsSource(base, from, n)
+		if unknown {
+			return w.forget(at)
+		}
 		header := &w.network
 		if base == unix.NFT_PAYLOAD_TRANSPORT_HEADER {
 			header = &w.transport
@@ -179,6 +195,8 @@ func meta(a attributes) step {
 			return w.load(at, unix.PACKET_HOST)
 		case key == unix.NFT_META_MARK && !w.Marked:
 			return w.loadNumber(at, 0)
+		case key == unix.NFT_META_MARK:
+			w.source.reads = w.source.reads || w.source.marked
 		case link.Name == "":
 		case key == unix.NFT_META_IIF, key == unix.NFT_META_OIF:
 			return w.loadNumber(at, uint32(link.Index))
@@ -197,6 +215,7 @@ func conntrack(a attributes) step {
 		return opaque
 	}
 	return func(w *walk) truth {
+		w.source.reads = w.source.reads || key == unix.NFT_CT_SRC || key == unix.NFT_CT_SRC_IP || key == unix.NFT_CT_SRC_IP6
 		w.forget(at)
 		switch state := w.state(); {
 		case key == unix.NFT_CT_STATE && state != 0:
@@ -285,7 +304,7 @@ func within(a attributes) step {
 }
 
 func lookup(a attributes, s *set) step {
-	n := 1
+	n := max(1, s.keyLen)
 	if len(s.elements) > 0 {
 		n = len(s.elements[0].key)
 	}
@@ -295,16 +314,23 @@ func lookup(a attributes, s *set) step {
 	switch {
 	case decides && (!s.known || at < 0):
 		return nil
-	case !s.known || at < 0:
+	case at < 0:
 		return opaque
 	}
 	return func(w *walk) truth {
 		found := no
-		s.find(w, at, n, func(e element, t truth) {
-			if found = max(found, t); decides {
-				w.verdicts = append(w.verdicts, e.verdict)
-			}
-		})
+		switch canAsk := w.socket != nil && s.keyLen > 0 && !decides; {
+		case canAsk && w.registers.get(at, n) != nil:
+			found = s.has(w.socket, w.registers.get(at, n))
+		case !s.known:
+			return opaque(w)
+		default:
+			s.find(w, at, n, func(e element, t truth) {
+				if found = max(found, t); decides {
+					w.verdicts = append(w.verdicts, e.verdict)
+				}
+			})
+		}
 		if maps {
 			w.registers = bits{}
 		}

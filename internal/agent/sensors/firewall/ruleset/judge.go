@@ -110,6 +110,8 @@ type walk struct {
 	dropped, diverted  Place // the last rule that may do so
 	translations       []Translation
 	marks              []uint32 // that rules name, and may give the packet
+	source             screening
+	socket             *socket // nil: sets are what they were when they were read
 
 	// Of the current rule.
 	registers bits
@@ -158,7 +160,7 @@ func (r *Ruleset) Judge(p Packet) Judgement {
 // meets reports whether the packet may pass a base chain.
 func (w *walk) meets(c *chain) bool {
 	switch {
-	case c.table.family != unix.NFPROTO_INET && c.table.family != w.family(), c.nat && w.State != New && w.State != 0:
+	case !c.table.sees(w.family()), c.nat && w.State != New && w.State != 0:
 		return false
 	case c.hook == unix.NF_INET_LOCAL_IN:
 		return w.Way == ToProgram || w.Way == ToIPVS && c.priority < requestPriority
@@ -174,16 +176,19 @@ func (w *walk) place(c *chain, handle uint64) Place {
 
 // chain walks through c. sure says whether the packet gets there for certain.
 func (w *walk) chain(c *chain, sure bool, depth int) (all ends) {
+	reads, chance := w.source.reads, w.source.chance // of the rule that leads here
+	defer func() { w.source.reads, w.source.chance = reads, chance }()
 	for _, r := range c.rules {
 		if w.work++; w.work > maxWork || depth > maxDepth {
-			w.diverted = w.place(c, 0)
-			return all | diverts
+			return all | w.givesUp(c)
 		}
+		w.source.reads = reads
 		matches, verdicts := w.rule(r, sure && all == 0)
+		w.source.chance = chance || matches != yes
 		e, goesOn := ends(0), matches != yes || len(verdicts) == 0
 		certain := sure && all == 0 && matches == yes && len(verdicts) == 1
 		for _, v := range verdicts {
-			switch v.code {
+			switch w.source.note(v.code); v.code {
 			case accept:
 				e |= accepts
 			case drop:
@@ -210,10 +215,16 @@ func (w *walk) chain(c *chain, sure bool, depth int) (all ends) {
 		}
 	}
 	if !c.complete {
-		w.diverted = w.place(c, 0)
-		return all | diverts
+		return all | w.givesUp(c)
 	}
 	return all | returns
+}
+
+// givesUp ends the walk through a chain whose other rules are unknown. They may be a long list of bans.
+func (w *walk) givesUp(c *chain) ends {
+	w.diverted = w.place(c, 0)
+	w.source.bans = true
+	return diverts
 }
 
 // rule says whether r matches, and which verdicts it may give.

@@ -46,9 +46,13 @@ func (a attributes) number(kind uint16) uint32 {
 }
 
 func (a attributes) with(kind uint16, text string) attributes {
-	a = binary.NativeEndian.AppendUint16(a, uint16(unix.NLA_HDRLEN+len(text)+1))
-	a = append(binary.NativeEndian.AppendUint16(a, kind), text...)
-	return append(a, make([]byte, 4-len(text)%4)...)
+	return a.nest(kind, append([]byte(text), 0))
+}
+
+func (a attributes) nest(kind uint16, value []byte) attributes {
+	a = binary.NativeEndian.AppendUint16(a, uint16(unix.NLA_HDRLEN+len(value)))
+	a = append(binary.NativeEndian.AppendUint16(a, kind), value...)
+	return append(a, make([]byte, -len(value)&3)...)
 }
 
 // A socket asks nftables. The netlink libraries cannot leave a dump before its end, nor go on when the ruleset changes.
@@ -78,7 +82,7 @@ func (s *socket) close() {
 // ask sends a request, and passes each answer to each, which may keep it. It returns errEnough when each returns false.
 func (s *socket) ask(kind, flags uint16, family uint8, filter attributes, each func(family uint8, a attributes) bool) (err error) {
 	defer func() {
-		if err != nil {
+		if err != nil && !errors.Is(err, unix.ENOENT) {
 			s.close() // the only way to end a dump
 		}
 	}()

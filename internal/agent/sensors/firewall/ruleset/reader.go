@@ -98,9 +98,17 @@ func (l *loader) list(r *Ruleset) error {
 	}
 	return l.socket.ask(unix.NFT_MSG_GETCHAIN, unix.NLM_F_DUMP, unix.NFPROTO_UNSPEC, nil, func(family uint8, a attributes) bool {
 		t, hook := tables[key{family, a.text(unix.NFTA_CHAIN_TABLE)}], a.get(unix.NFTA_CHAIN_HOOK)
-		if t != nil && hook != nil && hook.number(unix.NFTA_HOOK_HOOKNUM) <= unix.NF_INET_FORWARD {
+		const inetIngress = 5
+		switch number := hook.number(unix.NFTA_HOOK_HOOKNUM); {
+		case t == nil || hook == nil:
+		case family == unix.NFPROTO_NETDEV && number == unix.NF_NETDEV_INGRESS, number == inetIngress:
 			c := l.chain(t, a.text(unix.NFTA_CHAIN_NAME))
-			c.hook, c.priority = hook.number(unix.NFTA_HOOK_HOOKNUM), int32(hook.number(unix.NFTA_HOOK_PRIORITY))
+			c.priority = conntrackPriority - 1 // it is like an early chain at prerouting
+			c.drops = a.number(unix.NFTA_CHAIN_POLICY) == drop
+			r.ingress = append(r.ingress, c)
+		case family != unix.NFPROTO_NETDEV && number <= unix.NF_INET_FORWARD:
+			c := l.chain(t, a.text(unix.NFTA_CHAIN_NAME))
+			c.hook, c.priority = number, int32(hook.number(unix.NFTA_HOOK_PRIORITY))
 			c.nat, c.drops = a.text(unix.NFTA_CHAIN_TYPE) == "nat", a.number(unix.NFTA_CHAIN_POLICY) == drop
 			r.bases = append(r.bases, c)
 		}
@@ -164,12 +172,14 @@ func (l *loader) set(t *table, name string) *set {
 	if s := t.sets[name]; s != nil {
 		return s
 	}
-	s := &set{}
-	t.sets[name] = s
 	var flags uint32
 	filter := attributes{}.with(unix.NFTA_SET_TABLE, t.name).with(unix.NFTA_SET_NAME, name) // the same for the elements
+	s := &set{family: t.family, name: filter}
+	t.sets[name] = s
 	err := l.ask(unix.NFT_MSG_GETSET, 0, t, filter, func(a attributes) bool {
-		flags = a.number(unix.NFTA_SET_FLAGS)
+		if flags = a.number(unix.NFTA_SET_FLAGS); flags&unix.NFT_SET_CONSTANT == 0 {
+			s.keyLen = int(a.number(unix.NFTA_SET_KEY_LEN))
+		}
 		return true
 	})
 	if err != nil || flags&(unix.NFT_SET_TIMEOUT|unix.NFT_SET_EVAL) != 0 { // these change without a transaction

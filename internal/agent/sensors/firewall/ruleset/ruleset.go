@@ -15,6 +15,8 @@ import (
 type Ruleset struct {
 	bases  []*chain // by hook, then by priority
 	tables []string
+	// ingress has the chains of devices. Only Singled looks at them, and takes them for those of every device.
+	ingress []*chain
 }
 
 // HasTable reports whether there is a table of that name.
@@ -31,7 +33,14 @@ type table struct {
 	xtables bool
 }
 
-var familyNames = map[uint8]string{unix.NFPROTO_INET: "inet", unix.NFPROTO_IPV4: "ip", unix.NFPROTO_IPV6: "ip6"}
+var familyNames = map[uint8]string{
+	unix.NFPROTO_INET: "inet", unix.NFPROTO_IPV4: "ip", unix.NFPROTO_IPV6: "ip6", unix.NFPROTO_NETDEV: "netdev",
+}
+
+// sees reports whether t gets the packets of a family.
+func (t *table) sees(family uint8) bool {
+	return t.family == family || t.family == unix.NFPROTO_INET || t.family == unix.NFPROTO_NETDEV
+}
 
 type chain struct {
 	table    *table
@@ -73,6 +82,11 @@ type set struct {
 	elements []element // sorted
 	interval bool
 	known    bool // false: it is too large, packets change it, or its form is not understood
+
+	// For questions to the kernel.
+	family uint8
+	name   attributes
+	keyLen int // 0: it is constant, or unknown
 }
 
 type element struct {

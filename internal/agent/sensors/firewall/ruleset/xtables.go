@@ -48,6 +48,7 @@ func xtMatch(name string, revision uint32, info []byte) step {
 	case name == "mark" && revision == 1 && len(x) >= 9:
 		return func(w *walk) truth {
 			if w.Marked {
+				w.source.reads = w.source.reads || w.source.marked
 				return maybe
 			}
 			return is(x.long(0) == 0).invertedIf(x[8] != 0)
