@@ -1800,9 +1800,10 @@ components:
         object: {type: string, description: "For people, like message and remedy: the wording may change."}
         message: {type: string}
         remedy: {type: string, description: "What an operator can do."}
-        address: {type: string, description: "The virtual address that it concerns. Like the next four fields, it is missing if it does not apply."}
+        address: {type: string, description: "The virtual address that it concerns. Like the next five fields, it is missing if it does not apply."}
         interface: {type: string, description: "The network interface that it concerns, or that of the address."}
         service: {type: string, description: "The service that it concerns, such as tcp://10.9.0.100:80."}
+        ports: {type: string, description: "The only ports of that address or service that it concerns, such as tcp://10.9.0.100:80,443."}
         group: {type: string, description: "The group that it concerns."}
         more: {type: integer, description: "The number of further addresses or services with the same fault."}
         everywhere: {type: string, description: "Set if an outage comes from a check that fails wherever it runs, and so may be broken itself. It says where, such as every director."}

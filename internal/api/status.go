@@ -38,6 +38,7 @@ type Fault struct {
 	Address   netip.Addr      `json:"address,omitzero"` // a virtual address
 	Interface string          `json:"interface,omitempty"`
 	Service   ipvs.ServiceKey `json:"service,omitzero"`
+	Ports     ipvs.ServiceKey `json:"ports,omitzero"` // the only ports of Address or Service that it concerns
 	Group     string          `json:"group,omitempty"`
 	More      int             `json:"more,omitempty"` // further subjects with the same fault
 
@@ -59,6 +60,11 @@ type Fault struct {
 
 // Concerns reports whether a director's fault counts for the named group.
 func (f Fault) Concerns(group string) bool { return f.Groups.IsZero() || f.Groups.Has(group) }
+
+// Spares reports whether f concerns only other ports than that one.
+func (f Fault) Spares(port ipvs.ServiceKey) bool {
+	return f.Ports != ipvs.ServiceKey{} && !f.Ports.Covers(port.Protocol, netip.AddrPortFrom(port.Addr, port.Port))
+}
 
 // Cause returns nodes, object and message as one line.
 func (f Fault) Cause() string {

@@ -19,6 +19,7 @@ type Subject struct {
 	Address   netip.Addr      // a virtual address
 	Interface string          // a network interface, or that of Address
 	Service   ipvs.ServiceKey // a service, or that of Server
+	Ports     ipvs.ServiceKey // the only ports of Address or Service that it concerns; zero: all
 	Server    netip.AddrPort  // a destination
 	Tracked   string          // an entry of "track"; only to be compared
 	Groups    ipvs.GroupNames // for which that entry counts; empty: all

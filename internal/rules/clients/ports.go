@@ -113,23 +113,25 @@ var (
 	ofAnyPort      = []fault.Code{fault.VIPLink, fault.VIPIsolated, fault.VIPRouting, fault.VIPUnannounced}
 )
 
+// concerns reports whether a port on that node is among the subjects of f.
+func concerns(f api.Fault, p api.Port, node string) bool {
+	balanced := p.Service != ipvs.ServiceKey{}
+	switch {
+	case len(f.Nodes) > 0 && !slices.Contains(f.Nodes, node), !f.Concerns(p.Group), f.Group != "" && f.Group != p.Group, f.Spares(p.Key()):
+		return false
+	case f.Service != ipvs.ServiceKey{}:
+		return f.Service == p.Service || !balanced && f.Service.FWMark != 0 && f.Service.Family == p.Key().Family
+	case f.Address.IsValid():
+		// A closed port without a service is a program's.
+		return f.Address == p.Address.Addr() && (!balanced || f.Code != string(fault.VIPPortsClosed))
+	}
+	// A firewall's fault without a subject only delays the end of connections.
+	return f.Severity != api.Note && f.Code != string(fault.Firewall)
+}
+
 // Explain returns the index of the fault that says why the clients of a port on that node fail, or -1.
 func Explain(p api.Port, node string, faults []api.Fault) int {
 	balanced := p.Service != ipvs.ServiceKey{}
-	fits := func(f api.Fault) bool {
-		switch {
-		case len(f.Nodes) > 0 && !slices.Contains(f.Nodes, node), !f.Concerns(p.Group), f.Group != "" && f.Group != p.Group:
-			return false
-		case f.Service != ipvs.ServiceKey{}:
-			return f.Service == p.Service || !balanced && f.Service.FWMark != 0 && f.Service.Family == p.Key().Family
-		case f.Address.IsValid():
-			// A closed port without a service is a program's.
-			return f.Address == p.Address.Addr() && (!balanced || f.Code != string(fault.VIPPortsClosed))
-		}
-		// A firewall's fault without a subject only delays the end of connections.
-		return f.Severity != api.Note && f.Code != string(fault.Firewall)
-	}
-
 	codes := slices.Concat(ofServicePorts, ofAnyPort)
 	if !balanced {
 		codes = slices.Concat(ofProgramPorts, ofAnyPort, ofServicePorts)
@@ -137,7 +139,7 @@ func Explain(p api.Port, node string, faults []api.Fault) int {
 	for i, code := range codes {
 		onlyMarks := !balanced && i >= len(ofProgramPorts)+len(ofAnyPort)
 		explains := func(f api.Fault) bool {
-			return f.Code == string(code) && fits(f) && (!onlyMarks || f.Service.FWMark != 0)
+			return f.Code == string(code) && concerns(f, p, node) && (!onlyMarks || f.Service.FWMark != 0)
 		}
 		if at := slices.IndexFunc(faults, explains); at >= 0 {
 			return at

@@ -71,6 +71,8 @@ func (r Report) About(key ipvs.ServiceKey) []api.Fault {
 		switch {
 		case f.Service == key:
 			return false
+		case f.Spares(key):
+			return true
 		case IsMeasured(f) && measured:
 			mayBeMarked := service == ipvs.ServiceKey{} && key.FWMark != 0 && key.Family == f.Service.Family
 			return service != key && !mayBeMarked

@@ -41,6 +41,7 @@ func Lasting(f fault.Fault, now time.Time, active bool) api.Fault {
 	one := Fault(f.Code, f.Message)
 	one.Severity, one.Remedy = api.Severity(f.Severity(now, active)), cmp.Or(f.Remedy, one.Remedy)
 	one.Address, one.Interface, one.Service = f.Address, f.Interface, f.Service
+	one.Ports = f.Ports
 	if f.Object != "" {
 		one.Object, one.More = shorten.AndMore(f.Object, f.More+1), f.More
 	} else if f.Code == fault.Firewall || f.Code == fault.VIPPortsClosed {

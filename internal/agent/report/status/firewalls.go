@@ -127,7 +127,7 @@ func userOf(c firewall.Closure, nodes []api.NodeStatus, walls []wall) (name stri
 
 // tellsOf reports whether a director's own fault already says that its firewall closes a port.
 func tellsOf(f api.Fault, port ipvs.ServiceKey) bool {
-	if f.Code != string(fault.Firewall) && f.Code != string(fault.VIPPortsClosed) {
+	if f.Code != string(fault.Firewall) && f.Code != string(fault.VIPPortsClosed) || f.Spares(port) {
 		return false
 	}
 	return f.Address == port.Addr || f.Service == port || f.Service.Covers(port.Protocol, netip.AddrPortFrom(port.Addr, port.Port))

@@ -213,6 +213,7 @@ func (r *Reporter) listening(own api.NodeStatus) (list []api.Fault, answered map
 			}
 			if count == 0 {
 				f.Address, f.Message = a, fmt.Sprintf("a program listens on %s, but not on the VIP %s", at, a)
+				f.Ports = ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(a, at.Port()))
 			}
 			count++
 		}

@@ -43,7 +43,7 @@ func programNotes(t *testing.T, w *Watcher) []fault.Fault {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return w.closedVIPs(h, p)
+	return w.door(h).closedVIPs(p)
 }
 
 func TestKernelOnlyClientsCount(t *testing.T) {

@@ -130,7 +130,9 @@ func (h *filter) taken(s *ipvs.Service, links []ruleset.Link) []Finding {
 				return len(rules) > 0
 			}
 			if mayTake(netip.Prefix{}) && h.someClient(p.IPv6, mayTake) {
-				return []Finding{takenBy(rules[0], s, at)}
+				f := takenBy(rules[0], s, at)
+				f.port = either(s.Key.IsList(), ipvs.ServiceAt(protocol, at), ipvs.ServiceKey{})
+				return []Finding{f}
 			}
 		}
 	}

@@ -44,6 +44,7 @@ type Finding struct {
 	Message string
 	Remedy  string
 	place   ruleset.Place
+	port    ipvs.ServiceKey // of a port list, the one that was judged
 }
 
 func (f Finding) inDoubt() bool { return f.Cause == MayDrop }
@@ -242,7 +243,8 @@ func (h *filter) describe(kind Kind, key ipvs.ServiceKey, server netip.AddrPort,
 	f := Finding{Kind: kind, Server: server, Remedy: remedy(owner, kind, key, p, j.Place), place: j.Place}
 	name := key.String()
 	if key.IsList() {
-		name += fmt.Sprintf(" on port %d/%s", either(kind == Replies, p.FromPort, p.ToPort), ipvs.Protocol(p.Protocol))
+		f.port = ipvs.ServiceAt(ipvs.Protocol(p.Protocol), netip.AddrPortFrom(key.Addr, either(kind == Replies, p.FromPort, p.ToPort)))
+		name += " on port " + portName(f.port)
 	}
 	packets := map[Kind]string{
 		Opening: "new connections to " + name,

@@ -163,6 +163,9 @@ func TestKernelAskedPort(t *testing.T) {
 	if len(found) != 2 || !strings.Contains(found[0].Message, "on port 7005/tcp") || !strings.Contains(found[0].Remedy, "dport 7000-7009 ") {
 		t.Errorf("%+v, want the asked port with a remedy for its range, and then port 80", found)
 	}
+	if faults, _ := w.Look(); len(faults) != 1 || faults[0].Ports.String() != "tcp://10.9.0.100:80" {
+		t.Errorf("%+v, want a fault for port 80 alone", faults)
+	}
 }
 
 // TestOneLookIsNoFault: a firewall that reloads drops everything for a moment.

@@ -40,7 +40,7 @@ func (w *Watcher) Ports(settings func() *configs.Config, members func() []netip.
 		cfg, used := settings(), served()
 		if len(cfg.Track)+len(used) > 0 {
 			sockets, _ := host.Listening() // without them, no port is known
-			notes = w.closedVIPs(h, programs{cfg, listeners(), sockets, used})
+			notes = w.door(h).closedVIPs(programs{cfg, listeners(), sockets, used})
 		}
 		for _, f := range w.ExamineCluster(cfg.Cluster, members()) {
 			if f.Cause == Drops {

@@ -93,7 +93,7 @@ func TestKernelProgramPorts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			return w.closedVIPs(h, p)
+			return w.door(h).closedVIPs(p)
 		}
 		switch notes := after(admitting(tt.rules)); {
 		case len(notes) == 0 && tt.want == "":
@@ -130,10 +130,24 @@ func TestKernelPortThatHadClients(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		found := w.closedVIPs(h, p)
+		found := w.door(h).closedVIPs(p)
 		if got := len(found) == 1 && found[0].Code == fault.ServedPortClosed; got != closed {
 			t.Errorf("with %q: %+v", rules, found)
 		}
+	}
+
+	for _, port := range []uint16{81, 83} {
+		p.sockets = append(p.sockets, host.Socket{Protocol: unix.IPPROTO_TCP, Local: netip.AddrPortFrom(netip.IPv4Unspecified(), port)})
+		p.served = append(p.served, netip.AddrPortFrom(p.served[0].Addr(), port))
+	}
+	run(admitting("tcp dport 81 accept"))
+	h, err := w.read()
+	if err != nil {
+		t.Fatal(err)
+	}
+	found := w.door(h).closedVIPs(p)
+	if len(found) != 1 || found[0].Ports.String() != "tcp://10.9.0.100:80,83" || !strings.Contains(found[0].Message, "ports 80, 83, which have") {
+		t.Errorf("with two of three ports closed: %+v", found)
 	}
 }
 

@@ -3,6 +3,8 @@ package firewall
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"net"
 	"net/netip"
 	"slices"
 
@@ -86,87 +88,93 @@ func (p programs) ports(vip netip.Addr, group string, n *network) (tracked, poss
 
 // closedVIPs returns a note about the VIPs without a service on which no client reaches any port of a tracked program.
 // One closed port is a fault only if it has had clients, because nothing else tells it from a port for administrators.
-func (w *Watcher) closedVIPs(h *filter, p programs) []fault.Fault {
-	table, n := w.cfg.Table(), h.complete()
-	outer, own, audience := n.outer(), w.vipLinks(), w.audience(n)
+func (d door) closedVIPs(p programs) []fault.Fault {
 	balanced := map[netip.Addr]bool{}
-	for s := range table.Services() {
+	for s := range d.table.Services() {
 		balanced[s.Key.Addr] = true
 	}
-	lost, lostVIPs := w.closedToClients(h, p, n)
+	lost, lostVIPs := d.closedToClients(p)
+
+	open := func(key ipvs.ServiceKey) bool { // or a rule may redirect another port to it
+		anyPort := ipvs.ServiceAt(key.Protocol, netip.AddrPortFrom(key.Addr, 0))
+		return d.knock(key, nil).Fate != ruleset.Dropped || d.knock(anyPort, nil).Fate == ruleset.Diverted
+	}
+	openToSome := func(key ipvs.ServiceKey) bool {
+		return d.judgeOn(d.first(key, nil), entrances(d.own(key.Addr), d.outer)).Fate != ruleset.Dropped
+	}
 	var closed tally
-	for _, v := range table.AllVIPs() {
+	for _, v := range d.table.AllVIPs() {
 		vip := v.Prefix.Addr()
-		if lostVIPs[vip] || balanced[vip] || balanced[netip.Addr{}] || h.work > maxWork { // a service for a mark may have any address
+		if lostVIPs[vip] || balanced[vip] || len(d.marked) > 0 || d.work > maxWork { // a service for a mark may have any address
 			continue
 		}
-		h.clients = audience.of(vip, own(vip), nil)
-		links := entrances(own(vip), outer)
-		judge := func(key ipvs.ServiceKey) ruleset.Judgement { return h.judgeProgram(key, links) }
-		open := func(key ipvs.ServiceKey) bool { // or a rule may redirect another port to it
-			return judge(key).Fate != ruleset.Dropped || judge(ipvs.ServiceKey{Protocol: key.Protocol, Addr: vip}).Fate == ruleset.Diverted
-		}
-		tracked, possible := p.ports(vip, table.GroupName(vip), n)
+		tracked, possible := p.ports(vip, d.table.GroupName(vip), d.network)
 		if len(tracked) == 0 || slices.ContainsFunc(slices.Concat(tracked, possible), open) {
 			continue
 		}
+
 		var holes []hole
 		for _, key := range tracked {
 			if key.Port == tracked[0].Port { // a higher one may be for administrators
-				holes = widen(holes, netip.Addr{}, key, judge(key).Place)
+				holes = widen(holes, netip.Addr{}, key, d.knock(key, nil).Place)
 			}
 		}
 		at, ports := holes[0].at, portsText(shorten.Names(tracked, len(tracked), portName))
-		h.clients = nil
-		admitsSome := slices.ContainsFunc(tracked, open)
-		closed.add(table, fault.Fault{
-			Code: fault.VIPPortsClosed, Subject: fault.Subject{Address: vip}, Object: "vip " + vip.String(),
-			Message: fmt.Sprintf("%s drops new connections to the tracked program's %s (%s)", ownerOf(at, Opening), ports, at) + either(admitsSome, noClients, ""),
+		message := fmt.Sprintf("%s drops new connections to the tracked program's %s (%s)", ownerOf(at, Opening), ports, at)
+		closed.add(d.table, fault.Fault{
+			Code: fault.VIPPortsClosed, Subject: subjectOf(tracked), Object: "vip " + vip.String(),
+			Message: message + either(slices.ContainsFunc(tracked, openToSome), noClients, ""),
 			Remedy:  fmt.Sprintf("open each port that clients need; for port %d, %s", tracked[0].Port, admit(holes)),
 		})
 	}
-	if closed.count == 0 {
-		return lost
-	}
-	return append(lost, closed.fault())
+	return append(lost.faults(), closed.faults()...)
 }
 
-// closedToClients returns a fault about the ports that have had clients, and that now admit nobody, with their VIPs. A port
-// on which no program listens any more may have been retired.
-func (w *Watcher) closedToClients(h *filter, p programs, n *network) ([]fault.Fault, map[netip.Addr]bool) {
-	table, own := w.cfg.Table(), w.vipLinks()
-	// The clients of a port may have been this host's containers.
-	links := n.addressed(func(ruleset.Link) bool { return false })
-	var closed tally
-	vips := map[netip.Addr]bool{}
+// closedToClients finds the ports that have had clients, and that now admit nobody, with their VIPs. A port on which no
+// program listens any more may have been retired.
+func (d door) closedToClients(p programs) (closed tally, vips map[netip.Addr]bool) {
+	vips = map[netip.Addr]bool{}
+	shut := map[ipvs.ServiceKey]ruleset.Place{}
 	for _, at := range p.served {
-		vip, key := at.Addr(), ipvs.ServiceAt(ipvs.TCP, at)
-		if vips[vip] || h.work > maxWork || !p.listens(at) {
-			continue
+		if key := ipvs.ServiceAt(ipvs.TCP, at); d.work <= maxWork && p.listens(at) {
+			if j := d.shut(d.first(key, nil)); j.Fate == ruleset.Dropped {
+				shut[key] = j.Place
+			}
 		}
-		j := h.judgeProgram(key, entrances(own(vip), links))
-		if j.Fate != ruleset.Dropped {
-			continue
-		}
+	}
 
-		vips[vip] = true
-		holes := widen(nil, netip.Addr{}, key, j.Place)
-		closed.add(table, fault.Fault{
-			Code: fault.ServedPortClosed, Subject: fault.Subject{Address: vip}, Object: "vip " + vip.String(),
-			Message: fmt.Sprintf("%s drops new connections to port %d, which has had clients (%s)", ownerOf(j.Place, Opening), at.Port(), j.Place),
-			Remedy:  fmt.Sprintf("%s; if the port is retired, run: ipvs-ha forget %s", admit(holes), at),
+	all := slices.SortedFunc(maps.Keys(shut), ipvs.ServiceKey.Compare)
+	for _, first := range all {
+		if vips[first.Addr] {
+			continue
+		}
+		vips[first.Addr] = true
+
+		at := shut[first]
+		ports := slices.DeleteFunc(slices.Clone(all), func(key ipvs.ServiceKey) bool { return key.Addr != first.Addr || shut[key] != at })
+		var holes []hole
+		for _, key := range ports[:min(len(ports), maxAdmitted)] {
+			holes = widen(holes, netip.Addr{}, key, at)
+		}
+		named := portsText(shorten.Names(ports, len(ports), portNumber)) + either(len(ports) == 1, ", which has", ", which have")
+		closed.add(d.table, fault.Fault{
+			Code: fault.ServedPortClosed, Subject: subjectOf(ports), Object: "vip " + first.Addr.String(),
+			Message: fmt.Sprintf("%s drops new connections to %s had clients (%s)", ownerOf(at, Opening), named, at),
+			Remedy:  fmt.Sprintf("%s; if the port is retired, run: ipvs-ha forget %s", admit(holes), netip.AddrPortFrom(first.Addr, first.Port)),
 		})
 	}
-
-	if closed.count == 0 {
-		return nil, nil
-	}
-	return []fault.Fault{closed.fault()}, vips
+	return closed, vips
 }
 
-// judgeProgram judges the first packet of a connection to a program's port.
-func (h *filter) judgeProgram(key ipvs.ServiceKey, links []ruleset.Link) ruleset.Judgement {
-	return h.judge(ruleset.Packet{
-		Way: ruleset.ToProgram, IPv6: key.Addr.Is6(), Protocol: uint8(key.Protocol), To: key.Addr, ToPort: key.Port, Flags: ruleset.SYN, State: ruleset.New,
-	}, links)
+func portNumber(key ipvs.ServiceKey) string { return fmt.Sprint(key.Port) }
+
+// subjectOf returns the subject for some ports of one VIP. It has the TCP ports, or else the first one.
+func subjectOf(ports []ipvs.ServiceKey) fault.Subject {
+	subject := fault.Subject{Address: ports[0].Addr, Ports: ports[0]}
+	tcp := slices.DeleteFunc(slices.Clone(ports), func(key ipvs.ServiceKey) bool { return key.Protocol != ipvs.TCP })
+	numbers := shorten.Join(tcp, ",", portNumber)
+	if list, err := ipvs.ParseServiceKey("tcp://" + net.JoinHostPort(subject.Address.String(), numbers)); err == nil {
+		subject.Ports = list
+	}
+	return subject
 }

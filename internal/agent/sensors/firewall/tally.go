@@ -35,6 +35,9 @@ func (t *tally) add(table ipvs.Table, f fault.Fault) {
 	}
 }
 
+// faults returns the fault, unless nothing was added.
+func (t *tally) faults() []fault.Fault { return either(t.count == 0, nil, []fault.Fault{t.fault()}) }
+
 // fault returns the zero value if nothing was added.
 func (t *tally) fault() fault.Fault {
 	f := t.first

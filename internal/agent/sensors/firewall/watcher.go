@@ -202,8 +202,7 @@ func (w *Watcher) look(last survey) (survey, error) {
 	if o := last.filter; o != nil && o.rules == h.rules && o.tracked == h.tracked && o.strict == h.strict && s.table.Same(last.table) && s.at.Sub(last.at) < refresh {
 		return last, nil
 	}
-	n := h.complete()
-	outer, own, audience := n.outer(), w.vipLinks(), w.audience(n)
+	d := w.door(h)
 	narrow := *h // it has work of its own, so that notes never crowd out a fault
 	listening := sync.OnceValues(host.Listening)
 	var found [len(faults{})]tally
@@ -213,9 +212,9 @@ func (w *Watcher) look(last survey) (survey, error) {
 		}
 		key := service.Key
 		add := func(at Kind, code fault.Code, f Finding) {
-			found[at].add(s.table, fault.Fault{Code: code, Subject: fault.Subject{Service: key}, Message: f.Message, Remedy: f.Remedy})
+			found[at].add(s.table, fault.Fault{Code: code, Subject: fault.Subject{Service: key, Ports: f.port}, Message: f.Message, Remedy: f.Remedy})
 		}
-		links := entrances(own(key.Addr), outer)
+		links := entrances(d.own(key.Addr), d.outer)
 		all := h.examine(key, key, service, netip.Addr{}, links)
 		for _, f := range all {
 			if f.Cause == Drops {
@@ -225,7 +224,7 @@ func (w *Watcher) look(last survey) (survey, error) {
 		if narrow.work > maxNoteWork {
 			continue
 		}
-		narrow.clients = audience.of(key.Addr, own(key.Addr), service.Destinations)
+		narrow.clients = d.audience().of(key.Addr, d.own(key.Addr), service.Destinations)
 		if taken := narrow.taken(service, links); len(taken) > 0 {
 			add(dnatNote, fault.ServiceDNAT, taken[0])
 		} else if closed := narrow.closed(service, all, links, listening); len(closed) > 0 {

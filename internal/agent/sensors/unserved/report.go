@@ -29,6 +29,14 @@ type breakage struct {
 	forward ipvs.Forward
 	// since is its start, and examined when it was last confirmed.
 	since, examined time.Time
+	// port is the lowest one whose connections fail.
+	port uint16
+}
+
+// sparesPorts reports whether the server may serve other ports of a list. A probe of one port says nothing about those.
+func (t troubled) sparesPorts(d ipvs.Destination) bool {
+	b := t.broken[d.Addr]
+	return t.key.IsList() && (b.Code != fault.ServerSetup || b.OnePort)
 }
 
 // publish gives Report the services that have something to report now, at most api.MaxUnserved.
@@ -42,7 +50,7 @@ func (w *Watcher) publish() {
 	}
 	for p, s := range w.suspects {
 		if s.reported() {
-			of(p.service).broken[p.server] = breakage{s.finding, s.probe.Forward, s.since, s.examined}
+			of(p.service).broken[p.server] = breakage{s.finding, s.probe.Forward, s.since, s.examined, s.sample.failedPort}
 		}
 	}
 	for p, f := range w.fills {
@@ -117,11 +125,7 @@ func (t troubled) report(effective ipvs.Effective, now time.Time) (faults []faul
 		if first.Code == fault.ServerSetup {
 			u.Cause += ", because it is not prepared for " + first.forward.String()
 		}
-		// A probe of one port says nothing about the other ports of a list.
-		mayServeOtherPorts := func(d ipvs.Destination) bool {
-			return t.broken[d.Addr].Code != fault.ServerSetup || t.broken[d.Addr].OnePort
-		}
-		if t.key.IsList() && slices.ContainsFunc(broken, mayServeOtherPorts) {
+		if slices.ContainsFunc(broken, t.sparesPorts) {
 			u.All = false
 		}
 		if len(filled) > 0 && others == 0 {
@@ -150,6 +154,9 @@ func (t troubled) brokenFaults(s *ipvs.Service, servers []ipvs.Destination) (lis
 		f := fault.Fault{
 			Code: b.Code, Subject: fault.Subject{Service: s.Key, Server: d.Addr}, Object: "server " + d.Addr.String(), Since: b.since,
 			Message: fmt.Sprintf("clients of %s get no answer from it", title(s)), Remedy: cmp.Or(b.Remedy, b.Code.Rule().Remedy),
+		}
+		if t.sparesPorts(d) && b.port != 0 {
+			f.Ports = ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(s.Key.Addr, b.port))
 		}
 		if checked {
 			f.Message += ", although it passes its health checks"
