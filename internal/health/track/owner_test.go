@@ -25,8 +25,8 @@ func TestOwnerOnly(t *testing.T) {
 			t.Errorf("%d looks, %+v", h.looks, tracker.States(netip.Addr{}))
 		}
 		tracker.SetOwned(map[string]Start{"a": {}})
-		if counts(tracker, 10*time.Second) || tracker.Proofs(nil)[0].Failure == "" {
-			t.Errorf("while active runs: %v, %v", tracker.Faults(), tracker.Proofs(nil))
+		if counts(tracker, 10*time.Second) || tracker.Proofs(Audience{})[0].Failure == "" {
+			t.Errorf("while active runs: %v, %v", tracker.Faults(), tracker.Proofs(Audience{}))
 		}
 		tracker.SetOwned(map[string]Start{"a": ended()})
 		if counts(tracker, 3900*time.Millisecond) || !counts(tracker, time.Second) {
@@ -101,7 +101,7 @@ func TestFailedStartIsNoLongerStarting(t *testing.T) {
 			tracker.SetOwned(map[string]Start{"default": c.start})
 			time.Sleep(time.Second)
 			synctest.Wait()
-			if p := tracker.Proofs(nil)[0]; p.Failure != c.want || p.Starting != c.start.Ended.IsZero() {
+			if p := tracker.Proofs(Audience{})[0]; p.Failure != c.want || p.Starting != c.start.Ended.IsZero() {
 				t.Errorf("%+v, want %s", p, c.want)
 			}
 		}
@@ -124,7 +124,7 @@ func TestProgramThatIsNeitherStartedNorCheckedHasNoProof(t *testing.T) {
 			run(t, tracker)
 			tracker.SetOwned(map[string]Start{"default": {Began: began, Ended: began, Untried: c.untried}})
 			time.Sleep(time.Minute)
-			if p := tracker.Proofs(nil)[0]; p.Unstarted != c.want || (p.Failure != "") != c.want {
+			if p := tracker.Proofs(Audience{})[0]; p.Unstarted != c.want || (p.Failure != "") != c.want {
 				t.Errorf("%+v: %+v", c, p)
 			}
 		})
@@ -138,15 +138,15 @@ func TestUnstartedProgramHasNoProofUntilItPasses(t *testing.T) {
 	tracker.setUnknown(tracker.entries[0], "no checker")
 
 	tracker.record(tracker.entries[0], attempt{sight: sight{problem: "gone"}, began: time.Now()})
-	if p := tracker.Proofs(nil)[0]; !p.Unstarted || p.Failure == "" {
+	if p := tracker.Proofs(Audience{})[0]; !p.Unstarted || p.Failure == "" {
 		t.Errorf("after a failed attempt that will be retried: %+v", p)
 	}
 	tracker.SetOwned(map[string]Start{"default": {Began: began, Ended: time.Now()}})
-	if p := tracker.Proofs(nil)[0]; !p.Starting {
+	if p := tracker.Proofs(Audience{})[0]; !p.Starting {
 		t.Errorf("after the hook has run: %+v", p)
 	}
 	tracker.record(tracker.entries[0], attempt{began: time.Now(), decisive: true})
-	if p := tracker.Proofs(nil)[0]; p.Failure != "" {
+	if p := tracker.Proofs(Audience{})[0]; p.Failure != "" {
 		t.Errorf("after a passed attempt: %+v", p)
 	}
 }

@@ -11,6 +11,8 @@ import (
 
 const (
 	maxPorts = 1024
+	// maxSockets limits port.all.
+	maxSockets = 256
 	// watchedPorts is the number of open ports, and of closed ones, that each look asks for. A program that stops closes them all.
 	watchedPorts = 4
 	// maxListPause is the longest time for which a program's new address goes unnoticed.
@@ -26,6 +28,8 @@ const (
 type port struct {
 	address netip.Addr
 	socket  host.Socket
+	// all has the latest sockets at that address, also closed ones, because a program may close them one by one.
+	all []host.Socket
 	// taken says that some program listens there, and open that this one does.
 	taken, open bool
 	// left says that the program seems to run without this closed port on purpose.
@@ -35,6 +39,11 @@ type port struct {
 }
 
 func (p port) closed() bool { return !p.open }
+
+func (p port) sameState(o port) bool {
+	sameTimes := p.until.Equal(o.until) && p.since.Equal(o.since)
+	return p.address == o.address && p.socket == o.socket && p.taken == o.taken && p.open == o.open && p.left == o.left && sameTimes
+}
 
 func (p port) accepts(vip netip.Addr) bool {
 	return p.address == vip.WithZone("") || p.address.IsUnspecified() && p.address.Is4() == vip.Is4()
@@ -138,13 +147,29 @@ func nextPorts(former []port, sockets []host.Socket, lastOpen, now time.Time) (l
 				p.since = now
 			}
 			add(p)
+			if i := index(list, p.address); i >= 0 {
+				list[i].remember(s)
+			}
 		}
 	}
 	for _, p := range former {
+		if i := index(list, p.address); i >= 0 {
+			list[i].remember(p.all...)
+		}
 		if p.open {
 			p.open, p.until = false, lastOpen
 		}
 		add(p)
 	}
 	return list
+}
+
+// remember adds sockets to p.all, which it must not share yet.
+func (p *port) remember(sockets ...host.Socket) {
+	for _, s := range sockets {
+		same := func(o host.Socket) bool { return o.Protocol == s.Protocol && o.Local.Port() == s.Local.Port() }
+		if len(p.all) < maxSockets && !slices.ContainsFunc(p.all, same) {
+			p.all = append(p.all, s)
+		}
+	}
 }

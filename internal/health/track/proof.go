@@ -26,7 +26,7 @@ type Proof struct {
 	Since time.Time
 	// Coarse says that Until may be early, or Since late, by more than 1.5 s.
 	Coarse bool
-	// PortUnknown marks a process or unit that was never seen to listen for the VIPs. It may have refused clients while it ran.
+	// PortUnknown marks a process or unit that was never seen to listen for the clients. It may have refused clients while it ran.
 	PortUnknown bool
 	// Listens marks a process or unit that listens for the VIPs, and PortClosed one whose only Failure is that it no longer does.
 	Listens, PortClosed bool
@@ -100,16 +100,16 @@ func (e *entry) prove(a attempt) {
 	e.last = a
 }
 
-// Proofs returns one Proof for each object that is not optional, for the clients of vips. Changed tells of each change
-// of a Failure. It makes no system call.
-func (t *Tracker) Proofs(vips []netip.Addr) (list []Proof) {
+// Proofs returns one Proof for each object that is not optional, for those clients. Changed tells of each change of a
+// Failure. It makes no system call.
+func (t *Tracker) Proofs(clients Audience) (list []Proof) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, e := range t.entries {
 		if e.Optional {
 			continue
 		}
-		p := e.proof(vips)
+		p := e.proof(clients)
 		p.Pending = e.OwnerOnly && !e.checked
 		if t.unstarted(e) {
 			p.Failure, p.Unstarted = e.unknown.Message, true
@@ -123,7 +123,7 @@ func (t *Tracker) Proofs(vips []netip.Addr) (list []Proof) {
 	return list
 }
 
-func (e *entry) proof(vips []netip.Addr) Proof {
+func (e *entry) proof(clients Audience) Proof {
 	p := Proof{Kind: e.kind, Groups: e.Groups, Primary: e.Primary, Until: e.until, Failure: e.cause, Since: e.since}
 	p.Coarse = e.Interface == "" && (e.slow || time.Duration(e.Check.Interval) > precision)
 	if e.signalled() {
@@ -132,9 +132,13 @@ func (e *entry) proof(vips []netip.Addr) Proof {
 	if e.program() {
 		p.Program = e.failing.Tracked
 	}
-	switch best := bestPort(e.ports, vips); {
+	some := bestPort(e.ports, clients.VIPs)
+	switch best := bestPort(clients.needed(e.ports), clients.VIPs); {
 	case best == nil:
-		p.PortUnknown = e.program() && !(e.OwnerOnly && e.until.IsZero())
+		// A port without clients proves nothing, whether it opens or closes.
+		p.Listens = some != nil && some.open
+		unrelated := some == nil || len(clients.Used) > 0
+		p.PortUnknown = unrelated && e.program() && !(e.OwnerOnly && e.until.IsZero())
 	case best.closed():
 		p.PortClosed = p.Failure == ""
 		p.Reconfigured = p.PortClosed && best.left

@@ -40,7 +40,7 @@ func TestProofIgnoresTimeoutAndDamping(t *testing.T) {
 			at := time.Now()
 			s.fails.Store(fails)
 			time.Sleep(d)
-			return at, tracker.Proofs(nil)[0]
+			return at, tracker.Proofs(Audience{})[0]
 		}
 		near := func(early, late time.Time) bool {
 			return !late.Before(early) && late.Sub(early) < 1100*time.Millisecond
@@ -78,7 +78,7 @@ func TestProofOfSignalledEnd(t *testing.T) {
 		want := Proof{Kind: "process", Program: "process haproxy", Coarse: true, PortUnknown: true}
 		expect := func(what string) {
 			synctest.Wait()
-			if got := tracker.Proofs(nil)[0]; got != want {
+			if got := tracker.Proofs(Audience{})[0]; got != want {
 				t.Errorf("%s: %+v, want %+v", what, got, want)
 			}
 		}
@@ -99,11 +99,50 @@ func TestProofOfSignalledEnd(t *testing.T) {
 	})
 }
 
+func clientsOf(port netip.AddrPort) Audience {
+	return Audience{VIPs: []netip.Addr{port.Addr()}, Used: []netip.AddrPort{port}, Measured: true}
+}
+
+func TestOnlyPortsWithClientsAreMissed(t *testing.T) {
+	web := netip.MustParseAddrPort("10.9.0.100:80")
+	quiet, unmeasured := Audience{VIPs: []netip.Addr{web.Addr()}, Measured: true}, Audience{VIPs: []netip.Addr{web.Addr()}}
+	at := func(protocol uint8, port uint16) host.Socket {
+		return host.Socket{Protocol: protocol, Local: netip.AddrPortFrom(netip.IPv4Unspecified(), port)}
+	}
+	const tcp, udp = unix.IPPROTO_TCP, unix.IPPROTO_UDP
+
+	for name, c := range map[string]struct {
+		clients Audience
+		sockets []host.Socket
+		missed  string
+	}{
+		"a helper":                    {clientsOf(web), []host.Socket{at(udp, 123), at(tcp, 8080)}, ""},
+		"between two without clients": {clientsOf(web), []host.Socket{at(tcp, 21), at(tcp, 80), at(tcp, 8404)}, "80"},
+		"no client yet":               {quiet, []host.Socket{at(tcp, 80)}, ""},
+		"UDP":                         {quiet, []host.Socket{at(udp, 53)}, "53"},
+		"no measurement":              {unmeasured, []host.Socket{at(tcp, 80)}, "80"},
+		"a random port":               {unmeasured, []host.Socket{at(tcp, 43731)}, ""},
+	} {
+		e := entry{Object: Object{Process: "p"}}
+		for open := len(c.sockets); open >= 0; open-- {
+			e.ports = nextPorts(e.ports, c.sockets[len(c.sockets)-open:], time.Now(), time.Now())
+		}
+		if got := strings.TrimPrefix(e.proof(c.clients).Failure, "p no longer listens on port "); got != c.missed {
+			t.Errorf("%s: the clients miss %q, want %q", name, got, c.missed)
+		}
+
+		e.ports = nextPorts(e.ports, c.sockets, time.Now(), time.Now())
+		if p := e.proof(c.clients); p.Since.IsZero() != (c.missed == "") || !p.Listens {
+			t.Errorf("%s, when it listens again: %+v", name, p)
+		}
+	}
+}
+
 func TestProofEndsWithThePort(t *testing.T) {
 	address, input := serve(t)
 	tracker := New(Config{Objects: []Object{{Process: serverName, Check: ipvs.Check{Interval: ipvs.Duration(minPause)}}}})
 	run(t, tracker)
-	proof := func() Proof { return tracker.Proofs([]netip.Addr{address.Addr()})[0] }
+	proof := func() Proof { return tracker.Proofs(clientsOf(address))[0] }
 	eventually(t, "it listens", func() bool { return !proof().PortUnknown })
 	changed := tracker.Changed()
 	fmt.Fprintln(input)
@@ -112,7 +151,7 @@ func TestProofEndsWithThePort(t *testing.T) {
 	if closed.Failure != fmt.Sprintf("%s no longer listens on port %d", serverName, address.Port()) || messages(tracker) != "" {
 		t.Errorf("%+v, with the faults %q", closed, messages(tracker))
 	}
-	if p := tracker.Proofs([]netip.Addr{address.Addr().Next()})[0]; p.Failure != "" || !p.PortUnknown {
+	if p := tracker.Proofs(clientsOf(netip.AddrPortFrom(address.Addr().Next(), address.Port())))[0]; p.Failure != "" || !p.PortUnknown {
 		t.Errorf("for another VIP: %+v", p)
 	}
 	input.Close()

@@ -10,6 +10,9 @@ import (
 
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
+	"golang.org/x/sys/unix"
+
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/host"
 	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
@@ -58,7 +61,7 @@ func TestChangedObjectKeepsItsClosedPort(t *testing.T) {
 	o := Object{Process: serverName, Check: ipvs.Check{Interval: ipvs.Duration(minPause)}}
 	tracker := New(Config{Objects: []Object{o}})
 	run(t, tracker)
-	proof := func() Proof { return tracker.Proofs([]netip.Addr{address.Addr()})[0] }
+	proof := func() Proof { return tracker.Proofs(clientsOf(address))[0] }
 	eventually(t, "it listens", func() bool { return proof().Listens })
 	fmt.Fprintln(input)
 	eventually(t, "it closes its port", func() bool { return proof().PortClosed })
@@ -86,11 +89,11 @@ func TestChangedObjectRemembersThatItHasPassed(t *testing.T) {
 
 // Otherwise the port of a program that has been retired would stay an outage.
 func TestObjectThatNeedNotRunForgetsItsPorts(t *testing.T) {
-	vips := []netip.Addr{netip.MustParseAddr("192.0.2.100")}
+	at := netip.MustParseAddrPort("192.0.2.100:80")
 	tracker := New(Config{Objects: []Object{{Process: "retired"}}})
-	tracker.entries[0].ports = []port{{address: vips[0], until: time.Now()}}
+	tracker.entries[0].ports = []port{{address: at.Addr(), all: []host.Socket{{Protocol: unix.IPPROTO_TCP, Local: at}}, until: time.Now()}}
 	tracker.Set([]Object{{Process: "retired", Counted: true}})
-	if p := tracker.Proofs(vips)[0]; p.Failure != "" {
+	if p := tracker.Proofs(clientsOf(at))[0]; p.Failure != "" {
 		t.Errorf("%+v", p)
 	}
 }

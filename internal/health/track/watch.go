@@ -169,7 +169,7 @@ func (t *Tracker) recordLook(e *entry, a attempt, l looker, w *portWatch) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !slices.Equal(e.ports, w.ports) || e.failing.Final != a.final {
+	if !slices.EqualFunc(e.ports, w.ports, port.sameState) || e.failing.Final != a.final {
 		t.changed.Tell()
 	}
 	e.place, e.ports, e.failing.Final = w.place, w.ports, a.final

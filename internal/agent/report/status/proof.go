@@ -37,6 +37,8 @@ type Prover struct {
 	Role     *role.Current
 	Doubts   func() []cluster.Contact
 	VIPs     func() vip.Status
+	// UsedPorts is handshakes.Watcher.UsedPorts. It may be nil.
+	UsedPorts func() ([]netip.AddrPort, bool)
 	// ClosedPorts returns the notes about this host's firewall. It may be nil.
 	ClosedPorts func() []api.Fault
 	// EndedUnanswered is history.Keeper.EndedUnanswered, and Working is unserved.Watcher.Working.

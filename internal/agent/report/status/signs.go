@@ -84,7 +84,22 @@ func (p *Prover) placed(group string) (vips []netip.Addr) {
 
 // proofs returns those of the tracked checks that count for a group, which has these VIPs.
 func (p *Prover) proofs(group string, vips []netip.Addr) []track.Proof {
-	return slices.DeleteFunc(p.Tracker.Proofs(vips), func(p track.Proof) bool { return !api.Tracked{Groups: p.Groups}.Concerns(group) })
+	proofs := p.Tracker.Proofs(p.audience(vips))
+	return slices.DeleteFunc(proofs, func(p track.Proof) bool { return !api.Tracked{Groups: p.Groups}.Concerns(group) })
+}
+
+// audience returns what is known about the clients of this host's programs on some VIPs.
+func (p *Prover) audience(vips []netip.Addr) track.Audience {
+	a := track.Audience{VIPs: vips}
+	if p.UsedPorts != nil {
+		a.Used, a.Measured = p.UsedPorts()
+	}
+
+	table := p.Reporter.replica.State().Table()
+	a.Used = slices.DeleteFunc(a.Used, func(at netip.AddrPort) bool {
+		return table.ServiceFor(ipvs.TCP, at) != nil || !slices.Contains(vips, at.Addr())
+	})
+	return a
 }
 
 // silentLink returns api.Signs.Silent.
