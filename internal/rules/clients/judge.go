@@ -288,7 +288,16 @@ func (f Facts) causesOn(d Director) []Cause {
 			inferred[i].Presumed = false
 		}
 	}
-	return slices.Concat(d.overrule(inferred), f.kernel(d), measured)
+	causes := slices.Concat(d.overrule(inferred), f.kernel(d), measured)
+
+	// Without a reply or any other sign, a suspicion may be true of all clients.
+	onlySuspected := !slices.ContainsFunc(causes, func(c Cause) bool { return c.Kind != Suspicion })
+	for i, c := range causes {
+		if onlySuspected && !d.Replies && c.Fault.Code != string(fault.VIPContested) {
+			causes[i].Reach, causes[i].Title = Everyone, "clients may get nothing"
+		}
+	}
+	return causes
 }
 
 // kernel returns why d balances no traffic for some services, although it serves the other clients of its VIPs.
@@ -308,12 +317,8 @@ func (f Facts) faultsOn(d Director, codes ...fault.Code) []api.Fault {
 	})
 }
 
-// subjects returns how many of the group's services or VIPs have a fault.
+// subjects returns how many of the group's VIPs have a fault.
 func (f Facts) subjects(o api.Fault) int {
-	if count, counted := o.Counts[f.Group.Name]; counted {
-		return count
-	}
-
 	// This is exact for a fault of one group. Otherwise each of the other groups has at least one subject.
 	others := max(len(o.Groups.List())-1, 0)
 	return max(1, o.More+1-others)
@@ -451,32 +456,22 @@ func (f Facts) inherited(d Director, serviceWorks bool) []Cause {
 	return []Cause{c}
 }
 
-// suspicions returns the notes because of which the clients that should reach d may get nothing.
+// suspicions returns the faults because of which the clients that should reach d may get nothing. Only the measurement
+// tells how many they are, and a port that it has just seen served refutes a note about that port.
 func (f Facts) suspicions(d Director) (list []Cause) {
 	for _, o := range f.faultsOn(d, fault.VIPNoListener, fault.VIPPortsClosed, fault.Firewall, fault.VIPContested) {
-		c := Cause{Kind: Suspicion, Unsure: true, Node: d.Name, Fault: o, Text: o.Message, Title: "some clients may get nothing"}
-		subjects := f.subjects(o)
 		ofService := o.Service != ipvs.ServiceKey{}
-		if ofService && (subjects > 1 || len(o.Groups.List()) > 1) {
+		onlyDelaysClosing := o.Code == string(fault.Firewall) && !ofService
+		refutes := func(p api.Port) bool { return p.State == api.ClientsServed && concerns(o, p, d.Name) }
+		refutable := o.Severity == api.Note && o.More == 0 && o.Code != string(fault.VIPContested)
+		if onlyDelaysClosing || refutable && d.Replies && slices.ContainsFunc(d.Ports, refutes) {
+			continue
+		}
+
+		c := Cause{Kind: Suspicion, Unsure: true, Node: d.Name, Fault: o, Text: o.Message, Title: "some clients may get nothing"}
+		if ofService && o.More > 0 {
 			// Its message may name a service of another group.
 			c.Text = "the host's firewall keeps clients from the services"
-		}
-		switch code := fault.Code(o.Code); {
-		case ofService && subjects < f.Services.Total:
-		case ofService && d.Listens:
-			c.Reach = WholeVIP
-		case ofService:
-			c.Reach = Everyone
-		case code == fault.Firewall:
-			// Such rules only delay the end of connections.
-			continue
-		case code == fault.VIPNoListener && d.Listens:
-			c.Reach = WholeVIP
-		case code != fault.VIPContested:
-			c.Reach = f.reachOf(subjects)
-		}
-		if c.Reach == Everyone {
-			c.Title = "clients may get nothing"
 		}
 		list = append(list, c)
 	}

@@ -52,6 +52,7 @@ func TestJudge(t *testing.T) {
 	closedFor := func(f *Facts) {
 		f.Faults = append(f.Faults, api.Fault{Code: string(fault.Firewall), Nodes: []string{"d1"}, Service: serviceAt(vipA, 80), Message: "drops"})
 	}
+	noted := func(f *Facts) { f.Faults[0].Severity = api.Note }
 	unfit := func(f *Facts) { f.Directors[0].Eligible = false }
 	unheard := func(f *Facts) { f.Unheard = true }
 	silent := func(f *Facts) { f.Directors[0].Silent = "eth0" }
@@ -94,7 +95,7 @@ func TestJudge(t *testing.T) {
 		"dead beside a bare VIP":                {[]change{twoVIPs, bare, services(vipB, dead)}, api.ClientsPartly, outage, "no healthy server in tcp://10.9.0.101:80"},
 		"dead beside their gateway":             {[]change{twoVIPs, bare, func(f *Facts) { f.Services.Gateways = f.Services.Bare }, services(vipB, dead)}, api.ClientsNotServed, outage, "no healthy server in tcp://10.9.0.101:80"},
 		"closed beside a bare VIP":              {[]change{twoVIPs, bare, services(vipA, works), closedFor}, api.ClientsUnknown, doubt, "drops"},
-		"closed for one service of two":         {[]change{services(vipA, works, works), closedFor}, api.ClientsPartly, service, "drops"},
+		"closed for one service of two":         {[]change{services(vipA, works, works), closedFor, replies}, api.ClientsPartly, service, "drops"},
 		"drained beside a bare VIP":             {[]change{twoVIPs, bare, services(vipB, closed)}, api.ClientsPartly, doubt, "no server takes new connections in tcp://10.9.0.101:80"},
 		"empty beside a program":                {[]change{listens, services(vipA, empty)}, api.ClientsPartly, service, "no server in tcp://10.9.0.100:80"},
 		"a server without the VIP":              {[]change{services(vipA, works), unserved(vipA, false)}, api.ClientsPartly, service, "in tcp://10.9.0.100:80, x"},
@@ -110,11 +111,11 @@ func TestJudge(t *testing.T) {
 		"another program listens":               {[]change{bare, moved, listens}, api.ClientsPartly, doubt, "moved"},
 		"unused beside a check":                 {[]change{check(Check{Kind: "http"}), services(vipA, empty)}, api.ClientsUnknown, doubt, "no server in tcp://10.9.0.100:80"},
 		"dead beside a check":                   {[]change{check(Check{Kind: "http"}), services(vipA, dead)}, api.ClientsNotServed, outage, "no healthy server in tcp://10.9.0.100:80"},
-		"its lowest port is elsewhere":          {[]change{bare, listens, having(fault.VIPNoListener, api.Note, "d1")}, api.ClientsPartly, doubt, "vip-no-listener"},
+		"its lowest port is elsewhere":          {[]change{bare, listens, having(fault.VIPNoListener, api.Note, "d1")}, api.ClientsUnknown, doubt, "vip-no-listener"},
 		"no anycast director is known to serve": {[]change{bare, dead1, second, having(fault.VIPPortsClosed, api.Note)}, api.ClientsUnknown, outage, "dead"},
 		"a program that starts":                 {[]change{bare, having(fault.Starting, api.Note, "d1")}, api.ClientsNotServed, outage, "program-starting"},
 		"closed ports":                          {[]change{bare, having(fault.VIPPortsClosed, api.Note, "d1")}, api.ClientsUnknown, doubt, "vip-ports-closed"},
-		"closed for one VIP of two":             {[]change{twoVIPs, having(fault.VIPPortsClosed, api.Note, "d1")}, api.ClientsPartly, doubt, "vip-ports-closed"},
+		"closed for one VIP of two":             {[]change{twoVIPs, having(fault.VIPPortsClosed, api.Note, "d1"), replies}, api.ClientsPartly, service, "vip-ports-closed"},
 		"closed on the standby":                 {[]change{bare, having(fault.VIPPortsClosed, api.Note, "d2")}, api.ClientsServed, service, ""},
 		"closed for the service":                {[]change{services(vipA, works), closedFor}, api.ClientsUnknown, doubt, "drops"},
 		"rules that delay a close":              {[]change{services(vipA, works), having(fault.Firewall, api.Attention, "d1")}, api.ClientsServed, service, ""},
@@ -149,7 +150,9 @@ func TestJudge(t *testing.T) {
 		"but not those of a service":            {[]change{bare, dead1, replies}, api.ClientsPartly, outage, "dead"},
 		"nor a failed check":                    {[]change{bare, check(Check{Kind: "http", Failure: "503"}), programReplies}, api.ClientsNotServed, outage, "503"},
 		"nor failed health checks":              {[]change{services(vipA, ignored), replies}, api.ClientsNotServed, outage, "no healthy server in tcp://10.9.0.100:80"},
-		"replies overrule a firewall's note":    {[]change{services(vipA, works), closedFor, replies}, api.ClientsServed, service, ""},
+		"replies overrule a firewall's note":    {[]change{services(vipA, works), closedFor, noted, replies, port(api.ClientsServed, serviceAt(vipA, 80))}, api.ClientsServed, service, ""},
+		"but not those of another port":         {[]change{services(vipA, works), closedFor, noted, replies, port(api.ClientsServed, ipvs.ServiceKey{})}, api.ClientsPartly, service, "drops"},
+		"a note beside a failing port":          {[]change{services(vipA, works, works), closedFor, serviceFails}, api.ClientsPartly, outage, failing},
 		"and weaken a silent gateway":           {[]change{bare, silent, replies}, api.ClientsPartly, service, "neither another member nor the gateway is heard on eth0"},
 		"no IPVS beside a program":              {[]change{bare, services(vipB, works), having(fault.NoIPVS, api.Attention, "d1")}, api.ClientsPartly, service, "no-ipvs"},
 		"one anycast director fails":            {[]change{bare, dead1, second}, api.ClientsPartly, outage, "dead"},
@@ -184,25 +187,6 @@ func TestLastDirectorsCheckIsDoubtedOnlyIfItHasNeverPassed(t *testing.T) {
 		f := api.Fault{Code: string(fault.Tracked), Severity: api.Outage, Message: "gone", Nodes: []string{"d1"}}
 		if got := FailsEverywhere(s, f); got != want {
 			t.Errorf("never passed %t: %q, want %q", neverPassed, got, want)
-		}
-	}
-}
-
-func TestOtherGroupsDoNotChangeAVerdict(t *testing.T) {
-	for own := 1; own <= 3; own++ {
-		want := map[bool]string{false: api.ClientsPartly, true: api.ClientsUnknown}[own == 3]
-		for others := range 5 {
-			closed := api.Fault{Code: string(fault.Firewall), Service: serviceAt(vipA, 80), More: own + others - 1, Groups: ipvs.GroupNamesOf("b")}
-			if others > 0 {
-				closed.Groups = ipvs.GroupNamesOf("a", "b")
-				closed.Counts = map[string]int{"a": others, "b": own}
-			}
-
-			f := Facts{Group: api.GroupSummary{Name: "b", VIPCount: 1}, Directors: []Director{{}}, Faults: []api.Fault{closed}}
-			services(vipB, works, works, works)(&f)
-			if got := Judge(f).State; got != want {
-				t.Errorf("with %d of its three services closed, and %d of another group, it is %s", own, others, got)
-			}
 		}
 	}
 }
