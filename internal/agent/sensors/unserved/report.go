@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/handshakes"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/serverprobe"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
@@ -78,7 +79,7 @@ func (w *Watcher) Report() (faults []fault.Fault, services []api.Unserved) {
 	effective, measured, now := w.cfg.Table(), w.measured(), time.Now()
 	for _, t := range *found {
 		own, service := t.report(effective, now)
-		disproved := service.All && t.olderThan(measured[t.key].Completed)
+		disproved := service.All && t.disprovedBy(measured[t.key])
 		if len(own) > 0 && !disproved && w.cfg.Carries(effective.Table(), t.key) {
 			faults, services = append(faults, own...), append(services, service)
 		}
@@ -86,10 +87,12 @@ func (w *Watcher) Report() (faults []fault.Fault, services []api.Unserved) {
 	return faults, services
 }
 
-// olderThan reports whether t consists of broken servers that were last examined before that time.
-func (t troubled) olderThan(at time.Time) bool {
+// disprovedBy reports whether t consists of broken servers that the measurement acquits. A client has got through since
+// their last examination, or only strangers fail, as in a flood of servers whose firewall drops the probes.
+func (t troubled) disprovedBy(measured handshakes.Service) bool {
+	onlyStrangers := serves(measured) && len(measured.Lost) == 0
 	for _, b := range t.broken {
-		if !b.examined.Before(at) {
+		if !onlyStrangers && !b.examined.Before(measured.Completed) {
 			return false
 		}
 	}

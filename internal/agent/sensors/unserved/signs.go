@@ -1,6 +1,7 @@
 package unserved
 
 import (
+	"net/netip"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/sensors/handshakes"
@@ -36,6 +37,17 @@ func (c change) frozen() bool {
 	return c.clients.Fails && c.now.Connections == c.before.Connections && entries(c.now) > 0
 }
 
+// lost returns the failed connections of a service that fails. Those of any other may be a banned client's.
+func (c change) lost() []netip.AddrPort {
+	if !c.clients.Fails {
+		return nil
+	}
+	return c.clients.Lost
+}
+
+// serves reports whether the measurement has seen a service work, and does not say that it fails.
+func serves(measured handshakes.Service) bool { return !measured.Completed.IsZero() && !measured.Fails }
+
 // replied reports whether a packet of the server has passed the director, as those of masq must.
 func (c change) replied() bool { return c.frozen() || c.now.OutPackets != c.before.OutPackets }
 
@@ -53,7 +65,7 @@ func (c change) suspicious(service ipvs.ServiceKey, forward ipvs.Forward) bool {
 	switch {
 	case c.opened() == 0:
 		return false
-	case c.onlySYNs(service), c.clients.Fails && len(c.clients.Lost) > 0:
+	case c.onlySYNs(service), len(c.lost()) > 0:
 		return true
 	case forward == ipvs.Masq:
 		return !c.replied()
@@ -97,7 +109,11 @@ func (s *suspect) judge(found serverprobe.Finding, now *sample) {
 	failing := now.halfOpen > now.reset || s.change.onlySYNs(s.probe.Service.Key)
 	// A server with lasting connections may see no new client for hours, but a few hosts that its firewall turns away.
 	inUse := !s.reported() && now.established > now.halfOpen+now.reset
-	if !failing || inUse || s.failures > 0 && now.answeredSince(s.sample) {
+	// The SYN-ACKs of a masq server pass this director. If each SYN gets one, its clients have ignored them.
+	replies := int64(s.change.now.OutPackets - s.change.before.OutPackets)
+	answersAll := s.probe.Forward == ipvs.Masq && replies >= max(s.change.opened(), 1) && !s.probe.Service.SNAT.IsPool()
+	ignored := answersAll && now.halfOpen > now.reset && len(s.change.lost()) == 0
+	if !failing || inUse || ignored || s.failures > 0 && now.answeredSince(s.sample) {
 		s.acquit()
 		return
 	}

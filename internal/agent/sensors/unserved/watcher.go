@@ -289,11 +289,11 @@ func (w *Watcher) examine(ctx context.Context, due []*suspect) {
 		s.examined = time.Now()
 		w.doubted[s.place()] = false
 		switch f := found[i]; {
-		case passed(f) && (len(s.change.clients.Lost) == 0 || s.change.opened() == 0):
+		case passed(f) && (len(s.change.lost()) == 0 || s.change.opened() == 0):
 			s.acquit()
 		case passed(f):
 			// A probe takes another way than the clients do.
-			samples[s.place()] = &sample{lostClients: s.change.clients.Lost}
+			samples[s.place()] = &sample{lostClients: s.change.lost()}
 			w.doubted[s.place()] = true
 			if s.reported() && s.finding == s.probe.HalfOpen() {
 				standing++
@@ -345,6 +345,7 @@ func passed(f serverprobe.Finding) bool { return f.Code == "" || f.Impossible }
 func (s *suspect) place() place { return placeOf(s.probe) }
 
 // probe tries a suspect. Where no probe can see the way back from a masq server, the count of its replies stands in.
+// That count also stands still while the only client is one that the server has banned.
 func probe(ctx context.Context, s *suspect) serverprobe.Finding {
 	p, run := s.nextProbe(), serverprobe.Probe.RunGently
 	p.Deadline = time.Now().Add(poolTime)
@@ -354,7 +355,7 @@ func probe(ctx context.Context, s *suspect) serverprobe.Finding {
 	}
 	found := run(p, ctx)
 	unanswered := !s.change.replied() && (s.change.opened() > 0 || s.finding == p.NoWayBack())
-	if found.Impossible && masq && p.Service.SNAT.IsZero() && unanswered {
+	if found.Impossible && masq && p.Service.SNAT.IsZero() && unanswered && !serves(s.change.clients) {
 		return p.NoWayBack()
 	}
 	return found

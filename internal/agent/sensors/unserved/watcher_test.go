@@ -483,3 +483,45 @@ func TestClientsOverruleTheProbe(t *testing.T) {
 		w.reports("")
 	})
 }
+
+func TestBansAndFloodsBlameNoServer(t *testing.T) {
+	serving := func(w *world) *handshakes.Service {
+		measured := &handshakes.Service{Completed: time.Now()}
+		w.cfg.Measured = func() map[ipvs.ServiceKey]handshakes.Service {
+			return map[ipvs.ServiceKey]handshakes.Service{web: *measured}
+		}
+		return measured
+	}
+
+	inWorld(t, "a known client that the server has banned", 1, func(w *world) {
+		measured := serving(w)
+		for range 4 {
+			w.loseClients(0, measured)
+			w.scan()
+			w.reports("")
+		}
+	})
+	inWorld(t, "a flood of an idle server that drops the probes", 1, func(w *world) {
+		measured := serving(w)
+		w.breakServers(0)
+		w.reports("")
+		w.loseClients(0, measured)
+		w.reports("server-setup*1 all")
+	})
+	inWorld(t, "the same with masq, and without measurement", 1, func(w *world) {
+		w.service.Destinations[0].Forward = ipvs.Masq
+		w.deaf[w.counters[0].Addr] = true
+		flood := func(answered uint64) {
+			for range 5 {
+				w.open(0, 100, halfOpen)
+				w.counters[0].InPackets -= 200 // each has only its SYN
+				w.counters[0].OutPackets += answered
+				w.scan()
+			}
+		}
+		flood(100)
+		w.reports("")
+		flood(0)
+		w.reports("server-setup*1 all")
+	})
+}
