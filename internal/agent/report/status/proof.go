@@ -126,10 +126,10 @@ func (p *Prover) Look(owned []string, now time.Time) history.Look {
 	for _, name := range owned {
 		troubled += len(p.measured(name).Troubled)
 	}
-	notes := p.standingNotes(own, state, troubled, now)
+	notes := p.standingNotes(own, troubled, now)
 	// The tracker's proofs tell of a program that starts, and have its times.
 	own.Faults = slices.DeleteFunc(own.Faults, func(f api.Fault) bool { return f.Code == string(fault.Starting) })
-	own.Faults = append(own.Faults, notes.list...)
+	own.Faults = append(own.Faults, notes...)
 	services := r.services(state)
 	// A change of groups is a planned move, unless it takes long.
 	var waiting []netip.Addr
@@ -146,7 +146,7 @@ func (p *Prover) Look(owned []string, now time.Time) history.Look {
 				p.unanswered.Store(name, true)
 			}
 		}
-		g := groupProof{Prover: p, name: name, now: now, state: state, waiting: waiting, last: last, noted: notes.since, clients: p.measured(name)}
+		g := groupProof{Prover: p, name: name, now: now, state: state, waiting: waiting, last: last, clients: p.measured(name)}
 		if g.prove(own, services[name]) {
 			explained[name] = true
 		}

@@ -1,14 +1,14 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
-	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/ipvs-ha/ipvs-ha/fsm"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/reply"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/health/track"
@@ -19,19 +19,15 @@ import (
 )
 
 const (
-	// notesDelay follows a change before the record looks for notes. It outlasts a move or a restart.
-	notesDelay = 3 * time.Second
-	// notesRenewal is how often the record looks whether a note is still true.
-	notesRenewal = 3 * time.Second
-	// notesAge is how long a note counts without such a look.
-	notesAge = 3 * notesRenewal
+	// notesRenewal is how often the record looks for notes while the same number of ports fail.
+	notesRenewal = 15 * time.Second
 	// restartTime is how long a tracked program may run without its port before that is a fault.
 	restartTime = 5 * time.Second
 )
 
 // Report adds to this director's report what costs too much for each look of an idle agent. It is safe for concurrent use.
 func (p *Prover) Report(own *api.NodeStatus) {
-	own.Faults = append(own.Faults, p.findNotes(*own, time.Now())...)
+	own.Faults = append(own.Faults, p.findNotes(*own)...)
 	if p.Clients != nil {
 		own.Measurement = p.Clients.Measurement()
 	}
@@ -114,103 +110,52 @@ func (p *Prover) silentLink(group string) string {
 	return ""
 }
 
-// notes are the faults that take a reading of this host's sockets or firewall.
-type notes struct {
-	list []api.Fault
-	// found is the time of that reading, and since the earliest time at which the list may have been true.
-	found, since time.Time
-}
-
-// hostNotes shares the newest notes between status and the record of service.
+// hostNotes keeps the result of findNotes for the record of service, which must not wait for it.
 type hostNotes struct {
-	mu      sync.Mutex
-	last    notes
-	looking bool
-	// answered has the VIPs of this host on which their program has been seen to listen.
-	answered map[netip.Addr]bool
+	list    atomic.Pointer[[]api.Fault]
+	looking atomic.Bool
 
-	// Only Prover.Look uses the rest. changed is the time of a change since which it has not looked for notes, or zero.
-	changed  time.Time
-	tracked  <-chan struct{}
-	revision uint64
-	vips     int
+	// Only Prover.Look uses the rest, which describes its last look for notes.
+	looked   time.Time
 	troubled int
 }
 
-// findNotes reads this host's sockets and firewall. New notes may have been true since the given time.
-func (p *Prover) findNotes(own api.NodeStatus, since time.Time) []api.Fault {
-	list, answered := p.Reporter.listening(own)
+// findNotes returns the faults that take a reading of this host's sockets or firewall.
+func (p *Prover) findNotes(own api.NodeStatus) []api.Fault {
+	list := p.listening(own)
 	if p.ClosedPorts != nil {
 		list = append(list, p.ClosedPorts()...)
 	}
-	n := &p.notes
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, a := range own.VIPs {
-		answered[a] = answered[a] || n.answered[a]
-	}
-	n.answered = answered
-	// A note that has always been there may be about a port for administrators, or about another program. The record
-	// would then never show service, so it takes the note only if the tracked program is known to have no port for that VIP.
-	weak := func(f api.Fault) bool {
-		group := p.Reporter.replica.State().Table().GroupName(f.Address)
-		return f.Code == string(fault.VIPNoListener) && !answered[f.Address] && !p.Reporter.sockets.Misses(f.Address, group)
-	}
-	n.last = notes{slices.DeleteFunc(slices.Clone(list), weak), time.Now(), since}
 	return list
 }
 
-// standingNotes returns the newest notes without waiting. It has them renewed only after a change, or while one tells of
-// the clients, so that an idle owner pays nothing. troubled counts the ports whose clients fail.
-func (p *Prover) standingNotes(own api.NodeStatus, state fsm.State, troubled int, now time.Time) notes {
+// standingNotes returns the newest notes without waiting. The record needs them only to explain the ports whose clients
+// fail, which troubled counts, so an idle owner pays nothing.
+func (p *Prover) standingNotes(own api.NodeStatus, troubled int, now time.Time) []api.Fault {
 	n := &p.notes
-	changed := n.revision != state.Revision() || n.vips != own.VIPCount || n.troubled < troubled
-	n.troubled = troubled
-	select {
-	case <-n.tracked:
-		changed = true
-		p.Reporter.sockets.Forget()
-	default:
+	if troubled == 0 {
+		n.troubled = 0
+		n.list.Store(nil)
+		return nil
 	}
-	n.tracked, n.revision, n.vips = p.Tracker.Changed(), state.Revision(), own.VIPCount
-	if changed {
-		n.changed = now
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	age := now.Sub(n.last.found)
-	// A note names only the first of its VIPs.
-	concerns := func(f api.Fault) bool {
-		return f.Address.IsValid() && (f.More > 0 || slices.Contains(own.VIPs, f.Address))
-	}
-	stands := age < notesAge && slices.ContainsFunc(n.last.list, concerns)
-	settled := !n.changed.IsZero() && now.Sub(n.changed) >= notesDelay
-	if !n.looking && (settled || stands && (changed || age >= notesRenewal)) {
-		since := now
-		if settled {
-			since, n.changed = n.changed, time.Time{}
-		}
-		n.looking = true
+
+	if due := troubled != n.troubled || now.Sub(n.looked) >= notesRenewal; due && n.looking.CompareAndSwap(false, true) {
+		n.looked = now
+		n.troubled = troubled
 		go func() {
-			p.findNotes(own, since)
-			n.mu.Lock()
-			defer n.mu.Unlock()
-			n.looking = false
+			defer n.looking.Store(false)
+			n.list.Store(new(p.findNotes(own)))
 		}()
 	}
-	if !stands {
-		return notes{}
-	}
-	return n.last
+	return *cmp.Or(n.list.Load(), new([]api.Fault))
 }
 
 // listening returns a note for each group with a VIP that has no service, and on which its tracked program does not listen.
-// answered has those on which it does.
-func (r *Reporter) listening(own api.NodeStatus) (list []api.Fault, answered map[netip.Addr]bool) {
-	answered = map[netip.Addr]bool{}
+func (p *Prover) listening(own api.NodeStatus) (list []api.Fault) {
 	if len(own.VIPs) == 0 || len(own.Track) == 0 {
-		return nil, answered
+		return nil
 	}
+	r, used := p.Reporter, p.audience(own.VIPs).Used
 	c, groups := r.cfg.Cluster, r.services(r.replica.State())
 	for _, group := range slices.Sorted(maps.Keys(groups)) {
 		runs := func(t api.Tracked) bool {
@@ -222,13 +167,14 @@ func (r *Reporter) listening(own api.NodeStatus) (list []api.Fault, answered map
 		f, count := reply.Fault(fault.VIPNoListener, ""), 0
 		for _, a := range without(own.VIPs, without(own.VIPs, groups[group].Bare)) {
 			at := r.sockets.Elsewhere(a, group, uint16(c.Port), uint16(c.GossipPort), r.cfg.API.Listen.Port(), r.cfg.API.Metrics.Port())
-			if !at.IsValid() {
-				answered[a] = true
+			missing := netip.AddrPortFrom(a, at.Port())
+			usesOthers := !slices.Contains(used, missing) && slices.ContainsFunc(used, func(u netip.AddrPort) bool { return u.Addr() == a })
+			if !at.IsValid() || usesOthers {
 				continue
 			}
 			if count == 0 {
 				f.Address, f.Message = a, fmt.Sprintf("a program listens on %s, but not on the VIP %s", at, a)
-				f.Ports = ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(a, at.Port()))
+				f.Ports = ipvs.ServiceAt(ipvs.TCP, missing)
 			}
 			count++
 		}
@@ -240,5 +186,5 @@ func (r *Reporter) listening(own api.NodeStatus) (list []api.Fault, answered map
 			list = append(list, f)
 		}
 	}
-	return list, answered
+	return list
 }
