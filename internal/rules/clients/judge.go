@@ -457,12 +457,16 @@ func (f Facts) inherited(d Director, serviceWorks bool) []Cause {
 }
 
 // suspicions returns the faults because of which the clients that should reach d may get nothing. Only the measurement
-// tells how many they are, and a port that it has just seen served refutes a note about that port.
+// tells how many they are, and a port that it has just seen served refutes a note.
 func (f Facts) suspicions(d Director) (list []Cause) {
 	for _, o := range f.faultsOn(d, fault.VIPNoListener, fault.VIPPortsClosed, fault.Firewall, fault.VIPContested) {
 		ofService := o.Service != ipvs.ServiceKey{}
 		onlyDelaysClosing := o.Code == string(fault.Firewall) && !ofService
-		refutes := func(p api.Port) bool { return p.State == api.ClientsServed && concerns(o, p, d.Name) }
+		subject := o
+		if !ofService { // a tracked program's ports may not be meant for clients, so any port of the VIP will do
+			subject.Ports = ipvs.ServiceKey{}
+		}
+		refutes := func(p api.Port) bool { return p.State == api.ClientsServed && concerns(subject, p, d.Name) }
 		refutable := o.Severity == api.Note && o.More == 0 && o.Code != string(fault.VIPContested)
 		if onlyDelaysClosing || refutable && d.Replies && slices.ContainsFunc(d.Ports, refutes) {
 			continue

@@ -53,6 +53,9 @@ func TestJudge(t *testing.T) {
 		f.Faults = append(f.Faults, api.Fault{Code: string(fault.Firewall), Nodes: []string{"d1"}, Service: serviceAt(vipA, 80), Message: "drops"})
 	}
 	noted := func(f *Facts) { f.Faults[0].Severity = api.Note }
+	helper := func(f *Facts) {
+		f.Faults = append(f.Faults, api.Fault{Code: string(fault.VIPNoListener), Severity: api.Note, Address: vipA, Ports: serviceAt(vipA, 2)})
+	}
 	unfit := func(f *Facts) { f.Directors[0].Eligible = false }
 	unheard := func(f *Facts) { f.Unheard = true }
 	silent := func(f *Facts) { f.Directors[0].Silent = "eth0" }
@@ -152,6 +155,7 @@ func TestJudge(t *testing.T) {
 		"nor failed health checks":              {[]change{services(vipA, ignored), replies}, api.ClientsNotServed, outage, "no healthy server in tcp://10.9.0.100:80"},
 		"replies overrule a firewall's note":    {[]change{services(vipA, works), closedFor, noted, replies, port(api.ClientsServed, serviceAt(vipA, 80))}, api.ClientsServed, service, ""},
 		"but not those of another port":         {[]change{services(vipA, works), closedFor, noted, replies, port(api.ClientsServed, ipvs.ServiceKey{})}, api.ClientsPartly, service, "drops"},
+		"a helper that listens elsewhere":       {[]change{bare, helper, replies, port(api.ClientsServed, ipvs.ServiceKey{})}, api.ClientsServed, service, ""},
 		"a note beside a failing port":          {[]change{services(vipA, works, works), closedFor, serviceFails}, api.ClientsPartly, outage, failing},
 		"and weaken a silent gateway":           {[]change{bare, silent, replies}, api.ClientsPartly, service, "neither another member nor the gateway is heard on eth0"},
 		"no IPVS beside a program":              {[]change{bare, services(vipB, works), having(fault.NoIPVS, api.Attention, "d1")}, api.ClientsPartly, service, "no-ipvs"},

@@ -122,7 +122,7 @@ type hostNotes struct {
 
 // findNotes returns the faults that take a reading of this host's sockets or firewall.
 func (p *Prover) findNotes(own api.NodeStatus) []api.Fault {
-	list := p.listening(own)
+	list := p.Reporter.listening(own)
 	if p.ClosedPorts != nil {
 		list = append(list, p.ClosedPorts()...)
 	}
@@ -151,11 +151,10 @@ func (p *Prover) standingNotes(own api.NodeStatus, troubled int, now time.Time) 
 }
 
 // listening returns a note for each group with a VIP that has no service, and on which its tracked program does not listen.
-func (p *Prover) listening(own api.NodeStatus) (list []api.Fault) {
+func (r *Reporter) listening(own api.NodeStatus) (list []api.Fault) {
 	if len(own.VIPs) == 0 || len(own.Track) == 0 {
 		return nil
 	}
-	r, used := p.Reporter, p.audience(own.VIPs).Used
 	c, groups := r.cfg.Cluster, r.services(r.replica.State())
 	for _, group := range slices.Sorted(maps.Keys(groups)) {
 		runs := func(t api.Tracked) bool {
@@ -167,14 +166,12 @@ func (p *Prover) listening(own api.NodeStatus) (list []api.Fault) {
 		f, count := reply.Fault(fault.VIPNoListener, ""), 0
 		for _, a := range without(own.VIPs, without(own.VIPs, groups[group].Bare)) {
 			at := r.sockets.Elsewhere(a, group, uint16(c.Port), uint16(c.GossipPort), r.cfg.API.Listen.Port(), r.cfg.API.Metrics.Port())
-			missing := netip.AddrPortFrom(a, at.Port())
-			usesOthers := !slices.Contains(used, missing) && slices.ContainsFunc(used, func(u netip.AddrPort) bool { return u.Addr() == a })
-			if !at.IsValid() || usesOthers {
+			if !at.IsValid() {
 				continue
 			}
 			if count == 0 {
 				f.Address, f.Message = a, fmt.Sprintf("a program listens on %s, but not on the VIP %s", at, a)
-				f.Ports = ipvs.ServiceAt(ipvs.TCP, missing)
+				f.Ports = ipvs.ServiceAt(ipvs.TCP, netip.AddrPortFrom(a, at.Port()))
 			}
 			count++
 		}
