@@ -157,10 +157,11 @@ func (d door) closedToClients(p programs) (closed tally, vips map[netip.Addr]boo
 			holes = widen(holes, netip.Addr{}, key, at)
 		}
 		named := portsText(shorten.Names(ports, len(ports), portNumber)) + either(len(ports) == 1, ", which has", ", which have")
+		retired := netip.AddrPortFrom(first.Addr, first.Port)
 		closed.add(d.table, fault.Fault{
 			Code: fault.ServedPortClosed, Subject: subjectOf(ports), Object: "vip " + first.Addr.String(),
 			Message: fmt.Sprintf("%s drops new connections to %s had clients (%s)", ownerOf(at, Opening), named, at),
-			Remedy:  fmt.Sprintf("%s; if the port is retired, run: ipvs-ha forget %s", admit(holes), netip.AddrPortFrom(first.Addr, first.Port)),
+			Remedy:  fmt.Sprintf("%s; if the port is retired, run: ipvs-ha forget %s", admit(holes), retired),
 		})
 	}
 	return closed, vips

@@ -212,7 +212,8 @@ func (w *Watcher) look(last survey) (survey, error) {
 		}
 		key := service.Key
 		add := func(at Kind, code fault.Code, f Finding) {
-			found[at].add(s.table, fault.Fault{Code: code, Subject: fault.Subject{Service: key, Ports: f.port}, Message: f.Message, Remedy: f.Remedy})
+			subject := fault.Subject{Service: key, Ports: f.port}
+			found[at].add(s.table, fault.Fault{Code: code, Subject: subject, Message: f.Message, Remedy: f.Remedy})
 		}
 		links := entrances(d.own(key.Addr), d.outer)
 		all := h.examine(key, key, service, netip.Addr{}, links)
