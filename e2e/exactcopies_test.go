@@ -37,7 +37,7 @@ func startMarked(t *testing.T, options ...option) *lab {
 	return w
 }
 
-// awaitKnows waits until the row of n in status sync has the words, and --check has no complaint.
+// awaitKnows waits until the row of n in status sync has the words, and --check complains only of unlike copies.
 func (n *node) awaitKnows(words ...string) {
 	n.lab.t.Helper()
 	n.lab.awaitWithin(comparing, fmt.Sprintf("%q in status sync", words), func() error {
@@ -49,8 +49,8 @@ func (n *node) awaitKnows(words ...string) {
 				return fmt.Errorf("%s", out)
 			}
 		}
-		if check, code := n.ha("status", "sync", "--check"); code != 0 {
-			return fmt.Errorf("%s", check)
+		if check, code := n.ha("status", "sync", "--check"); (code != 0) != strings.Contains(row, "unlike") {
+			return fmt.Errorf("--check exits with %d: %s", code, check)
 		}
 		n.lab.t.Logf("\n%s", out)
 		return nil

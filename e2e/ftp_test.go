@@ -123,13 +123,14 @@ func TestFTP(t *testing.T) {
 		}
 	}
 	l.startAll()
-	healthy := func() error {
-		for _, args := range [][]string{{"status", "--check"}, {"status", "sync", "--check"}} {
-			if out, code := l.nodes[0].ha(args...); code != 0 {
-				return errors.New(out)
-			}
+	// No standby can copy the persistence on port 21 exactly, once that has had clients.
+	healthy := func(hadClients bool) error {
+		if out, code := l.nodes[0].ha("status", "--check"); code != 0 {
+			return errors.New(out)
 		}
-		return nil
+		out, code := l.nodes[0].ha("status", "sync", "--check", "-o", "json")
+		onlyUnlike := strings.Count(out, `"code"`) == 1 && strings.Contains(out, `"code": "unlike"`)
+		return unless(hadClients && onlyUnlike || !hadClients && code == 0, "%s", out)
 	}
 	t.Log(l.awaitLeader().mustApply(vips+services, "apply", "-f", "-"))
 
@@ -137,7 +138,7 @@ func TestFTP(t *testing.T) {
 		if helper {
 			l.run("modprobe", "ip_vs_ftp")
 		}
-		l.await("healthy cluster", healthy)
+		l.await("healthy cluster", func() error { return healthy(helper) })
 		var sessions []*ftpSession
 		for _, from := range []string{"10.9.0.51", "10.9.0.52"} {
 			var opening sync.WaitGroup

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestStatusSyncNotes: a guess is not called all, the slow reader is named, and neither fails the check.
+// TestStatusSyncNotes: a guess is not called all, the slow reader is named, and only a copy that is unlike fails the check.
 func TestStatusSyncNotes(t *testing.T) {
 	c := newCLI(t)
 	c.agent.status = synced()
@@ -15,7 +15,7 @@ func TestStatusSyncNotes(t *testing.T) {
 	out := c.must("", "status", "sync")
 	for _, want := range []string{
 		"50001 (3 guessed), 1.2 s ago", "50001 (1 unlike), 1 min ago", " proc ", " bpf ",
-		"note: d1: it has no BTF", "note: d2: the service", "note: d3: its kernel cannot",
+		"note: d1: it has no BTF", "note: d2: the service", "attention: d3: its kernel cannot",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %q in\n%s", want, out)
@@ -24,6 +24,12 @@ func TestStatusSyncNotes(t *testing.T) {
 	if strings.Contains(out, "all") {
 		t.Errorf("says all:\n%s", out)
 	}
+
+	out, _, code := c.run("", "status", "sync", "--check")
+	if code != exitFailed || strings.Count(out, "\n") != 1 || !strings.Contains(out, "d3: its kernel cannot") {
+		t.Errorf("an unlike copy: exit status %d:\n%s", code, out)
+	}
+	n[2].Connections.Outdated = 1
 	c.must("", "status", "sync", "--check")
 }
 

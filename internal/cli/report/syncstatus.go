@@ -39,7 +39,7 @@ agent started:
 
 KNOWS does not say "all" while the service or the forwarding method of some copies is
 guessed, or is unlike the original's, or while the server of a persistent client is
-outdated. That is a note, which --check ignores.
+outdated. Of these, only copies that are unlike fail --check.
 
 READER is how a director reads its connections: from /proc while that suffices, otherwise
 with BPF.
@@ -53,9 +53,9 @@ If a service has snat, a second table shows the limits of source NAT: the entrie
 conntrack table, and the ports in use towards the server that has the fewest left. A line
 below it says how many source addresses the busiest server needs at the present rate.
 
---check is for monitoring: it prints only the standbys that may lack connections, or that
-new ones do not reach, and exits with status 1 if there are any. It ignores problems that
-clear within 2 s.`,
+--check is for monitoring: it prints only the standbys that may lack connections, that
+have unlike copies, or that new connections do not reach, and exits with status 1 if there
+are any. It ignores problems that clear within 2 s.`,
 		Example: `  ipvs-ha status sync
   ipvs-ha status sync --check`,
 		Args: cobra.NoArgs,
@@ -294,6 +294,12 @@ func lackingStandbys(s api.Status) []api.Fault {
 				Message: noMessages + ": " + p.Problem, Remedy: p.Remedy,
 			})
 		}
+		if c := n.Connections; c != nil && c.Unlike > c.Outdated {
+			list = joinFault(list, api.Fault{
+				Code: string(fault.Unlike), Severity: api.Attention, Nodes: []string{n.Name}, Remedy: fault.Unlike.Rule().Remedy,
+				Message: "its kernel cannot give some copies their original's service, forwarding method or server, so they may end after a failover",
+			})
+		}
 	}
 	return list
 }
@@ -367,9 +373,6 @@ func syncFaults(s api.Status) (list []api.Fault) {
 		if c.Outdated > 0 {
 			note(fault.OutdatedTemplates, "it would send some persistent clients back to a server that they have left, "+
 				"because its kernel keeps that choice for their older connections")
-		}
-		if c.Unlike > c.Outdated {
-			note(fault.Unlike, "its kernel cannot give some copies their original's service, forwarding method or server, so they may end after a failover")
 		}
 		if c.ReaderProblem != "" {
 			note(fault.Reader, c.ReaderProblem)
