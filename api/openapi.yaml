@@ -1812,6 +1812,7 @@ components:
         counts: {type: object, additionalProperties: {type: integer}, description: "The number of services or addresses in each of groups, if the fault stands for those of several."}
         reason: {type: string, description: "The cause of an outage as a sentence, where nodes, object and message do not say enough."}
         unready: {type: boolean, description: "A standby with this fault could not start its program. It stays eligible, as a last resort."}
+        planned: {type: boolean, description: "A fault that is no note follows from an operator's choice, such as a drain. No wait ends it, so a deployment may go on."}
     Tracked:
       type: object
       required: [kind, name]

@@ -56,6 +56,9 @@ type Fault struct {
 
 	// Unready means that a standby with this fault could not start its program. It stays eligible, as a last resort.
 	Unready bool `json:"unready,omitempty"`
+	// Planned means that a fault which is no note follows from an operator's choice, such as a drain. No wait ends it, so
+	// a deployment may go on.
+	Planned bool `json:"planned,omitempty"`
 }
 
 // Concerns reports whether a director's fault counts for the named group.

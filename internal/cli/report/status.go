@@ -45,8 +45,8 @@ the last lines have the fingerprints of the secrets that the agents have loaded.
 and exits with status 1 if there are any. Status 0 means that every VIP has one owner,
 what it tracks works there, no port's TCP clients keep failing, every member has the current
 table, and another director could take over. It ignores faults that clear within 2 s, such as
-a failover, and planned states, such as a drained director or a single one. It also passes
-two directors without cluster.pair, although they do not fail over.`,
+a failover, and a cluster with a single director. A drain excuses a director's absence for
+ten minutes, and its other faults for an hour.`,
 		Example: `  ipvs-ha status
   ipvs-ha status -o wide
   ipvs-ha status --check`,

@@ -247,7 +247,7 @@ const (
 	OldRelease     Code = "old-release"     // a member's version of ipvs-ha is too old for some changes that the cluster has stored
 	Holding        Code = "holding"         // a director keeps the VIPs without a majority, because of `cluster.on_quorum_loss: hold`
 	OneDirector    Code = "one-director"    // the cluster has only one director, so there is no standby
-	TwoVoters      Code = "two-voters"      // the cluster has only two voting nodes, so it loses its majority if either one fails
+	TwoVoters      Code = "two-voters"      // the cluster has only two voting nodes and is no pair, so it [cannot fail over](#how-long-an-excuse-lasts)
 	HoldIgnored    Code = "hold-ignored"    // `cluster.on_quorum_loss: hold` has no effect, because the cluster is not exactly two directors
 	RejectedPeer   Code = "rejected-peer"   // this node has rejected another node, which failed authentication or has a different cluster name
 	OtherCluster   Code = "other-cluster"   // another cluster of the same name is running

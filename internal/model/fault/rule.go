@@ -146,7 +146,7 @@ var rules = map[Code]Rule{
 	NoPromptSync: {Severity: Note, Scope: OfServices, Remedy: "set sync: {prompt: false} in the table"},
 	Reader:       {Severity: Note, Remedy: "give the BPF reader what it lacks, if there are many connections or services with marks"},
 	Guessed:      {Severity: Note, Remedy: "let each director use the reader bpf, which needs a current release"},
-	Unlike:       {Severity: Note, Remedy: `after a change of forward, wait for the older connections to end; otherwise see "Exact copies" in connections.md`},
+	Unlike:       {Severity: Attention, Remedy: `after a change of forward, wait for the older connections to end; otherwise see "Exact copies" in connections.md`},
 
 	OutdatedTemplates: {Severity: Note, Remedy: `before a move to this director, wait until those connections have ended; see "Persistence" in connections.md`},
 	Unrenewed:         {Severity: Note, Scope: OfServices, Remedy: "run ipvs-ha doctor on that director"},
@@ -272,7 +272,7 @@ var rules = map[Code]Rule{
 	OldRelease:     {Severity: Attention, Remedy: "upgrade it; the members then compare their tables"},
 	Holding:        {Severity: Attention, Remedy: "bring the other director back"},
 	OneDirector:    {Severity: Note, Remedy: "add a second one, and a witness or cluster.pair"},
-	TwoVoters:      {Severity: Note, Remedy: "set cluster.pair: true on both directors and restart their agents, or add a witness"},
+	TwoVoters:      {Severity: Attention, Remedy: "set cluster.pair: true on both directors and restart their agents, or add a witness"},
 	HoldIgnored:    {Severity: Note, Remedy: "remove it"},
 	RejectedPeer:   {Severity: Note, Remedy: "compare cluster.name and cluster.secret_file on both nodes"},
 	OtherCluster:   {Severity: Attention, Remedy: "stop the agents of the cluster that you do not want, run ipvsadm -C there, and delete their data directories"},

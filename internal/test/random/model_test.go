@@ -175,9 +175,14 @@ func (r *run) onlyFaulty(except *host) bool {
 		!r.some(func(h *host) bool { return h != except && r.faulty(h) || h.standing == retired && h.running() })
 }
 
+// twoVoters reports whether a removal has left two nodes that are no pair.
+func (r *run) twoVoters() bool {
+	return !r.pair() && len(r.where(func(h *host) bool { return h.standing != retired })) == 2
+}
+
 // mustPass reports whether status --check must exit with 0: all is intact, but for one director that is drained and stopped.
 func (r *run) mustPass() bool {
-	if !r.some(func(h *host) bool { return r.able(h) && h.drained == no }) || !r.primariesReady() {
+	if !r.some(func(h *host) bool { return r.able(h) && h.drained == no }) || !r.primariesReady() || r.twoVoters() {
 		return false
 	}
 	return r.intact() || r.some(func(h *host) bool {
@@ -187,6 +192,9 @@ func (r *run) mustPass() bool {
 
 // lack returns why status --check must fail even though owner serves, or "".
 func (r *run) lack(owner *host) string {
+	if r.twoVoters() {
+		return "two nodes cannot fail over"
+	}
 	for _, h := range r.where(func(h *host) bool { return h.standing != retired && h.drained == no }) {
 		if !h.awake() || r.isolated(h) {
 			return h.name + " is away, and not drained"

@@ -133,7 +133,7 @@ func (h *host) verdict() (v verdict) {
 	return v
 }
 
-var allIsWell = regexp.MustCompile(`^lab: (all is well|OK apart|\d+ faults? needs? attention|without cluster.pair|\w+ (has been serving|serves))`)
+var allIsWell = regexp.MustCompile(`^lab: (all is well|OK apart|\d+ faults? needs? attention|\w+ (has been serving|serves))`)
 
 // printedVerdict asks the commands, as an operator and a monitoring system do.
 func (h *host) printedVerdict() verdict {

@@ -38,6 +38,8 @@ type view struct {
 
 	syncInterface bool // this node has sync.interface
 
+	// drained says for how long each drained director has been that, at least.
+	drained map[string]time.Duration
 	// forming is the result of formation.note.
 	forming bool
 }
@@ -91,6 +93,7 @@ func join(list []api.Fault, f api.Fault) []api.Fault {
 	for i, o := range list {
 		if o.Code == f.Code && o.Severity == f.Severity && o.Object == f.Object && o.Message == f.Message && o.Remedy == f.Remedy && o.Groups == f.Groups {
 			list[i].Nodes = append(o.Nodes, f.Nodes...)
+			list[i].Planned = o.Planned && f.Planned
 			list[i].Blocks = o.Blocks || f.Blocks
 			return list
 		}
@@ -253,9 +256,7 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 		}
 		return []api.Fault{f}
 	case n.State == api.StateUnreachable && n.Drained && !v.isElsewhere(m):
-		f := reply.Fault(fault.Unreachable, "drained by the operator, and cannot be reached")
-		f.Severity, f.Blocks, f.Remedy = api.Note, true, "when it is back, and unless ipvs-ha turn has drained it: ipvs-ha undrain NODE"
-		return []api.Fault{f}
+		return []api.Fault{drainedAndAbsent(n)}
 	case n.State == api.StateUnreachable:
 		f := reply.Fault(fault.Unreachable, "cannot be reached")
 		if m.Name == m.ID && m.Address != "" && m.Address != m.ID { // it has never answered
@@ -284,12 +285,8 @@ func (v view) faultsOf(i int, serving *api.Serving) []api.Fault {
 		return []api.Fault{f}
 	}
 	faults := slices.Clone(n.Faults)
-	if n.Drained && !servesAny(n) { // planned work
-		for i := range faults {
-			if code := fault.Code(faults[i].Code); code != fault.Diverged && code != fault.Disputed && code != fault.Copied && code != fault.SameName { // no planned work explains these
-				faults[i].Severity = api.Note
-			}
-		}
+	for i := range faults {
+		v.excuseByDrain(n, &faults[i])
 	}
 	if serving != nil && serving.Node != n.Name && v.elsewhere(serving.Node) {
 		faults = slices.DeleteFunc(faults, func(f api.Fault) bool { return f.Code == string(fault.NoVIPInterface) })
@@ -325,13 +322,9 @@ func (v view) elsewhere(node string) bool {
 	return slices.ContainsFunc(v.nodes, func(n api.NodeStatus) bool { return n.Name == node && n.Serving != nil && n.Fence == "" })
 }
 
-// needsBothHosts reports whether the VIPs stop with either of two voters, which are not about to become a pair.
-func (v view) needsBothHosts() bool {
-	voters, _ := v.quorum()
-	p := v.state.Pair
-	pairs := p.Peer != "" || p.Wanted && p.Obstacle == ""
-	return voters == 2 && !pairs && !v.hold && v.needsMajority() && !v.elsewhere(v.state.ActiveName)
-}
+// needsBothHosts reports whether traffic needs the majority of two voters. It does not if the routers fall back to the
+// reserves of anycast groups, or if another program moves the addresses.
+func (v view) needsBothHosts() bool { return v.needsMajority() && !v.elsewhere(v.state.ActiveName) }
 
 // clusterFaults returns the faults of the cluster as a whole.
 func (v view) clusterFaults() (list []api.Fault) {
@@ -382,15 +375,10 @@ func (v view) clusterFaults() (list []api.Fault) {
 		if directors > 1 {
 			f.Message, f.Remedy = "not highly available: the peer does not vote yet", "check again in a moment; then look for errors in its agent's log"
 		}
+	case voters == 2 && !paired && (directors > 1 || v.needsBothHosts()):
+		list = append(list, v.twoVoters(witnesses))
 	case directors == 1:
 		add(fault.OneDirector, "not highly available: there is one director")
-	case v.needsBothHosts():
-		add(fault.TwoVoters, "not highly available: the two directors are no pair, so %s", fault.EitherHost)
-	case voters == 2 && !paired:
-		add(fault.TwoVoters, "not highly available: with two voting nodes the loss of either ends changes and failover")
-		if v.state.Pair.Wanted && v.state.Pair.Obstacle == "" {
-			list[len(list)-1].Remedy = "the two become a pair once they have met, if both have cluster.pair"
-		}
 	}
 	if v.hold && (voters > 2 || voters == 2 && witnesses > 0) {
 		add(fault.HoldIgnored, "cluster.on_quorum_loss: hold is ignored: it needs exactly two voting nodes, both directors, but %d of the %d are witnesses", witnesses, voters)

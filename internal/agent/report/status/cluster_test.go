@@ -128,8 +128,8 @@ func TestJudge(t *testing.T) {
 		{"a member went back to an older release", cast("d1", "d2", "d3").raised("d2"), 1, `lb: d1 has been serving for 4 min
 attention: d2 runs an older release, which ignores some of the changes: its table may be wrong; upgrade it; the members then compare their tables`},
 		{"an empty table is no fault", cast("d1", "d2", "d3"), 0, "lb: nothing to serve: the table is empty; d1 is ready"},
-		{"a pair", cast("d1", "d2"), 1, `lb: d1 has been serving for 4 min; without cluster.pair, losing either host stops the VIPs
-note: not highly available: the two directors are no pair, so losing either host stops the VIPs; set cluster.pair: true on both directors and restart their agents, or add a witness`},
+		{"a pair", cast("d1", "d2"), 1, `lb: d1 has been serving for 4 min
+attention: not highly available: the two directors are no pair, so losing either host stops the VIPs; set cluster.pair: true on both directors and restart their agents, or add a witness`},
 		{"one director", cast("d1"), 1, `lb: d1 has been serving for 4 min
 note: not highly available: there is one director; add a second one, and a witness or cluster.pair`},
 		{"one of three lost", cast("d1", "d2", "d3").lose("d3"), 1, `lb: d1 has been serving for 4 min
@@ -172,7 +172,7 @@ attention: d2, d3: the kernel has no IPVS; run modprobe ip_vs`},
 			"d2, d3 cannot be reached from d1; if they are running, they may be serving without it; start the agent there, or repair the network; when a majority is lost for good, see: ipvs-ha recover --help"},
 		{"one of two lost", cast("d1", "d2").lose("d2").headless(), 1, "lb: NOBODY SERVES: " +
 			"d2 cannot be reached; without a majority of the 2 voting nodes no director may serve, and changes are refused; start the agent there, or repair the network; when a majority is lost for good, see: ipvs-ha recover --help\n" +
-			"note: not highly available: the two directors are no pair, so losing either host stops the VIPs; set cluster.pair: true on both directors and restart their agents, or add a witness"},
+			"attention: not highly available: the two directors are no pair, so losing either host stops the VIPs; set cluster.pair: true on both directors and restart their agents, or add a witness"},
 		{"one that holds without a quorum, and without ip_vs", cast("d1", "d2").suffer(noIPVS, "d1").lose("d2").headless().holding(), 1, `lb: NOBODY SERVES: on d1, the kernel has no IPVS; run modprobe ip_vs
 attention: d1 serves the VIPs without a quorum (cluster.on_quorum_loss): changes are refused, and the loss of d1 ends service; bring the other director back
 attention: d2: cannot be reached; start the agent there, or repair the network

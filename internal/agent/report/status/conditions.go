@@ -102,9 +102,7 @@ func (r *review) currentTable() string {
 			results = append(results, api.ConditionExcused) // it has not caught up since its start
 		case n.AppliedRevision < due:
 			behind := r.add(fault.Behind, fmt.Sprintf("has revision %d of the table, not yet %d", n.AppliedRevision, max(due, r.table.revision)), n.Name)
-			if n.Drained && !servesAny(n) {
-				behind.Severity = api.Note
-			}
+			r.excuseByDrain(n, behind)
 			results = append(results, explainedBy(behind))
 		case n.AppliedRevision < r.table.revision:
 			results = append(results, api.ConditionExcused)
@@ -173,5 +171,11 @@ func (r *review) excuses(n api.NodeStatus) bool {
 	if len(api.Status{Faults: own}.NeedsAttention()) > 0 {
 		return false
 	}
-	return len(own) > 0 || n.Drained || n.Fit() || n.Stage != api.StageRunning && n.AppliedRevision == 0 || r.serving != nil && r.elsewhere(r.serving.Node)
+
+	// A note that keeps no director from serving says nothing about this one.
+	hinders := func(f api.Fault) bool {
+		return f.Blocks || fault.Code(f.Code).Ranks() || fault.Code(f.Code).Rule().Bars
+	}
+	inGrace := slices.ContainsFunc(own, hinders) || n.Stage != api.StageRunning
+	return inGrace || n.Drained || n.Fit() || r.serving != nil && r.elsewhere(r.serving.Node)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/events"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/reply"
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/internal/linux/boottime"
 	"github.com/ipvs-ha/ipvs-ha/internal/linux/quiet"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
@@ -42,7 +43,8 @@ func (r *Reporter) ReportFaults(ctx context.Context, log *events.Log, tracked fu
 		own, state := r.Own(), r.node.State()
 		faults := own.Faults
 		for _, m := range state.Members {
-			if !m.Reachable && !m.Local && m.Waiting == "" && (!r.replica.State().Director(m.Name).Drained || m.Rejection != "") {
+			excused := r.replica.State().Director(m.Name).Drained && m.Rejection == "" && r.absence(m) < maxAbsence
+			if !m.Reachable && !m.Local && m.Waiting == "" && !excused {
 				f := reply.Fault(fault.Unreachable, "cannot be reached")
 				f.Object = m.Name
 				faults = append(faults, f)
@@ -62,7 +64,8 @@ func (r *Reporter) ReportFaults(ctx context.Context, log *events.Log, tracked fu
 			if code.Rule().Shared {
 				return own.State == api.StateActive
 			}
-			return !own.Drained || servesAny(own) || code.Rule().Told // otherwise it is planned work
+			excused := own.Drained && !servesAny(own) && r.past.drains(boottime.Now())[own.Name] < maxDrain
+			return !excused || code.Rule().Told
 		}
 		for _, e := range w.look(faults, speaks, time.Now()) {
 			log.Add(e)

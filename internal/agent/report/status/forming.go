@@ -71,7 +71,7 @@ func (v view) awaitFirstDirector(f *api.Fault) {
 
 // isFormingStep reports whether every new cluster may have that fault for a moment.
 func isFormingStep(f api.Fault) bool {
-	steps := []fault.Code{fault.NotJoined, fault.Unreachable, fault.CatchingUp, fault.OneDirector, fault.InitialWaits}
+	steps := []fault.Code{fault.NotJoined, fault.Unreachable, fault.CatchingUp, fault.OneDirector, fault.TwoVoters, fault.InitialWaits}
 	return slices.Contains(steps, fault.Code(f.Code))
 }
 

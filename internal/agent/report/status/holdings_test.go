@@ -143,7 +143,7 @@ func TestJudgementOfGroupsWithOneOwner(t *testing.T) {
 		{"the primary is lost", three().lose("d2").owning("b", "").with(replica, "d1", "d3"), "outage partial; no no no no", "lb: NOBODY SERVES group b as far as this node can see: no reachable director is the primary"},
 		{"a failover", three().owning("b", ""), "outage partial; no no yes yes", "lb: NOBODY SERVES group b: a director is taking over"},
 		{
-			"no majority", many(serve("d1", "d2").lose("d2").headless(), ""), "outage none; no no no excused",
+			"no majority", many(serve("d1", "d2").lose("d2").headless(), ""), "outage none; no no no no",
 			"lb: NOBODY SERVES group default: d2 cannot be reached\nlb: NOBODY SERVES group g00 (likewise groups g01, g02, g03 and 28 more): d2 cannot be reached; without a majority",
 		},
 		{"two owners", split().with(takes("b", groupVIP(1)), "d3"), "outage partial; no yes yes yes", "lb: TWO OWNERS of group b: d2 and d3 accept"},

@@ -84,6 +84,7 @@ func (v view) judge(s *api.Status) (mayBeAMove bool) {
 	s.Serving, s.Faults, s.Judgement = r.serving, r.faults, &j
 	for i, f := range s.Faults {
 		s.Faults[i].Everywhere = clients.FailsEverywhere(*s, f)
+		s.Faults[i].Planned = r.isPlanned(f)
 	}
 	return r.moving || r.find("", fault.TwoOwners, fault.VIPUnowned) != nil
 }
@@ -240,20 +241,11 @@ func (r *review) conclude(j *api.Judgement) {
 	default:
 		j.Title = fmt.Sprintf("%d faults need attention", urgent)
 	}
-	if j.State != api.JudgedOutage {
-		j.Title = strings.TrimPrefix(strings.Join(append([]string{j.Title}, r.surprises()...), "; "), "; ")
-	}
-}
 
-// surprises returns the notes that belong in the title, because the operator probably expects the opposite.
-func (r *review) surprises() (list []string) {
-	if r.find("", fault.TwoVoters) != nil && r.needsBothHosts() {
-		list = append(list, "without cluster.pair, "+fault.EitherHost)
+	// This note belongs in the title, because the operator probably expects the opposite.
+	if f := r.find("", fault.SecondCopy); f != nil && j.State != api.JudgedOutage {
+		j.Title = strings.TrimPrefix(j.Title+"; a second copy of "+f.Object+" runs on "+shorten.SomeOf(f.Nodes), "; ")
 	}
-	if f := r.find("", fault.SecondCopy); f != nil {
-		list = append(list, "a second copy of "+f.Object+" runs on "+shorten.SomeOf(f.Nodes))
-	}
-	return list
 }
 
 // weakened reports whether the words for who serves are bad news themselves.

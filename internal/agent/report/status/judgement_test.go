@@ -115,6 +115,7 @@ func TestJudgement(t *testing.T) {
 	replica := func(n *api.NodeStatus) {
 		n.Primary, n.Eligible, n.Obstacles = api.PrimaryNo, false, []string{"not the primary"}
 	}
+	voteless := func(n *api.NodeStatus) { n.Eligible, n.Obstacles = false, []string{"not a voter yet"} }
 	partly := func(n *api.NodeStatus) { n.Groups[0].Reason = "not allowed" }
 	sick := func(n *api.NodeStatus) {
 		f := reply.Fault(fault.NoHealthyServer, "all 2 servers fail their checks")
@@ -144,7 +145,6 @@ func TestJudgement(t *testing.T) {
 		// On purpose.
 		{"a single director", serve("d1"), "ok full; yes yes yes excused", healthy},
 		{"a single director with witnesses", serve("d1", "w1", "w2"), "ok full; yes yes yes excused", healthy},
-		{"two voters", serve("d1", "d2"), "ok full; yes yes yes excused", healthy},
 		{"hold", serve("d1", "d2").also(func(v *view) { v.hold = true }), "ok full; yes yes yes excused", healthy},
 		{"replicas", three().with(replica, "d2", "d3"), "ok full; yes yes yes excused", healthy},
 		{"all standbys drained", three().with(drained, "d2", "d3"), "ok full; yes yes yes excused", healthy},
@@ -164,6 +164,7 @@ func TestJudgement(t *testing.T) {
 		{"a standby catches up", pair().with(behind, "d2").with(having(fault.CatchingUp, api.Note, "x"), "d2"), "ok full; yes yes excused excused", healthy},
 		{"a standby has not heard the leader yet", pair().with(restarted(api.StageWarming), "d2"), "ok full; yes yes excused excused", healthy},
 		{"a drained half has just returned", serve("d1", "d2").paired(cluster.PairState{Alone: true, HearsPeer: true, HeardByPeer: true}).with(drained, "d2").with(restarted(api.StageStarting), "d2"), "ok degraded; yes yes excused excused", "lb: d1 serves alone"},
+		{"new standbys have no vote yet", three().with(voteless, "d2", "d3").with(func(n *api.NodeStatus) { n.Stage = api.StageWarming }, "d2"), "ok full; yes yes yes excused", healthy},
 		{"a cold standby", pair().with(having(fault.NotSynced, api.Note, "x"), "d2"), "ok full; yes yes yes excused", healthy},
 		{"a change on its way", three().also(func(v *view) { v.table.revision = 10 }), "ok full; yes yes excused yes", healthy},
 		{"a new VIP", three().with(holdingOnly(vipA), "d1").also(func(v *view) { v.table.fresh = []netip.Addr{vipB} }), "ok full; excused yes yes yes", healthy},
@@ -212,6 +213,9 @@ func TestJudgement(t *testing.T) {
 		{"a stranger is rejected", three().also(func(v *view) { v.state.Rejected = []string{"10.9.0.66: x"} }), "ok full; yes yes yes yes", healthy},
 
 		// Other faults that need attention.
+		{"two voters", serve("d1", "d2"), "attention full; yes yes yes no", healthy + "; 1 fault needs attention"},
+		{"no standby, and only a note about something else", three().with(having(fault.NoGateway, api.Note, "x"), "d2", "d3"), "attention full; yes yes yes no", healthy},
+		{"the standbys stay without a vote", three().with(voteless, "d2", "d3"), "attention full; yes yes yes no", healthy},
 		{"a pair with one member", serve("d1").also(func(v *view) { v.state.Pair.Wanted = true }), "attention full; yes yes yes no", healthy + "; 1 fault needs attention"},
 		{"the other half does not vote", serve("d1", "d2").also(func(v *view) { v.state.Pair.Wanted, v.state.Members[1].Voter = true, false }), "attention full; yes yes yes no", healthy},
 		{"the half that yields after both have recovered", serve("d1").with(func(n *api.NodeStatus) { n.Serving, n.Fence = nil, "shut" }, "d1").

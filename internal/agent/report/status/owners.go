@@ -94,6 +94,7 @@ func (v view) owners() (names []string) {
 func (r *review) unknownOwner() string {
 	if f := r.find(r.serving.Node, fault.Unreachable); f != nil {
 		f.Severity = api.Attention
+		f.Planned = false
 	} else if r.find("", fault.OtherCluster) == nil {
 		r.faults = append(r.faults, newFault(fault.Unreachable, "serves, but cannot be reached", r.serving.Node))
 	}

@@ -49,8 +49,8 @@ note: d1: heartbeat path router: silent; if you can, let the gateway route UDP t
 		"just begun": {cast("d1", "d2").paired(cluster.PairState{Starting: true, Paths: broken}), healthy + `
 note: d1: the heartbeats have just begun, and not all paths have been heard yet`},
 		"one key": {oneKey, healthy + `
-attention: cluster.pair has no effect; set cluster.pair on two directors, or on none, and restart their agents
-note: not highly available: the two directors are no pair, so losing either host stops the VIPs; set cluster.pair: true on both directors and restart their agents, or add a witness`},
+attention: not highly available: the two directors are no pair, so losing either host stops the VIPs; set cluster.pair: true on both directors and restart their agents, or add a witness
+attention: cluster.pair has no effect; set cluster.pair on two directors, or on none, and restart their agents`},
 		"alone": {cast("d1", "d2").lose("d2").paired(cluster.PairState{Alone: true, Paths: broken}), `lb: d1 serves alone: d2 does not answer on any path
 attention: d1 serves alone: d2 does not answer on any path; changes are refused; start the agent on d2, or repair the network; if d2 is off and a change cannot wait, run on d1: ipvs-ha recover --dead d2
 attention: d2: cannot be reached; start the agent there, or repair the network`},
@@ -104,17 +104,6 @@ func TestOnlyALinkThatNeverWorkedIsANote(t *testing.T) {
 		}
 		if !cmp.Equal(got, step.want) {
 			t.Errorf("step %d: got %v, want %v", i, got, step.want)
-		}
-	}
-}
-
-func TestTwoVotersAreInTheTitle(t *testing.T) {
-	for hold, want := range map[bool]string{false: "without cluster.pair, losing either host stops the VIPs", true: ""} {
-		v, s := cast("d1", "d2"), api.Status{}
-		v.hold = hold
-		v.judge(&s)
-		if j := s.Judgement; j.Title != want || j.State != api.JudgedOK || j.Standby != api.ConditionExcused {
-			t.Errorf("hold %v: %+v", hold, j)
 		}
 	}
 }

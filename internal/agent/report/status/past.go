@@ -87,13 +87,25 @@ func (p *past) settled(now time.Duration) (ipvs.Table, uint64) {
 	return p.tables[0].table, p.tables[0].revision
 }
 
-// longDrains returns a note for each director whose drain may be forgotten. It counts from this agent's start at most.
-func (p *past) longDrains(nodes []api.NodeStatus, now time.Duration) (list []api.Fault) {
+// drains returns for how long each drained director has been that. It counts from this agent's start at most.
+func (p *past) drains(now time.Duration) map[string]time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
+	lasted := map[string]time.Duration{}
+	for name, since := range p.drained {
+		lasted[name] = now - since
+	}
+	return lasted
+}
+
+// longDrains returns a note for each director whose drain may be forgotten.
+func (p *past) longDrains(nodes []api.NodeStatus, now time.Duration) (list []api.Fault) {
+	drains := p.drains(now)
 	for _, n := range nodes {
-		if since, ok := p.drained[n.Name]; ok && now-since >= time.Hour {
-			list = append(list, newFault(fault.DrainedLong, "has been drained for more than "+api.Age(int64((now-since)/time.Second))+", and is missing as a standby", n.Name))
+		if lasted := drains[n.Name]; lasted >= maxDrain {
+			message := "has been drained for more than " + api.Age(int64(lasted/time.Second)) + ", and is missing as a standby"
+			list = append(list, newFault(fault.DrainedLong, message, n.Name))
 		}
 	}
 	return list

@@ -56,6 +56,8 @@ type Config struct {
 	Initial  *initialvips.Writer    // may be nil
 
 	Listeners func() []track.Listener // nil on a witness
+	// Silence says for how long a member has been silent, also before this agent's start. It may be nil.
+	Silence func(name string) time.Duration
 }
 
 // A Reporter answers API requests for the status of the cluster, and judges it.
@@ -73,6 +75,7 @@ type Reporter struct {
 	space    func() nextstart.Space
 	secrets  []string
 	initial  *initialvips.Writer
+	silence  func(name string) time.Duration
 	past     past
 	worked   sync.Map
 	survey   survey
@@ -87,6 +90,7 @@ func New(c Config) *Reporter {
 	return &Reporter{
 		cfg: *c.Settings(), settings: c.Settings, version: c.Version, node: c.Node, replica: c.Replica, director: c.Director, tenure: c.Tenure, pace: c.Pace,
 		outbox: c.Outbox, start: c.Start, space: c.Space, secrets: c.Secrets, initial: c.Initial, sockets: why.Sockets{Tracked: c.Listeners}, started: boottime.Now(),
+		silence: c.Silence,
 	}
 }
 
@@ -159,7 +163,7 @@ func (r *Reporter) view(state cluster.State, replicated fsm.State, nodes []api.N
 	return view{
 		node: r.cfg.Node, hold: r.cfg.Cluster.OnQuorumLoss == configs.Hold, state: state, level: replicated.Level(), nodes: nodes,
 		groups: replicated.Table().Anycast(), owned: replicated.Table().Owned(), vips: len(table.addresses), table: table, gossipPort: int(r.cfg.Cluster.GossipPort),
-		syncInterface: r.cfg.Sync.Interface != "", services: r.services(replicated),
+		syncInterface: r.cfg.Sync.Interface != "", services: r.services(replicated), drained: r.past.drains(boottime.Now()),
 	}
 }
 
@@ -214,15 +218,22 @@ func (r *Reporter) silent(m cluster.Member, object, message string) api.NodeStat
 	if m.Witness {
 		set, obstacles = fsm.Director{}, []string{}
 	}
-	var absent int64
-	if !m.AbsentSince.IsZero() {
-		absent = int64(time.Since(m.AbsentSince) / time.Second)
-	}
 	return api.NodeStatus{
 		Name: m.Name, Address: m.Address, Version: m.Version, Role: RoleName(m.Witness), State: api.StateUnreachable,
-		Obstacles: obstacles, Drained: set.Drained, Preference: set.Preference, AbsentSeconds: absent,
+		Obstacles: obstacles, Drained: set.Drained, Preference: set.Preference, AbsentSeconds: int64(r.absence(m) / time.Second),
 		SyncDaemons: []ipvs.Daemon{}, VIPs: []netip.Addr{}, Faults: []api.Fault{}, Errors: []api.ObjectError{{Object: object, Message: message}},
 	}
+}
+
+// absence returns for how long m has not answered, at least.
+func (r *Reporter) absence(m cluster.Member) time.Duration {
+	switch {
+	case m.AbsentSince.IsZero():
+		return 0
+	case r.silence == nil:
+		return time.Since(m.AbsentSince)
+	}
+	return max(time.Since(m.AbsentSince), r.silence(m.Name))
 }
 
 // Own returns the status of this node, excluding details that only the cluster knows.
