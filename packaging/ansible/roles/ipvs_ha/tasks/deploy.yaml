@@ -89,12 +89,6 @@
   diff: false
   run_once: true
 
-- name: Wait until nothing needs attention
-  ansible.builtin.command: ipvs-ha status --check
-  register: _ipvs_ha_after
+- name: Check the cluster
+  ansible.builtin.import_tasks: check.yaml
   when: not ansible_check_mode
-  until: _ipvs_ha_after.rc == 0
-  retries: 10
-  delay: 3
-  changed_when: false
-  run_once: true

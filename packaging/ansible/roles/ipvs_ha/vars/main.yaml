@@ -48,3 +48,7 @@ _ipvs_ha_self: >-
   | selectattr('name', 'eq', _ipvs_ha_wanted.node) | first | default({}) }}
 _ipvs_ha_order: >-
   {{ ansible_play_batch | zip(ansible_play_batch | map('extract', hostvars, '_ipvs_ha_rank')) | sort(attribute='1') | map('first') | list }}
+
+# The final check prints a list of faults, or nothing if the agent does not answer.
+_ipvs_ha_is_settled: >-
+  {{ _ipvs_ha_after.stdout is truthy and _ipvs_ha_after.stdout | from_json | rejectattr('planned', 'defined') | list is falsy }}
