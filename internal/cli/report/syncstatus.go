@@ -297,7 +297,8 @@ func lackingStandbys(s api.Status) []api.Fault {
 		if c := n.Connections; c != nil && c.Unlike > c.Outdated {
 			list = joinFault(list, api.Fault{
 				Code: string(fault.Unlike), Severity: api.Attention, Nodes: []string{n.Name}, Remedy: fault.Unlike.Rule().Remedy,
-				Message: "its kernel cannot give some copies their original's service, forwarding method or server, so they may end after a failover",
+				Message: "its kernel cannot give some copies their original's service, forwarding method or server, " +
+					"so they may end after a failover",
 			})
 		}
 	}
