@@ -117,6 +117,7 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 	a.reporter = status.New(status.Config{
 		Settings: settings.Get, Version: opts.Version, Node: a.node, Replica: a.replica, Director: reported, Tenure: a.tenure, Pace: a.pace,
 		Outbox: a.unsent, Start: a.startFaults, Space: a.nextStart.Space, Secrets: fingerprints, Initial: a.initial, Listeners: listeners,
+		Silence: func(name string) time.Duration { return a.history.Silence(name) },
 	})
 	kept := history.Config{
 		Name: cfg.Node, DataDir: cfg.DataDir, Node: a.node, Events: a.events, Collector: a.collector, Changed: a.replica.Changed,
