@@ -131,6 +131,10 @@ func concerns(f api.Fault, p api.Port, node string) bool {
 
 // Explain returns the index of the fault that says why the clients of a port on that node fail, or -1.
 func Explain(p api.Port, node string, faults []api.Fault) int {
+	if p.Drained {
+		return -1
+	}
+
 	balanced := p.Service != ipvs.ServiceKey{}
 	codes := slices.Concat(ofServicePorts, ofAnyPort)
 	if !balanced {

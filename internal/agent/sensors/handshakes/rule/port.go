@@ -122,8 +122,7 @@ func (p *Port) Step(o Observation) {
 func (p *Port) add(r result) bool {
 	// The later SYNs of a connection are sampled again.
 	again := r.Outcome == Lost && slices.ContainsFunc(p.results, func(o result) bool { return o.Flow == r.Flow })
-	// The last failures of an outage are reported after its end.
-	if again || r.At.Before(p.retired) || r.Outcome >= Lost && r.At.Before(p.ending.At) {
+	if again || r.At.Before(p.retired) {
 		return false
 	}
 
@@ -224,13 +223,12 @@ func (p *Port) reply(at time.Time) {
 	}
 }
 
-// end ends the verdict. Its failures must not make another.
+// end ends the verdict. Its failures stay, because the success may be a monitor's.
 func (p *Port) end(at time.Time) {
 	if p.proven.State.IsOutage() {
 		p.ending = Ending{At: at, Failed: p.proven.Last}
 	}
 	p.proven = Verdict{}
-	p.results = slices.DeleteFunc(p.results, func(r result) bool { return r.At.Before(at) })
 	p.arrivals.dropFailures()
 }
 

@@ -250,6 +250,17 @@ func TestOutageSoonAfterAnother(t *testing.T) {
 	}
 }
 
+func TestRareMonitorEndsAnOutageButNotTheAlarm(t *testing.T) {
+	for name, of := range map[string]func(Sample) traffic{"regulars": five, "newcomers": newcomers} {
+		w, monitor := newWorld(1), every(25, from(99, replied))
+		w.run(30, together(of(replied), monitor), nil)
+		w.run(40, together(of(dropped), monitor), nil)
+		if v, took := w.run(600, together(of(dropped), monitor), func(s State) bool { return !failsCheck(s) }); took < 600 {
+			t.Errorf("%s: %+v after %d s", name, v, took)
+		}
+	}
+}
+
 func TestSuccessLiftsABan(t *testing.T) {
 	w := newWorld(1)
 	w.run(20, five(replied), nil)

@@ -62,7 +62,7 @@ func (p *Port) judge(now time.Time) {
 	case state == Partly:
 		p.prolong(failures)
 		p.review(now)
-	case p.isProven(p.besideMonitors(failures), now) && p.isLate(failures, now), p.flickers(now):
+	case p.failBesideMonitors(failures, now), p.flickers(now):
 		p.proven = Verdict{State: Partly, Since: failures[0].At, Last: failures[len(failures)-1].At}
 		p.review(now)
 	case state == NoReplies:
@@ -80,26 +80,30 @@ func (p *Port) isUnrefuted(r result) bool {
 	return r.At.After(p.replied)
 }
 
-// isLate reports whether failures have gone on after the last success. Otherwise they were an outage, which is over.
-func (p *Port) isLate(failures []result, now time.Time) bool {
-	succeeded := slices.ContainsFunc(p.results, func(r result) bool {
-		return r.weight <= neutral && r.At.After(failures[0].At) && r.At.Before(failures[len(failures)-1].At)
-	})
-	return succeeded && now.Sub(failures[len(failures)-1].At) < window
-}
-
-// besideMonitors returns the failures since which hardly anybody has been served.
-func (p *Port) besideMonitors(failures []result) []result {
+// failBesideMonitors reports whether the failures have a proof, although somebody else has got through amid them.
+func (p *Port) failBesideMonitors(failures []result, now time.Time) bool {
+	after := func(r result) []result { return filter(failures, func(f result) bool { return f.At.After(r.At) }) }
 	monitors := map[ClientID]bool{}
 	for _, r := range slices.Backward(p.results) {
 		if r.weight != served {
 			continue
 		}
 		if monitors[r.Client] = true; len(monitors) > maxMonitors || !r.regular {
-			return filter(failures, func(f result) bool { return f.At.After(r.At) })
+			failures = after(r)
+			break
 		}
 	}
-	return failures
+	if !p.isProven(failures, now) || now.Sub(failures[len(failures)-1].At) > window {
+		return false
+	}
+
+	// Unless more than a few have failed after the first success, that was the end of an outage.
+	first := slices.IndexFunc(p.results, func(r result) bool { return r.weight <= neutral && r.At.After(failures[0].At) })
+	later := map[ClientID]bool{}
+	for _, r := range after(p.results[max(first, 0)]) {
+		later[r.Client] = true
+	}
+	return first >= 0 && len(later) > maxBanned
 }
 
 // isProven reports whether the failures have one of the three proofs.
@@ -174,7 +178,8 @@ func (p *Port) flickers(now time.Time) bool {
 	}
 
 	// Only the answers tell a scan from the few newcomers that fail beside many that are served.
-	if !p.direct && p.habits.isOpen() && often(recent) && p.replaceNewcomers(filter(p.results, isFailed), now) {
+	lately := filter(p.results, func(r result) bool { return isFailed(r) && now.Sub(r.At) < 2*window })
+	if !p.direct && p.habits.isOpen() && often(recent) && p.replaceNewcomers(lately, now) {
 		return true
 	}
 
@@ -243,7 +248,8 @@ func (p *Port) review(now time.Time) {
 
 	switch {
 	case isCalm, !stays && len(recent) >= 2*calm:
-		p.end(now.Add(-Patience))
+		p.end(now)
+		p.excused = now.Add(-Patience)
 	case stays:
 		p.proven.Failed = count(recent, func(r result) bool { return r.weight >= harmless })
 		p.proven.Sampled = len(recent)
