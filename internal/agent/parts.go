@@ -241,7 +241,7 @@ func (a *Agent) start(ctx context.Context, group *errgroup.Group, log *slog.Logg
 	group.Go(func() error { return a.replica.EndDeadlines(ctx) })
 	group.Go(func() error { return a.replica.WatchServers(ctx) })
 	group.Go(func() error { return a.replica.EndWaits(ctx) })
-	group.Go(func() error { return a.replica.ReportVIPs(ctx, a.events) })
+	group.Go(func() error { return a.replica.ReportChanges(ctx, a.events) })
 	group.Go(func() error {
 		return webhook.Run(recording, webhook.Config{Settings: a.settings, Events: a.events, Faults: a.unsent, Recorder: a.recorder, Logger: log.With("part", "events")})
 	})

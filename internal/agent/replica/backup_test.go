@@ -159,16 +159,11 @@ func TestRestoreRepeatsNoEvents(t *testing.T) {
 	r, log := withServices(t, 0, "").Replica, events.NewLog("d1", nil, slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	added := log.Added()
-	go r.ReportVIPs(ctx, log)
+	go r.ReportChanges(ctx, log)
 	if _, err := replica.NewArchive(r, "lb", [32]byte{}).Restore(ctx, api.Write{ID: "a"}, api.Restore{File: backupOf(t, withServices(t, 1, ""))}); err != nil {
 		t.Fatal(err)
 	}
-	select {
-	case <-added:
-	case <-ctx.Done():
-	}
-	if got, _ := log.Since(0); len(got) != 1 || got[0].Kind != events.Restored {
+	if got := awaitChange(ctx, log); len(got) != 2 || got[0].Kind != events.Restored {
 		t.Errorf("events: %+v", got)
 	}
 }

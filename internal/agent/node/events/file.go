@@ -117,7 +117,8 @@ func readLines[T any](path string, limit int64, valid func(T) bool) (list []T, d
 // e there. It must be called before e is used.
 func (e *Log) OpenFile(dir string) *File {
 	path := filepath.Join(dir, fileName)
-	list, alive, _ := ReadFile(path, 2*maxEventBytes, isEvent, e.log)
+	// The file has a whole Log, and what was appended before it is replaced.
+	list, alive, _ := ReadFile(path, 4*maxEventBytes, isEvent, e.log)
 	e.restore(list)
 	e.alive = alive
 	f := NewFile(path, e, e.log)

@@ -21,6 +21,8 @@ const (
 	maxEvents     = 1000    // that a node remembers
 	maxEventBytes = 1 << 20 // of all remembered events, as JSON
 	maxCause      = 1000    // bytes
+	// minChanges is the room that the kind TableChanged has in a full Log.
+	minChanges = 100
 )
 
 // The kinds of event. Later versions may add kinds; programs must ignore unknown ones.
@@ -54,8 +56,9 @@ const (
 	ServicesDown = "services-down" // too few of their servers are healthy; only on the active director
 	ServicesUp   = "services-up"
 
-	VIPsAdded   = "vips-added" // to the table; only on the node that received the change
-	VIPsRemoved = "vips-removed"
+	TableChanged = "table-changed" // only on the node that received the change, like the next two
+	VIPsAdded    = "vips-added"
+	VIPsRemoved  = "vips-removed"
 
 	RolledBack = "rolled-back" // a change to the table was not confirmed in time
 	Restored   = "restored"    // a backup; only on the node that received it
@@ -95,6 +98,8 @@ type Log struct {
 	newest int     // position of the last event in list, counted from 1 since the agent started
 	former int     // position of the last event of previous runs
 	number int64   // in the id of the last event in list
+	// changes counts the kind TableChanged in list. expired is the position of the last event of another kind that was dropped.
+	changes, expired int
 }
 
 // NewLog returns the empty Log of the node with that name.
@@ -102,10 +107,11 @@ func NewLog(node string, recorder *metrics.Recorder, log *slog.Logger) *Log {
 	return &Log{node: node, log: log, recorder: recorder}
 }
 
-// An event is an api.Event and its line in the File.
+// An event is an api.Event with its line in the File, and its position.
 type event struct {
 	api.Event
-	line []byte
+	line     []byte
+	position int
 }
 
 // Add remembers an event and logs it. The caller sets Kind and Cause. Add sets Node and ID, and Time if
@@ -164,20 +170,39 @@ func (e *Log) remember(added api.Event) {
 		e.log.Error("an event was lost", "event", added.Kind, "error", err)
 		return
 	}
-	e.list = append(e.list, event{added, append(line, '\n')})
+
 	e.newest++
+	e.list = append(e.list, event{added, append(line, '\n'), e.newest})
 	e.size += len(line) + 1
-	for len(e.list) > maxEvents || e.size > maxEventBytes {
-		e.size -= len(e.list[0].line)
-		e.list = slices.Delete(e.list, 0, 1)
+	if added.Kind == TableChanged {
+		e.changes++
 	}
+	for len(e.list) > maxEvents || e.size > maxEventBytes {
+		e.dropOne()
+	}
+}
+
+// dropOne makes room. A program that keeps changing the table must not push out the failovers.
+func (e *Log) dropOne() {
+	i := 0
+	if e.changes > minChanges {
+		i = slices.IndexFunc(e.list, func(one event) bool { return one.Kind == TableChanged })
+	}
+
+	if e.list[i].Kind == TableChanged {
+		e.changes--
+	} else {
+		e.expired = e.list[i].position
+	}
+	e.size -= len(e.list[i].line)
+	e.list = slices.Delete(e.list, i, i+1)
 }
 
 // restore adds the events from previous runs, or those of another member, oldest first. It must not follow Add.
 func (e *Log) restore(list []api.Event) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for _, former := range list[max(0, len(list)-maxEvents):] {
+	for _, former := range list {
 		former.Cause = withoutArguments(former)
 		e.remember(former)
 		e.number = max(e.number, api.EventNumber(former.ID))
@@ -228,6 +253,6 @@ func (e *Log) last(after int64, limit int) []api.Event {
 func (e *Log) since(position int) (list []event, newest int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	count := min(e.newest-position, len(e.list))
-	return slices.Clone(e.list[len(e.list)-count:]), e.newest
+	first, _ := slices.BinarySearchFunc(e.list, position+1, func(one event, wanted int) int { return one.position - wanted })
+	return slices.Clone(e.list[first:]), e.newest
 }

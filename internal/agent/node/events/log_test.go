@@ -69,3 +69,21 @@ func TestOutageIsLoggedAsAWarning(t *testing.T) {
 		t.Errorf("the warnings are %q, want only the start of the outage", got)
 	}
 }
+
+func TestChangesOfTheTablePushOutNoOtherEvents(t *testing.T) {
+	e := &Log{node: "d1", log: slog.New(slog.DiscardHandler)}
+	e.Add(api.Event{Kind: ServersDown})
+	for range 2 * maxEvents {
+		e.Add(api.Event{Kind: TableChanged})
+	}
+	list, positions, newest := e.After(0)
+	if len(list) != maxEvents || list[0].Kind != ServersDown || positions[1] != newest-maxEvents+2 || e.Expired() != 0 {
+		t.Errorf("%d events, the first %s, the second at %d", len(list), list[0].Kind, positions[1])
+	}
+
+	restored := &Log{}
+	restored.restore(append(list, list[1:]...))
+	if list, _ := restored.Since(0); list[0].Kind != ServersDown {
+		t.Errorf("after a restart, the first event is %s", list[0].Kind)
+	}
+}

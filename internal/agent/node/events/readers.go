@@ -10,11 +10,25 @@ import (
 // Since returns the events after position that the Log still holds, oldest first, and the position of the last
 // event. Position 0 is before all events.
 func (e *Log) Since(position int) (list []api.Event, newest int) {
+	list, _, newest = e.After(position)
+	return list, newest
+}
+
+// After is Since with the position of each event. Positions have holes where changes of the table were dropped.
+func (e *Log) After(position int) (list []api.Event, positions []int, newest int) {
 	stored, newest := e.since(position)
 	for _, one := range stored {
 		list = append(list, one.Event)
+		positions = append(positions, one.position)
 	}
-	return list, newest
+	return list, positions, newest
+}
+
+// Expired returns the position of the last event that was dropped, apart from changes of the table.
+func (e *Log) Expired() int {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.expired
 }
 
 // Lines implements Source.

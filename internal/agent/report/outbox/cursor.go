@@ -25,13 +25,12 @@ type cursor struct {
 // openCursors returns a cursor for each receiver. A new receiver continues for those that the configuration no longer
 // has, so that correcting a URL loses nothing. Otherwise it starts at the position begin.
 func openCursors(dir, filePrefix string, receivers []Receiver, e *events.Log, begin int, log *slog.Logger) (cursors []cursor) {
-	list, newest := e.Since(0)
-	first := newest - len(list) // the position before list
-	stored := map[string]int{}  // positions by path
+	list, positions, _ := e.After(0)
+	stored := map[string]int{} // positions by path
 	for path, number := range readNumbers(dir, filePrefix, log) {
 		stored[path] = begin
 		if i := slices.IndexFunc(list, func(e api.Event) bool { return api.EventNumber(e.ID) > number }); i >= 0 {
-			stored[path] = min(first+i, begin)
+			stored[path] = min(positions[i]-1, begin)
 		}
 	}
 	for _, r := range receivers {
@@ -46,8 +45,8 @@ func openCursors(dir, filePrefix string, receivers []Receiver, e *events.Log, be
 		}
 	}
 	id := "0" // before all events
-	if start > first {
-		id = list[start-first-1].ID
+	if sent, _ := slices.BinarySearch(positions, start+1); sent > 0 {
+		id = list[sent-1].ID
 	}
 	for i, c := range cursors {
 		position, known := stored[c.path]

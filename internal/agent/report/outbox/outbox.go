@@ -42,7 +42,7 @@ type Result struct {
 type Receiver struct {
 	Name     string               // for logs and status
 	Identity string               // recognises the receiver after a restart; may be secret
-	Wants    func(api.Event) bool // nil: all events
+	Wants    func(api.Event) bool // selects its events
 	Settings any                  // all that Wants and Carrier depend on; a reload keeps the Carrier if they are deeply equal
 	Carrier
 }
@@ -104,10 +104,10 @@ func (c Config) replace(ctx context.Context, former []*sender, receivers []Recei
 
 // beforeReload returns the position before the newest event of a reload. That event shows a new receiver that it works.
 func beforeReload(log *events.Log) int {
-	list, newest := log.Since(0)
+	list, positions, newest := log.After(0)
 	for i, e := range slices.Backward(list) {
 		if e.Kind == events.Reloaded {
-			return max(newest-len(list)+i, log.Former())
+			return max(positions[i]-1, log.Former())
 		}
 	}
 	return newest
@@ -186,17 +186,16 @@ func (s *sender) delay() time.Duration {
 
 // waiting returns the events that the receiver lacks, and their positions.
 func (s *sender) waiting() (waiting []api.Event, positions []int) {
-	list, newest := s.Events.Since(s.cursor.position)
-	before := newest - len(list)
-	if lost := before - s.cursor.position; lost > 0 {
+	list, at, newest := s.Events.After(s.cursor.position)
+	if lost := min(s.Events.Expired(), newest) - s.cursor.position; lost > 0 {
 		s.Logger.Warn("events were lost, because too many were waiting", "events", lost)
 		s.lost += lost
 	}
 	s.cursor.position = newest
 	for i, e := range list {
-		if s.to.Wants == nil || s.to.Wants(e) {
-			s.cursor.position = min(s.cursor.position, before+i)
-			waiting, positions = append(waiting, e), append(positions, before+i+1)
+		if s.to.Wants(e) {
+			s.cursor.position = min(s.cursor.position, at[i]-1)
+			waiting, positions = append(waiting, e), append(positions, at[i])
 		}
 	}
 	return waiting, positions

@@ -12,6 +12,7 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/events"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/node/metrics"
 	"github.com/ipvs-ha/ipvs-ha/internal/agent/report/outbox"
+	"github.com/ipvs-ha/ipvs-ha/internal/api"
 	"github.com/ipvs-ha/ipvs-ha/internal/notify"
 )
 
@@ -25,6 +26,9 @@ type Config struct {
 	Transport http.RoundTripper // nil: the default
 }
 
+// isNews leaves out the changes of the table, with which a deployment would flood a chat or a pager.
+func isNews(e api.Event) bool { return e.Kind != events.TableChanged }
+
 // Run posts events to all receivers until ctx ends, which is after the last event.
 func Run(ctx context.Context, c Config) error {
 	box := outbox.Config{Dir: c.Settings.Get().DataDir, Prefix: "notified-", Settings: c.Settings, Events: c.Events, Faults: c.Faults, Logger: c.Logger}
@@ -37,7 +41,8 @@ func Run(ctx context.Context, c Config) error {
 			if u, err := url.Parse(to.URL); err == nil && name == "" {
 				name = u.Host
 			}
-			receivers = append(receivers, outbox.Receiver{Name: "notify " + name, Identity: to.URL + to.URLFile, Settings: to, Carrier: p})
+			r := outbox.Receiver{Name: "notify " + name, Identity: to.URL + to.URLFile, Wants: isNews, Settings: to, Carrier: p}
+			receivers = append(receivers, r)
 		}
 		return receivers
 	})

@@ -248,3 +248,19 @@ func TestReloadsLoseNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestChangesOfTheTableAreNotPosted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 500)
+		time.AfterFunc(time.Second/2, func() {
+			for range 2000 {
+				s.events.Add(api.Event{Kind: events.TableChanged, Cause: "change"})
+			}
+			s.events.Add(api.Event{Kind: events.ServersDown, Cause: "b"})
+		})
+		s.runUntil(time.Minute, "a")
+		if got, want := strings.Join(s.got, " "), "a@0s a@1s b@1s"; got != want || strings.Contains(s.log.String(), "lost") {
+			t.Errorf("got %s, want %s; log: %s", got, want, &s.log)
+		}
+	})
+}

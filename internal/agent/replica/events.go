@@ -1,9 +1,11 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/fsm"
@@ -12,9 +14,12 @@ import (
 	"github.com/ipvs-ha/ipvs-ha/internal/rules/impact"
 )
 
-// ReportVIPs adds events for the VIPs that changes through this node add and remove, and for restores. It follows the
-// history, which also has automatic rollbacks, and writes whose answer was lost.
-func (r *Replica) ReportVIPs(ctx context.Context, log *events.Log) error {
+// maxChangeText is the length in bytes after which an event only counts the further lines of a change.
+const maxChangeText = 500
+
+// ReportChanges adds events for the changes through this node, for the VIPs that they add and remove, and for restores.
+// It follows the history, which also has automatic rollbacks, and writes whose answer was lost.
+func (r *Replica) ReportChanges(ctx context.Context, log *events.Log) error {
 	since := r.started // earlier revisions were reported by an earlier run
 	if !r.followLeader(ctx) {
 		return nil
@@ -29,7 +34,9 @@ func (r *Replica) ReportVIPs(ctx context.Context, log *events.Log) error {
 				if h.Restore {
 					log.Add(api.Event{Kind: events.Restored, By: h.By, Reason: h.Message, Cause: "a backup was restored" + origin(h)})
 				}
-				reportVIPs(log, h, impact.VIPs(history[i-1].Table, h.Table))
+				vips := impact.VIPs(history[i-1].Table, h.Table)
+				reportChange(log, h, impact.Lines(history[i-1].Table, h.Table, vips))
+				reportVIPs(log, h, vips)
 			}
 		}
 		seen = state.Revision()
@@ -39,6 +46,22 @@ func (r *Replica) ReportVIPs(ctx context.Context, log *events.Log) error {
 		case <-changed:
 		}
 	}
+}
+
+func reportChange(log *events.Log, h *fsm.Revision, change *api.ChangeLines) {
+	shown, length := 0, 0
+	for _, line := range change.Lines {
+		if length += len(line); length > maxChangeText {
+			break
+		}
+		shown++
+	}
+
+	text := cmp.Or(strings.Join(change.Lines[:shown], "; "), "the table was changed")
+	if more := len(change.Lines) - shown + change.More; more > 0 {
+		text += fmt.Sprintf("; and %d more changes", more)
+	}
+	log.Add(api.Event{Kind: events.TableChanged, By: h.By, Reason: h.Message, Cause: text + "," + origin(h)})
 }
 
 func reportVIPs(log *events.Log, h *fsm.Revision, c *api.VIPChange) {
