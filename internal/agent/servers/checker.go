@@ -62,6 +62,7 @@ type Checker struct {
 	questions chan []health.Target        // size 1: for other directors; see secondOpinion
 	queries   chan func(*judge.Judge)     // run calls them
 	adopted   *ipvs.Verdicts              // at the start of the latest active role; nil = none; only run and its queries use it
+	judgedAt  time.Time                   // the last change of the judge's verdicts; only run and its queries use it
 	newest    atomic.Pointer[survey]      // for status; nil = none yet; observe writes it
 	blind     atomic.Bool                 // other directors reach servers that this one cannot; secondOpinion writes it
 	cutOff    atomic.Pointer[fault.Fault] // only this director cannot reach some servers; nil = unknown; secondOpinion writes it
@@ -174,6 +175,7 @@ func (c *Checker) run(ctx context.Context) error {
 		var again <-chan time.Time
 		if r := c.role.Get(); r.CaughtUp {
 			now, state := time.Now(), c.replica.State()
+			before := j.Verdicts()
 			j.SetTable(state.Effective().Merged(), state.Effective().Drains(), now)
 			j.Resume(unresumed)
 			unresumed = nil
@@ -200,6 +202,9 @@ func (c *Checker) run(ctx context.Context) error {
 			work.Evidence = judges
 			c.prober.Set(work)
 			j.Advance(now)
+			if !j.Verdicts().Same(before) {
+				c.judgedAt = now
+			}
 			c.prober.Request(j.Requests())
 			c.noteTakeovers(j.Takeovers())
 			var ended []ipvs.Countdown

@@ -84,6 +84,12 @@ func (w *serverWatch) tell(s *survey, change serverChange, servers []netip.AddrP
 			event.Cause += " after " + api.Age(int64(now.Sub(since).Seconds()))
 		}
 	}
+
+	// The survey follows its verdicts after a pause, which the record of outages does not have.
+	if now.Sub(s.judgedAt) < 2*surveyDelay {
+		event.Time = s.judgedAt
+	}
+
 	for _, addr := range servers {
 		if change.up {
 			delete(w.told, addr)

@@ -93,3 +93,22 @@ func TestAServerOfAnEditedListComesUp(t *testing.T) {
 		t.Errorf("the events are %q", got)
 	}
 }
+
+func TestServerEventHasTheTimeOfItsVerdict(t *testing.T) {
+	w := newWard(t, fmt.Sprintf(fourServers, destinations(21, 22)))
+	var watch serverWatch
+	watch.begin(w.probe(""))
+	s := w.probe("21=timeout")
+	s.judgedAt = w.now
+	if event, _ := watch.look(s, w.now.Add(surveyDelay)); event == nil || !event.Time.Equal(w.now) {
+		t.Errorf("%+v, want it at %v", event, w.now)
+	}
+
+	var c Checker
+	c.newest.Store(s)
+	for v := range s.verdicts.All() {
+		if got, want := c.WhyDown(v.Key), "10.9.0.21:80 is down: timeout"; got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}

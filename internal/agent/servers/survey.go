@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/health/judge"
 	"github.com/ipvs-ha/ipvs-ha/internal/model/fault"
@@ -20,6 +21,7 @@ type survey struct {
 	table    ipvs.Table
 	drains   ipvs.Drains
 	verdicts ipvs.Verdicts
+	judgedAt time.Time // the last change of verdicts
 	down     map[netip.AddrPort]downServer
 	faults   []fault.Fault // for status
 
@@ -139,6 +141,21 @@ func (s *survey) named(addr netip.AddrPort) string {
 		return fmt.Sprintf("%s (%s)", addr, d.Name)
 	}
 	return addr.String()
+}
+
+// WhyDown says why the first failing server of a service fails its checks, or returns "" if the newest survey knows none.
+func (c *Checker) WhyDown(key ipvs.ServiceKey) string {
+	s := c.newest.Load()
+	if s == nil {
+		return ""
+	}
+
+	for _, share := range s.verdicts.Of(key).Shares {
+		if down, found := s.down[share.Address]; found && share.Percent == 0 && !down.server.New {
+			return fmt.Sprintf("%s is down: %s", s.named(share.Address), down.server.Reason)
+		}
+	}
+	return ""
 }
 
 // firstFew names the first three addresses, and says how many others there are.

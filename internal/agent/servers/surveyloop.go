@@ -86,7 +86,7 @@ func (c *Checker) survey(ctx context.Context) *survey {
 		state := c.replica.State()
 		s = survey{
 			active: c.Verdicts() != nil, deputy: c.deputy.judges.Load(), adopted: c.adopted,
-			table: state.Table(), drains: state.Effective().Drains(), verdicts: j.Verdicts(),
+			table: state.Table(), drains: state.Effective().Drains(), verdicts: j.Verdicts(), judgedAt: c.judgedAt,
 		}
 		withheld = j.Withheld()
 	})
