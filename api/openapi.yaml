@@ -354,11 +354,12 @@ paths:
   /v1/outages:
     get:
       operationId: getOutages
-      summary: The gaps in the record of service, oldest first
+      summary: The outages of groups and services, oldest first
       x-role: read
       x-effect: none
       x-example: GET /v1/outages
       parameters:
+        - {name: service, in: query, description: "Lists only the outages of this service, with those of its whole group. It is a name or a key, also of a deleted service, or a program's port such as tcp://10.9.0.100:443.", schema: {type: string}}
         - {$ref: "#/components/parameters/timeout"}
       responses:
         "200":
@@ -1727,13 +1728,24 @@ components:
       type: object
       required: [state, start, length_ms, groups, causes]
       properties:
-        state: {type: string, description: "nobody: clients got nothing; or unknown: the record cannot tell."}
+        state: {type: string, description: "nobody: the clients of the groups got nothing; partial: those of some services got nothing or, without services and more_services, those of a tracked program; or unknown: the record cannot tell."}
         start: {type: string, format: date-time, description: "The last proof of service."}
         end: {type: string, format: date-time, description: "Missing if the outage goes on."}
         length_ms: {type: integer, description: "Until end, or else until now."}
         estimate: {type: boolean, description: "The length may be off by more than 2 s. It errs on the long side, except with at_least."}
         at_least: {type: boolean, description: "Clients may have got nothing for longer."}
+        exact: {type: boolean, description: "start and end are when health checks or an operator took the servers out and put them back, as in the events."}
         groups: {type: array, items: {type: string}}
+        services:
+          type: array
+          description: The services and ports that have failed for reasons of their own. With the state nobody, all others have failed too.
+          items:
+            type: object
+            required: [service]
+            properties:
+              service: {type: string, description: "Its key."}
+              name: {type: string, description: "The name that it had then."}
+        more_services: {type: boolean, description: "More services have failed than the record can name."}
         causes: {type: array, items: {type: string}, description: "As text."}
         ended_by: {type: string, description: "The director that served afterwards, if that is known."}
     GroupSummary:

@@ -86,6 +86,8 @@ func TestClientsDecide(t *testing.T) {
 	clients = connect()
 	a.awaitCheck()
 	a.awaitOutageAround(broken.Add(3 * time.Second))
+	b.says(0, "new connections to tcp://"+echoedPorts[0].String()+" fail", "outages", echoedPorts[0].String())
+	t.Log(b.mustHA("outages"))
 
 	// A firewall that closes a port with a past needs no client to be found.
 	clients.close()

@@ -127,6 +127,7 @@ func open(ctx context.Context, settings *notify.Value[configs.Config], opts Opti
 		a.prover = &status.Prover{
 			Reporter: a.reporter, Tracker: b.tracker, Role: b.role, Doubts: a.node.Doubts, VIPs: b.path.Status, ClosedPorts: b.closedPorts,
 			Clients: b.clients, Working: b.unserved.Working, EndedUnanswered: func(group string) bool { return a.history.EndedUnanswered(group) },
+			WhyDown: b.checker.WhyDown,
 		}
 		a.prover.UsedPorts = b.clients.UsedPorts
 		kept.Look, kept.Tracked, kept.VIPs, kept.Hooks = a.prover.Look, b.tracker.Changed, b.path.Changed, b.hooks.Progressed

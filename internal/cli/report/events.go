@@ -25,9 +25,11 @@ func EventsCommand(o *session.Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "events",
 		Short: "Show recent events, such as failovers with their causes",
-		Long: `Show recent events of all nodes, oldest first: role changes with their cause, real servers
-that fail their checks or return, VIPs and fences that another program removed, and other
-hosts that use a VIP. Timestamps come from the clock of the node that reports the event.
+		Long: `Show recent events of all nodes, oldest first: role changes with their cause, changes
+of the table, real servers that fail their checks or return, VIPs and fences that another
+program removed, and other hosts that use a VIP.
+
+Timestamps come from the clock of the node that reports the event.
 They are in UTC, or in the zone of the time after --since. "ipvs-ha outages" sums up the outages.
 -o wide adds raft's term and the duration of each step of a role change.
 

@@ -59,15 +59,18 @@ func TestPrintOutages(t *testing.T) {
 	all := api.Outages{RecordedSince: start, Outages: []api.RecordedOutage{
 		{State: api.PeriodNobody, Start: start, End: start, LengthMS: 12_301, Groups: []string{"b", "default"}, Causes: []string{"one", "two"}, EndedBy: "d2"},
 		{State: api.PeriodUnknown, Start: start, End: start, LengthMS: 500, Groups: []string{"b"}, Causes: []string{"three"}},
+		{State: api.OutagePartial, Start: start, End: start, LengthMS: 13_000, Exact: true, Groups: []string{"b"}, Causes: []string{"four"},
+			Services: []api.FailedService{{Name: "db"}, {Name: "db"}, {Name: "dns"}}},
 	}}
 	var out, notes strings.Builder
 	if err := printOutages(&out, &notes, all, start.Add(-time.Hour).In(time.FixedZone("CET", 3600))); err != nil {
 		t.Fatal(err)
 	}
-	const want = `START                    LENGTH                GROUPS     SERVED NEXT BY  CAUSES
-2026-12-31 03:00:00 CET  at most 12.4s         b,default  d2              one
-                                                                          two
-2026-12-31 03:00:00 CET  unknown (0 to 500ms)  b          -               three
+	const want = `START                    LENGTH                GROUPS     SERVICES  SERVED NEXT BY  CAUSES
+2026-12-31 03:00:00 CET  at most 12.4s         b,default  all       d2              one
+                                                                                    two
+2026-12-31 03:00:00 CET  unknown (0 to 500ms)  b          -         -               three
+2026-12-31 03:00:00 CET  13s                   b          db,dns    -               four
 the record begins at 2026-12-31 03:00:00 CET
 `
 	if got := out.String() + notes.String(); got != want {

@@ -26,6 +26,9 @@ func WhyCommand(o *session.Options) *cobra.Command {
 		Short: "Explain why a client's connections work or fail",
 		Long: `Explain why a client's connections work or fail, and what helps.
 
+why knows only the present. For a failure that is over, use "ipvs-ha outages SERVICE" and
+"ipvs-ha events".
+
 CLIENT is the client's IP address as the directors see it: behind NAT, that of the NAT
 gateway. Run the command while the client is trying to connect, or shortly after. Without
 SERVICE, why looks at the services that the client has connections to.
@@ -63,11 +66,7 @@ all directors that serve its group answer.`,
 					return whyAt(ctx, cmd, client, query.Client, vip)
 				}
 				if len(args) > 1 {
-					name := args[1]
-					if _, err := netip.ParseAddrPort(name); err == nil {
-						name = "tcp://" + name
-					}
-					key, err := o.ServiceKey(ctx, client, name)
+					key, err := o.ServiceKey(ctx, client, withProtocol(args[1]))
 					if err != nil {
 						return why, err
 					}
@@ -84,6 +83,14 @@ all directors that serve its group answer.`,
 	f.Add(cmd, "text", "json", "yaml")
 	f.AddWatch(cmd)
 	return cmd
+}
+
+// withProtocol returns the key for an address and a port, which stand for TCP. It returns any other text as it is.
+func withProtocol(text string) string {
+	if _, err := netip.ParseAddrPort(text); err == nil {
+		return "tcp://" + text
+	}
+	return text
 }
 
 // printWhy prints the answer. vip is the address that was asked about without a port, or zero.
@@ -138,4 +145,10 @@ func printWhy(out io.Writer, why api.Why, vip netip.Addr) {
 	if why.Missing != "" {
 		fmt.Fprintf(out, "\nattention: connections of the client may be missing: %s\n", why.Missing)
 	}
+
+	service := "SERVICE"
+	if len(why.Services) == 1 {
+		service = cmp.Or(why.Services[0].Name, why.Services[0].Service.String())
+	}
+	fmt.Fprintf(out, "\nwhy knows only the present; for earlier failures, see ipvs-ha outages %s and ipvs-ha events\n", service)
 }

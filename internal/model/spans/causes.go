@@ -13,6 +13,8 @@ type Topic struct {
 	Step bool `json:"step,omitempty"`
 	// Traffic marks a cause that only the clients' connections show, so that the next owner does not know it.
 	Traffic bool `json:"traffic,omitempty"`
+	// Partial marks the failure of a program on the director beside which the group's services work.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // Topic returns that of Causes[i]. It is zero in the spans that an older release has written or passed on.

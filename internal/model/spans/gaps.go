@@ -190,6 +190,7 @@ func (h history) outage(g gap, i interval) Period {
 		}
 	}
 	p.Estimate = p.AtLeast || p.Estimate && i.to.Sub(i.from) > Accuracy
+	p.Exact = p.Exact && g.last.Ending == Closed
 	h.addObstacles(causes, p, interval{i.from, Earlier(i.to, h.Now)})
 	p.Causes = causes.list()
 	return p

@@ -16,6 +16,8 @@ const (
 	Moving  State = "moving"
 	Nobody  State = "nobody"
 	Unknown State = "unknown"
+	// Partial is the state of an Outage that leaves a part of its groups served.
+	Partial State = "partial"
 )
 
 // MaxMove is how long a former owner relays packets. A planned move that takes longer is an outage.
@@ -50,8 +52,9 @@ type Period struct {
 func (p Period) EndedBy() string { return cmp.Or(p.Next, &Span{}).Node }
 
 // Periods returns who served each group when, and the gaps in between, sorted by their start.
-func Periods(r Record) (list []Period) {
-	h := historyOf(r)
+func Periods(r Record) []Period { return historyOf(r).allPeriods() }
+
+func (h history) allPeriods() (list []Period) {
 	for _, s := range h.others[announced] {
 		list = append(list, served(s))
 	}
@@ -121,10 +124,12 @@ func contested(next *Span) Period {
 // sameOutage is how far the starts and the ends of one outage may differ between groups.
 const sameOutage = time.Second
 
-// An Outage is a gap that some groups share.
+// An Outage is a gap that some groups share, or a time in which some of their services got nothing.
 type Outage struct {
 	Period
 	Groups []string
+	// Services have failed for reasons of their own. If a Partial outage has none, it is one of the directors' programs.
+	Services []Service
 }
 
 // Outages returns those of the sorted periods in which clients got nothing, or may have got nothing. Groups that have
@@ -132,7 +137,7 @@ type Outage struct {
 func Outages(periods []Period) (list []Outage) {
 	recent := 0
 	for _, p := range periods {
-		if p.Harmless || p.State != Nobody && p.State != Unknown {
+		if p.Harmless || p.State == Served || p.State == Moving {
 			continue
 		}
 		for recent < len(list) && p.Start.Sub(list[recent].Start) > sameOutage {
@@ -144,7 +149,7 @@ func Outages(periods []Period) (list []Outage) {
 			return together && alike && !slices.Contains(o.Groups, p.Group)
 		})
 		if i < 0 {
-			list = append(list, Outage{p, []string{p.Group}})
+			list = append(list, Outage{Period: p, Groups: []string{p.Group}})
 			continue
 		}
 		o := &list[recent+i]

@@ -8,6 +8,9 @@
 // result. A gap is an outage if an owner vouches for it, or if each director's record or silence covers it. Otherwise
 // it is unknown.
 //
+// While the rest of its group works, a service has spans of its own for the times in which it fails. services.go adds
+// them to the gaps.
+//
 // For anycast groups, and for the times before a cluster recorded spans, events.go makes spans from events. expired.go
 // finds the tenures whose first event has expired.
 package spans
@@ -31,6 +34,8 @@ const (
 	Idle Kind = "idle"
 	// Unable means that Node was the owner of Group, but that its clients got nothing.
 	Unable Kind = "unable"
+	// Down means that Node was the owner of Group, and that the clients of one service got nothing. Other is its Service.
+	Down Kind = "down"
 	// Unfit means that Node could not have taken over Group or, without a Group, anything.
 	Unfit Kind = "unfit"
 	// Run is one run of Node's agent. Whoever has it also has all that Node recorded until its End.
@@ -110,6 +115,7 @@ type Span struct {
 	// CutOff means that an owner is unable because it has lost its network, so that it would not notice another owner.
 	CutOff bool `json:"cut_off,omitempty"`
 	// Unsure means that the clients of a Serving owner, or those of one VIP, may have got nothing. Causes says why.
+	// A service that is Down may then never have had a server.
 	Unsure bool `json:"unsure,omitempty"`
 	Doubt
 
@@ -123,6 +129,8 @@ type Doubt struct {
 	Estimate bool `json:"estimate,omitempty"`
 	// AtLeast means that clients may have got nothing for longer.
 	AtLeast bool `json:"at_least,omitempty"`
+	// Exact means that it is the time for which health checks or an operator took the servers out, as in the events.
+	Exact bool `json:"exact,omitempty"`
 }
 
 // Accuracy is by how much an outage may look longer than it was, unless it is called an estimate.
@@ -132,6 +140,7 @@ const Accuracy = 2 * time.Second
 func (d *Doubt) Add(other Doubt) {
 	d.AtLeast = d.AtLeast || other.AtLeast
 	d.Estimate = d.Estimate || other.Estimate || d.AtLeast
+	d.Exact = (d.Exact || other.Exact) && !d.Estimate
 }
 
 // Length describes the length of an outage that has ended.
@@ -141,6 +150,8 @@ func (d Doubt) Length(length time.Duration) string {
 		return "at least " + length.String()
 	case d.Estimate:
 		return "at most " + length.String() + " (estimate)"
+	case d.Exact:
+		return length.String()
 	}
 	return "at most " + length.String()
 }

@@ -1,8 +1,10 @@
 package random
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
@@ -63,8 +65,8 @@ func backendsServe(r *run, v *view) error {
 	return nil
 }
 
-// loseServers takes the real server of one group away, while the other groups work. The rules for the history then
-// require an outage of that group alone.
+// loseServers takes the real server of one group away, while the other groups work. The history must then show an
+// outage of that service alone, because the program on its VIP goes on serving.
 func loseServers(r *run) {
 	group, other := "a", "b"
 	if !r.has("farm-in-group") && r.rand.IntN(2) == 0 {
@@ -76,6 +78,7 @@ func loseServers(r *run) {
 	b, drains := r.backends[group], r.rand.IntN(2) == 0
 	r.serverless = map[string]fact{group: perhaps}
 	r.note("the group %s loses its server; by a drain: %t", group, drains)
+	lost := time.Now()
 	if drains {
 		r.insist("destination", "drain", b.address)
 	} else {
@@ -85,6 +88,7 @@ func loseServers(r *run) {
 	r.serverless[group] = yes
 	r.judgeFor(2*r.hold, rule{"only the group without a server is not served", grace, func(r *run, v *view) error { return r.onlyUnserved(group, v) }})
 	r.serverless[group] = perhaps
+	back := time.Now()
 	r.note("the server of %s returns", group)
 	if drains {
 		r.insist("destination", "undrain", b.address)
@@ -93,6 +97,30 @@ func loseServers(r *run) {
 	}
 	r.await("the service of "+group+" answers", 100*time.Millisecond, func() bool { return r.echoes(groupVIPs[group]) })
 	r.serverless = nil
+	r.judgeFor(0, rule{"each member lists the outage of that service alone", grace, func(r *run, _ *view) error {
+		return errors.Join(r.listsOutages(group, 1, lost, back), r.listsOutages(other, 0, lost, back))
+	}})
+}
+
+// listsOutages returns an error unless each member has that many outages of a group's service between two times, all partial.
+func (r *run) listsOutages(group string, count int, from, to time.Time) error {
+	service := fmt.Sprint("tcp://", groupVIPs[group], ":", servicePort)
+	for _, h := range r.where((*host).answers) {
+		var all api.Outages
+		if err := h.getJSON("/v1/outages?service="+service, &all); err != nil {
+			return err
+		}
+
+		// The history comparison judges those of the whole group, which a stall may cause.
+		own := slices.DeleteFunc(slices.Clone(all.Outages), func(o api.RecordedOutage) bool {
+			return o.State != api.OutagePartial || o.Start.Before(from.Add(-maxExcess)) || o.Start.After(to) || o.End.Before(to)
+		})
+		if len(own) != count {
+			return fmt.Errorf("%s lists %d outages of %s from %s to %s, want %d: %+v",
+				h, len(own), service, stamp(from), stamp(to), count, all.Outages)
+		}
+	}
+	return nil
 }
 
 func (r *run) onlyUnserved(group string, v *view) error {

@@ -5,8 +5,6 @@ import (
 	"io"
 	"maps"
 	"net"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -102,14 +100,14 @@ func (r *run) publish() {
 
 func (r *run) sceneOf(group string) *scene {
 	s := &scene{hosts: map[string]hostScene{}, split: r.contactLost() && (len(r.cuts) > 0 || r.deaf) || r.rivals}
-	s.partial = r.unowned || r.serverless[group] == perhaps
-	// In a cloud, each address that joins the group is an outage until it is attached.
+	s.partial = r.unowned
+	// In a cloud, a move is an outage until all addresses are attached, although some already answer.
 	s.shaky = !r.connected() || r.unwell || r.has("cloud")
 	s.slowStart = r.has("owner-only") && group == defaultGroup
 	for _, h := range r.hosts {
 		s.hosts[h.name] = hostScene{
 			off: h.ns == "", awake: h.awake(), impaired: r.impaired(h),
-			failing:   !h.programUp || !r.mayServe(h) || r.serverless[group] == yes,
+			failing:   !h.programUp || !r.mayServe(h),
 			unplugged: h.unplugged, silenced: h.frontLost && !h.unplugged,
 			foreign: h.standing == stranger || h.standing == retired,
 		}
@@ -148,22 +146,16 @@ func (r *run) startClient(d *diary) {
 		if len(name) == 0 {
 			owners = probe.Owners()
 		}
-		d.add(string(name), owners, r.watch.stopped(), r.attaching())
+		d.add(string(name), owners, r.watch.stopped())
 		if len(name) > 0 {
 			time.Sleep(sampleInterval / 2)
 		}
 	})
 }
 
-// attaching reports whether the cloud has just got a new VIP. Waiting for it is an outage of the whole group.
-func (r *run) attaching() bool {
-	cloud, err := os.Stat(filepath.Join(r.dir, "cloud"))
-	return err == nil && time.Since(cloud.ModTime()) < maxExcess
-}
-
 // add records an attempt. A slow machine or a stale ARP entry also fails a client, so it is dark only if none of the
 // owners, which accept its packets, could serve it.
-func (d *diary) add(by string, owners []string, stalled, attaching bool) {
+func (d *diary) add(by string, owners []string, stalled bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s := sample{scene: d.scene, at: time.Now(), by: by, result: gotDoubt}
@@ -187,7 +179,7 @@ func (d *diary) add(by string, owners []string, stalled, attaching bool) {
 		}
 	case !slices.ContainsFunc(owners, func(name string) bool { return !s.hosts[name].failing }):
 		s.result = gotNothing
-	case by != "" && !s.hosts[by].foreign && !s.partial && !attaching && !hookMayWait:
+	case by != "" && !s.hosts[by].foreign && !s.partial && !hookMayWait:
 		s.result = gotAnswer
 	}
 	if len(d.samples) > 0 || s.result == gotAnswer { // nothing before the first service is an outage
@@ -280,7 +272,7 @@ func TestEarlyCopy(t *testing.T) {
 			serve := func(h *host) {
 				d.show(r.sceneOf(c.group))
 				for range 2 * standbyWait / sampleInterval {
-					d.add(h.name, []string{h.name}, false, false)
+					d.add(h.name, []string{h.name}, false)
 					time.Sleep(sampleInterval)
 				}
 			}

@@ -3,10 +3,12 @@ package random
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/ipvs-ha/ipvs-ha/internal/api"
+	"github.com/ipvs-ha/ipvs-ha/ipvs"
 )
 
 const (
@@ -49,7 +51,22 @@ func (p period) mayBeShort() bool { return p.outage() && p.AtLeast }
 type record struct {
 	Periods, Groups []period
 	Events          []api.Event
+	Outages         []api.RecordedOutage
 	group           string
+	// port has the outages of the client's port alone, during which the timeline shows its group as served.
+	port []period
+}
+
+// ofPort returns the outages that a TCP port has had alone.
+func (rec record) ofPort(port netip.AddrPort) (list []period) {
+	isPort := func(s api.FailedService) bool { return s.Service == ipvs.ServiceAt(ipvs.TCP, port) }
+	for _, o := range rec.Outages {
+		if o.State == api.OutagePartial && slices.ContainsFunc(o.Services, isPort) {
+			cause := fmt.Sprint(port, ": ", o.Causes)
+			list = append(list, period{State: api.PeriodNobody, Cause: cause, Start: o.Start, End: o.End, Estimate: o.Estimate})
+		}
+	}
+	return list
 }
 
 // of returns the record of one group.
@@ -124,6 +141,10 @@ func (rec record) missesFailover(samples []sample) *mismatch {
 
 // explains reports whether the record agrees with a dark sample, or could not know better.
 func (rec record) explains(s sample, samples []sample) bool {
+	if slices.ContainsFunc(rec.port, func(p period) bool { return p.near(s.at, s.at, 0) }) {
+		return true
+	}
+
 	periods := rec.near(s.at, s.at, 0)
 	if s.split && len(periods) > 1 { // the client may have reached the wrong half
 		return true
@@ -154,7 +175,7 @@ func (rec record) unnoticed(p period, s sample, samples []sample) bool {
 }
 
 func (rec record) exaggerates(samples []sample, excess time.Duration) *mismatch {
-	for _, p := range rec.Periods {
+	for _, p := range slices.Concat(rec.Periods, rec.port) {
 		if !p.outage() || p.Estimate {
 			continue
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -32,13 +33,16 @@ type sighting struct {
 
 func (h *host) record() (rec record, err error) {
 	var events api.Events
-	var eventsErr error
+	var listed api.Outages
+	var eventsErr, listErr error
 	var asking sync.WaitGroup // each request waits for silent members
 	asking.Go(func() { eventsErr = h.getJSON(fmt.Sprint("/v1/events?limit=", api.MaxEvents), &events) })
+	asking.Go(func() { listErr = h.getJSON("/v1/outages", &listed) })
 	err = h.getJSON("/v1/timeline", &rec)
 	asking.Wait()
 	rec.Events = events.Events
-	return rec, errors.Join(err, eventsErr)
+	rec.Outages = listed.Outages
+	return rec, errors.Join(err, eventsErr, listErr)
 }
 
 // pinOutages precedes recover and a removal. Each member must go on showing the outages that it has shown last.
@@ -95,6 +99,7 @@ func (r *run) checkHistory(healed bool) {
 func (r *run) judgeGroups(h *host, all record, samples map[string][]sample, healed bool) error {
 	for _, d := range r.diaries {
 		rec := all.of(d.group)
+		rec.port = all.ofPort(netip.AddrPortFrom(netip.MustParseAddr(d.vip), 80))
 		if m := r.judgeRecord(h, rec, samples[d.group], healed); m != nil {
 			return fmt.Errorf("group %s: %s\n%s", d.group, m.text, m.evidence(rec, samples[d.group]))
 		}
@@ -170,7 +175,7 @@ func (m *mismatch) evidence(rec record, samples []sample) string {
 	}
 	text.WriteString("--- the member's events, without the writer's\n")
 	for _, e := range rec.Events {
-		if e.Time.After(from) && e.Time.Before(to) && !strings.HasPrefix(e.Kind, "vips-") {
+		if e.Time.After(from) && e.Time.Before(to) && !strings.HasPrefix(e.Kind, "vips-") && e.Kind != "table-changed" {
 			fmt.Fprintf(&text, "%s %s %s %v since %s: %s\n", stamp(e.Time), e.Node, e.Kind, e.Groups, stamp(e.Since), e.Cause)
 		}
 	}

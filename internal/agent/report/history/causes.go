@@ -14,7 +14,11 @@ import (
 func (k *Keeper) EndedUnanswered(group string) (unanswered bool) {
 	k.store.edit(func(b *book) {
 		var last spans.Span
+		var ofServices time.Time
 		for _, e := range b.entries {
+			if e.Kind == spans.Down && e.Group == group && e.Ending != spans.Closed && e.Topic(0).Traffic {
+				ofServices = spans.Later(ofServices, e.End)
+			}
 			served := (e.Kind == spans.Serving || e.Kind == spans.Idle || e.Kind == spans.Reported) && e.End.After(e.Start)
 			counts := e.Group == group && (served || e.Kind == spans.Unable || e.Kind == spans.Removal)
 			// Of the two owners of a split pair, the one that has stayed is the last.
@@ -23,6 +27,7 @@ func (k *Keeper) EndedUnanswered(group string) (unanswered bool) {
 			}
 		}
 		unanswered = last.Kind == spans.Unable && slices.ContainsFunc(last.Topics, func(t spans.Topic) bool { return t.Traffic })
+		unanswered = unanswered || last.Kind == spans.Serving && last.End.Sub(ofServices) < spans.Accuracy
 	})
 	return unanswered
 }

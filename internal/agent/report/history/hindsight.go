@@ -116,7 +116,8 @@ type parting struct {
 // part notes a tenure that has just ended with the span s.
 func (w *writer) part(b *book, s *entry, p Proof) {
 	unproven := s.End.Sub(b.at(spans.Later(p.Served, p.Failing)))
-	if s.Kind == spans.Serving && !s.Unsure && unproven > sameMoment && unproven <= spans.Accuracy {
+	inDoubt := unproven > sameMoment && (unproven <= spans.Accuracy || p.Failing.After(p.Served))
+	if s.Kind == spans.Serving && !s.Unsure && inDoubt {
 		w.partings[s.Group] = parting{s, unproven}
 	}
 }
@@ -127,7 +128,7 @@ func (w *writer) reconsider(b *book, look Look) (waits bool) {
 	maps.DeleteFunc(w.partings, func(group string, p parting) bool {
 		// An older verdict is one that this director has seen end, and whose copy has come back.
 		delay := b.at(look.Unserved[group]).Sub(p.span.End)
-		if delay < -spans.Accuracy || delay > proofInterval/2 {
+		if delay < -p.unproven-spans.Accuracy || delay > proofInterval/2 || !b.failsAt(group, p.span.End.Add(spans.MaxMove)) {
 			return b.present.Sub(p.span.End) > verdictWait
 		}
 
@@ -136,6 +137,16 @@ func (w *writer) reconsider(b *book, look Look) (waits bool) {
 		return true
 	})
 	return len(w.partings) > 0
+}
+
+// failsAt reports whether an owner has found that a whole group, and not only one of its ports, got nothing at that time.
+func (b *book) failsAt(group string, at time.Time) bool {
+	for _, e := range b.entries {
+		if e.Kind == spans.Unable && e.Group == group && e.Start.Before(at) && e.End.After(at) {
+			return true
+		}
+	}
+	return false
 }
 
 // resumed returns the part of an outage that follows the event of its end, if the node that recorded that event has since

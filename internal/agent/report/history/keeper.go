@@ -11,6 +11,7 @@
 //     gets through.
 //   - A check or a port needs seconds for its verdict. hindsight.go then takes back the service that the verdict
 //     disproves, even on a former owner.
+//   - services.go writes a span for each service that fails. Like all spans, it reaches every member and its disk.
 //   - Whoever copies a span converts its times to its own clock, and moves them when that clock is set.
 //
 // The causes of an outage come from internal/agent/report/status/topics.go, and pass causes.go and

@@ -170,6 +170,16 @@ func (b *book) trim() {
 		return
 	}
 	list := slices.SortedFunc(maps.Values(b.entries), func(x, y *entry) int { return x.End.Compare(y.End) })
+
+	// Services that flap must not push out the outages of whole groups.
+	down := slices.DeleteFunc(slices.Clone(list), func(e *entry) bool { return e.Kind != spans.Down })
+	if len(down) > spans.KeptDown+maxSpans/10 {
+		for _, e := range down[:len(down)-spans.KeptDown] {
+			delete(b.entries, e.ID)
+		}
+		b.trim()
+		return
+	}
 	for _, e := range list[:len(list)-maxSpans*9/10] {
 		delete(b.entries, e.ID)
 		b.horizon = e.End

@@ -52,6 +52,8 @@ type Proof struct {
 	// Failing is since when no client has got through, if that is still too short to judge. Served is the last client
 	// that is known to have got through. Both may be zero.
 	Failing, Served time.Time
+	// Down has the services that fail, whatever the rest of the group does.
+	Down map[Failure]Evidence
 	// Without Lacks, Since is the time from which all conditions have held, as far as that is known.
 	Since time.Time
 	// Topics has those of the Lacks that have one, by their text.
@@ -62,16 +64,6 @@ type Proof struct {
 	// CutOff and Doubt are those of the span.
 	CutOff bool
 	spans.Doubt
-}
-
-// final returns p for the end of a tenure, after which this director will never learn what became of failing clients.
-func (p Proof) final(b *book, end time.Time) Proof {
-	isFailing := !p.Failing.IsZero() && end.Sub(b.at(p.Failing)) > spans.Accuracy
-	if isFailing && len(p.Lacks)+len(p.Doubts) == 0 {
-		p.Until = p.Failing
-		p.Doubts = []string{"the last clients before the move got no answer"}
-	}
-	return p
 }
 
 // An observation is the input for one step of a writer.
@@ -103,6 +95,8 @@ type tenure struct {
 	span *entry
 	// served has the last spans of service before span.
 	served []*entry
+	// down has the open spans of its services.
+	down map[Failure]*entry
 	// well is for how long the span, which is Unable, had lasted when the proof returned; nil: it has not.
 	well *time.Duration
 	// steps says since when each step of a move has been among the causes.
@@ -141,6 +135,7 @@ func (w *writer) write(b *book, o observation) time.Duration {
 	pace := w.absences.write(b, o)
 	for group, t := range w.tenures {
 		t.judge(b, o.idle(group), o.Proofs[group], b.present, settleTime)
+		t.followServices(b, o.Proofs[group].Down)
 		// Nothing signals that the network is back.
 		if pace = min(pace, proofInterval); t.well != nil || t.span.CutOff {
 			pace = lookPause
@@ -186,7 +181,7 @@ func (w *writer) follow(b *book, e spans.Event, look Look) {
 	for _, group := range e.Owned() {
 		next := e.Begins(group)
 		if t := w.tenures[group]; t != nil && (e.Ends() || next != nil) {
-			t.judge(b, t.span.Kind == spans.Idle, look.Proofs[group].final(b, e.Time), e.Time, 0)
+			t.judge(b, t.span.Kind == spans.Idle, look.Proofs[group], e.Time, 0)
 			if removal := e.End(&t.span.Span); removal != nil {
 				b.add(*removal)
 			}
@@ -199,6 +194,9 @@ func (w *writer) follow(b *book, e spans.Event, look Look) {
 			}
 			b.end(t.span, t.span.End, t.span.Ending)
 			t.endBefore(b, cmp.Or(e.Since, e.Time))
+			for _, failure := range t.down {
+				b.end(failure, e.Time, spans.Failed)
+			}
 			w.part(b, t.span, look.Proofs[group])
 			w.untold[group] = t.span
 			delete(w.tenures, group)
@@ -212,7 +210,7 @@ func (w *writer) follow(b *book, e spans.Event, look Look) {
 			if queued && !next.Handed {
 				next.Heard = time.Time{}
 			}
-			w.tenures[group] = &tenure{span: b.add(*next), looked: time.Now()}
+			w.tenures[group] = &tenure{span: b.add(*next), down: map[Failure]*entry{}, looked: time.Now()}
 		}
 	}
 }

@@ -63,22 +63,28 @@ func TestDoubtIsNeitherServiceNorOutage(t *testing.T) {
 	})
 }
 
-func TestFailuresJustBeforeAMoveAreNoService(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 0, 0)
-		h := w.hosts[0]
-		h.failing = time.Now()
-		w.run(8 * time.Second)
-		if got := w.hosts[0].timeline(); strings.Contains(got, "unknown") {
-			t.Errorf("before the move: %s", got)
-		}
+func TestFailuresJustBeforeAMoveNeedAVerdict(t *testing.T) {
+	for verdict, want := range map[string]string{"none": "d1 0.75, d2 28", "one port": "d1 0.75, d2 28", "the group": "d1 0.75, nobody 20"} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 0, 0)
+			first, second := w.hosts[0], w.hosts[1]
+			first.failing = time.Now()
+			w.run(8 * time.Second)
+			first.handOver()
+			w.run(10 * time.Second)
 
-		h.handOver()
-		w.run(15 * time.Second)
-		if got, want := w.hosts[1].timeline(), "d1 0.75, unknown 20, d2 28"; got != want {
-			t.Errorf("after the move: %s, want %s", got, want)
-		}
-	})
+			if verdict != "none" {
+				first.unserved = map[string]time.Time{spans.DefaultGroup: first.failing}
+			}
+			if verdict == "the group" {
+				second.unanswered = first.failing
+			}
+			w.run(15 * time.Second)
+			if got := second.starts(); got != want {
+				t.Errorf("with a verdict on %s: %s, want %s", verdict, got, want)
+			}
+		})
+	}
 }
 
 func TestNextOwnerLearnsOfAnOutageThatOnlyTrafficShows(t *testing.T) {

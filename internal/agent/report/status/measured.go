@@ -1,7 +1,6 @@
 package status
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -22,6 +21,8 @@ const (
 	recent = 10 * time.Second
 	// sessionTime is how long a port without new connections may still have clients, as that of a database does.
 	sessionTime = 24 * time.Hour
+	// sparseTime is the pause between two clients after which the first to get through may come long after the repair.
+	sparseTime = rule.Patience + 3*time.Second
 	// verdictTime is how long a port whose clients keep failing may stay without a verdict.
 	verdictTime = 30 * time.Second
 )
@@ -127,20 +128,7 @@ func (g *groupProof) causes(facts clients.Facts) []clients.Cause {
 func (g *groupProof) failingSince(c clients.Cause) (time.Time, spans.Doubt) {
 	i := slices.IndexFunc(g.clients.Troubled, func(p handshakes.Port) bool { return p.Address == c.Port.Address })
 	p := g.clients.Troubled[i]
-
-	// With few clients, the first to get through may come long after the repair.
-	sparse := g.now.Sub(p.Last) > rule.Patience+3*time.Second
-	return p.Since, spans.Doubt{Estimate: p.Estimate || sparse}
-}
-
-// suspectedSince is date for a suspicion. A reading of the firewall may come seconds after its first victim, and the
-// record cannot take those seconds back when the port gets its verdict.
-func (g *groupProof) suspectedSince() time.Time {
-	since, missed := cmp.Or(g.noted, g.looked), g.clients.Missed
-	if since.Sub(missed) > verdictTime {
-		return since
-	}
-	return spans.Earlier(since, missed.Add(-guessDelay))
+	return p.Since, spans.Doubt{Estimate: p.Estimate || g.now.Sub(p.Last) > sparseTime}
 }
 
 // failing returns history.Proof.Failing.
@@ -172,14 +160,18 @@ func (g *groupProof) explainPorts(causes []clients.Cause, d clients.Director) {
 // the time after their last failure.
 func (g *groupProof) endMeasured(causes []clients.Cause) {
 	was, wasExplained := g.last.measured, g.last.explained
-	g.last.explained = hasKnownCause(causes)
-	g.last.measured = slices.ContainsFunc(causes, func(c clients.Cause) bool { return c.Outage && c.Kind == clients.Measured })
+	g.last.explained = time.Time{}
+	if hasKnownCause(causes) {
+		g.last.explained = g.now
+	}
+	g.last.measured = slices.ContainsFunc(causes, func(c clients.Cause) bool { return c.Kind == clients.Measured })
 
 	// A known cause dates its own end, and the first client of a quiet port may come much later.
 	ending := g.clients.Ending
 	justEnded := was && !g.last.measured && g.now.Sub(spans.Later(ending.At, ending.Lapsed)) < recent
-	if wasExplained {
-		ending.At = spans.Earlier(ending.At, ending.Failed)
+	if !wasExplained.IsZero() {
+		// The last clients of an outage get through by trying again, so its last failure may be seconds too early.
+		ending.At = spans.Earlier(ending.At, spans.Later(ending.Failed, wasExplained))
 	}
 	if justEnded {
 		g.last.ending = ending

@@ -58,28 +58,15 @@ func TestMeasuredOutageHasTheTimesOfItsClients(t *testing.T) {
 
 func TestFirstClientDoesNotProlongAnOutageWithAKnownCause(t *testing.T) {
 	now := time.Now()
-	ending := rule.Ending{Failed: now.Add(-2 * time.Second), At: now.Add(-time.Second / 10)}
-	for other, want := range map[clients.Kind]time.Time{clients.Measured: ending.At, clients.Program: ending.Failed} {
-		g := groupProof{now: now}
+	looked := now.Add(-time.Second)
+	ending := rule.Ending{Failed: now.Add(-5 * time.Second), At: now.Add(-time.Second / 10)}
+	for other, want := range map[clients.Kind]time.Time{clients.Measured: ending.At, clients.Program: looked} {
+		g := groupProof{now: looked}
 		g.endMeasured([]clients.Cause{{Kind: clients.Measured, Outage: true}, {Kind: other, Outage: true}})
+		g.now = now
 		g.clients.Ending = ending
 		if g.endMeasured(nil); !g.Since.Equal(want) {
 			t.Errorf("with the cause %v, service has returned %s ago, want %s", other, now.Sub(g.Since), now.Sub(want))
-		}
-	}
-}
-
-func TestSuspicionDatesFromItsFirstVictim(t *testing.T) {
-	noted := time.Now()
-	for missed, want := range map[time.Time]time.Time{
-		{}:                          noted,
-		noted.Add(-time.Hour):       noted,
-		noted.Add(-8 * time.Second): noted.Add(-9 * time.Second),
-		noted.Add(5 * time.Second):  noted,
-	} {
-		g := groupProof{Prover: &Prover{}, noted: noted, clients: handshakes.Group{Missed: missed}}
-		if got, _ := g.date(clients.Cause{Kind: clients.Suspicion}, clients.Director{}); !got.Equal(want) {
-			t.Errorf("with a victim at %v, it dates from %v, want %v", missed, got, want)
 		}
 	}
 }

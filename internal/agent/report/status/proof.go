@@ -44,8 +44,9 @@ type Prover struct {
 	// EndedUnanswered is history.Keeper.EndedUnanswered, and Working is unserved.Watcher.Working.
 	EndedUnanswered func(group string) bool
 	Working         func() []ipvs.ServiceKey
-	// Clients may be nil.
+	// Clients may be nil, and so may WhyDown, which is servers.Checker.WhyDown.
 	Clients Measurer
+	WhyDown func(ipvs.ServiceKey) string
 
 	looked time.Time
 	held   map[string]held
@@ -57,15 +58,18 @@ type Prover struct {
 	// counts has the number of each group's VIPs in table, because with auto that takes a visit to all services.
 	table  ipvs.Table
 	counts map[string]int
+	// serverless remembers the services without servers, for the same reason.
+	serverless serverless
 }
 
 // held dates those conditions of a group's service that have no time of their own.
 type held struct {
 	// These are the last looks with no fault that blocks the group, and with a passed attempt of each check.
 	unblocked, checked time.Time
-	// enough has the last look before services lacked servers, or zero if they do not: one for the lack that is an outage,
-	// and one for any lack.
-	enough struct{ outage, doubt time.Time }
+	// attached has the first VIPs that this host had when it was last unblocked.
+	attached []netip.Addr
+	// lacking is the look since which a lack of servers leaves the group no client, or zero.
+	lacking time.Time
 	// unused means that the group has had VIPs without services, and that none of its new services has worked yet.
 	unused bool
 	// failed means that the last look found more amiss than a tracked check. mended is the look after the last such one.
@@ -77,8 +81,10 @@ type held struct {
 	// measured means that the last look found a port with an outage, and ending is the end of the last such one.
 	measured bool
 	ending   rule.Ending
-	// explained means that the last look found an outage with a known cause.
-	explained bool
+	// explained is the last look, if that found an outage with a known cause, and otherwise zero.
+	explained time.Time
+	// services is what the last look has found for each service.
+	services serviceFindings
 	// These are the last lapses that a Proof has had.
 	lapse         *role.Lapse
 	fenceLapseEnd time.Duration
@@ -131,6 +137,7 @@ func (p *Prover) Look(owned []string, now time.Time) history.Look {
 	own.Faults = slices.DeleteFunc(own.Faults, func(f api.Fault) bool { return f.Code == string(fault.Starting) })
 	own.Faults = append(own.Faults, notes...)
 	services := r.services(state)
+	p.serverless.update(state.Table(), r.director.Sample(state, false).Effective)
 	// A change of groups is a planned move, unless it takes long.
 	var waiting []netip.Addr
 	if settled, _ := r.past.settled(boottime.Now()); settled.SameVIPs(state.Table()) {
@@ -140,8 +147,7 @@ func (p *Prover) Look(owned []string, now time.Time) history.Look {
 		last, had := before[name]
 		if !had {
 			// A lack of servers that a new owner inherits counts at once.
-			last.enough.outage = p.looked.Add(-verdictDelay)
-			last.enough.doubt = last.enough.outage
+			last.lacking = p.looked.Add(-verdictDelay)
 			if p.EndedUnanswered(name) {
 				p.unanswered.Store(name, true)
 			}
@@ -197,8 +203,7 @@ type groupProof struct {
 	last  held
 	// waiting has the addresses of all groups whose change of groups takes long.
 	waiting []netip.Addr
-	// noted is since when this host's notes may have been true.
-	now, noted time.Time
+	now     time.Time
 	// checks has the proof of each of clients.Director.Checks.
 	checks  []track.Proof
 	clients handshakes.Group
@@ -208,13 +213,17 @@ type groupProof struct {
 func (g *groupProof) prove(own api.NodeStatus, services clients.Services) bool {
 	facts := g.facts(own, services)
 	d := facts.Directors[0]
-	causes := slices.DeleteFunc(g.causes(facts), func(c clients.Cause) bool { return c.Reach == clients.SomeClients })
+	causes := slices.DeleteFunc(g.causes(facts), func(c clients.Cause) bool { return g.onlyAddsVIP(c, d) })
 	// This director's own finding replaces the inherited one only once it leaves no service working.
 	inherited := slices.ContainsFunc(causes, func(c clients.Cause) bool { return c.Kind == clients.Inherited })
 	if len(d.Unserved) > 0 && !inherited {
 		g.unanswered.Delete(g.name)
 	}
-	g.watchServers(causes, facts)
+	g.findDown(causes, d)
+	explained := hasKnownCause(causes)
+
+	causes = slices.DeleteFunc(causes, sparesGroup)
+	causes = g.watchServers(causes, facts)
 	var doubted time.Time
 	amiss := false
 	for _, c := range causes {
@@ -224,7 +233,7 @@ func (g *groupProof) prove(own api.NodeStatus, services clients.Services) bool {
 		}
 		text := textOf(c)
 		switch {
-		case c.Kind == clients.Servers && c.Node == "" && g.looked.Sub(g.enough(c)) < verdictDelay:
+		case c.Kind == clients.Servers && c.Node == "" && g.now.Sub(g.last.lacking) < verdictDelay:
 			// New servers may still be having their first check.
 		case c.Outage:
 			g.lose(until, text, doubt)
@@ -248,6 +257,7 @@ func (g *groupProof) prove(own api.NodeStatus, services clients.Services) bool {
 	}
 	if !slices.ContainsFunc(d.Faults, blocks) {
 		g.last.unblocked = g.now
+		g.last.attached = d.VIPs
 	}
 	if g.last.failed {
 		g.last.mended = g.now
@@ -258,7 +268,26 @@ func (g *groupProof) prove(own api.NodeStatus, services clients.Services) bool {
 	g.Failing = g.failing()
 	g.Served = g.clients.Served
 	g.lapses()
-	return hasKnownCause(causes)
+	return explained
+}
+
+// sparesGroup reports whether a cause stays out of the record of its group. Services have a record of their own, and a
+// suspicion proves nothing.
+func sparesGroup(c clients.Cause) bool {
+	switch c.Kind {
+	case clients.Servers, clients.Measured, clients.Inherited:
+		return c.Reach != clients.Everyone || !c.Outage
+	}
+	return c.Kind == clients.Suspicion || c.Reach == clients.SomeClients
+}
+
+// onlyAddsVIP reports whether c is the wait for a cloud to attach a new VIP, during which the others are served.
+func (g *groupProof) onlyAddsVIP(c clients.Cause, d clients.Director) bool {
+	if c.Fault.Code != string(fault.Attaching) {
+		return false
+	}
+	added := len(without(d.VIPs, g.last.attached))
+	return added > 0 && added < len(d.VIPs)
 }
 
 // facts returns what this director knows of the group.
@@ -363,8 +392,6 @@ func (g *groupProof) date(c clients.Cause, d clients.Director) (time.Time, spans
 		return cmp.Or(p.Until, g.last.checked), spans.Doubt{Estimate: p.Coarse || p.Unstarted, AtLeast: p.PortUnknown}
 	case clients.Servers:
 		return g.serversWorked(c, d)
-	case clients.Suspicion:
-		return g.suspectedSince(), spans.Doubt{}
 	case clients.Measured:
 		return g.failingSince(c)
 	case clients.Inherited:
@@ -373,56 +400,31 @@ func (g *groupProof) date(c clients.Cause, d clients.Director) (time.Time, spans
 	return g.looked, spans.Doubt{}
 }
 
-// watchServers updates held.enough and held.unused. A new service that has no servers yet is no outage.
-func (g *groupProof) watchServers(causes []clients.Cause, facts clients.Facts) {
-	lacks, outage := false, false
-	for i, c := range causes {
-		if c.Kind == clients.Servers {
-			causes[i].Outage = c.Outage && (!g.last.unused || len(c.Codes) > 0)
-			lacks, outage = true, outage || causes[i].Outage
-		}
-	}
+// watchServers updates held.lacking and held.unused, and returns the causes that count. A new service that has no servers
+// yet is no outage.
+func (g *groupProof) watchServers(causes []clients.Cause, facts clients.Facts) []clients.Cause {
+	isLack := func(c clients.Cause) bool { return c.Kind == clients.Servers }
+	lacks := slices.ContainsFunc(causes, isLack)
+	causes = slices.DeleteFunc(causes, func(c clients.Cause) bool { return isLack(c) && g.last.unused && len(c.Codes) == 0 })
 	g.last.unused = facts.Services.Total == 0 && facts.Group.VIPCount > 0 || g.last.unused && lacks
-	since := func(holds bool, known time.Time) time.Time {
-		if !holds {
-			return time.Time{}
-		}
-		return cmp.Or(known, g.looked)
-	}
-	g.last.enough.outage = since(outage, g.last.enough.outage)
-	g.last.enough.doubt = since(lacks, g.last.enough.doubt)
-}
 
-// enough returns the last look before a lack of servers like c.
-func (g *groupProof) enough(c clients.Cause) time.Time {
-	if c.Outage {
-		return g.last.enough.outage
+	g.last.lacking = cmp.Or(g.last.lacking, g.now)
+	if !slices.ContainsFunc(causes, isLack) {
+		g.last.lacking = time.Time{}
 	}
-	return g.last.enough.doubt
+	return causes
 }
 
 // serversWorked is date for a lack of servers.
 func (g *groupProof) serversWorked(c clients.Cause, d clients.Director) (time.Time, spans.Doubt) {
-	enough := g.enough(c)
-	if i := slices.IndexFunc(d.Unserved, func(u api.Unserved) bool { return c.Node != "" && u.Service == c.Fault.Service }); i >= 0 {
-		// An older failure has left the group's other services working.
-		failed := g.now.Add(-time.Duration(d.Unserved[i].AgeMS) * time.Millisecond)
-		return spans.Later(failed, enough.Add(-unservedDelay)), spans.Doubt{Estimate: true}
+	i := slices.IndexFunc(d.Unserved, func(u api.Unserved) bool { return c.Node != "" && u.Service == c.Fault.Service })
+	if i < 0 {
+		return g.last.lacking, spans.Doubt{Exact: true}
 	}
-	// Without a fault, an operator has taken the servers out, which takes effect at once.
-	if len(c.Codes) == 0 {
-		return enough, spans.Doubt{}
-	}
-	// The first failed attempt begins within an interval, and the retries follow it.
-	detection := func(c ipvs.Check) time.Duration {
-		c = c.WithDefaults()
-		return time.Duration(max(c.Interval, c.Timeout)) + time.Duration(c.Fall)*time.Duration(max(c.Retry, c.Timeout))
-	}
-	longest := detection(ipvs.Check{}) // of the built-in checks
-	for _, c := range g.state.Table().Checks() {
-		longest = max(longest, detection(c))
-	}
-	return enough.Add(-longest - verdictDelay), spans.Doubt{Estimate: true}
+
+	// An older failure has left the group's other services working.
+	failed := g.now.Add(-time.Duration(d.Unserved[i].AgeMS) * time.Millisecond)
+	return spans.Later(failed, g.last.lacking.Add(-unservedDelay)), spans.Doubt{Estimate: true}
 }
 
 // dateChecks moves Since to the time from which all tracked checks have passed.

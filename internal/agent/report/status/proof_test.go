@@ -84,7 +84,7 @@ func TestNoRealServerLeftIsAnOutage(t *testing.T) {
 		}
 		look := p.Look(owned, looked.Add(2*verdictDelay))
 		proof := look.Proofs[api.DefaultGroup]
-		if look.InUse[api.DefaultGroup] != want || len(proof.Lacks) != 1 || !proof.Estimate || looked.Sub(proof.Until) != 5*time.Second+verdictDelay {
+		if look.InUse[api.DefaultGroup] != want || len(proof.Lacks) != 1 || !proof.Exact || proof.Until.Sub(looked) != verdictDelay {
 			t.Errorf("vip: %s: %+v, want an outage: %t", hasVIP, look, want)
 		}
 	}
@@ -108,19 +108,20 @@ func TestProofJudgesEachGroupByItsOwnServices(t *testing.T) {
 	for _, tt := range []struct {
 		director      Director
 		first, second string // the services of group b, on a VIP each
-		lacks, doubts string
+		lacks         string
+		down          int
 	}{
-		{bereft{}, works, works, "", ""},
-		{bereft{}, fails, fails, "no healthy server in tcp://10.9.1.1:80 (and 1 more)", ""},
-		{healthy{}, closed, closed, "no server takes new connections in tcp://10.9.1.1:80 (and 1 more)", ""},
-		{bereft{}, works, fails, "", "no healthy server in tcp://10.9.1.2:80"},
-		{healthy{}, works, closed, "", ""},
+		{bereft{}, works, works, "", 0},
+		{bereft{}, fails, fails, "no healthy server in tcp://10.9.1.1:80 (and 1 more)", 2},
+		{healthy{}, closed, closed, "no server takes new connections in tcp://10.9.1.1:80 (and 1 more)", 2},
+		{bereft{}, works, fails, "", 1},
+		{healthy{}, works, closed, "", 1},
 	} {
 		p, _ := proving(t, tt.director, `{groups: {b: {vips: [10.9.1.1, 10.9.1.2]}}, services: [{service: "tcp://10.9.0.100:80", `+works+`},
 			{service: "tcp://10.9.1.1:80", `+tt.first+`}, {service: "tcp://10.9.1.2:80", `+tt.second+`}]}`)
 		proofs := p.Look([]string{"b", api.DefaultGroup}, time.Now()).Proofs
 		b, other := proofs["b"], proofs[api.DefaultGroup]
-		if strings.Join(b.Lacks, "; ") != tt.lacks || strings.Join(b.Doubts, "; ") != tt.doubts || len(other.Lacks)+len(other.Doubts) > 0 {
+		if strings.Join(b.Lacks, "; ") != tt.lacks || len(b.Down) != tt.down || len(b.Doubts)+len(other.Lacks)+len(other.Down) > 0 {
 			t.Errorf("%s and %s: %+v", tt.first, tt.second, proofs)
 		}
 	}
@@ -134,7 +135,7 @@ func TestOutageBeginsWithTheLastWorkingService(t *testing.T) {
 	owned, began := []string{api.DefaultGroup}, time.Now()
 	p.Look(nil, began)
 	for _, later := range []time.Duration{time.Second, time.Hour} {
-		if proof := p.Look(owned, began.Add(later)).Proofs[api.DefaultGroup]; len(proof.Doubts) != 1 || len(proof.Lacks) > 0 {
+		if proof := p.Look(owned, began.Add(later)).Proofs[api.DefaultGroup]; len(proof.Down) != 1 || len(proof.Lacks) > 0 {
 			t.Fatalf("with one VIP left: %+v", proof)
 		}
 	}
@@ -158,7 +159,7 @@ func TestFirstServiceOfAVIPIsNoOutageUntilItHasWorked(t *testing.T) {
 		return proof
 	}
 	after(vips + `]}`)
-	if proof := after(vips + service + `}]}`); len(proof.Lacks) > 0 || len(proof.Doubts) != 1 {
+	if proof := after(vips + service + `}]}`); len(proof.Lacks)+len(proof.Doubts) > 0 {
 		t.Errorf("before its first server: %+v", proof)
 	}
 	after(vips + service + `, destinations: ["10.9.0.21:80"]}]}`)

@@ -18,14 +18,19 @@ func textOf(c clients.Cause) string {
 
 // topicOf returns what a cause is about. A program's port is closed for a moment in each start and stop.
 func (g *groupProof) topicOf(c clients.Cause) spans.Topic {
+	partial := isOfProgram(c) && c.Reach != clients.Everyone
 	if c.Kind != clients.Program {
-		return spans.Topic{Step: c.Kind == clients.Starting, Traffic: isFoundByTraffic(c)}
+		return spans.Topic{Step: c.Kind == clients.Starting, Traffic: isFoundByTraffic(c), Partial: partial}
 	}
 	p := g.checks[c.Check]
 	if p.PortClosed {
-		return spans.Topic{Step: true}
+		return spans.Topic{Step: true, Partial: partial}
 	}
-	return spans.Topic{Subject: p.Program, Step: p.Starting}
+	return spans.Topic{Subject: p.Program, Step: p.Starting, Partial: partial}
+}
+
+func isOfProgram(c clients.Cause) bool {
+	return c.Kind == clients.Program || c.Kind == clients.Starting
 }
 
 // sortOut sets the topics of the Lacks. A program does not start while its hook waits, so only the latter stays.
